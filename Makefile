@@ -29,14 +29,14 @@ check-version:
 	@[[ '$(VERSION)' =~ ^v[0-9]+\.[0-9]+\.[0-9]+ ]] || { echo "VERSION=$(VERSION): must begin like v1.2.3" >&2; exit 1; }
 
 .PHONY: build
-build: check-version ## Build bin/trainjob-controller and bin/preflight.
+build: check-version ## Build the programs into bin/.
 	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o bin/ ./cmd/...
 
 PLATFORMS ?= linux/amd64,linux/arm64
 
 .PHONY: image
-image: check-version ## Build the container images as OCI archives, bin/trainjob-controller.tar and bin/preflight.tar. Needs no Docker.
-	cd hack/image && for name in trainjob-controller preflight; do CGO_ENABLED=0 GOFLAGS= go run . -name "$$name" -out '$(CURDIR)'/bin/"$$name".tar -platforms '$(PLATFORMS)' \
+image: check-version ## Build the container images as OCI archives, bin/trainjob-controller.tar and so on. Needs no Docker.
+	cd hack/image && for name in trainjob-controller preflight trainjob-history; do CGO_ENABLED=0 GOFLAGS= go run . -name "$$name" -out '$(CURDIR)'/bin/"$$name".tar -platforms '$(PLATFORMS)' \
 		-version '$(VERSION)' -revision '$(COMMIT)' -epoch '$(SOURCE_DATE_EPOCH)' -ldflags '$(LDFLAGS)' || exit 1; done
 
 CYCLONEDX := github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
@@ -46,9 +46,48 @@ sbom: build ## List what the binary is made of, as CycloneDX JSON: bin/trainjob-
 	CGO_ENABLED=0 GOFLAGS= go run $(CYCLONEDX) bin -json -licenses -noserial -std -version '$(VERSION)' \
 		-output bin/trainjob-controller.cdx.json bin/trainjob-controller
 
+KREW := sigs.k8s.io/krew/cmd/validate-krew-manifest@v0.4.3
+
+.PHONY: plugin
+plugin: check-version ## Build the kubectl plugin for every platform, and its manifest for krew, into bin/plugin.
+	VERSION='$(VERSION)' LDFLAGS='$(LDFLAGS)' EPOCH='$(SOURCE_DATE_EPOCH)' hack/plugin.sh
+	CGO_ENABLED=0 GOFLAGS= go run $(KREW) -skip-install -manifest bin/plugin/trainjob.yaml
+
+# Which commit a release is made of, and where the images are that its install.yaml names.
+REF ?= HEAD
+IMAGE ?= trainjob-controller
+.PHONY: release
+release: check-release ## Make a release of a commit in bin/release/VERSION: VERSION=v1.2.3, and IMAGE=REGISTRY/trainjob-controller. See docs/releasing.md.
+	rm -rf 'bin/release/$(VERSION)'
+	IMAGE='$(IMAGE)' CYCLONEDX='$(CYCLONEDX)' hack/release.sh '$(VERSION)' 'bin/release/$(VERSION)' '$(REF)'
+
+.PHONY: check-release
+check-release: check-version
+	@[[ '$(origin VERSION)' != file ]] || { echo "VERSION is not set: say which, as in make release VERSION=v1.2.3" >&2; exit 1; }
+
+# A cache of builds to use; by default a new one, so that everything is compiled again.
+CHECK_GOCACHE ?=
+.PHONY: release-check
+release-check: check-release ## Make the release in bin/release/VERSION again, from nothing, and compare: the same VERSION, REF and IMAGE.
+	@[[ -e 'bin/release/$(VERSION)/SHA256SUMS' ]] || { echo "there is no bin/release/$(VERSION)/SHA256SUMS to compare with: run make release VERSION=$(VERSION), or put the one that was published there" >&2; exit 1; }
+	rm -rf 'bin/release/$(VERSION).again'
+	new=$$(mktemp -d) && trap 'rm -rf "$$new"' EXIT && cache='$(CHECK_GOCACHE)' && GOCACHE="$${cache:-$$new}" IMAGE='$(IMAGE)' CYCLONEDX='$(CYCLONEDX)' \
+	  hack/release.sh '$(VERSION)' 'bin/release/$(VERSION).again' '$(REF)'
+	diff 'bin/release/$(VERSION)/SHA256SUMS' 'bin/release/$(VERSION).again/SHA256SUMS'
+	cd 'bin/release/$(VERSION)' && sha256sum --check --quiet --ignore-missing SHA256SUMS
+	@echo "the same bytes, twice"
+
 .PHONY: demo
 demo: ## Show a TrainJob's life on a local control plane, from kubectl apply to Complete.
 	@CGO_ENABLED=0 go run ./test/demo
+
+.PHONY: demo-gang
+demo-gang: ## Show two TrainJobs that compete for nodes as gangs of kube-scheduler.
+	@CGO_ENABLED=0 go run ./test/demo/gang
+
+.PHONY: gang-rounds
+gang-rounds: cluster-build ## Two gangs compete two hundred times: one runs whole, the other waits whole.
+	GANG_ROUNDS=200 go test $(RACE) -count 1 -timeout 90m -run TestOfTwoGangs ./test/integration/gang
 
 .PHONY: run
 run: build ## Run the controller against the local control plane.
@@ -63,10 +102,11 @@ race-notice:
 
 .PHONY: test-unit
 test-unit: ## Run the tests that need no control plane.
-	go test $(RACE) $$(go list ./apis/... ./cmd/... ./pkg/... ./test/builders/... ./test/clients/... ./test/e2e/trainer/... ./test/harness/... ./test/rights/... ./test/slurm/... ./test/trainerv23/...)
+	go test $(RACE) $$(go list ./apis/... ./cmd/... ./pkg/... ./test/builders/... ./test/clients/... ./test/e2e/trainer/... ./test/chaos/model/... ./test/harness/... ./test/rights/... ./test/slurm/... ./test/trainerv23/...)
 	cd hack/tools && CGO_ENABLED=0 go test ./...
 	cd hack/monitoring && CGO_ENABLED=0 go test ./...
 	cd hack/image && CGO_ENABLED=0 go test ./...
+	cd hack/chart && CGO_ENABLED=0 go test ./...
 
 # How many packages at a time. Two take two thirds of the time on two cores, but leave
 # tests that race against the clock little room on a busy machine.
@@ -74,16 +114,50 @@ P ?= 1
 .PHONY: test-integration
 test-integration: cluster-build ## Run the tests on a local control plane, one package after the other, or P=2 at a time.
 	rm -rf .local/rights
-	TRAINJOB_RIGHTS='$(CURDIR)/.local/rights' go test $(RACE) -p $(P) -count 1 -timeout 30m ./test/cluster/... ./test/integration/...
-	go run ./test/rights -used .local/rights
+	TRAINJOB_RIGHTS='$(CURDIR)/.local/rights' go test $(RACE) -p $(P) -count 1 -timeout 30m ./test/cluster/... ./test/integration/... ./test/chaos
+	CGO_ENABLED=0 go run ./test/rights -used .local/rights
+	cd hack/chart && TRAINJOB_HELM=1 CGO_ENABLED=0 go test -count 1 -run Helm .
 
-.PHONY: e2e
-e2e: ## Test the two real nodes, on which pods are processes. As root on Linux.
+.PHONY: e2e-needs
+e2e-needs: ## Say what this machine lacks for "make e2e", if anything.
 	@[[ $$(uname) == Linux ]] || { echo "make e2e needs Linux: its nodes are namespaces of the kernel. make test-integration runs on simulated nodes." >&2; exit 1; }
 	@[[ $$(id -u) == 0 ]] || { echo "make e2e needs root, for namespaces and mounts: run it with sudo." >&2; exit 1; }
+	@[[ -d /sys/fs/cgroup/cpuset ]] || { echo "make e2e needs the first version of control groups, and there is no /sys/fs/cgroup/cpuset. Debian 12 has it when booted with systemd.unified_cgroup_hierarchy=0; make test-integration runs on simulated nodes." >&2; exit 1; }
 	@command -v apt-get >/dev/null || { echo "make e2e needs Debian's packages of containerd, runc and others (hack/cluster/packages.sh), and there is no apt-get." >&2; exit 1; }
-	hack/cluster/packages.sh >/dev/null
-	TRAINJOB_E2E=1 CGO_ENABLED=0 go test -count 1 -timeout 1h -v ./test/nodes
+	@mkdir /sys/fs/cgroup/cpuset/trainjob-probe 2>/dev/null && rmdir /sys/fs/cgroup/cpuset/trainjob-probe || { echo "make e2e needs to make control groups, and /sys/fs/cgroup is not to be written to: this root has not all rights, as in a container." >&2; exit 1; }
+	@unshare --mount --net --pid --fork mount -t tmpfs none /mnt 2>/dev/null || { echo "make e2e needs namespaces of its own with mounts in them, and unshare cannot make them: this root has not all rights, as in a container." >&2; exit 1; }
+	@hack/cluster/packages.sh >/dev/null || { echo "make e2e could not get its packages: see above." >&2; exit 1; }
+
+# Which scenarios, as a regular expression of Go's, and how many times.
+RUN ?= .
+ROUNDS ?= 1
+.PHONY: e2e
+e2e: e2e-needs ## Run the scenarios with real pods, on two real nodes of this machine. As root on Linux.
+	root=$$(hack/cluster/packages.sh) && TRAINJOB_E2E=1 TRAINJOB_E2E_MPI_ROOT=$$root CGO_ENABLED=0 \
+	  go test -count $(ROUNDS) -parallel 6 -timeout 3h -v -run '$(RUN)' ./test/nodes ./test/e2e
+
+.PHONY: preflight-torch
+preflight-torch: ## Run preflight's torchrun check with the real PyTorch, on CPUs: Debian's package, which is installed (200 MB). As root on Debian.
+	command -v torchrun >/dev/null || { apt-get -qq update && DEBIAN_FRONTEND=noninteractive apt-get -qq install -y --no-install-recommends python3-torch; }
+	go test -count 1 -v -run RealTorchrun ./pkg/preflight/checks
+
+# An older release of a neighbour, one of those in hack/cluster/compat.
+K8S ?=
+JOBSET ?=
+.PHONY: compat
+compat: ## Run the tests among other controllers, and those of the CRDs, on an older control plane: K8S=1.35, JOBSET=0.11, or both.
+	@[[ -n '$(K8S)$(JOBSET)' ]] || { echo "say which: make compat K8S=1.35, or JOBSET=0.11; there are: $$(ls hack/cluster/compat | tr '\n' ' ')" >&2; exit 1; }
+	export TRAINJOB_CLUSTER_KUBERNETES='$(K8S)' TRAINJOB_CLUSTER_JOBSET='$(JOBSET)'; \
+	  go run ./test/cluster/cmd/localcluster build && go test $(RACE) -p 1 -count 1 -timeout 30m ./test/integration/api ./test/integration/stack
+
+.PHONY: chaos
+chaos: cluster-build ## Let everything go wrong that can: each call in each way, 500 kills under 200 jobs, servers that stop. Repeat a run with SEED=.
+	TRAINJOB_CHAOS=long TRAINJOB_CHAOS_SEED=$(SEED) go test $(RACE) -count 1 -v -timeout 3h ./test/chaos
+
+SOAK ?= 30m
+.PHONY: soak
+soak: cluster-build ## Let jobs come and go for SOAK=30m, and see that nothing grows: goroutines, files, memory, queues, watches.
+	TRAINJOB_SOAK=$(SOAK) KUBE_CACHE_MUTATION_DETECTOR=false go test -count 1 -v -timeout 12h -run NothingGrows ./test/chaos
 
 FAILOVERS ?= 20
 
@@ -125,6 +199,19 @@ dashboard-picture: ## Draw docs/images/dashboard.png from four minutes of the co
 	mkdir -p docs/images
 	cd hack/monitoring && CGO_ENABLED=0 go run . -scrapes ../../.local/scrapes.txt -out ../../docs/images/dashboard.png
 
+.PHONY: test-browser
+test-browser: ## Open the archive's pages in Chromium. Installs Debian's, as root, if there is none.
+	cd test/browser && CGO_ENABLED=0 go test -count 1 ./...
+
+.PHONY: history-pictures
+history-pictures: ## Take the pictures of the archive's pages in docs/images.
+	cd test/browser && TRAINJOB_PICTURES='$(CURDIR)/docs/images' CGO_ENABLED=0 go test -count 1 -run '^TestPictures$$' ./...
+
+JOBS ?= 100000
+.PHONY: bench-history
+bench-history: ## Measure the archive with JOBS=100000 in it: room, and how long its pages take.
+	CGO_ENABLED=0 go run ./test/bench/history -n $(JOBS)
+
 .PHONY: cover
 cover: ## Show the coverage of the pure packages.
 	go test -cover ./pkg/lifetime ./pkg/render/... ./pkg/runtimesnapshot ./pkg/trainjob ./pkg/validation
@@ -132,12 +219,17 @@ cover: ## Show the coverage of the pure packages.
 .PHONY: generate
 generate: generate-docs ## Write everything that is generated.
 	hack/update-codegen.sh
+	$(MAKE) generate-chart
 
-GENERATED_DOCS := ./cmd/trainjob-controller/app ./pkg/metrics -run '^TestThePage'
+GENERATED_DOCS := ./cmd/trainjob-controller/app ./cmd/trainjob-history/app ./pkg/metrics -run '^TestThePage'
 
 .PHONY: generate-docs
-generate-docs: ## Write docs/flags.md and docs/metrics.md.
+generate-docs: ## Write docs/flags.md, docs/metrics.md and the flags in docs/history.md.
 	CGO_ENABLED=0 go test -count 1 $(GENERATED_DOCS) -update
+
+.PHONY: generate-chart
+generate-chart: ## Write the templates of the Helm chart from the manifests.
+	cd hack/chart && CGO_ENABLED=0 go run .
 
 .PHONY: verify
 verify: ## Check generated files, import rules and format.
@@ -145,6 +237,7 @@ verify: ## Check generated files, import rules and format.
 	hack/verify-imports.sh
 	hack/verify-format.sh
 	CGO_ENABLED=0 go test -count 1 $(GENERATED_DOCS)
+	cd hack/chart && CGO_ENABLED=0 go run . -check
 
 GOLANGCI_LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 

@@ -14,7 +14,8 @@ unformatted=$(git ls-files -z --cached --others --exclude-standard -- '*.go' |
   while IFS= read -r -d '' file; do if [[ -e $file ]]; then printf '%s\0' "$file"; fi; done | xargs -0r gofmt -l)
 if [[ -n $unformatted ]]; then complain "run gofmt -w on" "$unformatted"; fi
 
-if ! vet=$(go vet ./... 2>&1); then complain "go vet finds" "$vet"; fi
+# Without cgo, as most is built here: with it, every library would be compiled once more.
+if ! vet=$(CGO_ENABLED=0 go vet ./... 2>&1); then complain "go vet finds" "$vet"; fi
 
 # Home and work folders. /home/mpiuser is a folder in the images of MPI runtimes.
 paths=$(git grep -nIE --untracked '(^|[^[:alnum:]_./-])/(home|Users|work|root/go)/[[:alnum:]]' -- ':!hack/verify-format.sh' ':!*.sum' |

@@ -10,36 +10,43 @@ MODULE=github.com/trainjob/controller
 #   ours      packages of this module it may import; - is none
 #   others    modules or packages it may import besides the standard library; * is any
 API="k8s.io/api k8s.io/apimachinery sigs.k8s.io/jobset/api"
-APPLY="sigs.k8s.io/jobset/client-go/applyconfiguration k8s.io/client-go/applyconfigurations"
-BELOW="pkg/apierror pkg/lifetime pkg/trainjob pkg/runtimesnapshot pkg/preflight/report"
-PURE="$BELOW pkg/render/* pkg/validation/*"
-PLUMBING="pkg/queue/* pkg/informer/* pkg/metrics/* pkg/verbosity"
+BELOW="pkg/apierror pkg/lifetime pkg/trainjob pkg/readiness pkg/runtimesnapshot pkg/preflight/report"
+PURE="$BELOW pkg/render/* pkg/validation pkg/restore"
+PLUMBING="pkg/queue pkg/informer pkg/metrics"
 LAYERS="
 # package          | ours                                                      | others
-apis/*             | apis/*                                                    | $API
-generated/*        | apis/* generated/*                                        | $API k8s.io/client-go sigs.k8s.io/jobset/client-go k8s.io/kube-openapi sigs.k8s.io/structured-merge-diff
+apis/*             | -                                                         | $API
+generated/*        | apis/* generated/*                                        | $API k8s.io/client-go sigs.k8s.io/jobset/client-go sigs.k8s.io/structured-merge-diff
 
 pkg/bytecache      | -                                                         | -
 pkg/apierror       | -                                                         | k8s.io/api k8s.io/apimachinery
-pkg/lifetime       | -                                                         | k8s.io/utils
+pkg/lifetime       | -                                                         | -
 pkg/trainjob       | apis/* pkg/lifetime pkg/preflight/report                  | $API k8s.io/utils
+pkg/readiness      | pkg/trainjob                                              | k8s.io/api
 pkg/runtimesnapshot| apis/* pkg/trainjob pkg/bytecache                         | $API k8s.io/utils sigs.k8s.io/yaml
-pkg/render/*       | apis/* generated/applyconfiguration/* $BELOW pkg/render/* | $API $APPLY k8s.io/utils sigs.k8s.io/yaml golang.org/x/crypto
-pkg/validation/*   | apis/* generated/applyconfiguration/* $PURE               | $API $APPLY k8s.io/utils sigs.k8s.io/yaml
+pkg/restore        | apis/* pkg/lifetime pkg/trainjob pkg/runtimesnapshot      | $API k8s.io/utils sigs.k8s.io/yaml
+pkg/render/*       | apis/* pkg/trainjob pkg/runtimesnapshot pkg/render/*      | $API k8s.io/utils sigs.k8s.io/yaml k8s.io/component-helpers
+pkg/validation     | apis/* pkg/trainjob pkg/runtimesnapshot pkg/render/*      | $API k8s.io/utils
+pkg/inspect        | apis/* $PURE                                              | $API k8s.io/utils
 
-pkg/queue/*        | $PLUMBING pkg/apierror                                    | $API k8s.io/client-go k8s.io/klog k8s.io/utils k8s.io/component-base
-pkg/informer/*     | $PLUMBING pkg/bytecache                                   | $API k8s.io/client-go k8s.io/klog k8s.io/utils k8s.io/component-base
-pkg/metrics/*      | $PLUMBING                                                 | $API k8s.io/client-go k8s.io/klog k8s.io/utils k8s.io/component-base
+pkg/queue          | pkg/apierror pkg/metrics                                  | k8s.io/apimachinery k8s.io/client-go k8s.io/klog k8s.io/utils
+pkg/informer       | pkg/bytecache                                             | $API k8s.io/client-go k8s.io/klog k8s.io/utils
+pkg/metrics        | -                                                         | k8s.io/component-base
 
 pkg/preflight/report| -                                                        | -
 pkg/preflight/*    | pkg/preflight/*                                           | github.com/spf13/pflag sigs.k8s.io/yaml
 
-pkg/verbosity      | -                                                         | k8s.io/klog
+pkg/status         | apis/* generated/* $PURE $PLUMBING                        | *
+pkg/jobcount       | apis/* generated/* $PURE $PLUMBING                        | *
+pkg/controller/*   | apis/* generated/* $PURE $PLUMBING pkg/status             | *
+pkg/webhook/*      | apis/* generated/* $PURE pkg/metrics                      | *
+pkg/progress       | apis/* generated/* $PURE $PLUMBING                        | *
 
-pkg/operations     | apis/* generated/* $PURE $PLUMBING                        | *
-pkg/census         | apis/* generated/* $PURE $PLUMBING                        | *
-pkg/controller/*   | apis/* generated/* $PURE $PLUMBING pkg/operations         | *
-pkg/webhook/*      | apis/* generated/* $PURE $PLUMBING pkg/operations         | *
+pkg/history        | apis/*                                                    | $API
+pkg/history/store  | apis/* pkg/history pkg/inspect                            | $API modernc.org/sqlite github.com/jackc/pgx/v5 github.com/pressly/goose/v3
+pkg/history/collect| apis/* generated/* $PURE pkg/informer pkg/inspect pkg/history| $API sigs.k8s.io/jobset k8s.io/client-go k8s.io/klog k8s.io/utils sigs.k8s.io/yaml
+pkg/history/access | apis/*                                                    | k8s.io/api k8s.io/apimachinery k8s.io/client-go k8s.io/utils
+pkg/history/page   | apis/* $PURE pkg/inspect pkg/history pkg/history/access   | $API k8s.io/klog k8s.io/utils sigs.k8s.io/yaml github.com/pmezard/go-difflib
 
 cmd/*              | apis/* generated/* pkg/* cmd/*                            | *
 test/builders      | apis/*                                                    | $API k8s.io/utils
@@ -116,7 +123,7 @@ while IFS= read -r line; do
 done <<<"$complaints"
 
 # The clock of a pure package is an argument.
-for folder in apierror render runtimesnapshot lifetime trainjob validation; do
+for folder in apierror readiness render runtimesnapshot lifetime trainjob validation; do
   if [[ ! -d pkg/$folder ]]; then continue; fi
   found=$(grep -rnE 'time\.(Now|Since|Until)\(' "pkg/$folder" --include='*.go' --exclude='*_test.go' || true)
   if [[ -n $found ]]; then complain "a pure package reads the clock:"$'\n'"$found"; fi

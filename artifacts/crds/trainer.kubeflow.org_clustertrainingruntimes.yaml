@@ -65,6 +65,7 @@ spec:
                         description: numProcPerNode is the number of processes on
                           every node.
                         format: int32
+                        maximum: 2147483647
                         minimum: 1
                         type: integer
                     type: object
@@ -88,6 +89,7 @@ spec:
                         description: numProcPerNode is the number of slots of each
                           node in the hostfile.
                         format: int32
+                        maximum: 2147483647
                         minimum: 1
                         type: integer
                       runLauncherAsNode:
@@ -106,12 +108,48 @@ spec:
                     description: numNodes is the number of training nodes of jobs
                       that do not say it themselves.
                     format: int32
+                    maximum: 2147483647
                     minimum: 0
                     type: integer
                   torch:
                     description: 'torch: PyTorch under torchrun, configured by PET_*
                       variables.'
                     properties:
+                      elasticPolicy:
+                        description: |-
+                          elasticPolicy lets spec.trainer.numNodes of a job be changed while it exists. The
+                          nodes then find each other by torchrun's c10d rendezvous.
+                        properties:
+                          maxNodes:
+                            description: maxNodes is the largest number of nodes.
+                            format: int32
+                            maximum: 100000
+                            minimum: 1
+                            type: integer
+                          maxRestarts:
+                            default: 10
+                            description: |-
+                              maxRestarts is how often each node starts its processes anew after a failure: every
+                              time that nodes are taken away is one.
+                            format: int32
+                            maximum: 2147483647
+                            minimum: 0
+                            type: integer
+                          minNodes:
+                            description: minNodes is the number of nodes with which
+                              training goes on.
+                            format: int32
+                            maximum: 2147483647
+                            minimum: 1
+                            type: integer
+                        required:
+                        - maxNodes
+                        - minNodes
+                        type: object
+                        x-kubernetes-validations:
+                        - message: 'minNodes must not be more than maxNodes: set it
+                            lower, or maxNodes higher'
+                          rule: self.minNodes <= self.maxNodes
                       envInjection:
                         description: |-
                           envInjection puts the PET_* variables into more containers than the training
@@ -167,6 +205,12 @@ spec:
                     remove the others'
                   rule: '[has(self.torch), has(self.mpi), has(self.jax), has(self.xgboost),
                     has(self.flux)].filter(x, x).size() <= 1'
+                - fieldPath: .numNodes
+                  message: 'numNodes must be between minNodes and maxNodes of torch.elasticPolicy:
+                    set it so, or set other bounds'
+                  rule: '!has(self.numNodes) || !has(self.torch) || !has(self.torch.elasticPolicy)
+                    || (self.torch.elasticPolicy.minNodes <= self.numNodes && self.numNodes
+                    <= self.torch.elasticPolicy.maxNodes)'
               podGroupPolicy:
                 description: podGroupPolicy asks for gang scheduling.
                 properties:
@@ -178,6 +222,7 @@ spec:
                         description: scheduleTimeoutSeconds is how long the scheduler
                           tries to place all pods.
                         format: int32
+                        maximum: 2147483647
                         minimum: 0
                         type: integer
                     type: object
@@ -207,12 +252,60 @@ spec:
                             type: string
                         type: object
                     type: object
+                  workload:
+                    description: 'workload: Kubernetes'' own scheduler, through its
+                      Workload API.'
+                    properties:
+                      disruptionMode:
+                        default: All
+                        description: disruptionMode says whether preemption takes
+                          all pods of the gang or single ones.
+                        enum:
+                        - Single
+                        - All
+                        type: string
+                      priorityClassName:
+                        description: |-
+                          priorityClassName is the priority class of the gang and of its pods. Unset, it is that
+                          of the pods of the trainer job.
+                        maxLength: 253
+                        pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?)?$
+                        type: string
+                      topology:
+                        description: |-
+                          topology is the key of a node label, such as topology.kubernetes.io/zone: all pods
+                          of the gang are placed on nodes with one value of it. It needs the feature gate
+                          TopologyAwareWorkloadScheduling.
+                        maxLength: 317
+                        minLength: 1
+                        pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
+                        type: string
+                    type: object
                 type: object
                 x-kubernetes-validations:
-                - message: 'only one of coscheduling and volcano may be set: remove
-                    the other'
-                  rule: '[has(self.coscheduling), has(self.volcano)].filter(x, x).size()
-                    <= 1'
+                - message: 'only one of coscheduling, volcano and workload may be
+                    set: remove the others'
+                  rule: '[has(self.coscheduling), has(self.volcano), has(self.workload)].filter(x,
+                    x).size() <= 1'
+              runPolicy:
+                description: |-
+                  runPolicy gives time limits to the jobs that set none themselves. They are copied into
+                  a job's status.lifecycle when it takes its snapshot: a later edit changes no job.
+                properties:
+                  activeDeadlineSeconds:
+                    description: activeDeadlineSeconds is spec.activeDeadlineSeconds
+                      of TrainJobs that do not set it.
+                    format: int64
+                    minimum: 1
+                    type: integer
+                  ttlSecondsAfterFinished:
+                    description: ttlSecondsAfterFinished is spec.ttlSecondsAfterFinished
+                      of TrainJobs that do not set it.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                type: object
               template:
                 description: |-
                   template is the JobSet the job starts from. The replicatedJob labelled
@@ -257,6 +350,8 @@ spec:
                         properties:
                           maxRestarts:
                             format: int32
+                            maximum: 2147483647
+                            minimum: -2147483648
                             type: integer
                           restartStrategy:
                             default: Recreate
@@ -338,6 +433,8 @@ spec:
                             replicas:
                               default: 1
                               format: int32
+                              maximum: 2147483647
+                              minimum: -2147483648
                               type: integer
                             template:
                               properties:
@@ -367,14 +464,20 @@ spec:
                                       type: integer
                                     backoffLimit:
                                       format: int32
+                                      maximum: 2147483647
+                                      minimum: -2147483648
                                       type: integer
                                     backoffLimitPerIndex:
                                       format: int32
+                                      maximum: 2147483647
+                                      minimum: -2147483648
                                       type: integer
                                     completionMode:
                                       type: string
                                     completions:
                                       format: int32
+                                      maximum: 2147483647
+                                      minimum: -2147483648
                                       type: integer
                                     managedBy:
                                       type: string
@@ -382,9 +485,13 @@ spec:
                                       type: boolean
                                     maxFailedIndexes:
                                       format: int32
+                                      maximum: 2147483647
+                                      minimum: -2147483648
                                       type: integer
                                     parallelism:
                                       format: int32
+                                      maximum: 2147483647
+                                      minimum: -2147483648
                                       type: integer
                                     podFailurePolicy:
                                       properties:
@@ -402,6 +509,8 @@ spec:
                                                   values:
                                                     items:
                                                       format: int32
+                                                      maximum: 2147483647
+                                                      minimum: -2147483648
                                                       type: integer
                                                     type: array
                                                     x-kubernetes-list-type: set
@@ -481,6 +590,7 @@ spec:
                                               properties:
                                                 minCount:
                                                   format: int32
+                                                  maximum: 2147483647
                                                   minimum: 1
                                                   type: integer
                                               type: object
@@ -519,6 +629,8 @@ spec:
                                             properties:
                                               succeededCount:
                                                 format: int32
+                                                maximum: 2147483647
+                                                minimum: -2147483648
                                                 type: integer
                                               succeededIndexes:
                                                 type: string
@@ -605,6 +717,8 @@ spec:
                                                             x-kubernetes-map-type: atomic
                                                           weight:
                                                             format: int32
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             type: integer
                                                         required:
                                                         - preference
@@ -743,6 +857,8 @@ spec:
                                                             type: object
                                                           weight:
                                                             format: int32
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             type: integer
                                                         required:
                                                         - podAffinityTerm
@@ -909,6 +1025,8 @@ spec:
                                                             type: object
                                                           weight:
                                                             format: int32
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             type: integer
                                                         required:
                                                         - podAffinityTerm
@@ -1166,6 +1284,8 @@ spec:
                                                                 anyOf:
                                                                 - type: integer
                                                                 - type: string
+                                                                maximum: 2147483647
+                                                                minimum: -2147483648
                                                                 x-kubernetes-int-or-string: true
                                                               protocol:
                                                                 type: string
@@ -1190,6 +1310,8 @@ spec:
                                                                 anyOf:
                                                                 - type: integer
                                                                 - type: string
+                                                                maximum: 2147483647
+                                                                minimum: -2147483648
                                                                 x-kubernetes-int-or-string: true
                                                             required:
                                                             - port
@@ -1228,6 +1350,8 @@ spec:
                                                                 anyOf:
                                                                 - type: integer
                                                                 - type: string
+                                                                maximum: 2147483647
+                                                                minimum: -2147483648
                                                                 x-kubernetes-int-or-string: true
                                                               protocol:
                                                                 type: string
@@ -1252,6 +1376,8 @@ spec:
                                                                 anyOf:
                                                                 - type: integer
                                                                 - type: string
+                                                                maximum: 2147483647
+                                                                minimum: -2147483648
                                                                 x-kubernetes-int-or-string: true
                                                             required:
                                                             - port
@@ -1272,6 +1398,8 @@ spec:
                                                         type: object
                                                       failureThreshold:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       grpc:
                                                         properties:
@@ -1279,6 +1407,8 @@ spec:
                                                             type: string
                                                           port:
                                                             format: int32
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             type: integer
                                                           service:
                                                             default: ""
@@ -1309,6 +1439,8 @@ spec:
                                                             anyOf:
                                                             - type: integer
                                                             - type: string
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             x-kubernetes-int-or-string: true
                                                           protocol:
                                                             type: string
@@ -1319,12 +1451,18 @@ spec:
                                                         type: object
                                                       initialDelaySeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       periodSeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       successThreshold:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       tcpSocket:
                                                         properties:
@@ -1334,6 +1472,8 @@ spec:
                                                             anyOf:
                                                             - type: integer
                                                             - type: string
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             x-kubernetes-int-or-string: true
                                                         required:
                                                         - port
@@ -1343,6 +1483,8 @@ spec:
                                                         type: integer
                                                       timeoutSeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                     type: object
                                                   name:
@@ -1352,11 +1494,15 @@ spec:
                                                       properties:
                                                         containerPort:
                                                           format: int32
+                                                          maximum: 2147483647
+                                                          minimum: -2147483648
                                                           type: integer
                                                         hostIP:
                                                           type: string
                                                         hostPort:
                                                           format: int32
+                                                          maximum: 2147483647
+                                                          minimum: -2147483648
                                                           type: integer
                                                         name:
                                                           type: string
@@ -1383,6 +1529,8 @@ spec:
                                                         type: object
                                                       failureThreshold:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       grpc:
                                                         properties:
@@ -1390,6 +1538,8 @@ spec:
                                                             type: string
                                                           port:
                                                             format: int32
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             type: integer
                                                           service:
                                                             default: ""
@@ -1420,6 +1570,8 @@ spec:
                                                             anyOf:
                                                             - type: integer
                                                             - type: string
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             x-kubernetes-int-or-string: true
                                                           protocol:
                                                             type: string
@@ -1430,12 +1582,18 @@ spec:
                                                         type: object
                                                       initialDelaySeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       periodSeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       successThreshold:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       tcpSocket:
                                                         properties:
@@ -1445,6 +1603,8 @@ spec:
                                                             anyOf:
                                                             - type: integer
                                                             - type: string
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             x-kubernetes-int-or-string: true
                                                         required:
                                                         - port
@@ -1454,6 +1614,8 @@ spec:
                                                         type: integer
                                                       timeoutSeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                     type: object
                                                   resizePolicy:
@@ -1526,6 +1688,8 @@ spec:
                                                             values:
                                                               items:
                                                                 format: int32
+                                                                maximum: 2147483647
+                                                                minimum: -2147483648
                                                                 type: integer
                                                               type: array
                                                               x-kubernetes-list-type: set
@@ -1621,6 +1785,8 @@ spec:
                                                         type: object
                                                       failureThreshold:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       grpc:
                                                         properties:
@@ -1628,6 +1794,8 @@ spec:
                                                             type: string
                                                           port:
                                                             format: int32
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             type: integer
                                                           service:
                                                             default: ""
@@ -1658,6 +1826,8 @@ spec:
                                                             anyOf:
                                                             - type: integer
                                                             - type: string
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             x-kubernetes-int-or-string: true
                                                           protocol:
                                                             type: string
@@ -1668,12 +1838,18 @@ spec:
                                                         type: object
                                                       initialDelaySeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       periodSeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       successThreshold:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       tcpSocket:
                                                         properties:
@@ -1683,6 +1859,8 @@ spec:
                                                             anyOf:
                                                             - type: integer
                                                             - type: string
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             x-kubernetes-int-or-string: true
                                                         required:
                                                         - port
@@ -1692,6 +1870,8 @@ spec:
                                                         type: integer
                                                       timeoutSeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                     type: object
                                                   stdin:
@@ -1954,6 +2134,8 @@ spec:
                                                                 anyOf:
                                                                 - type: integer
                                                                 - type: string
+                                                                maximum: 2147483647
+                                                                minimum: -2147483648
                                                                 x-kubernetes-int-or-string: true
                                                               protocol:
                                                                 type: string
@@ -1978,6 +2160,8 @@ spec:
                                                                 anyOf:
                                                                 - type: integer
                                                                 - type: string
+                                                                maximum: 2147483647
+                                                                minimum: -2147483648
                                                                 x-kubernetes-int-or-string: true
                                                             required:
                                                             - port
@@ -2016,6 +2200,8 @@ spec:
                                                                 anyOf:
                                                                 - type: integer
                                                                 - type: string
+                                                                maximum: 2147483647
+                                                                minimum: -2147483648
                                                                 x-kubernetes-int-or-string: true
                                                               protocol:
                                                                 type: string
@@ -2040,6 +2226,8 @@ spec:
                                                                 anyOf:
                                                                 - type: integer
                                                                 - type: string
+                                                                maximum: 2147483647
+                                                                minimum: -2147483648
                                                                 x-kubernetes-int-or-string: true
                                                             required:
                                                             - port
@@ -2060,6 +2248,8 @@ spec:
                                                         type: object
                                                       failureThreshold:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       grpc:
                                                         properties:
@@ -2067,6 +2257,8 @@ spec:
                                                             type: string
                                                           port:
                                                             format: int32
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             type: integer
                                                           service:
                                                             default: ""
@@ -2097,6 +2289,8 @@ spec:
                                                             anyOf:
                                                             - type: integer
                                                             - type: string
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             x-kubernetes-int-or-string: true
                                                           protocol:
                                                             type: string
@@ -2107,12 +2301,18 @@ spec:
                                                         type: object
                                                       initialDelaySeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       periodSeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       successThreshold:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       tcpSocket:
                                                         properties:
@@ -2122,6 +2322,8 @@ spec:
                                                             anyOf:
                                                             - type: integer
                                                             - type: string
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             x-kubernetes-int-or-string: true
                                                         required:
                                                         - port
@@ -2131,6 +2333,8 @@ spec:
                                                         type: integer
                                                       timeoutSeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                     type: object
                                                   name:
@@ -2140,11 +2344,15 @@ spec:
                                                       properties:
                                                         containerPort:
                                                           format: int32
+                                                          maximum: 2147483647
+                                                          minimum: -2147483648
                                                           type: integer
                                                         hostIP:
                                                           type: string
                                                         hostPort:
                                                           format: int32
+                                                          maximum: 2147483647
+                                                          minimum: -2147483648
                                                           type: integer
                                                         name:
                                                           type: string
@@ -2171,6 +2379,8 @@ spec:
                                                         type: object
                                                       failureThreshold:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       grpc:
                                                         properties:
@@ -2178,6 +2388,8 @@ spec:
                                                             type: string
                                                           port:
                                                             format: int32
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             type: integer
                                                           service:
                                                             default: ""
@@ -2208,6 +2420,8 @@ spec:
                                                             anyOf:
                                                             - type: integer
                                                             - type: string
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             x-kubernetes-int-or-string: true
                                                           protocol:
                                                             type: string
@@ -2218,12 +2432,18 @@ spec:
                                                         type: object
                                                       initialDelaySeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       periodSeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       successThreshold:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       tcpSocket:
                                                         properties:
@@ -2233,6 +2453,8 @@ spec:
                                                             anyOf:
                                                             - type: integer
                                                             - type: string
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             x-kubernetes-int-or-string: true
                                                         required:
                                                         - port
@@ -2242,6 +2464,8 @@ spec:
                                                         type: integer
                                                       timeoutSeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                     type: object
                                                   resizePolicy:
@@ -2314,6 +2538,8 @@ spec:
                                                             values:
                                                               items:
                                                                 format: int32
+                                                                maximum: 2147483647
+                                                                minimum: -2147483648
                                                                 type: integer
                                                               type: array
                                                               x-kubernetes-list-type: set
@@ -2409,6 +2635,8 @@ spec:
                                                         type: object
                                                       failureThreshold:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       grpc:
                                                         properties:
@@ -2416,6 +2644,8 @@ spec:
                                                             type: string
                                                           port:
                                                             format: int32
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             type: integer
                                                           service:
                                                             default: ""
@@ -2446,6 +2676,8 @@ spec:
                                                             anyOf:
                                                             - type: integer
                                                             - type: string
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             x-kubernetes-int-or-string: true
                                                           protocol:
                                                             type: string
@@ -2456,12 +2688,18 @@ spec:
                                                         type: object
                                                       initialDelaySeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       periodSeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       successThreshold:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       tcpSocket:
                                                         properties:
@@ -2471,6 +2709,8 @@ spec:
                                                             anyOf:
                                                             - type: integer
                                                             - type: string
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             x-kubernetes-int-or-string: true
                                                         required:
                                                         - port
@@ -2480,6 +2720,8 @@ spec:
                                                         type: integer
                                                       timeoutSeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                     type: object
                                                   stdin:
@@ -2779,6 +3021,8 @@ spec:
                                                                 anyOf:
                                                                 - type: integer
                                                                 - type: string
+                                                                maximum: 2147483647
+                                                                minimum: -2147483648
                                                                 x-kubernetes-int-or-string: true
                                                               protocol:
                                                                 type: string
@@ -2803,6 +3047,8 @@ spec:
                                                                 anyOf:
                                                                 - type: integer
                                                                 - type: string
+                                                                maximum: 2147483647
+                                                                minimum: -2147483648
                                                                 x-kubernetes-int-or-string: true
                                                             required:
                                                             - port
@@ -2841,6 +3087,8 @@ spec:
                                                                 anyOf:
                                                                 - type: integer
                                                                 - type: string
+                                                                maximum: 2147483647
+                                                                minimum: -2147483648
                                                                 x-kubernetes-int-or-string: true
                                                               protocol:
                                                                 type: string
@@ -2865,6 +3113,8 @@ spec:
                                                                 anyOf:
                                                                 - type: integer
                                                                 - type: string
+                                                                maximum: 2147483647
+                                                                minimum: -2147483648
                                                                 x-kubernetes-int-or-string: true
                                                             required:
                                                             - port
@@ -2885,6 +3135,8 @@ spec:
                                                         type: object
                                                       failureThreshold:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       grpc:
                                                         properties:
@@ -2892,6 +3144,8 @@ spec:
                                                             type: string
                                                           port:
                                                             format: int32
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             type: integer
                                                           service:
                                                             default: ""
@@ -2922,6 +3176,8 @@ spec:
                                                             anyOf:
                                                             - type: integer
                                                             - type: string
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             x-kubernetes-int-or-string: true
                                                           protocol:
                                                             type: string
@@ -2932,12 +3188,18 @@ spec:
                                                         type: object
                                                       initialDelaySeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       periodSeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       successThreshold:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       tcpSocket:
                                                         properties:
@@ -2947,6 +3209,8 @@ spec:
                                                             anyOf:
                                                             - type: integer
                                                             - type: string
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             x-kubernetes-int-or-string: true
                                                         required:
                                                         - port
@@ -2956,6 +3220,8 @@ spec:
                                                         type: integer
                                                       timeoutSeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                     type: object
                                                   name:
@@ -2965,11 +3231,15 @@ spec:
                                                       properties:
                                                         containerPort:
                                                           format: int32
+                                                          maximum: 2147483647
+                                                          minimum: -2147483648
                                                           type: integer
                                                         hostIP:
                                                           type: string
                                                         hostPort:
                                                           format: int32
+                                                          maximum: 2147483647
+                                                          minimum: -2147483648
                                                           type: integer
                                                         name:
                                                           type: string
@@ -2996,6 +3266,8 @@ spec:
                                                         type: object
                                                       failureThreshold:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       grpc:
                                                         properties:
@@ -3003,6 +3275,8 @@ spec:
                                                             type: string
                                                           port:
                                                             format: int32
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             type: integer
                                                           service:
                                                             default: ""
@@ -3033,6 +3307,8 @@ spec:
                                                             anyOf:
                                                             - type: integer
                                                             - type: string
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             x-kubernetes-int-or-string: true
                                                           protocol:
                                                             type: string
@@ -3043,12 +3319,18 @@ spec:
                                                         type: object
                                                       initialDelaySeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       periodSeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       successThreshold:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       tcpSocket:
                                                         properties:
@@ -3058,6 +3340,8 @@ spec:
                                                             anyOf:
                                                             - type: integer
                                                             - type: string
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             x-kubernetes-int-or-string: true
                                                         required:
                                                         - port
@@ -3067,6 +3351,8 @@ spec:
                                                         type: integer
                                                       timeoutSeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                     type: object
                                                   resizePolicy:
@@ -3139,6 +3425,8 @@ spec:
                                                             values:
                                                               items:
                                                                 format: int32
+                                                                maximum: 2147483647
+                                                                minimum: -2147483648
                                                                 type: integer
                                                               type: array
                                                               x-kubernetes-list-type: set
@@ -3234,6 +3522,8 @@ spec:
                                                         type: object
                                                       failureThreshold:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       grpc:
                                                         properties:
@@ -3241,6 +3531,8 @@ spec:
                                                             type: string
                                                           port:
                                                             format: int32
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             type: integer
                                                           service:
                                                             default: ""
@@ -3271,6 +3563,8 @@ spec:
                                                             anyOf:
                                                             - type: integer
                                                             - type: string
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             x-kubernetes-int-or-string: true
                                                           protocol:
                                                             type: string
@@ -3281,12 +3575,18 @@ spec:
                                                         type: object
                                                       initialDelaySeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       periodSeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       successThreshold:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       tcpSocket:
                                                         properties:
@@ -3296,6 +3596,8 @@ spec:
                                                             anyOf:
                                                             - type: integer
                                                             - type: string
+                                                            maximum: 2147483647
+                                                            minimum: -2147483648
                                                             x-kubernetes-int-or-string: true
                                                         required:
                                                         - port
@@ -3305,6 +3607,8 @@ spec:
                                                         type: integer
                                                       timeoutSeconds:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                     type: object
                                                   stdin:
@@ -3402,6 +3706,8 @@ spec:
                                               type: string
                                             priority:
                                               format: int32
+                                              maximum: 2147483647
+                                              minimum: -2147483648
                                               type: integer
                                             priorityClassName:
                                               type: string
@@ -3642,9 +3948,13 @@ spec:
                                                     x-kubernetes-list-type: atomic
                                                   maxSkew:
                                                     format: int32
+                                                    maximum: 2147483647
+                                                    minimum: -2147483648
                                                     type: integer
                                                   minDomains:
                                                     format: int32
+                                                    maximum: 2147483647
+                                                    minimum: -2147483648
                                                     type: integer
                                                   nodeAffinityPolicy:
                                                     type: string
@@ -3673,6 +3983,8 @@ spec:
                                                         type: string
                                                       partition:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       readOnly:
                                                         type: boolean
@@ -3760,6 +4072,8 @@ spec:
                                                     properties:
                                                       defaultMode:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       defaultUser:
                                                         format: int64
@@ -3771,6 +4085,8 @@ spec:
                                                               type: string
                                                             mode:
                                                               format: int32
+                                                              maximum: 2147483647
+                                                              minimum: -2147483648
                                                               type: integer
                                                             path:
                                                               type: string
@@ -3816,6 +4132,8 @@ spec:
                                                     properties:
                                                       defaultMode:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       defaultUser:
                                                         format: int64
@@ -3835,6 +4153,8 @@ spec:
                                                               x-kubernetes-map-type: atomic
                                                             mode:
                                                               format: int32
+                                                              maximum: 2147483647
+                                                              minimum: -2147483648
                                                               type: integer
                                                             path:
                                                               type: string
@@ -3874,6 +4194,8 @@ spec:
                                                         type: string
                                                       mode:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       sizeLimit:
                                                         maxItems: 0
@@ -4018,6 +4340,8 @@ spec:
                                                         type: string
                                                       lun:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       readOnly:
                                                         type: boolean
@@ -4067,6 +4391,8 @@ spec:
                                                         type: string
                                                       partition:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       pdName:
                                                         type: string
@@ -4131,6 +4457,8 @@ spec:
                                                         type: string
                                                       lun:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       portals:
                                                         items:
@@ -4200,6 +4528,8 @@ spec:
                                                     properties:
                                                       defaultMode:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       defaultUser:
                                                         format: int64
@@ -4258,6 +4588,8 @@ spec:
                                                                         type: string
                                                                       mode:
                                                                         format: int32
+                                                                        maximum: 2147483647
+                                                                        minimum: -2147483648
                                                                         type: integer
                                                                       path:
                                                                         type: string
@@ -4294,6 +4626,8 @@ spec:
                                                                         x-kubernetes-map-type: atomic
                                                                       mode:
                                                                         format: int32
+                                                                        maximum: 2147483647
+                                                                        minimum: -2147483648
                                                                         type: integer
                                                                       path:
                                                                         type: string
@@ -4339,6 +4673,8 @@ spec:
                                                                   type: string
                                                                 maxExpirationSeconds:
                                                                   format: int32
+                                                                  maximum: 2147483647
+                                                                  minimum: -2147483648
                                                                   type: integer
                                                                 signerName:
                                                                   type: string
@@ -4362,6 +4698,8 @@ spec:
                                                                         type: string
                                                                       mode:
                                                                         format: int32
+                                                                        maximum: 2147483647
+                                                                        minimum: -2147483648
                                                                         type: integer
                                                                       path:
                                                                         type: string
@@ -4489,6 +4827,8 @@ spec:
                                                     properties:
                                                       defaultMode:
                                                         format: int32
+                                                        maximum: 2147483647
+                                                        minimum: -2147483648
                                                         type: integer
                                                       defaultUser:
                                                         format: int64
@@ -4500,6 +4840,8 @@ spec:
                                                               type: string
                                                             mode:
                                                               format: int32
+                                                              maximum: 2147483647
+                                                              minimum: -2147483648
                                                               type: integer
                                                             path:
                                                               type: string
@@ -4561,6 +4903,8 @@ spec:
                                       type: object
                                     ttlSecondsAfterFinished:
                                       format: int32
+                                      maximum: 2147483647
+                                      minimum: -2147483648
                                       type: integer
                                   required:
                                   - template
@@ -4603,6 +4947,7 @@ spec:
                         type: boolean
                       ttlSecondsAfterFinished:
                         format: int32
+                        maximum: 2147483647
                         minimum: 0
                         type: integer
                       volumeClaimPolicies:

@@ -22,6 +22,13 @@ spec:
     - jsonPath: .status.state
       name: State
       type: string
+    - jsonPath: .status.trainerStatus.progressPercentage
+      name: Progress
+      type: integer
+    - jsonPath: .status.reason
+      name: Reason
+      priority: 1
+      type: string
     - jsonPath: .spec.runtimeRef.name
       name: Runtime
       type: string
@@ -78,7 +85,8 @@ spec:
                 description: |-
                   activeDeadlineSeconds fails the TrainJob with reason DeadlineExceeded when it is
                   unfinished this many seconds after its creation, time in suspension included; or,
-                  if the controller was told so, after its last resume. Fixed at creation.
+                  if the controller was told so, after its last resume. Unset takes the runtime's
+                  runPolicy, and without one there is no deadline. Fixed at creation.
                 format: int64
                 minimum: 1
                 type: integer
@@ -816,6 +824,8 @@ spec:
                                                                       x-kubernetes-map-type: atomic
                                                                     weight:
                                                                       format: int32
+                                                                      maximum: 2147483647
+                                                                      minimum: -2147483648
                                                                       type: integer
                                                                   required:
                                                                   - preference
@@ -954,6 +964,8 @@ spec:
                                                                       type: object
                                                                     weight:
                                                                       format: int32
+                                                                      maximum: 2147483647
+                                                                      minimum: -2147483648
                                                                       type: integer
                                                                   required:
                                                                   - podAffinityTerm
@@ -1120,6 +1132,8 @@ spec:
                                                                       type: object
                                                                     weight:
                                                                       format: int32
+                                                                      maximum: 2147483647
+                                                                      minimum: -2147483648
                                                                       type: integer
                                                                   required:
                                                                   - podAffinityTerm
@@ -1879,9 +1893,9 @@ spec:
                                                         - name
                                                         x-kubernetes-list-type: map
                                                       securityContext:
-                                                        description: securityContext
-                                                          is merged into the pod's
-                                                          security context.
+                                                        description: |-
+                                                          securityContext is merged into the pod's security context. Of one in which something
+                                                          is written as empty, which clients in Go leave out, only numbers are compared here.
                                                         properties:
                                                           appArmorProfile:
                                                             properties:
@@ -1966,7 +1980,45 @@ spec:
                                                             remove the entry while
                                                             the job is suspended and
                                                             add it anew'
-                                                          rule: self == oldSelf
+                                                          rule: 'self == oldSelf ||
+                                                            (((has(oldSelf.supplementalGroups)
+                                                            && size(oldSelf.supplementalGroups)
+                                                            == 0) || (has(oldSelf.sysctls)
+                                                            && size(oldSelf.sysctls)
+                                                            == 0) || (has(oldSelf.seLinuxOptions)
+                                                            && ((has(oldSelf.seLinuxOptions.user)
+                                                            && oldSelf.seLinuxOptions.user
+                                                            == '''') || (has(oldSelf.seLinuxOptions.role)
+                                                            && oldSelf.seLinuxOptions.role
+                                                            == '''') || (has(oldSelf.seLinuxOptions.type)
+                                                            && oldSelf.seLinuxOptions.type
+                                                            == '''') || (has(oldSelf.seLinuxOptions.level)
+                                                            && oldSelf.seLinuxOptions.level
+                                                            == '''')))) && size(has(self.supplementalGroups)
+                                                            ? self.supplementalGroups
+                                                            : []) == size(has(oldSelf.supplementalGroups)
+                                                            ? oldSelf.supplementalGroups
+                                                            : []) && size(has(self.sysctls)
+                                                            ? self.sysctls : []) ==
+                                                            size(has(oldSelf.sysctls)
+                                                            ? oldSelf.sysctls : [])
+                                                            && (has(self.runAsUser)
+                                                            ? self.runAsUser : -1)
+                                                            == (has(oldSelf.runAsUser)
+                                                            ? oldSelf.runAsUser :
+                                                            -1) && (has(self.runAsGroup)
+                                                            ? self.runAsGroup : -1)
+                                                            == (has(oldSelf.runAsGroup)
+                                                            ? oldSelf.runAsGroup :
+                                                            -1) && (has(self.fsGroup)
+                                                            ? self.fsGroup : -1) ==
+                                                            (has(oldSelf.fsGroup)
+                                                            ? oldSelf.fsGroup : -1)
+                                                            && (has(self.runAsNonRoot)
+                                                            ? self.runAsNonRoot :
+                                                            false) == (has(oldSelf.runAsNonRoot)
+                                                            ? oldSelf.runAsNonRoot
+                                                            : false))'
                                                       serviceAccountName:
                                                         description: serviceAccountName
                                                           replaces the service account.
@@ -2067,6 +2119,8 @@ spec:
                                                                   type: string
                                                                 partition:
                                                                   format: int32
+                                                                  maximum: 2147483647
+                                                                  minimum: -2147483648
                                                                   type: integer
                                                                 readOnly:
                                                                   type: boolean
@@ -2154,6 +2208,8 @@ spec:
                                                               properties:
                                                                 defaultMode:
                                                                   format: int32
+                                                                  maximum: 2147483647
+                                                                  minimum: -2147483648
                                                                   type: integer
                                                                 defaultUser:
                                                                   format: int64
@@ -2165,6 +2221,8 @@ spec:
                                                                         type: string
                                                                       mode:
                                                                         format: int32
+                                                                        maximum: 2147483647
+                                                                        minimum: -2147483648
                                                                         type: integer
                                                                       path:
                                                                         type: string
@@ -2210,6 +2268,8 @@ spec:
                                                               properties:
                                                                 defaultMode:
                                                                   format: int32
+                                                                  maximum: 2147483647
+                                                                  minimum: -2147483648
                                                                   type: integer
                                                                 defaultUser:
                                                                   format: int64
@@ -2229,6 +2289,8 @@ spec:
                                                                         x-kubernetes-map-type: atomic
                                                                       mode:
                                                                         format: int32
+                                                                        maximum: 2147483647
+                                                                        minimum: -2147483648
                                                                         type: integer
                                                                       path:
                                                                         type: string
@@ -2268,6 +2330,8 @@ spec:
                                                                   type: string
                                                                 mode:
                                                                   format: int32
+                                                                  maximum: 2147483647
+                                                                  minimum: -2147483648
                                                                   type: integer
                                                                 sizeLimit:
                                                                   maxItems: 0
@@ -2412,6 +2476,8 @@ spec:
                                                                   type: string
                                                                 lun:
                                                                   format: int32
+                                                                  maximum: 2147483647
+                                                                  minimum: -2147483648
                                                                   type: integer
                                                                 readOnly:
                                                                   type: boolean
@@ -2461,6 +2527,8 @@ spec:
                                                                   type: string
                                                                 partition:
                                                                   format: int32
+                                                                  maximum: 2147483647
+                                                                  minimum: -2147483648
                                                                   type: integer
                                                                 pdName:
                                                                   type: string
@@ -2525,6 +2593,8 @@ spec:
                                                                   type: string
                                                                 lun:
                                                                   format: int32
+                                                                  maximum: 2147483647
+                                                                  minimum: -2147483648
                                                                   type: integer
                                                                 portals:
                                                                   items:
@@ -2594,6 +2664,8 @@ spec:
                                                               properties:
                                                                 defaultMode:
                                                                   format: int32
+                                                                  maximum: 2147483647
+                                                                  minimum: -2147483648
                                                                   type: integer
                                                                 defaultUser:
                                                                   format: int64
@@ -2652,6 +2724,8 @@ spec:
                                                                                   type: string
                                                                                 mode:
                                                                                   format: int32
+                                                                                  maximum: 2147483647
+                                                                                  minimum: -2147483648
                                                                                   type: integer
                                                                                 path:
                                                                                   type: string
@@ -2688,6 +2762,8 @@ spec:
                                                                                   x-kubernetes-map-type: atomic
                                                                                 mode:
                                                                                   format: int32
+                                                                                  maximum: 2147483647
+                                                                                  minimum: -2147483648
                                                                                   type: integer
                                                                                 path:
                                                                                   type: string
@@ -2733,6 +2809,8 @@ spec:
                                                                             type: string
                                                                           maxExpirationSeconds:
                                                                             format: int32
+                                                                            maximum: 2147483647
+                                                                            minimum: -2147483648
                                                                             type: integer
                                                                           signerName:
                                                                             type: string
@@ -2756,6 +2834,8 @@ spec:
                                                                                   type: string
                                                                                 mode:
                                                                                   format: int32
+                                                                                  maximum: 2147483647
+                                                                                  minimum: -2147483648
                                                                                   type: integer
                                                                                 path:
                                                                                   type: string
@@ -2883,6 +2963,8 @@ spec:
                                                               properties:
                                                                 defaultMode:
                                                                   format: int32
+                                                                  maximum: 2147483647
+                                                                  minimum: -2147483648
                                                                   type: integer
                                                                 defaultUser:
                                                                   format: int64
@@ -2894,6 +2976,8 @@ spec:
                                                                         type: string
                                                                       mode:
                                                                         format: int32
+                                                                        maximum: 2147483647
+                                                                        minimum: -2147483648
                                                                         type: integer
                                                                       path:
                                                                         type: string
@@ -3227,9 +3311,11 @@ spec:
                     maxLength: 500
                     type: string
                   numNodes:
-                    description: numNodes is the number of training nodes, one pod
-                      each.
+                    description: |-
+                      numNodes is the number of training nodes, one pod each. It may be changed while
+                      status.elastic is there, within its bounds.
                     format: int32
+                    maximum: 2147483647
                     minimum: 0
                     type: integer
                   numProcPerNode:
@@ -3237,6 +3323,7 @@ spec:
                       numProcPerNode is the number of processes on every node. Unset, the framework
                       chooses (torch: `auto` with GPUs, else the number of CPUs).
                     format: int32
+                    maximum: 2147483647
                     minimum: 1
                     type: integer
                   resourcesPerNode:
@@ -3330,11 +3417,6 @@ spec:
                     change it'
                   rule: '(has(self.args) ? self.args : []) == (has(oldSelf.args) ?
                     oldSelf.args : [])'
-                - fieldPath: .numNodes
-                  message: 'spec.trainer.numNodes is immutable: create the job anew
-                    to change it'
-                  rule: '(has(self.numNodes) ? self.numNodes : -1) == (has(oldSelf.numNodes)
-                    ? oldSelf.numNodes : -1)'
                 - fieldPath: .numProcPerNode
                   message: 'spec.trainer.numProcPerNode is immutable: create the job
                     anew to change it'
@@ -3388,9 +3470,10 @@ spec:
               ttlSecondsAfterFinished:
                 description: |-
                   ttlSecondsAfterFinished deletes the TrainJob, and with it all it owns, this many
-                  seconds after it finished. 0 deletes at once after finishing; unset keeps it.
-                  Fixed at creation.
+                  seconds after it finished. 0 deletes at once after finishing; unset takes the
+                  runtime's runPolicy, and without one keeps it. Fixed at creation.
                 format: int32
+                maximum: 2147483647
                 minimum: 0
                 type: integer
             required:
@@ -3565,6 +3648,37 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              elastic:
+                description: |-
+                  elastic is there when the job's number of nodes may be changed: within which bounds,
+                  and why the latest change has not been carried out.
+                properties:
+                  maxNodes:
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 1
+                    type: integer
+                  message:
+                    description: |-
+                      message says why status.nodes is not what spec.trainer.numNodes asks for; none when
+                      it is, or is about to be.
+                    maxLength: 4096
+                    type: string
+                  minNodes:
+                    description: minNodes and maxNodes are the bounds.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 1
+                    type: integer
+                  selector:
+                    description: selector of the training pods, as autoscalers read
+                      it.
+                    maxLength: 1024
+                    type: string
+                required:
+                - maxNodes
+                - minNodes
+                type: object
               firstRunningTime:
                 description: firstRunningTime is when the job was first seen Running.
                 format: date-time
@@ -3581,11 +3695,13 @@ spec:
                       description: active is the number of Jobs with at least one
                         pod pending or running.
                       format: int32
+                      maximum: 2147483647
                       minimum: 0
                       type: integer
                     failed:
                       description: failed is the number of Jobs that failed.
                       format: int32
+                      maximum: 2147483647
                       minimum: 0
                       type: integer
                     name:
@@ -3597,16 +3713,19 @@ spec:
                       description: ready is the number of Jobs whose pods are all
                         ready or completed.
                       format: int32
+                      maximum: 2147483647
                       minimum: 0
                       type: integer
                     succeeded:
                       description: succeeded is the number of Jobs that completed.
                       format: int32
+                      maximum: 2147483647
                       minimum: 0
                       type: integer
                     suspended:
                       description: suspended is the number of Jobs that are suspended.
                       format: int32
+                      maximum: 2147483647
                       minimum: 0
                       type: integer
                   required:
@@ -3627,8 +3746,9 @@ spec:
                 type: string
               lifecycle:
                 description: |-
-                  lifecycle holds the limits found at the first sync. They are the ones enforced,
-                  whatever a later write of the spec has dropped.
+                  lifecycle holds the limits found at the first sync: those of the job, and where it
+                  has none those of its runtime's runPolicy. They are the ones enforced, whatever a
+                  later write of the spec has dropped.
                 properties:
                   activeDeadlineSeconds:
                     description: activeDeadlineSeconds as it was in the spec at the
@@ -3639,6 +3759,8 @@ spec:
                     description: ttlSecondsAfterFinished as it was in the spec at
                       the first sync.
                     format: int32
+                    maximum: 2147483647
+                    minimum: -2147483648
                     type: integer
                 type: object
               message:
@@ -3649,7 +3771,43 @@ spec:
                 description: nodes is the number of training nodes the job was resolved
                   to.
                 format: int32
+                maximum: 2147483647
+                minimum: -2147483648
                 type: integer
+              obstacle:
+                description: |-
+                  obstacle is what the job's pods meet with in the cluster: they, or the Jobs that make
+                  them, are refused, or one of them cannot become ready by itself, or another job holds
+                  the Service by which they would find one another. It stays after the events that told of it have expired, until it is away or
+                  the job runs.
+                properties:
+                  kind:
+                    description: |-
+                      kind of the object it is about: the JobSet, or the Job, that may not create what it
+                      has to, the Pod that is held up, or the Service of another job.
+                    enum:
+                    - JobSet
+                    - Job
+                    - Pod
+                    - Service
+                    type: string
+                  message:
+                    description: message says what is in the way, and what helps.
+                    maxLength: 4096
+                    type: string
+                  name:
+                    description: name of that object, in the job's namespace.
+                    maxLength: 253
+                    type: string
+                  time:
+                    description: time at which it was told of, in these words.
+                    format: date-time
+                    type: string
+                required:
+                - kind
+                - message
+                - name
+                type: object
               preflight:
                 description: |-
                   preflight is the worst that the checks of the job's nodes have found in their latest
@@ -3659,6 +3817,7 @@ spec:
                     description: attempt is how many times JobSet had restarted the
                       job before.
                     format: int32
+                    maximum: 2147483647
                     minimum: 0
                     type: integer
                   message:
@@ -3705,6 +3864,7 @@ spec:
                 description: restarts is how many times JobSet has restarted the job
                   after failures.
                 format: int32
+                maximum: 2147483647
                 minimum: 0
                 type: integer
               resumeTime:
@@ -3755,6 +3915,7 @@ spec:
                     description: estimatedRemainingSeconds is an estimate of the time
                       to the end.
                     format: int32
+                    maximum: 2147483647
                     minimum: 0
                     type: integer
                   lastUpdatedTime:
@@ -3820,7 +3981,27 @@ spec:
             && self.spec.activeDeadlineSeconds == oldSelf.spec.activeDeadlineSeconds)
             || (has(oldSelf.status) && has(oldSelf.status.lifecycle) && has(oldSelf.status.lifecycle.activeDeadlineSeconds)
             && self.spec.activeDeadlineSeconds == oldSelf.status.lifecycle.activeDeadlineSeconds)'
+        - fieldPath: .spec.trainer.numNodes
+          message: 'spec.trainer.numNodes is immutable, because the job''s runtime
+            has no elasticPolicy: create the job anew to change it'
+          rule: '(has(self.spec.trainer) && has(self.spec.trainer.numNodes) ? self.spec.trainer.numNodes
+            : -1) == (has(oldSelf.spec.trainer) && has(oldSelf.spec.trainer.numNodes)
+            ? oldSelf.spec.trainer.numNodes : -1) || (has(oldSelf.status) && has(oldSelf.status.elastic))'
+        - fieldPath: .spec.trainer.numNodes
+          message: 'spec.trainer.numNodes of an elastic job must be between minNodes
+            and maxNodes of status.elastic: give a number between them'
+          rule: '(has(self.spec.trainer) && has(self.spec.trainer.numNodes) ? self.spec.trainer.numNodes
+            : -1) == (has(oldSelf.spec.trainer) && has(oldSelf.spec.trainer.numNodes)
+            ? oldSelf.spec.trainer.numNodes : -1) || !(has(oldSelf.status) && has(oldSelf.status.elastic))
+            || ((has(self.spec.trainer) && has(self.spec.trainer.numNodes) ? self.spec.trainer.numNodes
+            : -1) >= oldSelf.status.elastic.minNodes && (has(self.spec.trainer) &&
+            has(self.spec.trainer.numNodes) ? self.spec.trainer.numNodes : -1) <=
+            oldSelf.status.elastic.maxNodes)'
     served: true
     storage: true
     subresources:
+      scale:
+        labelSelectorPath: .status.elastic.selector
+        specReplicasPath: .spec.trainer.numNodes
+        statusReplicasPath: .status.nodes
       status: {}

@@ -47,24 +47,36 @@ rules:
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [list, delete]
-# Gang scheduling: one PodGroup for a job, of the scheduler its runtime names. Where there
-# is no such scheduler, these rights mean nothing.
+# Gang scheduling: one PodGroup for a job, of the scheduler its runtime names. They are
+# listed once after a start, for what is left of jobs that have finished. Where there is no
+# such scheduler, these rights mean nothing.
 - apiGroups: [scheduling.x-k8s.io]
   resources: [podgroups]
-  verbs: [get, create, update, delete]
+  verbs: [get, list, create, update, delete]
 - apiGroups: [scheduling.volcano.sh]
   resources: [podgroups]
-  verbs: [get, create, update, delete]
+  verbs: [get, list, create, update, delete]
+- apiGroups: [scheduling.k8s.io]
+  resources: [workloads, podgroups]
+  verbs: [get, list, create, update, delete]
 # What preflight says on the nodes of a job. The watch begins with the first job that has
 # it, and asks only for pods with the label trainer.kubeflow.org/preflight, which RBAC
-# cannot say.
+# cannot say. What holds up the pods of a job that waits for them is read from some of them,
+# now and then (list).
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch]
-# Tell what happens. A repeated event is patched into the one that is there.
+# Tell what happens. A repeated event is patched into the one that is there. What JobSet
+# and Kubernetes may not create, or mount, for a job they tell in events alone: those of a namespace
+# in which a job waits for its pods are looked through (list), and not watched. What has
+# preempted a gang, the scheduler tells there too.
 - apiGroups: [""]
   resources: [events]
-  verbs: [create, patch]
+  verbs: [create, list, patch]
+# See which job holds the Service that a runtime names for all its jobs.
+- apiGroups: [""]
+  resources: [services]
+  verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

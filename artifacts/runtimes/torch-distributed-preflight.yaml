@@ -77,14 +77,15 @@ spec:
                       - matchExpressions:
                         - {key: preflight.trainer.kubeflow.org/quarantined, operator: DoesNotExist}
                 initContainers:
-                # Brings the program: the checks need the image of the training.
+                # Brings the program: the checks need the image of the training. In this image
+                # /preflight is the program itself, so the volume is elsewhere.
                 - name: preflight-install
                   image: preflight:v0.1.0
-                  args: [install, --dest=/preflight]
+                  args: [install, --dest=/install]
                   resources:
                     requests: {cpu: 100m, memory: 64Mi}
                   volumeMounts:
-                  - {name: preflight, mountPath: /preflight}
+                  - {name: preflight, mountPath: /install}
                 - name: preflight
                   image: docker.io/pytorch/pytorch:2.9.1-cuda12.8-cudnn9-runtime
                   command: [/preflight/preflight, run]

@@ -113,7 +113,8 @@ func TestEveryProgramHasADescription(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, program := range programs {
-		if descriptions[program.Name()] == "" {
+		// A plugin of kubectl runs where kubectl does, and has no image.
+		if !strings.HasPrefix(program.Name(), "kubectl-") && descriptions[program.Name()] == "" {
 			t.Errorf("the image of %s has no description", program.Name())
 		}
 	}

@@ -29,8 +29,9 @@ const (
 
 // descriptions of the programs; what else is built is for tests.
 var descriptions = map[string]string{
-	controller:  "Runs TrainJobs of the API group trainer.kubeflow.org",
-	"preflight": "Checks a node before a training job starts on it",
+	controller:         "Runs TrainJobs of the API group trainer.kubeflow.org",
+	"preflight":        "Checks a node before a training job starts on it",
+	"trainjob-history": "Keeps the lives of TrainJobs, and shows them when the jobs are gone",
 }
 
 // pack writes the archive of an image with one binary for each platform, and returns the

@@ -32,6 +32,8 @@ const (
 	TooLarge Meaning = "TooLarge"
 	// Invalid: somebody who has looked at what was sent does not take it as it is.
 	Invalid Meaning = "Invalid"
+	// Forbidden: a right is missing to ask, or a quota or policy is against it.
+	Forbidden Meaning = "Forbidden"
 	// Refused: what was sent is not taken now, whatever is in it.
 	Refused Meaning = "Refused"
 	// Passing: nothing was decided, the API server is busy with itself.
@@ -43,7 +45,7 @@ const (
 // Refusal says whether the API server has decided against what was sent, and will again
 // until somebody does something: the user is to be told.
 func (m Meaning) Refusal() bool {
-	return m == MissingKind || m == TooLarge || m == Invalid || m == Refused
+	return m == MissingKind || m == TooLarge || m == Invalid || m == Forbidden || m == Refused
 }
 
 // Content says whether it is for what is in it that the object was not taken.
@@ -72,7 +74,7 @@ var rules = []rule{
 	{"etcd has no leader, is slow or busy", text("etcdserver: leader changed", "etcdserver: no leader", "etcdserver: request timed out", "etcdserver: too many requests", "code = Unavailable"), Passing},
 	{"the object breaks a rule of its schema, of validation or of an admission policy", is(422, metav1.StatusReasonInvalid), Invalid},
 	{"the request cannot be understood", is(400, metav1.StatusReasonBadRequest), Invalid},
-	{"a quota, a right or a policy does not allow it", is(403, metav1.StatusReasonForbidden), Refused},
+	{"a quota, a right or a policy does not allow it", is(403, metav1.StatusReasonForbidden), Forbidden},
 	{"the credentials are not known", is(401, metav1.StatusReasonUnauthorized), Refused},
 	{"the kind does not take such requests now: its CRD is being deleted", is(405, metav1.StatusReasonMethodNotAllowed), Refused},
 	{"too many requests", is(429, metav1.StatusReasonTooManyRequests), Passing},
@@ -150,4 +152,12 @@ func namespaceMissing(answer metav1.Status) bool {
 func pathMissing(answer metav1.Status) bool {
 	return answer.Reason == metav1.StatusReasonNotFound &&
 		(cause(metav1.CauseTypeUnexpectedServerResponse)(answer) || answer.Details == nil || answer.Details.Name == "")
+}
+
+// IgnoreNotFound is the error, or nil if it says that the object is not there.
+func IgnoreNotFound(err error) error {
+	if apierrors.IsNotFound(err) {
+		return nil
+	}
+	return err
 }

@@ -77,7 +77,7 @@ func examples() []example {
 		{bare(http.StatusInternalServerError, "etcdserver: request timed out"), Passing},
 		{apierrors.NewInvalid(schema.GroupKind{Group: jobSets.Group, Kind: "JobSet"}, "a", nil), Invalid},
 		{apierrors.NewBadRequest("strict decoding error: unknown field"), Invalid},
-		{apierrors.NewForbidden(jobSets, "a", no), Refused},
+		{apierrors.NewForbidden(jobSets, "a", no), Forbidden},
 		{apierrors.NewUnauthorized("Unauthorized"), Refused},
 		{apierrors.NewMethodNotSupported(jobSets, "create"), Refused},
 		{apierrors.NewTooManyRequests("too many requests, please try again later", 1), Passing},
@@ -138,9 +138,10 @@ var does = map[Meaning]string{
 	MissingKind: "tells the job's user, as `CreationFailed`, and tries again within a minute",
 	TooLarge:    "tells the job's user, as `CreationFailed`, and tries again within a minute",
 	Invalid:     "tells the job's user, as `CreationFailed`, and tries again within a minute",
+	Forbidden:   "tells the job's user, as `CreationFailed`, and tries again within a minute. What it may not read it does without, where it can",
 	Refused:     "tells the job's user, as `CreationFailed`, and tries again within a minute",
-	Passing:     "tries again with growing delay, not before the time that the answer names; each error is logged",
-	NoAnswer:    "tries again with growing delay; each error is logged",
+	Passing:     "tries again with growing delay, not before the time that the answer names; each error is logged. After half a minute of it tells the job's user, as `CreationFailed`, since when",
+	NoAnswer:    "tries again with growing delay; each error is logged. After half a minute of it tells the job's user, as `CreationFailed`, since when",
 }
 
 // TestThePageHasEveryRule holds the table in the docs against the rules.
@@ -162,7 +163,7 @@ func TestThePageHasEveryRule(t *testing.T) {
 		fmt.Fprintf(&want, "| %s | %d %s | `%s` | %s |\n", r.answer, example.Code, example.Reason, example.Message, r.meaning)
 	}
 	fmt.Fprintf(&want, "| no answer: connection refused, cut or timed out | – | – | %s |\n\n| means | the controller |\n|---|---|\n", NoAnswer)
-	for _, m := range []Meaning{Gone, Exists, Conflict, Terminating, MissingKind, TooLarge, Invalid, Refused, Passing, NoAnswer} {
+	for _, m := range []Meaning{Gone, Exists, Conflict, Terminating, MissingKind, TooLarge, Invalid, Forbidden, Refused, Passing, NoAnswer} {
 		fmt.Fprintf(&want, "| %s | %s |\n", m, does[m])
 	}
 	want.WriteString("\n")

@@ -6,8 +6,8 @@
 //   - keys out of whatever a handler is given, tombstones included: [Key] for the
 //     object itself, [OwnerKey] for its controller;
 //   - [Handler], which turns the three kinds of event into one call;
-//   - [Notes], which bridges the moment between our own CREATE and its arrival in
-//     the cache;
+//   - [Memory], which holds something about each job until the job is gone, and [Notes],
+//     which bridges the moment between our own CREATE and its arrival in the cache;
 //   - [ConfigMaps], an informer that asks the API server for labelled ConfigMaps only.
 //
 // It knows object metadata and, of external kinds, what is needed to trim them.

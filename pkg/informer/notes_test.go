@@ -15,7 +15,8 @@ import (
 var noon = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
 
 func TestNotes(t *testing.T) {
-	key := cache.NewObjectName("x", "a")
+	job := child("a")
+	key := cache.MetaObjectToName(job)
 	created := child("c", ours("a"))
 	earlier := created.DeepCopy()
 	earlier.UID = "uid-of-an-earlier-c"
@@ -51,7 +52,7 @@ func TestNotes(t *testing.T) {
 		"a later note takes its place and has its own time": {
 			then: func(n notes, c *clocktesting.FakePassiveClock) {
 				c.SetTime(noon.Add(20 * time.Second))
-				n.Put(key, earlier)
+				n.Put(job, earlier)
 				c.SetTime(noon.Add(40 * time.Second))
 			}, want: earlier,
 		},
@@ -59,9 +60,9 @@ func TestNotes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			clock := clocktesting.NewFakePassiveClock(noon)
 			n := NewNotes[*corev1.ConfigMap](clock)
-			n.Put(key, created)
+			n.Put(job, created)
 			tc.then(n, clock)
-			got, ok := n.Get(key)
+			got, ok := n.Get(job)
 			if ok != (tc.want != nil) {
 				t.Errorf("found: %v, want %v", ok, tc.want != nil)
 			}
@@ -72,17 +73,24 @@ func TestNotes(t *testing.T) {
 	}
 }
 
-func TestNotesThatNobodyAsksForAreSweptAway(t *testing.T) {
+func TestANoteWakesItsOwnerWhoDropsIt(t *testing.T) {
 	clock := clocktesting.NewFakePassiveClock(noon)
 	n := NewNotes[*corev1.ConfigMap](clock)
-	most := 0
-	for i := range 600 { // one a second for ten minutes
-		clock.SetTime(noon.Add(time.Duration(i) * time.Second))
-		n.Put(cache.NewObjectName("x", fmt.Sprint(i)), child("c"))
-		most = max(most, len(n.notes))
+	job := child("a")
+	if got := n.Recheck(job, false); got != 0 {
+		t.Errorf("without a note it looks again after %v", got)
 	}
-	if most > 61 {
-		t.Errorf("%d notes kept at some time, want those of two lifetimes at most", most)
+	if got := n.Recheck(job, true); got != NoteLifetime {
+		t.Errorf("after it has used a note it looks again after %v", got)
+	}
+	n.Put(job, child("c"))
+	if got := n.Recheck(job, false); got != NoteLifetime {
+		t.Errorf("with a note it looks again after %v", got)
+	}
+	clock.SetTime(noon.Add(NoteLifetime))
+	n.Get(job)
+	if left := len(n.notes.entries); left != 0 {
+		t.Errorf("%d notes are kept that nobody confirmed", left)
 	}
 }
 
@@ -93,10 +101,10 @@ func TestNotesAreSafeForConcurrentUse(t *testing.T) {
 	for worker := range 4 {
 		group.Go(func() {
 			for i := range 100 {
-				key := cache.NewObjectName("x", fmt.Sprint(i%7))
-				n.Put(key, child("c"))
-				n.Get(key)
-				n.Observe(key, child("c"))
+				job := child(fmt.Sprint(i % 7))
+				n.Put(job, child("c"))
+				n.Get(job)
+				n.Observe(cache.MetaObjectToName(job), child("c"))
 				clock.SetTime(noon.Add(time.Duration(worker*i) * time.Second))
 			}
 		})

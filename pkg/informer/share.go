@@ -10,7 +10,7 @@ import (
 )
 
 // shareLimit is how many bytes of strings are remembered for sharing.
-const shareLimit = 8 << 20
+const shareLimit = 4 << 20
 
 // ShareData returns a trim function for ConfigMaps: those with equal data hold it in
 // memory once. Of ten thousand objects with the same few kilobytes, that is most of what

@@ -9,23 +9,25 @@ import (
 	"k8s.io/component-base/metrics/testutil"
 )
 
-func aCensus() *Census {
-	return &Census{
+func someJobs() *JobCounts {
+	return &JobCounts{
 		Jobs:    map[Group]int{{"Running", "torch", "torch"}: 3},
 		Pending: map[string]Waiting{"WaitingForPods": {Jobs: 2, Longest: 90 * time.Second}},
 	}
 }
 
-func TestTheCensusIsTakenAtEachScrapeAndOnlyByTheLeader(t *testing.T) {
-	var census *Census
+func TestJobsAreCountedAtEachScrapeAndOnlyByTheLeader(t *testing.T) {
+	var counts *JobCounts
 	registry := metrics.NewKubeRegistry()
-	if err := registry.CustomRegister(NewJobs(func() *Census { return census })); err != nil {
+	if err := registry.CustomRegister(NewJobs(func() *JobCounts { return counts })); err != nil {
 		t.Fatal(err)
 	}
-	if families := gather(t, registry); len(families) > 0 {
-		t.Errorf("a replica that stands by exports %v", families)
+	for name := range gather(t, registry) {
+		if !strings.HasPrefix(name, "trainjob_controller_timer_") {
+			t.Errorf("a replica that stands by exports %s", name)
+		}
 	}
-	census = aCensus()
+	counts = someJobs()
 	want := `
 # HELP trainjob_controller_trainjobs [ALPHA] Number of TrainJobs by state, by runtime and by its framework. Only the leader exports it.
 # TYPE trainjob_controller_trainjobs gauge
@@ -37,7 +39,8 @@ trainjob_controller_trainjobs_pending{reason="WaitingForPods"} 2
 # TYPE trainjob_controller_trainjobs_pending_longest_seconds gauge
 trainjob_controller_trainjobs_pending_longest_seconds{reason="WaitingForPods"} 90
 `
-	if err := testutil.GatherAndCompare(registry, strings.NewReader(want)); err != nil {
+	if err := testutil.GatherAndCompare(registry, strings.NewReader(want),
+		"trainjob_controller_trainjobs", "trainjob_controller_trainjobs_pending", "trainjob_controller_trainjobs_pending_longest_seconds"); err != nil {
 		t.Error(err)
 	}
 }

@@ -20,13 +20,17 @@ const (
 	QueueJobSet   Queue = "jobset"
 	QueueDeadline Queue = "deadline"
 	QueueTTL      Queue = "ttl"
+	// QueueCleanup is of jobs that have finished.
+	QueueCleanup Queue = "cleanup"
 	// QueuePreflight lifts what preflight reports.
 	QueuePreflight Queue = "preflight"
+	// QueueProgress writes what training code reports about itself, on every replica.
+	QueueProgress Queue = "progress"
 )
 
 // Queues lists every queue name.
 func Queues() []Queue {
-	return []Queue{QueueSnapshot, QueueJobSet, QueueDeadline, QueueTTL, QueuePreflight}
+	return []Queue{QueueSnapshot, QueueJobSet, QueueCleanup, QueueDeadline, QueueTTL, QueuePreflight, QueueProgress}
 }
 
 // Result says how one sync of a key ended.
@@ -36,10 +40,8 @@ type Result string
 const (
 	ResultSuccess     Result = "success"
 	ResultConflict    Result = "conflict"
-	ResultPermanent   Result = "permanent"
 	ResultTerminating Result = "terminating"
 	ResultDelayed     Result = "delayed"
-	ResultRetry       Result = "retry"
 	ResultError       Result = "error"
 	ResultPanic       Result = "panic"
 	ResultCanceled    Result = "canceled"
@@ -48,8 +50,7 @@ const (
 // Results lists every result.
 func Results() []Result {
 	return []Result{
-		ResultSuccess, ResultConflict, ResultPermanent, ResultTerminating,
-		ResultDelayed, ResultRetry, ResultError, ResultPanic, ResultCanceled,
+		ResultSuccess, ResultConflict, ResultTerminating, ResultDelayed, ResultError, ResultPanic, ResultCanceled,
 	}
 }
 

@@ -31,8 +31,6 @@ type Metrics struct {
 	jobSetsCreated   *metrics.Counter
 	deadlineLateness *metrics.Histogram
 	ttlLateness      *metrics.Histogram
-	timers           *counted
-	overdue          *counted
 	buildInfo        *metrics.GaugeVec
 	leader           *metrics.Gauge
 	apiWrites        *metrics.CounterVec
@@ -69,8 +67,6 @@ func New() *Metrics {
 			"How long after its deadline a TrainJob was marked as failed."),
 		ttlLateness: newLateness("ttl_lateness_seconds",
 			"How long after its time to live a finished TrainJob was deleted."),
-		timers:  newTimers(),
-		overdue: newOverdue(),
 		buildInfo: metrics.NewGaugeVec(&metrics.GaugeOpts{
 			Namespace: namespace, Subsystem: subsystem, Name: "build_info",
 			Help:           "A constant 1, labelled with what this binary was built from. build_date is when that was committed, empty where the build was not told.",
@@ -90,10 +86,10 @@ func New() *Metrics {
 	}
 }
 
-// Register adds every metric to a registry, given by its methods Register and
-// CustomRegister, and reports all that were refused. The one that Handler serves is
-// that of k8s.io/component-base/metrics/legacyregistry.
-func (m *Metrics) Register(register func(metrics.Registerable) error, custom func(metrics.StableCollector) error) error {
+// Register adds every metric to a registry, given by its method Register, and reports all
+// that were refused. The one that Handler serves is that of
+// k8s.io/component-base/metrics/legacyregistry.
+func (m *Metrics) Register(register func(metrics.Registerable) error) error {
 	var errs []error
 	for _, metric := range append(m.progress.all(),
 		m.syncDuration, m.syncPanics, m.snapshotsTaken, m.snapshotsRefused, m.jobSetsCreated,
@@ -101,11 +97,6 @@ func (m *Metrics) Register(register func(metrics.Registerable) error, custom fun
 	) {
 		if err := register(metric); err != nil {
 			errs = append(errs, fmt.Errorf("register metric %s: %w", metric.FQName(), err))
-		}
-	}
-	for _, metric := range []*counted{m.timers, m.overdue} {
-		if err := custom(metric); err != nil {
-			errs = append(errs, fmt.Errorf("register metric %s: %w", metric.desc, err))
 		}
 	}
 	for _, queue := range Queues() {

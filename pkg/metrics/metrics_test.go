@@ -88,10 +88,10 @@ func gather(t *testing.T, registry metrics.KubeRegistry) map[string]*dto.MetricF
 
 func TestEveryMetricIsRegisteredOnceWithHelpAndFixedLabels(t *testing.T) {
 	m, registry := New(), metrics.NewKubeRegistry()
-	if err := m.Register(registry.Register, registry.CustomRegister); err != nil {
+	if err := m.Register(registry.Register); err != nil {
 		t.Fatal(err)
 	}
-	if err := registry.CustomRegister(NewJobs(aCensus)); err != nil {
+	if err := registry.CustomRegister(NewJobs(someJobs)); err != nil {
 		t.Fatal(err)
 	}
 	exercise(m)
@@ -168,7 +168,7 @@ func text(t *testing.T, families map[string]*dto.MetricFamily) string {
 
 func TestLatenessIsNeverNegative(t *testing.T) {
 	m, registry := New(), metrics.NewKubeRegistry()
-	if err := m.Register(registry.Register, registry.CustomRegister); err != nil {
+	if err := m.Register(registry.Register); err != nil {
 		t.Fatal(err)
 	}
 	exercise(m)
@@ -192,9 +192,6 @@ func TestRegisterReportsEveryRefusal(t *testing.T) {
 	var names []string
 	err := New().Register(func(metric metrics.Registerable) error {
 		names = append(names, metric.FQName())
-		return refused
-	}, func(metrics.StableCollector) error {
-		names = append(names, "trainjob_controller_timer_waiting_jobs")
 		return refused
 	})
 	if !errors.Is(err, refused) {
@@ -227,7 +224,7 @@ func TestHandlerServesOurMetricsAndThoseOfTheLibraries(t *testing.T) {
 		}
 	}
 
-	if err := New().Register(legacyregistry.Register, legacyregistry.CustomRegister); err == nil {
+	if err := New().Register(legacyregistry.Register); err == nil {
 		t.Error("a second set of the same metrics was accepted")
 	}
 }

@@ -32,8 +32,9 @@ var update = flag.Bool("update", false, "write docs/metrics.md")
 
 // onlyOnce puts all metrics into the registry that Handler serves, which can be done once.
 var onlyOnce = sync.OnceValues(func() (*Metrics, error) {
-	m, webhook := New(), NewWebhook("/path")
-	err := errors.Join(m.Register(legacyregistry.Register, legacyregistry.CustomRegister), legacyregistry.CustomRegister(NewJobs(aCensus)), webhook.Register(legacyregistry.Register))
+	m, webhook, reports := New(), NewWebhook("/path"), NewReports()
+	err := errors.Join(m.Register(legacyregistry.Register), legacyregistry.CustomRegister(NewJobs(someJobs)), webhook.Register(legacyregistry.Register), reports.Register(legacyregistry.Register))
+	reports.Answered(200, time.Millisecond)
 	webhook.Reviewed("/path", ReviewAllowed, time.Millisecond)
 	webhook.CertificateExpires(time.Unix(1800000000, 0))
 	return m, err
@@ -101,7 +102,7 @@ var sections = []struct {
 	belongs       func(name string) bool
 }{
 	{"TrainJobs and the controller", "All begin with `trainjob_controller_`. No label holds the name of a job or of a namespace.", prefixed("trainjob_controller_")},
-	{"Work queues", "From client-go. `name` is the queue: `snapshot`, `jobset`, `deadline`, `ttl`, `preflight`. `workqueue_retries_total` counts every key that is to come back after some time, those that wait for a deadline too; failures are the results in `trainjob_controller_sync_duration_seconds`.", prefixed("workqueue_")},
+	{"Work queues", "From client-go. `name` is the queue: `snapshot`, `jobset`, `cleanup`, `deadline`, `ttl`, `preflight`, `progress`. `workqueue_retries_total` counts every key that is to come back after some time, those that wait for a deadline too; failures are the results in `trainjob_controller_sync_duration_seconds`.", prefixed("workqueue_")},
 	{"Calls to the API server", "From client-go. Lists, watches and writes alike; `trainjob_controller_api_writes_total` says which resource was written.", prefixed("rest_client_request", "rest_client_rate")},
 	{"Leader election", "From client-go; there are none with `--leader-elect=false`.", prefixed("leader_election_")},
 	{"The process", "From the Prometheus client library. There are more; these do not depend on the version of Go.",
@@ -117,8 +118,8 @@ var values = []struct {
 	label, text string
 	named       []string
 }{
-	{labelQueue, "`snapshot`, `jobset`, `deadline`, `ttl`, `preflight`: the queue, which is also the label `name` of client-go's `workqueue_*`", valuesOf(Queues())},
-	{labelResult, "of syncs: `success`; `conflict` (the cache was a moment behind), `delayed` and `retry` (expected to pass), `permanent` (told in the job's status), " +
+	{labelQueue, "`snapshot`, `jobset`, `cleanup`, `deadline`, `ttl`, `preflight`, `progress`: the queue, which is also the label `name` of client-go's `workqueue_*`", valuesOf(Queues())},
+	{labelResult, "of syncs: `success`; `conflict` (the cache was a moment behind), `delayed` (told in the job's status, or expected to pass), " +
 		"`terminating` (the namespace goes away), `canceled` (the process stops); `error` and `panic` should not be there. " +
 		"Of ends of TrainJobs: `Complete`, `Failed`. Of admission reviews: `allowed`, `refused`; `error` (the API server could not be read), `panic` (a bug), `malformed` (no review)",
 		slices.Concat(valuesOf(Results()), valuesOf(Outcomes()), valuesOf(ReviewResults()))},
@@ -129,7 +130,7 @@ var values = []struct {
 	{"reason", "of Pending TrainJobs: `status.reason`, see [trainjob.md](trainjob.md). Of refused snapshots: `conflict` (a ConfigMap of that name is in the way), `too_large`, `invalid` (not what was taken), " +
 		"`runtime_invalid` (no JobSet can be built from it), `unsupported` (kind of the runtime), `creation_failed` (the API server refuses it)", valuesOf(Refusals())},
 	{labelTimer, "`deadline`: unfinished jobs with a deadline that runs; `ttl`: finished jobs with a time to live", valuesOf(Timers())},
-	{"resource", "`trainjobs`, `trainjobs/status`, `jobsets`, `jobs`, `configmaps`, `secrets`, `podgroups`, `events`, `leases`, `validatingwebhookconfigurations`, `mutatingwebhookconfigurations`", writtenResources},
+	{"resource", "`trainjobs`, `trainjobs/status`, `jobsets`, `jobs`, `configmaps`, `secrets`, `podgroups`, `events`, `leases`, `validatingwebhookconfigurations`, `mutatingwebhookconfigurations`; `tokenreviews`, which ask whose token it is and store nothing", writtenResources},
 	{"verb", "of writes: `create`, `update`, `patch`, `delete`, `deletecollection`; of client-go: the HTTP method", nil},
 	{"code", "the HTTP status; of writes `none`: no answer", []string{noAnswer}},
 	{labelPath, "the path of a webhook", nil},

@@ -13,7 +13,7 @@ import (
 func registered(t *testing.T) (*Metrics, metrics.KubeRegistry) {
 	t.Helper()
 	m, registry := New(), metrics.NewKubeRegistry()
-	if err := m.Register(registry.Register, registry.CustomRegister); err != nil {
+	if err := m.Register(registry.Register); err != nil {
 		t.Fatal(err)
 	}
 	return m, registry
@@ -28,56 +28,35 @@ func byLabel(family *dto.MetricFamily) map[string]float64 {
 	return values
 }
 
-func TestJobsThatWaitForATimerAreCountedAtEveryScrape(t *testing.T) {
-	m, registry := registered(t)
-	counts := map[Timer]int(nil)
-	scrape := func() map[string]float64 {
-		return byLabel(gather(t, registry)["trainjob_controller_timer_waiting_jobs"])
+func TestTimersAreCountedAndMeasuredAtEveryScrape(t *testing.T) {
+	var counts *JobCounts
+	registry := metrics.NewKubeRegistry()
+	if err := registry.CustomRegister(NewJobs(func() *JobCounts { return counts })); err != nil {
+		t.Fatal(err)
 	}
-	if diff := cmp.Diff(map[string]float64{"deadline": 0, "ttl": 0}, scrape()); diff != "" {
-		t.Errorf("before anybody counts (-want +got):\n%s", diff)
+	timers := func(deadline, ttl Waiting) *JobCounts {
+		return &JobCounts{Timers: map[Timer]Waiting{TimerDeadline: deadline, TimerTTL: ttl}}
 	}
-	m.CountTimers(func() map[Timer]int { return counts })
 	for _, step := range []struct {
-		name   string
-		counts map[Timer]int
-		want   map[string]float64
+		name             string
+		counts           *JobCounts
+		waiting, overdue map[string]float64
 	}{
-		{"nothing counted", nil, map[string]float64{"deadline": 0, "ttl": 0}},
-		{"three and one", map[Timer]int{TimerDeadline: 3, TimerTTL: 1}, map[string]float64{"deadline": 3, "ttl": 1}},
-		{"one is gone", map[Timer]int{TimerDeadline: 2, TimerTTL: 1}, map[string]float64{"deadline": 2, "ttl": 1}},
-		{"one timer is not mentioned", map[Timer]int{TimerTTL: 4}, map[string]float64{"deadline": 0, "ttl": 4}},
-		{"a timer nobody declared", map[Timer]int{"": 7, "alarm": 9}, map[string]float64{"deadline": 0, "ttl": 0}},
+		{"a replica that stands by", nil, map[string]float64{"deadline": 0, "ttl": 0}, map[string]float64{"deadline": 0, "ttl": 0}},
+		{"nothing counted", &JobCounts{}, map[string]float64{"deadline": 0, "ttl": 0}, map[string]float64{"deadline": 0, "ttl": 0}},
+		{"three and one", timers(Waiting{Jobs: 3}, Waiting{Jobs: 1}), map[string]float64{"deadline": 3, "ttl": 1}, map[string]float64{"deadline": 0, "ttl": 0}},
+		{"one is gone, one is overdue", timers(Waiting{Jobs: 2, Longest: 1500 * time.Millisecond}, Waiting{Jobs: 1}), map[string]float64{"deadline": 2, "ttl": 1}, map[string]float64{"deadline": 1.5, "ttl": 0}},
+		{"one timer is not mentioned", &JobCounts{Timers: map[Timer]Waiting{TimerTTL: {Jobs: 4}}}, map[string]float64{"deadline": 0, "ttl": 4}, map[string]float64{"deadline": 0, "ttl": 0}},
+		{"clocks disagree", timers(Waiting{}, Waiting{Longest: -time.Second}), map[string]float64{"deadline": 0, "ttl": 0}, map[string]float64{"deadline": 0, "ttl": 0}},
+		{"a timer nobody declared", &JobCounts{Timers: map[Timer]Waiting{"": {Jobs: 7}, "alarm": {Jobs: 9}}}, map[string]float64{"deadline": 0, "ttl": 0}, map[string]float64{"deadline": 0, "ttl": 0}},
 	} {
 		counts = step.counts
-		if diff := cmp.Diff(step.want, scrape()); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", step.name, diff)
+		families := gather(t, registry)
+		if diff := cmp.Diff(step.waiting, byLabel(families["trainjob_controller_timer_waiting_jobs"])); diff != "" {
+			t.Errorf("%s: jobs (-want +got):\n%s", step.name, diff)
 		}
-	}
-}
-
-func TestTheLongestOverdueTimerIsMeasuredAtEveryScrape(t *testing.T) {
-	m, registry := registered(t)
-	longest := map[Timer]time.Duration(nil)
-	scrape := func() map[string]float64 {
-		return byLabel(gather(t, registry)["trainjob_controller_timer_overdue_longest_seconds"])
-	}
-	if diff := cmp.Diff(map[string]float64{"deadline": 0, "ttl": 0}, scrape()); diff != "" {
-		t.Errorf("before anybody measures (-want +got):\n%s", diff)
-	}
-	m.MeasureOverdue(func() map[Timer]time.Duration { return longest })
-	for _, step := range []struct {
-		name    string
-		longest map[Timer]time.Duration
-		want    map[string]float64
-	}{
-		{"one is overdue", map[Timer]time.Duration{TimerDeadline: 1500 * time.Millisecond}, map[string]float64{"deadline": 1.5, "ttl": 0}},
-		{"clocks disagree", map[Timer]time.Duration{TimerTTL: -time.Second}, map[string]float64{"deadline": 0, "ttl": 0}},
-		{"none is", nil, map[string]float64{"deadline": 0, "ttl": 0}},
-	} {
-		longest = step.longest
-		if diff := cmp.Diff(step.want, scrape()); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", step.name, diff)
+		if diff := cmp.Diff(step.overdue, byLabel(families["trainjob_controller_timer_overdue_longest_seconds"])); diff != "" {
+			t.Errorf("%s: overdue (-want +got):\n%s", step.name, diff)
 		}
 	}
 }

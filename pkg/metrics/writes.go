@@ -11,7 +11,7 @@ import (
 // this program writes to. A subresource stands after a slash.
 var writtenResources = []string{
 	"trainjobs", "trainjobs/status", "jobsets", "jobs", "configmaps", "secrets", "podgroups", "events", "leases",
-	"validatingwebhookconfigurations", "mutatingwebhookconfigurations",
+	"validatingwebhookconfigurations", "mutatingwebhookconfigurations", "tokenreviews",
 }
 
 // noAnswer is the value of the label "code" for a request that got no answer.

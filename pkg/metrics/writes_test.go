@@ -44,7 +44,7 @@ func TestAWriteIsNamedByVerbAndResource(t *testing.T) {
 
 func TestWritesAreCountedByTheCodeOfTheAnswer(t *testing.T) {
 	m, registry := New(), metrics.NewKubeRegistry()
-	if err := m.Register(registry.Register, registry.CustomRegister); err != nil {
+	if err := m.Register(registry.Register); err != nil {
 		t.Fatal(err)
 	}
 	for _, code := range []answer{http.StatusCreated, http.StatusConflict, http.StatusCreated, 0} {
@@ -71,7 +71,7 @@ trainjob_controller_api_writes_total{code="none",resource="configmaps",verb="cre
 
 func TestPanicsHaveASeriesForEveryQueueFromTheStart(t *testing.T) {
 	m, registry := New(), metrics.NewKubeRegistry()
-	if err := m.Register(registry.Register, registry.CustomRegister); err != nil {
+	if err := m.Register(registry.Register); err != nil {
 		t.Fatal(err)
 	}
 	families := gather(t, registry)

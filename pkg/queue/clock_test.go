@@ -48,7 +48,7 @@ func TestOnwardTakesTheFasterClock(t *testing.T) {
 		t.Fatalf("the machine's clocks went on by %v and %v, want 0 and an hour", after.Sub(before), after.Round(0).Sub(before.Round(0)))
 	}
 	m.moved = 0
-	c := newOnward(m)
+	c := newForwardClock(m)
 	last := c.Now()
 	for _, step := range []struct {
 		name          string
@@ -80,7 +80,7 @@ func TestWhatIsDueByTheWallClockComesWithinSeconds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newMachine()
-			q := workqueue.NewTypedDelayingQueueWithConfig(workqueue.TypedDelayingQueueConfig[cache.ObjectName]{Clock: newOnward(m)})
+			q := workqueue.NewTypedDelayingQueueWithConfig(workqueue.TypedDelayingQueueConfig[cache.ObjectName]{Clock: newForwardClock(m)})
 			defer q.ShutDown()
 			q.AddAfter(key, tc.wait)
 			for m.Waiters() < 2 { // its ticker, and the timer of the key

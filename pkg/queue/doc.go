@@ -14,10 +14,8 @@
 //	nil                     forget the failures; sync again after Result.After, if set
 //	conflict (409)          forget; once more after a second: the event of the newer
 //	                        object normally comes first. Not logged as an error
-//	Permanent(err)          forget and wait for a change; Result.After is honoured
 //	namespace terminating   forget: its objects are about to go
 //	RetryAfter(err, d)      forget; once more after d
-//	Quiet(err)              backoff like any error, but not logged as one
 //	refused by the API      backoff per key, 5 ms doubling to 45 s, and an error line
 //	server (pkg/apierror)   at the 1st, 2nd, 4th, 8th … failure
 //	anything else, a panic  the same backoff, and an error line each time
@@ -28,8 +26,9 @@
 // # Who comes first
 //
 // Namespaces take turns, so that five thousand jobs of one do not delay the one job of
-// another; the keys of one namespace are synced in the order of their arrival. Where Config.Background says that a
-// key is in no hurry, it gives way to those that are, three out of four times.
+// another; the keys of one namespace are synced in the order of their arrival. Nor may a
+// namespace hold all workers, however long its syncs take: of ten it gets eight, and two
+// busy namespaces leave one for a third.
 //
 // # A wake-up is a hint
 //

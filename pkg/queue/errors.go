@@ -23,11 +23,9 @@ type class int
 
 const (
 	classCanceled    class = iota // cut short by the shutdown
-	classPermanent                // no use in trying again before something changes
 	classTerminating              // the namespace is going away
 	classConflict                 // the cache is behind
 	classDelayed                  // the caller named the time of the next try
-	classRetry                    // backoff, expected to pass: no error line
 	classRefused                  // backoff, an error line now and then
 	classError                    // backoff, an error line each time
 	classPanic                    // backoff, a bug
@@ -37,11 +35,9 @@ const (
 func (c class) result() metrics.Result {
 	return map[class]metrics.Result{
 		classCanceled:    metrics.ResultCanceled,
-		classPermanent:   metrics.ResultPermanent,
 		classTerminating: metrics.ResultTerminating,
 		classConflict:    metrics.ResultConflict,
 		classDelayed:     metrics.ResultDelayed,
-		classRetry:       metrics.ResultRetry,
 		classRefused:     metrics.ResultError,
 		classError:       metrics.ResultError,
 		classPanic:       metrics.ResultPanic,
@@ -55,40 +51,22 @@ type verdict struct {
 	after time.Duration
 }
 
-// classifiedError is an error whose class the sync function has chosen.
-type classifiedError struct {
-	err     error
-	verdict verdict
+// delayedError is an error for which the sync function has named the time of the next try.
+type delayedError struct {
+	err   error
+	after time.Duration
 }
 
-func (e *classifiedError) Error() string { return e.err.Error() }
-func (e *classifiedError) Unwrap() error { return e.err }
-
-// Permanent marks an error that no retry can help, for example an object that
-// the API server calls invalid. The caller has already told the user, in a
-// condition; the key rests until an event or Result.After brings it back.
-// Permanent(nil) is nil.
-func Permanent(err error) error {
-	return classified(err, verdict{class: classPermanent})
-}
+func (e *delayedError) Error() string { return e.err.Error() }
+func (e *delayedError) Unwrap() error { return e.err }
 
 // RetryAfter marks an error whose next try makes sense after d and not before,
 // without counting as a failure: the delay does not grow. RetryAfter(nil, d) is nil.
 func RetryAfter(err error, d time.Duration) error {
-	return classified(err, verdict{class: classDelayed, after: d})
-}
-
-// Quiet marks an error that is expected to pass by itself: it is retried with
-// the usual backoff but leaves no error line in the log. Quiet(nil) is nil.
-func Quiet(err error) error {
-	return classified(err, verdict{class: classRetry})
-}
-
-func classified(err error, v verdict) error {
 	if err == nil {
 		return nil
 	}
-	return &classifiedError{err: err, verdict: v}
+	return &delayedError{err: err, after: d}
 }
 
 // panicError is what a sync that panicked is turned into.
@@ -104,7 +82,7 @@ func (*panicError) Error() string { return "sync panicked" }
 // the expected end of a sync instead of a failure.
 func classify(err error, stopping bool) verdict {
 	var (
-		chosen   *classifiedError
+		delayed  *delayedError
 		panicked *panicError
 	)
 	if parts := joined(err); len(parts) > 0 {
@@ -113,8 +91,8 @@ func classify(err error, stopping bool) verdict {
 	switch {
 	case errors.As(err, &panicked):
 		return verdict{class: classPanic}
-	case errors.As(err, &chosen):
-		return chosen.verdict
+	case errors.As(err, &delayed):
+		return verdict{class: classDelayed, after: delayed.after}
 	case stopping && errors.Is(err, context.Canceled):
 		return verdict{class: classCanceled}
 	}
@@ -148,11 +126,11 @@ func worst(parts []error, stopping bool) verdict {
 }
 
 // joined returns the parts of an error made of several, below any wrapping by
-// fmt.Errorf but not below a class chosen for the whole.
+// fmt.Errorf but not below a time chosen for the whole.
 func joined(err error) []error {
 	for ; err != nil; err = errors.Unwrap(err) {
 		switch e := err.(type) {
-		case *classifiedError:
+		case *delayedError:
 			return nil
 		case interface{ Unwrap() []error }:
 			return e.Unwrap()

@@ -54,20 +54,17 @@ func TestClassify(t *testing.T) {
 		"that an object exists already is not a conflict, although it has the same code": {
 			err: apierrors.NewAlreadyExists(jobSets, "a"), want: verdict{class: classError},
 		},
-		"a permanent error stays one when wrapped": {
-			err: fmt.Errorf("render: %w", Permanent(plain)), want: verdict{class: classPermanent},
+		"the caller's choice stays one when wrapped": {
+			err: fmt.Errorf("render: %w", RetryAfter(plain, time.Hour)), want: verdict{class: classDelayed, after: time.Hour},
 		},
 		"the caller's choice outranks what the error itself says": {
-			err: Permanent(conflict), want: verdict{class: classPermanent},
+			err: RetryAfter(conflict, time.Hour), want: verdict{class: classDelayed, after: time.Hour},
 		},
 		"the caller's choice for several errors covers them all": {
-			err: Permanent(errors.Join(conflict, plain)), want: verdict{class: classPermanent},
+			err: RetryAfter(errors.Join(conflict, plain), time.Hour), want: verdict{class: classDelayed, after: time.Hour},
 		},
 		"the caller may name the time of the next try": {
 			err: RetryAfter(plain, time.Minute), want: verdict{class: classDelayed, after: time.Minute},
-		},
-		"the caller may expect an error to pass": {
-			err: Quiet(plain), want: verdict{class: classRetry},
 		},
 		"a create in a namespace that is going away has no future": {
 			err: fmt.Errorf("create: %w", terminating()), want: verdict{class: classTerminating},
@@ -100,16 +97,16 @@ func TestClassify(t *testing.T) {
 		"of a conflict and a failure the failure decides": {
 			err: errors.Join(conflict, forbidden), want: verdict{class: classRefused},
 		},
-		"of a permanent error and a conflict the conflict decides": {
-			err: fmt.Errorf("two: %w, %w", Permanent(plain), conflict), want: verdict{class: classConflict, after: time.Second},
+		"of a terminating namespace and a conflict the conflict decides": {
+			err: fmt.Errorf("two: %w, %w", terminating(), conflict), want: verdict{class: classConflict, after: time.Second},
 		},
 		"parts of the same class wait for the last": {
 			err:  errors.Join(RetryAfter(plain, time.Second), RetryAfter(plain, time.Hour)),
 			want: verdict{class: classDelayed, after: time.Hour},
 		},
 		"an aggregate is judged by its parts, under any wrapping": {
-			err:  fmt.Errorf("clean up: %w", utilerrors.NewAggregate([]error{Permanent(plain), Quiet(plain)})),
-			want: verdict{class: classRetry},
+			err:  fmt.Errorf("clean up: %w", utilerrors.NewAggregate([]error{conflict, RetryAfter(plain, time.Hour)})),
+			want: verdict{class: classDelayed, after: time.Hour},
 		},
 		"an error without a status is no hint of a namespace": {
 			err:  &apierrors.StatusError{ErrStatus: metav1.Status{Reason: metav1.StatusReasonNotFound, Code: http.StatusNotFound}},
@@ -133,8 +130,6 @@ func TestWorstSkipsNilParts(t *testing.T) {
 
 func TestMarkedErrors(t *testing.T) {
 	for name, mark := range map[string]func(error) error{
-		"permanent":   Permanent,
-		"quiet":       Quiet,
 		"retry after": func(err error) error { return RetryAfter(err, time.Second) },
 	} {
 		t.Run(name+" keeps the error underneath and its text", func(t *testing.T) {

@@ -14,7 +14,6 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/trainjob/controller/pkg/metrics"
-	"github.com/trainjob/controller/pkg/verbosity"
 )
 
 // Defaults of Config.
@@ -27,9 +26,7 @@ const (
 	// DefaultStuckAfter is generous: a sync makes a handful of API calls, each of
 	// which may wait for the client's own rate limit.
 	DefaultStuckAfter = 5 * time.Minute
-	// DefaultDrainTimeout stays within the five seconds that lie, with the usual
-	// settings of leader election, between giving up a lease that could not be
-	// renewed and the moment another process may take it.
+	// DefaultDrainTimeout is for a process that need not make way for another.
 	DefaultDrainTimeout = 4 * time.Second
 )
 
@@ -39,8 +36,19 @@ const maxDelay = time.Hour
 // Result is what a sync asks for besides an error.
 type Result struct {
 	// After, if positive, asks for another sync after this time, or earlier. It
-	// is ignored together with errors that are retried anyway.
+	// is ignored together with errors.
 	After time.Duration
+}
+
+// Soonest is the earliest of the times after which to sync again; zero is no wish.
+func Soonest(times ...time.Duration) time.Duration {
+	var soonest time.Duration
+	for _, d := range times {
+		if d > 0 && (soonest == 0 || d < soonest) {
+			soonest = d
+		}
+	}
+	return soonest
 }
 
 // SyncFunc brings the object of one key up to date. It is never called twice
@@ -53,10 +61,6 @@ type Config struct {
 	// Name labels metrics, log lines and the health check.
 	Name metrics.Queue
 	Sync SyncFunc
-	// Background says which keys are in no hurry: they give way to the others, three
-	// out of four times. It is asked when a key is added, and must answer at once and
-	// from memory. Without it all keys are alike.
-	Background func(cache.ObjectName) bool
 	// Clock drives delays and durations.
 	Clock clock.WithTicker
 	// BaseDelay and MaxDelay bound the backoff of one key.
@@ -78,6 +82,7 @@ const DefaultObject = "trainJob"
 // Queue is a set of keys to be synced, and the workers that do it.
 type Queue struct {
 	config  Config
+	keys    *rotation
 	work    workqueue.TypedDelayingInterface[cache.ObjectName]
 	backoff workqueue.TypedRateLimiter[cache.ObjectName]
 
@@ -92,15 +97,17 @@ func New(config Config) (*Queue, error) {
 	if err := complete(&config); err != nil {
 		return nil, fmt.Errorf("queue %q: %w", config.Name, err)
 	}
+	keys := newRotation()
 	return &Queue{
 		config: config,
+		keys:   keys,
 		work: workqueue.NewTypedDelayingQueueWithConfig(workqueue.TypedDelayingQueueConfig[cache.ObjectName]{
 			Name:  string(config.Name),
-			Clock: newOnward(config.Clock),
+			Clock: newForwardClock(config.Clock),
 			Queue: workqueue.NewTypedWithConfig(workqueue.TypedQueueConfig[cache.ObjectName]{
 				Name:  string(config.Name),
 				Clock: config.Clock,
-				Queue: newLanes(config.Background),
+				Queue: keys,
 			}),
 		}),
 		// Per key only. The default limiter of client-go adds a bucket shared by
@@ -155,7 +162,7 @@ func complete(config *Config) error {
 func (q *Queue) Name() string { return string(q.config.Name) }
 
 // Len is the number of keys that wait for a worker, delayed ones not counted.
-func (q *Queue) Len() int { return q.work.Len() }
+func (q *Queue) Len() int { return q.keys.all() }
 
 // Add asks for a sync of the key as soon as a worker is free. A key already
 // waiting is not added twice; one being synced is synced once more afterwards.
@@ -166,19 +173,20 @@ func (q *Queue) Add(key cache.ObjectName) { q.work.Add(key) }
 // next process finds them in its first list) and returns when the last worker
 // has. A queue runs once.
 func (q *Queue) Run(ctx context.Context, workers int) {
-	logger := verbosity.LoggerOf(ctx, string(q.config.Name))
-	logger = logger.WithValues("queue", q.config.Name)
+	logger := klog.FromContext(ctx).WithValues("queue", q.config.Name)
 	syncCtx, cancel := context.WithCancel(klog.NewContext(context.WithoutCancel(ctx), logger))
 	defer cancel()
 
 	var running sync.WaitGroup
-	for range max(workers, 1) {
+	workers = max(workers, 1)
+	q.keys.staff(workers)
+	for range workers {
 		running.Go(func() {
 			for q.next(syncCtx, ctx.Done()) {
 			}
 		})
 	}
-	logger.V(2).Info("Started workers", "count", max(workers, 1))
+	logger.V(2).Info("Started workers", "count", workers)
 
 	<-ctx.Done()
 	q.work.ShutDown()
@@ -205,7 +213,10 @@ func (q *Queue) next(ctx context.Context, stop <-chan struct{}) bool {
 	if shutdown {
 		return false
 	}
-	defer q.work.Done(key)
+	defer func() {
+		q.work.Done(key)
+		q.keys.done(key)
+	}()
 	select {
 	case <-stop:
 		return true // the queue hands out what is left; take it and drop it
@@ -224,7 +235,7 @@ func (q *Queue) next(ctx context.Context, stop <-chan struct{}) bool {
 	}
 	v := classify(err, ctx.Err() != nil)
 	q.config.Metrics.SyncDone(q.config.Name, v.class.result(), took)
-	q.settleError(logger, key, result, v, err)
+	q.settleError(logger, key, v, err)
 	return true
 }
 
@@ -249,13 +260,10 @@ func (q *Queue) settle(key cache.ObjectName, result Result) {
 }
 
 // settleError turns the verdict on an error into queue verbs and a log line.
-func (q *Queue) settleError(logger klog.Logger, key cache.ObjectName, result Result, v verdict, err error) {
+func (q *Queue) settleError(logger klog.Logger, key cache.ObjectName, v verdict, err error) {
 	switch v.class {
 	case classCanceled:
 		// Neither news nor a reason to try again.
-	case classPermanent:
-		logger.V(2).Info("Not retrying before something changes", "err", err)
-		q.settle(key, result)
 	case classTerminating:
 		logger.V(4).Info("Namespace is going away", "err", err)
 		q.backoff.Forget(key)
@@ -267,9 +275,6 @@ func (q *Queue) settleError(logger klog.Logger, key cache.ObjectName, result Res
 		logger.V(2).Info("Retrying later", "after", v.after, "err", err)
 		q.backoff.Forget(key)
 		q.addAfter(key, v.after)
-	case classRetry:
-		logger.V(2).Info("Retrying", "failures", q.backoff.NumRequeues(key)+1, "err", err)
-		q.retry(key, v.after)
 	case classRefused:
 		// It lasts until somebody does something: the first time, and ever more rarely, is enough.
 		if failures := q.backoff.NumRequeues(key) + 1; failures&(failures-1) == 0 {

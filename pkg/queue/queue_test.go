@@ -122,12 +122,6 @@ func TestWhatFollowsASync(t *testing.T) {
 		"a conflict is tried again each second, without noise and without a growing delay": {
 			err: conflict, tries: seconds(0, 1, 2, 3, 4),
 		},
-		"a permanent error is not tried again": {
-			err: Permanent(plain), tries: seconds(0),
-		},
-		"a permanent error keeps the wake-up that comes with it": {
-			result: Result{After: 3 * time.Second}, err: Permanent(plain), tries: seconds(0, 3),
-		},
 		"a terminating namespace is not tried again": {
 			err: terminating(), tries: seconds(0),
 		},
@@ -141,10 +135,6 @@ func TestWhatFollowsASync(t *testing.T) {
 		"a wake-up next to an error that is retried does not cut the backoff short": {
 			result: Result{After: time.Millisecond}, err: plain,
 			tries: seconds(0, .005, .015, .035, .075, .155, .315, .635, 1.275, 2.555), lines: 10,
-		},
-		"a quiet error backs off without an error line": {
-			err:   Quiet(plain),
-			tries: seconds(0, .005, .015, .035, .075, .155, .315, .635, 1.275, 2.555),
 		},
 		"the API server's wish for a pause is longer than the first delays": {
 			err: apierrors.NewTooManyRequests("slow down", 2), tries: seconds(0, 2, 4), lines: 3,
@@ -201,7 +191,7 @@ func TestBackoffStartsAnewAfterASuccess(t *testing.T) {
 			if n == 5 {
 				return Result{}, nil
 			}
-			return Result{}, Quiet(errors.New("no"))
+			return Result{}, errors.New("no")
 		})
 		r.Add(keyA)
 		time.Sleep(time.Second)
@@ -369,5 +359,15 @@ func TestNewRefusesAWrongConfig(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestSoonestIsTheEarliestWish(t *testing.T) {
+	for _, tc := range []struct{ a, b, want time.Duration }{
+		{0, 0, 0}, {0, 2, 2}, {2, 0, 2}, {1, 2, 1}, {2, 1, 1},
+	} {
+		if got := Soonest(tc.a, tc.b); got != tc.want {
+			t.Errorf("soonest of %d and %d is %d, want %d", tc.a, tc.b, got, tc.want)
+		}
 	}
 }

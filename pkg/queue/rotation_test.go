@@ -16,22 +16,40 @@ func key(path string) cache.ObjectName {
 	return cache.NewObjectName(namespace, name)
 }
 
+// pop serves a key with a worker that is free again at once.
+func pop(r *rotation) cache.ObjectName {
+	key := r.Pop()
+	r.done(key)
+	return key
+}
+
+func popAll(r *rotation) []cache.ObjectName {
+	var keys []cache.ObjectName
+	for r.Len() > 0 {
+		keys = append(keys, pop(r))
+	}
+	return keys
+}
+
+func staffed(workers int) *rotation {
+	r := newRotation()
+	r.staff(workers)
+	return r
+}
+
 func TestNamespacesTakeTurns(t *testing.T) {
 	for name, tc := range map[string]struct{ push, want []string }{
 		"one namespace keeps the order of arrival": {[]string{"a/1", "a/2", "a/3"}, []string{"a/1", "a/2", "a/3"}},
 		"two namespaces alternate":                 {[]string{"a/1", "a/2", "a/3", "b/1", "b/2"}, []string{"a/1", "b/1", "a/2", "b/2", "a/3"}},
 		"a third one comes in where it arrives":    {[]string{"a/1", "b/1", "a/2", "c/1", "b/2"}, []string{"a/1", "b/1", "c/1", "a/2", "b/2"}},
-		"what is in no hurry takes turns as well":  {[]string{"a/old1", "a/old2", "b/old1"}, []string{"a/old1", "b/old1", "a/old2"}},
-		"somebody's new job comes before everybody's clean-up": {
-			[]string{"a/old1", "b/old1", "a/1", "c/1"}, []string{"a/1", "c/1", "a/old1", "b/old1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newLanes(unhurriedByName)
+			r := staffed(1)
 			for _, path := range tc.push {
-				l.Push(key(path))
+				r.Push(key(path))
 			}
 			var got []string
-			for _, k := range popAll(l) {
+			for _, k := range popAll(r) {
 				got = append(got, k.String())
 			}
 			if diff := cmp.Diff(tc.want, got); diff != "" {
@@ -43,15 +61,15 @@ func TestNamespacesTakeTurns(t *testing.T) {
 
 // A namespace creates five thousand jobs at once, another one creates one.
 func TestABurstOfOneNamespaceDelaysAnotherByOneJob(t *testing.T) {
-	l := newLanes(nil)
+	r := staffed(1)
 	for i := range 5000 {
-		l.Push(key(fmt.Sprint("burst/", i)))
+		r.Push(key(fmt.Sprint("burst/", i)))
 	}
 	for range 100 {
-		l.Pop()
+		pop(r)
 	}
-	l.Push(key("other/1"))
-	next := []cache.ObjectName{l.Pop(), l.Pop()}
+	r.Push(key("other/1"))
+	next := []cache.ObjectName{pop(r), pop(r)}
 	if !slices.Contains(next, key("other/1")) {
 		t.Errorf("the next two are %v, want other/1 to be one of them", next)
 	}
@@ -60,21 +78,21 @@ func TestABurstOfOneNamespaceDelaysAnotherByOneJob(t *testing.T) {
 func TestNoNamespaceIsServedTwiceBeforeOneThatWaits(t *testing.T) {
 	for seed := range 100 {
 		random := rand.New(rand.NewSource(int64(seed)))
-		l := newLanes(nil)
+		r := staffed(1)
 		waiting := map[string]int{} // keys of each namespace
 		served := map[string]int{}  // how often others were served since a namespace was last, or came
 		next := 0
 		for range 2000 {
-			if random.Intn(2) == 0 || l.Len() == 0 {
+			if random.Intn(2) == 0 || r.Len() == 0 {
 				namespace := fmt.Sprint("n", random.Intn(6))
 				next++
-				l.Push(cache.NewObjectName(namespace, fmt.Sprint(next)))
+				r.Push(cache.NewObjectName(namespace, fmt.Sprint(next)))
 				if waiting[namespace]++; waiting[namespace] == 1 {
 					served[namespace] = 0
 				}
 				continue
 			}
-			got := l.Pop().Namespace
+			got := pop(r).Namespace
 			waiting[got]--
 			served[got] = 0
 			for namespace, keys := range waiting {
@@ -87,4 +105,78 @@ func TestNoNamespaceIsServedTwiceBeforeOneThatWaits(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestNoKeyIsLostOrDoubled(t *testing.T) {
+	for seed := range 200 {
+		random := rand.New(rand.NewSource(int64(seed)))
+		r := staffed(1)
+		waiting := map[cache.ObjectName]bool{}
+		for range 500 {
+			key := cache.NewObjectName(fmt.Sprint("n", random.Intn(4)), fmt.Sprint(random.Intn(5)))
+			switch {
+			case random.Intn(3) == 0 && len(waiting) > 0:
+				got := pop(r)
+				if !waiting[got] {
+					t.Fatalf("seed %d: %s came out and was not waiting", seed, got)
+				}
+				delete(waiting, got)
+			case waiting[key]:
+				r.Touch(key)
+			default:
+				r.Push(key)
+				waiting[key] = true
+			}
+			if r.Len() != len(waiting) {
+				t.Fatalf("seed %d: %d keys wait, want %d", seed, r.Len(), len(waiting))
+			}
+		}
+		for _, key := range popAll(r) {
+			delete(waiting, key)
+		}
+		if len(waiting) > 0 || len(r.waiting) > 0 || len(r.namespaces) > 0 {
+			t.Fatalf("seed %d: %v were lost, or %v are left over", seed, waiting, r)
+		}
+	}
+}
+
+// Namespaces with more keys than there are workers, whose syncs do not end.
+func TestNoNamespaceHoldsAllWorkers(t *testing.T) {
+	for name, tc := range map[string]struct {
+		workers int
+		busy    []string
+		want    map[string]int // workers held, when no more may be
+	}{
+		"one of ten workers' namespaces":  {10, []string{"a"}, map[string]int{"a": 8}},
+		"two of them":                     {10, []string{"a", "b"}, map[string]int{"a": 5, "b": 4}},
+		"more namespaces than workers":    {3, []string{"a", "b", "c", "d"}, map[string]int{"a": 1, "b": 1, "c": 1}},
+		"two workers, whose syncs do end": {2, []string{"a"}, map[string]int{"a": 2}},
+		"one worker":                      {1, []string{"a"}, map[string]int{"a": 1}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := staffed(tc.workers)
+			for _, namespace := range tc.busy {
+				for i := range 20 {
+					r.Push(cache.NewObjectName(namespace, fmt.Sprint(i)))
+				}
+			}
+			held := map[string]int{}
+			for free := tc.workers; free > 0 && r.Len() > 0; free-- {
+				held[r.Pop().Namespace]++
+			}
+			if diff := cmp.Diff(tc.want, held); diff != "" {
+				t.Errorf("workers of each namespace (-want +got):\n%s", diff)
+			}
+			if waiting := 20*len(tc.busy) - sum(held); r.all() != waiting {
+				t.Errorf("%d keys wait, want %d", r.all(), waiting)
+			}
+		})
+	}
+}
+
+func sum(counts map[string]int) (n int) {
+	for _, count := range counts {
+		n += count
+	}
+	return n
 }

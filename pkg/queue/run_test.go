@@ -3,8 +3,10 @@ package queue
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -165,11 +167,11 @@ func TestHealth(t *testing.T) {
 func TestSyncsAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, registry := metrics.New(), kmetrics.NewKubeRegistry()
-		if err := m.Register(registry.Register, registry.CustomRegister); err != nil {
+		if err := m.Register(registry.Register); err != nil {
 			t.Fatal(err)
 		}
 		outcomes := map[cache.ObjectName][]error{
-			keyA: {errors.New("no"), Quiet(errors.New("no")), nil},
+			keyA: {errors.New("no"), RetryAfter(errors.New("no"), time.Second), nil},
 			keyB: {nil, conflict, nil},
 		}
 		r := try(t, Config{Metrics: m}, func(_ context.Context, key cache.ObjectName, n int) (Result, error) {
@@ -182,7 +184,7 @@ func TestSyncsAreCounted(t *testing.T) {
 		r.Add(keyB)
 		time.Sleep(10 * time.Second)
 
-		want := map[string]uint64{"error": 1, "retry": 1, "success": 2, "panic": 1, "conflict": 1}
+		want := map[string]uint64{"error": 1, "delayed": 1, "success": 2, "panic": 1, "conflict": 1}
 		got := map[string]uint64{}
 		for _, result := range metrics.Results() {
 			h, err := testutil.GetHistogramVecFromGatherer(registry, "trainjob_controller_sync_duration_seconds",
@@ -205,5 +207,53 @@ func TestSyncsAreCounted(t *testing.T) {
 		if diff := cmp.Diff(map[string]float64{"jobset": 1}, panics); diff != "" {
 			t.Errorf("panics (-want +got):\n%s", diff)
 		}
+	})
+}
+
+// Ten workers, and a namespace with a hundred jobs each of which takes a minute: the job
+// of another namespace is begun at once, and no key of the first is forgotten.
+func TestSlowSyncsOfOneNamespaceDoNotDelayAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		begun := map[cache.ObjectName]time.Duration{}
+		start := time.Now()
+		q, err := New(Config{Name: metrics.QueueJobSet, Clock: clock.RealClock{}, Sync: func(_ context.Context, key cache.ObjectName) (Result, error) {
+			mu.Lock()
+			begun[key] = time.Since(start)
+			mu.Unlock()
+			if key.Namespace == "slow" {
+				time.Sleep(time.Minute)
+			}
+			return Result{}, nil
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan struct{})
+		go func() { q.Run(ctx, 10); close(ended) }()
+		for i := range 100 {
+			q.Add(cache.NewObjectName("slow", fmt.Sprint(i)))
+		}
+		synctest.Wait() // as many as may be are under way
+		other := cache.NewObjectName("quick", "a")
+		q.Add(other)
+		synctest.Wait()
+		mu.Lock()
+		if at, found := begun[other]; !found || at != 0 {
+			t.Errorf("the job of another namespace was begun: %v, after %v, want at once", found, at)
+		}
+		mu.Unlock()
+		if got := q.Len(); got != 92 {
+			t.Errorf("%d keys wait, want 92", got)
+		}
+		time.Sleep(13 * time.Minute) // a hundred in turns of eight
+		mu.Lock()
+		if len(begun) != 101 {
+			t.Errorf("%d keys were begun in all, want 101", len(begun))
+		}
+		mu.Unlock()
+		cancel()
+		<-ended
 	})
 }

@@ -30,6 +30,8 @@ func documented() []struct {
 		{name: "torch", policy: v1alpha1.MLPolicySource{Torch: &v1alpha1.TorchMLPolicySource{}}},
 		{name: "torch with envInjection", policy: v1alpha1.MLPolicySource{Torch: &v1alpha1.TorchMLPolicySource{
 			EnvInjection: &v1alpha1.EnvInjection{Targets: []v1alpha1.EnvInjectionTarget{{JobName: "node", ContainerNames: []string{"preflight"}}}}}}},
+		{name: "torch with elasticPolicy", policy: v1alpha1.MLPolicySource{Torch: &v1alpha1.TorchMLPolicySource{
+			ElasticPolicy: &v1alpha1.ElasticPolicy{MinNodes: 2, MaxNodes: 4}}}},
 		{name: "torch with `tune run`", policy: v1alpha1.MLPolicySource{Torch: &v1alpha1.TorchMLPolicySource{}}, command: []string{"tune", "run"}},
 		{name: "jax", policy: v1alpha1.MLPolicySource{JAX: &v1alpha1.JAXMLPolicySource{}}},
 		{name: "xgboost", policy: v1alpha1.MLPolicySource{XGBoost: &v1alpha1.XGBoostMLPolicySource{}}},

@@ -112,23 +112,25 @@ func noteLeftOut(js *jobsetv1alpha2.JobSet, names []string) {
 
 // addHelpers makes the objects that the pods mount.
 func addHelpers(objects *Objects, job *v1alpha1.TrainJob, added framework.Output) {
-	meta := func(name string) metav1.ObjectMeta {
-		return metav1.ObjectMeta{
-			Name: name, Namespace: job.Namespace,
-			Labels:          map[string]string{v1alpha1.LabelTrainJobName: job.Name},
-			OwnerReferences: []metav1.OwnerReference{trainjob.OwnerReference(job)},
-		}
-	}
 	for _, files := range added.ConfigMaps {
 		objects.ConfigMaps = append(objects.ConfigMaps, &corev1.ConfigMap{
 			TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"},
-			ObjectMeta: meta(files.Name), Data: files.Data,
+			ObjectMeta: helperMeta(job, files.Name), Data: files.Data,
 		})
 	}
 	if keys := added.Keys; keys != nil {
 		objects.Keys = &KeySecret{Kind: keys.Kind, Secret: &corev1.Secret{
 			TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"},
-			ObjectMeta: meta(keys.Name), Immutable: ptr.To(true),
+			ObjectMeta: helperMeta(job, keys.Name), Immutable: ptr.To(true),
 		}}
+	}
+}
+
+// helperMeta is the metadata of an object that belongs to a job and is found by its label.
+func helperMeta(job *v1alpha1.TrainJob, name string) metav1.ObjectMeta {
+	return metav1.ObjectMeta{
+		Name: name, Namespace: job.Namespace,
+		Labels:          map[string]string{v1alpha1.LabelTrainJobName: job.Name},
+		OwnerReferences: []metav1.OwnerReference{trainjob.OwnerReference(job)},
 	}
 }

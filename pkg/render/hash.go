@@ -29,7 +29,14 @@ const hashVersion = "2-"
 // patches are applied in it.
 func PatchesHash(patches []v1alpha1.RuntimePatch) string {
 	sum := sha256.New()
-	hashValue(sum, reflect.ValueOf(effective(patches)))
+	list := effective(patches)
+	hashValue(sum, reflect.ValueOf(list))
+	for i := range list {
+		for _, pointer := range list[i].TrainingRuntimeSpec.ExplicitZeros {
+			hashText(sum, fmt.Sprint("zero in ", i))
+			hashText(sum, pointer)
+		}
+	}
 	return hashVersion + hex.EncodeToString(sum.Sum(nil))
 }
 
@@ -42,11 +49,18 @@ func BuiltFrom(built string, patches []v1alpha1.RuntimePatch) bool {
 	return built != "" && built == marshalledHash(patches)
 }
 
-// marshalledHash is the hash as earlier builds have written it.
+// marshalledHash is the hash as earlier builds have written it, which took a field that
+// was given as false for one that was left out.
 func marshalledHash(patches []v1alpha1.RuntimePatch) string {
+	list := effective(patches)
+	for i := range list {
+		spec := *list[i].TrainingRuntimeSpec
+		spec.ExplicitZeros = nil
+		list[i].TrainingRuntimeSpec = &spec
+	}
 	// encoding/json sorts the keys of maps, so equal patches give equal bytes. It has no
 	// error for these types: they are plain data.
-	data, _ := json.Marshal(effective(patches))
+	data, _ := json.Marshal(list)
 	sum := sha256.Sum256(data)
 	return hex.EncodeToString(sum[:])
 }

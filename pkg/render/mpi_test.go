@@ -131,7 +131,7 @@ func TestAGangOfWorkersStartsBeforeItsLauncher(t *testing.T) {
 		Volcano: &v1alpha1.VolcanoPodGroupPolicySource{}}}
 	objects := mustRender(t, job, runtime)
 	checkGolden(t, "mpi-volcano", objects)
-	want := []any{objects.PodGroup, objects.ConfigMaps[0], objects.Keys.Secret, objects.JobSet}
+	want := []any{objects.Gang[0], objects.ConfigMaps[0], objects.Keys.Secret, objects.JobSet}
 	if diff := cmp.Diff(want, objects.All()); diff != "" {
 		t.Errorf("order of the objects (-want +got):\n%s", diff)
 	}

@@ -23,29 +23,39 @@ var whole = map[reflect.Type]bool{
 	reflect.TypeFor[corev1.NodeSelector]():    true,
 }
 
+// givenZeros are the addresses of fields of a patch that were given as false or 0, which
+// the fields themselves do not show.
+type givenZeros map[any]bool
+
+func (g givenZeros) has(field reflect.Value) bool {
+	return len(g) > 0 && field.CanAddr() && g[field.Addr().Interface()]
+}
+
 // overlay lays over onto base field by field: what over leaves out stays, maps are
 // merged per key, lists and scalars are replaced. It goes by reflection, so that the
 // fields of newer Kubernetes versions are not silently lost.
-func overlay[T any](base, over *T) *T {
+func overlay[T any](given givenZeros, base, over *T) *T {
 	if over == nil {
 		return base
 	}
 	if base == nil {
 		return over
 	}
-	overlayStruct(reflect.ValueOf(base).Elem(), reflect.ValueOf(over).Elem())
+	given.overlayStruct(reflect.ValueOf(base).Elem(), reflect.ValueOf(over).Elem())
 	return base
 }
 
-func overlayStruct(base, over reflect.Value) {
+func (g givenZeros) overlayStruct(base, over reflect.Value) {
 	for i := range over.NumField() {
 		b, o := base.Field(i), over.Field(i)
 		switch {
-		case isUnset(o):
 		case o.Kind() == reflect.Struct && !whole[o.Type()]:
-			overlayStruct(b, o)
+			g.overlayStruct(b, o)
+		case g.has(o):
+			b.SetZero()
+		case isUnset(o):
 		case o.Kind() == reflect.Pointer && !b.IsNil() && o.Elem().Kind() == reflect.Struct && !whole[o.Elem().Type()]:
-			overlayStruct(b.Elem(), o.Elem())
+			g.overlayStruct(b.Elem(), o.Elem())
 		case o.Kind() == reflect.Map && !b.IsNil():
 			for _, key := range o.MapKeys() {
 				b.SetMapIndex(key, o.MapIndex(key))
@@ -71,7 +81,7 @@ func volumeName(v *corev1.Volume) string { return v.Name }
 
 // combineVolume changes the details of a volume's source, or replaces the source by
 // one of another kind: a volume has one source.
-func combineVolume(base, over *corev1.Volume) {
+func (g givenZeros) combineVolume(base, over *corev1.Volume) {
 	old, source := reflect.ValueOf(&base.VolumeSource).Elem(), reflect.ValueOf(&over.VolumeSource).Elem()
 	if source.IsZero() {
 		return
@@ -82,17 +92,17 @@ func combineVolume(base, over *corev1.Volume) {
 			return
 		}
 	}
-	overlayStruct(old, source)
+	g.overlayStruct(old, source)
 }
 
 func mountPath(m *corev1.VolumeMount) string { return m.MountPath }
 
 // combineMount changes the details of a mount. Another volume at the same path is
 // another mount: the old one's details would be wrong for it.
-func combineMount(base, over *corev1.VolumeMount) {
+func (g givenZeros) combineMount(base, over *corev1.VolumeMount) {
 	if base.Name != over.Name {
 		*base = *over
 		return
 	}
-	overlayStruct(reflect.ValueOf(base).Elem(), reflect.ValueOf(over).Elem())
+	g.overlayStruct(reflect.ValueOf(base).Elem(), reflect.ValueOf(over).Elem())
 }

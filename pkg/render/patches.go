@@ -22,14 +22,15 @@ func applyPatches(js *jobsetv1alpha2.JobSet, patches []v1alpha1.RuntimePatch) fi
 		if isEmptyPatch(&patches[i]) {
 			continue
 		}
-		template := patches[i].TrainingRuntimeSpec.Template.DeepCopy() // its pieces move into the JobSet
+		patch := patches[i].TrainingRuntimeSpec.DeepCopy() // its pieces move into the JobSet
+		given, template := givenZeros(patch.GivenAsZero()), patch.Template
 		path := field.NewPath("spec", "runtimePatches").Index(i).Child("trainingRuntimeSpec", "template")
 		mergeMetadata(&js.ObjectMeta, template.Metadata)
 		if template.Spec == nil {
 			continue
 		}
 		for k := range template.Spec.ReplicatedJobs {
-			errs = append(errs, applyJobPatch(&js.Spec, &template.Spec.ReplicatedJobs[k],
+			errs = append(errs, given.applyJobPatch(&js.Spec, &template.Spec.ReplicatedJobs[k],
 				path.Child("spec", "replicatedJobs").Index(k))...)
 		}
 	}
@@ -48,7 +49,7 @@ func isEmptyPatch(patch *v1alpha1.RuntimePatch) bool {
 		(spec == nil || len(spec.ReplicatedJobs) == 0)
 }
 
-func applyJobPatch(spec *jobsetv1alpha2.JobSetSpec, patch *v1alpha1.ReplicatedJobPatch, path *field.Path) field.ErrorList {
+func (g givenZeros) applyJobPatch(spec *jobsetv1alpha2.JobSetSpec, patch *v1alpha1.ReplicatedJobPatch, path *field.Path) field.ErrorList {
 	rjob := framework.FindReplicatedJob(spec, patch.Name)
 	if rjob == nil {
 		return field.ErrorList{notFound(path.Child("name"), patch.Name, fmt.Sprintf(
@@ -71,7 +72,7 @@ func applyJobPatch(spec *jobsetv1alpha2.JobSetSpec, patch *v1alpha1.ReplicatedJo
 	if pod.Spec == nil {
 		return errs
 	}
-	return append(errs, applyPodPatch(&template.Spec, pod.Spec, path.Child("spec", "template", "spec"))...)
+	return append(errs, g.applyPodPatch(&template.Spec, pod.Spec, path.Child("spec", "template", "spec"))...)
 }
 
 // checkStepLabel refuses patches that give a job another role: that is the runtime's
@@ -99,17 +100,17 @@ func mergeMetadata(base, patch *metav1.ObjectMeta) {
 	base.Annotations = mergeMaps(base.Annotations, patch.Annotations)
 }
 
-func applyPodPatch(pod *corev1.PodSpec, patch *v1alpha1.PodSpecPatch, path *field.Path) field.ErrorList {
+func (g givenZeros) applyPodPatch(pod *corev1.PodSpec, patch *v1alpha1.PodSpecPatch, path *field.Path) field.ErrorList {
 	if patch.ServiceAccountName != nil && *patch.ServiceAccountName != "" {
 		pod.ServiceAccountName = *patch.ServiceAccountName
 		pod.DeprecatedServiceAccount = "" // the old name of the same field
 	}
-	pod.Volumes = mergeByKey(pod.Volumes, patch.Volumes, volumeName, combineVolume)
+	pod.Volumes = mergeByKey(pod.Volumes, patch.Volumes, volumeName, g.combineVolume)
 	pod.ImagePullSecrets = mergeByKey(pod.ImagePullSecrets, patch.ImagePullSecrets,
 		func(s *corev1.LocalObjectReference) string { return s.Name }, replace[corev1.LocalObjectReference])
-	pod.SecurityContext = overlay(pod.SecurityContext, patch.SecurityContext)
+	pod.SecurityContext = overlay(g, pod.SecurityContext, patch.SecurityContext)
 	pod.NodeSelector = mergeMaps(pod.NodeSelector, patch.NodeSelector)
-	pod.Affinity = overlay(pod.Affinity, patch.Affinity)
+	pod.Affinity = overlay(g, pod.Affinity, patch.Affinity)
 	pod.Tolerations = addTolerations(pod.Tolerations, patch.Tolerations)
 	pod.SchedulingGates = mergeByKey(pod.SchedulingGates, patch.SchedulingGates,
 		gateName, replace[corev1.PodSchedulingGate])
@@ -117,11 +118,11 @@ func applyPodPatch(pod *corev1.PodSpec, patch *v1alpha1.PodSpecPatch, path *fiel
 		pod.TerminationGracePeriodSeconds = patch.TerminationGracePeriodSeconds
 	}
 
-	errs := applyContainerPatches(pod.InitContainers, patch.InitContainers, path.Child("initContainers"))
-	return append(errs, applyContainerPatches(pod.Containers, patch.Containers, path.Child("containers"))...)
+	errs := g.applyContainerPatches(pod.InitContainers, patch.InitContainers, path.Child("initContainers"))
+	return append(errs, g.applyContainerPatches(pod.Containers, patch.Containers, path.Child("containers"))...)
 }
 
-func applyContainerPatches(containers []corev1.Container, patches []v1alpha1.ContainerPatch, path *field.Path) field.ErrorList {
+func (g givenZeros) applyContainerPatches(containers []corev1.Container, patches []v1alpha1.ContainerPatch, path *field.Path) field.ErrorList {
 	if len(patches) == 0 {
 		return nil
 	}
@@ -141,8 +142,8 @@ func applyContainerPatches(containers []corev1.Container, patches []v1alpha1.Con
 		}
 		container := &containers[at]
 		container.Env = mergeEnv(container.Env, patch.Env)
-		container.VolumeMounts = mergeByKey(container.VolumeMounts, patch.VolumeMounts, mountPath, combineMount)
-		container.SecurityContext = overlay(container.SecurityContext, patch.SecurityContext)
+		container.VolumeMounts = mergeByKey(container.VolumeMounts, patch.VolumeMounts, mountPath, g.combineMount)
+		container.SecurityContext = overlay(g, container.SecurityContext, patch.SecurityContext)
 	}
 	return errs
 }

@@ -194,6 +194,10 @@ func (r random) addLauncher(spec *jobsetv1alpha2.JobSetSpec) {
 }
 
 func (r random) podGroupPolicy() v1alpha1.PodGroupPolicy {
+	if r.yes(33) {
+		return v1alpha1.PodGroupPolicy{PodGroupPolicySource: v1alpha1.PodGroupPolicySource{Workload: &v1alpha1.WorkloadPodGroupPolicySource{
+			Topology: maybe(r, r.word), DisruptionMode: pick(r, []v1alpha1.DisruptionMode{"", "All", "Single"}), PriorityClassName: pick(r, []string{"", "high"})}}}
+	}
 	if r.yes(50) {
 		return v1alpha1.PodGroupPolicy{PodGroupPolicySource: v1alpha1.PodGroupPolicySource{Coscheduling: &v1alpha1.CoschedulingPodGroupPolicySource{
 			ScheduleTimeoutSeconds: maybe(r, r.Int32)}}}
@@ -289,7 +293,7 @@ func checkRendered(t *testing.T, seed uint64, objects *Objects, runtime Runtime)
 			templates = slices.DeleteFunc(templates, func(j jobsetv1alpha2.ReplicatedJob) bool { return j.Name == "node" })
 		}
 	}
-	if group := objects.PodGroup; group != nil {
+	if len(objects.Gang) > 0 {
 		checkGang(t, seed, objects)
 	}
 	for i := range jobs {
@@ -379,7 +383,9 @@ func checkGang(t *testing.T, seed uint64, objects *Objects) {
 	var members int64
 	for _, rjob := range objects.JobSet.Spec.ReplicatedJobs {
 		meta := rjob.Template.Spec.Template.ObjectMeta
-		if meta.Labels["scheduling.x-k8s.io/pod-group"] == "bert" || meta.Annotations["scheduling.k8s.io/group-name"] == "bert" {
+		group := rjob.Template.Spec.Template.Spec.SchedulingGroup
+		if meta.Labels["scheduling.x-k8s.io/pod-group"] == "bert" || meta.Annotations["scheduling.k8s.io/group-name"] == "bert" ||
+			group != nil && *group.PodGroupName == objects.Gang[len(objects.Gang)-1].GetName() {
 			pods := ptr.Deref(rjob.Template.Spec.Parallelism, 1)
 			if rjob.Template.Spec.Completions != nil {
 				pods = min(pods, *rjob.Template.Spec.Completions)
@@ -387,7 +393,12 @@ func checkGang(t *testing.T, seed uint64, objects *Objects) {
 			members += int64(max(rjob.Replicas, 1)) * int64(pods)
 		}
 	}
-	if wanted, _, _ := unstructured.NestedInt64(objects.PodGroup.Object, "spec", "minMember"); wanted != members || members == 0 {
+	object := objects.Gang[len(objects.Gang)-1].Object
+	wanted, found, _ := unstructured.NestedInt64(object, "spec", "minMember")
+	if !found {
+		wanted, _, _ = unstructured.NestedInt64(object, "spec", "schedulingPolicy", "gang", "minCount")
+	}
+	if wanted != members || members == 0 {
 		t.Fatalf("seed %d: the gang waits for %d pods, and %d are in it", seed, wanted, members)
 	}
 }

@@ -6,10 +6,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	"sigs.k8s.io/yaml"
 
 	"github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
@@ -41,12 +42,16 @@ type Objects struct {
 	Nodes int32
 	// TrainerJob is the name of the replicatedJob that trains, "" if none is labelled so.
 	TrainerJob string
+	// Elastic are the bounds within which the number of nodes may be changed; nil if it may
+	// not.
+	Elastic *v1alpha1.ElasticPolicy `json:",omitempty"`
 	// ConfigMaps that the pods mount, complete.
 	ConfigMaps []*corev1.ConfigMap `json:",omitempty"`
 	// Keys is a Secret that the pods mount; nil when they need none.
 	Keys *KeySecret `json:",omitempty"`
-	// PodGroup for the gang scheduler, complete; nil when none is asked for.
-	PodGroup *unstructured.Unstructured `json:",omitempty"`
+	// Gang is what the gang scheduler is told, complete and in the order of creation; none
+	// when no gang is asked for.
+	Gang []*unstructured.Unstructured `json:",omitempty"`
 	// Reserved are the variables that the framework has set, whatever else was given.
 	Reserved []Reserved `json:"-"`
 	// Trained names the replicatedJobs whose container `node` spec.trainer has reached.
@@ -70,8 +75,8 @@ type KeySecret struct {
 // the JobSet.
 func (o *Objects) All() []any {
 	var all []any
-	if o.PodGroup != nil {
-		all = append(all, o.PodGroup)
+	for _, object := range o.Gang {
+		all = append(all, object)
 	}
 	for _, cm := range o.ConfigMaps {
 		all = append(all, cm)
@@ -82,10 +87,28 @@ func (o *Objects) All() []any {
 	return append(all, o.JobSet)
 }
 
-// PodGroupKind is the kind of the PodGroup that a runtime asks for; false if it asks for
-// none. The group, if there are pods for one, has the job's name.
-func PodGroupKind(spec *v1alpha1.TrainingRuntimeSpec) (schema.GroupVersionKind, bool) {
-	return gang.KindOf(spec.PodGroupPolicy)
+// GangOf names the objects that a gang scheduler is told about a job of a runtime, in the
+// order of creation; none if no gang is asked for. They are there if there are pods for one.
+func GangOf(job *v1alpha1.TrainJob, spec *v1alpha1.TrainingRuntimeSpec) []gang.Reference {
+	return gang.References(spec.PodGroupPolicy, job.Name, job.UID)
+}
+
+// YAML writes all of them as documents, as they would be created: without a status.
+func (o *Objects) YAML() ([]byte, error) {
+	var all []byte
+	for _, object := range o.All() {
+		content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(object)
+		if err != nil {
+			return nil, err
+		}
+		unstructured.RemoveNestedField(content, "status")
+		text, err := yaml.Marshal(content)
+		if err != nil {
+			return nil, err
+		}
+		all = append(append(all, "---\n"...), text...)
+	}
+	return all, nil
 }
 
 // Render builds the objects of a job. The error is an *Error: the runtime, or the
@@ -136,15 +159,16 @@ func render(job *v1alpha1.TrainJob, name string, runtime *v1alpha1.TrainingRunti
 	objects.Reserved = reservedNames(added)
 	objects.Trained = framework.TrainedJobs(runtime.MLPolicy, objects.TrainerJob)
 	applyFramework(&js.Spec, added)
-	if errs := checkPodNames(js); len(errs) > 0 {
+	objects.Elastic = elasticPolicy(runtime.MLPolicy)
+	if errs := checkPodNames(widest(js, objects)); len(errs) > 0 {
 		return nil, errs
 	}
 	labelPreflight(js)
 	noteLeftOut(js, added.Removed)
 	addHelpers(objects, job, added)
-	objects.PodGroup, errs = gang.Build(gang.Input{
+	objects.Gang, errs = gang.Build(gang.Input{
 		JobSet: js, Owner: trainjob.OwnerReference(job), Policy: runtime.PodGroupPolicy, Template: runtime.Template.Annotations,
-		TrainerJob: objects.TrainerJob, GangJob: added.Gang,
+		TrainerJob: objects.TrainerJob, GangJob: added.Gang, Spare: spareNodes(objects),
 	})
 	if len(errs) > 0 {
 		return nil, errs
@@ -213,5 +237,9 @@ func ownMetadata(js *jobsetv1alpha2.JobSet, job *v1alpha1.TrainJob) {
 	// A note of another JobSet, or somebody's own.
 	delete(js.Annotations, v1alpha1.AnnotationRemakeJobs)
 	delete(js.Annotations, v1alpha1.AnnotationLeftOutJobs)
+	for i := range js.Spec.ReplicatedJobs {
+		delete(js.Spec.ReplicatedJobs[i].Template.Spec.Template.Annotations, v1alpha1.AnnotationTemplateGeneration)
+	}
+	delete(js.Annotations, v1alpha1.AnnotationProgress)
 	js.OwnerReferences = []metav1.OwnerReference{trainjob.OwnerReference(job)}
 }

@@ -1,7 +1,12 @@
 package render
 
 import (
+	"strconv"
+	"strings"
+
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	"github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -15,12 +20,15 @@ import (
 //
 // removedFrom names, in the order of live, the replicatedJobs from which something
 // was taken away. JobSet only adds to Jobs that exist, so the suspended Jobs of these
-// must be made anew for the removal to reach the pods.
+// must be made anew for the removal to reach the pods. Their templates are marked with
+// the generation, so that Jobs made from what JobSet's controller had in its cache before
+// are known. An earlier build has noted such jobs without marking them: they count too.
 func UpdateSuspended(live, desired *jobsetv1alpha2.JobSet) (updated *jobsetv1alpha2.JobSet, removedFrom []string) {
 	updated = live.DeepCopy()
 	updated.Annotations = mergeMaps(updated.Annotations, map[string]string{
 		v1alpha1.AnnotationPatchesHash: desired.Annotations[v1alpha1.AnnotationPatchesHash],
 	})
+	noted := sets.New(strings.Split(live.Annotations[v1alpha1.AnnotationRemakeJobs], ",")...)
 	wanted := firstByKey(desired.Spec.ReplicatedJobs, jobName)
 	for i := range updated.Spec.ReplicatedJobs {
 		rjob := &updated.Spec.ReplicatedJobs[i]
@@ -28,17 +36,23 @@ func UpdateSuspended(live, desired *jobsetv1alpha2.JobSet) (updated *jobsetv1alp
 		if !found {
 			continue // not a job of ours to judge; JobSet would refuse its removal
 		}
-		if setChangeable(&rjob.Template.Spec.Template, &desired.Spec.ReplicatedJobs[at].Template.Spec.Template) {
+		pod := &rjob.Template.Spec.Template
+		removed := setChangeable(pod, &desired.Spec.ReplicatedJobs[at].Template.Spec.Template)
+		if removed || pod.Annotations[v1alpha1.AnnotationTemplateGeneration] == "" && noted.Has(rjob.Name) {
 			removedFrom = append(removedFrom, rjob.Name)
+			metav1.SetMetaDataAnnotation(&pod.ObjectMeta, v1alpha1.AnnotationTemplateGeneration, strconv.FormatInt(live.Generation, 10))
 		}
 	}
 	return updated, removedFrom
 }
 
-// setChangeable sets the five fields from want and reports whether pod had something
-// in them that want lacks.
+// setChangeable sets the five fields from want, but for the mark that is ours, and reports
+// whether pod had something in them that want lacks.
 func setChangeable(pod, want *corev1.PodTemplateSpec) (removed bool) {
 	want = want.DeepCopy()
+	if mark, marked := pod.Annotations[v1alpha1.AnnotationTemplateGeneration]; marked {
+		metav1.SetMetaDataAnnotation(&want.ObjectMeta, v1alpha1.AnnotationTemplateGeneration, mark)
+	}
 	removed = lacksKey(pod.Labels, want.Labels) ||
 		lacksKey(pod.Annotations, want.Annotations) ||
 		lacksKey(pod.Spec.NodeSelector, want.Spec.NodeSelector) ||

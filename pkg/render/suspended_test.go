@@ -1,6 +1,7 @@
 package render
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -64,7 +65,13 @@ func TestUpdateSuspended(t *testing.T) {
 			liveBefore, desiredBefore := live.DeepCopy(), desired.DeepCopy()
 
 			got, removed := UpdateSuspended(live, desired)
-			if diff := cmp.Diff(admitted(desired), got); diff != "" {
+			want := admitted(desired)
+			for i := range want.Spec.ReplicatedJobs {
+				if slices.Contains(tc.removed, want.Spec.ReplicatedJobs[i].Name) {
+					metav1.SetMetaDataAnnotation(&want.Spec.ReplicatedJobs[i].Template.Spec.Template.ObjectMeta, v1alpha1.AnnotationTemplateGeneration, "1")
+				}
+			}
+			if diff := cmp.Diff(want, got); diff != "" {
 				t.Errorf("updated JobSet (-want +got):\n%s", diff)
 			}
 			if diff := cmp.Diff(tc.removed, removed); diff != "" {
@@ -75,6 +82,34 @@ func TestUpdateSuspended(t *testing.T) {
 				t.Errorf("an input was written to, or shares memory with the output (-before +after):\n%s", diff)
 			}
 		})
+	}
+}
+
+// The mark tells Jobs made before a removal from later ones: it stays until the next.
+func TestAPodTemplateIsMarkedWhenSomethingIsTakenOutOfIt(t *testing.T) {
+	selecting := func(keys ...string) *v1alpha1.TrainJob {
+		selector := map[string]string{}
+		for _, key := range keys {
+			selector[key] = "x"
+		}
+		return trainJob(withPodPatch("node", v1alpha1.PodTemplatePatch{Spec: &v1alpha1.PodSpecPatch{NodeSelector: selector}}))
+	}
+	live := admitted(mustRender(t, selecting("a"), initRuntime()).JobSet)
+	for i, step := range []struct {
+		keys    []string
+		mark    string
+		removed bool
+	}{
+		{[]string{"a", "b"}, "", false}, {[]string{"b"}, "2", true}, {[]string{"b"}, "2", false},
+		{[]string{"b", "c"}, "2", false}, {[]string{"b"}, "5", true},
+	} {
+		live.Generation = int64(i + 1)
+		updated, removed := UpdateSuspended(live, mustRender(t, selecting(step.keys...), initRuntime()).JobSet)
+		at := slices.IndexFunc(updated.Spec.ReplicatedJobs, func(r jobsetv1alpha2.ReplicatedJob) bool { return r.Name == "node" })
+		if mark := updated.Spec.ReplicatedJobs[at].Template.Spec.Template.Annotations[v1alpha1.AnnotationTemplateGeneration]; mark != step.mark || len(removed) > 0 != step.removed {
+			t.Errorf("generation %d with the keys %v: marked %q, removed from %v; want %q, %t", live.Generation, step.keys, mark, removed, step.mark, step.removed)
+		}
+		live = updated
 	}
 }
 
@@ -123,6 +158,10 @@ func TestUnapplied(t *testing.T) {
 		template.Spec.ReplicatedJobs[0].Template.Metadata = &metav1.ObjectMeta{Annotations: map[string]string{"a": "1"}}
 		return job
 	}
+	mounting := func(readOnly bool) *v1alpha1.TrainJob {
+		return trainJob(withPodSpecPatch(v1alpha1.PodSpecPatch{Containers: []v1alpha1.ContainerPatch{{
+			Name: "node", VolumeMounts: []corev1.VolumeMount{{Name: "v", MountPath: "/v", ReadOnly: readOnly}}}}}))
+	}
 	allOfThePod := []string{"replicatedJobs[node].serviceAccountName", "replicatedJobs[node].imagePullSecrets",
 		"replicatedJobs[node].securityContext", "replicatedJobs[node].affinity",
 		"replicatedJobs[node].terminationGracePeriodSeconds", "replicatedJobs[node].volumes[v]",
@@ -138,6 +177,7 @@ func TestUnapplied(t *testing.T) {
 		"everything changes, by two managers": {trainJob(withPodPatch("node", everything("x"))),
 			trainJob(withPodPatch("node", everything("xy")), withPodPatch("node", everything("xyz"))), allOfThePod},
 		"only what may change does": {trainJob(), trainJob(withPodSpecPatch(v1alpha1.PodSpecPatch{NodeSelector: map[string]string{"a": "b"}})), nil},
+		"what was on is turned off": {mounting(true), mounting(false), []string{"replicatedJobs[node].containers[node].volumeMounts[/v]"}},
 		"an empty entry":            {trainJob(), trainJob(func(s *v1alpha1.TrainJobSpec) { s.RuntimePatches = []v1alpha1.RuntimePatch{{Manager: "m"}} }), nil},
 		"annotations of the JobSet": {trainJob(), trainJob(func(s *v1alpha1.TrainJobSpec) {
 			s.RuntimePatches = []v1alpha1.RuntimePatch{{TrainingRuntimeSpec: &v1alpha1.TrainingRuntimeSpecPatch{

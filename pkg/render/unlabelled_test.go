@@ -34,8 +34,8 @@ func TestATemplateWithoutALabelledJobRunsAsItStands(t *testing.T) {
 	if env := podOf(&objects.JobSet.Spec.ReplicatedJobs[0]).Containers[0].Env; len(env) != 1 || env[0].Value != "hf://a/b" {
 		t.Errorf("the initializer has the variables %v", env)
 	}
-	if objects.Nodes != 5 || objects.TrainerJob != "" || objects.PodGroup != nil {
-		t.Errorf("%d nodes, trainer job %q, PodGroup %v; want 5 pods of jobs that are no step, and neither", objects.Nodes, objects.TrainerJob, objects.PodGroup)
+	if objects.Nodes != 5 || objects.TrainerJob != "" || len(objects.Gang) > 0 {
+		t.Errorf("%d nodes, trainer job %q, gang %v; want 5 pods of jobs that are no step, and neither", objects.Nodes, objects.TrainerJob, objects.Gang)
 	}
 }
 
@@ -43,7 +43,10 @@ func TestATemplateWithoutALabelledJobRunsAsItStands(t *testing.T) {
 // have child Jobs deleted, or counters invented.
 func TestNotesOfTheControllerAreNotTakenFromTemplatesAndPatches(t *testing.T) {
 	notes := map[string]string{v1alpha1.AnnotationRemakeJobs: "node", v1alpha1.AnnotationLeftOutJobs: "x", v1alpha1.AnnotationPatchesHash: "x", "a": "b"}
-	runtime := torchRuntime(func(spec *v1alpha1.TrainingRuntimeSpec) { spec.Template.Annotations = notes })
+	runtime := torchRuntime(func(spec *v1alpha1.TrainingRuntimeSpec) {
+		spec.Template.Annotations = notes
+		spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Annotations = map[string]string{v1alpha1.AnnotationTemplateGeneration: "7", "a": "b"}
+	})
 	job := trainJob(func(spec *v1alpha1.TrainJobSpec) {
 		template := &v1alpha1.JobSetTemplatePatch{}
 		template.Metadata = &trainJob().ObjectMeta
@@ -51,7 +54,11 @@ func TestNotesOfTheControllerAreNotTakenFromTemplatesAndPatches(t *testing.T) {
 		spec.RuntimePatches = []v1alpha1.RuntimePatch{{Manager: "m", TrainingRuntimeSpec: &v1alpha1.TrainingRuntimeSpecPatch{Template: template}}}
 	})
 	want := map[string]string{v1alpha1.AnnotationPatchesHash: PatchesHash(job.Spec.RuntimePatches), "a": "b"}
-	if diff := cmp.Diff(want, mustRender(t, job, runtime).JobSet.Annotations); diff != "" {
+	js := mustRender(t, job, runtime).JobSet
+	if diff := cmp.Diff(want, js.Annotations); diff != "" {
 		t.Errorf("annotations of the JobSet (-want +got):\n%s", diff)
+	}
+	if diff := cmp.Diff(map[string]string{"a": "b"}, js.Spec.ReplicatedJobs[0].Template.Spec.Template.Annotations); diff != "" {
+		t.Errorf("annotations of its pods (-want +got):\n%s", diff)
 	}
 }

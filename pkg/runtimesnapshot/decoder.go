@@ -9,7 +9,7 @@ import (
 const (
 	// decodedLimit and encodedLimit are how many bytes a Decoder and an Encoder remember.
 	decodedLimit = 14 << 20
-	encodedLimit = 4 << 20
+	encodedLimit = 2 << 20
 )
 
 // Decoder decodes snapshots and remembers what it has decoded: jobs of one runtime have

@@ -20,6 +20,9 @@ func setDefaults(spec *trainer.TrainingRuntimeSpec) {
 			defaultTo(&mpi.SSHAuthMountPath, "/root/.ssh")
 			defaultTo(&mpi.RunLauncherAsNode, false)
 		}
+		if policy.Torch != nil && policy.Torch.ElasticPolicy != nil {
+			defaultTo(&policy.Torch.ElasticPolicy.MaxRestarts, 10)
+		}
 		if flux := policy.Flux; flux != nil {
 			defaultTo(&flux.NumProcPerNode, 1)
 		}
@@ -27,6 +30,9 @@ func setDefaults(spec *trainer.TrainingRuntimeSpec) {
 	if policy := spec.PodGroupPolicy; policy != nil {
 		if policy.Coscheduling != nil {
 			defaultTo(&policy.Coscheduling.ScheduleTimeoutSeconds, 60)
+		}
+		if policy.Workload != nil && policy.Workload.DisruptionMode == "" {
+			policy.Workload.DisruptionMode = trainer.DisruptionModeAll
 		}
 		if policy.Volcano != nil && policy.Volcano.NetworkTopology != nil {
 			topology := policy.Volcano.NetworkTopology

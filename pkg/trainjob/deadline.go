@@ -42,6 +42,32 @@ func Deadline(job *trainer.TrainJob, from DeadlineFrom, now time.Time) lifetime.
 	return lifetime.Deadline(start, seconds, now)
 }
 
+// Timer is one of the times that end something in the life of a job.
+type Timer string
+
+const (
+	// TimerDeadline fails an unfinished job.
+	TimerDeadline Timer = "deadline"
+	// TimerTTL deletes a finished one.
+	TimerTTL Timer = "ttl"
+)
+
+// TimerOf is the timer that runs for a job of ours, and how it stands; "" if none does.
+func TimerOf(job *trainer.TrainJob, from DeadlineFrom, now time.Time) (Timer, lifetime.Verdict) {
+	timer, verdict := Timer(""), lifetime.Verdict{Kind: lifetime.Never}
+	switch {
+	case !ManagedByUs(job):
+	case !Finished(job):
+		timer, verdict = TimerDeadline, Deadline(job, from, now)
+	case !BeingDeleted(job):
+		timer, verdict = TimerTTL, TTL(job, now)
+	}
+	if verdict.Kind == lifetime.Never {
+		return "", verdict
+	}
+	return timer, verdict
+}
+
 // DeadlineStart is the moment that the job's deadline counts from, and whether that is
 // a resume.
 func DeadlineStart(job *trainer.TrainJob, from DeadlineFrom, now time.Time) (start time.Time, resume bool) {

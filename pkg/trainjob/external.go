@@ -22,6 +22,18 @@ func RuntimeKind(job *trainer.TrainJob) schema.GroupKind {
 	}
 }
 
+// DescribeRuntime names the runtime of a job in a message, by the name given.
+func DescribeRuntime(job *trainer.TrainJob, name string) string {
+	kind := RuntimeKind(job)
+	switch {
+	case kind.Group != trainer.GroupName:
+		return fmt.Sprintf("%s %q", kind, name)
+	case kind.Kind == trainer.TrainingRuntimeKind:
+		return fmt.Sprintf("%s %q in namespace %q", kind.Kind, name, job.Namespace)
+	}
+	return fmt.Sprintf("%s %q", kind.Kind, name)
+}
+
 // OwnRuntimeKind says whether runtimes of a kind are those this controller builds from.
 func OwnRuntimeKind(kind schema.GroupKind) bool {
 	return kind == trainer.Kind(trainer.ClusterTrainingRuntimeKind) || kind == trainer.Kind(trainer.TrainingRuntimeKind)

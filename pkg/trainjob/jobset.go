@@ -2,6 +2,7 @@ package trainjob
 
 import (
 	"fmt"
+	"slices"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -66,19 +67,38 @@ func RestartMessage(js *jobset.JobSet) string {
 	return message
 }
 
-// waitingMessage says what is waited for, and at which attempt.
-func waitingMessage(js *jobset.JobSet, jobs []trainer.JobStatus) string {
-	message := waitingFor(js, jobs)
+// AwaitsPods says whether a JobSet is to run and none of its jobs has all its pods ready.
+func AwaitsPods(js *jobset.JobSet) bool {
+	if js == nil || JobSetSuspended(js) || JobSetEnd(js) != nil || !js.DeletionTimestamp.IsZero() {
+		return false
+	}
+	return !slices.ContainsFunc(js.Status.ReplicatedJobsStatus, func(s jobset.ReplicatedJobStatus) bool { return s.Ready > 0 })
+}
+
+// waitingMessage says what is waited for, what the scheduler says to that, at which attempt,
+// and what is in the way.
+func waitingMessage(js *jobset.JobSet, jobs []trainer.JobStatus, scheduler string, obstacle *trainer.Obstacle) string {
+	message, look := waitingFor(js, jobs)
+	if scheduler != "" {
+		message += "; the scheduler says: " + scheduler
+	}
 	if attempt := RestartMessage(js); attempt != "" {
 		message += " (" + attempt + ")"
+	}
+	switch {
+	case js != nil && isObstacle(obstacle) && (scheduler == "" || obstacle.Kind != trainer.ObstaclePod):
+		return message + ": " + obstacle.Message
+	case look != "" && scheduler == "":
+		return message + "; if that lasts, " + look
 	}
 	return message
 }
 
-// waitingFor names the job, out of the mirrored ones, whose pods are waited for.
-func waitingFor(js *jobset.JobSet, jobs []trainer.JobStatus) string {
+// waitingFor names the job, out of the mirrored ones, whose pods are waited for, and where
+// to look if nothing is known to be in the way.
+func waitingFor(js *jobset.JobSet, jobs []trainer.JobStatus) (message, look string) {
 	if js == nil {
-		return "the JobSet is about to be created"
+		return "the JobSet is about to be created", ""
 	}
 	// A Job with pods that are not ready is what holds everything up. If there is
 	// none, it is the first that has not begun.
@@ -93,9 +113,9 @@ func waitingFor(js *jobset.JobSet, jobs []trainer.JobStatus) string {
 	}
 	switch {
 	case begun != "":
-		return fmt.Sprintf("waiting for the pods of job %q to be ready", begun)
+		return fmt.Sprintf("waiting for the pods of job %q to be ready", begun), "the events of its pods say why"
 	case waiting != "":
-		return fmt.Sprintf("waiting for job %q to start; if that lasts, the events of JobSet %q and of its Jobs say why", waiting, js.Name)
+		return fmt.Sprintf("waiting for job %q to start", waiting), fmt.Sprintf("the events of JobSet %q and of its Jobs say why", js.Name)
 	}
-	return fmt.Sprintf("waiting for the JobSet to start its jobs; if that lasts, the events of JobSet %q say why", js.Name)
+	return "waiting for the JobSet to start its jobs", fmt.Sprintf("the events of JobSet %q say why", js.Name)
 }

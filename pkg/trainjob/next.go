@@ -25,14 +25,27 @@ type Observed struct {
 	// JobSet of this very job, nil if there is none. Only metadata, spec.suspend and
 	// status are read.
 	JobSet *jobset.JobSet
+	// Scheduler is why the pods that are waited for have not been placed, in the scheduler's
+	// words; "" while it says nothing.
+	Scheduler string
 	// Blocked is what keeps the job from running, nil if nothing does.
 	Blocked *Cause
 	// Failure ends the job, unless its JobSet has ended by itself.
 	Failure *Cause
 	// Snapshot in use, nil to keep what the status says.
 	Snapshot *trainer.RuntimeSnapshotReference
+	// RunPolicy of the runtime in that snapshot. It counts when the job's first snapshot is
+	// recorded, and never afterwards.
+	RunPolicy *trainer.RunPolicy
 	// Nodes is the number of training nodes, nil to keep what the status says.
 	Nodes *int32
+	// Obstacle is what the pods of the JobSet meet with, nil to keep what the status says;
+	// the zero value says that there is none.
+	Obstacle *trainer.Obstacle
+	// Elastic says how that number may be changed, nil to keep what the status says.
+	Elastic *trainer.ElasticStatus
+	// ReadyNodes is how many nodes of an elastic job are ready, where not all are.
+	ReadyNodes int32
 }
 
 // conditionTypes are those that this controller has ever written: Pending and Running
@@ -69,10 +82,16 @@ func Next(job *trainer.TrainJob, seen Observed, now time.Time) *trainer.TrainJob
 		next.Lifecycle = &limits
 	}
 	if seen.Snapshot != nil {
+		if next.RuntimeSnapshot == nil {
+			fillLimits(next.Lifecycle, seen.RunPolicy)
+		}
 		next.RuntimeSnapshot = seen.Snapshot
 	}
 	if seen.Nodes != nil {
 		next.Nodes = seen.Nodes
+	}
+	if seen.Elastic != nil {
+		next.Elastic = seen.Elastic
 	}
 	if next.StartTime == nil && starts(job, seen) {
 		next.StartTime = &stamp
@@ -84,7 +103,11 @@ func Next(job *trainer.TrainJob, seen Observed, now time.Time) *trainer.TrainJob
 	if seen.JobSet != nil {
 		next.Restarts = max(next.Restarts, seen.JobSet.Status.Restarts)
 	}
+	if seen.Obstacle == nil {
+		seen.Obstacle = job.Status.Obstacle
+	}
 	state, cause := judge(job, seen, next.JobsStatus)
+	next.Obstacle = lasting(seen, state, cause)
 	if state != trainer.TrainJobComplete && state != trainer.TrainJobFailed {
 		next.ResumeTime = resumeTime(job, stamp)
 	}
@@ -119,25 +142,32 @@ func judge(job *trainer.TrainJob, seen Observed, jobs []trainer.JobStatus) (trai
 		return trainer.TrainJobFailed, *seen.Failure
 	}
 	if Suspended(job) {
-		return trainer.TrainJobSuspended, Cause{trainer.ReasonSuspended, suspendedMessage(seen.Blocked)}
+		return trainer.TrainJobSuspended, Cause{trainer.ReasonSuspended, suspendedMessage(job, seen.Blocked)}
 	}
 	if name, ok := readyJob(seen.JobSet, jobs); ok {
-		return trainer.TrainJobRunning, Cause{trainer.ReasonPodsReady, fmt.Sprintf("all pods of job %q are ready", name)}
+		return trainer.TrainJobRunning, Cause{trainer.ReasonPodsReady, readyMessage(name, seen.Obstacle)}
+	}
+	if elastic := job.Status.Elastic; elastic != nil && seen.ReadyNodes >= elastic.MinNodes {
+		return trainer.TrainJobRunning, Cause{trainer.ReasonPodsReady, fmt.Sprintf(
+			"%d training nodes are ready, and the job goes on with %d or more", seen.ReadyNodes, elastic.MinNodes)}
 	}
 	if seen.Blocked != nil {
 		return trainer.TrainJobPending, *seen.Blocked
 	}
 	if External(job) {
 		kind := RuntimeKind(job)
-		return trainer.TrainJobPending, Cause{trainer.ReasonExternalRuntime, fmt.Sprintf("the job is left to the builder of %s, which has not said anything yet", kind)}
+		return trainer.TrainJobPending, Cause{trainer.ReasonExternalRuntime, fmt.Sprintf("the job is left to the builder of %s, which has not said anything yet; if that lasts, see whether it runs", kind)}
 	}
-	return trainer.TrainJobPending, Cause{trainer.ReasonWaitingForPods, waitingMessage(seen.JobSet, jobs)}
+	return trainer.TrainJobPending, Cause{trainer.ReasonWaitingForPods, waitingMessage(seen.JobSet, jobs, seen.Scheduler, seen.Obstacle)}
 }
 
 // suspendedMessage tells a suspended job's user in time what will be in the way.
-func suspendedMessage(blocked *Cause) string {
+func suspendedMessage(job *trainer.TrainJob, blocked *Cause) string {
+	if queue := job.Labels[trainer.LabelQueue]; blocked == nil && queue != "" {
+		return fmt.Sprintf("spec.suspend is true: the job runs when queue %q lets it", queue)
+	}
 	if blocked == nil {
-		return "spec.suspend is true"
+		return "spec.suspend is true: the job runs when it is set to false"
 	}
 	return fmt.Sprintf("spec.suspend is true; when resumed the job will be Pending for %s: %s", blocked.Reason, blocked.Message)
 }
@@ -148,7 +178,7 @@ func enter(status *trainer.TrainJobStatus, state trainer.TrainJobState, cause Ca
 	if status.State != state || status.LastTransitionTime == nil {
 		status.LastTransitionTime = &stamp
 	}
-	status.State, status.Reason, status.Message = state, cause.Reason, fitting(cause.Message)
+	status.State, status.Reason, status.Message = state, cause.Reason, Clip(cause.Message, maxMessage)
 	isCondition := state != trainer.TrainJobPending && state != trainer.TrainJobRunning
 	for _, t := range conditionTypes {
 		if t != state || !isCondition {
@@ -180,18 +210,9 @@ func setCondition(status *trainer.TrainJobStatus, stamp metav1.Time) {
 	})
 }
 
-// maxMessage is the most that a condition's message can hold.
+// maxMessage is the most that a condition's message can hold: an error of an API server
+// may quote a whole object back.
 const maxMessage = 32768
-
-// fitting cuts a message that the API would refuse: an error of an API server may quote
-// a whole object back.
-func fitting(message string) string {
-	if len(message) <= maxMessage {
-		return message
-	}
-	const dots = "..."
-	return strings.ToValidUTF8(message[:maxMessage-len(dots)], "") + dots
-}
 
 // mirror copies the counters of a JobSet. Without a JobSet the known jobs count zero,
 // because nothing of theirs is left: Kueue waits for that.

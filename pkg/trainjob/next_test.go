@@ -34,7 +34,7 @@ func TestState(t *testing.T) {
 	failed := builders.Ended(jobset.JobSetFailed, "ReachedMaxRestarts", "jobset failed due to max restarts")
 	deadline := &Cause{trainer.ReasonDeadlineExceeded, "active for longer than 30 seconds"}
 	quota := &Cause{trainer.ReasonCreationFailed, "exceeded quota"}
-	suspendedVerdict := verdict{trainer.TrainJobSuspended, trainer.ReasonSuspended, "spec.suspend is true"}
+	suspendedVerdict := verdict{trainer.TrainJobSuspended, trainer.ReasonSuspended, "spec.suspend is true: the job runs when it is set to false"}
 	runningVerdict := verdict{trainer.TrainJobRunning, trainer.ReasonPodsReady, `all pods of job "node" are ready`}
 	completeVerdict := verdict{trainer.TrainJobComplete, "AllJobsCompleted", "jobset completed successfully"}
 
@@ -50,7 +50,7 @@ func TestState(t *testing.T) {
 		},
 		"no job has all its pods ready": {
 			jobSet: []builders.JobSetOption{builders.Jobs(builders.Waiting("node"))},
-			want:   verdict{trainer.TrainJobPending, trainer.ReasonWaitingForPods, `waiting for the pods of job "node" to be ready`},
+			want:   verdict{trainer.TrainJobPending, trainer.ReasonWaitingForPods, `waiting for the pods of job "node" to be ready` + podsSayWhy},
 		},
 		"one job of two has all its pods ready": {jobSet: []builders.JobSetOption{running}, want: runningVerdict},
 		"pods that are ready count for more than a problem met meanwhile": {
@@ -58,7 +58,7 @@ func TestState(t *testing.T) {
 		},
 		"counters of a JobSet that is held back are leftovers": {
 			jobSet: []builders.JobSetOption{running, builders.HeldBack(true)},
-			want:   verdict{trainer.TrainJobPending, trainer.ReasonWaitingForPods, `waiting for the pods of job "init" to be ready`},
+			want:   verdict{trainer.TrainJobPending, trainer.ReasonWaitingForPods, `waiting for the pods of job "init" to be ready` + podsSayWhy},
 		},
 		"suspended without a JobSet":             {suspended: true, want: suspendedVerdict},
 		"suspended while pods are still running": {suspended: true, jobSet: []builders.JobSetOption{running, builders.HeldBack(false)}, want: suspendedVerdict},
@@ -110,6 +110,16 @@ func TestState(t *testing.T) {
 	}
 }
 
+func TestASuspendedJobSaysWhoLetsItRun(t *testing.T) {
+	job := builders.TrainJob("a", builders.Suspended(true))
+	expect(t, "message", "spec.suspend is true: the job runs when it is set to false", Next(job, Observed{}, builders.At(1)).Message)
+	job.Labels = map[string]string{trainer.LabelQueue: "gpus"}
+	expect(t, "message", `spec.suspend is true: the job runs when queue "gpus" lets it`, Next(job, Observed{}, builders.At(1)).Message)
+}
+
+// podsSayWhy ends the message of a job that has pods, as long as nothing is known of them.
+const podsSayWhy = "; if that lasts, the events of its pods say why"
+
 func TestWaitingNamesTheJobThatHoldsThingsUp(t *testing.T) {
 	type counters = []jobset.ReplicatedJobStatus
 	cases := map[string]struct {
@@ -118,15 +128,15 @@ func TestWaitingNamesTheJobThatHoldsThingsUp(t *testing.T) {
 	}{
 		"the initializer is fetching": {
 			counters{builders.Waiting("dataset-initializer"), builders.NotStarted("node")},
-			`waiting for the pods of job "dataset-initializer" to be ready`,
+			`waiting for the pods of job "dataset-initializer" to be ready` + podsSayWhy,
 		},
 		"the initializer has succeeded and the trainer waits for its pods": {
 			counters{builders.Succeeded("dataset-initializer"), builders.Waiting("node")},
-			`waiting for the pods of job "node" to be ready`,
+			`waiting for the pods of job "node" to be ready` + podsSayWhy,
 		},
 		"the same, listed the other way round": {
 			counters{builders.Waiting("node"), builders.Succeeded("dataset-initializer")},
-			`waiting for the pods of job "node" to be ready`,
+			`waiting for the pods of job "node" to be ready` + podsSayWhy,
 		},
 		"the initializer has succeeded and the trainer has not been made": {
 			counters{builders.Succeeded("dataset-initializer"), builders.NotStarted("node")},
@@ -164,9 +174,9 @@ func TestARestartShowsInTheMessageAndIsCounted(t *testing.T) {
 		jobSet *jobset.JobSet
 		want   string
 	}{
-		"never restarted":          {restarted(0), waiting},
-		"restarted, and why":       {restarted(1, because), waiting + " (attempt 2, after JobSet has restarted the job: " + because.Message + ")"},
-		"restarted, why no longer": {restarted(2, over), waiting + " (attempt 3, after JobSet has restarted the job)"},
+		"never restarted":          {restarted(0), waiting + podsSayWhy},
+		"restarted, and why":       {restarted(1, because), waiting + " (attempt 2, after JobSet has restarted the job: " + because.Message + ")" + podsSayWhy},
+		"restarted, why no longer": {restarted(2, over), waiting + " (attempt 3, after JobSet has restarted the job)" + podsSayWhy},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {

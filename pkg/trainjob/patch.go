@@ -79,17 +79,7 @@ func StatusPatch(job *trainer.TrainJob, next *trainer.TrainJobStatus) ([]byte, e
 	if err != nil {
 		return nil, err
 	}
-	changed := map[string]json.RawMessage{}
-	for name, value := range after {
-		if string(before[name]) != string(value) {
-			changed[name] = value
-		}
-	}
-	for name := range before {
-		if _, kept := after[name]; !kept {
-			changed[name] = json.RawMessage("null")
-		}
-	}
+	changed := differences(before, after)
 	if len(changed) == 0 {
 		return nil, nil
 	}
@@ -97,6 +87,32 @@ func StatusPatch(job *trainer.TrainJob, next *trainer.TrainJobStatus) ([]byte, e
 		"metadata": map[string]any{"resourceVersion": job.ResourceVersion, "uid": job.UID},
 		"status":   changed,
 	})
+}
+
+// differences are the fields that differ, with null for those that are there no more.
+func differences(before, after map[string]json.RawMessage) map[string]any {
+	changed := map[string]any{}
+	for name, value := range after {
+		if string(before[name]) != string(value) {
+			changed[name] = replaced(before[name], value)
+		}
+	}
+	for name := range before {
+		if _, kept := after[name]; !kept {
+			changed[name] = nil
+		}
+	}
+	return changed
+}
+
+// replaced is what turns one value into another in a merge patch, which keeps the fields
+// of an object that it does not name.
+func replaced(before, after json.RawMessage) any {
+	var was, is map[string]json.RawMessage
+	if json.Unmarshal(before, &was) != nil || json.Unmarshal(after, &is) != nil || was == nil || is == nil {
+		return after // no objects
+	}
+	return differences(was, is)
 }
 
 func fieldsOf(status *trainer.TrainJobStatus) (map[string]json.RawMessage, error) {

@@ -1,6 +1,7 @@
 package trainjob
 
 import (
+	"fmt"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -91,6 +92,32 @@ func Limits(job *trainer.TrainJob) trainer.LifecycleLimits {
 	}
 }
 
+// WithRunPolicy is a job with the limits that it will have when its first snapshot is
+// recorded, for verdicts that must not wait for that.
+func WithRunPolicy(job *trainer.TrainJob, policy *trainer.RunPolicy) *trainer.TrainJob {
+	if policy == nil || job.Status.RuntimeSnapshot != nil {
+		return job
+	}
+	limits := Limits(job)
+	fillLimits(&limits, policy)
+	limited := job.DeepCopy()
+	limited.Status.Lifecycle = &limits
+	return limited
+}
+
+// fillLimits gives a job the limits of its runtime where it has none.
+func fillLimits(limits *trainer.LifecycleLimits, policy *trainer.RunPolicy) {
+	if policy == nil {
+		return
+	}
+	if limits.TTLSecondsAfterFinished == nil && policy.TTLSecondsAfterFinished != nil {
+		limits.TTLSecondsAfterFinished = ptr.To(*policy.TTLSecondsAfterFinished)
+	}
+	if limits.ActiveDeadlineSeconds == nil && policy.ActiveDeadlineSeconds != nil {
+		limits.ActiveDeadlineSeconds = ptr.To(*policy.ActiveDeadlineSeconds)
+	}
+}
+
 // TTL judges the time to delete the job; Never for a job that has not finished.
 func TTL(job *trainer.TrainJob, now time.Time) lifetime.Verdict {
 	finished, ok := FinishTime(job)
@@ -130,6 +157,19 @@ func OwnershipOf(job *trainer.TrainJob, object metav1.Object) Ownership {
 		return Ours
 	}
 	return Older
+}
+
+// Conflict is why an object keeps the job waiting that has the name of one of its own;
+// nil if it is the job's own.
+func Conflict(job *trainer.TrainJob, kind string, object metav1.Object, reason string) *Cause {
+	switch OwnershipOf(job, object) {
+	case Ours:
+		return nil
+	case Older:
+		return &Cause{Reason: reason, Message: fmt.Sprintf("%s %q of an earlier TrainJob of this name is being deleted: the job goes on when it is gone; if that lasts, see its finalizers", kind, object.GetName())}
+	}
+	return &Cause{Reason: reason, Message: fmt.Sprintf("%s %q exists and does not belong to this TrainJob: delete it, or give the job another name",
+		kind, object.GetName())}
 }
 
 // OwnerReference is the reference that makes a TrainJob the controller of an object.

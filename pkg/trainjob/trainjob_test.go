@@ -122,6 +122,39 @@ func TestLimitsAreRecordedOnce(t *testing.T) {
 	expect(t, "after the spec was changed", &trainer.LifecycleLimits{}, job.Status.Lifecycle)
 }
 
+func TestTheRuntimesLimitsAreTakenWithTheFirstSnapshot(t *testing.T) {
+	policy := &trainer.RunPolicy{TTLSecondsAfterFinished: ptr.To[int32](50), ActiveDeadlineSeconds: ptr.To[int64](60)}
+	first := Observed{Snapshot: &trainer.RuntimeSnapshotReference{Name: "a-runtime-snapshot", UID: "1"}, RunPolicy: policy}
+	again := Observed{Snapshot: &trainer.RuntimeSnapshotReference{Name: "a-runtime-snapshot", UID: "2"}, RunPolicy: policy}
+	limits := func(ttl int32, deadline int64) trainer.LifecycleLimits {
+		return trainer.LifecycleLimits{TTLSecondsAfterFinished: &ttl, ActiveDeadlineSeconds: &deadline}
+	}
+	waited := step(builders.TrainJob("a", builders.TTL(1)), 1, Observed{Blocked: &Cause{trainer.ReasonWaitingForRuntime, "none yet"}})
+	cases := map[string]struct {
+		job  *trainer.TrainJob
+		seen Observed
+		want trainer.LifecycleLimits
+	}{
+		"both, of a job that says nothing":        {builders.TrainJob("a"), first, limits(50, 60)},
+		"none, of a job that says both":           {builders.TrainJob("a", builders.TTL(0), builders.Deadline(2)), first, limits(0, 2)},
+		"one, of a job that has waited for it":    {waited, first, limits(1, 60)},
+		"none, of a job that ran without before":  {step(builders.TrainJob("a"), 1, Observed{Snapshot: first.Snapshot}), again, trainer.LifecycleLimits{}},
+		"none without a snapshot to be held to":   {builders.TrainJob("a"), Observed{RunPolicy: policy}, trainer.LifecycleLimits{}},
+		"what a policy does not say stays unsaid": {builders.TrainJob("a"), Observed{Snapshot: first.Snapshot, RunPolicy: &trainer.RunPolicy{}}, trainer.LifecycleLimits{}},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			before := tc.job.DeepCopy()
+			if tc.seen.Snapshot != nil {
+				expect(t, "limits before they are recorded", tc.want, Limits(WithRunPolicy(tc.job, tc.seen.RunPolicy)))
+			}
+			expect(t, "limits", tc.want, *Next(tc.job, tc.seen, builders.At(2)).Lifecycle)
+			expect(t, "the job", before, tc.job)
+		})
+	}
+	expect(t, "the policy", &trainer.RunPolicy{TTLSecondsAfterFinished: ptr.To[int32](50), ActiveDeadlineSeconds: ptr.To[int64](60)}, policy)
+}
+
 func TestTTLCountsFromTheEnd(t *testing.T) {
 	ended := builders.State("Failed", "FailedJobs", builders.At(100))
 	job := builders.TrainJob("a", builders.TTL(15), ended)

@@ -101,6 +101,8 @@ func (w *walk) anything() Observed {
 	if w.one(3) {
 		seen.Snapshot = &trainer.RuntimeSnapshotReference{Name: "a-runtime-snapshot", Digest: fmt.Sprint(w.random.Intn(2))}
 		seen.Nodes = ptr.To(w.random.Int31n(3))
+		// The job has limits, so this must change nothing.
+		seen.RunPolicy = &trainer.RunPolicy{TTLSecondsAfterFinished: ptr.To[int32](1), ActiveDeadlineSeconds: ptr.To[int64](1)}
 	}
 	return seen
 }

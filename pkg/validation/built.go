@@ -45,6 +45,18 @@ func checkReserved(job *trainer.TrainJob, objects *render.Objects) field.ErrorLi
 
 // eachPatchedContainer visits the containers and init containers of all patches in order.
 func eachPatchedContainer(job *trainer.TrainJob, visit func(rjob, list string, patch *trainer.ContainerPatch, path *field.Path)) {
+	eachPatchedPod(job, func(rjob string, pod *trainer.PodSpecPatch, path *field.Path) {
+		for c := range pod.InitContainers {
+			visit(rjob, "initContainers", &pod.InitContainers[c], path.Child("initContainers").Index(c))
+		}
+		for c := range pod.Containers {
+			visit(rjob, "containers", &pod.Containers[c], path.Child("containers").Index(c))
+		}
+	})
+}
+
+// eachPatchedPod visits the pods of all patches in order.
+func eachPatchedPod(job *trainer.TrainJob, visit func(rjob string, patch *trainer.PodSpecPatch, path *field.Path)) {
 	for i := range job.Spec.RuntimePatches {
 		spec := job.Spec.RuntimePatches[i].TrainingRuntimeSpec
 		if spec == nil || spec.Template == nil || spec.Template.Spec == nil {
@@ -56,13 +68,7 @@ func eachPatchedContainer(job *trainer.TrainJob, visit func(rjob, list string, p
 			if rjob.Template == nil || rjob.Template.Spec == nil || rjob.Template.Spec.Template == nil || rjob.Template.Spec.Template.Spec == nil {
 				continue
 			}
-			pod, path := rjob.Template.Spec.Template.Spec, path.Index(k).Child("template", "spec", "template", "spec")
-			for c := range pod.InitContainers {
-				visit(rjob.Name, "initContainers", &pod.InitContainers[c], path.Child("initContainers").Index(c))
-			}
-			for c := range pod.Containers {
-				visit(rjob.Name, "containers", &pod.Containers[c], path.Child("containers").Index(c))
-			}
+			visit(rjob.Name, rjob.Template.Spec.Template.Spec, path.Index(k).Child("template", "spec", "template", "spec"))
 		}
 	}
 }

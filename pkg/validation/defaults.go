@@ -8,6 +8,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -40,20 +41,20 @@ func DefaultTrainJob(old, job *trainer.TrainJob, now time.Time) (warnings []stri
 	if old == nil {
 		return nil
 	}
-	limits := limitsOf(old)
-	if job.Spec.TTLSecondsAfterFinished == nil && limits.TTLSecondsAfterFinished != nil {
-		job.Spec.TTLSecondsAfterFinished = copyOf(limits.TTLSecondsAfterFinished)
-		warnings = append(warnings, putBack("ttlSecondsAfterFinished", int64(*limits.TTLSecondsAfterFinished)))
+	// What the status has and the spec had not may be the runtime's, which is not the user's.
+	if was := old.Spec.TTLSecondsAfterFinished; job.Spec.TTLSecondsAfterFinished == nil && was != nil {
+		job.Spec.TTLSecondsAfterFinished = copyOf(was)
+		warnings = append(warnings, putBack("ttlSecondsAfterFinished", int64(*was)))
 	}
-	if job.Spec.ActiveDeadlineSeconds == nil && limits.ActiveDeadlineSeconds != nil {
-		job.Spec.ActiveDeadlineSeconds = copyOf(limits.ActiveDeadlineSeconds)
-		warnings = append(warnings, putBack("activeDeadlineSeconds", *limits.ActiveDeadlineSeconds))
+	if was := old.Spec.ActiveDeadlineSeconds; job.Spec.ActiveDeadlineSeconds == nil && was != nil {
+		job.Spec.ActiveDeadlineSeconds = copyOf(was)
+		warnings = append(warnings, putBack("activeDeadlineSeconds", *was))
 	}
 	return warnings
 }
 
 // Queued says whether a job is handed to Kueue.
-func Queued(job *trainer.TrainJob) bool { return job.Labels[labelQueue] != "" }
+func Queued(job *trainer.TrainJob) bool { return job.Labels[trainer.LabelQueue] != "" }
 
 // putBackFixed gives a job of a queue back what was fixed at its creation. Kueue builds
 // the job with a library of Kubeflow Trainer's to see what it needs, that library completes
@@ -61,11 +62,17 @@ func Queued(job *trainer.TrainJob) bool { return job.Labels[labelQueue] != "" }
 // the job: refused, the job would never start.
 func putBackFixed(old, job *trainer.TrainJob) []string {
 	changed := checkFixed(old, job)
+	if old.Status.Elastic != nil {
+		changed = slices.DeleteFunc(changed, func(err *field.Error) bool { return err.Field == trainerPath.Child("numNodes").String() })
+	}
 	if len(changed) == 0 {
 		return nil
 	}
 	was, is := old.Spec.DeepCopy(), &job.Spec
 	is.RuntimeRef, is.ManagedBy = was.RuntimeRef, was.ManagedBy
+	if old.Status.Elastic != nil && was.Trainer != nil && is.Trainer != nil {
+		was.Trainer.NumNodes = is.Trainer.NumNodes // may change, or is refused: whoever asks for it is to hear so
+	}
 	restore(was.Trainer, &is.Trainer)
 	if was.Initializer == nil || is.Initializer == nil {
 		is.Initializer = was.Initializer
@@ -95,29 +102,26 @@ func restore[T any](was *T, is **T) {
 	}
 }
 
-// managerQueue is the manager of the patches in which Kueue says where a job runs.
-const managerQueue = "kueue.x-k8s.io/manager"
-
 // putBackQueue gives a job of a queue back the queue's entry of its patches, in its place.
 // A manifest that is applied once more does not have it, and client-side apply replaces
 // the list; Kueue itself empties its entry and never removes it.
 func putBackQueue(old, job *trainer.TrainJob) []string {
-	if patchOf(job, managerQueue) != nil {
+	if patchOf(job, trainer.ManagerQueue) != nil {
 		return nil
 	}
-	at := slices.IndexFunc(old.Spec.RuntimePatches, func(p trainer.RuntimePatch) bool { return p.Manager == managerQueue })
+	at := slices.IndexFunc(old.Spec.RuntimePatches, func(p trainer.RuntimePatch) bool { return p.Manager == trainer.ManagerQueue })
 	if at < 0 {
 		return nil
 	}
 	entry := *old.Spec.RuntimePatches[at].DeepCopy()
 	patches := &job.Spec.RuntimePatches
 	*patches = slices.Insert(*patches, min(at, len(*patches)), entry)
-	return []string{fmt.Sprintf("%s: the entry of %s was put back: it says where the job runs; use server-side apply, which leaves the entries of others alone", patchesPath, managerQueue)}
+	return []string{fmt.Sprintf("%s: the entry of %s was put back: it says where the job runs; use server-side apply, which leaves the entries of others alone", patchesPath, trainer.ManagerQueue)}
 }
 
-// SamePatch says whether two entries of patches ask for the same, in whatever way it is
-// written.
-func SamePatch(a, b *trainer.RuntimePatch) bool { return samePatch(a, b) }
+// SamePatch says whether an entry of patches asks for the same as an old one, in whatever
+// way it is written.
+func SamePatch(old, new *trainer.RuntimePatch) bool { return samePatch(old, new) }
 
 func putBack(name string, value int64) string {
 	return fmt.Sprintf("%s: %d was put back: it is fixed when the job is created and cannot be removed", specPath.Child(name), value)

@@ -56,14 +56,15 @@ func TestDefaults(t *testing.T) {
 		"a dropped deadline comes back": {
 			old: `spec: {activeDeadlineSeconds: 9223372036854775807}`, job: `spec: {}`, want: `spec: {activeDeadlineSeconds: 9223372036854775807}`,
 			warnings: []string{"spec.activeDeadlineSeconds: 9223372036854775807 was put back: it is fixed when the job is created and cannot be removed"}},
-		"limits that were dropped long ago come back from the status": {
+		"limits that only the status has may be the runtime's and stay there": {
 			old: `status: {lifecycle: {ttlSecondsAfterFinished: 5, activeDeadlineSeconds: 6}}`, job: `spec: {suspend: true}`,
-			want: `spec: {suspend: true, ttlSecondsAfterFinished: 5, activeDeadlineSeconds: 6}`,
-			warnings: []string{
-				"spec.ttlSecondsAfterFinished: 5 was put back: it is fixed when the job is created and cannot be removed",
-				"spec.activeDeadlineSeconds: 6 was put back: it is fixed when the job is created and cannot be removed"}},
+			want: `spec: {suspend: true}`},
 		"a changed limit is refused and not put back": {
 			old: `spec: {ttlSecondsAfterFinished: 5}`, job: `spec: {ttlSecondsAfterFinished: 6}`, want: `spec: {ttlSecondsAfterFinished: 6}`},
+		"a number of nodes that an elastic job of a queue cannot take is refused and not put back": {
+			old:  queued + `, spec: {trainer: {numNodes: 2}}, status: {elastic: {minNodes: 2, maxNodes: 4}}}`,
+			job:  queued + `, spec: {trainer: {numNodes: 3}}}`,
+			want: queued + `, spec: {trainer: {numNodes: 3}}}`},
 		"a command that Kueue has rewritten in place comes back": {
 			old:      queued + `, spec: {suspend: true, trainer: {command: [tune, run], resourcesPerNode: {limits: {cpu: "0.5"}}}}}`,
 			job:      queued + `, spec: {suspend: false, trainer: {command: [tune, run, full], resourcesPerNode: {limits: {cpu: 500m}}}}}`,

@@ -1,7 +1,6 @@
 package validation
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -43,7 +42,7 @@ func ofJobs() []example {
 	flux := of(trainer.MLPolicySource{Flux: &trainer.FluxMLPolicySource{}})
 	onLong := func(runtime *runtimesnapshot.Runtime) Review {
 		job := jobOf(`spec: {trainer: {}}`)
-		job.Spec.Trainer.Args = longArguments(14)
+		job.Spec.Trainer.Args = builders.LongArguments(14)
 		return CreateTrainJob(job, runtime)
 	}
 	long := func(nodes string) Review {
@@ -162,7 +161,7 @@ func warningsOfJobs() []example {
 	apart := runtimeOf(builders.InitializerSpec(), func(spec *trainer.TrainingRuntimeSpec) { podOf(spec, "node").Containers[0].VolumeMounts = nil })
 	both := func(zone string) Review {
 		return on(torch(), `spec: {runtimePatches: [`+entry("a", "node", `{nodeSelector: {zone: x}, tolerations: [{key: x}]}`)+`,`+
-			entry("b", "node", `{nodeSelector: {zone: `+zone+`}, tolerations: [{key: y}]}`)+`]}`)
+			entry("b", "node", `{nodeSelector: {zone: `+zone+`}, tolerations: [{key: z}]}`)+`]}`)
 	}
 	const entryOfKueue = `spec: {runtimePatches: [{manager: kueue.x-k8s.io/manager}]}`
 	queueing := func(after string, before ...string) Review {
@@ -191,7 +190,7 @@ func warningsOfJobs() []example {
 		{"Kueue counts the devices that the pods get", nothing, "",
 			on(gpus, queued, `spec: {trainer: {resourcesPerNode: {limits: {cpu: 4, nvidia.com/gpu: 4}}}}`),
 			on(gpus, queued, `spec: {trainer: {resourcesPerNode: {limits: {cpu: 4}}}}`)},
-		{"managers agree about a field", nothing, "the later one wins", both("x"), both("y")},
+		{"managers agree about a field", nothing, "the later one wins", both("x"), both("z")},
 		{"what an initializer fetches reaches the training", nothing, "",
 			on(runtimeOf(builders.InitializerSpec()), `spec: {initializer: {dataset: {storageUri: "hf://d"}}}`), on(apart, `spec: {initializer: {dataset: {storageUri: "hf://d"}}}`)},
 		{"a job of another controller has a runtime here", nothing, "",
@@ -206,7 +205,8 @@ func ofUpdates() []example {
 	change := func(before, after string, layers ...string) Review {
 		return UpdateTrainJob(jobOf(append([]string{before}, layers...)...), jobOf(append([]string{after}, layers...)...), torch(withVolume("data")))
 	}
-	const suspended = `spec: {suspend: true}`
+	const suspended, elastic = `spec: {suspend: true}`, `status: {elastic: {minNodes: 2, maxNodes: 4}}`
+	const ofQueue = `metadata: {labels: {kueue.x-k8s.io/queue-name: q}}`
 	selector := func(zone string) string { return inPod("node", `{nodeSelector: {zone: `+zone+`}}`) }
 	affinity := func(name string) string {
 		return inPod("node", `{nodeSelector: {zone: `+name+`}, affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: `+name+`, operator: Exists}]}]}}}}`)
@@ -217,6 +217,14 @@ func ofUpdates() []example {
 		{"trainer is fixed", "refuses, except for quantities", "a JobSet that exists stays as it is",
 			change(`spec: {trainer: {resourcesPerNode: {limits: {cpu: "0.5"}}, env: [{name: A, value: ""}]}}`, `spec: {trainer: {resourcesPerNode: {limits: {cpu: 500m}}, env: [{name: A}]}}`),
 			change(`spec: {trainer: {resourcesPerNode: {limits: {cpu: "0.5"}}}}`, `spec: {trainer: {resourcesPerNode: {limits: {cpu: "0.6"}}}}`)},
+		{"the number of nodes is fixed, but for elastic jobs", refused, "a JobSet that exists stays as it is",
+			change(`spec: {trainer: {numNodes: 2}}`, `spec: {trainer: {numNodes: 4}}`, elastic), change(`spec: {trainer: {numNodes: 2}}`, `spec: {trainer: {numNodes: 3}}`)},
+		{"an elastic job has as many nodes as its runtime allows", "refuses others", "the job goes on with the nodes it has",
+			change(`spec: {trainer: {numNodes: 2}}`, `spec: {trainer: {numNodes: 4}}`, elastic), change(`spec: {trainer: {numNodes: 2}}`, `spec: {trainer: {numNodes: 5}}`, elastic)},
+		{"an elastic job that says how many nodes it has goes on saying so", "refuses others", "the job goes on with the nodes it has",
+			change(`spec: {trainer: {}}`, `spec: {trainer: {numNodes: 4}}`, elastic), change(`spec: {trainer: {numNodes: 2}}`, `spec: {trainer: {}}`, elastic)},
+		{"the nodes of a job that a queue has admitted stay as they are", nothing, "event `ScalingRefused`",
+			change(`spec: {trainer: {numNodes: 2}}`, `spec: {trainer: {numNodes: 4}}`, elastic, ofQueue, suspended), change(`spec: {trainer: {numNodes: 2}}`, `spec: {trainer: {numNodes: 4}}`, elastic, ofQueue)},
 		{"initializer is fixed", refused, "a JobSet that exists stays as it is",
 			change(`spec: {initializer: {model: {storageUri: "hf://a", env: []}}}`, `spec: {initializer: {model: {storageUri: "hf://a"}}}`),
 			change(`spec: {initializer: {model: {storageUri: "hf://a"}}}`, `spec: {initializer: {model: {storageUri: "hf://b"}}}`)},
@@ -305,6 +313,14 @@ func ofRuntimes() []example {
 				spec.PodGroupPolicy = &trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{
 					Volcano: &trainer.VolcanoPodGroupPolicySource{}, Coscheduling: &trainer.CoschedulingPodGroupPolicySource{}}}
 			})},
+		{"an elastic runtime has a number of nodes within its bounds", refused, pending,
+			on(torchSpec, elasticNodes(2, 4)), on(torchSpec, elasticNodes(3, 4))},
+		{"torchtune is not elastic", nothing, pending,
+			on(torchSpec, elasticNodes(2, 4)), on(torchSpec, elasticNodes(2, 4), func(spec *trainer.TrainingRuntimeSpec) {
+				podOf(spec, "node").Containers[0].Command = []string{"tune", "run", "full_finetune_distributed", "--config", "x"}
+			})},
+		{"all pods of a gang of kube-scheduler have one priority class", nothing, pending,
+			on(torchSpec, besideNode("high"), ofWorkload("high")), on(torchSpec, besideNode("high"), ofWorkload(""))},
 		{"a job with injected variables exists", nothing, pending, on(torchSpec, withInit("check"), injecting("node", "check")), on(torchSpec, withInit("check"), injecting("worker", "check"))},
 		{"a container with injected variables exists", nothing, pending, on(torchSpec, withInit("check"), injecting("node", "check")), on(torchSpec, withInit("check"), injecting("node", "czech"))},
 		{"nodes are numbered", refused, pending, on(torchSpec, mode(batchv1.IndexedCompletion)), on(torchSpec, mode(batchv1.NonIndexedCompletion))},
@@ -374,13 +390,8 @@ func claiming(has, asks string) specChange {
 // arguments adds a container with so many arguments of 60 kB.
 func arguments(count int) specChange {
 	return func(spec *trainer.TrainingRuntimeSpec) {
-		pod := podOf(spec, "node")
-		pod.Containers = append(pod.Containers, corev1.Container{Name: "more", Image: "more", Args: longArguments(count)})
+		*spec = builders.WithLongArguments(*spec, count)
 	}
-}
-
-func longArguments(count int) []string {
-	return slices.Repeat([]string{strings.Repeat("x", 60_000)}, count)
 }
 
 // mount mounts the volume `data` in the training container.
@@ -409,6 +420,11 @@ func warningsOfRuntimes() []example {
 		})},
 		{"a Job's deadline is the TrainJob's", nothing, "left out", on(), on(func(spec *trainer.TrainingRuntimeSpec) {
 			rjobOf(spec, "node").Template.Spec.ActiveDeadlineSeconds = ptr.To[int64](5)
+		})},
+		{"finished jobs can be looked at", nothing, "", on(func(spec *trainer.TrainingRuntimeSpec) {
+			spec.RunPolicy = &trainer.RunPolicy{TTLSecondsAfterFinished: ptr.To[int32](60)}
+		}), on(func(spec *trainer.TrainingRuntimeSpec) {
+			spec.RunPolicy = &trainer.RunPolicy{TTLSecondsAfterFinished: ptr.To[int32](59)}
 		})},
 		{"a step's label names a step", nothing, "", on(), on(func(spec *trainer.TrainingRuntimeSpec) {
 			extra := builders.ReplicatedJob("data", "data-initializer", "c")
@@ -473,5 +489,29 @@ func TestBothKindsOfRuntimesAreReviewedAlike(t *testing.T) {
 	namespaced := Runtime(&metav1.ObjectMeta{Name: "r", Namespace: "n"}, &spec)
 	if len(cluster.Errors) != 1 || len(namespaced.Errors) != 1 || cluster.Errors[0].Error() != namespaced.Errors[0].Error() {
 		t.Errorf("cluster %v, namespaced %v", cluster.Errors, namespaced.Errors)
+	}
+}
+
+// elasticNodes makes a runtime elastic.
+func elasticNodes(least, most int32) specChange {
+	return func(spec *trainer.TrainingRuntimeSpec) {
+		spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: least, MaxNodes: most}
+	}
+}
+
+// besideNode gives a runtime a job that starts together with the one that trains, and has
+// a priority class.
+func besideNode(class string) specChange {
+	return func(spec *trainer.TrainingRuntimeSpec) {
+		beside := builders.ReplicatedJob("server", "", "server")
+		beside.Template.Spec.Template.Spec.PriorityClassName = class
+		spec.Template.Spec.ReplicatedJobs = append(spec.Template.Spec.ReplicatedJobs, beside)
+	}
+}
+
+// ofWorkload has kube-scheduler place the pods of a runtime, with a priority class.
+func ofWorkload(class string) specChange {
+	return func(spec *trainer.TrainingRuntimeSpec) {
+		spec.PodGroupPolicy = &trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{Workload: &trainer.WorkloadPodGroupPolicySource{PriorityClassName: class}}}
 	}
 }

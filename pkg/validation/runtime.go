@@ -38,6 +38,9 @@ func Runtime(metadata *metav1.ObjectMeta, spec *trainer.TrainingRuntimeSpec) Rev
 		}
 	}
 	warnOfTemplate(&review, spec)
+	if policy := spec.RunPolicy; policy != nil {
+		warnOfTTL(&review, specPath.Child("runPolicy"), policy.TTLSecondsAfterFinished)
+	}
 	return review.cut()
 }
 

@@ -20,7 +20,7 @@ import (
 // snapshot would hold it, and nil if there is none.
 func CreateTrainJob(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) Review {
 	review := Review{Errors: checkReference(job)}
-	warnOfLimits(&review, job)
+	warnOfTTL(&review, specPath, job.Spec.TTLSecondsAfterFinished)
 	warnOfPatches(&review, job.Spec.RuntimePatches)
 	switch {
 	case len(review.Errors) > 0:
@@ -44,7 +44,7 @@ func OpaqueTrainJob(old, job *trainer.TrainJob) Review {
 		return UpdateTrainJob(old, job, nil)
 	}
 	review := Review{Errors: append(checkReference(job), checkOwnLists(job)...)}
-	warnOfLimits(&review, job)
+	warnOfTTL(&review, specPath, job.Spec.TTLSecondsAfterFinished)
 	warnOfPatches(&review, job.Spec.RuntimePatches)
 	return review.cut()
 }

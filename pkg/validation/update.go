@@ -42,7 +42,7 @@ func UpdateTrainJob(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtim
 	if trainjob.Finished(old) {
 		return review // nothing is built from it any more
 	}
-	review.Errors = append(review.Errors, brought(checkOwnLists(old), old, checkOwnLists(job), job)...)
+	review.Errors = append(review.Errors, introduced(checkOwnLists(old), old, checkOwnLists(job), job)...)
 	if snapshot == nil {
 		return review.cut()
 	}
@@ -58,7 +58,7 @@ func UpdateTrainJob(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtim
 // are the same: clients that write a whole job back write "0.5" as "500m".
 func checkFixed(old, job *trainer.TrainJob) field.ErrorList {
 	was, is := &old.Spec, &job.Spec
-	var errs field.ErrorList
+	errs := checkNodes(old, job)
 	fixed := func(path *field.Path, value any, same bool) {
 		if !same {
 			errs = append(errs, isFixed(path, value))
@@ -66,7 +66,7 @@ func checkFixed(old, job *trainer.TrainJob) field.ErrorList {
 	}
 	fixed(runtimeRefPath, runtimeName(describe(job)), was.RuntimeRef.Name == is.RuntimeRef.Name && kindOf(old) == kindOf(job) &&
 		ptr.Deref(was.RuntimeRef.APIGroup, trainer.GroupName) == ptr.Deref(is.RuntimeRef.APIGroup, trainer.GroupName))
-	errs = append(errs, fixedFields(trainerPath, was.Trainer, is.Trainer)...)
+	errs = append(errs, fixedFields(trainerPath, was.Trainer, withNodesOf(was.Trainer, is.Trainer))...)
 	path := specPath.Child("initializer")
 	if was.Initializer != nil && is.Initializer != nil {
 		errs = append(errs, fixedFields(path.Child("dataset"), was.Initializer.Dataset, is.Initializer.Dataset)...)
@@ -76,6 +76,39 @@ func checkFixed(old, job *trainer.TrainJob) field.ErrorList {
 	}
 	fixed(specPath.Child("managedBy"), is.ManagedBy, ptr.Deref(was.ManagedBy, trainer.ManagedByTrainJobController) == ptr.Deref(is.ManagedBy, trainer.ManagedByTrainJobController))
 	return errs
+}
+
+// withNodesOf is a trainer with the number of nodes of another, which has a rule of its own.
+func withNodesOf(was, is *trainer.Trainer) *trainer.Trainer {
+	if was == nil || is == nil {
+		return is
+	}
+	is = is.DeepCopy()
+	is.NumNodes = was.NumNodes
+	return is
+}
+
+// checkNodes refuses a change of the number of nodes unless the job is elastic, and then one
+// beyond its bounds or behind the back of a queue, which counts nodes when it admits a job.
+func checkNodes(old, job *trainer.TrainJob) field.ErrorList {
+	was, is := old.Spec.Trainer, job.Spec.Trainer
+	if was == nil || is == nil || ptr.Equal(was.NumNodes, is.NumNodes) {
+		return nil
+	}
+	path, elastic := trainerPath.Child("numNodes"), old.Status.Elastic
+	switch {
+	case elastic == nil:
+		return field.ErrorList{isFixed(path, is.NumNodes)}
+	case is.NumNodes == nil:
+		return field.ErrorList{field.Required(path, "an elastic job that says how many nodes it has goes on saying so: give a number, or leave it as it was")}
+	case *is.NumNodes < elastic.MinNodes || *is.NumNodes > elastic.MaxNodes:
+		return field.ErrorList{field.Invalid(path, *is.NumNodes, fmt.Sprintf(
+			"the job's runtime has %d to %d nodes: give a number between them", elastic.MinNodes, elastic.MaxNodes))}
+	case Queued(job) && !trainjob.Suspended(job):
+		return field.ErrorList{field.Forbidden(path,
+			"the job's queue has admitted it with the nodes it has: suspend the job to change their number")}
+	}
+	return nil
 }
 
 func isFixed(path *field.Path, value any) *field.Error {
@@ -156,22 +189,34 @@ func changedLimit[T int32 | int64](name string, is T, was *T) *field.Error {
 		"it is fixed when the job is created, and this one was created %s: create the job anew to change it", then))
 }
 
-// samePatches says whether two lists of patches ask for the same. The time of an entry
-// is only for people to read.
-func samePatches(a, b []trainer.RuntimePatch) bool {
-	if len(a) != len(b) {
+// samePatches says whether a list of patches asks for the same as an old one. The time of
+// an entry is only for people to read.
+func samePatches(old, new []trainer.RuntimePatch) bool {
+	if len(old) != len(new) {
 		return false
 	}
-	for i := range a {
-		if !samePatch(&a[i], &b[i]) {
+	for i := range old {
+		if !samePatch(&old[i], &new[i]) {
 			return false
 		}
 	}
 	return true
 }
 
-func samePatch(a, b *trainer.RuntimePatch) bool {
-	return a.Manager == b.Manager && equality.Semantic.DeepEqual(a.TrainingRuntimeSpec, b.TrainingRuntimeSpec)
+// samePatch takes an entry for the same too if it only lacks a false or 0 that the old one
+// gives: programs in Go drop these when they write a whole job back.
+func samePatch(old, new *trainer.RuntimePatch) bool {
+	was, given := withoutZeros(old.TrainingRuntimeSpec)
+	is, still := withoutZeros(new.TrainingRuntimeSpec)
+	return old.Manager == new.Manager && equality.Semantic.DeepEqual(was, is) && sets.New(given...).HasAll(still...)
+}
+
+// withoutZeros is a patch as Go's types show it, and what else it gives.
+func withoutZeros(spec *trainer.TrainingRuntimeSpecPatch) (*trainer.TrainingRuntimeSpecPatch, []string) {
+	if spec == nil {
+		return nil, nil
+	}
+	return &trainer.TrainingRuntimeSpecPatch{Template: spec.Template}, spec.ExplicitZeros
 }
 
 // hasJobSet says whether the job's JobSet has been created.
@@ -183,7 +228,7 @@ func hasJobSet(job *trainer.TrainJob) bool {
 // be looked for in the old one, because it could not even be rendered, counts only where
 // it is the changed patches' own.
 func broughtFaults(before faults, old *trainer.TrainJob, after faults, job *trainer.TrainJob) field.ErrorList {
-	list := brought(before.list, old, after.list, job)
+	list := introduced(before.list, old, after.list, job)
 	if before.objects == nil {
 		var own field.ErrorList
 		for _, err := range list {
@@ -196,8 +241,8 @@ func broughtFaults(before faults, old *trainer.TrainJob, after faults, job *trai
 	return faults{list: list}.errors(job)
 }
 
-// brought are the errors of after that are not in before.
-func brought(before field.ErrorList, old *trainer.TrainJob, after field.ErrorList, job *trainer.TrainJob) field.ErrorList {
+// introduced are the errors of after that are not in before.
+func introduced(before field.ErrorList, old *trainer.TrainJob, after field.ErrorList, job *trainer.TrainJob) field.ErrorList {
 	known := sets.New[string]()
 	for _, err := range before {
 		known.Insert(byManager(err, old))

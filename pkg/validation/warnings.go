@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -16,16 +17,13 @@ import (
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 )
 
-// labelQueue, on a TrainJob, hands it to Kueue.
-const labelQueue = "kueue.x-k8s.io/queue-name"
-
 // shortTTL is a time to live in which nobody has read a job's logs.
 const shortTTL = 60
 
-// warnOfLimits tells of limits that are allowed and rarely meant.
-func warnOfLimits(review *Review, job *trainer.TrainJob) {
-	if ttl := job.Spec.TTLSecondsAfterFinished; ttl != nil && *ttl >= 0 && *ttl < shortTTL {
-		review.warn(specPath.Child("ttlSecondsAfterFinished"),
+// warnOfTTL tells of a time to live that is allowed and rarely meant.
+func warnOfTTL(review *Review, path *field.Path, ttl *int32) {
+	if ttl != nil && *ttl >= 0 && *ttl < shortTTL {
+		review.warn(path.Child("ttlSecondsAfterFinished"),
 			"the job, its pods and their logs are deleted %d seconds after it has finished; set at least %d to have time to look at them", *ttl, shortTTL)
 	}
 }
@@ -132,7 +130,7 @@ func shares(spec *jobset.JobSetSpec, step string) bool {
 
 // warnOfTemplate tells of labels and limits in a runtime's template that have no effect.
 func warnOfTemplate(review *Review, spec *trainer.TrainingRuntimeSpec) {
-	const leftOut = "it would end jobs behind the TrainJob's back and is left out; set spec.%s of the TrainJob instead"
+	const leftOut = "it would end jobs behind the TrainJob's back and is left out; set spec.runPolicy.%[1]s of the runtime, or spec.%[1]s of the TrainJob, instead"
 	template := &spec.Template.Spec
 	if len(template.ReplicatedJobs) > 0 && stepJob(template, trainer.StepTrainer) == nil {
 		review.warn(jobsPath, "there is "+noTrainerJob, trainer.LabelAncestorStep, trainer.StepTrainer)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	corelisters "k8s.io/client-go/listers/core/v1"
@@ -15,6 +14,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	trainerclient "github.com/trainjob/controller/generated/clientset/versioned/typed/trainer/v1alpha1"
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/apierror"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
@@ -66,14 +66,14 @@ func (s Sources) liveRuntime(ctx context.Context, job *trainer.TrainJob) (found,
 
 func namespaced(runtime *trainer.TrainingRuntime, err error) (found, error) {
 	if err != nil {
-		return found{}, ignoreNotFound(err)
+		return found{}, apierror.IgnoreNotFound(err)
 	}
 	return found{runtimesnapshot.FromTrainingRuntime(runtime), version(runtime)}, nil
 }
 
 func clusterWide(runtime *trainer.ClusterTrainingRuntime, err error) (found, error) {
 	if err != nil {
-		return found{}, ignoreNotFound(err)
+		return found{}, apierror.IgnoreNotFound(err)
 	}
 	return found{runtimesnapshot.FromClusterTrainingRuntime(runtime), version(runtime)}, nil
 }
@@ -81,13 +81,6 @@ func clusterWide(runtime *trainer.ClusterTrainingRuntime, err error) (found, err
 // version tells objects of a name apart, and versions of one.
 func version(object metav1.Object) string {
 	return string(object.GetUID()) + "/" + object.GetResourceVersion()
-}
-
-func ignoreNotFound(err error) error {
-	if apierrors.IsNotFound(err) {
-		return nil
-	}
-	return err
 }
 
 // cachedSnapshot is the job's own snapshot as the cache has it.
@@ -109,7 +102,7 @@ var errUnreadable = errors.New("the snapshot cannot be read")
 func snapshotOf(job *trainer.TrainJob) func(*corev1.ConfigMap, error) (found, error) {
 	return func(cm *corev1.ConfigMap, err error) (found, error) {
 		if err != nil {
-			return found{}, ignoreNotFound(err)
+			return found{}, apierror.IgnoreNotFound(err)
 		}
 		if trainjob.OwnershipOf(job, cm) != trainjob.Ours {
 			return found{}, nil

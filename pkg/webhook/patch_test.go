@@ -2,10 +2,13 @@ package webhook
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	jsonpatch "gopkg.in/evanphx/json-patch.v4"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // marshalledBetween is the JSON patch from one object to another, nil if they are equal.
@@ -90,4 +93,22 @@ func FuzzOperationsBetween(f *testing.F) {
 			t.Fatalf("%s on %s (-want +got):\n%s", patch, before, diff)
 		}
 	})
+}
+
+// A list of another length is written as a whole, with what was given as false in it.
+func TestOperationsKeepAnExplicitFalse(t *testing.T) {
+	var job trainer.TrainJob
+	if err := json.Unmarshal([]byte(`{"spec":{"runtimePatches":[{"manager":"example.com/me","trainingRuntimeSpec":{"template":{"spec":{"replicatedJobs":[{"name":"node",`+
+		`"template":{"spec":{"template":{"spec":{"volumes":[{"name":"a","persistentVolumeClaim":{"claimName":"b","readOnly":false}}]}}}}}]}}}}]}}`), &job); err != nil {
+		t.Fatal(err)
+	}
+	changed := job.DeepCopy()
+	changed.Spec.RuntimePatches = append(changed.Spec.RuntimePatches, trainer.RuntimePatch{Manager: "example.com/another"})
+	patch, err := marshalledBetween(&job, changed)
+	if err != nil || !strings.Contains(string(patch), `"readOnly":false`) {
+		t.Errorf("%s (%v)", patch, err)
+	}
+	if patch, err := marshalledBetween(&job, job.DeepCopy()); err != nil || patch != nil {
+		t.Errorf("%s (%v) between equal jobs", patch, err)
+	}
 }

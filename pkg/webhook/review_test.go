@@ -37,6 +37,7 @@ type world struct {
 	cached, live []runtime.Object
 	broken       bool // nothing can be read from the API server
 	forbidden    bool // neither, because of missing rights
+	progress     bool // there is a progress server
 }
 
 type fixture struct {
@@ -91,9 +92,9 @@ func (w world) start(t testing.TB) fixture {
 			Snapshots:       corelisters.NewConfigMapLister(configMaps),
 			Live:            f.trainer.TrainerV1alpha1(), LiveConfigMaps: f.core.CoreV1(),
 		},
-		OpaqueKinds: sets.New(trainer.Kind("Opaque")),
-		Clock:       clocktesting.NewFakePassiveClock(builders.At(60)),
-		Metrics:     metrics.NewWebhook(Paths()...),
+		OpaqueKinds: sets.New(trainer.Kind("Opaque")), Progress: w.progress,
+		Clock:   clocktesting.NewFakePassiveClock(builders.At(60)),
+		Metrics: metrics.NewWebhook(Paths()...),
 	})
 	return f
 }
@@ -187,9 +188,14 @@ func TestCreateIsRefusedOnlyOnWhatTheAPIServerHasNow(t *testing.T) {
 		"a runtime that was deleted a moment ago does not matter": {
 			world{cached: []runtime.Object{runtimeAt("1", "node")}}, builders.TrainJob("a"), "", 0},
 		"an API server that does not answer": {
-			world{broken: true}, builders.TrainJob("a"), "cannot read the runtime", 1},
+			world{broken: true}, builders.TrainJob("a"), "which cannot be read now", 1},
 		"without the right to look the cache has to do": {
 			world{forbidden: true}, builders.TrainJob("a"), "spec.runtimeRef.name: Not found", 1},
+		"a variable of the progress server's without one": {
+			world{cached: []runtime.Object{runtimeAt("1", "node")}}, builders.TrainJob("a", reportingElsewhere), "", 0},
+		"a variable of the progress server's": {
+			world{cached: []runtime.Object{runtimeAt("1", "node")}, live: []runtime.Object{runtimeAt("1", "node")}, progress: true},
+			builders.TrainJob("a", reportingElsewhere), "KUBEFLOW_TRAINER_SERVER_URL is set by the controller", 1},
 		"a kind that is another controller's": {
 			world{broken: true}, builders.TrainJob("a", builders.Runtime("Opaque", "x")), "", 0},
 		"a kind that nobody understands": {
@@ -437,4 +443,9 @@ func TestRuntimesOfBothKinds(t *testing.T) {
 			}
 		})
 	}
+}
+
+// reportingElsewhere is a job that names a progress server of its own.
+func reportingElsewhere(job *trainer.TrainJob) {
+	job.Spec.Trainer = &trainer.Trainer{Env: []corev1.EnvVar{{Name: "KUBEFLOW_TRAINER_SERVER_URL", Value: "https://elsewhere"}}}
 }

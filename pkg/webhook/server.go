@@ -55,13 +55,15 @@ type Config struct {
 	Sources Sources
 	// OpaqueKinds are the kinds of runtimes that somebody else builds from.
 	OpaqueKinds sets.Set[schema.GroupKind]
-	Clock       clock.PassiveClock
-	Metrics     *metrics.Webhook
+	// Progress says that the pods of new jobs are told where to report their progress.
+	Progress bool
+	Clock    clock.PassiveClock
+	Metrics  *metrics.Webhook
 }
 
 // NewHandler answers admission reviews.
 func NewHandler(config Config) http.Handler {
-	jobs := &trainJobs{sources: config.Sources, opaque: config.OpaqueKinds, clock: config.Clock}
+	jobs := &trainJobs{sources: config.Sources, opaque: config.OpaqueKinds, progress: config.Progress, clock: config.Clock}
 	return newMux(newLimits(maxReviews, maxLarge), map[string]review{
 		PathMutateTrainJob:   jobs.fillIn,
 		PathValidateTrainJob: jobs.check,

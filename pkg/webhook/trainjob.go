@@ -20,6 +20,8 @@ import (
 	"k8s.io/utils/clock"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/apierror"
+	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/validation"
 )
@@ -29,7 +31,9 @@ type trainJobs struct {
 	sources Sources
 	// opaque are the kinds of runtimes that another controller builds from.
 	opaque sets.Set[schema.GroupKind]
-	clock  clock.PassiveClock
+	// progress says that new jobs are told where to report.
+	progress bool
+	clock    clock.PassiveClock
 }
 
 // fillIn is the review that sets what admission sets. It never refuses: an object that
@@ -139,6 +143,23 @@ func (t *trainJobs) judge(ctx context.Context, old, job *trainer.TrainJob) (vali
 	return t.judgeUpdate(ctx, old, job)
 }
 
+// create reviews a new job on a runtime, and update a change of one.
+func (t *trainJobs) create(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) validation.Review {
+	review := validation.CreateTrainJob(job, runtime)
+	if t.progress {
+		review = review.Reporting(nil, job, runtime)
+	}
+	return review
+}
+
+func (t *trainJobs) update(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtime) validation.Review {
+	review := validation.UpdateTrainJob(old, job, snapshot)
+	if t.progress {
+		review = review.Reporting(old, job, snapshot)
+	}
+	return review
+}
+
 // judgeCreate asks the cache first. A refusal is given only on what the API server has
 // now: the runtime may have been applied a moment before the job.
 func (t *trainJobs) judgeCreate(ctx context.Context, job *trainer.TrainJob) (validation.Review, error) {
@@ -146,7 +167,7 @@ func (t *trainJobs) judgeCreate(ctx context.Context, job *trainer.TrainJob) (val
 	if err != nil {
 		return validation.Review{}, err
 	}
-	verdict := validation.CreateTrainJob(job, cached.runtime)
+	verdict := t.create(job, cached.runtime)
 	if len(verdict.Errors) == 0 && cached.runtime != nil {
 		return verdict, nil
 	}
@@ -154,16 +175,16 @@ func (t *trainJobs) judgeCreate(ctx context.Context, job *trainer.TrainJob) (val
 		return validation.Review{}, err // nobody waits for the answer any more
 	}
 	live, err := t.sources.liveRuntime(ctx, job)
-	if apierrors.IsForbidden(err) {
+	if apierror.Of(err) == apierror.Forbidden {
 		return verdict, nil // without the right to look, the cache has to do
 	}
 	if err != nil {
-		return validation.Review{}, fmt.Errorf("cannot read the runtime that spec.runtimeRef names: %w", err)
+		return validation.Review{}, fmt.Errorf("spec.runtimeRef names %s, which cannot be read now: %w; try again", trainjob.DescribeRuntime(job, job.Spec.RuntimeRef.Name), err)
 	}
 	if live.version == cached.version {
 		return verdict, nil
 	}
-	return validation.CreateTrainJob(job, live.runtime), nil
+	return t.create(job, live.runtime), nil
 }
 
 // judgeUpdate fails only when nobody waits for the answer any more: a job must not be
@@ -174,7 +195,7 @@ func (t *trainJobs) judgeUpdate(ctx context.Context, old, job *trainer.TrainJob)
 	}
 	cached, err := t.sources.cachedSnapshot(job)
 	if err == nil && cached.runtime != nil {
-		if verdict := validation.UpdateTrainJob(old, job, cached.runtime); len(verdict.Errors) == 0 {
+		if verdict := t.update(old, job, cached.runtime); len(verdict.Errors) == 0 {
 			return verdict, nil
 		}
 	}
@@ -188,7 +209,7 @@ func (t *trainJobs) judgeUpdate(ctx context.Context, old, job *trainer.TrainJob)
 	if err != nil && !errors.Is(err, errUnreadable) {
 		klog.FromContext(ctx).Error(err, "Judging an update without the job's snapshot", "trainJob", klog.KObj(job))
 	}
-	return validation.UpdateTrainJob(old, job, live.runtime), nil
+	return t.update(old, job, live.runtime), nil
 }
 
 // liveBase is what a job is built from: its snapshot, and before there is one its

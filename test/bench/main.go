@@ -63,7 +63,7 @@ func run(ctx context.Context, o *options, out *os.File) (_ *results, err error) 
 		return nil, err
 	}
 	measure := map[string]func(context.Context) error{
-		"burst": b.bursts, "timers": b.timers, "scale": b.scale, "foreign": b.foreign, "steady": b.steady,
+		"burst": b.bursts, "timers": b.timers, "scale": b.scale, "foreign": b.foreign, "steady": b.steady, "neighbours": b.neighbours, "memory": b.memory, "reports": b.reports,
 	}
 	var errs []error
 	for _, name := range o.scenarios {

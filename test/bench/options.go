@@ -12,15 +12,17 @@ import (
 )
 
 // scenarios in the order in which they run.
-var scenarios = []string{"burst", "timers", "scale", "foreign", "steady"}
+var scenarios = []string{"burst", "timers", "scale", "foreign", "steady", "neighbours", "memory", "reports"}
 
 // options of one run.
 type options struct {
 	scenarios []string
-	// burst and scale are the numbers of TrainJobs; timers and foreign the one number of
-	// each scenario.
-	burst, scale    []int
-	timers, foreign int
+	// burst and scale are the numbers of TrainJobs; timers, foreign, neighbours and reports
+	// the one number of each scenario; memory is that of runtimes.
+	burst, scale                                 []int
+	timers, foreign, neighbours, memory, reports int
+	// reportsFor is how long they report.
+	reportsFor time.Duration
 	// rates of new TrainJobs per second, for how long, and how long each runs and then
 	// stays.
 	rates           []int
@@ -55,6 +57,10 @@ func parse(args []string) (*options, error) {
 	fs.IntVar(&o.timers, "timers", 1000, "timers: number of deadlines, and of TTLs, in one second")
 	fs.IntVar(&o.spread, "spread", 20, "timers: number of seconds over which as many deadlines are spread; 0 leaves this out")
 	fs.IntVar(&o.foreign, "foreign", 1000, "foreign: number of TrainJobs that exist")
+	fs.IntVar(&o.neighbours, "neighbours", 5000, "neighbours: number of TrainJobs in the burst of one namespace")
+	fs.IntVar(&o.memory, "memory", 40, "memory: number of large runtimes that come and go")
+	fs.IntVar(&o.reports, "reports", 2000, "reports: number of TrainJobs whose ranks report their progress")
+	fs.DurationVar(&o.reportsFor, "reports-for", time.Minute, "reports: how long")
 	fs.Float64Var(&o.foreignRate, "foreign-rate", 100, "foreign: changes of unrelated objects a second")
 	fs.DurationVar(&o.foreignFor, "foreign-for", 30*time.Second, "foreign: how long")
 	rates := fs.String("rate", "20,50", "steady: numbers of TrainJobs created a second, growing, measured one after the other; a flow ends early when 20 s of it wait")
@@ -85,7 +91,7 @@ func parse(args []string) (*options, error) {
 	o.rates, errs[3] = numbers("rate", *rates)
 	o.ttl = int32(*ttl)
 	if *n > 0 {
-		o.burst, o.scale, o.timers, o.foreign = []int{*n}, []int{*n}, *n, *n
+		o.burst, o.scale, o.timers, o.foreign, o.neighbours, o.reports = []int{*n}, []int{*n}, *n, *n, *n, *n
 	}
 	o.scenarios, errs[2] = chosen(*which)
 	return o, errors.Join(append(errs[:], o.validate())...)
@@ -120,7 +126,7 @@ func numbers(name, list string) ([]int, error) {
 func (o *options) validate() error {
 	var errs []error
 	for name, value := range map[string]float64{
-		"timers": float64(o.timers), "foreign": float64(o.foreign), "foreign-rate": o.foreignRate,
+		"timers": float64(o.timers), "foreign": float64(o.foreign), "neighbours": float64(o.neighbours), "memory": float64(o.memory), "reports": float64(o.reports), "reports-for": float64(o.reportsFor), "foreign-rate": o.foreignRate,
 		"foreign-for": float64(o.foreignFor), "steady": float64(o.steady), "run-for": float64(o.runFor),
 		"ttl": float64(o.ttl), "idle": float64(o.idle), "quiet": float64(o.quiet), "clients": float64(o.clients), "qps": o.qps, "api-burst": float64(o.apiBurst),
 	} {

@@ -33,6 +33,8 @@ type command struct {
 	name, line string
 	// snapshots: it takes snapshots as this project's contract says.
 	snapshots bool
+	// reports: it takes reports of training code's progress.
+	reports bool
 }
 
 // user is its name in the audit log.
@@ -63,16 +65,18 @@ func binaryCommand(ctx context.Context, name, binary, flags string) (command, er
 	if err != nil {
 		return command{}, fmt.Errorf("%s --help: %w", binary, err)
 	}
-	known := strings.Fields(string(help))
+	has := func(flag string) bool {
+		return slices.ContainsFunc(strings.Fields(string(help)), func(word string) bool { name, _, _ := strings.Cut(word, "["); return name == flag })
+	}
 	for flag, value := range map[string]string{
 		"--profiling": "true",  // to have the heap collected before it is measured
 		"--webhook":   "false", // admission is not what is measured
 	} {
-		if slices.ContainsFunc(known, func(word string) bool { name, _, _ := strings.Cut(word, "["); return name == flag }) {
+		if has(flag) {
 			line += " " + flag + "=" + value
 		}
 	}
-	return command{name: name, line: line + " " + flags, snapshots: true}, nil
+	return command{name: name, line: line + " " + flags, snapshots: true, reports: has("--progress-server")}, nil
 }
 
 // process is a controller that runs.

@@ -12,8 +12,8 @@ import (
 // Figures are nobody's promise here, only that they are there.
 func TestSmoke(t *testing.T) {
 	o, err := parse([]string{
-		"-n=50", "-scenarios=burst,timers,scale,foreign,steady", "-one-control-plane",
-		"-spread=0", "-quiet=300ms", "-idle=500ms", "-foreign-for=1s", "-rate=20", "-steady=1s", "-run-for=500ms", "-ttl=1",
+		"-n=50", "-memory=5", "-scenarios=burst,timers,scale,foreign,steady,neighbours,memory,reports", "-one-control-plane",
+		"-spread=0", "-quiet=300ms", "-idle=500ms", "-foreign-for=1s", "-rate=20", "-steady=1s", "-run-for=500ms", "-ttl=1", "-reports-for=2s",
 		"-out=" + filepath.Join(t.TempDir(), "bench", "result.json"),
 	})
 	if err != nil {
@@ -41,6 +41,15 @@ func TestSmoke(t *testing.T) {
 		{"scale", 50, ourName, "live heap per job", 0},
 		{"scale", 50, ourName, "writes of the start, for the one job that waited", 0},
 		{"foreign", 50, ourName, "CPU", 0},
+		{"neighbours", 50, ourName, "one new job alone, create to JobSet p99", 0},
+		{"neighbours", 50, ourName, "one new job beside the burst, create to JobSet p99", 0},
+		{"neighbours", 50, ourName, "one new job beside 10 jobs with 6000 tolerations, patched at once, create to JobSet max", 0},
+		{"neighbours", 50, limitName, "one new job beside 10 jobs with 6000 tolerations, patched at once, create to JobSet max", 2},
+		{"neighbours", 50, limitName, "one new job beside the burst, create to JobSet max", 1},
+		{"neighbours", 50, ourName, "one review of a job with 1300 mounts of unknown volumes max", 0},
+		{"memory", 5, ourName, "live heap after they have gone", 0},
+		{"reports", 50, ourName, "status writes", 0},
+		{"reports", 50, ourName, "questions about new tokens", 50 * ranks},
 		{"steady, 20 a second", 20, limitName, "create to end p99", 0},
 		{"steady, 20 a second", 20, ourName, "create to end p99", 0},
 	} {

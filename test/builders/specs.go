@@ -1,6 +1,9 @@
 package builders
 
 import (
+	"slices"
+	"strings"
+
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
@@ -80,4 +83,16 @@ func specOf(policy *trainer.MLPolicy, jobs ...jobset.ReplicatedJob) trainer.Trai
 		MLPolicy: policy,
 		Template: trainer.JobSetTemplateSpec{Spec: jobset.JobSetSpec{ReplicatedJobs: jobs}},
 	}
+}
+
+// WithLongArguments adds a container with so many arguments of 60 kB to the pods that train.
+func WithLongArguments(spec trainer.TrainingRuntimeSpec, count int) trainer.TrainingRuntimeSpec {
+	pod := &spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec
+	pod.Containers = append(pod.Containers, corev1.Container{Name: "more", Image: "more", Args: LongArguments(count)})
+	return spec
+}
+
+// LongArguments are so many arguments of 60 kB.
+func LongArguments(count int) []string {
+	return slices.Repeat([]string{strings.Repeat("x", 60_000)}, count)
 }

@@ -55,14 +55,6 @@ var copied = []struct{ module, path, from, to string }{
 	{"kueue", "sigs.k8s.io/kueue", "config/components/webhook/manifests.yaml", kueueWebhookFile},
 }
 
-// ldflags strips debug data and tells the Kubernetes binaries their version,
-// without which they and kubectl refuse or warn about each other.
-const ldflags = "-s -w" +
-	" -X k8s.io/component-base/version.gitVersion=" + kubernetesVersion +
-	" -X k8s.io/component-base/version.gitMajor=1" +
-	" -X k8s.io/component-base/version.gitMinor=37" +
-	" -X k8s.io/component-base/version.gitTreeState=clean"
-
 // kubernetesVersion repeats what hack/cluster/kubernetes/go.mod pins; a test
 // holds them together.
 const kubernetesVersion = "v1.37.2"
@@ -76,11 +68,16 @@ func Build(ctx context.Context, out io.Writer, sourceDir string, binaries ...str
 	if err != nil {
 		return "", err
 	}
-	dir, err := cacheDir(root)
+	asked := askedEditions()
+	version, err := asked.version(root)
 	if err != nil {
 		return "", err
 	}
-	b := builder{root: root, dir: dir, out: out}
+	dir, err := cacheDir(root, asked, ldflags(version))
+	if err != nil {
+		return "", err
+	}
+	b := builder{root: root, dir: dir, out: out, editions: asked, ldflags: ldflags(version)}
 	if len(b.missing(binaries)) == 0 {
 		return dir, nil
 	}
@@ -98,6 +95,8 @@ func Build(ctx context.Context, out io.Writer, sourceDir string, binaries ...str
 type builder struct {
 	root, dir string
 	out       io.Writer
+	editions  editions
+	ldflags   string
 }
 
 // missing returns the wanted targets that the cache folder lacks. The copied
@@ -151,7 +150,7 @@ func (b builder) build(ctx context.Context, missing []target) error {
 func (b builder) compile(ctx context.Context, t target) error {
 	partial := filepath.Join(b.dir, t.binary+".partial")
 	defer os.Remove(partial)
-	if _, err := b.goCommand(ctx, t.module, "build", "-ldflags", ldflags, "-o", partial, t.pkg); err != nil {
+	if _, err := b.goCommand(ctx, b.editions.module(t.module, t.pkg), "build", "-ldflags", b.ldflags, "-o", partial, t.pkg); err != nil {
 		return fmt.Errorf("build %s: %w", t.binary, err)
 	}
 	return os.Rename(partial, filepath.Join(b.dir, t.binary))
@@ -162,7 +161,7 @@ func (b builder) copyManifests(ctx context.Context, module string) error {
 		if c.module != module {
 			continue
 		}
-		folder, err := b.goCommand(ctx, module, "list", "-m", "-f", "{{.Dir}}", c.path)
+		folder, err := b.goCommand(ctx, b.editions.module(module, c.path), "list", "-m", "-f", "{{.Dir}}", c.path)
 		if err != nil {
 			return fmt.Errorf("find the sources of %s: %w", c.path, err)
 		}

@@ -18,7 +18,7 @@ import (
 func TestCacheKeyFollowsWhateverDecidesTheBinaries(t *testing.T) {
 	parts := []string{"go1.26.8", "linux", "amd64", "-s"}
 	base := fakeSource(t)
-	want, err := cacheKey(base, parts...)
+	want, err := cacheKey(base, pinned, parts...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestCacheKeyFollowsWhateverDecidesTheBinaries(t *testing.T) {
 			if test.file != "" {
 				write(t, filepath.Join(root, nestedModules, test.file), "changed")
 			}
-			got, err := cacheKey(root, test.parts...)
+			got, err := cacheKey(root, pinned, test.parts...)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -65,7 +65,7 @@ func TestVersionFlagRepeatsThePin(t *testing.T) {
 	}
 	if !strings.Contains(string(data), "k8s.io/kubernetes "+kubernetesVersion+"\n") &&
 		!strings.Contains(string(data), "k8s.io/kubernetes "+kubernetesVersion+" ") {
-		t.Errorf("hack/cluster/kubernetes/go.mod does not pin %s: change kubernetesVersion and ldflags", kubernetesVersion)
+		t.Errorf("hack/cluster/kubernetes/go.mod does not pin %s: change kubernetesVersion", kubernetesVersion)
 	}
 }
 

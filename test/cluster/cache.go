@@ -20,7 +20,7 @@ const CacheEnv = "TRAINJOB_CLUSTER_CACHE"
 // cacheDir returns, and creates, the folder for the binaries of this source
 // tree on this platform. A changed pin, toolchain or flag means another folder,
 // so a cached binary never needs to be checked for being out of date.
-func cacheDir(root string) (string, error) {
+func cacheDir(root string, asked editions, flags string) (string, error) {
 	base := os.Getenv(CacheEnv)
 	if base == "" {
 		user, err := os.UserCacheDir()
@@ -29,7 +29,7 @@ func cacheDir(root string) (string, error) {
 		}
 		base = filepath.Join(user, "trainjob-controller", "cluster")
 	}
-	key, err := cacheKey(root, runtime.Version(), runtime.GOOS, runtime.GOARCH, ldflags)
+	key, err := cacheKey(root, asked.modules(), runtime.Version(), runtime.GOOS, runtime.GOARCH, flags)
 	if err != nil {
 		return "", err
 	}
@@ -52,10 +52,10 @@ var (
 
 // cacheKey hashes everything that decides what the binaries are. Each part goes
 // in with its name and length, so that no two different sets read the same.
-func cacheKey(root string, parts ...string) (string, error) {
+func cacheKey(root string, modules []string, parts ...string) (string, error) {
 	hash := sha256.New()
 	add := func(name string, data []byte) { fmt.Fprintf(hash, "%s %d\n%s\n", name, len(data), data) }
-	for _, module := range pinned {
+	for _, module := range modules {
 		for _, file := range append([]string{"go.mod", "go.sum"}, sources[module]...) {
 			name := filepath.Join(nestedModules, module, file)
 			data, err := os.ReadFile(filepath.Join(root, name))

@@ -247,6 +247,25 @@ func (c *Cluster) awaitReady(ctx context.Context, name Component, def definition
 	return err
 }
 
+// SetGates restarts kube-apiserver and what goes by its gates with other
+// Options.FeatureGates and Options.RuntimeConfig. Those that ran are back when it returns.
+func (c *Cluster) SetGates(ctx context.Context, gates, runtimeConfig map[string]bool) error {
+	restarted := []Component{APIServer, ControllerManager, Scheduler}
+	restarted = slices.DeleteFunc(restarted, func(name Component) bool { return !c.running(name) })
+	for _, name := range slices.Backward(restarted) {
+		if err := c.StopComponent(name); err != nil {
+			return err
+		}
+	}
+	c.opts.FeatureGates, c.opts.RuntimeConfig = gates, runtimeConfig
+	for _, name := range restarted {
+		if err := c.StartComponent(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // StopComponent ends a component at once, as a crash would. While the JobSet
 // controller is stopped its webhooks answer no more, so that nobody can create
 // JobSets or pods: see SetJobSetWebhooks.

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -164,7 +165,21 @@ func apiServerArgs(c *Cluster) []string {
 			"--audit-log-maxsize=4096", // megabytes: a rotation would hide events from the reader
 		)
 	}
+	args = append(args, switches("--feature-gates", c.opts.FeatureGates)...)
+	args = append(args, switches("--runtime-config", c.opts.RuntimeConfig)...)
 	return append(args, c.opts.APIServerFlags...)
+}
+
+// switches is a flag that takes a list of NAME=true and NAME=false; no list, no flag.
+func switches(flag string, values map[string]bool) []string {
+	if len(values) == 0 {
+		return nil
+	}
+	var list []string
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		list = append(list, fmt.Sprintf("%s=%t", name, values[name]))
+	}
+	return []string{flag + "=" + strings.Join(list, ",")}
 }
 
 // apiServerReach are the arguments that say who can reach the API server, and whom it
@@ -226,6 +241,7 @@ func controllerManagerArgs(c *Cluster) []string {
 		// It creates this folder, by default among the system's own.
 		"--flex-volume-plugin-dir=" + c.path("volume-plugins"),
 	}
+	args = append(args, switches("--feature-gates", c.opts.FeatureGates)...)
 	return append(args, c.opts.ControllerManagerFlags...)
 }
 
@@ -243,7 +259,7 @@ func controllerManagerReady(ctx context.Context, c *Cluster) error {
 }
 
 func schedulerArgs(c *Cluster) []string {
-	return []string{
+	return append([]string{
 		"--kubeconfig=" + c.kubeconfigOf(Scheduler),
 		"--bind-address=127.0.0.1",
 		fmt.Sprintf("--secure-port=%d", c.port(schedulerPort)),
@@ -252,7 +268,7 @@ func schedulerArgs(c *Cluster) []string {
 		"--leader-elect=false",
 		"--kube-api-qps=500",
 		"--kube-api-burst=1000",
-	}
+	}, switches("--feature-gates", c.opts.FeatureGates)...)
 }
 
 func kwokArgs(c *Cluster) []string {

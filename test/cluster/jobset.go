@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/dynamic"
+	"sigs.k8s.io/yaml"
 )
 
 // Files taken over from the JobSet module, relative to the cache folder.
@@ -62,6 +63,13 @@ clientConnection:
   qps: 500
   burst: 500
 `, c.port(jobSetWebhook), c.path("pki"), c.port(jobSetHealth))
+	if len(c.opts.JobSetFeatureGates) > 0 {
+		gates, err := yaml.Marshal(map[string]any{"featureGates": c.opts.JobSetFeatureGates})
+		if err != nil {
+			return err
+		}
+		config += string(gates)
+	}
 	return writeFile(c.path("jobset.yaml"), []byte(config), 0o644)
 }
 

@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -16,7 +17,9 @@ import (
 	"text/template"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	applycorev1 "k8s.io/client-go/applyconfigurations/core/v1"
@@ -91,11 +94,7 @@ func prepareKueue(ctx context.Context, c *Cluster) error {
 	if err := c.storeKueueKeys(ctx, keys); err != nil {
 		return err
 	}
-	configurations, err := c.webhooksByURL(kueueWebhookFile, "kueue-", kueueWebhook, keys["ca.crt"], ofKueueGroups)
-	if err != nil {
-		return err
-	}
-	client, err := dynamic.NewForConfig(c.RESTConfig())
+	client, configurations, err := c.kueueWebhooks(keys["ca.crt"])
 	if err != nil {
 		return err
 	}
@@ -105,6 +104,16 @@ func prepareKueue(ctx context.Context, c *Cluster) error {
 		}
 	}
 	return nil
+}
+
+// kueueWebhooks are the configurations of Kueue's webhooks, and a client to write them with.
+func (c *Cluster) kueueWebhooks(authority []byte) (dynamic.Interface, []*unstructured.Unstructured, error) {
+	configurations, err := c.webhooksByURL(kueueWebhookFile, "kueue-", kueueWebhook, authority, ofKueueGroups)
+	if err != nil {
+		return nil, nil, err
+	}
+	client, err := dynamic.NewForConfig(c.RESTConfig())
+	return client, configurations, err
 }
 
 // ofKueueGroups tells whether a webhook is for what Kueue manages here.
@@ -254,4 +263,54 @@ func (c *Cluster) SetKueuePodsReady(ctx context.Context, timeout time.Duration) 
 	}
 	c.opts.KueuePodsReady = timeout
 	return c.StartComponent(ctx, Kueue)
+}
+
+// AddKueue starts Kueue in a cluster that has none, for as long as somebody needs it.
+func (c *Cluster) AddKueue(ctx context.Context) error {
+	c.opts.Kueue = true
+	return c.StartComponent(ctx, Kueue)
+}
+
+// RemoveKueue takes it away again: its webhooks before itself, as they would refuse everything
+// afterwards. Its CRDs stay. Objects of these kinds should be gone: nobody takes their
+// finalizers off any more.
+func (c *Cluster) RemoveKueue(ctx context.Context) error {
+	client, configurations, err := c.kueueWebhooks(nil)
+	if err != nil {
+		return err
+	}
+	for _, configuration := range configurations {
+		err := client.Resource(webhookResource(configuration)).Delete(ctx, configuration.GetName(), metav1.DeleteOptions{})
+		if err != nil && !apierrors.IsNotFound(err) {
+			return fmt.Errorf("remove Kueue's webhooks: %w", err)
+		}
+	}
+	if err := c.StopComponent(Kueue); err != nil {
+		return err
+	}
+	c.opts.Kueue = false
+	return c.awaitWithoutKueue(ctx)
+}
+
+// awaitWithoutKueue returns when the API server goes by the removal of the webhooks: until
+// then it refuses Jobs, about which it cannot ask.
+func (c *Cluster) awaitWithoutKueue(ctx context.Context) error {
+	client, err := kubernetes.NewForConfig(c.RESTConfig())
+	if err != nil {
+		return err
+	}
+	job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Name: "webhook-probe"}, Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{
+		Spec: corev1.PodSpec{RestartPolicy: corev1.RestartPolicyNever, Containers: []corev1.Container{{Name: "c", Image: "none"}}},
+	}}}
+	ctx, cancel := context.WithTimeoutCause(ctx, time.Minute, errors.New("no effect after a minute"))
+	defer cancel()
+	var last error
+	err = poll(ctx, 50*time.Millisecond, func(ctx context.Context) (bool, error) {
+		_, last = client.BatchV1().Jobs(metav1.NamespaceDefault).Create(ctx, job, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
+		return last == nil, nil
+	})
+	if err != nil {
+		return fmt.Errorf("remove Kueue's webhooks: %w (last answer: %v)", err, last)
+	}
+	return nil
 }

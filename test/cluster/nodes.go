@@ -4,6 +4,7 @@ import (
 	"context"
 	_ "embed"
 	"fmt"
+	"maps"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -84,17 +85,31 @@ func (c *Cluster) createNodes(ctx context.Context) error {
 		"nvidia.com/gpu":      resource.MustParse("64"),
 	}
 	for _, name := range nodeNames {
-		_, err := client.CoreV1().Nodes().Create(ctx, &corev1.Node{
-			ObjectMeta: metav1.ObjectMeta{
-				Name:        name,
-				Annotations: map[string]string{kwokNodeAnnotation: "fake"},
-				Labels:      map[string]string{corev1.LabelHostname: name, corev1.LabelOSStable: "linux"},
-			},
-			Status: corev1.NodeStatus{Capacity: size, Allocatable: size},
-		}, metav1.CreateOptions{})
-		if err != nil && !apierrors.IsAlreadyExists(err) {
-			return fmt.Errorf("create node %s: %w", name, err)
+		if err := createNode(ctx, client, name, nil, size); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+// AddNode adds a simulated node with labels and room of the test's own; kwok makes it ready.
+func (c *Cluster) AddNode(ctx context.Context, name string, labels map[string]string, size corev1.ResourceList) error {
+	client, err := kubernetes.NewForConfig(c.RESTConfig())
+	if err != nil {
+		return err
+	}
+	return createNode(ctx, client, name, labels, size)
+}
+
+func createNode(ctx context.Context, client kubernetes.Interface, name string, labels map[string]string, size corev1.ResourceList) error {
+	all := map[string]string{corev1.LabelHostname: name, corev1.LabelOSStable: "linux"}
+	maps.Copy(all, labels)
+	_, err := client.CoreV1().Nodes().Create(ctx, &corev1.Node{
+		ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{kwokNodeAnnotation: "fake"}, Labels: all},
+		Status:     corev1.NodeStatus{Capacity: size, Allocatable: size},
+	}, metav1.CreateOptions{})
+	if err != nil && !apierrors.IsAlreadyExists(err) {
+		return fmt.Errorf("create node %s: %w", name, err)
 	}
 	return nil
 }

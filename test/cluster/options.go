@@ -67,6 +67,14 @@ type Options struct {
 	// in. Empty means loopback alone, which is all that simulated nodes take.
 	Address string
 
+	// FeatureGates are turned on or off in kube-apiserver, kube-controller-manager and
+	// kube-scheduler alike. JobSetFeatureGates are those of the JobSet controller.
+	FeatureGates       map[string]bool
+	JobSetFeatureGates map[string]bool
+	// RuntimeConfig turns API versions on (or off, with false) that are not served by
+	// default, such as "scheduling.k8s.io/v1beta1".
+	RuntimeConfig map[string]bool
+
 	// APIServerFlags and ControllerManagerFlags are added to the command lines of
 	// kube-apiserver and kube-controller-manager, where the last word counts.
 	APIServerFlags         []string
@@ -103,6 +111,16 @@ func FullStack() Options {
 		JobSetCRD:         true,
 		JobSetController:  true,
 	}
+}
+
+// WithGangs is FullStack with what gang scheduling by kube-scheduler and elastic JobSets
+// need, which is off by default.
+func WithGangs() Options {
+	options := FullStack()
+	options.FeatureGates = map[string]bool{"GenericWorkload": true, "TopologyAwareWorkloadScheduling": true}
+	options.RuntimeConfig = map[string]bool{"scheduling.k8s.io/v1beta1": true}
+	options.JobSetFeatureGates = map[string]bool{"ElasticJobSet": true}
+	return options
 }
 
 // components lists what the options ask for, in starting order.

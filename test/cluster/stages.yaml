@@ -223,14 +223,16 @@ spec:
       - {type: Ready, status: "False", reason: {{ if $succeeded }}PodCompleted{{ else }}PodFailed{{ end }}, lastTransitionTime: {{ $now | Quote }}}
       - {type: ContainersReady, status: "False", reason: {{ if $succeeded }}PodCompleted{{ else }}PodFailed{{ end }}, lastTransitionTime: {{ $now | Quote }}}
       containerStatuses:
-      {{ range .spec.containers }}
+      {{ range .status.containerStatuses }}
+      {{ $started := $now }}
+      {{ with .state.running }}{{ $started = .startedAt }}{{ end }}
       - name: {{ .name | Quote }}
         image: {{ .image | Quote }}
         imageID: ""
         ready: false
         restartCount: 0
         started: false
-        state: {running: null, terminated: {exitCode: {{ $code }}, reason: {{ if $succeeded }}Completed{{ else }}Error{{ end }}, startedAt: {{ $now | Quote }}, finishedAt: {{ $now | Quote }}}}
+        state: {running: null, terminated: {exitCode: {{ $code }}, reason: {{ if $succeeded }}Completed{{ else }}Error{{ end }}, startedAt: {{ $started | Quote }}, finishedAt: {{ $now | Quote }}}}
       {{ end }}
 ---
 # A deleted pod is killed first, as by SIGTERM: a Job counts it only after that.

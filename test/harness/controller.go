@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -23,19 +24,23 @@ import (
 // binary carries the race detector.
 func Build(ctx context.Context, sourceDir, dir string, race bool) (string, error) {
 	binary := filepath.Join(dir, "trainjob-controller")
+	return binary, build(ctx, sourceDir, binary, "./cmd/trainjob-controller", race)
+}
+
+func build(ctx context.Context, sourceDir, binary, program string, race bool) error {
 	args := []string{"build", "-o", binary}
 	if race {
 		args = append(args, "-race")
 	}
-	cmd := exec.CommandContext(ctx, "go", append(args, "./cmd/trainjob-controller")...)
+	cmd := exec.CommandContext(ctx, "go", append(args, program)...)
 	cmd.Dir = sourceDir
 	if !race {
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	}
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build the controller: %w\n%s", err, out)
+		return fmt.Errorf("build %s: %w\n%s", program, err, out)
 	}
-	return binary, nil
+	return nil
 }
 
 // Controller is a running controller process.
@@ -161,7 +166,8 @@ func (c *Controller) Kill() error {
 }
 
 // Troubles are the lines of a controller's log that must not be there: data races,
-// panics and errors.
+// panics and errors. An Event about a job whose namespace has gone meanwhile is no error of
+// the controller's, though client-go writes it as one.
 func Troubles(logFile string) ([]string, error) {
 	log, err := os.ReadFile(logFile)
 	if err != nil {
@@ -170,12 +176,17 @@ func Troubles(logFile string) ([]string, error) {
 	var found []string
 	for line := range strings.Lines(string(log)) {
 		errorLine := len(line) > 5 && line[0] == 'E' && line[1] >= '0' && line[1] <= '9'
+		if errorLine && goneNamespace.MatchString(line) {
+			continue
+		}
 		if errorLine || strings.Contains(line, "DATA RACE") || strings.Contains(line, "panic") {
 			found = append(found, strings.TrimSpace(line))
 		}
 	}
 	return found, nil
 }
+
+var goneNamespace = regexp.MustCompile(`"Server rejected event \(will not retry!\)" err="namespaces \\"[^"]+\\" not found"`)
 
 func (c *Controller) tail() string {
 	log, err := os.ReadFile(c.LogFile)

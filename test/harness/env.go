@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -41,7 +42,8 @@ type Env struct {
 	JobSet  jobsetversioned.Interface
 	Dynamic dynamic.Interface
 
-	dir string
+	dir     string
+	kubelet *httptest.Server // nil unless there are logs to serve
 }
 
 // SourceDir is the root of the source tree.
@@ -135,6 +137,9 @@ func (e *Env) KillController() error {
 // Stop ends everything this Env has started and removes its files.
 func (e *Env) Stop() error {
 	err := e.StopController()
+	if e.kubelet != nil {
+		e.kubelet.Close()
+	}
 	if e.Cluster != nil {
 		err = errors.Join(err, e.Cluster.Stop())
 	}
@@ -354,4 +359,11 @@ func (e *Env) WithController(t *testing.T) {
 	if err := e.StartController(context.WithoutCancel(t.Context())); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// Connect makes an Env of a cluster that somebody else has started, with clients and
+// without a controller of its own.
+func Connect(c *cluster.Cluster) (*Env, error) {
+	e := &Env{Cluster: c}
+	return e, e.connect()
 }

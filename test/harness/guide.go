@@ -1,10 +1,10 @@
 package harness
 
 import (
-	"bytes"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +16,9 @@ import (
 type Section struct {
 	Heading string
 	Blocks  []string
+	// Shown is what the page shows below each of the blocks, "" for nothing: some lines of
+	// what it prints, in which … stands for anything.
+	Shown []string
 }
 
 // Guide reads the sections of a page of docs/ that have commands to run.
@@ -27,6 +30,7 @@ func Guide(t *testing.T, page string) []Section {
 	}
 	var sections []Section
 	var block *strings.Builder
+	shown := false
 	for line := range strings.Lines(string(text)) {
 		line = strings.TrimSuffix(line, "\n")
 		switch {
@@ -34,15 +38,58 @@ func Guide(t *testing.T, page string) []Section {
 			sections = append(sections, Section{Heading: strings.TrimPrefix(line, "## ")})
 		case block == nil && line == "```sh":
 			block = &strings.Builder{}
+		case block == nil && line == "```text":
+			block, shown = &strings.Builder{}, true
 		case block != nil && line == "```":
 			last := &sections[len(sections)-1]
-			last.Blocks, block = append(last.Blocks, block.String()), nil
+			if shown {
+				last.Shown[len(last.Shown)-1] = block.String()
+			} else {
+				last.Blocks, last.Shown = append(last.Blocks, block.String()), append(last.Shown, "")
+			}
+			block, shown = nil, false
 		case block != nil:
 			block.WriteString(line + "\n")
 		}
 	}
 	return slices.DeleteFunc(sections, func(s Section) bool { return len(s.Blocks) == 0 })
 }
+
+// Commands are those after a prompt on a page of docs/ that begin as given. There must be
+// one.
+func Commands(t *testing.T, page, begin string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(SourceDir(), "docs", page))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var all strings.Builder
+	for line := range strings.Lines(string(text)) {
+		if command, prompted := strings.CutPrefix(line, "$ "); prompted && strings.HasPrefix(command, begin) {
+			all.WriteString(command)
+		}
+	}
+	if all.Len() == 0 {
+		t.Fatalf("docs/%s has no command that begins with %q", page, begin)
+	}
+	return all.String()
+}
+
+// Manifests are the blocks of YAML on a page of docs/.
+func Manifests(t *testing.T, page string) []string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(SourceDir(), "docs", page))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var all []string
+	for _, found := range manifest.FindAllStringSubmatch(string(text), -1) {
+		all = append(all, found[1])
+	}
+	return all
+}
+
+var manifest = regexp.MustCompile("(?sm)^```yaml\n(.*?)^```$")
 
 // Reader is somebody who follows a guide, in a folder with the repository's artifacts.
 type Reader struct {
@@ -64,16 +111,65 @@ func (e *Env) NewReader(t *testing.T) Reader {
 	return r
 }
 
+// AddPlugin builds the kubectl plugin, and puts it and what completes its arguments where
+// kubectl finds them.
+func (r *Reader) AddPlugin(t *testing.T) {
+	t.Helper()
+	folder, source := t.TempDir(), filepath.Join(SourceDir(), "cmd", "kubectl-trainjob")
+	if err := build(t.Context(), SourceDir(), filepath.Join(folder, "kubectl-trainjob"), "./cmd/kubectl-trainjob", Race); err != nil {
+		t.Fatal(err)
+	}
+	const completion = "kubectl_complete-trainjob"
+	if err := os.Symlink(filepath.Join(source, completion), filepath.Join(folder, completion)); err != nil {
+		t.Fatal(err)
+	}
+	r.path = folder + ":" + r.path
+}
+
 // Run runs the commands of a block and returns what they printed.
 func (r Reader) Run(t *testing.T, block string) string {
+	t.Helper()
+	out, err := r.Try(t, block)
+	if err != nil {
+		t.Fatalf("the guide says\n%s\nand that fails: %v\n%s", block, err, out)
+	}
+	return out
+}
+
+// Try is Run for commands that may fail.
+func (r Reader) Try(t *testing.T, block string) (string, error) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", block)
 	cmd.Dir = r.dir
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+r.env.Cluster.Kubeconfig(), "PATH="+r.path+":"+os.Getenv("PATH"))
-	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &out
-	if err := cmd.Run(); err != nil {
-		t.Fatalf("the guide says\n%s\nand that fails: %v\n%s", block, err, out.String())
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// Write puts a file into the reader's folder.
+func (r Reader) Write(t *testing.T, name, content string) {
+	t.Helper()
+	if err := os.WriteFile(filepath.Join(r.dir, name), []byte(content), 0o644); err != nil {
+		t.Fatal(err)
 	}
-	return out.String()
+}
+
+// Shows checks that what a block has printed has the lines that the page shows, in their
+// order. How many spaces there are between words does not matter.
+func Shows(t *testing.T, printed, shown string) {
+	t.Helper()
+	rest := strings.Split(printed, "\n")
+	for line := range strings.Lines(shown) {
+		var pattern []string
+		for _, word := range strings.Fields(line) {
+			pattern = append(pattern, strings.ReplaceAll(regexp.QuoteMeta(word), "…", ".*"))
+		}
+		expression := regexp.MustCompile(`^\s*` + strings.Join(pattern, `\s+`) + `\s*$`)
+		at := slices.IndexFunc(rest, func(got string) bool { return expression.MatchString(got) })
+		if at < 0 {
+			t.Errorf("the page shows %q, which is not printed, or not in this order:\n%s", strings.TrimSpace(line), printed)
+			return
+		}
+		rest = rest[at+1:]
+	}
 }

@@ -1,19 +1,79 @@
 package harness
 
 import (
+	"context"
 	"encoding/json"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/client-go/util/retry"
+	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/builders"
 )
 
 // KueueManager is the manager of Kueue's runtime patch.
 const KueueManager = "kueue.x-k8s.io/manager"
+
+// KueueQueue is the name of the LocalQueue that Queued puts a job into.
+const KueueQueue = "queue"
+
+// KueueResource is a kind of Kueue's, by its plural.
+func KueueResource(plural string) schema.GroupVersionResource {
+	return schema.GroupVersionResource{Group: "kueue.x-k8s.io", Version: "v1beta2", Resource: plural}
+}
+
+// CreateKueue makes an object of Kueue's, written in YAML, for the time of a test.
+func (e *Env) CreateKueue(t *testing.T, plural, namespace, text string) {
+	t.Helper()
+	var object unstructured.Unstructured
+	if err := yaml.Unmarshal([]byte(text), &object.Object); err != nil {
+		t.Fatal(err)
+	}
+	object.SetAPIVersion(KueueResource(plural).GroupVersion().String())
+	api := e.Dynamic.Resource(KueueResource(plural)).Namespace(namespace)
+	if _, err := api.Create(t.Context(), &object, metav1.CreateOptions{}); err != nil {
+		t.Fatalf("create %s %s: %v", object.GetKind(), object.GetName(), err)
+	}
+	t.Cleanup(func() {
+		if err := api.Delete(context.Background(), object.GetName(), metav1.DeleteOptions{}); err != nil {
+			t.Errorf("delete %s %s: %v", object.GetKind(), object.GetName(), err)
+		}
+	})
+}
+
+// Queued puts a job into the queue of its namespace.
+func Queued(job *trainer.TrainJob) {
+	metav1.SetMetaDataLabel(&job.ObjectMeta, "kueue.x-k8s.io/queue-name", KueueQueue)
+}
+
+// KueuePriority gives a job a WorkloadPriorityClass.
+func KueuePriority(class string) builders.JobOption {
+	return func(job *trainer.TrainJob) {
+		metav1.SetMetaDataLabel(&job.ObjectMeta, "kueue.x-k8s.io/priority-class", class)
+	}
+}
+
+// SubmitQueued creates a job of the namespace's runtime in the queue. Kueue's admission
+// refuses a job whose runtime it has not heard of, which may take a moment after its creation.
+func (e *Env) SubmitQueued(t *testing.T, namespace, name string, opts ...builders.JobOption) {
+	t.Helper()
+	opts = append([]builders.JobOption{builders.Runtime(trainer.TrainingRuntimeKind, RuntimeName), Queued}, opts...)
+	job := builders.TrainJob(name, opts...)
+	job.Namespace = namespace
+	Eventually(t, Soon, func() string {
+		_, err := e.Trainer.TrainerV1alpha1().TrainJobs(namespace).Create(t.Context(), job, metav1.CreateOptions{})
+		if err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+}
 
 // kueueSpec is the spec as Kubeflow Trainer v2.2's Go types have it, through which Kueue
 // reads and writes jobs. They do not know ttlSecondsAfterFinished. What is below the

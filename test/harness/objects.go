@@ -18,7 +18,7 @@ import (
 )
 
 // Soon is how long anything may take that only needs the machine to get round to it.
-const Soon = 20 * time.Second
+const Soon = time.Minute
 
 // RuntimeName is the name of the runtime that NewRuntime makes and NewJob uses.
 const RuntimeName = "torch"

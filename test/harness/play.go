@@ -5,9 +5,14 @@ import (
 	"testing"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/util/retry"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	"github.com/trainjob/controller/test/builders"
 )
 
 // PlayHeldBack does what the JobSet controller does once it has suspended the Jobs of
@@ -23,5 +28,48 @@ func (e *Env) PlayHeldBack(t *testing.T, namespace, name string, held bool) {
 	_, err := e.JobSet.JobsetV1alpha2().JobSets(namespace).Patch(t.Context(), name, types.MergePatchType, []byte(patch), metav1.PatchOptions{}, "status")
 	if err != nil {
 		t.Fatalf("patch the status of JobSet %s: %v", name, err)
+	}
+}
+
+// PlayJobs makes the Jobs of a suspended JobSet of its templates, as the JobSet controller
+// does.
+func (e *Env) PlayJobs(t *testing.T, namespace, name string) {
+	t.Helper()
+	js := e.JobSetOf(t, namespace, name)
+	for i := range js.Spec.ReplicatedJobs {
+		rjob := &js.Spec.ReplicatedJobs[i]
+		job := &batchv1.Job{
+			ObjectMeta: metav1.ObjectMeta{
+				Name:            fmt.Sprintf("%s-%s-0", name, rjob.Name),
+				Labels:          map[string]string{jobset.JobSetNameKey: name, jobset.ReplicatedJobNameKey: rjob.Name},
+				OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(js, jobset.GroupVersion.WithKind("JobSet"))},
+			},
+			Spec: *rjob.Template.Spec.DeepCopy(),
+		}
+		job.Spec.Suspend = new(true)
+		job.Spec.Template.Spec.RestartPolicy = corev1.RestartPolicyNever // as JobSet's admission would
+		if _, err := e.Core.BatchV1().Jobs(namespace).Create(t.Context(), job, metav1.CreateOptions{}); err != nil {
+			t.Fatalf("create Job %s: %v", job.Name, err)
+		}
+	}
+}
+
+// Play changes the status of a JobSet, as the JobSet controller would.
+func (e *Env) Play(t *testing.T, namespace, name string, changes ...builders.JobSetOption) {
+	t.Helper()
+	client := e.JobSet.JobsetV1alpha2().JobSets(namespace)
+	err := retry.RetryOnConflict(retry.DefaultBackoff, func() error {
+		js, err := client.Get(t.Context(), name, metav1.GetOptions{})
+		if err != nil {
+			return err
+		}
+		for _, change := range changes {
+			change(js)
+		}
+		_, err = client.UpdateStatus(t.Context(), js, metav1.UpdateOptions{})
+		return err
+	})
+	if err != nil {
+		t.Fatalf("write the status of JobSet %s: %v", name, err)
 	}
 }

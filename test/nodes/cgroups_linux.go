@@ -98,3 +98,24 @@ func removeTree(group string) error {
 	}
 	return nil
 }
+
+// Processes are the command lines of what runs in a pod now, on whatever node. The kernel
+// says so, not Kubernetes: a process that outlives its pod is among them.
+func Processes(podUID string) ([]string, error) {
+	files, err := filepath.Glob("/proc/[0-9]*/cgroup")
+	if err != nil {
+		return nil, err
+	}
+	var found []string
+	for _, file := range files {
+		groups, err := os.ReadFile(file)
+		if err != nil || !strings.Contains(string(groups), "/pod"+podUID) {
+			continue // it has ended since, or is another's
+		}
+		command, err := os.ReadFile(filepath.Join(filepath.Dir(file), "cmdline"))
+		if err == nil {
+			found = append(found, strings.TrimSpace(strings.ReplaceAll(string(command), "\x00", " ")))
+		}
+	}
+	return found, nil
+}

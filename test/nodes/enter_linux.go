@@ -126,16 +126,29 @@ func exitError(err error) error {
 	return err
 }
 
-// killOnSignal ends the world when this process is asked to end.
+// killOnSignal ends the world when this process is asked to end, and when the one that
+// waits for it, such as "go test", has been killed.
 func killOnSignal(process *os.Process) (stop func()) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	parent := os.Getppid()
+	ticker := time.NewTicker(500 * time.Millisecond)
+	ended := make(chan struct{})
 	go func() {
-		for range signals {
+		for {
+			select {
+			case <-ended:
+				return
+			case <-signals:
+			case <-ticker.C:
+				if os.Getppid() == parent {
+					continue
+				}
+			}
 			_ = process.Kill() // it has ended by itself, then
 		}
 	}()
-	return func() { signal.Stop(signals); close(signals) }
+	return func() { signal.Stop(signals); ticker.Stop(); close(ended) }
 }
 
 // makeDir makes the world's folder where containers can be unpacked.
@@ -178,7 +191,7 @@ func first() (code int) {
 	err := errors.Join(
 		syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""),
 		syscall.Mount("proc", "/proc", "proc", 0, ""),
-		runAll("ip link set lo up", "ip link add "+bridge+" type bridge", "ip addr add "+gateway+"/24 dev "+bridge, "ip link set "+bridge+" up"),
+		runAll("ip link set lo up", "ip link add "+bridge+" type bridge", "ip addr add "+Gateway+"/24 dev "+bridge, "ip link set "+bridge+" up"),
 		os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o644),
 	)
 	if err != nil {

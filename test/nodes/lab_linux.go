@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"text/template"
 	"time"
@@ -58,7 +59,7 @@ const NodeReady = 3 * time.Minute
 // Start starts a control plane and its nodes, and returns when pods can run. Everything
 // ends with the world.
 func (w World) Start(ctx context.Context, o Options) (*Lab, error) {
-	o.Cluster.Dir, o.Cluster.Address, o.Cluster.Kwok = filepath.Join(w.Dir, "cluster"), gateway, false
+	o.Cluster.Dir, o.Cluster.Address, o.Cluster.Kwok = filepath.Join(w.Dir, "cluster"), Gateway, false
 	// A node that cannot be reached loses its pods within half a minute.
 	o.Cluster.ControllerManagerFlags = append([]string{"--node-monitor-grace-period=16s", "--node-monitor-period=2s"}, o.Cluster.ControllerManagerFlags...)
 	o.Cluster.APIServerFlags = append([]string{"--default-not-ready-toleration-seconds=5", "--default-unreachable-toleration-seconds=5"}, o.Cluster.APIServerFlags...)
@@ -98,7 +99,7 @@ func (w World) Start(ctx context.Context, o Options) (*Lab, error) {
 // prepareNode writes what a node is told.
 func (l *Lab) prepareNode(i int, name string, o Options) error {
 	n := nodeConfig{
-		Name: name, Dir: filepath.Join(l.dir, name), World: filepath.Base(l.dir), Gateway: gateway, PodNetwork: podNetwork,
+		Name: name, Dir: filepath.Join(l.dir, name), World: filepath.Base(l.dir), Gateway: Gateway, PodNetwork: podNetwork,
 		Address: nodeAddress(i), PodCIDR: podCIDR(i), Routes: map[string]string{}, Bin: l.bin,
 		CA: filepath.Join(l.Dir(), "pki", "ca.crt"), Images: o.Images, SandboxImage: o.SandboxImage,
 	}
@@ -193,8 +194,11 @@ func (l *Lab) KillNode(name string) error {
 	return nil
 }
 
-// StartNode switches a node on that has been killed.
+// StartNode switches a node on that has been killed, if it has been.
 func (l *Lab) StartNode(ctx context.Context, name string) error {
+	if l.nodes[name].ProcessState == nil {
+		return nil
+	}
 	if err := l.launch(name); err != nil {
 		return err
 	}
@@ -207,11 +211,25 @@ func (l *Lab) CutOff(name string) error { return run("ip", "link", "set", name, 
 // Reconnect puts it back.
 func (l *Lab) Reconnect(name string) error { return run("ip", "link", "set", name, "up") }
 
+// HostPath is where a path below /var/lib of a node lies here. Every node has a folder of
+// its own there; all others are those of this machine.
+func (l *Lab) HostPath(node, path string) string {
+	below, err := filepath.Rel("/var/lib", path)
+	if err != nil || strings.HasPrefix(below, "..") {
+		panic(path + " is not below /var/lib")
+	}
+	return filepath.Join(l.dir, node, "lib", below)
+}
+
 // startProxy lets the API server reach Services, as it does where it runs on a node. There
-// is no node here: the proxy goes by the first one's name.
+// is no node here: the proxy goes by the first one's name. A connection needs a route to
+// the Service's address before it is sent elsewhere, and here is no default one.
 func (l *Lab) startProxy() error {
+	if err := runAll("ip route add " + serviceNetwork + " dev " + bridge); err != nil {
+		return err
+	}
 	kubeconfig := filepath.Join(l.dir, Names[0], "proxy.kubeconfig")
-	return l.child(cluster.KubeProxy, proxyArgs(kubeconfig, Names[0], gateway)...)
+	return l.child(cluster.KubeProxy, proxyArgs(kubeconfig, Names[0], Gateway)...)
 }
 
 // child starts a program beside the control plane.
@@ -258,7 +276,7 @@ func (l *Lab) startDNS(ctx context.Context) error {
 		return err
 	}
 	var out bytes.Buffer
-	if err := t.Execute(&out, map[string]string{"Gateway": gateway, "Kubeconfig": kubeconfig}); err != nil {
+	if err := t.Execute(&out, map[string]string{"Gateway": Gateway, "Kubeconfig": kubeconfig}); err != nil {
 		return err
 	}
 	if err := os.WriteFile(file, out.Bytes(), 0o644); err != nil {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"testing"
 	"time"
 
@@ -40,7 +41,7 @@ func prepareLab() error {
 	if _, err := cluster.Build(context.Background(), os.Stderr, "", Binaries...); err != nil {
 		return err
 	}
-	cmd := exec.Command("go", "run", ".", "-name", "pause", "-package", "./test/nodes/pause", "-user", "0:0", "-platforms", "linux/amd64",
+	cmd := exec.Command("go", "run", ".", "-name", "pause", "-package", "./test/nodes/pause", "-user", "0:0", "-platforms", "linux/"+runtime.GOARCH,
 		"-version", "v1.0.0", "-out", pauseArchive())
 	cmd.Dir = filepath.Join("..", "..", "hack", "image")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=")

@@ -16,13 +16,16 @@ type World struct {
 	Dir string
 }
 
-// gateway is the address of the control plane on the bridge of the nodes, which is also
-// that of the cluster's DNS; bridge is the bridge's name.
+// Gateway is the address of the control plane on the bridge of the nodes, which is also
+// that of the cluster's DNS. Pods reach what the program listens to there.
+const Gateway = "10.250.0.1"
+
+// The bridge's name, and the networks of pods and, as the API server has it, of Services.
 const (
-	gateway      = "10.250.0.1"
-	bridge       = "nodes"
-	podNetwork   = "10.244.0.0/16"
-	proxyMetrics = "127.0.0.1:10249"
+	bridge         = "nodes"
+	podNetwork     = "10.244.0.0/16"
+	serviceNetwork = "10.0.0.0/24"
+	proxyMetrics   = "127.0.0.1:10249"
 )
 
 // packages are the Debian packages that have the programs of a node, by a program of
@@ -57,7 +60,7 @@ func missing() error {
 		return fmt.Errorf("packages are missing: %s. On Debian \"hack/cluster/packages.sh\" installs them", strings.Join(lacks, ", "))
 	}
 	if _, err := os.Stat(filepath.Join(cgroups, "cpuset")); err != nil {
-		return fmt.Errorf("real nodes need the first version of control groups, mounted at %s, as on this project's machines: %w", cgroups, err)
+		return fmt.Errorf("real nodes need the first version of control groups, mounted at %s; \"make e2e-needs\" says how a machine gets it: %w", cgroups, err)
 	}
 	return nil
 }

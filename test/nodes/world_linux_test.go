@@ -47,13 +47,19 @@ func idle(w World) int {
 	return 0
 }
 
-// entered starts this program in a world, and returns it and the world's folder.
-func entered(t *testing.T, how string) (*exec.Cmd, string) {
+// entered starts this program in a world, by a command if one is given, and returns what
+// it has started and the world's folder.
+func entered(t *testing.T, how string, by ...string) (*exec.Cmd, string) {
 	t.Helper()
 	if err := missing(); err != nil {
 		t.Skip(err)
 	}
-	cmd := exec.Command("/proc/self/exe")
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	by = append(by, self)
+	cmd := exec.Command(by[0], by[1:]...)
 	cmd.Env = append(os.Environ(), enterEnv+"="+how, DirEnv+"="+t.TempDir())
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
@@ -124,5 +130,14 @@ func TestNothingIsLeftAfterAKill(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = cmd.Wait() // killed, as it says
+	awaitNothing(t, dir)
+}
+
+func TestNothingIsLeftWhenWhoWaitsForItIsKilled(t *testing.T) {
+	cmd, dir := entered(t, "stay", "sh", "-c", "\"$0\"; echo it has ended")
+	if err := cmd.Process.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	_ = cmd.Process.Release() // others hold its output: nobody can wait for that
 	awaitNothing(t, dir)
 }

@@ -15,8 +15,14 @@ import (
 var exceptions = []exception{
 	{"update", "trainer.kubeflow.org", "trainjobs/finalizers",
 		"nobody calls it: OwnerReferencesPermissionEnforcement asks for it"},
-	{"list", "", "pods",
-		"client-go lists where an API server does not stream lists, and the watch of pods begins too late for the tests of that"},
+	{"list", "scheduling.k8s.io", "workloads",
+		"after a restart, for what is left of finished jobs: one code for all gang schedulers, shown with the PodGroups of scheduler-plugins"},
+	{"list", "scheduling.k8s.io", "podgroups",
+		"after a restart, for what is left of finished jobs: one code for all gang schedulers, shown with the PodGroups of scheduler-plugins"},
+	{"update", "scheduling.k8s.io", "workloads",
+		"for an object that somebody has changed while its job was suspended: one code for all gang schedulers, shown with the PodGroups of scheduler-plugins"},
+	{"update", "scheduling.k8s.io", "podgroups",
+		"for an object that somebody has changed while its job was suspended: one code for all gang schedulers, shown with the PodGroups of scheduler-plugins"},
 }
 
 // exception is a right and the reason why it stays although it is not used.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"slices"
 	"strings"
@@ -117,12 +118,17 @@ var keywords = map[string]string{
 	"x-kubernetes-list-type": "list", "x-kubernetes-list-map-keys": "keys", "x-kubernetes-map-type": "map",
 }
 
+// bound32 says whether a bound only repeats that a number has 32 bits.
+func bound32(value any) bool {
+	return value == float64(math.MaxInt32) || value == float64(math.MinInt32)
+}
+
 func factsOf(t *testing.T, schema map[string]any) facts {
 	t.Helper()
 	found := facts{"type": typeOf(schema)}
 	for keyword, name := range keywords {
 		// What makes a schema one of a quantity is told by its type. Below zero is no part of that.
-		if value, ok := schema[keyword]; ok && (found["type"] != "quantity" || keyword == "minimum") {
+		if value, ok := schema[keyword]; ok && (found["type"] != "quantity" || keyword == "minimum") && !bound32(value) {
 			text, err := json.Marshal(value)
 			if err != nil {
 				t.Fatal(err)

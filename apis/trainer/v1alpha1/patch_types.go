@@ -30,6 +30,12 @@ type TrainingRuntimeSpecPatch struct {
 	// template changes the JobSet template.
 	// +optional
 	Template *JobSetTemplatePatch `json:"template,omitempty"`
+
+	// ExplicitZeros are the JSON pointers, sorted, of the fields that were given as false or
+	// 0 where Go cannot tell that from a field that was left out, such as
+	// "/template/spec/replicatedJobs/0/template/spec/template/spec/volumes/0/persistentVolumeClaim/readOnly".
+	// They are read from JSON and written to it as these fields.
+	ExplicitZeros []string `json:"-"`
 }
 
 // JobSetTemplatePatch mirrors JobSetTemplateSpec.
@@ -142,8 +148,9 @@ type PodSpecPatch struct {
 	// +optional
 	ImagePullSecrets []corev1.LocalObjectReference `json:"imagePullSecrets,omitempty"`
 
-	// securityContext is merged into the pod's security context.
-	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="securityContext of a patch is immutable: remove the entry while the job is suspended and add it anew"
+	// securityContext is merged into the pod's security context. Of one in which something
+	// is written as empty, which clients in Go leave out, only numbers are compared here.
+	// +kubebuilder:validation:XValidation:rule="self == oldSelf || (((has(oldSelf.supplementalGroups) && size(oldSelf.supplementalGroups) == 0) || (has(oldSelf.sysctls) && size(oldSelf.sysctls) == 0) || (has(oldSelf.seLinuxOptions) && ((has(oldSelf.seLinuxOptions.user) && oldSelf.seLinuxOptions.user == '') || (has(oldSelf.seLinuxOptions.role) && oldSelf.seLinuxOptions.role == '') || (has(oldSelf.seLinuxOptions.type) && oldSelf.seLinuxOptions.type == '') || (has(oldSelf.seLinuxOptions.level) && oldSelf.seLinuxOptions.level == '')))) && size(has(self.supplementalGroups) ? self.supplementalGroups : []) == size(has(oldSelf.supplementalGroups) ? oldSelf.supplementalGroups : []) && size(has(self.sysctls) ? self.sysctls : []) == size(has(oldSelf.sysctls) ? oldSelf.sysctls : []) && (has(self.runAsUser) ? self.runAsUser : -1) == (has(oldSelf.runAsUser) ? oldSelf.runAsUser : -1) && (has(self.runAsGroup) ? self.runAsGroup : -1) == (has(oldSelf.runAsGroup) ? oldSelf.runAsGroup : -1) && (has(self.fsGroup) ? self.fsGroup : -1) == (has(oldSelf.fsGroup) ? oldSelf.fsGroup : -1) && (has(self.runAsNonRoot) ? self.runAsNonRoot : false) == (has(oldSelf.runAsNonRoot) ? oldSelf.runAsNonRoot : false))",message="securityContext of a patch is immutable: remove the entry while the job is suspended and add it anew"
 	// +optional
 	SecurityContext *corev1.PodSecurityContext `json:"securityContext,omitempty"`
 

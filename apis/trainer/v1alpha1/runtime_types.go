@@ -88,11 +88,29 @@ type TrainingRuntimeSpec struct {
 	// +optional
 	PodGroupPolicy *PodGroupPolicy `json:"podGroupPolicy,omitempty"`
 
+	// runPolicy gives time limits to the jobs that set none themselves. They are copied into
+	// a job's status.lifecycle when it takes its snapshot: a later edit changes no job.
+	// +optional
+	RunPolicy *RunPolicy `json:"runPolicy,omitempty"`
+
 	// template is the JobSet the job starts from. The replicatedJob labelled
 	// trainer.kubeflow.org/trainjob-ancestor-step: trainer is the training step and its
 	// container `node` the training container.
 	// +optional
 	Template JobSetTemplateSpec `json:"template,omitzero"`
+}
+
+// RunPolicy are time limits for jobs that set none themselves.
+type RunPolicy struct {
+	// activeDeadlineSeconds is spec.activeDeadlineSeconds of TrainJobs that do not set it.
+	// +kubebuilder:validation:Minimum=1
+	// +optional
+	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
+
+	// ttlSecondsAfterFinished is spec.ttlSecondsAfterFinished of TrainJobs that do not set it.
+	// +kubebuilder:validation:Minimum=0
+	// +optional
+	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
 }
 
 // JobSetTemplateSpec is a template of a JobSet. Name and namespace come from the
@@ -111,6 +129,7 @@ type JobSetTemplateSpec struct {
 // MLPolicy says what the framework needs. At most one framework may be given; with
 // none, only numNodes has an effect.
 // +kubebuilder:validation:XValidation:rule="[has(self.torch), has(self.mpi), has(self.jax), has(self.xgboost), has(self.flux)].filter(x, x).size() <= 1",message="only one of torch, mpi, jax, xgboost and flux may be set: remove the others"
+// +kubebuilder:validation:XValidation:rule="!has(self.numNodes) || !has(self.torch) || !has(self.torch.elasticPolicy) || (self.torch.elasticPolicy.minNodes <= self.numNodes && self.numNodes <= self.torch.elasticPolicy.maxNodes)",message="numNodes must be between minNodes and maxNodes of torch.elasticPolicy: set it so, or set other bounds",fieldPath=".numNodes"
 type MLPolicy struct {
 	// numNodes is the number of training nodes of jobs that do not say it themselves.
 	// +kubebuilder:validation:Minimum=0
@@ -149,6 +168,34 @@ type TorchMLPolicySource struct {
 	// container, such as an init container that checks the network before training.
 	// +optional
 	EnvInjection *EnvInjection `json:"envInjection,omitempty"`
+
+	// elasticPolicy lets spec.trainer.numNodes of a job be changed while it exists. The
+	// nodes then find each other by torchrun's c10d rendezvous.
+	// +optional
+	ElasticPolicy *ElasticPolicy `json:"elasticPolicy,omitempty"`
+}
+
+// ElasticPolicy lets jobs have any number of nodes between two bounds, and change it while
+// they run.
+// +kubebuilder:validation:XValidation:rule="self.minNodes <= self.maxNodes",message="minNodes must not be more than maxNodes: set it lower, or maxNodes higher"
+type ElasticPolicy struct {
+	// minNodes is the number of nodes with which training goes on.
+	// +kubebuilder:validation:Minimum=1
+	// +required
+	MinNodes int32 `json:"minNodes,omitempty"`
+
+	// maxNodes is the largest number of nodes.
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=100000
+	// +required
+	MaxNodes int32 `json:"maxNodes,omitempty"`
+
+	// maxRestarts is how often each node starts its processes anew after a failure: every
+	// time that nodes are taken away is one.
+	// +kubebuilder:default=10
+	// +kubebuilder:validation:Minimum=0
+	// +optional
+	MaxRestarts *int32 `json:"maxRestarts,omitempty"`
 }
 
 // EnvInjection names containers that get the rendezvous variables.
@@ -233,7 +280,7 @@ type FluxMLPolicySource struct {
 }
 
 // PodGroupPolicy asks for gang scheduling by one of the supported schedulers.
-// +kubebuilder:validation:XValidation:rule="[has(self.coscheduling), has(self.volcano)].filter(x, x).size() <= 1",message="only one of coscheduling and volcano may be set: remove the other"
+// +kubebuilder:validation:XValidation:rule="[has(self.coscheduling), has(self.volcano), has(self.workload)].filter(x, x).size() <= 1",message="only one of coscheduling, volcano and workload may be set: remove the others"
 type PodGroupPolicy struct {
 	PodGroupPolicySource `json:",inline"`
 }
@@ -247,6 +294,47 @@ type PodGroupPolicySource struct {
 	// volcano: the Volcano scheduler.
 	// +optional
 	Volcano *VolcanoPodGroupPolicySource `json:"volcano,omitempty"`
+
+	// workload: Kubernetes' own scheduler, through its Workload API.
+	// +optional
+	Workload *WorkloadPodGroupPolicySource `json:"workload,omitempty"`
+}
+
+// DisruptionMode says what of a gang a disruption, such as preemption, may take.
+// +kubebuilder:validation:Enum=Single;All
+type DisruptionMode string
+
+// Modes of disruption.
+const (
+	// DisruptionModeSingle lets pods be taken one by one.
+	DisruptionModeSingle DisruptionMode = "Single"
+	// DisruptionModeAll takes all pods of the gang or none.
+	DisruptionModeAll DisruptionMode = "All"
+)
+
+// WorkloadPodGroupPolicySource configures gang scheduling by kube-scheduler: Kubernetes
+// 1.37 or newer with its feature gate GenericWorkload.
+type WorkloadPodGroupPolicySource struct {
+	// topology is the key of a node label, such as topology.kubernetes.io/zone: all pods
+	// of the gang are placed on nodes with one value of it. It needs the feature gate
+	// TopologyAwareWorkloadScheduling.
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=317
+	// +kubebuilder:validation:Pattern=`^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$`
+	// +optional
+	Topology *string `json:"topology,omitempty"`
+
+	// disruptionMode says whether preemption takes all pods of the gang or single ones.
+	// +kubebuilder:default=All
+	// +optional
+	DisruptionMode DisruptionMode `json:"disruptionMode,omitempty"`
+
+	// priorityClassName is the priority class of the gang and of its pods. Unset, it is that
+	// of the pods of the trainer job.
+	// +kubebuilder:validation:MaxLength=253
+	// +kubebuilder:validation:Pattern=`^([a-z0-9]([-a-z0-9.]*[a-z0-9])?)?$`
+	// +optional
+	PriorityClassName string `json:"priorityClassName,omitempty"`
 }
 
 // CoschedulingPodGroupPolicySource configures coscheduling.

@@ -50,6 +50,13 @@ type TrainJobStatus struct {
 	// +optional
 	Preflight *PreflightStatus `json:"preflight,omitempty"`
 
+	// obstacle is what the job's pods meet with in the cluster: they, or the Jobs that make
+	// them, are refused, or one of them cannot become ready by itself, or another job holds
+	// the Service by which they would find one another. It stays after the events that told of it have expired, until it is away or
+	// the job runs.
+	// +optional
+	Obstacle *Obstacle `json:"obstacle,omitempty"`
+
 	// startTime is when the JobSet was first found unsuspended; of a job whose runtime
 	// has a builder of its own, when the job was first left to that builder.
 	// +optional
@@ -76,14 +83,42 @@ type TrainJobStatus struct {
 	// +optional
 	Nodes *int32 `json:"nodes,omitempty"`
 
+	// elastic is there when the job's number of nodes may be changed: within which bounds,
+	// and why the latest change has not been carried out.
+	// +optional
+	Elastic *ElasticStatus `json:"elastic,omitempty"`
+
 	// runtimeSnapshot is the snapshot the job is built from.
 	// +optional
 	RuntimeSnapshot *RuntimeSnapshotReference `json:"runtimeSnapshot,omitempty"`
 
-	// lifecycle holds the limits found at the first sync. They are the ones enforced,
-	// whatever a later write of the spec has dropped.
+	// lifecycle holds the limits found at the first sync: those of the job, and where it
+	// has none those of its runtime's runPolicy. They are the ones enforced, whatever a
+	// later write of the spec has dropped.
 	// +optional
 	Lifecycle *LifecycleLimits `json:"lifecycle,omitempty"`
+}
+
+// ElasticStatus says how spec.trainer.numNodes of a job may be changed.
+type ElasticStatus struct {
+	// minNodes and maxNodes are the bounds.
+	// +kubebuilder:validation:Minimum=1
+	// +required
+	MinNodes int32 `json:"minNodes"`
+	// +kubebuilder:validation:Minimum=1
+	// +required
+	MaxNodes int32 `json:"maxNodes"`
+
+	// selector of the training pods, as autoscalers read it.
+	// +kubebuilder:validation:MaxLength=1024
+	// +optional
+	Selector string `json:"selector,omitempty"`
+
+	// message says why status.nodes is not what spec.trainer.numNodes asks for; none when
+	// it is, or is about to be.
+	// +kubebuilder:validation:MaxLength=4096
+	// +optional
+	Message string `json:"message,omitempty"`
 }
 
 // PreflightStatus is what preflight has found on the nodes of a job.
@@ -119,6 +154,37 @@ type PreflightStatus struct {
 	// +optional
 	Time metav1.Time `json:"time,omitzero"`
 }
+
+// Obstacle is what is in the way of a job's pods.
+type Obstacle struct {
+	// kind of the object it is about: the JobSet, or the Job, that may not create what it
+	// has to, the Pod that is held up, or the Service of another job.
+	// +kubebuilder:validation:Enum=JobSet;Job;Pod;Service
+	// +required
+	Kind string `json:"kind"`
+
+	// name of that object, in the job's namespace.
+	// +kubebuilder:validation:MaxLength=253
+	// +required
+	Name string `json:"name"`
+
+	// message says what is in the way, and what helps.
+	// +kubebuilder:validation:MaxLength=4096
+	// +required
+	Message string `json:"message"`
+
+	// time at which it was told of, in these words.
+	// +optional
+	Time metav1.Time `json:"time,omitzero"`
+}
+
+// Kinds of obstacles.
+const (
+	ObstacleJobSet  = "JobSet"
+	ObstacleJob     = "Job"
+	ObstaclePod     = "Pod"
+	ObstacleService = "Service"
+)
 
 // RuntimeSnapshotReference names the snapshot ConfigMap in use.
 type RuntimeSnapshotReference struct {

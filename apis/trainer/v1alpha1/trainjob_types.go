@@ -9,9 +9,12 @@ import (
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
+// +kubebuilder:subresource:scale:specpath=.spec.trainer.numNodes,statuspath=.status.nodes,selectorpath=.status.elastic.selector
 // +kubebuilder:storageversion
 // +kubebuilder:resource:path=trainjobs,singular=trainjob,shortName=tj,categories=all
 // +kubebuilder:printcolumn:name="State",type=string,JSONPath=`.status.state`
+// +kubebuilder:printcolumn:name="Progress",type=integer,JSONPath=`.status.trainerStatus.progressPercentage`
+// +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.reason`,priority=1
 // +kubebuilder:printcolumn:name="Runtime",type=string,JSONPath=`.spec.runtimeRef.name`
 // +kubebuilder:printcolumn:name="Nodes",type=integer,JSONPath=`.status.nodes`
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
@@ -23,6 +26,8 @@ import (
 // +kubebuilder:validation:XValidation:rule="size(self.metadata.name) <= 63",message="metadata.name must be no more than 63 characters: use a shorter name"
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.ttlSecondsAfterFinished) || (has(oldSelf.spec.ttlSecondsAfterFinished) && self.spec.ttlSecondsAfterFinished == oldSelf.spec.ttlSecondsAfterFinished) || (has(oldSelf.status) && has(oldSelf.status.lifecycle) && has(oldSelf.status.lifecycle.ttlSecondsAfterFinished) && self.spec.ttlSecondsAfterFinished == oldSelf.status.lifecycle.ttlSecondsAfterFinished)",message="spec.ttlSecondsAfterFinished is fixed when the TrainJob is created: create the job anew to change it",fieldPath=".spec.ttlSecondsAfterFinished"
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.activeDeadlineSeconds) || (has(oldSelf.spec.activeDeadlineSeconds) && self.spec.activeDeadlineSeconds == oldSelf.spec.activeDeadlineSeconds) || (has(oldSelf.status) && has(oldSelf.status.lifecycle) && has(oldSelf.status.lifecycle.activeDeadlineSeconds) && self.spec.activeDeadlineSeconds == oldSelf.status.lifecycle.activeDeadlineSeconds)",message="spec.activeDeadlineSeconds is fixed when the TrainJob is created: create the job anew to change it",fieldPath=".spec.activeDeadlineSeconds"
+// +kubebuilder:validation:XValidation:rule="(has(self.spec.trainer) && has(self.spec.trainer.numNodes) ? self.spec.trainer.numNodes : -1) == (has(oldSelf.spec.trainer) && has(oldSelf.spec.trainer.numNodes) ? oldSelf.spec.trainer.numNodes : -1) || (has(oldSelf.status) && has(oldSelf.status.elastic))",message="spec.trainer.numNodes is immutable, because the job's runtime has no elasticPolicy: create the job anew to change it",fieldPath=".spec.trainer.numNodes"
+// +kubebuilder:validation:XValidation:rule="(has(self.spec.trainer) && has(self.spec.trainer.numNodes) ? self.spec.trainer.numNodes : -1) == (has(oldSelf.spec.trainer) && has(oldSelf.spec.trainer.numNodes) ? oldSelf.spec.trainer.numNodes : -1) || !(has(oldSelf.status) && has(oldSelf.status.elastic)) || ((has(self.spec.trainer) && has(self.spec.trainer.numNodes) ? self.spec.trainer.numNodes : -1) >= oldSelf.status.elastic.minNodes && (has(self.spec.trainer) && has(self.spec.trainer.numNodes) ? self.spec.trainer.numNodes : -1) <= oldSelf.status.elastic.maxNodes)",message="spec.trainer.numNodes of an elastic job must be between minNodes and maxNodes of status.elastic: give a number between them",fieldPath=".spec.trainer.numNodes"
 
 // TrainJob is one training run: which runtime it uses, what it changes in it, and
 // for how long it may run and be kept.
@@ -99,15 +104,16 @@ type TrainJobSpec struct {
 	ManagedBy *string `json:"managedBy,omitempty"`
 
 	// ttlSecondsAfterFinished deletes the TrainJob, and with it all it owns, this many
-	// seconds after it finished. 0 deletes at once after finishing; unset keeps it.
-	// Fixed at creation.
+	// seconds after it finished. 0 deletes at once after finishing; unset takes the
+	// runtime's runPolicy, and without one keeps it. Fixed at creation.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
 
 	// activeDeadlineSeconds fails the TrainJob with reason DeadlineExceeded when it is
 	// unfinished this many seconds after its creation, time in suspension included; or,
-	// if the controller was told so, after its last resume. Fixed at creation.
+	// if the controller was told so, after its last resume. Unset takes the runtime's
+	// runPolicy, and without one there is no deadline. Fixed at creation.
 	// +kubebuilder:validation:Minimum=1
 	// +optional
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
@@ -221,7 +227,6 @@ type ModelInitializer struct {
 // +kubebuilder:validation:XValidation:rule="(has(self.image) ? self.image : \"\") == (has(oldSelf.image) ? oldSelf.image : \"\")",message="spec.trainer.image is immutable: create the job anew to change it",fieldPath=".image"
 // +kubebuilder:validation:XValidation:rule="(has(self.command) ? self.command : []) == (has(oldSelf.command) ? oldSelf.command : [])",message="spec.trainer.command is immutable: create the job anew to change it",fieldPath=".command"
 // +kubebuilder:validation:XValidation:rule="(has(self.args) ? self.args : []) == (has(oldSelf.args) ? oldSelf.args : [])",message="spec.trainer.args is immutable: create the job anew to change it",fieldPath=".args"
-// +kubebuilder:validation:XValidation:rule="(has(self.numNodes) ? self.numNodes : -1) == (has(oldSelf.numNodes) ? oldSelf.numNodes : -1)",message="spec.trainer.numNodes is immutable: create the job anew to change it",fieldPath=".numNodes"
 // +kubebuilder:validation:XValidation:rule="(has(self.numProcPerNode) ? self.numProcPerNode : -1) == (has(oldSelf.numProcPerNode) ? oldSelf.numProcPerNode : -1)",message="spec.trainer.numProcPerNode is immutable: create the job anew to change it",fieldPath=".numProcPerNode"
 // +kubebuilder:validation:XValidation:rule="(has(self.env) ? self.env : []).map(e, [e.name, has(e.value) ? e.value : \"\"]) == (has(oldSelf.env) ? oldSelf.env : []).map(e, [e.name, has(e.value) ? e.value : \"\"])",message="spec.trainer.env is immutable: create the job anew to change it",fieldPath=".env"
 // +kubebuilder:validation:XValidation:rule="(has(self.env) ? self.env : []).filter(e, has(e.valueFrom) && has(e.valueFrom.secretKeyRef)).map(e, [e.name, has(e.valueFrom.secretKeyRef.name) ? e.valueFrom.secretKeyRef.name : \"\", e.valueFrom.secretKeyRef.key]) == (has(oldSelf.env) ? oldSelf.env : []).filter(e, has(e.valueFrom) && has(e.valueFrom.secretKeyRef)).map(e, [e.name, has(e.valueFrom.secretKeyRef.name) ? e.valueFrom.secretKeyRef.name : \"\", e.valueFrom.secretKeyRef.key]) && (has(self.env) ? self.env : []).filter(e, has(e.valueFrom) && has(e.valueFrom.configMapKeyRef)).map(e, [e.name, has(e.valueFrom.configMapKeyRef.name) ? e.valueFrom.configMapKeyRef.name : \"\", e.valueFrom.configMapKeyRef.key]) == (has(oldSelf.env) ? oldSelf.env : []).filter(e, has(e.valueFrom) && has(e.valueFrom.configMapKeyRef)).map(e, [e.name, has(e.valueFrom.configMapKeyRef.name) ? e.valueFrom.configMapKeyRef.name : \"\", e.valueFrom.configMapKeyRef.key]) && (has(self.env) ? self.env : []).filter(e, has(e.valueFrom) && has(e.valueFrom.fieldRef)).map(e, [e.name, e.valueFrom.fieldRef.fieldPath]) == (has(oldSelf.env) ? oldSelf.env : []).filter(e, has(e.valueFrom) && has(e.valueFrom.fieldRef)).map(e, [e.name, e.valueFrom.fieldRef.fieldPath]) && (has(self.env) ? self.env : []).filter(e, has(e.valueFrom) && has(e.valueFrom.resourceFieldRef)).map(e, [e.name, e.valueFrom.resourceFieldRef.resource]) == (has(oldSelf.env) ? oldSelf.env : []).filter(e, has(e.valueFrom) && has(e.valueFrom.resourceFieldRef)).map(e, [e.name, e.valueFrom.resourceFieldRef.resource]) && (has(self.env) ? self.env : []).filter(e, has(e.valueFrom) && has(e.valueFrom.fileKeyRef)).map(e, [e.name, e.valueFrom.fileKeyRef.path, e.valueFrom.fileKeyRef.key]) == (has(oldSelf.env) ? oldSelf.env : []).filter(e, has(e.valueFrom) && has(e.valueFrom.fileKeyRef)).map(e, [e.name, e.valueFrom.fileKeyRef.path, e.valueFrom.fileKeyRef.key])",message="spec.trainer.env is immutable: create the job anew to change it",fieldPath=".env"
@@ -256,7 +261,8 @@ type Trainer struct {
 	// +optional
 	Env []corev1.EnvVar `json:"env,omitempty"`
 
-	// numNodes is the number of training nodes, one pod each.
+	// numNodes is the number of training nodes, one pod each. It may be changed while
+	// status.elastic is there, within its bounds.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	NumNodes *int32 `json:"numNodes,omitempty"`

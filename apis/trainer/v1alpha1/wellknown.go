@@ -39,10 +39,27 @@ const (
 	// Jobs must be deleted before it may be resumed.
 	AnnotationRemakeJobs = "trainer.kubeflow.org/remake-jobs"
 
+	// AnnotationTemplateGeneration, on a pod template of a JobSet, is the generation that
+	// the JobSet had when something was last taken out of the template. A Job without the
+	// same value was made before that.
+	AnnotationTemplateGeneration = "trainer.kubeflow.org/template-generation"
+
 	// AnnotationLeftOutJobs, on a JobSet, lists the replicatedJobs of the runtime that
 	// its framework does without. Whoever counts by the runtime, as Kueue does, is told
 	// that they have succeeded.
 	AnnotationLeftOutJobs = "trainer.kubeflow.org/left-out-jobs"
+
+	// AnnotationProgress, on a JobSet, says that its pods report the progress of training
+	// to the controller, and trust the authorities in a ConfigMap that it keeps for them.
+	AnnotationProgress = "trainer.kubeflow.org/reports-progress"
+)
+
+// Names of Kueue's.
+const (
+	// LabelQueue, on a TrainJob, hands it to Kueue.
+	LabelQueue = "kueue.x-k8s.io/queue-name"
+	// ManagerQueue is the manager of the patches in which Kueue says where a job runs.
+	ManagerQueue = "kueue.x-k8s.io/manager"
 )
 
 // Values of LabelAncestorStep, which are also the names of the main container of

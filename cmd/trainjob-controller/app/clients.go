@@ -45,9 +45,11 @@ func restConfig(o *Options) (*rest.Config, error) {
 	return config, nil
 }
 
+func userAgent() string { return fmt.Sprintf("%s/%s", name, version.Get().GitVersion) }
+
 func newClients(config *rest.Config, o *Options) (*clients, error) {
 	config = rest.CopyConfig(config)
-	config.UserAgent = fmt.Sprintf("%s/%s", name, version.Get().GitVersion)
+	config.UserAgent = userAgent()
 	config.QPS, config.Burst = o.KubeAPIQPS, int(o.KubeAPIBurst)
 	own := rest.CopyConfig(config)
 	own.RateLimiter = nil // each client makes one

@@ -37,7 +37,11 @@ no other controller is at work:
 
 To see what would be built for a TrainJob, without a cluster:
 
-  trainjob-controller render -f trainjob.yaml -f runtime.yaml`,
+  trainjob-controller render -f trainjob.yaml -f runtime.yaml
+
+To make TrainJobs whole again that come out of a backup:
+
+  trainjob-controller restore -f BACKUP`,
 		SilenceUsage: true,
 		// parseFlags does it, to name everything that is wrong at once. An error from
 		// here is printed as it is, one from RunE as a line of the log.
@@ -62,7 +66,7 @@ To see what would be built for a TrainJob, without a cluster:
 		cmd.Flags().AddFlagSet(section)
 	}
 	cliflag.SetUsageAndHelpFunc(cmd, sections, 0)
-	cmd.AddCommand(newRenderCommand())
+	cmd.AddCommand(newRenderCommand(), newRestoreCommand(), newReadyCommand())
 	cmd.CompletionOptions.DisableDefaultCmd = true
 	cmd.SetContext(context.Background())
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {

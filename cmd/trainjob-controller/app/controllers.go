@@ -91,13 +91,13 @@ type controller interface {
 	Queues() []*queue.Queue
 }
 
-// staffed is a controller and its number of workers on each queue.
-type staffed struct {
+// controllerWorkers is a controller and its number of workers on each queue.
+type controllerWorkers struct {
 	controller
 	workers int
 }
 
-func newControllers(c *clients, w *watches, recorder record.EventRecorder, m *metrics.Metrics, o *Options) ([]staffed, error) {
+func newControllers(c *clients, w *watches, recorder record.EventRecorder, m *metrics.Metrics, o *Options, r *reports) ([]controllerWorkers, error) {
 	api := w.trainer.Trainer().V1alpha1()
 	jobSets := w.jobSets.Jobset().V1alpha2().JobSets()
 	now := clock.RealClock{}
@@ -106,23 +106,24 @@ func newControllers(c *clients, w *watches, recorder record.EventRecorder, m *me
 		TrainJobs: c.trainer.TrainerV1alpha1(), ConfigMaps: c.core.CoreV1(),
 		Informers: api, Snapshots: w.configs, JobSets: jobSets.Lister(),
 		OpaqueKinds: o.opaqueKinds(), Discovery: discovery.ToDiscoveryInterfaceWithContext(c.core.Discovery()), OpaqueRuntimes: c.dynamic,
-		Recorder: recorder, Clock: now, Metrics: m, DeadlineFrom: from,
+		Recorder: recorder, Clock: now, Metrics: m, DeadlineFrom: from, DrainTimeout: o.drainTimeout(),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("snapshot controller: %w", err)
 	}
 	builder, err := jobset.New(jobset.Config{
 		TrainJobs: c.trainer.TrainerV1alpha1(), JobSets: c.jobSet.JobsetV1alpha2(), Jobs: c.core.BatchV1(),
-		ConfigMaps: c.core.CoreV1(), Secrets: c.core.CoreV1(), PodGroups: c.dynamic,
-		TrainJobInformer: api.TrainJobs(), JobSetInformer: jobSets, Snapshots: w.configs,
-		Recorder: recorder, Clock: now, Metrics: m, DeadlineFrom: from,
+		ConfigMaps: c.core.CoreV1(), Secrets: c.core.CoreV1(), Gangs: c.dynamic,
+		Events: c.core.CoreV1(), Pods: c.core.CoreV1(), Services: c.core.CoreV1(),
+		TrainJobInformer: api.TrainJobs(), JobSetInformer: jobSets, Snapshots: w.configs, Progress: r.forPods(),
+		Recorder: recorder, Clock: now, Metrics: m, DeadlineFrom: from, DrainTimeout: o.drainTimeout(),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("jobset controller: %w", err)
 	}
 	timers, err := lifecycle.New(lifecycle.Config{
 		Client: c.trainer.TrainerV1alpha1(), Jobs: api.TrainJobs(), JobSets: c.jobSet.JobsetV1alpha2(),
-		Recorder: recorder, Clock: now, Metrics: m, DeadlineFrom: from,
+		Recorder: recorder, Clock: now, Metrics: m, DeadlineFrom: from, DrainTimeout: o.drainTimeout(),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("lifecycle controller: %w", err)
@@ -131,7 +132,7 @@ func newControllers(c *clients, w *watches, recorder record.EventRecorder, m *me
 	if err != nil {
 		return nil, fmt.Errorf("preflight controller: %w", err)
 	}
-	return []staffed{{snapshots, int(o.SnapshotSyncs)}, {builder, int(o.JobSetSyncs)}, {timers, int(o.LifecycleSyncs)}, {checks, preflightSyncs}}, nil
+	return []controllerWorkers{{snapshots, int(o.SnapshotSyncs)}, {builder, int(o.JobSetSyncs)}, {timers, int(o.LifecycleSyncs)}, {checks, preflightSyncs}}, nil
 }
 
 // preflightSyncs is how many jobs' reports are lifted at a time: one write each, and rarely.
@@ -145,12 +146,13 @@ func newPreflight(c *clients, w *watches, recorder record.EventRecorder, m *metr
 	}
 	return preflight.New(preflight.Config{
 		Client: c.trainer.TrainerV1alpha1(), Jobs: w.trainer.Trainer().V1alpha1().TrainJobs(), JobSets: w.jobSets.Jobset().V1alpha2().JobSets(),
-		Pods: pods, Nodes: c.core.CoreV1(), Recorder: recorder, Clock: now, Metrics: m, Quarantine: o.PreflightQuarantine,
+		Pods: pods, Nodes: c.core.CoreV1(), Recorder: recorder, Clock: now, Metrics: m,
+		Quarantine: o.PreflightQuarantine, DrainTimeout: o.drainTimeout(),
 	})
 }
 
 // runControllers works until ctx has ended and every queue is drained.
-func runControllers(ctx context.Context, controllers []staffed) {
+func runControllers(ctx context.Context, controllers []controllerWorkers) {
 	var running sync.WaitGroup
 	for _, c := range controllers {
 		running.Go(func() { c.Run(ctx, c.workers) })

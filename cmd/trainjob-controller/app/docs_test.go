@@ -52,6 +52,11 @@ This page says what ` + "`trainjob-controller --help`" + ` says, in the same sec
 	b.WriteString("\n## Flags of `trainjob-controller render`\n")
 	_, sections := newRenderFlags()
 	table(&b, sections, "")
+	b.WriteString("\n## Flags of `trainjob-controller restore`\n")
+	sections = new(restoreOptions).flags()
+	table(&b, sections, "")
+	b.WriteString("\n## Flags of `trainjob-controller ready`\n")
+	table(&b, new(readyOptions).flags(), "")
 	page(t, "flags.md", b.String())
 }
 

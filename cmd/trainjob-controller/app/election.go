@@ -15,10 +15,25 @@ import (
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
 	componentbaseconfig "k8s.io/component-base/config"
 	"k8s.io/klog/v2"
+
+	"github.com/trainjob/controller/pkg/queue"
 )
 
 // errLeadershipLost ends the process: another replica may be at work already.
 var errLeadershipLost = errors.New("leadership lost: the lease could not be renewed in time")
+
+// mostDraining leaves room in the 30 seconds that a pod has to end after SIGTERM.
+const mostDraining = 20 * time.Second
+
+// drainTimeout is how long syncs under way may go on when the lease is lost: within the
+// time that lies between giving it up and the moment at which another replica may take it.
+func (o *Options) drainTimeout() time.Duration {
+	le := o.LeaderElection
+	if !le.LeaderElect {
+		return queue.DefaultDrainTimeout // nobody waits for it
+	}
+	return min((le.LeaseDuration.Duration-le.RenewDeadline.Duration)*4/5, mostDraining)
+}
 
 // newLock is the lease that replicas compete for. Without its namespace they would
 // wait for ever, so that is an error.

@@ -196,3 +196,24 @@ func TestHealthEndsWithTheLeaseOfALeaderWhoseWorkDoesNotStop(t *testing.T) {
 		t.Errorf("error %v, want %v", err, errLeadershipLost)
 	}
 }
+
+func TestWorkersStopBeforeTheLeaseRunsOutHoweverLongItIs(t *testing.T) {
+	for name, c := range map[string]struct {
+		lease, renew time.Duration
+		elect        bool
+		want         time.Duration
+	}{
+		"by default":              {15 * time.Second, 10 * time.Second, true, 4 * time.Second},
+		"short":                   {5 * time.Second, 4 * time.Second, true, 800 * time.Millisecond},
+		"long":                    {60 * time.Second, 40 * time.Second, true, 16 * time.Second},
+		"longer than a pod lives": {10 * time.Minute, time.Minute, true, 20 * time.Second},
+		"without a lease":         {15 * time.Second, 10 * time.Second, false, 4 * time.Second},
+	} {
+		o := NewOptions()
+		o.LeaderElection.LeaderElect = c.elect
+		o.LeaderElection.LeaseDuration.Duration, o.LeaderElection.RenewDeadline.Duration = c.lease, c.renew
+		if got := o.drainTimeout(); got != c.want {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}

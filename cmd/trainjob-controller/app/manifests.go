@@ -38,6 +38,11 @@ var strict = serializer.NewCodecFactory(scheme.Scheme, serializer.EnableStrict).
 
 // read takes in the YAML documents of one file. All wrong ones are reported.
 func (m *manifests) read(source string, from io.Reader) error {
+	return readDocuments(source, from, m.add)
+}
+
+// readDocuments hands over the YAML documents of one file one by one, and joins the errors.
+func readDocuments(source string, from io.Reader, add func(where string, text []byte) error) error {
 	documents := utilyaml.NewYAMLReader(bufio.NewReader(from))
 	var errs []error
 	for number := 1; ; number++ {
@@ -52,7 +57,7 @@ func (m *manifests) read(source string, from io.Reader) error {
 		if number > 1 {
 			where = fmt.Sprintf("%s, document %d", source, number)
 		}
-		if err := m.add(where, text); err != nil {
+		if err := add(where, text); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", where, err))
 		}
 	}
@@ -84,6 +89,9 @@ func (m *manifests) add(where string, text []byte) error {
 	}
 	switch object := object.(type) {
 	case *v1alpha1.TrainJob:
+		if err := strictPatches(text); err != nil {
+			return err
+		}
 		return m.addJob(where, object)
 	case *v1alpha1.ClusterTrainingRuntime:
 		object.Namespace = "" // it has none, whatever the file says
@@ -94,6 +102,36 @@ func (m *manifests) add(where string, text []byte) error {
 	default:
 		return fmt.Errorf("kind %s is none that can be rendered: give its items one by one", kind.Kind)
 	}
+}
+
+// strictPatches looks for unknown fields in spec.runtimePatches. Patches read themselves, and
+// pass over what they do not know, as the API's clients must.
+func strictPatches(text []byte) error {
+	var job struct {
+		Spec struct {
+			RuntimePatches []struct {
+				TrainingRuntimeSpec any `json:"trainingRuntimeSpec"`
+			} `json:"runtimePatches"`
+		} `json:"spec"`
+	}
+	if err := yaml.Unmarshal(text, &job); err != nil {
+		return err
+	}
+	type plain v1alpha1.TrainingRuntimeSpecPatch // without its own way to be read
+	var errs []error
+	for i, patch := range job.Spec.RuntimePatches {
+		if patch.TrainingRuntimeSpec == nil {
+			continue
+		}
+		text, err := yaml.Marshal(patch.TrainingRuntimeSpec)
+		if err == nil {
+			err = yaml.UnmarshalStrict(text, &plain{})
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("spec.runtimePatches[%d].trainingRuntimeSpec: %w", i, err))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 func withoutComments(text []byte) []byte {
@@ -166,6 +204,6 @@ func (m *manifests) runtimeOf(job *v1alpha1.TrainJob) (*document[*runtimesnapsho
 	if namespace != "" {
 		wanted = namespace + "/" + name
 	}
-	return nil, fmt.Errorf("spec.runtimeRef: %s %s is in none of the files (they have: %s): add its file with -f",
+	return nil, fmt.Errorf("spec.runtimeRef: %s %s is in none of the files (they have: %s): correct the name or add its file with -f",
 		kind.Kind, wanted, cmp.Or(strings.Join(have, ", "), "no runtime"))
 }

@@ -41,10 +41,9 @@ type Options struct {
 	Profiling, ContentionProfiling bool
 
 	Webhook        WebhookOptions
+	Progress       ProgressOptions
 	LeaderElection componentbaseconfig.LeaderElectionConfiguration
 	Logs           *logsapi.LoggingConfiguration
-	// VerbosityOf are components whose verbosity is not that of Logs; each is component=level.
-	VerbosityOf []string
 }
 
 // NewOptions holds the defaults.
@@ -55,6 +54,7 @@ func NewOptions() *Options {
 		ActiveDeadlineFrom: string(trainjob.FromCreation),
 		BindAddress:        ":8080",
 		Webhook:            newWebhookOptions(),
+		Progress:           newProgressOptions(),
 		LeaderElection: componentbaseconfig.LeaderElectionConfiguration{
 			LeaderElect:       true,
 			LeaseDuration:     metav1.Duration{Duration: 15 * time.Second},
@@ -89,13 +89,13 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	fs.StringVar(&o.BindAddress, "bind-address", o.BindAddress, "Address, host:port, on which /healthz, /readyz and /metrics are served. 0 serves nothing.")
 
 	o.Webhook.addFlags(sections.FlagSet("webhook"))
+	o.Progress.addFlags(sections.FlagSet("progress"))
 	fs = sections.FlagSet("debugging")
 	fs.BoolVar(&o.Profiling, "profiling", o.Profiling, "Serve /debug/pprof on --bind-address. Whoever reaches that address can then read the names in this process's memory and make it work, so it is off unless asked for.")
 	fs.BoolVar(&o.ContentionProfiling, "contention-profiling", o.ContentionProfiling, "Record where goroutines wait for locks and channels, for /debug/pprof/block and /debug/pprof/mutex. It costs time at each wait. Needs --profiling.")
 
 	options.BindLeaderElectionFlags(&o.LeaderElection, sections.FlagSet("leader election"))
 	o.addLogFlags(sections.FlagSet("logs"))
-	o.addVerbosityFlag(sections.FlagSet("logs"))
 	return sections
 }
 
@@ -155,7 +155,7 @@ func (o *Options) Validate() []error {
 		wrong("bind-address", o.BindAddress, fmt.Sprintf("--webhook-bind-address is %s, and only one can listen there: give one of them another port", o.Webhook.BindAddress))
 	}
 	errs = append(errs, o.Webhook.validate()...)
-	errs = append(errs, o.validateVerbosity()...)
+	errs = append(errs, o.Progress.validate(o.BindAddress, &o.Webhook)...)
 	return append(errs, o.validateLeaderElection()...)
 }
 

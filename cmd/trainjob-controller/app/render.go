@@ -9,14 +9,12 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/runtime"
 	cliflag "k8s.io/component-base/cli/flag"
-	"sigs.k8s.io/yaml"
 
 	"github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/validation"
 )
 
@@ -69,7 +67,7 @@ func renderFiles(names []string, stdin io.Reader, out, warnings io.Writer) error
 	var read manifests
 	var errs []error
 	for _, name := range names {
-		if err := readFile(&read, name, stdin); err != nil {
+		if err := readFile(name, stdin, read.read); err != nil {
 			errs = append(errs, err)
 		}
 	}
@@ -92,16 +90,17 @@ func renderFiles(names []string, stdin io.Reader, out, warnings io.Writer) error
 	return err
 }
 
-func readFile(into *manifests, name string, stdin io.Reader) error {
+// readFile opens a file, or takes the standard input, for `read`.
+func readFile(name string, stdin io.Reader, read func(source string, from io.Reader) error) error {
 	if name == "-" {
-		return into.read("standard input", stdin)
+		return read("standard input", stdin)
 	}
 	file, err := os.Open(name)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	return into.read(name, file)
+	return read(name, file)
 }
 
 // renderJob goes the controller's way: the job is admitted, its runtime frozen and read
@@ -128,7 +127,40 @@ func renderJob(read *manifests, job document[*v1alpha1.TrainJob], out, warnings 
 	if err != nil {
 		return fmt.Errorf("%s: %w", about, err)
 	}
-	return printObjects(out, objects.All()...)
+	if err := printLimits(out, job.object, frozen.Spec.RunPolicy); err != nil {
+		return err
+	}
+	text, err := objects.YAML()
+	if err != nil {
+		return fmt.Errorf("%s: %w", about, err)
+	}
+	_, err = out.Write(text)
+	return err
+}
+
+// printLimits writes, as a comment, the time limits that will be enforced: no object of the
+// job has them.
+func printLimits(out io.Writer, job *v1alpha1.TrainJob, policy *v1alpha1.RunPolicy) error {
+	limits := trainjob.Limits(trainjob.WithRunPolicy(job, policy))
+	if deadline := limits.ActiveDeadlineSeconds; deadline != nil {
+		if _, err := fmt.Fprintf(out, "# TrainJob %s/%s: activeDeadlineSeconds %d, %s\n", job.Namespace, job.Name, *deadline, limitFrom(job.Spec.ActiveDeadlineSeconds)); err != nil {
+			return err
+		}
+	}
+	if ttl := limits.TTLSecondsAfterFinished; ttl != nil {
+		if _, err := fmt.Fprintf(out, "# TrainJob %s/%s: ttlSecondsAfterFinished %d, %s\n", job.Namespace, job.Name, *ttl, limitFrom(job.Spec.TTLSecondsAfterFinished)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// limitFrom says where a limit is from, by what the job itself says.
+func limitFrom[T any](own *T) string {
+	if own != nil {
+		return "its own"
+	}
+	return "by the runtime's runPolicy"
 }
 
 // admit says what the admission webhook would say of a new job.
@@ -144,23 +176,4 @@ func admit(job *v1alpha1.TrainJob, runtime *runtimesnapshot.Runtime, about strin
 		errs = append(errs, fmt.Errorf("%s: %w", about, refusal))
 	}
 	return errors.Join(errs...)
-}
-
-// printObjects writes objects as they would be created: without a status.
-func printObjects(out io.Writer, objects ...any) error {
-	for _, object := range objects {
-		content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(object)
-		if err != nil {
-			return err
-		}
-		unstructured.RemoveNestedField(content, "status")
-		text, err := yaml.Marshal(content)
-		if err != nil {
-			return err
-		}
-		if _, err := fmt.Fprintf(out, "---\n%s", text); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -104,6 +105,29 @@ func TestRenderPrintsOneJobSetForEveryTrainJob(t *testing.T) {
 	}
 }
 
+func TestRenderSaysWhichTimeLimitsWillBeEnforced(t *testing.T) {
+	limited := strings.ReplaceAll(runtimeYAML, "spec:\n  mlPolicy", "spec:\n  runPolicy: {activeDeadlineSeconds: 7200, ttlSecondsAfterFinished: 3600}\n  mlPolicy")
+	own := strings.ReplaceAll(jobYAML, "spec: {", "spec: {ttlSecondsAfterFinished: 60, ")
+	cases := map[string]struct{ job, runtime, want string }{
+		"none":             {jobYAML, runtimeYAML, ""},
+		"the runtime's":    {jobYAML, limited, "# TrainJob research/bert: activeDeadlineSeconds 7200, by the runtime's runPolicy\n# TrainJob research/bert: ttlSecondsAfterFinished 3600, by the runtime's runPolicy\n"},
+		"the job's before": {own, limited, "# TrainJob research/bert: activeDeadlineSeconds 7200, by the runtime's runPolicy\n# TrainJob research/bert: ttlSecondsAfterFinished 60, its own\n"},
+		"the job's, alone": {own, runtimeYAML, "# TrainJob research/bert: ttlSecondsAfterFinished 60, its own\n"},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			out, warnings, err := runRender(t, map[string]string{"a": tc.job, "b": tc.runtime}, "a", "b")
+			if err != nil || warnings != "" {
+				t.Fatalf("error %v, warnings:\n%s", err, warnings)
+			}
+			comment, objects, _ := strings.Cut(out, "---\n")
+			if comment != tc.want || !strings.Contains(objects, "kind: JobSet") {
+				t.Errorf("printed:\n%s", out)
+			}
+		})
+	}
+}
+
 func TestRenderSaysWhatIsWrongAndWhere(t *testing.T) {
 	invalid := strings.ReplaceAll(runtimeYAML, "name: node, image", "name: main, image")
 	cases := map[string]struct {
@@ -118,6 +142,8 @@ func TestRenderSaysWhatIsWrongAndWhere(t *testing.T) {
 		"unknown fields, of every document": {map[string]string{"a": strings.ReplaceAll(jobYAML, "runtimeRef", "runtimeref") + "---\n" + strings.ReplaceAll(runtimeYAML, "containers", "container")}, []string{"a"},
 			[]string{`a: strict decoding error: unknown field "spec.runtimeref"`,
 				`a, document 2: strict decoding error: unknown field "spec.template.spec.replicatedJobs[0].template.spec.template.spec.container"`}},
+		"unknown fields in patches": {map[string]string{"a": strings.ReplaceAll(jobYAML, "spec: {", "spec: {runtimePatches: [{manager: example.com/me, trainingRuntimeSpec: {template: {spec: {replicatedJob: []}}}}], ")}, []string{"a"},
+			[]string{`a: spec.runtimePatches[0].trainingRuntimeSpec: error unmarshaling JSON: while decoding JSON: json: unknown field "replicatedJob"`}},
 		"a field twice": {map[string]string{"a": jobYAML + "kind: TrainJob\n"}, []string{"a"},
 			[]string{"a: strict decoding error: yaml: unmarshal errors:", `  line 5: key "kind" already set in map`}},
 		"a value of another type": {map[string]string{"a": strings.ReplaceAll(jobYAML, "spec: {", "spec: {suspend: perhaps, ")}, []string{"a"},
@@ -133,9 +159,9 @@ func TestRenderSaysWhatIsWrongAndWhere(t *testing.T) {
 		"the same twice": {map[string]string{"a": jobYAML + "---\n" + runtimeYAML, "b": jobYAML + "---\n" + runtimeYAML}, []string{"a", "b"},
 			[]string{"b: TrainJob research/bert is also in a", "b, document 2: ClusterTrainingRuntime jax is also in a, document 2"}},
 		"no runtime": {map[string]string{"a": jobYAML}, []string{"a"},
-			[]string{"a: TrainJob research/bert: spec.runtimeRef: ClusterTrainingRuntime jax is in none of the files (they have: no runtime): add its file with -f"}},
+			[]string{"a: TrainJob research/bert: spec.runtimeRef: ClusterTrainingRuntime jax is in none of the files (they have: no runtime): correct the name or add its file with -f"}},
 		"a runtime of another namespace": {map[string]string{"a": strings.ReplaceAll(jobYAML, "{name: jax}", "{name: own, kind: TrainingRuntime}"), "b": namespacedYAML("own", "")}, []string{"a", "b"},
-			[]string{"a: TrainJob research/bert: spec.runtimeRef: TrainingRuntime research/own is in none of the files (they have: TrainingRuntime default/own): add its file with -f"}},
+			[]string{"a: TrainJob research/bert: spec.runtimeRef: TrainingRuntime research/own is in none of the files (they have: TrainingRuntime default/own): correct the name or add its file with -f"}},
 		"a runtime of another group": {map[string]string{"a": strings.ReplaceAll(jobYAML, "{name: jax}", "{name: jax, apiGroup: example.com}"), "b": runtimeYAML}, []string{"a", "b"},
 			[]string{"a: TrainJob research/bert: spec.runtimeRef: of a ClusterTrainingRuntime.example.com there is nothing to render: what its jobs need is made by a builder of its own, if the controller allows the kind with --opaque-runtime-kinds"}},
 		"a job that cannot be built": {map[string]string{"a": jobYAML, "b": invalid}, []string{"a", "b"},
@@ -205,5 +231,32 @@ func TestRenderHelpListsItsOwnFlags(t *testing.T) {
 	}
 	if help := out.String(); !strings.Contains(help, "--filename") || strings.Contains(help, "--kube-api-qps") {
 		t.Errorf("help:\n%s", help)
+	}
+}
+
+// What a reader copies out of the page fits the shipped runtimes, without a warning.
+func TestTheJobsOfThePageOfFrameworksCanBeBuilt(t *testing.T) {
+	root, err := filepath.Abs(filepath.Join("..", "..", ".."))
+	if err != nil {
+		t.Fatal(err)
+	}
+	page, err := os.ReadFile(filepath.Join(root, "docs", "frameworks.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	jobs := regexp.MustCompile("(?sm)^```yaml\n(.*?)^```$").FindAllStringSubmatch(string(page), -1)
+	names, err := filepath.Glob(filepath.Join(root, "artifacts", "runtimes", "*-*.yaml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	names = append(names, filepath.Join(root, "artifacts", "runtimes", "plain.yaml"))
+	for _, job := range jobs {
+		printed, warnings, err := runRender(t, map[string]string{"job.yaml": job[1]}, append([]string{"job.yaml"}, names...)...)
+		if err != nil || warnings != "" || strings.Count(printed, "kind: JobSet\n") != 1 {
+			t.Errorf("%v %s for\n%s", err, warnings, job[1])
+		}
+	}
+	if len(jobs) < 7 {
+		t.Errorf("the page has %d jobs, want one for each framework", len(jobs))
 	}
 }

@@ -18,12 +18,13 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/trainjob/controller/generated/clientset/versioned/scheme"
+	"github.com/trainjob/controller/pkg/queue"
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // Run runs the controller until ctx ends. It returns nil after a stop that was asked
 // for, and an error when it could not start or has lost its leadership.
 func Run(ctx context.Context, o *Options) error {
-	ctx = withVerbosities(ctx, o)
 	logger := klog.FromContext(ctx)
 	logger.Info("Starting", "version", version.Get().GitVersion)
 	config, err := restConfig(o)
@@ -44,7 +45,7 @@ func Run(ctx context.Context, o *Options) error {
 	if err != nil {
 		return fmt.Errorf("prepare the informers: %w", err)
 	}
-	if err := measured.countJobs(watches); err != nil {
+	if err := measured.countJobs(watches, trainjob.DeadlineFrom(o.ActiveDeadlineFrom)); err != nil {
 		return err
 	}
 	recorder, stopEvents := newRecorder(ctx, clients)
@@ -56,16 +57,20 @@ func Run(ctx context.Context, o *Options) error {
 			return err
 		}
 	}
-	controllers, err := newControllers(leaders, watches, recorder, measured.Metrics, o)
+	reports, err := newReports(config, o, watches, measured.Metrics)
 	if err != nil {
 		return err
 	}
-	return run(ctx, o, clients, watches, controllers, measured, fence)
+	controllers, err := newControllers(leaders, watches, recorder, measured.Metrics, o, reports)
+	if err != nil {
+		return err
+	}
+	return run(ctx, o, clients, watches, controllers, measured, fence, reports)
 }
 
 // run starts everything and stops it in the opposite order: first the workers, then
 // the lease, then the webhooks, then the informers and the server.
-func run(ctx context.Context, o *Options, c *clients, w *watches, controllers []staffed, measured *measurements, fence *fence) error {
+func run(ctx context.Context, o *Options, c *clients, w *watches, controllers []controllerWorkers, measured *measurements, fence *fence, reports *reports) error {
 	if o.ContentionProfiling {
 		recordContention()
 	}
@@ -73,13 +78,13 @@ func run(ctx context.Context, o *Options, c *clients, w *watches, controllers []
 	ready := readyChecks(w)
 	stopAdmission := func(context.Context) {}
 	if o.Webhook.Enabled {
-		a, err := startAdmission(admissionContext(ctx), o, c, w)
+		a, err := startAdmission(ctx, o, c, w, reports)
 		if err != nil {
 			return err
 		}
 		ready, stopAdmission = append(ready, check{"webhook", a.check}), a.stop
 	}
-	stopServing, err := serve(ctx, o.BindAddress, newServeMux(healthChecks(controllers, watchDog), ready, o.Profiling))
+	stopServing, err := serve(ctx, o.BindAddress, newServeMux(append(healthChecks(controllers, watchDog), reports.checks()...), ready, o.Profiling))
 	if err != nil {
 		return err
 	}
@@ -125,12 +130,19 @@ func newRecorder(ctx context.Context, c *clients) (record.EventRecorder, func())
 	return broadcaster.NewRecorder(scheme.Scheme, corev1.EventSource{Component: name}), broadcaster.Shutdown
 }
 
-func healthChecks(controllers []staffed, watchDog *leaderelection.HealthzAdaptor) []check {
+func healthChecks(controllers []controllerWorkers, watchDog *leaderelection.HealthzAdaptor) []check {
 	checks := []check{{"leader-election", watchDog.Check}}
 	for _, c := range controllers {
-		for _, q := range c.Queues() {
-			checks = append(checks, check{"queue-" + q.Name(), q.Check})
-		}
+		checks = append(checks, queueChecks(c)...)
+	}
+	return checks
+}
+
+// queueChecks ask whether workers are well.
+func queueChecks(of interface{ Queues() []*queue.Queue }) []check {
+	var checks []check
+	for _, q := range of.Queues() {
+		checks = append(checks, check{"queue-" + q.Name(), q.Check})
 	}
 	return checks
 }

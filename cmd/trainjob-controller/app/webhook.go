@@ -30,6 +30,8 @@ type admission struct {
 	drain   func() <-chan time.Time
 	stops   context.CancelFunc
 	stopped chan struct{}
+	// stopReports ends what is served with the same certificate.
+	stopReports func(context.Context)
 }
 
 // certificateKeeper keeps the certificate until ctx ends, and knows how the API server
@@ -40,19 +42,19 @@ type certificateKeeper interface {
 }
 
 // startAdmission serves the webhooks. It listens before it returns.
-func startAdmission(ctx context.Context, o *Options, c *clients, w *watches) (*admission, error) {
+func startAdmission(ctx context.Context, o *Options, c *clients, w *watches, reports *reports) (*admission, error) {
 	measured := metrics.NewWebhook(webhook.Paths()...)
 	if err := measured.Register(legacyregistry.Register); err != nil {
 		return nil, fmt.Errorf("register metrics: %w", err)
 	}
 	now := clock.RealClock{}
 	holder := &certificate.Holder{Changed: measured.CertificateExpires}
-	keeper, err := newCertificateKeeper(&o.Webhook, c, holder, now)
+	keeper, err := newCertificateKeeper(&o.Webhook, c, holder, reports.lasting(), now)
 	if err != nil {
 		return nil, err
 	}
 	handler := webhook.NewHandler(webhook.Config{
-		Sources: admissionSources(c, w), OpaqueKinds: o.opaqueKinds(), Clock: now, Metrics: measured,
+		Sources: admissionSources(c, w), OpaqueKinds: o.opaqueKinds(), Progress: reports != nil, Clock: now, Metrics: measured,
 	})
 	server, err := webhook.Serve(ctx, o.Webhook.BindAddress, webhook.TLS{
 		GetCertificate: holder.GetCertificate, MinVersion: tlsVersions[o.Webhook.MinTLSVersion], HTTP2: o.Webhook.HTTP2,
@@ -60,9 +62,13 @@ func startAdmission(ctx context.Context, o *Options, c *clients, w *watches) (*a
 	if err != nil {
 		return nil, fmt.Errorf("--webhook-bind-address %q: %w", o.Webhook.BindAddress, err)
 	}
+	stopReports, err := reports.start(ctx, o)
+	if err != nil {
+		return nil, err
+	}
 	keeping, stop := context.WithCancel(context.WithoutCancel(ctx))
 	a := &admission{
-		server: server, keeper: keeper, stops: stop, stopped: make(chan struct{}),
+		server: server, keeper: keeper, stops: stop, stopped: make(chan struct{}), stopReports: stopReports,
 		prober: certificate.Prober{Address: server.Address(), Request: webhook.ProbeRequest, Check: webhook.CheckProbe, Clock: now},
 	}
 	a.drain = sync.OnceValue(func() <-chan time.Time {
@@ -75,18 +81,22 @@ func startAdmission(ctx context.Context, o *Options, c *clients, w *watches) (*a
 	return a, nil
 }
 
-func newCertificateKeeper(o *WebhookOptions, c *clients, holder *certificate.Holder, now clock.Clock) (certificateKeeper, error) {
+func newCertificateKeeper(o *WebhookOptions, c *clients, holder *certificate.Holder, lasting *certificate.Lasting, now clock.Clock) (certificateKeeper, error) {
 	namespace := o.namespace()
 	configurations := certificate.Configurations{Client: c.webhook.AdmissionregistrationV1(), Name: o.ConfigurationName}
 	demanded := certificate.ServiceName(o.ServiceName, namespace)
 	if o.CertDir != "" {
 		return certificate.NewFiles(certificate.FilesConfig{
-			Configurations: configurations, Dir: o.CertDir, Names: []string{demanded}, Holder: holder, Clock: now,
+			Configurations: configurations, Dir: o.CertDir, Names: []string{demanded}, Holder: holder, Lasting: lasting, Clock: now,
 		})
+	}
+	names := append([]string{demanded}, o.ExtraSANs...)
+	if lasting != nil {
+		names = append(names, lasting.Name)
 	}
 	return certificate.NewKeeper(certificate.KeeperConfig{
 		Configurations: configurations, Secrets: c.webhook.CoreV1().Secrets(namespace), SecretName: o.SecretName,
-		Names: append([]string{demanded}, o.ExtraSANs...), Lifetime: o.CertLifetime, Holder: holder, Clock: now,
+		Names: names, Lifetime: o.CertLifetime, Holder: holder, Lasting: lasting, Clock: now,
 	}), nil
 }
 
@@ -122,7 +132,10 @@ func (a *admission) stop(ctx context.Context) {
 	if a.ready.Load() {
 		<-forgotten
 	}
-	a.server.Stop(ctx)
+	var stopping sync.WaitGroup
+	stopping.Go(func() { a.server.Stop(ctx) })
+	stopping.Go(func() { a.stopReports(ctx) })
+	stopping.Wait()
 	a.stops()
 	<-a.stopped
 }

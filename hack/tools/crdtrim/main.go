@@ -10,7 +10,8 @@
 // pod would refuse of them is added here. Rules in CEL would cost too much: the patches
 // of one job may have thirteen million variables.
 //
-// Quantities may be numbers, as in Kubernetes' own kinds: see quantities.go.
+// Quantities may be numbers, as in Kubernetes' own kinds: see quantities.go. Numbers
+// of 32 bits have bounds: see numbers.go.
 package main
 
 import (
@@ -75,6 +76,7 @@ func trim(crd map[string]any) error {
 			limitVariables(spec)
 		}
 		acceptNumbers(spec)
+		limitNumbers(dig(version, "schema"))
 		refuseNegative(dig(spec, "trainer", "properties", "resourcesPerNode"))
 	}
 	return nil

@@ -104,6 +104,8 @@ spec:
                 anyOf:
                 - type: integer
                 - type: string
+                maximum: 2147483647
+                minimum: -2147483648
                 x-kubernetes-int-or-string: true
               size:
                 maxItems: 0
@@ -181,4 +183,24 @@ func parse(t *testing.T, text string) map[string]any {
 		t.Fatal(err)
 	}
 	return m
+}
+
+func TestNumbersOf32BitsHaveBounds(t *testing.T) {
+	schema := map[string]any{"properties": map[string]any{
+		"plain":   map[string]any{"type": "integer", "format": "int32"},
+		"limited": map[string]any{"type": "integer", "format": "int32", "minimum": 0, "maximum": 100},
+		"port":    map[string]any{"anyOf": []any{"integer", "string"}, "x-kubernetes-int-or-string": true},
+		"large":   map[string]any{"type": "integer", "format": "int64"},
+		"cpu":     map[string]any{"x-kubernetes-int-or-string": true, "pattern": quantityBegin + "$"},
+		"text":    map[string]any{"type": "string"},
+	}}
+	limitNumbers(schema)
+	for name, want := range map[string][2]any{
+		"plain": {-1 << 31, 1<<31 - 1}, "limited": {0, 100}, "port": {-1 << 31, 1<<31 - 1}, "large": {nil, nil}, "cpu": {nil, nil}, "text": {nil, nil},
+	} {
+		got := dig(schema, "properties", name).(map[string]any)
+		if got["minimum"] != want[0] || got["maximum"] != want[1] {
+			t.Errorf("%s is between %v and %v, want %v", name, got["minimum"], got["maximum"], want)
+		}
+	}
 }

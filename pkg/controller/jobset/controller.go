@@ -2,6 +2,8 @@ package jobset
 
 import (
 	"context"
+	"sync"
+	"time"
 
 	"k8s.io/client-go/dynamic"
 	batchclient "k8s.io/client-go/kubernetes/typed/batch/v1"
@@ -21,9 +23,10 @@ import (
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/informer"
 	"github.com/trainjob/controller/pkg/metrics"
-	"github.com/trainjob/controller/pkg/operations"
 	"github.com/trainjob/controller/pkg/queue"
+	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/status"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
@@ -32,10 +35,14 @@ type Config struct {
 	TrainJobs trainerclient.TrainJobsGetter
 	JobSets   jobsetclient.JobSetsGetter
 	Jobs      batchclient.JobsGetter
-	// What a JobSet may need beside it. PodGroups are of either gang scheduler.
+	// What a JobSet may need beside it. Gangs are the objects of whichever gang scheduler.
 	ConfigMaps corev1client.ConfigMapsGetter
 	Secrets    corev1client.SecretsGetter
-	PodGroups  dynamic.Interface
+	Gangs      dynamic.Interface
+	// Events, Pods and Services are read for jobs that wait for their pods.
+	Events   corev1client.EventsGetter
+	Pods     corev1client.PodsGetter
+	Services corev1client.ServicesGetter
 	// Informers. That of ConfigMaps is restricted to those with our label; that of
 	// JobSets may strip them to metadata, spec.suspend and status.
 	TrainJobInformer trainerinformers.TrainJobInformer
@@ -44,8 +51,12 @@ type Config struct {
 	Recorder         record.EventRecorder
 	Clock            clock.WithTicker
 	Metrics          *metrics.Metrics
+	// Progress is where the pods of new JobSets report; nil for nowhere.
+	Progress *ProgressServer
 	// DeadlineFrom is what deadlines count from, the same for all controllers.
 	DeadlineFrom trainjob.DeadlineFrom
+	// DrainTimeout is that of the queues.
+	DrainTimeout time.Duration
 }
 
 // Controller builds and follows JobSets.
@@ -56,19 +67,34 @@ type Controller struct {
 	jobs      trainerlisters.TrainJobLister
 	jobSets   jobsetlisters.JobSetLister
 	snapshots corelisters.ConfigMapLister
-	status    *operations.StatusWriter
+	status    *status.Writer
 	recorder  record.EventRecorder
 	clock     clock.WithTicker
 	metrics   *metrics.Metrics
 
+	progress     *ProgressServer
 	deadlineFrom trainjob.DeadlineFrom
+	refusals     refusalReader
+	pods         corev1client.PodsGetter
+	services     corev1client.ServicesGetter
+	// looks are the last ones for what is in the way of jobs' pods.
+	looks    informer.Memory[look]
+	patience status.Patience
 	// created bridges the moment between our CREATE and the cache showing it.
 	created *informer.Notes[*jobset.JobSet]
-	warned  warnings
-	decoder *runtimesnapshot.Decoder
-	// deletions of ended jobs' JobSets.
-	deletions turns
-	queue     *queue.Queue
+	// warned of what is wrong with a job, by the field or object that is wrong.
+	warned informer.Memory[map[string]string]
+	// heard is what schedulers say of jobs that wait, ready how many nodes of elastic jobs
+	// are ready, unscaled which numbers of nodes were refused.
+	heard    informer.Memory[heard]
+	ready    informer.Memory[counted]
+	unscaled informer.Memory[scalingRefusal]
+	// released are the finished jobs that have no gang any more.
+	released informer.Memory[struct{}]
+	decoder  *runtimesnapshot.Decoder
+	// queue of jobs that have not finished, cleanup of those that have: thousands may
+	// finish in the same second, and new jobs must not wait for them.
+	queue, cleanup *queue.Queue
 	// handlers of the events that wake a job, by their source.
 	handlers map[cache.SharedIndexInformer]func(any)
 }
@@ -80,55 +106,65 @@ func New(cfg Config) (*Controller, error) {
 		writer:    jobSetWriter{jobSets: cfg.JobSets, jobs: cfg.Jobs},
 		helpers: helperWriter{
 			configMaps: cfg.ConfigMaps, labelled: corelisters.NewConfigMapLister(cfg.Snapshots.GetIndexer()),
-			secrets: cfg.Secrets, podGroups: cfg.PodGroups, clock: cfg.Clock,
+			secrets: cfg.Secrets, gangs: cfg.Gangs, clock: cfg.Clock,
 		},
 		jobs:      cfg.TrainJobInformer.Lister(),
 		jobSets:   cfg.JobSetInformer.Lister(),
 		snapshots: corelisters.NewConfigMapLister(cfg.Snapshots.GetIndexer()),
-		status:    operations.NewStatusWriter(cfg.TrainJobs, cfg.Recorder).Measuring(cfg.Metrics),
+		status:    status.NewWriter(cfg.TrainJobs, cfg.Recorder).Measuring(cfg.Metrics),
 		recorder:  cfg.Recorder, clock: cfg.Clock, metrics: cfg.Metrics,
-		deadlineFrom: cfg.DeadlineFrom,
-		created:      informer.NewNotes[*jobset.JobSet](cfg.Clock),
-		decoder:      runtimesnapshot.NewDecoder(),
+		progress: cfg.Progress, deadlineFrom: cfg.DeadlineFrom,
+		refusals: refusalReader{events: cfg.Events, clock: cfg.Clock}, pods: cfg.Pods, services: cfg.Services,
+		created: informer.NewNotes[*jobset.JobSet](cfg.Clock),
+		decoder: runtimesnapshot.NewDecoder(),
 	}
 	var err error
-	c.queue, err = queue.New(queue.Config{
-		Name: metrics.QueueJobSet, Sync: c.sync, Background: c.ended, Clock: cfg.Clock, Metrics: cfg.Metrics,
-	})
-	if err != nil {
+	if c.queue, err = queue.New(queue.Config{Name: metrics.QueueJobSet, Sync: c.sync, Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout}); err != nil {
+		return nil, err
+	}
+	if c.cleanup, err = queue.New(queue.Config{Name: metrics.QueueCleanup, Sync: c.syncFinished, Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout}); err != nil {
 		return nil, err
 	}
 	c.handlers = map[cache.SharedIndexInformer]func(any){
-		cfg.TrainJobInformer.Informer(): c.enqueue,
+		cfg.TrainJobInformer.Informer(): c.enqueueJob,
 		cfg.JobSetInformer.Informer():   c.enqueueJobOfJobSet,
-		cfg.Snapshots:                   c.enqueueJobOfSnapshot,
+		cfg.Snapshots:                   c.enqueueJobOfConfigMap,
 	}
 	return c, nil
 }
 
 // Queues of this controller, for health checks.
-func (c *Controller) Queues() []*queue.Queue { return []*queue.Queue{c.queue} }
+func (c *Controller) Queues() []*queue.Queue { return []*queue.Queue{c.queue, c.cleanup} }
 
 // Run works until ctx ends. Only then are events listened to, beginning with all that
-// the informers hold: the queue of a replica that waits would only ever grow.
+// the informers hold: the queues of a replica that waits would only ever grow.
 func (c *Controller) Run(ctx context.Context, workers int) {
 	if err := informer.AddHandlers(c.handlers); err != nil {
-		klog.FromContext(ctx).Error(err, "The jobset controller cannot listen") // the informers have been stopped
-		return
+		// The informers have been stopped, because ctx has ended: so do the queues.
+		klog.FromContext(ctx).Error(err, "The jobset controller cannot listen")
 	}
-	c.queue.Run(ctx, workers)
+	var running sync.WaitGroup
+	running.Go(func() { c.queue.Run(ctx, workers) })
+	running.Go(func() { c.cleanup.Run(ctx, cleanupWorkers) })
+	running.Go(func() { c.followAuthorities(ctx) })
+	running.Wait()
 }
 
-// ended says whether a job has nothing left but to be tidied up after: thousands may end
-// in the same second, and new jobs must not wait for them.
-func (c *Controller) ended(key cache.ObjectName) bool {
+// enqueue gives a job to the one queue that has something to do for it. A job that is
+// gone is forgotten by both: either may be at it.
+func (c *Controller) enqueue(key cache.ObjectName) {
 	job, err := c.jobs.TrainJobs(key.Namespace).Get(key.Name)
-	return err != nil || trainjob.Finished(job)
+	if err != nil || !trainjob.Finished(job) {
+		c.queue.Add(key)
+	}
+	if err != nil || trainjob.Finished(job) {
+		c.cleanup.Add(key)
+	}
 }
 
-func (c *Controller) enqueue(object any) {
+func (c *Controller) enqueueJob(object any) {
 	if key, ok := informer.Key(object); ok {
-		c.queue.Add(key)
+		c.enqueue(key)
 	}
 }
 
@@ -146,16 +182,21 @@ func (c *Controller) enqueueJobOfJobSet(object any) {
 			return
 		}
 	}
-	c.queue.Add(key)
+	c.enqueue(key)
 }
 
-// enqueueJobOfSnapshot handles events of ConfigMaps, found by name like JobSets.
-func (c *Controller) enqueueJobOfSnapshot(object any) {
+// enqueueJobOfConfigMap handles events of snapshots and of the authorities that pods
+// trust, found by name like JobSets.
+func (c *Controller) enqueueJobOfConfigMap(object any) {
 	key, ok := informer.Key(object)
 	if !ok {
 		return
 	}
-	if name, ok := runtimesnapshot.JobName(key.Name); ok {
-		c.queue.Add(cache.ObjectName{Namespace: key.Namespace, Name: name})
+	name, ok := runtimesnapshot.JobName(key.Name)
+	if !ok && c.progress != nil {
+		name, ok = render.JobOfAuthorities(key.Name)
+	}
+	if ok {
+		c.enqueue(cache.ObjectName{Namespace: key.Namespace, Name: name})
 	}
 }

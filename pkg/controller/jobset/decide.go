@@ -10,6 +10,7 @@ import (
 	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/validation"
 )
 
 // observation is what was found for a job.
@@ -20,6 +21,8 @@ type observation struct {
 	noted bool
 	// snapshot of the job's own; nil if there is none yet.
 	snapshot *corev1.ConfigMap
+	// unscalable: a change of the number of nodes has been refused a moment ago.
+	unscalable bool
 }
 
 // own is the JobSet if it is this job's.
@@ -44,6 +47,8 @@ const (
 	refresh action = "refresh"
 	// remake the suspended child Jobs from which a refresh has removed something.
 	remake action = "remake"
+	// scale it to another number of training nodes.
+	scale action = "scale"
 	// resume it.
 	resume action = "resume"
 )
@@ -60,18 +65,8 @@ func decide(job *trainer.TrainJob, seen observation) plan {
 	if seen.jobSet == nil {
 		return decideAbsent(job, seen)
 	}
-	switch trainjob.OwnershipOf(job, seen.jobSet) {
-	case trainjob.Older:
-		return plan{keep, &trainjob.Cause{
-			Reason:  trainer.ReasonJobSetConflict,
-			Message: fmt.Sprintf("waiting until JobSet %q of an earlier TrainJob of this name is gone", seen.jobSet.Name),
-		}}
-	case trainjob.Foreign:
-		return plan{keep, &trainjob.Cause{
-			Reason: trainer.ReasonJobSetConflict,
-			Message: fmt.Sprintf("JobSet %q exists and does not belong to this TrainJob: delete it, or give the job another name",
-				seen.jobSet.Name),
-		}}
+	if conflict := trainjob.Conflict(job, "JobSet", seen.jobSet, trainer.ReasonJobSetConflict); conflict != nil {
+		return plan{keep, conflict}
 	}
 	return plan{action: decidePresent(job, seen)}
 }
@@ -92,7 +87,10 @@ func decidePresent(job *trainer.TrainJob, seen observation) action {
 		if trainjob.Suspended(job) {
 			return suspend
 		}
-		return keep
+		if toScale(job, seen) && !validation.Queued(job) {
+			return scale
+		}
+		return keep // a queue has counted the nodes that it has admitted
 	}
 	built := js.Annotations[trainer.AnnotationPatchesHash]
 	switch {
@@ -102,10 +100,19 @@ func decidePresent(job *trainer.TrainJob, seen observation) action {
 		return refresh
 	case js.Annotations[annotationRemake] != "":
 		return remake
+	case toScale(job, seen):
+		return scale
 	case !trainjob.Suspended(job) && trainjob.JobSetHeldBack(js):
 		return resume
 	}
 	return keep
+}
+
+// toScale says whether a JobSet that runs, or is about to, is to have another number of
+// nodes.
+func toScale(job *trainer.TrainJob, seen observation) bool {
+	_, rescaled := trainjob.Rescaled(job)
+	return rescaled && !seen.unscalable && !trainjob.Suspended(job)
 }
 
 // annotationRemake, on a suspended JobSet, lists the replicatedJobs whose child Jobs
@@ -136,7 +143,7 @@ func (c *Controller) objectsOf(job *trainer.TrainJob, snapshot *corev1.ConfigMap
 	if err != nil {
 		return nil, &trainjob.Cause{
 			Reason:  trainer.ReasonRuntimeInvalid,
-			Message: fmt.Sprintf("%v (as it was when its snapshot, ConfigMap %q, was taken)", err, snapshot.Name),
+			Message: fmt.Sprintf("%v; this is about the runtime as it was when its snapshot was taken: delete ConfigMap %q to take a new one", err, snapshot.Name),
 		}
 	}
 	return objects, nil

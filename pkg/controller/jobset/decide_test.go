@@ -35,9 +35,12 @@ func deleted(js *jobset.JobSet) { js.DeletionTimestamp = &metav1.Time{Time: buil
 func beingDeleted(job *trainer.TrainJob) { job.DeletionTimestamp = &metav1.Time{Time: builders.At(9)} }
 
 // snapshotOf is the snapshot of a job, as the API server would return it.
-func snapshotOf(t *testing.T, job *trainer.TrainJob) *corev1.ConfigMap {
+func snapshotOf(t *testing.T, job *trainer.TrainJob, changes ...func(*trainer.TrainingRuntimeSpec)) *corev1.ConfigMap {
 	t.Helper()
 	runtime := builders.ClusterTrainingRuntime("torch", builders.TorchSpec())
+	for _, change := range changes {
+		change(&runtime.Spec)
+	}
 	cm, err := runtimesnapshot.Encode(job, runtimesnapshot.FromClusterTrainingRuntime(runtime))
 	if err != nil {
 		t.Fatal(err)
@@ -210,7 +213,7 @@ func TestObjectsOfSaysWhyAJobCannotBeBuilt(t *testing.T) {
 				text := (*cm).Data[runtimesnapshot.DataKey]
 				(*cm).Data[runtimesnapshot.DataKey] = strings.ReplaceAll(text, "name: node", "name: main")
 			},
-			trainer.ReasonRuntimeInvalid, "as it was when its snapshot",
+			trainer.ReasonRuntimeInvalid, "as it was when its snapshot was taken",
 		},
 	}
 	for name, tc := range cases {

@@ -4,14 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/dynamic"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
@@ -30,44 +25,20 @@ import (
 type helperWriter struct {
 	configMaps corev1client.ConfigMapsGetter
 	// labelled are the ConfigMaps with our label, from the cache.
-	labelled  corelisters.ConfigMapLister
-	secrets   corev1client.SecretsGetter
-	podGroups dynamic.Interface
-	clock     clock.PassiveClock
-	missing   missingKinds
-	released  released
+	labelled corelisters.ConfigMapLister
+	secrets  corev1client.SecretsGetter
+	gangs    dynamic.Interface
+	clock    clock.PassiveClock
+	missing  missingKinds
+	groups   groups
 }
 
-// obstacle is why a job's helpers are not there. With an error it is tried again as the
-// error says, else after the time given.
-type obstacle struct {
-	cause *trainjob.Cause
-	again time.Duration
-	err   error
-}
-
-// ensureHelpers says whether all helpers are there; if not, out says why. For a JobSet
-// that is about to be created they are brought up to what it is built from.
-func (c *Controller) ensureHelpers(ctx context.Context, job *trainer.TrainJob, objects *render.Objects, renew bool, out *outcome) bool {
-	trouble := c.helpers.ensure(ctx, job, objects, renew)
-	if trouble == nil {
-		return true
-	}
-	out.observed.Blocked, out.result.After, out.err = trouble.cause, trouble.again, trouble.err
-	return false
-}
-
-// ensureForResume does so for a JobSet that exists. Without a snapshot to build from
-// there is no telling what its helpers are, and those it was created with stay.
-func (c *Controller) ensureForResume(ctx context.Context, job *trainer.TrainJob, seen observation, out *outcome) bool {
-	objects, cause := c.objectsOf(job, seen.snapshot)
-	return cause != nil || c.ensureHelpers(ctx, job, objects, false, out)
-}
-
-// ensure makes the helpers. The group comes first: a scheduler that is not installed is
-// the likeliest to hold a job up, and then nothing else is made.
-func (h *helperWriter) ensure(ctx context.Context, job *trainer.TrainJob, objects *render.Objects, renew bool) *obstacle {
-	if trouble := h.ensurePodGroup(ctx, job, objects.PodGroup, renew); trouble != nil {
+// ensure makes the helpers; what keeps it from that is the outcome, and nil is nothing.
+// With renew those that exist are brought up to what a new JobSet is built from. The gang
+// comes first: a scheduler that is not installed is the likeliest to hold a job up, and
+// then nothing else is made.
+func (h *helperWriter) ensure(ctx context.Context, job *trainer.TrainJob, objects *render.Objects, renew bool) *outcome {
+	if trouble := h.ensureGang(ctx, job, objects.Gang, renew); trouble != nil {
 		return trouble
 	}
 	for _, cm := range objects.ConfigMaps {
@@ -80,7 +51,7 @@ func (h *helperWriter) ensure(ctx context.Context, job *trainer.TrainJob, object
 
 // ensureConfigMap creates a ConfigMap. One that is there already has the right content,
 // unless the snapshot was taken anew and a new JobSet is built from it.
-func (h *helperWriter) ensureConfigMap(ctx context.Context, job *trainer.TrainJob, wanted *corev1.ConfigMap, renew bool) *obstacle {
+func (h *helperWriter) ensureConfigMap(ctx context.Context, job *trainer.TrainJob, wanted *corev1.ConfigMap, renew bool) *outcome {
 	client := h.configMaps.ConfigMaps(wanted.Namespace)
 	have, err := h.labelled.ConfigMaps(wanted.Namespace).Get(wanted.Name)
 	if err != nil || trainjob.OwnershipOf(job, have) != trainjob.Ours {
@@ -92,13 +63,13 @@ func (h *helperWriter) ensureConfigMap(ctx context.Context, job *trainer.TrainJo
 			return h.refused(job, "ConfigMap", wanted.Name, err)
 		}
 		if have, err = client.Get(ctx, wanted.Name, metav1.GetOptions{}); err != nil {
-			return &obstacle{err: queue.RetryAfter(fmt.Errorf("read ConfigMap %q: %w", wanted.Name, err), lookAgain)}
+			return &outcome{err: queue.RetryAfter(fmt.Errorf("read ConfigMap %q: %w", wanted.Name, err), lookAgain)}
 		}
 		if trouble := h.inTheWay(job, "ConfigMap", have); trouble != nil {
 			return trouble
 		}
 	}
-	if !renew || maps.Equal(have.Data, wanted.Data) {
+	if !renew || holds(have.Data, wanted.Data) {
 		return nil
 	}
 	patch, err := json.Marshal(map[string]any{
@@ -113,15 +84,25 @@ func (h *helperWriter) ensureConfigMap(ctx context.Context, job *trainer.TrainJo
 	return nil
 }
 
+// holds says whether a ConfigMap has all the data that is wanted; a patch takes none away.
+func holds(have, wanted map[string]string) bool {
+	for key, value := range wanted {
+		if got, found := have[key]; !found || got != value {
+			return false
+		}
+	}
+	return true
+}
+
 // ensureKeys creates a Secret with keys. Its name has a part of the job's UID in it, so
 // one that is there is the one this very job was given.
-func (h *helperWriter) ensureKeys(ctx context.Context, job *trainer.TrainJob, wanted *render.KeySecret) *obstacle {
+func (h *helperWriter) ensureKeys(ctx context.Context, job *trainer.TrainJob, wanted *render.KeySecret) *outcome {
 	if wanted == nil {
 		return nil
 	}
 	secret, err := withKeys(wanted)
 	if err != nil {
-		return &obstacle{err: err}
+		return &outcome{err: err}
 	}
 	_, err = h.secrets.Secrets(secret.Namespace).Create(ctx, secret, metav1.CreateOptions{})
 	if err != nil && apierror.Of(err) != apierror.Exists {
@@ -130,90 +111,28 @@ func (h *helperWriter) ensureKeys(ctx context.Context, job *trainer.TrainJob, wa
 	return nil
 }
 
-// ensurePodGroup creates the group.
-func (h *helperWriter) ensurePodGroup(ctx context.Context, job *trainer.TrainJob, wanted *unstructured.Unstructured, renew bool) *obstacle {
-	if wanted == nil {
-		return nil
-	}
-	kind := wanted.GroupVersionKind()
-	if wait := h.missing.wait(kind, h.clock.Now()); wait > 0 {
-		return notInstalled(wanted, wait)
-	}
-	client := h.podGroups.Resource(podGroupsOf(kind)).Namespace(wanted.GetNamespace())
-	_, err := client.Create(ctx, wanted, metav1.CreateOptions{})
-	switch meaning := apierror.Of(err); {
-	case err == nil:
-		return nil
-	case meaning == apierror.MissingKind:
-		h.missing.note(kind, h.clock.Now())
-		return notInstalled(wanted, missingFor)
-	case meaning != apierror.Exists:
-		return h.refused(job, "PodGroup", wanted.GetName(), err)
-	}
-	have, err := client.Get(ctx, wanted.GetName(), metav1.GetOptions{})
-	if err != nil {
-		return &obstacle{err: queue.RetryAfter(fmt.Errorf("read PodGroup %q: %w", wanted.GetName(), err), lookAgain)}
-	}
-	if trouble := h.inTheWay(job, "PodGroup", have); trouble != nil {
-		return trouble
-	}
-	// What admission filled in is no difference.
-	if !renew || equality.Semantic.DeepDerivative(wanted.Object["spec"], have.Object["spec"]) {
-		return nil
-	}
-	have.Object["spec"] = wanted.Object["spec"]
-	if _, err := client.Update(ctx, have, metav1.UpdateOptions{}); err != nil {
-		return h.refused(job, "PodGroup", wanted.GetName(), err)
-	}
-	return nil
-}
-
 // inTheWay judges an object that has the name of a helper.
-func (h *helperWriter) inTheWay(job *trainer.TrainJob, kind string, object metav1.Object) *obstacle {
-	switch trainjob.OwnershipOf(job, object) {
-	case trainjob.Ours:
-		if object.GetDeletionTimestamp().IsZero() {
-			return nil
-		}
-		// Deleted by hand, and gone in a moment.
-		return &obstacle{again: lookAgain}
-	case trainjob.Older:
-		return &obstacle{again: lookAgain, cause: &trainjob.Cause{
-			Reason:  trainer.ReasonJobSetConflict,
-			Message: fmt.Sprintf("waiting until %s %q of an earlier TrainJob of this name is gone", kind, object.GetName()),
-		}}
+func (h *helperWriter) inTheWay(job *trainer.TrainJob, kind string, object metav1.Object) *outcome {
+	conflict := trainjob.Conflict(job, kind, object, trainer.ReasonJobSetConflict)
+	switch {
+	case conflict == nil && object.GetDeletionTimestamp().IsZero():
+		return nil
+	case trainjob.OwnershipOf(job, object) == trainjob.Foreign:
+		return &outcome{again: trainjob.RecheckAfter(job, h.clock.Now()), blocked: conflict}
 	}
-	return &obstacle{again: trainjob.RecheckAfter(job, h.clock.Now()), cause: &trainjob.Cause{
-		Reason: trainer.ReasonJobSetConflict,
-		Message: fmt.Sprintf("%s %q exists and does not belong to this TrainJob: delete it, or give the job another name",
-			kind, object.GetName()),
-	}}
+	return &outcome{again: lookAgain, blocked: conflict} // gone in a moment
 }
 
 // refused is a helper that the API server does not take.
-func (h *helperWriter) refused(job *trainer.TrainJob, kind, name string, err error) *obstacle {
-	trouble := &obstacle{err: fmt.Errorf("write %s %q: %w", kind, name, err)}
+func (h *helperWriter) refused(job *trainer.TrainJob, kind, name string, err error) *outcome {
+	trouble := &outcome{err: fmt.Errorf("write %s %q: %w", kind, name, err)}
 	if meaning := apierror.Of(err); !meaning.Refusal() && meaning != apierror.Gone {
 		return trouble
 	}
-	trouble.cause = &trainjob.Cause{
+	trouble.blocked = &trainjob.Cause{
 		Reason:  trainer.ReasonCreationFailed,
-		Message: fmt.Sprintf("the %s %q cannot be written: %s", kind, name, abridged(err.Error())),
+		Message: trainjob.Refusal(kind, name, err),
 	}
 	trouble.err = tryAgain(job, h.clock.Now(), trouble.err)
 	return trouble
-}
-
-// notInstalled is a job that waits for a scheduler's PodGroups to be known.
-func notInstalled(wanted *unstructured.Unstructured, wait time.Duration) *obstacle {
-	return &obstacle{again: wait, cause: &trainjob.Cause{
-		Reason: trainer.ReasonCreationFailed,
-		Message: fmt.Sprintf("the PodGroup cannot be created: the cluster has no %s of %s; install the CRDs of the scheduler, and the job goes on within a minute",
-			wanted.GetKind(), wanted.GetAPIVersion()),
-	}}
-}
-
-// podGroupsOf is the resource of a PodGroup, of whichever scheduler.
-func podGroupsOf(kind schema.GroupVersionKind) schema.GroupVersionResource {
-	return kind.GroupVersion().WithResource("podgroups")
 }

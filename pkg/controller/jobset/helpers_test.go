@@ -182,9 +182,9 @@ func TestHelpersThatExistAlready(t *testing.T) {
 		"a stranger's ConfigMap": {nil, hostfile(nil, right), false, []string{"create podgroups", "create configmaps"}, 10 * time.Second,
 			`ConfigMap "a-mpi-hostfile" exists and does not belong to this TrainJob`},
 		"an earlier job's group": {podGroup(older, nil), nil, false, []string{"create podgroups"}, lookAgain,
-			`waiting until PodGroup "a" of an earlier TrainJob of this name is gone`},
+			`PodGroup "a" of an earlier TrainJob of this name is being deleted: `},
 		"an earlier job's ConfigMap": {nil, hostfile(older, right), false, []string{"create podgroups", "create configmaps"}, lookAgain,
-			`waiting until ConfigMap "a-mpi-hostfile" of an earlier TrainJob`},
+			`ConfigMap "a-mpi-hostfile" of an earlier TrainJob`},
 		"one that is going away": {nil, going, false, []string{"create podgroups", "create configmaps"}, lookAgain,
 			"the JobSet is about to be created"},
 	}
@@ -249,7 +249,11 @@ func TestAPodGroupThatNobodyKnowsIsTriedAgainEveryMinute(t *testing.T) {
 }
 
 func (f *fixture) controllerCreated() *jobset.JobSet {
-	js, _ := f.controller.created.Get(theJob)
+	job, err := f.controller.jobs.TrainJobs(theJob.Namespace).Get(theJob.Name)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	js, _ := f.controller.created.Get(job)
 	return js
 }
 
@@ -262,10 +266,10 @@ func TestHelpersThatAreRefused(t *testing.T) {
 		err            error
 		message        string // of the condition, "" for none
 	}{
-		"a group":                          {"create", "podgroups", refusal("podgroups"), `the PodGroup "a" cannot be written: `},
-		"a ConfigMap":                      {"create", "configmaps", refusal("configmaps"), `the ConfigMap "a-mpi-hostfile" cannot be written: `},
-		"a Secret":                         {"create", "secrets", refusal("secrets"), `the Secret "a-mpi-ssh-a-uid" cannot be written: `},
-		"an invalid group":                 {"create", "podgroups", apierrors.NewInvalid(schema.GroupKind{Kind: "PodGroup"}, "a", nil), `the PodGroup "a" cannot be written: `},
+		"a group":                          {"create", "podgroups", refusal("podgroups"), `PodGroup "a" cannot be written: `},
+		"a ConfigMap":                      {"create", "configmaps", refusal("configmaps"), `ConfigMap "a-mpi-hostfile" cannot be written: `},
+		"a Secret":                         {"create", "secrets", refusal("secrets"), `Secret "a-mpi-ssh-a-uid" cannot be written: `},
+		"an invalid group":                 {"create", "podgroups", apierrors.NewInvalid(schema.GroupKind{Kind: "PodGroup"}, "a", nil), `PodGroup "a" cannot be written: `},
 		"a group in no namespace":          {"create", "podgroups", apierrors.NewNotFound(schema.GroupResource{Resource: "namespaces"}, "default"), ""},
 		"a group that cannot be read":      {"get", "podgroups", errors.New("broken"), ""},
 		"a ConfigMap that cannot be read":  {"get", "configmaps", errors.New("broken"), ""},
@@ -355,11 +359,12 @@ func TestTheGroupOfAFinishedJobIsDeletedOnce(t *testing.T) {
 		want  []string
 	}{
 		"its own, whatever became of the snapshot": {edited, podGroup(edited, nil), []string{"delete podgroups"}},
-		"its own":                        {finished, podGroup(finished, nil), []string{"delete podgroups"}},
-		"a stranger's stays":             {finished, podGroup(nil, nil), nil},
-		"one that is going away already": {finished, going, nil},
-		"one that is gone":               {finished, nil, nil},
-		"a deleted job's goes with it":   {builders.TrainJob("a", beingDeleted, builders.State("Complete", "AllJobsCompleted", builders.At(5))), podGroup(finished, nil), nil},
+		"its own":                         {finished, podGroup(finished, nil), []string{"delete podgroups"}},
+		"a stranger's stays":              {finished, podGroup(nil, nil), nil},
+		"a newer job's of the name stays": {finished, podGroup(builders.TrainJob("a", builders.UID("newer")), nil), nil},
+		"one that is going away already":  {finished, going, nil},
+		"one that is gone":                {finished, nil, nil},
+		"a deleted job's goes with it":    {builders.TrainJob("a", beingDeleted, builders.State("Complete", "AllJobsCompleted", builders.At(5))), podGroup(finished, nil), nil},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -373,8 +378,55 @@ func TestTheGroupOfAFinishedJobIsDeletedOnce(t *testing.T) {
 				}
 			}
 			f.wantWrites(tc.want...)
-			if reads := len(f.podGroups.Actions()) - len(tc.want); reads > 1 {
+			for _, action := range f.podGroups.Actions() {
+				if d, ok := action.(clienttesting.DeleteActionImpl); ok && (d.DeleteOptions.Preconditions == nil || *d.DeleteOptions.Preconditions.UID != tc.group.GetUID()) {
+					t.Errorf("it was deleted by its name alone: %+v", d.DeleteOptions)
+				}
+			}
+			if reads := len(f.podGroups.Actions()) - len(tc.want); reads > 2 { // a list, and a look at what is to go
 				t.Errorf("it was looked for %d times", reads)
+			}
+		})
+	}
+}
+
+// A restarted controller meets thousands of jobs that have finished.
+func TestGroupsOfFinishedJobsAreLookedForAllAtOnce(t *testing.T) {
+	finished := builders.TrainJob("a", builders.State("Complete", "AllJobsCompleted", builders.At(5)))
+	others := podGroup(builders.TrainJob("b"), nil)
+	others.SetName("b")
+	cases := map[string]struct {
+		group *unstructured.Unstructured
+		list  error
+		want  []string
+	}{
+		"none is left":              {nil, nil, []string{"list"}},
+		"another job's is left":     {others, nil, []string{"list"}},
+		"its own is left":           {podGroup(finished, nil), nil, []string{"list", "get", "delete"}},
+		"there is no such kind":     {nil, apierrors.NewNotFound(groupResource.GroupResource(), ""), []string{"list"}},
+		"they must not be listed":   {podGroup(finished, nil), apierrors.NewForbidden(groupResource.GroupResource(), "", nil), []string{"list", "get", "delete"}},
+		"they cannot be listed now": {podGroup(finished, nil), errors.New("broken"), []string{"list", "list"}},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			f := needyFixture(t, finished)
+			if tc.group != nil {
+				f.hasGroup(tc.group)
+			}
+			if tc.list != nil {
+				f.podGroups.PrependReactor("list", "podgroups", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, tc.list })
+			}
+			for range 2 {
+				if _, err := f.sync(); (err != nil) != (len(tc.want) > 1 && tc.want[1] == "list") {
+					t.Fatal(err)
+				}
+			}
+			var got []string
+			for _, action := range f.podGroups.Actions() {
+				got = append(got, action.GetVerb())
+			}
+			if diff := cmp.Diff(tc.want, got); diff != "" {
+				t.Errorf("calls (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -382,7 +434,7 @@ func TestTheGroupOfAFinishedJobIsDeletedOnce(t *testing.T) {
 
 func TestAGroupThatCannotBeDeletedIsTriedAgain(t *testing.T) {
 	job := builders.TrainJob("a", builders.State("Complete", "AllJobsCompleted", builders.At(5)))
-	for _, verb := range []string{"get", "delete"} {
+	for _, verb := range []string{"list", "get", "delete"} {
 		t.Run(verb, func(t *testing.T) {
 			f := needyFixture(t, job)
 			f.hasGroup(podGroup(job, nil))

@@ -5,13 +5,12 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
-	"crypto/x509"
 	"encoding/binary"
-	"encoding/pem"
 	"fmt"
 
 	"golang.org/x/crypto/ssh"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/client-go/util/keyutil"
 
 	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/render/framework"
@@ -48,7 +47,7 @@ func newSSHKey() (private, public []byte, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	der, err := x509.MarshalECPrivateKey(key)
+	private, err = keyutil.MarshalPrivateKeyToPEM(key)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -56,7 +55,7 @@ func newSSHKey() (private, public []byte, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der}), ssh.MarshalAuthorizedKey(authorized), nil
+	return private, ssh.MarshalAuthorizedKey(authorized), nil
 }
 
 // newCurveCertificate makes a certificate of ZeroMQ, which is a Curve25519 key pair.

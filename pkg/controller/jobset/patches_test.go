@@ -1,6 +1,7 @@
 package jobset
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -124,59 +125,197 @@ func TestSyncCannotBringAJobSetUpToDateWithoutASnapshot(t *testing.T) {
 	f.wantWrites("patch trainjobs/status")
 }
 
-// child is a Job of a JobSet.
-func child(js *jobset.JobSet, name, replicatedJob string, change func(*batchv1.Job)) *batchv1.Job {
+// child is a Job of a JobSet, made of its template as it is in `from`.
+func child(from *jobset.JobSet, name, replicatedJob string, change func(*batchv1.Job)) *batchv1.Job {
 	job := &batchv1.Job{
 		ObjectMeta: metav1.ObjectMeta{
-			Namespace: js.Namespace, Name: name, UID: types.UID(name + "-uid"),
-			Labels:          map[string]string{jobset.JobSetNameKey: js.Name, jobset.ReplicatedJobNameKey: replicatedJob},
-			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(js, jobset.GroupVersion.WithKind("JobSet"))},
+			Namespace: from.Namespace, Name: name, UID: types.UID(name + "-uid"),
+			Labels:          map[string]string{jobset.JobSetNameKey: from.Name, jobset.ReplicatedJobNameKey: replicatedJob},
+			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(from, jobset.GroupVersion.WithKind("JobSet"))},
 		},
-		Spec: batchv1.JobSpec{Suspend: new(true)},
 	}
+	for i := range from.Spec.ReplicatedJobs {
+		if from.Spec.ReplicatedJobs[i].Name == replicatedJob {
+			from.Spec.ReplicatedJobs[i].Template.Spec.DeepCopyInto(&job.Spec)
+		}
+	}
+	job.Spec.Suspend = new(true)
 	if change != nil {
 		change(job)
 	}
 	return job
 }
 
-func TestSyncMakesAgainOnlyTheJobsThatHaveToBe(t *testing.T) {
-	job := builders.TrainJob("a", onNodes("new"))
-	js := built(t, job)
-	noted("node,other")(js)
-	finished := func(job *batchv1.Job) {
-		job.Status.Conditions = []batchv1.JobCondition{{Type: batchv1.JobComplete, Status: corev1.ConditionTrue}}
-	}
-	f := newFixture(t, job)
-	f.cached("jobsets", js)
-	f.live(js.DeepCopy())
-	for _, object := range []*batchv1.Job{
-		child(js, "node-0", "node", nil),
-		child(js, "other-0", "other", nil),
-		child(js, "finished", "node", finished),
-		child(js, "initializer", "dataset-initializer", nil),
-		child(js, "foreign", "node", func(job *batchv1.Job) { job.OwnerReferences = nil }),
-	} {
-		if err := f.core.Tracker().Add(object); err != nil {
-			t.Fatal(err)
+func finished(job *batchv1.Job) {
+	job.Status.Conditions = []batchv1.JobCondition{{Type: batchv1.JobComplete, Status: corev1.ConditionTrue}}
+}
+
+// marked says that something was taken out of the template of a replicatedJob.
+func marked(jobs ...string) builders.JobSetOption {
+	return func(js *jobset.JobSet) {
+		for i := range js.Spec.ReplicatedJobs {
+			if rjob := &js.Spec.ReplicatedJobs[i]; slices.Contains(jobs, rjob.Name) {
+				metav1.SetMetaDataAnnotation(&rjob.Template.Spec.Template.ObjectMeta, trainer.AnnotationTemplateGeneration, "3")
+			}
 		}
 	}
-	if _, err := f.sync(); err != nil {
-		t.Fatal(err)
+}
+
+// make has Jobs on the API server.
+func (f *fixture) make(jobs ...*batchv1.Job) {
+	f.t.Helper()
+	for _, job := range jobs {
+		if err := f.core.Tracker().Add(job); err != nil {
+			f.t.Fatal(err)
+		}
 	}
-	left, err := f.core.BatchV1().Jobs(js.Namespace).List(t.Context(), metav1.ListOptions{})
+}
+
+// wantJobs syncs with the JobSet as it is, and compares the Jobs that are left.
+func (f *fixture) wantJobs(when string, want ...string) {
+	f.t.Helper()
+	f.cached("jobsets", f.jobSetNow())
+	if _, err := f.sync(); err != nil {
+		f.t.Fatal(when, err)
+	}
+	left, err := f.core.BatchV1().Jobs(theJob.Namespace).List(f.t.Context(), metav1.ListOptions{})
 	if err != nil {
-		t.Fatal(err)
+		f.t.Fatal(err)
 	}
 	var names []string
 	for i := range left.Items {
 		names = append(names, left.Items[i].Name)
 	}
-	if diff := cmp.Diff([]string{"finished", "foreign", "initializer"}, names); diff != "" {
-		t.Errorf("Jobs that are left (-want +got):\n%s", diff)
+	if diff := cmp.Diff(want, names); diff != "" {
+		f.t.Errorf("%s: Jobs that are left (-want +got):\n%s", when, diff)
 	}
-	if f.jobSetNow().Annotations[annotationRemake] != "" {
-		t.Error("the note about Jobs to be made again is still on the JobSet")
+}
+
+func (f *fixture) wantNote(when, want string) {
+	f.t.Helper()
+	if got := f.jobSetNow().Annotations[annotationRemake]; got != want {
+		f.t.Errorf("%s: the Jobs of %q are noted to be made again, want %q", when, got, want)
+	}
+}
+
+func TestSyncMakesAgainOnlyTheJobsThatHaveToBe(t *testing.T) {
+	job := builders.TrainJob("a", onNodes("new"))
+	old := built(t, job)
+	for _, name := range []string{"other", "initializer"} {
+		rjob := old.Spec.ReplicatedJobs[0].DeepCopy()
+		rjob.Name = name
+		old.Spec.ReplicatedJobs = append(old.Spec.ReplicatedJobs, *rjob)
+	}
+	js := old.DeepCopy()
+	noted("node,other")(js)
+	marked("node", "other")(js)
+	f := newFixture(t, job)
+	f.cached("configmaps", snapshotOf(t, job))
+	f.live(js)
+	f.make(
+		child(old, "node-0", "node", nil),
+		child(old, "other-0", "other", nil),
+		child(old, "finished", "node", finished),
+		child(old, "initializer", "initializer", nil),
+		child(old, "foreign", "node", func(job *batchv1.Job) { job.OwnerReferences = nil }),
+	)
+	f.wantJobs("all are old", "finished", "foreign", "initializer")
+	f.wantNote("one is missing", "node,other")
+	f.make(child(js, "other-0", "other", nil))
+	f.wantJobs("it is made again", "finished", "foreign", "initializer", "other-0")
+	f.wantNote("all are there", "")
+}
+
+// JobSet's controller makes a Job anew as soon as it is gone, of the template in its cache.
+func TestSyncMakesJobsAgainUntilTheyAreOfTheNewTemplate(t *testing.T) {
+	job := builders.TrainJob("a", onNodes("new"))
+	old := built(t, builders.TrainJob("a", onNodes("old")))
+	f := newFixture(t, job)
+	f.cached("configmaps", snapshotOf(t, job))
+	f.live(old.DeepCopy())
+	f.make(child(old, "node-0", "node", nil))
+	f.wantJobs("the JobSet is brought up to date", "node-0")
+	f.wantNote("the Job has what was removed", "node")
+	f.wantJobs("the Job is old")
+	f.make(child(old, "node-0", "node", nil))
+	f.wantJobs("it was made from an old cache")
+	f.wantJobs("it has not been made yet")
+	f.wantNote("it may still be made from an old cache", "node")
+	f.make(child(f.jobSetNow(), "node-0", "node", nil))
+	f.wantJobs("it is made of the new template", "node-0")
+	f.wantNote("it is made of the new template", "")
+	if !*f.jobSetNow().Spec.Suspend {
+		t.Error("the JobSet was resumed before its Jobs were seen to be new")
+	}
+	f.wantJobs("the JobSet may run", "node-0")
+	if *f.jobSetNow().Spec.Suspend {
+		t.Error("the JobSet was not resumed")
+	}
+}
+
+func TestSyncResumesNoJobSetWithAnOldJob(t *testing.T) {
+	job := builders.TrainJob("a", onNodes("new"))
+	old := built(t, builders.TrainJob("a", onNodes("old")))
+	js := built(t, job)
+	marked("node")(js)
+	f := newFixture(t, job)
+	f.cached("configmaps", snapshotOf(t, job))
+	f.live(js)
+	f.make(child(old, "node-0", "node", nil))
+	f.wantJobs("the Job is old")
+	if !*f.jobSetNow().Spec.Suspend {
+		t.Error("the JobSet was resumed with a Job that has what patches have removed")
+	}
+}
+
+// An earlier build has noted which Jobs are old, and nothing tells them from new ones.
+func TestSyncMarksTheTemplatesThatAnEarlierBuildHasNoted(t *testing.T) {
+	job := builders.TrainJob("a", onNodes("new"))
+	js := built(t, job)
+	noted("node")(js)
+	f := newFixture(t, job)
+	f.cached("configmaps", snapshotOf(t, job))
+	f.live(js)
+	f.make(child(js, "node-0", "node", nil))
+	f.wantJobs("the template is marked", "node-0")
+	f.wantNote("the template is marked", "node")
+	f.wantJobs("the Job is known to be old")
+	f.wantNote("the Job is missing", "node")
+}
+
+func TestJobsThatJobSetDoesNotMakeYetAreNotWaitedFor(t *testing.T) {
+	after := func(status jobset.DependsOnStatus) func(*jobset.JobSet) {
+		return func(js *jobset.JobSet) {
+			first := js.Spec.ReplicatedJobs[0].DeepCopy()
+			first.Name = "first"
+			js.Spec.ReplicatedJobs[0].DependsOn = []jobset.DependsOn{{Name: "first", Status: status}}
+			js.Spec.ReplicatedJobs = append([]jobset.ReplicatedJob{*first}, js.Spec.ReplicatedJobs...)
+		}
+	}
+	elsewhere := func(js *jobset.JobSet) { js.Spec.ManagedBy = new(trainer.ManagedByMultiKueue) }
+	nothing := func(*jobset.JobSet) {}
+	cases := map[string]struct {
+		change         func(*jobset.JobSet)
+		finished, made map[string]int32
+		want           bool
+	}{
+		"it is missing":                        {nothing, nil, nil, false},
+		"it is there":                          {nothing, nil, map[string]int32{"node": 1}, true},
+		"it has finished":                      {nothing, map[string]int32{"node": 1}, nil, true},
+		"it is made when another has finished": {after(jobset.DependencyComplete), nil, map[string]int32{"first": 1}, true},
+		"the other has finished":               {after(jobset.DependencyComplete), map[string]int32{"first": 1}, nil, false},
+		"it is made when another is ready":     {after(jobset.DependencyReady), nil, map[string]int32{"first": 1}, true},
+		"it is made in another cluster":        {elsewhere, nil, nil, true},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			js := built(t, builders.TrainJob("a"))
+			noted("node")(js)
+			tc.change(js)
+			if got := allRemade(js, tc.finished, tc.made); got != tc.want {
+				t.Errorf("got %t, want %t", got, tc.want)
+			}
+		})
 	}
 }
 
@@ -184,12 +323,12 @@ func TestSyncWaitsForAJobThatIsNotSuspendedYet(t *testing.T) {
 	job := builders.TrainJob("a", onNodes("new"))
 	js := built(t, job)
 	noted("node")(js)
+	marked("node")(js)
 	f := newFixture(t, job)
+	f.cached("configmaps", snapshotOf(t, job))
 	f.cached("jobsets", js)
 	f.live(js.DeepCopy())
-	if err := f.core.Tracker().Add(child(js, "node-0", "node", func(job *batchv1.Job) { job.Spec.Suspend = nil })); err != nil {
-		t.Fatal(err)
-	}
+	f.make(child(js, "node-0", "node", func(job *batchv1.Job) { job.Spec.Suspend = nil }))
 	if result, err := f.sync(); err != nil || result.After != lookAgain {
 		t.Errorf("got %v, %v, want to look again after %v", result, err, lookAgain)
 	}

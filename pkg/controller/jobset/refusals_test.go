@@ -48,3 +48,29 @@ func TestTheUserHearsOfEveryRefusalOfTheJobSet(t *testing.T) {
 		})
 	}
 }
+
+// What passes by itself is not told at once, and not kept silent for ever.
+func TestTheUserHearsOfAnAPIServerThatIsBusyForLong(t *testing.T) {
+	f := newFixture(t, builders.TrainJob("a"))
+	f.cached("configmaps", snapshotOf(t, builders.TrainJob("a")))
+	f.refuse("create", apierrors.NewTooManyRequests("slow down", 1))
+	for _, tc := range []struct {
+		second int
+		reason string
+		says   string
+	}{
+		{10, trainer.ReasonWaitingForPods, "about to be created"},
+		{35, trainer.ReasonWaitingForPods, "about to be created"},
+		{41, trainer.ReasonCreationFailed, "since 2026-03-01T12:00:10Z the API server has been too busy for what the job needs"},
+		{500, trainer.ReasonCreationFailed, "since 2026-03-01T12:00:10Z"},
+	} {
+		f.clock.SetTime(builders.At(tc.second))
+		if _, err := f.sync(); err == nil {
+			t.Error("nothing is tried again")
+		}
+		f.seesItsWrites()
+		if reason, message := f.pending(); reason != tc.reason || !strings.Contains(message, tc.says) {
+			t.Errorf("at %d the job is Pending for %s: %q, want %s and %q", tc.second, reason, message, tc.reason, tc.says)
+		}
+	}
+}

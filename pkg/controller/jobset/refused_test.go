@@ -14,7 +14,7 @@ import (
 func TestASnapshotThatCannotBeUsedIsCountedOnce(t *testing.T) {
 	f := newFixture(t, builders.TrainJob("a", onNodes("new")))
 	registry, measured := componentmetrics.NewKubeRegistry(), metrics.New()
-	if err := measured.Register(registry.Register, registry.CustomRegister); err != nil {
+	if err := measured.Register(registry.Register); err != nil {
 		t.Fatal(err)
 	}
 	f.controller.metrics = measured

@@ -1,6 +1,7 @@
 package jobset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,161 +9,175 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/client-go/tools/cache"
-	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/informer"
+	"github.com/trainjob/controller/pkg/apierror"
 	"github.com/trainjob/controller/pkg/lifetime"
 	"github.com/trainjob/controller/pkg/metrics"
-	"github.com/trainjob/controller/pkg/operations"
 	"github.com/trainjob/controller/pkg/queue"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/status"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // sync brings the JobSet to what the job wants and the job's status to what the
 // JobSet says.
 func (c *Controller) sync(ctx context.Context, key cache.ObjectName) (queue.Result, error) {
-	job, err := c.jobs.TrainJobs(key.Namespace).Get(key.Name)
-	if apierrors.IsNotFound(err) {
-		c.status.Forget(key)
-		c.warned.forget(key)
-		c.helpers.released.forget(key)
-		c.created.Drop(key) // whose event may have come before it was put
-		return queue.Result{}, nil
-	}
-	if err != nil || !trainjob.ManagedByUs(job) || trainjob.External(job) {
-		return queue.Result{}, err // whatever exists of an external job is its builder's
-	}
-	now := c.clock.Now()
-	seen, err := c.gather(key, job)
-	if err != nil {
+	job, err := c.get(key)
+	if err != nil || job == nil {
 		return queue.Result{}, err
 	}
 	if trainjob.Finished(job) {
-		return c.finish(ctx, key, job, seen, now)
+		c.cleanup.Add(key)
+		return queue.Result{}, nil
 	}
+	now := c.clock.Now()
 	if trainjob.Deadline(job, c.deadlineFrom, now).Kind == lifetime.Expired {
 		return queue.Result{}, nil // the lifecycle controller ends it
 	}
-	if seen.own(job) == nil && trainjob.Inherited(job) {
-		// Its first status of ours must not be written past a JobSet made a moment ago.
-		if err := c.lookLive(ctx, key, job, &seen); err != nil {
-			return queue.Result{}, err
-		}
+	seen, err := c.gather(ctx, key, job)
+	if err != nil {
+		return queue.Result{}, err
 	}
 	if seen.own(job) == nil && seen.snapshot == nil {
 		return queue.Result{}, nil // the snapshot controller has the word
+	}
+	if limited := trainjob.WithRunPolicy(job, c.runPolicy(job, seen)); trainjob.Deadline(limited, c.deadlineFrom, now).Kind == lifetime.Expired {
+		// Its runtime came after the time that the runtime gives it: nothing is created, and
+		// what is recorded ends it.
+		wait, err := c.status.Report(ctx, job, c.observed(job, seen, outcome{}), now)
+		return queue.Result{After: wait}, err
 	}
 	if wait := trainjob.AwaitsPreflight(job, seen.own(job), now); wait > 0 {
 		return queue.Result{After: wait}, nil // the report's event comes sooner
 	}
 	c.warn(job, seen)
-	done := c.apply(ctx, key, job, seen)
-	result, err := c.report(ctx, job, done.observed, now)
-	if err == nil && result.After == 0 {
-		c.countRefusal(job, done.observed.Blocked)
+	refused := c.scalingRefused(job, now)
+	seen.unscalable = refused > 0
+	did := c.act(ctx, job, seen, decide(job, seen))
+	did.blocked = cmp.Or(did.blocked, c.patience.Cause(job, did.err, now))
+	observed, look := c.observed(job, seen, did), time.Duration(0)
+	if did.err == nil && did.blocked == nil {
+		observed.Obstacle, look = c.lookForObstacle(ctx, job, observed.JobSet, seen.snapshot, now)
 	}
-	if err = errors.Join(err, done.err); err != nil {
+	look = queue.Soonest(look, refused, c.listen(ctx, job, seen, &observed, now), c.countReady(ctx, job, &observed, now))
+	wait, err := c.status.Report(ctx, job, observed, now)
+	if err == nil && wait == 0 {
+		c.countRefusal(job, observed.Blocked)
+	}
+	if err = errors.Join(err, did.err); err != nil {
 		return queue.Result{}, err
 	}
-	return soonest(soonest(result, done.result), c.trust(key, job, seen)), nil
+	return queue.Result{After: queue.Soonest(wait, did.again, look, c.created.Recheck(job, seen.noted))}, nil
 }
 
-// trust is how long to go without an event by a note, one that was used or was just put:
-// should what it is of be gone already, nobody is left to say so.
-func (c *Controller) trust(key cache.ObjectName, job *trainer.TrainJob, seen observation) queue.Result {
-	if seen.noted || c.noted(key, job) != nil {
-		return queue.Result{After: informer.NoteLifetime}
+// get reads a job from the cache; nil if it is gone, and then forgotten, or not ours to
+// build: whatever exists of an external job is its builder's.
+func (c *Controller) get(key cache.ObjectName) (*trainer.TrainJob, error) {
+	job, err := c.jobs.TrainJobs(key.Namespace).Get(key.Name)
+	if apierrors.IsNotFound(err) {
+		c.status.Forget(key)
+		c.warned.Drop(key)
+		c.released.Drop(key)
+		c.helpers.groups.made.Drop(key)
+		c.created.Drop(key)
+		c.forgetUnfinished(key)
+		return nil, nil
 	}
-	return queue.Result{}
-}
-
-// noted is the JobSet of the job that we created or read ourselves a moment ago, nil if
-// the cache is as good.
-func (c *Controller) noted(key cache.ObjectName, job *trainer.TrainJob) *jobset.JobSet {
-	if noted, ok := c.created.Get(key); ok && trainjob.OwnershipOf(job, noted) == trainjob.Ours {
-		return noted
+	if err != nil || !trainjob.ManagedByUs(job) || trainjob.External(job) {
+		return nil, err
 	}
-	return nil
+	return job, nil
 }
 
-// gather reads what the decision needs from the caches.
-func (c *Controller) gather(key cache.ObjectName, job *trainer.TrainJob) (observation, error) {
-	var seen observation
-	js, err := c.jobSets.JobSets(key.Namespace).Get(key.Name)
-	switch {
-	case err == nil:
-		seen.jobSet = js
-	case !apierrors.IsNotFound(err):
+// forgetUnfinished drops what is remembered of jobs that wait or run: of one that has ended,
+// or is gone.
+func (c *Controller) forgetUnfinished(key cache.ObjectName) {
+	c.looks.Drop(key)
+	c.heard.Drop(key)
+	c.ready.Drop(key)
+	c.unscaled.Drop(key)
+	c.patience.Forget(key)
+}
+
+// gather reads what the decision needs: from the caches, and live where a cache that is
+// behind would do harm.
+func (c *Controller) gather(ctx context.Context, key cache.ObjectName, job *trainer.TrainJob) (observation, error) {
+	seen, err := c.gatherCached(key, job)
+	if err != nil || seen.own(job) != nil || !trainjob.Inherited(job) {
 		return seen, err
 	}
-	// What we created ourselves a moment ago is newer than what the cache has.
-	if noted := c.noted(key, job); noted != nil && seen.own(job) == nil {
-		seen.jobSet, seen.noted = noted, true
+	// A job taken over from another controller may have got its JobSet from that one's
+	// last write, and its first status of ours must not be written past it.
+	js, err := c.writer.get(ctx, key.Namespace, key.Name)
+	if apierrors.IsNotFound(err) {
+		return seen, nil
 	}
-	cm, err := c.snapshots.ConfigMaps(key.Namespace).Get(runtimesnapshot.Name(key.Name))
-	switch {
-	case err == nil && trainjob.OwnershipOf(job, cm) == trainjob.Ours:
-		seen.snapshot = cm
-	case err != nil && !apierrors.IsNotFound(err):
-		return seen, err
+	if err != nil {
+		return seen, fmt.Errorf("read JobSet: %w", err)
+	}
+	seen.jobSet = js
+	if trainjob.OwnershipOf(job, js) == trainjob.Ours {
+		c.created.Put(job, js)
+		seen.noted = true
 	}
 	return seen, nil
 }
 
-// lookLive asks the API server for a JobSet that the cache does not show. A job taken over
-// from another controller may have got it from that one's last write.
-func (c *Controller) lookLive(ctx context.Context, key cache.ObjectName, job *trainer.TrainJob, seen *observation) error {
-	js, err := c.writer.get(ctx, key.Namespace, key.Name)
-	if apierrors.IsNotFound(err) {
+// gatherCached reads what the caches have, and what we created ourselves a moment ago,
+// which is newer.
+func (c *Controller) gatherCached(key cache.ObjectName, job *trainer.TrainJob) (observation, error) {
+	var seen observation
+	js, err := c.jobSets.JobSets(key.Namespace).Get(key.Name)
+	if apierror.IgnoreNotFound(err) != nil {
+		return seen, err
+	}
+	if err == nil {
+		seen.jobSet = js
+	}
+	if noted, found := c.created.Get(job); found && seen.own(job) == nil {
+		seen.jobSet, seen.noted = noted, true
+	}
+	cm, err := c.snapshots.ConfigMaps(key.Namespace).Get(runtimesnapshot.Name(key.Name))
+	if err == nil && trainjob.OwnershipOf(job, cm) == trainjob.Ours {
+		seen.snapshot = cm
+	}
+	return seen, apierror.IgnoreNotFound(err)
+}
+
+// observed is what the status is to be computed from, after what was seen and done.
+func (c *Controller) observed(job *trainer.TrainJob, seen observation, did outcome) trainjob.Observed {
+	observed := trainjob.Observed{JobSet: cmp.Or(did.jobSet, seen.own(job)), Blocked: did.blocked, Nodes: did.nodes, Elastic: did.elastic}
+	if recorded := job.Status.RuntimeSnapshot; seen.snapshot != nil && (recorded == nil || recorded.UID != seen.snapshot.UID) {
+		observed.Snapshot, observed.RunPolicy = runtimesnapshot.Reference(seen.snapshot), c.runPolicy(job, seen)
+	}
+	if job.Status.Nodes == nil && did.nodes == nil {
+		// Suspended from the start, or created just before a crash: known all the same.
+		if objects, cause := c.objectsOf(job, seen.snapshot); cause == nil {
+			observed.Nodes, observed.Elastic = &objects.Nodes, elasticOf(job, objects)
+		}
+	}
+	return observed
+}
+
+// runPolicy is what the runtime says about the job's time limits, nil once they have been
+// recorded. A snapshot that cannot be read says nothing; it builds nothing either.
+func (c *Controller) runPolicy(job *trainer.TrainJob, seen observation) *trainer.RunPolicy {
+	if seen.snapshot == nil || job.Status.RuntimeSnapshot != nil {
 		return nil
 	}
+	runtime, err := c.decoder.Decode(seen.snapshot)
 	if err != nil {
-		return fmt.Errorf("read JobSet: %w", err)
+		return nil
 	}
-	seen.jobSet = js
-	if trainjob.OwnershipOf(job, js) == trainjob.Ours {
-		c.created.Put(key, js)
-		seen.noted = true
-	}
-	return nil
-}
-
-// finish handles a job that is Complete or Failed: a JobSet that still runs after its
-// job's deadline goes, so does the group it was scheduled in, and the counters follow
-// what is left.
-func (c *Controller) finish(ctx context.Context, key cache.ObjectName, job *trainer.TrainJob, seen observation, now time.Time) (queue.Result, error) {
-	own := seen.own(job)
-	var again queue.Result
-	var failed error
-	if own != nil && own.DeletionTimestamp.IsZero() && trainjob.JobSetEnd(own) == nil && trainjob.FailedFor(job, trainer.ReasonDeadlineExceeded) {
-		again, failed = c.deleteEnded(ctx, key, own)
-	}
-	released := c.releasePodGroup(ctx, key, job, seen)
-	result, err := c.report(ctx, job, trainjob.Observed{JobSet: own}, now)
-	return soonest(result, again), errors.Join(failed, released, err)
-}
-
-// report writes what the status must be after what was observed.
-func (c *Controller) report(ctx context.Context, job *trainer.TrainJob, seen trainjob.Observed, now time.Time) (queue.Result, error) {
-	wait, err := c.status.Report(ctx, job, seen, now)
-	return queue.Result{After: wait}, err
+	return runtime.Spec.RunPolicy
 }
 
 // countRefusal counts a snapshot that exists and cannot be used. What the API server
 // says here is about other objects.
 func (c *Controller) countRefusal(job *trainer.TrainJob, cause *trainjob.Cause) {
-	refusal, ok := operations.SnapshotRefusal(job, cause)
+	refusal, ok := status.SnapshotRefusal(job, cause)
 	if ok && refusal != metrics.RefusalCreation {
 		c.metrics.SnapshotRefused(refusal)
 	}
-}
-
-// soonest is the earlier of two wishes to come back; zero is no wish.
-func soonest(a, b queue.Result) queue.Result {
-	if a.After == 0 || (b.After > 0 && b.After < a.After) {
-		return b
-	}
-	return a
 }

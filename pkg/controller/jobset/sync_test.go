@@ -19,6 +19,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 	clocktesting "k8s.io/utils/clock/testing"
+	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	jobsetfake "sigs.k8s.io/jobset/client-go/clientset/versioned/fake"
 	jobsetinformers "sigs.k8s.io/jobset/client-go/informers/externalversions"
@@ -57,7 +58,7 @@ func newFixture(t *testing.T, job *trainer.TrainJob) *fixture {
 	f := &fixture{
 		t: t, clock: clocktesting.NewFakeClock(builders.At(10)),
 		trainer: fakes.Trainer(job.DeepCopy()), jobSet: jobsetfake.NewSimpleClientset(),
-		core: corefake.NewClientset(), podGroups: dynamicfake.NewSimpleDynamicClient(runtime.NewScheme()),
+		core: corefake.NewClientset(), podGroups: dynamicfake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), map[schema.GroupVersionResource]string{groupResource: "PodGroupList"}),
 		events: record.NewFakeRecorder(20),
 	}
 	jobs := trainerinformers.NewSharedInformerFactory(f.trainer, 0).Trainer().V1alpha1().TrainJobs()
@@ -66,7 +67,8 @@ func newFixture(t *testing.T, job *trainer.TrainJob) *fixture {
 	var err error
 	f.controller, err = New(Config{
 		TrainJobs: f.trainer.TrainerV1alpha1(), JobSets: f.jobSet.JobsetV1alpha2(), Jobs: f.core.BatchV1(),
-		ConfigMaps: f.core.CoreV1(), Secrets: f.core.CoreV1(), PodGroups: f.podGroups,
+		ConfigMaps: f.core.CoreV1(), Secrets: f.core.CoreV1(), Gangs: f.podGroups,
+		Events: f.core.CoreV1(), Pods: f.core.CoreV1(), Services: f.core.CoreV1(),
 		TrainJobInformer: jobs, JobSetInformer: jobSets, Snapshots: snapshots,
 		Recorder: f.events, Clock: f.clock, Metrics: metrics.New(),
 	})
@@ -97,7 +99,12 @@ func (f *fixture) live(js *jobset.JobSet) {
 	}
 }
 
+// sync is that of the queue in which the job is.
 func (f *fixture) sync() (queue.Result, error) {
+	job, err := f.controller.jobs.TrainJobs(theJob.Namespace).Get(theJob.Name)
+	if err == nil && trainjob.Finished(job) {
+		return f.controller.syncFinished(f.t.Context(), theJob)
+	}
 	return f.controller.sync(f.t.Context(), theJob)
 }
 
@@ -182,6 +189,48 @@ func TestSyncLeavesAloneWhatIsNotItsBusiness(t *testing.T) {
 	}
 }
 
+func TestSyncRecordsTheRuntimesLimitsAndCreatesNothingForAJobThatIsOverThem(t *testing.T) {
+	limited := func(deadline int64) func(*trainer.TrainingRuntimeSpec) {
+		return func(spec *trainer.TrainingRuntimeSpec) {
+			spec.RunPolicy = &trainer.RunPolicy{ActiveDeadlineSeconds: &deadline}
+		}
+	}
+	cases := map[string]struct {
+		job      *trainer.TrainJob
+		deadline int64
+		want     []string
+		recorded int64
+	}{
+		"in time":                         {builders.TrainJob("a"), 11, []string{"create jobsets", "patch trainjobs/status"}, 11},
+		"too late":                        {builders.TrainJob("a"), 10, []string{"patch trainjobs/status"}, 10},
+		"too late, but for its own limit": {builders.TrainJob("a", builders.Deadline(60)), 10, []string{"create jobsets", "patch trainjobs/status"}, 60},
+		"too late, and recorded without": {builders.TrainJob("a", func(job *trainer.TrainJob) {
+			job.Status.Lifecycle, job.Status.RuntimeSnapshot = &trainer.LifecycleLimits{}, &trainer.RuntimeSnapshotReference{Name: "a-runtime-snapshot", UID: "snapshot-uid"}
+		}), 10, []string{"create jobsets", "patch trainjobs/status"}, 0},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			snapshot := snapshotOf(t, tc.job, limited(tc.deadline))
+			if recorded := tc.job.Status.RuntimeSnapshot; recorded != nil {
+				recorded.Digest = runtimesnapshot.Reference(snapshot).Digest
+			}
+			f := newFixture(t, tc.job)
+			f.cached("configmaps", snapshot)
+			if _, err := f.sync(); err != nil {
+				t.Fatal(err)
+			}
+			f.wantWrites(tc.want...)
+			job, err := f.trainer.TrainerV1alpha1().TrainJobs(theJob.Namespace).Get(t.Context(), theJob.Name, metav1.GetOptions{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := ptr.Deref(job.Status.Lifecycle.ActiveDeadlineSeconds, 0); got != tc.recorded {
+				t.Errorf("a deadline of %d is recorded, want %d", got, tc.recorded)
+			}
+		})
+	}
+}
+
 func TestSyncCreatesTheJobSetOnceThoughTheCacheIsBehind(t *testing.T) {
 	job := builders.TrainJob("a")
 	f := newFixture(t, job)
@@ -189,13 +238,13 @@ func TestSyncCreatesTheJobSetOnceThoughTheCacheIsBehind(t *testing.T) {
 	look := func() {
 		t.Helper()
 		result, err := f.sync()
-		if err != nil || result.After != informer.NoteLifetime {
-			t.Errorf("got %v, %v, want to look again after %v: should the JobSet be gone already, no event says so", result, err, informer.NoteLifetime)
+		if err != nil || result.After <= 0 || result.After > informer.NoteLifetime {
+			t.Errorf("got %v, %v, want to look again within %v: should the JobSet be gone already, no event says so", result, err, informer.NoteLifetime)
 		}
 	}
 	look()
 	f.wantWrites("create jobsets", "patch trainjobs/status")
-	if event := <-f.events.Events; event != `Normal JobSetCreated Created JobSet "a"` {
+	if event := <-f.events.Events; event != `Normal JobSetCreated created JobSet "a"` {
 		t.Errorf("event %q", event)
 	}
 	f.seesItsWrites()
@@ -310,8 +359,8 @@ func TestSyncTellsWhyAJobSetWasRefusedAndTriesAgain(t *testing.T) {
 		err     error
 		message string
 	}{
-		"forbidden": {apierrors.NewForbidden(jobSets, "a", errors.New("exceeded quota")), "the JobSet cannot be created: "},
-		"invalid":   {apierrors.NewInvalid(schema.GroupKind{Kind: "JobSet"}, "a", nil), `the JobSet built from the snapshot and the job was refused; correct the job, or correct the runtime and delete ConfigMap "a-runtime-snapshot"`},
+		"forbidden": {apierrors.NewForbidden(jobSets, "a", errors.New("exceeded quota")), `JobSet "a" cannot be written: `},
+		"invalid":   {apierrors.NewInvalid(schema.GroupKind{Kind: "JobSet"}, "a", nil), `the JobSet built from the snapshot and the job is refused: `},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -527,7 +576,7 @@ func TestSyncWarnsOnceOfPatchesThatAMissedSuspensionLeftOut(t *testing.T) {
 }
 
 func TestAWarningIsGivenAgainWhenItIsNews(t *testing.T) {
-	var w warnings
+	c := newFixture(t, builders.TrainJob("a")).controller
 	first, second := builders.TrainJob("a"), builders.TrainJob("a", builders.UID("second"))
 	for i, step := range []struct {
 		job         *trainer.TrainJob
@@ -544,7 +593,7 @@ func TestAWarningIsGivenAgainWhenItIsNews(t *testing.T) {
 		{second, "patches", "two", true}, // another job of that name
 		{second, "patches", "two", false},
 	} {
-		if got := w.first(step.job, step.thing, step.what); got != step.want {
+		if got := c.toWarn(step.job, step.thing, step.what); got != step.want {
 			t.Errorf("step %d: told: %t, want %t", i+1, got, step.want)
 		}
 	}
@@ -570,15 +619,5 @@ func TestSyncRecordsTheNumberOfNodesWhoeverMadeTheJobSet(t *testing.T) {
 				t.Errorf("%v; nodes %v, want 2", err, written.Status.Nodes)
 			}
 		})
-	}
-}
-
-func TestSoonestIsTheEarlierWish(t *testing.T) {
-	for _, tc := range []struct{ a, b, want time.Duration }{
-		{0, 0, 0}, {0, 2, 2}, {2, 0, 2}, {1, 2, 1}, {2, 1, 1},
-	} {
-		if got := soonest(queue.Result{After: tc.a}, queue.Result{After: tc.b}); got.After != tc.want {
-			t.Errorf("soonest of %d and %d is %d, want %d", tc.a, tc.b, got.After, tc.want)
-		}
 	}
 }

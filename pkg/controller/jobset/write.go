@@ -6,9 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	batchclient "k8s.io/client-go/kubernetes/typed/batch/v1"
@@ -16,7 +14,8 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	jobsetclient "sigs.k8s.io/jobset/client-go/clientset/versioned/typed/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/pkg/operations"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/apierror"
 	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
@@ -42,9 +41,13 @@ func (w jobSetWriter) create(ctx context.Context, js *jobset.JobSet) (*jobset.Jo
 func (w jobSetWriter) deleteUnended(ctx context.Context, cached *jobset.JobSet) error {
 	live, err := w.get(ctx, cached.Namespace, cached.Name)
 	if err == nil && live.UID == cached.UID && live.DeletionTimestamp.IsZero() && trainjob.JobSetEnd(live) == nil {
-		err = operations.DeleteJobSet(ctx, w.jobSets, live)
+		// In the foreground: it is gone only when its Jobs and their pods are.
+		err = w.jobSets.JobSets(live.Namespace).Delete(ctx, live.Name, metav1.DeleteOptions{
+			Preconditions:     &metav1.Preconditions{UID: &live.UID, ResourceVersion: &live.ResourceVersion},
+			PropagationPolicy: ptr.To(metav1.DeletePropagationForeground),
+		})
 	}
-	if err != nil && !apierrors.IsNotFound(err) {
+	if apierror.IgnoreNotFound(err) != nil {
 		return fmt.Errorf("delete JobSet: %w", err)
 	}
 	return nil
@@ -68,6 +71,26 @@ func (w jobSetWriter) remade(ctx context.Context, js *jobset.JobSet) (*jobset.Jo
 	return w.patch(ctx, js, `{"metadata":{"uid":%q,"resourceVersion":%q,"annotations":{%q:null}}}`, js.UID, js.ResourceVersion, annotationRemake)
 }
 
+// scale gives the training job of a JobSet another number of nodes, in one write: JobSet
+// takes both numbers together or not at all. It fails with a conflict if anything has
+// changed since the JobSet was read.
+func (w jobSetWriter) scale(ctx context.Context, live *jobset.JobSet, nodes int32) (*jobset.JobSet, error) {
+	at := slices.IndexFunc(live.Spec.ReplicatedJobs, func(r jobset.ReplicatedJob) bool {
+		return r.Template.Labels[trainer.LabelAncestorStep] == trainer.StepTrainer
+	})
+	if at < 0 {
+		return nil, fmt.Errorf("no replicatedJob of JobSet %q has the label of the one that trains", live.Name)
+	}
+	have := &live.Spec.ReplicatedJobs[at].Template.Spec
+	if ptr.Deref(have.Parallelism, 1) == nodes && ptr.Deref(have.Completions, 1) == nodes {
+		return live, nil // written before a crash
+	}
+	job := fmt.Sprintf("/spec/replicatedJobs/%d/template/spec/", at)
+	patch := fmt.Appendf(nil, `[{"op":"replace","path":"/metadata/resourceVersion","value":%q},{"op":"add","path":%q,"value":%d},{"op":"add","path":%q,"value":%d}]`,
+		live.ResourceVersion, job+"parallelism", nodes, job+"completions", nodes)
+	return w.jobSets.JobSets(live.Namespace).Patch(ctx, live.Name, types.JSONPatchType, patch, metav1.PatchOptions{})
+}
+
 func (w jobSetWriter) patch(ctx context.Context, js *jobset.JobSet, format string, args ...any) (*jobset.JobSet, error) {
 	patch := fmt.Appendf(nil, format, args...)
 	return w.jobSets.JobSets(js.Namespace).Patch(ctx, js.Name, types.MergePatchType, patch, metav1.PatchOptions{})
@@ -88,64 +111,4 @@ func (w jobSetWriter) refresh(ctx context.Context, live, desired *jobset.JobSet)
 		return live, nil // the cache does not show our own update yet
 	}
 	return w.jobSets.JobSets(live.Namespace).Update(ctx, updated, metav1.UpdateOptions{})
-}
-
-// remakeJobs deletes the unfinished child Jobs of the replicatedJobs noted on the
-// JobSet; its controller makes them anew from the new template. It says false while
-// one of them is not suspended yet, because its pods may still be running.
-func (w jobSetWriter) remakeJobs(ctx context.Context, js *jobset.JobSet) (bool, error) {
-	children, err := w.unfinishedJobs(ctx, js)
-	if err != nil {
-		return false, err
-	}
-	done := true
-	noted := strings.Split(js.Annotations[annotationRemake], ",")
-	for i := range children {
-		child := &children[i]
-		if !slices.Contains(noted, child.Labels[jobset.ReplicatedJobNameKey]) {
-			continue
-		}
-		if !ptr.Deref(child.Spec.Suspend, false) {
-			done = false
-			continue
-		}
-		err := w.jobs.Jobs(child.Namespace).Delete(ctx, child.Name, metav1.DeleteOptions{
-			Preconditions:     metav1.NewUIDPreconditions(string(child.UID)),
-			PropagationPolicy: ptr.To(metav1.DeletePropagationBackground),
-		})
-		if err != nil && !apierrors.IsNotFound(err) {
-			return false, fmt.Errorf("delete child Job %q: %w", child.Name, err)
-		}
-	}
-	return done, nil
-}
-
-// jobsHeldBack says whether every unfinished child Job is suspended. The JobSet's own
-// condition says so too, but can still be that of an earlier suspension.
-func (w jobSetWriter) jobsHeldBack(ctx context.Context, js *jobset.JobSet) (bool, error) {
-	children, err := w.unfinishedJobs(ctx, js)
-	if err != nil {
-		return false, err
-	}
-	return !slices.ContainsFunc(children, func(child batchv1.Job) bool { return !ptr.Deref(child.Spec.Suspend, false) }), nil
-}
-
-// unfinishedJobs reads the child Jobs of a JobSet that have not ended, live.
-func (w jobSetWriter) unfinishedJobs(ctx context.Context, js *jobset.JobSet) ([]batchv1.Job, error) {
-	list, err := w.jobs.Jobs(js.Namespace).List(ctx, metav1.ListOptions{LabelSelector: jobset.JobSetNameKey + "=" + js.Name})
-	if err != nil {
-		return nil, fmt.Errorf("list child Jobs: %w", err)
-	}
-	return slices.DeleteFunc(list.Items, func(child batchv1.Job) bool {
-		return !metav1.IsControlledBy(&child, js) || jobFinished(&child)
-	}), nil
-}
-
-func jobFinished(job *batchv1.Job) bool {
-	for _, c := range job.Status.Conditions {
-		if (c.Type == batchv1.JobComplete || c.Type == batchv1.JobFailed) && c.Status == "True" {
-			return true
-		}
-	}
-	return false
 }

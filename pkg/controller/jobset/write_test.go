@@ -4,10 +4,14 @@ import (
 	"encoding/json"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	clienttesting "k8s.io/client-go/testing"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	jobsetfake "sigs.k8s.io/jobset/client-go/clientset/versioned/fake"
+
+	"github.com/trainjob/controller/test/builders"
 )
 
 // A leader may be replaced while its write is on the way.
@@ -37,5 +41,20 @@ func TestEveryPatchOfAJobSetFailsIfTheJobSetHasChanged(t *testing.T) {
 				t.Errorf("preconditions in %s, want UID and resourceVersion", patch.GetPatch())
 			}
 		})
+	}
+}
+
+func TestAJobSetIsDeletedInTheForegroundInTheVersionThatWasRead(t *testing.T) {
+	js := builders.JobSetOf(builders.TrainJob("a"))
+	js.ResourceVersion = "7"
+	client := jobsetfake.NewSimpleClientset(js)
+	if err := (jobSetWriter{jobSets: client.JobsetV1alpha2()}).deleteUnended(t.Context(), js); err != nil {
+		t.Fatal(err)
+	}
+	foreground := metav1.DeletePropagationForeground
+	want := metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: new(types.UID(js.UID)), ResourceVersion: new("7")}, PropagationPolicy: &foreground}
+	got := client.Actions()[1].(clienttesting.DeleteAction).GetDeleteOptions()
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("delete options (-want +got):\n%s", diff)
 	}
 }

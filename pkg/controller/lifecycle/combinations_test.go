@@ -14,7 +14,6 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/queue"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/builders"
@@ -186,7 +185,7 @@ func TestEveryCombinationDoesWhatIsPromised(t *testing.T) {
 							if gotDeadline != wantDeadline || gotTTL != wantTTL {
 								t.Fatalf("%s: deadline: %s, TTL: %s; want %s and %s", s, gotDeadline, gotTTL, wantDeadline, wantTTL)
 							}
-							if got, _ := f.controller.timerOf(s.job()); (got == metrics.TimerDeadline) != (wantDeadline != doNothing) || (got == metrics.TimerTTL) != (wantTTL != doNothing) {
+							if got, _ := trainjob.TimerOf(s.job(), from, f.clock.Now()); (got == trainjob.TimerDeadline) != (wantDeadline != doNothing) || (got == trainjob.TimerTTL) != (wantTTL != doNothing) {
 								t.Fatalf("%s: waits for %q; its deadline: %s, its TTL: %s", s, got, wantDeadline, wantTTL)
 							}
 							seen[wantDeadline]++

@@ -4,17 +4,16 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
+	"k8s.io/utils/ptr"
 	jobsetclient "sigs.k8s.io/jobset/client-go/clientset/versioned/typed/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -24,8 +23,8 @@ import (
 	"github.com/trainjob/controller/pkg/informer"
 	"github.com/trainjob/controller/pkg/lifetime"
 	"github.com/trainjob/controller/pkg/metrics"
-	"github.com/trainjob/controller/pkg/operations"
 	"github.com/trainjob/controller/pkg/queue"
+	"github.com/trainjob/controller/pkg/status"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
@@ -39,6 +38,8 @@ type Config struct {
 	Metrics  *metrics.Metrics
 	// DeadlineFrom is what deadlines count from, the same for all controllers.
 	DeadlineFrom trainjob.DeadlineFrom
+	// DrainTimeout is that of the queue.
+	DrainTimeout time.Duration
 }
 
 // Controller enforces deadlines and TTLs.
@@ -46,7 +47,7 @@ type Controller struct {
 	client   trainerclient.TrainJobsGetter
 	jobs     trainerlisters.TrainJobLister
 	jobSets  jobsetclient.JobSetsGetter
-	status   *operations.StatusWriter
+	status   *status.Writer
 	recorder record.EventRecorder
 	clock    clock.WithTicker
 	metrics  *metrics.Metrics
@@ -55,8 +56,6 @@ type Controller struct {
 
 	deadlines *queue.Queue
 	ttls      *queue.Queue
-	// working is true while Run is.
-	working atomic.Bool
 	// handlers of the events that wake a job, by their source.
 	handlers map[cache.SharedIndexInformer]func(any)
 }
@@ -65,20 +64,18 @@ type Controller struct {
 func New(cfg Config) (*Controller, error) {
 	c := &Controller{
 		client: cfg.Client, jobs: cfg.Jobs.Lister(), jobSets: cfg.JobSets,
-		status:   operations.NewStatusWriter(cfg.Client, cfg.Recorder).Measuring(cfg.Metrics),
+		status:   status.NewWriter(cfg.Client, cfg.Recorder).Measuring(cfg.Metrics),
 		recorder: cfg.Recorder, clock: cfg.Clock, metrics: cfg.Metrics,
 		deadlineFrom: cfg.DeadlineFrom,
 	}
 	var err error
-	if c.deadlines, err = queue.New(queue.Config{Name: metrics.QueueDeadline, Sync: c.syncDeadline, Clock: cfg.Clock, Metrics: cfg.Metrics}); err != nil {
+	if c.deadlines, err = queue.New(queue.Config{Name: metrics.QueueDeadline, Sync: c.syncDeadline, Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout}); err != nil {
 		return nil, err
 	}
-	if c.ttls, err = queue.New(queue.Config{Name: metrics.QueueTTL, Sync: c.syncTTL, Clock: cfg.Clock, Metrics: cfg.Metrics}); err != nil {
+	if c.ttls, err = queue.New(queue.Config{Name: metrics.QueueTTL, Sync: c.syncTTL, Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout}); err != nil {
 		return nil, err
 	}
 	c.handlers = map[cache.SharedIndexInformer]func(any){cfg.Jobs.Informer(): c.enqueue}
-	cfg.Metrics.CountTimers(c.waiting)
-	cfg.Metrics.MeasureOverdue(c.overdue)
 	return c, nil
 }
 
@@ -92,62 +89,12 @@ func (c *Controller) enqueue(object any) {
 	if !ok {
 		return // deleted: nothing is left to do
 	}
-	switch timer, _ := c.timerOf(job); timer {
-	case metrics.TimerDeadline:
+	switch timer, _ := trainjob.TimerOf(job, c.deadlineFrom, c.clock.Now()); timer {
+	case trainjob.TimerDeadline:
 		c.deadlines.Add(key)
-	case metrics.TimerTTL:
+	case trainjob.TimerTTL:
 		c.ttls.Add(key)
 	}
-}
-
-// timerOf is the timer that runs for a job, and how it stands; "" if none does.
-func (c *Controller) timerOf(job *trainer.TrainJob) (metrics.Timer, lifetime.Verdict) {
-	now, timer, verdict := c.clock.Now(), metrics.Timer(""), lifetime.Verdict{Kind: lifetime.Never}
-	switch {
-	case !trainjob.ManagedByUs(job):
-	case !trainjob.Finished(job):
-		timer, verdict = metrics.TimerDeadline, trainjob.Deadline(job, c.deadlineFrom, now)
-	case !trainjob.BeingDeleted(job):
-		timer, verdict = metrics.TimerTTL, trainjob.TTL(job, now)
-	}
-	if verdict.Kind == lifetime.Never {
-		return "", verdict
-	}
-	return timer, verdict
-}
-
-// waiting counts the jobs that each timer runs for, while this controller is at work.
-func (c *Controller) waiting() map[metrics.Timer]int {
-	counts := map[metrics.Timer]int{}
-	for _, job := range c.known() {
-		timer, _ := c.timerOf(job)
-		counts[timer]++
-	}
-	return counts
-}
-
-// overdue measures for how long the timer of each kind that is overdue for longest has
-// been so, while this controller is at work.
-func (c *Controller) overdue() map[metrics.Timer]time.Duration {
-	longest := map[metrics.Timer]time.Duration{}
-	for _, job := range c.known() {
-		if timer, verdict := c.timerOf(job); verdict.Kind == lifetime.Expired {
-			longest[timer] = max(longest[timer], verdict.Late)
-		}
-	}
-	return longest
-}
-
-// known are the jobs in the cache, and none while this controller is not at work.
-func (c *Controller) known() []*trainer.TrainJob {
-	if !c.working.Load() {
-		return nil
-	}
-	jobs, err := c.jobs.List(labels.Everything())
-	if err != nil {
-		return nil // a lister of a cache has no errors
-	}
-	return jobs
 }
 
 // Queues of this controller, for health checks.
@@ -160,11 +107,9 @@ func (c *Controller) Queues() []*queue.Queue {
 // waits would only ever grow.
 func (c *Controller) Run(ctx context.Context, workers int) {
 	if err := informer.AddHandlers(c.handlers); err != nil {
-		klog.FromContext(ctx).Error(err, "The lifecycle controller cannot listen") // the informers have been stopped
-		return
+		// The informers have been stopped, because ctx has ended: so do the queues.
+		klog.FromContext(ctx).Error(err, "The lifecycle controller cannot listen")
 	}
-	c.working.Store(true)
-	defer c.working.Store(false)
 	var running sync.WaitGroup
 	for _, q := range c.Queues() {
 		running.Go(func() { q.Run(ctx, workers) })
@@ -231,7 +176,7 @@ func (c *Controller) observe(ctx context.Context, job *trainer.TrainJob, now tim
 	}
 	seen := trainjob.Observed{Failure: &trainjob.Cause{
 		Reason: trainer.ReasonDeadlineExceeded,
-		Message: fmt.Sprintf("the job was not finished %d seconds (activeDeadlineSeconds) after %s at %s",
+		Message: fmt.Sprintf("the job was not finished %d seconds (activeDeadlineSeconds) after %s at %s: create it again with more time",
 			*trainjob.Limits(job).ActiveDeadlineSeconds, began, start.UTC().Format(time.RFC3339)),
 	}}
 	if trainjob.External(job) {
@@ -262,7 +207,10 @@ func (c *Controller) syncTTL(ctx context.Context, key cache.ObjectName) (queue.R
 	if verdict.Kind != lifetime.Expired {
 		return queue.Result{After: verdict.Wait}, nil
 	}
-	err = operations.DeleteTrainJob(ctx, c.client, job)
+	err = c.client.TrainJobs(job.Namespace).Delete(ctx, job.Name, metav1.DeleteOptions{
+		Preconditions:     &metav1.Preconditions{UID: &job.UID, ResourceVersion: &job.ResourceVersion},
+		PropagationPolicy: ptr.To(metav1.DeletePropagationBackground),
+	})
 	if apierrors.IsNotFound(err) {
 		return queue.Result{}, nil
 	}
@@ -270,7 +218,7 @@ func (c *Controller) syncTTL(ctx context.Context, key cache.ObjectName) (queue.R
 		return queue.Result{}, fmt.Errorf("delete TrainJob: %w", err)
 	}
 	c.metrics.TTLEnforced(verdict.Late + c.clock.Since(now)) // until it was done
-	operations.Emit(c.recorder, job, corev1.EventTypeNormal, operations.EventTTLExpired,
-		fmt.Sprintf("Deleted %d seconds (ttlSecondsAfterFinished) after it finished", *trainjob.Limits(job).TTLSecondsAfterFinished))
+	status.Emit(c.recorder, job, corev1.EventTypeNormal, status.EventTTLExpired,
+		fmt.Sprintf("deleted %d seconds (ttlSecondsAfterFinished) after it finished", *trainjob.Limits(job).TTLSecondsAfterFinished))
 	return queue.Result{}, nil
 }

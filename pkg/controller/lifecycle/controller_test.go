@@ -26,6 +26,8 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	trainerfake "github.com/trainjob/controller/generated/clientset/versioned/fake"
 	trainerinformers "github.com/trainjob/controller/generated/informers/externalversions"
+	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/jobcount"
 	"github.com/trainjob/controller/pkg/lifetime"
 	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/queue"
@@ -74,7 +76,7 @@ func newFixtureFrom(t *testing.T, from trainjob.DeadlineFrom, cached, live *trai
 	}
 	jobs := trainerinformers.NewSharedInformerFactory(f.client, 0).Trainer().V1alpha1().TrainJobs()
 	measured := metrics.New()
-	err := measured.Register(f.registry.Register, f.registry.CustomRegister)
+	err := measured.Register(f.registry.Register)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,6 +88,10 @@ func newFixtureFrom(t *testing.T, from trainjob.DeadlineFrom, cached, live *trai
 		t.Fatal(err)
 	}
 	f.jobs = jobs.Informer().GetIndexer()
+	counter := jobcount.Counter{Jobs: jobs.Lister(), ClusterRuntimes: noRuntimes, Clock: f.clock, DeadlineFrom: from}
+	if err := f.registry.CustomRegister(metrics.NewJobs(counter.Count)); err != nil {
+		t.Fatal(err)
+	}
 	if cached != nil {
 		if err := f.jobs.Add(cached); err != nil {
 			t.Fatal(err)
@@ -93,6 +99,9 @@ func newFixtureFrom(t *testing.T, from trainjob.DeadlineFrom, cached, live *trai
 	}
 	return f
 }
+
+// noRuntimes are a cluster's that has none.
+var noRuntimes = trainerlisters.NewClusterTrainingRuntimeLister(cache.NewIndexer(cache.MetaNamespaceKeyFunc, nil))
 
 // versioned gives two states of a job the resourceVersions that an API server would.
 func versioned(cached, live *trainer.TrainJob) (*trainer.TrainJob, *trainer.TrainJob) {

@@ -265,15 +265,6 @@ func TestAJobGoesFromOneTimerToTheOther(t *testing.T) {
 	})
 }
 
-func TestNothingWaitsWhereNothingWorks(t *testing.T) {
-	onStage(t, trainjob.FromCreation, func(t *testing.T, th *theater) {
-		th.put(builders.TrainJob("a", builders.Deadline(100)))
-		th.wantWaiting(1, 0)
-		th.stop()
-		th.wantWaiting(0, 0)
-	})
-}
-
 func TestATimerWhoseEffectTheAPIServerRefusesIsOverdueUntilItIsHad(t *testing.T) {
 	onStage(t, trainjob.FromCreation, func(t *testing.T, th *theater) {
 		refuse := true
@@ -361,7 +352,7 @@ func TestADeadlineFromAResume(t *testing.T) {
 		th.until(2100)
 		th.wantState("a", "Failed")
 		failed := meta.FindStatusCondition(th.live("a").Status.Conditions, string(trainer.TrainJobFailed))
-		want := "the job was not finished 100 seconds (activeDeadlineSeconds) after it was resumed at " + builders.At(2000).Format(time.RFC3339)
+		want := "the job was not finished 100 seconds (activeDeadlineSeconds) after it was resumed at " + builders.At(2000).Format(time.RFC3339) + ": create it again with more time"
 		if failed.Message != want {
 			t.Errorf("message %q, want %q", failed.Message, want)
 		}

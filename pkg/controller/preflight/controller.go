@@ -6,6 +6,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
@@ -21,8 +22,8 @@ import (
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/informer"
 	"github.com/trainjob/controller/pkg/metrics"
-	"github.com/trainjob/controller/pkg/operations"
 	"github.com/trainjob/controller/pkg/queue"
+	"github.com/trainjob/controller/pkg/status"
 )
 
 // Config is what the controller works with.
@@ -39,6 +40,8 @@ type Config struct {
 	Metrics  *metrics.Metrics
 	// Quarantine is how long a node at fault is marked; 0 marks none.
 	Quarantine time.Duration
+	// DrainTimeout is that of the queue.
+	DrainTimeout time.Duration
 }
 
 // Controller lifts the reports of preflight to the jobs.
@@ -46,12 +49,13 @@ type Controller struct {
 	jobs     trainerlisters.TrainJobLister
 	jobSets  jobsetlisters.JobSetLister
 	pods     cache.SharedIndexInformer
-	status   *operations.StatusWriter
+	status   *status.Writer
 	recorder record.EventRecorder
 	clock    clock.WithTicker
 	queue    *queue.Queue
-	events   *told
-	wards    *quarantine // nil if none is marked
+	// events are of the reports that have had theirs the time, by pod.
+	events     informer.Memory[map[types.UID]time.Time]
+	quarantine *quarantine // nil if none is marked
 
 	jobSetInformer cache.SharedIndexInformer
 	// needed is closed when the first JobSet with preflight is seen.
@@ -63,17 +67,17 @@ type Controller struct {
 func New(cfg Config) (*Controller, error) {
 	c := &Controller{
 		jobs: cfg.Jobs.Lister(), jobSets: cfg.JobSets.Lister(), pods: cfg.Pods, jobSetInformer: cfg.JobSets.Informer(),
-		status:   operations.NewStatusWriter(cfg.Client, cfg.Recorder).Measuring(cfg.Metrics),
-		recorder: cfg.Recorder, clock: cfg.Clock, events: newTold(), needed: make(chan struct{}),
+		status:   status.NewWriter(cfg.Client, cfg.Recorder).Measuring(cfg.Metrics),
+		recorder: cfg.Recorder, clock: cfg.Clock, needed: make(chan struct{}),
 	}
 	if cfg.Quarantine > 0 {
-		c.wards = &quarantine{nodes: cfg.Nodes.Nodes(), clock: cfg.Clock, period: cfg.Quarantine}
+		c.quarantine = &quarantine{nodes: cfg.Nodes.Nodes(), clock: cfg.Clock, period: cfg.Quarantine}
 	}
 	var err error
 	if err = c.pods.AddIndexers(cache.Indexers{byJob: indexByJob}); err != nil {
 		return nil, err
 	}
-	c.queue, err = queue.New(queue.Config{Name: metrics.QueuePreflight, Sync: c.sync, Clock: cfg.Clock, Metrics: cfg.Metrics})
+	c.queue, err = queue.New(queue.Config{Name: metrics.QueuePreflight, Sync: c.sync, Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout})
 	return c, err
 }
 
@@ -96,8 +100,8 @@ func (c *Controller) Queues() []*queue.Queue { return []*queue.Queue{c.queue} }
 func (c *Controller) Run(ctx context.Context, workers int) {
 	err := informer.AddHandlers(map[cache.SharedIndexInformer]func(any){c.jobSetInformer: c.enqueueJobSet, c.pods: c.enqueuePod})
 	if err != nil {
-		klog.FromContext(ctx).Error(err, "The preflight controller cannot listen") // the informers have been stopped
-		return
+		// The informers have been stopped, because ctx has ended: so do the queues.
+		klog.FromContext(ctx).Error(err, "The preflight controller cannot listen")
 	}
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -107,8 +111,8 @@ func (c *Controller) Run(ctx context.Context, workers int) {
 			c.pods.RunWithContext(ctx)
 		}
 	})
-	if c.wards != nil {
-		running.Go(func() { c.wards.release(ctx) })
+	if c.quarantine != nil {
+		running.Go(func() { c.quarantine.release(ctx) })
 	}
 	running.Go(func() { c.queue.Run(ctx, workers) })
 	running.Wait()

@@ -54,14 +54,14 @@ func before(a, b *ranked) bool {
 	return a.name < b.name
 }
 
-// told is the event of one report.
-func (r ranked) told() string {
+// eventMessage is that of the event of one report.
+func (r ranked) eventMessage() string {
 	text := fmt.Sprintf("rank %s on node %q", r.rank, r.node)
 	if r.rank == "" {
 		text = fmt.Sprintf("pod %s on node %q", r.name, r.node)
 	}
 	if r.exit == report.ExitPass {
-		return fmt.Sprintf("Preflight of %s: %s", text, r.message)
+		return fmt.Sprintf("preflight of %s: %s", text, r.message)
 	}
-	return fmt.Sprintf("Preflight of %s: %s (exit code %d, %s)", text, r.message, r.exit, r.outcome.Action())
+	return fmt.Sprintf("preflight of %s: %s (exit code %d, %s)", text, r.message, r.exit, r.outcome.Action())
 }

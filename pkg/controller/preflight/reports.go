@@ -14,6 +14,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/preflight/report"
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // restartAttempt is the label in which JobSet counts the restarts of a job.
@@ -107,13 +108,23 @@ func (r *ranked) read(ended *corev1.ContainerStateTerminated) {
 		r.message = clipped(strings.TrimSpace(fmt.Sprintf("no report, exit code %d (%s) %s", ended.ExitCode, ended.Reason, ended.Message)))
 		return
 	}
-	r.reason, r.message = said.Reason, clipped(said.Message)
+	r.reason, r.message = said.Reason, clipped(said.Message+hint(said))
 	if ended.ExitCode == report.ExitPass && said.Outcome.Worse(report.Pass) {
 		r.outcome = report.Warning // report-only: it went on in spite of it
 	}
 	for _, check := range said.Checks {
 		r.faulty = r.faulty || check.Outcome == report.Reschedule && check.Scope == report.ScopeNode
 	}
+}
+
+// hint is what helps, in the words of the check that a report goes by; "" if it says nothing.
+func hint(said report.Report) string {
+	for _, check := range said.Checks {
+		if check.Outcome == said.Outcome && check.Reason == said.Reason && check.Hint != "" {
+			return "; " + check.Hint
+		}
+	}
+	return ""
 }
 
 func outcomeOf(exit int32) report.Outcome {
@@ -129,11 +140,7 @@ func outcomeOf(exit int32) report.Outcome {
 }
 
 func clipped(text string) string {
-	text = strings.ToValidUTF8(text, "?")
-	if len(text) <= longestMessage {
-		return text
-	}
-	return strings.ToValidUTF8(text[:longestMessage-3], "") + "..."
+	return trainjob.Clip(strings.ToValidUTF8(text, "?"), longestMessage)
 }
 
 // ofJobSet tells whether a pod is one of that JobSet, and not of an earlier one of its name.

@@ -101,6 +101,22 @@ func TestTheWorstReportIsTheJobs(t *testing.T) {
 	}
 }
 
+func TestTheHintOfTheCheckIsInTheMessage(t *testing.T) {
+	said, err := json.Marshal(report.Report{
+		APIVersion: report.APIVersion, Kind: report.Kind, Outcome: report.Fatal, ExitCode: 30, Reason: "CUDADriverTooOld", Message: "cuda: too old",
+		Checks: []report.Check{
+			{Name: "dns", Finding: report.Finding{Status: report.StatusWarn, Outcome: report.Warning, Reason: "DNSSlow", Hint: "look at CoreDNS"}},
+			{Name: "cuda", Finding: report.Finding{Status: report.StatusFail, Outcome: report.Fatal, Reason: "CUDADriverTooOld", Hint: "update the driver"}},
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := worst(reports([]*corev1.Pod{podOf("0", "n0", 30, string(said), 5)}), 1); got.Message != "cuda: too old; update the driver" {
+		t.Errorf("the message is %q", got.Message)
+	}
+}
+
 func TestWhatPodsSayIsBounded(t *testing.T) {
 	var pods []*corev1.Pod
 	for i := range 100 {
@@ -126,25 +142,21 @@ func TestOnlyAFaultyNodeIsOne(t *testing.T) {
 
 func TestEachReportHasOneEvent(t *testing.T) {
 	job := builders.TrainJob("a")
-	events := newTold()
+	var c Controller
 	all := reports([]*corev1.Pod{podOf("0", "n0", 0, good, 5), podOf("1", "n1", 20, fatal, 6)})
-	if got := events.news(theJob, job, all); len(got) != 1 || got[0].rank != "1" {
+	if got := c.news(job, all); len(got) != 1 || got[0].rank != "1" {
 		t.Errorf("first: %+v", got)
 	}
-	if got := events.news(theJob, job, all); len(got) != 0 {
+	if got := c.news(job, all); len(got) != 0 {
 		t.Errorf("again: %+v", got)
 	}
 	all[1].finished = all[1].finished.Add(10 * time.Second) // tried again in the pod
-	if got := events.news(theJob, job, all); len(got) != 1 {
+	if got := c.news(job, all); len(got) != 1 {
 		t.Errorf("the second try: %+v", got)
 	}
 	// A new process knows the time of what was told before it began.
 	job.Status.Preflight = &trainer.PreflightStatus{Time: metav1.NewTime(builders.At(16))}
-	if got := newTold().news(theJob, job, all); len(got) != 0 {
+	if got := new(Controller).news(job, all); len(got) != 0 {
 		t.Errorf("after a restart: %+v", got)
-	}
-	events.forget(theJob)
-	if len(events.jobs) != 0 {
-		t.Error("a job that is gone is remembered")
 	}
 }

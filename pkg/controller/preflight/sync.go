@@ -3,7 +3,6 @@ package preflight
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -12,9 +11,9 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/operations"
 	"github.com/trainjob/controller/pkg/preflight/report"
 	"github.com/trainjob/controller/pkg/queue"
+	"github.com/trainjob/controller/pkg/status"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
@@ -23,7 +22,7 @@ func (c *Controller) sync(ctx context.Context, key cache.ObjectName) (queue.Resu
 	job, err := c.jobs.TrainJobs(key.Namespace).Get(key.Name)
 	if apierrors.IsNotFound(err) {
 		c.status.Forget(key)
-		c.events.forget(key)
+		c.events.Drop(key)
 		return queue.Result{}, nil
 	}
 	if err != nil || !trainjob.ManagedByUs(job) || trainjob.External(job) || trainjob.Finished(job) {
@@ -35,11 +34,11 @@ func (c *Controller) sync(ctx context.Context, key cache.ObjectName) (queue.Resu
 	}
 	// First of all: the job's next pods may be on their way.
 	isolated := c.isolate(ctx, all)
-	return c.report(ctx, key, job, all, isolated)
+	return c.report(ctx, job, all, isolated)
 }
 
 // report writes what is new to the job's status, and then its events.
-func (c *Controller) report(ctx context.Context, key cache.ObjectName, job *trainer.TrainJob, all []ranked, failed error) (queue.Result, error) {
+func (c *Controller) report(ctx context.Context, job *trainer.TrainJob, all []ranked, failed error) (queue.Result, error) {
 	nodes := int32(1)
 	if job.Status.Nodes != nil {
 		nodes = *job.Status.Nodes
@@ -51,8 +50,8 @@ func (c *Controller) report(ctx context.Context, key cache.ObjectName, job *trai
 	if err != nil || wait > 0 {
 		return queue.Result{After: wait}, errors.Join(failed, err)
 	}
-	for _, r := range c.events.news(key, job, all) {
-		operations.Emit(c.recorder, job, corev1.EventTypeWarning, r.reason, r.told())
+	for _, r := range c.news(job, all) {
+		status.Emit(c.recorder, job, corev1.EventTypeWarning, r.reason, r.eventMessage())
 	}
 	return queue.Result{}, failed
 }
@@ -81,32 +80,22 @@ func (c *Controller) gather(job *trainer.TrainJob) ([]ranked, error) {
 
 // isolate marks the nodes at fault, where that is switched on.
 func (c *Controller) isolate(ctx context.Context, all []ranked) error {
-	if c.wards == nil {
+	if c.quarantine == nil {
 		return nil
 	}
 	var errs []error
 	for _, r := range all {
 		if r.outcome == report.Reschedule && r.faulty && r.node != "" {
-			errs = append(errs, c.wards.mark(ctx, r))
+			errs = append(errs, c.quarantine.mark(ctx, r))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// told remembers which reports have had their event. After a restart of this process those
-// up to the time in the job's status count as told.
-type told struct {
-	mu   sync.Mutex
-	jobs map[cache.ObjectName]map[types.UID]time.Time
-}
-
-func newTold() *told { return &told{jobs: map[cache.ObjectName]map[types.UID]time.Time{}} }
-
 // news are the reports worth an event that had none. Pods that are gone are forgotten.
-func (t *told) news(key cache.ObjectName, job *trainer.TrainJob, all []ranked) []ranked {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	before, known := t.jobs[key]
+// After a restart of this process, those up to the time in the job's status count as told.
+func (c *Controller) news(job *trainer.TrainJob, all []ranked) []ranked {
+	before, known := c.events.Get(job)
 	now := map[types.UID]time.Time{}
 	var fresh []ranked
 	for _, r := range all {
@@ -120,12 +109,6 @@ func (t *told) news(key cache.ObjectName, job *trainer.TrainJob, all []ranked) [
 		}
 		fresh = append(fresh, r)
 	}
-	t.jobs[key] = now
+	c.events.Put(job, now)
 	return fresh
-}
-
-func (t *told) forget(key cache.ObjectName) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	delete(t.jobs, key)
 }

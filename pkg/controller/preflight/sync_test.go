@@ -114,8 +114,25 @@ func TestTheReportGetsIntoTheStatusOnce(t *testing.T) {
 	if len(f.events.Events) != 1 {
 		t.Fatalf("%d events", len(f.events.Events))
 	}
-	if event := <-f.events.Events; !strings.Contains(event, `Warning CUDADriverTooOld Preflight of rank 2 on node "n1": cuda: too old (exit code 30, Stop)`) {
+	if event := <-f.events.Events; !strings.Contains(event, `Warning CUDADriverTooOld preflight of rank 2 on node "n1": cuda: too old (exit code 30, Stop)`) {
 		t.Errorf("the event is %q", event)
+	}
+}
+
+func TestAJobThatIsGoneIsForgotten(t *testing.T) {
+	f := newFixture(t, 0, builders.TrainJob("a"), podOf("2", "n1", 30, fatal, 5))
+	job := f.sync()
+	if _, known := f.controller.events.Get(job); !known {
+		t.Fatal("its events are not remembered")
+	}
+	if err := f.jobs.Delete(job); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := f.controller.sync(context.Background(), theJob); err != nil {
+		t.Fatal(err)
+	}
+	if _, known := f.controller.events.Get(job); known {
+		t.Error("a job that is gone is remembered")
 	}
 }
 
@@ -165,7 +182,7 @@ func TestAFaultyNodeIsMarkedUntilItsTimeIsOver(t *testing.T) {
 	}
 	sweep := func() {
 		t.Helper()
-		if err := f.controller.wards.sweep(context.Background()); err != nil {
+		if err := f.controller.quarantine.sweep(context.Background()); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -3,6 +3,7 @@ package snapshot
 import (
 	"context"
 	"fmt"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -23,9 +24,9 @@ import (
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/informer"
 	"github.com/trainjob/controller/pkg/metrics"
-	"github.com/trainjob/controller/pkg/operations"
 	"github.com/trainjob/controller/pkg/queue"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/status"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
@@ -47,6 +48,8 @@ type Config struct {
 	Metrics        *metrics.Metrics
 	// DeadlineFrom is what deadlines count from, the same for all controllers.
 	DeadlineFrom trainjob.DeadlineFrom
+	// DrainTimeout is that of the queue.
+	DrainTimeout time.Duration
 }
 
 // Controller takes snapshots.
@@ -59,15 +62,16 @@ type Controller struct {
 	opaque     *opaqueReader
 	snapshots  corelisters.ConfigMapLister
 	jobSets    jobsetlisters.JobSetLister
-	status     *operations.StatusWriter
+	status     *status.Writer
 	recorder   record.EventRecorder
 	clock      clock.WithTicker
 	metrics    *metrics.Metrics
 
 	deadlineFrom trainjob.DeadlineFrom
 	// created bridges the moment between our CREATE and the cache showing it.
-	created *informer.Notes[*corev1.ConfigMap]
-	queue   *queue.Queue
+	created  *informer.Notes[*corev1.ConfigMap]
+	patience status.Patience
+	queue    *queue.Queue
 	// handlers of the events that wake a job, by their source.
 	handlers map[cache.SharedIndexInformer]func(any)
 }
@@ -90,13 +94,13 @@ func New(cfg Config) (*Controller, error) {
 		},
 		snapshots: corelisters.NewConfigMapLister(cfg.Snapshots.GetIndexer()),
 		jobSets:   cfg.JobSets,
-		status:    operations.NewStatusWriter(cfg.TrainJobs, cfg.Recorder).Measuring(cfg.Metrics),
+		status:    status.NewWriter(cfg.TrainJobs, cfg.Recorder).Measuring(cfg.Metrics),
 		recorder:  cfg.Recorder, clock: cfg.Clock, metrics: cfg.Metrics,
 		deadlineFrom: cfg.DeadlineFrom,
 		created:      informer.NewNotes[*corev1.ConfigMap](cfg.Clock),
 	}
 	var err error
-	c.queue, err = queue.New(queue.Config{Name: metrics.QueueSnapshot, Sync: c.sync, Clock: cfg.Clock, Metrics: cfg.Metrics})
+	c.queue, err = queue.New(queue.Config{Name: metrics.QueueSnapshot, Sync: c.sync, Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout})
 	if err != nil {
 		return nil, err
 	}
@@ -119,8 +123,8 @@ func (c *Controller) Queues() []*queue.Queue { return []*queue.Queue{c.queue} }
 // the informers hold: the queue of a replica that waits would only ever grow.
 func (c *Controller) Run(ctx context.Context, workers int) {
 	if err := informer.AddHandlers(c.handlers); err != nil {
-		klog.FromContext(ctx).Error(err, "The snapshot controller cannot listen") // the informers have been stopped
-		return
+		// The informers have been stopped, because ctx has ended: so do the queues.
+		klog.FromContext(ctx).Error(err, "The snapshot controller cannot listen")
 	}
 	c.queue.Run(ctx, workers)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -23,7 +24,7 @@ type observation struct {
 	// runtime the job refers to, nil if it does not exist.
 	runtime *runtimesnapshot.Runtime
 	// opaque is what came of looking for a runtime that a builder of its own understands.
-	opaque sought
+	opaque opaqueResult
 	// unsupported: the job's runtime is of a kind that is not understood.
 	unsupported bool
 	// allowed are the kinds that are left to builders of their own, to name them then.
@@ -40,10 +41,7 @@ type plan struct {
 // decide says what to do. It looks at nothing but its arguments and changes neither.
 func decide(job *trainer.TrainJob, seen observation) plan {
 	if seen.existing != nil {
-		if cause := conflict(job, seen.existing); cause != nil {
-			return plan{blocked: cause}
-		}
-		return plan{}
+		return plan{blocked: conflict(job, seen.existing)}
 	}
 	if seen.unsupported {
 		return decideUnsupported(job, seen.allowed)
@@ -54,7 +52,7 @@ func decide(job *trainer.TrainJob, seen observation) plan {
 	if seen.runtime == nil {
 		return plan{blocked: &trainjob.Cause{
 			Reason:  trainer.ReasonWaitingForRuntime,
-			Message: fmt.Sprintf("spec.runtimeRef names %s, which does not exist: the job goes on when it is created", describe(job)),
+			Message: fmt.Sprintf("spec.runtimeRef names %s, which does not exist: the job goes on when it is created", described(job)),
 		}}
 	}
 	if _, err := render.Render(job, render.FromSnapshot(seen.runtime)); err != nil {
@@ -72,19 +70,19 @@ func decideUnsupported(job *trainer.TrainJob, allowed sets.Set[schema.GroupKind]
 	if job.Status.RuntimeSnapshot != nil || trainjob.HandedOver(job) {
 		return plan{blocked: &trainjob.Cause{
 			Reason: trainer.ReasonWaitingForRuntime,
-			Message: fmt.Sprintf("the snapshot of %s is gone, and cannot be taken again because its kind is not listed in --opaque-runtime-kinds any more",
-				describe(job)),
+			Message: fmt.Sprintf("the snapshot of %s is gone, and cannot be taken again because its kind is not listed in --opaque-runtime-kinds any more: list it there, or create the job again with another runtime",
+				described(job)),
 		}}
 	}
 	return plan{failure: &trainjob.Cause{
 		Reason: trainer.ReasonTrainingRuntimeNotSupported,
 		Message: fmt.Sprintf("spec.runtimeRef names %s: this controller understands the kinds %s; create the job again with one of them, or after this kind has been listed in --opaque-runtime-kinds",
-			describe(job), trainjob.UnderstoodKinds(allowed)),
+			described(job), trainjob.UnderstoodKinds(allowed)),
 	}}
 }
 
 // decideOpaque freezes a runtime as it is: only its builder can tell whether it is of use.
-func decideOpaque(job *trainer.TrainJob, found sought) plan {
+func decideOpaque(job *trainer.TrainJob, found opaqueResult) plan {
 	if found.runtime == nil {
 		return plan{blocked: found.missing}
 	}
@@ -103,21 +101,16 @@ func frozen(cm *corev1.ConfigMap, err error) plan {
 	return plan{create: cm}
 }
 
-// conflict says why a ConfigMap of the snapshot's name cannot be used; nil if it is
-// the job's own.
+func described(job *trainer.TrainJob) string {
+	return trainjob.DescribeRuntime(job, job.Spec.RuntimeRef.Name)
+}
+
+// conflict says why a ConfigMap of the snapshot's name cannot be used; nil if it is the
+// job's own. One that is nobody's may be what a backup has given back of this very job.
 func conflict(job *trainer.TrainJob, cm *corev1.ConfigMap) *trainjob.Cause {
-	switch trainjob.OwnershipOf(job, cm) {
-	case trainjob.Ours:
-		return nil
-	case trainjob.Older:
-		return &trainjob.Cause{
-			Reason:  trainer.ReasonSnapshotConflict,
-			Message: fmt.Sprintf("waiting until ConfigMap %q of an earlier TrainJob %q is gone", cm.Name, job.Name),
-		}
+	cause := trainjob.Conflict(job, "ConfigMap", cm, trainer.ReasonSnapshotConflict)
+	if cause != nil && metav1.GetControllerOfNoCopy(cm) == nil {
+		cause.Message += "; if the job comes out of a backup, \"trainjob-controller restore\" makes it whole again"
 	}
-	return &trainjob.Cause{
-		Reason: trainer.ReasonSnapshotConflict,
-		Message: fmt.Sprintf("ConfigMap %q exists and does not belong to this TrainJob: delete or rename it, or give the job another name",
-			cm.Name),
-	}
+	return cause
 }

@@ -88,14 +88,14 @@ func TestDecide(t *testing.T) {
 			blocked: trainer.ReasonWaitingForRuntime, message: "is not listed in --opaque-runtime-kinds any more",
 		},
 		"an opaque runtime is frozen as it is": {
-			job: builders.TrainJob("a", slurm), seen: observation{opaque: sought{runtime: slurmRuntime("gpu")}}, creates: true,
+			job: builders.TrainJob("a", slurm), seen: observation{opaque: opaqueResult{runtime: slurmRuntime("gpu")}}, creates: true,
 		},
 		"a missing one is waited for": {
-			job: builders.TrainJob("a", slurm), seen: observation{opaque: sought{missing: waiting("not there")}},
+			job: builders.TrainJob("a", slurm), seen: observation{opaque: opaqueResult{missing: waiting("not there")}},
 			blocked: trainer.ReasonWaitingForRuntime, message: "not there",
 		},
 		"one that is too large is not frozen": {
-			job: builders.TrainJob("a", slurm), seen: observation{opaque: sought{runtime: slurmRuntime(strings.Repeat("x", runtimesnapshot.MaxBytes))}},
+			job: builders.TrainJob("a", slurm), seen: observation{opaque: opaqueResult{runtime: slurmRuntime(strings.Repeat("x", runtimesnapshot.MaxBytes))}},
 			blocked: trainer.ReasonSnapshotTooLarge, message: `SlurmRuntime "big" takes`,
 		},
 		"a missing runtime is waited for": {
@@ -164,7 +164,7 @@ func TestDescribeNamesTheRuntimeAsTheUserWouldFindIt(t *testing.T) {
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			if got := describe(tc.job); got != tc.want {
+			if got := described(tc.job); got != tc.want {
 				t.Errorf("got %s, want %s", got, tc.want)
 			}
 		})

@@ -19,6 +19,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/informer"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/test/builders"
 )
@@ -126,7 +127,7 @@ func TestAnOpaqueRuntimeIsFrozenAndTheJobLeftToItsBuilder(t *testing.T) {
 	f.wantSync(5000, 0)
 	f.wantWrites("create configmaps", "patch trainjobs/status")
 	f.wantReads(1)
-	f.wantEvents("Normal SnapshotCreated Took the snapshot of SlurmRuntime.slurm.example.com \"big\"")
+	f.wantEvents("Normal SnapshotCreated took the snapshot of SlurmRuntime.slurm.example.com \"big\"")
 }
 
 func TestWhatKeepsAnOpaqueRuntimeAwayIsToldAndPolled(t *testing.T) {
@@ -144,7 +145,7 @@ func TestWhatKeepsAnOpaqueRuntimeAwayIsToldAndPolled(t *testing.T) {
 		},
 		"no right": {
 			func(f *opaqueFixture) { f.answer(apierrors.NewForbidden(resource, "big", errors.New("RBAC"))) },
-			`lacks the right to get slurmruntimes.slurm.example.com; label a ClusterRole that grants it with trainer.kubeflow.org/aggregate-to-trainjob-controller: "true"`,
+			`; label a ClusterRole that grants it with trainer.kubeflow.org/aggregate-to-trainjob-controller: "true"`,
 		},
 		"a conversion that fails": {
 			func(f *opaqueFixture) {
@@ -194,7 +195,7 @@ func TestAMissingOpaqueRuntimeIsReadLessAndLessWhateverWakesTheJob(t *testing.T)
 	f.wantWrites("patch trainjobs/status") // the first and only one
 	expectAsks(t, f.discovery, 1)
 	f.publish(slurmRuntime("gpu"))
-	f.wantSync(325, 0)
+	f.wantSync(325, informer.NoteLifetime)
 	f.wantWrites("create configmaps", "patch trainjobs/status")
 }
 
@@ -219,7 +220,7 @@ func TestAnOpaqueRuntimeOfTheClusterIsReadWithoutANamespace(t *testing.T) {
 	everywhere := slurmRuntime("gpu")
 	everywhere.SetNamespace("")
 	f.publish(everywhere)
-	f.wantSync(15, 0)
+	f.wantSync(15, informer.NoteLifetime)
 	f.wantWrites("create configmaps", "patch trainjobs/status")
 }
 
@@ -233,7 +234,7 @@ func TestAnOpaqueRuntimeThatIsTooLargeIsReadOnceAMinute(t *testing.T) {
 	if err := f.runtimes.Tracker().Update(slurmResource, slurmRuntime("gpu"), builders.Namespace); err != nil {
 		t.Fatal(err)
 	}
-	f.wantSync(70, 0)
+	f.wantSync(70, informer.NoteLifetime)
 	f.wantWrites("create configmaps", "patch trainjobs/status")
 }
 
@@ -247,7 +248,7 @@ func TestAConfigMapInTheWayOfAnOpaqueJobIsLookedAtMoreOftenThanOnceAMinute(t *te
 	if err := f.core.Tracker().Delete(corev1.SchemeGroupVersion.WithResource("configmaps"), theJob.Namespace, runtimesnapshot.Name(theJob.Name)); err != nil {
 		t.Fatal(err)
 	}
-	f.wantSync(20, 0)
+	f.wantSync(20, informer.NoteLifetime)
 	f.wantWrites("create configmaps", "create configmaps", "patch trainjobs/status") // the first was refused
 }
 
@@ -333,9 +334,9 @@ func TestALostSnapshotOfAJobThatItsBuilderHasIsTakenAgainOrWarnedOf(t *testing.T
 	t.Run("from the runtime as it is now", func(t *testing.T) {
 		f := newOpaqueFixture(t, slurmJob(running...))
 		f.publish(slurmRuntime("gpu"))
-		f.wantSync(10, 0)
+		f.wantSync(10, informer.NoteLifetime)
 		f.add(f.snapshots, opaqueSnapshot(t, slurmJob(running...)))
-		f.wantSync(11, 0)
+		f.wantSync(11, informer.NoteLifetime)
 		f.wantWrites("create configmaps", "patch trainjobs/status")
 		f.wantEvents("Normal SnapshotCreated ", "Warning RuntimeSnapshotReplaced ")
 	})
@@ -344,7 +345,7 @@ func TestALostSnapshotOfAJobThatItsBuilderHasIsTakenAgainOrWarnedOf(t *testing.T
 		f.wantSync(10, 5*time.Second)
 		f.wantSync(15, 10*time.Second)
 		f.wantState(trainer.TrainJobRunning, "Started", "")
-		f.wantEvents("Warning WaitingForRuntime The snapshot is gone. ") // once
+		f.wantEvents("Warning WaitingForRuntime the job has lost its snapshot: ") // once
 	})
 	t.Run("while the runtime is too large", func(t *testing.T) {
 		f := newOpaqueFixture(t, slurmJob(running...))
@@ -353,7 +354,7 @@ func TestALostSnapshotOfAJobThatItsBuilderHasIsTakenAgainOrWarnedOf(t *testing.T
 			f.wantSync(second, time.Minute)
 		}
 		f.wantReads(7)
-		f.wantEvents("Warning SnapshotTooLarge The snapshot is gone. ") // once
+		f.wantEvents("Warning SnapshotTooLarge the job has lost its snapshot: ") // once
 	})
 	t.Run("while there is no runtime, and then one that is too large", func(t *testing.T) {
 		f := newOpaqueFixture(t, slurmJob(running...))
@@ -369,7 +370,7 @@ func TestALostSnapshotOfAJobThatItsBuilderHasIsTakenAgainOrWarnedOf(t *testing.T
 		f.live(&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: theJob.Namespace, Name: runtimesnapshot.Name(theJob.Name)}})
 		f.wantSync(10, 7*time.Second)
 		f.wantSync(17, 14*time.Second)
-		f.wantEvents("Warning SnapshotConflict The snapshot is gone. ") // once
+		f.wantEvents("Warning SnapshotConflict the job has lost its snapshot: ") // once
 	})
 	t.Run("while it is refused", func(t *testing.T) {
 		f := newOpaqueFixture(t, slurmJob(running...))
@@ -384,6 +385,6 @@ func TestALostSnapshotOfAJobThatItsBuilderHasIsTakenAgainOrWarnedOf(t *testing.T
 		}
 		f.wantReads(4)
 		f.wantState(trainer.TrainJobRunning, "Started", "")
-		f.wantEvents("Warning CreationFailed The snapshot is gone. ") // once
+		f.wantEvents("Warning CreationFailed the job has lost its snapshot: ") // once
 	})
 }

@@ -43,7 +43,7 @@ func TestARefusedSnapshotIsCountedOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, builders.TrainJob("a", tc.opts...))
 			registry, measured := componentmetrics.NewKubeRegistry(), metrics.New()
-			if err := measured.Register(registry.Register, registry.CustomRegister); err != nil {
+			if err := measured.Register(registry.Register); err != nil {
 				t.Fatal(err)
 			}
 			f.controller.metrics = measured

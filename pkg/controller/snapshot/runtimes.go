@@ -1,12 +1,9 @@
 package snapshot
 
 import (
-	"fmt"
-
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/apierror"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
@@ -50,32 +47,13 @@ func (r runtimeReader) read(job *trainer.TrainJob) (*runtimesnapshot.Runtime, er
 	if trainjob.RuntimeKind(job).Kind == trainer.TrainingRuntimeKind {
 		runtime, err := r.namespaced.TrainingRuntimes(job.Namespace).Get(name)
 		if err != nil {
-			return nil, ignoreNotFound(err)
+			return nil, apierror.IgnoreNotFound(err)
 		}
 		return r.encoder.Prepare(runtime, runtimesnapshot.FromTrainingRuntime(runtime)), nil
 	}
 	runtime, err := r.cluster.Get(name)
 	if err != nil {
-		return nil, ignoreNotFound(err)
+		return nil, apierror.IgnoreNotFound(err)
 	}
 	return r.encoder.Prepare(runtime, runtimesnapshot.FromClusterTrainingRuntime(runtime)), nil
-}
-
-func ignoreNotFound(err error) error {
-	if apierrors.IsNotFound(err) {
-		return nil
-	}
-	return err
-}
-
-// describe names a job's runtime for a message.
-func describe(job *trainer.TrainJob) string {
-	kind, name := trainjob.RuntimeKind(job), job.Spec.RuntimeRef.Name
-	switch {
-	case kind.Group != trainer.GroupName:
-		return fmt.Sprintf("%s %q", kind, name)
-	case kind.Kind == trainer.TrainingRuntimeKind:
-		return fmt.Sprintf("%s %q in namespace %q", kind.Kind, name, job.Namespace)
-	}
-	return fmt.Sprintf("%s %q", kind.Kind, name)
 }

@@ -58,9 +58,9 @@ func dcgmVerdict(code int, said string, seen dcgmSeen, parsed bool) report.Findi
 		finding := fail(report.Reschedule, report.ScopeNode, "DCGMFailed", "failed: "+strings.Join(seen.failed, "; "), hintExclude)
 		finding.Final = true
 		return finding
-	case code == 226 || code == 205:
+	case code == 205 || code == 226 && !seen.settings:
 		return fail(report.Reschedule, report.ScopeNode, "DCGMFailed", fmt.Sprintf("dcgmi ended with %d: %s", code, said), hintExclude)
-	case code != 0 || !parsed:
+	case code != 0 && code != 226 || !parsed:
 		return notRun("DCGMNotRun", fmt.Sprintf("dcgmi ended with %d: %s", code, said), "see that a host engine runs, and that it fits the version of dcgmi")
 	case len(seen.warned) > 0:
 		return warn(report.ScopeNode, "DCGMWarning", strings.Join(seen.warned, "; "), "look at the node when it is idle")
@@ -74,6 +74,19 @@ func dcgmVerdict(code int, said string, seen dcgmSeen, parsed bool) report.Findi
 type dcgmSeen struct {
 	passed         int
 	failed, warned []string
+	settings       bool // some test failed, but for a setting of the node alone
+}
+
+// dcgmPersistenceMode is the error of persistence mode being off: DCGM 3 warns of it,
+// DCGM 4 fails the test and ends with 226. The GPU works.
+const dcgmPersistenceMode = 29
+
+type dcgmResult struct {
+	Status   string
+	GPU      json.RawMessage `json:"gpu_id"`  // DCGM 2
+	GPUs     json.RawMessage `json:"gpu_ids"` // a list in a string, a string, or a number
+	Entity   *int            `json:"entity_id"`
+	Warnings json.RawMessage `json:"warnings"`
 }
 
 // parseDCGM reads the JSON of DCGM 2 to 4. They differ in the name at the top, in what
@@ -87,12 +100,7 @@ func parseDCGM(text string) (dcgmSeen, bool) {
 		Categories []struct {
 			Tests []*struct {
 				Name    string
-				Results []struct {
-					Status   string
-					GPUs     string          `json:"gpu_ids"`
-					Entity   *int            `json:"entity_id"`
-					Warnings json.RawMessage `json:"warnings"`
-				}
+				Results []dcgmResult
 			}
 		} `json:"test_categories"`
 	}
@@ -114,24 +122,49 @@ func parseDCGM(text string) (dcgmSeen, bool) {
 					continue
 				}
 				for _, result := range test.Results {
-					gpu := result.GPUs
-					if result.Entity != nil {
-						gpu = strconv.Itoa(*result.Entity)
-					}
-					line := strings.TrimSpace(fmt.Sprintf("%s (GPU %s) %s", test.Name, gpu, warnings(result.Warnings)))
-					switch strings.ToLower(result.Status) {
-					case "pass":
-						seen.passed++
-					case "fail":
-						seen.failed = append(seen.failed, line)
-					case "warn":
-						seen.warned = append(seen.warned, line)
-					}
+					seen.add(test.Name, result)
 				}
 			}
 		}
 	}
 	return seen, found
+}
+
+func (s *dcgmSeen) add(test string, result dcgmResult) {
+	gpu := strings.Trim(string(result.GPU)+string(result.GPUs), `"`)
+	if result.Entity != nil {
+		gpu = strconv.Itoa(*result.Entity)
+	}
+	line := strings.TrimSpace(fmt.Sprintf("%s (GPU %s) %s", test, gpu, warnings(result.Warnings)))
+	switch strings.ToLower(result.Status) {
+	case "pass":
+		s.passed++
+	case "warn":
+		s.warned = append(s.warned, line)
+	case "fail":
+		if onlySetting(result.Warnings) {
+			s.settings = true
+			s.warned = append(s.warned, line)
+			return
+		}
+		s.failed = append(s.failed, line)
+	}
+}
+
+// onlySetting tells whether all that a test complains of is a setting.
+func onlySetting(raw json.RawMessage) bool {
+	var objects []struct {
+		Error int `json:"error_id"`
+	}
+	if json.Unmarshal(raw, &objects) != nil || len(objects) == 0 {
+		return false
+	}
+	for _, object := range objects {
+		if object.Error != dcgmPersistenceMode {
+			return false
+		}
+	}
+	return true
 }
 
 // warnings are a sentence, a list of them, or a list of objects with one.

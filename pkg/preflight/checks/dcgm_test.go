@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -20,12 +21,16 @@ func TestWhatDCGMSays(t *testing.T) {
 		outcome report.Outcome
 		message string
 	}{
-		"DCGM 3 passes":              {file: "pass-3.json", status: report.StatusPass, reason: "Passed"},
-		"DCGM 3 fails and says 226":  {file: "fail-3.json", exit: 226, status: report.StatusFail, reason: "DCGMFailed", outcome: report.Reschedule, message: "GPU Memory (GPU 1) Detected 2 uncorrectable ECC errors"},
-		"DCGM 3 fails and says 0":    {file: "fail-3.json", status: report.StatusFail, reason: "DCGMFailed", outcome: report.Reschedule},
-		"DCGM 4 fails":               {file: "fail-4.json", exit: 226, status: report.StatusFail, reason: "DCGMFailed", outcome: report.Reschedule, message: "software (GPU 3) Pending row remappings"},
-		"DCGM 4 warns":               {file: "warn-4.json", status: report.StatusWarn, reason: "DCGMWarning", message: "Persistence mode is off"},
-		"a skip is no pass":          {file: "skipped-4.json", status: report.StatusSkipped, reason: "DCGMSkipped"},
+		"DCGM 3 passes":             {file: "pass-3.json", status: report.StatusPass, reason: "Passed"},
+		"DCGM 3 fails and says 226": {file: "fail-3.json", exit: 226, status: report.StatusFail, reason: "DCGMFailed", outcome: report.Reschedule, message: "GPU Memory (GPU 1) Detected 2 uncorrectable ECC errors"},
+		"DCGM 3 fails and says 0":   {file: "fail-3.json", status: report.StatusFail, reason: "DCGMFailed", outcome: report.Reschedule},
+		"DCGM 4 fails":              {file: "fail-4.json", exit: 226, status: report.StatusFail, reason: "DCGMFailed", outcome: report.Reschedule, message: "software (GPU 3) Pending row remappings"},
+		"DCGM 4 warns":              {file: "warn-4.json", status: report.StatusWarn, reason: "DCGMWarning", message: "Persistence mode is off"},
+		"a skip is no pass":         {file: "skipped-4.json", status: report.StatusSkipped, reason: "DCGMSkipped"},
+		"recorded: DCGM 3.1.0 numbers the GPUs of one test and names those of the others": {file: "recorded-3.1.0-eight-gpus.json", status: report.StatusPass, reason: "Passed", message: "17 tests passed"},
+		"recorded: DCGM 4.2.3 fails a GB10 for its persistence mode":                      {file: "recorded-4.2.3-gb10.json", exit: 226, status: report.StatusWarn, reason: "DCGMWarning", message: "software (GPU 0) Persistence Mode: Persistence mode for GPU 0 is disabled"},
+		"the same, and the GPU is to be isolated":                                         {file: "recorded-4.2.3-gb10.json", exit: 205, status: report.StatusFail, reason: "DCGMFailed", outcome: report.Reschedule},
+		"a setting warned of, and a failure that is not told":                             {file: "warn-4.json", exit: 226, status: report.StatusFail, reason: "DCGMFailed", outcome: report.Reschedule},
 		"isolate the GPU":            {exit: 205, status: report.StatusFail, reason: "DCGMFailed", outcome: report.Reschedule},
 		"another diagnosis runs":     {exit: 217, status: report.StatusFail, reason: "DCGMBusy", outcome: report.Retryable},
 		"it could not be started":    {exit: 215, status: report.StatusFail, reason: "DCGMBusy", outcome: report.Retryable},
@@ -68,4 +73,20 @@ echo '{"DCGM Diagnostic":{"test_categories":[{"tests":[{"name":"a","results":[{"
 func TestDCGMMissingOrHung(t *testing.T) {
 	expect(t, within(t, time.Second, made(t, dcgmSpec), here(t, nil)), report.StatusError, "ToolMissing")
 	expect(t, within(t, 300*time.Millisecond, made(t, dcgmSpec), here(t, map[string]string{"dcgmi": "sleep 600"})), report.StatusFail, "DCGMTimeout")
+}
+
+// A failure is one of the node as soon as it is of anything else than a setting.
+func TestWhatDCGMFailsFor(t *testing.T) {
+	for said, want := range map[string]dcgmSeen{
+		`{"gpu_id": "0", "status": "Fail"}`:                                                   {failed: []string{"a (GPU 0)"}},
+		`{"gpu_ids": 3, "status": "FAIL", "warnings": "w"}`:                                   {failed: []string{"a (GPU 3) w"}},
+		`{"entity_id": 1, "status": "Fail", "warnings": [{"error_id": 29}]}`:                  {warned: []string{"a (GPU 1)"}, settings: true},
+		`{"entity_id": 1, "status": "Fail", "warnings": [{"error_id": 29}, {"error_id": 5}]}`: {failed: []string{"a (GPU 1)"}},
+		`{"entity_id": 1, "status": "Fail", "warnings": []}`:                                  {failed: []string{"a (GPU 1)"}},
+	} {
+		got, parsed := parseDCGM(`{"DCGM Diagnostic":{"test_categories":[{"tests":[{"name":"a","results":[` + said + `]}]}]}}`)
+		if !parsed || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: %+v, want %+v", said, got, want)
+		}
+	}
 }

@@ -60,7 +60,7 @@ func (a allreduce) run(ctx context.Context, env Env) (allreduceResult, *report.F
 		f := notRun("TorchrunNotRun", err.Error(), "")
 		return allreduceResult{}, &f
 	}
-	args := append(append(launcher[1:], placement...), "--nproc-per-node", strconv.Itoa(a.processes), script,
+	args := append(append(launcher[1:], placement...), "--nproc_per_node", strconv.Itoa(a.processes), script,
 		"--backend", a.backend, "--bytes", strconv.Itoa(a.bytes), "--timeout", strconv.Itoa(secondsLeft(ctx)))
 	// torchrun takes PET_* for flags that are not given: those of the job must not reach it.
 	ran := tool.Run(ctx, tool.Command{Path: launcher[0], Args: args, Env: env.without("PET_")})
@@ -75,7 +75,8 @@ func (a allreduce) run(ctx context.Context, env Env) (allreduceResult, *report.F
 }
 
 // placement is what torchrun is told about nodes: one, with a port of its own, or those of
-// the job, with a port beside the job's.
+// the job, with a port beside the job's. The flags are spelled as torch 1 and 2 both know
+// them.
 func (a allreduce) placement() ([]string, error) {
 	address, port, nodes, rank := "127.0.0.1", 0, 1, 0
 	if a.at != nil {
@@ -90,8 +91,8 @@ func (a allreduce) placement() ([]string, error) {
 			return nil, err
 		}
 	}
-	return []string{"--nnodes", strconv.Itoa(nodes), "--node-rank", strconv.Itoa(rank),
-		"--master-addr", address, "--master-port", strconv.Itoa(port), "--max-restarts", "0"}, nil
+	return []string{"--nnodes", strconv.Itoa(nodes), "--node_rank", strconv.Itoa(rank),
+		"--master_addr", address, "--master_port", strconv.Itoa(port), "--max_restarts", "0"}, nil
 }
 
 func (a allreduce) failure(ran tool.Result, seen bool) *report.Finding {

@@ -43,7 +43,7 @@ func TestTorchrunOnThisNode(t *testing.T) {
 				t.Errorf("%+v", got)
 			}
 			called, err := os.ReadFile(calls)
-			if err != nil || !strings.HasPrefix(string(called), "--nnodes 1 --node-rank 0 --master-addr 127.0.0.1 --master-port ") || !strings.Contains(string(called), "--nproc-per-node 2 ") {
+			if err != nil || !strings.HasPrefix(string(called), "--nnodes 1 --node_rank 0 --master_addr 127.0.0.1 --master_port ") || !strings.Contains(string(called), "--nproc_per_node 2 ") {
 				t.Errorf("%v: torchrun was called with %s", err, called)
 			}
 		})
@@ -73,7 +73,7 @@ func TestTorchrunAcrossNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"--nnodes 2 --node-rank 0 --master-addr 127.0.0.1", "--nnodes 2 --node-rank 1 --master-addr 127.0.0.1"} {
+	for _, want := range []string{"--nnodes 2 --node_rank 0 --master_addr 127.0.0.1", "--nnodes 2 --node_rank 1 --master_addr 127.0.0.1"} {
 		if !strings.Contains(string(called), want) {
 			t.Errorf("no call with %q:\n%s", want, called)
 		}
@@ -95,14 +95,70 @@ func TestTorchrunAcrossNodesNeverBlamesOne(t *testing.T) {
 	}
 }
 
-// The script itself, where torch is installed.
-func TestTheRealTorchrunSumsOnTheCPU(t *testing.T) {
-	if _, err := exec.LookPath("torchrun"); err != nil {
+// realTorch are the programs of an image with torch on its CPUs. A test is skipped where
+// there is none: "make preflight-torch" installs it.
+func realTorch(t *testing.T) map[string]string {
+	t.Helper()
+	path, err := exec.LookPath("torchrun")
+	if err != nil {
 		t.Skip("torchrun is not installed here: the script allreduce.py is not run")
 	}
-	env := here(t, nil)
-	env.Environ = os.Environ()
-	expect(t, within(t, 2*time.Minute, made(t, torchrunSpec, "--torchrun-processes=2", "--torchrun-backend=gloo"), env), report.StatusPass, "Passed")
+	program, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	line, _, _ := strings.Cut(string(program), "\n")
+	python, found := strings.CutPrefix(line, "#!")
+	if !found {
+		t.Fatalf("%s begins with %q, and not with its interpreter", path, line)
+	}
+	return map[string]string{"torchrun": "exec " + python + ` -c '` + withoutTheBugOfTorch113 + `' "$@"`}
+}
+
+// Torch 1.13 cannot start a process under Python 3.11, which does not count the zero among
+// the values of a flag any more: the default of --redirects becomes none.
+const withoutTheBugOfTorch113 = `
+from torch.distributed.elastic.multiprocessing import Std
+if Std.from_str("0") is None:
+    Std.from_str = classmethod(lambda cls, text: cls(int(text)))
+from torch.distributed.run import main
+main()
+`
+
+func TestTheRealTorchrunSumsOnTheCPU(t *testing.T) {
+	env := here(t, realTorch(t))
+	got := within(t, 2*time.Minute, made(t, torchrunSpec, "--torchrun-processes=2", "--torchrun-backend=gloo"), env)
+	expect(t, got, report.StatusPass, "Passed")
+	if want := "2 processes computed the right sum over gloo"; got.Message != want {
+		t.Errorf("it says %q, want %q", got.Message, want)
+	}
+}
+
+// Two nodes of two processes each, which meet at the address of rank 0.
+func TestTheRealTorchrunSumsAcrossNodes(t *testing.T) {
+	torch, ranks := realTorch(t), job(t, 2)
+	found := make(chan report.Finding, 2)
+	for rank := range ranks {
+		env := here(t, torch, ranks[rank].Environ[1:]...)
+		check := made(t, torchrunSpec, "--torchrun-across", "--torchrun-processes=2", "--torchrun-backend=gloo")
+		go func() { found <- within(t, 2*time.Minute, check, env) }()
+	}
+	for range ranks {
+		got := <-found
+		expect(t, got, report.StatusPass, "Passed")
+		if want := "4 processes computed the right sum over gloo"; got.Message != want {
+			t.Errorf("it says %q, want %q", got.Message, want)
+		}
+	}
+}
+
+// An exception in the script comes out as what it says: NCCL where there is no GPU.
+func TestTheRealTorchrunSaysWhatWentWrong(t *testing.T) {
+	env := here(t, realTorch(t))
+	got := within(t, 2*time.Minute, made(t, torchrunSpec, "--torchrun-processes=1", "--torchrun-backend=nccl"), env)
+	if got.Status != report.StatusFail || got.Reason != "AllReduceFailed" || !strings.Contains(strings.ToLower(got.Message), "cuda") {
+		t.Errorf("%+v", got)
+	}
 }
 
 // What all_reduce_perf prints, cut to its last lines; see nccl-tests.

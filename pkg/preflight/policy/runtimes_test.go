@@ -71,6 +71,22 @@ func TestTheShippedRuntimesHoldWhatIsPrinted(t *testing.T) {
 	}
 }
 
+// A container does not start whose volume is to lie where its image has a file.
+func TestTheVolumeIsNotWhereTheProgramIs(t *testing.T) {
+	for _, name := range []string{"torch-distributed-preflight", "torch-distributed-preflight-legacy"} {
+		install := at(t, runtime(t, name), "replicatedJobs", "node", "template", "spec", "template", "spec", "initContainers", "preflight-install").(map[string]any)
+		image, _, _ := strings.Cut(install["image"].(string), ":")
+		program := "/" + image[strings.LastIndex(image, "/")+1:] // as hack/image has it
+		folder := at(t, install, "volumeMounts", "preflight", "mountPath").(string)
+		if strings.HasPrefix(program+"/", folder+"/") {
+			t.Errorf("%s: the volume at %s hides the program %s", name, folder, program)
+		}
+		if args := install["args"].([]any); !slices.Contains(args, any("--dest="+folder)) {
+			t.Errorf("%s: %v does not copy to the volume at %s", name, args, folder)
+		}
+	}
+}
+
 // has fails where got lacks something of want; what got has besides does not matter in maps.
 func has(t *testing.T, path string, want, got any) {
 	t.Helper()

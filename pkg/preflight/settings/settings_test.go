@@ -71,6 +71,30 @@ checks:
 	}
 }
 
+func TestTheFileOnThePageIsRead(t *testing.T) {
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "preflight.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, block, found := strings.Cut(string(page), "```yaml\n")
+	file, _, closed := strings.Cut(block, "```")
+	if !found || !closed {
+		t.Fatal("the page has no block of YAML")
+	}
+	s, _, err := resolved(t, nil, nil, file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var names []string
+	for _, check := range s.Chosen() {
+		names = append(names, check.Name)
+	}
+	slices.Sort(names)
+	if want := []string{"cuda", "gpu", "nccl", "storage"}; !slices.Equal(names, want) || s.Timeout != 3*time.Minute || s.Each["nccl"].Policy("warn").Exhausted != report.Reschedule {
+		t.Errorf("chosen: %v, want %v; %+v", names, want, s)
+	}
+}
+
 func TestEveryFlagHasAVariable(t *testing.T) {
 	flags := pflag.NewFlagSet("test", pflag.ContinueOnError)
 	New(flags)

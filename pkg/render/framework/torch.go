@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
 
 	"github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
@@ -19,6 +20,17 @@ const (
 	petMasterPort   = "PET_MASTER_PORT"
 )
 
+// Variables of torchrun's elastic rendezvous, in which nodes get their ranks when they meet.
+const (
+	petRdzvBackend  = "PET_RDZV_BACKEND"
+	petRdzvEndpoint = "PET_RDZV_ENDPOINT"
+	petRdzvID       = "PET_RDZV_ID"
+	petMaxRestarts  = "PET_MAX_RESTARTS"
+)
+
+// defaultMaxRestarts is also the default of the CRD.
+const defaultMaxRestarts = 10
+
 // buildTorch configures torchrun's rendezvous in the training container, and in the
 // containers that envInjection names. torchtune, which starts torchrun itself, gets
 // the rendezvous on its command line.
@@ -29,7 +41,7 @@ func buildTorch(in Input) (Output, field.ErrorList) {
 		Env:           torchEnv(in),
 		Ports:         []corev1.ContainerPort{rendezvousPort()},
 	}
-	errs := checkAddressable(in)
+	errs := append(checkAddressable(in), checkElastic(in)...)
 	if leavesRecipeOpen(in) {
 		command, invalid := torchtuneCommand(in)
 		node.Env, node.Command = torchTopology(in), command
@@ -44,9 +56,43 @@ func buildTorch(in Input) (Output, field.ErrorList) {
 	return Output{DNSHostnames: true, Containers: append([]Addition{node}, targets...)}, errs
 }
 
-// torchEnv makes the five variables anew for each container, so that the containers
-// share no pointers.
+// checkElastic refuses numbers of nodes that an elastic policy does not have, and programs
+// that it cannot be applied to.
+func checkElastic(in Input) field.ErrorList {
+	elastic := in.Policy.Torch.ElasticPolicy
+	if elastic == nil {
+		return nil
+	}
+	var errs field.ErrorList
+	if in.Nodes < elastic.MinNodes || in.Nodes > elastic.MaxNodes {
+		errs = append(errs, field.Invalid(nodesPath(in), in.Nodes, fmt.Sprintf(
+			"the runtime's elasticPolicy has %d to %d nodes: give a number between them", elastic.MinNodes, elastic.MaxNodes)))
+	}
+	if startsTorchtune(in) {
+		errs = append(errs, field.Forbidden(policyPath().Child("torch", "elasticPolicy"),
+			"torchtune has a fixed number of nodes: remove the field, or train with another program"))
+	}
+	return errs
+}
+
+// elasticEnv makes the variables of the elastic rendezvous.
+func elasticEnv(in Input, elastic *v1alpha1.ElasticPolicy) []corev1.EnvVar {
+	return []corev1.EnvVar{
+		{Name: petNNodes, Value: fmt.Sprintf("%d:%d", elastic.MinNodes, elastic.MaxNodes)},
+		{Name: petNProcPerNode, Value: torchProcesses(in)},
+		{Name: petRdzvBackend, Value: "c10d"},
+		{Name: petRdzvEndpoint, Value: meetingPoint(in)},
+		{Name: petRdzvID, Value: string(in.UID)},
+		{Name: petMaxRestarts, Value: strconv.Itoa(int(ptr.Deref(elastic.MaxRestarts, defaultMaxRestarts)))},
+	}
+}
+
+// torchEnv makes the variables anew for each container, so that the containers share no
+// pointers.
 func torchEnv(in Input) []corev1.EnvVar {
+	if elastic := in.Policy.Torch.ElasticPolicy; elastic != nil {
+		return elasticEnv(in, elastic)
+	}
 	return append(torchTopology(in),
 		corev1.EnvVar{Name: petMasterAddr, Value: firstHost(in)},
 		corev1.EnvVar{Name: petMasterPort, Value: strconv.Itoa(RendezvousPort)},

@@ -1,11 +1,13 @@
 // Package gang asks a scheduler to place the pods of a training together or not at all.
 //
-// It knows which pods of a JobSet start together, what the scheduler will count for
-// each of them, how coscheduling's and Volcano's PodGroups look and how pods say which
-// one they belong to. PodGroups are unstructured values, so that no scheduler's module
-// is needed.
+// It knows which pods of a JobSet start together (members.go), what a scheduler will count
+// for each of them (requests.go), and of each scheduler what it is told about a gang and
+// how pods say which one they belong to: coscheduling.go, volcano.go, workload.go. A further
+// scheduler is one more such file and a line in the table of gang.go. Their objects are
+// unstructured values, so that no scheduler's module is needed; those of Kubernetes' own
+// scheduler are compiled by Kubernetes' own library.
 //
 // It must not know of clusters: what is only known there, such as the overhead that a
-// RuntimeClass adds, is not counted. It writes the pods' label or annotation into the
-// JobSet it is given and nothing else.
+// RuntimeClass adds, is not counted. Of the JobSet it is given it writes what makes pods
+// members, and nothing else.
 package gang

@@ -1,29 +1,24 @@
 package gang
 
 import (
+	"slices"
+	"strings"
+
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/utils/ptr"
 	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	"github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// How the two schedulers know the pods of a group.
-const (
-	coschedulingLabel = "scheduling.x-k8s.io/pod-group"
-	volcanoAnnotation = "scheduling.k8s.io/group-name"
-	// volcanoQueue, on the runtime's template, names the queue.
-	volcanoQueue = "scheduling.volcano.sh/queue-name"
-)
-
-// Input is what a PodGroup is made from.
+// Input is what a gang is made from.
 type Input struct {
-	// JobSet is complete but for what makes its pods members of the group.
+	// JobSet is complete but for what makes its pods members of the gang.
 	JobSet *jobsetv1alpha2.JobSet
 	// Owner is the TrainJob.
 	Owner metav1.OwnerReference
@@ -36,122 +31,209 @@ type Input struct {
 	TrainerJob string
 	// GangJob is the replicatedJob that is placed as a whole, where that is another.
 	GangJob string
+	// Spare is how many of that job's pods the gang can do without: those of an elastic job
+	// beyond its fewest nodes.
+	Spare int64
 }
 
-// KindOf is the kind of the PodGroup that a policy asks for; false if it asks for none.
-func KindOf(policy *v1alpha1.PodGroupPolicy) (schema.GroupVersionKind, bool) {
-	switch {
-	case policy == nil:
-		return schema.GroupVersionKind{}, false
-	case policy.Coscheduling != nil:
-		return schema.GroupVersionKind{Group: "scheduling.x-k8s.io", Version: "v1alpha1", Kind: "PodGroup"}, true
-	case policy.Volcano != nil:
-		return schema.GroupVersionKind{Group: "scheduling.volcano.sh", Version: "v1beta1", Kind: "PodGroup"}, true
+// scheduler is one scheduler of gangs: what it takes from a job, and how the pods of a gang
+// are told from others.
+type scheduler struct {
+	// field is the name of its field in spec.podGroupPolicy.
+	field    string
+	selected func(*v1alpha1.PodGroupPolicy) bool
+	// kinds of the objects of a gang, in the order in which they are created. The last is
+	// the one in which the scheduler says how the gang fares.
+	kinds []schema.GroupVersionKind
+	// name of all of them. It is in the pods' templates, which do not change with a JobSet.
+	name func(job string, uid types.UID) string
+	// build returns the spec of each object, in the order of kinds.
+	build func(in Input, gang pods) ([]map[string]any, field.ErrorList)
+	// join makes the pods of a template members of the gang with a name.
+	join func(template *corev1.PodTemplateSpec, name string)
+	// remedy says what to do about a cluster that does not know the kinds.
+	remedy string
+	// gates are what the API server leaves out, without saying so, where a feature gate is
+	// off: path of a field in the last object and the gate.
+	gates map[string]string
+}
+
+// pods are the members of a gang.
+type pods struct {
+	members []*jobsetv1alpha2.ReplicatedJob
+	// count is how many have to be placed together, total what these request.
+	count int64
+	total corev1.ResourceList
+}
+
+// schedulers are all that are known, in the order of the fields of PodGroupPolicySource.
+var schedulers = []scheduler{coscheduling, volcano, workload}
+
+// of is the scheduler of a policy, nil if it names none.
+func of(policy *v1alpha1.PodGroupPolicy) *scheduler {
+	for i := range schedulers {
+		if policy != nil && schedulers[i].selected(policy) {
+			return &schedulers[i]
+		}
 	}
-	return schema.GroupVersionKind{}, false
+	return nil
 }
 
-// Build returns the PodGroup and makes the pods of JobSet its members. A policy without
-// a scheduler, and a job without pods, have none.
-func Build(in Input) (*unstructured.Unstructured, field.ErrorList) {
-	kind, wanted := KindOf(in.Policy)
-	if !wanted {
+// knowing is the scheduler that reads objects of a kind, nil if none does.
+func knowing(kind schema.GroupVersionKind) *scheduler {
+	for i := range schedulers {
+		if slices.Contains(schedulers[i].kinds, kind) {
+			return &schedulers[i]
+		}
+	}
+	return nil
+}
+
+// Reference names an object of a gang.
+type Reference struct {
+	Kind schema.GroupVersionKind
+	Name string
+}
+
+// References are the objects that a job under a policy has, in the order in which they are
+// created, whether or not it has pods for a gang.
+func References(policy *v1alpha1.PodGroupPolicy, job string, uid types.UID) []Reference {
+	s := of(policy)
+	if s == nil {
+		return nil
+	}
+	var all []Reference
+	for _, kind := range s.kinds {
+		all = append(all, Reference{kind, s.name(job, uid)})
+	}
+	return all
+}
+
+// Remedy says what to do about a cluster that does not know a kind of a gang's objects.
+func Remedy(kind schema.GroupVersionKind) string {
+	if s := knowing(kind); s != nil {
+		return s.remedy
+	}
+	return "install its CRD"
+}
+
+// LeftOut names the fields of a wanted object that an API server has left out because a
+// feature gate is off, each with its gate.
+func LeftOut(wanted, stored *unstructured.Unstructured) []string {
+	s := knowing(wanted.GroupVersionKind())
+	if s == nil {
+		return nil
+	}
+	var all []string
+	for path, gate := range s.gates {
+		fields := strings.Split(path, ".")
+		_, asked, _ := unstructured.NestedFieldNoCopy(wanted.Object, fields...)
+		if _, there, _ := unstructured.NestedFieldNoCopy(stored.Object, fields...); asked && !there {
+			all = append(all, path+" (feature gate "+gate+")")
+		}
+	}
+	slices.Sort(all)
+	return all
+}
+
+// Build returns the objects of a gang, in the order in which they are created, and makes
+// the pods of JobSet its members. A policy without a scheduler, and a job without pods,
+// have none.
+func Build(in Input) ([]*unstructured.Unstructured, field.ErrorList) {
+	s := of(in.Policy)
+	if s == nil {
 		return nil, nil
 	}
-	if in.Policy.Coscheduling != nil && in.Policy.Volcano != nil {
-		return nil, field.ErrorList{field.Invalid(field.NewPath("spec", "podGroupPolicy"), "coscheduling, volcano",
+	if others := alsoChosen(in.Policy); len(others) > 1 {
+		return nil, field.ErrorList{field.Invalid(policyPath, strings.Join(others, ", "),
 			"one scheduler places the pods: keep one of these fields and remove the other")}
 	}
-	members := membersOf(in)
-	count, total := requests(members)
-	if count == 0 {
+	gang := podsOfGang(in)
+	if gang.count == 0 {
 		return nil, nil
 	}
-	spec := map[string]any{"minMember": count}
-	if needed := quantities(total); len(needed) > 0 {
-		spec["minResources"] = needed
+	specs, errs := s.build(in, gang)
+	if len(errs) > 0 {
+		return nil, errs
 	}
-	if in.Policy.Coscheduling != nil {
-		spec["scheduleTimeoutSeconds"] = int64(ptr.Deref(in.Policy.Coscheduling.ScheduleTimeoutSeconds, 60))
-	} else {
-		addVolcano(spec, in)
+	name := s.name(in.JobSet.Name, in.Owner.UID)
+	for _, rjob := range gang.members {
+		s.join(&rjob.Template.Spec.Template, name)
 	}
-	for _, rjob := range members {
-		join(rjob, in.JobSet.Name, in.Policy)
+	var objects []*unstructured.Unstructured
+	for i, spec := range specs {
+		objects = append(objects, newObject(in, s.kinds[i], name, spec))
 	}
-	return newPodGroup(in, kind, spec), nil
+	return objects, nil
 }
 
-func newPodGroup(in Input, kind schema.GroupVersionKind, spec map[string]any) *unstructured.Unstructured {
-	group := &unstructured.Unstructured{Object: map[string]any{"spec": spec}}
-	group.SetGroupVersionKind(kind)
-	group.SetName(in.JobSet.Name)
-	group.SetNamespace(in.JobSet.Namespace)
-	group.SetLabels(map[string]string{v1alpha1.LabelTrainJobName: in.Owner.Name})
-	group.SetOwnerReferences([]metav1.OwnerReference{in.Owner})
-	return group
-}
+// policyPath is where gangs are asked for in a runtime.
+var policyPath = field.NewPath("spec", "podGroupPolicy")
 
-// addVolcano adds what only Volcano knows.
-func addVolcano(spec map[string]any, in Input) {
-	if queue := in.Template[volcanoQueue]; queue != "" {
-		spec["queue"] = queue
-	}
-	for i := range in.JobSet.Spec.ReplicatedJobs {
-		rjob := &in.JobSet.Spec.ReplicatedJobs[i]
-		if class := rjob.Template.Spec.Template.Spec.PriorityClassName; rjob.Name == in.TrainerJob && class != "" {
-			spec["priorityClassName"] = class
+// alsoChosen are the fields of a policy that are set.
+func alsoChosen(policy *v1alpha1.PodGroupPolicy) []string {
+	var fields []string
+	for i := range schedulers {
+		if schedulers[i].selected(policy) {
+			fields = append(fields, schedulers[i].field)
 		}
 	}
-	topology := in.Policy.Volcano.NetworkTopology
-	if topology == nil {
-		return
-	}
-	wanted := map[string]any{"mode": "hard"}
-	if topology.Mode != "" {
-		wanted["mode"] = topology.Mode
-	}
-	if topology.HighestTierName != "" {
-		wanted["highestTierName"] = topology.HighestTierName
-	} else {
-		wanted["highestTierAllowed"] = int64(ptr.Deref(topology.HighestTierAllowed, 1))
-	}
-	spec["networkTopology"] = wanted
+	return fields
 }
 
-// join makes the pods of a job members of the group.
-func join(rjob *jobsetv1alpha2.ReplicatedJob, group string, policy *v1alpha1.PodGroupPolicy) {
-	meta := &rjob.Template.Spec.Template.ObjectMeta
-	if policy.Coscheduling != nil {
-		metav1.SetMetaDataLabel(meta, coschedulingLabel, group)
-		return
-	}
-	metav1.SetMetaDataAnnotation(meta, volcanoAnnotation, group)
+func newObject(in Input, kind schema.GroupVersionKind, name string, spec map[string]any) *unstructured.Unstructured {
+	object := &unstructured.Unstructured{Object: map[string]any{"spec": spec}}
+	object.SetGroupVersionKind(kind)
+	object.SetName(name)
+	object.SetNamespace(in.JobSet.Namespace)
+	object.SetLabels(map[string]string{v1alpha1.LabelTrainJobName: in.Owner.Name})
+	object.SetOwnerReferences([]metav1.OwnerReference{in.Owner})
+	return object
 }
 
-// requests are the number of pods of the jobs, and what they need together.
-func requests(members []*jobsetv1alpha2.ReplicatedJob) (int64, corev1.ResourceList) {
-	var count int64
-	total := corev1.ResourceList{}
-	for _, rjob := range members {
-		pods := podsOf(rjob)
-		count += pods
+// podsOfGang counts the members, and what they ask for.
+func podsOfGang(in Input) pods {
+	gang := pods{members: membersOf(in), total: corev1.ResourceList{}}
+	for _, rjob := range gang.members {
+		count := podsOf(rjob)
+		if rjob.Name == gangJob(in) {
+			count = max(count-in.Spare, 0)
+		}
+		gang.count += count
 		for name, quantity := range podRequests(&rjob.Template.Spec.Template.Spec) {
 			quantity = quantity.DeepCopy()
-			quantity.Mul(pods)
-			add(total, corev1.ResourceList{name: quantity})
+			quantity.Mul(count)
+			quantity.Add(gang.total[name])
+			gang.total[name] = quantity
 		}
 	}
-	return count, total
+	return gang
 }
 
-// quantities are written as the API server writes them.
-func quantities(list corev1.ResourceList) map[string]any {
-	out := make(map[string]any, len(list))
-	for name, quantity := range list {
-		if quantity.Cmp(resource.Quantity{}) > 0 {
-			out[string(name)] = quantity.String()
+// minimum is what the schedulers with a PodGroup of their own ask of the cluster.
+func (p pods) minimum() map[string]any {
+	spec := map[string]any{"minMember": p.count}
+	needed := map[string]any{}
+	for name, quantity := range p.total {
+		if quantity.Cmp(resource.Quantity{}) > 0 { // a request for nothing asks for nothing
+			needed[string(name)] = quantity.String()
 		}
 	}
-	return out
+	if len(needed) > 0 {
+		spec["minResources"] = needed
+	}
+	return spec
 }
+
+// priorityClass is that of the pods of a replicatedJob, "" if they name none.
+func priorityClass(in Input, name string) string {
+	for i := range in.JobSet.Spec.ReplicatedJobs {
+		if rjob := &in.JobSet.Spec.ReplicatedJobs[i]; rjob.Name == name {
+			return rjob.Template.Spec.Template.Spec.PriorityClassName
+		}
+	}
+	return ""
+}
+
+// jobName names the objects of schedulers that let a pod change its group.
+func jobName(job string, _ types.UID) string { return job }

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/utils/ptr"
 	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -32,11 +33,11 @@ func job(name string, pods int32, dependsOn ...string) jobsetv1alpha2.Replicated
 	return rjob
 }
 
-func coscheduling() *v1alpha1.PodGroupPolicy {
+func coscheduled() *v1alpha1.PodGroupPolicy {
 	return &v1alpha1.PodGroupPolicy{PodGroupPolicySource: v1alpha1.PodGroupPolicySource{Coscheduling: &v1alpha1.CoschedulingPodGroupPolicySource{}}}
 }
 
-func volcano(topology *v1alpha1.VolcanoNetworkTopology) *v1alpha1.PodGroupPolicy {
+func ofVolcano(topology *v1alpha1.VolcanoNetworkTopology) *v1alpha1.PodGroupPolicy {
 	return &v1alpha1.PodGroupPolicy{PodGroupPolicySource: v1alpha1.PodGroupPolicySource{Volcano: &v1alpha1.VolcanoPodGroupPolicySource{NetworkTopology: topology}}}
 }
 
@@ -48,13 +49,20 @@ func input(policy *v1alpha1.PodGroupPolicy, jobs ...jobsetv1alpha2.ReplicatedJob
 	}
 }
 
-func TestCoscheduling(t *testing.T) {
-	in := input(coscheduling(), job("node", 2))
-	in.Policy.Coscheduling.ScheduleTimeoutSeconds = ptr.To[int32](30)
-	got, errs := Build(in)
-	if len(errs) > 0 {
-		t.Fatal(errs)
+// one is the only object of a gang.
+func one(t *testing.T, in Input) *unstructured.Unstructured {
+	t.Helper()
+	objects, errs := Build(in)
+	if len(errs) > 0 || len(objects) != 1 {
+		t.Fatalf("%d objects, %v", len(objects), errs)
 	}
+	return objects[0]
+}
+
+func TestCoscheduling(t *testing.T) {
+	in := input(coscheduled(), job("node", 2))
+	in.Policy.Coscheduling.ScheduleTimeoutSeconds = ptr.To[int32](30)
+	got := one(t, in)
 	want := map[string]any{
 		"apiVersion": "scheduling.x-k8s.io/v1alpha1", "kind": "PodGroup",
 		"metadata": map[string]any{
@@ -94,13 +102,10 @@ func TestVolcano(t *testing.T) {
 			other, node := job("other", 1), job("node", 1)
 			other.Template.Spec.Template.Spec.PriorityClassName = "somebody's"
 			node.Template.Spec.Template.Spec.PriorityClassName = tc.class
-			in := input(volcano(tc.topology), other, node)
+			in := input(ofVolcano(tc.topology), other, node)
 			in.Template = map[string]string{"scheduling.volcano.sh/queue-name": tc.queue}
 			in.JobSet.Annotations = map[string]string{"scheduling.volcano.sh/queue-name": "of a patch"}
-			got, errs := Build(in)
-			if len(errs) > 0 {
-				t.Fatal(errs)
-			}
+			got := one(t, in)
 			tc.want["minMember"], tc.want["minResources"] = int64(2), map[string]any{"cpu": "2"}
 			if diff := cmp.Diff(tc.want, got.Object["spec"]); diff != "" {
 				t.Errorf("spec (-want +got):\n%s", diff)
@@ -145,7 +150,7 @@ func TestOnlyPodsThatStartTogetherAreCounted(t *testing.T) {
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			in := input(coscheduling(), tc.jobs...)
+			in := input(coscheduled(), tc.jobs...)
 			if tc.change != nil {
 				tc.change(&in)
 			}
@@ -154,8 +159,8 @@ func TestOnlyPodsThatStartTogetherAreCounted(t *testing.T) {
 				t.Fatal(errs)
 			}
 			var count int64
-			if group != nil {
-				count = group.Object["spec"].(map[string]any)["minMember"].(int64)
+			if len(group) > 0 {
+				count = group[0].Object["spec"].(map[string]any)["minMember"].(int64)
 			}
 			if count != tc.count {
 				t.Errorf("the group waits for %d pods, want %d", count, tc.count)
@@ -176,14 +181,14 @@ func TestOnlyPodsThatStartTogetherAreCounted(t *testing.T) {
 func TestPoliciesWithoutAGroup(t *testing.T) {
 	for name, policy := range map[string]*v1alpha1.PodGroupPolicy{"none": nil, "empty": {}} {
 		t.Run(name, func(t *testing.T) {
-			if group, errs := Build(input(policy, job("node", 1))); group != nil || len(errs) > 0 {
+			if group, errs := Build(input(policy, job("node", 1))); len(group) > 0 || len(errs) > 0 {
 				t.Errorf("got %v, %v", group, errs)
 			}
 		})
 	}
-	both := coscheduling()
+	both := coscheduled()
 	both.Volcano = &v1alpha1.VolcanoPodGroupPolicySource{}
-	if group, errs := Build(input(both, job("node", 1))); group != nil || len(errs) != 1 {
+	if group, errs := Build(input(both, job("node", 1))); len(group) > 0 || len(errs) != 1 {
 		t.Errorf("two schedulers: got %v, %v", group, errs)
 	}
 }
@@ -231,7 +236,7 @@ func TestRequestsOfAPod(t *testing.T) {
 func TestNothingIsNoMinimum(t *testing.T) {
 	rjob := job("node", 2)
 	rjob.Template.Spec.Template.Spec.Containers[0].Resources.Requests = list("cpu", "0")
-	group, _ := Build(input(coscheduling(), rjob))
+	group := one(t, input(coscheduled(), rjob))
 	if diff := cmp.Diff(map[string]any{"minMember": int64(2), "scheduleTimeoutSeconds": int64(60)}, group.Object["spec"]); diff != "" {
 		t.Errorf("spec (-want +got):\n%s", diff)
 	}

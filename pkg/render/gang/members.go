@@ -11,10 +11,7 @@ import (
 // whole. A group that counted a pod which is made later, or one that is gone by then,
 // would wait for ever.
 func membersOf(in Input) []*jobsetv1alpha2.ReplicatedJob {
-	name := in.TrainerJob
-	if in.GangJob != "" {
-		name = in.GangJob
-	}
+	name := gangJob(in)
 	jobs := in.JobSet.Spec.ReplicatedJobs
 	at := slices.IndexFunc(jobs, func(r jobsetv1alpha2.ReplicatedJob) bool { return r.Name == name })
 	if at < 0 {
@@ -27,6 +24,14 @@ func membersOf(in Input) []*jobsetv1alpha2.ReplicatedJob {
 		}
 	}
 	return members
+}
+
+// gangJob is the replicatedJob that is placed as a whole.
+func gangJob(in Input) string {
+	if in.GangJob != "" {
+		return in.GangJob
+	}
+	return in.TrainerJob
 }
 
 // oneAfterTheOther says whether each job waits for the one before it.

@@ -29,7 +29,9 @@ type FilesConfig struct {
 	// cannot be read.
 	Names  []string
 	Holder *Holder
-	Clock  clock.Clock
+	// Lasting is given ca.crt together with the certificate; nil if there are no such clients.
+	Lasting *Lasting
+	Clock   clock.Clock
 }
 
 // Files serves a certificate that somebody else keeps in files, such as those of a
@@ -38,8 +40,9 @@ type Files struct {
 	FilesConfig
 	watch
 
-	// refused says why the files could not be used, to complain of it only once.
-	refused string
+	// refused says why the files could not be used, to complain of it only once, and unfit
+	// why not for all clients.
+	refused, unfit string
 }
 
 // NewFiles reads the files once, so that a wrong folder is an error at the start.
@@ -50,7 +53,7 @@ func NewFiles(config FilesConfig) (*Files, error) {
 		return nil, err
 	}
 	f.Holder.set(pair)
-	return f, nil
+	return f, f.last(pair)
 }
 
 // Run follows the files until ctx ends.
@@ -90,9 +93,33 @@ func (f *Files) reload(logger klog.Logger) {
 		return
 	}
 	f.refused = ""
+	switch err := f.last(pair); {
+	case err == nil:
+		f.unfit = ""
+	case err.Error() != f.unfit:
+		f.unfit = err.Error()
+		logger.Error(err, "Cannot use the webhook's certificate files for reports of progress, serving the certificate from before")
+	}
 	if f.Holder.set(pair) {
 		logger.Info("Serving a certificate from files", "dir", f.Dir, "expires", pair.NotAfter().UTC().Format(time.RFC3339))
 	}
+}
+
+// last gives the certificate to clients that stay, and fails if they could not use it.
+func (f *Files) last(pair *Pair) error {
+	if f.Lasting == nil {
+		return nil
+	}
+	if missing := pair.missing([]string{f.Lasting.Name}); len(missing) > 0 {
+		return fmt.Errorf("--webhook-cert-dir %q: %s is not for %s, by which pods report their progress: have it issued for that name too, or leave out --progress-server", f.Dir, certFile, missing[0])
+	}
+	authorities, err := os.ReadFile(filepath.Join(f.Dir, authoritiesFile))
+	if err != nil {
+		return fmt.Errorf("--webhook-cert-dir: %w: with --progress-server it is given to pods, which trust nobody else", err)
+	}
+	now := f.Clock.Now()
+	f.Lasting.follow(now, pair.NotAfter().Sub(now), authorities, pair)
+	return nil
 }
 
 func (f *Files) read() (*Pair, error) {

@@ -35,7 +35,9 @@ type KeeperConfig struct {
 	// Lifetime of a certificate; it is replaced after two thirds.
 	Lifetime time.Duration
 	Holder   *Holder
-	Clock    clock.Clock
+	// Lasting follows what is stored; nil if there are no such clients.
+	Lasting *Lasting
+	Clock   clock.Clock
 }
 
 // Keeper makes certificates, rotates them and tells the API server whom to trust,
@@ -112,6 +114,9 @@ func (k *Keeper) look(ctx context.Context, configurations []configuration, troub
 		situation.Stored = parseStored(secret.Data)
 	}
 	k.remember(situation)
+	if stored := situation.Stored; stored != nil {
+		k.Lasting.follow(now, k.Lifetime, stored.Authorities, stored.Current, stored.Previous)
+	}
 	k.trust = k.trust.Observe(now, situation.Bundles, situation.pairs()...)
 	situation.Trusted = k.trust
 	plan := Decide(situation)

@@ -15,6 +15,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"k8s.io/client-go/util/keyutil"
 )
 
 // Pair is a serving certificate with its key.
@@ -159,11 +161,11 @@ func issue(from, until time.Time, names []string) (*Pair, *x509.Certificate, err
 	if err != nil {
 		return nil, nil, fmt.Errorf("make the certificate: %w", err)
 	}
-	der, err := x509.MarshalECPrivateKey(key)
+	keyPEM, err := keyutil.MarshalPrivateKeyToPEM(key)
 	if err != nil {
 		return nil, nil, fmt.Errorf("encode the key: %w", err)
 	}
-	pair, err := ParsePair(certPEM, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der}))
+	pair, err := ParsePair(certPEM, keyPEM)
 	return pair, authority, err
 }
 

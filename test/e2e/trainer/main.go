@@ -53,7 +53,7 @@ func run(args []string) error {
 	flags.IntVar(&o.every, "every", 5, "`steps` from one checkpoint to the next")
 	flags.StringVar(&o.needs, "needs", "", "files to find before the start, as `name=content,…`")
 	flags.StringVar(&o.prepare, "prepare", "", "write STORAGE_URI to this `file` and end")
-	flags.Var(&o.fault, "fault", "what to do wrong, as `crash|hang|slow|stubborn:rank:step[:once]`; once needs checkpoints")
+	flags.Var(&o.fault, "fault", "what to do wrong, as `crash|hang|slow|stubborn:rank:step[:once]`; once and stubborn need checkpoints")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -70,7 +70,10 @@ func run(args []string) error {
 	if w.local > 1 {
 		return launch(w)
 	}
-	endOnSignal(o.fault.kind == "stubborn" && o.fault.rank == w.rank)
+	if o.fault.kind == "stubborn" && o.fault.rank == w.rank {
+		return outlive(o, w)
+	}
+	endOnSignal()
 	return train(o, w)
 }
 
@@ -92,18 +95,35 @@ func (o options) check() error {
 	return nil
 }
 
-// endOnSignal ends the process as most programs do, or takes no notice.
-func endOnSignal(stubborn bool) {
+// endOnSignal ends the process on SIGTERM, as most programs do. The first process of a
+// container has to say so itself.
+func endOnSignal() {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM)
 	go func() {
-		for range signals {
-			fmt.Println("SIGTERM")
-			if !stubborn {
-				os.Exit(128 + int(syscall.SIGTERM))
-			}
-		}
+		<-signals
+		fmt.Println("SIGTERM")
+		os.Exit(128 + int(syscall.SIGTERM))
 	}()
+}
+
+// heartbeat is how often a process that should have ended says that it lives.
+const heartbeat = 50 * time.Millisecond
+
+// outlive trains and takes no notice of SIGTERM, nor of the others' end: it goes on for as
+// long as it is let, and leaves in a file how long that was.
+func outlive(o options, w world) error {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGTERM)
+	go func() { fmt.Println("trainer: stays, though training has ended:", train(o, w)) }()
+	<-signals
+	told := time.Now()
+	for now := range time.Tick(heartbeat) {
+		if err := write(o.file("outlived"), now.Sub(told).String()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // write puts a file in place in one step.

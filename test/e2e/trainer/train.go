@@ -16,6 +16,9 @@ import (
 
 // train meets the others and does the steps that are left.
 func train(o options, w world) error {
+	if err := o.begin(w); err != nil {
+		return err
+	}
 	start, err := o.load(w)
 	if err != nil {
 		return err
@@ -54,6 +57,15 @@ func train(o options, w world) error {
 }
 
 func (o options) file(name string) string { return filepath.Join(o.checkpoints, name) }
+
+// begin leaves a file that says that this process has been started, whether or not it ever
+// meets the others.
+func (o options) begin(w world) error {
+	if o.checkpoints == "" {
+		return nil
+	}
+	return write(o.file(fmt.Sprintf("began-%d", w.rank)), strconv.Itoa(w.size))
+}
 
 // load is the step of the last checkpoint, which the first process alone reads.
 func (o options) load(w world) (int, error) {

@@ -61,14 +61,14 @@ func TestCRDsFitIntoKubectlApply(t *testing.T) {
 func TestKubectlShowsWhatMatters(t *testing.T) {
 	t.Parallel()
 	create(t, trainJobs, baseJob, `metadata: {name: shown}`, `spec: {ttlSecondsAfterFinished: 7, activeDeadlineSeconds: 8}`)
-	patch(t, trainJobs, "shown", `status: {state: Complete, nodes: 6, completionTime: "2026-01-01T00:00:00Z", lifecycle: {ttlSecondsAfterFinished: 7, activeDeadlineSeconds: 8}}`, "status")
+	patch(t, trainJobs, "shown", `status: {state: Complete, reason: Done, trainerStatus: {progressPercentage: 45, lastUpdatedTime: "2026-01-01T00:00:00Z"}, nodes: 6, completionTime: "2026-01-01T00:00:00Z", lifecycle: {ttlSecondsAfterFinished: 7, activeDeadlineSeconds: 8}}`, "status")
 	for _, resource := range runtimeKinds {
 		create(t, resource, baseRuntime, `metadata: {name: shown, labels: {trainer.kubeflow.org/framework: torch}}`, `spec: {mlPolicy: {numNodes: 5, torch: {}}}`)
 	}
 	for command, want := range map[string]struct{ columns, values string }{
-		"get tj shown":                     {"NAME STATE RUNTIME NODES AGE", "shown Complete torch 6"},
-		"get trainjob shown":               {"NAME STATE RUNTIME NODES AGE", "shown Complete torch 6"},
-		"get tj shown -o wide":             {"NAME STATE RUNTIME NODES AGE DEADLINE TTL FINISHED PREFLIGHT", "shown Complete torch 6"},
+		"get tj shown":                     {"NAME STATE PROGRESS RUNTIME NODES AGE", "shown Complete 45 torch 6"},
+		"get trainjob shown":               {"NAME STATE PROGRESS RUNTIME NODES AGE", "shown Complete 45 torch 6"},
+		"get tj shown -o wide":             {"NAME STATE PROGRESS REASON RUNTIME NODES AGE DEADLINE TTL FINISHED PREFLIGHT", "shown Complete 45 Done torch 6"},
 		"get tr shown":                     {"NAME FRAMEWORK NODES AGE", "shown torch 5"},
 		"get trainingruntimes shown":       {"NAME FRAMEWORK NODES AGE", "shown torch 5"},
 		"get ctr shown":                    {"NAME FRAMEWORK NODES AGE", "shown torch 5"},
@@ -88,7 +88,7 @@ func TestKubectlShowsWhatMatters(t *testing.T) {
 		})
 	}
 	wide := strings.Fields(env.Kubectl(t, "get", "tj", "shown", "-o", "wide", "--no-headers"))
-	if len(wide) != 8 || wide[5] != "8" || wide[6] != "7" || wide[7] == "<none>" {
+	if len(wide) != 10 || wide[7] != "8" || wide[8] != "7" || wide[9] == "<none>" {
 		t.Errorf("wide columns %q, want deadline 8, TTL 7 and the time since it finished", wide)
 	}
 }

@@ -199,6 +199,14 @@ func jobsOf(jobs ...[3]string) string {
 }
 
 var runtimeRules = map[string]rule{
+	"a number of the pod API has 32 bits": {
+		podOf(`containers: [{name: node, image: "n:1", ports: [{containerPort: 2147483647}]}]`),
+		podOf(`containers: [{name: node, image: "n:1", ports: [{containerPort: 2147483648}]}]`), "containerPort"},
+	"a port that may have a name has 32 bits": {
+		podOf(`containers: [{name: node, image: "n:1", livenessProbe: {tcpSocket: {port: web}}}]`),
+		podOf(`containers: [{name: node, image: "n:1", livenessProbe: {tcpSocket: {port: 2147483648}}}]`), "tcpSocket.port"},
+	"a number of nodes has 32 bits": {
+		`spec: {mlPolicy: {numNodes: 2147483647}}`, `spec: {mlPolicy: {numNodes: 2147483648}}`, "mlPolicy.numNodes"},
 	"a step has one replica": {
 		jobsOf([3]string{"a", "trainer", "1"}, [3]string{"b", "other", "2"}), jobsOf([3]string{"a", "trainer", "2"}), "has one replica"},
 	"an initializer has one replica": {

@@ -44,6 +44,11 @@ spec:
                   metadata: {labels: {a: b}, annotations: {}}
                   spec:
                     nodeSelector: {}
+                    serviceAccountName: s
+                    imagePullSecrets: [{name: ""}]
+                    schedulingGates: []
+                    affinity: {nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: []}}
+                    securityContext: {runAsUser: 0, supplementalGroups: [], sysctls: [], seLinuxOptions: {level: "", role: r}, windowsOptions: {}}
                     tolerations: [{key: a, operator: "", value: ""}]
                     volumes:
                     - {name: scratch, emptyDir: {sizeLimit: 0.5Gi}}
@@ -93,13 +98,23 @@ func TestWhatGoTypesChangeIsStillRefused(t *testing.T) {
 	t.Parallel()
 	jobs := env.Trainer.TrainerV1alpha1().TrainJobs(namespace)
 	created := create(t, trainJobs, handwritten, `spec: {suspend: true}`)
-	job, err := jobs.Get(t.Context(), created.GetName(), metav1.GetOptions{})
-	if err != nil {
-		t.Fatal(err)
+	for what, change := range map[string]func(*trainer.TrainJob){
+		"spec.trainer.env": func(job *trainer.TrainJob) { job.Spec.Trainer.Env[0].Value = "no longer empty" },
+		"securityContext": func(job *trainer.TrainJob) {
+			job.Spec.RuntimePatches[0].TrainingRuntimeSpec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.SecurityContext.RunAsUser = new(int64(1))
+		},
+		"securityContext of a patch": func(job *trainer.TrainJob) {
+			job.Spec.RuntimePatches[0].TrainingRuntimeSpec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.SecurityContext.SupplementalGroups = []int64{0}
+		},
+	} {
+		job, err := jobs.Get(t.Context(), created.GetName(), metav1.GetOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		change(job)
+		_, err = jobs.Update(t.Context(), job, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}})
+		wantRefused(t, err, what)
 	}
-	job.Spec.Trainer.Env[0].Value = "no longer empty"
-	_, err = jobs.Update(t.Context(), job, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}})
-	wantRefused(t, err, "spec.trainer.env")
 }
 
 // What a rule may cost is limited when it is evaluated too: a job that was accepted must

@@ -48,6 +48,12 @@ var immutable = map[string]fixed{
 			`spec: {trainer: {resourcesPerNode: null}}`,
 			`spec: {trainer: {resourcesPerNode: {claims: [{name: c}]}}}`},
 		names: "spec.trainer"},
+	"number of nodes of an elastic job": {
+		job:     `spec: {trainer: {numNodes: 2, image: a}}`,
+		status:  `status: {elastic: {minNodes: 2, maxNodes: 4}}`,
+		allowed: []string{`spec: {trainer: {numNodes: 2}}`, `spec: {trainer: {numNodes: 4}}`, `spec: {trainer: {numNodes: 3}}`},
+		refused: []string{`spec: {trainer: {numNodes: 1}}`, `spec: {trainer: {numNodes: 5}}`, `spec: {trainer: {numNodes: null}}`, `spec: {trainer: {numNodes: 3, image: b}}`},
+		names:   "spec.trainer"},
 	"absent trainer": {
 		job:     ``,
 		refused: []string{`spec: {trainer: {}}`, `spec: {trainer: {numNodes: 2}}`},

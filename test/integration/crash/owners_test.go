@@ -77,7 +77,7 @@ var oldJobSet = scenario{
 		env.NewJob(t, s.namespace, "a")
 		old := jobSetOf(t, s, "a")
 		setFinalizers(t, s, "a", held)
-		play(t, s, "a", completed()...)
+		env.Play(t, s.namespace, "a", completed()...)
 		await(t, s, "a", trainer.TrainJobComplete, "AllJobsCompleted")
 		env.DeleteJob(t, s.namespace, "a")
 		harness.Eventually(t, patience, func() string {
@@ -165,6 +165,13 @@ var takenOver = scenario{
 			await(t, s, job, state, "")
 		}
 		env.PatchJob(t, s.namespace, trainerv23.Queued, selecting("x"))
+		harness.Eventually(t, patience, func() string {
+			if env.JobSetOf(t, s.namespace, trainerv23.Queued).Annotations[trainer.AnnotationRemakeJobs] == "" {
+				return "the Jobs that have Kueue's old patch are not to be made anew"
+			}
+			return ""
+		})
+		env.PlayJobs(t, s.namespace, trainerv23.Queued)
 		awaitSelecting(t, s, trainerv23.Queued, "x")
 	},
 	after: func(t *testing.T, s *story) {

@@ -7,7 +7,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/util/retry"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	"sigs.k8s.io/yaml"
 
@@ -52,26 +51,6 @@ func jobSetOf(t *testing.T, s *story, name string) *jobset.JobSet {
 		return ""
 	})
 	return js
-}
-
-// play writes the status of a JobSet.
-func play(t *testing.T, s *story, name string, changes ...builders.JobSetOption) {
-	t.Helper()
-	client := env.JobSet.JobsetV1alpha2().JobSets(s.namespace)
-	err := retry.RetryOnConflict(retry.DefaultBackoff, func() error {
-		js, err := client.Get(t.Context(), name, metav1.GetOptions{})
-		if err != nil {
-			return err
-		}
-		for _, change := range changes {
-			change(js)
-		}
-		_, err = client.UpdateStatus(t.Context(), js, metav1.UpdateOptions{})
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func completed() []builders.JobSetOption {

@@ -81,7 +81,7 @@ var refusedDeletion = scenario{
 		const deadline = 30
 		env.NewJob(t, s.namespace, "a", builders.Deadline(deadline))
 		jobSetOf(t, s, "a")
-		play(t, s, "a", builders.Jobs(builders.Ready("node")))
+		env.Play(t, s.namespace, "a", builders.Jobs(builders.Ready("node")))
 		job := await(t, s, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded)
 		if at := job.Status.CompletionTime.Time; at.Before(job.CreationTimestamp.Add(deadline * time.Second)) {
 			t.Errorf("failed at %v, before its deadline", at)
@@ -173,7 +173,7 @@ var finishAndGo = scenario{
 		}
 		for i := range finishing {
 			jobSetOf(t, s, named(i))
-			play(t, s, named(i), completed()...)
+			env.Play(t, s.namespace, named(i), completed()...)
 		}
 		gone, limit := map[string]*trainer.TrainJob{}, time.After(patience)
 		for len(gone) < finishing {

@@ -137,6 +137,15 @@ func certManagerCRDs(t *testing.T) {
 	}
 }
 
+// An object of the API has at most a megabyte or so.
+func TestTheDashboardFitsIntoAConfigMap(t *testing.T) {
+	env.Kubectl(t, "create", "namespace", "monitoring")
+	t.Cleanup(func() {
+		_, _ = env.TryKubectl(context.Background(), "delete", "namespace", "monitoring", "--wait=false")
+	})
+	env.NewReader(t).Run(t, harness.Commands(t, "monitoring.md", "kubectl -n monitoring"))
+}
+
 func TestEveryKustomizeFolderBuilds(t *testing.T) {
 	var built int
 	err := filepath.WalkDir(folder(), func(path string, entry os.DirEntry, err error) error {
@@ -210,7 +219,7 @@ func checkMoved(t *testing.T, dir string) {
 		}
 	}
 	for name, c := range specs[certificate](t, documents, "Certificate") {
-		if want := []string{"trainjob-controller-webhook.elsewhere.svc"}; !c.IsCA && !slices.Equal(c.DNSNames, want) {
+		if want := []string{"trainjob-controller-webhook.elsewhere.svc", "trainjob-controller-progress.elsewhere.svc"}; !c.IsCA && !slices.Equal(c.DNSNames, want) {
 			t.Errorf("Certificate %s is for %v, want %v", name, c.DNSNames, want)
 		}
 	}

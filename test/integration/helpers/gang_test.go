@@ -3,6 +3,7 @@ package helpers
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -123,5 +124,53 @@ func TestVolcanosGroupIsMadeAnewBeforeAJobIsResumed(t *testing.T) {
 	env.AwaitJobSet(t, job, false)
 	if podGroupOf(t, "scheduling.volcano.sh", "v1beta1", namespace, "a") == nil {
 		t.Error("the job was resumed without its PodGroup")
+	}
+}
+
+// There may be thousands of jobs that have finished.
+func TestAfterARestartNoFinishedJobCostsACall(t *testing.T) {
+	for _, scheduler := range []string{"coscheduling", "volcano"} {
+		env.Kubectl(t, "apply", "-f", filepath.Join("testdata", scheduler+".yaml"))
+	}
+	env.Kubectl(t, "wait", "--for", "condition=Established", "crd/podgroups.scheduling.volcano.sh", "crd/podgroups.scheduling.x-k8s.io")
+	var namespaces []string
+	for _, spec := range []trainer.TrainingRuntimeSpec{
+		builders.TorchSpec(), builders.MPISpec(),
+		gang(trainer.PodGroupPolicySource{Coscheduling: &trainer.CoschedulingPodGroupPolicySource{}}),
+		gang(trainer.PodGroupPolicySource{Volcano: &trainer.VolcanoPodGroupPolicySource{}}),
+	} {
+		namespace := env.Namespace(t)
+		namespaces = append(namespaces, namespace)
+		env.NewRuntime(t, namespace, spec)
+		env.AwaitJobSet(t, env.NewJob(t, namespace, "complete", builders.TTL(3600)), false)
+		complete(t, namespace, "complete")
+		env.AwaitJobSet(t, env.NewJob(t, namespace, "late", builders.Deadline(5)), false)
+	}
+	for _, namespace := range namespaces {
+		env.AwaitState(t, namespace, "complete", trainer.TrainJobComplete, "", harness.Soon)
+		env.AwaitState(t, namespace, "late", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, harness.Soon)
+	}
+	calls := func(since cluster.AuditPosition) (all []string) {
+		for _, e := range env.Audit(t, since, cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Match: func(e cluster.AuditEvent) bool {
+			return slices.Contains(namespaces, e.Namespace)
+		}}) {
+			all = append(all, e.Verb+" "+e.Resource+" "+e.Namespace+"/"+e.Name)
+		}
+		return all
+	}
+	harness.Eventually(t, harness.Soon, func() string { // until what is left of them has been tidied up
+		before := env.AuditNow(t)
+		harness.Consistently(t, 2*time.Second, func() string { return "" })
+		if busy := calls(before); len(busy) > 0 {
+			return fmt.Sprintf("the controller is busy: %v", busy)
+		}
+		return ""
+	})
+	env.WithoutController(t)
+	before := env.AuditNow(t)
+	env.WithController(t)
+	harness.Consistently(t, 3*time.Second, func() string { return "" })
+	if after := calls(before); len(after) > 0 {
+		t.Errorf("calls for jobs that have finished: %v", after)
 	}
 }

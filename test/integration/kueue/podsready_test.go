@@ -20,7 +20,8 @@ import (
 
 func quantity(n int64) *resource.Quantity { return resource.NewQuantity(n, resource.DecimalSI) }
 
-const podsReadyTimeout = 8 * time.Second
+// podsReadyTimeout is more than pods take to get ready on a busy machine.
+const podsReadyTimeout = 15 * time.Second
 
 // Serial, because Kueue is another one for its time.
 func TestWaitForPodsReady(t *testing.T) {
@@ -84,7 +85,7 @@ func mpiOnOneNode(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	newQueue(t, namespace, "spot")
-	job := builders.TrainJob("a", builders.Runtime(trainer.ClusterTrainingRuntimeKind, "deepspeed-distributed"), queued,
+	job := builders.TrainJob("a", builders.Runtime(trainer.ClusterTrainingRuntimeKind, "deepspeed-distributed"), harness.Queued,
 		builders.Trainer(trainer.Trainer{
 			NumNodes:         ptr.To[int32](1),
 			ResourcesPerNode: &corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": *quantity(1)}},

@@ -1,7 +1,6 @@
 package kueue
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,45 +10,13 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
-	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/builders"
 	"github.com/trainjob/controller/test/harness"
 )
-
-const (
-	queueLabel    = "kueue.x-k8s.io/queue-name"
-	priorityLabel = "kueue.x-k8s.io/priority-class"
-	queueName     = "queue"
-)
-
-func kueueResource(plural string) schema.GroupVersionResource {
-	return schema.GroupVersionResource{Group: "kueue.x-k8s.io", Version: "v1beta2", Resource: plural}
-}
-
-// create makes an object of Kueue's for the time of a test.
-func create(t *testing.T, plural, namespace, text string) {
-	t.Helper()
-	var object unstructured.Unstructured
-	if err := yaml.Unmarshal([]byte(text), &object.Object); err != nil {
-		t.Fatal(err)
-	}
-	object.SetAPIVersion(kueueResource(plural).GroupVersion().String())
-	api := env.Dynamic.Resource(kueueResource(plural)).Namespace(namespace)
-	if _, err := api.Create(t.Context(), &object, metav1.CreateOptions{}); err != nil {
-		t.Fatalf("create %s %s: %v", object.GetKind(), object.GetName(), err)
-	}
-	t.Cleanup(func() {
-		if err := api.Delete(context.Background(), object.GetName(), metav1.DeleteOptions{}); err != nil {
-			t.Errorf("delete %s %s: %v", object.GetKind(), object.GetName(), err)
-		}
-	})
-}
 
 // newQueue makes a queue in a namespace, with two CPUs and two GPUs of each pool. Its
 // objects of the cluster have the namespace's name.
@@ -58,14 +25,14 @@ func newQueue(t *testing.T, namespace string, pools ...string) {
 	var flavors []string
 	for _, pool := range pools {
 		flavor := namespace + "-" + pool
-		create(t, "resourceflavors", "", fmt.Sprintf(`{kind: ResourceFlavor, metadata: {name: %s}, spec: {nodeLabels: {%s: %s}}}`, flavor, poolLabel, pool))
+		env.CreateKueue(t, "resourceflavors", "", fmt.Sprintf(`{kind: ResourceFlavor, metadata: {name: %s}, spec: {nodeLabels: {%s: %s}}}`, flavor, poolLabel, pool))
 		flavors = append(flavors, fmt.Sprintf(`{name: %s, resources: [{name: cpu, nominalQuota: 2}, {name: nvidia.com/gpu, nominalQuota: 2}]}`, flavor))
 	}
-	create(t, "clusterqueues", "", fmt.Sprintf(`{kind: ClusterQueue, metadata: {name: %[1]s}, spec: {
+	env.CreateKueue(t, "clusterqueues", "", fmt.Sprintf(`{kind: ClusterQueue, metadata: {name: %[1]s}, spec: {
 		namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: %[1]s}},
 		preemption: {withinClusterQueue: LowerPriority}, flavorFungibility: {whenCanPreempt: MayStopSearch},
 		resourceGroups: [{coveredResources: [cpu, nvidia.com/gpu], flavors: [%[2]s]}]}}`, namespace, strings.Join(flavors, ", ")))
-	create(t, "localqueues", namespace, fmt.Sprintf(`{kind: LocalQueue, metadata: {name: %s}, spec: {clusterQueue: %s}}`, queueName, namespace))
+	env.CreateKueue(t, "localqueues", namespace, fmt.Sprintf(`{kind: LocalQueue, metadata: {name: %s}, spec: {clusterQueue: %s}}`, harness.KueueQueue, namespace))
 }
 
 // withCPU is a runtime whose training pods ask for so much.
@@ -77,28 +44,10 @@ func withCPU(spec trainer.TrainingRuntimeSpec, quantity string) trainer.Training
 	return spec
 }
 
-// queued puts a job into the queue.
-func queued(job *trainer.TrainJob) { metav1.SetMetaDataLabel(&job.ObjectMeta, queueLabel, queueName) }
-
-// priority gives a job a priority class.
-func priority(class string) builders.JobOption {
-	return func(job *trainer.TrainJob) { metav1.SetMetaDataLabel(&job.ObjectMeta, priorityLabel, class) }
-}
-
-// submit creates a job of the namespace's runtime in the queue. Kueue's admission refuses a
-// job whose runtime it has not heard of, which may take a moment after its creation.
+// submit creates a job of the namespace's runtime in the queue.
 func submit(t *testing.T, namespace, name string, opts ...builders.JobOption) {
 	t.Helper()
-	opts = append([]builders.JobOption{builders.Runtime(trainer.TrainingRuntimeKind, harness.RuntimeName), queued}, opts...)
-	job := builders.TrainJob(name, opts...)
-	job.Namespace = namespace
-	harness.Eventually(t, harness.Soon, func() string {
-		_, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Create(t.Context(), job, metav1.CreateOptions{})
-		if err != nil {
-			return err.Error()
-		}
-		return ""
-	})
+	env.SubmitQueued(t, namespace, name, opts...)
 }
 
 // touch changes a label, so that Kueue looks at the job again.
@@ -162,7 +111,7 @@ func (w *workload) evictions() []string {
 // workloadOf is the Workload of a job, nil if there is none.
 func workloadOf(t *testing.T, namespace, job string) *workload {
 	t.Helper()
-	list, err := env.Dynamic.Resource(kueueResource("workloads")).Namespace(namespace).List(t.Context(), metav1.ListOptions{})
+	list, err := env.Dynamic.Resource(harness.KueueResource("workloads")).Namespace(namespace).List(t.Context(), metav1.ListOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,7 +145,7 @@ func awaitWorkload(t *testing.T, namespace, job, condition string) *workload {
 func setActive(t *testing.T, namespace, job string, active bool) {
 	t.Helper()
 	patch := fmt.Appendf(nil, `{"spec":{"active":%t}}`, active)
-	_, err := env.Dynamic.Resource(kueueResource("workloads")).Namespace(namespace).
+	_, err := env.Dynamic.Resource(harness.KueueResource("workloads")).Namespace(namespace).
 		Patch(t.Context(), workloadOf(t, namespace, job).Name, types.MergePatchType, patch, metav1.PatchOptions{})
 	if err != nil {
 		t.Fatal(err)

@@ -45,17 +45,17 @@ func TestAPreemptedJobGoesOnWithAnotherFlavor(t *testing.T) {
 	namespace := env.Namespace(t)
 	newQueue(t, namespace, "spot", "reserved")
 	low, high := namespace+"-low", namespace+"-high"
-	create(t, "workloadpriorityclasses", "", `{kind: WorkloadPriorityClass, metadata: {name: `+low+`}, value: 1}`)
-	create(t, "workloadpriorityclasses", "", `{kind: WorkloadPriorityClass, metadata: {name: `+high+`}, value: 2}`)
+	env.CreateKueue(t, "workloadpriorityclasses", "", `{kind: WorkloadPriorityClass, metadata: {name: `+low+`}, value: 1}`)
+	env.CreateKueue(t, "workloadpriorityclasses", "", `{kind: WorkloadPriorityClass, metadata: {name: `+high+`}, value: 2}`)
 	env.NewRuntime(t, namespace, withCPU(harness.Holding(builders.TorchSpec()), "1"))
-	submit(t, namespace, "first", priority(low))
+	submit(t, namespace, "first", harness.KueuePriority(low))
 	awaitRunningIn(t, namespace, "first", "spot", 2)
 	before := map[string]bool{}
 	for _, pod := range env.PodsOf(t, namespace, "first", "") {
 		before[string(pod.UID)] = true
 	}
 
-	submit(t, namespace, "second", priority(high))
+	submit(t, namespace, "second", harness.KueuePriority(high))
 	awaitRunningIn(t, namespace, "second", "spot", 2)
 	harness.Eventually(t, 2*harness.Soon, func() string {
 		for _, pod := range env.PodsOf(t, namespace, "first", "") {
@@ -152,7 +152,7 @@ func TestATorchtuneJobStarts(t *testing.T) {
 	env.ProvideVolumes(t)
 	namespace := env.Namespace(t)
 	newQueue(t, namespace, "spot")
-	job := builders.TrainJob("a", builders.Runtime(trainer.ClusterTrainingRuntimeKind, "torchtune-llama3.2-1b"), queued, builders.Trainer(trainer.Trainer{
+	job := builders.TrainJob("a", builders.Runtime(trainer.ClusterTrainingRuntimeKind, "torchtune-llama3.2-1b"), harness.Queued, builders.Trainer(trainer.Trainer{
 		Command: []string{"tune", "run"}, Args: []string{"epochs=1"},
 		ResourcesPerNode: &corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": *quantity(2)}},
 	}))

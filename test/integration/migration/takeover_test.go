@@ -24,6 +24,7 @@ const (
 	earlierPaused  = "earlier-paused"
 	bareRunning    = "bare-running"
 	bareQueued     = "bare-queued"
+	unheard        = "unheard"
 )
 
 // found is a namespace as an older controller has left it.
@@ -386,10 +387,23 @@ func TestSnapshotsAreAdoptedThoughTheirRuntimeIsGone(t *testing.T) {
 	leave(t, f.namespace, trainerv23.Running, trainerv23.Options{Change: gone})
 	leave(t, f.namespace, trainerv23.Queued, trainerv23.Options{Change: gone})
 	leave(t, f.namespace, trainerv23.Queued, trainerv23.Options{Name: bareQueued, Change: gone, Without: []string{"JobSet"}})
+	// Trainer had taken its snapshot, and a quota refused the JobSet: nothing was said of it.
+	leave(t, f.namespace, trainerv23.Running, trainerv23.Options{Name: unheard, Without: []string{"JobSet"}, Change: func(object *unstructured.Unstructured) {
+		gone(object)
+		if object.GetKind() == "TrainJob" {
+			unstructured.RemoveNestedField(object.Object, "status")
+		}
+	}})
+	if status := env.Job(t, f.namespace, unheard).Status; len(status.Conditions) > 0 || len(status.JobsStatus) > 0 {
+		t.Fatalf("the job was to be left without a status: %+v", status)
+	}
 	f.pods = map[string][]string{trainerv23.Running: uids(awaitPods(t, f.namespace, trainerv23.Running, 2))}
 	awaitHeldBack(t, f.namespace, trainerv23.Queued)
 	f.uids, f.since = f.now(t), env.AuditNow(t)
 	env.WithController(t)
+	f.wantSnapshot(t, unheard, true)
+	awaitPods(t, f.namespace, unheard, 2)
+	env.AwaitState(t, f.namespace, unheard, trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Soon)
 	f.wantSnapshot(t, trainerv23.Running, true)
 	f.wantUntouched(t, trainerv23.Running)
 	for _, job := range []string{trainerv23.Queued, bareQueued} {

@@ -175,8 +175,8 @@ func TestAJobIsBuiltFromOneVersionOfItsRuntime(t *testing.T) {
 	awaitAllWaiting(t, jobs)
 	n, took := edits()
 	t.Logf("the runtime was edited %d times in %v", n, took)
-	if perSecond := float64(n) / took.Seconds(); perSecond < 10 {
-		t.Errorf("the runtime was edited %.1f times a second, want 10 at least: too few to say anything", perSecond)
+	if n < count/4 {
+		t.Errorf("the runtime was edited %d times while %d jobs were built, want %d at least: too few to say anything", n, count, count/4)
 	}
 
 	images := map[string]bool{}

@@ -36,6 +36,21 @@ func setImage(t *testing.T, namespace, image string) {
 	}
 }
 
+// awaitSeen waits until the controller has seen an edit of a namespace's runtime: what it
+// hears of runtimes and of ConfigMaps comes by two watches, the one later than the other.
+func awaitSeen(t *testing.T, namespace, image string) {
+	t.Helper()
+	tries := 0
+	harness.Eventually(t, harness.Soon, func() string {
+		tries++
+		probe := env.NewJob(t, namespace, fmt.Sprintf("probe-%d", tries), builders.Suspended(true))
+		if frozen := frozenImage(t, env.AwaitSnapshot(t, probe)); frozen != image {
+			return "a new job still gets image " + frozen
+		}
+		return ""
+	})
+}
+
 func imagePatch(image string) []byte {
 	return fmt.Appendf(nil, `[{"op":"replace","path":"/spec/template/spec/replicatedJobs/0/template/spec/template/spec/containers/0/image","value":%q}]`, image)
 }

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -42,8 +43,15 @@ func TestAnIdleControllerWritesNothing(t *testing.T) {
 	ours := env.Audit(t, position, cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Match: func(e cluster.AuditEvent) bool {
 		return e.Verb != "watch" // which the API server ends now and then
 	}})
-	if len(ours) > 0 {
-		t.Errorf("an idle controller made requests: %v, the first of them %+v", harness.Summary(ours), ours[0])
+	// For a job that waits for its pods it looks ever more rarely for what is in their way,
+	// among the events of JobSets and those of Jobs.
+	looks := func(e cluster.AuditEvent) bool { return e.Verb == "list" && e.Resource == "events" }
+	others := slices.DeleteFunc(slices.Clone(ours), looks)
+	if len(others) > 0 {
+		t.Errorf("an idle controller made requests: %v, the first of them %+v", harness.Summary(others), others[0])
+	}
+	if n := len(ours) - len(others); n > 6 {
+		t.Errorf("in 20 seconds it looked %d times among the events for what is in the way of one job's pods, want three looks of two lists at most", n)
 	}
 	if after := env.Job(t, namespace, "running").ResourceVersion; after != before {
 		t.Error("the running job was written to")

@@ -127,7 +127,10 @@ var claimsOfFrameworks = map[string]func(t *testing.T, namespace string){
 		completes(t, namespace, "xgboost", 2)
 		hasVariables(t, namespace, "xgboost", map[string]string{"DMLC_NUM_WORKER": "4", "DMLC_TRACKER_URI": "xgboost-node-0-0.xgboost", "DMLC_TRACKER_PORT": "29500"})
 	},
-	"torch-distributed-preflight.yaml":        func(t *testing.T, namespace string) { checksAsItTrains(t, namespace, "torch-preflight", 4) },
+	"torch-distributed-preflight.yaml": func(t *testing.T, namespace string) {
+		restartsContainers(t)
+		checksAsItTrains(t, namespace, "torch-preflight", 4)
+	},
 	"torch-distributed-preflight-legacy.yaml": func(t *testing.T, namespace string) { checksAsItTrains(t, namespace, "torch-preflight-legacy", 2) },
 	"torchtune-llama3.2-1b.yaml": func(t *testing.T, namespace string) {
 		tunes(t, namespace, "torchtune-llama3-2-1b", "tune run lora_finetune_single_device --config llama3_2/1B_qlora_single_device output_dir=")

@@ -1,9 +1,7 @@
 package stack
 
 import (
-	"context"
 	"fmt"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -11,7 +9,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -107,36 +104,39 @@ func TestAnEvictedJobIsNotResumedFromAnOldCache(t *testing.T) {
 	env.NewRuntime(t, namespace, holding(builders.TorchSpec()))
 	job := env.NewJob(t, namespace, "a")
 	awaitPods(t, namespace, "a", 2)
-	var evicted atomic.Bool
-	resumed := watchResumptions(t, namespace, &evicted)
 	for range 15 {
-		evict(t, namespace, "a")
-		evicted.Store(true)
-		harness.Consistently(t, 300*time.Millisecond, func() string {
-			if !ptr.Deref(env.JobSetOf(t, namespace, "a").Spec.Suspend, false) {
-				return "the JobSet of an evicted job runs"
-			}
-			return ""
-		})
-		if resumed.Load() {
-			t.Fatal("the JobSet of an evicted job was resumed in between")
-		}
-		evicted.Store(false)
+		// A change of its spec is counted in the generation of the JobSet, so that none is
+		// missed, and none taken for one that came before.
+		evicted := evict(t, namespace, "a")
+		harness.Consistently(t, 300*time.Millisecond, func() string { return generation(env.JobSetOf(t, namespace, "a"), evicted) })
 		env.PatchJob(t, namespace, "a", harness.Resume)
-		env.AwaitJobSet(t, job, false)
+		if wrong := generation(env.AwaitJobSet(t, job, false), evicted+1); wrong != "" {
+			t.Fatal(wrong)
+		}
 	}
 }
 
-// evict suspends a job and its JobSet while the controller does not look.
-func evict(t *testing.T, namespace, name string) {
+// generation says whether the spec of a JobSet was changed by others than the test.
+func generation(js *jobset.JobSet, want int64) string {
+	if js.Generation == want {
+		return ""
+	}
+	return fmt.Sprintf("the JobSet of an evicted job was changed: its generation is %d, want %d; suspend is %v",
+		js.Generation, want, ptr.Deref(js.Spec.Suspend, false))
+}
+
+// evict suspends a job and its JobSet while the controller does not look, and returns the
+// generation of the JobSet.
+func evict(t *testing.T, namespace, name string) int64 {
 	t.Helper()
 	signal(t, syscall.SIGSTOP)
 	defer signal(t, syscall.SIGCONT)
 	env.PatchJob(t, namespace, name, harness.Suspend)
-	_, err := env.JobSet.JobsetV1alpha2().JobSets(namespace).Patch(t.Context(), name, types.MergePatchType, []byte(harness.Suspend), metav1.PatchOptions{})
+	js, err := env.JobSet.JobsetV1alpha2().JobSets(namespace).Patch(t.Context(), name, types.MergePatchType, []byte(harness.Suspend), metav1.PatchOptions{})
 	if err != nil {
-		t.Error(err)
+		t.Fatal(err)
 	}
+	return js.Generation
 }
 
 func signal(t *testing.T, s syscall.Signal) {
@@ -144,37 +144,6 @@ func signal(t *testing.T, s syscall.Signal) {
 	if err := syscall.Kill(env.Controller.Pid(), s); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// watchResumptions tells whether a JobSet was found unsuspended after it had been
-// suspended, while evicted says that it must not be.
-func watchResumptions(t *testing.T, namespace string, evicted *atomic.Bool) *atomic.Bool {
-	t.Helper()
-	ctx, cancel := context.WithCancel(context.Background())
-	events, err := env.JobSet.JobsetV1alpha2().JobSets(namespace).Watch(ctx, metav1.ListOptions{})
-	if err != nil {
-		cancel()
-		t.Fatal(err)
-	}
-	var resumed atomic.Bool
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		wasSuspended := false
-		for event := range events.ResultChan() {
-			js, ok := event.Object.(*jobset.JobSet)
-			if !ok || event.Type == watch.Deleted {
-				continue
-			}
-			suspended := ptr.Deref(js.Spec.Suspend, false)
-			if wasSuspended && !suspended && evicted.Load() {
-				resumed.Store(true)
-			}
-			wasSuspended = suspended
-		}
-	}()
-	t.Cleanup(func() { cancel(); <-done })
-	return &resumed
 }
 
 // Kueue may also suspend the JobSet alone, for a moment, and then the TrainJob: the

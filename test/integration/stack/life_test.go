@@ -150,6 +150,56 @@ func TestAJobThatFailsOnceSucceedsAfterTheRestart(t *testing.T) {
 	}
 }
 
+// The pods of each attempt wait until they are let go, so that there is time to read.
+func TestEachRestartIsToldWithItsAttemptAndItsCause(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	spec := annotated(builders.TorchSpec(), "node", cluster.HoldAnnotation, cluster.HoldPending)
+	spec = annotated(spec, "node", cluster.ExitCodeAnnotation, "1")
+	spec = annotated(spec, "node", cluster.FailingAttemptsAnnotation, "2")
+	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.BackoffLimit = ptr.To[int32](0)
+	spec.Template.Spec.FailurePolicy = &jobset.FailurePolicy{MaxRestarts: 2}
+	env.NewRuntime(t, namespace, spec)
+	env.NewJob(t, namespace, "a")
+	for attempt := 1; attempt <= 3; attempt++ {
+		told := fmt.Sprintf("attempt %d, after JobSet has restarted the job: ", attempt)
+		harness.Eventually(t, 2*harness.Soon, func() string {
+			status := env.Job(t, namespace, "a").Status
+			if status.Reason != trainer.ReasonWaitingForPods || len(livePods(t, namespace, "a", "node")) != 2 {
+				return fmt.Sprintf("the job does not wait for its pods: %s, %s", status.Reason, status.Message)
+			}
+			if _, cause, found := strings.Cut(status.Message, told); attempt > 1 && (!found || !strings.Contains(cause, "a-node-0")) {
+				return fmt.Sprintf("the message is %q, want %q and the Job that has failed", status.Message, told)
+			}
+			return ""
+		})
+		if attempt > 1 {
+			awaitEventThatSays(t, namespace, "Restarted", "this is "+told)
+		}
+		letGo(t, namespace, "a")
+	}
+	env.AwaitState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", 2*harness.Soon)
+}
+
+// awaitEventThatSays waits for a Warning about job "a" with a reason and a text.
+func awaitEventThatSays(t *testing.T, namespace, reason, text string) {
+	t.Helper()
+	harness.Eventually(t, harness.Soon, func() string {
+		list, err := env.Core.CoreV1().Events(namespace).List(t.Context(), metav1.ListOptions{FieldSelector: "involvedObject.name=a,type=Warning,reason=" + reason})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var told []string
+		for _, event := range list.Items {
+			told = append(told, event.Message)
+		}
+		if !strings.Contains(strings.Join(told, "\n"), text) {
+			return fmt.Sprintf("no event %s says %q, only %q", reason, text, told)
+		}
+		return ""
+	})
+}
+
 func TestTheTimeToLiveTakesEverythingAlong(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)

@@ -3,7 +3,11 @@
 package stack
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -19,7 +23,16 @@ import (
 var env harness.Env
 
 func TestMain(m *testing.M) {
-	os.Exit(harness.Main(m, cluster.FullStack(), &env, "--preflight-quarantine=1h"))
+	os.Exit(harness.MainPrepared(m, cluster.FullStack(), &env, func(ctx context.Context) error {
+		env.Flags = []string{"--preflight-quarantine=1h"}
+		return errors.Join(env.ServeLogs(ctx, logOf), env.StartController(ctx))
+	}))
+}
+
+// logOf is what the container of a pod is said to have written.
+func logOf(pod, _ string) string {
+	host := pod[:strings.LastIndex(pod, "-")]
+	return fmt.Sprintf("%s: step 100, loss 2.31\n%[1]s: step 200, loss 1.87\n", host)
 }
 
 func annotated(spec trainer.TrainingRuntimeSpec, replicatedJob, key, value string) trainer.TrainingRuntimeSpec {

@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/spf13/pflag"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -16,7 +19,10 @@ import (
 	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/preflight"
+	"github.com/trainjob/controller/pkg/preflight/checks"
 	"github.com/trainjob/controller/pkg/preflight/report"
+	"github.com/trainjob/controller/pkg/preflight/settings"
 	"github.com/trainjob/controller/test/builders"
 	"github.com/trainjob/controller/test/cluster"
 	"github.com/trainjob/controller/test/harness"
@@ -57,13 +63,19 @@ func placedPods(t *testing.T, namespace, job string, ranks int) map[string]corev
 	return byRank
 }
 
-// failCheck has the preflight of a pod end as a kubelet would tell it.
-func failCheck(t *testing.T, pod corev1.Pod, outcome report.Outcome, exit int32, scope report.Scope, reason, message string) {
+// failCheck has the preflight of a pod find something.
+func failCheck(t *testing.T, pod corev1.Pod, outcome report.Outcome, exit int, scope report.Scope, reason, message string) {
 	t.Helper()
-	said, err := json.Marshal(report.Report{
-		APIVersion: report.APIVersion, Kind: report.Kind, Outcome: outcome, ExitCode: int(exit), Reason: reason, Message: message,
+	endCheck(t, pod, report.Report{
+		APIVersion: report.APIVersion, Kind: report.Kind, Outcome: outcome, ExitCode: exit, Reason: reason, Message: message,
 		Checks: []report.Check{{Name: "gpu", Finding: report.Finding{Status: report.StatusFail, Outcome: outcome, Scope: scope, Reason: reason}}},
 	})
+}
+
+// endCheck has the preflight of a pod fail with a report, as a kubelet would tell it.
+func endCheck(t *testing.T, pod corev1.Pod, found report.Report) {
+	t.Helper()
+	said, err := found.Compact(2000)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +84,7 @@ func failCheck(t *testing.T, pod corev1.Pod, outcome report.Outcome, exit int32,
 		return corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: code, Message: message, Reason: "Error", StartedAt: now, FinishedAt: now}}
 	}
 	patch, err := json.Marshal(map[string]any{"status": corev1.PodStatus{Phase: corev1.PodFailed, InitContainerStatuses: []corev1.ContainerStatus{
-		{Name: "preflight-install", Image: "a", State: ended(0, "")}, {Name: trainer.ContainerPreflight, Image: "a", State: ended(exit, string(said))},
+		{Name: "preflight-install", Image: "a", State: ended(0, "")}, {Name: trainer.ContainerPreflight, Image: "a", State: ended(int32(found.ExitCode), string(said))},
 	}}})
 	if err != nil {
 		t.Fatal(err)
@@ -82,11 +94,27 @@ func failCheck(t *testing.T, pod corev1.Pod, outcome report.Outcome, exit int32,
 	}
 }
 
+// restartsContainers skips a test of the runtime that has Kubernetes restart one container
+// of a pod, which it does from 1.35 on; "make compat" runs older ones.
+func restartsContainers(t *testing.T) {
+	t.Helper()
+	version, err := env.Core.Discovery().ServerVersion()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if minor, err := strconv.Atoi(version.Minor); err != nil || minor < 35 {
+		t.Skipf("this is Kubernetes %s.%s: it cannot restart a single container (%v)", version.Major, version.Minor, err)
+	}
+}
+
 func TestACheckThatStopsTheJobSaysWhy(t *testing.T) {
 	t.Parallel()
 	for _, runtime := range []string{"torch-distributed-preflight", "torch-distributed-preflight-legacy"} {
 		t.Run(runtime, func(t *testing.T) {
 			t.Parallel()
+			if runtime == "torch-distributed-preflight" {
+				restartsContainers(t)
+			}
 			namespace := env.Namespace(t)
 			env.NewRuntime(t, namespace, checkedRuntime(t, runtime))
 			nodes := int32(3)
@@ -111,6 +139,7 @@ func TestACheckThatStopsTheJobSaysWhy(t *testing.T) {
 // One node at fault: the job starts anew, and not there.
 func TestAFaultyNodeIsMarkedAndTheJobGoesElsewhere(t *testing.T) {
 	t.Parallel()
+	restartsContainers(t)
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, checkedRuntime(t, "torch-distributed-preflight"))
 	env.NewJob(t, namespace, "a")
@@ -139,5 +168,52 @@ func TestAFaultyNodeIsMarkedAndTheJobGoesElsewhere(t *testing.T) {
 	job := env.Job(t, namespace, "a")
 	if job.Status.Restarts != 1 || job.Status.Preflight == nil || job.Status.Preflight.Reason != "GPULost" {
 		t.Errorf("restarts %d, preflight %+v", job.Status.Restarts, job.Status.Preflight)
+	}
+}
+
+// runCheck makes the checks of a pod, with the variables that the runtime gives them and
+// others as NAME=VALUE.
+func runCheck(t *testing.T, pod corev1.Pod, variables ...string) report.Report {
+	t.Helper()
+	environ := slices.Clone(variables)
+	for _, container := range pod.Spec.InitContainers {
+		if container.Name != trainer.ContainerPreflight {
+			continue
+		}
+		for _, variable := range container.Env {
+			value := variable.Value
+			if variable.ValueFrom != nil {
+				label, _ := strings.CutPrefix(variable.ValueFrom.FieldRef.FieldPath, "metadata.labels['")
+				value = pod.Labels[strings.TrimSuffix(label, "']")]
+			}
+			environ = append(environ, variable.Name+"="+value)
+		}
+	}
+	flags := pflag.NewFlagSet("preflight", pflag.ContinueOnError)
+	set := settings.New(flags)
+	if _, err := set.Resolve(flags, environ); err != nil {
+		t.Fatal(err)
+	}
+	return preflight.Run{Settings: set, Env: checks.Env{Environ: environ, Root: "/", Note: t.Logf}}.Report(t.Context())
+}
+
+// Where Kubernetes cannot restart a single container, JobSet restarts the job, and preflight
+// learns from a label how often.
+func TestWithoutRestartsOfContainersAJobIsTriedAgainAndThenGivenUp(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	env.NewRuntime(t, namespace, checkedRuntime(t, "torch-distributed-preflight-legacy"))
+	env.NewJob(t, namespace, "a")
+	for restarts, want := range []int{report.ExitRetry, report.ExitRetry, report.ExitStop} {
+		pod := placedPods(t, namespace, "a", 1)["0"]
+		found := runCheck(t, pod, "PREFLIGHT_CHECKS=api", "PREFLIGHT_API_URL=https://127.0.0.1:1/readyz", "PREFLIGHT_API_ATTEMPTS=1")
+		if found.ExitCode != want || found.Attempt != restarts+1 {
+			t.Fatalf("after %d restarts preflight ends with %d at attempt %d (%s), want %d", restarts, found.ExitCode, found.Attempt, found.Message, want)
+		}
+		endCheck(t, pod, found)
+	}
+	job := env.AwaitState(t, namespace, "a", trainer.TrainJobFailed, "APIUnreachable", harness.Soon)
+	if job.Status.Restarts != 2 || !strings.Contains(job.Status.Message, "attempt 3 of 3") {
+		t.Errorf("the job was restarted %d times, and says %q", job.Status.Restarts, job.Status.Message)
 	}
 }

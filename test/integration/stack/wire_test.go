@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -40,6 +41,26 @@ func TestNumbersAndTheTimeToEndReachThePods(t *testing.T) {
 		}
 		if seconds := pod.Spec.TerminationGracePeriodSeconds; seconds == nil || *seconds != 600 {
 			t.Errorf("pod %s has %v seconds to end, want 600", pod.Name, seconds)
+		}
+	}
+}
+
+// What YAML cannot hold, or would change, comes out of the snapshot as it went in.
+func TestControlCharactersReachThePods(t *testing.T) {
+	t.Parallel()
+	const key, annotation = "example.com/note", "a\u007fb"
+	args := []string{"\u0093quoted\u0094", "next\u0085line", "\ufffe\uffff", "tab\tand\nnewline"}
+	namespace := env.Namespace(t)
+	spec := harness.Annotated(holding(builders.TorchSpec()), "node", key, annotation)
+	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Args = args
+	env.NewRuntime(t, namespace, spec)
+	env.NewJob(t, namespace, "a")
+	for _, pod := range env.AwaitPods(t, namespace, "a", 2) {
+		if got := pod.Spec.Containers[0].Args; !slices.Equal(got, args) {
+			t.Errorf("pod %s has the arguments %q, want %q", pod.Name, got, args)
+		}
+		if got := pod.Annotations[key]; got != annotation {
+			t.Errorf("pod %s has the annotation %q, want %q", pod.Name, got, annotation)
 		}
 	}
 }

@@ -2,11 +2,19 @@ package state
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/builders"
+	"github.com/trainjob/controller/test/cluster"
 	"github.com/trainjob/controller/test/harness"
 )
 
@@ -82,4 +90,159 @@ func TestAJobThatCompletedWhileTheControllerStoodStillIsComplete(t *testing.T) {
 	until(t, job.CreationTimestamp.Add(10*time.Second))
 	resume()
 	wantCompleteWithItsJobSet(t, ns, "a")
+}
+
+// awaitTry waits until the controller has acted on its old cache, so that what follows says
+// something: until it has made such a request, with that answer if it is not 0.
+func awaitTry(t *testing.T, since cluster.AuditPosition, ns, verb, resource string, code int) {
+	t.Helper()
+	harness.Eventually(t, soon, func() string {
+		for _, e := range requests(t, since, ns, cluster.AuditFilter{Verbs: []string{verb}, Resource: resource}) {
+			if code == 0 || int(e.Code) == code {
+				return nothing
+			}
+		}
+		return fmt.Sprintf("the controller has not tried to %s %s with the answer %d", verb, resource, code)
+	})
+}
+
+func TestTheTTLOfAJobDeletesNoNewerOneOfItsName(t *testing.T) {
+	ns := setUp(t)
+	holder := throughHolder(t)
+	completed(t, ns, "a", builders.TTL(15))
+	awaitQuiet(t, ns)
+	holder.Hold("trainjobs")
+	since := env.AuditNow(t)
+	deleteJob(t, ns, "a", metav1.DeletePropagationBackground)
+	awaitNoJob(t, ns, "a", soon)
+	newer := env.Create(t, newJob(ns, "a", builders.Suspended(true)))
+	awaitTry(t, since, ns, "delete", "trainjobs", 409)
+	if now := env.Job(t, ns, "a"); now.UID != newer.UID || now.DeletionTimestamp != nil {
+		t.Error("the newer job was deleted")
+	}
+	holder.Release("trainjobs")
+	env.AwaitState(t, ns, "a", trainer.TrainJobSuspended, trainer.ReasonSuspended, soon)
+}
+
+func TestNoJobSetIsMadeAgainForAJobThatIsSuspendedByNow(t *testing.T) {
+	ns := setUp(t)
+	holder := throughHolder(t)
+	running(t, ns, "a")
+	awaitQuiet(t, ns)
+	holder.Hold("trainjobs")
+	setSuspend(t, ns, "a", true)
+	since := env.AuditNow(t)
+	deleteJobSet(t, ns, "a")
+	awaitTry(t, since, ns, "get", "trainjobs", 200)
+	harness.Consistently(t, 2*time.Second, func() string {
+		if creates := requests(t, since, ns, auditCreatesOf("jobsets")); len(creates) > 0 {
+			return "a suspended job got a JobSet: " + listed(creates)
+		}
+		return nothing
+	})
+	holder.Release("trainjobs")
+	env.AwaitState(t, ns, "a", trainer.TrainJobSuspended, trainer.ReasonSuspended, soon)
+}
+
+func TestAJobSetThatHasCompletedIsNotSuspended(t *testing.T) {
+	ns := setUp(t)
+	holder := throughHolder(t)
+	running(t, ns, "a")
+	awaitQuiet(t, ns)
+	holder.Hold("jobsets")
+	playCompleted(t, ns, "a")
+	since := env.AuditNow(t)
+	setSuspend(t, ns, "a", true)
+	awaitTry(t, since, ns, "patch", "jobsets", 409)
+	if js := env.JobSetOf(t, ns, "a"); js.Spec.Suspend != nil && *js.Spec.Suspend {
+		t.Error("the JobSet was suspended")
+	}
+	holder.Release("jobsets")
+	wantCompleteWithItsJobSet(t, ns, "a")
+}
+
+// patching is a change of a job's patches, to pods that run in a zone or anywhere.
+func patching(zone string) string {
+	if zone == "" {
+		return `{"spec":{"runtimePatches":null}}`
+	}
+	return fmt.Sprintf(`{"spec":{"runtimePatches":[{"manager":"example.com/m","trainingRuntimeSpec":{"template":{"spec":{"replicatedJobs":[
+		{"name":"node","template":{"spec":{"template":{"spec":{"nodeSelector":{"zone":%q}}}}}}]}}}}]}}`, zone)
+}
+
+// The Jobs of a suspended JobSet have what a patch has taken back. Somebody else resumes the
+// JobSet before the controller gets to making them anew.
+func TestNoJobOfAJobSetThatRunsByNowIsMadeAnew(t *testing.T) {
+	ns := setUp(t)
+	holder := throughHolder(t)
+	job := running(t, ns, "a")
+	setSuspend(t, ns, "a", true)
+	env.AwaitJobSet(t, job, true)
+	env.PlayHeldBack(t, ns, "a", true)
+	patchJob(t, ns, "a", patching("x"))
+	awaitZone(t, ns, "x")
+	env.PlayJobs(t, ns, "a")
+	jobs := env.Core.BatchV1().Jobs(ns)
+	patchChild := func(patch string) types.UID {
+		t.Helper()
+		child, err := jobs.Patch(t.Context(), "a-node-0", types.MergePatchType, []byte(patch), metav1.PatchOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return child.UID
+	}
+	patchChild(harness.Resume) // as long as it is not suspended nothing is made anew
+	patchJob(t, ns, "a", patching(""))
+	awaitZone(t, ns, "")
+	awaitTry(t, env.AuditNow(t), ns, "list", "jobs", 200)
+	holder.Hold("jobsets")
+	patchJobSet(t, ns, "a", harness.Resume)
+	awaitTry(t, env.AuditNow(t), ns, "get", "jobsets", 200) // what it began before is over
+	uid := patchChild(harness.Suspend)
+	harness.Consistently(t, 3*time.Second, func() string {
+		if child, err := jobs.Get(t.Context(), "a-node-0", metav1.GetOptions{}); err != nil || child.DeletionTimestamp != nil {
+			return fmt.Sprintf("a Job of a JobSet that runs was deleted (%v)", err)
+		}
+		return nothing
+	})
+	holder.Release("jobsets")
+	harness.Eventually(t, soon, func() string { // the TrainJob is still suspended, and so is its JobSet again
+		if child, err := jobs.Get(t.Context(), "a-node-0", metav1.GetOptions{}); err == nil && child.UID == uid {
+			return "the Job that has what was taken back is still there"
+		}
+		return nothing
+	})
+}
+
+// awaitZone waits until the pods of a job's JobSet are to run in a zone, or anywhere.
+func awaitZone(t *testing.T, ns, zone string) {
+	t.Helper()
+	harness.Eventually(t, soon, func() string {
+		if got := env.JobSetOf(t, ns, "a").Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.NodeSelector["zone"]; got != zone {
+			return fmt.Sprintf("the JobSet is for zone %q, want %q", got, zone)
+		}
+		return nothing
+	})
+}
+
+// Its builder was known when the snapshot was taken.
+func TestAJobIsNotFailedForTheKindOfARuntimeThatHasItsSnapshot(t *testing.T) {
+	ns := setUp(t)
+	holder := throughHolder(t)
+	holder.Hold("trainjobs")
+	holder.Hold("configmaps")
+	job := env.Create(t, newJob(ns, "a", builders.OpaqueRuntime("example.com", "Unheard", "big")))
+	_, err := env.Core.CoreV1().ConfigMaps(ns).Create(t.Context(), &corev1.ConfigMap{
+		ObjectMeta: metav1.ObjectMeta{
+			Name: runtimesnapshot.Name("a"), Labels: map[string]string{trainer.LabelTrainJobName: "a"},
+			OwnerReferences: []metav1.OwnerReference{trainjob.OwnerReference(job)},
+		},
+		Data: map[string]string{runtimesnapshot.DataKey: "kind: Unheard\n"},
+	}, metav1.CreateOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	holder.Release("trainjobs")
+	env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonExternalRuntime, soon)
+	holder.Release("configmaps")
 }

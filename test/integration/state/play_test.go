@@ -25,9 +25,10 @@ import (
 const (
 	// soon is enough for anything the controller does without being made to wait, on a
 	// machine that has other things to do as well.
-	soon = 20 * time.Second
-	// awake is how soon an event must have had its effect.
-	awake = 2 * time.Second
+	soon = harness.Soon
+	// awake is how soon an event must have had its effect: before the controller would look
+	// again by itself, after 5 s.
+	awake = 4 * time.Second
 	// finalizer holds an object until the test lets it go.
 	finalizer = "example.com/held-by-test"
 )

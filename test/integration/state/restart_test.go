@@ -15,7 +15,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// None of the tests in this file is parallel: they stop what the others need.
+// None of the tests in this file is parallel: they stop what the others need for long.
 
 func killController(t *testing.T) {
 	t.Helper()

@@ -209,8 +209,9 @@ func TestSnapshotEditedInPlaceIsRefused(t *testing.T) {
 	wantNoCreates(t, before, ns)
 }
 
-// replaceSnapshot puts another ConfigMap, of the job's own but not immutable, in the
-// place of its snapshot. The controller may be as quick as we are: then we try again.
+// replaceSnapshot puts another ConfigMap, of the job's own but not immutable, in the place
+// of its snapshot. The controller, which makes a missing snapshot anew at once, stands still
+// meanwhile, unless another test lets it go on: then we try again.
 func replaceSnapshot(t *testing.T, ns, name, data string) *corev1.ConfigMap {
 	t.Helper()
 	client := env.Core.CoreV1().ConfigMaps(ns)
@@ -222,6 +223,7 @@ func replaceSnapshot(t *testing.T, ns, name, data string) *corev1.ConfigMap {
 	}
 	var created *corev1.ConfigMap
 	harness.Eventually(t, soon, func() string {
+		defer pauseController(t)()
 		if err := client.Delete(t.Context(), cm.Name, metav1.DeleteOptions{}); err != nil {
 			return err.Error()
 		}

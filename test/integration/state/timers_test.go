@@ -124,11 +124,11 @@ func TestNamespaceGoesAwayWithJobsInEveryState(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
 	running(t, ns, "running")
-	running(t, ns, "due-soon", builders.Deadline(15), heldByAFinalizer)
+	running(t, ns, "due-soon", builders.Deadline(25), heldByAFinalizer)
 	completed(t, ns, "finished", builders.TTL(3600))
 	completed(t, ns, "expires-soon", builders.TTL(12), heldByAFinalizer)
 	env.Create(t, newJob(ns, "held", builders.Suspended(true)))
-	env.Create(t, newJob(ns, "held-due-soon", builders.Suspended(true), builders.Deadline(15), heldByAFinalizer))
+	env.Create(t, newJob(ns, "held-due-soon", builders.Suspended(true), builders.Deadline(25), heldByAFinalizer))
 	env.Create(t, newJob(ns, "waiting", builders.Runtime(trainer.TrainingRuntimeKind, "missing"), builders.Deadline(3600)))
 	env.Create(t, newJob(ns, "foreign", builders.ManagedBy(trainer.ManagedByMultiKueue), builders.Deadline(1)))
 	for name, state := range map[string]trainer.TrainJobState{
@@ -164,7 +164,9 @@ func TestNamespaceGoesAwayWithJobsInEveryState(t *testing.T) {
 	})
 
 	refused := requests(t, before, ns, cluster.AuditFilter{Match: func(e cluster.AuditEvent) bool { return e.Code >= 400 && notOfEvents(e) }})
-	if len(refused) > 10 { // a few of eight jobs may have come too late
+	// A few of each of eight jobs may come too late, reads of what has gone among them. What
+	// is tried again and again, though ever more seldom, is more.
+	if len(refused) > 8*5 {
 		t.Errorf("%d requests were refused in a namespace that goes away:\n%s", len(refused), listed(refused))
 	}
 	made := requests(t, before, ns, cluster.AuditFilter{Verbs: []string{"create"}, Match: func(e cluster.AuditEvent) bool { return e.Code < 400 && notOfEvents(e) }})

@@ -96,6 +96,25 @@ spec:
 	}
 }
 
+// Runtime and job are each within what can be stored; the JobSet made of both is not.
+func TestAJobWhoseJobSetWouldBeTooLargeIsRefused(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	env.NewRuntime(t, namespace, builders.WithLongArguments(builders.TorchSpec(), 14))
+	job := builders.TrainJob("a", builders.Runtime(trainer.TrainingRuntimeKind, harness.RuntimeName), builders.Trainer(trainer.Trainer{Args: builders.LongArguments(14)}))
+	job.Namespace = namespace
+	_, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Create(t.Context(), job, metav1.CreateOptions{})
+	if !apierrors.IsInvalid(err) {
+		t.Fatalf("want a refusal by admission, got: %v", err)
+	}
+	for _, want := range []string{"JobSet", "bytes", "at most"} {
+		if !strings.Contains(err.Error(), want) {
+			t.Errorf("no %q in: %.500s", want, err)
+		}
+	}
+	t.Logf("%.500s", err)
+}
+
 func TestALongNameIsAcceptedWhereItsPodsFit(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)

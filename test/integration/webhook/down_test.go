@@ -132,3 +132,17 @@ func TestJobsAreNotLockedByTheirRuntime(t *testing.T) {
 		})
 	}
 }
+
+// As after a key was stolen. The controller that comes back at the end makes a certificate
+// of another authority, and the webhooks answer again.
+func TestAnAuthorityIsForgottenByTheCommandsOfThePage(t *testing.T) {
+	withoutServer(t)
+	secrets := env.Core.CoreV1().Secrets(harness.SystemNamespace)
+	if err := secrets.Delete(t.Context(), "trainjob-controller-webhook-cert", metav1.DeleteOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	env.NewReader(t).Run(t, harness.Commands(t, "webhook.md", "kubectl patch"))
+	if trusted, err := bundle(t.Context()); err != nil || len(trusted) > 0 {
+		t.Errorf("%v; still trusted:\n%s", err, trusted)
+	}
+}

@@ -56,6 +56,8 @@ spec:
   secretName: trainjob-controller-webhook-cert
   dnsNames:
   - trainjob-controller-webhook.trainjob-system.svc
+  # By which training pods report, where the component progress is there too.
+  - trainjob-controller-progress.trainjob-system.svc
   duration: 2160h
   renewBefore: 720h
   issuerRef:

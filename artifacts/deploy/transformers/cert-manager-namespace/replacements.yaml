@@ -12,7 +12,7 @@ replacements:
   - select:
       kind: Certificate
       name: trainjob-controller-webhook
-    fieldPaths: [spec.dnsNames.0]
+    fieldPaths: [spec.dnsNames.0, spec.dnsNames.1]
     options:
       delimiter: .
       index: 1

@@ -33,3 +33,11 @@ func (b *PodGroupPolicyApplyConfiguration) WithVolcano(value *VolcanoPodGroupPol
 	b.PodGroupPolicySourceApplyConfiguration.Volcano = value
 	return b
 }
+
+// WithWorkload sets the Workload field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Workload field is set to the value of the last call.
+func (b *PodGroupPolicyApplyConfiguration) WithWorkload(value *WorkloadPodGroupPolicySourceApplyConfiguration) *PodGroupPolicyApplyConfiguration {
+	b.PodGroupPolicySourceApplyConfiguration.Workload = value
+	return b
+}

@@ -27,7 +27,8 @@ type PodSpecPatchApplyConfiguration struct {
 	Containers []ContainerPatchApplyConfiguration `json:"containers,omitempty"`
 	// imagePullSecrets adds image pull secrets by name.
 	ImagePullSecrets []v1.LocalObjectReference `json:"imagePullSecrets,omitempty"`
-	// securityContext is merged into the pod's security context.
+	// securityContext is merged into the pod's security context. Of one in which something
+	// is written as empty, which clients in Go leave out, only numbers are compared here.
 	SecurityContext *v1.PodSecurityContext `json:"securityContext,omitempty"`
 	// nodeSelector is merged, key by key, into the pod's node selector.
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`

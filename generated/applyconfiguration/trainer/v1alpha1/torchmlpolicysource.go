@@ -12,6 +12,9 @@ type TorchMLPolicySourceApplyConfiguration struct {
 	// envInjection puts the PET_* variables into more containers than the training
 	// container, such as an init container that checks the network before training.
 	EnvInjection *EnvInjectionApplyConfiguration `json:"envInjection,omitempty"`
+	// elasticPolicy lets spec.trainer.numNodes of a job be changed while it exists. The
+	// nodes then find each other by torchrun's c10d rendezvous.
+	ElasticPolicy *ElasticPolicyApplyConfiguration `json:"elasticPolicy,omitempty"`
 }
 
 // TorchMLPolicySourceApplyConfiguration constructs a declarative configuration of the TorchMLPolicySource type for use with
@@ -25,5 +28,13 @@ func TorchMLPolicySource() *TorchMLPolicySourceApplyConfiguration {
 // If called multiple times, the EnvInjection field is set to the value of the last call.
 func (b *TorchMLPolicySourceApplyConfiguration) WithEnvInjection(value *EnvInjectionApplyConfiguration) *TorchMLPolicySourceApplyConfiguration {
 	b.EnvInjection = value
+	return b
+}
+
+// WithElasticPolicy sets the ElasticPolicy field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the ElasticPolicy field is set to the value of the last call.
+func (b *TorchMLPolicySourceApplyConfiguration) WithElasticPolicy(value *ElasticPolicyApplyConfiguration) *TorchMLPolicySourceApplyConfiguration {
+	b.ElasticPolicy = value
 	return b
 }

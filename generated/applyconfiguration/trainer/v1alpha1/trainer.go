@@ -26,7 +26,8 @@ type TrainerApplyConfiguration struct {
 	// env is merged into the container's variables; a name set in both has this value.
 	// Names reserved by the framework keep the framework's value.
 	Env []v1.EnvVar `json:"env,omitempty"`
-	// numNodes is the number of training nodes, one pod each.
+	// numNodes is the number of training nodes, one pod each. It may be changed while
+	// status.elastic is there, within its bounds.
 	NumNodes *int32 `json:"numNodes,omitempty"`
 	// resourcesPerNode is merged, resource by resource, into the container's resources.
 	// Quantities are of any form that Kubernetes accepts, and not negative. What they are

@@ -13,6 +13,9 @@ type TrainingRuntimeSpecApplyConfiguration struct {
 	MLPolicy *MLPolicyApplyConfiguration `json:"mlPolicy,omitempty"`
 	// podGroupPolicy asks for gang scheduling.
 	PodGroupPolicy *PodGroupPolicyApplyConfiguration `json:"podGroupPolicy,omitempty"`
+	// runPolicy gives time limits to the jobs that set none themselves. They are copied into
+	// a job's status.lifecycle when it takes its snapshot: a later edit changes no job.
+	RunPolicy *RunPolicyApplyConfiguration `json:"runPolicy,omitempty"`
 	// template is the JobSet the job starts from. The replicatedJob labelled
 	// trainer.kubeflow.org/trainjob-ancestor-step: trainer is the training step and its
 	// container `node` the training container.
@@ -38,6 +41,14 @@ func (b *TrainingRuntimeSpecApplyConfiguration) WithMLPolicy(value *MLPolicyAppl
 // If called multiple times, the PodGroupPolicy field is set to the value of the last call.
 func (b *TrainingRuntimeSpecApplyConfiguration) WithPodGroupPolicy(value *PodGroupPolicyApplyConfiguration) *TrainingRuntimeSpecApplyConfiguration {
 	b.PodGroupPolicy = value
+	return b
+}
+
+// WithRunPolicy sets the RunPolicy field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the RunPolicy field is set to the value of the last call.
+func (b *TrainingRuntimeSpecApplyConfiguration) WithRunPolicy(value *RunPolicyApplyConfiguration) *TrainingRuntimeSpecApplyConfiguration {
+	b.RunPolicy = value
 	return b
 }
 

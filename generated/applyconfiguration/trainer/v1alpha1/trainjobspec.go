@@ -26,12 +26,13 @@ type TrainJobSpecApplyConfiguration struct {
 	// is left alone with it.
 	ManagedBy *string `json:"managedBy,omitempty"`
 	// ttlSecondsAfterFinished deletes the TrainJob, and with it all it owns, this many
-	// seconds after it finished. 0 deletes at once after finishing; unset keeps it.
-	// Fixed at creation.
+	// seconds after it finished. 0 deletes at once after finishing; unset takes the
+	// runtime's runPolicy, and without one keeps it. Fixed at creation.
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
 	// activeDeadlineSeconds fails the TrainJob with reason DeadlineExceeded when it is
 	// unfinished this many seconds after its creation, time in suspension included; or,
-	// if the controller was told so, after its last resume. Fixed at creation.
+	// if the controller was told so, after its last resume. Unset takes the runtime's
+	// runPolicy, and without one there is no deadline. Fixed at creation.
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
 }
 

@@ -35,6 +35,11 @@ type TrainJobStatusApplyConfiguration struct {
 	// preflight is the worst that the checks of the job's nodes have found in their latest
 	// run. It is no condition: clients take any for not running.
 	Preflight *PreflightStatusApplyConfiguration `json:"preflight,omitempty"`
+	// obstacle is what the job's pods meet with in the cluster: they, or the Jobs that make
+	// them, are refused, or one of them cannot become ready by itself, or another job holds
+	// the Service by which they would find one another. It stays after the events that told of it have expired, until it is away or
+	// the job runs.
+	Obstacle *ObstacleApplyConfiguration `json:"obstacle,omitempty"`
 	// startTime is when the JobSet was first found unsuspended; of a job whose runtime
 	// has a builder of its own, when the job was first left to that builder.
 	StartTime *v1.Time `json:"startTime,omitempty"`
@@ -48,10 +53,14 @@ type TrainJobStatusApplyConfiguration struct {
 	CompletionTime *v1.Time `json:"completionTime,omitempty"`
 	// nodes is the number of training nodes the job was resolved to.
 	Nodes *int32 `json:"nodes,omitempty"`
+	// elastic is there when the job's number of nodes may be changed: within which bounds,
+	// and why the latest change has not been carried out.
+	Elastic *ElasticStatusApplyConfiguration `json:"elastic,omitempty"`
 	// runtimeSnapshot is the snapshot the job is built from.
 	RuntimeSnapshot *RuntimeSnapshotReferenceApplyConfiguration `json:"runtimeSnapshot,omitempty"`
-	// lifecycle holds the limits found at the first sync. They are the ones enforced,
-	// whatever a later write of the spec has dropped.
+	// lifecycle holds the limits found at the first sync: those of the job, and where it
+	// has none those of its runtime's runPolicy. They are the ones enforced, whatever a
+	// later write of the spec has dropped.
 	Lifecycle *LifecycleLimitsApplyConfiguration `json:"lifecycle,omitempty"`
 }
 
@@ -135,6 +144,14 @@ func (b *TrainJobStatusApplyConfiguration) WithPreflight(value *PreflightStatusA
 	return b
 }
 
+// WithObstacle sets the Obstacle field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Obstacle field is set to the value of the last call.
+func (b *TrainJobStatusApplyConfiguration) WithObstacle(value *ObstacleApplyConfiguration) *TrainJobStatusApplyConfiguration {
+	b.Obstacle = value
+	return b
+}
+
 // WithStartTime sets the StartTime field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the StartTime field is set to the value of the last call.
@@ -180,6 +197,14 @@ func (b *TrainJobStatusApplyConfiguration) WithCompletionTime(value v1.Time) *Tr
 // If called multiple times, the Nodes field is set to the value of the last call.
 func (b *TrainJobStatusApplyConfiguration) WithNodes(value int32) *TrainJobStatusApplyConfiguration {
 	b.Nodes = &value
+	return b
+}
+
+// WithElastic sets the Elastic field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Elastic field is set to the value of the last call.
+func (b *TrainJobStatusApplyConfiguration) WithElastic(value *ElasticStatusApplyConfiguration) *TrainJobStatusApplyConfiguration {
+	b.Elastic = value
 	return b
 }
 

@@ -17,6 +17,23 @@ ConfigMaps:
       kind: TrainJob
       name: bert
       uid: 11111111-2222-3333-4444-555555555555
+Gang:
+- apiVersion: scheduling.volcano.sh/v1beta1
+  kind: PodGroup
+  metadata:
+    labels:
+      trainer.kubeflow.org/trainjob-name: bert
+    name: bert
+    namespace: research
+    ownerReferences:
+    - apiVersion: trainer.kubeflow.org/v1alpha1
+      blockOwnerDeletion: true
+      controller: true
+      kind: TrainJob
+      name: bert
+      uid: 11111111-2222-3333-4444-555555555555
+  spec:
+    minMember: 2
 JobSet:
   apiVersion: jobset.x-k8s.io/v1alpha2
   kind: JobSet
@@ -191,21 +208,4 @@ Keys:
         name: bert
         uid: 11111111-2222-3333-4444-555555555555
 Nodes: 2
-PodGroup:
-  apiVersion: scheduling.volcano.sh/v1beta1
-  kind: PodGroup
-  metadata:
-    labels:
-      trainer.kubeflow.org/trainjob-name: bert
-    name: bert
-    namespace: research
-    ownerReferences:
-    - apiVersion: trainer.kubeflow.org/v1alpha1
-      blockOwnerDeletion: true
-      controller: true
-      kind: TrainJob
-      name: bert
-      uid: 11111111-2222-3333-4444-555555555555
-  spec:
-    minMember: 2
 TrainerJob: launcher

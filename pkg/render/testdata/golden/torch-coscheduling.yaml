@@ -1,3 +1,25 @@
+Gang:
+- apiVersion: scheduling.x-k8s.io/v1alpha1
+  kind: PodGroup
+  metadata:
+    labels:
+      trainer.kubeflow.org/trainjob-name: bert
+    name: bert
+    namespace: research
+    ownerReferences:
+    - apiVersion: trainer.kubeflow.org/v1alpha1
+      blockOwnerDeletion: true
+      controller: true
+      kind: TrainJob
+      name: bert
+      uid: 11111111-2222-3333-4444-555555555555
+  spec:
+    minMember: 8
+    minResources:
+      cpu: "64"
+      memory: 128Gi
+      nvidia.com/gpu: "32"
+    scheduleTimeoutSeconds: 60
 JobSet:
   apiVersion: jobset.x-k8s.io/v1alpha2
   kind: JobSet
@@ -197,26 +219,4 @@ JobSet:
   status:
     restarts: 0
 Nodes: 8
-PodGroup:
-  apiVersion: scheduling.x-k8s.io/v1alpha1
-  kind: PodGroup
-  metadata:
-    labels:
-      trainer.kubeflow.org/trainjob-name: bert
-    name: bert
-    namespace: research
-    ownerReferences:
-    - apiVersion: trainer.kubeflow.org/v1alpha1
-      blockOwnerDeletion: true
-      controller: true
-      kind: TrainJob
-      name: bert
-      uid: 11111111-2222-3333-4444-555555555555
-  spec:
-    minMember: 8
-    minResources:
-      cpu: "64"
-      memory: 128Gi
-      nvidia.com/gpu: "32"
-    scheduleTimeoutSeconds: 60
 TrainerJob: node

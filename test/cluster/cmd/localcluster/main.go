@@ -43,6 +43,7 @@ type options struct {
 	dir   string
 	crds  []string
 	audit bool
+	bare  bool
 }
 
 func run(ctx context.Context, args []string, out, progress io.Writer) error {
@@ -54,6 +55,7 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	flags.Func("crds", "`folder` of CRDs to install at the start; may be repeated (default artifacts/crds, if it is there)",
 		func(dir string) error { o.crds = append(o.crds, dir); return nil })
 	flags.BoolVar(&o.audit, "audit", false, "record every request in logs/audit.log")
+	flags.BoolVar(&o.bare, "bare", false, "start etcd and kube-apiserver alone, without CRDs of its own accord")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -128,10 +130,13 @@ func resumeOrStart(ctx context.Context, o options, progress io.Writer) (*cluster
 
 func start(ctx context.Context, o options, progress io.Writer) (*cluster.Cluster, error) {
 	opts := cluster.FullStack()
+	if o.bare {
+		opts = cluster.APIServerOnly()
+	}
 	opts.Dir, opts.Persistent, opts.Out = o.dir, true, progress
 	opts.AuditLog = o.audit
 	opts.CRDDirs = o.crds
-	if len(opts.CRDDirs) == 0 {
+	if len(opts.CRDDirs) == 0 && !o.bare {
 		standard := filepath.Join("artifacts", "crds")
 		if _, err := os.Stat(standard); err == nil {
 			opts.CRDDirs = []string{standard}

@@ -128,7 +128,7 @@ JobSet:
               initContainers:
               - args:
                 - install
-                - --dest=/preflight
+                - --dest=/install
                 image: preflight:v0.1.0
                 name: preflight-install
                 resources:
@@ -136,7 +136,7 @@ JobSet:
                     cpu: 100m
                     memory: 64Mi
                 volumeMounts:
-                - mountPath: /preflight
+                - mountPath: /install
                   name: preflight
               - command:
                 - /preflight/preflight

@@ -1,0 +1,87 @@
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: trainjob-history
+  namespace: trainjob-system
+  labels:
+    app.kubernetes.io/name: trainjob-history
+spec:
+  # More than one takes a database of PostgreSQL: see docs/history.md.
+  replicas: 1
+  revisionHistoryLimit: 3
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: trainjob-history
+  strategy:
+    type: Recreate # the disk is one pod's at a time
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: trainjob-history
+    spec:
+      serviceAccountName: trainjob-history
+      automountServiceAccountToken: true
+      terminationGracePeriodSeconds: 30
+      nodeSelector:
+        kubernetes.io/os: linux
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+      - name: history
+        # No registry is named: set your own with `images:` in a kustomization.
+        image: trainjob-history:v0.1.0
+        imagePullPolicy: IfNotPresent
+        args:
+        - --logging-format=json
+        - --database=/data/archive.db
+        - --keep-size=2Gi
+        env:
+        - name: GOMEMLIMIT
+          value: 460MiB
+        # Where SQLite sorts what does not fit into memory.
+        - name: SQLITE_TMPDIR
+          value: /data
+        ports:
+        - name: metrics
+          containerPort: 8080
+        livenessProbe:
+          httpGet:
+            path: /healthz
+            port: metrics
+          periodSeconds: 10
+          timeoutSeconds: 5
+          failureThreshold: 3
+        readinessProbe:
+          httpGet:
+            path: /readyz
+            port: metrics
+          periodSeconds: 5
+          timeoutSeconds: 5
+          failureThreshold: 2
+        resources:
+          requests:
+            cpu: 50m
+            memory: 128Mi
+          limits:
+            cpu: "1"
+            memory: 512Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          privileged: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        terminationMessagePolicy: FallbackToLogsOnError
+        volumeMounts:
+        - name: data
+          mountPath: /data
+      volumes:
+      - name: data
+        persistentVolumeClaim:
+          claimName: trainjob-history

@@ -1,0 +1,9 @@
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: trainjob-history
+  namespace: trainjob-system
+  labels:
+    app.kubernetes.io/name: trainjob-history
+# The Deployment asks for the token.
+automountServiceAccountToken: false

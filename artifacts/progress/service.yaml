@@ -1,0 +1,16 @@
+# Every replica takes reports, not the leader alone.
+apiVersion: v1
+kind: Service
+metadata:
+  name: trainjob-controller-progress
+  namespace: trainjob-system
+  labels:
+    app.kubernetes.io/name: trainjob-controller
+    app.kubernetes.io/component: progress
+spec:
+  selector:
+    app.kubernetes.io/name: trainjob-controller
+  ports:
+  - name: progress
+    port: 443
+    targetPort: 9444

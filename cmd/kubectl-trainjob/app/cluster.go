@@ -1,0 +1,312 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/kubernetes"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobsetversioned "sigs.k8s.io/jobset/client-go/clientset/versioned"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/generated/clientset/versioned"
+	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/trainjob"
+)
+
+// cluster is the user's way to a cluster.
+type cluster struct {
+	namespace string
+	trainer   versioned.Interface
+	core      kubernetes.Interface
+	jobSets   jobsetversioned.Interface
+	dynamic   dynamic.Interface
+}
+
+func (o *options) connect() (*cluster, error) {
+	config, err := o.config.ToRESTConfig()
+	if err != nil {
+		return nil, err
+	}
+	// A screen is filled by a handful of calls; they are not to wait for one another.
+	config.QPS, config.Burst = 50, 100
+	c := &cluster{}
+	if c.namespace, _, err = o.config.ToRawKubeConfigLoader().Namespace(); err != nil {
+		return nil, err
+	}
+	if c.trainer, err = versioned.NewForConfig(config); err != nil {
+		return nil, err
+	}
+	if c.core, err = kubernetes.NewForConfig(config); err != nil {
+		return nil, err
+	}
+	if c.jobSets, err = jobsetversioned.NewForConfig(config); err != nil {
+		return nil, err
+	}
+	c.dynamic, err = dynamic.NewForConfig(config)
+	return c, err
+}
+
+// complete offers the names of the TrainJobs in the namespace.
+func (o *options) complete(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	c, err := o.connect()
+	if err != nil || len(args) > 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), 3*time.Second)
+	defer cancel()
+	jobs, err := c.trainer.TrainerV1alpha1().TrainJobs(c.namespace).List(ctx, metav1.ListOptions{Limit: 500})
+	if err != nil {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	var names []string
+	for _, job := range jobs.Items {
+		names = append(names, job.Name)
+	}
+	return names, cobra.ShellCompDirectiveNoFileComp
+}
+
+func (c *cluster) get(ctx context.Context, name string) (*trainer.TrainJob, error) {
+	return c.trainer.TrainerV1alpha1().TrainJobs(c.namespace).Get(ctx, name, metav1.GetOptions{})
+}
+
+// gather reads a job and what belongs to it. Only the job itself must be readable.
+func (c *cluster) gather(ctx context.Context, name string) (*inspect.Objects, error) {
+	job, err := c.get(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	o := &inspect.Objects{Job: job}
+	var mu sync.Mutex
+	unread := func(what string, err error) {
+		if err == nil || apierrors.IsNotFound(err) || meta.IsNoMatchError(err) {
+			return
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		o.Unread = append(o.Unread, what+": "+why(err))
+	}
+	selector := metav1.ListOptions{LabelSelector: labels.Set{jobset.JobSetNameKey: name}.String()}
+	var all sync.WaitGroup
+	all.Go(func() { unread("the snapshot", c.readSnapshot(ctx, o)) })
+	all.Go(func() { unread("the runtime", c.readRuntime(ctx, o)) })
+	all.Go(func() { unread("the JobSet", c.readJobSet(ctx, o)) })
+	all.Go(func() { unread("the queue's Workload", c.readQueue(ctx, o)) })
+	all.Go(func() {
+		jobs, err := c.core.BatchV1().Jobs(c.namespace).List(ctx, selector)
+		if err == nil {
+			o.Jobs = jobs.Items
+		}
+		unread("the Jobs", err)
+	})
+	all.Go(func() {
+		pods, err := c.core.CoreV1().Pods(c.namespace).List(ctx, selector)
+		if err == nil {
+			o.Pods = pods.Items
+		}
+		unread("the pods", err)
+	})
+	all.Wait()
+	ofThisJob(o)
+	unread("the events", c.readEvents(ctx, o))
+	slices.Sort(o.Unread)
+	return o, ctx.Err()
+}
+
+// why is an error in the reader's words.
+func why(err error) string {
+	if apierrors.IsForbidden(err) {
+		return "you lack the right: " + err.Error()
+	}
+	return err.Error()
+}
+
+func (c *cluster) readSnapshot(ctx context.Context, o *inspect.Objects) error {
+	cm, err := c.core.CoreV1().ConfigMaps(c.namespace).Get(ctx, runtimesnapshot.Name(o.Job.Name), metav1.GetOptions{})
+	if err == nil && trainjob.OwnershipOf(o.Job, cm) == trainjob.Ours {
+		o.Snapshot = cm
+	}
+	return err
+}
+
+func (c *cluster) readRuntime(ctx context.Context, o *inspect.Objects) error {
+	name, kind := o.Job.Spec.RuntimeRef.Name, trainjob.RuntimeKind(o.Job)
+	if !trainjob.OwnRuntimeKind(kind) {
+		return nil
+	}
+	var err error
+	o.Runtime, err = c.runtime(ctx, kind.Kind, name)
+	o.RuntimeGone = apierrors.IsNotFound(err)
+	return err
+}
+
+// runtime is a runtime as it is today, as a new job would get it.
+func (c *cluster) runtime(ctx context.Context, kind, name string) (*runtimesnapshot.Runtime, error) {
+	if kind == trainer.TrainingRuntimeKind {
+		r, err := c.trainer.TrainerV1alpha1().TrainingRuntimes(c.namespace).Get(ctx, name, metav1.GetOptions{})
+		if err != nil {
+			return nil, err
+		}
+		return runtimesnapshot.FromTrainingRuntime(r), nil
+	}
+	r, err := c.trainer.TrainerV1alpha1().ClusterTrainingRuntimes().Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return nil, err
+	}
+	return runtimesnapshot.FromClusterTrainingRuntime(r), nil
+}
+
+func (c *cluster) readJobSet(ctx context.Context, o *inspect.Objects) error {
+	js, err := c.jobSets.JobsetV1alpha2().JobSets(c.namespace).Get(ctx, o.Job.Name, metav1.GetOptions{})
+	if err == nil && trainjob.OwnershipOf(o.Job, js) == trainjob.Ours {
+		o.JobSet = js
+	}
+	return err
+}
+
+// ofThisJob leaves out the Jobs and pods of an older job of the same name, which may be
+// going away still.
+func ofThisJob(o *inspect.Objects) {
+	if o.JobSet != nil {
+		o.Jobs = slices.DeleteFunc(o.Jobs, func(j batchv1.Job) bool {
+			owner := metav1.GetControllerOfNoCopy(&j)
+			return owner != nil && owner.UID != o.JobSet.UID
+		})
+	}
+	before := o.Job.CreationTimestamp
+	o.Pods = slices.DeleteFunc(o.Pods, func(p corev1.Pod) bool { return p.CreationTimestamp.Before(&before) })
+	o.Jobs = slices.DeleteFunc(o.Jobs, func(j batchv1.Job) bool { return j.CreationTimestamp.Before(&before) })
+}
+
+// blockedPods is of how many pods that do not run the events are read: they mostly say
+// the same.
+const blockedPods = 5
+
+// readEvents reads what was said about the job, its JobSet and Jobs, and some of its pods.
+func (c *cluster) readEvents(ctx context.Context, o *inspect.Objects) error {
+	names := []string{o.Job.Name} // the JobSet's, too
+	known := sets.New(o.Job.UID)
+	if o.JobSet != nil {
+		known.Insert(o.JobSet.UID)
+	}
+	for _, j := range o.Jobs {
+		names = append(names, j.Name)
+		known.Insert(j.UID)
+	}
+	for _, pod := range inspect.Latest(o.Pods) {
+		if len(names) > len(o.Jobs)+blockedPods {
+			break
+		}
+		if pod.Status.Phase != corev1.PodSucceeded && !ready(pod) {
+			names = append(names, pod.Name)
+			known.Insert(pod.UID)
+		}
+	}
+	for _, name := range names {
+		list, err := c.core.CoreV1().Events(c.namespace).List(ctx, metav1.ListOptions{
+			FieldSelector: fields.OneTermEqualSelector("involvedObject.name", name).String(), Limit: 100,
+		})
+		if err != nil {
+			return err
+		}
+		for _, e := range list.Items {
+			if known.Has(e.InvolvedObject.UID) {
+				o.Events = append(o.Events, e)
+			}
+		}
+	}
+	return nil
+}
+
+func ready(pod *corev1.Pod) bool {
+	return slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
+	})
+}
+
+// workloads of Kueue, in the versions that are served, the newest first.
+var workloads = []schema.GroupVersionResource{
+	{Group: "kueue.x-k8s.io", Version: "v1beta2", Resource: "workloads"},
+	{Group: "kueue.x-k8s.io", Version: "v1beta1", Resource: "workloads"},
+}
+
+// readQueue finds the Workload that Kueue has made for a job with a queue.
+func (c *cluster) readQueue(ctx context.Context, o *inspect.Objects) error {
+	queue := o.Job.Labels[trainer.LabelQueue]
+	if queue == "" {
+		return nil
+	}
+	o.Queue = &inspect.Queue{Name: queue}
+	var err error
+	for _, resource := range workloads {
+		var list *unstructured.UnstructuredList
+		list, err = c.dynamic.Resource(resource).Namespace(c.namespace).List(ctx, metav1.ListOptions{
+			LabelSelector: labels.Set{"kueue.x-k8s.io/job-uid": string(o.Job.UID)}.String(),
+		})
+		if apierrors.IsNotFound(err) {
+			continue
+		}
+		if err == nil && len(list.Items) > 0 {
+			return queueOf(o.Queue, &list.Items[0])
+		}
+		return err
+	}
+	return err
+}
+
+// queueOf reads a Workload's conditions: Admitted, or why it has no quota.
+func queueOf(queue *inspect.Queue, workload *unstructured.Unstructured) error {
+	queue.Workload = workload.GetName()
+	conditions, _, err := unstructured.NestedSlice(workload.Object, "status", "conditions")
+	if err != nil {
+		return err
+	}
+	for _, c := range conditions {
+		condition, _ := c.(map[string]any)
+		message, _ := condition["message"].(string)
+		switch {
+		case condition["type"] == "Admitted" && condition["status"] == "True":
+			queue.Admitted = true
+		case condition["type"] == "QuotaReserved" && condition["status"] == "False":
+			queue.Message = message
+		}
+	}
+	return nil
+}
+
+// suspend writes spec.suspend and nothing else.
+func (c *cluster) suspend(ctx context.Context, name string, suspend bool) error {
+	patch := fmt.Appendf(nil, `{"spec":{"suspend":%t}}`, suspend)
+	_, err := c.trainer.TrainerV1alpha1().TrainJobs(c.namespace).Patch(ctx, name, types.MergePatchType, patch,
+		metav1.PatchOptions{FieldManager: "kubectl-trainjob"})
+	return err
+}
+
+// plural writes a number of things.
+func plural(n int, what string) string {
+	if n == 1 {
+		return "1 " + what
+	}
+	if strings.HasSuffix(what, "s") {
+		return fmt.Sprintf("%d %ses", n, what)
+	}
+	return fmt.Sprintf("%d %ss", n, what)
+}

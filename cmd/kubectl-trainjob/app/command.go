@@ -1,0 +1,97 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/spf13/cobra"
+	"k8s.io/cli-runtime/pkg/genericclioptions"
+	"k8s.io/cli-runtime/pkg/genericiooptions"
+	"k8s.io/component-base/version"
+
+	"github.com/trainjob/controller/pkg/trainjob"
+)
+
+// options are those of every command.
+type options struct {
+	genericiooptions.IOStreams
+	config *genericclioptions.ConfigFlags
+	// deadlineFrom is what active deadlines count from, as the controller was told.
+	deadlineFrom string
+}
+
+// Run carries out a command line and returns the exit code: 0, or 1 after an error.
+func Run(args []string, streams genericiooptions.IOStreams) int {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	cmd := NewCommand(streams)
+	cmd.SetArgs(args)
+	err := cmd.ExecuteContext(ctx)
+	switch {
+	case err == nil:
+		return 0
+	case errors.Is(err, errSaid):
+	case ctx.Err() != nil: // the user has had enough
+	default:
+		fmt.Fprintln(streams.ErrOut, "error:", inWords(err))
+	}
+	return 1
+}
+
+// errSaid ends a command with exit code 1 when its output has said why.
+var errSaid = errors.New("said already")
+
+// NewCommand is the plugin.
+func NewCommand(streams genericiooptions.IOStreams) *cobra.Command {
+	o := &options{IOStreams: streams, config: genericclioptions.NewConfigFlags(true)}
+	cmd := &cobra.Command{
+		Use:   "kubectl-trainjob",
+		Short: "Shows and steers TrainJobs",
+		Long: `kubectl trainjob shows where TrainJobs stand, what they wait for and where each part of
+their pods comes from; it suspends, resumes and repeats them. It does what you may do, and
+says which right is missing for the rest.`,
+		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl trainjob"},
+		Version:       version.Get().GitVersion,
+		SilenceErrors: true,
+		SilenceUsage:  true,
+	}
+	cmd.SetIn(streams.In)
+	cmd.SetOut(streams.Out)
+	cmd.SetErr(streams.ErrOut)
+	o.config.AddFlags(cmd.PersistentFlags())
+	cmd.PersistentFlags().StringVar(&o.deadlineFrom, "deadline-from", string(trainjob.FromCreation),
+		"what active deadlines count from, as the controller was told: `moment` creation or resume")
+	cmd.AddCommand(newStatusCommand(o), newWatchCommand(o), newRenderCommand(o), newWhereCommand(o), newLogsCommand(o),
+		newSuspendCommand(o), newResumeCommand(o), newRerunCommand(o), newTimelineCommand(o), newHistoryCommand(o))
+	return cmd
+}
+
+// job makes a command about one TrainJob, given by name.
+func (o *options) job(use, short, long string, run func(ctx context.Context, c *cluster, name string) error) *cobra.Command {
+	return &cobra.Command{
+		Use: use + " NAME", Short: short, Long: long,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: o.complete,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := o.connect()
+			if err != nil {
+				return err
+			}
+			return run(cmd.Context(), c, args[0])
+		},
+	}
+}
+
+// from is the moment that deadlines count from.
+func (o *options) from() (trainjob.DeadlineFrom, error) {
+	for _, from := range trainjob.DeadlinesFrom() {
+		if o.deadlineFrom == string(from) {
+			return from, nil
+		}
+	}
+	return "", fmt.Errorf("--deadline-from=%s: give creation or resume", o.deadlineFrom)
+}

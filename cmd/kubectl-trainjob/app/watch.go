@@ -1,0 +1,281 @@
+package app
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/trainjob"
+)
+
+// watching says what is looked at.
+type watching struct {
+	*options
+	names         []string
+	selector      string
+	allNamespaces bool
+	interval      time.Duration
+}
+
+func newWatchCommand(o *options) *cobra.Command {
+	w := &watching{options: o}
+	cmd := &cobra.Command{
+		Use:   "watch [NAME…]",
+		Short: "Follows TrainJobs while they run",
+		Long: `watch shows one TrainJob with its ranks, or a table of many, and draws it again as it
+changes. When the output is no terminal it prints a line for each change. Given names, it
+ends when all of these jobs have ended, with exit code 1 if one of them has failed.`,
+		ValidArgsFunction: o.complete,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			w.names = args
+			switch {
+			case len(args) > 0 && (w.selector != "" || w.allNamespaces):
+				return errors.New("give names, or -l and -A, not both")
+			case w.interval < 200*time.Millisecond:
+				return fmt.Errorf("--interval=%s: give at least 200ms", w.interval)
+			}
+			c, err := o.connect()
+			if err != nil {
+				return err
+			}
+			return w.run(cmd.Context(), c)
+		},
+	}
+	cmd.Flags().StringVarP(&w.selector, "selector", "l", "", "label `selector` of the jobs")
+	cmd.Flags().BoolVarP(&w.allNamespaces, "all-namespaces", "A", false, "watch the jobs of all namespaces")
+	cmd.Flags().DurationVar(&w.interval, "interval", 2*time.Second, "look again after this `duration`")
+	return cmd
+}
+
+func (w *watching) run(ctx context.Context, c *cluster) error {
+	if w.allNamespaces {
+		c.namespace = metav1.NamespaceAll
+	}
+	show := w.lines()
+	if file, ok := w.Out.(*os.File); ok && term.IsTerminal(int(file.Fd())) {
+		show = w.screen(c, file)
+	}
+	for {
+		jobs, err := w.list(ctx, c)
+		switch {
+		case err == nil:
+			if err := show(ctx, jobs); err != nil {
+				return err
+			}
+			if done, failed := w.ended(jobs); done {
+				if failed {
+					return errSaid
+				}
+				return nil
+			}
+		case ctx.Err() != nil:
+			return nil
+		case !transient(err):
+			return err
+		default:
+			fmt.Fprintln(w.ErrOut, "Warning:", err)
+		}
+		select {
+		case <-ctx.Done():
+			return nil // the user has seen enough
+		case <-time.After(w.interval):
+		}
+	}
+}
+
+// transient says whether the next look may go better.
+func transient(err error) bool {
+	return !apierrors.IsForbidden(err) && !apierrors.IsUnauthorized(err) && !apierrors.IsNotFound(err) && !apierrors.IsBadRequest(err)
+}
+
+// list reads the jobs in pages, from the API server's cache: this is done again and again.
+func (w *watching) list(ctx context.Context, c *cluster) ([]trainer.TrainJob, error) {
+	client := c.trainer.TrainerV1alpha1().TrainJobs(c.namespace)
+	var jobs []trainer.TrainJob
+	if len(w.names) > 0 {
+		for _, name := range w.names {
+			job, err := client.Get(ctx, name, metav1.GetOptions{})
+			if err != nil {
+				return nil, err
+			}
+			jobs = append(jobs, *job)
+		}
+		return jobs, nil
+	}
+	list, err := client.List(ctx, metav1.ListOptions{LabelSelector: w.selector, ResourceVersion: "0"})
+	if err != nil {
+		return nil, err
+	}
+	jobs = list.Items
+	slices.SortFunc(jobs, func(a, b trainer.TrainJob) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+	})
+	return jobs, nil
+}
+
+// ended says whether all jobs that were named have ended, and one in failure.
+func (w *watching) ended(jobs []trainer.TrainJob) (done, failed bool) {
+	if len(w.names) == 0 {
+		return false, false
+	}
+	done = true
+	for i := range jobs {
+		done = done && trainjob.Finished(&jobs[i])
+		failed = failed || trainjob.End(&jobs[i]) == trainer.TrainJobFailed
+	}
+	return done, failed
+}
+
+type shower func(ctx context.Context, jobs []trainer.TrainJob) error
+
+// lines prints a line whenever a job has changed.
+func (w *watching) lines() shower {
+	last := map[string]string{}
+	return func(_ context.Context, jobs []trainer.TrainJob) error {
+		present := sets.New[string]()
+		for i := range jobs {
+			job := &jobs[i]
+			key := job.Namespace + "/" + job.Name
+			present.Insert(key)
+			text := summary(job)
+			if last[key] == text {
+				continue
+			}
+			last[key] = text
+			if _, err := fmt.Fprintf(w.Out, "%s %s %s\n", time.Now().UTC().Format(time.RFC3339), key, text); err != nil {
+				return err
+			}
+		}
+		for key := range last {
+			if !present.Has(key) {
+				delete(last, key)
+				if _, err := fmt.Fprintf(w.Out, "%s %s deleted\n", time.Now().UTC().Format(time.RFC3339), key); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	}
+}
+
+// summary is a job in one line.
+func summary(job *trainer.TrainJob) string {
+	parts := []string{string(inspect.StateOf(job))}
+	if reason := job.Status.Reason; reason != "" && reason != parts[0] {
+		parts = append(parts, reason)
+	}
+	if pods := counters(job); pods != "" {
+		parts = append(parts, pods)
+	}
+	if job.Status.TrainerStatus != nil {
+		parts = append(parts, progressText(job.Status.TrainerStatus))
+	}
+	return strings.Join(parts, " ")
+}
+
+// counters are the numbers of Jobs whose pods are all ready, or that have ended, by name.
+func counters(job *trainer.TrainJob) string {
+	var parts []string
+	for _, s := range job.Status.JobsStatus {
+		text := fmt.Sprintf("%s: %d ready", s.Name, s.Ready)
+		for _, more := range []struct {
+			n    int32
+			what string
+		}{{s.Succeeded, "succeeded"}, {s.Failed, "failed"}} {
+			if more.n > 0 {
+				text += fmt.Sprintf(", %d %s", more.n, more.what)
+			}
+		}
+		parts = append(parts, text)
+	}
+	return strings.Join(parts, "; ")
+}
+
+// Codes of a terminal: begin at the top; clear the rest of a line, and of the screen.
+const (
+	home       = "\x1b[H"
+	clearLine  = "\x1b[K"
+	clearBelow = "\x1b[J"
+)
+
+// screen draws everything anew, from the top, over what was there.
+func (w *watching) screen(c *cluster, terminal *os.File) shower {
+	first := true
+	return func(ctx context.Context, jobs []trainer.TrainJob) error {
+		var page bytes.Buffer
+		if len(w.names) == 1 {
+			status, err := w.status(ctx, c, w.names[0])
+			if err != nil {
+				return err
+			}
+			if err := printStatus(&page, status, time.Now()); err != nil {
+				return err
+			}
+		} else if err := printJobs(&page, jobs, w.allNamespaces, time.Now()); err != nil {
+			return err
+		}
+		columns, rows, err := term.GetSize(int(terminal.Fd()))
+		if err != nil {
+			columns, rows = 80, 24
+		}
+		if first {
+			first = false
+			if _, err := io.WriteString(w.Out, home+clearBelow); err != nil {
+				return err
+			}
+		}
+		_, err = io.WriteString(w.Out, home+fitted(page.String(), columns, rows)+clearBelow)
+		return err
+	}
+}
+
+// fitted cuts a page to the size of a screen, its last line left for the cursor.
+func fitted(page string, columns, rows int) string {
+	lines := strings.Split(strings.TrimRight(page, "\n"), "\n")
+	if hidden := len(lines) - (rows - 1); hidden > 0 && rows > 1 {
+		lines = append(lines[:max(rows-2, 0)], fmt.Sprintf("… %s more", plural(hidden+1, "line")))
+	}
+	var b strings.Builder
+	for _, text := range lines {
+		if runes := []rune(text); len(runes) > columns {
+			text = string(runes[:columns])
+		}
+		b.WriteString(text + clearLine + "\r\n")
+	}
+	return b.String()
+}
+
+func printJobs(to io.Writer, jobs []trainer.TrainJob, namespaces bool, now time.Time) error {
+	table := tabwriter.NewWriter(to, 0, 8, 2, ' ', 0)
+	w := &writer{to: table}
+	w.f("%sNAME\tSTATE\tREASON\tJOBS\tPROGRESS\tAGE\n", only(namespaces, "NAMESPACE\t"))
+	for i := range jobs {
+		job := &jobs[i]
+		progress := "-"
+		if p := job.Status.TrainerStatus; p != nil && p.ProgressPercentage != nil {
+			progress = fmt.Sprintf("%s %3d %%", bar(*p.ProgressPercentage, 20), *p.ProgressPercentage)
+		}
+		w.f("%s%s\t%s\t%s\t%s\t%s\t%s\n", only(namespaces, job.Namespace+"\t"), job.Name, inspect.StateOf(job), dash(job.Status.Reason),
+			dash(counters(job)), progress, ago(job.CreationTimestamp, now))
+	}
+	if w.err != nil {
+		return w.err
+	}
+	return table.Flush()
+}

@@ -1,0 +1,103 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/render"
+	"github.com/trainjob/controller/pkg/runtimesnapshot"
+)
+
+func newWhereCommand(o *options) *cobra.Command {
+	var output, container, what string
+	cmd := o.job("where", "Shows where each part of a TrainJob's pods comes from", `where lists the variables, arguments, ports, mounts, volumes, resources and labels of the pods
+of a TrainJob, each with the layer that gave it its value: the runtime, the patch of a
+manager, the job itself, the framework or the gang policy. Values from Secrets are not read.`,
+		func(ctx context.Context, c *cluster, name string) error {
+			objects, err := c.gather(ctx, name)
+			if err != nil {
+				return err
+			}
+			frozen, err := snapshotOf(objects)
+			if err != nil {
+				return err
+			}
+			all, err := inspect.Origins(objects.Job, render.FromSnapshot(frozen))
+			if err != nil {
+				return err
+			}
+			var shown []inspect.Origin
+			for _, origin := range all {
+				if (container == "" || origin.Container == container) && (what == "" || origin.What == what) {
+					shown = append(shown, origin)
+				}
+			}
+			return printAs(o.Out, output, shown, func(out io.Writer) error { return printOrigins(out, shown) })
+		})
+	cmd.Flags().StringVarP(&output, "output", "o", "", "`format` json or yaml in place of text")
+	cmd.Flags().StringVarP(&container, "container", "c", "", "show the parts of the container of this `name` only")
+	cmd.Flags().StringVar(&what, "what", "", "show one `kind` of part only: env, arg, port, mount, volume, …")
+	return cmd
+}
+
+// snapshotOf is the runtime that a job was built from, or will be.
+func snapshotOf(o *inspect.Objects) (*runtimesnapshot.Runtime, error) {
+	switch {
+	case o.Snapshot != nil:
+		return runtimesnapshot.Decode(o.Snapshot)
+	case o.Runtime != nil && o.Job.Status.RuntimeSnapshot == nil:
+		return asFrozen(o.Job, o.Runtime)
+	}
+	reasons := strings.Join(o.Unread, "; ")
+	if reasons == "" {
+		reasons = "there is neither a snapshot nor a runtime"
+	}
+	return nil, fmt.Errorf("the runtime of TrainJob %s/%s is not known: %s", o.Job.Namespace, o.Job.Name, reasons)
+}
+
+// asFrozen is a runtime as it comes out of a snapshot, defaults filled in.
+func asFrozen(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) (*runtimesnapshot.Runtime, error) {
+	cm, err := runtimesnapshot.Encode(job, runtime)
+	if err != nil {
+		return nil, err
+	}
+	return runtimesnapshot.Decode(cm)
+}
+
+func printOrigins(to io.Writer, all []inspect.Origin) error {
+	table := tabwriter.NewWriter(to, 0, 8, 2, ' ', 0)
+	w := &writer{to: table}
+	w.f("JOB\tCONTAINER\tWHAT\tNAME\tFROM\tVALUE\n")
+	for _, origin := range all {
+		w.f("%s\t%s\t%s\t%s\t%s\t%s\n", origin.Job, dash(origin.Container), origin.What, dash(origin.Name), origin.From, inLine(origin.Value))
+	}
+	if w.err != nil {
+		return w.err
+	}
+	return table.Flush()
+}
+
+func dash(text string) string {
+	if text == "" {
+		return "-"
+	}
+	return text
+}
+
+// inLine is a value as it fits in a table.
+func inLine(value string) string {
+	const most = 100
+	quoted := fmt.Sprintf("%q", value)
+	short := strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`) // nothing here ends at a quote
+	if r := []rune(short); len(r) > most {
+		return string(r[:most]) + "…"
+	}
+	return short
+}

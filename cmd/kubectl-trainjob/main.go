@@ -1,0 +1,14 @@
+// Command kubectl-trainjob is the kubectl plugin for TrainJobs: kubectl trainjob.
+package main
+
+import (
+	"os"
+
+	"k8s.io/cli-runtime/pkg/genericiooptions"
+
+	"github.com/trainjob/controller/cmd/kubectl-trainjob/app"
+)
+
+func main() {
+	os.Exit(app.Run(os.Args[1:], genericiooptions.IOStreams{In: os.Stdin, Out: os.Stdout, ErrOut: os.Stderr}))
+}

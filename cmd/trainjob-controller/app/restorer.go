@@ -1,0 +1,236 @@
+package app
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
+	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/client-go/metadata"
+	"k8s.io/client-go/rest"
+	jobsetclient "sigs.k8s.io/jobset/client-go/clientset/versioned/typed/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainerclient "github.com/trainjob/controller/generated/clientset/versioned/typed/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/render/gang"
+	"github.com/trainjob/controller/pkg/restore"
+	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/trainjob"
+)
+
+// mostSteps ends a job whose steps do not come to an end: somebody else undoes them. Five
+// would do for most.
+const mostSteps = 100
+
+// rehearsedUID stands for the UID of what would be created.
+const rehearsedUID types.UID = "00000000-0000-0000-0000-000000000000"
+
+// restorer carries out the steps of package restore, or only tells of them.
+type restorer struct {
+	core     corev1client.CoreV1Interface
+	trainer  trainerclient.TrainerV1alpha1Interface
+	jobSets  jobsetclient.JobsetV1alpha2Interface
+	metadata metadata.Interface
+	write    bool
+	out      io.Writer
+	steps    int // of all jobs
+}
+
+func newRestorer(config *rest.Config, write bool, out io.Writer) (*restorer, error) {
+	config = rest.CopyConfig(config)
+	config.QPS, config.Burst = 100, 200
+	r := &restorer{write: write, out: out}
+	var errs [4]error
+	r.core, errs[0] = corev1client.NewForConfig(config)
+	r.trainer, errs[1] = trainerclient.NewForConfig(config)
+	r.jobSets, errs[2] = jobsetclient.NewForConfig(config)
+	r.metadata, errs[3] = metadata.NewForConfig(config)
+	return r, errors.Join(errs[:]...)
+}
+
+// restore takes one job through its steps. The cluster is looked at anew before each: the
+// controller may be at work.
+func (r *restorer) restore(ctx context.Context, saved restore.Saved) error {
+	var now restore.Present
+	var err error
+	for steps := range mostSteps {
+		if r.write || steps == 0 {
+			if now, err = r.look(ctx, saved); err != nil {
+				return err
+			}
+		}
+		step := restore.Next(saved, now, time.Now())
+		switch step.Act {
+		case restore.Refuse:
+			return errors.New(step.Why)
+		case restore.Done:
+			if step.Why != "" {
+				return r.tell(saved, step.Why)
+			}
+			return nil
+		}
+		if !r.write {
+			now = restore.After(now, step, rehearsedUID)
+		} else if err := r.do(ctx, now, step); passing(err) {
+			continue // the object has changed: the next look shows how
+		} else if err != nil {
+			return fmt.Errorf("%s: %w", step.Act, err)
+		}
+		r.steps++
+		if err := r.tell(saved, describe(step)); err != nil {
+			return err
+		}
+	}
+	return errors.New("does not come to rest: somebody else writes to its objects")
+}
+
+func (r *restorer) tell(saved restore.Saved, what string) error {
+	_, err := fmt.Fprintf(r.out, "%s/%s: %s\n", saved.Job.Namespace, saved.Job.Name, what)
+	return err
+}
+
+// describe says what a step does.
+func describe(step restore.Step) string {
+	switch step.Act {
+	case restore.WriteStatus:
+		state := string(step.Status.State)
+		if state == "" {
+			state = "unknown to this controller"
+		}
+		return fmt.Sprintf("%s (state %s)", step.Act, state)
+	case restore.Link:
+		return fmt.Sprintf("%s of %s %q", step.Act, step.Resource.Resource, step.Object.GetName())
+	case restore.CreateJob:
+		return string(step.Act)
+	}
+	return fmt.Sprintf("%s %q", step.Act, step.Object.GetName())
+}
+
+func passing(err error) bool {
+	return apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err) || apierrors.IsNotFound(err)
+}
+
+// do carries out one step. What it patches or deletes must be as it was seen.
+func (r *restorer) do(ctx context.Context, now restore.Present, step restore.Step) error {
+	switch step.Act {
+	case restore.CreateSnapshot:
+		cm := step.Object.(*corev1.ConfigMap)
+		_, err := r.core.ConfigMaps(cm.Namespace).Create(ctx, cm, metav1.CreateOptions{})
+		if apierrors.IsNotFound(err) {
+			return fmt.Errorf("namespace %q does not exist: create it first", cm.Namespace)
+		}
+		return err
+	case restore.CreateJob:
+		job := step.Object.(*trainer.TrainJob)
+		_, err := r.trainer.TrainJobs(job.Namespace).Create(ctx, job, metav1.CreateOptions{})
+		if apierrors.IsNotFound(err) {
+			return fmt.Errorf("%v: create the namespace, and install the CRDs, first", err)
+		}
+		return err
+	case restore.WriteStatus:
+		patch, err := trainjob.StatusPatch(now.Job, step.Status)
+		if err != nil || patch == nil {
+			return err
+		}
+		_, err = r.trainer.TrainJobs(now.Job.Namespace).Patch(ctx, now.Job.Name, types.MergePatchType, patch, metav1.PatchOptions{}, "status")
+		return err
+	case restore.SuspendJobSet:
+		return r.patch(ctx, step, map[string]any{"metadata": versionOf(step.Object), "spec": map[string]any{"suspend": true}})
+	case restore.Link:
+		return r.patch(ctx, step, map[string]any{"metadata": map[string]any{
+			"uid": step.Link.UID, "resourceVersion": step.Link.ResourceVersion,
+			"labels": step.Link.Labels, "ownerReferences": step.Link.OwnerReferences,
+		}})
+	case restore.DeleteGuard:
+		uid, version := step.Object.GetUID(), step.Object.GetResourceVersion()
+		return r.core.ConfigMaps(step.Object.GetNamespace()).Delete(ctx, step.Object.GetName(), metav1.DeleteOptions{
+			Preconditions: &metav1.Preconditions{UID: &uid, ResourceVersion: &version},
+		})
+	}
+	return fmt.Errorf("there is no way to %s", step.Act)
+}
+
+func versionOf(object metav1.Object) map[string]any {
+	return map[string]any{"uid": object.GetUID(), "resourceVersion": object.GetResourceVersion()}
+}
+
+func (r *restorer) patch(ctx context.Context, step restore.Step, content map[string]any) error {
+	patch, err := json.Marshal(content)
+	if err != nil {
+		return err
+	}
+	_, err = r.metadata.Resource(step.Resource).Namespace(step.Object.GetNamespace()).
+		Patch(ctx, step.Object.GetName(), types.MergePatchType, patch, metav1.PatchOptions{})
+	return err
+}
+
+// look reads what the cluster has of a job.
+func (r *restorer) look(ctx context.Context, saved restore.Saved) (restore.Present, error) {
+	var now restore.Present
+	namespace, name := saved.Job.Namespace, saved.Job.Name
+	job, err := r.trainer.TrainJobs(namespace).Get(ctx, name, metav1.GetOptions{})
+	now.Job, err = ifFound(job, err)
+	if err != nil {
+		return now, err
+	}
+	cm, err := r.core.ConfigMaps(namespace).Get(ctx, runtimesnapshot.Name(name), metav1.GetOptions{})
+	if now.Snapshot, err = ifFound(cm, err); err != nil {
+		return now, err
+	}
+	js, err := r.jobSets.JobSets(namespace).Get(ctx, name, metav1.GetOptions{})
+	if now.JobSet, err = ifFound(js, err); err != nil {
+		return now, err
+	}
+	now.Helpers, err = r.helpers(ctx, namespace, name, now.Snapshot)
+	return now, err
+}
+
+// ifFound is nil for an object that is not there.
+func ifFound[T any](object *T, err error) (*T, error) {
+	if apierrors.IsNotFound(err) {
+		return nil, nil
+	}
+	return object, err
+}
+
+// helpers are the objects that the controller has made beside a job's JobSet. Their
+// contents are not read.
+func (r *restorer) helpers(ctx context.Context, namespace, job string, snapshot *corev1.ConfigMap) ([]restore.Helper, error) {
+	resources := []schema.GroupVersionResource{
+		corev1.SchemeGroupVersion.WithResource("configmaps"), corev1.SchemeGroupVersion.WithResource("secrets"),
+	}
+	if snapshot != nil {
+		if runtime, err := runtimesnapshot.Decode(snapshot); err == nil {
+			for _, object := range gang.References(runtime.Spec.PodGroupPolicy, job, "") {
+				resource, _ := meta.UnsafeGuessKindToResource(object.Kind)
+				resources = append(resources, resource)
+			}
+		}
+	}
+	var all []restore.Helper
+	for _, resource := range resources {
+		list, err := r.metadata.Resource(resource).Namespace(namespace).
+			List(ctx, metav1.ListOptions{LabelSelector: trainer.LabelTrainJobName + "=" + job})
+		if apierrors.IsNotFound(err) || meta.IsNoMatchError(err) {
+			continue // the gang scheduler is not installed
+		}
+		if err != nil {
+			return nil, fmt.Errorf("list %s: %w", resource.Resource, err)
+		}
+		for i := range list.Items {
+			if list.Items[i].Name != runtimesnapshot.Name(job) {
+				all = append(all, restore.Helper{Resource: resource, Object: &list.Items[i]})
+			}
+		}
+	}
+	return all, nil
+}

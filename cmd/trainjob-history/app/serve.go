@@ -1,0 +1,113 @@
+package app
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/trainjob/controller/pkg/metrics"
+)
+
+// serveHealth says whether the process works, and whether it has seen the cluster.
+func serveHealth(ctx context.Context, address string, ready func() error) (stop func(), err error) {
+	if address == "0" {
+		return func() {}, nil
+	}
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+		if err := ready(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, "ok")
+	})
+	mux.Handle("GET /metrics", metrics.Handler())
+	return serve(ctx, "bind-address", address, mux, nil)
+}
+
+func servePages(ctx context.Context, o *Options, pages http.Handler) (stop func(), err error) {
+	if o.PageCertDir == "" {
+		return serve(ctx, "page-address", o.PageAddress, pages, nil)
+	}
+	pair := &keyPair{dir: o.PageCertDir}
+	if _, err := pair.get(nil); err != nil {
+		return nil, fmt.Errorf("--page-cert-dir: %w", err)
+	}
+	// Who shows a certificate may be a proxy; package access looks at it.
+	return serve(ctx, "page-address", o.PageAddress, pages, &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: pair.get, ClientAuth: tls.RequestClientCert})
+}
+
+// serve answers on the address until it is stopped. It listens before it returns, so that an
+// address in use is an error at the start.
+func serve(ctx context.Context, flag, address string, handler http.Handler, secure *tls.Config) (stop func(), err error) {
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, fmt.Errorf("--%s: %w", flag, err)
+	}
+	klog.FromContext(ctx).Info("Serving", "address", listener.Addr().String())
+	server := &http.Server{
+		Handler: handler, TLSConfig: secure, ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 10 * time.Second,
+		WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 1 << 16,
+		BaseContext: func(net.Listener) context.Context { return context.WithoutCancel(ctx) },
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		ended := error(nil)
+		if secure != nil {
+			ended = server.ServeTLS(listener, "", "")
+		} else {
+			ended = server.Serve(listener)
+		}
+		if !errors.Is(ended, http.ErrServerClosed) {
+			klog.FromContext(ctx).Error(ended, "Serving has ended", "address", listener.Addr().String())
+		}
+	}()
+	return func() {
+		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+		defer cancel()
+		if err := server.Shutdown(closing); err != nil {
+			_ = server.Close() // connections that did not end by themselves
+		}
+		<-done
+	}, nil
+}
+
+// rereadInterval is how old a certificate may be that is served on.
+const rereadInterval = time.Minute
+
+// keyPair is a certificate in files that somebody else renews.
+type keyPair struct {
+	dir  string
+	mu   sync.Mutex
+	read time.Time
+	pair *tls.Certificate
+}
+
+// get reads the files again now and then. While they are being replaced, and do not fit, what
+// was read before is served on.
+func (k *keyPair) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.pair != nil && time.Since(k.read) < rereadInterval {
+		return k.pair, nil
+	}
+	pair, err := tls.LoadX509KeyPair(filepath.Join(k.dir, "tls.crt"), filepath.Join(k.dir, "tls.key"))
+	if err != nil && k.pair == nil {
+		return nil, err
+	}
+	if err == nil {
+		k.pair = &pair
+	}
+	k.read = time.Now()
+	return k.pair, nil
+}

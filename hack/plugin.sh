@@ -1,0 +1,54 @@
+#!/usr/bin/env bash
+# Builds the kubectl plugin for every platform as bin/plugin/kubectl-trainjob_OS_ARCH.tar.gz,
+# and beside them trainjob.yaml, the manifest for krew, kubectl's plugin manager.
+#   VERSION   like v1.2.3
+#   LDFLAGS   for go build
+#   EPOCH     seconds since 1970: the time of all files
+#   BASE      where the archives can be downloaded, without the version
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+: "${VERSION:?}" "${LDFLAGS:?}" "${EPOCH:=0}" "${BASE:=https://github.com/trainjob/controller/releases/download}"
+PLATFORMS=${PLATFORMS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64}
+
+out=bin/plugin
+rm -rf "$out"
+mkdir -p "$out"
+manifest=$out/trainjob.yaml
+cat >"$manifest" <<YAML
+apiVersion: krew.googlecontainertools.github.com/v1alpha2
+kind: Plugin
+metadata:
+  name: trainjob
+spec:
+  version: $VERSION
+  homepage: https://github.com/trainjob/controller
+  shortDescription: Shows and steers TrainJobs
+  description: |
+    Shows where a TrainJob stands and what it waits for, down to the pod and node; where each
+    variable, argument and volume of its pods comes from; its timeline and its logs by rank.
+    Suspends, resumes and repeats TrainJobs.
+  platforms:
+YAML
+for platform in $PLATFORMS; do
+  os=${platform%/*} arch=${platform#*/}
+  binary=kubectl-trainjob
+  if [[ $os == windows ]]; then binary+=.exe; fi
+  stage=$out/$os-$arch
+  mkdir "$stage"
+  echo "building $platform" >&2
+  GOOS=$os GOARCH=$arch CGO_ENABLED=0 go build -trimpath -ldflags "$LDFLAGS" -o "$stage/$binary" ./cmd/kubectl-trainjob
+  cp LICENSE "$stage/"
+  cp cmd/kubectl-trainjob/kubectl_complete-trainjob "$stage/"
+  chmod 755 "$stage/kubectl_complete-trainjob" "$stage/$binary"
+  archive=kubectl-trainjob_${os}_$arch.tar.gz
+  tar --sort=name --mtime="@$EPOCH" --owner=0 --group=0 --numeric-owner -C "$stage" -cf - . | gzip -n >"$out/$archive"
+  rm -r "$stage"
+  cat >>"$manifest" <<YAML
+  - selector:
+      matchLabels: {os: $os, arch: $arch}
+    uri: $BASE/$VERSION/$archive
+    sha256: $(sha256sum "$out/$archive" | cut -d' ' -f1)
+    bin: $binary
+YAML
+done
+echo "$out: $(ls "$out" | wc -l) files" >&2

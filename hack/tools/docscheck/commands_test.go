@@ -1,0 +1,175 @@
+package docscheck
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// guides are pages of which a test runs every block of commands in ```sh, in their order.
+var guides = map[string]string{
+	"first-hour-cluster.md":              "test/integration/deploy.TestTheFirstHourOnAClusterIsAsItsPageSays",
+	"first-hour.md":                      "test/integration/stack.TestTheFirstHourIsAsItsPageSays",
+	"kueue.md":                           "test/integration/kueue.TestTheCommandsOfTheGuideWork",
+	"migrating-from-kubeflow-trainer.md": "test/integration/migration.TestTheMigrationGuideCanBeFollowedThereAndBack",
+	"progress.md":                        "test/integration/reports.TestTheCommandOfThePageReports",
+}
+
+// byHand begins the reason why no test runs a command.
+const byHand = "by hand: "
+
+// commands are the beginnings of the commands on all other pages, and what runs each: a
+// test, or why none does.
+var commands = map[string]string{
+	"make demo":       byHand + "it is the first thing on the README; its job is an example that test/integration/stack runs",
+	"make test":       byHand + "it runs the tests",
+	"make build":      "test/integration/process.TestVersionIsPrinted",
+	"make image":      "hack/image.TestTheSameBinariesMakeTheSameArchive",
+	"make local-":     "test/cluster.TestPersistentClusterIsFoundAgain",
+	"make run":        byHand + "the controller of test/integration/stack runs with these flags",
+	"make bench":      "test/bench.TestSmoke",
+	"sudo make e2e":   byHand + "CI runs it",
+	"eval \"$(go run": byHand + "it sets the reader's own shell",
+
+	"kubectl get nodes":                                   "test/cluster.TestFullStack",
+	"kubectl apply -k artifacts/crds":                     "test/integration/api.TestCRDsFitIntoKubectlApply",
+	"kubectl apply -k artifacts/runtimes":                 "test/integration/api.TestASecondApplyOfTheShippedRuntimesChangesNothing",
+	"kubectl apply -k trainjob-controller/":               "test/integration/api.TestASecondApplyOfTheShippedRuntimesChangesNothing",
+	"kubectl apply -f artifacts/examples/":                "test/integration/stack.TestTheExamplesDoWhatTheirCommentsSay",
+	"kubectl get tj":                                      "test/integration/api.TestKubectlShowsWhatMatters",
+	"kubectl apply -k .":                                  "test/integration/deploy.TestOneFolderIsAllThereIsToApply",
+	"kubectl -n trainjob-system rollout":                  "test/integration/deploy.TestTheFirstHourOnAClusterIsAsItsPageSays",
+	"kubectl delete trainjobs --all":                      "test/integration/deploy.TestTheFirstHourOnAClusterIsAsItsPageSays",
+	"kubectl delete -k .":                                 "test/integration/deploy.TestEveryOverlayIsTakenAndRuns",
+	"make release VERSION":                                "hack/chart.TestTheSameReleaseHasTheSameBytes",
+	"make release-check":                                  byHand + "it builds everything twice; hack/image and hack/chart have tests that the same source makes the same bytes",
+	"helm install":                                        "hack/chart.TestHelmInstallsUpgradesAndUninstalls",
+	"helm test":                                           "hack/chart.TestTheTestPodIsNoneOfTheController",
+	"helm upgrade":                                        "hack/chart.TestHelmInstallsUpgradesAndUninstalls",
+	"helm template":                                       "hack/chart.TestTheChartIsTheOverlays",
+	"helm uninstall":                                      "hack/chart.TestHelmInstallsUpgradesAndUninstalls",
+	"kubectl create namespace trainjob-system":            "hack/chart.TestHelmInstallsUpgradesAndUninstalls",
+	"kubectl label namespace trainjob-system":             "hack/chart.TestHelmInstallsUpgradesAndUninstalls",
+	"kubectl delete crd":                                  "hack/chart.TestHelmInstallsUpgradesAndUninstalls",
+	"kubectl apply -k artifacts/monitoring":               "test/integration/deploy.TestEveryKustomizeFolderBuilds",
+	"kubectl -n monitoring":                               "test/integration/deploy.TestTheDashboardFitsIntoAConfigMap",
+	"kubectl -n trainjob-system port-forward":             byHand + "it takes a kubelet",
+	"go tool pprof":                                       byHand + "test/integration/process.TestProfilesAreServedOnlyWhenAskedFor reads what it reads",
+	"kubectl patch mutatingwebhookconfiguration":          "test/integration/webhook.TestAnAuthorityIsForgottenByTheCommandsOfThePage",
+	"kubectl patch validatingwebhookconfiguration":        "test/integration/webhook.TestAnAuthorityIsForgottenByTheCommandsOfThePage",
+	"kubectl logs POD -c preflight":                       byHand + "it takes a real pod, and test/e2e reads the same log",
+	"kubectl trainjob":                                    "test/integration/stack.TestThePageOfThePluginShowsWhatItPrints",
+	"kubectl apply --server-side -f https":                byHand + "it installs JobSet, which the control plane of the tests has from its own source",
+	"kubectl get trainjobs,configmaps":                    "test/integration/migration.TestJobsOutOfABackupGoOnAsTheyWere",
+	"kubectl get trainingruntimes,cluster":                "test/integration/migration.TestJobsOutOfABackupGoOnAsTheyWere",
+	"trainjob-controller restore":                         "test/integration/migration.TestJobsOutOfABackupGoOnAsTheyWere",
+	"trainjob-controller render":                          "cmd/trainjob-controller/app.TestRenderPrintsOneJobSetForEveryTrainJob",
+	"bin/trainjob-controller render":                      "cmd/trainjob-controller/app.TestRenderPrintsOneJobSetForEveryTrainJob",
+	"bin/trainjob-controller --kubeconfig":                "test/integration/process.TestEndpointsAnswer",
+	"bin/trainjob-history --kubeconfig":                   "test/integration/history.TestAJobIsReadBackWhenItIsGone",
+	"kubectl apply -k artifacts/history":                  "test/integration/history.TestAJobIsReadBackWhenItIsGone",
+	"kubectl trainjob history":                            "test/integration/history.TestAJobIsReadBackWhenItIsGone",
+	"kubectl -n trainjob-system exec deploy/trainjob-his": "cmd/trainjob-history/app.TestABackupIsAnArchive",
+	"make bench-history":                                  byHand + "it takes minutes; the pages that it asks for are those of pkg/history/page",
+}
+
+// languages of blocks. In one without a language nobody would notice a command.
+var languages = []string{"console", "sh", "text", "yaml", "go"}
+
+func TestEveryBlockSaysItsLanguage(t *testing.T) {
+	pages, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range pages {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		inside := false
+		for line := range strings.Lines(string(text)) {
+			language, fence := strings.CutPrefix(strings.TrimSpace(line), "```")
+			if !fence {
+				continue
+			}
+			inside = !inside
+			if inside && !slices.Contains(languages, language) {
+				t.Errorf("%s: a block of language %q: say one of %v", filepath.Base(file), language, languages)
+			}
+		}
+	}
+}
+
+func TestEveryCommandIsRunByATest(t *testing.T) {
+	pages, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	used := map[string]bool{}
+	for _, file := range append(pages, filepath.Join(root, "README.md")) {
+		page := filepath.Base(file)
+		for _, command := range commandsOn(t, file, guides[page] != "") {
+			if !known(command, used) {
+				t.Errorf("%s: nothing here says which test runs %q", page, command)
+			}
+		}
+	}
+	for begin, runner := range commands {
+		if !used[begin] {
+			t.Errorf("no page has a command that begins with %q any more", begin)
+		}
+		exists(t, runner)
+	}
+	for _, runner := range guides {
+		exists(t, runner)
+	}
+}
+
+func known(command string, used map[string]bool) (found bool) {
+	for begin := range commands {
+		if strings.HasPrefix(command, begin) {
+			used[begin], found = true, true
+		}
+	}
+	return found
+}
+
+// exists checks that a test is there.
+func exists(t *testing.T, runner string) {
+	t.Helper()
+	if strings.HasPrefix(runner, byHand) {
+		return
+	}
+	folder, test, _ := strings.Cut(runner, ".")
+	if !defined(t, folder, test) {
+		t.Errorf("there is no test %s in %s", test, folder)
+	}
+}
+
+// commandsOn are the commands of a page: lines after a prompt in ```console, and those of
+// ```sh unless a test follows the page as a guide.
+func commandsOn(t *testing.T, file string, guide bool) []string {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var found []string
+	language := ""
+	for line := range strings.Lines(string(text)) {
+		line = strings.TrimSpace(line)
+		switch {
+		case language == "" && strings.HasPrefix(line, "```"):
+			language = strings.TrimPrefix(line, "```") + " "
+		case line == "```":
+			language = ""
+		case language == "console " && strings.HasPrefix(line, "$ "):
+			found = append(found, strings.TrimPrefix(line, "$ "))
+		case language == "sh " && !guide && line != "":
+			found = append(found, line)
+		}
+	}
+	return found
+}

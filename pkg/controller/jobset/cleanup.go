@@ -1,0 +1,72 @@
+package jobset
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"k8s.io/client-go/tools/cache"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/queue"
+	"github.com/trainjob/controller/pkg/trainjob"
+)
+
+// cleanupWorkers is how many finished jobs are cleaned up after at the same time. When a
+// thousand deadlines come in one second, the statuses of those jobs, and new jobs, are
+// more urgent than that their JobSets go; and a few at a time are some hundred a second
+// all the same.
+const cleanupWorkers = 3
+
+// syncFinished cleans up after a job that is Complete or Failed: a JobSet that still runs
+// after its job's deadline goes, so does the gang it was scheduled in, and the counters
+// follow what is left.
+func (c *Controller) syncFinished(ctx context.Context, key cache.ObjectName) (queue.Result, error) {
+	job, err := c.get(key)
+	if err != nil || job == nil {
+		return queue.Result{}, err
+	}
+	if !trainjob.Finished(job) {
+		c.queue.Add(key) // another job of that name
+		return queue.Result{}, nil
+	}
+	c.forgetUnfinished(key)
+	now := c.clock.Now()
+	seen, err := c.gatherCached(key, job)
+	if err != nil {
+		return queue.Result{}, err
+	}
+	own := seen.own(job)
+	var deleted error
+	if own != nil && own.DeletionTimestamp.IsZero() && trainjob.JobSetEnd(own) == nil && trainjob.FailedFor(job, trainer.ReasonDeadlineExceeded) {
+		deleted = c.writer.deleteUnended(ctx, own)
+	}
+	released := c.releaseGang(ctx, job, seen)
+	wait, err := c.status.Report(ctx, job, trainjob.Observed{JobSet: own}, now)
+	return queue.Result{After: wait}, errors.Join(deleted, released, err)
+}
+
+// releaseGang deletes the objects in which a gang scheduler was told about a job that has
+// finished, for whose pods it would otherwise go on waiting. Nothing watches them: those
+// that an earlier process has made are listed once, so that a restart costs nothing for
+// each job that has finished. Without a snapshot that can be read they go with their job.
+func (c *Controller) releaseGang(ctx context.Context, job *trainer.TrainJob, seen observation) error {
+	if _, done := c.released.Get(job); done || trainjob.BeingDeleted(job) {
+		return nil
+	}
+	objects := c.gangOf(job, seen)
+	if len(objects) == 0 {
+		return nil // it never had any
+	}
+	for _, object := range slices.Backward(objects) {
+		left, err := c.helpers.mayHave(ctx, job, object)
+		if err == nil && left {
+			err = c.helpers.release(ctx, job, object)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	c.released.Put(job, struct{}{})
+	return nil
+}

@@ -1,0 +1,102 @@
+package jobset
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/klog/v2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/render/gang"
+	"github.com/trainjob/controller/pkg/status"
+	"github.com/trainjob/controller/pkg/trainjob"
+)
+
+// listenEvery is how often a scheduler is asked how a gang fares whose pods are waited for.
+// Nothing watches its objects: they matter to the few jobs that wait.
+const listenEvery = 10 * time.Second
+
+// heard is what a scheduler has said of a gang. Forgetting it, as a restart does, costs one
+// read.
+type heard struct {
+	words string
+	at    time.Time
+}
+
+// listen takes what the scheduler says of a gang whose pods are waited for into what was
+// observed, and says when to listen again.
+func (c *Controller) listen(ctx context.Context, job *trainer.TrainJob, seen observation, observed *trainjob.Observed, now time.Time) time.Duration {
+	objects := c.gangOf(job, seen)
+	if len(objects) == 0 || !gang.Speaks(objects[len(objects)-1].Kind) || !trainjob.AwaitsPods(observed.JobSet) {
+		c.heard.Drop(cache.MetaObjectToName(job))
+		return 0
+	}
+	last, known := c.heard.Get(job)
+	if !known || !now.Before(last.at.Add(listenEvery)) {
+		last = heard{words: c.ask(ctx, job, objects[len(objects)-1]), at: now}
+		c.heard.Put(job, last)
+	}
+	observed.Scheduler = last.words
+	return last.at.Add(listenEvery).Sub(now)
+}
+
+// ask reads the object in which the scheduler says how a gang fares, and tells the user
+// when the gang was taken off its nodes. What cannot be read says nothing.
+func (c *Controller) ask(ctx context.Context, job *trainer.TrainJob, object gang.Reference) string {
+	group, err := c.helpers.gangObjects(object.Kind, job.Namespace).Get(ctx, object.Name, metav1.GetOptions{})
+	if err != nil {
+		klog.FromContext(ctx).V(2).Info("Cannot read what the scheduler says", "err", err)
+		return ""
+	}
+	verdict := gang.Says(group)
+	if verdict.Disrupted != "" {
+		c.warnOnce(job, "preemption", verdict.DisruptedAt.String(), status.EventPreempted, "the whole gang is taken off its nodes: "+verdict.Disrupted+"; it starts again when there is room")
+	} else if verdict.Placed && job.Status.FirstRunningTime != nil {
+		c.tellOfPreemption(ctx, job)
+	}
+	return verdict.Unschedulable
+}
+
+// tellOfPreemption looks for what has preempted the pods of a job that ran. The scheduler
+// says it in Events on the pods, which outlive them.
+func (c *Controller) tellOfPreemption(ctx context.Context, job *trainer.TrainJob) {
+	list, err := c.refusals.events.Events(job.Namespace).List(ctx, metav1.ListOptions{FieldSelector: "reason=Preempted,involvedObject.kind=Pod", Limit: 500})
+	if err != nil {
+		klog.FromContext(ctx).V(2).Info("Cannot read why pods have gone", "err", err)
+		return
+	}
+	victims := sets.New[string]()
+	var last *corev1.Event
+	for i := range list.Items {
+		event := &list.Items[i]
+		if !strings.HasPrefix(event.InvolvedObject.Name, job.Name+"-") || event.Related == nil || lastSeen(event).Before(job.Status.FirstRunningTime.Time) {
+			continue
+		}
+		switch {
+		case last == nil || event.Related.UID != last.Related.UID && lastSeen(event).After(lastSeen(last)):
+			last, victims = event, sets.New(event.InvolvedObject.Name)
+		case event.Related.UID == last.Related.UID:
+			victims.Insert(event.InvolvedObject.Name)
+		}
+	}
+	if last == nil {
+		return
+	}
+	by := last.Related
+	c.warnOnce(job, "preemption", string(by.UID), status.EventPreempted, fmt.Sprintf(
+		"%s has preempted the whole gang, %d pods: to make room for %s %s/%s, which has a higher priority; it starts again when there is room", schedulerOf(last), victims.Len(), by.Kind, by.Namespace, by.Name))
+}
+
+// schedulerOf names who has sent an Event.
+func schedulerOf(event *corev1.Event) string {
+	if event.ReportingController != "" {
+		return event.ReportingController
+	}
+	return event.Source.Component
+}

@@ -1,0 +1,58 @@
+package gang
+
+import (
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
+
+	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+)
+
+const (
+	// volcanoAnnotation names the group of a pod.
+	volcanoAnnotation = "scheduling.k8s.io/group-name"
+	// volcanoQueue, on the runtime's template, names the queue.
+	volcanoQueue = "scheduling.volcano.sh/queue-name"
+)
+
+// volcano is the scheduler of that name.
+var volcano = scheduler{
+	field:    "volcano",
+	selected: func(p *v1alpha1.PodGroupPolicy) bool { return p.Volcano != nil },
+	kinds:    []schema.GroupVersionKind{{Group: "scheduling.volcano.sh", Version: "v1beta1", Kind: "PodGroup"}},
+	name:     jobName,
+	build: func(in Input, gang pods) ([]map[string]any, field.ErrorList) {
+		spec := gang.minimum()
+		if queue := in.Template[volcanoQueue]; queue != "" {
+			spec["queue"] = queue
+		}
+		if class := priorityClass(in, in.TrainerJob); class != "" {
+			spec["priorityClassName"] = class
+		}
+		if topology := in.Policy.Volcano.NetworkTopology; topology != nil {
+			spec["networkTopology"] = volcanoTopology(topology)
+		}
+		return []map[string]any{spec}, nil
+	},
+	join: func(template *corev1.PodTemplateSpec, name string) {
+		metav1.SetMetaDataAnnotation(&template.ObjectMeta, volcanoAnnotation, name)
+	},
+	remedy: "install the CRDs of the scheduler",
+}
+
+func volcanoTopology(topology *v1alpha1.VolcanoNetworkTopology) map[string]any {
+	wanted := map[string]any{"mode": "hard"}
+	if topology.Mode != "" {
+		wanted["mode"] = topology.Mode
+	}
+	// Volcano takes one of the two. A name is only ever given by a user, the number also
+	// by the CRD's default.
+	if topology.HighestTierName != "" {
+		wanted["highestTierName"] = topology.HighestTierName
+	} else {
+		wanted["highestTierAllowed"] = int64(ptr.Deref(topology.HighestTierAllowed, 1))
+	}
+	return wanted
+}

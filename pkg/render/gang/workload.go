@@ -1,0 +1,171 @@
+package gang
+
+import (
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+	schedulingv1beta1 "k8s.io/api/scheduling/v1beta1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/component-helpers/scheduling/schedulingv1/workloadbuilder"
+	"k8s.io/utils/ptr"
+
+	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+)
+
+// workloadTemplate is the name of the one group in a Workload.
+const workloadTemplate = "gang"
+
+// workload is Kubernetes' own scheduler, through its Workload API.
+var workload = scheduler{
+	field:    "workload",
+	selected: func(p *v1alpha1.PodGroupPolicy) bool { return p.Workload != nil },
+	kinds: []schema.GroupVersionKind{
+		schedulingv1beta1.SchemeGroupVersion.WithKind("Workload"),
+		schedulingv1beta1.SchemeGroupVersion.WithKind("PodGroup"),
+	},
+	name:  workloadName,
+	build: buildWorkload,
+	join: func(template *corev1.PodTemplateSpec, name string) {
+		template.Spec.SchedulingGroup = &corev1.PodSchedulingGroup{PodGroupName: &name}
+	},
+	remedy: "gang scheduling by kube-scheduler needs Kubernetes 1.37 or newer with --feature-gates=GenericWorkload=true on kube-apiserver, kube-controller-manager and kube-scheduler, and --runtime-config=scheduling.k8s.io/v1beta1=true on kube-apiserver",
+	gates:  map[string]string{"spec.schedulingConstraints": "TopologyAwareWorkloadScheduling"},
+}
+
+// workloadName has a part of the job's UID in it: pods cannot leave a group, and a group
+// outlives its job until they are gone, so a job of the same name must have another.
+func workloadName(job string, uid types.UID) string {
+	return fmt.Sprintf("%s-%s", job, uid[:min(len(uid), 8)])
+}
+
+// buildWorkload compiles the Workload and its PodGroup with Kubernetes' own library.
+func buildWorkload(in Input, gang pods) ([]map[string]any, field.ErrorList) {
+	policy := in.Policy.Workload
+	class, errs := agreeOnPriority(in, gang)
+	if len(errs) > 0 {
+		return nil, errs
+	}
+	config := &workloadbuilder.SchedulingConfig{
+		Policy:            &workloadbuilder.SchedulingPolicy{Gang: &workloadbuilder.GangSchedulingPolicy{MinCount: ptr.To(int32(gang.count))}},
+		DisruptionMode:    &workloadbuilder.DisruptionMode{All: &workloadbuilder.AllDisruptionMode{}},
+		PriorityClassName: class,
+	}
+	if policy.DisruptionMode == v1alpha1.DisruptionModeSingle {
+		config.DisruptionMode = &workloadbuilder.DisruptionMode{Single: &workloadbuilder.SingleDisruptionMode{}}
+	}
+	if policy.Topology != nil {
+		config.Constraints = &workloadbuilder.SchedulingConstraints{Topology: []schedulingv1beta1.TopologyConstraint{{Key: *policy.Topology}}}
+	}
+	name := workloadName(in.JobSet.Name, in.Owner.UID)
+	builder := workloadbuilder.NewBuilder(&workloadbuilder.WorkloadItem{Name: workloadTemplate, DefaultConfig: config}, workloadbuilder.BuildOptions{
+		Name: name, Namespace: in.JobSet.Namespace, Owner: &in.Owner,
+	})
+	compiled, err := builder.BuildWorkload()
+	if err != nil {
+		return nil, field.ErrorList{field.Invalid(policyPath.Child("workload"), *policy, err.Error())}
+	}
+	group, err := builder.NewPodGroup(name, workloadTemplate)
+	if err != nil {
+		return nil, field.ErrorList{field.Invalid(policyPath.Child("workload"), *policy, err.Error())}
+	}
+	return specsOf(&compiled.Spec, &group.Spec)
+}
+
+// agreeOnPriority finds the priority class of the gang. The scheduler takes no gang whose
+// pods have another priority than it, so the policy's is put on them.
+func agreeOnPriority(in Input, gang pods) (string, field.ErrorList) {
+	class := in.Policy.Workload.PriorityClassName
+	if class == "" {
+		class = priorityClass(in, gangJob(in))
+	}
+	var errs field.ErrorList
+	for _, rjob := range gang.members {
+		pod := &rjob.Template.Spec.Template.Spec
+		if in.Policy.Workload.PriorityClassName != "" {
+			pod.PriorityClassName, pod.Priority = class, nil // which admission sets anew
+		} else if pod.PriorityClassName != class {
+			errs = append(errs, field.Invalid(
+				field.NewPath("spec", "template", "spec", "replicatedJobs").Key(rjob.Name).Child("template", "spec", "template", "spec", "priorityClassName"), pod.PriorityClassName,
+				fmt.Sprintf("all pods of a gang have one priority class, and those of the job that trains have %q: give both the same, or set spec.podGroupPolicy.workload.priorityClassName", class)))
+		}
+	}
+	return class, errs
+}
+
+// specsOf writes specs as unstructured objects, without what is not set.
+func specsOf(specs ...any) ([]map[string]any, field.ErrorList) {
+	var all []map[string]any
+	for _, spec := range specs {
+		content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(spec)
+		if err != nil {
+			return nil, field.ErrorList{field.InternalError(policyPath, err)}
+		}
+		withoutNull(content)
+		all = append(all, content)
+	}
+	return all, nil
+}
+
+// withoutNull removes fields that are null: the API server would return them absent, and
+// what was sent and what is stored are compared.
+func withoutNull(value any) {
+	switch value := value.(type) {
+	case map[string]any:
+		for name, child := range value {
+			if child == nil {
+				delete(value, name)
+			}
+			withoutNull(child)
+		}
+	case []any:
+		for _, child := range value {
+			withoutNull(child)
+		}
+	}
+}
+
+// Verdict is what a scheduler says about a gang.
+type Verdict struct {
+	// Placed: all pods that have to be placed together have been placed once.
+	Placed bool
+	// Unschedulable says why that has not come about, "" while nothing is said.
+	Unschedulable string
+	// Disrupted says why the gang has been, or is being, taken off its nodes, "" if it is
+	// not; DisruptedAt is when that was said, to the second.
+	Disrupted   string
+	DisruptedAt metav1.Time
+}
+
+// Says reads the verdict of kube-scheduler on a PodGroup. The groups of other schedulers
+// say nothing here.
+func Says(group *unstructured.Unstructured) Verdict {
+	if group.GroupVersionKind().GroupVersion() != schedulingv1beta1.SchemeGroupVersion {
+		return Verdict{}
+	}
+	var known schedulingv1beta1.PodGroup
+	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(group.Object, &known); err != nil {
+		return Verdict{} // of a version that says it in another way
+	}
+	var verdict Verdict
+	for _, c := range known.Status.Conditions {
+		switch {
+		case c.Type == schedulingv1beta1.PodGroupInitiallyScheduled && c.Status == metav1.ConditionTrue:
+			verdict.Placed = true
+		case c.Type == schedulingv1beta1.PodGroupInitiallyScheduled && c.Status == metav1.ConditionFalse:
+			verdict.Unschedulable = c.Reason + ": " + c.Message
+		case c.Type == schedulingv1beta1.DisruptionTarget && c.Status == metav1.ConditionTrue:
+			verdict.Disrupted, verdict.DisruptedAt = c.Reason+": "+c.Message, c.LastTransitionTime
+		}
+	}
+	return verdict
+}
+
+// Speaks says whether the scheduler says in an object of a kind how a gang fares.
+func Speaks(kind schema.GroupVersionKind) bool {
+	return kind == workload.kinds[len(workload.kinds)-1]
+}

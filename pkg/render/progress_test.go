@@ -1,0 +1,138 @@
+package render
+
+import (
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+)
+
+const server = "https://progress.system.svc"
+
+// withoutProgress takes out what ReportProgress adds.
+func withoutProgress(objects *Objects) {
+	js := objects.JobSet
+	delete(js.Annotations, v1alpha1.AnnotationProgress)
+	for i := range js.Spec.ReplicatedJobs {
+		pod := podOf(&js.Spec.ReplicatedJobs[i])
+		pod.Volumes = without(pod.Volumes, func(v corev1.Volume) bool { return v.Name == ProgressVolume })
+		for k := range pod.Containers {
+			c := &pod.Containers[k]
+			c.VolumeMounts = without(c.VolumeMounts, func(m corev1.VolumeMount) bool { return m.MountPath == ProgressMountPath })
+			for _, name := range ProgressVariables() {
+				c.Env = without(c.Env, func(e corev1.EnvVar) bool { return e.Name == name })
+			}
+		}
+	}
+}
+
+// without is nil if nothing is left, as a list that was never there.
+func without[T any](list []T, drop func(T) bool) []T {
+	var rest []T
+	for _, item := range list {
+		if !drop(item) {
+			rest = append(rest, item)
+		}
+	}
+	return rest
+}
+
+func TestReportingAddsItsOwnAndChangesNothingElse(t *testing.T) {
+	for _, runtime := range []string{"plain", "torch", "mpi"} {
+		job, from := fromFiles(t, runtime, "bare")
+		want, got := mustRender(t, job, from), mustRender(t, job, from)
+		got.ReportProgress(job, server)
+		if cmp.Equal(want, got) {
+			t.Errorf("%s: nothing was added", runtime)
+		}
+		withoutProgress(got)
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("%s: without what was added (-want +got):\n%s", runtime, diff)
+		}
+	}
+}
+
+func TestTrainingPodsAreToldWhereToReport(t *testing.T) {
+	runtime := initRuntime()
+	trainer := &runtime.Spec.Template.Spec.ReplicatedJobs[2]
+	podOf(trainer).Containers = append(podOf(trainer).Containers, corev1.Container{Name: "sidecar", Image: "runtime"})
+	job := trainJob()
+	objects := mustRender(t, job, runtime)
+	objects.ReportProgress(job, server)
+	pod := trainerPod(t, objects)
+	want := corev1.Volume{Name: "kubeflow-trainer-token", VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{
+		Sources: []corev1.VolumeProjection{
+			{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{
+				Audience: "trainer.kubeflow.org/v1alpha1/namespaces/research/trainjobs/bert/status", ExpirationSeconds: ptr.To[int64](3600), Path: "token"}},
+			{ConfigMap: &corev1.ConfigMapProjection{
+				LocalObjectReference: corev1.LocalObjectReference{Name: "bert-tls-config"}, Optional: ptr.To(true), Items: []corev1.KeyToPath{{Key: "ca.crt", Path: "ca.crt"}}}},
+		},
+	}}}
+	if diff := cmp.Diff([]corev1.Volume{want}, pod.Volumes); diff != "" {
+		t.Errorf("volumes (-want +got):\n%s", diff)
+	}
+	variables := []corev1.EnvVar{
+		{Name: "KUBEFLOW_TRAINER_SERVER_URL", Value: server + "/apis/trainer.kubeflow.org/v1alpha1/namespaces/research/trainjobs/bert/status"},
+		{Name: "KUBEFLOW_TRAINER_SERVER_CA_CERT", Value: "/var/run/secrets/kubeflow/trainer/ca.crt"},
+		{Name: "KUBEFLOW_TRAINER_SERVER_TOKEN", Value: "/var/run/secrets/kubeflow/trainer/token"},
+	}
+	for _, container := range pod.Containers {
+		if diff := cmp.Diff(variables, container.Env[:3]); diff != "" {
+			t.Errorf("%s: the first variables (-want +got):\n%s", container.Name, diff)
+		}
+		if diff := cmp.Diff([]corev1.VolumeMount{{Name: "kubeflow-trainer-token", MountPath: "/var/run/secrets/kubeflow/trainer", ReadOnly: true}}, container.VolumeMounts); diff != "" {
+			t.Errorf("%s: mounts (-want +got):\n%s", container.Name, diff)
+		}
+	}
+	for _, rjob := range objects.JobSet.Spec.ReplicatedJobs[:2] {
+		if pod := podOf(&rjob); len(pod.Volumes) > 0 || len(pod.Containers[0].Env) > 0 {
+			t.Errorf("%s, which does not train, has %v and %v", rjob.Name, pod.Volumes, pod.Containers[0].Env)
+		}
+	}
+}
+
+func TestWhatARuntimeHasUnderTheNamesOfReportingGivesWay(t *testing.T) {
+	runtime := torchRuntime(func(spec *v1alpha1.TrainingRuntimeSpec) {
+		node(spec).Env = []corev1.EnvVar{{Name: EnvProgressURL, Value: "https://elsewhere"}, {Name: "KEPT", Value: "$(" + EnvProgressURL + ")"}}
+		node(spec).VolumeMounts = []corev1.VolumeMount{{Name: "own", MountPath: ProgressMountPath}}
+		podOf(&spec.Template.Spec.ReplicatedJobs[0]).Volumes = []corev1.Volume{{Name: ProgressVolume}, {Name: "own"}}
+	})
+	job := trainJob()
+	objects := mustRender(t, job, runtime)
+	objects.ReportProgress(job, server)
+	pod := trainerPod(t, objects)
+	found := map[string]int{}
+	for _, env := range pod.Containers[0].Env {
+		found[env.Name]++
+		if env.Value == "https://elsewhere" {
+			t.Error("the runtime's URL is still there")
+		}
+	}
+	if found[EnvProgressURL] != 1 || found["KEPT"] != 1 {
+		t.Errorf("variables: %v", found)
+	}
+	if mounts := pod.Containers[0].VolumeMounts; len(mounts) != 1 || mounts[0].Name != ProgressVolume {
+		t.Errorf("mounts: %v", mounts)
+	}
+	if len(pod.Volumes) != 2 || pod.Volumes[0].Projected == nil {
+		t.Errorf("volumes: %v", pod.Volumes)
+	}
+}
+
+func TestATemplateWithoutATrainingJobReportsNothing(t *testing.T) {
+	runtime := torchRuntime()
+	runtime.Spec.Template.Spec.ReplicatedJobs[0].Template.Labels = nil
+	runtime.Spec.Template.Annotations = map[string]string{v1alpha1.AnnotationProgress: "true"} // somebody's own
+	job := trainJob()
+	want, got := mustRender(t, job, runtime), mustRender(t, job, runtime)
+	got.ReportProgress(job, server)
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+	if got.JobSet.Annotations[v1alpha1.AnnotationProgress] != "" {
+		t.Error("the JobSet says that its pods report")
+	}
+}

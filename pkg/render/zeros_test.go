@@ -1,0 +1,238 @@
+package render
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	"sigs.k8s.io/yaml"
+
+	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+)
+
+// crdSchema is the part of an OpenAPI schema that says which fields there are.
+type crdSchema struct {
+	Type        string                `json:"type"`
+	Format      string                `json:"format"`
+	IntOrString bool                  `json:"x-kubernetes-int-or-string"`
+	Properties  map[string]*crdSchema `json:"properties"`
+	Items       *crdSchema            `json:"items"`
+	MapKeys     []string              `json:"x-kubernetes-list-map-keys"`
+}
+
+// patchSchema is that of runtimePatches[].trainingRuntimeSpec in the CRD.
+func patchSchema(t *testing.T) *crdSchema {
+	t.Helper()
+	text, err := os.ReadFile("../../artifacts/crds/trainer.kubeflow.org_trainjobs.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var crd struct {
+		Spec struct {
+			Versions []struct {
+				Schema struct {
+					OpenAPIV3Schema *crdSchema `json:"openAPIV3Schema"`
+				} `json:"schema"`
+			} `json:"versions"`
+		} `json:"spec"`
+	}
+	if err := yaml.Unmarshal(text, &crd); err != nil {
+		t.Fatal(err)
+	}
+	return crd.Spec.Versions[0].Schema.OpenAPIV3Schema.Properties["spec"].Properties["runtimePatches"].Items.Properties["trainingRuntimeSpec"]
+}
+
+// leaves are the paths of all booleans and numbers, with "*" for the items of a list.
+func (s *crdSchema) leaves(at []string) [][]string {
+	var all [][]string
+	switch {
+	case s.IntOrString:
+	case s.Type == "boolean" || s.Type == "integer" || s.Type == "number":
+		return [][]string{append([]string{}, at...)}
+	case s.Items != nil:
+		return s.Items.leaves(append(at, "*"))
+	}
+	for name, property := range s.Properties {
+		all = append(all, property.leaves(append(at[:len(at):len(at)], name))...)
+	}
+	return all
+}
+
+// names of list items that are there in the runtime, so that a patch meets them.
+var itemNames = map[string]string{"replicatedJobs": "node", "containers": "node", "initContainers": "init"}
+
+// document is the least JSON in which the leaf at a path has a value.
+func (s *crdSchema) document(path []string, value any) any {
+	if len(path) == 0 {
+		return value
+	}
+	if path[0] != "*" {
+		return map[string]any{path[0]: s.Properties[path[0]].named(path[0]).document(path[1:], value)}
+	}
+	item := s.Items.document(path[1:], value)
+	if fields, ok := item.(map[string]any); ok {
+		for _, key := range s.MapKeys {
+			if _, given := fields[key]; !given {
+				fields[key] = cmp.Or(itemNames[s.Format], "k")
+			}
+		}
+	}
+	return []any{item}
+}
+
+// named notes under which name a list was found.
+func (s *crdSchema) named(name string) *crdSchema {
+	copied := *s
+	if copied.Items != nil {
+		copied.Format = name
+	}
+	return &copied
+}
+
+// valuesAt are the values at a path, nil for those that are left out.
+func valuesAt(tree any, path []string) []any {
+	switch node := tree.(type) {
+	case nil:
+		return []any{nil}
+	case map[string]any:
+		if len(path) > 0 {
+			return valuesAt(node[path[0]], path[1:])
+		}
+	case []any:
+		var all []any
+		for _, item := range node {
+			if path[0] == "*" {
+				all = append(all, valuesAt(item, path[1:])...)
+			}
+		}
+		return all
+	}
+	return []any{tree}
+}
+
+func isZero(value any) bool { return value == nil || value == false || value == 0.0 }
+
+// TestEveryFalseAndZeroOfAPatchArrives sets each boolean and number that a patch can carry
+// and takes it back in a second patch.
+func TestEveryFalseAndZeroOfAPatchArrives(t *testing.T) {
+	root := patchSchema(t)
+	tried := map[string]bool{}
+	for _, path := range root.leaves(nil) {
+		name := strings.Join(path, ".")
+		if strings.Contains(name, "metadata.") {
+			continue // of metadata nothing but labels and annotations is used
+		}
+		tried[name[strings.Index(name, "template.spec.template.spec.")+len("template.spec.template.spec."):]] = true
+		t.Run(name, func(t *testing.T) {
+			var on, off any = true, false
+			leaf := root
+			for _, part := range path {
+				if part == "*" {
+					leaf = leaf.Items
+				} else {
+					leaf = leaf.Properties[part]
+				}
+			}
+			if leaf.Type != "boolean" {
+				on, off = 1, 0
+			}
+			set, unset := afterPatches(t, root.document(path, on)), afterPatches(t, root.document(path, on), root.document(path, off))
+			// What is found where the patch has its leaf: below replicatedJobs[0].template.
+			has, had := valuesAt(unset, path[1:]), valuesAt(set, path[1:])
+			if len(had) == 0 || isZero(had[len(had)-1]) {
+				t.Fatalf("the first patch does not arrive: %v", had)
+			}
+			if len(has) == 0 || !isZero(has[len(has)-1]) {
+				t.Errorf("after a patch with %v there is %v", off, has)
+			}
+		})
+	}
+	for _, known := range []string{"containers.*.volumeMounts.*.readOnly", "initContainers.*.volumeMounts.*.readOnly", "volumes.*.persistentVolumeClaim.readOnly", "volumes.*.gcePersistentDisk.partition", "terminationGracePeriodSeconds"} {
+		if !tried[known] {
+			t.Errorf("%s is not in the schema", known)
+		}
+	}
+	t.Logf("%d booleans and numbers", len(tried))
+}
+
+// afterPatches is the JobSet of a runtime after patches, as maps.
+func afterPatches(t *testing.T, specs ...any) any {
+	t.Helper()
+	var patches []v1alpha1.RuntimePatch
+	for i, spec := range specs {
+		text, err := json.Marshal(map[string]any{"manager": fmt.Sprint("example.com/", i), "trainingRuntimeSpec": spec})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var patch v1alpha1.RuntimePatch
+		if err := json.Unmarshal(text, &patch); err != nil {
+			t.Fatal(err)
+		}
+		patches = append(patches, patch)
+	}
+	js := &jobsetv1alpha2.JobSet{}
+	pod := corev1.PodSpec{Containers: []corev1.Container{{Name: "node"}}, InitContainers: []corev1.Container{{Name: "init"}}}
+	js.Spec.ReplicatedJobs = []jobsetv1alpha2.ReplicatedJob{{Name: "node"}}
+	js.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec = pod
+	if errs := applyPatches(js, patches); len(errs) > 0 {
+		t.Fatal(errs.ToAggregate())
+	}
+	text, err := json.Marshal(js)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var tree any
+	if err := json.Unmarshal(text, &tree); err != nil {
+		t.Fatal(err)
+	}
+	return tree
+}
+
+func TestAnExplicitZeroIsPartOfTheHash(t *testing.T) {
+	spec := func(readOnly string) v1alpha1.RuntimePatch {
+		var patch v1alpha1.RuntimePatch
+		text := `{"manager":"example.com/me","trainingRuntimeSpec":{"template":{"spec":{"replicatedJobs":[{"name":"node","template":{"spec":{"template":{"spec":` +
+			`{"volumes":[{"name":"a","persistentVolumeClaim":{"claimName":"b"` + readOnly + `}}]}}}}}]}}}}`
+		if err := json.Unmarshal([]byte(text), &patch); err != nil {
+			t.Fatal(err)
+		}
+		return patch
+	}
+	without, with := []v1alpha1.RuntimePatch{spec("")}, []v1alpha1.RuntimePatch{spec(`,"readOnly":false`)}
+	if PatchesHash(without) == PatchesHash(with) {
+		t.Error("a patch that says false has the hash of one that says nothing")
+	}
+	if PatchesHash(with) != PatchesHash([]v1alpha1.RuntimePatch{*with[0].DeepCopy()}) {
+		t.Error("the hash of a copy differs")
+	}
+	if !BuiltFrom(marshalledHash(without), with) {
+		t.Error("a JobSet of an earlier build, which did not know the difference, would be written to")
+	}
+	if given := with[0].TrainingRuntimeSpec.ExplicitZeros; len(given) != 1 {
+		t.Errorf("the patch was changed: %v", given)
+	}
+}
+
+func BenchmarkExplicitZeros(b *testing.B) {
+	for _, n := range []int{100, 1000, 10000} {
+		b.Run(fmt.Sprint(n), func(b *testing.B) {
+			mounts := strings.Repeat(`{"name":"a","mountPath":"/a","readOnly":false},`, n)
+			text := []byte(`{"template":{"spec":{"replicatedJobs":[{"name":"node","template":{"spec":{"template":{"spec":{"containers":[{"name":"node","volumeMounts":[` +
+				strings.TrimSuffix(mounts, ",") + `]}]}}}}}]}}}`)
+			for b.Loop() {
+				var spec v1alpha1.TrainingRuntimeSpecPatch
+				if err := json.Unmarshal(text, &spec); err != nil {
+					b.Fatal(err)
+				}
+				if given := spec.GivenAsZero(); len(given) != n {
+					b.Fatalf("%d of %d fields are found", len(given), n)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,117 @@
+package restore
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/json"
+	"sigs.k8s.io/yaml"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/runtimesnapshot"
+)
+
+// Saved is what a backup has of one job.
+type Saved struct {
+	Job *trainer.TrainJob
+	// Snapshot of the job, nil if the backup has none.
+	Snapshot *corev1.ConfigMap
+}
+
+// Backup is what was read of a backup. The zero value is empty.
+type Backup struct {
+	jobs      map[types.NamespacedName]from[*trainer.TrainJob]
+	snapshots map[types.NamespacedName]from[*corev1.ConfigMap]
+}
+
+// from is an object and where it was read.
+type from[T any] struct {
+	object T
+	source string
+}
+
+// Add takes in one YAML or JSON document, which may be a list. What is neither a TrainJob
+// nor a snapshot is passed over. An object may come twice, as in Velero's archives, if it
+// is the same.
+func (b *Backup) Add(source string, document []byte) error {
+	content := map[string]any{}
+	text, err := yaml.YAMLToJSON(document)
+	if err == nil {
+		err = json.Unmarshal(text, &content) // that of the API machinery keeps large integers
+	}
+	if err != nil {
+		return err
+	}
+	return b.add(source, content)
+}
+
+func (b *Backup) add(source string, content map[string]any) error {
+	if len(content) == 0 {
+		return nil
+	}
+	object := &unstructured.Unstructured{Object: content}
+	if object.IsList() {
+		return object.EachListItem(func(item runtime.Object) error {
+			return b.add(source, item.(*unstructured.Unstructured).Object)
+		})
+	}
+	key := types.NamespacedName{Namespace: cmp.Or(object.GetNamespace(), metav1.NamespaceDefault), Name: object.GetName()}
+	kind := object.GroupVersionKind()
+	switch {
+	case kind.Group == trainer.GroupName && kind.Kind == trainer.TrainJobKind:
+		return put(&b.jobs, source, key, content, &trainer.TrainJob{})
+	case kind.Group == "" && kind.Kind == "ConfigMap":
+		if _, ok := runtimesnapshot.JobName(key.Name); ok {
+			return put(&b.snapshots, source, key, content, &corev1.ConfigMap{})
+		}
+	}
+	return nil
+}
+
+// put decodes an object and notes it. Fields that this version does not know are dropped.
+func put[T metav1.Object](known *map[types.NamespacedName]from[T], source string, key types.NamespacedName, content map[string]any, object T) error {
+	text, err := json.Marshal(content)
+	if err == nil {
+		err = json.Unmarshal(text, object)
+	}
+	if err != nil {
+		return fmt.Errorf("%T %s: %w", object, key, err)
+	}
+	object.SetNamespace(key.Namespace)
+	if other, found := (*known)[key]; found {
+		if equality.Semantic.DeepEqual(other.object, object) {
+			return nil
+		}
+		return fmt.Errorf("%T %s is also in %s, and is another one there: give one backup at a time", object, key, other.source)
+	}
+	if *known == nil {
+		*known = map[types.NamespacedName]from[T]{}
+	}
+	(*known)[key] = from[T]{object, source}
+	return nil
+}
+
+// Jobs are the jobs of the backup with their snapshots, by namespace and name; of one
+// namespace only, unless that is "".
+func (b *Backup) Jobs(namespace string) []Saved {
+	var all []Saved
+	for key, job := range b.jobs {
+		if namespace != "" && key.Namespace != namespace {
+			continue
+		}
+		snapshot := b.snapshots[types.NamespacedName{Namespace: key.Namespace, Name: runtimesnapshot.Name(key.Name)}]
+		all = append(all, Saved{Job: job.object, Snapshot: snapshot.object})
+	}
+	slices.SortFunc(all, func(x, y Saved) int {
+		return cmp.Or(strings.Compare(x.Job.Namespace, y.Job.Namespace), strings.Compare(x.Job.Name, y.Job.Name))
+	})
+	return all
+}

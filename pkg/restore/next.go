@@ -1,0 +1,341 @@
+package restore
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/lifetime"
+	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/trainjob"
+)
+
+// annotationGuard is on a ConfigMap that only holds the place of a snapshot until a job's
+// status has been written.
+const annotationGuard = "trainer.kubeflow.org/restore-guard"
+
+// Present is what the cluster has under the names of a job and what belongs to it; what it
+// does not have is nil.
+type Present struct {
+	Job      *trainer.TrainJob
+	Snapshot *corev1.ConfigMap
+	JobSet   *jobset.JobSet
+	// Helpers are the other objects that carry the job's label.
+	Helpers []Helper
+}
+
+// Helper is an object of a resource.
+type Helper struct {
+	Resource schema.GroupVersionResource
+	Object   *metav1.PartialObjectMetadata
+}
+
+// Act is what a step does.
+type Act string
+
+const (
+	// Done: nothing is left to do.
+	Done Act = "done"
+	// Refuse: it cannot be done, and Why says so.
+	Refuse Act = "refuse"
+	// CreateSnapshot and CreateJob create what Step.Object is.
+	CreateSnapshot Act = "create the snapshot"
+	CreateJob      Act = "create the job"
+	// WriteStatus makes Step.Status the status of the job.
+	WriteStatus Act = "write the status"
+	// SuspendJobSet suspends Step.Object, the JobSet of a job that has finished.
+	SuspendJobSet Act = "suspend the JobSet"
+	// Link gives Step.Object the metadata in Step.Link.
+	Link Act = "make the job the owner"
+	// DeleteGuard deletes Step.Object, which held the place of a snapshot.
+	DeleteGuard Act = "delete the place holder"
+)
+
+// Step is the next thing to do for a job, with what its Act needs.
+type Step struct {
+	Act Act
+	Why string
+	// Object that is created, patched or deleted, and its resource.
+	Object   metav1.Object
+	Resource schema.GroupVersionResource
+	Status   *trainer.TrainJobStatus
+	Link     *metav1.ObjectMeta
+}
+
+var (
+	configMaps = corev1.SchemeGroupVersion.WithResource("configmaps")
+	jobSets    = jobset.SchemeGroupVersion.WithResource("jobsets")
+)
+
+// Next decides the next step towards the job as it was saved. It looks at nothing but its
+// arguments and changes none. Once every step has been carried out it says Done, and goes
+// on saying so.
+func Next(saved Saved, now Present, at time.Time) Step {
+	if now.Job == nil {
+		return nextWithoutJob(saved, now, at)
+	}
+	job := now.Job
+	switch {
+	case !trainjob.ManagedByUs(job):
+		return Step{Act: Done, Why: fmt.Sprintf("is left to %s, which spec.managedBy names", *job.Spec.ManagedBy)}
+	case trainjob.BeingDeleted(job):
+		return Step{Act: Done, Why: "is being deleted"}
+	}
+	if why := contradiction(saved, now); why != "" {
+		return Step{Act: Refuse, Why: why}
+	}
+	if startedAnew(saved.Job, job) {
+		return Step{Act: Done, Why: "has been started in this cluster already, and goes on as it is"}
+	}
+	finished := trainjob.Finished(saved.Job) || trainjob.Finished(job)
+	if js := now.JobSet; finished && js != nil && orphan(job, js) && trainjob.JobSetEnd(js) == nil && !trainjob.JobSetSuspended(js) {
+		return Step{Act: SuspendJobSet, Object: js, Resource: jobSets}
+	}
+	if now.Snapshot == nil && saved.Snapshot != nil && !trainjob.Finished(job) {
+		return Step{Act: CreateSnapshot, Object: withoutOwner(saved.Snapshot)}
+	}
+	if status := statusOf(saved.Job, now); status != nil {
+		return Step{Act: WriteStatus, Status: status}
+	}
+	return nextLink(now)
+}
+
+// nextWithoutJob creates the job, but not before its place is guarded.
+func nextWithoutJob(saved Saved, now Present, at time.Time) Step {
+	if trainjob.TTL(saved.Job, at).Kind == lifetime.Expired {
+		return Step{Act: Done, Why: "is not restored: its time to live after finishing has passed"}
+	}
+	if now.Snapshot == nil {
+		switch {
+		case saved.Snapshot != nil && !known(saved.Job):
+			return Step{Act: Refuse, Why: "has a snapshot and no status in the backup, which therefore does not say whether it has finished: create it by hand if it has not"}
+		case saved.Snapshot != nil:
+			return Step{Act: CreateSnapshot, Object: withoutOwner(saved.Snapshot)}
+		case trainjob.Finished(saved.Job) || saved.Job.Status.Lifecycle != nil:
+			return Step{Act: CreateSnapshot, Object: guardOf(saved.Job)}
+		}
+	}
+	return Step{Act: CreateJob, Object: &trainer.TrainJob{
+		ObjectMeta: metav1.ObjectMeta{
+			Name: saved.Job.Name, Namespace: saved.Job.Namespace,
+			Labels: saved.Job.Labels, Annotations: saved.Job.Annotations,
+		},
+		Spec: saved.Job.Spec,
+	}}
+}
+
+// contradiction says why backup and cluster cannot both be right.
+func contradiction(saved Saved, now Present) string {
+	job := now.Job
+	if trainjob.Finished(saved.Job) && !trainjob.Finished(job) {
+		ownJobSet := now.JobSet != nil && trainjob.OwnershipOf(job, now.JobSet) == trainjob.Ours
+		if ownJobSet || startedAnew(saved.Job, job) {
+			return fmt.Sprintf("is %s in the backup and has been started again in this cluster: delete it, and run this again", trainjob.End(saved.Job))
+		}
+	}
+	if cm := now.Snapshot; cm != nil && trainjob.OwnershipOf(job, cm) != trainjob.Ours {
+		switch {
+		case !known(saved.Job) && !isGuard(cm):
+			return fmt.Sprintf("has a snapshot and no status in the backup, which therefore does not say whether it has finished: delete the job if it has; if not, delete ConfigMap %q, and the job starts", cm.Name)
+		case !orphan(job, cm) || (cm.Labels[trainer.LabelTrainJobName] != job.Name && saved.Snapshot == nil):
+			return fmt.Sprintf("has its snapshot's name taken by ConfigMap %q of somebody else: rename that, and run this again", cm.Name)
+		case saved.Snapshot != nil && !isGuard(cm) && !maps.Equal(cm.Data, saved.Snapshot.Data):
+			return fmt.Sprintf("has a ConfigMap %q that holds another runtime than in the backup: delete it, and run this again", cm.Name)
+		}
+	}
+	if js := now.JobSet; js != nil && trainjob.OwnershipOf(job, js) == trainjob.Foreign && !orphan(job, js) {
+		return fmt.Sprintf("has its name taken by JobSet %q of somebody else: delete that, and run this again", js.Name)
+	}
+	return ""
+}
+
+// known says whether a status tells if the job has finished: it was written after the
+// snapshot had been taken, and not because that was found to be nobody's.
+func known(job *trainer.TrainJob) bool {
+	return trainjob.Finished(job) || job.Status.RuntimeSnapshot != nil || trainjob.Inherited(job)
+}
+
+// startedAnew says whether the cluster's job was started, and not then when the saved one was.
+func startedAnew(saved, job *trainer.TrainJob) bool {
+	started := job.Status.StartTime
+	return started != nil && !trainjob.Finished(job) && !started.Equal(saved.Status.StartTime)
+}
+
+// statusOf is the status that the job must be given, nil if it has it. What the controller
+// has written since, because it found the snapshot not to be the job's, does not count.
+func statusOf(saved *trainer.TrainJob, now Present) *trainer.TrainJobStatus {
+	job, snapshot := now.Job, now.Snapshot
+	if snapshot != nil && isGuard(snapshot) {
+		snapshot = nil
+	}
+	if !trainjob.Finished(job) {
+		restored := snapshot != nil && trainjob.OwnershipOf(job, snapshot) == trainjob.Ours
+		if restored || (saved.Status.Lifecycle == nil && len(saved.Status.Conditions) == 0) {
+			return nil
+		}
+	}
+	next := saved.Status.DeepCopy()
+	if trainjob.Finished(job) {
+		next = job.Status.DeepCopy()
+	}
+	if now.JobSet == nil {
+		for i := range next.JobsStatus {
+			next.JobsStatus[i] = trainer.JobStatus{Name: next.JobsStatus[i].Name}
+		}
+	}
+	if recorded := next.RuntimeSnapshot; recorded != nil && snapshot != nil {
+		recorded.Name, recorded.UID = snapshot.Name, snapshot.UID
+	}
+	if trainjob.Finished(job) {
+		if equality.Semantic.DeepEqual(next.RuntimeSnapshot, job.Status.RuntimeSnapshot) {
+			return nil
+		}
+		return next
+	}
+	if !trainjob.Finished(saved) && equality.Semantic.DeepEqual(lasting(next), lasting(&job.Status)) {
+		return nil
+	}
+	return next
+}
+
+// lasting is the part of a status that the controller takes over from the one before.
+func lasting(status *trainer.TrainJobStatus) trainer.TrainJobStatus {
+	return trainer.TrainJobStatus{
+		Lifecycle: status.Lifecycle, StartTime: status.StartTime, FirstRunningTime: status.FirstRunningTime,
+		Nodes: status.Nodes, Restarts: status.Restarts, RuntimeSnapshot: status.RuntimeSnapshot,
+		TrainerStatus: status.TrainerStatus, Preflight: status.Preflight,
+	}
+}
+
+// nextLink makes the objects of the job its own again. The snapshot is the last: with it
+// the controller takes the job up.
+func nextLink(now Present) Step {
+	link := func(resource schema.GroupVersionResource, object metav1.Object) *Step {
+		if !object.GetDeletionTimestamp().IsZero() || !orphan(now.Job, object) {
+			return nil
+		}
+		return &Step{Act: Link, Object: object, Resource: resource, Link: linked(now.Job, object)}
+	}
+	for _, helper := range now.Helpers {
+		if step := link(helper.Resource, helper.Object); step != nil {
+			return *step
+		}
+	}
+	if now.JobSet != nil {
+		if step := link(jobSets, now.JobSet); step != nil {
+			return *step
+		}
+	}
+	if cm := now.Snapshot; cm != nil {
+		if isGuard(cm) {
+			return Step{Act: DeleteGuard, Object: cm, Resource: configMaps}
+		}
+		if step := link(configMaps, cm); step != nil {
+			return *step
+		}
+	}
+	return Step{Act: Done}
+}
+
+// linked is the metadata by which an object is the job's.
+func linked(job *trainer.TrainJob, object metav1.Object) *metav1.ObjectMeta {
+	link := &metav1.ObjectMeta{
+		UID: object.GetUID(), ResourceVersion: object.GetResourceVersion(),
+		Labels:          map[string]string{trainer.LabelTrainJobName: job.Name},
+		OwnerReferences: []metav1.OwnerReference{trainjob.OwnerReference(job)},
+	}
+	for _, owner := range object.GetOwnerReferences() {
+		if !ptr.Deref(owner.Controller, false) {
+			link.OwnerReferences = append(link.OwnerReferences, owner)
+		}
+	}
+	return link
+}
+
+// orphan says whether an object belongs to nobody, or to a TrainJob of this name that there
+// is no more.
+func orphan(job *trainer.TrainJob, object metav1.Object) bool {
+	return metav1.GetControllerOfNoCopy(object) == nil || trainjob.OwnershipOf(job, object) == trainjob.Older
+}
+
+// withoutOwner is a saved snapshot as it is created: nobody's, so that the controller does
+// not take the job up, and the garbage collector does not look for the owner of old.
+func withoutOwner(cm *corev1.ConfigMap) *corev1.ConfigMap {
+	job, _ := runtimesnapshot.JobName(cm.Name)
+	bare := &corev1.ConfigMap{
+		ObjectMeta: metav1.ObjectMeta{Name: cm.Name, Namespace: cm.Namespace, Labels: maps.Clone(cm.Labels), Annotations: cm.Annotations},
+		Data:       cm.Data, Immutable: ptr.To(true),
+	}
+	if bare.Labels == nil {
+		bare.Labels = map[string]string{}
+	}
+	bare.Labels[trainer.LabelTrainJobName] = job
+	return bare
+}
+
+// guardOf holds the place of the snapshot of a job that has none.
+func guardOf(job *trainer.TrainJob) *corev1.ConfigMap {
+	return &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{
+		Name: runtimesnapshot.Name(job.Name), Namespace: job.Namespace,
+		Labels: map[string]string{trainer.LabelTrainJobName: job.Name}, Annotations: map[string]string{annotationGuard: ""},
+	}}
+}
+
+func isGuard(cm *corev1.ConfigMap) bool {
+	_, found := cm.Annotations[annotationGuard]
+	return found
+}
+
+// After is what the cluster would have after a step: for a rehearsal, in which new objects
+// have the UID given.
+func After(now Present, step Step, uid types.UID) Present {
+	switch step.Act {
+	case CreateSnapshot:
+		now.Snapshot = step.Object.(*corev1.ConfigMap).DeepCopy()
+		now.Snapshot.UID = uid
+	case CreateJob:
+		now.Job = step.Object.(*trainer.TrainJob).DeepCopy()
+		now.Job.UID = uid
+	case WriteStatus:
+		now.Job = now.Job.DeepCopy()
+		now.Job.Status = *step.Status.DeepCopy()
+	case SuspendJobSet:
+		now.JobSet = now.JobSet.DeepCopy()
+		now.JobSet.Spec.Suspend = ptr.To(true)
+	case DeleteGuard:
+		now.Snapshot = nil
+	case Link:
+		return afterLink(now, step)
+	}
+	return now
+}
+
+func afterLink(now Present, step Step) Present {
+	switch object := step.Object.(type) {
+	case *corev1.ConfigMap:
+		now.Snapshot = object.DeepCopy()
+		now.Snapshot.OwnerReferences = step.Link.OwnerReferences
+	case *jobset.JobSet:
+		now.JobSet = object.DeepCopy()
+		now.JobSet.OwnerReferences = step.Link.OwnerReferences
+	default:
+		now.Helpers = slices.Clone(now.Helpers)
+		for i, helper := range now.Helpers {
+			if helper.Object == object {
+				now.Helpers[i].Object = helper.Object.DeepCopy()
+				now.Helpers[i].Object.OwnerReferences = step.Link.OwnerReferences
+			}
+		}
+	}
+	return now
+}

@@ -1,0 +1,63 @@
+package trainjob
+
+import (
+	"fmt"
+	"time"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+)
+
+// obstaclePatience is how long a job may be in its state before it is asked what its pods
+// meet with: most get theirs sooner.
+const obstaclePatience = 5 * time.Second
+
+// WaitsForPods says whether the status of a job says that its pods are waited for.
+func WaitsForPods(job *trainer.TrainJob) bool {
+	return job.Status.State == trainer.TrainJobPending && job.Status.Reason == trainer.ReasonWaitingForPods
+}
+
+// LookAfter is when to look (again) for what is in the way of a job's pods, 0 for now: not
+// before the job has been in its state for some seconds, and then ever more rarely. `last`
+// is when it was looked for, zero for never.
+func LookAfter(job *trainer.TrainJob, last, now time.Time) time.Duration {
+	wait := obstaclePatience - inState(job, now)
+	if !last.IsZero() {
+		wait = max(wait, last.Add(RecheckAfter(job, last)).Sub(now))
+	}
+	return min(max(wait, 0), time.Minute)
+}
+
+// isObstacle says whether there is one: its zero value says that there is none.
+func isObstacle(o *trainer.Obstacle) bool { return o != nil && *o != trainer.Obstacle{} }
+
+// lasting is the obstacle that a job has in its next state, nil for none. One that has
+// lasted until the job has failed is kept, for whoever asks why.
+func lasting(seen Observed, state trainer.TrainJobState, cause Cause) *trainer.Obstacle {
+	o := seen.Obstacle
+	if !isObstacle(o) {
+		return nil
+	}
+	switch state {
+	case trainer.TrainJobPending:
+		if cause.Reason != trainer.ReasonWaitingForPods || seen.JobSet == nil {
+			return nil
+		}
+	case trainer.TrainJobRunning:
+		if o.Kind != trainer.ObstacleService {
+			return nil // one job has its pods: it is no longer known to be so
+		}
+	case trainer.TrainJobFailed:
+	default:
+		return nil
+	}
+	return o
+}
+
+// readyMessage says which job has its pods. They may be ready and not find one another.
+func readyMessage(name string, obstacle *trainer.Obstacle) string {
+	message := fmt.Sprintf("all pods of job %q are ready", name)
+	if isObstacle(obstacle) && obstacle.Kind == trainer.ObstacleService {
+		message += ", but " + obstacle.Message
+	}
+	return message
+}

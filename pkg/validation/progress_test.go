@@ -1,0 +1,68 @@
+package validation
+
+import (
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/render"
+)
+
+func TestWhatTrainingCodeIsToldForItsReportsCannotBeGiven(t *testing.T) {
+	for name, c := range map[string]struct {
+		job  string
+		want []string // fields
+	}{
+		"nothing of it": {`spec: {trainer: {env: [{name: A, value: x}]}}`, nil},
+		"a variable of the job": {`spec: {trainer: {env: [{name: A}, {name: KUBEFLOW_TRAINER_SERVER_URL, value: x}]}}`,
+			[]string{"spec.trainer.env[1].name"}},
+		"a variable, a volume and a mount of a patch": {
+			inPod("node", `{volumes: [{name: kubeflow-trainer-token, emptyDir: {}}], containers: [{name: node,
+				env: [{name: KUBEFLOW_TRAINER_SERVER_TOKEN, value: x}], volumeMounts: [{name: v, mountPath: /var/run/secrets/kubeflow/trainer}]}]}`),
+			[]string{
+				"spec.runtimePatches[0].trainingRuntimeSpec.template.spec.replicatedJobs[0].template.spec.template.spec.volumes[0].name",
+				"spec.runtimePatches[0].trainingRuntimeSpec.template.spec.replicatedJobs[0].template.spec.template.spec.containers[0].env[0].name",
+				"spec.runtimePatches[0].trainingRuntimeSpec.template.spec.replicatedJobs[0].template.spec.template.spec.containers[0].volumeMounts[0].mountPath",
+			}},
+		"pods that do not train": {inPod("other", `{containers: [{name: node, env: [{name: KUBEFLOW_TRAINER_SERVER_URL, value: x}]}]}`), nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			job := jobOf(c.job)
+			var got []string
+			for _, err := range (Review{}).Reporting(nil, job, torch()).Errors {
+				got = append(got, err.Field)
+			}
+			if diff := cmp.Diff(c.want, got); diff != "" {
+				t.Errorf("fields (-want +got):\n%s", diff)
+			}
+			if review := (Review{}).Reporting(job, job, torch()); len(review.Errors) > 0 {
+				t.Errorf("an update is refused for what was there before: %v", review.Errors)
+			}
+			if review := (Review{}).Reporting(jobOf(), job, torch()); len(review.Errors) != len(c.want) {
+				t.Errorf("an update that brings it: %v", review.Errors)
+			}
+		})
+	}
+}
+
+func TestWhatARuntimeSaysOfReportsIsReplacedWithAWarning(t *testing.T) {
+	runtime := torch(withVolume(render.ProgressVolume), func(spec *trainer.TrainingRuntimeSpec) {
+		container := &podOf(spec, "node").Containers[0]
+		container.Env = append(container.Env, corev1.EnvVar{Name: render.EnvProgressURL, Value: "https://elsewhere"})
+		container.VolumeMounts = append(container.VolumeMounts, corev1.VolumeMount{Name: render.ProgressVolume, MountPath: render.ProgressMountPath})
+	})
+	review := (Review{}).Reporting(nil, jobOf(), runtime)
+	want := []string{
+		`spec.runtimeRef.name: KUBEFLOW_TRAINER_SERVER_URL of ClusterTrainingRuntime "torch" is replaced by the controller, so that training code can report its progress`,
+		`spec.runtimeRef.name: the mount at /var/run/secrets/kubeflow/trainer of ClusterTrainingRuntime "torch" is replaced by the controller, so that training code can report its progress`,
+		`spec.runtimeRef.name: volume kubeflow-trainer-token of ClusterTrainingRuntime "torch" is replaced by the controller, so that training code can report its progress`,
+	}
+	if diff := cmp.Diff(want, review.Warnings); diff != "" || len(review.Errors) > 0 {
+		t.Errorf("%v, warnings (-want +got):\n%s", review.Errors, diff)
+	}
+	if again := (Review{}).Reporting(nil, jobOf(), torch()); len(again.Warnings) > 0 {
+		t.Errorf("warnings without a reason: %v", again.Warnings)
+	}
+}

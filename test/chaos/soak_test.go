@@ -1,0 +1,147 @@
+package chaos
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/component-base/metrics/testutil"
+	"k8s.io/utils/ptr"
+
+	"github.com/trainjob/controller/test/harness"
+)
+
+// sample is what the controller takes at a moment.
+type sample struct {
+	goroutines, files, heap, resident, waiting, watches float64
+	// jobs there are, those of namespaces that are going away included.
+	jobs int64
+}
+
+func (s sample) String() string {
+	return fmt.Sprintf("%.0f goroutines, %.0f files, heap %.1f MB, resident %.1f MB, %.0f keys waiting, %.0f watches, of %d jobs",
+		s.goroutines, s.files, s.heap/1e6, s.resident/1e6, s.waiting, s.watches, s.jobs)
+}
+
+func sampled(t *testing.T, c *harness.Controller, inject *injector) sample {
+	t.Helper()
+	body, err := c.Get(t.Context(), "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := testutil.NewMetrics()
+	if err := testutil.ParseMetrics(body, &all); err != nil {
+		t.Fatal(err)
+	}
+	sum := func(name string) float64 {
+		var total float64
+		if len(all[name]) == 0 {
+			t.Fatalf("the controller has no metric %s", name)
+		}
+		for _, series := range all[name] {
+			total += float64(series.Value)
+		}
+		return total
+	}
+	page, err := env.Trainer.TrainerV1alpha1().TrainJobs("").List(t.Context(), metav1.ListOptions{Limit: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return sample{
+		jobs:       int64(len(page.Items)) + ptr.Deref(page.RemainingItemCount, 0),
+		goroutines: sum("go_goroutines"), files: sum("process_open_fds"), heap: sum("go_memstats_heap_alloc_bytes"),
+		resident: sum("process_resident_memory_bytes"), waiting: sum("workqueue_depth"), watches: float64(inject.openWatches()),
+	}
+}
+
+// median of a quantity.
+func median(of []sample, quantity func(sample) float64) float64 {
+	values := make([]float64, 0, len(of))
+	for _, s := range of {
+		values = append(values, quantity(s))
+	}
+	slices.Sort(values)
+	return values[len(values)/2]
+}
+
+// Jobs come and go for as long as TRAINJOB_SOAK says, and the controller takes no more in
+// the last quarter of the time than in the second.
+func TestNothingGrowsWhileJobsComeAndGo(t *testing.T) {
+	given := os.Getenv("TRAINJOB_SOAK")
+	if given == "" {
+		t.Skip("TRAINJOB_SOAK says for how long, such as 30m: make soak")
+	}
+	during, err := time.ParseDuration(given)
+	if err != nil || during < time.Minute {
+		t.Fatalf("TRAINJOB_SOAK=%s: must be a time of at least 1m, such as 30m", given)
+	}
+	inject := newInjector()
+	controller := startBehind(t, inject)
+	end := time.Now().Add(during)
+	var samples []sample
+	var lived atomic.Int64
+	t.Run("churn", func(t *testing.T) {
+		for i := range parallel {
+			t.Run(fmt.Sprint(i), func(t *testing.T) {
+				t.Parallel()
+				for n := 0; time.Now().Before(end); n++ {
+					namespace := fmt.Sprintf("soak-%d-%d", i, n)
+					churn(t, inject, namespace, n)
+					lived.Add(1)
+				}
+			})
+		}
+		t.Run("samples", func(t *testing.T) {
+			t.Parallel()
+			for time.Now().Before(end) {
+				select {
+				case <-t.Context().Done():
+					return
+				case <-time.After(during / 120):
+				}
+				samples = append(samples, sampled(t, controller.running, inject))
+			}
+		})
+	})
+	quarter := len(samples) / 4
+	early, late := samples[quarter:2*quarter], samples[3*quarter:]
+	t.Logf("%d jobs in %v", lived.Load(), during)
+	for i := 0; i < len(samples); i += max(1, len(samples)/12) {
+		t.Logf("%3d %%: %v", 100*i/len(samples), samples[i])
+	}
+	for what, quantity := range map[string]func(sample) float64{
+		"goroutines":    func(s sample) float64 { return s.goroutines },
+		"open files":    func(s sample) float64 { return s.files },
+		"bytes of heap": func(s sample) float64 { return s.heap },
+		"bytes of RSS":  func(s sample) float64 { return s.resident },
+		"keys waiting":  func(s sample) float64 { return s.waiting },
+		"open watches":  func(s sample) float64 { return s.watches },
+	} {
+		before, after := median(early, quantity), median(late, quantity)
+		t.Logf("%s: %.0f in the second quarter, %.0f in the last", what, before, after)
+		if after > before*1.2+5 {
+			t.Errorf("%s have grown from %.0f to %.0f", what, before, after)
+		}
+	}
+}
+
+// churn is a life in a namespace that goes away with it.
+func churn(t *testing.T, inject *injector, namespace string, n int) {
+	t.Helper()
+	namespaces := env.Core.CoreV1().Namespaces()
+	if _, err := namespaces.Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}}, metav1.CreateOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	names := slices.Sorted(maps.Keys(lives))
+	live(t, lives[names[n%len(names)]], namespace)
+	// Where namespaces go more slowly than they come, there would be more jobs all the time.
+	env.DeleteNamespace(t, namespace)
+	completed.Delete(namespace)
+	inject.forget(namespace)
+}

@@ -1,0 +1,83 @@
+//go:build linux
+
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/trainjob/controller/test/harness"
+)
+
+// commitsBack is how old the earlier build is where there has been no release yet.
+const commitsBack = 40
+
+// earlierFolder holds the earlier build's source, and deploys it.
+func earlierFolder() string { return filepath.Join(harness.SourceDir(), ".local", "e2e", "earlier") }
+
+// earlierSource unpacks the source that users upgrade from: of the last release before this
+// commit, or of some time ago. Without a history that is long enough it is this one. It also
+// writes a folder that deploys it, as its own artifacts/deploy says.
+func earlierSource() (string, error) {
+	source, commit := harness.SourceDir(), earlierCommit()
+	if commit == "" {
+		fmt.Fprintf(os.Stderr, "e2e: git knows no release and no commit %d before this one, as in a shallow clone: the upgrade will be from this very source\n", commitsBack)
+	} else {
+		source = filepath.Join(earlierFolder(), commit)
+		if err := unpack(commit, source); err != nil {
+			return "", err
+		}
+	}
+	base, err := filepath.Rel(earlierFolder(), filepath.Join(source, "test", "e2e", "deploy"))
+	if err != nil {
+		return "", err
+	}
+	deploys := fmt.Sprintf("resources: [%s]\nimages: [{name: %s, newTag: %s}]\n", base, deployment, earlier)
+	return source, errors.Join(os.MkdirAll(earlierFolder(), 0o755), os.WriteFile(filepath.Join(earlierFolder(), "kustomization.yaml"), []byte(deploys), 0o644))
+}
+
+// earlierCommit is "" if there is none that git knows.
+func earlierCommit() string {
+	for _, args := range [][]string{
+		{"describe", "--tags", "--abbrev=0", "--match", "v[0-9]*.[0-9]*.[0-9]*", "HEAD~1"},
+		{"rev-parse", "--verify", "--quiet", fmt.Sprintf("HEAD~%d", commitsBack)},
+	} {
+		if out, err := git(args...); err == nil {
+			return out
+		}
+	}
+	return ""
+}
+
+func git(args ...string) (string, error) {
+	cmd := exec.Command("git", args...)
+	cmd.Dir = harness.SourceDir()
+	out, err := cmd.Output()
+	return strings.TrimSpace(string(out)), err
+}
+
+// unpack puts the files of a commit into a folder, unless they are there, and removes those of
+// other commits.
+func unpack(commit, folder string) error {
+	if _, err := os.Stat(folder); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	partial := folder + ".partial"
+	if err := errors.Join(os.RemoveAll(earlierFolder()), os.MkdirAll(partial, 0o755)); err != nil {
+		return err
+	}
+	archive := partial + ".tar"
+	defer os.Remove(archive)
+	if _, err := git("archive", "--output="+archive, commit); err != nil {
+		return fmt.Errorf("git archive %s: %w", commit, err)
+	}
+	if out, err := exec.Command("tar", "-xf", archive, "-C", partial).CombinedOutput(); err != nil {
+		return fmt.Errorf("unpack %s: %w\n%s", commit, err, out)
+	}
+	return os.Rename(partial, folder)
+}

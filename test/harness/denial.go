@@ -1,0 +1,86 @@
+package harness
+
+import (
+	"context"
+	"encoding/json"
+	"encoding/pem"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"testing"
+
+	admissionv1 "k8s.io/api/admission/v1"
+	admission "k8s.io/api/admissionregistration/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+)
+
+// Denial is an admission webhook of somebody else, who denies creations with a message
+// and nothing else: no code, no reason.
+type Denial struct {
+	asked  atomic.Int64
+	remove func(context.Context) error
+}
+
+// Deny has the API server ask such a webhook about creations of a resource in a namespace,
+// until Allow or the end of the test.
+func (e *Env) Deny(t *testing.T, namespace, group, resource, message string) *Denial {
+	t.Helper()
+	d := &Denial{}
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var review admissionv1.AdmissionReview
+		if err := json.NewDecoder(r.Body).Decode(&review); err != nil || review.Request == nil {
+			http.Error(w, "no review", http.StatusBadRequest)
+			return
+		}
+		d.asked.Add(1)
+		review.Response = &admissionv1.AdmissionResponse{UID: review.Request.UID, Result: &metav1.Status{Message: message}}
+		review.Request = nil
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(review) // a caller that has left needs no answer
+	}))
+	t.Cleanup(server.Close)
+	configurations := e.Core.AdmissionregistrationV1().ValidatingWebhookConfigurations()
+	configuration := &admission.ValidatingWebhookConfiguration{
+		ObjectMeta: metav1.ObjectMeta{Name: "deny-" + resource + "-in-" + namespace},
+		Webhooks: []admission.ValidatingWebhook{{
+			Name: "deny.example.com", AdmissionReviewVersions: []string{"v1"}, SideEffects: ptr.To(admission.SideEffectClassNone),
+			ClientConfig: admission.WebhookClientConfig{
+				URL: &server.URL, CABundle: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}),
+			},
+			NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: namespace}},
+			Rules: []admission.RuleWithOperations{{
+				Operations: []admission.OperationType{admission.Create},
+				Rule:       admission.Rule{APIGroups: []string{group}, APIVersions: []string{"*"}, Resources: []string{resource}},
+			}},
+		}},
+	}
+	if _, err := configurations.Create(t.Context(), configuration, metav1.CreateOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	d.remove = func(ctx context.Context) error {
+		if err := configurations.Delete(ctx, configuration.Name, metav1.DeleteOptions{}); !apierrors.IsNotFound(err) {
+			return err
+		}
+		return nil
+	}
+	t.Cleanup(func() {
+		if err := d.remove(context.Background()); err != nil {
+			t.Error(err)
+		}
+	})
+	return d
+}
+
+// Asked is how many creations have been denied.
+func (d *Denial) Asked() int { return int(d.asked.Load()) }
+
+// Allow removes the webhook.
+func (d *Denial) Allow(t *testing.T) {
+	t.Helper()
+	if err := d.remove(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}

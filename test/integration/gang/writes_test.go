@@ -1,0 +1,61 @@
+package gang
+
+import (
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/builders"
+	"github.com/trainjob/controller/test/harness"
+)
+
+// What a gang costs the API server: two creates before the JobSet's and two deletes after
+// the end.
+func TestWritesOfAGangJob(t *testing.T) {
+	t.Parallel()
+	ns := room(t, slots(3)...)
+	env.NewRuntime(t, ns, inRoom(ns, builders.TorchSpec(), 3, trainer.WorkloadPodGroupPolicySource{}))
+	start := env.AuditNow(t)
+	job := env.NewJob(t, ns, "a")
+	awaitWhole(t, ns, "a", 3)
+	env.AwaitState(t, ns, "a", trainer.TrainJobRunning, "", soon)
+	env.LetGo(t, ns, "a", "node")
+	env.AwaitState(t, ns, "a", trainer.TrainJobComplete, "", soon)
+	harness.Eventually(t, soon, func() string {
+		if workload, group := gangObjects(t, job); workload != nil || group != nil {
+			return "the gang is still there"
+		}
+		return ""
+	})
+	writes := map[string]int{}
+	for _, event := range env.Writes(t, start, ns) {
+		if event.Resource == "events" {
+			continue
+		}
+		name := event.Resource
+		if event.Subresource != "" {
+			name += "/" + event.Subresource
+		}
+		writes[event.Verb+" "+name]++
+	}
+	for _, name := range slices.Sorted(maps.Keys(writes)) {
+		t.Logf("%s: %d", name, writes[name])
+	}
+	if status := writes["patch trainjobs/status"]; status < 3 || status > 6 {
+		t.Errorf("%d writes of the status, want one for each state", status)
+	}
+	delete(writes, "patch trainjobs/status")
+	want := map[string]int{
+		"create configmaps": 1, "create workloads": 1, "create podgroups": 1, "create jobsets": 1,
+		"delete podgroups": 1, "delete workloads": 1,
+	}
+	if diff := cmp.Diff(want, writes); diff != "" {
+		t.Errorf("writes (-want +got):\n%s", diff)
+	}
+	if refused := harness.Refused(env.Writes(t, start, ns)); refused != "" {
+		t.Errorf("refused: %s", refused)
+	}
+}

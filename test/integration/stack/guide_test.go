@@ -1,0 +1,22 @@
+package stack
+
+import (
+	"testing"
+
+	"github.com/trainjob/controller/test/harness"
+)
+
+func TestTheFirstHourIsAsItsPageSays(t *testing.T) {
+	t.Parallel()
+	reader := env.NewReader(t)
+	sections := harness.Guide(t, "first-hour.md")
+	for _, section := range sections {
+		for i, block := range section.Blocks {
+			printed := reader.Run(t, block)
+			harness.Shows(t, printed, section.Shown[i])
+			if t.Failed() {
+				t.Fatalf("in section %q", section.Heading)
+			}
+		}
+	}
+}

@@ -1,0 +1,112 @@
+package state
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	"github.com/trainjob/controller/test/builders"
+	"github.com/trainjob/controller/test/harness"
+)
+
+// kubectl describe alone says why a job does not run whose pods are there. What the
+// scheduler and the kubelet write into the status of a pod is played.
+func TestDescribeNamesThePodThatIsHeldUpAndWhatHelps(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		placed bool // it has a node
+		status corev1.PodStatus
+		event  string // of the kubelet, "" for none
+		says   string
+	}{
+		"unschedulable": {
+			status: corev1.PodStatus{Phase: corev1.PodPending, Conditions: []corev1.PodCondition{{
+				Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable, Message: "0/3 nodes are available: 3 Insufficient cpu."}}},
+			says: "0/3 nodes are available: 3 Insufficient cpu; free or add nodes that fit, or create the job again",
+		},
+		"image": {
+			placed: true,
+			status: corev1.PodStatus{Phase: corev1.PodPending, ContainerStatuses: []corev1.ContainerStatus{{Name: "node", Image: "nowhere:1", State: corev1.ContainerState{
+				Waiting: &corev1.ContainerStateWaiting{Reason: "ImagePullBackOff", Message: `Back-off pulling image "nowhere:1": ErrImagePull: no such host`}}}}},
+			says: "container node has no image nowhere:1: no such host; make the image available, or create the job again",
+		},
+		"volume": {
+			placed: true, status: corev1.PodStatus{Phase: corev1.PodPending},
+			event: `MountVolume.SetUp failed for volume "token" : secret "token" not found`,
+			says:  `secret "token" not found; create what is missing`,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ns := setUp(t)
+			env.Create(t, newJob(ns, name))
+			awaitJobSet(t, ns, name, "", soon)
+			pod := playPod(t, ns, name, tc.placed, tc.status)
+			if tc.event != "" {
+				playMountFailure(t, pod, tc.event)
+			}
+			playJobSet(t, ns, name, builders.Jobs(builders.Waiting("node")))
+			want := `waiting for the pods of job "node" to be ready: pod "` + pod.Name + `" is held up: `
+			harness.Eventually(t, 2*time.Minute, func() string {
+				described := env.Kubectl(t, "-n", ns, "describe", "tj", name)
+				for _, part := range []string{want, tc.says, "PodsHeldUp"} {
+					if !strings.Contains(described, part) {
+						return "kubectl describe does not say " + part + ":\n" + described
+					}
+				}
+				return nothing
+			})
+		})
+	}
+}
+
+// playPod makes a pod of a JobSet in some state.
+func playPod(t *testing.T, ns, jobSet string, placed bool, status corev1.PodStatus) *corev1.Pod {
+	t.Helper()
+	node := ""
+	if placed { // without its node it would be cleaned up
+		node = ns
+		if _, err := env.Core.CoreV1().Nodes().Create(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}}, metav1.CreateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() {
+			if err := env.Core.CoreV1().Nodes().Delete(context.Background(), node, metav1.DeleteOptions{}); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	var pod *corev1.Pod
+	harness.Eventually(t, soon, func() string { // until the namespace has its ServiceAccount
+		created, err := env.Core.CoreV1().Pods(ns).Create(t.Context(), &corev1.Pod{
+			ObjectMeta: metav1.ObjectMeta{Name: jobSet + "-node-0-0-abcde", Labels: map[string]string{jobset.JobSetNameKey: jobSet}},
+			Spec:       corev1.PodSpec{NodeName: node, Containers: []corev1.Container{{Name: "node", Image: "nowhere:1"}}},
+		}, metav1.CreateOptions{})
+		if err != nil {
+			return err.Error()
+		}
+		pod = created
+		return nothing
+	})
+	pod.Status = status
+	if _, err := env.Core.CoreV1().Pods(ns).UpdateStatus(t.Context(), pod, metav1.UpdateOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	return pod
+}
+
+// playMountFailure says of a pod's volumes what the kubelet would.
+func playMountFailure(t *testing.T, pod *corev1.Pod, why string) {
+	t.Helper()
+	if _, err := env.Core.CoreV1().Events(pod.Namespace).Create(t.Context(), &corev1.Event{
+		ObjectMeta:     metav1.ObjectMeta{GenerateName: pod.Name + "-"},
+		InvolvedObject: corev1.ObjectReference{Kind: "Pod", Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID},
+		Type:           corev1.EventTypeWarning, Reason: "FailedMount", Message: why, LastTimestamp: metav1.Now(),
+	}, metav1.CreateOptions{}); err != nil {
+		t.Fatal(err)
+	}
+}
