@@ -11,8 +11,9 @@ import (
 	"time"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/util/retry"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
@@ -112,22 +113,57 @@ func readStrictly(file string, into any) error {
 }
 
 // AwaitWebhooks waits until the API server asks the webhooks and trusts them, which is a
-// moment after the configurations say so. A rehearsed creation that only a webhook can
-// refuse tells.
+// moment after the configurations say so.
 func (e *Env) AwaitWebhooks(ctx context.Context) error {
-	job := builders.TrainJob("probe", builders.Runtime(trainer.TrainingRuntimeKind, "there-is-none"))
-	jobs := e.Trainer.TrainerV1alpha1().TrainJobs(job.Namespace)
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	for {
-		_, err := jobs.Create(ctx, job, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
-		if apierrors.IsInvalid(err) && strings.Contains(err.Error(), "there-is-none") {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("the webhooks have no effect: %w (last answer: %w)", ctx.Err(), err)
-		case <-time.After(50 * time.Millisecond):
-		}
+	var last error
+	err := wait.PollUntilContextTimeout(ctx, 50*time.Millisecond, Soon, true, func(context.Context) (bool, error) {
+		last = e.probeWebhooks(ctx) // not cut off by the timeout, so that the last answer is a real one
+		return last == nil, nil
+	})
+	if err != nil {
+		return fmt.Errorf("the webhooks have no effect: %w: %w", err, last)
 	}
+	return nil
+}
+
+// probeWebhooks makes two dry runs that only a webhook can refuse. Validating webhooks are
+// asked at the same time and the first refusal is the answer, and Kueue refuses a job without
+// its runtime too. So the job shows only that mutation has let it pass; the runtime shows that
+// our validation is asked.
+func (e *Env) probeWebhooks(ctx context.Context) error {
+	client, dryRun := e.Trainer.TrainerV1alpha1(), metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}}
+	job := builders.TrainJob("probe", builders.Runtime(trainer.TrainingRuntimeKind, "there-is-none"))
+	_, err := client.TrainJobs(job.Namespace).Create(ctx, job, dryRun)
+	if answer := fmt.Sprint(err); !strings.Contains(answer, "denied the request") {
+		return fmt.Errorf("a job without its runtime is answered with %s", answer)
+	}
+	runtime := builders.ClusterTrainingRuntime("probe", builders.PlainSpec())
+	runtime.Spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.RestartPolicy = corev1.RestartPolicyAlways
+	_, err = client.ClusterTrainingRuntimes().Create(ctx, runtime, dryRun)
+	if answer := fmt.Sprint(err); !strings.Contains(answer, `"validate-runtime.trainer.kubeflow.org" denied the request`) {
+		return fmt.Errorf("a runtime whose pods never end is answered with %s", answer)
+	}
+	return nil
+}
+
+// StartAsDeployed starts the controller with its webhooks, and applies the shipped runtimes.
+func (e *Env) StartAsDeployed(ctx context.Context) error {
+	address, err := FreeAddress()
+	if err != nil {
+		return err
+	}
+	if err := e.RegisterWebhooks(ctx, address); err != nil {
+		return fmt.Errorf("register the webhooks: %w", err)
+	}
+	e.Flags = WebhookFlags(address)
+	if err := e.StartController(ctx); err != nil {
+		return err
+	}
+	if err := e.AwaitWebhooks(ctx); err != nil {
+		return err
+	}
+	if out, err := e.TryKubectl(ctx, "apply", "-k", filepath.Join(SourceDir(), "artifacts", "runtimes")); err != nil {
+		return fmt.Errorf("apply the runtimes: %w\n%s", err, out)
+	}
+	return nil
 }

@@ -3,10 +3,7 @@
 package clients
 
 import (
-	"context"
-	"fmt"
 	"os"
-	"path/filepath"
 	"testing"
 
 	rbacv1 "k8s.io/api/rbac/v1"
@@ -20,29 +17,7 @@ import (
 var env harness.Env
 
 func TestMain(m *testing.M) {
-	os.Exit(harness.MainPrepared(m, cluster.FullStack(), &env, prepare))
-}
-
-// prepare starts the controller with its webhooks and applies the shipped runtimes.
-func prepare(ctx context.Context) error {
-	address, err := harness.FreeAddress()
-	if err != nil {
-		return err
-	}
-	if err := env.RegisterWebhooks(ctx, address); err != nil {
-		return fmt.Errorf("register the webhooks: %w", err)
-	}
-	env.Flags = harness.WebhookFlags(address)
-	if err := env.StartController(ctx); err != nil {
-		return err
-	}
-	if err := env.AwaitWebhooks(ctx); err != nil {
-		return err
-	}
-	if out, err := env.TryKubectl(ctx, "apply", "-k", filepath.Join(harness.SourceDir(), "artifacts", "runtimes")); err != nil {
-		return fmt.Errorf("apply the runtimes: %w\n%s", err, out)
-	}
-	return nil
+	os.Exit(harness.MainPrepared(m, cluster.FullStack(), &env, env.StartAsDeployed))
 }
 
 // user makes a namespace and the SDK's client of somebody who may edit it, and nothing else.

@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -39,22 +38,5 @@ func prepare(ctx context.Context) error {
 			return err
 		}
 	}
-	address, err := harness.FreeAddress()
-	if err != nil {
-		return err
-	}
-	if err := env.RegisterWebhooks(ctx, address); err != nil {
-		return fmt.Errorf("register the webhooks: %w", err)
-	}
-	env.Flags = harness.WebhookFlags(address)
-	if err := env.StartController(ctx); err != nil {
-		return err
-	}
-	if err := env.AwaitWebhooks(ctx); err != nil {
-		return err
-	}
-	if out, err := env.TryKubectl(ctx, "apply", "-k", filepath.Join(harness.SourceDir(), "artifacts", "runtimes")); err != nil {
-		return fmt.Errorf("apply the runtimes: %w\n%s", err, out)
-	}
-	return nil
+	return env.StartAsDeployed(ctx)
 }
