@@ -14,19 +14,16 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// commitsBack is how old the earlier build is where there has been no release yet.
-const commitsBack = 40
-
 // earlierFolder holds the earlier build's source, and deploys it.
 func earlierFolder() string { return filepath.Join(harness.SourceDir(), ".local", "e2e", "earlier") }
 
 // earlierSource unpacks the source that users upgrade from: of the last release before this
-// commit, or of some time ago. Without a history that is long enough it is this one. It also
-// writes a folder that deploys it, as its own artifacts/deploy says.
+// commit, or of the first commit that these tests could deploy. Without a history it is this one.
+// It also writes a folder that deploys it, as its own artifacts/deploy says.
 func earlierSource() (string, error) {
 	source, commit := harness.SourceDir(), earlierCommit()
 	if commit == "" {
-		fmt.Fprintf(os.Stderr, "e2e: git knows no release and no commit %d before this one, as in a shallow clone: the upgrade will be from this very source\n", commitsBack)
+		fmt.Fprintln(os.Stderr, "e2e: git knows no earlier commit, as in a shallow clone: the upgrade will be from this very source")
 	} else {
 		source = filepath.Join(earlierFolder(), commit)
 		if err := unpack(commit, source); err != nil {
@@ -45,7 +42,7 @@ func earlierSource() (string, error) {
 func earlierCommit() string {
 	for _, args := range [][]string{
 		{"describe", "--tags", "--abbrev=0", "--match", "v[0-9]*.[0-9]*.[0-9]*", "HEAD~1"},
-		{"rev-parse", "--verify", "--quiet", fmt.Sprintf("HEAD~%d", commitsBack)},
+		{"log", "-1", "--format=%H", "--diff-filter=A", "HEAD~1", "--", "test/e2e/deploy/kustomization.yaml"},
 	} {
 		if out, err := git(args...); err == nil {
 			return out
