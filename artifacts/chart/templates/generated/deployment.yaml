@@ -33,12 +33,16 @@ spec:
               labelSelector:
                 matchLabels:
                   app.kubernetes.io/name: trainjob-controller
+              matchLabelKeys:
+              - pod-template-hash
               topologyKey: kubernetes.io/hostname
             weight: 100
           - podAffinityTerm:
               labelSelector:
                 matchLabels:
                   app.kubernetes.io/name: trainjob-controller
+              matchLabelKeys:
+              - pod-template-hash
               topologyKey: topology.kubernetes.io/zone
             weight: 50
 {{- end }}
