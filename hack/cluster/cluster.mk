@@ -3,10 +3,10 @@
 .PHONY: cluster-build local-up local-down
 
 cluster-build: ## Build the local control plane's binaries into the cache folder.
-	go run ./test/cluster/cmd/localcluster build
+	CGO_ENABLED=0 go run ./test/cluster/cmd/localcluster build
 
 local-up: ## Start a local control plane with simulated nodes and wait until it is ready.
-	go run ./test/cluster/cmd/localcluster up
+	CGO_ENABLED=0 go run ./test/cluster/cmd/localcluster up
 
 local-down: ## Stop the local control plane and remove its folder.
-	go run ./test/cluster/cmd/localcluster down
+	CGO_ENABLED=0 go run ./test/cluster/cmd/localcluster down

@@ -203,7 +203,8 @@ func (b builder) goCommand(ctx context.Context, module string, args ...string) (
 	}
 	cmd := exec.CommandContext(ctx, tool, args...)
 	cmd.Dir = filepath.Join(b.root, nestedModules, module)
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off",
+	// GOGC lets the compiler spend memory instead of time.
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off", "GOGC=400",
 		"GOOS="+runtime.GOOS, "GOARCH="+runtime.GOARCH)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr

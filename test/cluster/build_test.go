@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -66,6 +67,37 @@ func TestVersionFlagRepeatsThePin(t *testing.T) {
 	if !strings.Contains(string(data), "k8s.io/kubernetes "+kubernetesVersion+"\n") &&
 		!strings.Contains(string(data), "k8s.io/kubernetes "+kubernetesVersion+" ") {
 		t.Errorf("hack/cluster/kubernetes/go.mod does not pin %s: change kubernetesVersion", kubernetesVersion)
+	}
+}
+
+// Go compiles a package once for all modules that agree on the versions of everything it imports.
+// One library of another version, and the first build compiles client-go once more.
+func TestModulesThatShareABuildPinTheSameLibraries(t *testing.T) {
+	root, err := findSource("")
+	if err != nil {
+		t.Fatal(err)
+	}
+	required := func(module string) map[string]string {
+		data, err := os.ReadFile(filepath.Join(root, module, "go.mod"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		versions := map[string]string{}
+		for _, line := range regexp.MustCompile(`(?m)^\t(\S+) (v\S+)`).FindAllStringSubmatch(string(data), -1) {
+			versions[line[1]] = line[2]
+		}
+		if versions["k8s.io/client-go"] == "" {
+			t.Fatalf("found no client-go in %s/go.mod", module)
+		}
+		return versions
+	}
+	for one, other := range map[string]string{".": "hack/cluster/kubernetes", "hack/cluster/jobset": "hack/cluster/kwok"} {
+		others := required(other)
+		for library, version := range required(one) {
+			if theirs, both := others[library]; both && theirs != version {
+				t.Errorf("%s is %s in %s/go.mod and %s in %s/go.mod: raise the lower one", library, version, one, theirs, other)
+			}
+		}
 	}
 }
 
