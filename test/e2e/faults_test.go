@@ -24,7 +24,7 @@ import (
 	"github.com/trainjob/controller/test/nodes"
 )
 
-// Most tests of this file take something away that all jobs share, and so run one after
+// The tests of this file take something away that all jobs share, and so run one after
 // the other, before those that run side by side.
 
 // leader is the replica that holds the lease.
@@ -185,7 +185,7 @@ func TestADeadlineIsKeptWhileANodeIsCutOff(t *testing.T) {
 	if leader(t).Spec.NodeName == other {
 		other = nodes.Names[1]
 	}
-	given(t, "a job that would run for hours on both nodes, with a deadline", torch(), twoEach("-steps=1000000"), builders.Deadline(50)).
+	given(t, "a job that would run for hours on both nodes, with a deadline", torch(), twoEach("-steps=1000000"), builders.Deadline(35)).
 		when("it runs", running).
 		then("its pods are on both nodes", onBothNodes).
 		when("a node is cut off", func(s *story) {
@@ -206,8 +206,8 @@ func TestADeadlineIsKeptWhileANodeIsCutOff(t *testing.T) {
 }
 
 func TestTheLeaderIsKilledJustBeforeADeadline(t *testing.T) {
-	t.Parallel() // the other jobs notice nothing
-	const deadline = time.Minute
+	afterwards(t, func(context.Context) error { return nil }) // the Deployment puts the replica back
+	const deadline = 20 * time.Second
 	given(t, "a job that would run for hours, with a deadline", torch(), twoEach("-steps=1000000"), builders.Deadline(int64(deadline.Seconds()))).
 		when("it runs", running).
 		when("the leader is killed two seconds before the deadline", func(s *story) {
@@ -234,5 +234,4 @@ func TestTheLeaderIsKilledJustBeforeADeadline(t *testing.T) {
 			s.t.Logf("%v late", late)
 		}).
 		then("no pod is left", noPods)
-	awaitReplicas(t)
 }

@@ -21,9 +21,8 @@ import (
 func TestTorchOnFourRanksOverTwoNodesCompletes(t *testing.T) {
 	t.Parallel()
 	given(t, "a torch job of two nodes with two processes each", torch(), twoEach("-steps=20")).
-		when("it runs", running).
-		then("its pods are on both nodes", onBothNodes).
 		then("it completes", complete).
+		then("its pods were on both nodes", onBothNodes).
 		then("four processes have done every step", wentOn(1, 4, 20))
 }
 
@@ -114,7 +113,7 @@ func (s *story) outlived(grace time.Duration) {
 func TestTTLRemovesEverythingOfARealWorkload(t *testing.T) {
 	t.Parallel()
 	given(t, "a job that goes five seconds after its end", torch(), twoEach("-steps=10"), builders.TTL(5)).
-		when("it runs", running).
+		when("it has written a checkpoint", checkpoints).
 		then("everything of it goes", gone).
 		then("it had done every step", wentOn(1, 4, 10))
 }
