@@ -8,6 +8,8 @@ ifneq ($(RACE),)
 export CGO_ENABLED := 1
 endif
 export KUBE_CACHE_MUTATION_DETECTOR := true
+# A program with the race detector otherwise sleeps for a second before it ends.
+export GORACE ?= atexit_sleep_ms=0
 
 # Must begin like v1.2.3: the metrics library reads it.
 VERSION ?= $(shell git describe --tags --dirty --match 'v[0-9]*.[0-9]*.[0-9]*' 2>/dev/null || echo v0.0.0-$$(git rev-parse --short HEAD 2>/dev/null || echo unknown))
@@ -148,7 +150,7 @@ JOBSET ?=
 compat: ## Run the tests among other controllers, and those of the CRDs, on an older control plane: K8S=1.35, JOBSET=0.11, or both.
 	@[[ -n '$(K8S)$(JOBSET)' ]] || { echo "say which: make compat K8S=1.35, or JOBSET=0.11; there are: $$(ls hack/cluster/compat | tr '\n' ' ')" >&2; exit 1; }
 	export TRAINJOB_CLUSTER_KUBERNETES='$(K8S)' TRAINJOB_CLUSTER_JOBSET='$(JOBSET)'; \
-	  go run ./test/cluster/cmd/localcluster build && go test $(RACE) -p 1 -count 1 -timeout 30m ./test/integration/api ./test/integration/stack
+	  CGO_ENABLED=0 go run ./test/cluster/cmd/localcluster build && go test $(RACE) -p 1 -count 1 -timeout 30m ./test/integration/api ./test/integration/stack
 
 .PHONY: chaos
 chaos: cluster-build ## Let everything go wrong that can: each call in each way, 500 kills under 200 jobs, servers that stop. Repeat a run with SEED=.

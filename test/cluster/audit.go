@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"time"
 )
@@ -83,6 +84,14 @@ func (f AuditFilter) matches(e AuditEvent) bool {
 		same(f.Namespace, e.Namespace) && same(f.Name, e.Name) &&
 		(!f.Writes || e.IsWrite()) &&
 		(f.Match == nil || f.Match(e))
+}
+
+// excludes tells from a line of the log, without the cost of decoding it, that it cannot match.
+func (f AuditFilter) excludes(line []byte) bool {
+	resource, _, _ := strings.Cut(f.Resource, "/")
+	return slices.ContainsFunc([]string{f.Namespace, f.UserAgentPrefix, f.User, resource}, func(word string) bool {
+		return !bytes.Contains(line, []byte(word))
+	})
 }
 
 // AuditPosition is a place in the audit log between two events.
@@ -172,6 +181,9 @@ func decodeAudit(log io.Reader, filter AuditFilter) ([]AuditEvent, error) {
 	lines := bufio.NewScanner(log)
 	lines.Buffer(nil, 16<<20)
 	for lines.Scan() {
+		if filter.excludes(lines.Bytes()) {
+			continue
+		}
 		var line struct {
 			Stage, Verb, UserAgent, RequestURI string
 			User                               struct {

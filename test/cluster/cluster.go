@@ -327,7 +327,7 @@ func (c *Cluster) port(name string) int {
 }
 
 func (c *Cluster) choosePorts(names []string) error {
-	ports, err := freePorts(len(names))
+	ports, err := FreePorts(len(names))
 	if err != nil {
 		return err
 	}

@@ -289,7 +289,7 @@ func (c *Cluster) environment() []string {
 	env := slices.DeleteFunc(os.Environ(), func(variable string) bool {
 		return strings.HasPrefix(variable, "KUBE") || strings.HasPrefix(variable, "KWOK_")
 	})
-	return append(env, "KWOK_WORKDIR="+c.path("kwok"))
+	return append(append(env, c.opts.Environment...), "KWOK_WORKDIR="+c.path("kwok"))
 }
 
 // get succeeds if the address answers 200 and, for https, with a certificate

@@ -80,6 +80,9 @@ type Options struct {
 	APIServerFlags         []string
 	ControllerManagerFlags []string
 
+	// Environment holds more variables for every component, as NAME=VALUE.
+	Environment []string
+
 	// Persistent lets the processes outlive the one that starts them. Dir is
 	// then required; Load finds the cluster again.
 	Persistent bool

@@ -16,10 +16,10 @@ const (
 	lastPort  = 31999
 )
 
-// freePorts returns n different loopback ports on which nobody listens now.
+// FreePorts returns n different loopback ports on which nobody listens now.
 // Somebody may by the time a component binds them: that shows as a failed start
 // and is answered there, with other ports.
-func freePorts(n int) ([]int, error) {
+func FreePorts(n int) ([]int, error) {
 	ports := make([]int, 0, n)
 	var failure error
 	for tries := 0; len(ports) < n; tries++ {

@@ -148,7 +148,7 @@ func TestRemoveLeavesAProcessAloneThatIsNotOurs(t *testing.T) {
 }
 
 func TestFreePortsAreDifferentAndCanBeBound(t *testing.T) {
-	ports, err := freePorts(20)
+	ports, err := FreePorts(20)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -77,3 +77,18 @@ func Refused(events []cluster.AuditEvent) string {
 	}
 	return strings.Join(all, "; ")
 }
+
+// AwaitRequest waits until the controller has made a request in a namespace and got that answer.
+func (e *Env) AwaitRequest(t *testing.T, after cluster.AuditPosition, namespace, verb, resource string, code int) {
+	t.Helper()
+	filter := cluster.AuditFilter{
+		UserAgentPrefix: ControllerAgent, Namespace: namespace, Verbs: []string{verb}, Resource: resource,
+		Match: func(event cluster.AuditEvent) bool { return event.Code == code },
+	}
+	Eventually(t, Soon, func() string {
+		if len(e.Audit(t, after, filter)) == 0 {
+			return fmt.Sprintf("the controller has not tried to %s %s with the answer %d", verb, resource, code)
+		}
+		return ""
+	})
+}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -27,8 +26,24 @@ func Build(ctx context.Context, sourceDir, dir string, race bool) (string, error
 	return binary, build(ctx, sourceDir, binary, "./cmd/trainjob-controller", race)
 }
 
+// Program compiles a main package of this module, such as "./cmd/preflight", and returns the
+// path of the binary. All packages of tests share it: go links it again only if it is out of date.
+func Program(ctx context.Context, program string, race bool) (string, error) {
+	dir := filepath.Join(SourceDir(), ".local", "programs")
+	if race {
+		dir += "-race"
+	}
+	unlock, err := cluster.Lock(ctx, dir)
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	binary := filepath.Join(dir, filepath.Base(program))
+	return binary, build(ctx, SourceDir(), binary, program, race)
+}
+
 func build(ctx context.Context, sourceDir, binary, program string, race bool) error {
-	args := []string{"build", "-o", binary}
+	args := []string{"build", "-ldflags=-w", "-o", binary}
 	if race {
 		args = append(args, "-race")
 	}
@@ -59,7 +74,7 @@ type Controller struct {
 // election and webhooks unless flags say otherwise, and returns when /readyz says ok.
 // Its log goes to logFile, after what that holds already.
 func StartController(ctx context.Context, binary, kubeconfig, logFile string, flags ...string) (*Controller, error) {
-	c, err := LaunchController(binary, kubeconfig, logFile, append([]string{"--leader-elect=false", "--webhook=false"}, flags...)...)
+	c, err := LaunchController(binary, kubeconfig, logFile, alone(flags)...)
 	if err != nil {
 		return nil, err
 	}
@@ -70,10 +85,15 @@ func StartController(ctx context.Context, binary, kubeconfig, logFile string, fl
 	return c, nil
 }
 
+// alone turns leader election and webhooks off, unless the flags say otherwise.
+func alone(flags []string) []string {
+	return append([]string{"--leader-elect=false", "--webhook=false"}, flags...)
+}
+
 // LaunchController starts the binary with a kubeconfig, an address of its own and
 // otherwise exactly the flags given. It does not wait for anything.
 func LaunchController(binary, kubeconfig, logFile string, flags ...string) (*Controller, error) {
-	address, err := freeAddress()
+	address, err := FreeAddress()
 	if err != nil {
 		return nil, err
 	}
@@ -197,12 +217,12 @@ func (c *Controller) tail() string {
 	return string(bytes.Join(lines[max(0, len(lines)-30):], []byte("\n")))
 }
 
-// freeAddress is a loopback address nobody listens on at the moment.
-func freeAddress() (string, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+// FreeAddress is a loopback address nobody listens on at the moment, and that no outgoing
+// connection takes while a controller is stopped.
+func FreeAddress() (string, error) {
+	ports, err := cluster.FreePorts(1)
 	if err != nil {
-		return "", fmt.Errorf("find a free port: %w", err)
+		return "", err
 	}
-	defer listener.Close()
-	return listener.Addr().String(), nil
+	return fmt.Sprintf("127.0.0.1:%d", ports[0]), nil
 }

@@ -3,12 +3,14 @@ package harness
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +18,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
@@ -79,7 +82,7 @@ func StartBare(ctx context.Context, options cluster.Options) (*Env, error) {
 		return nil, err
 	}
 	e := &Env{dir: dir}
-	if e.Binary, err = Build(ctx, SourceDir(), dir, Race); err != nil {
+	if e.Binary, err = Program(ctx, "./cmd/trainjob-controller", Race); err != nil {
 		return nil, errors.Join(err, e.Stop())
 	}
 	if e.Cluster, err = cluster.Start(ctx, options); err != nil {
@@ -190,8 +193,25 @@ func MainWithoutController(m *testing.M, options cluster.Options, env *Env, star
 
 type starter func(context.Context, cluster.Options) (*Env, error)
 
+// defaultParallel is how many tests of a package run at once. They wait most of the time, so the
+// number of processors, which go test goes by, is too few.
+const defaultParallel = 8
+
+// Parallel lets n tests run at once, unless -parallel or an earlier call has said how many.
+func Parallel(n int) {
+	flag.Parse()
+	set := false
+	flag.Visit(func(f *flag.Flag) { set = set || f.Name == "test.parallel" })
+	if !set {
+		utilruntime.Must(flag.Set("test.parallel", strconv.Itoa(n)))
+	}
+}
+
 // within has the tests run while there is a control plane.
 func within(ctx context.Context, options cluster.Options, env *Env, start starter, run func() int) int {
+	Parallel(defaultParallel)
+	// Processors are scarcer than memory when several control planes run at once.
+	options.Environment = append(options.Environment, "GOGC=300")
 	started, err := start(ctx, options)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -229,42 +249,6 @@ func (e *Env) Namespace(t *testing.T) string {
 		}
 	})
 	return ns.Name
-}
-
-// Eventually fails the test unless check returns "" within the timeout; what it
-// returns is what is still missing.
-func Eventually(t *testing.T, timeout time.Duration, check func() string) {
-	t.Helper()
-	deadline := time.Now().Add(timeout)
-	for {
-		missing := check()
-		if missing == "" {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("after %v: %s", timeout, missing)
-		}
-		select {
-		case <-t.Context().Done():
-			t.Fatal(t.Context().Err())
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
-}
-
-// Consistently fails the test if check returns anything but "" within the time.
-func Consistently(t *testing.T, during time.Duration, check func() string) {
-	t.Helper()
-	for end := time.Now().Add(during); time.Now().Before(end); {
-		if wrong := check(); wrong != "" {
-			t.Fatal(wrong)
-		}
-		select {
-		case <-t.Context().Done():
-			t.Fatal(t.Context().Err())
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
 }
 
 // Create creates a TrainJob and fails the test if that is refused.

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -116,11 +117,12 @@ func (e *Env) NewReader(t *testing.T) Reader {
 func (r *Reader) AddPlugin(t *testing.T) {
 	t.Helper()
 	folder, source := t.TempDir(), filepath.Join(SourceDir(), "cmd", "kubectl-trainjob")
-	if err := build(t.Context(), SourceDir(), filepath.Join(folder, "kubectl-trainjob"), "./cmd/kubectl-trainjob", Race); err != nil {
+	plugin, err := Program(t.Context(), "./cmd/kubectl-trainjob", false)
+	if err != nil {
 		t.Fatal(err)
 	}
-	const completion = "kubectl_complete-trainjob"
-	if err := os.Symlink(filepath.Join(source, completion), filepath.Join(folder, completion)); err != nil {
+	link := func(file string) error { return os.Symlink(file, filepath.Join(folder, filepath.Base(file))) }
+	if err := errors.Join(link(plugin), link(filepath.Join(source, "kubectl_complete-trainjob"))); err != nil {
 		t.Fatal(err)
 	}
 	r.path = folder + ":" + r.path

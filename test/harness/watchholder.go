@@ -1,9 +1,11 @@
 package harness
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"path"
+	"regexp"
 	"sync"
 	"testing"
 
@@ -89,4 +91,50 @@ func (b *gatedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	b.wait()
 	return n, err
+}
+
+// BehindHolder runs the controller behind a holder of watches until the test ends.
+func (e *Env) BehindHolder(t *testing.T) *WatchHolder {
+	t.Helper()
+	holder := NewWatchHolder(t, e.Config)
+	if err := e.launchBehind(t, holder).AwaitReady(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return holder
+}
+
+// WithStaleJobs runs a controller, until the test ends, whose caches go on showing TrainJobs and
+// their snapshots as they are now. It begins to work when change has returned.
+func (e *Env) WithStaleJobs(t *testing.T, change func()) {
+	t.Helper()
+	holder := NewWatchHolder(t, e.Config)
+	holder.Hold("jobsets") // no worker starts before every cache is filled
+	c := e.launchBehind(t, holder)
+	Eventually(t, Soon, func() string {
+		if body, err := c.Get(t.Context(), "/readyz"); !waitsForJobSets.MatchString(body) {
+			return fmt.Sprintf("the controller does not wait for JobSets alone: %v", err)
+		}
+		return ""
+	})
+	holder.Hold("trainjobs")
+	holder.Hold("configmaps")
+	change()
+	holder.Release("jobsets")
+}
+
+var waitsForJobSets = regexp.MustCompile(`the first list of jobsets[^, ]* has not arrived`)
+
+func (e *Env) launchBehind(t *testing.T, holder *WatchHolder) *Controller {
+	t.Helper()
+	e.WithoutController(t)
+	c, err := LaunchController(e.Binary, holder.Kubeconfig(t, e.ControllerKubeconfig()), e.LogFile(), alone(e.Flags)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := c.Stop(); err != nil {
+			t.Error(err)
+		}
+	})
+	return c
 }

@@ -34,9 +34,6 @@ func WebhookFlags(address string) []string {
 	}
 }
 
-// FreeAddress is a loopback address nobody listens on at the moment.
-func FreeAddress() (string, error) { return freeAddress() }
-
 // RegisterWebhooks creates the configurations of artifacts/webhook as they are, but for
 // the Service, in whose place is an address.
 func (e *Env) RegisterWebhooks(ctx context.Context, address string) error {

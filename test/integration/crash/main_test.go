@@ -22,6 +22,7 @@ import (
 var env harness.Env
 
 func TestMain(m *testing.M) {
+	harness.Parallel(len(scenarios))
 	os.Exit(harness.Main(m, cluster.WithoutJobSetController(), &env))
 }
 

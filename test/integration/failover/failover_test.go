@@ -48,7 +48,7 @@ type outage struct {
 }
 
 func TestDeadlinesAreKeptWhateverBecomesOfTheLeader(t *testing.T) {
-	failovers := 4
+	failovers := 3 // one of each kind
 	if more := os.Getenv(failoversEnv); more != "" {
 		var err error
 		if failovers, err = strconv.Atoi(more); err != nil || failovers < 1 {

@@ -5,7 +5,6 @@ package failover
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"testing"
 
@@ -15,23 +14,8 @@ import (
 
 var env harness.Env
 
-func TestMain(m *testing.M) { os.Exit(run(m)) }
-
-func run(m *testing.M) int {
-	started, err := harness.Start(context.Background(), cluster.WithoutJobSetController())
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	env = *started
-	code := m.Run()
-	if err := env.RecordRights(context.Background()); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		code = 1
-	}
-	if err := env.Stop(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return code
+func TestMain(m *testing.M) {
+	os.Exit(harness.MainPrepared(m, cluster.WithoutJobSetController(), &env, func(context.Context) error {
+		return os.WriteFile(env.LogFile(), nil, 0o644) // the test starts the replicas
+	}))
 }

@@ -6,7 +6,6 @@ package gang
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"os"
 	"testing"
@@ -35,13 +34,7 @@ const roomLabel = "trainjob.test/room"
 const soon = 90 * time.Second
 
 func TestMain(m *testing.M) {
-	flag.Parse()
-	// The tests wait for a scheduler that backs off; what bounds their number is not the
-	// number of processors.
-	if err := flag.Set("test.parallel", "16"); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
+	harness.Parallel(16)
 	options := cluster.WithGangs()
 	options.ControllerManagerFlags = append(options.ControllerManagerFlags, "--horizontal-pod-autoscaler-sync-period=1s")
 	os.Exit(harness.Main(m, options, &env))

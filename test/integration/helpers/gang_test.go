@@ -2,6 +2,7 @@ package helpers
 
 import (
 	"fmt"
+	"net/http"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/builders"
 	"github.com/trainjob/controller/test/cluster"
 	"github.com/trainjob/controller/test/harness"
@@ -173,4 +175,37 @@ func TestAfterARestartNoFinishedJobCostsACall(t *testing.T) {
 	if after := calls(before); len(after) > 0 {
 		t.Errorf("calls for jobs that have finished: %v", after)
 	}
+}
+
+// The cache still shows a job that has finished, while its name and its PodGroup's are a newer job's.
+func TestTheEndOfAJobDeletesNoGroupOfANewerOneOfItsName(t *testing.T) {
+	env.Kubectl(t, "apply", "-f", filepath.Join("testdata", "coscheduling.yaml"))
+	env.Kubectl(t, "wait", "--for", "condition=Established", "crd/podgroups.scheduling.x-k8s.io")
+	namespace := env.Namespace(t)
+	env.NewRuntime(t, namespace, gang(trainer.PodGroupPolicySource{Coscheduling: &trainer.CoschedulingPodGroupPolicySource{}}))
+	env.NewJob(t, namespace, "a")
+	env.AwaitState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Soon)
+	group := podGroupOf(t, "scheduling.x-k8s.io", "v1alpha1", namespace, "a")
+	complete(t, namespace, "a")
+	env.AwaitRequest(t, 0, namespace, "delete", "podgroups", http.StatusOK)
+	groups := env.Dynamic.Resource(group.GroupVersionKind().GroupVersion().WithResource("podgroups")).Namespace(namespace)
+
+	var since cluster.AuditPosition
+	env.WithStaleJobs(t, func() {
+		env.DeleteJob(t, namespace, "a")
+		group.SetOwnerReferences([]metav1.OwnerReference{trainjob.OwnerReference(env.NewJob(t, namespace, "a"))})
+		group.SetResourceVersion("")
+		if _, err := groups.Create(t.Context(), group, metav1.CreateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		since = env.AuditNow(t)
+	})
+
+	env.AwaitRequest(t, since, namespace, "get", "podgroups", http.StatusOK)
+	harness.Consistently(t, 2*time.Second, func() string {
+		if _, err := groups.Get(t.Context(), "a", metav1.GetOptions{}); err != nil {
+			return fmt.Sprintf("the PodGroup of the newer job: %v", err)
+		}
+		return ""
+	})
 }

@@ -18,10 +18,8 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -50,17 +48,6 @@ type archive struct {
 	client       *http.Client
 }
 
-// binary is the program, built once, and the arguments that its Deployment gives it.
-var binary = sync.OnceValues(func() (string, error) {
-	path := filepath.Join(filepath.Dir(env.Binary), "trainjob-history")
-	build := exec.Command("go", "build", "-o", path, "./cmd/trainjob-history")
-	build.Dir = harness.SourceDir()
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build the archive: %w\n%s", err, out)
-	}
-	return path, nil
-})
-
 // install applies the manifests, the pages for users and the logs included.
 func install(t *testing.T) (args []string) {
 	t.Helper()
@@ -84,7 +71,7 @@ func install(t *testing.T) (args []string) {
 // start runs an archive as its Deployment would, in a folder that may hold one already.
 func start(t *testing.T, folder string) *archive {
 	t.Helper()
-	program, err := binary()
+	program, err := harness.Program(t.Context(), "./cmd/trainjob-history", harness.Race)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -51,16 +51,9 @@ func TestMain(m *testing.M) {
 }
 
 var slurmBuilder = sync.OnceValue(func() error {
-	dir, err := os.MkdirTemp("", "slurm-builder-")
+	binary, err := harness.Program(context.Background(), "./test/slurm", false)
 	if err != nil {
 		return err
-	}
-	defer os.RemoveAll(dir) // the process keeps what it runs
-	binary := filepath.Join(dir, "slurm")
-	build := exec.Command("go", "build", "-o", binary, "./test/slurm")
-	build.Dir = harness.SourceDir()
-	if out, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("build the builder: %w\n%s", err, out)
 	}
 	cmd := exec.Command(binary, "--kubeconfig", env.Cluster.Kubeconfig())
 	cmd.Stderr = os.Stderr

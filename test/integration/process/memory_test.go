@@ -42,7 +42,7 @@ func TestMemoryDoesNotGrowWithWhatOthersKeep(t *testing.T) {
 	alone(t)
 	// What is measured is what is shipped: no race detector, no checks of the cache.
 	t.Setenv("KUBE_CACHE_MUTATION_DETECTOR", "false")
-	binary, err := harness.Build(t.Context(), harness.SourceDir(), t.TempDir(), false)
+	binary, err := harness.Program(t.Context(), "./cmd/trainjob-controller", false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -14,28 +13,10 @@ import (
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/builders"
-	"github.com/trainjob/controller/test/cluster"
 	"github.com/trainjob/controller/test/harness"
 )
 
 // None of the tests in this file is parallel: they stop what the others need.
-
-// throughHolder runs the controller behind a holder of watches until the test ends.
-func throughHolder(t *testing.T) *harness.WatchHolder {
-	t.Helper()
-	env.WithoutController(t)
-	holder := harness.NewWatchHolder(t, env.Config)
-	c, err := harness.StartController(context.Background(), env.Binary, holder.Kubeconfig(t, env.ControllerKubeconfig()), env.LogFile(), env.Flags...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := c.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
-	return holder
-}
 
 // wantCompleteWithItsJobSet checks that a job has not been failed for its deadline, and
 // that what it has left is still there.
@@ -49,7 +30,7 @@ func wantCompleteWithItsJobSet(t *testing.T, ns, name string) {
 
 func TestAJobThatCompletedInTimeIsCompleteHoweverFarTheWatchLagsBehind(t *testing.T) {
 	ns := setUp(t)
-	holder := throughHolder(t)
+	holder := env.BehindHolder(t)
 	job := running(t, ns, "a", builders.Deadline(10))
 	holder.Hold("jobsets")
 	playCompleted(t, ns, "a")
@@ -63,7 +44,7 @@ func TestAJobThatCompletedInTimeIsCompleteHoweverFarTheWatchLagsBehind(t *testin
 // deletion is made on what is there and not on what the watch has told.
 func TestAJobSetThatHasEndedIsNotDeletedForADeadline(t *testing.T) {
 	ns := setUp(t)
-	holder := throughHolder(t)
+	holder := env.BehindHolder(t)
 	job := running(t, ns, "a", builders.Deadline(10))
 	holder.Hold("trainjobs") // the failure is written and does not come back
 	env.AwaitState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 30*time.Second)
@@ -92,23 +73,9 @@ func TestAJobThatCompletedWhileTheControllerStoodStillIsComplete(t *testing.T) {
 	wantCompleteWithItsJobSet(t, ns, "a")
 }
 
-// awaitTry waits until the controller has acted on its old cache, so that what follows says
-// something: until it has made such a request, with that answer if it is not 0.
-func awaitTry(t *testing.T, since cluster.AuditPosition, ns, verb, resource string, code int) {
-	t.Helper()
-	harness.Eventually(t, soon, func() string {
-		for _, e := range requests(t, since, ns, cluster.AuditFilter{Verbs: []string{verb}, Resource: resource}) {
-			if code == 0 || int(e.Code) == code {
-				return nothing
-			}
-		}
-		return fmt.Sprintf("the controller has not tried to %s %s with the answer %d", verb, resource, code)
-	})
-}
-
 func TestTheTTLOfAJobDeletesNoNewerOneOfItsName(t *testing.T) {
 	ns := setUp(t)
-	holder := throughHolder(t)
+	holder := env.BehindHolder(t)
 	completed(t, ns, "a", builders.TTL(15))
 	awaitQuiet(t, ns)
 	holder.Hold("trainjobs")
@@ -116,7 +83,7 @@ func TestTheTTLOfAJobDeletesNoNewerOneOfItsName(t *testing.T) {
 	deleteJob(t, ns, "a", metav1.DeletePropagationBackground)
 	awaitNoJob(t, ns, "a", soon)
 	newer := env.Create(t, newJob(ns, "a", builders.Suspended(true)))
-	awaitTry(t, since, ns, "delete", "trainjobs", 409)
+	env.AwaitRequest(t, since, ns, "delete", "trainjobs", 409)
 	if now := env.Job(t, ns, "a"); now.UID != newer.UID || now.DeletionTimestamp != nil {
 		t.Error("the newer job was deleted")
 	}
@@ -126,14 +93,14 @@ func TestTheTTLOfAJobDeletesNoNewerOneOfItsName(t *testing.T) {
 
 func TestNoJobSetIsMadeAgainForAJobThatIsSuspendedByNow(t *testing.T) {
 	ns := setUp(t)
-	holder := throughHolder(t)
+	holder := env.BehindHolder(t)
 	running(t, ns, "a")
 	awaitQuiet(t, ns)
 	holder.Hold("trainjobs")
 	setSuspend(t, ns, "a", true)
 	since := env.AuditNow(t)
 	deleteJobSet(t, ns, "a")
-	awaitTry(t, since, ns, "get", "trainjobs", 200)
+	env.AwaitRequest(t, since, ns, "get", "trainjobs", 200)
 	harness.Consistently(t, 2*time.Second, func() string {
 		if creates := requests(t, since, ns, auditCreatesOf("jobsets")); len(creates) > 0 {
 			return "a suspended job got a JobSet: " + listed(creates)
@@ -146,14 +113,14 @@ func TestNoJobSetIsMadeAgainForAJobThatIsSuspendedByNow(t *testing.T) {
 
 func TestAJobSetThatHasCompletedIsNotSuspended(t *testing.T) {
 	ns := setUp(t)
-	holder := throughHolder(t)
+	holder := env.BehindHolder(t)
 	running(t, ns, "a")
 	awaitQuiet(t, ns)
 	holder.Hold("jobsets")
 	playCompleted(t, ns, "a")
 	since := env.AuditNow(t)
 	setSuspend(t, ns, "a", true)
-	awaitTry(t, since, ns, "patch", "jobsets", 409)
+	env.AwaitRequest(t, since, ns, "patch", "jobsets", 409)
 	if js := env.JobSetOf(t, ns, "a"); js.Spec.Suspend != nil && *js.Spec.Suspend {
 		t.Error("the JobSet was suspended")
 	}
@@ -174,7 +141,7 @@ func patching(zone string) string {
 // JobSet before the controller gets to making them anew.
 func TestNoJobOfAJobSetThatRunsByNowIsMadeAnew(t *testing.T) {
 	ns := setUp(t)
-	holder := throughHolder(t)
+	holder := env.BehindHolder(t)
 	job := running(t, ns, "a")
 	setSuspend(t, ns, "a", true)
 	env.AwaitJobSet(t, job, true)
@@ -194,10 +161,10 @@ func TestNoJobOfAJobSetThatRunsByNowIsMadeAnew(t *testing.T) {
 	patchChild(harness.Resume) // as long as it is not suspended nothing is made anew
 	patchJob(t, ns, "a", patching(""))
 	awaitZone(t, ns, "")
-	awaitTry(t, env.AuditNow(t), ns, "list", "jobs", 200)
+	env.AwaitRequest(t, env.AuditNow(t), ns, "list", "jobs", 200)
 	holder.Hold("jobsets")
 	patchJobSet(t, ns, "a", harness.Resume)
-	awaitTry(t, env.AuditNow(t), ns, "get", "jobsets", 200) // what it began before is over
+	env.AwaitRequest(t, env.AuditNow(t), ns, "get", "jobsets", 200) // what it began before is over
 	uid := patchChild(harness.Suspend)
 	harness.Consistently(t, 3*time.Second, func() string {
 		if child, err := jobs.Get(t.Context(), "a-node-0", metav1.GetOptions{}); err != nil || child.DeletionTimestamp != nil {
@@ -228,7 +195,7 @@ func awaitZone(t *testing.T, ns, zone string) {
 // Its builder was known when the snapshot was taken.
 func TestAJobIsNotFailedForTheKindOfARuntimeThatHasItsSnapshot(t *testing.T) {
 	ns := setUp(t)
-	holder := throughHolder(t)
+	holder := env.BehindHolder(t)
 	holder.Hold("trainjobs")
 	holder.Hold("configmaps")
 	job := env.Create(t, newJob(ns, "a", builders.OpaqueRuntime("example.com", "Unheard", "big")))
@@ -245,4 +212,57 @@ func TestAJobIsNotFailedForTheKindOfARuntimeThatHasItsSnapshot(t *testing.T) {
 	holder.Release("trainjobs")
 	env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonExternalRuntime, soon)
 	holder.Release("configmaps")
+}
+
+// wantUntouchedJobSet starts a controller that misses a change of job "a", waits until it has read
+// the job live, and checks that it leaves the JobSet as it is.
+func wantUntouchedJobSet(t *testing.T, ns, missed string) {
+	t.Helper()
+	since, generation := env.AuditNow(t), env.JobSetOf(t, ns, "a").Generation
+	env.WithStaleJobs(t, func() { patchJob(t, ns, "a", missed) })
+	env.AwaitRequest(t, since, ns, "get", "trainjobs", 200)
+	harness.Consistently(t, 2*time.Second, func() string {
+		if js := env.JobSetOf(t, ns, "a"); js.Generation != generation {
+			return fmt.Sprintf("the JobSet was changed to %+v", js.Spec)
+		}
+		return nothing
+	})
+}
+
+func TestAJobThatWantsItsNodesAgainByNowLosesNone(t *testing.T) {
+	ns, spec := env.Namespace(t), builders.TorchSpec()
+	spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: 2, MaxNodes: 4}
+	createRuntime(t, ns, "torch", spec)
+	running(t, ns, "a", builders.Trainer(trainer.Trainer{NumNodes: new(int32(4))}))
+	env.WithoutController(t)
+	patchJob(t, ns, "a", `{"spec":{"trainer":{"numNodes":2}}}`)
+
+	wantUntouchedJobSet(t, ns, `{"spec":{"trainer":{"numNodes":4}}}`)
+}
+
+func TestAJobThatIsSuspendedAgainByNowIsNotResumed(t *testing.T) {
+	ns := setUp(t)
+	job := running(t, ns, "a")
+	setSuspend(t, ns, "a", true)
+	env.AwaitJobSet(t, job, true)
+	env.PlayHeldBack(t, ns, "a", true)
+	env.WithoutController(t)
+	setSuspend(t, ns, "a", false)
+
+	wantUntouchedJobSet(t, ns, harness.Suspend)
+}
+
+func TestANewJobDoesNotEndAsTheCachedJobSetOfAnOlderOneDid(t *testing.T) {
+	ns := setUp(t)
+	holder := env.BehindHolder(t)
+	completed(t, ns, "a")
+	holder.Hold("jobsets")
+	deleteJob(t, ns, "a", metav1.DeletePropagationBackground)
+	env.AwaitGone(t, ns, "a")
+
+	env.AwaitSnapshot(t, env.Create(t, newJob(ns, "a")))
+	env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonJobSetConflict, soon)
+
+	holder.Release("jobsets")
+	env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, soon)
 }

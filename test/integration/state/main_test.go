@@ -18,11 +18,6 @@ func TestMain(m *testing.M) {
 		fmt.Println("skipped: these tests start a control plane")
 		return
 	}
-	// The tests wait for timers most of the time; what bounds their number is not the
-	// number of processors.
-	if err := flag.Set("test.parallel", "64"); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
+	harness.Parallel(64)
 	os.Exit(harness.Main(m, cluster.WithoutJobSetController(), &env))
 }
