@@ -6,7 +6,7 @@
 //   - keys out of whatever a handler is given, tombstones included: [Key] for the
 //     object itself, [OwnerKey] for its controller;
 //   - [Handler], which turns the three kinds of event into one call;
-//   - [Memory], which holds something about each job until the job is gone, and [Notes],
+//   - [Memory], which holds something about each job until the job is gone, and [AssumeCache],
 //     which bridges the moment between our own CREATE and its arrival in the cache;
 //   - [ConfigMaps], an informer that asks the API server for labelled ConfigMaps only.
 //

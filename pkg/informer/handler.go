@@ -1,11 +1,11 @@
 package informer
 
 import (
-	"errors"
-	"fmt"
+	"context"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
+	"k8s.io/klog/v2"
 )
 
 // Handler calls enqueue with the object of every event: the new state after an
@@ -22,7 +22,7 @@ func Handler(enqueue func(obj any)) cache.ResourceEventHandler {
 			if unchanged(before, after) {
 				return
 			}
-			if changedHands(before, after) {
+			if ownerChanged(before, after) {
 				enqueue(before)
 			}
 			enqueue(after)
@@ -31,15 +31,15 @@ func Handler(enqueue func(obj any)) cache.ResourceEventHandler {
 	}
 }
 
-// AddHandlers registers a Handler for each informer.
-func AddHandlers(enqueue map[cache.SharedIndexInformer]func(obj any)) error {
-	var errs []error
+// AddHandlers registers a Handler for each informer. Controllers call it when they start to
+// run, because the queues of a standby replica would only grow. It fails only for an informer
+// that was stopped at shutdown, so the error is only logged.
+func AddHandlers(ctx context.Context, enqueue map[cache.SharedIndexInformer]func(obj any)) {
 	for informer, add := range enqueue {
 		if _, err := informer.AddEventHandler(Handler(add)); err != nil {
-			errs = append(errs, fmt.Errorf("add event handler: %w", err))
+			klog.FromContext(ctx).Error(err, "Cannot add an event handler")
 		}
 	}
-	return errors.Join(errs...)
 }
 
 // unchanged compares resource versions, which change with every write. Objects
@@ -51,7 +51,7 @@ func unchanged(before, after any) bool {
 		a.GetResourceVersion() != "" && a.GetResourceVersion() == b.GetResourceVersion()
 }
 
-func changedHands(before, after any) bool {
+func ownerChanged(before, after any) bool {
 	a, b := asObject(before), asObject(after)
 	if a == nil || b == nil {
 		return false

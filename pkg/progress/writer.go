@@ -75,7 +75,10 @@ func newWriter(cfg Config) (*writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return w, informer.AddHandlers(map[cache.SharedIndexInformer]func(any){cfg.Jobs.Informer(): w.changed})
+	if _, err := cfg.Jobs.Informer().AddEventHandler(informer.Handler(w.changed)); err != nil {
+		return nil, fmt.Errorf("add event handler: %w", err)
+	}
+	return w, nil
 }
 
 // changed hears of every change of a job. Of interest is its end, and only if it has

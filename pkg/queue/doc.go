@@ -25,7 +25,7 @@
 //
 // # Who comes first
 //
-// Namespaces take turns, so that five thousand jobs of one do not delay the one job of
+// Namespaces are served round-robin, so that 5,000 jobs of one do not delay the one job of
 // another; the keys of one namespace are synced in the order of their arrival. Nor may a
 // namespace hold all workers, however long its syncs take: of ten it gets eight, and two
 // busy namespaces leave one for a third.

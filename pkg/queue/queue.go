@@ -82,7 +82,7 @@ const DefaultObject = "trainJob"
 // Queue is a set of keys to be synced, and the workers that do it.
 type Queue struct {
 	config  Config
-	keys    *rotation
+	keys    *fairQueue
 	work    workqueue.TypedDelayingInterface[cache.ObjectName]
 	backoff workqueue.TypedRateLimiter[cache.ObjectName]
 
@@ -97,7 +97,7 @@ func New(config Config) (*Queue, error) {
 	if err := complete(&config); err != nil {
 		return nil, fmt.Errorf("queue %q: %w", config.Name, err)
 	}
-	keys := newRotation()
+	keys := newFairQueue()
 	return &Queue{
 		config: config,
 		keys:   keys,
@@ -179,7 +179,7 @@ func (q *Queue) Run(ctx context.Context, workers int) {
 
 	var running sync.WaitGroup
 	workers = max(workers, 1)
-	q.keys.staff(workers)
+	q.keys.setWorkers(workers)
 	for range workers {
 		running.Go(func() {
 			for q.next(syncCtx, ctx.Done()) {
@@ -230,12 +230,12 @@ func (q *Queue) next(ctx context.Context, stop <-chan struct{}) bool {
 	took := q.config.Clock.Since(start)
 	if err == nil {
 		q.config.Metrics.SyncDone(q.config.Name, metrics.ResultSuccess, took)
-		q.settle(key, result)
+		q.handleResult(key, result)
 		return true
 	}
 	v := classify(err, ctx.Err() != nil)
 	q.config.Metrics.SyncDone(q.config.Name, v.class.result(), took)
-	q.settleError(logger, key, v, err)
+	q.handleError(logger, key, v, err)
 	return true
 }
 
@@ -251,16 +251,16 @@ func (q *Queue) sync(ctx context.Context, key cache.ObjectName) (result Result, 
 	return q.config.Sync(ctx, key)
 }
 
-// settle follows up on a sync that has nothing to retry.
-func (q *Queue) settle(key cache.ObjectName, result Result) {
+// handleResult follows up on a sync that has nothing to retry.
+func (q *Queue) handleResult(key cache.ObjectName, result Result) {
 	q.backoff.Forget(key)
 	if result.After > 0 {
 		q.addAfter(key, result.After)
 	}
 }
 
-// settleError turns the verdict on an error into queue verbs and a log line.
-func (q *Queue) settleError(logger klog.Logger, key cache.ObjectName, v verdict, err error) {
+// handleError turns the verdict on an error into queue verbs and a log line.
+func (q *Queue) handleError(logger klog.Logger, key cache.ObjectName, v verdict, err error) {
 	switch v.class {
 	case classCanceled:
 		// Neither news nor a reason to try again.

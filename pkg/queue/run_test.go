@@ -247,7 +247,7 @@ func TestSlowSyncsOfOneNamespaceDoNotDelayAnother(t *testing.T) {
 		if got := q.Len(); got != 92 {
 			t.Errorf("%d keys wait, want 92", got)
 		}
-		time.Sleep(13 * time.Minute) // a hundred in turns of eight
+		time.Sleep(13 * time.Minute) // a hundred in batches of eight
 		mu.Lock()
 		if len(begun) != 101 {
 			t.Errorf("%d keys were begun in all, want 101", len(begun))

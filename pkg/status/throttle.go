@@ -7,8 +7,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// The least time between a status write of a job and a next one that brings little
-// news.
+// intervals are the minimum times between a status write and a minor next one.
 var intervals = map[trainjob.Change]time.Duration{
 	trainjob.Details: time.Second,
 	// Our own write comes back as an event, which makes the controller try again at
@@ -16,9 +15,9 @@ var intervals = map[trainjob.Change]time.Duration{
 	trainjob.Rewording: 30 * time.Second,
 }
 
-// catchUp is how long a cache that does not show our own write yet is waited for,
+// cacheLagDelay is how long a cache that does not show our own write yet is waited for,
 // should the event of that write not come.
-const catchUp = time.Second
+const cacheLagDelay = time.Second
 
 // write is the last write of a job's status: when it was, and onto which version of the
 // job. It may be forgotten: then one write comes early or fails with a conflict.
@@ -34,7 +33,7 @@ func (w *Writer) throttled(job *trainer.TrainJob, change trainjob.Change, now ti
 		return 0
 	}
 	if last.onto == job.ResourceVersion {
-		return catchUp // this is the job as it was before our write
+		return cacheLagDelay // this is the job as it was before our write
 	}
 	if rest := intervals[change] - now.Sub(last.at); rest > 0 && rest <= intervals[change] {
 		return rest

@@ -125,7 +125,7 @@ func fault(text string) string {
 
 // parts are texts that speak of trouble and leave it to the text around them to say what helps.
 var parts = map[string]bool{
-	"there has been no answer of the API server to what the job needs": true, // within that of Patience.Cause
+	"there has been no answer of the API server to what the job needs": true, // within that of TransientErrors.Cause
 	"no report, exit code %d (%s) %s":                                  true, // what the container wrote
 }
 

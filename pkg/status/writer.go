@@ -30,24 +30,21 @@ type Writer struct {
 	metrics  *metrics.Metrics       // nil measures nothing
 }
 
-// NewWriter returns a writer that tells of what it writes through recorder.
+// NewWriter returns a writer that emits its events through recorder.
 func NewWriter(client trainerclient.TrainJobsGetter, recorder record.EventRecorder) *Writer {
 	return &Writer{client: client, recorder: recorder}
 }
 
-// Write makes `next` the status of the job if it differs, and then emits the events
-// of the change. A change that brings little news may have to wait, and so may one
-// that was computed from a cache which does not show our last write yet: then nothing
-// is written and the time to come back after is returned. The write fails with a
-// conflict if the job has changed since it was read, and with NotFound if it is gone;
-// its event brings it back.
+// Write makes `next` the status of the job if it differs, and then emits the events of the
+// change. If the change is rate-limited or the cache does not show the last write yet, it
+// only returns a requeue delay. It fails with a conflict if the job has changed since it was
+// read, and with NotFound if it is gone.
 func (w *Writer) Write(ctx context.Context, job *trainer.TrainJob, next *trainer.TrainJobStatus, now time.Time) (time.Duration, error) {
 	return w.write(ctx, job, next, trainjob.Observed{}, now)
 }
 
-// Report writes what the status of the job must be after what was observed. What will
-// be in the way of a suspended job is told as an event too: nobody reads the messages
-// of a job that waits its turn.
+// Report writes the status that follows from what was observed. What will block a suspended
+// job is also emitted as an event, because nobody reads the message of a queued job.
 func (w *Writer) Report(ctx context.Context, job *trainer.TrainJob, seen trainjob.Observed, now time.Time) (time.Duration, error) {
 	wait, err := w.write(ctx, job, trainjob.Next(job, seen, now), seen, now)
 	if apierror.Of(err) == apierror.Gone {
@@ -89,8 +86,7 @@ func (w *Writer) write(ctx context.Context, job *trainer.TrainJob, next *trainer
 	return 0, nil
 }
 
-// repeat tells once more of what was tried once more and refused in the same words: the
-// event that is there counts up, and shows that it still is so.
+// repeat emits the event of an unchanged refusal again, so that its count grows.
 func (w *Writer) repeat(job *trainer.TrainJob, next *trainer.TrainJobStatus, seen trainjob.Observed) {
 	if b := seen.Blocked; b != nil && b.Reason == trainer.ReasonCreationFailed && next.State == trainer.TrainJobPending {
 		Emit(w.recorder, job, corev1.EventTypeWarning, b.Reason, b.Message)
@@ -105,7 +101,7 @@ func Emit(recorder record.EventRecorder, job *trainer.TrainJob, eventType, reaso
 	recorder.Event(job, eventType, reason, trainjob.Clip(message, maxEventMessage))
 }
 
-// Event is what is told about a job.
+// Event is a Kubernetes event about a job.
 type Event struct {
 	Type, Reason, Message string
 }
@@ -134,8 +130,7 @@ const (
 func statusEvents(before, after *trainer.TrainJobStatus) []Event {
 	var events []Event
 	if was, is := before.RuntimeSnapshot, after.RuntimeSnapshot; was != nil && is != nil && was.Digest != is.Digest {
-		// Told with the record of it, so that a crash in between forgets nothing, and
-		// whoever has made the new one.
+		// Emitted with the status write, so that a crash after the create does not lose it.
 		events = append(events, Event{corev1.EventTypeWarning, EventRuntimeSnapshotReplaced, fmt.Sprintf(
 			"ConfigMap %q was deleted and made again, and holds another runtime than before: what is built for the job from now on is built from that", is.Name)})
 	}
@@ -167,9 +162,8 @@ func statusEvents(before, after *trainer.TrainJobStatus) []Event {
 	return events
 }
 
-// sameObstacle says whether both are about one object, or about pods, which have other names
-// after each restart. What is said of it may change with each look, as the numbers of a
-// quota do, and that is no news.
+// sameObstacle ignores messages, whose numbers change with each poll, and the names of pods,
+// which change with each restart.
 func sameObstacle(before, after *trainer.Obstacle) bool {
 	return before != nil && before.Kind == after.Kind && (before.Name == after.Name || after.Kind == trainer.ObstaclePod)
 }
@@ -198,8 +192,7 @@ func terminal(status *trainer.TrainJobStatus) bool {
 	return status.State == trainer.TrainJobComplete || status.State == trainer.TrainJobFailed
 }
 
-// failureReason keeps the reasons this controller decides on; a failure that comes
-// from the JobSet is told under one reason, with the JobSet's message.
+// failureReason is the event's reason: this controller's own, or Failed for any of JobSet's.
 func failureReason(reason string) string {
 	switch reason {
 	case trainer.ReasonDeadlineExceeded, trainer.ReasonTrainingRuntimeNotSupported:

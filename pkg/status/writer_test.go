@@ -125,7 +125,7 @@ func TestChangesThatBringLittleNewsWait(t *testing.T) {
 		"other words for a refusal wait":           {job("2"), trainjob.Rewording, 10 * time.Second, 20 * time.Second},
 		"other words for a refusal go in the end":  {job("2"), trainjob.Rewording, 30 * time.Second, 0},
 		"a clock that was set back blocks nothing": {job("2"), trainjob.Details, -time.Hour, 0},
-		"what our own write has replaced waits":    {job("1"), trainjob.Substantial, time.Minute, catchUp},
+		"what our own write has replaced waits":    {job("1"), trainjob.Substantial, time.Minute, cacheLagDelay},
 		"another job of the namespace is its own":  {builders.TrainJob("b"), trainjob.Details, 0, 0},
 	}
 	for name, tc := range cases {
@@ -238,7 +238,7 @@ func TestWriterHoldsDetailsBack(t *testing.T) {
 		t.Fatalf("got %v, %v", wait, err)
 	}
 	stale := job.DeepCopy()
-	if wait, err := w.Write(t.Context(), stale, counted(2), builders.At(9)); err != nil || wait != catchUp {
+	if wait, err := w.Write(t.Context(), stale, counted(2), builders.At(9)); err != nil || wait != cacheLagDelay {
 		t.Errorf("got %v, %v, want to wait for the cache", wait, err)
 	}
 	job.ResourceVersion, job.Status = "2", *counted(1)

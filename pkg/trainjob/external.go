@@ -64,22 +64,22 @@ func External(job *trainer.TrainJob) bool {
 // HandedOver says whether the state of an external job belongs to its builder by now:
 // we have let it start, or the builder has written a state of its own already.
 func HandedOver(job *trainer.TrainJob) bool {
-	return External(job) && (job.Status.StartTime != nil || builderSpoke(&job.Status))
+	return External(job) && (job.Status.StartTime != nil || builderWroteState(&job.Status))
 }
 
-// builderSpoke says whether the status tells of a state that we would not have written
+// builderWroteState says whether the status tells of a state that we would not have written
 // for a job that its builder does not have yet. A builder may say it in a condition alone.
-func builderSpoke(status *trainer.TrainJobStatus) bool {
-	if othersWord(status.State, status.Reason) {
+func builderWroteState(status *trainer.TrainJobStatus) bool {
+	if foreignState(status.State, status.Reason) {
 		return true
 	}
 	return slices.ContainsFunc(status.Conditions, func(c metav1.Condition) bool {
-		return c.Status == metav1.ConditionTrue && othersWord(trainer.TrainJobState(c.Type), c.Reason)
+		return c.Status == metav1.ConditionTrue && foreignState(trainer.TrainJobState(c.Type), c.Reason)
 	})
 }
 
-// othersWord says whether a state with this reason is none that we hold an external job in.
-func othersWord(state trainer.TrainJobState, reason string) bool {
+// foreignState says whether a state with this reason is none that we hold an external job in.
+func foreignState(state trainer.TrainJobState, reason string) bool {
 	switch state {
 	case trainer.TrainJobPending:
 		return !ownPendingReasons[reason]

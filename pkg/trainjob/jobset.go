@@ -12,15 +12,14 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// JobSetSuspended says whether a JobSet is told to hold its jobs back.
+// JobSetSuspended is a JobSet's spec.suspend.
 func JobSetSuspended(js *jobset.JobSet) bool {
 	return ptr.Deref(js.Spec.Suspend, false)
 }
 
-// JobSetHeldBack says whether a JobSet that was told to hold its jobs back has done so.
-// Resumed earlier, it would leave a Job that it has not suspended yet as it is, and
-// with it pods without what has changed in the template.
-func JobSetHeldBack(js *jobset.JobSet) bool {
+// JobSetSuspensionDone says whether a JobSet has suspended all its Jobs. Resumed earlier, it
+// would keep pods that were made from the old template.
+func JobSetSuspensionDone(js *jobset.JobSet) bool {
 	return meta.IsStatusConditionTrue(js.Status.Conditions, string(jobset.JobSetSuspended))
 }
 
@@ -78,7 +77,7 @@ func AwaitsPods(js *jobset.JobSet) bool {
 // waitingMessage says what is waited for, what the scheduler says to that, at which attempt,
 // and what is in the way.
 func waitingMessage(js *jobset.JobSet, jobs []trainer.JobStatus, scheduler string, obstacle *trainer.Obstacle) string {
-	message, look := waitingFor(js, jobs)
+	message, hint := waitingFor(js, jobs)
 	if scheduler != "" {
 		message += "; the scheduler says: " + scheduler
 	}
@@ -88,15 +87,15 @@ func waitingMessage(js *jobset.JobSet, jobs []trainer.JobStatus, scheduler strin
 	switch {
 	case js != nil && isObstacle(obstacle) && (scheduler == "" || obstacle.Kind != trainer.ObstaclePod):
 		return message + ": " + obstacle.Message
-	case look != "" && scheduler == "":
-		return message + "; if that lasts, " + look
+	case hint != "" && scheduler == "":
+		return message + "; if that lasts, " + hint
 	}
 	return message
 }
 
 // waitingFor names the job, out of the mirrored ones, whose pods are waited for, and where
 // to look if nothing is known to be in the way.
-func waitingFor(js *jobset.JobSet, jobs []trainer.JobStatus) (message, look string) {
+func waitingFor(js *jobset.JobSet, jobs []trainer.JobStatus) (message, hint string) {
 	if js == nil {
 		return "the JobSet is about to be created", ""
 	}

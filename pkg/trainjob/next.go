@@ -106,8 +106,8 @@ func Next(job *trainer.TrainJob, seen Observed, now time.Time) *trainer.TrainJob
 	if seen.Obstacle == nil {
 		seen.Obstacle = job.Status.Obstacle
 	}
-	state, cause := judge(job, seen, next.JobsStatus)
-	next.Obstacle = lasting(seen, state, cause)
+	state, cause := nextState(job, seen, next.JobsStatus)
+	next.Obstacle = nextObstacle(seen, state, cause)
 	if state != trainer.TrainJobComplete && state != trainer.TrainJobFailed {
 		next.ResumeTime = resumeTime(job, stamp)
 	}
@@ -124,10 +124,10 @@ func starts(job *trainer.TrainJob, seen Observed) bool {
 	return seen.JobSet != nil && !JobSetSuspended(seen.JobSet)
 }
 
-// judge picks the one state of a job that has not finished. The first rule that
+// nextState picks the one state of a job that has not finished. The first rule that
 // applies decides. `jobs` are the mirrored counters: their order is stable, so that the
 // job named in a message is too.
-func judge(job *trainer.TrainJob, seen Observed, jobs []trainer.JobStatus) (trainer.TrainJobState, Cause) {
+func nextState(job *trainer.TrainJob, seen Observed, jobs []trainer.JobStatus) (trainer.TrainJobState, Cause) {
 	if end := JobSetEnd(seen.JobSet); end != nil {
 		state := trainer.TrainJobFailed
 		if end.Type == string(jobset.JobSetCompleted) {
@@ -253,7 +253,7 @@ func leftOut(js *jobset.JobSet) []trainer.JobStatus {
 }
 
 // inOrderOf keeps the order of the entries that are already in the status: a JobSet's
-// controller may list its jobs in another order each time, which is no news.
+// controller may list its jobs in another order each time.
 func inOrderOf(old, counted []trainer.JobStatus) []trainer.JobStatus {
 	position := func(name string) int {
 		if i := slices.IndexFunc(old, func(s trainer.JobStatus) bool { return s.Name == name }); i >= 0 {

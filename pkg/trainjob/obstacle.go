@@ -7,20 +7,19 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// obstaclePatience is how long a job may be in its state before it is asked what its pods
-// meet with: most get theirs sooner.
-const obstaclePatience = 5 * time.Second
+// obstacleGrace is the delay before the first obstacle check: most jobs get their pods
+// sooner.
+const obstacleGrace = 5 * time.Second
 
 // WaitsForPods says whether the status of a job says that its pods are waited for.
 func WaitsForPods(job *trainer.TrainJob) bool {
 	return job.Status.State == trainer.TrainJobPending && job.Status.Reason == trainer.ReasonWaitingForPods
 }
 
-// LookAfter is when to look (again) for what is in the way of a job's pods, 0 for now: not
-// before the job has been in its state for some seconds, and then ever more rarely. `last`
-// is when it was looked for, zero for never.
-func LookAfter(job *trainer.TrainJob, last, now time.Time) time.Duration {
-	wait := obstaclePatience - inState(job, now)
+// NextObstacleCheck is the time until the next check, 0 for now, with a backoff. `last` is
+// the time of the last check, zero for none.
+func NextObstacleCheck(job *trainer.TrainJob, last, now time.Time) time.Duration {
+	wait := obstacleGrace - inState(job, now)
 	if !last.IsZero() {
 		wait = max(wait, last.Add(RecheckAfter(job, last)).Sub(now))
 	}
@@ -30,9 +29,9 @@ func LookAfter(job *trainer.TrainJob, last, now time.Time) time.Duration {
 // isObstacle says whether there is one: its zero value says that there is none.
 func isObstacle(o *trainer.Obstacle) bool { return o != nil && *o != trainer.Obstacle{} }
 
-// lasting is the obstacle that a job has in its next state, nil for none. One that has
+// nextObstacle is the obstacle that a job has in its next state, nil for none. One that has
 // lasted until the job has failed is kept, for whoever asks why.
-func lasting(seen Observed, state trainer.TrainJobState, cause Cause) *trainer.Obstacle {
+func nextObstacle(seen Observed, state trainer.TrainJobState, cause Cause) *trainer.Obstacle {
 	o := seen.Obstacle
 	if !isObstacle(o) {
 		return nil

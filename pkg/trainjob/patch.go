@@ -33,7 +33,7 @@ func Compare(job *trainer.TrainJob, next *trainer.TrainJobStatus) Change {
 	rest := *next.DeepCopy()
 	rest.JobsStatus = job.Status.JobsStatus
 	if job.Status.State == next.State && job.Status.Reason == next.Reason {
-		takeWording(&rest, &job.Status)
+		copyMessage(&rest, &job.Status)
 	}
 	if !equality.Semantic.DeepEqual(&job.Status, &rest) {
 		return Substantial
@@ -48,9 +48,9 @@ func Compare(job *trainer.TrainJob, next *trainer.TrainJobStatus) Change {
 	return Details
 }
 
-// takeWording gives a status the message that another one of the same state and reason
+// copyMessage gives a status the message that another one of the same state and reason
 // has, in the field and in the condition.
-func takeWording(status, from *trainer.TrainJobStatus) {
+func copyMessage(status, from *trainer.TrainJobStatus) {
 	status.Message = from.Message
 	is := meta.FindStatusCondition(status.Conditions, string(status.State))
 	was := meta.FindStatusCondition(from.Conditions, string(status.State))

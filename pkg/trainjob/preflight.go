@@ -12,8 +12,8 @@ import (
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
-// preflightPatience is how long the end of a job waits for the report that explains it.
-const preflightPatience = 5 * time.Second
+// preflightGrace is how long the end of a job waits for the report that explains it.
+const preflightGrace = 5 * time.Second
 
 // Reasons of a JobSet that a failed check may have ended. From JobSet's constants, which
 // are not in its API.
@@ -66,5 +66,5 @@ func AwaitsPreflight(job *trainer.TrainJob, js *jobset.JobSet, now time.Time) ti
 	if found := job.Status.Preflight; found != nil && found.Attempt == js.Status.Restarts && JobSetEnd(js).Reason == jobSetMaxRestarts {
 		return 0 // the checks of this run were good
 	}
-	return max(0, JobSetEnd(js).LastTransitionTime.Add(preflightPatience).Sub(now))
+	return max(0, JobSetEnd(js).LastTransitionTime.Add(preflightGrace).Sub(now))
 }

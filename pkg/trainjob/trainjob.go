@@ -80,6 +80,11 @@ func Inherited(job *trainer.TrainJob) bool {
 		(len(job.Status.Conditions) > 0 || len(job.Status.JobsStatus) > 0)
 }
 
+// SnapshotRecorded says whether the job's status names this very snapshot.
+func SnapshotRecorded(job *trainer.TrainJob, snapshot metav1.Object) bool {
+	return job.Status.RuntimeSnapshot != nil && job.Status.RuntimeSnapshot.UID == snapshot.GetUID()
+}
+
 // Limits are the time limits that are enforced: those recorded at the first sync,
 // and before it those of the spec.
 func Limits(job *trainer.TrainJob) trainer.LifecycleLimits {

@@ -141,9 +141,9 @@ func JobSetOf(job *trainer.TrainJob, opts ...JobSetOption) *jobset.JobSet {
 	}, opts)
 }
 
-// ToldToHoldBack sets the JobSet's own spec.suspend to true; its controller has not
+// SuspendRequested sets the JobSet's own spec.suspend to true; its controller has not
 // suspended its Jobs yet.
-func ToldToHoldBack() JobSetOption {
+func SuspendRequested() JobSetOption {
 	return func(js *jobset.JobSet) { js.Spec.Suspend = ptr.To(true) }
 }
 

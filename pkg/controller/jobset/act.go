@@ -18,11 +18,10 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// lookAgain is how soon a step is taken up again that waits for another controller's
-// or our own cache's next event, should that event not come.
-const lookAgain = time.Second
+// requeueDelay is the fallback for a sync that waits for an event, in case it never comes.
+const requeueDelay = time.Second
 
-// outcome is what came of acting for a job. Its zero value: nothing was to be done.
+// outcome is the result of act. The zero value means that nothing had to be done.
 type outcome struct {
 	// jobSet as it was written or read live; nil if it is as it was seen.
 	jobSet *jobset.JobSet
@@ -30,12 +29,11 @@ type outcome struct {
 	blocked *trainjob.Cause
 	// nodes is the number of training nodes, if the job's objects were built.
 	nodes *int32
-	// elastic says how that number may be changed, if there is news.
+	// elastic is the new status.elastic, nil to keep it.
 	elastic *trainer.ElasticStatus
-	// again is when to come back without an event, zero for not at all; with an error it
-	// is tried again as that says.
-	again time.Duration
-	err   error
+	// requeueAfter is the delay of the next sync, zero for none. It is ignored with an error.
+	requeueAfter time.Duration
+	err          error
 }
 
 // act carries out what was decided, with at most one write to the JobSet.
@@ -55,10 +53,10 @@ func (c *Controller) act(ctx context.Context, job *trainer.TrainJob, seen observ
 	case resume:
 		return c.resume(ctx, job, seen)
 	}
-	did := c.explainNodes(job, seen)
-	did.blocked = plan.blocked
-	did.again = queue.Soonest(did.again, c.renewAuthorities(ctx, job, seen.own(job)))
-	return did
+	done := c.explainNodes(job, seen)
+	done.blocked = plan.blocked
+	done.requeueAfter = queue.Soonest(done.requeueAfter, c.renewCABundle(ctx, job, seen.own(job)))
+	return done
 }
 
 // changed is the outcome of a write to a JobSet. If that has been deleted or changed in
@@ -72,10 +70,7 @@ func (c *Controller) changed(job *trainer.TrainJob, written *jobset.JobSet, err 
 	case !meaning.Refusal():
 		return outcome{err: err}
 	}
-	return outcome{
-		blocked: &trainjob.Cause{Reason: trainer.ReasonCreationFailed, Message: trainjob.Refusal("JobSet", job.Name, err)},
-		err:     tryAgain(job, c.clock.Now(), fmt.Errorf("write JobSet: %w", err)),
-	}
+	return rejected(job, c.clock.Now(), trainjob.Refusal("JobSet", job.Name, err), fmt.Errorf("write JobSet: %w", err))
 }
 
 // create makes the JobSet from the snapshot.
@@ -85,42 +80,37 @@ func (c *Controller) create(ctx context.Context, job *trainer.TrainJob, seen obs
 		return outcome{blocked: cause}
 	}
 	if wanted, err := c.stillWanted(ctx, job, seen); err != nil || !wanted {
-		return outcome{err: err, again: lookAgain}
+		return outcome{err: err, requeueAfter: requeueDelay}
 	}
-	did := c.createFrom(ctx, job, objects)
-	did.nodes, did.elastic = &objects.Nodes, elasticOf(job, objects)
-	return did
+	done := c.createFrom(ctx, job, objects)
+	done.nodes, done.elastic = &objects.Nodes, elasticOf(job, objects)
+	return done
 }
 
 func (c *Controller) createFrom(ctx context.Context, job *trainer.TrainJob, objects *render.Objects) outcome {
-	if obstacle := c.helpers.ensure(ctx, job, objects, true); obstacle != nil {
-		return *obstacle
+	if failed := c.helpers.ensure(ctx, job, objects, true); failed != nil {
+		return *failed
 	}
-	if obstacle := c.letReport(ctx, job, objects); obstacle != nil {
-		return *obstacle
+	if failed := c.enableProgress(ctx, job, objects); failed != nil {
+		return *failed
 	}
 	js, err := c.writer.create(ctx, objects.JobSet)
 	switch meaning := apierror.Of(err); {
 	case err == nil:
 		c.created.Put(job, js)
 		c.metrics.JobSetCreated()
-		c.announce(job)
+		c.emitCreated(job)
 		return outcome{jobSet: js}
 	case meaning == apierror.Exists:
-		return c.examine(ctx, job)
+		return c.readExisting(ctx, job)
 	case !meaning.Refusal() && meaning != apierror.Gone:
 		return outcome{err: fmt.Errorf("create JobSet: %w", err)}
 	}
-	return outcome{
-		blocked: &trainjob.Cause{Reason: trainer.ReasonCreationFailed, Message: creationMessage(job, err)},
-		err:     tryAgain(job, c.clock.Now(), fmt.Errorf("create JobSet: %w", err)),
-	}
+	return rejected(job, c.clock.Now(), creationMessage(job, err), fmt.Errorf("create JobSet: %w", err))
 }
 
-// stillWanted asks the API server before a JobSet is created for a job that has a past:
-// when a job is deleted, the watch may tell of its JobSet going away first, and a job
-// that was resumed may have been suspended again. What has changed since the job was
-// cached has an event on the way.
+// stillWanted reads a job live before its JobSet is created, unless the job is new: the
+// cache may not show yet that it was deleted or suspended again.
 func (c *Controller) stillWanted(ctx context.Context, job *trainer.TrainJob, seen observation) (bool, error) {
 	if job.Status.StartTime == nil && job.Generation <= 1 {
 		return true, nil // new, and created to run
@@ -133,11 +123,13 @@ func (c *Controller) stillWanted(ctx context.Context, job *trainer.TrainJob, see
 	return unchanged && decide(current, seen).action == create, nil
 }
 
-// tryAgain is for what the API server refused and what the job's status speaks of: a
-// quota, an admission policy, a webhook that is down. It is tried again as long as it
-// takes, but neither in a hurry nor with a line in the log each time.
-func tryAgain(job *trainer.TrainJob, now time.Time, err error) error {
-	return queue.RetryAfter(err, trainjob.RetryAfter(job, now))
+// rejected is the outcome of a write that the API server has refused, as for a quota or an
+// admission policy: the status has the message, and the write is retried without error logs.
+func rejected(job *trainer.TrainJob, now time.Time, message string, err error) outcome {
+	return outcome{
+		blocked: &trainjob.Cause{Reason: trainer.ReasonCreationFailed, Message: message},
+		err:     queue.RetryAfter(err, trainjob.RetryAfter(job, now)),
+	}
 }
 
 // creationMessage names the snapshot when what it contains was refused.
@@ -149,8 +141,8 @@ func creationMessage(job *trainer.TrainJob, err error) string {
 	return trainjob.Refusal("JobSet", job.Name, err)
 }
 
-// announce tells of a new JobSet, as a warning when one was there before.
-func (c *Controller) announce(job *trainer.TrainJob) {
+// emitCreated emits the event of a new JobSet, as a warning if it replaces one.
+func (c *Controller) emitCreated(job *trainer.TrainJob) {
 	if job.Status.StartTime != nil {
 		status.Emit(c.recorder, job, corev1.EventTypeWarning, status.EventJobSetRecreated,
 			fmt.Sprintf("JobSet %q was deleted while the job was unfinished and has been created again: to stop the job, suspend or delete it", job.Name))
@@ -159,21 +151,21 @@ func (c *Controller) announce(job *trainer.TrainJob) {
 	status.Emit(c.recorder, job, corev1.EventTypeNormal, status.EventJobSetCreated, fmt.Sprintf("created JobSet %q", job.Name))
 }
 
-// examine reads a JobSet that was in the way, live: the cache has not shown it yet.
-func (c *Controller) examine(ctx context.Context, job *trainer.TrainJob) outcome {
+// readExisting reads the JobSet live after a create has failed with AlreadyExists.
+func (c *Controller) readExisting(ctx context.Context, job *trainer.TrainJob) outcome {
 	js, err := c.writer.get(ctx, job.Namespace, job.Name)
 	if err != nil {
-		return outcome{err: queue.RetryAfter(fmt.Errorf("read JobSet: %w", err), lookAgain)}
+		return outcome{err: queue.RetryAfter(fmt.Errorf("read JobSet: %w", err), requeueDelay)}
 	}
 	seen := observation{jobSet: js}
 	if seen.own(job) != nil {
 		c.created.Put(job, js)
 	}
-	return outcome{jobSet: seen.own(job), blocked: decide(job, seen).blocked, again: lookAgain}
+	return outcome{jobSet: seen.own(job), blocked: decide(job, seen).blocked, requeueAfter: requeueDelay}
 }
 
-// suspendedJobSet reads a JobSet live that is to be changed while it is suspended, or says
-// what comes of it that it cannot be.
+// suspendedJobSet reads the JobSet live, and returns an outcome instead unless it is still
+// the same one and suspended.
 func (c *Controller) suspendedJobSet(ctx context.Context, job *trainer.TrainJob, seen observation) (*jobset.JobSet, *outcome) {
 	live, err := c.writer.get(ctx, job.Namespace, job.Name)
 	switch {
@@ -182,7 +174,7 @@ func (c *Controller) suspendedJobSet(ctx context.Context, job *trainer.TrainJob,
 	case err != nil:
 		return nil, &outcome{err: fmt.Errorf("read JobSet: %w", err)}
 	case live.UID != seen.jobSet.UID || !trainjob.JobSetSuspended(live):
-		return nil, &outcome{again: lookAgain}
+		return nil, &outcome{requeueAfter: requeueDelay}
 	}
 	return live, nil
 }
@@ -193,30 +185,30 @@ func (c *Controller) refresh(ctx context.Context, job *trainer.TrainJob, seen ob
 	if cause != nil {
 		return outcome{blocked: cause}
 	}
-	live, unfit := c.suspendedJobSet(ctx, job, seen)
-	if unfit != nil {
-		return *unfit
+	live, failed := c.suspendedJobSet(ctx, job, seen)
+	if failed != nil {
+		return *failed
 	}
 	written, err := c.writer.refresh(ctx, live, objects.JobSet)
-	did := c.changed(job, written, err)
-	if late := render.Unapplied(job.Spec.RuntimePatches, live, objects.JobSet); did.err == nil && len(late) > 0 {
+	done := c.changed(job, written, err)
+	if late := render.Unapplied(job.Spec.RuntimePatches, live, objects.JobSet); done.err == nil && len(late) > 0 {
 		status.Emit(c.recorder, job, corev1.EventTypeWarning, status.EventPatchNotApplied,
 			"spec.runtimePatches has changed what a JobSet that exists cannot take: "+strings.Join(late, ", ")+"; the job goes on without that: create it again to apply it")
 	}
-	return did
+	return done
 }
 
 // remake has the child Jobs that a refresh has made stale made anew.
 func (c *Controller) remake(ctx context.Context, job *trainer.TrainJob, seen observation) outcome {
-	live, unfit := c.suspendedJobSet(ctx, job, seen)
-	if unfit != nil {
-		return *unfit
+	live, failed := c.suspendedJobSet(ctx, job, seen)
+	if failed != nil {
+		return *failed
 	}
 	if !allMarked(live) {
 		return c.refresh(ctx, job, seen)
 	}
 	if renewed, err := c.writer.renewJobs(ctx, live); err != nil || !renewed {
-		return outcome{err: err, again: lookAgain}
+		return outcome{err: err, requeueAfter: requeueDelay}
 	}
 	written, err := c.writer.remade(ctx, live)
 	return c.changed(job, written, err)
@@ -232,19 +224,19 @@ func (c *Controller) resume(ctx context.Context, job *trainer.TrainJob, seen obs
 	}
 	live, err := c.writer.get(ctx, job.Namespace, job.Name)
 	if err != nil {
-		return outcome{err: queue.RetryAfter(fmt.Errorf("read JobSet: %w", err), lookAgain)}
+		return outcome{err: queue.RetryAfter(fmt.Errorf("read JobSet: %w", err), requeueDelay)}
 	}
 	if live.UID != seen.jobSet.UID || decide(current, observation{jobSet: live, unscalable: seen.unscalable}).action != resume {
-		return outcome{again: lookAgain}
+		return outcome{requeueAfter: requeueDelay}
 	}
 	if renewed, err := c.writer.renewJobs(ctx, live); err != nil || !renewed {
-		return outcome{err: err, again: lookAgain}
+		return outcome{err: err, requeueAfter: requeueDelay}
 	}
 	// Without a snapshot to build from there is no telling what its helpers are, and those
 	// it was created with stay.
 	if objects, cause := c.objectsOf(current, seen.snapshot); cause == nil {
-		if obstacle := c.helpers.ensure(ctx, current, objects, false); obstacle != nil {
-			return *obstacle
+		if failed := c.helpers.ensure(ctx, current, objects, false); failed != nil {
+			return *failed
 		}
 	}
 	written, err := c.writer.resume(ctx, live)

@@ -28,7 +28,7 @@ func (w jobSetWriter) renewJobs(ctx context.Context, js *jobset.JobSet) (bool, e
 	}
 	since := map[string]string{}
 	for i := range js.Spec.ReplicatedJobs {
-		since[js.Spec.ReplicatedJobs[i].Name] = markOf(&js.Spec.ReplicatedJobs[i].Template.Spec)
+		since[js.Spec.ReplicatedJobs[i].Name] = templateGeneration(&js.Spec.ReplicatedJobs[i].Template.Spec)
 	}
 	renewed, finished, made := true, map[string]int32{}, map[string]int32{}
 	for i := range children {
@@ -39,7 +39,7 @@ func (w jobSetWriter) renewJobs(ctx context.Context, js *jobset.JobSet) (bool, e
 			finished[of]++
 		case !ptr.Deref(child.Spec.Suspend, false):
 			renewed = false
-		case markOf(&child.Spec) == since[of]:
+		case templateGeneration(&child.Spec) == since[of]:
 			made[of]++
 		default:
 			renewed = false
@@ -51,8 +51,8 @@ func (w jobSetWriter) renewJobs(ctx context.Context, js *jobset.JobSet) (bool, e
 	return renewed && allRemade(js, finished, made), nil
 }
 
-// markOf tells Jobs made before something was taken out of their template from later ones.
-func markOf(job *batchv1.JobSpec) string {
+// templateGeneration tells Jobs made before something was taken out of their template from later ones.
+func templateGeneration(job *batchv1.JobSpec) string {
 	return job.Template.Annotations[trainer.AnnotationTemplateGeneration]
 }
 
@@ -67,36 +67,36 @@ func (w jobSetWriter) deleteJob(ctx context.Context, child *batchv1.Job) error {
 	return nil
 }
 
-// allRemade says whether the Jobs are there that are noted to be made anew: one that is
+// allRemade says whether the Jobs are there that are listed to be made anew: one that is
 // missing may yet be made from an old template. Those that depend on others which have not
 // finished are made when the JobSet runs, by a JobSet controller that has seen it resumed.
 func allRemade(js *jobset.JobSet, finished, made map[string]int32) bool {
 	if ptr.Deref(js.Spec.ManagedBy, jobset.JobSetControllerName) != jobset.JobSetControllerName {
 		return true // its Jobs are in another cluster
 	}
-	noted, complete := notedJobs(js), map[string]bool{}
+	listed, complete := jobsToRemake(js), map[string]bool{}
 	for i := range js.Spec.ReplicatedJobs {
 		rjob := &js.Spec.ReplicatedJobs[i]
 		complete[rjob.Name] = finished[rjob.Name] >= rjob.Replicas
 		waits := slices.ContainsFunc(rjob.DependsOn, func(on jobset.DependsOn) bool { return !complete[on.Name] })
-		if noted.Has(rjob.Name) && !waits && finished[rjob.Name]+made[rjob.Name] < rjob.Replicas {
+		if listed.Has(rjob.Name) && !waits && finished[rjob.Name]+made[rjob.Name] < rjob.Replicas {
 			return false
 		}
 	}
 	return true
 }
 
-// allMarked says whether the templates of the Jobs that are noted tell old Jobs from new
-// ones: those that an earlier build has noted do not.
+// allMarked says whether the listed templates have a generation, which earlier builds did
+// not set.
 func allMarked(js *jobset.JobSet) bool {
-	noted := notedJobs(js)
+	listed := jobsToRemake(js)
 	return !slices.ContainsFunc(js.Spec.ReplicatedJobs, func(rjob jobset.ReplicatedJob) bool {
-		return noted.Has(rjob.Name) && markOf(&rjob.Template.Spec) == ""
+		return listed.Has(rjob.Name) && templateGeneration(&rjob.Template.Spec) == ""
 	})
 }
 
-// notedJobs are the replicatedJobs whose Jobs are to be made anew.
-func notedJobs(js *jobset.JobSet) sets.Set[string] {
+// jobsToRemake are the replicatedJobs listed in annotationRemake.
+func jobsToRemake(js *jobset.JobSet) sets.Set[string] {
 	return sets.New(strings.Split(js.Annotations[annotationRemake], ",")...)
 }
 

@@ -46,10 +46,8 @@ func (c *Controller) syncFinished(ctx context.Context, key cache.ObjectName) (qu
 	return queue.Result{After: wait}, errors.Join(deleted, released, err)
 }
 
-// releaseGang deletes the objects in which a gang scheduler was told about a job that has
-// finished, for whose pods it would otherwise go on waiting. Nothing watches them: those
-// that an earlier process has made are listed once, so that a restart costs nothing for
-// each job that has finished. Without a snapshot that can be read they go with their job.
+// releaseGang deletes the gang objects of a finished job, so that the scheduler stops
+// waiting for its pods. Without a readable snapshot they are garbage-collected with the job.
 func (c *Controller) releaseGang(ctx context.Context, job *trainer.TrainJob, seen observation) error {
 	if _, done := c.released.Get(job); done || trainjob.BeingDeleted(job) {
 		return nil

@@ -56,7 +56,7 @@ func TestAJobThatIsGoneIsForgotten(t *testing.T) {
 	c := f.controller
 	c.created.Put(job, builders.JobSetOf(job))
 	c.released.Put(job, struct{}{})
-	c.toWarn(job, "patches", "one")
+	c.shouldWarn(job, "patches", "one")
 	if err := f.caches["trainjobs"].Delete(job); err != nil {
 		t.Fatal(err)
 	}

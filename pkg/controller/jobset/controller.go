@@ -11,7 +11,6 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
-	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	jobsetclient "sigs.k8s.io/jobset/client-go/clientset/versioned/typed/jobset/v1alpha2"
@@ -77,18 +76,17 @@ type Controller struct {
 	refusals     refusalReader
 	pods         corev1client.PodsGetter
 	services     corev1client.ServicesGetter
-	// looks are the last ones for what is in the way of jobs' pods.
-	looks    informer.Memory[look]
-	patience status.Patience
+
+	obstacleChecks  informer.Memory[obstacleCheck]
+	transientErrors status.TransientErrors
 	// created bridges the moment between our CREATE and the cache showing it.
-	created *informer.Notes[*jobset.JobSet]
-	// warned of what is wrong with a job, by the field or object that is wrong.
+	created *informer.AssumeCache[*jobset.JobSet]
+	// warned holds the last warning of each job, by subject.
 	warned informer.Memory[map[string]string]
-	// heard is what schedulers say of jobs that wait, ready how many nodes of elastic jobs
-	// are ready, unscaled which numbers of nodes were refused.
-	heard    informer.Memory[heard]
-	ready    informer.Memory[counted]
-	unscaled informer.Memory[scalingRefusal]
+	// unschedulable holds the scheduler's message for each gang that waits.
+	unschedulable   informer.Memory[polled[string]]
+	readyNodes      informer.Memory[polled[int32]]
+	scalingRefusals informer.Memory[scalingRefusal]
 	// released are the finished jobs that have no gang any more.
 	released informer.Memory[struct{}]
 	decoder  *runtimesnapshot.Decoder
@@ -111,11 +109,11 @@ func New(cfg Config) (*Controller, error) {
 		jobs:      cfg.TrainJobInformer.Lister(),
 		jobSets:   cfg.JobSetInformer.Lister(),
 		snapshots: corelisters.NewConfigMapLister(cfg.Snapshots.GetIndexer()),
-		status:    status.NewWriter(cfg.TrainJobs, cfg.Recorder).Measuring(cfg.Metrics),
+		status:    status.NewWriter(cfg.TrainJobs, cfg.Recorder).WithMetrics(cfg.Metrics),
 		recorder:  cfg.Recorder, clock: cfg.Clock, metrics: cfg.Metrics,
 		progress: cfg.Progress, deadlineFrom: cfg.DeadlineFrom,
 		refusals: refusalReader{events: cfg.Events, clock: cfg.Clock}, pods: cfg.Pods, services: cfg.Services,
-		created: informer.NewNotes[*jobset.JobSet](cfg.Clock),
+		created: informer.NewAssumeCache[*jobset.JobSet](cfg.Clock),
 		decoder: runtimesnapshot.NewDecoder(),
 	}
 	var err error
@@ -136,17 +134,13 @@ func New(cfg Config) (*Controller, error) {
 // Queues of this controller, for health checks.
 func (c *Controller) Queues() []*queue.Queue { return []*queue.Queue{c.queue, c.cleanup} }
 
-// Run works until ctx ends. Only then are events listened to, beginning with all that
-// the informers hold: the queues of a replica that waits would only ever grow.
+// Run works until ctx ends.
 func (c *Controller) Run(ctx context.Context, workers int) {
-	if err := informer.AddHandlers(c.handlers); err != nil {
-		// The informers have been stopped, because ctx has ended: so do the queues.
-		klog.FromContext(ctx).Error(err, "The jobset controller cannot listen")
-	}
+	informer.AddHandlers(ctx, c.handlers)
 	var running sync.WaitGroup
 	running.Go(func() { c.queue.Run(ctx, workers) })
 	running.Go(func() { c.cleanup.Run(ctx, cleanupWorkers) })
-	running.Go(func() { c.followAuthorities(ctx) })
+	running.Go(func() { c.watchCABundle(ctx) })
 	running.Wait()
 }
 

@@ -17,8 +17,8 @@ import (
 type observation struct {
 	// jobSet of the job's name, whoever owns it; nil if there is none.
 	jobSet *jobset.JobSet
-	// noted: jobSet is what our own CREATE returned; the cache does not show it yet.
-	noted bool
+	// assumed: jobSet is what our own CREATE returned; the cache does not show it yet.
+	assumed bool
 	// snapshot of the job's own; nil if there is none yet.
 	snapshot *corev1.ConfigMap
 	// unscalable: a change of the number of nodes has been refused a moment ago.
@@ -102,7 +102,7 @@ func decidePresent(job *trainer.TrainJob, seen observation) action {
 		return remake
 	case toScale(job, seen):
 		return scale
-	case !trainjob.Suspended(job) && trainjob.JobSetHeldBack(js):
+	case !trainjob.Suspended(job) && trainjob.JobSetSuspensionDone(js):
 		return resume
 	}
 	return keep

@@ -22,7 +22,7 @@ func upToDate(job *trainer.TrainJob) builders.JobSetOption {
 	}
 }
 
-func noted(jobs string) builders.JobSetOption {
+func assumed(jobs string) builders.JobSetOption {
 	return func(js *jobset.JobSet) { metav1.SetMetaDataAnnotation(&js.ObjectMeta, annotationRemake, jobs) }
 }
 
@@ -120,12 +120,12 @@ func TestDecideWithTheJobsOwnJobSet(t *testing.T) {
 		"a running one is never changed":                           {nil, nil, true, keep},
 		"a running one is suspended with its job":                  {suspended, []builders.JobSetOption{builders.HeldBack(false)}, false, suspend},
 		"a suspended one goes on with its job":                     {nil, []builders.JobSetOption{held}, false, resume},
-		"one that has not suspended its Jobs yet must do so first": {nil, []builders.JobSetOption{builders.ToldToHoldBack()}, false, keep},
+		"one that has not suspended its Jobs yet must do so first": {nil, []builders.JobSetOption{builders.SuspendRequested()}, false, keep},
 		"a suspended one stays so with its job":                    {suspended, []builders.JobSetOption{held}, false, keep},
 		"new patches come before going on":                         {nil, []builders.JobSetOption{held}, true, refresh},
 		"new patches are taken while the job is suspended":         {suspended, []builders.JobSetOption{held}, true, refresh},
-		"what patches removed goes before going on":                {nil, []builders.JobSetOption{held, noted("node")}, false, remake},
-		"newer patches come before what older ones removed":        {nil, []builders.JobSetOption{held, noted("node")}, true, refresh},
+		"what patches removed goes before going on":                {nil, []builders.JobSetOption{held, assumed("node")}, false, remake},
+		"newer patches come before what older ones removed":        {nil, []builders.JobSetOption{held, assumed("node")}, true, refresh},
 		"a finished one is left alone":                             {suspended, []builders.JobSetOption{builders.HeldBack(false), ended}, false, keep},
 		"a finished one is not brought up to date":                 {nil, []builders.JobSetOption{held, ended}, true, keep},
 		"one that is being deleted is left alone":                  {nil, []builders.JobSetOption{held, deleted}, false, keep},

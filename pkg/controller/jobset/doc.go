@@ -1,9 +1,9 @@
 // Package jobset turns a TrainJob with a snapshot into a JobSet and follows it: it
 // creates the JobSet when the job first may run, suspends and resumes it, brings it
 // up to date with spec.runtimePatches while it is suspended, and mirrors its state into
-// the TrainJob's status. What the pods need beside it, files, keys and what a gang scheduler
-// is told, is made before it is created or resumed (helpers.go, gang.go); what that says of
-// pods that are waited for is listened to (scheduler.go). Jobs that have finished have a
+// the TrainJob's status. What the pods need beside it, files, keys and a gang scheduler's
+// objects, is made before it is created or resumed (helpers.go, gang.go); the PodGroup of
+// pods that are waited for is polled (scheduler.go). Jobs that have finished have a
 // queue of their own (cleanup.go), in which their gang is deleted, and after a deadline the
 // JobSet.
 //

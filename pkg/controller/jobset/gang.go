@@ -23,11 +23,11 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// ensureGang makes the objects in which a gang scheduler is told about a job.
+// ensureGang creates the gang scheduler's objects for a job.
 func (h *helperWriter) ensureGang(ctx context.Context, job *trainer.TrainJob, wanted []*unstructured.Unstructured, renew bool) *outcome {
 	for _, object := range wanted {
-		if trouble := h.ensureGangObject(ctx, job, object, renew); trouble != nil {
-			return trouble
+		if failed := h.ensureGangObject(ctx, job, object, renew); failed != nil {
+			return failed
 		}
 	}
 	return nil
@@ -43,21 +43,21 @@ func (h *helperWriter) ensureGangObject(ctx context.Context, job *trainer.TrainJ
 	have, err := client.Create(ctx, wanted, metav1.CreateOptions{})
 	switch meaning := apierror.Of(err); {
 	case err == nil:
-		return h.takenWhole(ctx, wanted, have)
+		return h.checkDroppedFields(ctx, wanted, have)
 	case meaning == apierror.MissingKind:
 		h.missing.note(kind, h.clock.Now())
-		return notInstalled(kind, missingFor)
+		return notInstalled(kind, missingKindTTL)
 	case meaning != apierror.Exists:
 		return h.refused(job, kind.Kind, name, err)
 	}
 	if have, err = client.Get(ctx, name, metav1.GetOptions{}); err != nil {
-		return &outcome{err: queue.RetryAfter(fmt.Errorf("read %s %q: %w", kind.Kind, name, err), lookAgain)}
+		return &outcome{err: queue.RetryAfter(fmt.Errorf("read %s %q: %w", kind.Kind, name, err), requeueDelay)}
 	}
-	if trouble := h.inTheWay(job, kind.Kind, have); trouble != nil {
-		return trouble
+	if failed := h.checkOwner(job, kind.Kind, have); failed != nil {
+		return failed
 	}
-	if trouble := h.takenWhole(ctx, wanted, have); trouble != nil {
-		return trouble
+	if failed := h.checkDroppedFields(ctx, wanted, have); failed != nil {
+		return failed
 	}
 	// What admission filled in is no difference.
 	if !renew || equality.Semantic.DeepDerivative(wanted.Object["spec"], have.Object["spec"]) {
@@ -69,7 +69,7 @@ func (h *helperWriter) ensureGangObject(ctx context.Context, job *trainer.TrainJ
 	if apierror.Of(err) == apierror.Invalid {
 		// What differs may be what cannot change: it is made anew.
 		err = h.deleteGangObject(ctx, have)
-		return &outcome{again: lookAgain, err: err}
+		return &outcome{requeueAfter: requeueDelay, err: err}
 	}
 	if err != nil {
 		return h.refused(job, kind.Kind, name, err)
@@ -77,16 +77,15 @@ func (h *helperWriter) ensureGangObject(ctx context.Context, job *trainer.TrainJ
 	return nil
 }
 
-// takenWhole says what of an object an API server has left out without refusing it: the
-// job would run in another way than its runtime says. The object is deleted, because such
-// fields cannot be added later.
-func (h *helperWriter) takenWhole(ctx context.Context, wanted, have *unstructured.Unstructured) *outcome {
+// checkDroppedFields blocks the job if the API server has silently dropped fields of an
+// object, and deletes the object, because such fields cannot be added later.
+func (h *helperWriter) checkDroppedFields(ctx context.Context, wanted, have *unstructured.Unstructured) *outcome {
 	missing := gang.LeftOut(wanted, have)
 	if len(missing) == 0 {
 		return nil
 	}
 	return &outcome{
-		again: missingFor, err: h.deleteGangObject(ctx, have),
+		requeueAfter: missingKindTTL, err: h.deleteGangObject(ctx, have),
 		blocked: &trainjob.Cause{
 			Reason: trainer.ReasonCreationFailed,
 			Message: fmt.Sprintf("the API server leaves out of the %s what the runtime asks for: %s; turn it on for kube-apiserver and kube-scheduler, and the job goes on within a minute, or change the runtime's podGroupPolicy and create the job anew",
@@ -97,7 +96,7 @@ func (h *helperWriter) takenWhole(ctx context.Context, wanted, have *unstructure
 
 // notInstalled is a job that waits for its scheduler's kinds to be known.
 func notInstalled(kind schema.GroupVersionKind, wait time.Duration) *outcome {
-	return &outcome{again: wait, blocked: &trainjob.Cause{
+	return &outcome{requeueAfter: wait, blocked: &trainjob.Cause{
 		Reason: trainer.ReasonCreationFailed,
 		Message: fmt.Sprintf("the %s cannot be created: the cluster has no %[1]s of %s; %s; the job then goes on within a minute",
 			kind.Kind, kind.GroupVersion(), gang.Remedy(kind)),
@@ -147,8 +146,8 @@ func (h *helperWriter) release(ctx context.Context, job *trainer.TrainJob, objec
 	return h.deleteGangObject(ctx, have)
 }
 
-// missingFor is how long a kind that the API server did not know is taken to be missing.
-const missingFor = time.Minute
+// missingKindTTL is how long a kind that the API server did not know is taken to be missing.
+const missingKindTTL = time.Minute
 
 // missingKinds remembers which kinds the API server did not know a moment ago, so that
 // a thousand jobs that wait for one ask no more often than one job does. Forgetting it,
@@ -162,7 +161,7 @@ type missingKinds struct {
 func (m *missingKinds) wait(kind schema.GroupVersionKind, now time.Time) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return min(max(m.until[kind].Sub(now), 0), missingFor)
+	return min(max(m.until[kind].Sub(now), 0), missingKindTTL)
 }
 
 func (m *missingKinds) note(kind schema.GroupVersionKind, now time.Time) {
@@ -171,5 +170,5 @@ func (m *missingKinds) note(kind schema.GroupVersionKind, now time.Time) {
 	if m.until == nil {
 		m.until = map[schema.GroupVersionKind]time.Time{}
 	}
-	m.until[kind] = now.Add(missingFor)
+	m.until[kind] = now.Add(missingKindTTL)
 }

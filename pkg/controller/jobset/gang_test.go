@@ -137,8 +137,8 @@ func TestWhatTheSchedulerSaysIsAskedForRarelyAndToldAlways(t *testing.T) {
 	f := waiting(t, builders.TrainJob("a", started), placedCondition("False", "minCount (2) cannot be satisfied"))
 	for range 3 {
 		result, err := f.sync()
-		if err != nil || result.After > listenEvery || result.After == 0 {
-			t.Fatalf("got %v, %v, want another question within %v", result, err, listenEvery)
+		if err != nil || result.After > pollInterval || result.After == 0 {
+			t.Fatalf("got %v, %v, want another question within %v", result, err, pollInterval)
 		}
 		f.seesItsWrites()
 		if reason, message := f.pending(); reason != trainer.ReasonWaitingForPods || !strings.Contains(message, "the scheduler says: Unschedulable: minCount (2) cannot be satisfied") {
@@ -148,9 +148,9 @@ func TestWhatTheSchedulerSaysIsAskedForRarelyAndToldAlways(t *testing.T) {
 	if reads := len(f.podGroups.Actions()); reads != 1 {
 		t.Errorf("%d requests about the group, want one", reads)
 	}
-	f.clock.Step(listenEvery)
+	f.clock.Step(pollInterval)
 	if _, err := f.sync(); err != nil || len(f.podGroups.Actions()) != 2 {
-		t.Errorf("%d requests about the group, want another one after %v (%v)", len(f.podGroups.Actions()), listenEvery, err)
+		t.Errorf("%d requests about the group, want another one after %v (%v)", len(f.podGroups.Actions()), pollInterval, err)
 	}
 	f.wantWrites("patch trainjobs/status")
 }
@@ -177,7 +177,7 @@ func TestTheUserHearsByWhatAGangWasPreempted(t *testing.T) {
 		if _, err := f.sync(); err != nil {
 			t.Fatal(err)
 		}
-		f.clock.Step(listenEvery)
+		f.clock.Step(pollInterval)
 	}
 	if len(f.events.Events) != 1 {
 		t.Fatalf("%d events, want one", len(f.events.Events))

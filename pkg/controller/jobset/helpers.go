@@ -12,6 +12,7 @@ import (
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/utils/clock"
+	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/apierror"
@@ -33,17 +34,15 @@ type helperWriter struct {
 	groups   groups
 }
 
-// ensure makes the helpers; what keeps it from that is the outcome, and nil is nothing.
-// With renew those that exist are brought up to what a new JobSet is built from. The gang
-// comes first: a scheduler that is not installed is the likeliest to hold a job up, and
-// then nothing else is made.
+// ensure creates the helpers and returns nil on success; with renew it also updates those
+// that exist. The gang comes first, because a missing scheduler is the likeliest failure.
 func (h *helperWriter) ensure(ctx context.Context, job *trainer.TrainJob, objects *render.Objects, renew bool) *outcome {
-	if trouble := h.ensureGang(ctx, job, objects.Gang, renew); trouble != nil {
-		return trouble
+	if failed := h.ensureGang(ctx, job, objects.Gang, renew); failed != nil {
+		return failed
 	}
 	for _, cm := range objects.ConfigMaps {
-		if trouble := h.ensureConfigMap(ctx, job, cm, renew); trouble != nil {
-			return trouble
+		if failed := h.ensureConfigMap(ctx, job, cm, renew); failed != nil {
+			return failed
 		}
 	}
 	return h.ensureKeys(ctx, job, objects.Keys)
@@ -63,10 +62,10 @@ func (h *helperWriter) ensureConfigMap(ctx context.Context, job *trainer.TrainJo
 			return h.refused(job, "ConfigMap", wanted.Name, err)
 		}
 		if have, err = client.Get(ctx, wanted.Name, metav1.GetOptions{}); err != nil {
-			return &outcome{err: queue.RetryAfter(fmt.Errorf("read ConfigMap %q: %w", wanted.Name, err), lookAgain)}
+			return &outcome{err: queue.RetryAfter(fmt.Errorf("read ConfigMap %q: %w", wanted.Name, err), requeueDelay)}
 		}
-		if trouble := h.inTheWay(job, "ConfigMap", have); trouble != nil {
-			return trouble
+		if failed := h.checkOwner(job, "ConfigMap", have); failed != nil {
+			return failed
 		}
 	}
 	if !renew || holds(have.Data, wanted.Data) {
@@ -111,28 +110,23 @@ func (h *helperWriter) ensureKeys(ctx context.Context, job *trainer.TrainJob, wa
 	return nil
 }
 
-// inTheWay judges an object that has the name of a helper.
-func (h *helperWriter) inTheWay(job *trainer.TrainJob, kind string, object metav1.Object) *outcome {
+// checkOwner returns nil if an existing helper is the job's own and is not being deleted.
+func (h *helperWriter) checkOwner(job *trainer.TrainJob, kind string, object metav1.Object) *outcome {
 	conflict := trainjob.Conflict(job, kind, object, trainer.ReasonJobSetConflict)
 	switch {
 	case conflict == nil && object.GetDeletionTimestamp().IsZero():
 		return nil
 	case trainjob.OwnershipOf(job, object) == trainjob.Foreign:
-		return &outcome{again: trainjob.RecheckAfter(job, h.clock.Now()), blocked: conflict}
+		return &outcome{requeueAfter: trainjob.RecheckAfter(job, h.clock.Now()), blocked: conflict}
 	}
-	return &outcome{again: lookAgain, blocked: conflict} // gone in a moment
+	return &outcome{requeueAfter: requeueDelay, blocked: conflict} // gone in a moment
 }
 
-// refused is a helper that the API server does not take.
+// refused is the outcome of a failed write of a helper.
 func (h *helperWriter) refused(job *trainer.TrainJob, kind, name string, err error) *outcome {
-	trouble := &outcome{err: fmt.Errorf("write %s %q: %w", kind, name, err)}
+	wrapped := fmt.Errorf("write %s %q: %w", kind, name, err)
 	if meaning := apierror.Of(err); !meaning.Refusal() && meaning != apierror.Gone {
-		return trouble
+		return &outcome{err: wrapped}
 	}
-	trouble.blocked = &trainjob.Cause{
-		Reason:  trainer.ReasonCreationFailed,
-		Message: trainjob.Refusal(kind, name, err),
-	}
-	trouble.err = tryAgain(job, h.clock.Now(), trouble.err)
-	return trouble
+	return ptr.To(rejected(job, h.clock.Now(), trainjob.Refusal(kind, name, err), wrapped))
 }

@@ -120,9 +120,9 @@ func checkKeyPair(t *testing.T, data map[string][]byte) {
 
 func TestKeysOfAnUnknownKindAreNotMade(t *testing.T) {
 	h := &helperWriter{}
-	trouble := h.ensureKeys(t.Context(), builders.TrainJob("a"), &render.KeySecret{Secret: &corev1.Secret{}, Kind: framework.KeyKind("x")})
-	if trouble == nil || trouble.err == nil {
-		t.Errorf("got %v", trouble)
+	failed := h.ensureKeys(t.Context(), builders.TrainJob("a"), &render.KeySecret{Secret: &corev1.Secret{}, Kind: framework.KeyKind("x")})
+	if failed == nil || failed.err == nil {
+		t.Errorf("got %v", failed)
 	}
 }
 
@@ -181,11 +181,11 @@ func TestHelpersThatExistAlready(t *testing.T) {
 			`PodGroup "a" exists and does not belong to this TrainJob`},
 		"a stranger's ConfigMap": {nil, hostfile(nil, right), false, []string{"create podgroups", "create configmaps"}, 10 * time.Second,
 			`ConfigMap "a-mpi-hostfile" exists and does not belong to this TrainJob`},
-		"an earlier job's group": {podGroup(older, nil), nil, false, []string{"create podgroups"}, lookAgain,
+		"an earlier job's group": {podGroup(older, nil), nil, false, []string{"create podgroups"}, requeueDelay,
 			`PodGroup "a" of an earlier TrainJob of this name is being deleted: `},
-		"an earlier job's ConfigMap": {nil, hostfile(older, right), false, []string{"create podgroups", "create configmaps"}, lookAgain,
+		"an earlier job's ConfigMap": {nil, hostfile(older, right), false, []string{"create podgroups", "create configmaps"}, requeueDelay,
 			`ConfigMap "a-mpi-hostfile" of an earlier TrainJob`},
-		"one that is going away": {nil, going, false, []string{"create podgroups", "create configmaps"}, lookAgain,
+		"one that is going away": {nil, going, false, []string{"create podgroups", "create configmaps"}, requeueDelay,
 			"the JobSet is about to be created"},
 	}
 	for name, tc := range cases {

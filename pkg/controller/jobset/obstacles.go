@@ -22,64 +22,62 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// look is the last one for what is in the way of a JobSet's pods. Forgetting it, as a
-// restart does, costs one more.
-type look struct {
+// obstacleCheck is the state of pollObstacle for one JobSet.
+type obstacleCheck struct {
 	jobSet types.UID
 	at     time.Time
 	// running: those of its pods that run are to be read next, not those that are pending.
 	running bool
-	// holdsService: the Service that other jobs might hold is this JobSet's own.
-	holdsService bool
+	// ownsService: the Service that other jobs might hold is this JobSet's own.
+	ownsService bool
 }
 
-// lookForObstacle looks what is in the way of a job's pods that do not come, or that come
-// and do not find one another, if it is time to; nil is as it was. Nothing watches what it
-// reads, so it says when to look again while there may be something to see.
-func (c *Controller) lookForObstacle(ctx context.Context, job *trainer.TrainJob, js *jobset.JobSet, snapshot *corev1.ConfigMap, now time.Time) (*trainer.Obstacle, time.Duration) {
+// pollObstacle finds out why a job's pods do not start or cannot reach each other, and
+// returns the time until the next poll. A nil obstacle keeps the one in the status.
+func (c *Controller) pollObstacle(ctx context.Context, job *trainer.TrainJob, js *jobset.JobSet, snapshot *corev1.ConfigMap, now time.Time) (*trainer.Obstacle, time.Duration) {
 	if js == nil || !js.DeletionTimestamp.IsZero() || trainjob.JobSetEnd(js) != nil || trainjob.Suspended(job) || trainjob.BeingDeleted(job) ||
 		trainjob.JobSetSuspended(js) && js.Annotations[annotationRemake] == "" { // Jobs made anew may be refused, too
 		return nil, 0
 	}
-	last, _ := c.looks.Get(job)
+	last, _ := c.obstacleChecks.Get(job)
 	if last.jobSet != js.UID {
-		last = look{jobSet: js.UID}
+		last = obstacleCheck{jobSet: js.UID}
 	}
 	subdomain := ""
-	if !last.holdsService {
+	if !last.ownsService {
 		subdomain = c.sharedSubdomain(job, snapshot)
 	}
 	waits := trainjob.WaitsForPods(job)
 	if !waits && (subdomain == "" || job.Status.State != trainer.TrainJobRunning) {
 		return nil, 0
 	}
-	if wait := trainjob.LookAfter(job, last.at, now); wait > 0 {
+	if wait := trainjob.NextObstacleCheck(job, last.at, now); wait > 0 {
 		return nil, wait
 	}
 	last.at = now
 	found, err := job.Status.Obstacle, error(nil)
 	if waits {
 		if found, err = c.refusalOf(ctx, job, js); err == nil && found == nil {
-			found, err = c.heldPod(ctx, job, js, &last, now)
+			found, last.running, err = c.blockedPod(ctx, job, js, last.running, now)
 		}
 	}
 	if err == nil && subdomain != "" && (found == nil || found.Kind == trainer.ObstacleService) {
-		found, last.holdsService, err = c.holderOf(ctx, job, js, subdomain, now)
+		found, last.ownsService, err = c.checkServiceOwner(ctx, job, js, subdomain, now)
 	}
-	c.looks.Put(job, last)
-	again := max(trainjob.LookAfter(job, now, now), time.Second)
+	c.obstacleChecks.Put(job, last)
+	requeueAfter := max(trainjob.NextObstacleCheck(job, now, now), time.Second)
 	if err != nil {
 		klog.FromContext(ctx).V(2).Info("Cannot look for what is in the way of pods", "err", err)
-		return nil, again
+		return nil, requeueAfter
 	}
-	return cmp.Or(found, &trainer.Obstacle{}), again
+	return cmp.Or(found, &trainer.Obstacle{}), requeueAfter
 }
 
 // refusalOf is the obstacle of a job whose Jobs or pods are refused, nil if none is known.
 // What was found earlier counts as long as nothing speaks against it.
 func (c *Controller) refusalOf(ctx context.Context, job *trainer.TrainJob, js *jobset.JobSet) (*trainer.Obstacle, error) {
-	told := c.refusals.of(ctx, job.Namespace)
-	ofJobSet, ofJobs := told.about(js)
+	all := c.refusals.of(ctx, job.Namespace)
+	ofJobSet, ofJobs := all.about(js)
 	kept := job.Status.Obstacle
 	if kept != nil && kept.Kind != trainer.ObstacleJobSet && kept.Kind != trainer.ObstacleJob {
 		kept = nil
@@ -91,19 +89,19 @@ func (c *Controller) refusalOf(ctx context.Context, job *trainer.TrainJob, js *j
 	if err != nil {
 		return kept, err
 	}
-	return judgeRefusals(js.Name, kept, ofJobSet, ofJobs, children), nil
+	return currentRefusal(js.Name, kept, ofJobSet, ofJobs, children), nil
 }
 
 // about are the refusals of a JobSet and, by UID, those that may be of its Jobs.
 func (r *refusals) about(js *jobset.JobSet) (*refusal, map[types.UID]refusal) {
 	var ofJobSet *refusal
-	if told, found := r.jobSets[js.UID]; found {
-		ofJobSet = &told
+	if refused, found := r.jobSets[js.UID]; found {
+		ofJobSet = &refused
 	}
 	ofJobs := map[types.UID]refusal{}
 	for _, s := range js.Status.ReplicatedJobsStatus {
-		for uid, told := range r.jobs[js.Name+"-"+s.Name] {
-			ofJobs[uid] = told
+		for uid, refused := range r.jobs[js.Name+"-"+s.Name] {
+			ofJobs[uid] = refused
 		}
 	}
 	return ofJobSet, ofJobs
@@ -112,9 +110,9 @@ func (r *refusals) about(js *jobset.JobSet) (*refusal, map[types.UID]refusal) {
 // refusedRemedy is what helps against a refusal: JobSet and Kubernetes try again.
 const refusedRemedy = "; remove the cause, or correct the runtime and create the job again"
 
-// judgeRefusals says which refusal counts: one of the JobSet, if no Job has been created
+// currentRefusal says which refusal counts: one of the JobSet, if no Job has been created
 // since; else that of the first Job that lacks pods. `kept` is what the status says.
-func judgeRefusals(jobSet string, kept *trainer.Obstacle, ofJobSet *refusal, ofJobs map[types.UID]refusal, children []batchv1.Job) *trainer.Obstacle {
+func currentRefusal(jobSet string, kept *trainer.Obstacle, ofJobSet *refusal, ofJobs map[types.UID]refusal, children []batchv1.Job) *trainer.Obstacle {
 	known := keptFor(kept, trainer.ObstacleJobSet, jobSet)
 	if ofJobSet != nil {
 		known = renewed(known, trainer.Obstacle{
@@ -132,10 +130,10 @@ func judgeRefusals(jobSet string, kept *trainer.Obstacle, ofJobSet *refusal, ofJ
 			continue
 		}
 		known := keptFor(kept, trainer.ObstacleJob, child.Name)
-		if told, found := ofJobs[child.UID]; found {
+		if refused, found := ofJobs[child.UID]; found {
 			known = renewed(known, trainer.Obstacle{
-				Kind: trainer.ObstacleJob, Name: child.Name, Time: metav1.NewTime(told.at).Rfc3339Copy(),
-				Message: fmt.Sprintf("the pods of Job %q are refused: %s"+refusedRemedy, child.Name, withoutSuffixes(child.Name, told.message)),
+				Kind: trainer.ObstacleJob, Name: child.Name, Time: metav1.NewTime(refused.at).Rfc3339Copy(),
+				Message: fmt.Sprintf("the pods of Job %q are refused: %s"+refusedRemedy, child.Name, withoutSuffixes(child.Name, refused.message)),
 			})
 		}
 		if known != nil {
@@ -153,12 +151,12 @@ func keptFor(kept *trainer.Obstacle, kind, name string) *trainer.Obstacle {
 	return nil
 }
 
-// renewed is what was known if the news says the same: the time alone is none.
-func renewed(known *trainer.Obstacle, news trainer.Obstacle) *trainer.Obstacle {
-	if known != nil && known.Message == news.Message {
+// renewed keeps the known obstacle if only its time would change.
+func renewed(known *trainer.Obstacle, latest trainer.Obstacle) *trainer.Obstacle {
+	if known != nil && known.Message == latest.Message {
 		return known
 	}
-	return &news
+	return &latest
 }
 
 // lacksPods says whether a Job has fewer pods than it should have now.
@@ -203,9 +201,9 @@ func (c *Controller) sharedSubdomain(job *trainer.TrainJob, snapshot *corev1.Con
 	return runtime.Spec.Template.Spec.Network.Subdomain
 }
 
-// holderOf looks whose the Service is that the pods of a JobSet are found by. JobSet takes
+// checkServiceOwner looks whose the Service is that the pods of a JobSet are found by. JobSet takes
 // any of that name for its own, which selects only the pods of the JobSet it was made for.
-func (c *Controller) holderOf(ctx context.Context, job *trainer.TrainJob, js *jobset.JobSet, name string, now time.Time) (_ *trainer.Obstacle, ours bool, _ error) {
+func (c *Controller) checkServiceOwner(ctx context.Context, job *trainer.TrainJob, js *jobset.JobSet, name string, now time.Time) (_ *trainer.Obstacle, ours bool, _ error) {
 	service, err := c.services.Services(js.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return nil, false, nil // about to be created

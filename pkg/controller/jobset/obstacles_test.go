@@ -159,7 +159,7 @@ func TestTheRefusalOfPodsIsToldAndStaysAfterItsEventsHaveExpired(t *testing.T) {
 // A quota may have become smaller while the job was suspended.
 func TestTheRefusalOfAJobThatIsMadeAnewIsTold(t *testing.T) {
 	f, js := waits(t)
-	for _, change := range []builders.JobSetOption{builders.HeldBack(true), withNodes(2), noted("node"), marked("node")} {
+	for _, change := range []builders.JobSetOption{builders.HeldBack(true), withNodes(2), assumed("node"), marked("node")} {
 		change(js)
 	}
 	f.live(js)
@@ -205,22 +205,22 @@ func TestAReadingIsBounded(t *testing.T) {
 	f, _ := waits(t)
 	f.core.PrependReactor("list", "events", func(clienttesting.Action) (bool, runtime.Object, error) {
 		page := &corev1.EventList{ListMeta: metav1.ListMeta{Continue: "more"}}
-		for i := range eventsAPage {
+		for i := range eventsPerPage {
 			page.Items = append(page.Items, *eventAbout("Job", "x-node-0", types.UID(fmt.Sprint(i)), "FailedCreate", strings.Repeat("x", 1024), 11))
 		}
 		return true, page, nil
 	})
 	f.after(6)
-	if n := f.reads("list", "events"); n != 3*pagesOfEvents {
-		t.Errorf("%d pages were read, want %d of each kind", n, pagesOfEvents)
+	if n := f.reads("list", "events"); n != 3*maxEventPages {
+		t.Errorf("%d pages were read, want %d of each kind", n, maxEventPages)
 	}
-	for _, told := range f.controller.refusals.read[builders.Namespace].found.jobs["x-node"] {
-		if len(told.message) > 900 {
-			t.Fatalf("a message of %d bytes is kept", len(told.message))
+	for _, refused := range f.controller.refusals.read[builders.Namespace].found.jobs["x-node"] {
+		if len(refused.message) > 900 {
+			t.Fatalf("a message of %d bytes is kept", len(refused.message))
 		}
 	}
-	f.clock.Step(2 * readAgain)
-	f.controller.refusals.reading("another")
+	f.clock.Step(2 * eventsTTL)
+	f.controller.refusals.cachedEvents("another")
 	if n := len(f.controller.refusals.read); n != 1 {
 		t.Errorf("%d namespaces are remembered after the first is of no use", n)
 	}
@@ -303,10 +303,10 @@ func (f *fixture) job() *trainer.TrainJob {
 func TestJudgeRefusals(t *testing.T) {
 	js := builders.JobSetOf(builders.TrainJob("a"))
 	js.UID = "uid-of-jobset"
-	told := func(uid, message string, second int) refusal {
+	refused := func(uid, message string, second int) refusal {
 		return refusal{uid: types.UID(uid), reason: "JobCreationFailed", message: message, at: builders.At(second)}
 	}
-	ofJobSet := told("uid-of-jobset", "job \"b\" failed\njob \"a\" failed", 20)
+	ofJobSet := refused("uid-of-jobset", "job \"b\" failed\njob \"a\" failed", 20)
 	kept := func(kind, name string, second int) *trainer.Obstacle {
 		return &trainer.Obstacle{Kind: kind, Name: name, Message: "kept", Time: metav1.NewTime(builders.At(second))}
 	}
@@ -323,18 +323,18 @@ func TestJudgeRefusals(t *testing.T) {
 		"but has since":                 {ofJobSet: &ofJobSet, children: []batchv1.Job{*childOf(js, "a-node-0", 21, 1, 1)}},
 		"that is kept":                  {kept: kept(trainer.ObstacleJobSet, "a", 20), want: "JobSet a: kept"},
 		"until there is a Job":          {kept: kept(trainer.ObstacleJobSet, "a", 20), children: []batchv1.Job{*childOf(js, "a-node-0", 21, 1, 0)}},
-		"a Job that has its pods":       {ofJobs: map[types.UID]refusal{"uid-of-a-node-0": told("", "no", 20)}, children: []batchv1.Job{*childOf(js, "a-node-0", 1, 2, 2)}},
-		"a Job that has some":           {ofJobs: map[types.UID]refusal{"uid-of-a-node-0": told("", "no", 20)}, children: []batchv1.Job{*childOf(js, "a-node-0", 1, 2, 1)}, want: `Job a-node-0: the pods of Job "a-node-0" are refused: no` + refusedRemedy},
-		"the first by name":             {ofJobs: map[types.UID]refusal{"uid-of-a-node-0": told("", "no", 20), "uid-of-a-node-1": told("", "nor", 30)}, children: []batchv1.Job{*childOf(js, "a-node-1", 1, 2, 1), *childOf(js, "a-node-0", 1, 2, 1)}, want: `Job a-node-0: the pods of Job "a-node-0" are refused: no` + refusedRemedy},
-		"another Job of that name":      {ofJobs: map[types.UID]refusal{"earlier": told("", "no", 20)}, children: []batchv1.Job{*childOf(js, "a-node-0", 1, 2, 0)}},
+		"a Job that has its pods":       {ofJobs: map[types.UID]refusal{"uid-of-a-node-0": refused("", "no", 20)}, children: []batchv1.Job{*childOf(js, "a-node-0", 1, 2, 2)}},
+		"a Job that has some":           {ofJobs: map[types.UID]refusal{"uid-of-a-node-0": refused("", "no", 20)}, children: []batchv1.Job{*childOf(js, "a-node-0", 1, 2, 1)}, want: `Job a-node-0: the pods of Job "a-node-0" are refused: no` + refusedRemedy},
+		"the first by name":             {ofJobs: map[types.UID]refusal{"uid-of-a-node-0": refused("", "no", 20), "uid-of-a-node-1": refused("", "nor", 30)}, children: []batchv1.Job{*childOf(js, "a-node-1", 1, 2, 1), *childOf(js, "a-node-0", 1, 2, 1)}, want: `Job a-node-0: the pods of Job "a-node-0" are refused: no` + refusedRemedy},
+		"another Job of that name":      {ofJobs: map[types.UID]refusal{"earlier": refused("", "no", 20)}, children: []batchv1.Job{*childOf(js, "a-node-0", 1, 2, 0)}},
 		"that of a Job is kept":         {kept: kept(trainer.ObstacleJob, "a-node-0", 20), children: []batchv1.Job{*childOf(js, "a-node-0", 1, 2, 0)}, want: "Job a-node-0: kept"},
 		"until it has its pods":         {kept: kept(trainer.ObstacleJob, "a-node-0", 20), children: []batchv1.Job{*childOf(js, "a-node-0", 1, 2, 2)}},
 		"or is gone":                    {kept: kept(trainer.ObstacleJob, "a-node-0", 20)},
-		"other words replace what kept": {kept: kept(trainer.ObstacleJob, "a-node-0", 20), ofJobs: map[types.UID]refusal{"uid-of-a-node-0": told("", "no", 30)}, children: []batchv1.Job{*childOf(js, "a-node-0", 1, 2, 0)}, want: `Job a-node-0: the pods of Job "a-node-0" are refused: no` + refusedRemedy},
+		"other words replace what kept": {kept: kept(trainer.ObstacleJob, "a-node-0", 20), ofJobs: map[types.UID]refusal{"uid-of-a-node-0": refused("", "no", 30)}, children: []batchv1.Job{*childOf(js, "a-node-0", 1, 2, 0)}, want: `Job a-node-0: the pods of Job "a-node-0" are refused: no` + refusedRemedy},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := ""
-			if o := judgeRefusals("a", tc.kept, tc.ofJobSet, tc.ofJobs, tc.children); o != nil {
+			if o := currentRefusal("a", tc.kept, tc.ofJobSet, tc.ofJobs, tc.children); o != nil {
 				got = fmt.Sprintf("%s %s: %s", o.Kind, o.Name, o.Message)
 			}
 			if diff := cmp.Diff(tc.want, got); diff != "" {
@@ -376,7 +376,7 @@ func TestLooksBecomeRarer(t *testing.T) {
 		if tc.last >= 0 {
 			last = builders.At(tc.last)
 		}
-		if got := trainjob.LookAfter(job, last, builders.At(tc.now)); got != tc.want {
+		if got := trainjob.NextObstacleCheck(job, last, builders.At(tc.now)); got != tc.want {
 			t.Errorf("%s: %v, want %v", name, got, tc.want)
 		}
 	}

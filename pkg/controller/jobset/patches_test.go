@@ -104,8 +104,8 @@ func TestSyncLeavesAJobSetThatIsNotTheOneItSaw(t *testing.T) {
 			live := js.DeepCopy()
 			change(live)
 			f.live(live)
-			if result, err := f.sync(); err != nil || result.After != lookAgain {
-				t.Errorf("got %v, %v, want to look again after %v", result, err, lookAgain)
+			if result, err := f.sync(); err != nil || result.After != requeueDelay {
+				t.Errorf("got %v, %v, want to look again after %v", result, err, requeueDelay)
 			}
 			f.wantWrites("patch trainjobs/status")
 		})
@@ -207,7 +207,7 @@ func TestSyncMakesAgainOnlyTheJobsThatHaveToBe(t *testing.T) {
 		old.Spec.ReplicatedJobs = append(old.Spec.ReplicatedJobs, *rjob)
 	}
 	js := old.DeepCopy()
-	noted("node,other")(js)
+	assumed("node,other")(js)
 	marked("node", "other")(js)
 	f := newFixture(t, job)
 	f.cached("configmaps", snapshotOf(t, job))
@@ -272,7 +272,7 @@ func TestSyncResumesNoJobSetWithAnOldJob(t *testing.T) {
 func TestSyncMarksTheTemplatesThatAnEarlierBuildHasNoted(t *testing.T) {
 	job := builders.TrainJob("a", onNodes("new"))
 	js := built(t, job)
-	noted("node")(js)
+	assumed("node")(js)
 	f := newFixture(t, job)
 	f.cached("configmaps", snapshotOf(t, job))
 	f.live(js)
@@ -310,7 +310,7 @@ func TestJobsThatJobSetDoesNotMakeYetAreNotWaitedFor(t *testing.T) {
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			js := built(t, builders.TrainJob("a"))
-			noted("node")(js)
+			assumed("node")(js)
 			tc.change(js)
 			if got := allRemade(js, tc.finished, tc.made); got != tc.want {
 				t.Errorf("got %t, want %t", got, tc.want)
@@ -322,15 +322,15 @@ func TestJobsThatJobSetDoesNotMakeYetAreNotWaitedFor(t *testing.T) {
 func TestSyncWaitsForAJobThatIsNotSuspendedYet(t *testing.T) {
 	job := builders.TrainJob("a", onNodes("new"))
 	js := built(t, job)
-	noted("node")(js)
+	assumed("node")(js)
 	marked("node")(js)
 	f := newFixture(t, job)
 	f.cached("configmaps", snapshotOf(t, job))
 	f.cached("jobsets", js)
 	f.live(js.DeepCopy())
 	f.make(child(js, "node-0", "node", func(job *batchv1.Job) { job.Spec.Suspend = nil }))
-	if result, err := f.sync(); err != nil || result.After != lookAgain {
-		t.Errorf("got %v, %v, want to look again after %v", result, err, lookAgain)
+	if result, err := f.sync(); err != nil || result.After != requeueDelay {
+		t.Errorf("got %v, %v, want to look again after %v", result, err, requeueDelay)
 	}
 	f.wantWrites("patch trainjobs/status")
 	if f.jobSetNow().Annotations[annotationRemake] == "" {

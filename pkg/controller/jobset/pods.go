@@ -19,50 +19,47 @@ import (
 	"github.com/trainjob/controller/pkg/readiness"
 )
 
-// podsALook is how many pods of a job are read in one look. Pods that are held up are mostly
-// held up by the same.
-const podsALook = 100
+// podsPerCheck limits the list of pods: blocked pods mostly share one cause.
+const podsPerCheck = 100
 
-// heldPod is the obstacle of a job that has pods of which one cannot become ready by itself,
-// nil if none is known. A look reads the pods of one phase: of a large job, those that are
-// pending would else be lost among those that run. Where it finds nothing, the next look
-// reads the others, and until then counts what was found before.
-func (c *Controller) heldPod(ctx context.Context, job *trainer.TrainJob, js *jobset.JobSet, last *look, now time.Time) (*trainer.Obstacle, error) {
+// blockedPod returns the obstacle of a pod that cannot become ready by itself, if any. It
+// lists either pending or running pods, so that those of a large job do not hide each other,
+// and switches phase when it finds nothing.
+func (c *Controller) blockedPod(ctx context.Context, job *trainer.TrainJob, js *jobset.JobSet, running bool, now time.Time) (_ *trainer.Obstacle, runningNext bool, _ error) {
 	if !slices.ContainsFunc(js.Status.ReplicatedJobsStatus, func(s jobset.ReplicatedJobStatus) bool { return s.Active > 0 }) {
-		return nil, nil // there are no pods
+		return nil, running, nil // there are no pods
 	}
 	phase := corev1.PodPending
-	if last.running {
+	if running {
 		phase = corev1.PodRunning
 	}
 	list, err := c.pods.Pods(js.Namespace).List(ctx, metav1.ListOptions{
 		LabelSelector: labels.Set{jobset.JobSetNameKey: js.Name}.String(),
 		FieldSelector: fields.Set{"status.phase": string(phase)}.String(),
-		Limit:         podsALook,
+		Limit:         podsPerCheck,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("list pods: %w", err)
+		return nil, running, fmt.Errorf("list pods: %w", err)
 	}
 	kept := job.Status.Obstacle
-	if found := judgePods(js, kept, list.Items, c.refusals.of(ctx, js.Namespace).mounts, now); found != nil {
-		return found, nil
+	if found := pickBlockedPod(js, kept, list.Items, c.refusals.of(ctx, js.Namespace).mounts, now); found != nil {
+		return found, running, nil
 	}
-	last.running = !last.running
-	if last.running && kept != nil && kept.Kind == trainer.ObstaclePod {
-		return kept, nil
+	if !running && kept != nil && kept.Kind == trainer.ObstaclePod {
+		return kept, true, nil
 	}
-	return nil, nil
+	return nil, !running, nil
 }
 
-// judgePods names one of the pods of a JobSet that are held up: the one that the status names
-// already, if it still is, else the first. `mounts` is what was told of their volumes.
-func judgePods(js *jobset.JobSet, kept *trainer.Obstacle, pods []corev1.Pod, mounts map[types.UID]refusal, now time.Time) *trainer.Obstacle {
+// pickBlockedPod prefers the pod that the status names already, else takes the first blocked
+// one. `mounts` are the FailedMount events by pod.
+func pickBlockedPod(js *jobset.JobSet, kept *trainer.Obstacle, pods []corev1.Pod, mounts map[types.UID]refusal, now time.Time) *trainer.Obstacle {
 	var first *trainer.Obstacle
 	for i := range pods {
 		pod := &pods[i]
 		block := readiness.BlockOf(pod)
-		if told, found := mounts[pod.UID]; found {
-			block = readiness.Unmounted(pod, block, told.message)
+		if refused, found := mounts[pod.UID]; found {
+			block = readiness.Unmounted(pod, block, refused.message)
 		}
 		if block == nil || block.Remedy == "" || !pod.DeletionTimestamp.IsZero() || pod.CreationTimestamp.Before(&js.CreationTimestamp) {
 			continue
@@ -73,7 +70,7 @@ func judgePods(js *jobset.JobSet, kept *trainer.Obstacle, pods []corev1.Pod, mou
 		}
 		if known := keptFor(kept, trainer.ObstaclePod, pod.Name); known != nil {
 			if withoutNumbers(known.Message) == withoutNumbers(found.Message) {
-				return known // how many nodes lack what changes all the time, and is no news
+				return known // the scheduler's node counts change all the time
 			}
 			return found
 		}

@@ -22,7 +22,7 @@ func hasPods(t *testing.T, pods *[]corev1.Pod) *fixture {
 	js.Status.ReplicatedJobsStatus = []jobset.ReplicatedJobStatus{{Name: "node", Active: 1}}
 	f.core.PrependReactor("list", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		asked := action.(clienttesting.ListActionImpl)
-		if asked.ListOptions.Limit != podsALook || asked.GetListRestrictions().Labels.String() != jobset.JobSetNameKey+"=a" {
+		if asked.ListOptions.Limit != podsPerCheck || asked.GetListRestrictions().Labels.String() != jobset.JobSetNameKey+"=a" {
 			t.Errorf("pods were asked for with %+v", asked.ListOptions)
 		}
 		list := &corev1.PodList{}
@@ -127,12 +127,12 @@ func TestPodsOfAnEarlierJobSetAndThoseThatGoAreNotNamed(t *testing.T) {
 	older, leaving := unschedulable("older", "no"), unschedulable("leaving", "no")
 	older.CreationTimestamp = metav1.NewTime(builders.At(9))
 	leaving.DeletionTimestamp = &js.CreationTimestamp
-	if found := judgePods(js, nil, []corev1.Pod{older, leaving}, nil, builders.At(20)); found != nil {
+	if found := pickBlockedPod(js, nil, []corev1.Pod{older, leaving}, nil, builders.At(20)); found != nil {
 		t.Errorf("the obstacle is %v", found)
 	}
 	kept := &trainer.Obstacle{Kind: trainer.ObstaclePod, Name: "third"}
 	all := []corev1.Pod{unschedulable("first", "no"), unschedulable("second", "no"), unschedulable("third", "no")}
-	if found := judgePods(js, kept, all, nil, builders.At(20)); found.Name != "third" {
+	if found := pickBlockedPod(js, kept, all, nil, builders.At(20)); found.Name != "third" {
 		t.Errorf("another pod is named than before: %v", found)
 	}
 }

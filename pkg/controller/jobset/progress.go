@@ -25,49 +25,46 @@ type ProgressServer struct {
 	Changed <-chan struct{}
 }
 
-// authoritiesAgain is when to look again for authorities that could not be written. Those
-// that pods have are good for weeks.
-const authoritiesAgain = time.Minute
+// caBundleRetryDelay can be long: the bundle that pods have is valid for weeks.
+const caBundleRetryDelay = time.Minute
 
-// letReport tells the pods of a JobSet that is about to be created where to report. Only
-// then: JobSets that exist stay as they are, whatever this process is told.
-func (c *Controller) letReport(ctx context.Context, job *trainer.TrainJob, objects *render.Objects) *outcome {
+// enableProgress adds the progress server's address to a JobSet before it is created;
+// existing JobSets are never changed for it.
+func (c *Controller) enableProgress(ctx context.Context, job *trainer.TrainJob, objects *render.Objects) *outcome {
 	if c.progress == nil {
 		return nil
 	}
 	objects.ReportProgress(job, c.progress.URL)
-	return c.writeAuthorities(ctx, job, objects.JobSet)
+	return c.writeCABundle(ctx, job, objects.JobSet)
 }
 
-// writeAuthorities makes the ConfigMap with the authorities that the pods of a JobSet
-// trust, or brings it up to date. It is the one writer of it.
-func (c *Controller) writeAuthorities(ctx context.Context, job *trainer.TrainJob, js *jobset.JobSet) *outcome {
+// writeCABundle creates or updates the ConfigMap with the CAs that a JobSet's pods trust.
+func (c *Controller) writeCABundle(ctx context.Context, job *trainer.TrainJob, js *jobset.JobSet) *outcome {
 	if c.progress == nil || js == nil || js.Annotations[trainer.AnnotationProgress] == "" {
 		return nil
 	}
 	authorities := c.progress.Authorities()
 	if authorities == "" {
-		return nil // they are told of, and no job waits for them
+		return nil // watchCABundle enqueues the job when there are some
 	}
 	return c.helpers.ensureConfigMap(ctx, job, render.Authorities(job, authorities), true)
 }
 
-// renewAuthorities is writeAuthorities for pods that run already. What goes wrong is not
-// for them to suffer from: it says when to look again.
-func (c *Controller) renewAuthorities(ctx context.Context, job *trainer.TrainJob, js *jobset.JobSet) time.Duration {
-	trouble := c.writeAuthorities(ctx, job, js)
-	if trouble == nil {
+// renewCABundle is writeCABundle for running pods: a failure does not block the job, and
+// only returns a retry delay.
+func (c *Controller) renewCABundle(ctx context.Context, job *trainer.TrainJob, js *jobset.JobSet) time.Duration {
+	failed := c.writeCABundle(ctx, job, js)
+	if failed == nil {
 		return 0
 	}
-	if trouble.err != nil && !errors.Is(trouble.err, context.Canceled) {
-		klog.FromContext(ctx).V(2).Info("The authorities that a job's pods trust could not be written", "err", trouble.err)
+	if failed.err != nil && !errors.Is(failed.err, context.Canceled) {
+		klog.FromContext(ctx).V(2).Info("The authorities that a job's pods trust could not be written", "err", failed.err)
 	}
-	return authoritiesAgain
+	return caBundleRetryDelay
 }
 
-// followAuthorities wakes all jobs whose pods are to trust others than before, until ctx
-// ends.
-func (c *Controller) followAuthorities(ctx context.Context) {
+// watchCABundle enqueues the jobs that report progress whenever the CAs change.
+func (c *Controller) watchCABundle(ctx context.Context) {
 	if c.progress == nil {
 		return
 	}

@@ -135,7 +135,7 @@ func TestNewAuthoritiesWakeTheJobsThatReport(t *testing.T) {
 	f.controller.progress = &ProgressServer{Changed: changed}
 	ctx, stop := context.WithCancel(t.Context())
 	stopped := make(chan struct{})
-	go func() { defer close(stopped); f.controller.followAuthorities(ctx) }()
+	go func() { defer close(stopped); f.controller.watchCABundle(ctx) }()
 	changed <- struct{}{}
 	changed <- struct{}{} // taken when the first has been seen to
 	stop()

@@ -30,10 +30,10 @@ const (
 )
 
 const (
-	// readAgain is how long what was read of a namespace serves all its jobs.
-	readAgain = 10 * time.Second
+	// eventsTTL is how long what was read of a namespace serves all its jobs.
+	eventsTTL = 10 * time.Second
 	// A namespace may hold any number of events: so many are read, a page at a time.
-	eventsAPage, pagesOfEvents = 500, 10
+	eventsPerPage, maxEventPages = 500, 10
 	// readTimeout is how long a worker may be held up by an API server that is slow.
 	readTimeout = 5 * time.Second
 )
@@ -64,11 +64,11 @@ type refusalReader struct {
 	clock  clock.PassiveClock
 
 	mu   sync.Mutex
-	read map[string]*reading
+	read map[string]*cachedEvents
 }
 
-// reading is what was read of a namespace, and when.
-type reading struct {
+// cachedEvents is what was read of a namespace, and when.
+type cachedEvents struct {
 	busy  chan struct{} // full while somebody reads, so that everybody waits for one answer
 	at    time.Time
 	found refusals
@@ -77,7 +77,7 @@ type reading struct {
 // of are the refusals of a namespace. What cannot be read now is read later: nothing
 // depends on it but a message.
 func (r *refusalReader) of(ctx context.Context, namespace string) refusals {
-	known := r.reading(namespace)
+	known := r.cachedEvents(namespace)
 	select {
 	case known.busy <- struct{}{}:
 	case <-ctx.Done():
@@ -85,7 +85,7 @@ func (r *refusalReader) of(ctx context.Context, namespace string) refusals {
 	}
 	defer func() { <-known.busy }()
 	now := r.clock.Now()
-	if age := now.Sub(known.at); !known.at.IsZero() && age >= 0 && age < readAgain {
+	if age := now.Sub(known.at); !known.at.IsZero() && age >= 0 && age < eventsTTL {
 		return known.found
 	}
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
@@ -103,8 +103,8 @@ func (r *refusalReader) of(ctx context.Context, namespace string) refusals {
 	return known.found
 }
 
-// reading is the entry of a namespace. Those that are no longer of use go.
-func (r *refusalReader) reading(namespace string) *reading {
+// cachedEvents is the entry of a namespace. Those that are no longer of use go.
+func (r *refusalReader) cachedEvents(namespace string) *cachedEvents {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if known, found := r.read[namespace]; found {
@@ -113,7 +113,7 @@ func (r *refusalReader) reading(namespace string) *reading {
 	for other, known := range r.read {
 		select {
 		case known.busy <- struct{}{}:
-			if r.clock.Since(known.at) > readAgain {
+			if r.clock.Since(known.at) > eventsTTL {
 				delete(r.read, other)
 			}
 			<-known.busy
@@ -121,16 +121,16 @@ func (r *refusalReader) reading(namespace string) *reading {
 		}
 	}
 	if r.read == nil {
-		r.read = map[string]*reading{}
+		r.read = map[string]*cachedEvents{}
 	}
-	known := &reading{busy: make(chan struct{}, 1)}
+	known := &cachedEvents{busy: make(chan struct{}, 1)}
 	r.read[namespace] = known
 	return known
 }
 
 func (r *refusalReader) list(ctx context.Context, namespace, selector string, into *refusals) error {
-	options := metav1.ListOptions{FieldSelector: selector, Limit: eventsAPage}
-	for range pagesOfEvents {
+	options := metav1.ListOptions{FieldSelector: selector, Limit: eventsPerPage}
+	for range maxEventPages {
 		page, err := r.events.Events(namespace).List(ctx, options)
 		if err != nil {
 			return err
@@ -148,26 +148,26 @@ func (r *refusalReader) list(ctx context.Context, namespace, selector string, in
 // add keeps what an event says if it is a refusal, and the newest of its object.
 func (r *refusals) add(event *corev1.Event) {
 	object := event.InvolvedObject
-	told := refusal{uid: object.UID, reason: event.Reason, message: event.Message, at: lastSeen(event)}
+	refused := refusal{uid: object.UID, reason: event.Reason, message: event.Message, at: lastSeen(event)}
 	switch {
 	case object.Kind == "JobSet" && strings.HasSuffix(event.Reason, jobSetRefused):
-		newest(r.jobSets, told)
+		newest(r.jobSets, refused)
 	case object.Kind == "Job" && event.Reason == podRefused:
 		stem := withoutIndex(object.Name)
 		if r.jobs[stem] == nil {
 			r.jobs[stem] = map[types.UID]refusal{}
 		}
-		newest(r.jobs[stem], told)
+		newest(r.jobs[stem], refused)
 	case object.Kind == "Pod" && event.Reason == notMounted:
-		newest(r.mounts, told)
+		newest(r.mounts, refused)
 	}
 }
 
-// newest keeps of what was told of an object the last.
-func newest(all map[types.UID]refusal, told refusal) {
-	if told.at.After(all[told.uid].at) {
-		told.message = trainjob.Abridged(told.message)
-		all[told.uid] = told
+// newest keeps the latest refusal of each object.
+func newest(all map[types.UID]refusal, refused refusal) {
+	if refused.at.After(all[refused.uid].at) {
+		refused.message = trainjob.Abridged(refused.message)
+		all[refused.uid] = refused
 	}
 }
 
@@ -179,7 +179,7 @@ func withoutIndex(job string) string {
 	return job
 }
 
-// lastSeen is when an event was last told, in whichever of the two forms of events.
+// lastSeen is when an event last occurred, in either event API.
 func lastSeen(event *corev1.Event) time.Time {
 	last := event.CreationTimestamp.Time
 	later := func(t time.Time) {

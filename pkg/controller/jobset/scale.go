@@ -9,6 +9,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/apierror"
@@ -18,9 +19,9 @@ import (
 	"github.com/trainjob/controller/pkg/validation"
 )
 
-// scaleAgain is when a number of nodes is tried again that JobSet has refused: a feature
-// gate may have been turned on.
-const scaleAgain = 5 * time.Minute
+// scaleRetryDelay is the delay after JobSet has refused to scale: its feature gate may be
+// turned on later.
+const scaleRetryDelay = 5 * time.Minute
 
 // scalingRefusal is a number of nodes that JobSet has refused. Forgetting it, as a restart
 // does, costs one more try.
@@ -29,20 +30,14 @@ type scalingRefusal struct {
 	until time.Time
 }
 
-// counted is how many nodes of a job were ready.
-type counted struct {
-	nodes int32
-	at    time.Time
-}
-
 // scalingRefused is how long the number of nodes that a job asks for is not tried; 0 means it may be.
 func (c *Controller) scalingRefused(job *trainer.TrainJob, now time.Time) time.Duration {
 	nodes, rescaled := trainjob.Rescaled(job)
-	last, known := c.unscaled.Get(job)
+	last, known := c.scalingRefusals.Get(job)
 	if !rescaled || !known || last.nodes != nodes {
 		return 0
 	}
-	return min(max(last.until.Sub(now), 0), scaleAgain)
+	return min(max(last.until.Sub(now), 0), scaleRetryDelay)
 }
 
 // elasticOf is what the status says of a job whose number of nodes may be changed.
@@ -62,14 +57,14 @@ func (c *Controller) scale(ctx context.Context, job *trainer.TrainJob, seen obse
 	case err != nil:
 		return outcome{err: fmt.Errorf("read JobSet: %w", err)}
 	case live.UID != seen.jobSet.UID || trainjob.JobSetEnd(live) != nil:
-		return outcome{again: lookAgain}
+		return outcome{requeueAfter: requeueDelay}
 	}
 	current, err := status.LiveTrainJob(ctx, c.trainJobs, job)
 	switch {
 	case err != nil || current == nil:
 		return outcome{err: err} // if it is gone, its event is on the way
 	case current.Generation != job.Generation:
-		return outcome{again: lookAgain}
+		return outcome{requeueAfter: requeueDelay}
 	}
 	written, err := c.writer.scale(ctx, live, nodes)
 	switch meaning := apierror.Of(err); {
@@ -82,8 +77,8 @@ func (c *Controller) scale(ctx context.Context, job *trainer.TrainJob, seen obse
 	case !meaning.Refusal():
 		return outcome{err: err}
 	}
-	c.unscaled.Put(job, scalingRefusal{nodes: nodes, until: c.clock.Now().Add(scaleAgain)})
-	return outcome{again: scaleAgain, elastic: c.notScaled(job, nodes, "JobSet does not take the change: "+trainjob.Abridged(err.Error())+"; turn on its feature gate ElasticJobSet")}
+	c.scalingRefusals.Put(job, scalingRefusal{nodes: nodes, until: c.clock.Now().Add(scaleRetryDelay)})
+	return outcome{requeueAfter: scaleRetryDelay, elastic: c.notScaled(job, nodes, "JobSet does not take the change: "+trainjob.Abridged(err.Error())+"; turn on its feature gate ElasticJobSet")}
 }
 
 // explainNodes says why a job's number of nodes is not what it asks for, and takes that
@@ -102,30 +97,26 @@ func (c *Controller) explainNodes(job *trainer.TrainJob, seen observation) outco
 	return outcome{}
 }
 
-// notScaled tells that a job goes on with the nodes it has.
+// notScaled warns that a job keeps its number of nodes.
 func (c *Controller) notScaled(job *trainer.TrainJob, nodes int32, why string) *trainer.ElasticStatus {
 	message := fmt.Sprintf("spec.trainer.numNodes is %d, and the job goes on with %d: %s", nodes, ptr.Deref(job.Status.Nodes, 0), why)
 	c.warnOnce(job, "nodes", fmt.Sprint(nodes), status.EventScalingRefused, message)
 	return trainjob.NotRescaled(job, message)
 }
 
-// countReady counts the ready nodes of an elastic job of which not all are ready: it may
-// train with fewer. Nothing watches Jobs, so it is asked as rarely as a scheduler.
-func (c *Controller) countReady(ctx context.Context, job *trainer.TrainJob, observed *trainjob.Observed, now time.Time) time.Duration {
+// pollReadyNodes counts the ready nodes of an elastic job that lacks some and may train with
+// fewer, and returns the time until the next poll.
+func (c *Controller) pollReadyNodes(ctx context.Context, job *trainer.TrainJob, js *jobset.JobSet, now time.Time) (int32, time.Duration) {
 	elastic := job.Status.Elastic
-	if elastic == nil || !trainjob.AwaitsPods(observed.JobSet) {
-		c.ready.Drop(cache.MetaObjectToName(job))
-		return 0
+	if elastic == nil || !trainjob.AwaitsPods(js) {
+		c.readyNodes.Drop(cache.MetaObjectToName(job))
+		return 0, 0
 	}
-	last, known := c.ready.Get(job)
-	if !known || !now.Before(last.at.Add(listenEvery)) {
-		count, err := c.writer.readyPods(ctx, observed.JobSet, elastic.Selector)
+	return poll(&c.readyNodes, job, pollInterval, now, func() int32 {
+		count, err := c.writer.readyPods(ctx, js, elastic.Selector)
 		if err != nil {
 			klog.FromContext(ctx).V(2).Info("Cannot count the nodes that are ready", "err", err)
 		}
-		last = counted{nodes: count, at: now}
-		c.ready.Put(job, last)
-	}
-	observed.ReadyNodes = last.nodes
-	return last.at.Add(listenEvery).Sub(now)
+		return count
+	})
 }

@@ -156,8 +156,8 @@ func TestSyncSaysWhyNodesAreNotTakenAndTriesAgainRarely(t *testing.T) {
 	f := elasticFixture(t, 4)
 	f.refuse("patch", apierrors.NewForbidden(schema.GroupResource{Resource: "jobsets"}, "a", errors.New("field is immutable")))
 	result, err := f.sync()
-	if err != nil || result.After != scaleAgain {
-		t.Fatalf("got %v, %v, want another try after %v", result, err, scaleAgain)
+	if err != nil || result.After != scaleRetryDelay {
+		t.Fatalf("got %v, %v, want another try after %v", result, err, scaleRetryDelay)
 	}
 	const want = "spec.trainer.numNodes is 4, and the job goes on with 2: JobSet does not take the change: "
 	if nodes, message := f.elastic(); nodes != 2 || !strings.HasPrefix(message, want) {
@@ -168,12 +168,12 @@ func TestSyncSaysWhyNodesAreNotTakenAndTriesAgainRarely(t *testing.T) {
 	}
 	f.seesItsWrites()
 	f.clock.Step(time.Minute)
-	if result, err := f.sync(); err != nil || result.After != scaleAgain-time.Minute {
+	if result, err := f.sync(); err != nil || result.After != scaleRetryDelay-time.Minute {
 		t.Errorf("got %v, %v, want another try when the time is over", result, err)
 	}
 	f.wantWrites("patch jobsets", "patch trainjobs/status")
 	f.jobSet.ReactionChain = f.jobSet.ReactionChain[1:] // the gate is on now
-	f.clock.Step(scaleAgain)
+	f.clock.Step(scaleRetryDelay)
 	if _, err := f.sync(); err != nil {
 		t.Fatal(err)
 	}
@@ -229,8 +229,8 @@ func TestSyncCountsTheNodesOfAnElasticJobThatWaitsForSome(t *testing.T) {
 	}
 	for range 3 {
 		result, err := f.sync()
-		if err != nil || result.After > listenEvery || result.After == 0 {
-			t.Fatalf("got %v, %v, want another count within %v", result, err, listenEvery)
+		if err != nil || result.After > pollInterval || result.After == 0 {
+			t.Fatalf("got %v, %v, want another count within %v", result, err, pollInterval)
 		}
 		f.seesItsWrites()
 	}
@@ -241,7 +241,7 @@ func TestSyncCountsTheNodesOfAnElasticJobThatWaitsForSome(t *testing.T) {
 		}
 	}
 	if reads != 1 {
-		t.Errorf("the nodes were counted %d times within %v, want once", reads, listenEvery)
+		t.Errorf("the nodes were counted %d times within %v, want once", reads, pollInterval)
 	}
 	got, err := f.trainer.TrainerV1alpha1().TrainJobs(theJob.Namespace).Get(t.Context(), theJob.Name, metav1.GetOptions{})
 	if err != nil || got.Status.State != trainer.TrainJobRunning || !strings.HasPrefix(got.Status.Message, "2 training nodes are ready") {

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/gang"
@@ -18,54 +19,36 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// listenEvery is how often a scheduler is asked how a gang fares whose pods are waited for.
-// Nothing watches its objects: they matter to the few jobs that wait.
-const listenEvery = 10 * time.Second
-
-// heard is what a scheduler has said of a gang. Forgetting it, as a restart does, costs one
-// read.
-type heard struct {
-	words string
-	at    time.Time
-}
-
-// listen takes what the scheduler says of a gang whose pods are waited for into what was
-// observed, and says when to listen again.
-func (c *Controller) listen(ctx context.Context, job *trainer.TrainJob, seen observation, observed *trainjob.Observed, now time.Time) time.Duration {
+// pollScheduler returns why a gang is unschedulable, and the time until the next poll.
+func (c *Controller) pollScheduler(ctx context.Context, job *trainer.TrainJob, seen observation, js *jobset.JobSet, now time.Time) (string, time.Duration) {
 	objects := c.gangOf(job, seen)
-	if len(objects) == 0 || !gang.Speaks(objects[len(objects)-1].Kind) || !trainjob.AwaitsPods(observed.JobSet) {
-		c.heard.Drop(cache.MetaObjectToName(job))
-		return 0
+	if len(objects) == 0 || !gang.HasConditions(objects[len(objects)-1].Kind) || !trainjob.AwaitsPods(js) {
+		c.unschedulable.Drop(cache.MetaObjectToName(job))
+		return "", 0
 	}
-	last, known := c.heard.Get(job)
-	if !known || !now.Before(last.at.Add(listenEvery)) {
-		last = heard{words: c.ask(ctx, job, objects[len(objects)-1]), at: now}
-		c.heard.Put(job, last)
-	}
-	observed.Scheduler = last.words
-	return last.at.Add(listenEvery).Sub(now)
+	return poll(&c.unschedulable, job, pollInterval, now, func() string { return c.readPodGroup(ctx, job, objects[len(objects)-1]) })
 }
 
-// ask reads the object in which the scheduler says how a gang fares, and tells the user
-// when the gang was taken off its nodes. What cannot be read says nothing.
-func (c *Controller) ask(ctx context.Context, job *trainer.TrainJob, object gang.Reference) string {
+// readPodGroup returns why the gang is unschedulable, "" if that is unknown, and warns if
+// the gang was preempted.
+func (c *Controller) readPodGroup(ctx context.Context, job *trainer.TrainJob, object gang.Reference) string {
 	group, err := c.helpers.gangObjects(object.Kind, job.Namespace).Get(ctx, object.Name, metav1.GetOptions{})
 	if err != nil {
 		klog.FromContext(ctx).V(2).Info("Cannot read what the scheduler says", "err", err)
 		return ""
 	}
-	verdict := gang.Says(group)
+	verdict := gang.VerdictOf(group)
 	if verdict.Disrupted != "" {
 		c.warnOnce(job, "preemption", verdict.DisruptedAt.String(), status.EventPreempted, "the whole gang is taken off its nodes: "+verdict.Disrupted+"; it starts again when there is room")
 	} else if verdict.Placed && job.Status.FirstRunningTime != nil {
-		c.tellOfPreemption(ctx, job)
+		c.warnOfPreemption(ctx, job)
 	}
 	return verdict.Unschedulable
 }
 
-// tellOfPreemption looks for what has preempted the pods of a job that ran. The scheduler
+// warnOfPreemption looks for what has preempted the pods of a job that ran. The scheduler
 // says it in Events on the pods, which outlive them.
-func (c *Controller) tellOfPreemption(ctx context.Context, job *trainer.TrainJob) {
+func (c *Controller) warnOfPreemption(ctx context.Context, job *trainer.TrainJob) {
 	list, err := c.refusals.events.Events(job.Namespace).List(ctx, metav1.ListOptions{FieldSelector: "reason=Preempted,involvedObject.kind=Pod", Limit: 500})
 	if err != nil {
 		klog.FromContext(ctx).V(2).Info("Cannot read why pods have gone", "err", err)

@@ -48,7 +48,7 @@ func TestSyncCreatesNothingForAJobThatTheCacheIsBehindOf(t *testing.T) {
 				t.Fatal(err)
 			}
 			result, err := f.sync()
-			if err != nil || (!tc.want && result.After != lookAgain) {
+			if err != nil || (!tc.want && result.After != requeueDelay) {
 				t.Errorf("got %v, %v, want to look again", result, err)
 			}
 			if got := slices.Contains(f.writes(), "create jobsets"); got != tc.want {
@@ -89,7 +89,7 @@ func TestSyncResumesNoJobSetWithAJobThatStillRuns(t *testing.T) {
 				t.Fatal(err)
 			}
 			result, err := f.sync()
-			if err != nil || (!tc.want && result.After != lookAgain) {
+			if err != nil || (!tc.want && result.After != requeueDelay) {
 				t.Errorf("got %v, %v, want to look again", result, err)
 			}
 			if got := slices.Contains(f.writes(), "patch jobsets"); got != tc.want {

@@ -40,7 +40,7 @@ func (c *Controller) sync(ctx context.Context, key cache.ObjectName) (queue.Resu
 		return queue.Result{}, err
 	}
 	if seen.own(job) == nil && seen.snapshot == nil {
-		return queue.Result{}, nil // the snapshot controller has the word
+		return queue.Result{}, nil // the snapshot controller writes its status
 	}
 	if limited := trainjob.WithRunPolicy(job, c.runPolicy(job, seen)); trainjob.Deadline(limited, c.deadlineFrom, now).Kind == lifetime.Expired {
 		// Its runtime came after the time that the runtime gives it: nothing is created, and
@@ -51,24 +51,31 @@ func (c *Controller) sync(ctx context.Context, key cache.ObjectName) (queue.Resu
 	if wait := trainjob.AwaitsPreflight(job, seen.own(job), now); wait > 0 {
 		return queue.Result{After: wait}, nil // the report's event comes sooner
 	}
+	return c.reconcile(ctx, job, seen, now)
+}
+
+// reconcile decides, acts and writes the status.
+func (c *Controller) reconcile(ctx context.Context, job *trainer.TrainJob, seen observation, now time.Time) (queue.Result, error) {
 	c.warn(job, seen)
 	refused := c.scalingRefused(job, now)
 	seen.unscalable = refused > 0
-	did := c.act(ctx, job, seen, decide(job, seen))
-	did.blocked = cmp.Or(did.blocked, c.patience.Cause(job, did.err, now))
-	observed, look := c.observed(job, seen, did), time.Duration(0)
-	if did.err == nil && did.blocked == nil {
-		observed.Obstacle, look = c.lookForObstacle(ctx, job, observed.JobSet, seen.snapshot, now)
+	done := c.act(ctx, job, seen, decide(job, seen))
+	done.blocked = cmp.Or(done.blocked, c.transientErrors.Cause(job, done.err, now))
+	observed := c.observed(job, seen, done)
+	var obstaclePoll, schedulerPoll, nodesPoll time.Duration
+	if done.err == nil && done.blocked == nil {
+		observed.Obstacle, obstaclePoll = c.pollObstacle(ctx, job, observed.JobSet, seen.snapshot, now)
 	}
-	look = queue.Soonest(look, refused, c.listen(ctx, job, seen, &observed, now), c.countReady(ctx, job, &observed, now))
+	observed.Scheduler, schedulerPoll = c.pollScheduler(ctx, job, seen, observed.JobSet, now)
+	observed.ReadyNodes, nodesPoll = c.pollReadyNodes(ctx, job, observed.JobSet, now)
 	wait, err := c.status.Report(ctx, job, observed, now)
 	if err == nil && wait == 0 {
 		c.countRefusal(job, observed.Blocked)
 	}
-	if err = errors.Join(err, did.err); err != nil {
+	if err = errors.Join(err, done.err); err != nil {
 		return queue.Result{}, err
 	}
-	return queue.Result{After: queue.Soonest(wait, did.again, look, c.created.Recheck(job, seen.noted))}, nil
+	return queue.Result{After: queue.Soonest(wait, done.requeueAfter, refused, obstaclePoll, schedulerPoll, nodesPoll, c.created.Recheck(job, seen.assumed))}, nil
 }
 
 // get reads a job from the cache; nil if it is gone, and then forgotten, or not ours to
@@ -93,11 +100,11 @@ func (c *Controller) get(key cache.ObjectName) (*trainer.TrainJob, error) {
 // forgetUnfinished drops what is remembered of jobs that wait or run: of one that has ended,
 // or is gone.
 func (c *Controller) forgetUnfinished(key cache.ObjectName) {
-	c.looks.Drop(key)
-	c.heard.Drop(key)
-	c.ready.Drop(key)
-	c.unscaled.Drop(key)
-	c.patience.Forget(key)
+	c.obstacleChecks.Drop(key)
+	c.unschedulable.Drop(key)
+	c.readyNodes.Drop(key)
+	c.scalingRefusals.Drop(key)
+	c.transientErrors.Forget(key)
 }
 
 // gather reads what the decision needs: from the caches, and live where a cache that is
@@ -119,7 +126,7 @@ func (c *Controller) gather(ctx context.Context, key cache.ObjectName, job *trai
 	seen.jobSet = js
 	if trainjob.OwnershipOf(job, js) == trainjob.Ours {
 		c.created.Put(job, js)
-		seen.noted = true
+		seen.assumed = true
 	}
 	return seen, nil
 }
@@ -135,8 +142,8 @@ func (c *Controller) gatherCached(key cache.ObjectName, job *trainer.TrainJob) (
 	if err == nil {
 		seen.jobSet = js
 	}
-	if noted, found := c.created.Get(job); found && seen.own(job) == nil {
-		seen.jobSet, seen.noted = noted, true
+	if assumed, found := c.created.Get(job); found && seen.own(job) == nil {
+		seen.jobSet, seen.assumed = assumed, true
 	}
 	cm, err := c.snapshots.ConfigMaps(key.Namespace).Get(runtimesnapshot.Name(key.Name))
 	if err == nil && trainjob.OwnershipOf(job, cm) == trainjob.Ours {
@@ -146,12 +153,12 @@ func (c *Controller) gatherCached(key cache.ObjectName, job *trainer.TrainJob) (
 }
 
 // observed is what the status is to be computed from, after what was seen and done.
-func (c *Controller) observed(job *trainer.TrainJob, seen observation, did outcome) trainjob.Observed {
-	observed := trainjob.Observed{JobSet: cmp.Or(did.jobSet, seen.own(job)), Blocked: did.blocked, Nodes: did.nodes, Elastic: did.elastic}
-	if recorded := job.Status.RuntimeSnapshot; seen.snapshot != nil && (recorded == nil || recorded.UID != seen.snapshot.UID) {
+func (c *Controller) observed(job *trainer.TrainJob, seen observation, done outcome) trainjob.Observed {
+	observed := trainjob.Observed{JobSet: cmp.Or(done.jobSet, seen.own(job)), Blocked: done.blocked, Nodes: done.nodes, Elastic: done.elastic}
+	if seen.snapshot != nil && !trainjob.SnapshotRecorded(job, seen.snapshot) {
 		observed.Snapshot, observed.RunPolicy = runtimesnapshot.Reference(seen.snapshot), c.runPolicy(job, seen)
 	}
-	if job.Status.Nodes == nil && did.nodes == nil {
+	if job.Status.Nodes == nil && done.nodes == nil {
 		// Suspended from the start, or created just before a crash: known all the same.
 		if objects, cause := c.objectsOf(job, seen.snapshot); cause == nil {
 			observed.Nodes, observed.Elastic = &objects.Nodes, elasticOf(job, objects)

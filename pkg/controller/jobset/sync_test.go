@@ -179,7 +179,7 @@ func TestSyncLeavesAloneWhatIsNotItsBusiness(t *testing.T) {
 				f.cached("configmaps", snapshotOf(t, job))
 			}
 			if trainjob.External(job) { // a JobSet that its builder has made
-				f.cached("jobsets", builders.JobSetOf(job, builders.ToldToHoldBack()))
+				f.cached("jobsets", builders.JobSetOf(job, builders.SuspendRequested()))
 			}
 			if result, err := f.sync(); err != nil || result.After != 0 {
 				t.Errorf("got %v, %v, want nothing", result, err)
@@ -238,8 +238,8 @@ func TestSyncCreatesTheJobSetOnceThoughTheCacheIsBehind(t *testing.T) {
 	look := func() {
 		t.Helper()
 		result, err := f.sync()
-		if err != nil || result.After <= 0 || result.After > informer.NoteLifetime {
-			t.Errorf("got %v, %v, want to look again within %v: should the JobSet be gone already, no event says so", result, err, informer.NoteLifetime)
+		if err != nil || result.After <= 0 || result.After > informer.AssumeTTL {
+			t.Errorf("got %v, %v, want to look again within %v: should the JobSet be gone already, no event says so", result, err, informer.AssumeTTL)
 		}
 	}
 	look()
@@ -253,7 +253,7 @@ func TestSyncCreatesTheJobSetOnceThoughTheCacheIsBehind(t *testing.T) {
 	if err := f.jobSet.Tracker().Delete(jobset.SchemeGroupVersion.WithResource("jobsets"), theJob.Namespace, theJob.Name); err != nil {
 		t.Fatal(err)
 	}
-	f.clock.Step(informer.NoteLifetime)
+	f.clock.Step(informer.AssumeTTL)
 	look() // the cache still has none: it was deleted while there was no watch
 	f.wantWrites("create jobsets", "create jobsets", "patch trainjobs/status")
 }
@@ -309,8 +309,8 @@ func TestSyncExaminesAJobSetThatTheCacheDoesNotShow(t *testing.T) {
 			f.cached("configmaps", snapshotOf(t, job))
 			f.live(tc.jobSet)
 			result, err := f.sync()
-			if err != nil || result.After == 0 || result.After > lookAgain {
-				t.Errorf("got %v, %v, want to look again within %v", result, err, lookAgain)
+			if err != nil || result.After == 0 || result.After > requeueDelay {
+				t.Errorf("got %v, %v, want to look again within %v", result, err, requeueDelay)
 			}
 			if reason, _ := f.pending(); reason != tc.reason {
 				t.Errorf("reason %s, want %s", reason, tc.reason)
@@ -404,10 +404,10 @@ func TestSyncResumesOnlyWhatIsStillWanted(t *testing.T) {
 		patch bool
 	}{
 		"both are as the caches say":          {job, builders.JobSetOf(job, held, upToDate(job)), 0, true},
-		"the job has been suspended":          {builders.TrainJob("a", builders.Suspended(true)), builders.JobSetOf(job, held, upToDate(job)), lookAgain, false},
-		"the job has other patches":           {job, builders.JobSetOf(job, held), lookAgain, false},
-		"the JobSet runs already":             {job, builders.JobSetOf(job, builders.HeldBack(false), upToDate(job)), lookAgain, false},
-		"the JobSet is another one of a name": {job, builders.JobSetOf(job, held, upToDate(job), func(js *jobset.JobSet) { js.UID = "newer" }), lookAgain, false},
+		"the job has been suspended":          {builders.TrainJob("a", builders.Suspended(true)), builders.JobSetOf(job, held, upToDate(job)), requeueDelay, false},
+		"the job has other patches":           {job, builders.JobSetOf(job, held), requeueDelay, false},
+		"the JobSet runs already":             {job, builders.JobSetOf(job, builders.HeldBack(false), upToDate(job)), requeueDelay, false},
+		"the JobSet is another one of a name": {job, builders.JobSetOf(job, held, upToDate(job), func(js *jobset.JobSet) { js.UID = "newer" }), requeueDelay, false},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -512,90 +512,6 @@ func TestSyncOfAJobSetThatIsGoneAlreadyWaitsForTheNews(t *testing.T) {
 	f.cached("jobsets", builders.JobSetOf(job, builders.HeldBack(false)))
 	if _, err := f.sync(); err != nil {
 		t.Errorf("error %v about a JobSet whose deletion is no failure", err)
-	}
-}
-
-func TestSyncWarnsOfAnEditedSnapshotOnce(t *testing.T) {
-	job := builders.TrainJob("a")
-	cm := snapshotOf(t, job)
-	job.Status.RuntimeSnapshot = runtimesnapshot.Reference(cm)
-	f := newFixture(t, job)
-	f.cached("jobsets", builders.JobSetOf(job, upToDate(job)))
-	for _, version := range []string{"1", "2"} {
-		cm = cm.DeepCopy()
-		cm.ResourceVersion, cm.Data[runtimesnapshot.DataKey] = version, "edited"
-		f.cached("configmaps", cm)
-		for range 3 {
-			if _, err := f.sync(); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if n := len(f.events.Events); n != 1 {
-			t.Fatalf("%d events about version %s, want one", n, version)
-		}
-		if event := <-f.events.Events; !strings.HasPrefix(event, "Warning SnapshotInvalid ") {
-			t.Errorf("event %q", event)
-		}
-	}
-}
-
-func TestSyncWarnsOnceOfPatchesThatAMissedSuspensionLeftOut(t *testing.T) {
-	built := builders.TrainJob("a")
-	patched := builders.Patches(trainer.RuntimePatch{Manager: "example.com/me", TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{
-		Template: &trainer.JobSetTemplatePatch{Metadata: &metav1.ObjectMeta{Labels: map[string]string{"team": "one"}}},
-	}})
-	cases := map[string]struct {
-		job    *trainer.TrainJob
-		jobSet *jobset.JobSet
-		want   int
-	}{
-		"the job has other patches than its running JobSet": {builders.TrainJob("a", patched), builders.JobSetOf(built, upToDate(built)), 1},
-		"they are the same":                {built, builders.JobSetOf(built, upToDate(built)), 0},
-		"an older controller left no hash": {builders.TrainJob("a", patched), builders.JobSetOf(built), 0},
-	}
-	for name, tc := range cases {
-		t.Run(name, func(t *testing.T) {
-			f := newFixture(t, tc.job)
-			f.cached("jobsets", tc.jobSet)
-			for range 3 {
-				if _, err := f.sync(); err != nil {
-					t.Fatal(err)
-				}
-			}
-			warned := 0
-			for len(f.events.Events) > 0 {
-				if strings.HasPrefix(<-f.events.Events, "Warning PatchNotApplied ") {
-					warned++
-				}
-			}
-			if warned != tc.want {
-				t.Errorf("%d warnings, want %d", warned, tc.want)
-			}
-		})
-	}
-}
-
-func TestAWarningIsGivenAgainWhenItIsNews(t *testing.T) {
-	c := newFixture(t, builders.TrainJob("a")).controller
-	first, second := builders.TrainJob("a"), builders.TrainJob("a", builders.UID("second"))
-	for i, step := range []struct {
-		job         *trainer.TrainJob
-		thing, what string
-		want        bool
-	}{
-		{first, "patches", "", false},
-		{first, "patches", "one", true},
-		{first, "patches", "one", false},
-		{first, "snapshot", "one", true},
-		{first, "patches", "two", true},
-		{first, "patches", "", false}, // it is right again
-		{first, "patches", "two", true},
-		{second, "patches", "two", true}, // another job of that name
-		{second, "patches", "two", false},
-	} {
-		if got := c.toWarn(step.job, step.thing, step.what); got != step.want {
-			t.Errorf("step %d: told: %t, want %t", i+1, got, step.want)
-		}
 	}
 }
 

@@ -12,25 +12,23 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// toWarn says whether the user has yet to be warned of what is wrong with a thing, and
-// notes it. An empty `what` means that nothing is, so that the same is news when it comes
-// again.
-func (c *Controller) toWarn(job *trainer.TrainJob, thing, what string) bool {
+// shouldWarn records the current problem with a subject and says whether it is new. An empty
+// problem resets the subject.
+func (c *Controller) shouldWarn(job *trainer.TrainJob, subject, problem string) bool {
 	known, _ := c.warned.Get(job)
-	if known[thing] == what {
+	if known[subject] == problem {
 		return false
 	}
 	known = maps.Clone(known)
 	if known == nil {
 		known = map[string]string{}
 	}
-	known[thing] = what
+	known[subject] = problem
 	c.warned.Put(job, known)
-	return what != ""
+	return problem != ""
 }
 
-// warn tells of what concerns a job with a JobSet but is no state of it, because what
-// runs does not change by it.
+// warn emits warnings about changes that do not affect the running JobSet.
 func (c *Controller) warn(job *trainer.TrainJob, seen observation) {
 	js := seen.own(job)
 	if js == nil {
@@ -51,8 +49,8 @@ func (c *Controller) warn(job *trainer.TrainJob, seen observation) {
 		"spec.runtimePatches has changed but the JobSet was not suspended for it: the job goes on without the change; suspend and resume it to apply it")
 }
 
-func (c *Controller) warnOnce(job *trainer.TrainJob, thing, what, reason, message string) {
-	if c.toWarn(job, thing, what) {
+func (c *Controller) warnOnce(job *trainer.TrainJob, subject, problem, reason, message string) {
+	if c.shouldWarn(job, subject, problem) {
 		status.Emit(c.recorder, job, corev1.EventTypeWarning, reason, message)
 	}
 }

@@ -65,8 +65,7 @@ func (w jobSetWriter) resume(ctx context.Context, js *jobset.JobSet) (*jobset.Jo
 	return w.patch(ctx, js, `{"metadata":{"uid":%q,"resourceVersion":%q},"spec":{"suspend":false}}`, js.UID, js.ResourceVersion)
 }
 
-// remade takes the note off that child Jobs have to be made anew, unless anything has
-// changed since it was read: the note may be a newer one.
+// remade removes annotationRemake, unless the JobSet has changed since it was read.
 func (w jobSetWriter) remade(ctx context.Context, js *jobset.JobSet) (*jobset.JobSet, error) {
 	return w.patch(ctx, js, `{"metadata":{"uid":%q,"resourceVersion":%q,"annotations":{%q:null}}}`, js.UID, js.ResourceVersion, annotationRemake)
 }

@@ -11,7 +11,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
-	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 	jobsetclient "sigs.k8s.io/jobset/client-go/clientset/versioned/typed/jobset/v1alpha2"
@@ -64,7 +63,7 @@ type Controller struct {
 func New(cfg Config) (*Controller, error) {
 	c := &Controller{
 		client: cfg.Client, jobs: cfg.Jobs.Lister(), jobSets: cfg.JobSets,
-		status:   status.NewWriter(cfg.Client, cfg.Recorder).Measuring(cfg.Metrics),
+		status:   status.NewWriter(cfg.Client, cfg.Recorder).WithMetrics(cfg.Metrics),
 		recorder: cfg.Recorder, clock: cfg.Clock, metrics: cfg.Metrics,
 		deadlineFrom: cfg.DeadlineFrom,
 	}
@@ -102,14 +101,9 @@ func (c *Controller) Queues() []*queue.Queue {
 	return []*queue.Queue{c.deadlines, c.ttls}
 }
 
-// Run works until ctx ends, with `workers` workers on each queue. Only then are events
-// listened to, beginning with all that the informer holds: the queues of a replica that
-// waits would only ever grow.
+// Run works until ctx ends, with `workers` workers on each queue.
 func (c *Controller) Run(ctx context.Context, workers int) {
-	if err := informer.AddHandlers(c.handlers); err != nil {
-		// The informers have been stopped, because ctx has ended: so do the queues.
-		klog.FromContext(ctx).Error(err, "The lifecycle controller cannot listen")
-	}
+	informer.AddHandlers(ctx, c.handlers)
 	var running sync.WaitGroup
 	for _, q := range c.Queues() {
 		running.Go(func() { q.Run(ctx, workers) })

@@ -10,7 +10,6 @@ import (
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
-	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	jobsetinformers "sigs.k8s.io/jobset/client-go/informers/externalversions/jobset/v1alpha2"
@@ -53,7 +52,7 @@ type Controller struct {
 	recorder record.EventRecorder
 	clock    clock.WithTicker
 	queue    *queue.Queue
-	// events are of the reports that have had theirs the time, by pod.
+	// events holds, by pod, the time of the last report that an event was emitted for.
 	events     informer.Memory[map[types.UID]time.Time]
 	quarantine *quarantine // nil if none is marked
 
@@ -67,7 +66,7 @@ type Controller struct {
 func New(cfg Config) (*Controller, error) {
 	c := &Controller{
 		jobs: cfg.Jobs.Lister(), jobSets: cfg.JobSets.Lister(), pods: cfg.Pods, jobSetInformer: cfg.JobSets.Informer(),
-		status:   status.NewWriter(cfg.Client, cfg.Recorder).Measuring(cfg.Metrics),
+		status:   status.NewWriter(cfg.Client, cfg.Recorder).WithMetrics(cfg.Metrics),
 		recorder: cfg.Recorder, clock: cfg.Clock, needed: make(chan struct{}),
 	}
 	if cfg.Quarantine > 0 {
@@ -98,11 +97,7 @@ func (c *Controller) Queues() []*queue.Queue { return []*queue.Queue{c.queue} }
 // Run works until ctx ends, with that many workers. Pods are watched from the moment that
 // there is a JobSet with preflight.
 func (c *Controller) Run(ctx context.Context, workers int) {
-	err := informer.AddHandlers(map[cache.SharedIndexInformer]func(any){c.jobSetInformer: c.enqueueJobSet, c.pods: c.enqueuePod})
-	if err != nil {
-		// The informers have been stopped, because ctx has ended: so do the queues.
-		klog.FromContext(ctx).Error(err, "The preflight controller cannot listen")
-	}
+	informer.AddHandlers(ctx, map[cache.SharedIndexInformer]func(any){c.jobSetInformer: c.enqueueJobSet, c.pods: c.enqueuePod})
 	var running sync.WaitGroup
 	running.Go(func() {
 		select {

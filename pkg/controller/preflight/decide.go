@@ -14,10 +14,10 @@ import (
 const maxNodes = 20
 
 // worst is what the job's status says of its reports: of the worst outcome, the reason and
-// message of the first rank, and the nodes of all. Good news is told once every node has
+// message of the first rank, and the nodes of all. A pass is written once every node has
 // reported. Nil keeps what the status says.
-func worst(all []ranked, nodes int32) *trainer.PreflightStatus {
-	var first *ranked
+func worst(all []podReport, nodes int32) *trainer.PreflightStatus {
+	var first *podReport
 	for i := range all {
 		if r := &all[i]; first == nil || r.outcome.Worse(first.outcome) || r.outcome == first.outcome && before(r, first) {
 			first = r
@@ -47,7 +47,7 @@ func worst(all []ranked, nodes int32) *trainer.PreflightStatus {
 
 // before orders reports of one outcome: the earliest first, so that a status does not
 // change with every rank that finds the same.
-func before(a, b *ranked) bool {
+func before(a, b *podReport) bool {
 	if !a.finished.Equal(b.finished) {
 		return a.finished.Before(b.finished)
 	}
@@ -55,7 +55,7 @@ func before(a, b *ranked) bool {
 }
 
 // eventMessage is that of the event of one report.
-func (r ranked) eventMessage() string {
+func (r podReport) eventMessage() string {
 	text := fmt.Sprintf("rank %s on node %q", r.rank, r.node)
 	if r.rank == "" {
 		text = fmt.Sprintf("pod %s on node %q", r.name, r.node)

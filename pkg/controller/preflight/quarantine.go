@@ -20,11 +20,11 @@ import (
 // affinity.
 const LabelQuarantined = "preflight.trainer.kubeflow.org/quarantined"
 
-// mostQuarantined bounds what reports can do: they are written by users' pods.
-const mostQuarantined = 20
+// maxQuarantined bounds what reports can do: they are written by users' pods.
+const maxQuarantined = 20
 
-// often is how often marks are looked at whose time may be over.
-const often = time.Minute
+// sweepInterval is how often expired quarantine labels are removed.
+const sweepInterval = time.Minute
 
 // quarantine marks nodes and takes the marks off. It remembers nothing: the marks say it all.
 type quarantine struct {
@@ -35,7 +35,7 @@ type quarantine struct {
 
 // mark puts the label on a report's node, for the period from the time of the report on,
 // so that the same report marks it once.
-func (q *quarantine) mark(ctx context.Context, r ranked) error {
+func (q *quarantine) mark(ctx context.Context, r podReport) error {
 	until := r.finished.Add(q.period)
 	if !until.After(q.clock.Now()) {
 		return nil
@@ -50,8 +50,8 @@ func (q *quarantine) mark(ctx context.Context, r ranked) error {
 		}
 	}
 	logger := klog.FromContext(ctx).WithValues("node", r.node)
-	if len(marked.Items) >= mostQuarantined {
-		logger.Info("Not quarantined: too many nodes are", "limit", mostQuarantined)
+	if len(marked.Items) >= maxQuarantined {
+		logger.Info("Not quarantined: too many nodes are", "limit", maxQuarantined)
 		return nil
 	}
 	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"labels": map[string]string{LabelQuarantined: strconv.FormatInt(until.Unix(), 10)}}})
@@ -80,7 +80,7 @@ func expiry(value string) time.Time {
 
 // release takes off marks whose time is over, until ctx ends.
 func (q *quarantine) release(ctx context.Context) {
-	ticker := q.clock.NewTicker(often)
+	ticker := q.clock.NewTicker(sweepInterval)
 	defer ticker.Stop()
 	for {
 		if err := q.sweep(ctx); err != nil && ctx.Err() == nil {

@@ -20,8 +20,8 @@ import (
 // restartAttempt is the label in which JobSet counts the restarts of a job.
 const restartAttempt = "jobset.sigs.k8s.io/restart-attempt"
 
-// ranked is what preflight said in one pod, and where that was.
-type ranked struct {
+// podReport is the preflight report of one pod.
+type podReport struct {
 	pod      types.UID
 	name     string
 	node     string
@@ -40,8 +40,8 @@ const reasonCrashed = "PreflightCrashed"
 
 // reports are those of a job's pods in their latest run. A pod whose preflight has not
 // ended, or was ended by a signal, has none.
-func reports(pods []*corev1.Pod) []ranked {
-	var all []ranked
+func reports(pods []*corev1.Pod) []podReport {
+	var all []podReport
 	latest := int32(0)
 	for _, pod := range pods {
 		latest = max(latest, attemptOf(pod))
@@ -65,7 +65,7 @@ func attemptOf(pod *corev1.Pod) int32 {
 	return int32(n)
 }
 
-func reportOf(pod *corev1.Pod) (ranked, bool) {
+func reportOf(pod *corev1.Pod) (podReport, bool) {
 	for i := range pod.Status.InitContainerStatuses {
 		status := &pod.Status.InitContainerStatuses[i]
 		if status.Name != trainer.ContainerPreflight {
@@ -76,30 +76,30 @@ func reportOf(pod *corev1.Pod) (ranked, bool) {
 			ended = status.LastTerminationState.Terminated // it is tried again
 		}
 		if ended == nil || ended.ExitCode == report.ExitSignal {
-			return ranked{}, false
+			return podReport{}, false
 		}
-		r := ranked{
+		r := podReport{
 			pod: pod.UID, name: pod.Name, node: pod.Spec.NodeName, rank: pod.Annotations[batchv1.JobCompletionIndexAnnotation],
 			attempt: attemptOf(pod), finished: ended.FinishedAt.Time, exit: ended.ExitCode,
 		}
 		r.read(ended)
 		return r, true
 	}
-	return ranked{}, false
+	return podReport{}, false
 }
 
 // conditionReason is what a report may give as a reason: it becomes that of a condition.
 var conditionReason = regexp.MustCompile(`^[A-Z][A-Za-z0-9]{0,127}$`)
 
-// longestMessage keeps room in a status for a message of anybody.
-const longestMessage = 1024
+// maxMessage keeps room in a status for a message of anybody.
+const maxMessage = 1024
 
 // read takes the report out of the termination message. The exit code has the last word:
 // it is what Kubernetes acts on.
-func (r *ranked) read(ended *corev1.ContainerStateTerminated) {
+func (r *podReport) read(ended *corev1.ContainerStateTerminated) {
 	r.outcome = outcomeOf(ended.ExitCode)
-	said, err := report.Parse([]byte(ended.Message))
-	if err != nil || !conditionReason.MatchString(said.Reason) {
+	parsed, err := report.Parse([]byte(ended.Message))
+	if err != nil || !conditionReason.MatchString(parsed.Reason) {
 		if ended.ExitCode == report.ExitPass {
 			r.reason = report.ReasonPassed
 			return
@@ -108,19 +108,19 @@ func (r *ranked) read(ended *corev1.ContainerStateTerminated) {
 		r.message = clipped(strings.TrimSpace(fmt.Sprintf("no report, exit code %d (%s) %s", ended.ExitCode, ended.Reason, ended.Message)))
 		return
 	}
-	r.reason, r.message = said.Reason, clipped(said.Message+hint(said))
-	if ended.ExitCode == report.ExitPass && said.Outcome.Worse(report.Pass) {
+	r.reason, r.message = parsed.Reason, clipped(parsed.Message+hint(parsed))
+	if ended.ExitCode == report.ExitPass && parsed.Outcome.Worse(report.Pass) {
 		r.outcome = report.Warning // report-only: it went on in spite of it
 	}
-	for _, check := range said.Checks {
+	for _, check := range parsed.Checks {
 		r.faulty = r.faulty || check.Outcome == report.Reschedule && check.Scope == report.ScopeNode
 	}
 }
 
 // hint is what helps, in the words of the check that a report goes by; "" if it says nothing.
-func hint(said report.Report) string {
-	for _, check := range said.Checks {
-		if check.Outcome == said.Outcome && check.Reason == said.Reason && check.Hint != "" {
+func hint(parsed report.Report) string {
+	for _, check := range parsed.Checks {
+		if check.Outcome == parsed.Outcome && check.Reason == parsed.Reason && check.Hint != "" {
 			return "; " + check.Hint
 		}
 	}
@@ -140,7 +140,7 @@ func outcomeOf(exit int32) report.Outcome {
 }
 
 func clipped(text string) string {
-	return trainjob.Clip(strings.ToValidUTF8(text, "?"), longestMessage)
+	return trainjob.Clip(strings.ToValidUTF8(text, "?"), maxMessage)
 }
 
 // ofJobSet tells whether a pod is one of that JobSet, and not of an earlier one of its name.

@@ -124,7 +124,7 @@ func TestWhatPodsSayIsBounded(t *testing.T) {
 		pods = append(pods, podOf(rank, "node-"+rank, 30, said(report.Fatal, 30, "", "Long", strings.Repeat("ü", 5000)), 5))
 	}
 	got := worst(reports(pods), 100)
-	if len(got.Message) > longestMessage || len(got.Nodes) != maxNodes {
+	if len(got.Message) > maxMessage || len(got.Nodes) != maxNodes {
 		t.Errorf("a message of %d bytes, %d nodes", len(got.Message), len(got.Nodes))
 	}
 }
@@ -144,19 +144,19 @@ func TestEachReportHasOneEvent(t *testing.T) {
 	job := builders.TrainJob("a")
 	var c Controller
 	all := reports([]*corev1.Pod{podOf("0", "n0", 0, good, 5), podOf("1", "n1", 20, fatal, 6)})
-	if got := c.news(job, all); len(got) != 1 || got[0].rank != "1" {
+	if got := c.newReports(job, all); len(got) != 1 || got[0].rank != "1" {
 		t.Errorf("first: %+v", got)
 	}
-	if got := c.news(job, all); len(got) != 0 {
+	if got := c.newReports(job, all); len(got) != 0 {
 		t.Errorf("again: %+v", got)
 	}
 	all[1].finished = all[1].finished.Add(10 * time.Second) // tried again in the pod
-	if got := c.news(job, all); len(got) != 1 {
+	if got := c.newReports(job, all); len(got) != 1 {
 		t.Errorf("the second try: %+v", got)
 	}
 	// A new process knows the time of what was told before it began.
 	job.Status.Preflight = &trainer.PreflightStatus{Time: metav1.NewTime(builders.At(16))}
-	if got := new(Controller).news(job, all); len(got) != 0 {
+	if got := new(Controller).newReports(job, all); len(got) != 0 {
 		t.Errorf("after a restart: %+v", got)
 	}
 }

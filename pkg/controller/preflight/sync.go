@@ -33,12 +33,12 @@ func (c *Controller) sync(ctx context.Context, key cache.ObjectName) (queue.Resu
 		return queue.Result{}, err
 	}
 	// First of all: the job's next pods may be on their way.
-	isolated := c.isolate(ctx, all)
-	return c.report(ctx, job, all, isolated)
+	quarantineErr := c.quarantineNodes(ctx, all)
+	return c.report(ctx, job, all, quarantineErr)
 }
 
 // report writes what is new to the job's status, and then its events.
-func (c *Controller) report(ctx context.Context, job *trainer.TrainJob, all []ranked, failed error) (queue.Result, error) {
+func (c *Controller) report(ctx context.Context, job *trainer.TrainJob, all []podReport, failed error) (queue.Result, error) {
 	nodes := int32(1)
 	if job.Status.Nodes != nil {
 		nodes = *job.Status.Nodes
@@ -50,14 +50,14 @@ func (c *Controller) report(ctx context.Context, job *trainer.TrainJob, all []ra
 	if err != nil || wait > 0 {
 		return queue.Result{After: wait}, errors.Join(failed, err)
 	}
-	for _, r := range c.news(job, all) {
+	for _, r := range c.newReports(job, all) {
 		status.Emit(c.recorder, job, corev1.EventTypeWarning, r.reason, r.eventMessage())
 	}
 	return queue.Result{}, failed
 }
 
 // gather reads the reports of the job's pods out of the cache.
-func (c *Controller) gather(job *trainer.TrainJob) ([]ranked, error) {
+func (c *Controller) gather(job *trainer.TrainJob) ([]podReport, error) {
 	js, err := c.jobSets.JobSets(job.Namespace).Get(job.Name)
 	if apierrors.IsNotFound(err) {
 		return nil, nil
@@ -78,8 +78,8 @@ func (c *Controller) gather(job *trainer.TrainJob) ([]ranked, error) {
 	return reports(pods), nil
 }
 
-// isolate marks the nodes at fault, where that is switched on.
-func (c *Controller) isolate(ctx context.Context, all []ranked) error {
+// quarantineNodes marks the nodes at fault, where that is switched on.
+func (c *Controller) quarantineNodes(ctx context.Context, all []podReport) error {
 	if c.quarantine == nil {
 		return nil
 	}
@@ -92,12 +92,12 @@ func (c *Controller) isolate(ctx context.Context, all []ranked) error {
 	return errors.Join(errs...)
 }
 
-// news are the reports worth an event that had none. Pods that are gone are forgotten.
-// After a restart of this process, those up to the time in the job's status count as told.
-func (c *Controller) news(job *trainer.TrainJob, all []ranked) []ranked {
+// newReports are the reports worth an event that had none. Pods that are gone are forgotten.
+// After a restart of this process, those up to the time in the job's status count as emitted.
+func (c *Controller) newReports(job *trainer.TrainJob, all []podReport) []podReport {
 	before, known := c.events.Get(job)
 	now := map[types.UID]time.Time{}
-	var fresh []ranked
+	var fresh []podReport
 	for _, r := range all {
 		if !r.outcome.Worse(report.Pass) {
 			continue

@@ -210,7 +210,7 @@ func TestNoNodeIsMarkedUnlessAsked(t *testing.T) {
 
 func TestReportsCannotTakeTheWholeCluster(t *testing.T) {
 	f := newFixture(t, time.Hour, builders.TrainJob("a"), podOf("0", "n0", 21, lost, 50))
-	for i := range mostQuarantined {
+	for i := range maxQuarantined {
 		name := "full-" + strings.Repeat("x", i)
 		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{LabelQuarantined: "9999999999"}}}
 		if _, err := f.core.CoreV1().Nodes().Create(context.Background(), node, metav1.CreateOptions{}); err != nil {

@@ -14,7 +14,6 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
-	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 	jobsetlisters "sigs.k8s.io/jobset/client-go/listers/jobset/v1alpha2"
 
@@ -69,9 +68,9 @@ type Controller struct {
 
 	deadlineFrom trainjob.DeadlineFrom
 	// created bridges the moment between our CREATE and the cache showing it.
-	created  *informer.Notes[*corev1.ConfigMap]
-	patience status.Patience
-	queue    *queue.Queue
+	created         *informer.AssumeCache[*corev1.ConfigMap]
+	transientErrors status.TransientErrors
+	queue           *queue.Queue
 	// handlers of the events that wake a job, by their source.
 	handlers map[cache.SharedIndexInformer]func(any)
 }
@@ -94,10 +93,10 @@ func New(cfg Config) (*Controller, error) {
 		},
 		snapshots: corelisters.NewConfigMapLister(cfg.Snapshots.GetIndexer()),
 		jobSets:   cfg.JobSets,
-		status:    status.NewWriter(cfg.TrainJobs, cfg.Recorder).Measuring(cfg.Metrics),
+		status:    status.NewWriter(cfg.TrainJobs, cfg.Recorder).WithMetrics(cfg.Metrics),
 		recorder:  cfg.Recorder, clock: cfg.Clock, metrics: cfg.Metrics,
 		deadlineFrom: cfg.DeadlineFrom,
-		created:      informer.NewNotes[*corev1.ConfigMap](cfg.Clock),
+		created:      informer.NewAssumeCache[*corev1.ConfigMap](cfg.Clock),
 	}
 	var err error
 	c.queue, err = queue.New(queue.Config{Name: metrics.QueueSnapshot, Sync: c.sync, Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout})
@@ -119,13 +118,9 @@ func New(cfg Config) (*Controller, error) {
 // Queues of this controller, for health checks.
 func (c *Controller) Queues() []*queue.Queue { return []*queue.Queue{c.queue} }
 
-// Run works until ctx ends. Only then are events listened to, beginning with all that
-// the informers hold: the queue of a replica that waits would only ever grow.
+// Run works until ctx ends.
 func (c *Controller) Run(ctx context.Context, workers int) {
-	if err := informer.AddHandlers(c.handlers); err != nil {
-		// The informers have been stopped, because ctx has ended: so do the queues.
-		klog.FromContext(ctx).Error(err, "The snapshot controller cannot listen")
-	}
+	informer.AddHandlers(ctx, c.handlers)
 	c.queue.Run(ctx, workers)
 }
 

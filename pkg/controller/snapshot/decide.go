@@ -17,14 +17,19 @@ import (
 
 // observation is what was found for a job without a snapshot of its own.
 type observation struct {
-	// existing is a ConfigMap of the snapshot's name, nil if the cache has none.
+	// existing is a ConfigMap of the snapshot's name, nil if none was found.
 	existing *corev1.ConfigMap
-	// noted: existing is what our own CREATE returned; the cache does not show it yet.
-	noted bool
+	// readErr is why that ConfigMap could not be read live.
+	readErr error
+	// assumed: existing is what our own CREATE returned; the cache does not show it yet.
+	assumed bool
 	// runtime the job refers to, nil if it does not exist.
 	runtime *runtimesnapshot.Runtime
 	// opaque is what came of looking for a runtime that a builder of its own understands.
 	opaque opaqueResult
+	// candidate is the runtime encoded as a snapshot; unusable is why it cannot be.
+	candidate *corev1.ConfigMap
+	unusable  error
 	// unsupported: the job's runtime is of a kind that is not understood.
 	unsupported bool
 	// allowed are the kinds that are left to builders of their own, to name them then.
@@ -40,28 +45,21 @@ type plan struct {
 
 // decide says what to do. It looks at nothing but its arguments and changes neither.
 func decide(job *trainer.TrainJob, seen observation) plan {
-	if seen.existing != nil {
+	switch {
+	case seen.readErr != nil:
+		return plan{}
+	case seen.existing != nil:
 		return plan{blocked: conflict(job, seen.existing)}
-	}
-	if seen.unsupported {
+	case seen.unsupported:
 		return decideUnsupported(job, seen.allowed)
+	case seen.unusable != nil:
+		return plan{blocked: unusableCause(seen.unusable)}
+	case seen.candidate != nil:
+		return plan{create: seen.candidate}
+	case trainjob.External(job):
+		return plan{blocked: seen.opaque.missing}
 	}
-	if trainjob.External(job) {
-		return decideOpaque(job, seen.opaque)
-	}
-	if seen.runtime == nil {
-		return plan{blocked: &trainjob.Cause{
-			Reason:  trainer.ReasonWaitingForRuntime,
-			Message: fmt.Sprintf("spec.runtimeRef names %s, which does not exist: the job goes on when it is created", described(job)),
-		}}
-	}
-	if _, err := render.Render(job, render.FromSnapshot(seen.runtime)); err != nil {
-		return plan{blocked: &trainjob.Cause{
-			Reason:  trainer.ReasonRuntimeInvalid,
-			Message: err.Error(),
-		}}
-	}
-	return frozen(runtimesnapshot.Encode(job, seen.runtime))
+	return plan{blocked: waiting("spec.runtimeRef names %s, which does not exist: the job goes on when it is created", describeRuntime(job))}
 }
 
 // decideUnsupported ends a job whose runtime nobody understands. One that has had its
@@ -71,37 +69,40 @@ func decideUnsupported(job *trainer.TrainJob, allowed sets.Set[schema.GroupKind]
 		return plan{blocked: &trainjob.Cause{
 			Reason: trainer.ReasonWaitingForRuntime,
 			Message: fmt.Sprintf("the snapshot of %s is gone, and cannot be taken again because its kind is not listed in --opaque-runtime-kinds any more: list it there, or create the job again with another runtime",
-				described(job)),
+				describeRuntime(job)),
 		}}
 	}
 	return plan{failure: &trainjob.Cause{
 		Reason: trainer.ReasonTrainingRuntimeNotSupported,
 		Message: fmt.Sprintf("spec.runtimeRef names %s: this controller understands the kinds %s; create the job again with one of them, or after this kind has been listed in --opaque-runtime-kinds",
-			described(job), trainjob.UnderstoodKinds(allowed)),
+			describeRuntime(job), trainjob.UnderstoodKinds(allowed)),
 	}}
 }
 
-// decideOpaque freezes a runtime as it is: only its builder can tell whether it is of use.
-func decideOpaque(job *trainer.TrainJob, found opaqueResult) plan {
-	if found.runtime == nil {
-		return plan{blocked: found.missing}
+// encode makes the snapshot of the runtime that was found, nil if none was. An opaque runtime
+// is not rendered first: only its builder can validate it.
+func encode(job *trainer.TrainJob, seen observation) (*corev1.ConfigMap, error) {
+	if seen.opaque.runtime != nil {
+		return runtimesnapshot.EncodeOpaque(job, seen.opaque.runtime)
 	}
-	return frozen(runtimesnapshot.EncodeOpaque(job, found.runtime))
+	if seen.runtime == nil {
+		return nil, nil
+	}
+	if _, err := render.Render(job, render.FromSnapshot(seen.runtime)); err != nil {
+		return nil, err
+	}
+	return runtimesnapshot.Encode(job, seen.runtime)
 }
 
-// frozen is the plan after a runtime has been encoded, or could not be.
-func frozen(cm *corev1.ConfigMap, err error) plan {
-	if err != nil {
-		reason := trainer.ReasonRuntimeInvalid
-		if tooLarge := (*runtimesnapshot.TooLargeError)(nil); errors.As(err, &tooLarge) {
-			reason = trainer.ReasonSnapshotTooLarge
-		}
-		return plan{blocked: &trainjob.Cause{Reason: reason, Message: err.Error()}}
+func unusableCause(err error) *trainjob.Cause {
+	reason := trainer.ReasonRuntimeInvalid
+	if tooLarge := (*runtimesnapshot.TooLargeError)(nil); errors.As(err, &tooLarge) {
+		reason = trainer.ReasonSnapshotTooLarge
 	}
-	return plan{create: cm}
+	return &trainjob.Cause{Reason: reason, Message: err.Error()}
 }
 
-func described(job *trainer.TrainJob) string {
+func describeRuntime(job *trainer.TrainJob) string {
 	return trainjob.DescribeRuntime(job, job.Spec.RuntimeRef.Name)
 }
 

@@ -114,7 +114,7 @@ func TestDecide(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			job := gocmp.Or(tc.job, job)
 			before := job.DeepCopy()
-			got := decide(job, tc.seen)
+			got := encodeAndDecide(job, tc.seen)
 			if (got.create != nil) != tc.creates {
 				t.Errorf("creates %v, want %t", got.create, tc.creates)
 			}
@@ -164,7 +164,7 @@ func TestDescribeNamesTheRuntimeAsTheUserWouldFindIt(t *testing.T) {
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			if got := described(tc.job); got != tc.want {
+			if got := describeRuntime(tc.job); got != tc.want {
 				t.Errorf("got %s, want %s", got, tc.want)
 			}
 		})
@@ -197,4 +197,10 @@ func TestIndexFindsTheUnfinishedJobsOfARuntime(t *testing.T) {
 			}
 		})
 	}
+}
+
+// encodeAndDecide is the pure part of a sync.
+func encodeAndDecide(job *trainer.TrainJob, seen observation) plan {
+	seen.candidate, seen.unusable = encode(job, seen)
+	return decide(job, seen)
 }

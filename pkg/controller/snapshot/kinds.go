@@ -21,9 +21,9 @@ const (
 	// discoveryLifetime is how long a kind that was found is believed to be served as
 	// it was: a version that becomes the preferred one is noticed after this time.
 	discoveryLifetime = 10 * time.Minute
-	// askTimeout is how long the workers of all jobs may be held up by an API server that
+	// discoveryTimeout is how long the workers of all jobs may be held up by an API server that
 	// does not answer.
-	askTimeout = 5 * time.Second
+	discoveryTimeout = 5 * time.Second
 )
 
 // kindFinder knows how the API server serves the kinds that are listed as opaque. It
@@ -33,11 +33,11 @@ type kindFinder struct {
 	groups    sets.Set[string] // those of the kinds
 	timeout   time.Duration    // of one look
 
-	mu     sync.Mutex // held while asking, so that everybody waits for one answer
-	mapper meta.RESTMapper
-	asked  time.Time // zero before the first time
-	every  time.Duration
-	failed error // of the last time
+	mu         sync.Mutex // held while asking, so that everybody waits for one answer
+	mapper     meta.RESTMapper
+	discovered time.Time // zero before the first time
+	backoff    time.Duration
+	failed     error // of the last time
 	// expired are the kinds that were found not to be served as the mapper says.
 	expired sets.Set[schema.GroupKind]
 }
@@ -47,7 +47,7 @@ func newKindFinder(client discovery.DiscoveryInterfaceWithContext, kinds sets.Se
 	for kind := range kinds {
 		groups.Insert(kind.Group)
 	}
-	return &kindFinder{discovery: client, groups: groups, timeout: askTimeout, every: minPoll, expired: sets.New[schema.GroupKind]()}
+	return &kindFinder{discovery: client, groups: groups, timeout: discoveryTimeout, backoff: minPoll, expired: sets.New[schema.GroupKind]()}
 }
 
 // find says how a kind is served, in its preferred version; nil if it is not.
@@ -58,33 +58,32 @@ func (f *kindFinder) find(ctx context.Context, kind schema.GroupKind, now time.T
 	if err != nil {
 		return nil, err
 	}
-	age := now.Sub(f.asked)
+	age := now.Sub(f.discovered)
 	switch fresh := known != nil && !f.expired.Has(kind) && age < discoveryLifetime; {
 	case fresh && age >= 0:
 		return known, nil
-	case !f.asked.IsZero() && age >= 0 && age < f.every:
-		return f.believed(kind, known)
+	case !f.discovered.IsZero() && age >= 0 && age < f.backoff:
+		return f.cachedMapping(kind, known)
 	}
-	f.asked = now
+	f.discovered = now
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
-	if f.failed = f.ask(ctx); f.failed == nil {
+	if f.failed = f.discover(ctx); f.failed == nil {
 		f.expired.Clear()
 		if known, err = f.known(kind); err != nil {
 			return nil, err
 		}
 	}
 	if known != nil && f.failed == nil {
-		f.every = minPoll
+		f.backoff = minPoll
 	} else {
-		f.every = min(2*f.every, maxPoll)
+		f.backoff = min(2*f.backoff, maxPoll)
 	}
-	return f.believed(kind, known)
+	return f.cachedMapping(kind, known)
 }
 
-// believed is what to go by without asking: what is old is better than nothing, unless
-// it was found to be wrong.
-func (f *kindFinder) believed(kind schema.GroupKind, known *meta.RESTMapping) (*meta.RESTMapping, error) {
+// cachedMapping returns the last known mapping, however old, unless it has proved wrong.
+func (f *kindFinder) cachedMapping(kind schema.GroupKind, known *meta.RESTMapping) (*meta.RESTMapping, error) {
 	if known != nil && !f.expired.Has(kind) {
 		return known, nil
 	}
@@ -106,8 +105,8 @@ func (f *kindFinder) known(kind schema.GroupKind) (*meta.RESTMapping, error) {
 	return mapping, nil
 }
 
-// ask reads the discovery document, and keeps what it says about the groups in question.
-func (f *kindFinder) ask(ctx context.Context) error {
+// discover reads the discovery document, and keeps what it says about the groups in question.
+func (f *kindFinder) discover(ctx context.Context) error {
 	groups, err := restmapper.GetAPIGroupResourcesWithContext(ctx, f.discovery)
 	if err != nil {
 		return fmt.Errorf("discover what the API server serves: %w", err)

@@ -228,8 +228,8 @@ func (silent) ServerGroupsAndResourcesWithContext(ctx context.Context) ([]*metav
 
 func TestAnAPIServerThatDoesNotAnswerHoldsNobodyUpForLong(t *testing.T) {
 	f := newKindFinder(silent{serving(true, "v1")}, sets.New(slurmKind))
-	if f.timeout != askTimeout {
-		t.Errorf("the timeout is %v, want %v", f.timeout, askTimeout)
+	if f.timeout != discoveryTimeout {
+		t.Errorf("the timeout is %v, want %v", f.timeout, discoveryTimeout)
 	}
 	f.timeout = time.Millisecond
 	if _, err := f.find(t.Context(), slurmKind, builders.At(0)); !errors.Is(err, context.DeadlineExceeded) {

@@ -29,76 +29,75 @@ type opaqueReader struct {
 	finder *kindFinder
 	client dynamic.Interface
 
-	tries informer.Memory[try]
+	attempts informer.Memory[attempt]
 }
 
-// try is the last time that a job did not get its snapshot, and for what cause.
-type try struct {
+// attempt is the last failure to get a job's snapshot.
+type attempt struct {
 	at time.Time
-	// every is how long the next look is put off; zero is not at all.
-	every time.Duration
-	cause trainjob.Cause
+	// backoff is the delay before the next read, zero for none.
+	backoff time.Duration
+	cause   trainjob.Cause
 }
 
 // opaqueResult is what came of looking for an opaque runtime: the runtime, or why there is
 // none and when to look again.
 type opaqueResult struct {
-	runtime *unstructured.Unstructured
-	missing *trainjob.Cause
-	again   time.Duration
-	// news: the cause is another than it was the last time.
-	news bool
+	runtime      *unstructured.Unstructured
+	missing      *trainjob.Cause
+	requeueAfter time.Duration
+	// changed: the cause differs from that of the last attempt.
+	changed bool
 }
 
 // read looks for the runtime of a job. An error means that nothing is known: there was
 // no answer to go by.
 func (r *opaqueReader) read(ctx context.Context, job *trainer.TrainJob, now time.Time) (opaqueResult, error) {
-	last, tried := r.tries.Get(job)
-	if rest := last.every - now.Sub(last.at); tried && rest > 0 && rest <= last.every {
-		return opaqueResult{missing: &last.cause, again: rest}, nil
+	last, tried := r.attempts.Get(job)
+	if rest := last.backoff - now.Sub(last.at); tried && rest > 0 && rest <= last.backoff {
+		return opaqueResult{missing: &last.cause, requeueAfter: rest}, nil
 	}
-	runtime, cause, err := r.look(ctx, job, now)
+	runtime, cause, err := r.get(ctx, job, now)
 	if err != nil {
 		return opaqueResult{}, err
 	}
 	if cause == nil {
-		if tried { // what was told stays told, but nothing is put off any more
-			r.tries.Put(job, try{at: now, cause: last.cause})
+		if tried { // reset the backoff; keep the cause, so that its event is not repeated
+			r.attempts.Put(job, attempt{at: now, cause: last.cause})
 		}
 		return opaqueResult{runtime: runtime}, nil
 	}
-	next := try{at: now, every: max(minPoll, min(2*last.every, maxPoll)), cause: *cause}
-	r.tries.Put(job, next)
-	return opaqueResult{missing: cause, again: next.every, news: !tried || last.cause != *cause}, nil
+	next := attempt{at: now, backoff: max(minPoll, min(2*last.backoff, maxPoll)), cause: *cause}
+	r.attempts.Put(job, next)
+	return opaqueResult{missing: cause, requeueAfter: next.backoff, changed: !tried || last.cause != *cause}, nil
 }
 
-// hold notes why a runtime that was found did not become a snapshot. The next look is put
-// off, except where that is no fault of the runtime's: where a ConfigMap is in the way, or
-// was refused.
-func (r *opaqueReader) hold(job *trainer.TrainJob, cause trainjob.Cause, now time.Time) opaqueResult {
-	last, tried := r.tries.Get(job)
-	next := try{at: now, every: maxPoll, cause: cause}
+// backOff records why a runtime that was found did not become a snapshot, and delays the
+// next read unless the ConfigMap was at fault.
+func (r *opaqueReader) backOff(job *trainer.TrainJob, cause trainjob.Cause, now time.Time) opaqueResult {
+	last, tried := r.attempts.Get(job)
+	next := attempt{at: now, backoff: maxPoll, cause: cause}
 	if cause.Reason == trainer.ReasonSnapshotConflict || cause.Reason == trainer.ReasonCreationFailed {
-		next.every = 0
+		next.backoff = 0
 	}
-	r.tries.Put(job, next)
-	return opaqueResult{missing: &cause, again: next.every, news: !tried || last.cause != cause}
+	r.attempts.Put(job, next)
+	return opaqueResult{missing: &cause, requeueAfter: next.backoff, changed: !tried || last.cause != cause}
 }
 
-// askedAgain is what helps when the API server refuses to answer; see maxPoll.
-const askedAgain = "; remove the cause: it is asked again within a minute"
+// retryRemedy is what helps when the API server refuses to answer; see maxPoll.
+const retryRemedy = "; remove the cause: it is asked again within a minute"
 
-// look asks the API server for the runtime of a job.
-func (r *opaqueReader) look(ctx context.Context, job *trainer.TrainJob, now time.Time) (*unstructured.Unstructured, *trainjob.Cause, error) {
+// get asks the API server for the runtime of a job.
+func (r *opaqueReader) get(ctx context.Context, job *trainer.TrainJob, now time.Time) (*unstructured.Unstructured, *trainjob.Cause, error) {
 	kind := trainjob.RuntimeKind(job)
 	mapping, err := r.finder.find(ctx, kind, now)
 	switch {
 	case apierror.Of(err).Refusal():
-		return nil, waiting("%s cannot be looked for: %s"+askedAgain, described(job), trainjob.Abridged(err.Error())), nil
+		return nil, waiting("%s cannot be looked for: %s"+retryRemedy, describeRuntime(job), trainjob.Abridged(err.Error())), nil
 	case err != nil:
 		return nil, nil, err
 	case mapping == nil:
-		return nil, waiting("spec.runtimeRef names %s, but the API server does not serve that kind: the job goes on within a minute of its CRD being installed", described(job)), nil
+		return nil, waiting("spec.runtimeRef names %s, but the API server does not serve that kind: the job goes on within a minute of its CRD being installed", describeRuntime(job)), nil
 	}
 	runtime, err := r.resource(mapping, job.Namespace).Get(ctx, job.Spec.RuntimeRef.Name, metav1.GetOptions{})
 	switch meaning := apierror.Of(err); {
@@ -106,16 +105,16 @@ func (r *opaqueReader) look(ctx context.Context, job *trainer.TrainJob, now time
 		return runtime, nil, nil
 	case meaning == apierror.MissingKind:
 		r.finder.expire(kind)
-		return nil, waiting("spec.runtimeRef names %s, but the API server no longer serves that kind: the job goes on within a minute of its CRD being installed again", described(job)), nil
+		return nil, waiting("spec.runtimeRef names %s, but the API server no longer serves that kind: the job goes on within a minute of its CRD being installed again", describeRuntime(job)), nil
 	case meaning == apierror.Gone:
-		return nil, waiting("spec.runtimeRef names %s%s, which does not exist: the job goes on within a minute of its creation", described(job), where(mapping, job)), nil
+		return nil, waiting("spec.runtimeRef names %s%s, which does not exist: the job goes on within a minute of its creation", describeRuntime(job), where(mapping, job)), nil
 	case meaning == apierror.Forbidden:
 		return nil, waiting("%s%s cannot be read: this controller lacks the right to get %s (%v); label a ClusterRole that grants it with %s: \"true\"",
-			described(job), where(mapping, job), mapping.Resource.GroupResource(), err, labelAggregate), nil
+			describeRuntime(job), where(mapping, job), mapping.Resource.GroupResource(), err, labelAggregate), nil
 	case meaning.Refusal():
-		return nil, waiting("%s%s cannot be read: %s"+askedAgain, described(job), where(mapping, job), trainjob.Abridged(err.Error())), nil
+		return nil, waiting("%s%s cannot be read: %s"+retryRemedy, describeRuntime(job), where(mapping, job), trainjob.Abridged(err.Error())), nil
 	}
-	return nil, nil, fmt.Errorf("read %s: %w", described(job), err)
+	return nil, nil, fmt.Errorf("read %s: %w", describeRuntime(job), err)
 }
 
 func waiting(format string, args ...any) *trainjob.Cause {

@@ -195,7 +195,7 @@ func TestAMissingOpaqueRuntimeIsReadLessAndLessWhateverWakesTheJob(t *testing.T)
 	f.wantWrites("patch trainjobs/status") // the first and only one
 	expectAsks(t, f.discovery, 1)
 	f.publish(slurmRuntime("gpu"))
-	f.wantSync(325, informer.NoteLifetime)
+	f.wantSync(325, informer.AssumeTTL)
 	f.wantWrites("create configmaps", "patch trainjobs/status")
 }
 
@@ -220,7 +220,7 @@ func TestAnOpaqueRuntimeOfTheClusterIsReadWithoutANamespace(t *testing.T) {
 	everywhere := slurmRuntime("gpu")
 	everywhere.SetNamespace("")
 	f.publish(everywhere)
-	f.wantSync(15, informer.NoteLifetime)
+	f.wantSync(15, informer.AssumeTTL)
 	f.wantWrites("create configmaps", "patch trainjobs/status")
 }
 
@@ -234,7 +234,7 @@ func TestAnOpaqueRuntimeThatIsTooLargeIsReadOnceAMinute(t *testing.T) {
 	if err := f.runtimes.Tracker().Update(slurmResource, slurmRuntime("gpu"), builders.Namespace); err != nil {
 		t.Fatal(err)
 	}
-	f.wantSync(70, informer.NoteLifetime)
+	f.wantSync(70, informer.AssumeTTL)
 	f.wantWrites("create configmaps", "patch trainjobs/status")
 }
 
@@ -248,7 +248,7 @@ func TestAConfigMapInTheWayOfAnOpaqueJobIsLookedAtMoreOftenThanOnceAMinute(t *te
 	if err := f.core.Tracker().Delete(corev1.SchemeGroupVersion.WithResource("configmaps"), theJob.Namespace, runtimesnapshot.Name(theJob.Name)); err != nil {
 		t.Fatal(err)
 	}
-	f.wantSync(20, informer.NoteLifetime)
+	f.wantSync(20, informer.AssumeTTL)
 	f.wantWrites("create configmaps", "create configmaps", "patch trainjobs/status") // the first was refused
 }
 
@@ -334,9 +334,9 @@ func TestALostSnapshotOfAJobThatItsBuilderHasIsTakenAgainOrWarnedOf(t *testing.T
 	t.Run("from the runtime as it is now", func(t *testing.T) {
 		f := newOpaqueFixture(t, slurmJob(running...))
 		f.publish(slurmRuntime("gpu"))
-		f.wantSync(10, informer.NoteLifetime)
+		f.wantSync(10, informer.AssumeTTL)
 		f.add(f.snapshots, opaqueSnapshot(t, slurmJob(running...)))
-		f.wantSync(11, informer.NoteLifetime)
+		f.wantSync(11, informer.AssumeTTL)
 		f.wantWrites("create configmaps", "patch trainjobs/status")
 		f.wantEvents("Normal SnapshotCreated ", "Warning RuntimeSnapshotReplaced ")
 	})

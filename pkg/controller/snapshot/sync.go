@@ -28,9 +28,9 @@ func (c *Controller) sync(ctx context.Context, key cache.ObjectName) (queue.Resu
 	job, err := c.jobs.TrainJobs(key.Namespace).Get(key.Name)
 	if apierrors.IsNotFound(err) {
 		c.status.Forget(key)
-		c.opaque.tries.Drop(key)
+		c.opaque.attempts.Drop(key)
 		c.created.Drop(key)
-		c.patience.Forget(key)
+		c.transientErrors.Forget(key)
 		return queue.Result{}, nil
 	}
 	if err != nil {
@@ -38,28 +38,28 @@ func (c *Controller) sync(ctx context.Context, key cache.ObjectName) (queue.Resu
 	}
 	now := c.clock.Now()
 	if !c.wanted(job, now) {
-		c.opaque.tries.Drop(key)
-		c.patience.Forget(key)
+		c.opaque.attempts.Drop(key)
+		c.transientErrors.Forget(key)
 		return queue.Result{}, nil
 	}
 	seen, err := c.gather(ctx, key, job, now)
 	if err != nil {
 		return queue.Result{}, err
 	}
-	seen, plan, failed := c.decide(ctx, job, seen)
-	blocked := plan.blocked
+	plan := decide(job, seen)
+	blocked, failed := plan.blocked, seen.readErr
 	if plan.create != nil {
 		blocked, failed = c.create(ctx, job, plan.create)
 	}
-	blocked = cmp.Or(blocked, c.patience.Cause(job, failed, now))
+	blocked = cmp.Or(blocked, c.transientErrors.Cause(job, failed, now))
 	if blocked != nil && seen.opaque.runtime != nil {
-		seen.opaque = c.opaque.hold(job, *blocked, now)
+		seen.opaque = c.opaque.backOff(job, *blocked, now)
 	}
 	wait, err := c.report(ctx, job, seen, trainjob.Observed{Blocked: blocked, Failure: plan.failure}, now)
 	if err = errors.Join(err, failed); err != nil {
 		return queue.Result{}, err
 	}
-	return queue.Result{After: queue.Soonest(wait, c.created.Recheck(job, seen.noted), recheck(job, seen, blocked, now))}, nil
+	return queue.Result{After: queue.Soonest(wait, c.created.Recheck(job, seen.assumed), recheck(job, seen, blocked, now))}, nil
 }
 
 // wanted says whether a job gets a snapshot at all. A job whose deadline has passed
@@ -69,14 +69,14 @@ func (c *Controller) wanted(job *trainer.TrainJob, now time.Time) bool {
 		trainjob.Deadline(job, c.deadlineFrom, now).Kind != lifetime.Expired
 }
 
-// gather reads what the decision needs, from the caches but for opaque runtimes.
+// gather reads what the decision needs: from the caches, and live what they may not show.
 func (c *Controller) gather(ctx context.Context, key cache.ObjectName, job *trainer.TrainJob, now time.Time) (observation, error) {
 	seen, err := c.gatherCached(key, job)
 	if err != nil {
 		return seen, err
 	}
 	if seen.existing != nil {
-		c.opaque.tries.Drop(key)
+		c.opaque.attempts.Drop(key)
 		return seen, nil
 	}
 	switch {
@@ -87,35 +87,28 @@ func (c *Controller) gather(ctx context.Context, key cache.ObjectName, job *trai
 	default:
 		seen.unsupported, seen.allowed = true, c.opaque.kinds
 	}
-	return seen, err
+	if err != nil {
+		return seen, err
+	}
+	seen.candidate, seen.unusable = encode(job, seen)
+	if c.needsLiveRead(job, seen) {
+		seen.existing, err = c.readLive(ctx, job)
+		seen.readErr = apierror.IgnoreNotFound(err)
+	}
+	return seen, nil
 }
 
 // gatherCached looks for the snapshot in the cache, and among what we created ourselves a
 // moment ago, which is newer.
 func (c *Controller) gatherCached(key cache.ObjectName, job *trainer.TrainJob) (observation, error) {
-	if noted, found := c.created.Get(job); found {
-		return observation{existing: noted, noted: true}, nil
+	if assumed, found := c.created.Get(job); found {
+		return observation{existing: assumed, assumed: true}, nil
 	}
 	cm, err := c.snapshots.ConfigMaps(key.Namespace).Get(runtimesnapshot.Name(key.Name))
 	if err != nil {
 		return observation{}, apierror.IgnoreNotFound(err)
 	}
 	return observation{existing: cm}, nil
-}
-
-// decide says what to do, after a live look where the cache may not show what there is.
-// An error means that nothing can be decided.
-func (c *Controller) decide(ctx context.Context, job *trainer.TrainJob, seen observation) (observation, plan, error) {
-	first := decide(job, seen)
-	if seen.existing != nil || !c.hidden(job, first) {
-		return seen, first, nil
-	}
-	live, err := c.readLive(ctx, job)
-	if apierror.IgnoreNotFound(err) != nil {
-		return seen, plan{}, err
-	}
-	seen.existing = live
-	return seen, decide(job, seen), nil
 }
 
 // create writes the snapshot. The cause says why there is none afterwards; with an
@@ -129,7 +122,7 @@ func (c *Controller) create(ctx context.Context, job *trainer.TrainJob, cm *core
 	case err == nil:
 		c.created.Put(job, created)
 		c.metrics.SnapshotTaken()
-		c.announce(job, created)
+		c.emitCreated(job, created)
 		return nil, nil
 	case meaning == apierror.Exists:
 		live, err := c.readLive(ctx, job)
@@ -139,7 +132,7 @@ func (c *Controller) create(ctx context.Context, job *trainer.TrainJob, cm *core
 		if err != nil {
 			return nil, err
 		}
-		return decide(job, observation{existing: live}).blocked, nil
+		return conflict(job, live), nil
 	case !meaning.Refusal() && meaning != apierror.Gone:
 		return nil, fmt.Errorf("create ConfigMap %q: %w", cm.Name, err)
 	}
@@ -149,22 +142,21 @@ func (c *Controller) create(ctx context.Context, job *trainer.TrainJob, cm *core
 	}, queue.RetryAfter(fmt.Errorf("create ConfigMap %q: %w", cm.Name, err), trainjob.RetryAfter(job, c.clock.Now()))
 }
 
-// hidden says whether a job may have a snapshot that the watch does not show because it
-// never had our label, or has lost it. A job of another controller's may have one of the
-// first kind, and is looked at before anything is written for it; and one that had a
-// ConfigMap in its way is looked at before it is tried again. Otherwise it is asked only
-// when there is nothing to take a snapshot of: is the one that is recorded in the
-// status, or that a JobSet was built from, still there?
-func (c *Controller) hidden(job *trainer.TrainJob, plan plan) bool {
+// needsLiveRead says whether the job may have a snapshot without our label, which the watch
+// does not show: one written by another controller, one that conflicted before, or, when no
+// new one can be taken, the one it had.
+func (c *Controller) needsLiveRead(job *trainer.TrainJob, seen observation) bool {
 	if trainjob.Inherited(job) {
 		return true
 	}
-	if plan.create != nil {
+	if seen.candidate != nil {
 		return conflicted(job) // else that write finds what is in its way
 	}
-	if job.Status.Lifecycle == nil || job.Status.RuntimeSnapshot != nil {
-		return true
-	}
+	return job.Status.Lifecycle == nil || job.Status.RuntimeSnapshot != nil || c.hasJobSet(job)
+}
+
+// hasJobSet says whether the cache holds a JobSet of the job's own.
+func (c *Controller) hasJobSet(job *trainer.TrainJob) bool {
 	js, err := c.jobSets.JobSets(job.Namespace).Get(job.Name)
 	return err == nil && trainjob.OwnershipOf(job, js) == trainjob.Ours
 }
@@ -188,11 +180,11 @@ func (c *Controller) stillWanted(ctx context.Context, job *trainer.TrainJob) (bo
 	return !trainjob.BeingDeleted(current) && !trainjob.Finished(current), nil
 }
 
-// announce tells of a new snapshot. That it differs from the one it replaces is told when
-// that is recorded.
-func (c *Controller) announce(job *trainer.TrainJob, cm *corev1.ConfigMap) {
+// emitCreated emits the event of a new snapshot; the status writer warns if its digest
+// differs.
+func (c *Controller) emitCreated(job *trainer.TrainJob, cm *corev1.ConfigMap) {
 	status.Emit(c.recorder, job, corev1.EventTypeNormal, status.EventSnapshotCreated,
-		fmt.Sprintf("took the snapshot of %s in ConfigMap %q", described(job), cm.Name))
+		fmt.Sprintf("took the snapshot of %s in ConfigMap %q", describeRuntime(job), cm.Name))
 }
 
 // readLive reads the ConfigMap of the snapshot's name, whoever owns it: the watch sees
@@ -243,11 +235,8 @@ func (c *Controller) report(ctx context.Context, job *trainer.TrainJob, seen obs
 // reportMissing writes why the job has no snapshot, unless it has a JobSet: then its
 // status speaks of that, and the jobset controller writes it.
 func (c *Controller) reportMissing(ctx context.Context, job *trainer.TrainJob, found trainjob.Observed, now time.Time) (time.Duration, error) {
-	if !trainjob.External(job) {
-		js, err := c.jobSets.JobSets(job.Namespace).Get(job.Name)
-		if apierror.IgnoreNotFound(err) != nil || (err == nil && trainjob.OwnershipOf(job, js) == trainjob.Ours) {
-			return 0, err
-		}
+	if !trainjob.External(job) && c.hasJobSet(job) {
+		return 0, nil
 	}
 	wait, err := c.status.Report(ctx, job, found, now)
 	if err != nil || wait > 0 {
@@ -261,12 +250,11 @@ func (c *Controller) reportMissing(ctx context.Context, job *trainer.TrainJob, f
 	return 0, nil
 }
 
-// handOver leaves a job with its snapshot to the builder of its runtime: the status
-// names the snapshot, and, as soon as the job may run, who has the word. That is written
-// once; the rest of the status is the builder's.
+// handOver records the snapshot of an external job and, once it may run, leaves its status
+// to its builder.
 func (c *Controller) handOver(ctx context.Context, job *trainer.TrainJob, snapshot *corev1.ConfigMap, now time.Time) (time.Duration, error) {
 	var found trainjob.Observed
-	if recorded := job.Status.RuntimeSnapshot; recorded == nil || recorded.UID != snapshot.UID {
+	if !trainjob.SnapshotRecorded(job, snapshot) {
 		found.Snapshot = runtimesnapshot.Reference(snapshot)
 	}
 	return c.status.Report(ctx, job, found, now)
@@ -275,7 +263,7 @@ func (c *Controller) handOver(ctx context.Context, job *trainer.TrainJob, snapsh
 // warn tells that the snapshot of a job that its builder has taken over is gone and
 // cannot be taken again, which is no state of the job.
 func (c *Controller) warn(job *trainer.TrainJob, seen observation, blocked *trainjob.Cause) {
-	if blocked != nil && seen.opaque.news && trainjob.HandedOver(job) {
+	if blocked != nil && seen.opaque.changed && trainjob.HandedOver(job) {
 		status.Emit(c.recorder, job, corev1.EventTypeWarning, blocked.Reason, "the job has lost its snapshot: "+blocked.Message)
 	}
 }
@@ -289,5 +277,5 @@ func recheck(job *trainer.TrainJob, seen observation, blocked *trainjob.Cause, n
 	case blocked.Reason == trainer.ReasonSnapshotConflict:
 		return trainjob.RecheckAfter(job, now)
 	}
-	return seen.opaque.again
+	return seen.opaque.requeueAfter
 }

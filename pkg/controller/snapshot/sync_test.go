@@ -168,14 +168,14 @@ func TestSyncTakesTheSnapshotOnceThoughTheCacheIsBehind(t *testing.T) {
 	look := func() {
 		t.Helper()
 		result, err := f.sync()
-		if err != nil || result.After != informer.NoteLifetime {
-			t.Errorf("got %v, %v, want to look again after %v: should the ConfigMap be gone already, no event says so", result, err, informer.NoteLifetime)
+		if err != nil || result.After != informer.AssumeTTL {
+			t.Errorf("got %v, %v, want to look again after %v: should the ConfigMap be gone already, no event says so", result, err, informer.AssumeTTL)
 		}
 	}
 	look()
 	look()
 	f.wantWrites("create configmaps")
-	f.clock.Step(informer.NoteLifetime)
+	f.clock.Step(informer.AssumeTTL)
 	look() // the cache still has none: it was deleted while there was no watch
 	f.wantWrites("create configmaps", "create configmaps")
 	f.wantEvents("Normal SnapshotCreated ", "Normal SnapshotCreated ")
@@ -348,8 +348,8 @@ func TestSyncExaminesAConfigMapThatTheCacheDoesNotShow(t *testing.T) {
 		again  time.Duration
 		writes []string
 	}{
-		"its own is used":                         {own, "", informer.NoteLifetime, []string{"create configmaps"}},
-		"its own without our label gets it":       {unlabelled, "", informer.NoteLifetime, []string{"create configmaps", "patch configmaps"}},
+		"its own is used":                         {own, "", informer.AssumeTTL, []string{"create configmaps"}},
+		"its own without our label gets it":       {unlabelled, "", informer.AssumeTTL, []string{"create configmaps", "patch configmaps"}},
 		"an earlier job's is waited for":          {older, trainer.ReasonSnapshotConflict, 10 * time.Second, []string{"create configmaps", "patch trainjobs/status"}},
 		"a stranger's is looked at again by time": {&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: own.Name, Namespace: own.Namespace}}, trainer.ReasonSnapshotConflict, 10 * time.Second, []string{"create configmaps", "patch trainjobs/status"}},
 	}

@@ -141,9 +141,9 @@ type Verdict struct {
 	DisruptedAt metav1.Time
 }
 
-// Says reads the verdict of kube-scheduler on a PodGroup. The groups of other schedulers
+// VerdictOf reads the verdict of kube-scheduler on a PodGroup. The groups of other schedulers
 // say nothing here.
-func Says(group *unstructured.Unstructured) Verdict {
+func VerdictOf(group *unstructured.Unstructured) Verdict {
 	if group.GroupVersionKind().GroupVersion() != schedulingv1beta1.SchemeGroupVersion {
 		return Verdict{}
 	}
@@ -165,7 +165,7 @@ func Says(group *unstructured.Unstructured) Verdict {
 	return verdict
 }
 
-// Speaks says whether the scheduler says in an object of a kind how a gang fares.
-func Speaks(kind schema.GroupVersionKind) bool {
+// HasConditions says whether the scheduler says in an object of a kind how a gang fares.
+func HasConditions(kind schema.GroupVersionKind) bool {
 	return kind == workload.kinds[len(workload.kinds)-1]
 }

@@ -158,7 +158,7 @@ func TestWhatTheSchedulerSays(t *testing.T) {
 			if tc.conditions == nil {
 				delete(group.Object, "status")
 			}
-			got := Says(group)
+			got := VerdictOf(group)
 			if !got.DisruptedAt.Equal(&tc.want.DisruptedAt) {
 				t.Errorf("disrupted at %v, want %v", got.DisruptedAt, tc.want.DisruptedAt)
 			}
@@ -167,12 +167,12 @@ func TestWhatTheSchedulerSays(t *testing.T) {
 				t.Errorf("-want +got:\n%s", diff)
 			}
 			group.SetAPIVersion("scheduling.x-k8s.io/v1alpha1")
-			if diff := cmp.Diff(Verdict{}, Says(group)); diff != "" || Speaks(group.GroupVersionKind()) {
+			if diff := cmp.Diff(Verdict{}, VerdictOf(group)); diff != "" || HasConditions(group.GroupVersionKind()) {
 				t.Errorf("another scheduler's group is read, too:\n%s", diff)
 			}
 		})
 	}
-	if !Speaks(schedulingv1beta1.SchemeGroupVersion.WithKind("PodGroup")) || Speaks(schedulingv1beta1.SchemeGroupVersion.WithKind("Workload")) {
+	if !HasConditions(schedulingv1beta1.SchemeGroupVersion.WithKind("PodGroup")) || HasConditions(schedulingv1beta1.SchemeGroupVersion.WithKind("Workload")) {
 		t.Error("the scheduler says nothing in a PodGroup, or something in a Workload")
 	}
 }

@@ -14,35 +14,32 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// patienceFor is how long calls for a job may fail, for reasons that pass by themselves,
-// before its user is told.
-const patienceFor = 30 * time.Second
+// transientErrorGrace is how long transient errors may last before the status reports them.
+const transientErrorGrace = 30 * time.Second
 
-// Patience remembers since when calls for jobs have failed for reasons that pass by
-// themselves: an API server that is busy, or does not answer. Forgetting it, as a restart
-// does, costs half a minute. The zero value is ready for use.
-type Patience struct {
+// TransientErrors remembers since when the API server has been busy or unreachable for each
+// job. The zero value is ready for use.
+type TransientErrors struct {
 	since informer.Memory[time.Time]
 }
 
-// Cause says what the status of an unfinished job has to say of the error with which the
-// calls for it have ended now: nil if nothing, because there is none, or it means something
-// else, or may yet pass. Until then a job that was refused keeps saying so.
-func (p *Patience) Cause(job *trainer.TrainJob, err error, now time.Time) *trainjob.Cause {
+// Cause returns what the status must say about a sync's error: nil unless it is transient
+// and has outlasted the grace period. During that period an earlier CreationFailed is kept.
+func (errs *TransientErrors) Cause(job *trainer.TrainJob, err error, now time.Time) *trainjob.Cause {
 	if errors.Is(err, context.Canceled) {
 		return nil // this process ends
 	}
 	meaning := apierror.Of(err)
 	if meaning != apierror.Passing && meaning != apierror.NoAnswer {
-		p.Forget(cache.MetaObjectToName(job))
+		errs.Forget(cache.MetaObjectToName(job))
 		return nil
 	}
-	since, known := p.since.Get(job)
+	since, known := errs.since.Get(job)
 	if !known || since.After(now) {
 		since = now
-		p.since.Put(job, since)
+		errs.since.Put(job, since)
 	}
-	if now.Sub(since) < patienceFor {
+	if now.Sub(since) < transientErrorGrace {
 		if job.Status.State == trainer.TrainJobPending && job.Status.Reason == trainer.ReasonCreationFailed {
 			return &trainjob.Cause{Reason: job.Status.Reason, Message: job.Status.Message}
 		}
@@ -59,4 +56,4 @@ func (p *Patience) Cause(job *trainer.TrainJob, err error, now time.Time) *train
 }
 
 // Forget drops a job that is gone, or whose calls fail no longer.
-func (p *Patience) Forget(key cache.ObjectName) { p.since.Drop(key) }
+func (errs *TransientErrors) Forget(key cache.ObjectName) { errs.since.Drop(key) }

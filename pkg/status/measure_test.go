@@ -46,7 +46,7 @@ func (r *replica) restart() {
 	if err := m.Register(r.registry.Register); err != nil {
 		r.t.Fatal(err)
 	}
-	r.Measuring(m)
+	r.WithMetrics(m)
 	r.last.Drop(cache.NewObjectName(builders.Namespace, "a"))
 }
 

@@ -43,11 +43,11 @@ func TestPatienceEndsAfterHalfAMinuteOfFailures(t *testing.T) {
 			if job.Status.State != "" {
 				job.Status.Message = "because"
 			}
-			var p Patience
+			var errs TransientErrors
 			got := ""
 			for _, try := range tc.tries {
 				got = ""
-				if cause := p.Cause(job, try.err, builders.At(try.second)); cause != nil {
+				if cause := errs.Cause(job, try.err, builders.At(try.second)); cause != nil {
 					got = cause.Message
 					if cause.Reason != trainer.ReasonCreationFailed {
 						t.Errorf("reason %s", cause.Reason)

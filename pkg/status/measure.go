@@ -8,16 +8,16 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// Measuring makes the writer record how long jobs take to start, to run and to end. Each
+// WithMetrics makes the writer record how long jobs take to start, to run and to end. Each
 // of these moments is recorded by whoever writes it into the status. That write carries
 // the resourceVersion it was computed from, so there is one such write in the life of
 // the job, whatever restarts and new leaders lie between.
-func (w *Writer) Measuring(m *metrics.Metrics) *Writer {
+func (w *Writer) WithMetrics(m *metrics.Metrics) *Writer {
 	w.metrics = m
 	return w
 }
 
-// measure records the moments that a write of `next` has brought.
+// measure records the transitions that a write of `next` has made.
 func (w *Writer) measure(job *trainer.TrainJob, next *trainer.TrainJobStatus, now time.Time) {
 	before := &job.Status
 	if w.metrics == nil || takenOver(before) {

@@ -20,37 +20,37 @@ func TestNotes(t *testing.T) {
 	created := child("c", ours("a"))
 	earlier := created.DeepCopy()
 	earlier.UID = "uid-of-an-earlier-c"
-	type notes = *Notes[*corev1.ConfigMap]
+	type assumed = *AssumeCache[*corev1.ConfigMap]
 	for name, tc := range map[string]struct {
-		then func(notes, *clocktesting.FakePassiveClock)
+		then func(assumed, *clocktesting.FakePassiveClock)
 		want *corev1.ConfigMap
 	}{
 		"an object is there once it is put": {
-			then: func(notes, *clocktesting.FakePassiveClock) {}, want: created,
+			then: func(assumed, *clocktesting.FakePassiveClock) {}, want: created,
 		},
 		"it goes when the cache shows it": {
-			then: func(n notes, _ *clocktesting.FakePassiveClock) { n.Observe(key, created.DeepCopy()) },
+			then: func(n assumed, _ *clocktesting.FakePassiveClock) { n.Observe(key, created.DeepCopy()) },
 		},
 		"it goes when its deletion is seen": {
-			then: func(n notes, _ *clocktesting.FakePassiveClock) { n.Observe(key, tombstone("x/c", created)) },
+			then: func(n assumed, _ *clocktesting.FakePassiveClock) { n.Observe(key, tombstone("x/c", created)) },
 		},
 		"it goes when a tombstone does not say what was deleted": {
-			then: func(n notes, _ *clocktesting.FakePassiveClock) { n.Observe(key, tombstone("x/c", nil)) },
+			then: func(n assumed, _ *clocktesting.FakePassiveClock) { n.Observe(key, tombstone("x/c", nil)) },
 		},
 		"it stays when an earlier object of the name goes": {
-			then: func(n notes, _ *clocktesting.FakePassiveClock) { n.Observe(key, earlier) }, want: created,
+			then: func(n assumed, _ *clocktesting.FakePassiveClock) { n.Observe(key, earlier) }, want: created,
 		},
 		"it stays when something happens under another key": {
-			then: func(n notes, _ *clocktesting.FakePassiveClock) { n.Observe(cache.NewObjectName("x", "b"), created) }, want: created,
+			then: func(n assumed, _ *clocktesting.FakePassiveClock) { n.Observe(cache.NewObjectName("x", "b"), created) }, want: created,
 		},
 		"it is believed for just under thirty seconds": {
-			then: func(_ notes, c *clocktesting.FakePassiveClock) { c.SetTime(noon.Add(NoteLifetime - 1)) }, want: created,
+			then: func(_ assumed, c *clocktesting.FakePassiveClock) { c.SetTime(noon.Add(AssumeTTL - 1)) }, want: created,
 		},
 		"it is not believed any longer than that": {
-			then: func(_ notes, c *clocktesting.FakePassiveClock) { c.SetTime(noon.Add(NoteLifetime)) },
+			then: func(_ assumed, c *clocktesting.FakePassiveClock) { c.SetTime(noon.Add(AssumeTTL)) },
 		},
 		"a later note takes its place and has its own time": {
-			then: func(n notes, c *clocktesting.FakePassiveClock) {
+			then: func(n assumed, c *clocktesting.FakePassiveClock) {
 				c.SetTime(noon.Add(20 * time.Second))
 				n.Put(job, earlier)
 				c.SetTime(noon.Add(40 * time.Second))
@@ -59,7 +59,7 @@ func TestNotes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			clock := clocktesting.NewFakePassiveClock(noon)
-			n := NewNotes[*corev1.ConfigMap](clock)
+			n := NewAssumeCache[*corev1.ConfigMap](clock)
 			n.Put(job, created)
 			tc.then(n, clock)
 			got, ok := n.Get(job)
@@ -75,28 +75,28 @@ func TestNotes(t *testing.T) {
 
 func TestANoteWakesItsOwnerWhoDropsIt(t *testing.T) {
 	clock := clocktesting.NewFakePassiveClock(noon)
-	n := NewNotes[*corev1.ConfigMap](clock)
+	n := NewAssumeCache[*corev1.ConfigMap](clock)
 	job := child("a")
 	if got := n.Recheck(job, false); got != 0 {
 		t.Errorf("without a note it looks again after %v", got)
 	}
-	if got := n.Recheck(job, true); got != NoteLifetime {
+	if got := n.Recheck(job, true); got != AssumeTTL {
 		t.Errorf("after it has used a note it looks again after %v", got)
 	}
 	n.Put(job, child("c"))
-	if got := n.Recheck(job, false); got != NoteLifetime {
+	if got := n.Recheck(job, false); got != AssumeTTL {
 		t.Errorf("with a note it looks again after %v", got)
 	}
-	clock.SetTime(noon.Add(NoteLifetime))
+	clock.SetTime(noon.Add(AssumeTTL))
 	n.Get(job)
-	if left := len(n.notes.entries); left != 0 {
+	if left := len(n.assumed.entries); left != 0 {
 		t.Errorf("%d notes are kept that nobody confirmed", left)
 	}
 }
 
 func TestNotesAreSafeForConcurrentUse(t *testing.T) {
 	clock := clocktesting.NewFakePassiveClock(noon)
-	n := NewNotes[*corev1.ConfigMap](clock)
+	n := NewAssumeCache[*corev1.ConfigMap](clock)
 	var group sync.WaitGroup
 	for worker := range 4 {
 		group.Go(func() {

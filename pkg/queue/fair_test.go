@@ -17,13 +17,13 @@ func key(path string) cache.ObjectName {
 }
 
 // pop serves a key with a worker that is free again at once.
-func pop(r *rotation) cache.ObjectName {
+func pop(r *fairQueue) cache.ObjectName {
 	key := r.Pop()
 	r.done(key)
 	return key
 }
 
-func popAll(r *rotation) []cache.ObjectName {
+func popAll(r *fairQueue) []cache.ObjectName {
 	var keys []cache.ObjectName
 	for r.Len() > 0 {
 		keys = append(keys, pop(r))
@@ -31,9 +31,9 @@ func popAll(r *rotation) []cache.ObjectName {
 	return keys
 }
 
-func staffed(workers int) *rotation {
-	r := newRotation()
-	r.staff(workers)
+func withWorkers(workers int) *fairQueue {
+	r := newFairQueue()
+	r.setWorkers(workers)
 	return r
 }
 
@@ -44,7 +44,7 @@ func TestNamespacesTakeTurns(t *testing.T) {
 		"a third one comes in where it arrives":    {[]string{"a/1", "b/1", "a/2", "c/1", "b/2"}, []string{"a/1", "b/1", "c/1", "a/2", "b/2"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := staffed(1)
+			r := withWorkers(1)
 			for _, path := range tc.push {
 				r.Push(key(path))
 			}
@@ -61,7 +61,7 @@ func TestNamespacesTakeTurns(t *testing.T) {
 
 // A namespace creates five thousand jobs at once, another one creates one.
 func TestABurstOfOneNamespaceDelaysAnotherByOneJob(t *testing.T) {
-	r := staffed(1)
+	r := withWorkers(1)
 	for i := range 5000 {
 		r.Push(key(fmt.Sprint("burst/", i)))
 	}
@@ -78,7 +78,7 @@ func TestABurstOfOneNamespaceDelaysAnotherByOneJob(t *testing.T) {
 func TestNoNamespaceIsServedTwiceBeforeOneThatWaits(t *testing.T) {
 	for seed := range 100 {
 		random := rand.New(rand.NewSource(int64(seed)))
-		r := staffed(1)
+		r := withWorkers(1)
 		waiting := map[string]int{} // keys of each namespace
 		served := map[string]int{}  // how often others were served since a namespace was last, or came
 		next := 0
@@ -110,7 +110,7 @@ func TestNoNamespaceIsServedTwiceBeforeOneThatWaits(t *testing.T) {
 func TestNoKeyIsLostOrDoubled(t *testing.T) {
 	for seed := range 200 {
 		random := rand.New(rand.NewSource(int64(seed)))
-		r := staffed(1)
+		r := withWorkers(1)
 		waiting := map[cache.ObjectName]bool{}
 		for range 500 {
 			key := cache.NewObjectName(fmt.Sprint("n", random.Intn(4)), fmt.Sprint(random.Intn(5)))
@@ -154,20 +154,20 @@ func TestNoNamespaceHoldsAllWorkers(t *testing.T) {
 		"one worker":                      {1, []string{"a"}, map[string]int{"a": 1}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := staffed(tc.workers)
+			r := withWorkers(tc.workers)
 			for _, namespace := range tc.busy {
 				for i := range 20 {
 					r.Push(cache.NewObjectName(namespace, fmt.Sprint(i)))
 				}
 			}
-			held := map[string]int{}
-			for free := tc.workers; free > 0 && r.Len() > 0; free-- {
-				held[r.Pop().Namespace]++
+			busy := map[string]int{}
+			for idle := tc.workers; idle > 0 && r.Len() > 0; idle-- {
+				busy[r.Pop().Namespace]++
 			}
-			if diff := cmp.Diff(tc.want, held); diff != "" {
+			if diff := cmp.Diff(tc.want, busy); diff != "" {
 				t.Errorf("workers of each namespace (-want +got):\n%s", diff)
 			}
-			if waiting := 20*len(tc.busy) - sum(held); r.all() != waiting {
+			if waiting := 20*len(tc.busy) - sum(busy); r.all() != waiting {
 				t.Errorf("%d keys wait, want %d", r.all(), waiting)
 			}
 		})
