@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/ptr"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 )
 
 var ownerKind = schema.GroupKind{Group: "train.example.com", Kind: "Job"}
@@ -186,25 +186,25 @@ func TestTransform(t *testing.T) {
 }
 
 func TestTrimJobSet(t *testing.T) {
-	full := func(owners ...metav1.OwnerReference) *jobsetv1alpha2.JobSet {
-		return &jobsetv1alpha2.JobSet{
+	full := func(owners ...metav1.OwnerReference) *jobset.JobSet {
+		return &jobset.JobSet{
 			ObjectMeta: metav1.ObjectMeta{
 				Namespace: "x", Name: "a", UID: "u", ResourceVersion: "7", Generation: 3, OwnerReferences: owners,
 				Labels: map[string]string{"l": "v"}, Annotations: map[string]string{"a": "v"}, Finalizers: []string{"f"},
 				DeletionTimestamp: &metav1.Time{Time: time.Unix(1, 0)},
 			},
-			Spec: jobsetv1alpha2.JobSetSpec{
+			Spec: jobset.JobSetSpec{
 				Suspend:        ptr.To(true),
 				ManagedBy:      ptr.To("somebody"),
-				ReplicatedJobs: []jobsetv1alpha2.ReplicatedJob{{Name: "node"}},
+				ReplicatedJobs: []jobset.ReplicatedJob{{Name: "node"}},
 			},
-			Status: jobsetv1alpha2.JobSetStatus{TerminalState: "Completed"},
+			Status: jobset.JobSetStatus{TerminalState: "Completed"},
 		}
 	}
 	kept := full(ours("a"))
-	kept.Spec = jobsetv1alpha2.JobSetSpec{Suspend: ptr.To(true)}
-	shell := func(owners ...metav1.OwnerReference) *jobsetv1alpha2.JobSet {
-		return &jobsetv1alpha2.JobSet{ObjectMeta: metav1.ObjectMeta{
+	kept.Spec = jobset.JobSetSpec{Suspend: ptr.To(true)}
+	shell := func(owners ...metav1.OwnerReference) *jobset.JobSet {
+		return &jobset.JobSet{ObjectMeta: metav1.ObjectMeta{
 			Namespace: "x", Name: "a", UID: "u", ResourceVersion: "7", OwnerReferences: owners,
 			DeletionTimestamp: &metav1.Time{Time: time.Unix(1, 0)},
 		}}

@@ -8,7 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/tools/cache"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 )
 
 // Transform makes a cache transform of functions that trim an object in place,
@@ -52,15 +52,15 @@ func Strip(object metav1.Object) {
 // Objects of other kinds are not touched.
 func TrimJobSet(owner schema.GroupKind) func(metav1.Object) {
 	return func(object metav1.Object) {
-		jobSet, ok := object.(*jobsetv1alpha2.JobSet)
+		jobSet, ok := object.(*jobset.JobSet)
 		if !ok {
 			return
 		}
 		if controlledBy(jobSet, owner) {
-			jobSet.Spec = jobsetv1alpha2.JobSetSpec{Suspend: jobSet.Spec.Suspend}
+			jobSet.Spec = jobset.JobSetSpec{Suspend: jobSet.Spec.Suspend}
 			return
 		}
-		*jobSet = jobsetv1alpha2.JobSet{TypeMeta: jobSet.TypeMeta, ObjectMeta: bare(&jobSet.ObjectMeta)}
+		*jobSet = jobset.JobSet{TypeMeta: jobSet.TypeMeta, ObjectMeta: bare(&jobSet.ObjectMeta)}
 	}
 }
 

@@ -13,29 +13,29 @@ import (
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/randfill"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // frameworks are the policies under which a job of torchRuntime's template can run,
 // the variable that says where the nodes meet, and the one that counts.
 var frameworks = map[string]struct {
-	policy         v1alpha1.MLPolicySource
+	policy         trainer.MLPolicySource
 	meeting, count string
 }{
-	"torch":   {v1alpha1.MLPolicySource{Torch: &v1alpha1.TorchMLPolicySource{}}, "$(PET_MASTER_ADDR):$(PET_MASTER_PORT)", "PET_NNODES"},
-	"jax":     {v1alpha1.MLPolicySource{JAX: &v1alpha1.JAXMLPolicySource{}}, "$(JAX_COORDINATOR_ADDRESS)", "JAX_NUM_PROCESSES"},
-	"xgboost": {v1alpha1.MLPolicySource{XGBoost: &v1alpha1.XGBoostMLPolicySource{}}, "$(DMLC_TRACKER_URI):$(DMLC_TRACKER_PORT)", "DMLC_NUM_WORKER"},
+	"torch":   {trainer.MLPolicySource{Torch: &trainer.TorchMLPolicySource{}}, "$(PET_MASTER_ADDR):$(PET_MASTER_PORT)", "PET_NNODES"},
+	"jax":     {trainer.MLPolicySource{JAX: &trainer.JAXMLPolicySource{}}, "$(JAX_COORDINATOR_ADDRESS)", "JAX_NUM_PROCESSES"},
+	"xgboost": {trainer.MLPolicySource{XGBoost: &trainer.XGBoostMLPolicySource{}}, "$(DMLC_TRACKER_URI):$(DMLC_TRACKER_PORT)", "DMLC_NUM_WORKER"},
 }
 
 // frameworkRuntime is torchRuntime with another framework.
-func frameworkRuntime(policy v1alpha1.MLPolicySource, change ...func(*v1alpha1.TrainingRuntimeSpec)) Runtime {
-	set := func(spec *v1alpha1.TrainingRuntimeSpec) { spec.MLPolicy.MLPolicySource = policy }
-	return torchRuntime(append([]func(*v1alpha1.TrainingRuntimeSpec){set}, change...)...)
+func frameworkRuntime(policy trainer.MLPolicySource, change ...func(*trainer.TrainingRuntimeSpec)) Runtime {
+	set := func(spec *trainer.TrainingRuntimeSpec) { spec.MLPolicy.MLPolicySource = policy }
+	return torchRuntime(append([]func(*trainer.TrainingRuntimeSpec){set}, change...)...)
 }
 
 func mainContainerOf(t *testing.T, objects *Objects) *corev1.Container {
 	t.Helper()
-	return findContainer(trainerPod(t, objects), v1alpha1.ContainerNode)
+	return findContainer(trainerPod(t, objects), trainer.ContainerNode)
 }
 
 func valueOf(container *corev1.Container, name string) string {
@@ -70,9 +70,9 @@ func TestEveryKindOfVariableSourceSurvives(t *testing.T) {
 	for name, fw := range frameworks {
 		t.Run(name, func(t *testing.T) {
 			fromRuntime, fromPatch, fromJob := everySource(t, "RUNTIME_"), everySource(t, "PATCH_"), everySource(t, "JOB_")
-			runtime := frameworkRuntime(fw.policy, func(spec *v1alpha1.TrainingRuntimeSpec) { node(spec).Env = fromRuntime })
-			job := trainJob(withTrainer(v1alpha1.Trainer{Env: fromJob}),
-				withPodSpecPatch(v1alpha1.PodSpecPatch{Containers: []v1alpha1.ContainerPatch{{Name: "node", Env: fromPatch}}}))
+			runtime := frameworkRuntime(fw.policy, func(spec *trainer.TrainingRuntimeSpec) { node(spec).Env = fromRuntime })
+			job := trainJob(withTrainer(trainer.Trainer{Env: fromJob}),
+				withPodSpecPatch(trainer.PodSpecPatch{Containers: []trainer.ContainerPatch{{Name: "node", Env: fromPatch}}}))
 			got := mainContainerOf(t, mustRender(t, job, runtime)).Env
 			want := slices.Concat(fromRuntime, fromPatch, fromJob)
 			if diff := cmp.Diff(want, got[len(got)-len(want):]); diff != "" {
@@ -90,12 +90,12 @@ func TestWhatTheUserBringsIsKept(t *testing.T) {
 	inits := []corev1.Container{{Name: "z"}, {Name: "sidecar", RestartPolicy: &always}, {Name: "a"}}
 	for name, fw := range frameworks {
 		t.Run(name, func(t *testing.T) {
-			runtime := frameworkRuntime(fw.policy, func(spec *v1alpha1.TrainingRuntimeSpec) {
-				trainer := *node(spec)
-				trainer.VolumeMounts, trainer.Ports = mounts, ports
+			runtime := frameworkRuntime(fw.policy, func(spec *trainer.TrainingRuntimeSpec) {
+				main := *node(spec)
+				main.VolumeMounts, main.Ports = mounts, ports
 				pod := podOf(&spec.Template.Spec.ReplicatedJobs[0])
 				pod.Volumes, pod.InitContainers = volumes, inits
-				pod.Containers = []corev1.Container{{Name: "proxy", Image: "proxy"}, trainer}
+				pod.Containers = []corev1.Container{{Name: "proxy", Image: "proxy"}, main}
 			})
 			got := trainerPod(t, mustRender(t, trainJob(), runtime))
 			want := []any{volumes, inits, corev1.Container{Name: "proxy", Image: "proxy"}, mounts,
@@ -113,10 +113,10 @@ func TestTemplatesWithoutLabels(t *testing.T) {
 	evaluator.Template.Labels = nil
 	for name, fw := range frameworks {
 		t.Run(name, func(t *testing.T) {
-			runtime := frameworkRuntime(fw.policy, func(spec *v1alpha1.TrainingRuntimeSpec) {
+			runtime := frameworkRuntime(fw.policy, func(spec *trainer.TrainingRuntimeSpec) {
 				spec.Template.Spec.ReplicatedJobs = append(spec.Template.Spec.ReplicatedJobs, evaluator)
 			})
-			patch := v1alpha1.PodTemplatePatch{}
+			patch := trainer.PodTemplatePatch{}
 			patch.Metadata = ptr.To(runtime.Spec.Template.ObjectMeta)
 			patch.Metadata.Labels = map[string]string{"a": "b"}
 			got := mustRender(t, trainJob(withPodPatch("evaluator", patch)), runtime).JobSet.Spec.ReplicatedJobs[1]
@@ -132,10 +132,10 @@ func TestTemplatesWithoutLabels(t *testing.T) {
 func TestTheUsersVariablesMayReferToInjectedOnes(t *testing.T) {
 	for name, fw := range frameworks {
 		t.Run(name, func(t *testing.T) {
-			runtime := frameworkRuntime(fw.policy, func(spec *v1alpha1.TrainingRuntimeSpec) {
+			runtime := frameworkRuntime(fw.policy, func(spec *trainer.TrainingRuntimeSpec) {
 				node(spec).Env = []corev1.EnvVar{{Name: "FROM_RUNTIME", Value: fw.meeting}, {Name: fw.count, Value: "100"}}
 			})
-			job := trainJob(withTrainer(v1alpha1.Trainer{Env: []corev1.EnvVar{{Name: "RDZV", Value: fw.meeting}, {Name: fw.count, Value: "200"}}}))
+			job := trainJob(withTrainer(trainer.Trainer{Env: []corev1.EnvVar{{Name: "RDZV", Value: fw.meeting}, {Name: fw.count, Value: "200"}}}))
 			container := mainContainerOf(t, mustRender(t, job, runtime))
 			if diff := cmp.Diff("2", valueOf(container, fw.count)); diff != "" {
 				t.Errorf("%s is not the framework's (-want +got):\n%s", fw.count, diff)
@@ -163,7 +163,7 @@ func TestNoNodesAndThousandsOfNodes(t *testing.T) {
 	for name, fw := range frameworks {
 		for _, nodes := range []int32{0, 1, 5000} {
 			t.Run(fmt.Sprintf("%s on %d", name, nodes), func(t *testing.T) {
-				objects := mustRender(t, trainJob(withTrainer(v1alpha1.Trainer{NumNodes: ptr.To(nodes)})), frameworkRuntime(fw.policy))
+				objects := mustRender(t, trainJob(withTrainer(trainer.Trainer{NumNodes: ptr.To(nodes)})), frameworkRuntime(fw.policy))
 				job := objects.JobSet.Spec.ReplicatedJobs[0].Template.Spec
 				want := []string{fmt.Sprint(nodes), fmt.Sprint(nodes), fmt.Sprint(nodes)}
 				got := []string{fmt.Sprint(*job.Parallelism), fmt.Sprint(*job.Completions), valueOf(mainContainerOf(t, objects), fw.count)}
@@ -179,7 +179,7 @@ func TestATrainerWithoutFieldsIsTheSameAsNoneUnderEveryFramework(t *testing.T) {
 	for name, fw := range frameworks {
 		t.Run(name, func(t *testing.T) {
 			without := mustRender(t, trainJob(), frameworkRuntime(fw.policy))
-			empty := mustRender(t, trainJob(withTrainer(v1alpha1.Trainer{})), frameworkRuntime(fw.policy))
+			empty := mustRender(t, trainJob(withTrainer(trainer.Trainer{})), frameworkRuntime(fw.policy))
 			if diff := cmp.Diff(without, empty); diff != "" {
 				t.Errorf("without trainer and with an empty one (-without +empty):\n%s", diff)
 			}
@@ -212,10 +212,10 @@ func TestGPUsAreCountedAfterResourcesAreMerged(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got := map[string]string{}
 			for framework, variable := range map[string]string{"torch": "PET_NPROC_PER_NODE", "xgboost": "DMLC_NUM_WORKER"} {
-				runtime := frameworkRuntime(frameworks[framework].policy, func(spec *v1alpha1.TrainingRuntimeSpec) {
+				runtime := frameworkRuntime(frameworks[framework].policy, func(spec *trainer.TrainingRuntimeSpec) {
 					node(spec).Resources.Limits = tc.runtime
 				})
-				job := trainJob(withTrainer(v1alpha1.Trainer{ResourcesPerNode: &corev1.ResourceRequirements{Limits: tc.job}}))
+				job := trainJob(withTrainer(trainer.Trainer{ResourcesPerNode: &corev1.ResourceRequirements{Limits: tc.job}}))
 				got[framework] = valueOf(mainContainerOf(t, mustRender(t, job, runtime)), variable)
 			}
 			if diff := cmp.Diff(map[string]string{"torch": tc.processes, "xgboost": tc.workers}, got); diff != "" {

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 const frameworksPage = "../../docs/frameworks.md"
@@ -18,32 +18,32 @@ const frameworksPage = "../../docs/frameworks.md"
 // documented are the rows of the page on frameworks: a name and what makes it.
 func documented() []struct {
 	name    string
-	policy  v1alpha1.MLPolicySource
+	policy  trainer.MLPolicySource
 	command []string
 } {
 	return []struct {
 		name    string
-		policy  v1alpha1.MLPolicySource
+		policy  trainer.MLPolicySource
 		command []string
 	}{
 		{name: "none"},
-		{name: "torch", policy: v1alpha1.MLPolicySource{Torch: &v1alpha1.TorchMLPolicySource{}}},
-		{name: "torch with envInjection", policy: v1alpha1.MLPolicySource{Torch: &v1alpha1.TorchMLPolicySource{
-			EnvInjection: &v1alpha1.EnvInjection{Targets: []v1alpha1.EnvInjectionTarget{{JobName: "node", ContainerNames: []string{"preflight"}}}}}}},
-		{name: "torch with elasticPolicy", policy: v1alpha1.MLPolicySource{Torch: &v1alpha1.TorchMLPolicySource{
-			ElasticPolicy: &v1alpha1.ElasticPolicy{MinNodes: 2, MaxNodes: 4}}}},
-		{name: "torch with `tune run`", policy: v1alpha1.MLPolicySource{Torch: &v1alpha1.TorchMLPolicySource{}}, command: []string{"tune", "run"}},
-		{name: "jax", policy: v1alpha1.MLPolicySource{JAX: &v1alpha1.JAXMLPolicySource{}}},
-		{name: "xgboost", policy: v1alpha1.MLPolicySource{XGBoost: &v1alpha1.XGBoostMLPolicySource{}}},
-		{name: "flux", policy: v1alpha1.MLPolicySource{Flux: &v1alpha1.FluxMLPolicySource{}}},
-		{name: "mpi", policy: v1alpha1.MLPolicySource{MPI: &v1alpha1.MPIMLPolicySource{}}},
+		{name: "torch", policy: trainer.MLPolicySource{Torch: &trainer.TorchMLPolicySource{}}},
+		{name: "torch with envInjection", policy: trainer.MLPolicySource{Torch: &trainer.TorchMLPolicySource{
+			EnvInjection: &trainer.EnvInjection{Targets: []trainer.EnvInjectionTarget{{JobName: "node", ContainerNames: []string{"preflight"}}}}}}},
+		{name: "torch with elasticPolicy", policy: trainer.MLPolicySource{Torch: &trainer.TorchMLPolicySource{
+			ElasticPolicy: &trainer.ElasticPolicy{MinNodes: 2, MaxNodes: 4}}}},
+		{name: "torch with `tune run`", policy: trainer.MLPolicySource{Torch: &trainer.TorchMLPolicySource{}}, command: []string{"tune", "run"}},
+		{name: "jax", policy: trainer.MLPolicySource{JAX: &trainer.JAXMLPolicySource{}}},
+		{name: "xgboost", policy: trainer.MLPolicySource{XGBoost: &trainer.XGBoostMLPolicySource{}}},
+		{name: "flux", policy: trainer.MLPolicySource{Flux: &trainer.FluxMLPolicySource{}}},
+		{name: "mpi", policy: trainer.MLPolicySource{MPI: &trainer.MPIMLPolicySource{}}},
 	}
 }
 
 func TestTheTableOfFrameworksIsWhatIsRendered(t *testing.T) {
 	table := "\n| policy | container | variables | ports | added to the command | volumes |\n|---|---|---|---|---|---|\n"
 	for _, row := range documented() {
-		runtime := torchRuntime(func(spec *v1alpha1.TrainingRuntimeSpec) {
+		runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
 			spec.MLPolicy.MLPolicySource = row.policy
 			node(spec).Command = row.command
 			podOf(&spec.Template.Spec.ReplicatedJobs[0]).InitContainers = []corev1.Container{{Name: "preflight", Image: "runtime"}}
@@ -57,7 +57,7 @@ func TestTheTableOfFrameworksIsWhatIsRendered(t *testing.T) {
 			rjob := &objects.JobSet.Spec.ReplicatedJobs[i]
 			for _, container := range allContainers(podOf(rjob)) {
 				have := findContainer(podOf(&runtime.Spec.Template.Spec.ReplicatedJobs[i]), container.Name)
-				if cells := added(have, &container); cells != nothingAdded || container.Name == v1alpha1.ContainerNode {
+				if cells := added(have, &container); cells != nothingAdded || container.Name == trainer.ContainerNode {
 					table += fmt.Sprintf("| %s | %s/%s | %s |\n", row.name, rjob.Name, container.Name, cells)
 				}
 			}

@@ -1,14 +1,14 @@
 package render
 
 import (
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
 )
 
 // elasticPolicy is what a policy says about changing the number of nodes, nil if nothing.
-func elasticPolicy(policy *v1alpha1.MLPolicy) *v1alpha1.ElasticPolicy {
+func elasticPolicy(policy *trainer.MLPolicy) *trainer.ElasticPolicy {
 	if policy == nil || policy.Torch == nil {
 		return nil
 	}
@@ -16,7 +16,7 @@ func elasticPolicy(policy *v1alpha1.MLPolicy) *v1alpha1.ElasticPolicy {
 }
 
 // widest is a JobSet with as many nodes as its job can ever have: their names must fit.
-func widest(js *jobsetv1alpha2.JobSet, objects *Objects) *jobsetv1alpha2.JobSet {
+func widest(js *jobset.JobSet, objects *Objects) *jobset.JobSet {
 	if objects.Elastic == nil {
 		return js
 	}

@@ -9,21 +9,21 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	"sigs.k8s.io/yaml"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // torchRuntime is the smallest torch runtime: two nodes, one job, one container.
-func torchRuntime(change ...func(*v1alpha1.TrainingRuntimeSpec)) Runtime {
-	runtime := Runtime{Kind: v1alpha1.ClusterTrainingRuntimeKind, Name: "torch", Spec: v1alpha1.TrainingRuntimeSpec{
-		MLPolicy: &v1alpha1.MLPolicy{
+func torchRuntime(change ...func(*trainer.TrainingRuntimeSpec)) Runtime {
+	runtime := Runtime{Kind: trainer.ClusterTrainingRuntimeKind, Name: "torch", Spec: trainer.TrainingRuntimeSpec{
+		MLPolicy: &trainer.MLPolicy{
 			NumNodes:       ptr.To[int32](2),
-			MLPolicySource: v1alpha1.MLPolicySource{Torch: &v1alpha1.TorchMLPolicySource{}},
+			MLPolicySource: trainer.MLPolicySource{Torch: &trainer.TorchMLPolicySource{}},
 		},
-		Template: v1alpha1.JobSetTemplateSpec{Spec: jobsetv1alpha2.JobSetSpec{
-			ReplicatedJobs: []jobsetv1alpha2.ReplicatedJob{replicatedJob("node", v1alpha1.StepTrainer, "node")},
+		Template: trainer.JobSetTemplateSpec{Spec: jobset.JobSetSpec{
+			ReplicatedJobs: []jobset.ReplicatedJob{replicatedJob("node", trainer.StepTrainer, "node")},
 		}},
 	}}
 	for _, f := range change {
@@ -34,24 +34,24 @@ func torchRuntime(change ...func(*v1alpha1.TrainingRuntimeSpec)) Runtime {
 
 // initRuntime is torchRuntime with both initializers before the trainer.
 func initRuntime() Runtime {
-	return torchRuntime(func(spec *v1alpha1.TrainingRuntimeSpec) {
-		trainer := spec.Template.Spec.ReplicatedJobs[0]
-		trainer.DependsOn = []jobsetv1alpha2.DependsOn{{Name: "dataset-initializer", Status: jobsetv1alpha2.DependencyComplete}}
-		spec.Template.Spec.ReplicatedJobs = []jobsetv1alpha2.ReplicatedJob{
-			replicatedJob("dataset-initializer", v1alpha1.StepDatasetInitializer, "dataset-initializer"),
-			replicatedJob("model-initializer", v1alpha1.StepModelInitializer, "model-initializer"),
-			trainer,
+	return torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
+		training := spec.Template.Spec.ReplicatedJobs[0]
+		training.DependsOn = []jobset.DependsOn{{Name: "dataset-initializer", Status: jobset.DependencyComplete}}
+		spec.Template.Spec.ReplicatedJobs = []jobset.ReplicatedJob{
+			replicatedJob("dataset-initializer", trainer.StepDatasetInitializer, "dataset-initializer"),
+			replicatedJob("model-initializer", trainer.StepModelInitializer, "model-initializer"),
+			training,
 		}
 	})
 }
 
 // withoutPolicy takes the mlPolicy out of a runtime.
-func withoutPolicy(spec *v1alpha1.TrainingRuntimeSpec) { spec.MLPolicy = nil }
+func withoutPolicy(spec *trainer.TrainingRuntimeSpec) { spec.MLPolicy = nil }
 
-func replicatedJob(name, step string, containers ...string) jobsetv1alpha2.ReplicatedJob {
-	rjob := jobsetv1alpha2.ReplicatedJob{Name: name}
+func replicatedJob(name, step string, containers ...string) jobset.ReplicatedJob {
+	rjob := jobset.ReplicatedJob{Name: name}
 	if step != "" {
-		rjob.Template.Labels = map[string]string{v1alpha1.LabelAncestorStep: step}
+		rjob.Template.Labels = map[string]string{trainer.LabelAncestorStep: step}
 	}
 	for _, container := range containers {
 		pod := podOf(&rjob)
@@ -60,48 +60,48 @@ func replicatedJob(name, step string, containers ...string) jobsetv1alpha2.Repli
 	return rjob
 }
 
-func podOf(rjob *jobsetv1alpha2.ReplicatedJob) *corev1.PodSpec {
+func podOf(rjob *jobset.ReplicatedJob) *corev1.PodSpec {
 	return &rjob.Template.Spec.Template.Spec
 }
 
 // node is the training container of a runtime made by torchRuntime.
-func node(spec *v1alpha1.TrainingRuntimeSpec) *corev1.Container {
+func node(spec *trainer.TrainingRuntimeSpec) *corev1.Container {
 	rjobs := spec.Template.Spec.ReplicatedJobs
 	return &podOf(&rjobs[len(rjobs)-1]).Containers[0]
 }
 
-func trainJob(change ...func(*v1alpha1.TrainJobSpec)) *v1alpha1.TrainJob {
-	job := &v1alpha1.TrainJob{ObjectMeta: metav1.ObjectMeta{Name: "bert", Namespace: "research", UID: "u1"}}
+func trainJob(change ...func(*trainer.TrainJobSpec)) *trainer.TrainJob {
+	job := &trainer.TrainJob{ObjectMeta: metav1.ObjectMeta{Name: "bert", Namespace: "research", UID: "u1"}}
 	for _, f := range change {
 		f(&job.Spec)
 	}
 	return job
 }
 
-func withTrainer(trainer v1alpha1.Trainer) func(*v1alpha1.TrainJobSpec) {
-	return func(spec *v1alpha1.TrainJobSpec) { spec.Trainer = &trainer }
+func withTrainer(given trainer.Trainer) func(*trainer.TrainJobSpec) {
+	return func(spec *trainer.TrainJobSpec) { spec.Trainer = &given }
 }
 
 // withPodPatch patches the pods of one replicatedJob.
-func withPodPatch(rjob string, patch v1alpha1.PodTemplatePatch) func(*v1alpha1.TrainJobSpec) {
-	return func(spec *v1alpha1.TrainJobSpec) {
-		spec.RuntimePatches = append(spec.RuntimePatches, v1alpha1.RuntimePatch{
+func withPodPatch(rjob string, patch trainer.PodTemplatePatch) func(*trainer.TrainJobSpec) {
+	return func(spec *trainer.TrainJobSpec) {
+		spec.RuntimePatches = append(spec.RuntimePatches, trainer.RuntimePatch{
 			Manager: "example.com/manager",
-			TrainingRuntimeSpec: &v1alpha1.TrainingRuntimeSpecPatch{Template: &v1alpha1.JobSetTemplatePatch{
-				Spec: &v1alpha1.JobSetSpecPatch{ReplicatedJobs: []v1alpha1.ReplicatedJobPatch{{
+			TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{Template: &trainer.JobSetTemplatePatch{
+				Spec: &trainer.JobSetSpecPatch{ReplicatedJobs: []trainer.ReplicatedJobPatch{{
 					Name:     rjob,
-					Template: &v1alpha1.JobTemplatePatch{Spec: &v1alpha1.JobSpecPatch{Template: &patch}},
+					Template: &trainer.JobTemplatePatch{Spec: &trainer.JobSpecPatch{Template: &patch}},
 				}}},
 			}},
 		})
 	}
 }
 
-func withPodSpecPatch(patch v1alpha1.PodSpecPatch) func(*v1alpha1.TrainJobSpec) {
-	return withPodPatch("node", v1alpha1.PodTemplatePatch{Spec: &patch})
+func withPodSpecPatch(patch trainer.PodSpecPatch) func(*trainer.TrainJobSpec) {
+	return withPodPatch("node", trainer.PodTemplatePatch{Spec: &patch})
 }
 
-func mustRender(t testing.TB, job *v1alpha1.TrainJob, runtime Runtime) *Objects {
+func mustRender(t testing.TB, job *trainer.TrainJob, runtime Runtime) *Objects {
 	t.Helper()
 	objects, err := Render(job, runtime)
 	if err != nil {
@@ -123,10 +123,10 @@ func trainerPod(t testing.TB, objects *Objects) *corev1.PodSpec {
 }
 
 // fromFiles reads a runtime and a TrainJob from testdata.
-func fromFiles(t testing.TB, runtimeName, jobName string) (*v1alpha1.TrainJob, Runtime) {
+func fromFiles(t testing.TB, runtimeName, jobName string) (*trainer.TrainJob, Runtime) {
 	t.Helper()
-	var runtime v1alpha1.ClusterTrainingRuntime
-	var job v1alpha1.TrainJob
+	var runtime trainer.ClusterTrainingRuntime
+	var job trainer.TrainJob
 	decode(t, filepath.Join("testdata", "runtimes", runtimeName+".yaml"), &runtime)
 	decode(t, filepath.Join("testdata", "jobs", jobName+".yaml"), &job)
 	return &job, Runtime{

@@ -7,16 +7,16 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // applyFramework puts what the framework adds into the containers and pods it names,
 // and takes out the jobs that it does without.
-func applyFramework(spec *jobsetv1alpha2.JobSetSpec, added framework.Output) {
+func applyFramework(spec *jobset.JobSetSpec, added framework.Output) {
 	for _, addition := range added.Pods {
 		rjob := framework.FindReplicatedJob(spec, addition.ReplicatedJob)
 		if addition.Count != nil {
@@ -41,7 +41,7 @@ func applyFramework(spec *jobsetv1alpha2.JobSetSpec, added framework.Output) {
 	if added.DNSHostnames {
 		// JobSet's admission does the same; the job must not depend on its being there.
 		if spec.Network == nil {
-			spec.Network = &jobsetv1alpha2.Network{}
+			spec.Network = &jobset.Network{}
 		}
 		if spec.Network.EnableDNSHostnames == nil {
 			spec.Network.EnableDNSHostnames = ptr.To(true)
@@ -66,18 +66,18 @@ func reservedNames(added framework.Output) []Reserved {
 }
 
 // setPods sets the number of pods of a job, all of which must complete.
-func setPods(rjob *jobsetv1alpha2.ReplicatedJob, count int32) {
+func setPods(rjob *jobset.ReplicatedJob, count int32) {
 	rjob.Template.Spec.Parallelism = ptr.To(count)
 	rjob.Template.Spec.Completions = ptr.To(count)
 }
 
 // removeJob takes a replicatedJob out of a JobSet, and with it whatever names it: a
 // JobSet that waits for a job it does not have is refused.
-func removeJob(spec *jobsetv1alpha2.JobSetSpec, name string) {
-	spec.ReplicatedJobs = slices.DeleteFunc(spec.ReplicatedJobs, func(r jobsetv1alpha2.ReplicatedJob) bool { return r.Name == name })
+func removeJob(spec *jobset.JobSetSpec, name string) {
+	spec.ReplicatedJobs = slices.DeleteFunc(spec.ReplicatedJobs, func(r jobset.ReplicatedJob) bool { return r.Name == name })
 	for i := range spec.ReplicatedJobs {
 		rjob := &spec.ReplicatedJobs[i]
-		rjob.DependsOn = slices.DeleteFunc(rjob.DependsOn, func(d jobsetv1alpha2.DependsOn) bool { return d.Name == name })
+		rjob.DependsOn = slices.DeleteFunc(rjob.DependsOn, func(d jobset.DependsOn) bool { return d.Name == name })
 		if len(rjob.DependsOn) == 0 {
 			rjob.DependsOn = nil
 		}
@@ -91,7 +91,7 @@ func removeJob(spec *jobsetv1alpha2.JobSetSpec, name string) {
 	}
 	if policy := spec.FailurePolicy; policy != nil {
 		// A rule about this job alone goes: without a target it would speak of all jobs.
-		policy.Rules = slices.DeleteFunc(policy.Rules, func(r jobsetv1alpha2.FailurePolicyRule) bool {
+		policy.Rules = slices.DeleteFunc(policy.Rules, func(r jobset.FailurePolicyRule) bool {
 			return len(r.TargetReplicatedJobs) > 0 && !slices.ContainsFunc(r.TargetReplicatedJobs, func(target string) bool { return target != name })
 		})
 		for i := range policy.Rules {
@@ -104,14 +104,14 @@ func removeJob(spec *jobsetv1alpha2.JobSetSpec, name string) {
 }
 
 // noteLeftOut writes down which jobs of the runtime the JobSet does without.
-func noteLeftOut(js *jobsetv1alpha2.JobSet, names []string) {
+func noteLeftOut(js *jobset.JobSet, names []string) {
 	if len(names) > 0 {
-		metav1.SetMetaDataAnnotation(&js.ObjectMeta, v1alpha1.AnnotationLeftOutJobs, strings.Join(names, ","))
+		metav1.SetMetaDataAnnotation(&js.ObjectMeta, trainer.AnnotationLeftOutJobs, strings.Join(names, ","))
 	}
 }
 
 // addHelpers makes the objects that the pods mount.
-func addHelpers(objects *Objects, job *v1alpha1.TrainJob, added framework.Output) {
+func addHelpers(objects *Objects, job *trainer.TrainJob, added framework.Output) {
 	for _, files := range added.ConfigMaps {
 		objects.ConfigMaps = append(objects.ConfigMaps, &corev1.ConfigMap{
 			TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"},
@@ -127,10 +127,10 @@ func addHelpers(objects *Objects, job *v1alpha1.TrainJob, added framework.Output
 }
 
 // helperMeta is the metadata of an object that belongs to a job and is found by its label.
-func helperMeta(job *v1alpha1.TrainJob, name string) metav1.ObjectMeta {
+func helperMeta(job *trainer.TrainJob, name string) metav1.ObjectMeta {
 	return metav1.ObjectMeta{
 		Name: name, Namespace: job.Namespace,
-		Labels:          map[string]string{v1alpha1.LabelTrainJobName: job.Name},
+		Labels:          map[string]string{trainer.LabelTrainJobName: job.Name},
 		OwnerReferences: []metav1.OwnerReference{trainjob.OwnerReference(job)},
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // hashVersion tells hashes of this form from those of earlier builds, which were taken of
@@ -27,7 +27,7 @@ const hashVersion = "2-"
 // `time` does not count, nor do entries that change nothing: a manager that empties
 // its entry and one that removes it say the same. The order counts, because the
 // patches are applied in it.
-func PatchesHash(patches []v1alpha1.RuntimePatch) string {
+func PatchesHash(patches []trainer.RuntimePatch) string {
 	sum := sha256.New()
 	list := effective(patches)
 	hashValue(sum, reflect.ValueOf(list))
@@ -42,7 +42,7 @@ func PatchesHash(patches []v1alpha1.RuntimePatch) string {
 
 // BuiltFrom says whether the hash on a JobSet is that of the patches, in whatever form it
 // was written: a JobSet of an earlier build is not written to only to change the form.
-func BuiltFrom(built string, patches []v1alpha1.RuntimePatch) bool {
+func BuiltFrom(built string, patches []trainer.RuntimePatch) bool {
 	if strings.HasPrefix(built, hashVersion) {
 		return built == PatchesHash(patches)
 	}
@@ -51,7 +51,7 @@ func BuiltFrom(built string, patches []v1alpha1.RuntimePatch) bool {
 
 // marshalledHash is the hash as earlier builds have written it, which took a field that
 // was given as false for one that was left out.
-func marshalledHash(patches []v1alpha1.RuntimePatch) string {
+func marshalledHash(patches []trainer.RuntimePatch) string {
 	list := effective(patches)
 	for i := range list {
 		spec := *list[i].TrainingRuntimeSpec
@@ -66,8 +66,8 @@ func marshalledHash(patches []v1alpha1.RuntimePatch) string {
 }
 
 // effective are the entries that change something, without their time.
-func effective(patches []v1alpha1.RuntimePatch) []v1alpha1.RuntimePatch {
-	list := make([]v1alpha1.RuntimePatch, 0, len(patches))
+func effective(patches []trainer.RuntimePatch) []trainer.RuntimePatch {
+	list := make([]trainer.RuntimePatch, 0, len(patches))
 	for i := range patches {
 		if !isEmptyPatch(&patches[i]) {
 			patch := patches[i]

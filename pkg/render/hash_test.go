@@ -9,21 +9,21 @@ import (
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 func TestPatchesHash(t *testing.T) {
-	selector := func(manager, value string) v1alpha1.RuntimePatch {
-		patch := trainJob(withPodSpecPatch(v1alpha1.PodSpecPatch{NodeSelector: map[string]string{"pool": value, "a": "1", "b": "1"}})).Spec.RuntimePatches[0]
+	selector := func(manager, value string) trainer.RuntimePatch {
+		patch := trainJob(withPodSpecPatch(trainer.PodSpecPatch{NodeSelector: map[string]string{"pool": value, "a": "1", "b": "1"}})).Spec.RuntimePatches[0]
 		patch.Manager = manager
 		return patch
 	}
-	timed := func(patch v1alpha1.RuntimePatch) v1alpha1.RuntimePatch {
+	timed := func(patch trainer.RuntimePatch) trainer.RuntimePatch {
 		patch.Time = &metav1.Time{}
 		return patch
 	}
-	type patches = []v1alpha1.RuntimePatch
-	empty := v1alpha1.RuntimePatch{Manager: "kueue.x-k8s.io/manager", TrainingRuntimeSpec: &v1alpha1.TrainingRuntimeSpecPatch{}}
+	type patches = []trainer.RuntimePatch
+	empty := trainer.RuntimePatch{Manager: "kueue.x-k8s.io/manager", TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{}}
 	cases := map[string]struct {
 		a, b patches
 		same bool
@@ -37,8 +37,8 @@ func TestPatchesHash(t *testing.T) {
 		"two managers":                     {patches{selector("a", "x")}, patches{selector("b", "x")}, false},
 		"two orders":                       {patches{selector("a", "x"), selector("b", "y")}, patches{selector("b", "y"), selector("a", "x")}, false},
 		"an empty node selector and no selector": {
-			trainJob(withPodSpecPatch(v1alpha1.PodSpecPatch{NodeSelector: map[string]string{}})).Spec.RuntimePatches,
-			trainJob(withPodSpecPatch(v1alpha1.PodSpecPatch{})).Spec.RuntimePatches, true},
+			trainJob(withPodSpecPatch(trainer.PodSpecPatch{NodeSelector: map[string]string{}})).Spec.RuntimePatches,
+			trainJob(withPodSpecPatch(trainer.PodSpecPatch{})).Spec.RuntimePatches, true},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -65,7 +65,7 @@ func TestPatchesHash(t *testing.T) {
 func TestPatchesHashStaysTheSameOverVersions(t *testing.T) {
 	job, _ := fromFiles(t, "torch", "patches")
 	for _, tc := range []struct {
-		patches      []v1alpha1.RuntimePatch
+		patches      []trainer.RuntimePatch
 		now, earlier string
 	}{
 		{nil, "2-7014156c1ac2c4c9479f0fcf629c656e2564a041222b795312e93e0d42fee8e2", "4f53cda18c2baa0c0354bb5f9a3ecbe5ed12ab4d8e11ba873c2f11161202b945"},

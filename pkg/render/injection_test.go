@@ -7,13 +7,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // preflightRuntime has an evaluator beside the trainer, and in each of them an init
 // container, a native sidecar and a container beside the main one.
-func preflightRuntime(targets ...v1alpha1.EnvInjectionTarget) Runtime {
-	return torchRuntime(func(spec *v1alpha1.TrainingRuntimeSpec) {
+func preflightRuntime(targets ...trainer.EnvInjectionTarget) Runtime {
+	return torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
 		jobs := &spec.Template.Spec.ReplicatedJobs
 		*jobs = append(*jobs, replicatedJob("evaluator", "", "main"))
 		for i := range *jobs {
@@ -26,7 +26,7 @@ func preflightRuntime(targets ...v1alpha1.EnvInjectionTarget) Runtime {
 			pod.Containers = append(pod.Containers, corev1.Container{Name: "proxy"})
 		}
 		if len(targets) > 0 {
-			spec.MLPolicy.Torch.EnvInjection = &v1alpha1.EnvInjection{Targets: targets}
+			spec.MLPolicy.Torch.EnvInjection = &trainer.EnvInjection{Targets: targets}
 		}
 	})
 }
@@ -50,11 +50,11 @@ func petOf(objects *Objects) map[string][]string {
 }
 
 func TestVariablesReachTheTargetsAndNoOthers(t *testing.T) {
-	type target = v1alpha1.EnvInjectionTarget
+	type target = trainer.EnvInjectionTarget
 	untouched := []string{"PET_NNODES", "PET_NNODES"} // what z-check has of its own
 	cases := map[string]struct {
 		targets []target
-		job     *v1alpha1.TrainJob
+		job     *trainer.TrainJob
 		want    map[string][]string
 	}{
 		"no targets": {nil, trainJob(), map[string][]string{
@@ -66,7 +66,7 @@ func TestVariablesReachTheTargetsAndNoOthers(t *testing.T) {
 		"twice the same": {[]target{{JobName: "node", ContainerNames: []string{"a-check", "a-check"}}, {JobName: "node", ContainerNames: []string{"a-check"}}}, trainJob(), map[string][]string{
 			"node/node": petNames, "node/a-check": petNames, "node/z-check": untouched, "evaluator/z-check": untouched}},
 		"all of them to targets of torchtune": {[]target{{JobName: "node", ContainerNames: []string{"a-check", "node"}}},
-			trainJob(withTrainer(v1alpha1.Trainer{Command: []string{"tune", "run"}, NumNodes: ptr.To[int32](1)})), map[string][]string{
+			trainJob(withTrainer(trainer.Trainer{Command: []string{"tune", "run"}, NumNodes: ptr.To[int32](1)})), map[string][]string{
 				"node/node": petNames[:3], "node/a-check": petNames, "node/z-check": untouched, "evaluator/z-check": untouched}},
 	}
 	for name, tc := range cases {
@@ -81,7 +81,7 @@ func TestVariablesReachTheTargetsAndNoOthers(t *testing.T) {
 }
 
 func TestTargetsThatDefineTheVariablesGetTheRightValues(t *testing.T) {
-	runtime := preflightRuntime(v1alpha1.EnvInjectionTarget{JobName: "node", ContainerNames: []string{"z-check"}})
+	runtime := preflightRuntime(trainer.EnvInjectionTarget{JobName: "node", ContainerNames: []string{"z-check"}})
 	pod := trainerPod(t, mustRender(t, trainJob(), runtime))
 	check := findContainer(pod, "z-check").Env
 	want := append(append([]corev1.EnvVar{}, findContainer(pod, "node").Env...), corev1.EnvVar{Name: "WAIT", Value: "$(PET_MASTER_ADDR)"})
@@ -91,8 +91,8 @@ func TestTargetsThatDefineTheVariablesGetTheRightValues(t *testing.T) {
 }
 
 func TestInitContainersKeepTheirOrderWhenPatchedAndInjected(t *testing.T) {
-	runtime := preflightRuntime(v1alpha1.EnvInjectionTarget{JobName: "node", ContainerNames: []string{"a-check", "z-check"}})
-	job := trainJob(withPodSpecPatch(v1alpha1.PodSpecPatch{InitContainers: []v1alpha1.ContainerPatch{
+	runtime := preflightRuntime(trainer.EnvInjectionTarget{JobName: "node", ContainerNames: []string{"a-check", "z-check"}})
+	job := trainJob(withPodSpecPatch(trainer.PodSpecPatch{InitContainers: []trainer.ContainerPatch{
 		{Name: "a-check", Env: []corev1.EnvVar{{Name: "PET_NNODES", Value: "9"}, {Name: "MORE", Value: "1"}}}, {Name: "agent"}}}))
 	var got []string
 	pod := trainerPod(t, mustRender(t, job, runtime))
@@ -108,7 +108,7 @@ func TestInitContainersKeepTheirOrderWhenPatchedAndInjected(t *testing.T) {
 }
 
 func TestTargetsThatDoNotExistMakeTheRuntimeInvalid(t *testing.T) {
-	cases := map[string]v1alpha1.EnvInjectionTarget{
+	cases := map[string]trainer.EnvInjectionTarget{
 		"targets[0].jobName: Not found: \"gone\"":           {JobName: "gone", ContainerNames: []string{"z-check"}},
 		"targets[0].containerNames[1]: Not found: \"gone\"": {JobName: "node", ContainerNames: []string{"z-check", "gone"}},
 	}

@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // Whoever compares each item of one list with each of another asks for millions of keys.
@@ -78,42 +78,42 @@ func TestTolerationsAreTheSameIfTheySayTheSame(t *testing.T) {
 }
 
 // lists are what a user can make long, each in a runtime and in a job that patches it.
-var lists = map[string]func(n int) (*v1alpha1.TrainJob, Runtime){
-	"tolerations": func(n int) (*v1alpha1.TrainJob, Runtime) {
+var lists = map[string]func(n int) (*trainer.TrainJob, Runtime){
+	"tolerations": func(n int) (*trainer.TrainJob, Runtime) {
 		return patched(n, func(pod *corev1.PodSpec, i int) {
 			pod.Tolerations = append(pod.Tolerations, corev1.Toleration{Key: fmt.Sprint("k", i), Operator: corev1.TolerationOpExists})
-		}, func(patch *v1alpha1.PodSpecPatch, pod *corev1.PodSpec) { patch.Tolerations = pod.Tolerations })
+		}, func(patch *trainer.PodSpecPatch, pod *corev1.PodSpec) { patch.Tolerations = pod.Tolerations })
 	},
-	"scheduling gates": func(n int) (*v1alpha1.TrainJob, Runtime) {
+	"scheduling gates": func(n int) (*trainer.TrainJob, Runtime) {
 		return patched(n, func(pod *corev1.PodSpec, i int) {
 			pod.SchedulingGates = append(pod.SchedulingGates, corev1.PodSchedulingGate{Name: fmt.Sprint("k", i)})
-		}, func(patch *v1alpha1.PodSpecPatch, pod *corev1.PodSpec) { patch.SchedulingGates = pod.SchedulingGates })
+		}, func(patch *trainer.PodSpecPatch, pod *corev1.PodSpec) { patch.SchedulingGates = pod.SchedulingGates })
 	},
-	"volumes": func(n int) (*v1alpha1.TrainJob, Runtime) {
+	"volumes": func(n int) (*trainer.TrainJob, Runtime) {
 		return patched(n, func(pod *corev1.PodSpec, i int) {
 			pod.Volumes = append(pod.Volumes, corev1.Volume{Name: fmt.Sprint("v", i)})
-		}, func(patch *v1alpha1.PodSpecPatch, pod *corev1.PodSpec) { patch.Volumes = pod.Volumes })
+		}, func(patch *trainer.PodSpecPatch, pod *corev1.PodSpec) { patch.Volumes = pod.Volumes })
 	},
-	"mounts": func(n int) (*v1alpha1.TrainJob, Runtime) {
+	"mounts": func(n int) (*trainer.TrainJob, Runtime) {
 		return patched(n, func(pod *corev1.PodSpec, i int) {
 			pod.Containers[0].VolumeMounts = append(pod.Containers[0].VolumeMounts, corev1.VolumeMount{Name: "v", MountPath: fmt.Sprint("/", i)})
-		}, func(patch *v1alpha1.PodSpecPatch, pod *corev1.PodSpec) {
-			patch.Containers = []v1alpha1.ContainerPatch{{Name: "node", VolumeMounts: pod.Containers[0].VolumeMounts}}
+		}, func(patch *trainer.PodSpecPatch, pod *corev1.PodSpec) {
+			patch.Containers = []trainer.ContainerPatch{{Name: "node", VolumeMounts: pod.Containers[0].VolumeMounts}}
 		})
 	},
-	"variables": func(n int) (*v1alpha1.TrainJob, Runtime) {
+	"variables": func(n int) (*trainer.TrainJob, Runtime) {
 		return patched(n, func(pod *corev1.PodSpec, i int) {
 			pod.Containers[0].Env = append(pod.Containers[0].Env, corev1.EnvVar{Name: fmt.Sprint("V", i)})
-		}, func(patch *v1alpha1.PodSpecPatch, pod *corev1.PodSpec) {
-			patch.Containers = []v1alpha1.ContainerPatch{{Name: "node", Env: pod.Containers[0].Env}}
+		}, func(patch *trainer.PodSpecPatch, pod *corev1.PodSpec) {
+			patch.Containers = []trainer.ContainerPatch{{Name: "node", Env: pod.Containers[0].Env}}
 		})
 	},
-	"containers": func(n int) (*v1alpha1.TrainJob, Runtime) {
+	"containers": func(n int) (*trainer.TrainJob, Runtime) {
 		return patched(n, func(pod *corev1.PodSpec, i int) {
 			pod.Containers = append(pod.Containers, corev1.Container{Name: fmt.Sprint("c", i)})
-		}, func(patch *v1alpha1.PodSpecPatch, pod *corev1.PodSpec) {
+		}, func(patch *trainer.PodSpecPatch, pod *corev1.PodSpec) {
 			for i := range pod.Containers {
-				patch.Containers = append(patch.Containers, v1alpha1.ContainerPatch{Name: pod.Containers[i].Name, SecurityContext: &corev1.SecurityContext{}})
+				patch.Containers = append(patch.Containers, trainer.ContainerPatch{Name: pod.Containers[i].Name, SecurityContext: &corev1.SecurityContext{}})
 			}
 		})
 	},
@@ -121,13 +121,13 @@ var lists = map[string]func(n int) (*v1alpha1.TrainJob, Runtime){
 
 // patched is a runtime with n items in a list of its pod, and a job whose patch has the
 // same list.
-func patched(n int, add func(*corev1.PodSpec, int), take func(*v1alpha1.PodSpecPatch, *corev1.PodSpec)) (*v1alpha1.TrainJob, Runtime) {
+func patched(n int, add func(*corev1.PodSpec, int), take func(*trainer.PodSpecPatch, *corev1.PodSpec)) (*trainer.TrainJob, Runtime) {
 	runtime := torchRuntime()
 	pod := podOf(&runtime.Spec.Template.Spec.ReplicatedJobs[0])
 	for i := range n {
 		add(pod, i)
 	}
-	var patch v1alpha1.PodSpecPatch
+	var patch trainer.PodSpecPatch
 	take(&patch, pod)
 	return trainJob(withPodSpecPatch(patch)), runtime
 }

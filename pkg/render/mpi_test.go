@@ -9,22 +9,22 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // mpiRuntime is the smallest MPI runtime: a launcher and two workers.
-func mpiRuntime(change ...func(*v1alpha1.TrainingRuntimeSpec)) Runtime {
-	return torchRuntime(append([]func(*v1alpha1.TrainingRuntimeSpec){func(spec *v1alpha1.TrainingRuntimeSpec) {
-		spec.MLPolicy.Torch, spec.MLPolicy.MPI = nil, &v1alpha1.MPIMLPolicySource{}
+func mpiRuntime(change ...func(*trainer.TrainingRuntimeSpec)) Runtime {
+	return torchRuntime(append([]func(*trainer.TrainingRuntimeSpec){func(spec *trainer.TrainingRuntimeSpec) {
+		spec.MLPolicy.Torch, spec.MLPolicy.MPI = nil, &trainer.MPIMLPolicySource{}
 		workers := replicatedJob("node", "", "node")
 		podOf(&workers).Containers[0].Command = []string{"sshd"}
-		spec.Template.Spec.ReplicatedJobs = []jobsetv1alpha2.ReplicatedJob{replicatedJob("launcher", v1alpha1.StepTrainer, "node"), workers}
+		spec.Template.Spec.ReplicatedJobs = []jobset.ReplicatedJob{replicatedJob("launcher", trainer.StepTrainer, "node"), workers}
 	}}, change...)...)
 }
 
-func asNode(spec *v1alpha1.TrainingRuntimeSpec) { spec.MLPolicy.MPI.RunLauncherAsNode = ptr.To(true) }
+func asNode(spec *trainer.TrainingRuntimeSpec) { spec.MLPolicy.MPI.RunLauncherAsNode = ptr.To(true) }
 
 func TestGoldenFilesOfMPI(t *testing.T) {
 	for _, launcherTrains := range []bool{false, true} {
@@ -35,7 +35,7 @@ func TestGoldenFilesOfMPI(t *testing.T) {
 			}
 			t.Run(name, func(t *testing.T) {
 				job, runtime := fromFiles(t, "mpi", "bare")
-				job.Spec.Trainer = &v1alpha1.Trainer{NumNodes: &nodes, Command: []string{"mpirun", "train"}}
+				job.Spec.Trainer = &trainer.Trainer{NumNodes: &nodes, Command: []string{"mpirun", "train"}}
 				runtime.Spec.MLPolicy.MPI.RunLauncherAsNode = &launcherTrains
 				objects := mustRender(t, job, runtime)
 				checkGolden(t, name, objects)
@@ -50,7 +50,7 @@ func TestGoldenFilesOfMPI(t *testing.T) {
 func TestTrainerFieldsOfMPI(t *testing.T) {
 	memory := corev1.ResourceRequirements{Limits: corev1.ResourceList{"memory": resource.MustParse("1Gi")}}
 	user := corev1.EnvVar{Name: "USER_ENV", Value: "1"}
-	objects := mustRender(t, trainJob(withTrainer(v1alpha1.Trainer{
+	objects := mustRender(t, trainJob(withTrainer(trainer.Trainer{
 		Image: ptr.To("mine"), Command: []string{"mpirun"}, Args: []string{"train"}, ResourcesPerNode: &memory, Env: []corev1.EnvVar{user},
 	})), mpiRuntime())
 	launcher, workers := podOf(&objects.JobSet.Spec.ReplicatedJobs[0]).Containers[0], podOf(&objects.JobSet.Spec.ReplicatedJobs[1]).Containers[0]
@@ -78,26 +78,26 @@ func TestTrainerFieldsOfMPI(t *testing.T) {
 }
 
 func TestAWorkerJobThatIsNotNeededLeavesNoTrace(t *testing.T) {
-	objects := mustRender(t, trainJob(withTrainer(v1alpha1.Trainer{NumNodes: ptr.To[int32](1)})), mpiRuntime(asNode, func(spec *v1alpha1.TrainingRuntimeSpec) {
+	objects := mustRender(t, trainJob(withTrainer(trainer.Trainer{NumNodes: ptr.To[int32](1)})), mpiRuntime(asNode, func(spec *trainer.TrainingRuntimeSpec) {
 		js := &spec.Template.Spec
-		js.SuccessPolicy = &jobsetv1alpha2.SuccessPolicy{TargetReplicatedJobs: []string{"node"}}
-		js.Coordinator = &jobsetv1alpha2.Coordinator{ReplicatedJob: "node"}
+		js.SuccessPolicy = &jobset.SuccessPolicy{TargetReplicatedJobs: []string{"node"}}
+		js.Coordinator = &jobset.Coordinator{ReplicatedJob: "node"}
 		js.ReplicatedJobs = append(js.ReplicatedJobs, replicatedJob("eval", "", "eval"))
-		js.ReplicatedJobs[0].DependsOn = []jobsetv1alpha2.DependsOn{{Name: "node", Status: jobsetv1alpha2.DependencyReady}}
-		js.ReplicatedJobs[2].DependsOn = []jobsetv1alpha2.DependsOn{{Name: "launcher", Status: jobsetv1alpha2.DependencyComplete}, {Name: "node", Status: jobsetv1alpha2.DependencyReady}}
+		js.ReplicatedJobs[0].DependsOn = []jobset.DependsOn{{Name: "node", Status: jobset.DependencyReady}}
+		js.ReplicatedJobs[2].DependsOn = []jobset.DependsOn{{Name: "launcher", Status: jobset.DependencyComplete}, {Name: "node", Status: jobset.DependencyReady}}
 	}))
 	spec := objects.JobSet.Spec
 	if spec.Coordinator != nil || spec.SuccessPolicy.TargetReplicatedJobs != nil || len(spec.ReplicatedJobs) != 2 {
 		t.Errorf("the JobSet still speaks of the workers: %s", toJSON(t, spec))
 	}
-	want := [][]jobsetv1alpha2.DependsOn{nil, {{Name: "launcher", Status: jobsetv1alpha2.DependencyComplete}}}
-	if diff := cmp.Diff(want, [][]jobsetv1alpha2.DependsOn{spec.ReplicatedJobs[0].DependsOn, spec.ReplicatedJobs[1].DependsOn}); diff != "" {
+	want := [][]jobset.DependsOn{nil, {{Name: "launcher", Status: jobset.DependencyComplete}}}
+	if diff := cmp.Diff(want, [][]jobset.DependsOn{spec.ReplicatedJobs[0].DependsOn, spec.ReplicatedJobs[1].DependsOn}); diff != "" {
 		t.Errorf("dependsOn (-want +got):\n%s", diff)
 	}
 }
 
 func TestReservedVolumesOfMPIReplaceTheUsers(t *testing.T) {
-	objects := mustRender(t, trainJob(), mpiRuntime(func(spec *v1alpha1.TrainingRuntimeSpec) {
+	objects := mustRender(t, trainJob(), mpiRuntime(func(spec *trainer.TrainingRuntimeSpec) {
 		pod := podOf(&spec.Template.Spec.ReplicatedJobs[0])
 		pod.Volumes = []corev1.Volume{{Name: "mine"}, {Name: "mpi-ssh-auth", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}}}
 		pod.Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "mine", MountPath: "/etc/mpi"}, {Name: "mine", MountPath: "/mine"}}
@@ -120,15 +120,15 @@ func TestReservedVolumesOfMPIReplaceTheUsers(t *testing.T) {
 
 func TestAGangCountsTheTrainersPodsWithTheUsersResources(t *testing.T) {
 	job, runtime := fromFiles(t, "torch", "full")
-	runtime.Spec.PodGroupPolicy = &v1alpha1.PodGroupPolicy{PodGroupPolicySource: v1alpha1.PodGroupPolicySource{
-		Coscheduling: &v1alpha1.CoschedulingPodGroupPolicySource{}}}
+	runtime.Spec.PodGroupPolicy = &trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{
+		Coscheduling: &trainer.CoschedulingPodGroupPolicySource{}}}
 	checkGolden(t, "torch-coscheduling", mustRender(t, job, runtime))
 }
 
 func TestAGangOfWorkersStartsBeforeItsLauncher(t *testing.T) {
 	job, runtime := fromFiles(t, "mpi", "bare")
-	runtime.Spec.PodGroupPolicy = &v1alpha1.PodGroupPolicy{PodGroupPolicySource: v1alpha1.PodGroupPolicySource{
-		Volcano: &v1alpha1.VolcanoPodGroupPolicySource{}}}
+	runtime.Spec.PodGroupPolicy = &trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{
+		Volcano: &trainer.VolcanoPodGroupPolicySource{}}}
 	objects := mustRender(t, job, runtime)
 	checkGolden(t, "mpi-volcano", objects)
 	want := []any{objects.Gang[0], objects.ConfigMaps[0], objects.Keys.Secret, objects.JobSet}
@@ -139,6 +139,6 @@ func TestAGangOfWorkersStartsBeforeItsLauncher(t *testing.T) {
 
 func TestGoldenFileOfFlux(t *testing.T) {
 	job, runtime := fromFiles(t, "plain", "without-initializer")
-	runtime.Spec.MLPolicy = &v1alpha1.MLPolicy{MLPolicySource: v1alpha1.MLPolicySource{Flux: &v1alpha1.FluxMLPolicySource{}}}
+	runtime.Spec.MLPolicy = &trainer.MLPolicy{MLPolicySource: trainer.MLPolicySource{Flux: &trainer.FluxMLPolicySource{}}}
 	checkGolden(t, "flux", mustRender(t, job, runtime))
 }

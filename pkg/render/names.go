@@ -7,7 +7,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 )
 
 // randomSuffix stands for what Kubernetes appends to the names of a Job's pods.
@@ -15,7 +15,7 @@ const randomSuffix = "-xxxxx"
 
 // longestPodName is the longest name of a pod of a replicatedJob: that of the highest
 // indexes. Pods of jobs that are not indexed have no index in their names.
-func longestPodName(jobSet string, rjob *jobsetv1alpha2.ReplicatedJob) string {
+func longestPodName(jobSet string, rjob *jobset.ReplicatedJob) string {
 	name := fmt.Sprintf("%s-%s-%d", jobSet, rjob.Name, max(rjob.Replicas, 1)-1)
 	job := &rjob.Template.Spec
 	if job.CompletionMode == nil || *job.CompletionMode == batchv1.IndexedCompletion {
@@ -31,7 +31,7 @@ func longestPodName(jobSet string, rjob *jobsetv1alpha2.ReplicatedJob) string {
 // checkPodNames refuses jobs whose pods could not be created, at a moment when the
 // reason can still be explained. The names of Jobs are shorter, and the job's own name
 // is also that of the Service, so one rule covers all of them.
-func checkPodNames(js *jobsetv1alpha2.JobSet) field.ErrorList {
+func checkPodNames(js *jobset.JobSet) field.ErrorList {
 	path := field.NewPath("metadata", "name")
 	for i := range js.Spec.ReplicatedJobs {
 		rjob := &js.Spec.ReplicatedJobs[i]

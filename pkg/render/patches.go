@@ -6,9 +6,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
 )
 
@@ -16,7 +16,7 @@ import (
 // are those of Kubernetes' strategic merge, written out so that three things hold: the
 // order of jobs and containers never changes, tolerations add up, and a field with
 // alternatives never ends up with two of them.
-func applyPatches(js *jobsetv1alpha2.JobSet, patches []v1alpha1.RuntimePatch) field.ErrorList {
+func applyPatches(js *jobset.JobSet, patches []trainer.RuntimePatch) field.ErrorList {
 	var errs field.ErrorList
 	for i := range patches {
 		if isEmptyPatch(&patches[i]) {
@@ -39,7 +39,7 @@ func applyPatches(js *jobsetv1alpha2.JobSet, patches []v1alpha1.RuntimePatch) fi
 
 // isEmptyPatch reports whether an entry changes nothing. A manager such as Kueue
 // keeps its place in the list with an empty entry.
-func isEmptyPatch(patch *v1alpha1.RuntimePatch) bool {
+func isEmptyPatch(patch *trainer.RuntimePatch) bool {
 	if patch.TrainingRuntimeSpec == nil || patch.TrainingRuntimeSpec.Template == nil {
 		return true
 	}
@@ -49,7 +49,7 @@ func isEmptyPatch(patch *v1alpha1.RuntimePatch) bool {
 		(spec == nil || len(spec.ReplicatedJobs) == 0)
 }
 
-func (g givenZeros) applyJobPatch(spec *jobsetv1alpha2.JobSetSpec, patch *v1alpha1.ReplicatedJobPatch, path *field.Path) field.ErrorList {
+func (g givenZeros) applyJobPatch(spec *jobset.JobSetSpec, patch *trainer.ReplicatedJobPatch, path *field.Path) field.ErrorList {
 	rjob := framework.FindReplicatedJob(spec, patch.Name)
 	if rjob == nil {
 		return field.ErrorList{notFound(path.Child("name"), patch.Name, fmt.Sprintf(
@@ -78,11 +78,11 @@ func (g givenZeros) applyJobPatch(spec *jobsetv1alpha2.JobSetSpec, patch *v1alph
 // checkStepLabel refuses patches that give a job another role: that is the runtime's
 // to say, and everybody who counts nodes reads it there.
 func checkStepLabel(patch, base *metav1.ObjectMeta, path *field.Path) field.ErrorList {
-	value, found := patch.Labels[v1alpha1.LabelAncestorStep]
-	if !found || value == base.Labels[v1alpha1.LabelAncestorStep] {
+	value, found := patch.Labels[trainer.LabelAncestorStep]
+	if !found || value == base.Labels[trainer.LabelAncestorStep] {
 		return nil
 	}
-	return field.ErrorList{field.Invalid(path.Key(v1alpha1.LabelAncestorStep), shortened(value, maxValueBytes),
+	return field.ErrorList{field.Invalid(path.Key(trainer.LabelAncestorStep), shortened(value, maxValueBytes),
 		"the label is the runtime's to set: remove it from the patch")}
 }
 
@@ -90,7 +90,7 @@ func containerName(c *corev1.Container) string { return c.Name }
 
 func gateName(g *corev1.PodSchedulingGate) string { return g.Name }
 
-func jobName(r *jobsetv1alpha2.ReplicatedJob) string { return r.Name }
+func jobName(r *jobset.ReplicatedJob) string { return r.Name }
 
 func mergeMetadata(base, patch *metav1.ObjectMeta) {
 	if patch == nil {
@@ -100,7 +100,7 @@ func mergeMetadata(base, patch *metav1.ObjectMeta) {
 	base.Annotations = mergeMaps(base.Annotations, patch.Annotations)
 }
 
-func (g givenZeros) applyPodPatch(pod *corev1.PodSpec, patch *v1alpha1.PodSpecPatch, path *field.Path) field.ErrorList {
+func (g givenZeros) applyPodPatch(pod *corev1.PodSpec, patch *trainer.PodSpecPatch, path *field.Path) field.ErrorList {
 	if patch.ServiceAccountName != nil && *patch.ServiceAccountName != "" {
 		pod.ServiceAccountName = *patch.ServiceAccountName
 		pod.DeprecatedServiceAccount = "" // the old name of the same field
@@ -122,7 +122,7 @@ func (g givenZeros) applyPodPatch(pod *corev1.PodSpec, patch *v1alpha1.PodSpecPa
 	return append(errs, g.applyContainerPatches(pod.Containers, patch.Containers, path.Child("containers"))...)
 }
 
-func (g givenZeros) applyContainerPatches(containers []corev1.Container, patches []v1alpha1.ContainerPatch, path *field.Path) field.ErrorList {
+func (g givenZeros) applyContainerPatches(containers []corev1.Container, patches []trainer.ContainerPatch, path *field.Path) field.ErrorList {
 	if len(patches) == 0 {
 		return nil
 	}

@@ -5,7 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 func TestOnlyPodsWithPreflightAreLabelled(t *testing.T) {
@@ -19,13 +19,13 @@ func TestOnlyPodsWithPreflightAreLabelled(t *testing.T) {
 			}
 		}
 		js := mustRender(t, trainJob(), runtime).JobSet
-		if got := js.Labels[v1alpha1.LabelPreflight] == "preflight"; got != checked {
+		if got := js.Labels[trainer.LabelPreflight] == "preflight"; got != checked {
 			t.Errorf("%s: the JobSet is labelled: %v", name, got)
 		}
 		first := runtime.Spec.Template.Spec.ReplicatedJobs[0].Name
 		for _, rjob := range js.Spec.ReplicatedJobs {
 			want := checked && rjob.Name == first
-			if got := rjob.Template.Spec.Template.Labels[v1alpha1.LabelPreflight] == "preflight"; got != want {
+			if got := rjob.Template.Spec.Template.Labels[trainer.LabelPreflight] == "preflight"; got != want {
 				t.Errorf("%s: the pods of %s are labelled: %v", name, rjob.Name, got)
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
@@ -34,12 +34,12 @@ func ProgressVariables() []string { return []string{EnvProgressURL, EnvProgressC
 // ReportProgress tells the pods of the training job to report to a server, whatever else
 // has these names. A template in which no job is labelled as the one that trains is left
 // as it is.
-func (o *Objects) ReportProgress(job *v1alpha1.TrainJob, server string) {
+func (o *Objects) ReportProgress(job *trainer.TrainJob, server string) {
 	rjob := framework.FindReplicatedJob(&o.JobSet.Spec, o.TrainerJob)
 	if rjob == nil {
 		return
 	}
-	metav1.SetMetaDataAnnotation(&o.JobSet.ObjectMeta, v1alpha1.AnnotationProgress, "true")
+	metav1.SetMetaDataAnnotation(&o.JobSet.ObjectMeta, trainer.AnnotationProgress, "true")
 	pod := &rjob.Template.Spec.Template.Spec
 	pod.Volumes = mergeByKey(pod.Volumes, []corev1.Volume{progressVolume(job)}, volumeName, replace[corev1.Volume])
 	for i := range pod.Containers {
@@ -57,7 +57,7 @@ func (o *Objects) ReportProgress(job *v1alpha1.TrainJob, server string) {
 
 // progressVolume holds the token and the authorities. Pods start without the latter, too:
 // no job waits for being watched.
-func progressVolume(job *v1alpha1.TrainJob) corev1.Volume {
+func progressVolume(job *trainer.TrainJob) corev1.Volume {
 	return corev1.Volume{Name: ProgressVolume, VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{
 		Sources: []corev1.VolumeProjection{
 			{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{
@@ -82,7 +82,7 @@ func AuthoritiesName(job string) string { return job + suffixAuthorities }
 func JobOfAuthorities(name string) (string, bool) { return strings.CutSuffix(name, suffixAuthorities) }
 
 // Authorities is that ConfigMap.
-func Authorities(job *v1alpha1.TrainJob, pem string) *corev1.ConfigMap {
+func Authorities(job *trainer.TrainJob, pem string) *corev1.ConfigMap {
 	return &corev1.ConfigMap{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"},
 		ObjectMeta: helperMeta(job, AuthoritiesName(job.Name)),

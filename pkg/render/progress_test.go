@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 const server = "https://progress.system.svc"
@@ -15,7 +15,7 @@ const server = "https://progress.system.svc"
 // withoutProgress takes out what ReportProgress adds.
 func withoutProgress(objects *Objects) {
 	js := objects.JobSet
-	delete(js.Annotations, v1alpha1.AnnotationProgress)
+	delete(js.Annotations, trainer.AnnotationProgress)
 	for i := range js.Spec.ReplicatedJobs {
 		pod := podOf(&js.Spec.ReplicatedJobs[i])
 		pod.Volumes = without(pod.Volumes, func(v corev1.Volume) bool { return v.Name == ProgressVolume })
@@ -57,8 +57,8 @@ func TestReportingAddsItsOwnAndChangesNothingElse(t *testing.T) {
 
 func TestTrainingPodsAreToldWhereToReport(t *testing.T) {
 	runtime := initRuntime()
-	trainer := &runtime.Spec.Template.Spec.ReplicatedJobs[2]
-	podOf(trainer).Containers = append(podOf(trainer).Containers, corev1.Container{Name: "sidecar", Image: "runtime"})
+	training := &runtime.Spec.Template.Spec.ReplicatedJobs[2]
+	podOf(training).Containers = append(podOf(training).Containers, corev1.Container{Name: "sidecar", Image: "runtime"})
 	job := trainJob()
 	objects := mustRender(t, job, runtime)
 	objects.ReportProgress(job, server)
@@ -95,7 +95,7 @@ func TestTrainingPodsAreToldWhereToReport(t *testing.T) {
 }
 
 func TestWhatARuntimeHasUnderTheNamesOfReportingGivesWay(t *testing.T) {
-	runtime := torchRuntime(func(spec *v1alpha1.TrainingRuntimeSpec) {
+	runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
 		node(spec).Env = []corev1.EnvVar{{Name: EnvProgressURL, Value: "https://elsewhere"}, {Name: "KEPT", Value: "$(" + EnvProgressURL + ")"}}
 		node(spec).VolumeMounts = []corev1.VolumeMount{{Name: "own", MountPath: ProgressMountPath}}
 		podOf(&spec.Template.Spec.ReplicatedJobs[0]).Volumes = []corev1.Volume{{Name: ProgressVolume}, {Name: "own"}}
@@ -125,14 +125,14 @@ func TestWhatARuntimeHasUnderTheNamesOfReportingGivesWay(t *testing.T) {
 func TestATemplateWithoutATrainingJobReportsNothing(t *testing.T) {
 	runtime := torchRuntime()
 	runtime.Spec.Template.Spec.ReplicatedJobs[0].Template.Labels = nil
-	runtime.Spec.Template.Annotations = map[string]string{v1alpha1.AnnotationProgress: "true"} // somebody's own
+	runtime.Spec.Template.Annotations = map[string]string{trainer.AnnotationProgress: "true"} // somebody's own
 	job := trainJob()
 	want, got := mustRender(t, job, runtime), mustRender(t, job, runtime)
 	got.ReportProgress(job, server)
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	if got.JobSet.Annotations[v1alpha1.AnnotationProgress] != "" {
+	if got.JobSet.Annotations[trainer.AnnotationProgress] != "" {
 		t.Error("the JobSet says that its pods report")
 	}
 }

@@ -15,9 +15,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/utils/ptr"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // Names come from small pools, so that the parts of a random job and of a random
@@ -118,7 +118,7 @@ func (r random) container(name string) corev1.Container {
 		Ports: some(r, func() corev1.ContainerPort { return corev1.ContainerPort{ContainerPort: pick(r, []int32{80, 29500})} })}
 }
 
-func (r random) replicatedJob(name string) jobsetv1alpha2.ReplicatedJob {
+func (r random) replicatedJob(name string) jobset.ReplicatedJob {
 	step := map[string]string{"node": "trainer", "worker": ""}[name]
 	if name != "node" && name != "worker" {
 		step = name
@@ -136,27 +136,27 @@ func (r random) replicatedJob(name string) jobsetv1alpha2.ReplicatedJob {
 }
 
 func (r random) runtime() Runtime {
-	runtime := Runtime{Kind: "TrainingRuntime", Name: "torchtune-llama3.3-70b", Spec: v1alpha1.TrainingRuntimeSpec{MLPolicy: maybe(r, func() v1alpha1.MLPolicy {
-		policy := v1alpha1.MLPolicy{NumNodes: maybe(r, func() int32 { return r.Int32N(20) })}
-		policy.Torch = maybe(r, func() v1alpha1.TorchMLPolicySource {
-			return v1alpha1.TorchMLPolicySource{EnvInjection: maybe(r, func() v1alpha1.EnvInjection {
-				return v1alpha1.EnvInjection{Targets: some(r, func() v1alpha1.EnvInjectionTarget {
-					return v1alpha1.EnvInjectionTarget{JobName: "node", ContainerNames: []string{pick(r, []string{"wait", "sidecar", "node"})}}
+	runtime := Runtime{Kind: "TrainingRuntime", Name: "torchtune-llama3.3-70b", Spec: trainer.TrainingRuntimeSpec{MLPolicy: maybe(r, func() trainer.MLPolicy {
+		policy := trainer.MLPolicy{NumNodes: maybe(r, func() int32 { return r.Int32N(20) })}
+		policy.Torch = maybe(r, func() trainer.TorchMLPolicySource {
+			return trainer.TorchMLPolicySource{EnvInjection: maybe(r, func() trainer.EnvInjection {
+				return trainer.EnvInjection{Targets: some(r, func() trainer.EnvInjectionTarget {
+					return trainer.EnvInjectionTarget{JobName: "node", ContainerNames: []string{pick(r, []string{"wait", "sidecar", "node"})}}
 				})}
 			})}
 		})
 		switch {
 		case policy.Torch != nil:
 		case r.yes(40):
-			policy.JAX = &v1alpha1.JAXMLPolicySource{}
+			policy.JAX = &trainer.JAXMLPolicySource{}
 		case r.yes(60):
-			policy.XGBoost = &v1alpha1.XGBoostMLPolicySource{}
+			policy.XGBoost = &trainer.XGBoostMLPolicySource{}
 		}
 		if r.yes(10) {
-			policy.MLPolicySource = v1alpha1.MLPolicySource{Flux: &v1alpha1.FluxMLPolicySource{}}
+			policy.MLPolicySource = trainer.MLPolicySource{Flux: &trainer.FluxMLPolicySource{}}
 		}
 		if r.yes(30) {
-			policy.MLPolicySource = v1alpha1.MLPolicySource{MPI: ptr.To(v1alpha1.MPIMLPolicySource{RunLauncherAsNode: maybe(r, func() bool { return r.yes(70) }),
+			policy.MLPolicySource = trainer.MLPolicySource{MPI: ptr.To(trainer.MPIMLPolicySource{RunLauncherAsNode: maybe(r, func() bool { return r.yes(70) }),
 				NumProcPerNode: maybe(r, func() int32 { return r.Int32N(4) }), SSHAuthMountPath: maybe(r, r.word)})}
 		}
 		return policy
@@ -167,7 +167,7 @@ func (r random) runtime() Runtime {
 	}
 	template := &runtime.Spec.Template
 	template.Labels, template.Annotations = r.texts(), r.texts()
-	template.Spec.Network = maybe(r, func() jobsetv1alpha2.Network { return jobsetv1alpha2.Network{Subdomain: r.word()} })
+	template.Spec.Network = maybe(r, func() jobset.Network { return jobset.Network{Subdomain: r.word()} })
 	for _, name := range names {
 		template.Spec.ReplicatedJobs = append(template.Spec.ReplicatedJobs, r.replicatedJob(name))
 	}
@@ -178,73 +178,73 @@ func (r random) runtime() Runtime {
 }
 
 // addLauncher makes a template fit for MPI.
-func (r random) addLauncher(spec *jobsetv1alpha2.JobSetSpec) {
+func (r random) addLauncher(spec *jobset.JobSetSpec) {
 	for i := range spec.ReplicatedJobs {
-		delete(spec.ReplicatedJobs[i].Template.Labels, v1alpha1.LabelAncestorStep)
+		delete(spec.ReplicatedJobs[i].Template.Labels, trainer.LabelAncestorStep)
 	}
 	launcher := r.replicatedJob("node")
 	launcher.Name = "launcher"
-	launcher.DependsOn = some(r, func() jobsetv1alpha2.DependsOn {
-		return jobsetv1alpha2.DependsOn{Name: pick(r, jobPool), Status: jobsetv1alpha2.DependencyReady}
+	launcher.DependsOn = some(r, func() jobset.DependsOn {
+		return jobset.DependsOn{Name: pick(r, jobPool), Status: jobset.DependencyReady}
 	})
 	spec.ReplicatedJobs = append(spec.ReplicatedJobs, launcher)
-	spec.SuccessPolicy = maybe(r, func() jobsetv1alpha2.SuccessPolicy {
-		return jobsetv1alpha2.SuccessPolicy{TargetReplicatedJobs: some(r, func() string { return pick(r, []string{"node", "launcher"}) })}
+	spec.SuccessPolicy = maybe(r, func() jobset.SuccessPolicy {
+		return jobset.SuccessPolicy{TargetReplicatedJobs: some(r, func() string { return pick(r, []string{"node", "launcher"}) })}
 	})
 }
 
-func (r random) podGroupPolicy() v1alpha1.PodGroupPolicy {
+func (r random) podGroupPolicy() trainer.PodGroupPolicy {
 	if r.yes(33) {
-		return v1alpha1.PodGroupPolicy{PodGroupPolicySource: v1alpha1.PodGroupPolicySource{Workload: &v1alpha1.WorkloadPodGroupPolicySource{
-			Topology: maybe(r, r.word), DisruptionMode: pick(r, []v1alpha1.DisruptionMode{"", "All", "Single"}), PriorityClassName: pick(r, []string{"", "high"})}}}
+		return trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{Workload: &trainer.WorkloadPodGroupPolicySource{
+			Topology: maybe(r, r.word), DisruptionMode: pick(r, []trainer.DisruptionMode{"", "All", "Single"}), PriorityClassName: pick(r, []string{"", "high"})}}}
 	}
 	if r.yes(50) {
-		return v1alpha1.PodGroupPolicy{PodGroupPolicySource: v1alpha1.PodGroupPolicySource{Coscheduling: &v1alpha1.CoschedulingPodGroupPolicySource{
+		return trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{Coscheduling: &trainer.CoschedulingPodGroupPolicySource{
 			ScheduleTimeoutSeconds: maybe(r, r.Int32)}}}
 	}
-	return v1alpha1.PodGroupPolicy{PodGroupPolicySource: v1alpha1.PodGroupPolicySource{Volcano: &v1alpha1.VolcanoPodGroupPolicySource{
-		NetworkTopology: maybe(r, func() v1alpha1.VolcanoNetworkTopology { return v1alpha1.VolcanoNetworkTopology{Mode: r.word()} })}}}
+	return trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{Volcano: &trainer.VolcanoPodGroupPolicySource{
+		NetworkTopology: maybe(r, func() trainer.VolcanoNetworkTopology { return trainer.VolcanoNetworkTopology{Mode: r.word()} })}}}
 }
 
-func (r random) patch() v1alpha1.RuntimePatch {
+func (r random) patch() trainer.RuntimePatch {
 	meta := func() metav1.ObjectMeta { return metav1.ObjectMeta{Labels: r.texts(), Annotations: r.texts()} }
 	name := jobPool[0]
 	if r.yes(20) {
 		name = pick(r, jobPool)
 	}
-	container := func() v1alpha1.ContainerPatch {
+	container := func() trainer.ContainerPatch {
 		target := name
 		if r.yes(5) {
 			target = pick(r, containerPool)
 		}
-		return v1alpha1.ContainerPatch{Name: target, Env: some(r, r.env), VolumeMounts: some(r, r.mount), SecurityContext: maybe(r, r.security)}
+		return trainer.ContainerPatch{Name: target, Env: some(r, r.env), VolumeMounts: some(r, r.mount), SecurityContext: maybe(r, r.security)}
 	}
-	pod := func() v1alpha1.PodSpecPatch {
-		return v1alpha1.PodSpecPatch{ServiceAccountName: maybe(r, r.word), Volumes: some(r, r.volume), Containers: some(r, container),
+	pod := func() trainer.PodSpecPatch {
+		return trainer.PodSpecPatch{ServiceAccountName: maybe(r, r.word), Volumes: some(r, r.volume), Containers: some(r, container),
 			NodeSelector: r.texts(), Affinity: maybe(r, r.affinity), Tolerations: some(r, r.toleration),
 			TerminationGracePeriodSeconds: maybe(r, func() int64 { return int64(r.IntN(100)) }),
 			SchedulingGates:               some(r, func() corev1.PodSchedulingGate { return corev1.PodSchedulingGate{Name: r.word()} })}
 	}
-	return v1alpha1.RuntimePatch{Manager: r.word(), TrainingRuntimeSpec: &v1alpha1.TrainingRuntimeSpecPatch{Template: maybe(r, func() v1alpha1.JobSetTemplatePatch {
-		return v1alpha1.JobSetTemplatePatch{Metadata: maybe(r, meta), Spec: &v1alpha1.JobSetSpecPatch{ReplicatedJobs: []v1alpha1.ReplicatedJobPatch{{
-			Name: name, Template: maybe(r, func() v1alpha1.JobTemplatePatch {
-				return v1alpha1.JobTemplatePatch{Metadata: maybe(r, meta), Spec: &v1alpha1.JobSpecPatch{Template: &v1alpha1.PodTemplatePatch{
+	return trainer.RuntimePatch{Manager: r.word(), TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{Template: maybe(r, func() trainer.JobSetTemplatePatch {
+		return trainer.JobSetTemplatePatch{Metadata: maybe(r, meta), Spec: &trainer.JobSetSpecPatch{ReplicatedJobs: []trainer.ReplicatedJobPatch{{
+			Name: name, Template: maybe(r, func() trainer.JobTemplatePatch {
+				return trainer.JobTemplatePatch{Metadata: maybe(r, meta), Spec: &trainer.JobSpecPatch{Template: &trainer.PodTemplatePatch{
 					Metadata: maybe(r, meta), Spec: maybe(r, pod)}}}
 			})}}}}
 	})}}
 }
 
-func (r random) job() *v1alpha1.TrainJob {
+func (r random) job() *trainer.TrainJob {
 	job := trainJob()
 	job.Spec.Suspend = maybe(r, func() bool { return r.yes(50) })
 	job.Spec.RuntimePatches = some(r, r.patch)
-	job.Spec.Trainer = maybe(r, func() v1alpha1.Trainer {
-		return v1alpha1.Trainer{Image: maybe(r, r.word), Args: some(r, r.word), Env: some(r, r.env),
+	job.Spec.Trainer = maybe(r, func() trainer.Trainer {
+		return trainer.Trainer{Image: maybe(r, r.word), Args: some(r, r.word), Env: some(r, r.env),
 			NumNodes: maybe(r, func() int32 { return r.Int32N(2000) }), ResourcesPerNode: maybe(r, r.resources)}
 	})
-	job.Spec.Initializer = maybe(r, func() v1alpha1.Initializer {
-		return v1alpha1.Initializer{Dataset: maybe(r, func() v1alpha1.DatasetInitializer {
-			return v1alpha1.DatasetInitializer{StorageUri: maybe(r, r.word), Env: some(r, r.env),
+	job.Spec.Initializer = maybe(r, func() trainer.Initializer {
+		return trainer.Initializer{Dataset: maybe(r, func() trainer.DatasetInitializer {
+			return trainer.DatasetInitializer{StorageUri: maybe(r, r.word), Env: some(r, r.env),
 				SecretRef: maybe(r, func() corev1.LocalObjectReference { return corev1.LocalObjectReference{Name: r.word()} })}
 		})}
 	})
@@ -290,7 +290,7 @@ func checkRendered(t *testing.T, seed uint64, objects *Objects, runtime Runtime)
 	if policy := runtime.Spec.MLPolicy; policy != nil && policy.MPI != nil {
 		checkMPI(t, seed, objects, *policy.MPI)
 		if len(jobs) < len(templates) {
-			templates = slices.DeleteFunc(templates, func(j jobsetv1alpha2.ReplicatedJob) bool { return j.Name == "node" })
+			templates = slices.DeleteFunc(templates, func(j jobset.ReplicatedJob) bool { return j.Name == "node" })
 		}
 	}
 	if len(objects.Gang) > 0 {
@@ -316,21 +316,21 @@ func checkRendered(t *testing.T, seed uint64, objects *Objects, runtime Runtime)
 			t.Fatalf("seed %d: a pod name has %d characters", seed, size)
 		}
 	}
-	trainer := jobs[slices.IndexFunc(jobs, func(j jobsetv1alpha2.ReplicatedJob) bool { return j.Name == objects.TrainerJob })]
+	training := jobs[slices.IndexFunc(jobs, func(j jobset.ReplicatedJob) bool { return j.Name == objects.TrainerJob })]
 	want := objects.Nodes
 	if policy := runtime.Spec.MLPolicy; policy != nil && policy.MPI != nil {
 		want = 1 // the launcher
 	}
-	if *trainer.Template.Spec.Parallelism != want || *trainer.Template.Spec.Completions != want || trainer.Replicas != 1 {
+	if *training.Template.Spec.Parallelism != want || *training.Template.Spec.Completions != want || training.Replicas != 1 {
 		t.Fatalf("seed %d: the trainer job does not have %d pods", seed, want)
 	}
 	if policy := runtime.Spec.MLPolicy; policy != nil {
-		checkInjected(t, seed, policy, &podOf(&trainer).Containers[0])
+		checkInjected(t, seed, policy, &podOf(&training).Containers[0])
 	}
 }
 
 // checkInjected holds what is true of every training container under a framework.
-func checkInjected(t *testing.T, seed uint64, policy *v1alpha1.MLPolicy, container *corev1.Container) {
+func checkInjected(t *testing.T, seed uint64, policy *trainer.MLPolicy, container *corev1.Container) {
 	t.Helper()
 	first := ""
 	switch {
@@ -356,7 +356,7 @@ func checkInjected(t *testing.T, seed uint64, policy *v1alpha1.MLPolicy, contain
 }
 
 // checkMPI holds what is true of every job under MPI.
-func checkMPI(t *testing.T, seed uint64, objects *Objects, policy v1alpha1.MPIMLPolicySource) {
+func checkMPI(t *testing.T, seed uint64, objects *Objects, policy trainer.MPIMLPolicySource) {
 	t.Helper()
 	if lines := strings.Count(objects.ConfigMaps[0].Data["hostfile"], "\n"); lines != int(objects.Nodes) {
 		t.Fatalf("seed %d: the hostfile names %d nodes of %d", seed, lines, objects.Nodes)
@@ -365,7 +365,7 @@ func checkMPI(t *testing.T, seed uint64, objects *Objects, policy v1alpha1.MPIML
 	if ptr.Deref(policy.RunLauncherAsNode, false) {
 		workers--
 	}
-	found := slices.IndexFunc(objects.JobSet.Spec.ReplicatedJobs, func(j jobsetv1alpha2.ReplicatedJob) bool { return j.Name == "node" })
+	found := slices.IndexFunc(objects.JobSet.Spec.ReplicatedJobs, func(j jobset.ReplicatedJob) bool { return j.Name == "node" })
 	if (workers > 0) != (found >= 0) {
 		t.Fatalf("seed %d: %d workers, and the index of their job is %d", seed, workers, found)
 	}

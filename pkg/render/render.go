@@ -9,10 +9,10 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	"sigs.k8s.io/yaml"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
 	"github.com/trainjob/controller/pkg/render/gang"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
@@ -24,7 +24,7 @@ import (
 type Runtime struct {
 	Kind, Name          string
 	Labels, Annotations map[string]string
-	Spec                v1alpha1.TrainingRuntimeSpec
+	Spec                trainer.TrainingRuntimeSpec
 }
 
 // FromSnapshot takes a runtime as it is frozen, or would be. The result shares memory
@@ -37,14 +37,14 @@ func FromSnapshot(r *runtimesnapshot.Runtime) Runtime {
 type Objects struct {
 	// JobSet is complete, including kind, owner reference and spec.suspend. It shares
 	// no memory with the inputs.
-	JobSet *jobsetv1alpha2.JobSet
+	JobSet *jobset.JobSet
 	// Nodes is the number of training nodes.
 	Nodes int32
 	// TrainerJob is the name of the replicatedJob that trains, "" if none is labelled so.
 	TrainerJob string
 	// Elastic are the bounds within which the number of nodes may be changed; nil if it may
 	// not.
-	Elastic *v1alpha1.ElasticPolicy `json:",omitempty"`
+	Elastic *trainer.ElasticPolicy `json:",omitempty"`
 	// ConfigMaps that the pods mount, complete.
 	ConfigMaps []*corev1.ConfigMap `json:",omitempty"`
 	// Keys is a Secret that the pods mount; nil when they need none.
@@ -54,7 +54,7 @@ type Objects struct {
 	Gang []*unstructured.Unstructured `json:",omitempty"`
 	// Reserved are the variables that the framework has set, whatever else was given.
 	Reserved []Reserved `json:"-"`
-	// Trained names the replicatedJobs whose container `node` spec.trainer has reached.
+	// Trained names the replicatedJobs whose container `node` spec.training has reached.
 	Trained []string `json:"-"`
 }
 
@@ -89,7 +89,7 @@ func (o *Objects) All() []any {
 
 // GangOf names the objects that a gang scheduler is told about a job of a runtime, in the
 // order of creation; none if no gang is asked for. They are there if there are pods for one.
-func GangOf(job *v1alpha1.TrainJob, spec *v1alpha1.TrainingRuntimeSpec) []gang.Reference {
+func GangOf(job *trainer.TrainJob, spec *trainer.TrainingRuntimeSpec) []gang.Reference {
 	return gang.References(spec.PodGroupPolicy, job.Name, job.UID)
 }
 
@@ -113,7 +113,7 @@ func (o *Objects) YAML() ([]byte, error) {
 
 // Render builds the objects of a job. The error is an *Error: the runtime, or the
 // TrainJob's use of it, is wrong, and only a change of one of them helps.
-func Render(job *v1alpha1.TrainJob, runtime Runtime) (*Objects, error) {
+func Render(job *trainer.TrainJob, runtime Runtime) (*Objects, error) {
 	objects, errs := render(job, runtime.Name, &runtime.Spec)
 	if len(errs) > 0 {
 		return nil, &Error{Runtime: runtime.Kind + " " + runtime.Name, Errs: errs}
@@ -123,7 +123,7 @@ func Render(job *v1alpha1.TrainJob, runtime Runtime) (*Objects, error) {
 
 // render goes through the layers in their order. What is found wrong in one layer is
 // reported together; a later layer is not tried on top of a broken one.
-func render(job *v1alpha1.TrainJob, name string, runtime *v1alpha1.TrainingRuntimeSpec) (*Objects, field.ErrorList) {
+func render(job *trainer.TrainJob, name string, runtime *trainer.TrainingRuntimeSpec) (*Objects, field.ErrorList) {
 	if errs := checkTemplate(runtime); len(errs) > 0 {
 		return nil, errs
 	}
@@ -133,29 +133,29 @@ func render(job *v1alpha1.TrainJob, name string, runtime *v1alpha1.TrainingRunti
 	}
 	ownMetadata(js, job)
 
-	trainer, errs := findTrainer(&js.Spec)
+	training, errs := findTrainer(&js.Spec)
 	errs = append(errs, applyInitializer(&js.Spec, job.Spec.Initializer)...)
 	if len(errs) > 0 {
 		return nil, errs
 	}
-	if trainer.job == nil {
+	if training.job == nil {
 		return asItStands(js, job)
 	}
 	in := framework.Input{
 		JobName: job.Name, UID: job.UID,
 		Trainer: job.Spec.Trainer, Policy: runtime.MLPolicy, Spec: &js.Spec,
-		TrainerJob: trainer.job, Node: trainer.container,
-		Nodes:       resolveNodes(job.Spec.Trainer, runtime.MLPolicy, trainer.job),
-		RuntimeName: name, RuntimeCommand: slices.Concat(trainer.container.Command, trainer.container.Args),
+		TrainerJob: training.job, Node: training.container,
+		Nodes:       resolveNodes(job.Spec.Trainer, runtime.MLPolicy, training.job),
+		RuntimeName: name, RuntimeCommand: slices.Concat(training.container.Command, training.container.Args),
 	}
-	setPods(trainer.job, in.Nodes)
-	applyTrainer(trainer.container, framework.Peers(in), job.Spec.Trainer)
+	setPods(training.job, in.Nodes)
+	applyTrainer(training.container, framework.Peers(in), job.Spec.Trainer)
 
 	added, errs := framework.Build(in)
 	if len(errs) > 0 {
 		return nil, append(errs, checkPodNames(js)...)
 	}
-	objects := &Objects{JobSet: js, Nodes: in.Nodes, TrainerJob: trainer.job.Name} // the job may move in the next step
+	objects := &Objects{JobSet: js, Nodes: in.Nodes, TrainerJob: training.job.Name} // the job may move in the next step
 	objects.Reserved = reservedNames(added)
 	objects.Trained = framework.TrainedJobs(runtime.MLPolicy, objects.TrainerJob)
 	applyFramework(&js.Spec, added)
@@ -177,8 +177,8 @@ func render(job *v1alpha1.TrainJob, name string, runtime *v1alpha1.TrainingRunti
 }
 
 // asItStands is for templates in which no job is labelled as the one that trains: nobody
-// knows where spec.trainer and the framework belong, so the template runs without them.
-func asItStands(js *jobsetv1alpha2.JobSet, job *v1alpha1.TrainJob) (*Objects, field.ErrorList) {
+// knows where spec.training and the framework belong, so the template runs without them.
+func asItStands(js *jobset.JobSet, job *trainer.TrainJob) (*Objects, field.ErrorList) {
 	errs := checkNothingToTrain(&js.Spec, job.Spec.Trainer)
 	if errs = append(errs, checkPodNames(js)...); len(errs) > 0 {
 		return nil, errs
@@ -188,7 +188,7 @@ func asItStands(js *jobsetv1alpha2.JobSet, job *v1alpha1.TrainJob) (*Objects, fi
 }
 
 // checkTemplate refuses runtimes of which nothing can be built.
-func checkTemplate(runtime *v1alpha1.TrainingRuntimeSpec) field.ErrorList {
+func checkTemplate(runtime *trainer.TrainingRuntimeSpec) field.ErrorList {
 	if len(runtime.Template.Spec.ReplicatedJobs) > 0 {
 		return nil
 	}
@@ -202,9 +202,9 @@ func templatePath() *field.Path {
 
 // newJobSet copies the template. Of its metadata only labels and annotations are
 // used; limits that would end the job behind the TrainJob's back are left out.
-func newJobSet(job *v1alpha1.TrainJob, runtime *v1alpha1.TrainingRuntimeSpec) *jobsetv1alpha2.JobSet {
-	js := &jobsetv1alpha2.JobSet{
-		TypeMeta: metav1.TypeMeta{APIVersion: jobsetv1alpha2.GroupVersion.String(), Kind: "JobSet"},
+func newJobSet(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec) *jobset.JobSet {
+	js := &jobset.JobSet{
+		TypeMeta: metav1.TypeMeta{APIVersion: jobset.GroupVersion.String(), Kind: "JobSet"},
 		ObjectMeta: metav1.ObjectMeta{
 			Name:        job.Name,
 			Namespace:   job.Namespace,
@@ -219,8 +219,8 @@ func newJobSet(job *v1alpha1.TrainJob, runtime *v1alpha1.TrainingRuntimeSpec) *j
 		rjob := &js.Spec.ReplicatedJobs[i]
 		rjob.Template.Spec.TTLSecondsAfterFinished = nil
 		rjob.Template.Spec.ActiveDeadlineSeconds = nil
-		switch rjob.Template.Labels[v1alpha1.LabelAncestorStep] {
-		case v1alpha1.StepTrainer, v1alpha1.StepDatasetInitializer, v1alpha1.StepModelInitializer:
+		switch rjob.Template.Labels[trainer.LabelAncestorStep] {
+		case trainer.StepTrainer, trainer.StepDatasetInitializer, trainer.StepModelInitializer:
 			rjob.Replicas = 1
 		}
 	}
@@ -229,17 +229,17 @@ func newJobSet(job *v1alpha1.TrainJob, runtime *v1alpha1.TrainingRuntimeSpec) *j
 
 // ownMetadata writes what the controller finds its objects by. It comes after the
 // patches, so that none of them can take an object away.
-func ownMetadata(js *jobsetv1alpha2.JobSet, job *v1alpha1.TrainJob) {
-	js.Labels = mergeMaps(js.Labels, map[string]string{v1alpha1.LabelTrainJobName: job.Name})
+func ownMetadata(js *jobset.JobSet, job *trainer.TrainJob) {
+	js.Labels = mergeMaps(js.Labels, map[string]string{trainer.LabelTrainJobName: job.Name})
 	js.Annotations = mergeMaps(js.Annotations, map[string]string{
-		v1alpha1.AnnotationPatchesHash: PatchesHash(job.Spec.RuntimePatches),
+		trainer.AnnotationPatchesHash: PatchesHash(job.Spec.RuntimePatches),
 	})
 	// A note of another JobSet, or somebody's own.
-	delete(js.Annotations, v1alpha1.AnnotationRemakeJobs)
-	delete(js.Annotations, v1alpha1.AnnotationLeftOutJobs)
+	delete(js.Annotations, trainer.AnnotationRemakeJobs)
+	delete(js.Annotations, trainer.AnnotationLeftOutJobs)
 	for i := range js.Spec.ReplicatedJobs {
-		delete(js.Spec.ReplicatedJobs[i].Template.Spec.Template.Annotations, v1alpha1.AnnotationTemplateGeneration)
+		delete(js.Spec.ReplicatedJobs[i].Template.Spec.Template.Annotations, trainer.AnnotationTemplateGeneration)
 	}
-	delete(js.Annotations, v1alpha1.AnnotationProgress)
+	delete(js.Annotations, trainer.AnnotationProgress)
 	js.OwnerReferences = []metav1.OwnerReference{trainjob.OwnerReference(job)}
 }

@@ -11,25 +11,25 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 func TestTheJobSetBelongsToItsTrainJob(t *testing.T) {
-	runtime := torchRuntime(func(spec *v1alpha1.TrainingRuntimeSpec) {
+	runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
 		spec.Template.ObjectMeta = metav1.ObjectMeta{
 			Name: "ignored", Namespace: "ignored", Finalizers: []string{"ignored"},
-			Labels:      map[string]string{"team": "research", v1alpha1.LabelTrainJobName: "somebody"},
-			Annotations: map[string]string{v1alpha1.AnnotationPatchesHash: "stale"},
+			Labels:      map[string]string{"team": "research", trainer.LabelTrainJobName: "somebody"},
+			Annotations: map[string]string{trainer.AnnotationPatchesHash: "stale"},
 		}
 	})
 	job := trainJob()
 	job.Labels = map[string]string{"kueue.x-k8s.io/queue-name": "gpus"}
 	want := metav1.ObjectMeta{
 		Name: "bert", Namespace: "research",
-		Labels:      map[string]string{"team": "research", v1alpha1.LabelTrainJobName: "bert"},
-		Annotations: map[string]string{v1alpha1.AnnotationPatchesHash: PatchesHash(nil)},
+		Labels:      map[string]string{"team": "research", trainer.LabelTrainJobName: "bert"},
+		Annotations: map[string]string{trainer.AnnotationPatchesHash: PatchesHash(nil)},
 		OwnerReferences: []metav1.OwnerReference{{
 			APIVersion: "trainer.kubeflow.org/v1alpha1", Kind: "TrainJob", Name: "bert", UID: "u1",
 			Controller: ptr.To(true), BlockOwnerDeletion: ptr.To(true),
@@ -55,8 +55,8 @@ func TestSuspendIsTheTrainJobs(t *testing.T) {
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			runtime := torchRuntime(func(spec *v1alpha1.TrainingRuntimeSpec) { spec.Template.Spec.Suspend = ptr.To(!tc.want) })
-			got := mustRender(t, trainJob(func(s *v1alpha1.TrainJobSpec) { s.Suspend = tc.suspend }), runtime)
+			runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) { spec.Template.Spec.Suspend = ptr.To(!tc.want) })
+			got := mustRender(t, trainJob(func(s *trainer.TrainJobSpec) { s.Suspend = tc.suspend }), runtime)
 			if diff := cmp.Diff(ptr.To(tc.want), got.JobSet.Spec.Suspend); diff != "" {
 				t.Errorf("suspend (-want +got):\n%s", diff)
 			}
@@ -87,8 +87,8 @@ func TestLimitsOfTheTemplateThatWouldEndTheJobAreLeftOut(t *testing.T) {
 }
 
 func TestNumberOfTrainingNodes(t *testing.T) {
-	parallelism := func(n int32) func(*v1alpha1.TrainingRuntimeSpec) {
-		return func(spec *v1alpha1.TrainingRuntimeSpec) {
+	parallelism := func(n int32) func(*trainer.TrainingRuntimeSpec) {
+		return func(spec *trainer.TrainingRuntimeSpec) {
 			spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Parallelism = ptr.To(n)
 		}
 	}
@@ -100,14 +100,14 @@ func TestNumberOfTrainingNodes(t *testing.T) {
 		"the TrainJob's number comes first":                    {ptr.To[int32](5), torchRuntime(parallelism(9)), 5},
 		"zero is a number":                                     {ptr.To[int32](0), torchRuntime(), 0},
 		"then the policy's":                                    {nil, torchRuntime(parallelism(9)), 2},
-		"a policy without a number means one":                  {nil, torchRuntime(parallelism(9), func(s *v1alpha1.TrainingRuntimeSpec) { s.MLPolicy.NumNodes = nil }), 1},
+		"a policy without a number means one":                  {nil, torchRuntime(parallelism(9), func(s *trainer.TrainingRuntimeSpec) { s.MLPolicy.NumNodes = nil }), 1},
 		"without a policy the template's parallelism counts":   {nil, torchRuntime(parallelism(9), withoutPolicy), 9},
 		"and without that there is one":                        {nil, torchRuntime(withoutPolicy), 1},
 		"the TrainJob's number also counts without any policy": {ptr.To[int32](4), torchRuntime(parallelism(9), withoutPolicy), 4},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			got := mustRender(t, trainJob(withTrainer(v1alpha1.Trainer{NumNodes: tc.trainer})), tc.runtime)
+			got := mustRender(t, trainJob(withTrainer(trainer.Trainer{NumNodes: tc.trainer})), tc.runtime)
 			spec := got.JobSet.Spec.ReplicatedJobs[0].Template.Spec
 			if diff := cmp.Diff([]*int32{&tc.want, &tc.want, &tc.want}, []*int32{&got.Nodes, spec.Parallelism, spec.Completions}); diff != "" {
 				t.Errorf("nodes, parallelism, completions (-want +got):\n%s", diff)
@@ -135,25 +135,25 @@ func TestStepsHaveOneReplica(t *testing.T) {
 
 func TestHostNames(t *testing.T) {
 	cases := map[string]struct {
-		network *jobsetv1alpha2.Network
+		network *jobset.Network
 		policy  bool
-		want    *jobsetv1alpha2.Network
+		want    *jobset.Network
 	}{
-		"a framework turns them on":       {nil, true, &jobsetv1alpha2.Network{EnableDNSHostnames: ptr.To(true)}},
+		"a framework turns them on":       {nil, true, &jobset.Network{EnableDNSHostnames: ptr.To(true)}},
 		"without one nothing is decided":  {nil, false, nil},
-		"what the template says is kept":  {&jobsetv1alpha2.Network{Subdomain: "net", PublishNotReadyAddresses: ptr.To(false)}, true, &jobsetv1alpha2.Network{Subdomain: "net", PublishNotReadyAddresses: ptr.To(false), EnableDNSHostnames: ptr.To(true)}},
-		"one node may do without":         {&jobsetv1alpha2.Network{EnableDNSHostnames: ptr.To(false)}, true, &jobsetv1alpha2.Network{EnableDNSHostnames: ptr.To(false)}},
-		"and so may a job without policy": {&jobsetv1alpha2.Network{EnableDNSHostnames: ptr.To(false)}, false, &jobsetv1alpha2.Network{EnableDNSHostnames: ptr.To(false)}},
+		"what the template says is kept":  {&jobset.Network{Subdomain: "net", PublishNotReadyAddresses: ptr.To(false)}, true, &jobset.Network{Subdomain: "net", PublishNotReadyAddresses: ptr.To(false), EnableDNSHostnames: ptr.To(true)}},
+		"one node may do without":         {&jobset.Network{EnableDNSHostnames: ptr.To(false)}, true, &jobset.Network{EnableDNSHostnames: ptr.To(false)}},
+		"and so may a job without policy": {&jobset.Network{EnableDNSHostnames: ptr.To(false)}, false, &jobset.Network{EnableDNSHostnames: ptr.To(false)}},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			runtime := torchRuntime(func(spec *v1alpha1.TrainingRuntimeSpec) {
+			runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
 				spec.Template.Spec.Network = tc.network
 				if !tc.policy {
 					spec.MLPolicy = nil
 				}
 			})
-			got := mustRender(t, trainJob(withTrainer(v1alpha1.Trainer{NumNodes: ptr.To[int32](1)})), runtime)
+			got := mustRender(t, trainJob(withTrainer(trainer.Trainer{NumNodes: ptr.To[int32](1)})), runtime)
 			if diff := cmp.Diff(tc.want, got.JobSet.Spec.Network); diff != "" {
 				t.Errorf("network (-want +got):\n%s", diff)
 			}
@@ -171,7 +171,7 @@ func TestPortOfTheRendezvous(t *testing.T) {
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			runtime := torchRuntime(func(spec *v1alpha1.TrainingRuntimeSpec) { node(spec).Ports = tc.have })
+			runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) { node(spec).Ports = tc.have })
 			got := trainerPod(t, mustRender(t, trainJob(), runtime)).Containers[0].Ports
 			if diff := cmp.Diff(tc.want, got); diff != "" {
 				t.Errorf("ports (-want +got):\n%s", diff)
@@ -181,20 +181,20 @@ func TestPortOfTheRendezvous(t *testing.T) {
 }
 
 func TestRenderErrors(t *testing.T) {
-	set := func(f func(*v1alpha1.TrainingRuntimeSpec)) Runtime { return torchRuntime(f) }
-	jobs := func(rjobs ...jobsetv1alpha2.ReplicatedJob) Runtime {
-		return set(func(spec *v1alpha1.TrainingRuntimeSpec) { spec.Template.Spec.ReplicatedJobs = rjobs })
+	set := func(f func(*trainer.TrainingRuntimeSpec)) Runtime { return torchRuntime(f) }
+	jobs := func(rjobs ...jobset.ReplicatedJob) Runtime {
+		return set(func(spec *trainer.TrainingRuntimeSpec) { spec.Template.Spec.ReplicatedJobs = rjobs })
 	}
-	named := func(name string) *v1alpha1.TrainJob { job := trainJob(); job.Name = name; return job }
+	named := func(name string) *trainer.TrainJob { job := trainJob(); job.Name = name; return job }
 	cases := map[string]struct {
-		job     *v1alpha1.TrainJob
+		job     *trainer.TrainJob
 		runtime Runtime
 		want    []string // "field value", of each error
 		says    string
 	}{
 		"a runtime without jobs": {trainJob(), jobs(),
 			[]string{"spec.template.spec.replicatedJobs "}, "add at least the one that trains"},
-		"settings of training and no job that trains": {trainJob(withTrainer(v1alpha1.Trainer{
+		"settings of training and no job that trains": {trainJob(withTrainer(trainer.Trainer{
 			Image: ptr.To("x"), Command: []string{"x"}, Args: []string{"x"}, NumNodes: ptr.To[int32](4), NumProcPerNode: ptr.To[int32](2),
 			Env: []corev1.EnvVar{{Name: "A"}}, ResourcesPerNode: &corev1.ResourceRequirements{},
 		})), jobs(replicatedJob("node", "", "node")),
@@ -205,22 +205,22 @@ func TestRenderErrors(t *testing.T) {
 		"no training container": {trainJob(), jobs(replicatedJob("node", "trainer", "main", "sidecar")),
 			[]string{"spec.template.spec.replicatedJobs[0].template.spec.template.spec.containers node"}, "it has: main, sidecar"},
 		"an initializer the runtime does not have": {
-			trainJob(func(s *v1alpha1.TrainJobSpec) {
-				s.Initializer = &v1alpha1.Initializer{Dataset: &v1alpha1.DatasetInitializer{}, Model: &v1alpha1.ModelInitializer{}}
+			trainJob(func(s *trainer.TrainJobSpec) {
+				s.Initializer = &trainer.Initializer{Dataset: &trainer.DatasetInitializer{}, Model: &trainer.ModelInitializer{}}
 			}), torchRuntime(),
 			[]string{"spec.initializer.dataset dataset-initializer", "spec.initializer.model model-initializer"}, "remove the field or use a runtime"},
 		"an initializer without its container": {
-			trainJob(func(s *v1alpha1.TrainJobSpec) {
-				s.Initializer = &v1alpha1.Initializer{Model: &v1alpha1.ModelInitializer{}}
+			trainJob(func(s *trainer.TrainJobSpec) {
+				s.Initializer = &trainer.Initializer{Model: &trainer.ModelInitializer{}}
 			}),
 			jobs(replicatedJob("node", "trainer", "node"), replicatedJob("fetch", "model-initializer", "main")),
 			[]string{"spec.template.spec.replicatedJobs[1].template.spec.template.spec.containers model-initializer"}, "it has: main"},
-		"MPI whose workers are labelled as the trainer": {trainJob(), set(func(s *v1alpha1.TrainingRuntimeSpec) {
-			s.MLPolicy.Torch, s.MLPolicy.MPI = nil, &v1alpha1.MPIMLPolicySource{}
+		"MPI whose workers are labelled as the trainer": {trainJob(), set(func(s *trainer.TrainingRuntimeSpec) {
+			s.MLPolicy.Torch, s.MLPolicy.MPI = nil, &trainer.MPIMLPolicySource{}
 		}), []string{"spec.template.spec.replicatedJobs[node] node"}, "is the launcher's: put it there"},
-		"two gang schedulers": {trainJob(), set(func(s *v1alpha1.TrainingRuntimeSpec) {
-			s.PodGroupPolicy = &v1alpha1.PodGroupPolicy{PodGroupPolicySource: v1alpha1.PodGroupPolicySource{
-				Coscheduling: &v1alpha1.CoschedulingPodGroupPolicySource{}, Volcano: &v1alpha1.VolcanoPodGroupPolicySource{}}}
+		"two gang schedulers": {trainJob(), set(func(s *trainer.TrainingRuntimeSpec) {
+			s.PodGroupPolicy = &trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{
+				Coscheduling: &trainer.CoschedulingPodGroupPolicySource{}, Volcano: &trainer.VolcanoPodGroupPolicySource{}}}
 		}), []string{"spec.podGroupPolicy coscheduling, volcano"}, "keep one of these fields"},
 		"a name that is too long": {named(strings.Repeat("a", 50)), torchRuntime(),
 			[]string{"metadata.name " + strings.Repeat("a", 50)}, "aaa-node-0-1-xxxxx, which has 65 characters of at most 63: use a name that is 2 shorter"},
@@ -268,9 +268,9 @@ func TestPodNamesMustFit(t *testing.T) {
 	}
 	for caseName, tc := range cases {
 		t.Run(caseName, func(t *testing.T) {
-			job := trainJob(withTrainer(v1alpha1.Trainer{NumNodes: &tc.nodes}))
+			job := trainJob(withTrainer(trainer.Trainer{NumNodes: &tc.nodes}))
 			job.Name = name
-			runtime := torchRuntime(withoutPolicy, func(spec *v1alpha1.TrainingRuntimeSpec) {
+			runtime := torchRuntime(withoutPolicy, func(spec *trainer.TrainingRuntimeSpec) {
 				spec.Template.Spec.ReplicatedJobs[0].Template.Spec.CompletionMode = tc.mode
 			})
 			_, err := Render(job, runtime)
@@ -287,7 +287,7 @@ func TestPodNamesMustFit(t *testing.T) {
 // JobSet's admission reckons with a pod of index -1 then.
 func TestThePodNamesOfAJobWithoutPodsMustFit(t *testing.T) {
 	for size, want := range map[int]bool{47: true, 48: false} {
-		job := trainJob(withTrainer(v1alpha1.Trainer{NumNodes: ptr.To[int32](0)}))
+		job := trainJob(withTrainer(trainer.Trainer{NumNodes: ptr.To[int32](0)}))
 		job.Name = strings.Repeat("a", size)
 		if _, err := Render(job, torchRuntime()); want != (err == nil) {
 			t.Errorf("name of %d characters: %v", size, err)

@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 )
 
@@ -40,9 +40,9 @@ func yamlFiles(t testing.TB, folder string) []string {
 }
 
 // shipped is a runtime of the artifacts as a job finds it: through its snapshot.
-func shipped(t testing.TB, job *v1alpha1.TrainJob, name string) Runtime {
+func shipped(t testing.TB, job *trainer.TrainJob, name string) Runtime {
 	t.Helper()
-	var runtime v1alpha1.ClusterTrainingRuntime
+	var runtime trainer.ClusterTrainingRuntime
 	decode(t, filepath.Join(shippedRuntimes, name+".yaml"), &runtime)
 	if runtime.Name != name {
 		t.Errorf("the runtime in %s.yaml is called %s", name, runtime.Name)
@@ -66,7 +66,7 @@ func TestGoldenFilesOfShippedRuntimes(t *testing.T) {
 				file = "torchtune-full"
 			}
 			t.Run(name+"-"+variant, func(t *testing.T) {
-				var job v1alpha1.TrainJob
+				var job trainer.TrainJob
 				decode(t, filepath.Join("testdata", "jobs", file+".yaml"), &job)
 				job.Spec.RuntimeRef.Name = name
 				checkGolden(t, filepath.Join("shipped", name+"-"+variant), mustRender(t, &job, shipped(t, &job, name)))
@@ -82,7 +82,7 @@ func TestEveryExampleCanBeBuilt(t *testing.T) {
 	used := map[string]bool{}
 	for _, name := range yamlFiles(t, shippedExamples) {
 		t.Run(name, func(t *testing.T) {
-			var job v1alpha1.TrainJob
+			var job trainer.TrainJob
 			decode(t, filepath.Join(shippedExamples, name+".yaml"), &job)
 			used[job.Spec.RuntimeRef.Name] = true
 			mustRender(t, &job, shipped(t, &job, job.Spec.RuntimeRef.Name))
@@ -138,7 +138,7 @@ func TestImagesOfShippedRuntimesHaveFullNames(t *testing.T) {
 // The Kubeflow SDK passes over a runtime without the label, and cannot list jobs of it.
 func TestShippedRuntimesSayTheirFramework(t *testing.T) {
 	for _, name := range yamlFiles(t, shippedRuntimes) {
-		var runtime v1alpha1.ClusterTrainingRuntime
+		var runtime trainer.ClusterTrainingRuntime
 		decode(t, filepath.Join(shippedRuntimes, name+".yaml"), &runtime)
 		if runtime.Labels["trainer.kubeflow.org/framework"] == "" {
 			t.Errorf("%s has no label trainer.kubeflow.org/framework", name)

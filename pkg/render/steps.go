@@ -7,9 +7,9 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
 )
 
@@ -19,25 +19,25 @@ const EnvStorageURI = "STORAGE_URI"
 // step is a replicatedJob that carries out one step of a TrainJob, and the container
 // in it that does the work.
 type step struct {
-	job       *jobsetv1alpha2.ReplicatedJob
+	job       *jobset.ReplicatedJob
 	container *corev1.Container
 }
 
 // findTrainer finds the one job that trains. Without one that is labelled so, the step
 // is empty.
-func findTrainer(spec *jobsetv1alpha2.JobSetSpec) (step, field.ErrorList) {
-	indexes := labelled(spec, v1alpha1.StepTrainer)
+func findTrainer(spec *jobset.JobSetSpec) (step, field.ErrorList) {
+	indexes := labelled(spec, trainer.StepTrainer)
 	if len(indexes) == 0 {
 		return step{}, nil
 	}
-	return mainContainer(spec, indexes, v1alpha1.StepTrainer, v1alpha1.ContainerNode)
+	return mainContainer(spec, indexes, trainer.StepTrainer, trainer.ContainerNode)
 }
 
-// checkNothingToTrain refuses what spec.trainer asks of a template of which no job is
+// checkNothingToTrain refuses what spec.overrides asks of a template of which no job is
 // labelled as the one that trains. The number of nodes is let through: clients send it
 // with every job.
-func checkNothingToTrain(spec *jobsetv1alpha2.JobSetSpec, trainer *v1alpha1.Trainer) field.ErrorList {
-	if trainer == nil {
+func checkNothingToTrain(spec *jobset.JobSetSpec, overrides *trainer.Trainer) field.ErrorList {
+	if overrides == nil {
 		return nil
 	}
 	var errs field.ErrorList
@@ -45,26 +45,26 @@ func checkNothingToTrain(spec *jobsetv1alpha2.JobSetSpec, trainer *v1alpha1.Trai
 		if given {
 			errs = append(errs, field.Forbidden(field.NewPath("spec", "trainer", name), fmt.Sprintf(
 				"no replicatedJob of the runtime (%s) has the label %s: %s: put it on template.metadata.labels of the one that trains, or remove the field",
-				framework.JobNames(spec), v1alpha1.LabelAncestorStep, v1alpha1.StepTrainer)))
+				framework.JobNames(spec), trainer.LabelAncestorStep, trainer.StepTrainer)))
 		}
 	}
-	refuse(trainer.Image != nil && *trainer.Image != "", "image")
-	refuse(len(trainer.Command) > 0, "command")
-	refuse(len(trainer.Args) > 0, "args")
-	refuse(len(trainer.Env) > 0, "env")
-	refuse(trainer.ResourcesPerNode != nil, "resourcesPerNode")
-	refuse(trainer.NumProcPerNode != nil, "numProcPerNode")
+	refuse(overrides.Image != nil && *overrides.Image != "", "image")
+	refuse(len(overrides.Command) > 0, "command")
+	refuse(len(overrides.Args) > 0, "args")
+	refuse(len(overrides.Env) > 0, "env")
+	refuse(overrides.ResourcesPerNode != nil, "resourcesPerNode")
+	refuse(overrides.NumProcPerNode != nil, "numProcPerNode")
 	return errs
 }
 
 // podsOfNoStep is the number of pods of the jobs that have no step label: which of them
 // train is not known.
-func podsOfNoStep(spec *jobsetv1alpha2.JobSetSpec) int32 {
+func podsOfNoStep(spec *jobset.JobSetSpec) int32 {
 	var pods int64
 	for i := range spec.ReplicatedJobs {
 		rjob := &spec.ReplicatedJobs[i]
-		switch rjob.Template.Labels[v1alpha1.LabelAncestorStep] {
-		case v1alpha1.StepDatasetInitializer, v1alpha1.StepModelInitializer:
+		switch rjob.Template.Labels[trainer.LabelAncestorStep] {
+		case trainer.StepDatasetInitializer, trainer.StepModelInitializer:
 		default:
 			pods += int64(max(rjob.Replicas, 1)) * int64(parallelism(&rjob.Template.Spec))
 		}
@@ -73,10 +73,10 @@ func podsOfNoStep(spec *jobsetv1alpha2.JobSetSpec) int32 {
 }
 
 // labelled returns the indexes of the jobs with that value of the step label.
-func labelled(spec *jobsetv1alpha2.JobSetSpec, value string) []int {
+func labelled(spec *jobset.JobSetSpec, value string) []int {
 	var indexes []int
 	for i := range spec.ReplicatedJobs {
-		if spec.ReplicatedJobs[i].Template.Labels[v1alpha1.LabelAncestorStep] == value {
+		if spec.ReplicatedJobs[i].Template.Labels[trainer.LabelAncestorStep] == value {
 			indexes = append(indexes, i)
 		}
 	}
@@ -85,9 +85,9 @@ func labelled(spec *jobsetv1alpha2.JobSetSpec, value string) []int {
 
 // mainContainer takes the one job out of indexes (at least one) and finds its main
 // container.
-func mainContainer(spec *jobsetv1alpha2.JobSetSpec, indexes []int, value, container string) (step, field.ErrorList) {
+func mainContainer(spec *jobset.JobSetSpec, indexes []int, value, container string) (step, field.ErrorList) {
 	if len(indexes) > 1 {
-		path := templatePath().Index(indexes[1]).Child("template", "metadata", "labels").Key(v1alpha1.LabelAncestorStep)
+		path := templatePath().Index(indexes[1]).Child("template", "metadata", "labels").Key(trainer.LabelAncestorStep)
 		return step{}, field.ErrorList{field.Invalid(path, value, fmt.Sprintf(
 			"replicatedJobs %s and %s both have it: leave the label on one of them",
 			spec.ReplicatedJobs[indexes[0]].Name, spec.ReplicatedJobs[indexes[1]].Name))}
@@ -106,10 +106,10 @@ func mainContainer(spec *jobsetv1alpha2.JobSetSpec, indexes []int, value, contai
 
 // resolveNodes decides the number of training nodes, as Kueue does when it reserves
 // room for them.
-func resolveNodes(trainer *v1alpha1.Trainer, policy *v1alpha1.MLPolicy, job *jobsetv1alpha2.ReplicatedJob) int32 {
+func resolveNodes(overrides *trainer.Trainer, policy *trainer.MLPolicy, job *jobset.ReplicatedJob) int32 {
 	switch {
-	case trainer != nil && trainer.NumNodes != nil:
-		return *trainer.NumNodes
+	case overrides != nil && overrides.NumNodes != nil:
+		return *overrides.NumNodes
 	case policy != nil && policy.NumNodes != nil:
 		return *policy.NumNodes
 	case policy != nil:
@@ -126,22 +126,22 @@ func parallelism(job *batchv1.JobSpec) int32 {
 	return 1
 }
 
-// applyTrainer puts spec.trainer into the training container, and into its peers what
+// applyTrainer puts spec.overrides into the training container, and into its peers what
 // is not about how the training is started. command and args replace each other's
 // counterpart only: a given empty list clears it.
-func applyTrainer(container *corev1.Container, peers []*corev1.Container, trainer *v1alpha1.Trainer) {
-	if trainer == nil {
+func applyTrainer(container *corev1.Container, peers []*corev1.Container, overrides *trainer.Trainer) {
+	if overrides == nil {
 		return
 	}
 	for _, node := range append([]*corev1.Container{container}, peers...) {
-		given := trainer.DeepCopy() // its pieces move into the JobSet
+		given := overrides.DeepCopy() // its pieces move into the JobSet
 		if given.Image != nil && *given.Image != "" {
 			node.Image = *given.Image
 		}
 		node.Env = mergeEnv(node.Env, given.Env)
 		mergeResources(&node.Resources, given.ResourcesPerNode)
 	}
-	given := trainer.DeepCopy()
+	given := overrides.DeepCopy()
 	if given.Command != nil {
 		container.Command = given.Command
 	}
@@ -151,7 +151,7 @@ func applyTrainer(container *corev1.Container, peers []*corev1.Container, traine
 }
 
 // applyInitializer configures the steps before training that the TrainJob mentions.
-func applyInitializer(spec *jobsetv1alpha2.JobSetSpec, initializer *v1alpha1.Initializer) field.ErrorList {
+func applyInitializer(spec *jobset.JobSetSpec, initializer *trainer.Initializer) field.ErrorList {
 	if initializer == nil {
 		return nil
 	}
@@ -159,23 +159,23 @@ func applyInitializer(spec *jobsetv1alpha2.JobSetSpec, initializer *v1alpha1.Ini
 	var errs field.ErrorList
 	path := field.NewPath("spec", "initializer")
 	if dataset := initializer.Dataset; dataset != nil {
-		errs = append(errs, applyInitializerStep(spec, path.Child("dataset"), v1alpha1.StepDatasetInitializer,
+		errs = append(errs, applyInitializerStep(spec, path.Child("dataset"), trainer.StepDatasetInitializer,
 			dataset.StorageUri, dataset.Env, dataset.SecretRef)...)
 	}
 	if model := initializer.Model; model != nil {
-		errs = append(errs, applyInitializerStep(spec, path.Child("model"), v1alpha1.StepModelInitializer,
+		errs = append(errs, applyInitializerStep(spec, path.Child("model"), trainer.StepModelInitializer,
 			model.StorageUri, model.Env, model.SecretRef)...)
 	}
 	return errs
 }
 
-func applyInitializerStep(spec *jobsetv1alpha2.JobSetSpec, path *field.Path, value string,
+func applyInitializerStep(spec *jobset.JobSetSpec, path *field.Path, value string,
 	storageURI *string, env []corev1.EnvVar, secret *corev1.LocalObjectReference) field.ErrorList {
 	indexes := labelled(spec, value)
 	if len(indexes) == 0 {
 		return field.ErrorList{field.Invalid(path, value, fmt.Sprintf(
 			"the runtime has no replicatedJob with the label %s: %s: remove the field or use a runtime that has this step",
-			v1alpha1.LabelAncestorStep, value))}
+			trainer.LabelAncestorStep, value))}
 	}
 	found, errs := mainContainer(spec, indexes, value, value)
 	if len(errs) > 0 {

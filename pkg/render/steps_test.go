@@ -8,31 +8,31 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 func TestTheTrainerChangesTheTrainingContainerOnly(t *testing.T) {
 	base := corev1.Container{Name: "node", Image: "runtime", Command: []string{"run"}, Args: []string{"--fast"}}
 	cases := map[string]struct {
-		trainer *v1alpha1.Trainer
+		trainer *trainer.Trainer
 		want    corev1.Container
 	}{
 		"none leaves it as it is":              {nil, base},
-		"an empty one leaves it as it is":      {&v1alpha1.Trainer{}, base},
-		"an image replaces the image":          {&v1alpha1.Trainer{Image: ptr.To("mine")}, corev1.Container{Name: "node", Image: "mine", Command: []string{"run"}, Args: []string{"--fast"}}},
-		"an empty image is none":               {&v1alpha1.Trainer{Image: ptr.To("")}, base},
-		"a command replaces the command only":  {&v1alpha1.Trainer{Command: []string{"mine"}}, corev1.Container{Name: "node", Image: "runtime", Command: []string{"mine"}, Args: []string{"--fast"}}},
-		"arguments replace the arguments only": {&v1alpha1.Trainer{Args: []string{"mine"}}, corev1.Container{Name: "node", Image: "runtime", Command: []string{"run"}, Args: []string{"mine"}}},
-		"an empty list clears":                 {&v1alpha1.Trainer{Args: []string{}}, corev1.Container{Name: "node", Image: "runtime", Command: []string{"run"}, Args: []string{}}},
+		"an empty one leaves it as it is":      {&trainer.Trainer{}, base},
+		"an image replaces the image":          {&trainer.Trainer{Image: ptr.To("mine")}, corev1.Container{Name: "node", Image: "mine", Command: []string{"run"}, Args: []string{"--fast"}}},
+		"an empty image is none":               {&trainer.Trainer{Image: ptr.To("")}, base},
+		"a command replaces the command only":  {&trainer.Trainer{Command: []string{"mine"}}, corev1.Container{Name: "node", Image: "runtime", Command: []string{"mine"}, Args: []string{"--fast"}}},
+		"arguments replace the arguments only": {&trainer.Trainer{Args: []string{"mine"}}, corev1.Container{Name: "node", Image: "runtime", Command: []string{"run"}, Args: []string{"mine"}}},
+		"an empty list clears":                 {&trainer.Trainer{Args: []string{}}, corev1.Container{Name: "node", Image: "runtime", Command: []string{"run"}, Args: []string{}}},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			sidecar := corev1.Container{Name: "sidecar", Image: "runtime"}
-			runtime := torchRuntime(withoutPolicy, func(spec *v1alpha1.TrainingRuntimeSpec) {
+			runtime := torchRuntime(withoutPolicy, func(spec *trainer.TrainingRuntimeSpec) {
 				*node(spec) = base
 				podOf(&spec.Template.Spec.ReplicatedJobs[0]).Containers = []corev1.Container{sidecar, base}
 			})
-			got := trainerPod(t, mustRender(t, trainJob(func(s *v1alpha1.TrainJobSpec) { s.Trainer = tc.trainer }), runtime))
+			got := trainerPod(t, mustRender(t, trainJob(func(s *trainer.TrainJobSpec) { s.Trainer = tc.trainer }), runtime))
 			if diff := cmp.Diff([]corev1.Container{sidecar, tc.want}, got.Containers); diff != "" {
 				t.Errorf("containers (-want +got):\n%s", diff)
 			}
@@ -66,8 +66,8 @@ func TestEnvOfTheTrainingContainer(t *testing.T) {
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			runtime := torchRuntime(withoutPolicy, func(spec *v1alpha1.TrainingRuntimeSpec) { node(spec).Env = tc.runtime })
-			got := trainerPod(t, mustRender(t, trainJob(withTrainer(v1alpha1.Trainer{Env: tc.trainer})), runtime)).Containers[0].Env
+			runtime := torchRuntime(withoutPolicy, func(spec *trainer.TrainingRuntimeSpec) { node(spec).Env = tc.runtime })
+			got := trainerPod(t, mustRender(t, trainJob(withTrainer(trainer.Trainer{Env: tc.trainer})), runtime)).Containers[0].Env
 			if diff := cmp.Diff(tc.want, got); diff != "" {
 				t.Errorf("env (-want +got):\n%s", diff)
 			}
@@ -76,10 +76,10 @@ func TestEnvOfTheTrainingContainer(t *testing.T) {
 }
 
 func TestInjectedVariablesStandFirstAndWin(t *testing.T) {
-	runtime := torchRuntime(func(spec *v1alpha1.TrainingRuntimeSpec) {
+	runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
 		node(spec).Env = []corev1.EnvVar{{Name: "PET_MASTER_PORT", Value: "1"}, {Name: "A", Value: "runtime"}}
 	})
-	job := trainJob(withTrainer(v1alpha1.Trainer{Env: []corev1.EnvVar{
+	job := trainJob(withTrainer(trainer.Trainer{Env: []corev1.EnvVar{
 		{Name: "RDZV", Value: "$(PET_MASTER_ADDR):$(PET_MASTER_PORT)"}, {Name: "PET_NNODES", Value: "9"},
 	}}))
 	want := []string{"PET_NNODES=2", "PET_NPROC_PER_NODE=1", "PET_NODE_RANK=", "PET_MASTER_ADDR=bert-node-0-0.bert",
@@ -103,27 +103,27 @@ func TestInitializers(t *testing.T) {
 	dataset.EnvFrom = []corev1.EnvFromSource{fromSecret("token", "HUB_"), fromSecret("other", "")}
 
 	cases := map[string]struct {
-		initializer *v1alpha1.DatasetInitializer
+		initializer *trainer.DatasetInitializer
 		wantEnv     []corev1.EnvVar
 		wantFrom    []corev1.EnvFromSource
 	}{
 		"unmentioned, it stays as the runtime has it": {nil, dataset.Env, dataset.EnvFrom},
-		"empty, it stays as the runtime has it":       {&v1alpha1.DatasetInitializer{}, dataset.Env, dataset.EnvFrom},
+		"empty, it stays as the runtime has it":       {&trainer.DatasetInitializer{}, dataset.Env, dataset.EnvFrom},
 		"the URI stands first and wins": {
-			&v1alpha1.DatasetInitializer{StorageUri: ptr.To("hf://a/b"), Env: []corev1.EnvVar{{Name: "STORAGE_URI", Value: "x"}, {Name: "NEW", Value: "$(STORAGE_URI)"}}},
+			&trainer.DatasetInitializer{StorageUri: ptr.To("hf://a/b"), Env: []corev1.EnvVar{{Name: "STORAGE_URI", Value: "x"}, {Name: "NEW", Value: "$(STORAGE_URI)"}}},
 			[]corev1.EnvVar{{Name: "STORAGE_URI", Value: "hf://a/b"}, {Name: "CACHE", Value: "1"}, {Name: "NEW", Value: "$(STORAGE_URI)"}}, dataset.EnvFrom},
 		"without a URI a variable of that name is like any other": {
-			&v1alpha1.DatasetInitializer{Env: []corev1.EnvVar{{Name: "STORAGE_URI", Value: "x"}}},
+			&trainer.DatasetInitializer{Env: []corev1.EnvVar{{Name: "STORAGE_URI", Value: "x"}}},
 			[]corev1.EnvVar{{Name: "CACHE", Value: "1"}, {Name: "STORAGE_URI", Value: "x"}}, dataset.EnvFrom},
 		"a Secret is added": {
-			&v1alpha1.DatasetInitializer{SecretRef: &corev1.LocalObjectReference{Name: "token"}},
+			&trainer.DatasetInitializer{SecretRef: &corev1.LocalObjectReference{Name: "token"}},
 			dataset.Env, []corev1.EnvFromSource{fromSecret("token", "HUB_"), fromSecret("other", ""), fromSecret("token", "")}},
 		"a Secret that is there is not added again": {
-			&v1alpha1.DatasetInitializer{SecretRef: &corev1.LocalObjectReference{Name: "other"}}, dataset.Env, dataset.EnvFrom},
+			&trainer.DatasetInitializer{SecretRef: &corev1.LocalObjectReference{Name: "other"}}, dataset.Env, dataset.EnvFrom},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			job := trainJob(func(s *v1alpha1.TrainJobSpec) { s.Initializer = &v1alpha1.Initializer{Dataset: tc.initializer} })
+			job := trainJob(func(s *trainer.TrainJobSpec) { s.Initializer = &trainer.Initializer{Dataset: tc.initializer} })
 			got := podOf(&mustRender(t, job, runtime).JobSet.Spec.ReplicatedJobs[0]).Containers[0]
 			if diff := cmp.Diff(tc.wantEnv, got.Env); diff != "" {
 				t.Errorf("env (-want +got):\n%s", diff)
@@ -180,8 +180,8 @@ func TestResourcesPerNode(t *testing.T) {
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			runtime := torchRuntime(func(spec *v1alpha1.TrainingRuntimeSpec) { node(spec).Resources = tc.base })
-			got := trainerPod(t, mustRender(t, trainJob(withTrainer(v1alpha1.Trainer{ResourcesPerNode: tc.over})), runtime)).Containers[0].Resources
+			runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) { node(spec).Resources = tc.base })
+			got := trainerPod(t, mustRender(t, trainJob(withTrainer(trainer.Trainer{ResourcesPerNode: tc.over})), runtime)).Containers[0].Resources
 			if diff := cmp.Diff(tc.want, got); diff != "" {
 				t.Errorf("resources (-want +got):\n%s", diff)
 			}
@@ -190,10 +190,10 @@ func TestResourcesPerNode(t *testing.T) {
 }
 
 func TestProcessesAreCountedAfterResourcesAreMerged(t *testing.T) {
-	runtime := torchRuntime(func(spec *v1alpha1.TrainingRuntimeSpec) {
+	runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
 		node(spec).Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("4")}
 	})
-	job := trainJob(withTrainer(v1alpha1.Trainer{ResourcesPerNode: &corev1.ResourceRequirements{
+	job := trainJob(withTrainer(trainer.Trainer{ResourcesPerNode: &corev1.ResourceRequirements{
 		Requests: corev1.ResourceList{"memory": resource.MustParse("64Gi")},
 	}}))
 	got := trainerPod(t, mustRender(t, job, runtime)).Containers[0].Env[1]

@@ -7,9 +7,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // UpdateSuspended brings a suspended JobSet up to date with the patches of its job as
@@ -23,12 +23,12 @@ import (
 // must be made anew for the removal to reach the pods. Their templates are marked with
 // the generation, so that Jobs made from what JobSet's controller had in its cache before
 // are known. An earlier build has noted such jobs without marking them: they count too.
-func UpdateSuspended(live, desired *jobsetv1alpha2.JobSet) (updated *jobsetv1alpha2.JobSet, removedFrom []string) {
+func UpdateSuspended(live, desired *jobset.JobSet) (updated *jobset.JobSet, removedFrom []string) {
 	updated = live.DeepCopy()
 	updated.Annotations = mergeMaps(updated.Annotations, map[string]string{
-		v1alpha1.AnnotationPatchesHash: desired.Annotations[v1alpha1.AnnotationPatchesHash],
+		trainer.AnnotationPatchesHash: desired.Annotations[trainer.AnnotationPatchesHash],
 	})
-	noted := sets.New(strings.Split(live.Annotations[v1alpha1.AnnotationRemakeJobs], ",")...)
+	noted := sets.New(strings.Split(live.Annotations[trainer.AnnotationRemakeJobs], ",")...)
 	wanted := firstByKey(desired.Spec.ReplicatedJobs, jobName)
 	for i := range updated.Spec.ReplicatedJobs {
 		rjob := &updated.Spec.ReplicatedJobs[i]
@@ -38,9 +38,9 @@ func UpdateSuspended(live, desired *jobsetv1alpha2.JobSet) (updated *jobsetv1alp
 		}
 		pod := &rjob.Template.Spec.Template
 		removed := setChangeable(pod, &desired.Spec.ReplicatedJobs[at].Template.Spec.Template)
-		if removed || pod.Annotations[v1alpha1.AnnotationTemplateGeneration] == "" && noted.Has(rjob.Name) {
+		if removed || pod.Annotations[trainer.AnnotationTemplateGeneration] == "" && noted.Has(rjob.Name) {
 			removedFrom = append(removedFrom, rjob.Name)
-			metav1.SetMetaDataAnnotation(&pod.ObjectMeta, v1alpha1.AnnotationTemplateGeneration, strconv.FormatInt(live.Generation, 10))
+			metav1.SetMetaDataAnnotation(&pod.ObjectMeta, trainer.AnnotationTemplateGeneration, strconv.FormatInt(live.Generation, 10))
 		}
 	}
 	return updated, removedFrom
@@ -50,8 +50,8 @@ func UpdateSuspended(live, desired *jobsetv1alpha2.JobSet) (updated *jobsetv1alp
 // whether pod had something in them that want lacks.
 func setChangeable(pod, want *corev1.PodTemplateSpec) (removed bool) {
 	want = want.DeepCopy()
-	if mark, marked := pod.Annotations[v1alpha1.AnnotationTemplateGeneration]; marked {
-		metav1.SetMetaDataAnnotation(&want.ObjectMeta, v1alpha1.AnnotationTemplateGeneration, mark)
+	if mark, marked := pod.Annotations[trainer.AnnotationTemplateGeneration]; marked {
+		metav1.SetMetaDataAnnotation(&want.ObjectMeta, trainer.AnnotationTemplateGeneration, mark)
 	}
 	removed = lacksKey(pod.Labels, want.Labels) ||
 		lacksKey(pod.Annotations, want.Annotations) ||

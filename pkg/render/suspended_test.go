@@ -8,16 +8,16 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // admitted is what the API server makes of a rendered JobSet.
-func admitted(js *jobsetv1alpha2.JobSet) *jobsetv1alpha2.JobSet {
+func admitted(js *jobset.JobSet) *jobset.JobSet {
 	live := js.DeepCopy()
 	live.ResourceVersion, live.UID, live.Generation = "7", "u2", 1
-	live.Spec.SuccessPolicy = &jobsetv1alpha2.SuccessPolicy{Operator: jobsetv1alpha2.OperatorAll}
+	live.Spec.SuccessPolicy = &jobset.SuccessPolicy{Operator: jobset.OperatorAll}
 	for i := range live.Spec.ReplicatedJobs {
 		live.Spec.ReplicatedJobs[i].GroupName = "default"
 		podOf(&live.Spec.ReplicatedJobs[i]).RestartPolicy = corev1.RestartPolicyOnFailure
@@ -27,34 +27,34 @@ func admitted(js *jobsetv1alpha2.JobSet) *jobsetv1alpha2.JobSet {
 }
 
 func TestUpdateSuspended(t *testing.T) {
-	kueue := v1alpha1.PodTemplatePatch{
+	kueue := trainer.PodTemplatePatch{
 		Metadata: &metav1.ObjectMeta{Labels: map[string]string{"podset": "node"}, Annotations: map[string]string{"workload": "w"}},
-		Spec: &v1alpha1.PodSpecPatch{
+		Spec: &trainer.PodSpecPatch{
 			NodeSelector:    map[string]string{"pool": "a"},
 			Tolerations:     []corev1.Toleration{{Key: "spot", TolerationSeconds: ptr.To[int64](9)}},
 			SchedulingGates: []corev1.PodSchedulingGate{{Name: "topology"}},
 		},
 	}
-	without := func(f func(*v1alpha1.PodTemplatePatch)) *v1alpha1.TrainJob {
+	without := func(f func(*trainer.PodTemplatePatch)) *trainer.TrainJob {
 		patch := kueue.DeepCopy()
 		f(patch)
 		return trainJob(withPodPatch("node", *patch))
 	}
 	admittedWith := trainJob(withPodPatch("node", kueue))
 	cases := map[string]struct {
-		before, after *v1alpha1.TrainJob
+		before, after *trainer.TrainJob
 		removed       []string
 	}{
 		"nothing changes":         {admittedWith, admittedWith, nil},
 		"a patch is filled":       {trainJob(), admittedWith, nil},
 		"a patch is emptied":      {admittedWith, trainJob(), []string{"node"}},
-		"a value changes":         {admittedWith, without(func(p *v1alpha1.PodTemplatePatch) { p.Spec.NodeSelector["pool"] = "b" }), nil},
-		"a label goes":            {admittedWith, without(func(p *v1alpha1.PodTemplatePatch) { p.Metadata.Labels = nil }), []string{"node"}},
-		"an annotation goes":      {admittedWith, without(func(p *v1alpha1.PodTemplatePatch) { p.Metadata.Annotations = nil }), []string{"node"}},
-		"a node selector goes":    {admittedWith, without(func(p *v1alpha1.PodTemplatePatch) { p.Spec.NodeSelector = map[string]string{"x": "y"} }), []string{"node"}},
-		"a toleration goes":       {admittedWith, without(func(p *v1alpha1.PodTemplatePatch) { p.Spec.Tolerations = nil }), []string{"node"}},
-		"a toleration changes":    {admittedWith, without(func(p *v1alpha1.PodTemplatePatch) { p.Spec.Tolerations[0].TolerationSeconds = ptr.To[int64](8) }), []string{"node"}},
-		"a scheduling gate goes":  {admittedWith, without(func(p *v1alpha1.PodTemplatePatch) { p.Spec.SchedulingGates = nil }), []string{"node"}},
+		"a value changes":         {admittedWith, without(func(p *trainer.PodTemplatePatch) { p.Spec.NodeSelector["pool"] = "b" }), nil},
+		"a label goes":            {admittedWith, without(func(p *trainer.PodTemplatePatch) { p.Metadata.Labels = nil }), []string{"node"}},
+		"an annotation goes":      {admittedWith, without(func(p *trainer.PodTemplatePatch) { p.Metadata.Annotations = nil }), []string{"node"}},
+		"a node selector goes":    {admittedWith, without(func(p *trainer.PodTemplatePatch) { p.Spec.NodeSelector = map[string]string{"x": "y"} }), []string{"node"}},
+		"a toleration goes":       {admittedWith, without(func(p *trainer.PodTemplatePatch) { p.Spec.Tolerations = nil }), []string{"node"}},
+		"a toleration changes":    {admittedWith, without(func(p *trainer.PodTemplatePatch) { p.Spec.Tolerations[0].TolerationSeconds = ptr.To[int64](8) }), []string{"node"}},
+		"a scheduling gate goes":  {admittedWith, without(func(p *trainer.PodTemplatePatch) { p.Spec.SchedulingGates = nil }), []string{"node"}},
 		"another job is patched":  {trainJob(), trainJob(withPodPatch("model-initializer", kueue)), nil},
 		"a patch of another goes": {trainJob(withPodPatch("model-initializer", kueue)), trainJob(), []string{"model-initializer"}},
 	}
@@ -68,7 +68,7 @@ func TestUpdateSuspended(t *testing.T) {
 			want := admitted(desired)
 			for i := range want.Spec.ReplicatedJobs {
 				if slices.Contains(tc.removed, want.Spec.ReplicatedJobs[i].Name) {
-					metav1.SetMetaDataAnnotation(&want.Spec.ReplicatedJobs[i].Template.Spec.Template.ObjectMeta, v1alpha1.AnnotationTemplateGeneration, "1")
+					metav1.SetMetaDataAnnotation(&want.Spec.ReplicatedJobs[i].Template.Spec.Template.ObjectMeta, trainer.AnnotationTemplateGeneration, "1")
 				}
 			}
 			if diff := cmp.Diff(want, got); diff != "" {
@@ -87,12 +87,12 @@ func TestUpdateSuspended(t *testing.T) {
 
 // The mark tells Jobs made before a removal from later ones: it stays until the next.
 func TestAPodTemplateIsMarkedWhenSomethingIsTakenOutOfIt(t *testing.T) {
-	selecting := func(keys ...string) *v1alpha1.TrainJob {
+	selecting := func(keys ...string) *trainer.TrainJob {
 		selector := map[string]string{}
 		for _, key := range keys {
 			selector[key] = "x"
 		}
-		return trainJob(withPodPatch("node", v1alpha1.PodTemplatePatch{Spec: &v1alpha1.PodSpecPatch{NodeSelector: selector}}))
+		return trainJob(withPodPatch("node", trainer.PodTemplatePatch{Spec: &trainer.PodSpecPatch{NodeSelector: selector}}))
 	}
 	live := admitted(mustRender(t, selecting("a"), initRuntime()).JobSet)
 	for i, step := range []struct {
@@ -105,8 +105,8 @@ func TestAPodTemplateIsMarkedWhenSomethingIsTakenOutOfIt(t *testing.T) {
 	} {
 		live.Generation = int64(i + 1)
 		updated, removed := UpdateSuspended(live, mustRender(t, selecting(step.keys...), initRuntime()).JobSet)
-		at := slices.IndexFunc(updated.Spec.ReplicatedJobs, func(r jobsetv1alpha2.ReplicatedJob) bool { return r.Name == "node" })
-		if mark := updated.Spec.ReplicatedJobs[at].Template.Spec.Template.Annotations[v1alpha1.AnnotationTemplateGeneration]; mark != step.mark || len(removed) > 0 != step.removed {
+		at := slices.IndexFunc(updated.Spec.ReplicatedJobs, func(r jobset.ReplicatedJob) bool { return r.Name == "node" })
+		if mark := updated.Spec.ReplicatedJobs[at].Template.Spec.Template.Annotations[trainer.AnnotationTemplateGeneration]; mark != step.mark || len(removed) > 0 != step.removed {
 			t.Errorf("generation %d with the keys %v: marked %q, removed from %v; want %q, %t", live.Generation, step.keys, mark, removed, step.mark, step.removed)
 		}
 		live = updated
@@ -120,12 +120,12 @@ func TestUpdateSuspendedChangesNothingElse(t *testing.T) {
 	extra.Template.Spec.Template.Labels = map[string]string{"keep": "me"}
 	live.Spec.ReplicatedJobs = append(live.Spec.ReplicatedJobs, extra)
 
-	desired := mustRender(t, trainJob(func(s *v1alpha1.TrainJobSpec) { s.Suspend = ptr.To(true) }, withTrainer(v1alpha1.Trainer{
+	desired := mustRender(t, trainJob(func(s *trainer.TrainJobSpec) { s.Suspend = ptr.To(true) }, withTrainer(trainer.Trainer{
 		Image: ptr.To("other"), NumNodes: ptr.To[int32](9),
 	})), initRuntime()).JobSet
 
 	want := live.DeepCopy()
-	want.Annotations = map[string]string{v1alpha1.AnnotationPatchesHash: PatchesHash(nil)}
+	want.Annotations = map[string]string{trainer.AnnotationPatchesHash: PatchesHash(nil)}
 	got, removed := UpdateSuspended(live, desired)
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("updated JobSet (-want +got):\n%s", diff)
@@ -136,8 +136,8 @@ func TestUpdateSuspendedChangesNothingElse(t *testing.T) {
 }
 
 func TestUnapplied(t *testing.T) {
-	everything := func(suffix string) v1alpha1.PodTemplatePatch {
-		return v1alpha1.PodTemplatePatch{Metadata: &metav1.ObjectMeta{Labels: map[string]string{"pod": suffix}}, Spec: &v1alpha1.PodSpecPatch{
+	everything := func(suffix string) trainer.PodTemplatePatch {
+		return trainer.PodTemplatePatch{Metadata: &metav1.ObjectMeta{Labels: map[string]string{"pod": suffix}}, Spec: &trainer.PodSpecPatch{
 			ServiceAccountName: ptr.To("account" + suffix),
 			ImagePullSecrets:   []corev1.LocalObjectReference{{Name: "secret" + suffix}},
 			SecurityContext:    &corev1.PodSecurityContext{RunAsUser: ptr.To(int64(len(suffix)))},
@@ -146,20 +146,20 @@ func TestUnapplied(t *testing.T) {
 			SchedulingGates:    []corev1.PodSchedulingGate{{Name: suffix}},
 			Affinity:           &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{PreferredDuringSchedulingIgnoredDuringExecution: []corev1.PreferredSchedulingTerm{{Weight: int32(len(suffix))}}}},
 			Volumes:            []corev1.Volume{{Name: "v", VolumeSource: corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: "c" + suffix}}}}},
-			InitContainers:     []v1alpha1.ContainerPatch{{Name: "wait", Env: []corev1.EnvVar{{Name: "A", Value: "a" + suffix}}}},
-			Containers: []v1alpha1.ContainerPatch{{Name: "node", SecurityContext: &corev1.SecurityContext{RunAsUser: ptr.To(int64(len(suffix)))},
+			InitContainers:     []trainer.ContainerPatch{{Name: "wait", Env: []corev1.EnvVar{{Name: "A", Value: "a" + suffix}}}},
+			Containers: []trainer.ContainerPatch{{Name: "node", SecurityContext: &corev1.SecurityContext{RunAsUser: ptr.To(int64(len(suffix)))},
 				VolumeMounts: []corev1.VolumeMount{{Name: "v", MountPath: "/v", SubPath: "s" + suffix}}}},
 			TerminationGracePeriodSeconds: ptr.To(int64(len(suffix))),
 		}}
 	}
-	withMeta := func(job *v1alpha1.TrainJob) *v1alpha1.TrainJob {
+	withMeta := func(job *trainer.TrainJob) *trainer.TrainJob {
 		template := job.Spec.RuntimePatches[0].TrainingRuntimeSpec.Template
 		template.Metadata = &metav1.ObjectMeta{Labels: map[string]string{"l": "1"}}
 		template.Spec.ReplicatedJobs[0].Template.Metadata = &metav1.ObjectMeta{Annotations: map[string]string{"a": "1"}}
 		return job
 	}
-	mounting := func(readOnly bool) *v1alpha1.TrainJob {
-		return trainJob(withPodSpecPatch(v1alpha1.PodSpecPatch{Containers: []v1alpha1.ContainerPatch{{
+	mounting := func(readOnly bool) *trainer.TrainJob {
+		return trainJob(withPodSpecPatch(trainer.PodSpecPatch{Containers: []trainer.ContainerPatch{{
 			Name: "node", VolumeMounts: []corev1.VolumeMount{{Name: "v", MountPath: "/v", ReadOnly: readOnly}}}}}))
 	}
 	allOfThePod := []string{"replicatedJobs[node].serviceAccountName", "replicatedJobs[node].imagePullSecrets",
@@ -168,7 +168,7 @@ func TestUnapplied(t *testing.T) {
 		"replicatedJobs[node].initContainers[wait].env[A]", "replicatedJobs[node].containers[node].volumeMounts[/v]",
 		"replicatedJobs[node].containers[node].securityContext"}
 	cases := map[string]struct {
-		before, after *v1alpha1.TrainJob
+		before, after *trainer.TrainJob
 		want          []string
 	}{
 		"nothing changes": {withMeta(trainJob(withPodPatch("node", everything("x")))), withMeta(trainJob(withPodPatch("node", everything("x")))), nil},
@@ -176,15 +176,15 @@ func TestUnapplied(t *testing.T) {
 			append([]string{"metadata.labels", "replicatedJobs[node].metadata.annotations"}, allOfThePod...)},
 		"everything changes, by two managers": {trainJob(withPodPatch("node", everything("x"))),
 			trainJob(withPodPatch("node", everything("xy")), withPodPatch("node", everything("xyz"))), allOfThePod},
-		"only what may change does": {trainJob(), trainJob(withPodSpecPatch(v1alpha1.PodSpecPatch{NodeSelector: map[string]string{"a": "b"}})), nil},
+		"only what may change does": {trainJob(), trainJob(withPodSpecPatch(trainer.PodSpecPatch{NodeSelector: map[string]string{"a": "b"}})), nil},
 		"what was on is turned off": {mounting(true), mounting(false), []string{"replicatedJobs[node].containers[node].volumeMounts[/v]"}},
-		"an empty entry":            {trainJob(), trainJob(func(s *v1alpha1.TrainJobSpec) { s.RuntimePatches = []v1alpha1.RuntimePatch{{Manager: "m"}} }), nil},
-		"annotations of the JobSet": {trainJob(), trainJob(func(s *v1alpha1.TrainJobSpec) {
-			s.RuntimePatches = []v1alpha1.RuntimePatch{{TrainingRuntimeSpec: &v1alpha1.TrainingRuntimeSpecPatch{
-				Template: &v1alpha1.JobSetTemplatePatch{Metadata: &metav1.ObjectMeta{Annotations: map[string]string{"a": "1"}}}}}}
+		"an empty entry":            {trainJob(), trainJob(func(s *trainer.TrainJobSpec) { s.RuntimePatches = []trainer.RuntimePatch{{Manager: "m"}} }), nil},
+		"annotations of the JobSet": {trainJob(), trainJob(func(s *trainer.TrainJobSpec) {
+			s.RuntimePatches = []trainer.RuntimePatch{{TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{
+				Template: &trainer.JobSetTemplatePatch{Metadata: &metav1.ObjectMeta{Annotations: map[string]string{"a": "1"}}}}}}
 		}), []string{"metadata.annotations"}},
 	}
-	runtime := torchRuntime(func(spec *v1alpha1.TrainingRuntimeSpec) {
+	runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
 		podOf(&spec.Template.Spec.ReplicatedJobs[0]).InitContainers = []corev1.Container{{Name: "wait"}}
 	})
 	for name, tc := range cases {
@@ -199,7 +199,7 @@ func TestUnapplied(t *testing.T) {
 }
 
 func TestUnappliedPassesOverWhatTheLiveJobSetDoesNotHave(t *testing.T) {
-	job := trainJob(withPodSpecPatch(v1alpha1.PodSpecPatch{Containers: []v1alpha1.ContainerPatch{{Name: "node", Env: []corev1.EnvVar{{Name: "A"}}}}}))
+	job := trainJob(withPodSpecPatch(trainer.PodSpecPatch{Containers: []trainer.ContainerPatch{{Name: "node", Env: []corev1.EnvVar{{Name: "A"}}}}}))
 	desired := mustRender(t, job, torchRuntime()).JobSet
 	live := admitted(desired)
 	podOf(&live.Spec.ReplicatedJobs[0]).Containers = nil

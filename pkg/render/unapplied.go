@@ -6,9 +6,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // Unapplied names the fields that the job's patches set, that desired (rendered with
@@ -19,7 +19,7 @@ import (
 // Only what the patches mention is compared, so that neither defaults of admission nor
 // what another version of this controller rendered is mistaken for a change. A field
 // that a patch used to set and no longer mentions is not noticed.
-func Unapplied(patches []v1alpha1.RuntimePatch, live, desired *jobsetv1alpha2.JobSet) []string {
+func Unapplied(patches []trainer.RuntimePatch, live, desired *jobset.JobSet) []string {
 	var out differences
 	liveJobs, desiredJobs := firstByKey(live.Spec.ReplicatedJobs, jobName), firstByKey(desired.Spec.ReplicatedJobs, jobName)
 	for i := range patches {
@@ -75,14 +75,14 @@ func (d *differences) metadata(name string, patch, live, desired *metav1.ObjectM
 func withoutHash(annotations map[string]string) map[string]string {
 	rest := make(map[string]string, len(annotations))
 	for key, value := range annotations {
-		if key != v1alpha1.AnnotationPatchesHash {
+		if key != trainer.AnnotationPatchesHash {
 			rest[key] = value
 		}
 	}
 	return rest
 }
 
-func (d *differences) job(name string, patch *v1alpha1.JobTemplatePatch, live, desired *jobsetv1alpha2.ReplicatedJob) {
+func (d *differences) job(name string, patch *trainer.JobTemplatePatch, live, desired *jobset.ReplicatedJob) {
 	d.metadata(name+".metadata", patch.Metadata, &live.Template.ObjectMeta, &desired.Template.ObjectMeta)
 	if patch.Spec == nil || patch.Spec.Template == nil || patch.Spec.Template.Spec == nil {
 		return
@@ -100,7 +100,7 @@ func (d *differences) job(name string, patch *v1alpha1.JobTemplatePatch, live, d
 	d.containers(name+".containers", pod.Containers, have.Containers, want.Containers)
 }
 
-func (d *differences) containers(name string, patches []v1alpha1.ContainerPatch, live, desired []corev1.Container) {
+func (d *differences) containers(name string, patches []trainer.ContainerPatch, live, desired []corev1.Container) {
 	if len(patches) == 0 {
 		return
 	}

@@ -5,22 +5,22 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"k8s.io/utils/ptr"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 func TestATemplateWithoutALabelledJobRunsAsItStands(t *testing.T) {
-	runtime := torchRuntime(func(spec *v1alpha1.TrainingRuntimeSpec) {
+	runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
 		first, more := replicatedJob("node", "", "node"), replicatedJob("more", "", "c")
 		first.Template.Spec.Parallelism, more.Replicas = ptr.To[int32](3), 2
 		first.DependsOn = nil
-		spec.Template.Spec.ReplicatedJobs = []jobsetv1alpha2.ReplicatedJob{
-			replicatedJob("data", v1alpha1.StepDatasetInitializer, v1alpha1.StepDatasetInitializer), first, more}
-		spec.PodGroupPolicy = &v1alpha1.PodGroupPolicy{PodGroupPolicySource: v1alpha1.PodGroupPolicySource{Coscheduling: &v1alpha1.CoschedulingPodGroupPolicySource{}}}
+		spec.Template.Spec.ReplicatedJobs = []jobset.ReplicatedJob{
+			replicatedJob("data", trainer.StepDatasetInitializer, trainer.StepDatasetInitializer), first, more}
+		spec.PodGroupPolicy = &trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{Coscheduling: &trainer.CoschedulingPodGroupPolicySource{}}}
 	})
-	job := trainJob(withTrainer(v1alpha1.Trainer{NumNodes: ptr.To[int32](8)}), func(spec *v1alpha1.TrainJobSpec) {
-		spec.Initializer = &v1alpha1.Initializer{Dataset: &v1alpha1.DatasetInitializer{StorageUri: ptr.To("hf://a/b")}}
+	job := trainJob(withTrainer(trainer.Trainer{NumNodes: ptr.To[int32](8)}), func(spec *trainer.TrainJobSpec) {
+		spec.Initializer = &trainer.Initializer{Dataset: &trainer.DatasetInitializer{StorageUri: ptr.To("hf://a/b")}}
 	})
 	objects := mustRender(t, job, runtime)
 
@@ -42,18 +42,18 @@ func TestATemplateWithoutALabelledJobRunsAsItStands(t *testing.T) {
 // What the controller keeps on a JobSet is nobody else's to write: a forged note would
 // have child Jobs deleted, or counters invented.
 func TestNotesOfTheControllerAreNotTakenFromTemplatesAndPatches(t *testing.T) {
-	notes := map[string]string{v1alpha1.AnnotationRemakeJobs: "node", v1alpha1.AnnotationLeftOutJobs: "x", v1alpha1.AnnotationPatchesHash: "x", "a": "b"}
-	runtime := torchRuntime(func(spec *v1alpha1.TrainingRuntimeSpec) {
+	notes := map[string]string{trainer.AnnotationRemakeJobs: "node", trainer.AnnotationLeftOutJobs: "x", trainer.AnnotationPatchesHash: "x", "a": "b"}
+	runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
 		spec.Template.Annotations = notes
-		spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Annotations = map[string]string{v1alpha1.AnnotationTemplateGeneration: "7", "a": "b"}
+		spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Annotations = map[string]string{trainer.AnnotationTemplateGeneration: "7", "a": "b"}
 	})
-	job := trainJob(func(spec *v1alpha1.TrainJobSpec) {
-		template := &v1alpha1.JobSetTemplatePatch{}
+	job := trainJob(func(spec *trainer.TrainJobSpec) {
+		template := &trainer.JobSetTemplatePatch{}
 		template.Metadata = &trainJob().ObjectMeta
 		template.Metadata.Annotations = notes
-		spec.RuntimePatches = []v1alpha1.RuntimePatch{{Manager: "m", TrainingRuntimeSpec: &v1alpha1.TrainingRuntimeSpecPatch{Template: template}}}
+		spec.RuntimePatches = []trainer.RuntimePatch{{Manager: "m", TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{Template: template}}}
 	})
-	want := map[string]string{v1alpha1.AnnotationPatchesHash: PatchesHash(job.Spec.RuntimePatches), "a": "b"}
+	want := map[string]string{trainer.AnnotationPatchesHash: PatchesHash(job.Spec.RuntimePatches), "a": "b"}
 	js := mustRender(t, job, runtime).JobSet
 	if diff := cmp.Diff(want, js.Annotations); diff != "" {
 		t.Errorf("annotations of the JobSet (-want +got):\n%s", diff)

@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	"sigs.k8s.io/yaml"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // crdSchema is the part of an OpenAPI schema that says which fields there are.
@@ -163,21 +163,21 @@ func TestEveryFalseAndZeroOfAPatchArrives(t *testing.T) {
 // afterPatches is the JobSet of a runtime after patches, as maps.
 func afterPatches(t *testing.T, specs ...any) any {
 	t.Helper()
-	var patches []v1alpha1.RuntimePatch
+	var patches []trainer.RuntimePatch
 	for i, spec := range specs {
 		text, err := json.Marshal(map[string]any{"manager": fmt.Sprint("example.com/", i), "trainingRuntimeSpec": spec})
 		if err != nil {
 			t.Fatal(err)
 		}
-		var patch v1alpha1.RuntimePatch
+		var patch trainer.RuntimePatch
 		if err := json.Unmarshal(text, &patch); err != nil {
 			t.Fatal(err)
 		}
 		patches = append(patches, patch)
 	}
-	js := &jobsetv1alpha2.JobSet{}
+	js := &jobset.JobSet{}
 	pod := corev1.PodSpec{Containers: []corev1.Container{{Name: "node"}}, InitContainers: []corev1.Container{{Name: "init"}}}
-	js.Spec.ReplicatedJobs = []jobsetv1alpha2.ReplicatedJob{{Name: "node"}}
+	js.Spec.ReplicatedJobs = []jobset.ReplicatedJob{{Name: "node"}}
 	js.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec = pod
 	if errs := applyPatches(js, patches); len(errs) > 0 {
 		t.Fatal(errs.ToAggregate())
@@ -194,8 +194,8 @@ func afterPatches(t *testing.T, specs ...any) any {
 }
 
 func TestAnExplicitZeroIsPartOfTheHash(t *testing.T) {
-	spec := func(readOnly string) v1alpha1.RuntimePatch {
-		var patch v1alpha1.RuntimePatch
+	spec := func(readOnly string) trainer.RuntimePatch {
+		var patch trainer.RuntimePatch
 		text := `{"manager":"example.com/me","trainingRuntimeSpec":{"template":{"spec":{"replicatedJobs":[{"name":"node","template":{"spec":{"template":{"spec":` +
 			`{"volumes":[{"name":"a","persistentVolumeClaim":{"claimName":"b"` + readOnly + `}}]}}}}}]}}}}`
 		if err := json.Unmarshal([]byte(text), &patch); err != nil {
@@ -203,11 +203,11 @@ func TestAnExplicitZeroIsPartOfTheHash(t *testing.T) {
 		}
 		return patch
 	}
-	without, with := []v1alpha1.RuntimePatch{spec("")}, []v1alpha1.RuntimePatch{spec(`,"readOnly":false`)}
+	without, with := []trainer.RuntimePatch{spec("")}, []trainer.RuntimePatch{spec(`,"readOnly":false`)}
 	if PatchesHash(without) == PatchesHash(with) {
 		t.Error("a patch that says false has the hash of one that says nothing")
 	}
-	if PatchesHash(with) != PatchesHash([]v1alpha1.RuntimePatch{*with[0].DeepCopy()}) {
+	if PatchesHash(with) != PatchesHash([]trainer.RuntimePatch{*with[0].DeepCopy()}) {
 		t.Error("the hash of a copy differs")
 	}
 	if !BuiltFrom(marshalledHash(without), with) {
@@ -225,7 +225,7 @@ func BenchmarkExplicitZeros(b *testing.B) {
 			text := []byte(`{"template":{"spec":{"replicatedJobs":[{"name":"node","template":{"spec":{"template":{"spec":{"containers":[{"name":"node","volumeMounts":[` +
 				strings.TrimSuffix(mounts, ",") + `]}]}}}}}]}}}`)
 			for b.Loop() {
-				var spec v1alpha1.TrainingRuntimeSpecPatch
+				var spec trainer.TrainingRuntimeSpecPatch
 				if err := json.Unmarshal(text, &spec); err != nil {
 					b.Fatal(err)
 				}

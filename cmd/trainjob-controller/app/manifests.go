@@ -16,7 +16,7 @@ import (
 	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
 	"sigs.k8s.io/yaml"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/generated/clientset/versioned/scheme"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -30,7 +30,7 @@ type document[T any] struct {
 
 // manifests are the objects of our API group that were read from files.
 type manifests struct {
-	jobs     []document[*v1alpha1.TrainJob]
+	jobs     []document[*trainer.TrainJob]
 	runtimes []document[*runtimesnapshot.Runtime]
 }
 
@@ -76,27 +76,27 @@ func (m *manifests) add(where string, text []byte) error {
 	if kind.APIVersion == "" || kind.Kind == "" {
 		return fmt.Errorf("apiVersion is %q and kind is %q: both must be set", kind.APIVersion, kind.Kind)
 	}
-	if group, _, _ := strings.Cut(kind.APIVersion, "/"); group != v1alpha1.GroupName {
+	if group, _, _ := strings.Cut(kind.APIVersion, "/"); group != trainer.GroupName {
 		return nil
 	}
 	object, _, err := strict.Decode(text, nil, nil)
 	switch {
 	case runtime.IsNotRegisteredError(err):
 		return fmt.Errorf("there is no kind %s in %s: %s has %s, %s and %s", kind.Kind, kind.APIVersion,
-			v1alpha1.SchemeGroupVersion, v1alpha1.TrainJobKind, v1alpha1.TrainingRuntimeKind, v1alpha1.ClusterTrainingRuntimeKind)
+			trainer.SchemeGroupVersion, trainer.TrainJobKind, trainer.TrainingRuntimeKind, trainer.ClusterTrainingRuntimeKind)
 	case err != nil:
 		return err
 	}
 	switch object := object.(type) {
-	case *v1alpha1.TrainJob:
+	case *trainer.TrainJob:
 		if err := strictPatches(text); err != nil {
 			return err
 		}
 		return m.addJob(where, object)
-	case *v1alpha1.ClusterTrainingRuntime:
+	case *trainer.ClusterTrainingRuntime:
 		object.Namespace = "" // it has none, whatever the file says
 		return m.addRuntime(where, runtimesnapshot.FromClusterTrainingRuntime(object))
-	case *v1alpha1.TrainingRuntime:
+	case *trainer.TrainingRuntime:
 		object.Namespace = cmp.Or(object.Namespace, metav1.NamespaceDefault)
 		return m.addRuntime(where, runtimesnapshot.FromTrainingRuntime(object))
 	default:
@@ -117,7 +117,7 @@ func strictPatches(text []byte) error {
 	if err := yaml.Unmarshal(text, &job); err != nil {
 		return err
 	}
-	type plain v1alpha1.TrainingRuntimeSpecPatch // without its own way to be read
+	type plain trainer.TrainingRuntimeSpecPatch // without its own way to be read
 	var errs []error
 	for i, patch := range job.Spec.RuntimePatches {
 		if patch.TrainingRuntimeSpec == nil {
@@ -144,17 +144,17 @@ func withoutComments(text []byte) []byte {
 	return kept
 }
 
-func (m *manifests) addJob(where string, job *v1alpha1.TrainJob) error {
+func (m *manifests) addJob(where string, job *trainer.TrainJob) error {
 	job.Namespace = cmp.Or(job.Namespace, metav1.NamespaceDefault)
 	if job.Name == "" {
-		return fmt.Errorf("%s: metadata.name must be set", v1alpha1.TrainJobKind)
+		return fmt.Errorf("%s: metadata.name must be set", trainer.TrainJobKind)
 	}
 	for _, other := range m.jobs {
 		if other.object.Name == job.Name && other.object.Namespace == job.Namespace {
 			return fmt.Errorf("TrainJob %s/%s is also in %s", job.Namespace, job.Name, other.source)
 		}
 	}
-	m.jobs = append(m.jobs, document[*v1alpha1.TrainJob]{job, where})
+	m.jobs = append(m.jobs, document[*trainer.TrainJob]{job, where})
 	return nil
 }
 
@@ -179,13 +179,13 @@ func (m *manifests) runtime(kind, namespace, name string) *document[*runtimesnap
 }
 
 // runtimeOf finds the runtime a job refers to among those that were read.
-func (m *manifests) runtimeOf(job *v1alpha1.TrainJob) (*document[*runtimesnapshot.Runtime], error) {
+func (m *manifests) runtimeOf(job *trainer.TrainJob) (*document[*runtimesnapshot.Runtime], error) {
 	kind, name := trainjob.RuntimeKind(job), job.Spec.RuntimeRef.Name
 	if !trainjob.OwnRuntimeKind(kind) {
 		return nil, fmt.Errorf("spec.runtimeRef: of a %s there is nothing to render: what its jobs need is made by a builder of its own, if the controller allows the kind with --%s", kind, opaqueFlag)
 	}
 	namespace := ""
-	if kind.Kind == v1alpha1.TrainingRuntimeKind {
+	if kind.Kind == trainer.TrainingRuntimeKind {
 		namespace = job.Namespace
 	}
 	if found := m.runtime(kind.Kind, namespace, name); found != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	cliflag "k8s.io/component-base/cli/flag"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -105,7 +105,7 @@ func readFile(name string, stdin io.Reader, read func(source string, from io.Rea
 
 // renderJob goes the controller's way: the job is admitted, its runtime frozen and read
 // back, and the job built from that.
-func renderJob(read *manifests, job document[*v1alpha1.TrainJob], out, warnings io.Writer) error {
+func renderJob(read *manifests, job document[*trainer.TrainJob], out, warnings io.Writer) error {
 	about := fmt.Sprintf("%s: TrainJob %s/%s", job.source, job.object.Namespace, job.object.Name)
 	found, err := read.runtimeOf(job.object)
 	if err != nil {
@@ -140,7 +140,7 @@ func renderJob(read *manifests, job document[*v1alpha1.TrainJob], out, warnings 
 
 // printLimits writes, as a comment, the time limits that will be enforced: no object of the
 // job has them.
-func printLimits(out io.Writer, job *v1alpha1.TrainJob, policy *v1alpha1.RunPolicy) error {
+func printLimits(out io.Writer, job *trainer.TrainJob, policy *trainer.RunPolicy) error {
 	limits := trainjob.Limits(trainjob.WithRunPolicy(job, policy))
 	if deadline := limits.ActiveDeadlineSeconds; deadline != nil {
 		if _, err := fmt.Fprintf(out, "# TrainJob %s/%s: activeDeadlineSeconds %d, %s\n", job.Namespace, job.Name, *deadline, limitFrom(job.Spec.ActiveDeadlineSeconds)); err != nil {
@@ -164,7 +164,7 @@ func limitFrom[T any](own *T) string {
 }
 
 // admit says what the admission webhook would say of a new job.
-func admit(job *v1alpha1.TrainJob, runtime *runtimesnapshot.Runtime, about string, warnings io.Writer) error {
+func admit(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime, about string, warnings io.Writer) error {
 	review := validation.CreateTrainJob(job, runtime)
 	for _, warning := range review.Warnings {
 		if _, err := fmt.Fprintf(warnings, "Warning: %s: %s\n", about, warning); err != nil {

@@ -8,15 +8,15 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 func fluxInput(change ...func(*Input)) Input {
 	return input(append([]func(*Input){func(in *Input) {
 		in.UID = "1234567890"
-		in.Policy = &v1alpha1.MLPolicy{MLPolicySource: v1alpha1.MLPolicySource{Flux: &v1alpha1.FluxMLPolicySource{}}}
+		in.Policy = &trainer.MLPolicy{MLPolicySource: trainer.MLPolicySource{Flux: &trainer.FluxMLPolicySource{}}}
 	}}, change...)...)
 }
 
@@ -46,7 +46,7 @@ func TestWhatFluxRuns(t *testing.T) {
 		"one process with all GPUs":         {fluxInput(gpus), "--cores=0 --gpus=0-3", "-N 2 -n 2 -g 4"},
 		"the runtime's number":              {fluxInput(gpus, perNode(2)), "--cores=0-1 --gpus=0-3", "-N 2 -n 4 -g 2"},
 		"more processes than GPUs":          {fluxInput(gpus, perNode(8)), "--cores=0-7 --gpus=0-3", "-N 2 -n 16"},
-		"the user's number": {fluxInput(perNode(2), func(in *Input) { in.Trainer = &v1alpha1.Trainer{NumProcPerNode: ptr.To[int32](3)} }),
+		"the user's number": {fluxInput(perNode(2), func(in *Input) { in.Trainer = &trainer.Trainer{NumProcPerNode: ptr.To[int32](3)} }),
 			"--cores=0-2", "-N 2 -n 6"},
 	}
 	for name, tc := range cases {
@@ -69,7 +69,7 @@ func TestWhatFluxRuns(t *testing.T) {
 
 func TestFluxSettingsOfTheTrainingContainer(t *testing.T) {
 	out, errs := Build(fluxInput(func(in *Input) {
-		in.Spec.Network = &jobsetv1alpha2.Network{Subdomain: "net"}
+		in.Spec.Network = &jobset.Network{Subdomain: "net"}
 		in.Node.Env = []corev1.EnvVar{{Name: "FLUX_VIEW_IMAGE", Value: "mine"}, {Name: "FLUX_NETWORK_DEVICE", Value: "ib0"}, {Name: "FLUX_QUEUE_POLICY"}}
 		in.Node.VolumeMounts = []corev1.VolumeMount{{Name: "mine", MountPath: "/dev/shm"}}
 	}))
@@ -102,7 +102,7 @@ func TestFluxThatCannotBeBuilt(t *testing.T) {
 		"no nodes": {fluxInput(func(in *Input) { in.Nodes = 0 }), `spec.trainer.numNodes: Invalid value: 0: Flux needs at least one node: give 1 or more`},
 		"no processes": {fluxInput(perNode(0)),
 			`spec.mlPolicy.flux.numProcPerNode: Invalid value: 0: Flux needs at least one process on every node: give 1 or more`},
-		"no processes for this job": {fluxInput(func(in *Input) { in.Trainer = &v1alpha1.Trainer{NumProcPerNode: ptr.To[int32](-1)} }),
+		"no processes for this job": {fluxInput(func(in *Input) { in.Trainer = &trainer.Trainer{NumProcPerNode: ptr.To[int32](-1)} }),
 			`spec.trainer.numProcPerNode: Invalid value: -1: Flux needs at least one process on every node: give 1 or more`},
 		"a container that has the installer's name": {fluxInput(func(in *Input) { in.TrainerJob.Template.Spec.Template.Spec.InitContainers[0].Name = "flux-installer" }),
 			`spec.template.spec.replicatedJobs[node].template.spec.template.spec.initContainers[flux-installer].name: Invalid value: "flux-installer": Flux adds an init container of this name: rename the runtime's own`},

@@ -8,15 +8,15 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // input is a torch job with two nodes. The job `eval` stands beside the trainer.
 func input(change ...func(*Input)) Input {
-	job := func(name string, containers ...string) jobsetv1alpha2.ReplicatedJob {
-		rjob := jobsetv1alpha2.ReplicatedJob{Name: name}
+	job := func(name string, containers ...string) jobset.ReplicatedJob {
+		rjob := jobset.ReplicatedJob{Name: name}
 		pod := &rjob.Template.Spec.Template.Spec
 		pod.InitContainers = []corev1.Container{{Name: "wait"}, {Name: "agent", RestartPolicy: ptr.To(corev1.ContainerRestartPolicyAlways)}}
 		for _, container := range containers {
@@ -24,10 +24,10 @@ func input(change ...func(*Input)) Input {
 		}
 		return rjob
 	}
-	spec := &jobsetv1alpha2.JobSetSpec{ReplicatedJobs: []jobsetv1alpha2.ReplicatedJob{job("eval", "main"), job("node", "node", "proxy")}}
+	spec := &jobset.JobSetSpec{ReplicatedJobs: []jobset.ReplicatedJob{job("eval", "main"), job("node", "node", "proxy")}}
 	in := Input{
 		JobName:    "bert",
-		Policy:     &v1alpha1.MLPolicy{MLPolicySource: v1alpha1.MLPolicySource{Torch: &v1alpha1.TorchMLPolicySource{}}},
+		Policy:     &trainer.MLPolicy{MLPolicySource: trainer.MLPolicySource{Torch: &trainer.TorchMLPolicySource{}}},
 		Spec:       spec,
 		TrainerJob: &spec.ReplicatedJobs[1],
 		Node:       &spec.ReplicatedJobs[1].Template.Spec.Template.Spec.Containers[0],
@@ -39,12 +39,12 @@ func input(change ...func(*Input)) Input {
 	return in
 }
 
-func withPolicy(policy *v1alpha1.MLPolicy) func(*Input) {
+func withPolicy(policy *trainer.MLPolicy) func(*Input) {
 	return func(in *Input) { in.Policy = policy }
 }
 
-func withTargets(targets ...v1alpha1.EnvInjectionTarget) func(*Input) {
-	return func(in *Input) { in.Policy.Torch.EnvInjection = &v1alpha1.EnvInjection{Targets: targets} }
+func withTargets(targets ...trainer.EnvInjectionTarget) func(*Input) {
+	return func(in *Input) { in.Policy.Torch.EnvInjection = &trainer.EnvInjection{Targets: targets} }
 }
 
 func petEnv(processes, host string) []corev1.EnvVar {
@@ -65,14 +65,14 @@ func TestTorchConfiguresTheTrainingContainer(t *testing.T) {
 	}{
 		"from nothing but the template": {input(), "1", "bert-node-0-0.bert"},
 		"with a subdomain of the template": {input(func(in *Input) {
-			in.Spec.Network = &jobsetv1alpha2.Network{Subdomain: "net"}
+			in.Spec.Network = &jobset.Network{Subdomain: "net"}
 		}), "1", "bert-node-0-0.net"},
 		"with the user's number of processes, GPUs or not": {input(func(in *Input) {
-			in.Trainer = &v1alpha1.Trainer{NumProcPerNode: ptr.To[int32](3)}
+			in.Trainer = &trainer.Trainer{NumProcPerNode: ptr.To[int32](3)}
 			in.Node.Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("4")}
 		}), "3", "bert-node-0-0.bert"},
 		"with GPUs": {input(func(in *Input) {
-			in.Trainer = &v1alpha1.Trainer{}
+			in.Trainer = &trainer.Trainer{}
 			in.Node.Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("4"), "cpu": resource.MustParse("8")}
 		}), "auto", "bert-node-0-0.bert"},
 		"with CPUs only": {input(func(in *Input) {
@@ -112,7 +112,7 @@ func TestTorchConfiguresTheTrainingContainer(t *testing.T) {
 }
 
 func TestEnvInjection(t *testing.T) {
-	type target = v1alpha1.EnvInjectionTarget
+	type target = trainer.EnvInjectionTarget
 	cases := map[string]struct {
 		targets []target
 		want    []string // what gets the variables besides the training container
@@ -158,7 +158,7 @@ func TestEnvInjection(t *testing.T) {
 }
 
 func TestPoliciesThatAddNothing(t *testing.T) {
-	for name, policy := range map[string]*v1alpha1.MLPolicy{
+	for name, policy := range map[string]*trainer.MLPolicy{
 		"none":               nil,
 		"without framework":  {},
 		"only a node number": {NumNodes: ptr.To[int32](3)},
@@ -173,16 +173,16 @@ func TestPoliciesThatAddNothing(t *testing.T) {
 }
 
 func TestWhatCannotBeBuilt(t *testing.T) {
-	policy := func(source v1alpha1.MLPolicySource) Input {
-		return input(withPolicy(&v1alpha1.MLPolicy{MLPolicySource: source}))
+	policy := func(source trainer.MLPolicySource) Input {
+		return input(withPolicy(&trainer.MLPolicy{MLPolicySource: source}))
 	}
 	cases := map[string]struct {
 		in   Input
 		want string
 	}{
-		"two frameworks": {policy(v1alpha1.MLPolicySource{Flux: &v1alpha1.FluxMLPolicySource{}, Torch: &v1alpha1.TorchMLPolicySource{}}),
+		"two frameworks": {policy(trainer.MLPolicySource{Flux: &trainer.FluxMLPolicySource{}, Torch: &trainer.TorchMLPolicySource{}}),
 			`spec.mlPolicy: Invalid value: "torch, flux": a runtime serves one framework: keep one of these fields and remove the others`},
-		"nodes without host names": {input(func(in *Input) { in.Spec.Network = &jobsetv1alpha2.Network{EnableDNSHostnames: ptr.To(false)} }),
+		"nodes without host names": {input(func(in *Input) { in.Spec.Network = &jobset.Network{EnableDNSHostnames: ptr.To(false)} }),
 			`spec.template.spec.network.enableDNSHostnames: Invalid value: false: 2 training nodes find each other by host name: set true or leave the field out`},
 		"nodes without a rank": {input(func(in *Input) { in.TrainerJob.Template.Spec.CompletionMode = ptr.To(batchv1.NonIndexedCompletion) }),
 			`spec.template.spec.replicatedJobs[node].template.spec.completionMode: Invalid value: "NonIndexed": the training nodes take their rank from the completion index: set Indexed or leave the field out`},
@@ -268,7 +268,7 @@ func TestNamesInMessagesAreFewAndNeverMissing(t *testing.T) {
 	if diff := cmp.Diff("none", ContainerNames(nil, nil)); diff != "" {
 		t.Errorf("no containers (-want +got):\n%s", diff)
 	}
-	many := &jobsetv1alpha2.JobSetSpec{ReplicatedJobs: make([]jobsetv1alpha2.ReplicatedJob, 20)}
+	many := &jobset.JobSetSpec{ReplicatedJobs: make([]jobset.ReplicatedJob, 20)}
 	for i := range many.ReplicatedJobs {
 		many.ReplicatedJobs[i].Name = "j"
 	}

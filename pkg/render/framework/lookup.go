@@ -4,11 +4,11 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 )
 
 // FindReplicatedJob returns the replicatedJob of that name, or nil.
-func FindReplicatedJob(spec *jobsetv1alpha2.JobSetSpec, name string) *jobsetv1alpha2.ReplicatedJob {
+func FindReplicatedJob(spec *jobset.JobSetSpec, name string) *jobset.ReplicatedJob {
 	for i := range spec.ReplicatedJobs {
 		if spec.ReplicatedJobs[i].Name == name {
 			return &spec.ReplicatedJobs[i]
@@ -38,11 +38,11 @@ func FindAnyContainer(pod *corev1.PodSpec, name string) *corev1.Container {
 
 // Containers finds containers and init containers of jobs by their names, in a time that
 // does not depend on how many a job has. The lists must not change between two calls.
-type Containers map[*jobsetv1alpha2.ReplicatedJob]map[string]*corev1.Container
+type Containers map[*jobset.ReplicatedJob]map[string]*corev1.Container
 
 // Find returns the container of that name, or nil. One that is no init container comes
 // first; the API server keeps names unique over both lists.
-func (c Containers) Find(rjob *jobsetv1alpha2.ReplicatedJob, name string) *corev1.Container {
+func (c Containers) Find(rjob *jobset.ReplicatedJob, name string) *corev1.Container {
 	byName, known := c[rjob]
 	if !known {
 		pod := &rjob.Template.Spec.Template.Spec
@@ -60,7 +60,7 @@ func (c Containers) Find(rjob *jobsetv1alpha2.ReplicatedJob, name string) *corev
 }
 
 // JobNames lists the replicatedJobs of a template for messages.
-func JobNames(spec *jobsetv1alpha2.JobSetSpec) string {
+func JobNames(spec *jobset.JobSetSpec) string {
 	return SomeNames(len(spec.ReplicatedJobs), func(i int) string { return spec.ReplicatedJobs[i].Name })
 }
 

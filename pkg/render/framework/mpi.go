@@ -10,9 +10,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // KeysSSH is a key pair with which the pods of one job reach each other over SSH.
@@ -44,7 +44,7 @@ const (
 type mpi struct {
 	Input
 	// workers is the replicatedJob of the workers, nil when none remains.
-	workers *jobsetv1alpha2.ReplicatedJob
+	workers *jobset.ReplicatedJob
 	// count is the number of workers.
 	count int32
 	// launcherTrains: the launcher is the first training node.
@@ -52,7 +52,7 @@ type mpi struct {
 }
 
 // mpiWorkersOf finds the replicatedJob of the workers. The launcher is never one.
-func mpiWorkersOf(in Input) *jobsetv1alpha2.ReplicatedJob {
+func mpiWorkersOf(in Input) *jobset.ReplicatedJob {
 	if in.TrainerJob.Name == mpiWorkers {
 		return nil
 	}
@@ -62,7 +62,7 @@ func mpiWorkersOf(in Input) *jobsetv1alpha2.ReplicatedJob {
 // mpiPeers is the main container of the workers.
 func mpiPeers(in Input) []*corev1.Container {
 	if workers := mpiWorkersOf(in); workers != nil {
-		if c := FindContainer(workers.Template.Spec.Template.Spec.Containers, v1alpha1.ContainerNode); c != nil {
+		if c := FindContainer(workers.Template.Spec.Template.Spec.Containers, trainer.ContainerNode); c != nil {
 			return []*corev1.Container{c}
 		}
 	}
@@ -98,7 +98,7 @@ func buildMPI(in Input) (Output, field.ErrorList) {
 	}
 	out.Pods = append(out.Pods, PodAddition{ReplicatedJob: mpiWorkers, Count: &m.count, Volumes: []corev1.Volume{m.sshVolume()}})
 	out.Containers = append(out.Containers, Addition{
-		ReplicatedJob: mpiWorkers, Container: v1alpha1.ContainerNode, Mounts: []corev1.VolumeMount{m.sshMount()},
+		ReplicatedJob: mpiWorkers, Container: trainer.ContainerNode, Mounts: []corev1.VolumeMount{m.sshMount()},
 	})
 	if waitsFor(in.Spec, in.TrainerJob, mpiWorkers) {
 		out.Gang = mpiWorkers
@@ -110,16 +110,16 @@ func buildMPI(in Input) (Output, field.ErrorList) {
 func (m mpi) check() field.ErrorList {
 	var errs field.ErrorList
 	jobs := field.NewPath("spec", "template", "spec", "replicatedJobs")
-	if implementation := ptr.Deref(m.Policy.MPI.MPIImplementation, ""); implementation != "" && implementation != v1alpha1.MPIImplementationOpenMPI {
+	if implementation := ptr.Deref(m.Policy.MPI.MPIImplementation, ""); implementation != "" && implementation != trainer.MPIImplementationOpenMPI {
 		errs = append(errs, field.NotSupported(policyPath().Child("mpi", "mpiImplementation"), implementation,
-			[]v1alpha1.MPIImplementation{v1alpha1.MPIImplementationOpenMPI}))
+			[]trainer.MPIImplementation{trainer.MPIImplementationOpenMPI}))
 	}
 	if m.Nodes < 1 {
 		errs = append(errs, field.Invalid(field.NewPath("spec", "trainer", "numNodes"), m.Nodes, "MPI needs at least one node: give 1 or more"))
 	}
 	if m.TrainerJob.Name == mpiWorkers {
 		return append(errs, field.Invalid(jobs.Key(mpiWorkers), mpiWorkers, fmt.Sprintf(
-			"this is the replicatedJob of the workers, and the label %s: %s is the launcher's: put it there", v1alpha1.LabelAncestorStep, v1alpha1.StepTrainer)))
+			"this is the replicatedJob of the workers, and the label %s: %s is the launcher's: put it there", trainer.LabelAncestorStep, trainer.StepTrainer)))
 	}
 	errs = append(errs, m.checkIndexed(jobs, m.TrainerJob)...)
 	if size := int64(m.Nodes) * int64(len(m.line(mpiWorkers, max(m.count, 1)-1, m.slots()))); size > maxFileBytes {
@@ -134,7 +134,7 @@ func (m mpi) check() field.ErrorList {
 			"%d workers are to be started: add a replicatedJob of this name that runs sshd", m.count)))
 	}
 	if len(mpiPeers(m.Input)) == 0 {
-		errs = append(errs, missing(jobs.Key(mpiWorkers).Child("template", "spec", "template", "spec", "containers"), v1alpha1.ContainerNode,
+		errs = append(errs, missing(jobs.Key(mpiWorkers).Child("template", "spec", "template", "spec", "containers"), trainer.ContainerNode,
 			fmt.Sprintf("the workers must have a container of this name that runs sshd (they have: %s): give the one that does this name",
 				ContainerNames(m.workers.Template.Spec.Template.Spec.Containers))))
 	}
@@ -146,7 +146,7 @@ func (m mpi) check() field.ErrorList {
 }
 
 // checkIndexed refuses jobs whose pods have no host names of their own.
-func (m mpi) checkIndexed(jobs *field.Path, rjob *jobsetv1alpha2.ReplicatedJob) field.ErrorList {
+func (m mpi) checkIndexed(jobs *field.Path, rjob *jobset.ReplicatedJob) field.ErrorList {
 	mode := rjob.Template.Spec.CompletionMode
 	if mode == nil || *mode == batchv1.IndexedCompletion {
 		return nil
@@ -240,9 +240,9 @@ func (m mpi) sshMount() corev1.VolumeMount {
 }
 
 // waitsFor says whether a job starts only when another is ready.
-func waitsFor(spec *jobsetv1alpha2.JobSetSpec, rjob *jobsetv1alpha2.ReplicatedJob, other string) bool {
-	if policy := spec.StartupPolicy; policy != nil && policy.StartupPolicyOrder == jobsetv1alpha2.InOrder {
+func waitsFor(spec *jobset.JobSetSpec, rjob *jobset.ReplicatedJob, other string) bool {
+	if policy := spec.StartupPolicy; policy != nil && policy.StartupPolicyOrder == jobset.InOrder {
 		return true
 	}
-	return slices.ContainsFunc(rjob.DependsOn, func(d jobsetv1alpha2.DependsOn) bool { return d.Name == other })
+	return slices.ContainsFunc(rjob.DependsOn, func(d jobset.DependsOn) bool { return d.Name == other })
 }

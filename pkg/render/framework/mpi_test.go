@@ -8,16 +8,16 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // mpiInput is a launcher `eval` and the workers `node`; the policy says nothing.
 func mpiInput(change ...func(*Input)) Input {
 	return input(append([]func(*Input){func(in *Input) {
 		in.UID = "1234567890"
-		in.Policy = &v1alpha1.MLPolicy{MLPolicySource: v1alpha1.MLPolicySource{MPI: &v1alpha1.MPIMLPolicySource{}}}
+		in.Policy = &trainer.MLPolicy{MLPolicySource: trainer.MLPolicySource{MPI: &trainer.MPIMLPolicySource{}}}
 		in.TrainerJob = &in.Spec.ReplicatedJobs[0]
 		in.Node = &in.TrainerJob.Template.Spec.Template.Spec.Containers[0]
 	}}, change...)...)
@@ -42,10 +42,10 @@ func TestHostfile(t *testing.T) {
 		"the launcher before the workers": {mpiInput(launcherAsNode),
 			"bert-eval-0-0.bert slots=1\nbert-node-0-0.bert slots=1\n", "1"},
 		"the launcher alone": {mpiInput(launcherAsNode, func(in *Input) { in.Nodes = 1 }), "bert-eval-0-0.bert slots=1\n", "1"},
-		"in a subdomain of the template": {mpiInput(func(in *Input) { in.Nodes, in.Spec.Network = 1, &jobsetv1alpha2.Network{Subdomain: "net"} }),
+		"in a subdomain of the template": {mpiInput(func(in *Input) { in.Nodes, in.Spec.Network = 1, &jobset.Network{Subdomain: "net"} }),
 			"bert-node-0-0.net slots=1\n", "1"},
 		"the user's number of processes": {mpiInput(func(in *Input) {
-			in.Nodes, in.Trainer, in.Policy.MPI.NumProcPerNode = 1, &v1alpha1.Trainer{NumProcPerNode: ptr.To[int32](1)}, ptr.To[int32](5)
+			in.Nodes, in.Trainer, in.Policy.MPI.NumProcPerNode = 1, &trainer.Trainer{NumProcPerNode: ptr.To[int32](1)}, ptr.To[int32](5)
 			workersOf(in).Resources.Limits = gpus("4")
 		}), "bert-node-0-0.bert slots=1\n", "1"},
 		"the runtime's number of processes": {mpiInput(func(in *Input) {
@@ -91,9 +91,9 @@ func TestHostfile(t *testing.T) {
 
 func TestWhichJobsOfMPIRemain(t *testing.T) {
 	inOrder := func(in *Input) {
-		in.Spec.StartupPolicy = &jobsetv1alpha2.StartupPolicy{StartupPolicyOrder: jobsetv1alpha2.InOrder}
+		in.Spec.StartupPolicy = &jobset.StartupPolicy{StartupPolicyOrder: jobset.InOrder}
 	}
-	waits := func(in *Input) { in.TrainerJob.DependsOn = []jobsetv1alpha2.DependsOn{{Name: "node", Status: "Ready"}} }
+	waits := func(in *Input) { in.TrainerJob.DependsOn = []jobset.DependsOn{{Name: "node", Status: "Ready"}} }
 	cases := map[string]struct {
 		in      Input
 		counts  map[string]int32
@@ -140,7 +140,7 @@ func TestMPIThatCannotBeBuilt(t *testing.T) {
 		in   Input
 		want []string
 	}{
-		"another implementation": {mpiInput(func(in *Input) { in.Policy.MPI.MPIImplementation = ptr.To[v1alpha1.MPIImplementation]("MPICH") }),
+		"another implementation": {mpiInput(func(in *Input) { in.Policy.MPI.MPIImplementation = ptr.To[trainer.MPIImplementation]("MPICH") }),
 			[]string{`spec.mlPolicy.mpi.mpiImplementation: Unsupported value: "MPICH": supported values: "OpenMPI"`}},
 		"no nodes": {mpiInput(func(in *Input) { in.Nodes = 0 }), []string{`spec.trainer.numNodes: Invalid value: 0: MPI needs at least one node: give 1 or more`}},
 		"more nodes than a hostfile can name": {mpiInput(func(in *Input) { in.Nodes = 2_000_000_000 }),
@@ -149,7 +149,7 @@ func TestMPIThatCannotBeBuilt(t *testing.T) {
 			[]string{jobs + `: Not found: "node": 2 workers are to be started: add a replicatedJob of this name that runs sshd`}},
 		"workers without their container": {mpiInput(func(in *Input) { workersOf(in).Name = "sshd" }),
 			[]string{jobs + `[node].template.spec.template.spec.containers: Not found: "node": the workers must have a container of this name that runs sshd (they have: sshd, proxy): give the one that does this name`}},
-		"workers without host names": {mpiInput(func(in *Input) { in.Spec.Network = &jobsetv1alpha2.Network{EnableDNSHostnames: ptr.To(false)} }),
+		"workers without host names": {mpiInput(func(in *Input) { in.Spec.Network = &jobset.Network{EnableDNSHostnames: ptr.To(false)} }),
 			[]string{`spec.template.spec.network.enableDNSHostnames: Invalid value: false: the launcher finds the workers by host name: set true or leave the field out`}},
 		"pods without an index": {mpiInput(func(in *Input) {
 			in.Spec.ReplicatedJobs[0].Template.Spec.CompletionMode, in.Spec.ReplicatedJobs[1].Template.Spec.CompletionMode = nonIndexed, nonIndexed

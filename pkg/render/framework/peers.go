@@ -3,7 +3,7 @@ package framework
 import (
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // Peers are the containers of Spec, besides Node, that do a training node's work and
@@ -17,7 +17,7 @@ func Peers(in Input) []*corev1.Container {
 }
 
 // TrainedJobs names the replicatedJobs with a container that spec.trainer reaches.
-func TrainedJobs(policy *v1alpha1.MLPolicy, trainerJob string) []string {
+func TrainedJobs(policy *trainer.MLPolicy, trainerJob string) []string {
 	if policy != nil && policy.MPI != nil && trainerJob != mpiWorkers {
 		return []string{trainerJob, mpiWorkers}
 	}

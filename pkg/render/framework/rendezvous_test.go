@@ -8,18 +8,18 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 func jaxInput(change ...func(*Input)) Input {
-	policy := &v1alpha1.MLPolicy{MLPolicySource: v1alpha1.MLPolicySource{JAX: &v1alpha1.JAXMLPolicySource{}}}
+	policy := &trainer.MLPolicy{MLPolicySource: trainer.MLPolicySource{JAX: &trainer.JAXMLPolicySource{}}}
 	return input(append([]func(*Input){withPolicy(policy)}, change...)...)
 }
 
 func xgboostInput(change ...func(*Input)) Input {
-	policy := &v1alpha1.MLPolicy{MLPolicySource: v1alpha1.MLPolicySource{XGBoost: &v1alpha1.XGBoostMLPolicySource{}}}
+	policy := &trainer.MLPolicy{MLPolicySource: trainer.MLPolicySource{XGBoost: &trainer.XGBoostMLPolicySource{}}}
 	return input(append([]func(*Input){withPolicy(policy)}, change...)...)
 }
 
@@ -44,11 +44,11 @@ func withGPUs(n string) func(*Input) {
 	}
 }
 
-func withTrainer(trainer v1alpha1.Trainer) func(*Input) {
-	return func(in *Input) { in.Trainer = &trainer }
+func withTrainer(given trainer.Trainer) func(*Input) {
+	return func(in *Input) { in.Trainer = &given }
 }
 
-func withSubdomain(in *Input) { in.Spec.Network = &jobsetv1alpha2.Network{Subdomain: "net"} }
+func withSubdomain(in *Input) { in.Spec.Network = &jobset.Network{Subdomain: "net"} }
 
 func TestJAXConfiguresTheTrainingContainer(t *testing.T) {
 	env := func(processes, address string) []corev1.EnvVar {
@@ -64,7 +64,7 @@ func TestJAXConfiguresTheTrainingContainer(t *testing.T) {
 		"with a subdomain of the template":    {jaxInput(withSubdomain), env("2", "bert-node-0-0.net:29500")},
 		"with no nodes at all":                {jaxInput(withNodes(0)), env("0", "bert-node-0-0.bert:29500")},
 		"one process a node, however many":    {jaxInput(withNodes(5000), withGPUs("8")), env("5000", "bert-node-0-0.bert:29500")},
-		"one process a node, whatever is set": {jaxInput(withTrainer(v1alpha1.Trainer{NumProcPerNode: ptr.To[int32](4)})), env("2", "bert-node-0-0.bert:29500")},
+		"one process a node, whatever is set": {jaxInput(withTrainer(trainer.Trainer{NumProcPerNode: ptr.To[int32](4)})), env("2", "bert-node-0-0.bert:29500")},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -94,7 +94,7 @@ func TestXGBoostConfiguresTheTrainingContainer(t *testing.T) {
 		"with a subdomain of the template":     {xgboostInput(withSubdomain), env("2", "bert-node-0-0.net")},
 		"with no nodes at all":                 {xgboostInput(withNodes(0), withGPUs("4")), env("0", "bert-node-0-0.bert")},
 		"more workers than 32 bits can count":  {xgboostInput(withNodes(2147483647), withGPUs("8")), env("17179869176", "bert-node-0-0.bert")},
-		"numProcPerNode says nothing about it": {xgboostInput(withTrainer(v1alpha1.Trainer{NumProcPerNode: ptr.To[int32](4)})), env("2", "bert-node-0-0.bert")},
+		"numProcPerNode says nothing about it": {xgboostInput(withTrainer(trainer.Trainer{NumProcPerNode: ptr.To[int32](4)})), env("2", "bert-node-0-0.bert")},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -112,7 +112,7 @@ func TestNodesThatCannotMeetAreRefusedByEveryFramework(t *testing.T) {
 		change func(*Input)
 		want   string
 	}{
-		"without host names": {func(in *Input) { in.Spec.Network = &jobsetv1alpha2.Network{EnableDNSHostnames: ptr.To(false)} },
+		"without host names": {func(in *Input) { in.Spec.Network = &jobset.Network{EnableDNSHostnames: ptr.To(false)} },
 			"spec.template.spec.network.enableDNSHostnames"},
 		"without an index": {func(in *Input) { in.TrainerJob.Template.Spec.CompletionMode = ptr.To(batchv1.NonIndexedCompletion) },
 			"spec.template.spec.replicatedJobs[node].template.spec.completionMode"},

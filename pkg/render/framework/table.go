@@ -7,9 +7,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // Input is what a framework may look at. It must not be written to.
@@ -18,13 +18,13 @@ type Input struct {
 	JobName string
 	UID     types.UID
 	// Trainer is spec.trainer of the TrainJob; nil when the user gave none.
-	Trainer *v1alpha1.Trainer
+	Trainer *trainer.Trainer
 	// Policy is spec.mlPolicy of the runtime; nil when it has none.
-	Policy *v1alpha1.MLPolicy
+	Policy *trainer.MLPolicy
 	// Spec is the template with the patches, spec.trainer and spec.initializer in it.
-	Spec *jobsetv1alpha2.JobSetSpec
+	Spec *jobset.JobSetSpec
 	// TrainerJob is the replicatedJob of Spec that trains, Node its main container.
-	TrainerJob *jobsetv1alpha2.ReplicatedJob
+	TrainerJob *jobset.ReplicatedJob
 	Node       *corev1.Container
 	// Nodes is the number of training nodes.
 	Nodes int32
@@ -109,7 +109,7 @@ type Addition struct {
 type entry struct {
 	// name is the name of its field in spec.mlPolicy.
 	name     string
-	selected func(*v1alpha1.MLPolicy) bool
+	selected func(*trainer.MLPolicy) bool
 	build    func(Input) (Output, field.ErrorList)
 	// processes: the number of processes of a node is the user's to choose.
 	processes bool
@@ -117,16 +117,16 @@ type entry struct {
 
 // table lists the frameworks in the order of the fields of MLPolicySource.
 var table = []entry{
-	{"torch", func(p *v1alpha1.MLPolicy) bool { return p.Torch != nil }, buildTorch, true},
-	{"mpi", func(p *v1alpha1.MLPolicy) bool { return p.MPI != nil }, buildMPI, true},
-	{"jax", func(p *v1alpha1.MLPolicy) bool { return p.JAX != nil }, buildJAX, false},
-	{"xgboost", func(p *v1alpha1.MLPolicy) bool { return p.XGBoost != nil }, buildXGBoost, false},
-	{"flux", func(p *v1alpha1.MLPolicy) bool { return p.Flux != nil }, buildFlux, true},
+	{"torch", func(p *trainer.MLPolicy) bool { return p.Torch != nil }, buildTorch, true},
+	{"mpi", func(p *trainer.MLPolicy) bool { return p.MPI != nil }, buildMPI, true},
+	{"jax", func(p *trainer.MLPolicy) bool { return p.JAX != nil }, buildJAX, false},
+	{"xgboost", func(p *trainer.MLPolicy) bool { return p.XGBoost != nil }, buildXGBoost, false},
+	{"flux", func(p *trainer.MLPolicy) bool { return p.Flux != nil }, buildFlux, true},
 }
 
 // UsesNumProcPerNode says whether spec.trainer.numProcPerNode means anything under the
 // policy, and names its framework for messages.
-func UsesNumProcPerNode(policy *v1alpha1.MLPolicy) (used bool, name string) {
+func UsesNumProcPerNode(policy *trainer.MLPolicy) (used bool, name string) {
 	if policy != nil {
 		for _, e := range table {
 			if e.selected(policy) {
@@ -138,7 +138,7 @@ func UsesNumProcPerNode(policy *v1alpha1.MLPolicy) (used bool, name string) {
 }
 
 // Name is the name of the framework that a policy chooses, "" if it chooses none.
-func Name(policy *v1alpha1.MLPolicy) string {
+func Name(policy *trainer.MLPolicy) string {
 	if policy == nil {
 		return ""
 	}

@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // Variables torchrun reads.
@@ -76,7 +76,7 @@ func checkElastic(in Input) field.ErrorList {
 }
 
 // elasticEnv makes the variables of the elastic rendezvous.
-func elasticEnv(in Input, elastic *v1alpha1.ElasticPolicy) []corev1.EnvVar {
+func elasticEnv(in Input, elastic *trainer.ElasticPolicy) []corev1.EnvVar {
 	return []corev1.EnvVar{
 		{Name: petNNodes, Value: fmt.Sprintf("%d:%d", elastic.MinNodes, elastic.MaxNodes)},
 		{Name: petNProcPerNode, Value: torchProcesses(in)},
@@ -146,7 +146,7 @@ func torchTargets(in Input) ([]Addition, field.ErrorList) {
 		for k, name := range target.ContainerNames {
 			at := place{rjob.Name, name}
 			switch {
-			case name == v1alpha1.ContainerNode || there[at]:
+			case name == trainer.ContainerNode || there[at]:
 			case containers.Find(rjob, name) == nil:
 				errs = append(errs, missing(path.Index(i).Child("containerNames").Index(k), name, fmt.Sprintf(
 					"name a container or init container of replicatedJob %s (%s) or remove it from the target",

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // What is trained: all weights, adapters, or adapters of a quantized model.
@@ -194,11 +194,11 @@ func nodesPath(in Input) *field.Path {
 
 // devices is where the number of devices of a node is given, and what it says.
 func devices(in Input) (*field.Path, string) {
-	trainer := field.NewPath("spec", "trainer")
+	trainerPath := field.NewPath("spec", "trainer")
 	if in.Trainer != nil && in.Trainer.NumProcPerNode != nil {
-		return trainer.Child("numProcPerNode"), torchProcesses(in)
+		return trainerPath.Child("numProcPerNode"), torchProcesses(in)
 	}
-	return trainer.Child("resourcesPerNode"), fmt.Sprintf("%d GPUs", GPUs(&in.Node.Resources))
+	return trainerPath.Child("resourcesPerNode"), fmt.Sprintf("%d GPUs", GPUs(&in.Node.Resources))
 }
 
 // checkSettings keeps jobs from changing what is the runtime's.
@@ -231,7 +231,7 @@ func checkOwnRendezvous(in Input) field.ErrorList {
 		if key == "__rdzv_endpoint" && (host == "localhost" || host == "127.0.0.1") {
 			return field.ErrorList{field.Invalid(nodesPath(in), in.Nodes, fmt.Sprintf(
 				"the command of container %s has its processes meet on %s, where other nodes never find them: set 1, or set spec.trainer.command to [tune, run] to have the meeting point chosen",
-				v1alpha1.ContainerNode, host))}
+				trainer.ContainerNode, host))}
 		}
 	}
 	return nil

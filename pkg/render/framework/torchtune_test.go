@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // torchtuneInput is a job with `tune run` on one node of a runtime for a model. The
@@ -31,7 +31,7 @@ func torchtuneInput(runtime string, change ...func(*Input)) Input {
 func withArgs(args ...string) func(*Input) {
 	return func(in *Input) {
 		if in.Trainer == nil {
-			in.Trainer = &v1alpha1.Trainer{}
+			in.Trainer = &trainer.Trainer{}
 		}
 		in.Trainer.Args, in.Node.Args = args, args
 	}
@@ -40,7 +40,7 @@ func withArgs(args ...string) func(*Input) {
 func withProcesses(n int32) func(*Input) {
 	return func(in *Input) {
 		if in.Trainer == nil {
-			in.Trainer = &v1alpha1.Trainer{}
+			in.Trainer = &trainer.Trainer{}
 		}
 		in.Trainer.NumProcPerNode = &n
 	}
@@ -99,7 +99,7 @@ func TestRecipeAndConfigurationOfTorchtune(t *testing.T) {
 }
 
 func TestVariablesUnderTorchtune(t *testing.T) {
-	target := v1alpha1.EnvInjectionTarget{JobName: "node", ContainerNames: []string{"wait"}}
+	target := trainer.EnvInjectionTarget{JobName: "node", ContainerNames: []string{"wait"}}
 	all := []string{"PET_NNODES", "PET_NPROC_PER_NODE", "PET_NODE_RANK", "PET_MASTER_ADDR", "PET_MASTER_PORT"}
 	whole := func(command ...string) func(*Input) { return func(in *Input) { in.Node.Command = command } }
 	cases := map[string]struct {
@@ -150,7 +150,7 @@ func TestWhatTorchtuneCannotTrain(t *testing.T) {
 	const small, large, qwen = "torchtune-llama3.2-1b", "torchtune-llama3.3-70b", "torchtune-qwen2.5-1.5b"
 	nodes := func(n int32) func(*Input) {
 		return func(in *Input) {
-			in.Nodes, in.Trainer = n, &v1alpha1.Trainer{NumNodes: &n}
+			in.Nodes, in.Trainer = n, &trainer.Trainer{NumNodes: &n}
 		}
 	}
 	whole := func(command ...string) func(*Input) { return func(in *Input) { in.Node.Command = command } }
@@ -184,7 +184,7 @@ func TestWhatTorchtuneCannotTrain(t *testing.T) {
 		"the same written otherwise": {torchtuneInput("x", withNodes(2), whole("tune", "run", "--rdzv-endpoint", "127.0.0.1:29500", "recipe")), []string{
 			`spec.mlPolicy.numNodes: Invalid value: 2: the command of container node has its processes meet on 127.0.0.1, where other nodes never find them: set 1, or set spec.trainer.command to [tune, run] to have the meeting point chosen`}},
 		"a whole command for two nodes is fine": {torchtuneInput("x", withNodes(2), whole("tune", "run", "--rdzv_endpoint=elsewhere:1", "recipe")), nil},
-		"and so is one for one node":            {torchtuneInput("x", whole("tune", "run", "--rdzv_endpoint=localhost:29500", "recipe"), withTrainer(v1alpha1.Trainer{NumNodes: ptr.To[int32](1)})), nil},
+		"and so is one for one node":            {torchtuneInput("x", whole("tune", "run", "--rdzv_endpoint=localhost:29500", "recipe"), withTrainer(trainer.Trainer{NumNodes: ptr.To[int32](1)})), nil},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {

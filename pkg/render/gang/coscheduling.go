@@ -7,7 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // coschedulingLabel names the group of a pod.
@@ -16,7 +16,7 @@ const coschedulingLabel = "scheduling.x-k8s.io/pod-group"
 // coscheduling is the plugin of that name of the Kubernetes scheduler plugins.
 var coscheduling = scheduler{
 	field:    "coscheduling",
-	selected: func(p *v1alpha1.PodGroupPolicy) bool { return p.Coscheduling != nil },
+	selected: func(p *trainer.PodGroupPolicy) bool { return p.Coscheduling != nil },
 	kinds:    []schema.GroupVersionKind{{Group: "scheduling.x-k8s.io", Version: "v1alpha1", Kind: "PodGroup"}},
 	name:     jobName,
 	build: func(in Input, gang pods) ([]map[string]any, field.ErrorList) {

@@ -11,19 +11,19 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // Input is what a gang is made from.
 type Input struct {
 	// JobSet is complete but for what makes its pods members of the gang.
-	JobSet *jobsetv1alpha2.JobSet
+	JobSet *jobset.JobSet
 	// Owner is the TrainJob.
 	Owner metav1.OwnerReference
 	// Policy is spec.podGroupPolicy of the runtime; nil when it has none.
-	Policy *v1alpha1.PodGroupPolicy
+	Policy *trainer.PodGroupPolicy
 	// Template are the annotations of the runtime's template. The queue is read there and
 	// not on the JobSet, where a job's patches could choose one that is not the user's.
 	Template map[string]string
@@ -41,7 +41,7 @@ type Input struct {
 type scheduler struct {
 	// field is the name of its field in spec.podGroupPolicy.
 	field    string
-	selected func(*v1alpha1.PodGroupPolicy) bool
+	selected func(*trainer.PodGroupPolicy) bool
 	// kinds of the objects of a gang, in the order in which they are created. The last is
 	// the one in which the scheduler says how the gang fares.
 	kinds []schema.GroupVersionKind
@@ -60,7 +60,7 @@ type scheduler struct {
 
 // pods are the members of a gang.
 type pods struct {
-	members []*jobsetv1alpha2.ReplicatedJob
+	members []*jobset.ReplicatedJob
 	// count is how many have to be placed together, total what these request.
 	count int64
 	total corev1.ResourceList
@@ -70,7 +70,7 @@ type pods struct {
 var schedulers = []scheduler{coscheduling, volcano, workload}
 
 // of is the scheduler of a policy, nil if it names none.
-func of(policy *v1alpha1.PodGroupPolicy) *scheduler {
+func of(policy *trainer.PodGroupPolicy) *scheduler {
 	for i := range schedulers {
 		if policy != nil && schedulers[i].selected(policy) {
 			return &schedulers[i]
@@ -97,7 +97,7 @@ type Reference struct {
 
 // References are the objects that a job under a policy has, in the order in which they are
 // created, whether or not it has pods for a gang.
-func References(policy *v1alpha1.PodGroupPolicy, job string, uid types.UID) []Reference {
+func References(policy *trainer.PodGroupPolicy, job string, uid types.UID) []Reference {
 	s := of(policy)
 	if s == nil {
 		return nil
@@ -171,7 +171,7 @@ func Build(in Input) ([]*unstructured.Unstructured, field.ErrorList) {
 var policyPath = field.NewPath("spec", "podGroupPolicy")
 
 // alsoChosen are the fields of a policy that are set.
-func alsoChosen(policy *v1alpha1.PodGroupPolicy) []string {
+func alsoChosen(policy *trainer.PodGroupPolicy) []string {
 	var fields []string
 	for i := range schedulers {
 		if schedulers[i].selected(policy) {
@@ -186,7 +186,7 @@ func newObject(in Input, kind schema.GroupVersionKind, name string, spec map[str
 	object.SetGroupVersionKind(kind)
 	object.SetName(name)
 	object.SetNamespace(in.JobSet.Namespace)
-	object.SetLabels(map[string]string{v1alpha1.LabelTrainJobName: in.Owner.Name})
+	object.SetLabels(map[string]string{trainer.LabelTrainJobName: in.Owner.Name})
 	object.SetOwnerReferences([]metav1.OwnerReference{in.Owner})
 	return object
 }

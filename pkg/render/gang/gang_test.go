@@ -9,9 +9,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/utils/ptr"
-	jobsetv1alpha2 "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 func list(pairs ...string) corev1.ResourceList {
@@ -23,27 +23,27 @@ func list(pairs ...string) corev1.ResourceList {
 }
 
 // job has pods with one container that asks for one CPU.
-func job(name string, pods int32, dependsOn ...string) jobsetv1alpha2.ReplicatedJob {
-	rjob := jobsetv1alpha2.ReplicatedJob{Name: name}
+func job(name string, pods int32, dependsOn ...string) jobset.ReplicatedJob {
+	rjob := jobset.ReplicatedJob{Name: name}
 	rjob.Template.Spec.Parallelism, rjob.Template.Spec.Completions = &pods, ptr.To(pods)
 	rjob.Template.Spec.Template.Spec.Containers = []corev1.Container{{Name: "c", Resources: corev1.ResourceRequirements{Requests: list("cpu", "1")}}}
 	for _, name := range dependsOn {
-		rjob.DependsOn = append(rjob.DependsOn, jobsetv1alpha2.DependsOn{Name: name, Status: jobsetv1alpha2.DependencyComplete})
+		rjob.DependsOn = append(rjob.DependsOn, jobset.DependsOn{Name: name, Status: jobset.DependencyComplete})
 	}
 	return rjob
 }
 
-func coscheduled() *v1alpha1.PodGroupPolicy {
-	return &v1alpha1.PodGroupPolicy{PodGroupPolicySource: v1alpha1.PodGroupPolicySource{Coscheduling: &v1alpha1.CoschedulingPodGroupPolicySource{}}}
+func coscheduled() *trainer.PodGroupPolicy {
+	return &trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{Coscheduling: &trainer.CoschedulingPodGroupPolicySource{}}}
 }
 
-func ofVolcano(topology *v1alpha1.VolcanoNetworkTopology) *v1alpha1.PodGroupPolicy {
-	return &v1alpha1.PodGroupPolicy{PodGroupPolicySource: v1alpha1.PodGroupPolicySource{Volcano: &v1alpha1.VolcanoPodGroupPolicySource{NetworkTopology: topology}}}
+func ofVolcano(topology *trainer.VolcanoNetworkTopology) *trainer.PodGroupPolicy {
+	return &trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{Volcano: &trainer.VolcanoPodGroupPolicySource{NetworkTopology: topology}}}
 }
 
-func input(policy *v1alpha1.PodGroupPolicy, jobs ...jobsetv1alpha2.ReplicatedJob) Input {
+func input(policy *trainer.PodGroupPolicy, jobs ...jobset.ReplicatedJob) Input {
 	return Input{
-		JobSet: &jobsetv1alpha2.JobSet{ObjectMeta: metav1.ObjectMeta{Name: "bert", Namespace: "research"}, Spec: jobsetv1alpha2.JobSetSpec{ReplicatedJobs: jobs}},
+		JobSet: &jobset.JobSet{ObjectMeta: metav1.ObjectMeta{Name: "bert", Namespace: "research"}, Spec: jobset.JobSetSpec{ReplicatedJobs: jobs}},
 		Owner:  metav1.OwnerReference{APIVersion: "trainer.kubeflow.org/v1alpha1", Kind: "TrainJob", Name: "bert", UID: "u1", Controller: ptr.To(true)},
 		Policy: policy, TrainerJob: "node",
 	}
@@ -82,7 +82,7 @@ func TestCoscheduling(t *testing.T) {
 
 func TestVolcano(t *testing.T) {
 	cases := map[string]struct {
-		topology *v1alpha1.VolcanoNetworkTopology
+		topology *trainer.VolcanoNetworkTopology
 		queue    string
 		class    string
 		want     map[string]any
@@ -90,11 +90,11 @@ func TestVolcano(t *testing.T) {
 		"nothing else is asked for": {nil, "", "", map[string]any{}},
 		"a queue":                   {nil, "gold", "", map[string]any{"queue": "gold"}},
 		"a priority class":          {nil, "", "high", map[string]any{"priorityClassName": "high"}},
-		"a topology without values": {&v1alpha1.VolcanoNetworkTopology{}, "", "",
+		"a topology without values": {&trainer.VolcanoNetworkTopology{}, "", "",
 			map[string]any{"networkTopology": map[string]any{"mode": "hard", "highestTierAllowed": int64(1)}}},
-		"a topology by tier": {&v1alpha1.VolcanoNetworkTopology{Mode: "soft", HighestTierAllowed: ptr.To(3)}, "", "",
+		"a topology by tier": {&trainer.VolcanoNetworkTopology{Mode: "soft", HighestTierAllowed: ptr.To(3)}, "", "",
 			map[string]any{"networkTopology": map[string]any{"mode": "soft", "highestTierAllowed": int64(3)}}},
-		"a topology by name goes before the default tier": {&v1alpha1.VolcanoNetworkTopology{HighestTierAllowed: ptr.To(1), HighestTierName: "rack"}, "", "",
+		"a topology by name goes before the default tier": {&trainer.VolcanoNetworkTopology{HighestTierAllowed: ptr.To(1), HighestTierName: "rack"}, "", "",
 			map[string]any{"networkTopology": map[string]any{"mode": "hard", "highestTierName": "rack"}}},
 	}
 	for name, tc := range cases {
@@ -127,26 +127,26 @@ func TestOnlyPodsThatStartTogetherAreCounted(t *testing.T) {
 	sparse.Template.Spec.Completions = ptr.To[int32](4)
 	unset.Template.Spec.Parallelism, unset.Template.Spec.Completions = nil, nil
 	cases := map[string]struct {
-		jobs    []jobsetv1alpha2.ReplicatedJob
+		jobs    []jobset.ReplicatedJob
 		change  func(*Input)
 		count   int64
 		members []string
 	}{
-		"one job":                           {[]jobsetv1alpha2.ReplicatedJob{job("node", 2)}, nil, 2, []string{"node"}},
-		"initializers are over by then":     {[]jobsetv1alpha2.ReplicatedJob{job("dataset", 1), job("model", 1), job("node", 2, "dataset", "model")}, nil, 2, []string{"node"}},
-		"a job that waits comes later":      {[]jobsetv1alpha2.ReplicatedJob{job("node", 2), job("eval", 1, "node")}, nil, 2, []string{"node"}},
-		"a job beside it":                   {[]jobsetv1alpha2.ReplicatedJob{job("node", 2), job("server", 3)}, nil, 5, []string{"node", "server"}},
-		"jobs that wait for the same":       {[]jobsetv1alpha2.ReplicatedJob{job("a", 1), job("b", 1), job("node", 2, "a", "b"), job("server", 3, "b", "a")}, nil, 5, []string{"node", "server"}},
-		"a job that does not wait as it":    {[]jobsetv1alpha2.ReplicatedJob{job("a", 1), job("node", 2, "a"), job("server", 3)}, nil, 2, []string{"node"}},
-		"all replicas of a job":             {[]jobsetv1alpha2.ReplicatedJob{job("node", 2), replicated}, nil, 8, []string{"node", "other"}},
-		"no more pods than must complete":   {[]jobsetv1alpha2.ReplicatedJob{sparse}, nil, 4, []string{"node"}},
-		"a job that does not say how many":  {[]jobsetv1alpha2.ReplicatedJob{unset}, nil, 1, []string{"node"}},
-		"workers that a launcher waits for": {[]jobsetv1alpha2.ReplicatedJob{job("launcher", 1, "node"), job("node", 4)}, func(in *Input) { in.TrainerJob, in.GangJob = "launcher", "node" }, 4, []string{"node"}},
-		"jobs that start one after another": {[]jobsetv1alpha2.ReplicatedJob{job("server", 3), job("node", 2)}, func(in *Input) {
-			in.JobSet.Spec.StartupPolicy = &jobsetv1alpha2.StartupPolicy{StartupPolicyOrder: "InOrder"}
+		"one job":                           {[]jobset.ReplicatedJob{job("node", 2)}, nil, 2, []string{"node"}},
+		"initializers are over by then":     {[]jobset.ReplicatedJob{job("dataset", 1), job("model", 1), job("node", 2, "dataset", "model")}, nil, 2, []string{"node"}},
+		"a job that waits comes later":      {[]jobset.ReplicatedJob{job("node", 2), job("eval", 1, "node")}, nil, 2, []string{"node"}},
+		"a job beside it":                   {[]jobset.ReplicatedJob{job("node", 2), job("server", 3)}, nil, 5, []string{"node", "server"}},
+		"jobs that wait for the same":       {[]jobset.ReplicatedJob{job("a", 1), job("b", 1), job("node", 2, "a", "b"), job("server", 3, "b", "a")}, nil, 5, []string{"node", "server"}},
+		"a job that does not wait as it":    {[]jobset.ReplicatedJob{job("a", 1), job("node", 2, "a"), job("server", 3)}, nil, 2, []string{"node"}},
+		"all replicas of a job":             {[]jobset.ReplicatedJob{job("node", 2), replicated}, nil, 8, []string{"node", "other"}},
+		"no more pods than must complete":   {[]jobset.ReplicatedJob{sparse}, nil, 4, []string{"node"}},
+		"a job that does not say how many":  {[]jobset.ReplicatedJob{unset}, nil, 1, []string{"node"}},
+		"workers that a launcher waits for": {[]jobset.ReplicatedJob{job("launcher", 1, "node"), job("node", 4)}, func(in *Input) { in.TrainerJob, in.GangJob = "launcher", "node" }, 4, []string{"node"}},
+		"jobs that start one after another": {[]jobset.ReplicatedJob{job("server", 3), job("node", 2)}, func(in *Input) {
+			in.JobSet.Spec.StartupPolicy = &jobset.StartupPolicy{StartupPolicyOrder: "InOrder"}
 		}, 2, []string{"node"}},
-		"no pods are no group":               {[]jobsetv1alpha2.ReplicatedJob{job("node", 0)}, nil, 0, nil},
-		"nor is a job that is not there one": {[]jobsetv1alpha2.ReplicatedJob{job("other", 1)}, nil, 0, nil},
+		"no pods are no group":               {[]jobset.ReplicatedJob{job("node", 0)}, nil, 0, nil},
+		"nor is a job that is not there one": {[]jobset.ReplicatedJob{job("other", 1)}, nil, 0, nil},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -179,7 +179,7 @@ func TestOnlyPodsThatStartTogetherAreCounted(t *testing.T) {
 }
 
 func TestPoliciesWithoutAGroup(t *testing.T) {
-	for name, policy := range map[string]*v1alpha1.PodGroupPolicy{"none": nil, "empty": {}} {
+	for name, policy := range map[string]*trainer.PodGroupPolicy{"none": nil, "empty": {}} {
 		t.Run(name, func(t *testing.T) {
 			if group, errs := Build(input(policy, job("node", 1))); len(group) > 0 || len(errs) > 0 {
 				t.Errorf("got %v, %v", group, errs)
@@ -187,7 +187,7 @@ func TestPoliciesWithoutAGroup(t *testing.T) {
 		})
 	}
 	both := coscheduled()
-	both.Volcano = &v1alpha1.VolcanoPodGroupPolicySource{}
+	both.Volcano = &trainer.VolcanoPodGroupPolicySource{}
 	if group, errs := Build(input(both, job("node", 1))); len(group) > 0 || len(errs) != 1 {
 		t.Errorf("two schedulers: got %v, %v", group, errs)
 	}

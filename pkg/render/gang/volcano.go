@@ -7,7 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 const (
@@ -20,7 +20,7 @@ const (
 // volcano is the scheduler of that name.
 var volcano = scheduler{
 	field:    "volcano",
-	selected: func(p *v1alpha1.PodGroupPolicy) bool { return p.Volcano != nil },
+	selected: func(p *trainer.PodGroupPolicy) bool { return p.Volcano != nil },
 	kinds:    []schema.GroupVersionKind{{Group: "scheduling.volcano.sh", Version: "v1beta1", Kind: "PodGroup"}},
 	name:     jobName,
 	build: func(in Input, gang pods) ([]map[string]any, field.ErrorList) {
@@ -42,7 +42,7 @@ var volcano = scheduler{
 	remedy: "install the CRDs of the scheduler",
 }
 
-func volcanoTopology(topology *v1alpha1.VolcanoNetworkTopology) map[string]any {
+func volcanoTopology(topology *trainer.VolcanoNetworkTopology) map[string]any {
 	wanted := map[string]any{"mode": "hard"}
 	if topology.Mode != "" {
 		wanted["mode"] = topology.Mode

@@ -14,7 +14,7 @@ import (
 	"k8s.io/component-helpers/scheduling/schedulingv1/workloadbuilder"
 	"k8s.io/utils/ptr"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // workloadTemplate is the name of the one group in a Workload.
@@ -23,7 +23,7 @@ const workloadTemplate = "gang"
 // workload is Kubernetes' own scheduler, through its Workload API.
 var workload = scheduler{
 	field:    "workload",
-	selected: func(p *v1alpha1.PodGroupPolicy) bool { return p.Workload != nil },
+	selected: func(p *trainer.PodGroupPolicy) bool { return p.Workload != nil },
 	kinds: []schema.GroupVersionKind{
 		schedulingv1beta1.SchemeGroupVersion.WithKind("Workload"),
 		schedulingv1beta1.SchemeGroupVersion.WithKind("PodGroup"),
@@ -55,7 +55,7 @@ func buildWorkload(in Input, gang pods) ([]map[string]any, field.ErrorList) {
 		DisruptionMode:    &workloadbuilder.DisruptionMode{All: &workloadbuilder.AllDisruptionMode{}},
 		PriorityClassName: class,
 	}
-	if policy.DisruptionMode == v1alpha1.DisruptionModeSingle {
+	if policy.DisruptionMode == trainer.DisruptionModeSingle {
 		config.DisruptionMode = &workloadbuilder.DisruptionMode{Single: &workloadbuilder.SingleDisruptionMode{}}
 	}
 	if policy.Topology != nil {

@@ -11,29 +11,29 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/utils/ptr"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-func byKubernetes(policy v1alpha1.WorkloadPodGroupPolicySource) *v1alpha1.PodGroupPolicy {
-	return &v1alpha1.PodGroupPolicy{PodGroupPolicySource: v1alpha1.PodGroupPolicySource{Workload: &policy}}
+func byKubernetes(policy trainer.WorkloadPodGroupPolicySource) *trainer.PodGroupPolicy {
+	return &trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{Workload: &policy}}
 }
 
 func TestWorkload(t *testing.T) {
 	policy := map[string]any{"gang": map[string]any{"minCount": int64(2)}}
 	all, single := map[string]any{"all": map[string]any{}}, map[string]any{"single": map[string]any{}}
 	cases := map[string]struct {
-		policy v1alpha1.WorkloadPodGroupPolicySource
+		policy trainer.WorkloadPodGroupPolicySource
 		class  string // of the pods of the trainer job
 		spare  int64
 		want   map[string]any
 		pods   string // priority class of the pods afterwards
 	}{
-		"nothing else is asked for":        {v1alpha1.WorkloadPodGroupPolicySource{}, "", 0, map[string]any{"schedulingPolicy": policy, "disruptionMode": all}, ""},
-		"pods may be disrupted singly":     {v1alpha1.WorkloadPodGroupPolicySource{DisruptionMode: "Single"}, "", 0, map[string]any{"schedulingPolicy": policy, "disruptionMode": single}, ""},
-		"all on nodes of one rack":         {v1alpha1.WorkloadPodGroupPolicySource{Topology: ptr.To("example.com/rack")}, "", 0, map[string]any{"schedulingPolicy": policy, "disruptionMode": all, "schedulingConstraints": map[string]any{"topology": []any{map[string]any{"key": "example.com/rack"}}}}, ""},
-		"the trainer job's priority":       {v1alpha1.WorkloadPodGroupPolicySource{}, "high", 0, map[string]any{"schedulingPolicy": policy, "disruptionMode": all, "priorityClassName": "high"}, "high"},
-		"its own priority, which is all's": {v1alpha1.WorkloadPodGroupPolicySource{PriorityClassName: "low"}, "high", 0, map[string]any{"schedulingPolicy": policy, "disruptionMode": all, "priorityClassName": "low"}, "low"},
-		"as few as an elastic job needs":   {v1alpha1.WorkloadPodGroupPolicySource{}, "", 1, map[string]any{"schedulingPolicy": map[string]any{"gang": map[string]any{"minCount": int64(1)}}, "disruptionMode": all}, ""},
+		"nothing else is asked for":        {trainer.WorkloadPodGroupPolicySource{}, "", 0, map[string]any{"schedulingPolicy": policy, "disruptionMode": all}, ""},
+		"pods may be disrupted singly":     {trainer.WorkloadPodGroupPolicySource{DisruptionMode: "Single"}, "", 0, map[string]any{"schedulingPolicy": policy, "disruptionMode": single}, ""},
+		"all on nodes of one rack":         {trainer.WorkloadPodGroupPolicySource{Topology: ptr.To("example.com/rack")}, "", 0, map[string]any{"schedulingPolicy": policy, "disruptionMode": all, "schedulingConstraints": map[string]any{"topology": []any{map[string]any{"key": "example.com/rack"}}}}, ""},
+		"the trainer job's priority":       {trainer.WorkloadPodGroupPolicySource{}, "high", 0, map[string]any{"schedulingPolicy": policy, "disruptionMode": all, "priorityClassName": "high"}, "high"},
+		"its own priority, which is all's": {trainer.WorkloadPodGroupPolicySource{PriorityClassName: "low"}, "high", 0, map[string]any{"schedulingPolicy": policy, "disruptionMode": all, "priorityClassName": "low"}, "low"},
+		"as few as an elastic job needs":   {trainer.WorkloadPodGroupPolicySource{}, "", 1, map[string]any{"schedulingPolicy": map[string]any{"gang": map[string]any{"minCount": int64(1)}}, "disruptionMode": all}, ""},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -80,11 +80,11 @@ func TestWorkload(t *testing.T) {
 func TestAGangHasOnePriority(t *testing.T) {
 	node, server := job("node", 2), job("server", 1)
 	node.Template.Spec.Template.Spec.PriorityClassName = "high"
-	_, errs := Build(input(byKubernetes(v1alpha1.WorkloadPodGroupPolicySource{}), node, server))
+	_, errs := Build(input(byKubernetes(trainer.WorkloadPodGroupPolicySource{}), node, server))
 	if len(errs) != 1 || !strings.Contains(errs[0].Error(), `replicatedJobs[server].template.spec.template.spec.priorityClassName: Invalid value: "": all pods of a gang have one priority class, and those of the job that trains have "high"`) {
 		t.Errorf("got %v", errs)
 	}
-	in := input(byKubernetes(v1alpha1.WorkloadPodGroupPolicySource{PriorityClassName: "low"}), node, server)
+	in := input(byKubernetes(trainer.WorkloadPodGroupPolicySource{PriorityClassName: "low"}), node, server)
 	if _, errs := Build(in); len(errs) > 0 {
 		t.Error(errs)
 	}
@@ -96,7 +96,7 @@ func TestAGangHasOnePriority(t *testing.T) {
 }
 
 func TestWhatAnAPIServerHasLeftOut(t *testing.T) {
-	in := input(byKubernetes(v1alpha1.WorkloadPodGroupPolicySource{Topology: ptr.To("rack")}), job("node", 2))
+	in := input(byKubernetes(trainer.WorkloadPodGroupPolicySource{Topology: ptr.To("rack")}), job("node", 2))
 	objects, _ := Build(in)
 	stored := objects[1].DeepCopy()
 	if missing := LeftOut(objects[1], stored); len(missing) > 0 {
@@ -116,8 +116,8 @@ func TestWhatAnAPIServerHasLeftOut(t *testing.T) {
 }
 
 func TestReferencesNameWhatIsBuilt(t *testing.T) {
-	for name, policy := range map[string]*v1alpha1.PodGroupPolicy{
-		"none": nil, "coscheduling": coscheduled(), "volcano": ofVolcano(nil), "workload": byKubernetes(v1alpha1.WorkloadPodGroupPolicySource{}),
+	for name, policy := range map[string]*trainer.PodGroupPolicy{
+		"none": nil, "coscheduling": coscheduled(), "volcano": ofVolcano(nil), "workload": byKubernetes(trainer.WorkloadPodGroupPolicySource{}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			in := input(policy, job("node", 2))
