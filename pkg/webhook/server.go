@@ -5,13 +5,9 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"log"
-	"net"
 	"net/http"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -21,6 +17,7 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 
+	"github.com/trainjob/controller/pkg/httpserver"
 	"github.com/trainjob/controller/pkg/metrics"
 )
 
@@ -117,75 +114,39 @@ type TLS struct {
 
 // Server is a running webhook server.
 type Server struct {
-	http     *http.Server
+	*httpserver.Server
 	draining atomic.Bool
-	listener net.Listener
-	done     chan struct{}
 }
 
-// Serve listens on an address and answers until Stop. An address in use is an error now.
+// Serve listens on an address and answers until Stop.
 func Serve(ctx context.Context, address string, settings TLS, handler http.Handler) (*Server, error) {
-	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", address)
-	if err != nil {
-		return nil, err
-	}
-	logger := klog.FromContext(ctx)
 	protocols := &http.Protocols{}
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(settings.HTTP2)
-	s := &Server{
-		listener: listener, done: make(chan struct{}),
-		http: &http.Server{
-			Protocols:         protocols,
-			TLSConfig:         &tls.Config{GetCertificate: settings.GetCertificate, MinVersion: settings.MinVersion},
-			ReadHeaderTimeout: readTimeout, ReadTimeout: readTimeout, WriteTimeout: 30 * time.Second,
-			// Longer than API servers keep a connection, so that they end it and never
-			// send a review into one that is just being closed.
-			IdleTimeout: 3 * time.Minute, MaxHeaderBytes: 1 << 16,
-			ErrorLog:    log.New(connectionLog{logger}, "", 0),
-			BaseContext: func(net.Listener) context.Context { return klog.NewContext(context.Background(), logger) },
-		},
+	s := &Server{}
+	var err error
+	s.Server, err = httpserver.Start(ctx, &http.Server{
+		Addr: address, Protocols: protocols, ErrorLog: httpserver.VerboseLog(ctx, address),
+		TLSConfig:         &tls.Config{GetCertificate: settings.GetCertificate, MinVersion: settings.MinVersion},
+		ReadHeaderTimeout: readTimeout, ReadTimeout: readTimeout, WriteTimeout: 30 * time.Second,
+		// Longer than API servers keep a connection, so that they end it and never
+		// send a review into one that is just being closed.
+		IdleTimeout: 3 * time.Minute, MaxHeaderBytes: 1 << 16,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if s.draining.Load() {
+				w.Header().Set("Connection", "close")
+			}
+			handler.ServeHTTP(w, r)
+		}),
+	}, httpserver.Options{ShutdownTimeout: drainTimeout})
+	if err != nil {
+		return nil, err
 	}
-	s.http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if s.draining.Load() {
-			w.Header().Set("Connection", "close")
-		}
-		handler.ServeHTTP(w, r)
-	})
-	go func() {
-		defer close(s.done)
-		if err := s.http.ServeTLS(listener, "", ""); !errors.Is(err, http.ErrServerClosed) {
-			logger.Error(err, "Serving webhooks has ended")
-		}
-	}()
-	logger.Info("Serving webhooks", "address", listener.Addr().String())
+	klog.FromContext(ctx).Info("Serving webhooks", "address", s.Address())
 	return s, nil
 }
-
-// Address the server listens on.
-func (s *Server) Address() string { return s.listener.Addr().String() }
 
 // Drain goes on answering and makes clients come back over new connections, which lead
 // to other replicas once these are all that the Service knows. Connections that are idle
 // are left to their clients: one that was closed here could have a review on its way.
 func (s *Server) Drain() { s.draining.Store(true) }
-
-// Stop takes no more requests and waits for those that are being answered.
-func (s *Server) Stop(ctx context.Context) {
-	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout)
-	defer cancel()
-	if err := s.http.Shutdown(closing); err != nil {
-		_ = s.http.Close() // connections that did not end by themselves
-	}
-	<-s.done
-}
-
-// connectionLog takes what net/http says about single connections, mostly failed
-// handshakes. Anybody who can reach the port can cause them.
-type connectionLog struct{ logger klog.Logger }
-
-func (l connectionLog) Write(line []byte) (int, error) {
-	logger := l.logger.V(2)
-	logger.Info("Webhook connection", "message", strings.TrimSpace(string(line)))
-	return len(line), nil
-}

@@ -2,9 +2,7 @@ package app
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/pprof"
 	goruntime "runtime"
@@ -13,6 +11,7 @@ import (
 
 	"k8s.io/klog/v2"
 
+	"github.com/trainjob/controller/pkg/httpserver"
 	"github.com/trainjob/controller/pkg/metrics"
 )
 
@@ -67,35 +66,18 @@ func serveChecks(checks []check) http.HandlerFunc {
 	}
 }
 
-// serve answers on the address until ctx ends. It listens before it returns, so that
-// an address in use is an error at start and not a line in the log.
+// serve answers on the address until stop is called.
 func serve(ctx context.Context, address string, handler http.Handler) (stop func(), err error) {
 	if address == "0" {
 		return func() {}, nil
 	}
-	listener, err := net.Listen("tcp", address)
+	server, err := httpserver.Start(ctx, &http.Server{
+		Addr: address, Handler: handler, ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 10 * time.Second,
+		WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 1 << 16,
+	}, httpserver.Options{ShutdownTimeout: 3 * time.Second})
 	if err != nil {
 		return nil, fmt.Errorf("--bind-address %q: %w", address, err)
 	}
-	server := &http.Server{
-		Handler: handler, ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 10 * time.Second,
-		WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 1 << 16,
-	}
-	done := make(chan struct{})
-	logger := klog.FromContext(ctx)
-	logger.Info("Serving health and metrics", "address", listener.Addr().String())
-	go func() {
-		defer close(done)
-		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-			logger.Error(err, "Serving health and metrics has ended")
-		}
-	}()
-	return func() {
-		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
-		defer cancel()
-		if err := server.Shutdown(closing); err != nil {
-			_ = server.Close() // connections that did not end by themselves
-		}
-		<-done
-	}, nil
+	klog.FromContext(ctx).Info("Serving health and metrics", "address", server.Address())
+	return func() { server.Stop(ctx) }, nil
 }

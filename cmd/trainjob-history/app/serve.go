@@ -3,9 +3,7 @@ package app
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"path/filepath"
 	"sync"
@@ -13,6 +11,7 @@ import (
 
 	"k8s.io/klog/v2"
 
+	"github.com/trainjob/controller/pkg/httpserver"
 	"github.com/trainjob/controller/pkg/metrics"
 )
 
@@ -46,40 +45,17 @@ func servePages(ctx context.Context, o *Options, pages http.Handler) (stop func(
 	return serve(ctx, "page-address", o.PageAddress, pages, &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: pair.get, ClientAuth: tls.RequestClientCert})
 }
 
-// serve answers on the address until it is stopped. It listens before it returns, so that an
-// address in use is an error at the start.
+// serve answers on the address until stop is called.
 func serve(ctx context.Context, flag, address string, handler http.Handler, secure *tls.Config) (stop func(), err error) {
-	listener, err := net.Listen("tcp", address)
+	server, err := httpserver.Start(ctx, &http.Server{
+		Addr: address, Handler: handler, TLSConfig: secure, ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 10 * time.Second,
+		WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 1 << 16,
+	}, httpserver.Options{ShutdownTimeout: 5 * time.Second})
 	if err != nil {
 		return nil, fmt.Errorf("--%s: %w", flag, err)
 	}
-	klog.FromContext(ctx).Info("Serving", "address", listener.Addr().String())
-	server := &http.Server{
-		Handler: handler, TLSConfig: secure, ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 10 * time.Second,
-		WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 1 << 16,
-		BaseContext: func(net.Listener) context.Context { return context.WithoutCancel(ctx) },
-	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		ended := error(nil)
-		if secure != nil {
-			ended = server.ServeTLS(listener, "", "")
-		} else {
-			ended = server.Serve(listener)
-		}
-		if !errors.Is(ended, http.ErrServerClosed) {
-			klog.FromContext(ctx).Error(ended, "Serving has ended", "address", listener.Addr().String())
-		}
-	}()
-	return func() {
-		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
-		defer cancel()
-		if err := server.Shutdown(closing); err != nil {
-			_ = server.Close() // connections that did not end by themselves
-		}
-		<-done
-	}, nil
+	klog.FromContext(ctx).Info("Serving", "address", server.Address())
+	return func() { server.Stop(ctx) }, nil
 }
 
 // rereadInterval is how old a certificate may be that is served on.
