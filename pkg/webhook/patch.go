@@ -1,99 +1,78 @@
 package webhook
 
 import (
-	"encoding/json"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// operation is one of those of RFC 6902.
-type operation map[string]any
-
-func replace(path string, value any) operation {
-	return operation{"op": "replace", "path": path, "value": value}
+// operation is a JSON patch operation (RFC 6902).
+type operation struct {
+	Op    string `json:"op"`
+	Path  string `json:"path"`
+	Value any    `json:"value,omitempty"`
 }
 
-func add(path string, value any) operation {
-	return operation{"op": "add", "path": path, "value": value}
+// add sets a field, whether or not it exists.
+func add(path string, value any) operation { return operation{Op: "add", Path: path, Value: value} }
+
+// defaultingPatch has an operation for each field that validation.DefaultTrainJob has changed,
+// so that fields unknown to this program stay as they were sent.
+func defaultingPatch(sent, filled *trainer.TrainJobSpec) []operation {
+	return slices.Concat(
+		set("/spec/activeDeadlineSeconds", sent.ActiveDeadlineSeconds, filled.ActiveDeadlineSeconds),
+		set("/spec/ttlSecondsAfterFinished", sent.TTLSecondsAfterFinished, filled.TTLSecondsAfterFinished),
+		set("/spec/managedBy", sent.ManagedBy, filled.ManagedBy),
+		set("/spec/runtimeRef", sent.RuntimeRef, filled.RuntimeRef),
+		setFields("/spec/trainer", sent.Trainer, filled.Trainer),
+		setInitializer(sent.Initializer, filled.Initializer),
+		setRuntimePatches(sent.RuntimePatches, filled.RuntimePatches),
+	)
 }
 
-func remove(path string) operation { return operation{"op": "remove", "path": path} }
-
-// operationsBetween are those that make after out of before, none if they are equal.
-// They speak only of what differs, so that fields this program does not know, which are
-// in neither, are left alone.
-func operationsBetween(before, after any) ([]operation, error) {
-	old, err := plain(before)
-	if err != nil {
-		return nil, err
+func setInitializer(sent, filled *trainer.Initializer) []operation {
+	if sent == nil || filled == nil {
+		return set("/spec/initializer", sent, filled)
 	}
-	new, err := plain(after)
-	if err != nil {
-		return nil, err
-	}
-	return difference(nil, "", old, new), nil
+	return append(setFields("/spec/initializer/dataset", sent.Dataset, filled.Dataset),
+		setFields("/spec/initializer/model", sent.Model, filled.Model)...)
 }
 
-// plain is an object as maps, lists and scalars.
-func plain(object any) (any, error) {
-	encoded, err := json.Marshal(object)
-	if err != nil {
-		return nil, fmt.Errorf("encode the object: %w", err)
+func setRuntimePatches(sent, filled []trainer.RuntimePatch) (operations []operation) {
+	if len(sent) != len(filled) { // Kueue's entry was put back
+		return set("/spec/runtimePatches", sent, filled)
 	}
-	decoder := json.NewDecoder(strings.NewReader(string(encoded)))
-	decoder.UseNumber() // whole numbers stay whole
-	var value any
-	if err := decoder.Decode(&value); err != nil {
-		return nil, fmt.Errorf("decode the object: %w", err)
-	}
-	return value, nil
-}
-
-// difference appends the operations that make new out of old, at a path.
-func difference(operations []operation, path string, old, new any) []operation {
-	if reflect.DeepEqual(old, new) {
-		return operations
-	}
-	switch old := old.(type) {
-	case map[string]any:
-		if new, ok := new.(map[string]any); ok {
-			return differenceOfMaps(operations, path, old, new)
-		}
-	case []any:
-		// Lists of the same length differ in their elements; of others it cannot be said
-		// which element is new, short of knowing what identifies them.
-		if new, ok := new.([]any); ok && len(old) == len(new) {
-			for i := range old {
-				operations = difference(operations, path+"/"+strconv.Itoa(i), old[i], new[i])
-			}
-			return operations
-		}
-	}
-	return append(operations, replace(path, new))
-}
-
-func differenceOfMaps(operations []operation, path string, old, new map[string]any) []operation {
-	for _, key := range slices.Sorted(maps.Keys(old)) {
-		if _, kept := new[key]; !kept {
-			operations = append(operations, remove(path+"/"+escape(key)))
-		}
-	}
-	for _, key := range slices.Sorted(maps.Keys(new)) {
-		at := path + "/" + escape(key)
-		if before, found := old[key]; found {
-			operations = difference(operations, at, before, new[key])
-		} else {
-			operations = append(operations, add(at, new[key]))
-		}
+	for i := range filled {
+		operations = append(operations, set(fmt.Sprintf("/spec/runtimePatches/%d/time", i), sent[i].Time, filled[i].Time)...)
 	}
 	return operations
 }
 
-var pointer = strings.NewReplacer("~", "~0", "/", "~1")
+// setFields is set for each field of a struct.
+func setFields[T any](path string, sent, filled *T) (operations []operation) {
+	if sent == nil || filled == nil {
+		return set(path, sent, filled)
+	}
+	before, after := reflect.ValueOf(*sent), reflect.ValueOf(*filled)
+	for i := range before.NumField() {
+		name, _, _ := strings.Cut(before.Type().Field(i).Tag.Get("json"), ",")
+		operations = append(operations, set(path+"/"+name, before.Field(i).Interface(), after.Field(i).Interface())...)
+	}
+	return operations
+}
 
-// escape makes a key part of a JSON pointer.
-func escape(key string) string { return pointer.Replace(key) }
+// set writes or removes one field as a whole, if it has changed.
+func set(path string, sent, filled any) []operation {
+	switch {
+	case equality.Semantic.DeepEqual(sent, filled):
+		return nil
+	case reflect.ValueOf(filled).IsZero():
+		return []operation{{Op: "remove", Path: path}}
+	}
+	return []operation{add(path, filled)}
+}

@@ -2,96 +2,113 @@ package webhook
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	jsonpatch "gopkg.in/evanphx/json-patch.v4"
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/randfill"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/validation"
 )
 
-// marshalledBetween is the JSON patch from one object to another, nil if they are equal.
-func marshalledBetween(before, after any) ([]byte, error) {
-	operations, err := operationsBetween(before, after)
-	if err != nil || len(operations) == 0 {
-		return nil, err
+// marshalledBetween is the JSON patch from one job to another, nil if they are equal.
+func marshalledBetween(sent, filled *trainer.TrainJob) ([]byte, error) {
+	operations := defaultingPatch(&sent.Spec, &filled.Spec)
+	if len(operations) == 0 {
+		return nil, nil
 	}
 	return json.Marshal(operations)
 }
 
-func TestOperationsBetween(t *testing.T) {
-	cases := map[string]struct{ before, after, want string }{
-		"equal":                      {`{"a":[1,{"b":2}]}`, `{"a":[1,{"b":2}]}`, ``},
-		"added":                      {`{"a":1}`, `{"a":1,"b":{"c":2}}`, `[{"op":"add","path":"/b","value":{"c":2}}]`},
-		"added null":                 {`{}`, `{"a":null}`, `[{"op":"add","path":"/a","value":null}]`},
-		"removed":                    {`{"a":1,"b":2}`, `{"b":2}`, `[{"op":"remove","path":"/a"}]`},
-		"changed, deep":              {`{"a":{"b":[{"c":1},{"c":2}]}}`, `{"a":{"b":[{"c":1},{"c":3}]}}`, `[{"op":"replace","path":"/a/b/1/c","value":3}]`},
-		"changed to null":            {`{"a":1}`, `{"a":null}`, `[{"op":"replace","path":"/a","value":null}]`},
-		"a list of another length":   {`{"a":[1,2]}`, `{"a":[1]}`, `[{"op":"replace","path":"/a","value":[1]}]`},
-		"a list in place of a map":   {`{"a":{}}`, `{"a":[]}`, `[{"op":"replace","path":"/a","value":[]}]`},
-		"keys that need escaping":    {`{"x/y":{"~":1}}`, `{"x/y":{"~":2}}`, `[{"op":"replace","path":"/x~1y/~0","value":2}]`},
-		"numbers larger than floats": {`{"a":1}`, `{"a":9223372036854775807}`, `[{"op":"replace","path":"/a","value":9223372036854775807}]`},
+// checkedPatch defaults the update of a queued job, and returns the patch after checking that
+// it makes the defaulted job out of the JSON that was sent.
+func checkedPatch(t *testing.T, oldSpec, sentSpec string) string {
+	t.Helper()
+	raw := func(spec string) []byte {
+		return fmt.Appendf(nil, `{"metadata":{"labels":{%q:"q"}},"spec":%s}`, trainer.LabelQueue, spec)
+	}
+	jobOf := func(data []byte) (job *trainer.TrainJob) {
+		if err := json.Unmarshal(data, &job); err != nil {
+			t.Fatal(err)
+		}
+		return job
+	}
+	applied := raw(sentSpec)
+	filled := jobOf(applied)
+	validation.DefaultTrainJob(jobOf(raw(oldSpec)), filled, time.Unix(60, 0))
+	patch, err := marshalledBetween(jobOf(applied), filled)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if patch != nil {
+		decoded, err := jsonpatch.DecodePatch(patch)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if applied, err = decoded.Apply(applied); err != nil {
+			t.Fatalf("%s on %s: %v", patch, sentSpec, err)
+		}
+	}
+	if got := jobOf(applied); !equality.Semantic.DeepEqual(filled, got) {
+		t.Fatalf("%s on %s (-want +got):\n%s", patch, sentSpec, cmp.Diff(filled, got))
+	}
+	return string(patch)
+}
+
+func TestThePatchNamesOnlyTheFieldsThatWereDefaulted(t *testing.T) {
+	cases := map[string]struct{ old, sent, want string }{
+		"equal":                  {`{"trainer":{"args":["a"]}}`, `{"trainer":{"args":["a"]}}`, ``},
+		"added":                  {`{"trainer":{"image":"a"}}`, `{}`, `[{"op":"add","path":"/spec/trainer","value":{"image":"a"}}]`},
+		"added zero":             {`{"ttlSecondsAfterFinished":0}`, `{}`, `[{"op":"add","path":"/spec/ttlSecondsAfterFinished","value":0}]`},
+		"added in place of null": {`{"managedBy":"a"}`, `{"managedBy":null}`, `[{"op":"add","path":"/spec/managedBy","value":"a"}]`},
+		"removed":                {`{"trainer":{}}`, `{"trainer":{"image":"a"}}`, `[{"op":"remove","path":"/spec/trainer/image"}]`},
+		"changed beside an unknown field": {`{"initializer":{"model":{"storageUri":"/a"}}}`, `{"initializer":{"model":{"storageUri":"/b","new":1}}}`,
+			`[{"op":"add","path":"/spec/initializer/model/storageUri","value":"/a"}]`},
+		"a list of another length": {`{"trainer":{"command":["a"]}}`, `{"trainer":{"command":["a","b"]}}`,
+			`[{"op":"add","path":"/spec/trainer/command","value":["a"]}]`},
+		"numbers larger than floats": {`{"activeDeadlineSeconds":9223372036854775807}`, `{}`,
+			`[{"op":"add","path":"/spec/activeDeadlineSeconds","value":9223372036854775807}]`},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			patch, err := marshalledBetween(json.RawMessage(tc.before), json.RawMessage(tc.after))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if diff := cmp.Diff(tc.want, string(patch)); diff != "" {
+			if diff := cmp.Diff(tc.want, checkedPatch(t, tc.old, tc.sent)); diff != "" {
 				t.Errorf("patch (-want +got):\n%s", diff)
-			}
-			if patch == nil {
-				return
-			}
-			decoded, err := jsonpatch.DecodePatch(patch)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if applied, err := decoded.Apply([]byte(tc.before)); err != nil || !jsonpatch.Equal(applied, []byte(tc.after)) {
-				t.Errorf("applied: %s, %v, want %s", applied, err, tc.after)
 			}
 		})
 	}
 }
 
-func FuzzOperationsBetween(f *testing.F) {
-	f.Add([]byte(`{"a":[1,{"b":2}]}`), []byte(`{"a":[2,{"c":2}],"~/":null}`))
-	f.Add([]byte(`{"":{"":[]}}`), []byte(`{"":{"":[[]]}}`))
-	f.Fuzz(func(t *testing.T, before, after []byte) {
-		var old, new map[string]any
-		if json.Unmarshal(before, &old) != nil || json.Unmarshal(after, &new) != nil || old == nil || new == nil {
-			return
-		}
-		// As the two would be written: without keys that are given twice.
-		before, _ = json.Marshal(old)
-		after, _ = json.Marshal(new)
-		patch, err := marshalledBetween(old, new)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if patch == nil {
-			if !jsonpatch.Equal(before, after) {
-				t.Fatalf("no patch from %s to %s", before, after)
+// Every field of the spec is filled at random, so that one which defaulting sets and the patch
+// lacks is found.
+func FuzzDefaultingPatch(f *testing.F) {
+	for seed := range int64(100) {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, seed int64) {
+		filler := randfill.NewWithSeed(seed).NilChance(0.3).NumElements(0, 2).Funcs(
+			func(q *resource.Quantity, c randfill.Continue) { q.SetMilli(c.Int63n(4000)) },
+			func(p *trainer.RuntimePatch, c randfill.Continue) {
+				p.Manager = []string{trainer.ManagerQueue, "example.com/me"}[c.Intn(2)]
+				p.Time = []*metav1.Time{nil, {Time: time.Unix(1, 0)}}[c.Intn(2)]
+			},
+		)
+		random := func() string {
+			var spec trainer.TrainJobSpec
+			filler.Fill(&spec)
+			data, err := json.Marshal(spec)
+			if err != nil {
+				t.Fatal(err)
 			}
-			return
+			return string(data)
 		}
-		decoded, err := jsonpatch.DecodePatch(patch)
-		if err != nil {
-			t.Fatal(err)
-		}
-		applied, err := decoded.Apply(before)
-		if err != nil {
-			t.Fatalf("%s on %s: %v", patch, before, err)
-		}
-		var got any
-		if err := json.Unmarshal(applied, &got); err != nil {
-			t.Fatal(err)
-		}
-		if diff := cmp.Diff(any(new), got); diff != "" {
-			t.Fatalf("%s on %s (-want +got):\n%s", patch, before, diff)
-		}
+		checkedPatch(t, random(), random())
 	})
 }
 

@@ -52,11 +52,7 @@ func (t *trainJobs) fillIn(_ context.Context, request *admissionv1.AdmissionRequ
 	}
 	filled := c.object.DeepCopy()
 	response := allowed(validation.DefaultTrainJob(c.old, filled, t.clock.Now())...)
-	type spec map[string]trainer.TrainJobSpec // as far as anything is filled in
-	operations, err := operationsBetween(spec{"spec": c.object.Spec}, spec{"spec": filled.Spec})
-	if err != nil {
-		return failed(http.StatusInternalServerError, metav1.StatusReasonInternalError, err.Error())
-	}
+	operations := defaultingPatch(&c.object.Spec, &filled.Spec)
 	if c.old != nil && validation.Queued(filled) && !trainjob.BeingDeleted(filled) {
 		operations = append(operations, keepWriting(request, c.old, filled)...)
 	}
