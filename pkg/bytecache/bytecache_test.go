@@ -50,12 +50,14 @@ func TestTheWeightIsThatOfTheEntriesAndWithinTheLimit(t *testing.T) {
 			weights[key] = random.Intn(600)
 		}
 		c.GetOrPut(key, 0, weights[key])
-		sum := 0
-		for key := range c.entries {
-			sum += weights[key]
+		sum, found := 0, 0
+		for key, weight := range weights {
+			if _, cached := c.Get(key); cached {
+				sum, found = sum+weight, found+1
+			}
 		}
-		if c.Weight() != sum || sum > 1000 || len(c.entries) != c.byUse.Len() {
-			t.Fatalf("weight %d, that of the entries is %d, %d entries, %d in order", c.Weight(), sum, len(c.entries), c.byUse.Len())
+		if c.Weight() != sum || sum > 1000 || found != c.entries.Len() {
+			t.Fatalf("weight %d, that of the entries is %d, %d entries, %d in order", c.Weight(), sum, found, c.entries.Len())
 		}
 	}
 }

@@ -28,7 +28,7 @@ func OwnerKey(obj any, owner schema.GroupKind) (cache.ObjectName, bool) {
 	if object == nil {
 		return tombstoneKey(obj)
 	}
-	if !controlledBy(object, owner) {
+	if !ControlledBy(object, owner) {
 		return cache.ObjectName{}, false
 	}
 	return cache.NewObjectName(object.GetNamespace(), metav1.GetControllerOfNoCopy(object).Name), true
@@ -53,7 +53,8 @@ func tombstoneKey(obj any) (cache.ObjectName, bool) {
 	return key, err == nil && key.Name != ""
 }
 
-func controlledBy(object metav1.Object, owner schema.GroupKind) bool {
+// ControlledBy says whether the object has a controller of this kind, in any version.
+func ControlledBy(object metav1.Object, owner schema.GroupKind) bool {
 	ref := metav1.GetControllerOfNoCopy(object)
 	if ref == nil || ref.Kind != owner.Kind {
 		return false

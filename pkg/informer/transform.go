@@ -56,7 +56,7 @@ func TrimJobSet(owner schema.GroupKind) func(metav1.Object) {
 		if !ok {
 			return
 		}
-		if controlledBy(jobSet, owner) {
+		if ControlledBy(jobSet, owner) {
 			jobSet.Spec = jobset.JobSetSpec{Suspend: jobSet.Spec.Suspend}
 			return
 		}
@@ -69,7 +69,7 @@ func TrimJobSet(owner schema.GroupKind) func(metav1.Object) {
 // that they exist: a label is anybody's to set. Objects of other kinds are not touched.
 func TrimConfigMap(owner schema.GroupKind) func(metav1.Object) {
 	return func(object metav1.Object) {
-		if cm, ok := object.(*corev1.ConfigMap); ok && !controlledBy(cm, owner) {
+		if cm, ok := object.(*corev1.ConfigMap); ok && !ControlledBy(cm, owner) {
 			*cm = corev1.ConfigMap{TypeMeta: cm.TypeMeta, ObjectMeta: bare(&cm.ObjectMeta)}
 		}
 	}

@@ -6,7 +6,6 @@ import (
 
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/clock"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
@@ -131,11 +130,11 @@ func (c Counter) clusterRuntimes() (map[string]string, error) {
 // now: to read every job's snapshot would cost too much at each scrape.
 func (c Counter) groupOf(job *trainer.TrainJob, named map[string]string) metrics.Group {
 	group := metrics.Group{State: stateOf(job), Runtime: Other, Framework: FrameworkUnknown}
-	ref := job.Spec.RuntimeRef
-	if ptr.Deref(ref.APIGroup, trainer.GroupName) != trainer.GroupName {
+	ref, kind := job.Spec.RuntimeRef, trainjob.RuntimeKind(job)
+	if kind.Group != trainer.GroupName {
 		return group
 	}
-	switch ptr.Deref(ref.Kind, trainer.ClusterTrainingRuntimeKind) {
+	switch kind.Kind {
 	case trainer.ClusterTrainingRuntimeKind:
 		if framework, found := named[ref.Name]; found {
 			group.Runtime, group.Framework = ref.Name, framework

@@ -18,7 +18,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	expiring "k8s.io/apimachinery/pkg/util/cache"
 	authenticationclient "k8s.io/client-go/kubernetes/typed/authentication/v1"
@@ -27,6 +26,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	jobsetlisters "sigs.k8s.io/jobset/client-go/listers/jobset/v1alpha2"
 
+	"github.com/trainjob/controller/pkg/informer"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
@@ -241,7 +241,7 @@ func (a *authenticator) review(ctx context.Context, token, namespace, name strin
 // owner is the UID of the job of this name that the pod belongs to.
 func (a *authenticator) owner(pod *metav1.PartialObjectMetadata, name string) (types.UID, error) {
 	stranger := refused("pod %q is not one of TrainJob %q", pod.Name, name)
-	if !isControlledBy(pod, batchv1.SchemeGroupVersion.WithKind("Job").GroupKind()) {
+	if !informer.ControlledBy(pod, batchv1.SchemeGroupVersion.WithKind("Job").GroupKind()) {
 		return "", stranger
 	}
 	jobSetName, jobSetUID := pod.Labels[jobset.JobSetNameKey], pod.Labels[jobset.JobSetUIDKey]
@@ -249,7 +249,7 @@ func (a *authenticator) owner(pod *metav1.PartialObjectMetadata, name string) (t
 	if err != nil || jobSetUID == "" || string(js.UID) != jobSetUID {
 		return "", stranger
 	}
-	if !isControlledBy(js, trainjob.Kind) {
+	if !informer.ControlledBy(js, trainjob.Kind) {
 		return "", stranger
 	}
 	owner := metav1.GetControllerOfNoCopy(js)
@@ -257,14 +257,4 @@ func (a *authenticator) owner(pod *metav1.PartialObjectMetadata, name string) (t
 		return "", stranger
 	}
 	return owner.UID, nil
-}
-
-// isControlledBy says whether the object has a controller of this kind, in any version.
-func isControlledBy(object metav1.Object, kind schema.GroupKind) bool {
-	owner := metav1.GetControllerOfNoCopy(object)
-	if owner == nil || owner.Kind != kind.Kind {
-		return false
-	}
-	version, err := schema.ParseGroupVersion(owner.APIVersion)
-	return err == nil && version.Group == kind.Group
 }

@@ -3,9 +3,10 @@ package render
 import (
 	"fmt"
 	"strings"
-	"unicode/utf8"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 const (
@@ -29,7 +30,7 @@ type Error struct {
 // Error lists the errors as far as they fit.
 func (e *Error) Error() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "cannot be built from %s: ", shortened(e.Runtime, 2*maxValueBytes))
+	fmt.Fprintf(&b, "cannot be built from %s: ", trainjob.ClipValue(e.Runtime, 2*maxValueBytes))
 	for i, err := range e.Errs {
 		text := err.Error()
 		rest := fmt.Sprintf("; and %d more", len(e.Errs)-i)
@@ -40,27 +41,14 @@ func (e *Error) Error() string {
 			}
 			b.WriteString("; ")
 		}
-		b.WriteString(shortened(text, maxErrorBytes-b.Len()-len(rest)))
+		b.WriteString(trainjob.ClipValue(text, maxErrorBytes-b.Len()-len(rest)))
 	}
 	return b.String()
 }
 
-// shortened cuts text to size bytes at the border of a character.
-func shortened(text string, size int) string {
-	const ellipsis = "…"
-	if len(text) <= size {
-		return text
-	}
-	end := max(size-len(ellipsis), 0)
-	for end > 0 && !utf8.RuneStart(text[end]) {
-		end--
-	}
-	return text[:end] + ellipsis
-}
-
 // notFound is an error about a name that leads nowhere.
 func notFound(path *field.Path, name, remedy string) *field.Error {
-	err := field.NotFound(path, shortened(name, maxValueBytes))
+	err := field.NotFound(path, trainjob.ClipValue(name, maxValueBytes))
 	err.Detail = remedy
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -115,7 +116,7 @@ func hashStruct(to hash.Hash, v reflect.Value) {
 	set := map[string]reflect.Value{}
 	setFields(v, set)
 	hashText(to, fmt.Sprint("struct of ", len(set)))
-	for _, name := range sortedKeys(set) {
+	for _, name := range slices.Sorted(maps.Keys(set)) {
 		hashText(to, name)
 		hashValue(to, set[name])
 	}
@@ -138,15 +139,6 @@ func setFields(v reflect.Value, set map[string]reflect.Value) {
 			set[name] = v.Field(i)
 		}
 	}
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for key := range m {
-		keys = append(keys, key)
-	}
-	slices.Sort(keys)
-	return keys
 }
 
 func hashText(to hash.Hash, text string) { _, _ = fmt.Fprintf(to, "%d:%s", len(text), text) }

@@ -8,6 +8,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // randomSuffix stands for what Kubernetes appends to the names of a Job's pods.
@@ -37,9 +39,9 @@ func checkPodNames(js *jobset.JobSet) field.ErrorList {
 		rjob := &js.Spec.ReplicatedJobs[i]
 		name := longestPodName(js.Name, rjob)
 		if size := len(name); size > validation.DNS1035LabelMaxLength {
-			return field.ErrorList{field.Invalid(path, shortened(js.Name, maxValueBytes), fmt.Sprintf(
+			return field.ErrorList{field.Invalid(path, trainjob.ClipValue(js.Name, maxValueBytes), fmt.Sprintf(
 				"the pods of replicatedJob %s would get names like %s, which has %d characters of at most %d: use a name that is %d shorter, or fewer nodes",
-				shortened(rjob.Name, maxValueBytes), shortened(name, 2*maxValueBytes), size, validation.DNS1035LabelMaxLength,
+				trainjob.ClipValue(rjob.Name, maxValueBytes), trainjob.ClipValue(name, 2*maxValueBytes), size, validation.DNS1035LabelMaxLength,
 				size-validation.DNS1035LabelMaxLength))}
 		}
 		if problems := validation.IsDNS1035Label(name); len(problems) > 0 {

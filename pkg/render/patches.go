@@ -10,6 +10,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // applyPatches lays spec.runtimePatches over the template, in list order. The merges
@@ -82,7 +83,7 @@ func checkStepLabel(patch, base *metav1.ObjectMeta, path *field.Path) field.Erro
 	if !found || value == base.Labels[trainer.LabelAncestorStep] {
 		return nil
 	}
-	return field.ErrorList{field.Invalid(path.Key(trainer.LabelAncestorStep), shortened(value, maxValueBytes),
+	return field.ErrorList{field.Invalid(path.Key(trainer.LabelAncestorStep), trainjob.ClipValue(value, maxValueBytes),
 		"the label is the runtime's to set: remove it from the patch")}
 }
 

@@ -38,10 +38,9 @@ func NotRescaled(job *trainer.TrainJob, message string) *trainer.ElasticStatus {
 		return nil
 	}
 	elastic := ptr.To(*job.Status.Elastic)
-	elastic.Message = message[:min(len(message), maxElasticMessage)]
+	elastic.Message = truncate(message, maxElasticMessage, "")
 	return elastic
 }
 
-// maxElasticMessage is the most that status.elastic.message holds, in bytes that are all
-// characters of one byte where we write them.
+// maxElasticMessage is the most that status.elastic.message holds, in bytes.
 const maxElasticMessage = 4096

@@ -5,13 +5,18 @@ import (
 	"strings"
 )
 
-// Clip cuts a text to so many bytes, dots included. The cut leaves no part of a character.
-func Clip(text string, most int) string {
+// Clip cuts a message to so many bytes, three dots included.
+func Clip(text string, most int) string { return truncate(text, most, "...") }
+
+// ClipValue cuts a value that an error quotes to so many bytes, an ellipsis included.
+func ClipValue(text string, most int) string { return truncate(text, most, "…") }
+
+// truncate leaves no part of a character.
+func truncate(text string, most int, suffix string) string {
 	if len(text) <= most {
 		return text
 	}
-	const dots = "..."
-	return strings.ToValidUTF8(text[:most-len(dots)], "") + dots
+	return strings.ToValidUTF8(text[:max(most-len(suffix), 0)], "") + suffix
 }
 
 // FirstLine is the first line of what somebody else has written, cut where it is long.

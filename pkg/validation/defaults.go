@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -32,7 +33,7 @@ func DefaultTrainJob(old, job *trainer.TrainJob, now time.Time) (warnings []stri
 		patch := &job.Spec.RuntimePatches[i]
 		before := patchOf(old, patch.Manager)
 		switch {
-		case before != nil && samePatch(before, patch):
+		case before != nil && SamePatch(before, patch):
 			patch.Time = before.Time.DeepCopy()
 		case patch.Time == nil || (before != nil && patch.Time.Equal(before.Time)):
 			patch.Time = stamp.DeepCopy()
@@ -43,11 +44,11 @@ func DefaultTrainJob(old, job *trainer.TrainJob, now time.Time) (warnings []stri
 	}
 	// What the status has and the spec had not may be the runtime's, which is not the user's.
 	if was := old.Spec.TTLSecondsAfterFinished; job.Spec.TTLSecondsAfterFinished == nil && was != nil {
-		job.Spec.TTLSecondsAfterFinished = copyOf(was)
+		job.Spec.TTLSecondsAfterFinished = ptr.To(*was)
 		warnings = append(warnings, putBack("ttlSecondsAfterFinished", int64(*was)))
 	}
 	if was := old.Spec.ActiveDeadlineSeconds; job.Spec.ActiveDeadlineSeconds == nil && was != nil {
-		job.Spec.ActiveDeadlineSeconds = copyOf(was)
+		job.Spec.ActiveDeadlineSeconds = ptr.To(*was)
 		warnings = append(warnings, putBack("activeDeadlineSeconds", *was))
 	}
 	return warnings
@@ -119,17 +120,8 @@ func putBackQueue(old, job *trainer.TrainJob) []string {
 	return []string{fmt.Sprintf("%s: the entry of %s was put back: it says where the job runs; use server-side apply, which leaves the entries of others alone", patchesPath, trainer.ManagerQueue)}
 }
 
-// SamePatch says whether an entry of patches asks for the same as an old one, in whatever
-// way it is written.
-func SamePatch(old, new *trainer.RuntimePatch) bool { return samePatch(old, new) }
-
 func putBack(name string, value int64) string {
 	return fmt.Sprintf("%s: %d was put back: it is fixed when the job is created and cannot be removed", specPath.Child(name), value)
-}
-
-func copyOf[T any](value *T) *T {
-	copied := *value
-	return &copied
 }
 
 // patchOf is the entry of a manager, nil if the job has none.

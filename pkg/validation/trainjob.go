@@ -8,7 +8,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render"
@@ -87,12 +86,8 @@ func missingRuntime(job *trainer.TrainJob) *field.Error {
 	return err
 }
 
-func kindOf(job *trainer.TrainJob) string {
-	return ptr.Deref(job.Spec.RuntimeRef.Kind, trainer.ClusterTrainingRuntimeKind)
-}
-
 func plural(job *trainer.TrainJob) string {
-	if kindOf(job) == trainer.TrainingRuntimeKind {
+	if trainjob.RuntimeKind(job).Kind == trainer.TrainingRuntimeKind {
 		return "trainingruntimes -n " + job.Namespace
 	}
 	return "clustertrainingruntimes"
@@ -100,15 +95,7 @@ func plural(job *trainer.TrainJob) string {
 
 // describe names a job's runtime in a message.
 func describe(job *trainer.TrainJob) string {
-	kind, name := kindOf(job), shortened(job.Spec.RuntimeRef.Name)
-	group := ptr.Deref(job.Spec.RuntimeRef.APIGroup, trainer.GroupName)
-	switch {
-	case group != trainer.GroupName:
-		return fmt.Sprintf("%s.%s %q", kind, group, name)
-	case kind == trainer.TrainingRuntimeKind:
-		return fmt.Sprintf("%s %q in namespace %q", kind, name, job.Namespace)
-	}
-	return fmt.Sprintf("%s %q", kind, name)
+	return trainjob.DescribeRuntime(job, shortened(job.Spec.RuntimeRef.Name))
 }
 
 // faults is everything that is wrong with a job on a runtime.

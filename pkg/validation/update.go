@@ -64,8 +64,7 @@ func checkFixed(old, job *trainer.TrainJob) field.ErrorList {
 			errs = append(errs, isFixed(path, value))
 		}
 	}
-	fixed(runtimeRefPath, runtimeName(describe(job)), was.RuntimeRef.Name == is.RuntimeRef.Name && kindOf(old) == kindOf(job) &&
-		ptr.Deref(was.RuntimeRef.APIGroup, trainer.GroupName) == ptr.Deref(is.RuntimeRef.APIGroup, trainer.GroupName))
+	fixed(runtimeRefPath, runtimeName(describe(job)), was.RuntimeRef.Name == is.RuntimeRef.Name && trainjob.RuntimeKind(old) == trainjob.RuntimeKind(job))
 	errs = append(errs, fixedFields(trainerPath, was.Trainer, withNodesOf(was.Trainer, is.Trainer))...)
 	path := specPath.Child("initializer")
 	if was.Initializer != nil && is.Initializer != nil {
@@ -196,16 +195,16 @@ func samePatches(old, new []trainer.RuntimePatch) bool {
 		return false
 	}
 	for i := range old {
-		if !samePatch(&old[i], &new[i]) {
+		if !SamePatch(&old[i], &new[i]) {
 			return false
 		}
 	}
 	return true
 }
 
-// samePatch takes an entry for the same too if it only lacks a false or 0 that the old one
+// SamePatch takes an entry for the same too if it only lacks a false or 0 that the old one
 // gives: programs in Go drop these when they write a whole job back.
-func samePatch(old, new *trainer.RuntimePatch) bool {
+func SamePatch(old, new *trainer.RuntimePatch) bool {
 	was, given := withoutZeros(old.TrainingRuntimeSpec)
 	is, still := withoutZeros(new.TrainingRuntimeSpec)
 	return old.Manager == new.Manager && equality.Semantic.DeepEqual(was, is) && sets.New(given...).HasAll(still...)
