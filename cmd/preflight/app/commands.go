@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/trainjob/controller/pkg/preflight/checks"
-	"github.com/trainjob/controller/pkg/preflight/policy"
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
@@ -73,12 +72,12 @@ func policyCommand() *cobra.Command {
 	cmd.Flags().StringVarP(&output, "output", "o", "", "job, jobset or container; all by default")
 	cmd.Flags().StringVar(&container, "container", "preflight", "name of the init container")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		forms := policy.Forms
+		forms := report.PolicyForms
 		if output != "" {
-			forms = []policy.Form{policy.Form(output)}
+			forms = []report.PolicyForm{report.PolicyForm(output)}
 		}
 		for i, form := range forms {
-			text, err := policy.YAML(form, container)
+			text, err := report.PolicyYAML(form, container)
 			if err != nil {
 				return err
 			}

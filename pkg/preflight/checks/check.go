@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/trainjob/controller/pkg/preflight/report"
-	"github.com/trainjob/controller/pkg/preflight/tool"
 )
 
 // Check looks at one thing.
@@ -111,8 +110,8 @@ func (e Env) number(name string) (int, bool) {
 	return n, err == nil
 }
 
-func (e Env) run(ctx context.Context, path string, args ...string) tool.Result {
-	return tool.Run(ctx, tool.Command{Path: path, Args: args, Env: e.Environ})
+func (e Env) run(ctx context.Context, path string, args ...string) toolResult {
+	return runTool(ctx, toolCommand{Path: path, Args: args, Env: e.Environ})
 }
 
 func pass(message string) report.Finding {

@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/trainjob/controller/pkg/preflight/report"
-	"github.com/trainjob/controller/pkg/preflight/tool"
 )
 
 var cudaSpec = Spec{
@@ -96,7 +95,7 @@ func (c *cuda) installed(ctx context.Context, env Env) (driver, most *version, f
 		}
 	}
 	// The compatibility libraries would answer for the driver.
-	result := tool.Run(ctx, tool.Command{Path: c.smi, Env: env.without("LD_LIBRARY_PATH=")})
+	result := runTool(ctx, toolCommand{Path: c.smi, Env: env.without("LD_LIBRARY_PATH=")})
 	if match := headerCUDA.FindStringSubmatch(result.Stdout); match != nil {
 		most = parseVersion(match[1])
 	}

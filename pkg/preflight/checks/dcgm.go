@@ -43,7 +43,7 @@ func (c *dcgm) Run(ctx context.Context, env Env) report.Finding {
 		return fail(report.Reschedule, report.ScopeNode, "DCGMTimeout", "the diagnosis did not end in its time", "raise --dcgm-timeout if the level needs more; else look at the node")
 	}
 	seen, parsed := parseDCGM(result.Stdout)
-	finding := dcgmVerdict(result.ExitCode, result.Said(), seen, parsed)
+	finding := dcgmVerdict(result.ExitCode, result.lastLine(), seen, parsed)
 	finding.Expected = map[string]string{"level": strconv.Itoa(c.level)}
 	return finding
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/trainjob/controller/pkg/preflight/report"
-	"github.com/trainjob/controller/pkg/preflight/tool"
 )
 
 var gpuSpec = Spec{
@@ -187,7 +186,7 @@ var smiFailures = []struct {
 }
 
 // smiFailure reads an answer that is none; false if it is one.
-func smiFailure(result tool.Result) (report.Finding, bool) {
+func smiFailure(result toolResult) (report.Finding, bool) {
 	said := result.Stdout + result.Stderr
 	if result.TimedOut {
 		return fail(report.Reschedule, report.ScopeNode, "GPUToolHung", "nvidia-smi does not answer", hintExclude), true
@@ -209,9 +208,9 @@ func smiFailure(result tool.Result) (report.Finding, bool) {
 	case strings.Contains(said, "No devices were found"):
 		return report.Finding{Reason: reasonNoGPU}, true
 	case result.ExitCode == 12 || strings.Contains(said, "couldn't find libnvidia-ml.so"):
-		return notRun("NVMLMissing", "nvidia-smi: "+result.Said(), hintUtility), true
+		return notRun("NVMLMissing", "nvidia-smi: "+result.lastLine(), hintUtility), true
 	}
-	return notRun("GPUToolFailed", fmt.Sprintf("nvidia-smi ended with %d: %s", result.ExitCode, result.Said()), hintUtility), true
+	return notRun("GPUToolFailed", fmt.Sprintf("nvidia-smi ended with %d: %s", result.ExitCode, result.lastLine()), hintUtility), true
 }
 
 func firstLineWith(text, part string) string {

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/trainjob/controller/pkg/preflight/report"
-	"github.com/trainjob/controller/pkg/preflight/tool"
 )
 
 var ncclSpec = Spec{
@@ -50,7 +49,7 @@ func (c *nccl) Run(ctx context.Context, env Env) report.Finding {
 
 func (c *nccl) onThisNode(ctx context.Context, env Env, gpus int) report.Finding {
 	// Some builds under MPI would look for ranks in the job's variables.
-	result := tool.Run(ctx, tool.Command{Path: "all_reduce_perf", Env: env.without("PET_"),
+	result := runTool(ctx, toolCommand{Path: "all_reduce_perf", Env: env.without("PET_"),
 		Args: []string{"-b", "8", "-e", fmt.Sprintf("%dM", c.megabytes), "-f", "2", "-g", strconv.Itoa(gpus)}})
 	switch {
 	case result.Missing:
@@ -58,7 +57,7 @@ func (c *nccl) onThisNode(ctx context.Context, env Env, gpus int) report.Finding
 	case result.TimedOut:
 		return fail(report.Retryable, report.ScopeNode, "NCCLTimeout", "the exchange did not come to an end in time", hintNCCL)
 	case result.ExitCode != 0:
-		return fail(report.Retryable, report.ScopeNode, "NCCLFailed", fmt.Sprintf("all_reduce_perf ended with %d: %s", result.ExitCode, result.Said()), hintNCCL)
+		return fail(report.Retryable, report.ScopeNode, "NCCLFailed", fmt.Sprintf("all_reduce_perf ended with %d: %s", result.ExitCode, result.lastLine()), hintNCCL)
 	}
 	return c.speed(result.Stdout)
 }

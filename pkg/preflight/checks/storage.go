@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/trainjob/controller/pkg/preflight/report"
-	"github.com/trainjob/controller/pkg/preflight/tool"
 )
 
 var storageSpec = Spec{
@@ -71,14 +70,14 @@ func (c *storage) try(ctx context.Context, env Env, entry, owner string) report.
 	}
 	start := time.Now()
 	args := append(append([]string{}, env.Self[1:]...), ProbeCommand, string(job))
-	result := tool.Run(ctx, tool.Command{Path: env.Self[0], Args: args, Env: env.Environ})
+	result := runTool(ctx, toolCommand{Path: env.Self[0], Args: args, Env: env.Environ})
 	took := time.Since(start)
 	finding := c.verdict(path, result, took)
 	finding.Observed = map[string]string{"took": took.Round(time.Millisecond).String()}
 	return finding
 }
 
-func (c *storage) verdict(path string, result tool.Result, took time.Duration) report.Finding {
+func (c *storage) verdict(path string, result toolResult, took time.Duration) report.Finding {
 	if result.TimedOut {
 		message := path + ": no answer in time"
 		if result.Abandoned {
@@ -88,7 +87,7 @@ func (c *storage) verdict(path string, result tool.Result, took time.Duration) r
 	}
 	var answer ProbeResult
 	if err := json.Unmarshal([]byte(result.Stdout), &answer); err != nil {
-		return notRun("StorageNotTried", "the probe said "+result.Said(), "report this")
+		return notRun("StorageNotTried", "the probe said "+result.lastLine(), "report this")
 	}
 	if answer.Step != "" {
 		return answer.finding(path)

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/trainjob/controller/pkg/preflight/report"
-	"github.com/trainjob/controller/pkg/preflight/tool"
 )
 
 //go:embed allreduce.py
@@ -63,7 +62,7 @@ func (a allreduce) run(ctx context.Context, env Env) (allreduceResult, *report.F
 	args := append(append(launcher[1:], placement...), "--nproc_per_node", strconv.Itoa(a.processes), script,
 		"--backend", a.backend, "--bytes", strconv.Itoa(a.bytes), "--timeout", strconv.Itoa(secondsLeft(ctx)))
 	// torchrun takes PET_* for flags that are not given: those of the job must not reach it.
-	ran := tool.Run(ctx, tool.Command{Path: launcher[0], Args: args, Env: env.without("PET_")})
+	ran := runTool(ctx, toolCommand{Path: launcher[0], Args: args, Env: env.without("PET_")})
 	result, seen := parseAllreduce(ran.Stdout)
 	if seen && !result.Correct {
 		return result, nil
@@ -95,7 +94,7 @@ func (a allreduce) placement() ([]string, error) {
 		"--master_addr", address, "--master_port", strconv.Itoa(port), "--max_restarts", "0"}, nil
 }
 
-func (a allreduce) failure(ran tool.Result, seen bool) *report.Finding {
+func (a allreduce) failure(ran toolResult, seen bool) *report.Finding {
 	outcome, scope := report.Reschedule, report.ScopeNode
 	hint := "run the training image on this node by hand and read what torchrun says"
 	if a.at != nil {
@@ -118,10 +117,10 @@ func (a allreduce) failure(ran tool.Result, seen bool) *report.Finding {
 
 // torchrunProgram finds torchrun, or Python with torch.
 func torchrunProgram(ctx context.Context, env Env) ([]string, *report.Finding) {
-	if result := tool.Run(ctx, tool.Command{Path: "torchrun", Args: []string{"--help"}, Env: env.without("PET_")}); !result.Missing {
+	if result := runTool(ctx, toolCommand{Path: "torchrun", Args: []string{"--help"}, Env: env.without("PET_")}); !result.Missing {
 		return []string{"torchrun"}, nil
 	}
-	python := tool.Run(ctx, tool.Command{Path: "python3", Args: []string{"-c", "import torch"}, Env: env.without("PET_")})
+	python := runTool(ctx, toolCommand{Path: "python3", Args: []string{"-c", "import torch"}, Env: env.without("PET_")})
 	if python.Missing || python.ExitCode != 0 {
 		f := missing("torchrun", "use the training image for this container, or leave the check out")
 		return nil, &f
@@ -152,14 +151,14 @@ func parseAllreduce(text string) (allreduceResult, bool) {
 }
 
 // pythonError is the exception, which stands above what torchrun itself adds.
-func pythonError(ran tool.Result) string {
+func pythonError(ran toolResult) string {
 	for line := range strings.Lines(ran.Stderr) {
 		name, _, found := strings.Cut(line, ": ")
 		if found && (strings.HasSuffix(name, "Error") || strings.HasSuffix(name, "Exception")) && !strings.Contains(name, " ") {
 			return strings.TrimSpace(line)
 		}
 	}
-	return ran.Said()
+	return ran.lastLine()
 }
 
 func secondsLeft(ctx context.Context) int {

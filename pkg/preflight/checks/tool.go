@@ -1,4 +1,4 @@
-package tool
+package checks
 
 import (
 	"context"
@@ -13,23 +13,23 @@ import (
 
 // Sizes of what is kept of a child's output, in bytes.
 const (
-	keptOfStdout = 1 << 20
-	keptOfStderr = 16 << 10
+	maxStdout = 1 << 20
+	maxStderr = 16 << 10
 )
 
 // How long a killed child may take to go, and its pipes to close.
-const patience = time.Second
+const killTimeout = time.Second
 
-// Command is a program to run.
-type Command struct {
+// toolCommand is a program to run.
+type toolCommand struct {
 	Path string
 	Args []string
 	// Env of the child, complete.
 	Env []string
 }
 
-// Result is how a program ended.
-type Result struct {
+// toolResult is how a program ended.
+type toolResult struct {
 	// Stdout is the first MiB, Stderr the last 16 KiB.
 	Stdout, Stderr string
 	// ExitCode is -1 if the program did not end by itself.
@@ -44,8 +44,8 @@ type Result struct {
 	Err error
 }
 
-// Said is what the program printed, or how it failed, in one line.
-func (r Result) Said() string {
+// lastLine is what the program printed, or how it failed, in one line.
+func (r toolResult) lastLine() string {
 	for _, text := range []string{r.Stderr, r.Stdout} {
 		lines := strings.Split(strings.TrimSpace(text), "\n")
 		if line := strings.TrimSpace(lines[len(lines)-1]); line != "" {
@@ -58,42 +58,44 @@ func (r Result) Said() string {
 	return fmt.Sprintf("exit code %d", r.ExitCode)
 }
 
-// Run runs a program until it ends or ctx does, and returns within two seconds of that.
-func Run(ctx context.Context, command Command) Result {
+// runTool runs a program until it ends or ctx does, and returns within two seconds of that.
+// A child that hangs is killed with its descendants; one that survives SIGKILL, as on a
+// broken device, is abandoned.
+func runTool(ctx context.Context, command toolCommand) toolResult {
 	path, err := exec.LookPath(command.Path)
 	if err != nil {
-		return Result{ExitCode: -1, Missing: true, Err: fmt.Errorf("%s is not installed: %w", command.Path, err)}
+		return toolResult{ExitCode: -1, Missing: true, Err: fmt.Errorf("%s is not installed: %w", command.Path, err)}
 	}
 	if ctx.Err() != nil {
-		return Result{ExitCode: -1, TimedOut: true, Err: context.Cause(ctx)}
+		return toolResult{ExitCode: -1, TimedOut: true, Err: context.Cause(ctx)}
 	}
-	stdout, stderr := &kept{limit: keptOfStdout}, &kept{limit: keptOfStderr, last: true}
+	stdout, stderr := &boundedBuffer{limit: maxStdout}, &boundedBuffer{limit: maxStderr, last: true}
 	cmd := exec.Command(path, command.Args...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = command.Env, stdout, stderr
 	// A group of its own, so that what it starts can be killed with it.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	// A grandchild that keeps the pipes open does not hold up Wait.
-	cmd.WaitDelay = patience
+	cmd.WaitDelay = killTimeout
 	if err := cmd.Start(); err != nil {
-		return Result{ExitCode: -1, Err: fmt.Errorf("start %s: %w", path, err)}
+		return toolResult{ExitCode: -1, Err: fmt.Errorf("start %s: %w", path, err)}
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
-	result := Result{ExitCode: -1}
+	result := toolResult{ExitCode: -1}
 	select {
 	case err = <-ended:
 	case <-ctx.Done():
 		result.TimedOut = true
-		kill(cmd.Process.Pid)
+		killGroup(cmd.Process.Pid)
 		select {
 		case err = <-ended:
-		case <-time.After(2 * patience):
+		case <-time.After(2 * killTimeout):
 			result.Abandoned = true
 			err = fmt.Errorf("%s does not end even when it is killed", path)
 		}
 	}
 	if errors.Is(err, exec.ErrWaitDelay) {
-		kill(cmd.Process.Pid)
+		killGroup(cmd.Process.Pid)
 	}
 	var exit *exec.ExitError
 	switch {
@@ -108,36 +110,36 @@ func Run(ctx context.Context, command Command) Result {
 	return result
 }
 
-// kill ends a whole process group; that it is gone already is no error.
-func kill(group int) { _ = syscall.Kill(-group, syscall.SIGKILL) }
+// killGroup ends a whole process group; that it is gone already is no error.
+func killGroup(group int) { _ = syscall.Kill(-group, syscall.SIGKILL) }
 
-// kept is the beginning or the end of what is written to it. An abandoned child may still
+// boundedBuffer is the beginning or the end of what is written to it. An abandoned child may still
 // write while it is read.
-type kept struct {
+type boundedBuffer struct {
 	mu    sync.Mutex
 	data  []byte
 	limit int
 	last  bool
 }
 
-func (k *kept) Write(p []byte) (int, error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	room := k.limit - len(k.data)
+func (b *boundedBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	room := b.limit - len(b.data)
 	switch {
 	case len(p) <= room:
-		k.data = append(k.data, p...)
-	case k.last:
-		k.data = append(k.data, p...)
-		k.data = append(k.data[:0], k.data[len(k.data)-k.limit:]...)
+		b.data = append(b.data, p...)
+	case b.last:
+		b.data = append(b.data, p...)
+		b.data = append(b.data[:0], b.data[len(b.data)-b.limit:]...)
 	default:
-		k.data = append(k.data, p[:room]...)
+		b.data = append(b.data, p[:room]...)
 	}
 	return len(p), nil
 }
 
-func (k *kept) String() string {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return string(k.data)
+func (b *boundedBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return string(b.data)
 }

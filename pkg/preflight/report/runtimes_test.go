@@ -1,4 +1,4 @@
-package policy
+package report
 
 import (
 	"os"
@@ -49,15 +49,15 @@ func TestTheShippedRuntimesHoldWhatIsPrinted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			spec := runtime(t, name)
 			job := at(t, spec, "replicatedJobs", "node", "template", "spec")
-			parts := map[Form]any{JobSet: spec, Job: job}
+			parts := map[PolicyForm]any{FormJobSet: spec, FormJob: job}
 			container := at(t, job, "template", "spec", "initContainers", "preflight")
 			if restarts {
-				parts[Container] = container
+				parts[FormContainer] = container
 			} else if container.(map[string]any)["restartPolicyRules"] != nil {
 				t.Error("the variant for older Kubernetes restarts a container")
 			}
 			for form, part := range parts {
-				text, err := YAML(form, "preflight")
+				text, err := PolicyYAML(form, "preflight")
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -122,10 +122,10 @@ func TestWhatTheRulesMakeOfMessages(t *testing.T) {
 	}
 }
 
-// matching is the name of the first rule of the JobSet that a message matches.
+// matching is the name of the first rule of the FormJobSet that a message matches.
 func matching(t *testing.T, message string) string {
 	t.Helper()
-	text, err := YAML(JobSet, "preflight")
+	text, err := PolicyYAML(FormJobSet, "preflight")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -149,7 +149,7 @@ func matching(t *testing.T, message string) string {
 }
 
 func TestTheDocumentedNameOfTheContainerIsTheOneOfTheRuntimes(t *testing.T) {
-	text, err := YAML(JobSet, "my-check")
+	text, err := PolicyYAML(FormJobSet, "my-check")
 	if err != nil || !strings.Contains(text, "^Container my-check for pod ") {
 		t.Errorf("%v: %s", err, text)
 	}

@@ -1,4 +1,4 @@
-package tool
+package checks
 
 import (
 	"context"
@@ -10,29 +10,29 @@ import (
 	"time"
 )
 
-func shell(script string) Command {
-	return Command{Path: "sh", Args: []string{"-c", script}, Env: os.Environ()}
+func shell(script string) toolCommand {
+	return toolCommand{Path: "sh", Args: []string{"-c", script}, Env: os.Environ()}
 }
 
 func TestAProgramThatEndsIsReadInFull(t *testing.T) {
-	got := Run(t.Context(), shell("echo out; echo err >&2; exit 7"))
+	got := runTool(t.Context(), shell("echo out; echo err >&2; exit 7"))
 	if got.Stdout != "out\n" || got.Stderr != "err\n" || got.ExitCode != 7 || got.Err != nil || got.TimedOut {
 		t.Errorf("%+v", got)
 	}
-	if got.Said() != "err" {
-		t.Errorf("it said %q", got.Said())
+	if got.lastLine() != "err" {
+		t.Errorf("it said %q", got.lastLine())
 	}
 }
 
 func TestAProgramThatIsNotThereIsMissing(t *testing.T) {
-	if got := Run(t.Context(), Command{Path: "no-such-program"}); !got.Missing || got.Err == nil || got.ExitCode == 0 {
+	if got := runTool(t.Context(), toolCommand{Path: "no-such-program"}); !got.Missing || got.Err == nil || got.ExitCode == 0 {
 		t.Errorf("%+v", got)
 	}
 }
 
 func TestLongOutputIsKeptInPart(t *testing.T) {
-	got := Run(t.Context(), shell("yes | head -c 3000000; yes | head -c 100000 >&2; echo the end >&2"))
-	if len(got.Stdout) != keptOfStdout || len(got.Stderr) != keptOfStderr || !strings.HasSuffix(got.Stderr, "the end\n") || got.ExitCode != 0 {
+	got := runTool(t.Context(), shell("yes | head -c 3000000; yes | head -c 100000 >&2; echo the end >&2"))
+	if len(got.Stdout) != maxStdout || len(got.Stderr) != maxStderr || !strings.HasSuffix(got.Stderr, "the end\n") || got.ExitCode != 0 {
 		t.Errorf("%d and %d bytes, exit code %d", len(got.Stdout), len(got.Stderr), got.ExitCode)
 	}
 }
@@ -44,10 +44,10 @@ func TestWhatHangsIsKilledWithAllItsChildren(t *testing.T) {
 		"a grandchild hangs":   "sleep 600 & echo $!; wait",
 		"it reads for nothing": "echo $$; exec cat /dev/zero >/dev/null",
 	} {
-		t.Run(name, func(t *testing.T) {
+		t.runTool(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 			defer cancel()
-			got := Run(ctx, shell(script))
+			got := runTool(ctx, shell(script))
 			if !got.TimedOut || got.Abandoned || got.ExitCode != -1 {
 				t.Errorf("%+v", got)
 			}
@@ -57,7 +57,7 @@ func TestWhatHangsIsKilledWithAllItsChildren(t *testing.T) {
 }
 
 func TestAGrandchildThatKeepsTheOutputOpenHoldsNobodyUp(t *testing.T) {
-	got := Run(t.Context(), shell("sleep 600 & echo $!"))
+	got := runTool(t.Context(), shell("sleep 600 & echo $!"))
 	if got.ExitCode != 0 || got.TimedOut || got.Err != nil {
 		t.Errorf("%+v", got)
 	}
@@ -67,7 +67,7 @@ func TestAGrandchildThatKeepsTheOutputOpenHoldsNobodyUp(t *testing.T) {
 func TestATimeThatIsOverStartsNothing(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if got := Run(ctx, shell("echo ran")); !got.TimedOut || got.Stdout != "" {
+	if got := runTool(ctx, shell("echo ran")); !got.TimedOut || got.Stdout != "" {
 		t.Errorf("%+v", got)
 	}
 }

@@ -1,49 +1,48 @@
-package policy
+package report
 
 import (
 	"fmt"
 	"regexp"
 	"strings"
-
-	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
-// Form is a part of a runtime that a policy is for.
-type Form string
+// PolicyForm is a part of a runtime that a policy is for.
+type PolicyForm string
 
 // The parts.
 const (
-	Job       Form = "job"
-	JobSet    Form = "jobset"
-	Container Form = "container"
+	FormJob       PolicyForm = "job"
+	FormJobSet    PolicyForm = "jobset"
+	FormContainer PolicyForm = "container"
 )
 
-// Forms in the order of a runtime, from the outside.
-var Forms = []Form{JobSet, Job, Container}
+// PolicyForms in the order of a runtime, from the outside.
+var PolicyForms = []PolicyForm{FormJobSet, FormJob, FormContainer}
 
 // containerName is what Kubernetes allows for a container.
 var containerName = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
 
-// YAML is the policy for one part of a runtime with an init container of that name.
-func YAML(form Form, container string) (string, error) {
+// PolicyYAML is the failure policy or restart rule that makes the exit codes of an init
+// container of that name lead to their actions. The shipped runtimes hold the same.
+func PolicyYAML(form PolicyForm, container string) (string, error) {
 	if !containerName.MatchString(container) {
 		return "", fmt.Errorf("container %q is no name of a container", container)
 	}
-	for _, known := range Forms {
+	for _, known := range PolicyForms {
 		if form == known {
 			replace := strings.NewReplacer("CONTAINER", container,
-				"RETRY", fmt.Sprint(report.ExitRetry), "RESCHEDULE", fmt.Sprint(report.ExitReschedule), "STOP", fmt.Sprint(report.ExitStop))
-			return replace.Replace(texts[form]), nil
+				"RETRY", fmt.Sprint(ExitRetry), "RESCHEDULE", fmt.Sprint(ExitReschedule), "STOP", fmt.Sprint(ExitStop))
+			return replace.Replace(policyTexts[form]), nil
 		}
 	}
-	return "", fmt.Errorf("%q is not one of %v", form, Forms)
+	return "", fmt.Errorf("%q is not one of %v", form, PolicyForms)
 }
 
-// texts hold words in capitals for the name and the codes. Message patterns are of the Job
+// policyTexts hold words in capitals for the name and the codes. Message patterns are of the Job
 // controller's message of a rule that has matched:
 // Container preflight for pod NAMESPACE/NAME failed with exit code 30 matching FailJob rule at index 1.
-var texts = map[Form]string{
-	JobSet: `# spec.template.spec of a runtime. The first rule that matches decides; a failure that
+var policyTexts = map[PolicyForm]string{
+	FormJobSet: `# spec.template.spec of a runtime. The first rule that matches decides; a failure that
 # none matches restarts the job, too.
 failurePolicy:
   maxRestarts: 3
@@ -68,7 +67,7 @@ failurePolicy:
     onJobFailureReasons: [PodFailurePolicy]
     onJobFailureMessagePatterns: ['^Container CONTAINER for pod ']
 `,
-	Job: `# spec of the Job template.
+	FormJob: `# spec of the Job template.
 backoffLimit: 0
 podReplacementPolicy: Failed
 podFailurePolicy:
@@ -82,7 +81,7 @@ template:
   spec:
     restartPolicy: Never
 `,
-	Container: `# The init container, from Kubernetes 1.35 on: another try in the same pod.
+	FormContainer: `# The init container, from Kubernetes 1.35 on: another try in the same pod.
 restartPolicy: Never
 restartPolicyRules:
 - action: Restart

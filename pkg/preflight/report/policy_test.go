@@ -1,4 +1,4 @@
-package policy
+package report
 
 import (
 	"strings"
@@ -8,8 +8,8 @@ import (
 )
 
 func TestPoliciesAreYAMLForAnyContainer(t *testing.T) {
-	for _, form := range Forms {
-		text, err := YAML(form, "my-check")
+	for _, form := range PolicyForms {
+		text, err := PolicyYAML(form, "my-check")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -22,7 +22,7 @@ func TestPoliciesAreYAMLForAnyContainer(t *testing.T) {
 				t.Errorf("%s still says %s", form, word)
 			}
 		}
-		if form != Container && !strings.Contains(text, "my-check") {
+		if form != FormContainer && !strings.Contains(text, "my-check") {
 			t.Errorf("%s does not name the container", form)
 		}
 	}
@@ -30,11 +30,11 @@ func TestPoliciesAreYAMLForAnyContainer(t *testing.T) {
 
 func TestWhatIsNoContainerOrFormIsRefused(t *testing.T) {
 	for _, name := range []string{"", "a b", "Preflight", "a.*", "x\ny"} {
-		if text, err := YAML(Job, name); err == nil {
+		if text, err := PolicyYAML(FormJob, name); err == nil {
 			t.Errorf("%q: %s", name, text)
 		}
 	}
-	if text, err := YAML("pod", "preflight"); err == nil {
+	if text, err := PolicyYAML("pod", "preflight"); err == nil {
 		t.Error(text)
 	}
 }
