@@ -43,7 +43,7 @@ const (
 )
 
 // Refusal says whether the API server has decided against what was sent, and will again
-// until somebody does something: the user is to be told.
+// until somebody does something: it belongs in the job's status.
 func (m Meaning) Refusal() bool {
 	return m == MissingKind || m == TooLarge || m == Invalid || m == Forbidden || m == Refused
 }

@@ -1,5 +1,5 @@
 // Package apierror says what an error of a call to the API server means for whoever made
-// the call: whether the user has to be told, whether an event is on its way, and whether
+// the call: whether it belongs in the status, whether an event is on its way, and whether
 // to try again.
 //
 // It knows the answers of the API server, by code, reason, cause and, where there is

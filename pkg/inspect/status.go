@@ -35,7 +35,7 @@ type Status struct {
 	Queue    *Queue       `json:"queue,omitempty"`
 	Nodes    *int32       `json:"nodes,omitempty"`
 	Restarts int32        `json:"restarts"`
-	// Deadline counts from creation, or from the last resume if the controller was told so.
+	// Deadline counts from creation, or from the last resume with --active-deadline-from=resume.
 	Deadline  *Limit                   `json:"deadline,omitempty"`
 	TTL       *Limit                   `json:"ttl,omitempty"`
 	Preflight *trainer.PreflightStatus `json:"preflight,omitempty"`

@@ -20,7 +20,7 @@ const (
 	ticks        = 6
 )
 
-// colours of the phases, told apart by those who see no red or green too.
+// colours of the phases, distinguished by those who see no red or green too.
 var colours = map[Phase]string{Waiting: "#b8b8b8", Starting: "#e0a030", Running: "#2878b5", Failed: "#c0392b"}
 
 // SVG draws the rows of a timeline, with a scale of time and a legend.

@@ -49,11 +49,11 @@ func TestTheTimelineTellsALifeInItsOrder(t *testing.T) {
 	if !slices.IsSortedFunc(timeline.Moments, func(a, b Moment) int { return a.Time.Compare(b.Time.Time) }) {
 		t.Errorf("moments out of order: %+v", timeline.Moments)
 	}
-	var told []string
+	var reported []string
 	for _, m := range timeline.Moments {
-		told = append(told, m.What)
+		reported = append(reported, m.What)
 	}
-	story := strings.Join(told, "; ")
+	story := strings.Join(reported, "; ")
 	from := 0
 	for _, part := range []string{"created", "started", "placed on node gpu-1", "running for the first time", "ended with exit code 1",
 		"BackOff", "created anew, restart 1", "ended with exit code 0", "Complete (Done)"} {

@@ -51,19 +51,19 @@ func suspendedWait(o *Objects) Wait {
 	return Wait{What: "Queued", Message: fmt.Sprintf("queue %s: %s", queue.Name, cmp.Or(queue.Message, "it has not let the job start yet"))}
 }
 
-// said is a reason with its message, by which the same are found again.
-type said struct{ what, message string }
+// waitKey is a reason with its message, by which the same are found again.
+type waitKey struct{ what, message string }
 
 // podWaits are the blocks of all pods, the same ones together, the most frequent first.
 func podWaits(pods []corev1.Pod) []Wait {
 	var all []Wait
-	index := map[said]int{}
+	index := map[waitKey]int{}
 	for _, pod := range Latest(pods) {
 		b := readiness.BlockOf(pod)
 		if b == nil || !pod.DeletionTimestamp.IsZero() {
 			continue
 		}
-		same := said{b.Reason, b.Message}
+		same := waitKey{b.Reason, b.Message}
 		i, known := index[same]
 		if !known {
 			i = len(all)
@@ -80,7 +80,7 @@ func podWaits(pods []corev1.Pod) []Wait {
 // not let them create, for example.
 func refusals(o *Objects) []Wait {
 	var all []Wait
-	seen := map[said]bool{}
+	seen := map[waitKey]bool{}
 	events := slices.SortedFunc(slices.Values(o.Events), func(a, b corev1.Event) int {
 		return EventTime(&b).Compare(EventTime(&a).Time)
 	})
@@ -88,7 +88,7 @@ func refusals(o *Objects) []Wait {
 		if kind := e.InvolvedObject.Kind; e.Type != corev1.EventTypeWarning || (kind != "Job" && kind != "JobSet") {
 			continue
 		}
-		b := said{e.Reason, trainjob.FirstLine(e.Message)}
+		b := waitKey{e.Reason, trainjob.FirstLine(e.Message)}
 		if seen[b] || len(all) == 3 {
 			continue
 		}

@@ -6,6 +6,6 @@
 // writes nothing, and asks the API server for nothing: it runs at every scrape. What can
 // be counted at any time is not kept up to date by events, and cannot drift.
 //
-// Names of namespaced runtimes are not told apart, nor are cluster-wide ones beyond the
+// Names of namespaced runtimes are not distinguished, nor are cluster-wide ones beyond the
 // first hundred, so that users cannot make any number of series.
 package jobcount

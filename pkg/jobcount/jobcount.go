@@ -14,7 +14,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// maxRuntimes is how many cluster-wide runtimes are told apart, the first by name.
+// maxRuntimes is how many cluster-wide runtimes are distinguished, the first by name.
 const maxRuntimes = 100
 
 // Values of the label "runtime" that are no names: no object can be called like that.
@@ -105,7 +105,7 @@ func (c Counter) Count() *metrics.JobCounts {
 	return counts
 }
 
-// clusterRuntimes are the frameworks of the cluster-wide runtimes that are told apart.
+// clusterRuntimes are the frameworks of the cluster-wide runtimes that are distinguished.
 func (c Counter) clusterRuntimes() (map[string]string, error) {
 	runtimes, err := c.ClusterRuntimes.List(labels.Everything())
 	if err != nil {

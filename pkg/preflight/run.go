@@ -22,7 +22,7 @@ type Run struct {
 }
 
 // waiter is a check that may wait for other nodes longer than an attempt usually takes.
-type waiter interface{ Patience() time.Duration }
+type waiter interface{ AttemptTimeout() time.Duration }
 
 // Disabled is the report of a run that looks at nothing.
 func Disabled(version string) report.Report {
@@ -98,7 +98,7 @@ func (r Run) stages(ctx context.Context) []report.Check {
 			case stage == checks.Expensive:
 				results[i] = r.unlessFailed(ctx, check, failed)
 				failed = firstFailed(results)
-			case patience(check) > 0:
+			case attemptTimeout(check) > 0:
 				side.Go(func() { results[i] = r.unlessFailed(ctx, check, failed) })
 			default:
 				side.Go(func() { results[i] = r.check(ctx, check) })
@@ -128,9 +128,9 @@ func (r Run) unlessFailed(ctx context.Context, check *settings.Check, failed str
 	return report.Judged(check.Name, finding, check.Policy(r.Settings.OnError))
 }
 
-func patience(check *settings.Check) time.Duration {
+func attemptTimeout(check *settings.Check) time.Duration {
 	if w, ok := check.Made.(waiter); ok {
-		return w.Patience()
+		return w.AttemptTimeout()
 	}
 	return 0
 }
@@ -138,7 +138,7 @@ func patience(check *settings.Check) time.Duration {
 // check makes one check, again while it fails in a way that may pass.
 func (r Run) check(ctx context.Context, check *settings.Check) report.Check {
 	start := time.Now()
-	timeout := max(check.Timeout, patience(check))
+	timeout := max(check.Timeout, attemptTimeout(check))
 	pause := check.Backoff
 	var finding report.Finding
 	attempts := 0

@@ -32,7 +32,7 @@
 // ranks may report through different replicas, and the one that is behind is answered and
 // dropped. What a job has reported before it finished is written at once when it
 // finishes; what it reports afterwards is dropped. Reports that wait are written when the
-// process is told to stop.
+// process stops.
 //
 // Memory is bounded: by the number of tokens, the number of jobs in the cache, the bytes
 // of reports that wait, and the number of connections.

@@ -139,7 +139,7 @@ func errUnavailable(cause error) error {
 	return &causedError{err, cause}
 }
 
-// causedError is an answer together with what only the log is told.
+// causedError is an answer together with a cause that is only logged.
 type causedError struct {
 	*apierrors.StatusError
 	cause error
@@ -173,5 +173,5 @@ func answer(w http.ResponseWriter, code int, body any) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_, _ = w.Write(append(encoded, '\n')) // a client that has gone away misses nothing that can be told elsewhere
+	_, _ = w.Write(append(encoded, '\n')) // a client that has gone away cannot be answered
 }

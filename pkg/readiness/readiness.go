@@ -45,13 +45,13 @@ func BlockOf(pod *corev1.Pod) *Block {
 		return nil
 	}
 	if pod.Spec.NodeName == "" {
-		return unplaced(pod)
+		return unscheduled(pod)
 	}
 	if b := initializing(pod); b != nil {
 		return b
 	}
 	for i := range pod.Status.ContainerStatuses {
-		if s := &pod.Status.ContainerStatuses[i]; hindered(s) {
+		if s := &pod.Status.ContainerStatuses[i]; isStuck(s) {
 			return waiting(pod, s)
 		}
 	}
@@ -79,8 +79,8 @@ func Unmounted(pod *corev1.Pod, block *Block, said string) *Block {
 	return &Block{"FailedMount", trainjob.FirstLine(said), createMissing}
 }
 
-// unplaced is what keeps a pod from getting a node.
-func unplaced(pod *corev1.Pod) *Block {
+// unscheduled is what keeps a pod from getting a node.
+func unscheduled(pod *corev1.Pod) *Block {
 	if gates := pod.Spec.SchedulingGates; len(gates) > 0 {
 		return &Block{corev1.PodReasonSchedulingGated, "scheduling gate " + gates[0].Name + " holds the pod back",
 			"see why the controller that has set the gate does not remove it"}
@@ -102,7 +102,7 @@ func initializing(pod *corev1.Pod) *Block {
 		s := &pod.Status.InitContainerStatuses[i]
 		ended := s.State.Terminated
 		switch {
-		case hindered(s):
+		case isStuck(s):
 			return waiting(pod, s)
 		case s.State.Running != nil && !sidecar(pod, s.Name):
 			return &Block{Reason: "InitContainerRunning",
@@ -123,8 +123,8 @@ func sidecar(pod *corev1.Pod, container string) bool {
 	return false
 }
 
-// hindered says whether a container waits for more than its turn.
-func hindered(s *corev1.ContainerStatus) bool {
+// isStuck says whether a container waits for more than its turn.
+func isStuck(s *corev1.ContainerStatus) bool {
 	if s.State.Waiting == nil {
 		return false
 	}

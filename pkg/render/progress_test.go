@@ -55,7 +55,7 @@ func TestReportingAddsItsOwnAndChangesNothingElse(t *testing.T) {
 	}
 }
 
-func TestTrainingPodsAreToldWhereToReport(t *testing.T) {
+func TestTrainingPodsGetTheAddressToReportTo(t *testing.T) {
 	runtime := initRuntime()
 	training := &runtime.Spec.Template.Spec.ReplicatedJobs[2]
 	podOf(training).Containers = append(podOf(training).Containers, corev1.Container{Name: "sidecar", Image: "runtime"})

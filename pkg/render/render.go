@@ -49,12 +49,12 @@ type Objects struct {
 	ConfigMaps []*corev1.ConfigMap `json:",omitempty"`
 	// Keys is a Secret that the pods mount; nil when they need none.
 	Keys *KeySecret `json:",omitempty"`
-	// Gang is what the gang scheduler is told, complete and in the order of creation; none
+	// Gang holds the gang scheduler's objects, complete and in the order of creation; none
 	// when no gang is asked for.
 	Gang []*unstructured.Unstructured `json:",omitempty"`
 	// Reserved are the variables that the framework has set, whatever else was given.
 	Reserved []Reserved `json:"-"`
-	// Trained names the replicatedJobs whose container `node` spec.training has reached.
+	// Trained names the replicatedJobs whose container `node` spec.trainer has reached.
 	Trained []string `json:"-"`
 }
 
@@ -87,7 +87,7 @@ func (o *Objects) All() []any {
 	return append(all, o.JobSet)
 }
 
-// GangOf names the objects that a gang scheduler is told about a job of a runtime, in the
+// GangOf names the gang scheduler's objects for a job of a runtime, in the
 // order of creation; none if no gang is asked for. They are there if there are pods for one.
 func GangOf(job *trainer.TrainJob, spec *trainer.TrainingRuntimeSpec) []gang.Reference {
 	return gang.References(spec.PodGroupPolicy, job.Name, job.UID)
@@ -139,7 +139,7 @@ func render(job *trainer.TrainJob, name string, runtime *trainer.TrainingRuntime
 		return nil, errs
 	}
 	if training.job == nil {
-		return asItStands(js, job)
+		return renderUnlabelled(js, job)
 	}
 	in := framework.Input{
 		JobName: job.Name, UID: job.UID,
@@ -176,9 +176,9 @@ func render(job *trainer.TrainJob, name string, runtime *trainer.TrainingRuntime
 	return objects, nil
 }
 
-// asItStands is for templates in which no job is labelled as the one that trains: nobody
-// knows where spec.training and the framework belong, so the template runs without them.
-func asItStands(js *jobset.JobSet, job *trainer.TrainJob) (*Objects, field.ErrorList) {
+// renderUnlabelled is for templates in which no job is labelled as the one that trains: nobody
+// knows where spec.trainer and the framework belong, so the template runs without them.
+func renderUnlabelled(js *jobset.JobSet, job *trainer.TrainJob) (*Objects, field.ErrorList) {
 	errs := checkNothingToTrain(&js.Spec, job.Spec.Trainer)
 	if errs = append(errs, checkPodNames(js)...); len(errs) > 0 {
 		return nil, errs

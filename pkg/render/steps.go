@@ -33,7 +33,7 @@ func findTrainer(spec *jobset.JobSetSpec) (step, field.ErrorList) {
 	return mainContainer(spec, indexes, trainer.StepTrainer, trainer.ContainerNode)
 }
 
-// checkNothingToTrain refuses what spec.overrides asks of a template of which no job is
+// checkNothingToTrain refuses what spec.trainer asks of a template of which no job is
 // labelled as the one that trains. The number of nodes is let through: clients send it
 // with every job.
 func checkNothingToTrain(spec *jobset.JobSetSpec, overrides *trainer.Trainer) field.ErrorList {
@@ -126,7 +126,7 @@ func parallelism(job *batchv1.JobSpec) int32 {
 	return 1
 }
 
-// applyTrainer puts spec.overrides into the training container, and into its peers what
+// applyTrainer puts spec.trainer into the training container, and into its peers what
 // is not about how the training is started. command and args replace each other's
 // counterpart only: a given empty list clears it.
 func applyTrainer(container *corev1.Container, peers []*corev1.Container, overrides *trainer.Trainer) {

@@ -202,14 +202,14 @@ func statusOf(saved *trainer.TrainJob, now Present) *trainer.TrainJobStatus {
 		}
 		return next
 	}
-	if !trainjob.Finished(saved) && equality.Semantic.DeepEqual(lasting(next), lasting(&job.Status)) {
+	if !trainjob.Finished(saved) && equality.Semantic.DeepEqual(carriedOver(next), carriedOver(&job.Status)) {
 		return nil
 	}
 	return next
 }
 
-// lasting is the part of a status that the controller takes over from the one before.
-func lasting(status *trainer.TrainJobStatus) trainer.TrainJobStatus {
+// carriedOver is the part of a status that the controller takes over from the one before.
+func carriedOver(status *trainer.TrainJobStatus) trainer.TrainJobStatus {
 	return trainer.TrainJobStatus{
 		Lifecycle: status.Lifecycle, StartTime: status.StartTime, FirstRunningTime: status.FirstRunningTime,
 		Nodes: status.Nodes, Restarts: status.Restarts, RuntimeSnapshot: status.RuntimeSnapshot,

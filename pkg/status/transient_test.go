@@ -14,7 +14,7 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-func TestPatienceEndsAfterHalfAMinuteOfFailures(t *testing.T) {
+func TestTransientErrorsAreReportedAfterHalfAMinute(t *testing.T) {
 	busy := fmt.Errorf("create JobSet: %w", apierrors.NewTooManyRequests("later", 1))
 	away := errors.New("connection refused")
 	quota := apierrors.NewForbidden(schema.GroupResource{Resource: "jobsets"}, "a", errors.New("exceeded quota"))

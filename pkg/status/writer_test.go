@@ -273,7 +273,7 @@ func TestEmitCutsWhatAnEventCannotHold(t *testing.T) {
 	}
 }
 
-func TestReportDoesNotRepeatOnSuspensionWhatAPendingJobHasTold(t *testing.T) {
+func TestReportDoesNotRepeatAPendingJobsEventOnSuspension(t *testing.T) {
 	pending := builders.State("Pending", trainer.ReasonWaitingForRuntime, builders.At(1))
 	job := builders.TrainJob("a", pending, builders.Suspended(true))
 	w, _, events := writer(job)

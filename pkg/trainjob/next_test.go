@@ -233,7 +233,7 @@ func TestFirstStatusOfAJobIsWhole(t *testing.T) {
 	expect(t, "status", want, Next(job, seen, now))
 }
 
-func TestNextKeepsWhatItIsNotTold(t *testing.T) {
+func TestNextKeepsWhatWasNotObserved(t *testing.T) {
 	job := builders.TrainJob("a", builders.TTL(60), builders.Deadline(600))
 	job = step(job, 1, Observed{
 		JobSet:   builders.JobSetOf(job),

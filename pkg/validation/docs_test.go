@@ -98,14 +98,14 @@ func schemaTable(t *testing.T) string {
 	for _, resource := range []string{"trainjobs", "trainingruntimes"} {
 		crd := schemaOf(t, resource)
 		kind := strings.Replace(crd.kind, "TrainingRuntime", "both runtimes", 1)
-		told := map[string]bool{}
+		reported := map[string]bool{}
 		schemaRules(crd.schema, "", func(path, at, message string) {
 			if strings.HasPrefix(path, ".spec.template.spec") {
 				return // what JobSet brings along is JobSet's
 			}
 			row := fmt.Sprintf("| %s | `%s` | %s |\n", kind, cmp.Or(strings.TrimPrefix(path+at, "."), "metadata.name"), message)
-			if !told[row] {
-				told[row] = true
+			if !reported[row] {
+				reported[row] = true
 				b.WriteString(row)
 			}
 		})

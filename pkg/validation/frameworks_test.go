@@ -51,7 +51,7 @@ func TestEachFrameworkKeepsItsVariables(t *testing.T) {
 	}
 }
 
-func TestANumberOfProcessesIsToldOfWhereItIsPassedOver(t *testing.T) {
+func TestAnIgnoredNumberOfProcessesIsWarnedOf(t *testing.T) {
 	for name, c := range map[string]struct {
 		runtime *runtimesnapshot.Runtime
 		used    bool
@@ -77,8 +77,8 @@ func TestANumberOfProcessesIsToldOfWhereItIsPassedOver(t *testing.T) {
 	}
 }
 
-// What spec.trainer says reaches the launcher and the workers of MPI. It is told once.
-func TestAFaultOfSeveralContainersIsToldOnce(t *testing.T) {
+// What spec.trainer says reaches the launcher and the workers of MPI. It is reported once.
+func TestAFaultOfSeveralContainersIsReportedOnce(t *testing.T) {
 	review := CreateTrainJob(jobOf(`spec: {trainer: {resourcesPerNode: {limits: {gpu: 1}}}}`), runtimeOf(builders.MPISpec()))
 	if len(review.Errors) != 1 || review.Errors[0].Field != "spec.trainer.resourcesPerNode.limits[gpu]" {
 		t.Errorf("%q", texts(review))

@@ -12,7 +12,7 @@ import (
 )
 
 // Reporting adds to a review what is wrong with a job where training code reports its
-// progress to the controller: what its pods are told about that has names of its own. A job
+// progress to the controller: the variables and the volume for that have reserved names. A job
 // that uses them is refused; a runtime is not, because it may serve other clusters too, and
 // the user is warned that its values are not used. old is nil at creation.
 func (r Review) Reporting(old, job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) Review {
@@ -21,7 +21,7 @@ func (r Review) Reporting(old, job *trainer.TrainJob, runtime *runtimesnapshot.R
 	}
 	rjob := stepJob(&runtime.Spec.Template.Spec, trainer.StepTrainer)
 	if rjob == nil {
-		return r // its pods are told nothing
+		return r // its pods do not report
 	}
 	found := checkReporting(job, rjob.Name)
 	if old != nil {
@@ -33,7 +33,7 @@ func (r Review) Reporting(old, job *trainer.TrainJob, runtime *runtimesnapshot.R
 	return r.cut()
 }
 
-// checkReporting refuses what a job sets itself of what its training pods are told.
+// checkReporting refuses what a job sets itself of the names reserved for reporting.
 func checkReporting(job *trainer.TrainJob, rjob string) field.ErrorList {
 	var errs field.ErrorList
 	refuse := func(path *field.Path, name string) {

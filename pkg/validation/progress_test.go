@@ -10,7 +10,7 @@ import (
 	"github.com/trainjob/controller/pkg/render"
 )
 
-func TestWhatTrainingCodeIsToldForItsReportsCannotBeGiven(t *testing.T) {
+func TestNamesForProgressReportsAreReserved(t *testing.T) {
 	for name, c := range map[string]struct {
 		job  string
 		want []string // fields

@@ -138,12 +138,12 @@ func named(job *trainer.TrainJob) *trainer.TrainJob {
 // with the reference to it.
 func (f faults) errors(job *trainer.TrainJob) field.ErrorList {
 	var list field.ErrorList
-	told := sets.New[string]()
+	reported := sets.New[string]()
 	for _, err := range f.list {
-		if told.Has(err.Error()) {
+		if reported.Has(err.Error()) {
 			continue // it concerns launcher and workers
 		}
-		told.Insert(err.Error())
+		reported.Insert(err.Error())
 		if ofRuntime(err.Field) {
 			err = invalid(runtimeRefPath.Child("name"), job.Spec.RuntimeRef.Name,
 				"%s cannot be used for this job: %v; correct the runtime or use another one", describe(job), err)

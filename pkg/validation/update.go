@@ -47,7 +47,7 @@ func UpdateTrainJob(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtim
 		return review.cut()
 	}
 	before, after := newFaults(old, snapshot), newFaults(job, snapshot)
-	review.Errors = append(review.Errors, broughtFaults(before, old, after, job)...)
+	review.Errors = append(review.Errors, introducedFaults(before, old, after, job)...)
 	if before.objects != nil && after.objects != nil && hasJobSet(old) {
 		review.Errors = append(review.Errors, checkApplicable(old, job, before.objects, after.objects)...)
 	}
@@ -111,11 +111,11 @@ func checkNodes(old, job *trainer.TrainJob) field.ErrorList {
 }
 
 func isFixed(path *field.Path, value any) *field.Error {
-	return field.Forbidden(path, fmt.Sprintf("it is fixed when the job is created and cannot %s: create the job anew to change it", becoming(value)))
+	return field.Forbidden(path, fmt.Sprintf("it is fixed when the job is created and cannot %s: create the job anew to change it", describeValue(value)))
 }
 
-// becoming says in a message what a field would be.
-func becoming(value any) string {
+// describeValue says in a message what a field would be.
+func describeValue(value any) string {
 	if text, ok := value.(runtimeName); ok {
 		return "become " + string(text)
 	}
@@ -223,10 +223,10 @@ func hasJobSet(job *trainer.TrainJob) bool {
 	return job.Status.StartTime != nil || len(job.Status.JobsStatus) > 0
 }
 
-// broughtFaults are the errors that the job has and the old one had not. What could not
+// introducedFaults are the errors that the job has and the old one had not. What could not
 // be looked for in the old one, because it could not even be rendered, counts only where
 // it is the changed patches' own.
-func broughtFaults(before faults, old *trainer.TrainJob, after faults, job *trainer.TrainJob) field.ErrorList {
+func introducedFaults(before faults, old *trainer.TrainJob, after faults, job *trainer.TrainJob) field.ErrorList {
 	list := introduced(before.list, old, after.list, job)
 	if before.objects == nil {
 		var own field.ErrorList

@@ -48,7 +48,7 @@ func TestManagersThatContradictEachOtherAreNamedWithTheField(t *testing.T) {
 	}
 }
 
-func TestWhatKueueDoesNotCountIsTold(t *testing.T) {
+func TestWhatKueueDoesNotCountIsWarnedOf(t *testing.T) {
 	const queued = `metadata: {labels: {kueue.x-k8s.io/queue-name: q}}`
 	for name, c := range map[string]struct {
 		layers []string

@@ -176,7 +176,7 @@ func (h *handler) take(w http.ResponseWriter, r *http.Request) (asked *admission
 		// The wait was not the client's fault. What has no deadline, a test's recorder,
 		// does without.
 		_ = http.NewResponseController(w).SetReadDeadline(h.clock.Now().Add(readTimeout))
-		body, err = readOn(body, limited, r.ContentLength)
+		body, err = readRest(body, limited, r.ContentLength)
 	}
 	if err != nil {
 		return nil, leave, readError(err)
@@ -188,8 +188,8 @@ func (h *handler) take(w http.ResponseWriter, r *http.Request) (asked *admission
 	return asked, leave, err
 }
 
-// readOn reads the rest of a large body, whose length is negative if it is not known.
-func readOn(start []byte, rest io.Reader, length int64) ([]byte, error) {
+// readRest reads the rest of a large body, whose length is negative if it is not known.
+func readRest(start []byte, rest io.Reader, length int64) ([]byte, error) {
 	if length < 0 {
 		length = MaxBody
 	}

@@ -52,7 +52,7 @@ type Config struct {
 	Sources Sources
 	// OpaqueKinds are the kinds of runtimes that somebody else builds from.
 	OpaqueKinds sets.Set[schema.GroupKind]
-	// Progress says that the pods of new jobs are told where to report their progress.
+	// Progress says that the pods of new jobs report their progress.
 	Progress bool
 	Clock    clock.PassiveClock
 	Metrics  *metrics.Webhook
@@ -62,7 +62,7 @@ type Config struct {
 func NewHandler(config Config) http.Handler {
 	jobs := &trainJobs{sources: config.Sources, opaque: config.OpaqueKinds, progress: config.Progress, clock: config.Clock}
 	return newMux(newLimits(maxReviews, maxLarge), map[string]review{
-		PathMutateTrainJob:   jobs.fillIn,
+		PathMutateTrainJob:   jobs.mutate,
 		PathValidateTrainJob: jobs.check,
 		PathValidateRuntime:  checkRuntime,
 	}, config)

@@ -31,15 +31,15 @@ type trainJobs struct {
 	sources Sources
 	// opaque are the kinds of runtimes that another controller builds from.
 	opaque sets.Set[schema.GroupKind]
-	// progress says that new jobs are told where to report.
+	// progress says that new jobs report their progress.
 	progress bool
 	clock    clock.PassiveClock
 }
 
-// fillIn is the review that sets what admission sets. It never refuses: an object that
+// mutate is the review that sets what admission sets. It never refuses: an object that
 // is not even right for the schema is refused by the API server afterwards, in words
 // that fit better.
-func (t *trainJobs) fillIn(_ context.Context, request *admissionv1.AdmissionRequest) *admissionv1.AdmissionResponse {
+func (t *trainJobs) mutate(_ context.Context, request *admissionv1.AdmissionRequest) *admissionv1.AdmissionResponse {
 	if !reviewed(request) {
 		return allowed()
 	}
@@ -54,7 +54,7 @@ func (t *trainJobs) fillIn(_ context.Context, request *admissionv1.AdmissionRequ
 	response := allowed(validation.DefaultTrainJob(c.old, filled, t.clock.Now())...)
 	operations := defaultingPatch(&c.object.Spec, &filled.Spec)
 	if c.old != nil && validation.Queued(filled) && !trainjob.BeingDeleted(filled) {
-		operations = append(operations, keepWriting(request, c.old, filled)...)
+		operations = append(operations, preserveEncoding(request, c.old, filled)...)
 	}
 	if len(operations) > 0 {
 		patch, err := json.Marshal(operations)
@@ -67,10 +67,10 @@ func (t *trainJobs) fillIn(_ context.Context, request *admissionv1.AdmissionRequ
 	return response
 }
 
-// keepWriting leaves the entries of patches that mean what they did in the way they were
+// preserveEncoding leaves the entries of patches that mean what they did in the way they were
 // written. Programs in Go that write a whole job back drop `readOnly: false`, which changes
 // what is merged, and `supplementalGroups: []`, which a rule of the CRD takes for a change.
-func keepWriting(request *admissionv1.AdmissionRequest, old, job *trainer.TrainJob) []operation {
+func preserveEncoding(request *admissionv1.AdmissionRequest, old, job *trainer.TrainJob) []operation {
 	was, is := writtenPatches(request.OldObject.Raw), writtenPatches(request.Object.Raw)
 	var operations []operation
 	for i := range job.Spec.RuntimePatches {

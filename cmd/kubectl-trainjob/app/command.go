@@ -20,7 +20,7 @@ import (
 type options struct {
 	genericiooptions.IOStreams
 	config *genericclioptions.ConfigFlags
-	// deadlineFrom is what active deadlines count from, as the controller was told.
+	// deadlineFrom is what active deadlines count from, as set on the controller.
 	deadlineFrom string
 }
 

@@ -142,10 +142,10 @@ func (w *watching) ended(jobs []trainer.TrainJob) (done, failed bool) {
 	return done, failed
 }
 
-type shower func(ctx context.Context, jobs []trainer.TrainJob) error
+type renderer func(ctx context.Context, jobs []trainer.TrainJob) error
 
 // lines prints a line whenever a job has changed.
-func (w *watching) lines() shower {
+func (w *watching) lines() renderer {
 	last := map[string]string{}
 	return func(_ context.Context, jobs []trainer.TrainJob) error {
 		present := sets.New[string]()
@@ -215,7 +215,7 @@ const (
 )
 
 // screen draws everything anew, from the top, over what was there.
-func (w *watching) screen(c *cluster, terminal *os.File) shower {
+func (w *watching) screen(c *cluster, terminal *os.File) renderer {
 	first := true
 	return func(ctx context.Context, jobs []trainer.TrainJob) error {
 		var page bytes.Buffer

@@ -66,8 +66,8 @@ func (p *program) refused(args []string, err error) int {
 	return p.finish(set, preflight.Invalid(version, err, set.Rules()))
 }
 
-// truth is a variable that says true.
-func truth(name string, environ []string) bool {
+// envIsTrue is a variable that says true.
+func envIsTrue(name string, environ []string) bool {
 	value, err := strconv.ParseBool(checks.Env{Environ: environ}.Get(name))
 	return err == nil && value
 }

@@ -18,7 +18,7 @@ import (
 // run makes the checks and reports.
 func (p *program) run(cmd *cobra.Command, set *settings.Settings) error {
 	// The switch works also where other settings are wrong.
-	if set.Disable || !cmd.Flags().Changed("disable") && truth(settings.Variable("disable"), p.environ) {
+	if set.Disable || !cmd.Flags().Changed("disable") && envIsTrue(settings.Variable("disable"), p.environ) {
 		settings.Lenient(cmd.Flags(), p.environ)
 		p.exit = p.finish(set, preflight.Disabled(version))
 		return nil
@@ -56,7 +56,7 @@ func (p *program) run(cmd *cobra.Command, set *settings.Settings) error {
 }
 
 // finish writes a report wherever it is wanted, the termination message last, and returns
-// its exit code. What cannot be written is told and changes nothing.
+// its exit code. What cannot be written is reported and changes nothing.
 func (p *program) finish(set *settings.Settings, found report.Report) int {
 	for _, err := range []error{found.Text(p.stderr), p.writeJSON(set, found), writeTermination(set, found)} {
 		if err != nil {

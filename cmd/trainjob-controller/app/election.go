@@ -22,8 +22,8 @@ import (
 // errLeadershipLost ends the process: another replica may be at work already.
 var errLeadershipLost = errors.New("leadership lost: the lease could not be renewed in time")
 
-// mostDraining leaves room in the 30 seconds that a pod has to end after SIGTERM.
-const mostDraining = 20 * time.Second
+// maxDrainTimeout leaves room in the 30 seconds that a pod has to end after SIGTERM.
+const maxDrainTimeout = 20 * time.Second
 
 // drainTimeout is how long syncs under way may go on when the lease is lost: within the
 // time that lies between giving it up and the moment at which another replica may take it.
@@ -32,7 +32,7 @@ func (o *Options) drainTimeout() time.Duration {
 	if !le.LeaderElect {
 		return queue.DefaultDrainTimeout // nobody waits for it
 	}
-	return min((le.LeaseDuration.Duration-le.RenewDeadline.Duration)*4/5, mostDraining)
+	return min((le.LeaseDuration.Duration-le.RenewDeadline.Duration)*4/5, maxDrainTimeout)
 }
 
 // newLock is the lease that replicas compete for. Without its namespace they would

@@ -25,7 +25,7 @@ func (o *Options) validateOpaque() []error {
 	seen := sets.New[schema.GroupKind]()
 	for _, entry := range o.OpaqueRuntimeKinds {
 		kind := schema.ParseGroupKind(entry)
-		wrong := wrongWith(kind)
+		wrong := kindError(kind)
 		if wrong == "" && seen.Has(kind) {
 			wrong = "is listed twice: leave one out"
 		}
@@ -37,9 +37,9 @@ func (o *Options) validateOpaque() []error {
 	return errs
 }
 
-// wrongWith says why a kind cannot be listed. Kinds are compared letter by letter, as
+// kindError says why a kind cannot be listed. Kinds are compared letter by letter, as
 // everywhere in Kubernetes, so that one written in small letters would never match.
-func wrongWith(kind schema.GroupKind) string {
+func kindError(kind schema.GroupKind) string {
 	switch {
 	case kind.Kind == "" || kind.Group == "":
 		return "must be Kind.group, such as SlurmRuntime.slurm.example.com"

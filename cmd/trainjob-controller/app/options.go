@@ -175,7 +175,7 @@ func sameAddress(a, b string) bool {
 	hostA, portA, errA := net.SplitHostPort(a)
 	hostB, portB, errB := net.SplitHostPort(b)
 	if errA != nil || errB != nil || portA == "0" {
-		return false // what is wrong is told elsewhere; 0 is any port that is free
+		return false // what is wrong is reported elsewhere; 0 is any port that is free
 	}
 	return portA == portB && (hostA == hostB || everyHost(hostA) || everyHost(hostB))
 }

@@ -13,7 +13,7 @@ import (
 
 // ProgressOptions are about what training code reports about itself.
 type ProgressOptions struct {
-	// Enabled says whether reports are taken, and new jobs told where to send them.
+	// Enabled says whether reports are taken, and new jobs get the server's address.
 	Enabled bool
 	// BindAddress is host:port.
 	BindAddress string

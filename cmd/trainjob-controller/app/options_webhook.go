@@ -34,7 +34,7 @@ type WebhookOptions struct {
 	ExtraSANs []string
 	// CertLifetime of our own certificate, which is replaced after two thirds.
 	CertLifetime time.Duration
-	// ShutdownDelay is how long to go on answering when told to stop.
+	// ShutdownDelay is how long to go on answering after SIGTERM.
 	ShutdownDelay time.Duration
 }
 

@@ -31,7 +31,7 @@ const (
 type reports struct {
 	server *progress.Server
 	// trust is the certificate for pods, and whom they are to trust; changed tells of it.
-	trust   *certificate.Lasting
+	trust   *certificate.LongLived
 	changed chan struct{}
 	url     string
 }
@@ -65,7 +65,7 @@ func newReports(config *rest.Config, o *Options, w *watches, m *metrics.Metrics)
 	if err != nil {
 		return nil, fmt.Errorf("progress server: %w", err)
 	}
-	r := &reports{server: server, changed: make(chan struct{}, 1), trust: new(certificate.Lasting)}
+	r := &reports{server: server, changed: make(chan struct{}, 1), trust: new(certificate.LongLived)}
 	r.url, r.trust.Name = o.Progress.url(o.Webhook.namespace())
 	r.trust.Changed = func() {
 		select {
@@ -76,7 +76,7 @@ func newReports(config *rest.Config, o *Options, w *watches, m *metrics.Metrics)
 	return r, nil
 }
 
-// forPods is what the pods of new jobs are told, nil for nothing.
+// forPods is what the pods of new jobs need to report, nil without a progress server.
 func (r *reports) forPods() *jobset.ProgressServer {
 	if r == nil {
 		return nil
@@ -84,8 +84,8 @@ func (r *reports) forPods() *jobset.ProgressServer {
 	return &jobset.ProgressServer{URL: r.url, Authorities: r.trust.Authorities, Changed: r.changed}
 }
 
-// lasting is what the keeper of the certificate has to look after for pods, nil for nothing.
-func (r *reports) lasting() *certificate.Lasting {
+// longLived is what the keeper of the certificate has to look after for pods, nil for nothing.
+func (r *reports) longLived() *certificate.LongLived {
 	if r == nil {
 		return nil
 	}

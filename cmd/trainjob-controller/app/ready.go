@@ -17,7 +17,7 @@ import (
 	cliflag "k8s.io/component-base/cli/flag"
 )
 
-// readyOptions are what the command ready is told.
+// readyOptions are the flags of the command ready.
 type readyOptions struct {
 	url     string
 	timeout time.Duration

@@ -27,12 +27,12 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// mostSteps ends a job whose steps do not come to an end: somebody else undoes them. Five
+// maxSteps ends a job whose steps do not come to an end: somebody else undoes them. Five
 // would do for most.
-const mostSteps = 100
+const maxSteps = 100
 
-// rehearsedUID stands for the UID of what would be created.
-const rehearsedUID types.UID = "00000000-0000-0000-0000-000000000000"
+// dryRunUID stands for the UID of what would be created.
+const dryRunUID types.UID = "00000000-0000-0000-0000-000000000000"
 
 // restorer carries out the steps of package restore, or only tells of them.
 type restorer struct {
@@ -62,9 +62,9 @@ func newRestorer(config *rest.Config, write bool, out io.Writer) (*restorer, err
 func (r *restorer) restore(ctx context.Context, saved restore.Saved) error {
 	var now restore.Present
 	var err error
-	for steps := range mostSteps {
+	for steps := range maxSteps {
 		if r.write || steps == 0 {
-			if now, err = r.look(ctx, saved); err != nil {
+			if now, err = r.gather(ctx, saved); err != nil {
 				return err
 			}
 		}
@@ -74,26 +74,26 @@ func (r *restorer) restore(ctx context.Context, saved restore.Saved) error {
 			return errors.New(step.Why)
 		case restore.Done:
 			if step.Why != "" {
-				return r.tell(saved, step.Why)
+				return r.print(saved, step.Why)
 			}
 			return nil
 		}
 		if !r.write {
-			now = restore.After(now, step, rehearsedUID)
-		} else if err := r.do(ctx, now, step); passing(err) {
+			now = restore.After(now, step, dryRunUID)
+		} else if err := r.do(ctx, now, step); isTransient(err) {
 			continue // the object has changed: the next look shows how
 		} else if err != nil {
 			return fmt.Errorf("%s: %w", step.Act, err)
 		}
 		r.steps++
-		if err := r.tell(saved, describe(step)); err != nil {
+		if err := r.print(saved, describe(step)); err != nil {
 			return err
 		}
 	}
 	return errors.New("does not come to rest: somebody else writes to its objects")
 }
 
-func (r *restorer) tell(saved restore.Saved, what string) error {
+func (r *restorer) print(saved restore.Saved, what string) error {
 	_, err := fmt.Fprintf(r.out, "%s/%s: %s\n", saved.Job.Namespace, saved.Job.Name, what)
 	return err
 }
@@ -115,7 +115,7 @@ func describe(step restore.Step) string {
 	return fmt.Sprintf("%s %q", step.Act, step.Object.GetName())
 }
 
-func passing(err error) bool {
+func isTransient(err error) bool {
 	return apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err) || apierrors.IsNotFound(err)
 }
 
@@ -173,8 +173,8 @@ func (r *restorer) patch(ctx context.Context, step restore.Step, content map[str
 	return err
 }
 
-// look reads what the cluster has of a job.
-func (r *restorer) look(ctx context.Context, saved restore.Saved) (restore.Present, error) {
+// gather reads what the cluster has of a job.
+func (r *restorer) gather(ctx context.Context, saved restore.Saved) (restore.Present, error) {
 	var now restore.Present
 	namespace, name := saved.Job.Namespace, saved.Job.Name
 	job, err := r.trainer.TrainJobs(namespace).Get(ctx, name, metav1.GetOptions{})

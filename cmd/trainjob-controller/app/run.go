@@ -101,7 +101,7 @@ func run(ctx context.Context, o *Options, c *clients, w *watches, controllers []
 		hasSynced = append(hasSynced, i.HasSynced)
 	}
 	if !cache.WaitForCacheSync(ctx.Done(), hasSynced...) {
-		return nil // told to stop before it began
+		return nil // stopped before it began
 	}
 	klog.FromContext(ctx).Info("Caches are filled")
 	work := func(ctx context.Context) {
@@ -123,7 +123,7 @@ func run(ctx context.Context, o *Options, c *clients, w *watches, controllers []
 }
 
 // newRecorder sends events to the API server until stop, which waits for none. It does
-// not end with ctx: what is finished while the process drains is told too.
+// not end with ctx: what is finished while the process drains gets its events too.
 func newRecorder(ctx context.Context, c *clients) (record.EventRecorder, func()) {
 	broadcaster := record.NewBroadcaster(record.WithContext(context.WithoutCancel(ctx)))
 	broadcaster.StartRecordingToSink(&corev1client.EventSinkImpl{Interface: c.events.CoreV1().Events("")})

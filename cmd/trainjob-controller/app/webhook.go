@@ -26,7 +26,7 @@ type admission struct {
 
 	ready    atomic.Bool // it was once
 	stopping atomic.Bool
-	// drain begins to stop; what it returns is told when the Service has forgotten us.
+	// drain begins to stop; what it returns is signalled when the Service has forgotten us.
 	drain   func() <-chan time.Time
 	stops   context.CancelFunc
 	stopped chan struct{}
@@ -49,7 +49,7 @@ func startAdmission(ctx context.Context, o *Options, c *clients, w *watches, rep
 	}
 	now := clock.RealClock{}
 	holder := &certificate.Holder{Changed: measured.CertificateExpires}
-	keeper, err := newCertificateKeeper(&o.Webhook, c, holder, reports.lasting(), now)
+	keeper, err := newCertificateKeeper(&o.Webhook, c, holder, reports.longLived(), now)
 	if err != nil {
 		return nil, err
 	}
@@ -81,22 +81,22 @@ func startAdmission(ctx context.Context, o *Options, c *clients, w *watches, rep
 	return a, nil
 }
 
-func newCertificateKeeper(o *WebhookOptions, c *clients, holder *certificate.Holder, lasting *certificate.Lasting, now clock.Clock) (certificateKeeper, error) {
+func newCertificateKeeper(o *WebhookOptions, c *clients, holder *certificate.Holder, longLived *certificate.LongLived, now clock.Clock) (certificateKeeper, error) {
 	namespace := o.namespace()
 	configurations := certificate.Configurations{Client: c.webhook.AdmissionregistrationV1(), Name: o.ConfigurationName}
 	demanded := certificate.ServiceName(o.ServiceName, namespace)
 	if o.CertDir != "" {
 		return certificate.NewFiles(certificate.FilesConfig{
-			Configurations: configurations, Dir: o.CertDir, Names: []string{demanded}, Holder: holder, Lasting: lasting, Clock: now,
+			Configurations: configurations, Dir: o.CertDir, Names: []string{demanded}, Holder: holder, LongLived: longLived, Clock: now,
 		})
 	}
 	names := append([]string{demanded}, o.ExtraSANs...)
-	if lasting != nil {
-		names = append(names, lasting.Name)
+	if longLived != nil {
+		names = append(names, longLived.Name)
 	}
 	return certificate.NewKeeper(certificate.KeeperConfig{
 		Configurations: configurations, Secrets: c.webhook.CoreV1().Secrets(namespace), SecretName: o.SecretName,
-		Names: names, Lifetime: o.CertLifetime, Holder: holder, Lasting: lasting, Clock: now,
+		Names: names, Lifetime: o.CertLifetime, Holder: holder, LongLived: longLived, Clock: now,
 	}), nil
 }
 

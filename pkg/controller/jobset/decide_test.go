@@ -88,9 +88,9 @@ func TestDecideWithTheJobSetOfAnotherController(t *testing.T) {
 		want                action
 	}{
 		"one that runs is left alone":                      {false, true, builders.HeldBack(false), keep},
-		"a suspended one is brought up to date":            {true, true, held, refresh},
+		"a suspended one is updated":                       {true, true, held, refresh},
 		"a suspended one waits until there is a snapshot":  {true, false, held, keep},
-		"one to be resumed is brought up to date first":    {false, true, held, refresh},
+		"one to be resumed is updated first":               {false, true, held, refresh},
 		"one to be resumed without a snapshot is told why": {false, false, held, refresh},
 	}
 	for name, tc := range cases {
@@ -127,7 +127,7 @@ func TestDecideWithTheJobsOwnJobSet(t *testing.T) {
 		"what patches removed goes before going on":                {nil, []builders.JobSetOption{held, assumed("node")}, false, remake},
 		"newer patches come before what older ones removed":        {nil, []builders.JobSetOption{held, assumed("node")}, true, refresh},
 		"a finished one is left alone":                             {suspended, []builders.JobSetOption{builders.HeldBack(false), ended}, false, keep},
-		"a finished one is not brought up to date":                 {nil, []builders.JobSetOption{held, ended}, true, keep},
+		"a finished one is not updated":                            {nil, []builders.JobSetOption{held, ended}, true, keep},
 		"one that is being deleted is left alone":                  {nil, []builders.JobSetOption{held, deleted}, false, keep},
 		"that of a job which is being deleted is left alone":       {[]builders.JobOption{beingDeleted}, []builders.JobSetOption{held}, false, keep},
 		"that of a job deleted while suspended is not suspended":   {[]builders.JobOption{beingDeleted, builders.Suspended(true)}, nil, false, keep},

@@ -133,7 +133,7 @@ func placedCondition(status, message string) any {
 	return map[string]any{"type": "PodGroupInitiallyScheduled", "status": status, "reason": "Unschedulable", "message": message, "lastTransitionTime": "2026-03-01T12:00:00Z"}
 }
 
-func TestWhatTheSchedulerSaysIsAskedForRarelyAndToldAlways(t *testing.T) {
+func TestTheSchedulersMessageIsPolledRarelyAndAlwaysReported(t *testing.T) {
 	f := waiting(t, builders.TrainJob("a", started), placedCondition("False", "minCount (2) cannot be satisfied"))
 	for range 3 {
 		result, err := f.sync()
@@ -188,7 +188,7 @@ func TestTheUserHearsByWhatAGangWasPreempted(t *testing.T) {
 	}
 }
 
-func TestAGroupThatIsATargetOfDisruptionIsToldOf(t *testing.T) {
+func TestAGroupThatIsATargetOfDisruptionIsReported(t *testing.T) {
 	f := waiting(t, builders.TrainJob("a", started), map[string]any{"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler", "message": "for b", "lastTransitionTime": "2026-03-01T12:00:00Z"})
 	if _, err := f.sync(); err != nil {
 		t.Fatal(err)

@@ -175,7 +175,7 @@ func TestHelpersThatExistAlready(t *testing.T) {
 			[]string{"create podgroups", "create configmaps", "create secrets", "create jobsets"}, 0, ""},
 		"a ConfigMap that the cache shows is not created again": {podGroup(job, nil), hostfile(job, right), true,
 			[]string{"create podgroups", "create secrets", "create jobsets"}, 0, ""},
-		"its own from another snapshot are brought up to date": {podGroup(job, map[string]any{"minMember": int64(9)}), hostfile(job, "old"), false,
+		"its own from another snapshot are updated": {podGroup(job, map[string]any{"minMember": int64(9)}), hostfile(job, "old"), false,
 			[]string{"create podgroups", "update podgroups", "create configmaps", "patch configmaps", "create secrets", "create jobsets"}, 0, ""},
 		"a stranger's group": {podGroup(nil, nil), nil, false, []string{"create podgroups"}, 10 * time.Second,
 			`PodGroup "a" exists and does not belong to this TrainJob`},

@@ -112,7 +112,7 @@ func (f *fixture) onAPIServer(objects ...runtime.Object) {
 
 const overQuota = `Error creating: pods "a-node-0-1-%s" is forbidden: exceeded quota: few, requested: pods=1, used: pods=0, limited: pods=0`
 
-func TestTheRefusalOfPodsIsToldAndStaysAfterItsEventsHaveExpired(t *testing.T) {
+func TestTheRefusalOfPodsIsReportedAndStaysAfterItsEventsHaveExpired(t *testing.T) {
 	f, js := waits(t)
 	f.onAPIServer(childOf(js, "a-node-0", 10, 2, 0),
 		eventAbout("Job", "a-node-0", "uid-of-a-node-0", "FailedCreate", fmt.Sprintf(overQuota, "abcde"), 11),
@@ -157,7 +157,7 @@ func TestTheRefusalOfPodsIsToldAndStaysAfterItsEventsHaveExpired(t *testing.T) {
 }
 
 // A quota may have become smaller while the job was suspended.
-func TestTheRefusalOfAJobThatIsMadeAnewIsTold(t *testing.T) {
+func TestTheRefusalOfAJobThatIsMadeAnewIsReported(t *testing.T) {
 	f, js := waits(t)
 	for _, change := range []builders.JobSetOption{builders.HeldBack(true), withNodes(2), assumed("node"), marked("node")} {
 		change(js)

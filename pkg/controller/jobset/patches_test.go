@@ -234,7 +234,7 @@ func TestSyncMakesJobsAgainUntilTheyAreOfTheNewTemplate(t *testing.T) {
 	f.cached("configmaps", snapshotOf(t, job))
 	f.live(old.DeepCopy())
 	f.make(child(old, "node-0", "node", nil))
-	f.wantJobs("the JobSet is brought up to date", "node-0")
+	f.wantJobs("the JobSet is updated", "node-0")
 	f.wantNote("the Job has what was removed", "node")
 	f.wantJobs("the Job is old")
 	f.make(child(old, "node-0", "node", nil))

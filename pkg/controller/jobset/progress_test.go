@@ -66,7 +66,7 @@ func TestOnlyWithAProgressServerAreTheJobSetsOtherThanBefore(t *testing.T) {
 	}
 }
 
-func TestAJobDoesNotWaitForACertificateAndIsToldOfItLater(t *testing.T) {
+func TestAJobDoesNotWaitForACertificateAndGetsItLater(t *testing.T) {
 	job, authorities := builders.TrainJob("a"), ""
 	f := reporting(t, job, &authorities)
 	for _, now := range []string{"", "first", "second"} {

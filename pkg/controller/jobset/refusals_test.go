@@ -49,7 +49,7 @@ func TestTheUserHearsOfEveryRefusalOfTheJobSet(t *testing.T) {
 	}
 }
 
-// What passes by itself is not told at once, and not kept silent for ever.
+// What passes by itself is not reported at once, and not kept silent for ever.
 func TestTheUserHearsOfAnAPIServerThatIsBusyForLong(t *testing.T) {
 	f := newFixture(t, builders.TrainJob("a"))
 	f.cached("configmaps", snapshotOf(t, builders.TrainJob("a")))

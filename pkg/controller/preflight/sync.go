@@ -17,7 +17,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// sync writes the worst report of a job into its status, and tells of those that are new.
+// sync writes the worst report of a job into its status, and emits events for those that are new.
 func (c *Controller) sync(ctx context.Context, key cache.ObjectName) (queue.Result, error) {
 	job, err := c.jobs.TrainJobs(key.Namespace).Get(key.Name)
 	if apierrors.IsNotFound(err) {

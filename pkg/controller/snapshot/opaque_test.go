@@ -130,7 +130,7 @@ func TestAnOpaqueRuntimeIsFrozenAndTheJobLeftToItsBuilder(t *testing.T) {
 	f.wantEvents("Normal SnapshotCreated took the snapshot of SlurmRuntime.slurm.example.com \"big\"")
 }
 
-func TestWhatKeepsAnOpaqueRuntimeAwayIsToldAndPolled(t *testing.T) {
+func TestWhatKeepsAnOpaqueRuntimeAwayIsReportedAndPolled(t *testing.T) {
 	resource := slurmResource.GroupResource()
 	cases := map[string]struct {
 		spoil   func(*opaqueFixture)

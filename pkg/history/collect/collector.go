@@ -103,7 +103,7 @@ func (c *Collector) trainJob(obj any, last bool) {
 	defer c.mu.Unlock()
 	c.family.adopt(job.UID, job.UID)
 	if last {
-		c.family.bury(job.UID, c.clock.Now())
+		c.family.markDeleted(job.UID, c.clock.Now())
 	}
 	c.add(job.UID, &change)
 }
@@ -169,7 +169,7 @@ func (c *Collector) child(object metav1.Object, parent types.UID, last bool, tel
 	c.family.find(parent, now, func(job types.UID) {
 		c.family.adopt(object.GetUID(), job)
 		if last {
-			c.family.bury(object.GetUID(), now)
+			c.family.markDeleted(object.GetUID(), now)
 		}
 		c.add(job, tell())
 	})

@@ -71,7 +71,7 @@ func (f *family) find(uid types.UID, now time.Time, tell func(job types.UID)) {
 	f.count++
 }
 
-func (f *family) bury(uid types.UID, now time.Time) {
+func (f *family) markDeleted(uid types.UID, now time.Time) {
 	if m := f.jobs[uid]; m != nil {
 		m.gone = now
 	}

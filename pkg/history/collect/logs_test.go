@@ -43,8 +43,8 @@ func TestTheLastWordsOfEachContainerThatFailedAreReadOnce(t *testing.T) {
 		{Name: "failed", State: ended(1)}, {Name: "again", RestartCount: 1, LastTerminationState: ended(137)}, {Name: "runs"},
 	}
 	ctx, stop := context.WithCancel(t.Context())
-	told := make(chan history.Log, 10)
-	reader := newLogReader(logs(t), 100, func(_ *corev1.Pod, log history.Log) { told <- log })
+	reported := make(chan history.Log, 10)
+	reader := newLogReader(logs(t), 100, func(_ *corev1.Pod, log history.Log) { reported <- log })
 	for range 3 { // a pod is seen many times
 		reader.look(pod)
 	}
@@ -52,7 +52,7 @@ func TestTheLastWordsOfEachContainerThatFailedAreReadOnce(t *testing.T) {
 	all.Go(func() { reader.run(ctx) })
 	var words []string
 	for range 2 {
-		log := <-told
+		log := <-reported
 		if len(log.Text) > mostLog+len(Masked) {
 			t.Errorf("%d bytes of %s are kept", len(log.Text), log.Container)
 		}
@@ -62,7 +62,7 @@ func TestTheLastWordsOfEachContainerThatFailedAreReadOnce(t *testing.T) {
 	all.Wait()
 	slices.Sort(words)
 	want := []string{"HF_TOKEN=(masked) again previous=true lines=100\n", "HF_TOKEN=(masked) failed previous= lines=100\n"}
-	if !slices.Equal(words, want) || len(told) > 0 {
-		t.Errorf("%q and %d more, want %q", words, len(told), want)
+	if !slices.Equal(words, want) || len(reported) > 0 {
+		t.Errorf("%q and %d more, want %q", words, len(reported), want)
 	}
 }

@@ -97,7 +97,7 @@ func (c *Collector) write(ctx context.Context) error {
 	}
 	for some := range slices.Chunk(changes, batch) {
 		if err := c.archive.Write(ctx, some); err != nil {
-			c.takeBack(waiting)
+			c.requeue(waiting)
 			return err
 		}
 		for i := range some {
@@ -110,8 +110,8 @@ func (c *Collector) write(ctx context.Context) error {
 	return nil
 }
 
-// takeBack has changes wait that were not taken, below those that have come since.
-func (c *Collector) takeBack(waiting map[types.UID]*pending) {
+// requeue has changes wait that were not taken, below those that have come since.
+func (c *Collector) requeue(waiting map[types.UID]*pending) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for uid, p := range waiting {

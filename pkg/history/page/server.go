@@ -34,8 +34,8 @@ type Server struct {
 	Clock   clock.PassiveClock
 }
 
-// patience is how long an answer may take.
-const patience = 30 * time.Second
+// requestTimeout is how long an answer may take.
+const requestTimeout = 30 * time.Second
 
 //go:embed static openapi.json
 var files embed.FS
@@ -72,7 +72,7 @@ func (s *Server) Handler() (http.Handler, error) {
 	mux.Handle("GET /static/", http.StripPrefix("/static/", http.FileServerFS(static)))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		secure(w.Header())
-		ctx, cancel := context.WithTimeout(r.Context(), patience)
+		ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 		defer cancel()
 		mux.ServeHTTP(w, r.WithContext(ctx))
 	}), nil

@@ -35,7 +35,7 @@ func writeForEver(database string) {
 
 func TestNothingThatWasWrittenIsLostWhenTheProcessIsKilled(t *testing.T) {
 	onBoth(t, func(t *testing.T, database string) {
-		var told []string
+		var reported []string
 		for range 3 {
 			writer := exec.Command(os.Args[0])
 			writer.Env = append(os.Environ(), writerEnv+"="+database)
@@ -51,18 +51,18 @@ func TestNothingThatWasWrittenIsLostWhenTheProcessIsKilled(t *testing.T) {
 				if !lines.Scan() {
 					t.Fatal("the writer has ended by itself")
 				}
-				told = append(told, lines.Text())
+				reported = append(reported, lines.Text())
 			}
 			if err := writer.Process.Kill(); err != nil {
 				t.Fatal(err)
 			}
 			for lines.Scan() {
-				told = append(told, lines.Text())
+				reported = append(reported, lines.Text())
 			}
 			_ = writer.Wait() // killed
 		}
 		s := opened(t, database)
-		for _, uid := range told {
+		for _, uid := range reported {
 			if life := read(t, s, types.UID(uid)); len(life.Logs) != 1 || len(life.Logs[0].Text) != 10_000 {
 				t.Errorf("job %s is there in part", uid)
 			}

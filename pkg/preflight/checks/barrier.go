@@ -56,8 +56,8 @@ func (b barrier) wait(ctx context.Context, env Env) (string, error) {
 	return b.join(ctx)
 }
 
-// visitor is a rank that has come.
-type visitor struct {
+// peer is a rank that has come.
+type peer struct {
 	rank int
 	conn net.Conn
 	gone chan struct{} // closed when it has hung up
@@ -74,10 +74,10 @@ func (b barrier) host(ctx context.Context, env Env) (string, error) {
 		return "", err
 	}
 	defer listener.Close()
-	came, left, done := make(chan *visitor), make(chan *visitor), make(chan struct{})
+	came, left, done := make(chan *peer), make(chan *peer), make(chan struct{})
 	defer close(done)
 	go b.accept(listener, came, left, done)
-	here := map[int]*visitor{}
+	here := map[int]*peer{}
 	for len(here) < b.nodes-1 && ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
@@ -96,16 +96,16 @@ func (b barrier) host(ctx context.Context, env Env) (string, error) {
 	if lacking != "" {
 		verdict = fmt.Sprintf(someLack, lacking)
 	}
-	var told sync.WaitGroup
+	var sending sync.WaitGroup
 	for _, v := range here {
-		told.Go(func() { v.tell(verdict) })
+		sending.Go(func() { v.send(verdict) })
 	}
-	told.Wait()
+	sending.Wait()
 	return lacking, nil
 }
 
 // accept hands over every rank that says who it is. Whatever else connects is let go.
-func (b barrier) accept(listener net.Listener, came, left chan<- *visitor, done <-chan struct{}) {
+func (b barrier) accept(listener net.Listener, came, left chan<- *peer, done <-chan struct{}) {
 	for {
 		conn, err := listener.Accept()
 		if err != nil {
@@ -113,8 +113,8 @@ func (b barrier) accept(listener net.Listener, came, left chan<- *visitor, done 
 		}
 		go func() {
 			defer conn.Close()
-			v := &visitor{conn: conn, gone: make(chan struct{})}
-			if !v.introduced(b.nodes) {
+			v := &peer{conn: conn, gone: make(chan struct{})}
+			if !v.handshake(b.nodes) {
 				return
 			}
 			select {
@@ -133,7 +133,7 @@ func (b barrier) accept(listener net.Listener, came, left chan<- *visitor, done 
 	}
 }
 
-func (v *visitor) introduced(nodes int) bool {
+func (v *peer) handshake(nodes int) bool {
 	_ = v.conn.SetReadDeadline(time.Now().Add(tcpDialTime))
 	line, err := readLine(v.conn)
 	if err != nil {
@@ -145,9 +145,9 @@ func (v *visitor) introduced(nodes int) bool {
 	return err == nil && theirs == nodes && v.rank > 0 && v.rank < nodes
 }
 
-// tell gives a rank the verdict and lets it close first, so that the port is free for the
+// send gives a rank the verdict and lets it close first, so that the port is free for the
 // training at once.
-func (v *visitor) tell(verdict string) {
+func (v *peer) send(verdict string) {
 	_ = v.conn.SetDeadline(time.Now().Add(tcpDialTime))
 	if _, err := io.WriteString(v.conn, verdict); err != nil {
 		return
@@ -159,7 +159,7 @@ func (v *visitor) tell(verdict string) {
 }
 
 // lacking lists at most ten ranks that are not here.
-func (b barrier) lacking(here map[int]*visitor) string {
+func (b barrier) lacking(here map[int]*peer) string {
 	var ranks []string
 	for rank := 1; rank < b.nodes; rank++ {
 		if here[rank] == nil {

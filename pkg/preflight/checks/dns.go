@@ -34,8 +34,8 @@ type dns struct {
 	interval         time.Duration
 }
 
-// oneQuestion is how long an answer may take.
-const oneQuestion = 5 * time.Second
+// queryTimeout is how long an answer may take.
+const queryTimeout = 5 * time.Second
 
 func (c *dns) Run(ctx context.Context, env Env) report.Finding {
 	names := c.names
@@ -80,7 +80,7 @@ func (c *dns) settled(ctx context.Context, name string, env Env) (int, error) {
 	inRow := 0
 	for asked := 1; ; asked++ {
 		start := time.Now()
-		question, cancel := context.WithTimeout(ctx, oneQuestion)
+		question, cancel := context.WithTimeout(ctx, queryTimeout)
 		addresses, err := resolver.LookupHost(question, name)
 		cancel()
 		switch {
@@ -89,7 +89,7 @@ func (c *dns) settled(ctx context.Context, name string, env Env) (int, error) {
 				return asked, nil
 			}
 		// A question that the end of the time has cut short tells nothing new.
-		case last == nil || !isTimeout(err) || time.Since(start) >= oneQuestion:
+		case last == nil || !isTimeout(err) || time.Since(start) >= queryTimeout:
 			inRow, last = 0, err
 			if asked == 1 || asked%15 == 0 {
 				env.Note("dns: %s is not found yet: %v", name, err)

@@ -35,8 +35,8 @@ type tcp struct {
 	wait                    time.Duration
 }
 
-// Patience is how long one attempt may take with the barrier, 0 without.
-func (c *tcp) Patience() time.Duration {
+// AttemptTimeout is how long one attempt may take with the barrier, 0 without.
+func (c *tcp) AttemptTimeout() time.Duration {
 	if c.listen {
 		return c.wait + tcpDialTime
 	}

@@ -73,7 +73,7 @@ func (a allreduce) run(ctx context.Context, env Env) (allreduceResult, *report.F
 	return result, nil
 }
 
-// placement is what torchrun is told about nodes: one, with a port of its own, or those of
+// placement is torchrun's arguments about nodes: one, with a port of its own, or those of
 // the job, with a port beside the job's. The flags are spelled as torch 1 and 2 both know
 // them.
 func (a allreduce) placement() ([]string, error) {

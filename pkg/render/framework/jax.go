@@ -21,6 +21,6 @@ func buildJAX(in Input) (Output, field.ErrorList) {
 	return rendezvous(in,
 		corev1.EnvVar{Name: jaxNumProcesses, Value: strconv.Itoa(int(in.Nodes))},
 		corev1.EnvVar{Name: jaxProcessID, ValueFrom: completionIndex()},
-		corev1.EnvVar{Name: jaxCoordinatorAddress, Value: meetingPoint(in)},
+		corev1.EnvVar{Name: jaxCoordinatorAddress, Value: rendezvousEndpoint(in)},
 	)
 }

@@ -32,8 +32,8 @@ func subdomain(in Input) string {
 	return in.JobName
 }
 
-// meetingPoint is the address at which the training nodes meet.
-func meetingPoint(in Input) string {
+// rendezvousEndpoint is the address at which the training nodes meet.
+func rendezvousEndpoint(in Input) string {
 	return fmt.Sprintf("%s:%d", firstHost(in), RendezvousPort)
 }
 

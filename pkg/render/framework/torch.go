@@ -81,7 +81,7 @@ func elasticEnv(in Input, elastic *trainer.ElasticPolicy) []corev1.EnvVar {
 		{Name: petNNodes, Value: fmt.Sprintf("%d:%d", elastic.MinNodes, elastic.MaxNodes)},
 		{Name: petNProcPerNode, Value: torchProcesses(in)},
 		{Name: petRdzvBackend, Value: "c10d"},
-		{Name: petRdzvEndpoint, Value: meetingPoint(in)},
+		{Name: petRdzvEndpoint, Value: rendezvousEndpoint(in)},
 		{Name: petRdzvID, Value: string(in.UID)},
 		{Name: petMaxRestarts, Value: strconv.Itoa(int(ptr.Deref(elastic.MaxRestarts, defaultMaxRestarts)))},
 	}

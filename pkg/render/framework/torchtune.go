@@ -97,7 +97,7 @@ func torchtuneCommand(in Input) ([]string, field.ErrorList) {
 
 	var command []string
 	if way.on != onOneDevice {
-		command = append(command, "--rdzv_endpoint="+meetingPoint(in))
+		command = append(command, "--rdzv_endpoint="+rendezvousEndpoint(in))
 	}
 	command = append(command, way.recipe(), "--config", fmt.Sprintf("%s_%s", model, way))
 	given := sets.New(in.Node.Args...)

@@ -37,7 +37,7 @@ type Input struct {
 }
 
 // scheduler is one scheduler of gangs: what it takes from a job, and how the pods of a gang
-// are told from others.
+// are distinguished.
 type scheduler struct {
 	// field is the name of its field in spec.podGroupPolicy.
 	field    string
@@ -79,8 +79,8 @@ func of(policy *trainer.PodGroupPolicy) *scheduler {
 	return nil
 }
 
-// knowing is the scheduler that reads objects of a kind, nil if none does.
-func knowing(kind schema.GroupVersionKind) *scheduler {
+// schedulerFor is the scheduler that reads objects of a kind, nil if none does.
+func schedulerFor(kind schema.GroupVersionKind) *scheduler {
 	for i := range schedulers {
 		if slices.Contains(schedulers[i].kinds, kind) {
 			return &schedulers[i]
@@ -111,7 +111,7 @@ func References(policy *trainer.PodGroupPolicy, job string, uid types.UID) []Ref
 
 // Remedy says what to do about a cluster that does not know a kind of a gang's objects.
 func Remedy(kind schema.GroupVersionKind) string {
-	if s := knowing(kind); s != nil {
+	if s := schedulerFor(kind); s != nil {
 		return s.remedy
 	}
 	return "install its CRD"
@@ -120,7 +120,7 @@ func Remedy(kind schema.GroupVersionKind) string {
 // LeftOut names the fields of a wanted object that an API server has left out because a
 // feature gate is off, each with its gate.
 func LeftOut(wanted, stored *unstructured.Unstructured) []string {
-	s := knowing(wanted.GroupVersionKind())
+	s := schedulerFor(wanted.GroupVersionKind())
 	if s == nil {
 		return nil
 	}
@@ -144,7 +144,7 @@ func Build(in Input) ([]*unstructured.Unstructured, field.ErrorList) {
 	if s == nil {
 		return nil, nil
 	}
-	if others := alsoChosen(in.Policy); len(others) > 1 {
+	if others := chosenFields(in.Policy); len(others) > 1 {
 		return nil, field.ErrorList{field.Invalid(policyPath, strings.Join(others, ", "),
 			"one scheduler places the pods: keep one of these fields and remove the other")}
 	}
@@ -170,8 +170,8 @@ func Build(in Input) ([]*unstructured.Unstructured, field.ErrorList) {
 // policyPath is where gangs are asked for in a runtime.
 var policyPath = field.NewPath("spec", "podGroupPolicy")
 
-// alsoChosen are the fields of a policy that are set.
-func alsoChosen(policy *trainer.PodGroupPolicy) []string {
+// chosenFields are the fields of a policy that are set.
+func chosenFields(policy *trainer.PodGroupPolicy) []string {
 	var fields []string
 	for i := range schedulers {
 		if schedulers[i].selected(policy) {

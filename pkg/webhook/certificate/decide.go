@@ -55,7 +55,7 @@ func Decide(s Situation) Plan {
 	return p
 }
 
-// choose picks the newest certificate that the API server has been told to trust.
+// choose picks the newest certificate that the API server's CA bundles trust.
 func (s Situation) choose() *Pair {
 	var current, previous *Pair
 	if s.Stored != nil {

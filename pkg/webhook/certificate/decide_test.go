@@ -188,7 +188,7 @@ func TestSucceed(t *testing.T) {
 	})
 	t.Run("what is served is kept rather than what was stored", func(t *testing.T) {
 		second := made(t, first, epoch, name)
-		next, err := succeed(second, second.Current, first.Current, nil, epoch, lifetime, []string{name})
+		next, err := rotateStored(second, second.Current, first.Current, nil, epoch, lifetime, []string{name})
 		if err != nil || next.Previous.fingerprint() != first.Current.fingerprint() {
 			t.Errorf("%v; the previous certificate is not the one that is served", err)
 		}
@@ -243,7 +243,7 @@ func TestReplicasWithDifferentClocksAgreeOnACertificate(t *testing.T) {
 				if stored != nil {
 					before = stored.Current
 				}
-				next, err := succeed(nil, before, nil, nil, now, lifetime, []string{name})
+				next, err := rotateStored(nil, before, nil, nil, now, lifetime, []string{name})
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -29,9 +29,9 @@ type FilesConfig struct {
 	// cannot be read.
 	Names  []string
 	Holder *Holder
-	// Lasting is given ca.crt together with the certificate; nil if there are no such clients.
-	Lasting *Lasting
-	Clock   clock.Clock
+	// LongLived is given ca.crt together with the certificate; nil if there are no such clients.
+	LongLived *LongLived
+	Clock     clock.Clock
 }
 
 // Files serves a certificate that somebody else keeps in files, such as those of a
@@ -73,7 +73,7 @@ func (f *Files) step(ctx context.Context) time.Duration {
 		f.assume()
 		return steadyInterval
 	}
-	err = f.observed(all, troubles(all, missing, err))
+	err = f.observed(all, configErrors(all, missing, err))
 	f.note(logger, err)
 	if err != nil && !isMissing(err) {
 		return busyInterval
@@ -107,10 +107,10 @@ func (f *Files) reload(logger klog.Logger) {
 
 // last gives the certificate to clients that stay, and fails if they could not use it.
 func (f *Files) last(pair *Pair) error {
-	if f.Lasting == nil {
+	if f.LongLived == nil {
 		return nil
 	}
-	if missing := pair.missing([]string{f.Lasting.Name}); len(missing) > 0 {
+	if missing := pair.missing([]string{f.LongLived.Name}); len(missing) > 0 {
 		return fmt.Errorf("--webhook-cert-dir %q: %s is not for %s, by which pods report their progress: have it issued for that name too, or leave out --progress-server", f.Dir, certFile, missing[0])
 	}
 	authorities, err := os.ReadFile(filepath.Join(f.Dir, authoritiesFile))
@@ -118,7 +118,7 @@ func (f *Files) last(pair *Pair) error {
 		return fmt.Errorf("--webhook-cert-dir: %w: with --progress-server it is given to pods, which trust nobody else", err)
 	}
 	now := f.Clock.Now()
-	f.Lasting.follow(now, pair.NotAfter().Sub(now), authorities, pair)
+	f.LongLived.follow(now, pair.NotAfter().Sub(now), authorities, pair)
 	return nil
 }
 

@@ -172,7 +172,7 @@ func TestProbe(t *testing.T) {
 	})
 }
 
-func TestWithoutACertificateClientsAreTold(t *testing.T) {
+func TestWithoutACertificateClientsGetAnError(t *testing.T) {
 	if _, err := (&Holder{}).GetCertificate(nil); !errors.Is(err, errNone) {
 		t.Errorf("got %v", err)
 	}

@@ -20,7 +20,7 @@ func made(t *testing.T, old *Stored, now time.Time, names ...string) *Stored {
 	if old != nil {
 		before = old.Current
 	}
-	next, err := succeed(old, before, nil, nil, now, lifetime, names)
+	next, err := rotateStored(old, before, nil, nil, now, lifetime, names)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 
 // Holder holds the certificate that is served at the moment.
 type Holder struct {
-	// Changed, if set, is told the expiry of each new certificate.
+	// Changed, if set, is called with the expiry of each new certificate.
 	Changed func(notAfter time.Time)
 
 	pair atomic.Pointer[Pair]

@@ -35,9 +35,9 @@ type KeeperConfig struct {
 	// Lifetime of a certificate; it is replaced after two thirds.
 	Lifetime time.Duration
 	Holder   *Holder
-	// Lasting follows what is stored; nil if there are no such clients.
-	Lasting *Lasting
-	Clock   clock.Clock
+	// LongLived follows what is stored; nil if there are no such clients.
+	LongLived *LongLived
+	Clock     clock.Clock
 }
 
 // Keeper makes certificates, rotates them and tells the API server whom to trust,
@@ -82,8 +82,8 @@ func (k *Keeper) step(ctx context.Context) time.Duration {
 	defer cancel()
 	// In this order: see the package's comment.
 	configurations, missing, err := k.Configurations.read(ctx)
-	found := troubles(configurations, missing, err)
-	settled, err := k.look(ctx, configurations, found)
+	found := configErrors(configurations, missing, err)
+	settled, err := k.reconcile(ctx, configurations, found)
 	switch {
 	case apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err):
 		return k.busy() // another replica was faster: see what it has written
@@ -92,18 +92,18 @@ func (k *Keeper) step(ctx context.Context) time.Duration {
 	}
 	logger := klog.FromContext(ctx)
 	k.note(logger, err)
-	// Where nobody is to be told anything, nothing is under way.
+	// Without configurations to update, nothing is under way.
 	if (err == nil && settled) || isMissing(err) {
 		return k.wait(logger, configurations, missing, k.busy(), k.steady())
 	}
 	return k.busy()
 }
 
-// look is one round: gather, decide, write.
-func (k *Keeper) look(ctx context.Context, configurations []configuration, troubles error) (settled bool, err error) {
+// reconcile is one round: gather, decide, write.
+func (k *Keeper) reconcile(ctx context.Context, configurations []configuration, configErrors error) (settled bool, err error) {
 	secret, err := k.readSecret(ctx)
 	if err != nil {
-		return false, errors.Join(troubles, err)
+		return false, errors.Join(configErrors, err)
 	}
 	now := k.Clock.Now()
 	situation := Situation{
@@ -115,7 +115,7 @@ func (k *Keeper) look(ctx context.Context, configurations []configuration, troub
 	}
 	k.remember(situation)
 	if stored := situation.Stored; stored != nil {
-		k.Lasting.follow(now, k.Lifetime, stored.Authorities, stored.Current, stored.Previous)
+		k.LongLived.follow(now, k.Lifetime, stored.Authorities, stored.Current, stored.Previous)
 	}
 	k.trust = k.trust.Observe(now, situation.Bundles, situation.pairs()...)
 	situation.Trusted = k.trust
@@ -127,18 +127,18 @@ func (k *Keeper) look(ctx context.Context, configurations []configuration, troub
 	if plan.Issue != "" {
 		written, err := k.renew(ctx, secret, situation)
 		if err != nil {
-			return false, errors.Join(troubles, err)
+			return false, errors.Join(configErrors, err)
 		}
 		logger.Info("Made a new webhook certificate", "reason", plan.Issue, "secret", klog.KObj(written))
-		return false, troubles
+		return false, configErrors
 	}
 	if plan.Publish {
 		if err := k.Configurations.publish(ctx, configurations, situation.Stored.Authorities); err != nil {
-			return false, errors.Join(troubles, err)
+			return false, errors.Join(configErrors, err)
 		}
 		logger.Info("Told the API server which authorities to trust", "configurations", k.Configurations.Name)
 	}
-	return plan.Settled, k.observed(configurations, troubles)
+	return plan.Settled, k.observed(configurations, configErrors)
 }
 
 // remember keeps the content of the Secret for when it is deleted or spoilt.
@@ -174,7 +174,7 @@ func (k *Keeper) renew(ctx context.Context, secret *corev1.Secret, s Situation) 
 	if s.Stored != nil {
 		before = s.Stored.Current
 	}
-	next, err := succeed(k.known, before, k.Holder.Current(), s.Bundles, s.Now, k.Lifetime, k.Names)
+	next, err := rotateStored(k.known, before, k.Holder.Current(), s.Bundles, s.Now, k.Lifetime, k.Names)
 	if err != nil {
 		return nil, err
 	}

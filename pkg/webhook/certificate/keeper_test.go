@@ -116,8 +116,8 @@ func (w *world) steps(keepers ...*Keeper) {
 func TestAKeeperMakesACertificateAndMakesItKnown(t *testing.T) {
 	w := newWorld(t, mutatingConfiguration(), validatingConfiguration())
 	k := w.keeper()
-	var told time.Time
-	k.Holder.Changed = func(notAfter time.Time) { told = notAfter }
+	var reported time.Time
+	k.Holder.Changed = func(notAfter time.Time) { reported = notAfter }
 	w.steps(k)
 	w.trusted(k)
 	secret := w.secret()
@@ -129,8 +129,8 @@ func TestAKeeperMakesACertificateAndMakesItKnown(t *testing.T) {
 			t.Errorf("webhook %d trusts something else than the Secret says", i)
 		}
 	}
-	if !told.Equal(epoch.Add(lifetime)) {
-		t.Errorf("told of the expiry %v", told)
+	if !reported.Equal(epoch.Add(lifetime)) {
+		t.Errorf("told of the expiry %v", reported)
 	}
 	if endpoints, err := k.Endpoints(); err != nil || len(endpoints) != 1 || endpoints[0].ServerName != name {
 		t.Errorf("endpoints %v, %v, want the one service", endpoints, err)

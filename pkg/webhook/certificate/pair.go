@@ -62,19 +62,19 @@ func (p *Pair) usable(now time.Time) bool {
 // its life. One whose dates were stretched ends no earlier for it.
 func (p *Pair) rotateAt(lifetime time.Duration) time.Time {
 	life := p.leaf().NotAfter.Sub(p.leaf().NotBefore)
-	return p.leaf().NotAfter.Add(-min(life, lifetime+lead(lifetime)) / 3)
+	return p.leaf().NotAfter.Add(-min(life, lifetime+backdate(lifetime)) / 3)
 }
 
-// lead is how long before it is made a certificate begins to be valid: clocks of clients
+// backdate is how long before it is made a certificate begins to be valid: clocks of clients
 // that are behind must accept it at once.
-func lead(lifetime time.Duration) time.Duration { return min(lifetime/10, time.Hour) }
+func backdate(lifetime time.Duration) time.Duration { return min(lifetime/10, time.Hour) }
 
 // validity is the time for which a certificate is made now. The clock of the replica that
 // made the one before may be another: where that one begins or ends says so, and the new
 // one is valid by both clocks, so that neither replaces what the other has made again and
 // again. A clock is believed as far as one lifetime.
 func validity(now time.Time, lifetime time.Duration, before *Pair) (from, until time.Time) {
-	from, until = now.Add(-lead(lifetime)), now.Add(lifetime)
+	from, until = now.Add(-backdate(lifetime)), now.Add(lifetime)
 	if before == nil {
 		return from, until
 	}

@@ -65,11 +65,11 @@ func (s *Stored) into(data map[string][]byte) map[string][]byte {
 	return data
 }
 
-// succeed makes the content that follows on old (nil if there is none): a new
+// rotateStored makes the content that follows on old (nil if there is none): a new
 // certificate, the one that is served now, and the authorities of both and of all that
 // the bundles of the webhook configurations trust, by which other replicas may be serving.
 // before is the certificate that the Secret holds, however useless; nil if there is none.
-func succeed(old *Stored, before, serving *Pair, bundles [][]byte, now time.Time, lifetime time.Duration, names []string) (*Stored, error) {
+func rotateStored(old *Stored, before, serving *Pair, bundles [][]byte, now time.Time, lifetime time.Duration, names []string) (*Stored, error) {
 	var known [][]byte
 	var previous *Pair
 	names = slices.Clone(names)

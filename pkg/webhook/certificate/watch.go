@@ -19,9 +19,9 @@ type watch struct {
 	pause  time.Duration
 }
 
-// troubles are what is wrong with the configurations. One that is missing is none as long
+// configErrors are what is wrong with the configurations. One that is missing is none as long
 // as there is another: what the other asks must be answered.
-func troubles(all []configuration, missing *missingError, err error) error {
+func configErrors(all []configuration, missing *missingError, err error) error {
 	if err == nil && len(all) == 0 && missing != nil {
 		return missing
 	}
@@ -52,10 +52,10 @@ func (w *watch) wait(logger klog.Logger, all []configuration, missing *missingEr
 }
 
 // observed notes how the API server calls the webhooks.
-func (w *watch) observed(all []configuration, troubles error) error {
+func (w *watch) observed(all []configuration, configErrors error) error {
 	found, err := endpoints(all)
-	if troubles != nil {
-		return troubles
+	if configErrors != nil {
+		return configErrors
 	}
 	if err != nil {
 		return err

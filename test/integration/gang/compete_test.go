@@ -104,15 +104,15 @@ func (l *lookout) check(t *testing.T) {
 // and of the other no pod gets a node until the first is gone. Then it runs whole.
 func TestOfTwoGangsOneRunsWholeAndTheOtherWaitsWhole(t *testing.T) {
 	t.Parallel()
-	const lanes = 4
+	const shards = 4
 	n := rounds(t)
-	for lane := range lanes {
-		t.Run(fmt.Sprint("lane ", lane), func(t *testing.T) {
+	for shard := range shards {
+		t.Run(fmt.Sprint("shard ", shard), func(t *testing.T) {
 			t.Parallel()
 			ns := room(t, slots(4)...)
 			env.NewRuntime(t, ns, inRoom(ns, builders.TorchSpec(), 3, trainer.WorkloadPodGroupPolicySource{}))
 			pods := watchPods(t, ns)
-			for round := lane; round < n; round += lanes {
+			for round := shard; round < n; round += shards {
 				compete(t, ns, round, pods)
 			}
 		})

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// Lasting is for clients that read once whom to trust and then stay for weeks, as training
-// code does. API servers are told of a new certificate within seconds; these are served the
+// LongLived is for clients that read once whom to trust and then stay for weeks, as training
+// code does. API servers learn of a new certificate within seconds; these are served the
 // oldest one that is still valid, so that whoever has read the authorities since a rotation,
 // or up to a third of a certificate's life before it expires, is not shut out.
-type Lasting struct {
+type LongLived struct {
 	// Name by which these clients come. A certificate that is not for it is not served.
 	Name string
-	// Changed, if set, is told that the authorities are others than before.
+	// Changed, if set, is called when the authorities change.
 	Changed func()
 
 	given atomic.Pointer[given]
@@ -27,7 +27,7 @@ type given struct {
 }
 
 // GetCertificate is made for tls.Config.
-func (l *Lasting) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+func (l *LongLived) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if given := l.given.Load(); given != nil {
 		return &given.pair.certificate, nil
 	}
@@ -35,7 +35,7 @@ func (l *Lasting) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error)
 }
 
 // Authorities are those to trust, in PEM; none before there is a certificate.
-func (l *Lasting) Authorities() string {
+func (l *LongLived) Authorities() string {
 	if given := l.given.Load(); given != nil {
 		return string(given.authorities)
 	}
@@ -44,7 +44,7 @@ func (l *Lasting) Authorities() string {
 
 // follow chooses anew, after a look at what is stored. The first of the pairs is the newest.
 // Without any that will do, what is served is served on. Only one goroutine calls it.
-func (l *Lasting) follow(now time.Time, lifetime time.Duration, authorities []byte, pairs ...*Pair) {
+func (l *LongLived) follow(now time.Time, lifetime time.Duration, authorities []byte, pairs ...*Pair) {
 	if l == nil || len(authorities) == 0 {
 		return
 	}
