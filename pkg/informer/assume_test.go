@@ -14,7 +14,7 @@ import (
 
 var noon = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
 
-func TestNotes(t *testing.T) {
+func TestAssumeCache(t *testing.T) {
 	job := child("a")
 	key := cache.MetaObjectToName(job)
 	created := child("c", ours("a"))
@@ -49,7 +49,7 @@ func TestNotes(t *testing.T) {
 		"it is not believed any longer than that": {
 			then: func(_ assumed, c *clocktesting.FakePassiveClock) { c.SetTime(noon.Add(AssumeTTL)) },
 		},
-		"a later note takes its place and has its own time": {
+		"a later child takes its place and has its own time": {
 			then: func(n assumed, c *clocktesting.FakePassiveClock) {
 				c.SetTime(noon.Add(20 * time.Second))
 				n.Put(job, earlier)
@@ -67,34 +67,34 @@ func TestNotes(t *testing.T) {
 				t.Errorf("found: %v, want %v", ok, tc.want != nil)
 			}
 			if diff := cmp.Diff(tc.want, got); diff != "" {
-				t.Errorf("the object noted (-want +got):\n%s", diff)
+				t.Errorf("the object assumed (-want +got):\n%s", diff)
 			}
 		})
 	}
 }
 
-func TestANoteWakesItsOwnerWhoDropsIt(t *testing.T) {
+func TestAnAssumedChildRequeuesItsOwnerWhoDropsIt(t *testing.T) {
 	clock := clocktesting.NewFakePassiveClock(noon)
 	n := NewAssumeCache[*corev1.ConfigMap](clock)
 	job := child("a")
 	if got := n.Recheck(job, false); got != 0 {
-		t.Errorf("without a note it looks again after %v", got)
+		t.Errorf("without an assumed child it looks again after %v", got)
 	}
 	if got := n.Recheck(job, true); got != AssumeTTL {
-		t.Errorf("after it has used a note it looks again after %v", got)
+		t.Errorf("after it has used an assumed child it looks again after %v", got)
 	}
 	n.Put(job, child("c"))
 	if got := n.Recheck(job, false); got != AssumeTTL {
-		t.Errorf("with a note it looks again after %v", got)
+		t.Errorf("with an assumed child it looks again after %v", got)
 	}
 	clock.SetTime(noon.Add(AssumeTTL))
 	n.Get(job)
 	if left := len(n.assumed.entries); left != 0 {
-		t.Errorf("%d notes are kept that nobody confirmed", left)
+		t.Errorf("%d children are kept that nobody confirmed", left)
 	}
 }
 
-func TestNotesAreSafeForConcurrentUse(t *testing.T) {
+func TestAssumeCacheIsSafeForConcurrentUse(t *testing.T) {
 	clock := clocktesting.NewFakePassiveClock(noon)
 	n := NewAssumeCache[*corev1.ConfigMap](clock)
 	var group sync.WaitGroup

@@ -64,12 +64,3 @@ func oneOf[T ~string](known []T, value T) string {
 	}
 	return other
 }
-
-// strs are the values of a fixed set as strings.
-func strs[T ~string](known []T) []string {
-	all := make([]string, 0, len(known))
-	for _, value := range known {
-		all = append(all, string(value))
-	}
-	return all
-}

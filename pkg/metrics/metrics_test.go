@@ -261,3 +261,12 @@ func TestWhatShouldNotHappenIsCountedFromZero(t *testing.T) {
 		}
 	}
 }
+
+// strs are the values of a fixed set as strings.
+func strs[T ~string](known []T) []string {
+	all := make([]string, 0, len(known))
+	for _, value := range known {
+		all = append(all, string(value))
+	}
+	return all
+}

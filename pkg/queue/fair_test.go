@@ -37,7 +37,7 @@ func withWorkers(workers int) *fairQueue {
 	return r
 }
 
-func TestNamespacesTakeTurns(t *testing.T) {
+func TestNamespacesAreServedRoundRobin(t *testing.T) {
 	for name, tc := range map[string]struct{ push, want []string }{
 		"one namespace keeps the order of arrival": {[]string{"a/1", "a/2", "a/3"}, []string{"a/1", "a/2", "a/3"}},
 		"two namespaces alternate":                 {[]string{"a/1", "a/2", "a/3", "b/1", "b/2"}, []string{"a/1", "b/1", "a/2", "b/2", "a/3"}},

@@ -83,12 +83,12 @@ func TestDeadlineCountsFromTheLastResume(t *testing.T) {
 		"suspended and resumed again unseen, having run all along": {
 			[]builders.JobOption{pending(1), generation(3)}, late(70),
 		},
-		"the status tells of a resume":                      {[]builders.JobOption{resumedAt(80), pending(80)}, waits(10)},
-		"the status tells of a resume long ago":             {[]builders.JobOption{resumedAt(20), pending(20)}, late(50)},
-		"resumed again, which nobody has noted yet":         {[]builders.JobOption{resumedAt(20), builders.State(trainer.TrainJobSuspended, "Suspended", builders.At(50))}, waits(30)},
-		"resumed by an earlier build, brought over halfway": {[]builders.JobOption{resumedAt(20), suspendedCondition(resumed, 80), pending(80)}, waits(10)},
-		"an endless deadline":                               {[]builders.JobOption{suspendedCondition(resumed, 20), builders.Deadline(math.MaxInt64)}, lifetime.Verdict{Kind: lifetime.Wait, Wait: lifetime.MaxWait}},
-		"no deadline":                                       {[]builders.JobOption{suspendedCondition(resumed, 20), func(job *trainer.TrainJob) { job.Spec.ActiveDeadlineSeconds = nil }}, never},
+		"the status tells of a resume":                  {[]builders.JobOption{resumedAt(80), pending(80)}, waits(10)},
+		"the status tells of a resume long ago":         {[]builders.JobOption{resumedAt(20), pending(20)}, late(50)},
+		"resumed again, which nobody has noted yet":     {[]builders.JobOption{resumedAt(20), builders.State(trainer.TrainJobSuspended, "Suspended", builders.At(50))}, waits(30)},
+		"resumed by an earlier build, migrated halfway": {[]builders.JobOption{resumedAt(20), suspendedCondition(resumed, 80), pending(80)}, waits(10)},
+		"an endless deadline":                           {[]builders.JobOption{suspendedCondition(resumed, 20), builders.Deadline(math.MaxInt64)}, lifetime.Verdict{Kind: lifetime.Wait, Wait: lifetime.MaxWait}},
+		"no deadline":                                   {[]builders.JobOption{suspendedCondition(resumed, 20), func(job *trainer.TrainJob) { job.Spec.ActiveDeadlineSeconds = nil }}, never},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {

@@ -139,7 +139,7 @@ func TestTheFirstTimeAJobRunsIsKept(t *testing.T) {
 
 // Earlier builds had a condition for each state, with an observedGeneration, and Trainer
 // leaves Suspended False.
-func TestConditionsOfEarlierBuildsAreBroughtOver(t *testing.T) {
+func TestConditionsOfEarlierBuildsAreMigrated(t *testing.T) {
 	legacy := func(conditionType string, status metav1.ConditionStatus, second int) metav1.Condition {
 		return metav1.Condition{
 			Type: conditionType, Status: status, Reason: "Before", Message: "before", ObservedGeneration: 1, LastTransitionTime: metav1.NewTime(builders.At(second)),

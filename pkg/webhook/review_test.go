@@ -309,7 +309,7 @@ func TestWhatCannotBeDecoded(t *testing.T) {
 	}
 }
 
-func TestFillInPatchesOnlyWhatItSets(t *testing.T) {
+func TestMutatePatchesOnlyWhatItSets(t *testing.T) {
 	f := world{}.start(t)
 	now := metav1.NewTime(builders.At(60)).UTC().Format(time.RFC3339)
 	job := builders.TrainJob("a", builders.TTL(60), builders.Patches(patching("node")))

@@ -1,7 +1,6 @@
 package certificate
 
 import (
-	"bytes"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -16,6 +15,7 @@ import (
 	"slices"
 	"time"
 
+	certutil "k8s.io/client-go/util/cert"
 	"k8s.io/client-go/util/keyutil"
 )
 
@@ -180,18 +180,19 @@ func sign(template, parent *x509.Certificate, key *ecdsa.PublicKey, signer *ecds
 		return nil, nil, err
 	}
 	certificate, err := x509.ParseCertificate(der)
-	return certificate, encode(der), err
+	if err != nil {
+		return nil, nil, err
+	}
+	encoded, err := certutil.EncodeCertificates(certificate)
+	return certificate, encoded, err
 }
 
-func encode(der []byte) []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-}
-
-// parseAuthorities reads the certificates of a bundle and passes over what is none.
+// parseAuthorities reads the certificates of a bundle and skips damaged ones, at which
+// certutil.ParseCertsPEM would give up.
 func parseAuthorities(bundle []byte) []*x509.Certificate {
 	var all []*x509.Certificate
 	for block, rest := pem.Decode(bundle); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type != "CERTIFICATE" {
+		if block.Type != certutil.CertificateBlockType {
 			continue
 		}
 		if certificate, err := x509.ParseCertificate(block.Bytes); err == nil {
@@ -199,12 +200,4 @@ func parseAuthorities(bundle []byte) []*x509.Certificate {
 		}
 	}
 	return all
-}
-
-func encodeAuthorities(all []*x509.Certificate) []byte {
-	var bundle bytes.Buffer
-	for _, authority := range all {
-		bundle.Write(encode(authority.Raw))
-	}
-	return bundle.Bytes()
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	certutil "k8s.io/client-go/util/cert"
 )
 
 // Keys of the Secret. The first three are those of a Secret of type kubernetes.io/tls
@@ -99,10 +100,11 @@ func rotateStored(old *Stored, before, serving *Pair, bundles [][]byte, now time
 	// Those that are cut off are the oldest.
 	slices.SortStableFunc(authorities, func(a, b *x509.Certificate) int { return b.NotAfter.Compare(a.NotAfter) })
 	authorities = slices.Insert(authorities, 0, authority)
-	return &Stored{
-		Current: current, Previous: previous,
-		Authorities: encodeAuthorities(authorities[:min(len(authorities), maxAuthorities)]),
-	}, nil
+	bundle, err := certutil.EncodeCertificates(authorities[:min(len(authorities), maxAuthorities)]...)
+	if err != nil {
+		return nil, err
+	}
+	return &Stored{Current: current, Previous: previous, Authorities: bundle}, nil
 }
 
 // ownAuthorities are those in bundles that were made here and have not expired.
