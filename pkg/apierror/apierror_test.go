@@ -2,23 +2,20 @@ package apierror
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
-	gocmp "github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-)
 
-var update = flag.Bool("update", false, "write the table of docs/api-answers.md anew")
+	"github.com/trainjob/controller/test/golden"
+)
 
 const page = "../../docs/api-answers.md"
 
@@ -147,15 +144,6 @@ var does = map[Meaning]string{
 // TestThePageHasEveryRule holds the table in the docs against the rules.
 func TestThePageHasEveryRule(t *testing.T) {
 	const begin, end = "<!-- Written by `go test ./pkg/apierror -update`. -->\n", "<!-- The tables end here. -->"
-	data, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, rest, found := strings.Cut(string(data), begin)
-	got, after, ends := strings.Cut(rest, end)
-	if !found || !ends {
-		t.Fatal("the page has lost the comments around the tables")
-	}
 	var want strings.Builder
 	want.WriteString("\n| answer | for example: code, reason | and message | means |\n|---|---|---|---|\n")
 	for _, r := range rules {
@@ -167,15 +155,7 @@ func TestThePageHasEveryRule(t *testing.T) {
 		fmt.Fprintf(&want, "| %s | %s |\n", m, does[m])
 	}
 	want.WriteString("\n")
-	if *update {
-		if err := os.WriteFile(page, []byte(before+begin+want.String()+end+after), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		got = want.String()
-	}
-	if diff := gocmp.Diff(got, want.String()); diff != "" {
-		t.Errorf("run the test with -update and read the difference before committing it (-page +code):\n%s", diff)
-	}
+	golden.Section(t, page, begin, end, want.String())
 }
 
 // exampleOf is the first example that a rule decides.

@@ -3,12 +3,10 @@ package metrics
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"maps"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
 	dto "github.com/prometheus/client_model/go"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
@@ -26,9 +23,9 @@ import (
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/component-base/metrics"
 	"k8s.io/component-base/metrics/legacyregistry"
-)
 
-var update = flag.Bool("update", false, "write docs/metrics.md")
+	"github.com/trainjob/controller/test/golden"
+)
 
 // onlyOnce puts all metrics into the registry that Handler serves, which can be done once.
 var onlyOnce = sync.OnceValues(func() (*Metrics, error) {
@@ -187,19 +184,7 @@ What ` + "`/metrics`" + ` serves, in the Prometheus formats. How to have it scra
 	}
 	b.WriteString(footnotes)
 	path := filepath.Join("..", "..", "docs", "metrics.md")
-	if *update {
-		if err := os.WriteFile(path, []byte(b.String()), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	got, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(b.String(), string(got)); diff != "" {
-		t.Errorf("docs/metrics.md is out of date, run make generate-docs (-want +got):\n%s", diff)
-	}
+	golden.File(t, path, b.String())
 }
 
 // labelsOf lists the names of a metric's labels.

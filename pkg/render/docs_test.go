@@ -2,15 +2,14 @@ package render
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/golden"
 )
 
 const frameworksPage = "../../docs/frameworks.md"
@@ -65,24 +64,7 @@ func TestTheTableOfFrameworksIsWhatIsRendered(t *testing.T) {
 	}
 	table += "\n"
 	const begin, end = "-update` writes it. -->\n", "<!-- The table ends here. -->"
-	page, err := os.ReadFile(frameworksPage)
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, rest, found := strings.Cut(string(page), begin)
-	got, after, ends := strings.Cut(rest, end)
-	if !found || !ends {
-		t.Fatal("the page has lost the comments around the table")
-	}
-	if *update {
-		if err := os.WriteFile(frameworksPage, []byte(before+begin+table+end+after), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		got = table
-	}
-	if diff := cmp.Diff(got, table); diff != "" {
-		t.Errorf("run the test with -update and read the difference before committing it (-page +code):\n%s", diff)
-	}
+	golden.Section(t, frameworksPage, begin, end, table)
 }
 
 func allContainers(pod *corev1.PodSpec) []corev1.Container {

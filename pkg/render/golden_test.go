@@ -2,7 +2,6 @@ package render
 
 import (
 	"bytes"
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,9 +10,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"sigs.k8s.io/yaml"
-)
 
-var update = flag.Bool("update", false, "write the golden files anew")
+	"github.com/trainjob/controller/test/golden"
+)
 
 func TestGoldenFiles(t *testing.T) {
 	cases := map[string]struct{ runtime, job string }{
@@ -40,18 +39,7 @@ func checkGolden(t *testing.T, name string, objects *Objects) {
 		t.Fatal(err)
 	}
 	file := filepath.Join("testdata", "golden", name+".yaml")
-	if *update {
-		if err := os.WriteFile(file, got, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	want, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(string(want), string(got)); diff != "" {
-		t.Errorf("run the test with -update and read the difference before committing it (-want +got):\n%s", diff)
-	}
+	golden.File(t, file, string(got))
 }
 
 func TestATrainerWithoutFieldsIsTheSameAsNone(t *testing.T) {

@@ -2,7 +2,6 @@ package validation
 
 import (
 	"cmp"
-	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -11,12 +10,11 @@ import (
 	"strings"
 	"testing"
 
-	gocmp "github.com/google/go-cmp/cmp"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"sigs.k8s.io/yaml"
-)
 
-var update = flag.Bool("update", false, "write the tables of docs/validation.md anew")
+	"github.com/trainjob/controller/test/golden"
+)
 
 const page = "../../docs/validation.md"
 
@@ -24,15 +22,6 @@ const page = "../../docs/validation.md"
 // the examples, and with the rules in the CRDs.
 func TestThePageSaysWhatIsSaid(t *testing.T) {
 	const begin, end = "<!-- Written by `go test ./pkg/validation -update`. -->\n", "<!-- The tables end here. -->"
-	data, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, rest, found := strings.Cut(string(data), begin)
-	got, after, ends := strings.Cut(rest, end)
-	if !found || !ends {
-		t.Fatal("the page has lost the comments around the tables")
-	}
 	var want strings.Builder
 	for _, chapter := range chapters() {
 		fmt.Fprintf(&want, "\n### %s\n\n| rule | CRD | controller without webhook | the webhook says, for example |\n|---|---|---|---|\n", chapter.title)
@@ -43,15 +32,7 @@ func TestThePageSaysWhatIsSaid(t *testing.T) {
 	}
 	want.WriteString(schemaTable(t))
 	want.WriteString("\n")
-	if *update {
-		if err := os.WriteFile(page, []byte(before+begin+want.String()+end+after), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		got = want.String()
-	}
-	if diff := gocmp.Diff(got, want.String()); diff != "" {
-		t.Errorf("run the test with -update and read the difference before committing it (-page +code):\n%s", diff)
-	}
+	golden.Section(t, page, begin, end, want.String())
 }
 
 var sizes = regexp.MustCompile(`(Invalid value: 168)\d{4}`)

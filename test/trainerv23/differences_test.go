@@ -1,18 +1,16 @@
 package trainerv23
 
 import (
-	"flag"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-)
 
-var update = flag.Bool("update", false, "write the tables of docs/compatibility.md anew")
+	"github.com/trainjob/controller/test/golden"
+)
 
 // page is written between the two marks.
 const (
@@ -174,25 +172,8 @@ func matches(pattern, path string) bool {
 // checkPage compares the table on the page with what was found.
 func checkPage(t *testing.T, rows [][]difference) {
 	t.Helper()
-	data, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, rest, found := strings.Cut(string(data), begin)
-	got, after, ends := strings.Cut(rest, end)
-	if !found || !ends {
-		t.Fatal("the page has lost the comments around the table")
-	}
 	want := table(rows)
-	if *update {
-		if err := os.WriteFile(page, []byte(before+begin+want+end+after), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		got = want
-	}
-	if diff := cmp.Diff(got, want); diff != "" {
-		t.Errorf("run the test with -update and read the difference before committing it (-page +schemas):\n%s", diff)
-	}
+	golden.Section(t, page, begin, end, want)
 }
 
 func table(rows [][]difference) string {

@@ -1,38 +1,23 @@
 package app
 
 import (
-	"flag"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/pflag"
 	cliflag "k8s.io/component-base/cli/flag"
 	_ "k8s.io/component-base/logs/json/register" // as the program does
-)
 
-var update = flag.Bool("update", false, "write the pages of docs/ that are generated from the program")
+	"github.com/trainjob/controller/test/golden"
+)
 
 // page compares a page of docs/ with what the program says, or writes it.
 func page(t *testing.T, name, want string) {
 	t.Helper()
 	path := filepath.Join("..", "..", "..", "docs", name)
-	if *update {
-		if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	got, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(want, string(got)); diff != "" {
-		t.Errorf("docs/%s is out of date, run make generate-docs (-want +got):\n%s", name, diff)
-	}
+	golden.File(t, path, want)
 }
 
 // cell makes a text fit into one cell of a table.

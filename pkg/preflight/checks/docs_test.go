@@ -1,16 +1,15 @@
 package checks
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-)
 
-var update = flag.Bool("update", false, "write the table of the checks in docs/preflight.md")
+	"github.com/trainjob/controller/test/golden"
+)
 
 const (
 	page  = "../../../docs/preflight.md"
@@ -27,24 +26,7 @@ func TestThePageListsTheChecksAsTheyAre(t *testing.T) {
 		}
 		fmt.Fprintf(&rows, "| `%s` | %s | %s | %s × %d | %s |\n", spec.Name, spec.Proves, on, spec.Timeout, spec.Attempts, spec.Failure)
 	}
-	data, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, rest, found := strings.Cut(string(data), begin)
-	table, after, closed := strings.Cut(rest, end)
-	if !found || !closed {
-		t.Fatal("the page has no place for the table")
-	}
-	if *update {
-		if err := os.WriteFile(page, []byte(before+begin+rows.String()+end+after), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		table = rows.String()
-	}
-	if table != rows.String() {
-		t.Errorf("the table is not up to date: go test ./pkg/preflight/checks -run ThePage -update")
-	}
+	golden.Section(t, page, begin, end, rows.String())
 }
 
 var reason = regexp.MustCompile(`"([A-Z][A-Za-z]*[a-z][A-Z][A-Za-z]*|[A-Z]{3,}[A-Z][a-z][A-Za-z]*)"`)

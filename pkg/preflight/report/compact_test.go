@@ -3,18 +3,16 @@ package report
 import (
 	"bytes"
 	"encoding/json"
-	"flag"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"unicode/utf8"
 
 	invopop "github.com/invopop/jsonschema"
 	"github.com/santhosh-tekuri/jsonschema/v6"
-)
 
-var update = flag.Bool("update", false, "write generated files")
+	"github.com/trainjob/controller/test/golden"
+)
 
 // long is a report that is worth cutting: sixty failures with long messages.
 func long(checks int) Report {
@@ -97,14 +95,7 @@ func TestTheSchemaIsGeneratedFromTheTypes(t *testing.T) {
 	}
 	data = append(data, '\n')
 	for _, path := range []string{"report.schema.json", published} {
-		if *update {
-			if err := os.WriteFile(path, data, 0o644); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if written, err := os.ReadFile(path); err != nil || !bytes.Equal(written, data) {
-			t.Errorf("%v: %s is not what the types say; go test ./pkg/preflight/report -update writes it", err, path)
-		}
+		golden.File(t, path, string(data))
 	}
 }
 

@@ -276,3 +276,16 @@ func TestNamesInMessagesAreFewAndNeverMissing(t *testing.T) {
 		t.Errorf("many jobs (-want +got):\n%s", diff)
 	}
 }
+
+// wantErrors checks all errors of Build.
+func wantErrors(t *testing.T, in Input, want []string) {
+	t.Helper()
+	_, errs := Build(in)
+	var got []string
+	for _, err := range errs {
+		got = append(got, err.Error())
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("errors (-want +got):\n%s", diff)
+	}
+}

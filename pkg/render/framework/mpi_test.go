@@ -158,16 +158,7 @@ func TestMPIThatCannotBeBuilt(t *testing.T) {
 			jobs + `[node].template.spec.completionMode: Invalid value: "NonIndexed": the nodes are found by their completion index: set Indexed or leave the field out`}},
 	}
 	for name, tc := range cases {
-		t.Run(name, func(t *testing.T) {
-			_, errs := Build(tc.in)
-			var got []string
-			for _, err := range errs {
-				got = append(got, err.Error())
-			}
-			if diff := cmp.Diff(tc.want, got); diff != "" {
-				t.Errorf("errors (-want +got):\n%s", diff)
-			}
-		})
+		t.Run(name, func(t *testing.T) { wantErrors(t, tc.in, tc.want) })
 	}
 }
 

@@ -187,16 +187,7 @@ func TestWhatTorchtuneCannotTrain(t *testing.T) {
 		"and so is one for one node":            {torchtuneInput("x", whole("tune", "run", "--rdzv_endpoint=localhost:29500", "recipe"), withTrainer(trainer.Trainer{NumNodes: ptr.To[int32](1)})), nil},
 	}
 	for name, tc := range cases {
-		t.Run(name, func(t *testing.T) {
-			_, errs := Build(tc.in)
-			var got []string
-			for _, err := range errs {
-				got = append(got, err.Error())
-			}
-			if diff := cmp.Diff(tc.want, got); diff != "" {
-				t.Errorf("errors (-want +got):\n%s", diff)
-			}
-		})
+		t.Run(name, func(t *testing.T) { wantErrors(t, tc.in, tc.want) })
 	}
 }
 
