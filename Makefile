@@ -172,7 +172,7 @@ rotation: cluster-build ## Create two hundred TrainJobs, one a second, while two
 
 .PHONY: test-bench
 test-bench: cluster-build ## Run the benchmark with few TrainJobs, to see that it works and that what it checks holds.
-	CGO_ENABLED=0 go test -count 1 -timeout 10m ./test/bench/...
+	cd test/bench && CGO_ENABLED=0 go test -count 1 -timeout 10m ./...
 
 # What to measure, and how: SCENARIOS=burst,timers N=1000 BEFORE='an earlier build of
 # the controller' PEER='command of another controller' BENCHFLAGS='more flags'.
@@ -186,7 +186,8 @@ FLAGS :=
 BENCHFLAGS :=
 .PHONY: bench
 bench: cluster-build ## Measure the controller beside plain clients, in half an hour. See docs/performance.md.
-	@CGO_ENABLED=0 KUBE_CACHE_MUTATION_DETECTOR=false go run ./test/bench $(if $(SCENARIOS),-scenarios $(SCENARIOS)) $(if $(N),-n $(N)) \
+	@CGO_ENABLED=0 go -C test/bench build -o '$(CURDIR)/.local/bench/bench' .
+	@CGO_ENABLED=0 KUBE_CACHE_MUTATION_DETECTOR=false .local/bench/bench $(if $(SCENARIOS),-scenarios $(SCENARIOS)) $(if $(N),-n $(N)) \
 	  $(if $(STEADY),-steady $(STEADY)) $(if $(FLAGS),-flags '$(FLAGS)') $(BENCHFLAGS)
 
 .PHONY: bench-docs
@@ -195,7 +196,7 @@ bench-docs: ## Put the last benchmark's table and plots into docs/.
 
 .PHONY: dashboard-picture
 dashboard-picture: ## Draw docs/images/dashboard.png from four minutes of the controller under load.
-	CGO_ENABLED=0 go run ./test/record -out .local/scrapes.txt
+	CGO_ENABLED=0 go -C test/bench run ./record -out '$(CURDIR)/.local/scrapes.txt'
 	mkdir -p docs/images
 	cd hack/monitoring && CGO_ENABLED=0 go run . -scrapes ../../.local/scrapes.txt -out ../../docs/images/dashboard.png
 
@@ -210,7 +211,7 @@ history-pictures: ## Take the pictures of the archive's pages in docs/images.
 JOBS ?= 100000
 .PHONY: bench-history
 bench-history: ## Measure the archive with JOBS=100000 in it: room, and how long its pages take.
-	CGO_ENABLED=0 go run ./test/bench/history -n $(JOBS)
+	CGO_ENABLED=0 go -C test/bench run ./history -n $(JOBS)
 
 .PHONY: cover
 cover: ## Show the coverage of the pure packages.

@@ -15,7 +15,9 @@ unformatted=$(git ls-files -z --cached --others --exclude-standard -- '*.go' |
 if [[ -n $unformatted ]]; then complain "run gofmt -w on" "$unformatted"; fi
 
 # Without cgo, as most is built here: with it, every library would be compiled once more.
-if ! vet=$(CGO_ENABLED=0 go vet ./... 2>&1); then complain "go vet finds" "$vet"; fi
+for module in . test/bench; do
+  if ! vet=$(CGO_ENABLED=0 go -C $module vet ./... 2>&1); then complain "go vet finds" "$vet"; fi
+done
 
 # Home and work folders. /home/mpiuser is a folder in the images of MPI runtimes.
 paths=$(git grep -nIE --untracked '(^|[^[:alnum:]_./-])/(home|Users|work|root/go)/[[:alnum:]]' -- ':!hack/verify-format.sh' ':!*.sum' |

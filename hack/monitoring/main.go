@@ -17,7 +17,7 @@ import (
 )
 
 func main() {
-	scrapes := flag.String("scrapes", "", "`file` with scrapes, as test/record writes it")
+	scrapes := flag.String("scrapes", "", "`file` with scrapes, as test/bench/record writes it")
 	board := flag.String("dashboard", filepath.Join("..", "..", "artifacts", "monitoring", "dashboard.json"), "`file` with the dashboard")
 	out := flag.String("out", "", "`file` to write, a PNG")
 	step := flag.Duration("step", 3*time.Second, "time between two points of a curve")

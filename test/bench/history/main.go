@@ -1,7 +1,7 @@
 // Command history measures the archive with many jobs in it: how much room they take, and how
 // long its pages take to answer, through HTTP as a browser asks for them.
 //
-//	go run ./test/bench/history -n 100000
+//	go -C test/bench run ./history -n 100000
 package main
 
 import (

@@ -3,7 +3,7 @@
 // TrainJobs that are created and changed. No API server waits in between, but the
 // controller has one, with the runtime and the snapshots in its caches.
 //
-//	go run ./test/bench/webhook
+//	go -C test/bench run ./webhook
 package main
 
 import (
