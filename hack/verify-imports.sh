@@ -10,43 +10,44 @@ MODULE=github.com/trainjob/controller
 #   ours      packages of this module it may import; - is none
 #   others    modules or packages it may import besides the standard library; * is any
 API="k8s.io/api k8s.io/apimachinery sigs.k8s.io/jobset/api"
-BELOW="pkg/apierror pkg/lifetime pkg/trainjob pkg/readiness pkg/runtimesnapshot pkg/preflight/report"
-PURE="$BELOW pkg/render/* pkg/validation pkg/restore"
-PLUMBING="pkg/queue pkg/informer pkg/metrics"
+PURE="pkg/apierror pkg/lifetime pkg/trainjob pkg/readiness pkg/runtimesnapshot pkg/preflight/report pkg/render/* pkg/validation pkg/restore pkg/inspect"
+RENDER="pkg/trainjob pkg/runtimesnapshot pkg/render/*"
+WRITE="apis/* generated/* pkg/apierror pkg/informer pkg/metrics"
 LAYERS="
 # package          | ours                                                      | others
 apis/*             | -                                                         | $API
 generated/*        | apis/* generated/*                                        | $API k8s.io/client-go sigs.k8s.io/jobset/client-go sigs.k8s.io/structured-merge-diff
 
-pkg/bytecache      | -                                                         | -
+pkg/bytecache      | -                                                         | k8s.io/utils/lru
 pkg/apierror       | -                                                         | k8s.io/api k8s.io/apimachinery
 pkg/lifetime       | -                                                         | -
-pkg/trainjob       | apis/* pkg/lifetime pkg/preflight/report                  | $API k8s.io/utils
+pkg/trainjob       | apis/* pkg/lifetime pkg/preflight/report                  | k8s.io/apimachinery sigs.k8s.io/jobset/api k8s.io/utils
 pkg/readiness      | pkg/trainjob                                              | k8s.io/api
-pkg/runtimesnapshot| apis/* pkg/trainjob pkg/bytecache                         | $API k8s.io/utils sigs.k8s.io/yaml
+pkg/runtimesnapshot| apis/* pkg/trainjob pkg/bytecache                         | k8s.io/api k8s.io/apimachinery k8s.io/utils sigs.k8s.io/yaml
 pkg/restore        | apis/* pkg/lifetime pkg/trainjob pkg/runtimesnapshot      | $API k8s.io/utils sigs.k8s.io/yaml
-pkg/render/*       | apis/* pkg/trainjob pkg/runtimesnapshot pkg/render/*      | $API k8s.io/utils sigs.k8s.io/yaml k8s.io/component-helpers
-pkg/validation     | apis/* pkg/trainjob pkg/runtimesnapshot pkg/render/*      | $API k8s.io/utils
-pkg/inspect        | apis/* $PURE                                              | $API k8s.io/utils
+pkg/render/*       | apis/* $RENDER                                            | $API k8s.io/utils sigs.k8s.io/yaml k8s.io/component-helpers
+pkg/validation     | apis/* $RENDER                                            | $API k8s.io/utils
+pkg/inspect        | apis/* $RENDER pkg/readiness                              | $API k8s.io/utils
 
 pkg/queue          | pkg/apierror pkg/metrics                                  | k8s.io/apimachinery k8s.io/client-go k8s.io/klog k8s.io/utils
 pkg/informer       | pkg/bytecache                                             | $API k8s.io/client-go k8s.io/klog k8s.io/utils
 pkg/metrics        | -                                                         | k8s.io/component-base
+pkg/httpserver     | -                                                         | golang.org/x/net k8s.io/klog
 
 pkg/preflight/report| -                                                        | -
 pkg/preflight/*    | pkg/preflight/*                                           | github.com/spf13/pflag sigs.k8s.io/yaml
 
-pkg/status         | apis/* generated/* $PURE $PLUMBING                        | *
-pkg/jobcount       | apis/* generated/* $PURE $PLUMBING                        | *
-pkg/controller/*   | apis/* generated/* $PURE $PLUMBING pkg/status             | *
-pkg/webhook/*      | apis/* generated/* $PURE pkg/metrics                      | *
-pkg/progress       | apis/* generated/* $PURE $PLUMBING                        | *
+pkg/status         | $WRITE pkg/trainjob                                       | *
+pkg/jobcount       | apis/* generated/* pkg/trainjob pkg/render/* pkg/metrics  | *
+pkg/controller/*   | $WRITE $RENDER pkg/queue pkg/status pkg/lifetime pkg/readiness pkg/validation pkg/preflight/report | *
+pkg/webhook/*      | apis/* generated/* pkg/apierror pkg/trainjob pkg/runtimesnapshot pkg/validation pkg/metrics pkg/httpserver | *
+pkg/progress       | $WRITE pkg/trainjob pkg/queue pkg/httpserver              | *
 
 pkg/history        | apis/*                                                    | $API
 pkg/history/store  | apis/* pkg/history pkg/inspect                            | $API modernc.org/sqlite github.com/jackc/pgx/v5 github.com/pressly/goose/v3
-pkg/history/collect| apis/* generated/* $PURE pkg/informer pkg/inspect pkg/history| $API sigs.k8s.io/jobset k8s.io/client-go k8s.io/klog k8s.io/utils sigs.k8s.io/yaml
+pkg/history/collect| apis/* generated/* pkg/lifetime pkg/trainjob pkg/runtimesnapshot pkg/informer pkg/inspect pkg/history | $API sigs.k8s.io/jobset k8s.io/client-go k8s.io/klog k8s.io/utils sigs.k8s.io/yaml
 pkg/history/access | apis/*                                                    | k8s.io/api k8s.io/apimachinery k8s.io/client-go k8s.io/utils
-pkg/history/page   | apis/* $PURE pkg/inspect pkg/history pkg/history/access   | $API k8s.io/klog k8s.io/utils sigs.k8s.io/yaml github.com/pmezard/go-difflib
+pkg/history/page   | apis/* $RENDER pkg/inspect pkg/history pkg/history/access | k8s.io/api k8s.io/apimachinery k8s.io/klog k8s.io/utils sigs.k8s.io/yaml github.com/pmezard/go-difflib
 
 cmd/*              | apis/* generated/* pkg/* cmd/*                            | *
 test/builders      | apis/*                                                    | $API k8s.io/utils
@@ -57,20 +58,13 @@ IMPURE="context net net/http os os/* io/ioutil log log/* syscall k8s.io/utils/cl
 # What nothing that is built or shipped may depend on, however far away.
 FORBIDDEN=sigs.k8s.io/controller-runtime
 
-# Folders that do not exist yet are left out: go list does not take them.
-existing() {
-  local folder
-  for folder in "$@"; do if [[ -d $folder ]]; then echo "./$folder/..."; fi; done
-}
-
 failed=0
 complain() {
   echo "verify-imports: $*" >&2
   failed=1
 }
 
-mapfile -t patterns < <(existing apis generated pkg cmd test)
-listing=$(go list -f '{{.ImportPath}} {{join .Imports " "}}' "${patterns[@]}")
+listing=$(go list -f '{{.ImportPath}} {{join .Imports " "}}' ./...)
 complaints=$(LAYERS=$LAYERS PURE=$PURE IMPURE=$IMPURE awk -v module=$MODULE '
   # fits: a path is in a list of patterns. Modules (exact = 0) take in all below them.
   function fits(path, list, exact,    n, i, parts, p, below) {
@@ -98,39 +92,23 @@ complaints=$(LAYERS=$LAYERS PURE=$PURE IMPURE=$IMPURE awk -v module=$MODULE '
     for (i = 1; i <= rows && !row; i++) if (fits(from, package[i], 1)) row = i
     if (!row) { print from " has no row in the table of the layers"; next }
     for (i = 2; i <= NF; i++) {
-      if ($i == "C" || $i == "unsafe") continue
       if (fits(from, ENVIRON["PURE"], 1) && fits($i, ENVIRON["IMPURE"], 1)) {
         print from " is pure and must not import " $i
       } else if (index($i, module "/") == 1) {
         to = substr($i, length(module) + 2)
-        if (sibling(from, to)) print from " must not import " to ": controllers and the webhook know nothing of each other"
-        else if (!fits(to, ours[row], 1) && !inside(from, to)) print from " must not import " to
+        if (!fits(to, ours[row], 1)) print from " must not import " to
       } else if ($i ~ /^[^\/]*\./ && !fits($i, others[row], 0)) print from " must not import " $i
     }
   }
-  # A controller, or the webhook, is one room: what is below its folder.
-  function room(path,    parts) {
-    split(path, parts, "/")
-    if (parts[1] != "pkg") return ""
-    if (parts[2] == "controller") return parts[2] "/" parts[3]
-    return parts[2] == "webhook" ? parts[2] : ""
-  }
-  function sibling(from, to) { return room(from) != "" && room(to) != "" && room(from) != room(to) }
-  function inside(from, to) { return room(from) != "" && room(from) == room(to) }
 ' <<<"$listing")
-while IFS= read -r line; do
-  if [[ -n $line ]]; then complain "$line"; fi
-done <<<"$complaints"
+if [[ -n $complaints ]]; then complain "$complaints"; fi
 
 # The clock of a pure package is an argument.
-for folder in apierror readiness render runtimesnapshot lifetime trainjob validation; do
-  if [[ ! -d pkg/$folder ]]; then continue; fi
-  found=$(grep -rnE 'time\.(Now|Since|Until)\(' "pkg/$folder" --include='*.go' --exclude='*_test.go' || true)
-  if [[ -n $found ]]; then complain "a pure package reads the clock:"$'\n'"$found"; fi
-done
+if found=$(grep -rnE 'time\.(Now|Since|Until)\(' $PURE --include='*.go' --exclude='*_test.go'); then
+  complain "a pure package reads the clock:"$'\n'"$found"
+fi
 
-mapfile -t shipped < <(existing cmd pkg apis generated)
-dependencies=$(go list -deps "${shipped[@]}")
+dependencies=$(go list -deps ./cmd/... ./pkg/... ./apis/... ./generated/...)
 if found=$(grep -E "^$FORBIDDEN(/|\$)" <<<"$dependencies"); then
   complain "the build must not contain $FORBIDDEN, but does:"$'\n'"$found"
 fi
