@@ -6,7 +6,6 @@ import (
 
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/clock"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
@@ -15,7 +14,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// maxRuntimes is how many cluster-wide runtimes are told apart, the first by name.
+// maxRuntimes is how many cluster-wide runtimes are distinguished, the first by name.
 const maxRuntimes = 100
 
 // Values of the label "runtime" that are no names: no object can be called like that.
@@ -106,7 +105,7 @@ func (c Counter) Count() *metrics.JobCounts {
 	return counts
 }
 
-// clusterRuntimes are the frameworks of the cluster-wide runtimes that are told apart.
+// clusterRuntimes are the frameworks of the cluster-wide runtimes that are distinguished.
 func (c Counter) clusterRuntimes() (map[string]string, error) {
 	runtimes, err := c.ClusterRuntimes.List(labels.Everything())
 	if err != nil {
@@ -131,11 +130,11 @@ func (c Counter) clusterRuntimes() (map[string]string, error) {
 // now: to read every job's snapshot would cost too much at each scrape.
 func (c Counter) groupOf(job *trainer.TrainJob, named map[string]string) metrics.Group {
 	group := metrics.Group{State: stateOf(job), Runtime: Other, Framework: FrameworkUnknown}
-	ref := job.Spec.RuntimeRef
-	if ptr.Deref(ref.APIGroup, trainer.GroupName) != trainer.GroupName {
+	ref, kind := job.Spec.RuntimeRef, trainjob.RuntimeKind(job)
+	if kind.Group != trainer.GroupName {
 		return group
 	}
-	switch ptr.Deref(ref.Kind, trainer.ClusterTrainingRuntimeKind) {
+	switch kind.Kind {
 	case trainer.ClusterTrainingRuntimeKind:
 		if framework, found := named[ref.Name]; found {
 			group.Runtime, group.Framework = ref.Name, framework

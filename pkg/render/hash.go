@@ -6,13 +6,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // hashVersion tells hashes of this form from those of earlier builds, which were taken of
@@ -27,7 +28,7 @@ const hashVersion = "2-"
 // `time` does not count, nor do entries that change nothing: a manager that empties
 // its entry and one that removes it say the same. The order counts, because the
 // patches are applied in it.
-func PatchesHash(patches []v1alpha1.RuntimePatch) string {
+func PatchesHash(patches []trainer.RuntimePatch) string {
 	sum := sha256.New()
 	list := effective(patches)
 	hashValue(sum, reflect.ValueOf(list))
@@ -42,7 +43,7 @@ func PatchesHash(patches []v1alpha1.RuntimePatch) string {
 
 // BuiltFrom says whether the hash on a JobSet is that of the patches, in whatever form it
 // was written: a JobSet of an earlier build is not written to only to change the form.
-func BuiltFrom(built string, patches []v1alpha1.RuntimePatch) bool {
+func BuiltFrom(built string, patches []trainer.RuntimePatch) bool {
 	if strings.HasPrefix(built, hashVersion) {
 		return built == PatchesHash(patches)
 	}
@@ -51,7 +52,7 @@ func BuiltFrom(built string, patches []v1alpha1.RuntimePatch) bool {
 
 // marshalledHash is the hash as earlier builds have written it, which took a field that
 // was given as false for one that was left out.
-func marshalledHash(patches []v1alpha1.RuntimePatch) string {
+func marshalledHash(patches []trainer.RuntimePatch) string {
 	list := effective(patches)
 	for i := range list {
 		spec := *list[i].TrainingRuntimeSpec
@@ -66,8 +67,8 @@ func marshalledHash(patches []v1alpha1.RuntimePatch) string {
 }
 
 // effective are the entries that change something, without their time.
-func effective(patches []v1alpha1.RuntimePatch) []v1alpha1.RuntimePatch {
-	list := make([]v1alpha1.RuntimePatch, 0, len(patches))
+func effective(patches []trainer.RuntimePatch) []trainer.RuntimePatch {
+	list := make([]trainer.RuntimePatch, 0, len(patches))
 	for i := range patches {
 		if !isEmptyPatch(&patches[i]) {
 			patch := patches[i]
@@ -115,7 +116,7 @@ func hashStruct(to hash.Hash, v reflect.Value) {
 	set := map[string]reflect.Value{}
 	setFields(v, set)
 	hashText(to, fmt.Sprint("struct of ", len(set)))
-	for _, name := range sortedKeys(set) {
+	for _, name := range slices.Sorted(maps.Keys(set)) {
 		hashText(to, name)
 		hashValue(to, set[name])
 	}
@@ -138,15 +139,6 @@ func setFields(v reflect.Value, set map[string]reflect.Value) {
 			set[name] = v.Field(i)
 		}
 	}
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for key := range m {
-		keys = append(keys, key)
-	}
-	slices.Sort(keys)
-	return keys
 }
 
 func hashText(to hash.Hash, text string) { _, _ = fmt.Fprintf(to, "%d:%s", len(text), text) }

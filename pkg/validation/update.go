@@ -47,7 +47,7 @@ func UpdateTrainJob(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtim
 		return review.cut()
 	}
 	before, after := newFaults(old, snapshot), newFaults(job, snapshot)
-	review.Errors = append(review.Errors, broughtFaults(before, old, after, job)...)
+	review.Errors = append(review.Errors, introducedFaults(before, old, after, job)...)
 	if before.objects != nil && after.objects != nil && hasJobSet(old) {
 		review.Errors = append(review.Errors, checkApplicable(old, job, before.objects, after.objects)...)
 	}
@@ -64,8 +64,7 @@ func checkFixed(old, job *trainer.TrainJob) field.ErrorList {
 			errs = append(errs, isFixed(path, value))
 		}
 	}
-	fixed(runtimeRefPath, runtimeName(describe(job)), was.RuntimeRef.Name == is.RuntimeRef.Name && kindOf(old) == kindOf(job) &&
-		ptr.Deref(was.RuntimeRef.APIGroup, trainer.GroupName) == ptr.Deref(is.RuntimeRef.APIGroup, trainer.GroupName))
+	fixed(runtimeRefPath, runtimeName(describe(job)), was.RuntimeRef.Name == is.RuntimeRef.Name && trainjob.RuntimeKind(old) == trainjob.RuntimeKind(job))
 	errs = append(errs, fixedFields(trainerPath, was.Trainer, withNodesOf(was.Trainer, is.Trainer))...)
 	path := specPath.Child("initializer")
 	if was.Initializer != nil && is.Initializer != nil {
@@ -112,11 +111,11 @@ func checkNodes(old, job *trainer.TrainJob) field.ErrorList {
 }
 
 func isFixed(path *field.Path, value any) *field.Error {
-	return field.Forbidden(path, fmt.Sprintf("it is fixed when the job is created and cannot %s: create the job anew to change it", becoming(value)))
+	return field.Forbidden(path, fmt.Sprintf("it is fixed when the job is created and cannot %s: create the job anew to change it", describeValue(value)))
 }
 
-// becoming says in a message what a field would be.
-func becoming(value any) string {
+// describeValue says in a message what a field would be.
+func describeValue(value any) string {
 	if text, ok := value.(runtimeName); ok {
 		return "become " + string(text)
 	}
@@ -196,16 +195,16 @@ func samePatches(old, new []trainer.RuntimePatch) bool {
 		return false
 	}
 	for i := range old {
-		if !samePatch(&old[i], &new[i]) {
+		if !SamePatch(&old[i], &new[i]) {
 			return false
 		}
 	}
 	return true
 }
 
-// samePatch takes an entry for the same too if it only lacks a false or 0 that the old one
+// SamePatch takes an entry for the same too if it only lacks a false or 0 that the old one
 // gives: programs in Go drop these when they write a whole job back.
-func samePatch(old, new *trainer.RuntimePatch) bool {
+func SamePatch(old, new *trainer.RuntimePatch) bool {
 	was, given := withoutZeros(old.TrainingRuntimeSpec)
 	is, still := withoutZeros(new.TrainingRuntimeSpec)
 	return old.Manager == new.Manager && equality.Semantic.DeepEqual(was, is) && sets.New(given...).HasAll(still...)
@@ -224,10 +223,10 @@ func hasJobSet(job *trainer.TrainJob) bool {
 	return job.Status.StartTime != nil || len(job.Status.JobsStatus) > 0
 }
 
-// broughtFaults are the errors that the job has and the old one had not. What could not
+// introducedFaults are the errors that the job has and the old one had not. What could not
 // be looked for in the old one, because it could not even be rendered, counts only where
 // it is the changed patches' own.
-func broughtFaults(before faults, old *trainer.TrainJob, after faults, job *trainer.TrainJob) field.ErrorList {
+func introducedFaults(before faults, old *trainer.TrainJob, after faults, job *trainer.TrainJob) field.ErrorList {
 	list := introduced(before.list, old, after.list, job)
 	if before.objects == nil {
 		var own field.ErrorList

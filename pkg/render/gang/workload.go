@@ -14,7 +14,7 @@ import (
 	"k8s.io/component-helpers/scheduling/schedulingv1/workloadbuilder"
 	"k8s.io/utils/ptr"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // workloadTemplate is the name of the one group in a Workload.
@@ -23,7 +23,7 @@ const workloadTemplate = "gang"
 // workload is Kubernetes' own scheduler, through its Workload API.
 var workload = scheduler{
 	field:    "workload",
-	selected: func(p *v1alpha1.PodGroupPolicy) bool { return p.Workload != nil },
+	selected: func(p *trainer.PodGroupPolicy) bool { return p.Workload != nil },
 	kinds: []schema.GroupVersionKind{
 		schedulingv1beta1.SchemeGroupVersion.WithKind("Workload"),
 		schedulingv1beta1.SchemeGroupVersion.WithKind("PodGroup"),
@@ -55,7 +55,7 @@ func buildWorkload(in Input, gang pods) ([]map[string]any, field.ErrorList) {
 		DisruptionMode:    &workloadbuilder.DisruptionMode{All: &workloadbuilder.AllDisruptionMode{}},
 		PriorityClassName: class,
 	}
-	if policy.DisruptionMode == v1alpha1.DisruptionModeSingle {
+	if policy.DisruptionMode == trainer.DisruptionModeSingle {
 		config.DisruptionMode = &workloadbuilder.DisruptionMode{Single: &workloadbuilder.SingleDisruptionMode{}}
 	}
 	if policy.Topology != nil {
@@ -141,9 +141,9 @@ type Verdict struct {
 	DisruptedAt metav1.Time
 }
 
-// Says reads the verdict of kube-scheduler on a PodGroup. The groups of other schedulers
+// VerdictOf reads the verdict of kube-scheduler on a PodGroup. The groups of other schedulers
 // say nothing here.
-func Says(group *unstructured.Unstructured) Verdict {
+func VerdictOf(group *unstructured.Unstructured) Verdict {
 	if group.GroupVersionKind().GroupVersion() != schedulingv1beta1.SchemeGroupVersion {
 		return Verdict{}
 	}
@@ -165,7 +165,7 @@ func Says(group *unstructured.Unstructured) Verdict {
 	return verdict
 }
 
-// Speaks says whether the scheduler says in an object of a kind how a gang fares.
-func Speaks(kind schema.GroupVersionKind) bool {
+// HasConditions says whether the scheduler says in an object of a kind how a gang fares.
+func HasConditions(kind schema.GroupVersionKind) bool {
 	return kind == workload.kinds[len(workload.kinds)-1]
 }

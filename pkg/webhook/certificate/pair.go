@@ -1,7 +1,6 @@
 package certificate
 
 import (
-	"bytes"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -16,6 +15,7 @@ import (
 	"slices"
 	"time"
 
+	certutil "k8s.io/client-go/util/cert"
 	"k8s.io/client-go/util/keyutil"
 )
 
@@ -62,19 +62,19 @@ func (p *Pair) usable(now time.Time) bool {
 // its life. One whose dates were stretched ends no earlier for it.
 func (p *Pair) rotateAt(lifetime time.Duration) time.Time {
 	life := p.leaf().NotAfter.Sub(p.leaf().NotBefore)
-	return p.leaf().NotAfter.Add(-min(life, lifetime+lead(lifetime)) / 3)
+	return p.leaf().NotAfter.Add(-min(life, lifetime+backdate(lifetime)) / 3)
 }
 
-// lead is how long before it is made a certificate begins to be valid: clocks of clients
+// backdate is how long before it is made a certificate begins to be valid: clocks of clients
 // that are behind must accept it at once.
-func lead(lifetime time.Duration) time.Duration { return min(lifetime/10, time.Hour) }
+func backdate(lifetime time.Duration) time.Duration { return min(lifetime/10, time.Hour) }
 
 // validity is the time for which a certificate is made now. The clock of the replica that
 // made the one before may be another: where that one begins or ends says so, and the new
 // one is valid by both clocks, so that neither replaces what the other has made again and
 // again. A clock is believed as far as one lifetime.
 func validity(now time.Time, lifetime time.Duration, before *Pair) (from, until time.Time) {
-	from, until = now.Add(-lead(lifetime)), now.Add(lifetime)
+	from, until = now.Add(-backdate(lifetime)), now.Add(lifetime)
 	if before == nil {
 		return from, until
 	}
@@ -180,18 +180,19 @@ func sign(template, parent *x509.Certificate, key *ecdsa.PublicKey, signer *ecds
 		return nil, nil, err
 	}
 	certificate, err := x509.ParseCertificate(der)
-	return certificate, encode(der), err
+	if err != nil {
+		return nil, nil, err
+	}
+	encoded, err := certutil.EncodeCertificates(certificate)
+	return certificate, encoded, err
 }
 
-func encode(der []byte) []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-}
-
-// parseAuthorities reads the certificates of a bundle and passes over what is none.
+// parseAuthorities reads the certificates of a bundle and skips damaged ones, at which
+// certutil.ParseCertsPEM would give up.
 func parseAuthorities(bundle []byte) []*x509.Certificate {
 	var all []*x509.Certificate
 	for block, rest := pem.Decode(bundle); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type != "CERTIFICATE" {
+		if block.Type != certutil.CertificateBlockType {
 			continue
 		}
 		if certificate, err := x509.ParseCertificate(block.Bytes); err == nil {
@@ -199,12 +200,4 @@ func parseAuthorities(bundle []byte) []*x509.Certificate {
 		}
 	}
 	return all
-}
-
-func encodeAuthorities(all []*x509.Certificate) []byte {
-	var bundle bytes.Buffer
-	for _, authority := range all {
-		bundle.Write(encode(authority.Raw))
-	}
-	return bundle.Bytes()
 }

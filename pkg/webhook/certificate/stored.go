@@ -10,6 +10,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	certutil "k8s.io/client-go/util/cert"
 )
 
 // Keys of the Secret. The first three are those of a Secret of type kubernetes.io/tls
@@ -65,11 +66,11 @@ func (s *Stored) into(data map[string][]byte) map[string][]byte {
 	return data
 }
 
-// succeed makes the content that follows on old (nil if there is none): a new
+// rotateStored makes the content that follows on old (nil if there is none): a new
 // certificate, the one that is served now, and the authorities of both and of all that
 // the bundles of the webhook configurations trust, by which other replicas may be serving.
 // before is the certificate that the Secret holds, however useless; nil if there is none.
-func succeed(old *Stored, before, serving *Pair, bundles [][]byte, now time.Time, lifetime time.Duration, names []string) (*Stored, error) {
+func rotateStored(old *Stored, before, serving *Pair, bundles [][]byte, now time.Time, lifetime time.Duration, names []string) (*Stored, error) {
 	var known [][]byte
 	var previous *Pair
 	names = slices.Clone(names)
@@ -99,10 +100,11 @@ func succeed(old *Stored, before, serving *Pair, bundles [][]byte, now time.Time
 	// Those that are cut off are the oldest.
 	slices.SortStableFunc(authorities, func(a, b *x509.Certificate) int { return b.NotAfter.Compare(a.NotAfter) })
 	authorities = slices.Insert(authorities, 0, authority)
-	return &Stored{
-		Current: current, Previous: previous,
-		Authorities: encodeAuthorities(authorities[:min(len(authorities), maxAuthorities)]),
-	}, nil
+	bundle, err := certutil.EncodeCertificates(authorities[:min(len(authorities), maxAuthorities)]...)
+	if err != nil {
+		return nil, err
+	}
+	return &Stored{Current: current, Previous: previous, Authorities: bundle}, nil
 }
 
 // ownAuthorities are those in bundles that were made here and have not expired.
