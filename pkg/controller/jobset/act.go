@@ -217,14 +217,17 @@ func (c *Controller) remake(ctx context.Context, job *trainer.TrainJob, seen obs
 // resume lets a suspended JobSet run, if a live look at both objects confirms that
 // this is what is wanted: Kueue suspends a TrainJob and its JobSet too, and a cache that
 // is a moment old must not undo that.
+//
+// The JobSet is read first. An eviction before that shows in the TrainJob, and one after it
+// changes the resourceVersion that the write carries.
 func (c *Controller) resume(ctx context.Context, job *trainer.TrainJob, seen observation) outcome {
-	current, err := status.LiveTrainJob(ctx, c.trainJobs, job)
-	if err != nil || current == nil {
-		return outcome{err: err} // if it is gone, its event is on the way
-	}
 	live, err := c.writer.get(ctx, job.Namespace, job.Name)
 	if err != nil {
 		return outcome{err: queue.RetryAfter(fmt.Errorf("read JobSet: %w", err), requeueDelay)}
+	}
+	current, err := status.LiveTrainJob(ctx, c.trainJobs, job)
+	if err != nil || current == nil {
+		return outcome{err: err} // if it is gone, its event is on the way
 	}
 	if live.UID != seen.jobSet.UID || decide(current, observation{jobSet: live, unscalable: seen.unscalable}).action != resume {
 		return outcome{requeueAfter: requeueDelay}

@@ -2,6 +2,7 @@ package jobset
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -391,6 +392,27 @@ func TestSyncInATerminatingNamespaceSaysNothing(t *testing.T) {
 	}
 	if reason, _ := f.pending(); reason == trainer.ReasonCreationFailed {
 		t.Error("a namespace that goes away is no failure of the job")
+	}
+}
+
+// The cache shows a JobSet as suspended that runs by now, and Kueue suspends the job and its
+// JobSet while the controller reads them.
+func TestSyncResumesNoJobThatIsEvictedBetweenItsReads(t *testing.T) {
+	job := builders.TrainJob("a")
+	suspended := builders.JobSetOf(job, builders.HeldBack(true), upToDate(job))
+	f := newFixture(t, job)
+	f.cached("jobsets", suspended)
+	f.live(suspended)
+	evicted := false
+	f.jobSet.PrependReactor("get", "jobsets", func(clienttesting.Action) (bool, runtime.Object, error) {
+		evicted = f.trainer.Tracker().Update(trainer.SchemeGroupVersion.WithResource("trainjobs"), builders.TrainJob("a", builders.Suspended(true)), theJob.Namespace) == nil
+		return false, nil, nil
+	})
+	if _, err := f.sync(); err != nil || !evicted {
+		t.Fatalf("error %v; the job was evicted: %t", err, evicted)
+	}
+	if writes := f.writes(); slices.Contains(writes, "patch jobsets") {
+		t.Errorf("the JobSet of an evicted job was resumed: %v", writes)
 	}
 }
 
