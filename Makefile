@@ -7,6 +7,8 @@ RACE := $(shell command -v $$(go env CC) >/dev/null 2>&1 && echo -race)
 ifneq ($(RACE),)
 export CGO_ENABLED := 1
 endif
+# make verify runs all of go vet; here it would analyse every library a second time.
+TEST := go test $(RACE) -vet=off
 export KUBE_CACHE_MUTATION_DETECTOR := true
 # A program with the race detector otherwise sleeps for a second before it ends.
 export GORACE ?= atexit_sleep_ms=0
@@ -89,7 +91,7 @@ demo-gang: ## Show two TrainJobs that compete for nodes as gangs of kube-schedul
 
 .PHONY: gang-rounds
 gang-rounds: cluster-build ## Two gangs compete two hundred times: one runs whole, the other waits whole.
-	GANG_ROUNDS=200 go test $(RACE) -count 1 -timeout 90m -run TestOfTwoGangs ./test/integration/gang
+	GANG_ROUNDS=200 $(TEST) -count 1 -timeout 90m -run TestOfTwoGangs ./test/integration/gang
 
 .PHONY: run
 run: build ## Run the controller against the local control plane.
@@ -104,19 +106,20 @@ race-notice:
 
 .PHONY: test-unit
 test-unit: ## Run the tests that need no control plane.
-	go test $(RACE) $$(go list ./apis/... ./cmd/... ./pkg/... ./test/builders/... ./test/clients/... ./test/e2e/trainer/... ./test/chaos/model/... ./test/harness/... ./test/rights/... ./test/slurm/... ./test/trainerv23/...)
+	$(TEST) $$(go list ./apis/... ./cmd/... ./pkg/... ./test/builders/... ./test/clients/... ./test/e2e/trainer/... ./test/chaos/model/... ./test/harness/... ./test/rights/... ./test/slurm/... ./test/trainerv23/...)
 	cd hack/tools && CGO_ENABLED=0 go test ./...
 	cd hack/monitoring && CGO_ENABLED=0 go test ./...
 	cd hack/image && CGO_ENABLED=0 go test ./...
 	cd hack/chart && CGO_ENABLED=0 go test ./...
 
-# How many packages at a time. Two take two thirds of the time on two cores, but leave
-# tests that race against the clock little room on a busy machine.
-P ?= 1
+# How many packages at a time. They wait most of the time; P=1 is for a machine that is busy.
+P ?= 2
+# These start first, so that none of them runs alone at the end.
+SLOWEST := $(addprefix ./test/integration/,state deploy stack)
 .PHONY: test-integration
-test-integration: cluster-build ## Run the tests on a local control plane, one package after the other, or P=2 at a time.
+test-integration: cluster-build ## Run the tests on a local control plane, P=2 packages at a time.
 	rm -rf .local/rights
-	TRAINJOB_RIGHTS='$(CURDIR)/.local/rights' go test $(RACE) -p $(P) -count 1 -timeout 30m ./test/cluster/... ./test/integration/... ./test/chaos
+	TRAINJOB_RIGHTS='$(CURDIR)/.local/rights' $(TEST) -p $(P) -count 1 -timeout 30m $(SLOWEST) ./test/chaos ./test/integration/... ./test/cluster/...
 	CGO_ENABLED=0 go run ./test/rights -used .local/rights
 	cd hack/chart && TRAINJOB_HELM=1 CGO_ENABLED=0 go test -count 1 -run Helm .
 
@@ -150,11 +153,11 @@ JOBSET ?=
 compat: ## Run the tests among other controllers, and those of the CRDs, on an older control plane: K8S=1.35, JOBSET=0.11, or both.
 	@[[ -n '$(K8S)$(JOBSET)' ]] || { echo "say which: make compat K8S=1.35, or JOBSET=0.11; there are: $$(ls hack/cluster/compat | tr '\n' ' ')" >&2; exit 1; }
 	export TRAINJOB_CLUSTER_KUBERNETES='$(K8S)' TRAINJOB_CLUSTER_JOBSET='$(JOBSET)'; \
-	  CGO_ENABLED=0 go run ./test/cluster/cmd/localcluster build && go test $(RACE) -p 1 -count 1 -timeout 30m ./test/integration/api ./test/integration/stack
+	  CGO_ENABLED=0 go run ./test/cluster/cmd/localcluster build && $(TEST) -p 1 -count 1 -timeout 30m ./test/integration/api ./test/integration/stack
 
 .PHONY: chaos
 chaos: cluster-build ## Let everything go wrong that can: each call in each way, 500 kills under 200 jobs, servers that stop. Repeat a run with SEED=.
-	TRAINJOB_CHAOS=long TRAINJOB_CHAOS_SEED=$(SEED) go test $(RACE) -count 1 -v -timeout 3h ./test/chaos
+	TRAINJOB_CHAOS=long TRAINJOB_CHAOS_SEED=$(SEED) $(TEST) -count 1 -v -timeout 3h ./test/chaos
 
 SOAK ?= 30m
 .PHONY: soak

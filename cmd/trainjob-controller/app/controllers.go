@@ -117,6 +117,7 @@ func newControllers(c *clients, w *watches, recorder record.EventRecorder, m *me
 		Events: c.core.CoreV1(), Pods: c.core.CoreV1(), Services: c.core.CoreV1(),
 		TrainJobInformer: api.TrainJobs(), JobSetInformer: jobSets, Snapshots: w.configs, Progress: r.forPods(),
 		Recorder: recorder, Clock: now, Metrics: m, DeadlineFrom: from, DrainTimeout: o.drainTimeout(),
+		GangPollPeriod: o.GangPollPeriod,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("jobset controller: %w", err)

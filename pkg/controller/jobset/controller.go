@@ -1,6 +1,7 @@
 package jobset
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -56,6 +57,9 @@ type Config struct {
 	DeadlineFrom trainjob.DeadlineFrom
 	// DrainTimeout is that of the queues.
 	DrainTimeout time.Duration
+	// GangPollPeriod is how often the kinds of a gang scheduler are tried while the cluster
+	// lacks them; 0 means DefaultGangPollPeriod.
+	GangPollPeriod time.Duration
 }
 
 // Controller builds and follows JobSets.
@@ -105,6 +109,7 @@ func New(cfg Config) (*Controller, error) {
 		helpers: helperWriter{
 			configMaps: cfg.ConfigMaps, labelled: corelisters.NewConfigMapLister(cfg.Snapshots.GetIndexer()),
 			secrets: cfg.Secrets, gangs: cfg.Gangs, clock: cfg.Clock,
+			missing: missingKinds{ttl: cmp.Or(cfg.GangPollPeriod, DefaultGangPollPeriod)},
 		},
 		jobs:      cfg.TrainJobInformer.Lister(),
 		jobSets:   cfg.JobSetInformer.Lister(),

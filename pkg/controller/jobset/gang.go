@@ -46,7 +46,7 @@ func (h *helperWriter) ensureGangObject(ctx context.Context, job *trainer.TrainJ
 		return h.checkDroppedFields(ctx, wanted, have)
 	case meaning == apierror.MissingKind:
 		h.missing.note(kind, h.clock.Now())
-		return notInstalled(kind, missingKindTTL)
+		return notInstalled(kind, h.missing.ttl)
 	case meaning != apierror.Exists:
 		return h.refused(job, kind.Kind, name, err)
 	}
@@ -85,7 +85,7 @@ func (h *helperWriter) checkDroppedFields(ctx context.Context, wanted, have *uns
 		return nil
 	}
 	return &outcome{
-		requeueAfter: missingKindTTL, err: h.deleteGangObject(ctx, have),
+		requeueAfter: h.missing.ttl, err: h.deleteGangObject(ctx, have),
 		blocked: &trainjob.Cause{
 			Reason: trainer.ReasonCreationFailed,
 			Message: fmt.Sprintf("the API server leaves out of the %s what the runtime asks for: %s; turn it on for kube-apiserver and kube-scheduler, and the job goes on within a minute, or change the runtime's podGroupPolicy and create the job anew",
@@ -146,13 +146,16 @@ func (h *helperWriter) release(ctx context.Context, job *trainer.TrainJob, objec
 	return h.deleteGangObject(ctx, have)
 }
 
-// missingKindTTL is how long a kind that the API server did not know is taken to be missing.
-const missingKindTTL = time.Minute
+// DefaultGangPollPeriod is the default of Config.GangPollPeriod, and the longest: messages
+// promise users a minute.
+const DefaultGangPollPeriod = time.Minute
 
 // missingKinds remembers which kinds the API server did not know a moment ago, so that
 // a thousand jobs that wait for one ask no more often than one job does. Forgetting it,
 // as a restart does, costs one refused create.
 type missingKinds struct {
+	ttl time.Duration
+
 	mu    sync.Mutex
 	until map[schema.GroupVersionKind]time.Time
 }
@@ -161,7 +164,7 @@ type missingKinds struct {
 func (m *missingKinds) wait(kind schema.GroupVersionKind, now time.Time) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return min(max(m.until[kind].Sub(now), 0), missingKindTTL)
+	return min(max(m.until[kind].Sub(now), 0), m.ttl)
 }
 
 func (m *missingKinds) note(kind schema.GroupVersionKind, now time.Time) {
@@ -170,5 +173,5 @@ func (m *missingKinds) note(kind schema.GroupVersionKind, now time.Time) {
 	if m.until == nil {
 		m.until = map[schema.GroupVersionKind]time.Time{}
 	}
-	m.until[kind] = now.Add(missingKindTTL)
+	m.until[kind] = now.Add(m.ttl)
 }

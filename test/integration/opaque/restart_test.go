@@ -21,7 +21,7 @@ import (
 
 var lateRuntimes = schema.GroupVersionResource{Group: "late.example.com", Version: "v1", Resource: "lateruntimes"}
 
-// None of the tests in this file is parallel: they stop what the others need, or count
+// Most tests in this file are not parallel: they stop what the others need, or count
 // what belongs to no namespace.
 
 // ready makes jobs in every state that has to do with a builder.
@@ -174,6 +174,7 @@ func TestAMissingKindIsAskedForOnceForAllJobs(t *testing.T) {
 }
 
 func TestAMissingRuntimeIsReadLessAndLess(t *testing.T) {
+	t.Parallel()
 	namespace := env.Namespace(t)
 	start := env.AuditNow(t)
 	began := time.Now()
