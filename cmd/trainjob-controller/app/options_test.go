@@ -163,6 +163,14 @@ func TestBothMeaningsOfADeadlineAreAccepted(t *testing.T) {
 	}
 }
 
+func TestMissingKindsOfGangsAreTriedAtLeastOnceAMinute(t *testing.T) {
+	for period, valid := range map[string]bool{"0s": false, "999ms": false, "1s": true, "1m": true, "61s": false} {
+		if errs := parsed(t, "--gang-poll-period="+period).Validate(); valid != (len(errs) == 0) {
+			t.Errorf("--gang-poll-period=%s: %v, want it valid: %t", period, errs, valid)
+		}
+	}
+}
+
 func TestALeaseLastsWholeSeconds(t *testing.T) {
 	for lease, valid := range map[time.Duration]bool{
 		time.Second: true, 9 * time.Second: true, 2 * time.Minute: true,
