@@ -44,7 +44,7 @@ func TestWhatHangsIsKilledWithAllItsChildren(t *testing.T) {
 		"a grandchild hangs":   "sleep 600 & echo $!; wait",
 		"it reads for nothing": "echo $$; exec cat /dev/zero >/dev/null",
 	} {
-		t.runTool(name, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 			defer cancel()
 			got := runTool(ctx, shell(script))
