@@ -1,6 +1,7 @@
 package trainjob
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -254,5 +255,39 @@ func TestInheritedIsAStatusThatIsNotOurs(t *testing.T) {
 				t.Errorf("got %v, want %v", got, tc.want)
 			}
 		})
+	}
+}
+
+func TestAJobHasOneTimerAtATime(t *testing.T) {
+	complete := func(job *trainer.TrainJob) {
+		job.Status.Conditions = []metav1.Condition{{Type: string(trainer.TrainJobComplete), Status: metav1.ConditionTrue}}
+	}
+	deleted := func(job *trainer.TrainJob) { job.DeletionTimestamp = &metav1.Time{Time: builders.At(1)} }
+	for name, tc := range map[string]struct {
+		job  *trainer.TrainJob
+		want Timer
+	}{
+		"unfinished":           {builders.TrainJob("a", builders.Deadline(60), builders.TTL(5)), TimerDeadline},
+		"finished":             {builders.TrainJob("a", builders.Deadline(60), builders.TTL(5), complete), TimerTTL},
+		"finished and deleted": {builders.TrainJob("a", builders.TTL(5), complete, deleted), ""},
+		"without a deadline":   {builders.TrainJob("a", builders.TTL(5)), ""},
+	} {
+		if got, _ := TimerOf(tc.job, FromCreation, builders.At(2)); got != tc.want {
+			t.Errorf("%s: %q, want %q", name, got, tc.want)
+		}
+	}
+}
+
+func TestAConflictSaysWhoseTheObjectIs(t *testing.T) {
+	job := builders.TrainJob("a")
+	if cause := Conflict(job, "JobSet", builders.JobSetOf(job), "Conflict"); cause != nil {
+		t.Errorf("its own: %v", cause)
+	}
+	earlier := job.DeepCopy()
+	earlier.UID = "earlier"
+	for want, owner := range map[string]*trainer.TrainJob{"of an earlier TrainJob": earlier, "does not belong": builders.TrainJob("b")} {
+		if cause := Conflict(job, "JobSet", builders.JobSetOf(owner), "Conflict"); cause == nil || !strings.Contains(cause.Message, want) {
+			t.Errorf("%v, want %q", cause, want)
+		}
 	}
 }
