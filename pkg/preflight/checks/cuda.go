@@ -83,7 +83,7 @@ func compatible(wanted, driver, most *version, compat bool) report.Finding {
 
 var (
 	headerCUDA = regexp.MustCompile(`CUDA (?:UMD )?Version:\s*([0-9]+\.[0-9]+)`)
-	headerSMI  = regexp.MustCompile(`Driver Version:\s*([0-9][0-9.]*)`)
+	headerSMI  = regexp.MustCompile(`(?:Driver|KMD) Version:\s*([0-9][0-9.]*)`)
 	procDriver = regexp.MustCompile(`Kernel Module[^\n]*?\s([0-9]+\.[0-9]+(?:\.[0-9]+)?)\s`)
 )
 

@@ -25,6 +25,10 @@ func TestWhichDriversRunWhichCUDA(t *testing.T) {
 		"the same, with compat":          {says: "healthy-h100-535", wanted: "13.0", compat: true, status: report.StatusWarn, reason: "CUDAForwardCompatibility"},
 		"a driver of the generation ago": {says: "healthy-a100-470", wanted: "12.0", status: report.StatusFail, reason: "CUDADriverTooOld"},
 		"a major version nobody knows":   {says: "healthy-b200-580", wanted: "17.1", status: report.StatusFail, reason: "CUDADriverTooOld"},
+		"recorded: driver 470":           {says: "recorded-470-rtx2080", wanted: "12.8", status: report.StatusFail, reason: "CUDADriverTooOld"},
+		"recorded: driver 590":           {says: "recorded-590-h200", wanted: "13.3", status: report.StatusWarn, reason: "CUDAMinorVersionCompatibility"},
+		"recorded: driver 610 says KMD":  {says: "recorded-610-h200-mig", wanted: "13.3", status: report.StatusPass, reason: "Passed"},
+		"recorded: no device handle":     {says: "recorded-470-no-handle", wanted: "11.4", status: report.StatusFail, reason: "GPULost"},
 		"no driver":                      {says: "not-loaded", wanted: "12.8", status: report.StatusFail, reason: "DriverNotLoaded"},
 		"no GPU":                         {says: "no-devices", wanted: "12.8", status: report.StatusSkipped, reason: "NoGPU"},
 	}

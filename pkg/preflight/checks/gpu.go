@@ -3,6 +3,7 @@ package checks
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -110,16 +111,19 @@ func (c *gpu) withoutTool(env Env) report.Finding {
 
 // health looks for memory errors.
 func (c *gpu) health(ctx context.Context, env Env, count int) report.Finding {
-	asked := env.run(ctx, c.smi, "--query-gpu=index,name,driver_version,ecc.errors.uncorrected.volatile.total,retired_pages.pending", "--format=csv,noheader,nounits")
+	asked := env.run(ctx, c.smi, "--query-gpu=index,name,driver_version,ecc.errors.uncorrected.volatile.total,retired_pages.pending,pstate", "--format=csv,noheader,nounits")
 	if finding, bad := smiFailure(asked); bad {
 		return finding
 	}
 	name, driver := "GPU", ""
 	for _, row := range csvRows(asked.Stdout) {
-		if len(row) != 5 {
+		if len(row) != 6 {
 			return notRun("GPUOutputUnknown", fmt.Sprintf("nvidia-smi answered %q", strings.Join(row, ", ")), "report this with the driver's version")
 		}
 		name, driver = row[1], row[2]
+		if finding, bad := resetRequired(row, driver); bad {
+			return finding
+		}
 		if errors, err := strconv.Atoi(row[3]); err == nil && c.maxECC >= 0 && errors > c.maxECC {
 			return broken(row[0], "GPUMemoryErrors", fmt.Sprintf("has %d uncorrected memory errors, %d are allowed", errors, c.maxECC), driver)
 		}
@@ -152,6 +156,9 @@ func (c *gpu) remapped(ctx context.Context, env Env, driver string) (report.Find
 		if len(row) != 3 {
 			continue
 		}
+		if finding, bad := resetRequired(row, driver); bad {
+			return finding, true
+		}
 		if yes(row[2]) {
 			return broken(row[0], "GPURowRemapFailed", "has memory rows that could not be replaced", driver), true
 		}
@@ -160,6 +167,15 @@ func (c *gpu) remapped(ctx context.Context, env Env, driver string) (report.Find
 		}
 	}
 	return report.Finding{}, false
+}
+
+// resetRequired finds a GPU that is listed like any other and runs nothing. nvidia-smi says so
+// in place of some values only; the performance state is asked for because it is one of them.
+func resetRequired(row []string, driver string) (report.Finding, bool) {
+	if !slices.Contains(row, "[GPU requires reset]") {
+		return report.Finding{}, false
+	}
+	return broken(row[0], "GPUResetRequired", "must be reset: its driver cannot use it any more", driver), true
 }
 
 func yes(value string) bool { return value == "Yes" || value == "1" }
