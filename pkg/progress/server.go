@@ -29,9 +29,9 @@ const (
 
 	// One job may send jobRate reports a second, and jobBurst at once; a namespace
 	// likewise. Two thousand jobs of eight ranks that report every five seconds send
-	// 3,200 a second, of which a namespace may send more than half.
+	// 3,200 a second, and may all be in one namespace.
 	jobRate, jobBurst             = 20, 100
-	namespaceRate, namespaceBurst = 2000, 4000
+	namespaceRate, namespaceBurst = 4000, 20_000
 	// maxLimited is how many jobs, or namespaces, are remembered for their limits.
 	maxLimited = 20_000
 )

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
@@ -45,9 +46,13 @@ const (
 	// maxTrust is how long a verdict is remembered at most: tokens that the kubelet
 	// keeps for pods live an hour.
 	maxTrust = time.Hour
-	// maxChecks is how many new tokens are checked at the same time; more wait.
-	maxChecks = 32
-	// checkTimeout is for all that a new token takes, waiting included.
+	// maxChecks is how many new tokens are checked at the same time. maxQueued more wait, for
+	// queueTimeout at most, and the rest is answered 503 at once: after a restart all tokens
+	// are new, and those that wait must not hold the connections that the others need.
+	maxChecks, maxQueued = 32, 256
+	queueTimeout         = 2 * time.Second
+	// checkTimeout is for the calls about one token. Waiting does not count: under overload
+	// every check would begin with its time used up, and none would succeed.
 	checkTimeout = 5 * time.Second
 	// One address may present refusedBurst tokens that are refused by the API server, and
 	// then refusedRate a second. Tokens that are taken do not count.
@@ -68,6 +73,8 @@ type authenticator struct {
 	known *expiring.LRUExpireCache
 	// checks has a place for each new token that is being checked.
 	checks chan struct{}
+	// queued counts those that wait for a place.
+	queued atomic.Int32
 	// refused are the limits of addresses.
 	refused *buckets
 }
@@ -186,17 +193,32 @@ func (a *audiences) UnmarshalJSON(data []byte) error {
 	return json.Unmarshal(data, (*[]string)(a))
 }
 
-// check asks the API server whose token it is. A refusedToken is a verdict; any other
-// error is none.
-func (a *authenticator) check(ctx context.Context, token, namespace, name string) (types.UID, error) {
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+// acquire takes a place among the checks, unless too many wait for one or it takes too long.
+func (a *authenticator) acquire(ctx context.Context) bool {
+	defer a.queued.Add(-1)
+	if a.queued.Add(1) > maxQueued {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
 	select {
 	case a.checks <- struct{}{}:
-		defer func() { <-a.checks }()
+		return true
 	case <-ctx.Done():
+		return false
+	}
+}
+
+// check asks the API server whose token it is. A refusedToken is a verdict; any other
+// error is none.
+func (a *authenticator) check(ctx context.Context, token, namespace, name string) (types.UID, error) {
+	if !a.acquire(ctx) {
 		return "", errors.New("too many new tokens at a time")
 	}
+	defer func() { <-a.checks }()
+	// A sender that gives up finds the verdict with its next report.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
+	defer cancel()
 	podName, podUID, err := a.review(ctx, token, namespace, name)
 	if err != nil {
 		return "", err

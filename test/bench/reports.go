@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
@@ -34,6 +35,8 @@ const (
 	reportEvery = 5 * time.Second
 	// reportInterval is --progress-interval, by default.
 	reportInterval = 10 * time.Second
+	// connections are shared by the ranks.
+	connections = 1000
 	// trainers is the ServiceAccount of the pods.
 	trainers = "trainer"
 )
@@ -104,9 +107,12 @@ func (a *arena) reporting(ctx context.Context, page *page, s *subject, where str
 		return err
 	}
 	defer client.CloseIdleConnections()
-	built.calls.all, built.begin = nil, time.Now()
-	all, err := a.ranks(ctx, built, func(ctx context.Context, r rank) error { return report(ctx, client, where, r, 0) })
+	all, err := a.ranks(ctx, built)
 	if err != nil {
+		return err
+	}
+	built.calls.all, built.begin = nil, time.Now()
+	if err := a.reportWithNewTokens(ctx, page, client, where, all); err != nil {
 		return err
 	}
 	before, err := s.process.cpu()
@@ -130,6 +136,36 @@ func (a *arena) reporting(ctx context.Context, page *page, s *subject, where str
 	}
 	page.delays("answer to a report", took)
 	return a.written(ctx, page, built, begin, lasted)
+}
+
+var errUnchecked = errors.New("a report is answered 503: its token could not be checked")
+
+// reportWithNewTokens has all ranks report to a controller that knows none of their tokens, as
+// after a restart, until each has been accepted.
+func (a *arena) reportWithNewTokens(ctx context.Context, page *page, client *http.Client, where string, all []rank) error {
+	const limit = 5 * time.Minute
+	known := make([]atomic.Bool, len(all))
+	var accepted, unchecked atomic.Int64
+	done := func() bool { return int(accepted.Load()) == len(all) }
+	begin, round := time.Now(), min(reportEvery, a.bench.options.reportsFor)
+	err := paced(ctx, float64(len(all))/round.Seconds(), limit, done, func(ctx context.Context, i int) error {
+		i %= len(all)
+		err := report(ctx, client, where, all[i], 0)
+		if errors.Is(err, errUnchecked) {
+			unchecked.Add(1)
+			return nil
+		}
+		if err == nil && !known[i].Swap(true) {
+			accepted.Add(1)
+		}
+		return err
+	}, new(int))
+	if err != nil || !done() {
+		return errors.Join(err, fmt.Errorf("%d of %d tokens were accepted after %v", accepted.Load(), len(all), time.Since(begin)))
+	}
+	page.add("until all new tokens are accepted", "s", time.Since(begin).Seconds())
+	page.add("reports answered 503 until then", "", float64(unchecked.Load()))
+	return nil
 }
 
 // reportAll has all ranks report in turn, and returns how long the answers took, sorted.
@@ -171,8 +207,8 @@ func (a *arena) written(ctx context.Context, page *page, built *built, begin tim
 }
 
 // ranks makes the pods of jobs, as the Jobs of their JobSets would, and their tokens, as
-// the kubelet would, and has each begin.
-func (a *arena) ranks(ctx context.Context, built *built, begin func(context.Context, rank) error) ([]rank, error) {
+// the kubelet would.
+func (a *arena) ranks(ctx context.Context, built *built) ([]rank, error) {
 	account := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: trainers}}
 	if _, err := a.core.CoreV1().ServiceAccounts(built.namespace).Create(ctx, account, metav1.CreateOptions{}); err != nil {
 		return nil, err
@@ -190,11 +226,8 @@ func (a *arena) ranks(ctx context.Context, built *built, begin func(context.Cont
 	return all, a.each(ctx, len(all), func(ctx context.Context, i int) error {
 		job := built.jobs[i%len(built.jobs)]
 		token, err := a.podToken(ctx, of[job.Name], i/len(built.jobs))
-		if err != nil {
-			return err
-		}
 		all[i] = rank{job, token}
-		return begin(ctx, all[i])
+		return err
 	})
 }
 
@@ -235,7 +268,7 @@ func (a *arena) trusting(ctx context.Context, job *trainer.TrainJob) (*http.Clie
 	authorities := x509.NewCertPool()
 	authorities.AppendCertsFromPEM([]byte(cm.Data["ca.crt"]))
 	return &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{
-		TLSClientConfig: &tls.Config{RootCAs: authorities}, MaxIdleConnsPerHost: 1000,
+		TLSClientConfig: &tls.Config{RootCAs: authorities}, MaxIdleConnsPerHost: connections, MaxConnsPerHost: connections,
 	}}, nil
 }
 
@@ -257,6 +290,9 @@ func report(ctx context.Context, client *http.Client, where string, from rank, p
 	}
 	defer response.Body.Close()
 	answer, err := io.ReadAll(response.Body)
+	if response.StatusCode == http.StatusServiceUnavailable {
+		return errUnchecked
+	}
 	if err == nil && response.StatusCode != http.StatusOK {
 		err = fmt.Errorf("a report of %s is answered %s: %s", from.job.Name, response.Status, answer)
 	}
