@@ -9,7 +9,7 @@ import (
 )
 
 func (s *Server) listJSON(w http.ResponseWriter, r *http.Request, user *access.User) error {
-	query, err := s.query(r, user)
+	query, err := s.query(r, user, s.visible(r.Context(), user))
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ type Filters struct {
 }
 
 func (s *Server) filtersJSON(w http.ResponseWriter, r *http.Request, user *access.User) error {
-	filters, err := s.filters(r.Context(), user)
+	filters, err := s.filters(r.Context(), s.visible(r.Context(), user))
 	if err == nil {
 		writeJSON(w, http.StatusOK, filters)
 	}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"sync"
 	"time"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -28,7 +29,8 @@ type listView struct {
 }
 
 func (s *Server) listPage(w http.ResponseWriter, r *http.Request, user *access.User) error {
-	query, err := s.query(r, user)
+	visible := s.visible(r.Context(), user)
+	query, err := s.query(r, user, visible)
 	if err != nil {
 		return err
 	}
@@ -36,7 +38,7 @@ func (s *Server) listPage(w http.ResponseWriter, r *http.Request, user *access.U
 	if err != nil {
 		return err
 	}
-	filters, err := s.filters(r.Context(), user)
+	filters, err := s.filters(r.Context(), visible)
 	if err != nil {
 		return err
 	}
@@ -61,8 +63,23 @@ func (s *Server) listPage(w http.ResponseWriter, r *http.Request, user *access.U
 	return nil
 }
 
+// namespaces are those of the archive, and those of them that a user may see: nil if all.
+type namespaces struct{ all, allowed []string }
+
+// visible finds a user's namespaces when they are first needed, once for a request.
+func (s *Server) visible(ctx context.Context, user *access.User) func() (namespaces, error) {
+	return sync.OnceValues(func() (namespaces, error) {
+		all, err := s.Archive.Namespaces(ctx)
+		if err != nil {
+			return namespaces{}, err
+		}
+		allowed, err := s.Guard.Among(ctx, user, all)
+		return namespaces{all, allowed}, err
+	})
+}
+
 // query reads what jobs a request asks for, and narrows it to what its user may see.
-func (s *Server) query(r *http.Request, user *access.User) (*history.Query, error) {
+func (s *Server) query(r *http.Request, user *access.User, visible func() (namespaces, error)) (*history.Query, error) {
 	asked := r.URL.Query()
 	q := &history.Query{
 		State: trainer.TrainJobState(asked.Get("state")), Runtime: asked.Get("runtime"), Text: asked.Get("text"), Cursor: asked.Get("cursor"),
@@ -87,11 +104,8 @@ func (s *Server) query(r *http.Request, user *access.User) (*history.Query, erro
 		}
 		return q, err
 	}
-	namespaces, err := s.Archive.Namespaces(r.Context())
-	if err != nil {
-		return nil, err
-	}
-	q.Namespaces, err = s.Guard.Among(r.Context(), user, namespaces)
+	found, err := visible()
+	q.Namespaces = found.allowed
 	return q, err
 }
 
@@ -112,21 +126,17 @@ func moment(asked url.Values, name string, day time.Duration) (time.Time, error)
 }
 
 // filters are the values that a user may know of.
-func (s *Server) filters(ctx context.Context, user *access.User) (*Filters, error) {
-	namespaces, err := s.Archive.Namespaces(ctx)
+func (s *Server) filters(ctx context.Context, visible func() (namespaces, error)) (*Filters, error) {
+	found, err := visible()
 	if err != nil {
 		return nil, err
 	}
-	allowed, err := s.Guard.Among(ctx, user, namespaces)
-	if err != nil {
-		return nil, err
-	}
-	f := &Filters{Namespaces: allowed, Runtimes: []string{}}
-	if allowed != nil {
+	f := &Filters{Namespaces: found.allowed, Runtimes: []string{}}
+	if found.allowed != nil {
 		// Runtimes of other namespaces have names, too: theirs are not told.
 		return f, nil
 	}
-	f.Namespaces = append([]string{}, namespaces...)
+	f.Namespaces = append([]string{}, found.all...)
 	runtimes, err := s.Archive.Runtimes(ctx)
 	f.Runtimes = append(f.Runtimes, runtimes...)
 	return f, err
