@@ -16,8 +16,11 @@ var (
 	// secretName fits what people call variables and flags with secrets in them. Trainings have
 	// much that is named after tokens: TOKENIZERS_PARALLELISM and MAX_TOKENS are none.
 	secretName = regexp.MustCompile(`(?i)(token|secret|password|passwd|passphrase|credentials?|api_?key|access_?key|private_?key)([^a-z]|$)|(^|[^a-z])(auth|pass|pwd|keys?)([^a-z]|$)`)
-	// assignment is NAME=value or --name=value within a text, such as a shell's.
-	assignment = regexp.MustCompile(`([A-Za-z0-9_.-]+)=("[^"]*"|'[^']*'|[^\s;&|"']+)`)
+	// setting is what stands before a value within a text, such as a shell's: NAME=, --name=, or
+	// --name and a space.
+	setting = regexp.MustCompile(`[A-Za-z0-9_.-]+=|--[A-Za-z0-9_.-]+[ \t]+`)
+	// word is the value that follows.
+	word = regexp.MustCompile(`^("[^"]*"|'[^']*'|[^\s;&|"']+)`)
 	// login is a name and a password within a URL.
 	login = regexp.MustCompile(`://[^/\s@]+@`)
 )
@@ -27,16 +30,25 @@ func maskText(text string) string {
 	if strings.Contains(text, "://") {
 		text = login.ReplaceAllString(text, "://"+Masked+"@")
 	}
-	if !strings.Contains(text, "=") {
+	if !strings.Contains(text, "=") && !strings.Contains(text, "--") {
 		return text
 	}
-	return assignment.ReplaceAllStringFunc(text, func(found string) string {
-		name, _, _ := strings.Cut(found, "=")
-		if secretName.MatchString(name) {
-			return name + "=" + Masked
+	// Harmless values are searched too: --env=HF_TOKEN=abc.
+	var clean strings.Builder
+	for at := setting.FindStringIndex(text); at != nil; at = setting.FindStringIndex(text) {
+		name := text[at[0]:at[1]]
+		clean.WriteString(text[:at[1]])
+		text = text[at[1]:]
+		nextFlag := !strings.HasSuffix(name, "=") && strings.HasPrefix(text, "--")
+		if nextFlag || !secretName.MatchString(name) {
+			continue
 		}
-		return found
-	})
+		if value := word.FindString(text); value != "" {
+			clean.WriteString(Masked)
+			text = text[len(value):]
+		}
+	}
+	return clean.String() + text
 }
 
 // mask masks the secrets in decoded JSON, in place where it can, and says whether there were
