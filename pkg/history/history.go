@@ -80,6 +80,12 @@ type Log struct {
 	Text      string `json:"text"`
 }
 
+// Deletion is a request to delete a job, as the API server's audit log has it.
+type Deletion struct {
+	Time time.Time `json:"time"`
+	User string    `json:"user"`
+}
+
 // Life is all that is kept of a job. Objects are cut down to what tells its story, and carry
 // no secrets: see package collect. Of each kind at most Most are kept.
 type Life struct {
@@ -95,6 +101,8 @@ type Life struct {
 	Events      []corev1.Event `json:"events,omitempty"`
 	Logs        []Log          `json:"logs,omitempty"`
 	Curve       []Point        `json:"curve,omitempty"` // of its progress
+	// Deletion is the first request that has deleted the job, if audit events are received.
+	Deletion *Deletion `json:"deletion,omitempty"`
 }
 
 // Most things of one kind that are kept of a job: the youngest ones. MostPoints is the same
@@ -126,6 +134,7 @@ type Change struct {
 	Events      []corev1.Event
 	Logs        []Log
 	Curve       []Point
+	Deletion    *Deletion
 }
 
 // Query chooses jobs of a list, the youngest first.

@@ -20,10 +20,12 @@ const auditPolicyFile = "audit-policy.yaml"
 
 // auditPolicy records who asked for what and how it ended, for every request.
 // A watch is recorded twice, at its start and at its end; all else at its end.
+// Deletions in the namespace "audited" are recorded with their bodies.
 const auditPolicy = `apiVersion: audit.k8s.io/v1
 kind: Policy
 omitStages: [RequestReceived]
 rules:
+- {level: RequestResponse, verbs: [delete, deletecollection], namespaces: [audited]}
 - level: Metadata
 `
 

@@ -183,6 +183,9 @@ func printLife(to io.Writer, life *history.Life, now time.Time) error {
 		w.f("The job is gone since %s (%s).\n", life.Gone.UTC().Format(time.RFC3339), life.End)
 		now = life.Gone
 	}
+	if life.Deletion != nil {
+		w.f("It was deleted by %s.\n", life.Deletion.User)
+	}
 	o := &inspect.Objects{Job: life.Job, JobSet: life.JobSet, Jobs: life.Jobs, Pods: life.Pods, Events: life.Events}
 	if w.err == nil {
 		w.err = printTimeline(to, inspect.TimelineOf(o, now))

@@ -59,7 +59,7 @@ type Config struct {
 type Guard struct {
 	Config
 	users  *utilcache.LRUExpireCache // by the hash of a token
-	rights *utilcache.LRUExpireCache // by user and namespace
+	rights *utilcache.LRUExpireCache // by user, resource and namespace
 }
 
 // New makes a Guard.
@@ -117,6 +117,15 @@ func (g *Guard) review(ctx context.Context, token string) (*User, error) {
 
 // May says whether a user may get the TrainJobs of a namespace; "" is all namespaces.
 func (g *Guard) May(ctx context.Context, user *User, namespace string) (bool, error) {
+	return g.authorize(ctx, user, authorizationv1.ResourceAttributes{Namespace: namespace, Verb: "get", Group: trainer.GroupName, Resource: "trainjobs"})
+}
+
+// MayAudit says whether a user may send audit events. The resource exists in roles only.
+func (g *Guard) MayAudit(ctx context.Context, user *User) (bool, error) {
+	return g.authorize(ctx, user, authorizationv1.ResourceAttributes{Verb: "create", Group: "history." + trainer.GroupName, Resource: "auditevents"})
+}
+
+func (g *Guard) authorize(ctx context.Context, user *User, what authorizationv1.ResourceAttributes) (bool, error) {
 	if !user.known {
 		return true, nil
 	}
@@ -125,7 +134,7 @@ func (g *Guard) May(ctx context.Context, user *User, namespace string) (bool, er
 	if err != nil {
 		return false, err
 	}
-	key := sha256.Sum256(fmt.Appendf(nil, "%s %s", who, namespace))
+	key := sha256.Sum256(fmt.Appendf(nil, "%s %s %s", who, what.Resource, what.Namespace))
 	if known, ok := g.rights.Get(key); ok {
 		return known.(bool), nil
 	}
@@ -136,11 +145,11 @@ func (g *Guard) May(ctx context.Context, user *User, namespace string) (bool, er
 	review, err := g.Core.AuthorizationV1().SubjectAccessReviews().Create(ctx, &authorizationv1.SubjectAccessReview{
 		Spec: authorizationv1.SubjectAccessReviewSpec{
 			User: user.Username, UID: user.UID, Groups: user.Groups, Extra: extra,
-			ResourceAttributes: &authorizationv1.ResourceAttributes{Namespace: namespace, Verb: "get", Group: trainer.GroupName, Resource: "trainjobs"},
+			ResourceAttributes: &what,
 		},
 	}, metav1.CreateOptions{})
 	if err != nil {
-		return false, fmt.Errorf("ask the API server whether %s may get the TrainJobs of namespace %q: %w", user.Username, namespace, err)
+		return false, fmt.Errorf("ask the API server whether %s may %s %s in namespace %q: %w", user.Username, what.Verb, what.Resource, what.Namespace, err)
 	}
 	g.rights.Add(key, review.Status.Allowed, remembered)
 	return review.Status.Allowed, nil

@@ -91,6 +91,7 @@ func lived(t testing.TB, name, text string) history.Change {
 		Summary: history.Summary{UID: job.UID, Namespace: job.Namespace, Name: name, Runtime: "torch", State: trainer.TrainJobFailed, Reason: text,
 			Nodes: 2, Created: builders.Epoch, Started: builders.At(3), Finished: builders.At(90), Gone: builders.At(150), End: history.EndTTL},
 		Transitions: []history.Transition{{Time: builders.At(90), State: trainer.TrainJobFailed, Reason: "JobFailed", Message: text}},
+		Deletion:    &history.Deletion{Time: builders.At(150), User: text},
 		Pods:        []corev1.Pod{pod},
 		Events:      []corev1.Event{{ObjectMeta: metav1.ObjectMeta{Name: "e"}, Type: corev1.EventTypeWarning, Reason: "BackOff", Message: text, LastTimestamp: metav1.NewTime(builders.At(50))}},
 		Logs:        []history.Log{{Pod: pod.Name, Container: "node", Text: text}},

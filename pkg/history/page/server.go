@@ -24,12 +24,19 @@ type Guard interface {
 	// Identify answers access.ErrUnknown if nobody knows.
 	Identify(r *http.Request) (*access.User, error)
 	May(ctx context.Context, user *access.User, namespace string) (bool, error)
+	MayAudit(ctx context.Context, user *access.User) (bool, error)
 	Among(ctx context.Context, user *access.User, namespaces []string) ([]string, error)
+}
+
+// Archive is what is shown. Nothing is written to it here but who has deleted a job.
+type Archive interface {
+	history.Reader
+	Write(ctx context.Context, changes []history.Change) error
 }
 
 // Server shows an archive.
 type Server struct {
-	Archive history.Reader
+	Archive Archive
 	Guard   Guard
 	Clock   clock.PassiveClock
 }
@@ -56,6 +63,7 @@ func (s *Server) routes() map[string]answer {
 		"GET /api/v1/diff":         s.diffJSON,
 		"GET /api/v1/filters":      s.filtersJSON,
 		"GET /api/v1/openapi.json": s.describe,
+		"POST /audit":              s.audit,
 	}
 }
 
@@ -129,7 +137,7 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 		klog.FromContext(r.Context()).Error(err, "Cannot answer", "path", r.URL.Path)
 		told = &wrong{http.StatusInternalServerError, "The archive cannot answer at the moment; its log says why."}
 	}
-	if strings.HasPrefix(r.URL.Path, "/api/") {
+	if strings.HasPrefix(r.URL.Path, "/api/") || r.Method == http.MethodPost {
 		writeJSON(w, told.code, map[string]string{"error": told.message})
 		return
 	}

@@ -28,6 +28,7 @@ const (
 	kindTransition kind = 6
 	kindLog        kind = 7
 	kindPoint      kind = 8
+	kindDeletion   kind = 9
 )
 
 // part is one thing about a job, as a row.
@@ -84,6 +85,10 @@ func partsOf(c *history.Change) ([]part, error) {
 	for _, p := range c.Curve {
 		add(kindPoint, strconv.FormatInt(micros(p.Time), 10), 0, p.Time, p)
 	}
+	if d := c.Deletion; d != nil {
+		// A job with finalizers can be deleted again and again: the earliest request counts.
+		add(kindDeletion, "", -micros(d.Time), d.Time, d)
+	}
 	return all, failed
 }
 
@@ -106,6 +111,9 @@ func (p *part) add(l *history.Life) error {
 		return appendTo[history.Transition](&l.Transitions, p.data)
 	case kindLog:
 		return appendTo[history.Log](&l.Logs, p.data)
+	case kindDeletion:
+		l.Deletion = &history.Deletion{}
+		return decode(p.data, l.Deletion)
 	case kindPoint:
 		return appendTo[history.Point](&l.Curve, p.data)
 	}

@@ -27,3 +27,15 @@ subjects:
 - kind: ServiceAccount
   name: trainjob-history
   namespace: trainjob-system
+---
+# For whoever sends audit events to the archive: see docs/history.md. Nobody has it by default.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: trainjob-history-audit
+  labels:
+    app.kubernetes.io/name: trainjob-history
+rules:
+- apiGroups: [history.trainer.kubeflow.org]
+  resources: [auditevents]
+  verbs: [create]
