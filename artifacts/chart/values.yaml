@@ -33,6 +33,9 @@ resources:
 # Taints of nodes that the controller may run on.
 tolerations: []
 
+# The only namespace whose objects are cached and whose TrainJobs are run. Empty: all.
+watchNamespace: ""
+
 # More flags of the controller, each as --flag=value. docs/flags.md has them all.
 args: []
 

@@ -285,6 +285,7 @@ replicas: 3
 image: {repository: registry.example.com/ml/trainjob-controller, tag: v0.2.0, pullPolicy: Always}
 imagePullSecrets: [{name: registry}]
 tolerations: [{key: control-plane, operator: Exists, effect: NoSchedule}]
+watchNamespace: team-a
 args: [--v=4, --kube-api-qps=500]
 resources: {requests: {cpu: 500m, memory: 1Gi}, limits: {cpu: "4", memory: 2Gi}}`
 	want := built(t)(b.custom(`
@@ -295,6 +296,7 @@ images: [{name: trainjob-controller, newName: registry.example.com/ml/trainjob-c
 		`{op: replace, path: /spec/template/spec/containers/0/imagePullPolicy, value: Always}`,
 		`{op: add, path: /spec/template/spec/imagePullSecrets, value: [{name: registry}]}`,
 		`{op: add, path: /spec/template/spec/tolerations, value: [{key: control-plane, operator: Exists, effect: NoSchedule}]}`,
+		`{op: add, path: /spec/template/spec/containers/0/args/-, value: --watch-namespace=team-a}`,
 		`{op: add, path: /spec/template/spec/containers/0/args/-, value: --v=4}`,
 		`{op: add, path: /spec/template/spec/containers/0/args/-, value: --kube-api-qps=500}`,
 		`{op: replace, path: /spec/template/spec/containers/0/env/1/value, value: 1843MiB}`,

@@ -65,6 +65,7 @@ var replacements = []struct {
 	{line(`value: '@memoryLimit@'`), "${1}value: {{ include \"trainjob-controller.memoryLimit\" . | quote }}\n"},
 	{line(`- '@args@'`), "{{- if .Values.progress.install }}\n${1}- --progress-server\n{{- end }}\n" +
 		"{{- with .Values.preflightQuarantine }}\n${1}- --preflight-quarantine={{ . }}\n{{- end }}\n" +
+		"{{- with .Values.watchNamespace }}\n${1}- --watch-namespace={{ . }}\n{{- end }}\n" +
 		"{{- with .Values.args }}\n{{- toYaml . | nindent INDENT }}\n{{- end }}\n"},
 	{regexp.MustCompile(`image: preflight:v[0-9.]+`), `image: {{ include "trainjob-controller.preflightImage" . | quote }}`},
 	// A namespace may be all digits.

@@ -36,9 +36,9 @@ func Prepare(informer cache.SharedIndexInformer, clock clock.PassiveClock, trim 
 // whatever value. The API server does the selecting, so that nobody else's
 // ConfigMaps reach this process. It has the namespace index that listers use, does
 // not resync, holds equal data once, and of ConfigMaps not controlled by an owner of the
-// kind no more than whose they are.
-func ConfigMaps(client kubernetes.Interface, clock clock.PassiveClock, labelKey string, owner schema.GroupKind) (cache.SharedIndexInformer, error) {
-	informer := coreinformers.NewFilteredConfigMapInformer(client, metav1.NamespaceAll, 0,
+// kind no more than whose they are. An empty namespace is all of them.
+func ConfigMaps(client kubernetes.Interface, clock clock.PassiveClock, namespace, labelKey string, owner schema.GroupKind) (cache.SharedIndexInformer, error) {
+	informer := coreinformers.NewFilteredConfigMapInformer(client, namespace, 0,
 		cache.Indexers{cache.NamespaceIndex: cache.MetaNamespaceIndexFunc},
 		func(options *metav1.ListOptions) { options.LabelSelector = labelKey },
 	)
@@ -50,8 +50,8 @@ func ConfigMaps(client kubernetes.Interface, clock clock.PassiveClock, labelKey 
 
 // Pods returns an informer of the pods that carry the label, with whatever value, and of
 // them only how one init container has ended. It has no indexes but those that are added.
-func Pods(client kubernetes.Interface, clock clock.PassiveClock, labelKey, initContainer string) (cache.SharedIndexInformer, error) {
-	informer := coreinformers.NewFilteredPodInformer(client, metav1.NamespaceAll, 0, cache.Indexers{},
+func Pods(client kubernetes.Interface, clock clock.PassiveClock, namespace, labelKey, initContainer string) (cache.SharedIndexInformer, error) {
+	informer := coreinformers.NewFilteredPodInformer(client, namespace, 0, cache.Indexers{},
 		func(options *metav1.ListOptions) { options.LabelSelector = labelKey },
 	)
 	if err := Prepare(informer, clock, TrimPod(initContainer)); err != nil {

@@ -81,7 +81,7 @@ func TestConfigMapsAsksForTheLabelAndTrimsWhatItGets(t *testing.T) {
 		equal.OwnerReferences = mine.OwnerReferences
 		equal.Namespace, equal.Labels = mine.Namespace, mine.Labels
 		client := fake.NewClientset(mine, equal, child("other"))
-		informer, err := ConfigMaps(client, clock.RealClock{}, "ours", ownerKind)
+		informer, err := ConfigMaps(client, clock.RealClock{}, metav1.NamespaceAll, "ours", ownerKind)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -40,13 +40,13 @@ type watch struct {
 
 // newWatches makes the informers and says what they leave out of memory. Nothing
 // resyncs: events alone must be enough.
-func newWatches(c *clients, now clock.PassiveClock) (*watches, error) {
+func newWatches(c *clients, now clock.PassiveClock, namespace string) (*watches, error) {
 	w := &watches{
-		trainer: trainerinformers.NewSharedInformerFactory(c.trainer, 0),
-		jobSets: jobsetinformers.NewSharedInformerFactory(c.jobSet, 0),
+		trainer: trainerinformers.NewSharedInformerFactoryWithOptions(c.trainer, 0, trainerinformers.WithNamespace(namespace)),
+		jobSets: jobsetinformers.NewSharedInformerFactoryWithOptions(c.jobSet, 0, jobsetinformers.WithNamespace(namespace)),
 	}
 	var err error
-	if w.configs, err = informer.ConfigMaps(c.core, now, trainer.LabelTrainJobName, trainjob.Kind); err != nil {
+	if w.configs, err = informer.ConfigMaps(c.core, now, namespace, trainer.LabelTrainJobName, trainjob.Kind); err != nil {
 		return nil, err
 	}
 	api := w.trainer.Trainer().V1alpha1()
@@ -141,7 +141,7 @@ const preflightSyncs = 5
 
 func newPreflight(c *clients, w *watches, recorder record.EventRecorder, m *metrics.Metrics, o *Options) (*preflight.Controller, error) {
 	now := clock.RealClock{}
-	pods, err := informer.Pods(c.core, now, trainer.LabelPreflight, trainer.ContainerPreflight)
+	pods, err := informer.Pods(c.core, now, o.WatchNamespace, trainer.LabelPreflight, trainer.ContainerPreflight)
 	if err != nil {
 		return nil, err
 	}

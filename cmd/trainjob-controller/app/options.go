@@ -28,6 +28,8 @@ type Options struct {
 	// KubeAPIQPS and KubeAPIBurst limit the calls to the API server, calls a second.
 	KubeAPIQPS   float32
 	KubeAPIBurst int32
+	// WatchNamespace is the only one whose objects are cached; empty means all.
+	WatchNamespace string
 	// Workers of each queue.
 	SnapshotSyncs, JobSetSyncs, LifecycleSyncs int32
 	// ActiveDeadlineFrom is what activeDeadlineSeconds counts from.
@@ -84,6 +86,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	fs.Int32Var(&o.SnapshotSyncs, "concurrent-snapshot-syncs", o.SnapshotSyncs, "Number of TrainJobs whose snapshot is taken at the same time.")
 	fs.Int32Var(&o.JobSetSyncs, "concurrent-jobset-syncs", o.JobSetSyncs, "Number of TrainJobs whose JobSet is built or followed at the same time.")
 	fs.Int32Var(&o.LifecycleSyncs, "concurrent-lifecycle-syncs", o.LifecycleSyncs, "Number of TrainJobs that are failed at their deadline at the same time, and likewise deleted after their TTL.")
+	fs.StringVar(&o.WatchNamespace, "watch-namespace", o.WatchNamespace, "The only namespace whose objects are cached and whose TrainJobs are run. Empty means all. All replicas must be given the same.")
 	o.addOpaqueFlags(fs)
 
 	fs.StringVar(&o.ActiveDeadlineFrom, "active-deadline-from", o.ActiveDeadlineFrom, "What activeDeadlineSeconds of a TrainJob counts from: creation, time in suspension included; or resume, the last resume (or creation if there was none), with no deadline while the job is suspended. All replicas must be given the same.")
@@ -146,6 +149,9 @@ func (o *Options) Validate() []error {
 	}
 	if o.PreflightQuarantine != 0 && o.PreflightQuarantine < time.Minute {
 		wrong("preflight-quarantine", o.PreflightQuarantine, "must be at least 1m, or 0 for no quarantine")
+	}
+	if o.WatchNamespace != "" && len(validation.IsDNS1123Label(o.WatchNamespace)) > 0 {
+		wrong("watch-namespace", strconv.Quote(o.WatchNamespace), "must be the name of one namespace, or empty for all")
 	}
 	errs = append(errs, o.validateOpaque()...)
 	if o.BindAddress != "0" {

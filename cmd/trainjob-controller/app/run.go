@@ -41,7 +41,7 @@ func Run(ctx context.Context, o *Options) error {
 	if err != nil {
 		return err
 	}
-	watches, err := newWatches(clients, clock.RealClock{})
+	watches, err := newWatches(clients, clock.RealClock{}, o.WatchNamespace)
 	if err != nil {
 		return fmt.Errorf("prepare the informers: %w", err)
 	}

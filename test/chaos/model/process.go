@@ -85,7 +85,7 @@ func runController(ctx context.Context, l *link) {
 	now := clock.RealClock{}
 	api := trainerinformers.NewSharedInformerFactory(own, 0).Trainer().V1alpha1()
 	jobSets := jobsetinformers.NewSharedInformerFactory(sets, 0).Jobset().V1alpha2().JobSets()
-	snapshots, err := informer.ConfigMaps(core, now, trainer.LabelTrainJobName, trainjob.Kind)
+	snapshots, err := informer.ConfigMaps(core, now, "", trainer.LabelTrainJobName, trainjob.Kind)
 	must(err)
 	informers := []cache.SharedIndexInformer{api.TrainJobs().Informer(), api.TrainingRuntimes().Informer(), api.ClusterTrainingRuntimes().Informer()}
 	for _, i := range informers {

@@ -67,6 +67,9 @@ spec:
 {{- with .Values.preflightQuarantine }}
         - --preflight-quarantine={{ . }}
 {{- end }}
+{{- with .Values.watchNamespace }}
+        - --watch-namespace={{ . }}
+{{- end }}
 {{- with .Values.args }}
 {{- toYaml . | nindent 8 }}
 {{- end }}
