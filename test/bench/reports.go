@@ -144,12 +144,16 @@ var errUnchecked = errors.New("a report is answered 503: its token could not be 
 // after a restart, until each has been accepted.
 func (a *arena) reportWithNewTokens(ctx context.Context, page *page, client *http.Client, where string, all []rank) error {
 	const limit = 5 * time.Minute
-	known := make([]atomic.Bool, len(all))
+	known, sending := make([]atomic.Bool, len(all)), make([]atomic.Bool, len(all))
 	var accepted, unchecked atomic.Int64
 	done := func() bool { return int(accepted.Load()) == len(all) }
 	begin, round := time.Now(), min(reportEvery, a.bench.options.reportsFor)
 	err := paced(ctx, float64(len(all))/round.Seconds(), limit, done, func(ctx context.Context, i int) error {
 		i %= len(all)
+		if sending[i].Swap(true) {
+			return nil // training code waits for its answer
+		}
+		defer sending[i].Store(false)
 		err := report(ctx, client, where, all[i], 0)
 		if errors.Is(err, errUnchecked) {
 			unchecked.Add(1)
