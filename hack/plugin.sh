@@ -29,7 +29,7 @@ spec:
     Suspends, resumes and repeats TrainJobs.
   platforms:
 YAML
-for platform in $PLATFORMS; do
+for platform in ${PLATFORMS//,/ }; do # make image takes them with commas
   os=${platform%/*} arch=${platform#*/}
   binary=kubectl-trainjob
   if [[ $os == windows ]]; then binary+=.exe; fi

@@ -1,4 +1,5 @@
-// Package page shows an archive of TrainJobs in a browser, and as JSON to programs.
+// Package page shows an archive of TrainJobs in a browser, and as JSON to programs. It also
+// takes the audit events that tell who has deleted a job.
 //
 // It knows how a life is shown: as a list, a timeline, a curve, a difference. What a job's
 // objects mean is decided in package inspect, who may see it in package access. Everything a
