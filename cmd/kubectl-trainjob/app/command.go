@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -74,16 +75,33 @@ says which right is missing for the rest.`,
 func (o *options) job(use, short, long string, run func(ctx context.Context, c *cluster, name string) error) *cobra.Command {
 	return &cobra.Command{
 		Use: use + " NAME", Short: short, Long: long,
-		Args:              cobra.ExactArgs(1),
+		Args:              oneName,
 		ValidArgsFunction: o.complete,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := o.connect()
 			if err != nil {
 				return err
 			}
-			return run(cmd.Context(), c, args[0])
+			return run(cmd.Context(), c, jobName(args[0]))
 		},
 	}
+}
+
+func oneName(cmd *cobra.Command, args []string) error {
+	if len(args) != 1 || jobName(args[0]) == "" {
+		return fmt.Errorf("give the name of one TrainJob: kubectl trainjob %s; kubectl get tj lists them", cmd.Use)
+	}
+	return nil
+}
+
+// jobName takes NAME, and TYPE/NAME as kubectl get -o name prints it.
+func jobName(arg string) string {
+	kind, name, found := strings.Cut(arg, "/")
+	kind = strings.TrimSuffix(strings.ToLower(kind), "."+trainjob.Kind.Group)
+	if found && (kind == "tj" || kind == "trainjob" || kind == "trainjobs") {
+		return name
+	}
+	return arg
 }
 
 // from is the moment that deadlines count from.

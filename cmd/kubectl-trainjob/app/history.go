@@ -56,7 +56,7 @@ the API server does; without one, reach it through a port that you forward:
 			if len(args) == 0 {
 				return o.list(cmd.Context(), a)
 			}
-			return o.life(cmd.Context(), a, args[0])
+			return o.life(cmd.Context(), a, jobName(args[0]))
 		},
 	}
 	flags := cmd.Flags()
@@ -66,7 +66,7 @@ the API server does; without one, reach it through a port that you forward:
 	flags.StringVar(&o.state, "state", "", "show jobs in one `state` only, such as Failed")
 	flags.StringVar(&o.runtime, "runtime", "", "show jobs of the runtime of this `name` only")
 	flags.IntVar(&o.limit, "limit", 50, "show at most so `many`, the youngest")
-	flags.StringVarP(&o.output, "output", "o", "", "`format` json or yaml in place of text")
+	flags.StringVarP(&o.output, "output", "o", "", outputUsage)
 	return cmd
 }
 

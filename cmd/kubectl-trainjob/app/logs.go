@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -35,6 +36,9 @@ type logOptions struct {
 	previous  bool
 	tail      int64
 	since     time.Duration
+
+	// incomplete says that a log could not be read, and forbidden that none can.
+	incomplete, forbidden atomic.Bool
 }
 
 func newLogsCommand(o *options) *cobra.Command {
@@ -56,6 +60,14 @@ until the TrainJob has ended.`, l.run)
 
 func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 	out := &lineWriter{to: l.Out}
+	err := l.printAll(ctx, c, name, out)
+	if err == nil && l.incomplete.Load() {
+		return errSaid
+	}
+	return cmp.Or(err, out.failed())
+}
+
+func (l *logOptions) printAll(ctx context.Context, c *cluster, name string, out *lineWriter) error {
 	seen := sets.New[string]()
 	var streams sync.WaitGroup
 	defer streams.Wait()
@@ -70,10 +82,12 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 		}
 		for _, pod := range pods {
 			container := cmp.Or(l.container, mainContainer(pod))
-			if seen.Has(pod.Name) || !hasStarted(pod, container) {
+			restarts, started := hasStarted(pod, container)
+			run := fmt.Sprint(pod.Name, "/", restarts) // a restart in place ends the stream
+			if !started || seen.Has(run) {
 				continue
 			}
-			seen.Insert(pod.Name)
+			seen.Insert(run)
 			prefix := fmt.Sprintf("[%s %s] ", pod.Labels[jobset.ReplicatedJobNameKey], inspect.Rank(pod))
 			if !l.follow {
 				l.print(ctx, c, pod.Name, container, prefix, out)
@@ -81,12 +95,11 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 			}
 			streams.Go(func() { l.print(ctx, c, pod.Name, container, prefix, out) })
 		}
+		last := !l.follow || trainjob.Finished(job)
 		switch {
-		case out.failed() != nil:
-			return out.failed()
-		case !l.follow && seen.Len() == 0:
-			return fmt.Errorf("no container of TrainJob %s/%s has started yet: kubectl trainjob status %s says why", c.namespace, name, name)
-		case !l.follow || trainjob.Finished(job):
+		case last && seen.Len() == 0:
+			return l.whyNone(job, pods)
+		case last || out.failed() != nil || l.forbidden.Load():
 			return nil
 		}
 		select {
@@ -95,6 +108,25 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 		case <-time.After(2 * time.Second):
 		}
 	}
+}
+
+// whyNone says why the pods that were asked for have no logs.
+func (l *logOptions) whyNone(job *trainer.TrainJob, pods []*corev1.Pod) error {
+	containers := sets.New[string]()
+	for _, pod := range pods {
+		for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
+			containers.Insert(c.Name)
+		}
+	}
+	switch {
+	case len(pods) == 0 && l.rank >= 0:
+		return fmt.Errorf("--rank=%d: TrainJob %s/%s has no pod of this rank; kubectl trainjob status %[3]s lists its ranks", l.rank, job.Namespace, job.Name)
+	case len(pods) == 0 && trainjob.Finished(job):
+		return fmt.Errorf("TrainJob %s/%s has ended and has no pods, so there are no logs: kubectl trainjob status %[2]s says how it ended", job.Namespace, job.Name)
+	case len(pods) > 0 && l.container != "" && !containers.Has(l.container):
+		return fmt.Errorf("--container=%s: the pods have no such container; give one of %s", l.container, strings.Join(sets.List(containers), ", "))
+	}
+	return fmt.Errorf("no container of TrainJob %s/%s has started yet: kubectl trainjob status %[2]s says why", job.Namespace, job.Name)
 }
 
 // pods are those whose logs are wanted, by rank.
@@ -125,10 +157,13 @@ func mainContainer(pod *corev1.Pod) string {
 	return pod.Spec.Containers[0].Name
 }
 
-func hasStarted(pod *corev1.Pod, container string) bool {
-	return slices.ContainsFunc(slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses), func(s corev1.ContainerStatus) bool {
-		return s.Name == container && (s.State.Running != nil || s.State.Terminated != nil || s.LastTerminationState.Terminated != nil)
-	})
+func hasStarted(pod *corev1.Pod, container string) (restarts int32, started bool) {
+	for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+		if s.Name == container {
+			return s.RestartCount, s.State.Running != nil || s.State.Terminated != nil || s.LastTerminationState.Terminated != nil
+		}
+	}
+	return 0, false
 }
 
 // print copies the log of one container, line by line. What is wrong with one does not
@@ -156,6 +191,10 @@ func (l *logOptions) print(ctx context.Context, c *cluster, pod, container, pref
 		return true, nil
 	})
 	if err != nil && ctx.Err() == nil {
+		l.incomplete.Store(true)
+		if apierrors.IsForbidden(err) && l.forbidden.Swap(true) {
+			return // said once
+		}
 		fmt.Fprintf(l.ErrOut, "%s%s: %s\n", prefix, pod, why(err))
 	}
 }

@@ -2,33 +2,51 @@ package app
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/duration"
-	"sigs.k8s.io/yaml"
+	"k8s.io/cli-runtime/pkg/printers"
 )
 
-// printAs writes data as JSON or YAML, or, with no format given, as text.
+// outputUsage describes the formats of printAs.
+const outputUsage = "`format` json, yaml or jsonpath=TEMPLATE in place of text"
+
+// printAs writes data with one of kubectl's printers, or, with no format given, as text.
 func printAs(out io.Writer, format string, data any, text func(io.Writer) error) error {
-	switch format {
-	case "":
+	if format == "" || format == "text" {
 		return text(out)
-	case "json":
-		encoder := json.NewEncoder(out)
-		encoder.SetIndent("", "  ")
-		return encoder.Encode(data)
-	case "yaml":
-		written, err := yaml.Marshal(data)
-		if err != nil {
-			return err
-		}
-		_, err = out.Write(written)
+	}
+	printer, err := printerFor(format)
+	if err != nil {
+		return fmt.Errorf("--output=%s: %w", format, err)
+	}
+	raw, err := json.Marshal(data)
+	if err != nil {
 		return err
 	}
-	return fmt.Errorf("--output=%s: give json or yaml", format)
+	return printer.PrintObj(&runtime.Unknown{Raw: raw, ContentType: runtime.ContentTypeJSON}, out)
+}
+
+func printerFor(format string) (printers.ResourcePrinter, error) {
+	switch name, template, _ := strings.Cut(format, "="); {
+	case format == "json":
+		return &printers.JSONPrinter{}, nil
+	case format == "yaml":
+		return &printers.YAMLPrinter{}, nil
+	case name == "jsonpath" && template != "":
+		printer, err := printers.NewJSONPathPrinter(template)
+		if err == nil {
+			printer.AllowMissingKeys(true)
+		}
+		return printer, err
+	}
+	return nil, errors.New("give json, yaml, jsonpath=TEMPLATE, or another format that --help names")
 }
 
 // seconds is a number of seconds as people say it.
@@ -45,6 +63,7 @@ func ago(at metav1.Time, now time.Time) string {
 }
 
 // writer remembers the first error, so that a screen can be written line by line.
+// Messages and metrics come from other people's pods: they must not steer the terminal.
 type writer struct {
 	to  io.Writer
 	err error
@@ -52,6 +71,6 @@ type writer struct {
 
 func (w *writer) f(format string, args ...any) {
 	if w.err == nil {
-		_, w.err = fmt.Fprintf(w.to, format, args...)
+		w.err = printers.WriteEscaped(w.to, fmt.Sprintf(format, args...))
 	}
 }

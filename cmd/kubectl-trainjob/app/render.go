@@ -2,6 +2,7 @@ package app
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,7 +39,7 @@ nothing if that is the same.`,
 			case file != "" && len(args) == 0 && !diff:
 				return o.renderFile(cmd.Context(), file)
 			case file == "" && len(args) == 1:
-				return o.renderJob(cmd.Context(), args[0], diff)
+				return o.renderJob(cmd.Context(), jobName(args[0]), diff)
 			case file != "" && diff:
 				return errors.New("--diff compares with the snapshot of a job in the cluster: give its name in place of -f")
 			}
@@ -109,10 +110,9 @@ func (o *options) renderFile(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+	namespace := c.namespace
 	for _, job := range jobs {
-		if job.Namespace != "" {
-			c.namespace = job.Namespace
-		}
+		c.namespace = cmp.Or(job.Namespace, namespace)
 		job.Namespace = c.namespace
 		kind := trainjob.RuntimeKind(job)
 		if !trainjob.OwnRuntimeKind(kind) {

@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
+	corev1 "k8s.io/api/core/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
@@ -26,7 +28,7 @@ last events.`,
 			}
 			return printAs(o.Out, output, status, func(out io.Writer) error { return printStatus(out, status, time.Now()) })
 		})
-	cmd.Flags().StringVarP(&output, "output", "o", "", "`format` json or yaml in place of text")
+	cmd.Flags().StringVarP(&output, "output", "o", "", outputUsage)
 	return cmd
 }
 
@@ -70,7 +72,7 @@ func printStatus(to io.Writer, s *inspect.Status, now time.Time) error {
 		line(w, "Queue", s.Queue.Name+only(s.Queue.Admitted, ", admitted"))
 	}
 	if s.Nodes != nil {
-		line(w, "Nodes", fmt.Sprintf("%d%s", *s.Nodes, only(s.Restarts > 0, fmt.Sprintf(", restarted %d times", s.Restarts))))
+		line(w, "Nodes", fmt.Sprintf("%d%s", *s.Nodes, only(s.Restarts > 0, ", restarted "+plural(int(s.Restarts), "time"))))
 	}
 	line(w, "Deadline", limitText(s.Deadline, "after %s", "in %s", "passed %s ago"))
 	line(w, "TTL", limitText(s.TTL, "deleted %s after the end", "deleted in %s", "due for deletion since %s"))
@@ -80,14 +82,40 @@ func printStatus(to io.Writer, s *inspect.Status, now time.Time) error {
 	if s.Progress != nil {
 		line(w, "Progress", progressText(s.Progress))
 	}
+	shown := podsForScreen(s.Pods)
 	if w.err == nil {
-		w.err = printPods(to, s.Pods)
+		w.err = printPods(to, shown)
+	}
+	if more := len(s.Pods) - len(shown); more > 0 {
+		w.f("… and %d more; -o yaml shows all\n", more)
 	}
 	printEvents(w, s.Events, now)
 	for _, what := range s.Unread {
 		w.f("Not read: %s\n", what)
 	}
 	return w.err
+}
+
+// mostPods is how many pods a screen has room for.
+const mostPods = 16
+
+// podsForScreen are all pods of a small job; of a large one those in trouble come first.
+func podsForScreen(pods []inspect.Pod) []inspect.Pod {
+	if len(pods) <= mostPods {
+		return pods
+	}
+	var failed, waiting, well []inspect.Pod
+	for _, p := range pods {
+		switch {
+		case len(p.Exits) > 0 || p.Restarts > 0:
+			failed = append(failed, p)
+		case !p.Ready && p.State != string(corev1.PodSucceeded):
+			waiting = append(waiting, p)
+		default:
+			well = append(well, p)
+		}
+	}
+	return slices.Concat(failed, waiting, well)[:mostPods]
 }
 
 func line(w *writer, name, text string) {

@@ -21,16 +21,16 @@ life. -o svg draws it: one row for the job and one for each pod.`,
 				return err
 			}
 			timeline := inspect.TimelineOf(objects, time.Now())
-			switch output {
-			case "svg":
-				_, err := io.WriteString(o.Out, timeline.SVG())
-				return err
-			case "", "text", "json", "yaml":
-				return printAs(o.Out, only(output != "text", output), timeline, func(out io.Writer) error { return printTimeline(out, timeline) })
+			if output != "svg" {
+				return printAs(o.Out, output, timeline, func(out io.Writer) error { return printTimeline(out, timeline) })
 			}
-			return fmt.Errorf("--output=%s: give text, svg, json or yaml", output)
+			for _, what := range timeline.Unread {
+				fmt.Fprintln(o.ErrOut, "Not read:", what)
+			}
+			_, err = io.WriteString(o.Out, timeline.SVG())
+			return err
 		})
-	cmd.Flags().StringVarP(&output, "output", "o", "", "`format` text, svg, json or yaml")
+	cmd.Flags().StringVarP(&output, "output", "o", "", "`format` text, svg, json, yaml or jsonpath=TEMPLATE")
 	return cmd
 }
 

@@ -18,6 +18,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/cli-runtime/pkg/printers"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
@@ -31,10 +33,12 @@ type watching struct {
 	selector      string
 	allNamespaces bool
 	interval      time.Duration
+	// seen are the named jobs as they were last read.
+	seen map[string]*trainer.TrainJob
 }
 
 func newWatchCommand(o *options) *cobra.Command {
-	w := &watching{options: o}
+	w := &watching{options: o, seen: map[string]*trainer.TrainJob{}}
 	cmd := &cobra.Command{
 		Use:   "watch [NAME…]",
 		Short: "Follows TrainJobs while they run",
@@ -43,7 +47,9 @@ changes. When the output is no terminal it prints a line for each change. Given 
 ends when all of these jobs have ended, with exit code 1 if one of them has failed.`,
 		ValidArgsFunction: o.complete,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			w.names = args
+			for _, arg := range args {
+				w.names = append(w.names, jobName(arg))
+			}
 			switch {
 			case len(args) > 0 && (w.selector != "" || w.allNamespaces):
 				return errors.New("give names, or -l and -A, not both")
@@ -71,7 +77,7 @@ func (w *watching) run(ctx context.Context, c *cluster) error {
 	if file, ok := w.Out.(*os.File); ok && term.IsTerminal(int(file.Fd())) {
 		show = w.screen(c, file)
 	}
-	for {
+	for first := true; ; first = false {
 		jobs, err := w.list(ctx, c)
 		switch {
 		case err == nil:
@@ -86,7 +92,7 @@ func (w *watching) run(ctx context.Context, c *cluster) error {
 			}
 		case ctx.Err() != nil:
 			return nil
-		case !transient(err):
+		case first || !transient(err):
 			return err
 		default:
 			fmt.Fprintln(w.ErrOut, "Warning:", err)
@@ -101,16 +107,16 @@ func (w *watching) run(ctx context.Context, c *cluster) error {
 
 // transient says whether the next look may go better.
 func transient(err error) bool {
-	return !apierrors.IsForbidden(err) && !apierrors.IsUnauthorized(err) && !apierrors.IsNotFound(err) && !apierrors.IsBadRequest(err)
+	return !errors.Is(err, errDeleted) && !apierrors.IsForbidden(err) && !apierrors.IsUnauthorized(err) && !apierrors.IsNotFound(err) && !apierrors.IsBadRequest(err)
 }
 
-// list reads the jobs in pages, from the API server's cache: this is done again and again.
+// list reads the jobs from the API server's cache: this is done again and again.
 func (w *watching) list(ctx context.Context, c *cluster) ([]trainer.TrainJob, error) {
 	client := c.trainer.TrainerV1alpha1().TrainJobs(c.namespace)
 	var jobs []trainer.TrainJob
 	if len(w.names) > 0 {
 		for _, name := range w.names {
-			job, err := client.Get(ctx, name, metav1.GetOptions{})
+			job, err := w.get(ctx, c, name)
 			if err != nil {
 				return nil, err
 			}
@@ -127,6 +133,58 @@ func (w *watching) list(ctx context.Context, c *cluster) ([]trainer.TrainJob, er
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 	})
 	return jobs, nil
+}
+
+// get reads a named job. One with a short time to live ends and is deleted between two looks;
+// the API server still tells a watcher how it ended.
+func (w *watching) get(ctx context.Context, c *cluster, name string) (*trainer.TrainJob, error) {
+	last := w.seen[name]
+	if last != nil && trainjob.Finished(last) {
+		return last, nil
+	}
+	job, err := c.current(ctx, name)
+	if apierrors.IsNotFound(err) && last != nil {
+		job, err = c.atDeletion(ctx, last)
+		if err == nil && !trainjob.Finished(job) {
+			err = fmt.Errorf("TrainJob %s/%s %w", job.Namespace, name, errDeleted)
+		}
+	}
+	if err == nil {
+		w.seen[name] = job
+	}
+	return job, err
+}
+
+var errDeleted = errors.New("was deleted, and was not seen to end: kubectl trainjob history tells more, if there is an archive")
+
+// current is a job with a resourceVersion that a watch can start from: that of a list, since
+// the job's own may be days old. Who may not list jobs gets the job's own.
+func (c *cluster) current(ctx context.Context, name string) (*trainer.TrainJob, error) {
+	list, err := c.trainer.TrainerV1alpha1().TrainJobs(c.namespace).List(ctx, metav1.ListOptions{FieldSelector: "metadata.name=" + name})
+	if err != nil || len(list.Items) == 0 {
+		return c.get(ctx, name)
+	}
+	list.Items[0].ResourceVersion = list.ResourceVersion
+	return &list.Items[0], nil
+}
+
+// atDeletion is a job as it was when it was deleted, or as it was last seen if the API server
+// does not remember.
+func (c *cluster) atDeletion(ctx context.Context, last *trainer.TrainJob) (*trainer.TrainJob, error) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	changes, err := c.trainer.TrainerV1alpha1().TrainJobs(last.Namespace).Watch(ctx,
+		metav1.ListOptions{FieldSelector: "metadata.name=" + last.Name, ResourceVersion: last.ResourceVersion})
+	if err != nil {
+		return nil, err
+	}
+	defer changes.Stop()
+	for change := range changes.ResultChan() {
+		if job, ok := change.Object.(*trainer.TrainJob); ok && change.Type == watch.Deleted {
+			return job, nil
+		}
+	}
+	return last, nil
 }
 
 // ended says whether all jobs that were named have ended, and one in failure.
@@ -153,7 +211,7 @@ func (w *watching) lines() renderer {
 			job := &jobs[i]
 			key := job.Namespace + "/" + job.Name
 			present.Insert(key)
-			text := summary(job)
+			text := printers.EscapeTerminal(summary(job))
 			if last[key] == text {
 				continue
 			}
@@ -221,6 +279,9 @@ func (w *watching) screen(c *cluster, terminal *os.File) renderer {
 		var page bytes.Buffer
 		if len(w.names) == 1 {
 			status, err := w.status(ctx, c, w.names[0])
+			if apierrors.IsNotFound(err) { // deleted since: what is known of it is shown
+				status, err = inspect.StatusOf(&inspect.Objects{Job: &jobs[0]}, trainjob.DeadlineFrom(w.deadlineFrom), time.Now()), nil
+			}
 			if err != nil {
 				return err
 			}
@@ -231,7 +292,7 @@ func (w *watching) screen(c *cluster, terminal *os.File) renderer {
 			return err
 		}
 		columns, rows, err := term.GetSize(int(terminal.Fd()))
-		if err != nil {
+		if err != nil || columns == 0 || rows == 0 {
 			columns, rows = 80, 24
 		}
 		if first {

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
@@ -33,18 +35,34 @@ manager, the job itself, the framework or the gang policy. Values from Secrets a
 			if err != nil {
 				return err
 			}
-			var shown []inspect.Origin
-			for _, origin := range all {
-				if (container == "" || origin.Container == container) && (what == "" || origin.What == what) {
-					shown = append(shown, origin)
-				}
+			shown, err := narrowed(all, "container", container, func(o inspect.Origin) string { return o.Container })
+			if err == nil {
+				shown, err = narrowed(shown, "what", what, func(o inspect.Origin) string { return o.What })
+			}
+			if err != nil {
+				return err
 			}
 			return printAs(o.Out, output, shown, func(out io.Writer) error { return printOrigins(out, shown) })
 		})
-	cmd.Flags().StringVarP(&output, "output", "o", "", "`format` json or yaml in place of text")
+	cmd.Flags().StringVarP(&output, "output", "o", "", outputUsage)
 	cmd.Flags().StringVarP(&container, "container", "c", "", "show the parts of the container of this `name` only")
 	cmd.Flags().StringVar(&what, "what", "", "show one `kind` of part only: env, arg, port, mount, volume, …")
 	return cmd
+}
+
+// narrowed are the parts that a flag asks for, all if it is not set.
+func narrowed(all []inspect.Origin, flag, want string, value func(inspect.Origin) string) ([]inspect.Origin, error) {
+	if want == "" {
+		return all, nil
+	}
+	present := sets.New[string]()
+	for _, origin := range all {
+		present.Insert(value(origin))
+	}
+	if !present.Has(want) {
+		return nil, fmt.Errorf("--%s=%s: the pods have no such part; give one of %s", flag, want, strings.Join(sets.List(present.Delete("")), ", "))
+	}
+	return slices.DeleteFunc(all, func(o inspect.Origin) bool { return value(o) != want }), nil
 }
 
 // snapshotOf is the runtime that a job was built from, or will be.

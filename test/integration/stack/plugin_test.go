@@ -191,6 +191,16 @@ func TestThePluginNamesTheRightsThatAreMissing(t *testing.T) {
 	if _, errs, code := trainjob(t, namespace, "suspend", "a", "--as", user); code != 1 || !strings.Contains(errs, "cannot patch") {
 		t.Errorf("suspend without the right: exit %d: %s", code, errs)
 	}
+	role.Rules = append(role.Rules, rbacv1.PolicyRule{APIGroups: []string{""}, Resources: []string{"pods"}, Verbs: []string{"list"}})
+	if _, err := env.Core.RbacV1().Roles(namespace).Update(t.Context(), role, metav1.UpdateOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	harness.Eventually(t, harness.Soon, func() string {
+		if _, errs, code := trainjob(t, namespace, "logs", "a", "--as", user); code != 1 || strings.Count(errs, `"pods/log"`) != 1 {
+			return fmt.Sprintf("logs without the right: exit %d: %s", code, errs)
+		}
+		return ""
+	})
 }
 
 // Each line has the rank that has written it; the API server asks a kubelet for it.
@@ -211,6 +221,15 @@ func TestThePluginPrintsLogsByRank(t *testing.T) {
 	}
 	if got := says(t, namespace, nil, "logs", "a", "--rank", "1"); got != ranks[1] {
 		t.Errorf("logs of rank 1:\n%swant:\n%s", got, ranks[1])
+	}
+	says(t, namespace, []string{"Running"}, "status", "trainjob.trainer.kubeflow.org/a", "-o", "jsonpath={.state}")
+	for command, want := range map[string]string{
+		"logs a --rank 9": "no pod of this rank", "logs a -c nod": "give one of node", "where a -c nod": "give one of node",
+		"logs": "give the name of one TrainJob", "watch pod/a": "invalid resource name",
+	} {
+		if _, errs, code := trainjob(t, namespace, strings.Fields(command)...); code != 1 || !strings.Contains(errs, want) {
+			t.Errorf("%s: exit %d: %s; want 1 and %q", command, code, errs, want)
+		}
 	}
 	letGo(t, namespace, "a")
 	followed := says(t, namespace, nil, "logs", "a", "-f") // ends with the job
@@ -287,4 +306,30 @@ func TestWatchDrawsOnATerminal(t *testing.T) {
 		t.Fatal("watch does not end with the job")
 	}
 	shows("Complete (AllJobsCompleted)")
+}
+
+// Writing to a pipe holds the plugin between two looks for as long as the test does not read.
+func TestWatchTellsHowAJobHasEndedThatIsDeletedAtOnce(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	env.NewRuntime(t, namespace, holding(builders.TorchSpec()))
+	env.NewJob(t, namespace, "a", builders.TTL(0))
+	env.AwaitState(t, namespace, "a", trainer.TrainJobRunning, "", harness.Soon)
+	printed, out := io.Pipe()
+	defer printed.Close()
+	ended := make(chan int, 1)
+	go func() {
+		defer out.Close()
+		ended <- plugin.Run([]string{"watch", "a", "--interval=200ms", "--kubeconfig", env.Cluster.Kubeconfig(), "-n", namespace},
+			genericiooptions.IOStreams{Out: out, ErrOut: out})
+	}()
+	if _, err := printed.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
+	letGo(t, namespace, "a")
+	env.AwaitGone(t, namespace, "a")
+	rest, err := io.ReadAll(printed)
+	if code := <-ended; err != nil || code != 0 || !strings.Contains(string(rest), "/a Complete") {
+		t.Errorf("exit %d (%v):\n%s", code, err, rest)
+	}
 }
