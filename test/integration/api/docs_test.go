@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	jsonpatch "gopkg.in/evanphx/json-patch.v4"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -23,25 +22,48 @@ var fences = regexp.MustCompile("(?s)\n *```yaml\n(.*?)\n *```")
 // pageBlocks say what an API server has to do with each block of YAML on a page, in their
 // order.
 var pageBlocks = map[string][]func(t *testing.T, block string){
-	"deploying.md":       {elsewhere, patchesTheNetworkPolicy},
-	"webhook.md":         {elsewhere},
-	"preflight.md":       {elsewhere},
-	"history.md":         {elsewhere},
-	"progress.md":        {elsewhere},
+	"deploying.md":       {kustomized("", "REGISTRY/trainjob-controller:"), kustomized(patched, "10.0.0.1/32"), kustomized(patched, "--watch-namespace=")},
+	"webhook.md":         {annotatesTheWebhooks},
+	"preflight.md":       {nil}, // no object: pkg/preflight/settings.TestTheFileOnThePageIsRead
+	"history.md":         {kustomized("", "--log-lines")},
+	"progress.md":        {kustomized(deployed, "--progress-server")},
 	"frameworks.md":      slices.Repeat([]func(*testing.T, string){takenAs(trainJobs, baseJob)}, 7), // test/integration/clients runs them
 	"scheduling.md":      {takenAs(clusterRuntimes, baseRuntime), takenAs(clusterRuntimes, baseRuntime)},
 	"opaque-runtimes.md": {takenWhole(schema.GroupVersionResource{Group: "rbac.authorization.k8s.io", Version: "v1", Resource: "clusterroles"}), takenAs(trainJobs, baseJob)},
 }
 
-// elsewhere is for what no API server sees: a folder of kustomize, as
-// test/integration/deploy.TestAnotherNamespaceIsOneLine builds one, an annotation for
-// cert-manager, which test/integration/deploy has real, and the file of preflight, which
-// pkg/preflight/settings reads.
-func elsewhere(t *testing.T, block string) {
+// What the reader's kustomization has before a block is added to it.
+const (
+	deployed = "resources: [trainjob-controller/artifacts/deploy]\n"
+	patched  = deployed + "patches:\n"
+)
+
+// kustomized builds the reader's folder, and applies the objects that have the block's effect.
+func kustomized(before, effect string) func(*testing.T, string) {
+	return func(t *testing.T, block string) {
+		t.Helper()
+		reader := env.NewReader(t)
+		reader.Write(t, "kustomization.yaml", before+block)
+		built := strings.Split(reader.Run(t, "ln -s . trainjob-controller; kubectl kustomize"), "\n---\n")
+		changed := slices.DeleteFunc(built, func(object string) bool { return !strings.Contains(object, effect) })
+		if len(changed) == 0 {
+			t.Fatalf("no object has %q", effect)
+		}
+		reader.Write(t, "changed.yaml", strings.Join(changed, "\n---\n"))
+		reader.Run(t, "kubectl apply --server-side --force-conflicts --dry-run=server -f changed.yaml")
+	}
+}
+
+func annotatesTheWebhooks(t *testing.T, block string) {
 	t.Helper()
-	var anything map[string]any
-	if err := yaml.UnmarshalStrict([]byte(block), &anything); err != nil || len(anything) == 0 {
-		t.Errorf("it is no YAML: %v", err)
+	reader := env.NewReader(t)
+	reader.Write(t, "patch.yaml", block)
+	for _, file := range []string{"mutating.yaml", "validating.yaml"} {
+		applied := reader.Run(t, "kubectl patch --local --patch-file patch.yaml -o yaml -f artifacts/webhook/"+file+
+			" | kubectl apply --server-side --force-conflicts --dry-run=server -o yaml -f -")
+		if !strings.Contains(applied, "cert-manager.io/inject-ca-from: "+harness.SystemNamespace+"/") {
+			t.Errorf("the annotation is missing:\n%s", applied)
+		}
 	}
 }
 
@@ -82,34 +104,6 @@ func rehearse(t *testing.T, resource schema.GroupVersionResource, whole *unstruc
 	}
 }
 
-// patchesTheNetworkPolicy applies an entry of a kustomization's patches to the policy that
-// is shipped.
-func patchesTheNetworkPolicy(t *testing.T, block string) {
-	t.Helper()
-	var entries []struct{ Patch string }
-	if err := yaml.Unmarshal([]byte(block), &entries); err != nil || len(entries) != 1 {
-		t.Fatalf("%d entries, %v: want one", len(entries), err)
-	}
-	patch, err := jsonpatch.DecodePatch(toJSON(t, entries[0].Patch))
-	if err != nil {
-		t.Fatal(err)
-	}
-	shipped, err := os.ReadFile(filepath.Join(harness.SourceDir(), "artifacts", "deploy", "base", "network-policy.yaml"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	patched, err := patch.Apply(toJSON(t, string(shipped)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var whole unstructured.Unstructured
-	if err := whole.UnmarshalJSON(patched); err != nil {
-		t.Fatal(err)
-	}
-	whole.SetNamespace(namespace)
-	rehearse(t, schema.GroupVersionResource{Group: "networking.k8s.io", Version: "v1", Resource: "networkpolicies"}, &whole)
-}
-
 func TestTheYAMLOfThePagesIsTaken(t *testing.T) {
 	pages, err := filepath.Glob(filepath.Join(harness.SourceDir(), "docs", "*.md"))
 	if err != nil || len(pages) == 0 {
@@ -127,7 +121,9 @@ func TestTheYAMLOfThePagesIsTaken(t *testing.T) {
 			continue
 		}
 		for i, block := range blocks {
-			t.Run(page, func(t *testing.T) { checks[i](t, unindented(block[1])) })
+			if checks[i] != nil {
+				t.Run(page, func(t *testing.T) { checks[i](t, unindented(block[1])) })
+			}
 		}
 	}
 }
