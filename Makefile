@@ -85,6 +85,10 @@ release-check: check-release ## Make the release in bin/release/VERSION again, f
 demo: ## Show a TrainJob's life on a local control plane, from kubectl apply to Complete.
 	@CGO_ENABLED=0 go run ./test/demo
 
+.PHONY: test-demo
+test-demo: ## Run the demo and the other commands of the docs that use the local control plane, which must be down.
+	TRAINJOB_DEMO=1 CGO_ENABLED=0 go test -count 1 -timeout 30m ./test/demo
+
 .PHONY: demo-gang
 demo-gang: ## Show two TrainJobs that compete for nodes as gangs of kube-scheduler.
 	@CGO_ENABLED=0 go run ./test/demo/gang
@@ -94,8 +98,8 @@ gang-rounds: cluster-build ## Two gangs compete two hundred times: one runs whol
 	GANG_ROUNDS=200 $(TEST) -count 1 -timeout 90m -run TestOfTwoGangs ./test/integration/gang
 
 .PHONY: run
-run: build ## Run the controller against the local control plane.
-	bin/trainjob-controller --kubeconfig .local/cluster/kubeconfig --leader-elect=false --webhook=false --bind-address 127.0.0.1:8080
+run: build ## Run the controller against the local control plane, with more FLAGS if given.
+	bin/trainjob-controller --kubeconfig .local/cluster/kubeconfig --leader-elect=false --webhook=false --bind-address 127.0.0.1:8080 $(FLAGS)
 
 .PHONY: test
 test: race-notice test-unit test-integration test-bench ## Run all tests, those on a real control plane too.
@@ -216,7 +220,7 @@ history-pictures: ## Take the pictures of the archive's pages in docs/images.
 JOBS ?= 100000
 .PHONY: bench-history
 bench-history: ## Measure the archive with JOBS=100000 in it: room, and how long its pages take.
-	CGO_ENABLED=0 go -C test/bench run ./history -n $(JOBS)
+	CGO_ENABLED=0 go -C test/bench run ./history -n $(JOBS) $(BENCHFLAGS)
 
 .PHONY: cover
 cover: ## Show the coverage of the pure packages.

@@ -20,20 +20,23 @@ var guides = map[string]string{
 // byHand begins the reason why no test runs a command.
 const byHand = "by hand: "
 
+// byCI begins a command that runs tests itself, as .ci/run has it.
+const byCI = "by CI: "
+
 // commands are the beginnings of the commands on all other pages, and what runs each: a
 // test, or why none does.
 var commands = map[string]string{
-	"make demo":       byHand + "it is the first thing on the README; its job is an example that test/integration/stack runs",
-	"make test":       byHand + "it runs the tests",
+	"make demo":       "test/demo.TestTheCommandsOfTheLocalControlPlaneWork",
+	"make test":       byCI + "make test",
 	"make build":      "test/integration/process.TestVersionIsPrinted",
 	"make image":      "hack/image.TestTheSameBinariesMakeTheSameArchive",
-	"make local-":     "test/cluster.TestPersistentClusterIsFoundAgain",
-	"make run":        byHand + "the controller of test/integration/stack runs with these flags",
+	"make local-":     "test/demo.TestTheCommandsOfTheLocalControlPlaneWork",
+	"make run":        "test/demo.TestTheCommandsOfTheLocalControlPlaneWork",
 	"make bench":      "test/bench.TestSmoke",
-	"sudo make e2e":   byHand + "CI runs it",
-	"eval \"$(go run": byHand + "it sets the reader's own shell",
+	"sudo make e2e":   byCI + "make e2e",
+	"eval \"$(go run": "test/demo.TestTheCommandsOfTheLocalControlPlaneWork",
 
-	"kubectl get nodes":                                   "test/cluster.TestFullStack",
+	"kubectl get nodes":                                   "test/demo.TestTheCommandsOfTheLocalControlPlaneWork",
 	"kubectl apply -k artifacts/crds":                     "test/integration/api.TestCRDsFitIntoKubectlApply",
 	"kubectl apply -k artifacts/runtimes":                 "test/integration/api.TestASecondApplyOfTheShippedRuntimesChangesNothing",
 	"kubectl apply -k trainjob-controller/":               "test/integration/api.TestASecondApplyOfTheShippedRuntimesChangesNothing",
@@ -56,7 +59,7 @@ var commands = map[string]string{
 	"kubectl apply -k artifacts/monitoring":               "test/integration/deploy.TestEveryKustomizeFolderBuilds",
 	"kubectl -n monitoring":                               "test/integration/deploy.TestTheDashboardFitsIntoAConfigMap",
 	"kubectl -n trainjob-system port-forward":             byHand + "it takes a kubelet",
-	"go tool pprof":                                       byHand + "test/integration/process.TestProfilesAreServedOnlyWhenAskedFor reads what it reads",
+	"go tool pprof":                                       "test/demo.TestTheCommandsOfTheLocalControlPlaneWork",
 	"kubectl patch mutatingwebhookconfiguration":          "test/integration/webhook.TestAnAuthorityIsForgottenByTheCommandsOfThePage",
 	"kubectl patch validatingwebhookconfiguration":        "test/integration/webhook.TestAnAuthorityIsForgottenByTheCommandsOfThePage",
 	"kubectl logs POD -c preflight":                       byHand + "it takes a real pod, and test/e2e reads the same log",
@@ -72,7 +75,7 @@ var commands = map[string]string{
 	"kubectl apply -k artifacts/history":                  "test/integration/history.TestAJobIsReadBackWhenItIsGone",
 	"kubectl trainjob history":                            "test/integration/history.TestAJobIsReadBackWhenItIsGone",
 	"kubectl -n trainjob-system exec deploy/trainjob-his": "cmd/trainjob-history/app.TestABackupIsAnArchive",
-	"make bench-history":                                  byHand + "it takes minutes; the pages that it asks for are those of pkg/history/page",
+	"make bench-history":                                  "test/demo.TestTheArchiveCanBeMeasured",
 }
 
 // languages of blocks. In one without a language nobody would notice a command.
@@ -140,6 +143,12 @@ func known(command string, used map[string]bool) (found bool) {
 func exists(t *testing.T, runner string) {
 	t.Helper()
 	if strings.HasPrefix(runner, byHand) {
+		return
+	}
+	if command, found := strings.CutPrefix(runner, byCI); found {
+		if script, err := os.ReadFile(filepath.Join(root, ".ci", "run")); err != nil || !strings.Contains(string(script), command) {
+			t.Errorf(".ci/run does not run %q (%v)", command, err)
+		}
 		return
 	}
 	folder, test, _ := strings.Cut(runner, ".")
