@@ -147,15 +147,17 @@ func epilogue(ctx context.Context, k tool, namespace string) error {
 	if err := k.run(ctx, "get", "trainjobs,jobsets,configmaps,pods", "--namespace", namespace); err != nil {
 		return err
 	}
-	fmt.Printf(`
+	fmt.Print(`
 The control plane is still running, the controller is not. To go on by hand:
-  export KUBECONFIG=%s
   make run                                          # the controller, in this terminal; Ctrl-C ends it
-  kubectl apply -f artifacts/examples/suspended.yaml  # in another terminal
+  eval "$(go run ./test/cluster/cmd/localcluster env)"  # in another terminal: kubectl, and its KUBECONFIG
+  export PATH="$PWD/bin:$PATH"                      # the plugin, which make run has built
+  kubectl apply -f artifacts/examples/suspended.yaml
   kubectl get tj -o wide
   kubectl describe tj suspended
+  kubectl trainjob status suspended
   make local-down                                   # stops the control plane
-`, k.kubeconfig)
+`)
 	return nil
 }
 
