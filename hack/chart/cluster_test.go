@@ -2,12 +2,14 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"helm.sh/helm/v4/pkg/action"
 	chart "helm.sh/helm/v4/pkg/chart/v2"
@@ -86,6 +88,25 @@ func (c controlPlane) upgrade(t *testing.T, to *chart.Chart, values map[string]a
 	return upgraded.(*helmrelease.Release).Info.Notes
 }
 
+// test is helm test. There are no nodes: its pod has to be admitted, and is then said to have succeeded.
+func (c controlPlane) test(t *testing.T) {
+	t.Helper()
+	c.run(t, "-n", own, "create", "serviceaccount", "default")
+	test := action.NewReleaseTesting(c.helm(t))
+	test.Namespace, test.Timeout = own, 3*time.Minute
+	ended := make(chan error, 1)
+	go func() {
+		_, cleanUp, err := test.Run("trainjob")
+		ended <- errors.Join(err, cleanUp())
+	}()
+	const pod = "pod/trainjob-controller-test"
+	c.run(t, "-n", own, "wait", pod, "--for=create", "--timeout=2m")
+	c.run(t, "-n", own, "patch", pod, "--subresource=status", "-p", `{"status":{"phase":"Succeeded"}}`)
+	if err := <-ended; err != nil {
+		t.Fatalf("helm test: %v", err)
+	}
+}
+
 // older is the chart as of a version in which TrainJobs had no short name yet.
 func older(t *testing.T) *chart.Chart {
 	t.Helper()
@@ -134,6 +155,8 @@ func TestHelmInstallsUpgradesAndUninstalls(t *testing.T) {
 	if got := shortNames(); got != "" {
 		t.Fatalf("the older chart's CRD has the short names %s already", got)
 	}
+
+	c.test(t)
 
 	// Nobody answers the webhook here: it goes before there are objects to judge.
 	c.upgrade(t, loaded(t), map[string]any{"webhook": map[string]any{"certificates": "none"}})

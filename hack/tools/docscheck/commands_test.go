@@ -49,7 +49,7 @@ var commands = map[string]string{
 	"make release VERSION":                                "hack/chart.TestTheSameReleaseHasTheSameBytes",
 	"make release-check":                                  byHand + "it builds everything twice; hack/image and hack/chart have tests that the same source makes the same bytes",
 	"helm install":                                        "hack/chart.TestHelmInstallsUpgradesAndUninstalls",
-	"helm test":                                           "hack/chart.TestTheTestPodIsNoneOfTheController",
+	"helm test":                                           "hack/chart.TestHelmInstallsUpgradesAndUninstalls",
 	"helm upgrade":                                        "hack/chart.TestHelmInstallsUpgradesAndUninstalls",
 	"helm template":                                       "hack/chart.TestTheChartIsTheOverlays",
 	"helm uninstall":                                      "hack/chart.TestHelmInstallsUpgradesAndUninstalls",
