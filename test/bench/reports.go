@@ -18,6 +18,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/util/workqueue"
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -112,9 +113,10 @@ func (a *arena) reporting(ctx context.Context, page *page, s *subject, where str
 		return err
 	}
 	built.calls.all, built.begin = nil, time.Now()
-	if err := a.reportWithNewTokens(ctx, page, client, where, all); err != nil {
+	if err := reportWithNewTokens(ctx, page, client, where, all); err != nil {
 		return err
 	}
+	a.bench.say("all %d tokens are accepted, after %v", len(all), time.Since(built.begin).Round(time.Second))
 	before, err := s.process.cpu()
 	if err != nil {
 		return err
@@ -140,32 +142,26 @@ func (a *arena) reporting(ctx context.Context, page *page, s *subject, where str
 
 var errUnchecked = errors.New("a report is answered 503: its token could not be checked")
 
-// reportWithNewTokens has all ranks report to a controller that knows none of their tokens, as
-// after a restart, until each has been accepted.
-func (a *arena) reportWithNewTokens(ctx context.Context, page *page, client *http.Client, where string, all []rank) error {
-	const limit = 5 * time.Minute
-	known, sending := make([]atomic.Bool, len(all)), make([]atomic.Bool, len(all))
-	var accepted, unchecked atomic.Int64
-	done := func() bool { return int(accepted.Load()) == len(all) }
-	begin, round := time.Now(), min(reportEvery, a.bench.options.reportsFor)
-	err := paced(ctx, float64(len(all))/round.Seconds(), limit, done, func(ctx context.Context, i int) error {
-		i %= len(all)
-		if sending[i].Swap(true) {
-			return nil // training code waits for its answer
-		}
-		defer sending[i].Store(false)
-		err := report(ctx, client, where, all[i], 0)
-		if errors.Is(err, errUnchecked) {
+// reportWithNewTokens has each rank report until its token is accepted, more of them at a time
+// than the controller lets wait.
+func reportWithNewTokens(ctx context.Context, page *page, client *http.Client, where string, all []rank) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var unchecked atomic.Int64
+	begin, jobs := time.Now(), len(all)/ranks
+	workqueue.ParallelizeUntil(ctx, min(connections/2, jobs), len(all), func(i int) {
+		from := all[i%ranks*jobs+i/ranks] // the ranks of a job start together
+		err := report(ctx, client, where, from, 0)
+		for errors.Is(err, errUnchecked) && time.Since(begin) < restless && sleep(ctx, reportEvery) == nil {
 			unchecked.Add(1)
-			return nil
+			err = report(ctx, client, where, from, 0)
 		}
-		if err == nil && !known[i].Swap(true) {
-			accepted.Add(1)
+		if err != nil {
+			fail(err)
 		}
+	})
+	if err := context.Cause(ctx); err != nil {
 		return err
-	}, new(int))
-	if err != nil || !done() {
-		return errors.Join(err, fmt.Errorf("%d of %d tokens were accepted after %v", accepted.Load(), len(all), time.Since(begin)))
 	}
 	page.add("until all new tokens are accepted", "s", time.Since(begin).Seconds())
 	page.add("reports answered 503 until then", "", float64(unchecked.Load()))
