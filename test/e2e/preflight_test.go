@@ -159,6 +159,13 @@ func TestRanksThatPassPreflightTrain(t *testing.T) {
 				s.t.Logf("rank %d on %s: all checks in %d ms", rank, r.Node, r.DurationMS)
 			}
 		}).
+		then("the command of the page shows the checks", func(s *story) {
+			pod, _ := s.byRank(0)
+			command := strings.Replace(harness.Commands(s.t, "preflight.md", "kubectl logs"), "POD", pod.Name+" -n "+pod.Namespace, 1)
+			if log := env.Kubectl(s.t, strings.Fields(command)[1:]...); !strings.Contains(log, "PASS") {
+				s.t.Errorf("%s%s", command, log)
+			}
+		}).
 		then("rank 3 had found rank 0 by name before that was ready", func(s *story) {
 			found, began := s.foundByName(3), s.trainingBegan(0)
 			if found.After(began) {

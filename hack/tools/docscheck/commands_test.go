@@ -62,7 +62,7 @@ var commands = map[string]string{
 	"go tool pprof":                                       "test/demo.TestTheCommandsOfTheLocalControlPlaneWork",
 	"kubectl patch mutatingwebhookconfiguration":          "test/integration/webhook.TestAnAuthorityIsForgottenByTheCommandsOfThePage",
 	"kubectl patch validatingwebhookconfiguration":        "test/integration/webhook.TestAnAuthorityIsForgottenByTheCommandsOfThePage",
-	"kubectl logs POD -c preflight":                       byHand + "it takes a real pod, and test/e2e reads the same log",
+	"kubectl logs POD -c preflight":                       "test/e2e.TestRanksThatPassPreflightTrain",
 	"kubectl trainjob":                                    "test/integration/stack.TestThePageOfThePluginShowsWhatItPrints",
 	"kubectl apply --server-side -f https":                byHand + "it installs JobSet, which the control plane of the tests has from its own source",
 	"kubectl get trainjobs,configmaps":                    "test/integration/migration.TestJobsOutOfABackupGoOnAsTheyWere",
