@@ -99,7 +99,7 @@ gang-rounds: cluster-build ## Two gangs compete two hundred times: one runs whol
 
 .PHONY: run
 run: build ## Run the controller against the local control plane, with more FLAGS if given.
-	bin/trainjob-controller --kubeconfig .local/cluster/kubeconfig --leader-elect=false --webhook=false --bind-address 127.0.0.1:8080 $(FLAGS)
+	KUBE_CACHE_MUTATION_DETECTOR=false bin/trainjob-controller --kubeconfig .local/cluster/kubeconfig --leader-elect=false --webhook=false --bind-address 127.0.0.1:8080 $(FLAGS)
 
 .PHONY: test
 test: race-notice test-unit test-integration test-bench ## Run all tests, those on a real control plane too.

@@ -53,19 +53,21 @@ func (o *options) setSuspend(ctx context.Context, c *cluster, name string, suspe
 }
 
 func newRerunCommand(o *options) *cobra.Command {
-	var name string
-	var dryRun bool
+	var name, dryRun string
 	cmd := o.job("rerun", "Makes a new TrainJob from the spec of an old one", `rerun creates a TrainJob with the spec, labels and annotations of another one and without
 what belongs to that one alone: its status, owners, finalizers, and what the queue has
 patched into it. The new job gets the runtime of today.`,
 		func(ctx context.Context, c *cluster, old string) error {
+			if dryRun != "none" && dryRun != "client" {
+				return fmt.Errorf("--dry-run=%s: give client or none", dryRun)
+			}
 			job, err := c.get(ctx, old)
 			if err != nil {
 				return err
 			}
 			fresh := again(job)
 			fresh.Name = name
-			if dryRun {
+			if dryRun == "client" {
 				fresh.Name = cmp.Or(name, next(old, 2))
 				return o.printJob(fresh)
 			}
@@ -77,7 +79,8 @@ patched into it. The new job gets the runtime of today.`,
 			return err
 		})
 	cmd.Flags().StringVar(&name, "name", "", "`name` of the new job (default: the old one's with the next free number)")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the job in place of creating it")
+	cmd.Flags().StringVar(&dryRun, "dry-run", "none", "with the `mode` client, print the job in place of creating it")
+	cmd.Flags().Lookup("dry-run").NoOptDefVal = "client"
 	return cmd
 }
 

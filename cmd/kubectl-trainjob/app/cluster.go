@@ -68,7 +68,7 @@ func (o *options) connect() (*cluster, error) {
 // complete offers the names of the TrainJobs in the namespace.
 func (o *options) complete(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	c, err := o.connect()
-	if err != nil || len(args) > 0 {
+	if err != nil || (len(args) > 0 && cmd.Name() != "watch") { // which alone takes several
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), 3*time.Second)

@@ -3,6 +3,7 @@ package app
 import (
 	"errors"
 	"fmt"
+	"net"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -12,6 +13,9 @@ import (
 // inWords is what the user reads of an error: the answers of the API server that users meet
 // do not say what helps.
 func inWords(err error) string {
+	if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
+		return fmt.Sprintf("%v; check that the server runs and that this is its address: kubectl config view --minify shows the cluster's", err)
+	}
 	answer, isAnswer := errors.AsType[*apierrors.StatusError](err)
 	switch meaning := apierror.Of(err); {
 	case !isAnswer:
@@ -21,6 +25,8 @@ func inWords(err error) string {
 		return fmt.Sprintf("there is no TrainJob %q in this namespace: choose another one with -n; kubectl get tj -A lists all jobs", answer.ErrStatus.Details.Name)
 	case meaning == apierror.Gone:
 		return fmt.Sprintf("%v: create it, or correct the name", err)
+	case apierrors.IsAlreadyExists(err):
+		return fmt.Sprintf("%v: choose another name with --name", err)
 	case apierrors.IsForbidden(err):
 		return fmt.Sprintf("you lack the right: %v; ask your admin for it", err)
 	}

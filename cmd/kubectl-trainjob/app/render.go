@@ -167,7 +167,7 @@ func (o *options) readJobs(name string) ([]*trainer.TrainJob, error) {
 		}
 		job := &trainer.TrainJob{}
 		if err := yaml.UnmarshalStrict(text, job); err != nil {
-			return nil, fmt.Errorf("%s: %w", name, err)
+			return nil, fmt.Errorf("%s: %w; kubectl explain tj --recursive lists the fields", name, err)
 		}
 		jobs = append(jobs, job)
 	}

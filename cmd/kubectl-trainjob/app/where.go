@@ -75,7 +75,7 @@ func snapshotOf(o *inspect.Objects) (*runtimesnapshot.Runtime, error) {
 	}
 	reasons := strings.Join(o.Unread, "; ")
 	if reasons == "" {
-		reasons = "there is neither a snapshot nor a runtime"
+		reasons = "there is neither a snapshot nor a runtime; kubectl trainjob status " + o.Job.Name + " says why"
 	}
 	return nil, fmt.Errorf("the runtime of TrainJob %s/%s is not known: %s", o.Job.Namespace, o.Job.Name, reasons)
 }
