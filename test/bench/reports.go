@@ -269,6 +269,9 @@ func (a *arena) trusting(ctx context.Context, job *trainer.TrainJob) (*http.Clie
 	authorities.AppendCertsFromPEM([]byte(cm.Data["ca.crt"]))
 	return &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{
 		TLSClientConfig: &tls.Config{RootCAs: authorities}, MaxIdleConnsPerHost: connections, MaxConnsPerHost: connections,
+		// The server ends a connection that was never used after five seconds, and net/http does
+		// not repeat a request that fails on such a one.
+		IdleConnTimeout: 2 * time.Second,
 	}}, nil
 }
 
