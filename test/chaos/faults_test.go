@@ -1,7 +1,6 @@
 package chaos
 
 import (
-	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -19,9 +18,10 @@ import (
 // reference is a life without faults: what it leaves, which calls it takes, and what those
 // have done.
 type reference struct {
-	left  string
-	calls map[call]int
-	done  map[string]int
+	left string
+	// calls is how often each was made at most, sure how often it succeeded at least.
+	calls, sure map[call]int
+	done        map[string]int
 }
 
 // known are the references, once they have been lived.
@@ -29,54 +29,54 @@ var known map[string]reference
 
 // references lives each life twice without faults. Both have to leave the same, or nothing
 // could be compared with them.
-func references(t *testing.T, inject *injector) map[string]reference {
+func references(t *testing.T) map[string]reference {
 	t.Helper()
 	if known != nil {
 		return known
 	}
 	since := env.AuditNow(t)
-	namespaces := map[string][2]string{}
-	for life := range lives {
-		namespaces[life] = [2]string{env.Namespace(t), env.Namespace(t)}
+	var twice []trial
+	for _, life := range lifeNames {
+		twice = append(twice, trial{life: life, namespace: newNamespace(t)}, trial{life: life, namespace: newNamespace(t)})
 	}
-	results := make(chan [2]string, 2*len(lives))
-	t.Run("without faults", func(t *testing.T) {
-		for life, pair := range namespaces {
-			for i, namespace := range pair {
-				t.Run(fmt.Sprint(life, " ", i), func(t *testing.T) {
-					t.Parallel()
-					live(t, lives[life], namespace)
-					results <- [2]string{namespace, settled(t, namespace)}
-				})
-			}
-		}
-	})
-	if t.Failed() {
-		t.FailNow()
-	}
-	close(results)
-	lefts := map[string]string{}
-	for result := range results {
-		lefts[result[0]] = result[1]
-	}
-	done := carriedOut(t, since)
-	all := map[string]reference{}
-	for life, pair := range namespaces {
-		if diff := cmp.Diff(lefts[pair[0]], lefts[pair[1]]); diff != "" {
-			t.Fatalf("two lives without faults differ:\n%s", diff)
-		}
-		if diff := cmp.Diff(made(done[pair[0]]), made(done[pair[1]])); diff != "" {
-			t.Fatalf("two lives without faults do not create and delete the same:\n%s", diff)
-		}
-		calls := inject.calls(pair[0])
-		for c, n := range inject.calls(pair[1]) {
+	each(t, twice, len(twice), func(t *testing.T, tr trial) { live(t, lives[tr.life], tr.namespace) })
+	done, all := carriedOut(t, since), map[string]reference{}
+	for pair := range slices.Chunk(twice, 2) {
+		a, b := pair[0].namespace, pair[1].namespace
+		objects, err := left(t.Context(), a)
+		must(t, err)
+		wantLeft(t, b, objects)
+		wantMade(t, pair[0].life, done[a], done[b])
+		calls, sure := audited(t, since, a)
+		otherCalls, otherSure := audited(t, since, b)
+		for c, n := range otherCalls {
 			calls[c] = max(calls[c], n)
 		}
-		t.Logf("%s: %v", life, calls)
-		all[life] = reference{lefts[pair[0]], calls, done[pair[0]]}
+		for c, n := range sure {
+			sure[c] = min(n, otherSure[c])
+		}
+		t.Logf("%s: %v", pair[0].life, calls)
+		all[pair[0].life] = reference{objects, calls, sure, done[a]}
+		empty(t, a)
+		empty(t, b)
 	}
 	known = all
 	return known
+}
+
+// audited counts the controller's calls in a namespace by the audit log, and those of them
+// that succeeded.
+func audited(t *testing.T, since cluster.AuditPosition, namespace string) (all, succeeded map[call]int) {
+	t.Helper()
+	all, succeeded = map[call]int{}, map[call]int{}
+	for _, event := range env.Audit(t, since, cluster.AuditFilter{User: harness.ControllerUser, Namespace: namespace}) {
+		c := call{verb: event.Verb, resource: strings.TrimSuffix(event.Resource+"/"+event.Subresource, "/")}
+		all[c]++
+		if event.Code < 300 {
+			succeeded[c]++
+		}
+	}
+	return all, succeeded
 }
 
 // carriedOut counts by namespace what the controller has done since, but for Events.
@@ -121,68 +121,108 @@ type trial struct {
 	namespace string
 }
 
-// trials are all faults of all calls of all lives; in a short run some, by chance.
-func trials(chance *rand.Rand, of map[string]reference, kinds []fault, some int) []trial {
-	var all []trial
-	for _, life := range slices.Sorted(maps.Keys(of)) {
-		calls := slices.SortedFunc(maps.Keys(of[life].calls), func(a, b call) int { return strings.Compare(a.String(), b.String()) })
-		for _, c := range calls {
-			for nth := 1; nth <= of[life].calls[c]; nth++ {
-				for _, kind := range kinds {
-					if c.writes() || kind.ofReads {
-						all = append(all, trial{life: life, plan: plan{c, nth, kind}})
-					}
+func (tr trial) String() string {
+	if tr.plan.nth == 0 {
+		return tr.life
+	}
+	return tr.life + ", " + tr.plan.String()
+}
+
+// trials are all faults of all calls of all lives. Those of Events come first, so that the
+// others go on while Events wait behind a fault.
+func trials(of map[string]reference, kinds []fault) []trial {
+	var events, others []trial
+	for _, kind := range kinds {
+		for _, life := range lifeNames {
+			calls := slices.SortedFunc(maps.Keys(of[life].calls), func(a, b call) int { return strings.Compare(a.String(), b.String()) })
+			for _, c := range calls {
+				list := &others
+				if c.resource == "events" {
+					list = &events
+				}
+				for nth := 1; nth <= of[life].calls[c] && (c.writes() || kind.ofReads); nth++ {
+					*list = append(*list, trial{life: life, plan: plan{c, nth, kind}})
 				}
 			}
 		}
 	}
-	if !long() {
-		chance.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-		all = all[:min(some, len(all))]
+	return append(events, others...)
+}
+
+// certain says whether the call of a trial is made whatever the timing. How often a job is
+// read, in how many steps its status is written, and which Events get out, varies.
+func (tr trial) certain(of map[string]reference) bool {
+	c, sure := tr.plan.call, of[tr.life].sure[tr.plan.call]
+	if strings.HasSuffix(c.resource, "/status") {
+		sure = 2 // its start and its end
 	}
-	return all
+	return c.writes() && c.resource != "events" && tr.plan.nth <= sure
+}
+
+// chosen are all trials in a long run, and in a short one two certain ones of each fault.
+func chosen(chance *rand.Rand, of map[string]reference, kinds []fault) []trial {
+	all := trials(of, kinds)
+	if long() {
+		return all
+	}
+	all = slices.DeleteFunc(all, func(tr trial) bool { return !tr.certain(of) })
+	chance.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	taken := map[string]int{}
+	return slices.DeleteFunc(all, func(tr trial) bool {
+		taken[tr.plan.fault.name]++
+		return taken[tr.plan.fault.name] > 2
+	})
 }
 
 // moreWrites is how many writes more than without a fault a life with one may take.
 const moreWrites = 6
 
-// try goes through the trials, so many at a time, and compares what is left and what was
-// done with the references.
-func try(t *testing.T, inject *injector, of map[string]reference, all []trial, width int) {
+// try goes through the trials of some faults, so many at a time. Those whose call was not made
+// get a second round, with fewer neighbours.
+func try(t *testing.T, kinds []fault, width int) {
 	t.Helper()
-	slots := make(chan struct{}, width)
-	since := env.AuditNow(t)
+	s, of := startSubject(t), references(t)
+	all, injected := chosen(random(t), of, kinds), map[string]int{}
+	missed := round(t, s, all, width, injected)
+	missed = round(t, s, missed, width/3, injected)
+	for _, tr := range missed {
+		if t.Logf("the call was not made: %v", tr); tr.certain(of) {
+			t.Fail()
+		}
+	}
+	t.Logf("%d of %d planned faults were injected, with %d kills: %v", total(injected), len(all), s.kills.Load(), injected)
+	if total(injected) < len(all)*7/10 {
+		t.Error("too few of the planned faults have happened")
+	}
+}
+
+// round lives each trial once, and compares what is left and what was done with the
+// references. It counts the faults that happened, and returns the other trials.
+func round(t *testing.T, s *subject, all []trial, width int, injected map[string]int) (missed []trial) {
+	t.Helper()
+	of, since := references(t), env.AuditNow(t)
 	for i := range all {
-		all[i].namespace = env.Namespace(t)
-		inject.plan(all[i].namespace, all[i].plan)
+		all[i].namespace = newNamespace(t)
+		s.plan(all[i].namespace, all[i].plan)
 	}
-	t.Run("with faults", func(t *testing.T) {
-		for _, trial := range all {
-			t.Run(trial.life+", "+trial.plan.String(), func(t *testing.T) {
-				t.Parallel()
-				slots <- struct{}{}
-				defer func() { <-slots }()
-				live(t, lives[trial.life], trial.namespace)
-				wantLeft(t, trial.namespace, of[trial.life].left)
-			})
-		}
+	each(t, all, width, func(t *testing.T, tr trial) {
+		live(t, lives[tr.life], tr.namespace)
+		wantLeft(t, tr.namespace, of[tr.life].left)
+		empty(t, tr.namespace)
 	})
-	reached := 0
+	for s.awaitsEvent() {
+		time.Sleep(100 * time.Millisecond)
+	}
 	done := carriedOut(t, since)
-	for _, trial := range all {
-		wantMade(t, trial.life+", "+trial.plan.String(), of[trial.life].done, done[trial.namespace])
-		if inject.happened(trial.namespace) {
-			reached++
+	for _, tr := range all {
+		wantMade(t, tr.String(), of[tr.life].done, done[tr.namespace])
+		if s.cancel(tr.namespace) {
+			injected[tr.plan.fault.name]++
 		} else {
-			t.Logf("did not come about: %s, %s", trial.life, trial.plan)
+			missed = append(missed, tr)
 		}
 	}
-	t.Logf("%d lives, %d faults", len(all), reached)
-	// How many Events a life has, and in how many steps its status is written, is not always
-	// the same.
-	if reached < len(all)*7/10 {
-		t.Errorf("only %d of %d planned faults have happened", reached, len(all))
-	}
+	return missed
 }
 
 // wantMade checks that a life has created and deleted what it does without faults, and
@@ -200,7 +240,7 @@ func wantMade(t *testing.T, life string, want, got map[string]int) {
 // wantLeft waits until a life has left what another one did.
 func wantLeft(t *testing.T, namespace, want string) {
 	t.Helper()
-	harness.Eventually(t, patience, func() string {
+	eventually(t, func() string {
 		got, err := left(t.Context(), namespace)
 		if err != nil {
 			return err.Error()
@@ -209,71 +249,53 @@ func wantLeft(t *testing.T, namespace, want string) {
 	})
 }
 
-func TestEveryCallMayFailInEveryWay(t *testing.T) {
-	chance, inject := random(t), newInjector()
-	startBehind(t, inject)
-	of := references(t, inject)
-	try(t, inject, of, trials(chance, of, faults, 24), parallel)
-}
+func TestEveryCallMayFailInEveryWay(t *testing.T) { try(t, faults, 18) }
 
-func TestTheControllerMayDieAtEveryWrite(t *testing.T) {
-	chance, inject := random(t), newInjector()
-	controller := startBehind(t, inject)
-	of := references(t, inject)
-	all := trials(chance, of, deaths, 8)
-	// Each life is struck by the deaths of its neighbours, too. With more of them a job
-	// might not come to its JobSet before its deadline.
-	try(t, inject, of, all, 3)
-	t.Logf("killed %d times", controller.killed())
-}
+// Each life is struck by the deaths of its neighbours, too.
+func TestTheControllerMayDieAtEveryWrite(t *testing.T) { try(t, deaths, 5) }
 
-// Many jobs live on while the controller is killed again and again, at any moment.
+// Many jobs live on while the controller is killed again and again, at any moment. With each
+// start some of them take a step, so that each kill finds work under way, and a job that has
+// ended is followed by another.
 func TestTheControllerMayDieAtAnyMoment(t *testing.T) {
-	chance, inject := random(t), newInjector()
-	controller := startBehind(t, inject)
-	of := references(t, inject)
-	jobs, kills := 10, 5
-	if long() {
-		jobs, kills = crowd, 500
-	}
-	names := []string{"suspended and resumed", "deleted after its time to live"}
-	since, stop := env.AuditNow(t), make(chan struct{})
+	chance, s, of := random(t), startSubject(t), references(t)
+	jobs, kills := size(8, 200), int64(size(3, 500))
+	since, turns := env.AuditNow(t), make(chan struct{}, 4)
 	var killing sync.WaitGroup
+	defer killing.Wait()
 	killing.Go(func() {
-		for {
-			select {
-			case <-stop:
-				return
-			case <-time.After(time.Duration(chance.IntN(3000)) * time.Millisecond):
-				controller.awaitRun()
-				controller.kill()
+		defer close(turns)
+		for s.kills.Load() < kills && !t.Failed() {
+			if chance.IntN(5) > 0 { // else while it starts
+				if err := s.current().AwaitReady(t.Context()); err != nil {
+					t.Error(err)
+				}
 			}
+			for range cap(turns) - len(turns) {
+				turns <- struct{}{}
+			}
+			time.Sleep(time.Duration(chance.IntN(300)) * time.Millisecond)
+			s.restart()
 		}
 	})
-	lived := map[string]string{} // by namespace
-	for round := 0; round == 0 || controller.killed() < kills; round++ {
-		t.Run(fmt.Sprint("round ", round), func(t *testing.T) {
-			for i := range jobs {
-				namespace, life := env.Namespace(t), names[i%len(names)]
-				lived[namespace] = life
-				t.Run(fmt.Sprint(i), func(t *testing.T) {
-					t.Parallel()
-					live(t, lives[life], namespace)
-					wantLeft(t, namespace, of[life].left)
-				})
+	var lived sync.Map // by namespace
+	each(t, numbers(jobs), jobs, func(t *testing.T, i int) {
+		for n, more := i, true; more; n++ {
+			namespace, life := newNamespace(t), lifeNames[n%len(lifeNames)]
+			lived.Store(namespace, life)
+			for _, step := range lives[life] {
+				step.act(t, namespace)
+				_, more = <-turns
+				step.await(t, namespace)
 			}
-		})
-		if t.Failed() {
-			break
+			wantLeft(t, namespace, of[life].left)
+			empty(t, namespace)
 		}
+	})
+	done, count := carriedOut(t, since), 0
+	for namespace, life := range lived.Range {
+		wantMade(t, life.(string), of[life.(string)].done, done[namespace.(string)])
+		count++
 	}
-	close(stop)
-	killing.Wait()
-	done := carriedOut(t, since)
-	for namespace, life := range lived {
-		if diff := cmp.Diff(made(of[life].done), made(done[namespace])); diff != "" {
-			t.Errorf("%s: created and deleted (-without +with deaths):\n%s", life, diff)
-		}
-	}
-	t.Logf("%d jobs, killed %d times", len(lived), controller.killed())
+	t.Logf("%d jobs, %d at a time, killed %d times", count, jobs, s.kills.Load())
 }

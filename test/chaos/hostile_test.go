@@ -3,11 +3,7 @@ package chaos
 import (
 	"context"
 	"fmt"
-	"math"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,246 +11,34 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"sigs.k8s.io/yaml"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/rest"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/test/builders"
-	"github.com/trainjob/controller/test/cluster"
 	"github.com/trainjob/controller/test/harness"
 )
 
-// fullJob is a job that says something about everything.
-const fullJob = `
-metadata:
-  labels: {team: vision}
-  annotations: {note: "a job"}
-spec:
-  runtimeRef: {apiGroup: trainer.kubeflow.org, kind: TrainingRuntime, name: runtime}
-  suspend: false
-  activeDeadlineSeconds: 3600
-  ttlSecondsAfterFinished: 3600
-  labels: {stage: test}
-  annotations: {cost: low}
-  initializer:
-    dataset: {storageUri: "hf://data/set", env: [{name: A, value: b}]}
-    model: {storageUri: "hf://some/model", env: [{name: A, value: b}]}
-  trainer:
-    image: "image:1"
-    command: [torchrun, train.py]
-    args: ["--epochs", "3"]
-    numNodes: 2
-    numProcPerNode: 2
-    env: [{name: A, value: b}, {name: C, value: "$(A)"}]
-    resourcesPerNode: {requests: {cpu: "1", memory: 1Gi}, limits: {nvidia.com/gpu: "2"}}
-  runtimePatches:
-  - manager: example.com/someone
-    trainingRuntimeSpec:
-      template:
-        spec:
-          replicatedJobs:
-          - name: node
-            template:
-              metadata: {labels: {a: b}}
-              spec:
-                template:
-                  spec:
-                    nodeSelector: {zone: x}
-                    tolerations: [{key: gpu, operator: Exists}]
-                    containers: [{name: node, env: [{name: B, value: c}]}]
-`
-
-// spoiler puts hostile values into objects.
-type spoiler struct{ chance *rand.Rand }
-
-// place is a field or an element.
-type place struct {
-	get func() any
-	set func(any)
-	cut func()
-}
-
-// places of a tree.
-func places(tree any) []place {
-	var all []place
-	switch v := tree.(type) {
-	case map[string]any:
-		keys := make([]string, 0, len(v))
-		for key := range v {
-			keys = append(keys, key)
-		}
-		slices.Sort(keys) // so that a seed repeats a run
-		for _, key := range keys {
-			all = append(all, place{
-				get: func() any { return v[key] }, set: func(value any) { v[key] = value }, cut: func() { delete(v, key) },
-			})
-			all = append(all, places(v[key])...)
-		}
-	case []any:
-		for i := range v {
-			all = append(all, place{get: func() any { return v[i] }, set: func(value any) { v[i] = value }, cut: func() { v[i] = nil }})
-			all = append(all, places(v[i])...)
-		}
-	}
-	return all
-}
-
-// spoil changes one to three places.
-func (s spoiler) spoil(tree map[string]any) {
-	for range 1 + s.chance.IntN(3) {
-		all := places(tree)
-		if len(all) == 0 {
-			return
-		}
-		at := all[s.chance.IntN(len(all))]
-		if s.chance.IntN(8) == 0 {
-			at.cut()
-			continue
-		}
-		at.set(s.instead(at.get()))
-	}
-}
-
-// instead of a value: mostly one of its type, or nobody but the schema would see it.
-func (s spoiler) instead(value any) any {
-	if s.chance.IntN(10) == 0 {
-		return pick(s.chance, []any{nil, "", float64(0), true, []any{}, map[string]any{}, deep(100)})
-	}
-	switch v := value.(type) {
-	case string:
-		return pick(s.chance, texts(v))
-	case float64, int64:
-		return pick(s.chance, []any{int64(0), int64(-1), int64(math.MaxInt32), int64(math.MaxInt32) + 1, int64(math.MaxInt64), 1.5, int64(65536), int64(1)})
-	case bool:
-		return !v
-	case []any:
-		return s.list(v)
-	case map[string]any:
-		return s.fields(v)
-	}
-	return deep(3)
-}
-
-func texts(v string) []any {
-	return []any{
-		"", strings.Repeat("x", 63), strings.Repeat("x", 64), strings.Repeat("x", 254), strings.Repeat("ü", 70_000),
-		"\x00", "a\u202eb\u0085\ufeff", "../../etc/passwd", "$(PET_NNODES)$(", "{{.Env}}", "UPPER_case", "-", "9" + v, v + "\n", " " + v,
-		"kubernetes.io/" + v, "1e400", "99999999999999Gi", "-5", "0x7f", "!!binary abc", "a: &a [*a,*a]", "jobset.sigs.k8s.io/" + v, "node", "launcher", "auto", "gpu",
-		"trainer.kubeflow.org/" + v, "PET_NNODES", "on", "1_000", "2001-01-01", "</script>", "%s%n", `{"a":`,
-	}
-}
-
-// list is one with nothing, twice the same, or very much in it.
-func (s spoiler) list(v []any) any {
-	switch s.chance.IntN(4) {
-	case 0:
-		return []any{}
-	case 1:
-		return append(slices.Clone(v), v...)
-	case 2:
-		if len(v) == 0 {
-			return []any{nil}
-		}
-		long := make([]any, 0, 500)
-		for range 500 {
-			long = append(long, v[0])
-		}
-		return long
-	}
-	return []any{nil}
-}
-
-// fields is a map with one field more, or many.
-func (s spoiler) fields(v map[string]any) any {
-	more := map[string]any{}
-	for key, value := range v {
-		more[key] = value
-	}
-	if s.chance.IntN(2) == 0 {
-		text := pick(s.chance, texts("key")).(string)
-		more[text] = pick(s.chance, texts("value"))
-		return more
-	}
-	for i := range 500 {
-		more[fmt.Sprint("key-", i)] = "value"
-	}
-	return more
-}
-
-func deep(levels int) any {
-	var value any = "bottom"
-	for range levels {
-		value = map[string]any{"spec": []any{value}}
-	}
-	return value
-}
-
-func pick(chance *rand.Rand, from []any) any { return from[chance.IntN(len(from))] }
-
-// shipped are the specs of the runtimes of this project.
-func shipped(t *testing.T) []map[string]any {
+// throw creates inputs, and returns how many of the jobs the API server took that no TTL can
+// delete meanwhile. Now and then it calls between.
+func throw(t *testing.T, s spoiler, namespace string, n int, between func()) (taken int) {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(harness.SourceDir(), "artifacts", "runtimes", "*.yaml"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var specs []map[string]any
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var object map[string]any
-		if err := yaml.Unmarshal(text, &object); err != nil {
-			t.Fatal(err)
-		}
-		if spec, ok := object["spec"].(map[string]any); ok {
-			specs = append(specs, spec)
-		}
-	}
-	if len(specs) < 5 {
-		t.Fatalf("only %d shipped runtimes were found", len(specs))
-	}
-	return specs
-}
-
-func object(kind, namespace, name string, tree map[string]any) *unstructured.Unstructured {
-	o := &unstructured.Unstructured{Object: tree}
-	o.SetAPIVersion(trainer.SchemeGroupVersion.String())
-	o.SetKind(kind)
-	o.SetNamespace(namespace)
-	o.SetName(name)
-	return o
-}
-
-// throw creates n hostile jobs, each with a runtime of its own, and returns the names of
-// those that the API server took.
-func throw(t *testing.T, s spoiler, namespace string, n int) []string {
-	t.Helper()
-	runtimes := env.Dynamic.Resource(trainer.SchemeGroupVersion.WithResource("trainingruntimes")).Namespace(namespace)
-	jobs := env.Dynamic.Resource(trainer.SchemeGroupVersion.WithResource("trainjobs")).Namespace(namespace)
-	specs := shipped(t)
-	var taken []string
+	config := env.Cluster.RESTConfig()
+	config.WarningHandler = rest.NoWarnings{}
+	client, specs := dynamic.NewForConfigOrDie(config), shipped(t)
 	for i := range n {
-		name := fmt.Sprintf("h%d", i)
-		runtime := map[string]any{"spec": specs[s.chance.IntN(len(specs))]}
-		runtime = (&unstructured.Unstructured{Object: runtime}).DeepCopy().Object
-		if s.chance.IntN(2) == 0 {
-			s.spoil(runtime["spec"].(map[string]any))
-		}
-		_, err := runtimes.Create(t.Context(), object(trainer.TrainingRuntimeKind, namespace, name, runtime), metav1.CreateOptions{})
+		in := s.input(t, specs, i)
+		_, err := client.Resource(in.resource).Namespace(namespace).Create(t.Context(), in.runtime, metav1.CreateOptions{})
 		answered(t, err)
-		var job map[string]any
-		if err := yaml.Unmarshal([]byte(fullJob), &job); err != nil {
-			t.Fatal(err)
+		job, err := client.Resource(trainJobs).Namespace(namespace).Create(t.Context(), in.job, metav1.CreateOptions{})
+		if answered(t, err); err == nil {
+			if ttl, set, _ := unstructured.NestedInt64(job.Object, "spec", "ttlSecondsAfterFinished"); !set || ttl > 1 {
+				taken++
+			}
 		}
-		job["spec"].(map[string]any)["runtimeRef"].(map[string]any)["name"] = name
-		if s.chance.IntN(4) > 0 {
-			s.spoil(job["spec"].(map[string]any))
+		if i%49 == 19 {
+			between()
 		}
-		if _, err = jobs.Create(t.Context(), object(trainer.TrainJobKind, namespace, name, job), metav1.CreateOptions{}); err == nil {
-			taken = append(taken, name)
-		}
-		answered(t, err)
 	}
 	return taken
 }
@@ -282,6 +66,10 @@ func untrue(job *trainer.TrainJob, hasJobSet bool) string {
 		return fmt.Sprintf("state %q, reason %q, message %q", status.State, status.Reason, status.Message)
 	case harness.Broken(job) != "":
 		return harness.Broken(job)
+	case status.Reason == trainer.ReasonSnapshotInvalid:
+		return "the controller cannot read the snapshot that it wrote: " + status.Message
+	case status.Reason == trainer.ReasonExternalRuntime && status.RuntimeSnapshot == nil:
+		return "it is left to its builder without a snapshot"
 	case !hasJobSet && (status.Reason == trainer.ReasonWaitingForPods || status.Reason == trainer.ReasonPodsReady):
 		return "it waits for pods without a JobSet: " + status.Message
 	case hasJobSet && (status.Reason == trainer.ReasonCreationFailed || status.Reason == trainer.ReasonRuntimeInvalid):
@@ -291,21 +79,21 @@ func untrue(job *trainer.TrainJob, hasJobSet bool) string {
 }
 
 // awaitTruth waits until each job says what has become of it, and counts the reasons.
-func awaitTruth(t *testing.T, namespace string, names []string) map[string]int {
+func awaitTruth(t *testing.T, namespace string, taken int) map[string]int {
 	t.Helper()
 	var reasons map[string]int
-	harness.Eventually(t, patience, func() string {
+	eventually(t, func() string {
 		reasons = map[string]int{}
 		jobs, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).List(t.Context(), metav1.ListOptions{})
 		if err != nil {
 			return err.Error()
 		}
-		jobSets, err := env.JobSet.JobsetV1alpha2().JobSets(namespace).List(t.Context(), metav1.ListOptions{})
+		sets, err := env.JobSet.JobsetV1alpha2().JobSets(namespace).List(t.Context(), metav1.ListOptions{})
 		if err != nil {
 			return err.Error()
 		}
 		built := map[string]bool{}
-		for _, js := range jobSets.Items {
+		for _, js := range sets.Items {
 			built[js.Name] = true
 		}
 		for i := range jobs.Items {
@@ -315,83 +103,98 @@ func awaitTruth(t *testing.T, namespace string, names []string) map[string]int {
 			}
 			reasons[string(job.Status.State)+"/"+job.Status.Reason]++
 		}
-		if len(jobs.Items) < len(names) {
-			return fmt.Sprintf("%d jobs, want %d", len(jobs.Items), len(names))
+		if len(jobs.Items) < taken {
+			return fmt.Sprintf("%d jobs, want %d", len(jobs.Items), taken)
 		}
 		return ""
 	})
 	return reasons
 }
 
-// wantCalm checks that the controller leaves jobs alone that nothing can be done about.
+// wantCalm waits for a second in which the controller has next to nothing to do, which never
+// comes if it spins on a job, with calls or without. What was refused is tried again, ever
+// more seldom.
 func wantCalm(t *testing.T, jobs int) {
 	t.Helper()
-	since := env.AuditNow(t)
-	harness.Consistently(t, 5*time.Second, func() string { return "" })
-	calls := env.Audit(t, since, cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Match: func(e cluster.AuditEvent) bool {
-		return e.Verb != "watch" && e.Resource != "leases" && e.Resource != "events"
-	}})
-	// A creation that was refused is tried again, ever more seldom.
-	if len(calls) > jobs+20 {
-		t.Errorf("%d calls within five seconds for %d jobs that have come to rest: %v", len(calls), jobs, harness.Summary(calls))
+	work := func() float64 {
+		sum := scrape(t, env.Controller)
+		return sum("workqueue_adds_total") + sum("rest_client_requests_total")
 	}
-}
-
-// timeToJobSet is how long a good job takes to its JobSet.
-func timeToJobSet(t *testing.T, namespace string) time.Duration {
-	t.Helper()
-	env.NewRuntime(t, namespace, builders.TorchSpec())
-	start := time.Now()
-	env.NewJob(t, namespace, name)
-	awaitJobSet(t, namespace)
-	return time.Since(start)
+	eventually(t, func() string {
+		before := work()
+		time.Sleep(time.Second)
+		if n := int(work() - before); n > jobs/5+4 {
+			return fmt.Sprintf("%d syncs and calls in a second for %d jobs that have come to rest", n, jobs)
+		}
+		return ""
+	})
 }
 
 // Thousands of jobs and runtimes that nobody should write: each gets a true status or a
 // clear refusal, nothing crashes or spins, and a good job among them runs.
 func TestHostileJobsHarmNobody(t *testing.T) {
-	s := spoiler{random(t)}
-	batches, each := 1, 50
-	if long() {
-		batches, each = 20, 250
-	}
-	for _, webhooks := range []bool{false, true} {
-		t.Run(fmt.Sprint("webhooks ", webhooks), func(t *testing.T) {
-			var flags []string
-			if webhooks {
-				flags = withWebhooks(t)
+	for stream, mode := range []string{"without webhooks", "with webhooks"} {
+		t.Run(mode, func(t *testing.T) {
+			s := spoiler{rand.New(rand.NewPCG(random(t).Uint64(), uint64(stream)))}
+			if mode == "with webhooks" {
+				startController(t, withWebhooks(t)...)
+				must(t, env.AwaitWebhooks(t.Context()))
+			} else {
+				startController(t)
 			}
-			if err := env.StartController(t.Context(), flags...); err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() {
-				if err := env.StopController(); err != nil {
-					t.Error(err)
-				}
-				noCrash(t)
-			})
-			if webhooks {
-				if err := env.AwaitWebhooks(t.Context()); err != nil {
-					t.Fatal(err)
-				}
-			}
-			for batch := range batches {
-				t.Run(fmt.Sprint(batch), func(t *testing.T) { throwAndLook(t, s, each) })
-			}
+			throwAndLook(t, s, size(1, 10), size(50, 500))
 		})
 	}
 }
 
-func throwAndLook(t *testing.T, s spoiler, n int) {
-	before := timeToJobSet(t, env.Namespace(t))
-	namespace := env.Namespace(t)
-	taken := throw(t, s, namespace, n)
-	among := timeToJobSet(t, env.Namespace(t))
-	reasons := awaitTruth(t, namespace, taken)
-	wantCalm(t, len(taken))
-	t.Logf("%d of %d taken: %v; the JobSet of a good job came after %v, before them after %v", len(taken), n, reasons, among, before)
-	if len(taken) < n/20 || len(taken) == n {
-		t.Errorf("%d of %d were taken: the generator is too wild or too tame", len(taken), n)
+func throwAndLook(t *testing.T, s spoiler, batches, n int) {
+	good, reasons := newProbe(t), map[string]int{}
+	var alone, among latencies
+	for range batches {
+		namespace := newNamespace(t)
+		taken := throw(t, s, namespace, n, func() { among = append(among, good.start(t)) })
+		if taken < n/20 || taken == n {
+			t.Errorf("%d of %d were taken: the generator is too wild or too tame", taken, n)
+		}
+		for reason, jobs := range awaitTruth(t, namespace, taken) {
+			reasons[reason] += jobs
+		}
+		wantCalm(t, taken)
+		empty(t, namespace)
+		awaitNone(jobSets)(t, namespace)
+		for len(alone) < len(among) {
+			alone = append(alone, good.start(t))
+		}
+	}
+	t.Logf("%d of %d jobs were taken: %v", total(reasons), batches*n, reasons)
+	t.Logf("a good job gets its JobSet alone: %v; among them: %v", alone, among)
+}
+
+// One object that Go's types cannot read would break the list and the watch of its kind, for
+// all namespaces. So the schema has to refuse it, with or without webhooks.
+func TestNothingIsStoredThatCannotBeRead(t *testing.T) {
+	const pod = `template: {spec: {replicatedJobs: [{name: node, template: {spec: {template: {spec: {containers: [{name: node, %s}]}}}}}]}}`
+	quantities := []string{`"1e3"`, `"1e1.5"`, `"1e.5"`, `"1e99999999999999999999"`, `"1e-999999999"`, `"` + strings.Repeat("9", 1000) + `"`, `{}`, `true`}
+	moments := []string{`"2026-01-01T00:00:00.5+01:00"`, `"2026-01-01t00:00:00z"`, `"2026-01-01T00:00:00+99:99"`, `"2026-01-01T00:00:00x5Z"`, `"2026-01-01T00:00:00ZT"`}
+	for _, field := range []struct {
+		of         schema.GroupVersionResource
+		kind, spec string
+		// values, of which only the first is good.
+		values []string
+	}{
+		{trainJobs, trainer.TrainJobKind, `runtimeRef: {name: r}, trainer: {resourcesPerNode: {limits: {cpu: %s}}}`, quantities},
+		{trainJobs, trainer.TrainJobKind, `runtimeRef: {name: r}, runtimePatches: [{manager: example.com/a, time: %s}]`, moments},
+		{runtimes, trainer.TrainingRuntimeKind, fmt.Sprintf(pod, `resources: {limits: {cpu: %s}}`), quantities},
+		{runtimes, trainer.TrainingRuntimeKind, fmt.Sprintf(pod, `livenessProbe: {tcpSocket: {port: %s}}`), []string{"80", "2147483648", "1.5"}},
+	} {
+		for i, value := range field.values {
+			spec := "spec: {" + fmt.Sprintf(field.spec, value) + "}"
+			_, err := env.Dynamic.Resource(field.of).Namespace(metav1.NamespaceDefault).Create(t.Context(),
+				object(field.of, field.kind, name, parsed(t, spec)), metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
+			if good := i == 0; good && err != nil || !good && !apierrors.IsInvalid(err) {
+				t.Errorf("%s with %.200s: error %v", field.kind, spec, err)
+			}
+		}
 	}
 }
 

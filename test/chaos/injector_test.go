@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"testing"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -71,27 +70,31 @@ type fault struct {
 
 var errCut = errors.New("cut off by the test")
 
+// faults are in the order of how long they hold up the Events behind one that they strike.
 var faults = []fault{
 	{"409 Conflict", false, refused(http.StatusConflict, metav1.StatusReasonConflict)},
-	{"429 with Retry-After", true, refused(http.StatusTooManyRequests, metav1.StatusReasonTooManyRequests)},
 	{"500", true, refused(http.StatusInternalServerError, metav1.StatusReasonInternalError)},
 	{"503", true, refused(http.StatusServiceUnavailable, metav1.StatusReasonServiceUnavailable)},
-	{"cut off before it is done", true, func(*injector, *http.Request, http.RoundTripper) (*http.Response, error) { return nil, errCut }},
-	{"cut off after it was done", false, func(_ *injector, request *http.Request, next http.RoundTripper) (*http.Response, error) {
-		return nil, errors.Join(done(request, next), errCut)
-	}},
 	{"timeout after it was done", false, func(i *injector, request *http.Request, next http.RoundTripper) (*http.Response, error) {
 		if err := done(request, next); err != nil {
 			return nil, err
 		}
 		return refused(http.StatusGatewayTimeout, metav1.StatusReasonTimeout)(i, request, next)
 	}},
-	{"slow", true, func(_ *injector, request *http.Request, next http.RoundTripper) (*http.Response, error) {
-		select {
-		case <-request.Context().Done():
-		case <-time.After(2 * time.Second):
+	{"watch cut", true, func(i *injector, request *http.Request, next http.RoundTripper) (*http.Response, error) {
+		for end := time.Now().Add(patience); !i.cutWatch(callOf(request)) && time.Now().Before(end); {
+			time.Sleep(50 * time.Millisecond)
 		}
 		return next.RoundTrip(request)
+	}},
+	{"429 with Retry-After", true, refused(http.StatusTooManyRequests, metav1.StatusReasonTooManyRequests)},
+	{"slow answer", true, func(_ *injector, request *http.Request, next http.RoundTripper) (*http.Response, error) {
+		defer time.Sleep(2 * time.Second) // the watch tells of a write before its answer does
+		return next.RoundTrip(request)
+	}},
+	{"cut off before it is done", true, func(*injector, *http.Request, http.RoundTripper) (*http.Response, error) { return nil, errCut }},
+	{"cut off after it was done", false, func(_ *injector, request *http.Request, next http.RoundTripper) (*http.Response, error) {
+		return nil, errors.Join(done(request, next), errCut)
 	}},
 }
 
@@ -154,60 +157,102 @@ func (p plan) String() string {
 // the calls, and lets that of a plan fail.
 type injector struct {
 	// kill ends the controller.
-	kill    func()
-	watches atomic.Int64
+	kill func()
+	// gate holds all calls back while it is locked.
+	gate sync.RWMutex
 
-	mu      sync.Mutex
-	plans   map[string]plan
-	reached map[string]bool
-	seen    map[string]map[call]int
+	mu sync.Mutex
+	// plans that are still to happen, by namespace. Their nth counts down.
+	plans   map[string]*plan
+	watches map[*stream]bool
+	// lastEvent is when the controller last sent one.
+	lastEvent time.Time
 	// stale: watches that continue from somewhere are told that it is too long ago.
 	stale bool
 	told  int
 }
 
-func newInjector() *injector {
-	return &injector{plans: map[string]plan{}, reached: map[string]bool{}, seen: map[string]map[call]int{}}
+func newInjector(kill func()) *injector {
+	return &injector{kill: kill, plans: map[string]*plan{}, watches: map[*stream]bool{}}
 }
 
-func (i *injector) proxy(t *testing.T) *harness.APIProxy {
-	t.Helper()
-	return harness.NewAPIProxy(t, env.Config, func(next http.RoundTripper) http.RoundTripper {
-		return harness.RoundTripperFunc(func(request *http.Request) (*http.Response, error) {
-			if fault, planned := i.note(request); planned {
-				// A done call stays done whatever the client does meanwhile.
-				return fault.answer(i, request.WithContext(context.WithoutCancel(request.Context())), next)
-			}
-			response, err := next.RoundTrip(request)
-			if err == nil && request.URL.Query().Get("watch") != "" {
-				i.watches.Add(1)
-				response.Body = &counted{ReadCloser: response.Body, closed: func() { i.watches.Add(-1) }}
-			}
-			return response, err
-		})
+// wrap puts the injector in front of the API server.
+func (i *injector) wrap(next http.RoundTripper) http.RoundTripper {
+	return harness.RoundTripperFunc(func(request *http.Request) (*http.Response, error) {
+		i.gate.RLock()
+		c := callOf(request)
+		i.gate.RUnlock()
+		if c.writes() {
+			// Of a write whose client has left, the audit log would not say whether it was done.
+			request = request.WithContext(context.WithoutCancel(request.Context()))
+		}
+		if fault, planned := i.note(request); planned {
+			return fault.answer(i, request, next)
+		}
+		response, err := next.RoundTrip(request)
+		if err == nil && c.verb == "watch" {
+			s := &stream{ReadCloser: response.Body, of: i, resource: c.resource, opened: time.Now()}
+			i.mu.Lock()
+			defer i.mu.Unlock()
+			i.watches[s], response.Body = true, s
+		}
+		return response, err
 	})
 }
 
-// counted is a body that tells when it is closed.
-type counted struct {
+// stream is the body of an open watch.
+type stream struct {
 	io.ReadCloser
-	once   sync.Once
-	closed func()
+	of       *injector
+	resource string
+	opened   time.Time
+	cut      atomic.Bool
 }
 
-func (c *counted) Close() error {
-	c.once.Do(c.closed)
-	return c.ReadCloser.Close()
+func (s *stream) Read(p []byte) (int, error) {
+	n, err := s.ReadCloser.Read(p)
+	if s.cut.Load() {
+		return 0, io.EOF
+	}
+	return n, err
+}
+
+func (s *stream) Close() error {
+	s.of.mu.Lock()
+	defer s.of.mu.Unlock()
+	delete(s.of.watches, s)
+	return s.ReadCloser.Close()
+}
+
+// cutWatch ends the watch that would tell of a call, or else that of TrainJobs. It leaves one
+// that is only a second old, after which client-go backs off for up to a minute.
+func (i *injector) cutWatch(c call) bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	var found *stream
+	for s := range i.watches {
+		if s.resource == c.resource || found == nil && s.resource == trainJobs.Resource {
+			found = s
+		}
+	}
+	if found == nil || time.Since(found.opened) < 1100*time.Millisecond || found.cut.Swap(true) {
+		return false
+	}
+	_ = found.ReadCloser.Close() // only to wake its reader
+	return true
 }
 
 // openWatches is how many there are now.
-func (i *injector) openWatches() int64 { return i.watches.Load() }
-
-// forget what was counted of a namespace.
-func (i *injector) forget(namespace string) {
+func (i *injector) openWatches() int {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	delete(i.seen, namespace)
+	return len(i.watches)
+}
+
+// hold keeps all calls waiting until release is called.
+func (i *injector) hold() (release func()) {
+	i.gate.Lock()
+	return sync.OnceFunc(i.gate.Unlock)
 }
 
 var tooOld = fault{"410 too old", true, refused(http.StatusGone, metav1.StatusReasonExpired)}
@@ -221,43 +266,46 @@ func (i *injector) note(request *http.Request) (fault, bool) {
 		i.told++
 		return tooOld, true
 	}
-	if c.namespace == "" || c.verb == "watch" {
+	if c.resource == "events" && c.writes() {
+		i.lastEvent = time.Now()
+	}
+	p := i.plans[c.namespace]
+	if p == nil || p.call.String() != c.String() {
 		return fault{}, false
 	}
-	if i.seen[c.namespace] == nil {
-		i.seen[c.namespace] = map[call]int{}
+	if p.nth--; p.nth > 0 {
+		return fault{}, false
 	}
-	i.seen[c.namespace][c]++
-	p, planned := i.plans[c.namespace]
-	if planned && p.call.String() == c.String() && p.nth == i.seen[c.namespace][c] {
-		i.reached[c.namespace] = true
-		return p.fault, true
-	}
-	return fault{}, false
+	delete(i.plans, c.namespace)
+	return p.fault, true
 }
 
 // plan has a fault happen in a namespace.
 func (i *injector) plan(namespace string, p plan) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.plans[namespace] = p
+	i.plans[namespace] = &p
 }
 
-// calls of a namespace so far.
-func (i *injector) calls(namespace string) map[call]int {
+// cancel drops the plan of a namespace, and says whether it had happened.
+func (i *injector) cancel(namespace string) bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	counts := map[call]int{}
-	for c, n := range i.seen[namespace] {
-		counts[call{verb: c.verb, resource: c.resource}] = n
+	defer delete(i.plans, namespace)
+	return i.plans[namespace] == nil
+}
+
+// awaitsEvent says whether an Event may still come for which a fault is planned. Events are
+// sent one by one, with a pause of up to ten seconds after a broken connection.
+func (i *injector) awaitsEvent() bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	for _, p := range i.plans {
+		if p.call.resource == "events" {
+			return time.Since(i.lastEvent) < 11*time.Second
+		}
 	}
-	return counts
-}
-
-func (i *injector) happened(namespace string) bool {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	return i.reached[namespace]
+	return false
 }
 
 // setStale has watches refused as too old, or no longer.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -11,11 +12,14 @@ import (
 	"testing"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -32,7 +36,7 @@ type step struct {
 // name of the job of every life.
 const name = "a"
 
-const deadline, timeToLive = 8, 2 // seconds
+const deadline, timeToLive = 3, 2 // seconds
 
 // lives take the controller through every call it makes for a job.
 var lives = map[string][]step{
@@ -40,7 +44,7 @@ var lives = map[string][]step{
 		{func(t *testing.T, ns string) {
 			env.NewRuntime(t, ns, builders.MPISpec())
 			env.NewJob(t, ns, name)
-		}, awaitJobSet},
+		}, awaitStart},
 		{ready, awaitState(trainer.TrainJobRunning, trainer.ReasonPodsReady)},
 		{func(t *testing.T, ns string) { env.PatchJob(t, ns, name, harness.Suspend) }, awaitHeldBack(true)},
 		{func(t *testing.T, ns string) { env.PlayHeldBack(t, ns, name, true) }, awaitState(trainer.TrainJobSuspended, "")},
@@ -55,14 +59,54 @@ var lives = map[string][]step{
 		{func(t *testing.T, ns string) {
 			env.NewRuntime(t, ns, builders.TorchSpec())
 			env.NewJob(t, ns, name, builders.TTL(timeToLive))
-		}, awaitJobSet},
+		}, awaitStart},
 		{complete, awaitDeletion},
 	},
 	"failed at its deadline": {
-		{func(t *testing.T, ns string) { env.NewJob(t, ns, name, builders.Deadline(deadline)) }, awaitState(trainer.TrainJobPending, trainer.ReasonWaitingForRuntime)},
-		{func(t *testing.T, ns string) { env.NewRuntime(t, ns, builders.TorchSpec()) }, awaitJobSet},
-		{func(*testing.T, string) {}, awaitDeadline},
+		{func(t *testing.T, ns string) { env.NewJob(t, ns, name, builders.Deadline(3600)) }, awaitState(trainer.TrainJobPending, trainer.ReasonWaitingForRuntime)},
+		{func(t *testing.T, ns string) { env.NewRuntime(t, ns, builders.TorchSpec()) }, awaitStart},
+		{shortenDeadline, awaitDeadline},
 	},
+	"a gang that is moved, grows and fails": {
+		{createGang, awaitStart},
+		{func(t *testing.T, ns string) { env.PatchJob(t, ns, name, harness.Suspend) }, awaitHeldBack(true)},
+		{func(t *testing.T, ns string) {
+			env.PlayJobs(t, ns, name)
+			env.PlayHeldBack(t, ns, name, true)
+			env.PatchJob(t, ns, name, `{"spec":{"suspend":false,"runtimePatches":null}}`)
+		}, awaitNone(batchv1.SchemeGroupVersion.WithResource("jobs"))},
+		{func(t *testing.T, ns string) { env.PlayJobs(t, ns, name) }, awaitHeldBack(false)},
+		{func(t *testing.T, ns string) {
+			env.PlayHeldBack(t, ns, name, false)
+			env.PatchJob(t, ns, name, `{"spec":{"trainer":{"numNodes":3}}}`)
+		}, awaitStatus(func(s trainer.TrainJobStatus) bool { return ptr.Deref(s.Nodes, 0) == 3 })},
+		{func(t *testing.T, ns string) {
+			env.Play(t, ns, name, builders.Ended(jobset.JobSetFailed, "FailedJobs", "a job has failed"))
+		}, awaitNone(podGroups)},
+	},
+}
+
+var lifeNames = slices.Sorted(maps.Keys(lives))
+
+// createGang creates an elastic job that is scheduled as a gang, on nodes that a patch chooses.
+func createGang(t *testing.T, namespace string) {
+	spec := builders.TorchSpec()
+	spec.MLPolicy.NumNodes = ptr.To[int32](2)
+	spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: 2, MaxNodes: 4}
+	spec.PodGroupPolicy = &trainer.PodGroupPolicy{}
+	spec.PodGroupPolicy.Coscheduling = &trainer.CoschedulingPodGroupPolicySource{}
+	env.NewRuntime(t, namespace, spec)
+	env.NewJob(t, namespace, name, builders.Trainer(trainer.Trainer{NumNodes: ptr.To[int32](2)}), func(job *trainer.TrainJob) {
+		must(t, json.Unmarshal([]byte(placed), job))
+	})
+}
+
+// shortenDeadline changes the recorded deadline, which is the one enforced. One that is short
+// from the start would race with the faults for the JobSet.
+func shortenDeadline(t *testing.T, namespace string) {
+	patch := fmt.Appendf(nil, `{"status":{"lifecycle":{"activeDeadlineSeconds":%d}}}`, deadline)
+	_, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Patch(t.Context(), name, types.MergePatchType, patch, metav1.PatchOptions{}, "status")
+	must(t, err)
 }
 
 // placed resumes a job with a patch that chooses the nodes of its pods.
@@ -91,31 +135,55 @@ func complete(t *testing.T, namespace string) {
 	}, builders.Ended(jobset.JobSetCompleted, "AllJobsCompleted", "jobset completed successfully"))
 }
 
-func awaitState(state trainer.TrainJobState, reason string) func(*testing.T, string) {
+// awaitStatus waits for a status, and checks each that it sees meanwhile.
+func awaitStatus(wanted func(trainer.TrainJobStatus) bool) func(*testing.T, string) {
 	return func(t *testing.T, namespace string) {
 		t.Helper()
-		env.AwaitState(t, namespace, name, state, reason, patience)
+		eventually(t, func() string {
+			job := env.Job(t, namespace, name)
+			if wrong := harness.Broken(job); wrong != "" {
+				t.Fatal(wrong)
+			}
+			if wanted(job.Status) {
+				return ""
+			}
+			return fmt.Sprintf("the status is still %+v", job.Status)
+		})
 	}
 }
 
-func awaitJobSet(t *testing.T, namespace string) {
+func awaitState(state trainer.TrainJobState, reason string) func(*testing.T, string) {
+	return awaitStatus(func(s trainer.TrainJobStatus) bool { return s.State == state && (reason == "" || s.Reason == reason) })
+}
+
+// awaitStart waits until a job says that it has started, and checks that it has.
+func awaitStart(t *testing.T, namespace string) {
 	t.Helper()
-	harness.Eventually(t, patience, func() string {
-		js, cm, job := env.JobSetOf(t, namespace, name), env.SnapshotOf(t, namespace, name), env.Job(t, namespace, name)
-		if cm == nil || !metav1.IsControlledBy(cm, job) {
-			return "there is no snapshot"
-		}
-		if js == nil || !metav1.IsControlledBy(js, job) {
-			return "there is no JobSet"
-		}
-		return ""
-	})
+	awaitStatus(func(s trainer.TrainJobStatus) bool { return s.StartTime != nil && s.RuntimeSnapshot != nil })(t, namespace)
+	js, cm, job := env.JobSetOf(t, namespace, name), env.SnapshotOf(t, namespace, name), env.Job(t, namespace, name)
+	if cm == nil || js == nil || !metav1.IsControlledBy(cm, job) || !metav1.IsControlledBy(js, job) {
+		t.Fatal("the job has started without a snapshot and a JobSet of its own")
+	}
+}
+
+// awaitNone waits until a namespace has no object of a kind.
+func awaitNone(kind schema.GroupVersionResource) func(*testing.T, string) {
+	return func(t *testing.T, namespace string) {
+		t.Helper()
+		eventually(t, func() string {
+			list, err := env.Dynamic.Resource(kind).Namespace(namespace).List(t.Context(), metav1.ListOptions{})
+			if must(t, err); len(list.Items) > 0 {
+				return "there are still " + kind.Resource
+			}
+			return ""
+		})
+	}
 }
 
 func awaitHeldBack(held bool) func(*testing.T, string) {
 	return func(t *testing.T, namespace string) {
 		t.Helper()
-		harness.Eventually(t, patience, func() string {
+		eventually(t, func() string {
 			if js := env.JobSetOf(t, namespace, name); js == nil || (js.Spec.Suspend != nil && *js.Spec.Suspend) != held {
 				return fmt.Sprintf("there is no JobSet with suspend: %v", held)
 			}
@@ -127,7 +195,7 @@ func awaitHeldBack(held bool) func(*testing.T, string) {
 // awaitDeletion waits until a job is gone, and checks that it was kept for its time to live.
 func awaitDeletion(t *testing.T, namespace string) {
 	t.Helper()
-	harness.Eventually(t, patience, func() string {
+	eventually(t, func() string {
 		job, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Get(t.Context(), name, metav1.GetOptions{})
 		switch {
 		case apierrors.IsNotFound(err):
@@ -140,7 +208,7 @@ func awaitDeletion(t *testing.T, namespace string) {
 	if at, _ := completed.Load(namespace); time.Since(at.(time.Time)) < timeToLive*time.Second {
 		t.Errorf("the job whose JobSet completed at %v was deleted before its time", at)
 	}
-	harness.Eventually(t, patience, func() string {
+	eventually(t, func() string {
 		if env.SnapshotOf(t, namespace, name) != nil || env.JobSetOf(t, namespace, name) != nil {
 			return "the snapshot or the JobSet is still there"
 		}
@@ -150,16 +218,12 @@ func awaitDeletion(t *testing.T, namespace string) {
 
 func awaitDeadline(t *testing.T, namespace string) {
 	t.Helper()
-	job := env.AwaitState(t, namespace, name, trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, patience)
+	awaitState(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded)(t, namespace)
+	job := env.Job(t, namespace, name)
 	if lived := job.Status.CompletionTime.Sub(job.CreationTimestamp.Time); lived < deadline*time.Second {
 		t.Errorf("the job failed after %v, before its deadline", lived)
 	}
-	harness.Eventually(t, patience, func() string {
-		if env.JobSetOf(t, namespace, name) != nil {
-			return "the JobSet is still there"
-		}
-		return ""
-	})
+	awaitNone(jobSets)(t, namespace)
 }
 
 // live goes through a life.
@@ -182,7 +246,7 @@ var times = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
 func left(ctx context.Context, namespace string) (string, error) {
 	var all []string
 	for _, resource := range []schema.GroupVersionResource{
-		trainer.SchemeGroupVersion.WithResource("trainjobs"), jobset.SchemeGroupVersion.WithResource("jobsets"),
+		trainJobs, jobSets, podGroups,
 		corev1.SchemeGroupVersion.WithResource("configmaps"), corev1.SchemeGroupVersion.WithResource("secrets"),
 	} {
 		list, err := env.Dynamic.Resource(resource).Namespace(namespace).List(ctx, metav1.ListOptions{})
@@ -237,25 +301,4 @@ func plain(value any) any {
 		}
 	}
 	return value
-}
-
-// settled waits until what is left has not changed for a while, which is longer than
-// counters are held back.
-func settled(t *testing.T, namespace string) string {
-	t.Helper()
-	last, since := "", time.Now()
-	harness.Eventually(t, patience, func() string {
-		now, err := left(t.Context(), namespace)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if now != last {
-			last, since = now, time.Now()
-		}
-		if time.Since(since) < 3*time.Second {
-			return "the objects still change"
-		}
-		return ""
-	})
-	return last
 }

@@ -2,8 +2,7 @@ package chaos
 
 import (
 	"errors"
-	"maps"
-	"slices"
+	"fmt"
 	"syscall"
 	"testing"
 	"time"
@@ -11,118 +10,111 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/trainjob/controller/test/cluster"
-	"github.com/trainjob/controller/test/harness"
 )
 
-// outage is something that happens to the servers behind the controller and is over when
-// the function returns.
-type outage func(t *testing.T, inject *injector, proxy *harness.APIProxy)
+// outage is something that happens to the servers behind the controller. It calls begun when
+// they are out, and is over when it returns.
+type outage func(t *testing.T, s *subject, begun func())
 
-var outages = map[string]outage{
-	"all connections are cut":         func(_ *testing.T, _ *injector, proxy *harness.APIProxy) { proxy.Cut() },
-	"the API server is started again": restarted(cluster.APIServer),
-	"etcd is started again":           restarted(cluster.Etcd),
-	"API server and etcd freeze":      frozen,
-	"every watch is too old":          forgotten,
+var outages = []struct {
+	name   string
+	happen outage
+}{
+	{"all connections are cut", func(_ *testing.T, s *subject, begun func()) {
+		s.proxy.Cut()
+		begun()
+	}},
+	{"every watch is too old", forgotten},
+	{"API server and etcd freeze", frozen},
+	{"etcd is started again", restarted(cluster.Etcd)},
+	{"the API server is started again", restarted(cluster.APIServer)},
 }
 
 func restarted(component cluster.Component) outage {
-	return func(t *testing.T, _ *injector, _ *harness.APIProxy) {
+	return func(t *testing.T, _ *subject, begun func()) {
 		t.Helper()
-		if err := env.Cluster.StopComponent(component); err != nil {
-			t.Fatal(err)
-		}
-		if err := env.Cluster.StartComponent(t.Context(), component); err != nil {
-			t.Fatal(err)
-		}
+		must(t, env.Cluster.StopComponent(component))
+		begun()
+		must(t, env.Cluster.StartComponent(t.Context(), component))
 	}
 }
 
-func frozen(t *testing.T, _ *injector, _ *harness.APIProxy) {
+func frozen(t *testing.T, _ *subject, begun func()) {
 	t.Helper()
-	during := 4 * time.Second
-	if long() {
-		during = 30 * time.Second
-	}
 	signal := func(s syscall.Signal) error {
 		pids := env.Cluster.Pids()
 		return errors.Join(syscall.Kill(pids[cluster.APIServer], s), syscall.Kill(pids[cluster.Etcd], s))
 	}
-	if err := signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
-	select {
-	case <-t.Context().Done():
-	case <-time.After(during):
-	}
-	if err := signal(syscall.SIGCONT); err != nil {
-		t.Fatal(err)
-	}
+	must(t, signal(syscall.SIGSTOP))
+	begun()
+	time.Sleep(time.Duration(size(2, 30)) * time.Second)
+	must(t, signal(syscall.SIGCONT))
 }
 
 // forgotten cuts the watches, and refuses to continue them from where they were until the
-// controller has asked for each of them.
-func forgotten(t *testing.T, inject *injector, proxy *harness.APIProxy) {
+// controller has asked for them.
+func forgotten(t *testing.T, s *subject, begun func()) {
 	t.Helper()
-	inject.setStale(true)
-	defer inject.setStale(false)
-	proxy.Cut()
-	harness.Eventually(t, patience, func() string {
-		if inject.refusedWatches() < 3 {
+	s.setStale(true)
+	defer s.setStale(false)
+	s.proxy.Cut()
+	begun()
+	eventually(t, func() string {
+		if s.refusedWatches() < 3 {
 			return "the controller has not come back to its watches"
 		}
 		return ""
 	})
 }
 
-// Between an act and its answer something happens to the servers. In a short run that is
-// at one step of the lives, by chance, in a long one at each.
+// interrupted is a life with an outage between the act of a step and its answer.
+type interrupted struct {
+	life      string
+	step      int
+	namespace string
+}
+
+func (i interrupted) String() string { return fmt.Sprint(i.life, ", step ", i.step) }
+
+// In a long run each outage meets a job at every step of every life. In a short one it meets
+// two, of the life that waits for no timer and no garbage collector.
 func TestTheServersMayStopFreezeAndForget(t *testing.T) {
-	chance, inject := random(t), newInjector()
-	controller := startBehind(t, inject)
-	of := references(t, inject)
-	names := []string{"suspended and resumed", "deleted after its time to live"}
-	for _, what := range slices.Sorted(maps.Keys(outages)) {
-		t.Run(what, func(t *testing.T) {
-			since := env.AuditNow(t)
-			namespaces := map[string]string{}
-			longest := 0
-			for _, life := range names {
-				namespaces[life] = env.Namespace(t)
-				longest = max(longest, len(lives[life]))
+	chance, names := random(t), []string{"suspended and resumed"}
+	if long() {
+		names = lifeNames
+	}
+	for _, o := range outages {
+		var jobs []interrupted
+		for _, life := range names {
+			steps := len(lives[life])
+			for _, step := range chance.Perm(steps)[:size(2, steps)] {
+				jobs = append(jobs, interrupted{life, step, newNamespace(t)})
 			}
-			at := chance.IntN(longest)
-			for i := range longest {
-				going := slices.DeleteFunc(slices.Clone(names), func(life string) bool { return i >= len(lives[life]) })
-				for _, life := range going {
-					lives[life][i].act(t, namespaces[life])
-				}
-				if long() || i == at {
-					outages[what](t, inject, controller.proxy)
-					awaitServers(t)
-				}
-				for _, life := range going {
-					lives[life][i].await(t, namespaces[life])
-				}
-			}
-			for _, life := range names {
-				wantLeft(t, namespaces[life], of[life].left)
-			}
-			done := carriedOut(t, since)
-			for _, life := range names {
-				wantMade(t, life, of[life].done, done[namespaces[life]])
-			}
-		})
+		}
+		t.Run(o.name, func(t *testing.T) { interrupt(t, jobs, o.happen) })
 	}
 }
 
-// awaitServers waits until the API server answers the tests again.
-func awaitServers(t *testing.T) {
-	t.Helper()
-	harness.Eventually(t, patience, func() string {
-		if _, err := env.Core.CoreV1().Namespaces().List(t.Context(), metav1.ListOptions{Limit: 1}); err != nil {
-			return err.Error()
-		}
-		return ""
+// interrupt brings each job to its step, and lets the controller's answers run into the outage.
+func interrupt(t *testing.T, jobs []interrupted, happen outage) {
+	s, of, since := startSubject(t), references(t), env.AuditNow(t)
+	each(t, jobs, len(jobs), func(t *testing.T, job interrupted) { live(t, lives[job.life][:job.step], job.namespace) })
+	release := s.hold()
+	defer release()
+	for _, job := range jobs {
+		lives[job.life][job.step].act(t, job.namespace)
+	}
+	happen(t, s, release)
+	wantLeft(t, metav1.NamespaceDefault, "") // every kind is served again
+	each(t, jobs, len(jobs), func(t *testing.T, job interrupted) {
+		lives[job.life][job.step].await(t, job.namespace)
+		live(t, lives[job.life][job.step+1:], job.namespace)
+		wantLeft(t, job.namespace, of[job.life].left)
+		empty(t, job.namespace)
 	})
+	done := carriedOut(t, since)
+	for _, job := range jobs {
+		wantMade(t, job.String(), of[job.life].done, done[job.namespace])
+	}
+	t.Logf("%d jobs were interrupted", len(jobs))
 }

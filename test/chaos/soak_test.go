@@ -2,20 +2,22 @@ package chaos
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/component-base/metrics/testutil"
 	"k8s.io/utils/ptr"
 
 	"github.com/trainjob/controller/test/harness"
 )
+
+// churners is how many jobs there are at a time.
+const churners = 8
 
 // sample is what the controller takes at a moment.
 type sample struct {
@@ -29,7 +31,8 @@ func (s sample) String() string {
 		s.goroutines, s.files, s.heap/1e6, s.resident/1e6, s.waiting, s.watches, s.jobs)
 }
 
-func sampled(t *testing.T, c *harness.Controller, inject *injector) sample {
+// scrape reads the metrics of a controller, and returns what adds up the series of one.
+func scrape(t *testing.T, c *harness.Controller) func(string) float64 {
 	t.Helper()
 	body, err := c.Get(t.Context(), "/metrics")
 	if err != nil {
@@ -39,7 +42,7 @@ func sampled(t *testing.T, c *harness.Controller, inject *injector) sample {
 	if err := testutil.ParseMetrics(body, &all); err != nil {
 		t.Fatal(err)
 	}
-	sum := func(name string) float64 {
+	return func(name string) float64 {
 		var total float64
 		if len(all[name]) == 0 {
 			t.Fatalf("the controller has no metric %s", name)
@@ -49,6 +52,11 @@ func sampled(t *testing.T, c *harness.Controller, inject *injector) sample {
 		}
 		return total
 	}
+}
+
+func sampled(t *testing.T, s *subject) sample {
+	t.Helper()
+	sum := scrape(t, s.current())
 	page, err := env.Trainer.TrainerV1alpha1().TrainJobs("").List(t.Context(), metav1.ListOptions{Limit: 1})
 	if err != nil {
 		t.Fatal(err)
@@ -56,7 +64,7 @@ func sampled(t *testing.T, c *harness.Controller, inject *injector) sample {
 	return sample{
 		jobs:       int64(len(page.Items)) + ptr.Deref(page.RemainingItemCount, 0),
 		goroutines: sum("go_goroutines"), files: sum("process_open_fds"), heap: sum("go_memstats_heap_alloc_bytes"),
-		resident: sum("process_resident_memory_bytes"), waiting: sum("workqueue_depth"), watches: float64(inject.openWatches()),
+		resident: sum("process_resident_memory_bytes"), waiting: sum("workqueue_depth"), watches: float64(s.openWatches()),
 	}
 }
 
@@ -81,33 +89,19 @@ func TestNothingGrowsWhileJobsComeAndGo(t *testing.T) {
 	if err != nil || during < time.Minute {
 		t.Fatalf("TRAINJOB_SOAK=%s: must be a time of at least 1m, such as 30m", given)
 	}
-	inject := newInjector()
-	controller := startBehind(t, inject)
-	end := time.Now().Add(during)
+	s, end := startSubject(t), time.Now().Add(during)
 	var samples []sample
 	var lived atomic.Int64
-	t.Run("churn", func(t *testing.T) {
-		for i := range parallel {
-			t.Run(fmt.Sprint(i), func(t *testing.T) {
-				t.Parallel()
-				for n := 0; time.Now().Before(end); n++ {
-					namespace := fmt.Sprintf("soak-%d-%d", i, n)
-					churn(t, inject, namespace, n)
-					lived.Add(1)
-				}
-			})
-		}
-		t.Run("samples", func(t *testing.T) {
-			t.Parallel()
-			for time.Now().Before(end) {
-				select {
-				case <-t.Context().Done():
-					return
-				case <-time.After(during / 120):
-				}
-				samples = append(samples, sampled(t, controller.running, inject))
+	each(t, numbers(1+churners), 1+churners, func(t *testing.T, i int) {
+		for n := i; time.Now().Before(end); n++ {
+			if i == 0 {
+				time.Sleep(during / 120)
+				samples = append(samples, sampled(t, s))
+			} else {
+				churn(t, lifeNames[n%len(lifeNames)])
+				lived.Add(1)
 			}
-		})
+		}
 	})
 	quarter := len(samples) / 4
 	early, late := samples[quarter:2*quarter], samples[3*quarter:]
@@ -132,16 +126,17 @@ func TestNothingGrowsWhileJobsComeAndGo(t *testing.T) {
 }
 
 // churn is a life in a namespace that goes away with it.
-func churn(t *testing.T, inject *injector, namespace string, n int) {
+func churn(t *testing.T, life string) {
 	t.Helper()
-	namespaces := env.Core.CoreV1().Namespaces()
-	if _, err := namespaces.Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}}, metav1.CreateOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	names := slices.Sorted(maps.Keys(lives))
-	live(t, lives[names[n%len(names)]], namespace)
+	namespace, namespaces := newNamespace(t), env.Core.CoreV1().Namespaces()
+	live(t, lives[life], namespace)
+	must(t, namespaces.Delete(t.Context(), namespace, metav1.DeleteOptions{}))
 	// Where namespaces go more slowly than they come, there would be more jobs all the time.
-	env.DeleteNamespace(t, namespace)
+	eventually(t, func() string {
+		if _, err := namespaces.Get(t.Context(), namespace, metav1.GetOptions{}); !apierrors.IsNotFound(err) {
+			return fmt.Sprint("the namespace is not gone: ", err)
+		}
+		return ""
+	})
 	completed.Delete(namespace)
-	inject.forget(namespace)
 }

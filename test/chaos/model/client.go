@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apimachinery/pkg/watch"
 )
 
@@ -66,6 +67,14 @@ func (l *link) fault(kind string) {
 	l.faults[kind]++
 }
 
+// callOf tells calls apart that two controllers make at the same moment.
+func callOf(request *http.Request) string {
+	return request.UserAgent() + " " + request.Method + " " + request.URL.Path
+}
+
+// failures of calls: the first five before the call is done.
+var failures = []string{"409", "500", "503", "429", "cut before", "cut after the write", "timeout after the write"}
+
 var errCut = errors.New("connection cut")
 
 // RoundTrip carries a request to the server, late, and fails as it is drawn.
@@ -73,8 +82,7 @@ func (l *link) RoundTrip(request *http.Request) (*http.Response, error) {
 	if request.Body != nil {
 		defer request.Body.Close()
 	}
-	what := request.Method + " " + request.URL.Path
-	chance := l.draw(what)
+	chance := l.draw(callOf(request))
 	// A moment of its own for each call, so that a seed is a sequence.
 	l.sleep(request.Context(), time.Millisecond+time.Duration(chance%20_000_003)*time.Nanosecond)
 	fails := int(chance/7%100) < l.failing()
@@ -90,7 +98,7 @@ func (l *link) RoundTrip(request *http.Request) (*http.Response, error) {
 	}
 	response, err := l.serve(request)
 	if fails && request.Method != http.MethodGet && kind < 7 {
-		l.fault("after it was done: " + strconv.Itoa(kind))
+		l.fault(failures[kind])
 		if kind == 5 {
 			return nil, errCut
 		}
@@ -109,12 +117,13 @@ func (l *link) RoundTrip(request *http.Request) (*http.Response, error) {
 
 // before is a failure of a call that is not done.
 func (l *link) before(request *http.Request, kind int) (*http.Response, error) {
-	l.fault("before it was done: " + strconv.Itoa(kind))
+	if kind == 0 && request.Method == http.MethodGet {
+		kind = 4 // a read has no conflict
+	}
+	l.fault(failures[kind])
 	switch kind {
 	case 0:
-		if request.Method != http.MethodGet {
-			return status(request, http.StatusConflict, metav1.StatusReasonConflict, "injected"), nil
-		}
+		return status(request, http.StatusConflict, metav1.StatusReasonConflict, "injected"), nil
 	case 1:
 		return status(request, http.StatusInternalServerError, metav1.StatusReasonInternalError, "injected"), nil
 	case 2:
@@ -123,7 +132,7 @@ func (l *link) before(request *http.Request, kind int) (*http.Response, error) {
 		response := status(request, http.StatusTooManyRequests, metav1.StatusReasonTooManyRequests, "injected")
 		response.Header.Set("Retry-After", "1")
 		l.mu.Lock()
-		l.again[request.Method+" "+request.URL.Path] = time.Now()
+		l.again[callOf(request)] = time.Now()
 		l.mu.Unlock()
 		return response, nil
 	}
@@ -176,7 +185,7 @@ func (l *link) serve(request *http.Request) (*http.Response, error) {
 	sent := &unstructured.Unstructured{}
 	by := controller
 	l.mu.Lock()
-	if at, told := l.again[request.Method+" "+request.URL.Path]; told && time.Since(at) < 1200*time.Millisecond {
+	if at, told := l.again[callOf(request)]; told && time.Since(at) < 1200*time.Millisecond {
 		by = late
 	}
 	l.mu.Unlock()
@@ -189,14 +198,14 @@ func (l *link) serve(request *http.Request) (*http.Response, error) {
 		}
 		answer, err = l.server.get(k)
 	case http.MethodPost:
-		if err = json.Unmarshal(body, &sent.Object); err == nil {
+		if err = utiljson.Unmarshal(body, &sent.Object); err == nil {
 			k.name = sent.GetName()
 			sent.SetAPIVersion(known.apiVersion)
 			sent.SetKind(known.kind)
 			answer, err = l.server.create(by, k, sent)
 		}
 	case http.MethodPut:
-		if err = json.Unmarshal(body, &sent.Object); err == nil {
+		if err = utiljson.Unmarshal(body, &sent.Object); err == nil {
 			answer, err = l.server.update(by, k, subresource, func(*unstructured.Unstructured) (*unstructured.Unstructured, error) { return sent, nil })
 		}
 	case http.MethodPatch:
@@ -312,7 +321,8 @@ func (l *link) tell(request *http.Request, resource string, selector labels.Sele
 			chance := l.draw("watch " + resource)
 			late := time.Duration(chance % 30_000_001) // to 30 ms
 			if l.failing() > 0 && chance/31%10 == 0 {
-				late += time.Duration(chance/37%6000) * time.Millisecond
+				l.fault("event delayed")
+				late += time.Duration(chance/37%15000) * time.Millisecond
 			}
 			l.sleep(request.Context(), late)
 			if l.dead.Load() || request.Context().Err() != nil {

@@ -1,21 +1,30 @@
+//go:debug randseednop=0
+
 package model
 
 import (
-	"fmt"
+	legacyrand "math/rand"
 	"os"
+	goruntime "runtime"
+	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/klog/v2"
 )
 
 func TestMain(m *testing.M) {
-	if os.Getenv("TRAINJOB_CHAOS_LOG") == "" {
-		klog.SetLogger(klog.Logger{}) // nothing
-	}
+	klog.SetLogger(klog.Logger{}) // nothing
+	// Goroutines that wake at the same moment run in the order in which they woke.
+	goruntime.GOMAXPROCS(1)
+	debug.SetGCPercent(800)
+	// One of them limits its rate by a time that it keeps from world to world.
+	utilruntime.ErrorHandlers = utilruntime.ErrorHandlers[:1]
 	os.Exit(m.Run())
 }
 
@@ -33,31 +42,59 @@ func number(t *testing.T, name string, otherwise uint64) uint64 {
 	return n
 }
 
+// check lives the world of a seed, and fails with its trace if a promise was broken.
+func check(t *testing.T, seed uint64) (w *world) {
+	t.Helper()
+	legacyrand.Seed(int64(seed)) //nolint:staticcheck // client-go draws its jitter from this source
+	synctest.Test(t, func(t *testing.T) { w = run(t.Context(), seed) })
+	if len(w.broken) > 0 {
+		t.Errorf("TRAINJOB_CHAOS_SEED=%d: %s\nwhat happened:\n%s", seed, strings.Join(w.broken, "\n"), strings.Join(w.acts, "\n"))
+	}
+	return w
+}
+
 // Every seed is a world in which the promises hold.
 func TestThePromisesHoldInEveryWorld(t *testing.T) {
-	first, worlds := uint64(time.Now().UnixNano()), number(t, "TRAINJOB_CHAOS_WORLDS", 40)
-	if given := number(t, "TRAINJOB_CHAOS_SEED", 0); given != 0 {
-		first, worlds = given, 1
+	first, worlds := uint64(1), uint64(40)
+	if os.Getenv("TRAINJOB_CHAOS") == "long" {
+		first, worlds = uint64(time.Now().UnixMilli()), 20_000
 	}
-	faults, deaths, writes, jobs := map[string]int{}, 0, 0, 0
-	for seed := first; seed < first+worlds && !t.Failed(); seed++ {
-		synctest.Test(t, func(t *testing.T) {
-			w := run(t.Context(), seed)
-			for kind, n := range w.faults {
-				faults[kind] += n
-			}
-			deaths += w.deaths
-			jobs += len(w.writes)
-			for _, n := range w.writes {
-				writes += n
-			}
-			if len(w.broken) > 0 {
-				t.Errorf("TRAINJOB_CHAOS_SEED=%d:\n%s\nwhat happened:\n%s", seed, strings.Join(w.broken, "\n"), strings.Join(w.acts, "\n"))
-			}
-		})
+	first, worlds = number(t, "TRAINJOB_CHAOS_SEED", first), number(t, "TRAINJOB_CHAOS_WORLDS", worlds)
+	t.Logf("%d worlds from seed %d on", worlds, first)
+	faults, deaths, writes, steps := map[string]int{}, 0, 0, int64(0)
+	for seed := first; seed < first+worlds; seed++ {
+		w := check(t, seed)
+		if t.Failed() {
+			return
+		}
+		for kind, n := range w.faults {
+			faults[kind] += n
+		}
+		for _, n := range w.writes {
+			writes += n
+		}
+		deaths, steps = deaths+w.deaths, steps+w.server.version
 	}
-	t.Log(fmt.Sprintf("%d worlds, %d jobs, %d writes of the controller, %d deaths, faults: %v", worlds, jobs, writes, deaths, faults))
-	if jobs == 0 || writes == 0 || (worlds > 10 && (deaths == 0 || len(faults) < 5)) {
+	t.Logf("%d writes, %d of them the controller's, %d crashes, faults: %v", steps, writes, deaths, faults)
+	if worlds > 10 && (writes == 0 || deaths == 0 || len(faults) < len(failures)) {
 		t.Error("too little has happened to say anything")
+	}
+}
+
+// A seed is of use only if its world is the same again. The order of goroutines within one
+// moment is Go's, so not every one is.
+func TestASeedRepeatsItsWorld(t *testing.T) {
+	if os.Getenv("TRAINJOB_CHAOS") != "long" {
+		t.Skip("part of make chaos: the race detector shuffles goroutines")
+	}
+	const worlds = 100
+	same := 0
+	for seed := range uint64(worlds) {
+		if slices.Equal(check(t, seed).acts, check(t, seed).acts) {
+			same++
+		}
+	}
+	if t.Logf("%d of %d worlds were the same twice, to the millisecond", same, worlds); same < worlds*3/4 {
+		t.Fail()
 	}
 }

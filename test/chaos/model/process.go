@@ -8,6 +8,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
+	batchclient "k8s.io/client-go/kubernetes/typed/batch/v1"
+	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
@@ -71,17 +73,30 @@ func (w *world) keepController(ctx context.Context) {
 	}
 }
 
+// coreClients are the groups of Kubernetes that the controllers use. The others are not
+// built, which would happen at every start.
+type coreClients struct {
+	kubernetes.Interface
+	core  corev1client.CoreV1Interface
+	batch batchclient.BatchV1Interface
+}
+
+func (c coreClients) CoreV1() corev1client.CoreV1Interface  { return c.core }
+func (c coreClients) BatchV1() batchclient.BatchV1Interface { return c.batch }
+
+// clients of one part of the program.
+func (l *link) clients(agent string) (kubernetes.Interface, versioned.Interface, jobsetversioned.Interface, dynamic.Interface) {
+	config := &rest.Config{
+		Host: "http://model", Transport: l, QPS: -1, UserAgent: agent,
+		ContentConfig: rest.ContentConfig{ContentType: runtime.ContentTypeJSON, AcceptContentTypes: runtime.ContentTypeJSON},
+	}
+	core := coreClients{core: corev1client.NewForConfigOrDie(config), batch: batchclient.NewForConfigOrDie(config)}
+	return core, versioned.NewForConfigOrDie(config), jobsetversioned.NewForConfigOrDie(config), dynamic.NewForConfigOrDie(config)
+}
+
 // runController builds the controllers as the program does, and runs them until ctx ends.
 func runController(ctx context.Context, l *link) {
-	config := &rest.Config{Host: "http://model", Transport: l, QPS: -1, ContentConfig: rest.ContentConfig{ContentType: runtime.ContentTypeJSON, AcceptContentTypes: runtime.ContentTypeJSON}}
-	core, err := kubernetes.NewForConfig(config)
-	must(err)
-	own, err := versioned.NewForConfig(config)
-	must(err)
-	sets, err := jobsetversioned.NewForConfig(config)
-	must(err)
-	gangs, err := dynamic.NewForConfig(config)
-	must(err)
+	core, own, sets, _ := l.clients("informers")
 	now := clock.RealClock{}
 	api := trainerinformers.NewSharedInformerFactory(own, 0).Trainer().V1alpha1()
 	jobSets := jobsetinformers.NewSharedInformerFactory(sets, 0).Jobset().V1alpha2().JobSets()
@@ -95,17 +110,20 @@ func runController(ctx context.Context, l *link) {
 	informers = append(informers, jobSets.Informer(), snapshots)
 
 	m := metrics.New()
+	core, own, _, gangs := l.clients("snapshot")
 	taker, err := snapshot.New(snapshot.Config{
 		TrainJobs: own.TrainerV1alpha1(), ConfigMaps: core.CoreV1(), Informers: api, Snapshots: snapshots, JobSets: jobSets.Lister(),
 		OpaqueRuntimes: gangs, Recorder: silent{}, Clock: now, Metrics: m, DeadlineFrom: trainjob.FromCreation,
 	})
 	must(err)
+	core, own, sets, gangs = l.clients("jobset")
 	builder, err := jobset.New(jobset.Config{
 		TrainJobs: own.TrainerV1alpha1(), JobSets: sets.JobsetV1alpha2(), Jobs: core.BatchV1(), ConfigMaps: core.CoreV1(), Secrets: core.CoreV1(), Gangs: gangs,
-		Events: core.CoreV1(), Services: core.CoreV1(), TrainJobInformer: api.TrainJobs(), JobSetInformer: jobSets, Snapshots: snapshots,
+		Events: core.CoreV1(), Pods: core.CoreV1(), Services: core.CoreV1(), TrainJobInformer: api.TrainJobs(), JobSetInformer: jobSets, Snapshots: snapshots,
 		Recorder: silent{}, Clock: now, Metrics: m, DeadlineFrom: trainjob.FromCreation,
 	})
 	must(err)
+	_, own, sets, _ = l.clients("lifecycle")
 	timers, err := lifecycle.New(lifecycle.Config{
 		Client: own.TrainerV1alpha1(), Jobs: api.TrainJobs(), JobSets: sets.JobsetV1alpha2(), Recorder: silent{}, Clock: now, Metrics: m, DeadlineFrom: trainjob.FromCreation,
 	})

@@ -1,7 +1,9 @@
 package model
 
 import (
+	"bytes"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -39,12 +41,18 @@ type promises struct {
 	ended map[types.UID]time.Time
 	// held is since when a job has been suspended.
 	held map[types.UID]time.Time
+	// results are the reasons of the conditions that the JobSets of a job have had.
+	results map[types.UID][]string
+	// over: everything must have come to rest.
+	over bool
+	// typed are the stored objects as Go types.
+	typed sync.Map
 }
 
 func newPromises(s *server) promises {
 	return promises{
 		server: s, snapshots: map[types.UID]int{}, removed: map[types.UID]int{}, writes: map[types.UID]int{},
-		ended: map[types.UID]time.Time{}, held: map[types.UID]time.Time{},
+		ended: map[types.UID]time.Time{}, held: map[types.UID]time.Time{}, results: map[types.UID][]string{},
 	}
 }
 
@@ -52,10 +60,33 @@ func (p *promises) breaks(format string, values ...any) {
 	p.broken = append(p.broken, fmt.Sprintf("%s ", time.Now().Format("15:04:05.000"))+fmt.Sprintf(format, values...))
 }
 
-func jobOf(o *unstructured.Unstructured) *trainer.TrainJob {
-	job := &trainer.TrainJob{}
-	must(runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, job))
-	return job
+// Write takes the errors that the controller logs. It recovers from a panic, and tells only there.
+func (p *promises) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("panic")) {
+		p.lock.Lock()
+		defer p.lock.Unlock()
+		p.breaks("%s", line)
+	}
+	return len(line), nil
+}
+
+// typed converts a stored object, once. The result must not be written to.
+func typed[T any](p *promises, o *unstructured.Unstructured) *T {
+	object, found := p.typed.Load(o)
+	if !found {
+		object = new(T)
+		must(runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, object))
+		p.typed.Store(o, object)
+	}
+	return object.(*T)
+}
+
+func (p *promises) jobOf(o *unstructured.Unstructured) *trainer.TrainJob {
+	return typed[trainer.TrainJob](p, o)
+}
+
+func (p *promises) jobSetOf(o *unstructured.Unstructured) *jobset.JobSet {
+	return typed[jobset.JobSet](p, o)
 }
 
 func terminal(job *trainer.TrainJob) string {
@@ -74,7 +105,7 @@ func (p *promises) delivered(resource string, c change) {
 	}
 	p.lock.Lock()
 	defer p.lock.Unlock()
-	job := jobOf(c.now)
+	job := p.jobOf(c.now)
 	if _, noted := p.ended[job.UID]; !noted && (job.DeletionTimestamp != nil || terminal(job) != "" || c.kind == "DELETED") {
 		p.ended[job.UID] = time.Now()
 	}
@@ -92,7 +123,14 @@ func (p *promises) written(by string, k key, verb string, was, now *unstructured
 	p.lock.Lock()
 	defer p.lock.Unlock()
 	if k.resource == "trainjobs" && now != nil {
-		p.noteSuspension(jobOf(now))
+		p.noteSuspension(p.jobOf(now))
+	}
+	if by == "jobset" {
+		js := p.jobSetOf(now)
+		for _, c := range js.Status.Conditions {
+			uid := js.OwnerReferences[0].UID
+			p.results[uid] = append(p.results[uid], c.Reason)
+		}
 	}
 	if by != controller && by != late {
 		if k.resource == "configmaps" && was != nil && (now == nil || len(now.GetOwnerReferences()) == 0) {
@@ -101,6 +139,9 @@ func (p *promises) written(by string, k key, verb string, was, now *unstructured
 			}
 		}
 		return
+	}
+	if p.over {
+		p.breaks("%s of %s %s, long after the last change", verb, k.resource, k.name)
 	}
 	if k.resource == "trainjobs" {
 		p.ofJob(k, verb, was, now)
@@ -119,7 +160,7 @@ func (p *promises) noteSuspension(job *trainer.TrainJob) {
 
 // ofJob checks what the controller does to a TrainJob.
 func (p *promises) ofJob(k key, verb string, was, now *unstructured.Unstructured) {
-	before := jobOf(was)
+	before := p.jobOf(was)
 	p.count(before.UID)
 	if foreign(before) {
 		p.breaks("%s of job %s, which has another manager", verb, k.name)
@@ -131,7 +172,7 @@ func (p *promises) ofJob(k key, verb string, was, now *unstructured.Unstructured
 		}
 		return
 	}
-	after := jobOf(now)
+	after := p.jobOf(now)
 	if wrong := harness.Broken(after); wrong != "" {
 		p.breaks("status of job %s: %s", k.name, wrong)
 	}
@@ -143,6 +184,8 @@ func (p *promises) ofJob(k key, verb string, was, now *unstructured.Unstructured
 			p.breaks("job %s failed before its deadline %v", k.name, limit)
 		}
 		p.notEnded(k)
+	} else if terminal(before) == "" && terminal(after) != "" && !slices.Contains(p.results[after.UID], after.Status.Reason) {
+		p.breaks("job %s is %s, and no JobSet of its own has ended so", k.name, terminal(after))
 	}
 }
 
@@ -154,15 +197,13 @@ func (p *promises) notEnded(k key) {
 	if set == nil || job == nil || !ownedBy(set, job.GetUID()) {
 		return
 	}
-	if ended, since := jobSetEnd(set); ended && time.Since(since) > known {
+	if ended, since := p.jobSetEnd(set); ended && time.Since(since) > known {
 		p.breaks("job %s failed for its deadline though its JobSet had ended at %v", k.name, since)
 	}
 }
 
-func jobSetEnd(o *unstructured.Unstructured) (bool, time.Time) {
-	js := &jobset.JobSet{}
-	must(runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, js))
-	for _, c := range js.Status.Conditions {
+func (p *promises) jobSetEnd(o *unstructured.Unstructured) (bool, time.Time) {
+	for _, c := range p.jobSetOf(o).Status.Conditions {
 		if c.Status == metav1.ConditionTrue && (c.Type == string(jobset.JobSetCompleted) || c.Type == string(jobset.JobSetFailed)) {
 			return true, c.LastTransitionTime.Time
 		}
@@ -205,12 +246,17 @@ func (p *promises) ofDependent(k key, verb string, was, now *unstructured.Unstru
 	uid := object.GetOwnerReferences()[0].UID
 	p.count(uid)
 	job := p.server.objects[key{"trainjobs", k.namespace, object.GetOwnerReferences()[0].Name}]
-	if job != nil && job.GetUID() == uid && foreign(jobOf(job)) {
+	if job != nil && job.GetUID() == uid && foreign(p.jobOf(job)) {
 		p.breaks("%s of %s %s of a job that has another manager", verb, k.resource, k.name)
 	}
 	snapshotted := k.resource == "configmaps" && k.name == object.GetOwnerReferences()[0].Name+"-runtime-snapshot"
 	switch {
 	case verb == "create":
+		for other, o := range p.server.objects {
+			if other != k && other.resource == k.resource && ownedBy(o, uid) {
+				p.breaks("%s %s is the second of its job, beside %s", k.resource, k.name, other.name)
+			}
+		}
 		if since, noted := p.ended[uid]; noted && !late && time.Since(since) > known {
 			p.breaks("%s %s is created for a job known since %v to be gone or ended", k.resource, k.name, since.Format("15:04:05.000"))
 		}
@@ -239,11 +285,12 @@ func (p *promises) atTheEnd() {
 	defer p.server.mu.Unlock()
 	p.lock.Lock()
 	defer p.lock.Unlock()
+	p.over = true
 	alive := map[types.UID]bool{}
 	for k, o := range p.server.objects {
 		alive[o.GetUID()] = true
 		if k.resource == "trainjobs" {
-			p.jobAtTheEnd(k, jobOf(o))
+			p.jobAtTheEnd(k, p.jobOf(o))
 		}
 	}
 	for k, o := range p.server.objects {
@@ -277,7 +324,7 @@ func (p *promises) jobAtTheEnd(k key, job *trainer.TrainJob) {
 			p.breaks("job %s has finished at %v and is still there, TTL %d", k.name, job.Status.CompletionTime, *job.Spec.TTLSecondsAfterFinished)
 		}
 		if end == "Failed/"+trainer.ReasonDeadlineExceeded && ours {
-			if ended, _ := jobSetEnd(set); !ended {
+			if ended, _ := p.jobSetEnd(set); !ended {
 				p.breaks("job %s has failed for its deadline, and its JobSet goes on", k.name)
 			}
 		}
@@ -292,24 +339,26 @@ func (p *promises) jobAtTheEnd(k key, job *trainer.TrainJob) {
 // waitsAtTheEnd checks a job that has not ended: it has what it needs, and its status says
 // what is so.
 func (p *promises) waitsAtTheEnd(k key, job *trainer.TrainJob, set *unstructured.Unstructured, ours bool) {
+	snapshot := p.server.objects[key{"configmaps", k.namespace, k.name + "-runtime-snapshot"}]
 	switch {
 	case ours && suspended(set) != (job.Spec.Suspend != nil && *job.Spec.Suspend):
 		p.breaks("job %s: spec.suspend %v, and that of its JobSet %v", k.name, *job.Spec.Suspend, suspended(set))
 	case ours:
-		if ended, _ := jobSetEnd(set); ended {
+		if ended, _ := p.jobSetEnd(set); ended {
 			p.breaks("job %s is %s, and its JobSet has ended", k.name, job.Status.State)
 		}
 		if held := job.Spec.Suspend != nil && *job.Spec.Suspend; held != (job.Status.State == trainer.TrainJobSuspended) {
 			p.breaks("job %s: spec.suspend %v, state %s/%s", k.name, held, job.Status.State, job.Status.Reason)
+		} else if !held && job.Status.State != trainer.TrainJobRunning {
+			p.breaks("job %s is %s/%s, and its pods are ready", k.name, job.Status.State, job.Status.Reason)
 		}
 	case set != nil && job.Status.State != trainer.TrainJobSuspended && job.Status.Reason != trainer.ReasonJobSetConflict && job.Status.Reason != trainer.ReasonSnapshotConflict:
 		p.breaks("job %s is %s/%s, and a stranger has its JobSet's name", k.name, job.Status.State, job.Status.Reason)
 	case set == nil && job.Status.State == trainer.TrainJobSuspended:
 		// A job gets its JobSet the first time it is not suspended.
-	case set == nil && job.Status.Reason != trainer.ReasonSnapshotConflict:
+	case set == nil && (job.Status.Reason != trainer.ReasonSnapshotConflict || snapshot == nil || ownedBy(snapshot, job.UID)):
 		p.breaks("job %s has no JobSet: %s/%s %s", k.name, job.Status.State, job.Status.Reason, job.Status.Message)
 	}
-	snapshot := p.server.objects[key{"configmaps", k.namespace, k.name + "-runtime-snapshot"}]
 	if ours && (snapshot == nil || !ownedBy(snapshot, job.UID)) {
 		p.breaks("job %s has no snapshot of its own: %s/%s", k.name, job.Status.State, job.Status.Reason)
 	}

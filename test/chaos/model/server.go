@@ -1,20 +1,19 @@
 package model
 
 import (
-	"encoding/json"
 	"fmt"
-	"maps"
 	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	jsonpatch "gopkg.in/evanphx/json-patch.v4"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apimachinery/pkg/watch"
 )
 
@@ -27,6 +26,7 @@ var kinds = map[string]struct{ apiVersion, kind string }{
 	"configmaps":              {"v1", "ConfigMap"},
 	"secrets":                 {"v1", "Secret"},
 	"services":                {"v1", "Service"},
+	"pods":                    {"v1", "Pod"},
 	"events":                  {"v1", "Event"},
 	"jobs":                    {"batch/v1", "Job"},
 }
@@ -105,20 +105,26 @@ func (s *server) get(k key) (*unstructured.Unstructured, error) {
 	return nil, notFound(k)
 }
 
-// list returns the objects of a resource in all namespaces, or in one, and the version.
+// list returns the objects of a resource in all namespaces, or in one, and the version. They are
+// the stored ones, which are never written to.
 func (s *server) list(resource, namespace string, selector labels.Selector) ([]*unstructured.Unstructured, int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	keys := slices.SortedFunc(maps.Keys(s.objects), func(a, b key) int {
-		return strings.Compare(a.namespace+"/"+a.name, b.namespace+"/"+b.name)
-	})
 	var all []*unstructured.Unstructured
-	for _, k := range keys {
-		if o := s.objects[k]; k.resource == resource && (namespace == "" || namespace == k.namespace) && selector.Matches(labels.Set(o.GetLabels())) {
-			all = append(all, o.DeepCopy())
+	for k, o := range s.objects {
+		if k.resource == resource && (namespace == "" || namespace == k.namespace) && (selector.Empty() || selector.Matches(labels.Set(o.GetLabels()))) {
+			all = append(all, o)
 		}
 	}
+	slices.SortFunc(all, func(a, b *unstructured.Unstructured) int { return strings.Compare(a.GetName(), b.GetName()) })
 	return all, s.version
+}
+
+// next is closed at the next change.
+func (s *server) next() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.news
 }
 
 func (s *server) create(by string, k key, o *unstructured.Unstructured) (*unstructured.Unstructured, error) {
@@ -192,7 +198,7 @@ func merged(was, now *unstructured.Unstructured, subresource string, hasStatus b
 	now.SetDeletionTimestamp(was.GetDeletionTimestamp())
 	now.SetResourceVersion(was.GetResourceVersion())
 	now.SetGeneration(was.GetGeneration())
-	if text(was.Object["spec"]) != text(now.Object["spec"]) {
+	if !reflect.DeepEqual(was.Object["spec"], now.Object["spec"]) {
 		now.SetGeneration(was.GetGeneration() + 1)
 	}
 	return now
@@ -206,33 +212,36 @@ func text(value any) string {
 	return string(encoded)
 }
 
-func equal(a, b *unstructured.Unstructured) bool { return text(a.Object) == text(b.Object) }
+func equal(a, b *unstructured.Unstructured) bool { return reflect.DeepEqual(a.Object, b.Object) }
 
-// patch applies a merge patch or a JSON patch.
+// patch applies a merge patch.
 func (s *server) patch(by string, k key, subresource string, kind types.PatchType, body []byte) (*unstructured.Unstructured, error) {
+	if kind != types.MergePatchType {
+		panic("patch type " + kind + " is not modelled")
+	}
+	var patch map[string]any
+	must(json.Unmarshal(body, &patch))
 	return s.update(by, k, subresource, func(o *unstructured.Unstructured) (*unstructured.Unstructured, error) {
-		was, err := json.Marshal(o.Object)
-		if err != nil {
-			return nil, err
-		}
-		var now []byte
-		switch kind {
-		case types.MergePatchType:
-			now, err = jsonpatch.MergePatch(was, body)
-		case types.JSONPatchType:
-			var patch jsonpatch.Patch
-			if patch, err = jsonpatch.DecodePatch(body); err == nil {
-				now, err = patch.Apply(was)
-			}
-		default:
-			err = fmt.Errorf("patch type %s is not modelled", kind)
-		}
-		if err != nil {
-			return nil, &refusal{http.StatusUnprocessableEntity, metav1.StatusReasonInvalid, err.Error()}
-		}
-		patched := &unstructured.Unstructured{}
-		return patched, json.Unmarshal(now, &patched.Object)
+		mergePatch(o.Object, patch)
+		return o, nil
 	})
+}
+
+// mergePatch is RFC 7386 in place.
+func mergePatch(target, patch map[string]any) {
+	for name, value := range patch {
+		switch value := value.(type) {
+		case nil:
+			delete(target, name)
+		case map[string]any:
+			if _, isObject := target[name].(map[string]any); !isObject {
+				target[name] = map[string]any{}
+			}
+			mergePatch(target[name].(map[string]any), value)
+		default:
+			target[name] = value
+		}
+	}
 }
 
 // finalizers by which the garbage collector is asked.
@@ -267,6 +276,7 @@ func (s *server) delete(by string, k key, options metav1.DeleteOptions) error {
 	}
 	if now.GetDeletionTimestamp() == nil {
 		now.SetDeletionTimestamp(&metav1.Time{Time: time.Now()})
+		now.SetGeneration(was.GetGeneration() + 1)
 	}
 	if !equal(was, now) {
 		s.record(by, k, "delete", was, now)
