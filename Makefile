@@ -156,13 +156,19 @@ compat: ## Run the tests among other controllers, and those of the CRDs, on an o
 	  CGO_ENABLED=0 go run ./test/cluster/cmd/localcluster build && $(TEST) -p 1 -count 1 -timeout 30m ./test/integration/api ./test/integration/stack
 
 .PHONY: chaos
-chaos: cluster-build ## Let everything go wrong that can: each call in each way, 500 kills under 200 jobs, servers that stop. Repeat a run with SEED=.
-	TRAINJOB_CHAOS=long TRAINJOB_CHAOS_SEED=$(SEED) $(TEST) -count 1 -v -timeout 3h ./test/chaos
+chaos: cluster-build ## Let everything go wrong that can: the model, planted defects, each call in each way, 500 kills, hostile input. RUN= picks tests, SEED= repeats a run.
+	TRAINJOB_CHAOS=long TRAINJOB_CHAOS_SEED=$(SEED) KUBE_CACHE_MUTATION_DETECTOR=false CGO_ENABLED=0 go test -p 1 -count 1 -v -timeout 3h -run '$(RUN)' ./test/chaos/...
+
+FUZZTIME ?= 1m
+.PHONY: fuzz
+fuzz: ## Run every fuzz target for FUZZTIME=1m. An input that fails is written to testdata/fuzz: commit it with the fix.
+	grep -rEo --include '*_test.go' '^func Fuzz\w+' apis pkg | while IFS=': ' read -r file _ target; do \
+	  CGO_ENABLED=0 go test "./$${file%/*}" -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x || exit 1; done
 
 SOAK ?= 30m
 .PHONY: soak
 soak: cluster-build ## Let jobs come and go for SOAK=30m, and see that nothing grows: goroutines, files, memory, queues, watches.
-	TRAINJOB_SOAK=$(SOAK) KUBE_CACHE_MUTATION_DETECTOR=false go test -count 1 -v -timeout 12h -run NothingGrows ./test/chaos
+	TRAINJOB_SOAK=$(SOAK) KUBE_CACHE_MUTATION_DETECTOR=false CGO_ENABLED=0 go test -count 1 -v -timeout 12h -run NothingGrows ./test/chaos
 
 FAILOVERS ?= 20
 

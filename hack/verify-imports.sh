@@ -10,7 +10,7 @@ MODULE=github.com/trainjob/controller
 #   ours      packages of this module it may import; - is none
 #   others    modules or packages it may import besides the standard library; * is any
 API="k8s.io/api k8s.io/apimachinery sigs.k8s.io/jobset/api"
-PURE="pkg/apierror pkg/lifetime pkg/trainjob pkg/readiness pkg/runtimesnapshot pkg/preflight/report pkg/render/* pkg/validation pkg/restore pkg/inspect"
+PURE="pkg/untrusted pkg/apierror pkg/lifetime pkg/trainjob pkg/readiness pkg/runtimesnapshot pkg/preflight/report pkg/render/* pkg/validation pkg/restore pkg/inspect"
 RENDER="pkg/trainjob pkg/runtimesnapshot pkg/render/*"
 WRITE="apis/* generated/* pkg/apierror pkg/informer pkg/metrics"
 LAYERS="
@@ -20,10 +20,11 @@ generated/*        | apis/* generated/*                                        |
 
 pkg/bytecache      | -                                                         | k8s.io/utils/lru
 pkg/apierror       | -                                                         | k8s.io/api k8s.io/apimachinery
+pkg/untrusted      | -                                                         | go.yaml.in/yaml/v3
 pkg/lifetime       | -                                                         | -
 pkg/trainjob       | apis/* pkg/lifetime pkg/preflight/report                  | k8s.io/apimachinery sigs.k8s.io/jobset/api k8s.io/utils
 pkg/readiness      | pkg/trainjob                                              | k8s.io/api
-pkg/runtimesnapshot| apis/* pkg/trainjob pkg/bytecache                         | k8s.io/api k8s.io/apimachinery k8s.io/utils sigs.k8s.io/yaml
+pkg/runtimesnapshot| apis/* pkg/trainjob pkg/bytecache pkg/untrusted           | k8s.io/api k8s.io/apimachinery k8s.io/utils sigs.k8s.io/yaml
 pkg/restore        | apis/* pkg/lifetime pkg/trainjob pkg/runtimesnapshot      | $API k8s.io/utils sigs.k8s.io/yaml
 pkg/render/*       | apis/* $RENDER                                            | $API k8s.io/utils sigs.k8s.io/yaml k8s.io/component-helpers
 pkg/validation     | apis/* $RENDER                                            | $API k8s.io/utils
@@ -40,12 +41,12 @@ pkg/preflight/*    | pkg/preflight/*                                           |
 pkg/status         | $WRITE pkg/trainjob                                       | *
 pkg/jobcount       | apis/* generated/* pkg/trainjob pkg/render/* pkg/metrics  | *
 pkg/controller/*   | $WRITE $RENDER pkg/queue pkg/status pkg/lifetime pkg/readiness pkg/validation pkg/preflight/report | *
-pkg/webhook/*      | apis/* generated/* pkg/apierror pkg/trainjob pkg/runtimesnapshot pkg/validation pkg/metrics pkg/httpserver | *
+pkg/webhook/*      | apis/* generated/* pkg/apierror pkg/trainjob pkg/runtimesnapshot pkg/validation pkg/metrics pkg/httpserver pkg/untrusted| *
 pkg/progress       | $WRITE pkg/trainjob pkg/queue pkg/httpserver              | *
 
 pkg/history        | apis/*                                                    | $API
 pkg/history/store  | apis/* pkg/history pkg/inspect                            | $API modernc.org/sqlite github.com/jackc/pgx/v5 github.com/pressly/goose/v3
-pkg/history/collect| apis/* generated/* pkg/lifetime pkg/trainjob pkg/runtimesnapshot pkg/informer pkg/inspect pkg/history | $API sigs.k8s.io/jobset k8s.io/client-go k8s.io/klog k8s.io/utils sigs.k8s.io/yaml
+pkg/history/collect| apis/* generated/* pkg/lifetime pkg/trainjob pkg/runtimesnapshot pkg/informer pkg/inspect pkg/history pkg/untrusted| $API sigs.k8s.io/jobset k8s.io/client-go k8s.io/klog k8s.io/utils sigs.k8s.io/yaml
 pkg/history/access | apis/*                                                    | k8s.io/api k8s.io/apimachinery k8s.io/client-go k8s.io/utils
 pkg/history/page   | apis/* $RENDER pkg/inspect pkg/history pkg/history/access | k8s.io/api k8s.io/apimachinery k8s.io/klog k8s.io/utils sigs.k8s.io/yaml github.com/pmezard/go-difflib
 

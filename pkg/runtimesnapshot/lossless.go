@@ -11,6 +11,8 @@ import (
 
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"sigs.k8s.io/yaml"
+
+	"github.com/trainjob/controller/pkg/untrusted"
 )
 
 // lossless writes a document as YAML that is read back as the very same document. What
@@ -27,7 +29,11 @@ func lossless(document any) ([]byte, error) {
 		return nil, err
 	}
 	plain = escaped(plain)
-	for _, write := range []func([]byte) ([]byte, error){yaml.JSONToYAML, asItIs} {
+	styles := []func([]byte) ([]byte, error){yaml.JSONToYAML, asItIs}
+	if untrusted.TooDeep(want) {
+		styles = styles[1:]
+	}
+	for _, write := range styles {
 		data, err := write(plain)
 		if err == nil && (len(data) > MaxBytes || lost(data, want) == "") {
 			return data, nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -17,6 +18,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/untrusted"
 )
 
 const (
@@ -189,8 +191,8 @@ func Decode(cm *corev1.ConfigMap) (*Runtime, error) {
 	if !found {
 		return nil, fmt.Errorf("ConfigMap %q has no key data.%s", cm.Name, DataKey)
 	}
-	runtime := &Runtime{}
-	if err := yaml.Unmarshal([]byte(data), runtime); err != nil {
+	runtime, err := parse(data)
+	if err != nil {
 		return nil, fmt.Errorf("data.%s of ConfigMap %q is not a runtime: %w", DataKey, cm.Name, err)
 	}
 	if runtime.APIVersion != trainer.SchemeGroupVersion.String() ||
@@ -201,6 +203,27 @@ func Decode(cm *corev1.ConfigMap) (*Runtime, error) {
 	}
 	setDefaults(&runtime.Spec)
 	return runtime, nil
+}
+
+// parse reads text that anybody may have written who can write a ConfigMap.
+func parse(data string) (*Runtime, error) {
+	if err := untrusted.CheckAliases(data); err != nil {
+		return nil, err
+	}
+	plain, err := yaml.YAMLToJSON([]byte(data))
+	if err != nil {
+		return nil, err
+	}
+	if err := untrusted.CheckQuantities[Runtime](plain); err != nil {
+		return nil, err
+	}
+	runtime := &Runtime{}
+	if json.Unmarshal(plain, runtime) == nil {
+		return runtime, nil
+	}
+	// Knowing the type, YAML takes a number without quotes for a string.
+	runtime = &Runtime{}
+	return runtime, yaml.Unmarshal([]byte(data), runtime)
 }
 
 // Matches says whether a snapshot still holds what the status says was taken. A

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/trainjob/controller/generated/clientset/versioned/scheme"
+	"github.com/trainjob/controller/pkg/untrusted"
 )
 
 // change is one create or update of an object.
@@ -46,6 +47,9 @@ func decodeChange[T any, P resourceMetadata[T]](request *admissionv1.AdmissionRe
 // decode reads an object of one kind. Fields that this program does not know are passed
 // over: the CRD may be newer.
 func decode[T any, P resourceMetadata[T]](raw []byte) (*T, error) {
+	if err := untrusted.CheckQuantities[T](raw); err != nil {
+		return nil, err
+	}
 	decoded, kind, err := scheme.Codecs.UniversalDeserializer().Decode(raw, nil, nil)
 	if err != nil {
 		return nil, err

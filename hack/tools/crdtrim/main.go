@@ -11,7 +11,7 @@
 // of one job may have thirteen million variables.
 //
 // Quantities may be numbers, as in Kubernetes' own kinds: see quantities.go. Numbers
-// of 32 bits have bounds: see numbers.go.
+// of 32 bits have bounds: see numbers.go. So have quantities and times: see texts.go.
 package main
 
 import (
@@ -76,6 +76,7 @@ func trim(crd map[string]any) error {
 			limitVariables(spec)
 		}
 		acceptNumbers(spec)
+		limitTexts(spec)
 		limitNumbers(dig(version, "schema"))
 		refuseNegative(dig(spec, "trainer", "properties", "resourcesPerNode"))
 	}

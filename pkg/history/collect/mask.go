@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/trainjob/controller/pkg/untrusted"
 )
 
 // Masked stands in place of a value that is not kept.
@@ -103,14 +105,18 @@ func masked[T any](object *T) (*T, error) {
 // could say what is in it.
 func maskedYAML(document string) string {
 	var value any
-	if err := yaml.Unmarshal([]byte(document), &value); err != nil {
+	if untrusted.CheckAliases(document) != nil || yaml.Unmarshal([]byte(document), &value) != nil {
 		return ""
 	}
 	value, found := mask(value)
 	if !found {
 		return document
 	}
-	text, err := yaml.Marshal(value)
+	marshal := yaml.Marshal
+	if untrusted.TooDeep(value) {
+		marshal = json.Marshal
+	}
+	text, err := marshal(value)
 	if err != nil {
 		return ""
 	}

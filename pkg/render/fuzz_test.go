@@ -1,0 +1,56 @@
+package render
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/untrusted"
+)
+
+// FuzzRender renders any job on any runtime, both as JSON: nothing panics, no input is written
+// to, the result is the same twice, and each object is the job's own and in its namespace.
+func FuzzRender(f *testing.F) {
+	for _, name := range yamlFiles(f, shippedRuntimes) {
+		f.Add(`{"trainer":{"numNodes":2,"resourcesPerNode":{"limits":{"nvidia.com/gpu":2}}}}`, toJSON(f, shipped(f, trainJob(), name).Spec))
+	}
+	for seed := range uint64(20) {
+		r := random{rand.New(rand.NewPCG(seed, 1))}
+		f.Add(toJSON(f, r.job().Spec), toJSON(f, r.runtime().Spec))
+	}
+	f.Fuzz(func(t *testing.T, jobSpec, runtimeSpec string) {
+		job, runtime := trainJob(), torchRuntime()
+		job.Spec, runtime.Spec = fuzzed[v1alpha1.TrainJobSpec](t, jobSpec), fuzzed[v1alpha1.TrainingRuntimeSpec](t, runtimeSpec)
+		before := toJSON(t, []any{job, runtime})
+		first, err := Render(job, runtime)
+		second, again := Render(job, runtime)
+		if fmt.Sprint(err) != fmt.Sprint(again) || toJSON(t, first) != toJSON(t, second) {
+			t.Fatalf("two results for one input: %v, %v\n%s", err, again, cmp.Diff(toJSON(t, first), toJSON(t, second)))
+		}
+		if err == nil {
+			for _, object := range first.All() {
+				if o := object.(metav1.Object); o.GetNamespace() != job.Namespace || !metav1.IsControlledBy(o, job) || !strings.HasPrefix(o.GetName(), job.Name) {
+					t.Errorf("%T %s/%s of %v is not the job's own", o, o.GetNamespace(), o.GetName(), o.GetOwnerReferences())
+				}
+			}
+			scribble(first)
+		}
+		if after := toJSON(t, []any{job, runtime}); before != after {
+			t.Errorf("an input was written to, or shares memory with the output:\n%s", cmp.Diff(before, after))
+		}
+	})
+}
+
+// fuzzed decodes an input, and skips one that would never reach Render.
+func fuzzed[T any](t *testing.T, text string) (value T) {
+	if untrusted.CheckQuantities[T]([]byte(text)) != nil || json.Unmarshal([]byte(text), &value) != nil {
+		t.Skip()
+	}
+	return value
+}

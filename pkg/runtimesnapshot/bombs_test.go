@@ -1,0 +1,42 @@
+package runtimesnapshot
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/trainjob/controller/test/builders"
+)
+
+// Whoever may write ConfigMaps can write the snapshot of a job of theirs. The bombs here are
+// small ones, so that the test ends if they go off.
+func TestAForgedSnapshotIsRefusedBeforeItIsExpanded(t *testing.T) {
+	const pod = "template: {spec: {replicatedJobs: [{template: {spec: {template: {spec: %s}}}}]}}"
+	for spec, want := range map[string]string{
+		`{containers: [{args: [&a long, *a, *a]}]}`: "alias",
+		`{overhead: {cpu: "1e-99999"}}`:             "exponent",
+		`{OVERHEAD: {cpu: "1\x65-99999"}}`:          "exponent",
+	} {
+		_, err := Decode(&corev1.ConfigMap{Data: map[string]string{DataKey: document("TrainingRuntime", fmt.Sprintf(pod, spec))}})
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: error %v, want one with %q", spec, err, want)
+		}
+	}
+}
+
+func TestADeepRuntimeTakesNoMoreRoomThanItsJSON(t *testing.T) {
+	var spec any = make([]any, 1000)
+	for range 1000 {
+		spec = map[string]any{"a": spec}
+	}
+	cm, err := EncodeOpaque(builders.TrainJob("a"), &unstructured.Unstructured{Object: map[string]any{"kind": "Deep", "spec": spec}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if size := len(cm.Data[DataKey]); size > 12_000 {
+		t.Errorf("the snapshot has %d bytes", size)
+	}
+}
