@@ -1183,6 +1183,7 @@ spec:
                                                                   type: string
                                                                 divisor:
                                                                   maxItems: 0
+                                                                  maxLength: 64
                                                                   maxProperties: 0
                                                                   minItems: 1
                                                                   minProperties: 1
@@ -1190,7 +1191,7 @@ spec:
                                                                     enum:
                                                                     - true
                                                                     - false
-                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                   x-kubernetes-preserve-unknown-fields: true
                                                                 resource:
                                                                   type: string
@@ -1650,6 +1651,7 @@ spec:
                                                       limits:
                                                         additionalProperties:
                                                           maxItems: 0
+                                                          maxLength: 64
                                                           maxProperties: 0
                                                           minItems: 1
                                                           minProperties: 1
@@ -1657,12 +1659,13 @@ spec:
                                                             enum:
                                                             - true
                                                             - false
-                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                           x-kubernetes-preserve-unknown-fields: true
                                                         type: object
                                                       requests:
                                                         additionalProperties:
                                                           maxItems: 0
+                                                          maxLength: 64
                                                           maxProperties: 0
                                                           minItems: 1
                                                           minProperties: 1
@@ -1670,7 +1673,7 @@ spec:
                                                             enum:
                                                             - true
                                                             - false
-                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                           x-kubernetes-preserve-unknown-fields: true
                                                         type: object
                                                     type: object
@@ -2033,6 +2036,7 @@ spec:
                                                                   type: string
                                                                 divisor:
                                                                   maxItems: 0
+                                                                  maxLength: 64
                                                                   maxProperties: 0
                                                                   minItems: 1
                                                                   minProperties: 1
@@ -2040,7 +2044,7 @@ spec:
                                                                     enum:
                                                                     - true
                                                                     - false
-                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                   x-kubernetes-preserve-unknown-fields: true
                                                                 resource:
                                                                   type: string
@@ -2500,6 +2504,7 @@ spec:
                                                       limits:
                                                         additionalProperties:
                                                           maxItems: 0
+                                                          maxLength: 64
                                                           maxProperties: 0
                                                           minItems: 1
                                                           minProperties: 1
@@ -2507,12 +2512,13 @@ spec:
                                                             enum:
                                                             - true
                                                             - false
-                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                           x-kubernetes-preserve-unknown-fields: true
                                                         type: object
                                                       requests:
                                                         additionalProperties:
                                                           maxItems: 0
+                                                          maxLength: 64
                                                           maxProperties: 0
                                                           minItems: 1
                                                           minProperties: 1
@@ -2520,7 +2526,7 @@ spec:
                                                             enum:
                                                             - true
                                                             - false
-                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                           x-kubernetes-preserve-unknown-fields: true
                                                         type: object
                                                     type: object
@@ -2920,6 +2926,7 @@ spec:
                                                                   type: string
                                                                 divisor:
                                                                   maxItems: 0
+                                                                  maxLength: 64
                                                                   maxProperties: 0
                                                                   minItems: 1
                                                                   minProperties: 1
@@ -2927,7 +2934,7 @@ spec:
                                                                     enum:
                                                                     - true
                                                                     - false
-                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                   x-kubernetes-preserve-unknown-fields: true
                                                                 resource:
                                                                   type: string
@@ -3387,6 +3394,7 @@ spec:
                                                       limits:
                                                         additionalProperties:
                                                           maxItems: 0
+                                                          maxLength: 64
                                                           maxProperties: 0
                                                           minItems: 1
                                                           minProperties: 1
@@ -3394,12 +3402,13 @@ spec:
                                                             enum:
                                                             - true
                                                             - false
-                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                           x-kubernetes-preserve-unknown-fields: true
                                                         type: object
                                                       requests:
                                                         additionalProperties:
                                                           maxItems: 0
+                                                          maxLength: 64
                                                           maxProperties: 0
                                                           minItems: 1
                                                           minProperties: 1
@@ -3407,7 +3416,7 @@ spec:
                                                             enum:
                                                             - true
                                                             - false
-                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                           x-kubernetes-preserve-unknown-fields: true
                                                         type: object
                                                     type: object
@@ -3692,6 +3701,7 @@ spec:
                                             overhead:
                                               additionalProperties:
                                                 maxItems: 0
+                                                maxLength: 64
                                                 maxProperties: 0
                                                 minItems: 1
                                                 minProperties: 1
@@ -3699,7 +3709,7 @@ spec:
                                                   enum:
                                                   - true
                                                   - false
-                                                pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                 x-kubernetes-preserve-unknown-fields: true
                                               type: object
                                             preemptionPolicy:
@@ -3756,6 +3766,7 @@ spec:
                                                 limits:
                                                   additionalProperties:
                                                     maxItems: 0
+                                                    maxLength: 64
                                                     maxProperties: 0
                                                     minItems: 1
                                                     minProperties: 1
@@ -3763,12 +3774,13 @@ spec:
                                                       enum:
                                                       - true
                                                       - false
-                                                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                     x-kubernetes-preserve-unknown-fields: true
                                                   type: object
                                                 requests:
                                                   additionalProperties:
                                                     maxItems: 0
+                                                    maxLength: 64
                                                     maxProperties: 0
                                                     minItems: 1
                                                     minProperties: 1
@@ -3776,7 +3788,7 @@ spec:
                                                       enum:
                                                       - true
                                                       - false
-                                                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                     x-kubernetes-preserve-unknown-fields: true
                                                   type: object
                                               type: object
@@ -4164,6 +4176,7 @@ spec:
                                                                   type: string
                                                                 divisor:
                                                                   maxItems: 0
+                                                                  maxLength: 64
                                                                   maxProperties: 0
                                                                   minItems: 1
                                                                   minProperties: 1
@@ -4171,7 +4184,7 @@ spec:
                                                                     enum:
                                                                     - true
                                                                     - false
-                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                   x-kubernetes-preserve-unknown-fields: true
                                                                 resource:
                                                                   type: string
@@ -4199,6 +4212,7 @@ spec:
                                                         type: integer
                                                       sizeLimit:
                                                         maxItems: 0
+                                                        maxLength: 64
                                                         maxProperties: 0
                                                         minItems: 1
                                                         minProperties: 1
@@ -4206,7 +4220,7 @@ spec:
                                                           enum:
                                                           - true
                                                           - false
-                                                        pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                        pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                         x-kubernetes-preserve-unknown-fields: true
                                                     type: object
                                                   ephemeral:
@@ -4271,6 +4285,7 @@ spec:
                                                                   limits:
                                                                     additionalProperties:
                                                                       maxItems: 0
+                                                                      maxLength: 64
                                                                       maxProperties: 0
                                                                       minItems: 1
                                                                       minProperties: 1
@@ -4278,12 +4293,13 @@ spec:
                                                                         enum:
                                                                         - true
                                                                         - false
-                                                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                       x-kubernetes-preserve-unknown-fields: true
                                                                     type: object
                                                                   requests:
                                                                     additionalProperties:
                                                                       maxItems: 0
+                                                                      maxLength: 64
                                                                       maxProperties: 0
                                                                       minItems: 1
                                                                       minProperties: 1
@@ -4291,7 +4307,7 @@ spec:
                                                                         enum:
                                                                         - true
                                                                         - false
-                                                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                       x-kubernetes-preserve-unknown-fields: true
                                                                     type: object
                                                                 type: object
@@ -4637,6 +4653,7 @@ spec:
                                                                             type: string
                                                                           divisor:
                                                                             maxItems: 0
+                                                                            maxLength: 64
                                                                             maxProperties: 0
                                                                             minItems: 1
                                                                             minProperties: 1
@@ -4644,7 +4661,7 @@ spec:
                                                                               enum:
                                                                               - true
                                                                               - false
-                                                                            pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                            pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                             x-kubernetes-preserve-unknown-fields: true
                                                                           resource:
                                                                             type: string
@@ -5027,6 +5044,7 @@ spec:
                                           limits:
                                             additionalProperties:
                                               maxItems: 0
+                                              maxLength: 64
                                               maxProperties: 0
                                               minItems: 1
                                               minProperties: 1
@@ -5034,12 +5052,13 @@ spec:
                                                 enum:
                                                 - true
                                                 - false
-                                              pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                              pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                               x-kubernetes-preserve-unknown-fields: true
                                             type: object
                                           requests:
                                             additionalProperties:
                                               maxItems: 0
+                                              maxLength: 64
                                               maxProperties: 0
                                               minItems: 1
                                               minProperties: 1
@@ -5047,7 +5066,7 @@ spec:
                                                 enum:
                                                 - true
                                                 - false
-                                              pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                              pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                               x-kubernetes-preserve-unknown-fields: true
                                             type: object
                                         type: object
@@ -5101,6 +5120,7 @@ spec:
                                       allocatedResources:
                                         additionalProperties:
                                           maxItems: 0
+                                          maxLength: 64
                                           maxProperties: 0
                                           minItems: 1
                                           minProperties: 1
@@ -5108,12 +5128,13 @@ spec:
                                             enum:
                                             - true
                                             - false
-                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                           x-kubernetes-preserve-unknown-fields: true
                                         type: object
                                       capacity:
                                         additionalProperties:
                                           maxItems: 0
+                                          maxLength: 64
                                           maxProperties: 0
                                           minItems: 1
                                           minProperties: 1
@@ -5121,7 +5142,7 @@ spec:
                                             enum:
                                             - true
                                             - false
-                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                           x-kubernetes-preserve-unknown-fields: true
                                         type: object
                                       conditions:
@@ -5129,9 +5150,11 @@ spec:
                                           properties:
                                             lastProbeTime:
                                               format: date-time
+                                              pattern: ^[-0-9]{10}T[:0-9]{8}(\.[0-9]+)?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                                               type: string
                                             lastTransitionTime:
                                               format: date-time
+                                              pattern: ^[-0-9]{10}T[:0-9]{8}(\.[0-9]+)?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                                               type: string
                                             message:
                                               type: string
@@ -5180,6 +5203,7 @@ spec:
                                             x-kubernetes-list-type: map
                                           lastTransitionTime:
                                             format: date-time
+                                            pattern: ^[-0-9]{10}T[:0-9]{8}(\.[0-9]+)?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                                             type: string
                                         type: object
                                       modifyVolumeStatus:

@@ -223,6 +223,7 @@ spec:
                                       description: Specifies the output format of
                                         the exposed resources, defaults to "1"
                                       maxItems: 0
+                                      maxLength: 64
                                       maxProperties: 0
                                       minItems: 1
                                       minProperties: 1
@@ -230,7 +231,7 @@ spec:
                                         enum:
                                         - true
                                         - false
-                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                       x-kubernetes-preserve-unknown-fields: true
                                     resource:
                                       description: 'Required: resource to select'
@@ -484,6 +485,7 @@ spec:
                                       description: Specifies the output format of
                                         the exposed resources, defaults to "1"
                                       maxItems: 0
+                                      maxLength: 64
                                       maxProperties: 0
                                       minItems: 1
                                       minProperties: 1
@@ -491,7 +493,7 @@ spec:
                                         enum:
                                         - true
                                         - false
-                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                       x-kubernetes-preserve-unknown-fields: true
                                     resource:
                                       description: 'Required: resource to select'
@@ -670,6 +672,7 @@ spec:
                       description: time is when the entry was last changed. Set by
                         admission, for people to read.
                       format: date-time
+                      pattern: ^[-0-9]{10}T[:0-9]{8}(\.[0-9]+)?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                     trainingRuntimeSpec:
                       description: trainingRuntimeSpec mirrors the part of a runtime's
@@ -1290,6 +1293,7 @@ spec:
                                                                             type: string
                                                                           divisor:
                                                                             maxItems: 0
+                                                                            maxLength: 64
                                                                             maxProperties: 0
                                                                             minItems: 1
                                                                             minProperties: 1
@@ -1297,7 +1301,7 @@ spec:
                                                                               enum:
                                                                               - true
                                                                               - false
-                                                                            pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                            pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                             x-kubernetes-preserve-unknown-fields: true
                                                                           resource:
                                                                             type: string
@@ -1628,6 +1632,7 @@ spec:
                                                                             type: string
                                                                           divisor:
                                                                             maxItems: 0
+                                                                            maxLength: 64
                                                                             maxProperties: 0
                                                                             minItems: 1
                                                                             minProperties: 1
@@ -1635,7 +1640,7 @@ spec:
                                                                               enum:
                                                                               - true
                                                                               - false
-                                                                            pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                            pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                             x-kubernetes-preserve-unknown-fields: true
                                                                           resource:
                                                                             type: string
@@ -2300,6 +2305,7 @@ spec:
                                                                             type: string
                                                                           divisor:
                                                                             maxItems: 0
+                                                                            maxLength: 64
                                                                             maxProperties: 0
                                                                             minItems: 1
                                                                             minProperties: 1
@@ -2307,7 +2313,7 @@ spec:
                                                                               enum:
                                                                               - true
                                                                               - false
-                                                                            pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                            pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                             x-kubernetes-preserve-unknown-fields: true
                                                                           resource:
                                                                             type: string
@@ -2335,6 +2341,7 @@ spec:
                                                                   type: integer
                                                                 sizeLimit:
                                                                   maxItems: 0
+                                                                  maxLength: 64
                                                                   maxProperties: 0
                                                                   minItems: 1
                                                                   minProperties: 1
@@ -2342,7 +2349,7 @@ spec:
                                                                     enum:
                                                                     - true
                                                                     - false
-                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                   x-kubernetes-preserve-unknown-fields: true
                                                               type: object
                                                             ephemeral:
@@ -2407,6 +2414,7 @@ spec:
                                                                             limits:
                                                                               additionalProperties:
                                                                                 maxItems: 0
+                                                                                maxLength: 64
                                                                                 maxProperties: 0
                                                                                 minItems: 1
                                                                                 minProperties: 1
@@ -2414,12 +2422,13 @@ spec:
                                                                                   enum:
                                                                                   - true
                                                                                   - false
-                                                                                pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                                pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                                 x-kubernetes-preserve-unknown-fields: true
                                                                               type: object
                                                                             requests:
                                                                               additionalProperties:
                                                                                 maxItems: 0
+                                                                                maxLength: 64
                                                                                 maxProperties: 0
                                                                                 minItems: 1
                                                                                 minProperties: 1
@@ -2427,7 +2436,7 @@ spec:
                                                                                   enum:
                                                                                   - true
                                                                                   - false
-                                                                                pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                                pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                                 x-kubernetes-preserve-unknown-fields: true
                                                                               type: object
                                                                           type: object
@@ -2773,6 +2782,7 @@ spec:
                                                                                       type: string
                                                                                     divisor:
                                                                                       maxItems: 0
+                                                                                      maxLength: 64
                                                                                       maxProperties: 0
                                                                                       minItems: 1
                                                                                       minProperties: 1
@@ -2780,7 +2790,7 @@ spec:
                                                                                         enum:
                                                                                         - true
                                                                                         - false
-                                                                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                                       x-kubernetes-preserve-unknown-fields: true
                                                                                     resource:
                                                                                       type: string
@@ -3251,6 +3261,7 @@ spec:
                                   description: Specifies the output format of the
                                     exposed resources, defaults to "1"
                                   maxItems: 0
+                                  maxLength: 64
                                   maxProperties: 0
                                   minItems: 1
                                   minProperties: 1
@@ -3258,7 +3269,7 @@ spec:
                                     enum:
                                     - true
                                     - false
-                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                   x-kubernetes-preserve-unknown-fields: true
                                 resource:
                                   description: 'Required: resource to select'
@@ -3366,6 +3377,7 @@ spec:
                       limits:
                         additionalProperties:
                           maxItems: 0
+                          maxLength: 64
                           maxProperties: 0
                           minItems: 1
                           minProperties: 1
@@ -3374,7 +3386,7 @@ spec:
                             enum:
                             - true
                             - false
-                          pattern: ^(\+?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))|-(0+(\.0*)?|\.0+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                          pattern: ^(\+?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))|-(0+(\.0*)?|\.0+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                           x-kubernetes-preserve-unknown-fields: true
                         description: |-
                           Limits describes the maximum amount of compute resources allowed.
@@ -3383,6 +3395,7 @@ spec:
                       requests:
                         additionalProperties:
                           maxItems: 0
+                          maxLength: 64
                           maxProperties: 0
                           minItems: 1
                           minProperties: 1
@@ -3391,7 +3404,7 @@ spec:
                             enum:
                             - true
                             - false
-                          pattern: ^(\+?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))|-(0+(\.0*)?|\.0+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                          pattern: ^(\+?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))|-(0+(\.0*)?|\.0+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                           x-kubernetes-preserve-unknown-fields: true
                         description: |-
                           Requests describes the minimum amount of compute resources required.

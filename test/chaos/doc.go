@@ -5,11 +5,12 @@
 // by field, times aside.
 //
 // And it throws at the API server what nobody should write: each such job gets a true status
-// or a clear refusal, and harms no other.
+// or a clear refusal, and harms no other. Nor does a tenant who floods the controller, or who
+// points it at what is not theirs.
 //
 // It knows the lives of jobs (what a user and the JobSet controller do, which the tests
-// play) and the calls it sees go by; which calls those are it learns from a life without
-// faults. It must not know how the controller works.
+// play) and the calls it sees go by; which calls those are it learns from the audit log of a
+// life without faults. It must not know how the controller works.
 //
 // A run is short unless TRAINJOB_CHAOS=long: it takes a sample, by a seed that is printed
 // and that TRAINJOB_CHAOS_SEED repeats.

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/component-base/metrics/testutil"
 	"k8s.io/utils/ptr"
@@ -16,8 +15,8 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// churners is how many jobs there are at a time.
-const churners = 8
+// Each of so many churners begins a life at this interval.
+const churners, interval = 8, 14 * time.Second
 
 // sample is what the controller takes at a moment.
 type sample struct {
@@ -93,12 +92,14 @@ func TestNothingGrowsWhileJobsComeAndGo(t *testing.T) {
 	var samples []sample
 	var lived atomic.Int64
 	each(t, numbers(1+churners), 1+churners, func(t *testing.T, i int) {
+		time.Sleep(interval / churners * time.Duration(i))
+		pace := time.Tick(interval)
 		for n := i; time.Now().Before(end); n++ {
 			if i == 0 {
 				time.Sleep(during / 120)
 				samples = append(samples, sampled(t, s))
 			} else {
-				churn(t, lifeNames[n%len(lifeNames)])
+				churn(t, n, pace)
 				lived.Add(1)
 			}
 		}
@@ -125,18 +126,16 @@ func TestNothingGrowsWhileJobsComeAndGo(t *testing.T) {
 	}
 }
 
-// churn is a life in a namespace that goes away with it.
-func churn(t *testing.T, life string) {
+// churn is a life in a new namespace. Its objects stay until the next is due. Then they are
+// deleted, now and then with their namespace, which takes the control plane longer than a life.
+func churn(t *testing.T, n int, next <-chan time.Time) {
 	t.Helper()
-	namespace, namespaces := newNamespace(t), env.Core.CoreV1().Namespaces()
-	live(t, lives[life], namespace)
-	must(t, namespaces.Delete(t.Context(), namespace, metav1.DeleteOptions{}))
-	// Where namespaces go more slowly than they come, there would be more jobs all the time.
-	eventually(t, func() string {
-		if _, err := namespaces.Get(t.Context(), namespace, metav1.GetOptions{}); !apierrors.IsNotFound(err) {
-			return fmt.Sprint("the namespace is not gone: ", err)
-		}
-		return ""
-	})
+	namespace := newNamespace(t)
+	live(t, lives[lifeNames[n%len(lifeNames)]], namespace)
+	if <-next; n%15 == 0 {
+		must(t, env.Core.CoreV1().Namespaces().Delete(t.Context(), namespace, metav1.DeleteOptions{}))
+	} else {
+		empty(t, namespace)
+	}
 	completed.Delete(namespace)
 }

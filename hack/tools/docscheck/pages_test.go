@@ -12,7 +12,7 @@ import (
 const root = "../../.."
 
 // pages name tests, each at least so many.
-var pages = map[string]int{"keps.md": 40, "reliability.md": 12, "end-to-end.md": 20}
+var pages = map[string]int{"keps.md": 40, "reliability.md": 12, "security.md": 20, "end-to-end.md": 20}
 
 // named is a test as these pages name it: `package.TestName`.
 var named = regexp.MustCompile("`((?:pkg|cmd|test|hack)/[a-z0-9/]+)\\.(Test[A-Za-z0-9_]+)`")

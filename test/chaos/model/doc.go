@@ -7,11 +7,11 @@
 // fails any more, those that must come true. See promises.go.
 //
 // It knows the API server's rules that controllers rely on (versions, preconditions,
-// subresources, finalizers, watches), and how users, the JobSet controller and the garbage
+// subresources, finalizers, watches), and how users, Kueue, the JobSet controller and the garbage
 // collector behave. It must not know how the controllers work: it only builds them as the
 // program does.
 //
 // A seed repeats its world: each call, event and act has a moment of its own in virtual time
-// that depends on the seed and on nothing else. Only the jitter in client-go's own retries
-// is drawn anew.
+// that depends on the seed and on nothing else. What goroutines do within one moment is in
+// the order of Go's scheduler, so a replay may take a second try.
 package model

@@ -2,6 +2,7 @@ package model
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -48,7 +49,7 @@ func (w *world) playJobSets(ctx context.Context) {
 			if !nextJobSetStatus(js, chance, begun) {
 				continue
 			}
-			w.act("JobSet controller: "+js.Name+" "+text(js.Status), func() error {
+			w.act("JobSet controller: "+js.Name+" "+summary(js), func() error {
 				tree, err := runtime.DefaultUnstructuredConverter.ToUnstructured(&js.Status)
 				must(err)
 				_, err = w.server.update("jobset", key{"jobsets", namespace, js.Name}, "status", func(now *unstructured.Unstructured) (*unstructured.Unstructured, error) {
@@ -94,6 +95,7 @@ func nextJobSetStatus(js *jobset.JobSet, chance *rand.Rand, begun map[types.UID]
 	}
 	held := js.Spec.Suspend != nil && *js.Spec.Suspend
 	if held != heldBack(js) {
+		js.Status.Conditions = nil
 		builders.HeldBack(held)(js)
 		js.Status.ReplicatedJobsStatus = nil
 		return true
@@ -205,4 +207,13 @@ func (w *world) release(k key, dependent *unstructured.Unstructured, orphan bool
 		return now, nil
 	})
 	return err
+}
+
+// summary of a JobSet's status, for the trace.
+func summary(js *jobset.JobSet) string {
+	all := fmt.Sprint(len(js.Status.ReplicatedJobsStatus), " ready")
+	for _, c := range js.Status.Conditions {
+		all += fmt.Sprintf(", %s=%s", c.Type, c.Status)
+	}
+	return all
 }

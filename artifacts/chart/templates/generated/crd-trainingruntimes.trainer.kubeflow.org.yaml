@@ -1184,6 +1184,7 @@ spec:
                                                                   type: string
                                                                 divisor:
                                                                   maxItems: 0
+                                                                  maxLength: 64
                                                                   maxProperties: 0
                                                                   minItems: 1
                                                                   minProperties: 1
@@ -1191,7 +1192,7 @@ spec:
                                                                     enum:
                                                                     - true
                                                                     - false
-                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                   x-kubernetes-preserve-unknown-fields: true
                                                                 resource:
                                                                   type: string
@@ -1651,6 +1652,7 @@ spec:
                                                       limits:
                                                         additionalProperties:
                                                           maxItems: 0
+                                                          maxLength: 64
                                                           maxProperties: 0
                                                           minItems: 1
                                                           minProperties: 1
@@ -1658,12 +1660,13 @@ spec:
                                                             enum:
                                                             - true
                                                             - false
-                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                           x-kubernetes-preserve-unknown-fields: true
                                                         type: object
                                                       requests:
                                                         additionalProperties:
                                                           maxItems: 0
+                                                          maxLength: 64
                                                           maxProperties: 0
                                                           minItems: 1
                                                           minProperties: 1
@@ -1671,7 +1674,7 @@ spec:
                                                             enum:
                                                             - true
                                                             - false
-                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                           x-kubernetes-preserve-unknown-fields: true
                                                         type: object
                                                     type: object
@@ -2034,6 +2037,7 @@ spec:
                                                                   type: string
                                                                 divisor:
                                                                   maxItems: 0
+                                                                  maxLength: 64
                                                                   maxProperties: 0
                                                                   minItems: 1
                                                                   minProperties: 1
@@ -2041,7 +2045,7 @@ spec:
                                                                     enum:
                                                                     - true
                                                                     - false
-                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                   x-kubernetes-preserve-unknown-fields: true
                                                                 resource:
                                                                   type: string
@@ -2501,6 +2505,7 @@ spec:
                                                       limits:
                                                         additionalProperties:
                                                           maxItems: 0
+                                                          maxLength: 64
                                                           maxProperties: 0
                                                           minItems: 1
                                                           minProperties: 1
@@ -2508,12 +2513,13 @@ spec:
                                                             enum:
                                                             - true
                                                             - false
-                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                           x-kubernetes-preserve-unknown-fields: true
                                                         type: object
                                                       requests:
                                                         additionalProperties:
                                                           maxItems: 0
+                                                          maxLength: 64
                                                           maxProperties: 0
                                                           minItems: 1
                                                           minProperties: 1
@@ -2521,7 +2527,7 @@ spec:
                                                             enum:
                                                             - true
                                                             - false
-                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                           x-kubernetes-preserve-unknown-fields: true
                                                         type: object
                                                     type: object
@@ -2921,6 +2927,7 @@ spec:
                                                                   type: string
                                                                 divisor:
                                                                   maxItems: 0
+                                                                  maxLength: 64
                                                                   maxProperties: 0
                                                                   minItems: 1
                                                                   minProperties: 1
@@ -2928,7 +2935,7 @@ spec:
                                                                     enum:
                                                                     - true
                                                                     - false
-                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                   x-kubernetes-preserve-unknown-fields: true
                                                                 resource:
                                                                   type: string
@@ -3388,6 +3395,7 @@ spec:
                                                       limits:
                                                         additionalProperties:
                                                           maxItems: 0
+                                                          maxLength: 64
                                                           maxProperties: 0
                                                           minItems: 1
                                                           minProperties: 1
@@ -3395,12 +3403,13 @@ spec:
                                                             enum:
                                                             - true
                                                             - false
-                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                           x-kubernetes-preserve-unknown-fields: true
                                                         type: object
                                                       requests:
                                                         additionalProperties:
                                                           maxItems: 0
+                                                          maxLength: 64
                                                           maxProperties: 0
                                                           minItems: 1
                                                           minProperties: 1
@@ -3408,7 +3417,7 @@ spec:
                                                             enum:
                                                             - true
                                                             - false
-                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                           x-kubernetes-preserve-unknown-fields: true
                                                         type: object
                                                     type: object
@@ -3693,6 +3702,7 @@ spec:
                                             overhead:
                                               additionalProperties:
                                                 maxItems: 0
+                                                maxLength: 64
                                                 maxProperties: 0
                                                 minItems: 1
                                                 minProperties: 1
@@ -3700,7 +3710,7 @@ spec:
                                                   enum:
                                                   - true
                                                   - false
-                                                pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                 x-kubernetes-preserve-unknown-fields: true
                                               type: object
                                             preemptionPolicy:
@@ -3757,6 +3767,7 @@ spec:
                                                 limits:
                                                   additionalProperties:
                                                     maxItems: 0
+                                                    maxLength: 64
                                                     maxProperties: 0
                                                     minItems: 1
                                                     minProperties: 1
@@ -3764,12 +3775,13 @@ spec:
                                                       enum:
                                                       - true
                                                       - false
-                                                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                     x-kubernetes-preserve-unknown-fields: true
                                                   type: object
                                                 requests:
                                                   additionalProperties:
                                                     maxItems: 0
+                                                    maxLength: 64
                                                     maxProperties: 0
                                                     minItems: 1
                                                     minProperties: 1
@@ -3777,7 +3789,7 @@ spec:
                                                       enum:
                                                       - true
                                                       - false
-                                                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                     x-kubernetes-preserve-unknown-fields: true
                                                   type: object
                                               type: object
@@ -4165,6 +4177,7 @@ spec:
                                                                   type: string
                                                                 divisor:
                                                                   maxItems: 0
+                                                                  maxLength: 64
                                                                   maxProperties: 0
                                                                   minItems: 1
                                                                   minProperties: 1
@@ -4172,7 +4185,7 @@ spec:
                                                                     enum:
                                                                     - true
                                                                     - false
-                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                   x-kubernetes-preserve-unknown-fields: true
                                                                 resource:
                                                                   type: string
@@ -4200,6 +4213,7 @@ spec:
                                                         type: integer
                                                       sizeLimit:
                                                         maxItems: 0
+                                                        maxLength: 64
                                                         maxProperties: 0
                                                         minItems: 1
                                                         minProperties: 1
@@ -4207,7 +4221,7 @@ spec:
                                                           enum:
                                                           - true
                                                           - false
-                                                        pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                        pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                         x-kubernetes-preserve-unknown-fields: true
                                                     type: object
                                                   ephemeral:
@@ -4272,6 +4286,7 @@ spec:
                                                                   limits:
                                                                     additionalProperties:
                                                                       maxItems: 0
+                                                                      maxLength: 64
                                                                       maxProperties: 0
                                                                       minItems: 1
                                                                       minProperties: 1
@@ -4279,12 +4294,13 @@ spec:
                                                                         enum:
                                                                         - true
                                                                         - false
-                                                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                       x-kubernetes-preserve-unknown-fields: true
                                                                     type: object
                                                                   requests:
                                                                     additionalProperties:
                                                                       maxItems: 0
+                                                                      maxLength: 64
                                                                       maxProperties: 0
                                                                       minItems: 1
                                                                       minProperties: 1
@@ -4292,7 +4308,7 @@ spec:
                                                                         enum:
                                                                         - true
                                                                         - false
-                                                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                       x-kubernetes-preserve-unknown-fields: true
                                                                     type: object
                                                                 type: object
@@ -4638,6 +4654,7 @@ spec:
                                                                             type: string
                                                                           divisor:
                                                                             maxItems: 0
+                                                                            maxLength: 64
                                                                             maxProperties: 0
                                                                             minItems: 1
                                                                             minProperties: 1
@@ -4645,7 +4662,7 @@ spec:
                                                                               enum:
                                                                               - true
                                                                               - false
-                                                                            pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                            pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                             x-kubernetes-preserve-unknown-fields: true
                                                                           resource:
                                                                             type: string
@@ -5028,6 +5045,7 @@ spec:
                                           limits:
                                             additionalProperties:
                                               maxItems: 0
+                                              maxLength: 64
                                               maxProperties: 0
                                               minItems: 1
                                               minProperties: 1
@@ -5035,12 +5053,13 @@ spec:
                                                 enum:
                                                 - true
                                                 - false
-                                              pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                              pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                               x-kubernetes-preserve-unknown-fields: true
                                             type: object
                                           requests:
                                             additionalProperties:
                                               maxItems: 0
+                                              maxLength: 64
                                               maxProperties: 0
                                               minItems: 1
                                               minProperties: 1
@@ -5048,7 +5067,7 @@ spec:
                                                 enum:
                                                 - true
                                                 - false
-                                              pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                              pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                               x-kubernetes-preserve-unknown-fields: true
                                             type: object
                                         type: object
@@ -5102,6 +5121,7 @@ spec:
                                       allocatedResources:
                                         additionalProperties:
                                           maxItems: 0
+                                          maxLength: 64
                                           maxProperties: 0
                                           minItems: 1
                                           minProperties: 1
@@ -5109,12 +5129,13 @@ spec:
                                             enum:
                                             - true
                                             - false
-                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                           x-kubernetes-preserve-unknown-fields: true
                                         type: object
                                       capacity:
                                         additionalProperties:
                                           maxItems: 0
+                                          maxLength: 64
                                           maxProperties: 0
                                           minItems: 1
                                           minProperties: 1
@@ -5122,7 +5143,7 @@ spec:
                                             enum:
                                             - true
                                             - false
-                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                           x-kubernetes-preserve-unknown-fields: true
                                         type: object
                                       conditions:
@@ -5130,9 +5151,11 @@ spec:
                                           properties:
                                             lastProbeTime:
                                               format: date-time
+                                              pattern: ^[-0-9]{10}T[:0-9]{8}(\.[0-9]+)?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                                               type: string
                                             lastTransitionTime:
                                               format: date-time
+                                              pattern: ^[-0-9]{10}T[:0-9]{8}(\.[0-9]+)?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                                               type: string
                                             message:
                                               type: string
@@ -5181,6 +5204,7 @@ spec:
                                             x-kubernetes-list-type: map
                                           lastTransitionTime:
                                             format: date-time
+                                            pattern: ^[-0-9]{10}T[:0-9]{8}(\.[0-9]+)?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                                             type: string
                                         type: object
                                       modifyVolumeStatus:

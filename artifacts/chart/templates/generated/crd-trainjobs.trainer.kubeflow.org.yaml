@@ -225,6 +225,7 @@ spec:
                                       description: Specifies the output format of the
                                         exposed resources, defaults to "1"
                                       maxItems: 0
+                                      maxLength: 64
                                       maxProperties: 0
                                       minItems: 1
                                       minProperties: 1
@@ -232,7 +233,7 @@ spec:
                                         enum:
                                         - true
                                         - false
-                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                       x-kubernetes-preserve-unknown-fields: true
                                     resource:
                                       description: 'Required: resource to select'
@@ -486,6 +487,7 @@ spec:
                                       description: Specifies the output format of the
                                         exposed resources, defaults to "1"
                                       maxItems: 0
+                                      maxLength: 64
                                       maxProperties: 0
                                       minItems: 1
                                       minProperties: 1
@@ -493,7 +495,7 @@ spec:
                                         enum:
                                         - true
                                         - false
-                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                       x-kubernetes-preserve-unknown-fields: true
                                     resource:
                                       description: 'Required: resource to select'
@@ -672,6 +674,7 @@ spec:
                       description: time is when the entry was last changed. Set by admission,
                         for people to read.
                       format: date-time
+                      pattern: ^[-0-9]{10}T[:0-9]{8}(\.[0-9]+)?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                     trainingRuntimeSpec:
                       description: trainingRuntimeSpec mirrors the part of a runtime's
@@ -1291,6 +1294,7 @@ spec:
                                                                             type: string
                                                                           divisor:
                                                                             maxItems: 0
+                                                                            maxLength: 64
                                                                             maxProperties: 0
                                                                             minItems: 1
                                                                             minProperties: 1
@@ -1298,7 +1302,7 @@ spec:
                                                                               enum:
                                                                               - true
                                                                               - false
-                                                                            pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                            pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                             x-kubernetes-preserve-unknown-fields: true
                                                                           resource:
                                                                             type: string
@@ -1626,6 +1630,7 @@ spec:
                                                                             type: string
                                                                           divisor:
                                                                             maxItems: 0
+                                                                            maxLength: 64
                                                                             maxProperties: 0
                                                                             minItems: 1
                                                                             minProperties: 1
@@ -1633,7 +1638,7 @@ spec:
                                                                               enum:
                                                                               - true
                                                                               - false
-                                                                            pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                            pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                             x-kubernetes-preserve-unknown-fields: true
                                                                           resource:
                                                                             type: string
@@ -2291,6 +2296,7 @@ spec:
                                                                             type: string
                                                                           divisor:
                                                                             maxItems: 0
+                                                                            maxLength: 64
                                                                             maxProperties: 0
                                                                             minItems: 1
                                                                             minProperties: 1
@@ -2298,7 +2304,7 @@ spec:
                                                                               enum:
                                                                               - true
                                                                               - false
-                                                                            pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                            pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                             x-kubernetes-preserve-unknown-fields: true
                                                                           resource:
                                                                             type: string
@@ -2326,6 +2332,7 @@ spec:
                                                                   type: integer
                                                                 sizeLimit:
                                                                   maxItems: 0
+                                                                  maxLength: 64
                                                                   maxProperties: 0
                                                                   minItems: 1
                                                                   minProperties: 1
@@ -2333,7 +2340,7 @@ spec:
                                                                     enum:
                                                                     - true
                                                                     - false
-                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                   x-kubernetes-preserve-unknown-fields: true
                                                               type: object
                                                             ephemeral:
@@ -2398,6 +2405,7 @@ spec:
                                                                             limits:
                                                                               additionalProperties:
                                                                                 maxItems: 0
+                                                                                maxLength: 64
                                                                                 maxProperties: 0
                                                                                 minItems: 1
                                                                                 minProperties: 1
@@ -2405,12 +2413,13 @@ spec:
                                                                                   enum:
                                                                                   - true
                                                                                   - false
-                                                                                pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                                pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                                 x-kubernetes-preserve-unknown-fields: true
                                                                               type: object
                                                                             requests:
                                                                               additionalProperties:
                                                                                 maxItems: 0
+                                                                                maxLength: 64
                                                                                 maxProperties: 0
                                                                                 minItems: 1
                                                                                 minProperties: 1
@@ -2418,7 +2427,7 @@ spec:
                                                                                   enum:
                                                                                   - true
                                                                                   - false
-                                                                                pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                                pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                                 x-kubernetes-preserve-unknown-fields: true
                                                                               type: object
                                                                           type: object
@@ -2764,6 +2773,7 @@ spec:
                                                                                       type: string
                                                                                     divisor:
                                                                                       maxItems: 0
+                                                                                      maxLength: 64
                                                                                       maxProperties: 0
                                                                                       minItems: 1
                                                                                       minProperties: 1
@@ -2771,7 +2781,7 @@ spec:
                                                                                         enum:
                                                                                         - true
                                                                                         - false
-                                                                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                                                                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                                                                       x-kubernetes-preserve-unknown-fields: true
                                                                                     resource:
                                                                                       type: string
@@ -3241,6 +3251,7 @@ spec:
                                   description: Specifies the output format of the exposed
                                     resources, defaults to "1"
                                   maxItems: 0
+                                  maxLength: 64
                                   maxProperties: 0
                                   minItems: 1
                                   minProperties: 1
@@ -3248,7 +3259,7 @@ spec:
                                     enum:
                                     - true
                                     - false
-                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                                   x-kubernetes-preserve-unknown-fields: true
                                 resource:
                                   description: 'Required: resource to select'
@@ -3355,6 +3366,7 @@ spec:
                       limits:
                         additionalProperties:
                           maxItems: 0
+                          maxLength: 64
                           maxProperties: 0
                           minItems: 1
                           minProperties: 1
@@ -3363,7 +3375,7 @@ spec:
                             enum:
                             - true
                             - false
-                          pattern: ^(\+?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))|-(0+(\.0*)?|\.0+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                          pattern: ^(\+?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))|-(0+(\.0*)?|\.0+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                           x-kubernetes-preserve-unknown-fields: true
                         description: |-
                           Limits describes the maximum amount of compute resources allowed.
@@ -3372,6 +3384,7 @@ spec:
                       requests:
                         additionalProperties:
                           maxItems: 0
+                          maxLength: 64
                           maxProperties: 0
                           minItems: 1
                           minProperties: 1
@@ -3380,7 +3393,7 @@ spec:
                             enum:
                             - true
                             - false
-                          pattern: ^(\+?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))|-(0+(\.0*)?|\.0+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                          pattern: ^(\+?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))|-(0+(\.0*)?|\.0+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]{1,3}))?$
                           x-kubernetes-preserve-unknown-fields: true
                         description: |-
                           Requests describes the minimum amount of compute resources required.
