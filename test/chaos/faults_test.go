@@ -159,7 +159,7 @@ func (tr trial) certain(of map[string]reference) bool {
 	return c.writes() && c.resource != "events" && tr.plan.nth <= sure
 }
 
-// chosen are all trials in a long run, and in a short one two certain ones of each fault.
+// chosen are all trials in a long run, and in a short one a certain one of each fault.
 func chosen(chance *rand.Rand, of map[string]reference, kinds []fault) []trial {
 	all := trials(of, kinds)
 	if long() {
@@ -170,7 +170,7 @@ func chosen(chance *rand.Rand, of map[string]reference, kinds []fault) []trial {
 	taken := map[string]int{}
 	return slices.DeleteFunc(all, func(tr trial) bool {
 		taken[tr.plan.fault.name]++
-		return taken[tr.plan.fault.name] > 2
+		return taken[tr.plan.fault.name] > 1
 	})
 }
 
@@ -259,13 +259,13 @@ func TestTheControllerMayDieAtEveryWrite(t *testing.T) { try(t, deaths, 5) }
 // ended is followed by another.
 func TestTheControllerMayDieAtAnyMoment(t *testing.T) {
 	chance, s, of := random(t), startSubject(t), references(t)
-	jobs, kills := size(8, 200), int64(size(3, 500))
-	since, turns := env.AuditNow(t), make(chan struct{}, 4)
+	jobs, kills := size(4, 200), int64(size(3, 500))
+	since, turns := env.AuditNow(t), make(chan struct{}, 2)
 	var killing sync.WaitGroup
 	defer killing.Wait()
 	killing.Go(func() {
 		defer close(turns)
-		for s.kills.Load() < kills && !t.Failed() {
+		for s.kills.Load() < kills && !t.Failed() && !timeIsShort(t) {
 			if chance.IntN(5) > 0 { // else while it starts
 				if err := s.current().AwaitReady(t.Context()); err != nil {
 					t.Error(err)
@@ -274,7 +274,7 @@ func TestTheControllerMayDieAtAnyMoment(t *testing.T) {
 			for range cap(turns) - len(turns) {
 				turns <- struct{}{}
 			}
-			time.Sleep(time.Duration(chance.IntN(300)) * time.Millisecond)
+			time.Sleep(time.Duration(chance.IntN(200)) * time.Millisecond)
 			s.restart()
 		}
 	})

@@ -246,7 +246,7 @@ func parsed(t *testing.T, text string) (tree map[string]any) {
 	return tree
 }
 
-// input is a job and its runtime, of which at least one is hostile.
+// input is a job and its runtime, both hostile.
 type input struct {
 	job, runtime *unstructured.Unstructured
 	// resource of the runtime.
@@ -267,20 +267,17 @@ func (s spoiler) input(t *testing.T, specs []map[string]any, n int) input {
 	if s.chance.IntN(5) > 0 {
 		delete(spec, "initializer") // most runtimes have none, and the job would get no further
 	}
-	switch n % 10 {
+	s.spoil(template)
+	switch n % 8 {
 	case 0:
 		in.runtime, in.resource = object(slurmRuntimes, "SlurmRuntime", name, map[string]any{"spec": s.opaqueSpec()}), slurmRuntimes
 		spec["runtimeRef"] = map[string]any{"apiGroup": slurmRuntimes.Group, "kind": "SlurmRuntime", "name": name}
+		s.spoil(spec)
 	case 1: // around the limits of the names of pods, of labels and of objects
 		length := pick(s.chance, []any{44, 48, 63, 253}).(int) + s.chance.IntN(3) - 1
 		in.job.SetName(name + strings.Repeat("x", length-len(name)))
 	case 2:
 		maps.Copy(spec, parsed(t, contradictions[s.chance.IntN(len(contradictions))]))
-	case 3, 4, 5:
-		s.spoil(template)
-	case 6:
-		s.spoil(template)
-		s.spoil(spec)
 	default:
 		s.spoil(spec)
 	}

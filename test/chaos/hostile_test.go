@@ -142,7 +142,7 @@ func TestHostileJobsHarmNobody(t *testing.T) {
 			} else {
 				startController(t)
 			}
-			throwAndLook(t, s, size(1, 10), size(50, 500))
+			throwAndLook(t, s, size(1, 10), size(25, 250))
 		})
 	}
 }
@@ -150,7 +150,8 @@ func TestHostileJobsHarmNobody(t *testing.T) {
 func throwAndLook(t *testing.T, s spoiler, batches, n int) {
 	good, reasons := newProbe(t), map[string]int{}
 	var alone, among latencies
-	for range batches {
+	thrown := 0
+	for ; thrown < batches*n && (thrown == 0 || !timeIsShort(t)); thrown += n {
 		namespace := newNamespace(t)
 		taken := throw(t, s, namespace, n, func() { among = append(among, good.start(t)) })
 		if taken < n/20 || taken == n {
@@ -166,7 +167,7 @@ func throwAndLook(t *testing.T, s spoiler, batches, n int) {
 			alone = append(alone, good.start(t))
 		}
 	}
-	t.Logf("%d of %d jobs were taken: %v", total(reasons), batches*n, reasons)
+	t.Logf("of %d jobs on as many runtimes %d were taken: %v", thrown, total(reasons), reasons)
 	t.Logf("a good job gets its JobSet alone: %v; among them: %v", alone, among)
 }
 

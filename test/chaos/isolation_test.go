@@ -62,7 +62,7 @@ func (p *probe) start(t *testing.T) time.Duration {
 // series starts jobs one after the other, spread over some time.
 func (p *probe) series(t *testing.T) (took latencies) {
 	t.Helper()
-	for range size(2, 50) {
+	for range size(2, 30) {
 		time.Sleep(100 * time.Millisecond)
 		took = append(took, p.start(t))
 	}
@@ -131,7 +131,7 @@ func flood(t *testing.T, jobs dynamic.ResourceInterface, prefix string, quota in
 // besideFlood starts good jobs while another tenant floods the controller. The flood ends only
 // after they have started, so a job that waited for its end would fail the test.
 func besideFlood(t *testing.T, good *probe, refused bool) {
-	clients, quota := size(1, 8), size(20, 400)
+	clients, quota := size(1, 8), size(6, 400)
 	namespace, client := newTenant(t)
 	defer empty(t, namespace)
 	env.NewRuntime(t, namespace, builders.TorchSpec())

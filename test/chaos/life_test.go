@@ -235,8 +235,8 @@ func live(t *testing.T, life []step, namespace string) {
 	}
 }
 
-// drawn is the end of a name that is made of the job's UID.
-var drawn = regexp.MustCompile(`(a-mpi-ssh)-[0-9a-f]{8}`)
+// drawn is the UID of a job, or the end of a name that is made of it.
+var drawn = regexp.MustCompile(`(a-mpi-ssh)-[0-9a-f]{8}|[0-9a-f]{8}-[-0-9a-f]{27}`)
 
 // times in messages.
 var times = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)

@@ -61,6 +61,13 @@ func random(t *testing.T) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, 0))
 }
 
+// timeIsShort says whether a long run has to wind up, so that it checks and reports what it
+// has done before -timeout ends it.
+func timeIsShort(t *testing.T) bool {
+	end, limited := t.Deadline()
+	return long() && limited && time.Until(end) < 80*time.Second
+}
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

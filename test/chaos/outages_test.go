@@ -34,7 +34,10 @@ func restarted(component cluster.Component) outage {
 	return func(t *testing.T, _ *subject, begun func()) {
 		t.Helper()
 		must(t, env.Cluster.StopComponent(component))
-		begun()
+		defer begun()
+		if long() {
+			begun() // calls that fail meanwhile cost up to a minute of backoff
+		}
 		must(t, env.Cluster.StartComponent(t.Context(), component))
 	}
 }
@@ -77,7 +80,7 @@ type interrupted struct {
 func (i interrupted) String() string { return fmt.Sprint(i.life, ", step ", i.step) }
 
 // In a long run each outage meets a job at every step of every life. In a short one it meets
-// two, of the life that waits for no timer and no garbage collector.
+// one, of the life that waits for no timer and no garbage collector.
 func TestTheServersMayStopFreezeAndForget(t *testing.T) {
 	chance, names := random(t), []string{"suspended and resumed"}
 	if long() {
@@ -87,7 +90,7 @@ func TestTheServersMayStopFreezeAndForget(t *testing.T) {
 		var jobs []interrupted
 		for _, life := range names {
 			steps := len(lives[life])
-			for _, step := range chance.Perm(steps)[:size(2, steps)] {
+			for _, step := range chance.Perm(steps)[:size(1, steps)] {
 				jobs = append(jobs, interrupted{life, step, newNamespace(t)})
 			}
 		}

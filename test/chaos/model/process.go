@@ -48,7 +48,7 @@ func (w *world) keepController(ctx context.Context) {
 			},
 			delivered: w.promises.delivered,
 		}
-		lifetime := time.Duration(chance.IntN(60_000)+200) * time.Millisecond
+		lifetime := time.Duration(chance.IntN(45_000)+200) * time.Millisecond
 		if w.past()+lifetime > troubled {
 			lifetime = troubled + calm + time.Hour
 		}

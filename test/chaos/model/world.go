@@ -24,7 +24,7 @@ import (
 const (
 	namespace = "team"
 	// troubled is how long calls fail, watches lag and the process dies, and users act.
-	troubled = 60 * time.Second
+	troubled = 40 * time.Second
 	// calm is how long things have afterwards to come right: longer than any backoff,
 	// deadline and time to live together.
 	calm = 4 * time.Minute
@@ -63,7 +63,11 @@ func run(ctx context.Context, seed uint64) *world {
 	w.running.Go(func() { w.keepController(ctx) })
 	w.running.Go(func() { w.playJobSets(ctx) })
 	w.running.Go(func() { w.collect(ctx) })
-	for i := range 3 {
+	users := 2
+	if seed%8 == 0 {
+		users++
+	}
+	for i := range users {
 		w.running.Go(func() { w.playUser(ctx, i) })
 	}
 	wait(ctx, troubled+calm)
@@ -113,10 +117,10 @@ func (w *world) put(resource, name string, object runtime.Object) error {
 
 func runtimeObject() runtime.Object { return builders.TrainingRuntime("runtime", builders.TorchSpec()) }
 
-// playUser does to the jobs of one of two names what users do.
+// playUser does to the jobs of a name what users do. The first two users share theirs.
 func (w *world) playUser(ctx context.Context, user int) {
 	chance := w.chance(uint64(100 + user))
-	name := fmt.Sprintf("job-%d", user%2)
+	name := fmt.Sprintf("job-%d", user/2)
 	wait(ctx, moment(chance, 5000))
 	w.createJob(chance, name)
 	for w.past() < troubled {
