@@ -65,7 +65,11 @@ func random(t *testing.T) *rand.Rand {
 // has done before -timeout ends it.
 func timeIsShort(t *testing.T) bool {
 	end, limited := t.Deadline()
-	return long() && limited && time.Until(end) < 80*time.Second
+	if !long() || !limited || time.Until(end) > time.Minute {
+		return false
+	}
+	t.Cleanup(func() { t.Error("-timeout has cut the run short") })
+	return true
 }
 
 func must(t *testing.T, err error) {

@@ -42,6 +42,7 @@ func NewAPIProxy(t *testing.T, api *rest.Config, wrap func(http.RoundTripper) ht
 		ErrorHandler:  func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) },
 		ErrorLog:      log.New(io.Discard, "", 0), // of clients that went away
 	})}
+	p.server.Config.ErrorLog = log.New(io.Discard, "", 0) // of clients killed in a handshake
 	p.server.EnableHTTP2 = true
 	p.server.StartTLS() // client-go sends no token without
 	t.Cleanup(func() {

@@ -63,6 +63,10 @@ func TestThePromisesHoldInEveryWorld(t *testing.T) {
 	t.Logf("%d worlds from seed %d on", worlds, first)
 	faults, deaths, writes, steps := map[string]int{}, 0, 0, int64(0)
 	for seed := first; seed < first+worlds; seed++ {
+		if end, limited := t.Deadline(); limited && time.Until(end) < 2*time.Second {
+			t.Errorf("-timeout leaves time for %d worlds only", seed-first)
+			break
+		}
 		w := check(t, seed)
 		if t.Failed() {
 			return

@@ -168,7 +168,7 @@ func (p *promises) ofJob(k key, verb string, was, now *unstructured.Unstructured
 	if verb == "delete" {
 		ttl, done := before.Spec.TTLSecondsAfterFinished, before.Status.CompletionTime
 		if ttl == nil || done == nil || time.Since(done.Time) < time.Duration(*ttl)*time.Second {
-			p.breaks("job %s is deleted before its time: TTL %v, completed %v", k.name, ttl, done)
+			p.breaks("job %s is deleted before its time: TTL %v, completed %v", k.name, text(ttl), done)
 		}
 		return
 	}
@@ -181,7 +181,7 @@ func (p *promises) ofJob(k key, verb string, was, now *unstructured.Unstructured
 	}
 	if terminal(before) == "" && terminal(after) == "Failed/"+trainer.ReasonDeadlineExceeded {
 		if limit := before.Spec.ActiveDeadlineSeconds; limit == nil || time.Since(before.CreationTimestamp.Time) < time.Duration(*limit)*time.Second {
-			p.breaks("job %s failed before its deadline %v", k.name, limit)
+			p.breaks("job %s failed before its deadline %v", k.name, text(limit))
 		}
 		p.notEnded(k)
 	} else if terminal(before) == "" && terminal(after) != "" && !slices.Contains(p.results[after.UID], after.Status.Reason) {
