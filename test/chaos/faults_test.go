@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -254,38 +255,62 @@ func TestEveryCallMayFailInEveryWay(t *testing.T) { try(t, faults, 18) }
 // Each life is struck by the deaths of its neighbours, too.
 func TestTheControllerMayDieAtEveryWrite(t *testing.T) { try(t, deaths, 5) }
 
-// Many jobs live on while the controller is killed again and again, at any moment. With each
-// start some of them take a step, so that each kill finds work under way, and a job that has
-// ended is followed by another.
+// killer kills the controller again and again, and hands out turns to take a step in a life,
+// so that each kill finds work under way.
+type killer struct {
+	// turns is closed after the last kill.
+	turns chan struct{}
+	// idle is how many jobs wait for a turn.
+	idle atomic.Int64
+}
+
+func (k *killer) run(t *testing.T, s *subject, chance *rand.Rand, jobs, kills int) {
+	defer close(k.turns)
+	for n := 0; n < kills && !t.Failed() && !timeIsShort(t); n++ {
+		// A process that lives for moments never gets to the end of its queue: let one catch up.
+		for n%40 == 0 && k.idle.Load() < int64(jobs) && !t.Failed() {
+			time.Sleep(50 * time.Millisecond)
+		}
+		if len(k.turns) == 0 {
+			k.turns <- struct{}{}
+		}
+		if chance.IntN(3) > 0 { // else while it starts
+			if err := s.current().AwaitReady(t.Context()); err != nil {
+				t.Error(err)
+			}
+		}
+		time.Sleep(time.Duration(chance.IntN(250)) * time.Millisecond)
+		s.restart()
+	}
+}
+
+// awaitTurn says whether the killing goes on.
+func (k *killer) awaitTurn() bool {
+	k.idle.Add(1)
+	defer k.idle.Add(-1)
+	_, more := <-k.turns
+	return more
+}
+
+// Many jobs live on while the controller is killed at any moment. A job that has ended is
+// followed by another.
 func TestTheControllerMayDieAtAnyMoment(t *testing.T) {
 	chance, s, of := random(t), startSubject(t), references(t)
-	jobs, kills := size(4, 200), int64(size(3, 500))
-	since, turns := env.AuditNow(t), make(chan struct{}, 2)
+	jobs, since, k := size(4, 200), env.AuditNow(t), &killer{turns: make(chan struct{}, 1)}
 	var killing sync.WaitGroup
 	defer killing.Wait()
-	killing.Go(func() {
-		defer close(turns)
-		for s.kills.Load() < kills && !t.Failed() && !timeIsShort(t) {
-			if chance.IntN(5) > 0 { // else while it starts
-				if err := s.current().AwaitReady(t.Context()); err != nil {
-					t.Error(err)
-				}
-			}
-			for range cap(turns) - len(turns) {
-				turns <- struct{}{}
-			}
-			time.Sleep(time.Duration(chance.IntN(200)) * time.Millisecond)
-			s.restart()
-		}
-	})
+	killing.Go(func() { k.run(t, s, chance, jobs, size(3, 500)) })
 	var lived sync.Map // by namespace
 	each(t, numbers(jobs), jobs, func(t *testing.T, i int) {
 		for n, more := i, true; more; n++ {
 			namespace, life := newNamespace(t), lifeNames[n%len(lifeNames)]
 			lived.Store(namespace, life)
-			for _, step := range lives[life] {
+			// The kills begin with jobs at every step.
+			ahead := 1 + i/len(lifeNames)%(len(lives[life])-1)
+			live(t, lives[life][:ahead], namespace)
+			for _, step := range lives[life][ahead:] {
+				more = k.awaitTurn()
 				step.act(t, namespace)
-				_, more = <-turns
 				step.await(t, namespace)
 			}
 			wantLeft(t, namespace, of[life].left)

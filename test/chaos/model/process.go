@@ -61,9 +61,11 @@ func (w *world) keepController(ctx context.Context) {
 		die()
 		running.Wait()
 		w.mu.Lock()
+		l.mu.Lock() // its watches may still be ending
 		for kind, n := range l.faults {
 			w.faults[kind] += n
 		}
+		l.mu.Unlock()
 		if ctx.Err() == nil {
 			w.deaths++
 		}
