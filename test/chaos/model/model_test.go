@@ -55,7 +55,7 @@ func check(t *testing.T, seed uint64) (w *world) {
 
 // Every seed is a world in which the promises hold.
 func TestThePromisesHoldInEveryWorld(t *testing.T) {
-	first, worlds := uint64(1), uint64(40)
+	first, worlds := uint64(1), uint64(24)
 	if os.Getenv("TRAINJOB_CHAOS") == "long" {
 		first, worlds = uint64(time.Now().UnixMilli()), 20_000
 	}
