@@ -194,7 +194,7 @@ func startSubject(t *testing.T) *subject {
 }
 
 func (s *subject) launch() error {
-	c, err := harness.LaunchController(env.Binary, s.kubeconfig, env.LogFile(), "--leader-elect=false", "--webhook=false")
+	c, err := harness.LaunchController(env.Binary, s.kubeconfig, env.LogFile(), "--leader-elect=false", "--webhook=false", "--profiling")
 	if err == nil {
 		s.running = c
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,11 +13,13 @@ import (
 	"k8s.io/component-base/metrics/testutil"
 	"k8s.io/utils/ptr"
 
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/builders"
 	"github.com/trainjob/controller/test/harness"
 )
 
 // Each of so many churners begins a life at this interval.
-const churners, interval = 8, 14 * time.Second
+const churners, interval = 8, 20 * time.Second
 
 // sample is what the controller takes at a moment.
 type sample struct {
@@ -55,6 +58,8 @@ func scrape(t *testing.T, c *harness.Controller) func(string) float64 {
 
 func sampled(t *testing.T, s *subject) sample {
 	t.Helper()
+	_, err := s.current().Get(t.Context(), "/debug/pprof/heap?gc=1") // garbage is not to count
+	must(t, err)
 	sum := scrape(t, s.current())
 	page, err := env.Trainer.TrainerV1alpha1().TrainJobs("").List(t.Context(), metav1.ListOptions{Limit: 1})
 	if err != nil {
@@ -88,7 +93,9 @@ func TestNothingGrowsWhileJobsComeAndGo(t *testing.T) {
 	if err != nil || during < time.Minute {
 		t.Fatalf("TRAINJOB_SOAK=%s: must be a time of at least 1m, such as 30m", given)
 	}
-	s, end := startSubject(t), time.Now().Add(during)
+	s := startSubject(t)
+	fillCaches(t)
+	end := time.Now().Add(during)
 	var samples []sample
 	var lived atomic.Int64
 	each(t, numbers(1+churners), 1+churners, func(t *testing.T, i int) {
@@ -120,10 +127,25 @@ func TestNothingGrowsWhileJobsComeAndGo(t *testing.T) {
 	} {
 		before, after := median(early, quantity), median(late, quantity)
 		t.Logf("%s: %.0f in the second quarter, %.0f in the last", what, before, after)
-		if after > before*1.2+5 {
+		if after > before*1.1+5 {
 			t.Errorf("%s have grown from %.0f to %.0f", what, before, after)
 		}
 	}
+}
+
+// fillCaches brings the caches of snapshots to their limits, 20 MiB together. With a small
+// runtime for each job that would take hours, and look like a leak meanwhile.
+func fillCaches(t *testing.T) {
+	t.Helper()
+	spec := builders.TorchSpec()
+	spec.Template.Annotations = map[string]string{"ballast": strings.Repeat("x", 125_000)}
+	each(t, numbers(64), 4, func(t *testing.T, _ int) {
+		namespace := newNamespace(t)
+		env.NewRuntime(t, namespace, spec)
+		env.NewJob(t, namespace, name, builders.Suspended(true))
+		awaitStatus(func(s trainer.TrainJobStatus) bool { return s.Nodes != nil })(t, namespace)
+		empty(t, namespace)
+	})
 }
 
 // churn is a life in a new namespace. Its objects stay until the next is due. Then they are
