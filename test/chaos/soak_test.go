@@ -2,20 +2,24 @@ package chaos
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/component-base/metrics/testutil"
 	"k8s.io/utils/ptr"
 
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/builders"
 	"github.com/trainjob/controller/test/harness"
 )
+
+// Each of so many churners begins a life at this interval.
+const churners, interval = 8, 20 * time.Second
 
 // sample is what the controller takes at a moment.
 type sample struct {
@@ -29,7 +33,8 @@ func (s sample) String() string {
 		s.goroutines, s.files, s.heap/1e6, s.resident/1e6, s.waiting, s.watches, s.jobs)
 }
 
-func sampled(t *testing.T, c *harness.Controller, inject *injector) sample {
+// scrape reads the metrics of a controller, and returns what adds up the series of one.
+func scrape(t *testing.T, c *harness.Controller) func(string) float64 {
 	t.Helper()
 	body, err := c.Get(t.Context(), "/metrics")
 	if err != nil {
@@ -39,7 +44,7 @@ func sampled(t *testing.T, c *harness.Controller, inject *injector) sample {
 	if err := testutil.ParseMetrics(body, &all); err != nil {
 		t.Fatal(err)
 	}
-	sum := func(name string) float64 {
+	return func(name string) float64 {
 		var total float64
 		if len(all[name]) == 0 {
 			t.Fatalf("the controller has no metric %s", name)
@@ -49,6 +54,13 @@ func sampled(t *testing.T, c *harness.Controller, inject *injector) sample {
 		}
 		return total
 	}
+}
+
+func sampled(t *testing.T, s *subject) sample {
+	t.Helper()
+	_, err := s.current().Get(t.Context(), "/debug/pprof/heap?gc=1") // garbage is not to count
+	must(t, err)
+	sum := scrape(t, s.current())
 	page, err := env.Trainer.TrainerV1alpha1().TrainJobs("").List(t.Context(), metav1.ListOptions{Limit: 1})
 	if err != nil {
 		t.Fatal(err)
@@ -56,7 +68,7 @@ func sampled(t *testing.T, c *harness.Controller, inject *injector) sample {
 	return sample{
 		jobs:       int64(len(page.Items)) + ptr.Deref(page.RemainingItemCount, 0),
 		goroutines: sum("go_goroutines"), files: sum("process_open_fds"), heap: sum("go_memstats_heap_alloc_bytes"),
-		resident: sum("process_resident_memory_bytes"), waiting: sum("workqueue_depth"), watches: float64(inject.openWatches()),
+		resident: sum("process_resident_memory_bytes"), waiting: sum("workqueue_depth"), watches: float64(s.openWatches()),
 	}
 }
 
@@ -81,33 +93,23 @@ func TestNothingGrowsWhileJobsComeAndGo(t *testing.T) {
 	if err != nil || during < time.Minute {
 		t.Fatalf("TRAINJOB_SOAK=%s: must be a time of at least 1m, such as 30m", given)
 	}
-	inject := newInjector()
-	controller := startBehind(t, inject)
+	s := startSubject(t)
+	fillCaches(t)
 	end := time.Now().Add(during)
 	var samples []sample
 	var lived atomic.Int64
-	t.Run("churn", func(t *testing.T) {
-		for i := range parallel {
-			t.Run(fmt.Sprint(i), func(t *testing.T) {
-				t.Parallel()
-				for n := 0; time.Now().Before(end); n++ {
-					namespace := fmt.Sprintf("soak-%d-%d", i, n)
-					churn(t, inject, namespace, n)
-					lived.Add(1)
-				}
-			})
-		}
-		t.Run("samples", func(t *testing.T) {
-			t.Parallel()
-			for time.Now().Before(end) {
-				select {
-				case <-t.Context().Done():
-					return
-				case <-time.After(during / 120):
-				}
-				samples = append(samples, sampled(t, controller.running, inject))
+	each(t, numbers(1+churners), 1+churners, func(t *testing.T, i int) {
+		time.Sleep(interval / churners * time.Duration(i))
+		pace := time.Tick(interval)
+		for n := i; time.Now().Before(end); n++ {
+			if i == 0 {
+				time.Sleep(during / 120)
+				samples = append(samples, sampled(t, s))
+			} else {
+				churn(t, n, pace)
+				lived.Add(1)
 			}
-		})
+		}
 	})
 	quarter := len(samples) / 4
 	early, late := samples[quarter:2*quarter], samples[3*quarter:]
@@ -125,23 +127,37 @@ func TestNothingGrowsWhileJobsComeAndGo(t *testing.T) {
 	} {
 		before, after := median(early, quantity), median(late, quantity)
 		t.Logf("%s: %.0f in the second quarter, %.0f in the last", what, before, after)
-		if after > before*1.2+5 {
+		if after > before*1.1+5 {
 			t.Errorf("%s have grown from %.0f to %.0f", what, before, after)
 		}
 	}
 }
 
-// churn is a life in a namespace that goes away with it.
-func churn(t *testing.T, inject *injector, namespace string, n int) {
+// fillCaches brings the caches of snapshots to their limits, 20 MiB together. With a small
+// runtime for each job that would take hours, and look like a leak meanwhile.
+func fillCaches(t *testing.T) {
 	t.Helper()
-	namespaces := env.Core.CoreV1().Namespaces()
-	if _, err := namespaces.Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}}, metav1.CreateOptions{}); err != nil {
-		t.Fatal(err)
+	spec := builders.TorchSpec()
+	spec.Template.Annotations = map[string]string{"ballast": strings.Repeat("x", 125_000)}
+	each(t, numbers(64), 4, func(t *testing.T, _ int) {
+		namespace := newNamespace(t)
+		env.NewRuntime(t, namespace, spec)
+		env.NewJob(t, namespace, name, builders.Suspended(true))
+		awaitStatus(func(s trainer.TrainJobStatus) bool { return s.Nodes != nil })(t, namespace)
+		empty(t, namespace)
+	})
+}
+
+// churn is a life in a new namespace. Its objects stay until the next is due. Then they are
+// deleted, now and then with their namespace, which takes the control plane longer than a life.
+func churn(t *testing.T, n int, next <-chan time.Time) {
+	t.Helper()
+	namespace := newNamespace(t)
+	live(t, lives[lifeNames[n%len(lifeNames)]], namespace)
+	if <-next; n%15 == 0 {
+		must(t, env.Core.CoreV1().Namespaces().Delete(t.Context(), namespace, metav1.DeleteOptions{}))
+	} else {
+		empty(t, namespace)
 	}
-	names := slices.Sorted(maps.Keys(lives))
-	live(t, lives[names[n%len(names)]], namespace)
-	// Where namespaces go more slowly than they come, there would be more jobs all the time.
-	env.DeleteNamespace(t, namespace)
 	completed.Delete(namespace)
-	inject.forget(namespace)
 }
