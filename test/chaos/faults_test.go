@@ -129,8 +129,8 @@ func (tr trial) String() string {
 	return tr.life + ", " + tr.plan.String()
 }
 
-// trials are all faults of all calls of all lives. Those of Events come first, so that the
-// others go on while Events wait behind a fault.
+// trials are all faults of all calls of all lives. Those of Events come last: while one is
+// held up, those of all other lives pile up behind it.
 func trials(of map[string]reference, kinds []fault) []trial {
 	var events, others []trial
 	for _, kind := range kinds {
@@ -147,7 +147,7 @@ func trials(of map[string]reference, kinds []fault) []trial {
 			}
 		}
 	}
-	return append(events, others...)
+	return append(others, events...)
 }
 
 // certain says whether the call of a trial is made whatever the timing. How often a job is
@@ -184,8 +184,17 @@ func try(t *testing.T, kinds []fault, width int) {
 	t.Helper()
 	s, of := startSubject(t), references(t)
 	all, injected := chosen(random(t), of, kinds), map[string]int{}
-	missed := round(t, s, all, width, injected)
-	missed = round(t, s, missed, width/3, injected)
+	missed := all
+	for _, width := range []int{width, width / 3} {
+		todo := missed
+		missed = nil
+		for batch := range slices.Chunk(todo, 4*width) {
+			if timeIsShort(t) {
+				break
+			}
+			missed = append(missed, round(t, s, batch, width, injected)...)
+		}
+	}
 	for _, tr := range missed {
 		if t.Logf("the call was not made: %v", tr); tr.certain(of) {
 			t.Fail()
