@@ -160,6 +160,11 @@ func (tr trial) certain(of map[string]reference) bool {
 	return c.writes() && c.resource != "events" && tr.plan.nth <= sure
 }
 
+// regressions are the trials that have found a defect. Every short run has them.
+var regressions = []string{
+	"a gang that is moved, grows and fails, patch jobsets, the 4. time: 500", // scaling waited for five minutes
+}
+
 // chosen are all trials in a long run, and in a short one a certain one of each fault.
 func chosen(chance *rand.Rand, of map[string]reference, kinds []fault) []trial {
 	all := trials(of, kinds)
@@ -170,6 +175,9 @@ func chosen(chance *rand.Rand, of map[string]reference, kinds []fault) []trial {
 	chance.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	taken := map[string]int{}
 	return slices.DeleteFunc(all, func(tr trial) bool {
+		if slices.Contains(regressions, tr.String()) {
+			return false
+		}
 		taken[tr.plan.fault.name]++
 		return taken[tr.plan.fault.name] > 1
 	})

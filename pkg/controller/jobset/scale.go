@@ -77,8 +77,12 @@ func (c *Controller) scale(ctx context.Context, job *trainer.TrainJob, seen obse
 	case !meaning.Refusal():
 		return outcome{err: err}
 	}
-	c.scalingRefusals.Put(job, scalingRefusal{nodes: nodes, until: c.clock.Now().Add(scaleRetryDelay)})
-	return outcome{requeueAfter: scaleRetryDelay, elastic: c.notScaled(job, nodes, "JobSet does not take the change: "+trainjob.Abridged(err.Error())+"; turn on its feature gate ElasticJobSet")}
+	delay, remedy := scaleRetryDelay, "turn on its feature gate ElasticJobSet"
+	if apierror.Of(err) == apierror.Refused { // whatever was sent, as when its webhook is down
+		delay, remedy = trainjob.RetryAfter(job, c.clock.Now()), "remove the cause: it is tried again within a minute"
+	}
+	c.scalingRefusals.Put(job, scalingRefusal{nodes: nodes, until: c.clock.Now().Add(delay)})
+	return outcome{requeueAfter: delay, elastic: c.notScaled(job, nodes, "JobSet does not take the change: "+trainjob.Abridged(err.Error())+"; "+remedy)}
 }
 
 // explainNodes says why a job's number of nodes is not what it asks for, and takes that
