@@ -5150,10 +5150,14 @@ spec:
                                           properties:
                                             lastProbeTime:
                                               format: date-time
+                                              maxItems: 0
+                                              minItems: 1
                                               pattern: ^[-0-9]{10}T[:0-9]{8}(\.[0-9]+)?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                                               type: string
                                             lastTransitionTime:
                                               format: date-time
+                                              maxItems: 0
+                                              minItems: 1
                                               pattern: ^[-0-9]{10}T[:0-9]{8}(\.[0-9]+)?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                                               type: string
                                             message:
@@ -5203,6 +5207,8 @@ spec:
                                             x-kubernetes-list-type: map
                                           lastTransitionTime:
                                             format: date-time
+                                            maxItems: 0
+                                            minItems: 1
                                             pattern: ^[-0-9]{10}T[:0-9]{8}(\.[0-9]+)?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                                             type: string
                                         type: object

@@ -176,7 +176,7 @@ func throwAndLook(t *testing.T, s spoiler, batches, n int) {
 func TestNothingIsStoredThatCannotBeRead(t *testing.T) {
 	const pod = `template: {spec: {replicatedJobs: [{name: node, template: {spec: {template: {spec: {containers: [{name: node, %s}]}}}}}]}}`
 	quantities := []string{`"1e3"`, `"1e1.5"`, `"1e.5"`, `"1e99999999999999999999"`, `"1e-999999999"`, `"` + strings.Repeat("9", 1000) + `"`, `{}`, `true`}
-	moments := []string{`"2026-01-01T00:00:00.5+01:00"`, `"2026-01-01t00:00:00z"`, `"2026-01-01T00:00:00+99:99"`, `"2026-01-01T00:00:00x5Z"`, `"2026-01-01T00:00:00ZT"`}
+	moments := []string{`"2026-01-01T00:00:00.5+01:00"`, `"2026-01-01t00:00:00z"`, `"2026-01-01T00:00:00+99:99"`, `"2026-01-01T00:00:00x5Z"`, `"2026-01-01T00:00:00ZT"`, `[]`, `[1]`}
 	for _, field := range []struct {
 		of         schema.GroupVersionResource
 		kind, spec string

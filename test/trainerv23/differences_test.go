@@ -41,7 +41,7 @@ var differences = []intended{
 	{[]string{"TrainJob"}, "rules", "Four rules more: TTL and deadline are fixed at creation, and may be missing afterwards, because clients with older types drop them; the number of nodes of an elastic job, and of no other, changes within its bounds."},
 	{[]string{"TrainJob.spec"}, "rules", "Trainer's webhook lets patches change in suspension only, and trainer and initializer not be added or removed; here the schema says so as well."},
 	{[]string{"TrainJob.spec.activeDeadlineSeconds"}, "immutable", "The same rule stands at the top, where it can let the field be missing."},
-	{[]string{"TrainJob.spec.runtimePatches[].time", "TrainingRuntime.spec.*Time"}, "pattern", "The format alone takes times that Go cannot read, and one such object breaks every list of its kind."},
+	{[]string{"TrainJob.spec.runtimePatches[].time", "TrainingRuntime.spec.*Time"}, "maxItems minItems pattern", "The format alone takes lists, and times that Go cannot read, and one such object breaks every list of its kind."},
 	{[]string{"TrainJob.spec.ttlSecondsAfterFinished"}, "new", "Deletes finished jobs."},
 	{[]string{"TrainJob.spec.initializer", "TrainJob.spec.trainer"}, "immutable rules", "Immutable by meaning, not by bytes: a client that writes a whole job back writes 500m for 0.5. What rules cannot compare (quantities, details of variables) is compared by the webhook."},
 	{[]string{"TrainJob.spec.initializer.dataset", "TrainJob.spec.initializer.model"}, "rules", "The same for the fields below, and STORAGE_URI is given once."},

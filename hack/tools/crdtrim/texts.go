@@ -22,6 +22,8 @@ func limitTexts(node any) {
 		}
 		if m["format"] == "date-time" {
 			m["pattern"] = rfc3339
+			// The API server takes a list for a string that has a format. No list meets both.
+			m["minItems"], m["maxItems"] = 1, 0
 		}
 	})
 }

@@ -674,6 +674,8 @@ spec:
                       description: time is when the entry was last changed. Set by admission,
                         for people to read.
                       format: date-time
+                      maxItems: 0
+                      minItems: 1
                       pattern: ^[-0-9]{10}T[:0-9]{8}(\.[0-9]+)?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                     trainingRuntimeSpec:
