@@ -21,6 +21,7 @@ import (
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/informer"
 	"github.com/trainjob/controller/pkg/metrics"
+	"github.com/trainjob/controller/pkg/preflight/report"
 	"github.com/trainjob/controller/pkg/queue"
 	"github.com/trainjob/controller/pkg/status"
 )
@@ -52,6 +53,9 @@ type Controller struct {
 	recorder record.EventRecorder
 	clock    clock.WithTicker
 	queue    *queue.Queue
+	// deleted holds the pods that went with a failed check until a sync has reported them: JobSet
+	// deletes them at once when it restarts their job.
+	deleted cache.Indexer
 	// events holds, by pod, the time of the last report that an event was emitted for.
 	events     informer.Memory[map[types.UID]time.Time]
 	quarantine *quarantine // nil if none is marked
@@ -68,6 +72,7 @@ func New(cfg Config) (*Controller, error) {
 		jobs: cfg.Jobs.Lister(), jobSets: cfg.JobSets.Lister(), pods: cfg.Pods, jobSetInformer: cfg.JobSets.Informer(),
 		status:   status.NewWriter(cfg.Client, cfg.Recorder).WithMetrics(cfg.Metrics),
 		recorder: cfg.Recorder, clock: cfg.Clock, needed: make(chan struct{}),
+		deleted: cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{byJob: indexByJob}),
 	}
 	if cfg.Quarantine > 0 {
 		c.quarantine = &quarantine{nodes: cfg.Nodes.Nodes(), clock: cfg.Clock, period: cfg.Quarantine}
@@ -126,6 +131,12 @@ func (c *Controller) enqueuePod(object any) {
 	pod, ok := informer.Object(object).(*corev1.Pod)
 	if !ok || pod.Labels[jobset.JobSetNameKey] == "" {
 		return
+	}
+	// Stores fail only for objects without metadata.
+	if _, exists, _ := c.pods.GetStore().Get(pod); !exists {
+		if r, ok := reportOf(pod); ok && r.outcome.Worse(report.Warning) {
+			_ = c.deleted.Add(pod)
+		}
 	}
 	c.queue.Add(cache.NewObjectName(pod.Namespace, pod.Labels[jobset.JobSetNameKey]))
 }

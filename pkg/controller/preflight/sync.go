@@ -9,6 +9,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/cache"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/preflight/report"
@@ -19,6 +20,21 @@ import (
 
 // sync writes the worst report of a job into its status, and emits events for those that are new.
 func (c *Controller) sync(ctx context.Context, key cache.ObjectName) (queue.Result, error) {
+	deleted, err := c.deleted.ByIndex(byJob, key.String())
+	if err != nil {
+		return queue.Result{}, err
+	}
+	result, err := c.syncWith(ctx, key, deleted)
+	if err == nil && result.After == 0 {
+		for _, pod := range deleted {
+			err = errors.Join(err, c.deleted.Delete(pod))
+		}
+	}
+	return result, err
+}
+
+// syncWith is sync, given the job's deleted pods.
+func (c *Controller) syncWith(ctx context.Context, key cache.ObjectName, deleted []any) (queue.Result, error) {
 	job, err := c.jobs.TrainJobs(key.Namespace).Get(key.Name)
 	if apierrors.IsNotFound(err) {
 		c.status.Forget(key)
@@ -28,7 +44,7 @@ func (c *Controller) sync(ctx context.Context, key cache.ObjectName) (queue.Resu
 	if err != nil || !trainjob.ManagedByUs(job) || trainjob.External(job) || trainjob.Finished(job) {
 		return queue.Result{}, err
 	}
-	all, err := c.gather(job)
+	all, err := c.gather(job, deleted)
 	if err != nil || len(all) == 0 {
 		return queue.Result{}, err
 	}
@@ -56,8 +72,9 @@ func (c *Controller) report(ctx context.Context, job *trainer.TrainJob, all []po
 	return queue.Result{}, failed
 }
 
-// gather reads the reports of the job's pods out of the cache.
-func (c *Controller) gather(job *trainer.TrainJob) ([]podReport, error) {
+// gather reads the reports of the job's pods out of the cache. Those of deleted pods count
+// until a later run has one.
+func (c *Controller) gather(job *trainer.TrainJob, deleted []any) ([]podReport, error) {
 	js, err := c.jobSets.JobSets(job.Namespace).Get(job.Name)
 	if apierrors.IsNotFound(err) {
 		return nil, nil
@@ -69,13 +86,20 @@ func (c *Controller) gather(job *trainer.TrainJob) ([]podReport, error) {
 	if err != nil {
 		return nil, err
 	}
+	if all := reports(podsOf(js, append(found, deleted...))); len(all) > 0 {
+		return all, nil
+	}
+	return reports(podsOf(js, deleted)), nil
+}
+
+func podsOf(js *jobset.JobSet, objects []any) []*corev1.Pod {
 	var pods []*corev1.Pod
-	for _, object := range found {
+	for _, object := range objects {
 		if pod, ok := object.(*corev1.Pod); ok && ofJobSet(pod, js) {
 			pods = append(pods, pod)
 		}
 	}
-	return reports(pods), nil
+	return pods
 }
 
 // quarantineNodes marks the nodes at fault, where that is switched on.

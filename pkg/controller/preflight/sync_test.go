@@ -7,9 +7,12 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	coreinformers "k8s.io/client-go/informers/core/v1"
 	kubefake "k8s.io/client-go/kubernetes/fake"
+	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 	clocktesting "k8s.io/utils/clock/testing"
@@ -116,6 +119,28 @@ func TestTheReportGetsIntoTheStatusOnce(t *testing.T) {
 	}
 	if event := <-f.events.Events; !strings.Contains(event, `Warning CUDADriverTooOld preflight of rank 2 on node "n1": cuda: too old (exit code 30, Stop)`) {
 		t.Errorf("the event is %q", event)
+	}
+}
+
+// JobSet deletes the pods of a job that it restarts, and the restart changes the job's status too.
+func TestTheReportOfADeletedPodIsKeptUntilItIsWritten(t *testing.T) {
+	next := podOf("1", "n1", 0, "", 0)
+	next.Labels[restartAttempt], next.Status = "1", corev1.PodStatus{}
+	f := newFixture(t, time.Hour, builders.TrainJob("a"), next)
+	refuse := true
+	f.client.PrependReactor("patch", "trainjobs", func(clienttesting.Action) (bool, runtime.Object, error) {
+		return refuse, nil, apierrors.NewServiceUnavailable("not now")
+	})
+	f.controller.enqueuePod(podOf("0", "n0", 21, lost, 5))
+	if _, err := f.controller.sync(t.Context(), theJob); err == nil {
+		t.Fatal("the report was not tried")
+	}
+	refuse = false
+	if p := f.sync().Status.Preflight; p == nil || p.Outcome != "Reschedule" || f.mark("n0") == "" || len(f.events.Events) != 1 {
+		t.Errorf("status.preflight is %+v, the node's label %q, %d events", p, f.mark("n0"), len(f.events.Events))
+	}
+	if kept := f.controller.deleted.ListKeys(); len(kept) > 0 {
+		t.Errorf("%v is kept after it was reported", kept)
 	}
 }
 
