@@ -59,7 +59,7 @@ var copied = []struct{ module, path, from, to string }{
 // holds them together.
 const kubernetesVersion = "v1.37.2"
 
-// Build makes sure that the named binaries, all of the components if none are
+// Build makes sure that the named binaries, the components and kubectl if none are
 // named, exist in the cache folder and returns that folder. It writes a line to
 // out when it starts and when it ends a binary. Several processes may call it
 // at once: one builds, the others wait.
@@ -125,7 +125,7 @@ func (b builder) missing(binaries []string) []target {
 
 func wanted(binary string, binaries []string) bool {
 	if len(binaries) == 0 {
-		return !slices.Contains([]string{kubectl, Kubelet, KubeProxy, CoreDNS}, binary)
+		return !slices.Contains([]string{Kubelet, KubeProxy, CoreDNS}, binary)
 	}
 	return slices.Contains(binaries, binary)
 }

@@ -195,7 +195,7 @@ type starter func(context.Context, cluster.Options) (*Env, error)
 
 // defaultParallel is how many tests of a package run at once. They wait most of the time, so the
 // number of processors, which go test goes by, is too few.
-const defaultParallel = 8
+const defaultParallel = 4
 
 // Parallel lets n tests run at once, unless -parallel or an earlier call has said how many.
 func Parallel(n int) {

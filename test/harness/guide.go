@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/trainjob/controller/test/cluster"
 )
 
 // Section is a part of a page of docs/ under a heading, with the commands in it.
@@ -101,7 +99,7 @@ type Reader struct {
 // NewReader makes a Reader who is the cluster's administrator.
 func (e *Env) NewReader(t *testing.T) Reader {
 	t.Helper()
-	kubectl, err := cluster.FindBinary(t.Context(), os.Stderr, SourceDir(), "kubectl")
+	kubectl, err := pinnedKubectl(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

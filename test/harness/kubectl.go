@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -24,7 +25,7 @@ func (e *Env) Kubectl(t *testing.T, args ...string) string {
 
 // TryKubectl is Kubectl for a command that may fail.
 func (e *Env) TryKubectl(ctx context.Context, args ...string) (string, error) {
-	binary, err := cluster.FindBinary(ctx, os.Stderr, SourceDir(), "kubectl")
+	binary, err := pinnedKubectl(ctx)
 	if err != nil {
 		return "", fmt.Errorf("find kubectl: %w", err)
 	}
@@ -32,4 +33,11 @@ func (e *Env) TryKubectl(ctx context.Context, args ...string) (string, error) {
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+e.Cluster.Kubeconfig())
 	out, err := cmd.CombinedOutput()
 	return string(out), err
+}
+
+// pinnedKubectl is the path of the kubectl of the control plane's release. One on PATH may be too
+// old for it: "kubectl wait" of 1.32 does not always find what was created a moment before.
+func pinnedKubectl(ctx context.Context) (string, error) {
+	dir, err := cluster.Build(ctx, os.Stderr, SourceDir(), "kubectl")
+	return filepath.Join(dir, "kubectl"), err
 }

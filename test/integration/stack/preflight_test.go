@@ -128,17 +128,19 @@ func TestACheckThatStopsTheJobSaysWhy(t *testing.T) {
 			if p := job.Status.Preflight; p == nil || p.Outcome != "Fatal" || len(p.Nodes) != 1 || p.Nodes[0] != bad.Spec.NodeName {
 				t.Errorf("status.preflight is %+v", p)
 			}
-			events := env.Kubectl(t, "-n", namespace, "get", "events", "-o", "custom-columns=R:.reason,M:.message", "--no-headers")
-			if !strings.Contains(events, "rank 2 on node") {
-				t.Errorf("no event names the rank:\n%s", events)
-			}
+			harness.Eventually(t, harness.Soon, func() string {
+				events := env.Kubectl(t, "-n", namespace, "get", "events", "-o", "custom-columns=R:.reason,M:.message", "--no-headers")
+				if !strings.Contains(events, "rank 2 on node") {
+					return "no event names the rank:\n" + events
+				}
+				return ""
+			})
 		})
 	}
 }
 
-// One node at fault: the job starts anew, and not there.
+// One node at fault: the job starts anew, and not there. Not parallel: the nodes are everybody's.
 func TestAFaultyNodeIsMarkedAndTheJobGoesElsewhere(t *testing.T) {
-	t.Parallel()
 	restartsContainers(t)
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, checkedRuntime(t, "torch-distributed-preflight"))
@@ -165,10 +167,12 @@ func TestAFaultyNodeIsMarkedAndTheJobGoesElsewhere(t *testing.T) {
 		}
 		return "the job has no pod on another node"
 	})
-	job := env.Job(t, namespace, "a")
-	if job.Status.Restarts != 1 || job.Status.Preflight == nil || job.Status.Preflight.Reason != "GPULost" {
-		t.Errorf("restarts %d, preflight %+v", job.Status.Restarts, job.Status.Preflight)
-	}
+	harness.Eventually(t, harness.Soon, func() string {
+		if s := env.Job(t, namespace, "a").Status; s.Restarts != 1 || s.Preflight == nil || s.Preflight.Reason != "GPULost" {
+			return fmt.Sprintf("restarts %d, preflight %+v", s.Restarts, s.Preflight)
+		}
+		return ""
+	})
 }
 
 // runCheck makes the checks of a pod, with the variables that the runtime gives them and

@@ -24,8 +24,8 @@ import (
 // promptly is how soon a change of spec.suspend has to take effect.
 const promptly = 2 * time.Second
 
+// Not parallel: the time is to be the controller's, not that of the other tests.
 func TestSuspendAndResumeTakeEffectAtOnce(t *testing.T) {
-	t.Parallel()
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, holding(builders.TorchSpec()))
 	start := env.AuditNow(t)
