@@ -21,6 +21,9 @@ import (
 // Each of so many churners begins a life at this interval.
 const churners, interval = 8, 20 * time.Second
 
+// heapMayGrow is in bytes: a share of a heap whose caches are full would hide a leak.
+const heapMayGrow = 1e6
+
 // sample is what the controller takes at a moment.
 type sample struct {
 	goroutines, files, heap, resident, waiting, watches float64
@@ -95,6 +98,7 @@ func TestNothingGrowsWhileJobsComeAndGo(t *testing.T) {
 	}
 	s := startSubject(t)
 	fillCaches(t)
+	fillEventCaches(t)
 	end := time.Now().Add(during)
 	var samples []sample
 	var lived atomic.Int64
@@ -127,7 +131,7 @@ func TestNothingGrowsWhileJobsComeAndGo(t *testing.T) {
 	} {
 		before, after := median(early, quantity), median(late, quantity)
 		t.Logf("%s: %.0f in the second quarter, %.0f in the last", what, before, after)
-		if after > before*1.1+5 {
+		if after > before*1.1+5 || what == "bytes of heap" && after > before+heapMayGrow {
 			t.Errorf("%s have grown from %.0f to %.0f", what, before, after)
 		}
 	}
@@ -146,6 +150,21 @@ func fillCaches(t *testing.T) {
 		awaitStatus(func(s trainer.TrainJobStatus) bool { return s.Nodes != nil })(t, namespace)
 		empty(t, namespace)
 	})
+}
+
+// fillEventCaches does the same for client-go's recorder, which remembers the Events of 4,096
+// objects. A job without its runtime is the cheapest that gets one.
+func fillEventCaches(t *testing.T) {
+	t.Helper()
+	const batch = 300 // the recorder drops Events when a thousand wait
+	for range 4096/batch + 1 {
+		namespace := newNamespace(t)
+		for i := range batch {
+			env.NewJob(t, namespace, fmt.Sprint("a", i))
+		}
+		env.AwaitEvent(t, namespace, fmt.Sprint("a", batch-1), "Warning/"+trainer.ReasonWaitingForRuntime)
+		empty(t, namespace)
+	}
 }
 
 // churn is a life in a new namespace. Its objects stay until the next is due. Then they are
