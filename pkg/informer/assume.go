@@ -18,6 +18,7 @@ const AssumeTTL = 30 * time.Second
 type AssumeCache[T metav1.Object] struct {
 	clock   clock.PassiveClock
 	assumed Memory[assumption[T]]
+	existed Memory[struct{}]
 }
 
 type assumption[T metav1.Object] struct {
@@ -33,6 +34,17 @@ func NewAssumeCache[T metav1.Object](clock clock.PassiveClock) *AssumeCache[T] {
 // Put assumes the child of an owner, as the API server returned it.
 func (c *AssumeCache[T]) Put(owner metav1.Object, child T) {
 	c.assumed.Put(owner, assumption[T]{object: child, put: c.clock.Now()})
+	c.MarkExisted(owner)
+}
+
+// MarkExisted records that the owner has a child which the informer shows.
+func (c *AssumeCache[T]) MarkExisted(owner metav1.Object) { c.existed.Put(owner, struct{}{}) }
+
+// Existed says whether this very owner has had a child, which its cached status may not say
+// yet. If that child is gone, the owner may be too.
+func (c *AssumeCache[T]) Existed(owner metav1.Object) bool {
+	_, found := c.existed.Get(owner)
+	return found
 }
 
 // Get returns the assumed child of this very owner, unless it has expired. The child is
@@ -60,4 +72,7 @@ func (c *AssumeCache[T]) Observe(owner cache.ObjectName, obj any) {
 }
 
 // Drop forgets the child of an owner that is gone.
-func (c *AssumeCache[T]) Drop(owner cache.ObjectName) { c.assumed.Drop(owner) }
+func (c *AssumeCache[T]) Drop(owner cache.ObjectName) {
+	c.assumed.Drop(owner)
+	c.existed.Drop(owner)
+}

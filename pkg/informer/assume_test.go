@@ -111,3 +111,18 @@ func TestAssumeCacheIsSafeForConcurrentUse(t *testing.T) {
 	}
 	group.Wait()
 }
+
+func TestThatAChildExistedIsKnownUntilItsOwnerGoes(t *testing.T) {
+	job, created := child("a"), child("c", ours("a"))
+	newer := job.DeepCopy()
+	newer.UID = "uid-of-a-newer-a"
+	c := NewAssumeCache[*corev1.ConfigMap](clocktesting.NewFakePassiveClock(noon))
+	c.Put(job, created)
+	c.Observe(cache.MetaObjectToName(job), tombstone("x/c", created))
+	if !c.Existed(job) || c.Existed(newer) {
+		t.Errorf("existed for its owner: %t, for a newer one of the name: %t", c.Existed(job), c.Existed(newer))
+	}
+	if c.Drop(cache.MetaObjectToName(job)); c.Existed(job) {
+		t.Error("it is remembered after its owner has gone")
+	}
+}

@@ -192,8 +192,11 @@ func decodeAudit(log io.Reader, filter AuditFilter) ([]AuditEvent, error) {
 				Username string
 				Extra    map[string][]string
 			}
-			ObjectRef                struct{ APIGroup, Resource, Subresource, Namespace, Name string }
-			ResponseStatus           struct{ Code int }
+			ObjectRef      struct{ APIGroup, Resource, Subresource, Namespace, Name string }
+			ResponseStatus struct {
+				Code    int
+				Message string
+			}
 			RequestReceivedTimestamp time.Time
 		}
 		if err := json.Unmarshal(lines.Bytes(), &line); err != nil {
@@ -204,6 +207,9 @@ func decodeAudit(log io.Reader, filter AuditFilter) ([]AuditEvent, error) {
 			Group: line.ObjectRef.APIGroup, Resource: line.ObjectRef.Resource, Subresource: line.ObjectRef.Subresource,
 			Namespace: line.ObjectRef.Namespace, Name: line.ObjectRef.Name,
 			RequestURI: line.RequestURI, Code: line.ResponseStatus.Code, Received: line.RequestReceivedTimestamp,
+		}
+		if event.IsWrite() && line.ResponseStatus.Message == "Connection closed early" {
+			event.Code = 0 // the API server makes up a 200 for it
 		}
 		if ids := line.User.Extra["authentication.kubernetes.io/credential-id"]; len(ids) > 0 {
 			event.Credential = ids[0]

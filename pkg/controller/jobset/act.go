@@ -112,7 +112,7 @@ func (c *Controller) createFrom(ctx context.Context, job *trainer.TrainJob, obje
 // stillWanted reads a job live before its JobSet is created, unless the job is new: the
 // cache may not show yet that it was deleted or suspended again.
 func (c *Controller) stillWanted(ctx context.Context, job *trainer.TrainJob, seen observation) (bool, error) {
-	if job.Status.StartTime == nil && job.Generation <= 1 {
+	if job.Status.StartTime == nil && job.Generation <= 1 && !c.created.Existed(job) {
 		return true, nil // new, and created to run
 	}
 	current, err := status.LiveTrainJob(ctx, c.trainJobs, job)

@@ -142,6 +142,9 @@ func (c *Controller) gatherCached(key cache.ObjectName, job *trainer.TrainJob) (
 	if err == nil {
 		seen.jobSet = js
 	}
+	if job.Status.StartTime == nil && seen.own(job) != nil {
+		c.created.MarkExisted(job)
+	}
 	if assumed, found := c.created.Get(job); found && seen.own(job) == nil {
 		seen.jobSet, seen.assumed = assumed, true
 	}

@@ -108,6 +108,9 @@ func (c *Controller) gatherCached(key cache.ObjectName, job *trainer.TrainJob) (
 	if err != nil {
 		return observation{}, apierror.IgnoreNotFound(err)
 	}
+	if job.Status.RuntimeSnapshot == nil && trainjob.OwnershipOf(job, cm) == trainjob.Ours {
+		c.created.MarkExisted(job)
+	}
 	return observation{existing: cm}, nil
 }
 
@@ -170,7 +173,7 @@ func conflicted(job *trainer.TrainJob) bool {
 // stillWanted asks the API server before a snapshot is taken once more: when a job is
 // deleted, the watch may tell of its snapshot going away first.
 func (c *Controller) stillWanted(ctx context.Context, job *trainer.TrainJob) (bool, error) {
-	if job.Status.RuntimeSnapshot == nil {
+	if job.Status.RuntimeSnapshot == nil && !c.created.Existed(job) {
 		return true, nil
 	}
 	current, err := status.LiveTrainJob(ctx, c.trainJobs, job)

@@ -126,16 +126,15 @@ func (k *killer) end(t *testing.T) (kills, midFlight int) {
 }
 
 // counted are the controller's requests in a namespace that were carried out, by what they
-// did: "create configmaps". One that a kill has cut off before it was answered may have been
-// carried out and counts, too. One that was answered with an error does not, although, cut
-// off in the middle, it may have been.
+// did: "create configmaps". Of one that a kill has cut off the audit log does not tell whether it
+// was, so it may be repeated and does not count.
 func counted(t *testing.T, since cluster.AuditPosition, namespace string) map[string]int {
 	t.Helper()
 	filter := ofController
 	filter.Namespace = namespace
 	counts := map[string]int{}
 	for _, e := range env.Audit(t, since, filter) {
-		if e.Code == 0 || (e.Code >= 200 && e.Code < 300) {
+		if e.Code >= 200 && e.Code < 300 {
 			what := e.Verb + " " + e.Resource
 			if e.Subresource != "" {
 				what += "/" + e.Subresource

@@ -30,7 +30,7 @@ func TestEarlyWakeUpsDoNotEatTheDeadlineTimer(t *testing.T) {
 	running(t, ns, "a", builders.Deadline(30))
 	paced(t, 200*time.Millisecond, 8*time.Second, func(i int) {
 		if i%2 == 0 {
-			playJobSet(t, ns, "a", builders.Jobs(builders.Waiting("node")))
+			env.Play(t, ns, "a", builders.Jobs(builders.Waiting("node")))
 		} else {
 			playRunning(t, ns, "a")
 		}

@@ -50,7 +50,7 @@ func TestDescribeNamesThePodThatIsHeldUpAndWhatHelps(t *testing.T) {
 			if tc.event != "" {
 				playMountFailure(t, pod, tc.event)
 			}
-			playJobSet(t, ns, name, builders.Jobs(builders.Waiting("node")))
+			env.Play(t, ns, name, builders.Jobs(builders.Waiting("node")))
 			want := `waiting for the pods of job "node" to be ready: pod "` + pod.Name + `" is held up: `
 			harness.Eventually(t, 2*time.Minute, func() string {
 				described := env.Kubectl(t, "-n", ns, "describe", "tj", name)

@@ -13,6 +13,7 @@ import (
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/builders"
+	"github.com/trainjob/controller/test/cluster"
 	"github.com/trainjob/controller/test/harness"
 )
 
@@ -146,7 +147,7 @@ func TestNoJobOfAJobSetThatRunsByNowIsMadeAnew(t *testing.T) {
 	setSuspend(t, ns, "a", true)
 	env.AwaitJobSet(t, job, true)
 	env.PlayHeldBack(t, ns, "a", true)
-	patchJob(t, ns, "a", patching("x"))
+	env.PatchJob(t, ns, "a", patching("x"))
 	awaitZone(t, ns, "x")
 	env.PlayJobs(t, ns, "a")
 	jobs := env.Core.BatchV1().Jobs(ns)
@@ -159,7 +160,7 @@ func TestNoJobOfAJobSetThatRunsByNowIsMadeAnew(t *testing.T) {
 		return child.UID
 	}
 	patchChild(harness.Resume) // as long as it is not suspended nothing is made anew
-	patchJob(t, ns, "a", patching(""))
+	env.PatchJob(t, ns, "a", patching(""))
 	awaitZone(t, ns, "")
 	env.AwaitRequest(t, env.AuditNow(t), ns, "list", "jobs", 200)
 	holder.Hold("jobsets")
@@ -219,7 +220,7 @@ func TestAJobIsNotFailedForTheKindOfARuntimeThatHasItsSnapshot(t *testing.T) {
 func wantUntouchedJobSet(t *testing.T, ns, missed string) {
 	t.Helper()
 	since, generation := env.AuditNow(t), env.JobSetOf(t, ns, "a").Generation
-	env.WithStaleJobs(t, func() { patchJob(t, ns, "a", missed) })
+	env.WithStaleJobs(t, func() { env.PatchJob(t, ns, "a", missed) })
 	env.AwaitRequest(t, since, ns, "get", "trainjobs", 200)
 	harness.Consistently(t, 2*time.Second, func() string {
 		if js := env.JobSetOf(t, ns, "a"); js.Generation != generation {
@@ -235,7 +236,7 @@ func TestAJobThatWantsItsNodesAgainByNowLosesNone(t *testing.T) {
 	createRuntime(t, ns, "torch", spec)
 	running(t, ns, "a", builders.Trainer(trainer.Trainer{NumNodes: new(int32(4))}))
 	env.WithoutController(t)
-	patchJob(t, ns, "a", `{"spec":{"trainer":{"numNodes":2}}}`)
+	env.PatchJob(t, ns, "a", `{"spec":{"trainer":{"numNodes":2}}}`)
 
 	wantUntouchedJobSet(t, ns, `{"spec":{"trainer":{"numNodes":4}}}`)
 }
@@ -265,4 +266,34 @@ func TestANewJobDoesNotEndAsTheCachedJobSetOfAnOlderOneDid(t *testing.T) {
 
 	holder.Release("jobsets")
 	env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, soon)
+}
+
+// The watch has shown the job only as it was created. Its status, which says that it has had
+// children, and its deletion are held back, while the deletion of a child is seen.
+func TestNoChildIsCreatedAgainForAJobThatIsDeletedByNow(t *testing.T) {
+	ns := env.Namespace(t)
+	holder := env.BehindHolder(t)
+	env.Create(t, newJob(ns, "a"))
+	env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, soon)
+	holder.Hold("trainjobs")
+	createRuntime(t, ns, "torch", builders.TorchSpec())
+	env.AwaitRequest(t, 0, ns, "create", "jobsets", 201)
+	awaitQuiet(t, ns)
+
+	holder.Hold("configmaps") // without a snapshot no JobSet would be built anyway
+	since := env.AuditNow(t)
+	deleteJob(t, ns, "a", metav1.DeletePropagationBackground)
+	harness.Eventually(t, soon, func() string {
+		if len(requests(t, since, ns, cluster.AuditFilter{Verbs: []string{"get", "create"}, Match: notOfEvents})) == 0 {
+			return "the controller has not noticed that the JobSet is gone"
+		}
+		return nothing
+	})
+	holder.Release("configmaps")
+	harness.Consistently(t, 2*time.Second, func() string {
+		if creates := requests(t, since, ns, cluster.AuditFilter{Verbs: []string{"create"}, Match: notOfEvents}); len(creates) > 0 {
+			return "a deleted job got a child: " + listed(creates)
+		}
+		return nothing
+	})
 }

@@ -85,17 +85,9 @@ func jobSets(ns string) jobsetclient.JobSetInterface {
 	return env.JobSet.JobsetV1alpha2().JobSets(ns)
 }
 
-// patchJob applies a merge patch to a TrainJob.
-func patchJob(t *testing.T, ns, name, patch string) {
-	t.Helper()
-	if _, err := trainJobs(ns).Patch(t.Context(), name, types.MergePatchType, []byte(patch), metav1.PatchOptions{}); err != nil {
-		t.Fatalf("patch TrainJob %s: %v", name, err)
-	}
-}
-
 func setSuspend(t *testing.T, ns, name string, suspend bool) {
 	t.Helper()
-	patchJob(t, ns, name, fmt.Sprintf(`{"spec":{"suspend":%t}}`, suspend))
+	env.PatchJob(t, ns, name, fmt.Sprintf(`{"spec":{"suspend":%t}}`, suspend))
 }
 
 // patchJobSet applies a merge patch to a JobSet.
@@ -191,33 +183,14 @@ func awaitSnapshot(t *testing.T, ns, name string, not types.UID, timeout time.Du
 	return found
 }
 
-// playJobSet writes the status of a JobSet, as its controller would.
-func playJobSet(t *testing.T, ns, name string, changes ...builders.JobSetOption) {
-	t.Helper()
-	err := retry.RetryOnConflict(retry.DefaultBackoff, func() error {
-		js, err := jobSets(ns).Get(t.Context(), name, metav1.GetOptions{})
-		if err != nil {
-			return err
-		}
-		for _, change := range changes {
-			change(js)
-		}
-		_, err = jobSets(ns).UpdateStatus(t.Context(), js, metav1.UpdateOptions{})
-		return err
-	})
-	if err != nil {
-		t.Fatalf("write the status of JobSet %s: %v", name, err)
-	}
-}
-
 func playRunning(t *testing.T, ns, name string) {
 	t.Helper()
-	playJobSet(t, ns, name, builders.Jobs(builders.Ready("node")))
+	env.Play(t, ns, name, builders.Jobs(builders.Ready("node")))
 }
 
 func playCompleted(t *testing.T, ns, name string) {
 	t.Helper()
-	playJobSet(t, ns, name, builders.Jobs(builders.Succeeded("node")),
+	env.Play(t, ns, name, builders.Jobs(builders.Succeeded("node")),
 		builders.Ended(jobset.JobSetCompleted, "AllJobsCompleted", "jobset completed successfully"))
 }
 

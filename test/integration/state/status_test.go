@@ -24,7 +24,7 @@ func TestFailedJobSetFailsTheJobWithItsReason(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
 	running(t, ns, "a")
-	playJobSet(t, ns, "a", builders.Jobs(jobset.ReplicatedJobStatus{Name: "node", Failed: 1}),
+	env.Play(t, ns, "a", builders.Jobs(jobset.ReplicatedJobStatus{Name: "node", Failed: 1}),
 		builders.Ended(jobset.JobSetFailed, "FailedJobs", "jobset failed due to one or more job failures"))
 	job := env.AwaitState(t, ns, "a", trainer.TrainJobFailed, "FailedJobs", soon)
 	if got := condition(t, job, trainer.TrainJobFailed).Message; got != "jobset failed due to one or more job failures" {
@@ -39,7 +39,7 @@ func TestFailedJobWhoseJobSetIsDeletedIsNotStartedAgain(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
 	running(t, ns, "a")
-	playJobSet(t, ns, "a", builders.Ended(jobset.JobSetFailed, "FailedJobs", "it failed"))
+	env.Play(t, ns, "a", builders.Ended(jobset.JobSetFailed, "FailedJobs", "it failed"))
 	failed := env.AwaitState(t, ns, "a", trainer.TrainJobFailed, "FailedJobs", soon)
 	before := env.AuditNow(t)
 	deleteJobSet(t, ns, "a")
@@ -49,7 +49,7 @@ func TestFailedJobWhoseJobSetIsDeletedIsNotStartedAgain(t *testing.T) {
 		}
 		return nothing
 	})
-	patchJob(t, ns, "a", anEdit)
+	env.PatchJob(t, ns, "a", anEdit)
 	setSuspend(t, ns, "a", true)
 	setSuspend(t, ns, "a", false)
 	harness.Consistently(t, 3*time.Second, func() string {
@@ -178,7 +178,7 @@ func TestEveryStatusWriteOfAFreshJobIsAccepted(t *testing.T) {
 	env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, soon)
 	env.AwaitState(t, ns, "held", trainer.TrainJobSuspended, "", soon)
 	env.AwaitState(t, ns, "lost", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, soon)
-	playJobSet(t, ns, "a", builders.Jobs(builders.NotStarted("node")))
+	env.Play(t, ns, "a", builders.Jobs(builders.NotStarted("node")))
 	harness.Eventually(t, soon, func() string {
 		raw, err := env.Dynamic.Resource(trainJobResource).Namespace(ns).Get(t.Context(), "a", metav1.GetOptions{})
 		if err != nil {
@@ -203,7 +203,7 @@ func TestManyStatusPatchesLoseNothingOfOtherClients(t *testing.T) {
 	running(t, ns, "a")
 	before := env.AuditNow(t)
 	other := func(i int) {
-		patchJob(t, ns, "a", fmt.Sprintf(`{"metadata":{"labels":{"round":"%d"}}}`, i))
+		env.PatchJob(t, ns, "a", fmt.Sprintf(`{"metadata":{"labels":{"round":"%d"}}}`, i))
 		job := env.Job(t, ns, "a")
 		meta.SetStatusCondition(&job.Status.Conditions, metav1.Condition{
 			Type: "example.com/Checked", Status: metav1.ConditionTrue, Reason: "Checked", Message: fmt.Sprintf("round %d", i),
@@ -216,7 +216,7 @@ func TestManyStatusPatchesLoseNothingOfOtherClients(t *testing.T) {
 		if i%2 == 0 {
 			counters = builders.Waiting("node")
 		}
-		playJobSet(t, ns, "a", builders.Jobs(counters))
+		env.Play(t, ns, "a", builders.Jobs(counters))
 		if i%5 == 0 {
 			other(i)
 		}
@@ -241,7 +241,7 @@ func TestCountersAloneAreWrittenAtMostOnceASecond(t *testing.T) {
 	before := env.AuditNow(t)
 	start := time.Now()
 	paced(t, 100*time.Millisecond, 5*time.Second, func(i int) {
-		playJobSet(t, ns, "a", builders.Jobs(builders.Ready("node"), jobset.ReplicatedJobStatus{Name: "other", Succeeded: int32(i)}))
+		env.Play(t, ns, "a", builders.Jobs(builders.Ready("node"), jobset.ReplicatedJobStatus{Name: "other", Succeeded: int32(i)}))
 	})
 	most := int(time.Since(start)/time.Second) + 2
 	writes := requests(t, before, ns, cluster.AuditFilter{Writes: true, Match: notOfEvents})

@@ -61,7 +61,7 @@ func TestDeadlineGoesOnWhileTheJobIsBeingDeleted(t *testing.T) {
 				t.Errorf("the TTL of a job that is being deleted already:\n%s", listed(deletes))
 			}
 			wantNoCreates(t, before, ns)
-			patchJob(t, ns, "a", `{"metadata":{"finalizers":null}}`)
+			env.PatchJob(t, ns, "a", `{"metadata":{"finalizers":null}}`)
 			awaitNoJob(t, ns, "a", soon)
 		})
 	}
@@ -153,7 +153,7 @@ func TestNamespaceGoesAwayWithJobsInEveryState(t *testing.T) {
 		return nothing
 	})
 	for _, name := range []string{"due-soon", "held-due-soon", "expires-soon"} {
-		patchJob(t, ns, name, letGo)
+		env.PatchJob(t, ns, name, letGo)
 	}
 	harness.Eventually(t, 2*time.Minute, func() string {
 		left, err := env.Core.CoreV1().Namespaces().Get(t.Context(), ns, metav1.GetOptions{})

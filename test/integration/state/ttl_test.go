@@ -64,7 +64,7 @@ func TestJobHeldByAFinalizerIsDeletedOnceAndNothingIsCreated(t *testing.T) {
 
 	gone := env.AuditNow(t)
 	deleteJobSet(t, ns, "a")
-	patchJob(t, ns, "a", anEdit)
+	env.PatchJob(t, ns, "a", anEdit)
 	harness.Consistently(t, 5*time.Second, func() string {
 		if env.Job(t, ns, "a").Status.State != trainer.TrainJobComplete {
 			return "the job is no longer Complete"
@@ -75,7 +75,7 @@ func TestJobHeldByAFinalizerIsDeletedOnceAndNothingIsCreated(t *testing.T) {
 		t.Errorf("want one DELETE:\n%s", listed(deletes))
 	}
 	wantNoCreates(t, gone, ns)
-	patchJob(t, ns, "a", letGo)
+	env.PatchJob(t, ns, "a", letGo)
 	awaitNoJob(t, ns, "a", soon)
 }
 

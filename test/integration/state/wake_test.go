@@ -20,7 +20,7 @@ func TestStatusOfTheJobSetWakesTheJob(t *testing.T) {
 	playRunning(t, ns, "a")
 	env.AwaitState(t, ns, "a", trainer.TrainJobRunning, "", awake)
 	awaitQuiet(t, ns)
-	playJobSet(t, ns, "a", builders.Jobs(builders.Waiting("node")))
+	env.Play(t, ns, "a", builders.Jobs(builders.Waiting("node")))
 	env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, awake)
 }
 
