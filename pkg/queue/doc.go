@@ -28,7 +28,8 @@
 // Namespaces are served round-robin, so that 5,000 jobs of one do not delay the one job of
 // another; the keys of one namespace are synced in the order of their arrival. Nor may a
 // namespace hold all workers, however long its syncs take: of ten it gets eight, and two
-// busy namespaces leave one for a third.
+// busy namespaces leave one for a third. Keys that are Config.Large are synced one at a time
+// in each namespace: eight such writes at once keep the API server from answering others.
 //
 // # A wake-up is a hint
 //

@@ -12,22 +12,31 @@ import (
 const busyPerIdle = 4
 
 // fairQueue is a workqueue.Queue that serves namespaces round-robin and the keys of each in
-// FIFO order, and lets no namespace occupy all workers. It has its own lock, because workers
-// call it outside that of the work queue.
+// FIFO order, and lets no namespace occupy all workers, or more than one with large objects. It
+// has its own lock, because workers call it outside that of the work queue.
 type fairQueue struct {
+	isLarge func(cache.ObjectName) bool // may be nil
+
 	mu sync.Mutex
 	// namespaces that have keys, in round-robin order.
 	namespaces []string
 	// waiting keys of each of these namespaces, in the order of their arrival.
-	waiting map[string][]cache.ObjectName
+	waiting map[string][]waitingKey
 	length  int
 	// busy workers by namespace, and idle ones.
 	busy map[string]int
 	idle int
+	// busyLarge is the name of the large object that is being synced, by namespace.
+	busyLarge map[string]string
 }
 
-func newFairQueue() *fairQueue {
-	return &fairQueue{waiting: map[string][]cache.ObjectName{}, busy: map[string]int{}}
+type waitingKey struct {
+	name  string
+	large bool
+}
+
+func newFairQueue(isLarge func(cache.ObjectName) bool) *fairQueue {
+	return &fairQueue{isLarge: isLarge, waiting: map[string][]waitingKey{}, busy: map[string]int{}, busyLarge: map[string]string{}}
 }
 
 // setWorkers must be called before the first Pop.
@@ -42,13 +51,14 @@ func (r *fairQueue) Touch(cache.ObjectName) {}
 
 // Push adds a key that is not waiting.
 func (r *fairQueue) Push(key cache.ObjectName) {
+	large := r.isLarge != nil && r.isLarge(key)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	keys, known := r.waiting[key.Namespace]
 	if !known {
 		r.namespaces = append(r.namespaces, key.Namespace)
 	}
-	r.waiting[key.Namespace] = append(keys, key)
+	r.waiting[key.Namespace] = append(keys, waitingKey{name: key.Name, large: large})
 	r.length++
 }
 
@@ -74,6 +84,9 @@ func (r *fairQueue) all() int {
 // next is the index of the first namespace that may have a worker, or -1.
 func (r *fairQueue) next() int {
 	return slices.IndexFunc(r.namespaces, func(namespace string) bool {
+		if r.busyLarge[namespace] != "" && r.waiting[namespace][0].large {
+			return false
+		}
 		busy := r.busy[namespace]
 		return busy == 0 || busy < busyPerIdle*r.idle
 	})
@@ -88,7 +101,7 @@ func (r *fairQueue) Pop() cache.ObjectName {
 	r.namespaces = slices.Delete(r.namespaces, i, i+1)
 	keys := r.waiting[namespace]
 	key := keys[0]
-	keys[0] = cache.ObjectName{} // the array behind it lives on
+	keys[0] = waitingKey{} // the array behind it lives on
 	if len(keys) > 1 {
 		r.waiting[namespace] = keys[1:]
 		r.namespaces = append(r.namespaces, namespace)
@@ -98,7 +111,10 @@ func (r *fairQueue) Pop() cache.ObjectName {
 	r.length--
 	r.busy[namespace]++
 	r.idle--
-	return key
+	if key.large {
+		r.busyLarge[namespace] = key.name
+	}
+	return cache.NewObjectName(namespace, key.name)
 }
 
 // done gives back the worker that a key had.
@@ -107,6 +123,9 @@ func (r *fairQueue) done(key cache.ObjectName) {
 	defer r.mu.Unlock()
 	if r.busy[key.Namespace]--; r.busy[key.Namespace] == 0 {
 		delete(r.busy, key.Namespace)
+	}
+	if r.busyLarge[key.Namespace] == key.Name {
+		delete(r.busyLarge, key.Namespace)
 	}
 	r.idle++
 }

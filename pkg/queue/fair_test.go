@@ -32,7 +32,7 @@ func popAll(r *fairQueue) []cache.ObjectName {
 }
 
 func withWorkers(workers int) *fairQueue {
-	r := newFairQueue()
+	r := newFairQueue(func(k cache.ObjectName) bool { return strings.HasPrefix(k.Name, "large") })
 	r.setWorkers(workers)
 	return r
 }
@@ -179,4 +179,27 @@ func sum(counts map[string]int) (n int) {
 		n += count
 	}
 	return n
+}
+
+func TestANamespaceHasOneLargeKeySyncedAtATime(t *testing.T) {
+	r := withWorkers(10)
+	for _, path := range []string{"a/large-1", "a/small", "a/large-2", "b/large-1"} {
+		r.Push(key(path))
+	}
+	wantStarted := func(want ...string) {
+		t.Helper()
+		var got []string
+		for r.Len() > 0 {
+			got = append(got, r.Pop().String())
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Fatalf("keys that got a worker (-want +got):\n%s", diff)
+		}
+	}
+	wantStarted("a/large-1", "b/large-1", "a/small")
+	r.done(key("a/small"))
+	r.done(key("b/large-1"))
+	wantStarted()
+	r.done(key("a/large-1"))
+	wantStarted("a/large-2")
 }

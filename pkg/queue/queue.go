@@ -61,6 +61,9 @@ type Config struct {
 	// Name labels metrics, log lines and the health check.
 	Name metrics.Queue
 	Sync SyncFunc
+	// Large, if set, says whether a sync of the key moves large objects. It is called with
+	// the queue locked, and must not block.
+	Large func(cache.ObjectName) bool
 	// Clock drives delays and durations.
 	Clock clock.WithTicker
 	// BaseDelay and MaxDelay bound the backoff of one key.
@@ -97,7 +100,7 @@ func New(config Config) (*Queue, error) {
 	if err := complete(&config); err != nil {
 		return nil, fmt.Errorf("queue %q: %w", config.Name, err)
 	}
-	keys := newFairQueue()
+	keys := newFairQueue(config.Large)
 	return &Queue{
 		config: config,
 		keys:   keys,

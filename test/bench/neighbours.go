@@ -105,7 +105,7 @@ const (
 )
 
 // besideLargeJobs measures new jobs while suspended jobs of a runtime with thousands of
-// tolerations are patched all at once, so that their JobSets are brought up to date.
+// tolerations are patched all at once, until the last of their JobSets is up to date.
 func (a *arena) besideLargeJobs(ctx context.Context, page *page) error {
 	jobs, err := a.makeLargeJobs(ctx)
 	if err != nil {
@@ -121,11 +121,15 @@ func (a *arena) besideLargeJobs(ctx context.Context, page *page) error {
 	if err != nil {
 		return err
 	}
+	patched := make(chan error, 1)
+	go func() {
+		patched <- a.jobSetsThat(ctx, jobs[0].Namespace, "take the patch", func(pod corev1.PodSpec, _ bool) bool { return pod.NodeSelector["pool"] == "a" })
+	}()
 	var delays []time.Duration
-	for range 5 {
+	for len(delays) == 0 || len(patched) == 0 {
 		took, err := a.oneJob(ctx)
 		if err != nil {
-			return err
+			return errors.Join(err, <-patched)
 		}
 		delays = append(delays, took)
 	}
@@ -133,7 +137,7 @@ func (a *arena) besideLargeJobs(ctx context.Context, page *page) error {
 	metric := fmt.Sprintf("one new job beside %d jobs with %d tolerations, patched at once, create to JobSet", largeJobs, longTolerations)
 	page.delays(metric, delays)
 	page.limit().duration(metric+" max", besideLargeMost)
-	return a.jobSetsThat(ctx, jobs[0].Namespace, "take the patch", func(pod corev1.PodSpec, _ bool) bool { return pod.NodeSelector["pool"] == "a" })
+	return <-patched
 }
 
 // makeLargeJobs makes jobs that have been started, and are suspended with their JobSets.

@@ -3,6 +3,7 @@ package jobset
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"sync"
 	"time"
 
@@ -122,7 +123,7 @@ func New(cfg Config) (*Controller, error) {
 		decoder: runtimesnapshot.NewDecoder(),
 	}
 	var err error
-	if c.queue, err = queue.New(queue.Config{Name: metrics.QueueJobSet, Sync: c.sync, Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout}); err != nil {
+	if c.queue, err = queue.New(queue.Config{Name: metrics.QueueJobSet, Sync: c.sync, Large: c.large, Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout}); err != nil {
 		return nil, err
 	}
 	if c.cleanup, err = queue.New(queue.Config{Name: metrics.QueueCleanup, Sync: c.syncFinished, Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout}); err != nil {
@@ -134,6 +135,23 @@ func New(cfg Config) (*Controller, error) {
 		cfg.Snapshots:                   c.enqueueJobOfConfigMap,
 	}
 	return c, nil
+}
+
+// largeBytes is the size from which a job is large: thirty times that of a usual one.
+const largeBytes = 100 << 10
+
+// large estimates the size of a job's JobSet from what that is built of.
+func (c *Controller) large(key cache.ObjectName) bool {
+	job, err := c.jobs.TrainJobs(key.Namespace).Get(key.Name)
+	if err != nil {
+		return false
+	}
+	snapshot, err := c.snapshots.ConfigMaps(key.Namespace).Get(runtimesnapshot.Name(key.Name))
+	if err != nil {
+		return false
+	}
+	spec, err := json.Marshal(&job.Spec)
+	return err == nil && len(spec)+len(snapshot.Data[runtimesnapshot.DataKey]) >= largeBytes
 }
 
 // Queues of this controller, for health checks.
