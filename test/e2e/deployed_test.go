@@ -3,6 +3,11 @@
 package e2e
 
 import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -26,4 +31,34 @@ func TestTheControllerRunsOnBothNodes(t *testing.T) {
 	if _, err := env.Core.NetworkingV1().NetworkPolicies(harness.SystemNamespace).Get(t.Context(), deployment, metav1.GetOptions{}); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestAProfileIsTakenThroughAForwardedPort(t *testing.T) {
+	t.Parallel()
+	env.NewReader(t).Start(t, harness.Commands(t, "monitoring.md", "kubectl -n trainjob-system port-forward"))
+	harness.Eventually(t, soon, func() string {
+		body, err := get(t.Context(), "http://127.0.0.1:8080/debug/pprof/goroutine?debug=1")
+		if !bytes.Contains(body, []byte("trainjob-controller/app")) {
+			return fmt.Sprintf("no goroutines of the controller in %.100q (%v)", body, err)
+		}
+		return ""
+	})
+}
+
+// get returns the body of an answer, and an error unless that is 200. The tests have a network
+// namespace of their own, so the ports that the docs name are free.
+func get(ctx context.Context, url string) ([]byte, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("GET %s: %s", url, response.Status)
+	}
+	return io.ReadAll(response.Body)
 }

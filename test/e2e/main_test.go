@@ -94,6 +94,7 @@ func images() []image {
 	all := []image{
 		{archive: "pause", name: "pause", pkg: "./test/nodes/pause", version: "v1.0.0", user: root},
 		{archive: "trainer", name: "trainer", pkg: "./test/e2e/trainer", version: "v1.0.0", user: root},
+		{archive: "history", name: "trainjob-history", pkg: "./cmd/trainjob-history", version: version, user: "65532:65532"},
 		{archive: "preflight", name: "preflight", pkg: "./cmd/preflight", version: version, user: "65532:65532"},
 	}
 	for _, each := range []string{version, earlier} {

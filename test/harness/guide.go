@@ -99,7 +99,7 @@ type Reader struct {
 // NewReader makes a Reader who is the cluster's administrator.
 func (e *Env) NewReader(t *testing.T) Reader {
 	t.Helper()
-	kubectl, err := pinnedKubectl(t.Context())
+	kubectl, err := pinnedKubectl()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,17 +139,35 @@ func (r Reader) Run(t *testing.T, block string) string {
 // Try is Run for commands that may fail.
 func (r Reader) Try(t *testing.T, block string) (string, error) {
 	t.Helper()
+	out, err := r.shell(t, block).CombinedOutput()
+	return string(out), err
+}
+
+// Start runs one command that does not end by itself, until the test ends.
+func (r Reader) Start(t *testing.T, command string) {
+	t.Helper()
+	cmd := r.shell(t, "exec "+command)
+	cmd.Stderr = t.Output()
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Wait() }) // the end of the test's context has killed it
+}
+
+func (r Reader) shell(t *testing.T, block string) *exec.Cmd {
 	cmd := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", block)
 	cmd.Dir = r.dir
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+r.env.Cluster.Kubeconfig(), "PATH="+r.path+":"+os.Getenv("PATH"))
-	out, err := cmd.CombinedOutput()
-	return string(out), err
+	return cmd
 }
+
+// Path is that of a file in the reader's folder.
+func (r Reader) Path(name string) string { return filepath.Join(r.dir, name) }
 
 // Write puts a file into the reader's folder.
 func (r Reader) Write(t *testing.T, name, content string) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(r.dir, name), []byte(content), 0o644); err != nil {
+	if err := os.WriteFile(r.Path(name), []byte(content), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/trainjob/controller/test/cluster"
@@ -25,7 +26,7 @@ func (e *Env) Kubectl(t *testing.T, args ...string) string {
 
 // TryKubectl is Kubectl for a command that may fail.
 func (e *Env) TryKubectl(ctx context.Context, args ...string) (string, error) {
-	binary, err := pinnedKubectl(ctx)
+	binary, err := pinnedKubectl()
 	if err != nil {
 		return "", fmt.Errorf("find kubectl: %w", err)
 	}
@@ -37,7 +38,7 @@ func (e *Env) TryKubectl(ctx context.Context, args ...string) (string, error) {
 
 // pinnedKubectl is the path of the kubectl of the control plane's release. One on PATH may be too
 // old for it: "kubectl wait" of 1.32 does not always find what was created a moment before.
-func pinnedKubectl(ctx context.Context) (string, error) {
-	dir, err := cluster.Build(ctx, os.Stderr, SourceDir(), "kubectl")
+var pinnedKubectl = sync.OnceValues(func() (string, error) {
+	dir, err := cluster.Build(context.Background(), os.Stderr, SourceDir(), "kubectl")
 	return filepath.Join(dir, "kubectl"), err
-}
+})
