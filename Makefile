@@ -6,9 +6,12 @@ SHELL := /bin/bash
 RACE := $(shell command -v $$(go env CC) >/dev/null 2>&1 && echo -race)
 ifneq ($(RACE),)
 export CGO_ENABLED := 1
+# The YAML parser and SQLite work on memory of their own, and take ten times as long under the
+# detector. It is in GOFLAGS so that the programs which tests build have it too.
+UNINSTRUMENTED := $(patsubst %,-gcflags=%=-race=false,go.yaml.in/yaml/... modernc.org/sqlite/lib modernc.org/libc/...)
 endif
 # make verify runs all of go vet; here it would analyse every library a second time.
-TEST := go test $(RACE) -vet=off
+TEST := GOFLAGS='$(GOFLAGS) $(UNINSTRUMENTED)' go test $(RACE) -vet=off
 export KUBE_CACHE_MUTATION_DETECTOR := true
 # A program with the race detector otherwise sleeps for a second before it ends.
 export GORACE ?= atexit_sleep_ms=0

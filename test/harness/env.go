@@ -47,6 +47,8 @@ type Env struct {
 
 	dir     string
 	kubelet *httptest.Server // nil unless there are logs to serve
+	// deleteNamespaces is for a cluster that may outlive many runs of the tests.
+	deleteNamespaces bool
 }
 
 // SourceDir is the root of the source tree.
@@ -98,6 +100,7 @@ func StartBare(ctx context.Context, options cluster.Options) (*Env, error) {
 func (e *Env) connect() error {
 	e.Config = e.Cluster.RESTConfig()
 	e.Config.QPS, e.Config.Burst = -1, -1
+	e.Config.DisableCompression = true
 	var errs [4]error
 	e.Core, errs[0] = kubernetes.NewForConfig(e.Config)
 	e.Trainer, errs[1] = versioned.NewForConfig(e.Config)
@@ -235,7 +238,8 @@ func Crashes(logFile string) ([]string, error) {
 	}), err
 }
 
-// Namespace makes a namespace that is deleted after the test.
+// Namespace makes a namespace whose jobs and runtimes are deleted after the test. The namespace
+// itself goes only if that fails: its deletion takes more requests than most tests make.
 func (e *Env) Namespace(t *testing.T) string {
 	t.Helper()
 	ns, err := e.Core.CoreV1().Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "test-"}}, metav1.CreateOptions{})
@@ -243,12 +247,25 @@ func (e *Env) Namespace(t *testing.T) string {
 		t.Fatalf("create a namespace: %v", err)
 	}
 	t.Cleanup(func() {
+		if !e.deleteNamespaces && e.Empty(context.Background(), ns.Name) == nil {
+			return
+		}
 		err := e.Core.CoreV1().Namespaces().Delete(context.Background(), ns.Name, metav1.DeleteOptions{})
 		if err != nil && !apierrors.IsNotFound(err) {
 			t.Errorf("delete namespace %s: %v", ns.Name, err)
 		}
 	})
 	return ns.Name
+}
+
+// Empty deletes the TrainJobs, runtimes and JobSets of a namespace, and leaves what they own
+// to the garbage collector.
+func (e *Env) Empty(ctx context.Context, namespace string) error {
+	how, all := metav1.DeleteOptions{}, metav1.ListOptions{}
+	return errors.Join(
+		e.Trainer.TrainerV1alpha1().TrainJobs(namespace).DeleteCollection(ctx, how, all),
+		e.Trainer.TrainerV1alpha1().TrainingRuntimes(namespace).DeleteCollection(ctx, how, all),
+		e.JobSet.JobsetV1alpha2().JobSets(namespace).DeleteCollection(ctx, how, all))
 }
 
 // Create creates a TrainJob and fails the test if that is refused.
@@ -348,6 +365,6 @@ func (e *Env) WithController(t *testing.T) {
 // Connect makes an Env of a cluster that somebody else has started, with clients and
 // without a controller of its own.
 func Connect(c *cluster.Cluster) (*Env, error) {
-	e := &Env{Cluster: c}
+	e := &Env{Cluster: c, deleteNamespaces: true}
 	return e, e.connect()
 }

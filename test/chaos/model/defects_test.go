@@ -110,6 +110,23 @@ func TestEveryPlantedDefectIsFound(t *testing.T) {
 				t.Fatalf("the model does not say %q: %v\n%.600s", d.found, err, out)
 			}
 			t.Logf("found after %v: %s", time.Since(begun).Round(10*time.Millisecond), finding)
+			seed, _, _ := strings.Cut(string(finding), ":")
+			wantReplayed(t, model.Path, seed, d)
 		})
 	}
+}
+
+// wantReplayed checks that the seed of a finding, alone in a new process, finds it again.
+func wantReplayed(t *testing.T, binary, seed string, d defect) {
+	t.Helper()
+	const tries = 3 // see the package comment
+	for try := range tries {
+		model := exec.CommandContext(t.Context(), binary, "-test.run=^TestThePromisesHoldInEveryWorld$")
+		model.Env = append(os.Environ(), seed, "TRAINJOB_CHAOS_WORLDS=1")
+		if out, err := model.CombinedOutput(); err != nil && regexp.MustCompile(d.found).Match(out) {
+			t.Logf("replayed at try %d", try+1)
+			return
+		}
+	}
+	t.Errorf("%s does not find it again in %d tries", seed, tries)
 }
