@@ -11,7 +11,7 @@ export CGO_ENABLED := 1
 UNINSTRUMENTED := $(patsubst %,-gcflags=%=-race=false,go.yaml.in/yaml/... modernc.org/sqlite/lib modernc.org/libc/...)
 endif
 # make verify runs all of go vet; here it would analyse every library a second time.
-TEST := GOFLAGS='$(GOFLAGS) $(UNINSTRUMENTED)' go test $(RACE) -vet=off
+TEST := GOFLAGS='$(shell go env GOFLAGS) $(UNINSTRUMENTED)' go test $(RACE) -vet=off
 export KUBE_CACHE_MUTATION_DETECTOR := true
 # A program with the race detector otherwise sleeps for a second before it ends.
 export GORACE ?= atexit_sleep_ms=0

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // Sizes of the picture, in pixels.
@@ -73,10 +75,4 @@ func (t *Timeline) drawScale(b *strings.Builder, height int) {
 }
 
 // short is a row's name as long as there is room for.
-func short(name string) string {
-	const most = 28
-	if r := []rune(name); len(r) > most {
-		return string(r[:most-1]) + "…"
-	}
-	return name
-}
+func short(name string) string { return trainjob.ClipRunes(name, 28) }

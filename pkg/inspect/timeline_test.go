@@ -64,7 +64,7 @@ func TestTheTimelineTellsALifeInItsOrder(t *testing.T) {
 		from += i
 	}
 	if strings.Contains(story, "Pulled") {
-		t.Errorf("ordinary events are told: %s", story)
+		t.Errorf("ordinary events are shown: %s", story)
 	}
 	if !timeline.End.Equal(ptr.To(at(90))) {
 		t.Errorf("the timeline ends at %v, not with the job", timeline.End)

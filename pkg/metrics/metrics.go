@@ -69,7 +69,7 @@ func New() *Metrics {
 			"How long after its time to live a finished TrainJob was deleted."),
 		buildInfo: metrics.NewGaugeVec(&metrics.GaugeOpts{
 			Namespace: namespace, Subsystem: subsystem, Name: "build_info",
-			Help:           "A constant 1, labelled with what this binary was built from. build_date is when that was committed, empty where the build was not told.",
+			Help:           "A constant 1, labelled with what this binary was built from. build_date is when that was committed, empty if the build did not set it.",
 			StabilityLevel: metrics.ALPHA,
 		}, []string{"version", "git_commit", "build_date", "go_version", "platform"}),
 		leader: metrics.NewGauge(&metrics.GaugeOpts{

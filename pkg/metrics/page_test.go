@@ -116,7 +116,7 @@ var values = []struct {
 	named       []string
 }{
 	{labelQueue, "`snapshot`, `jobset`, `cleanup`, `deadline`, `ttl`, `preflight`, `progress`: the queue, which is also the label `name` of client-go's `workqueue_*`", valuesOf(Queues())},
-	{labelResult, "of syncs: `success`; `conflict` (the cache was a moment behind), `delayed` (told in the job's status, or expected to pass), " +
+	{labelResult, "of syncs: `success`; `conflict` (the cache was a moment behind), `delayed` (reported in the job's status, or expected to pass), " +
 		"`terminating` (the namespace goes away), `canceled` (the process stops); `error` and `panic` should not be there. " +
 		"Of ends of TrainJobs: `Complete`, `Failed`. Of admission reviews: `allowed`, `refused`; `error` (the API server could not be read), `panic` (a bug), `malformed` (no review)",
 		slices.Concat(valuesOf(Results()), valuesOf(Outcomes()), valuesOf(ReviewResults()))},

@@ -40,7 +40,7 @@ func behind(t time.Time, by time.Duration) time.Time {
 	return t
 }
 
-func TestOnwardTakesTheFasterClock(t *testing.T) {
+func TestTheForwardClockTakesTheFasterClock(t *testing.T) {
 	m := newMachine()
 	before := m.Now()
 	m.moved = time.Hour

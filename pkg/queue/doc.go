@@ -15,7 +15,7 @@
 //	conflict (409)          forget; once more after a second: the event of the newer
 //	                        object normally comes first. Not logged as an error
 //	namespace terminating   forget: its objects are about to go
-//	RetryAfter(err, d)      forget; once more after d
+//	RetryAfter(err, d)      forget; once more after d, 45 s at most
 //	refused by the API      backoff per key, 5 ms doubling to 45 s, and an error line
 //	server (pkg/apierror)   at the 1st, 2nd, 4th, 8th … failure
 //	anything else, a panic  the same backoff, and an error line each time

@@ -66,7 +66,7 @@ type Config struct {
 	Large func(cache.ObjectName) bool
 	// Clock drives delays and durations.
 	Clock clock.WithTicker
-	// BaseDelay and MaxDelay bound the backoff of one key.
+	// BaseDelay and MaxDelay bound the backoff of one key. MaxDelay also caps RetryAfter.
 	BaseDelay, MaxDelay time.Duration
 	// StuckAfter is how long one sync may take before the queue is unhealthy.
 	StuckAfter time.Duration
@@ -277,7 +277,7 @@ func (q *Queue) handleError(logger klog.Logger, key cache.ObjectName, v verdict,
 	case classDelayed:
 		logger.V(2).Info("Retrying later", "after", v.after, "err", err)
 		q.backoff.Forget(key)
-		q.addAfter(key, v.after)
+		q.addAfter(key, min(v.after, q.config.MaxDelay))
 	case classRefused:
 		// It lasts until somebody does something: the first time, and ever more rarely, is enough.
 		if failures := q.backoff.NumRequeues(key) + 1; failures&(failures-1) == 0 {

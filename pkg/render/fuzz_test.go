@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/untrusted"
 )
 
@@ -26,7 +26,7 @@ func FuzzRender(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, jobSpec, runtimeSpec string) {
 		job, runtime := trainJob(), torchRuntime()
-		job.Spec, runtime.Spec = fuzzed[v1alpha1.TrainJobSpec](t, jobSpec), fuzzed[v1alpha1.TrainingRuntimeSpec](t, runtimeSpec)
+		job.Spec, runtime.Spec = fuzzed[trainer.TrainJobSpec](t, jobSpec), fuzzed[trainer.TrainingRuntimeSpec](t, runtimeSpec)
 		before := toJSON(t, []any{job, runtime})
 		first, err := Render(job, runtime)
 		second, again := Render(job, runtime)

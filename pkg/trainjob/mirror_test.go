@@ -70,9 +70,9 @@ func TestJobSetSuspended(t *testing.T) {
 		jobSet *jobset.JobSet
 		want   bool
 	}{
-		"told to hold back": {builders.JobSetOf(job, builders.HeldBack(true)), true},
-		"told to run":       {builders.JobSetOf(job, builders.HeldBack(false)), false},
-		"told nothing":      {builders.JobSetOf(job, func(js *jobset.JobSet) { js.Spec.Suspend = nil }), false},
+		"suspend is true":  {builders.JobSetOf(job, builders.HeldBack(true)), true},
+		"suspend is false": {builders.JobSetOf(job, builders.HeldBack(false)), false},
+		"suspend is unset": {builders.JobSetOf(job, func(js *jobset.JobSet) { js.Spec.Suspend = nil }), false},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) { expect(t, "suspended", tc.want, JobSetSuspended(tc.jobSet)) })

@@ -23,7 +23,7 @@ func NextObstacleCheck(job *trainer.TrainJob, last, now time.Time) time.Duration
 	if !last.IsZero() {
 		wait = max(wait, last.Add(RecheckAfter(job, last)).Sub(now))
 	}
-	return min(max(wait, 0), time.Minute)
+	return min(max(wait, 0), MaxPollPeriod)
 }
 
 // isObstacle says whether there is one: its zero value says that there is none.

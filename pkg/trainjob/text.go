@@ -11,6 +11,14 @@ func Clip(text string, most int) string { return truncate(text, most, "...") }
 // ClipValue cuts a value that an error quotes to so many bytes, an ellipsis included.
 func ClipValue(text string, most int) string { return truncate(text, most, "…") }
 
+// ClipRunes cuts a text to so many characters, an ellipsis included.
+func ClipRunes(text string, most int) string {
+	if runes := []rune(text); len(runes) > most {
+		return string(runes[:most-1]) + "…"
+	}
+	return text
+}
+
 // truncate leaves no part of a character.
 func truncate(text string, most int, suffix string) string {
 	if len(text) <= most {

@@ -185,11 +185,14 @@ func OwnerReference(job *trainer.TrainJob) metav1.OwnerReference {
 // Kind is the group and kind of TrainJobs, as owner references name it.
 var Kind = trainer.Kind(trainer.TrainJobKind)
 
+// MaxPollPeriod is the longest time between two polls or retries: messages promise users a minute.
+const MaxPollPeriod = time.Minute
+
 // RecheckAfter is when to look again for something in the job's way whose going away no
 // watch shows: after 5 s at first, growing with the time the job has been in its state
 // to a minute.
 func RecheckAfter(job *trainer.TrainJob, now time.Time) time.Duration {
-	return min(max(inState(job, now), 5*time.Second), time.Minute)
+	return min(max(inState(job, now), 5*time.Second), MaxPollPeriod)
 }
 
 // RetryAfter is when to try again what the API server has refused: after 1 s at first,

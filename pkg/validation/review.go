@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // Review is what admission says about one object.
@@ -44,12 +46,7 @@ func (r Review) cut() Review {
 const maxValueBytes = 100
 
 // shortened cuts a value that was not made for reading.
-func shortened(value string) string {
-	if len(value) <= maxValueBytes {
-		return value
-	}
-	return strings.ToValidUTF8(value[:maxValueBytes], "") + "…"
-}
+func shortened(value string) string { return trainjob.ClipValue(value, maxValueBytes+len("…")) }
 
 func invalid(path *field.Path, value, format string, args ...any) *field.Error {
 	return field.Invalid(path, shortened(value), fmt.Sprintf(format, args...))

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // What API servers are sure to pass on to the user: of each warning, and of all.
@@ -17,20 +19,11 @@ func limitWarnings(warnings []string) []string {
 	var kept []string
 	total := 0
 	for i, warning := range warnings {
-		warning = cut(strings.Join(strings.Fields(warning), " "))
+		warning = trainjob.ClipRunes(strings.Join(strings.Fields(warning), " "), maxWarning)
 		if total += utf8.RuneCountInString(warning); total > maxWarnings-maxWarning {
 			return append(kept, fmt.Sprintf("and %d more warnings", len(warnings)-i))
 		}
 		kept = append(kept, warning)
 	}
 	return kept
-}
-
-// cut shortens a warning to what one may hold.
-func cut(warning string) string {
-	runes := []rune(warning)
-	if len(runes) <= maxWarning {
-		return warning
-	}
-	return string(runes[:maxWarning-1]) + "…"
 }

@@ -36,10 +36,10 @@ func (c *calls) read(ctx context.Context) ([]cluster.AuditEvent, error) {
 }
 
 // work says whether a call writes something other than events and the leader's lease.
-func work(e cluster.AuditEvent) bool { return told(e) && e.Resource != "events" }
+func work(e cluster.AuditEvent) bool { return anyWrite(e) && e.Resource != "events" }
 
-// told says whether a call writes something other than the leader's lease.
-func told(e cluster.AuditEvent) bool { return e.IsWrite() && e.Resource != "leases" }
+// anyWrite says whether a call writes something other than the leader's lease.
+func anyWrite(e cluster.AuditEvent) bool { return e.IsWrite() && e.Resource != "leases" }
 
 // settle waits until nothing has been written for a while, and returns the time of the
 // last write.
@@ -47,7 +47,7 @@ func (c *calls) settle(ctx context.Context) (time.Time, error) { return c.withou
 
 // silent waits until not even an event has been written for a while.
 func (c *calls) silent(ctx context.Context) error {
-	_, err := c.without(ctx, told)
+	_, err := c.without(ctx, anyWrite)
 	return err
 }
 

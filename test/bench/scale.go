@@ -293,7 +293,7 @@ func (a *arena) rest(ctx context.Context, page *page, p *process, calls *calls) 
 	}
 	writes := 0
 	for _, e := range calls.all {
-		if told(e) {
+		if anyWrite(e) {
 			writes++
 		}
 	}

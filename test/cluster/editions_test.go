@@ -58,7 +58,7 @@ func TestEveryOlderKubernetesHasItsVersion(t *testing.T) {
 	}
 }
 
-func TestTheLinkerIsToldTheVersion(t *testing.T) {
+func TestTheLinkerGetsTheVersion(t *testing.T) {
 	want := "-s -w -X k8s.io/component-base/version.gitVersion=v1.35.4 -X k8s.io/component-base/version.gitMajor=1" +
 		" -X k8s.io/component-base/version.gitMinor=35 -X k8s.io/component-base/version.gitTreeState=clean"
 	if got := ldflags("v1.35.4"); got != want {

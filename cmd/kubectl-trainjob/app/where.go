@@ -15,6 +15,7 @@ import (
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 func newWhereCommand(o *options) *cobra.Command {
@@ -114,8 +115,5 @@ func inLine(value string) string {
 	const most = 100
 	quoted := fmt.Sprintf("%q", value)
 	short := strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`) // nothing here ends at a quote
-	if r := []rune(short); len(r) > most {
-		return string(r[:most]) + "…"
-	}
-	return short
+	return trainjob.ClipRunes(short, most+1)
 }

@@ -107,6 +107,7 @@ func newControllers(c *clients, w *watches, recorder record.EventRecorder, m *me
 		Informers: api, Snapshots: w.configs, JobSets: jobSets.Lister(),
 		OpaqueKinds: o.opaqueKinds(), Discovery: discovery.ToDiscoveryInterfaceWithContext(c.core.Discovery()), OpaqueRuntimes: c.dynamic,
 		Recorder: recorder, Clock: now, Metrics: m, DeadlineFrom: from, DrainTimeout: o.drainTimeout(),
+		PollPeriod: o.PollPeriod,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("snapshot controller: %w", err)
@@ -117,7 +118,7 @@ func newControllers(c *clients, w *watches, recorder record.EventRecorder, m *me
 		Events: c.core.CoreV1(), Pods: c.core.CoreV1(), Services: c.core.CoreV1(),
 		TrainJobInformer: api.TrainJobs(), JobSetInformer: jobSets, Snapshots: w.configs, Progress: r.forPods(),
 		Recorder: recorder, Clock: now, Metrics: m, DeadlineFrom: from, DrainTimeout: o.drainTimeout(),
-		GangPollPeriod: o.GangPollPeriod,
+		PollPeriod: o.PollPeriod,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("jobset controller: %w", err)

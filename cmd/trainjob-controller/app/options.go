@@ -17,7 +17,6 @@ import (
 	"k8s.io/component-base/config/options"
 	logsapi "k8s.io/component-base/logs/api/v1"
 
-	"github.com/trainjob/controller/pkg/controller/jobset"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
@@ -36,8 +35,8 @@ type Options struct {
 	ActiveDeadlineFrom string
 	// OpaqueRuntimeKinds are left to builders of their own; each is Kind.group.
 	OpaqueRuntimeKinds []string
-	// GangPollPeriod is how often missing kinds of a gang scheduler are tried.
-	GangPollPeriod time.Duration
+	// PollPeriod caps the time between two polls or retries.
+	PollPeriod time.Duration
 	// PreflightQuarantine is how long a node that a check has found at fault is marked.
 	PreflightQuarantine time.Duration
 	// BindAddress of /healthz, /readyz and /metrics, host:port; "0" serves nothing.
@@ -54,8 +53,8 @@ type Options struct {
 // NewOptions holds the defaults.
 func NewOptions() *Options {
 	return &Options{
-		GangPollPeriod: jobset.DefaultGangPollPeriod,
-		KubeAPIQPS:     1000, KubeAPIBurst: 2000,
+		PollPeriod: trainjob.MaxPollPeriod,
+		KubeAPIQPS: 1000, KubeAPIBurst: 2000,
 		SnapshotSyncs: 10, JobSetSyncs: 10, LifecycleSyncs: 20,
 		ActiveDeadlineFrom: string(trainjob.FromCreation),
 		BindAddress:        ":8080",
@@ -90,7 +89,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	o.addOpaqueFlags(fs)
 
 	fs.StringVar(&o.ActiveDeadlineFrom, "active-deadline-from", o.ActiveDeadlineFrom, "What activeDeadlineSeconds of a TrainJob counts from: creation, time in suspension included; or resume, the last resume (or creation if there was none), with no deadline while the job is suspended. All replicas must be given the same.")
-	fs.DurationVar(&o.GangPollPeriod, "gang-poll-period", o.GangPollPeriod, "How often the kinds of a gang scheduler are tried while jobs need them and the cluster lacks them; from 1s to 1m.")
+	fs.DurationVar(&o.PollPeriod, "poll-period", o.PollPeriod, "Longest time between two tries of what a job waits for and no watch shows: a refused write, a missing kind, an opaque runtime, a name that is taken; from 5s to 1m.")
 	fs.DurationVar(&o.PreflightQuarantine, "preflight-quarantine", o.PreflightQuarantine, "How long a node that preflight has found at fault gets the label preflight.trainer.kubeflow.org/quarantined, such as 24h; 0 labels none. The runtimes with preflight keep off nodes with it. Needs the right to list and patch nodes; see docs/preflight.md.")
 
 	fs = sections.FlagSet("serving")
@@ -144,8 +143,8 @@ func (o *Options) Validate() []error {
 	if !slices.Contains(trainjob.DeadlinesFrom(), trainjob.DeadlineFrom(o.ActiveDeadlineFrom)) {
 		wrong("active-deadline-from", strconv.Quote(o.ActiveDeadlineFrom), "must be creation or resume")
 	}
-	if o.GangPollPeriod < time.Second || o.GangPollPeriod > jobset.DefaultGangPollPeriod {
-		wrong("gang-poll-period", o.GangPollPeriod, "must be from 1s to 1m")
+	if o.PollPeriod < 5*time.Second || o.PollPeriod > trainjob.MaxPollPeriod {
+		wrong("poll-period", o.PollPeriod, "must be from 5s to 1m")
 	}
 	if o.PreflightQuarantine != 0 && o.PreflightQuarantine < time.Minute {
 		wrong("preflight-quarantine", o.PreflightQuarantine, "must be at least 1m, or 0 for no quarantine")

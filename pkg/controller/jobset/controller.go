@@ -58,9 +58,9 @@ type Config struct {
 	DeadlineFrom trainjob.DeadlineFrom
 	// DrainTimeout is that of the queues.
 	DrainTimeout time.Duration
-	// GangPollPeriod is how often the kinds of a gang scheduler are tried while the cluster
-	// lacks them; 0 means DefaultGangPollPeriod.
-	GangPollPeriod time.Duration
+	// PollPeriod caps the time between two polls for what a job waits for, and between two
+	// retries; 0 means trainjob.MaxPollPeriod.
+	PollPeriod time.Duration
 }
 
 // Controller builds and follows JobSets.
@@ -78,6 +78,7 @@ type Controller struct {
 
 	progress     *ProgressServer
 	deadlineFrom trainjob.DeadlineFrom
+	pollInterval time.Duration
 	refusals     refusalReader
 	pods         corev1client.PodsGetter
 	services     corev1client.ServicesGetter
@@ -104,29 +105,34 @@ type Controller struct {
 
 // New returns a controller that does nothing before Run.
 func New(cfg Config) (*Controller, error) {
+	pollPeriod := cmp.Or(cfg.PollPeriod, trainjob.MaxPollPeriod)
 	c := &Controller{
 		trainJobs: cfg.TrainJobs,
 		writer:    jobSetWriter{jobSets: cfg.JobSets, jobs: cfg.Jobs},
 		helpers: helperWriter{
 			configMaps: cfg.ConfigMaps, labelled: corelisters.NewConfigMapLister(cfg.Snapshots.GetIndexer()),
 			secrets: cfg.Secrets, gangs: cfg.Gangs, clock: cfg.Clock,
-			missing: missingKinds{ttl: cmp.Or(cfg.GangPollPeriod, DefaultGangPollPeriod)},
+			pollPeriod: pollPeriod, missing: missingKinds{ttl: pollPeriod},
 		},
 		jobs:      cfg.TrainJobInformer.Lister(),
 		jobSets:   cfg.JobSetInformer.Lister(),
 		snapshots: corelisters.NewConfigMapLister(cfg.Snapshots.GetIndexer()),
 		status:    status.NewWriter(cfg.TrainJobs, cfg.Recorder).WithMetrics(cfg.Metrics),
 		recorder:  cfg.Recorder, clock: cfg.Clock, metrics: cfg.Metrics,
-		progress: cfg.Progress, deadlineFrom: cfg.DeadlineFrom,
+		progress: cfg.Progress, deadlineFrom: cfg.DeadlineFrom, pollInterval: min(pollInterval, pollPeriod),
 		refusals: refusalReader{events: cfg.Events, clock: cfg.Clock}, pods: cfg.Pods, services: cfg.Services,
 		created: informer.NewAssumeCache[*jobset.JobSet](cfg.Clock),
 		decoder: runtimesnapshot.NewDecoder(),
 	}
+	unfinished := queue.Config{MaxDelay: min(queue.DefaultMaxDelay, pollPeriod), Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout}
+	finished := unfinished
+	unfinished.Name, unfinished.Sync, unfinished.Large = metrics.QueueJobSet, c.sync, c.large
+	finished.Name, finished.Sync = metrics.QueueCleanup, c.syncFinished
 	var err error
-	if c.queue, err = queue.New(queue.Config{Name: metrics.QueueJobSet, Sync: c.sync, Large: c.large, Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout}); err != nil {
+	if c.queue, err = queue.New(unfinished); err != nil {
 		return nil, err
 	}
-	if c.cleanup, err = queue.New(queue.Config{Name: metrics.QueueCleanup, Sync: c.syncFinished, Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout}); err != nil {
+	if c.cleanup, err = queue.New(finished); err != nil {
 		return nil, err
 	}
 	c.handlers = map[cache.SharedIndexInformer]func(any){

@@ -146,10 +146,6 @@ func (h *helperWriter) release(ctx context.Context, job *trainer.TrainJob, objec
 	return h.deleteGangObject(ctx, have)
 }
 
-// DefaultGangPollPeriod is the default of Config.GangPollPeriod, and the longest: messages
-// promise users a minute.
-const DefaultGangPollPeriod = time.Minute
-
 // missingKinds remembers which kinds the API server did not know a moment ago, so that
 // a thousand jobs that wait for one ask no more often than one job does. Forgetting it,
 // as a restart does, costs one refused create.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -26,12 +27,13 @@ import (
 type helperWriter struct {
 	configMaps corev1client.ConfigMapsGetter
 	// labelled are the ConfigMaps with our label, from the cache.
-	labelled corelisters.ConfigMapLister
-	secrets  corev1client.SecretsGetter
-	gangs    dynamic.Interface
-	clock    clock.PassiveClock
-	missing  missingKinds
-	groups   groups
+	labelled   corelisters.ConfigMapLister
+	secrets    corev1client.SecretsGetter
+	gangs      dynamic.Interface
+	clock      clock.PassiveClock
+	missing    missingKinds
+	pollPeriod time.Duration
+	groups     groups
 }
 
 // ensure creates the helpers and returns nil on success; with renew it also updates those
@@ -117,7 +119,7 @@ func (h *helperWriter) checkOwner(job *trainer.TrainJob, kind string, object met
 	case conflict == nil && object.GetDeletionTimestamp().IsZero():
 		return nil
 	case trainjob.OwnershipOf(job, object) == trainjob.Foreign:
-		return &outcome{requeueAfter: trainjob.RecheckAfter(job, h.clock.Now()), blocked: conflict}
+		return &outcome{requeueAfter: min(trainjob.RecheckAfter(job, h.clock.Now()), h.pollPeriod), blocked: conflict}
 	}
 	return &outcome{requeueAfter: requeueDelay, blocked: conflict} // gone in a moment
 }

@@ -116,7 +116,7 @@ func (c *Controller) pollReadyNodes(ctx context.Context, job *trainer.TrainJob, 
 		c.readyNodes.Drop(cache.MetaObjectToName(job))
 		return 0, 0
 	}
-	return poll(&c.readyNodes, job, pollInterval, now, func() int32 {
+	return poll(&c.readyNodes, job, c.pollInterval, now, func() int32 {
 		count, err := c.writer.readyPods(ctx, js, elastic.Selector)
 		if err != nil {
 			klog.FromContext(ctx).V(2).Info("Cannot count the nodes that are ready", "err", err)

@@ -26,7 +26,7 @@ func (c *Controller) pollScheduler(ctx context.Context, job *trainer.TrainJob, s
 		c.unschedulable.Drop(cache.MetaObjectToName(job))
 		return "", 0
 	}
-	return poll(&c.unschedulable, job, pollInterval, now, func() string { return c.readPodGroup(ctx, job, objects[len(objects)-1]) })
+	return poll(&c.unschedulable, job, c.pollInterval, now, func() string { return c.readPodGroup(ctx, job, objects[len(objects)-1]) })
 }
 
 // readPodGroup returns why the gang is unschedulable, "" if that is unknown, and warns if

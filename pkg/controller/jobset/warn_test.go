@@ -91,7 +91,7 @@ func TestAWarningIsGivenAgainWhenItIsNews(t *testing.T) {
 		{second, "patches", "two", false},
 	} {
 		if got := c.shouldWarn(step.job, step.thing, step.what); got != step.want {
-			t.Errorf("step %d: told: %t, want %t", i+1, got, step.want)
+			t.Errorf("step %d: warned: %t, want %t", i+1, got, step.want)
 		}
 	}
 }

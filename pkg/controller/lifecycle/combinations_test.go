@@ -28,7 +28,7 @@ const (
 	doDelete   = "deleted"
 )
 
-// situation is one combination: a job's life, told in seconds of the test's time.
+// situation is one combination: a job's life, in seconds of the test's time.
 type situation struct {
 	created, resumed, finished int
 	deadline, ttl              *int64

@@ -154,7 +154,7 @@ func TestEachReportHasOneEvent(t *testing.T) {
 	if got := c.newReports(job, all); len(got) != 1 {
 		t.Errorf("the second try: %+v", got)
 	}
-	// A new process knows the time of what was told before it began.
+	// A new process knows the time of what was reported before it began.
 	job.Status.Preflight = &trainer.PreflightStatus{Time: metav1.NewTime(builders.At(16))}
 	if got := new(Controller).newReports(job, all); len(got) != 0 {
 		t.Errorf("after a restart: %+v", got)

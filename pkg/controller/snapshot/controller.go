@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -47,6 +48,9 @@ type Config struct {
 	Metrics        *metrics.Metrics
 	// DeadlineFrom is what deadlines count from, the same for all controllers.
 	DeadlineFrom trainjob.DeadlineFrom
+	// PollPeriod caps the time between two polls for what a job waits for, and between two
+	// retries; 0 means trainjob.MaxPollPeriod.
+	PollPeriod time.Duration
 	// DrainTimeout is that of the queue.
 	DrainTimeout time.Duration
 }
@@ -67,6 +71,7 @@ type Controller struct {
 	metrics    *metrics.Metrics
 
 	deadlineFrom trainjob.DeadlineFrom
+	pollPeriod   time.Duration
 	// created bridges the moment between our CREATE and the cache showing it.
 	created         *informer.AssumeCache[*corev1.ConfigMap]
 	transientErrors status.TransientErrors
@@ -78,6 +83,7 @@ type Controller struct {
 // New returns a controller that does nothing before Run. The informers must not have
 // been started.
 func New(cfg Config) (*Controller, error) {
+	pollPeriod := cmp.Or(cfg.PollPeriod, trainjob.MaxPollPeriod)
 	c := &Controller{
 		trainJobs:  cfg.TrainJobs,
 		configMaps: cfg.ConfigMaps,
@@ -89,17 +95,20 @@ func New(cfg Config) (*Controller, error) {
 			encoder:    runtimesnapshot.NewEncoder(),
 		},
 		opaque: &opaqueReader{
-			kinds: cfg.OpaqueKinds, finder: newKindFinder(cfg.Discovery, cfg.OpaqueKinds), client: cfg.OpaqueRuntimes,
+			kinds: cfg.OpaqueKinds, finder: newKindFinder(cfg.Discovery, cfg.OpaqueKinds, pollPeriod), client: cfg.OpaqueRuntimes, maxPoll: pollPeriod,
 		},
 		snapshots: corelisters.NewConfigMapLister(cfg.Snapshots.GetIndexer()),
 		jobSets:   cfg.JobSets,
 		status:    status.NewWriter(cfg.TrainJobs, cfg.Recorder).WithMetrics(cfg.Metrics),
 		recorder:  cfg.Recorder, clock: cfg.Clock, metrics: cfg.Metrics,
-		deadlineFrom: cfg.DeadlineFrom,
-		created:      informer.NewAssumeCache[*corev1.ConfigMap](cfg.Clock),
+		deadlineFrom: cfg.DeadlineFrom, pollPeriod: pollPeriod,
+		created: informer.NewAssumeCache[*corev1.ConfigMap](cfg.Clock),
 	}
 	var err error
-	c.queue, err = queue.New(queue.Config{Name: metrics.QueueSnapshot, Sync: c.sync, Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout})
+	c.queue, err = queue.New(queue.Config{
+		Name: metrics.QueueSnapshot, Sync: c.sync, MaxDelay: min(queue.DefaultMaxDelay, pollPeriod),
+		Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout,
+	})
 	if err != nil {
 		return nil, err
 	}

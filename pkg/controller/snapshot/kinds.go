@@ -15,9 +15,8 @@ import (
 )
 
 const (
-	// minPoll and maxPoll bound the time between two looks for something opaque that is
-	// missing: a kind, or a runtime. No event would tell of it.
-	minPoll, maxPoll = 5 * time.Second, time.Minute
+	// minPoll is the first delay between two reads of an opaque kind or runtime that is missing.
+	minPoll = 5 * time.Second
 	// discoveryLifetime is how long a kind that was found is believed to be served as
 	// it was: a version that becomes the preferred one is noticed after this time.
 	discoveryLifetime = 10 * time.Minute
@@ -31,7 +30,8 @@ const (
 type kindFinder struct {
 	discovery discovery.DiscoveryInterfaceWithContext
 	groups    sets.Set[string] // those of the kinds
-	timeout   time.Duration    // of one look
+	timeout   time.Duration    // of one read
+	maxPoll   time.Duration
 
 	mu         sync.Mutex // held while asking, so that everybody waits for one answer
 	mapper     meta.RESTMapper
@@ -42,12 +42,12 @@ type kindFinder struct {
 	expired sets.Set[schema.GroupKind]
 }
 
-func newKindFinder(client discovery.DiscoveryInterfaceWithContext, kinds sets.Set[schema.GroupKind]) *kindFinder {
+func newKindFinder(client discovery.DiscoveryInterfaceWithContext, kinds sets.Set[schema.GroupKind], maxPoll time.Duration) *kindFinder {
 	groups := sets.New[string]()
 	for kind := range kinds {
 		groups.Insert(kind.Group)
 	}
-	return &kindFinder{discovery: client, groups: groups, timeout: discoveryTimeout, backoff: minPoll, expired: sets.New[schema.GroupKind]()}
+	return &kindFinder{discovery: client, groups: groups, timeout: discoveryTimeout, maxPoll: maxPoll, backoff: minPoll, expired: sets.New[schema.GroupKind]()}
 }
 
 // find says how a kind is served, in its preferred version; nil if it is not.
@@ -77,7 +77,7 @@ func (f *kindFinder) find(ctx context.Context, kind schema.GroupKind, now time.T
 	if known != nil && f.failed == nil {
 		f.backoff = minPoll
 	} else {
-		f.backoff = min(2*f.backoff, maxPoll)
+		f.backoff = min(2*f.backoff, f.maxPoll)
 	}
 	return f.cachedMapping(kind, known)
 }

@@ -52,7 +52,7 @@ func asks(f *fakediscovery.FakeDiscovery) (n int) {
 }
 
 func finderOf(f *fakediscovery.FakeDiscovery) *kindFinder {
-	return newKindFinder(f, sets.New(slurmKind, schema.GroupKind{Group: "ray.io", Kind: "RayCluster"}))
+	return newKindFinder(f, sets.New(slurmKind, schema.GroupKind{Group: "ray.io", Kind: "RayCluster"}), time.Minute)
 }
 
 // find looks for SlurmRuntime at a second; what is returned is "version/resource scope".
@@ -227,7 +227,7 @@ func (silent) ServerGroupsAndResourcesWithContext(ctx context.Context) ([]*metav
 }
 
 func TestAnAPIServerThatDoesNotAnswerHoldsNobodyUpForLong(t *testing.T) {
-	f := newKindFinder(silent{serving(true, "v1")}, sets.New(slurmKind))
+	f := newKindFinder(silent{serving(true, "v1")}, sets.New(slurmKind), time.Minute)
 	if f.timeout != discoveryTimeout {
 		t.Errorf("the timeout is %v, want %v", f.timeout, discoveryTimeout)
 	}

@@ -25,9 +25,10 @@ const labelAggregate = "trainer.kubeflow.org/aggregate-to-trainjob-controller"
 // nothing of them is watched. A job that did not get its runtime asks again after a
 // time that grows, whatever wakes it in between.
 type opaqueReader struct {
-	kinds  sets.Set[schema.GroupKind]
-	finder *kindFinder
-	client dynamic.Interface
+	kinds   sets.Set[schema.GroupKind]
+	finder  *kindFinder
+	client  dynamic.Interface
+	maxPoll time.Duration
 
 	attempts informer.Memory[attempt]
 }
@@ -67,7 +68,7 @@ func (r *opaqueReader) read(ctx context.Context, job *trainer.TrainJob, now time
 		}
 		return opaqueResult{runtime: runtime}, nil
 	}
-	next := attempt{at: now, backoff: max(minPoll, min(2*last.backoff, maxPoll)), cause: *cause}
+	next := attempt{at: now, backoff: max(minPoll, min(2*last.backoff, r.maxPoll)), cause: *cause}
 	r.attempts.Put(job, next)
 	return opaqueResult{missing: cause, requeueAfter: next.backoff, changed: !tried || last.cause != *cause}, nil
 }
@@ -76,7 +77,7 @@ func (r *opaqueReader) read(ctx context.Context, job *trainer.TrainJob, now time
 // next read unless the ConfigMap was at fault.
 func (r *opaqueReader) backOff(job *trainer.TrainJob, cause trainjob.Cause, now time.Time) opaqueResult {
 	last, tried := r.attempts.Get(job)
-	next := attempt{at: now, backoff: maxPoll, cause: cause}
+	next := attempt{at: now, backoff: r.maxPoll, cause: cause}
 	if cause.Reason == trainer.ReasonSnapshotConflict || cause.Reason == trainer.ReasonCreationFailed {
 		next.backoff = 0
 	}
@@ -84,7 +85,7 @@ func (r *opaqueReader) backOff(job *trainer.TrainJob, cause trainjob.Cause, now 
 	return opaqueResult{missing: &cause, requeueAfter: next.backoff, changed: !tried || last.cause != cause}
 }
 
-// retryRemedy is what helps when the API server refuses to answer; see maxPoll.
+// retryRemedy is what helps when the API server refuses to answer; see trainjob.MaxPollPeriod.
 const retryRemedy = "; remove the cause: it is asked again within a minute"
 
 // get asks the API server for the runtime of a job.

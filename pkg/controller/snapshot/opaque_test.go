@@ -51,7 +51,7 @@ func newOpaqueFixture(t *testing.T, job *trainer.TrainJob) *opaqueFixture {
 	f := &opaqueFixture{fixture: newFixture(t, job), discovery: serving(true, "v1")}
 	f.runtimes = dynamicfake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), map[schema.GroupVersionResource]string{slurmResource: "SlurmRuntimeList"})
 	kinds := sets.New(slurmKind)
-	f.controller.opaque = &opaqueReader{kinds: kinds, finder: newKindFinder(f.discovery, kinds), client: f.runtimes}
+	f.controller.opaque = &opaqueReader{kinds: kinds, finder: newKindFinder(f.discovery, kinds, time.Minute), client: f.runtimes, maxPoll: time.Minute}
 	return f
 }
 

@@ -59,7 +59,7 @@ func (c *Controller) sync(ctx context.Context, key cache.ObjectName) (queue.Resu
 	if err = errors.Join(err, failed); err != nil {
 		return queue.Result{}, err
 	}
-	return queue.Result{After: queue.Soonest(wait, c.created.Recheck(job, seen.assumed), recheck(job, seen, blocked, now))}, nil
+	return queue.Result{After: queue.Soonest(wait, c.created.Recheck(job, seen.assumed), min(recheck(job, seen, blocked, now), c.pollPeriod))}, nil
 }
 
 // wanted says whether a job gets a snapshot at all. A job whose deadline has passed

@@ -36,7 +36,7 @@ type jobView struct {
 	Pods     []inspect.Pod
 	MorePods int
 	// Spec is the TrainJob as it was submitted, and Built what became of it; Unbuilt says why
-	// that cannot be told.
+	// that is unknown.
 	Spec, Built, Unbuilt string
 }
 

@@ -133,7 +133,7 @@ func (s *Server) filters(ctx context.Context, visible func() (namespaces, error)
 	}
 	f := &Filters{Namespaces: found.allowed, Runtimes: []string{}}
 	if found.allowed != nil {
-		// Runtimes of other namespaces have names, too: theirs are not told.
+		// Runtimes of other namespaces have names, too: theirs are not revealed.
 		return f, nil
 	}
 	f.Namespaces = append([]string{}, found.all...)

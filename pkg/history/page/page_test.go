@@ -103,9 +103,9 @@ func lived(t testing.TB, name, text string) history.Change {
 func TestAJobsPageTellsWhatItsUserAsks(t *testing.T) {
 	s := newSite(t, lived(t, "llama", "out of memory"))
 	page := s.get(t, "/jobs/llama-uid", http.StatusOK)
-	for _, told := range []string{"llama", "gpu-1", "exit code 137", "OOMKilled", "out of memory", "Deleted after its time to live", "PET_NNODES", "loss", "<svg"} {
-		if !strings.Contains(page, told) {
-			t.Errorf("the page does not say %q", told)
+	for _, text := range []string{"llama", "gpu-1", "exit code 137", "OOMKilled", "out of memory", "Deleted after its time to live", "PET_NNODES", "loss", "<svg"} {
+		if !strings.Contains(page, text) {
+			t.Errorf("the page does not say %q", text)
 		}
 	}
 	if got := s.get(t, "/namespaces/default/jobs/llama", http.StatusOK); got != page {

@@ -121,27 +121,27 @@ func (s *Server) guarded(answer answer) http.HandlerFunc {
 
 // refuse says what is wrong: to programs as JSON, to people as a page.
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	var told *wrong
+	var refusal *wrong
 	switch {
-	case errors.As(err, &told):
+	case errors.As(err, &refusal):
 	case errors.Is(err, access.ErrUnknown):
 		w.Header().Set("WWW-Authenticate", `Bearer realm="trainjob-history"`)
-		told = &wrong{http.StatusUnauthorized, err.Error()}
+		refusal = &wrong{http.StatusUnauthorized, err.Error()}
 	case errors.Is(err, history.ErrNotFound):
-		told = &wrong{http.StatusNotFound, "There is no such job in the archive, or it is in a namespace whose TrainJobs you may not get."}
+		refusal = &wrong{http.StatusNotFound, "There is no such job in the archive, or it is in a namespace whose TrainJobs you may not get."}
 	case errors.Is(err, history.ErrCursor):
-		told = &wrong{http.StatusBadRequest, err.Error()}
+		refusal = &wrong{http.StatusBadRequest, err.Error()}
 	case r.Context().Err() != nil:
-		told = &wrong{http.StatusServiceUnavailable, "That took too long. Ask for less, or try again."}
+		refusal = &wrong{http.StatusServiceUnavailable, "That took too long. Ask for less, or try again."}
 	default:
 		klog.FromContext(r.Context()).Error(err, "Cannot answer", "path", r.URL.Path)
-		told = &wrong{http.StatusInternalServerError, "The archive cannot answer at the moment; its log says why."}
+		refusal = &wrong{http.StatusInternalServerError, "The archive cannot answer at the moment; its log says why."}
 	}
 	if strings.HasPrefix(r.URL.Path, "/api/") || r.Method == http.MethodPost {
-		writeJSON(w, told.code, map[string]string{"error": told.message})
+		writeJSON(w, refusal.code, map[string]string{"error": refusal.message})
 		return
 	}
-	s.show(w, told.code, "error.html", &view{Title: http.StatusText(told.code), Data: told.message})
+	s.show(w, refusal.code, "error.html", &view{Title: http.StatusText(refusal.code), Data: refusal.message})
 }
 
 func writeJSON(w http.ResponseWriter, code int, v any) {
@@ -156,7 +156,7 @@ func writeJSON(w http.ResponseWriter, code int, v any) {
 }
 
 // life reads all of a job, if the user may see it. Whether there is one that he may not see, he
-// is not told.
+// is not revealed.
 func (s *Server) life(ctx context.Context, user *access.User, uid types.UID) (*history.Life, error) {
 	summary, err := s.Archive.Summary(ctx, uid)
 	if err != nil {

@@ -30,7 +30,7 @@ func TestWhatDCGMSays(t *testing.T) {
 		"recorded: DCGM 3.1.0 numbers the GPUs of one test and names those of the others": {file: "recorded-3.1.0-eight-gpus.json", status: report.StatusPass, reason: "Passed", message: "17 tests passed"},
 		"recorded: DCGM 4.2.3 fails a GB10 for its persistence mode":                      {file: "recorded-4.2.3-gb10.json", exit: 226, status: report.StatusWarn, reason: "DCGMWarning", message: "software (GPU 0) Persistence Mode: Persistence mode for GPU 0 is disabled"},
 		"the same, and the GPU is to be isolated":                                         {file: "recorded-4.2.3-gb10.json", exit: 205, status: report.StatusFail, reason: "DCGMFailed", outcome: report.Reschedule},
-		"a setting warned of, and a failure that is not told":                             {file: "warn-4.json", exit: 226, status: report.StatusFail, reason: "DCGMFailed", outcome: report.Reschedule},
+		"a setting warned of, and a failure that has no details":                          {file: "warn-4.json", exit: 226, status: report.StatusFail, reason: "DCGMFailed", outcome: report.Reschedule},
 		"isolate the GPU":            {exit: 205, status: report.StatusFail, reason: "DCGMFailed", outcome: report.Reschedule},
 		"another diagnosis runs":     {exit: 217, status: report.StatusFail, reason: "DCGMBusy", outcome: report.Retryable},
 		"it could not be started":    {exit: 215, status: report.StatusFail, reason: "DCGMBusy", outcome: report.Retryable},

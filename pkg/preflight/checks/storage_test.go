@@ -43,7 +43,7 @@ func TestFoldersThatAreNotThereOrNotOurs(t *testing.T) {
 	expect(t, within(t, 10*time.Second, made(t, storageSpec, "--storage-path="+locked), env), report.StatusFail, "StoragePermissionDenied")
 }
 
-// One bad folder among good ones decides, and all are told of.
+// One bad folder among good ones decides, and all are reported.
 func TestTheWorstOfSeveralFoldersDecides(t *testing.T) {
 	good, other := t.TempDir(), t.TempDir()
 	missing := filepath.Join(good, "none")

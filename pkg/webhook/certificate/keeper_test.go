@@ -130,7 +130,7 @@ func TestAKeeperMakesACertificateAndMakesItKnown(t *testing.T) {
 		}
 	}
 	if !reported.Equal(epoch.Add(lifetime)) {
-		t.Errorf("told of the expiry %v", reported)
+		t.Errorf("reported the expiry %v", reported)
 	}
 	if endpoints, err := k.Endpoints(); err != nil || len(endpoints) != 1 || endpoints[0].ServerName != name {
 		t.Errorf("endpoints %v, %v, want the one service", endpoints, err)

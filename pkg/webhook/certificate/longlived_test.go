@@ -68,7 +68,7 @@ func TestACertificateForOtherNamesIsNotForClientsThatStay(t *testing.T) {
 		t.Error("not the certificate that is for the name")
 	}
 	if reported != 1 {
-		t.Errorf("told %d times of new authorities, want once", reported)
+		t.Errorf("new authorities were reported %d times, want once", reported)
 	}
 	l.follow(epoch.Add(2*lifetime), lifetime, second.Authorities, second.Current, second.Previous)
 	served(t, l) // what there is

@@ -24,7 +24,7 @@ func (w *warnings) HandleWarningHeader(_ int, _, text string) {
 
 // Fields of earlier versions are gone before admission sees the object. The API server
 // says so itself.
-func TestFieldsOfEarlierVersionsAreTold(t *testing.T) {
+func TestFieldsOfEarlierVersionsAreReported(t *testing.T) {
 	t.Parallel()
 	for _, field := range []string{"podTemplateOverrides", "podSpecOverrides", "labels", "annotations"} {
 		t.Run(field, func(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 var env harness.Env
 
 func TestMain(m *testing.M) {
-	os.Exit(harness.Main(m, cluster.WithoutJobSetController(), &env, "--gang-poll-period=10s"))
+	os.Exit(harness.Main(m, cluster.WithoutJobSetController(), &env, "--poll-period=10s"))
 }
 
 // complete plays the JobSet controller.

@@ -151,7 +151,7 @@ func TestAJobThatFailsOnceSucceedsAfterTheRestart(t *testing.T) {
 }
 
 // The pods of each attempt wait until they are let go, so that there is time to read.
-func TestEachRestartIsToldWithItsAttemptAndItsCause(t *testing.T) {
+func TestEachRestartIsReportedWithItsAttemptAndItsCause(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	spec := annotated(builders.TorchSpec(), "node", cluster.HoldAnnotation, cluster.HoldPending)

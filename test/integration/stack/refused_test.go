@@ -19,7 +19,7 @@ import (
 
 // What admission of this controller cannot know Kubernetes refuses later: JobSet a Job, or
 // a Job its pods. They say so in events, which expire.
-func TestLaterRefusalsAreToldAndStay(t *testing.T) {
+func TestLaterRefusalsAreReportedAndStay(t *testing.T) {
 	for name, tc := range map[string]struct {
 		forbid func(t *testing.T, namespace string)
 		allow  func(t *testing.T, namespace string) // nil: what is wrong is in the template

@@ -5,12 +5,16 @@ import (
 	"fmt"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/trainjob/controller/test/cluster"
 	"github.com/trainjob/controller/test/harness"
 )
 
 var env harness.Env
+
+// pollPeriod stands for the minute of a deployed controller.
+const pollPeriod = 10 * time.Second
 
 func TestMain(m *testing.M) {
 	flag.Parse()
@@ -19,5 +23,5 @@ func TestMain(m *testing.M) {
 		return
 	}
 	harness.Parallel(64)
-	os.Exit(harness.Main(m, cluster.WithoutJobSetController(), &env))
+	os.Exit(harness.Main(m, cluster.WithoutJobSetController(), &env, "--poll-period="+pollPeriod.String()))
 }

@@ -113,17 +113,17 @@ func TestRefusedCreationIsTriedSeldomAndRecoversWithinAMinute(t *testing.T) {
 	env.Create(t, newJob(ns, "a"))
 	job := env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonCreationFailed, soon)
 	wantMessage(t, job, "JobSets are not for you")
-	harness.Consistently(t, time.Minute, func() string {
+	harness.Consistently(t, 2*pollPeriod, func() string {
 		if state := env.Job(t, ns, "a").Status.State; state != trainer.TrainJobPending {
 			return "the job is " + string(state)
 		}
 		return nothing
 	})
 	if tries := requests(t, before, ns, auditCreatesOf("jobsets")); len(tries) > 18 {
-		t.Errorf("%d tries in a minute:\n%s", len(tries), listed(tries))
+		t.Errorf("%d tries in two poll periods:\n%s", len(tries), listed(tries))
 	}
 	if writes := requests(t, before, ns, cluster.AuditFilter{Resource: "trainjobs/status", Writes: true}); len(writes) > 3 {
-		t.Errorf("%d status writes in a minute in which nothing changed:\n%s", len(writes), listed(writes))
+		t.Errorf("%d status writes while nothing changed:\n%s", len(writes), listed(writes))
 	}
 	allow()
 	awaitJobSet(t, ns, "a", "", time.Minute)
