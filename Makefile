@@ -181,7 +181,7 @@ FAILOVERS ?= 20
 
 .PHONY: failover
 failover: cluster-build ## Take the leader away twenty times while a hundred deadlines run, and tell how late they were.
-	TRAINJOB_FAILOVERS=$(FAILOVERS) go test -count 1 -v -timeout 1h ./test/integration/failover
+	TRAINJOB_FAILOVERS=$(FAILOVERS) go test -count 1 -v -timeout 1h -run WhateverBecomesOfTheLeader ./test/integration/crash
 
 PACE ?= 1s
 .PHONY: rotation

@@ -159,6 +159,20 @@ func TestWhatFollowsASync(t *testing.T) {
 	}
 }
 
+func TestMaxDelayCapsTheDelayOfACaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := try(t, Config{MaxDelay: 10 * time.Second}, func(context.Context, cache.ObjectName, int) (Result, error) {
+			return Result{}, RetryAfter(forbidden, time.Minute)
+		})
+		r.Add(keyA)
+		time.Sleep(25 * time.Second)
+		r.stop()
+		if diff := cmp.Diff(seconds(0, 10, 20), r.triesOf(keyA)); diff != "" {
+			t.Errorf("times of the syncs (-want +got):\n%s", diff)
+		}
+	})
+}
+
 func TestBackoffOfALastingRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var fixed atomic.Bool

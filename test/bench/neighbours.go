@@ -99,10 +99,7 @@ func (a *arena) besideBurst(ctx context.Context, page *page, n int) error {
 	return a.children(ctx, namespace, jobs, true)
 }
 
-const (
-	largeJobs       = 10
-	longTolerations = 6000
-)
+const longTolerations = 6000
 
 // besideLargeJobs measures new jobs while suspended jobs of a runtime with thousands of
 // tolerations are patched all at once, until the last of their JobSets is up to date.
@@ -134,7 +131,7 @@ func (a *arena) besideLargeJobs(ctx context.Context, page *page) error {
 		delays = append(delays, took)
 	}
 	slices.Sort(delays)
-	metric := fmt.Sprintf("one new job beside %d jobs with %d tolerations, patched at once, create to JobSet", largeJobs, longTolerations)
+	metric := fmt.Sprintf("one new job beside %d jobs with %d tolerations, patched at once, create to JobSet", len(jobs), longTolerations)
 	page.delays(metric, delays)
 	page.limit().duration(metric+" max", besideLargeMost)
 	return <-patched
@@ -155,7 +152,7 @@ func (a *arena) makeLargeJobs(ctx context.Context) ([]*trainer.TrainJob, error) 
 	if _, err := runtimes.Create(ctx, runtime, metav1.CreateOptions{}); err != nil {
 		return nil, err
 	}
-	jobs := jobsOf(namespace, "large", largeJobs)
+	jobs := jobsOf(namespace, "large", a.bench.options.largeJobs)
 	for _, job := range jobs {
 		job.Spec.RuntimeRef.Name = runtime.Name
 	}

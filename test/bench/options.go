@@ -21,6 +21,7 @@ type options struct {
 	// the one number of each scenario; memory is that of runtimes.
 	burst, scale                                 []int
 	timers, foreign, neighbours, memory, reports int
+	largeJobs                                    int
 	// reportsFor is how long they report.
 	reportsFor time.Duration
 	// rates of new TrainJobs per second, for how long, and how long each runs and then
@@ -57,6 +58,7 @@ func parse(args []string) (*options, error) {
 	fs.IntVar(&o.timers, "timers", 1000, "timers: number of deadlines, and of TTLs, in one second")
 	fs.IntVar(&o.spread, "spread", 20, "timers: number of seconds over which as many deadlines are spread; 0 leaves this out")
 	fs.IntVar(&o.foreign, "foreign", 1000, "foreign: number of TrainJobs that exist")
+	fs.IntVar(&o.largeJobs, "large-jobs", 10, "neighbours: number of TrainJobs with thousands of tolerations")
 	fs.IntVar(&o.neighbours, "neighbours", 5000, "neighbours: number of TrainJobs in the burst of one namespace")
 	fs.IntVar(&o.memory, "memory", 40, "memory: number of large runtimes that come and go")
 	fs.IntVar(&o.reports, "reports", 2000, "reports: number of TrainJobs whose ranks report their progress")
@@ -126,7 +128,8 @@ func numbers(name, list string) ([]int, error) {
 func (o *options) validate() error {
 	var errs []error
 	for name, value := range map[string]float64{
-		"timers": float64(o.timers), "foreign": float64(o.foreign), "neighbours": float64(o.neighbours), "memory": float64(o.memory), "reports": float64(o.reports), "reports-for": float64(o.reportsFor), "foreign-rate": o.foreignRate,
+		"timers": float64(o.timers), "foreign": float64(o.foreign), "neighbours": float64(o.neighbours), "large-jobs": float64(o.largeJobs),
+		"memory": float64(o.memory), "reports": float64(o.reports), "reports-for": float64(o.reportsFor), "foreign-rate": o.foreignRate,
 		"foreign-for": float64(o.foreignFor), "steady": float64(o.steady), "run-for": float64(o.runFor),
 		"ttl": float64(o.ttl), "idle": float64(o.idle), "quiet": float64(o.quiet), "clients": float64(o.clients), "qps": o.qps, "api-burst": float64(o.apiBurst),
 	} {

@@ -12,7 +12,7 @@ import (
 // Figures are nobody's promise here, only that they are there.
 func TestSmoke(t *testing.T) {
 	o, err := parse([]string{
-		"-n=50", "-memory=5", "-scenarios=burst,timers,scale,foreign,steady,neighbours,memory,reports", "-one-control-plane",
+		"-n=50", "-memory=5", "-large-jobs=2", "-scenarios=burst,timers,scale,foreign,steady,neighbours,memory,reports", "-one-control-plane",
 		"-spread=0", "-quiet=300ms", "-idle=500ms", "-foreign-for=1s", "-rate=20", "-steady=1s", "-run-for=500ms", "-ttl=1", "-reports-for=2s",
 		"-out=" + filepath.Join(t.TempDir(), "bench", "result.json"),
 	})
@@ -43,8 +43,8 @@ func TestSmoke(t *testing.T) {
 		{"foreign", 50, ourName, "CPU", 0},
 		{"neighbours", 50, ourName, "one new job alone, create to JobSet p99", 0},
 		{"neighbours", 50, ourName, "one new job beside the burst, create to JobSet p99", 0},
-		{"neighbours", 50, ourName, "one new job beside 10 jobs with 6000 tolerations, patched at once, create to JobSet max", 0},
-		{"neighbours", 50, limitName, "one new job beside 10 jobs with 6000 tolerations, patched at once, create to JobSet max", 2},
+		{"neighbours", 50, ourName, "one new job beside 2 jobs with 6000 tolerations, patched at once, create to JobSet max", 0},
+		{"neighbours", 50, limitName, "one new job beside 2 jobs with 6000 tolerations, patched at once, create to JobSet max", 2},
 		{"neighbours", 50, limitName, "one new job beside the burst, create to JobSet max", 1},
 		{"neighbours", 50, ourName, "one review of a job with 1300 mounts of unknown volumes max", 0},
 		{"memory", 5, ourName, "live heap after they have gone", 0},

@@ -153,7 +153,7 @@ var (
 // takes SlurmRuntimes as opaque runtimes, and may read those of all namespaces.
 func startController(t *testing.T, flags ...string) {
 	t.Helper()
-	must(t, env.Cluster.Apply(t.Context(), filepath.Join(harness.SourceDir(), "test", "integration", "opaque", "testdata", "readers.yaml")))
+	must(t, env.Cluster.Apply(t.Context(), filepath.Join(harness.SourceDir(), "test", "integration", "snapshot", "testdata", "readers.yaml")))
 	must(t, env.StartController(t.Context(), append(flags, "--opaque-runtime-kinds=SlurmRuntime."+slurmRuntimes.Group)...))
 	t.Cleanup(func() {
 		defer noCrash(t)

@@ -210,11 +210,13 @@ func Parallel(n int) {
 	}
 }
 
+// lazyGC is for the programs around the controller: processors are scarcer than memory.
+const lazyGC = "GOGC=300"
+
 // within has the tests run while there is a control plane.
 func within(ctx context.Context, options cluster.Options, env *Env, start starter, run func() int) int {
 	Parallel(defaultParallel)
-	// Processors are scarcer than memory when several control planes run at once.
-	options.Environment = append(options.Environment, "GOGC=300")
+	options.Environment = append(options.Environment, lazyGC)
 	started, err := start(ctx, options)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

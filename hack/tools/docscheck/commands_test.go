@@ -71,9 +71,9 @@ var commands = map[string]string{
 	"trainjob-controller render":                          "cmd/trainjob-controller/app.TestRenderPrintsOneJobSetForEveryTrainJob",
 	"bin/trainjob-controller render":                      "cmd/trainjob-controller/app.TestRenderPrintsOneJobSetForEveryTrainJob",
 	"bin/trainjob-controller --kubeconfig":                "test/integration/process.TestEndpointsAnswer",
-	"bin/trainjob-history --kubeconfig":                   "test/integration/history.TestAJobIsReadBackWhenItIsGone",
-	"kubectl apply -k artifacts/history":                  "test/integration/history.TestAJobIsReadBackWhenItIsGone",
-	"kubectl trainjob history":                            "test/integration/history.TestAJobIsReadBackWhenItIsGone",
+	"bin/trainjob-history --kubeconfig":                   "test/integration/clients.TestAJobIsReadBackWhenItIsGone",
+	"kubectl apply -k artifacts/history":                  "test/integration/clients.TestAJobIsReadBackWhenItIsGone",
+	"kubectl trainjob history":                            "test/integration/clients.TestAJobIsReadBackWhenItIsGone",
 	"kubectl -n trainjob-system exec deploy/trainjob-his": "cmd/trainjob-history/app.TestABackupIsAnArchive",
 	"make bench-history":                                  "test/demo.TestTheArchiveCanBeMeasured",
 }

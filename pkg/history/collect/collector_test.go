@@ -29,7 +29,7 @@ import (
 )
 
 // world is a Collector that is shown objects by hand, and a real archive. There is no API
-// server: the tests in test/integration/history have one.
+// server: the tests in test/integration/clients have one.
 type world struct {
 	*testing.T
 	*Collector

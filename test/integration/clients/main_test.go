@@ -1,5 +1,7 @@
 // Package clients tests what users of other programs see: the Kubeflow SDK, with the
 // rights of somebody who may edit one namespace.
+//
+// The archive is tested here too, with the arguments and the rights of its manifests.
 package clients
 
 import (

@@ -1,6 +1,7 @@
 // Package crash kills the controller again and again, in the middle of whatever it is
 // doing, while jobs go through what can happen to them. Nothing may be lost and nothing
-// done twice; the audit log of the API server counts what was done.
+// done twice; the audit log of the API server counts what was done. It also takes the
+// leader away from replicas that have the identity and the lease times of artifacts/deploy.
 //
 // Etcd, kube-apiserver and kube-controller-manager are the real ones. The tests play the
 // JobSet controller, so that each moment comes about when they want it.

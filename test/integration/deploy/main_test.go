@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -48,17 +49,25 @@ type document struct {
 	text              string
 }
 
-// render builds a kustomize folder.
+// rendered holds what render has built, by folder.
+var rendered sync.Map
+
+// render builds a kustomize folder, once. The documents must not be changed.
 func render(t *testing.T, path string) []document {
 	t.Helper()
+	if all, found := rendered.Load(path); found {
+		return all.([]document)
+	}
 	var all []document
 	for _, text := range strings.Split(env.Kubectl(t, "kustomize", path), "\n---\n") {
 		d := document{text: text}
-		if err := yaml.Unmarshal([]byte(text), &d); err != nil {
+		head, _, _ := strings.Cut(text, "\nspec:\n") // kustomize sorts the keys, and a CRD's spec is long
+		if err := yaml.Unmarshal([]byte(head), &d); err != nil {
 			t.Fatalf("%s: %v in:\n%s", path, err, text)
 		}
 		all = append(all, d)
 	}
+	rendered.Store(path, all)
 	return all
 }
 

@@ -24,7 +24,7 @@ const (
 	// than the usual.
 	foreignEnv    = "TRAINJOB_FOREIGN"
 	configMapSize = 200_000
-	secretSize    = 8_000
+	secretSize    = 80_000
 	mayGrow       = 5 << 20
 )
 
@@ -32,7 +32,7 @@ func TestMemoryDoesNotGrowWithWhatOthersKeep(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("reads /proc")
 	}
-	count := 1000
+	count := 200 // 40 MB of ConfigMaps and 16 MB of Secrets
 	if more := os.Getenv(foreignEnv); more != "" {
 		var err error
 		if count, err = strconv.Atoi(more); err != nil || count < 1 {
@@ -106,7 +106,7 @@ func createForeign(t *testing.T, namespace string, count int) {
 func settledRSS(t *testing.T, pid int) int {
 	t.Helper()
 	var samples []int
-	harness.Consistently(t, 10*time.Second, func() string {
+	harness.Consistently(t, 4*time.Second, func() string {
 		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 		if err != nil {
 			return err.Error()

@@ -1,11 +1,16 @@
 // Package snapshot tests what becomes of jobs when their runtimes, snapshots and
 // JobSets are edited, deleted or in the way. Nobody acts on JobSets here but the tests,
 // which play the JobSet controller where a job has to go on.
+//
+// The files opaque_* test runtimes of kinds that the controller does not understand. The
+// builder of SlurmRuntimes is the program in test/slurm; the other kinds have none.
 package snapshot
 
 import (
+	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -24,7 +29,15 @@ import (
 var env harness.Env
 
 func TestMain(m *testing.M) {
-	os.Exit(harness.Main(m, cluster.WithoutJobSetController(), &env))
+	options := cluster.WithoutJobSetController()
+	options.CRDDirs = []string{filepath.Join(harness.SourceDir(), "test", "slurm", "crds")}
+	os.Exit(harness.MainPrepared(m, options, &env, func(ctx context.Context) error {
+		if err := env.Cluster.Apply(ctx, filepath.Join("testdata", "readers.yaml")); err != nil {
+			return err
+		}
+		env.Flags = []string{kinds, "--poll-period=10s"}
+		return env.StartController(ctx)
+	}))
 }
 
 // setImage edits the runtime of a namespace.

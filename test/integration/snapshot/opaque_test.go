@@ -1,11 +1,10 @@
-package opaque
+package snapshot
 
 import (
 	"context"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -35,20 +34,6 @@ const (
 // kinds are those that the controller is told to leave to builders. GoneRuntime never
 // exists.
 const kinds = "--opaque-runtime-kinds=SlurmRuntime.slurm.example.com,ClusterSlurmRuntime.slurm.example.com,LateRuntime.late.example.com,GoneRuntime.gone.example.com"
-
-var env harness.Env
-
-func TestMain(m *testing.M) {
-	options := cluster.WithoutJobSetController()
-	options.CRDDirs = []string{filepath.Join(harness.SourceDir(), "test", "slurm", "crds")}
-	os.Exit(harness.MainPrepared(m, options, &env, func(ctx context.Context) error {
-		if err := env.Cluster.Apply(ctx, filepath.Join("testdata", "readers.yaml")); err != nil {
-			return err
-		}
-		env.Flags = []string{kinds, "--poll-period=10s"}
-		return env.StartController(ctx)
-	}))
-}
 
 var slurmBuilder = sync.OnceValue(func() error {
 	binary, err := harness.Program(context.Background(), "./test/slurm", false)

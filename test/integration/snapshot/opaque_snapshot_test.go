@@ -1,4 +1,4 @@
-package opaque
+package snapshot
 
 import (
 	"context"

@@ -1,6 +1,4 @@
-// Package history tests the archive as it is deployed: with the arguments and the rights of its
-// manifests, on an API server that checks who asks, while jobs come and go.
-package history
+package clients
 
 import (
 	"bytes"
@@ -29,17 +27,10 @@ import (
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
 	"github.com/trainjob/controller/pkg/history"
-	"github.com/trainjob/controller/test/cluster"
 	"github.com/trainjob/controller/test/harness"
 )
 
-var env harness.Env
-
 const account = "trainjob-history"
-
-func TestMain(m *testing.M) {
-	os.Exit(harness.Main(m, cluster.FullStack(), &env))
-}
 
 // archive is a running trainjob-history with a folder of its own.
 type archive struct {

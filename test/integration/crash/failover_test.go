@@ -1,4 +1,4 @@
-package failover
+package crash
 
 import (
 	"fmt"
@@ -55,6 +55,7 @@ func TestDeadlinesAreKeptWhateverBecomesOfTheLeader(t *testing.T) {
 			t.Fatalf("%s=%q: want a number of failovers", failoversEnv, more)
 		}
 	}
+	env.WithoutController(t)
 	tr := &trial{t: t, namespace: env.Namespace(t), start: env.AuditNow(t), logFile: filepath.Join(t.TempDir(), "replicas.log")}
 	env.NewRuntime(t, tr.namespace, builders.PlainSpec())
 	for range 2 {
