@@ -92,6 +92,10 @@ demo: ## Show a TrainJob's life on a local control plane, from kubectl apply to 
 test-demo: ## Run the demo and the other commands of the docs that use the local control plane, which must be down.
 	TRAINJOB_DEMO=1 CGO_ENABLED=0 go test -count 1 -timeout 30m ./test/demo
 
+.PHONY: test-release
+test-release: ## Run the commands of the docs that build programs, images and a release, on a clone of HEAD.
+	TRAINJOB_DEMO=release CGO_ENABLED=0 go test -count 1 -timeout 1h -run 'AreBuilt|Release' ./test/demo
+
 .PHONY: demo-gang
 demo-gang: ## Show two TrainJobs that compete for nodes as gangs of kube-scheduler.
 	@CGO_ENABLED=0 go run ./test/demo/gang

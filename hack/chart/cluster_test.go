@@ -9,14 +9,10 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
-	"helm.sh/helm/v4/pkg/action"
 	chart "helm.sh/helm/v4/pkg/chart/v2"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
-	"helm.sh/helm/v4/pkg/cli"
-	"helm.sh/helm/v4/pkg/kube"
-	helmrelease "helm.sh/helm/v4/pkg/release/v1"
+	chartutil "helm.sh/helm/v4/pkg/chart/v2/util"
 )
 
 // controlPlane is a real API server, which takes or refuses what Helm sends. Nothing runs on
@@ -62,47 +58,72 @@ func (c controlPlane) run(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-// helm is the configuration of Helm's commands.
-func (c controlPlane) helm(t *testing.T) *action.Configuration {
-	t.Helper()
-	settings := cli.New()
-	settings.KubeConfig = c.kubeconfig
-	settings.SetNamespace(own)
-	configuration := action.NewConfiguration()
-	if err := configuration.Init(settings.RESTClientGetter(), own, "secret"); err != nil {
-		t.Fatal(err)
-	}
-	return configuration
+// admin runs the commands of docs/helm.md with the Helm that go.mod pins, in a folder that has
+// the chart where the repository has it.
+type admin struct {
+	controlPlane
+	helm, dir string
 }
 
-// upgrade returns the notes that Helm prints.
-func (c controlPlane) upgrade(t *testing.T, to *chart.Chart, values map[string]any) string {
+func newAdmin(t *testing.T) admin {
 	t.Helper()
-	upgrade := action.NewUpgrade(c.helm(t))
-	upgrade.Namespace, upgrade.ResetThenReuseValues = own, true
-	upgrade.WaitStrategy = kube.HookOnlyStrategy
-	upgraded, err := upgrade.Run("trainjob", to, values)
+	build := exec.Command("go", "tool", "-n", "helm")
+	build.Stderr = os.Stderr
+	helm, err := build.Output()
 	if err != nil {
-		t.Fatalf("helm upgrade: %v", err)
+		t.Fatal(err)
 	}
-	return upgraded.(*helmrelease.Release).Info.Notes
+	return admin{startControlPlane(t), strings.TrimSpace(string(helm)), t.TempDir()}
+}
+
+// command is the one on the page that contains some words, with more arguments.
+func (a admin) command(t *testing.T, words string, more ...string) *exec.Cmd {
+	t.Helper()
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "helm.md"))
+	line := regexp.MustCompile(`(?m)^\$ .*` + regexp.QuoteMeta(words) + `.*$`).Find(page)
+	if line == nil {
+		t.Fatalf("docs/helm.md has no command with %q (%v)", words, err)
+	}
+	fields := strings.Fields(strings.ReplaceAll(string(line), "REGISTRY", "registry.example.com"))
+	program := map[string]string{"helm": a.helm, "kubectl": a.kubectl}[fields[1]]
+	cmd := exec.CommandContext(t.Context(), program, append(fields[2:], more...)...)
+	cmd.Dir, cmd.Stderr = a.dir, os.Stderr
+	cmd.Env = append(os.Environ(), "KUBECONFIG="+a.kubeconfig, "HOME="+a.dir)
+	return cmd
+}
+
+// follow runs that command, and returns what it has printed.
+func (a admin) follow(t *testing.T, words string, more ...string) string {
+	t.Helper()
+	out, err := a.command(t, words, more...).Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", words, err, out)
+	}
+	return string(out)
+}
+
+// checkOut makes a chart the one that the commands name.
+func (a admin) checkOut(t *testing.T, c *chart.Chart) {
+	t.Helper()
+	artifacts := filepath.Join(a.dir, "artifacts")
+	err := errors.Join(os.RemoveAll(artifacts), chartutil.SaveDir(c, artifacts), os.Rename(filepath.Join(artifacts, c.Name()), filepath.Join(artifacts, "chart")))
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 // test is helm test. There are no nodes: its pod has to be admitted, and is then said to have succeeded.
-func (c controlPlane) test(t *testing.T) {
+func (a admin) test(t *testing.T) {
 	t.Helper()
-	c.run(t, "-n", own, "create", "serviceaccount", "default")
-	test := action.NewReleaseTesting(c.helm(t))
-	test.Namespace, test.Timeout = own, 3*time.Minute
-	ended := make(chan error, 1)
-	go func() {
-		_, cleanUp, err := test.Run("trainjob")
-		ended <- errors.Join(err, cleanUp())
-	}()
+	a.run(t, "-n", own, "create", "serviceaccount", "default")
+	test := a.command(t, "helm test")
+	if err := test.Start(); err != nil {
+		t.Fatal(err)
+	}
 	const pod = "pod/trainjob-controller-test"
-	c.run(t, "-n", own, "wait", pod, "--for=create", "--timeout=2m")
-	c.run(t, "-n", own, "patch", pod, "--subresource=status", "-p", `{"status":{"phase":"Succeeded"}}`)
-	if err := <-ended; err != nil {
+	a.run(t, "-n", own, "wait", pod, "--for=create", "--timeout=2m")
+	a.run(t, "-n", own, "patch", pod, "--subresource=status", "-p", `{"status":{"phase":"Succeeded"}}`)
+	if err := test.Wait(); err != nil {
 		t.Fatalf("helm test: %v", err)
 	}
 }
@@ -137,15 +158,14 @@ func TestHelmInstallsUpgradesAndUninstalls(t *testing.T) {
 	if os.Getenv("TRAINJOB_HELM") == "" {
 		t.Skip("needs a control plane: make test-integration sets TRAINJOB_HELM")
 	}
-	c := startControlPlane(t)
-	c.run(t, "create", "namespace", own)
-	c.run(t, "label", "namespace", own, "pod-security.kubernetes.io/enforce=restricted")
-	install := action.NewInstall(c.helm(t))
-	install.ReleaseName, install.Namespace = "trainjob", own
-	install.WaitStrategy = kube.HookOnlyStrategy
-	if _, err := install.Run(older(t), nil); err != nil {
-		t.Fatalf("helm install: %v", err)
+	c := newAdmin(t)
+	c.checkOut(t, older(t))
+	if objects := c.follow(t, "helm template"); !strings.Contains(objects, "kind: Deployment") {
+		t.Error("helm template shows no Deployment")
 	}
+	c.follow(t, "kubectl create namespace")
+	c.follow(t, "kubectl label namespace")
+	c.follow(t, "helm install", "--wait=hookOnly") // no pod becomes ready here
 	if replicas := c.run(t, "-n", own, "get", "deployment", "trainjob-controller", "-o", "jsonpath={.spec.replicas}"); replicas != "2" {
 		t.Errorf("%s replicas, want 2", replicas)
 	}
@@ -159,11 +179,12 @@ func TestHelmInstallsUpgradesAndUninstalls(t *testing.T) {
 	c.test(t)
 
 	// Nobody answers the webhook here: it goes before there are objects to judge.
-	c.upgrade(t, loaded(t), map[string]any{"webhook": map[string]any{"certificates": "none"}})
+	c.checkOut(t, loaded(t))
+	c.follow(t, "--reset-then-reuse-values", "--set=webhook.certificates=none")
 	if got := shortNames(); got != `["tj"]` {
 		t.Errorf("the CRD has the short names %s after the upgrade, want tj", got)
 	}
-	notes := c.upgrade(t, loaded(t), map[string]any{"runtimes": map[string]any{"install": true}})
+	notes := c.follow(t, "runtimes.install=true")
 	if hooks := c.run(t, "get", "validatingwebhookconfigurations", "-o", "name"); strings.Contains(hooks, "/trainjob-controller\n") {
 		t.Error("the upgrade has not kept webhook.certificates=none")
 	}
@@ -179,14 +200,10 @@ func TestHelmInstallsUpgradesAndUninstalls(t *testing.T) {
 	}
 	c.run(t, "apply", "-f", file)
 
-	uninstall := action.NewUninstall(c.helm(t))
-	uninstall.WaitStrategy = kube.HookOnlyStrategy
-	if _, err := uninstall.Run("trainjob"); err != nil {
-		t.Fatalf("helm uninstall: %v", err)
-	}
+	c.follow(t, "helm uninstall")
 	c.run(t, "get", "trainjob", "hello") // with its CRD
 	if left := c.run(t, "get", "clustertrainingruntimes,clusterroles,deployments", "-A", "-o", "name"); strings.Contains(left, "trainjob-controller") || strings.Contains(left, "clustertrainingruntime") {
 		t.Errorf("left after uninstalling:\n%s", left)
 	}
-	c.run(t, "delete", "crd", "trainjobs.trainer.kubeflow.org", "trainingruntimes.trainer.kubeflow.org", "clustertrainingruntimes.trainer.kubeflow.org")
+	c.follow(t, "kubectl delete crd")
 }

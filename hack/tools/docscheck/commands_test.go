@@ -17,19 +17,15 @@ var guides = map[string]string{
 	"progress.md":                        "test/integration/reports.TestTheCommandOfThePageReports",
 }
 
-// byHand begins the reason why no test runs a command.
-const byHand = "by hand: "
-
 // byCI begins a command that runs tests itself, as .ci/run has it.
 const byCI = "by CI: "
 
-// commands are the beginnings of the commands on all other pages, and what runs each: a
-// test, or why none does.
+// commands are the beginnings of the commands on all other pages, and the test that runs each.
 var commands = map[string]string{
 	"make demo":       "test/demo.TestTheCommandsOfTheLocalControlPlaneWork",
 	"make test":       byCI + "make test",
-	"make build":      "test/integration/process.TestVersionIsPrinted",
-	"make image":      "hack/image.TestTheSameBinariesMakeTheSameArchive",
+	"make build":      "test/demo.TestProgramsAndImagesAreBuilt",
+	"make image":      "test/demo.TestProgramsAndImagesAreBuilt",
 	"make local-":     "test/demo.TestTheCommandsOfTheLocalControlPlaneWork",
 	"make run":        "test/demo.TestTheCommandsOfTheLocalControlPlaneWork",
 	"make bench":      "test/bench.TestSmoke",
@@ -46,25 +42,26 @@ var commands = map[string]string{
 	"kubectl -n trainjob-system rollout":                  "test/integration/deploy.TestTheFirstHourOnAClusterIsAsItsPageSays",
 	"kubectl delete trainjobs --all":                      "test/integration/deploy.TestTheFirstHourOnAClusterIsAsItsPageSays",
 	"kubectl delete -k .":                                 "test/integration/deploy.TestEveryOverlayIsTakenAndRuns",
-	"make release VERSION":                                "hack/chart.TestTheSameReleaseHasTheSameBytes",
-	"make release-check":                                  byHand + "it builds everything twice; hack/image and hack/chart have tests that the same source makes the same bytes",
+	"make release VERSION":                                "test/demo.TestAReleaseIsTheSameTwice",
+	"make release-check":                                  "test/demo.TestAReleaseIsTheSameTwice",
 	"helm install":                                        "hack/chart.TestHelmInstallsUpgradesAndUninstalls",
 	"helm test":                                           "hack/chart.TestHelmInstallsUpgradesAndUninstalls",
 	"helm upgrade":                                        "hack/chart.TestHelmInstallsUpgradesAndUninstalls",
-	"helm template":                                       "hack/chart.TestTheChartIsTheOverlays",
+	"helm template":                                       "hack/chart.TestHelmInstallsUpgradesAndUninstalls",
 	"helm uninstall":                                      "hack/chart.TestHelmInstallsUpgradesAndUninstalls",
 	"kubectl create namespace trainjob-system":            "hack/chart.TestHelmInstallsUpgradesAndUninstalls",
 	"kubectl label namespace trainjob-system":             "hack/chart.TestHelmInstallsUpgradesAndUninstalls",
 	"kubectl delete crd":                                  "hack/chart.TestHelmInstallsUpgradesAndUninstalls",
-	"kubectl apply -k artifacts/monitoring":               "test/integration/deploy.TestEveryKustomizeFolderBuilds",
+	"kubectl apply -k artifacts/monitoring":               "test/integration/deploy.TestThePrometheusOperatorTakesMonitorAndRules",
 	"kubectl -n monitoring":                               "test/integration/deploy.TestTheDashboardFitsIntoAConfigMap",
-	"kubectl -n trainjob-system port-forward":             byHand + "it takes a kubelet",
+	"kubectl -n trainjob-system port-forward deploy/":     "test/e2e.TestTheArchiveShowsAJobThatIsGoneAndIsBackedUp",
+	"kubectl -n trainjob-system port-forward deployment/": "test/e2e.TestAProfileIsTakenThroughAForwardedPort",
 	"go tool pprof":                                       "test/demo.TestTheCommandsOfTheLocalControlPlaneWork",
 	"kubectl patch mutatingwebhookconfiguration":          "test/integration/webhook.TestAnAuthorityIsForgottenByTheCommandsOfThePage",
 	"kubectl patch validatingwebhookconfiguration":        "test/integration/webhook.TestAnAuthorityIsForgottenByTheCommandsOfThePage",
 	"kubectl logs POD -c preflight":                       "test/e2e.TestRanksThatPassPreflightTrain",
 	"kubectl trainjob":                                    "test/integration/stack.TestThePageOfThePluginShowsWhatItPrints",
-	"kubectl apply --server-side -f https":                byHand + "it installs JobSet, which the control plane of the tests has from its own source",
+	"kubectl apply --server-side -f https":                "test/integration/api.TestJobSetIsInstalledAsThePageSays",
 	"kubectl get trainjobs,configmaps":                    "test/integration/migration.TestJobsOutOfABackupGoOnAsTheyWere",
 	"kubectl get trainingruntimes,cluster":                "test/integration/migration.TestJobsOutOfABackupGoOnAsTheyWere",
 	"trainjob-controller restore":                         "test/integration/migration.TestJobsOutOfABackupGoOnAsTheyWere",
@@ -72,9 +69,9 @@ var commands = map[string]string{
 	"bin/trainjob-controller render":                      "cmd/trainjob-controller/app.TestRenderPrintsOneJobSetForEveryTrainJob",
 	"bin/trainjob-controller --kubeconfig":                "test/integration/process.TestEndpointsAnswer",
 	"bin/trainjob-history --kubeconfig":                   "test/integration/clients.TestAJobIsReadBackWhenItIsGone",
-	"kubectl apply -k artifacts/history":                  "test/integration/clients.TestAJobIsReadBackWhenItIsGone",
+	"kubectl apply -k artifacts/history":                  "test/e2e.TestTheArchiveShowsAJobThatIsGoneAndIsBackedUp",
 	"kubectl trainjob history":                            "test/integration/clients.TestAJobIsReadBackWhenItIsGone",
-	"kubectl -n trainjob-system exec deploy/trainjob-his": "cmd/trainjob-history/app.TestABackupIsAnArchive",
+	"kubectl -n trainjob-system exec deploy/trainjob-his": "test/e2e.TestTheArchiveShowsAJobThatIsGoneAndIsBackedUp",
 	"make bench-history":                                  "test/demo.TestTheArchiveCanBeMeasured",
 }
 
@@ -142,9 +139,6 @@ func known(command string, used map[string]bool) (found bool) {
 // exists checks that a test is there.
 func exists(t *testing.T, runner string) {
 	t.Helper()
-	if strings.HasPrefix(runner, byHand) {
-		return
-	}
 	if command, found := strings.CutPrefix(runner, byCI); found {
 		if script, err := os.ReadFile(filepath.Join(root, ".ci", "run")); err != nil || !strings.Contains(string(script), command) {
 			t.Errorf(".ci/run does not run %q (%v)", command, err)

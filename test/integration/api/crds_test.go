@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"sigs.k8s.io/yaml"
 
+	"github.com/trainjob/controller/test/cluster"
 	"github.com/trainjob/controller/test/harness"
 )
 
@@ -108,4 +109,22 @@ func TestKubectlExplainsTheFields(t *testing.T) {
 			return ""
 		})
 	}
+}
+
+// Tests reach no other machine, so the manifests are built from JobSet's source, in the version
+// that the page's address has to name. It is a dry run: nobody would answer the webhooks.
+func TestJobSetIsInstalledAsThePageSays(t *testing.T) {
+	t.Parallel()
+	source, err := cluster.ModuleDir(t.Context(), harness.SourceDir(), "jobset", "sigs.k8s.io/jobset")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, version, _ := strings.Cut(filepath.Base(source), "@")
+	address := "https://github.com/kubernetes-sigs/jobset/releases/download/" + version + "/manifests.yaml"
+	command := harness.Commands(t, "first-hour-cluster.md", "kubectl apply --server-side -f "+address)
+	reader := env.NewReader(t)
+	env.Kubectl(t, "kustomize", filepath.Join(source, "config", "default"), "-o", reader.Path("manifests.yaml"))
+	env.Kubectl(t, "create", "namespace", "jobset-system")
+	printed := reader.Run(t, strings.Replace(command, address, "manifests.yaml --dry-run=server", 1))
+	harness.Shows(t, printed, "…/jobsets.jobset.x-k8s.io serverside-applied …\ndeployment.apps/… serverside-applied …")
 }

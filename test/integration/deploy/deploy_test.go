@@ -96,7 +96,7 @@ func applied(t *testing.T, path string) {
 
 // One after the other, as an admin changes from one to the next.
 func TestEveryOverlayIsTakenAndRuns(t *testing.T) {
-	certManagerCRDs(t)
+	installCRDsOf(t, "github.com/cert-manager/cert-manager", "deploy/crds/cert-manager.io_issuers.yaml", "deploy/crds/cert-manager.io_certificates.yaml")
 	for _, path := range append(overlays(t), folder("deploy", "base")) {
 		t.Run(filepath.Base(path), func(t *testing.T) {
 			want := int32(2)
@@ -126,15 +126,26 @@ func TestEveryOverlayIsTakenAndRuns(t *testing.T) {
 	env.Kubectl(t, "apply", "-k", folder("deploy"))
 }
 
-func certManagerCRDs(t *testing.T) {
+// installCRDsOf installs CRDs from files of a module that hack/cluster/crds pins.
+func installCRDsOf(t *testing.T, module string, files ...string) {
 	t.Helper()
-	module, err := cluster.ModuleDir(t.Context(), harness.SourceDir(), "certmanager", "github.com/cert-manager/cert-manager")
+	dir, err := cluster.ModuleDir(t.Context(), harness.SourceDir(), "crds", module)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := env.Cluster.InstallCRDs(t.Context(), filepath.Join(module, "deploy", "crds")); err != nil {
-		t.Fatal(err)
+	for _, file := range files {
+		if err := env.Cluster.InstallCRDs(t.Context(), filepath.Join(dir, file)); err != nil {
+			t.Fatal(err)
+		}
 	}
+}
+
+func TestThePrometheusOperatorTakesMonitorAndRules(t *testing.T) {
+	const crds = "example/prometheus-operator-crd/monitoring.coreos.com_"
+	installCRDsOf(t, "github.com/prometheus-operator/prometheus-operator", crds+"servicemonitors.yaml", crds+"prometheusrules.yaml")
+	env.Kubectl(t, "apply", "-f", folder("deploy", "base", "namespace.yaml"))
+	printed := env.NewReader(t).Run(t, harness.Commands(t, "monitoring.md", "kubectl apply -k artifacts/monitoring"))
+	harness.Shows(t, printed, "prometheusrule… created\nservicemonitor… created")
 }
 
 // An object of the API has at most a megabyte or so.
