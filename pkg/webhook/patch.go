@@ -48,6 +48,9 @@ func setRuntimePatches(sent, filled []trainer.RuntimePatch) (operations []operat
 		return set("/spec/runtimePatches", sent, filled)
 	}
 	for i := range filled {
+		if sent[i].Manager == "" {
+			continue // it may be null, which takes no field; the schema refuses it
+		}
 		operations = append(operations, set(fmt.Sprintf("/spec/runtimePatches/%d/time", i), sent[i].Time, filled[i].Time)...)
 	}
 	return operations

@@ -322,10 +322,11 @@ func TestMutatePatchesOnlyWhatItSets(t *testing.T) {
 		patch    string
 		warnings int
 	}{
-		"create":              {nil, job, fmt.Sprintf(`[{"op":"add","path":"/spec/runtimePatches/0/time","value":%q}]`, now), 0},
-		"asked again":         {nil, stamped, "", 0},
-		"nothing changes":     {stamped, stamped, "", 0},
-		"a limit was dropped": {stamped, dropped, `[{"op":"add","path":"/spec/ttlSecondsAfterFinished","value":60}]`, 1},
+		"create":                    {nil, job, fmt.Sprintf(`[{"op":"add","path":"/spec/runtimePatches/0/time","value":%q}]`, now), 0},
+		"an entry that may be null": {nil, builders.TrainJob("a", builders.Patches(trainer.RuntimePatch{})), "", 0},
+		"asked again":               {nil, stamped, "", 0},
+		"nothing changes":           {stamped, stamped, "", 0},
+		"a limit was dropped":       {stamped, dropped, `[{"op":"add","path":"/spec/ttlSecondsAfterFinished","value":60}]`, 1},
 		"a job that is being deleted": {stamped, func() *trainer.TrainJob {
 			deleted := dropped.DeepCopy()
 			deleted.DeletionTimestamp = &metav1.Time{Time: builders.At(1)}
