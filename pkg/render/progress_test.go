@@ -8,6 +8,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/builders"
 )
 
 const server = "https://progress.system.svc"
@@ -134,5 +135,13 @@ func TestATemplateWithoutATrainingJobReportsNothing(t *testing.T) {
 	}
 	if got.JobSet.Annotations[trainer.AnnotationProgress] != "" {
 		t.Error("the JobSet says that its pods report")
+	}
+}
+
+func TestTheConfigMapOfAuthoritiesLeadsBackToItsJob(t *testing.T) {
+	job := builders.TrainJob("a")
+	cm := Authorities(job, "PEM")
+	if name, found := JobOfAuthorities(cm.Name); !found || name != "a" || cm.OwnerReferences[0].UID != job.UID || cm.Data["ca.crt"] != "PEM" {
+		t.Errorf("job %q (%t) of %+v", name, found, cm)
 	}
 }

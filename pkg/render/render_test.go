@@ -14,6 +14,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/builders"
 )
 
 func TestTheJobSetBelongsToItsTrainJob(t *testing.T) {
@@ -325,5 +326,15 @@ func TestErrorsAreBounded(t *testing.T) {
 				t.Errorf("%q does not contain %q", got, tc.says)
 			}
 		})
+	}
+}
+
+func TestYAMLHasADocumentForEachObjectAndNoStatus(t *testing.T) {
+	job := builders.TrainJob("a")
+	objects := &Objects{ConfigMaps: []*corev1.ConfigMap{Authorities(job, "PEM")}, JobSet: builders.JobSetOf(job, builders.Jobs(builders.Ready("node")))}
+	text, err := objects.YAML()
+	documents := strings.Split(string(text), "---\n")[1:]
+	if err != nil || len(documents) != 2 || !strings.Contains(documents[0], "kind: ConfigMap") || strings.Contains(documents[1], "status:") {
+		t.Errorf("%v:\n%s", err, text)
 	}
 }

@@ -39,3 +39,8 @@ func TestARuntimeIsDescribedByWhatIdentifiesIt(t *testing.T) {
 		}
 	}
 }
+
+func TestClipRunesCountsCharacters(t *testing.T) {
+	expect(t, "as long as allowed", "äöü", ClipRunes("äöü", 3))
+	expect(t, "longer", "äö…", ClipRunes("äöüß", 3))
+}

@@ -291,3 +291,31 @@ func TestAConflictSaysWhoseTheObjectIs(t *testing.T) {
 		}
 	}
 }
+
+func TestProgressIsReportedToThePathOfTheStatus(t *testing.T) {
+	expect(t, "path", "/apis/trainer.kubeflow.org/v1alpha1/namespaces/team/trainjobs/a/status", ProgressPath("team", "a"))
+}
+
+func TestTheSelectorOfAnElasticJobFindsItsTrainingPods(t *testing.T) {
+	job := builders.TrainJob("a")
+	want := &trainer.ElasticStatus{MinNodes: 1, MaxNodes: 4, Selector: "jobset.sigs.k8s.io/jobset-name=a,jobset.sigs.k8s.io/replicatedjob-name=node"}
+	expect(t, "with a policy", want, NewElasticStatus(job, "node", &trainer.ElasticPolicy{MinNodes: 1, MaxNodes: 4}))
+	expect(t, "without", (*trainer.ElasticStatus)(nil), NewElasticStatus(job, "node", nil))
+}
+
+func TestASnapshotIsRecordedByItsUID(t *testing.T) {
+	job, snapshot := builders.TrainJob("a"), &metav1.ObjectMeta{UID: "second"}
+	expect(t, "without a record", false, SnapshotRecorded(job, snapshot))
+	job.Status.RuntimeSnapshot = &trainer.RuntimeSnapshotReference{UID: "first"}
+	expect(t, "with that of another", false, SnapshotRecorded(job, snapshot))
+	job.Status.RuntimeSnapshot.UID = "second"
+	expect(t, "with its own", true, SnapshotRecorded(job, snapshot))
+}
+
+func TestMessagesNameTheObstacle(t *testing.T) {
+	obstacle := &trainer.Obstacle{Kind: trainer.ObstacleService, Message: "the Service is refused"}
+	js := builders.JobSetOf(builders.TrainJob("a"))
+	for _, message := range []string{readyMessage("node", obstacle), waitingMessage(js, nil, "", obstacle)} {
+		expect(t, message, true, strings.HasSuffix(message, obstacle.Message))
+	}
+}

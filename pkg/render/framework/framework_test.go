@@ -289,3 +289,29 @@ func wantErrors(t *testing.T, in Input, want []string) {
 		t.Errorf("errors (-want +got):\n%s", diff)
 	}
 }
+
+func TestWhatAPolicySaysOfItsFramework(t *testing.T) {
+	type facts struct {
+		Name, InMessages string
+		Processes        bool
+		Trained          []string
+	}
+	of := func(source trainer.MLPolicySource) *trainer.MLPolicy {
+		return &trainer.MLPolicy{MLPolicySource: source}
+	}
+	for name, tc := range map[string]struct {
+		policy *trainer.MLPolicy
+		want   facts
+	}{
+		"no policy":    {nil, facts{"", "none", false, []string{"main"}}},
+		"no framework": {&trainer.MLPolicy{}, facts{"", "none", false, []string{"main"}}},
+		"JAX":          {of(trainer.MLPolicySource{JAX: &trainer.JAXMLPolicySource{}}), facts{"jax", "jax", false, []string{"main"}}},
+		"MPI":          {of(trainer.MLPolicySource{MPI: &trainer.MPIMLPolicySource{}}), facts{"mpi", "mpi", true, []string{"main", "node"}}},
+	} {
+		got := facts{Name: Name(tc.policy), Trained: TrainedJobs(tc.policy, "main")}
+		got.Processes, got.InMessages = UsesNumProcPerNode(tc.policy)
+		if diff := cmp.Diff(tc.want, got); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", name, diff)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	schedulingv1beta1 "k8s.io/api/scheduling/v1beta1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -174,5 +175,18 @@ func TestWhatTheSchedulerSays(t *testing.T) {
 	}
 	if !HasConditions(schedulingv1beta1.SchemeGroupVersion.WithKind("PodGroup")) || HasConditions(schedulingv1beta1.SchemeGroupVersion.WithKind("Workload")) {
 		t.Error("the scheduler says nothing in a PodGroup, or something in a Workload")
+	}
+}
+
+func TestAGroupThatCannotBeReadHasNoVerdict(t *testing.T) {
+	group := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "scheduling.k8s.io/v1beta1", "kind": "PodGroup", "status": "Pending"}}
+	if diff := cmp.Diff(Verdict{}, VerdictOf(group)); diff != "" {
+		t.Errorf("verdict (-want +got):\n%s", diff)
+	}
+}
+
+func TestAKindOfNoKnownSchedulerHasARemedy(t *testing.T) {
+	if got := Remedy(schema.GroupVersionKind{Group: "example.com", Kind: "PodGroup"}); !strings.Contains(got, "CRD") {
+		t.Errorf("remedy %q, want one that names the CRD", got)
 	}
 }
