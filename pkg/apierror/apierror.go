@@ -154,7 +154,7 @@ func pathMissing(answer metav1.Status) bool {
 		(cause(metav1.CauseTypeUnexpectedServerResponse)(answer) || answer.Details == nil || answer.Details.Name == "")
 }
 
-// IgnoreNotFound is the error, or nil if it says that the object is not there.
+// IgnoreNotFound is the error, or nil if it says that the object, or its kind, is not there.
 func IgnoreNotFound(err error) error {
 	if apierrors.IsNotFound(err) {
 		return nil

@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	trainerclient "github.com/trainjob/controller/generated/clientset/versioned/typed/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/apierror"
 )
 
 // LiveTrainJob reads a job that was found in a cache from the API server, for what must
@@ -16,7 +16,7 @@ import (
 // gone, or is another one of the same name by now: its event is on the way.
 func LiveTrainJob(ctx context.Context, client trainerclient.TrainJobsGetter, cached *trainer.TrainJob) (*trainer.TrainJob, error) {
 	job, err := client.TrainJobs(cached.Namespace).Get(ctx, cached.Name, metav1.GetOptions{})
-	if apierrors.IsNotFound(err) {
+	if apierror.Of(err) == apierror.Gone {
 		return nil, nil
 	}
 	if err != nil {

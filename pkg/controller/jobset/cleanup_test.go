@@ -1,11 +1,13 @@
 package jobset
 
 import (
+	"strings"
 	"testing"
 
 	"k8s.io/client-go/tools/cache"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/test/builders"
 )
 
@@ -68,5 +70,25 @@ func TestAJobThatIsGoneIsForgotten(t *testing.T) {
 	_, warned := c.warned.Get(job)
 	if created || released || warned {
 		t.Errorf("remembered are the JobSet: %t, the PodGroup: %t, warnings: %t", created, released, warned)
+	}
+}
+
+func TestAJobIsLargeByItsSnapshotOrByItsSpec(t *testing.T) {
+	long := strings.Repeat("x", largeBytes)
+	for name, tc := range map[string]struct {
+		argument, inSnapshot string
+		want                 bool
+	}{
+		"a usual job":      {},
+		"a large snapshot": {inSnapshot: long, want: true},
+		"a large spec":     {argument: long, want: true},
+	} {
+		job := builders.TrainJob("a", builders.Trainer(trainer.Trainer{Args: []string{tc.argument}}))
+		f, snapshot := newFixture(t, job), snapshotOf(t, job)
+		snapshot.Data[runtimesnapshot.DataKey] += tc.inSnapshot
+		f.cached("configmaps", snapshot)
+		if got := f.controller.large(cache.MetaObjectToName(job)); got != tc.want {
+			t.Errorf("%s is large: %t", name, got)
+		}
 	}
 }

@@ -182,7 +182,7 @@ func TestTheUserHearsByWhatAGangWasPreempted(t *testing.T) {
 	if len(f.events.Events) != 1 {
 		t.Fatalf("%d events, want one", len(f.events.Events))
 	}
-	const want = "Warning Preempted default-scheduler has preempted the whole gang, 2 pods: to make room for PodGroup other/high, which has a higher priority; it starts again when there is room"
+	const want = "Warning Preempted default-scheduler has preempted the whole gang: to make room for PodGroup other/high, which has a higher priority; it starts again when there is room"
 	if event := <-f.events.Events; event != want {
 		t.Errorf("event %q, want %q", event, want)
 	}

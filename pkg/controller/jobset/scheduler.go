@@ -8,7 +8,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
@@ -54,18 +53,14 @@ func (c *Controller) warnOfPreemption(ctx context.Context, job *trainer.TrainJob
 		klog.FromContext(ctx).V(2).Info("Cannot read why pods have gone", "err", err)
 		return
 	}
-	victims := sets.New[string]()
 	var last *corev1.Event
 	for i := range list.Items {
 		event := &list.Items[i]
 		if !strings.HasPrefix(event.InvolvedObject.Name, job.Name+"-") || event.Related == nil || lastSeen(event).Before(job.Status.FirstRunningTime.Time) {
 			continue
 		}
-		switch {
-		case last == nil || event.Related.UID != last.Related.UID && lastSeen(event).After(lastSeen(last)):
-			last, victims = event, sets.New(event.InvolvedObject.Name)
-		case event.Related.UID == last.Related.UID:
-			victims.Insert(event.InvolvedObject.Name)
+		if last == nil || lastSeen(event).After(lastSeen(last)) {
+			last = event
 		}
 	}
 	if last == nil {
@@ -73,7 +68,7 @@ func (c *Controller) warnOfPreemption(ctx context.Context, job *trainer.TrainJob
 	}
 	by := last.Related
 	c.warnOnce(job, "preemption", string(by.UID), status.EventPreempted, fmt.Sprintf(
-		"%s has preempted the whole gang, %d pods: to make room for %s %s/%s, which has a higher priority; it starts again when there is room", schedulerOf(last), victims.Len(), by.Kind, by.Namespace, by.Name))
+		"%s has preempted the whole gang: to make room for %s %s/%s, which has a higher priority; it starts again when there is room", schedulerOf(last), by.Kind, by.Namespace, by.Name))
 }
 
 // schedulerOf names who has sent an Event.

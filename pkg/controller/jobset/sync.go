@@ -135,6 +135,7 @@ func (c *Controller) gather(ctx context.Context, key cache.ObjectName, job *trai
 // which is newer.
 func (c *Controller) gatherCached(key cache.ObjectName, job *trainer.TrainJob) (observation, error) {
 	var seen observation
+	assumed, found := c.created.Get(job) // first, because it is dropped once the cache has it
 	js, err := c.jobSets.JobSets(key.Namespace).Get(key.Name)
 	if apierror.IgnoreNotFound(err) != nil {
 		return seen, err
@@ -145,7 +146,7 @@ func (c *Controller) gatherCached(key cache.ObjectName, job *trainer.TrainJob) (
 	if job.Status.StartTime == nil && seen.own(job) != nil {
 		c.created.MarkExisted(job)
 	}
-	if assumed, found := c.created.Get(job); found && seen.own(job) == nil {
+	if found && seen.own(job) == nil {
 		seen.jobSet, seen.assumed = assumed, true
 	}
 	cm, err := c.snapshots.ConfigMaps(key.Namespace).Get(runtimesnapshot.Name(key.Name))

@@ -19,6 +19,7 @@ import (
 	trainerclient "github.com/trainjob/controller/generated/clientset/versioned/typed/trainer/v1alpha1"
 	trainerinformers "github.com/trainjob/controller/generated/informers/externalversions/trainer/v1alpha1"
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/apierror"
 	"github.com/trainjob/controller/pkg/informer"
 	"github.com/trainjob/controller/pkg/lifetime"
 	"github.com/trainjob/controller/pkg/metrics"
@@ -147,7 +148,7 @@ func (c *Controller) syncDeadline(ctx context.Context, key cache.ObjectName) (qu
 	next := trainjob.Next(job, seen, now)
 	_, err = c.status.Write(ctx, job, next, now)
 	c.status.Forget(key) // there is no next write
-	if apierrors.IsNotFound(err) {
+	if apierror.Of(err) == apierror.Gone {
 		return queue.Result{}, nil // deleted in the meantime: its event is on the way
 	}
 	if err != nil {
@@ -177,8 +178,8 @@ func (c *Controller) observe(ctx context.Context, job *trainer.TrainJob, now tim
 		return seen, nil // a JobSet of that name would be its builder's, which tells of its end itself
 	}
 	js, err := c.jobSets.JobSets(job.Namespace).Get(ctx, job.Name, metav1.GetOptions{})
-	switch {
-	case apierrors.IsNotFound(err):
+	switch meaning := apierror.Of(err); {
+	case meaning == apierror.Gone || meaning == apierror.MissingKind: // JobSets go with their CRD
 		return seen, nil
 	case err != nil:
 		return seen, fmt.Errorf("read JobSet: %w", err)
@@ -205,7 +206,7 @@ func (c *Controller) syncTTL(ctx context.Context, key cache.ObjectName) (queue.R
 		Preconditions:     &metav1.Preconditions{UID: &job.UID, ResourceVersion: &job.ResourceVersion},
 		PropagationPolicy: ptr.To(metav1.DeletePropagationBackground),
 	})
-	if apierrors.IsNotFound(err) {
+	if apierror.Of(err) == apierror.Gone {
 		return queue.Result{}, nil
 	}
 	if err != nil {

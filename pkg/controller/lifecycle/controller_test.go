@@ -407,6 +407,7 @@ func TestTTLThatCannotBeEnforcedIsTriedAgainUnlessTheJobIsGone(t *testing.T) {
 	}{
 		"refused":        {apierrors.NewForbidden(jobs, "a", errors.New("no")), true},
 		"changed":        {apierrors.NewConflict(jobs, "a", errors.New("it has changed")), true},
+		"not served":     {apierrors.NewGenericServerResponse(404, "DELETE", jobs, "a", "page not found", 0, true), true},
 		"gone meanwhile": {apierrors.NewNotFound(jobs, "a"), false},
 	}
 	for name, tc := range cases {

@@ -12,6 +12,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/apierror"
 	"github.com/trainjob/controller/pkg/preflight/report"
 	"github.com/trainjob/controller/pkg/queue"
 	"github.com/trainjob/controller/pkg/status"
@@ -60,7 +61,7 @@ func (c *Controller) report(ctx context.Context, job *trainer.TrainJob, all []po
 		nodes = *job.Status.Nodes
 	}
 	wait, err := c.status.Write(ctx, job, trainjob.WithPreflight(job, worst(all, nodes)), c.clock.Now())
-	if apierrors.IsNotFound(err) {
+	if apierror.Of(err) == apierror.Gone {
 		return queue.Result{}, failed // deleted in the meantime
 	}
 	if err != nil || wait > 0 {

@@ -19,7 +19,9 @@ import (
 type observation struct {
 	// existing is a ConfigMap of the snapshot's name, nil if none was found.
 	existing *corev1.ConfigMap
-	// readErr is why that ConfigMap could not be read live.
+	// ended: the job, read live, is finished, being deleted or gone.
+	ended bool
+	// readErr is why that ConfigMap, or the job, could not be read live.
 	readErr error
 	// assumed: existing is what our own CREATE returned; the cache does not show it yet.
 	assumed bool
@@ -46,7 +48,7 @@ type plan struct {
 // decide says what to do. It looks at nothing but its arguments and changes neither.
 func decide(job *trainer.TrainJob, seen observation) plan {
 	switch {
-	case seen.readErr != nil:
+	case seen.readErr != nil || seen.ended:
 		return plan{}
 	case seen.existing != nil:
 		return plan{blocked: conflict(job, seen.existing)}

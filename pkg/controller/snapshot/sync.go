@@ -95,6 +95,9 @@ func (c *Controller) gather(ctx context.Context, key cache.ObjectName, job *trai
 		seen.existing, err = c.readLive(ctx, job)
 		seen.readErr = apierror.IgnoreNotFound(err)
 	}
+	if seen.candidate != nil && seen.existing == nil && seen.readErr == nil {
+		seen.ended, seen.readErr = c.endedLive(ctx, job)
+	}
 	return seen, nil
 }
 
@@ -117,9 +120,6 @@ func (c *Controller) gatherCached(key cache.ObjectName, job *trainer.TrainJob) (
 // create writes the snapshot. The cause says why there is none afterwards; with an
 // error it is tried again.
 func (c *Controller) create(ctx context.Context, job *trainer.TrainJob, cm *corev1.ConfigMap) (*trainjob.Cause, error) {
-	if wanted, err := c.stillWanted(ctx, job); err != nil || !wanted {
-		return nil, err
-	}
 	created, err := c.configMaps.ConfigMaps(job.Namespace).Create(ctx, cm, metav1.CreateOptions{})
 	switch meaning := apierror.Of(err); {
 	case err == nil:
@@ -170,17 +170,17 @@ func conflicted(job *trainer.TrainJob) bool {
 	return job.Status.Reason == trainer.ReasonSnapshotConflict || strings.Contains(job.Status.Message, trainer.ReasonSnapshotConflict)
 }
 
-// stillWanted asks the API server before a snapshot is taken once more: when a job is
-// deleted, the watch may tell of its snapshot going away first.
-func (c *Controller) stillWanted(ctx context.Context, job *trainer.TrainJob) (bool, error) {
+// endedLive asks the API server before a snapshot is taken once more: when a job is
+// deleted, the watch may show its snapshot going away first.
+func (c *Controller) endedLive(ctx context.Context, job *trainer.TrainJob) (bool, error) {
 	if job.Status.RuntimeSnapshot == nil && !c.created.Existed(job) {
-		return true, nil
+		return false, nil
 	}
 	current, err := status.LiveTrainJob(ctx, c.trainJobs, job)
-	if err != nil || current == nil {
+	if err != nil {
 		return false, err
 	}
-	return !trainjob.BeingDeleted(current) && !trainjob.Finished(current), nil
+	return current == nil || trainjob.BeingDeleted(current) || trainjob.Finished(current), nil
 }
 
 // emitCreated emits the event of a new snapshot; the status writer warns if its digest
