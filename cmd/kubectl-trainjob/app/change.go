@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"regexp"
 	"slices"
 	"strconv"
@@ -12,7 +13,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -53,13 +53,16 @@ func (o *options) setSuspend(ctx context.Context, c *cluster, name string, suspe
 }
 
 func newRerunCommand(o *options) *cobra.Command {
-	var name, dryRun string
+	var name, dryRun, output string
 	cmd := o.job("rerun", "Makes a new TrainJob from the spec of an old one", `rerun creates a TrainJob with the spec, labels and annotations of another one and without
 what belongs to that one alone: its status, owners, finalizers, and what the queue has
 patched into it. The new job gets the runtime of today.`,
 		func(ctx context.Context, c *cluster, old string) error {
 			if dryRun != "none" && dryRun != "client" {
 				return fmt.Errorf("--dry-run=%s: give client or none", dryRun)
+			}
+			if output != "" && dryRun == "none" {
+				return fmt.Errorf("--output=%s: add --dry-run, which prints the job", output)
 			}
 			job, err := c.get(ctx, old)
 			if err != nil {
@@ -69,7 +72,7 @@ patched into it. The new job gets the runtime of today.`,
 			fresh.Name = name
 			if dryRun == "client" {
 				fresh.Name = cmp.Or(name, next(old, 2))
-				return o.printJob(fresh)
+				return o.printJob(fresh, output)
 			}
 			created, err := c.create(ctx, fresh, old)
 			if err != nil {
@@ -81,17 +84,13 @@ patched into it. The new job gets the runtime of today.`,
 	cmd.Flags().StringVar(&name, "name", "", "`name` of the new job (default: the old one's with the next free number)")
 	cmd.Flags().StringVar(&dryRun, "dry-run", "none", "with the `mode` client, print the job in place of creating it")
 	cmd.Flags().Lookup("dry-run").NoOptDefVal = "client"
+	cmd.Flags().StringVarP(&output, "output", "o", "", outputUsage)
 	return cmd
 }
 
-func (o *options) printJob(job *trainer.TrainJob) error {
+func (o *options) printJob(job *trainer.TrainJob, output string) error {
 	job.TypeMeta = metav1.TypeMeta{APIVersion: trainer.SchemeGroupVersion.String(), Kind: trainer.TrainJobKind}
-	text, err := yaml.Marshal(job)
-	if err != nil {
-		return err
-	}
-	_, err = o.Out.Write(text)
-	return err
+	return printAs(o.Out, output, job, func(out io.Writer) error { return printAs(out, "yaml", job, nil) })
 }
 
 // again is a new job with what its user gave an old one.

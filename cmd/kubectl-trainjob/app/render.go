@@ -24,7 +24,7 @@ import (
 
 func newRenderCommand(o *options) *cobra.Command {
 	var diff bool
-	var file string
+	var file, output string
 	cmd := &cobra.Command{
 		Use:   "render NAME | render -f FILE",
 		Short: "Prints what is built for a TrainJob",
@@ -36,10 +36,12 @@ nothing if that is the same.`,
 		ValidArgsFunction: o.complete,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
+			case diff && output != "yaml":
+				return fmt.Errorf("--output=%s: --diff compares YAML, so leave one of them out", output)
 			case file != "" && len(args) == 0 && !diff:
-				return o.renderFile(cmd.Context(), file)
+				return o.renderFile(cmd.Context(), file, output)
 			case file == "" && len(args) == 1:
-				return o.renderJob(cmd.Context(), jobName(args[0]), diff)
+				return o.renderJob(cmd.Context(), jobName(args[0]), output, diff)
 			case file != "" && diff:
 				return errors.New("--diff compares with the snapshot of a job in the cluster: give its name in place of -f")
 			}
@@ -48,10 +50,11 @@ nothing if that is the same.`,
 	}
 	cmd.Flags().StringVarP(&file, "filename", "f", "", "`file` with TrainJobs, - for the standard input")
 	cmd.Flags().BoolVar(&diff, "diff", false, "compare with what today's runtime would give")
+	cmd.Flags().StringVarP(&output, "output", "o", "yaml", outputUsage)
 	return cmd
 }
 
-func (o *options) renderJob(ctx context.Context, name string, diff bool) error {
+func (o *options) renderJob(ctx context.Context, name, output string, diff bool) error {
 	c, err := o.connect()
 	if err != nil {
 		return err
@@ -64,12 +67,11 @@ func (o *options) renderJob(ctx context.Context, name string, diff bool) error {
 	if err != nil {
 		return err
 	}
+	if !diff {
+		return o.printBuilt(objects.Job, frozen, output)
+	}
 	text, err := built(objects.Job, frozen)
 	if err != nil {
-		return err
-	}
-	if !diff {
-		_, err := o.Out.Write(text)
 		return err
 	}
 	if objects.Runtime == nil {
@@ -100,8 +102,27 @@ func built(job *trainer.TrainJob, frozen *runtimesnapshot.Runtime) ([]byte, erro
 	return objects.YAML()
 }
 
+// printBuilt prints what a job consists of: as YAML documents, or in another format as a List.
+func (o *options) printBuilt(job *trainer.TrainJob, frozen *runtimesnapshot.Runtime, output string) error {
+	objects, err := render.Render(job, render.FromSnapshot(frozen))
+	if err != nil {
+		return err
+	}
+	documents := func(out io.Writer) error {
+		text, err := objects.YAML()
+		if err == nil {
+			_, err = out.Write(text)
+		}
+		return err
+	}
+	if output == "yaml" {
+		return documents(o.Out)
+	}
+	return printAs(o.Out, output, map[string]any{"apiVersion": "v1", "kind": "List", "items": objects.All()}, documents)
+}
+
 // renderFile prints what the TrainJobs in a file would get.
-func (o *options) renderFile(ctx context.Context, name string) error {
+func (o *options) renderFile(ctx context.Context, name, output string) error {
 	c, err := o.connect()
 	if err != nil {
 		return err
@@ -126,11 +147,7 @@ func (o *options) renderFile(ctx context.Context, name string) error {
 		if err != nil {
 			return err
 		}
-		text, err := built(job, frozen)
-		if err != nil {
-			return err
-		}
-		if _, err := o.Out.Write(text); err != nil {
+		if err := o.printBuilt(job, frozen, output); err != nil {
 			return err
 		}
 	}

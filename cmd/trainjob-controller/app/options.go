@@ -89,7 +89,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	o.addOpaqueFlags(fs)
 
 	fs.StringVar(&o.ActiveDeadlineFrom, "active-deadline-from", o.ActiveDeadlineFrom, "What activeDeadlineSeconds of a TrainJob counts from: creation, time in suspension included; or resume, the last resume (or creation if there was none), with no deadline while the job is suspended. All replicas must be given the same.")
-	fs.DurationVar(&o.PollPeriod, "poll-period", o.PollPeriod, "Longest time between two tries of what a job waits for and no watch shows: a refused write, a missing kind, an opaque runtime, a name that is taken; from 5s to 1m.")
+	fs.DurationVar(&o.PollPeriod, "poll-period", o.PollPeriod, "Longest time between two tries of what keeps a job from its snapshot or JobSet: a refused write, a missing kind, an opaque runtime, a name that is taken; from 5s to 1m.")
 	fs.DurationVar(&o.PreflightQuarantine, "preflight-quarantine", o.PreflightQuarantine, "How long a node that preflight has found at fault gets the label preflight.trainer.kubeflow.org/quarantined, such as 24h; 0 labels none. The runtimes with preflight keep off nodes with it. Needs the right to list and patch nodes; see docs/preflight.md.")
 
 	fs = sections.FlagSet("serving")
