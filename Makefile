@@ -93,7 +93,7 @@ test-demo: ## Run the demo and the other commands of the docs that use the local
 	TRAINJOB_DEMO=1 CGO_ENABLED=0 go test -count 1 -timeout 30m ./test/demo
 
 .PHONY: test-release
-test-release: ## Run the commands of the docs that build programs, images and a release, on a clone of HEAD.
+test-release: ## Run the commands of the docs that build programs, images, figures and a release, on a clone of HEAD.
 	TRAINJOB_DEMO=release CGO_ENABLED=0 go test -count 1 -timeout 1h -run 'AreBuilt|Release' ./test/demo
 
 .PHONY: demo-gang

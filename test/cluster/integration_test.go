@@ -185,6 +185,12 @@ func TestOwnerReferencesNeedRightsWhereTheyAreEnforced(t *testing.T) {
 		}}, metav1.CreateOptions{})
 		return err
 	}
+	if err := poll(withTimeout(t, time.Minute), 50*time.Millisecond, func(ctx context.Context) (bool, error) {
+		_, err := maps.Create(ctx, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{GenerateName: "probe-"}}, metav1.CreateOptions{})
+		return err == nil, nil
+	}); err != nil {
+		t.Fatalf("the binding does not count: %v", err)
+	}
 	if err := create(); !apierrors.IsForbidden(err) {
 		t.Errorf("create with blockOwnerDeletion: %v, want Forbidden", err)
 	}

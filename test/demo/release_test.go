@@ -41,3 +41,7 @@ func TestAReleaseIsTheSameTwice(t *testing.T) {
 	prints(t, there+"tar -tf trainjob-controller-0.1.0.tgz", "values.schema.json")
 	prints(t, there+"tar -xf trainjob-controller_linux_*.tar.gz; ./trainjob-controller --version", "v0.1.0")
 }
+
+func TestTheFiguresOfARunAreBuiltIntoThePage(t *testing.T) {
+	prints(t, inClone(t)+"make bench SCENARIOS=burst N=20; make bench-docs; git diff docs/performance.md", "+| **burst, 20 TrainJobs**")
+}

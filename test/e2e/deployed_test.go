@@ -17,6 +17,7 @@ import (
 
 // The controller runs as deployed: on both nodes, with its NetworkPolicy.
 func TestTheControllerRunsOnBothNodes(t *testing.T) {
+	logControllerOnFailure(t)
 	pods, err := replicas(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -35,6 +36,7 @@ func TestTheControllerRunsOnBothNodes(t *testing.T) {
 
 func TestAProfileIsTakenThroughAForwardedPort(t *testing.T) {
 	t.Parallel()
+	logControllerOnFailure(t)
 	env.NewReader(t).Start(t, harness.Commands(t, "monitoring.md", "kubectl -n trainjob-system port-forward"))
 	harness.Eventually(t, soon, func() string {
 		body, err := get(t.Context(), "http://127.0.0.1:8080/debug/pprof/goroutine?debug=1")
@@ -42,6 +44,14 @@ func TestAProfileIsTakenThroughAForwardedPort(t *testing.T) {
 			return fmt.Sprintf("no goroutines of the controller in %.100q (%v)", body, err)
 		}
 		return ""
+	})
+}
+
+func logControllerOnFailure(t *testing.T) {
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(controllerLogs(context.Background(), 100))
+		}
 	})
 }
 

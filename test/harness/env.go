@@ -249,6 +249,9 @@ func (e *Env) Namespace(t *testing.T) string {
 		t.Fatalf("create a namespace: %v", err)
 	}
 	t.Cleanup(func() {
+		if t.Failed() && e.dir != "" {
+			e.logState(t, ns.Name)
+		}
 		if !e.deleteNamespaces && e.Empty(context.Background(), ns.Name) == nil {
 			return
 		}

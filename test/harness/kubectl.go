@@ -42,3 +42,22 @@ var pinnedKubectl = sync.OnceValues(func() (string, error) {
 	dir, err := cluster.Build(context.Background(), os.Stderr, SourceDir(), "kubectl")
 	return filepath.Join(dir, "kubectl"), err
 })
+
+// logState logs the last lines of what explains a failure: statuses, events and the controller's log.
+func (e *Env) logState(t *testing.T, namespace string) {
+	t.Helper()
+	logTail := func(what, text string, err error) {
+		lines := strings.Split(strings.TrimSpace(text), "\n")
+		t.Logf("%s (%v):\n%s", what, err, strings.Join(lines[max(len(lines)-20, 0):], "\n"))
+	}
+	for what, how := range map[string]string{
+		"trainjobs,jobsets": `-o=jsonpath={range .items[*]}{.kind} {.metadata.name}: {.status}{"\n"}{end}`,
+		"pods":              "-o=wide",
+		"events":            "--sort-by=.metadata.creationTimestamp",
+	} {
+		out, err := e.TryKubectl(context.Background(), "--request-timeout=10s", "-n", namespace, "get", what, how)
+		logTail(what+" in "+namespace, out, err)
+	}
+	log, err := os.ReadFile(e.LogFile())
+	logTail("the controller's log", string(log), err)
+}

@@ -184,3 +184,18 @@ func (e *Env) AwaitEvent(t *testing.T, namespace, job, event string) {
 		return ""
 	})
 }
+
+// AwaitCaches waits until the controller has seen what has happened so far to TrainingRuntimes,
+// TrainJobs and snapshots. Each watch is in order, so a later job elsewhere shows that it has.
+func (e *Env) AwaitCaches(t *testing.T) {
+	t.Helper()
+	namespace := e.Namespace(t)
+	e.NewRuntime(t, namespace, builders.TorchSpec())
+	e.NewJob(t, namespace, "probe", builders.Suspended(true))
+	Eventually(t, Soon, func() string {
+		if e.Job(t, namespace, "probe").Status.RuntimeSnapshot == nil {
+			return "the snapshot of a new job is not recorded"
+		}
+		return ""
+	})
+}

@@ -28,7 +28,7 @@ var commands = map[string]string{
 	"make image":      "test/demo.TestProgramsAndImagesAreBuilt",
 	"make local-":     "test/demo.TestTheCommandsOfTheLocalControlPlaneWork",
 	"make run":        "test/demo.TestTheCommandsOfTheLocalControlPlaneWork",
-	"make bench":      "test/bench.TestSmoke",
+	"make bench":      "test/demo.TestTheFiguresOfARunAreBuiltIntoThePage",
 	"sudo make e2e":   byCI + "make e2e",
 	"eval \"$(go run": "test/demo.TestTheCommandsOfTheLocalControlPlaneWork",
 

@@ -22,6 +22,7 @@ func TestAuditEventsTellWhoHasDeletedAJob(t *testing.T) {
 	env.Kubectl(t, "create", "clusterrolebinding", "shipper", "--clusterrole=trainjob-history-audit", "--serviceaccount="+audited+":shipper")
 	user := reader(t, audited)
 	deleters := map[string]string{"plain": "ann", "held": "bob", "rest": "cat"}
+	env.NewRuntime(t, audited, builders.TorchSpec())
 	for name := range deleters {
 		env.NewJob(t, audited, name, builders.Suspended(true))
 		a.awaitLife(t, user, audited, name, func(*history.Life) string { return "" })

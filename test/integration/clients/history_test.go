@@ -39,6 +39,13 @@ func reader(t *testing.T, namespace string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// The archive remembers a denial for a minute, so it is not asked before the binding counts.
+	harness.Eventually(t, harness.Soon, func() string {
+		if out, err := env.TryKubectl(t.Context(), "auth", "can-i", "get", "trainjobs", "-n", namespace, "--as=system:serviceaccount:"+namespace+":"+name); err != nil {
+			return fmt.Sprintf("%v: %s", err, out)
+		}
+		return ""
+	})
 	return token(t, namespace, name)
 }
 
@@ -105,6 +112,7 @@ func TestNobodySeesMoreThanKubernetesLetsHim(t *testing.T) {
 	me, they := reader(t, mine), reader(t, theirs)
 	jobs := map[string]*trainer.TrainJob{}
 	for _, namespace := range []string{mine, theirs} {
+		env.NewRuntime(t, namespace, builders.TorchSpec())
 		jobs[namespace] = env.NewJob(t, namespace, "a", builders.Suspended(true))
 	}
 	a.awaitLife(t, me, mine, "a", func(*history.Life) string { return "" })
@@ -140,6 +148,7 @@ func TestWhatGoesWhileTheArchiveIsAwayIsMarked(t *testing.T) {
 	first := start(t, folder)
 	namespace := env.Namespace(t)
 	user := reader(t, namespace)
+	env.NewRuntime(t, namespace, builders.TorchSpec())
 	for _, name := range []string{"goes", "stays"} {
 		env.NewJob(t, namespace, name, builders.Suspended(true))
 		first.awaitLife(t, user, namespace, name, func(*history.Life) string { return "" })
@@ -162,6 +171,7 @@ func TestWhatGoesWhileTheArchiveIsAwayIsMarked(t *testing.T) {
 func TestTheArchiveOnlyReads(t *testing.T) {
 	a := start(t, t.TempDir())
 	namespace := env.Namespace(t)
+	env.NewRuntime(t, namespace, builders.TorchSpec())
 	env.NewJob(t, namespace, "a", builders.Suspended(true))
 	a.awaitLife(t, reader(t, namespace), namespace, "a", func(*history.Life) string { return "" })
 	events, err := env.Cluster.AuditEvents(t.Context(), 0, cluster.AuditFilter{User: "system:serviceaccount:" + harness.SystemNamespace + ":" + account})

@@ -220,6 +220,12 @@ func TestAJobThatWasHeldBackIsCreatedAndThenRunning(t *testing.T) {
 	for range 2 {
 		env.PatchJob(t, namespace, name, harness.Suspend)
 		await(t, client, name, sdk.Created)
+		harness.Eventually(t, harness.Soon, func() string { // or the SDK takes the old pods for the new ones
+			if pods := env.PodsOf(t, namespace, name, ""); len(pods) > 0 {
+				return fmt.Sprintf("%d pods are left", len(pods))
+			}
+			return ""
+		})
 		env.PatchJob(t, namespace, name, harness.Resume)
 		await(t, client, name, sdk.Running)
 	}
@@ -238,7 +244,7 @@ func TestNoConditionHidesRunning(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer watch.Stop()
-	if _, err := client.Train(t.Context(), sdk.Training{Runtime: "plain", Function: function}); err != nil {
+	if _, err := client.Train(t.Context(), sdk.Training{Runtime: "plain", Function: function, Patches: held("node")}); err != nil {
 		t.Fatal(err)
 	}
 	var states []trainer.TrainJobState
@@ -253,6 +259,9 @@ func TestNoConditionHidesRunning(t *testing.T) {
 			}
 			if state := job.Status.State; state != "" && (len(states) == 0 || states[len(states)-1] != state) {
 				states = append(states, state)
+				if state == trainer.TrainJobRunning {
+					env.LetGo(t, namespace, job.Name, "")
+				}
 			}
 			if job.Status.State == trainer.TrainJobComplete {
 				want := []trainer.TrainJobState{trainer.TrainJobPending, trainer.TrainJobRunning, trainer.TrainJobComplete}

@@ -122,6 +122,7 @@ var runtimeFlood = scenario{
 	before: torch,
 	during: func(t *testing.T, s *story) {
 		stop, stopped := make(chan struct{}), make(chan struct{})
+		defer func() { close(stop); <-stopped }()
 		go func() {
 			defer close(stopped)
 			for i := 0; ; i++ {
@@ -148,8 +149,6 @@ var runtimeFlood = scenario{
 			}
 			s.memory[named(i)] = cm.ResourceVersion
 		}
-		close(stop)
-		<-stopped
 	},
 	after: func(t *testing.T, s *story) {
 		for i := range flooded {

@@ -73,6 +73,7 @@ func TestOneFolderIsAllThereIsToApply(t *testing.T) {
 	if len(events) != 1 || events[0].Code != 201 {
 		t.Errorf("creates of the JobSet by the ServiceAccount: %+v, want one", events)
 	}
+	t.Run("the commands in the text of the admin's pages work", func(t *testing.T) { runInlineCommands(t, "plain") })
 	if err := c.Stop(); err != nil {
 		t.Error(err)
 	}
@@ -96,7 +97,7 @@ func applied(t *testing.T, path string) {
 
 // One after the other, as an admin changes from one to the next.
 func TestEveryOverlayIsTakenAndRuns(t *testing.T) {
-	installCRDsOf(t, "github.com/cert-manager/cert-manager", "deploy/crds/cert-manager.io_issuers.yaml", "deploy/crds/cert-manager.io_certificates.yaml")
+	certManagerCRDs(t)
 	for _, path := range append(overlays(t), folder("deploy", "base")) {
 		t.Run(filepath.Base(path), func(t *testing.T) {
 			want := int32(2)
@@ -124,6 +125,11 @@ func TestEveryOverlayIsTakenAndRuns(t *testing.T) {
 		}
 	}
 	env.Kubectl(t, "apply", "-k", folder("deploy"))
+}
+
+func certManagerCRDs(t *testing.T) {
+	t.Helper()
+	installCRDsOf(t, "github.com/cert-manager/cert-manager", "deploy/crds/cert-manager.io_issuers.yaml", "deploy/crds/cert-manager.io_certificates.yaml")
 }
 
 // installCRDsOf installs CRDs from files of a module that hack/cluster/crds pins.

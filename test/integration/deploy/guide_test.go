@@ -3,7 +3,10 @@ package deploy
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -29,6 +32,14 @@ func TestTheFirstHourOnAClusterIsAsItsPageSays(t *testing.T) {
 			printed, err := reader.Try(t, block)
 			if refused := strings.Contains(shown, "is invalid"); refused != (err != nil) {
 				t.Fatalf("in section %q: %v\n%s\n%s", section.Heading, err, block, printed)
+			}
+			if strings.Contains(shown, "Unschedulable") { // a reader is slower than the scheduler
+				harness.Eventually(t, harness.Soon, func() string {
+					if printed = reader.Run(t, block); !strings.Contains(printed, "Unschedulable of train-node-0-0-") {
+						return "not unschedulable yet:\n" + printed
+					}
+					return ""
+				})
 			}
 			harness.Shows(t, printed, shown)
 			if t.Failed() {
@@ -64,5 +75,37 @@ func runBeside(t *testing.T) {
 	})
 	if err := errors.Join(env.RedirectWebhooks(t.Context(), address), c.AwaitReady(t.Context()), env.AwaitWebhooks(t.Context())); err != nil {
 		t.Fatal(err)
+	}
+}
+
+var inlineCommand = regexp.MustCompile("`(kubectl(?: [^ `]+){3,})`")
+
+// runInlineCommands runs the kubectl commands that stand within sentences and tables, on an
+// installation that has a job. Those that would take the installation apart are dry runs.
+func runInlineCommands(t *testing.T, job string) {
+	certManagerCRDs(t)
+	if err := env.ServeLogs(t.Context(), func(string, string) string { return "a line\n" }); err != nil {
+		t.Fatal(err)
+	}
+	reader, pod := env.NewReader(t), pods(t)[0]
+	fill := strings.NewReplacer("NAME", job, "POD", pod.Name, "NODE", pod.Spec.NodeName,
+		"delete -k", "delete --dry-run=server -k", "delete deployment", "delete --dry-run=server deployment")
+	var commands []string
+	for _, page := range []string{"deploying.md", "preflight.md", "validation.md", "webhook.md", "runbook.md"} {
+		text, err := os.ReadFile(filepath.Join(harness.SourceDir(), "docs", page))
+		found := inlineCommand.FindAllStringSubmatch(string(text), -1)
+		if len(found) == 0 {
+			t.Fatalf("no command in the text of %s (%v)", page, err)
+		}
+		for _, match := range found {
+			if command := fill.Replace(match[1]); !strings.Contains(command, "port-forward") && !slices.Contains(commands, command) { // test/e2e forwards ports
+				commands = append(commands, command)
+			}
+		}
+	}
+	for _, command := range commands {
+		if reader.Run(t, command); strings.Contains(command, "rollout restart") {
+			replicas(t, 2)
+		}
 	}
 }

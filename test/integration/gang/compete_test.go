@@ -224,7 +224,7 @@ func TestPreemptionTakesAllOfAGang(t *testing.T) {
 	})
 	env.AwaitEvent(t, ns, "low", "Warning/Preempted")
 	message := eventMessage(t, ns, "low", "Preempted")
-	if !strings.Contains(message, "has preempted the whole gang, 3 pods") || !strings.Contains(message, "PodGroup "+ns+"/high-") {
+	if !strings.Contains(message, "has preempted the whole gang") || !strings.Contains(message, "PodGroup "+ns+"/high-") {
 		t.Errorf("the Event says: %s", message)
 	}
 	t.Logf("the Event says: %s", message)

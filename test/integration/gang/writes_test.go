@@ -2,6 +2,7 @@ package gang
 
 import (
 	"maps"
+	"net/http"
 	"slices"
 	"testing"
 
@@ -32,7 +33,7 @@ func TestWritesOfAGangJob(t *testing.T) {
 	})
 	writes := map[string]int{}
 	for _, event := range env.Writes(t, start, ns) {
-		if event.Resource == "events" {
+		if event.Subresource == "status" && event.Code == http.StatusConflict {
 			continue
 		}
 		name := event.Resource

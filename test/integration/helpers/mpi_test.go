@@ -21,6 +21,7 @@ func TestManyMPIJobsAtOnceGetTheirKeysOnce(t *testing.T) {
 	const count = 200
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.MPISpec())
+	env.AwaitCaches(t)
 	start := env.AuditNow(t)
 	jobs := make([]*trainer.TrainJob, count)
 	var creators sync.WaitGroup

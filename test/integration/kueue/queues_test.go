@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -55,7 +56,7 @@ func touch(t *testing.T, namespace, name string) {
 	t.Helper()
 	harness.Eventually(t, harness.Soon, func() string {
 		_, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Patch(t.Context(), name, types.MergePatchType,
-			[]byte(`{"metadata":{"labels":{"look":"again"}}}`), metav1.PatchOptions{})
+			fmt.Appendf(nil, `{"metadata":{"labels":{"look":"%d"}}}`, time.Now().UnixNano()), metav1.PatchOptions{})
 		if err != nil {
 			return err.Error()
 		}
@@ -179,7 +180,13 @@ func awaitHeldBack(t *testing.T, namespace, job string) {
 // finish lets the pods of a job end, and waits until the job is complete and Kueue knows it.
 func finish(t *testing.T, namespace, job string) {
 	t.Helper()
-	env.LetGo(t, namespace, job, "")
-	env.AwaitState(t, namespace, job, trainer.TrainJobComplete, "", 2*harness.Soon)
+	harness.Eventually(t, 2*harness.Soon, func() string {
+		env.LetGo(t, namespace, job, "") // again, because an eviction may still be replacing them
+		current := env.Job(t, namespace, job)
+		if current.Status.State != trainer.TrainJobComplete {
+			return "the job is " + string(current.Status.State)
+		}
+		return harness.Broken(current)
+	})
 	awaitWorkload(t, namespace, job, "Finished")
 }

@@ -182,9 +182,12 @@ func TestAnEditOfTheRuntimeReadmitsARunningJob(t *testing.T) {
 	if _, err := env.Trainer.TrainerV1alpha1().TrainingRuntimes(namespace).Update(t.Context(), runtime, metav1.UpdateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	touch(t, namespace, "a")
 	harness.Eventually(t, 2*harness.Soon, func() string {
-		if w := workloadOf(t, namespace, "a"); w == nil || w.UID == first || !w.is("Admitted") {
+		w := workloadOf(t, namespace, "a")
+		if w != nil && w.UID == first {
+			touch(t, namespace, "a") // until Kueue's cache has the edit
+		}
+		if w == nil || w.UID == first || !w.is("Admitted") {
 			return "the job has not been admitted anew"
 		}
 		return ""

@@ -128,9 +128,13 @@ func TestEachMomentOfAJobIsMeasuredOnceWhateverRestarts(t *testing.T) {
 func TestWritesAreCountedByResourceAndCode(t *testing.T) {
 	namespace := env.Namespace(t)
 	createRuntime(t, namespace)
+	env.WithoutController(t)
+	env.WithController(t) // it knows the runtime before the job
 	before := served(t, env.Controller)
 	env.Create(t, newJob(namespace, "job"))
 	env.AwaitState(t, namespace, "job", trainer.TrainJobPending, trainer.ReasonWaitingForPods, 30*time.Second)
+	patched := map[string]string{"verb": "patch", "resource": "trainjobs/status", "code": "200"}
+	awaitReading(t, reading(before, "trainjob_controller_api_writes_total", patched)+1, "trainjob_controller_api_writes_total", patched)
 	after := served(t, env.Controller)
 	for _, labels := range []map[string]string{
 		{"verb": "create", "resource": "configmaps", "code": "201"},

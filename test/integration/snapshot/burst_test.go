@@ -80,6 +80,7 @@ func syncs(t *testing.T) map[string]int {
 func TestManyJobsAtOnceCauseNoErrorsAndNoRetries(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
+	env.AwaitCaches(t)
 	before := syncs(t)
 	log, err := os.ReadFile(env.LogFile())
 	if err != nil {

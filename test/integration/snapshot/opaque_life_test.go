@@ -44,6 +44,7 @@ func TestAJobIsRunByItsBuilderFromTheSnapshotAlone(t *testing.T) {
 	env.AwaitState(t, namespace, "a", trainer.TrainJobRunning, "BatchRunning", harness.Soon)
 	env.PatchJob(t, namespace, "a", harness.Suspend)
 	env.AwaitState(t, namespace, "a", trainer.TrainJobSuspended, "Suspended", harness.Soon)
+	play(t, namespace, "a", corev1.PodRunning, 0) // until the old pods have gone
 	env.PatchJob(t, namespace, "a", harness.Resume)
 	play(t, namespace, "a", corev1.PodRunning, 2)
 	env.AwaitState(t, namespace, "a", trainer.TrainJobRunning, "BatchRunning", harness.Soon)

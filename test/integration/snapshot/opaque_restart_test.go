@@ -189,10 +189,9 @@ func TestAMissingRuntimeIsReadLessAndLess(t *testing.T) {
 		t.Errorf("the runtime was read %d times in %v, want 3 times, after 0, 5 and 15 seconds", len(reads), time.Since(began))
 	}
 	for i := 1; i < len(reads); i++ {
-		// The controller counts from when it sent the first, the API server from when each came.
-		const onTheWay = 500 * time.Millisecond
-		if between := reads[i].Received.Sub(reads[i-1].Received); between < 5*time.Second-onTheWay {
-			t.Errorf("two reads were %v apart", between)
+		// A read may be late, and the next one on time.
+		if after, least := reads[i].Received.Sub(began), time.Duration(10*i-5)*time.Second; after < least {
+			t.Errorf("read %d came after %v, want %v at least", i+1, after, least)
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -192,10 +191,11 @@ func TestPatchesThatCannotBeAppliedAreWaitedFor(t *testing.T) {
 	upsets["deleted"](t, namespace)
 	// The two deletions are told by two watches: a controller that heard of the second
 	// first would take the snapshot again from the runtime it still knows.
-	harness.Consistently(t, time.Second, func() string { return "" })
+	env.AwaitCaches(t)
 	if err := env.Core.CoreV1().ConfigMaps(namespace).Delete(t.Context(), "a-runtime-snapshot", metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
+	env.AwaitCaches(t)
 	env.PatchJob(t, namespace, "a", `{"spec":{"suspend":false,"runtimePatches":[{"manager":"example.com/m","trainingRuntimeSpec":{"template":{"spec":{"replicatedJobs":[
 		{"name":"node","template":{"spec":{"template":{"spec":{"nodeSelector":{"zone":"b"}}}}}}]}}}}]}}`)
 	pending := env.AwaitState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonSnapshotInvalid, harness.Soon)

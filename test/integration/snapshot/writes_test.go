@@ -82,6 +82,7 @@ func awaitQuiet(t *testing.T, during time.Duration) {
 func TestTheWritesOfOneJob(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
+	env.AwaitCaches(t)
 	start := env.AuditNow(t)
 	job := env.NewJob(t, namespace, "a", builders.TTL(3600), builders.Deadline(3600))
 	env.AwaitState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Soon)

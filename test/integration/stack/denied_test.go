@@ -12,6 +12,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/builders"
+	"github.com/trainjob/controller/test/cluster"
 	"github.com/trainjob/controller/test/harness"
 )
 
@@ -42,7 +43,7 @@ func TestTheMessageOfAWebhookThatDeniesReachesTheUser(t *testing.T) {
 		t.Run(resource, func(t *testing.T) {
 			t.Parallel()
 			namespace := env.Namespace(t)
-			env.NewRuntime(t, namespace, tc.spec)
+			env.NewRuntime(t, namespace, annotated(holding(tc.spec), "launcher", cluster.HoldAnnotation, cluster.HoldRunning))
 			denial := env.Deny(t, namespace, tc.group, resource, message)
 			harness.Eventually(t, harness.Soon, func() string {
 				if err := tc.probe(t, namespace); err == nil || !strings.Contains(err.Error(), message) {

@@ -212,7 +212,7 @@ func completes(t *testing.T, namespace, name string, nodes int) *trainer.TrainJo
 func TestTheExamplesDoWhatTheirCommentsSay(t *testing.T) {
 	t.Parallel()
 	artifacts := filepath.Join(harness.SourceDir(), "artifacts")
-	env.Kubectl(t, "apply", "-k", filepath.Join(artifacts, "runtimes"))
+	env.Kubectl(t, "apply", "--server-side", "-k", filepath.Join(artifacts, "runtimes"))
 	files, err := filepath.Glob(filepath.Join(artifacts, "examples", "*.yaml"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no examples: %v", err)

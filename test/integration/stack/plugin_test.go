@@ -76,6 +76,9 @@ func TestThePluginSaysWhatAJobThatRunsIsMadeOf(t *testing.T) {
 		}
 	}
 	says(t, namespace, []string{"kind: JobSet", "PET_NNODES"}, "render", "a")
+	says(t, namespace, []string{`"kind": "List"`, `"kind": "JobSet"`}, "render", "a", "-o", "json")
+	says(t, namespace, []string{"kind: TrainJob", "name: a-2"}, "rerun", "a", "--dry-run")
+	says(t, namespace, []string{`"name": "a-2"`}, "rerun", "a", "--dry-run", "-o", "json")
 	if diff := says(t, namespace, nil, "render", "a", "--diff"); diff != "" {
 		t.Errorf("a difference to an unchanged runtime:\n%s", diff)
 	}
@@ -93,8 +96,10 @@ func TestThePluginSaysWhatAJobThatRunsIsMadeOf(t *testing.T) {
 	env.AwaitState(t, namespace, "a", trainer.TrainJobSuspended, "", harness.Soon)
 	says(t, namespace, []string{"Waits for: Suspended: spec.suspend is true: kubectl trainjob resume a"}, "status", "a")
 	says(t, namespace, []string{"a suspended already"}, "suspend", "a")
+	awaitPods(t, namespace, "a", 0)
 	says(t, namespace, []string{"a resumed"}, "resume", "a")
 	env.AwaitState(t, namespace, "a", trainer.TrainJobRunning, "", harness.Soon)
+	awaitPods(t, namespace, "a", 2)
 	letGo(t, namespace, "a")
 	env.AwaitState(t, namespace, "a", trainer.TrainJobComplete, "", harness.Soon)
 

@@ -67,7 +67,7 @@ func TestLaterRefusalsAreReportedAndStay(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			namespace := env.Namespace(t)
-			spec := builders.TorchSpec()
+			spec := holding(builders.TorchSpec())
 			if tc.spec != nil {
 				tc.spec(&spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec)
 			}

@@ -19,7 +19,7 @@ import (
 func TestNumbersAndTheTimeToEndReachThePods(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
-	env.NewRuntime(t, namespace, builders.TorchSpec())
+	env.NewRuntime(t, namespace, holding(builders.TorchSpec()))
 	const job = `{
 		"apiVersion": "trainer.kubeflow.org/v1alpha1", "kind": "TrainJob", "metadata": {"name": "a"},
 		"spec": {

@@ -26,6 +26,7 @@ func TestAnExplicitFalseInAPatchReachesTheJobSetAndStaysInTheJob(t *testing.T) {
 		PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data", ReadOnly: true}}}}
 	pod.Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "data", MountPath: "/data", ReadOnly: true}}
 	env.NewRuntime(t, namespace, spec)
+	env.AwaitCaches(t)
 
 	var raw map[string]any
 	text := fmt.Sprintf(`{"apiVersion":%q,"kind":"TrainJob","metadata":{"name":"a"},"spec":{"suspend":true,"runtimeRef":{"kind":"TrainingRuntime","name":%q},

@@ -47,6 +47,7 @@ func TestAJobSetThatHasEndedIsNotDeletedForADeadline(t *testing.T) {
 	ns := setUp(t)
 	holder := env.BehindHolder(t)
 	job := running(t, ns, "a", builders.Deadline(10))
+	env.AwaitCaches(t)
 	holder.Hold("trainjobs") // the failure is written and does not come back
 	env.AwaitState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 30*time.Second)
 	holder.Hold("jobsets")

@@ -80,6 +80,7 @@ func TestJobsWhoseTTLRunsAcrossAStopAreDeletedOnTime(t *testing.T) {
 	env.WithController(t)
 	awaitNoJob(t, ns, "overdue", soon)
 	awaitNoJob(t, ns, "waiting", soon)
+	awaitQuiet(t, ns)
 	deletes := deletesOf(t, before, ns, "waiting")
 	if len(deletes) != 1 {
 		t.Fatalf("want one DELETE:\n%s", listed(deletes))

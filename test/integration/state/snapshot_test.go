@@ -180,10 +180,10 @@ func awaitedConflict(t *testing.T, ns string) string {
 }
 
 func TestSnapshotThatIsNotARuntimeIsExplained(t *testing.T) {
-	t.Parallel()
 	ns := setUp(t)
 	env.Create(t, newJob(ns, "a", builders.Suspended(true)))
 	cm := replaceSnapshot(t, ns, "a", "{corrupt")
+	awaitRecorded(t, ns, "a", cm)
 	setSuspend(t, ns, "a", false)
 	job := env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonSnapshotInvalid, soon)
 	wantMessage(t, job, cm.Name, "delete the ConfigMap")
@@ -192,7 +192,6 @@ func TestSnapshotThatIsNotARuntimeIsExplained(t *testing.T) {
 }
 
 func TestSnapshotEditedInPlaceIsRefused(t *testing.T) {
-	t.Parallel()
 	ns := setUp(t)
 	// Not immutable, as Trainer leaves them: only such a snapshot can be edited.
 	job := env.Create(t, newJob(ns, "a", builders.Suspended(true)))
@@ -202,6 +201,7 @@ func TestSnapshotEditedInPlaceIsRefused(t *testing.T) {
 	if _, err := env.Core.CoreV1().ConfigMaps(ns).Update(t.Context(), cm, metav1.UpdateOptions{}); err != nil {
 		t.Fatal(err)
 	}
+	env.AwaitCaches(t)
 	before := env.AuditNow(t)
 	setSuspend(t, ns, job.Name, false)
 	job = env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonSnapshotInvalid, soon)
@@ -211,7 +211,7 @@ func TestSnapshotEditedInPlaceIsRefused(t *testing.T) {
 
 // replaceSnapshot puts another ConfigMap, of the job's own but not immutable, in the place
 // of its snapshot. The controller, which makes a missing snapshot anew at once, stands still
-// meanwhile, unless another test lets it go on: then we try again.
+// meanwhile, so the test must not be parallel.
 func replaceSnapshot(t *testing.T, ns, name, data string) *corev1.ConfigMap {
 	t.Helper()
 	client := env.Core.CoreV1().ConfigMaps(ns)
@@ -237,7 +237,6 @@ func replaceSnapshot(t *testing.T, ns, name, data string) *corev1.ConfigMap {
 }
 
 func TestSnapshotEditedWhileTheJobRunsIsWarnedOf(t *testing.T) {
-	t.Parallel()
 	ns := setUp(t)
 	running(t, ns, "a")
 	cm := replaceSnapshot(t, ns, "a", awaitSnapshot(t, ns, "a", "", soon).Data[runtimesnapshot.DataKey])

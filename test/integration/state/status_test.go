@@ -211,6 +211,7 @@ func TestManyStatusPatchesLoseNothingOfOtherClients(t *testing.T) {
 		// Conflicts are this client's own business: it has another go in the next round.
 		_, _ = trainJobs(ns).UpdateStatus(t.Context(), job, metav1.UpdateOptions{})
 	}
+	other(0) // once while nobody else writes
 	paced(t, 50*time.Millisecond, 10*time.Second, func(i int) {
 		counters := builders.Ready("node")
 		if i%2 == 0 {

@@ -28,6 +28,7 @@ func TestFinishedJobGoesWhenItsTTLHasPassed(t *testing.T) {
 	job := completed(t, ns, "a", builders.TTL(15))
 	finished := condition(t, job, trainer.TrainJobComplete).LastTransitionTime.Time
 	awaitNoJob(t, ns, "a", 30*time.Second)
+	env.AwaitRequest(t, before, ns, "delete", "trainjobs", 200)
 	deletes := deletesOf(t, before, ns, "a")
 	if len(deletes) != 1 {
 		t.Fatalf("want one DELETE:\n%s", listed(deletes))

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
@@ -86,7 +87,7 @@ func TestKueuesWayOfAdmittingAndEvictingPassesAdmission(t *testing.T) {
 	awaitPods(t, namespace, false)
 	letGo := fmt.Appendf(nil, `{"metadata":{"annotations":{%q:null}}}`, cluster.HoldAnnotation)
 	for _, pod := range trainingPods(t, namespace) {
-		if _, err := env.Core.CoreV1().Pods(namespace).Patch(t.Context(), pod.Name, types.MergePatchType, letGo, metav1.PatchOptions{}); err != nil {
+		if _, err := env.Core.CoreV1().Pods(namespace).Patch(t.Context(), pod.Name, types.MergePatchType, letGo, metav1.PatchOptions{}); err != nil && !apierrors.IsNotFound(err) {
 			t.Fatal(err)
 		}
 	}

@@ -145,6 +145,11 @@ func TestCertificatesRotateUnnoticed(t *testing.T) {
 	if err := secrets.Delete(t.Context(), "trainjob-controller-webhook-cert", metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { // what is in it then expires too soon for the other tests
+		if err := secrets.Delete(context.Background(), "trainjob-controller-webhook-cert", metav1.DeleteOptions{}); err != nil {
+			t.Error(err)
+		}
+	})
 	pace := pace(t)
 	lifetime := perLifetime * pace
 	flags := []string{"--webhook-cert-lifetime=" + lifetime.String(), "--leader-elect=true"}
