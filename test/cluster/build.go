@@ -39,7 +39,7 @@ var targets = []target{
 	{string(Scheduler), "kubernetes", "k8s.io/kubernetes/cmd/kube-scheduler", "15 seconds"},
 	{string(JobSet), "jobset", "sigs.k8s.io/jobset", "a minute and a half"},
 	{string(Kueue), "kueue", "sigs.k8s.io/kueue/cmd/kueue", "4 minutes"},
-	{string(Kwok), "kwok", "sigs.k8s.io/kwok/cmd/kwok", "a minute"},
+	{string(Kwok), "kwok", "sigs.k8s.io/kwok/cmd/kwok", "half a minute"},
 	{kubectl, "kubernetes", "k8s.io/kubernetes/cmd/kubectl", "half a minute"},
 	{Kubelet, "kubernetes", "k8s.io/kubernetes/cmd/kubelet", "2 minutes"},
 	{KubeProxy, "kubernetes", "k8s.io/kubernetes/cmd/kube-proxy", "half a minute"},
