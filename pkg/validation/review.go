@@ -46,7 +46,7 @@ func (r Review) cut() Review {
 const maxValueBytes = 100
 
 // shortened cuts a value that was not made for reading.
-func shortened(value string) string { return trainjob.ClipValue(value, maxValueBytes+len("…")) }
+func shortened(value string) string { return trainjob.ClipValue(value, maxValueBytes) }
 
 func invalid(path *field.Path, value, format string, args ...any) *field.Error {
 	return field.Invalid(path, shortened(value), fmt.Sprintf(format, args...))
