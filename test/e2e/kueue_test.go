@@ -102,7 +102,8 @@ func TestAPreemptedJobGoesOnFromItsCheckpointOnAnotherNode(t *testing.T) {
 	first := inQueue(t, "a job of low priority, in a queue with room for one job", low, twoEach("-steps=40", "-fault=hang:0:22:once")).
 		when("it runs", running).
 		then("it is where its flavor says", on(nodes.Names[0])).
-		when("it has written a checkpoint", checkpoints)
+		when("it has written a checkpoint", checkpoints).
+		when("it hangs", faulted)
 	second := inQueue(t, "and a job of high priority", high, twoEach("-steps=1000000")).
 		then("that runs", running).
 		then("in the place of the first", on(nodes.Names[0]))

@@ -197,13 +197,13 @@ func deploy(ctx context.Context, folder string) error {
 }
 
 // rolledOut waits until the Deployment has both replicas, of its newest template, and no
-// others.
+// others, and until kube-proxy leads to them, which is a moment later.
 func rolledOut(ctx context.Context) error {
 	out, err := env.TryKubectl(ctx, "-n", harness.SystemNamespace, "rollout", "status", "deployment/"+deployment, fmt.Sprintf("--timeout=%s", soon))
 	if err != nil {
 		return fmt.Errorf("the controller: %w\n%s\n%s", err, out, controllerLogs(ctx, 100))
 	}
-	return nil
+	return env.AwaitWebhooks(ctx)
 }
 
 // crashes are replicas that have ended with Go's exit code of a panic.

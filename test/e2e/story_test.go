@@ -221,10 +221,15 @@ func (s *story) uids() []string {
 }
 
 // checkpoints waits until there is a checkpoint.
-func checkpoints(s *story) {
+func checkpoints(s *story) { s.t.Helper(); s.awaitFile("checkpoint") }
+
+// faulted waits until the fault that strikes once has struck.
+func faulted(s *story) { s.t.Helper(); s.awaitFile("struck") }
+
+func (s *story) awaitFile(name string) {
 	s.t.Helper()
 	harness.Eventually(s.t, soon, func() string {
-		_, err := os.Stat(filepath.Join(s.folder(), "checkpoint"))
+		_, err := os.Stat(filepath.Join(s.folder(), name))
 		if err != nil {
 			return err.Error()
 		}
