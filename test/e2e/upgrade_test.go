@@ -81,6 +81,9 @@ func TestPodsOfTrainersJobsDoNotRestart(t *testing.T) {
 			t.Logf("%v\n%s", err, out)
 		}
 	})
+	harness.Eventually(t, soon, func() string { // a replica that is being deleted may still work
+		return env.Kubectl(t, "-n", harness.SystemNamespace, "get", "pods", "-l", "app.kubernetes.io/name="+deployment, "-o", "name")
+	})
 	if err := trainerv23.CreateRuntimes(t.Context(), env.Dynamic, s.namespace); err != nil {
 		t.Fatal(err)
 	}
