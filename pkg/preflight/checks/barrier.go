@@ -201,6 +201,12 @@ func (b barrier) visit(ctx context.Context) (string, error) {
 		return "", err
 	}
 	defer conn.Close()
+	stop := context.AfterFunc(ctx, func() {
+		if errors.Is(ctx.Err(), context.Canceled) {
+			conn.Close() // the pod is being stopped
+		}
+	})
+	defer stop()
 	// Rank 0 may need a moment more than this rank's own time to say who is missing.
 	if end, ok := ctx.Deadline(); ok {
 		if err := conn.SetDeadline(end.Add(tcpDialTime)); err != nil {

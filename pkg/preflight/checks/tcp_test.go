@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 	"sync"
@@ -100,6 +101,31 @@ func TestWithoutRankZeroNobodyMeets(t *testing.T) {
 		if finding.Reason != "BarrierFailed" || finding.Outcome != report.Retryable {
 			t.Errorf("rank %d: %+v", rank, finding)
 		}
+	}
+}
+
+// A rank that had to be killed would count as one that has failed its checks.
+func TestARankThatIsStoppedLeavesTheBarrier(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	go meet(ctx, barrier{place{rank: 1, nodes: 3}, listener.Addr().String()}, Env{})
+	conn, err := listener.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(30 * time.Second))
+	if _, err := readLine(conn); err != nil {
+		t.Fatal(err)
+	}
+	cancel()
+	if _, err := readLine(conn); !errors.Is(err, io.EOF) {
+		t.Errorf("the rank has not hung up: %v", err)
 	}
 }
 
