@@ -101,7 +101,7 @@ demo-gang: ## Show two TrainJobs that compete for nodes as gangs of kube-schedul
 	@CGO_ENABLED=0 go run ./test/demo/gang
 
 .PHONY: gang-rounds
-gang-rounds: cluster-build ## Two gangs compete two hundred times: one runs whole, the other waits whole.
+gang-rounds: ## Two gangs compete two hundred times: one runs whole, the other waits whole.
 	GANG_ROUNDS=200 $(TEST) -count 1 -timeout 90m -run TestOfTwoGangs ./test/integration/gang
 
 .PHONY: run
@@ -167,7 +167,7 @@ compat: ## Run the tests among other controllers, and those of the CRDs, on an o
 	  CGO_ENABLED=0 go run ./test/cluster/cmd/localcluster build && $(TEST) -p 1 -count 1 -timeout 30m ./test/integration/api ./test/integration/stack
 
 .PHONY: chaos
-chaos: cluster-build ## Let everything go wrong that can: the model, planted defects, each call in each way, 500 kills, hostile input. RUN= picks tests, SEED= repeats a run.
+chaos: ## Let everything go wrong that can: the model, planted defects, each call in each way, 500 kills, hostile input. RUN= picks tests, SEED= repeats a run.
 	TRAINJOB_CHAOS=long TRAINJOB_CHAOS_SEED=$(SEED) KUBE_CACHE_MUTATION_DETECTOR=false CGO_ENABLED=0 go test -p 1 -count 1 -v -timeout 3h -run '$(RUN)' ./test/chaos/...
 
 FUZZTIME ?= 1m
@@ -178,23 +178,23 @@ fuzz: ## Run every fuzz target for FUZZTIME=1m. An input that fails is written t
 
 SOAK ?= 30m
 .PHONY: soak
-soak: cluster-build ## Let jobs come and go for SOAK=30m, and see that nothing grows: goroutines, files, memory, queues, watches.
+soak: ## Let jobs come and go for SOAK=30m, and see that nothing grows: goroutines, files, memory, queues, watches.
 	TRAINJOB_SOAK=$(SOAK) KUBE_CACHE_MUTATION_DETECTOR=false CGO_ENABLED=0 go test -count 1 -v -timeout 12h -run NothingGrows ./test/chaos
 
 FAILOVERS ?= 20
 
 .PHONY: failover
-failover: cluster-build ## Take the leader away twenty times while a hundred deadlines run, and tell how late they were.
+failover: ## Take the leader away twenty times while a hundred deadlines run, and tell how late they were.
 	TRAINJOB_FAILOVERS=$(FAILOVERS) go test -count 1 -v -timeout 1h -run WhateverBecomesOfTheLeader ./test/integration/crash
 
 PACE ?= 1s
 .PHONY: rotation
-rotation: cluster-build ## Create two hundred TrainJobs, one a second, while two replicas rotate their certificates twice.
+rotation: ## Create two hundred TrainJobs, one a second, while two replicas rotate their certificates twice.
 	TRAINJOB_ROTATION_PACE=$(PACE) go test -count 1 -v -timeout 1h -run '^TestCertificatesRotateUnnoticed$$' ./test/integration/webhook
 
 .PHONY: test-bench
-test-bench: cluster-build ## Run the benchmark with few TrainJobs, to see that it works and that what it checks holds.
-	cd test/bench && CGO_ENABLED=0 go test -count 1 -timeout 10m ./...
+test-bench: ## Run the benchmark with few TrainJobs, to see that it works and that what it checks holds.
+	cd test/bench && CGO_ENABLED=0 go test -count 1 -timeout 30m ./...
 
 # What to measure, and how: SCENARIOS=burst,timers N=1000 BEFORE='an earlier build of
 # the controller' PEER='command of another controller' BENCHFLAGS='more flags'.
@@ -207,7 +207,7 @@ export BEFORE ?=
 FLAGS :=
 BENCHFLAGS :=
 .PHONY: bench
-bench: cluster-build ## Measure the controller beside plain clients, in half an hour. See docs/performance.md.
+bench: ## Measure the controller beside plain clients, in half an hour. See docs/performance.md.
 	@CGO_ENABLED=0 go -C test/bench build -o '$(CURDIR)/.local/bench/bench' .
 	@CGO_ENABLED=0 KUBE_CACHE_MUTATION_DETECTOR=false .local/bench/bench $(if $(SCENARIOS),-scenarios $(SCENARIOS)) $(if $(N),-n $(N)) \
 	  $(if $(STEADY),-steady $(STEADY)) $(if $(FLAGS),-flags '$(FLAGS)') $(BENCHFLAGS)
@@ -237,7 +237,7 @@ bench-history: ## Measure the archive with JOBS=100000 in it: room, and how long
 
 .PHONY: cover
 cover: ## Show the coverage of the pure packages.
-	go test -cover ./pkg/lifetime ./pkg/render/... ./pkg/runtimesnapshot ./pkg/trainjob ./pkg/validation
+	go test -cover ./pkg/{apierror,inspect,lifetime,preflight/report,readiness,render/...,restore,runtimesnapshot,trainjob,untrusted,validation}
 
 .PHONY: generate
 generate: generate-docs ## Write everything that is generated.

@@ -16,14 +16,14 @@ WRITE="apis/* generated/* pkg/apierror pkg/informer pkg/metrics"
 LAYERS="
 # package          | ours                                                      | others
 apis/*             | -                                                         | $API
-generated/*        | apis/* generated/*                                        | $API k8s.io/client-go sigs.k8s.io/jobset/client-go sigs.k8s.io/structured-merge-diff
+generated/*        | apis/* generated/*                                        | k8s.io/api k8s.io/apimachinery k8s.io/client-go sigs.k8s.io/jobset/client-go sigs.k8s.io/structured-merge-diff
 
 pkg/bytecache      | -                                                         | k8s.io/utils/lru
 pkg/apierror       | -                                                         | k8s.io/api k8s.io/apimachinery
 pkg/untrusted      | -                                                         | go.yaml.in/yaml/v3
 pkg/lifetime       | -                                                         | -
 pkg/trainjob       | apis/* pkg/lifetime pkg/preflight/report                  | k8s.io/apimachinery sigs.k8s.io/jobset/api k8s.io/utils
-pkg/readiness      | pkg/trainjob                                              | k8s.io/api
+pkg/readiness      | pkg/trainjob                                              | k8s.io/api k8s.io/apimachinery
 pkg/runtimesnapshot| apis/* pkg/trainjob pkg/bytecache pkg/untrusted           | k8s.io/api k8s.io/apimachinery k8s.io/utils sigs.k8s.io/yaml
 pkg/restore        | apis/* pkg/lifetime pkg/trainjob pkg/runtimesnapshot      | $API k8s.io/utils sigs.k8s.io/yaml
 pkg/render/*       | apis/* $RENDER                                            | $API k8s.io/utils sigs.k8s.io/yaml k8s.io/component-helpers
@@ -45,7 +45,7 @@ pkg/webhook/*      | apis/* generated/* pkg/apierror pkg/trainjob pkg/runtimesna
 pkg/progress       | $WRITE pkg/trainjob pkg/queue pkg/httpserver              | *
 
 pkg/history        | apis/*                                                    | $API
-pkg/history/store  | apis/* pkg/history pkg/inspect                            | $API modernc.org/sqlite github.com/jackc/pgx/v5 github.com/pressly/goose/v3
+pkg/history/store  | apis/* pkg/history pkg/readiness                          | $API modernc.org/sqlite github.com/jackc/pgx/v5 github.com/pressly/goose/v3
 pkg/history/collect| apis/* generated/* pkg/lifetime pkg/trainjob pkg/runtimesnapshot pkg/informer pkg/inspect pkg/history pkg/untrusted| $API sigs.k8s.io/jobset k8s.io/client-go k8s.io/klog k8s.io/utils sigs.k8s.io/yaml
 pkg/history/access | apis/*                                                    | k8s.io/api k8s.io/apimachinery k8s.io/client-go k8s.io/utils
 pkg/history/page   | apis/* $RENDER pkg/inspect pkg/history pkg/history/access | k8s.io/api k8s.io/apimachinery k8s.io/klog k8s.io/utils sigs.k8s.io/yaml github.com/pmezard/go-difflib

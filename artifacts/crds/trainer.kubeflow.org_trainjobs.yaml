@@ -85,7 +85,7 @@ spec:
                 description: |-
                   activeDeadlineSeconds fails the TrainJob with reason DeadlineExceeded when it is
                   unfinished this many seconds after its creation, time in suspension included; or,
-                  if the controller was told so, after its last resume. Unset takes the runtime's
+                  if the controller is configured so, after its last resume. Unset takes the runtime's
                   runPolicy, and without one there is no deadline. Fixed at creation.
                 format: int64
                 minimum: 1
@@ -3793,7 +3793,7 @@ spec:
                 description: |-
                   obstacle is what the job's pods meet with in the cluster: they, or the Jobs that make
                   them, are refused, or one of them cannot become ready by itself, or another job holds
-                  the Service by which they would find one another. It stays after the events that told of it have expired, until it is away or
+                  the Service by which they would find one another. It stays after the events that reported it have expired, until it is away or
                   the job runs.
                 properties:
                   kind:
@@ -3815,7 +3815,7 @@ spec:
                     maxLength: 253
                     type: string
                   time:
-                    description: time at which it was told of, in these words.
+                    description: time at which it was reported, in these words.
                     format: date-time
                     type: string
                 required:

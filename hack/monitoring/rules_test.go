@@ -192,7 +192,7 @@ func newPod(timer, within2s string) string {
 
 // firing evaluates an alert minute by minute over an hour of series and returns what it
 // tells at the end, and how many minutes it has told anything.
-func firing(t *testing.T, rule rulefmt.Rule, series string) (told []string, minutes int) {
+func firing(t *testing.T, rule rulefmt.Rule, series string) (summaries []string, minutes int) {
 	t.Helper()
 	input := "load 1m\n"
 	for line := range strings.Lines(strings.TrimSpace(series)) {
@@ -211,7 +211,7 @@ func firing(t *testing.T, rule rulefmt.Rule, series string) (told []string, minu
 	alert := rules.NewAlertingRule(rule.Alert, expr, time.Duration(rule.For), 0, labels.FromMap(rule.Labels), labels.FromMap(rule.Annotations),
 		labels.EmptyLabels(), "", true, slog.New(slog.DiscardHandler))
 	for minute := range 60 {
-		told = nil
+		summaries = nil
 		at := time.Unix(int64(minute)*60, 0)
 		if _, err := alert.Eval(t.Context(), 0, at, rules.EngineQueryFunc(engine, store), &url.URL{}, 0); err != nil {
 			t.Fatal(err)
@@ -220,16 +220,16 @@ func firing(t *testing.T, rule rulefmt.Rule, series string) (told []string, minu
 			if active.State != rules.StateFiring {
 				continue
 			}
-			told = append(told, active.Annotations.Get("summary"))
+			summaries = append(summaries, active.Annotations.Get("summary"))
 			if text := active.Annotations.Get("summary") + active.Annotations.Get("description"); strings.Contains(text, "error expanding template") {
 				t.Error(text)
 			}
 		}
-		if told != nil {
+		if summaries != nil {
 			minutes++
 		}
 	}
-	return told, minutes
+	return summaries, minutes
 }
 
 func TestAlertsFireWhenTheyMustAndOnlyThen(t *testing.T) {
@@ -243,18 +243,18 @@ func TestAlertsFireWhenTheyMustAndOnlyThen(t *testing.T) {
 			if !found {
 				t.Fatal("there is no case for this alert")
 			}
-			if told, minutes := firing(t, rule, tc.quiet); minutes > 0 {
-				t.Errorf("fires without need for %d minutes: %v", minutes, told)
+			if summaries, minutes := firing(t, rule, tc.quiet); minutes > 0 {
+				t.Errorf("fires without need for %d minutes: %v", minutes, summaries)
 			}
 			all := map[string]string{tc.fires: tc.summary}
 			maps.Copy(all, tc.also)
 			for series, summary := range all {
-				told, minutes := firing(t, rule, series)
+				summaries, minutes := firing(t, rule, series)
 				if minutes == 60 && rule.For > 0 {
 					t.Error("fires from the first minute, whatever `for` says")
 				}
-				if diff := cmp.Diff([]string{summary}, told); diff != "" {
-					t.Errorf("what is told of %s (-want +got):\n%s", series, diff)
+				if diff := cmp.Diff([]string{summary}, summaries); diff != "" {
+					t.Errorf("summaries of %s (-want +got):\n%s", series, diff)
 				}
 			}
 		})

@@ -36,8 +36,8 @@ const (
 	Forbidden Meaning = "Forbidden"
 	// Refused: what was sent is not taken now, whatever is in it.
 	Refused Meaning = "Refused"
-	// Passing: nothing was decided, the API server is busy with itself.
-	Passing Meaning = "Passing"
+	// Transient: nothing was decided, the API server is busy with itself.
+	Transient Meaning = "Transient"
 	// NoAnswer: nothing was decided, there was no answer of the API server.
 	NoAnswer Meaning = "NoAnswer"
 )
@@ -47,6 +47,9 @@ const (
 func (m Meaning) Refusal() bool {
 	return m == MissingKind || m == TooLarge || m == Invalid || m == Forbidden || m == Refused
 }
+
+// RefusesCreate is Refusal for a create, where what is not found is not the object itself.
+func (m Meaning) RefusesCreate() bool { return m.Refusal() || m == Gone }
 
 // Content says whether it is for what is in it that the object was not taken.
 func (m Meaning) Content() bool { return m == TooLarge || m == Invalid }
@@ -71,15 +74,15 @@ var rules = []rule{
 	{"the object, or the quota it counts towards, has changed meanwhile; a precondition does not hold", is(409, metav1.StatusReasonConflict), Conflict},
 	{"the request is larger than the API server takes", is(413, metav1.StatusReasonRequestEntityTooLarge), TooLarge},
 	{"the object is larger than etcd takes", text("etcdserver: request is too large", "larger than max"), TooLarge},
-	{"etcd has no leader, is slow or busy", text("etcdserver: leader changed", "etcdserver: no leader", "etcdserver: request timed out", "etcdserver: too many requests", "code = Unavailable"), Passing},
+	{"etcd has no leader, is slow or busy", text("etcdserver: leader changed", "etcdserver: no leader", "etcdserver: request timed out", "etcdserver: too many requests", "code = Unavailable"), Transient},
 	{"the object breaks a rule of its schema, of validation or of an admission policy", is(422, metav1.StatusReasonInvalid), Invalid},
 	{"the request cannot be understood", is(400, metav1.StatusReasonBadRequest), Invalid},
 	{"a quota, a right or a policy does not allow it", is(403, metav1.StatusReasonForbidden), Forbidden},
 	{"the credentials are not known", is(401, metav1.StatusReasonUnauthorized), Refused},
 	{"the kind does not take such requests now: its CRD is being deleted", is(405, metav1.StatusReasonMethodNotAllowed), Refused},
-	{"too many requests", is(429, metav1.StatusReasonTooManyRequests), Passing},
-	{"the API server is starting, stopping or overloaded", is(503, metav1.StatusReasonServiceUnavailable), Passing},
-	{"the API server, or a part of it, did not get to it in time", is(504, metav1.StatusReasonTimeout, metav1.StatusReasonServerTimeout), Passing},
+	{"too many requests", is(429, metav1.StatusReasonTooManyRequests), Transient},
+	{"the API server is starting, stopping or overloaded", is(503, metav1.StatusReasonServiceUnavailable), Transient},
+	{"the API server, or a part of it, did not get to it in time", is(504, metav1.StatusReasonTimeout, metav1.StatusReasonServerTimeout), Transient},
 	{"a webhook could not be called", text("failed calling webhook", "conversion webhook"), Refused},
 	{"any other answer", func(metav1.Status) bool { return true }, Refused},
 }

@@ -70,17 +70,17 @@ func examples() []example {
 		{apierrors.NewRequestEntityTooLargeError("limit is 3145728"), TooLarge},
 		{bare(http.StatusInternalServerError, "etcdserver: request is too large"), TooLarge},
 		{bare(http.StatusInternalServerError, "rpc error: code = ResourceExhausted desc = trying to send message larger than max (2211862 vs. 2097152)"), TooLarge},
-		{bare(http.StatusInternalServerError, "etcdserver: leader changed"), Passing},
-		{bare(http.StatusInternalServerError, "etcdserver: request timed out"), Passing},
+		{bare(http.StatusInternalServerError, "etcdserver: leader changed"), Transient},
+		{bare(http.StatusInternalServerError, "etcdserver: request timed out"), Transient},
 		{apierrors.NewInvalid(schema.GroupKind{Group: jobSets.Group, Kind: "JobSet"}, "a", nil), Invalid},
 		{apierrors.NewBadRequest("strict decoding error: unknown field"), Invalid},
 		{apierrors.NewForbidden(jobSets, "a", no), Forbidden},
 		{apierrors.NewUnauthorized("Unauthorized"), Refused},
 		{apierrors.NewMethodNotSupported(jobSets, "create"), Refused},
-		{apierrors.NewTooManyRequests("too many requests, please try again later", 1), Passing},
-		{apierrors.NewServiceUnavailable("apiserver is shutting down"), Passing},
-		{apierrors.NewTimeoutError("request did not complete within requested timeout", 0), Passing},
-		{apierrors.NewServerTimeout(jobSets, "create", 2), Passing},
+		{apierrors.NewTooManyRequests("too many requests, please try again later", 1), Transient},
+		{apierrors.NewServiceUnavailable("apiserver is shutting down"), Transient},
+		{apierrors.NewTimeoutError("request did not complete within requested timeout", 0), Transient},
+		{apierrors.NewServerTimeout(jobSets, "create", 2), Transient},
 		{apierrors.NewInternalError(errors.New(`failed calling webhook "mjobset.kb.io": connection refused`)), Refused},
 		{bare(http.StatusInternalServerError, "etcdserver: mvcc: database space exceeded"), Refused},
 		{bare(http.StatusTeapot, "a gateway's own opinion"), Refused},
@@ -137,7 +137,7 @@ var does = map[Meaning]string{
 	Invalid:     "tells the job's user, as `CreationFailed`, and tries again within a minute",
 	Forbidden:   "tells the job's user, as `CreationFailed`, and tries again within a minute. What it may not read it does without, where it can",
 	Refused:     "tells the job's user, as `CreationFailed`, and tries again within a minute",
-	Passing:     "tries again with growing delay, not before the time that the answer names; each error is logged. After half a minute of it tells the job's user, as `CreationFailed`, since when",
+	Transient:   "tries again with growing delay, not before the time that the answer names; each error is logged. After half a minute of it tells the job's user, as `CreationFailed`, since when",
 	NoAnswer:    "tries again with growing delay; each error is logged. After half a minute of it tells the job's user, as `CreationFailed`, since when",
 }
 
@@ -151,7 +151,7 @@ func TestThePageHasEveryRule(t *testing.T) {
 		fmt.Fprintf(&want, "| %s | %d %s | `%s` | %s |\n", r.answer, example.Code, example.Reason, example.Message, r.meaning)
 	}
 	fmt.Fprintf(&want, "| no answer: connection refused, cut or timed out | – | – | %s |\n\n| means | the controller |\n|---|---|\n", NoAnswer)
-	for _, m := range []Meaning{Gone, Exists, Conflict, Terminating, MissingKind, TooLarge, Invalid, Forbidden, Refused, Passing, NoAnswer} {
+	for _, m := range []Meaning{Gone, Exists, Conflict, Terminating, MissingKind, TooLarge, Invalid, Forbidden, Refused, Transient, NoAnswer} {
 		fmt.Fprintf(&want, "| %s | %s |\n", m, does[m])
 	}
 	want.WriteString("\n")

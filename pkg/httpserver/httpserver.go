@@ -6,6 +6,7 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
@@ -79,4 +80,15 @@ func (w logWriter) Write(line []byte) (int, error) {
 	logger := w.logger.V(2)
 	logger.Info("Connection failed", "message", strings.TrimSpace(string(line)))
 	return len(line), nil
+}
+
+// IsAddress says whether an address is a host, which may be empty, and a port number.
+// A port of 0 is any that is free.
+func IsAddress(address string) bool {
+	_, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return false
+	}
+	_, err = strconv.ParseUint(port, 10, 16)
+	return err == nil
 }

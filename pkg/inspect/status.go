@@ -224,11 +224,7 @@ func runtimeState(o *Objects) RuntimeState {
 
 func podOf(pod *corev1.Pod) Pod {
 	p := Pod{Name: pod.Name, Job: replicatedJob(pod), Rank: Rank(pod), Node: pod.Spec.NodeName, State: stateOfPod(pod)}
-	for _, c := range pod.Status.Conditions {
-		if c.Type == corev1.PodReady {
-			p.Ready = c.Status == corev1.ConditionTrue
-		}
-	}
+	_, p.Ready = readiness.TrueSince(pod, corev1.PodReady)
 	for _, s := range allContainers(pod) {
 		p.Restarts += s.RestartCount
 		ended := s.State.Terminated
@@ -263,25 +259,12 @@ func eventsOf(events []corev1.Event) []Event {
 	for i := range events {
 		e := &events[i]
 		all = append(all, Event{
-			Time: EventTime(e), Type: e.Type, Reason: e.Reason, Message: e.Message,
+			Time: readiness.EventTime(e), Type: e.Type, Reason: e.Reason, Message: e.Message,
 			Object: fmt.Sprintf("%s/%s", strings.ToLower(e.InvolvedObject.Kind), e.InvolvedObject.Name), Count: eventCount(e),
 		})
 	}
 	slices.SortStableFunc(all, func(a, b Event) int { return a.Time.Compare(b.Time.Time) })
 	return all
-}
-
-// EventTime is when an event was seen last.
-func EventTime(e *corev1.Event) metav1.Time {
-	switch {
-	case e.Series != nil && !e.Series.LastObservedTime.IsZero():
-		return metav1.NewTime(e.Series.LastObservedTime.Time)
-	case !e.LastTimestamp.IsZero():
-		return e.LastTimestamp
-	case !e.EventTime.IsZero():
-		return metav1.NewTime(e.EventTime.Time)
-	}
-	return e.CreationTimestamp
 }
 
 func eventCount(e *corev1.Event) int32 {

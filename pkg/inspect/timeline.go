@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/trainjob/controller/pkg/readiness"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
@@ -131,7 +132,7 @@ func (t *Timeline) jobMoments(o *Objects) {
 // childMoments are those of one Job, of one attempt.
 func (t *Timeline) childMoments(child *batchv1.Job) {
 	what := "created"
-	if attempt := child.Labels[restartAttempt]; attempt != "" && attempt != "0" {
+	if attempt := child.Labels[trainjob.LabelRestartAttempt]; attempt != "" && attempt != "0" {
 		what = "created anew, restart " + attempt
 	}
 	t.add(child.CreationTimestamp, "job/"+child.Name, what, false)
@@ -144,10 +145,10 @@ func (t *Timeline) childMoments(child *batchv1.Job) {
 
 func (t *Timeline) podMoments(pod *corev1.Pod) {
 	self := "pod/" + pod.Name
-	if at := condition(pod, corev1.PodScheduled); !at.IsZero() {
+	if at, _ := readiness.TrueSince(pod, corev1.PodScheduled); !at.IsZero() {
 		t.add(at, self, "placed on node "+pod.Spec.NodeName, false)
 	}
-	if at := condition(pod, corev1.PodReady); !at.IsZero() {
+	if at, _ := readiness.TrueSince(pod, corev1.PodReady); !at.IsZero() {
 		t.add(at, self, "ready", false)
 	}
 	for _, s := range allContainers(pod) {
@@ -155,16 +156,6 @@ func (t *Timeline) podMoments(pod *corev1.Pod) {
 			t.add(ended.FinishedAt, self, fmt.Sprintf("container %s ended with exit code %d", s.Name, ended.ExitCode), ended.ExitCode != 0)
 		}
 	}
-}
-
-// condition is since when a condition of a pod is True; zero if it is not.
-func condition(pod *corev1.Pod, kind corev1.PodConditionType) metav1.Time {
-	for _, c := range pod.Status.Conditions {
-		if c.Type == kind && c.Status == corev1.ConditionTrue {
-			return c.LastTransitionTime
-		}
-	}
-	return metav1.Time{}
 }
 
 func jobRow(o *Objects, end metav1.Time) Row {
@@ -205,7 +196,8 @@ func podRow(pod *corev1.Pod, end metav1.Time) Row {
 		end = finished
 	}
 	name := fmt.Sprintf("%s %s", cmp.Or(replicatedJob(pod), pod.Name), Rank(pod))
-	return spans(name, end, step{Waiting, pod.CreationTimestamp}, step{Starting, condition(pod, corev1.PodScheduled)}, step{phase, started})
+	scheduled, _ := readiness.TrueSince(pod, corev1.PodScheduled)
+	return spans(name, end, step{Waiting, pod.CreationTimestamp}, step{Starting, scheduled}, step{phase, started})
 }
 
 func earliest(a, b metav1.Time) metav1.Time {
@@ -240,6 +232,3 @@ func spans(name string, end metav1.Time, steps ...step) Row {
 	}
 	return row
 }
-
-// restartAttempt is JobSet's label for how often the job had been restarted as a whole.
-const restartAttempt = "jobset.sigs.k8s.io/restart-attempt"

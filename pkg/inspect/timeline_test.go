@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/builders"
 )
 
@@ -36,7 +37,7 @@ func life() *Objects {
 	return &Objects{
 		Job:  job,
 		Pods: []corev1.Pod{pod("second", 50, 51, 55, 88, 0), pod("first", 3, 5, 10, 45, 1)},
-		Jobs: []batchv1.Job{{ObjectMeta: metav1.ObjectMeta{Name: "bert-node-0", CreationTimestamp: at(49), Labels: map[string]string{restartAttempt: "1"}}}},
+		Jobs: []batchv1.Job{{ObjectMeta: metav1.ObjectMeta{Name: "bert-node-0", CreationTimestamp: at(49), Labels: map[string]string{trainjob.LabelRestartAttempt: "1"}}}},
 		Events: []corev1.Event{
 			{Type: "Warning", Reason: "BackOff", Message: "<b>again</b>", LastTimestamp: at(46), InvolvedObject: corev1.ObjectReference{Kind: "Pod", Name: "first"}},
 			{Type: "Normal", Reason: "Pulled", LastTimestamp: at(9), InvolvedObject: corev1.ObjectReference{Kind: "Pod", Name: "first"}},

@@ -82,7 +82,7 @@ func refusals(o *Objects) []Wait {
 	var all []Wait
 	seen := map[waitKey]bool{}
 	events := slices.SortedFunc(slices.Values(o.Events), func(a, b corev1.Event) int {
-		return EventTime(&b).Compare(EventTime(&a).Time)
+		return readiness.EventTime(&b).Compare(readiness.EventTime(&a).Time)
 	})
 	for _, e := range events {
 		if kind := e.InvolvedObject.Kind; e.Type != corev1.EventTypeWarning || (kind != "Job" && kind != "JobSet") {

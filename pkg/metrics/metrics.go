@@ -90,15 +90,10 @@ func New() *Metrics {
 // that were refused. The one that Handler serves is that of
 // k8s.io/component-base/metrics/legacyregistry.
 func (m *Metrics) Register(register func(metrics.Registerable) error) error {
-	var errs []error
-	for _, metric := range append(m.progress.all(),
+	err := registerAll(register, append(m.progress.all(),
 		m.syncDuration, m.syncPanics, m.snapshotsTaken, m.snapshotsRefused, m.jobSetsCreated,
 		m.deadlineLateness, m.ttlLateness, m.buildInfo, m.leader, m.apiWrites,
-	) {
-		if err := register(metric); err != nil {
-			errs = append(errs, fmt.Errorf("register metric %s: %w", metric.FQName(), err))
-		}
-	}
+	)...)
 	for _, queue := range Queues() {
 		m.syncPanics.WithLabelValues(string(queue)) // the first panic is an increase, and not a series that appears
 	}
@@ -107,6 +102,16 @@ func (m *Metrics) Register(register func(metrics.Registerable) error) error {
 	}
 	info := version.Get()
 	m.buildInfo.WithLabelValues(info.GitVersion, info.GitCommit, buildDate(info.BuildDate), info.GoVersion, info.Platform).Set(1)
+	return err
+}
+
+func registerAll(register func(metrics.Registerable) error, all ...metrics.Registerable) error {
+	var errs []error
+	for _, metric := range all {
+		if err := register(metric); err != nil {
+			errs = append(errs, fmt.Errorf("register metric %s: %w", metric.FQName(), err))
+		}
+	}
 	return errors.Join(errs...)
 }
 

@@ -1,8 +1,6 @@
 package metrics
 
 import (
-	"errors"
-	"fmt"
 	"strconv"
 	"time"
 
@@ -41,13 +39,7 @@ func NewReports() *Reports {
 
 // Register adds every metric to a registry, given by its Register method.
 func (m *Reports) Register(register func(metrics.Registerable) error) error {
-	var errs []error
-	for _, metric := range []metrics.Registerable{m.answered, m.connections} {
-		if err := register(metric); err != nil {
-			errs = append(errs, fmt.Errorf("register metric %s: %w", metric.FQName(), err))
-		}
-	}
-	return errors.Join(errs...)
+	return registerAll(register, m.answered, m.connections)
 }
 
 // Answered records one report. Their number is the histogram's count.

@@ -1,8 +1,6 @@
 package metrics
 
 import (
-	"errors"
-	"fmt"
 	"time"
 
 	"k8s.io/component-base/metrics"
@@ -56,13 +54,7 @@ func NewWebhook(paths ...string) *Webhook {
 
 // Register adds every metric to a registry, given by its Register method.
 func (m *Webhook) Register(register func(metrics.Registerable) error) error {
-	var errs []error
-	for _, metric := range []metrics.Registerable{m.reviews, m.expiry} {
-		if err := register(metric); err != nil {
-			errs = append(errs, fmt.Errorf("register metric %s: %w", metric.FQName(), err))
-		}
-	}
-	return errors.Join(errs...)
+	return registerAll(register, m.reviews, m.expiry)
 }
 
 // Reviewed records one admission review. Their number is the histogram's count.

@@ -43,8 +43,8 @@ func (b *buckets) take(key string, now time.Time) time.Duration {
 	return wait
 }
 
-// spent says how long to wait for one more, without counting it.
-func (b *buckets) spent(key string, now time.Time) time.Duration {
+// retryAfter says how long to wait for one more, without counting it.
+func (b *buckets) retryAfter(key string, now time.Time) time.Duration {
 	missing := 1 - b.of(key).TokensAt(now)
 	if missing <= 0 {
 		return 0

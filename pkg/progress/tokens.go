@@ -109,7 +109,7 @@ func (a *authenticator) jobOf(r *http.Request, namespace, name string) (types.UI
 		return "", errForbidden(name, err)
 	}
 	from := address(r)
-	if wait := a.refused.spent(from, now); wait > 0 {
+	if wait := a.refused.retryAfter(from, now); wait > 0 {
 		return "", errTooMany("too many tokens from this address were refused", wait)
 	}
 	uid, err := a.check(r.Context(), token, namespace, name)

@@ -53,7 +53,7 @@ type report struct {
 	// next is to be written; nil if nothing is. It is never changed, only replaced.
 	next   *trainer.TrainerStatus
 	weight int
-	// urgent says that next is not to wait for its turn.
+	// urgent says that next is not to wait for the interval.
 	urgent bool
 	// seen is the time of the latest report, and digest what it said.
 	seen   time.Time
@@ -177,7 +177,7 @@ func (w *writer) settle(r *report) {
 	r.next, r.weight, r.urgent = nil, 0, false
 }
 
-// sync writes the report of a job if it is its turn.
+// sync writes the report of a job if it is due.
 func (w *writer) sync(ctx context.Context, key cache.ObjectName) (queue.Result, error) {
 	job, next, wait := w.due(key, false)
 	if next == nil {

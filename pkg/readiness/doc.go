@@ -2,6 +2,6 @@
 // room, an image that cannot be pulled, a ConfigMap that is missing, a container that ends
 // again and again.
 //
-// It knows how the scheduler and the kubelet write that into the status of a pod. It must
-// not know of TrainJobs, of other pods, of clients and clocks.
+// It knows how the scheduler and the kubelet write that into the status of a pod and into
+// events. It must not know of TrainJobs, of other pods, of clients and clocks.
 package readiness

@@ -3,10 +3,10 @@ package readiness
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/trainjob/controller/pkg/trainjob"
 )
@@ -70,9 +70,7 @@ func BlockOf(pod *corev1.Pod) *Block {
 // volumes the kubelet has said in an event that one cannot be mounted. The event outlives
 // that: once the pod has its volumes, it is of no account.
 func Unmounted(pod *corev1.Pod, block *Block, said string) *Block {
-	mounted := slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
-		return c.Type == corev1.PodReadyToStartContainers && c.Status == corev1.ConditionTrue
-	})
+	_, mounted := TrueSince(pod, corev1.PodReadyToStartContainers)
 	if block == nil || block.Reason != creating || mounted {
 		return block
 	}
@@ -165,4 +163,27 @@ func endOf(container string, ended *corev1.ContainerStateTerminated) string {
 
 func logs(pod *corev1.Pod, container string) string {
 	return fmt.Sprintf("see what it wrote: kubectl logs %s -c %s", pod.Name, container)
+}
+
+// TrueSince says whether a condition of a pod is True, and since when; the time is zero if not.
+func TrueSince(pod *corev1.Pod, kind corev1.PodConditionType) (metav1.Time, bool) {
+	for _, c := range pod.Status.Conditions {
+		if c.Type == kind && c.Status == corev1.ConditionTrue {
+			return c.LastTransitionTime, true
+		}
+	}
+	return metav1.Time{}, false
+}
+
+// EventTime is when an event last occurred, in either event API.
+func EventTime(e *corev1.Event) metav1.Time {
+	switch {
+	case e.Series != nil && !e.Series.LastObservedTime.IsZero():
+		return metav1.NewTime(e.Series.LastObservedTime.Time)
+	case !e.LastTimestamp.IsZero():
+		return e.LastTimestamp
+	case !e.EventTime.IsZero():
+		return metav1.NewTime(e.EventTime.Time)
+	}
+	return e.CreationTimestamp
 }

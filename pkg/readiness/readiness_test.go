@@ -5,7 +5,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
+
+	"github.com/trainjob/controller/test/builders"
 )
 
 func TestAVolumeThatCannotBeMountedCountsUntilThePodHasItsVolumes(t *testing.T) {
@@ -78,5 +81,19 @@ func TestWhatKeepsAPodFromBeingReady(t *testing.T) {
 				t.Errorf("what is in the way (-want +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestEventsOfEitherFormAreDated(t *testing.T) {
+	at := func(second int) metav1.MicroTime { return metav1.NewMicroTime(builders.At(second)) }
+	for name, event := range map[string]*corev1.Event{
+		"core":            {LastTimestamp: metav1.NewTime(builders.At(7)), FirstTimestamp: metav1.NewTime(builders.At(1))},
+		"first of events": {EventTime: at(7)},
+		"series":          {EventTime: at(1), Series: &corev1.EventSeries{LastObservedTime: at(7)}},
+		"undated":         {ObjectMeta: metav1.ObjectMeta{CreationTimestamp: metav1.NewTime(builders.At(7))}},
+	} {
+		if got := EventTime(event).Time; !got.Equal(builders.At(7)) {
+			t.Errorf("%s: %v", name, got)
+		}
 	}
 }

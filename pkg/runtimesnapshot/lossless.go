@@ -29,7 +29,7 @@ func lossless(document any) ([]byte, error) {
 		return nil, err
 	}
 	plain = escaped(plain)
-	styles := []func([]byte) ([]byte, error){yaml.JSONToYAML, asItIs}
+	styles := []func([]byte) ([]byte, error){yaml.JSONToYAML, jsonLine}
 	if untrusted.TooDeep(want) {
 		styles = styles[1:]
 	}
@@ -56,8 +56,8 @@ func ofTypes(document any) ([]byte, error) {
 	return yaml.JSONToYAML(plain)
 }
 
-// asItIs is a line of JSON.
-func asItIs(plain []byte) ([]byte, error) {
+// jsonLine leaves JSON as it is, which is YAML too.
+func jsonLine(plain []byte) ([]byte, error) {
 	return append(plain[:len(plain):len(plain)], '\n'), nil
 }
 

@@ -30,7 +30,7 @@ func (errs *TransientErrors) Cause(job *trainer.TrainJob, err error, now time.Ti
 		return nil // this process ends
 	}
 	meaning := apierror.Of(err)
-	if meaning != apierror.Passing && meaning != apierror.NoAnswer {
+	if meaning != apierror.Transient && meaning != apierror.NoAnswer {
 		errs.Forget(cache.MetaObjectToName(job))
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
 // Rescaled says whether a job is to have another number of nodes than the one that its
@@ -38,7 +39,7 @@ func NotRescaled(job *trainer.TrainJob, message string) *trainer.ElasticStatus {
 		return nil
 	}
 	elastic := ptr.To(*job.Status.Elastic)
-	elastic.Message = truncate(message, maxElasticMessage, "")
+	elastic.Message = report.Truncate(message, maxElasticMessage, "")
 	return elastic
 }
 

@@ -16,14 +16,14 @@ func WaitsForPods(job *trainer.TrainJob) bool {
 	return job.Status.State == trainer.TrainJobPending && job.Status.Reason == trainer.ReasonWaitingForPods
 }
 
-// NextObstacleCheck is the time until the next check, 0 for now, with a backoff. `last` is
-// the time of the last check, zero for none.
-func NextObstacleCheck(job *trainer.TrainJob, last, now time.Time) time.Duration {
-	wait := obstacleGrace - inState(job, now)
+// NextObstacleCheck is the time until the next check, 0 for now, with a backoff up to the
+// poll period. `last` is the time of the last check, zero for none.
+func NextObstacleCheck(job *trainer.TrainJob, last, now time.Time, pollPeriod time.Duration) time.Duration {
+	wait := min(obstacleGrace, pollPeriod) - inState(job, now)
 	if !last.IsZero() {
-		wait = max(wait, last.Add(RecheckAfter(job, last)).Sub(now))
+		wait = max(wait, last.Add(min(RecheckAfter(job, last), pollPeriod)).Sub(now))
 	}
-	return min(max(wait, 0), MaxPollPeriod)
+	return min(max(wait, 0), pollPeriod)
 }
 
 // isObstacle says whether there is one: its zero value says that there is none.

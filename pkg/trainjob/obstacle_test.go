@@ -23,10 +23,12 @@ func TestObstacleChecksBackOffToAMinute(t *testing.T) {
 		"the delay doubles":                    {builders.At(20), builders.At(21), 19 * time.Second},
 		"the delay ends at a minute":           {builders.At(600), builders.At(600), time.Minute},
 	} {
-		if got := NextObstacleCheck(job, tc.last, tc.now); got != tc.want {
+		if got := NextObstacleCheck(job, tc.last, tc.now, MaxPollPeriod); got != tc.want {
 			t.Errorf("%s: %v, want %v", name, got, tc.want)
 		}
 	}
+	expect(t, "the first, with a short period", time.Second, NextObstacleCheck(job, time.Time{}, builders.At(1), 2*time.Second))
+	expect(t, "a later one", time.Second, NextObstacleCheck(job, builders.At(20), builders.At(21), 2*time.Second))
 }
 
 func TestAnObstacleIsKeptOnlyInStatesThatItExplains(t *testing.T) {

@@ -3,13 +3,15 @@ package trainjob
 import (
 	"fmt"
 	"strings"
+
+	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
 // Clip cuts a message to so many bytes, three dots included.
-func Clip(text string, most int) string { return truncate(text, most, "...") }
+func Clip(text string, most int) string { return report.Truncate(text, most, "...") }
 
 // ClipValue cuts a value that an error quotes to so many bytes, an ellipsis included.
-func ClipValue(text string, most int) string { return truncate(text, most, "…") }
+func ClipValue(text string, most int) string { return report.Truncate(text, most, "…") }
 
 // ClipRunes cuts a text to so many characters, an ellipsis included.
 func ClipRunes(text string, most int) string {
@@ -17,14 +19,6 @@ func ClipRunes(text string, most int) string {
 		return string(runes[:most-1]) + "…"
 	}
 	return text
-}
-
-// truncate leaves no part of a character.
-func truncate(text string, most int, suffix string) string {
-	if len(text) <= most {
-		return text
-	}
-	return strings.ToValidUTF8(text[:max(most-len(suffix), 0)], "") + suffix
 }
 
 // FirstLine is the first line of what somebody else has written, cut where it is long.

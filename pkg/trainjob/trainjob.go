@@ -185,6 +185,9 @@ func OwnerReference(job *trainer.TrainJob) metav1.OwnerReference {
 // Kind is the group and kind of TrainJobs, as owner references name it.
 var Kind = trainer.Kind(trainer.TrainJobKind)
 
+// LabelRestartAttempt is where JobSet counts the restarts of a job, on its Jobs and pods.
+const LabelRestartAttempt = "jobset.sigs.k8s.io/restart-attempt"
+
 // MaxPollPeriod is the longest time between two polls or retries: messages promise users a minute.
 const MaxPollPeriod = time.Minute
 

@@ -31,7 +31,7 @@ func checkRuntime(_ context.Context, request *admissionv1.AdmissionRequest) *adm
 		if c.old != nil {
 			old = &c.old.Spec
 		}
-		return judgeRuntime(trainer.TrainingRuntimeKind, &c.object.ObjectMeta, old, &c.object.Spec)
+		return reviewRuntime(trainer.TrainingRuntimeKind, &c.object.ObjectMeta, old, &c.object.Spec)
 	case request.Resource.Resource == "clustertrainingruntimes":
 		c, err := decodeChange[trainer.ClusterTrainingRuntime](request)
 		if err != nil {
@@ -41,12 +41,12 @@ func checkRuntime(_ context.Context, request *admissionv1.AdmissionRequest) *adm
 		if c.old != nil {
 			old = &c.old.Spec
 		}
-		return judgeRuntime(trainer.ClusterTrainingRuntimeKind, &c.object.ObjectMeta, old, &c.object.Spec)
+		return reviewRuntime(trainer.ClusterTrainingRuntimeKind, &c.object.ObjectMeta, old, &c.object.Spec)
 	}
 	return misdirected(PathValidateRuntime, request)
 }
 
-func judgeRuntime(kind string, meta *metav1.ObjectMeta, old, spec *trainer.TrainingRuntimeSpec) *admissionv1.AdmissionResponse {
+func reviewRuntime(kind string, meta *metav1.ObjectMeta, old, spec *trainer.TrainingRuntimeSpec) *admissionv1.AdmissionResponse {
 	if !meta.DeletionTimestamp.IsZero() || (old != nil && equality.Semantic.DeepEqual(old, spec)) {
 		return allowed()
 	}

@@ -120,23 +120,23 @@ func (t *trainJobs) check(ctx context.Context, request *admissionv1.AdmissionReq
 	if trainjob.BeingDeleted(c.object) {
 		return allowed()
 	}
-	verdict, err := t.judge(ctx, c.old, c.object)
+	verdict, err := t.review(ctx, c.old, c.object)
 	if err != nil {
 		return failed(http.StatusInternalServerError, metav1.StatusReasonInternalError, err.Error())
 	}
 	return verdictOn(trainer.Kind(trainer.TrainJobKind), c.object, verdict)
 }
 
-func (t *trainJobs) judge(ctx context.Context, old, job *trainer.TrainJob) (validation.Review, error) {
+func (t *trainJobs) review(ctx context.Context, old, job *trainer.TrainJob) (validation.Review, error) {
 	switch {
 	case trainjob.External(job) && t.opaque.Has(trainjob.RuntimeKind(job)):
 		return validation.OpaqueTrainJob(old, job), nil
 	case trainjob.External(job):
 		return validation.UnsupportedTrainJob(old, job, t.opaque), nil
 	case old == nil:
-		return t.judgeCreate(ctx, job)
+		return t.reviewCreate(ctx, job)
 	}
-	return t.judgeUpdate(ctx, old, job)
+	return t.reviewUpdate(ctx, old, job)
 }
 
 // create reviews a new job on a runtime, and update a change of one.
@@ -156,9 +156,9 @@ func (t *trainJobs) update(old, job *trainer.TrainJob, snapshot *runtimesnapshot
 	return review
 }
 
-// judgeCreate asks the cache first. A refusal is given only on what the API server has
+// reviewCreate asks the cache first. A refusal is given only on what the API server has
 // now: the runtime may have been applied a moment before the job.
-func (t *trainJobs) judgeCreate(ctx context.Context, job *trainer.TrainJob) (validation.Review, error) {
+func (t *trainJobs) reviewCreate(ctx context.Context, job *trainer.TrainJob) (validation.Review, error) {
 	cached, err := t.sources.cachedRuntime(job)
 	if err != nil {
 		return validation.Review{}, err
@@ -183,9 +183,9 @@ func (t *trainJobs) judgeCreate(ctx context.Context, job *trainer.TrainJob) (val
 	return t.create(job, live.runtime), nil
 }
 
-// judgeUpdate fails only when nobody waits for the answer any more: a job must not be
+// reviewUpdate fails only when nobody waits for the answer any more: a job must not be
 // locked because something else cannot be read. It is then judged without.
-func (t *trainJobs) judgeUpdate(ctx context.Context, old, job *trainer.TrainJob) (validation.Review, error) {
+func (t *trainJobs) reviewUpdate(ctx context.Context, old, job *trainer.TrainJob) (validation.Review, error) {
 	if equality.Semantic.DeepEqual(old.Spec.RuntimePatches, job.Spec.RuntimePatches) {
 		return validation.UpdateTrainJob(old, job, nil), nil // nothing is built anew
 	}

@@ -301,8 +301,8 @@ func (k *killer) run(t *testing.T, s *subject, chance *rand.Rand, jobs, kills in
 	}
 }
 
-// awaitTurn says whether the killing goes on.
-func (k *killer) awaitTurn() bool {
+// awaitNextKill says whether the killing goes on.
+func (k *killer) awaitNextKill() bool {
 	k.idle.Add(1)
 	defer k.idle.Add(-1)
 	_, more := <-k.turns
@@ -326,7 +326,7 @@ func TestTheControllerMayDieAtAnyMoment(t *testing.T) {
 			ahead := 1 + i/len(lifeNames)%(len(lives[life])-1)
 			live(t, lives[life][:ahead], namespace)
 			for _, step := range lives[life][ahead:] {
-				more = k.awaitTurn()
+				more = k.awaitNextKill()
 				step.act(t, namespace)
 				step.await(t, namespace)
 			}

@@ -168,8 +168,8 @@ type injector struct {
 	// lastEvent is when the controller last sent one.
 	lastEvent time.Time
 	// stale: watches that continue from somewhere are told that it is too long ago.
-	stale bool
-	told  int
+	stale       bool
+	expirations int
 }
 
 func newInjector(kill func()) *injector {
@@ -263,7 +263,7 @@ func (i *injector) note(request *http.Request) (fault, bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if c.verb == "watch" && i.stale && request.URL.Query().Get("resourceVersion") != "" {
-		i.told++
+		i.expirations++
 		return tooOld, true
 	}
 	if c.resource == "events" && c.writes() {
@@ -312,12 +312,12 @@ func (i *injector) awaitsEvent() bool {
 func (i *injector) setStale(stale bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.stale, i.told = stale, 0
+	i.stale, i.expirations = stale, 0
 }
 
 // refusedWatches counts those refused since.
 func (i *injector) refusedWatches() int {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	return i.told
+	return i.expirations
 }

@@ -78,7 +78,7 @@ func lockFile(ctx context.Context, path string, waiting func()) (unlock func(), 
 	if err != nil {
 		return nil, fmt.Errorf("open lock: %w", err)
 	}
-	told := false
+	notified := false
 	err = poll(ctx, 200*time.Millisecond, func(context.Context) (bool, error) {
 		switch err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); {
 		case err == nil:
@@ -86,8 +86,8 @@ func lockFile(ctx context.Context, path string, waiting func()) (unlock func(), 
 		case !errors.Is(err, syscall.EWOULDBLOCK):
 			return false, err
 		}
-		if !told && waiting != nil {
-			told = true
+		if !notified && waiting != nil {
+			notified = true
 			waiting()
 		}
 		return false, nil

@@ -29,8 +29,8 @@ type story struct {
 	jobSets         jobsetversioned.Interface
 	core            kubernetes.Interface
 
-	begin time.Time
-	told  map[string]bool
+	begin   time.Time
+	printed map[string]bool
 }
 
 func newStory(config *rest.Config, example string) (*story, error) {
@@ -42,7 +42,7 @@ func newStory(config *rest.Config, example string) (*story, error) {
 	if err := yaml.UnmarshalStrict(raw, &job); err != nil {
 		return nil, fmt.Errorf("%s is not a TrainJob: %w", example, err)
 	}
-	s := &story{namespace: job.Namespace, name: job.Name, told: map[string]bool{}}
+	s := &story{namespace: job.Namespace, name: job.Name, printed: map[string]bool{}}
 	if s.namespace == "" {
 		s.namespace = metav1.NamespaceDefault
 	}
@@ -140,10 +140,10 @@ func podState(pod *corev1.Pod) string {
 // say prints a line once.
 func (s *story) say(what, format string, args ...any) {
 	line := fmt.Sprintf("%-9s %s", what, fmt.Sprintf(format, args...))
-	if s.told[line] {
+	if s.printed[line] {
 		return
 	}
-	s.told[line] = true
+	s.printed[line] = true
 	fmt.Printf("%7.2fs  %s\n", time.Since(s.begin).Seconds(), line)
 }
 

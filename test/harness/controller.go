@@ -136,7 +136,12 @@ func (c *Controller) AwaitReady(ctx context.Context) error {
 
 // Get reads a path of the controller's own server.
 func (c *Controller) Get(ctx context.Context, path string) (string, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.Address+path, nil)
+	return Get(ctx, "http://"+c.Address+path)
+}
+
+// Get returns the body of an answer, with an error unless its status is 200.
+func Get(ctx context.Context, url string) (string, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return "", err
 	}
@@ -147,7 +152,7 @@ func (c *Controller) Get(ctx context.Context, path string) (string, error) {
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
 	if err == nil && response.StatusCode != http.StatusOK {
-		err = fmt.Errorf("GET %s: %s: %s", path, response.Status, body)
+		err = fmt.Errorf("GET %s: %s: %s", url, response.Status, body)
 	}
 	return string(body), err
 }

@@ -178,8 +178,8 @@ func (e *Env) AwaitEvent(t *testing.T, namespace, job, event string) {
 		for _, item := range list.Items {
 			all = append(all, item.Type+"/"+item.Reason)
 		}
-		if told := strings.Join(all, " "); !strings.Contains(told, event) {
-			return fmt.Sprintf("no event %s of job %s, only %s", event, job, told)
+		if reasons := strings.Join(all, " "); !strings.Contains(reasons, event) {
+			return fmt.Sprintf("no event %s of job %s, only %s", event, job, reasons)
 		}
 		return ""
 	})

@@ -52,7 +52,7 @@ type TrainJobStatus struct {
 
 	// obstacle is what the job's pods meet with in the cluster: they, or the Jobs that make
 	// them, are refused, or one of them cannot become ready by itself, or another job holds
-	// the Service by which they would find one another. It stays after the events that told of it have expired, until it is away or
+	// the Service by which they would find one another. It stays after the events that reported it have expired, until it is away or
 	// the job runs.
 	// +optional
 	Obstacle *Obstacle `json:"obstacle,omitempty"`
@@ -173,7 +173,7 @@ type Obstacle struct {
 	// +required
 	Message string `json:"message"`
 
-	// time at which it was told of, in these words.
+	// time at which it was reported, in these words.
 	// +optional
 	Time metav1.Time `json:"time,omitzero"`
 }

@@ -112,7 +112,7 @@ type TrainJobSpec struct {
 
 	// activeDeadlineSeconds fails the TrainJob with reason DeadlineExceeded when it is
 	// unfinished this many seconds after its creation, time in suspension included; or,
-	// if the controller was told so, after its last resume. Unset takes the runtime's
+	// if the controller is configured so, after its last resume. Unset takes the runtime's
 	// runPolicy, and without one there is no deadline. Fixed at creation.
 	// +kubebuilder:validation:Minimum=1
 	// +optional

@@ -32,7 +32,7 @@ const (
 	SupportDeprecated = "deprecated"
 
 	// AnnotationPatchesHash, on a JobSet, is the hash of the spec.runtimePatches that
-	// the JobSet was last brought up to date with, `time` left out.
+	// the JobSet was last updated with, `time` left out.
 	AnnotationPatchesHash = "trainer.kubeflow.org/runtime-patches-hash"
 
 	// AnnotationRemakeJobs, on a suspended JobSet, lists the replicatedJobs whose child
@@ -45,7 +45,7 @@ const (
 	AnnotationTemplateGeneration = "trainer.kubeflow.org/template-generation"
 
 	// AnnotationLeftOutJobs, on a JobSet, lists the replicatedJobs of the runtime that
-	// its framework does without. Whoever counts by the runtime, as Kueue does, is told
+	// its framework does without. Whoever counts by the runtime, as Kueue does, learns
 	// that they have succeeded.
 	AnnotationLeftOutJobs = "trainer.kubeflow.org/left-out-jobs"
 

@@ -28,6 +28,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/generated/clientset/versioned"
 	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/readiness"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
@@ -215,7 +216,7 @@ func (c *cluster) readEvents(ctx context.Context, o *inspect.Objects) error {
 		if len(names) > len(o.Jobs)+blockedPods {
 			break
 		}
-		if pod.Status.Phase != corev1.PodSucceeded && !ready(pod) {
+		if _, ready := readiness.TrueSince(pod, corev1.PodReady); pod.Status.Phase != corev1.PodSucceeded && !ready {
 			names = append(names, pod.Name)
 			known.Insert(pod.UID)
 		}
@@ -234,12 +235,6 @@ func (c *cluster) readEvents(ctx context.Context, o *inspect.Objects) error {
 		}
 	}
 	return nil
-}
-
-func ready(pod *corev1.Pod) bool {
-	return slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
-		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
-	})
 }
 
 // workloads of Kueue, in the versions that are served, the newest first.

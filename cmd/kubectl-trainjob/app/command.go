@@ -65,7 +65,7 @@ says which right is missing for the rest.`,
 	cmd.SetErr(streams.ErrOut)
 	o.config.AddFlags(cmd.PersistentFlags())
 	cmd.PersistentFlags().StringVar(&o.deadlineFrom, "deadline-from", string(trainjob.FromCreation),
-		"what active deadlines count from, as the controller was told: `moment` creation or resume")
+		"what active deadlines count from, as set on the controller: `moment` creation or resume")
 	cmd.AddCommand(newStatusCommand(o), newWatchCommand(o), newRenderCommand(o), newWhereCommand(o), newLogsCommand(o),
 		newSuspendCommand(o), newResumeCommand(o), newRerunCommand(o), newTimelineCommand(o), newHistoryCommand(o))
 	return cmd

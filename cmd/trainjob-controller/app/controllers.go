@@ -126,6 +126,7 @@ func newControllers(c *clients, w *watches, recorder record.EventRecorder, m *me
 	timers, err := lifecycle.New(lifecycle.Config{
 		Client: c.trainer.TrainerV1alpha1(), Jobs: api.TrainJobs(), JobSets: c.jobSet.JobsetV1alpha2(),
 		Recorder: recorder, Clock: now, Metrics: m, DeadlineFrom: from, DrainTimeout: o.drainTimeout(),
+		PollPeriod: o.PollPeriod,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("lifecycle controller: %w", err)
@@ -150,6 +151,7 @@ func newPreflight(c *clients, w *watches, recorder record.EventRecorder, m *metr
 		Client: c.trainer.TrainerV1alpha1(), Jobs: w.trainer.Trainer().V1alpha1().TrainJobs(), JobSets: w.jobSets.Jobset().V1alpha2().JobSets(),
 		Pods: pods, Nodes: c.core.CoreV1(), Recorder: recorder, Clock: now, Metrics: m,
 		Quarantine: o.PreflightQuarantine, DrainTimeout: o.drainTimeout(),
+		PollPeriod: o.PollPeriod,
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 	"k8s.io/component-base/config/options"
 	logsapi "k8s.io/component-base/logs/api/v1"
 
+	"github.com/trainjob/controller/pkg/httpserver"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
@@ -89,7 +90,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	o.addOpaqueFlags(fs)
 
 	fs.StringVar(&o.ActiveDeadlineFrom, "active-deadline-from", o.ActiveDeadlineFrom, "What activeDeadlineSeconds of a TrainJob counts from: creation, time in suspension included; or resume, the last resume (or creation if there was none), with no deadline while the job is suspended. All replicas must be given the same.")
-	fs.DurationVar(&o.PollPeriod, "poll-period", o.PollPeriod, "Longest time between two tries of what keeps a job from its snapshot or JobSet: a refused write, a missing kind, an opaque runtime, a name that is taken; from 5s to 1m.")
+	fs.DurationVar(&o.PollPeriod, "poll-period", o.PollPeriod, "Longest time between two polls or retries, as of a refused write, a missing kind, an opaque runtime, pods that do not start, or the webhooks' certificate; from 1s to 1m. A refused scaling waits five times as long.")
 	fs.DurationVar(&o.PreflightQuarantine, "preflight-quarantine", o.PreflightQuarantine, "How long a node that preflight has found at fault gets the label preflight.trainer.kubeflow.org/quarantined, such as 24h; 0 labels none. The runtimes with preflight keep off nodes with it. Needs the right to list and patch nodes; see docs/preflight.md.")
 
 	fs = sections.FlagSet("serving")
@@ -143,8 +144,8 @@ func (o *Options) Validate() []error {
 	if !slices.Contains(trainjob.DeadlinesFrom(), trainjob.DeadlineFrom(o.ActiveDeadlineFrom)) {
 		wrong("active-deadline-from", strconv.Quote(o.ActiveDeadlineFrom), "must be creation or resume")
 	}
-	if o.PollPeriod < 5*time.Second || o.PollPeriod > trainjob.MaxPollPeriod {
-		wrong("poll-period", o.PollPeriod, "must be from 5s to 1m")
+	if o.PollPeriod < time.Second || o.PollPeriod > trainjob.MaxPollPeriod {
+		wrong("poll-period", o.PollPeriod, "must be from 1s to 1m")
 	}
 	if o.PreflightQuarantine != 0 && o.PreflightQuarantine < time.Minute {
 		wrong("preflight-quarantine", o.PreflightQuarantine, "must be at least 1m, or 0 for no quarantine")
@@ -154,7 +155,7 @@ func (o *Options) Validate() []error {
 	}
 	errs = append(errs, o.validateOpaque()...)
 	if o.BindAddress != "0" {
-		if !isAddress(o.BindAddress) {
+		if !httpserver.IsAddress(o.BindAddress) {
 			wrong("bind-address", o.BindAddress, "must be host:port with a port from 0 to 65535, such as 127.0.0.1:8080 or :8080, or 0")
 		}
 	}
@@ -170,16 +171,6 @@ func (o *Options) Validate() []error {
 	errs = append(errs, o.Webhook.validate()...)
 	errs = append(errs, o.Progress.validate(o.BindAddress, &o.Webhook)...)
 	return append(errs, o.validateLeaderElection()...)
-}
-
-// isAddress says whether it is possible to listen there. A port of 0 is any that is free.
-func isAddress(address string) bool {
-	_, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return false
-	}
-	_, err = strconv.ParseUint(port, 10, 16)
-	return err == nil
 }
 
 // sameAddress says whether only one of two servers could listen: they have one port, and

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/trainjob/controller/pkg/httpserver"
 	"github.com/trainjob/controller/pkg/progress"
 )
 
@@ -49,7 +50,7 @@ func (o *ProgressOptions) validate(bindAddress string, webhook *WebhookOptions) 
 	if !webhook.Enabled {
 		wrong("progress-server", o.Enabled, "needs --webhook, with whose certificate it is served")
 	}
-	if !isAddress(o.BindAddress) {
+	if !httpserver.IsAddress(o.BindAddress) {
 		wrong("progress-bind-address", o.BindAddress, "must be host:port with a port from 0 to 65535, such as 127.0.0.1:9444 or :9444; to take no reports, use --progress-server=false")
 	}
 	for _, other := range []struct{ flag, address string }{{"bind-address", bindAddress}, {"webhook-bind-address", webhook.BindAddress}} {

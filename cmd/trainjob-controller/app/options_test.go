@@ -164,7 +164,7 @@ func TestBothMeaningsOfADeadlineAreAccepted(t *testing.T) {
 }
 
 func TestThePollPeriodIsAMinuteAtMost(t *testing.T) {
-	for period, valid := range map[string]bool{"0s": false, "4s": false, "5s": true, "1m": true, "61s": false} {
+	for period, valid := range map[string]bool{"0s": false, "999ms": false, "1s": true, "1m": true, "61s": false} {
 		if errs := parsed(t, "--poll-period="+period).Validate(); valid != (len(errs) == 0) {
 			t.Errorf("--poll-period=%s: %v, want it valid: %t", period, errs, valid)
 		}

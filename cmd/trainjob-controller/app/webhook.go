@@ -49,7 +49,7 @@ func startAdmission(ctx context.Context, o *Options, c *clients, w *watches, rep
 	}
 	now := clock.RealClock{}
 	holder := &certificate.Holder{Changed: measured.CertificateExpires}
-	keeper, err := newCertificateKeeper(&o.Webhook, c, holder, reports.longLived(), now)
+	keeper, err := newCertificateKeeper(&o.Webhook, o.PollPeriod, c, holder, reports.longLived(), now)
 	if err != nil {
 		return nil, err
 	}
@@ -81,13 +81,13 @@ func startAdmission(ctx context.Context, o *Options, c *clients, w *watches, rep
 	return a, nil
 }
 
-func newCertificateKeeper(o *WebhookOptions, c *clients, holder *certificate.Holder, longLived *certificate.LongLived, now clock.Clock) (certificateKeeper, error) {
+func newCertificateKeeper(o *WebhookOptions, pollPeriod time.Duration, c *clients, holder *certificate.Holder, longLived *certificate.LongLived, now clock.Clock) (certificateKeeper, error) {
 	namespace := o.namespace()
 	configurations := certificate.Configurations{Client: c.webhook.AdmissionregistrationV1(), Name: o.ConfigurationName}
 	demanded := certificate.ServiceName(o.ServiceName, namespace)
 	if o.CertDir != "" {
 		return certificate.NewFiles(certificate.FilesConfig{
-			Configurations: configurations, Dir: o.CertDir, Names: []string{demanded}, Holder: holder, LongLived: longLived, Clock: now,
+			Configurations: configurations, Dir: o.CertDir, Names: []string{demanded}, Holder: holder, LongLived: longLived, Clock: now, PollPeriod: pollPeriod,
 		})
 	}
 	names := append([]string{demanded}, o.ExtraSANs...)
@@ -96,7 +96,7 @@ func newCertificateKeeper(o *WebhookOptions, c *clients, holder *certificate.Hol
 	}
 	return certificate.NewKeeper(certificate.KeeperConfig{
 		Configurations: configurations, Secrets: c.webhook.CoreV1().Secrets(namespace), SecretName: o.SecretName,
-		Names: names, Lifetime: o.CertLifetime, Holder: holder, LongLived: longLived, Clock: now,
+		Names: names, Lifetime: o.CertLifetime, Holder: holder, LongLived: longLived, Clock: now, PollPeriod: pollPeriod,
 	}), nil
 }
 

@@ -3,7 +3,6 @@ package app
 import (
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -14,6 +13,7 @@ import (
 	logsapi "k8s.io/component-base/logs/api/v1"
 
 	"github.com/trainjob/controller/pkg/history/access"
+	"github.com/trainjob/controller/pkg/httpserver"
 )
 
 // Options is everything that can be set from the command line.
@@ -109,20 +109,11 @@ func (o *Options) Validate() error {
 	check(o.KeepSize.Sign() >= 0, "keep-size", o.KeepSize.String(), "must be a size such as 2Gi, or 0")
 	check(o.WriteInterval >= 10*time.Millisecond, "write-interval", o.WriteInterval, "must be at least 10ms")
 	check(o.LogLines >= 0 && o.LogLines <= 10_000, "log-lines", o.LogLines, "must be from 0 to 10000")
-	check(o.BindAddress == "0" || isAddress(o.BindAddress), "bind-address", o.BindAddress, "must be host:port, such as :8080, or 0")
-	check(isAddress(o.PageAddress), "page-address", o.PageAddress, "must be host:port, such as 127.0.0.1:8090")
-	if isAddress(o.PageAddress) && o.PageCertDir == "" {
+	check(o.BindAddress == "0" || httpserver.IsAddress(o.BindAddress), "bind-address", o.BindAddress, "must be host:port, such as :8080, or 0")
+	check(httpserver.IsAddress(o.PageAddress), "page-address", o.PageAddress, "must be host:port, such as 127.0.0.1:8090")
+	if httpserver.IsAddress(o.PageAddress) && o.PageCertDir == "" {
 		check(access.Loopback(o.PageAddress), "page-address", o.PageAddress, "others could read all jobs there: name a --page-cert-dir, or an address of this machine alone such as 127.0.0.1:8090")
 	}
 	check(o.Proxy.CAFile == "" || o.PageCertDir != "", "page-proxy-ca-file", o.Proxy.CAFile, "needs --page-cert-dir: a certificate is shown over TLS alone")
 	return errors.Join(errs...)
-}
-
-func isAddress(address string) bool {
-	_, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return false
-	}
-	n, err := net.LookupPort("tcp", port)
-	return err == nil && n >= 0
 }

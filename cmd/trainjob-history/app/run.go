@@ -62,7 +62,7 @@ func Run(ctx context.Context, o *Options) (err error) {
 	defer stopPages()
 	var all sync.WaitGroup
 	defer all.Wait()
-	all.Go(func() { tidy(ctx, archive, store.Retention{Age: o.KeepFor, Bytes: o.KeepSize.Value()}) })
+	all.Go(func() { prune(ctx, archive, store.Retention{Age: o.KeepFor, Bytes: o.KeepSize.Value()}) })
 	collector.Run(ctx)
 	return nil
 }
@@ -113,8 +113,8 @@ func newPages(core kubernetes.Interface, archive *store.Store, o *Options) (http
 	return server.Handler()
 }
 
-// tidy deletes what is too old or too much, now and then.
-func tidy(ctx context.Context, archive *store.Store, keep store.Retention) {
+// prune deletes what is too old or too much, now and then.
+func prune(ctx context.Context, archive *store.Store, keep store.Retention) {
 	ticker := time.NewTicker(tidyInterval)
 	defer ticker.Stop()
 	for {

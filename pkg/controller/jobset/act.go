@@ -103,7 +103,7 @@ func (c *Controller) createFrom(ctx context.Context, job *trainer.TrainJob, obje
 		return outcome{jobSet: js}
 	case meaning == apierror.Exists:
 		return c.readExisting(ctx, job)
-	case !meaning.Refusal() && meaning != apierror.Gone:
+	case !meaning.RefusesCreate():
 		return outcome{err: fmt.Errorf("create JobSet: %w", err)}
 	}
 	return rejected(job, c.clock.Now(), creationMessage(job, err), fmt.Errorf("create JobSet: %w", err))
@@ -164,16 +164,16 @@ func (c *Controller) readExisting(ctx context.Context, job *trainer.TrainJob) ou
 	return outcome{jobSet: seen.own(job), blocked: decide(job, seen).blocked, requeueAfter: requeueDelay}
 }
 
-// suspendedJobSet reads the JobSet live, and returns an outcome instead unless it is still
-// the same one and suspended.
-func (c *Controller) suspendedJobSet(ctx context.Context, job *trainer.TrainJob, seen observation) (*jobset.JobSet, *outcome) {
-	live, err := c.writer.get(ctx, job.Namespace, job.Name)
+// liveJobSet reads the JobSet live, and returns an outcome instead unless it is still
+// the same one and meets the condition.
+func (c *Controller) liveJobSet(ctx context.Context, cached *jobset.JobSet, condition func(*jobset.JobSet) bool) (*jobset.JobSet, *outcome) {
+	live, err := c.writer.get(ctx, cached.Namespace, cached.Name)
 	switch {
 	case apierror.Of(err) == apierror.Gone:
 		return nil, &outcome{} // its event is on the way
 	case err != nil:
 		return nil, &outcome{err: fmt.Errorf("read JobSet: %w", err)}
-	case live.UID != seen.jobSet.UID || !trainjob.JobSetSuspended(live):
+	case live.UID != cached.UID || !condition(live):
 		return nil, &outcome{requeueAfter: requeueDelay}
 	}
 	return live, nil
@@ -185,7 +185,7 @@ func (c *Controller) refresh(ctx context.Context, job *trainer.TrainJob, seen ob
 	if cause != nil {
 		return outcome{blocked: cause}
 	}
-	live, failed := c.suspendedJobSet(ctx, job, seen)
+	live, failed := c.liveJobSet(ctx, seen.jobSet, trainjob.JobSetSuspended)
 	if failed != nil {
 		return *failed
 	}
@@ -200,7 +200,7 @@ func (c *Controller) refresh(ctx context.Context, job *trainer.TrainJob, seen ob
 
 // remake has the child Jobs that a refresh has made stale made anew.
 func (c *Controller) remake(ctx context.Context, job *trainer.TrainJob, seen observation) outcome {
-	live, failed := c.suspendedJobSet(ctx, job, seen)
+	live, failed := c.liveJobSet(ctx, seen.jobSet, trainjob.JobSetSuspended)
 	if failed != nil {
 		return *failed
 	}

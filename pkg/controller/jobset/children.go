@@ -102,22 +102,21 @@ func jobsToRemake(js *jobset.JobSet) sets.Set[string] {
 
 // readyPods counts the ready pods of the Jobs of a replicatedJob, live.
 func (w jobSetWriter) readyPods(ctx context.Context, js *jobset.JobSet, selector string) (int32, error) {
-	list, err := w.jobs.Jobs(js.Namespace).List(ctx, metav1.ListOptions{LabelSelector: selector})
-	if err != nil {
-		return 0, fmt.Errorf("list child Jobs: %w", err)
-	}
+	children, err := w.selectJobs(ctx, js, selector)
 	var ready int32
-	for i := range list.Items {
-		if child := &list.Items[i]; metav1.IsControlledBy(child, js) {
-			ready += ptr.Deref(child.Status.Ready, 0) + child.Status.Succeeded
-		}
+	for i := range children {
+		ready += ptr.Deref(children[i].Status.Ready, 0) + children[i].Status.Succeeded
 	}
-	return ready, nil
+	return ready, err
 }
 
 // childJobs reads the Jobs of a JobSet, live.
 func (w jobSetWriter) childJobs(ctx context.Context, js *jobset.JobSet) ([]batchv1.Job, error) {
-	list, err := w.jobs.Jobs(js.Namespace).List(ctx, metav1.ListOptions{LabelSelector: jobset.JobSetNameKey + "=" + js.Name})
+	return w.selectJobs(ctx, js, jobset.JobSetNameKey+"="+js.Name)
+}
+
+func (w jobSetWriter) selectJobs(ctx context.Context, js *jobset.JobSet, selector string) ([]batchv1.Job, error) {
+	list, err := w.jobs.Jobs(js.Namespace).List(ctx, metav1.ListOptions{LabelSelector: selector})
 	if err != nil {
 		return nil, fmt.Errorf("list child Jobs: %w", err)
 	}

@@ -78,7 +78,7 @@ type Controller struct {
 
 	progress     *ProgressServer
 	deadlineFrom trainjob.DeadlineFrom
-	pollInterval time.Duration
+	pollPeriod   time.Duration
 	refusals     refusalReader
 	pods         corev1client.PodsGetter
 	services     corev1client.ServicesGetter
@@ -93,6 +93,7 @@ type Controller struct {
 	unschedulable   informer.Memory[polled[string]]
 	readyNodes      informer.Memory[polled[int32]]
 	scalingRefusals informer.Memory[scalingRefusal]
+	specSizes       informer.Memory[specSize]
 	// released are the finished jobs that have no gang any more.
 	released informer.Memory[struct{}]
 	decoder  *runtimesnapshot.Decoder
@@ -119,8 +120,8 @@ func New(cfg Config) (*Controller, error) {
 		snapshots: corelisters.NewConfigMapLister(cfg.Snapshots.GetIndexer()),
 		status:    status.NewWriter(cfg.TrainJobs, cfg.Recorder).WithMetrics(cfg.Metrics),
 		recorder:  cfg.Recorder, clock: cfg.Clock, metrics: cfg.Metrics,
-		progress: cfg.Progress, deadlineFrom: cfg.DeadlineFrom, pollInterval: min(pollInterval, pollPeriod),
-		refusals: refusalReader{events: cfg.Events, clock: cfg.Clock}, pods: cfg.Pods, services: cfg.Services,
+		progress: cfg.Progress, deadlineFrom: cfg.DeadlineFrom, pollPeriod: pollPeriod,
+		refusals: refusalReader{events: cfg.Events, clock: cfg.Clock, ttl: min(eventsTTL, pollPeriod)}, pods: cfg.Pods, services: cfg.Services,
 		created: informer.NewAssumeCache[*jobset.JobSet](cfg.Clock),
 		decoder: runtimesnapshot.NewDecoder(),
 	}
@@ -156,8 +157,19 @@ func (c *Controller) large(key cache.ObjectName) bool {
 	if err != nil {
 		return false
 	}
-	spec, err := json.Marshal(&job.Spec)
-	return err == nil && len(spec)+len(snapshot.Data[runtimesnapshot.DataKey]) >= largeBytes
+	size, known := c.specSizes.Get(job)
+	if !known || size.generation != job.Generation {
+		spec, _ := json.Marshal(&job.Spec) // it came as JSON
+		size = specSize{generation: job.Generation, bytes: len(spec)}
+		c.specSizes.Put(job, size)
+	}
+	return size.bytes+len(snapshot.Data[runtimesnapshot.DataKey]) >= largeBytes
+}
+
+// specSize is kept because large is called under the lock of the queue.
+type specSize struct {
+	generation int64
+	bytes      int
 }
 
 // Queues of this controller, for health checks.

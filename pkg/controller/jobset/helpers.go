@@ -127,7 +127,7 @@ func (h *helperWriter) checkOwner(job *trainer.TrainJob, kind string, object met
 // refused is the outcome of a failed write of a helper.
 func (h *helperWriter) refused(job *trainer.TrainJob, kind, name string, err error) *outcome {
 	wrapped := fmt.Errorf("write %s %q: %w", kind, name, err)
-	if meaning := apierror.Of(err); !meaning.Refusal() && meaning != apierror.Gone {
+	if !apierror.Of(err).RefusesCreate() {
 		return &outcome{err: wrapped}
 	}
 	return ptr.To(rejected(job, h.clock.Now(), trainjob.Refusal(kind, name, err), wrapped))

@@ -51,7 +51,7 @@ func (c *Controller) pollObstacle(ctx context.Context, job *trainer.TrainJob, js
 	if !waits && (subdomain == "" || job.Status.State != trainer.TrainJobRunning) {
 		return nil, 0
 	}
-	if wait := trainjob.NextObstacleCheck(job, last.at, now); wait > 0 {
+	if wait := trainjob.NextObstacleCheck(job, last.at, now, c.pollPeriod); wait > 0 {
 		return nil, wait
 	}
 	last.at = now
@@ -65,7 +65,7 @@ func (c *Controller) pollObstacle(ctx context.Context, job *trainer.TrainJob, js
 		found, last.ownsService, err = c.checkServiceOwner(ctx, job, js, subdomain, now)
 	}
 	c.obstacleChecks.Put(job, last)
-	requeueAfter := max(trainjob.NextObstacleCheck(job, now, now), time.Second)
+	requeueAfter := max(trainjob.NextObstacleCheck(job, now, now, c.pollPeriod), time.Second)
 	if err != nil {
 		klog.FromContext(ctx).V(2).Info("Cannot look for what is in the way of pods", "err", err)
 		return nil, requeueAfter

@@ -344,20 +344,6 @@ func TestJudgeRefusals(t *testing.T) {
 	}
 }
 
-func TestEventsOfEitherFormAreDated(t *testing.T) {
-	at := func(second int) metav1.MicroTime { return metav1.NewMicroTime(builders.At(second)) }
-	for name, event := range map[string]*corev1.Event{
-		"core":            {LastTimestamp: metav1.NewTime(builders.At(7)), FirstTimestamp: metav1.NewTime(builders.At(1))},
-		"first of events": {EventTime: at(7)},
-		"series":          {EventTime: at(1), Series: &corev1.EventSeries{LastObservedTime: at(7)}},
-		"undated":         {ObjectMeta: metav1.ObjectMeta{CreationTimestamp: metav1.NewTime(builders.At(7))}},
-	} {
-		if got := lastSeen(event); !got.Equal(builders.At(7)) {
-			t.Errorf("%s: %v", name, got)
-		}
-	}
-}
-
 func TestLooksBecomeRarer(t *testing.T) {
 	job := builders.TrainJob("a", waitingSince(0))
 	for name, tc := range map[string]struct {
@@ -376,7 +362,7 @@ func TestLooksBecomeRarer(t *testing.T) {
 		if tc.last >= 0 {
 			last = builders.At(tc.last)
 		}
-		if got := trainjob.NextObstacleCheck(job, last, builders.At(tc.now)); got != tc.want {
+		if got := trainjob.NextObstacleCheck(job, last, builders.At(tc.now), time.Minute); got != tc.want {
 			t.Errorf("%s: %v, want %v", name, got, tc.want)
 		}
 	}

@@ -19,7 +19,8 @@ type polled[T any] struct {
 
 // poll calls read at most once per interval for a job, and returns the latest value and the
 // time until the next poll.
-func poll[T any](results *informer.Memory[polled[T]], job *trainer.TrainJob, interval time.Duration, now time.Time, read func() T) (T, time.Duration) {
+func poll[T any](results *informer.Memory[polled[T]], job *trainer.TrainJob, pollPeriod time.Duration, now time.Time, read func() T) (T, time.Duration) {
+	interval := min(pollInterval, pollPeriod)
 	last, known := results.Get(job)
 	if !known || !now.Before(last.at.Add(interval)) {
 		last = polled[T]{value: read(), at: now}

@@ -25,9 +25,6 @@ type ProgressServer struct {
 	Changed <-chan struct{}
 }
 
-// caBundleRetryDelay can be long: the bundle that pods have is valid for weeks.
-const caBundleRetryDelay = time.Minute
-
 // enableProgress adds the progress server's address to a JobSet before it is created;
 // existing JobSets are never changed for it.
 func (c *Controller) enableProgress(ctx context.Context, job *trainer.TrainJob, objects *render.Objects) *outcome {
@@ -60,7 +57,7 @@ func (c *Controller) renewCABundle(ctx context.Context, job *trainer.TrainJob, j
 	if failed.err != nil && !errors.Is(failed.err, context.Canceled) {
 		klog.FromContext(ctx).V(2).Info("The authorities that a job's pods trust could not be written", "err", failed.err)
 	}
-	return caBundleRetryDelay
+	return c.pollPeriod // no sooner: the bundle that pods have is valid for weeks
 }
 
 // watchCABundle enqueues the jobs that report progress whenever the CAs change.

@@ -14,6 +14,7 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 
+	"github.com/trainjob/controller/pkg/readiness"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
@@ -62,6 +63,7 @@ type refusals struct {
 type refusalReader struct {
 	events corev1client.EventsGetter
 	clock  clock.PassiveClock
+	ttl    time.Duration
 
 	mu   sync.Mutex
 	read map[string]*cachedEvents
@@ -85,7 +87,7 @@ func (r *refusalReader) of(ctx context.Context, namespace string) refusals {
 	}
 	defer func() { <-known.busy }()
 	now := r.clock.Now()
-	if age := now.Sub(known.at); !known.at.IsZero() && age >= 0 && age < eventsTTL {
+	if age := now.Sub(known.at); !known.at.IsZero() && age >= 0 && age < r.ttl {
 		return known.found
 	}
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
@@ -113,7 +115,7 @@ func (r *refusalReader) cachedEvents(namespace string) *cachedEvents {
 	for other, known := range r.read {
 		select {
 		case known.busy <- struct{}{}:
-			if r.clock.Since(known.at) > eventsTTL {
+			if r.clock.Since(known.at) > r.ttl {
 				delete(r.read, other)
 			}
 			<-known.busy
@@ -148,7 +150,7 @@ func (r *refusalReader) list(ctx context.Context, namespace, selector string, in
 // add keeps what an event says if it is a refusal, and the newest of its object.
 func (r *refusals) add(event *corev1.Event) {
 	object := event.InvolvedObject
-	refused := refusal{uid: object.UID, reason: event.Reason, message: event.Message, at: lastSeen(event)}
+	refused := refusal{uid: object.UID, reason: event.Reason, message: event.Message, at: readiness.EventTime(event).Time}
 	switch {
 	case object.Kind == "JobSet" && strings.HasSuffix(event.Reason, jobSetRefused):
 		newest(r.jobSets, refused)
@@ -177,21 +179,4 @@ func withoutIndex(job string) string {
 		return job[:at]
 	}
 	return job
-}
-
-// lastSeen is when an event last occurred, in either event API.
-func lastSeen(event *corev1.Event) time.Time {
-	last := event.CreationTimestamp.Time
-	later := func(t time.Time) {
-		if t.After(last) {
-			last = t
-		}
-	}
-	later(event.FirstTimestamp.Time)
-	later(event.LastTimestamp.Time)
-	later(event.EventTime.Time)
-	if event.Series != nil {
-		later(event.Series.LastObservedTime.Time)
-	}
-	return last
 }

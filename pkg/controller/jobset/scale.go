@@ -19,9 +19,9 @@ import (
 	"github.com/trainjob/controller/pkg/validation"
 )
 
-// scaleRetryDelay is the delay after JobSet has refused to scale: its feature gate may be
-// turned on later.
-const scaleRetryDelay = 5 * time.Minute
+// scaleRetryPeriods is the delay, in poll periods, after JobSet has refused to scale: its feature
+// gate may be turned on later.
+const scaleRetryPeriods = 5
 
 // scalingRefusal is a number of nodes that JobSet has refused. Forgetting it, as a restart
 // does, costs one more try.
@@ -37,7 +37,7 @@ func (c *Controller) scalingRefused(job *trainer.TrainJob, now time.Time) time.D
 	if !rescaled || !known || last.nodes != nodes {
 		return 0
 	}
-	return min(max(last.until.Sub(now), 0), scaleRetryDelay)
+	return min(max(last.until.Sub(now), 0), scaleRetryPeriods*c.pollPeriod)
 }
 
 // elasticOf is what the status says of a job whose number of nodes may be changed.
@@ -50,14 +50,9 @@ func elasticOf(job *trainer.TrainJob, objects *render.Objects) *trainer.ElasticS
 // last: fewer nodes end pods, and it may have asked for more again since it was cached.
 func (c *Controller) scale(ctx context.Context, job *trainer.TrainJob, seen observation) outcome {
 	nodes, _ := trainjob.Rescaled(job)
-	live, err := c.writer.get(ctx, job.Namespace, job.Name)
-	switch {
-	case apierror.Of(err) == apierror.Gone:
-		return outcome{} // its event is on the way
-	case err != nil:
-		return outcome{err: fmt.Errorf("read JobSet: %w", err)}
-	case live.UID != seen.jobSet.UID || trainjob.JobSetEnd(live) != nil:
-		return outcome{requeueAfter: requeueDelay}
+	live, failed := c.liveJobSet(ctx, seen.jobSet, func(js *jobset.JobSet) bool { return trainjob.JobSetEnd(js) == nil })
+	if failed != nil {
+		return *failed
 	}
 	current, err := status.LiveTrainJob(ctx, c.trainJobs, job)
 	switch {
@@ -77,7 +72,7 @@ func (c *Controller) scale(ctx context.Context, job *trainer.TrainJob, seen obse
 	case !meaning.Refusal():
 		return outcome{err: err}
 	}
-	delay, remedy := scaleRetryDelay, "turn on its feature gate ElasticJobSet"
+	delay, remedy := scaleRetryPeriods*c.pollPeriod, "turn on its feature gate ElasticJobSet"
 	if apierror.Of(err) == apierror.Refused { // whatever was sent, as when its webhook is down
 		delay, remedy = trainjob.RetryAfter(job, c.clock.Now()), "remove the cause: it is tried again within a minute"
 	}
@@ -116,7 +111,7 @@ func (c *Controller) pollReadyNodes(ctx context.Context, job *trainer.TrainJob, 
 		c.readyNodes.Drop(cache.MetaObjectToName(job))
 		return 0, 0
 	}
-	return poll(&c.readyNodes, job, c.pollInterval, now, func() int32 {
+	return poll(&c.readyNodes, job, c.pollPeriod, now, func() int32 {
 		count, err := c.writer.readyPods(ctx, js, elastic.Selector)
 		if err != nil {
 			klog.FromContext(ctx).V(2).Info("Cannot count the nodes that are ready", "err", err)

@@ -20,6 +20,8 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
+const scaleRetryDelay = 5 * time.Minute
+
 func elasticRuntime(spec *trainer.TrainingRuntimeSpec) {
 	spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: 2, MaxNodes: 4}
 }

@@ -13,6 +13,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/readiness"
 	"github.com/trainjob/controller/pkg/render/gang"
 	"github.com/trainjob/controller/pkg/status"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -25,7 +26,7 @@ func (c *Controller) pollScheduler(ctx context.Context, job *trainer.TrainJob, s
 		c.unschedulable.Drop(cache.MetaObjectToName(job))
 		return "", 0
 	}
-	return poll(&c.unschedulable, job, c.pollInterval, now, func() string { return c.readPodGroup(ctx, job, objects[len(objects)-1]) })
+	return poll(&c.unschedulable, job, c.pollPeriod, now, func() string { return c.readPodGroup(ctx, job, objects[len(objects)-1]) })
 }
 
 // readPodGroup returns why the gang is unschedulable, "" if that is unknown, and warns if
@@ -56,10 +57,10 @@ func (c *Controller) warnOfPreemption(ctx context.Context, job *trainer.TrainJob
 	var last *corev1.Event
 	for i := range list.Items {
 		event := &list.Items[i]
-		if !strings.HasPrefix(event.InvolvedObject.Name, job.Name+"-") || event.Related == nil || lastSeen(event).Before(job.Status.FirstRunningTime.Time) {
+		if !strings.HasPrefix(event.InvolvedObject.Name, job.Name+"-") || event.Related == nil || readiness.EventTime(event).Time.Before(job.Status.FirstRunningTime.Time) {
 			continue
 		}
-		if last == nil || lastSeen(event).After(lastSeen(last)) {
+		if last == nil || readiness.EventTime(event).After(readiness.EventTime(last).Time) {
 			last = event
 		}
 	}

@@ -103,6 +103,7 @@ func (c *Controller) forgetUnfinished(key cache.ObjectName) {
 	c.obstacleChecks.Drop(key)
 	c.unschedulable.Drop(key)
 	c.readyNodes.Drop(key)
+	c.specSizes.Drop(key)
 	c.scalingRefusals.Drop(key)
 	c.transientErrors.Forget(key)
 }

@@ -40,6 +40,8 @@ type Config struct {
 	DeadlineFrom trainjob.DeadlineFrom
 	// DrainTimeout is that of the queue.
 	DrainTimeout time.Duration
+	// PollPeriod caps the time between two retries; 0 leaves the default of the queue.
+	PollPeriod time.Duration
 }
 
 // Controller enforces deadlines and TTLs.
@@ -68,11 +70,15 @@ func New(cfg Config) (*Controller, error) {
 		recorder: cfg.Recorder, clock: cfg.Clock, metrics: cfg.Metrics,
 		deadlineFrom: cfg.DeadlineFrom,
 	}
+	deadlines := queue.Config{MaxDelay: min(queue.DefaultMaxDelay, cfg.PollPeriod), Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout}
+	ttls := deadlines
+	deadlines.Name, deadlines.Sync = metrics.QueueDeadline, c.syncDeadline
+	ttls.Name, ttls.Sync = metrics.QueueTTL, c.syncTTL
 	var err error
-	if c.deadlines, err = queue.New(queue.Config{Name: metrics.QueueDeadline, Sync: c.syncDeadline, Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout}); err != nil {
+	if c.deadlines, err = queue.New(deadlines); err != nil {
 		return nil, err
 	}
-	if c.ttls, err = queue.New(queue.Config{Name: metrics.QueueTTL, Sync: c.syncTTL, Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout}); err != nil {
+	if c.ttls, err = queue.New(ttls); err != nil {
 		return nil, err
 	}
 	c.handlers = map[cache.SharedIndexInformer]func(any){cfg.Jobs.Informer(): c.enqueue}

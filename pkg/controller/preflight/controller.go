@@ -42,6 +42,8 @@ type Config struct {
 	Quarantine time.Duration
 	// DrainTimeout is that of the queue.
 	DrainTimeout time.Duration
+	// PollPeriod caps the time between two retries; 0 leaves the default of the queue.
+	PollPeriod time.Duration
 }
 
 // Controller lifts the reports of preflight to the jobs.
@@ -81,7 +83,10 @@ func New(cfg Config) (*Controller, error) {
 	if err = c.pods.AddIndexers(cache.Indexers{byJob: indexByJob}); err != nil {
 		return nil, err
 	}
-	c.queue, err = queue.New(queue.Config{Name: metrics.QueuePreflight, Sync: c.sync, Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout})
+	c.queue, err = queue.New(queue.Config{
+		Name: metrics.QueuePreflight, Sync: c.sync, MaxDelay: min(queue.DefaultMaxDelay, cfg.PollPeriod),
+		Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout,
+	})
 	return c, err
 }
 

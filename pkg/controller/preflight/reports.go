@@ -17,9 +17,6 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// restartAttempt is the label in which JobSet counts the restarts of a job.
-const restartAttempt = "jobset.sigs.k8s.io/restart-attempt"
-
 // podReport is the preflight report of one pod.
 type podReport struct {
 	pod      types.UID
@@ -58,7 +55,7 @@ func reports(pods []*corev1.Pod) []podReport {
 }
 
 func attemptOf(pod *corev1.Pod) int32 {
-	n, err := strconv.ParseInt(pod.Labels[restartAttempt], 10, 32)
+	n, err := strconv.ParseInt(pod.Labels[trainjob.LabelRestartAttempt], 10, 32)
 	if err != nil {
 		return 0
 	}

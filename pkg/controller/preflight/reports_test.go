@@ -15,6 +15,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/preflight/report"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/builders"
 )
 
@@ -36,7 +37,7 @@ func podOf(rank, node string, exit int32, message string, second int) *corev1.Po
 	return &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{
 			Namespace: builders.Namespace, Name: "a-node-0-" + rank + "-xyz", UID: types.UID("pod-" + rank),
-			Labels:      map[string]string{trainer.LabelPreflight: trainer.ContainerPreflight, jobset.JobSetNameKey: "a", jobset.JobSetUIDKey: "js", restartAttempt: "0"},
+			Labels:      map[string]string{trainer.LabelPreflight: trainer.ContainerPreflight, jobset.JobSetNameKey: "a", jobset.JobSetUIDKey: "js", trainjob.LabelRestartAttempt: "0"},
 			Annotations: map[string]string{batchv1.JobCompletionIndexAnnotation: rank},
 		},
 		Spec: corev1.PodSpec{NodeName: node},
@@ -61,7 +62,7 @@ func TestTheWorstReportIsTheJobs(t *testing.T) {
 	waiting := &retried.Status.InitContainerStatuses[1]
 	waiting.LastTerminationState, waiting.State = waiting.State, corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}}
 	second := podOf("0", "n9", 0, good, 50)
-	second.Labels[restartAttempt] = "1"
+	second.Labels[trainjob.LabelRestartAttempt] = "1"
 	cases := map[string]struct {
 		pods []*corev1.Pod
 		want *trainer.PreflightStatus

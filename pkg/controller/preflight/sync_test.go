@@ -125,7 +125,7 @@ func TestTheReportGetsIntoTheStatusOnce(t *testing.T) {
 // JobSet deletes the pods of a job that it restarts, and the restart changes the job's status too.
 func TestTheReportOfADeletedPodIsKeptUntilItIsWritten(t *testing.T) {
 	next := podOf("1", "n1", 0, "", 0)
-	next.Labels[restartAttempt], next.Status = "1", corev1.PodStatus{}
+	next.Labels[trainjob.LabelRestartAttempt], next.Status = "1", corev1.PodStatus{}
 	f := newFixture(t, time.Hour, builders.TrainJob("a"), next)
 	refuse := true
 	f.client.PrependReactor("patch", "trainjobs", func(clienttesting.Action) (bool, runtime.Object, error) {

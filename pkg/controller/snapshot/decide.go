@@ -38,9 +38,10 @@ type observation struct {
 	allowed sets.Set[schema.GroupKind]
 }
 
-// plan is what to do for the job: at most one of create, blocked and failure is set.
+// plan is what to do for the job: at most one field is set.
 type plan struct {
 	create  *corev1.ConfigMap
+	adopt   *corev1.ConfigMap
 	blocked *trainjob.Cause
 	failure *trainjob.Cause
 }
@@ -50,6 +51,8 @@ func decide(job *trainer.TrainJob, seen observation) plan {
 	switch {
 	case seen.readErr != nil || seen.ended:
 		return plan{}
+	case seen.existing != nil && trainjob.OwnershipOf(job, seen.existing) == trainjob.Ours && !labelled(job, seen.existing):
+		return plan{adopt: seen.existing}
 	case seen.existing != nil:
 		return plan{blocked: conflict(job, seen.existing)}
 	case seen.unsupported:
@@ -62,6 +65,10 @@ func decide(job *trainer.TrainJob, seen observation) plan {
 		return plan{blocked: seen.opaque.missing}
 	}
 	return plan{blocked: waiting("spec.runtimeRef names %s, which does not exist: the job goes on when it is created", describeRuntime(job))}
+}
+
+func labelled(job *trainer.TrainJob, cm *corev1.ConfigMap) bool {
+	return cm.Labels[trainer.LabelTrainJobName] == job.Name
 }
 
 // decideUnsupported ends a job whose runtime nobody understands. One that has had its

@@ -47,7 +47,7 @@ func newKindFinder(client discovery.DiscoveryInterfaceWithContext, kinds sets.Se
 	for kind := range kinds {
 		groups.Insert(kind.Group)
 	}
-	return &kindFinder{discovery: client, groups: groups, timeout: discoveryTimeout, maxPoll: maxPoll, backoff: minPoll, expired: sets.New[schema.GroupKind]()}
+	return &kindFinder{discovery: client, groups: groups, timeout: discoveryTimeout, maxPoll: maxPoll, backoff: min(minPoll, maxPoll), expired: sets.New[schema.GroupKind]()}
 }
 
 // find says how a kind is served, in its preferred version; nil if it is not.
@@ -75,7 +75,7 @@ func (f *kindFinder) find(ctx context.Context, kind schema.GroupKind, now time.T
 		}
 	}
 	if known != nil && f.failed == nil {
-		f.backoff = minPoll
+		f.backoff = min(minPoll, f.maxPoll)
 	} else {
 		f.backoff = min(2*f.backoff, f.maxPoll)
 	}

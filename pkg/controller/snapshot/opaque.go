@@ -68,7 +68,7 @@ func (r *opaqueReader) read(ctx context.Context, job *trainer.TrainJob, now time
 		}
 		return opaqueResult{runtime: runtime}, nil
 	}
-	next := attempt{at: now, backoff: max(minPoll, min(2*last.backoff, r.maxPoll)), cause: *cause}
+	next := attempt{at: now, backoff: min(max(minPoll, 2*last.backoff), r.maxPoll), cause: *cause}
 	r.attempts.Put(job, next)
 	return opaqueResult{missing: cause, requeueAfter: next.backoff, changed: !tried || last.cause != *cause}, nil
 }

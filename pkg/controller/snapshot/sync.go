@@ -47,9 +47,9 @@ func (c *Controller) sync(ctx context.Context, key cache.ObjectName) (queue.Resu
 		return queue.Result{}, err
 	}
 	plan := decide(job, seen)
-	blocked, failed := plan.blocked, seen.readErr
-	if plan.create != nil {
-		blocked, failed = c.create(ctx, job, plan.create)
+	blocked, failed := c.act(ctx, job, plan)
+	if failed = cmp.Or(failed, seen.readErr); failed != nil {
+		seen.existing = nil // without its label it is not reported as the job's
 	}
 	blocked = cmp.Or(blocked, c.transientErrors.Cause(job, failed, now))
 	if blocked != nil && seen.opaque.runtime != nil {
@@ -117,8 +117,19 @@ func (c *Controller) gatherCached(key cache.ObjectName, job *trainer.TrainJob) (
 	return observation{existing: cm}, nil
 }
 
-// create writes the snapshot. The cause says why there is none afterwards; with an
-// error it is tried again.
+// act carries out a plan. The cause says why the job has no snapshot afterwards; with an error
+// it is tried again.
+func (c *Controller) act(ctx context.Context, job *trainer.TrainJob, plan plan) (*trainjob.Cause, error) {
+	switch {
+	case plan.create != nil:
+		return c.create(ctx, job, plan.create)
+	case plan.adopt != nil:
+		return nil, c.adopt(ctx, job, plan.adopt)
+	}
+	return plan.blocked, nil
+}
+
+// create writes the snapshot. If its name is taken, the decision is made again on what is there.
 func (c *Controller) create(ctx context.Context, job *trainer.TrainJob, cm *corev1.ConfigMap) (*trainjob.Cause, error) {
 	created, err := c.configMaps.ConfigMaps(job.Namespace).Create(ctx, cm, metav1.CreateOptions{})
 	switch meaning := apierror.Of(err); {
@@ -129,20 +140,26 @@ func (c *Controller) create(ctx context.Context, job *trainer.TrainJob, cm *core
 		return nil, nil
 	case meaning == apierror.Exists:
 		live, err := c.readLive(ctx, job)
-		if apierrors.IsNotFound(err) {
-			return nil, queue.RetryAfter(err, time.Second) // gone in between: create it then
-		}
 		if err != nil {
-			return nil, err
+			return nil, retryIfGone(err)
 		}
-		return conflict(job, live), nil
-	case !meaning.Refusal() && meaning != apierror.Gone:
+		return c.act(ctx, job, decide(job, observation{existing: live}))
+	case !meaning.RefusesCreate():
 		return nil, fmt.Errorf("create ConfigMap %q: %w", cm.Name, err)
 	}
 	return &trainjob.Cause{
 		Reason:  trainer.ReasonCreationFailed,
 		Message: trainjob.Refusal("ConfigMap", cm.Name, err),
 	}, queue.RetryAfter(fmt.Errorf("create ConfigMap %q: %w", cm.Name, err), trainjob.RetryAfter(job, c.clock.Now()))
+}
+
+// retryIfGone has the job synced again if a ConfigMap has gone between two requests: no event
+// comes of one without our label.
+func retryIfGone(err error) error {
+	if apierrors.IsNotFound(err) {
+		return queue.RetryAfter(err, time.Second)
+	}
+	return err
 }
 
 // needsLiveRead says whether the job may have a snapshot without our label, which the watch
@@ -191,34 +208,29 @@ func (c *Controller) emitCreated(job *trainer.TrainJob, cm *corev1.ConfigMap) {
 }
 
 // readLive reads the ConfigMap of the snapshot's name, whoever owns it: the watch sees
-// only those that carry our label. The job's own gets it, if it has none.
+// only those that carry our label.
 func (c *Controller) readLive(ctx context.Context, job *trainer.TrainJob) (*corev1.ConfigMap, error) {
 	name := runtimesnapshot.Name(job.Name)
 	cm, err := c.configMaps.ConfigMaps(job.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("read ConfigMap %q: %w", name, err)
 	}
-	if trainjob.OwnershipOf(job, cm) != trainjob.Ours {
-		return cm, nil
+	if trainjob.OwnershipOf(job, cm) == trainjob.Ours && labelled(job, cm) {
+		c.created.Put(job, cm)
 	}
-	if cm.Labels[trainer.LabelTrainJobName] != job.Name {
-		if cm, err = c.adopt(ctx, cm, job); err != nil {
-			return nil, err
-		}
-	}
-	c.created.Put(job, cm)
 	return cm, nil
 }
 
 // adopt puts our label on a snapshot that this very job owns but that was written
 // without it, so that the watch sees it. Nothing else of it is touched.
-func (c *Controller) adopt(ctx context.Context, cm *corev1.ConfigMap, job *trainer.TrainJob) (*corev1.ConfigMap, error) {
+func (c *Controller) adopt(ctx context.Context, job *trainer.TrainJob, cm *corev1.ConfigMap) error {
 	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"labels":{%q:%q}}}`, cm.UID, trainer.LabelTrainJobName, job.Name)
 	adopted, err := c.configMaps.ConfigMaps(cm.Namespace).Patch(ctx, cm.Name, types.MergePatchType, patch, metav1.PatchOptions{})
 	if err != nil {
-		return nil, fmt.Errorf("label ConfigMap %q: %w", cm.Name, err)
+		return retryIfGone(fmt.Errorf("label ConfigMap %q: %w", cm.Name, err))
 	}
-	return adopted, nil
+	c.created.Put(job, adopted)
+	return nil
 }
 
 // report writes what the job's status must say of its snapshot, and returns how long that

@@ -56,7 +56,7 @@ type Collector struct {
 	informers []watched
 
 	mu      sync.Mutex
-	family  *family
+	owners  *ownerIndex
 	pending map[types.UID]*pending
 	dropped bool // something that waited, since there was too much
 }
@@ -67,7 +67,7 @@ var trainJobKind = schema.GroupKind{Group: trainer.GroupName, Kind: trainer.Trai
 func New(config Config) (*Collector, error) {
 	c := &Collector{
 		archive: config.Archive, clock: config.Clock, interval: config.Interval,
-		family: newFamily(), pending: map[types.UID]*pending{},
+		owners: newOwnerIndex(), pending: map[types.UID]*pending{},
 	}
 	if config.LogLines > 0 {
 		c.logs = newLogReader(config.Core, config.LogLines, c.log)
@@ -101,9 +101,9 @@ func (c *Collector) trainJob(obj any, last bool) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.family.adopt(job.UID, job.UID)
+	c.owners.adopt(job.UID, job.UID)
 	if last {
-		c.family.markDeleted(job.UID, c.clock.Now())
+		c.owners.markDeleted(job.UID, c.clock.Now())
 	}
 	c.add(job.UID, &change)
 }
@@ -147,7 +147,7 @@ func (c *Collector) event(obj any, last bool) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.family.find(e.InvolvedObject.UID, c.clock.Now(), func(job types.UID) {
+	c.owners.find(e.InvolvedObject.UID, c.clock.Now(), func(job types.UID) {
 		c.add(job, &history.Change{Events: []corev1.Event{*e}})
 	})
 }
@@ -155,23 +155,23 @@ func (c *Collector) event(obj any, last bool) {
 func (c *Collector) log(pod *corev1.Pod, log history.Log) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.family.find(pod.UID, c.clock.Now(), func(job types.UID) { c.add(job, &history.Change{Logs: []history.Log{log}}) })
+	c.owners.find(pod.UID, c.clock.Now(), func(job types.UID) { c.add(job, &history.Change{Logs: []history.Log{log}}) })
 }
 
 // child is something that belongs to the TrainJob that its parent belongs to.
-func (c *Collector) child(object metav1.Object, parent types.UID, last bool, tell func() *history.Change) {
+func (c *Collector) child(object metav1.Object, parent types.UID, last bool, change func() *history.Change) {
 	if parent == "" {
 		return // somebody else's
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.clock.Now()
-	c.family.find(parent, now, func(job types.UID) {
-		c.family.adopt(object.GetUID(), job)
+	c.owners.find(parent, now, func(job types.UID) {
+		c.owners.adopt(object.GetUID(), job)
 		if last {
-			c.family.markDeleted(object.GetUID(), now)
+			c.owners.markDeleted(object.GetUID(), now)
 		}
-		c.add(job, tell())
+		c.add(job, change())
 	})
 }
 

@@ -145,7 +145,7 @@ func TestWhatComesAfterAJobIsGoneIsKept(t *testing.T) {
 	}
 	w.clock.Step(2 * patience)
 	w.life(job.UID)
-	if n := len(w.family.jobs) - 1; n != 0 { // the Job is still there
+	if n := len(w.owners.jobs) - 1; n != 0 { // the Job is still there
 		t.Errorf("%d members are remembered for ever", n)
 	}
 }

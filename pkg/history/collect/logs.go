@@ -29,11 +29,11 @@ const (
 // logReader reads the end of the logs of containers that have failed, as soon as that is seen:
 // the pod may be gone a moment later.
 type logReader struct {
-	core  kubernetes.Interface
-	lines int64
-	tell  func(*corev1.Pod, history.Log)
-	queue chan failed
-	read  *lru.Cache // what has been read, or waits
+	core   kubernetes.Interface
+	lines  int64
+	notify func(*corev1.Pod, history.Log)
+	queue  chan failed
+	read   *lru.Cache // what has been read, or waits
 }
 
 // failed is one end of a container.
@@ -50,8 +50,8 @@ type attempt struct {
 	restarts  int32
 }
 
-func newLogReader(core kubernetes.Interface, lines int64, tell func(*corev1.Pod, history.Log)) *logReader {
-	return &logReader{core: core, lines: lines, tell: tell, queue: make(chan failed, logQueue), read: lru.New(10 * logQueue)}
+func newLogReader(core kubernetes.Interface, lines int64, notify func(*corev1.Pod, history.Log)) *logReader {
+	return &logReader{core: core, lines: lines, notify: notify, queue: make(chan failed, logQueue), read: lru.New(10 * logQueue)}
 }
 
 // look finds containers of a pod that have failed since it was last looked at.
@@ -108,5 +108,5 @@ func (r *logReader) readOne(ctx context.Context, f failed) {
 		return
 	}
 	text = text[max(0, len(text)-mostLog):]
-	r.tell(f.pod, history.Log{Pod: f.pod.Name, Container: f.container, Text: maskText(string(text))})
+	r.notify(f.pod, history.Log{Pod: f.pod.Name, Container: f.container, Text: maskText(string(text))})
 }

@@ -10,6 +10,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/informer"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // trim makes out of an object what is kept of it. Caches call it for each object that enters
@@ -113,7 +114,7 @@ func trimEvent(e *corev1.Event) *corev1.Event {
 
 // kept are the labels and annotations that tell where in its job a Job or a pod belongs.
 var kept = []string{
-	jobset.JobSetUIDKey, jobset.ReplicatedJobNameKey, jobset.JobIndexKey, "jobset.sigs.k8s.io/restart-attempt",
+	jobset.JobSetUIDKey, jobset.ReplicatedJobNameKey, jobset.JobIndexKey, trainjob.LabelRestartAttempt,
 	batchv1.JobCompletionIndexAnnotation,
 }
 

@@ -86,7 +86,7 @@ func (c *Collector) count(ctx context.Context) error {
 // write hands over what waits, batch by batch. What is not taken goes on waiting.
 func (c *Collector) write(ctx context.Context) error {
 	c.mu.Lock()
-	c.family.forget(c.clock.Now())
+	c.owners.forget(c.clock.Now())
 	waiting := c.pending
 	c.pending = map[types.UID]*pending{}
 	again := c.dropped

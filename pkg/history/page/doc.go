@@ -5,5 +5,5 @@
 // objects mean is decided in package inspect, who may see it in package access. Everything a
 // page needs is within the binary: no build chain, no other site. Names and messages are
 // other people's text, and are shown as text: html/template escapes them, and the browser is
-// told to run nothing but the two files in static.
+// allowed to run nothing but the two files in static.
 package page

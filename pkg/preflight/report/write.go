@@ -6,7 +6,6 @@ import (
 	"io"
 	"strings"
 	"time"
-	"unicode/utf8"
 )
 
 // longestMessage of a check or report in the compact form, in bytes.
@@ -47,16 +46,15 @@ func (r Report) Compact(limit int) ([]byte, error) {
 	}
 }
 
-func shortened(text string) string {
-	if len(text) <= longestMessage {
+func shortened(text string) string { return Truncate(text, longestMessage, "…") }
+
+// Truncate cuts a text that is longer to so many bytes, the suffix included, and leaves no part
+// of a character.
+func Truncate(text string, most int, suffix string) string {
+	if len(text) <= most {
 		return text
 	}
-	const more = "…"
-	end := longestMessage - len(more)
-	for end > 0 && !utf8.RuneStart(text[end]) {
-		end--
-	}
-	return text[:end] + more
+	return strings.ToValidUTF8(text[:max(most-len(suffix), 0)], "") + suffix
 }
 
 // Parse reads a report, full or compact. It accepts fields that it does not know: the

@@ -19,7 +19,7 @@ func membersOf(in Input) []*jobset.ReplicatedJob {
 	}
 	var members []*jobset.ReplicatedJob
 	for i := range jobs {
-		if i == at || !oneAfterTheOther(&in.JobSet.Spec) && sameDependencies(&jobs[i], &jobs[at]) {
+		if i == at || !sequential(&in.JobSet.Spec) && sameDependencies(&jobs[i], &jobs[at]) {
 			members = append(members, &jobs[i])
 		}
 	}
@@ -34,8 +34,8 @@ func gangJob(in Input) string {
 	return in.TrainerJob
 }
 
-// oneAfterTheOther says whether each job waits for the one before it.
-func oneAfterTheOther(spec *jobset.JobSetSpec) bool {
+// sequential says whether each job waits for the one before it.
+func sequential(spec *jobset.JobSetSpec) bool {
 	return spec.StartupPolicy != nil && spec.StartupPolicy.StartupPolicyOrder == jobset.InOrder
 }
 

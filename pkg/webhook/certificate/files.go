@@ -32,6 +32,8 @@ type FilesConfig struct {
 	// LongLived is given ca.crt together with the certificate; nil if there are no such clients.
 	LongLived *LongLived
 	Clock     clock.Clock
+	// PollPeriod caps the time between two polls; 0 does not.
+	PollPeriod time.Duration
 }
 
 // Files serves a certificate that somebody else keeps in files, such as those of a
@@ -57,7 +59,7 @@ func NewFiles(config FilesConfig) (*Files, error) {
 }
 
 // Run follows the files until ctx ends.
-func (f *Files) Run(ctx context.Context) { run(ctx, f.Clock, f.step) }
+func (f *Files) Run(ctx context.Context) { run(ctx, f.Clock, f.PollPeriod, f.step) }
 
 func (f *Files) step(ctx context.Context) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)

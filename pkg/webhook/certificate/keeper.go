@@ -1,6 +1,7 @@
 package certificate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,6 +39,8 @@ type KeeperConfig struct {
 	// LongLived follows what is stored; nil if there are no such clients.
 	LongLived *LongLived
 	Clock     clock.Clock
+	// PollPeriod caps the time between two polls; 0 does not.
+	PollPeriod time.Duration
 }
 
 // Keeper makes certificates, rotates them and tells the API server whom to trust,
@@ -58,12 +61,12 @@ func NewKeeper(config KeeperConfig) *Keeper {
 }
 
 // Run keeps the certificate until ctx ends.
-func (k *Keeper) Run(ctx context.Context) { run(ctx, k.Clock, k.step) }
+func (k *Keeper) Run(ctx context.Context) { run(ctx, k.Clock, k.PollPeriod, k.step) }
 
-// run calls step, waits for as long as it says, and calls it again.
-func run(ctx context.Context, c clock.Clock, step func(context.Context) time.Duration) {
+// run calls step, waits for as long as it says or for the poll period, and calls it again.
+func run(ctx context.Context, c clock.Clock, pollPeriod time.Duration, step func(context.Context) time.Duration) {
 	for {
-		timer := c.NewTimer(step(ctx))
+		timer := c.NewTimer(min(step(ctx), cmp.Or(pollPeriod, steadyInterval)))
 		select {
 		case <-ctx.Done():
 			timer.Stop()
@@ -136,7 +139,7 @@ func (k *Keeper) reconcile(ctx context.Context, configurations []configuration, 
 		if err := k.Configurations.publish(ctx, configurations, situation.Stored.Authorities); err != nil {
 			return false, errors.Join(configErrors, err)
 		}
-		logger.Info("Told the API server which authorities to trust", "configurations", k.Configurations.Name)
+		logger.Info("Updated the CA bundle of the webhooks", "configurations", k.Configurations.Name)
 	}
 	return plan.Settled, k.observed(configurations, configErrors)
 }

@@ -42,7 +42,7 @@ type link struct {
 
 	mu    sync.Mutex
 	times map[string]int       // how often each call was made
-	again map[string]time.Time // when a call was told to come again later
+	again map[string]time.Time // when a call was ok to come again later
 	// faults that happened, by kind.
 	faults map[string]int
 }
@@ -185,7 +185,7 @@ func (l *link) serve(request *http.Request) (*http.Response, error) {
 	sent := &unstructured.Unstructured{}
 	by := controller
 	l.mu.Lock()
-	if at, told := l.again[callOf(request)]; told && time.Since(at) < 1200*time.Millisecond {
+	if at, ok := l.again[callOf(request)]; ok && time.Since(at) < 1200*time.Millisecond {
 		by = late
 	}
 	l.mu.Unlock()
@@ -333,8 +333,8 @@ func (l *link) tell(request *http.Request, resource string, selector labels.Sele
 				return
 			}
 			version = c.version
-			kind, told := seen(c, selector)
-			if !told {
+			kind, ok := seen(c, selector)
+			if !ok {
 				continue
 			}
 			if out.Encode(event(kind, c.now)) != nil {

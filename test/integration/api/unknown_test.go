@@ -29,9 +29,9 @@ func TestFieldsOfEarlierVersionsAreReported(t *testing.T) {
 	for _, field := range []string{"podTemplateOverrides", "podSpecOverrides", "labels", "annotations"} {
 		t.Run(field, func(t *testing.T) {
 			t.Parallel()
-			var told warnings
+			var received warnings
 			config := rest.CopyConfig(env.Config)
-			config.WarningHandler = &told
+			config.WarningHandler = &received
 			client, err := dynamic.NewForConfig(config)
 			if err != nil {
 				t.Fatal(err)
@@ -42,7 +42,7 @@ func TestFieldsOfEarlierVersionsAreReported(t *testing.T) {
 			if _, err := jobs.Create(t.Context(), job, metav1.CreateOptions{DryRun: dryRun}); err != nil {
 				t.Fatal(err)
 			}
-			if all := strings.Join(told.said, "\n"); !strings.Contains(all, `unknown field "spec.`+field+`"`) {
+			if all := strings.Join(received.said, "\n"); !strings.Contains(all, `unknown field "spec.`+field+`"`) {
 				t.Errorf("the warnings do not name the field: %q", all)
 			}
 			_, err = jobs.Create(t.Context(), job, metav1.CreateOptions{DryRun: dryRun, FieldValidation: metav1.FieldValidationStrict})

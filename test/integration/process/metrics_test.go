@@ -158,18 +158,18 @@ func TestOnlyTheLeaderCountsJobs(t *testing.T) {
 	second := replica(t, "second", flags...)
 	env.Create(t, newJob(namespace, "job"))
 	env.AwaitState(t, namespace, "job", trainer.TrainJobPending, trainer.ReasonWaitingForPods, 30*time.Second)
-	told := func(c *harness.Controller) []float64 {
+	readings := func(c *harness.Controller) []float64 {
 		all := served(t, c)
 		return []float64{reading(all, "trainjob_controller_leader", nil), reading(all, "leader_election_master_status", nil), min(1, reading(all, "trainjob_controller_trainjobs", nil))}
 	}
-	if diff := cmp.Diff([][]float64{{1, 1, 1}, {0, 0, 0}}, [][]float64{told(first), told(second)}); diff != "" {
+	if diff := cmp.Diff([][]float64{{1, 1, 1}, {0, 0, 0}}, [][]float64{readings(first), readings(second)}); diff != "" {
 		t.Errorf("leader, its lease and whether it counts jobs, of both replicas (-want +got):\n%s", diff)
 	}
 	if err := first.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	harness.Eventually(t, 30*time.Second, func() string {
-		return cmp.Diff([]float64{1, 1, 1}, told(second))
+		return cmp.Diff([]float64{1, 1, 1}, readings(second))
 	})
 }
 

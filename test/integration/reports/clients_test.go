@@ -19,7 +19,7 @@ func inPod(t *testing.T, pod *corev1.Pod, program ...string) string {
 	if err != nil {
 		t.Skipf("this machine has no %s", program[0])
 	}
-	variables, files := told(t, pod)
+	variables, files := podConfig(t, pod)
 	dir := t.TempDir()
 	for name, content := range files {
 		if err := os.WriteFile(filepath.Join(dir, strings.TrimPrefix(name, mounted)), []byte(content), 0o600); err != nil {

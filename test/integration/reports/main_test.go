@@ -107,9 +107,9 @@ type reporter struct {
 // mounted is the folder with the files of a pod that reports.
 const mounted = "/var/run/secrets/kubeflow/trainer/"
 
-// told is what a pod is told: the variables of its container, and the files with its token
+// podConfig is what a pod is told: the variables of its container, and the files with its token
 // and with the authorities, which the kubelet asks for as is done here.
-func told(t *testing.T, pod *corev1.Pod) (variables, files map[string]string) {
+func podConfig(t *testing.T, pod *corev1.Pod) (variables, files map[string]string) {
 	t.Helper()
 	variables, files = map[string]string{}, map[string]string{}
 	for _, variable := range pod.Spec.Containers[0].Env {
@@ -139,7 +139,7 @@ func told(t *testing.T, pod *corev1.Pod) (variables, files map[string]string) {
 // reporterIn has nothing but what its pod is told.
 func reporterIn(t *testing.T, pod *corev1.Pod) reporter {
 	t.Helper()
-	variables, files := told(t, pod)
+	variables, files := podConfig(t, pod)
 	authorities := x509.NewCertPool()
 	if !authorities.AppendCertsFromPEM([]byte(files[variables["KUBEFLOW_TRAINER_SERVER_CA_CERT"]])) {
 		t.Fatalf("%s holds no certificate: %v", variables["KUBEFLOW_TRAINER_SERVER_CA_CERT"], files)

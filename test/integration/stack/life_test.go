@@ -164,19 +164,19 @@ func TestEachRestartIsReportedWithItsAttemptAndItsCause(t *testing.T) {
 	env.NewRuntime(t, namespace, spec)
 	env.NewJob(t, namespace, "a")
 	for attempt := 1; attempt <= 3; attempt++ {
-		told := fmt.Sprintf("attempt %d, after JobSet has restarted the job: ", attempt)
+		prefix := fmt.Sprintf("attempt %d, after JobSet has restarted the job: ", attempt)
 		harness.Eventually(t, 2*harness.Soon, func() string {
 			status := env.Job(t, namespace, "a").Status
 			if status.Reason != trainer.ReasonWaitingForPods || len(livePods(t, namespace, "a", "node")) != 2 {
 				return fmt.Sprintf("the job does not wait for its pods: %s, %s", status.Reason, status.Message)
 			}
-			if _, cause, found := strings.Cut(status.Message, told); attempt > 1 && (!found || !strings.Contains(cause, "a-node-0")) {
-				return fmt.Sprintf("the message is %q, want %q and the Job that has failed", status.Message, told)
+			if _, cause, found := strings.Cut(status.Message, prefix); attempt > 1 && (!found || !strings.Contains(cause, "a-node-0")) {
+				return fmt.Sprintf("the message is %q, want %q and the Job that has failed", status.Message, prefix)
 			}
 			return ""
 		})
 		if attempt > 1 {
-			awaitEventThatSays(t, namespace, "Restarted", "this is "+told)
+			awaitEventThatSays(t, namespace, "Restarted", "this is "+prefix)
 		}
 		letGo(t, namespace, "a")
 	}
@@ -191,12 +191,12 @@ func awaitEventThatSays(t *testing.T, namespace, reason, text string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var told []string
+		var messages []string
 		for _, event := range list.Items {
-			told = append(told, event.Message)
+			messages = append(messages, event.Message)
 		}
-		if !strings.Contains(strings.Join(told, "\n"), text) {
-			return fmt.Sprintf("no event %s says %q, only %q", reason, text, told)
+		if !strings.Contains(strings.Join(messages, "\n"), text) {
+			return fmt.Sprintf("no event %s says %q, only %q", reason, text, messages)
 		}
 		return ""
 	})

@@ -20,7 +20,7 @@ type ObstacleApplyConfiguration struct {
 	Name *string `json:"name,omitempty"`
 	// message says what is in the way, and what helps.
 	Message *string `json:"message,omitempty"`
-	// time at which it was told of, in these words.
+	// time at which it was reported, in these words.
 	Time *v1.Time `json:"time,omitempty"`
 }
 

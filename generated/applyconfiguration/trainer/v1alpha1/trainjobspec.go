@@ -31,7 +31,7 @@ type TrainJobSpecApplyConfiguration struct {
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
 	// activeDeadlineSeconds fails the TrainJob with reason DeadlineExceeded when it is
 	// unfinished this many seconds after its creation, time in suspension included; or,
-	// if the controller was told so, after its last resume. Unset takes the runtime's
+	// if the controller is configured so, after its last resume. Unset takes the runtime's
 	// runPolicy, and without one there is no deadline. Fixed at creation.
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
 }

@@ -37,7 +37,7 @@ type TrainJobStatusApplyConfiguration struct {
 	Preflight *PreflightStatusApplyConfiguration `json:"preflight,omitempty"`
 	// obstacle is what the job's pods meet with in the cluster: they, or the Jobs that make
 	// them, are refused, or one of them cannot become ready by itself, or another job holds
-	// the Service by which they would find one another. It stays after the events that told of it have expired, until it is away or
+	// the Service by which they would find one another. It stays after the events that reported it have expired, until it is away or
 	// the job runs.
 	Obstacle *ObstacleApplyConfiguration `json:"obstacle,omitempty"`
 	// startTime is when the JobSet was first found unsuspended; of a job whose runtime

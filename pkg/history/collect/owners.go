@@ -6,10 +6,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// family knows to which TrainJob an object belongs that has a JobSet, a Job or a pod above it,
+// ownerIndex knows to which TrainJob an object belongs that has a JobSet, a Job or a pod above it,
 // also for a while after that is gone: the last events and pods come late. Whoever comes before
 // his parents waits for them.
-type family struct {
+type ownerIndex struct {
 	jobs map[types.UID]*member
 	// waiting for the parent of the key to become known.
 	waiting map[types.UID]*orphans
@@ -33,12 +33,12 @@ const (
 	mostOrphans = 10_000
 )
 
-func newFamily() *family {
-	return &family{jobs: map[types.UID]*member{}, waiting: map[types.UID]*orphans{}}
+func newOwnerIndex() *ownerIndex {
+	return &ownerIndex{jobs: map[types.UID]*member{}, waiting: map[types.UID]*orphans{}}
 }
 
 // adopt says that an object belongs to a job, and lets go who has waited for that.
-func (f *family) adopt(uid, job types.UID) {
+func (f *ownerIndex) adopt(uid, job types.UID) {
 	if m := f.jobs[uid]; m != nil {
 		m.gone = time.Time{}
 		return
@@ -47,16 +47,16 @@ func (f *family) adopt(uid, job types.UID) {
 	if o := f.waiting[uid]; o != nil {
 		delete(f.waiting, uid)
 		f.count -= len(o.wait)
-		for _, tell := range o.wait {
-			tell(job)
+		for _, notify := range o.wait {
+			notify(job)
 		}
 	}
 }
 
 // find tells to which job belongs what an object is above of: now, or once that is known.
-func (f *family) find(uid types.UID, now time.Time, tell func(job types.UID)) {
+func (f *ownerIndex) find(uid types.UID, now time.Time, notify func(job types.UID)) {
 	if m := f.jobs[uid]; m != nil {
-		tell(m.job)
+		notify(m.job)
 		return
 	}
 	if f.count >= mostOrphans {
@@ -67,18 +67,18 @@ func (f *family) find(uid types.UID, now time.Time, tell func(job types.UID)) {
 		o = &orphans{since: now}
 		f.waiting[uid] = o
 	}
-	o.wait = append(o.wait, tell)
+	o.wait = append(o.wait, notify)
 	f.count++
 }
 
-func (f *family) markDeleted(uid types.UID, now time.Time) {
+func (f *ownerIndex) markDeleted(uid types.UID, now time.Time) {
 	if m := f.jobs[uid]; m != nil {
 		m.gone = now
 	}
 }
 
 // forget those for whom patience has ended. A clock that has gone back makes them wait longer.
-func (f *family) forget(now time.Time) {
+func (f *ownerIndex) forget(now time.Time) {
 	for uid, m := range f.jobs {
 		if !m.gone.IsZero() && now.Sub(m.gone) > patience {
 			delete(f.jobs, uid)
