@@ -3,11 +3,9 @@
 package e2e
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"io"
-	"net/http"
+	"strings"
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -39,8 +37,9 @@ func TestAProfileIsTakenThroughAForwardedPort(t *testing.T) {
 	logControllerOnFailure(t)
 	env.NewReader(t).Start(t, harness.Commands(t, "monitoring.md", "kubectl -n trainjob-system port-forward"))
 	harness.Eventually(t, soon, func() string {
-		body, err := get(t.Context(), "http://127.0.0.1:8080/debug/pprof/goroutine?debug=1")
-		if !bytes.Contains(body, []byte("trainjob-controller/app")) {
+		// The tests have a network namespace of their own, so the ports that the docs name are free.
+		body, err := harness.Get(t.Context(), "http://127.0.0.1:8080/debug/pprof/goroutine?debug=1")
+		if !strings.Contains(body, "trainjob-controller/app") {
 			return fmt.Sprintf("no goroutines of the controller in %.100q (%v)", body, err)
 		}
 		return ""
@@ -53,22 +52,4 @@ func logControllerOnFailure(t *testing.T) {
 			t.Log(controllerLogs(context.Background(), 100))
 		}
 	})
-}
-
-// get returns the body of an answer, and an error unless that is 200. The tests have a network
-// namespace of their own, so the ports that the docs name are free.
-func get(ctx context.Context, url string) ([]byte, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return nil, err
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return nil, err
-	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("GET %s: %s", url, response.Status)
-	}
-	return io.ReadAll(response.Body)
 }

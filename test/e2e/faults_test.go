@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/readiness"
 	"github.com/trainjob/controller/test/builders"
 	"github.com/trainjob/controller/test/cluster"
 	"github.com/trainjob/controller/test/harness"
@@ -84,7 +86,15 @@ func TestTheAPIServerAndEtcdRestartWhileAJobRuns(t *testing.T) {
 				s.t.Errorf("pods (-before +after):\n%s", diff)
 			}
 		}).
-		when("it is suspended", suspend).
+		when("it is suspended", func(s *story) {
+			// A leader that has lost its lease in the outage ends, and is an endpoint of the webhooks a moment longer.
+			harness.Eventually(s.t, soon, func() string {
+				if out, err := env.TryKubectl(s.t.Context(), "-n", s.namespace, "patch", "trainjob", s.job, "--type=merge", "-p", harness.Suspend); err != nil {
+					return fmt.Sprint(err, out)
+				}
+				return ""
+			})
+		}).
 		then("its pods go", noPods)
 	awaitReplicas(t)
 }
@@ -140,7 +150,7 @@ func afterwards(t *testing.T, putBack func(context.Context) error) {
 		// In a cleanup the test's own context has ended.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), 2*soon)
 		defer cancel()
-		if err := errors.Join(putBack(ctx), spread(ctx)); err != nil {
+		if err := errors.Join(putBack(ctx), spread(ctx), env.AwaitWebhooks(ctx)); err != nil {
 			t.Errorf("what the test took away is not all back: %v", err)
 		}
 	})
@@ -169,14 +179,15 @@ func spread(ctx context.Context) error {
 		if pods[0].Spec.NodeName != pods[1].Spec.NodeName {
 			return true, nil
 		}
-		return false, env.Core.CoreV1().Pods(pods[0].Namespace).Delete(ctx, pods[0].Name, metav1.DeleteOptions{})
+		// kubectl waits until the pod has gone: the next scenario may cut its node off.
+		_, err = env.TryKubectl(ctx, "-n", pods[0].Namespace, "delete", "pod", pods[0].Name)
+		return false, err
 	})
 }
 
 func ready(pod corev1.Pod) bool {
-	return slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
-		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
-	})
+	_, ready := readiness.TrueSince(&pod, corev1.PodReady)
+	return ready
 }
 
 func TestADeadlineIsKeptWhileANodeIsCutOff(t *testing.T) {
@@ -219,6 +230,7 @@ func TestTheLeaderIsKilledJustBeforeADeadline(t *testing.T) {
 				return ""
 			})
 			pod, now := leader(s.t), int64(0)
+			sigkill(s.t, pod) // a deletion alone leaves it the time to give up its lease
 			err := env.Core.CoreV1().Pods(pod.Namespace).Delete(s.t.Context(), pod.Name, metav1.DeleteOptions{
 				GracePeriodSeconds: &now, Preconditions: &metav1.Preconditions{UID: &pod.UID}})
 			if err != nil {
@@ -234,4 +246,16 @@ func TestTheLeaderIsKilledJustBeforeADeadline(t *testing.T) {
 			s.t.Logf("%v late", late)
 		}).
 		then("no pod is left", noPods)
+}
+
+// sigkill ends the controller's process in a pod.
+func sigkill(t *testing.T, pod corev1.Pod) {
+	t.Helper()
+	all, err := nodes.Processes(string(pod.UID))
+	for pid, command := range all {
+		if strings.Contains(command, deployment) && syscall.Kill(pid, syscall.SIGKILL) == nil {
+			return
+		}
+	}
+	t.Fatalf("no controller was killed among %v (%v)", all, err)
 }

@@ -62,8 +62,8 @@ func TestTheArchiveShowsAJobThatIsGoneAndIsBackedUp(t *testing.T) {
 			admin.Start(t, harness.Commands(t, "history.md", "kubectl -n trainjob-system port-forward"))
 			harness.Eventually(t, soon, func() string {
 				var life history.Life
-				body, err := get(t.Context(), "http://127.0.0.1:8090/api/v1/jobs/"+string(uid))
-				if err = errors.Join(err, json.Unmarshal(body, &life)); err != nil {
+				body, err := harness.Get(t.Context(), "http://127.0.0.1:8090/api/v1/jobs/"+string(uid))
+				if err = errors.Join(err, json.Unmarshal([]byte(body), &life)); err != nil {
 					return err.Error()
 				}
 				if life.State != trainer.TrainJobComplete || life.Gone.IsZero() || len(life.Pods) < 2 {

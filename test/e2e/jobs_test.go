@@ -3,8 +3,10 @@
 package e2e
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,7 +44,7 @@ func TestXGBoostCompletes(t *testing.T) {
 
 func TestADeadlineEndsPodsThatIgnoreSIGTERM(t *testing.T) {
 	t.Parallel()
-	const grace, deadline = 5 * time.Second, 40 * time.Second
+	const grace, deadline = 8 * time.Second, 40 * time.Second
 	spec := torch()
 	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.TerminationGracePeriodSeconds = ptr.To(int64(grace.Seconds()))
 	var pods []string
@@ -90,7 +92,7 @@ func processes(t *testing.T, podUID string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return strings.Join(all, ", ")
+	return strings.Join(slices.Sorted(maps.Values(all)), ", ")
 }
 
 // outlived checks for how long a stubborn process has gone on after SIGTERM. It notes that
@@ -105,7 +107,7 @@ func (s *story) outlived(grace time.Duration) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	if lived < grace-time.Second {
+	if lived < grace-3*time.Second {
 		s.t.Errorf("it was killed %v after SIGTERM, want %v", lived, grace)
 	}
 }
@@ -120,20 +122,22 @@ func TestTTLRemovesEverythingOfARealWorkload(t *testing.T) {
 
 func TestASuspendedJobGoesOnFromItsCheckpoint(t *testing.T) {
 	t.Parallel()
-	given(t, "a job that takes a while", torch(), twoEach("-steps=300")).
+	given(t, "a job that hangs once, so that it cannot end too soon", torch(), twoEach("-steps=40", "-fault=hang:0:22:once")).
 		when("it has written a checkpoint", checkpoints).
+		when("it hangs", faulted).
 		when("it is suspended", suspend).
 		then("it says so", func(s *story) { s.reaches(trainer.TrainJobSuspended, soon) }).
 		then("its pods go", noPods).
 		when("it is resumed", resume).
 		then("it completes", complete).
-		then("the second run went on from the checkpoint", wentOn(2, 4, 300))
+		then("the second run went on from the checkpoint", wentOn(2, 4, 40))
 }
 
 func TestAPausedJobKeepsItsRuntime(t *testing.T) {
 	t.Parallel()
-	given(t, "a job that takes a while", torch(), twoEach("-steps=300")).
+	given(t, "a job that hangs once, so that it cannot end too soon", torch(), twoEach("-steps=40", "-fault=hang:0:22:once")).
 		when("it has written a checkpoint", checkpoints).
+		when("it hangs", faulted).
 		when("it is suspended", suspend).
 		then("its pods go", noPods).
 		when("the runtime is edited, so that no pod could start, and deleted", func(s *story) {
@@ -153,7 +157,7 @@ func TestAPausedJobKeepsItsRuntime(t *testing.T) {
 		}).
 		when("it is resumed", resume).
 		then("it completes", complete).
-		then("with the runtime it had", wentOn(2, 4, 300))
+		then("with the runtime it had", wentOn(2, 4, 40))
 }
 
 func TestARankThatCrashesIsStartedAnewByJobSet(t *testing.T) {

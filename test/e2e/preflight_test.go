@@ -350,8 +350,8 @@ func withFleet(spec trainer.TrainingRuntimeSpec) trainer.TrainingRuntimeSpec {
 	return spec
 }
 
+// Serial: a kubelet rejects the pods of other scenarios that were bound just before the quarantine.
 func TestAJobLeavesANodeAtFault(t *testing.T) {
-	t.Parallel()
 	bad, good := nodes.Names[0], nodes.Names[1]
 	t.Cleanup(func() { // in which the test's own context has ended
 		if out, err := env.TryKubectl(context.WithoutCancel(t.Context()), "label", "node", bad, quarantined+"-"); err != nil {

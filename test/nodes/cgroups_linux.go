@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -99,14 +100,14 @@ func removeTree(group string) error {
 	return nil
 }
 
-// Processes are the command lines of what runs in a pod now, on whatever node. The kernel
-// says so, not Kubernetes: a process that outlives its pod is among them.
-func Processes(podUID string) ([]string, error) {
+// Processes are the command lines of what runs in a pod now, by pid, on whatever node. The
+// kernel says so, not Kubernetes: a process that outlives its pod is among them.
+func Processes(podUID string) (map[int]string, error) {
 	files, err := filepath.Glob("/proc/[0-9]*/cgroup")
 	if err != nil {
 		return nil, err
 	}
-	var found []string
+	found := map[int]string{}
 	for _, file := range files {
 		groups, err := os.ReadFile(file)
 		if err != nil || !strings.Contains(string(groups), "/pod"+podUID) {
@@ -114,7 +115,8 @@ func Processes(podUID string) ([]string, error) {
 		}
 		command, err := os.ReadFile(filepath.Join(filepath.Dir(file), "cmdline"))
 		if err == nil {
-			found = append(found, strings.TrimSpace(strings.ReplaceAll(string(command), "\x00", " ")))
+			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
+			found[pid] = strings.TrimSpace(strings.ReplaceAll(string(command), "\x00", " "))
 		}
 	}
 	return found, nil

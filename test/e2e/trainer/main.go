@@ -117,9 +117,9 @@ func outlive(o options, w world) error {
 	signal.Notify(signals, syscall.SIGTERM)
 	go func() { fmt.Println("trainer: stays, though training has ended:", train(o, w)) }()
 	<-signals
-	told := time.Now()
+	signalled := time.Now()
 	for now := range time.Tick(heartbeat) {
-		if err := write(o.file("outlived"), now.Sub(told).String()); err != nil {
+		if err := write(o.file("outlived"), now.Sub(signalled).String()); err != nil {
 			return err
 		}
 	}
