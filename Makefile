@@ -185,12 +185,12 @@ FAILOVERS ?= 20
 
 .PHONY: failover
 failover: ## Take the leader away twenty times while a hundred deadlines run, and tell how late they were.
-	TRAINJOB_FAILOVERS=$(FAILOVERS) go test -count 1 -v -timeout 1h -run WhateverBecomesOfTheLeader ./test/integration/crash
+	TRAINJOB_LONG=1 TRAINJOB_FAILOVERS=$(FAILOVERS) go test -count 1 -v -timeout 1h -run WhateverBecomesOfTheLeader ./test/integration/crash
 
 PACE ?= 1s
 .PHONY: rotation
 rotation: ## Create two hundred TrainJobs, one a second, while two replicas rotate their certificates twice.
-	TRAINJOB_ROTATION_PACE=$(PACE) go test -count 1 -v -timeout 1h -run '^TestCertificatesRotateUnnoticed$$' ./test/integration/webhook
+	TRAINJOB_LONG=1 TRAINJOB_ROTATION_PACE=$(PACE) go test -count 1 -v -timeout 1h -run '^TestCertificatesRotateUnnoticed$$' ./test/integration/webhook
 
 .PHONY: test-bench
 test-bench: ## Run the benchmark with few TrainJobs, to see that it works and that what it checks holds.

@@ -55,7 +55,7 @@ func (a *arena) comeAndGo(ctx context.Context, page *page, p *process, n int) er
 	if err := a.deleteHuge(ctx, jobs); err != nil {
 		return err
 	}
-	after, err := p.heapAtRest(ctx)
+	after, err := p.heapAtRest(ctx, min(10*time.Second, 2*time.Duration(n)*time.Second))
 	if err != nil {
 		return err
 	}
@@ -144,10 +144,10 @@ func (a *arena) deleteHuge(ctx context.Context, jobs []*trainer.TrainJob) error 
 	})
 }
 
-// heapAtRest is the live heap when it does not fall any more.
-func (p *process) heapAtRest(ctx context.Context) (float64, error) {
+// heapAtRest is the live heap when it has not fallen for a time.
+func (p *process) heapAtRest(ctx context.Context, rest time.Duration) (float64, error) {
 	least, since := math.Inf(1), time.Now()
-	for time.Since(since) < 10*time.Second {
+	for time.Since(since) < rest {
 		heap, served := p.liveHeap(ctx)
 		if !served {
 			return 0, fmt.Errorf("%s does not tell its live heap", p.name)

@@ -27,6 +27,8 @@ type Cluster struct {
 	ca        *authority
 	admin     *rest.Config
 	probe     *http.Client
+	// kueueCRDPort is the port that the installed CRDs of Kueue name, 0 before there are any.
+	kueueCRDPort int
 
 	mu        sync.Mutex
 	complete  bool // everything was ready once

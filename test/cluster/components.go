@@ -111,6 +111,8 @@ func etcdArgs(c *Cluster) []string {
 		"--quota-backend-bytes=8589934592",
 		// A cluster is thrown away, not recovered.
 		"--unsafe-no-fsync",
+		// Its only member elects itself after this time.
+		"--heartbeat-interval=50", "--election-timeout=250",
 	}
 }
 
@@ -315,8 +317,9 @@ func newProbe(ca *authority, admin *rest.Config) (*http.Client, error) {
 	return &http.Client{
 		Timeout: 5 * time.Second,
 		Transport: &http.Transport{
-			DisableKeepAlives: true,
-			TLSClientConfig:   &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{certificate}},
+			MaxIdleConnsPerHost: 32, // tests mark the audit log side by side, and handshakes are costly
+			IdleConnTimeout:     10 * time.Second,
+			TLSClientConfig:     &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{certificate}},
 		},
 	}, nil
 }

@@ -27,16 +27,21 @@ var jobSetResource = schema.GroupVersionResource{Group: "jobset.x-k8s.io", Versi
 
 // installOptionCRDs installs what has to exist before kube-controller-manager.
 func (c *Cluster) installOptionCRDs(ctx context.Context) error {
-	paths := c.opts.CRDDirs
 	if c.opts.JobSetCRD {
-		paths = append([]string{filepath.Join(c.binDir, jobSetCRDFile)}, paths...)
+		crds, err := c.neighboursCRDs(jobSetCRDFile)
+		if err != nil {
+			return err
+		}
+		if err := c.installCRDs(ctx, crds); err != nil {
+			return err
+		}
 	}
 	if c.opts.Kueue {
 		if err := c.installKueueCRDs(ctx); err != nil {
 			return err
 		}
 	}
-	for _, path := range paths {
+	for _, path := range c.opts.CRDDirs {
 		if err := c.InstallCRDs(ctx, path); err != nil {
 			return err
 		}

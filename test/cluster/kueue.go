@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"text/template"
 	"time"
@@ -149,11 +148,14 @@ func (c *Cluster) installKueueCRDs(ctx context.Context) error {
 			return err
 		}
 	}
+	if c.kueueCRDPort == c.port(kueueWebhook) {
+		return nil
+	}
 	keys, err := c.kueueKeys()
 	if err != nil {
 		return err
 	}
-	crds, err := readManifests(filepath.Join(c.binDir, kueueCRDFile))
+	crds, err := c.neighboursCRDs(kueueCRDFile)
 	if err != nil {
 		return err
 	}
@@ -174,7 +176,11 @@ func (c *Cluster) installKueueCRDs(ctx context.Context) error {
 			return fmt.Errorf("set the conversion of %s: %w", crd.GetName(), err)
 		}
 	}
-	return c.installCRDs(ctx, crds)
+	if err := c.installCRDs(ctx, crds); err != nil {
+		return err
+	}
+	c.kueueCRDPort = c.port(kueueWebhook)
+	return nil
 }
 
 // kueueKeys are the keys of Kueue's webhooks by their names in its Secret. Kueue

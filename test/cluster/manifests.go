@@ -53,23 +53,27 @@ func (c *Cluster) installCRDs(ctx context.Context, objects []*unstructured.Unstr
 		return err
 	}
 	for _, crd := range objects {
-		if err := apply(ctx, client.Resource(crdResource), crd); err != nil {
-			return err
+		// A create costs the API server a fraction of an apply.
+		_, err := client.Resource(crdResource).Create(ctx, crd, metav1.CreateOptions{FieldManager: fieldManager})
+		if apierrors.IsAlreadyExists(err) {
+			err = apply(ctx, client.Resource(crdResource), crd)
+		}
+		if err != nil {
+			return fmt.Errorf("install CRD %s: %w", crd.GetName(), err)
 		}
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, time.Minute, errors.New("not served after a minute"))
 	defer cancel()
 	for _, crd := range objects {
-		if err := c.awaitServed(ctx, client, crd); err != nil {
+		if err := c.awaitServed(ctx, crd); err != nil {
 			return fmt.Errorf("wait for CRD %s: %w", crd.GetName(), err)
 		}
 	}
 	return nil
 }
 
-// awaitServed waits until a CRD is established and its kind can be discovered:
-// the one comes a moment after the other, and clients need both.
-func (c *Cluster) awaitServed(ctx context.Context, client dynamic.Interface, crd *unstructured.Unstructured) error {
+// awaitServed waits until the kind of a CRD can be discovered, which is after it is established.
+func (c *Cluster) awaitServed(ctx context.Context, crd *unstructured.Unstructured) error {
 	group, _, _ := unstructured.NestedString(crd.Object, "spec", "group")
 	plural, _, _ := unstructured.NestedString(crd.Object, "spec", "names", "plural")
 	versions, _, _ := unstructured.NestedSlice(crd.Object, "spec", "versions")
@@ -77,11 +81,7 @@ func (c *Cluster) awaitServed(ctx context.Context, client dynamic.Interface, crd
 	if err != nil {
 		return err
 	}
-	return poll(ctx, 50*time.Millisecond, func(ctx context.Context) (bool, error) {
-		live, err := client.Resource(crdResource).Get(ctx, crd.GetName(), metav1.GetOptions{})
-		if err != nil || !established(live) {
-			return false, err
-		}
+	return poll(ctx, 50*time.Millisecond, func(context.Context) (bool, error) {
 		for _, version := range versions {
 			v, _ := version.(map[string]any)
 			if served, _ := v["served"].(bool); !served {
@@ -102,12 +102,30 @@ func (c *Cluster) awaitServed(ctx context.Context, client dynamic.Interface, crd
 	})
 }
 
-func established(crd *unstructured.Unstructured) bool {
-	conditions, _, _ := unstructured.NestedSlice(crd.Object, "status", "conditions")
-	return slices.ContainsFunc(conditions, func(entry any) bool {
-		condition, _ := entry.(map[string]any)
-		return condition["type"] == "Established" && condition["status"] == "True"
-	})
+// neighboursCRDs reads CRDs that were built with a component, without their descriptions: those
+// are most of their size, which the API server decodes many times over.
+func (c *Cluster) neighboursCRDs(file string) ([]*unstructured.Unstructured, error) {
+	crds, err := readManifests(filepath.Join(c.binDir, file))
+	for _, crd := range crds {
+		dropDescriptions(crd.Object)
+	}
+	return crds, err
+}
+
+func dropDescriptions(value any) {
+	switch value := value.(type) {
+	case []any:
+		for _, item := range value {
+			dropDescriptions(item)
+		}
+	case map[string]any:
+		if _, text := value["description"].(string); text { // else it is a field of that name
+			delete(value, "description")
+		}
+		for _, field := range value {
+			dropDescriptions(field)
+		}
+	}
 }
 
 // Apply applies every object of a folder (not of its subfolders) or file, in
@@ -195,9 +213,9 @@ func decodeManifests(data []byte) ([]*unstructured.Unstructured, error) {
 	var objects []*unstructured.Unstructured
 	documents := utilyaml.NewDocumentDecoder(io.NopCloser(bytes.NewReader(data)))
 	defer documents.Close()
+	// The decoder fails on a document that is longer than the buffer.
+	buffer := make([]byte, len(data)+1)
 	for {
-		// The decoder fails on a document that is longer than the buffer.
-		buffer := make([]byte, len(data)+1)
 		n, err := documents.Read(buffer)
 		if errors.Is(err, io.EOF) {
 			return objects, nil

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"strings"
+	"sync/atomic"
 )
 
 // Ports come from below the range in which the usual kernels place outgoing
@@ -14,6 +15,13 @@ import (
 const (
 	firstPort = 20000
 	lastPort  = 31999
+)
+
+// A process goes through the range from a random place, so that it hands out no port twice
+// before that is bound.
+var (
+	portOffset = rand.IntN(lastPort - firstPort)
+	portsTried atomic.Int64
 )
 
 // FreePorts returns n different loopback ports on which nobody listens now.
@@ -26,14 +34,13 @@ func FreePorts(n int) ([]int, error) {
 		if tries > 200 {
 			return nil, fmt.Errorf("found no free port between %d and %d: %w", firstPort, lastPort, failure)
 		}
-		port := firstPort + rand.IntN(lastPort-firstPort+1)
+		port := firstPort + (portOffset+int(portsTried.Add(1)))%(lastPort-firstPort+1)
 		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 		if err != nil {
 			failure = err
 			continue
 		}
-		// Held until all are found, so that none is handed out twice.
-		defer l.Close()
+		l.Close()
 		ports = append(ports, port)
 	}
 	return ports, nil

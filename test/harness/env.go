@@ -3,14 +3,12 @@ package harness
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -18,7 +16,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
@@ -45,10 +42,9 @@ type Env struct {
 	JobSet  jobsetversioned.Interface
 	Dynamic dynamic.Interface
 
-	dir     string
+	dir     string           // empty for a cluster that somebody else has started
 	kubelet *httptest.Server // nil unless there are logs to serve
-	// deleteNamespaces is for a cluster that may outlive many runs of the tests.
-	deleteNamespaces bool
+	scope   string           // the one namespace that its controller watches; see Scoped
 }
 
 // SourceDir is the root of the source tree.
@@ -152,85 +148,6 @@ func (e *Env) Stop() error {
 	return errors.Join(err, os.RemoveAll(e.dir))
 }
 
-// Main is the TestMain of a package of integration tests: one control plane and one
-// controller for all its tests, which keep apart by namespace.
-func Main(m *testing.M, options cluster.Options, env *Env, flags ...string) int {
-	return MainPrepared(m, options, env, func(ctx context.Context) error {
-		env.Flags = flags
-		return env.StartController(ctx)
-	})
-}
-
-// MainPrepared is Main for a package that does more between the control plane's start and
-// the tests; prepare starts the controller.
-func MainPrepared(m *testing.M, options cluster.Options, env *Env, prepare func(context.Context) error) int {
-	ctx := context.Background()
-	// The controller's informers then check that nobody has written to a cached object.
-	if err := os.Setenv("KUBE_CACHE_MUTATION_DETECTOR", "true"); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return within(ctx, options, env, Start, func() int {
-		if err := prepare(ctx); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1
-		}
-		code := m.Run()
-		if crashes, err := Crashes(env.LogFile()); err != nil || len(crashes) > 0 {
-			fmt.Fprintf(os.Stderr, "the controller's log (%v):\n%s\n", err, strings.Join(crashes, "\n"))
-			code = 1
-		}
-		if err := env.RecordRights(ctx); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			code = 1
-		}
-		return code
-	})
-}
-
-// MainWithoutController is Main for a package whose tests need a control plane alone, as
-// Start or StartBare makes it.
-func MainWithoutController(m *testing.M, options cluster.Options, env *Env, start starter) int {
-	return within(context.Background(), options, env, start, m.Run)
-}
-
-type starter func(context.Context, cluster.Options) (*Env, error)
-
-// defaultParallel is how many tests of a package run at once. They wait most of the time, so the
-// number of processors, which go test goes by, is too few.
-const defaultParallel = 4
-
-// Parallel lets n tests run at once, unless -parallel or an earlier call has said how many.
-func Parallel(n int) {
-	flag.Parse()
-	set := false
-	flag.Visit(func(f *flag.Flag) { set = set || f.Name == "test.parallel" })
-	if !set {
-		utilruntime.Must(flag.Set("test.parallel", strconv.Itoa(n)))
-	}
-}
-
-// lazyGC is for the programs around the controller: processors are scarcer than memory.
-const lazyGC = "GOGC=300"
-
-// within has the tests run while there is a control plane.
-func within(ctx context.Context, options cluster.Options, env *Env, start starter, run func() int) int {
-	Parallel(defaultParallel)
-	options.Environment = append(options.Environment, lazyGC)
-	started, err := start(ctx, options)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	*env = *started
-	code := run()
-	if err := env.Stop(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return code
-}
-
 // Crashes are the lines of a log that no test may cause, unlike error lines, which
 // some of them want.
 func Crashes(logFile string) ([]string, error) {
@@ -252,7 +169,8 @@ func (e *Env) Namespace(t *testing.T) string {
 		if t.Failed() && e.dir != "" {
 			e.logState(t, ns.Name)
 		}
-		if !e.deleteNamespaces && e.Empty(context.Background(), ns.Name) == nil {
+		// Somebody else's cluster may outlive many runs of the tests.
+		if e.dir != "" && e.Empty(context.Background(), ns.Name) == nil {
 			return
 		}
 		err := e.Core.CoreV1().Namespaces().Delete(context.Background(), ns.Name, metav1.DeleteOptions{})
@@ -352,7 +270,9 @@ func (e *Env) WithoutController(t *testing.T) {
 	if err := e.StopController(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { e.WithController(t) })
+	if e.scope == "" {
+		t.Cleanup(func() { e.WithController(t) })
+	}
 }
 
 // WithController starts the controller unless it runs.
@@ -370,6 +290,25 @@ func (e *Env) WithController(t *testing.T) {
 // Connect makes an Env of a cluster that somebody else has started, with clients and
 // without a controller of its own.
 func Connect(c *cluster.Cluster) (*Env, error) {
-	e := &Env{Cluster: c, deleteNamespaces: true}
+	e := &Env{Cluster: c}
 	return e, e.connect()
+}
+
+// Scoped makes a namespace, and an Env whose controller watches that alone: a test can stop and
+// start it beside other tests, while no controller of all namespaces runs. It is not started yet,
+// and is stopped when the test ends.
+func (e *Env) Scoped(t *testing.T, flags ...string) (*Env, string) {
+	t.Helper()
+	if e.Controller != nil {
+		t.Fatal("the controller of all namespaces runs")
+	}
+	scoped := *e
+	scoped.scope = e.Namespace(t)
+	scoped.Flags = slices.Concat(e.Flags, flags, []string{"--watch-namespace=" + scoped.scope})
+	t.Cleanup(func() {
+		if err := scoped.StopController(); err != nil {
+			t.Error(err)
+		}
+	})
+	return &scoped, scoped.scope
 }

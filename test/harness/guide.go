@@ -157,7 +157,7 @@ func (r Reader) Start(t *testing.T, command string) {
 func (r Reader) shell(t *testing.T, block string) *exec.Cmd {
 	cmd := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", block)
 	cmd.Dir = r.dir
-	cmd.Env = append(os.Environ(), "KUBECONFIG="+r.env.Cluster.Kubeconfig(), "PATH="+r.path+":"+os.Getenv("PATH"), lazyGC)
+	cmd.Env = append(os.Environ(), "KUBECONFIG="+r.env.Cluster.Kubeconfig(), "PATH="+r.path+":"+os.Getenv("PATH"), lazyGC, oneThread)
 	return cmd
 }
 

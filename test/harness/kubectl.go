@@ -31,7 +31,7 @@ func (e *Env) TryKubectl(ctx context.Context, args ...string) (string, error) {
 		return "", fmt.Errorf("find kubectl: %w", err)
 	}
 	cmd := exec.CommandContext(ctx, binary, args...)
-	cmd.Env = append(os.Environ(), "KUBECONFIG="+e.Cluster.Kubeconfig(), lazyGC)
+	cmd.Env = append(os.Environ(), "KUBECONFIG="+e.Cluster.Kubeconfig(), lazyGC, oneThread)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }

@@ -3,6 +3,7 @@ package harness
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/rand"
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -32,7 +34,13 @@ const (
 // NewRuntime makes a TrainingRuntime in a namespace.
 func (e *Env) NewRuntime(t *testing.T, namespace string, spec trainer.TrainingRuntimeSpec) *trainer.TrainingRuntime {
 	t.Helper()
-	runtime := builders.TrainingRuntime(RuntimeName, spec)
+	return e.NewNamedRuntime(t, namespace, RuntimeName, spec)
+}
+
+// NewNamedRuntime is NewRuntime with another name.
+func (e *Env) NewNamedRuntime(t *testing.T, namespace, name string, spec trainer.TrainingRuntimeSpec) *trainer.TrainingRuntime {
+	t.Helper()
+	runtime := builders.TrainingRuntime(name, spec)
 	runtime.Namespace = namespace
 	created, err := e.Trainer.TrainerV1alpha1().TrainingRuntimes(namespace).Create(t.Context(), runtime, metav1.CreateOptions{})
 	if err != nil {
@@ -48,6 +56,32 @@ func (e *Env) NewJob(t *testing.T, namespace, name string, opts ...builders.JobO
 	job := builders.TrainJob(name, opts...)
 	job.Namespace = namespace
 	return e.Create(t, job)
+}
+
+// NewJobs makes jobs a-0, a-1, …, several at a time.
+func (e *Env) NewJobs(t *testing.T, namespace string, n int) []*trainer.TrainJob {
+	t.Helper()
+	jobs := make([]*trainer.TrainJob, n)
+	var creators sync.WaitGroup
+	for worker := range 10 {
+		creators.Go(func() {
+			for i := worker; i < n; i += 10 {
+				job := builders.TrainJob(fmt.Sprintf("a-%d", i), builders.Runtime(trainer.TrainingRuntimeKind, RuntimeName))
+				job.Namespace = namespace
+				created, err := e.Trainer.TrainerV1alpha1().TrainJobs(namespace).Create(t.Context(), job, metav1.CreateOptions{})
+				if err != nil {
+					t.Errorf("create %s: %v", job.Name, err)
+					return
+				}
+				jobs[i] = created
+			}
+		})
+	}
+	creators.Wait()
+	if t.Failed() {
+		t.FailNow()
+	}
+	return jobs
 }
 
 // PatchJob changes a job by a JSON merge patch.
@@ -186,14 +220,17 @@ func (e *Env) AwaitEvent(t *testing.T, namespace, job, event string) {
 }
 
 // AwaitCaches waits until the controller has seen what has happened so far to TrainingRuntimes,
-// TrainJobs and snapshots. Each watch is in order, so a later job elsewhere shows that it has.
+// TrainJobs and snapshots. Each watch is in order, so a later job shows that it has.
 func (e *Env) AwaitCaches(t *testing.T) {
 	t.Helper()
-	namespace := e.Namespace(t)
-	e.NewRuntime(t, namespace, builders.TorchSpec())
-	e.NewJob(t, namespace, "probe", builders.Suspended(true))
+	namespace, name := e.scope, "probe-"+rand.String(5)
+	if namespace == "" {
+		namespace = e.Namespace(t)
+	}
+	e.NewNamedRuntime(t, namespace, name, builders.TorchSpec())
+	e.NewJob(t, namespace, name, builders.Runtime(trainer.TrainingRuntimeKind, name), builders.Suspended(true))
 	Eventually(t, Soon, func() string {
-		if e.Job(t, namespace, "probe").Status.RuntimeSnapshot == nil {
+		if e.Job(t, namespace, name).Status.RuntimeSnapshot == nil {
 			return "the snapshot of a new job is not recorded"
 		}
 		return ""

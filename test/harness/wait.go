@@ -37,6 +37,6 @@ func pause(t *testing.T, begin time.Time) {
 	select {
 	case <-t.Context().Done():
 		t.Fatal(t.Context().Err())
-	case <-time.After(min(max(time.Since(begin)/5, 25*time.Millisecond), 250*time.Millisecond)):
+	case <-time.After(min(max(time.Since(begin)/5, 50*time.Millisecond), 400*time.Millisecond)):
 	}
 }

@@ -22,11 +22,14 @@ import (
 const (
 	// failoversEnv is the number of failovers, for runs longer than the usual.
 	failoversEnv = "TRAINJOB_FAILOVERS"
-	timers       = 100
 	// promised is how late a deadline may be at most, whatever becomes of the leader.
 	promised = 15 * time.Second
-	// each is about how long one failover takes, with what follows.
-	each = 20 * time.Second
+)
+
+var (
+	timers = harness.Size(25, 100)
+	// Deadlines are spread over so much time for each failover.
+	each = harness.Size(10*time.Second, 20*time.Second)
 )
 
 // trial is the state of the test.
@@ -61,7 +64,7 @@ func TestDeadlinesAreKeptWhateverBecomesOfTheLeader(t *testing.T) {
 	for range 2 {
 		tr.replicas = append(tr.replicas, startReplica(t, tr.logFile))
 	}
-	jobs := tr.createJobs(20*time.Second, time.Duration(failovers)*each)
+	jobs := tr.createJobs(each, time.Duration(failovers)*each)
 	kinds := []struct {
 		name string
 		fail func(leader *replica) (failed time.Time, taken time.Time)
@@ -85,7 +88,7 @@ func TestDeadlinesAreKeptWhateverBecomesOfTheLeader(t *testing.T) {
 func (tr *trial) createJobs(first, over time.Duration) []*trainer.TrainJob {
 	var jobs []*trainer.TrainJob
 	for i := range timers {
-		after := first + over*time.Duration(i)/timers
+		after := first + over*time.Duration(i)/time.Duration(timers)
 		jobs = append(jobs, env.NewJob(tr.t, tr.namespace, fmt.Sprintf("timer-%d", i), builders.Deadline(int64(after/time.Second))))
 	}
 	return jobs

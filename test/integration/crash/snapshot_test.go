@@ -62,7 +62,7 @@ func awaitSuspended(t *testing.T, s *story, name string, suspended bool) {
 	})
 }
 
-const reuses = 8
+var reuses = harness.Size(4, 8)
 
 var nameReuse = scenario{
 	before: torch,
@@ -116,7 +116,7 @@ var strangersConfigMap = scenario{
 	},
 }
 
-const flooded = 15
+var flooded = harness.Size(6, 15)
 
 var runtimeFlood = scenario{
 	before: torch,
@@ -129,7 +129,7 @@ var runtimeFlood = scenario{
 				select {
 				case <-stop:
 					return
-				case <-time.After(50 * time.Millisecond):
+				case <-time.After(harness.Size(150*time.Millisecond, 50*time.Millisecond)):
 					patch := fmt.Appendf(nil, `[{"op":"replace","path":"/spec/template/spec/replicatedJobs/0/template/spec/template/spec/containers/0/image","value":"image:%d"}]`, i)
 					_, err := env.Trainer.TrainerV1alpha1().TrainingRuntimes(s.namespace).Patch(t.Context(), harness.RuntimeName, types.JSONPatchType, patch, metav1.PatchOptions{})
 					if err != nil {

@@ -30,7 +30,7 @@ func TestOneFolderIsAllThereIsToApply(t *testing.T) {
 		t.Fatal(err)
 	}
 	args := append(arguments(t, deployment(t, folder("deploy"))),
-		"--webhook-bind-address="+address, "--webhook-extra-sans=127.0.0.1", "--webhook-namespace="+harness.SystemNamespace)
+		"--poll-period=1s", "--webhook-bind-address="+address, "--webhook-extra-sans=127.0.0.1", "--webhook-namespace="+harness.SystemNamespace)
 	c, err := harness.LaunchController(env.Binary, kubeconfig, filepath.Join(t.TempDir(), "controller.log"), args...)
 	if err != nil {
 		t.Fatal(err)
@@ -50,7 +50,7 @@ func TestOneFolderIsAllThereIsToApply(t *testing.T) {
 		t.Errorf("a controller that waits for its CRDs would be restarted: %v", err)
 	}
 
-	applied(t, folder("deploy"))
+	applied(t, "-k", folder("deploy"))
 	replicas(t, 2)
 	// The pods are played, and so is the way to them: the webhooks' Service would lead to
 	// the one process.
@@ -79,15 +79,15 @@ func TestOneFolderIsAllThereIsToApply(t *testing.T) {
 	}
 }
 
-// applied applies a folder twice and checks that nobody objects to anything in it, and
+// applied applies a folder or file twice and checks that nobody objects to anything in it, and
 // that the second time changes nothing.
-func applied(t *testing.T, path string) {
+func applied(t *testing.T, flag, path string) {
 	t.Helper()
-	first := env.Kubectl(t, "apply", "--validate=strict", "-k", path)
+	first := env.Kubectl(t, "apply", "--validate=strict", flag, path)
 	if strings.Contains(first, "Warning") {
 		t.Errorf("%s:\n%s", path, first)
 	}
-	for line := range strings.Lines(env.Kubectl(t, "apply", "--validate=strict", "-k", path)) {
+	for line := range strings.Lines(env.Kubectl(t, "apply", "--validate=strict", flag, path)) {
 		// kubectl replaces the selector of a budget by itself each time.
 		if !strings.HasSuffix(strings.TrimSpace(line), " unchanged") && !strings.HasPrefix(line, "poddisruptionbudget") {
 			t.Errorf("%s, applied again: %s", path, line)
@@ -98,13 +98,14 @@ func applied(t *testing.T, path string) {
 // One after the other, as an admin changes from one to the next.
 func TestEveryOverlayIsTakenAndRuns(t *testing.T) {
 	certManagerCRDs(t)
+	ourCRDs(t)
 	for _, path := range append(overlays(t), folder("deploy", "base")) {
 		t.Run(filepath.Base(path), func(t *testing.T) {
 			want := int32(2)
 			if name := filepath.Base(path); name == "single" || name == "base" {
 				want = 1
 			}
-			applied(t, path)
+			applied(t, "-f", withoutCRDs(t, path))
 			// Pod Security refuses pods, not Deployments.
 			replicas(t, want)
 			nodes := map[string]bool{}
@@ -124,7 +125,35 @@ func TestEveryOverlayIsTakenAndRuns(t *testing.T) {
 			t.Errorf("no %s was deleted:\n%s", kind, out)
 		}
 	}
-	env.Kubectl(t, "apply", "-k", folder("deploy"))
+}
+
+// withoutCRDs writes what a folder renders into a file, less the CRDs that are as in
+// artifacts/deploy: the test above has applied those, which takes seconds each time.
+func withoutCRDs(t *testing.T, path string) string {
+	t.Helper()
+	var texts []string
+	for _, d := range render(t, path) {
+		same := func(other document) bool { return other.text == d.text }
+		if d.Kind != "CustomResourceDefinition" || !slices.ContainsFunc(render(t, folder("deploy")), same) {
+			texts = append(texts, d.text)
+		}
+	}
+	file := filepath.Join(t.TempDir(), "objects.yaml")
+	if err := os.WriteFile(file, []byte(strings.Join(texts, "\n---\n")), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+// ourCRDs installs them, unless an earlier test has left them.
+func ourCRDs(t *testing.T) {
+	t.Helper()
+	if _, err := env.Trainer.TrainerV1alpha1().TrainJobs("").List(t.Context(), metav1.ListOptions{}); err == nil {
+		return
+	}
+	if err := env.Cluster.InstallCRDs(t.Context(), folder("crds")); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func certManagerCRDs(t *testing.T) {

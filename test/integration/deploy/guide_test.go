@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trainjob/controller/test/cluster"
 	"github.com/trainjob/controller/test/harness"
 )
 
@@ -47,6 +48,10 @@ func TestTheFirstHourOnAClusterIsAsItsPageSays(t *testing.T) {
 			}
 			if strings.Contains(block, "rollout status") {
 				runBeside(t)
+				// Its garbage collector would find the new kinds only after half a minute.
+				if err := errors.Join(env.Cluster.StopComponent(cluster.ControllerManager), env.Cluster.StartComponent(t.Context(), cluster.ControllerManager)); err != nil {
+					t.Fatal(err)
+				}
 			}
 		}
 	}
@@ -62,7 +67,7 @@ func runBeside(t *testing.T) {
 	}
 	kubeconfig, _ := env.NewIdentity(t)
 	args := append(arguments(t, deployment(t, folder("deploy"))),
-		"--webhook-bind-address="+address, "--webhook-extra-sans=127.0.0.1", "--webhook-namespace="+harness.SystemNamespace)
+		"--poll-period=1s", "--webhook-bind-address="+address, "--webhook-extra-sans=127.0.0.1", "--webhook-namespace="+harness.SystemNamespace)
 	c, err := harness.LaunchController(env.Binary, kubeconfig, filepath.Join(t.TempDir(), "controller.log"), args...)
 	if err != nil {
 		t.Fatal(err)

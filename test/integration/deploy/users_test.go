@@ -79,9 +79,7 @@ func installed(t *testing.T) {
 	if err := harness.GrantRights(t.Context(), env.Cluster); err != nil {
 		t.Fatal(err)
 	}
-	if err := env.Cluster.InstallCRDs(t.Context(), folder("crds")); err != nil {
-		t.Fatal(err)
-	}
+	ourCRDs(t)
 }
 
 // kubeflowEdit is the role that Kubeflow's profiles bind their owners to.
@@ -129,7 +127,7 @@ func TestWithEditInOneNamespaceTheSDKWorks(t *testing.T) {
 // Each component takes away what its name says and nothing else, and those that take away
 // can be combined.
 func TestRolesOfUsersCanBeLeftOut(t *testing.T) {
-	all := names(t, overlay(t))
+	all := names(t, folder("deploy"))
 	ours := func(role string) []string { return []string{"ClusterRole/trainjob-controller-" + role} }
 	without := map[string][]string{
 		"without-kubernetes-roles": slices.Concat(ours("view"), ours("edit")),

@@ -99,6 +99,7 @@ func TestAGangJobStartsWhenItsSchedulerIsInstalled(t *testing.T) {
 }
 
 func TestVolcanosGroupIsMadeAnewBeforeAJobIsResumed(t *testing.T) {
+	t.Parallel()
 	env.Kubectl(t, "apply", "-f", filepath.Join("testdata", "volcano.yaml"))
 	env.Kubectl(t, "wait", "--for", "condition=Established", "crd/podgroups.scheduling.volcano.sh")
 	namespace := env.Namespace(t)

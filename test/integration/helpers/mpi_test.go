@@ -3,7 +3,6 @@ package helpers
 import (
 	"fmt"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -18,31 +17,12 @@ import (
 )
 
 func TestManyMPIJobsAtOnceGetTheirKeysOnce(t *testing.T) {
-	const count = 200
+	count := harness.Size(20, 200)
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.MPISpec())
 	env.AwaitCaches(t)
 	start := env.AuditNow(t)
-	jobs := make([]*trainer.TrainJob, count)
-	var creators sync.WaitGroup
-	for worker := range 10 {
-		creators.Go(func() {
-			for i := worker; i < count; i += 10 {
-				job := builders.TrainJob(fmt.Sprintf("a-%d", i), builders.Runtime(trainer.TrainingRuntimeKind, harness.RuntimeName))
-				job.Namespace = namespace
-				created, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Create(t.Context(), job, metav1.CreateOptions{})
-				if err != nil {
-					t.Errorf("create %s: %v", job.Name, err)
-					return
-				}
-				jobs[i] = created
-			}
-		})
-	}
-	creators.Wait()
-	if t.Failed() {
-		t.FailNow()
-	}
+	jobs := env.NewJobs(t, namespace, count)
 	for _, job := range jobs {
 		env.AwaitState(t, namespace, job.Name, trainer.TrainJobPending, trainer.ReasonWaitingForPods, time.Minute)
 	}
@@ -118,6 +98,7 @@ func checkHostfile(t *testing.T, job *trainer.TrainJob) {
 }
 
 func TestAStrangersHostfileHoldsTheJobUpUntilItGoes(t *testing.T) {
+	t.Parallel()
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.MPISpec())
 	configMaps := env.Core.CoreV1().ConfigMaps(namespace)

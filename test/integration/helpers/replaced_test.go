@@ -1,7 +1,6 @@
 package helpers
 
 import (
-	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -11,7 +10,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/test/builders"
 	"github.com/trainjob/controller/test/harness"
 )
@@ -19,6 +17,7 @@ import (
 // When a job's snapshot and JobSet are deleted by hand, it is built anew from the runtime
 // as it is by then, and the helpers that it has already must fit.
 func TestHelpersFollowASnapshotThatWasTakenAnew(t *testing.T) {
+	t.Parallel()
 	for name, scheduler := range map[string]struct {
 		group, version, crd string
 		policy              trainer.PodGroupPolicySource
@@ -45,7 +44,7 @@ func TestHelpersFollowASnapshotThatWasTakenAnew(t *testing.T) {
 			if _, err := env.Trainer.TrainerV1alpha1().TrainingRuntimes(namespace).Patch(t.Context(), harness.RuntimeName, types.JSONPatchType, grow, metav1.PatchOptions{}); err != nil {
 				t.Fatal(err)
 			}
-			awaitThreeNodes(t, namespace)
+			env.AwaitCaches(t)
 			if err := env.Core.CoreV1().ConfigMaps(namespace).Delete(t.Context(), first.Name, metav1.DeleteOptions{}); err != nil {
 				t.Fatal(err)
 			}
@@ -81,21 +80,6 @@ func TestHelpersFollowASnapshotThatWasTakenAnew(t *testing.T) {
 			})
 		})
 	}
-}
-
-// awaitThreeNodes waits until the controller has seen the edit of the runtime: until a job
-// that is new gets a snapshot with it.
-func awaitThreeNodes(t *testing.T, namespace string) {
-	t.Helper()
-	n := 0
-	harness.Eventually(t, harness.Soon, func() string {
-		n++
-		job := env.NewJob(t, namespace, fmt.Sprintf("probe-%d", n), builders.Suspended(true))
-		if !strings.Contains(env.AwaitSnapshot(t, job).Data[runtimesnapshot.DataKey], "numNodes: 3") {
-			return "snapshots are still taken of the runtime before its edit"
-		}
-		return ""
-	})
 }
 
 func minMember(t *testing.T, group *unstructured.Unstructured) int64 {

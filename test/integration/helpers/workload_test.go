@@ -12,6 +12,7 @@ import (
 // This control plane has the feature gates of Kubernetes' defaults: kube-scheduler places no
 // gangs.
 func TestAJobForKubernetesOwnGangsSaysWhichGateIsOff(t *testing.T) {
+	t.Parallel()
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, gang(trainer.PodGroupPolicySource{Workload: &trainer.WorkloadPodGroupPolicySource{}}))
 	start := env.AuditNow(t)

@@ -19,6 +19,7 @@ import (
 var env harness.Env
 
 func TestMain(m *testing.M) {
+	harness.Parallel(8)
 	options := cluster.FullStack()
 	options.Kueue = true
 	os.Exit(harness.MainPrepared(m, options, &env, prepare))

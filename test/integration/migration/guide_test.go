@@ -33,7 +33,9 @@ func follow(t *testing.T, reader harness.Reader, s harness.Section) (output stri
 	t.Helper()
 	for _, block := range s.Blocks {
 		if strings.Contains(block, "scale deployment trainjob-controller --replicas=0") {
-			env.WithoutController(t)
+			if err := env.StopController(); err != nil {
+				t.Fatal(err)
+			}
 		}
 		output += reader.Run(t, block)
 		if strings.Contains(block, "kubectl apply -k artifacts/deploy") {
@@ -180,7 +182,7 @@ func knowsState(t *testing.T) bool {
 // trainersCluster is a cluster with Trainer v2.3 in it, as an admin finds it.
 func trainersCluster(t *testing.T, reader harness.Reader) found {
 	t.Helper()
-	f := found{namespace: leftBehind(t)}
+	f := leftBehind(t)
 	withOlderCRDs(t)
 	t.Cleanup(func() { // for the tests that follow, whatever became of this one
 		_, err := env.TryKubectl(context.Background(), "apply", "--server-side", "--force-conflicts", "-k", artifacts("crds"))

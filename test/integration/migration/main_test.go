@@ -23,19 +23,19 @@ import (
 var env harness.Env
 
 func TestMain(m *testing.M) {
-	os.Exit(harness.Main(m, cluster.FullStack(), &env))
+	harness.Parallel(8)
+	os.Exit(harness.MainScoped(m, cluster.FullStack(), &env))
 }
 
 // leftBehind makes a namespace with the runtimes of the jobs that older controllers
-// leave behind. There is no controller then.
-func leftBehind(t *testing.T) string {
+// leave behind. Its controller is not started yet.
+func leftBehind(t *testing.T) found {
 	t.Helper()
-	env.WithoutController(t)
-	namespace := env.Namespace(t)
+	scoped, namespace := env.Scoped(t)
 	if err := trainerv23.CreateRuntimes(t.Context(), env.Dynamic, namespace); err != nil {
 		t.Fatal(err)
 	}
-	return namespace
+	return found{env: scoped, namespace: namespace, pods: map[string][]string{}}
 }
 
 func leave(t *testing.T, namespace, job string, options trainerv23.Options) {

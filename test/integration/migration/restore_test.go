@@ -43,6 +43,11 @@ var resources = map[string]schema.GroupVersionResource{
 func backUp(t *testing.T) (namespace, backup string) {
 	t.Helper()
 	env.WithController(t)
+	t.Cleanup(func() {
+		if err := env.StopController(); err != nil {
+			t.Error(err)
+		}
+	})
 	namespace = env.Namespace(t)
 	env.NewRuntime(t, namespace, harness.Holding(builders.TorchSpec()))
 	env.NewJob(t, namespace, expiredJob, builders.Runtime(trainer.TrainingRuntimeKind, "missing"), builders.Deadline(1))

@@ -29,6 +29,7 @@ const (
 
 // found is a namespace as an older controller has left it.
 type found struct {
+	env       *harness.Env
 	namespace string
 	// pods of the jobs that run, and the UIDs of everything else by kind and name.
 	pods map[string][]string
@@ -41,7 +42,8 @@ type found struct {
 // those that run do so.
 func jobsOfEveryKind(t *testing.T) found {
 	t.Helper()
-	namespace := leftBehind(t)
+	f := leftBehind(t)
+	namespace := f.namespace
 	for _, job := range []string{trainerv23.Running, trainerv23.Queued, trainerv23.Paused, trainerv23.MPIRunning, trainerv23.MPIQueued} {
 		leave(t, namespace, job, trainerv23.Options{})
 	}
@@ -51,7 +53,6 @@ func jobsOfEveryKind(t *testing.T) found {
 	leave(t, namespace, trainerv23.Running, trainerv23.Options{Name: bareRunning, Without: alone})
 	leave(t, namespace, trainerv23.Queued, trainerv23.Options{Name: bareQueued, Without: alone})
 
-	f := found{namespace: namespace, pods: map[string][]string{}, uids: map[string]types.UID{}}
 	for job, n := range map[string]int{trainerv23.Running: 2, trainerv23.MPIRunning: 3, earlierRunning: 2} {
 		f.pods[job] = uids(awaitPods(t, namespace, job, n))
 	}
@@ -60,7 +61,7 @@ func jobsOfEveryKind(t *testing.T) found {
 	}
 	f.uids = f.now(t)
 	f.since = env.AuditNow(t)
-	env.WithController(t)
+	f.env.WithController(t)
 	return f
 }
 
@@ -180,6 +181,7 @@ func labelNodes(t *testing.T) {
 }
 
 func TestUnfinishedJobsAreTakenOver(t *testing.T) {
+	t.Parallel()
 	labelNodes(t)
 	f := jobsOfEveryKind(t)
 	steps := map[string]func(t *testing.T){
@@ -282,9 +284,9 @@ func (f found) wantNoTrouble(t *testing.T) {
 		t.Errorf("a warning about %s: %s %s", e.InvolvedObject.Name, e.Reason, e.Message)
 	}
 	awaitQuiet(t, f.namespace)
-	env.WithoutController(t)
+	f.env.WithoutController(t)
 	before := env.AuditNow(t)
-	env.WithController(t)
+	f.env.WithController(t)
 	harness.Consistently(t, 3*time.Second, func() string {
 		if writes := harness.Summary(env.Writes(t, before, f.namespace)); len(writes) > 0 {
 			return fmt.Sprintf("the controller, started again, still had to write %v", writes)
@@ -309,7 +311,9 @@ func awaitQuiet(t *testing.T, namespace string) {
 }
 
 func TestFinishedJobsAreNotWrittenTo(t *testing.T) {
-	namespace := leftBehind(t)
+	t.Parallel()
+	f := leftBehind(t)
+	namespace := f.namespace
 	leave(t, namespace, trainerv23.Finished, trainerv23.Options{})
 	leave(t, namespace, trainerv23.Finished, trainerv23.Options{Name: "without-children", Without: []string{"ConfigMap", "JobSet"}})
 	leave(t, namespace, trainerv23.Finished, trainerv23.Options{Name: "failed", Without: []string{"JobSet"}, Change: failed("Failed", "FailedJobs")})
@@ -319,7 +323,7 @@ func TestFinishedJobsAreNotWrittenTo(t *testing.T) {
 		before[name] = env.Job(t, namespace, name)
 	}
 	since := env.AuditNow(t)
-	env.WithController(t)
+	f.env.WithController(t)
 	// The JobSet of the first, which was created anew for this test, runs and completes
 	// once more: its changes are seen and mean nothing.
 	harness.Eventually(t, 2*harness.Soon, func() string {
@@ -361,10 +365,12 @@ func failed(conditionType, reason string) func(*unstructured.Unstructured) {
 // Trainer deletes the JobSet of an overdue job once, and does not look whether that
 // worked: its pods would run for ever.
 func TestTheJobSetThatAnOverdueJobHasLeftIsDeleted(t *testing.T) {
-	namespace := leftBehind(t)
+	t.Parallel()
+	f := leftBehind(t)
+	namespace := f.namespace
 	leave(t, namespace, trainerv23.Finished, trainerv23.Options{Change: failed("Failed", trainer.ReasonDeadlineExceeded)})
 	before := env.Job(t, namespace, trainerv23.Finished)
-	env.WithController(t)
+	f.env.WithController(t)
 	harness.Eventually(t, harness.Soon, func() string {
 		if env.JobSetOf(t, namespace, trainerv23.Finished) != nil {
 			return "the JobSet is still there"
@@ -377,8 +383,9 @@ func TestTheJobSetThatAnOverdueJobHasLeftIsDeleted(t *testing.T) {
 }
 
 func TestSnapshotsAreAdoptedThoughTheirRuntimeIsGone(t *testing.T) {
+	t.Parallel()
 	labelNodes(t)
-	f := found{namespace: leftBehind(t)}
+	f := leftBehind(t)
 	gone := func(object *unstructured.Unstructured) {
 		if object.GetKind() == "TrainJob" {
 			_ = unstructured.SetNestedField(object.Object, "gone", "spec", "runtimeRef", "name")
@@ -400,7 +407,7 @@ func TestSnapshotsAreAdoptedThoughTheirRuntimeIsGone(t *testing.T) {
 	f.pods = map[string][]string{trainerv23.Running: uids(awaitPods(t, f.namespace, trainerv23.Running, 2))}
 	awaitHeldBack(t, f.namespace, trainerv23.Queued)
 	f.uids, f.since = f.now(t), env.AuditNow(t)
-	env.WithController(t)
+	f.env.WithController(t)
 	f.wantSnapshot(t, unheard, true)
 	awaitPods(t, f.namespace, unheard, 2)
 	env.AwaitState(t, f.namespace, unheard, trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Soon)
@@ -416,14 +423,16 @@ func TestSnapshotsAreAdoptedThoughTheirRuntimeIsGone(t *testing.T) {
 // What an older controller knew as a deadline is kept: it is enforced by the rules of
 // this one.
 func TestTheDeadlineOfAJobTakenOverIsEnforced(t *testing.T) {
-	namespace := leftBehind(t)
+	t.Parallel()
+	f := leftBehind(t)
+	namespace := f.namespace
 	leave(t, namespace, trainerv23.Running, trainerv23.Options{Change: func(object *unstructured.Unstructured) {
 		if object.GetKind() == "TrainJob" {
 			_ = unstructured.SetNestedField(object.Object, int64(20), "spec", "activeDeadlineSeconds")
 		}
 	}})
 	awaitPods(t, namespace, trainerv23.Running, 2)
-	env.WithController(t)
+	f.env.WithController(t)
 	job := env.AwaitState(t, namespace, trainerv23.Running, trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 2*harness.Soon)
 	if took := job.Status.CompletionTime.Sub(job.CreationTimestamp.Time); took < 20*time.Second {
 		t.Errorf("failed after %v, want the deadline to be 20s after creation", took)

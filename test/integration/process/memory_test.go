@@ -20,9 +20,6 @@ import (
 )
 
 const (
-	// foreignEnv is the number of ConfigMaps, and of Secrets, for runs smaller or larger
-	// than the usual.
-	foreignEnv    = "TRAINJOB_FOREIGN"
 	configMapSize = 200_000
 	secretSize    = 80_000
 	mayGrow       = 5 << 20
@@ -32,13 +29,7 @@ func TestMemoryDoesNotGrowWithWhatOthersKeep(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("reads /proc")
 	}
-	count := 200 // 40 MB of ConfigMaps and 16 MB of Secrets
-	if more := os.Getenv(foreignEnv); more != "" {
-		var err error
-		if count, err = strconv.Atoi(more); err != nil || count < 1 {
-			t.Fatalf("%s=%q: want a number of objects", foreignEnv, more)
-		}
-	}
+	count := harness.Size(200, 1000) // 200 are 40 MB of ConfigMaps and 16 MB of Secrets
 	alone(t)
 	// What is measured is what is shipped: no race detector, no checks of the cache.
 	t.Setenv("KUBE_CACHE_MUTATION_DETECTOR", "false")
@@ -106,7 +97,7 @@ func createForeign(t *testing.T, namespace string, count int) {
 func settledRSS(t *testing.T, pid int) int {
 	t.Helper()
 	var samples []int
-	harness.Consistently(t, 4*time.Second, func() string {
+	harness.Consistently(t, harness.Size(2*time.Second, 10*time.Second), func() string {
 		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 		if err != nil {
 			return err.Error()

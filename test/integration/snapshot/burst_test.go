@@ -23,32 +23,6 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// createMany makes jobs a-0, a-1, …, several at a time.
-func createMany(t *testing.T, namespace string, n int) []*trainer.TrainJob {
-	t.Helper()
-	jobs := make([]*trainer.TrainJob, n)
-	var creators sync.WaitGroup
-	for worker := range 10 {
-		creators.Go(func() {
-			for i := worker; i < n; i += 10 {
-				job := builders.TrainJob(fmt.Sprintf("a-%d", i), builders.Runtime(trainer.TrainingRuntimeKind, "torch"))
-				job.Namespace = namespace
-				created, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Create(t.Context(), job, metav1.CreateOptions{})
-				if err != nil {
-					t.Errorf("create %s: %v", job.Name, err)
-					return
-				}
-				jobs[i] = created
-			}
-		})
-	}
-	creators.Wait()
-	if t.Failed() {
-		t.FailNow()
-	}
-	return jobs
-}
-
 // awaitAllWaiting waits until every job waits for the pods of its JobSet.
 func awaitAllWaiting(t *testing.T, jobs []*trainer.TrainJob) {
 	t.Helper()
@@ -87,7 +61,7 @@ func TestManyJobsAtOnceCauseNoErrorsAndNoRetries(t *testing.T) {
 		t.Fatal(err)
 	}
 	start := env.AuditNow(t)
-	jobs := createMany(t, namespace, 100)
+	jobs := env.NewJobs(t, namespace, harness.Size(30, 100))
 	awaitAllWaiting(t, jobs)
 
 	after := syncs(t)
@@ -113,7 +87,6 @@ func TestManyJobsAtOnceCauseNoErrorsAndNoRetries(t *testing.T) {
 	if diff := cmp.Diff(want, summary); diff != "" {
 		t.Errorf("writes (-want +got):\n%s", diff)
 	}
-	env.DeleteNamespace(t, namespace) // before the next test looks for silence
 }
 
 // editing changes the image of a runtime twenty times a second until it is told to stop. It
@@ -166,17 +139,17 @@ func editing(t *testing.T, namespace string) (stop func() (versions int64, took 
 
 func TestAJobIsBuiltFromOneVersionOfItsRuntime(t *testing.T) {
 	t.Parallel()
-	const count = 200
+	count := harness.Size(40, 200)
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
 	start := env.AuditNow(t)
 
 	edits := editing(t, namespace)
-	jobs := createMany(t, namespace, count)
+	jobs := env.NewJobs(t, namespace, count)
 	awaitAllWaiting(t, jobs)
 	n, took := edits()
 	t.Logf("the runtime was edited %d times in %v", n, took)
-	if n < count/4 {
+	if int(n) < count/4 {
 		t.Errorf("the runtime was edited %d times while %d jobs were built, want %d at least: too few to say anything", n, count, count/4)
 	}
 

@@ -22,7 +22,7 @@ import (
 // next job of that name is there already.
 func TestAJobMadeAgainUnderItsNameGetsItsOwnSnapshot(t *testing.T) {
 	t.Parallel()
-	const names, rounds = 4, 50
+	names, rounds := harness.Size(2, 4), harness.Size(12, 50)
 	for n := range names {
 		t.Run(fmt.Sprintf("name %d", n), func(t *testing.T) {
 			t.Parallel()

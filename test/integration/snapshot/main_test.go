@@ -29,6 +29,7 @@ import (
 var env harness.Env
 
 func TestMain(m *testing.M) {
+	harness.Parallel(10)
 	options := cluster.WithoutJobSetController()
 	options.CRDDirs = []string{filepath.Join(harness.SourceDir(), "test", "slurm", "crds")}
 	os.Exit(harness.MainPrepared(m, options, &env, func(ctx context.Context) error {
@@ -47,21 +48,6 @@ func setImage(t *testing.T, namespace, image string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-// awaitSeen waits until the controller has seen an edit of a namespace's runtime: what it
-// hears of runtimes and of ConfigMaps comes by two watches, the one later than the other.
-func awaitSeen(t *testing.T, namespace, image string) {
-	t.Helper()
-	tries := 0
-	harness.Eventually(t, harness.Soon, func() string {
-		tries++
-		probe := env.NewJob(t, namespace, fmt.Sprintf("probe-%d", tries), builders.Suspended(true))
-		if frozen := frozenImage(t, env.AwaitSnapshot(t, probe)); frozen != image {
-			return "a new job still gets image " + frozen
-		}
-		return ""
-	})
 }
 
 func imagePatch(image string) []byte {

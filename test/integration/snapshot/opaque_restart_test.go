@@ -114,6 +114,7 @@ func TestAKindTakenOffTheListChangesNothingForJobsWithASnapshot(t *testing.T) {
 }
 
 func TestAKindThatIsNotListedFailsTheJobAndNoOther(t *testing.T) {
+	t.Parallel()
 	namespace := withBuilder(t)
 	publish(t, runtimes("slurmruntimes", namespace), slurmRuntime)
 	before := env.AuditNow(t)
@@ -146,7 +147,7 @@ func TestAMissingKindIsAskedForOnceForAllJobs(t *testing.T) {
 	namespace := env.Namespace(t)
 	start := env.AuditNow(t)
 	began := time.Now()
-	const jobs = 40
+	jobs := harness.Size(12, 40)
 	gone := func(job *trainer.TrainJob) { *job.Spec.RuntimeRef.APIGroup = "gone.example.com" }
 	for i := range jobs {
 		env.Create(t, newJob(namespace, fmt.Sprintf("a-%d", i), "GoneRuntime", gone))
@@ -158,7 +159,7 @@ func TestAMissingKindIsAskedForOnceForAllJobs(t *testing.T) {
 			t.Errorf("message %q", pending.Status.Message)
 		}
 	}
-	harness.Consistently(t, 25*time.Second, func() string { return "" })
+	harness.Consistently(t, harness.Size(11*time.Second, 25*time.Second), func() string { return "" })
 	// Each time costs two requests, for /api and /apis; the time between is 5 seconds at
 	// first and doubles.
 	asked := discoveries(t, start)

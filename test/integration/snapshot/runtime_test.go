@@ -129,7 +129,7 @@ func TestASnapshotDeletedByHandIsTakenAgain(t *testing.T) {
 		})
 	}
 	setImage(t, namespace, "new:1")
-	awaitSeen(t, namespace, "new:1")
+	env.AwaitCaches(t)
 	for name := range lost {
 		if err := env.Core.CoreV1().ConfigMaps(namespace).Delete(t.Context(), name+"-runtime-snapshot", metav1.DeleteOptions{}); err != nil {
 			t.Fatal(err)

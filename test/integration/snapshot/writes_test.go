@@ -39,7 +39,7 @@ func TestAnIdleControllerWritesNothing(t *testing.T) {
 	awaitQuiet(t, 3*time.Second)
 	position := env.AuditNow(t)
 	before := env.Job(t, namespace, "running").ResourceVersion
-	harness.Consistently(t, 20*time.Second, func() string { return "" })
+	harness.Consistently(t, harness.Size(11*time.Second, 19*time.Second), func() string { return "" })
 	ours := env.Audit(t, position, cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Match: func(e cluster.AuditEvent) bool {
 		return e.Verb != "watch" // which the API server ends now and then
 	}})
@@ -51,7 +51,7 @@ func TestAnIdleControllerWritesNothing(t *testing.T) {
 		t.Errorf("an idle controller made requests: %v, the first of them %+v", harness.Summary(others), others[0])
 	}
 	if n := len(ours) - len(others); n > 6 {
-		t.Errorf("in 20 seconds it looked %d times among the events for what is in the way of one job's pods, want three looks of two lists at most", n)
+		t.Errorf("it looked %d times among the events for what is in the way of one job's pods, want two looks of three lists at most", n)
 	}
 	if after := env.Job(t, namespace, "running").ResourceVersion; after != before {
 		t.Error("the running job was written to")

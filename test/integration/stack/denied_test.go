@@ -19,6 +19,7 @@ import (
 // A webhook of the cluster that gives nothing but a message is answered by the API server
 // with code 400 and no reason.
 func TestTheMessageOfAWebhookThatDeniesReachesTheUser(t *testing.T) {
+	t.Parallel()
 	const message = "no GPUs for team a on Fridays"
 	for resource, tc := range map[string]struct {
 		group string

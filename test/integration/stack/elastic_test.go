@@ -15,6 +15,7 @@ import (
 
 // JobSet's feature gate ElasticJobSet is off here, as it is by default.
 func TestAnElasticJobGoesOnWhenJobSetRefusesAnotherNumberOfNodes(t *testing.T) {
+	t.Parallel()
 	namespace := env.Namespace(t)
 	spec := holding(builders.TorchSpec())
 	spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: 2, MaxNodes: 4}

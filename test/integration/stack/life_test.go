@@ -317,7 +317,7 @@ func TestARuntimeThatJobSetRefusesIsReportedAndSeldomTriedAgain(t *testing.T) {
 	harness.Consistently(t, 10*time.Second, func() string { return "" })
 	tries := env.Audit(t, start, cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Namespace: namespace, Resource: "jobsets", Writes: true})
 	// At once, when its own status comes back, and then after 1, 1, 2 and 4 seconds.
-	if len(tries) > 7 {
-		t.Errorf("the JobSet was tried %d times in 10s", len(tries))
+	if len(tries) > 7 && tries[7].Received.Sub(tries[0].Received) < 10*time.Second {
+		t.Errorf("the JobSet was tried more than 7 times in 10s: %v", tries)
 	}
 }

@@ -20,6 +20,7 @@ import (
 // What admission of this controller cannot know Kubernetes refuses later: JobSet a Job, or
 // a Job its pods. They say so in events, which expire.
 func TestLaterRefusalsAreReportedAndStay(t *testing.T) {
+	t.Parallel()
 	for name, tc := range map[string]struct {
 		forbid func(t *testing.T, namespace string)
 		allow  func(t *testing.T, namespace string) // nil: what is wrong is in the template
@@ -79,7 +80,7 @@ func TestLaterRefusalsAreReportedAndStay(t *testing.T) {
 			awaitObstacle(t, namespace, "a", tc.kind, tc.says...)
 			env.AwaitEvent(t, namespace, "a", "Warning/PodsRefused")
 
-			harness.Consistently(t, 20*time.Second, func() string {
+			harness.Consistently(t, 2*pollPeriod, func() string {
 				expireEvents(t, namespace)
 				return lacking(env.Job(t, namespace, "a"), tc.kind, tc.says)
 			})

@@ -46,7 +46,7 @@ func TestChildrenThatGoWithTheirJobAreNotMadeAgain(t *testing.T) {
 		t.Run(string(propagation), func(t *testing.T) {
 			t.Parallel()
 			ns := setUp(t)
-			const jobs = 15
+			jobs := harness.Size(5, 15)
 			for i := range jobs {
 				running(t, ns, fmt.Sprintf("a%d", i))
 			}

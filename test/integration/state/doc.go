@@ -4,6 +4,6 @@
 // is not there, and the tests write the status of JobSets in its place, so that each of
 // them can bring about exactly the moment it is about.
 //
-// Tests keep apart by namespace and run in parallel. Those that stop the controller or
-// the API server do not, and thereby run before all others.
+// Each test has a namespace and a controller of its own, so that those which stop theirs
+// run in parallel too.
 package state

@@ -19,7 +19,7 @@ import (
 // Kubernetes cannot tell it from nothing.
 func TestAnExplicitFalseInAPatchReachesTheJobSetAndStaysInTheJob(t *testing.T) {
 	t.Parallel()
-	namespace := env.Namespace(t)
+	env, namespace := withoutRuntime(t)
 	spec := builders.TorchSpec()
 	pod := &spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec
 	pod.Volumes = []corev1.Volume{{Name: "data", VolumeSource: corev1.VolumeSource{

@@ -52,6 +52,7 @@ func TestDescribeNamesThePodThatIsHeldUpAndWhatHelps(t *testing.T) {
 			}
 			env.Play(t, ns, name, builders.Jobs(builders.Waiting("node")))
 			want := `waiting for the pods of job "node" to be ready: pod "` + pod.Name + `" is held up: `
+			env.AwaitEvent(t, ns, name, "PodsHeldUp")
 			harness.Eventually(t, 2*time.Minute, func() string {
 				described := env.Kubectl(t, "-n", ns, "describe", "tj", name)
 				for _, part := range []string{want, tc.says, "PodsHeldUp"} {

@@ -17,8 +17,6 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// None of the tests in this file is parallel: they stop what the others need.
-
 // wantCompleteWithItsJobSet checks that a job has not been failed for its deadline, and
 // that what it has left is still there.
 func wantCompleteWithItsJobSet(t *testing.T, ns, name string) {
@@ -30,8 +28,8 @@ func wantCompleteWithItsJobSet(t *testing.T, ns, name string) {
 }
 
 func TestAJobThatCompletedInTimeIsCompleteHoweverFarTheWatchLagsBehind(t *testing.T) {
-	ns := setUp(t)
-	holder := env.BehindHolder(t)
+	t.Parallel()
+	env, ns, holder := lagging(t)
 	job := running(t, ns, "a", builders.Deadline(10))
 	holder.Hold("jobsets")
 	playCompleted(t, ns, "a")
@@ -44,8 +42,8 @@ func TestAJobThatCompletedInTimeIsCompleteHoweverFarTheWatchLagsBehind(t *testin
 // The JobSet ends after the job was failed for its deadline and before it is deleted: the
 // deletion is made on what is there and not on what the watch has told.
 func TestAJobSetThatHasEndedIsNotDeletedForADeadline(t *testing.T) {
-	ns := setUp(t)
-	holder := env.BehindHolder(t)
+	t.Parallel()
+	env, ns, holder := lagging(t)
 	job := running(t, ns, "a", builders.Deadline(10))
 	env.AwaitCaches(t)
 	holder.Hold("trainjobs") // the failure is written and does not come back
@@ -66,9 +64,10 @@ func TestAJobSetThatHasEndedIsNotDeletedForADeadline(t *testing.T) {
 }
 
 func TestAJobThatCompletedWhileTheControllerStoodStillIsComplete(t *testing.T) {
-	ns := setUp(t)
+	t.Parallel()
+	env, ns := started(t)
 	job := running(t, ns, "a", builders.Deadline(8))
-	resume := pauseController(t)
+	resume := pauseController(t, env)
 	playCompleted(t, ns, "a")
 	until(t, job.CreationTimestamp.Add(10*time.Second))
 	resume()
@@ -76,8 +75,8 @@ func TestAJobThatCompletedWhileTheControllerStoodStillIsComplete(t *testing.T) {
 }
 
 func TestTheTTLOfAJobDeletesNoNewerOneOfItsName(t *testing.T) {
-	ns := setUp(t)
-	holder := env.BehindHolder(t)
+	t.Parallel()
+	env, ns, holder := lagging(t)
 	completed(t, ns, "a", builders.TTL(15))
 	awaitQuiet(t, ns)
 	holder.Hold("trainjobs")
@@ -94,8 +93,8 @@ func TestTheTTLOfAJobDeletesNoNewerOneOfItsName(t *testing.T) {
 }
 
 func TestNoJobSetIsMadeAgainForAJobThatIsSuspendedByNow(t *testing.T) {
-	ns := setUp(t)
-	holder := env.BehindHolder(t)
+	t.Parallel()
+	env, ns, holder := lagging(t)
 	running(t, ns, "a")
 	awaitQuiet(t, ns)
 	holder.Hold("trainjobs")
@@ -114,8 +113,8 @@ func TestNoJobSetIsMadeAgainForAJobThatIsSuspendedByNow(t *testing.T) {
 }
 
 func TestAJobSetThatHasCompletedIsNotSuspended(t *testing.T) {
-	ns := setUp(t)
-	holder := env.BehindHolder(t)
+	t.Parallel()
+	env, ns, holder := lagging(t)
 	running(t, ns, "a")
 	awaitQuiet(t, ns)
 	holder.Hold("jobsets")
@@ -142,8 +141,8 @@ func patching(zone string) string {
 // The Jobs of a suspended JobSet have what a patch has taken back. Somebody else resumes the
 // JobSet before the controller gets to making them anew.
 func TestNoJobOfAJobSetThatRunsByNowIsMadeAnew(t *testing.T) {
-	ns := setUp(t)
-	holder := env.BehindHolder(t)
+	t.Parallel()
+	env, ns, holder := lagging(t)
 	job := running(t, ns, "a")
 	setSuspend(t, ns, "a", true)
 	env.AwaitJobSet(t, job, true)
@@ -196,8 +195,8 @@ func awaitZone(t *testing.T, ns, zone string) {
 
 // Its builder was known when the snapshot was taken.
 func TestAJobIsNotFailedForTheKindOfARuntimeThatHasItsSnapshot(t *testing.T) {
-	ns := setUp(t)
-	holder := env.BehindHolder(t)
+	t.Parallel()
+	env, ns, holder := lagging(t)
 	holder.Hold("trainjobs")
 	holder.Hold("configmaps")
 	job := env.Create(t, newJob(ns, "a", builders.OpaqueRuntime("example.com", "Unheard", "big")))
@@ -218,7 +217,7 @@ func TestAJobIsNotFailedForTheKindOfARuntimeThatHasItsSnapshot(t *testing.T) {
 
 // wantUntouchedJobSet starts a controller that misses a change of job "a", waits until it has read
 // the job live, and checks that it leaves the JobSet as it is.
-func wantUntouchedJobSet(t *testing.T, ns, missed string) {
+func wantUntouchedJobSet(t *testing.T, env *harness.Env, ns, missed string) {
 	t.Helper()
 	since, generation := env.AuditNow(t), env.JobSetOf(t, ns, "a").Generation
 	env.WithStaleJobs(t, func() { env.PatchJob(t, ns, "a", missed) })
@@ -232,18 +231,21 @@ func wantUntouchedJobSet(t *testing.T, ns, missed string) {
 }
 
 func TestAJobThatWantsItsNodesAgainByNowLosesNone(t *testing.T) {
-	ns, spec := env.Namespace(t), builders.TorchSpec()
+	t.Parallel()
+	env, ns := withoutRuntime(t)
+	spec := builders.TorchSpec()
 	spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: 2, MaxNodes: 4}
-	createRuntime(t, ns, "torch", spec)
+	env.NewRuntime(t, ns, spec)
 	running(t, ns, "a", builders.Trainer(trainer.Trainer{NumNodes: new(int32(4))}))
 	env.WithoutController(t)
 	env.PatchJob(t, ns, "a", `{"spec":{"trainer":{"numNodes":2}}}`)
 
-	wantUntouchedJobSet(t, ns, `{"spec":{"trainer":{"numNodes":4}}}`)
+	wantUntouchedJobSet(t, env, ns, `{"spec":{"trainer":{"numNodes":4}}}`)
 }
 
 func TestAJobThatIsSuspendedAgainByNowIsNotResumed(t *testing.T) {
-	ns := setUp(t)
+	t.Parallel()
+	env, ns := started(t)
 	job := running(t, ns, "a")
 	setSuspend(t, ns, "a", true)
 	env.AwaitJobSet(t, job, true)
@@ -251,12 +253,12 @@ func TestAJobThatIsSuspendedAgainByNowIsNotResumed(t *testing.T) {
 	env.WithoutController(t)
 	setSuspend(t, ns, "a", false)
 
-	wantUntouchedJobSet(t, ns, harness.Suspend)
+	wantUntouchedJobSet(t, env, ns, harness.Suspend)
 }
 
 func TestANewJobDoesNotEndAsTheCachedJobSetOfAnOlderOneDid(t *testing.T) {
-	ns := setUp(t)
-	holder := env.BehindHolder(t)
+	t.Parallel()
+	env, ns, holder := lagging(t)
 	completed(t, ns, "a")
 	holder.Hold("jobsets")
 	deleteJob(t, ns, "a", metav1.DeletePropagationBackground)
@@ -272,12 +274,13 @@ func TestANewJobDoesNotEndAsTheCachedJobSetOfAnOlderOneDid(t *testing.T) {
 // The watch has shown the job only as it was created. Its status, which says that it has had
 // children, and its deletion are held back, while the deletion of a child is seen.
 func TestNoChildIsCreatedAgainForAJobThatIsDeletedByNow(t *testing.T) {
-	ns := env.Namespace(t)
+	t.Parallel()
+	env, ns := env.Scoped(t)
 	holder := env.BehindHolder(t)
 	env.Create(t, newJob(ns, "a"))
 	env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, soon)
 	holder.Hold("trainjobs")
-	createRuntime(t, ns, "torch", builders.TorchSpec())
+	env.NewRuntime(t, ns, builders.TorchSpec())
 	env.AwaitRequest(t, 0, ns, "create", "jobsets", 201)
 	awaitQuiet(t, ns)
 

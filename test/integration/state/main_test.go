@@ -22,6 +22,6 @@ func TestMain(m *testing.M) {
 		fmt.Println("skipped: these tests start a control plane")
 		return
 	}
-	harness.Parallel(64)
-	os.Exit(harness.Main(m, cluster.WithoutJobSetController(), &env, "--poll-period="+pollPeriod.String()))
+	harness.Parallel(12)
+	os.Exit(harness.MainScoped(m, cluster.WithoutJobSetController(), &env, "--poll-period="+pollPeriod.String()))
 }

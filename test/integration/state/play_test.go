@@ -33,21 +33,36 @@ const (
 	finalizer = "example.com/held-by-test"
 )
 
-// setUp makes a namespace with the runtime that newJob refers to.
+// setUp makes a namespace with the runtime that newJob refers to, and starts its controller.
 func setUp(t *testing.T) string {
 	t.Helper()
-	ns := env.Namespace(t)
-	createRuntime(t, ns, "torch", builders.TorchSpec())
+	_, ns := started(t)
 	return ns
 }
 
-func createRuntime(t *testing.T, ns, name string, spec trainer.TrainingRuntimeSpec) {
+// started is setUp for a test that does something to its controller.
+func started(t *testing.T, flags ...string) (*harness.Env, string) {
 	t.Helper()
-	runtime := builders.TrainingRuntime(name, spec)
-	runtime.Namespace = ns
-	if _, err := env.Trainer.TrainerV1alpha1().TrainingRuntimes(ns).Create(t.Context(), runtime, metav1.CreateOptions{}); err != nil {
-		t.Fatalf("create TrainingRuntime %s: %v", name, err)
-	}
+	env, ns := env.Scoped(t, flags...)
+	env.NewRuntime(t, ns, builders.TorchSpec())
+	env.WithController(t)
+	return env, ns
+}
+
+// lagging is started with the controller behind a holder of its watches.
+func lagging(t *testing.T) (*harness.Env, string, *harness.WatchHolder) {
+	t.Helper()
+	env, ns := env.Scoped(t)
+	env.NewRuntime(t, ns, builders.TorchSpec())
+	return env, ns, env.BehindHolder(t)
+}
+
+// withoutRuntime is started for a test that makes its runtime itself.
+func withoutRuntime(t *testing.T) (*harness.Env, string) {
+	t.Helper()
+	env, ns := env.Scoped(t)
+	env.WithController(t)
+	return env, ns
 }
 
 // editRuntime changes the runtime of a namespace.

@@ -15,18 +15,15 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// None of the tests in this file is parallel: they stop what the others need for long.
-
-func killController(t *testing.T) {
+func killController(t *testing.T, env *harness.Env) {
 	t.Helper()
 	if err := env.KillController(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { env.WithController(t) })
 }
 
 // pauseController makes the process stand still, until the function it returns is called.
-func pauseController(t *testing.T) (resume func()) {
+func pauseController(t *testing.T, env *harness.Env) (resume func()) {
 	t.Helper()
 	pid := env.Controller.Pid()
 	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
@@ -48,10 +45,11 @@ func until(t *testing.T, moment time.Time) {
 }
 
 func TestDeadlinesThatPassWhileTheControllerIsDownCreateNothing(t *testing.T) {
-	ns := setUp(t)
+	t.Parallel()
+	env, ns := started(t)
 	completedMeanwhile := running(t, ns, "completed", builders.Deadline(6))
 	env.WithoutController(t)
-	const jobs = 20
+	jobs := harness.Size(8, 20)
 	for i := range jobs {
 		env.Create(t, newJob(ns, fmt.Sprintf("late-%d", i), builders.Deadline(5), builders.Suspended(i%2 == 0)))
 	}
@@ -70,7 +68,8 @@ func TestDeadlinesThatPassWhileTheControllerIsDownCreateNothing(t *testing.T) {
 }
 
 func TestJobsWhoseTTLRunsAcrossAStopAreDeletedOnTime(t *testing.T) {
-	ns := setUp(t)
+	t.Parallel()
+	env, ns := started(t)
 	completed(t, ns, "overdue", builders.TTL(2))
 	job := completed(t, ns, "waiting", builders.TTL(10))
 	env.WithoutController(t)
@@ -91,7 +90,8 @@ func TestJobsWhoseTTLRunsAcrossAStopAreDeletedOnTime(t *testing.T) {
 }
 
 func TestRefusedDeletionOfAnOverdueJobSetIsRetriedAcrossARestart(t *testing.T) {
-	ns := setUp(t)
+	t.Parallel()
+	env, ns := started(t)
 	allow := forbidJobSets(t, ns, admission.Delete)
 	running(t, ns, "a", builders.Deadline(8))
 	job := env.AwaitState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, soon)
@@ -119,13 +119,14 @@ func TestRefusedDeletionOfAnOverdueJobSetIsRetriedAcrossARestart(t *testing.T) {
 }
 
 func TestKilledControllerLosesAndDoublesNothing(t *testing.T) {
-	ns := setUp(t)
+	t.Parallel()
+	env, ns := started(t)
 	before := env.AuditNow(t)
 	const jobs = 12
 	for i := range jobs {
 		env.Create(t, newJob(ns, fmt.Sprintf("a%d", i)))
 		if i%4 == 3 {
-			killController(t)
+			killController(t, env)
 			env.WithController(t)
 		}
 	}
@@ -147,15 +148,16 @@ func TestKilledControllerLosesAndDoublesNothing(t *testing.T) {
 	}
 }
 
+// Not parallel: it restarts the API server.
 func TestWhatIsDeletedWhileTheWatchIsCutIsNoticed(t *testing.T) {
-	ns := setUp(t)
+	env, ns := started(t)
 	running(t, ns, "a")
 	old := awaitJobSet(t, ns, "a", "", soon)
 	snapshot := awaitSnapshot(t, ns, "a", "", soon)
 
 	// While the process stands still it cannot come back to its watches before the
 	// deletions are over.
-	resume := pauseController(t)
+	resume := pauseController(t, env)
 	if err := env.Cluster.StopComponent(cluster.APIServer); err != nil {
 		t.Fatal(err)
 	}
@@ -177,15 +179,16 @@ func TestWhatIsDeletedWhileTheWatchIsCutIsNoticed(t *testing.T) {
 }
 
 func TestChildrenThatHaveGoneWithTheirJobsAreNotMadeAgain(t *testing.T) {
-	ns := setUp(t)
-	const jobs = 30
+	t.Parallel()
+	env, ns := started(t)
+	jobs := harness.Size(10, 30)
 	for i := range jobs {
 		running(t, ns, fmt.Sprintf("a%d", i))
 	}
 	awaitQuiet(t, ns)
 	before := env.AuditNow(t)
 	// Afterwards the watches tell of the jobs and of their children in whatever order.
-	resume := pauseController(t)
+	resume := pauseController(t, env)
 	background := metav1.DeletePropagationBackground
 	if err := trainJobs(ns).DeleteCollection(t.Context(), metav1.DeleteOptions{PropagationPolicy: &background}, metav1.ListOptions{}); err != nil {
 		t.Fatal(err)
@@ -209,7 +212,8 @@ func TestChildrenThatHaveGoneWithTheirJobsAreNotMadeAgain(t *testing.T) {
 }
 
 func TestRestartedControllerWritesNothingWhenNothingHasHappened(t *testing.T) {
-	ns := setUp(t)
+	t.Parallel()
+	env, ns := started(t)
 	running(t, ns, "running", builders.Deadline(3600))
 	completed(t, ns, "completed", builders.TTL(3600))
 	env.Create(t, newJob(ns, "held", builders.Suspended(true)))

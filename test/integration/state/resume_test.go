@@ -1,7 +1,6 @@
 package state
 
 import (
-	"context"
 	"testing"
 	"time"
 
@@ -10,35 +9,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// None of the tests in this file is parallel: they stop what the others need.
-
 const fromResume = "--active-deadline-from=resume"
-
-// countFromResume runs the controller with deadlines that count from the last resume,
-// until the test ends. What it returns kills that controller and starts another.
-func countFromResume(t *testing.T) (kill, start func()) {
-	t.Helper()
-	env.WithoutController(t)
-	start = func() {
-		t.Helper()
-		if err := env.StartController(context.Background(), fromResume); err != nil {
-			t.Fatal(err)
-		}
-	}
-	kill = func() {
-		t.Helper()
-		if err := env.KillController(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	t.Cleanup(func() { // before the one of stopController, which finds no controller then
-		if err := env.StopController(); err != nil {
-			t.Error(err)
-		}
-	})
-	start()
-	return kill, start
-}
 
 // resumedAt is when the controller has noted that the job was resumed.
 func resumedAt(t *testing.T, ns, name string) time.Time {
@@ -65,8 +36,8 @@ func wantFailedAfter(t *testing.T, job *trainer.TrainJob, start time.Time, want 
 }
 
 func TestDeadlineThatCountsFromTheResume(t *testing.T) {
-	ns := setUp(t)
-	kill, start := countFromResume(t)
+	t.Parallel()
+	env, ns := started(t, fromResume)
 	const limit = 12 * time.Second
 	never := env.Create(t, newJob(ns, "never-suspended", builders.Deadline(12)))
 	env.Create(t, newJob(ns, "held", builders.Suspended(true), builders.Deadline(12)))
@@ -89,8 +60,8 @@ func TestDeadlineThatCountsFromTheResume(t *testing.T) {
 	}
 	began := map[string]time.Time{"held": resumedAt(t, ns, "held"), "again": resumedAt(t, ns, "again")}
 	env.AwaitState(t, ns, "held", trainer.TrainJobPending, trainer.ReasonWaitingForPods, soon)
-	kill()
-	start() // finds the moment in the objects
+	killController(t, env)
+	env.WithController(t) // finds the moment in the objects
 	for name, resumed := range began {
 		job := env.AwaitState(t, ns, name, trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, time.Minute)
 		wantFailedAfter(t, job, resumed, limit)
@@ -99,15 +70,15 @@ func TestDeadlineThatCountsFromTheResume(t *testing.T) {
 }
 
 func TestResumesWhileTheControllerIsDownAreNotFailedByOldTimes(t *testing.T) {
-	ns := setUp(t)
-	kill, start := countFromResume(t)
+	t.Parallel()
+	env, ns := started(t, fromResume)
 	const seconds, limit = 8, 8 * time.Second
 	env.Create(t, newJob(ns, "noted", builders.Suspended(true), builders.Deadline(seconds)))
 	env.AwaitState(t, ns, "noted", trainer.TrainJobSuspended, "", soon)
 	env.Create(t, newJob(ns, "suspended-unnoted", builders.Deadline(seconds)))
 	awaitJobSet(t, ns, "suspended-unnoted", "", soon)
 	env.AwaitState(t, ns, "suspended-unnoted", trainer.TrainJobPending, trainer.ReasonWaitingForPods, soon)
-	kill()
+	killController(t, env)
 
 	setSuspend(t, ns, "noted", false)
 	setSuspend(t, ns, "suspended-unnoted", true)
@@ -116,7 +87,7 @@ func TestResumesWhileTheControllerIsDownAreNotFailedByOldTimes(t *testing.T) {
 	last := env.Create(t, newJob(ns, "overdue", builders.Deadline(seconds)))
 	until(t, last.CreationTimestamp.Add(limit+2*time.Second)) // beyond the deadline of each, if it counted from its creation
 
-	start()
+	env.WithController(t)
 	env.AwaitState(t, ns, "overdue", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, soon)
 	env.AwaitState(t, ns, "suspended-unnoted", trainer.TrainJobSuspended, "", soon)
 	began := map[string]time.Time{}

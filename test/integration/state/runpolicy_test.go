@@ -42,8 +42,8 @@ func awaitLimits(t *testing.T, ns, name string, deadline int64, ttl int32) {
 
 func TestLimitsOfTheRuntimeEndAndDeleteAJobThatSetsNone(t *testing.T) {
 	t.Parallel()
-	ns := env.Namespace(t)
-	createRuntime(t, ns, "torch", limitedTo(6, 4))
+	env, ns := withoutRuntime(t)
+	env.NewRuntime(t, ns, limitedTo(6, 4))
 	created := env.Create(t, newJob(ns, "a")).CreationTimestamp.Time
 	env.Create(t, newJob(ns, "own", builders.Deadline(300), builders.TTL(200)))
 	env.Create(t, newJob(ns, "queued", builders.Suspended(true)))
@@ -64,9 +64,9 @@ func TestLimitsOfTheRuntimeEndAndDeleteAJobThatSetsNone(t *testing.T) {
 // A later edit of the runtime changes no job, in neither direction.
 func TestLimitsOfARuntimeThatIsEditedChangeNoJob(t *testing.T) {
 	t.Parallel()
-	ns := env.Namespace(t)
-	createRuntime(t, ns, "torch", limitedTo(0, 0))
-	createRuntime(t, ns, "limited", limitedTo(3600, 1800))
+	env, ns := withoutRuntime(t)
+	env.NewRuntime(t, ns, limitedTo(0, 0))
+	env.NewNamedRuntime(t, ns, "limited", limitedTo(3600, 1800))
 	env.Create(t, newJob(ns, "free"))
 	env.Create(t, newJob(ns, "limited", builders.Runtime(trainer.TrainingRuntimeKind, "limited")))
 	awaitLimits(t, ns, "free", 0, 0)
@@ -90,7 +90,7 @@ func TestLimitsOfARuntimeThatIsEditedChangeNoJob(t *testing.T) {
 
 func TestNothingIsCreatedForAJobWhoseRuntimeComesAfterItsDeadline(t *testing.T) {
 	t.Parallel()
-	ns := env.Namespace(t)
+	env, ns := withoutRuntime(t)
 	before := env.AuditNow(t)
 	job := env.Create(t, newJob(ns, "a"))
 	env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, soon)
@@ -100,7 +100,7 @@ func TestNothingIsCreatedForAJobWhoseRuntimeComesAfterItsDeadline(t *testing.T) 
 		}
 		return nothing
 	})
-	createRuntime(t, ns, "torch", limitedTo(2, 0))
+	env.NewRuntime(t, ns, limitedTo(2, 0))
 	env.AwaitState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, soon)
 	if created := requests(t, before, ns, cluster.AuditFilter{Verbs: []string{"create"}, Resource: "jobsets"}); len(created) > 0 {
 		t.Errorf("a JobSet was created:\n%s", listed(created))

@@ -28,19 +28,20 @@ func wantMessage(t *testing.T, job *trainer.TrainJob, words ...string) {
 	}
 }
 
-// This test and the two below are not parallel: they want a wake-up within two seconds.
 func TestJobWaitsForItsRuntimeAndGoesOnWhenItIsCreated(t *testing.T) {
-	ns := env.Namespace(t)
+	t.Parallel()
+	env, ns := withoutRuntime(t)
 	env.Create(t, newJob(ns, "a"))
 	job := env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, soon)
 	wantMessage(t, job, `TrainingRuntime "torch"`, ns)
-	createRuntime(t, ns, "torch", builders.TorchSpec())
+	env.NewRuntime(t, ns, builders.TorchSpec())
 	awaitJobSet(t, ns, "a", "", awake)
 	env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, soon)
 }
 
 func TestJobWaitsForItsClusterRuntime(t *testing.T) {
-	ns := env.Namespace(t)
+	t.Parallel()
+	env, ns := withoutRuntime(t)
 	name := "of-" + ns
 	env.Create(t, newJob(ns, "a", builders.Runtime(trainer.ClusterTrainingRuntimeKind, name)))
 	env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, soon)
@@ -59,6 +60,7 @@ func TestJobWaitsForItsClusterRuntime(t *testing.T) {
 }
 
 func TestRuntimeThatCannotBeUsedIsExplainedAndItsEditWakesTheJob(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		spoil func(*trainer.TrainingRuntimeSpec)
 		words []string
@@ -84,10 +86,10 @@ func TestRuntimeThatCannotBeUsedIsExplainedAndItsEditWakesTheJob(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			ns := env.Namespace(t)
+			env, ns := withoutRuntime(t)
 			spec := builders.TorchSpec()
 			test.spoil(&spec)
-			createRuntime(t, ns, "torch", spec)
+			env.NewRuntime(t, ns, spec)
 			before := env.AuditNow(t)
 			env.Create(t, newJob(ns, "a"))
 			job := env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonRuntimeInvalid, soon)
@@ -102,10 +104,10 @@ func TestRuntimeThatCannotBeUsedIsExplainedAndItsEditWakesTheJob(t *testing.T) {
 
 func TestSecondMistakeInARuntimeReplacesTheFirst(t *testing.T) {
 	t.Parallel()
-	ns := env.Namespace(t)
+	env, ns := withoutRuntime(t)
 	spec := builders.TorchSpec()
 	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Name = "main"
-	createRuntime(t, ns, "torch", spec)
+	env.NewRuntime(t, ns, spec)
 	env.Create(t, newJob(ns, "a"))
 	env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonRuntimeInvalid, soon)
 	editRuntime(t, ns, "torch", func(spec *trainer.TrainingRuntimeSpec) {
@@ -180,9 +182,10 @@ func awaitedConflict(t *testing.T, ns string) string {
 }
 
 func TestSnapshotThatIsNotARuntimeIsExplained(t *testing.T) {
-	ns := setUp(t)
+	t.Parallel()
+	env, ns := started(t)
 	env.Create(t, newJob(ns, "a", builders.Suspended(true)))
-	cm := replaceSnapshot(t, ns, "a", "{corrupt")
+	cm := replaceSnapshot(t, env, ns, "a", "{corrupt")
 	awaitRecorded(t, ns, "a", cm)
 	setSuspend(t, ns, "a", false)
 	job := env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonSnapshotInvalid, soon)
@@ -192,10 +195,11 @@ func TestSnapshotThatIsNotARuntimeIsExplained(t *testing.T) {
 }
 
 func TestSnapshotEditedInPlaceIsRefused(t *testing.T) {
-	ns := setUp(t)
+	t.Parallel()
+	env, ns := started(t)
 	// Not immutable, as Trainer leaves them: only such a snapshot can be edited.
 	job := env.Create(t, newJob(ns, "a", builders.Suspended(true)))
-	cm := replaceSnapshot(t, ns, "a", awaitSnapshot(t, ns, "a", "", soon).Data[runtimesnapshot.DataKey])
+	cm := replaceSnapshot(t, env, ns, "a", awaitSnapshot(t, ns, "a", "", soon).Data[runtimesnapshot.DataKey])
 	awaitRecorded(t, ns, "a", cm)
 	cm.Data[runtimesnapshot.DataKey] += "# an edit\n"
 	if _, err := env.Core.CoreV1().ConfigMaps(ns).Update(t.Context(), cm, metav1.UpdateOptions{}); err != nil {
@@ -211,8 +215,8 @@ func TestSnapshotEditedInPlaceIsRefused(t *testing.T) {
 
 // replaceSnapshot puts another ConfigMap, of the job's own but not immutable, in the place
 // of its snapshot. The controller, which makes a missing snapshot anew at once, stands still
-// meanwhile, so the test must not be parallel.
-func replaceSnapshot(t *testing.T, ns, name, data string) *corev1.ConfigMap {
+// meanwhile.
+func replaceSnapshot(t *testing.T, env *harness.Env, ns, name, data string) *corev1.ConfigMap {
 	t.Helper()
 	client := env.Core.CoreV1().ConfigMaps(ns)
 	old := awaitSnapshot(t, ns, name, "", soon)
@@ -223,7 +227,7 @@ func replaceSnapshot(t *testing.T, ns, name, data string) *corev1.ConfigMap {
 	}
 	var created *corev1.ConfigMap
 	harness.Eventually(t, soon, func() string {
-		defer pauseController(t)()
+		defer pauseController(t, env)()
 		if err := client.Delete(t.Context(), cm.Name, metav1.DeleteOptions{}); err != nil {
 			return err.Error()
 		}
@@ -237,9 +241,10 @@ func replaceSnapshot(t *testing.T, ns, name, data string) *corev1.ConfigMap {
 }
 
 func TestSnapshotEditedWhileTheJobRunsIsWarnedOf(t *testing.T) {
-	ns := setUp(t)
+	t.Parallel()
+	env, ns := started(t)
 	running(t, ns, "a")
-	cm := replaceSnapshot(t, ns, "a", awaitSnapshot(t, ns, "a", "", soon).Data[runtimesnapshot.DataKey])
+	cm := replaceSnapshot(t, env, ns, "a", awaitSnapshot(t, ns, "a", "", soon).Data[runtimesnapshot.DataKey])
 	awaitRecorded(t, ns, "a", cm)
 	cm.Data[runtimesnapshot.DataKey] += "# an edit\n"
 	if _, err := env.Core.CoreV1().ConfigMaps(ns).Update(t.Context(), cm, metav1.UpdateOptions{}); err != nil {

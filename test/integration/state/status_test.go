@@ -212,7 +212,7 @@ func TestManyStatusPatchesLoseNothingOfOtherClients(t *testing.T) {
 		_, _ = trainJobs(ns).UpdateStatus(t.Context(), job, metav1.UpdateOptions{})
 	}
 	other(0) // once while nobody else writes
-	paced(t, 50*time.Millisecond, 10*time.Second, func(i int) {
+	paced(t, 50*time.Millisecond, harness.Size(4*time.Second, 10*time.Second), func(i int) {
 		counters := builders.Ready("node")
 		if i%2 == 0 {
 			counters = builders.Waiting("node")

@@ -25,7 +25,7 @@ func TestDeadlineOfAJobThatNothingWasCreatedFor(t *testing.T) {
 	env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, soon)
 	job := env.AwaitState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 2*soon)
 	wantFailedAt(t, job, 6)
-	createRuntime(t, ns, "missing", builders.TorchSpec())
+	env.NewNamedRuntime(t, ns, "missing", builders.TorchSpec())
 	harness.Consistently(t, awake, func() string {
 		if state := env.Job(t, ns, "a").Status.State; state != trainer.TrainJobFailed {
 			return "the failed job is " + string(state)
@@ -70,8 +70,8 @@ func TestDeadlineGoesOnWhileTheJobIsBeingDeleted(t *testing.T) {
 func TestCompletionAtTheDeadlineIsTheOneEnd(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	const jobs = 20
-	due := time.Now().Add(40 * time.Second)
+	jobs := harness.Size(10, 20)
+	due := time.Now().Add(time.Duration(2*jobs) * time.Second)
 	for i := range jobs {
 		seconds := max(1, int64(time.Until(due)/time.Second))
 		env.Create(t, newJob(ns, fmt.Sprintf("a%d", i), builders.Deadline(seconds)))

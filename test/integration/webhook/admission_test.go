@@ -140,7 +140,7 @@ func TestARuntimeAndItsJobAreAppliedTogether(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	runtimes := env.Trainer.TrainerV1alpha1().TrainingRuntimes(namespace)
-	for i := range 30 {
+	for i := range harness.Size(10, 30) {
 		name := fmt.Sprintf("together-%d", i)
 		runtime := builders.TrainingRuntime(name, builders.TorchSpec())
 		runtime.Namespace = namespace

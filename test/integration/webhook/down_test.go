@@ -88,6 +88,7 @@ func TestANamespaceGoesWhileNobodyAnswers(t *testing.T) {
 // The runtime of a job may be edited, broken or deleted: the webhook goes by the job's
 // snapshot.
 func TestJobsAreNotLockedByTheirRuntime(t *testing.T) {
+	t.Parallel()
 	upsets := map[string]string{
 		"edited": `[{"op":"replace","path":"/spec/template/spec/replicatedJobs/0/name","value":"worker"}]`,
 		"gone":   "",

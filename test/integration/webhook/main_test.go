@@ -36,11 +36,15 @@ func prepare(ctx context.Context) error {
 	if err := env.RegisterWebhooks(ctx, proxy.Address()); err != nil {
 		return fmt.Errorf("register the webhooks: %w", err)
 	}
-	env.Flags = harness.WebhookFlags(address)
+	env.Flags = webhookFlags(address)
 	if err := env.StartController(ctx); err != nil {
 		return err
 	}
 	return env.AwaitWebhooks(ctx)
+}
+
+func webhookFlags(address string) []string {
+	return append(harness.WebhookFlags(address), "--poll-period=1s")
 }
 
 // apply runs kubectl apply on YAML, and returns what a user reads and whether it worked.

@@ -21,10 +21,12 @@ import (
 
 // paceEnv is the time between two creates in the test of rotations. Certificates live as
 // many times longer whatever it is, so that there are as many rotations.
-const (
-	paceEnv     = "TRAINJOB_ROTATION_PACE"
-	defaultPace = 160 * time.Millisecond
-	perLifetime = 125 // creates
+const paceEnv = "TRAINJOB_ROTATION_PACE"
+
+var (
+	creates     = harness.Size(64, 200)
+	perLifetime = creates * 5 / 8
+	defaultPace = 20 * time.Second / time.Duration(perLifetime)
 )
 
 func pace(t *testing.T) time.Duration {
@@ -47,7 +49,7 @@ func replica(t *testing.T, name string, flags ...string) (*harness.Controller, s
 	if err != nil {
 		t.Fatal(err)
 	}
-	flags = append(harness.WebhookFlags(address), flags...)
+	flags = append(webhookFlags(address), flags...)
 	c, err := harness.StartController(t.Context(), env.Binary, env.ControllerKubeconfig(), filepath.Join(t.TempDir(), name+".log"), flags...)
 	if err != nil {
 		t.Fatal(err)
@@ -130,12 +132,12 @@ func (w *watcher) run(ctx context.Context, addresses []string) {
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(20 * time.Millisecond):
+		case <-time.After(w.trusted / 4):
 		}
 	}
 }
 
-// Two hundred jobs are created across two rotations by two replicas, and none is refused.
+// Jobs are created across two rotations by two replicas, and none is refused.
 func TestCertificatesRotateUnnoticed(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
@@ -151,7 +153,7 @@ func TestCertificatesRotateUnnoticed(t *testing.T) {
 		}
 	})
 	pace := pace(t)
-	lifetime := perLifetime * pace
+	lifetime := time.Duration(perLifetime) * pace
 	flags := []string{"--webhook-cert-lifetime=" + lifetime.String(), "--leader-elect=true"}
 	own := proxy.Backends()
 	t.Cleanup(func() { behindProxy(t, own...) })
@@ -166,10 +168,9 @@ func TestCertificatesRotateUnnoticed(t *testing.T) {
 	seen := &watcher{trusted: lifetime / 30, serials: map[string]map[string]bool{}}
 	var running sync.WaitGroup
 	running.Go(func() { seen.run(watching, []string{first, second}) })
-	const jobs = 200
 	ticker := time.NewTicker(pace)
 	defer ticker.Stop()
-	for i := range jobs {
+	for i := range creates {
 		job := builders.TrainJob(fmt.Sprintf("job-%d", i), builders.Runtime(trainer.TrainingRuntimeKind, harness.RuntimeName), builders.Suspended(true))
 		job.Namespace = namespace
 		if _, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Create(t.Context(), job, metav1.CreateOptions{}); err != nil {
