@@ -109,7 +109,12 @@ run: build ## Run the controller against the local control plane, with more FLAG
 	KUBE_CACHE_MUTATION_DETECTOR=false bin/trainjob-controller --kubeconfig .local/cluster/kubeconfig --leader-elect=false --webhook=false --bind-address 127.0.0.1:8080 $(FLAGS)
 
 .PHONY: test
-test: race-notice test-unit test-integration test-bench ## Run all tests, those on a real control plane too.
+test: race-notice test-unit cluster-build ## Run all tests, those on a real control plane too.
+	@$(MAKE) --no-print-directory -j $(if $(filter 1,$(P)),1,2) test-integration test-helm test-bench
+
+.PHONY: test-long
+test-long: ## Run the tests on a control plane with hundreds of jobs where make test takes dozens.
+	TRAINJOB_LONG=1 $(MAKE) test-integration test-bench P=1
 
 .PHONY: race-notice
 race-notice:
@@ -125,14 +130,18 @@ test-unit: ## Run the tests that need no control plane.
 
 # How many packages at a time. They wait most of the time; P=1 is for a machine that is busy.
 P ?= 2
-# These start first, so that none of them runs alone at the end.
-SLOWEST := $(addprefix ./test/integration/,state deploy stack)
+# The long ones start first, so that none of them runs alone at the end; those that hold timers to
+# the second not before the tests of Helm and of the benchmark are over.
+SLOWEST := $(addprefix ./test/integration/,deploy gang snapshot stack crash migration state webhook kueue)
 .PHONY: test-integration
 test-integration: cluster-build ## Run the tests on a local control plane, P=2 packages at a time.
 	rm -rf .local/rights
 	TRAINJOB_RIGHTS='$(CURDIR)/.local/rights' $(TEST) -p $(P) -count 1 -timeout 30m $(SLOWEST) ./test/chaos ./test/integration/... ./test/cluster/...
 	CGO_ENABLED=0 go run ./test/rights -used .local/rights
-	cd hack/chart && TRAINJOB_HELM=1 CGO_ENABLED=0 go test -count 1 -run Helm .
+
+.PHONY: test-helm
+test-helm: ## Install the chart with Helm on a local control plane.
+	cd hack/chart && TRAINJOB_HELM=1 CGO_ENABLED=0 go test -count 1 -timeout 30m -run Helm .
 
 .PHONY: e2e-needs
 e2e-needs: ## Say what this machine lacks for "make e2e", if anything.

@@ -31,7 +31,7 @@ const patience = 3 * time.Minute
 func TestMain(m *testing.M) {
 	tests := filepath.Join(harness.SourceDir(), "test")
 	options := cluster.WithoutJobSetController()
-	options.CRDDirs = []string{filepath.Join(tests, "slurm", "crds"), filepath.Join(tests, "integration", "helpers", "testdata", "coscheduling.yaml")}
+	options.CRDDirs = []string{filepath.Join(tests, "slurm", "crds"), filepath.Join(tests, "integration", "snapshot", "testdata", "coscheduling.yaml")}
 	os.Exit(harness.MainWithoutController(m, options, &env, harness.Start))
 }
 
@@ -133,12 +133,10 @@ func newNamespace(t *testing.T) string {
 	return created.Name
 }
 
-// empty deletes the jobs and runtimes of a namespace, so that no later controller loads them.
+// empty leaves nothing in a namespace for a later controller to load.
 func empty(t *testing.T, namespace string) {
 	t.Helper()
-	for _, kind := range []schema.GroupVersionResource{trainJobs, runtimes} {
-		must(t, env.Dynamic.Resource(kind).Namespace(namespace).DeleteCollection(t.Context(), metav1.DeleteOptions{}, metav1.ListOptions{}))
-	}
+	must(t, env.Empty(t.Context(), namespace))
 }
 
 var (

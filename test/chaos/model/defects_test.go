@@ -49,7 +49,7 @@ var defects = map[string]defect{
 		"controller/jobset", `trainjob.Suspended(job) || trainjob.BeingDeleted(job) || seen.snapshot == nil`, `trainjob.Suspended(job) || seen.snapshot == nil`, "is created for a job",
 	},
 	"a stranger's ConfigMap is adopted as the snapshot": {
-		"controller/snapshot", `trainjob.OwnershipOf(job, cm) != trainjob.Ours`, `trainjob.OwnershipOf(job, cm) == trainjob.Older`, "which is nobody's",
+		"controller/snapshot", `trainjob.OwnershipOf(job, seen.existing) == trainjob.Ours`, `trainjob.OwnershipOf(job, seen.existing) != trainjob.Older`, "which is nobody's",
 	},
 }
 

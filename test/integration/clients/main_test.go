@@ -19,6 +19,7 @@ import (
 var env harness.Env
 
 func TestMain(m *testing.M) {
+	harness.Parallel(8)
 	os.Exit(harness.MainPrepared(m, cluster.FullStack(), &env, env.StartAsDeployed))
 }
 

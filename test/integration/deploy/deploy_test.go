@@ -176,6 +176,7 @@ func installCRDsOf(t *testing.T, module string, files ...string) {
 }
 
 func TestThePrometheusOperatorTakesMonitorAndRules(t *testing.T) {
+	t.Parallel()
 	const crds = "example/prometheus-operator-crd/monitoring.coreos.com_"
 	installCRDsOf(t, "github.com/prometheus-operator/prometheus-operator", crds+"servicemonitors.yaml", crds+"prometheusrules.yaml")
 	env.Kubectl(t, "apply", "-f", folder("deploy", "base", "namespace.yaml"))
@@ -185,6 +186,7 @@ func TestThePrometheusOperatorTakesMonitorAndRules(t *testing.T) {
 
 // An object of the API has at most a megabyte or so.
 func TestTheDashboardFitsIntoAConfigMap(t *testing.T) {
+	t.Parallel()
 	env.Kubectl(t, "create", "namespace", "monitoring")
 	t.Cleanup(func() {
 		_, _ = env.TryKubectl(context.Background(), "delete", "namespace", "monitoring", "--wait=false")

@@ -199,11 +199,7 @@ func TestPreemptionTakesAllOfAGang(t *testing.T) {
 	ns := room(t, slots(4)...)
 	low, high := priority(t, ns+"-low", 10), priority(t, ns+"-high", 1000)
 	for name, class := range map[string]string{"low": low, "high": high} {
-		runtime := builders.TrainingRuntime(name, inRoom(ns, builders.TorchSpec(), 3, trainer.WorkloadPodGroupPolicySource{PriorityClassName: class}))
-		runtime.Namespace = ns
-		if _, err := env.Trainer.TrainerV1alpha1().TrainingRuntimes(ns).Create(t.Context(), runtime, metav1.CreateOptions{}); err != nil {
-			t.Fatal(err)
-		}
+		env.NewNamedRuntime(t, ns, name, inRoom(ns, builders.TorchSpec(), 3, trainer.WorkloadPodGroupPolicySource{PriorityClassName: class}))
 	}
 	env.NewJob(t, ns, "low", builders.Runtime(trainer.TrainingRuntimeKind, "low"))
 	first := awaitWhole(t, ns, "low", 3)
@@ -321,11 +317,7 @@ func TestATopologyKeepsAGangInOneRack(t *testing.T) {
 	}
 	start := func(name string, n int) []corev1.Pod {
 		t.Helper()
-		runtime := builders.TrainingRuntime(name, more[name])
-		runtime.Namespace = ns
-		if _, err := env.Trainer.TrainerV1alpha1().TrainingRuntimes(ns).Create(t.Context(), runtime, metav1.CreateOptions{}); err != nil {
-			t.Fatal(err)
-		}
+		env.NewNamedRuntime(t, ns, name, more[name])
 		env.NewJob(t, ns, name, builders.Runtime(trainer.TrainingRuntimeKind, name))
 		return awaitWhole(t, ns, name, n)
 	}

@@ -55,7 +55,7 @@ func TestAnElasticJobTakesNodesAndGivesThemBackWhileItRuns(t *testing.T) {
 	t.Parallel()
 	ns := room(t, slots(4)...)
 	env.NewRuntime(t, ns, elastic(ns))
-	job := env.NewJob(t, ns, "a", nodes(2), builders.Deadline(3600), builders.TTL(20))
+	job := env.NewJob(t, ns, "a", nodes(2), builders.Deadline(3600), builders.TTL(10))
 	first := awaitNodes(t, ns, "a", 2)
 	_, group := gangObjects(t, job)
 
@@ -91,7 +91,7 @@ func TestAnElasticJobTakesNodesAndGivesThemBackWhileItRuns(t *testing.T) {
 	checkVariables(t, ns, job)
 
 	limits := env.Job(t, ns, "a").Status.Lifecycle
-	if ptr.Deref(limits.ActiveDeadlineSeconds, 0) != 3600 || ptr.Deref(limits.TTLSecondsAfterFinished, 0) != 20 {
+	if ptr.Deref(limits.ActiveDeadlineSeconds, 0) != 3600 || ptr.Deref(limits.TTLSecondsAfterFinished, 0) != 10 {
 		t.Errorf("the limits have become %v", limits)
 	}
 	env.LetGo(t, ns, "a", "node")

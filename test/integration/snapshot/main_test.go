@@ -2,6 +2,9 @@
 // JobSets are edited, deleted or in the way. Nobody acts on JobSets here but the tests,
 // which play the JobSet controller where a job has to go on.
 //
+// The files helpers_* test what else is built from a snapshot: hostfiles and keys for MPI, and
+// PodGroups for gang schedulers.
+//
 // The files opaque_* test runtimes of kinds that the controller does not understand. The
 // builder of SlurmRuntimes is the program in test/slurm; the other kinds have none.
 package snapshot

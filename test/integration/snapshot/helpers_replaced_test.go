@@ -1,4 +1,4 @@
-package helpers
+package snapshot
 
 import (
 	"path/filepath"
@@ -70,7 +70,7 @@ func TestHelpersFollowASnapshotThatWasTakenAnew(t *testing.T) {
 				t.Errorf("the hostfile has %d lines, before one node more %d", got, hosts)
 			}
 
-			complete(t, namespace, "a")
+			setJobSetStatus(t, namespace, "a", completed)
 			env.AwaitState(t, namespace, "a", trainer.TrainJobComplete, "", harness.Soon)
 			harness.Eventually(t, harness.Soon, func() string {
 				if podGroupOf(t, scheduler.group, scheduler.version, namespace, "a") != nil {

@@ -1,4 +1,4 @@
-package helpers
+package snapshot
 
 import (
 	"fmt"
@@ -35,7 +35,7 @@ func TestManyMPIJobsAtOnceGetTheirKeysOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	env.PatchJob(t, namespace, jobs[0].Name, `{"metadata":{"labels":{"touched":"true"}}}`)
-	complete(t, namespace, jobs[0].Name)
+	setJobSetStatus(t, namespace, jobs[0].Name, completed)
 	env.AwaitState(t, namespace, jobs[0].Name, trainer.TrainJobComplete, "", harness.Soon)
 
 	want := map[string]int{"create configmaps": 2 * count, "create secrets": count, "create jobsets": count, "patch trainjobs/status": count + 1}

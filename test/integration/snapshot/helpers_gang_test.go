@@ -1,4 +1,4 @@
-package helpers
+package snapshot
 
 import (
 	"fmt"
@@ -85,7 +85,7 @@ func TestAGangJobStartsWhenItsSchedulerIsInstalled(t *testing.T) {
 		}
 	}
 
-	complete(t, namespace, "a-0")
+	setJobSetStatus(t, namespace, "a-0", completed)
 	env.AwaitState(t, namespace, "a-0", trainer.TrainJobComplete, "", harness.Soon)
 	harness.Eventually(t, harness.Soon, func() string {
 		if podGroupOf(t, "scheduling.x-k8s.io", "v1alpha1", namespace, "a-0") != nil {
@@ -146,7 +146,7 @@ func TestAfterARestartNoFinishedJobCostsACall(t *testing.T) {
 		namespaces = append(namespaces, namespace)
 		env.NewRuntime(t, namespace, spec)
 		env.AwaitJobSet(t, env.NewJob(t, namespace, "complete", builders.TTL(3600)), false)
-		complete(t, namespace, "complete")
+		setJobSetStatus(t, namespace, "complete", completed)
 		env.AwaitJobSet(t, env.NewJob(t, namespace, "late", builders.Deadline(5)), false)
 	}
 	for _, namespace := range namespaces {
@@ -187,7 +187,7 @@ func TestTheEndOfAJobDeletesNoGroupOfANewerOneOfItsName(t *testing.T) {
 	env.NewJob(t, namespace, "a")
 	env.AwaitState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Soon)
 	group := podGroupOf(t, "scheduling.x-k8s.io", "v1alpha1", namespace, "a")
-	complete(t, namespace, "a")
+	setJobSetStatus(t, namespace, "a", completed)
 	env.AwaitRequest(t, 0, namespace, "delete", "podgroups", http.StatusOK)
 	groups := env.Dynamic.Resource(group.GroupVersionKind().GroupVersion().WithResource("podgroups")).Namespace(namespace)
 
