@@ -130,8 +130,8 @@ test-unit: ## Run the tests that need no control plane.
 
 # How many packages at a time. They wait most of the time; P=1 is for a machine that is busy.
 P ?= 2
-# The long ones start first, so that none of them runs alone at the end; those that hold timers to
-# the second not before the tests of Helm and of the benchmark are over.
+# The long ones start first, so that none of them runs alone at the end. Those that hold timers to
+# the second come when the tests of Helm and of the benchmark are usually over.
 SLOWEST := $(addprefix ./test/integration/,deploy gang snapshot stack crash migration state webhook kueue)
 .PHONY: test-integration
 test-integration: cluster-build ## Run the tests on a local control plane, P=2 packages at a time.

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	certutil "k8s.io/client-go/util/cert"
 
@@ -64,8 +65,11 @@ func TestAListenerAnswersOverTLSUntilItIsStopped(t *testing.T) {
 		response.Body.Close()
 		t.Error("it answers after it was stopped")
 	}
-	if open := listener.open.Load(); open != 0 {
-		t.Errorf("%d connections are still open", open)
+	// The server reports a closed connection from that one's goroutine, a moment later.
+	for end := time.Now().Add(30 * time.Second); listener.open.Load() != 0; time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("%d connections are still open", listener.open.Load())
+		}
 	}
 }
 

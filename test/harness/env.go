@@ -264,7 +264,7 @@ func describe(conditions []metav1.Condition) string {
 }
 
 // WithoutController stops the controller for what a test prepares. Whatever becomes of the
-// test, the next one finds a controller.
+// test, the next one finds a controller, unless this one was the test's own.
 func (e *Env) WithoutController(t *testing.T) {
 	t.Helper()
 	if err := e.StopController(); err != nil {

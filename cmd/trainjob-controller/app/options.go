@@ -90,7 +90,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	o.addOpaqueFlags(fs)
 
 	fs.StringVar(&o.ActiveDeadlineFrom, "active-deadline-from", o.ActiveDeadlineFrom, "What activeDeadlineSeconds of a TrainJob counts from: creation, time in suspension included; or resume, the last resume (or creation if there was none), with no deadline while the job is suspended. All replicas must be given the same.")
-	fs.DurationVar(&o.PollPeriod, "poll-period", o.PollPeriod, "Longest time between two polls or retries, as of a refused write, a missing kind, an opaque runtime, pods that do not start, or the webhooks' certificate; from 1s to 1m. A refused scaling waits five times as long.")
+	fs.DurationVar(&o.PollPeriod, "poll-period", o.PollPeriod, "Longest time between two polls or retries of the controllers, as of a refused write, a missing kind, an opaque runtime, pods that do not start, or the webhooks' certificate; from 1s to 1m. A refused scaling waits five times as long.")
 	fs.DurationVar(&o.PreflightQuarantine, "preflight-quarantine", o.PreflightQuarantine, "How long a node that preflight has found at fault gets the label preflight.trainer.kubeflow.org/quarantined, such as 24h; 0 labels none. The runtimes with preflight keep off nodes with it. Needs the right to list and patch nodes; see docs/preflight.md.")
 
 	fs = sections.FlagSet("serving")

@@ -69,7 +69,7 @@ func (o *WebhookOptions) addFlags(fs *pflag.FlagSet) {
 	fs.BoolVar(&o.HTTP2, "webhook-http2", o.HTTP2, "Speak HTTP/2 with clients that want it.")
 	fs.StringSliceVar(&o.ExtraSANs, "webhook-extra-sans", o.ExtraSANs, "More DNS names and addresses for the controller's own certificate, for webhook configurations with a url in place of a service.")
 	fs.DurationVar(&o.CertLifetime, "webhook-cert-lifetime", o.CertLifetime, "How long the controller's own certificate is valid, at least 10s. It is replaced after two thirds.")
-	fs.DurationVar(&o.ShutdownDelay, "webhook-shutdown-delay", o.ShutdownDelay, "How long the webhooks go on answering after SIGTERM, until the Service has forgotten it.")
+	fs.DurationVar(&o.ShutdownDelay, "webhook-shutdown-delay", o.ShutdownDelay, "How long the webhooks go on answering after SIGTERM, until the Service has forgotten the pod.")
 }
 
 func (o *WebhookOptions) validate() []error {

@@ -74,7 +74,7 @@ func (c *Controller) scale(ctx context.Context, job *trainer.TrainJob, seen obse
 	}
 	delay, remedy := scaleRetryPeriods*c.pollPeriod, "turn on its feature gate ElasticJobSet"
 	if apierror.Of(err) == apierror.Refused { // whatever was sent, as when its webhook is down
-		delay, remedy = trainjob.RetryAfter(job, c.clock.Now()), "remove the cause: it is tried again within a minute"
+		delay, remedy = min(trainjob.RetryAfter(job, c.clock.Now()), c.pollPeriod), "remove the cause: it is tried again within a minute"
 	}
 	c.scalingRefusals.Put(job, scalingRefusal{nodes: nodes, until: c.clock.Now().Add(delay)})
 	return outcome{requeueAfter: delay, elastic: c.notScaled(job, nodes, "JobSet does not take the change: "+trainjob.Abridged(err.Error())+"; "+remedy)}

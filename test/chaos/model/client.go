@@ -42,7 +42,7 @@ type link struct {
 
 	mu    sync.Mutex
 	times map[string]int       // how often each call was made
-	again map[string]time.Time // when a call was ok to come again later
+	again map[string]time.Time // when a call was asked to come again later
 	// faults that happened, by kind.
 	faults map[string]int
 }

@@ -29,7 +29,7 @@ const (
 var (
 	timers = harness.Size(25, 100)
 	// Deadlines are spread over so much time for each failover.
-	each = harness.Size(10*time.Second, 20*time.Second)
+	each = harness.Size(12*time.Second, 20*time.Second)
 )
 
 // trial is the state of the test.

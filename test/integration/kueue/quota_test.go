@@ -109,7 +109,7 @@ func TestDeadlinesGiveQuotaBack(t *testing.T) {
 	namespace := env.Namespace(t)
 	newQueue(t, namespace, "spot")
 	env.NewRuntime(t, namespace, withCPU(harness.Holding(builders.TorchSpec()), "1"))
-	submit(t, namespace, "running", builders.Deadline(30))
+	submit(t, namespace, "running", builders.Deadline(40))
 	awaitRunningIn(t, namespace, "running", "spot", 2)
 	submit(t, namespace, "waiting", builders.Deadline(8))
 	submit(t, namespace, "next")

@@ -368,7 +368,12 @@ func TestTheJobSetThatAnOverdueJobHasLeftIsDeleted(t *testing.T) {
 	t.Parallel()
 	f := leftBehind(t)
 	namespace := f.namespace
-	leave(t, namespace, trainerv23.Finished, trainerv23.Options{Change: failed("Failed", trainer.ReasonDeadlineExceeded)})
+	leave(t, namespace, trainerv23.Finished, trainerv23.Options{Change: func(object *unstructured.Unstructured) {
+		failed("Failed", trainer.ReasonDeadlineExceeded)(object)
+		if jobs, found, _ := unstructured.NestedFieldNoCopy(object.Object, "spec", "replicatedJobs"); found { // a JobSet that has ended would be kept
+			_ = unstructured.SetNestedField(jobs.([]any)[0].(map[string]any), cluster.HoldRunning, "template", "spec", "template", "metadata", "annotations", cluster.HoldAnnotation)
+		}
+	}})
 	before := env.Job(t, namespace, trainerv23.Finished)
 	f.env.WithController(t)
 	harness.Eventually(t, harness.Soon, func() string {

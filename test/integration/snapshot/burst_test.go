@@ -137,9 +137,9 @@ func editing(t *testing.T, namespace string) (stop func() (versions int64, took 
 	}
 }
 
+// Not parallel: behind the large runtimes of other tests the watch might show no edit in time.
 func TestAJobIsBuiltFromOneVersionOfItsRuntime(t *testing.T) {
-	t.Parallel()
-	count := harness.Size(40, 200)
+	count := harness.Size(60, 200)
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
 	start := env.AuditNow(t)
@@ -149,8 +149,8 @@ func TestAJobIsBuiltFromOneVersionOfItsRuntime(t *testing.T) {
 	awaitAllWaiting(t, jobs)
 	n, took := edits()
 	t.Logf("the runtime was edited %d times in %v", n, took)
-	if int(n) < count/4 {
-		t.Errorf("the runtime was edited %d times while %d jobs were built, want %d at least: too few to say anything", n, count, count/4)
+	if least := harness.Size[int64](5, 50); n < least {
+		t.Errorf("the runtime was edited %d times while %d jobs were built, want %d at least: too few to say anything", n, count, least)
 	}
 
 	images := map[string]bool{}

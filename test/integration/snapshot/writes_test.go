@@ -43,8 +43,8 @@ func TestAnIdleControllerWritesNothing(t *testing.T) {
 	ours := env.Audit(t, position, cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Match: func(e cluster.AuditEvent) bool {
 		return e.Verb != "watch" // which the API server ends now and then
 	}})
-	// For a job that waits for its pods it looks ever more rarely for what is in their way,
-	// among the events of JobSets and those of Jobs.
+	// For a job that waits for its pods it looks once in a poll period for what is in their way,
+	// among the events of JobSets, Jobs and pods.
 	looks := func(e cluster.AuditEvent) bool { return e.Verb == "list" && e.Resource == "events" }
 	others := slices.DeleteFunc(slices.Clone(ours), looks)
 	if len(others) > 0 {

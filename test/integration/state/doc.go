@@ -5,5 +5,5 @@
 // them can bring about exactly the moment it is about.
 //
 // Each test has a namespace and a controller of its own, so that those which stop theirs
-// run in parallel too.
+// run in parallel too. The one that restarts the API server runs before them.
 package state

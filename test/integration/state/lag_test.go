@@ -30,10 +30,10 @@ func wantCompleteWithItsJobSet(t *testing.T, ns, name string) {
 func TestAJobThatCompletedInTimeIsCompleteHoweverFarTheWatchLagsBehind(t *testing.T) {
 	t.Parallel()
 	env, ns, holder := lagging(t)
-	job := running(t, ns, "a", builders.Deadline(10))
+	job := running(t, ns, "a", builders.Deadline(18))
 	holder.Hold("jobsets")
 	playCompleted(t, ns, "a")
-	until(t, job.CreationTimestamp.Add(14*time.Second)) // the deadline comes, and the cache knows nothing of the end
+	until(t, job.CreationTimestamp.Add(22*time.Second)) // the deadline comes, and the cache knows nothing of the end
 	wantCompleteWithItsJobSet(t, ns, "a")
 	holder.Release("jobsets")
 	env.AwaitState(t, ns, "a", trainer.TrainJobComplete, "AllJobsCompleted", soon)
@@ -44,7 +44,7 @@ func TestAJobThatCompletedInTimeIsCompleteHoweverFarTheWatchLagsBehind(t *testin
 func TestAJobSetThatHasEndedIsNotDeletedForADeadline(t *testing.T) {
 	t.Parallel()
 	env, ns, holder := lagging(t)
-	job := running(t, ns, "a", builders.Deadline(10))
+	job := running(t, ns, "a", builders.Deadline(18))
 	env.AwaitCaches(t)
 	holder.Hold("trainjobs") // the failure is written and does not come back
 	env.AwaitState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 30*time.Second)
@@ -66,10 +66,10 @@ func TestAJobSetThatHasEndedIsNotDeletedForADeadline(t *testing.T) {
 func TestAJobThatCompletedWhileTheControllerStoodStillIsComplete(t *testing.T) {
 	t.Parallel()
 	env, ns := started(t)
-	job := running(t, ns, "a", builders.Deadline(8))
+	job := running(t, ns, "a", builders.Deadline(15))
 	resume := pauseController(t, env)
 	playCompleted(t, ns, "a")
-	until(t, job.CreationTimestamp.Add(10*time.Second))
+	until(t, job.CreationTimestamp.Add(17*time.Second))
 	resume()
 	wantCompleteWithItsJobSet(t, ns, "a")
 }

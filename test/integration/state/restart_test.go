@@ -47,14 +47,14 @@ func until(t *testing.T, moment time.Time) {
 func TestDeadlinesThatPassWhileTheControllerIsDownCreateNothing(t *testing.T) {
 	t.Parallel()
 	env, ns := started(t)
-	completedMeanwhile := running(t, ns, "completed", builders.Deadline(6))
+	completedMeanwhile := running(t, ns, "completed", builders.Deadline(15))
 	env.WithoutController(t)
 	jobs := harness.Size(8, 20)
 	for i := range jobs {
 		env.Create(t, newJob(ns, fmt.Sprintf("late-%d", i), builders.Deadline(5), builders.Suspended(i%2 == 0)))
 	}
 	playCompleted(t, ns, "completed")
-	until(t, completedMeanwhile.CreationTimestamp.Add(6*time.Second))
+	until(t, completedMeanwhile.CreationTimestamp.Add(15*time.Second))
 	until(t, time.Now().Add(6*time.Second))
 
 	before := env.AuditNow(t)
@@ -70,11 +70,13 @@ func TestDeadlinesThatPassWhileTheControllerIsDownCreateNothing(t *testing.T) {
 func TestJobsWhoseTTLRunsAcrossAStopAreDeletedOnTime(t *testing.T) {
 	t.Parallel()
 	env, ns := started(t)
-	completed(t, ns, "overdue", builders.TTL(2))
-	job := completed(t, ns, "waiting", builders.TTL(10))
+	running(t, ns, "overdue", builders.TTL(3))
+	job := completed(t, ns, "waiting", builders.TTL(20))
+	playCompleted(t, ns, "overdue")
+	env.AwaitState(t, ns, "overdue", trainer.TrainJobComplete, "", soon)
 	env.WithoutController(t)
 	finished := condition(t, job, trainer.TrainJobComplete).LastTransitionTime.Time
-	until(t, finished.Add(4*time.Second))
+	until(t, time.Now().Add(4*time.Second))
 	before := env.AuditNow(t)
 	env.WithController(t)
 	awaitNoJob(t, ns, "overdue", soon)
@@ -84,8 +86,8 @@ func TestJobsWhoseTTLRunsAcrossAStopAreDeletedOnTime(t *testing.T) {
 	if len(deletes) != 1 {
 		t.Fatalf("want one DELETE:\n%s", listed(deletes))
 	}
-	if took := deletes[0].Received.Sub(finished); took < 10*time.Second || took > 12*time.Second {
-		t.Errorf("deleted %v after it finished, want 10s to 12s", took)
+	if took := deletes[0].Received.Sub(finished); took < 20*time.Second || took > 22*time.Second {
+		t.Errorf("deleted %v after it finished, want 20s to 22s", took)
 	}
 }
 
@@ -93,9 +95,9 @@ func TestRefusedDeletionOfAnOverdueJobSetIsRetriedAcrossARestart(t *testing.T) {
 	t.Parallel()
 	env, ns := started(t)
 	allow := forbidJobSets(t, ns, admission.Delete)
-	running(t, ns, "a", builders.Deadline(8))
+	running(t, ns, "a", builders.Deadline(15))
 	job := env.AwaitState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, soon)
-	wantFailedAt(t, job, 8)
+	wantFailedAt(t, job, 15)
 	refused := func(since cluster.AuditPosition) func() string {
 		return func() string {
 			tries := requests(t, since, ns, cluster.AuditFilter{Verbs: []string{"delete"}, Resource: "jobsets", Name: "a"})

@@ -72,7 +72,7 @@ func TestDeadlineThatCountsFromTheResume(t *testing.T) {
 func TestResumesWhileTheControllerIsDownAreNotFailedByOldTimes(t *testing.T) {
 	t.Parallel()
 	env, ns := started(t, fromResume)
-	const seconds, limit = 8, 8 * time.Second
+	const seconds, limit = 12, 12 * time.Second
 	env.Create(t, newJob(ns, "noted", builders.Suspended(true), builders.Deadline(seconds)))
 	env.AwaitState(t, ns, "noted", trainer.TrainJobSuspended, "", soon)
 	env.Create(t, newJob(ns, "suspended-unnoted", builders.Deadline(seconds)))

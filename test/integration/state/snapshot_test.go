@@ -35,7 +35,7 @@ func TestJobWaitsForItsRuntimeAndGoesOnWhenItIsCreated(t *testing.T) {
 	job := env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, soon)
 	wantMessage(t, job, `TrainingRuntime "torch"`, ns)
 	env.NewRuntime(t, ns, builders.TorchSpec())
-	awaitJobSet(t, ns, "a", "", awake)
+	awaitJobSet(t, ns, "a", "", soon)
 	env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, soon)
 }
 
@@ -49,7 +49,7 @@ func TestJobWaitsForItsClusterRuntime(t *testing.T) {
 	if _, err := client.Create(t.Context(), builders.ClusterTrainingRuntime(name, builders.TorchSpec()), metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	awaitJobSet(t, ns, "a", "", awake)
+	awaitJobSet(t, ns, "a", "", soon)
 	data := awaitSnapshot(t, ns, "a", "", soon).Data[runtimesnapshot.DataKey]
 	if want := "apiVersion: trainer.kubeflow.org/v1alpha1\nkind: ClusterTrainingRuntime\n"; !strings.HasPrefix(data, want) {
 		t.Errorf("the snapshot begins with %.100q, want %q", data, want)
@@ -96,7 +96,7 @@ func TestRuntimeThatCannotBeUsedIsExplainedAndItsEditWakesTheJob(t *testing.T) {
 			wantMessage(t, job, test.words...)
 			wantNoCreates(t, before, ns)
 			editRuntime(t, ns, "torch", func(spec *trainer.TrainingRuntimeSpec) { *spec = builders.TorchSpec() })
-			awaitJobSet(t, ns, "a", "", awake)
+			awaitJobSet(t, ns, "a", "", soon)
 			env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, soon)
 		})
 	}
