@@ -136,10 +136,8 @@ func (t *Timeline) childMoments(child *batchv1.Job) {
 		what = "created anew, restart " + attempt
 	}
 	t.add(child.CreationTimestamp, "job/"+child.Name, what, false)
-	for _, c := range child.Status.Conditions {
-		if c.Status == corev1.ConditionTrue && (c.Type == batchv1.JobComplete || c.Type == batchv1.JobFailed) {
-			t.add(c.LastTransitionTime, "job/"+child.Name, fmt.Sprintf("%s %s", c.Type, trainjob.FirstLine(c.Message)), c.Type == batchv1.JobFailed)
-		}
+	if c := readiness.JobEnd(child); c != nil {
+		t.add(c.LastTransitionTime, "job/"+child.Name, fmt.Sprintf("%s %s", c.Type, trainjob.FirstLine(c.Message)), c.Type == batchv1.JobFailed)
 	}
 }
 

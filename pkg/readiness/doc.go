@@ -3,5 +3,6 @@
 // again and again.
 //
 // It knows how the scheduler and the kubelet write that into the status of a pod and into
-// events. It must not know of TrainJobs, of other pods, of clients and clocks.
+// events, and how a Job says that it wants no more pods. It must not know of TrainJobs, of
+// other pods, of clients and clocks.
 package readiness

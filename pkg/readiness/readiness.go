@@ -3,8 +3,11 @@ package readiness
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -175,15 +178,22 @@ func TrueSince(pod *corev1.Pod, kind corev1.PodConditionType) (metav1.Time, bool
 	return metav1.Time{}, false
 }
 
-// EventTime is when an event last occurred, in either event API.
+// EventTime is when an event last occurred, in either event API. It is never before the event
+// was stored: the sender's clock may be behind that which dates the objects it is compared with.
 func EventTime(e *corev1.Event) metav1.Time {
-	switch {
-	case e.Series != nil && !e.Series.LastObservedTime.IsZero():
-		return metav1.NewTime(e.Series.LastObservedTime.Time)
-	case !e.LastTimestamp.IsZero():
-		return e.LastTimestamp
-	case !e.EventTime.IsZero():
-		return metav1.NewTime(e.EventTime.Time)
+	times := []time.Time{e.CreationTimestamp.Time, e.LastTimestamp.Time, e.EventTime.Time}
+	if e.Series != nil {
+		times = append(times, e.Series.LastObservedTime.Time)
 	}
-	return e.CreationTimestamp
+	return metav1.NewTime(slices.MaxFunc(times, time.Time.Compare))
+}
+
+// JobEnd returns the Complete or Failed condition of a batch Job, nil if it has not finished.
+func JobEnd(job *batchv1.Job) *batchv1.JobCondition {
+	for i, c := range job.Status.Conditions {
+		if c.Status == corev1.ConditionTrue && (c.Type == batchv1.JobComplete || c.Type == batchv1.JobFailed) {
+			return &job.Status.Conditions[i]
+		}
+	}
+	return nil
 }

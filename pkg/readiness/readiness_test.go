@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
@@ -90,10 +91,26 @@ func TestEventsOfEitherFormAreDated(t *testing.T) {
 		"core":            {LastTimestamp: metav1.NewTime(builders.At(7)), FirstTimestamp: metav1.NewTime(builders.At(1))},
 		"first of events": {EventTime: at(7)},
 		"series":          {EventTime: at(1), Series: &corev1.EventSeries{LastObservedTime: at(7)}},
+		"slow clock":      {ObjectMeta: metav1.ObjectMeta{CreationTimestamp: metav1.NewTime(builders.At(7))}, EventTime: at(1)},
 		"undated":         {ObjectMeta: metav1.ObjectMeta{CreationTimestamp: metav1.NewTime(builders.At(7))}},
 	} {
 		if got := EventTime(event).Time; !got.Equal(builders.At(7)) {
 			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+func TestAJobEndsWithCompleteOrFailed(t *testing.T) {
+	for _, end := range []batchv1.JobConditionType{batchv1.JobComplete, batchv1.JobFailed} {
+		job := &batchv1.Job{Status: batchv1.JobStatus{Conditions: []batchv1.JobCondition{
+			{Type: batchv1.JobFailureTarget, Status: corev1.ConditionTrue}, {Type: end, Status: corev1.ConditionFalse},
+		}}}
+		if got := JobEnd(job); got != nil {
+			t.Errorf("with %s false: %+v", end, got)
+		}
+		job.Status.Conditions[1].Status = corev1.ConditionTrue
+		if got := JobEnd(job); got == nil || got.Type != end {
+			t.Errorf("with %s true: %+v", end, got)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/apierror"
+	"github.com/trainjob/controller/pkg/readiness"
 )
 
 // renewJobs deletes the child Jobs of a suspended JobSet that were made before something
@@ -35,7 +36,7 @@ func (w jobSetWriter) renewJobs(ctx context.Context, js *jobset.JobSet) (bool, e
 		child := &children[i]
 		of := child.Labels[jobset.ReplicatedJobNameKey]
 		switch {
-		case jobFinished(child):
+		case readiness.JobEnd(child) != nil:
 			finished[of]++
 		case !ptr.Deref(child.Spec.Suspend, false):
 			renewed = false
@@ -121,13 +122,4 @@ func (w jobSetWriter) selectJobs(ctx context.Context, js *jobset.JobSet, selecto
 		return nil, fmt.Errorf("list child Jobs: %w", err)
 	}
 	return slices.DeleteFunc(list.Items, func(child batchv1.Job) bool { return !metav1.IsControlledBy(&child, js) }), nil
-}
-
-func jobFinished(job *batchv1.Job) bool {
-	for _, c := range job.Status.Conditions {
-		if (c.Type == batchv1.JobComplete || c.Type == batchv1.JobFailed) && c.Status == "True" {
-			return true
-		}
-	}
-	return false
 }

@@ -19,6 +19,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/readiness"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
@@ -161,7 +162,7 @@ func renewed(known *trainer.Obstacle, latest trainer.Obstacle) *trainer.Obstacle
 
 // lacksPods says whether a Job has fewer pods than it should have now.
 func lacksPods(job *batchv1.Job) bool {
-	if jobFinished(job) || ptr.Deref(job.Spec.Suspend, false) || !job.DeletionTimestamp.IsZero() {
+	if readiness.JobEnd(job) != nil || ptr.Deref(job.Spec.Suspend, false) || !job.DeletionTimestamp.IsZero() {
 		return false
 	}
 	want := ptr.Deref(job.Spec.Parallelism, 1)

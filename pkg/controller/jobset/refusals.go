@@ -151,9 +151,6 @@ func (r *refusalReader) list(ctx context.Context, namespace, selector string, in
 func (r *refusals) add(event *corev1.Event) {
 	object := event.InvolvedObject
 	refused := refusal{uid: object.UID, reason: event.Reason, message: event.Message, at: readiness.EventTime(event).Time}
-	if event.CreationTimestamp.After(refused.at) { // the sender's clock is behind that which dates Jobs
-		refused.at = event.CreationTimestamp.Time
-	}
 	switch {
 	case object.Kind == "JobSet" && strings.HasSuffix(event.Reason, jobSetRefused):
 		newest(r.jobSets, refused)
