@@ -66,7 +66,8 @@ type Config struct {
 	Large func(cache.ObjectName) bool
 	// Clock drives delays and durations.
 	Clock clock.WithTicker
-	// BaseDelay and MaxDelay bound the backoff of one key. MaxDelay also caps RetryAfter.
+	// BaseDelay and MaxDelay bound the backoff of one key. MaxDelay also caps RetryAfter,
+	// and is itself capped at DefaultMaxDelay.
 	BaseDelay, MaxDelay time.Duration
 	// StuckAfter is how long one sync may take before the queue is unhealthy.
 	StuckAfter time.Duration
@@ -149,6 +150,7 @@ func complete(config *Config) error {
 			*d.value = d.ifNot
 		}
 	}
+	config.MaxDelay = min(config.MaxDelay, DefaultMaxDelay)
 	if config.BaseDelay > config.MaxDelay {
 		errs = append(errs, fmt.Errorf("base delay %s is longer than the maximum delay %s", config.BaseDelay, config.MaxDelay))
 	}

@@ -160,17 +160,19 @@ func TestWhatFollowsASync(t *testing.T) {
 }
 
 func TestMaxDelayCapsTheDelayOfACaller(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := try(t, Config{MaxDelay: 10 * time.Second}, func(context.Context, cache.ObjectName, int) (Result, error) {
-			return Result{}, RetryAfter(forbidden, time.Minute)
+	for configured, want := range map[time.Duration]time.Duration{10 * time.Second: 10 * time.Second, time.Minute: DefaultMaxDelay} {
+		synctest.Test(t, func(t *testing.T) {
+			r := try(t, Config{MaxDelay: configured}, func(context.Context, cache.ObjectName, int) (Result, error) {
+				return Result{}, RetryAfter(forbidden, time.Minute)
+			})
+			r.Add(keyA)
+			time.Sleep(2*want + time.Second)
+			r.stop()
+			if diff := cmp.Diff([]time.Duration{0, want, 2 * want}, r.triesOf(keyA)); diff != "" {
+				t.Errorf("times of the syncs with MaxDelay %v (-want +got):\n%s", configured, diff)
+			}
 		})
-		r.Add(keyA)
-		time.Sleep(25 * time.Second)
-		r.stop()
-		if diff := cmp.Diff(seconds(0, 10, 20), r.triesOf(keyA)); diff != "" {
-			t.Errorf("times of the syncs (-want +got):\n%s", diff)
-		}
-	})
+	}
 }
 
 func TestBackoffOfALastingRefusal(t *testing.T) {

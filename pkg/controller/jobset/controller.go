@@ -125,7 +125,7 @@ func New(cfg Config) (*Controller, error) {
 		created: informer.NewAssumeCache[*jobset.JobSet](cfg.Clock),
 		decoder: runtimesnapshot.NewDecoder(),
 	}
-	unfinished := queue.Config{MaxDelay: min(queue.DefaultMaxDelay, pollPeriod), Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout}
+	unfinished := queue.Config{MaxDelay: pollPeriod, Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout}
 	finished := unfinished
 	unfinished.Name, unfinished.Sync, unfinished.Large = metrics.QueueJobSet, c.sync, c.large
 	finished.Name, finished.Sync = metrics.QueueCleanup, c.syncFinished

@@ -70,7 +70,7 @@ func New(cfg Config) (*Controller, error) {
 		recorder: cfg.Recorder, clock: cfg.Clock, metrics: cfg.Metrics,
 		deadlineFrom: cfg.DeadlineFrom,
 	}
-	deadlines := queue.Config{MaxDelay: min(queue.DefaultMaxDelay, cfg.PollPeriod), Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout}
+	deadlines := queue.Config{MaxDelay: cfg.PollPeriod, Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout}
 	ttls := deadlines
 	deadlines.Name, deadlines.Sync = metrics.QueueDeadline, c.syncDeadline
 	ttls.Name, ttls.Sync = metrics.QueueTTL, c.syncTTL

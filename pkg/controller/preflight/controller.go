@@ -84,7 +84,7 @@ func New(cfg Config) (*Controller, error) {
 		return nil, err
 	}
 	c.queue, err = queue.New(queue.Config{
-		Name: metrics.QueuePreflight, Sync: c.sync, MaxDelay: min(queue.DefaultMaxDelay, cfg.PollPeriod),
+		Name: metrics.QueuePreflight, Sync: c.sync, MaxDelay: cfg.PollPeriod,
 		Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout,
 	})
 	return c, err

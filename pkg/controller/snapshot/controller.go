@@ -106,7 +106,7 @@ func New(cfg Config) (*Controller, error) {
 	}
 	var err error
 	c.queue, err = queue.New(queue.Config{
-		Name: metrics.QueueSnapshot, Sync: c.sync, MaxDelay: min(queue.DefaultMaxDelay, pollPeriod),
+		Name: metrics.QueueSnapshot, Sync: c.sync, MaxDelay: pollPeriod,
 		Clock: cfg.Clock, Metrics: cfg.Metrics, DrainTimeout: cfg.DrainTimeout,
 	})
 	if err != nil {
