@@ -19,21 +19,19 @@ var refusals = map[string]metrics.Refusal{
 	trainer.ReasonCreationFailed:              metrics.RefusalCreation,
 }
 
-// SnapshotRefusal is the label under which a cause is counted that was in the way of a
-// job's snapshot and has just been written to its status. It is false for a cause that
-// is about something else, and for one that the job, as it was before that write, has
-// been refused for already: a job is looked at again and again while it stays refused.
+// SnapshotRefusal returns the metric label of a cause that was just written to a job's status.
+// It is false if the cause is not about the snapshot, or was in the status before that write.
 func SnapshotRefusal(before *trainer.TrainJob, cause *trainjob.Cause) (metrics.Refusal, bool) {
 	if cause == nil {
 		return "", false
 	}
 	refusal, ok := refusals[cause.Reason]
-	return refusal, ok && !refusedFor(before, cause.Reason)
+	return refusal, ok && !RefusedFor(before, cause.Reason)
 }
 
-// refusedFor says whether the job's status tells of the reason, as that of Pending or
+// RefusedFor says whether the job's status tells of the reason, as that of Pending or
 // within the message of Suspended.
-func refusedFor(job *trainer.TrainJob, reason string) bool {
+func RefusedFor(job *trainer.TrainJob, reason string) bool {
 	status := &job.Status
 	return status.Reason == reason ||
 		(status.State == trainer.TrainJobSuspended && strings.Contains(status.Message, "Pending for "+reason+":"))

@@ -38,12 +38,14 @@ type observation struct {
 	allowed sets.Set[schema.GroupKind]
 }
 
-// plan is what to do for the job: at most one field is set.
+// plan is what to do for the job: at most one of the first four fields is set.
 type plan struct {
 	create  *corev1.ConfigMap
 	adopt   *corev1.ConfigMap
 	blocked *trainjob.Cause
 	failure *trainjob.Cause
+	// handOver is the snapshot with which an external job is left to its builder.
+	handOver *corev1.ConfigMap
 }
 
 // decide says what to do. It looks at nothing but its arguments and changes neither.
@@ -51,8 +53,8 @@ func decide(job *trainer.TrainJob, seen observation) plan {
 	switch {
 	case seen.readErr != nil || seen.ended:
 		return plan{}
-	case seen.existing != nil && trainjob.OwnershipOf(job, seen.existing) == trainjob.Ours && !labelled(job, seen.existing):
-		return plan{adopt: seen.existing}
+	case seen.existing != nil && trainjob.OwnershipOf(job, seen.existing) == trainjob.Ours:
+		return decideOwn(job, seen.existing)
 	case seen.existing != nil:
 		return plan{blocked: conflict(job, seen.existing)}
 	case seen.unsupported:
@@ -65,6 +67,18 @@ func decide(job *trainer.TrainJob, seen observation) plan {
 		return plan{blocked: seen.opaque.missing}
 	}
 	return plan{blocked: waiting("spec.runtimeRef names %s, which does not exist: the job goes on when it is created", describeRuntime(job))}
+}
+
+// decideOwn is for a job that has its snapshot.
+func decideOwn(job *trainer.TrainJob, snapshot *corev1.ConfigMap) plan {
+	var p plan
+	if !labelled(job, snapshot) {
+		p.adopt = snapshot
+	}
+	if trainjob.External(job) {
+		p.handOver = snapshot
+	}
+	return p
 }
 
 func labelled(job *trainer.TrainJob, cm *corev1.ConfigMap) bool {

@@ -204,3 +204,23 @@ func encodeAndDecide(job *trainer.TrainJob, seen observation) plan {
 	seen.candidate, seen.unusable = encode(job, seen)
 	return decide(job, seen)
 }
+
+func TestOnlyAnExternalJobWithItsOwnSnapshotIsHandedOver(t *testing.T) {
+	usual := builders.TrainJob("a")
+	external := builders.TrainJob("a", builders.OpaqueRuntime("slurm.example.com", "SlurmRuntime", "big"))
+	own, unlabelled := snapshotOf(t, usual), snapshotOf(t, usual)
+	unlabelled.Labels = nil
+	for name, tc := range map[string]struct {
+		job                       *trainer.TrainJob
+		existing, adopt, handOver *corev1.ConfigMap
+	}{
+		"a usual job":          {job: usual, existing: own},
+		"an external job":      {job: external, existing: own, handOver: own},
+		"without the label":    {job: external, existing: unlabelled, adopt: unlabelled, handOver: unlabelled},
+		"that of an older job": {job: external, existing: snapshotOf(t, builders.TrainJob("a", builders.UID("older")))},
+	} {
+		if got := decide(tc.job, observation{existing: tc.existing}); got.adopt != tc.adopt || got.handOver != tc.handOver {
+			t.Errorf("%s: adopts %t, hands over %t", name, got.adopt != nil, got.handOver != nil)
+		}
+	}
+}

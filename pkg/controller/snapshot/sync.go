@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -46,20 +45,32 @@ func (c *Controller) sync(ctx context.Context, key cache.ObjectName) (queue.Resu
 	if err != nil {
 		return queue.Result{}, err
 	}
+	return c.reconcile(ctx, job, seen, now)
+}
+
+// reconcile decides, acts and writes the status.
+func (c *Controller) reconcile(ctx context.Context, job *trainer.TrainJob, seen observation, now time.Time) (queue.Result, error) {
 	plan := decide(job, seen)
 	blocked, failed := c.act(ctx, job, plan)
-	if failed = cmp.Or(failed, seen.readErr); failed != nil {
-		seen.existing = nil // without its label it is not reported as the job's
-	}
+	failed = cmp.Or(failed, seen.readErr)
 	blocked = cmp.Or(blocked, c.transientErrors.Cause(job, failed, now))
-	if blocked != nil && seen.opaque.runtime != nil {
-		seen.opaque = c.opaque.backOff(job, *blocked, now)
+	opaque := seen.opaque
+	if blocked != nil && opaque.runtime != nil {
+		opaque = c.opaque.backOff(job, *blocked, now)
 	}
-	wait, err := c.report(ctx, job, seen, trainjob.Observed{Blocked: blocked, Failure: plan.failure}, now)
+	var wait time.Duration
+	var err error
+	switch {
+	case blocked != nil || plan.failure != nil:
+		c.warn(job, opaque, blocked)
+		wait, err = c.reportMissing(ctx, job, trainjob.Observed{Blocked: blocked, Failure: plan.failure}, now)
+	case plan.handOver != nil && failed == nil:
+		wait, err = c.handOver(ctx, job, plan.handOver, now)
+	}
 	if err = errors.Join(err, failed); err != nil {
 		return queue.Result{}, err
 	}
-	return queue.Result{After: queue.Soonest(wait, c.created.Recheck(job, seen.assumed), min(recheck(job, seen, blocked, now), c.pollPeriod))}, nil
+	return queue.Result{After: queue.Soonest(wait, c.created.Recheck(job, seen.assumed), min(recheck(job, opaque, blocked, now), c.pollPeriod))}, nil
 }
 
 // wanted says whether a job gets a snapshot at all. A job whose deadline has passed
@@ -170,7 +181,7 @@ func (c *Controller) needsLiveRead(job *trainer.TrainJob, seen observation) bool
 		return true
 	}
 	if seen.candidate != nil {
-		return conflicted(job) // else that write finds what is in its way
+		return status.RefusedFor(job, trainer.ReasonSnapshotConflict) // else that write finds what is in its way
 	}
 	return job.Status.Lifecycle == nil || job.Status.RuntimeSnapshot != nil || c.hasJobSet(job)
 }
@@ -179,12 +190,6 @@ func (c *Controller) needsLiveRead(job *trainer.TrainJob, seen observation) bool
 func (c *Controller) hasJobSet(job *trainer.TrainJob) bool {
 	js, err := c.jobSets.JobSets(job.Namespace).Get(job.Name)
 	return err == nil && trainjob.OwnershipOf(job, js) == trainjob.Ours
-}
-
-// conflicted says whether a ConfigMap was in the way when the job was looked at last. A
-// suspended job says so in its message.
-func conflicted(job *trainer.TrainJob) bool {
-	return job.Status.Reason == trainer.ReasonSnapshotConflict || strings.Contains(job.Status.Message, trainer.ReasonSnapshotConflict)
 }
 
 // endedLive asks the API server before a snapshot is taken once more: when a job is
@@ -233,20 +238,6 @@ func (c *Controller) adopt(ctx context.Context, job *trainer.TrainJob, cm *corev
 	return nil
 }
 
-// report writes what the job's status must say of its snapshot, and returns how long that
-// write has to wait: why there is none, or, of a job that is left to the builder of its
-// runtime, which it is.
-func (c *Controller) report(ctx context.Context, job *trainer.TrainJob, seen observation, found trainjob.Observed, now time.Time) (time.Duration, error) {
-	switch {
-	case found.Blocked != nil || found.Failure != nil:
-		c.warn(job, seen, found.Blocked)
-		return c.reportMissing(ctx, job, found, now)
-	case trainjob.External(job) && seen.existing != nil:
-		return c.handOver(ctx, job, seen.existing, now)
-	}
-	return 0, nil
-}
-
 // reportMissing writes why the job has no snapshot, unless it has a JobSet: then its
 // status speaks of that, and the jobset controller writes it.
 func (c *Controller) reportMissing(ctx context.Context, job *trainer.TrainJob, found trainjob.Observed, now time.Time) (time.Duration, error) {
@@ -277,20 +268,20 @@ func (c *Controller) handOver(ctx context.Context, job *trainer.TrainJob, snapsh
 
 // warn tells that the snapshot of a job that its builder has taken over is gone and
 // cannot be taken again, which is no state of the job.
-func (c *Controller) warn(job *trainer.TrainJob, seen observation, blocked *trainjob.Cause) {
-	if blocked != nil && seen.opaque.changed && trainjob.HandedOver(job) {
+func (c *Controller) warn(job *trainer.TrainJob, opaque opaqueResult, blocked *trainjob.Cause) {
+	if blocked != nil && opaque.changed && trainjob.HandedOver(job) {
 		status.Emit(c.recorder, job, corev1.EventTypeWarning, blocked.Reason, "the job has lost its snapshot: "+blocked.Message)
 	}
 }
 
 // recheck says when to look again without an event: for a ConfigMap in the way, because
 // one without our label is invisible to the watch, and for an opaque runtime.
-func recheck(job *trainer.TrainJob, seen observation, blocked *trainjob.Cause, now time.Time) time.Duration {
+func recheck(job *trainer.TrainJob, opaque opaqueResult, blocked *trainjob.Cause, now time.Time) time.Duration {
 	switch {
 	case blocked == nil:
 		return 0
 	case blocked.Reason == trainer.ReasonSnapshotConflict:
 		return trainjob.RecheckAfter(job, now)
 	}
-	return seen.opaque.requeueAfter
+	return opaque.requeueAfter
 }
