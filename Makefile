@@ -86,6 +86,7 @@ release-check: check-release ## Make the release in bin/release/VERSION again, f
 
 .PHONY: demo
 demo: ## Show a TrainJob's life on a local control plane, from kubectl apply to Complete.
+	@echo '== compiling the demo (the very first time takes about two minutes)'
 	@CGO_ENABLED=0 go run ./test/demo
 
 .PHONY: test-demo
@@ -110,7 +111,7 @@ run: build ## Run the controller against the local control plane, with more FLAG
 
 .PHONY: test
 test: race-notice test-unit cluster-build ## Run all tests, those on a real control plane too.
-	@$(MAKE) --no-print-directory -j $(if $(filter 1,$(P)),1,2) test-integration test-helm test-bench
+	@$(MAKE) --no-print-directory -o cluster-build -j $(if $(filter 1,$(P)),1,2) test-integration test-helm test-bench
 
 .PHONY: test-long
 test-long: ## Run the tests on a control plane with hundreds of jobs where make test takes dozens.

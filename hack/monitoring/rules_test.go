@@ -191,7 +191,7 @@ func newPod(timer, within2s string) string {
 }
 
 // firing evaluates an alert minute by minute over an hour of series and returns what it
-// tells at the end, and how many minutes it has told anything.
+// tells at the end, and how many minutes it has reported anything.
 func firing(t *testing.T, rule rulefmt.Rule, series string) (summaries []string, minutes int) {
 	t.Helper()
 	input := "load 1m\n"

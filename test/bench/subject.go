@@ -69,7 +69,7 @@ func (s *subject) stop() error {
 	return s.plain.trouble()
 }
 
-// take is told of each job that was created. A controller finds out by itself.
+// take is called for each job that was created. A controller finds out by itself.
 func (s *subject) take(job *trainer.TrainJob) {
 	if s.plain != nil {
 		s.plain.take(job)

@@ -106,18 +106,20 @@ func (a *arena) timers(ctx context.Context, c command, n int) error {
 		}
 		return a.deadlines(ctx, page, fmt.Sprintf("deadline, spread over %d s", o.spread), s, n, lead, o.spread)
 	}
-	err = a.with(s, func() error { return errors.Join(unhurried(lead, inOneSecond), unhurried(lead, spread)) })
+	err = a.with(s, func() error {
+		return errors.Join(retryWithLongerLead(lead, inOneSecond), retryWithLongerLead(lead, spread))
+	})
 	if err != nil {
 		return err
 	}
-	return unhurried(lead, func(lead time.Duration) error { return a.ttls(ctx, page, c, n, lead) })
+	return retryWithLongerLead(lead, func(lead time.Duration) error { return a.ttls(ctx, page, c, n, lead) })
 }
 
 // errTooSlow says that a moment came before everything was ready for it.
 var errTooSlow = errors.New("the machine was too slow to have all jobs ready in time")
 
-// unhurried tries again with more time when the time was too short.
-func unhurried(lead time.Duration, try func(time.Duration) error) error {
+// retryWithLongerLead tries again with more time when the time was too short.
+func retryWithLongerLead(lead time.Duration, try func(time.Duration) error) error {
 	err := try(lead)
 	for i := 0; i < 3 && errors.Is(err, errTooSlow); i++ {
 		lead *= 2

@@ -272,24 +272,24 @@ func TestEveryCallMayFailInEveryWay(t *testing.T) { try(t, faults, 18) }
 // Each life is struck by the deaths of its neighbours, too.
 func TestTheControllerMayDieAtEveryWrite(t *testing.T) { try(t, deaths, 5) }
 
-// killer kills the controller again and again, and hands out turns to take a step in a life,
+// killer kills the controller again and again, and permits one step of a life at a time,
 // so that each kill finds work under way.
 type killer struct {
-	// turns is closed after the last kill.
-	turns chan struct{}
+	// steps is closed after the last kill.
+	steps chan struct{}
 	// idle is how many jobs wait for a turn.
 	idle atomic.Int64
 }
 
 func (k *killer) run(t *testing.T, s *subject, chance *rand.Rand, jobs, kills int) {
-	defer close(k.turns)
+	defer close(k.steps)
 	for n := 0; n < kills && !t.Failed() && !timeIsShort(t); n++ {
 		// A process that lives for moments never gets to the end of its queue: let one catch up.
 		for n%40 == 0 && k.idle.Load() < int64(jobs) && !t.Failed() {
 			time.Sleep(50 * time.Millisecond)
 		}
-		if len(k.turns) == 0 {
-			k.turns <- struct{}{}
+		if len(k.steps) == 0 {
+			k.steps <- struct{}{}
 		}
 		if chance.IntN(3) > 0 { // else while it starts
 			if err := s.current().AwaitReady(t.Context()); err != nil {
@@ -305,7 +305,7 @@ func (k *killer) run(t *testing.T, s *subject, chance *rand.Rand, jobs, kills in
 func (k *killer) awaitNextKill() bool {
 	k.idle.Add(1)
 	defer k.idle.Add(-1)
-	_, more := <-k.turns
+	_, more := <-k.steps
 	return more
 }
 
@@ -313,7 +313,7 @@ func (k *killer) awaitNextKill() bool {
 // followed by another.
 func TestTheControllerMayDieAtAnyMoment(t *testing.T) {
 	chance, s, of := random(t), startSubject(t), references(t)
-	jobs, since, k := size(4, 200), env.AuditNow(t), &killer{turns: make(chan struct{}, 1)}
+	jobs, since, k := size(4, 200), env.AuditNow(t), &killer{steps: make(chan struct{}, 1)}
 	var killing sync.WaitGroup
 	defer killing.Wait()
 	killing.Go(func() { k.run(t, s, chance, jobs, size(3, 500)) })

@@ -40,7 +40,7 @@ func newProbe(t *testing.T) *probe {
 	return p
 }
 
-// start creates a job, and says how long it took until a watch told of its JobSet.
+// start creates a job, and says how long it took until a watch delivered its JobSet.
 func (p *probe) start(t *testing.T) time.Duration {
 	t.Helper()
 	p.jobs++

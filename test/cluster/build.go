@@ -34,7 +34,7 @@ type target struct {
 
 var targets = []target{
 	{string(Etcd), "kubernetes", "go.etcd.io/etcd/server/v3", "half a minute"},
-	{string(APIServer), "kubernetes", "k8s.io/kubernetes/cmd/kube-apiserver", "5 minutes"},
+	{string(APIServer), "kubernetes", "k8s.io/kubernetes/cmd/kube-apiserver", "4 minutes"},
 	{string(ControllerManager), "kubernetes", "k8s.io/kubernetes/cmd/kube-controller-manager", "2 minutes"},
 	{string(Scheduler), "kubernetes", "k8s.io/kubernetes/cmd/kube-scheduler", "15 seconds"},
 	{string(JobSet), "jobset", "sigs.k8s.io/jobset", "a minute and a half"},

@@ -5,6 +5,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -14,6 +15,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"k8s.io/client-go/util/keyutil"
 )
 
 // authority is the certificate authority of one cluster. Servers and clients
@@ -21,7 +24,7 @@ import (
 // port, because two clusters raced for it, gets a failed handshake and no answer.
 type authority struct {
 	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
+	key  crypto.Signer
 	pem  []byte
 }
 
@@ -89,7 +92,7 @@ func (a *authority) issue(template *x509.Certificate) (pair, error) {
 	if err != nil {
 		return pair{}, err
 	}
-	keyPEM, err := privateKeyPEM(key)
+	keyPEM, err := keyutil.MarshalPrivateKeyToPEM(key)
 	if err != nil {
 		return pair{}, err
 	}
@@ -115,14 +118,6 @@ func signCertificate(template, parent *x509.Certificate, key crypto.PublicKey, s
 	return der, nil
 }
 
-func privateKeyPEM(key *ecdsa.PrivateKey) ([]byte, error) {
-	der, err := x509.MarshalECPrivateKey(key)
-	if err != nil {
-		return nil, fmt.Errorf("encode a key: %w", err)
-	}
-	return pemBlock("EC PRIVATE KEY", der), nil
-}
-
 func pemBlock(kind string, der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
 }
@@ -138,7 +133,7 @@ func serviceAccountKeys() (private, public []byte, err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("encode the service account key: %w", err)
 	}
-	if private, err = privateKeyPEM(key); err != nil {
+	if private, err = keyutil.MarshalPrivateKeyToPEM(key); err != nil {
 		return nil, nil, err
 	}
 	return private, pemBlock("PUBLIC KEY", der), nil
@@ -154,7 +149,7 @@ func createPKI(dir, address string) (*authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	caKey, err := privateKeyPEM(ca.key)
+	caKey, err := keyutil.MarshalPrivateKeyToPEM(ca.key)
 	if err != nil {
 		return nil, err
 	}
@@ -185,18 +180,9 @@ func loadAuthority(dir string) (*authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the cluster's authority: %w", err)
 	}
-	certBlock, _ := pem.Decode(certPEM)
-	keyBlock, _ := pem.Decode(keyPEM)
-	if certBlock == nil || keyBlock == nil {
-		return nil, fmt.Errorf("the authority in %s is not PEM: remove the cluster's folder and start it anew", dir)
-	}
-	cert, err := x509.ParseCertificate(certBlock.Bytes)
+	loaded, err := tls.X509KeyPair(certPEM, keyPEM)
 	if err != nil {
-		return nil, fmt.Errorf("parse the authority in %s: %w", dir, err)
+		return nil, fmt.Errorf("the authority in %s: %w; remove the cluster's folder and start it anew", dir, err)
 	}
-	key, err := x509.ParseECPrivateKey(keyBlock.Bytes)
-	if err != nil {
-		return nil, fmt.Errorf("parse the authority's key in %s: %w", dir, err)
-	}
-	return &authority{cert: cert, key: key, pem: certPEM}, nil
+	return &authority{cert: loaded.Leaf, key: loaded.PrivateKey.(crypto.Signer), pem: certPEM}, nil
 }

@@ -114,7 +114,7 @@ func controlPlane(ctx context.Context, dir string) (*cluster.Cluster, func() err
 	if !errors.Is(err, cluster.ErrNotRunning) {
 		return nil, nil, err
 	}
-	step("starting the local control plane (the first time it is built, which takes some minutes)")
+	step("starting the local control plane (the first time it is built, which takes about eight minutes on two cores)")
 	if err := cluster.Remove(dir); err != nil {
 		return nil, nil, err
 	}

@@ -98,8 +98,8 @@ func (s *story) pause(ctx context.Context) error {
 	}
 }
 
-// look reads everything that belongs to the job once. The job is read first and told
-// last, so that what is told is in the order of cause and effect.
+// look reads everything that belongs to the job once. The job is read first and printed
+// last, so that what is printed is in the order of cause and effect.
 func (s *story) look(ctx context.Context) (*trainer.TrainJob, error) {
 	job, err := s.jobs.TrainerV1alpha1().TrainJobs(s.namespace).Get(ctx, s.name, metav1.GetOptions{})
 	if err != nil {

@@ -33,7 +33,7 @@ func TestAnUpgradeAndTheWayBackTouchNoJob(t *testing.T) {
 	waiting := given(t, "a suspended job, of an earlier build of the controller", torch(), twoEach("-steps=10"), builders.Suspended(true))
 	given(t, "and a job that would run for hours", torch(), twoEach("-steps=1000000")).
 		when("it runs", running).
-		when("the controller is upgraded, brought back, and upgraded again", func(s *story) {
+		when("the controller is upgraded, rolled back, and upgraded again", func(s *story) {
 			before, generation = s.uids(), env.JobSetOf(s.t, s.namespace, s.job).Generation
 			for _, folder := range []string{deployFolder(), earlierFolder(), deployFolder()} {
 				rollOut(folder)

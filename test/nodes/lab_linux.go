@@ -96,7 +96,7 @@ func (w World) Start(ctx context.Context, o Options) (*Lab, error) {
 	return l, l.startProxy()
 }
 
-// prepareNode writes what a node is told.
+// prepareNode writes a node's configuration.
 func (l *Lab) prepareNode(i int, name string, o Options) error {
 	n := nodeConfig{
 		Name: name, Dir: filepath.Join(l.dir, name), World: filepath.Base(l.dir), Gateway: Gateway, PodNetwork: podNetwork,

@@ -30,7 +30,7 @@ type exception struct{ verb, group, resource, reason string }
 
 func main() {
 	roles := flag.String("roles", filepath.Join(harness.SourceDir(), "artifacts", "rbac"), "`folder` of the roles")
-	used := flag.String("used", os.Getenv(harness.RightsEnv), "`folder` that the tests were told by "+harness.RightsEnv)
+	used := flag.String("used", os.Getenv(harness.RightsEnv), "`folder` that the tests were given in "+harness.RightsEnv)
 	flag.Parse()
 	if err := run(*roles, *used); err != nil {
 		fmt.Fprintln(os.Stderr, "rights:", err)

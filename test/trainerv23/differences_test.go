@@ -185,9 +185,11 @@ func table(rows [][]difference) string {
 		for _, path := range differences[i].paths {
 			fields = append(fields, "`"+strings.ReplaceAll(path, patchedPod, "…pod")+"`")
 		}
+		reason := differences[i].reason
 		for _, fact := range strings.Fields(differences[i].facts) {
 			theirs, ours := values(row, fact, func(d difference) string { return d.theirs }), values(row, fact, func(d difference) string { return d.ours })
-			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", strings.Join(fields, ", "), fact, theirs, ours, differences[i].reason)
+			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", strings.Join(fields, ", "), fact, theirs, ours, reason)
+			reason = "As above."
 		}
 	}
 	b.WriteString("\n")

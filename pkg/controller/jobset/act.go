@@ -198,7 +198,7 @@ func (c *Controller) refresh(ctx context.Context, job *trainer.TrainJob, seen ob
 	return done
 }
 
-// remake has the child Jobs that a refresh has made stale made anew.
+// remake has JobSet recreate the child Jobs that a refresh made stale.
 func (c *Controller) remake(ctx context.Context, job *trainer.TrainJob, seen observation) outcome {
 	live, failed := c.liveJobSet(ctx, seen.jobSet, trainjob.JobSetSuspended)
 	if failed != nil {

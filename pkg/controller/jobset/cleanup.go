@@ -12,10 +12,8 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// cleanupWorkers is how many finished jobs are cleaned up after at the same time. When a
-// thousand deadlines come in one second, the statuses of those jobs, and new jobs, are
-// more urgent than that their JobSets go; and a few at a time are some hundred a second
-// all the same.
+// cleanupWorkers is small so that a thousand deadlines in one second do not delay status writes
+// and new jobs.
 const cleanupWorkers = 3
 
 // syncFinished cleans up after a job that is Complete or Failed: a JobSet that still runs

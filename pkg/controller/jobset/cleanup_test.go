@@ -92,3 +92,17 @@ func TestAJobIsLargeByItsSnapshotOrByItsSpec(t *testing.T) {
 		}
 	}
 }
+
+func TestAJobBecomesLargeWithANewGeneration(t *testing.T) {
+	job := builders.TrainJob("a", builders.Trainer(trainer.Trainer{}))
+	f, key := newFixture(t, job), cache.MetaObjectToName(job)
+	f.cached("configmaps", snapshotOf(t, job))
+	before := f.controller.large(key)
+	grown := job.DeepCopy()
+	grown.Generation++
+	grown.Spec.Trainer.Args = []string{strings.Repeat("x", largeBytes)}
+	f.cached("trainjobs", grown)
+	if after := f.controller.large(key); before || !after {
+		t.Errorf("large before the change: %t, after it: %t", before, after)
+	}
+}

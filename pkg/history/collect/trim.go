@@ -118,7 +118,7 @@ var kept = []string{
 	batchv1.JobCompletionIndexAnnotation,
 }
 
-// bare is an object's metadata without what tells no story.
+// bare keeps the metadata that the archive needs.
 func bare(meta *metav1.ObjectMeta) metav1.ObjectMeta {
 	small := metav1.ObjectMeta{
 		Namespace: meta.Namespace, Name: meta.Name, UID: meta.UID, ResourceVersion: meta.ResourceVersion,

@@ -37,7 +37,7 @@ type link struct {
 	failing func() int
 	dead    atomic.Bool
 	died    chan struct{}
-	// delivered is called when a watch has told of an object.
+	// delivered is called when a watch has delivered an object.
 	delivered func(resource string, c change)
 
 	mu    sync.Mutex

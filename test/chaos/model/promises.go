@@ -98,7 +98,7 @@ func terminal(job *trainer.TrainJob) string {
 	return ""
 }
 
-// delivered notes what the controller has been told of a job.
+// delivered notes what the controller has seen of a job.
 func (p *promises) delivered(resource string, c change) {
 	if resource != "trainjobs" {
 		return

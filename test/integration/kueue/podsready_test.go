@@ -95,7 +95,7 @@ func mpiOnOneNode(t *testing.T) {
 	env.Create(t, job)
 	env.AwaitState(t, namespace, "a", trainer.TrainJobRunning, trainer.ReasonPodsReady, 2*harness.Soon)
 	admitted := awaitWorkload(t, namespace, "a", "PodsReady")
-	harness.Consistently(t, podsReadyTimeout+3*time.Second, func() string {
+	harness.Consistently(t, harness.Size(podsReadyTimeout+3*time.Second, 2*podsReadyTimeout), func() string {
 		w := workloadOf(t, namespace, "a")
 		if len(w.evictions()) > 0 || w.UID != admitted.UID || !w.is("PodsReady") {
 			return fmt.Sprintf("the job is not left alone: %+v", w.Status.Conditions)

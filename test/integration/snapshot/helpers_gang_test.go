@@ -64,7 +64,7 @@ func TestAGangJobStartsWhenItsSchedulerIsInstalled(t *testing.T) {
 		t.Errorf("%d requests about a kind that is not there", len(tries))
 	}
 
-	env.Kubectl(t, "apply", "-f", filepath.Join("testdata", "coscheduling.yaml"))
+	installCRD(t, "coscheduling.yaml")
 	for i := range 5 {
 		env.AwaitState(t, namespace, fmt.Sprintf("a-%d", i), trainer.TrainJobPending, trainer.ReasonWaitingForPods, 70*time.Second)
 	}
@@ -100,8 +100,7 @@ func TestAGangJobStartsWhenItsSchedulerIsInstalled(t *testing.T) {
 
 func TestVolcanosGroupIsMadeAnewBeforeAJobIsResumed(t *testing.T) {
 	t.Parallel()
-	env.Kubectl(t, "apply", "-f", filepath.Join("testdata", "volcano.yaml"))
-	env.Kubectl(t, "wait", "--for", "condition=Established", "crd/podgroups.scheduling.volcano.sh")
+	installCRD(t, "volcano.yaml")
 	namespace := env.Namespace(t)
 	spec := gang(trainer.PodGroupPolicySource{Volcano: &trainer.VolcanoPodGroupPolicySource{NetworkTopology: &trainer.VolcanoNetworkTopology{}}})
 	spec.Template.Annotations = map[string]string{"scheduling.volcano.sh/queue-name": "gold"}
@@ -133,9 +132,8 @@ func TestVolcanosGroupIsMadeAnewBeforeAJobIsResumed(t *testing.T) {
 // There may be thousands of jobs that have finished.
 func TestAfterARestartNoFinishedJobCostsACall(t *testing.T) {
 	for _, scheduler := range []string{"coscheduling", "volcano"} {
-		env.Kubectl(t, "apply", "-f", filepath.Join("testdata", scheduler+".yaml"))
+		installCRD(t, scheduler+".yaml")
 	}
-	env.Kubectl(t, "wait", "--for", "condition=Established", "crd/podgroups.scheduling.volcano.sh", "crd/podgroups.scheduling.x-k8s.io")
 	var namespaces []string
 	for _, spec := range []trainer.TrainingRuntimeSpec{
 		builders.TorchSpec(), builders.MPISpec(),
@@ -180,8 +178,7 @@ func TestAfterARestartNoFinishedJobCostsACall(t *testing.T) {
 
 // The cache still shows a job that has finished, while its name and its PodGroup's are a newer job's.
 func TestTheEndOfAJobDeletesNoGroupOfANewerOneOfItsName(t *testing.T) {
-	env.Kubectl(t, "apply", "-f", filepath.Join("testdata", "coscheduling.yaml"))
-	env.Kubectl(t, "wait", "--for", "condition=Established", "crd/podgroups.scheduling.x-k8s.io")
+	installCRD(t, "coscheduling.yaml")
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, gang(trainer.PodGroupPolicySource{Coscheduling: &trainer.CoschedulingPodGroupPolicySource{}}))
 	env.NewJob(t, namespace, "a")
@@ -209,4 +206,12 @@ func TestTheEndOfAJobDeletesNoGroupOfANewerOneOfItsName(t *testing.T) {
 		}
 		return ""
 	})
+}
+
+// installCRD installs a scheduler's CRD from testdata, which parallel tests may do at once.
+func installCRD(t *testing.T, file string) {
+	t.Helper()
+	if err := env.Cluster.InstallCRDs(t.Context(), filepath.Join("testdata", file)); err != nil {
+		t.Fatal(err)
+	}
 }

@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -28,8 +27,7 @@ func TestHelpersFollowASnapshotThatWasTakenAnew(t *testing.T) {
 			trainer.PodGroupPolicySource{Volcano: &trainer.VolcanoPodGroupPolicySource{}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			env.Kubectl(t, "apply", "-f", filepath.Join("testdata", scheduler.crd))
-			env.Kubectl(t, "wait", "--for", "condition=Established", "crd/podgroups."+scheduler.group)
+			installCRD(t, scheduler.crd)
 			namespace := env.Namespace(t)
 			spec := builders.MPISpec()
 			spec.PodGroupPolicy = &trainer.PodGroupPolicy{PodGroupPolicySource: scheduler.policy}

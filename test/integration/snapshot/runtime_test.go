@@ -189,7 +189,7 @@ func TestPatchesThatCannotBeAppliedAreWaitedFor(t *testing.T) {
 	env.AwaitJobSet(t, job, true)
 	env.PlayHeldBack(t, namespace, "a", true)
 	upsets["deleted"](t, namespace)
-	// The two deletions are told by two watches: a controller that heard of the second
+	// The two deletions are delivered by two watches: a controller that heard of the second
 	// first would take the snapshot again from the runtime it still knows.
 	env.AwaitCaches(t)
 	if err := env.Core.CoreV1().ConfigMaps(namespace).Delete(t.Context(), "a-runtime-snapshot", metav1.DeleteOptions{}); err != nil {

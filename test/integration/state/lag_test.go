@@ -40,7 +40,7 @@ func TestAJobThatCompletedInTimeIsCompleteHoweverFarTheWatchLagsBehind(t *testin
 }
 
 // The JobSet ends after the job was failed for its deadline and before it is deleted: the
-// deletion is made on what is there and not on what the watch has told.
+// deletion is made on what is there and not on what the watch has delivered.
 func TestAJobSetThatHasEndedIsNotDeletedForADeadline(t *testing.T) {
 	t.Parallel()
 	env, ns, holder := lagging(t)

@@ -28,19 +28,29 @@ func wantMessage(t *testing.T, job *trainer.TrainJob, words ...string) {
 	}
 }
 
-func TestJobWaitsForItsRuntimeAndGoesOnWhenItIsCreated(t *testing.T) {
+// wakeUpLimit is how long an event may take to wake a job. In the long form the test runs alone
+// and is held to seconds; otherwise it runs in parallel.
+func wakeUpLimit(t *testing.T) time.Duration {
+	if alone := harness.Size(false, true); alone {
+		return awake
+	}
 	t.Parallel()
+	return soon
+}
+
+func TestJobWaitsForItsRuntimeAndGoesOnWhenItIsCreated(t *testing.T) {
+	limit := wakeUpLimit(t)
 	env, ns := withoutRuntime(t)
 	env.Create(t, newJob(ns, "a"))
 	job := env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, soon)
 	wantMessage(t, job, `TrainingRuntime "torch"`, ns)
 	env.NewRuntime(t, ns, builders.TorchSpec())
-	awaitJobSet(t, ns, "a", "", soon)
+	awaitJobSet(t, ns, "a", "", limit)
 	env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, soon)
 }
 
 func TestJobWaitsForItsClusterRuntime(t *testing.T) {
-	t.Parallel()
+	limit := wakeUpLimit(t)
 	env, ns := withoutRuntime(t)
 	name := "of-" + ns
 	env.Create(t, newJob(ns, "a", builders.Runtime(trainer.ClusterTrainingRuntimeKind, name)))
@@ -49,7 +59,7 @@ func TestJobWaitsForItsClusterRuntime(t *testing.T) {
 	if _, err := client.Create(t.Context(), builders.ClusterTrainingRuntime(name, builders.TorchSpec()), metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	awaitJobSet(t, ns, "a", "", soon)
+	awaitJobSet(t, ns, "a", "", limit)
 	data := awaitSnapshot(t, ns, "a", "", soon).Data[runtimesnapshot.DataKey]
 	if want := "apiVersion: trainer.kubeflow.org/v1alpha1\nkind: ClusterTrainingRuntime\n"; !strings.HasPrefix(data, want) {
 		t.Errorf("the snapshot begins with %.100q, want %q", data, want)
@@ -60,7 +70,7 @@ func TestJobWaitsForItsClusterRuntime(t *testing.T) {
 }
 
 func TestRuntimeThatCannotBeUsedIsExplainedAndItsEditWakesTheJob(t *testing.T) {
-	t.Parallel()
+	limit := wakeUpLimit(t)
 	tests := map[string]struct {
 		spoil func(*trainer.TrainingRuntimeSpec)
 		words []string
@@ -96,7 +106,7 @@ func TestRuntimeThatCannotBeUsedIsExplainedAndItsEditWakesTheJob(t *testing.T) {
 			wantMessage(t, job, test.words...)
 			wantNoCreates(t, before, ns)
 			editRuntime(t, ns, "torch", func(spec *trainer.TrainingRuntimeSpec) { *spec = builders.TorchSpec() })
-			awaitJobSet(t, ns, "a", "", soon)
+			awaitJobSet(t, ns, "a", "", limit)
 			env.AwaitState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, soon)
 		})
 	}

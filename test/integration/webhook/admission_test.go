@@ -61,7 +61,7 @@ func TestKubectlShowsWhatIsWrong(t *testing.T) {
 			jobYAML(namespace, longName, "  trainer: {numNodes: 1000}\n"),
 			[]string{`is invalid`, longName + "-node-0-999-xxxxx", "63"},
 		},
-		"what the schema refuses is told in the API server's words": {
+		"what the schema refuses is reported in the API server's words": {
 			jobYAML(namespace, "a", "  trainer: {numNodes: two}\n"),
 			[]string{"spec.trainer.numNodes", "must be of type integer"},
 		},
