@@ -110,6 +110,9 @@ func TestTheHashIsOfWhatIsSetAndNotOfALibrarysStructs(t *testing.T) {
 	if hashed(before{A: &zero}) == hashed(before{}) || hashed(after{New: true}) == hashed(after{}) {
 		t.Error("a value that is given does not change the hash")
 	}
+	if hashed(after{M: map[string]string{"k": "v"}}) == hashed(after{}) {
+		t.Error("a field without a JSON name does not change the hash")
+	}
 	if hashed([]string{"ab", "c"}) == hashed([]string{"a", "bc"}) {
 		t.Error("the border between two values is not seen")
 	}

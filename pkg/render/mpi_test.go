@@ -135,6 +135,9 @@ func TestAGangOfWorkersStartsBeforeItsLauncher(t *testing.T) {
 	if diff := cmp.Diff(want, objects.All()); diff != "" {
 		t.Errorf("order of the objects (-want +got):\n%s", diff)
 	}
+	if found, group := GangOf(job, &runtime.Spec), objects.Gang[0]; len(found) != 1 || found[0].Name != group.GetName() || found[0].Kind != group.GroupVersionKind() {
+		t.Errorf("clean-up would look for %v, not for the group that is built", found)
+	}
 }
 
 func TestGoldenFileOfFlux(t *testing.T) {

@@ -179,6 +179,7 @@ func TestUnapplied(t *testing.T) {
 		"only what may change does": {trainJob(), trainJob(withPodSpecPatch(trainer.PodSpecPatch{NodeSelector: map[string]string{"a": "b"}})), nil},
 		"what was on is turned off": {mounting(true), mounting(false), []string{"replicatedJobs[node].containers[node].volumeMounts[/v]"}},
 		"an empty entry":            {trainJob(), trainJob(func(s *trainer.TrainJobSpec) { s.RuntimePatches = []trainer.RuntimePatch{{Manager: "m"}} }), nil},
+		"only labels of pods do":    {trainJob(), trainJob(withPodPatch("node", trainer.PodTemplatePatch{Metadata: everything("x").Metadata})), nil},
 		"annotations of the JobSet": {trainJob(), trainJob(func(s *trainer.TrainJobSpec) {
 			s.RuntimePatches = []trainer.RuntimePatch{{TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{
 				Template: &trainer.JobSetTemplatePatch{Metadata: &metav1.ObjectMeta{Annotations: map[string]string{"a": "1"}}}}}}

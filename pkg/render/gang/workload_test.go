@@ -190,3 +190,11 @@ func TestAKindOfNoKnownSchedulerHasARemedy(t *testing.T) {
 		t.Errorf("remedy %q, want one that names the CRD", got)
 	}
 }
+
+func TestAWorkloadThatTheLibraryRefusesIsAnErrorOfThePolicy(t *testing.T) {
+	in := input(byKubernetes(trainer.WorkloadPodGroupPolicySource{}), job("node", 2))
+	in.Owner.APIVersion = "no/group/version"
+	if got, errs := Build(in); len(got) > 0 || len(errs) != 1 || errs[0].Field != "spec.podGroupPolicy.workload" {
+		t.Errorf("%d objects, %v", len(got), errs)
+	}
+}
