@@ -111,34 +111,46 @@ run: build ## Run the controller against the local control plane, with more FLAG
 
 .PHONY: test
 test: race-notice test-unit cluster-build ## Run all tests, those on a real control plane too.
-	@$(MAKE) --no-print-directory -o cluster-build -j $(if $(filter 1,$(P)),1,2) test-integration test-helm test-bench
+	@$(MAKE) --no-print-directory -o cluster-build -j $(if $(filter 1,$(P)),1,2) test-controller test-bench test-helm test-manifests
 
 .PHONY: test-long
 test-long: ## Run the tests on a control plane with hundreds of jobs where make test takes dozens.
-	TRAINJOB_LONG=1 $(MAKE) test-integration test-bench P=1
+	TRAINJOB_LONG=1 $(MAKE) test-controller test-bench P=1
 
 .PHONY: race-notice
 race-notice:
 	@if [ -z "$(RACE)" ]; then echo "****** No C compiler: the tests run WITHOUT the race detector. Install gcc or clang. ******"; fi
 
+# -count 1 where tests read docs or rules: Go's cache does not see changes outside of a module.
 .PHONY: test-unit
 test-unit: ## Run the tests that need no control plane.
 	$(TEST) $$(go list ./apis/... ./cmd/... ./pkg/... ./test/builders/... ./test/clients/... ./test/e2e/trainer/... ./test/chaos/model/... ./test/harness/... ./test/rights/... ./test/slurm/... ./test/trainerv23/...)
-	cd hack/tools && CGO_ENABLED=0 go test ./...
-	cd hack/monitoring && CGO_ENABLED=0 go test ./...
+	cd hack/tools && CGO_ENABLED=0 go test -count 1 ./...
+	cd hack/monitoring && CGO_ENABLED=0 go test -count 1 ./...
 	cd hack/image && CGO_ENABLED=0 go test ./...
 	cd hack/chart && CGO_ENABLED=0 go test ./...
 
 # How many packages at a time. They wait most of the time; P=1 is for a machine that is busy.
 P ?= 2
 # The long ones start first, so that none of them runs alone at the end. Those that hold timers to
-# the second come when the tests of Helm and of the benchmark are usually over.
-SLOWEST := $(addprefix ./test/integration/,deploy gang snapshot stack crash migration state webhook kueue)
+# the second come when the test of the benchmark is usually over.
+SLOWEST := $(addprefix ./test/integration/,gang snapshot stack migration crash webhook state kueue)
+# These hold no timer to the second: make test runs them beside the others, which mostly wait.
+UNTIMED := ./test/integration/deploy ./test/integration/api ./test/cluster/...
+
 .PHONY: test-integration
-test-integration: cluster-build ## Run the tests on a local control plane, P=2 packages at a time.
+test-integration: test-controller test-manifests ## Run the tests on a local control plane.
+
+.PHONY: test-controller
+test-controller: cluster-build ## Test the controller on a local control plane, P=2 packages at a time.
 	rm -rf .local/rights
-	TRAINJOB_RIGHTS='$(CURDIR)/.local/rights' $(TEST) -p $(P) -count 1 -timeout 30m $(SLOWEST) ./test/chaos ./test/integration/... ./test/cluster/...
+	TRAINJOB_RIGHTS='$(CURDIR)/.local/rights' $(TEST) -p $(P) -count 1 -timeout 30m $(SLOWEST) ./test/chaos \
+	  $$(go list ./test/integration/... | grep -vxF "$$(go list $(UNTIMED))")
 	CGO_ENABLED=0 go run ./test/rights -used .local/rights
+
+.PHONY: test-manifests
+test-manifests: cluster-build ## Test the CRDs, the manifests and the local control plane itself.
+	$(TEST) -p 1 -count 1 -timeout 30m $(UNTIMED)
 
 .PHONY: test-helm
 test-helm: ## Install the chart with Helm on a local control plane.

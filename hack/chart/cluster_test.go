@@ -156,7 +156,7 @@ func loaded(t *testing.T) *chart.Chart {
 // What docs/helm.md says of a release's life, done by Helm.
 func TestHelmInstallsUpgradesAndUninstalls(t *testing.T) {
 	if os.Getenv("TRAINJOB_HELM") == "" {
-		t.Skip("needs a control plane: make test-integration sets TRAINJOB_HELM")
+		t.Skip("needs a control plane: make test-helm sets TRAINJOB_HELM")
 	}
 	c := newAdmin(t)
 	c.checkOut(t, older(t))

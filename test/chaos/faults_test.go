@@ -277,7 +277,7 @@ func TestTheControllerMayDieAtEveryWrite(t *testing.T) { try(t, deaths, 5) }
 type killer struct {
 	// steps is closed after the last kill.
 	steps chan struct{}
-	// idle is how many jobs wait for a turn.
+	// idle is how many jobs wait for a step.
 	idle atomic.Int64
 }
 

@@ -50,7 +50,9 @@ func build(ctx context.Context, sourceDir, binary, program string, race bool) er
 	cmd := exec.CommandContext(ctx, "go", append(args, program)...)
 	cmd.Dir = sourceDir
 	if !race {
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+		// Exceptions from the race detector would only keep the build from using the cache.
+		flags := slices.DeleteFunc(strings.Fields(os.Getenv("GOFLAGS")), func(flag string) bool { return strings.HasSuffix(flag, "=-race=false") })
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS="+strings.Join(flags, " "))
 	}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w\n%s", program, err, out)
