@@ -2,6 +2,7 @@ package progress
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/wait"
 	certutil "k8s.io/client-go/util/cert"
 
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -66,10 +68,9 @@ func TestAListenerAnswersOverTLSUntilItIsStopped(t *testing.T) {
 		t.Error("it answers after it was stopped")
 	}
 	// The server reports a closed connection from that one's goroutine, a moment later.
-	for end := time.Now().Add(30 * time.Second); listener.open.Load() != 0; time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%d connections are still open", listener.open.Load())
-		}
+	allClosed := func(context.Context) (bool, error) { return listener.open.Load() == 0, nil }
+	if err := wait.PollUntilContextTimeout(t.Context(), time.Millisecond, 30*time.Second, true, allClosed); err != nil {
+		t.Fatalf("%d connections are still open", listener.open.Load())
 	}
 }
 

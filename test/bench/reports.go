@@ -285,7 +285,7 @@ func report(ctx context.Context, client *http.Client, where string, from rank, p
 	}
 	request.Header.Set("Authorization", "Bearer "+from.token)
 	request.Header.Set("Content-Type", "application/json")
-	// Sent again on another connection if the server is just ending this one. It is not reported.
+	// Sent again on another connection if the server is just ending this one. A nil header is not sent.
 	request.Header["Idempotency-Key"] = nil
 	response, err := client.Do(request)
 	if err != nil {
