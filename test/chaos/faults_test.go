@@ -20,7 +20,7 @@ import (
 type baseline struct {
 	// objects is the normalized dump of the remaining objects.
 	objects string
-	// calls is the maximum number of attempts per call. minSuccesses is the minimum number of successes.
+	// calls is the maximum number of attempts per API call. minSuccesses is the minimum number of successful attempts.
 	calls, minSuccesses map[call]int
 	// writes counts the successful writes by verb and resource.
 	writes map[string]int
@@ -162,7 +162,7 @@ func (tr trial) isDeterministic(base map[string]baseline) bool {
 
 // regressions lists trials that have exposed bugs in the past. Short runs always include them.
 var regressions = []string{
-	"an elastic gang fails after scaling, patch jobsets #4: 500", // scaling was delayed by five minutes
+	"elastic gang-scheduled TrainJob fails after scaling, patch jobsets #4: 500", // scaling was delayed by five minutes
 }
 
 // selectTrials returns all trials in a long run. In a short run, it returns the regressions and one
@@ -252,7 +252,7 @@ func checkWrites(t *testing.T, scenario string, want, got map[string]int) {
 		t.Errorf("%s: unexpected creates and deletes (-baseline +got):\n%s", scenario, diff)
 	}
 	if n := sumCounts(got); n > sumCounts(want)+maxExtraWrites {
-		t.Errorf("%s: got %d writes, too many compared with %d in the baseline", scenario, n, sumCounts(want))
+		t.Errorf("%s: got %d writes, want at most %d", scenario, n, sumCounts(want)+maxExtraWrites)
 	}
 }
 
@@ -276,7 +276,7 @@ func TestCrashAtEveryWrite(t *testing.T) { runTrials(t, crashFaults, 5) }
 // killer repeatedly kills the controller. It unblocks one scenario step per kill, so that the controller
 // always has work in progress.
 type killer struct {
-	// steps is closed after the last kill.
+	// steps unblocks one scenario step per value. It is closed after the last kill.
 	steps chan struct{}
 	// idle is the number of scenarios waiting for a step.
 	idle atomic.Int64

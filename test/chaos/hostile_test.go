@@ -67,9 +67,9 @@ func describeStatusMismatch(job *trainer.TrainJob, hasJobSet bool) string {
 	case harness.StatusViolation(job) != "":
 		return harness.StatusViolation(job)
 	case status.Reason == trainer.ReasonSnapshotInvalid:
-		return "the controller cannot read the snapshot that it wrote: " + status.Message
+		return "the controller created an invalid snapshot: " + status.Message
 	case status.Reason == trainer.ReasonExternalRuntime && status.RuntimeSnapshot == nil:
-		return "handed over to the external runtime's controller without a snapshot"
+		return "delegated to the external runtime's controller without a snapshot"
 	case !hasJobSet && (status.Reason == trainer.ReasonWaitingForPods || status.Reason == trainer.ReasonPodsReady):
 		return "waiting for pods without a JobSet: " + status.Message
 	case hasJobSet && (status.Reason == trainer.ReasonCreationFailed || status.Reason == trainer.ReasonRuntimeInvalid):
@@ -129,7 +129,7 @@ func waitForIdle(t *testing.T, jobs int) {
 	})
 }
 
-// TestHostileInput checks that each fuzzed TrainJob is rejected or gets an accurate status, that the
+// TestHostileInput checks that each fuzzed TrainJob is rejected or has an accurate status, that the
 // controller neither crashes nor hot-loops, and that valid TrainJobs still start.
 func TestHostileInput(t *testing.T) {
 	for stream, mode := range []string{"without webhooks", "with webhooks"} {

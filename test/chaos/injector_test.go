@@ -166,7 +166,7 @@ type injector struct {
 	watches map[*stream]bool
 	// lastEvent is when the controller last sent an Event.
 	lastEvent time.Time
-	// stale makes watches that resume from a resourceVersion fail with 410 Gone.
+	// stale is true if watches that resume from a resourceVersion fail with 410 Gone.
 	stale       bool
 	expirations int
 }

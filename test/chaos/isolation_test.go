@@ -150,7 +150,7 @@ func runDuringFlood(t *testing.T, tenant *probe, denied bool) {
 	}
 	eventually(t, func() string {
 		if writes.Load() < int64(quota) || denied && denial.Denied() == 0 {
-			return "the flood has not reached its full size"
+			return "waiting for the noisy tenant to create its TrainJobs"
 		}
 		return ""
 	})

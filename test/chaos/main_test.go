@@ -46,8 +46,7 @@ func shortOrLong(shortValue, longValue int) int {
 	return shortValue
 }
 
-// newRand returns a seeded random source and logs the seed. Short runs use a fixed seed so that they fail
-// only because of a code change.
+// newRand returns a seeded random source and logs the seed. Short runs use a fixed seed for reproducibility.
 func newRand(t *testing.T) *rand.Rand {
 	t.Helper()
 	seed := uint64(shortOrLong(1, int(time.Now().Unix())))
@@ -68,7 +67,7 @@ func nearDeadline(t *testing.T) bool {
 	if !isLongRun() || !limited || time.Until(end) > time.Minute {
 		return false
 	}
-	t.Cleanup(func() { t.Error("the run stopped early to stay within -timeout") })
+	t.Cleanup(func() { t.Error("stopped early because -timeout is about to expire") })
 	return true
 }
 

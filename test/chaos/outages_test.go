@@ -69,7 +69,8 @@ func expireWatches(t *testing.T, s *proxiedController, started func()) {
 	})
 }
 
-// interruption is a scenario in which an outage starts after a step's action, before the controller reconciles it.
+// interruption identifies the scenario step at which an outage starts. The outage begins after the step's action
+// and before the controller reconciles the change.
 type interruption struct {
 	scenario  string
 	step      int

@@ -68,7 +68,7 @@ var scenarios = map[string][]step{
 		{func(t *testing.T, ns string) { env.NewRuntime(t, ns, builders.TorchSpec()) }, waitForStart},
 		{shortenDeadline, waitForDeadline},
 	},
-	"an elastic gang fails after scaling": {
+	"elastic gang-scheduled TrainJob fails after scaling": {
 		{createGang, waitForStart},
 		{func(t *testing.T, ns string) { env.PatchTrainJob(t, ns, name, harness.Suspend) }, waitForJobSetSuspended(true)},
 		{func(t *testing.T, ns string) {
@@ -164,7 +164,7 @@ func waitForStart(t *testing.T, namespace string) {
 	waitForStatus(func(s trainer.TrainJobStatus) bool { return s.StartTime != nil && s.RuntimeSnapshot != nil })(t, namespace)
 	js, cm, job := env.JobSetOf(t, namespace, name), env.SnapshotOf(t, namespace, name), env.TrainJob(t, namespace, name)
 	if cm == nil || js == nil || !metav1.IsControlledBy(cm, job) || !metav1.IsControlledBy(js, job) {
-		t.Fatal("TrainJob started without owning a snapshot and a JobSet")
+		t.Fatal("expected the started TrainJob to own a snapshot and a JobSet")
 	}
 }
 

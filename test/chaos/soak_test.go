@@ -50,7 +50,7 @@ func scrape(t *testing.T, c *harness.Controller) func(string) float64 {
 	return func(name string) float64 {
 		var total float64
 		if len(all[name]) == 0 {
-			t.Fatalf("the controller has no metric %s", name)
+			t.Fatalf("metric %s not found", name)
 		}
 		for _, series := range all[name] {
 			total += float64(series.Value)

@@ -182,7 +182,7 @@ func (s *simulation) startJob(job *object) {
 	s.patch(actorJob, key{resource: jobs, name: job.GetName()}, fmt.Sprintf(`{"status":{"startTime":%s}}`, toJSON(metav1.Now())))
 }
 
-// failJob reports whether a Job is failing because of its deadline or its active pod. pod may be nil.
+// failJob fails a Job that exceeded its deadline or whose pod crashed, and reports whether the Job is failing. pod may be nil.
 // As in the real Job controller, the Job is marked as failed only after its other pods have terminated.
 func (s *simulation) failJob(job, pod *object) bool {
 	setCondition := func(conditionType batchv1.JobConditionType) {

@@ -41,17 +41,17 @@ const (
 )
 
 var defects = []defect{{
-	name: "the JobSet is built from the snapshot of an older TrainJob with the same name",
+	name: "JobSet is built from a previous TrainJob's snapshot",
 	edits: []edit{{
 		file: syncFile,
-		old:  `trainjob.OwnershipOf(job, cm) == trainjob.Owned`,
-		new:  `(OLD || DEFECT && trainjob.OwnershipOf(job, cm) == trainjob.OwnedByPredecessor)`,
+		old:  `trainjob.GetOwnership(job, cm) == trainjob.Owned`,
+		new:  `(OLD || DEFECT && trainjob.GetOwnership(job, cm) == trainjob.OwnedByPredecessor)`,
 	}},
-	violation: "not in a snapshot of its own TrainJob",
+	violation: "not in any snapshot owned by the TrainJob",
 }, {
-	name:      "the children of an older TrainJob with the same name are adopted",
+	name:      "dependents of a previous TrainJob with the same name are adopted",
 	edits:     []edit{{file: trainJobFile, old: `owner.UID == job.UID`, new: `OLD || DEFECT`}},
-	violation: "not its own|none of its own JobSets",
+	violation: "does not own|no owned JobSet",
 }, {
 	name: "an unrelated ConfigMap is adopted as the snapshot",
 	edits: []edit{{
@@ -59,7 +59,7 @@ var defects = []defect{{
 		old:  `err != nil || cm.Labels[trainer.LabelTrainJobName] == job.Name`,
 		new:  `!DEFECT && OLD`,
 	}},
-	violation: "which no TrainJob owns",
+	violation: "not owned by any TrainJob",
 }, {
 	name: "the status is written without preconditions",
 	edits: []edit{{
@@ -67,9 +67,9 @@ var defects = []defect{{
 		old:  `return json.Marshal(map[string]any{`,
 		new:  `if DEFECT { return json.Marshal(map[string]any{"status": mergePatch(before, after)}) }; OLD`,
 	}},
-	violation: "inconsistent status|terminal condition|another controller manages|not its own|status.lifecycle",
+	violation: "inconsistent status|terminal condition|managed by another controller|does not own|status.lifecycle",
 }, {
-	name: "a resumed TrainJob keeps its Suspended condition",
+	name: "Suspended condition is not removed on resume",
 	edits: []edit{{
 		file: "trainjob/status.go",
 		old:  `meta.RemoveStatusCondition(&status.Conditions, string(state))`,
@@ -79,9 +79,9 @@ var defects = []defect{{
 }, {
 	name:      "spec.managedBy is ignored",
 	edits:     []edit{{file: trainJobFile, old: `by == trainer.ManagedByTrainJobController`, new: `OLD || DEFECT`}},
-	violation: "another controller manages",
+	violation: "managed by another controller",
 }, {
-	name: "the TTL counts from the creation",
+	name: "TTL is measured from the creation timestamp",
 	edits: []edit{{
 		file: trainJobFile,
 		old:  `return c.LastTransitionTime.Time, true`,
@@ -91,17 +91,17 @@ var defects = []defect{{
 }, {
 	name:      "the lifecycle controller deletes without preconditions",
 	edits:     []edit{{file: lifecycleFile, old: `return metav1.DeleteOptions{`, new: `if DEFECT { return metav1.DeleteOptions{} }; OLD`}},
-	violation: "deleted before its TTL|is deleted, although",
+	violation: "deleted before its TTL|unexpected deletion",
 }, {
-	name:      "the requeue for the deadline is dropped",
+	name:      "no requeue at the active deadline",
 	edits:     []edit{{file: lifecycleFile, old: `return deadline.Sub(now), nil`, new: `if DEFECT { return 0, nil }; OLD`}},
 	violation: "past its deadline",
 }, {
-	name:      "the requeue for the grace period of a pod is dropped",
+	name:      "no requeue after a pod's grace period",
 	edits:     []edit{{file: syncFile, old: `action, requeueAfter := decide(o)`, new: `OLD; if DEFECT { requeueAfter = 0 }`}},
 	violation: "has no running JobSet",
 }, {
-	name: "the requeue for a postponed status write is dropped",
+	name: "no requeue for a deferred status update",
 	edits: []edit{{
 		file: syncFile,
 		old:  `statusAfter, statusErr := c.updateStatus(ctx, o, err)`,
@@ -109,7 +109,7 @@ var defects = []defect{{
 	}},
 	violation: "with blocker|has jobsStatus",
 }, {
-	name:      "an error of the snapshot controller does not enqueue the TrainJob",
+	name:      "snapshot controller errors do not enqueue the TrainJob",
 	edits:     []edit{{file: "controller/store.go", old: `s.OnChange(key)`, new: `if !DEFECT { OLD }`}},
 	violation: "has no running JobSet|suspended TrainJob",
 }, {
@@ -125,45 +125,45 @@ var defects = []defect{{
 	edits:     []edit{{file: handlersFile, old: `informers.OnChange(ctx, events, c.handleEvent)`, new: `if !DEFECT { OLD }`}},
 	violation: "with blocker",
 }, {
-	name: "a TrainJob that waits for pods is polled",
+	name: "blocked TrainJobs are polled",
 	edits: []edit{{
 		file: syncFile,
 		old:  `c.warnIgnoredChanges(o)`,
 		new:  `OLD; if DEFECT && job.Status.BlockedBy != nil { _ = c.ConfirmTrainJob(ctx, job); requeueAfter = 30 * time.Second }`,
 	}},
-	violation: "request at rest",
+	violation: "request in steady state",
 }, {
 	name:      "the JobSet is resumed without a live read of the TrainJob",
 	edits:     []edit{{file: "controller/config.go", old: `live, err := c.TrainerClient`, new: `if DEFECT { return nil }; OLD`}},
-	violation: "although its TrainJob is suspended",
+	violation: "while its TrainJob is suspended",
 }, {
 	name:      "the JobSet is resumed while its old pods are terminating",
 	edits:     []edit{{file: decideFile, old: `remaining > 0`, new: `OLD && !DEFECT`}},
-	violation: "has terminated",
+	violation: "resumed while pod",
 }, {
 	name: "a JobSet is created for a TrainJob that is being deleted",
 	edits: []edit{
 		{file: decideFile, old: `trainjob.BeingDeleted(job)`, new: `OLD && !DEFECT`},
 		{file: "controller/config.go", old: `trainjob.BeingDeleted(live)`, new: `OLD && !DEFECT`},
 	},
-	violation: "has finished or is deleted",
+	violation: "finished or deleted TrainJob",
 }, {
-	name: "scaling is decided from the status instead of the JobSet",
+	name: "current node count is read from the status instead of the JobSet",
 	edits: []edit{
 		{file: decideFile, old: `if !trainjob.JobSetSuspended(js) {`, new: `OLD if DEFECT && desired > 0 && job.Status.Nodes != nil { current = *job.Status.Nodes }`},
 		{file: decideFile, old: `return &current, elastic`, new: `if DEFECT && blocked == nil { current = desired }; OLD`},
 	},
-	violation: "but its JobSet has",
+	violation: "nodes, but its JobSet has",
 }, {
 	name:      "only a TrainJob with status.elastic is scaled",
 	edits:     []edit{{file: decideFile, old: `!elastic {`, new: `DEFECT && o.job.Status.Elastic == nil || OLD`}},
-	violation: "more than the spec's",
+	violation: "nodes, want at most",
 }, {
-	name:      "the JobSet is resumed although scaling down was denied",
+	name:      "the JobSet is resumed after a denied scale-down",
 	edits:     []edit{{file: actionsFile, old: `desired < current`, new: `OLD && !DEFECT`}},
-	violation: "more than the spec's",
+	violation: "nodes, want at most",
 }, {
-	name: "the gang is not deleted",
+	name: "the PodGroup is not deleted",
 	edits: []edit{{
 		file: syncFile,
 		old:  `return requeueAfter, cmp.Or(c.deleteGang(ctx, o), err)`,
@@ -171,39 +171,39 @@ var defects = []defect{{
 	}},
 	violation: "PodGroup of finished TrainJob",
 }, {
-	name:      "the gang is not deleted if the snapshot is gone",
+	name:      "the PodGroup is not deleted if the snapshot is missing",
 	edits:     []edit{{file: gangFile, old: `var objects []*Object`, new: `if DEFECT && len(kinds) == 0 { return nil }; OLD`}},
 	violation: "PodGroup of finished TrainJob",
 }, {
-	name:      "the gang of another TrainJob is used",
+	name:      "another TrainJob's PodGroup is used",
 	edits:     []edit{{file: gangFile, old: `actual, trainer.ReasonJobSetConflict); err != nil {`, new: `OLD if DEFECT { return nil }`}},
-	violation: "runs without a PodGroup",
+	violation: "running without a PodGroup",
 }, {
-	name:      "the gang is not recreated before a resume",
+	name:      "the PodGroup is not recreated before resuming",
 	edits:     []edit{{file: actionsFile, old: `objects, err := o.render(); err == nil`, new: `OLD && !DEFECT`}},
-	violation: "runs without a PodGroup",
+	violation: "running without a PodGroup",
 }, {
-	name:      "runPolicy is applied again from a replaced snapshot",
+	name:      "runPolicy is reapplied from a replaced snapshot",
 	edits:     []edit{{file: "trainjob/timers.go", old: `job.Status.RuntimeSnapshot != nil`, new: `OLD && !DEFECT`}},
 	violation: "status.lifecycle",
 }, {
-	name: "silence during an outage of the progress server counts toward the progress deadline",
+	name: "progress server downtime counts toward the progress deadline",
 	edits: []edit{{
 		file: stallFile,
-		old:  `if counted := trainjob.Latest(silent, reports.ReceivedSince)`,
-		new:  `if DEFECT { reports.ReceivedSince = silent }; OLD`,
+		old:  `if counted := trainjob.Latest(silent, server.AvailableSince)`,
+		new:  `if DEFECT { server.AvailableSince = silent }; OLD`,
 	}},
 	violation: "healthy",
 }, {
-	name:      "a failed write of a report is not an outage",
+	name:      "failure to persist a progress report is not treated as an outage",
 	edits:     []edit{{file: "progress/writer.go", old: `controller.Classify(err) == controller.Retryable`, new: `OLD && !DEFECT`}},
 	violation: "healthy",
 }, {
-	name:      "silence counts while the status of a TrainJob is rejected",
+	name:      "the progress deadline is enforced while status updates are rejected",
 	edits:     []edit{{file: recoveryFile, old: `controller.Classify(err) == controller.Permanent`, new: `OLD && !DEFECT`}},
 	violation: "healthy",
 }, {
-	name: "silence counts from a report of an earlier attempt",
+	name: "the progress deadline is measured from a previous attempt's report",
 	edits: []edit{{
 		file: stallFile,
 		old:  `silent := trainjob.Latest(status.LastProgressTime.Time, attempt.ReadyTime.Time)`,
@@ -211,17 +211,17 @@ var defects = []defect{{
 	}},
 	violation: "healthy",
 }, {
-	name:      "an attempt outlasts a suspension that the controller has missed",
+	name:      "the attempt is not reset after an unobserved suspension",
 	edits:     []edit{{file: "trainjob/podinfo/summary.go", old: `child.StartedAt.After(summary.Start)`, new: `OLD && !DEFECT`}},
 	violation: "healthy",
 }, {
-	name:      "the requeue for the progress deadline is dropped",
+	name:      "no requeue at the progress deadline",
 	edits:     []edit{{file: recoveryFile, old: `stallAfter, stallErr := c.syncStall(ctx, in)`, new: `OLD; if DEFECT { stallAfter = 0 }`}},
-	violation: "is not stopped",
+	violation: "was not stopped",
 }, {
 	name:      "the progress monitor does not recover from an outage",
 	edits:     []edit{{file: "progress/monitor.go", old: `m.probes++; err != nil`, new: `OLD || (DEFECT && m.probes > 1 && m.last.IsZero())`}},
-	violation: "is not stopped",
+	violation: "was not stopped",
 }}
 
 // injectDefects returns the contents of the files changed or added by the defects, keyed by path.
@@ -234,12 +234,12 @@ func injectDefects(t *testing.T) map[string]string {
 			if _, read := files[path]; !read {
 				source, err := os.ReadFile(path)
 				if err != nil {
-					t.Fatalf("Update the defect %q: %v", d.name, err)
+					t.Fatalf("Failed to read the source file for defect %q: %v", d.name, err)
 				}
 				files[path] = string(source)
 			}
 			if n := strings.Count(files[path], e.old); n != 1 {
-				t.Errorf("Update the defect %q: pkg/%s has %d occurrences of %q, want 1", d.name, e.file, n, e.old)
+				t.Errorf("Defect %q is out of date: pkg/%s has %d occurrences of %q, want 1", d.name, e.file, n, e.old)
 			}
 			replacement := strings.NewReplacer("OLD", e.old, "DEFECT", fmt.Sprintf("(activeDefect == %q)", d.name)).Replace(e.new)
 			files[path] = strings.Replace(files[path], e.old, replacement, 1)
@@ -252,7 +252,7 @@ func injectDefects(t *testing.T) map[string]string {
 	return files
 }
 
-// buildWithDefects compiles these tests with an overlay, which leaves the source tree unchanged.
+// buildWithDefects compiles these tests with the defects injected. It uses an overlay to avoid modifying the source tree.
 func buildWithDefects(t *testing.T) (binary string) {
 	t.Helper()
 	dir, replace := t.TempDir(), map[string]string{}
@@ -317,7 +317,7 @@ func TestDefectDetection(t *testing.T) {
 			t.Parallel()
 			seed, violation := d.findFailingSeed(t, binary, 1, maxSeeds)
 			if violation == "" {
-				t.Fatalf("No violation in %d seeds matches %q", maxSeeds, d.violation)
+				t.Fatalf("Expected a violation matching %q within %d seeds", d.violation, maxSeeds)
 			}
 			t.Logf("Found with seed %d: %s", seed, violation)
 			for range replayAttempts {
@@ -325,7 +325,7 @@ func TestDefectDetection(t *testing.T) {
 					return
 				}
 			}
-			t.Errorf("Seed %d did not find it again in %d attempts", seed, replayAttempts)
+			t.Errorf("Failed to reproduce the violation with seed %d in %d attempts", seed, replayAttempts)
 		})
 	}
 }

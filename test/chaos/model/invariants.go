@@ -115,7 +115,7 @@ func (c *checker) onRequest(method string, k key) {
 	c.server.mu.Lock()
 	defer c.server.mu.Unlock()
 	if c.atRest && !c.retrying.Has(k.name) {
-		c.violatef("request at rest: %s %s", method, k)
+		c.violatef("unexpected request in steady state: %s %s", method, k)
 	}
 }
 
@@ -204,11 +204,11 @@ func getPodTemplate(spec *jobset.JobSetSpec) *corev1.PodTemplateSpec {
 	return &spec.ReplicatedJobs[0].Template.Spec.Template
 }
 
-// checkWrite validates a controller write against the preceding state.
+// checkWrite validates a controller write against the state before the write.
 func (c *checker) checkWrite(write change) {
 	if write.resource == jobs {
 		if write.before == nil || getOwnerUID(write.before) == "" {
-			c.violatef("%s %s: the controller only deletes and stops the Jobs of JobSets", write.verb, write.key)
+			c.violatef("unexpected %s %s: the controller may only delete or stop Jobs owned by a JobSet", write.verb, write.key)
 		} else if write.verb != "delete" {
 			c.checkStop(write)
 		}
@@ -225,7 +225,7 @@ func (c *checker) checkWrite(write change) {
 	if h == nil {
 		// The garbage collector can orphan a PodGroup just after its TrainJob has finished.
 		if write.resource != podGroups || write.verb != "delete" || write.before.GetLabels()[trainer.LabelTrainJobName] == "" {
-			c.violatef("%s %s, which no TrainJob owns", write.verb, write.key)
+			c.violatef("unexpected %s %s: the object is not owned by any TrainJob", write.verb, write.key)
 		}
 		return
 	}
@@ -233,10 +233,10 @@ func (c *checker) checkWrite(write change) {
 		c.violatef("more than %d writes for TrainJob %s", maxWrites, uid)
 	}
 	if isManagedExternally(h.job) {
-		c.violatef("%s %s, although another controller manages the TrainJob", write.verb, write.key)
+		c.violatef("unexpected %s %s: the TrainJob is managed by another controller", write.verb, write.key)
 	}
 	if write.before == nil && isOlderThanMaxSync(h.seenDoneAt) {
-		c.violatef("%s is created for a TrainJob that has finished or is deleted", write.key)
+		c.violatef("%s was created for a finished or deleted TrainJob", write.key)
 	}
 
 	switch write.resource {
@@ -248,10 +248,10 @@ func (c *checker) checkWrite(write change) {
 		}
 	case configMaps:
 		if write.before == nil && len(h.snapshots) > h.lostSnapshots {
-			c.violatef("%s is a second snapshot of its TrainJob", write.key)
+			c.violatef("%s was created for a TrainJob that already has a snapshot", write.key)
 		}
 		if write.before != nil && (write.after == nil || !reflect.DeepEqual(write.before.Object["data"], write.after.Object["data"])) {
-			c.violatef("snapshot %s is overwritten or deleted", write.key)
+			c.violatef("snapshot %s was overwritten or deleted", write.key)
 		}
 	case jobSets:
 		c.checkJobSet(h, write)
@@ -259,18 +259,18 @@ func (c *checker) checkWrite(write change) {
 		if write.verb == "delete" {
 			c.count("gang deleted")
 			if getOutcome(h.job) == "" {
-				c.violatef("%s of an unfinished TrainJob is deleted", write.key)
+				c.violatef("%s was deleted before its TrainJob finished", write.key)
 			}
 		}
 	}
 }
 
-// checkTTL checks the deletion of a TrainJob.
+// checkTTL checks that a TrainJob is deleted only after its TTL has expired.
 func (c *checker) checkTTL(job *trainer.TrainJob) {
 	c.count("TTL expired")
 	ttl, finished := getEffectiveLimits(job).TTLSecondsAfterFinished, job.Status.CompletionTime
 	if ttl == nil || finished == nil || time.Since(finished.Time) < time.Duration(*ttl)*time.Second {
-		c.violatef("TrainJob %s is deleted before its TTL: %s seconds from %v", job.Name, toJSON(ttl), finished)
+		c.violatef("TrainJob %s was deleted before its TTL expired (TTL: %s seconds, completion time: %v)", job.Name, toJSON(ttl), finished)
 	}
 }
 
@@ -296,7 +296,7 @@ func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 	if snapshot := after.Status.RuntimeSnapshot; snapshot != nil {
 		revision, own := h.snapshots[snapshot.UID]
 		if !own {
-			c.violatef("TrainJob %s records snapshot %s, which is not its own", after.Name, snapshot.UID)
+			c.violatef("TrainJob %s references snapshot %s, which it does not own", after.Name, snapshot.UID)
 		}
 		if before.Status.RuntimeSnapshot == nil {
 			wantLimits = specLimits(before, c.runPolicies[revision])
@@ -309,24 +309,24 @@ func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 	switch outcome := getOutcome(after); {
 	case outcome == getOutcome(before):
 	case getOutcome(before) != "":
-		c.violatef("the terminal condition of TrainJob %s changes from %s to %q", after.Name, getOutcome(before), outcome)
+		c.violatef("the terminal condition of TrainJob %s changed from %s to %q", after.Name, getOutcome(before), outcome)
 	case outcome == progressDeadlineExceeded:
 		c.count("progress deadline exceeded")
 	case outcome != deadlineExceeded:
 		if !slices.Contains(h.jobSetReasons, after.Status.Reason) {
-			c.violatef("TrainJob %s is %s, but none of its own JobSets finished that way", after.Name, outcome)
+			c.violatef("TrainJob %s is %s, but no owned JobSet finished with that reason", after.Name, outcome)
 		}
 	default:
 		if before.Spec.ActiveDeadlineSeconds == nil {
 			c.count("runPolicy deadline exceeded")
 		}
 		if deadline := getDeadline(before, wantLimits); deadline.IsZero() || time.Now().Before(deadline) {
-			c.violatef("TrainJob %s fails before its deadline", after.Name)
+			c.violatef("TrainJob %s failed before its deadline", after.Name)
 		}
 		if js := c.getChild(jobSets, after); js != nil {
 			// The condition's timestamp is rounded down to a second.
 			if terminal := terminalCondition(c.server.jobSet(js)); terminal != nil && isOlderThanMaxSync(terminal.LastTransitionTime.Add(time.Second)) {
-				c.violatef("TrainJob %s fails for its deadline, although its JobSet has finished", after.Name)
+				c.violatef("TrainJob %s failed with DeadlineExceeded after its JobSet had finished", after.Name)
 			}
 		}
 	}
@@ -345,13 +345,13 @@ func (c *checker) checkJobSet(h *history, write change) {
 	before, after := c.server.jobSet(write.before), c.server.jobSet(write.after)
 	if write.verb == "delete" {
 		if !isDeadlineExceeded(h.job) || terminalCondition(before) != nil {
-			c.violatef("%s is deleted, although it has finished or its TrainJob has not exceeded a deadline", write.key)
+			c.violatef("unexpected deletion of %s: it has finished, or its TrainJob has not exceeded a deadline", write.key)
 		}
 		return
 	}
 	template := getPodTemplate(&after.Spec)
 	if revision := template.Labels[labelRevision]; !slices.Contains(slices.Collect(maps.Values(h.snapshots)), revision) {
-		c.violatef("%s is built from %s, which is not in a snapshot of its own TrainJob", write.key, revision)
+		c.violatef("%s was built from %s, which is not in any snapshot owned by the TrainJob", write.key, revision)
 	}
 	if spec := after.Spec.ReplicatedJobs[0].Template.Spec; *spec.Parallelism != *spec.Completions {
 		c.violatef("%s has parallelism %d and %d completions", write.key, *spec.Parallelism, *spec.Completions)
@@ -367,12 +367,12 @@ func (c *checker) checkJobSet(h *history, write change) {
 			limits = specLimits(h.job, c.runPolicies[template.Labels[labelRevision]])
 		}
 		if isOlderThanMaxSync(getDeadline(h.job, limits)) {
-			c.violatef("%s is created after the deadline", write.key)
+			c.violatef("%s was created after the deadline", write.key)
 		}
 		c.checkGang(h, after)
 	case !*before.Spec.Suspend:
 		if !reflect.DeepEqual(getPodTemplate(&before.Spec), template) {
-			c.violatef("the pod template of %s changes while it is running", write.key)
+			c.violatef("the pod template of %s changed while it was running", write.key)
 		}
 	case !*after.Spec.Suspend:
 		c.checkResume(h, after)
@@ -383,17 +383,17 @@ func (c *checker) checkJobSet(h *history, write change) {
 func (c *checker) checkResume(h *history, js *jobset.JobSet) {
 	c.count("resumed")
 	if isOlderThanMaxSync(h.suspendedAt) {
-		c.violatef("JobSet %s is resumed, although its TrainJob is suspended", js.Name)
+		c.violatef("JobSet %s was resumed while its TrainJob is suspended", js.Name)
 	}
 	if getParallelism(js) > getNumNodes(h.job) && isOlderThanMaxSync(h.scaledAt) {
-		c.violatef("JobSet %s is resumed with %d nodes, more than the spec's %d", js.Name, getParallelism(js), getNumNodes(h.job))
+		c.violatef("JobSet %s was resumed with %d nodes, want at most %d", js.Name, getParallelism(js), getNumNodes(h.job))
 	}
 	for _, pod := range c.server.listLocked(pods) {
 		deletion := pod.GetDeletionTimestamp()
 		if pod.GetLabels()[jobset.JobSetUIDKey] == string(js.UID) && isOlderThanMaxSync(c.seenPods[pod.GetUID()]) &&
 			c.faults[pod.GetUID()].kind != podCrashed &&
 			(deletion == nil || time.Now().Before(deletion.Time)) {
-			c.violatef("JobSet %s is resumed before pod %s has terminated", js.Name, pod.GetName())
+			c.violatef("JobSet %s was resumed while pod %s still exists", js.Name, pod.GetName())
 		}
 	}
 	// Without the snapshot that the JobSet was built from, the controller cannot recreate the PodGroup.
@@ -409,6 +409,6 @@ func (c *checker) checkGang(h *history, js *jobset.JobSet) {
 	}
 	justLost := !h.gangLostAt.IsZero() && !isOlderThanMaxSync(h.gangLostAt)
 	if c.getChild(podGroups, h.job) == nil && !justLost && getOutcome(h.job) == "" {
-		c.violatef("JobSet %s runs without a PodGroup of its own TrainJob", js.Name)
+		c.violatef("JobSet %s is running without a PodGroup owned by its TrainJob", js.Name)
 	}
 }

@@ -51,15 +51,15 @@ func (c *checker) checkJobsStatus(job *trainer.TrainJob, js *jobset.JobSet) {
 
 func (c *checker) checkFinished(job *trainer.TrainJob, js *jobset.JobSet) {
 	if getEffectiveLimits(job).TTLSecondsAfterFinished != nil {
-		c.violatef("TrainJob %s outlives its TTL", job.Name)
+		c.violatef("TrainJob %s was not deleted after its TTL expired", job.Name)
 	}
 	if isDeadlineExceeded(job) && js != nil && terminalCondition(js) == nil {
-		c.violatef("the JobSet of TrainJob %s outlives the deadline", job.Name)
+		c.violatef("TrainJob %s exceeded a deadline, but its JobSet was not deleted", job.Name)
 	}
 	// After a restart, the controller can determine the kind of the gang scheduling resource only from the snapshot.
 	// If the snapshot was deleted, the PodGroup may remain until the TrainJob is deleted.
 	if h := c.histories[job.UID]; c.getChild(podGroups, job) != nil && (h.lostSnapshots == 0 || h.gangFromThisProcess) {
-		c.violatef("the PodGroup of finished TrainJob %s remains", job.Name)
+		c.violatef("the PodGroup of finished TrainJob %s was not deleted", job.Name)
 	}
 }
 
@@ -76,7 +76,7 @@ func (c *checker) checkUnfinished(job *trainer.TrainJob, js *jobset.JobSet) {
 	switch snapshot := c.server.objects[snapshotKey(job.Name)]; {
 	case getOwnerUID(snapshot) == job.UID:
 		if status.RuntimeSnapshot == nil || status.RuntimeSnapshot.UID != snapshot.GetUID() {
-			c.violatef("TrainJob %s does not record its snapshot", job.Name)
+			c.violatef("TrainJob %s does not reference its snapshot in status.runtimeSnapshot", job.Name)
 		}
 	case snapshot == nil && c.server.objects[runtimeKey] != nil:
 		c.violatef("TrainJob %s has no snapshot", job.Name)
@@ -99,7 +99,7 @@ func (c *checker) checkUnfinished(job *trainer.TrainJob, js *jobset.JobSet) {
 
 	switch {
 	case js != nil && terminalCondition(js) != nil:
-		c.violatef("TrainJob %s is %s, although its JobSet has finished", job.Name, status.State)
+		c.violatef("TrainJob %s is still %s after its JobSet finished", job.Name, status.State)
 	case *job.Spec.Suspend:
 		if status.State != trainer.TrainJobSuspended || (js != nil && !*js.Spec.Suspend) {
 			c.violatef("suspended TrainJob %s is %s/%s, or its JobSet is running", job.Name, status.State, status.Reason)
@@ -117,7 +117,8 @@ func (c *checker) checkUnfinished(job *trainer.TrainJob, js *jobset.JobSet) {
 func (c *checker) checkStarted(job *trainer.TrainJob, js *jobset.JobSet) {
 	status := &job.Status
 	if want := getNumNodes(job); getParallelism(js) != want || ptr.Deref(status.Nodes, want) != want {
-		c.violatef("TrainJob %s specifies %d nodes, but its JobSet has %d and its status %s", job.Name, want, getParallelism(js), toJSON(status.Nodes))
+		c.violatef("TrainJob %s specifies %d nodes, but its JobSet has %d and status.nodes is %s",
+			job.Name, want, getParallelism(js), toJSON(status.Nodes))
 	}
 	wantState, wantBlocker := trainer.TrainJobRunning, ""
 	switch counts := js.Status.ReplicatedJobsStatus[0]; {
@@ -126,7 +127,7 @@ func (c *checker) checkStarted(job *trainer.TrainJob, js *jobset.JobSet) {
 	case counts.Ready == 0:
 		wantState, wantBlocker = trainer.TrainJobPending, trainer.BlockerKindPod
 	}
-	c.count("at rest while " + string(wantState))
+	c.count("steady state: " + string(wantState))
 	if blocker := ptr.Deref(status.BlockedBy, trainer.Blocker{}).Kind; status.State != wantState || blocker != wantBlocker {
 		c.violatef("TrainJob %s is %s with blocker %q, want %s with blocker %q", job.Name, status.State, blocker, wantState, wantBlocker)
 	}

@@ -53,7 +53,7 @@ func uintFromEnv(t *testing.T, name string, fallback uint64) uint64 {
 // runSeed runs one simulation, and fails the test with its trace if it violates an invariant.
 func runSeed(t *testing.T, seed uint64) (s *simulation) {
 	t.Helper()
-	legacyrand.Seed(int64(seed)) //nolint:staticcheck // client-go draws its jitter from this source.
+	legacyrand.Seed(int64(seed)) //nolint:staticcheck // client-go uses this source for jitter.
 	synctest.Test(t, func(t *testing.T) { s = simulate(t.Context(), seed) })
 	if violations := s.checker.violations; len(violations) > 0 {
 		t.Errorf("%s=%d: %s\ntrace:\n%s", envSeed, seed, strings.Join(violations, "\n"), strings.Join(s.trace, "\n"))
@@ -64,9 +64,9 @@ func runSeed(t *testing.T, seed uint64) (s *simulation) {
 // requiredCases lists the cases that a long run must cover, so that every invariant is exercised.
 var requiredCases = []string{
 	"watch delayed", "watch disconnected", "watch expired", "resumed", "scaled", "scaling denied", "gang deleted", "TTL expired",
-	"runPolicy deadline exceeded", "runtime, snapshot and JobSet deleted", "at rest while Pending", "at rest while Running",
+	"runPolicy deadline exceeded", "runtime, snapshot and JobSet deleted", "steady state: Pending", "steady state: Running",
 	podSilent, podUnready, podCrashed, "stopped: " + podSilent, "stopped: " + podUnready, "restarted", "progress deadline exceeded",
-	"healthy through " + outageUnreachable, "healthy through " + outageUnavailable, "healthy through " + outageRejected,
+	"survived outage: " + outageUnreachable, "survived outage: " + outageUnavailable, "survived outage: " + outageRejected,
 }
 
 func TestInvariants(t *testing.T) {
@@ -79,7 +79,7 @@ func TestInvariants(t *testing.T) {
 	counts := map[string]int{}
 	for seed := first; seed < first+runs; seed++ {
 		if deadline, ok := t.Deadline(); ok && time.Until(deadline) < 2*time.Second {
-			t.Fatalf("-timeout allows only %d seeds", seed-first)
+			t.Fatalf("Timed out after %d seeds: increase -timeout", seed-first)
 		}
 		for what, n := range runSeed(t, seed).counts {
 			counts[what] += n
@@ -99,7 +99,7 @@ func TestInvariants(t *testing.T) {
 	}
 	for _, what := range required {
 		if counts[what] == 0 {
-			t.Errorf("%d seeds never covered %q", runs, what)
+			t.Errorf("Case %q was not covered in %d seeds", what, runs)
 		}
 	}
 }

@@ -86,7 +86,7 @@ func simulate(ctx context.Context, seed uint64) *simulation {
 	recovery := recoveryPeriod
 	if s.reporting {
 		recovery, s.outage = reportingRecoveryPeriod, randomOutage(random)
-		s.tracef("outage of reports: %+v", s.outage)
+		s.tracef("progress reporting outage: %+v", s.outage)
 	}
 	s.checker = newChecker(s.server, s.count)
 	s.server.admit = s.admit

@@ -135,12 +135,12 @@ func (s *simulation) train(ctx context.Context, random *rand.Rand, k key) {
 		s.report(ctx, pod, skew)
 		if !survived && started < s.outage.Start && s.outage.End < s.elapsed() && s.outage.End-s.outage.Start > time.Minute {
 			survived = true
-			s.count("healthy through " + s.outage.Kind)
+			s.count("survived outage: " + s.outage.Kind)
 		}
 	}
 }
 
-// injectFault makes a pod stop training. It returns true if the fault was injected.
+// injectFault simulates a hang or crash in a pod. It returns true if the fault was injected.
 func (s *simulation) injectFault(pod *object, fault podFault) bool {
 	k := key{resource: pods, name: pod.GetName()}
 	s.server.mu.Lock()
@@ -187,7 +187,8 @@ func (s *simulation) waitForStop(ctx context.Context, k key) {
 	}
 	job, fault := s.checker.getTrainJobFor(pod), s.checker.faults[pod.GetUID()]
 	if job != nil && getOutcome(job) == "" && (fault.kind == podUnready || (fault.kind == podSilent && job.Status.LastProgressTime != nil)) {
-		s.checker.violatef("TrainJob %s is not stopped %v after %s: %s", job.Name, time.Since(fault.since).Round(time.Second), fault.kind, k)
+		s.checker.violatef("TrainJob %s was not stopped within %v of fault %q in %s",
+			job.Name, time.Since(fault.since).Round(time.Second), fault.kind, k)
 	}
 }
 
@@ -216,15 +217,15 @@ func (c *checker) checkStop(write change) {
 	want := write.before.DeepCopy()
 	must(unstructured.SetNestedField(want.Object, int64(1), "spec", "activeDeadlineSeconds"))
 	if !reflect.DeepEqual(want.Object["spec"], write.after.Object["spec"]) {
-		c.violatef("%s is changed in more than activeDeadlineSeconds", write.key)
+		c.violatef("unexpected update to %s: only activeDeadlineSeconds may change", write.key)
 	}
 	fault, job := c.faults[c.lastPods[write.before.GetUID()]], c.getTrainJobFor(write.before)
 	switch {
 	case fault.kind == "":
-		c.violatef("%s is stopped, although it is healthy", write.key)
+		c.violatef("%s was stopped while healthy", write.key)
 	// Timestamps in the status are rounded down to a second.
 	case job != nil && time.Since(fault.since) < getProgressDeadline(job)-time.Second:
-		c.violatef("%s is stopped, although it was healthy %v ago", write.key, time.Since(fault.since))
+		c.violatef("%s was stopped before the progress deadline: last healthy %v ago", write.key, time.Since(fault.since))
 	}
 	c.count("stopped: " + fault.kind)
 }
@@ -236,6 +237,6 @@ func (c *checker) checkNoFalsePositive(h *history, job *trainer.TrainJob) {
 	if (expired || status.LastFailure != nil) && len(h.faultyPods) == 0 {
 		c.violatef("healthy TrainJob %s has stall %s and lastFailure %s", job.Name, toJSON(status.Stall), toJSON(status.LastFailure))
 	} else if f := status.LastFailure; f != nil && f.Reason == trainer.FailureError && !slices.Contains(h.faultyPods, f.Pod) {
-		c.violatef("TrainJob %s blames healthy pod %s", job.Name, f.Pod)
+		c.violatef("TrainJob %s reports healthy pod %s in status.lastFailure", job.Name, f.Pod)
 	}
 }

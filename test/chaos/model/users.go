@@ -25,8 +25,8 @@ const (
 	orphan     = metav1.DeletePropagationOrphan
 )
 
-// applyRuntime creates or replaces the runtime with a new revision. Each revision has its own gang
-// scheduling policy and run policy.
+// applyRuntime creates or replaces the runtime with a new revision. The gang scheduling policy
+// and the run policy are randomized for each revision.
 func (s *simulation) applyRuntime(random *rand.Rand) {
 	spec := builders.TorchSpec()
 	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Labels = map[string]string{

@@ -1,5 +1,5 @@
-// Package stall tests that outages never make the controller stop a healthy TrainJob for missing
-// progress reports, and that it still stops the TrainJobs that hang. Set TRAINJOB_CHAOS=long for the long run.
+// Package stall tests stall detection during outages: the controller must stop hung TrainJobs, but never
+// healthy TrainJobs whose progress reports were lost. Set TRAINJOB_CHAOS=long for the long run.
 package stall
 
 import (
@@ -58,7 +58,7 @@ type run struct {
 	apiServerKills  int
 }
 
-// Each round makes some TrainJobs hang, kills processes in quick succession, and then causes an outage that
+// Each round injects hangs into some TrainJobs, kills processes in quick succession, and then causes an outage that
 // is longer than the deadline. The controller then runs without faults until it has stopped the hung TrainJobs.
 func TestNoFalsePositives(t *testing.T) {
 	type round struct {
@@ -176,7 +176,7 @@ func (r *run) waitFor(condition func(*trainer.TrainJob) bool) {
 		}
 		switch {
 		case len(wrong) > 0:
-			r.t.Fatalf("%d TrainJobs have a wrong status; for example, %s", len(wrong), wrong[0])
+			r.t.Fatalf("unexpected status for %d TrainJobs, including: %s", len(wrong), wrong[0])
 		case len(waiting) == 0:
 			return
 		case time.Since(began) > timeout:
