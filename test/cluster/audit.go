@@ -118,7 +118,7 @@ func (c *Cluster) AuditRead(ctx context.Context, after AuditPosition, filter Aud
 	}
 	f, err := os.Open(c.auditFile())
 	if err != nil {
-		return nil, after, fmt.Errorf("open the audit log: %w", err)
+		return nil, after, fmt.Errorf("failed to open the audit log: %w", err)
 	}
 	defer f.Close()
 	events, err := decodeAudit(io.NewSectionReader(f, int64(after), int64(end-after)), filter)
@@ -130,7 +130,7 @@ func (c *Cluster) AuditRead(ctx context.Context, after AuditPosition, filter Aud
 func (c *Cluster) auditBarrier(ctx context.Context) (AuditPosition, error) {
 	before, err := os.Stat(c.auditFile())
 	if err != nil {
-		return 0, fmt.Errorf("stat the audit log: %w", err)
+		return 0, fmt.Errorf("failed to stat the audit log: %w", err)
 	}
 	mark := "audit-barrier-" + rand.Text()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.server()+"/version?"+mark, nil)
@@ -138,7 +138,7 @@ func (c *Cluster) auditBarrier(ctx context.Context) (AuditPosition, error) {
 		return 0, err
 	}
 	if _, err := fetch(c.probe, request); err != nil {
-		return 0, fmt.Errorf("send the audit barrier request: %w", err)
+		return 0, fmt.Errorf("failed to send the audit barrier request: %w", err)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, 30*time.Second, errors.New("timed out waiting for the barrier in the audit log"))
 	defer cancel()
@@ -191,7 +191,7 @@ func decodeAudit(log io.Reader, filter AuditFilter) ([]AuditEvent, error) {
 			RequestReceivedTimestamp time.Time
 		}
 		if err := json.Unmarshal(lines.Bytes(), &line); err != nil {
-			return nil, fmt.Errorf("decode the audit log: %w", err)
+			return nil, fmt.Errorf("failed to decode the audit log: %w", err)
 		}
 		event := AuditEvent{
 			Stage: line.Stage, Verb: line.Verb, User: line.User.Username, UserAgent: line.UserAgent,
@@ -211,7 +211,7 @@ func decodeAudit(log io.Reader, filter AuditFilter) ([]AuditEvent, error) {
 		events = append(events, event)
 	}
 	if err := lines.Err(); err != nil {
-		return nil, fmt.Errorf("read the audit log: %w", err)
+		return nil, fmt.Errorf("failed to read the audit log: %w", err)
 	}
 	return events, nil
 }

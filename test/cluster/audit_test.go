@@ -37,7 +37,7 @@ func TestDecodeAudit(t *testing.T) {
 		Received: time.Date(2026, 1, 2, 3, 4, 5, 6000, time.UTC),
 	}}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("event (-want +got):\n%s", diff)
+		t.Errorf("unexpected event (-want +got):\n%s", diff)
 	}
 }
 
@@ -70,7 +70,7 @@ func TestAuditFilter(t *testing.T) {
 				got = append(got, strings.TrimSpace(e.Verb+" "+what))
 			}
 			if diff := cmp.Diff(test.want, got); diff != "" {
-				t.Errorf("events (-want +got):\n%s", diff)
+				t.Errorf("unexpected events (-want +got):\n%s", diff)
 			}
 		})
 	}

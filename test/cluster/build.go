@@ -156,7 +156,7 @@ func (b builder) compile(ctx context.Context, t target) error {
 	}
 	args = append(args, "-ldflags", b.ldflags, "-o", partial, t.pkg)
 	if _, err := b.goCommand(ctx, b.overrides.module(t.module, t.pkg), args...); err != nil {
-		return fmt.Errorf("build %s: %w", t.binary, err)
+		return fmt.Errorf("failed to build %s: %w", t.binary, err)
 	}
 	return os.Rename(partial, filepath.Join(b.dir, t.binary))
 }
@@ -168,11 +168,11 @@ func (b builder) copyManifests(ctx context.Context, module string) error {
 		}
 		dir, err := b.goCommand(ctx, b.overrides.module(module, c.path), "list", "-m", "-f", "{{.Dir}}", c.path)
 		if err != nil {
-			return fmt.Errorf("find the sources of %s: %w", c.path, err)
+			return fmt.Errorf("failed to find the source directory of %s: %w", c.path, err)
 		}
 		data, err := readConcatenated(filepath.Join(dir, c.from))
 		if err != nil {
-			return fmt.Errorf("copy manifest from %s: %w", c.path, err)
+			return fmt.Errorf("failed to copy manifest from %s: %w", c.path, err)
 		}
 		if err := writeFile(filepath.Join(b.dir, c.to), data, 0o644); err != nil {
 			return err
@@ -229,7 +229,7 @@ func findSource(dir string) (string, error) {
 	if dir == "" {
 		wd, err := os.Getwd()
 		if err != nil {
-			return "", fmt.Errorf("find the source tree: %w", err)
+			return "", fmt.Errorf("failed to find the source tree: %w", err)
 		}
 		dir = wd
 	}

@@ -67,7 +67,7 @@ func TestGoModKubernetesVersion(t *testing.T) {
 	}
 	if !strings.Contains(string(data), "k8s.io/kubernetes "+kubernetesVersion+"\n") &&
 		!strings.Contains(string(data), "k8s.io/kubernetes "+kubernetesVersion+" ") {
-		t.Errorf("hack/cluster/kubernetes/go.mod does not pin %s: change kubernetesVersion", kubernetesVersion)
+		t.Errorf("hack/cluster/kubernetes/go.mod does not pin %s: update kubernetesVersion", kubernetesVersion)
 	}
 }
 
@@ -99,7 +99,8 @@ func TestSharedDependencyVersions(t *testing.T) {
 	for _, module := range []string{"cluster/kubernetes", "cluster/jobset", "cluster/kwok", "cluster/coredns", "chart"} {
 		for library, version := range required(filepath.Join("hack", module)) {
 			if want, shared := main[library]; shared && version != want && !slices.Contains(independent, library) {
-				t.Errorf("%s is %s in go.mod and %s in hack/%s/go.mod: upgrade the older one, or add a replace directive to the latter",
+				t.Errorf("%s is %s in go.mod and %s in hack/%s/go.mod: upgrade the older version, "+
+					"or add a replace directive to the nested module",
 					library, want, version, module)
 			}
 		}
@@ -119,7 +120,7 @@ func TestConcurrentBuild(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff([]string{"etcd", "kwok"}, calls()); diff != "" {
-		t.Errorf("built binaries (-want +got):\n%s", diff)
+		t.Errorf("unexpected built binaries (-want +got):\n%s", diff)
 	}
 }
 
@@ -138,7 +139,7 @@ cluster: building kwok (2 of 2), about 30 seconds with a cold cache
 cluster: built kwok (2 of 2) in 0s
 `
 	if diff := cmp.Diff(want, out.String()); diff != "" {
-		t.Errorf("progress (-want +got):\n%s", diff)
+		t.Errorf("unexpected progress (-want +got):\n%s", diff)
 	}
 	out.Reset()
 	again, err := Build(testContext(t), &out, root, "etcd", "kwok")
@@ -157,7 +158,7 @@ func TestBuildFailure(t *testing.T) {
 	}
 	for _, name := range []string{"etcd", "etcd.partial"} {
 		if _, err := os.Stat(filepath.Join(dir, name)); !os.IsNotExist(err) {
-			t.Errorf("%s: got error %v, want not exist", name, err)
+			t.Errorf("%s: got error %v, want fs.ErrNotExist", name, err)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func cacheRoot() (string, error) {
 	}
 	user, err := os.UserCacheDir()
 	if err != nil {
-		return "", fmt.Errorf("find the cache directory (set %s to override): %w", CacheEnv, err)
+		return "", fmt.Errorf("failed to find the cache directory (set %s to override): %w", CacheEnv, err)
 	}
 	return filepath.Join(user, "trainjob-controller", "cluster"), nil
 }
@@ -41,7 +41,7 @@ func cacheDir(root string, overrides versionOverrides, flags string) (string, er
 	}
 	dir := filepath.Join(base, key)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return "", fmt.Errorf("create the cache directory (set %s to override): %w", CacheEnv, err)
+		return "", fmt.Errorf("failed to create the cache directory (set %s to override): %w", CacheEnv, err)
 	}
 	return dir, nil
 }
@@ -62,7 +62,7 @@ func cacheKey(root string, modules []string, parts ...string) (string, error) {
 			name := filepath.Join(nestedModules, module, file)
 			data, err := os.ReadFile(filepath.Join(root, name))
 			if err != nil {
-				return "", fmt.Errorf("compute the cache key: %w", err)
+				return "", fmt.Errorf("failed to compute the cache key: %w", err)
 			}
 			add(filepath.ToSlash(name), data)
 		}
@@ -78,7 +78,7 @@ func cacheKey(root string, modules []string, parts ...string) (string, error) {
 func lockFile(ctx context.Context, path string, waiting func()) (unlock func(), err error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
-		return nil, fmt.Errorf("open lock: %w", err)
+		return nil, fmt.Errorf("failed to open the lock file: %w", err)
 	}
 	notified := false
 	err = poll(ctx, 200*time.Millisecond, func(context.Context) (bool, error) {
@@ -96,7 +96,7 @@ func lockFile(ctx context.Context, path string, waiting func()) (unlock func(), 
 	})
 	if err != nil {
 		f.Close()
-		return nil, fmt.Errorf("lock %s: %w", path, err)
+		return nil, fmt.Errorf("failed to lock %s: %w", path, err)
 	}
 	return func() { f.Close() }, nil
 }
@@ -120,16 +120,16 @@ func poll(ctx context.Context, interval time.Duration, probe func(context.Contex
 // writeFile writes a file atomically, creating its directory if needed.
 func writeFile(path string, data []byte, mode os.FileMode) (err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return fmt.Errorf("create directory: %w", err)
+		return fmt.Errorf("failed to create directory: %w", err)
 	}
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
 	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
+		return fmt.Errorf("failed to write %s: %w", path, err)
 	}
 	defer os.Remove(f.Name())
 	_, werr := f.Write(data)
 	if err := errors.Join(werr, f.Chmod(mode), f.Close()); err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
+		return fmt.Errorf("failed to write %s: %w", path, err)
 	}
 	return os.Rename(f.Name(), path)
 }

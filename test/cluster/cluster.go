@@ -64,7 +64,7 @@ func create(opts Options, bin Binaries) (*Cluster, error) {
 	if c.dir == "" {
 		dir, err := os.MkdirTemp("", "trainjob-cluster-")
 		if err != nil {
-			return nil, fmt.Errorf("create the cluster directory: %w", err)
+			return nil, fmt.Errorf("failed to create the cluster directory: %w", err)
 		}
 		c.dir, c.temporary = dir, true
 	}
@@ -72,7 +72,7 @@ func create(opts Options, bin Binaries) (*Cluster, error) {
 		return nil, fmt.Errorf("%s already contains a cluster: use Load, or stop it and remove the directory", c.dir)
 	}
 	if err := os.MkdirAll(c.path("logs"), 0o755); err != nil {
-		return nil, fmt.Errorf("create the cluster directory: %w", err)
+		return nil, fmt.Errorf("failed to create the cluster directory: %w", err)
 	}
 	ca, err := createPKI(c.path("pki"), opts.Address)
 	if err != nil {
@@ -165,7 +165,7 @@ func (c *Cluster) StartComponent(ctx context.Context, name Component) error {
 		return nil
 	}
 	if err := c.startWithRetry(ctx, name, definitions[name]); err != nil {
-		return fmt.Errorf("start %s: %w", name, err)
+		return fmt.Errorf("failed to start %s: %w", name, err)
 	}
 	return nil
 }
@@ -238,8 +238,8 @@ func (c *Cluster) waitForReady(ctx context.Context, name Component, def definiti
 	return err
 }
 
-// SetGates replaces Options.FeatureGates and Options.RuntimeConfig, and restarts whichever of kube-apiserver,
-// kube-controller-manager and kube-scheduler are running. It returns when they are ready.
+// SetGates replaces Options.FeatureGates and Options.RuntimeConfig, and restarts kube-apiserver,
+// kube-controller-manager and kube-scheduler if they are running. It returns when they are ready.
 func (c *Cluster) SetGates(ctx context.Context, gates, runtimeConfig map[string]bool) error {
 	restarted := []Component{APIServer, ControllerManager, Scheduler}
 	restarted = slices.DeleteFunc(restarted, func(name Component) bool { return !c.isComponentRunning(name) })

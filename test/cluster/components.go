@@ -136,7 +136,7 @@ func etcdReady(ctx context.Context, c *Cluster) error {
 		Members []struct{ Name string } `json:"members"`
 	}
 	if err := json.Unmarshal(body, &list); err != nil {
-		return fmt.Errorf("decode the etcd member list: %w", err)
+		return fmt.Errorf("failed to decode the etcd member list: %w", err)
 	}
 	if len(list.Members) != 1 || list.Members[0].Name != c.etcdName() {
 		return fmt.Errorf("another etcd is listening on port %d: %w", c.port(etcdPort), errPortTaken)
@@ -320,7 +320,7 @@ func newProbe(ca *certificateAuthority, admin *rest.Config) (*http.Client, error
 	pool.AddCert(ca.cert)
 	certificate, err := tls.X509KeyPair(admin.CertData, admin.KeyData)
 	if err != nil {
-		return nil, fmt.Errorf("load the admin certificate: %w", err)
+		return nil, fmt.Errorf("failed to load the admin certificate: %w", err)
 	}
 	return &http.Client{
 		Timeout: 5 * time.Second,

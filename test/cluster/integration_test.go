@@ -110,7 +110,7 @@ func TestPersistentCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(started.Pids(), loaded.Pids()); diff != "" {
-		t.Errorf("processes (-started +loaded):\n%s", diff)
+		t.Errorf("unexpected change in processes (-started +loaded):\n%s", diff)
 	}
 	if _, err := kubernetes.NewForConfigOrDie(loaded.RESTConfig()).Discovery().ServerVersion(); err != nil {
 		t.Error(err)
@@ -119,7 +119,7 @@ func TestPersistentCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Load(opts.Dir); !errors.Is(err, ErrNotRunning) {
-		t.Errorf("Load without etcd: %v, want ErrNotRunning", err)
+		t.Errorf("Load() with etcd stopped: got error %v, want ErrNotRunning", err)
 	}
 	resumed, err := Resume(ctx, opts.Dir, t.Output())
 	if err != nil {
@@ -132,7 +132,7 @@ func TestPersistentCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Load(opts.Dir); !errors.Is(err, ErrNotRunning) {
-		t.Errorf("Load after Remove: %v, want ErrNotRunning", err)
+		t.Errorf("Load() after Remove(): got error %v, want ErrNotRunning", err)
 	}
 	for name, pid := range resumed.Pids() {
 		if isRunning(pid, started.bin.path(name), started.dir) {
@@ -192,11 +192,11 @@ func TestEnforceOwnerReferences(t *testing.T) {
 		t.Fatalf("RoleBinding did not take effect: %v", err)
 	}
 	if err := create(); !apierrors.IsForbidden(err) {
-		t.Errorf("create with blockOwnerDeletion: %v, want Forbidden", err)
+		t.Errorf("create with blockOwnerDeletion: got error %v, want Forbidden", err)
 	}
 	reference.BlockOwnerDeletion = nil
 	if err := create(); err != nil {
-		t.Errorf("create without blockOwnerDeletion: %v", err)
+		t.Errorf("failed to create ConfigMap without blockOwnerDeletion: %v", err)
 	}
 }
 
@@ -269,7 +269,7 @@ func (s *stack) testDeletion(t *testing.T) {
 	if err := s.jobsets.JobsetV1alpha2().JobSets(namespace).Delete(ctx, "deleted", metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	s.eventually(t, "pods are deleted", func(ctx context.Context) (bool, error) {
+	s.eventually(t, "pods to be deleted", func(ctx context.Context) (bool, error) {
 		pods, err := s.pods(ctx, "deleted")
 		return len(pods) == 0, err
 	})
@@ -407,7 +407,7 @@ func (s *stack) create(t *testing.T, js *jobsetv1alpha2.JobSet) {
 func (s *stack) waitForTerminalState(t *testing.T, name string, want jobsetv1alpha2.JobSetConditionType) *jobsetv1alpha2.JobSet {
 	t.Helper()
 	var last *jobsetv1alpha2.JobSet
-	s.eventually(t, fmt.Sprintf("JobSet %s is %s", name, want), func(ctx context.Context) (bool, error) {
+	s.eventually(t, fmt.Sprintf("JobSet %s to be %s", name, want), func(ctx context.Context) (bool, error) {
 		js, err := s.jobsets.JobsetV1alpha2().JobSets(namespace).Get(ctx, name, metav1.GetOptions{})
 		if err != nil {
 			return false, err
@@ -433,7 +433,7 @@ func (s *stack) pods(ctx context.Context, jobSet string) ([]corev1.Pod, error) {
 func (s *stack) waitForPods(t *testing.T, jobSet string, match func(corev1.Pod) bool) []corev1.Pod {
 	t.Helper()
 	var last []corev1.Pod
-	s.eventually(t, "the pods of "+jobSet, func(ctx context.Context) (bool, error) {
+	s.eventually(t, "the pods of JobSet "+jobSet, func(ctx context.Context) (bool, error) {
 		pods, err := s.pods(ctx, jobSet)
 		last = pods
 		count := 0
@@ -450,7 +450,7 @@ func (s *stack) waitForPods(t *testing.T, jobSet string, match func(corev1.Pod) 
 func (s *stack) eventually(t *testing.T, what string, probe func(context.Context) (bool, error)) {
 	t.Helper()
 	if err := poll(withTimeout(t, time.Minute), 100*time.Millisecond, probe); err != nil {
-		t.Fatalf("%s: %v", what, err)
+		t.Fatalf("failed to wait for %s: %v", what, err)
 	}
 }
 

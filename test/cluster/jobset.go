@@ -118,7 +118,7 @@ func (c *Cluster) SetJobSetWebhooks(ctx context.Context, registered bool) error 
 			err = nil
 		}
 		if err != nil {
-			return fmt.Errorf("set JobSet's webhooks: %w", err)
+			return fmt.Errorf("failed to configure the JobSet webhooks: %w", err)
 		}
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, time.Minute, errors.New("timed out after one minute"))
@@ -130,7 +130,7 @@ func (c *Cluster) SetJobSetWebhooks(ctx context.Context, registered bool) error 
 		return last == nil && called == registered, nil
 	})
 	if err != nil {
-		return fmt.Errorf("set JobSet's webhooks: %w (last error: %v)", err, last)
+		return fmt.Errorf("failed to configure the JobSet webhooks: %w (last error: %v)", err, last)
 	}
 	return nil
 }
@@ -140,8 +140,8 @@ func (c *Cluster) jobSetWebhooks() ([]*unstructured.Unstructured, error) {
 	return c.webhooksByURL(jobSetWebhookFile, "jobset-", jobSetWebhookPort, c.ca.pem, func(map[string]any) bool { return true })
 }
 
-// webhooksByURL reads a component's webhook configurations and adds prefix to their names. It keeps only the
-// wanted webhooks and points them at the component's local port, with ca as the CA bundle.
+// webhooksByURL reads a component's webhook configurations and adds prefix to their names. It filters the webhooks
+// with wanted and points them at the component's local port, with ca as the CA bundle.
 func (c *Cluster) webhooksByURL(file, prefix, port string, ca []byte, wanted func(hook map[string]any) bool) ([]*unstructured.Unstructured, error) {
 	configurations, err := readManifests(filepath.Join(c.bin.Built, file))
 	if err != nil {
@@ -152,7 +152,7 @@ func (c *Cluster) webhooksByURL(file, prefix, port string, ca []byte, wanted fun
 		configuration.SetName(prefix + configuration.GetName())
 		hooks, _, err := unstructured.NestedSlice(configuration.Object, "webhooks")
 		if err != nil {
-			return nil, fmt.Errorf("read the webhooks in %s: %w", file, err)
+			return nil, fmt.Errorf("failed to read the webhooks in %s: %w", file, err)
 		}
 		var kept []any
 		for _, entry := range hooks {
@@ -167,7 +167,7 @@ func (c *Cluster) webhooksByURL(file, prefix, port string, ca []byte, wanted fun
 			}
 		}
 		if err := unstructured.SetNestedSlice(configuration.Object, kept, "webhooks"); err != nil {
-			return nil, fmt.Errorf("rewrite the webhooks in %s: %w", file, err)
+			return nil, fmt.Errorf("failed to rewrite the webhooks in %s: %w", file, err)
 		}
 	}
 	return configurations, nil

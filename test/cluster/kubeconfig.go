@@ -26,7 +26,7 @@ func kubeconfig(server string, ca []byte, user string, credentials keyPair) ([]b
 	config.CurrentContext = contextName
 	data, err := clientcmd.Write(*config)
 	if err != nil {
-		return nil, fmt.Errorf("encode the kubeconfig of %s: %w", user, err)
+		return nil, fmt.Errorf("failed to encode the kubeconfig for %s: %w", user, err)
 	}
 	return data, nil
 }

@@ -77,7 +77,7 @@ func prepareKueue(ctx context.Context, c *Cluster) error {
 		"WebhookPort": c.port(kueueWebhookPort), "HealthPort": c.port(kueueHealthPort), "Keys": c.path("kueue"), "PodsReady": c.opts.KueuePodsReady,
 	})
 	if err != nil {
-		return fmt.Errorf("write Kueue's configuration: %w", err)
+		return fmt.Errorf("failed to render the Kueue configuration: %w", err)
 	}
 	if err := writeFile(c.path("kueue.yaml"), config.Bytes(), 0o644); err != nil {
 		return err
@@ -171,7 +171,7 @@ func (c *Cluster) installKueueCRDs(ctx context.Context) error {
 			},
 		}}
 		if err := unstructured.SetNestedMap(crd.Object, conversion, "spec", "conversion"); err != nil {
-			return fmt.Errorf("set the conversion webhook of %s: %w", crd.GetName(), err)
+			return fmt.Errorf("failed to set the conversion webhook of %s: %w", crd.GetName(), err)
 		}
 	}
 	if err := c.installCRDs(ctx, crds); err != nil {
@@ -192,7 +192,7 @@ func (c *Cluster) kueueKeys() (map[string][]byte, error) {
 			return c.createKueueKeys()
 		}
 		if err != nil {
-			return nil, fmt.Errorf("read Kueue's keys: %w", err)
+			return nil, fmt.Errorf("failed to read the Kueue webhook certificates: %w", err)
 		}
 		keys[name] = data
 	}
@@ -202,7 +202,7 @@ func (c *Cluster) kueueKeys() (map[string][]byte, error) {
 func (c *Cluster) createKueueKeys() (map[string][]byte, error) {
 	caKey, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
-		return nil, fmt.Errorf("create Kueue's keys: %w", err)
+		return nil, fmt.Errorf("failed to generate a private key for Kueue: %w", err)
 	}
 	caTemplate := &x509.Certificate{
 		Subject: pkix.Name{CommonName: kueueCAName}, DNSNames: []string{kueueCAName},
@@ -214,11 +214,11 @@ func (c *Cluster) createKueueKeys() (map[string][]byte, error) {
 	}
 	parent, err := x509.ParseCertificate(ca)
 	if err != nil {
-		return nil, fmt.Errorf("parse Kueue's CA certificate: %w", err)
+		return nil, fmt.Errorf("failed to parse the Kueue CA certificate: %w", err)
 	}
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
-		return nil, fmt.Errorf("create Kueue's keys: %w", err)
+		return nil, fmt.Errorf("failed to generate a private key for Kueue: %w", err)
 	}
 	server, err := signCertificate(&x509.Certificate{
 		Subject:     pkix.Name{CommonName: kueueService},
@@ -250,11 +250,11 @@ func (c *Cluster) storeKueueKeys(ctx context.Context, keys map[string][]byte) er
 	}
 	options := metav1.ApplyOptions{FieldManager: fieldManager, Force: true}
 	if _, err := client.CoreV1().Namespaces().Apply(ctx, applycorev1.Namespace(kueueNamespace), options); err != nil {
-		return fmt.Errorf("create Kueue's namespace: %w", err)
+		return fmt.Errorf("failed to create the Kueue namespace: %w", err)
 	}
 	secret := applycorev1.Secret(kueueSecret, kueueNamespace).WithType(corev1.SecretTypeOpaque).WithData(keys)
 	if _, err := client.CoreV1().Secrets(kueueNamespace).Apply(ctx, secret, options); err != nil {
-		return fmt.Errorf("store Kueue's keys: %w", err)
+		return fmt.Errorf("failed to apply the Kueue webhook Secret: %w", err)
 	}
 	return nil
 }
@@ -285,7 +285,7 @@ func (c *Cluster) RemoveKueue(ctx context.Context) error {
 	for _, configuration := range configurations {
 		err := client.Resource(webhookResource(configuration)).Delete(ctx, configuration.GetName(), metav1.DeleteOptions{})
 		if err != nil && !apierrors.IsNotFound(err) {
-			return fmt.Errorf("remove Kueue's webhooks: %w", err)
+			return fmt.Errorf("failed to remove the Kueue webhooks: %w", err)
 		}
 	}
 	if err := c.StopComponent(Kueue); err != nil {
@@ -312,7 +312,7 @@ func (c *Cluster) waitForKueueWebhooksRemoved(ctx context.Context) error {
 		return last == nil, nil
 	})
 	if err != nil {
-		return fmt.Errorf("remove Kueue's webhooks: %w (last error: %v)", err, last)
+		return fmt.Errorf("failed to remove the Kueue webhooks: %w (last error: %v)", err, last)
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ func TestKueueKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(keys, again); diff != "" {
-		t.Error("second call returned different keys")
+		t.Error("expected kueueKeys() to return the same keys on the second call")
 	}
 }
 

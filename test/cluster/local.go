@@ -24,7 +24,7 @@ func Local(dir string, out io.Writer) (Options, error) {
 }
 
 // Ensure resumes the persistent cluster in opts.Dir, or starts one if there is none or its initial startup did not
-// finish. It reports whether it started a new cluster. An existing cluster keeps its options and binaries.
+// finish. It reports whether it started a new cluster. The options and binaries of an existing cluster are unchanged.
 func Ensure(ctx context.Context, opts Options) (c *Cluster, created bool, err error) {
 	unlock, err := Lock(ctx, opts.Dir)
 	if err != nil {
@@ -54,15 +54,15 @@ func (c *Cluster) Describe() (string, error) {
 	}
 	info, err := client.ServerVersion()
 	if err != nil {
-		return "", fmt.Errorf("get the Kubernetes version: %w", err)
+		return "", fmt.Errorf("failed to get the Kubernetes version: %w", err)
 	}
 	running, err := version.ParseGeneric(info.GitVersion)
 	if err != nil {
-		return "", fmt.Errorf("parse the Kubernetes version: %w", err)
+		return "", fmt.Errorf("failed to parse the Kubernetes version: %w", err)
 	}
 	if running.AtLeast(version.MajorMinor(1, 37)) {
 		return fmt.Sprintf("The cluster runs Kubernetes v%s.\n", running), nil
 	}
-	return fmt.Sprintf("The cluster runs Kubernetes v%s, which lacks gang scheduling by kube-scheduler.\n"+
+	return fmt.Sprintf("The cluster runs Kubernetes v%s, which does not support gang scheduling in kube-scheduler.\n"+
 		"To build and run %s instead: make local-down local-up K8S=%s\n", running, kubernetesVersion, pinnedVersion), nil
 }

@@ -57,14 +57,14 @@ func (c *Cluster) installCRDs(ctx context.Context, objects []*unstructured.Unstr
 			err = apply(ctx, client.Resource(crdResource), crd)
 		}
 		if err != nil {
-			return fmt.Errorf("install CRD %s: %w", crd.GetName(), err)
+			return fmt.Errorf("failed to install CRD %s: %w", crd.GetName(), err)
 		}
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, time.Minute, errors.New("timed out after one minute"))
 	defer cancel()
 	for _, crd := range objects {
 		if err := c.waitForServed(ctx, crd); err != nil {
-			return fmt.Errorf("wait for CRD %s: %w", crd.GetName(), err)
+			return fmt.Errorf("failed to wait for CRD %s: %w", crd.GetName(), err)
 		}
 	}
 	return nil
@@ -139,7 +139,7 @@ func (c *Cluster) Apply(ctx context.Context, path string) error {
 	}
 	groups, err := restmapper.GetAPIGroupResources(disco)
 	if err != nil {
-		return fmt.Errorf("discover the API: %w", err)
+		return fmt.Errorf("failed to discover API resources: %w", err)
 	}
 	mapper := restmapper.NewDiscoveryRESTMapper(groups)
 	client, err := dynamic.NewForConfig(c.RESTConfig())
@@ -150,7 +150,7 @@ func (c *Cluster) Apply(ctx context.Context, path string) error {
 		kind := object.GroupVersionKind()
 		mapping, err := mapper.RESTMapping(kind.GroupKind(), kind.Version)
 		if err != nil {
-			return fmt.Errorf("apply %s %s: %w", object.GetKind(), object.GetName(), err)
+			return fmt.Errorf("failed to apply %s %s: %w", object.GetKind(), object.GetName(), err)
 		}
 		var resource dynamic.ResourceInterface = client.Resource(mapping.Resource)
 		if mapping.Scope.Name() == meta.RESTScopeNameNamespace {
@@ -170,7 +170,7 @@ func (c *Cluster) Apply(ctx context.Context, path string) error {
 func apply(ctx context.Context, resource dynamic.ResourceInterface, object *unstructured.Unstructured) error {
 	_, err := resource.Apply(ctx, object.GetName(), object, metav1.ApplyOptions{FieldManager: fieldManager, Force: true})
 	if err != nil {
-		return fmt.Errorf("apply %s %s: %w", object.GetKind(), object.GetName(), err)
+		return fmt.Errorf("failed to apply %s %s: %w", object.GetKind(), object.GetName(), err)
 	}
 	return nil
 }
@@ -179,17 +179,17 @@ func apply(ctx context.Context, resource dynamic.ResourceInterface, object *unst
 func readManifests(path string) ([]*unstructured.Unstructured, error) {
 	files, err := manifestFiles(path)
 	if err != nil {
-		return nil, fmt.Errorf("read manifests: %w", err)
+		return nil, fmt.Errorf("failed to read manifests: %w", err)
 	}
 	var objects []*unstructured.Unstructured
 	for _, file := range files {
 		data, err := os.ReadFile(file)
 		if err != nil {
-			return nil, fmt.Errorf("read manifests: %w", err)
+			return nil, fmt.Errorf("failed to read manifests: %w", err)
 		}
 		decoded, err := decodeManifests(data)
 		if err != nil {
-			return nil, fmt.Errorf("decode %s: %w", file, err)
+			return nil, fmt.Errorf("failed to decode %s: %w", file, err)
 		}
 		objects = append(objects, decoded...)
 	}

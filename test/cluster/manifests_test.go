@@ -32,7 +32,7 @@ func TestDecodeManifests(t *testing.T) {
 				got = append(got, o.GetKind())
 			}
 			if diff := cmp.Diff(test.want, got); diff != "" {
-				t.Errorf("kinds (-want +got):\n%s", diff)
+				t.Errorf("unexpected kinds (-want +got):\n%s", diff)
 			}
 		})
 	}

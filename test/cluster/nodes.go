@@ -82,7 +82,7 @@ func prepareNodes(ctx context.Context, c *Cluster) error {
 	for _, name := range nodeNames {
 		err := client.CoordinationV1().Leases(corev1.NamespaceNodeLease).Delete(ctx, name, metav1.DeleteOptions{})
 		if err != nil && !apierrors.IsNotFound(err) {
-			return fmt.Errorf("delete lease of node %s: %w", name, err)
+			return fmt.Errorf("failed to delete lease of node %s: %w", name, err)
 		}
 	}
 	return nil
@@ -125,7 +125,7 @@ func createNode(ctx context.Context, client kubernetes.Interface, name string, l
 		Status:     corev1.NodeStatus{Capacity: size, Allocatable: size},
 	}, metav1.CreateOptions{})
 	if err != nil && !apierrors.IsAlreadyExists(err) {
-		return fmt.Errorf("create node %s: %w", name, err)
+		return fmt.Errorf("failed to create node %s: %w", name, err)
 	}
 	return nil
 }

@@ -175,17 +175,17 @@ func (o Options) complete() (Options, error) {
 	for i, dir := range o.CRDDirs {
 		abs, err := filepath.Abs(dir)
 		if err != nil {
-			return o, fmt.Errorf("resolve CRD directory %q: %w", dir, err)
+			return o, fmt.Errorf("failed to resolve CRD directory %q: %w", dir, err)
 		}
 		if _, err := os.Stat(abs); err != nil {
-			return o, fmt.Errorf("CRD directory: %w", err)
+			return o, fmt.Errorf("invalid CRD directory: %w", err)
 		}
 		o.CRDDirs[i] = abs
 	}
 	if o.Dir != "" {
 		abs, err := filepath.Abs(o.Dir)
 		if err != nil {
-			return o, fmt.Errorf("resolve cluster directory %q: %w", o.Dir, err)
+			return o, fmt.Errorf("failed to resolve cluster directory %q: %w", o.Dir, err)
 		}
 		o.Dir = abs
 	}

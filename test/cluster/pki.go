@@ -38,7 +38,7 @@ const (
 func newCA() (*certificateAuthority, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("generate the CA key: %w", err)
+		return nil, fmt.Errorf("failed to generate the CA key: %w", err)
 	}
 	template := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: "local-control-plane"},
@@ -52,7 +52,7 @@ func newCA() (*certificateAuthority, error) {
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("parse the CA certificate: %w", err)
+		return nil, fmt.Errorf("failed to parse the CA certificate: %w", err)
 	}
 	return &certificateAuthority{cert: cert, key: key, pem: pemBlock("CERTIFICATE", der)}, nil
 }
@@ -84,7 +84,7 @@ func (a *certificateAuthority) client(user string, groups ...string) (keyPair, e
 func (a *certificateAuthority) issue(template *x509.Certificate) (keyPair, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return keyPair{}, fmt.Errorf("create a key for %s: %w", template.Subject, err)
+		return keyPair{}, fmt.Errorf("failed to create a key for %s: %w", template.Subject, err)
 	}
 	der, err := signCertificate(template, a.cert, key.Public(), a.key)
 	if err != nil {
@@ -101,7 +101,7 @@ func (a *certificateAuthority) issue(template *x509.Certificate) (keyPair, error
 func signCertificate(template, parent *x509.Certificate, key crypto.PublicKey, signer crypto.Signer) ([]byte, error) {
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
 	if err != nil {
-		return nil, fmt.Errorf("generate a serial number: %w", err)
+		return nil, fmt.Errorf("failed to generate a serial number: %w", err)
 	}
 	now := time.Now()
 	template.SerialNumber = serial
@@ -111,7 +111,7 @@ func signCertificate(template, parent *x509.Certificate, key crypto.PublicKey, s
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, parent, key, signer)
 	if err != nil {
-		return nil, fmt.Errorf("sign the certificate of %s: %w", template.Subject, err)
+		return nil, fmt.Errorf("failed to sign the certificate for %s: %w", template.Subject, err)
 	}
 	return der, nil
 }
@@ -124,11 +124,11 @@ func pemBlock(kind string, der []byte) []byte {
 func serviceAccountKeys() (private, public []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("create the service account key: %w", err)
+		return nil, nil, fmt.Errorf("failed to create the service account key: %w", err)
 	}
 	der, err := x509.MarshalPKIXPublicKey(&key.PublicKey)
 	if err != nil {
-		return nil, nil, fmt.Errorf("encode the service account key: %w", err)
+		return nil, nil, fmt.Errorf("failed to encode the service account key: %w", err)
 	}
 	if private, err = keyutil.MarshalPrivateKeyToPEM(key); err != nil {
 		return nil, nil, err
@@ -171,11 +171,11 @@ func createPKI(dir, address string) (*certificateAuthority, error) {
 func loadCA(dir string) (*certificateAuthority, error) {
 	certPEM, err := os.ReadFile(filepath.Join(dir, "ca.crt"))
 	if err != nil {
-		return nil, fmt.Errorf("read the CA certificate: %w", err)
+		return nil, fmt.Errorf("failed to read the CA certificate: %w", err)
 	}
 	keyPEM, err := os.ReadFile(filepath.Join(dir, "ca.key"))
 	if err != nil {
-		return nil, fmt.Errorf("read the CA key: %w", err)
+		return nil, fmt.Errorf("failed to read the CA key: %w", err)
 	}
 	loaded, err := tls.X509KeyPair(certPEM, keyPEM)
 	if err != nil {

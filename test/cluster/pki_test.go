@@ -69,7 +69,7 @@ func TestLoadCA(t *testing.T) {
 		t.Error(err)
 	}
 	if diff := cmp.Diff([]string{"ann", "dev", "ops"}, append([]string{cert.Subject.CommonName}, cert.Subject.Organization...)); diff != "" {
-		t.Errorf("user and groups (-want +got):\n%s", diff)
+		t.Errorf("unexpected user and groups (-want +got):\n%s", diff)
 	}
 	for _, name := range []string{"ca.key", "tls.key", "sa.key"} {
 		info, err := os.Stat(filepath.Join(dir, name))
@@ -97,10 +97,10 @@ func TestSelfContainedKubeconfig(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(restConfig("https://127.0.0.1:20000", ca.pem, credentials).TLSClientConfig, config.TLSClientConfig); diff != "" {
-		t.Errorf("TLS settings (-want +got):\n%s", diff)
+		t.Errorf("unexpected TLS settings (-want +got):\n%s", diff)
 	}
 	if config.Host != "https://127.0.0.1:20000" {
-		t.Errorf("unexpected server %s", config.Host)
+		t.Errorf("unexpected server URL %s", config.Host)
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 )
 
-// The port range is below the usual ephemeral range, where an outgoing connection could be assigned a port between
-// the availability check and the time the component binds it.
+// Ports are allocated below the usual ephemeral range. Otherwise, an outgoing connection could be assigned a port
+// after it is checked and before the component binds it.
 const (
 	firstPort = 20000
 	lastPort  = 31999
@@ -45,7 +45,7 @@ func FreePorts(n int) ([]int, error) {
 }
 
 // errPortTaken indicates that a component exited because another process bound its port first.
-var errPortTaken = errors.New("port taken by another process")
+var errPortTaken = errors.New("port is in use by another process")
 
 // isPortConflict reports whether a component's log shows EADDRINUSE. The message is the same on all Unix systems.
 func isPortConflict(log string) bool {

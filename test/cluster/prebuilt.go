@@ -142,7 +142,7 @@ func installFromConda(ctx context.Context, out io.Writer) (string, error) {
 		return "", nil
 	}
 	if err := os.RemoveAll(prefix); err != nil {
-		return "", fmt.Errorf("remove an incomplete installation: %w", err)
+		return "", fmt.Errorf("failed to remove an incomplete installation: %w", err)
 	}
 	fmt.Fprintf(out, "cluster: installing %s from conda-forge\n", strings.Join(condaPackages, " "))
 	args := append([]string{"create", "--yes", "--override-channels", "--channel", "conda-forge", "--prefix", prefix}, condaPackages...)

@@ -41,12 +41,12 @@ var startThread = sync.OnceValue(func() chan<- func() {
 func startProcess(binary string, args, env []string, dir, logFile string, persistent bool) (*process, error) {
 	log, err := os.OpenFile(logFile, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	if err != nil {
-		return nil, fmt.Errorf("open log: %w", err)
+		return nil, fmt.Errorf("failed to open the log file: %w", err)
 	}
 	defer log.Close()
 	before, err := log.Stat()
 	if err != nil {
-		return nil, fmt.Errorf("read log: %w", err)
+		return nil, fmt.Errorf("failed to stat the log file: %w", err)
 	}
 	cmd := exec.Command(binary, args...)
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, env, log, log
@@ -54,7 +54,7 @@ func startProcess(binary string, args, env []string, dir, logFile string, persis
 	started := make(chan error)
 	startThread() <- func() { started <- cmd.Start() }
 	if err := <-started; err != nil {
-		return nil, fmt.Errorf("start %s: %w", binary, err)
+		return nil, fmt.Errorf("failed to start %s: %w", binary, err)
 	}
 	p := &process{pid: cmd.Process.Pid, binary: binary, dir: dir, exited: make(chan struct{}), logStart: before.Size()}
 	go func() {
@@ -86,7 +86,7 @@ func (p *process) kill() error {
 		return nil
 	}
 	if err := syscall.Kill(p.pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
-		return fmt.Errorf("kill %s (pid %d): %w", p.binary, p.pid, err)
+		return fmt.Errorf("failed to kill %s (pid %d): %w", p.binary, p.pid, err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()

@@ -111,7 +111,7 @@ func TestChildCleanupOnParentExit(t *testing.T) {
 	}
 	child, err := strconv.Atoi(strings.TrimSpace(line))
 	if err != nil {
-		t.Fatalf("the helper failed: %s", line)
+		t.Fatalf("unexpected output from the helper process: %s", line)
 	}
 	if !isRunning(child, self, dir) {
 		t.Fatalf("child %d is not running", child)
@@ -137,7 +137,7 @@ func TestRemoveReusedPID(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Load(dir); !errors.Is(err, ErrNotRunning) {
-		t.Errorf("Load: %v, want ErrNotRunning", err)
+		t.Errorf("Load() error = %v, want ErrNotRunning", err)
 	}
 	if err := Remove(dir); err != nil {
 		t.Fatal(err)
@@ -155,7 +155,7 @@ func TestFreePorts(t *testing.T) {
 	seen := map[int]bool{}
 	for _, port := range ports {
 		if seen[port] || port < firstPort || port > lastPort {
-			t.Errorf("port %d is out of range or handed out twice", port)
+			t.Errorf("port %d is out of range or was allocated twice", port)
 		}
 		seen[port] = true
 		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))

@@ -1,7 +1,7 @@
 # kwok stages for the simulated nodes and their pods. At most one stage may match
 # an object at a time, because kwok picks randomly among multiple matches.
 #
-# Held pods match a no-op stage. This makes kwok cancel the transition that it
+# Held pods match a no-op stage. This causes kwok to cancel any transition that it
 # scheduled before the pod was held.
 apiVersion: kwok.x-k8s.io/v1alpha1
 kind: Stage

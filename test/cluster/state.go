@@ -43,7 +43,7 @@ func recordsFromProcesses(processes map[Component]*process) map[Component]record
 func saveState(path string, s state) error {
 	data, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {
-		return fmt.Errorf("encode the cluster's state: %w", err)
+		return fmt.Errorf("failed to encode the cluster state: %w", err)
 	}
 	return writeFile(path, append(data, '\n'), 0o600)
 }
@@ -78,7 +78,7 @@ func Resume(ctx context.Context, dir string, out io.Writer) (*Cluster, error) {
 			continue
 		}
 		if err := c.startTimed(ctx, name); err != nil {
-			return nil, fmt.Errorf("resume the cluster in %s (remove it to start a new one): %w", c.dir, err)
+			return nil, fmt.Errorf("failed to resume the cluster in %s (remove it to start a new one): %w", c.dir, err)
 		}
 	}
 	return c, nil
@@ -94,7 +94,7 @@ func openInitialized(dir string) (*Cluster, error) {
 		return nil, fmt.Errorf("%w in %s: startup did not finish", ErrNotRunning, c.dir)
 	}
 	if c.admin, err = clientcmd.BuildConfigFromFlags("", c.Kubeconfig()); err != nil {
-		return nil, fmt.Errorf("read the cluster's kubeconfig: %w", err)
+		return nil, fmt.Errorf("failed to read the cluster kubeconfig: %w", err)
 	}
 	c.admin.QPS = -1
 	if c.ca, err = loadCA(c.path("pki")); err != nil {
@@ -127,7 +127,7 @@ func Remove(dir string) error {
 func Lock(ctx context.Context, dir string) (unlock func(), err error) {
 	path := filepath.Clean(dir) + ".lock"
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, fmt.Errorf("create the parent of the cluster directory: %w", err)
+		return nil, fmt.Errorf("failed to create the directory for the lock file: %w", err)
 	}
 	return lockFile(ctx, path, nil)
 }
@@ -136,18 +136,18 @@ func Lock(ctx context.Context, dir string) (unlock func(), err error) {
 func open(dir string) (*Cluster, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
-		return nil, fmt.Errorf("resolve cluster directory: %w", err)
+		return nil, fmt.Errorf("failed to resolve cluster directory: %w", err)
 	}
 	data, err := os.ReadFile(filepath.Join(dir, stateFile))
 	if os.IsNotExist(err) {
 		return nil, fmt.Errorf("%w in %s", ErrNotRunning, dir)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the cluster's state: %w", err)
+		return nil, fmt.Errorf("failed to read the cluster state: %w", err)
 	}
 	var s state
 	if err := json.Unmarshal(data, &s); err != nil {
-		return nil, fmt.Errorf("read the cluster's state in %s: %w", dir, err)
+		return nil, fmt.Errorf("failed to decode the cluster state in %s: %w", dir, err)
 	}
 	// Do not validate the options again: the CRD directories may no longer exist.
 	s.Options.Dir, s.Options.Out = dir, io.Discard

@@ -26,7 +26,7 @@ func TestVersionOverrideModules(t *testing.T) {
 		{older, "kwok", "sigs.k8s.io/kwok/cmd/kwok", "kwok"},
 	} {
 		if got := tc.overrides.module(tc.pinned, tc.pkg); got != tc.want {
-			t.Errorf("%+v: %s is built in %s, want %s", tc.overrides, tc.pkg, got, tc.want)
+			t.Errorf("%+v: module(%q, %q) = %s, want %s", tc.overrides, tc.pinned, tc.pkg, got, tc.want)
 		}
 	}
 	if !slices.Equal(versionOverrides{}.modules(), pinned) || slices.Contains(pinned, "compat/kubernetes-1.35") {

@@ -54,7 +54,7 @@ func build(ctx context.Context, sourceDir, binary, pkg string, race bool) error 
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS="+strings.Join(flags, " "))
 	}
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build %s: %w\n%s", pkg, err, out)
+		return fmt.Errorf("failed to build %s: %w\n%s", pkg, err, out)
 	}
 	return nil
 }
@@ -99,7 +99,7 @@ func LaunchController(binary, kubeconfig, logFile string, flags ...string) (*Con
 	}
 	log, err := os.OpenFile(logFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
-		return nil, fmt.Errorf("open controller log: %w", err)
+		return nil, fmt.Errorf("failed to open controller log: %w", err)
 	}
 	defer log.Close()
 	args := append(slices.Clone(flags), "--kubeconfig", kubeconfig, "--bind-address", address)
@@ -107,7 +107,7 @@ func LaunchController(binary, kubeconfig, logFile string, flags ...string) (*Con
 	c.cmd.Stdout, c.cmd.Stderr = log, log
 	c.cmd.Env = os.Environ()
 	if err := cluster.StartChild(c.cmd); err != nil {
-		return nil, fmt.Errorf("start the controller: %w", err)
+		return nil, fmt.Errorf("failed to start the controller: %w", err)
 	}
 	go func() {
 		c.err = c.cmd.Wait()

@@ -115,7 +115,7 @@ func (e *Env) StartController(ctx context.Context, flags ...string) error {
 	return nil
 }
 
-// LogFile returns the path of the log that all controllers started by this Env append to.
+// LogFile returns the path of the log file shared by all controllers that this Env starts.
 func (e *Env) LogFile() string { return filepath.Join(e.dir, "controller.log") }
 
 // StopController stops the controller if it is running. It returns an error unless the exit is clean.

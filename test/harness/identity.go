@@ -35,7 +35,7 @@ func ApplyRBAC(ctx context.Context, c *cluster.Cluster) error {
 		rbac, filepath.Join(rbac, "users"), filepath.Join(rbac, "webhook"), filepath.Join(rbac, "preflight-quarantine"), filepath.Join(rbac, "progress"),
 	} {
 		if err := c.Apply(ctx, path); err != nil {
-			return fmt.Errorf("apply RBAC manifests: %w", err)
+			return fmt.Errorf("failed to apply RBAC manifests: %w", err)
 		}
 	}
 	return nil
@@ -53,7 +53,7 @@ func WriteControllerKubeconfig(ctx context.Context, c *cluster.Cluster, path str
 	request := &authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{ExpirationSeconds: ptr.To[int64](24 * 60 * 60)}}
 	token, err := client.CoreV1().ServiceAccounts(SystemNamespace).CreateToken(ctx, ServiceAccount, request, metav1.CreateOptions{})
 	if err != nil {
-		return "", fmt.Errorf("request token for ServiceAccount %s: %w", ServiceAccount, err)
+		return "", fmt.Errorf("failed to request token for ServiceAccount %s: %w", ServiceAccount, err)
 	}
 	const name = "controller"
 	config := clientcmdapi.NewConfig()
@@ -62,7 +62,7 @@ func WriteControllerKubeconfig(ctx context.Context, c *cluster.Cluster, path str
 	config.Contexts[name] = &clientcmdapi.Context{Cluster: name, AuthInfo: name}
 	config.CurrentContext = name
 	if err := clientcmd.WriteToFile(*config, path); err != nil {
-		return "", fmt.Errorf("write the controller's kubeconfig: %w", err)
+		return "", fmt.Errorf("failed to write the controller kubeconfig: %w", err)
 	}
 	return credentialID(token.Status.Token)
 }

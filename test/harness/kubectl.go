@@ -23,7 +23,7 @@ func (e *Env) Kubectl(t *testing.T, args ...string) string {
 func (e *Env) TryKubectl(ctx context.Context, args ...string) (string, error) {
 	binary, err := e.kubectlPath(ctx)
 	if err != nil {
-		return "", fmt.Errorf("find kubectl: %w", err)
+		return "", fmt.Errorf("failed to find kubectl: %w", err)
 	}
 	cmd := exec.CommandContext(ctx, binary, args...)
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+e.Cluster.Kubeconfig(), goGCEnv, goMaxProcsEnv)

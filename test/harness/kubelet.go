@@ -34,7 +34,7 @@ func (e *Env) ServeLogs(ctx context.Context, logOf func(pod, container string) s
 	}
 	for _, node := range nodes.Items {
 		if _, err := e.Core.CoreV1().Nodes().Patch(ctx, node.Name, types.MergePatchType, patch, metav1.PatchOptions{}, "status"); err != nil {
-			return fmt.Errorf("set kubelet endpoint of node %s: %w", node.Name, err)
+			return fmt.Errorf("failed to set kubelet endpoint of node %s: %w", node.Name, err)
 		}
 	}
 	return nil

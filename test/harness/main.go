@@ -47,7 +47,8 @@ func MainWithSetup(m *testing.M, options cluster.Options, env *Env, setup func(c
 		}
 		code := m.Run()
 		if crashes, err := LogCrashes(env.LogFile()); err != nil || len(crashes) > 0 {
-			fmt.Fprintf(os.Stderr, "failed to verify that the controller log has no panics or data races (read error: %v):\n%s\n", err, strings.Join(crashes, "\n"))
+			fmt.Fprintf(os.Stderr, "controller log contains panics or data races, or could not be read (read error: %v):\n%s\n",
+				err, strings.Join(crashes, "\n"))
 			code = 1
 		}
 		if err := env.RecordPermissions(ctx); err != nil {

@@ -79,7 +79,7 @@ func credentialID(token string) (string, error) {
 	}
 	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
 	if err != nil {
-		return "", fmt.Errorf("decode token: %w", err)
+		return "", fmt.Errorf("failed to decode token: %w", err)
 	}
 	var claims struct {
 		ID string `json:"jti"`

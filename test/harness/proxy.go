@@ -25,7 +25,7 @@ type Proxy struct {
 func NewProxy() (*Proxy, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		return nil, fmt.Errorf("start proxy: %w", err)
+		return nil, fmt.Errorf("failed to start proxy: %w", err)
 	}
 	p := &Proxy{listener: listener, open: map[net.Conn]bool{}, served: map[string]int{}}
 	p.running.Go(p.accept)

@@ -73,7 +73,7 @@ func (e *Env) PodToken(t *testing.T, pod *corev1.Pod, audience string, seconds *
 }
 
 // NewReporter returns a Reporter that uses only a pod's environment variables and files. The pod
-// must name its service account, because the test control plane does not assign a default one.
+// must set serviceAccountName, because the test control plane does not set a default.
 func (e *Env) NewReporter(t *testing.T, pod *corev1.Pod) Reporter {
 	t.Helper()
 	envVars, files := e.PodConfig(t, pod)

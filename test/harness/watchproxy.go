@@ -112,7 +112,7 @@ func (e *Env) WithStaleTrainJobs(t *testing.T, change func()) {
 	c := e.launchWithProxy(t, proxy)
 	Eventually(t, Timeout, func() string {
 		if body, err := c.Get(t.Context(), "/readyz"); !jobSetsNotSyncedRegexp.MatchString(body) {
-			return fmt.Sprintf("want only the JobSet cache to be unsynced, got: %v", err)
+			return fmt.Sprintf("expected only the JobSet cache to be unsynced, got: %v", err)
 		}
 		return ""
 	})

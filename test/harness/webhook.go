@@ -152,7 +152,7 @@ func (e *Env) StartAsDeployed(ctx context.Context) error {
 		return err
 	}
 	if err := e.RegisterWebhooks(ctx, address); err != nil {
-		return fmt.Errorf("register the webhooks: %w", err)
+		return fmt.Errorf("failed to register the webhooks: %w", err)
 	}
 	e.Flags = WebhookFlags(address)
 	if err := e.StartController(ctx); err != nil {
@@ -162,7 +162,7 @@ func (e *Env) StartAsDeployed(ctx context.Context) error {
 		return err
 	}
 	if out, err := e.TryKubectl(ctx, "apply", "-k", filepath.Join(SourceDir(), "artifacts", "runtimes")); err != nil {
-		return fmt.Errorf("apply the runtimes: %w\n%s", err, out)
+		return fmt.Errorf("failed to apply the runtimes: %w\n%s", err, out)
 	}
 	return nil
 }

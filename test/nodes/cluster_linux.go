@@ -80,7 +80,7 @@ func (e Environment) Start(ctx context.Context, o Options) (*Cluster, error) {
 	}
 	c := &Cluster{Cluster: controlPlane, dir: e.Dir, bin: bin, out: out, core: core, nodes: map[string]*exec.Cmd{}}
 	if err := c.startDNS(ctx); err != nil {
-		return nil, fmt.Errorf("start CoreDNS: %w", err)
+		return nil, fmt.Errorf("failed to start CoreDNS: %w", err)
 	}
 	for i, name := range Names {
 		if err := c.prepareNode(i, name, o); err != nil {
@@ -138,7 +138,7 @@ func (c *Cluster) launch(name string) error {
 	defer log.Close()
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("start node %s: %w", name, err)
+		return fmt.Errorf("failed to start node %s: %w", name, err)
 	}
 	c.nodes[name] = cmd
 	i := nodeIndex(name)

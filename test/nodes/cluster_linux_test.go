@@ -150,6 +150,6 @@ func (c *Cluster) waitForReady(ctx context.Context, name string, want corev1.Con
 				return nil
 			}
 		}
-		return fmt.Errorf("node %s is not Ready=%s", name, want)
+		return fmt.Errorf("node %s does not have condition Ready=%s", name, want)
 	})
 }

@@ -195,7 +195,7 @@ func runInit() (code int) {
 		os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o644),
 	)
 	if err != nil {
-		return reportError(fmt.Errorf("set up the environment: %w", err))
+		return reportError(fmt.Errorf("failed to set up the environment: %w", err))
 	}
 	cmd, err := reexec(stageInside, os.Getenv(dirEnv), nil)
 	if err != nil {

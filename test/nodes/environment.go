@@ -59,7 +59,8 @@ func checkPrerequisites() error {
 		return fmt.Errorf("missing packages: %s; on Debian, install them with hack/cluster/packages.sh", strings.Join(missing, ", "))
 	}
 	if _, err := os.Stat(filepath.Join(cgroupRoot, "cpuset")); err != nil {
-		return fmt.Errorf("real nodes need cgroup v1 mounted at %s; run \"hack/cluster/check-prereqs.sh\" for setup instructions: %w", cgroupRoot, err)
+		return fmt.Errorf("real nodes require cgroup v1 mounted at %s; run \"hack/cluster/check-prereqs.sh\" for setup instructions: %w",
+			cgroupRoot, err)
 	}
 	return nil
 }

@@ -107,7 +107,7 @@ func waitForCleanup(t *testing.T, dir string) {
 			return
 		}
 	}
-	t.Errorf("not cleaned up: %s", remaining)
+	t.Errorf("leaked resources: %s", remaining)
 }
 
 func TestCleanupAfterExit(t *testing.T) {
@@ -117,7 +117,7 @@ func TestCleanupAfterExit(t *testing.T) {
 		t.Errorf("got %v, want exit code 3 from the work function", err)
 	}
 	if remaining := findLeakedResources(t, dir); remaining != "" {
-		t.Errorf("not cleaned up after exit: %s", remaining)
+		t.Errorf("leaked resources after exit: %s", remaining)
 	}
 }
 

@@ -188,7 +188,7 @@ func (n nodeConfig) importImages() error {
 func qualifyImages() error {
 	out, err := exec.Command("ctr", "-n", "k8s.io", "images", "list", "-q").Output()
 	if err != nil {
-		return fmt.Errorf("list images: %w", err)
+		return fmt.Errorf("failed to list images: %w", err)
 	}
 	for _, name := range strings.Fields(string(out)) {
 		if strings.Contains(name, "/") || strings.HasPrefix(name, "sha256:") {
@@ -214,7 +214,7 @@ func (n nodeConfig) start(name, binary string, args ...string) (int, error) {
 	defer log.Close()
 	p, err := os.StartProcess(path, append([]string{path}, args...), &os.ProcAttr{Env: os.Environ(), Files: []*os.File{nil, log, log}})
 	if err != nil {
-		return 0, fmt.Errorf("start %s: %w", name, err)
+		return 0, fmt.Errorf("failed to start %s: %w", name, err)
 	}
 	return p.Pid, nil
 }

@@ -60,7 +60,7 @@ func Start(ctx context.Context, repoRoot string) (*Server, error) {
 		err = s.waitUntilReady(ctx)
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("start PostgreSQL: %w\n%s", err, s.log.String()), s.Stop())
+		return nil, errors.Join(fmt.Errorf("failed to start PostgreSQL: %w\n%s", err, s.log.String()), s.Stop())
 	}
 	return s, nil
 }
@@ -95,7 +95,7 @@ func (s *Server) waitUntilReady(ctx context.Context) error {
 func (s *Server) CreateDatabase(ctx context.Context, name string) (string, error) {
 	create := exec.CommandContext(ctx, filepath.Join(s.bin, "createdb"), "-h", s.dir, "-U", "test", name)
 	if out, err := create.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("create database %s: %w: %s", name, err, out)
+		return "", fmt.Errorf("failed to create database %s: %w: %s", name, err, out)
 	}
 	address := url.URL{Scheme: "postgres", User: url.User("test"), Path: "/" + name, RawQuery: url.Values{"host": {s.dir}}.Encode()}
 	return address.String(), nil
@@ -109,7 +109,7 @@ func (s *Server) Stop() error {
 			return err
 		}
 		if err := s.process.Wait(); err != nil {
-			return fmt.Errorf("stop PostgreSQL: %w", err)
+			return fmt.Errorf("failed to stop PostgreSQL: %w", err)
 		}
 	}
 	return os.RemoveAll(s.dir)
@@ -124,7 +124,7 @@ func findBinDir(ctx context.Context, repoRoot string) (string, error) {
 		return "", ErrNotInstalled
 	}
 	if out, err := exec.CommandContext(ctx, filepath.Join(repoRoot, "hack", "packages.sh"), "postgresql").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("install PostgreSQL: %w: %s", err, out)
+		return "", fmt.Errorf("failed to install PostgreSQL: %w: %s", err, out)
 	}
 	if bin := installedBinDir(); bin != "" {
 		return bin, nil

@@ -19,7 +19,7 @@ authentication:
   webhook: {enabled: true}
   x509: {clientCAFile: {{.CA}}}
 authorization: {mode: Webhook}
-# The disk is shared with everything else on this machine.
+# Use low eviction thresholds, because the nodes share the host's disk.
 evictionHard: {memory.available: 100Mi, nodefs.available: 1%, nodefs.inodesFree: 1%, imagefs.available: 1%, imagefs.inodesFree: 1%}
 imageGCHighThresholdPercent: 100
 imageGCLowThresholdPercent: 99
