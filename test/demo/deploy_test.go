@@ -126,7 +126,7 @@ func TestBuildAndDeploy(t *testing.T) {
 	// Deploying again with an explicit tag pushes that tag and leaves the Deployment unchanged.
 	env.Kubectl(t, "delete", "validatingwebhookconfiguration,mutatingwebhookconfiguration", "trainjob-controller") // Undo the redirect.
 	if out := admin.Run(t, strings.TrimSpace(deploy)+":dev"); !strings.Contains(out, "deployment.apps/trainjob-controller unchanged") {
-		t.Errorf("the second deployment changed the Deployment:\n%s", out)
+		t.Errorf("expected the second make deploy not to change the Deployment:\n%s", out)
 	}
 	expectOutput(t, crane+" digest --full-ref "+registry+"/trainjob-controller:dev", image)
 }

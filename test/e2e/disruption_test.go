@@ -67,7 +67,7 @@ func waitForReplicas(t *testing.T) {
 func TestControlPlaneRestart(t *testing.T) {
 	var before []string
 	s := given(t, "a long-running TrainJob", torchRuntime(), withTwoProcs("-steps=1000000")).
-		when("it runs", expectRunning).
+		when("it is running", expectRunning).
 		when("it has written a checkpoint", waitForCheckpoint)
 	before = s.uids()
 	for _, component := range []cluster.Component{cluster.APIServer, cluster.Etcd} {
@@ -84,7 +84,7 @@ func TestControlPlaneRestart(t *testing.T) {
 	s.then("training continues without a restart", expectUninterrupted).
 		then("its pods are unchanged", func(s *scenario) {
 			if diff := cmp.Diff(before, s.uids()); diff != "" {
-				s.t.Errorf("pods (-before +after):\n%s", diff)
+				s.t.Errorf("unexpected change in pods (-before +after):\n%s", diff)
 			}
 		}).
 		when("it is suspended", func(s *scenario) {
@@ -188,7 +188,7 @@ func spreadReplicas(ctx context.Context) error {
 }
 
 func isPodReady(pod corev1.Pod) bool {
-	_, ready := podinfo.TrueSince(&pod, corev1.PodReady)
+	_, ready := podinfo.ConditionTrueSince(&pod, corev1.PodReady)
 	return ready
 }
 
@@ -200,7 +200,7 @@ func TestDeadlineDuringNodePartition(t *testing.T) {
 		other = nodes.Names[1]
 	}
 	given(t, "a long-running TrainJob with a deadline", torchRuntime(), withTwoProcs("-steps=1000000"), builders.Deadline(35)).
-		when("it runs", expectRunning).
+		when("it is running", expectRunning).
 		then("its pods are on both nodes", expectPodsOnBothNodes).
 		when("a node is disconnected", func(s *scenario) {
 			restoreOnCleanup(s.t, func(ctx context.Context) error {
@@ -223,7 +223,7 @@ func TestDeadlineDuringFailover(t *testing.T) {
 	restoreOnCleanup(t, func(context.Context) error { return nil }) // The Deployment replaces the replica.
 	const deadline = 20 * time.Second
 	given(t, "a long-running TrainJob with a deadline", torchRuntime(), withTwoProcs("-steps=1000000"), builders.Deadline(int64(deadline.Seconds()))).
-		when("it runs", expectRunning).
+		when("it is running", expectRunning).
 		when("the leader is killed two seconds before the deadline", func(s *scenario) {
 			due := s.getJob().CreationTimestamp.Add(deadline - 2*time.Second)
 			harness.Eventually(s.t, deadline, func() string {

@@ -108,8 +108,8 @@ func testElastic(t *testing.T) {
 	tr := newTraining(t, "torch-elastic")
 	tr.setEpochs(1_000_000)
 
-	// Index 0 must host the rendezvous even if its DNS name does not resolve yet. JobSet uses this
-	// Service, which selects no pods at first.
+	// Pod 0 must host the rendezvous even if its DNS name does not resolve yet. To simulate this, create
+	// the JobSet's Service in advance with a selector that matches no pods.
 	services := env.Core.CoreV1().Services(tr.namespace)
 	_, err := services.Create(t.Context(), &corev1.Service{
 		ObjectMeta: metav1.ObjectMeta{Name: tr.job},
@@ -126,7 +126,7 @@ func testElastic(t *testing.T) {
 	harness.Eventually(t, defaultTimeout, func() string {
 		conn, err := net.DialTimeout("tcp", net.JoinHostPort(tr.pod(0).Status.PodIP, "29500"), time.Second)
 		if err != nil {
-			return "index 0 does not host the rendezvous: " + err.Error()
+			return "failed to connect to the rendezvous endpoint on pod 0: " + err.Error()
 		}
 		conn.Close()
 		return ""
@@ -154,8 +154,8 @@ func testElastic(t *testing.T) {
 		{name: "scale from 2 to 3", do: scale(3), nodes: 3, survivors: []int{0, 1}},
 		{name: "scale from 3 to 4", do: scale(4), nodes: 4, survivors: []int{0, 1, 2}},
 		{name: "scale from 4 to 2", do: scale(2), nodes: 2, survivors: []int{0, 1}},
-		{name: "lose index 1", do: lose(1), nodes: 2, survivors: []int{0}},
-		{name: "lose index 0", do: lose(0), nodes: 2},
+		{name: "delete pod 1", do: lose(1), nodes: 2, survivors: []int{0}},
+		{name: "delete pod 0", do: lose(0), nodes: 2},
 	} {
 		before, begin := tr.runningContainers(), time.Now()
 		step.do()
@@ -163,7 +163,7 @@ func testElastic(t *testing.T) {
 		after := tr.runningContainers()
 		for _, index := range step.survivors {
 			if id := after[index]; id == "" || id != before[index] {
-				t.Fatalf("%s: the container of index %d restarted", step.name, index)
+				t.Fatalf("%s: unexpected container restart in pod %d", step.name, index)
 			}
 		}
 		maps.DeleteFunc(after, func(index int, id string) bool { return before[index] == "" || before[index] == id })
@@ -229,7 +229,7 @@ func newTraining(t *testing.T, example string, changes ...func(*corev1.PodSpec))
 	return newTrainingWith(t, "the example "+example+".yaml", job.Spec.Trainer, spec)
 }
 
-// newTrainingWith is like newTraining, but accepts the TrainJob's trainer and the runtime.
+// newTrainingWith is like newTraining, but accepts the TrainJob's spec.trainer and the runtime spec.
 func newTrainingWith(t *testing.T, description string, settings *trainer.Trainer, spec trainer.TrainingRuntimeSpec) *training {
 	t.Helper()
 	s := newScenario(t, description, spec)
@@ -243,7 +243,7 @@ func newTrainingWith(t *testing.T, description string, settings *trainer.Trainer
 		for _, line := range lines[max(0, len(lines)-400):] {
 			fmt.Fprintln(&out, line.Time.Format(time.TimeOnly), line.Pod, line.Text)
 		}
-		t.Logf("--- logs of all pods, including deleted ones\n%s", &out)
+		t.Logf("--- logs of all pods, including deleted pods\n%s", &out)
 	})
 	return tr
 }
@@ -259,7 +259,7 @@ func (tr *training) setEpochs(epochs int) {
 	tr.trainer.Env[i].Value = strconv.Itoa(epochs)
 }
 
-// runScript replaces the example's script with one from testdata, run once per node.
+// runScript replaces the example's script with a script from testdata, and runs one process per training node.
 func (tr *training) runScript(name string, nodes int32) {
 	tr.t.Helper()
 	script, err := os.ReadFile(filepath.Join("testdata", name))
@@ -323,7 +323,7 @@ func (tr *training) waitFor(what string, done func() bool) {
 	tr.t.Helper()
 	for deadline := time.Now().Add(trainingTimeout); !done(); time.Sleep(500 * time.Millisecond) {
 		if status := tr.getJob().Status; status.State == trainer.TrainJobFailed || time.Now().After(deadline) {
-			tr.t.Fatalf("gave up waiting for %s: the TrainJob is %s: %s", what, status.State, status.Message)
+			tr.t.Fatalf("failed to wait for %s: the TrainJob is %s: %s", what, status.State, status.Message)
 		}
 	}
 }
@@ -378,7 +378,7 @@ func (tr *training) checkResumed() {
 	for i := 1; i < len(runs); i++ {
 		// The script saves a checkpoint before it logs the epoch.
 		if logged := runs[i-1].epochs[len(runs[i-1].epochs)-1].number; runs[i].firstEpoch <= logged {
-			tr.t.Errorf("run %d started at epoch %d, but epoch %d had finished", i+1, runs[i].firstEpoch, logged)
+			tr.t.Errorf("run %d started at epoch %d, want it to resume after epoch %d", i+1, runs[i].firstEpoch, logged)
 		}
 	}
 }

@@ -60,7 +60,7 @@ func TestHistoryServer(t *testing.T) {
 			uid = s.getJob().UID
 			env.DeleteTrainJob(t, s.namespace, s.job)
 		}).
-		then("the history server returns it with its pods over a forwarded port", func(*scenario) {
+		then("the history API returns the TrainJob and its pods through a port-forward", func(*scenario) {
 			admin.Start(t, harness.Commands(t, "admin/history.md", "kubectl -n trainjob-system port-forward"))
 			harness.Eventually(t, defaultTimeout, func() string {
 				var life history.Record
@@ -69,12 +69,13 @@ func TestHistoryServer(t *testing.T) {
 					return err.Error()
 				}
 				if life.State != trainer.TrainJobComplete || life.Deleted.IsZero() || len(life.Pods) < 2 {
-					return fmt.Sprintf("%+v with %d pods", life.Summary, len(life.Pods))
+					return fmt.Sprintf("got record %+v with %d pods, want a deleted, complete TrainJob with at least 2 pods",
+						life.Summary, len(life.Pods))
 				}
 				return ""
 			})
 		}).
-		then("a backup contains it", func(*scenario) {
+		then("a backup contains the TrainJob", func(*scenario) {
 			admin.Run(t, harness.Commands(t, "admin/history.md", "kubectl -n trainjob-system exec"))
 			backup, err := store.Open(t.Context(), admin.Path("history.db"))
 			if err != nil {

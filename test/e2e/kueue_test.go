@@ -100,17 +100,18 @@ func TestKueuePreemption(t *testing.T) {
 	setUpKueue(t)
 	createClusterQueue(t)
 	// The TrainJob hangs on its first run, so that it cannot finish before it is preempted.
-	first := givenQueued(t, "a low-priority TrainJob in a queue with quota for one", low, withTwoProcs("-steps=40", "-fault=hang:0:22:once")).
-		when("it runs", expectRunning).
-		then("its pods are on the node of its flavor", expectPodsOnNode(nodes.Names[0])).
+	first := givenQueued(t, "a low-priority TrainJob in a queue with quota for one TrainJob", low,
+		withTwoProcs("-steps=40", "-fault=hang:0:22:once")).
+		when("it is running", expectRunning).
+		then("its pods are on the node selected by its ResourceFlavor", expectPodsOnNode(nodes.Names[0])).
 		when("it has written a checkpoint", waitForCheckpoint).
 		when("it hangs", waitForFault)
 	second := givenQueued(t, "a high-priority TrainJob", high, withTwoProcs("-steps=1000000")).
-		then("it runs", expectRunning).
+		then("it is running", expectRunning).
 		then("its pods are on the first node", expectPodsOnNode(nodes.Names[0]))
 	first.then("the first TrainJob is suspended", func(s *scenario) { s.waitForState(trainer.TrainJobSuspended, defaultTimeout) }).
 		then("its pods are deleted", expectNoPods).
-		when("the queue gets quota on the second node", addSecondNodeQuota).
+		when("quota is added for the second node", addSecondNodeQuota).
 		then("the first TrainJob completes", expectComplete).
 		then("its pods are on the second node", expectPodsOnNode(nodes.Names[1])).
 		then("it resumed from its checkpoint", expectTrained(2, 4, 40))

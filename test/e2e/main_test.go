@@ -32,7 +32,7 @@ const (
 	previousVersion = "v0.0.9"
 )
 
-// lab, env and sharedDir are set before the first test.
+// testCluster, env and sharedDir are set before the first test.
 var (
 	testCluster *nodes.Cluster
 	env         *harness.Env
@@ -56,7 +56,7 @@ func prepare() error {
 	}
 	source, err := previousSource()
 	if err != nil {
-		return fmt.Errorf("get the source of the previous release: %w", err)
+		return fmt.Errorf("failed to get the source of the previous release: %w", err)
 	}
 	if err := testbed.Build(ctx, images(source)); err != nil {
 		return err

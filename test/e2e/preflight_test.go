@@ -118,7 +118,7 @@ func (s *scenario) checkStartedRanks(want ...string) {
 	}
 	slices.Sort(got)
 	if !slices.Equal(want, got) {
-		s.t.Errorf("ranks %v started training, want %v", got, want)
+		s.t.Errorf("got started ranks %v, want %v", got, want)
 	}
 }
 
@@ -147,7 +147,7 @@ func expectChecks(n int, passed, skipped string) func(*scenario) {
 				got[check.Status] = strings.TrimSpace(got[check.Status] + " " + check.Name)
 			}
 			if diff := cmp.Diff(map[report.Status]string{report.StatusPass: passed, report.StatusSkipped: skipped}, got); diff != "" {
-				s.t.Errorf("checks of rank %d (-want +got):\n%s", rank, diff)
+				s.t.Errorf("unexpected checks for rank %d (-want +got):\n%s", rank, diff)
 			}
 			s.t.Logf("rank %d on %s: checks took %d ms", rank, r.Node, r.DurationMS)
 		}
@@ -190,13 +190,13 @@ func TestPreflightPass(t *testing.T) {
 	t.Parallel()
 	given(t, "a TrainJob with four ranks", withPreflight(), withNodes(4, "-steps=10")).
 		then("it completes", expectComplete).
-		then("its status names the skipped checks", func(s *scenario) {
+		then("its status lists the skipped checks", func(s *scenario) {
 			if found := s.waitForPreflight(report.Pass, "Passed"); !strings.Contains(found.Message, "skipped: gpu, cuda, nccl, torchrun") {
 				s.t.Errorf("unexpected message %q", found.Message)
 			}
 		}).
-		then("the checks that need no GPU and no PyTorch passed", expectChecks(4, "storage api dns", "gpu cuda nccl torchrun")).
-		then("every report has the right identity", func(s *scenario) {
+		then("the checks that do not require a GPU or PyTorch passed", expectChecks(4, "storage api dns", "gpu cuda nccl torchrun")).
+		then("each report has the correct rank and node", func(s *scenario) {
 			for rank, r := range s.reports(4) {
 				if node := s.pod(rank).Spec.NodeName; ptr.Deref(r.Rank, -1) != rank || r.NumNodes != 4 || r.Node != node {
 					s.t.Errorf("got report %+v, want rank %d of 4 on node %s", r, rank, node)
@@ -205,7 +205,7 @@ func TestPreflightPass(t *testing.T) {
 		}).
 		then("the documented kubectl command shows the checks", func(s *scenario) {
 			if !strings.Contains(s.preflightLog(0), "PASS") {
-				s.t.Error("the log does not contain PASS")
+				s.t.Error("expected the preflight log to contain PASS")
 			}
 		}).
 		then("it ran all steps", expectTrained(1, 4, 10)).
@@ -268,7 +268,7 @@ func TestPreflightNodeQuarantine(t *testing.T) {
 		then("only the faulty node is quarantined", func(s *scenario) {
 			harness.Eventually(s.t, defaultTimeout, func() string { return cmp.Diff(bad, s.quarantinedNodes()) })
 		}).
-		then("it restarted for the crash and for the reschedule", func(s *scenario) {
+		then("it restarted once after the crash and once for rescheduling", func(s *scenario) {
 			if n := s.getJob().Status.Restarts; n != 2 {
 				s.t.Errorf("the TrainJob restarted %d times, want 2", n)
 			}
@@ -280,25 +280,25 @@ func TestPreflightDriverTooOld(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	givenGPUs(t, "13.0", "-steps=10").
-		then("it stops without a restart", expectStop("CUDADriverTooOld", 0)).
+		then("it fails without a restart", expectStop("CUDADriverTooOld", 0)).
 		then("no node is quarantined", expectNoQuarantine)
 }
 
 func expectNoQuarantine(s *scenario) {
 	s.t.Helper()
 	if found := s.quarantinedNodes(); found != "" {
-		s.t.Errorf("nodes %s are quarantined, want none", found)
+		s.t.Errorf("got quarantined nodes %s, want none", found)
 	}
 }
 
 // expectOneReschedule checks that a TrainJob fails a check on the first node, is rescheduled to the second node, and fails.
 func expectOneReschedule(s *scenario, reason string) {
 	s.t.Helper()
-	s.then("it stops after one reschedule", expectStop(reason, 1)).
+	s.then("it fails after being rescheduled once", expectStop(reason, 1)).
 		then("it was rescheduled from the first node", func(s *scenario) {
 			s.waitForEvent(reason, fmt.Sprintf("on node %q", nodes.Names[0]), "exit code 21, Reschedule")
 		}).
-		then("it stopped on the second node", expectPodsOnNode(nodes.Names[1])).
+		then("it failed on the second node", expectPodsOnNode(nodes.Names[1])).
 		then("no node is quarantined", expectNoQuarantine)
 }
 
@@ -318,7 +318,7 @@ func TestPreflightWithPyTorch(t *testing.T) {
 			}
 			s := given(t, "the example "+example+".yaml", withPreflightEnv(spec, slowImports), builders.Trainer(*job.Spec.Trainer))
 			s.waitForState(trainer.TrainJobComplete, trainingTimeout)
-			s.then("all checks that need no GPU passed", expectChecks(2, "storage api dns nccl torchrun", "gpu cuda"))
+			s.then("all checks that do not require a GPU passed", expectChecks(2, "storage api dns nccl torchrun", "gpu cuda"))
 			if spec.MLPolicy.Torch.ElasticPolicy == nil { // An elastic Job deletes its remaining pods.
 				s.then("the pods were on both nodes", expectPodsOnBothNodes).preflightLog(0)
 			}
@@ -352,10 +352,10 @@ func TestPreflightRetryInPlace(t *testing.T) {
 		spec := withPreflight("KUBERNETES_SERVICE_HOST=127.0.0.1", "KUBERNETES_SERVICE_PORT=1",
 			"PREFLIGHT_TIMEOUT=15s", "PREFLIGHT_SKIP=storage")
 		given(t, "a TrainJob that cannot reach the API server", spec, withNodes(1, "-steps=10")).
-			then("it stops without a restart", expectStop("APIUnreachable", 0)).
-			then("it tried five times", func(s *scenario) { s.waitForEvent("APIUnreachable", "failed 5 times") })
+			then("it fails without a restart", expectStop("APIUnreachable", 0)).
+			then("the check was attempted five times", func(s *scenario) { s.waitForEvent("APIUnreachable", "failed 5 times") })
 	})
-	t.Run("brief failure", func(t *testing.T) {
+	t.Run("transient failure", func(t *testing.T) {
 		skipIfShort(t)
 		t.Parallel()
 		proxy, err := net.Listen("tcp", net.JoinHostPort(nodes.Gateway, "0"))
@@ -403,10 +403,12 @@ func TestPreflightFatalFailure(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s.when("a TrainJob with four ranks starts without the directory of rank 2", resume).
-		then("it stops without a restart", expectStop("StorageMissing", 0)).
-		then("an event names the rank and the path", func(s *scenario) { s.waitForEvent("Preflight checks for rank 2 on node", "/shared/rank-2") }).
-		then("its status names only the node of rank 2", func(s *scenario) {
+	s.when("a TrainJob with four ranks starts and the directory for rank 2 is missing", resume).
+		then("it fails without a restart", expectStop("StorageMissing", 0)).
+		then("an event reports the rank and the path", func(s *scenario) {
+			s.waitForEvent("Preflight checks for rank 2 on node", "/shared/rank-2")
+		}).
+		then("its status reports only the node that runs rank 2", func(s *scenario) {
 			node := s.pod(2).Spec.NodeName
 			if message := s.getJob().Status.Message; !strings.Contains(message, "Preflight failed on node "+node+": storage: ") {
 				s.t.Errorf("unexpected message %q", message)
@@ -436,7 +438,7 @@ func TestPreflightStorageTimeout(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.when("a TrainJob starts while reads from its volume block", resume).
-		then("it stops when the check times out", expectStop("StorageTimeout", 0))
+		then("it fails when the check times out", expectStop("StorageTimeout", 0))
 }
 
 // KEP-3416, row 7.
@@ -451,8 +453,8 @@ func TestPreflightDNS(t *testing.T) {
 	}
 	t.Run("without a fallback", func(t *testing.T) {
 		t.Parallel()
-		given(t, "a runtime that does not publish the names of unready pods", unpublished(), withNodes(2, "-steps=10")).
-			then("it stops without a restart", expectStop("DNSNameNotFound", 0))
+		given(t, "a runtime that does not publish DNS records for unready pods", unpublished(), withNodes(2, "-steps=10")).
+			then("it fails without a restart", expectStop("DNSNameNotFound", 0))
 	})
 	t.Run("with a fallback", func(t *testing.T) {
 		t.Parallel()
@@ -488,14 +490,14 @@ func TestPreflightInterruptions(t *testing.T) {
 					return ""
 				}
 			}
-			return "the rank has no new pod"
+			return "no scheduling-gated pod found for the rank"
 		})
 		env.Kubectl(t, "-n", s.namespace, "patch", "pod", gated, "--type=json", "-p", `[{"op":"remove","path":"/spec/schedulingGates"}]`)
 	}
 	expectWaiting := func(s *scenario) {
 		harness.Eventually(t, defaultTimeout, func() string {
 			if statuses := s.pod(1).Status.InitContainerStatuses; len(statuses) < 2 || statuses[1].State.Running == nil {
-				return "the checks of rank 1 are not running"
+				return "the preflight container for rank 1 is not running"
 			}
 			return ""
 		})
@@ -504,10 +506,10 @@ func TestPreflightInterruptions(t *testing.T) {
 		}
 	}
 	startRank1 := func(s *scenario) { schedule(s, 1); expectWaiting(s) }
-	given(t, "a TrainJob whose pods the test schedules one by one", spec, withNodes(2, "-steps=10")).
+	given(t, "a TrainJob whose pods have a scheduling gate", spec, withNodes(2, "-steps=10")).
 		when("only rank 1 is scheduled", startRank1).
-		when("the timeout of a check has passed twice", func(*scenario) { time.Sleep(2 * checkTimeout) }).
-		then("rank 1 still waits for rank 0", expectWaiting).
+		when("twice the check timeout has elapsed", func(*scenario) { time.Sleep(2 * checkTimeout) }).
+		then("rank 1 is still waiting for rank 0", expectWaiting).
 		when("its pod is deleted", func(s *scenario) { env.Kubectl(t, "-n", s.namespace, "delete", "pod", s.pod(1).Name) }).
 		then("the TrainJob restarts", startRank1).
 		when("it is suspended", suspend).

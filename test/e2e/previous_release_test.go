@@ -69,7 +69,7 @@ func unpack(commit, dir string) error {
 		return fmt.Errorf("git archive %s: %w", commit, err)
 	}
 	if out, err := exec.Command("tar", "-xf", archive, "-C", partial).CombinedOutput(); err != nil {
-		return fmt.Errorf("unpack %s: %w\n%s", commit, err, out)
+		return fmt.Errorf("failed to unpack %s: %w\n%s", commit, err, out)
 	}
 	return os.Rename(partial, dir)
 }

@@ -134,7 +134,7 @@ func testStoppedRankWithKueue(t *testing.T) {
 	}
 	before := admission()
 	if len(strings.Fields(before)) != 2 {
-		t.Fatalf("got Workloads %q, want one that is admitted", before)
+		t.Fatalf("got Workloads %q, want one admitted Workload", before)
 	}
 	r.expectRecoveryFromStoppedRank()
 	if after := admission(); after != before {
@@ -238,7 +238,7 @@ func testAllPodsEvicted(t *testing.T) {
 // The subtests are serial, because they disconnect a node.
 func TestRecoveryFromNodeLoss(t *testing.T) {
 	skipUnlessRecovery(t)
-	t.Run("fails and releases the healthy rank by default", func(t *testing.T) {
+	t.Run("fails and terminates the healthy pod by default", func(t *testing.T) {
 		r := newRecovery(t, preflightRuntime)
 		r.start()
 		lost := r.disconnectNode()
@@ -273,8 +273,8 @@ func TestRecoveryFromNodeLoss(t *testing.T) {
 	})
 }
 
-// recovery is a training scenario with one fault. It runs the script of the torch example, changed so
-// that it trains indefinitely unless it has resumed from a checkpoint.
+// recovery is a training scenario with one fault. It runs a modified version of the torch example
+// that trains indefinitely unless it has resumed from a checkpoint.
 type recovery struct {
 	*training
 	// injected is when the fault occurred, and detected is when the status first reported its cause.
@@ -296,7 +296,7 @@ func newRecovery(t *testing.T, runtimeName string, changes ...func(*trainer.Trai
 	r.trainer.NumProcPerNode, r.trainer.ResourcesPerNode = new(int32(1)), nil
 	r.setEpochs(1_000_000)
 	r.edit("range(first_epoch, EPOCHS + 1)", "range(first_epoch, first_epoch + 10 if state[0] else EPOCHS)")
-	r.edit("PIP_BREAK_SYSTEM_PACKAGES=1 pip install", "# pip install") // pip takes seconds even with nothing to install.
+	r.edit("PIP_BREAK_SYSTEM_PACKAGES=1 pip install", "# pip install") // pip is slow even if all packages are already installed.
 	return r
 }
 
@@ -374,7 +374,7 @@ func (r *recovery) evict(pods ...corev1.Pod) {
 }
 
 // disconnectNode disconnects the non-leader node until the test ends, and returns the training pod on it.
-// This simulates a power failure. Killing the node's processes would not, because it closes their connections.
+// This simulates a power failure. Killing the node's processes is not equivalent, because it closes their connections.
 func (r *recovery) disconnectNode() *corev1.Pod {
 	r.t.Helper()
 	expectPodsOnBothNodes(r.scenario)
@@ -430,7 +430,7 @@ func (r *recovery) expectRecovery(texts ...string) {
 	message := env.Kubectl(r.t, "-n", r.namespace, "get", "events", "--field-selector=involvedObject.kind=TrainJob,reason=Restarted",
 		"-o", "jsonpath={.items[*].message}")
 	runs := r.runs()
-	r.report("trained again", runs[len(runs)-1].epochs[0].end, message)
+	r.report("resumed training", runs[len(runs)-1].epochs[0].end, message)
 }
 
 // expectFailure checks that the TrainJob fails with a message that contains the given strings.
@@ -474,7 +474,7 @@ func (s *scenario) checkLastFailure(pod *corev1.Pod, reason string, exitCode *in
 	}
 	got := s.getJob().Status.LastFailure
 	if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(trainer.Failure{}, "Message", "Time")); diff != "" {
-		s.t.Fatalf("status.lastFailure (-want +got):\n%s", diff)
+		s.t.Fatalf("unexpected status.lastFailure (-want +got):\n%s", diff)
 	}
 	for _, text := range texts {
 		if !strings.Contains(got.Message, text) {

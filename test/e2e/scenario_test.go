@@ -278,7 +278,7 @@ func expectTrained(runs int, size int, steps int) func(*scenario) {
 		for i, line := range lines[:len(lines)-1] {
 			var processes, step int
 			if _, err := fmt.Sscanf(line, "%d processes start at step %d", &processes, &step); err != nil || processes != size || (step > 0) != (i > 0) {
-				s.t.Errorf("run %d of %q: want %d processes, and a checkpoint for all but the first", i+1, lines, size)
+				s.t.Errorf("run %d of %q: want %d processes, and every run except the first to resume from a checkpoint", i+1, lines, size)
 			}
 		}
 		if last, want := lines[len(lines)-1], fmt.Sprintf("done at step %d", steps); last != want {
@@ -295,7 +295,7 @@ func expectPodsOnBothNodes(s *scenario) {
 		nodes[pod.Spec.NodeName] = true
 	}
 	if len(nodes) != 2 {
-		s.t.Errorf("the pods are on %v, want both nodes", nodes)
+		s.t.Errorf("got pods on nodes %v, want pods on both nodes", nodes)
 	}
 }
 

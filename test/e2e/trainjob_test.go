@@ -59,7 +59,7 @@ func TestDeadlineWithIgnoredSIGTERM(t *testing.T) {
 	var pods []string
 	given(t, "a long-running TrainJob with a deadline and a process that ignores SIGTERM", spec,
 		withNodes(2, "-steps=1000000", "-fault=ignore-sigterm:1:1"), builders.Deadline(int64(deadline.Seconds()))).
-		when("it runs", expectRunning).
+		when("it is running", expectRunning).
 		then("each pod has a training process on this host", func(s *scenario) {
 			pods = s.uids()
 			for _, uid := range pods {
@@ -110,7 +110,7 @@ func (s *scenario) checkSurvivedSIGTERM(grace time.Duration) {
 	s.t.Helper()
 	data, err := os.ReadFile(filepath.Join(s.dir(), "survived-sigterm"))
 	if err != nil {
-		s.t.Fatalf("no process survived SIGTERM: %v", err)
+		s.t.Fatalf("expected the process to keep running after SIGTERM: %v", err)
 	}
 	lived, err := time.ParseDuration(string(data))
 	if err != nil {
@@ -131,7 +131,7 @@ func TestTTLAfterFinished(t *testing.T) {
 
 func TestRuntimeSnapshotOnResume(t *testing.T) {
 	t.Parallel()
-	given(t, "a TrainJob that hangs once, so that it cannot finish early", torchRuntime(), withTwoProcs("-steps=40", "-fault=hang:0:22:once")).
+	given(t, "a TrainJob that hangs on its first run", torchRuntime(), withTwoProcs("-steps=40", "-fault=hang:0:22:once")).
 		when("it has written a checkpoint", waitForCheckpoint).
 		when("it hangs", waitForFault).
 		when("it is suspended", suspend).
@@ -165,8 +165,8 @@ func TestMaxRestarts(t *testing.T) {
 				s.t.Errorf("the JobSet restarted %d times, want 3", restarts)
 			}
 		}).
-		then("the pod that failed last has the error in its log and its termination message", func(s *scenario) {
-			const want = "rank 0 crashes at step 3"
+		then("the last failed pod has the error in its log and termination message", func(s *scenario) {
+			const want = "rank 0 crashed at step 3"
 			pod := s.pod(0)
 			if log := env.Kubectl(s.t, "-n", s.namespace, "logs", pod.Name); !strings.Contains(log, want) {
 				s.t.Errorf("got log %q, want it to contain %q", log, want)
@@ -216,7 +216,7 @@ func TestInitializers(t *testing.T) {
 				Model:   &trainer.ModelInitializer{StorageURI: ptr.To("hf://mo/del")},
 			}
 		}).
-		then("it completes, so the files existed when the trainer started", expectComplete).
+		then("the trainer finds the initializers' files and completes", expectComplete).
 		then("four processes ran all steps", expectTrained(1, 4, 10))
 }
 
@@ -293,6 +293,6 @@ func TestWebhookRejection(t *testing.T) {
 	job.Namespace = namespace
 	_, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Create(t.Context(), job, metav1.CreateOptions{})
 	if err == nil || !strings.Contains(err.Error(), "missing") || !strings.Contains(err.Error(), "validate-trainjob.trainer.kubeflow.org") {
-		t.Errorf("got error %v, want a webhook rejection that names the runtime", err)
+		t.Errorf("got error %v, want a webhook rejection that includes the runtime name", err)
 	}
 }

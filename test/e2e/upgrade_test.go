@@ -34,7 +34,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 	var generation int64
 	waiting := given(t, "a suspended TrainJob created under the previous release", torchRuntime(), withTwoProcs("-steps=10"), builders.Suspended(true))
 	given(t, "a long-running TrainJob", torchRuntime(), withTwoProcs("-steps=1000000")).
-		when("it runs", expectRunning).
+		when("it is running", expectRunning).
 		when("the controller is upgraded, rolled back, and upgraded again", func(s *scenario) {
 			before, generation = s.uids(), env.JobSetOf(s.t, s.namespace, s.job).Generation
 			for _, dir := range []string{testbed.DeployDir(), previousDir(), testbed.DeployDir()} {
@@ -43,7 +43,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 		}).
 		then("its pods and its JobSet are unchanged", func(s *scenario) {
 			if diff := cmp.Diff(before, s.uids()); diff != "" {
-				s.t.Errorf("pods (-before +after):\n%s", diff)
+				s.t.Errorf("unexpected change in pods (-before +after):\n%s", diff)
 			}
 			if now := env.JobSetOf(s.t, s.namespace, s.job).Generation; now != generation {
 				s.t.Errorf("JobSet generation is %d, want %d", now, generation)
@@ -106,13 +106,13 @@ func TestMigrationFromTrainer(t *testing.T) {
 		return ""
 	})
 	before := s.uids()
-	t.Log("when this controller takes over")
+	t.Log("when this controller is deployed")
 	env.Kubectl(t, "apply", "-k", testbed.DeployDir())
 	waitForReplicas(t)
 	expectRunning(s)
 	env.WaitForSnapshot(t, s.getJob())
 	if diff := cmp.Diff(before, s.uids()); diff != "" {
-		t.Errorf("pods (-before +after):\n%s", diff)
+		t.Errorf("unexpected change in pods (-before +after):\n%s", diff)
 	}
 	for _, pod := range s.pods() {
 		for _, status := range pod.Status.ContainerStatuses {

@@ -163,7 +163,7 @@ func (f *follower) poll(ctx context.Context) (finished, unschedulable bool, err 
 		unschedulable = unschedulable || strings.Contains(job.Status.Message, "The scheduler reports: Unschedulable")
 	}
 	if len(scheduledJobs) > 1 {
-		return false, false, fmt.Errorf("pods of %s are scheduled at the same time", strings.Join(scheduledJobs, " and "))
+		return false, false, fmt.Errorf("TrainJobs %s have scheduled pods at the same time", strings.Join(scheduledJobs, " and "))
 	}
 	return finished, unschedulable, nil
 }

@@ -33,7 +33,7 @@ const (
 func main() {
 	ctx := context.Background()
 	build := func() error {
-		fmt.Println("== Building the cluster and the images (the first time takes about 15 minutes on two cores)")
+		fmt.Println("== Building the cluster and the images (the first run takes about 15 minutes on two cores)")
 		return testbed.Build(ctx, testbed.BaseImages())
 	}
 	os.Exit(nodes.Enter(build, func(environment nodes.Environment) int {
@@ -149,10 +149,10 @@ func (d *demo) killRank(ctx context.Context) error {
 		return err
 	}
 	if len(pods.Items) != 1 {
-		return fmt.Errorf("found %d pods with index 1", len(pods.Items))
+		return fmt.Errorf("got %d pods with completion index 1, want 1", len(pods.Items))
 	}
 	pod := &pods.Items[0]
-	d.print("demo", fmt.Sprintf("kill -9 one rank in pod %s on node %s", pod.Name, pod.Spec.NodeName))
+	d.print("demo", fmt.Sprintf("Sending SIGKILL to one rank in pod %s on node %s", pod.Name, pod.Spec.NodeName))
 	return testbed.KillWorker(pod)
 }
 

@@ -71,7 +71,7 @@ func Build(ctx context.Context, images []Image) error {
 	}
 	for _, image := range images {
 		if err := image.build(ctx, builder); err != nil {
-			return fmt.Errorf("build image %s:%s: %w", image.Name, image.Version, err)
+			return fmt.Errorf("failed to build image %s:%s: %w", image.Name, image.Version, err)
 		}
 	}
 	return nil
@@ -129,7 +129,7 @@ func DeployDir() string { return filepath.Join(harness.SourceDir(), "test", "e2e
 // Deploy applies a kustomization that extends artifacts/deploy, and waits for the rollout.
 func Deploy(ctx context.Context, env *harness.Env, dir string) error {
 	if out, err := env.TryKubectl(ctx, "apply", "-k", dir); err != nil {
-		return fmt.Errorf("apply %s: %w\n%s", dir, err, out)
+		return fmt.Errorf("failed to apply %s: %w\n%s", dir, err, out)
 	}
 	return WaitForRollout(ctx, env)
 }
@@ -139,7 +139,7 @@ func WaitForRollout(ctx context.Context, env *harness.Env) error {
 	out, err := env.TryKubectl(ctx, "-n", harness.SystemNamespace, "rollout", "status", "deployment/trainjob-controller", "--timeout=4m")
 	if err != nil {
 		logs, _ := env.TryKubectl(ctx, "-n", harness.SystemNamespace, "logs", "deployment/trainjob-controller", "--all-pods", "--tail=100")
-		return fmt.Errorf("roll out the controller: %w\n%s\n%s", err, out, logs)
+		return fmt.Errorf("failed to roll out the controller: %w\n%s\n%s", err, out, logs)
 	}
 	return env.WaitForWebhooks(ctx)
 }

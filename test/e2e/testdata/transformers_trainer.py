@@ -1,4 +1,4 @@
-"""Trains a digit classifier with the transformers Trainer, which reports its progress by itself."""
+"""Trains a digit classifier with the transformers Trainer, which has built-in progress reporting."""
 
 import torch
 import transformers

@@ -126,7 +126,7 @@ func join(w world, joinTimeout time.Duration, start int) (*group, error) {
 			g.close()
 		}
 		if time.Now().After(deadline) {
-			return nil, fmt.Errorf("connect to rank 0: %w", err)
+			return nil, fmt.Errorf("failed to connect to rank 0: %w", err)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
@@ -222,7 +222,7 @@ func (g *group) step(w world, step int) error {
 		sum = math.Float64frombits(bits)
 	}
 	if sum != want {
-		return fmt.Errorf("the sum is %v, want %v", sum, want)
+		return fmt.Errorf("got all-reduce sum %v, want %v", sum, want)
 	}
 	return nil
 }
@@ -247,7 +247,7 @@ func (f *fault) String() string { return f.kind }
 func (f *fault) Set(text string) error {
 	parts := strings.Split(text, ":")
 	if len(parts) < 3 || len(parts) > 4 || len(parts) == 4 && parts[3] != "once" {
-		return fmt.Errorf("%q is not kind:rank:step[:once]", text)
+		return fmt.Errorf("invalid fault %q: must be kind:rank:step[:once]", text)
 	}
 	var errs [2]error
 	f.kind, f.once = parts[0], len(parts) == 4
@@ -278,9 +278,9 @@ func (f fault) inject(o options, w world, step int) error {
 	}
 	switch f.kind {
 	case "crash":
-		return fmt.Errorf("rank %d crashes at step %d: %w", w.rank, step, exitError(exitCode))
+		return fmt.Errorf("rank %d crashed at step %d: %w", w.rank, step, exitError(exitCode))
 	case "hang":
-		fmt.Printf("rank %d hangs at step %d\n", w.rank, step)
+		fmt.Printf("rank %d is simulating a hang at step %d\n", w.rank, step)
 		select {}
 	case "slow":
 		time.Sleep(time.Second)

@@ -104,7 +104,7 @@ func TestResumeAfterCrash(t *testing.T) {
 	}
 	want := []string{"3 processes start at step 0", "2 processes start at step 5", "done at step 12"}
 	if diff := cmp.Diff(want, journal(t, o)); diff != "" {
-		t.Errorf("journal (-want +got):\n%s", diff)
+		t.Errorf("unexpected journal (-want +got):\n%s", diff)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestStepWrongSum(t *testing.T) {
 		_ = send(theirs, 0)
 	}()
 	err := (&group{peers: []net.Conn{ours}}).step(world{rank: 1, size: 2}, 3)
-	if err == nil || !strings.Contains(err.Error(), "the sum is 0, want 1006") {
+	if err == nil || !strings.Contains(err.Error(), "got all-reduce sum 0, want 1006") {
 		t.Errorf("got error %v, want a sum mismatch", err)
 	}
 }

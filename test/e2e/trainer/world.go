@@ -54,7 +54,7 @@ func parseWorld(env func(string) string, rank, size, masterAddr string) (world, 
 		return w, fmt.Errorf("%s=%d is out of range for %s=%d", rank, w.rank, size, w.size)
 	}
 	if _, _, err := net.SplitHostPort(masterAddr); err != nil {
-		return w, fmt.Errorf("address of rank 0: %w", err)
+		return w, fmt.Errorf("invalid rank 0 address: %w", err)
 	}
 	return w, nil
 }
@@ -66,7 +66,7 @@ func parseNProc(value string) (int, error) {
 	}
 	n, err := strconv.Atoi(value)
 	if err != nil || n < 1 {
-		return 0, fmt.Errorf("PET_NPROC_PER_NODE=%q is not a valid number of processes", value)
+		return 0, fmt.Errorf("invalid PET_NPROC_PER_NODE %q: must be auto, cpu or a positive integer", value)
 	}
 	return n, nil
 }
