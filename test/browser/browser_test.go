@@ -99,7 +99,7 @@ func TestPages(t *testing.T) {
 			}
 			for _, message := range browserErrors() {
 				if name != "error" || !strings.Contains(message, "404") {
-					t.Errorf("the browser reported: %s", message)
+					t.Errorf("unexpected browser error: %s", message)
 				}
 			}
 		})
@@ -147,7 +147,7 @@ func TestJobPage(t *testing.T) {
 	runActions(t, ctx, chromedp.Navigate(baseURL+pages["unscheduled"]))
 	expectTexts(t, ctx, "#outcome h2, dt[title] + dd, .overall rect", "Failed: DeadlineExceeded", "30m", "0s", "Queued for 30m")
 	if outcome := evaluate[string](t, ctx, `outcome.textContent`); !strings.Contains(outcome, "Insufficient nvidia.com/gpu") {
-		t.Errorf("got outcome %q, want the reason why the pods were not scheduled", outcome)
+		t.Errorf("got outcome %q, want it to contain the scheduler's message", outcome)
 	}
 
 	runActions(t, ctx, chromedp.Navigate(baseURL+pages["deleted"]))

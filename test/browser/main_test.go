@@ -40,7 +40,7 @@ func run(m *testing.M) int {
 	browser, end = chromedp.NewContext(allocator)
 	defer end()
 	if err := chromedp.Do(browser); err != nil {
-		fmt.Fprintln(os.Stderr, "start Chromium:", err)
+		fmt.Fprintln(os.Stderr, "failed to start Chromium:", err)
 		return 1
 	}
 	return m.Run()

@@ -62,7 +62,7 @@ func Terminating(until time.Time) PodOption {
 	return func(pod *corev1.Pod) { pod.DeletionTimestamp = &metav1.Time{Time: until} }
 }
 
-// Preflight makes the pod's preflight container exit with a report that contains one node-scoped check.
+// Preflight marks the pod's preflight container as terminated, with a report that contains one node-scoped check.
 func Preflight(exitCode int32, outcome, reason string, at time.Time) PodOption {
 	status := "Fail"
 	if outcome == "Pass" {

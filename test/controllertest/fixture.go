@@ -344,7 +344,7 @@ func (f *Fixture) Metric(name string, labelValues ...string) (count int, sum flo
 func (f *Fixture) ExpectCount(want int, name string, labelValues ...string) {
 	f.T.Helper()
 	if got, _ := f.Metric(name, labelValues...); got != want {
-		f.T.Errorf("Metric %s%v is %d, want %d", name, labelValues, got, want)
+		f.T.Errorf("Metric %s%v = %d, want %d", name, labelValues, got, want)
 	}
 }
 
@@ -361,7 +361,7 @@ func ExpectContains(t *testing.T, text string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
 		if !strings.Contains(text, part) {
-			t.Errorf("%q does not contain %q", text, part)
+			t.Errorf("Expected %q to contain %q", text, part)
 		}
 	}
 }

@@ -93,7 +93,8 @@ func compare(granted []grant, used []harness.Permission, exceptions []exception)
 	}
 	for _, e := range exceptions {
 		if !matched[e] {
-			errs = append(errs, fmt.Errorf("stale exception in test/rbac: %s %s of %q is used or no longer granted: remove the exception",
+			errs = append(errs, fmt.Errorf("stale exception in test/rbac: %s %s in API group %q is used or no longer granted: "+
+				"remove the exception",
 				e.verb, e.resource, e.group))
 		}
 	}

@@ -50,7 +50,7 @@ func TestCompare(t *testing.T) {
 		},
 		"unused permission": {
 			granted: []grant{read}, used: []harness.Permission{{Verb: "list", Resource: "configmaps"}},
-			want: []string{`ClusterRole c: get configmaps of "" is never used`},
+			want: []string{`ClusterRole c: get configmaps in API group "" is never used`},
 		},
 		"watch counts as list": {
 			granted: []grant{{verb: "list", resource: "pods"}}, used: []harness.Permission{{Verb: "watch", Resource: "pods"}},
@@ -58,7 +58,7 @@ func TestCompare(t *testing.T) {
 		"unused permission with an exception": {granted: []grant{read}, exceptions: []exception{gone}},
 		"stale exception": {
 			granted: []grant{read}, used: []harness.Permission{{Verb: "get", Resource: "configmaps"}}, exceptions: []exception{gone},
-			want: []string{`stale exception in test/rbac: get configmaps of "" is used`},
+			want: []string{`stale exception in test/rbac: get configmaps in API group "" is used`},
 		},
 		"different name or namespace": {
 			granted: []grant{lease},
@@ -66,7 +66,7 @@ func TestCompare(t *testing.T) {
 				{Verb: "update", Group: "coordination.k8s.io", Resource: "leases", Namespace: "system", Name: "two"},
 				{Verb: "update", Group: "coordination.k8s.io", Resource: "leases", Name: "one"},
 			},
-			want: []string{`Role system/r: update leases of "coordination.k8s.io" named one is never used`},
+			want: []string{`Role system/r: update leases in API group "coordination.k8s.io" named one is never used`},
 		},
 		"same name and namespace": {
 			granted: []grant{lease},

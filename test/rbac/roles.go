@@ -28,7 +28,7 @@ type grant struct {
 }
 
 func (g grant) String() string {
-	text := fmt.Sprintf("%s: %s %s of %q", g.role, g.verb, g.resource, g.group)
+	text := fmt.Sprintf("%s: %s %s in API group %q", g.role, g.verb, g.resource, g.group)
 	if g.name != "" {
 		text += " named " + g.name
 	}

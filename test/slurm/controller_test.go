@@ -61,10 +61,10 @@ func TestSync(t *testing.T) {
 		job      *batchv1.Job
 		want     []string
 	}{
-		"not handed over":        {waiting, nil, nil},
+		"not delegated":          {waiting, nil, nil},
 		"no change":              {running, newJob(running, 2), nil},
 		"pods ready":             {trainJob("Pending", "BatchQueued", false), newJob(running, 2), []string{"patch trainjobs"}},
-		"handed over":            {trainJob("Pending", "ExternalRuntime", false), newJob(running, 0), []string{"patch trainjobs"}},
+		"delegated":              {trainJob("Pending", "ExternalRuntime", false), newJob(running, 0), []string{"patch trainjobs"}},
 		"Job completed":          {running, completed(newJob(running, 0)), []string{"patch trainjobs"}},
 		"suspends the Job first": {trainJob("Running", "BatchRunning", true), newJob(running, 2), []string{"patch jobs"}},
 		"deadline exceeded":      {trainJob("Failed", "DeadlineExceeded", false), newJob(running, 2), []string{"delete jobs"}},
@@ -101,7 +101,7 @@ func TestSync(t *testing.T) {
 				got = append(got, action.GetVerb()+" "+action.GetResource().Resource)
 			}
 			if diff := cmp.Diff(tc.want, got); diff != "" {
-				t.Errorf("writes (-want +got):\n%s", diff)
+				t.Errorf("unexpected writes (-want +got):\n%s", diff)
 			}
 		})
 	}

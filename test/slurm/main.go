@@ -83,7 +83,7 @@ func run(ctx context.Context, kubeconfig string) error {
 			return nil
 		}
 		if err := c.sync(ctx, key); err != nil {
-			klog.FromContext(ctx).Info("Sync failed, requeuing", "key", key, "err", err)
+			klog.FromContext(ctx).Info("Failed to sync TrainJob, requeuing", "key", key, "err", err)
 			queue.AddRateLimited(key)
 		} else {
 			queue.Forget(key)

@@ -30,7 +30,7 @@ func TestGetConditions(t *testing.T) {
 		t.Errorf("got conditions %+v, want one Failed condition", got)
 	}
 	if !isFinished(trainJob) {
-		t.Error("finished() = false, want true")
+		t.Error("isFinished() = false, want true")
 	}
 }
 
@@ -53,7 +53,7 @@ func TestConditionsForState(t *testing.T) {
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			if diff := cmp.Diff(tc.want, conditionsForState(tc.before, tc.state, "R", "because", now)); diff != "" {
-				t.Errorf("conditions (-want +got):\n%s", diff)
+				t.Errorf("unexpected conditions (-want +got):\n%s", diff)
 			}
 		})
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/trainjob/controller/test/golden"
 )
 
-// The generated table is written to page between the begin and end markers.
+// The generated table is written to docPath between the begin and end markers.
 const (
 	docPath     = "../../docs/reference/compatibility.md"
 	beginMarker = "<!-- BEGIN GENERATED TABLE. Run go test ./test/trainerv23 -update to update. -->\n"
@@ -147,7 +147,8 @@ func TestSchemaDifferences(t *testing.T) {
 	ours := loadCRDSchemas(t, "trainjobs", "TrainJob")
 	maps.Copy(ours, loadCRDSchemas(t, "trainingruntimes", "TrainingRuntime"))
 	if len(theirs) < 2000 || len(theirs) > len(ours) {
-		t.Fatalf("parsed %d Trainer fields and %d of our fields, want at least 2000 and no fewer of ours", len(theirs), len(ours))
+		t.Fatalf("got %d fields in Trainer's schema and %d in ours, want at least 2000 in Trainer's and at least as many in ours",
+			len(theirs), len(ours))
 	}
 	found, missing := compare(theirs, ours)
 	for _, path := range missing {
@@ -157,7 +158,8 @@ func TestSchemaDifferences(t *testing.T) {
 	for _, d := range found {
 		i := slices.IndexFunc(differences, func(i intendedDifference) bool { return i.covers(d) })
 		if i < 0 {
-			t.Errorf("%s: %s is %q, but %q in Trainer's schema: match it, or add an entry to differences", d.path, d.constraint, d.ours, d.theirs)
+			t.Errorf("%s: %s is %q, but %q in Trainer's schema: change the schema to match, or add an entry to differences",
+				d.path, d.constraint, d.ours, d.theirs)
 			continue
 		}
 		rows[i] = append(rows[i], d)

@@ -68,7 +68,7 @@ func CreateRuntimes(ctx context.Context, client dynamic.Interface, namespace str
 		}
 		_, err := resourceClientFor(client, object).Create(ctx, object, metav1.CreateOptions{})
 		if err != nil && !(apierrors.IsAlreadyExists(err) && object.GetNamespace() == "") {
-			return fmt.Errorf("create %s %s: %w", object.GetKind(), object.GetName(), err)
+			return fmt.Errorf("failed to create %s %s: %w", object.GetKind(), object.GetName(), err)
 		}
 	}
 	return nil
@@ -113,14 +113,14 @@ func create(ctx context.Context, client dynamic.Interface, object *unstructured.
 	delete(object.Object, "status")
 	created, err := resourceClientFor(client, object).Create(ctx, object, metav1.CreateOptions{FieldManager: "trainer"})
 	if err != nil {
-		return nil, fmt.Errorf("create %s %s: %w", object.GetKind(), object.GetName(), err)
+		return nil, fmt.Errorf("failed to create %s %s: %w", object.GetKind(), object.GetName(), err)
 	}
 	if !found || !withStatus {
 		return created, nil
 	}
 	created.Object["status"] = status
 	if created, err = resourceClientFor(client, object).UpdateStatus(ctx, created, metav1.UpdateOptions{}); err != nil {
-		return nil, fmt.Errorf("update status of %s %s: %w", object.GetKind(), object.GetName(), err)
+		return nil, fmt.Errorf("failed to update status of %s %s: %w", object.GetKind(), object.GetName(), err)
 	}
 	return created, nil
 }
@@ -147,7 +147,7 @@ func rename(object *unstructured.Unstructured, from, to string) {
 func load(name string) ([]*unstructured.Unstructured, error) {
 	data, err := files.ReadFile("testdata/" + name + ".yaml")
 	if err != nil {
-		return nil, fmt.Errorf("read recorded objects for %q: %w", name, err)
+		return nil, fmt.Errorf("failed to read recorded objects for %q: %w", name, err)
 	}
 	var items []map[string]any
 	if err := yaml.Unmarshal(data, &items); err != nil {

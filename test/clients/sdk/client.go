@@ -25,7 +25,7 @@ type Client struct {
 func New(config *rest.Config, namespace string) (*Client, error) {
 	client, err := rest.HTTPClientFor(config)
 	if err != nil {
-		return nil, fmt.Errorf("create HTTP client: %w", err)
+		return nil, fmt.Errorf("failed to create HTTP client: %w", err)
 	}
 	return &Client{http: client, server: strings.TrimSuffix(config.Host, "/"), namespace: namespace}, nil
 }
@@ -77,7 +77,7 @@ func (c *Client) send(ctx context.Context, method, path string, body any) ([]byt
 	if body != nil {
 		data, err := json.Marshal(body)
 		if err != nil {
-			return nil, fmt.Errorf("encode a request: %w", err)
+			return nil, fmt.Errorf("failed to encode the request body: %w", err)
 		}
 		content = bytes.NewReader(data)
 	}

@@ -127,7 +127,7 @@ func readStep(pod corev1.Pod, runtime Runtime) (Step, error) {
 	}
 	i := slices.IndexFunc(pod.Spec.Containers, func(c corev1.Container) bool { return slices.Contains(wanted, c.Name) })
 	if i < 0 {
-		return Step{}, fmt.Errorf("no container with any of the names %v", wanted)
+		return Step{}, fmt.Errorf("expected a container named one of %v", wanted)
 	}
 	container := pod.Spec.Containers[i]
 	step.Name = container.Name
@@ -140,7 +140,7 @@ func readStep(pod corev1.Pod, runtime Runtime) (Step, error) {
 	}
 	index, err := strconv.Atoi(pod.Labels[indexLabel])
 	if err != nil {
-		return Step{}, fmt.Errorf("the SDK requires an integer in the label %s: %w", indexLabel, err)
+		return Step{}, fmt.Errorf("label %s must be an integer: %w", indexLabel, err)
 	}
 	// With mpirun, the launcher is node-0.
 	if runtime.Entrypoint == "mpirun" && rjob != launcher {

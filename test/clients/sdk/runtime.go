@@ -155,5 +155,5 @@ func getDevices(resources corev1.ResourceRequirements) (device, count string, er
 			return short, quantity.String(), nil
 		}
 	}
-	return "", "", fmt.Errorf("no device known to the SDK in limits %v", slices.Collect(maps.Keys(resources.Limits)))
+	return "", "", fmt.Errorf("no device supported by the SDK in resource limits %v", slices.Collect(maps.Keys(resources.Limits)))
 }

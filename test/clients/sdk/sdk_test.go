@@ -62,7 +62,7 @@ func TestDecode(t *testing.T) {
 	err := decode([]byte(`{"spec":{"template":{"spec":{"replicatedJobs":[`+
 		`{"template":{"spec":{"template":{"spec":{"containers":[{"name":"node"},{"image":"x"}]}}}},"name":"node"}]}}}}`), &runtime)
 	if err == nil || !strings.Contains(err.Error(), "containers[1].name is required") {
-		t.Errorf("got error %v, want one for the missing container name", err)
+		t.Errorf("got error %v, want an error for the missing container name", err)
 	}
 }
 
