@@ -80,7 +80,7 @@ func TestPrinterColumns(t *testing.T) {
 		t.Run(command, func(t *testing.T) {
 			lines := strings.Split(strings.TrimSpace(env.Kubectl(t, strings.Fields(command)...)), "\n")
 			if len(lines) != 2 {
-				t.Fatalf("want a header and one row, got %q", lines)
+				t.Fatalf("got output %q, want a header and one row", lines)
 			}
 			if columns := strings.Join(strings.Fields(lines[0]), " "); columns != want.columns {
 				t.Errorf("got columns %q, want %q", columns, want.columns)

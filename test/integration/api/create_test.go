@@ -282,12 +282,12 @@ var runtimeRules = map[string]rule{
 		`spec: {scheduling: {schedulingPolicy: {gang: {}}}}`, `spec: {scheduling: {schedulingPolicy: {gang: {}, basic: {}}}}`, "either gang or basic"},
 	"exactly one disruption mode": {
 		`spec: {scheduling: {disruptionMode: {single: {}}}}`, `spec: {scheduling: {disruptionMode: {}}}`, "either all or single"},
-	"a basic TrainJob cannot be disrupted as a whole": {
+	"top-level basic policy excludes disruptionMode all": {
 		`spec: {scheduling: {schedulingPolicy: {basic: {}}, disruptionMode: {single: {}}}}`,
 		`spec: {scheduling: {schedulingPolicy: {basic: {}}, disruptionMode: {all: {}}}}`, "spec.scheduling.disruptionMode"},
-	"a basic entry cannot be disrupted as a whole": {
+	"replicated job basic policy excludes disruptionMode all": {
 		withNodeGroup(`schedulingPolicy: {basic: {}}`), withNodeGroup(`schedulingPolicy: {basic: {}}, disruptionMode: {all: {}}`), "requires a gang"},
-	"a basic Job cannot be disrupted as a whole": {
+	"Job basic policy excludes disruptionMode all": {
 		withNodeGroup(`job: {disruptionMode: {all: {}}}`),
 		withNodeGroup(`job: {schedulingPolicy: {basic: {}}, disruptionMode: {all: {}}}`), "replicatedJobs[0].job.disruptionMode"},
 	"at most one topology constraint": {
@@ -295,12 +295,12 @@ var runtimeRules = map[string]rule{
 	"topology key must be a label key": {
 		withNodeGroup(`schedulingConstraints: {topology: [{key: a.b/c}]}`),
 		withNodeGroup(`schedulingConstraints: {topology: [{key: a/b/c}]}`), "topology[0].key"},
-	"job excludes the entry's settings": {
+	"job field excludes replicated job scheduling fields": {
 		withNodeGroup(`job: {}`), withNodeGroup(`job: {}, schedulingPolicy: {gang: {}}`), "move these fields into job"},
-	"job needs exactly one target": {
+	"job field requires exactly one target": {
 		`spec: {scheduling: {replicatedJobs: [{targetReplicatedJobs: [a, b]}]}}`,
 		`spec: {scheduling: {replicatedJobs: [{targetReplicatedJobs: [a, b], job: {}}]}}`, "exactly one target"},
-	"a shared claim needs one source": {
+	"shared resource claim requires exactly one source": {
 		withNodeGroup(`job: {resourceClaims: [{name: a, resourceClaimName: b}]}`), withNodeGroup(`job: {resourceClaims: [{name: a}]}`), "exactly one source"},
 	"scheduling entries item limit": {
 		`spec: {scheduling: {replicatedJobs: ` + repeatYAMLList(8, "{targetReplicatedJobs: [j%d]}") + `}}`,

@@ -56,17 +56,17 @@ const (
 	patchKustomization = baseKustomization + "patches:\n"
 )
 
-// expectKustomizationApplies returns a check that builds a kustomization from the given prefix and the block, and dry-run applies the
-// objects that contain the substring effect.
-func expectKustomizationApplies(before, effect string) func(*testing.T, string) {
+// expectKustomizationApplies returns a check that builds a kustomization from the given prefix and a YAML block.
+// The check applies the rendered objects that contain wantSubstring in dry-run mode.
+func expectKustomizationApplies(prefix, wantSubstring string) func(*testing.T, string) {
 	return func(t *testing.T, block string) {
 		t.Helper()
 		shell := env.NewShell(t)
-		shell.Write(t, "kustomization.yaml", before+block)
+		shell.Write(t, "kustomization.yaml", prefix+block)
 		built := strings.Split(shell.Run(t, "ln -s . trainjob-controller; kubectl kustomize"), "\n---\n")
-		changed := slices.DeleteFunc(built, func(object string) bool { return !strings.Contains(object, effect) })
+		changed := slices.DeleteFunc(built, func(object string) bool { return !strings.Contains(object, wantSubstring) })
 		if len(changed) == 0 {
-			t.Fatalf("no object contains %q", effect)
+			t.Fatalf("no object contains %q", wantSubstring)
 		}
 		shell.Write(t, "changed.yaml", strings.Join(changed, "\n---\n"))
 		shell.Run(t, "kubectl apply --server-side --force-conflicts --dry-run=server -f changed.yaml")

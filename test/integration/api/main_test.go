@@ -59,7 +59,7 @@ func object(t *testing.T, resource schema.GroupVersionResource, layers ...string
 		var parsed map[string]any
 		// This decoder preserves integers instead of converting them to float64.
 		if err := json.Unmarshal(toJSON(t, layer), &parsed); err != nil {
-			t.Fatalf("%v in:\n%s", err, layer)
+			t.Fatalf("failed to decode the object: %v\n%s", err, layer)
 		}
 		merge(all, parsed)
 	}
@@ -124,7 +124,7 @@ func toJSON(t *testing.T, text string) []byte {
 	t.Helper()
 	data, err := yaml.YAMLToJSON([]byte(text))
 	if err != nil {
-		t.Fatalf("%v in:\n%s", err, text)
+		t.Fatalf("failed to convert YAML to JSON: %v\n%s", err, text)
 	}
 	return data
 }

@@ -65,7 +65,7 @@ func installPolicy(t *testing.T, namespace string) {
 	env.Kubectl(t, "apply", "-k", dir)
 	t.Cleanup(func() {
 		if out, err := env.TryKubectl(context.Background(), "delete", "-k", dir, "--ignore-not-found"); err != nil {
-			t.Errorf("%v\n%s", err, out)
+			t.Errorf("failed to delete the admission policy: %v\n%s", err, out)
 		}
 	})
 	harness.Eventually(t, time.Minute, func() string {
@@ -93,15 +93,15 @@ func TestSnapshotPolicyWrites(t *testing.T) {
 			_, err := client.Create(ctx, cm, metav1.CreateOptions{})
 			return err
 		},
-		"label": func(ctx context.Context, client typedcore.ConfigMapInterface, name string) error {
+		"add a label": func(ctx context.Context, client typedcore.ConfigMapInterface, name string) error {
 			_, err := client.Patch(ctx, name, types.MergePatchType, []byte(`{"metadata":{"labels":{"x":"y"}}}`), metav1.PatchOptions{})
 			return err
 		},
-		"unlabel": func(ctx context.Context, client typedcore.ConfigMapInterface, name string) error {
+		"remove labels": func(ctx context.Context, client typedcore.ConfigMapInterface, name string) error {
 			_, err := client.Patch(ctx, name, types.MergePatchType, []byte(`{"metadata":{"labels":null}}`), metav1.PatchOptions{})
 			return err
 		},
-		"disown": func(ctx context.Context, client typedcore.ConfigMapInterface, name string) error {
+		"replace the owner": func(ctx context.Context, client typedcore.ConfigMapInterface, name string) error {
 			_, err := client.Patch(ctx, name, types.MergePatchType,
 				[]byte(`{"metadata":{"ownerReferences":[{"apiVersion":"v1","kind":"Pod","name":"p","uid":"u"}]}}`), metav1.PatchOptions{})
 			return err
@@ -109,7 +109,7 @@ func TestSnapshotPolicyWrites(t *testing.T) {
 		"delete": func(ctx context.Context, client typedcore.ConfigMapInterface, name string) error {
 			return client.Delete(ctx, name, metav1.DeleteOptions{})
 		},
-		"delete all": func(ctx context.Context, client typedcore.ConfigMapInterface, name string) error {
+		"delete collection": func(ctx context.Context, client typedcore.ConfigMapInterface, name string) error {
 			return client.DeleteCollection(ctx, metav1.DeleteOptions{}, metav1.ListOptions{FieldSelector: "metadata.name=" + name})
 		},
 	}
@@ -212,11 +212,11 @@ func TestSnapshotPolicyScope(t *testing.T) {
 		})
 	}
 	for desc, patch := range map[string]string{
-		"our label": `{"metadata":{"labels":{"` + trainer.LabelTrainJobName + `":"b"}}}`,
-		"a TrainJob as owner": `{"metadata":{"ownerReferences":[{"apiVersion":"trainer.kubeflow.org/v1alpha1","kind":"TrainJob",
+		"the TrainJob name label": `{"metadata":{"labels":{"` + trainer.LabelTrainJobName + `":"b"}}}`,
+		"a TrainJob owner reference": `{"metadata":{"ownerReferences":[{"apiVersion":"trainer.kubeflow.org/v1alpha1","kind":"TrainJob",
 			"name":"b","uid":"u","controller":true}]}}`,
 	} {
-		t.Run("unrelated ConfigMap cannot be given "+desc, func(t *testing.T) {
+		t.Run("unrelated ConfigMap cannot be patched with "+desc, func(t *testing.T) {
 			cm := snapshot(strings.ReplaceAll(strings.ToLower(desc), " ", "-")+"-runtime-snapshot", nil)
 			if _, err := client.Create(t.Context(), cm, metav1.CreateOptions{}); err != nil {
 				t.Fatal(err)

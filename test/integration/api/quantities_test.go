@@ -76,7 +76,7 @@ func TestQuantityFormats(t *testing.T) {
 			}
 			for _, quantity := range good {
 				if err := dryRun(quantity); err != nil {
-					t.Errorf("%s: %v", quantity, err)
+					t.Errorf("valid quantity %s was rejected: %v", quantity, err)
 				}
 			}
 			for _, quantity := range bad {
@@ -119,7 +119,7 @@ func TestFloatQuantityRoundTrip(t *testing.T) {
 	want := map[corev1.ResourceName]string{"cpu": "2", "nvidia.com/gpu": "1", "memory": "1500", "example.com/a": "250m"}
 	limits := job.Spec.Trainer.ResourcesPerNode.Limits
 	if len(limits) != len(want) {
-		t.Errorf("limits are %v, want %v", limits, want)
+		t.Errorf("got limits %v, want %v", limits, want)
 	}
 	for name, value := range want {
 		if got := limits[name]; got.Cmp(resource.MustParse(value)) != 0 {

@@ -38,14 +38,15 @@ func clientAs(t *testing.T, user string) kubernetes.Interface {
 	return kubernetes.NewForConfigOrDie(config)
 }
 
-// enforcePolicy applies a file under artifacts until the test ends, and waits until the probe request is denied.
+// enforcePolicy applies a policy manifest from artifacts and waits until the probe request is denied. The policy is
+// deleted when the test ends.
 func enforcePolicy(t *testing.T, file string, probe func() error) {
 	t.Helper()
 	file = filepath.Join(harness.SourceDir(), "artifacts", file)
 	env.Kubectl(t, "apply", "-f", file)
 	t.Cleanup(func() {
 		if out, err := env.TryKubectl(context.Background(), "delete", "-f", file); err != nil {
-			t.Errorf("%v\n%s", err, out)
+			t.Errorf("failed to delete the admission policy: %v\n%s", err, out)
 		}
 	})
 	harness.Eventually(t, harness.Timeout, func() string {
@@ -119,7 +120,7 @@ func TestJobDeadlinePolicy(t *testing.T) {
 	for name, tc := range map[string]struct{ job, patch, want string }{
 		"set the deadline":          {"jobset", deadline, ""},
 		"Job without an owner":      {"unowned", deadline, wrongJob},
-		"Job of a CronJob":          {"cronjob", deadline, wrongJob},
+		"Job owned by a CronJob":    {"cronjob", deadline, wrongJob},
 		"owner from another group":  {"lookalike", deadline, wrongJob},
 		"adopt a Job":               {"unowned", withMetadata(jobSetOwner), wrongJob},
 		"set another deadline":      {"jobset", `spec: {activeDeadlineSeconds: 2}`, wrongField},

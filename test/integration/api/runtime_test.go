@@ -168,21 +168,21 @@ func TestDefaults(t *testing.T) {
 		"managedBy":         {trainJobs, []string{baseJob}, []string{"spec", "managedBy"}, "trainer.kubeflow.org/trainjob-controller"},
 		"no deadline":       {trainJobs, []string{baseJob}, []string{"spec", "activeDeadlineSeconds"}, nil},
 		"no TTL":            {trainJobs, []string{baseJob}, []string{"spec", "ttlSecondsAfterFinished"}, nil},
-		"mpi, processes": {runtimes, []string{baseRuntime, `spec: {mlPolicy: {mpi: {}}}`},
+		"mpi numProcPerNode": {runtimes, []string{baseRuntime, `spec: {mlPolicy: {mpi: {}}}`},
 			[]string{"spec", "mlPolicy", "mpi", "numProcPerNode"}, int64(1)},
-		"mpi, implementation": {runtimes, []string{baseRuntime, `spec: {mlPolicy: {mpi: {}}}`},
+		"mpi mpiImplementation": {runtimes, []string{baseRuntime, `spec: {mlPolicy: {mpi: {}}}`},
 			[]string{"spec", "mlPolicy", "mpi", "mpiImplementation"}, "OpenMPI"},
-		"mpi, SSH directory": {runtimes, []string{baseRuntime, `spec: {mlPolicy: {mpi: {}}}`},
+		"mpi sshAuthMountPath": {runtimes, []string{baseRuntime, `spec: {mlPolicy: {mpi: {}}}`},
 			[]string{"spec", "mlPolicy", "mpi", "sshAuthMountPath"}, "/root/.ssh"},
-		"mpi, launcher": {runtimes, []string{baseRuntime, `spec: {mlPolicy: {mpi: {}}}`},
+		"mpi runLauncherAsNode": {runtimes, []string{baseRuntime, `spec: {mlPolicy: {mpi: {}}}`},
 			[]string{"spec", "mlPolicy", "mpi", "runLauncherAsNode"}, false},
-		"flux, processes": {clusterRuntimes, []string{baseRuntime, `spec: {mlPolicy: {flux: {}}}`},
+		"flux numProcPerNode": {clusterRuntimes, []string{baseRuntime, `spec: {mlPolicy: {flux: {}}}`},
 			[]string{"spec", "mlPolicy", "flux", "numProcPerNode"}, int64(1)},
-		"coscheduling, timeout": {clusterRuntimes, []string{baseRuntime, `spec: {podGroupPolicy: {coscheduling: {}}}`},
+		"coscheduling scheduleTimeoutSeconds": {clusterRuntimes, []string{baseRuntime, `spec: {podGroupPolicy: {coscheduling: {}}}`},
 			[]string{"spec", "podGroupPolicy", "coscheduling", "scheduleTimeoutSeconds"}, int64(60)},
-		"volcano, mode": {runtimes, []string{baseRuntime, `spec: {podGroupPolicy: {volcano: {networkTopology: {}}}}`},
+		"volcano mode": {runtimes, []string{baseRuntime, `spec: {podGroupPolicy: {volcano: {networkTopology: {}}}}`},
 			[]string{"spec", "podGroupPolicy", "volcano", "networkTopology", "mode"}, "hard"},
-		"volcano, tier": {runtimes, []string{baseRuntime, `spec: {podGroupPolicy: {volcano: {networkTopology: {}}}}`},
+		"volcano highestTierAllowed": {runtimes, []string{baseRuntime, `spec: {podGroupPolicy: {volcano: {networkTopology: {}}}}`},
 			[]string{"spec", "podGroupPolicy", "volcano", "networkTopology", "highestTierAllowed"}, int64(1)},
 		"empty torch policy is preserved": {runtimes, []string{baseRuntime, `spec: {mlPolicy: {torch: {}}}`},
 			[]string{"spec", "mlPolicy", "torch"}, map[string]any{}},
@@ -208,7 +208,7 @@ func TestBundledRuntimeReapply(t *testing.T) {
 	env.Kubectl(t, "apply", "-k", dir)
 	t.Cleanup(func() {
 		if out, err := env.TryKubectl(context.Background(), "delete", "-k", dir); err != nil {
-			t.Errorf("%v: %s", err, out)
+			t.Errorf("failed to delete the runtimes: %v: %s", err, out)
 		}
 	})
 	lines := strings.Split(strings.TrimSpace(env.Kubectl(t, "apply", "-k", dir)), "\n")
@@ -217,7 +217,7 @@ func TestBundledRuntimeReapply(t *testing.T) {
 	}
 	for _, line := range lines {
 		if !strings.HasSuffix(line, " unchanged") {
-			t.Error(line)
+			t.Errorf("second apply changed an object: %s", line)
 		}
 	}
 }

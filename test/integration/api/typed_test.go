@@ -9,8 +9,8 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// nonCanonicalJob is a TrainJob as a user might write it. Every field with several valid representations is written
-// differently from its Go serialization.
+// nonCanonicalJob is a hand-written TrainJob. Every field that has several valid representations uses one that
+// differs from its Go serialization.
 const nonCanonicalJob = `
 metadata: {name: null, generateName: handwritten-}
 spec:

@@ -149,8 +149,8 @@ func podPatchWithReplacement(from, to string) string {
 
 func init() {
 	// Fields that JobSet cannot update after the first start are immutable even while the TrainJob is suspended.
-	// For list items with several representations, CRD validation compares only the fields with a single representation,
-	// and the webhook compares the remaining fields.
+	// In list items, CRD validation compares only the fields that have a single serialized form. The webhook compares the
+	// remaining fields.
 	for field, change := range map[string][2]string{
 		"serviceAccountName": {"serviceAccountName: a", "serviceAccountName: b"},
 		"volumes":            {"name: v", "name: w"},
@@ -198,7 +198,7 @@ func TestImmutableFields(t *testing.T) {
 			}
 			for _, change := range field.allowed {
 				if err := dryRunPatch(t, trainJobs, job, change); err != nil {
-					t.Errorf("%s: %v", change, err)
+					t.Errorf("valid patch %s was rejected: %v", change, err)
 				}
 			}
 			for _, change := range field.rejected {

@@ -92,7 +92,7 @@ func testKubeconfigs(t *testing.T, server *historyServer, namespace, viewer stri
 		},
 		"certificate without permissions": {user: certificate("bob"), want: "No TrainJobs found"},
 		"invalid token":                   {user: &clientcmdapi.AuthInfo{Token: "invalid"}, want: "authentication required"},
-		"certificate of another CA": {
+		"certificate from an untrusted CA": {
 			user: &clientcmdapi.AuthInfo{ClientCertificate: filepath.Join(server.dir, "tls.crt"), ClientKey: filepath.Join(server.dir, "tls.key")},
 			want: "authentication required",
 		},

@@ -27,7 +27,7 @@ import (
 	"github.com/trainjob/controller/test/postgres"
 )
 
-// tenant is a namespace with a runtime, and the token of a user who can view it.
+// tenant holds a namespace that contains a runtime, and a token with view access to that namespace.
 type tenant struct{ namespace, token string }
 
 func newTenant(t *testing.T, namespace string) tenant {
@@ -122,7 +122,7 @@ func TestHistoryForgedSnapshots(t *testing.T) {
 			t.Errorf("got snapshot %q with digest %s, want the original", got.Snapshot, got.Digest)
 		}
 	})
-	t.Run("a NUL in an annotation does not stop writes", func(t *testing.T) {
+	t.Run("a NUL byte in an annotation does not block database writes", func(t *testing.T) {
 		forgeSnapshot(t, attacker.namespace, own.Job, "nul", "\x00", "image: forged")
 		server.record(t, victim, "later")
 	})

@@ -51,7 +51,7 @@ func waitForAccess(t *testing.T, namespace string, flags ...string) {
 	args := append([]string{"auth", "can-i", "get", "trainjobs", "-n", namespace}, flags...)
 	harness.Eventually(t, harness.Timeout, func() string {
 		if out, err := env.TryKubectl(t.Context(), args...); err != nil {
-			return fmt.Sprintf("%v: %s", err, out)
+			return fmt.Sprintf("the user cannot get TrainJobs yet: %v: %s", err, out)
 		}
 		return ""
 	})
@@ -103,7 +103,7 @@ func checkUIAndPluginOutput(t *testing.T, server *historyServer, user string, jo
 		t.Errorf("got %d (error %v), want a page with the exit code and PET_NNODES:\n%s", code, err, page)
 	}
 	if bytes.Contains(page, []byte("hunter2")) || !bytes.Contains(page, []byte("EPOCHS")) {
-		t.Error("want the value of HF_TOKEN redacted and EPOCHS shown")
+		t.Error("expected the page to redact the value of HF_TOKEN and to show EPOCHS")
 	}
 
 	var out, errs bytes.Buffer
@@ -173,7 +173,7 @@ func TestHistoryDeletionDuringDowntime(t *testing.T) {
 	for name, want := range map[string]history.DeletionReason{"deleted": history.DeletionReasonUnknown, "kept": history.NotDeleted} {
 		second.waitForRecord(t, user, namespace, name, func(l *history.Record) string {
 			if l.DeletionReason != want {
-				return fmt.Sprintf("%s: got %q, want %q", name, l.DeletionReason, want)
+				return fmt.Sprintf("TrainJob %s: got deletion reason %q, want %q", name, l.DeletionReason, want)
 			}
 			return ""
 		})
@@ -190,7 +190,7 @@ func TestReadOnlyHistoryServer(t *testing.T) {
 	user := "system:serviceaccount:" + harness.SystemNamespace + ":" + historyServiceAccount
 	events, err := env.Cluster.AuditEvents(t.Context(), 0, cluster.AuditFilter{User: user})
 	if err != nil || len(events) == 0 {
-		t.Fatalf("got %d audit events (error %v), want some", len(events), err)
+		t.Fatalf("got %d audit events (error %v), want at least one", len(events), err)
 	}
 	for _, e := range events {
 		isReview := e.Resource == "tokenreviews" || e.Resource == "subjectaccessreviews"

@@ -26,13 +26,13 @@ func TestHistoryDurations(t *testing.T) {
 	unschedulable.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.NodeSelector = map[string]string{"example.com/missing": "true"}
 	env.NewNamedRuntime(t, namespace, "unschedulable", unschedulable)
 	phases := func(r *history.Record) (all []inspect.Phase) {
-		for _, span := range inspect.TimelineOf(r.Objects(time.Now()), r.ObservedUntil(time.Now())).TrainJob.Spans {
+		for _, span := range inspect.NewTimeline(r.Objects(time.Now()), r.ObservedUntil(time.Now())).TrainJob.Spans {
 			all = append(all, span.Phase)
 		}
 		return all
 	}
 
-	t.Run("a TrainJob that never got a node has no run time", func(t *testing.T) {
+	t.Run("a TrainJob whose pods were never scheduled has no run time", func(t *testing.T) {
 		t.Parallel()
 		env.NewTrainJob(t, namespace, "unscheduled", builders.TTL(0), func(job *trainer.TrainJob) {
 			job.Spec.RuntimeRef = trainer.RuntimeRef{Kind: new(trainer.TrainingRuntimeKind), Name: "unschedulable"}
@@ -53,7 +53,7 @@ func TestHistoryDurations(t *testing.T) {
 		waitForPhase := func(phase inspect.Phase) {
 			server.waitForRecord(t, user, namespace, "deleted", func(r *history.Record) string {
 				if all := phases(r); len(all) == 0 || all[len(all)-1] != phase || time.Since(r.Job.Status.LastTransitionTime.Time) < time.Second {
-					return fmt.Sprintf("got phases %v, want %s for a second", all, phase)
+					return fmt.Sprintf("got phases %v, want the last phase to be %s for at least 1s", all, phase)
 				}
 				return ""
 			})

@@ -95,7 +95,7 @@ func TestSDKDefaultRuntimes(t *testing.T) {
 			t.Parallel()
 			training, known := trainArgsByRuntime[name]
 			if !known {
-				t.Fatal("no train() arguments for this runtime: add an entry to trainings")
+				t.Fatal("no train() arguments for this runtime: add an entry to trainArgsByRuntime")
 			}
 			if !listed[name] {
 				t.Errorf("list_runtimes does not include %s: got %v", name, runtimes)
@@ -129,7 +129,7 @@ func runSDKLifecycle(t *testing.T, training sdk.Training) {
 	}
 	running := waitFor(t, client, name, sdk.Running)
 	if want := max(1, training.NumNodes); running.NumNodes != want {
-		t.Errorf("got %d nodes, want %d", running.NumNodes, want)
+		t.Errorf("got %d training nodes, want %d", running.NumNodes, want)
 	}
 	jobs, err := client.ListJobs(ctx, training.Runtime)
 	if err != nil || len(jobs) != 1 || jobs[0].Name != name || jobs[0].Status != sdk.Running {

@@ -17,8 +17,8 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// The controller starts before its CRDs and RBAC rules exist, as it can when objects are applied in
-// arbitrary order. It must become ready without a restart.
+// Objects can be applied in any order, so the controller may start before its CRDs and RBAC rules exist. It must
+// become ready without a restart.
 func TestInstall(t *testing.T) {
 	ctx := t.Context()
 	for _, path := range []string{artifactPath("deploy", "base", "namespace.yaml"), artifactPath("rbac", "service-account.yaml")} {
@@ -58,7 +58,7 @@ func TestInstall(t *testing.T) {
 	}
 	t.Cleanup(func() { // t.Context() is canceled before cleanup runs
 		if out, err := env.TryKubectl(context.Background(), "delete", "-k", artifactPath("webhook"), "--ignore-not-found"); err != nil {
-			t.Errorf("%v: %s", err, out)
+			t.Errorf("failed to delete the webhook configurations: %v: %s", err, out)
 		}
 	})
 	if err := errors.Join(c.WaitForReady(ctx), env.WaitForWebhooks(ctx)); err != nil {
@@ -84,7 +84,7 @@ func expectIdempotentApply(t *testing.T, flag, path string) {
 	t.Helper()
 	first := env.Kubectl(t, "apply", "--validate=strict", flag, path)
 	if strings.Contains(first, "Warning") {
-		t.Errorf("%s:\n%s", path, first)
+		t.Errorf("applying %s printed a warning:\n%s", path, first)
 	}
 	for line := range strings.Lines(env.Kubectl(t, "apply", "--validate=strict", flag, path)) {
 		// kubectl always replaces the selector of a PodDisruptionBudget.
@@ -114,7 +114,7 @@ func TestOverlays(t *testing.T) {
 				}
 			}
 			if len(nodes) != int(want) {
-				t.Errorf("want %d replicas on distinct nodes, got nodes %v", want, nodes)
+				t.Errorf("got pods on nodes %v, want %d distinct nodes", nodes, want)
 			}
 		})
 	}
@@ -210,7 +210,7 @@ func TestKustomizeBuild(t *testing.T) {
 		return nil
 	})
 	if err != nil || built < 9 {
-		t.Errorf("error: %v; built %d kustomizations, want at least 9", err, built)
+		t.Errorf("built %d kustomizations (error: %v), want at least 9", built, err)
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 func TestClusterQuickstart(t *testing.T) {
 	// Remove anything that earlier tests installed.
 	if out, err := env.TryKubectl(t.Context(), "delete", "-k", artifactPath("deploy"), "--ignore-not-found", "--timeout=120s"); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("failed to uninstall the controller: %v: %s", err, out)
 	}
 	shell := env.NewShell(t)
 	shell.AddPlugin(t)
@@ -33,11 +33,11 @@ func TestClusterQuickstart(t *testing.T) {
 			shown := section.Output[i]
 			printed, err := shell.Try(t, block)
 			if wantErr := strings.Contains(shown, "is invalid"); wantErr != (err != nil) {
-				t.Fatalf("in section %q: %v\n%s\n%s", section.Heading, err, block, printed)
+				t.Fatalf("unexpected result in section %q (error: %v):\n%s\n%s", section.Heading, err, block, printed)
 			}
 			harness.ExpectOutput(t, printed, shown)
 			if t.Failed() {
-				t.Fatalf("in section %q", section.Heading)
+				t.Fatalf("section %q failed", section.Heading)
 			}
 			if strings.Contains(block, "rollout status") {
 				startLocalController(t)
@@ -68,7 +68,7 @@ func startLocalController(t *testing.T) {
 	t.Cleanup(func() {
 		_ = c.Kill() // it may have exited after the guide removed its permissions
 		if out, err := env.TryKubectl(context.Background(), "delete", "-k", artifactPath("webhook"), "--ignore-not-found"); err != nil {
-			t.Errorf("%v: %s", err, out)
+			t.Errorf("failed to delete the webhook configurations: %v: %s", err, out)
 		}
 	})
 	if err := errors.Join(env.RedirectWebhooks(t.Context(), address), c.WaitForReady(t.Context()), env.WaitForWebhooks(t.Context())); err != nil {

@@ -36,7 +36,7 @@ func overlays(t *testing.T) []string {
 	t.Helper()
 	found, err := filepath.Glob(artifactPath("deploy", "overlays", "*"))
 	if err != nil || len(found) < 4 {
-		t.Fatalf("error: %v; got overlays %v, want at least 4", err, found)
+		t.Fatalf("got overlays %v (error: %v), want at least 4", found, err)
 	}
 	return append(found, artifactPath("deploy"))
 }
@@ -62,7 +62,7 @@ func render(t *testing.T, path string) []document {
 		d := document{text: text}
 		head, _, _ := strings.Cut(text, "\nspec:\n") // skip the spec, which is long for CRDs; kustomize sorts the keys
 		if err := yaml.Unmarshal([]byte(head), &d); err != nil {
-			t.Fatalf("%s: %v in:\n%s", path, err, text)
+			t.Fatalf("failed to decode an object from %s: %v\n%s", path, err, text)
 		}
 		all = append(all, d)
 	}
@@ -121,7 +121,7 @@ func waitForReplicas(t *testing.T, want int32) {
 		if s.ObservedGeneration == d.Generation && s.UpdatedReplicas == want && s.ReadyReplicas == want && s.Replicas == want {
 			return ""
 		}
-		return fmt.Sprintf("want %d replicas, got status %+v", want, s)
+		return fmt.Sprintf("got Deployment status %+v, want %d updated and ready replicas", s, want)
 	})
 }
 

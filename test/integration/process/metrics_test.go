@@ -235,7 +235,7 @@ func TestProfilingFlag(t *testing.T) {
 		"/debug/pprof/cmdline": "--profiling", "/debug/pprof/profile?seconds=1": "",
 	} {
 		if body, err := c.Get(t.Context(), path); err != nil || !strings.Contains(body, want) || body == "" {
-			t.Errorf("%s: error: %v; want %q in body %.200q", path, err, want, body)
+			t.Errorf("GET %s: got body %.200q (error: %v), want it to contain %q", path, body, err, want)
 		}
 	}
 }
@@ -250,7 +250,7 @@ func TestVModuleFlag(t *testing.T) {
 	var log []byte
 	harness.Eventually(t, 30*time.Second, func() string {
 		if log, err = os.ReadFile(logFile); err != nil || !strings.Contains(string(log), `"Starting workers" queue=`) {
-			return fmt.Sprintf("error: %v; the log has no V(2) line from queue.go:\n%s", err, log)
+			return fmt.Sprintf("the log has no V(2) line from queue.go (error: %v):\n%s", err, log)
 		}
 		return ""
 	})

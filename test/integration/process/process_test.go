@@ -23,8 +23,8 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// electionFlags returns flags that enable leader election. It also deletes the Lease, which all replicas share because
-// it is the only Lease that the ServiceAccount may update.
+// electionFlags returns flags that enable leader election. It also deletes any existing Lease. All tests use the
+// same Lease because RBAC allows the ServiceAccount to update only that name.
 func electionFlags(t *testing.T) []string {
 	t.Helper()
 	err := env.Core.CoordinationV1().Leases(harness.SystemNamespace).Delete(t.Context(), leaseName, metav1.DeleteOptions{})
@@ -110,7 +110,7 @@ func TestHTTPEndpoints(t *testing.T) {
 	} {
 		body, err := env.Controller.Get(t.Context(), path)
 		if err != nil || !strings.Contains(body, want) {
-			t.Errorf("%s: error: %v; want a body containing %q", path, err, want)
+			t.Errorf("GET %s: expected a body containing %q (error: %v)", path, want, err)
 		}
 	}
 }
@@ -234,7 +234,7 @@ func TestWatchListDisabled(t *testing.T) {
 	lists := harness.Summary(env.Audit(t, start, cluster.AuditFilter{User: harness.ControllerUser, Verbs: []string{"list"}}))
 	for _, resource := range []string{"trainjobs", "trainingruntimes", "clustertrainingruntimes", "jobsets", "configmaps", "jobs", "pods", "events"} {
 		if lists["list "+resource] == 0 {
-			t.Errorf("%s were not listed, got %v", resource, lists)
+			t.Errorf("expected a list request for %s, got %v", resource, lists)
 		}
 	}
 }
@@ -256,7 +256,7 @@ func TestJSONLogging(t *testing.T) {
 	for line := range strings.Lines(strings.TrimSpace(string(log))) {
 		// A race-enabled binary logs this line before it parses its flags.
 		if !strings.Contains(line, "Data race detection enabled") && !json.Valid([]byte(line)) {
-			t.Errorf("not JSON: %s", line)
+			t.Errorf("log line is not valid JSON: %s", line)
 		}
 	}
 }
@@ -264,7 +264,7 @@ func TestJSONLogging(t *testing.T) {
 func TestVersionFlag(t *testing.T) {
 	out, err := exec.CommandContext(t.Context(), env.Binary, "--version").Output()
 	if err != nil || !bytes.HasPrefix(out, []byte("trainjob-controller version ")) {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("got output %q (error: %v), want the version", out, err)
 	}
 }
 
@@ -297,7 +297,7 @@ func TestEventAggregation(t *testing.T) {
 			}
 		}
 		if len(found) != 1 || found[0].Count != 5 {
-			return fmt.Sprintf("want one event with count 5, got %+v", found)
+			return fmt.Sprintf("got events %+v, want one with count 5", found)
 		}
 		return ""
 	})
@@ -317,6 +317,6 @@ func TestUserAgent(t *testing.T) {
 		Namespace: namespace, Resource: "jobsets", Verbs: []string{"create"}, UserAgentPrefix: "trainjob-controller/",
 	})
 	if err != nil || len(events) != 1 {
-		t.Errorf("error: %v; got JobSet creates %v, want one", err, events)
+		t.Errorf("got JobSet create requests %v (error: %v), want one", events, err)
 	}
 }

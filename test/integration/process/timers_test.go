@@ -30,7 +30,7 @@ func diffActiveTimers(t *testing.T, replica *harness.Controller, deadlines, ttls
 					lines = append(lines, line)
 				}
 			}
-			return fmt.Sprintf("want %s, got %s", want, lines)
+			return fmt.Sprintf("got metrics %q, want %q", lines, want)
 		}
 	}
 	return ""

@@ -19,7 +19,8 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// runAsPod runs a command with a pod's progress environment variables, and its projected files in a temporary directory.
+// runAsPod runs a command with a pod's progress environment variables. The pod's projected files are written to a
+// temporary directory.
 func runAsPod(t *testing.T, pod *corev1.Pod, command ...string) string {
 	t.Helper()
 	path, err := exec.LookPath(command[0])
@@ -42,7 +43,7 @@ func runAsPod(t *testing.T, pod *corev1.Pod, command ...string) string {
 	}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		t.Fatalf("%s: %v\n%s", command[0], err, out)
+		t.Fatalf("failed to run %s: %v\n%s", command[0], err, out)
 	}
 	return string(out)
 }

@@ -137,7 +137,7 @@ func TestKubectlWarnings(t *testing.T) {
 	env.NewRuntime(t, namespace, builders.TorchSpec())
 	out, err := apply(t, jobYAML(namespace, "a", "  suspend: true\n  ttlSecondsAfterFinished: 5\n"))
 	if err != nil || !strings.Contains(out, "Warning: spec.ttlSecondsAfterFinished") || !strings.Contains(out, "trainjob.trainer.kubeflow.org/a created") {
-		t.Errorf("want the TrainJob created with a TTL warning, got error %v and output: %s", err, out)
+		t.Errorf("expected the TrainJob to be created with a TTL warning, got error %v and output: %s", err, out)
 	}
 }
 
@@ -225,7 +225,7 @@ func TestDryRun(t *testing.T) {
 	env.NewRuntime(t, namespace, builders.TorchSpec())
 	out, err := apply(t, jobYAML(namespace, "a", "  ttlSecondsAfterFinished: 5\n"), "--dry-run=server")
 	if err != nil || !strings.Contains(out, "created (server dry run)") || !strings.Contains(out, "Warning: spec.ttl") {
-		t.Errorf("want a successful dry run with a TTL warning, got error %v and output: %s", err, out)
+		t.Errorf("expected a successful dry run with a TTL warning, got error %v and output: %s", err, out)
 	}
 	if _, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Get(t.Context(), "a", metav1.GetOptions{}); !apierrors.IsNotFound(err) {
 		t.Errorf("got error %v, want NotFound", err)

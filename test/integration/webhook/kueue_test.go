@@ -47,7 +47,7 @@ func waitForPods(t *testing.T, namespace string, placed bool) {
 			}
 			running++
 			if got := pod.Labels["kueue.x-k8s.io/podset"] == "node" && pod.Spec.NodeSelector[corev1.LabelOSStable] == "linux"; got != placed {
-				return fmt.Sprintf("pod %s: labels %v, node selector %v", pod.Name, pod.Labels, pod.Spec.NodeSelector)
+				return fmt.Sprintf("pod %s has unexpected labels %v or node selector %v", pod.Name, pod.Labels, pod.Spec.NodeSelector)
 			}
 		}
 		if running != 2 {

@@ -34,7 +34,7 @@ func setUp(ctx context.Context) error {
 	}
 	proxy.SetBackends(address)
 	if err := env.RegisterWebhooks(ctx, proxy.Address()); err != nil {
-		return fmt.Errorf("register the webhooks: %w", err)
+		return fmt.Errorf("failed to register the webhooks: %w", err)
 	}
 	env.Flags = webhookFlags(address)
 	if err := env.StartController(ctx); err != nil {

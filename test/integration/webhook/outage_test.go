@@ -154,6 +154,6 @@ func TestRevokeCA(t *testing.T) {
 	})
 	trusted, err := getCABundle(t.Context())
 	if err != nil || bytes.Count(trusted, []byte("BEGIN CERTIFICATE")) != 1 || bytes.Contains(compromised, trusted) {
-		t.Errorf("want only a new CA in the bundle, got error %v and:\n%s", err, trusted)
+		t.Errorf("expected only a new CA in the bundle (error: %v), got:\n%s", err, trusted)
 	}
 }

@@ -58,7 +58,7 @@ func startReplica(t *testing.T, name string, flags ...string) (*harness.Controll
 			t.Error(err)
 		}
 		if problems, err := harness.LogErrors(c.LogFile); err != nil || len(problems) > 0 {
-			t.Errorf("log of %s: got error %v and problems %v, want none", name, err, problems)
+			t.Errorf("replica %s logged errors %v (read error: %v), want none", name, problems, err)
 		}
 	})
 	return c, address
@@ -172,7 +172,7 @@ func TestCertificateRotation(t *testing.T) {
 	}
 	served := proxy.Served()
 	if served[first] == 0 || served[second] == 0 {
-		t.Errorf("connections by replica: %v, want some for each", served)
+		t.Errorf("got connection counts %v, want at least one per replica", served)
 	}
 	t.Logf("certificates by replica: %d, %d; connections: %v", len(seen.serials[first]), len(seen.serials[second]), served)
 }

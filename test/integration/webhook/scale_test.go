@@ -13,8 +13,8 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// newElasticJob creates TrainJob "a" without spec.trainer and waits until it runs. Its runtime has 3 nodes and
-// allows 2 to 4.
+// newElasticJob creates TrainJob "a" without spec.trainer and waits until it runs. Its runtime has 3 training
+// nodes and allows scaling between 2 and 4.
 func newElasticJob(t *testing.T, options ...builders.TrainJobOption) (namespace string) {
 	t.Helper()
 	namespace = env.Namespace(t)
@@ -41,7 +41,7 @@ func TestScaleAsNamespaceUser(t *testing.T) {
 		for _, user := range []string{"view", "edit"} {
 			harness.Eventually(t, harness.Timeout, func() string { // Role aggregation is asynchronous.
 				if out, err := as(user, "get", "trainjob", "a", "--subresource=scale", "-o", "jsonpath={.spec.replicas}"); out != want {
-					return fmt.Sprintf("%s reads replicas %q (%v), want %s", user, out, err, want)
+					return fmt.Sprintf("user %s: got replicas %q (error: %v), want %s", user, out, err, want)
 				}
 				return ""
 			})
@@ -100,6 +100,6 @@ func TestNumNodesDefaulting(t *testing.T) {
 	env.NewRuntime(t, namespace, spec)
 	job := env.NewTrainJob(t, namespace, "elastic", builders.Suspended(true), builders.Trainer(trainer.Trainer{Image: new("mine")}))
 	if got := job.Spec.Trainer; got.NumNodes == nil || *got.NumNodes != 1 || *got.Image != "mine" {
-		t.Errorf("spec.trainer = %+v, want image mine and 1 node", got)
+		t.Errorf("spec.trainer = %+v, want image mine and numNodes 1", got)
 	}
 }
