@@ -89,7 +89,7 @@ func TestCrashRecovery(t *testing.T) {
 		}
 	})
 	kills, midFlight := k.end(t)
-	t.Logf("killed %d times, %d of them after a write", kills, midFlight)
+	t.Logf("the controller was killed %d times, %d of them after a write", kills, midFlight)
 	if kills < 15 || midFlight < 10 {
 		t.Errorf("the controller was killed %d times, %d of them after a write; want at least 15 and 10", kills, midFlight)
 	}

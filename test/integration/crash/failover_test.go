@@ -28,7 +28,7 @@ const (
 
 var (
 	timers = harness.ShortOrLong(25, 100)
-	// timePerFailover is the period over which deadlines are spread for each failover.
+	// timePerFailover is the time allotted to each failover. The deadlines are spread over the total time.
 	timePerFailover = harness.ShortOrLong(12*time.Second, 20*time.Second)
 )
 
@@ -121,7 +121,7 @@ func (f *failoverTest) stop(leader *replica) (failed, takenOverAt time.Time) {
 	fresh := env.NewTrainJob(t, f.namespace, name("fresh"))
 	waiting := env.NewTrainJob(t, f.namespace, name("waiting"), builders.Runtime(trainer.TrainingRuntimeKind, "missing"))
 	env.PatchTrainJob(t, f.namespace, held.Name, harness.Suspend)
-	// Wait long enough for the leader to send the requests, but not so long that it loses the lease.
+	// Give the leader time to send the requests. The delay must be short enough that it does not lose the lease.
 	<-time.After(3 * time.Second)
 	if err := syscall.Kill(leader.Pid(), syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
@@ -139,7 +139,7 @@ func (f *failoverTest) stop(leader *replica) (failed, takenOverAt time.Time) {
 		for i := range list.Items {
 			j := &list.Items[i]
 			if j.Spec.ActiveDeadlineSeconds != nil && deadlineFor(j).Before(takenOverAt) && j.Status.State != trainer.TrainJobFailed {
-				return j.Name + " is past its deadline"
+				return "TrainJob " + j.Name + " has exceeded its deadline but has not failed"
 			}
 		}
 		return ""
@@ -158,7 +158,7 @@ func (f *failoverTest) stop(leader *replica) (failed, takenOverAt time.Time) {
 	for _, e := range f.lateWrites(leader, position, takenOverAt) {
 		// Deleting an object that the new leader already deleted returns NotFound.
 		if e.Code != http.StatusConflict && !(e.Verb == "delete" && e.Code == http.StatusNotFound) {
-			t.Errorf("write from the old leader %s after takeover: %s %s/%s %s: got code %d, want %d",
+			t.Errorf("old leader's write arrived %s after the takeover: %s %s/%s %s: got code %d, want %d",
 				e.Received.Sub(takenOverAt), e.Verb, e.Resource, e.Subresource, e.Name, e.Code, http.StatusConflict)
 		}
 		f.inFlight++
@@ -193,7 +193,8 @@ func (f *failoverTest) revoke(leader *replica) (failed, takenOverAt time.Time) {
 	if renewed.IsZero() || wrote.IsZero() {
 		t.Fatalf("inconclusive run: last lease renewal at %v, last write at %v", renewed, wrote)
 	}
-	t.Logf("after its last renewal the leader wrote for %.1f s, and exited after %.1f s", wrote.Sub(renewed).Seconds(), failed.Sub(renewed).Seconds())
+	t.Logf("relative to its last lease renewal, the leader's last write was at %.1f s and its exit at %.1f s",
+		wrote.Sub(renewed).Seconds(), failed.Sub(renewed).Seconds())
 	for key, at := range map[string]time.Time{"exited": failed, "wrote": wrote} {
 		if past := at.Sub(renewed); past >= lease {
 			t.Errorf("the leader %s %s after its last renewal, want less than the lease duration of %s", key, past, lease)
@@ -223,7 +224,7 @@ func (f *failoverTest) waitForExit(leader *replica) {
 	}
 }
 
-// expectErrorExit checks that a replica that exited on its own has a nonzero exit code.
+// expectErrorExit checks that a replica exited with a nonzero code after losing its lease.
 func (f *failoverTest) expectErrorExit(leader *replica) {
 	f.t.Helper()
 	if err := leader.Stop(); err == nil {
@@ -241,7 +242,7 @@ func (f *failoverTest) waitForAll(jobs []*trainer.TrainJob) {
 		}
 		for _, job := range list.Items {
 			if job.Spec.ActiveDeadlineSeconds != nil && job.Status.State != trainer.TrainJobFailed {
-				return job.Name + " has not failed"
+				return "TrainJob " + job.Name + " has not failed"
 			}
 		}
 		return ""
@@ -261,12 +262,12 @@ func (f *failoverTest) verify(jobs []*trainer.TrainJob) {
 			return e.Resource == "trainjobs" && e.Subresource == "status" && e.Name == job.Name && !e.Received.Before(deadlineFor(job))
 		})
 		if at < 0 {
-			t.Errorf("found no status write that failed %s", job.Name)
+			t.Errorf("found no status write that marks TrainJob %s as Failed", job.Name)
 			continue
 		}
 		lateness := writes[at].Received.Sub(deadlineFor(job))
 		if lateness > maxDeadlineDelay {
-			t.Errorf("%s failed %.1f s after its deadline, want at most %s", job.Name, lateness.Seconds(), maxDeadlineDelay)
+			t.Errorf("TrainJob %s failed %.1f s after its deadline, want at most %s", job.Name, lateness.Seconds(), maxDeadlineDelay)
 		}
 		late = append(late, lateness)
 		if slices.ContainsFunc(f.outages, func(o outage) bool { return deadlineFor(job).After(o.from) && deadlineFor(job).Before(o.to) }) {
@@ -293,7 +294,7 @@ func (f *failoverTest) verify(jobs []*trainer.TrainJob) {
 	}
 	crashes, err := harness.LogCrashes(f.logFile)
 	if err != nil || len(crashes) > 0 {
-		t.Errorf("error: %v; crashes in the replica log: %v", err, crashes)
+		t.Errorf("got crashes %v in the replica log (error: %v), want none", crashes, err)
 	}
 	slices.Sort(late)
 	longest := slices.MaxFunc(f.outages, func(a, b outage) int { return int(a.to.Sub(a.from) - b.to.Sub(b.from)) })

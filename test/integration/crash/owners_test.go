@@ -65,7 +65,7 @@ var foregroundDeletionScenario = scenario{
 		env.WaitForDeleted(t, s.namespace, "a")
 	},
 	after: func(t *testing.T, s *scenarioRun) {
-		// Creates that were in flight before the deletion are not counted.
+		// Create requests that were in flight before the deletion are not counted.
 		if n := attemptedWrites(t, s.mark, s.namespace, "create", ""); n > 0 {
 			t.Errorf("%d objects were created for a TrainJob that was being deleted", n)
 		}
@@ -162,7 +162,7 @@ var v23AdoptionScenario = scenario{
 	during: func(t *testing.T, s *scenarioRun) {
 		for job, state := range map[string]trainer.TrainJobState{trainerv23.Running: trainer.TrainJobRunning, trainerv23.Queued: trainer.TrainJobSuspended} {
 			if cm := waitForSnapshot(t, s, job); string(cm.UID) != s.saved[job] || cm.Labels[trainer.LabelTrainJobName] != job {
-				t.Errorf("the snapshot of %s was not adopted: %s %v", job, cm.UID, cm.Labels)
+				t.Errorf("the snapshot of %s was not adopted: got UID %s and labels %v", job, cm.UID, cm.Labels)
 			}
 			waitFor(t, s, job, state, "")
 		}
@@ -184,7 +184,7 @@ var v23AdoptionScenario = scenario{
 		// and on resume. The new patch removes a key, so the Jobs are marked for recreation. A controller with a
 		// stale cache may clear the recreation marker twice.
 		if generation := env.JobSetOf(t, s.namespace, trainerv23.Queued).Generation; generation != 3 {
-			t.Errorf("the JobSet has generation %d, want 3: created, patched, resumed", generation)
+			t.Errorf("got JobSet generation %d, want 3 after creation, patch and resume", generation)
 		}
 		expectAtMost(t, successfulWrites(t, s.since, s.namespace), map[string]int{
 			"create configmaps": 0, "patch configmaps": 2, "create jobsets": 0, "update jobsets": 2, "patch jobsets": 3,

@@ -56,7 +56,7 @@ func forbidDeletion(t *testing.T, s *scenarioRun) {
 	}
 	harness.Eventually(t, crashTimeout, func() string {
 		if err := client.Delete(t.Context(), "probe", metav1.DeleteOptions{DryRun: []string{metav1.DryRunAll}}); !apierrors.IsForbidden(err) {
-			return fmt.Sprintf("JobSets can still be deleted: %v", err)
+			return fmt.Sprintf("the policy is not enforced yet: %v", err)
 		}
 		return ""
 	})
@@ -94,7 +94,7 @@ var deniedDeletionScenario = scenario{
 		}
 		job := waitFor(t, s, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded)
 		if at := job.Status.CompletionTime.Time; at.Before(job.CreationTimestamp.Add(deadline * time.Second)) {
-			t.Errorf("failed at %v, before its deadline", at)
+			t.Errorf("the TrainJob failed at %v, before its deadline", at)
 		}
 		harness.Eventually(t, crashTimeout, func() string {
 			if n := attemptedWrites(t, s.since, s.namespace, "delete", "jobsets"); n < 2 {
@@ -197,7 +197,7 @@ var ttlExpiryScenario = scenario{
 					deleted[job.Name] = job
 				}
 			case <-limit:
-				t.Fatalf("%d of %d TrainJobs were deleted", len(deleted), ttlJobs)
+				t.Fatalf("got %d deleted TrainJobs, want %d", len(deleted), ttlJobs)
 			}
 		}
 		for name, job := range deleted {

@@ -29,7 +29,7 @@ func TestLastFailure(t *testing.T) {
 	f := newFixture(t, runtime)
 	_, pods := f.waitForRunning(0)
 
-	t.Log("Rank 2 raises an exception, but the kubelet of rank 0 reports first that it lost its peer")
+	t.Log("Rank 2 raises an exception, but the resulting connection error of rank 0 is reported first")
 	f.setHoldAnnotation(pods[2], cluster.HoldTerminating)
 	f.setNotReady(pods[2], nil)
 	crashed := metav1.Now()
@@ -74,7 +74,7 @@ func TestCrashLoop(t *testing.T) {
 		runtime := torchRuntime(t, 2)
 		trainingPods(runtime)[0].Annotations = map[string]string{cluster.ExitCodeAnnotation: "7", cluster.RunForAnnotation: "1ms"}
 		f := newFixture(t, runtime)
-		f.waitFor("a message with the cause", func(s *trainer.TrainJobStatus) bool {
+		f.waitFor("a status message that includes the exit code", func(s *trainer.TrainJobStatus) bool {
 			return s.State == trainer.TrainJobPending && strings.Contains(s.Message, "exit code 7")
 		})
 		status := f.waitForFinished(trainer.TrainJobFailed, "ReachedMaxRestarts", "Cause: rank ", "exit code 7")
@@ -99,7 +99,7 @@ func TestCrashLoop(t *testing.T) {
 				ExitCode: 1, Reason: "Error", Message: traceback, FinishedAt: metav1.Now(),
 			}
 		})
-		status := f.waitFor("a message about the crash loop", func(s *trainer.TrainJobStatus) bool {
+		status := f.waitFor("a status message that reports the crash loop", func(s *trainer.TrainJobStatus) bool {
 			return containsAll(s.Message, []string{"(" + exception + ") and is crash looping", describePod(pods[1])})
 		})
 		t.Log(status.Message)
@@ -122,7 +122,7 @@ func TestEvictionWithExitCodeZero(t *testing.T) {
 		}
 		return status
 	}
-	t.Run("one pod", func(t *testing.T) {
+	t.Run("one pod is evicted", func(t *testing.T) {
 		t.Parallel()
 		f := newFixture(t, defaultRuntime(t, preflightRuntime))
 		_, pods := f.waitForRunning(0)
@@ -132,7 +132,7 @@ func TestEvictionWithExitCodeZero(t *testing.T) {
 		expectFailure(t, wantRestart(f, pods), trainer.FailureEvicted, pods[1])
 		f.waitForWarning(controller.EventRestarted, describePod(pods[1]), "Evicted")
 	})
-	t.Run("all pods, and rank 0 takes longer to save a checkpoint", func(t *testing.T) {
+	t.Run("all pods are evicted and rank 0 exits last", func(t *testing.T) {
 		t.Parallel()
 		f := newFixture(t, defaultRuntime(t, preflightRuntime))
 		_, pods := f.waitForRunning(0)
@@ -146,7 +146,7 @@ func TestEvictionWithExitCodeZero(t *testing.T) {
 		harness.Eventually(t, harness.Timeout, func() string {
 			job, err := env.Core.BatchV1().Jobs(f.namespace).Get(t.Context(), jobName+"-node-0", metav1.GetOptions{})
 			if must(t, err); len(job.Status.Conditions) == 0 {
-				return "the Job has not started to fail"
+				return "the Job has no failure condition yet"
 			}
 			return ""
 		})
@@ -154,7 +154,7 @@ func TestEvictionWithExitCodeZero(t *testing.T) {
 		f.setHoldAnnotation(pods[0], "")
 		wantRestart(f, pods)
 	})
-	t.Run("all pods at once", func(t *testing.T) {
+	t.Run("all pods are evicted and exit simultaneously", func(t *testing.T) {
 		t.Parallel()
 		f := newFixture(t, defaultRuntime(t, preflightRuntime))
 		_, pods := f.waitForRunning(0)

@@ -33,12 +33,12 @@ import (
 var env harness.Env
 
 const (
-	// jobName and ranks are the name and the node count of each test's TrainJob.
+	// jobName and ranks are the name and the number of training nodes of each test's TrainJob.
 	jobName = "a"
 	ranks   = 3
 	// deadline is the shortest valid progress deadline.
 	deadline = 30 * time.Second
-	// nodeGracePeriod is how long a node can miss heartbeats before it is unreachable. kwok sends one every 10s.
+	// nodeGracePeriod is how long a node can miss heartbeats before it is marked unreachable. kwok sends a heartbeat every 10s.
 	nodeGracePeriod = 40 * time.Second
 	// timeout is long enough for a node to become unreachable or a progress deadline to expire.
 	timeout = 3 * harness.Timeout
@@ -153,7 +153,7 @@ func (f fixture) waitFor(description string, condition func(*trainer.TrainJobSta
 		if condition(&job.Status) {
 			return ""
 		}
-		problem := fmt.Sprintf("want %s, but the TrainJob is %s/%s: %s", description, job.Status.State, job.Status.Reason, job.Status.Message)
+		problem := fmt.Sprintf("got state %s/%s (%s), want %s", job.Status.State, job.Status.Reason, job.Status.Message, description)
 		if job.Status.CompletionTime != nil {
 			f.t.Fatal(problem)
 		}
@@ -189,7 +189,8 @@ func (f fixture) waitForPods(n int) []corev1.Pod {
 	return pods
 }
 
-// waitForFinished waits until the TrainJob has finished. It checks the result, and that timeSpent adds up to the TrainJob's age.
+// waitForFinished waits until the TrainJob has finished. It checks the state, reason and message, and that the
+// status.timeSpent fields add up to the TrainJob's total duration.
 func (f fixture) waitForFinished(state trainer.TrainJobState, reason string, messageParts ...string) *trainer.TrainJobStatus {
 	f.t.Helper()
 	status := f.waitFor(string(state), func(s *trainer.TrainJobStatus) bool { return s.State == state })
@@ -234,7 +235,7 @@ func containsAll(text string, parts []string) bool {
 	return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(text, part) })
 }
 
-// describePod returns the description of a trainer pod that is used in messages.
+// describePod formats a training pod as it appears in status and event messages.
 func describePod(pod corev1.Pod) string {
 	return fmt.Sprintf("rank %s (pod %q on node %q)", pod.Annotations[batchv1.JobCompletionIndexAnnotation], pod.Name, pod.Spec.NodeName)
 }

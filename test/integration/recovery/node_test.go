@@ -22,7 +22,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// createDedicatedNode creates a node, and changes a runtime so that exactly one training pod runs there. That pod
+// createDedicatedNode creates a node, and configures the runtime to schedule exactly one training pod on it. That pod
 // is evicted tolerationSeconds after the node becomes unreachable, with a grace period of one second.
 func createDedicatedNode(t *testing.T, runtime *trainer.ClusterTrainingRuntime, tolerationSeconds int64) string {
 	t.Helper()
@@ -66,8 +66,8 @@ func createDedicatedNode(t *testing.T, runtime *trainer.ClusterTrainingRuntime, 
 // stopKubelet simulates a node that stops responding: its lease is not renewed, and its pods never terminate.
 func stopKubelet(t *testing.T, node string) {
 	t.Helper()
-	// kwok ignores a node whose lease has another holder. Whether kwok also ignores the node's pods depends on
-	// the startup order of its controllers, which is random, so hold the pods explicitly.
+	// kwok ignores a node whose lease has another holder, but may still manage the node's pods, depending on the
+	// startup order of its controllers. Hold the pods explicitly.
 	pods, err := env.Core.CoreV1().Pods("").List(t.Context(), metav1.ListOptions{FieldSelector: "spec.nodeName=" + node})
 	must(t, err)
 	for _, pod := range pods.Items {
@@ -124,7 +124,7 @@ func TestLostNode(t *testing.T) {
 				status, _ = f.waitForRunning(0)
 				expectFailure(t, status, trainer.FailureNodeLost, lost)
 				if !f.podExists(healthy[0]) || !f.podExists(healthy[1]) {
-					t.Error("a healthy rank was deleted")
+					t.Error("the pod of a healthy rank was deleted")
 				}
 				return
 			}
@@ -159,7 +159,7 @@ func TestForceDeletion(t *testing.T) {
 	slow.evict(slowPods[0])
 	env.WaitForRequest(t, since, "", "get", "nodes", http.StatusOK)
 
-	t.Log("Another node becomes unreachable, without the wait for its grace period")
+	t.Log("Another node is marked unreachable, bypassing the node monitor grace period")
 	stopKubelet(t, node)
 	harness.Eventually(t, harness.Timeout, func() string {
 		patch := []byte(`{"status":{"conditions":[{"type":"Ready","status":"Unknown"}]}}`)

@@ -21,7 +21,7 @@ func (f fixture) waitForStall(reason trainer.StallReason) *trainer.Stall {
 	f.t.Helper()
 	stall := f.waitFor("a stall", func(s *trainer.TrainJobStatus) bool { return s.Stall != nil }).Stall
 	if stall.Reason != reason || stall.DeadlineExceeded || time.Since(stall.Since.Time) < deadline/2 {
-		f.t.Errorf("got stall %+v, want reason %s after half of the deadline", stall, reason)
+		f.t.Errorf("got stall %+v, want reason %s once half of the deadline has elapsed", stall, reason)
 	}
 	return stall
 }
@@ -39,7 +39,7 @@ func TestProgressDeadline(t *testing.T) {
 	for _, reason := range []trainer.StallReason{trainer.StallPodsNotReady, trainer.StallNoProgress, trainer.StallNodeLost} {
 		for _, source := range []string{"runtime", "TrainJob"} {
 			for maxRestarts, outcome := range []string{"fails", "restarts"} {
-				t.Run(fmt.Sprintf("%s with the deadline of the %s %s", reason, source, outcome), func(t *testing.T) {
+				t.Run(fmt.Sprintf("%s %s when the %s sets the deadline", reason, outcome, source), func(t *testing.T) {
 					t.Parallel()
 					runtime := torchRuntime(t, int32(maxRestarts))
 					runtime.Spec.RunPolicy = &trainer.RunPolicy{ProgressDeadlineSeconds: new(int32(deadline.Seconds()))}
@@ -63,18 +63,18 @@ func testStall(t *testing.T, reason trainer.StallReason, runtime *trainer.Cluste
 	f := newFixture(t, runtime, opts...)
 	_, pods := f.waitForRunning(0)
 
-	var culprit corev1.Pod
+	var stalledPod corev1.Pod
 	var cause string
 	switch reason {
 	case trainer.StallPodsNotReady:
-		culprit, cause = pods[1], describePod(pods[1])
-		f.setNotReady(culprit, nil)
+		stalledPod, cause = pods[1], describePod(pods[1])
+		f.setNotReady(stalledPod, nil)
 	case trainer.StallNoProgress:
 		cause = "has not reported progress"
 		f.startReporting(pods[0], time.Second)()
 	case trainer.StallNodeLost:
-		culprit, _ = splitByNode(t, pods, node)
-		cause = describePod(culprit)
+		stalledPod, _ = splitByNode(t, pods, node)
+		cause = describePod(stalledPod)
 		stopKubelet(t, node)
 	}
 	since := f.waitForStall(reason).Since.Time
@@ -82,7 +82,7 @@ func testStall(t *testing.T, reason trainer.StallReason, runtime *trainer.Cluste
 	f.waitFor("the end of the attempt", func(s *trainer.TrainJobStatus) bool { return s.LastFailure != nil })
 	stalled := time.Since(since)
 	if t.Logf("The attempt ended after %v", stalled); stalled < deadline || stalled > deadline+time.Minute {
-		t.Errorf("want the attempt to end within a minute after the deadline of %v", deadline)
+		t.Errorf("the attempt ended after %v, want between %v and %v", stalled, deadline, deadline+time.Minute)
 	}
 	f.waitForWarning(trainer.ReasonProgressDeadlineExceeded, cause)
 
@@ -94,12 +94,12 @@ func testStall(t *testing.T, reason trainer.StallReason, runtime *trainer.Cluste
 	} else {
 		if reason == trainer.StallNodeLost {
 			f.waitForPods(0)
-			f.forceDelete(culprit)
+			f.forceDelete(stalledPod)
 		}
 		status, _ = f.waitForRunning(1)
 		f.waitForWarning(controller.EventRestarted, cause, string(reason))
 	}
-	expectFailure(t, status, string(reason), culprit)
+	expectFailure(t, status, string(reason), stalledPod)
 }
 
 func TestRestartWithFinalizer(t *testing.T) {
@@ -122,7 +122,7 @@ func TestRestartWithFinalizer(t *testing.T) {
 		expectFailure(t, status, trainer.FailureError, crashed)
 		harness.Eventually(t, harness.Timeout, func() string {
 			if js := env.JobSetOf(t, f.namespace, jobName); js != nil && js.DeletionTimestamp == nil {
-				return "the JobSet can still restart"
+				return "the JobSet is not being deleted"
 			}
 			return ""
 		})
@@ -145,7 +145,7 @@ func TestTimeSpent(t *testing.T) {
 	f := newFixture(t, runtime, builders.Suspended(true))
 	created := env.TrainJob(t, f.namespace, jobName).CreationTimestamp.Time
 
-	// stay keeps the TrainJob in a state for much longer than the tolerance, and returns the transition time.
+	// stay waits for a state, sleeps for d and returns the transition time. d must exceed the tolerance of expectSeconds.
 	stay := func(state trainer.TrainJobState, d time.Duration) time.Time {
 		began := f.waitFor(string(state), func(s *trainer.TrainJobStatus) bool { return s.State == state }).LastTransitionTime.Time
 		time.Sleep(d)
@@ -176,7 +176,7 @@ func TestTimeSpent(t *testing.T) {
 	}
 }
 
-// A progress deadline neither stops a healthy TrainJob nor causes extra API requests.
+// A progress deadline must not fail a healthy TrainJob or cause extra API requests.
 func TestProgressDeadlineIgnoresHealthyTrainJob(t *testing.T) {
 	t.Parallel()
 	for name, reports := range map[string]bool{"reports progress": true, "never reports": false} {
@@ -204,7 +204,7 @@ func TestProgressDeadlineIgnoresHealthyTrainJob(t *testing.T) {
 				allowed = int(time.Since(began)/interval) + 1
 			}
 			if len(requests) > allowed || summary["patch trainjobs/status"] != len(requests) {
-				t.Errorf("got requests %v, want only one status patch for each of at most %d reports", summary, allowed)
+				t.Errorf("got requests %v, want at most %d status patches and no other requests", summary, allowed)
 			}
 		})
 	}

@@ -161,7 +161,7 @@ func TestConcurrentRuntimeEdits(t *testing.T) {
 		}
 		images[snapshotted] = true
 	}
-	t.Logf("%d versions are in use", len(images))
+	t.Logf("the TrainJobs use %d runtime versions", len(images))
 	if len(images) < 2 {
 		t.Errorf("inconclusive run: all TrainJobs use the same runtime version: %v", images)
 	}

@@ -29,7 +29,7 @@ func TestExternalRuntimeLifecycle(t *testing.T) {
 	env.WaitForSnapshot(t, job)
 	status := env.TrainJob(t, namespace, "a").Status
 	if status.RuntimeSnapshot == nil || status.Lifecycle == nil || status.StartTime == nil {
-		t.Errorf("the status lacks fields that the external controller needs: %+v", status)
+		t.Errorf("got status %+v, want runtimeSnapshot, lifecycle and startTime to be set", status)
 	}
 
 	// Changes to the runtime no longer affect the TrainJob.
@@ -159,6 +159,6 @@ func TestExternalRuntimeWithoutController(t *testing.T) {
 		t.Errorf("got message %q, want %q", pending.Status.Message, want)
 	}
 	if env.JobSetOf(t, namespace, "a") != nil {
-		t.Error("the TrainJob has a JobSet")
+		t.Error("a JobSet was created for a TrainJob with an external runtime")
 	}
 }

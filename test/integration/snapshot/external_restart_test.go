@@ -77,7 +77,7 @@ func TestExternalRuntimeRestartWrites(t *testing.T) {
 	}
 	for _, read := range env.Audit(t, before, cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Group: group, Namespace: namespace}) {
 		if read.Name != "missing" {
-			t.Errorf("the runtime of a TrainJob with a snapshot was read: %s %s", read.Verb, read.RequestURI)
+			t.Errorf("unexpected runtime read for a TrainJob that has a snapshot: %s %s", read.Verb, read.RequestURI)
 		}
 	}
 }

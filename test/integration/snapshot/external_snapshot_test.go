@@ -44,7 +44,7 @@ func deleteOnCleanup(t *testing.T, clusterRuntime string) {
 	})
 }
 
-// expectedSnapshotContent returns an object as it is expected to be stored in a snapshot.
+// expectedSnapshotContent returns the expected snapshot content for a runtime.
 func expectedSnapshotContent(object *unstructured.Unstructured) map[string]any {
 	want := object.DeepCopy()
 	metadata := map[string]any{"name": object.GetName()}
@@ -139,7 +139,7 @@ func TestExternalRuntimeTooLarge(t *testing.T) {
 	}
 	harness.Eventually(t, pollTimeout, func() string {
 		if env.SnapshotOf(t, namespace, "a") == nil {
-			return "no snapshot was taken after the runtime shrank"
+			return "no snapshot was created after the runtime size was reduced"
 		}
 		return ""
 	})

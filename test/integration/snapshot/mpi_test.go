@@ -81,7 +81,7 @@ func checkSecrets(t *testing.T, namespace string, jobs []*trainer.TrainJob) {
 		t.Errorf("Secrets (-want +got):\n%s", diff)
 	}
 	if len(keys) != len(jobs) {
-		t.Errorf("%d TrainJobs have only %d distinct keys", len(jobs), len(keys))
+		t.Errorf("got %d distinct SSH keys, want %d", len(keys), len(jobs))
 	}
 }
 

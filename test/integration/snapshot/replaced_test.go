@@ -63,10 +63,10 @@ func TestAuxiliaryObjectsWithNewSnapshot(t *testing.T) {
 				return ""
 			})
 			if got := minMember(t, getPodGroup(t, scheduler.group, scheduler.version, namespace, "a")); got != members+1 {
-				t.Errorf("got minMember %d, want one more than %d", got, members)
+				t.Errorf("got minMember %d, want %d", got, members+1)
 			}
 			if got := countHostfileLines(t, namespace, "a"); got != hosts+1 {
-				t.Errorf("got %d hostfile lines, want one more than %d", got, hosts)
+				t.Errorf("got %d hostfile lines, want %d", got, hosts+1)
 			}
 
 			setJobSetStatus(t, namespace, "a", markCompleted)

@@ -107,7 +107,7 @@ func TestSnapshotFormat(t *testing.T) {
 		running := env.WaitForState(t, namespace, job.Name, trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 		if recorded := running.Status.RuntimeSnapshot; recorded == nil || recorded.Name != cm.Name || recorded.UID != cm.UID ||
 			!strings.HasPrefix(recorded.Digest, "sha256:") {
-			t.Errorf("status.runtimeSnapshot is %+v, want that of ConfigMap %s", recorded, cm.Name)
+			t.Errorf("got status.runtimeSnapshot %+v, want a reference to ConfigMap %s", recorded, cm.Name)
 		}
 	}
 }
@@ -147,7 +147,7 @@ func TestDeletedSnapshotRecreation(t *testing.T) {
 		env.WaitForEvent(t, namespace, name, "Warning/RuntimeSnapshotReplaced")
 	}
 	if now := env.JobSetOf(t, namespace, "a"); now.Generation != js.Generation || now.UID != js.UID {
-		t.Error("the JobSet was changed because the snapshot was replaced")
+		t.Error("the JobSet was modified after the snapshot was replaced")
 	}
 	env.PatchTrainJob(t, namespace, "queued", harness.Resume)
 	if image := jobSetImage(env.WaitForJobSet(t, queued, false).Spec); image != "new:1" {

@@ -104,6 +104,6 @@ func TestWriteCount(t *testing.T) {
 		t.Errorf("writes (-want +got):\n%s", diff)
 	}
 	if done.Status.StartTime == nil || done.Status.CompletionTime == nil || done.Status.Nodes == nil || *done.Status.Nodes != 2 {
-		t.Errorf("the finished TrainJob's status lacks timestamps or a node count of 2: %+v", done.Status)
+		t.Errorf("got status %+v, want startTime, completionTime and 2 training nodes", done.Status)
 	}
 }

@@ -91,7 +91,7 @@ func TestChildCreationFailures(t *testing.T) {
 			}
 			tc.allow(t, namespace)
 			if job := env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "", 2*time.Minute); job.Status.BlockedBy != nil {
-				t.Errorf("the running TrainJob has blocker %v, want none", job.Status.BlockedBy)
+				t.Errorf("the running TrainJob has status.blockedBy %v, want none", job.Status.BlockedBy)
 			}
 		})
 	}
@@ -111,7 +111,7 @@ func TestSharedSubdomainConflict(t *testing.T) {
 	waitForBlocker(t, namespace, "second", trainer.BlockerKindService, `Service "train" belongs to JobSet "first"`)
 	env.WaitForEvent(t, namespace, "second", "Warning/ServiceConflict")
 	if first := env.TrainJob(t, namespace, "first"); first.Status.BlockedBy != nil {
-		t.Errorf("the TrainJob that owns the Service has blocker %v, want none", first.Status.BlockedBy)
+		t.Errorf("the TrainJob that owns the Service has status.blockedBy %v, want none", first.Status.BlockedBy)
 	}
 }
 
@@ -129,7 +129,7 @@ func checkBlocker(job *trainer.TrainJob, kind string, wantParts []string) string
 		}
 	}
 	if job.Status.BlockedBy == nil || job.Status.BlockedBy.Kind != kind {
-		return "the blocker kind is not " + kind
+		return "status.blockedBy.kind is not " + kind
 	}
 	return ""
 }

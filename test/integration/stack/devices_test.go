@@ -119,7 +119,7 @@ func TestResourceClaims(t *testing.T) {
 		}
 	}
 	if devices.Len() != 8 {
-		t.Errorf("the pods got devices %v on their nodes, want all eight", sets.List(devices))
+		t.Errorf("got allocated devices %v on the pods' nodes, want 8", sets.List(devices))
 	}
 
 	// The device count is not read again, even if the template is replaced and the JobSet is recreated.
@@ -171,7 +171,7 @@ func TestTrainerReplicas(t *testing.T) {
 	applyManifest(t, namespace, strings.Replace(blocks[sliceTrainJobBlock], `google.com/tpu: "4"`, `cpu: "1"`, 1))
 	job := env.WaitForState(t, namespace, "gemma", trainer.TrainJobRunning, trainer.ReasonPodsReady, 2*harness.Timeout)
 	if *job.Status.Nodes != 4 {
-		t.Errorf("got %d nodes, want 4", *job.Status.Nodes)
+		t.Errorf("got %d training nodes, want 4", *job.Status.Nodes)
 	}
 
 	pods := waitForPods(t, namespace, "gemma", 4)

@@ -35,7 +35,7 @@ func TestJobSetScalingRejection(t *testing.T) {
 	harness.Consistently(t, 3*time.Second, func() string {
 		status := env.TrainJob(t, namespace, "a").Status
 		if ptr.Deref(status.Nodes, 0) != 2 || status.State != trainer.TrainJobRunning {
-			return fmt.Sprintf("the TrainJob has %d nodes and is %s: %s", ptr.Deref(status.Nodes, 0), status.State, status.Message)
+			return fmt.Sprintf("the TrainJob has %d training nodes and is %s: %s", ptr.Deref(status.Nodes, 0), status.State, status.Message)
 		}
 		return ""
 	})
@@ -56,7 +56,7 @@ func TestJobSetScalingRejection(t *testing.T) {
 	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "", harness.Timeout)
 }
 
-// Kueue reserves quota based on the spec, so the JobSet must not run more nodes than the spec requests.
+// Kueue reserves quota based on the spec, so the JobSet must not run more training nodes than the spec requests.
 func TestResumeAfterScaleDown(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
@@ -74,7 +74,7 @@ func TestResumeAfterScaleDown(t *testing.T) {
 		t.Errorf("the message does not name the feature gate: %s", blocked.Status.Message)
 	}
 	if js := env.JobSetOf(t, namespace, "a"); !*js.Spec.Suspend {
-		t.Error("the JobSet was resumed with 4 nodes")
+		t.Error("the JobSet was resumed with 4 training nodes")
 	}
 	env.PatchTrainJob(t, namespace, "a", `{"spec":{"trainer":{"numNodes":4}}}`)
 	waitForPods(t, namespace, "a", 4)

@@ -24,13 +24,13 @@ var exampleChecks = map[string]func(t *testing.T, namespace string){
 	"deadline.yaml": func(t *testing.T, namespace string) {
 		job := waitForComplete(t, namespace, "deadline", 1)
 		if limit := job.Status.Lifecycle.ActiveDeadlineSeconds; ptr.Deref(limit, 0) != 3600 {
-			t.Errorf("the deadline is %v, want an hour", limit)
+			t.Errorf("got activeDeadlineSeconds %v, want 3600", limit)
 		}
 	},
 	"ttl.yaml": func(t *testing.T, namespace string) {
 		job := waitForComplete(t, namespace, "ttl", 1)
 		if limit := job.Status.Lifecycle.TTLSecondsAfterFinished; ptr.Deref(limit, 0) != 600 {
-			t.Errorf("the TTL is %v, want ten minutes", limit)
+			t.Errorf("got ttlSecondsAfterFinished %v, want 600", limit)
 		}
 	},
 	"torch.yaml": func(t *testing.T, namespace string) {
@@ -177,7 +177,7 @@ func checkTorchtuneExample(t *testing.T, namespace, job, command string) {
 	jobs := env.JobSetOf(t, namespace, pending.Name).Spec.ReplicatedJobs
 	node := jobs[len(jobs)-1].Template.Spec.Template.Spec.Containers[0]
 	if got := strings.Join(node.Command, " "); !strings.HasPrefix(got, command) {
-		t.Errorf("the training container runs %q, want %q …", got, command)
+		t.Errorf("the training container runs %q, want prefix %q", got, command)
 	}
 	harness.Eventually(t, harness.Timeout, func() string {
 		claims, err := env.Core.CoreV1().PersistentVolumeClaims(namespace).List(t.Context(), metav1.ListOptions{})

@@ -15,7 +15,7 @@ func TestQuickstart(t *testing.T) {
 			printed := shell.Run(t, block)
 			harness.ExpectOutput(t, printed, section.Output[i])
 			if t.Failed() {
-				t.Fatalf("in section %q", section.Heading)
+				t.Fatalf("section %q failed", section.Heading)
 			}
 		}
 	}

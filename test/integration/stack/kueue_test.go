@@ -45,7 +45,7 @@ func TestKueueAdmitAndEvict(t *testing.T) {
 		harness.Eventually(t, harness.Timeout, func() string {
 			for _, counts := range env.TrainJob(t, namespace, "a").Status.JobsStatus {
 				if counts.Active > 0 {
-					return "the status still counts an active Job"
+					return "the status still reports an active Job"
 				}
 			}
 			return ""
@@ -81,7 +81,7 @@ func checkAssigned(t *testing.T, pod corev1.Pod) {
 		keys[toleration.Key] = true
 	}
 	if !keys["gpu"] || !keys["spot"] {
-		t.Errorf("pod %s has tolerations %v, want those from both Kueue and the runtime", pod.Name, pod.Spec.Tolerations)
+		t.Errorf("pod %s has tolerations %v, want gpu from Kueue and spot from the runtime", pod.Name, pod.Spec.Tolerations)
 	}
 }
 

@@ -42,7 +42,7 @@ func TestTorchLifecycle(t *testing.T) {
 	releasePods(t, namespace, "a")
 	done := env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", harness.Timeout)
 	if done.Status.StartTime == nil || done.Status.CompletionTime == nil || ptr.Deref(done.Status.Nodes, 0) != 2 {
-		t.Errorf("the finished TrainJob's status lacks timestamps or a node count of 2: %+v", done.Status)
+		t.Errorf("got status %+v, want startTime, completionTime and 2 training nodes", done.Status)
 	}
 	harness.Consistently(t, 2*time.Second, func() string { return "" }) // wait for the final jobsStatus update
 
@@ -90,8 +90,8 @@ func checkTorchEnv(t *testing.T, pod corev1.Pod) {
 	}
 }
 
-// Job and pod names add suffixes to the TrainJob's name. With ten nodes, the name can have at most 48
-// characters.
+// Job and pod names add suffixes to the TrainJob's name. With ten training nodes, the name can have at most
+// 48 characters.
 func TestLongName(t *testing.T) {
 	for _, length := range []int{47, 48} {
 		t.Run(fmt.Sprint(length), func(t *testing.T) {
@@ -150,7 +150,7 @@ func TestCompleteAfterJobSetRestart(t *testing.T) {
 	env.NewTrainJob(t, namespace, "a")
 	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", 2*harness.Timeout)
 	if js := env.JobSetOf(t, namespace, "a"); js.Status.Restarts != 1 {
-		t.Errorf("the JobSet has restarted %d times, want once", js.Status.Restarts)
+		t.Errorf("got %d JobSet restarts, want 1", js.Status.Restarts)
 	}
 }
 

@@ -50,7 +50,7 @@ func expectOutput(t *testing.T, namespace string, words []string, args ...string
 	t.Helper()
 	out, errs, code := runPlugin(t, namespace, args...)
 	if code != 0 {
-		t.Fatalf("kubectl trainjob %s: exit %d: %s", strings.Join(args, " "), code, errs)
+		t.Fatalf("kubectl trainjob %s failed with exit code %d: %s", strings.Join(args, " "), code, errs)
 	}
 	for _, word := range words {
 		if !strings.Contains(out, word) {
@@ -108,7 +108,7 @@ func TestPluginCommands(t *testing.T) {
 	expectOutput(t, namespace, []string{"changed since the snapshot"}, "status", "a")
 	diff := expectOutput(t, namespace, []string{"image: other:2"}, "render", "a", "--diff")
 	if strings.Count(diff, "\n+ ") != 1 || strings.Count(diff, "\n- ") != 1 {
-		t.Errorf("want only the image to differ, got:\n%s", diff)
+		t.Errorf("expected only the image to differ, got:\n%s", diff)
 	}
 
 	expectOutput(t, namespace, []string{"trainjob.trainer.kubeflow.org/a suspended"}, "suspend", "a")
@@ -128,7 +128,7 @@ func TestPluginCommands(t *testing.T) {
 		t.Errorf("invalid SVG: %v:\n%s", err, svg)
 	}
 	if _, errs, code := runPlugin(t, namespace, "resume", "a"); code != 1 || !strings.Contains(errs, "kubectl trainjob rerun") {
-		t.Errorf("resume of a finished TrainJob: exit %d: %s", code, errs)
+		t.Errorf("resume of a finished TrainJob: got exit code %d, want 1 and a rerun hint: %s", code, errs)
 	}
 	expectOutput(t, namespace, []string{"trainjob.trainer.kubeflow.org/a-2 created"}, "rerun", "a")
 	expectOutput(t, namespace, []string{"trainjob.trainer.kubeflow.org/a-3 created"}, "rerun", "a")
@@ -170,7 +170,7 @@ func TestPluginStatusPending(t *testing.T) {
 		return ""
 	})
 	if _, errs, code := runPlugin(t, namespace, "logs", "a"); code != 1 || !strings.Contains(errs, `run "kubectl trainjob status a" for details`) {
-		t.Errorf("logs of a TrainJob without running pods: exit %d: %s", code, errs)
+		t.Errorf("logs without running pods: got exit code %d, want 1 and a status hint: %s", code, errs)
 	}
 
 	env.NewTrainJob(t, namespace, "b", builders.Runtime(trainer.TrainingRuntimeKind, "missing"))
@@ -192,7 +192,7 @@ func TestPluginStatusPending(t *testing.T) {
 	}
 	for _, filter := range []string{"--state=Failed", "--selector=no=such"} {
 		if out, errs, code := runPlugin(t, namespace, "list", filter); code != 0 || out != "" || errs != "No TrainJobs found.\n" {
-			t.Errorf("list %s: exit %d: %s%s", filter, code, out, errs)
+			t.Errorf("list %s: got exit code %d, want 0 and no TrainJobs: %s%s", filter, code, out, errs)
 		}
 	}
 
@@ -204,7 +204,7 @@ func TestPluginStatusPending(t *testing.T) {
 	}
 
 	if _, errs, code := runPlugin(t, namespace, "status", "c"); code != 1 || !strings.Contains(errs, `TrainJob "c" not found in this namespace`) {
-		t.Errorf("status of a nonexistent TrainJob: exit %d: %s", code, errs)
+		t.Errorf("status of a nonexistent TrainJob: got exit code %d, want 1 and a not found error: %s", code, errs)
 	}
 }
 
@@ -240,13 +240,13 @@ func TestPluginMissingPermissions(t *testing.T) {
 		return ""
 	})
 	if _, errs, code := runPlugin(t, namespace, "watch", "a", "--as", user); code != 1 || !strings.Contains(errs, "cannot list") {
-		t.Errorf("watch without permission: exit %d: %s", code, errs)
+		t.Errorf("watch without permission: got exit code %d, want 1 and a permission error: %s", code, errs)
 	}
 	if out, errs, code := runPlugin(t, namespace, "version", "--as", user); code != 0 || out == "" || !strings.Contains(errs, "cannot list") {
-		t.Errorf("version without permission: exit %d: %s%s", code, out, errs)
+		t.Errorf("version without permission: got exit code %d, want 0 and a permission warning: %s%s", code, out, errs)
 	}
 	if _, errs, code := runPlugin(t, namespace, "suspend", "a", "--as", user); code != 1 || !strings.Contains(errs, "cannot patch") {
-		t.Errorf("suspend without permission: exit %d: %s", code, errs)
+		t.Errorf("suspend without permission: got exit code %d, want 1 and a permission error: %s", code, errs)
 	}
 	role.Rules = append(role.Rules, rbacv1.PolicyRule{APIGroups: []string{""}, Resources: []string{"pods"}, Verbs: []string{"list"}})
 	if _, err := env.Core.RbacV1().Roles(namespace).Update(t.Context(), role, metav1.UpdateOptions{}); err != nil {
@@ -254,7 +254,7 @@ func TestPluginMissingPermissions(t *testing.T) {
 	}
 	harness.Eventually(t, harness.Timeout, func() string {
 		if _, errs, code := runPlugin(t, namespace, "logs", "a", "--as", user); code != 1 || strings.Count(errs, `"pods/log"`) != 1 {
-			return fmt.Sprintf("logs without permission: exit %d: %s", code, errs)
+			return fmt.Sprintf("logs without permission: got exit code %d, want 1 and a single permission error: %s", code, errs)
 		}
 		return ""
 	})
@@ -274,10 +274,10 @@ func TestPluginLogs(t *testing.T) {
 		}
 	}
 	if got := expectOutput(t, namespace, nil, "logs", "a"); got != ranks[0]+ranks[1] {
-		t.Errorf("logs:\n%swant:\n%s", got, ranks[0]+ranks[1])
+		t.Errorf("got logs:\n%swant:\n%s", got, ranks[0]+ranks[1])
 	}
 	if got := expectOutput(t, namespace, nil, "logs", "a", "--rank", "1"); got != ranks[1] {
-		t.Errorf("logs of rank 1:\n%swant:\n%s", got, ranks[1])
+		t.Errorf("got logs for rank 1:\n%swant:\n%s", got, ranks[1])
 	}
 	expectOutput(t, namespace, []string{"Running"}, "status", "trainjob.trainer.kubeflow.org/a", "-o", "jsonpath={.state}")
 	for command, want := range map[string]string{
@@ -285,7 +285,7 @@ func TestPluginLogs(t *testing.T) {
 		"logs": "exactly one TrainJob name is required", "watch pod/a": "invalid resource name",
 	} {
 		if _, errs, code := runPlugin(t, namespace, strings.Fields(command)...); code != 1 || !strings.Contains(errs, want) {
-			t.Errorf("%s: exit %d: %s; want 1 and %q", command, code, errs, want)
+			t.Errorf("%s: got exit code %d and error %q, want 1 and %q", command, code, errs, want)
 		}
 	}
 	releasePods(t, namespace, "a")
@@ -412,7 +412,7 @@ func TestPluginWatchImmediateDeletion(t *testing.T) {
 	env.WaitForDeleted(t, namespace, "a")
 	rest, err := io.ReadAll(printed)
 	if code := <-exitCode; err != nil || code != 0 || !strings.Contains(string(rest), "/a Complete") {
-		t.Errorf("exit %d (%v):\n%s", code, err, rest)
+		t.Errorf("got exit code %d (error: %v), want 0 and state Complete:\n%s", code, err, rest)
 	}
 }
 
@@ -422,7 +422,7 @@ func TestPluginWatchExitCode(t *testing.T) {
 	missing := builders.Runtime(trainer.TrainingRuntimeKind, "missing")
 	env.NewTrainJob(t, namespace, "expires", missing, builders.Deadline(2))
 	if out, errs, code := runPlugin(t, namespace, "watch", "expires"); code != 1 || !strings.Contains(out, "Failed DeadlineExceeded: ") {
-		t.Errorf("watch of a failing TrainJob: exit %d: %s%s", code, out, errs)
+		t.Errorf("watch of a failing TrainJob: got exit code %d, want 1 and reason DeadlineExceeded: %s%s", code, out, errs)
 	}
 	env.NewTrainJob(t, namespace, "deleted", missing)
 	screen, _ := watchOnTerminal(t, 100, 30, "deleted", "-n", namespace)
@@ -435,7 +435,7 @@ func TestPluginVersion(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	if out, errs, code := runPlugin(t, namespace, "version"); code != 0 || !strings.Contains(errs, "no Deployment has the label") {
-		t.Errorf("version without a controller: exit %d: %s%s", code, out, errs)
+		t.Errorf("version without a controller: got exit code %d, want 0 and a warning: %s%s", code, out, errs)
 	}
 	var deployment appsv1.Deployment
 	manifest, err := os.ReadFile(filepath.Join(harness.SourceDir(), "artifacts", "deploy", "base", "deployment.yaml"))
@@ -453,7 +453,7 @@ func TestPluginVersion(t *testing.T) {
 	expectOutput(t, namespace, []string{"Client Version: v", "Controller Image: example.com/controller:v1.2.3\n"}, "version")
 	expectOutput(t, namespace, []string{`"gitVersion"`, "controller:v1.2.3"}, "version", "-o", "json")
 	if out := expectOutput(t, namespace, []string{"Client Version: v"}, "version", "--client"); strings.Contains(out, "Controller") {
-		t.Errorf("version --client printed the controller:\n%s", out)
+		t.Errorf("version --client printed the controller image:\n%s", out)
 	}
 }
 
@@ -519,7 +519,7 @@ func expectRanks(t *testing.T, namespace string, hosts ...string) {
 		}
 		logs := expectOutput(t, namespace, nil, "logs", "a", "--rank", rank)
 		if strings.Count(logs, "\n") != 2 || strings.Count(logs, " "+rank+"] "+host+":") != 2 {
-			t.Errorf("logs of rank %s are not those of %s:\n%s", rank, host, logs)
+			t.Errorf("expected the logs of rank %s to come from host %s, got:\n%s", rank, host, logs)
 		}
 	}
 }
@@ -545,10 +545,10 @@ func TestPluginControlCharacters(t *testing.T) {
 		t.Helper()
 		out, errs, _ := runPlugin(t, namespace, args...)
 		if !strings.Contains(out+errs, "after") {
-			t.Errorf("%q does not print the text: %q", args, out+errs)
+			t.Errorf("the output of %q does not contain the injected text: %q", args, out+errs)
 		}
 		if strings.ContainsFunc(out+errs, func(r rune) bool { return unicode.IsControl(r) && r != '\n' }) {
-			t.Errorf("%q prints control characters: %q", args, out+errs)
+			t.Errorf("the output of %q contains control characters: %q", args, out+errs)
 		}
 	}
 	for _, command := range []string{

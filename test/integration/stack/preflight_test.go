@@ -94,7 +94,7 @@ func TestPreflightFatalFailure(t *testing.T) {
 			harness.Eventually(t, harness.Timeout, func() string {
 				events := env.Kubectl(t, "-n", namespace, "get", "events", "-o", "custom-columns=R:.reason,M:.message", "--no-headers")
 				if !strings.Contains(events, "rank 2 on node") {
-					return "no event names the rank:\n" + events
+					return "no event mentions rank 2:\n" + events
 				}
 				if js := env.JobSetOf(t, namespace, "a"); js != nil && trainjob.JobSetActive(js) {
 					return "the JobSet is still active"
@@ -154,7 +154,7 @@ func TestPreflightNodeQuarantine(t *testing.T) {
 		return ""
 	})
 	if moved := waitForReplacement(t, bad); moved.Spec.NodeName == bad.Spec.NodeName {
-		t.Errorf("the rank returned to node %s", bad.Spec.NodeName)
+		t.Errorf("the replacement pod was scheduled on quarantined node %s", bad.Spec.NodeName)
 	}
 	harness.Eventually(t, harness.Timeout, func() string {
 		if s := env.TrainJob(t, namespace, "a").Status; s.Restarts != 2 || s.Preflight == nil || s.Preflight.Reason != "GPULost" {

@@ -114,7 +114,7 @@ func (w *jobSetWatch) reset() {
 	w.seen = nil
 }
 
-// Both nodes have these labels.
+// These node selectors match both cluster nodes.
 var (
 	osSelector   = map[string]string{corev1.LabelOSStable: "linux"}
 	archSelector = map[string]string{corev1.LabelArchStable: "amd64"}
@@ -144,7 +144,7 @@ func TestPatchBeforeResume(t *testing.T) {
 			env.NewTrainJob(t, namespace, "a", builders.Suspended(true))
 			env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, "", harness.Timeout)
 		},
-		"JobSet ran before": func(namespace string) {
+		"JobSet is suspended after running": func(namespace string) {
 			job := env.NewTrainJob(t, namespace, "a")
 			waitForPods(t, namespace, "a", 2)
 			env.PatchTrainJob(t, namespace, "a", harness.Suspend)

@@ -53,7 +53,7 @@ func TestDeadlineOverflow(t *testing.T) {
 	harness.Consistently(t, 5*time.Second, func() string {
 		for name := range names {
 			if job := env.TrainJob(t, ns, name); job.Status.State != trainer.TrainJobRunning {
-				return name + " is " + string(job.Status.State)
+				return "TrainJob " + name + " is " + string(job.Status.State) + ", want Running"
 			}
 		}
 		return ""

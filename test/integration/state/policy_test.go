@@ -115,7 +115,7 @@ func TestDeniedJobSetCreationBackoff(t *testing.T) {
 	expectMessage(t, job, "JobSets are denied by policy")
 	harness.Consistently(t, 20*time.Second, func() string {
 		if state := env.TrainJob(t, ns, "a").Status.State; state != trainer.TrainJobPending {
-			return "the TrainJob is " + string(state)
+			return "the TrainJob is " + string(state) + ", want Pending"
 		}
 		return ""
 	})

@@ -84,10 +84,10 @@ func TestTTLAcrossRestart(t *testing.T) {
 	waitForNoRequests(t, ns)
 	deletes := deleteRequestsFor(t, before, ns, "waiting")
 	if len(deletes) != 1 {
-		t.Fatalf("want one delete request, got:\n%s", formatRequests(deletes))
+		t.Fatalf("expected one delete request, got:\n%s", formatRequests(deletes))
 	}
 	if took := deletes[0].Received.Sub(finished); took < 20*time.Second || took > 20*time.Second+timerSlack {
-		t.Errorf("deleted %v after it finished, want 20s", took)
+		t.Errorf("the TrainJob was deleted %v after it finished, want 20s", took)
 	}
 }
 

@@ -54,7 +54,7 @@ func TestRunPolicyDefaults(t *testing.T) {
 	waitForLimits(t, ns, "queued", 6, 7)
 	failed := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, defaultTimeout)
 	if took := failed.Status.CompletionTime.Sub(created); took < 6*time.Second || took > 6*time.Second+timerSlack {
-		t.Errorf("failed %v after its creation, want 6s", took)
+		t.Errorf("the TrainJob failed %v after its creation, want 6s", took)
 	}
 	waitForNoJob(t, ns, "a", defaultTimeout)
 	waitForNoJob(t, ns, "queued", defaultTimeout)

@@ -75,19 +75,19 @@ func TestInvalidRuntime(t *testing.T) {
 		mutate func(*trainer.TrainingRuntimeSpec)
 		words  []string
 	}{
-		"no-job-to-inject-into": {
+		"envInjection targets an unknown replicated job": {
 			func(spec *trainer.TrainingRuntimeSpec) {
 				spec.MLPolicy.Torch.EnvInjection = &trainer.EnvInjection{Targets: []trainer.EnvInjectionTarget{{JobName: "worker", ContainerNames: []string{"check"}}}}
 			},
 			[]string{"TrainingRuntime torch", "targets[0].jobName", `"worker"`},
 		},
-		"no-host-names": {
+		"DNS hostnames are disabled": {
 			func(spec *trainer.TrainingRuntimeSpec) {
 				spec.Template.Spec.Network = &jobset.Network{EnableDNSHostnames: ptr.To(false)}
 			},
 			[]string{"spec.template.spec.network.enableDNSHostnames", "must be true"},
 		},
-		"no-container-node": {
+		"trainer container is missing": {
 			func(spec *trainer.TrainingRuntimeSpec) {
 				spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Name = "main"
 			},
@@ -127,7 +127,7 @@ func TestInvalidRuntimeMessageUpdate(t *testing.T) {
 	harness.Eventually(t, defaultTimeout, func() string {
 		message := env.TrainJob(t, ns, "a").Status.Message
 		if !strings.Contains(message, "resolve each other by host name") {
-			return "the message is still " + message
+			return "the status message was not updated: " + message
 		}
 		return ""
 	})
@@ -187,7 +187,7 @@ func TestSnapshotConflict(t *testing.T) {
 func checkSnapshotConflict(t *testing.T, ns string) string {
 	t.Helper()
 	if got := env.TrainJob(t, ns, "a").Status; got.Reason != trainer.ReasonSnapshotConflict {
-		return "the reason is " + got.Reason
+		return "got reason " + got.Reason + ", want SnapshotConflict"
 	}
 	return ""
 }

@@ -291,14 +291,14 @@ func TestStaleCacheChildRecreation(t *testing.T) {
 	deleteJob(t, ns, "a", metav1.DeletePropagationBackground)
 	harness.Eventually(t, defaultTimeout, func() string {
 		if len(requests(t, since, ns, cluster.AuditFilter{Verbs: []string{"get", "create"}, Match: excludeEvents})) == 0 {
-			return "the controller has not noticed that the JobSet is gone"
+			return "the controller has not observed the JobSet deletion"
 		}
 		return ""
 	})
 	proxy.Release("configmaps")
 	harness.Consistently(t, 2*time.Second, func() string {
 		if creates := requests(t, since, ns, cluster.AuditFilter{Verbs: []string{"create"}, Match: excludeEvents}); len(creates) > 0 {
-			return "a child was created for a deleted TrainJob: " + formatRequests(creates)
+			return "a child object was created for a deleted TrainJob: " + formatRequests(creates)
 		}
 		return ""
 	})

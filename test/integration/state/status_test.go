@@ -255,7 +255,7 @@ func TestJobsStatusWriteRateLimit(t *testing.T) {
 		}
 		want := js.Status.ReplicatedJobsStatus[1].Succeeded
 		if got := env.TrainJob(t, ns, "a").Status.JobsStatus[1].Succeeded; got != want {
-			return fmt.Sprintf("the last count is %d, want %d", got, want)
+			return fmt.Sprintf("got %d succeeded Jobs, want %d", got, want)
 		}
 		return ""
 	})
@@ -276,7 +276,7 @@ func TestUnsupportedRuntimeKind(t *testing.T) {
 	for _, name := range []string{"unknown-kind", "unknown-group"} {
 		writes := requests(t, before, ns, cluster.AuditFilter{Resource: "trainjobs", Name: name, Writes: true})
 		if len(writes) != 1 {
-			t.Errorf("want one write to %s, got:\n%s", name, formatRequests(writes))
+			t.Errorf("expected one write to TrainJob %s, got:\n%s", name, formatRequests(writes))
 		}
 	}
 }

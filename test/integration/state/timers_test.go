@@ -98,7 +98,7 @@ func TestCompletionDeadlineRace(t *testing.T) {
 				t.Fatal(violation)
 			}
 			if len(terminalConditions(job)) == 0 {
-				return job.Name + " has not finished"
+				return "TrainJob " + job.Name + " has not finished"
 			}
 			return ""
 		})
@@ -114,7 +114,8 @@ func TestCompletionDeadlineRace(t *testing.T) {
 			// A JobSet is also retained if it finishes after the TrainJob fails but before the controller deletes the JobSet.
 			kept := js != nil && js.DeletionTimestamp.IsZero()
 			if finished := kept && trainjob.JobSetFinishedCondition(js) != nil; kept != finished || (!kept && job.Status.State == trainer.TrainJobComplete) {
-				return fmt.Sprintf("TrainJob %s is %s, but its JobSet has kept=%t, finished=%t", job.Name, job.Status.State, kept, finished)
+				return fmt.Sprintf("TrainJob %s is %s, but its JobSet has retained=%t, finished=%t",
+					job.Name, job.Status.State, kept, finished)
 			}
 			return ""
 		})

@@ -31,10 +31,10 @@ func TestTTLAfterCompletion(t *testing.T) {
 	env.WaitForRequest(t, before, ns, "delete", "trainjobs", 200)
 	deletes := deleteRequestsFor(t, before, ns, "a")
 	if len(deletes) != 1 {
-		t.Fatalf("want one delete request, got:\n%s", formatRequests(deletes))
+		t.Fatalf("expected one delete request, got:\n%s", formatRequests(deletes))
 	}
 	if took := deletes[0].Received.Sub(finished); took < 15*time.Second || took > 15*time.Second+timerSlack {
-		t.Errorf("deleted %v after it finished, want 15s", took)
+		t.Errorf("the TrainJob was deleted %v after it finished, want 15s", took)
 	}
 	waitForNoJobSet(t, ns, "a", defaultTimeout)
 }
@@ -73,7 +73,7 @@ func TestTTLWithFinalizer(t *testing.T) {
 		return ""
 	})
 	if deletes := deleteRequestsFor(t, before, ns, "a"); len(deletes) != 1 {
-		t.Errorf("want one delete request, got:\n%s", formatRequests(deletes))
+		t.Errorf("expected one delete request, got:\n%s", formatRequests(deletes))
 	}
 	expectNoCreates(t, afterDeletion, ns)
 	env.PatchTrainJob(t, ns, "a", removeFinalizers)
@@ -101,7 +101,7 @@ func TestZeroTTL(t *testing.T) {
 		}
 		if event.Type == watch.Deleted {
 			if !seen {
-				t.Error("the TrainJob was deleted before the watch saw it Complete")
+				t.Error("the TrainJob was deleted before its Complete state was observed")
 			}
 			return
 		}

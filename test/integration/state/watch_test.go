@@ -83,7 +83,7 @@ func TestWaitForPreviousJobSet(t *testing.T) {
 	expectMessage(t, job, "deleted TrainJob")
 	harness.Consistently(t, quietPeriod, func() string {
 		if state := env.TrainJob(t, ns, "a").Status.State; state != trainer.TrainJobPending {
-			return "while the old JobSet exists, the new TrainJob is " + string(state)
+			return "the new TrainJob is " + string(state) + " while the old JobSet exists, want Pending"
 		}
 		return ""
 	})
