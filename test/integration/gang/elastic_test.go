@@ -38,7 +38,8 @@ func waitForNodes(t *testing.T, ns, job string, n int) map[string]types.UID {
 	harness.Eventually(t, timeout, func() string {
 		status := env.TrainJob(t, ns, job).Status
 		if ptr.Deref(status.Nodes, 0) != int32(n) || status.State != trainer.TrainJobRunning {
-			return fmt.Sprintf("the status reports %d nodes and state %s: %s", ptr.Deref(status.Nodes, 0), status.State, status.Message)
+			return fmt.Sprintf("the status reports %d training nodes and state %s: %s",
+				ptr.Deref(status.Nodes, 0), status.State, status.Message)
 		}
 		return ""
 	})
@@ -78,10 +79,10 @@ func TestElasticScaling(t *testing.T) {
 		}
 	}
 	if three["2"] != four["2"] || three["3"] != "" {
-		t.Errorf("scaling down must remove only the highest rank: got %v, then %v", four, three)
+		t.Errorf("got pods %v before and %v after scaling down, want only the highest rank removed", four, three)
 	}
 	if n := parallelism(t, ns, "a"); n != 3 {
-		t.Errorf("the JobSet has %d nodes, want 3", n)
+		t.Errorf("the JobSet has %d training nodes, want 3", n)
 	}
 	if js := env.JobSetOf(t, ns, "a"); js.Status.Restarts != 0 {
 		t.Errorf("the JobSet restarted %d times, want 0", js.Status.Restarts)
@@ -106,7 +107,7 @@ func TestDeadlineAfterScaling(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(3)...)
 	env.NewRuntime(t, ns, elasticRuntime(ns))
-	const deadline = 50 // Leaves time to scale on a busy machine.
+	const deadline = 50 // Long enough for scaling to complete on a loaded machine.
 	job := env.NewTrainJob(t, ns, "a", withNumNodes(2), builders.Deadline(deadline))
 	waitForNodes(t, ns, "a", 2)
 	scale(t, ns, "a", 3)
@@ -147,7 +148,7 @@ func checkElasticEnv(t *testing.T, ns string, job *trainer.TrainJob) {
 		}
 		for _, name := range []string{"PET_NODE_RANK", "PET_MASTER_ADDR", "PET_MASTER_PORT"} {
 			if _, found := got[name]; found {
-				t.Errorf("pod %s sets %s, but ranks are assigned at rendezvous", pod.Name, name)
+				t.Errorf("pod %s has unexpected environment variable %s: ranks are assigned at rendezvous", pod.Name, name)
 			}
 		}
 	}
@@ -258,7 +259,7 @@ func TestDeferredScaling(t *testing.T) {
 	env.WaitForEvent(t, ns, "a", "Warning/ScalingRejected")
 	harness.Consistently(t, 3*time.Second, func() string {
 		if n := parallelism(t, ns, "a"); n != 2 {
-			return fmt.Sprintf("the admitted TrainJob was scaled to %d nodes", n)
+			return fmt.Sprintf("the admitted TrainJob was scaled to %d training nodes", n)
 		}
 		return ""
 	})

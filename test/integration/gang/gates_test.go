@@ -58,13 +58,13 @@ func TestLateFeatureGateEnablement(t *testing.T) {
 		return ""
 	})
 	if summary := harness.Summary(env.Writes(t, 0, ns)); summary["delete podgroups"] > 0 {
-		t.Errorf("the controller is creating and deleting the PodGroup: %v", summary)
+		t.Errorf("unexpected PodGroup deletions: got writes %v", summary)
 	}
 
 	enableGates(t.Context())
 	waitForRunningPods(t, ns, "a", 3)
 	if workload, group := gangObjects(t, job); workload == nil || group == nil {
-		t.Errorf("the TrainJob is running without its gang objects: Workload exists: %v, PodGroup exists: %v", workload != nil, group != nil)
+		t.Errorf("expected a Workload and a PodGroup, got Workload=%v, PodGroup=%v", workload != nil, group != nil)
 	}
 	env.ReleasePods(t, ns, "a", "node")
 	env.WaitForState(t, ns, "a", trainer.TrainJobComplete, "", timeout)

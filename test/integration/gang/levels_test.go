@@ -51,7 +51,7 @@ func waitForSchedulerReport(t *testing.T, ns string) {
 	t.Helper()
 	harness.Eventually(t, timeout, func() string {
 		if message := env.TrainJob(t, ns, "a").Status.Message; !strings.Contains(message, "The scheduler reports: ") {
-			return "the message does not quote the scheduler: " + message
+			return "the status does not include the scheduler's message: " + message
 		}
 		return ""
 	})
@@ -79,8 +79,8 @@ func completeTrainJob(t *testing.T, ns string) {
 	})
 }
 
-// In each case, the trainer and server jobs have two pods each. One node is available for the trainer job and two nodes
-// for the server job. The scheduling level determines which pods are bound. The TrainJob completes once a node is added.
+// In each case, the replicated jobs "node" and "server" have two pods each. The cluster has capacity for one "node" pod
+// and two "server" pods. The scheduling level determines which pods are bound. The TrainJob completes once capacity is added.
 func TestSchedulingLevels(t *testing.T) {
 	t.Parallel()
 	const role = "trainjob.test/role"
@@ -164,8 +164,8 @@ spec: {spec: {devices: {requests: [{name: slice, exactly: {deviceClassName: NS}}
 	completeTrainJob(t, ns)
 }
 
-// The trainer job has two replicas with two pods each. One replica would fit on three nodes, but the gang includes
-// both replicas.
+// The trainer's replicated job has two replicas with two pods each. The three schedulable nodes have capacity for one
+// replica, but the gang includes both.
 func TestGangWithReplicas(t *testing.T) {
 	t.Parallel()
 	for name, scheduling := range map[string]string{"TrainJob": `{}`, "replicated job": `{replicatedJobs: [{targetReplicatedJobs: [node]}]}`} {

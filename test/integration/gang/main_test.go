@@ -26,8 +26,8 @@ import (
 
 var env harness.Env
 
-// dedicatedLabel is the node label that identifies the namespace that a node is reserved for.
-const dedicatedLabel = "trainjob.test/room"
+// dedicatedLabel is a node label that reserves the node for one test. Its value is the test's namespace.
+const dedicatedLabel = "trainjob.test/dedicated"
 
 // timeout allows for scheduler backoff on a busy machine.
 const timeout = 90 * time.Second

@@ -40,7 +40,7 @@ func setUpGangWithSucceededRank(t *testing.T) corev1.Pod {
 	harness.Eventually(t, timeout, func() string {
 		job, err := env.Core.BatchV1().Jobs(ns).Get(t.Context(), "a-node-0", metav1.GetOptions{})
 		if err != nil || job.Status.Succeeded != 1 {
-			return fmt.Sprintf("rank 0 has not succeeded (%v)", err)
+			return fmt.Sprintf("rank 0 has not succeeded (error: %v)", err)
 		}
 		return ""
 	})
@@ -146,7 +146,7 @@ func TestRapidScaling(t *testing.T) {
 	}
 	harness.Eventually(t, timeout, func() string {
 		if n := parallelism(t, ns, "a"); n != 4 {
-			return fmt.Sprintf("the JobSet has %d nodes, want 4", n)
+			return fmt.Sprintf("the JobSet has %d training nodes, want 4", n)
 		}
 		return ""
 	})
@@ -160,7 +160,7 @@ func TestNoUnschedulableGangPolling(t *testing.T) {
 	for _, job := range env.NewTrainJobs(t, ns, 3) {
 		harness.Eventually(t, timeout, func() string {
 			if status := env.TrainJob(t, ns, job.Name).Status; status.BlockedBy == nil {
-				return "the status has no blocker: " + status.Message
+				return "status.blockedBy is not set: " + status.Message
 			}
 			return ""
 		})
@@ -170,7 +170,7 @@ func TestNoUnschedulableGangPolling(t *testing.T) {
 	reads := cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Namespace: ns, Verbs: []string{"get", "list"}}
 	harness.Consistently(t, 10*time.Second, func() string {
 		if requests := env.Audit(t, waiting, reads); len(requests) > 0 {
-			return fmt.Sprintf("the controller read from the API server: %v", harness.Summary(requests))
+			return fmt.Sprintf("unexpected read requests from the controller: %v", harness.Summary(requests))
 		}
 		return ""
 	})

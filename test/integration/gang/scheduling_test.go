@@ -29,13 +29,13 @@ func rounds(t *testing.T) int {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 {
-		t.Fatalf("GANG_ROUNDS is %q, want a number", text)
+		t.Fatalf("invalid GANG_ROUNDS %q: must be a positive integer", text)
 	}
 	return n
 }
 
 // bindingTracker tracks the bound pods of each TrainJob in a namespace. It records the first time that two
-// TrainJobs have bound pods at once.
+// TrainJobs have bound pods simultaneously.
 type bindingTracker struct {
 	mu        sync.Mutex
 	nodes     map[string]sets.Set[string] // names of bound pods by TrainJob
@@ -80,7 +80,8 @@ func (b *bindingTracker) observe(pod *corev1.Pod, deleted bool) {
 	b.nodes[job].Insert(pod.Name)
 	for other, names := range b.nodes {
 		if other != job && names.Len() > 0 && b.violation == "" {
-			b.violation = fmt.Sprintf("%d pods of %s and %d pods of %s are bound at once, but only one gang fits", b.nodes[job].Len(), job, names.Len(), other)
+			b.violation = fmt.Sprintf("%d pods of %s and %d pods of %s are bound simultaneously, want only one gang",
+				b.nodes[job].Len(), job, names.Len(), other)
 		}
 	}
 }
@@ -336,7 +337,7 @@ func TestGangTopologyConstraint(t *testing.T) {
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, timeout)
 	schedulerReported := func() string {
 		if message := env.TrainJob(t, ns, "a").Status.Message; !strings.Contains(message, "The scheduler reports: ") {
-			return "the scheduler has not reported on the gang: " + message
+			return "the status does not include the scheduler's message: " + message
 		}
 		return ""
 	}

@@ -39,10 +39,10 @@ func TestFieldsUnknownToKueue(t *testing.T) {
 		withPodPatch(trainer.PodSpecPatch{SchedulerName: ptr.To(corev1.DefaultSchedulerName), TerminationGracePeriodSeconds: ptr.To[int64](7)}))
 	waitForRunningInPool(t, namespace, "a", "spot", 4)
 	if pod := env.LivePods(t, namespace, "a", "node")[0]; *pod.Spec.TerminationGracePeriodSeconds != 7 {
-		t.Errorf("got a grace period of %d seconds, want the patched one", *pod.Spec.TerminationGracePeriodSeconds)
+		t.Errorf("got a grace period of %d seconds, want 7 from the patch", *pod.Spec.TerminationGracePeriodSeconds)
 	}
 	if podSets := getWorkload(t, namespace, "a").Spec.PodSets; len(podSets) != 1 || podSets[0].Count != 4 {
-		t.Errorf("got pod sets %+v, want the four pods of both replicas", podSets)
+		t.Errorf("got pod sets %+v, want one pod set with count 4", podSets)
 	}
 
 	limits := &corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("8")}}
@@ -59,7 +59,7 @@ func TestFieldsUnknownToKueue(t *testing.T) {
 		job.ObjectMeta, job.Spec.RuntimeRef = metav1.ObjectMeta{Name: "b"}, env.TrainJob(t, namespace, "a").Spec.RuntimeRef
 		client, dryRun := env.Trainer.TrainerV1alpha1().TrainJobs(namespace), metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}}
 		if _, err := client.Create(t.Context(), job, dryRun); err != nil {
-			t.Errorf("failed to create a TrainJob with %s outside a queue: %v", field, err)
+			t.Errorf("failed to create a TrainJob with %s and no queue label: %v", field, err)
 		}
 		harness.Queued(job)
 		if _, err := client.Create(t.Context(), job, dryRun); err == nil || !strings.Contains(err.Error(), field+": Forbidden: may not be set when Kueue") {
@@ -114,7 +114,7 @@ func TestMPIQuota(t *testing.T) {
 				workers := workload.Spec.PodSets[1]
 				limits := workers.Template.Spec.Containers[0].Resources.Limits
 				if workers.Count != tc.wantWorkers || (tc.trainer.ResourcesPerNode != nil) != (len(limits) > 0) {
-					return fmt.Sprintf("Kueue counts %d workers with limits %v", workers.Count, limits)
+					return fmt.Sprintf("unexpected worker pod set: count %d, limits %v", workers.Count, limits)
 				}
 				return ""
 			})

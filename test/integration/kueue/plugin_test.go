@@ -40,7 +40,7 @@ func TestPluginRerun(t *testing.T) {
 	waitForRunningInPool(t, namespace, "a-2", "spot", 2)
 	expectPluginOutput(t, namespace, "Queue:     queue, admitted", "status", "a-2")
 
-	// A copy of an admitted TrainJob waits for its own quota.
+	// A rerun of an admitted TrainJob must be admitted separately.
 	expectPluginOutput(t, namespace, "a-3 created", "rerun", "a-2")
 	harness.Eventually(t, harness.Timeout, func() string {
 		if w := getWorkload(t, namespace, "a-3"); w == nil || len(w.Status.Conditions) == 0 {
@@ -83,10 +83,10 @@ func TestPluginRestore(t *testing.T) {
 	waitForRunningInPool(t, namespace, "running", "spot", 2)
 	harness.Consistently(t, 2*time.Second, func() string {
 		if status := env.TrainJob(t, namespace, "a").Status; status.State != trainer.TrainJobComplete || !status.CompletionTime.Equal(saved.CompletionTime) {
-			return "the restored TrainJob is not Complete since the saved time: " + string(status.State)
+			return "want Complete with the saved completionTime, got state " + string(status.State)
 		}
 		if env.SnapshotOf(t, namespace, "a") != nil {
-			return "a placeholder ConfigMap was left behind"
+			return "the placeholder ConfigMap was not deleted"
 		}
 		return ""
 	})

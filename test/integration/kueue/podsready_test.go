@@ -67,7 +67,7 @@ func testPodsReadyEviction(t *testing.T) {
 	completeTrainJob(t, namespace, "a")
 }
 
-// waitForPodsReadyTimeout waits until Kueue has evicted TrainJob a with the given underlying cause.
+// waitForPodsReadyTimeout waits until Kueue has evicted TrainJob "a" with the given underlying cause.
 func waitForPodsReadyTimeout(t *testing.T, namespace, cause string) {
 	t.Helper()
 	harness.Eventually(t, podsReadyTimeout+2*harness.Timeout, func() string {

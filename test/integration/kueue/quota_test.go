@@ -137,7 +137,7 @@ func TestMultiKueueTrainJob(t *testing.T) {
 	waitForWorkload(t, namespace, "a", "Admitted")
 	harness.Consistently(t, 8*time.Second, func() string {
 		if status := env.TrainJob(t, namespace, "a").Status; status.State != "" || len(status.Conditions) > 0 {
-			return "the TrainJob has a status"
+			return "the TrainJob managed by MultiKueue has an unexpected status"
 		}
 		return ""
 	})
@@ -215,7 +215,7 @@ func TestQuotaAfterRuntimeDeletion(t *testing.T) {
 	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "", 2*harness.Timeout)
 	harness.Consistently(t, 3*time.Second, func() string {
 		if getWorkload(t, namespace, "a").isConditionTrue("Finished") {
-			return "Kueue finished the Workload although the runtime is deleted; update docs/admin/kueue.md"
+			return "the Workload is unexpectedly Finished after the runtime was deleted: update docs/admin/kueue.md"
 		}
 		return ""
 	})

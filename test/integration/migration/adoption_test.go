@@ -108,7 +108,7 @@ func (f fixture) expectSnapshot(t *testing.T, job string, adopted bool) *corev1.
 		recorded := env.TrainJob(t, f.namespace, job).Status.RuntimeSnapshot
 		cm = env.SnapshotOf(t, f.namespace, job)
 		if cm == nil || cm.Labels[trainer.LabelTrainJobName] != job || recorded == nil || recorded.UID != cm.UID {
-			return fmt.Sprintf("TrainJob %s has no snapshot that is labeled and recorded in the status: %v", job, recorded)
+			return fmt.Sprintf("the snapshot of TrainJob %s is missing, unlabeled or not recorded in the status: %v", job, recorded)
 		}
 		return ""
 	})
@@ -164,7 +164,7 @@ func (f fixture) resumeWithNodeSelector(t *testing.T, job string, n int) {
 	env.WaitForState(t, f.namespace, job, trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
 }
 
-// selectorLabel is a label that is set on all nodes and is not used in any recorded TrainJob's node selector.
+// selectorLabel is set on all nodes. None of the Trainer v2.3 fixtures use it in a node selector.
 const selectorLabel = "example.com/elsewhere"
 
 func labelNodes(t *testing.T) {
@@ -197,7 +197,7 @@ func TestAdoptUnfinishedTrainJobs(t *testing.T) {
 			releasePods(t, f.namespace, trainerv23.Running)
 			env.WaitForState(t, f.namespace, trainerv23.Running, trainer.TrainJobComplete, "AllJobsCompleted", harness.Timeout)
 		},
-		"running MPI": func(t *testing.T) {
+		"running MPI TrainJob": func(t *testing.T) {
 			f.expectSnapshot(t, trainerv23.MPIRunning, true)
 			f.expectJobSetAndPodsUnchanged(t, trainerv23.MPIRunning)
 		},
@@ -213,7 +213,7 @@ func TestAdoptUnfinishedTrainJobs(t *testing.T) {
 			waitForPods(t, f.namespace, trainerv23.Paused, 2)
 			env.WaitForState(t, f.namespace, trainerv23.Paused, trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
 		},
-		"suspended MPI keeps its SSH key and hostfile": func(t *testing.T) {
+		"suspended MPI TrainJob reuses its SSH key and hostfile": func(t *testing.T) {
 			f.expectSnapshot(t, trainerv23.MPIQueued, true)
 			f.expectPatchesHash(t, trainerv23.MPIQueued)
 			env.PatchTrainJob(t, f.namespace, trainerv23.MPIQueued, harness.Resume)
@@ -448,7 +448,7 @@ func TestAdoptedDeadline(t *testing.T) {
 	f.env.WithController(t)
 	job := env.WaitForState(t, namespace, trainerv23.Running, trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 2*harness.Timeout)
 	if took := job.Status.CompletionTime.Sub(job.CreationTimestamp.Time); took < 20*time.Second {
-		t.Errorf("failed after %v, want the deadline to be 20s after creation", took)
+		t.Errorf("the TrainJob failed %v after its creation, want at least 20s", took)
 	}
 	if got := ptr.Deref(job.Status.Lifecycle.ActiveDeadlineSeconds, 0); got != 20 {
 		t.Errorf("got recorded deadline %d, want 20", got)

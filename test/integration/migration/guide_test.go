@@ -56,7 +56,7 @@ func startWithWebhooks(t *testing.T) {
 	t.Cleanup(func() { // in case the test stops before the guide's rollback
 		out, err := env.TryKubectl(context.Background(), "delete", "-k", artifactPath("webhook"), "--ignore-not-found")
 		if err := errors.Join(err, env.StopController()); err != nil {
-			t.Errorf("%v: %s", err, out)
+			t.Errorf("failed to delete the webhooks and stop the controller: %v: %s", err, out)
 		}
 	})
 	if err := errors.Join(env.RedirectWebhooks(t.Context(), address), env.StartController(t.Context(), harness.WebhookFlags(address)...),
@@ -287,7 +287,7 @@ func TestMigrationGuide(t *testing.T) {
 		delete(after, s.Heading)
 		check(runSection(t, shell, s))
 		if t.Failed() {
-			t.Fatalf("after section %q", s.Heading)
+			t.Fatalf("section %q failed", s.Heading)
 		}
 	}
 	for heading := range after {
@@ -362,7 +362,7 @@ func (f fixture) protectSnapshots(t *testing.T) {
 	env.Kubectl(t, "apply", "-k", dir)
 	t.Cleanup(func() {
 		if out, err := env.TryKubectl(context.Background(), "delete", "-k", dir, "--ignore-not-found"); err != nil {
-			t.Errorf("%v: %s", err, out)
+			t.Errorf("failed to delete the admission policy: %v: %s", err, out)
 		}
 		// The API server briefly continues to enforce a deleted policy, which would affect the next test.
 		err := wait.PollUntilContextTimeout(context.Background(), 100*time.Millisecond, harness.Timeout, true, func(context.Context) (bool, error) {
@@ -389,8 +389,8 @@ func (f fixture) writeSnapshot(t *testing.T) error {
 	return err
 }
 
-// invalidRuntime returns a runtime with two trainer jobs, which Trainer accepts but this project's CRD
-// rejects.
+// invalidRuntime returns a runtime with two trainer replicated jobs. Trainer accepts it, but this project's CRD
+// rejects it.
 func (f fixture) invalidRuntime(name string) *trainer.TrainingRuntime {
 	runtime := builders.TrainingRuntime(name, builders.PlainSpec())
 	runtime.Namespace = f.namespace
@@ -418,7 +418,7 @@ func (f fixture) expectInvalidRuntimeUpdatable(t *testing.T) {
 	runtimes := env.Trainer.TrainerV1alpha1().TrainingRuntimes(f.namespace)
 	harness.Eventually(t, harness.Timeout, func() string {
 		if _, err := runtimes.Create(t.Context(), f.invalidRuntime("another"), metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}}); !apierrors.IsInvalid(err) {
-			return fmt.Sprintf("got error %v for a runtime with two trainer jobs, want Invalid", err)
+			return fmt.Sprintf("got error %v for a runtime with two trainer replicated jobs, want Invalid", err)
 		}
 		return ""
 	})
@@ -498,6 +498,6 @@ func (f fixture) expectRolledBack(t *testing.T) {
 		return ""
 	})
 	if conditions := env.TrainJob(t, f.namespace, trainerv23.Running).Status.Conditions; len(conditions) > 0 {
-		t.Errorf("the running TrainJob has conditions %v, want none, as with Trainer", conditions)
+		t.Errorf("the running TrainJob has conditions %v, want none", conditions)
 	}
 }

@@ -110,7 +110,7 @@ func runRestore(t *testing.T, args ...string) string {
 	var out bytes.Buffer
 	args = append([]string{"restore", "--kubeconfig", env.Cluster.Kubeconfig()}, args...)
 	if code := cli.Run(args, genericiooptions.IOStreams{Out: &out, ErrOut: &out}); code != 0 {
-		t.Fatalf("%v: exit code %d\n%s", args, code, out.String())
+		t.Fatalf("kubectl trainjob %v failed with exit code %d:\n%s", args, code, out.String())
 	}
 	return out.String()
 }
@@ -272,6 +272,6 @@ func expectRestored(t *testing.T, from, namespace string) {
 		t.Errorf("the expired TrainJob is %s with reason %s, want a valid DeadlineExceeded status: %s", expired.Status.State, expired.Status.Reason, violation)
 	}
 	if cm := env.SnapshotOf(t, namespace, expiredJob); cm != nil {
-		t.Errorf("the TrainJob that failed without a snapshot has ConfigMap %v", cm.ObjectMeta)
+		t.Errorf("unexpected snapshot for the expired TrainJob: %v", cm.ObjectMeta)
 	}
 }
