@@ -109,7 +109,7 @@ func (c *cluster) getObjects(ctx context.Context, name string) (*inspect.Objects
 	}
 	read("runtime snapshot", func() error {
 		cm, err := get(ctx, c, "configmaps", c.core.CoreV1().ConfigMaps(c.namespace), runtimesnapshot.Name(name))
-		if err == nil && trainjob.OwnershipOf(job, cm) == trainjob.Owned {
+		if err == nil && trainjob.GetOwnership(job, cm) == trainjob.Owned {
 			o.Snapshot = cm
 		}
 		return err
@@ -159,7 +159,7 @@ func (c *cluster) runtime(ctx context.Context, id objectID) (*runtimesnapshot.Ru
 }
 
 func (c *cluster) readRuntime(ctx context.Context, o *inspect.Objects) (err error) {
-	if kind := trainjob.RuntimeKind(o.Job); trainjob.OwnRuntimeKind(kind) {
+	if kind := trainjob.RuntimeKind(o.Job); trainjob.IsBuiltInRuntimeKind(kind) {
 		o.Runtime, err = c.runtime(ctx, objectID{kind: kind.Kind, namespace: c.namespace, name: o.Job.Spec.RuntimeRef.Name})
 		o.RuntimeNotFound = apierrors.IsNotFound(err)
 	}
@@ -168,7 +168,7 @@ func (c *cluster) readRuntime(ctx context.Context, o *inspect.Objects) (err erro
 
 func (c *cluster) readJobSet(ctx context.Context, o *inspect.Objects) error {
 	js, err := get(ctx, c, "jobsets", c.jobSets.JobSets(c.namespace), o.Job.Name)
-	if err == nil && trainjob.OwnershipOf(o.Job, js) == trainjob.Owned {
+	if err == nil && trainjob.GetOwnership(o.Job, js) == trainjob.Owned {
 		o.JobSet = js
 	}
 	return err
@@ -202,7 +202,7 @@ func (c *cluster) readEvents(ctx context.Context, o *inspect.Objects) error {
 		known.Insert(j.UID)
 	}
 	for _, pod := range inspect.Latest(o.Pods) {
-		_, ready := podinfo.TrueSince(pod, corev1.PodReady)
+		_, ready := podinfo.ConditionTrueSince(pod, corev1.PodReady)
 		if pod.Status.Phase != corev1.PodSucceeded && !ready && len(names) <= len(o.Jobs)+maxPodsWithEvents {
 			names = append(names, pod.Name)
 			known.Insert(pod.UID)

@@ -120,7 +120,7 @@ func parseJobName(arg string) string {
 
 // parseDeadlineFrom parses --active-deadline-from.
 func (o *options) parseDeadlineFrom() (trainjob.DeadlineFrom, error) {
-	for _, from := range trainjob.DeadlinesFrom() {
+	for _, from := range trainjob.DeadlineFromValues() {
 		if o.deadlineFrom == string(from) {
 			return from, nil
 		}

@@ -83,7 +83,7 @@ func (s *selection) read(ctx context.Context, c *cluster) (statuses []*inspect.S
 			o.ReadErrors = []string{"pods: " + describeError(podsErr)}
 		}
 		removeStaleObjects(o)
-		statuses[i] = inspect.StatusOf(o, s.from, time.Now())
+		statuses[i] = inspect.NewStatus(o, s.from, time.Now())
 	}
 	return statuses, nil
 }

@@ -85,7 +85,7 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 		_ = c.readJobSet(readCtx, o)  // Without the JobSet, stale pods are identified by their age.
 		_ = c.readRuntime(readCtx, o) // Only needed for the ranks of MPI pods that Kubeflow Trainer created.
 		removeStaleObjects(o)
-		ranks := inspect.RanksOf(o)
+		ranks := inspect.GetRanks(o)
 		pods := l.selectPods(o.Pods, ranks)
 		for _, pod := range pods {
 			container := cmp.Or(l.container, mainContainer(pod))

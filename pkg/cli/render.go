@@ -190,7 +190,7 @@ func toSnapshot(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) (*runti
 // newSnapshot returns the snapshot that the controller would create for a new TrainJob.
 func newSnapshot(job *trainer.TrainJob, getRuntime func(objectID) (*runtimesnapshot.Runtime, error)) (*runtimesnapshot.Runtime, error) {
 	kind := trainjob.RuntimeKind(job)
-	if !trainjob.OwnRuntimeKind(kind) {
+	if !trainjob.IsBuiltInRuntimeKind(kind) {
 		return nil, fmt.Errorf("cannot render %s, because it is managed by an external controller", kind)
 	}
 	id := objectID{kind: kind.Kind, name: job.Spec.RuntimeRef.Name}

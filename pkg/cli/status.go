@@ -39,7 +39,7 @@ the runtime has changed since the snapshot, the pod of each rank, and recent eve
 		if err != nil {
 			return err
 		}
-		status := inspect.StatusOf(objects, from, time.Now())
+		status := inspect.NewStatus(objects, from, time.Now())
 		return printAs(o.Out, output, status, func(out io.Writer) error { return printStatus(out, status, time.Now()) })
 	})
 	cmd.Flags().StringVarP(&output, "output", "o", "", outputUsage)

@@ -26,9 +26,9 @@ func TestStalledJobStatus(t *testing.T) {
 		Reason: "Error", Rank: new(int32(1)), Pod: "p", Node: "n", Container: "node", ExitCode: new(int32(1)), Time: metav1.NewTime(builders.At(-30)),
 		Message: "first line\n" + strings.Repeat("  frame\n", maxFailureLines) + output,
 	}
-	status := inspect.StatusOf(&inspect.Objects{Job: job, Events: []corev1.Event{{Message: output}}}, trainjob.FromCreation, builders.Epoch)
+	status := inspect.NewStatus(&inspect.Objects{Job: job, Events: []corev1.Event{{Message: output}}}, trainjob.FromCreation, builders.Epoch)
 	if !strings.HasSuffix(job.Status.LastFailure.Message, output) || job.Status.Stall.Message != output {
-		t.Error("StatusOf modified the TrainJob")
+		t.Error("NewStatus modified the TrainJob")
 	}
 
 	for format, tc := range map[string]struct{ want, absent []string }{

@@ -29,7 +29,7 @@ With -o svg, the command prints a chart with one row for the TrainJob and one fo
 		if err != nil {
 			return err
 		}
-		timeline := inspect.TimelineOf(objects, time.Now())
+		timeline := inspect.NewTimeline(objects, time.Now())
 		if output != "svg" {
 			return printAs(o.Out, output, timeline, func(out io.Writer) error { return printTimeline(out, timeline) })
 		}

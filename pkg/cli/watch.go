@@ -123,7 +123,7 @@ func (s *selection) screenRenderer(c *cluster, terminal *os.File) renderer {
 		var page strings.Builder
 		if len(s.names) == 1 {
 			if objects, err := c.getObjects(ctx, s.names[0]); err == nil {
-				statuses[0] = inspect.StatusOf(objects, s.from, time.Now())
+				statuses[0] = inspect.NewStatus(objects, s.from, time.Now())
 			}
 			err = printStatus(&page, statuses[0], time.Now())
 		} else if err = s.print(&page, statuses, false); len(statuses) > 0 {

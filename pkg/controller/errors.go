@@ -72,9 +72,9 @@ func KindNotServed(err error) bool {
 	return details == nil || details.Name == "" || apierrors.IsUnexpectedServerError(err)
 }
 
-// Blocking converts a Permanent error to a *trainjob.ReasonError with reason CreationFailed.
+// WrapPermanentError converts a Permanent error to a *trainjob.ReasonError with reason CreationFailed.
 // Any other error, including nil, is returned unchanged.
-func Blocking(err error) error {
+func WrapPermanentError(err error) error {
 	if err == nil || Classify(err) != Permanent {
 		return err
 	}

@@ -47,13 +47,13 @@ func TestClassify(t *testing.T) {
 			if got := Classify(err); got != tc.want {
 				t.Errorf("Classify() = %d, want %d", got, tc.want)
 			}
-			blocked, ok := errors.AsType[*trainjob.ReasonError](Blocking(err))
+			blocked, ok := errors.AsType[*trainjob.ReasonError](WrapPermanentError(err))
 			if ok != (tc.want == Permanent) || (ok && blocked.Reason != trainer.ReasonCreationFailed) {
-				t.Errorf("Blocking() = %#v", Blocking(err))
+				t.Errorf("WrapPermanentError() = %#v", WrapPermanentError(err))
 			}
 		})
 	}
-	if err := Blocking(nil); err != nil {
-		t.Errorf("Blocking(nil) = %v", err)
+	if err := WrapPermanentError(nil); err != nil {
+		t.Errorf("WrapPermanentError(nil) = %v", err)
 	}
 }

@@ -76,7 +76,7 @@ func (c *Config) recordEvents(job *trainer.TrainJob, next *trainer.TrainJobStatu
 	if old.State == trainer.TrainJobSuspended && (next.State == trainer.TrainJobPending || next.State == trainer.TrainJobRunning) {
 		c.Eventf(job, corev1.EventTypeNormal, EventResumed, "Resumed the TrainJob")
 	}
-	if next.Restarts > old.Restarts && !trainjob.Inherited(job) {
+	if next.Restarts > old.Restarts && !trainjob.HasForeignStatus(job) {
 		c.Eventf(job, corev1.EventTypeWarning, EventRestarted, "%s", trainjob.RestartMessage(observed.JobSet, next.LastFailure))
 	}
 	switch stall := next.Stall; {
@@ -116,7 +116,7 @@ func (c *Config) recordEvents(job *trainer.TrainJob, next *trainer.TrainJobStatu
 }
 
 func (c *Config) recordMetrics(job *trainer.TrainJob, next *trainer.TrainJobStatus) {
-	if trainjob.Inherited(job) {
+	if trainjob.HasForeignStatus(job) {
 		return // The times of its earlier transitions are unknown.
 	}
 	old := &job.Status

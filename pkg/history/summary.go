@@ -16,8 +16,8 @@ var States = []trainer.TrainJobState{
 	trainer.TrainJobComplete, trainer.TrainJobFailed, inspect.StateDeleted,
 }
 
-// SummaryOf returns the summary of a TrainJob that has not been deleted.
-func SummaryOf(job *trainer.TrainJob) Summary {
+// NewSummary returns the summary of a TrainJob that has not been deleted.
+func NewSummary(job *trainer.TrainJob) Summary {
 	status, current := &job.Status, inspect.CurrentTransition(job)
 	s := Summary{
 		UID:          job.UID,

@@ -41,7 +41,7 @@ func TestSummary(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := SummaryOf(tc.job)
+			s := NewSummary(tc.job)
 			if tc.deleted != NotDeleted {
 				s.MarkDeleted(builders.At(100), tc.deleted)
 			}

@@ -20,8 +20,8 @@ type Ranks struct {
 	first map[string]int32
 }
 
-// RanksOf returns the ranks of a TrainJob.
-func RanksOf(o *Objects) Ranks {
+// GetRanks returns the ranks of a TrainJob.
+func GetRanks(o *Objects) Ranks {
 	annotated := func(pod corev1.Pod) bool { return pod.Annotations[trainer.AnnotationFirstRank] != "" }
 	if o.Runtime == nil || framework.Name(o.Runtime.Spec.MLPolicy) != "mpi" || slices.ContainsFunc(o.Pods, annotated) {
 		return Ranks{}
@@ -87,7 +87,7 @@ func Latest(pods []corev1.Pod) []*corev1.Pod {
 
 // AllPods returns a summary of each pod in the same order as ByRank, including pods that were replaced.
 func AllPods(o *Objects) []Pod {
-	all, ranks := make([]Pod, 0, len(o.Pods)), RanksOf(o)
+	all, ranks := make([]Pod, 0, len(o.Pods)), GetRanks(o)
 	for _, pod := range ByRank(o.Pods) {
 		all = append(all, summarizePod(pod, ranks))
 	}

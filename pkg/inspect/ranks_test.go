@@ -44,7 +44,7 @@ func renderObjects(t *testing.T, nodes int32, spec trainer.TrainingRuntimeSpec) 
 func getRankLabels(o *Objects) []string {
 	var labels []string
 	for _, pod := range Latest(o.Pods) {
-		labels = append(labels, RanksOf(o).Label(pod))
+		labels = append(labels, GetRanks(o).Label(pod))
 	}
 	return labels
 }

@@ -17,8 +17,8 @@ type TimeSpent struct {
 	GPUHours          float64 `json:"gpuHours,omitempty"`
 }
 
-// TimeSpentOf returns the time that a TrainJob has spent in each state until now, or nil if it is not recorded.
-func TimeSpentOf(job *trainer.TrainJob, now time.Time) *TimeSpent {
+// GetTimeSpent returns the time that a TrainJob has spent in each state until now, or nil if it is not recorded.
+func GetTimeSpent(job *trainer.TrainJob, now time.Time) *TimeSpent {
 	spent := trainjob.TimeSpent(&job.Status, now)
 	if spent == nil {
 		return nil

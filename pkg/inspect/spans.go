@@ -89,7 +89,7 @@ func getPodTimes(pod *corev1.Pod, now time.Time) podTimes {
 	if finished.IsZero() || pod.Status.Phase == corev1.PodRunning {
 		finished = timeOrZero(pod.DeletionTimestamp)
 	}
-	scheduled, _ := podinfo.TrueSince(pod, corev1.PodScheduled)
+	scheduled, _ := podinfo.ConditionTrueSince(pod, corev1.PodScheduled)
 	t := podTimes{created: pod.CreationTimestamp.Time, end: minTime(finished, now)}
 	t.scheduled = maxTime(t.created, minTime(minTime(scheduled.Time, started), t.end))
 	t.started = maxTime(t.scheduled, minTime(started, t.end))
@@ -213,11 +213,11 @@ func buildAttempts(o *Objects, transitions []Transition, end time.Time) []Attemp
 	slices.Sort(numbers)
 	numbers = slices.Compact(numbers)
 	var all []Attempt
-	ranks := RanksOf(o)
+	ranks := GetRanks(o)
 	for i, n := range numbers {
 		attempt := Attempt{Number: n, Failure: failures[n]}
 		// The upstream controller does not set status.state or report root causes.
-		if attempt.Failure == nil && (i+1 < len(numbers) || o.Job.Status.State == "" && StateOf(o.Job) == trainer.TrainJobFailed) {
+		if attempt.Failure == nil && (i+1 < len(numbers) || o.Job.Status.State == "" && GetState(o.Job) == trainer.TrainJobFailed) {
 			attempt.Failure = firstContainerFailure(pods[n], ranks)
 		}
 		for _, pod := range pods[n] {

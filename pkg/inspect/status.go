@@ -120,9 +120,9 @@ type Event struct {
 	Count   int32       `json:"count"`
 }
 
-// StateOf returns status.state of a TrainJob. If that is empty, as with the upstream Kubeflow Trainer
+// GetState returns status.state of a TrainJob. If that is empty, as with the upstream Kubeflow Trainer
 // controller, it derives the state from the conditions and Job counts.
-func StateOf(job *trainer.TrainJob) trainer.TrainJobState {
+func GetState(job *trainer.TrainJob) trainer.TrainJobState {
 	if job.Status.State != "" {
 		return job.Status.State
 	}
@@ -140,12 +140,12 @@ func StateOf(job *trainer.TrainJob) trainer.TrainJobState {
 	return trainer.TrainJobPending
 }
 
-// StatusOf returns the status of a TrainJob at the given time. Messages that may contain container output are sanitized.
-func StatusOf(o *Objects, from trainjob.DeadlineFrom, now time.Time) *Status {
+// NewStatus returns the status of a TrainJob at the given time. Messages that may contain container output are sanitized.
+func NewStatus(o *Objects, from trainjob.DeadlineFrom, now time.Time) *Status {
 	job := o.Job
 	s := &Status{
 		Namespace: job.Namespace, Name: job.Name, CreationTime: job.CreationTimestamp,
-		State: StateOf(job), Reason: job.Status.Reason, Message: job.Status.Message, LastTransitionTime: job.Status.LastTransitionTime,
+		State: GetState(job), Reason: job.Status.Reason, Message: job.Status.Message, LastTransitionTime: job.Status.LastTransitionTime,
 		Terminating: trainjob.BeingDeleted(job), Queue: o.Queue, Runtime: runtimeState(o),
 		Nodes: job.Status.Nodes, Restarts: job.Status.Restarts,
 		Preflight: job.Status.Preflight, Progress: job.Status.TrainerStatus, Jobs: job.Status.JobsStatus,
@@ -165,10 +165,10 @@ func StatusOf(o *Objects, from trainjob.DeadlineFrom, now time.Time) *Status {
 	if s.Stall = job.Status.Stall.DeepCopy(); s.Stall != nil {
 		s.Stall.Message = untrusted.Sanitize(s.Stall.Message)
 	}
-	s.TimeSpent = TimeSpentOf(job, now)
+	s.TimeSpent = GetTimeSpent(job, now)
 	s.ProgressDeadlineSeconds = trainjob.Limits(job).ProgressDeadlineSeconds
 	s.Deadline, s.TTL = getLimits(job, from, now)
-	ranks := RanksOf(o)
+	ranks := GetRanks(o)
 	for _, pod := range Latest(o.Pods) {
 		s.Pods = append(s.Pods, summarizePod(pod, ranks))
 	}
@@ -210,7 +210,7 @@ func (l *Limit) setExpiration(at, now time.Time) {
 func runtimeState(o *Objects) RuntimeState {
 	kind := trainjob.RuntimeKind(o.Job)
 	state := RuntimeState{Kind: kind.Kind, Name: o.Job.Spec.RuntimeRef.Name, Drift: RuntimeUnknown}
-	if !trainjob.OwnRuntimeKind(kind) {
+	if !trainjob.IsBuiltInRuntimeKind(kind) {
 		state.Kind = kind.String()
 	}
 	recorded := o.Job.Status.RuntimeSnapshot
@@ -248,7 +248,7 @@ func summarizePod(pod *corev1.Pod, ranks Ranks) Pod {
 	if rank, ok := ranks.Of(pod); ok {
 		p.Rank = strconv.Itoa(rank)
 	}
-	_, p.Ready = podinfo.TrueSince(pod, corev1.PodReady)
+	_, p.Ready = podinfo.ConditionTrueSince(pod, corev1.PodReady)
 	for _, s := range allContainerStatuses(pod) {
 		p.Restarts += s.RestartCount
 		ended := s.State.Terminated
@@ -279,7 +279,7 @@ func getPodState(pod *corev1.Pod) string {
 	if !pod.DeletionTimestamp.IsZero() {
 		return "Terminating"
 	}
-	if b := podinfo.WaitingFor(pod); b != nil {
+	if b := podinfo.GetWaitingState(pod); b != nil {
 		return b.Reason
 	}
 	return string(pod.Status.Phase)

@@ -90,7 +90,7 @@ func TestPendingReasons(t *testing.T) {
 			for i, text := range test.pods {
 				o.Pods = append(o.Pods, podFromYAML(t, "bert-node-0-"+string(rune('0'+i)), string(rune('0'+i)), text))
 			}
-			s := StatusOf(o, trainjob.FromCreation, builders.At(10))
+			s := NewStatus(o, trainjob.FromCreation, builders.At(10))
 			var got []string
 			for _, r := range s.PendingReasons {
 				got = append(got, r.Reason+" of "+string(rune('0'+len(r.Pods))))
@@ -116,7 +116,7 @@ func TestStateFromConditions(t *testing.T) {
 	} {
 		job := builders.TrainJob("bert")
 		change(job)
-		s := StatusOf(&Objects{Job: job}, trainjob.FromCreation, builders.At(10))
+		s := NewStatus(&Objects{Job: job}, trainjob.FromCreation, builders.At(10))
 		if s.State != want {
 			t.Errorf("got state %s, want %s", s.State, want)
 		}
@@ -128,7 +128,7 @@ func TestStateFromConditions(t *testing.T) {
 
 func TestRemainingTime(t *testing.T) {
 	running := builders.TrainJob("bert", builders.Deadline(100), builders.TTL(60))
-	s := StatusOf(&Objects{Job: running}, trainjob.FromCreation, running.CreationTimestamp.Add(30*time.Second))
+	s := NewStatus(&Objects{Job: running}, trainjob.FromCreation, running.CreationTimestamp.Add(30*time.Second))
 	if s.Deadline.RemainingSeconds == nil || *s.Deadline.RemainingSeconds != 70 {
 		t.Errorf("got deadline %+v, want 70 seconds remaining", s.Deadline)
 	}
@@ -136,12 +136,12 @@ func TestRemainingTime(t *testing.T) {
 		t.Errorf("got TTL %+v for a running TrainJob, want 60 seconds and no remaining time", s.TTL)
 	}
 	ended := builders.TrainJob("bert", builders.Deadline(100), builders.TTL(60), builders.State(trainer.TrainJobComplete, "Done", builders.At(50)))
-	s = StatusOf(&Objects{Job: ended}, trainjob.FromCreation, builders.At(120))
+	s = NewStatus(&Objects{Job: ended}, trainjob.FromCreation, builders.At(120))
 	if s.TTL.RemainingSeconds == nil || *s.TTL.RemainingSeconds != -10 || s.Deadline.RemainingSeconds != nil {
 		t.Errorf("got TTL %+v and deadline %+v, want the TTL expired 10 seconds ago and the deadline stopped", s.TTL, s.Deadline)
 	}
 	suspended := builders.TrainJob("bert", builders.Deadline(100), builders.Suspended(true))
-	if s = StatusOf(&Objects{Job: suspended}, trainjob.FromResume, builders.At(0)); s.Deadline.ExpirationTime != nil {
+	if s = NewStatus(&Objects{Job: suspended}, trainjob.FromResume, builders.At(0)); s.Deadline.ExpirationTime != nil {
 		t.Errorf("got deadline %+v for a suspended TrainJob, want no expiration time", s.Deadline)
 	}
 }
@@ -162,7 +162,7 @@ func TestRuntimeDrift(t *testing.T) {
 		RuntimeUnknown:   {Snapshot: snapshot},
 	} {
 		o.Job = job
-		if got := StatusOf(&o, trainjob.FromCreation, builders.At(1)).Runtime; got.Drift != want || got.Snapshot != snapshot.Name {
+		if got := NewStatus(&o, trainjob.FromCreation, builders.At(1)).Runtime; got.Drift != want || got.Snapshot != snapshot.Name {
 			t.Errorf("got runtime %+v, want drift %s and snapshot %s", got, want, snapshot.Name)
 		}
 	}
@@ -171,7 +171,7 @@ func TestRuntimeDrift(t *testing.T) {
 func TestStatusReplacedPods(t *testing.T) {
 	first, second, other := podFromYAML(t, "old", "0", "{}"), podFromYAML(t, "new", "0", "{}"), podFromYAML(t, "other", "1", "{}")
 	second.CreationTimestamp = metav1.NewTime(builders.At(20))
-	s := StatusOf(&Objects{Job: builders.TrainJob("bert"), Pods: []corev1.Pod{second, other, first}}, trainjob.FromCreation, builders.At(30))
+	s := NewStatus(&Objects{Job: builders.TrainJob("bert"), Pods: []corev1.Pod{second, other, first}}, trainjob.FromCreation, builders.At(30))
 	if len(s.Pods) != 2 || s.Pods[0].Name != "new" || s.Pods[1].Name != "other" {
 		t.Errorf("got pods %+v, want new and other", s.Pods)
 	}
@@ -180,7 +180,7 @@ func TestStatusReplacedPods(t *testing.T) {
 func TestFailedContainers(t *testing.T) {
 	pod := podFromYAML(t, "bert-node-0-0", "0", `{spec: {nodeName: a}, status: {phase: Failed, containerStatuses: [
 		{name: node, restartCount: 2, state: {terminated: {exitCode: 137, reason: OOMKilled}}}]}}`)
-	s := StatusOf(&Objects{Job: builders.TrainJob("bert"), Pods: []corev1.Pod{pod}}, trainjob.FromCreation, builders.At(30))
+	s := NewStatus(&Objects{Job: builders.TrainJob("bert"), Pods: []corev1.Pod{pod}}, trainjob.FromCreation, builders.At(30))
 	if p := s.Pods[0]; len(p.FailedContainers) != 1 || p.FailedContainers[0].ExitCode != 137 || p.FailedContainers[0].Reason != "OOMKilled" || p.Restarts != 2 {
 		t.Errorf("got pod %+v, want exit code 137, OOMKilled and 2 restarts", p)
 	}

@@ -43,8 +43,8 @@ type Entry struct {
 	Warning bool `json:"warning,omitempty"`
 }
 
-// TimelineOf returns the timeline of a TrainJob up to the given time.
-func TimelineOf(o *Objects, now time.Time) *Timeline {
+// NewTimeline returns the timeline of a TrainJob up to the given time.
+func NewTimeline(o *Objects, now time.Time) *Timeline {
 	job := o.Job
 	if finished, ok := trainjob.FinishTime(job); ok {
 		now = finished
@@ -65,7 +65,7 @@ func TimelineOf(o *Objects, now time.Time) *Timeline {
 		}
 	}
 	// A TrainJob can also fail without a failed pod, for example by exceeding its deadline.
-	if n := len(t.Attempts); StateOf(job) == trainer.TrainJobFailed && (n == 0 || t.Attempts[n-1].Failure == nil) {
+	if n := len(t.Attempts); GetState(job) == trainer.TrainJobFailed && (n == 0 || t.Attempts[n-1].Failure == nil) {
 		t.TrainJob.Failures = append(t.TrainJob.Failures, t.End)
 	}
 	t.addTrainJobEntries(o)
@@ -148,10 +148,10 @@ func (t *Timeline) addJobEntries(child *batchv1.Job) {
 
 func (t *Timeline) addPodEntries(pod *corev1.Pod) {
 	self := "pod/" + pod.Name
-	if at, _ := podinfo.TrueSince(pod, corev1.PodScheduled); !at.IsZero() {
+	if at, _ := podinfo.ConditionTrueSince(pod, corev1.PodScheduled); !at.IsZero() {
 		t.add(at, self, "scheduled to node "+pod.Spec.NodeName, false)
 	}
-	if at, _ := podinfo.TrueSince(pod, corev1.PodReady); !at.IsZero() {
+	if at, _ := podinfo.ConditionTrueSince(pod, corev1.PodReady); !at.IsZero() {
 		t.add(at, self, "ready", false)
 	}
 	for _, s := range allContainerStatuses(pod) {

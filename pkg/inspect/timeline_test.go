@@ -51,8 +51,8 @@ func restartedJob() *Objects {
 	}
 }
 
-func TestTimelineOf(t *testing.T) {
-	timeline := TimelineOf(restartedJob(), builders.At(1000))
+func TestNewTimeline(t *testing.T) {
+	timeline := NewTimeline(restartedJob(), builders.At(1000))
 	if !slices.IsSortedFunc(timeline.Entries, func(a, b Entry) int { return a.Time.Compare(b.Time.Time) }) {
 		t.Errorf("entries are not sorted by time: %+v", timeline.Entries)
 	}
@@ -112,13 +112,13 @@ func TestTimelinePhases(t *testing.T) {
 		o.Job = builders.TrainJob("a", builders.State(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, builders.At(25)))
 		o.Job.Status.StartTime, o.Job.Status.TimeSpent = new(at(0)), &trainer.TimeSpent{PendingSeconds: 25}
 		o.Pods = []corev1.Pod{{ObjectMeta: o.Pods[1].ObjectMeta}}
-		expectRows(t, TimelineOf(o, builders.At(1000)), "TrainJob: Queued 0-25 failed 25", "1 node 0: Queued 3-25")
+		expectRows(t, NewTimeline(o, builders.At(1000)), "TrainJob: Queued 0-25 failed 25", "1 node 0: Queued 3-25")
 	})
 	t.Run("a suspension is reconstructed from the status", func(t *testing.T) {
 		job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.At(75)))
 		job.Status.StartTime, job.Status.FirstRunningTime, job.Status.ResumeTime = new(at(2)), new(at(10)), new(at(70))
 		job.Status.TimeSpent = &trainer.TimeSpent{SuspendedSeconds: 30, LastUpdateTime: at(75)}
-		expectRows(t, TimelineOf(&Objects{Job: job}, builders.At(100)),
+		expectRows(t, NewTimeline(&Objects{Job: job}, builders.At(100)),
 			"TrainJob: Starting 0-10 Running 10-40 Suspended 40-70 Starting 70-75 Running 75-100")
 	})
 	t.Run("recorded transitions keep stalls and earlier failures", func(t *testing.T) {
@@ -142,7 +142,7 @@ func TestTimelinePhases(t *testing.T) {
 		observe(40, trainer.TrainJobPending)
 		observe(50, trainer.TrainJobRunning)
 		status.LastFailure = &trainer.Failure{Attempt: 1, Time: at(59)}
-		expectRows(t, TimelineOf(o, builders.At(60)),
+		expectRows(t, NewTimeline(o, builders.At(60)),
 			"TrainJob: Queued 0-10 Running 10-20 Stalled 20-30 Running 30-40 Starting 40-50 Running 50-60 failed 40 failed 59")
 	})
 }
@@ -150,7 +150,7 @@ func TestTimelinePhases(t *testing.T) {
 func TestTimelineClockSkew(t *testing.T) {
 	o := restartedJob()
 	o.Pods[0].CreationTimestamp, o.Job.Status.FirstRunningTime = at(80), ptr.To(at(1))
-	timeline := TimelineOf(o, builders.At(20))
+	timeline := NewTimeline(o, builders.At(20))
 	for _, row := range slices.Concat([]Row{timeline.TrainJob}, timeline.Attempts[0].Rows, timeline.Attempts[1].Rows) {
 		for i, span := range row.Spans {
 			if span.Duration() < 0 || i > 0 && span.Start.Before(&row.Spans[i-1].End) {
@@ -163,7 +163,7 @@ func TestTimelineClockSkew(t *testing.T) {
 func TestSVGEscaping(t *testing.T) {
 	o := restartedJob()
 	o.Job.Name = `<script>alert("1")</script>&`
-	svg := TimelineOf(o, builders.At(100)).SVG()
+	svg := NewTimeline(o, builders.At(100)).SVG()
 	if strings.Contains(svg, "<script") {
 		t.Error("the TrainJob name is not escaped")
 	}

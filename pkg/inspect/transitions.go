@@ -33,7 +33,7 @@ type Transition struct {
 // Its time is zero if the status does not specify one.
 func CurrentTransition(job *trainer.TrainJob) Transition {
 	status := &job.Status
-	t := Transition{Time: timeOrZero(status.LastTransitionTime), State: StateOf(job), Reason: status.Reason, Message: status.Message}
+	t := Transition{Time: timeOrZero(status.LastTransitionTime), State: GetState(job), Reason: status.Reason, Message: status.Message}
 	for _, c := range status.Conditions { // The upstream controller writes only conditions.
 		if c.Type == string(t.State) && t.Time.IsZero() {
 			t.Time, t.Reason, t.Message = c.LastTransitionTime.Time, cmp.Or(t.Reason, c.Reason), cmp.Or(t.Message, c.Message)
@@ -84,7 +84,7 @@ func Durations(job *trainer.TrainJob, now time.Time) (queue, run time.Duration) 
 
 // firstRunningTime returns the time at which a TrainJob first became Running, or the zero time if it never ran.
 func firstRunningTime(job *trainer.TrainJob) time.Time {
-	status, state := &job.Status, StateOf(job)
+	status, state := &job.Status, GetState(job)
 	if status.FirstRunningTime != nil || status.TimeSpent != nil || state == trainer.TrainJobPending || state == trainer.TrainJobSuspended {
 		return timeOrZero(status.FirstRunningTime)
 	}

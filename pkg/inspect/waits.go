@@ -60,7 +60,7 @@ func podReasons(pods []corev1.Pod) []PendingReason {
 	var all []PendingReason
 	index := map[reasonKey]int{}
 	for _, pod := range Latest(pods) {
-		b := podinfo.WaitingFor(pod)
+		b := podinfo.GetWaitingState(pod)
 		if b == nil || !pod.DeletionTimestamp.IsZero() {
 			continue
 		}

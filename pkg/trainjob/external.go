@@ -44,8 +44,8 @@ func DescribeRuntime(job *trainer.TrainJob, name string) string {
 	return fmt.Sprintf("%s %q", kind.Kind, name)
 }
 
-// OwnRuntimeKind reports whether the kind is ClusterTrainingRuntime or TrainingRuntime.
-func OwnRuntimeKind(kind schema.GroupKind) bool {
+// IsBuiltInRuntimeKind reports whether the kind is ClusterTrainingRuntime or TrainingRuntime.
+func IsBuiltInRuntimeKind(kind schema.GroupKind) bool {
 	return kind == trainer.Kind(trainer.ClusterTrainingRuntimeKind) || kind == trainer.Kind(trainer.TrainingRuntimeKind)
 }
 
@@ -59,16 +59,16 @@ func SupportedKinds(external sets.Set[schema.GroupKind]) string {
 	return strings.Join(append([]string{trainer.ClusterTrainingRuntimeKind, trainer.TrainingRuntimeKind}, kinds...), ", ")
 }
 
-// External reports whether the TrainJob refers to an external runtime, that is, a runtime whose own
+// UsesExternalRuntime reports whether the TrainJob refers to an external runtime, that is, a runtime whose own
 // controller runs the TrainJob from the snapshot. The result does not depend on flags.
-func External(job *trainer.TrainJob) bool {
-	return !OwnRuntimeKind(RuntimeKind(job))
+func UsesExternalRuntime(job *trainer.TrainJob) bool {
+	return !IsBuiltInRuntimeKind(RuntimeKind(job))
 }
 
 // IsDelegated reports whether the controller of an external runtime owns the TrainJob's state,
 // because the TrainJob was allowed to start or the external controller has already set the state.
 func IsDelegated(job *trainer.TrainJob) bool {
-	if !External(job) {
+	if !UsesExternalRuntime(job) {
 		return false
 	}
 	return job.Status.StartTime != nil || isExternalState(job.Status.State, job.Status.Reason) ||
@@ -82,7 +82,7 @@ func IsDelegated(job *trainer.TrainJob) bool {
 func isExternalState(state trainer.TrainJobState, reason string) bool {
 	switch state {
 	case trainer.TrainJobPending:
-		return !pendingReasonsBeforeHandover.Has(reason)
+		return !pendingReasonsBeforeDelegation.Has(reason)
 	case trainer.TrainJobSuspended:
 		return reason != trainer.ReasonSuspended
 	case trainer.TrainJobRunning, trainer.TrainJobComplete, trainer.TrainJobFailed:
@@ -91,7 +91,7 @@ func isExternalState(state trainer.TrainJobState, reason string) bool {
 	return false
 }
 
-var pendingReasonsBeforeHandover = sets.New(
+var pendingReasonsBeforeDelegation = sets.New(
 	trainer.ReasonWaitingForRuntime,
 	trainer.ReasonRuntimeInvalid,
 	trainer.ReasonSnapshotConflict,

@@ -23,7 +23,7 @@ func TestRuntimeKinds(t *testing.T) {
 	} {
 		job := newJob(func(job *trainer.TrainJob) { job.Spec.RuntimeRef = tc.ref })
 		expectEqual(t, "description", description, DescribeRuntime(job, "r"))
-		expectEqual(t, "External() of "+description, tc.external, External(job))
+		expectEqual(t, "UsesExternalRuntime() of "+description, tc.external, UsesExternalRuntime(job))
 	}
 	kinds := sets.New(schema.GroupKind{Group: "example.com", Kind: "B"}, schema.GroupKind{Group: "example.com", Kind: "A"})
 	expectEqual(t, "supported kinds", "ClusterTrainingRuntime, TrainingRuntime, A.example.com, B.example.com", SupportedKinds(kinds))

@@ -24,11 +24,11 @@ const MaxReschedules = 5
 // StoppedByPreflight reports whether the TrainJob failed because of a preflight result that its JobSet does not act on.
 func StoppedByPreflight(job *trainer.TrainJob) bool {
 	status := &job.Status
-	return (tooManyReschedules(status.Preflight) || fatalForElastic(status)) && FailedFor(job, status.Preflight.Reason)
+	return (tooManyReschedules(status.Preflight) || hasFatalElasticPreflight(status)) && FailedWithReason(job, status.Preflight.Reason)
 }
 
-// fatalForElastic reports whether a check stopped an elastic TrainJob. Its Job would only replace the failed pod.
-func fatalForElastic(status *trainer.TrainJobStatus) bool {
+// hasFatalElasticPreflight reports whether a check stopped an elastic TrainJob. Its Job would only replace the failed pod.
+func hasFatalElasticPreflight(status *trainer.TrainJobStatus) bool {
 	return status.Elastic != nil && status.Preflight != nil && status.Preflight.Outcome == string(report.Fatal)
 }
 

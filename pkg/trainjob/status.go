@@ -68,10 +68,10 @@ type PodSummary struct {
 // TrainJob only jobsStatus changes, and nothing changes if another controller finished it.
 func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.TrainJobStatus {
 	next := job.Status.DeepCopy()
-	if Inherited(job) && Finished(job) {
+	if HasForeignStatus(job) && Finished(job) {
 		return next
 	}
-	if External(job) {
+	if UsesExternalRuntime(job) {
 		observed.JobSet = nil // Any JobSet, and jobsStatus, belong to the runtime's controller.
 	} else {
 		next.JobsStatus = jobsStatus(job.Status.JobsStatus, observed)
@@ -134,7 +134,7 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 // hasStarted reports whether the JobSet is unsuspended or, for an external runtime, whether its
 // controller may run the TrainJob.
 func hasStarted(job *trainer.TrainJob, observed Observed) bool {
-	if External(job) {
+	if UsesExternalRuntime(job) {
 		return IsDelegated(job) || (observed.Failure == nil && observed.Blocked == nil && !Suspended(job))
 	}
 	return observed.JobSet != nil && !JobSetSuspended(observed.JobSet)
@@ -149,7 +149,7 @@ func nextState(job *trainer.TrainJob, observed Observed, next *trainer.TrainJobS
 			"before it could be restarted. To restart in this case, exit with a non-zero code on SIGTERM", failure)
 	case end != nil && end.Type == string(jobset.JobSetCompleted):
 		return trainer.TrainJobComplete, end.Reason, end.Message
-	case failedByPreflight(observed.JobSet, next.Preflight), fatalForElastic(next):
+	case failedByPreflight(observed.JobSet, next.Preflight), hasFatalElasticPreflight(next):
 		return trainer.TrainJobFailed, next.Preflight.Reason, preflightMessage(next.Preflight)
 	case end != nil && next.Stall != nil && next.Stall.DeadlineExceeded:
 		return trainer.TrainJobFailed, trainer.ReasonProgressDeadlineExceeded, withCause(fmt.Sprintf(
@@ -176,7 +176,7 @@ func nextState(job *trainer.TrainJob, observed Observed, next *trainer.TrainJobS
 	switch {
 	case observed.Blocked != nil:
 		return trainer.TrainJobPending, observed.Blocked.Reason, observed.Blocked.Message
-	case External(job):
+	case UsesExternalRuntime(job):
 		return trainer.TrainJobPending, trainer.ReasonExternalRuntime,
 			fmt.Sprintf("Waiting for the external controller for %s to update the status. If this persists, check that the controller is running.", RuntimeKind(job))
 	}

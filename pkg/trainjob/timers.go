@@ -23,8 +23,8 @@ const (
 	FromResume DeadlineFrom = "resume"
 )
 
-// DeadlinesFrom returns all valid values of DeadlineFrom.
-func DeadlinesFrom() []DeadlineFrom {
+// DeadlineFromValues returns all valid values of DeadlineFrom.
+func DeadlineFromValues() []DeadlineFrom {
 	return []DeadlineFrom{FromCreation, FromResume}
 }
 

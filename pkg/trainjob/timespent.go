@@ -38,7 +38,7 @@ func TimeSpent(status *trainer.TrainJobStatus, now time.Time) *trainer.TimeSpent
 func NextTimeSpent(job *trainer.TrainJob, next *trainer.TrainJobStatus, now time.Time) *trainer.TimeSpent {
 	current := &job.Status
 	switch {
-	case External(job):
+	case UsesExternalRuntime(job):
 		return nil // The runtime's controller changes the state without updating the totals.
 	case current.TimeSpent == nil:
 		// The time before the first sync is attributed to the first observed state.

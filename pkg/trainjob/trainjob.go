@@ -57,8 +57,8 @@ func FinishTime(job *trainer.TrainJob) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// FailedFor reports whether the TrainJob is Failed with the given reason.
-func FailedFor(job *trainer.TrainJob, reason string) bool {
+// FailedWithReason reports whether the TrainJob is Failed with the given reason.
+func FailedWithReason(job *trainer.TrainJob, reason string) bool {
 	c := terminalCondition(job)
 	return c != nil && c.Type == string(trainer.TrainJobFailed) && c.Reason == reason
 }
@@ -79,9 +79,9 @@ func terminalCondition(job *trainer.TrainJob) *metav1.Condition {
 	return first
 }
 
-// Inherited reports whether only another controller, such as Kubeflow Trainer's, has written
+// HasForeignStatus reports whether only another controller, such as Kubeflow Trainer's, has written
 // the status so far. The children of such a TrainJob may lack this controller's labels.
-func Inherited(job *trainer.TrainJob) bool {
+func HasForeignStatus(job *trainer.TrainJob) bool {
 	return job.Status.Lifecycle == nil && job.Status.State == "" &&
 		(len(job.Status.Conditions) > 0 || len(job.Status.JobsStatus) > 0)
 }
@@ -125,9 +125,9 @@ const (
 	OwnedByPredecessor
 )
 
-// OwnershipOf classifies an object by its controller reference.
-func OwnershipOf(job *trainer.TrainJob, object metav1.Object) Ownership {
-	owner := ControllerOf(object)
+// GetOwnership classifies an object by its controller reference.
+func GetOwnership(job *trainer.TrainJob, object metav1.Object) Ownership {
+	owner := GetTrainJobOwner(object)
 	switch {
 	case owner == nil || owner.Name != job.Name:
 		return NotOwned
@@ -137,8 +137,8 @@ func OwnershipOf(job *trainer.TrainJob, object metav1.Object) Ownership {
 	return OwnedByPredecessor
 }
 
-// ControllerOf returns the object's controller reference if it refers to a TrainJob, or nil.
-func ControllerOf(object metav1.Object) *metav1.OwnerReference {
+// GetTrainJobOwner returns the object's controller reference if it refers to a TrainJob, or nil.
+func GetTrainJobOwner(object metav1.Object) *metav1.OwnerReference {
 	owner := metav1.GetControllerOfNoCopy(object)
 	if owner == nil || schema.FromAPIVersionAndKind(owner.APIVersion, owner.Kind).GroupKind() != Kind {
 		return nil
@@ -149,7 +149,7 @@ func ControllerOf(object metav1.Object) *metav1.OwnerReference {
 // CheckOwner returns a *ReasonError with the given reason unless the TrainJob controls the
 // object. The kind is used in the message.
 func CheckOwner(job *trainer.TrainJob, kind string, object metav1.Object, reason string) error {
-	switch OwnershipOf(job, object) {
+	switch GetOwnership(job, object) {
 	case Owned:
 		return nil
 	case OwnedByPredecessor:

@@ -48,15 +48,15 @@ func TestPredicates(t *testing.T) {
 		"managed explicitly":             {IsManaged(newJob()), true},
 		"managed by MultiKueue":          {IsManaged(newJob(builders.ManagedBy("kueue.x-k8s.io/multikueue"))), false},
 		"suspended by default":           {Suspended(&trainer.TrainJob{}), false},
-		"inherited without a status":     {Inherited(newJob()), false},
-		"inherited with a condition":     {Inherited(newJob(other)), true},
-		"inherited with counters":        {Inherited(newJob(counters)), true},
-		"inherited with a state":         {Inherited(newJob(other, inState(trainer.TrainJobPending, "Reason", 1))), false},
-		"inherited with limits":          {Inherited(newJob(other, limits)), false},
-		"failed for the reason":          {FailedFor(newJob(withCondition("Failed", "True", 1)), "Reason"), true},
-		"failed for another reason":      {FailedFor(newJob(withCondition("Failed", "True", 1)), "Other"), false},
-		"failed for a Complete's reason": {FailedFor(newJob(withCondition("Complete", "True", 1)), "Reason"), false},
-		"failed while unfinished":        {FailedFor(newJob(), "Reason"), false},
+		"inherited without a status":     {HasForeignStatus(newJob()), false},
+		"inherited with a condition":     {HasForeignStatus(newJob(other)), true},
+		"inherited with counters":        {HasForeignStatus(newJob(counters)), true},
+		"inherited with a state":         {HasForeignStatus(newJob(other, inState(trainer.TrainJobPending, "Reason", 1))), false},
+		"inherited with limits":          {HasForeignStatus(newJob(other, limits)), false},
+		"failed for the reason":          {FailedWithReason(newJob(withCondition("Failed", "True", 1)), "Reason"), true},
+		"failed for another reason":      {FailedWithReason(newJob(withCondition("Failed", "True", 1)), "Other"), false},
+		"failed for a Complete's reason": {FailedWithReason(newJob(withCondition("Complete", "True", 1)), "Reason"), false},
+		"failed while unfinished":        {FailedWithReason(newJob(), "Reason"), false},
 		"snapshot recorded":              {SnapshotRecorded(recorded, &metav1.ObjectMeta{UID: "1"}), true},
 		"another snapshot recorded":      {SnapshotRecorded(recorded, &metav1.ObjectMeta{UID: "2"}), false},
 		"no snapshot recorded":           {SnapshotRecorded(newJob(), &metav1.ObjectMeta{UID: "1"}), false},
@@ -101,7 +101,7 @@ func TestOwnership(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			object := &metav1.ObjectMeta{Name: "x", OwnerReferences: []metav1.OwnerReference{OwnerReference(newJob())}}
 			tc.change(&object.OwnerReferences[0])
-			expectEqual(t, "ownership", tc.want, OwnershipOf(newJob(), object))
+			expectEqual(t, "ownership", tc.want, GetOwnership(newJob(), object))
 			err := CheckOwner(newJob(), "JobSet", object, "Conflict")
 			blocked, ok := errors.AsType[*ReasonError](err)
 			if ok != (tc.want != Owned) || (ok && (blocked.Reason != "Conflict" || !strings.HasPrefix(err.Error(), `JobSet "x" `+tc.message))) {

@@ -67,7 +67,7 @@ func newSemaphore(size int) *httpserver.Semaphore {
 func acquire(ctx context.Context, s *httpserver.Semaphore, r *http.Request) (release func(), ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
-	return s.Acquire(ctx, httpserver.ClientOf(r))
+	return s.Acquire(ctx, httpserver.ClientIP(r))
 }
 
 // handler serves one webhook. All handlers share the semaphores.

@@ -20,7 +20,7 @@ import (
 // that field the API server cannot serve the scale subresource.
 func (w *trainJobWebhook) defaultNumNodes(ctx context.Context, job *trainer.TrainJob) {
 	overrides := ptr.Deref(job.Spec.Trainer, trainer.Trainer{})
-	if overrides.NumNodes != nil || trainjob.External(job) {
+	if overrides.NumNodes != nil || trainjob.UsesExternalRuntime(job) {
 		return
 	}
 	runtime := w.cachedRuntime(job)

@@ -63,9 +63,9 @@ func (w *trainJobWebhook) validate(ctx context.Context, request *admissionv1.Adm
 	}
 	var review validation.Review
 	switch {
-	case trainjob.External(job) && w.ExternalKinds.Has(trainjob.RuntimeKind(job)):
+	case trainjob.UsesExternalRuntime(job) && w.ExternalKinds.Has(trainjob.RuntimeKind(job)):
 		review = validation.ExternalTrainJob(old, job)
-	case trainjob.External(job):
+	case trainjob.UsesExternalRuntime(job):
 		review = validation.UnsupportedTrainJob(old, job, w.ExternalKinds)
 	case old == nil:
 		review, err = w.validateCreate(ctx, job)
@@ -123,7 +123,7 @@ func (w *trainJobWebhook) validateUpdate(ctx context.Context, old, job *trainer.
 		return validation.UpdateTrainJob(old, job, nil), nil // The JobSet is not re-rendered.
 	}
 	cm, err := w.Snapshots.ConfigMaps(job.Namespace).Get(runtimesnapshot.Name(job.Name))
-	if err == nil && trainjob.OwnershipOf(job, cm) == trainjob.Owned {
+	if err == nil && trainjob.GetOwnership(job, cm) == trainjob.Owned {
 		if snapshot, err := runtimesnapshot.Decode(cm); err == nil {
 			if review := w.validateAgainst(old, job, snapshot); len(review.Errors) == 0 {
 				return review, nil
@@ -183,7 +183,7 @@ func (w *trainJobWebhook) liveSnapshot(ctx context.Context, job *trainer.TrainJo
 	if ignoreNotFound(err) != nil {
 		return nil, err
 	}
-	if err != nil || trainjob.OwnershipOf(job, cm) != trainjob.Owned {
+	if err != nil || trainjob.GetOwnership(job, cm) != trainjob.Owned {
 		return w.liveRuntime(ctx, job)
 	}
 	snapshot, err := runtimesnapshot.Decode(cm)

@@ -125,7 +125,7 @@ func (s *sample) setState(state trainer.TrainJobState, reason, message string) {
 }
 
 func (s *sample) observe() {
-	s.Summary = history.SummaryOf(s.Job)
+	s.Summary = history.NewSummary(s.Job)
 	s.Transitions = append(s.Transitions, inspect.CurrentTransition(s.Job))
 }
 
@@ -191,7 +191,7 @@ func (s *sample) train(d time.Duration, percentage float64) {
 			},
 		})
 	}
-	s.Summary = history.SummaryOf(s.Job)
+	s.Summary = history.NewSummary(s.Job)
 }
 
 // exit terminates all pods with the same status.

@@ -27,11 +27,11 @@ func newControllers(config controller.Config, nodes metadata.Interface, o *Optio
 	var monitor *progress.Monitor
 	if p := s.progressForPods; p != nil {
 		monitor = &progress.Monitor{URL: p.URL, CABundle: p.CABundle, Clock: config.Clock, OnProbe: config.Metrics.SetProgressProbe}
-		recovery.Reports = func() lifecycle.Reports {
-			return lifecycle.Reports{
-				ReceivedSince: monitor.AvailableSince(),
-				TrustedSince:  s.certs.CACreationTime(),
-				Delay:         o.Progress.Interval + progress.MaxWriteDelay,
+		recovery.ProgressServerState = func() lifecycle.ProgressServerState {
+			return lifecycle.ProgressServerState{
+				AvailableSince: monitor.AvailableSince(),
+				CACreationTime: s.certs.CACreationTime(),
+				MaxReportDelay: o.Progress.Interval + progress.MaxWriteDelay,
 			}
 		}
 	}

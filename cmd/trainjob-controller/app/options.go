@@ -205,9 +205,9 @@ func (o *Options) Validate() error {
 	for _, entry := range o.ExternalRuntimeKinds {
 		kind := schema.ParseGroupKind(entry)
 		check(isValidKind(kind), "external-runtime-kinds", entry, "must be in the format Kind.group, such as SlurmRuntime.slurm.example.com")
-		check(!trainjob.OwnRuntimeKind(kind) && kind != trainjob.Kind, "external-runtime-kinds", entry, "must not be a built-in runtime kind")
+		check(!trainjob.IsBuiltInRuntimeKind(kind) && kind != trainjob.Kind, "external-runtime-kinds", entry, "must not be a built-in runtime kind")
 	}
-	check(slices.Contains(trainjob.DeadlinesFrom(), trainjob.DeadlineFrom(o.ActiveDeadlineFrom)),
+	check(slices.Contains(trainjob.DeadlineFromValues(), trainjob.DeadlineFrom(o.ActiveDeadlineFrom)),
 		"active-deadline-from", o.ActiveDeadlineFrom, "must be creation or resume")
 	check(o.PreflightQuarantine == 0 || o.PreflightQuarantine >= time.Minute,
 		"preflight-quarantine", o.PreflightQuarantine, "must be at least 1m, or 0 to disable quarantine")

@@ -154,12 +154,12 @@ func nextWithoutJob(saved Saved, observed Observed, now time.Time) Step {
 func findConflict(saved Saved, observed Observed) string {
 	job := observed.Job
 	if trainjob.Finished(saved.Job) && !trainjob.Finished(job) {
-		ownJobSet := observed.JobSet != nil && trainjob.OwnershipOf(job, observed.JobSet) == trainjob.Owned
+		ownJobSet := observed.JobSet != nil && trainjob.GetOwnership(job, observed.JobSet) == trainjob.Owned
 		if ownJobSet || startTimeChanged(saved.Job, job) {
 			return fmt.Sprintf("the TrainJob is %s in the backup but has started again in this cluster: delete it and retry", trainjob.TerminalState(saved.Job))
 		}
 	}
-	if cm := observed.Snapshot; cm != nil && trainjob.OwnershipOf(job, cm) != trainjob.Owned {
+	if cm := observed.Snapshot; cm != nil && trainjob.GetOwnership(job, cm) != trainjob.Owned {
 		switch {
 		case !hasReliableStatus(saved.Job) && !isGuard(cm):
 			return fmt.Sprintf("%s: if it has, delete the TrainJob; otherwise delete ConfigMap %q to start it", noStatusMessage, cm.Name)
@@ -169,7 +169,7 @@ func findConflict(saved Saved, observed Observed) string {
 			return fmt.Sprintf("ConfigMap %q contains a different runtime than the backup: delete it and retry", cm.Name)
 		}
 	}
-	if js := observed.JobSet; js != nil && trainjob.OwnershipOf(job, js) == trainjob.NotOwned && !isOrphan(job, js) {
+	if js := observed.JobSet; js != nil && trainjob.GetOwnership(job, js) == trainjob.NotOwned && !isOrphan(job, js) {
 		return fmt.Sprintf("JobSet %q already exists and is not owned by this TrainJob: delete it and retry", js.Name)
 	}
 	return ""
@@ -178,7 +178,7 @@ func findConflict(saved Saved, observed Observed) string {
 // hasReliableStatus reports whether the status can be used to determine if the TrainJob has finished. The
 // status must have been written after the snapshot was taken, and must not just report an orphaned snapshot.
 func hasReliableStatus(job *trainer.TrainJob) bool {
-	return trainjob.Finished(job) || job.Status.RuntimeSnapshot != nil || trainjob.Inherited(job)
+	return trainjob.Finished(job) || job.Status.RuntimeSnapshot != nil || trainjob.HasForeignStatus(job)
 }
 
 // startTimeChanged reports whether the live TrainJob and the saved TrainJob have different start times.
@@ -195,7 +195,7 @@ func desiredStatus(saved *trainer.TrainJob, observed Observed) *trainer.TrainJob
 		snapshot = nil
 	}
 	next := saved.Status.DeepCopy()
-	restored := snapshot != nil && trainjob.OwnershipOf(job, snapshot) == trainjob.Owned
+	restored := snapshot != nil && trainjob.GetOwnership(job, snapshot) == trainjob.Owned
 	if trainjob.Finished(job) {
 		next = job.Status.DeepCopy()
 	} else if restored || (next.Lifecycle == nil && len(next.Conditions) == 0) {
@@ -271,7 +271,7 @@ func nextAdoption(observed Observed) Step {
 
 // isOrphan reports whether an object has no controller, or belongs to an earlier TrainJob with this name.
 func isOrphan(job *trainer.TrainJob, object metav1.Object) bool {
-	return metav1.GetControllerOfNoCopy(object) == nil || trainjob.OwnershipOf(job, object) == trainjob.OwnedByPredecessor
+	return metav1.GetControllerOfNoCopy(object) == nil || trainjob.GetOwnership(job, object) == trainjob.OwnedByPredecessor
 }
 
 // withoutOwner returns a saved snapshot without owner references, so that the controller does

@@ -294,7 +294,7 @@ func checkRestored(t *testing.T, saved Saved, end Observed) {
 		objects = append(objects, supporting.Object)
 	}
 	for _, object := range objects {
-		if trainjob.OwnershipOf(end.Job, object) != trainjob.Owned {
+		if trainjob.GetOwnership(end.Job, object) != trainjob.Owned {
 			t.Errorf("%s has owners %v, want the restored TrainJob", object.GetName(), object.GetOwnerReferences())
 		}
 	}

@@ -108,7 +108,7 @@ func (m *Manager) List(ctx context.Context, job *trainer.TrainJob, kinds []schem
 		// This fails only for an unknown index.
 		cached, _ := informer.GetIndexer().ByIndex(byTrainJob, cache.MetaObjectToName(job).String())
 		for _, item := range cached {
-			if obj := item.(*Object); obj.DeletionTimestamp.IsZero() && trainjob.OwnershipOf(job, obj) == trainjob.Owned {
+			if obj := item.(*Object); obj.DeletionTimestamp.IsZero() && trainjob.GetOwnership(job, obj) == trainjob.Owned {
 				objects = append(objects, obj)
 			}
 		}
@@ -124,7 +124,7 @@ func (m *Manager) List(ctx context.Context, job *trainer.TrainJob, kinds []schem
 const byTrainJob = "trainJob"
 
 func indexByTrainJob(obj *Object) ([]string, error) {
-	if owner := trainjob.ControllerOf(obj); owner != nil {
+	if owner := trainjob.GetTrainJobOwner(obj); owner != nil {
 		return []string{cache.NewObjectName(obj.Namespace, owner.Name).String()}, nil
 	}
 	return nil, nil
@@ -157,7 +157,7 @@ func (m *Manager) startInformer(ctx context.Context, kind schema.GroupVersionKin
 		}
 	})
 	informers.OnChange(ctx, informer, func(obj *Object) {
-		if owner := trainjob.ControllerOf(obj); owner != nil {
+		if owner := trainjob.GetTrainJobOwner(obj); owner != nil {
 			m.enqueue(cache.NewObjectName(obj.Namespace, owner.Name))
 		}
 	})

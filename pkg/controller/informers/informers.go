@@ -154,11 +154,11 @@ func (i *Informers) ConfigMap(namespace, name string) *corev1.ConfigMap {
 	return Get[corev1.ConfigMap](i.ConfigMaps, cache.NewObjectName(namespace, name))
 }
 
-// TrainJobOf returns the TrainJob that controls a pod's JobSet, or nil.
-func (i *Informers) TrainJobOf(pod *podinfo.Pod) *trainer.TrainJob {
+// TrainJobForPod returns the TrainJob that controls a pod's JobSet, or nil.
+func (i *Informers) TrainJobForPod(pod *podinfo.Pod) *trainer.TrainJob {
 	key := cache.NewObjectName(pod.Namespace, pod.JobSetName)
 	job, js := i.TrainJob(key), i.JobSet(key)
-	if job == nil || js == nil || js.UID != pod.JobSetUID || trainjob.OwnershipOf(job, js) != trainjob.Owned {
+	if job == nil || js == nil || js.UID != pod.JobSetUID || trainjob.GetOwnership(job, js) != trainjob.Owned {
 		return nil
 	}
 	return job
@@ -180,7 +180,7 @@ func (i *Informers) Children(job *trainer.TrainJob, js *jobset.JobSet) podinfo.C
 		}
 	}
 	var foreignUID types.UID
-	if other := i.JobSet(cache.MetaObjectToName(job)); other != nil && trainjob.OwnershipOf(job, other) != trainjob.Owned {
+	if other := i.JobSet(cache.MetaObjectToName(job)); other != nil && trainjob.GetOwnership(job, other) != trainjob.Owned {
 		foreignUID = other.UID
 	}
 	for _, pod := range byIndex[podinfo.Pod](i.Pods, byJobSet, job.Namespace, job.Name) {
@@ -203,7 +203,7 @@ func (i *Informers) Children(job *trainer.TrainJob, js *jobset.JobSet) podinfo.C
 	addEvent("JobSet", js.UID)
 
 	oldest := js
-	for _, other := range i.SharingSubdomain(js) {
+	for _, other := range i.JobSetsWithSameSubdomain(js) {
 		if other.CreationTimestamp.Before(&oldest.CreationTimestamp) ||
 			(other.CreationTimestamp.Equal(&oldest.CreationTimestamp) && other.Name < oldest.Name) {
 			oldest, children.ServiceOwner = other, other
@@ -212,9 +212,9 @@ func (i *Informers) Children(job *trainer.TrainJob, js *jobset.JobSet) podinfo.C
 	return children
 }
 
-// SharingSubdomain returns the JobSets in the same namespace that explicitly set the same
+// JobSetsWithSameSubdomain returns the JobSets in the same namespace that explicitly set the same
 // network.subdomain as js.
-func (i *Informers) SharingSubdomain(js *jobset.JobSet) []*jobset.JobSet {
+func (i *Informers) JobSetsWithSameSubdomain(js *jobset.JobSet) []*jobset.JobSet {
 	return byIndex[jobset.JobSet](i.JobSets.Informer(), bySubdomain, js.Namespace, sharedSubdomain(js))
 }
 

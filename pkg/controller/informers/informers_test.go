@@ -146,7 +146,7 @@ func TestTrimJobSet(t *testing.T) {
 	}, informers.TrimJobSet(builders.JobSetOf(job, common, full, func(js *jobset.JobSet) { js.OwnerReferences = nil })))
 }
 
-func TestTrainJobOf(t *testing.T) {
+func TestTrainJobForPod(t *testing.T) {
 	for name, tc := range map[string]struct {
 		objects []ct.Object
 		podOf   *jobset.JobSet
@@ -161,7 +161,7 @@ func TestTrainJobOf(t *testing.T) {
 	} {
 		ct.Run(t, name, func(t *testing.T, f *ct.Fixture) {
 			f.Set(tc.objects...)
-			ct.Expect(t, "found", tc.want, f.Config.Informers.TrainJobOf(podinfo.FromPod(builders.PodOf(tc.podOf, "p"))) != nil)
+			ct.Expect(t, "found", tc.want, f.Config.Informers.TrainJobForPod(podinfo.FromPod(builders.PodOf(tc.podOf, "p"))) != nil)
 		})
 	}
 }

@@ -42,7 +42,7 @@ func Strip[T metav1.Object](obj T) T {
 // identifying metadata and network settings are kept.
 func TrimJobSet(js *jobset.JobSet) *jobset.JobSet {
 	trimmed := &jobset.JobSet{ObjectMeta: identityMetadata(&js.ObjectMeta), Spec: jobset.JobSetSpec{Network: js.Spec.Network}}
-	if trainjob.ControllerOf(js) == nil {
+	if trainjob.GetTrainJobOwner(js) == nil {
 		return trimmed
 	}
 	trimmed.ObjectMeta, trimmed.Status = Strip(js).ObjectMeta, js.Status
@@ -71,7 +71,7 @@ var trainerStepLabels = map[string]string{trainer.LabelAncestorStep: trainer.Ste
 // trimConfigMap deduplicates identical snapshots in memory. If the ConfigMap is not controlled by a
 // TrainJob, only its identifying metadata is kept, because any tenant can set the label that the informer selects on.
 func trimConfigMap(cm *corev1.ConfigMap) *corev1.ConfigMap {
-	if trainjob.ControllerOf(cm) == nil {
+	if trainjob.GetTrainJobOwner(cm) == nil {
 		return &corev1.ConfigMap{ObjectMeta: identityMetadata(&cm.ObjectMeta)}
 	}
 	for key, value := range cm.Data {

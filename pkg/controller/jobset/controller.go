@@ -75,7 +75,7 @@ func (c *Controller) Run(ctx context.Context, workers int) {
 	informers.OnChange(ctx, c.Informers.TrainJobs.Informer(), func(job *trainer.TrainJob) { c.queue.Add(cache.MetaObjectToName(job)) })
 	informers.OnChange(ctx, c.Informers.JobSets.Informer(), c.handleJobSet)
 	informers.OnChange(ctx, c.Informers.ConfigMaps, func(cm *corev1.ConfigMap) {
-		if owner := trainjob.ControllerOf(cm); owner != nil {
+		if owner := trainjob.GetTrainJobOwner(cm); owner != nil {
 			c.enqueueTrainJob(cm.Namespace, owner.Name)
 		}
 	})
@@ -110,7 +110,7 @@ func (c *Controller) enqueueTrainJob(namespace, name string) {
 func (c *Controller) handleJobSet(js *jobset.JobSet) {
 	c.enqueueTrainJob(js.Namespace, js.Name)
 	if c.Informers.JobSet(cache.MetaObjectToName(js)) == nil {
-		for _, other := range c.Informers.SharingSubdomain(js) {
+		for _, other := range c.Informers.JobSetsWithSameSubdomain(js) {
 			c.enqueueTrainJob(other.Namespace, other.Name)
 		}
 	}
@@ -147,7 +147,7 @@ func (c *Controller) updatePod(old, pod *podinfo.Pod) {
 		// The pod status no longer indicates whether the pod failed before deletion. deletePod retains its report.
 		last := *old
 		last.Preflight = nil
-		c.keepFailedPod(&last)
+		c.retainFailedPod(&last)
 	}
 	c.enqueueTrainJob(pod.Namespace, pod.JobSetName)
 	newReport := pod.Preflight != nil && pod.Preflight.Outcome.Worse(report.Pass) && !pod.Preflight.PeerFailed &&
@@ -156,8 +156,8 @@ func (c *Controller) updatePod(old, pod *podinfo.Pod) {
 	if !newReport && !preempted {
 		return
 	}
-	job := c.Informers.TrainJobOf(pod)
-	if job == nil || trainjob.External(job) {
+	job := c.Informers.TrainJobForPod(pod)
+	if job == nil || trainjob.UsesExternalRuntime(job) {
 		return
 	}
 	if newReport {
@@ -172,15 +172,15 @@ func (c *Controller) updatePod(old, pod *podinfo.Pod) {
 // deletePod retains a failed pod for the next sync, because JobSet deletes the pod as soon as it restarts the Jobs.
 func (c *Controller) deletePod(deleted cache.DeletedObject[*podinfo.Pod]) {
 	if pod := deleted.OptionalObj; pod != nil {
-		c.keepFailedPod(pod)
+		c.retainFailedPod(pod)
 		c.queue.Add(cache.NewObjectName(pod.Namespace, pod.JobSetName))
 	}
 }
 
-func (c *Controller) keepFailedPod(pod *podinfo.Pod) {
+func (c *Controller) retainFailedPod(pod *podinfo.Pod) {
 	failed := pod.Preflight != nil && pod.Preflight.Outcome.Worse(report.Warning) ||
 		pod.Failure != nil && pod.Failure.Reason != trainer.FailureDeleted
-	if job := c.Informers.TrainJobOf(pod); job != nil && (failed || pod.Failure != nil) {
+	if job := c.Informers.TrainJobForPod(pod); job != nil && (failed || pod.Failure != nil) {
 		c.state.Update(job, func(s *jobState) {
 			// If several pods were deleted without failing, only the first pod can be the root cause.
 			if len(s.deletedPods) == 0 || (failed && len(s.deletedPods) < podinfo.MaxPreflightNodes) {

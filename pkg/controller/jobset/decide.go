@@ -34,7 +34,7 @@ const (
 func decide(o *observation) (action, time.Duration) {
 	job, js := o.job, o.jobSet
 	switch {
-	case trainjob.External(job) || trainjob.BeingDeleted(job) || o.conflict != nil:
+	case trainjob.UsesExternalRuntime(job) || trainjob.BeingDeleted(job) || o.conflict != nil:
 		return actionNone, 0
 	case js == nil && o.snapshot != nil && !trainjob.Suspended(job):
 		return delayUntilOldPodsExit(o, actionCreate)
@@ -173,7 +173,7 @@ func nodeCounts(o *observation) (current, desired int32) {
 // nodeStatus returns status.nodes and status.elastic. A nil result leaves the field unchanged.
 func nodeStatus(o *observation, blocked *trainjob.ReasonError) (*int32, *trainer.ElasticStatus) {
 	job := o.job
-	if trainjob.Finished(job) || trainjob.External(job) {
+	if trainjob.Finished(job) || trainjob.UsesExternalRuntime(job) {
 		return nil, nil
 	}
 	if current, desired := nodeCounts(o); current > 0 {

@@ -83,7 +83,7 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 	case o.jobSet == nil && o.snapshot == nil && o.snapshotErr == nil && !(trainjob.BeingDeleted(job) && job.Status.StartTime != nil):
 		return 0, nil // The TrainJob is enqueued when the snapshot controller reports a result.
 	}
-	if err := c.confirmNoInheritedJobSet(ctx, o); err != nil {
+	if err := c.confirmNoExistingJobSet(ctx, o); err != nil {
 		return 0, err
 	}
 
@@ -91,7 +91,7 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 	if trainjob.DeadlineExceeded(trainjob.WithRunPolicy(job, o.runPolicy), c.DeadlineFrom, o.now) {
 		action = actionNone // Only record the runtime's deadline, which has already expired.
 	}
-	err := controller.Blocking(c.executeAction(ctx, o, action))
+	err := controller.WrapPermanentError(c.executeAction(ctx, o, action))
 	if err != nil && controller.Classify(err) == controller.Stale {
 		return 0, err
 	}
@@ -104,12 +104,12 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 func (c *Controller) observe(ctx context.Context, job *trainer.TrainJob) *observation {
 	o := &observation{now: c.Clock.Now(), job: job, state: c.state.Get(job)}
 	o.render = sync.OnceValues(func() (*render.Objects, error) { return c.render(o) })
-	if cm := c.Informers.ConfigMap(job.Namespace, runtimesnapshot.Name(job.Name)); cm != nil && trainjob.OwnershipOf(job, cm) == trainjob.Owned {
+	if cm := c.Informers.ConfigMap(job.Namespace, runtimesnapshot.Name(job.Name)); cm != nil && trainjob.GetOwnership(job, cm) == trainjob.Owned {
 		o.snapshot = cm
 	} else {
 		o.snapshotErr = c.snapshotErrors.Get(job)
 	}
-	if trainjob.External(job) {
+	if trainjob.UsesExternalRuntime(job) {
 		return o // Everything else is managed by the runtime's controller.
 	}
 	if js := c.Informers.JobSet(cache.MetaObjectToName(job)); js != nil {
@@ -174,10 +174,10 @@ func (c *Controller) render(o *observation) (*render.Objects, error) {
 	return objects, nil
 }
 
-// confirmNoInheritedJobSet uses a live read to check that a TrainJob inherited from Kubeflow Trainer has no JobSet.
+// confirmNoExistingJobSet uses a live read to check that a TrainJob inherited from Kubeflow Trainer has no JobSet.
 // The Kubeflow Trainer controller may have created a JobSet just before it stopped.
-func (c *Controller) confirmNoInheritedJobSet(ctx context.Context, o *observation) error {
-	if !trainjob.Inherited(o.job) || trainjob.External(o.job) || o.jobSet != nil || o.conflict != nil {
+func (c *Controller) confirmNoExistingJobSet(ctx context.Context, o *observation) error {
+	if !trainjob.HasForeignStatus(o.job) || trainjob.UsesExternalRuntime(o.job) || o.jobSet != nil || o.conflict != nil {
 		return nil
 	}
 	_, err := c.JobSetClient.JobsetV1alpha2().JobSets(o.job.Namespace).Get(ctx, o.job.Name, metav1.GetOptions{})

@@ -54,7 +54,7 @@ func (c wallClock) Now() time.Time { return c.WithTicker.Now().Round(0) }
 func (c *Controller) Run(ctx context.Context, workers int) {
 	informers.OnChange(ctx, c.Informers.TrainJobs.Informer(), c.enqueueTrainJob)
 	informers.OnChange(ctx, c.Informers.JobSets.Informer(), func(js *jobset.JobSet) {
-		if job := c.Informers.TrainJob(cache.MetaObjectToName(js)); job != nil && activePastDeadline(job, js) {
+		if job := c.Informers.TrainJob(cache.MetaObjectToName(js)); job != nil && shouldDeleteJobSet(job, js) {
 			c.deadlineQueue.Add(cache.MetaObjectToName(job))
 		}
 	})
@@ -78,7 +78,7 @@ func (c *Controller) Run(ctx context.Context, workers int) {
 
 func (c *Controller) enqueueTrainJob(job *trainer.TrainJob) {
 	key := cache.MetaObjectToName(job)
-	if _, ok := trainjob.Deadline(job, c.DeadlineFrom, c.Clock.Now()); ok || activePastDeadline(job, c.Informers.JobSet(key)) {
+	if _, ok := trainjob.Deadline(job, c.DeadlineFrom, c.Clock.Now()); ok || shouldDeleteJobSet(job, c.Informers.JobSet(key)) {
 		c.deadlineQueue.Add(key)
 	}
 	if mayNeedRecovery(job) {
@@ -91,12 +91,12 @@ func (c *Controller) enqueueTrainJob(job *trainer.TrainJob) {
 	}
 }
 
-// activePastDeadline reports whether the TrainJob exceeded a deadline or was stopped by preflight, and its JobSet
+// shouldDeleteJobSet reports whether the TrainJob exceeded a deadline or was stopped by preflight, and its JobSet
 // is still active. A finished JobSet is kept, because users may need its pod logs.
-func activePastDeadline(job *trainer.TrainJob, js *jobset.JobSet) bool {
-	expired := trainjob.FailedFor(job, trainer.ReasonDeadlineExceeded) || trainjob.FailedFor(job, trainer.ReasonProgressDeadlineExceeded) ||
+func shouldDeleteJobSet(job *trainer.TrainJob, js *jobset.JobSet) bool {
+	expired := trainjob.FailedWithReason(job, trainer.ReasonDeadlineExceeded) || trainjob.FailedWithReason(job, trainer.ReasonProgressDeadlineExceeded) ||
 		trainjob.StoppedByPreflight(job)
-	return expired && !trainjob.External(job) && trainjob.JobSetActive(js) && trainjob.OwnershipOf(job, js) == trainjob.Owned
+	return expired && !trainjob.UsesExternalRuntime(job) && trainjob.JobSetActive(js) && trainjob.GetOwnership(job, js) == trainjob.Owned
 }
 
 // syncDeadline fails a TrainJob whose deadline has expired. The status write enqueues the
@@ -106,7 +106,7 @@ func (c *Controller) syncDeadline(ctx context.Context, key cache.ObjectName) (ti
 	if job == nil {
 		return 0, nil
 	}
-	if js := c.Informers.JobSet(key); activePastDeadline(job, js) {
+	if js := c.Informers.JobSet(key); shouldDeleteJobSet(job, js) {
 		// The resourceVersion precondition prevents deleting a JobSet that has finished since it was cached.
 		err := c.JobSetClient.JobsetV1alpha2().JobSets(js.Namespace).Delete(ctx, js.Name, deleteOptions(js))
 		if err != nil && !apierrors.IsNotFound(err) {
@@ -127,12 +127,12 @@ func (c *Controller) syncDeadline(ctx context.Context, key cache.ObjectName) (ti
 	// Completion takes precedence over the deadline. The status write's precondition does not cover the
 	// JobSet, and the Failed state is terminal, so get the JobSet from the API server.
 	var observed trainjob.Observed
-	if !trainjob.External(job) {
+	if !trainjob.UsesExternalRuntime(job) {
 		js, err := c.JobSetClient.JobsetV1alpha2().JobSets(job.Namespace).Get(ctx, job.Name, metav1.GetOptions{})
 		if err != nil && !apierrors.IsNotFound(err) {
 			return 0, fmt.Errorf("failed to get JobSet: %w", err)
 		}
-		if err == nil && trainjob.OwnershipOf(job, js) == trainjob.Owned {
+		if err == nil && trainjob.GetOwnership(job, js) == trainjob.Owned {
 			observed.JobSet = js
 		}
 		observed.Pods, _ = podinfo.Summarize(job, observed.JobSet, c.Informers.Children(job, observed.JobSet), now)

@@ -26,8 +26,8 @@ const nodeRecheckInterval = 30 * time.Second
 
 // RecoveryOptions configures how the controller recovers stalled TrainJobs.
 type RecoveryOptions struct {
-	// Reports returns the state of the progress server. If it is nil, missing reports never count as a stall.
-	Reports func() Reports
+	// ProgressServerState returns the state of the progress server. If it is nil, missing reports never count as a stall.
+	ProgressServerState func() ProgressServerState
 	// ForceDeletePods enables the force deletion of terminating pods on unreachable nodes.
 	ForceDeletePods bool
 }
@@ -44,12 +44,12 @@ func mayNeedRecovery(job *trainer.TrainJob) bool {
 // syncRecovery enforces a TrainJob's progress deadline, and handles its pods on unreachable nodes.
 func (c *Controller) syncRecovery(ctx context.Context, key cache.ObjectName) (time.Duration, error) {
 	job := c.Informers.TrainJob(key)
-	if job == nil || trainjob.External(job) {
+	if job == nil || trainjob.UsesExternalRuntime(job) {
 		c.statusRejected.Delete(key)
 		return 0, nil
 	}
 	js := c.Informers.JobSet(key)
-	if js != nil && trainjob.OwnershipOf(job, js) != trainjob.Owned {
+	if js != nil && trainjob.GetOwnership(job, js) != trainjob.Owned {
 		return 0, nil
 	}
 	in := newStallInput(job, js, c.Informers.Children(job, js), c.Clock.Now())
@@ -69,18 +69,18 @@ func (c *Controller) syncStall(ctx context.Context, in stallInput) (_ time.Durat
 	if err := c.failJobs(ctx, job, jobsToFail(in)); err != nil {
 		return 0, err
 	}
-	var reports Reports
-	if c.recovery.Reports != nil {
-		reports = c.recovery.Reports()
-		reports.ReceivedSince = trainjob.Latest(reports.ReceivedSince, c.statusRejected.Get(job))
+	var server ProgressServerState
+	if c.recovery.ProgressServerState != nil {
+		server = c.recovery.ProgressServerState()
+		server.AvailableSince = trainjob.Latest(server.AvailableSince, c.statusRejected.Get(job))
 	}
-	result := evaluateStall(in, reports)
+	result := evaluateStall(in, server)
 	if result.irreversible {
 		// The status write's precondition covers only the TrainJob.
 		if in, err = c.observeLive(ctx, in); err != nil {
 			return 0, err
 		}
-		if result = evaluateStall(in, reports); !result.irreversible {
+		if result = evaluateStall(in, server); !result.irreversible {
 			return 0, controller.ErrStale
 		}
 	}

@@ -30,8 +30,8 @@ const (
 // recoveryFixture has a JobSet with two ready pods, and a progress server that has always been available.
 type recoveryFixture struct {
 	fixture
-	js      *jobset.JobSet
-	reports Reports
+	js     *jobset.JobSet
+	server ProgressServerState
 }
 
 func runWithRecoveryFixture(t *testing.T, name string, test func(*testing.T, *recoveryFixture)) {
@@ -39,7 +39,7 @@ func runWithRecoveryFixture(t *testing.T, name string, test func(*testing.T, *re
 		f := &recoveryFixture{
 			fixture: fixture{Fixture: base},
 			js:      builders.JobSetOf(trainingJob(), withTwoRanks, builders.Jobs(builders.Ready("node"))),
-			reports: Reports{ReceivedSince: builders.Epoch, Delay: reportDelay},
+			server:  ProgressServerState{AvailableSince: builders.Epoch, MaxReportDelay: reportDelay},
 		}
 		f.restart()
 		f.Set(f.js, builders.JobOf(f.js, "node"), builders.PodOf(f.js, "p0"), builders.PodOf(f.js, "p1"))
@@ -49,7 +49,7 @@ func runWithRecoveryFixture(t *testing.T, name string, test func(*testing.T, *re
 
 // restart simulates a controller restart, which discards all in-memory state.
 func (f *recoveryFixture) restart() {
-	f.c = NewController(f.Config, RecoveryOptions{Reports: func() Reports { return f.reports }})
+	f.c = NewController(f.Config, RecoveryOptions{ProgressServerState: func() ProgressServerState { return f.server }})
 	f.ShutDownOnCleanup(f.c.deadlineQueue, f.c.recoveryQueue, f.c.ttlQueue)
 }
 
@@ -246,9 +246,9 @@ func TestNoProgressFalsePositives(t *testing.T) {
 
 	runWithRecoveryFixture(t, "an outage or a leader change grants a full deadline", func(t *testing.T, f *recoveryFixture) {
 		f.Set(trainingJob(reportedAt(100)))
-		f.reports.ReceivedSince = builders.At(1000)
+		f.server.AvailableSince = builders.At(1000)
 		f.syncAt(1000, 1055)
-		f.reports.ReceivedSince = builders.At(1010)
+		f.server.AvailableSince = builders.At(1010)
 		f.syncAt(1055, 1065)
 		f.syncAt(1065, 1095, writeStatus)
 		f.syncAt(1095, 0, getJobSet, listPods, writeStatus)
@@ -278,7 +278,7 @@ func TestNoProgressFalsePositives(t *testing.T) {
 		f.syncAt(160, 185, writeStatus)
 		f.Set(f.report(160))
 		f.syncAt(160, 215, writeStatus)
-		f.reports.TrustedSince = builders.At(170)
+		f.server.CACreationTime = builders.At(170)
 		f.syncAt(9999, 0)
 		ct.Expect(t, "lastFailure", nil, f.job().Status.LastFailure)
 	})

@@ -22,16 +22,16 @@ const (
 	failureStallWindow = time.Minute
 )
 
-// Reports specifies the period in which missing progress reports indicate that a TrainJob is hung.
-type Reports struct {
-	// ReceivedSince is when the progress server last started receiving reports without interruption. It is
+// ProgressServerState specifies the period in which missing progress reports indicate that a TrainJob is hung.
+type ProgressServerState struct {
+	// AvailableSince is when the progress server last started receiving reports without interruption. It is
 	// the current time during an outage, so that every TrainJob's progress deadline restarts after the outage.
-	ReceivedSince time.Time
-	// TrustedSince is when the CA was created. Training code that started earlier may still use
+	AvailableSince time.Time
+	// CACreationTime is when the CA was created. Training code that started earlier may still use
 	// the previous CA.
-	TrustedSince time.Time
-	// Delay is the longest time from the arrival of a report until it appears in the status.
-	Delay time.Duration
+	CACreationTime time.Time
+	// MaxReportDelay is the longest time from the arrival of a report until it appears in the status.
+	MaxReportDelay time.Duration
 }
 
 // stallInput is the state of a TrainJob and its descendants at a point in time.
@@ -63,7 +63,7 @@ type stallResult struct {
 
 // evaluateStall applies the stall rules and has no side effects. A stall is reported after half of the
 // progress deadline. A stall that has exceeded the deadline persists until the next attempt starts.
-func evaluateStall(in stallInput, reports Reports) (result stallResult) {
+func evaluateStall(in stallInput, server ProgressServerState) (result stallResult) {
 	status, deadline := &in.job.Status, trainjob.ProgressDeadline(in.job)
 	elapsed := func(since time.Time, d time.Duration) bool {
 		remaining := since.Add(d).Sub(in.now)
@@ -94,9 +94,9 @@ func evaluateStall(in stallInput, reports Reports) (result stallResult) {
 	}
 	// Missing reports count as a stall only if the training code has reported before and can currently send reports.
 	if attempt := status.Attempt; attempt != nil && deadline > 0 && status.LastProgressTime != nil &&
-		!reports.ReceivedSince.IsZero() && !attempt.ReadyTime.Time.Before(reports.TrustedSince) {
+		!server.AvailableSince.IsZero() && !attempt.ReadyTime.Time.Before(server.CACreationTime) {
 		silent := trainjob.Latest(status.LastProgressTime.Time, attempt.ReadyTime.Time)
-		if counted := trainjob.Latest(silent, reports.ReceivedSince).Add(reports.Delay); cause == nil || counted.Before(start) {
+		if counted := trainjob.Latest(silent, server.AvailableSince).Add(server.MaxReportDelay); cause == nil || counted.Before(start) {
 			message := "the training code has not reported progress since " + silent.UTC().Format(time.RFC3339)
 			cause, since, start = cmp.Or(cause, &trainer.Failure{Reason: string(trainer.StallNoProgress), Message: message}), silent, counted
 		}

@@ -17,7 +17,7 @@ import (
 	ct "github.com/trainjob/controller/test/controllertest"
 )
 
-// reportDelay is Reports.Delay in these tests.
+// reportDelay is ProgressServerState.MaxReportDelay in these tests.
 const reportDelay = 25 * time.Second
 
 func timeAt(second int) metav1.Time { return metav1.NewTime(builders.At(second)) }
@@ -67,18 +67,18 @@ type testInput struct {
 	job      *trainer.TrainJob
 	jobSet   *jobset.JobSet
 	children podinfo.Children
-	reports  Reports
+	server   ProgressServerState
 }
 
 // newInput returns the input for trainingJob, with one Job and no pods.
-func newInput(now int, opts ...inputOption) (stallInput, Reports) {
-	in := testInput{job: trainingJob(), reports: Reports{ReceivedSince: builders.Epoch, Delay: reportDelay}}
+func newInput(now int, opts ...inputOption) (stallInput, ProgressServerState) {
+	in := testInput{job: trainingJob(), server: ProgressServerState{AvailableSince: builders.Epoch, MaxReportDelay: reportDelay}}
 	in.jobSet = builders.JobSetOf(in.job, withTwoRanks)
 	withJob()(&in)
 	for _, opt := range opts {
 		opt(&in)
 	}
-	return newStallInput(in.job, in.jobSet, in.children, builders.At(now)), in.reports
+	return newStallInput(in.job, in.jobSet, in.children, builders.At(now)), in.server
 }
 
 func withTrainJob(opt builders.TrainJobOption) inputOption {
@@ -116,7 +116,7 @@ func TestEvaluateStall(t *testing.T) {
 		succeeded  = builders.Phase(corev1.PodSucceeded)
 		noDeadline = func(in *testInput) { in.job.Spec.ProgressDeadlineSeconds = nil }
 		noAttempt  = func(in *testInput) { in.job.Status.Attempt = nil }
-		outage     = func(in *testInput) { in.reports.ReceivedSince = builders.At(180) }
+		outage     = func(in *testInput) { in.server.AvailableSince = builders.At(180) }
 		failed     = func(reason string, second int) inputOption {
 			return withFailure(trainer.Failure{Reason: reason, Pod: "p0", Time: timeAt(second)})
 		}
@@ -133,8 +133,8 @@ func TestEvaluateStall(t *testing.T) {
 		"silent below half":          {now: 154, opts: options{silent}, requeueSeconds: 1},
 		"silent without a deadline":  {now: 9999, opts: options{silent, noDeadline}},
 		"silent before pods are up":  {now: 9999, opts: options{silent, pending, noAttempt}},
-		"silent, no progress server": {now: 9999, opts: options{silent, func(in *testInput) { in.reports = Reports{} }}},
-		"silent, older than the CA":  {now: 9999, opts: options{silent, func(in *testInput) { in.reports.TrustedSince = builders.At(11) }}},
+		"silent, no progress server": {now: 9999, opts: options{silent, func(in *testInput) { in.server = ProgressServerState{} }}},
+		"silent, older than the CA":  {now: 9999, opts: options{silent, func(in *testInput) { in.server.CACreationTime = builders.At(11) }}},
 		"silent for half": {
 			now: 155, opts: options{silent}, stall: "NoProgress since 100", requeueSeconds: 30,
 			message: "Training is stalled: the training code has not reported progress since 2026-03-01T12:01:40Z",
@@ -214,8 +214,8 @@ func TestEvaluateStall(t *testing.T) {
 		"a pod of a Job that is healthy": {now: 9999, opts: options{pending, noAttempt, stuck}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			in, reports := newInput(tc.now, tc.opts...)
-			result := evaluateStall(in, reports)
+			in, server := newInput(tc.now, tc.opts...)
+			result := evaluateStall(in, server)
 			var stall string
 			if s := result.stall; s != nil {
 				stall = fmt.Sprintf("%s since %.0f%s", s.Reason, s.Since.Sub(builders.Epoch).Seconds(), map[bool]string{true: "!"}[s.DeadlineExceeded])
@@ -235,7 +235,7 @@ func TestEvaluateStall(t *testing.T) {
 			ct.Expect(t, "requeue delay", time.Duration(tc.requeueSeconds)*time.Second, result.requeueAfter)
 
 			in.job.Status.Stall = result.stall
-			ct.Expect(t, "stall in the next sync", result.stall, evaluateStall(in, reports).stall)
+			ct.Expect(t, "stall in the next sync", result.stall, evaluateStall(in, server).stall)
 		})
 	}
 }

@@ -104,8 +104,8 @@ func (c *Controller) Run(ctx context.Context) {
 // handlePod marks a rescheduled pod's node for exclusion. If the check reported a node fault, the node is also
 // quarantined. For a multi-node TrainJob, the quarantine is deferred until another node passes the same check.
 func (c *Controller) handlePod(pod *podinfo.Pod) {
-	job, r := c.Informers.TrainJobOf(pod), ptr.Deref(pod.Preflight, podinfo.Report{})
-	if job == nil || trainjob.External(job) || pod.Node == "" ||
+	job, r := c.Informers.TrainJobForPod(pod), ptr.Deref(pod.Preflight, podinfo.Report{})
+	if job == nil || trainjob.UsesExternalRuntime(job) || pod.Node == "" ||
 		r.Outcome != report.Reschedule && len(pod.PassedChecks) == 0 && pod.NodeFault == nil {
 		return
 	}

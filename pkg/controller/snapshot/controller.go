@@ -59,7 +59,7 @@ func NewController(config controller.Config, externalKinds sets.Set[schema.Group
 const byRuntime = "runtime"
 
 func indexByRuntime(job *trainer.TrainJob) ([]string, error) {
-	if trainjob.Finished(job) || trainjob.External(job) {
+	if trainjob.Finished(job) || trainjob.UsesExternalRuntime(job) {
 		return nil, nil
 	}
 	return []string{runtimeKey(job).String()}, nil
@@ -96,7 +96,7 @@ func (c *Controller) handleRuntime(runtime metav1.Object) {
 	jobs, _ := c.Informers.TrainJobs.Informer().GetIndexer().ByIndex(byRuntime, cache.MetaObjectToName(runtime).String())
 	for _, obj := range jobs {
 		job := obj.(*trainer.TrainJob)
-		if cm := c.Informers.ConfigMap(job.Namespace, runtimesnapshot.Name(job.Name)); cm == nil || trainjob.OwnershipOf(job, cm) != trainjob.Owned {
+		if cm := c.Informers.ConfigMap(job.Namespace, runtimesnapshot.Name(job.Name)); cm == nil || trainjob.GetOwnership(job, cm) != trainjob.Owned {
 			c.enqueueTrainJob(job)
 		}
 	}
@@ -114,7 +114,7 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 		return 0, nil
 	}
 	cached := c.Informers.ConfigMap(job.Namespace, runtimesnapshot.Name(job.Name))
-	if cached != nil && trainjob.OwnershipOf(job, cached) == trainjob.Owned {
+	if cached != nil && trainjob.GetOwnership(job, cached) == trainjob.Owned {
 		c.expectations.Update(job, func(e *controller.Expectation) { *e = controller.Expectation{Existed: true} })
 		c.lastErrors.Set(job, nil)
 		return 0, nil
@@ -123,7 +123,7 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 		return wait, nil
 	}
 
-	err := controller.Blocking(c.ensureSnapshot(ctx, job, cached))
+	err := controller.WrapPermanentError(c.ensureSnapshot(ctx, job, cached))
 	if err != nil && controller.Classify(err) == controller.Stale {
 		return 0, err
 	}
@@ -151,7 +151,7 @@ func (c *Controller) ensureSnapshot(ctx context.Context, job *trainer.TrainJob, 
 	// Do a live read if such a ConfigMap is likely to exist, and once before reporting that the snapshot cannot be created.
 	lastReason := reasonForError(c.lastErrors.Get(job))
 	notRuledOut := lastReason == "" || lastReason == trainer.ReasonCreationFailed
-	if lastReason == trainer.ReasonSnapshotConflict || (notRuledOut && (err != nil || trainjob.Inherited(job))) {
+	if lastReason == trainer.ReasonSnapshotConflict || (notRuledOut && (err != nil || trainjob.HasForeignStatus(job))) {
 		if adoptErr := c.adopt(ctx, job); !apierrors.IsNotFound(adoptErr) {
 			return adoptErr
 		}
@@ -180,7 +180,7 @@ func (c *Controller) ensureSnapshot(ctx context.Context, job *trainer.TrainJob, 
 // newSnapshot reads and encodes the TrainJob's runtime. A built-in runtime is snapshotted only if it
 // renders successfully for the TrainJob, so that errors can still be fixed by editing the runtime.
 func (c *Controller) newSnapshot(ctx context.Context, job *trainer.TrainJob) (*corev1.ConfigMap, error) {
-	if trainjob.External(job) {
+	if trainjob.UsesExternalRuntime(job) {
 		runtime, err := c.external.get(ctx, job)
 		if err != nil {
 			return nil, err

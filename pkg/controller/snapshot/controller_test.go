@@ -119,7 +119,7 @@ func TestSyncHandler(t *testing.T) {
 	runWithFixture(t, "creates the snapshot once", func(t *testing.T, f *fixture) {
 		f.Set(torch, builders.TrainJob("a"))
 		f.expectSnapshotCreated(create)
-		ct.Expect(t, "owner", trainjob.Owned, trainjob.OwnershipOf(builders.TrainJob("a"), f.snapshot()))
+		ct.Expect(t, "owner", trainjob.Owned, trainjob.GetOwnership(builders.TrainJob("a"), f.snapshot()))
 		ct.Expect(t, "immutable", new(true), f.snapshot().Immutable)
 		f.ExpectEvents(`Normal SnapshotCreated Created snapshot "a-runtime-snapshot" of ClusterTrainingRuntime "torch"`)
 		f.ExpectCount(1, "snapshots_created_total")

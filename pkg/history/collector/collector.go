@@ -202,7 +202,7 @@ func (c *Collector) onChild(object metav1.Object, parent types.UID, deleted bool
 
 // ownerUID returns the UID of the TrainJob that controls object, or "" if there is none.
 func ownerUID(object metav1.Object) types.UID {
-	if ref := trainjob.ControllerOf(object); ref != nil {
+	if ref := trainjob.GetTrainJobOwner(object); ref != nil {
 		return ref.UID
 	}
 	return ""

@@ -124,7 +124,7 @@ type snapshot struct {
 // trimSnapshot keeps the data of a ConfigMap only if it is the runtime snapshot of the TrainJob that controls it.
 func (c *Collector) trimSnapshot(cm *corev1.ConfigMap) *snapshot {
 	name, isSnapshot := runtimesnapshot.TrainJobName(cm.Name)
-	owner, text := trainjob.ControllerOf(cm), cm.Data[runtimesnapshot.DataKey]
+	owner, text := trainjob.GetTrainJobOwner(cm), cm.Data[runtimesnapshot.DataKey]
 	budget := c.budget
 	if job := getCached[trainer.TrainJob](c.trainJobs, cm.Namespace, name); job == nil || owner == nil || job.UID != owner.UID {
 		budget = c.unownedBudget

@@ -136,8 +136,8 @@ func newJobView(record *history.Record, now time.Time) (*jobView, error) {
 	o, until := record.Objects(now), record.ObservedUntil(now)
 	v := &jobView{
 		Record:   record,
-		Status:   inspect.StatusOf(o, trainjob.FromCreation, until),
-		Timeline: inspect.TimelineOf(o, until),
+		Status:   inspect.NewStatus(o, trainjob.FromCreation, until),
+		Timeline: inspect.NewTimeline(o, until),
 		Phases:   inspect.Phases,
 		Pods:     inspect.AllPods(o),
 	}
@@ -192,7 +192,7 @@ func renderJobSet(record *history.Record) (string, error) {
 	if record.Snapshot == "" {
 		return "", errors.New("no runtime snapshot was recorded")
 	}
-	if !trainjob.OwnRuntimeKind(trainjob.RuntimeKind(record.Job)) {
+	if !trainjob.IsBuiltInRuntimeKind(trainjob.RuntimeKind(record.Job)) {
 		return "", errors.New("the TrainJob uses an external runtime")
 	}
 	runtime, err := runtimesnapshot.Decode(&corev1.ConfigMap{Data: map[string]string{runtimesnapshot.DataKey: record.Snapshot}})

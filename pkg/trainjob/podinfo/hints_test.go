@@ -25,7 +25,7 @@ func TestSchedulingHint(t *testing.T) {
 	} {
 		t.Run(cause, func(t *testing.T) {
 			pod := builders.PodOf(js, "p", builders.Unschedulable("0/3 nodes are available: "+cause+". preemption: 3 Insufficient memory."))
-			if got := WaitingFor(pod).Hint; !strings.HasPrefix(got, want) {
+			if got := GetWaitingState(pod).Hint; !strings.HasPrefix(got, want) {
 				t.Errorf("Got hint %q, want %q", got, want)
 			}
 		})

@@ -85,7 +85,7 @@ type Pod struct {
 
 // FromPod converts a pod to its cached form.
 func FromPod(pod *corev1.Pod) *Pod {
-	_, ready := TrueSince(pod, corev1.PodReady)
+	_, ready := ConditionTrueSince(pod, corev1.PodReady)
 	info := &Pod{
 		Identity:     identityFromMeta(&pod.ObjectMeta),
 		Member:       memberFromLabels(pod.Labels),
@@ -99,8 +99,8 @@ func FromPod(pod *corev1.Pod) *Pod {
 	}
 	info.Preflight, info.PassedChecks, info.NodeFault = preflightReport(pod)
 	info.Failure = getPodFailure(pod, info.Preflight)
-	if waiting := WaitingFor(pod); waiting != nil {
-		_, mounted := TrueSince(pod, corev1.PodReadyToStartContainers)
+	if waiting := GetWaitingState(pod); waiting != nil {
+		_, mounted := ConditionTrueSince(pod, corev1.PodReadyToStartContainers)
 		info.Mounting = waiting.Reason == reasonCreating && !mounted
 		if waiting.Hint != "" {
 			waiting.Message = intern(waiting.Message)
@@ -239,8 +239,8 @@ func memberFromLabels(labels map[string]string) Member {
 	return member
 }
 
-// TrueSince returns when a pod condition became True, and false if it is not True.
-func TrueSince(pod *corev1.Pod, conditionType corev1.PodConditionType) (metav1.Time, bool) {
+// ConditionTrueSince returns when a pod condition became True, and false if it is not True.
+func ConditionTrueSince(pod *corev1.Pod, conditionType corev1.PodConditionType) (metav1.Time, bool) {
 	if c := getPodCondition(pod, conditionType); c.Status == corev1.ConditionTrue {
 		return c.LastTransitionTime, true
 	}

@@ -38,8 +38,8 @@ var imageReasons = []string{
 	"ImageInspectError", "RegistryUnavailable", "SignatureValidationFailed",
 }
 
-// WaitingFor returns why a pod is not ready, or nil if it is ready or has terminated.
-func WaitingFor(pod *corev1.Pod) *Waiting {
+// GetWaitingState returns why a pod is not ready, or nil if it is ready or has terminated.
+func GetWaitingState(pod *corev1.Pod) *Waiting {
 	if pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed {
 		return nil
 	}

@@ -25,7 +25,7 @@ func parse[T any](t *testing.T, text string) *T {
 	return obj
 }
 
-func TestWaitingFor(t *testing.T) {
+func TestGetWaitingState(t *testing.T) {
 	// scheduled returns a pod on a node, with a sidecar named "proxy" and the given status.
 	scheduled := func(status string) string {
 		return `{metadata: {name: p}, spec: {nodeName: a, initContainers: [{name: proxy, restartPolicy: Always}, {name: fetch}]}, status: {` + status + `}}`
@@ -96,7 +96,7 @@ func TestWaitingFor(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := ""
-			if w := WaitingFor(parse[corev1.Pod](t, tc.pod)); w != nil {
+			if w := GetWaitingState(parse[corev1.Pod](t, tc.pod)); w != nil {
 				got = w.Reason + " | " + w.Message + " | " + w.Hint + "."
 			}
 			if !strings.HasPrefix(got, tc.want) || (got == "") != (tc.want == "") {

@@ -132,9 +132,9 @@ func (w logWriter) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// ClientOf returns the IP address that identifies the sender of r. It ignores headers such as X-Forwarded-For,
+// ClientIP returns the IP address that identifies the sender of r. It ignores headers such as X-Forwarded-For,
 // which the sender controls.
-func ClientOf(r *http.Request) string { return hostFromAddress(r.RemoteAddr) }
+func ClientIP(r *http.Request) string { return hostFromAddress(r.RemoteAddr) }
 
 func hostFromAddress(address string) string {
 	host, _, _ := net.SplitHostPort(address)

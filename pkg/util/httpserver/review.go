@@ -52,7 +52,7 @@ func NewReviewLimiter() *ReviewLimiter {
 // Do returns a TooManyRequests status error if the client has failed too often, and ErrOverloaded if the queue is
 // full or the request has waited for two seconds.
 func (l *ReviewLimiter) Do(r *http.Request, review func(context.Context) (failed bool)) error {
-	client := ClientOf(r)
+	client := ClientIP(r)
 	if err := l.checkFailures(client); err != nil {
 		return err
 	}

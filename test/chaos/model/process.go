@@ -74,8 +74,8 @@ func runProcess(ctx context.Context, n *network) {
 	var recovery lifecycle.RecoveryOptions
 	monitor := &progress.Monitor{URL: "https://progress", Clock: shared.Clock, Transport: progressService{sim: n.sim}}
 	if n.sim.reporting {
-		recovery.Reports = func() lifecycle.Reports {
-			return lifecycle.Reports{ReceivedSince: monitor.AvailableSince(), Delay: reportInterval + progress.MaxWriteDelay}
+		recovery.ProgressServerState = func() lifecycle.ProgressServerState {
+			return lifecycle.ProgressServerState{AvailableSince: monitor.AvailableSince(), MaxReportDelay: reportInterval + progress.MaxWriteDelay}
 		}
 	}
 	lifecycleController := lifecycle.NewController(withClients(shared, n, "lifecycle"), recovery)

@@ -131,7 +131,7 @@ func (a *Authorizer) Authenticate(r *http.Request) (*auth.User, error) {
 	review := func(ctx context.Context) (failed bool) {
 		response, ok, err := a.authenticator.AuthenticateRequest(r.WithContext(ctx))
 		if !ok {
-			klog.FromContext(ctx).V(2).Info("Rejected credentials", "client", httpserver.ClientOf(r), "err", err)
+			klog.FromContext(ctx).V(2).Info("Rejected credentials", "client", httpserver.ClientIP(r), "err", err)
 			a.known.Remove(key)
 			return true
 		}
