@@ -29,13 +29,13 @@ type Config struct {
 	TrainerClient trainerclientset.Interface
 	JobSetClient  jobsetclientset.Interface
 	DynamicClient dynamic.Interface
-	// Informers must have synced before a controller runs.
+	// Informers holds the shared informers. Their caches must be synced before a controller starts.
 	Informers     *informers.Informers
 	SnapshotCache *runtimesnapshot.Cache
 	Recorder      record.EventRecorder
 	Clock         clock.WithTicker
 	Metrics       *metrics.Metrics
-	// DeadlineFrom selects when active deadlines start counting.
+	// DeadlineFrom specifies the start time for activeDeadlineSeconds.
 	DeadlineFrom trainjob.DeadlineFrom
 	// DrainTimeout is how long in-flight syncs may continue during shutdown.
 	DrainTimeout time.Duration

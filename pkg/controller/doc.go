@@ -6,7 +6,7 @@
 //	API server -> shared informers -> rate-limited work queue -> syncHandler(key):
 //	    read listers -> pure decision -> write with preconditions -> events and metrics
 //
-// A sync compares the desired state with the cached objects and can be repeated at any time.
+// A sync is idempotent and compares the desired state with the cached objects.
 // It reads from the API server only before an irreversible write, or for the few objects that
 // are not cached by an informer. No in-memory state needs to survive a restart.
 //

@@ -20,7 +20,7 @@ var ErrStale = errors.New("informer cache is stale")
 type ErrorClass int
 
 const (
-	// Stale means that the sync acted on outdated information: an object has been updated, created
+	// Stale means that the sync used stale data: an object has been updated, created
 	// or deleted, or its namespace is being deleted. This is expected and is not reported.
 	Stale ErrorClass = iota
 	// Retryable means that the API server was unreachable or overloaded. The error is logged.

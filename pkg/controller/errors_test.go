@@ -49,11 +49,11 @@ func TestClassify(t *testing.T) {
 			}
 			blocked, ok := errors.AsType[*trainjob.ReasonError](WrapPermanentError(err))
 			if ok != (tc.want == Permanent) || (ok && blocked.Reason != trainer.ReasonCreationFailed) {
-				t.Errorf("WrapPermanentError() = %#v", WrapPermanentError(err))
+				t.Errorf("WrapPermanentError() = %#v, want reason CreationFailed only for a Permanent error", WrapPermanentError(err))
 			}
 		})
 	}
 	if err := WrapPermanentError(nil); err != nil {
-		t.Errorf("WrapPermanentError(nil) = %v", err)
+		t.Errorf("WrapPermanentError(nil) = %v, want nil", err)
 	}
 }

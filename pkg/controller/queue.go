@@ -28,8 +28,8 @@ const (
 )
 
 // SyncHandler reconciles the object with the given key. It is never called concurrently for
-// the same key. An error causes a retry with backoff. A positive requeueAfter causes another
-// sync after at most that long, so a handler must recompute and return it on every call.
+// the same key. An error causes a retry with backoff. A positive requeueAfter requeues the key. The next sync may
+// happen earlier, so a handler must recompute and return the delay on every call.
 type SyncHandler func(ctx context.Context, key cache.ObjectName) (requeueAfter time.Duration, err error)
 
 // Queue is a rate-limited work queue with its worker loop. It serves namespaces round-robin, and
@@ -69,11 +69,11 @@ func NewQueue(name metrics.Queue, config *Config, syncHandler SyncHandler) *Queu
 	}
 }
 
-// Add requests a sync of the key.
+// Add enqueues a key.
 func (q *Queue) Add(key cache.ObjectName) { q.workqueue.Add(key) }
 
-// Run processes keys with the given number of workers until ctx is done. In-flight syncs then
-// have Config.DrainTimeout to finish. The remaining keys are dropped, because the next leader relists all objects.
+// Run starts the given number of workers and blocks until ctx is done. It then waits up to Config.DrainTimeout for
+// in-flight syncs. Queued keys are dropped, because the next leader relists all objects.
 func (q *Queue) Run(ctx context.Context, workers int) {
 	logger := klog.FromContext(ctx).WithValues("queue", q.name)
 	syncCtx, cancelSyncs := context.WithCancel(klog.NewContext(context.WithoutCancel(ctx), logger))

@@ -169,9 +169,9 @@ func TestQueueNamespaceLimit(t *testing.T) {
 }
 
 func TestQueueShutdown(t *testing.T) {
-	for name, tc := range map[string]struct{ syncTakes, want time.Duration }{
-		"a sync in progress finishes":             {syncTakes: 3 * time.Second, want: 3 * time.Second},
-		"a sync is canceled at the drain timeout": {syncTakes: time.Hour, want: 10 * time.Second},
+	for name, tc := range map[string]struct{ syncDuration, want time.Duration }{
+		"a sync in progress finishes":             {syncDuration: 3 * time.Second, want: 3 * time.Second},
+		"a sync is canceled at the drain timeout": {syncDuration: time.Hour, want: 10 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -179,7 +179,7 @@ func TestQueueShutdown(t *testing.T) {
 				runQueue(t, metrics.New(), func(ctx context.Context, _ cache.ObjectName) (time.Duration, error) {
 					syncs++
 					select {
-					case <-time.After(tc.syncTakes):
+					case <-time.After(tc.syncDuration):
 					case <-ctx.Done():
 					}
 					return 0, ctx.Err()

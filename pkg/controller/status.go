@@ -14,7 +14,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// Event reasons, in addition to the status reasons that are also used for events.
+// Event reasons. Status reasons are also used as event reasons.
 const (
 	EventCompleted               = "Completed"
 	EventFailed                  = "Failed"
@@ -45,8 +45,8 @@ var blockerEvents = map[string]string{
 	trainer.BlockerKindService: EventServiceConflict,
 }
 
-// WriteStatus patches the TrainJob's status to next, which trainjob.Next computed from observed,
-// and then records the events and metrics for the change. It reports whether the TrainJob changed.
+// WriteStatus patches the TrainJob's status and records events and metrics for the transition. next is the new status,
+// computed from observed. It reports whether the TrainJob was modified.
 //
 // It returns a Stale error if the TrainJob has changed since it was cached, so each transition
 // is written and recorded only once, even across restarts and leader changes.
@@ -71,7 +71,8 @@ func (c *Config) recordEvents(job *trainer.TrainJob, next *trainer.TrainJobStatu
 	old := &job.Status
 	if old.RuntimeSnapshot != nil && old.RuntimeSnapshot.Digest != next.RuntimeSnapshot.Digest {
 		c.Eventf(job, corev1.EventTypeWarning, EventRuntimeSnapshotReplaced,
-			"ConfigMap %q was deleted and has been recreated from a runtime that has changed", next.RuntimeSnapshot.Name)
+			"Recreated deleted snapshot ConfigMap %q. The runtime has changed since the original snapshot was taken.",
+			next.RuntimeSnapshot.Name)
 	}
 	if old.State == trainer.TrainJobSuspended && (next.State == trainer.TrainJobPending || next.State == trainer.TrainJobRunning) {
 		c.Eventf(job, corev1.EventTypeNormal, EventResumed, "Resumed the TrainJob")
@@ -117,7 +118,7 @@ func (c *Config) recordEvents(job *trainer.TrainJob, next *trainer.TrainJobStatu
 
 func (c *Config) recordMetrics(job *trainer.TrainJob, next *trainer.TrainJobStatus) {
 	if trainjob.HasForeignStatus(job) {
-		return // The times of its earlier transitions are unknown.
+		return // Transition times are unknown for a migrated TrainJob.
 	}
 	old := &job.Status
 	// The creation timestamp has a resolution of one second.

@@ -122,7 +122,7 @@ func TestWriteStatusEvents(t *testing.T) {
 		})
 	}
 
-	ct.Run(t, "restarts before a takeover", func(t *testing.T, f *ct.Fixture) {
+	ct.Run(t, "restarts before migration", func(t *testing.T, f *ct.Fixture) {
 		f.Set(builders.TrainJob("a", builders.Condition("Other", "Other", builders.Epoch)))
 		step{observed: restarts(3, builders.Ready("node"))}.run(f)
 		f.ExpectCount(0, "trainjob_time_to_start_seconds")
@@ -174,7 +174,7 @@ func TestWriteStatus(t *testing.T) {
 		return f.Config.WriteStatus(f.T.Context(), job, trainjob.Next(job, completed, f.Clock.Now()), completed)
 	}
 
-	ct.Run(t, "writes only a change", func(t *testing.T, f *ct.Fixture) {
+	ct.Run(t, "skips the write if the status is unchanged", func(t *testing.T, f *ct.Fixture) {
 		f.Set(builders.TrainJob("a"))
 		for _, want := range []bool{true, false} {
 			changed, err := write(f, ct.Live(f, builders.TrainJob("a")))

@@ -67,12 +67,12 @@ const expectationTimeout = 5 * time.Second
 type Expectation struct {
 	// CreatedAt is when the child was created. It is zero once the child has been observed in the cache.
 	CreatedAt time.Time
-	// Existed is true if the child has ever existed. If it is missing now, the garbage
-	// collector may have deleted it, together with a TrainJob that is still in the cache.
+	// Existed is true if the child has ever existed. If so, a missing child may have been garbage collected, and the
+	// cached TrainJob may be stale.
 	Existed bool
 }
 
-// Pending returns how much longer to wait for the cache, or zero.
+// Pending returns the time remaining until the expectation expires, or zero.
 func (e Expectation) Pending(now time.Time) time.Duration {
 	return max(e.CreatedAt.Add(expectationTimeout).Sub(now), 0)
 }

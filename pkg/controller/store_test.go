@@ -38,7 +38,7 @@ func TestExpectationPending(t *testing.T) {
 		}
 	}
 	if got := (Expectation{Existed: true}).Pending(builders.Epoch); got != 0 {
-		t.Errorf("Without a creation: got %v, want 0", got)
+		t.Errorf("Pending() without CreatedAt = %v, want 0", got)
 	}
 }
 

@@ -26,7 +26,7 @@ import (
 	"github.com/trainjob/controller/generated/clientset/versioned/scheme"
 )
 
-// Rate limit for Events, in requests per second.
+// Client-side rate limit for the event recorder, in requests per second.
 const (
 	eventQPS   = 30
 	eventBurst = 100
@@ -44,15 +44,15 @@ func restConfig(o *Options) (*rest.Config, error) {
 		return nil, errors.New("no configuration has been provided; use --kubeconfig or $KUBECONFIG when running outside a cluster")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("load the kubeconfig: %w", err)
+		return nil, fmt.Errorf("failed to load kubeconfig: %w", err)
 	}
 	config.UserAgent = name + "/" + version.Get().GitVersion
 	config.QPS, config.Burst = o.KubeAPIQPS, int(o.KubeAPIBurst)
 	return config, nil
 }
 
-// clients is a set of API clients that share a rate limit. The controllers, the webhook, the
-// progress server and Events each use a separate set, so that they cannot throttle each other.
+// clients is a set of API clients that share a rate limiter. The controllers, the webhook, the progress server and the
+// event recorder each use a separate set to avoid throttling each other.
 type clients struct {
 	core     kubernetes.Interface
 	trainer  versioned.Interface
@@ -76,7 +76,7 @@ func newClients(config *rest.Config, qps float32, burst int) (*clients, error) {
 	c.dynamic, errs[3] = dynamic.NewForConfig(config)
 	c.metadata, errs[4] = metadata.NewForConfig(config)
 	if err := cmp.Or(errs[:]...); err != nil {
-		return nil, fmt.Errorf("create API clients: %w", err)
+		return nil, fmt.Errorf("failed to create API clients: %w", err)
 	}
 	return &c, nil
 }

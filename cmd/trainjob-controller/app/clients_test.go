@@ -55,7 +55,7 @@ func TestSharedClientRateLimit(t *testing.T) {
 	}
 	limiter := c.core.CoreV1().RESTClient().GetRateLimiter()
 	if limiter.QPS() != 7 || config.RateLimiter != nil {
-		t.Errorf("got %v QPS and limiter %v in the caller's config, want 7 and none", limiter.QPS(), config.RateLimiter)
+		t.Errorf("got QPS %v and config.RateLimiter %v, want 7 and nil", limiter.QPS(), config.RateLimiter)
 	}
 	for name, client := range map[string]rest.Interface{
 		"batch":     c.core.BatchV1().RESTClient(),
@@ -63,7 +63,7 @@ func TestSharedClientRateLimit(t *testing.T) {
 		"JobSets":   c.jobSet.JobsetV1alpha2().RESTClient(),
 	} {
 		if client.GetRateLimiter() != limiter {
-			t.Errorf("the %s client has its own rate limiter", name)
+			t.Errorf("expected the %s client to use the shared rate limiter", name)
 		}
 	}
 }
@@ -88,7 +88,7 @@ func TestSpamFilterTerminalEvent(t *testing.T) {
 		recorder.Event(job, corev1.EventTypeWarning, trainer.ReasonDeadlineExceeded, "deadline exceeded")
 		synctest.Wait()
 		if sent[trainer.ReasonDeadlineExceeded] != 1 || sent["FailedCreate"] >= warnings {
-			t.Errorf("sent %v, want the terminal Event and only some of the %d warnings", sent, warnings)
+			t.Errorf("got Event counts %v, want one terminal Event and fewer than %d warnings", sent, warnings)
 		}
 	})
 }

@@ -172,13 +172,13 @@ func TestLogKeyDocs(t *testing.T) {
 		}
 	}
 	if r.calls < 20 {
-		t.Errorf("found %d log calls, want at least 20: the checker is missing calls", r.calls)
+		t.Errorf("found %d log calls, want at least 20", r.calls)
 	}
 	for _, problem := range r.problems {
 		t.Error(problem)
 	}
 	if diff := cmp.Diff(slices.Sorted(maps.Keys(documentedKeys(t))), slices.Sorted(maps.Keys(r.keys))); diff != "" {
-		t.Errorf("log keys (-documented +used):\n%s", diff)
+		t.Errorf("unexpected log keys (-documented +used):\n%s", diff)
 	}
 }
 
@@ -216,7 +216,7 @@ func TestLogChecker(t *testing.T) {
 			}
 			ast.Walk(r, file)
 			if diff := cmp.Diff(tc.keys, slices.Sorted(maps.Keys(r.keys))); diff != "" {
-				t.Errorf("keys (-want +got):\n%s", diff)
+				t.Errorf("unexpected keys (-want +got):\n%s", diff)
 			}
 			got := strings.Join(r.problems, "\n")
 			if _, problem, _ := strings.Cut(got, " "); problem != tc.want {

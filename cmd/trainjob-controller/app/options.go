@@ -125,12 +125,12 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	fs.Int32Var(&o.SnapshotSyncs, "concurrent-snapshot-syncs", o.SnapshotSyncs, "Number of workers that create runtime snapshots.")
 	fs.Int32Var(&o.JobSetSyncs, "concurrent-jobset-syncs", o.JobSetSyncs, "Number of workers that sync JobSets and TrainJob status.")
 	fs.Int32Var(&o.LifecycleSyncs, "concurrent-lifecycle-syncs", o.LifecycleSyncs,
-		"Number of workers for each kind of timer: active deadlines, progress deadlines and TTLs.")
+		"Number of workers for each lifecycle queue (active deadline, progress deadline and TTL).")
 	fs.StringVar(&o.WatchNamespace, "watch-namespace", o.WatchNamespace,
 		"Namespace to restrict the controller to. Defaults to all namespaces. Must be the same on all replicas.")
 	fs.StringSliceVar(&o.ExternalRuntimeKinds, "external-runtime-kinds", o.ExternalRuntimeKinds,
 		"Comma-separated kinds of external runtimes, such as SlurmRuntime.slurm.example.com. "+
-			"The controller only snapshots these runtimes; their own controllers run the TrainJobs.")
+			"The controller snapshots these runtimes and delegates their TrainJobs to an external controller.")
 	fs.StringVar(&o.ActiveDeadlineFrom, "active-deadline-from", o.ActiveDeadlineFrom,
 		"Start time for activeDeadlineSeconds. One of: creation (includes time spent suspended), resume (restarts on "+
 			"each resume). Must be the same on all replicas.")
@@ -139,7 +139,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 			"may keep running and writing to storage. Requires the RBAC in artifacts/rbac/force-delete-pods; see docs/tasks/recovery.md.")
 	fs.DurationVar(&o.PreflightQuarantine, "preflight-quarantine", o.PreflightQuarantine,
 		"The duration for which a node is quarantined after it fails a preflight check because of a node fault, such as 24h. "+
-			"If set, rescheduled pods are also prevented from being scheduled on the same node. Set to 0 to disable both features. "+
+			"If set, rescheduled pods also avoid the node that failed the check. Set to 0 to disable both features. "+
 			"Requires permission to list and patch nodes. See docs/admin/preflight.md.")
 
 	fs = sections.FlagSet("serving")
@@ -148,7 +148,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 
 	fs = sections.FlagSet("webhook")
 	fs.BoolVar(&o.Webhook.Enabled, "webhook", o.Webhook.Enabled,
-		"Serve the admission webhooks. Without them, errors appear in the TrainJob's status instead of at creation.")
+		"Serve the admission webhooks. If disabled, validation errors are reported in the TrainJob status instead of at admission.")
 	fs.StringVar(&o.Webhook.BindAddress, "webhook-bind-address", o.Webhook.BindAddress, "Address (host:port) for the webhooks.")
 	fs.StringVar(&o.Webhook.CertDir, "webhook-cert-dir", o.Webhook.CertDir,
 		"Directory with tls.crt, tls.key and optionally ca.crt, for example from cert-manager. The files are reloaded when they change. "+

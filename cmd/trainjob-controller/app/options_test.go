@@ -39,7 +39,7 @@ func TestValidFlags(t *testing.T) {
 		"--leader-elect=false --leader-elect-lease-duration=1ns",
 	} {
 		if err := parse(t, strings.Fields(args)...).Validate(); err != nil {
-			t.Errorf("%q: %v", args, err)
+			t.Errorf("Validate() with %q = %v, want nil", args, err)
 		}
 	}
 }
@@ -100,7 +100,7 @@ func TestExternalKinds(t *testing.T) {
 	got := parse(t, "--external-runtime-kinds=SlurmRuntime.slurm.example.com,RayCluster.ray.io").externalKinds()
 	want := sets.New(schema.GroupKind{Group: "slurm.example.com", Kind: "SlurmRuntime"}, schema.GroupKind{Group: "ray.io", Kind: "RayCluster"})
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("kinds (-want +got):\n%s", diff)
+		t.Errorf("unexpected kinds (-want +got):\n%s", diff)
 	}
 }
 
@@ -123,7 +123,7 @@ func TestHelpAndVersion(t *testing.T) {
 		cmd.SetOut(&out)
 		cmd.SetArgs([]string{flag})
 		if err := cmd.Execute(); err != nil || !strings.Contains(out.String(), want) {
-			t.Errorf("%s: got error %v and output:\n%s", flag, err, &out)
+			t.Errorf("%s: got error %v, want output containing %q:\n%s", flag, err, want, &out)
 		}
 	}
 }

@@ -54,7 +54,7 @@ func Run(ctx context.Context, o *Options) error {
 	}
 	shared, err := informers.New(c.core, c.trainer, c.jobSet, o.WatchNamespace)
 	if err != nil {
-		return fmt.Errorf("create informers: %w", err)
+		return fmt.Errorf("failed to create informers: %w", err)
 	}
 	controllerConfig := controller.Config{
 		KubeClient:    c.core,
@@ -71,7 +71,7 @@ func Run(ctx context.Context, o *Options) error {
 	}
 	var leading atomic.Bool
 	if err := registerMetrics(controllerConfig, leading.Load); err != nil {
-		return fmt.Errorf("register metrics: %w", err)
+		return fmt.Errorf("failed to register metrics: %w", err)
 	}
 
 	readiness := healthChecks{"caches": func(*http.Request) error {
@@ -108,7 +108,7 @@ func Run(ctx context.Context, o *Options) error {
 		runControllers(ctx)
 		leading.Store(false)
 		m.SetLeader(false)
-		logger.Info("Workers have stopped")
+		logger.Info("All workers finished")
 	})
 }
 

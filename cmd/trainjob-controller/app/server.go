@@ -39,7 +39,7 @@ type servers struct {
 	*Options
 	config    *rest.Config
 	informers *informers.Informers
-	// goBackground runs a function until all servers have stopped.
+	// goBackground runs a function in a goroutine. Its context is canceled after all servers have stopped.
 	goBackground func(func(context.Context))
 
 	certs    *cert.Manager
@@ -158,7 +158,7 @@ func (s *servers) startHealth(ctx context.Context, liveness, readiness healthChe
 	return nil
 }
 
-// stop stops the servers that were started. The webhook is stopped first, because its shutdown delay
+// stop shuts down the running servers. The webhook is stopped first, because its shutdown delay
 // also applies to the progress server's Service.
 func (s *servers) stop(ctx context.Context) {
 	if s.webhook != nil {

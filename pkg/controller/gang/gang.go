@@ -136,7 +136,7 @@ func (m *Manager) Wait() { m.running.Wait() }
 func (m *Manager) startInformer(ctx context.Context, kind schema.GroupVersionKind) cache.SharedIndexInformer {
 	ctx = klog.NewContext(ctx, klog.Background()) // The informer is shared, so drop the TrainJob key from the logger.
 	client := m.resource(kind, m.namespace)
-	// Do not use a label selector, because PodGroups created by Kubeflow Trainer do not have our labels.
+	// Do not use a label selector, because PodGroups created by Kubeflow Trainer lack this controller's labels.
 	informer := cache.NewSharedIndexInformerWithOptions(cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 			return client.List(ctx, options)
@@ -175,7 +175,7 @@ func (m *Manager) Ensure(ctx context.Context, job *trainer.TrainJob, desired *un
 	if gated := rendergang.DroppedFields(desired, &unstructured.Unstructured{}); len(gated) > 0 {
 		result, err := client.Create(ctx, desired, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 		if err == nil && len(rendergang.DroppedFields(desired, result)) > 0 {
-			return trainjob.Errorf(trainer.ReasonCreationFailed, "The API server drops %s from the %s. Enable the feature gate on kube-apiserver "+
+			return trainjob.Errorf(trainer.ReasonCreationFailed, "The API server dropped %s from the %s. Enable the feature gate on kube-apiserver "+
 				"and kube-scheduler, or change the runtime's spec.scheduling and recreate the TrainJob.", strings.Join(gated, ", "), kind.Kind)
 		}
 	}
@@ -224,10 +224,9 @@ func (m *Manager) Ensure(ctx context.Context, job *trainer.TrainJob, desired *un
 	return nil
 }
 
-// ExcludeSucceeded lowers a kube-scheduler PodGroup's minCount by the number of its pods that
-// have succeeded. Otherwise the scheduler would wait for those pods before scheduling a replacement pod.
-// It restores minCount when that number decreases after a restart. minCount is not lowered if all pods
-// are scheduled, so normal completion causes no writes.
+// ExcludeSucceeded subtracts the number of succeeded pods from a kube-scheduler PodGroup's minCount. Otherwise, the
+// scheduler would never reach the quorum for a replacement pod. minCount is restored after a restart. To avoid writes
+// during normal completion, minCount is reduced only if there are unscheduled pods.
 func (m *Manager) ExcludeSucceeded(ctx context.Context, group *Object, succeeded int64, unscheduledPods bool) error {
 	size := group.MinCount + group.SucceededPods
 	succeeded = min(succeeded, size-1)
@@ -242,7 +241,7 @@ func (m *Manager) ExcludeSucceeded(ctx context.Context, group *Object, succeeded
 	return nil
 }
 
-// Delete deletes an object, unless it has already been deleted or replaced.
+// Delete deletes an object with a UID precondition. NotFound errors are ignored.
 func (m *Manager) Delete(ctx context.Context, obj *Object) error {
 	err := m.resource(obj.Kind, obj.Namespace).Delete(ctx, obj.Name, metav1.DeleteOptions{Preconditions: metav1.NewUIDPreconditions(string(obj.UID))})
 	if err != nil && !apierrors.IsNotFound(err) {

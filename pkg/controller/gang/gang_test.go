@@ -121,12 +121,12 @@ func TestExcludeSucceeded(t *testing.T) {
 		// want is nil if no request is expected.
 		want *[2]int64
 	}{
-		"a pod waits":         {group: podGroup(4), succeeded: 1, unscheduled: true, want: &[2]int64{3, 1}},
-		"no pod waits":        {group: podGroup(4), succeeded: 1},
-		"already excluded":    {group: podGroup(3, withExcludedPods("1")), succeeded: 1, unscheduled: true},
-		"never below one":     {group: podGroup(3, withExcludedPods("1")), succeeded: 9, unscheduled: true, want: &[2]int64{1, 3}},
-		"restored at restart": {group: podGroup(2, withExcludedPods("2")), want: &[2]int64{4, 0}},
-		"not a native gang":   {group: podGroup(0), succeeded: 1, unscheduled: true},
+		"a pod is unscheduled":     {group: podGroup(4), succeeded: 1, unscheduled: true, want: &[2]int64{3, 1}},
+		"all pods are scheduled":   {group: podGroup(4), succeeded: 1},
+		"already excluded":         {group: podGroup(3, withExcludedPods("1")), succeeded: 1, unscheduled: true},
+		"minCount is at least one": {group: podGroup(3, withExcludedPods("1")), succeeded: 9, unscheduled: true, want: &[2]int64{1, 3}},
+		"restored after a restart": {group: podGroup(2, withExcludedPods("2")), want: &[2]int64{4, 0}},
+		"not a native gang":        {group: podGroup(0), succeeded: 1, unscheduled: true},
 	} {
 		ct.Run(t, name, func(t *testing.T, f *ct.Fixture) {
 			f.SetLive(tc.group)
@@ -158,7 +158,7 @@ func TestDelete(t *testing.T) {
 }
 
 func TestList(t *testing.T) {
-	ct.Run(t, "watches a kind from its first use", func(t *testing.T, f *ct.Fixture) {
+	ct.Run(t, "starts an informer on first use", func(t *testing.T, f *ct.Fixture) {
 		enqueued := make(chan cache.ObjectName, 10)
 		m := NewManager(&f.Config, func(key cache.ObjectName) { enqueued <- key })
 		t.Cleanup(m.Wait)
@@ -169,7 +169,7 @@ func TestList(t *testing.T) {
 		ct.Expect(t, "enqueued key", cache.MetaObjectToName(job), <-enqueued)
 		ct.Expect(t, "objects", 1, list())
 		f.Set(podGroup(4, withoutOwner))
-		ct.Expect(t, "objects of another owner", 0, list())
+		ct.Expect(t, "objects with another owner", 0, list())
 		ct.Expect(t, "enqueued keys", 0, len(enqueued))
 		f.Set(podGroup(4, withDeletionTimestamp))
 		ct.Expect(t, "objects that are being deleted", 0, list())

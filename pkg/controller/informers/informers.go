@@ -51,7 +51,7 @@ type Informers struct {
 	byResource map[string]cache.SharedIndexInformer
 }
 
-// eventSelectors maps an involved object kind to a field selector for the failures that
+// eventSelectors holds the Event field selector for each involved object kind. The selectors match failures that
 // Kubernetes and JobSet report only as Events.
 var eventSelectors = map[string]string{
 	"JobSet": "involvedObject.kind=JobSet,type=Warning",
@@ -212,13 +212,12 @@ func (i *Informers) Children(job *trainer.TrainJob, js *jobset.JobSet) podinfo.C
 	return children
 }
 
-// JobSetsWithSameSubdomain returns the JobSets in the same namespace that explicitly set the same
-// network.subdomain as js.
+// JobSetsWithSameSubdomain returns the JobSets in the same namespace that explicitly set the same network.subdomain as js.
 func (i *Informers) JobSetsWithSameSubdomain(js *jobset.JobSet) []*jobset.JobSet {
 	return byIndex[jobset.JobSet](i.JobSets.Informer(), bySubdomain, js.Namespace, sharedSubdomain(js))
 }
 
-// sharedSubdomain returns the JobSet's subdomain, or "" if it is the default: the JobSet's name.
+// sharedSubdomain returns the JobSet's subdomain, or "" if it is unset or equal to the JobSet's name.
 func sharedSubdomain(js *jobset.JobSet) string {
 	if js.Spec.Network == nil || js.Spec.Network.Subdomain == js.Name {
 		return ""

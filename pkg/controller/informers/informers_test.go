@@ -82,7 +82,7 @@ func TestRun(t *testing.T) {
 		ct.Expect(t, "data of a foreign ConfigMap", nil, i.ConfigMap("ns", "foreign").Data)
 		first, second := i.ConfigMap("ns", "first").Data["runtime"], i.ConfigMap("ns", "second").Data["runtime"]
 		if len(first) != 1000 || unsafe.StringData(first) != unsafe.StringData(second) {
-			t.Error("Equal snapshots do not share their memory")
+			t.Error("Expected identical snapshots to share memory")
 		}
 	})
 
@@ -108,7 +108,7 @@ func TestTransformIsIdempotent(t *testing.T) {
 	transform := informers.Transform(podinfo.FromPod)
 	once, _ := transform(builders.PodOf(js, "p"))
 	if twice, err := transform(once); err != nil || twice.(*podinfo.Pod) != once {
-		t.Errorf("The second transform returned %v, %v, want its input", twice, err)
+		t.Errorf("Second transform() = %v, %v, want the input unchanged", twice, err)
 	}
 }
 
@@ -152,7 +152,7 @@ func TestTrainJobForPod(t *testing.T) {
 		podOf   *jobset.JobSet
 		want    bool
 	}{
-		"own pod":                     {objects: []ct.Object{job, js}, podOf: js, want: true},
+		"pod of the TrainJob":         {objects: []ct.Object{job, js}, podOf: js, want: true},
 		"no TrainJob":                 {objects: []ct.Object{js}, podOf: js},
 		"no JobSet":                   {objects: []ct.Object{job}, podOf: js},
 		"pod of an older JobSet":      {objects: []ct.Object{job, js}, podOf: olderJS},

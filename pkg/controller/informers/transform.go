@@ -13,8 +13,8 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// Transform adapts a typed function to a cache.TransformFunc. Objects of other types pass
-// through, because an informer can apply its transform to the same object twice.
+// Transform adapts a typed function to a cache.TransformFunc. Objects of other types are returned unchanged, because an
+// informer can apply its transform to the same object twice.
 func Transform[In, Out any](transform func(In) Out) cache.TransformFunc {
 	return func(obj any) (any, error) {
 		if typed, ok := obj.(In); ok {

@@ -17,8 +17,8 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// executeAction performs an action. Every write includes the resourceVersion that the decision was based
-// on, so it fails with a Stale error if the object has changed.
+// executeAction performs an action. Writes use the observed resourceVersion as a precondition, and fail with a Stale
+// error if the object has changed.
 func (c *Controller) executeAction(ctx context.Context, o *observation, action action) error {
 	switch action {
 	case actionCreate:
@@ -51,7 +51,7 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 	if len(objects.UncountedTemplates) > 0 {
 		return c.countClaimedGPUs(ctx, o, objects)
 	}
-	// Unless the TrainJob is new, the cache may not yet reflect that it was suspended or deleted.
+	// The cache may have missed a recent suspension or deletion. Skip the live read for new TrainJobs.
 	if job.Status.StartTime != nil || job.Generation > 1 || o.state.jobSet.Existed {
 		if err := c.ConfirmTrainJob(ctx, job); err != nil {
 			return err
@@ -83,7 +83,7 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 	c.Metrics.JobSetCreated()
 	if job.Status.StartTime != nil {
 		c.Eventf(job, corev1.EventTypeWarning, controller.EventJobSetRecreated,
-			"Recreated JobSet %q, which was deleted. To stop the TrainJob, suspend or delete it.", js.Name)
+			"Recreated deleted JobSet %q. To stop the TrainJob, suspend or delete it.", js.Name)
 	} else {
 		c.Eventf(job, corev1.EventTypeNormal, controller.EventJobSetCreated, "Created JobSet %q", js.Name)
 	}

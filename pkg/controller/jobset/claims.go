@@ -14,7 +14,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// countClaimedGPUs reads the ResourceClaimTemplates that the status does not list yet, and adds their GPU
+// countClaimedGPUs gets the ResourceClaimTemplates that are not yet recorded in the status, and adds their GPU
 // counts to the observation. The JobSet is created in the next sync, after the status update, so that it is always
 // rendered from persisted counts. Templates are not watched; if a template is missing, the sync is retried with backoff.
 func (c *Controller) countClaimedGPUs(ctx context.Context, o *observation, objects *render.Objects) error {
@@ -26,7 +26,7 @@ func (c *Controller) countClaimedGPUs(ctx context.Context, o *observation, objec
 			return fmt.Errorf("failed to get ResourceClaimTemplate %q, which requires Kubernetes 1.34 or later: %w", entry.Name, err)
 		case apierrors.IsNotFound(err):
 			return trainjob.Errorf(trainer.ReasonWaitingForClaimTemplate,
-				"ResourceClaimTemplate %q not found. Create it in namespace %q. The controller retries within a minute.",
+				"ResourceClaimTemplate %q not found. Create it in namespace %q. The request will be retried within a minute.",
 				entry.Name, o.job.Namespace)
 		case err != nil:
 			return fmt.Errorf("failed to get ResourceClaimTemplate %q: %w", entry.Name, err)

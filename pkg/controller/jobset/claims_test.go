@@ -23,7 +23,7 @@ func TestSyncHandlerClaimTemplates(t *testing.T) {
 		f.Must(f.Kube.Tracker().Add(template))
 	}
 
-	runWithFixture(t, "records the count before it creates the JobSet, and only once", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "records the GPU count once, before creating the JobSet", func(t *testing.T, f *fixture) {
 		f.createTrainJob(builders.TorchSpec(), claim)
 		f.expectSyncError(getTemplate, writeStatus)
 		f.expectState("Pending/WaitingForClaimTemplate", `ResourceClaimTemplate "four" not found`)
@@ -39,7 +39,7 @@ func TestSyncHandlerClaimTemplates(t *testing.T) {
 		f.sync()
 	})
 
-	runWithFixture(t, "creates no JobSet while the count cannot be stored", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "does not create the JobSet until the GPU count is persisted", func(t *testing.T, f *fixture) {
 		f.createTrainJob(builders.TorchSpec(), claim)
 		createTemplate(f)
 		f.Fail(writeStatus, ct.ErrQuota)
@@ -47,7 +47,7 @@ func TestSyncHandlerClaimTemplates(t *testing.T) {
 		f.expectSyncError(getTemplate, writeStatus)
 	})
 
-	runWithFixture(t, "reports a cluster without the API", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "reports an error if the ResourceClaimTemplate API is not served", func(t *testing.T, f *fixture) {
 		f.createTrainJob(builders.TorchSpec(), claim)
 		f.Fail(getTemplate, apierrors.NewGenericServerResponse(404, "GET", resourcev1.Resource("resourceclaimtemplates"), "four", "", 0, true))
 		f.expectSyncError(getTemplate, writeStatus)

@@ -33,15 +33,15 @@ type Controller struct {
 // jobState is the controller's in-memory state for a TrainJob.
 type jobState struct {
 	jobSet controller.Expectation
-	// lastWrite is the time of the last status write, and overwritten is the resourceVersion that it replaced.
-	lastWrite   time.Time
-	overwritten string
-	// holdUntil is the time until which status updates wait for the pod cache, or zero if the cache is up to date.
+	// lastWrite is the time of the last status write, and preWriteVersion is the resourceVersion before that write.
+	lastWrite       time.Time
+	preWriteVersion string
+	// holdUntil is the deadline for waiting for the pod cache before a status update. It is zero if the cache is up to date.
 	holdUntil time.Time
 	// deletedPods holds failed pods that were deleted before their failure was recorded in the status.
 	deletedPods []*podinfo.Pod
-	// checkedSnapshot and checkedGeneration are the snapshot resourceVersion and the TrainJob
-	// generation that warnIgnoredChanges last examined.
+	// checkedSnapshot and checkedGeneration are the snapshot resourceVersion and TrainJob generation last checked by
+	// warnIgnoredChanges.
 	checkedSnapshot   string
 	checkedGeneration int64
 }
@@ -52,7 +52,7 @@ type ProgressServer struct {
 	URL string
 	// CABundle returns the PEM bundle that pods must trust, or "" if there is none yet.
 	CABundle func() string
-	// Changed receives a value when the CA bundle changes.
+	// Changed signals that the CA bundle has changed.
 	Changed <-chan struct{}
 }
 
@@ -144,7 +144,7 @@ func (c *Controller) addPod(pod *podinfo.Pod, isInInitialList bool) {
 // before the next sync.
 func (c *Controller) updatePod(old, pod *podinfo.Pod) {
 	if pod.ForceDeleted && !old.ForceDeleted && old.Failure != nil {
-		// The pod status no longer indicates whether the pod failed before deletion. deletePod retains its report.
+		// Force deletion resets the deletion timestamp, so save the earlier failure. deletePod saves the preflight report.
 		last := *old
 		last.Preflight = nil
 		c.retainFailedPod(&last)

@@ -105,7 +105,7 @@ func TestRun(t *testing.T) {
 		f.ExpectEvents()
 	})
 
-	runWithFixture(t, "writes a CA bundle that arrives after the JobSet", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "writes a CA bundle that becomes available after the JobSet is created", func(t *testing.T, f *fixture) {
 		var bundle atomic.Value
 		bundle.Store("")
 		changed := make(chan struct{})
@@ -155,7 +155,7 @@ func TestDeletePod(t *testing.T) {
 	}
 	failure := builders.Preflight(21, "Reschedule", "BadGPU", builders.Epoch)
 
-	runWithFixture(t, "keeps a preflight failure until it is written", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "retains a preflight failure until the status is updated", func(t *testing.T, f *fixture) {
 		f.setupPending(builders.TorchSpec())
 		deletePod(f, "p0", failure)
 		f.Fail(writeStatus, ct.ErrUnavailable)
@@ -194,7 +194,7 @@ func TestDeletePod(t *testing.T) {
 		ct.Expect(t, "pods in memory", 0, len(f.c.state.Get(f.job()).deletedPods))
 	})
 
-	runWithFixture(t, "keeps only a bounded number of failures", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "limits the number of retained failures", func(t *testing.T, f *fixture) {
 		f.setupPending(builders.TorchSpec())
 		f.c.deletePod(cache.DeletedObject[*podinfo.Pod]{})
 		deletePod(f, "ready")

@@ -16,7 +16,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
-// action is the single step performed by a sync. The resulting event triggers the next sync.
+// action is the operation performed by a single sync. The resulting watch event triggers the next sync.
 type action string
 
 const (
@@ -29,8 +29,8 @@ const (
 	actionResume       action = "resume"
 )
 
-// decide selects the next action for an unfinished TrainJob. It has no side effects. A positive delay means
-// that the decision can change after that time even if no event occurs.
+// decide selects the next action for an unfinished TrainJob. It has no side effects. A positive delay means that the
+// TrainJob must be requeued after that delay.
 func decide(o *observation) (action, time.Duration) {
 	job, js := o.job, o.jobSet
 	switch {
@@ -64,8 +64,8 @@ func decide(o *observation) (action, time.Duration) {
 	return delayUntilOldPodsExit(o, actionResume)
 }
 
-// delayUntilOldPodsExit delays an action that starts pods until the old pods, which use the same hostnames,
-// have terminated. Pods that have exceeded their grace period, for example on an unreachable node, are ignored.
+// delayUntilOldPodsExit postpones a create or resume action until the old pods have terminated, because the new pods
+// reuse their hostnames. Pods that have exceeded their grace period, for example on an unreachable node, are ignored.
 func delayUntilOldPodsExit(o *observation, start action) (action, time.Duration) {
 	var remaining time.Duration
 	for _, pod := range o.children.Pods {
@@ -92,7 +92,7 @@ func templateGeneration(rjob *jobset.ReplicatedJob) string {
 	return rjob.Template.Spec.Template.Annotations[trainer.AnnotationTemplateGeneration]
 }
 
-// outdatedJobs returns the Jobs that JobSet must recreate before it resumes them:
+// outdatedJobs returns the Jobs that must be recreated before the JobSet is resumed:
 //   - Jobs created before a patch removed a value from their template, because JobSet only
 //     adds values to existing Jobs and never removes them.
 //   - On resume, training Jobs with succeeded pods, because a Job does not restart those ranks.
@@ -170,7 +170,7 @@ func nodeCounts(o *observation) (current, desired int32) {
 	return current, current
 }
 
-// nodeStatus returns status.nodes and status.elastic. A nil result leaves the field unchanged.
+// nodeStatus returns status.nodes and status.elastic. A nil result means no change.
 func nodeStatus(o *observation, blocked *trainjob.ReasonError) (*int32, *trainer.ElasticStatus) {
 	job := o.job
 	if trainjob.Finished(job) || trainjob.UsesExternalRuntime(job) {
@@ -197,7 +197,7 @@ func nodeStatus(o *observation, blocked *trainjob.ReasonError) (*int32, *trainer
 	}
 	objects, err := o.render()
 	if err != nil {
-		return nil, nil // The action that needs the objects reports the error.
+		return nil, nil // Render errors are reported by executeAction.
 	}
 	if objects.Elastic == nil {
 		return &objects.Nodes, nil

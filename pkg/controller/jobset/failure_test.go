@@ -30,7 +30,7 @@ func TestDeletedPodLastFailure(t *testing.T) {
 		f.c.deletePod(cache.DeletedObject[*podinfo.Pod]{OptionalObj: podinfo.FromPod(pod)})
 	}
 
-	runWithFixture(t, "the restart event names a pod that is gone before the sync", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "the restart event includes a pod that was deleted before the sync", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
 		f.Events()
 		remove(f, builders.PodOf(f.jobSet(), "p0"))
@@ -40,7 +40,7 @@ func TestDeletedPodLastFailure(t *testing.T) {
 		f.sync()
 	})
 
-	runWithFixture(t, "a pod that exits because it is deleted has not failed", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "an exit caused by pod deletion is not a failure", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
 		remove(f, builders.PodOf(f.jobSet(), "p0", builders.Terminating(builders.At(34)), func(pod *corev1.Pod) {
 			pod.DeletionGracePeriodSeconds = new(int64(30))
@@ -86,7 +86,7 @@ func TestPodWatchLag(t *testing.T) {
 		f.sync()
 	})
 
-	runWithFixture(t, "the wait is bounded", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "waiting for the pod cache times out", func(t *testing.T, f *fixture) {
 		lag(f)
 		f.Step(time.Second)
 		f.syncAndWait(podWatchTimeout - time.Second)

@@ -148,7 +148,7 @@ func (f *fixture) sync(requests ...string) {
 func (f *fixture) expectSyncError(requests ...string) {
 	f.T.Helper()
 	if _, err := f.trySync(requests...); err == nil || controller.Classify(err) == controller.Stale {
-		f.T.Errorf("Got error %v, want one that is not Stale", err)
+		f.T.Errorf("Got error %v, want a non-Stale error", err)
 	}
 }
 

@@ -36,7 +36,7 @@ func withKeys(wanted *render.KeySecret) (*corev1.Secret, error) {
 		secret.Data = map[string][]byte{framework.CurveCertificate: certificate}
 		return secret, nil
 	}
-	return nil, fmt.Errorf("unknown key kind %q", wanted.Kind)
+	return nil, fmt.Errorf("unsupported key kind %q", wanted.Kind)
 }
 
 // newSSHKey generates an ECDSA P-256 key pair, which OpenSSH also accepts in FIPS mode.
@@ -72,12 +72,12 @@ func encodeZ85(data []byte) string {
 	out := make([]byte, 0, len(data)/4*5)
 	for ; len(data) >= 4; data = data[4:] {
 		number := binary.BigEndian.Uint32(data)
-		var five [5]byte
-		for i := range five {
-			five[4-i] = digits[number%85]
+		var chunk [5]byte
+		for i := range chunk {
+			chunk[4-i] = digits[number%85]
 			number /= 85
 		}
-		out = append(out, five[:]...)
+		out = append(out, chunk[:]...)
 	}
 	return string(out)
 }

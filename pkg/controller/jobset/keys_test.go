@@ -22,7 +22,7 @@ func TestWithKeys(t *testing.T) {
 			t.Fatal(err)
 		}
 		if second, _ := withKeys(template); reflect.DeepEqual(first.Data, second.Data) || template.Secret.Data != nil {
-			t.Error("Two Secrets have the same keys, or the template was modified")
+			t.Error("Expected each Secret to have unique keys and the template to be unmodified")
 		}
 		return first
 	}
@@ -46,7 +46,7 @@ func TestWithKeys(t *testing.T) {
 
 	t.Run("unknown kind", func(t *testing.T) {
 		if _, err := withKeys(&render.KeySecret{Secret: &corev1.Secret{}, Kind: "other"}); err == nil {
-			t.Error("Got no error")
+			t.Error("Expected an error, got nil")
 		}
 	})
 }

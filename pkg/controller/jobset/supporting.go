@@ -21,9 +21,9 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
-// ensureSupportingObjects creates the objects that the pods need in addition to the JobSet. If update is
-// true, it also updates existing objects, which may have been rendered from an earlier snapshot. Gang scheduling resources are
-// created first, because a missing scheduler is the most likely failure.
+// ensureSupportingObjects creates the gang scheduling resources, ConfigMaps and Secret that the pods depend on. If
+// update is true, it also updates existing objects, which may have been rendered from an earlier snapshot. Gang
+// scheduling resources are created first, because a missing scheduler is the most likely failure.
 func (c *Controller) ensureSupportingObjects(ctx context.Context, job *trainer.TrainJob, objects *render.Objects, update bool) error {
 	for _, obj := range objects.Gang {
 		if err := c.gangs.Ensure(ctx, job, obj, update); err != nil {
@@ -93,8 +93,8 @@ func reportsProgress(js *jobset.JobSet) bool {
 	return trainjob.JobSetActive(js) && js.Annotations[trainer.AnnotationProgress] != ""
 }
 
-// ensureCABundle writes the ConfigMap with the progress server's CA bundle. Pods do not wait for
-// it: if there is no bundle yet, watchCABundle enqueues the TrainJob later.
+// ensureCABundle writes the ConfigMap with the progress server's CA bundle. Pod startup does not depend on it. If the
+// bundle is not available yet, watchCABundle enqueues the TrainJob later.
 func (c *Controller) ensureCABundle(ctx context.Context, job *trainer.TrainJob, js *jobset.JobSet) error {
 	if c.progress == nil || !reportsProgress(js) || c.progress.CABundle() == "" {
 		return nil

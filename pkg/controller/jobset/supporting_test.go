@@ -34,7 +34,7 @@ func TestSyncHandlerSupportingObjects(t *testing.T) {
 	}
 	unlabeled := func(cm *corev1.ConfigMap) { cm.Labels = nil }
 
-	runWithFixture(t, "creates them before the JobSet", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "creates supporting objects before the JobSet", func(t *testing.T, f *fixture) {
 		f.createTrainJob(withGang(builders.MPISpec()))
 		f.sync("create workloads", "create podgroups", createConfigMap, createSecret, createJobSet, writeStatus)
 		f.sync()
@@ -43,7 +43,7 @@ func TestSyncHandlerSupportingObjects(t *testing.T) {
 	for _, requests := range [][]string{{"create workloads"}, {"create workloads", "create podgroups", createConfigMap},
 		{"create workloads", "create podgroups", createConfigMap, createSecret}} {
 		rejected := requests[len(requests)-1]
-		runWithFixture(t, "creates no JobSet if the API server rejects "+rejected, func(t *testing.T, f *fixture) {
+		runWithFixture(t, "does not create the JobSet if the API server rejects "+rejected, func(t *testing.T, f *fixture) {
 			f.createTrainJob(withGang(builders.MPISpec()))
 			f.Fail(rejected, ct.ErrQuota)
 			f.expectSyncError(append(requests, writeStatus)...)
@@ -67,14 +67,14 @@ func TestSyncHandlerSupportingObjects(t *testing.T) {
 		f.expectStaleSync()
 	})
 
-	runWithFixture(t, "does not modify a ConfigMap of another owner", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "does not modify a ConfigMap with another owner", func(t *testing.T, f *fixture) {
 		f.createTrainJob(builders.MPISpec())
 		f.Set(hostfile(func(cm *corev1.ConfigMap) { cm.OwnerReferences = nil }))
 		f.expectSyncError(writeStatus)
 		f.expectState("Pending/JobSetConflict", name)
 	})
 
-	runWithFixture(t, "recreates missing ones before a resume", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "recreates missing objects before resuming", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.MPISpec())
 		f.Delete(hostfile())
 		f.editJob(builders.Suspended(false))
@@ -84,7 +84,7 @@ func TestSyncHandlerSupportingObjects(t *testing.T) {
 		f.sync(getJob, createConfigMap, createSecret, patchJobSet, writeStatus)
 	})
 
-	runWithFixture(t, "keeps existing ones at a resume", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "does not update existing objects on resume", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.MPISpec())
 		f.Set(hostfile(unlabeled))
 		f.editJob(builders.Suspended(false))
@@ -157,7 +157,7 @@ func TestSyncHandlerGang(t *testing.T) {
 		f.sync()
 	})
 
-	runWithFixture(t, "is left to the garbage collector when the TrainJob is deleted", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "relies on garbage collection when the TrainJob is deleted", func(t *testing.T, f *fixture) {
 		f.setupRunning(withGang(builders.TorchSpec()))
 		f.editJob(builders.State(trainer.TrainJobFailed, "FailedJobs", builders.Epoch), builders.Deleting())
 		f.sync()
@@ -171,7 +171,7 @@ func TestSyncHandlerReschedules(t *testing.T) {
 		f.syncAndReset()
 	}
 
-	runWithFixture(t, "fails a TrainJob whose pods ignore the count", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "fails a TrainJob that exceeds the reschedule limit", func(t *testing.T, f *fixture) {
 		f.setupPending(builders.TorchSpec())
 		for attempt := range int32(trainjob.MaxReschedules) {
 			reschedule(f, attempt)
@@ -179,10 +179,10 @@ func TestSyncHandlerReschedules(t *testing.T) {
 		f.expectState("Pending/WaitingForPods")
 		reschedule(f, trainjob.MaxReschedules)
 		f.expectState("Failed/GPULost", "exceeded the limit of 5 reschedules", "node-p5")
-		ct.Expect(t, "failed for reschedules", true, trainjob.StoppedByPreflight(f.job()))
+		ct.Expect(t, "StoppedByPreflight()", true, trainjob.StoppedByPreflight(f.job()))
 	})
 
-	runWithFixture(t, "updates the CA bundle even if the count cannot be written", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "updates the CA bundle even if writing the reschedule count fails", func(t *testing.T, f *fixture) {
 		bundle := "old"
 		f.c.progress = &ProgressServer{CABundle: func() string { return bundle }}
 		f.setupPending(builders.TorchSpec())
@@ -199,7 +199,7 @@ func TestSyncHandlerProgress(t *testing.T) {
 		return &ProgressServer{URL: "https://progress", CABundle: func() string { return bundle }}
 	}
 
-	runWithFixture(t, "writes the CA bundle before the JobSet and keeps it current", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "creates the CA bundle before the JobSet and updates it on rotation", func(t *testing.T, f *fixture) {
 		f.c.progress = server("first")
 		f.createTrainJob(builders.TorchSpec())
 		f.Fail("create configmaps", ct.ErrQuota)
@@ -216,7 +216,7 @@ func TestSyncHandlerProgress(t *testing.T) {
 		f.sync()
 	})
 
-	runWithFixture(t, "writes no CA bundle for a JobSet that does not report", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "skips the CA bundle for a JobSet without progress reporting", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
 		f.c.progress = server("first")
 		f.sync()

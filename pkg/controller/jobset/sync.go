@@ -30,7 +30,7 @@ const (
 	// minorWriteInterval is the minimum time between status writes that change only counters or
 	// messages.
 	minorWriteInterval = time.Second
-	// errorWriteInterval replaces minorWriteInterval for messages that include an API error. Every write triggers a
+	// errorWriteInterval is used instead of minorWriteInterval for messages that include an API error. Every write triggers a
 	// sync, so an error message that changes on every retry would otherwise bypass the backoff.
 	errorWriteInterval = 30 * time.Second
 	// retryableErrorGracePeriod is how long a TrainJob must have been in its current state before the
@@ -51,7 +51,7 @@ type observation struct {
 	created bool
 	// conflict is set if a JobSet with the same name exists but is not controlled by the TrainJob.
 	conflict error
-	// snapshot is the TrainJob's snapshot. If it is nil, snapshotErr may explain why.
+	// snapshot is the TrainJob's snapshot. If it is nil, snapshotErr holds the snapshot controller's error, if any.
 	snapshot    *corev1.ConfigMap
 	snapshotErr error
 	// runPolicy holds the runtime's default limits until they are recorded in the status.
@@ -77,7 +77,7 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 		requeueAfter, err := c.updateStatus(ctx, o, nil)
 		return requeueAfter, cmp.Or(c.deleteGang(ctx, o), err)
 	case trainjob.DeadlineExceeded(job, c.DeadlineFrom, o.now):
-		return 0, nil // Create nothing. The lifecycle controller is about to fail the TrainJob.
+		return 0, nil // The lifecycle controller will mark the TrainJob as failed.
 	case o.jobSet == nil && o.state.jobSet.Pending(o.now) > 0:
 		return o.state.jobSet.Pending(o.now), nil // The new JobSet is not in the cache yet.
 	case o.jobSet == nil && o.snapshot == nil && o.snapshotErr == nil && !(trainjob.BeingDeleted(job) && job.Status.StartTime != nil):
@@ -117,8 +117,8 @@ func (c *Controller) observe(ctx context.Context, job *trainer.TrainJob) *observ
 			o.jobSet = js
 		}
 	}
-	if shown := (controller.Expectation{Existed: true}); o.jobSet != nil && o.state.jobSet != shown && !trainjob.Finished(job) {
-		c.state.Update(job, func(s *jobState) { s.jobSet = shown })
+	if fulfilled := (controller.Expectation{Existed: true}); o.jobSet != nil && o.state.jobSet != fulfilled && !trainjob.Finished(job) {
+		c.state.Update(job, func(s *jobState) { s.jobSet = fulfilled })
 	}
 	o.children = c.Informers.Children(job, o.jobSet)
 	o.children.DeletedPods = o.state.deletedPods
@@ -174,7 +174,7 @@ func (c *Controller) render(o *observation) (*render.Objects, error) {
 	return objects, nil
 }
 
-// confirmNoExistingJobSet uses a live read to check that a TrainJob inherited from Kubeflow Trainer has no JobSet.
+// confirmNoExistingJobSet uses a live read to check that a TrainJob migrated from Kubeflow Trainer has no JobSet.
 // The Kubeflow Trainer controller may have created a JobSet just before it stopped.
 func (c *Controller) confirmNoExistingJobSet(ctx context.Context, o *observation) error {
 	if !trainjob.HasForeignStatus(o.job) || trainjob.UsesExternalRuntime(o.job) || o.jobSet != nil || o.conflict != nil {
@@ -190,8 +190,8 @@ func (c *Controller) confirmNoExistingJobSet(ctx context.Context, o *observation
 	return controller.ErrStale
 }
 
-// updateStatus writes the status computed from the observation and actErr, the result
-// of this sync's action. It returns a delay if the status must be computed again later.
+// updateStatus computes and writes the TrainJob status. actErr is the error returned by executeAction, if any. It
+// returns a requeue delay if the status must be recomputed later.
 func (c *Controller) updateStatus(ctx context.Context, o *observation, actErr error) (time.Duration, error) {
 	job := o.job
 	observed := trainjob.Observed{JobSet: o.jobSet, RunPolicy: o.runPolicy, ClaimTemplates: o.claimTemplates}
@@ -238,7 +238,7 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, actErr er
 		if next.Reason == trainer.ReasonCreationFailed && observed.Blocked != nil {
 			c.Eventf(job, corev1.EventTypeWarning, next.Reason, "%s", observed.Blocked.Message) // The event count reflects the retries.
 		}
-	case o.state.overwritten == job.ResourceVersion:
+	case o.state.preWriteVersion == job.ResourceVersion:
 		return 0, nil // The cache does not reflect the last write yet. The watch event will enqueue the TrainJob.
 	default:
 		if wait := o.state.lastWrite.Add(writeInterval(&job.Status, next)).Sub(o.now); wait > 0 {
@@ -249,7 +249,7 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, actErr er
 			return 0, err
 		}
 		if changed {
-			c.state.Update(job, func(s *jobState) { s.lastWrite, s.overwritten = o.now, job.ResourceVersion })
+			c.state.Update(job, func(s *jobState) { s.lastWrite, s.preWriteVersion = o.now, job.ResourceVersion })
 		}
 	}
 	if n := len(o.state.deletedPods); n > 0 {
@@ -278,7 +278,7 @@ func writeInterval(current, next *trainer.TrainJobStatus) time.Duration {
 	case !equality.Semantic.DeepEqual(current, &major):
 		return 0
 	case slices.ContainsFunc(current.JobsStatus, active) && !slices.ContainsFunc(next.JobsStatus, active):
-		return 0 // Kueue waits for this before it releases the quota.
+		return 0 // Kueue does not release quota until no Jobs are active.
 	case next.Reason == trainer.ReasonCreationFailed, scalingBlocked && *current.Elastic != *next.Elastic:
 		return errorWriteInterval
 	}

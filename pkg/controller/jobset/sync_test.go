@@ -125,7 +125,7 @@ func TestSyncHandler(t *testing.T) {
 		ct.Expect(t, "jobsStatus", []trainer.JobStatus{{Name: "node"}}, f.job().Status.JobsStatus)
 	})
 
-	runWithFixture(t, "hands an external runtime over and ignores its JobSet", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "delegates a TrainJob with an external runtime and ignores its JobSet", func(t *testing.T, f *fixture) {
 		f.createTrainJob(builders.TorchSpec(), builders.ExternalRuntime("example.com", "Slurm", "big"), builders.Condition("Healthy", "Fine", builders.Epoch))
 		f.Set(builders.JobSetOf(f.job(), builders.Finished(jobset.JobSetFailed, "FailedJobs", "")))
 		f.sync(writeStatus)
@@ -156,7 +156,7 @@ func TestSyncHandlerCreate(t *testing.T) {
 		ct.Expect(t, "snapshot", nil, f.job().Status.RuntimeSnapshot)
 	})
 
-	runWithFixture(t, "waits for the cache to show the new JobSet", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "waits for the new JobSet to appear in the cache", func(t *testing.T, f *fixture) {
 		f.createTrainJob(builders.TorchSpec())
 		f.Before(writeStatus, func() error { f.DeleteLive(f.jobSet()); return nil })
 		f.sync(createJobSet, writeStatus)
@@ -166,7 +166,7 @@ func TestSyncHandlerCreate(t *testing.T) {
 		f.sync(getJob, createJobSet)
 	})
 
-	runWithFixture(t, "retries if the cache does not show an existing JobSet", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "retries if an existing JobSet is not in the cache", func(t *testing.T, f *fixture) {
 		f.createTrainJob(builders.TorchSpec())
 		f.SetLive(builders.JobSetOf(f.job()))
 		f.expectStaleSync(createJobSet)
@@ -183,7 +183,7 @@ func TestSyncHandlerCreate(t *testing.T) {
 		ct.Expect(t, "preflight result", nil, f.job().Status.Preflight)
 	})
 
-	runWithFixture(t, "recreates a deleted JobSet after its pods are gone", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "recreates a deleted JobSet after its pods are deleted", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
 		pod := builders.PodOf(f.jobSet(), "node")
 		f.Set(pod)
@@ -266,7 +266,7 @@ func TestSyncHandlerCreate(t *testing.T) {
 		f.expectState("Pending/CreationFailed", "etcd is unavailable")
 	})
 
-	runWithFixture(t, "reports nothing in a terminating namespace", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "does not report errors in a terminating namespace", func(t *testing.T, f *fixture) {
 		f.createTrainJob(builders.TorchSpec())
 		err := apierrors.NewForbidden(schema.GroupResource{}, "a", errors.New("terminating"))
 		err.ErrStatus.Details.Causes = []metav1.StatusCause{{Type: corev1.NamespaceTerminatingCause}}
@@ -295,7 +295,7 @@ func TestSyncHandlerSnapshot(t *testing.T) {
 		f.expectState("Failed/TrainingRuntimeNotSupported")
 	})
 
-	runWithFixture(t, "becomes Pending once the runtime, the snapshot and the JobSet are gone", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "becomes Pending after the runtime, snapshot and JobSet are deleted", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
 		f.Delete(f.snapshot())
 		f.c.snapshotErrors.Set(f.job(), errNoRuntime)
@@ -309,7 +309,7 @@ func TestSyncHandlerSnapshot(t *testing.T) {
 		ct.Expect(t, "jobsStatus", []trainer.JobStatus{{Name: "node"}}, f.job().Status.JobsStatus)
 	})
 
-	runWithFixture(t, "waits for the snapshot controller if the snapshot and the JobSet are gone", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "waits for the snapshot controller if the snapshot and JobSet are deleted", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
 		f.Delete(f.snapshot(), f.jobSet())
 		f.sync()
@@ -352,7 +352,7 @@ func TestSyncHandlerSnapshot(t *testing.T) {
 		f.expectState("Pending/SnapshotInvalid", "Delete the ConfigMap")
 	})
 
-	runWithFixture(t, "reports a snapshot that does not render", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "reports a snapshot that fails to render", func(t *testing.T, f *fixture) {
 		spec := builders.TorchSpec()
 		spec.Template.Spec.ReplicatedJobs[0].Name = "other"
 		f.createTrainJob(spec, nodeSelector("gpu"))
@@ -377,14 +377,14 @@ func TestSyncHandlerRunPolicy(t *testing.T) {
 		ct.Expect(t, "limits", limits, f.job().Status.Lifecycle)
 	})
 
-	runWithFixture(t, "creates nothing if the default deadline has expired", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "does not create the JobSet if the default deadline has expired", func(t *testing.T, f *fixture) {
 		f.createTrainJob(spec)
 		f.Step(time.Minute)
 		f.sync(writeStatus)
 		ct.Expect(t, "limits", limits, f.job().Status.Lifecycle)
 	})
 
-	runWithFixture(t, "applies no defaults to a TrainJob that runs under Kubeflow Trainer", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "does not apply defaults to a TrainJob started by Kubeflow Trainer", func(t *testing.T, f *fixture) {
 		job := builders.TrainJob("a", fromTrainer)
 		f.Set(job, builders.JobSetOf(job, unlabeled, builders.Jobs(builders.Ready("node"))))
 		f.Step(time.Hour)
@@ -397,7 +397,7 @@ func TestSyncHandlerRunPolicy(t *testing.T) {
 		f.ExpectEvents()
 	})
 
-	runWithFixture(t, "reads the JobSet of an inherited TrainJob live", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "gets the JobSet from the API server for a migrated TrainJob", func(t *testing.T, f *fixture) {
 		f.createTrainJob(spec, fromTrainer)
 		f.Fail(getJobSet, ct.ErrUnavailable)
 		f.expectSyncError(getJobSet)
@@ -419,14 +419,14 @@ func TestSyncHandlerStatusWrites(t *testing.T) {
 		f.ExpectEvents()
 	})
 
-	runWithFixture(t, "is not repeated while the cache is behind", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "does not repeat a write while the cache is stale", func(t *testing.T, f *fixture) {
 		f.createTrainJob(builders.TorchSpec(), builders.Suspended(true))
 		_, err := f.c.syncHandler(t.Context(), key)
 		f.Must(err)
 		f.sync(writeStatus)
 	})
 
-	runWithFixture(t, "delays a change of counters", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "rate limits counter updates", func(t *testing.T, f *fixture) {
 		f.createTrainJob(builders.TorchSpec())
 		f.sync(createJobSet, writeStatus)
 		f.editJobSet(builders.Jobs(builders.Waiting("node")))
@@ -436,7 +436,7 @@ func TestSyncHandlerStatusWrites(t *testing.T) {
 		f.sync(writeStatus)
 	})
 
-	runWithFixture(t, "delays a change in the text of an API error", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "rate limits updates to an API error message", func(t *testing.T, f *fixture) {
 		f.createTrainJob(builders.TorchSpec())
 		f.Before(createJobSet, func() error { return apierrors.NewBadRequest(fmt.Sprint("rejected at ", f.Clock.Now())) })
 		f.expectSyncError(createJobSet, writeStatus)
@@ -457,7 +457,7 @@ func TestSyncHandlerStatusWrites(t *testing.T) {
 		f.ExpectEvents("Warning PodsBlocked")
 	})
 
-	runWithFixture(t, "quotes the error of a Job that cannot be recreated while suspended", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "reports a Job creation error while suspended", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.TorchSpec())
 		f.Delete(builders.JobOf(f.jobSet(), "node"))
 		f.Step(time.Minute)

@@ -45,7 +45,7 @@ func TestSyncHandlerSuspend(t *testing.T) {
 		expectSuspended(f, false)
 	})
 
-	runWithFixture(t, "keeps mirroring while a write to the JobSet is retried", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "updates the status while a JobSet update is retried", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
 		f.editJob(builders.Suspended(true))
 		f.Fail(patchJobSet, ct.ErrUnavailable)
@@ -53,14 +53,14 @@ func TestSyncHandlerSuspend(t *testing.T) {
 		f.expectState("Suspended/Suspended", "until spec.suspend is set to false")
 	})
 
-	runWithFixture(t, "does not undo an eviction that the cache does not show", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "does not revert an eviction when the cache is stale", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.TorchSpec())
 		f.editJob(builders.Suspended(false))
 		f.SetLive(with(f.job(), builders.Suspended(true)))
 		f.expectStaleSync(getJob)
 	})
 
-	runWithFixture(t, "does not undo an eviction after the live read", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "does not revert an eviction that occurs after the live read", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.TorchSpec())
 		f.editJob(builders.Suspended(false))
 		f.Before(patchJobSet, func() error { f.SetLive(f.jobSet()); return nil })
@@ -68,7 +68,7 @@ func TestSyncHandlerSuspend(t *testing.T) {
 		expectSuspended(f, true)
 	})
 
-	runWithFixture(t, "resumes once the previous pods are gone or past their grace period", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "resumes after the old pods are deleted or exceed their grace period", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.TorchSpec())
 		js, now := f.jobSet(), f.Clock.Now()
 		f.Set(builders.PodOf(js, "p0"), builders.PodOf(js, "done", builders.Phase(corev1.PodFailed)))
@@ -86,7 +86,7 @@ func TestSyncHandlerSuspend(t *testing.T) {
 		expectSuspended(f, false)
 	})
 
-	runWithFixture(t, "recreates a Job with succeeded ranks at the resume", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "recreates a Job with succeeded ranks on resume", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.TorchSpec())
 		f.Set(builders.JobOf(f.jobSet(), "node", withSucceededPods(1)))
 		f.sync()
@@ -101,7 +101,7 @@ func TestSyncHandlerPatches(t *testing.T) {
 		return f.jobSet().Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.NodeSelector
 	}
 
-	runWithFixture(t, "applies an addition and then resumes", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "adds a node selector and then resumes", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.TorchSpec())
 		f.editJob(nodeSelector("gpu"), builders.Suspended(false))
 		f.sync(getJobSet, updateJobSet, writeStatus)
@@ -121,7 +121,7 @@ func TestSyncHandlerPatches(t *testing.T) {
 		return old
 	}
 
-	runWithFixture(t, "resumes after a removal only with recreated Jobs", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "recreates Jobs before resuming if a node selector was removed", func(t *testing.T, f *fixture) {
 		removal(f)
 		ct.Expect(t, "nodeSelector", map[string]string{"tpu": "true"}, selector(f))
 		f.sync(getJobSet, "delete jobs")
@@ -131,7 +131,7 @@ func TestSyncHandlerPatches(t *testing.T) {
 		f.sync(getJob, patchJobSet)
 	})
 
-	runWithFixture(t, "deletes only the Job that it has examined", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "deletes Jobs with a UID precondition", func(t *testing.T, f *fixture) {
 		old := removal(f)
 		f.Fail("delete jobs", ct.ErrUnavailable)
 		f.expectSyncError(getJobSet, "delete jobs")
@@ -167,7 +167,7 @@ func TestSyncHandlerPatches(t *testing.T) {
 		f.expectStaleSync(getJobSet, updateJobSet)
 	})
 
-	runWithFixture(t, "does not resume with outdated patches if the snapshot is gone", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "does not resume with outdated patches if the snapshot is deleted", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.TorchSpec())
 		f.Delete(f.snapshot())
 		f.editJob(nodeSelector("gpu"))
@@ -215,7 +215,7 @@ func TestSyncHandlerScale(t *testing.T) {
 		ct.Expect(f.T, "parallelism and completions", []int32{want, want}, []int32{*spec.Parallelism, *spec.Completions})
 	}
 
-	runWithFixture(t, "scales both fields in one write", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "updates parallelism and completions in one patch", func(t *testing.T, f *fixture) {
 		f.setupRunning(elasticSpec(), numNodes(4))
 		selector := "jobset.sigs.k8s.io/jobset-name=a,jobset.sigs.k8s.io/replicatedjob-name=node"
 		ct.Expect(t, "status", &trainer.ElasticStatus{MinNodes: 2, MaxNodes: 6, Selector: selector}, f.job().Status.Elastic)
@@ -227,7 +227,7 @@ func TestSyncHandlerScale(t *testing.T) {
 		ct.Expect(t, "status.nodes", new(int32(6)), f.job().Status.Nodes)
 	})
 
-	runWithFixture(t, "scales back before the status shows the first change", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "scales back before the status reflects the first change", func(t *testing.T, f *fixture) {
 		f.setupRunning(elasticSpec(), numNodes(4))
 		f.editJob(numNodes(2))
 		f.sync(getJob, patchJobSet)
@@ -275,7 +275,7 @@ func TestSyncHandlerScale(t *testing.T) {
 		ct.Expect(t, "message", "", f.job().Status.Elastic.Message)
 	})
 
-	runWithFixture(t, "delays a change in the text of a rejection", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "rate limits updates to the rejection message", func(t *testing.T, f *fixture) {
 		f.setupRunning(elasticSpec(), numNodes(4))
 		f.Before(patchJobSet, func() error { return apierrors.NewBadRequest(fmt.Sprint("rejected at ", f.Clock.Now())) })
 		f.editJob(numNodes(2))
@@ -285,7 +285,7 @@ func TestSyncHandlerScale(t *testing.T) {
 		ct.Expect(t, "requeue delay", 20*time.Second, requeueAfter)
 	})
 
-	runWithFixture(t, "keeps the node count with which the JobSet finished", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "does not change the node count after the JobSet finishes", func(t *testing.T, f *fixture) {
 		f.setupRunning(elasticSpec(), numNodes(4))
 		f.editJob(numNodes(6))
 		f.editJobSet(builders.Finished(jobset.JobSetCompleted, "AllJobsCompleted", ""))
@@ -308,7 +308,7 @@ func TestSyncHandlerScale(t *testing.T) {
 		ct.Expect(t, "message", "", f.job().Status.Elastic.Message)
 	})
 
-	runWithFixture(t, "never resumes larger than the spec", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "does not resume with more nodes than spec.trainer.numNodes", func(t *testing.T, f *fixture) {
 		f.setupSuspended(elasticSpec(), numNodes(4), builders.Queued("q"))
 		f.Fail(patchJobSet, ct.ErrWebhook)
 		f.editJob(numNodes(2), builders.Suspended(false))
@@ -316,7 +316,7 @@ func TestSyncHandlerScale(t *testing.T) {
 		f.expectState("Pending/CreationFailed", "ElasticJobSet")
 	})
 
-	runWithFixture(t, "does not resume while the spec is below the minimum", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "does not resume while numNodes is below minNodes", func(t *testing.T, f *fixture) {
 		f.setupSuspended(elasticSpec(), numNodes(4), builders.Queued("q"))
 		f.editJob(numNodes(1), builders.Suspended(false))
 		f.expectSyncError(getJob, writeStatus)
@@ -325,7 +325,7 @@ func TestSyncHandlerScale(t *testing.T) {
 		f.sync(getJob, patchJobSet, patchJobSet, writeStatus)
 	})
 
-	runWithFixture(t, "resumes smaller than the spec only if JobSet rejects the change", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "resumes with fewer nodes only if JobSet rejects the scale-up", func(t *testing.T, f *fixture) {
 		f.setupSuspended(elasticSpec(), numNodes(4))
 		f.editJob(numNodes(6), builders.Suspended(false))
 		f.Fail(patchJobSet, ct.ErrUnavailable)
@@ -336,7 +336,7 @@ func TestSyncHandlerScale(t *testing.T) {
 		ct.Expect(t, "suspended", false, trainjob.JobSetSuspended(f.jobSet()))
 	})
 
-	runWithFixture(t, "follows the spec before the JobSet exists", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "updates status.nodes from the spec before the JobSet exists", func(t *testing.T, f *fixture) {
 		f.setupPending(elasticSpec(), numNodes(4), builders.Suspended(true))
 		f.editJob(numNodes(3))
 		f.sync(writeStatus)

@@ -56,8 +56,8 @@ func (t *fencedTransport) RoundTrip(request *http.Request) (*http.Response, erro
 // WrappedRoundTripper implements apimachinery's net.RoundTripperWrapper.
 func (t *fencedTransport) WrappedRoundTripper() http.RoundTripper { return t.next }
 
-// fencingLock reports renewals to the fence. It also calls lost as soon as another replica has
-// taken over the Lease, whereas the elector would keep trying until its renew deadline.
+// fencingLock records each Lease renewal in the fence. It calls the lost callback as soon as another replica acquires
+// the Lease, without waiting for the renew deadline.
 type fencingLock struct {
 	resourcelock.Interface
 	fence *fence

@@ -45,7 +45,7 @@ func TestFencedTransport(t *testing.T) {
 			}
 		}
 		if err := try(http.MethodGet); err != nil {
-			t.Errorf("%s, GET: %v", when, err)
+			t.Errorf("%s, GET: unexpected error: %v", when, err)
 		}
 	}
 	expect("before the first lease", false)
@@ -57,9 +57,9 @@ func TestFencedTransport(t *testing.T) {
 	renew("me")
 	expect("with a lease", true)
 	now.SetTime(now.Now().Add(10*time.Second - 1))
-	expect("just before its end", true)
+	expect("just before expiry", true)
 	now.SetTime(now.Now().Add(1))
-	expect("at its end", false)
+	expect("at expiry", false)
 	renew("me")
 	expect("renewed", true)
 	lock.Interface.(*memoryLock).injectFailure()
@@ -67,7 +67,7 @@ func TestFencedTransport(t *testing.T) {
 	if err := lock.Update(t.Context(), resourcelock.LeaderElectionRecord{HolderIdentity: "me"}); err == nil {
 		t.Fatal("renewal succeeded, want an error")
 	}
-	expect("after a renewal that failed", false)
+	expect("after a failed renewal", false)
 }
 
 func TestFenceClocks(t *testing.T) {
@@ -77,21 +77,21 @@ func TestFenceClocks(t *testing.T) {
 		running, asleep time.Duration
 		open            bool
 	}{
-		"within the lease":                                   {lease: 10 * time.Second, running: 9 * time.Second, open: true},
-		"after the lease":                                    {lease: 10 * time.Second, running: 10 * time.Second},
-		"suspended past the end of the lease":                {lease: 10 * time.Second, running: time.Second, asleep: 9 * time.Second},
-		"suspended for less than the remaining lease":        {lease: 10 * time.Second, running: time.Second, asleep: 8 * time.Second, open: true},
-		"the wall clock was set back after the lease":        {lease: 10 * time.Second, running: 10 * time.Second, asleep: -time.Hour},
-		"the wall clock was set back within the lease":       {lease: 10 * time.Second, running: 9 * time.Second, asleep: -time.Hour, open: true},
-		"the fraction of a second that a Lease cannot store": {lease: 2900 * time.Millisecond, running: 2 * time.Second},
-		"before the fraction that a Lease cannot store":      {lease: 2900 * time.Millisecond, running: 2*time.Second - 1, open: true},
+		"within the lease":                            {lease: 10 * time.Second, running: 9 * time.Second, open: true},
+		"after the lease":                             {lease: 10 * time.Second, running: 10 * time.Second},
+		"suspended until the lease expires":           {lease: 10 * time.Second, running: time.Second, asleep: 9 * time.Second},
+		"suspended for less than the remaining lease": {lease: 10 * time.Second, running: time.Second, asleep: 8 * time.Second, open: true},
+		"wall clock set back after expiry":            {lease: 10 * time.Second, running: 10 * time.Second, asleep: -time.Hour},
+		"wall clock set back before expiry":           {lease: 10 * time.Second, running: 9 * time.Second, asleep: -time.Hour, open: true},
+		"at the truncated lease duration":             {lease: 2900 * time.Millisecond, running: 2 * time.Second},
+		"before the truncated lease duration":         {lease: 2900 * time.Millisecond, running: 2*time.Second - 1, open: true},
 	} {
 		now := clocktesting.NewFakePassiveClock(start)
 		f := &fence{clock: now, lease: c.lease}
 		f.recordRenewal(start)
 		now.SetTime(timeAfterSuspend(start, c.running, c.asleep))
 		if got := f.isOpen(); got != c.open {
-			t.Errorf("%s: open() = %v, want %v", name, got, c.open)
+			t.Errorf("%s: isOpen() = %v, want %v", name, got, c.open)
 		}
 	}
 }

@@ -23,8 +23,9 @@ import (
 	"k8s.io/utils/clock"
 )
 
-// ErrLeadershipLost means that the process must exit, because another replica may be the leader.
-var ErrLeadershipLost = errors.New("leadership lost: the Lease could not be renewed in time")
+// ErrLeadershipLost is returned when the Lease cannot be renewed. The process must exit, because another replica may be
+// the leader.
+var ErrLeadershipLost = errors.New("leadership lost: failed to renew the Lease before the deadline")
 
 const (
 	// healthTolerance is how long a former leader may keep running after its Lease expires before it is reported unhealthy.
@@ -48,8 +49,8 @@ func Validate(c Config) []error {
 	}
 	lease, renew, retry := c.LeaseDuration.Duration, c.RenewDeadline.Duration, c.RetryPeriod.Duration
 	check(retry > 0, "retry-period", retry, "must be positive")
-	check(float64(renew) > leaderelection.JitterFactor*float64(retry), "renew-deadline", renew, "must exceed 1.2 times the retry period")
-	check(lease > renew, "lease-duration", lease, "must exceed the renew deadline")
+	check(float64(renew) > leaderelection.JitterFactor*float64(retry), "renew-deadline", renew, "must be greater than 1.2 times the retry period")
+	check(lease > renew, "lease-duration", lease, "must be greater than the renew deadline")
 	check(lease%time.Second == 0, "lease-duration", lease, "must be a whole number of seconds")
 	check(c.ResourceLock == resourcelock.LeasesResourceLock, "resource-lock", c.ResourceLock, "must be leases")
 	problems := validation.IsDNS1123Subdomain(c.ResourceName)
@@ -111,10 +112,10 @@ func (e *Elector) Run(ctx context.Context, config *rest.Config, work func(contex
 	if err != nil {
 		return err
 	}
-	// client-go would retry forever. Other errors, such as Forbidden, are inconclusive.
+	// Fail fast if the namespace does not exist, because client-go would retry forever. Ignore other errors, such as Forbidden.
 	namespace := e.config.ResourceNamespace
 	if _, err := client.CoreV1().Namespaces().Get(ctx, namespace, metav1.GetOptions{}); apierrors.IsNotFound(err) {
-		return fmt.Errorf("--leader-elect-resource-namespace: %w: create it, specify another one, or use --leader-elect=false", err)
+		return fmt.Errorf("--leader-elect-resource-namespace: %w: create the namespace, specify another, or set --leader-elect=false", err)
 	}
 	host, err := os.Hostname()
 	if err != nil {
@@ -144,7 +145,7 @@ func (e *Elector) run(ctx context.Context, lock resourcelock.Interface, work fun
 		},
 	})
 	if err != nil {
-		return fmt.Errorf("leader election: %w", err)
+		return fmt.Errorf("failed to create leader elector: %w", err)
 	}
 	e.watchdog.SetLeaderElection(elector)
 	var election sync.WaitGroup
@@ -170,7 +171,7 @@ func (e *Elector) run(ctx context.Context, lock resourcelock.Interface, work fun
 	return nil
 }
 
-// release releases the Lease, so that another replica can acquire it without waiting for it to expire.
+// release clears the Lease holder, so that another replica can acquire the Lease before it expires.
 func (e *Elector) release(ctx context.Context, lock resourcelock.Interface) {
 	ctx, cancel := context.WithTimeout(ctx, e.config.RenewDeadline.Duration)
 	defer cancel()
@@ -184,6 +185,6 @@ func (e *Elector) release(ctx context.Context, lock resourcelock.Interface) {
 		})
 	}
 	if err != nil {
-		klog.FromContext(ctx).Error(err, "Failed to release the Lease, leaving it to expire", "lease", lock.Describe())
+		klog.FromContext(ctx).Error(err, "Failed to release Lease", "lease", lock.Describe())
 	}
 }

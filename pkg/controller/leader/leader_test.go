@@ -117,7 +117,7 @@ func TestReleaseAfterStop(t *testing.T) {
 		t.Errorf("got error %v on graceful shutdown, want nil", err)
 	}
 	if len(lock.freed) != 1 || lock.freed[0] {
-		t.Errorf("got releases %v (true if the worker was still running), want one after it stopped", lock.freed)
+		t.Errorf("worker running at each release = %v, want [false]", lock.freed)
 	}
 }
 
@@ -134,10 +134,10 @@ func TestRenewalFailure(t *testing.T) {
 		t.Errorf("got error %v, want %v", err, ErrLeadershipLost)
 	}
 	if w.isBusy() {
-		t.Error("Run returned before work had stopped")
+		t.Error("expected workers to stop before Run returns")
 	}
 	if len(lock.freed) != 0 {
-		t.Error("a lost lease was released")
+		t.Error("unexpected release of a lost lease")
 	}
 }
 
@@ -157,11 +157,11 @@ func TestStandbyShutdown(t *testing.T) {
 		t.Errorf("got error %v on graceful shutdown, want nil", err)
 	}
 	if lock.record.HolderIdentity != "another" {
-		t.Errorf("the lease of %q was modified", "another")
+		t.Errorf("got lease holder %q, want %q", lock.record.HolderIdentity, "another")
 	}
 	select {
 	case <-w.started:
-		t.Error("work started without leadership")
+		t.Error("unexpected start of workers on a standby replica")
 	default:
 	}
 }
@@ -184,7 +184,7 @@ func TestStuckLeaderHealth(t *testing.T) {
 	for elector.Check(nil) == nil {
 		select {
 		case <-deadline:
-			t.Fatal("the health check passes although work continues without the lease")
+			t.Fatal("timed out waiting for the health check to fail after the lease expired")
 		case <-time.After(20 * time.Millisecond):
 		}
 	}

@@ -91,16 +91,16 @@ func (c *Controller) enqueueTrainJob(job *trainer.TrainJob) {
 	}
 }
 
-// shouldDeleteJobSet reports whether the TrainJob exceeded a deadline or was stopped by preflight, and its JobSet
-// is still active. A finished JobSet is kept, because users may need its pod logs.
+// shouldDeleteJobSet reports whether the JobSet is still active after the TrainJob failed because of a deadline or a
+// preflight check. A finished JobSet is not deleted, because users may need its pod logs.
 func shouldDeleteJobSet(job *trainer.TrainJob, js *jobset.JobSet) bool {
 	expired := trainjob.FailedWithReason(job, trainer.ReasonDeadlineExceeded) || trainjob.FailedWithReason(job, trainer.ReasonProgressDeadlineExceeded) ||
 		trainjob.StoppedByPreflight(job)
 	return expired && !trainjob.UsesExternalRuntime(job) && trainjob.JobSetActive(js) && trainjob.GetOwnership(job, js) == trainjob.Owned
 }
 
-// syncDeadline fails a TrainJob whose deadline has expired. The status write enqueues the
-// TrainJob again, and that sync deletes the JobSet.
+// syncDeadline marks a TrainJob as failed when its deadline expires. The status update triggers another sync, which
+// deletes the JobSet.
 func (c *Controller) syncDeadline(ctx context.Context, key cache.ObjectName) (time.Duration, error) {
 	job := c.Informers.TrainJob(key)
 	if job == nil {
@@ -201,8 +201,7 @@ func (c *Controller) syncTTL(ctx context.Context, key cache.ObjectName) (time.Du
 	return 0, nil
 }
 
-// deleteOptions returns options that delete only the observed version of the object and leave its
-// dependents to the garbage collector.
+// deleteOptions returns options for a background deletion with UID and resourceVersion preconditions.
 func deleteOptions(obj metav1.Object) metav1.DeleteOptions {
 	return metav1.DeleteOptions{
 		Preconditions:     &metav1.Preconditions{UID: new(obj.GetUID()), ResourceVersion: new(obj.GetResourceVersion())},

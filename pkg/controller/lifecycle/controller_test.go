@@ -67,7 +67,7 @@ func (f *fixture) sync(handler controller.SyncHandler, wantRequeue time.Duration
 func (f *fixture) expectSyncError(handler controller.SyncHandler, want controller.ErrorClass, requests ...string) {
 	f.T.Helper()
 	if _, err := f.trySync(handler, requests...); err == nil || controller.Classify(err) != want {
-		f.T.Errorf("Got error %v, want one of class %d", err, want)
+		f.T.Errorf("Got error %v, want error class %d", err, want)
 	}
 }
 
@@ -109,8 +109,8 @@ func TestSyncDeadline(t *testing.T) {
 		ct.Expect(t, "message", message, f.job().Status.Message)
 		ct.Expect(t, "jobsStatus", []trainer.JobStatus{{Name: "node", Active: 1}}, f.job().Status.JobsStatus)
 		f.ExpectEvents("Warning DeadlineExceeded " + message)
-		_, lateness := f.Metric("deadline_enforcement_delay_seconds")
-		ct.Expect(t, "lateness", 2, lateness)
+		_, delay := f.Metric("deadline_enforcement_delay_seconds")
+		ct.Expect(t, "enforcement delay", 2, delay)
 
 		f.sync(f.c.syncDeadline, 0, deleteJobSet)
 		f.expectBackgroundDeletion(deleteJobSet)
@@ -128,7 +128,7 @@ func TestSyncDeadline(t *testing.T) {
 		})
 	}
 
-	runWithFixture(t, "lets a completion win that the cache does not show", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "completion takes precedence even if the cache is stale", func(t *testing.T, f *fixture) {
 		js := overdue(f)
 		builders.Finished(jobset.JobSetCompleted, "AllJobsCompleted", "")(js)
 		f.SetLive(js)
@@ -185,7 +185,7 @@ func TestSyncDeadline(t *testing.T) {
 		f.sync(f.c.syncDeadline, 0)
 	})
 
-	runWithFixture(t, "retries the deletion until the JobSet is gone", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "retries until the JobSet is deleted", func(t *testing.T, f *fixture) {
 		js := overdue(f, expired)
 		f.Fail(deleteJobSet, ct.ErrWebhook)
 		f.expectSyncError(f.c.syncDeadline, controller.Permanent, deleteJobSet)
@@ -225,7 +225,7 @@ func TestSyncDeadline(t *testing.T) {
 		})
 	}
 
-	runWithFixture(t, "can count from the last resume", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "measures the deadline from the last resume", func(t *testing.T, f *fixture) {
 		f.c.DeadlineFrom = trainjob.FromResume
 		overdue(f, builders.Suspended(true))
 		f.sync(f.c.syncDeadline, 0)
@@ -246,12 +246,12 @@ func TestSyncTTL(t *testing.T) {
 		f.sync(f.c.syncTTL, 0, deleteJob)
 		f.expectBackgroundDeletion(deleteJob)
 		f.ExpectEvents("Normal TTLExpired Deleted the TrainJob 60 seconds")
-		_, lateness := f.Metric("ttl_deletion_delay_seconds")
-		ct.Expect(t, "lateness", 3, lateness)
+		_, delay := f.Metric("ttl_deletion_delay_seconds")
+		ct.Expect(t, "enforcement delay", 3, delay)
 		f.sync(f.c.syncTTL, 0)
 	})
 
-	runWithFixture(t, "deletes only the version that it has evaluated", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "deletes with UID and resourceVersion preconditions", func(t *testing.T, f *fixture) {
 		f.Set(builders.TrainJob("a", builders.TTL(0), complete))
 		f.Step(10 * time.Second)
 		f.SetLive(f.job())
@@ -286,14 +286,14 @@ func TestWallClockTimers(t *testing.T) {
 		c.ttlQueue.Run(t.Context(), 0)
 	})
 	if now := c.Clock.Now().String(); strings.Contains(now, " m=") {
-		t.Errorf("The time %s has a monotonic reading", now)
+		t.Errorf("Now() = %s, want no monotonic clock reading", now)
 	}
 }
 
 func TestRun(t *testing.T) {
 	start := func(f *fixture) { f.Start(func(ctx context.Context) { f.c.Run(ctx, 1) }) }
 
-	runWithFixture(t, "enforces a long deadline and then the TTL on time", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "enforces a long deadline and the TTL at their expiration times", func(t *testing.T, f *fixture) {
 		job := builders.TrainJob("a", builders.Deadline(3*3600), builders.TTL(30))
 		f.SetLive(job, builders.JobSetOf(job))
 		start(f)
@@ -307,7 +307,7 @@ func TestRun(t *testing.T) {
 		f.ExpectRequests(deleteJob)
 	})
 
-	runWithFixture(t, "gives a recreated TrainJob its own timer", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "resets the timer for a recreated TrainJob", func(t *testing.T, f *fixture) {
 		start(f)
 		f.Set(builders.TrainJob("a", builders.Deadline(10)))
 		f.Set(builders.TrainJob("a", builders.Deadline(20), builders.UID("new")))

@@ -2,7 +2,7 @@
 // is marked as failed and its JobSet is deleted. When its TTL expires, a finished TrainJob is deleted.
 //
 // It also enforces the progress deadline. When training is stalled for longer than this deadline, the
-// controller fails the training Jobs, and the JobSet's failure policy determines what happens next.
+// controller fails the training Jobs, and the JobSet then restarts or fails according to its failure policy.
 //
 // Timers are implemented as delayed enqueues. Each sync recomputes the expiry from timestamps in the TrainJob,
 // so an early sync, a restart or a leader change does not affect the expiry. Each kind of timer has

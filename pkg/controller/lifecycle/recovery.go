@@ -21,7 +21,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
-// nodeRecheckInterval is how often the node of a pod stuck terminating is checked while the node is reachable.
+// nodeRecheckInterval is the interval for polling a reachable node that has a pod stuck terminating.
 const nodeRecheckInterval = 30 * time.Second
 
 // RecoveryOptions configures how the controller recovers stalled TrainJobs.
@@ -32,7 +32,7 @@ type RecoveryOptions struct {
 	ForceDeletePods bool
 }
 
-// mayNeedRecovery reports whether a change to the TrainJob can affect syncRecovery.
+// mayNeedRecovery reports whether the TrainJob should be added to the recovery queue.
 func mayNeedRecovery(job *trainer.TrainJob) bool {
 	s := &job.Status
 	if s.State == trainer.TrainJobRunning {
@@ -62,8 +62,8 @@ func (c *Controller) syncRecovery(ctx context.Context, key cache.ObjectName) (ti
 	return controller.MinDelay(requeueAfter, stallAfter), cmp.Or(stallErr, err)
 }
 
-// syncStall updates status.stall. It first fails the Jobs if the current status requires the attempt to end. Because
-// the status is written before the Jobs are patched, the cause is recorded whenever an attempt ends.
+// syncStall fails the Jobs if the recorded status requires it, and then updates status.stall. Jobs are failed only
+// based on persisted status, so the cause is always recorded before an attempt ends.
 func (c *Controller) syncStall(ctx context.Context, in stallInput) (_ time.Duration, err error) {
 	job := in.job
 	if err := c.failJobs(ctx, job, jobsToFail(in)); err != nil {
@@ -93,7 +93,7 @@ func (c *Controller) syncStall(ctx context.Context, in stallInput) (_ time.Durat
 	}
 	_, err = c.WriteStatus(ctx, job, &next.Status, in.Observed)
 	if err != nil && controller.Classify(err) == controller.Permanent {
-		// Progress reports for this TrainJob are rejected too, and the progress server does not treat this as an outage.
+		// Progress updates for this TrainJob are likely rejected too. Treat this as an outage, since the progress server does not.
 		c.statusRejected.Update(job, func(t *time.Time) { *t = in.now })
 	}
 	return result.requeueAfter, err

@@ -53,7 +53,7 @@ func (f *recoveryFixture) restart() {
 	f.ShutDownOnCleanup(f.c.deadlineQueue, f.c.recoveryQueue, f.c.ttlQueue)
 }
 
-// syncAt syncs at the given time and expects a requeue at time wake, or no requeue if wake is 0. Times are in seconds.
+// syncAt syncs at the given time and expects a requeue at the wake time, or no requeue if wake is 0. Times are in seconds.
 func (f *recoveryFixture) syncAt(second, wake int, requests ...string) {
 	f.T.Helper()
 	f.Clock.SetTime(builders.At(second))
@@ -104,7 +104,7 @@ func TestSyncRecovery(t *testing.T) {
 		f.ExpectEvents()
 	})
 
-	runWithRecoveryFixture(t, "continues after a restart at every step", func(t *testing.T, f *recoveryFixture) {
+	runWithRecoveryFixture(t, "tolerates a controller restart at every step", func(t *testing.T, f *recoveryFixture) {
 		f.markPodNotReady()
 		f.syncAt(110, 130)
 		f.restart()
@@ -118,7 +118,7 @@ func TestSyncRecovery(t *testing.T) {
 		f.ExpectEvents(`Warning Stalled Training is stalled by pod "p1"`, "Warning ProgressDeadlineExceeded")
 	})
 
-	runWithRecoveryFixture(t, "clears a stall when reports continue", func(t *testing.T, f *recoveryFixture) {
+	runWithRecoveryFixture(t, "clears a stall when progress reports resume", func(t *testing.T, f *recoveryFixture) {
 		f.Set(trainingJob(reportedAt(100)))
 		f.syncAt(155, 185, writeStatus)
 		f.Set(f.report(170))
@@ -142,14 +142,14 @@ func TestSyncRecovery(t *testing.T) {
 			f.SetLive(f.js)
 		},
 	} {
-		runWithRecoveryFixture(t, "does not stop a TrainJob if the cache misses that "+name, func(t *testing.T, f *recoveryFixture) {
+		runWithRecoveryFixture(t, "does not stop a TrainJob if a live read shows that "+name, func(t *testing.T, f *recoveryFixture) {
 			f.markPodNotReady()
 			change(f)
 			f.expectSyncErrorAt(160, controller.Stale, getJobSet, listPods)
 		})
 	}
 
-	runWithRecoveryFixture(t, "does not blame an attempt that is already running for its predecessor's silence", func(t *testing.T, f *recoveryFixture) {
+	runWithRecoveryFixture(t, "does not fail a new attempt because the previous attempt stalled", func(t *testing.T, f *recoveryFixture) {
 		f.Set(trainingJob(reportedAt(100)))
 		f.js.Status.Restarts++
 		f.SetLive(f.js, builders.PodOf(f.js, "p0"), builders.PodOf(f.js, "p1"))
@@ -204,13 +204,13 @@ func TestSyncRecovery(t *testing.T) {
 		f.syncAt(190, 0, getJobSet, listPods, writeStatus)
 		status := f.job().Status
 		ct.Expect(t, "reason", trainer.ReasonProgressDeadlineExceeded, status.Reason)
-		ct.ExpectContains(t, status.Message, "could not restart within 60 seconds (progressDeadlineSeconds), because it waited for the failed pod "+
+		ct.ExpectContains(t, status.Message, "could not restart within 60 seconds (progressDeadlineSeconds) while waiting for the failed pod "+
 			`to terminate. Cause: pod "p1" on node "node-p1" failed with reason NodeLost: the node stopped responding`)
 		f.syncAt(190, 0)
 		f.sync(f.c.syncDeadline, 0, deleteJobSet)
 	})
 
-	runWithRecoveryFixture(t, "does not fail a TrainJob if the blocking pod is gone", func(t *testing.T, f *recoveryFixture) {
+	runWithRecoveryFixture(t, "does not fail a TrainJob if the blocking pod has been deleted", func(t *testing.T, f *recoveryFixture) {
 		f.markPodNotReady(builders.Terminating(builders.At(130)))
 		f.Set(builders.JobOf(f.js, "node", withJobFailure))
 		f.syncAt(160, 190, getJobSet, listPods, writeStatus)
@@ -219,11 +219,11 @@ func TestSyncRecovery(t *testing.T) {
 	})
 
 	for name, opt := range map[string]builders.TrainJobOption{
-		"is suspended":            builders.Suspended(true),
-		"has finished":            complete,
-		"has an external runtime": external,
-		"is managed elsewhere":    managedByMultiKueue,
-		"does not own the JobSet": builders.UID("newer"),
+		"is suspended":             builders.Suspended(true),
+		"has finished":             complete,
+		"has an external runtime":  external,
+		"is managed by MultiKueue": managedByMultiKueue,
+		"does not own the JobSet":  builders.UID("newer"),
 	} {
 		runWithRecoveryFixture(t, "ignores a TrainJob that "+name, func(t *testing.T, f *recoveryFixture) {
 			f.Set(trainingJob(reportedAt(100), opt))
@@ -234,7 +234,7 @@ func TestSyncRecovery(t *testing.T) {
 
 // TestNoProgressFalsePositives covers cases in which a healthy TrainJob appears to have stopped reporting.
 func TestNoProgressFalsePositives(t *testing.T) {
-	runWithRecoveryFixture(t, "the pod's clock and the reports of an earlier attempt do not count", func(t *testing.T, f *recoveryFixture) {
+	runWithRecoveryFixture(t, "ignores pod timestamps and reports from an earlier attempt", func(t *testing.T, f *recoveryFixture) {
 		f.Set(trainingJob(reportedAt(20), func(job *trainer.TrainJob) {
 			job.Status.TrainerStatus = &trainer.TrainerStatus{LastUpdatedTime: timeAt(-3600)}
 			job.Status.Attempt.ReadyTime = timeAt(1000)
@@ -244,7 +244,7 @@ func TestNoProgressFalsePositives(t *testing.T) {
 		f.syncAt(1055, 1105)
 	})
 
-	runWithRecoveryFixture(t, "an outage or a leader change grants a full deadline", func(t *testing.T, f *recoveryFixture) {
+	runWithRecoveryFixture(t, "an outage or a leader change resets the deadline", func(t *testing.T, f *recoveryFixture) {
 		f.Set(trainingJob(reportedAt(100)))
 		f.server.AvailableSince = builders.At(1000)
 		f.syncAt(1000, 1055)
@@ -254,7 +254,7 @@ func TestNoProgressFalsePositives(t *testing.T) {
 		f.syncAt(1095, 0, getJobSet, listPods, writeStatus)
 	})
 
-	runWithRecoveryFixture(t, "a rejected status write grants a full deadline", func(t *testing.T, f *recoveryFixture) {
+	runWithRecoveryFixture(t, "a rejected status write resets the deadline", func(t *testing.T, f *recoveryFixture) {
 		f.Set(trainingJob(reportedAt(100)))
 		f.Fail(writeStatus, apierrors.NewInternalError(errors.New("failed calling webhook")))
 		f.expectSyncErrorAt(185, controller.Permanent, getJobSet, listPods, writeStatus)
@@ -262,7 +262,7 @@ func TestNoProgressFalsePositives(t *testing.T) {
 		f.syncAt(186, 240)
 	})
 
-	runWithRecoveryFixture(t, "a report that the leader sees late is in time", func(t *testing.T, f *recoveryFixture) {
+	runWithRecoveryFixture(t, "a delayed report does not exceed the deadline", func(t *testing.T, f *recoveryFixture) {
 		f.Set(trainingJob(reportedAt(100)))
 		f.syncAt(184, 185, writeStatus)
 		// Another replica buffered this report for the maximum delay, and the cache is also stale.
@@ -273,7 +273,7 @@ func TestNoProgressFalsePositives(t *testing.T) {
 		f.ExpectEvents("Warning Stalled", "Normal StallCleared")
 	})
 
-	runWithRecoveryFixture(t, "training code that evaluates, or has read an earlier CA, is not stopped", func(t *testing.T, f *recoveryFixture) {
+	runWithRecoveryFixture(t, "tolerates a pause for evaluation and a CA rotation", func(t *testing.T, f *recoveryFixture) {
 		f.Set(trainingJob(reportedAt(100)))
 		f.syncAt(160, 185, writeStatus)
 		f.Set(f.report(160))
@@ -296,12 +296,12 @@ func TestForceDeletePods(t *testing.T) {
 		return builders.PodOf(f.js, name, append(opts, onNode, builders.Terminating(builders.At(130)))...)
 	}
 
-	runWithRecoveryFixture(t, "is off by default", func(t *testing.T, f *recoveryFixture) {
+	runWithRecoveryFixture(t, "is disabled by default", func(t *testing.T, f *recoveryFixture) {
 		f.Set(trainingJob(), overdue(f, "p1"), node(corev1.ConditionUnknown))
 		f.syncAt(1000, 0)
 	})
 
-	runWithRecoveryFixture(t, "deletes overdue pods on an unreachable node, even of a finished TrainJob", func(t *testing.T, f *recoveryFixture) {
+	runWithRecoveryFixture(t, "deletes stuck pods on an unreachable node even if the TrainJob has finished", func(t *testing.T, f *recoveryFixture) {
 		f.c.recovery.ForceDeletePods = true
 		f.Set(trainingJob(complete), overdue(f, "p1"), overdue(f, "p2"), node(corev1.ConditionUnknown))
 		f.syncAt(100, 130)
@@ -315,7 +315,7 @@ func TestForceDeletePods(t *testing.T) {
 		f.syncAt(131, 0)
 	})
 
-	runWithRecoveryFixture(t, "waits while the node responds or does not exist", func(t *testing.T, f *recoveryFixture) {
+	runWithRecoveryFixture(t, "does not delete pods if the node is reachable or not found", func(t *testing.T, f *recoveryFixture) {
 		f.c.recovery.ForceDeletePods = true
 		f.Set(trainingJob(), overdue(f, "p1"))
 		f.syncAt(130, 160, getNode)
@@ -325,7 +325,7 @@ func TestForceDeletePods(t *testing.T) {
 		f.expectSyncErrorAt(190, controller.Retryable, getNode)
 	})
 
-	runWithRecoveryFixture(t, "skips pods that only a finalizer holds", func(t *testing.T, f *recoveryFixture) {
+	runWithRecoveryFixture(t, "skips pods that are blocked only by a finalizer", func(t *testing.T, f *recoveryFixture) {
 		f.c.recovery.ForceDeletePods = true
 		deleted := overdue(f, "p1", func(pod *corev1.Pod) { pod.DeletionGracePeriodSeconds = new(int64(0)) })
 		f.Set(trainingJob(), deleted, overdue(f, "p2", builders.Phase(corev1.PodFailed)), node(corev1.ConditionUnknown))
@@ -343,7 +343,7 @@ func TestForceDeletePods(t *testing.T) {
 func TestRunRecovery(t *testing.T) {
 	run := func(f *recoveryFixture) { f.Start(func(ctx context.Context) { f.c.Run(ctx, 1) }) }
 
-	runWithRecoveryFixture(t, "a TrainJob costs no request until it falls silent", func(t *testing.T, f *recoveryFixture) {
+	runWithRecoveryFixture(t, "makes no API requests until progress reports stop", func(t *testing.T, f *recoveryFixture) {
 		f.Set(trainingJob(reportedAt(10)))
 		f.Clock.SetTime(builders.At(10))
 		run(f)

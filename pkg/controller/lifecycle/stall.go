@@ -22,15 +22,16 @@ const (
 	failureStallWindow = time.Minute
 )
 
-// ProgressServerState specifies the period in which missing progress reports indicate that a TrainJob is hung.
+// ProgressServerState describes the availability of the progress server. It is used to distinguish a hung TrainJob from
+// a server outage.
 type ProgressServerState struct {
-	// AvailableSince is when the progress server last started receiving reports without interruption. It is
-	// the current time during an outage, so that every TrainJob's progress deadline restarts after the outage.
+	// AvailableSince is when the progress server last became available. During an outage it is the current time, which
+	// resets the progress deadline of every TrainJob.
 	AvailableSince time.Time
 	// CACreationTime is when the CA was created. Training code that started earlier may still use
 	// the previous CA.
 	CACreationTime time.Time
-	// MaxReportDelay is the longest time from the arrival of a report until it appears in the status.
+	// MaxReportDelay is the maximum delay between receiving a report and writing it to the status.
 	MaxReportDelay time.Duration
 }
 
@@ -57,7 +58,7 @@ type stallResult struct {
 	blocked *trainer.Failure
 	// irreversible is true if the result ends the attempt or fails the TrainJob.
 	irreversible bool
-	// requeueAfter is the time after which the result can change even if no event occurs, or zero.
+	// requeueAfter is the delay until the stall must be evaluated again. Zero means do not requeue.
 	requeueAfter time.Duration
 }
 
@@ -136,9 +137,10 @@ func evaluateStall(in stallInput, server ProgressServerState) (result stallResul
 	return result
 }
 
-// stalledPods returns two pods, either of which may be nil. blocking is the oldest terminating pod that prevents the
-// JobSet from restarting or failing: a Job fails only after its pods have terminated, and is recreated only after
-// they are deleted. unready is a training pod that is not ready, preferably on a node that has stopped responding.
+// stalledPods returns the pods that are causing a stall. Either result may be nil. blocking is the oldest terminating
+// pod that prevents the JobSet from restarting or failing. (A Job fails only after its pods have terminated, and is
+// recreated only after they are deleted.) unready is a training pod that is not ready. Pods on unreachable nodes take
+// precedence.
 func stalledPods(in stallInput) (blocking, unready *podinfo.Pod) {
 	restarts, training := in.JobSet.Status.Restarts, trainjob.TrainingJobs(in.JobSet)
 	for _, pod := range slices.SortedFunc(slices.Values(in.children.Pods), func(a, b *podinfo.Pod) int { return cmp.Compare(a.Name, b.Name) }) {
@@ -164,7 +166,7 @@ func newRestartBlockedError(job *trainer.TrainJob, pod *trainer.Failure) *trainj
 		detail = "the failed pod to terminate"
 	}
 	return &trainjob.ReasonError{Reason: trainer.ReasonProgressDeadlineExceeded, Message: fmt.Sprintf(
-		"The TrainJob could not restart within %.0f seconds (progressDeadlineSeconds), because it waited for %s.",
+		"The TrainJob could not restart within %.0f seconds (progressDeadlineSeconds) while waiting for %s.",
 		trainjob.ProgressDeadline(job).Seconds(), detail)}
 }
 
@@ -183,9 +185,9 @@ func jobsToFail(in stallInput) (jobs []*podinfo.Job) {
 	}
 	for _, job := range in.children.Jobs {
 		if job.Attempt == in.JobSet.Status.Restarts && targets[job.ReplicatedJob] {
-			// A Job that waits for its pods to terminate never counts a pod on an unreachable node as failed. Any
-			// other Job deletes its pods but never reaches the Failed condition, so the JobSet leaves the remaining
-			// Jobs running. An elastic TrainJob continues without that pod.
+			// With podReplacementPolicy: Failed, a Job never counts a pod on an unreachable node as failed. Other Jobs delete
+			// their pods but never reach the Failed condition, so JobSet does not stop the remaining Jobs. Elastic TrainJobs
+			// tolerate the lost pod.
 			end = end || (status.Elastic == nil && lost[job.Member] && (job.WaitsForTermination || !job.FailedAt.IsZero()))
 			if !job.Finished && job.FailedAt.IsZero() && !job.HasDeadline && !job.Suspended && job.DeletionTimestamp.IsZero() {
 				jobs = append(jobs, job)

@@ -17,7 +17,7 @@ import (
 	ct "github.com/trainjob/controller/test/controllertest"
 )
 
-// reportDelay is ProgressServerState.MaxReportDelay in these tests.
+// reportDelay is the MaxReportDelay used in these tests.
 const reportDelay = 25 * time.Second
 
 func timeAt(second int) metav1.Time { return metav1.NewTime(builders.At(second)) }
@@ -110,7 +110,7 @@ func withRestart(in *testInput) { in.jobSet.Status.Restarts++ }
 func TestEvaluateStall(t *testing.T) {
 	type options = []inputOption
 	var (
-		silent     = withTrainJob(reportedAt(100))
+		noProgress = withTrainJob(reportedAt(100))
 		pending    = withTrainJob(pendingSince(100))
 		stuck      = withPod("p1", builders.Terminating(builders.At(130)))
 		succeeded  = builders.Phase(corev1.PodSucceeded)
@@ -129,21 +129,21 @@ func TestEvaluateStall(t *testing.T) {
 		stall, message, cause, blocked string
 		requeueSeconds                 int
 	}{
-		"never reported":             {now: 9999},
-		"silent below half":          {now: 154, opts: options{silent}, requeueSeconds: 1},
-		"silent without a deadline":  {now: 9999, opts: options{silent, noDeadline}},
-		"silent before pods are up":  {now: 9999, opts: options{silent, pending, noAttempt}},
-		"silent, no progress server": {now: 9999, opts: options{silent, func(in *testInput) { in.server = ProgressServerState{} }}},
-		"silent, older than the CA":  {now: 9999, opts: options{silent, func(in *testInput) { in.server.CACreationTime = builders.At(11) }}},
-		"silent for half": {
-			now: 155, opts: options{silent}, stall: "NoProgress since 100", requeueSeconds: 30,
+		"never reported":                       {now: 9999},
+		"no progress before half the deadline": {now: 154, opts: options{noProgress}, requeueSeconds: 1},
+		"no progress without a deadline":       {now: 9999, opts: options{noProgress, noDeadline}},
+		"no progress before pods are ready":    {now: 9999, opts: options{noProgress, pending, noAttempt}},
+		"progress server disabled":             {now: 9999, opts: options{noProgress, func(in *testInput) { in.server = ProgressServerState{} }}},
+		"attempt started before CA rotation":   {now: 9999, opts: options{noProgress, func(in *testInput) { in.server.CACreationTime = builders.At(11) }}},
+		"no progress for half the deadline": {
+			now: 155, opts: options{noProgress}, stall: "NoProgress since 100", requeueSeconds: 30,
 			message: "Training is stalled: the training code has not reported progress since 2026-03-01T12:01:40Z",
 		},
-		"silent for the deadline":  {now: 185, opts: options{silent}, stall: "NoProgress since 100!", cause: "NoProgress "},
-		"silent since the attempt": {now: 65, opts: options{withTrainJob(reportedAt(1))}, stall: "NoProgress since 10", requeueSeconds: 30},
-		"silent during an outage":  {now: 185, opts: options{silent, outage}, requeueSeconds: 50},
+		"no progress for the full deadline":     {now: 185, opts: options{noProgress}, stall: "NoProgress since 100!", cause: "NoProgress "},
+		"no progress since the attempt started": {now: 65, opts: options{withTrainJob(reportedAt(1))}, stall: "NoProgress since 10", requeueSeconds: 30},
+		"no progress during an outage":          {now: 185, opts: options{noProgress, outage}, requeueSeconds: 50},
 		"an outage postpones a reported stall": {
-			now: 185, opts: options{silent, outage, withStall(trainer.Stall{Reason: trainer.StallNoProgress, Since: timeAt(100)})},
+			now: 185, opts: options{noProgress, outage, withStall(trainer.Stall{Reason: trainer.StallNoProgress, Since: timeAt(100)})},
 			stall: "NoProgress since 100", requeueSeconds: 80,
 		},
 		"a report clears a stall": {
@@ -158,42 +158,42 @@ func TestEvaluateStall(t *testing.T) {
 			},
 			stall: "NoProgress since 100!",
 		},
-		"all ranks have succeeded": {now: 185, opts: options{silent, withPod("p0", succeeded), withPod("p1", succeeded)}},
+		"all ranks have succeeded": {now: 185, opts: options{noProgress, withPod("p0", succeeded), withPod("p1", succeeded)}},
 		"one rank has succeeded": {
-			now: 185, opts: options{silent, withPod("p0", succeeded), withPod("p1")}, stall: "NoProgress since 100!", cause: "NoProgress ",
+			now: 185, opts: options{noProgress, withPod("p0", succeeded), withPod("p1")}, stall: "NoProgress since 100!", cause: "NoProgress ",
 		},
 
-		"starting":           {now: 9999, opts: options{pending, noAttempt, withPod("p0", withPodNotReady)}},
-		"unready below half": {now: 129, opts: options{pending}, requeueSeconds: 1},
+		"starting":                         {now: 9999, opts: options{pending, noAttempt, withPod("p0", withPodNotReady)}},
+		"unready before half the deadline": {now: 129, opts: options{pending}, requeueSeconds: 1},
 		"missing pods": {
 			now: 130, opts: options{pending, withPod("p0")}, stall: "PodsNotReady since 100", requeueSeconds: 30,
 			message: "Training is stalled: some training pods are missing",
 		},
-		"unready for the deadline": {
+		"unready for the full deadline": {
 			now: 160, opts: options{pending, withPod("p0"), withPod("p2", withPodNotReady), withPod("p1", withPodNotReady)},
 			stall: "PodsNotReady since 100!", cause: "PodsNotReady p1", message: `Training is stalled by pod "p1" on node "node-p1": the pod is not ready`,
 		},
-		"unready during an outage": {now: 185, opts: options{pending, silent, outage}, stall: "PodsNotReady since 100!", cause: "PodsNotReady "},
-		"unready after silence": {
-			now: 185, opts: options{silent, withTrainJob(pendingSince(180))}, stall: "PodsNotReady since 100!", cause: "PodsNotReady ",
+		"unready during an outage": {now: 185, opts: options{pending, noProgress, outage}, stall: "PodsNotReady since 100!", cause: "PodsNotReady "},
+		"unready after progress stopped": {
+			now: 185, opts: options{noProgress, withTrainJob(pendingSince(180))}, stall: "PodsNotReady since 100!", cause: "PodsNotReady ",
 		},
-		"unready without a deadline": {now: 399, opts: options{pending, noDeadline}, requeueSeconds: 1},
-		"only reported without one":  {now: 9999, opts: options{pending, noDeadline}, stall: "PodsNotReady since 100"},
+		"unready without a deadline":           {now: 399, opts: options{pending, noDeadline}, requeueSeconds: 1},
+		"stall is reported without a deadline": {now: 9999, opts: options{pending, noDeadline}, stall: "PodsNotReady since 100"},
 		"a lost node is preferred": {
 			now: 160, opts: options{pending, withPod("p0", withPodNotReady), withPod("p1", onLostNode), withPod("p2", withPodNotReady)},
 			stall: "NodeLost since 100!", cause: "NodeLost p1",
 		},
-		"another pod keeps the message": {
+		"message is stable when the pod changes": {
 			now:   140,
 			opts:  options{pending, withPod("p0", withPodNotReady), withStall(trainer.Stall{Reason: trainer.StallPodsNotReady, Since: timeAt(100), Message: "p1"})},
 			stall: "PodsNotReady since 100", message: "p1", requeueSeconds: 20,
 		},
 
-		"a crash that led to the stall stays the cause": {now: 160, opts: options{pending, failed("OOMKilled", 98)}, stall: "PodsNotReady since 100!"},
-		"a crash long before does not": {
+		"a recent crash remains the cause": {now: 160, opts: options{pending, failed("OOMKilled", 98)}, stall: "PodsNotReady since 100!"},
+		"an old crash is not the cause": {
 			now: 160, opts: options{pending, failed("Error", 20)}, stall: "PodsNotReady since 100!", cause: "PodsNotReady ",
 		},
-		"a lost peer does not": {
+		"a peer failure is not the cause": {
 			now: 160, opts: options{pending, failed("PeerFailed", 98)}, stall: "PodsNotReady since 100!", cause: "PodsNotReady ",
 		},
 		"a lost node replaces a crash": {
@@ -207,11 +207,11 @@ func TestEvaluateStall(t *testing.T) {
 		"a pod blocks the restart for the deadline": {
 			now: 190, opts: options{pending, noAttempt, stuck, withRestart}, stall: "PodsNotReady since 130", blocked: "PodsNotReady p1",
 		},
-		"a pod keeps its Job from failing": {
+		"a terminating pod blocks Job failure": {
 			now: 190, opts: options{pending, stuck, withJob(withJobFailure), failed("Error", 20)}, stall: "PodsNotReady since 100!", blocked: "PodsNotReady p1",
 		},
-		"a pod outlives its Job":         {now: 9999, opts: options{pending, noAttempt, stuck, withRestart, withJob()}},
-		"a pod of a Job that is healthy": {now: 9999, opts: options{pending, noAttempt, stuck}},
+		"terminating pod of a deleted Job": {now: 9999, opts: options{pending, noAttempt, stuck, withRestart, withJob()}},
+		"terminating pod of a healthy Job": {now: 9999, opts: options{pending, noAttempt, stuck}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			in, server := newInput(tc.now, tc.opts...)
@@ -273,7 +273,7 @@ func TestJobsToFail(t *testing.T) {
 		"evicted with exit code 0":       {opts: options{evicted("node", 0)}, want: node},
 		"evicted with another exit code": {opts: options{evicted("node", 143)}},
 		"evicted in an earlier attempt":  {opts: options{evicted("node", 0), withRestart, withJob()}},
-		"evicted before the resume":      {opts: options{evicted("node", 0), func(in *testInput) { in.job.Status.ResumeTime = new(timeAt(150)) }}},
+		"evicted before resume":          {opts: options{evicted("node", 0), func(in *testInput) { in.job.Status.ResumeTime = new(timeAt(150)) }}},
 		"evicted initializer":            {opts: options{evicted("dataset", 0), otherJob("dataset")}, want: []string{"node", "dataset"}},
 
 		"the Job waits for a lost pod":     {opts: options{waits, lost}, want: node},

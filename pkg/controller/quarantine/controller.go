@@ -43,8 +43,8 @@ const (
 	// allow at least one node.
 	clusterPercent   = 10
 	namespacePercent = 2
-	// annotationLastFault is the time of the latest fault reported for a quarantined node, in Unix seconds. It
-	// outlasts the label, so that a report cannot quarantine a node again after an administrator has released it.
+	// annotationLastFault is the time of the latest fault reported for a quarantined node, in Unix seconds. It is not
+	// removed with the label, which prevents an old report from quarantining a node that an administrator has released.
 	annotationLastFault = "preflight.trainer.kubeflow.org/last-fault"
 )
 
@@ -54,7 +54,7 @@ var queueKey = cache.ObjectName{}
 // nodeLabel identifies a node label by node name and label key.
 type nodeLabel struct{ node, key string }
 
-// failure is a pod's failed check, and the time from which the label's expiry is measured.
+// failure records a failed preflight check. The label's expiration time is computed from the failure time.
 type failure struct {
 	pod  *podinfo.Pod
 	time time.Time
@@ -66,7 +66,7 @@ type Controller struct {
 	nodes  metadata.ResourceInterface
 	period time.Duration
 	queue  *controller.Queue
-	// suspects tracks, for each TrainJob, the pods that reported an unconfirmed node fault. It stores one pod per node
+	// suspects tracks each TrainJob's pods that reported an unconfirmed node fault. It stores one pod per node
 	// for each recent attempt.
 	suspects controller.Store[[]*podinfo.Pod]
 
@@ -215,7 +215,7 @@ func (c *Controller) syncHandler(ctx context.Context, _ cache.ObjectName) (time.
 				return 0, err
 			}
 		case limitReached(instanceTypes, quarantined, pod.Namespace) || limitReached(sameType, quarantined, pod.Namespace):
-			logger.Info("Not quarantining node because a limit is reached", "node", label.node, "pod", klog.KObj(pod))
+			logger.Info("Quarantine limit reached, skipping node", "node", label.node, "pod", klog.KObj(pod))
 		default:
 			labels := map[string]any{label.key: fmt.Sprint(expiry.Unix()), trainer.LabelQuarantinedBy: pod.Namespace}
 			if err := c.patchNode(ctx, label.node, map[string]any{"labels": labels, "annotations": annotations}); err != nil {
@@ -232,7 +232,7 @@ func (c *Controller) syncHandler(ctx context.Context, _ cache.ObjectName) (time.
 	return requeueAfter, nil
 }
 
-// limitReached reports whether a limit prevents the namespace from quarantining another of the given nodes.
+// limitReached reports whether the cluster-wide or per-namespace quarantine limit has been reached for the given nodes.
 // Both maps are keyed by node name.
 func limitReached(nodes, quarantined map[string]string, namespace string) bool {
 	var total, own int

@@ -105,7 +105,7 @@ func labeledNodes(f *ct.Fixture, n int, key string) []int {
 	return found
 }
 
-func TestEvidence(t *testing.T) {
+func TestNodeFaultConfirmation(t *testing.T) {
 	failed := func(name string, opts ...builders.PodOption) *corev1.Pod {
 		return failedPod(multiNodeJob, name, opts...)
 	}
@@ -160,7 +160,7 @@ func TestEvidence(t *testing.T) {
 }
 
 func TestRun(t *testing.T) {
-	ct.Run(t, "labels a faulty node until the periods end", func(t *testing.T, f *ct.Fixture) {
+	ct.Run(t, "labels a faulty node and removes the labels when they expire", func(t *testing.T, f *ct.Fixture) {
 		startController(f, append(healthyNodes(20), nodeForPod("later", expiryLabelValue(5000)))...)
 		f.Step(10 * time.Second)
 		f.Set(failedPod(job, "0"))
@@ -193,7 +193,7 @@ func TestRun(t *testing.T) {
 		expectLabel(f, "p", expiryLabelValue(50))
 	})
 
-	ct.Run(t, "keeps a report until the node is labeled", func(t *testing.T, f *ct.Fixture) {
+	ct.Run(t, "retries until the node is labeled", func(t *testing.T, f *ct.Fixture) {
 		startController(f, nodeForPod("p", ""))
 		f.Fail(patch, ct.ErrUnavailable)
 		f.Set(failedPod(job, "p"))

@@ -54,8 +54,8 @@ func NewController(config controller.Config, externalKinds sets.Set[schema.Group
 	return c, nil
 }
 
-// byRuntime indexes unfinished TrainJobs by the cache key of their runtime. The two kinds cannot
-// collide, because only a TrainingRuntime's key has a namespace.
+// byRuntime indexes unfinished TrainJobs by the cache key of their runtime. TrainingRuntime and ClusterTrainingRuntime
+// keys cannot collide, because only the former include a namespace.
 const byRuntime = "runtime"
 
 func indexByRuntime(job *trainer.TrainJob) ([]string, error) {
@@ -139,8 +139,8 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 	return expectation.Pending(now), nil
 }
 
-// ensureSnapshot creates or adopts the snapshot of a TrainJob if no snapshot is cached. The
-// conflicting argument is a cached ConfigMap with the snapshot's name, or nil.
+// ensureSnapshot creates or adopts the snapshot of a TrainJob if no snapshot is cached. conflicting is a cached
+// ConfigMap with the same name but a different owner, or nil.
 func (c *Controller) ensureSnapshot(ctx context.Context, job *trainer.TrainJob, conflicting *corev1.ConfigMap) error {
 	if conflicting != nil {
 		return checkOwner(job, conflicting)
@@ -236,7 +236,8 @@ func (c *Controller) adopt(ctx context.Context, job *trainer.TrainJob) error {
 func checkOwner(job *trainer.TrainJob, cm *corev1.ConfigMap) error {
 	err := trainjob.CheckOwner(job, "ConfigMap", cm, trainer.ReasonSnapshotConflict)
 	if err != nil && metav1.GetControllerOfNoCopy(cm) == nil {
-		return trainjob.Errorf(trainer.ReasonSnapshotConflict, `%v If both come from a backup, run "kubectl trainjob restore".`, err)
+		return trainjob.Errorf(trainer.ReasonSnapshotConflict,
+			`%v If the ConfigMap and TrainJob were restored from a backup, run "kubectl trainjob restore".`, err)
 	}
 	return err
 }
@@ -261,7 +262,7 @@ var failureLabels = map[string]metrics.SnapshotFailure{
 	trainer.ReasonCreationFailed:              metrics.SnapshotFailureCreation,
 }
 
-// recordFailure records a snapshot failure whose reason has changed.
+// recordFailure records the metric and event for a snapshot failure. It is called only when the reason changes.
 func (c *Controller) recordFailure(job *trainer.TrainJob, reason string, err error) {
 	if label, ok := failureLabels[reason]; ok {
 		c.Metrics.SnapshotFailed(label)

@@ -101,7 +101,7 @@ func (f *fixture) expectSnapshotCreated(requests ...string) {
 func (f *fixture) expectSyncError(reason, message string, requests ...string) {
 	f.T.Helper()
 	if _, err := f.trySync(requests...); err == nil || f.lastError() == nil {
-		f.T.Fatalf("Returned error %v and published %v, want both", err, f.lastError())
+		f.T.Fatalf("Got sync error %v and published error %v, want both non-nil", err, f.lastError())
 	}
 	ct.Expect(f.T, "reason", reason, reasonForError(f.lastError()))
 	ct.ExpectContains(f.T, f.lastError().Error(), message)
@@ -111,7 +111,7 @@ func (f *fixture) expectSyncError(reason, message string, requests ...string) {
 func (f *fixture) expectStaleSync(requests ...string) {
 	f.T.Helper()
 	if _, err := f.trySync(requests...); err == nil || f.lastError() != nil {
-		f.T.Errorf("Returned error %v and published %v, want only the first", err, f.lastError())
+		f.T.Errorf("Got sync error %v and published error %v, want only a sync error", err, f.lastError())
 	}
 }
 
@@ -140,7 +140,7 @@ func TestSyncHandler(t *testing.T) {
 		f.sync(0)
 	})
 
-	runWithFixture(t, "finds its own snapshot if the cache stays behind", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "finds the created snapshot if the cache remains stale", func(t *testing.T, f *fixture) {
 		f.Set(torch, builders.TrainJob("a"))
 		f.expectSnapshotCreated(create)
 		f.Step(5 * time.Second)
@@ -170,7 +170,7 @@ func TestSyncHandler(t *testing.T) {
 		ct.ExpectContains(t, f.snapshot().Data[runtimesnapshot.DataKey], "kind: TrainingRuntime")
 	})
 
-	runWithFixture(t, "waits for the runtime without requests", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "waits for the runtime without polling", func(t *testing.T, f *fixture) {
 		f.Set(builders.TrainJob("a"))
 		f.expectSyncError(trainer.ReasonWaitingForRuntime, "not found", get)
 		f.expectSyncError(trainer.ReasonWaitingForRuntime, "not found")
@@ -219,7 +219,7 @@ func TestSyncHandler(t *testing.T) {
 		f.expectSnapshotCreated(get, create)
 	})
 
-	runWithFixture(t, "never modifies a ConfigMap of another owner", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "does not modify a ConfigMap with another owner", func(t *testing.T, f *fixture) {
 		foreign := withoutLabels(newSnapshotConfigMap(builders.TrainJob("a")))
 		foreign.OwnerReferences = nil
 		f.Set(torch, builders.TrainJob("a"), foreign)
@@ -234,7 +234,7 @@ func TestSyncHandler(t *testing.T) {
 	}{
 		"after AlreadyExists": {objects: []ct.Object{torch, builders.TrainJob("a")}, requests: []string{create, get, patch}},
 		"without its runtime": {objects: []ct.Object{builders.TrainJob("a")}, requests: []string{get, patch}},
-		"of an inherited TrainJob": {
+		"for a migrated TrainJob": {
 			objects:  []ct.Object{torch, builders.TrainJob("a", builders.Condition("Suspended", "Suspended", builders.Epoch))},
 			requests: []string{get, patch},
 		},
@@ -342,7 +342,7 @@ func TestSyncHandlerExternalRuntime(t *testing.T) {
 		f.expectSyncError(trainer.ReasonTrainingRuntimeNotSupported, "ClusterTrainingRuntime, TrainingRuntime, Slurm.example.com", get)
 	})
 
-	runWithFixture(t, "does not fail a TrainJob whose kind used to be configured", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "does not fail a TrainJob if its runtime kind is no longer configured", func(t *testing.T, f *fixture) {
 		f.Set(builders.TrainJob("a", unknown, withRecordedSnapshot))
 		f.expectSyncError(waiting, "no longer in --external-runtime-kinds", get)
 	})

@@ -32,8 +32,8 @@ const (
 	readTimeout = 10 * time.Second
 )
 
-// externalRuntimes reads runtimes of other kinds with discovery and the dynamic client. They are
-// not watched: a TrainJob whose runtime is missing is retried with the work queue's backoff.
+// externalRuntimes reads external runtimes using discovery and the dynamic client. They are not watched, so a TrainJob
+// is requeued with backoff until its runtime exists.
 type externalRuntimes struct {
 	kinds      sets.Set[schema.GroupKind]
 	client     dynamic.Interface
@@ -51,7 +51,7 @@ func newExternalRuntimes(config controller.Config, kinds sets.Set[schema.GroupKi
 	}
 }
 
-// get returns the TrainJob's runtime in the preferred version of its kind.
+// get fetches the TrainJob's runtime using the preferred API version.
 func (r *externalRuntimes) get(ctx context.Context, job *trainer.TrainJob) (*unstructured.Unstructured, error) {
 	kind, name := trainjob.RuntimeKind(job), describeRuntime(job)
 	if !r.kinds.Has(kind) {
@@ -61,8 +61,8 @@ func (r *externalRuntimes) get(ctx context.Context, job *trainer.TrainJob) (*uns
 				"Cannot recreate the snapshot of %s, because its kind is no longer in --external-runtime-kinds.", name)
 		}
 		return nil, trainjob.Errorf(trainer.ReasonTrainingRuntimeNotSupported,
-			"spec.runtimeRef: the kind of %s is not supported. Recreate the TrainJob with one of %s, "+
-				"or after an administrator has added the kind to --external-runtime-kinds.", name, trainjob.SupportedKinds(r.kinds))
+			"spec.runtimeRef: the kind of %s is not supported. Recreate the TrainJob with a supported kind (%s), "+
+				"or ask an administrator to add the kind to --external-runtime-kinds first.", name, trainjob.SupportedKinds(r.kinds))
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
@@ -92,7 +92,8 @@ func (r *externalRuntimes) get(ctx context.Context, job *trainer.TrainJob) (*uns
 		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime, "%s not found. The TrainJob will start within a minute after the runtime is created.", name)
 	case apierrors.IsForbidden(err):
 		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime,
-			`The controller has no permission to get %s: %v. Grant it in a ClusterRole with the label %s: "true".`, name, err, labelAggregate)
+			`The controller does not have permission to get %s: %v. Add the permission to a ClusterRole labeled %s: "true".`,
+			name, err, labelAggregate)
 	case controller.Classify(err) == controller.Permanent:
 		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime, "Failed to get %s: %s", name, trainjob.TruncateMiddle(err.Error()))
 	}

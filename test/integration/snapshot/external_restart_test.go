@@ -228,7 +228,9 @@ func TestExternalRuntimeMissingPermission(t *testing.T) {
 	env.Create(t, newJob(namespace, "a", "SlurmRuntime", builders.Suspended(true)))
 	suspended := env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, "", harness.Timeout)
 	message := suspended.Status.Message
-	for _, part := range []string{"no permission to get", `cannot get resource "slurmruntimes"`, `trainer.kubeflow.org/aggregate-to-trainjob-controller: "true"`} {
+	for _, part := range []string{
+		"does not have permission to get", `cannot get resource "slurmruntimes"`, `trainer.kubeflow.org/aggregate-to-trainjob-controller: "true"`,
+	} {
 		if !strings.Contains(message, part) {
 			t.Errorf("message %q does not contain %q", message, part)
 		}
