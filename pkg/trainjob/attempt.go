@@ -10,8 +10,9 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// SameAttempt reports whether the attempt in status.attempt, or the attempt that is still starting, is current.
-// It returns false if the pods were replaced because of a restart, a suspension, or a recreated Job or JobSet.
+// SameAttempt reports whether the observed JobSet is still in the attempt described by the status, even if that attempt
+// is not ready yet. It returns false if the pods were replaced because of a restart, a suspension, or a recreated Job
+// or JobSet.
 func SameAttempt(status *trainer.TrainJobStatus, observed Observed) bool {
 	js := observed.JobSet
 	if js == nil || JobSetSuspended(js) {
@@ -23,7 +24,7 @@ func SameAttempt(status *trainer.TrainJobStatus, observed Observed) bool {
 	return js.Status.Restarts <= status.Restarts
 }
 
-// nextAttempt returns next.attempt. The field is set from the time the trainer job is ready until it
+// nextAttempt returns the new status.attempt. The field is set from the time the trainer job is ready until it
 // completes, so that time spent in initializers or later Jobs does not count as a stall.
 func nextAttempt(observed Observed, next *trainer.TrainJobStatus, now metav1.Time) *trainer.Attempt {
 	switch rjob, s := trainerJob(observed.JobSet, next); {

@@ -59,14 +59,14 @@ func SupportedKinds(external sets.Set[schema.GroupKind]) string {
 	return strings.Join(append([]string{trainer.ClusterTrainingRuntimeKind, trainer.TrainingRuntimeKind}, kinds...), ", ")
 }
 
-// UsesExternalRuntime reports whether the TrainJob refers to an external runtime, that is, a runtime whose own
-// controller runs the TrainJob from the snapshot. The result does not depend on flags.
+// UsesExternalRuntime reports whether the TrainJob references an external runtime. Such a TrainJob is run by the
+// runtime's controller, based on the snapshot. The result does not depend on --external-runtime-kinds.
 func UsesExternalRuntime(job *trainer.TrainJob) bool {
 	return !IsBuiltInRuntimeKind(RuntimeKind(job))
 }
 
-// IsDelegated reports whether the controller of an external runtime owns the TrainJob's state,
-// because the TrainJob was allowed to start or the external controller has already set the state.
+// IsDelegated reports whether an external runtime's controller owns the TrainJob's state. This is true once the
+// TrainJob has a start time or the external controller has set the state.
 func IsDelegated(job *trainer.TrainJob) bool {
 	if !UsesExternalRuntime(job) {
 		return false
@@ -77,8 +77,8 @@ func IsDelegated(job *trainer.TrainJob) bool {
 		})
 }
 
-// isExternalState reports whether a state and reason can only have been set by the controller of an
-// external runtime, because this controller does not set them before it delegates the TrainJob.
+// isExternalState reports whether the state and reason were set by an external controller. It returns false for the
+// values that this controller sets before delegating the TrainJob.
 func isExternalState(state trainer.TrainJobState, reason string) bool {
 	switch state {
 	case trainer.TrainJobPending:

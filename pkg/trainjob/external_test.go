@@ -33,7 +33,7 @@ func TestNextWithExternalRuntime(t *testing.T) {
 	type opts = []builders.TrainJobOption
 	suspend := builders.Suspended(true)
 	started := func(job *trainer.TrainJob) { job.Status.StartTime = timeAt(1) }
-	handedOver, running := inState(trainer.TrainJobPending, trainer.ReasonExternalRuntime, 1), inState(trainer.TrainJobRunning, "Started", 1)
+	delegated, running := inState(trainer.TrainJobPending, trainer.ReasonExternalRuntime, 1), inState(trainer.TrainJobRunning, "Started", 1)
 	suspended := inState(trainer.TrainJobSuspended, trainer.ReasonSuspended, 1)
 	for name, tc := range map[string]struct {
 		opts     opts
@@ -49,19 +49,19 @@ func TestNextWithExternalRuntime(t *testing.T) {
 		"has an unrelated condition": {
 			opts: opts{withCondition("Healthy", "True", 1), withCondition("Running", "False", 1)}, want: "Pending/ExternalRuntime", started: true,
 		},
-		"suspended before the handover": {opts: opts{suspend}, want: "Suspended/Suspended"},
-		"resumed before the handover":   {opts: opts{suspended}, want: "Pending/ExternalRuntime", started: true},
-		"suspended after the handover":  {opts: opts{handedOver, started, suspend}, want: "Pending/ExternalRuntime", started: true},
-		"resumed after the handover":    {opts: opts{suspended, started}, want: "Suspended/Suspended", started: true},
-		"blocked after the handover": {
+		"suspended before delegation": {opts: opts{suspend}, want: "Suspended/Suspended"},
+		"resumed before delegation":   {opts: opts{suspended}, want: "Pending/ExternalRuntime", started: true},
+		"suspended after delegation":  {opts: opts{delegated, started, suspend}, want: "Pending/ExternalRuntime", started: true},
+		"resumed after delegation":    {opts: opts{suspended, started}, want: "Suspended/Suspended", started: true},
+		"blocked after delegation": {
 			opts: opts{running, started}, observed: Observed{Blocked: blocked}, want: "Running/Started", started: true,
 		},
-		"its controller wrote Running":     {opts: opts{running, suspend}, want: "Running/Started", started: true},
-		"its controller wrote Pending":     {opts: opts{inState(trainer.TrainJobPending, "Queued", 1)}, want: "Pending/Queued", started: true},
-		"its controller wrote Suspended":   {opts: opts{inState(trainer.TrainJobSuspended, "Held", 1)}, want: "Suspended/Held", started: true},
-		"its controller wrote a condition": {opts: opts{withCondition("Running", "True", 1)}, want: "/", started: true},
-		"deadline before the handover":     {observed: Observed{Failure: deadline}, want: "Failed/DeadlineExceeded"},
-		"deadline after the handover": {
+		"external controller set Running":     {opts: opts{running, suspend}, want: "Running/Started", started: true},
+		"external controller set Pending":     {opts: opts{inState(trainer.TrainJobPending, "Queued", 1)}, want: "Pending/Queued", started: true},
+		"external controller set Suspended":   {opts: opts{inState(trainer.TrainJobSuspended, "Held", 1)}, want: "Suspended/Held", started: true},
+		"external controller set a condition": {opts: opts{withCondition("Running", "True", 1)}, want: "/", started: true},
+		"deadline before delegation":          {observed: Observed{Failure: deadline}, want: "Failed/DeadlineExceeded"},
+		"deadline after delegation": {
 			opts: opts{running, started}, observed: Observed{Failure: deadline}, want: "Failed/DeadlineExceeded", started: true,
 		},
 	} {

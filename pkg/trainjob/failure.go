@@ -40,14 +40,14 @@ func isFailureOutdated(f *trainer.Failure, status *trainer.TrainJobStatus, js *j
 	return f.Time.Before(&js.CreationTimestamp) || f.Time.Before(status.ResumeTime)
 }
 
-// Interrupted reports whether a failure, which may be nil, is a disrupted pod that exited with
-// code 0. A Job counts such a pod as succeeded, although it has not finished its work.
+// Interrupted reports whether f describes an evicted or preempted pod that exited with code 0. The Job controller
+// counts such a pod as succeeded, even though training is incomplete. f may be nil.
 func Interrupted(f *trainer.Failure) bool {
 	return f != nil && ptr.Deref(f.ExitCode, -1) == 0 && (f.Reason == trainer.FailureEvicted || f.Reason == trainer.FailurePreempted)
 }
 
-// failurePrecedence orders the failures of one attempt. The lower the value, the more likely it is that
-// the failure is the root cause. The first two classes end the attempt, so they must be recorded.
+// failurePrecedence ranks the failures within an attempt. Lower values are more likely to be the root cause. Failures
+// with precedence 0 or 1 end the attempt, so they must be recorded.
 func failurePrecedence(f *trainer.Failure) int {
 	if Interrupted(f) {
 		return 0
@@ -81,7 +81,7 @@ func rootCause(status *trainer.TrainJobStatus, js *jobset.JobSet, failures []*tr
 	return cause
 }
 
-// withCause appends a failure, which may be nil, to the message of a Failed TrainJob.
+// withCause appends the failure cause to a status message. f may be nil.
 func withCause(message string, f *trainer.Failure) string {
 	if f == nil {
 		return message
@@ -89,7 +89,7 @@ func withCause(message string, f *trainer.Failure) string {
 	return strings.TrimSuffix(message, ".") + ". Cause: " + DescribeFailure(f)
 }
 
-// DescribePod identifies the pod of a failure, as in `rank 1 (pod "a" on node "n")`.
+// DescribePod returns a description of the failed pod, such as `rank 1 (pod "a" on node "n")`.
 func DescribePod(f *trainer.Failure) string {
 	pod := fmt.Sprintf("pod %q", f.Pod)
 	if f.Node != "" {

@@ -12,7 +12,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// LabelRestartAttempt is the label in which JobSet records its restart count on Jobs and pods.
+// LabelRestartAttempt is set by JobSet on Jobs and pods. Its value is the JobSet's restart count.
 const LabelRestartAttempt = "jobset.sigs.k8s.io/restart-attempt"
 
 // JobSetSuspended reports whether the JobSet's spec.suspend is true.
@@ -81,8 +81,8 @@ func TrainingJobs(js *jobset.JobSet) map[string]bool {
 	return names
 }
 
-// RestartMessage describes the JobSet's latest restart, or returns "" if it has not restarted. The message
-// describes f if f caused the restart, and otherwise includes the JobSet's Restarting condition message. f may be nil.
+// RestartMessage describes the JobSet's latest restart, or returns "" if it has not restarted. The cause is taken from
+// f if it triggered the restart, and otherwise from the JobSet's Restarting condition. f may be nil.
 func RestartMessage(js *jobset.JobSet, f *trainer.Failure) string {
 	if js == nil || js.Status.Restarts == 0 {
 		return ""

@@ -11,7 +11,7 @@ import (
 // nil if they are equal. The patch includes the TrainJob's UID and resourceVersion, so the API
 // server rejects it with a conflict if the TrainJob has changed.
 //
-// The merge patch libraries decode numbers as float64, which would corrupt a large
+// It does not use a merge patch library, because those decode numbers as float64 and would corrupt a large
 // activeDeadlineSeconds.
 func StatusPatch(job *trainer.TrainJob, next *trainer.TrainJobStatus) ([]byte, error) {
 	before, err := json.Marshal(&job.Status)
@@ -31,8 +31,8 @@ func StatusPatch(job *trainer.TrainJob, next *trainer.TrainJobStatus) ([]byte, e
 	})
 }
 
-// mergePatch returns the changed fields of two JSON objects, with nil for removed fields. For
-// values that are not both objects, it returns the after argument.
+// mergePatch returns the changed fields of two JSON objects, with nil for removed fields. If either value is not an
+// object, it returns the new value.
 func mergePatch(before, after json.RawMessage) any {
 	var oldFields, newFields map[string]json.RawMessage
 	if json.Unmarshal(before, &oldFields) != nil || json.Unmarshal(after, &newFields) != nil || oldFields == nil || newFields == nil {

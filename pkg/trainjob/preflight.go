@@ -17,17 +17,20 @@ const (
 	jobSetMaxRestarts    = "ReachedMaxRestarts"
 )
 
-// MaxReschedules is the highest status.preflight.reschedules of a TrainJob that may continue. The preflight binary
-// stops sooner, but only if it receives the count, and reschedules do not count toward maxRestarts.
+// MaxReschedules is the limit for status.preflight.reschedules, above which the TrainJob fails. It is a safeguard: the
+// preflight binary enforces a lower limit only if it can read the count, and reschedules do not count toward
+// maxRestarts.
 const MaxReschedules = 5
 
-// StoppedByPreflight reports whether the TrainJob failed because of a preflight result that its JobSet does not act on.
+// StoppedByPreflight reports whether the controller failed the TrainJob because of a preflight result that the JobSet's
+// failure policy does not handle.
 func StoppedByPreflight(job *trainer.TrainJob) bool {
 	status := &job.Status
 	return (tooManyReschedules(status.Preflight) || hasFatalElasticPreflight(status)) && FailedWithReason(job, status.Preflight.Reason)
 }
 
-// hasFatalElasticPreflight reports whether a check stopped an elastic TrainJob. Its Job would only replace the failed pod.
+// hasFatalElasticPreflight reports whether an elastic TrainJob has a fatal preflight result. The controller must fail
+// such a TrainJob, because its Job would keep replacing the failed pod.
 func hasFatalElasticPreflight(status *trainer.TrainJobStatus) bool {
 	return status.Elastic != nil && status.Preflight != nil && status.Preflight.Outcome == string(report.Fatal)
 }

@@ -51,22 +51,22 @@ func TestRootCause(t *testing.T) {
 		created, resumed int
 		want             *trainer.Failure
 	}{
-		"no failure":                               {},
-		"outlives the pods":                        {recorded: crash, want: crash},
-		"the earliest":                             {pods: failures{crash, earlier}, want: earlier},
-		"a tie goes to the first":                  {pods: failures{crash, sameSecond}, want: crash},
-		"a tie goes to the recorded one":           {recorded: sameSecond, pods: failures{crash, sameSecond}, want: sameSecond},
-		"a crash beats an earlier loss of a peer":  {recorded: peer, pods: failures{peer, crash}, want: crash},
-		"running out of memory beats a crash":      {pods: failures{crash, oom}, want: oom},
-		"a lost node beats the ranks that failed":  {recorded: oom, pods: failures{peer, lost}, want: lost},
-		"a hang beats the ranks that were stopped": {recorded: hang, pods: failures{crash, evicted}, want: hang},
-		"an interruption beats everything":         {recorded: lost, pods: failures{interrupted}, want: interrupted},
-		"the exit code is added later":             {recorded: evicted, pods: failures{killed}, want: killed},
-		"the exit code is not removed":             {recorded: killed, pods: failures{evicted}, want: killed},
-		"a later attempt wins":                     {recorded: lost, pods: failures{nextPeer}, want: nextPeer},
-		"a pod of an earlier attempt is ignored":   {recorded: nextPeer, pods: failures{lost}, want: nextPeer},
-		"a failure before the resume is replaced":  {recorded: lost, pods: failures{killed}, resumed: 65, want: killed},
-		"a failure before the resume is not new":   {pods: failures{crash}, resumed: 65},
+		"no failure":                             {},
+		"persists after the pods are deleted":    {recorded: crash, want: crash},
+		"the earliest failure wins":              {pods: failures{crash, earlier}, want: earlier},
+		"a tie prefers the first pod":            {pods: failures{crash, sameSecond}, want: crash},
+		"a tie prefers the recorded failure":     {recorded: sameSecond, pods: failures{crash, sameSecond}, want: sameSecond},
+		"a crash overrides a peer failure":       {recorded: peer, pods: failures{peer, crash}, want: crash},
+		"an OOM kill overrides a crash":          {pods: failures{crash, oom}, want: oom},
+		"a lost node overrides failed ranks":     {recorded: oom, pods: failures{peer, lost}, want: lost},
+		"a hang overrides terminated ranks":      {recorded: hang, pods: failures{crash, evicted}, want: hang},
+		"an interruption overrides all others":   {recorded: lost, pods: failures{interrupted}, want: interrupted},
+		"the exit code is added later":           {recorded: evicted, pods: failures{killed}, want: killed},
+		"the exit code is not removed":           {recorded: killed, pods: failures{evicted}, want: killed},
+		"a later attempt wins":                   {recorded: lost, pods: failures{nextPeer}, want: nextPeer},
+		"a pod of an earlier attempt is ignored": {recorded: nextPeer, pods: failures{lost}, want: nextPeer},
+		"a failure before resume is replaced":    {recorded: lost, pods: failures{killed}, resumed: 65, want: killed},
+		"a pod failure before resume is ignored": {pods: failures{crash}, resumed: 65},
 		"a failure of a deleted JobSet is replaced": {
 			recorded: podFailure("i", trainer.FailureError, 1, inSecondAttempt), pods: failures{peer}, created: 5, want: peer,
 		},
@@ -146,23 +146,23 @@ func TestNextRecovery(t *testing.T) {
 		"a completed trainer job ends the attempt": {
 			status: stopped, observed: Observed{JobSet: jobSet(builders.Succeeded("train"), builders.Waiting("export"))}, want: running,
 		},
-		"a restart ends the attempt and names its cause": {
+		"a restart ends the attempt and reports the cause": {
 			status: stopped, observed: Observed{JobSet: with(waiting, afterRestarts(1))},
 			want: pending, message: "Restarting after a failure (attempt 2): no reports (NoProgress). Waiting for the pods",
 		},
-		"a restart does not name the cause of an earlier one": {
+		"a restart does not report the cause of an earlier restart": {
 			status: stopped, observed: Observed{JobSet: with(waiting, afterRestarts(2))},
 			want: pending, message: "Restarting after 2 failures (attempt 3). Waiting for the pods",
 		},
-		"a crash shows before the restart": {
+		"a crash is reported before the restart": {
 			status: training, observed: Observed{JobSet: waiting, Pods: crashed},
 			want: pending, message: "Recovering from a failure in attempt 1: " + crashText + ". Waiting for the pods", attempt: first,
 		},
-		"a Job that has lost its pods is not about to start": {
+		"a Job without pods is reported as recovering": {
 			status: training, observed: Observed{JobSet: jobSet(builders.NotStarted("train")), Pods: crashed},
 			want: pending, message: "Recovering from a failure in attempt 1: " + crashText + ". Waiting for the pods to be replaced", attempt: first,
 		},
-		"a failed JobSet names the cause": {
+		"a failed JobSet includes the cause": {
 			status: training, observed: Observed{JobSet: failed, Pods: crashed},
 			want: "Failed/FailedJobs", message: "A Job failed. Cause: " + crashText,
 		},
@@ -176,7 +176,7 @@ func TestNextRecovery(t *testing.T) {
 		"a stall of an earlier attempt does not change the reason": {
 			status: stopped, observed: Observed{JobSet: with(failed, afterRestarts(1))}, want: "Failed/FailedJobs",
 		},
-		"a blocked restart names the failure before it": {
+		"a blocked restart includes the previous failure": {
 			status: stopped,
 			observed: Observed{
 				JobSet:  with(waiting, afterRestarts(1)),
@@ -217,15 +217,15 @@ func TestPodCacheIsStale(t *testing.T) {
 		observed Observed
 		want     bool
 	}{
-		"the pods seem to be starting":    {observed: Observed{JobSet: ready, Pods: active}, want: true},
-		"a restart is reported at once":   {observed: Observed{JobSet: with(ready, afterRestarts(1)), Pods: active}},
-		"the pods are starting":           {observed: Observed{JobSet: jobSet(builders.Waiting("train")), Pods: active}},
-		"the pods are ready":              {observed: Observed{JobSet: ready, Pods: PodSummary{Active: active.Active, Ready: map[string]int32{"train": 4}}}},
-		"the pods seem to be running":     {observed: Observed{JobSet: failed, Pods: active}, want: true},
-		"only an earlier attempt's cause": {observed: Observed{JobSet: with(failed, afterRestarts(1)), Pods: crashed}, want: true},
-		"the cause is known":              {observed: Observed{JobSet: failed, Pods: crashed}},
-		"no pod can add a cause":          {observed: Observed{JobSet: failed}},
-		"the JobSet has completed":        {observed: Observed{JobSet: with(jobSet(), builders.Finished(jobset.JobSetCompleted, "Done", "")), Pods: active}},
+		"JobSet ready, cached pods not ready": {observed: Observed{JobSet: ready, Pods: active}, want: true},
+		"a restart is reported immediately":   {observed: Observed{JobSet: with(ready, afterRestarts(1)), Pods: active}},
+		"the pods are starting":               {observed: Observed{JobSet: jobSet(builders.Waiting("train")), Pods: active}},
+		"the pods are ready":                  {observed: Observed{JobSet: ready, Pods: PodSummary{Active: active.Active, Ready: map[string]int32{"train": 4}}}},
+		"JobSet failed, cached pods active":   {observed: Observed{JobSet: failed, Pods: active}, want: true},
+		"cause is from an earlier attempt":    {observed: Observed{JobSet: with(failed, afterRestarts(1)), Pods: crashed}, want: true},
+		"the cause is known":                  {observed: Observed{JobSet: failed, Pods: crashed}},
+		"JobSet failed, no active pods":       {observed: Observed{JobSet: failed}},
+		"the JobSet has completed":            {observed: Observed{JobSet: with(jobSet(), builders.Finished(jobset.JobSetCompleted, "Done", "")), Pods: active}},
 	} {
 		expectEqual(t, name, tc.want, PodCacheIsStale(newJob(), Next(newJob(), tc.observed, builders.At(2)), tc.observed))
 	}

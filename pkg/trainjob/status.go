@@ -30,17 +30,17 @@ type Observed struct {
 	Blocked *ReasonError
 	// Failure marks the TrainJob as Failed, unless its JobSet has already finished.
 	Failure *ReasonError
-	// Snapshot is the new status.runtimeSnapshot. Nil keeps the current value.
+	// Snapshot is the new status.runtimeSnapshot. If nil, the field is unchanged.
 	Snapshot *trainer.RuntimeSnapshotReference
 	// RunPolicy provides default limits when the first snapshot is recorded.
 	RunPolicy *trainer.RunPolicy
-	// Nodes is the new status.nodes. Nil keeps the current value.
+	// Nodes is the new status.nodes. If nil, the field is unchanged.
 	Nodes *int32
-	// GPUsPerNode is the new status.gpusPerNode. Nil keeps the current value.
+	// GPUsPerNode is the new status.gpusPerNode. If nil, the field is unchanged.
 	GPUsPerNode *int32
-	// ClaimTemplates is the new status.claimTemplates. Nil keeps the current value.
+	// ClaimTemplates is the new status.claimTemplates. If nil, the field is unchanged.
 	ClaimTemplates []trainer.ClaimTemplateStatus
-	// Elastic is the new status.elastic. Nil keeps the current value.
+	// Elastic is the new status.elastic. If nil, the field is unchanged.
 	Elastic *trainer.ElasticStatus
 }
 
@@ -56,7 +56,7 @@ type PodSummary struct {
 	BlockedBy *trainer.Blocker
 	// Unschedulable is the reason the scheduler cannot schedule the PodGroup, or "".
 	Unschedulable string
-	// Preflight is the most severe result of the latest preflight run. Nil keeps the current value.
+	// Preflight is the most severe result of the latest preflight run. If nil, the field is unchanged.
 	Preflight *trainer.PreflightStatus
 	// Failures are the candidates for status.lastFailure.
 	Failures []*trainer.Failure
@@ -146,7 +146,7 @@ func nextState(job *trainer.TrainJob, observed Observed, next *trainer.TrainJobS
 	switch {
 	case end != nil && end.Type == string(jobset.JobSetCompleted) && Interrupted(failure):
 		return trainer.TrainJobFailed, trainer.ReasonPodDisrupted, withCause("Training was interrupted, but the JobSet completed "+
-			"before it could be restarted. To restart in this case, exit with a non-zero code on SIGTERM", failure)
+			"before it could be restarted. To trigger a restart, the training code must exit with a non-zero code on SIGTERM", failure)
 	case end != nil && end.Type == string(jobset.JobSetCompleted):
 		return trainer.TrainJobComplete, end.Reason, end.Message
 	case failedByPreflight(observed.JobSet, next.Preflight), hasFatalElasticPreflight(next):
@@ -183,8 +183,8 @@ func nextState(job *trainer.TrainJob, observed Observed, next *trainer.TrainJobS
 	return trainer.TrainJobPending, trainer.ReasonWaitingForPods, waitingMessage(observed, next)
 }
 
-// runningMessage reports whether the TrainJob is Running, and why. Once a training job has
-// started, all training jobs must be ready. Before that, one ready Job is sufficient.
+// runningMessage returns the status message and whether the TrainJob is Running. Once training has started, all
+// replicated jobs that run ranks must be ready. Before that, one ready Job is sufficient.
 func runningMessage(observed Observed, next *trainer.TrainJobStatus) (message string, running bool) {
 	js := observed.JobSet
 	if js == nil || JobSetSuspended(js) {
@@ -227,7 +227,7 @@ func runningMessage(observed Observed, next *trainer.TrainJobStatus) (message st
 	return "", false
 }
 
-// waitingMessage returns a message with the unready replicated job, the attempt and the cause.
+// waitingMessage returns the WaitingForPods message. It includes the unready replicated job, the attempt and the cause.
 func waitingMessage(observed Observed, next *trainer.TrainJobStatus) string {
 	js, jobs := observed.JobSet, next.JobsStatus
 	switch {
@@ -239,7 +239,7 @@ func waitingMessage(observed Observed, next *trainer.TrainJobStatus) string {
 	message, f := "Waiting for the JobSet to create its Jobs", CurrentFailure(next, js)
 	if i := slices.IndexFunc(jobs, func(s trainer.JobStatus) bool { return s.Active > s.Ready }); i >= 0 {
 		message = fmt.Sprintf("Waiting for the pods of replicated job %q to become ready", jobs[i].Name)
-	} else if f != nil || next.Attempt != nil { // JobSet reports a Job that has lost its pods like one that has not started.
+	} else if f != nil || next.Attempt != nil { // JobSet reports the same counts for a Job without pods and an unstarted Job.
 		message = "Waiting for the pods to be replaced"
 	} else if i := slices.IndexFunc(jobs, func(s trainer.JobStatus) bool { return s.Active+s.Succeeded+s.Failed == 0 }); i >= 0 {
 		message = fmt.Sprintf("Waiting for replicated job %q to start", jobs[i].Name)
@@ -258,7 +258,7 @@ func waitingMessage(observed Observed, next *trainer.TrainJobStatus) string {
 	return message
 }
 
-// suspendedMessage returns a message that warns about anything that will block the TrainJob when it is resumed.
+// suspendedMessage returns the status message for a suspended TrainJob, including any error that would block it on resume.
 func suspendedMessage(job *trainer.TrainJob, observed Observed) string {
 	switch {
 	case observed.Blocked != nil:

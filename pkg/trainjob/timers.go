@@ -12,7 +12,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// DeadlineFrom selects when activeDeadlineSeconds starts counting. The zero value means
+// DeadlineFrom specifies the start time for activeDeadlineSeconds. The zero value means
 // FromCreation. All controllers in a process must use the same value.
 type DeadlineFrom string
 
@@ -43,7 +43,7 @@ func Limits(job *trainer.TrainJob) trainer.LifecycleLimits {
 	}
 }
 
-// WithRunPolicy returns the TrainJob with the runtime's defaults for the limits that it omits.
+// WithRunPolicy returns the TrainJob with any unset limits defaulted from the runtime's runPolicy.
 // Defaults apply only until the first snapshot is recorded. The result shares memory with
 // the arguments.
 func WithRunPolicy(job *trainer.TrainJob, policy *trainer.RunPolicy) *trainer.TrainJob {
@@ -102,7 +102,7 @@ func TTLExpired(job *trainer.TrainJob, now time.Time) bool {
 	return ok && !now.Before(expiry)
 }
 
-// DeadlineStart returns when the deadline starts counting, and whether that time is a resume time. A resume that
+// DeadlineStart returns the time from which the deadline is measured, and whether it is a resume time. A resume that
 // is not yet recorded in the status is treated as happening now, so that the TrainJob does not fail prematurely.
 func DeadlineStart(job *trainer.TrainJob, from DeadlineFrom, now time.Time) (start time.Time, resumed bool) {
 	created := job.CreationTimestamp.Time
@@ -111,7 +111,7 @@ func DeadlineStart(job *trainer.TrainJob, from DeadlineFrom, now time.Time) (sta
 	}
 	at := resumeTime(job, metav1.NewTime(now))
 	if at == nil || (at.Time.Before(created) && !at.Time.Equal(now)) {
-		return created, false // A resume time before the creation was copied from another object.
+		return created, false // A resume time before creationTimestamp was copied from another object.
 	}
 	return at.Time, true
 }

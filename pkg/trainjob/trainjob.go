@@ -79,8 +79,8 @@ func terminalCondition(job *trainer.TrainJob) *metav1.Condition {
 	return first
 }
 
-// HasForeignStatus reports whether only another controller, such as Kubeflow Trainer's, has written
-// the status so far. The children of such a TrainJob may lack this controller's labels.
+// HasForeignStatus reports whether the status was written by another controller, such as Kubeflow Trainer, and has not
+// been updated by this controller yet. The TrainJob's child objects may lack this controller's labels.
 func HasForeignStatus(job *trainer.TrainJob) bool {
 	return job.Status.Lifecycle == nil && job.Status.State == "" &&
 		(len(job.Status.Conditions) > 0 || len(job.Status.JobsStatus) > 0)
@@ -154,13 +154,13 @@ func CheckOwner(job *trainer.TrainJob, kind string, object metav1.Object, reason
 		return nil
 	case OwnedByPredecessor:
 		return Errorf(reason, "%s %q belongs to a deleted TrainJob with the same name. "+
-			"This TrainJob will start once that object is removed. If it persists, check its finalizers.", kind, object.GetName())
+			"This TrainJob will start once the object is garbage collected. If it is not deleted, check its finalizers.", kind, object.GetName())
 	}
 	return Errorf(reason, "%s %q already exists and does not belong to this TrainJob. Delete it, or use another TrainJob name.",
 		kind, object.GetName())
 }
 
-// OwnerReference returns the reference that makes the TrainJob the controller of an object.
+// OwnerReference returns a controller owner reference to the TrainJob.
 func OwnerReference(job *trainer.TrainJob) metav1.OwnerReference {
 	return *metav1.NewControllerRef(job, trainer.SchemeGroupVersion.WithKind(trainer.TrainJobKind))
 }

@@ -44,22 +44,22 @@ func TestPredicates(t *testing.T) {
 	limits := func(job *trainer.TrainJob) { job.Status.Lifecycle = &trainer.LifecycleLimits{} }
 	recorded := newJob(func(job *trainer.TrainJob) { job.Status.RuntimeSnapshot = &trainer.RuntimeSnapshotReference{UID: "1"} })
 	for name, tc := range map[string]struct{ got, want bool }{
-		"managed by default":             {IsManaged(&trainer.TrainJob{}), true},
-		"managed explicitly":             {IsManaged(newJob()), true},
-		"managed by MultiKueue":          {IsManaged(newJob(builders.ManagedBy("kueue.x-k8s.io/multikueue"))), false},
-		"suspended by default":           {Suspended(&trainer.TrainJob{}), false},
-		"inherited without a status":     {HasForeignStatus(newJob()), false},
-		"inherited with a condition":     {HasForeignStatus(newJob(other)), true},
-		"inherited with counters":        {HasForeignStatus(newJob(counters)), true},
-		"inherited with a state":         {HasForeignStatus(newJob(other, inState(trainer.TrainJobPending, "Reason", 1))), false},
-		"inherited with limits":          {HasForeignStatus(newJob(other, limits)), false},
-		"failed for the reason":          {FailedWithReason(newJob(withCondition("Failed", "True", 1)), "Reason"), true},
-		"failed for another reason":      {FailedWithReason(newJob(withCondition("Failed", "True", 1)), "Other"), false},
-		"failed for a Complete's reason": {FailedWithReason(newJob(withCondition("Complete", "True", 1)), "Reason"), false},
-		"failed while unfinished":        {FailedWithReason(newJob(), "Reason"), false},
-		"snapshot recorded":              {SnapshotRecorded(recorded, &metav1.ObjectMeta{UID: "1"}), true},
-		"another snapshot recorded":      {SnapshotRecorded(recorded, &metav1.ObjectMeta{UID: "2"}), false},
-		"no snapshot recorded":           {SnapshotRecorded(newJob(), &metav1.ObjectMeta{UID: "1"}), false},
+		"managed by default":              {IsManaged(&trainer.TrainJob{}), true},
+		"managed explicitly":              {IsManaged(newJob()), true},
+		"managed by MultiKueue":           {IsManaged(newJob(builders.ManagedBy("kueue.x-k8s.io/multikueue"))), false},
+		"suspended by default":            {Suspended(&trainer.TrainJob{}), false},
+		"foreign status if empty":         {HasForeignStatus(newJob()), false},
+		"foreign status with a condition": {HasForeignStatus(newJob(other)), true},
+		"foreign status with counters":    {HasForeignStatus(newJob(counters)), true},
+		"foreign status with a state":     {HasForeignStatus(newJob(other, inState(trainer.TrainJobPending, "Reason", 1))), false},
+		"foreign status with limits":      {HasForeignStatus(newJob(other, limits)), false},
+		"failed with the reason":          {FailedWithReason(newJob(withCondition("Failed", "True", 1)), "Reason"), true},
+		"failed for another reason":       {FailedWithReason(newJob(withCondition("Failed", "True", 1)), "Other"), false},
+		"completed with the reason":       {FailedWithReason(newJob(withCondition("Complete", "True", 1)), "Reason"), false},
+		"failed while unfinished":         {FailedWithReason(newJob(), "Reason"), false},
+		"snapshot recorded":               {SnapshotRecorded(recorded, &metav1.ObjectMeta{UID: "1"}), true},
+		"another snapshot recorded":       {SnapshotRecorded(recorded, &metav1.ObjectMeta{UID: "2"}), false},
+		"no snapshot recorded":            {SnapshotRecorded(newJob(), &metav1.ObjectMeta{UID: "1"}), false},
 	} {
 		expectEqual(t, name, tc.want, tc.got)
 	}
@@ -105,7 +105,7 @@ func TestOwnership(t *testing.T) {
 			err := CheckOwner(newJob(), "JobSet", object, "Conflict")
 			blocked, ok := errors.AsType[*ReasonError](err)
 			if ok != (tc.want != Owned) || (ok && (blocked.Reason != "Conflict" || !strings.HasPrefix(err.Error(), `JobSet "x" `+tc.message))) {
-				t.Errorf("CheckOwner() = %#v", err)
+				t.Errorf("CheckOwner() = %#v, want a Conflict error only if the object is not owned", err)
 			}
 		})
 	}

@@ -43,7 +43,7 @@ func TestNextRandomWalk(t *testing.T) {
 	for _, from := range allStates[:3] {
 		for _, to := range allStates {
 			if !transitions.Has([2]trainer.TrainJobState{from, to}) {
-				t.Errorf("No walk went from %s to %s", from, to)
+				t.Errorf("Expected at least one transition from %s to %s", from, to)
 			}
 		}
 	}
@@ -66,7 +66,7 @@ func FuzzStatus(f *testing.F) {
 		message := strings.Repeat(strings.ToValidUTF8(text[:min(len(text), 16)], "?"), int(repeat))
 		w.sync(Observed{Failure: &ReasonError{Reason: trainer.ReasonDeadlineExceeded, Message: message}})
 		if got := w.job.Status.Message; len(got) > maxStatusMessage || !utf8.ValidString(got) {
-			t.Errorf("The message has %d bytes, or is not valid UTF-8", len(got))
+			t.Errorf("Got a message of %d bytes, want valid UTF-8 within the size limit", len(got))
 		}
 	})
 }
@@ -219,7 +219,7 @@ func (w *randomWalk) checkUnfinished(old, next *trainer.TrainJobStatus) {
 	expectEqual(t, "lastTransitionTime", transition, next.LastTransitionTime)
 	expectEqual(t, "completionTime is now", slices.Contains(allStates[3:], next.State), now.Equal(next.CompletionTime))
 	if (old.StartTime != nil && !old.StartTime.Equal(next.StartTime)) || (old.ResumeTime != nil && next.ResumeTime == nil) {
-		t.Errorf("Lost the start or resume time: %+v", next)
+		t.Errorf("Expected the start and resume times to be preserved, got %+v", next)
 	}
 }
 
@@ -231,7 +231,7 @@ func (w *randomWalk) checkPatch(next *trainer.TrainJobStatus) {
 	}
 	expectEqual(w.t, "absence of a patch", equality.Semantic.DeepEqual(&w.job.Status, next), patch == nil)
 	if patch == nil || !w.oneIn(4) {
-		return // Applying it is slow.
+		return // Applying patches is slow, so only check a sample.
 	}
 	var patched trainer.TrainJob
 	data, _ := json.Marshal(w.job)

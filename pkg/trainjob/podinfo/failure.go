@@ -24,7 +24,7 @@ const maxFailureMessage = 2048
 var peerDisconnectRegexp = regexp.MustCompile(`Connection closed by peer|gloo.*Connection reset by peer|ncclRemoteError|remote process exited|` +
 	`DistNetworkError|RendezvousConnectionError`)
 
-// getPodFailure returns why a pod has failed or is being stopped, or nil. It sets only the reason,
+// getPodFailure returns the failure of a failed or terminating pod, or nil. It sets only the reason,
 // message, container, exit code and time.
 func getPodFailure(pod *corev1.Pod, preflight *Report) *trainer.Failure {
 	container, exit := lastExit(pod)
@@ -32,13 +32,13 @@ func getPodFailure(pod *corev1.Pod, preflight *Report) *trainer.Failure {
 	switch {
 	case failure == nil, exit == nil, exit.FinishedAt.IsZero(), !exit.FinishedAt.Before(&failure.Time):
 	case exit.ExitCode == 0:
-		return nil // The pod had finished before it was stopped.
+		return nil // The pod succeeded before the disruption.
 	case failure.Reason == trainer.FailureDeleted && ptr.Deref(pod.DeletionGracePeriodSeconds, 1) == 0:
 		exit = nil // The final deletion resets the deletion timestamp, so the order is unknown.
 	case pod.Spec.RestartPolicy == corev1.RestartPolicyNever:
-		failure = nil // It had already failed.
+		failure = nil // The pod failed before the disruption.
 	default:
-		exit = nil // The container has been restarted since.
+		exit = nil // The container was restarted after this exit.
 	}
 	if failure == nil {
 		if exit == nil || exit.ExitCode == 0 {
@@ -113,7 +113,7 @@ func getDisruptionFailure(pod *corev1.Pod) (failure *trainer.Failure) {
 	default:
 		return nil
 	}
-	// The Job usually deletes a pod on an unreachable node before the pod is evicted, because the other ranks have failed.
+	// A pod on an unreachable node is usually deleted by the Job controller before it is evicted, because its peers fail first.
 	if c.Status == corev1.ConditionTrue && c.Reason == corev1.PodReasonPreemptionByScheduler {
 		failure.Reason = trainer.FailurePreempted
 	} else if c.Reason == "DeletionByPodGC" || nodeNotReady(pod) {
@@ -131,12 +131,12 @@ func nodeNotReady(pod *corev1.Pod) bool {
 	return ready.Status == corev1.ConditionFalse && ready.Reason == "" && getPodCondition(pod, corev1.ContainersReady).Status == corev1.ConditionTrue
 }
 
-// failureReason returns a reason from the kubelet if it is safe to use in the status.
+// failureReason returns the kubelet's reason if it is a valid status reason, and trainer.FailureError otherwise.
 func failureReason(reason string) string {
 	return cmp.Or(validReasonRegexp.FindString(reason), trainer.FailureError)
 }
 
-// StallCause describes the cause of a stall, given a pod that is not ready or does not terminate.
+// StallCause returns the failure to report when this pod causes a stall by being unready or stuck terminating.
 func (p *Pod) StallCause() *trainer.Failure {
 	cause := trainer.Failure{Reason: string(trainer.StallPodsNotReady), Message: "the pod is not ready"}
 	switch {
@@ -147,11 +147,11 @@ func (p *Pod) StallCause() *trainer.Failure {
 	case p.Problem != nil:
 		cause.Message = p.Problem.Message
 	}
-	return p.attribute(cause)
+	return p.withPodIdentity(cause)
 }
 
-// attribute returns a copy of a failure with the pod's identifying fields set.
-func (p *Pod) attribute(failure trainer.Failure) *trainer.Failure {
+// withPodIdentity returns a copy of a failure with the pod's identifying fields set.
+func (p *Pod) withPodIdentity(failure trainer.Failure) *trainer.Failure {
 	failure.ReplicatedJob, failure.Pod, failure.Node, failure.Attempt = p.ReplicatedJob, p.Name, p.Node, p.Attempt
 	if p.Rank >= 0 {
 		failure.Rank = new(p.Rank)
@@ -167,7 +167,7 @@ func getPodFailures(children Children) []*trainer.Failure {
 		// caused the Job to fail.
 		failedAfterward := func(job *Job) bool { return job.Member == pod.Member && pod.Failure.Time.Time.Before(job.FailedAt) }
 		if f := pod.Failure; f != nil && (f.Reason != trainer.FailureDeleted || slices.ContainsFunc(children.Jobs, failedAfterward)) {
-			all = append(all, pod.attribute(*f))
+			all = append(all, pod.withPodIdentity(*f))
 		}
 	}
 	slices.SortStableFunc(all, func(a, b *trainer.Failure) int { return cmp.Compare(a.Pod, b.Pod) })

@@ -58,7 +58,7 @@ func TestGetPodFailure(t *testing.T) {
 		},
 		"restarted in place": {status: restarted, want: exit("node", 1, failure("Error", "", 5))},
 		"invalid reason":     {status: exited(1, 5, `reason: "not a reason"`), want: exit("node", 1, failure("Error", "", 5))},
-		"long message keeps its end as valid UTF-8": {
+		"long message is truncated to a valid UTF-8 suffix": {
 			status: exited(1, 5, `message: `+longLog+`end`),
 			want:   exit("node", 1, failure("Error", strings.Repeat("€", 681)+"end", 5)),
 		},
@@ -75,7 +75,7 @@ func TestGetPodFailure(t *testing.T) {
 			status: exited(137, 5, `reason: OOMKilled`),
 			want:   exit("node", 137, failure("OOMKilled", "the node or the pod ran out of memory", 5)),
 		},
-		"lost its peer": {status: exited(1, 5, `message: "`+gloo+`"`), want: exit("node", 1, failure("PeerFailed", gloo, 5))},
+		"peer disconnected": {status: exited(1, 5, `message: "`+gloo+`"`), want: exit("node", 1, failure("PeerFailed", gloo, 5))},
 
 		"init container that is being retried": {status: `phase: Pending, initContainerStatuses: [{name: init, state: ` + terminated(1, 5, "") + `}]`},
 		"init container in a crash loop": {
@@ -93,8 +93,8 @@ func TestGetPodFailure(t *testing.T) {
 			want:   exit("node", 1, failure("Error", "", 5)),
 		},
 
-		"eviction that is only intended": {status: disrupted("EvictionByEvictionAPI", "")},
-		"evicted and terminating":        {metadata: deletedAt10, status: disrupted("EvictionByEvictionAPI", ""), want: failure("Evicted", "why", 10)},
+		"DisruptionTarget set without deletion": {status: disrupted("EvictionByEvictionAPI", "")},
+		"evicted and terminating":               {metadata: deletedAt10, status: disrupted("EvictionByEvictionAPI", ""), want: failure("Evicted", "why", 10)},
 		"evicted and exited with code 0": {
 			metadata: removedAt13,
 			status:   `phase: Succeeded, ` + disrupted("EvictionByEvictionAPI", "") + `, ` + exited(0, 12, ""),
@@ -119,13 +119,13 @@ func TestGetPodFailure(t *testing.T) {
 			want:   failure("UnexpectedAdmissionError", "no GPU", 3),
 		},
 
-		"node that may come back": {status: `conditions: [` + nodeLost + `]`},
+		"node not ready, pod not deleted": {status: `conditions: [` + nodeLost + `]`},
 		"evicted from a lost node": {
 			metadata: deletedAt10, status: disrupted("DeletionByTaintManager", nodeLost), want: failure("NodeLost", messageNodeLost, 10),
 		},
 		"deleted on a lost node": {metadata: deletedAt10, status: `conditions: [` + nodeLost + `]`, want: failure("NodeLost", messageNodeLost, 10)},
 		"node removed":           {metadata: deletedAt10, status: disrupted("DeletionByPodGC", ""), want: failure("NodeLost", messageNodeLost, 10)},
-		"drained while a readiness gate is closed": {
+		"drained with a failing readiness gate": {
 			metadata: deletedAt10,
 			status:   disrupted("EvictionByEvictionAPI", gated),
 			want:     failure("Evicted", "why", 10),

@@ -2,7 +2,7 @@ package podinfo
 
 import "regexp"
 
-// hint is a suggested fix for a problem that Kubernetes reports only as text. It is informational only.
+// hint maps a Kubernetes error message to a suggested fix. Hints do not affect controller behavior.
 type hint struct {
 	cause *regexp.Regexp
 	text  string
@@ -14,7 +14,7 @@ var schedulingHints = []hint{
 	{regexp.MustCompile(`persistentvolumeclaim "[^"]*" not found`), "Create the PersistentVolumeClaim, or fix its name and recreate the TrainJob."},
 	{regexp.MustCompile(`(?i)persistent ?volume|volume node affinity|volume zone`), "Check the pod's PersistentVolumeClaims: kubectl describe pvc"},
 	{regexp.MustCompile(`Insufficient |Too many pods`), "Free up or add matching nodes, or recreate the TrainJob with smaller requests."},
-	{regexp.MustCompile(`node affinity/selector|untolerated taint`), "Check the pod's node selector, affinity and tolerations against the nodes."},
+	{regexp.MustCompile(`node affinity/selector|untolerated taint`), "Check the pod's node selector, affinity and tolerations."},
 }
 
 // referenceHints contains hints for the ConfigMaps and Secrets that a container or volume refers to.
@@ -27,7 +27,7 @@ var creationHints = []hint{
 	{regexp.MustCompile(`exceeded quota`), "Creation will be retried. Reduce resource usage or increase the quota."},
 }
 
-// hintFor returns the first hint that matches the message, or else the fallback.
+// hintFor returns the first hint that matches the message, or fallback if none matches.
 func hintFor(message string, known []hint, fallback string) string {
 	for _, a := range known {
 		if a.cause.MatchString(message) {

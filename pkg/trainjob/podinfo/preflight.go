@@ -102,7 +102,8 @@ func preflightReport(pod *corev1.Pod) (r *Report, passed []string, fault *NodeFa
 		return nil, nil, nil // The container was killed with its pod, or never started.
 	default:
 		r.Reason = reasonPreflightCrashed
-		r.Message = strings.TrimSpace(fmt.Sprintf("no report, exit code %d (%s) %s", terminated.ExitCode, terminated.Reason, terminated.Message))
+		r.Message = strings.TrimSpace(fmt.Sprintf("no report was written, exit code %d (%s) %s",
+			terminated.ExitCode, terminated.Reason, terminated.Message))
 	}
 	r.Message = trainjob.Truncate(strings.ToValidUTF8(r.Message, "?"), maxReportMessage)
 	return r, passed, fault
@@ -136,8 +137,8 @@ func outcomeForExitCode(exitCode int32) report.Outcome {
 	return report.Retryable
 }
 
-// mostSeverePreflightStatus returns the most severe result from the latest attempt that has results, or nil. It
-// reports a pass only after all of the TrainJob's nodes have passed.
+// mostSeverePreflightStatus returns the most severe result from the latest attempt that has results, or nil. It reports
+// a pass only after all training nodes have passed.
 func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *trainer.PreflightStatus {
 	pods = slices.DeleteFunc(slices.Clone(pods), func(pod *Pod) bool { return pod.Preflight == nil })
 	if len(pods) == 0 {

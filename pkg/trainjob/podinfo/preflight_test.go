@@ -47,11 +47,11 @@ func TestPreflightReport(t *testing.T) {
 		"crash": {
 			137, strings.Repeat("x", 4000),
 			&Report{Outcome: report.Retryable, Reason: "PreflightCrashed",
-				Message: ("no report, exit code 137 (Error) " + strings.Repeat("x", 1021))[:1021] + "..."},
+				Message: ("no report was written, exit code 137 (Error) " + strings.Repeat("x", 1021))[:1021] + "..."},
 		},
 		"invalid reason": {
 			30, message("Fatal", "not a reason", ""),
-			&Report{Outcome: report.Fatal, Reason: "PreflightCrashed", Message: "no report, exit code 30 (Error) " + message("Fatal", "not a reason", "")},
+			&Report{Outcome: report.Fatal, Reason: "PreflightCrashed", Message: "no report was written, exit code 30 (Error) " + message("Fatal", "not a reason", "")},
 		},
 		"terminated by a signal": {exitCode: 143},
 	} {
@@ -77,7 +77,7 @@ func TestNodeFault(t *testing.T) {
 		want     *NodeFault
 	}{
 		"rescheduled":                  {21, "Reschedule", fault},
-		"out of reschedules":           {30, "Fatal", fault},
+		"reschedule limit exceeded":    {30, "Fatal", fault},
 		"stopped by another check":     {30, "Reschedule", fault},
 		"terminated after the failure": {143, "Reschedule", fault},
 		"failure not enforced":         {0, "Reschedule", nil},

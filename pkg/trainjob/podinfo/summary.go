@@ -21,7 +21,7 @@ import (
 // cause. Many causes are transient, such as a volume whose ConfigMap is still propagating.
 const BlockerGracePeriod = 5 * time.Second
 
-// Children are the cached descendants of a TrainJob's JobSet.
+// Children holds the cached objects that belong to a TrainJob's JobSet.
 type Children struct {
 	// Jobs are the Jobs that the JobSet controls.
 	Jobs []*Job
@@ -37,7 +37,7 @@ type Children struct {
 	Unschedulable string
 }
 
-// Summarize reduces the children of a JobSet, which may be nil, to the input of trainjob.Next.
+// Summarize aggregates a JobSet's Jobs, pods and Events into the PodSummary used by trainjob.Next. js may be nil.
 // If a blocker is within its grace period, it also returns the time remaining until the blocker is reported.
 func Summarize(job *trainer.TrainJob, js *jobset.JobSet, children Children, now time.Time) (trainjob.PodSummary, time.Duration) {
 	summary := trainjob.PodSummary{
@@ -94,8 +94,8 @@ func Summarize(job *trainer.TrainJob, js *jobset.JobSet, children Children, now 
 
 const rejectionHint = "Creation will be retried. If the error is caused by the runtime, fix the runtime and recreate the TrainJob."
 
-// jobSetBlocker reports that JobSet cannot create a Job, Service or volume claim. Only an Event
-// reports the cause, and Events expire, so the current blocker is kept until a Job is created.
+// jobSetBlocker returns a blocker if JobSet fails to create a Job, Service or PersistentVolumeClaim. The cause is only
+// available in an Event, which can expire, so the current blocker is retained until a Job is created.
 func jobSetBlocker(js *jobset.JobSet, children Children, current *trainer.Blocker) *trainer.Blocker {
 	replicas := 0
 	for i := range js.Spec.ReplicatedJobs {
@@ -109,10 +109,11 @@ func jobSetBlocker(js *jobset.JobSet, children Children, current *trainer.Blocke
 		// JobSet joins the errors of its Jobs in random order.
 		firstError := slices.Min(strings.Split(strings.TrimSpace(event.Message), "\n"))
 		blocker = &trainer.Blocker{
-			Kind:    trainer.BlockerKindJobSet,
-			Name:    js.Name,
-			Message: fmt.Sprintf("JobSet %q reports %s: %s. %s", js.Name, event.Reason, firstError, hintFor(firstError, creationHints, rejectionHint)),
-			Time:    metav1.NewTime(event.Time),
+			Kind: trainer.BlockerKindJobSet,
+			Name: js.Name,
+			Message: fmt.Sprintf("JobSet %q cannot create resources (%s): %s. %s",
+				js.Name, event.Reason, firstError, hintFor(firstError, creationHints, rejectionHint)),
+			Time: metav1.NewTime(event.Time),
 		}
 	} else if current != nil && current.Kind == trainer.BlockerKindJobSet && !current.Time.Before(&js.CreationTimestamp) {
 		blocker = current
@@ -126,8 +127,8 @@ func jobSetBlocker(js *jobset.JobSet, children Children, current *trainer.Blocke
 // quotedPodNameRegexp matches the pod name at the start of an API error.
 var quotedPodNameRegexp = regexp.MustCompile(`^(pods?|Pod) "[^"]+"`)
 
-// jobBlocker reports the first Job that cannot create its pods. Only an Event reports the cause,
-// and Events expire, so the current blocker is kept while the Job has fewer pods than expected.
+// jobBlocker returns a blocker for the first Job that fails to create pods. The cause is only available in an Event,
+// which can expire, so the current blocker is retained while the Job has fewer pods than expected.
 func jobBlocker(children Children, current *trainer.Blocker) *trainer.Blocker {
 	var first *trainer.Blocker
 	for _, job := range children.Jobs {
@@ -149,7 +150,7 @@ func jobBlocker(children Children, current *trainer.Blocker) *trainer.Blocker {
 	return first
 }
 
-// podBlocker reports a pod that cannot become ready without intervention. It prefers the pod that is
+// podBlocker returns a blocker for a pod that cannot become ready without intervention. It prefers the pod that is
 // already named in the status, and otherwise selects the first pod by name.
 func podBlocker(js *jobset.JobSet, children Children, current *trainer.Blocker) *trainer.Blocker {
 	var name string
@@ -181,8 +182,8 @@ func podBlocker(js *jobset.JobSet, children Children, current *trainer.Blocker) 
 	}
 }
 
-// checkSubdomainConflict reports a shared subdomain. JobSet reuses an existing headless Service with
-// that name, although the Service selects only the pods of the JobSet that created it.
+// checkSubdomainConflict returns a blocker if another JobSet owns the headless Service for the subdomain. JobSet reuses
+// the existing Service, but its selector matches only the owner's pods.
 func checkSubdomainConflict(owner *jobset.JobSet) *trainer.Blocker {
 	if owner == nil {
 		return nil

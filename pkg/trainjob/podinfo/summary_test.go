@@ -75,17 +75,17 @@ func TestSummarizeBlocker(t *testing.T) {
 		// want is the expected prefix of "kind name: message", or "" for no blocker.
 		want string
 	}{
-		"nothing wrong": {children: Children{Jobs: lacking, Pods: []*Pod{FromPod(builders.PodOf(js, "p"))}}},
+		"no blocker": {children: Children{Jobs: lacking, Pods: []*Pod{FromPod(builders.PodOf(js, "p"))}}},
 		"Job rejected": {
-			children: Children{Events: rejected, Pods: stuckPods}, want: `JobSet a: JobSet "a" reports Reason: b error. Creation`,
+			children: Children{Events: rejected, Pods: stuckPods}, want: `JobSet a: JobSet "a" cannot create resources (Reason): b error. Creation`,
 		},
-		"Job rejected while suspended":   {children: Children{Events: rejected}, jobSet: builders.SuspendRequested(), want: "JobSet a"},
-		"one Job created with the error": {children: Children{Events: rejected, Jobs: []*Job{child("j", 10, false)}}, want: "JobSet a"},
-		"one Job created after it":       {children: Children{Events: rejected, Jobs: []*Job{child("j", 11, false)}}},
-		"all Jobs exist":                 {children: Children{Events: rejected, Jobs: []*Job{child("j", 1, false), child("k", 1, false)}}},
-		"JobSet finished":                {children: Children{Events: rejected}, jobSet: builders.Finished(jobset.JobSetFailed, "", "")},
-		"JobSet's Event expired":         {current: recorded(trainer.BlockerKindJobSet, "a", 10), want: "JobSet a: recorded"},
-		"blocker of an older JobSet":     {current: recorded(trainer.BlockerKindJobSet, "a", -10)},
+		"Job rejected while suspended":         {children: Children{Events: rejected}, jobSet: builders.SuspendRequested(), want: "JobSet a"},
+		"Job created at the time of the error": {children: Children{Events: rejected, Jobs: []*Job{child("j", 10, false)}}, want: "JobSet a"},
+		"Job created after the error":          {children: Children{Events: rejected, Jobs: []*Job{child("j", 11, false)}}},
+		"all Jobs exist":                       {children: Children{Events: rejected, Jobs: []*Job{child("j", 1, false), child("k", 1, false)}}},
+		"JobSet finished":                      {children: Children{Events: rejected}, jobSet: builders.Finished(jobset.JobSetFailed, "", "")},
+		"JobSet's Event expired":               {current: recorded(trainer.BlockerKindJobSet, "a", 10), want: "JobSet a: recorded"},
+		"blocker of an older JobSet":           {current: recorded(trainer.BlockerKindJobSet, "a", -10)},
 
 		"pods rejected": {
 			children: Children{
@@ -101,7 +101,7 @@ func TestSummarizeBlocker(t *testing.T) {
 		"blocker of another kind": {children: Children{Jobs: lacking}, current: recorded(trainer.BlockerKindPod, "j", 10)},
 
 		"first pod by name": {children: Children{Pods: []*Pod{{}, stuck("q"), stuck("p")}}, want: `Pod p: Pod "p" is blocked: 0/3 nodes`},
-		"pod already named": {
+		"pod already in the status": {
 			children: Children{Pods: []*Pod{stuck("q"), stuck("p")}}, current: recorded(trainer.BlockerKindPod, "q", 1), want: `Pod q: Pod "q"`,
 		},
 		"terminating pod":  {children: Children{Pods: []*Pod{stuck("p", builders.Terminating(builders.Epoch))}}},

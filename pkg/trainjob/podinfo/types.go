@@ -77,9 +77,9 @@ type Pod struct {
 	Preflight *Report
 	// PassedChecks lists the preflight checks that passed, even if the container was stopped before it finished.
 	PassedChecks []string
-	// NodeFault is the fault that preflight found in the node, even if the container was stopped before it finished, or nil.
+	// NodeFault is the node fault detected by preflight, or nil. It is set even if the container was terminated early.
 	NodeFault *NodeFault
-	// Failure describes why the pod has failed or is being stopped, or nil. It does not identify the pod.
+	// Failure is set if the pod has failed or is terminating. The fields that identify the pod are left empty.
 	Failure *trainer.Failure
 }
 
@@ -239,7 +239,7 @@ func memberFromLabels(labels map[string]string) Member {
 	return member
 }
 
-// ConditionTrueSince returns when a pod condition became True, and false if it is not True.
+// ConditionTrueSince returns the last transition time of a pod condition. It returns false if the condition is not True.
 func ConditionTrueSince(pod *corev1.Pod, conditionType corev1.PodConditionType) (metav1.Time, bool) {
 	if c := getPodCondition(pod, conditionType); c.Status == corev1.ConditionTrue {
 		return c.LastTransitionTime, true

@@ -62,8 +62,8 @@ func TestFromJob(t *testing.T) {
 		job  string
 		want Job
 	}{
-		"lacks pods":   {`{spec: {parallelism: 2}, status: {active: 1}}`, Job{MissingPods: true}},
-		"has its pods": {`{spec: {parallelism: 2}, status: {active: 2}}`, Job{}},
+		"missing pods":    {`{spec: {parallelism: 2}, status: {active: 1}}`, Job{MissingPods: true}},
+		"all pods active": {`{spec: {parallelism: 2}, status: {active: 2}}`, Job{}},
 		"has uncounted pods": {
 			`{spec: {parallelism: 3, completions: 3}, status: {active: 1, succeeded: 1, uncountedTerminatedPods: {succeeded: [x]}}}`,
 			Job{Succeeded: 2},
@@ -85,10 +85,10 @@ func TestFromJob(t *testing.T) {
 func TestFromEvent(t *testing.T) {
 	micro := func(second int) metav1.MicroTime { return metav1.NewMicroTime(builders.At(second)) }
 	for name, event := range map[string]*corev1.Event{
-		"core API":    {FirstTimestamp: metav1.NewTime(builders.At(1)), LastTimestamp: metav1.NewTime(builders.At(7))},
-		"events API":  {EventTime: micro(7)},
-		"series":      {EventTime: micro(1), Series: &corev1.EventSeries{LastObservedTime: micro(7)}},
-		"slow source": {EventTime: micro(1), ObjectMeta: metav1.ObjectMeta{CreationTimestamp: metav1.NewTime(builders.At(7))}},
+		"core API":   {FirstTimestamp: metav1.NewTime(builders.At(1)), LastTimestamp: metav1.NewTime(builders.At(7))},
+		"events API": {EventTime: micro(7)},
+		"series":     {EventTime: micro(1), Series: &corev1.EventSeries{LastObservedTime: micro(7)}},
+		"clock skew": {EventTime: micro(1), ObjectMeta: metav1.ObjectMeta{CreationTimestamp: metav1.NewTime(builders.At(7))}},
 	} {
 		event.Message, event.Reason = strings.Repeat("x", 10000), strings.Repeat("x", 10000)
 		got := FromEvent(event)

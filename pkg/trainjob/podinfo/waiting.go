@@ -16,9 +16,9 @@ import (
 type Waiting struct {
 	// Reason is a CamelCase reason, such as Unschedulable. The Kubernetes reason is used if there is one.
 	Reason string
-	// Message is one line. It is the same each time a pod fails in the same way.
+	// Message is a single-line description. It is stable across repeated failures with the same cause.
 	Message string
-	// Hint is a sentence that suggests a fix. It is empty if the pod is expected to become ready on its own.
+	// Hint is a sentence that suggests a fix. It is empty if no user action is required.
 	Hint string
 }
 
@@ -38,7 +38,7 @@ var imageReasons = []string{
 	"ImageInspectError", "RegistryUnavailable", "SignatureValidationFailed",
 }
 
-// GetWaitingState returns why a pod is not ready, or nil if it is ready or has terminated.
+// GetWaitingState returns the reason a pod is not ready, or nil if it is ready or has terminated.
 func GetWaitingState(pod *corev1.Pod) *Waiting {
 	if pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed {
 		return nil

@@ -36,7 +36,7 @@ func TestChildCreationFailures(t *testing.T) {
 		},
 		"Job quota": {
 			forbid: zeroQuota("count/jobs.batch"), allow: deleteQuota, kind: trainer.BlockerKindJobSet,
-			wantParts: []string{`JobSet "a" reports JobCreationFailed`, `jobs.batch "a-node-0" is forbidden: exceeded quota: few`},
+			wantParts: []string{`JobSet "a" cannot create resources (JobCreationFailed)`, `jobs.batch "a-node-0" is forbidden: exceeded quota: few`},
 		},
 		"PodSecurity": {
 			forbid: enforcePodSecurity("restricted"), allow: enforcePodSecurity("privileged"), kind: trainer.BlockerKindJob,
@@ -64,7 +64,7 @@ func TestChildCreationFailures(t *testing.T) {
 			spec: func(pod *corev1.PodSpec) {
 				pod.Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "nowhere", MountPath: "/data"}}
 			},
-			kind: trainer.BlockerKindJobSet, wantParts: []string{`JobSet "a" reports JobCreationFailed`, `volumeMounts[0].name: Not found: "nowhere"`},
+			kind: trainer.BlockerKindJobSet, wantParts: []string{`JobSet "a" cannot create resources (JobCreationFailed)`, `volumeMounts[0].name: Not found: "nowhere"`},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
