@@ -95,8 +95,8 @@ func recordClientGoMetrics(t *testing.T) {
 	}
 }
 
-// sections lists the sections of docs/reference/metrics.md. It includes only those process and Go runtime metrics that
-// do not depend on the operating system or the Go version.
+// sections lists the sections of docs/reference/metrics.md. It omits process and Go runtime metrics that depend on the
+// operating system or the Go version.
 var sections = []struct {
 	heading, text string
 	includes      func(name string) bool

@@ -50,7 +50,7 @@ func Results() []Result {
 	return []Result{ResultSuccess, ResultConflict, ResultBlocked, ResultError}
 }
 
-// labelValueOther replaces any label value outside its expected set, to bound the cardinality.
+// labelValueOther replaces any label value outside its expected set, to bound cardinality.
 const labelValueOther = "other"
 
 func boundedLabelValue[T ~string](known []T, value T) string {

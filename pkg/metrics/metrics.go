@@ -72,7 +72,7 @@ func New() *Metrics {
 			"Time in seconds from the expiry of a finished TrainJob's TTL until it was deleted."),
 		attemptsEnded: metrics.NewCounterVec(&metrics.CounterOpts{
 			Namespace: namespace, Subsystem: subsystem, Name: "progress_deadline_exceeded_total",
-			Help:           "Number of attempts ended by the progress deadline, by the reason of the stall.",
+			Help:           "Number of attempts that exceeded the progress deadline, by stall reason.",
 			StabilityLevel: metrics.ALPHA,
 		}, []string{labelReason}),
 		progressProbe: metrics.NewGaugeVec(&metrics.GaugeOpts{
@@ -125,7 +125,7 @@ func registerAll(register func(metrics.Registerable) error, all ...metrics.Regis
 	var errs []error
 	for _, metric := range all {
 		if err := register(metric); err != nil {
-			errs = append(errs, fmt.Errorf("register metric %s: %w", metric.FQName(), err))
+			errs = append(errs, fmt.Errorf("failed to register metric %s: %w", metric.FQName(), err))
 		}
 	}
 	return errors.Join(errs...)

@@ -149,15 +149,15 @@ func TestRegisteredMetrics(t *testing.T) {
 			}
 		}
 		if diff := cmp.Diff(len(labels), len(got)); diff != "" {
-			t.Errorf("number of labels of %s (-want +got):\n%s", name, diff)
+			t.Errorf("unexpected label count for %s (-want +got):\n%s", name, diff)
 		}
 	}
 	if diff := cmp.Diff(len(want), len(families)); diff != "" {
-		t.Errorf("number of metrics (-want +got):\n%s", diff)
+		t.Errorf("unexpected number of metrics (-want +got):\n%s", diff)
 	}
 	problems, err := testutil.NewPromLinter(strings.NewReader(formatFamilies(t, families))).Lint()
 	if err != nil || len(problems) != 0 {
-		t.Errorf("lint: %v, %v", problems, err)
+		t.Errorf("Lint() = %v, %v, want no problems", problems, err)
 	}
 }
 
@@ -263,7 +263,7 @@ func TestFailureCounterInitialization(t *testing.T) {
 		slices.Sort(want)
 		slices.Sort(got)
 		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("%s: series with value 0 (-want +got):\n%s", name, diff)
+			t.Errorf("%s: unexpected zero-valued series (-want +got):\n%s", name, diff)
 		}
 	}
 }

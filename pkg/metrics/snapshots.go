@@ -2,7 +2,7 @@ package metrics
 
 import "k8s.io/component-base/metrics"
 
-// SnapshotFailure is the reason why a TrainJob's snapshot could not be created or used.
+// SnapshotFailure is the reason a TrainJob's snapshot could not be created or used.
 type SnapshotFailure string
 
 // Values of the "reason" label for snapshot failures.

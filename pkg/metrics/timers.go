@@ -21,7 +21,7 @@ func Timers() []Timer {
 }
 
 // newDelayHistogram returns a histogram of the delay between a timer's expiry and its enforcement. The delay
-// is normally under 2s, or under 10s if 1,000 timers expire at once, so the buckets are narrow in that range.
+// is normally under 2s, or under 10s if 1,000 timers expire simultaneously, so the buckets are narrow in that range.
 // The large buckets capture controller outages.
 func newDelayHistogram(name, help string) *metrics.Histogram {
 	return metrics.NewHistogram(&metrics.HistogramOpts{

@@ -79,9 +79,9 @@ func NewTrainJobCollector(source TrainJobSource) metrics.StableCollector {
 		gpuTime: desc("trainjobs_gpu_seconds",
 			"GPU time in seconds that the existing TrainJobs have spent running or stalled, by namespace. Reported only by the leader.", labelNamespace),
 		timers: desc("active_timers",
-			"Number of TrainJobs with a running timer, by timer. Always 0 on a standby replica.", labelTimer),
+			"Number of TrainJobs with an active timer, by timer type. Always 0 on a standby replica.", labelTimer),
 		overdue: desc("timer_max_overdue_seconds",
-			"Time in seconds since the oldest unenforced timer expired, by timer. Always 0 on a standby replica.", labelTimer),
+			"Time in seconds since the oldest unenforced timer expired, by timer type. Always 0 on a standby replica.", labelTimer),
 	}
 }
 

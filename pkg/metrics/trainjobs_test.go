@@ -151,7 +151,7 @@ func TestTrainJobCollectorCardinality(t *testing.T) {
 	}
 	got := scrape(t, newCollector(true, objects...))
 	if other := got["trainjobs torch (other) Unknown"]; other != 2*maxRuntimes || got["trainjobs torch r099 Unknown"] != 1 {
-		t.Errorf("Got %v TrainJobs with runtime (other), want those of all but the first %d runtimes", other, maxRuntimes)
+		t.Errorf("Got %v TrainJobs with runtime (other), want only the first %d runtimes to be labeled by name", other, maxRuntimes)
 	}
 	// Every state and reason is exported, even with the value zero.
 	if want := (maxRuntimes+1)*len(states) + 2*len(pendingReasons) + len(stallReasons) + 2*len(Timers()); len(got) != want {

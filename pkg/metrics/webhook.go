@@ -46,7 +46,7 @@ func NewWebhook(paths ...string) *Webhook {
 		}, []string{labelPath, labelResult}),
 		expiry: metrics.NewGaugeVec(&metrics.GaugeOpts{
 			Namespace: namespace, Subsystem: subsystem, Name: "webhook_certificate_expiration_timestamp_seconds",
-			Help:           "Expiration time of the webhook's serving certificate, in seconds since the Unix epoch. Absent until one is loaded.",
+			Help:           "Expiration time of the webhook's serving certificate, as a Unix timestamp. Absent until a certificate is loaded.",
 			StabilityLevel: metrics.ALPHA,
 		}, nil),
 	}

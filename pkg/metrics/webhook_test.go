@@ -43,14 +43,14 @@ func TestWebhookMetrics(t *testing.T) {
 		}
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("series (-want +got):\n%s", diff)
+		t.Errorf("unexpected series (-want +got):\n%s", diff)
 	}
 	if got := families[expiry].GetMetric()[0].GetGauge().GetValue(); got != float64(expires.Unix()) {
 		t.Errorf("got expiration %v, want %v", got, expires.Unix())
 	}
 	problems, err := testutil.NewPromLinter(strings.NewReader(formatFamilies(t, families))).Lint()
 	if err != nil || len(problems) != 0 {
-		t.Errorf("lint: %v, %v", problems, err)
+		t.Errorf("Lint() = %v, %v, want no problems", problems, err)
 	}
 }
 

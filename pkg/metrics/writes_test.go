@@ -36,7 +36,7 @@ func TestParseWrite(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			verb, resource := parseWrite(tc.method, tc.path)
 			if diff := cmp.Diff(tc.want, verb+" "+resource); diff != "" {
-				t.Errorf("write (-want +got):\n%s", diff)
+				t.Errorf("unexpected verb and resource (-want +got):\n%s", diff)
 			}
 		})
 	}

@@ -26,15 +26,15 @@ func TestCacheDecode(t *testing.T) {
 			t.Fatal(err)
 		}
 		if diff := cmp.Diff(mustDecode(t, cm), got); diff != "" {
-			t.Errorf("runtime (-want +got):\n%s", diff)
+			t.Errorf("unexpected runtime (-want +got):\n%s", diff)
 		}
 		decoded[name] = got
 	}
 	if decoded["a"] != decoded["b"] {
-		t.Error("equal snapshots were decoded twice")
+		t.Error("expected identical snapshots to share a cache entry")
 	}
 	if decoded["a"] == decoded["c"] {
-		t.Error("different snapshots share a cache entry")
+		t.Error("expected different snapshots to have separate cache entries")
 	}
 }
 
@@ -44,7 +44,7 @@ func TestCacheErrors(t *testing.T) {
 	for _, name := range []string{"one", "two"} {
 		broken.Name = name
 		if _, err := d.Decode(broken); err == nil || !strings.Contains(err.Error(), name) {
-			t.Errorf("want an error that mentions ConfigMap %s, got %v", name, err)
+			t.Errorf("got error %v, want one containing %q", err, name)
 		}
 	}
 	if _, err := d.Decode(&corev1.ConfigMap{}); err == nil {
@@ -60,11 +60,11 @@ func TestCacheEncode(t *testing.T) {
 			t.Fatal(err)
 		}
 		if diff := cmp.Diff(makeSnapshot(t, "a", name), got); diff != "" {
-			t.Errorf("snapshot (-want +got):\n%s", diff)
+			t.Errorf("unexpected snapshot (-want +got):\n%s", diff)
 		}
 	}
 	if got := c.cache.Len(); got != 2 {
-		t.Errorf("the cache has %d entries, want one for each runtime", got)
+		t.Errorf("got %d cache entries, want 2", got)
 	}
 }
 
@@ -81,15 +81,15 @@ func TestCacheLimit(t *testing.T) {
 	const snapshots, size = 30, 500_000
 	for i := range snapshots {
 		if cached := decode(fmt.Sprint(i), strings.Repeat("x", size)); !cached || d.bytes > maxCacheBytes {
-			t.Fatalf("cached: %t; the cache holds %d bytes, want at most %d", cached, d.bytes, maxCacheBytes)
+			t.Fatalf("got cached = %t and cache size %d, want true and at most %d bytes", cached, d.bytes, maxCacheBytes)
 		}
 	}
 	// An entry holds the text and the decoded runtime.
 	entries := d.cache.Len()
 	if want := maxCacheBytes / (2 * size); entries != want {
-		t.Errorf("the cache has %d entries, want %d", entries, want)
+		t.Errorf("got %d cache entries, want %d", entries, want)
 	}
 	if decode(strings.Repeat("{", size)) || d.cache.Len() != entries {
-		t.Error("an oversized snapshot was cached or evicted others")
+		t.Error("expected an oversized snapshot to leave the cache unchanged")
 	}
 }

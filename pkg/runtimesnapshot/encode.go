@@ -80,7 +80,7 @@ func newSnapshot(job *trainer.TrainJob, kind string, metadata Metadata, encode f
 		data, err = encode(metadata)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("encode %s %q: %w", kind, metadata.Name, err)
+		return nil, fmt.Errorf("failed to encode %s %q: %w", kind, metadata.Name, err)
 	}
 	if len(data) > MaxBytes {
 		return nil, &TooLargeError{Kind: kind, Name: metadata.Name, Bytes: len(data)}
@@ -97,8 +97,8 @@ func newSnapshot(job *trainer.TrainJob, kind string, metadata Metadata, encode f
 	}, nil
 }
 
-// withoutLargestAnnotations removes the largest annotations until at least excess bytes are removed. Annotations that
-// hold configuration are short; large annotations are typically copies of the object stored by a tool.
+// withoutLargestAnnotations removes the largest annotations until at least excess bytes are removed. Large annotations
+// are typically copies of the object added by a deployment tool, rather than configuration.
 func withoutLargestAnnotations(annotations map[string]string, excess int) map[string]string {
 	kept := maps.Clone(annotations)
 	size := func(key string) int { return len(key) + len(annotations[key]) }

@@ -33,7 +33,7 @@ func parseSnapshot(t *testing.T, data string) map[string]any {
 	t.Helper()
 	raw, err := yaml.YAMLToJSONStrict([]byte(data))
 	if err != nil {
-		t.Fatalf("%v\n%.2000s", err, data)
+		t.Fatalf("failed to parse snapshot: %v\n%.2000s", err, data)
 	}
 	object := map[string]any{}
 	if err := utiljson.Unmarshal(raw, &object); err != nil {
@@ -197,7 +197,7 @@ func TestEncodeExternalRoundTrip(t *testing.T) {
 		}
 		got := parseSnapshot(t, mustEncodeExternal(t, object))
 		if diff := cmp.Diff(normalizeJSON(t, want), normalizeJSON(t, got)); diff != "" {
-			t.Errorf("seed %d (-want +got):\n%s", seed, diff)
+			t.Errorf("unexpected document for seed %d (-want +got):\n%s", seed, diff)
 			return false
 		}
 		return true

@@ -54,7 +54,7 @@ func TestRoundTripAllFields(t *testing.T) {
 
 			got := mustDecode(t, mustEncode(t, builders.TrainJob("a"), FromTrainingRuntime(runtime)))
 			if !equality.Semantic.DeepEqual(want, got) {
-				t.Errorf("runtime (-want +got):\n%s", cmp.Diff(want, got))
+				t.Errorf("unexpected runtime (-want +got):\n%s", cmp.Diff(want, got))
 			}
 		})
 	}
@@ -92,7 +92,7 @@ func FuzzDecode(f *testing.F) {
 			t.Fatalf("failed to decode the re-encoded snapshot: %v\n%s", err, cm.Data[DataKey])
 		}
 		if !equality.Semantic.DeepEqual(first, second) {
-			t.Errorf("round trip (-want +got):\n%s", cmp.Diff(first, second))
+			t.Errorf("unexpected runtime after round trip (-want +got):\n%s", cmp.Diff(first, second))
 		}
 	})
 }

@@ -100,11 +100,11 @@ func VerifyDigest(cm *corev1.ConfigMap, recorded *trainer.RuntimeSnapshotReferen
 func Decode(cm *corev1.ConfigMap) (*Runtime, error) {
 	data, found := cm.Data[DataKey]
 	if !found {
-		return nil, fmt.Errorf("ConfigMap %q has no key data.%s", cm.Name, DataKey)
+		return nil, fmt.Errorf("ConfigMap %q is missing data.%s", cm.Name, DataKey)
 	}
 	runtime, err := parse(data)
 	if err != nil {
-		return nil, fmt.Errorf("data.%s of ConfigMap %q is not a runtime: %w", DataKey, cm.Name, err)
+		return nil, fmt.Errorf("failed to decode data.%s of ConfigMap %q: %w", DataKey, cm.Name, err)
 	}
 	if runtime.TypeMeta != typeMeta(trainer.ClusterTrainingRuntimeKind) && runtime.TypeMeta != typeMeta(trainer.TrainingRuntimeKind) {
 		return nil, fmt.Errorf("data.%s of ConfigMap %q has unexpected apiVersion %q and kind %q, expected %s and %s or %s",

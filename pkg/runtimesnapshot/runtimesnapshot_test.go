@@ -20,7 +20,7 @@ import (
 func expectEqual(t *testing.T, what string, want, got any) {
 	t.Helper()
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("%s (-want +got):\n%s", what, diff)
+		t.Errorf("unexpected %s (-want +got):\n%s", what, diff)
 	}
 }
 
@@ -218,7 +218,7 @@ func TestEncodeErrorMessage(t *testing.T) {
 	}}
 	runtime := FromTrainingRuntime(builders.TrainingRuntime("r", spec))
 	cm, err := Encode(builders.TrainJob("a"), runtime)
-	if err == nil || cm != nil || !strings.HasPrefix(err.Error(), `encode TrainingRuntime "r": `) {
+	if err == nil || cm != nil || !strings.HasPrefix(err.Error(), `failed to encode TrainingRuntime "r": `) {
 		t.Errorf("got ConfigMap %v and error %v, want an error that names the runtime", cm, err)
 	}
 }
@@ -228,14 +228,14 @@ func TestDecodeErrors(t *testing.T) {
 		data map[string]string
 		want string // Substring of the error.
 	}{
-		"no data":            {nil, `ConfigMap "a-runtime-snapshot" has no key data.runtime`},
-		"wrong key":          {map[string]string{"runtime.yaml": "x"}, "has no key data.runtime"},
+		"no data":            {nil, `ConfigMap "a-runtime-snapshot" is missing data.runtime`},
+		"wrong key":          {map[string]string{"runtime.yaml": "x"}, "is missing data.runtime"},
 		"empty document":     {map[string]string{DataKey: ""}, `unexpected apiVersion "" and kind ""`},
 		"null":               {map[string]string{DataKey: "null"}, `unexpected apiVersion "" and kind ""`},
-		"invalid YAML":       {map[string]string{DataKey: "kind: [unclosed"}, "is not a runtime"},
-		"truncated document": {map[string]string{DataKey: "apiVersion: trainer.kubeflow.org/v1alpha1\nkind"}, "is not a runtime"},
-		"list":               {map[string]string{DataKey: "- a\n- b"}, "is not a runtime"},
-		"wrong field type":   {map[string]string{DataKey: document("TrainingRuntime", "mlPolicy: {numNodes: many}")}, "is not a runtime"},
+		"invalid YAML":       {map[string]string{DataKey: "kind: [unclosed"}, "failed to decode"},
+		"truncated document": {map[string]string{DataKey: "apiVersion: trainer.kubeflow.org/v1alpha1\nkind"}, "failed to decode"},
+		"list":               {map[string]string{DataKey: "- a\n- b"}, "failed to decode"},
+		"wrong field type":   {map[string]string{DataKey: document("TrainingRuntime", "mlPolicy: {numNodes: many}")}, "failed to decode"},
 		"wrong kind":         {map[string]string{DataKey: document("TrainJob", "{}")}, `kind "TrainJob", expected`},
 		"no kind":            {map[string]string{DataKey: "apiVersion: trainer.kubeflow.org/v1alpha1\nspec: {}"}, `kind "", expected`},
 		"wrong version": {

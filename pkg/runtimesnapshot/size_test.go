@@ -41,7 +41,7 @@ func TestEstimateSize(t *testing.T) {
 			runtime.KeepAlive(decoded)
 			// Overestimating is safe: it only reduces the cache's capacity.
 			if ratio := float64(estimate) / float64(took); ratio < 0.6 || ratio > 6 {
-				t.Errorf("estimated %d bytes, measured %d", estimate, took)
+				t.Errorf("estimateSize() = %d, want close to the measured %d bytes", estimate, took)
 			}
 		})
 	}
