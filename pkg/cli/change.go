@@ -29,8 +29,8 @@ func newSuspendCommand(o *options) *cobra.Command {
 		Short: "Suspend a TrainJob",
 		Long: `Suspend a TrainJob by setting spec.suspend to true.
 
-The pods of the TrainJob are deleted. When you resume it, training starts again in new pods,
-from a checkpoint if the training code saves one.`,
+Suspending a TrainJob deletes its pods. When the TrainJob is resumed, training restarts in new
+pods. To preserve progress, the training code must save and load checkpoints.`,
 		Example: `  # Suspend the TrainJob bert
   kubectl trainjob suspend bert`,
 	}, func(ctx context.Context, c *cluster, name string) error { return o.setSuspend(ctx, c, name, true) })
@@ -82,14 +82,14 @@ func newRerunCommand(o *options) *cobra.Command {
 		Short: "Create a new TrainJob from an existing one",
 		Long: `Create a new TrainJob with the spec of an existing one and the current version of its runtime.
 
-Nothing that ties the TrainJob to another controller is copied: owner references, finalizers,
-the spec fields that Kueue sets, and labels and annotations with a prefix, such as those of
-Argo CD, Flux and Helm. Kueue's queue and priority settings are copied. To copy other
+Fields that are managed by other controllers are not copied. These include owner references,
+finalizers, spec fields set by Kueue, and prefixed labels and annotations (for example, from
+Argo CD, Flux or Helm). Kueue's queue and priority settings are copied. To copy other
 prefixed keys, use --keep.`,
 		Example: `  # Run the TrainJob bert again, as bert-2
   kubectl trainjob rerun bert
 
-  # Also copy the labels and annotations of your organization
+  # Also copy labels and annotations with the prefix example.com/
   kubectl trainjob rerun bert --keep=example.com/
 
   # Print the new TrainJob without creating it
@@ -131,7 +131,7 @@ prefixed keys, use --keep.`,
 	return cmd
 }
 
-// kueueKeyPrefixes are the label and annotation keys, or key prefixes, through which users configure Kueue.
+// kueueKeyPrefixes lists the user-configurable Kueue label and annotation keys and key prefixes.
 var kueueKeyPrefixes = []string{
 	trainer.LabelKueueQueueName, "kueue.x-k8s.io/priority-class", "kueue.x-k8s.io/max-exec-time-seconds", "provreq.kueue.x-k8s.io/",
 }

@@ -45,22 +45,22 @@ func TestRerunOmitsControllerMetadata(t *testing.T) {
 		"team": "a", "example.com/cost-center": "7", "example.org/owner": "b", trainer.LabelKueueQueueName: "q",
 		"kueue.x-k8s.io/priority-class": "high", "provreq.kueue.x-k8s.io/maxRunDurationSeconds": "60",
 	}
-	ties := []string{
+	wantOmitted := []string{
 		"app.kubernetes.io/instance", "argocd.argoproj.io/tracking-id", "example.org/parent", "katib.kubeflow.org/trial",
 		"kueue.x-k8s.io/multikueue-origin", "kueue.x-k8s.io/prebuilt-workload-name", "kustomize.toolkit.fluxcd.io/name", "meta.helm.sh/release-name",
 	}
 	old := builders.TrainJob("bert", builders.ManagedBy(trainer.ManagedByMultiKueue))
 	old.Labels = maps.Clone(kept)
-	for _, key := range ties {
+	for _, key := range wantOmitted {
 		old.Labels[key] = "x"
 	}
 	old.Annotations = old.Labels
 	job, omitted := copyForRerun(old, []string{"example.com/", "example.org/owner"})
-	if diff := cmp.Diff([]any{kept, kept, ties}, []any{job.Labels, job.Annotations, omitted}); diff != "" {
+	if diff := cmp.Diff([]any{kept, kept, wantOmitted}, []any{job.Labels, job.Annotations, omitted}); diff != "" {
 		t.Errorf("unexpected labels, annotations or omitted keys (-want +got):\n%s", diff)
 	}
 	if job.Spec.ManagedBy != nil {
-		t.Errorf("got spec.managedBy %q, want Kueue to set it", *job.Spec.ManagedBy)
+		t.Errorf("got spec.managedBy %q, want nil", *job.Spec.ManagedBy)
 	}
 }
 

@@ -42,7 +42,7 @@ type cluster struct {
 	dynamic   dynamic.Interface
 	metadata  metadata.Interface
 
-	// changed is nil unless follow is running. It is signaled when a watched source changes.
+	// changed is signaled when a watched object changes. It is nil unless follow is running.
 	changed chan struct{}
 	sources sync.Map
 }
@@ -89,7 +89,7 @@ func (c *cluster) get(ctx context.Context, name string) (*trainer.TrainJob, erro
 	return get(ctx, c, "trainjobs", c.trainer.TrainJobs(c.namespace), name)
 }
 
-// getObjects reads a TrainJob and its related objects. Only the TrainJob itself must be readable.
+// getObjects reads a TrainJob and its related objects. Errors for related objects are recorded in ReadErrors.
 func (c *cluster) getObjects(ctx context.Context, name string) (*inspect.Objects, error) {
 	job, err := c.get(ctx, name)
 	if err != nil {
@@ -187,7 +187,7 @@ func removeStaleObjects(o *inspect.Objects) {
 	slices.SortFunc(o.Jobs, func(a, b batchv1.Job) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// maxPodsWithEvents is the maximum number of unready pods to list Events for, since their Events are usually similar.
+// maxPodsWithEvents is the maximum number of unready pods to list Events for. Additional pods usually have similar Events.
 const maxPodsWithEvents = 5
 
 // readEvents reads the Events of the TrainJob, its JobSet and Jobs, and some of its pods.

@@ -20,7 +20,7 @@ import (
 
 // options holds the flags and streams that all commands share.
 type options struct {
-	// IOStreams strips control characters from the output.
+	// IOStreams holds the standard streams. Control characters are stripped from the output.
 	genericiooptions.IOStreams
 	// rawOut is the unfiltered output stream, used to write terminal escape sequences.
 	rawOut io.Writer
@@ -47,7 +47,7 @@ func Run(args []string, streams genericiooptions.IOStreams) int {
 	return 1
 }
 
-// errReported makes a command exit with code 1 after it has already printed the reason.
+// errReported indicates that the command failed and has already printed the error.
 var errReported = errors.New("already reported")
 
 // NewCommand returns the root command of the plugin.

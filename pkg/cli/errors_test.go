@@ -30,7 +30,7 @@ func TestErrorWithHint(t *testing.T) {
 	}
 	for _, tc := range tests {
 		if got := errorWithHint(tc.err); !strings.Contains(got, tc.want) {
-			t.Errorf("explain() = %q, want it to contain %q", got, tc.want)
+			t.Errorf("errorWithHint() = %q, want it to contain %q", got, tc.want)
 		}
 	}
 }
@@ -42,7 +42,7 @@ func TestErrorWithoutHint(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := errorWithHint(err); got != err.Error() {
-				t.Errorf("explain() = %q, want %q", got, err)
+				t.Errorf("errorWithHint() = %q, want %q", got, err)
 			}
 		})
 	}

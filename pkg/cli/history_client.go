@@ -54,7 +54,7 @@ func (o *historyOptions) newClient() (*historyClient, error) {
 	return &historyClient{base: base, namespace: namespace, client: &http.Client{
 		Transport: roundTripper,
 		Timeout:   time.Minute,
-		// The transport adds the credentials to every request, including a redirected one.
+		// Do not follow redirects, because the transport would send the credentials to the redirect target.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}, nil
 }
@@ -89,7 +89,7 @@ func (c *historyClient) get(ctx context.Context, into any, query url.Values, pat
 	response, err := c.client.Do(request)
 	if err != nil {
 		// The error may contain text from the server certificate. It is not wrapped, because it is not an API server error.
-		return fmt.Errorf("query the history server: %s", untrusted.StripControl(err.Error()))
+		return fmt.Errorf("failed to query the history server: %s", untrusted.StripControl(err.Error()))
 	}
 	defer response.Body.Close()
 	if location := response.Header.Get("Location"); location != "" {
@@ -98,7 +98,7 @@ func (c *historyClient) get(ctx context.Context, into any, query url.Values, pat
 	body := io.LimitReader(response.Body, maxHistoryResponseBytes)
 	if response.StatusCode == http.StatusOK {
 		if err := decodePrintable(body, into); err != nil {
-			return fmt.Errorf("read the history server's response: %w", err)
+			return fmt.Errorf("failed to decode the history server response: %w", err)
 		}
 		return nil
 	}

@@ -28,10 +28,10 @@ type selection struct {
 	from          trainjob.DeadlineFrom
 }
 
-// command adds the selection flags to cmd, and makes it connect to the cluster and call run.
+// command adds the selection flags to cmd and configures it to connect to the cluster and call run.
 func (s *selection) command(cmd *cobra.Command, run func(context.Context, *cluster) error) *cobra.Command {
 	cmd.Flags().StringVarP(&s.selector, "selector", "l", "", "Selector (label query) to filter on, such as key1=value1,key2=value2.")
-	cmd.Flags().BoolVarP(&s.allNamespaces, "all-namespaces", "A", false, "If true, include the TrainJobs of all namespaces.")
+	cmd.Flags().BoolVarP(&s.allNamespaces, "all-namespaces", "A", false, "If true, list TrainJobs across all namespaces.")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		for _, arg := range args {
 			s.names = append(s.names, parseJobName(arg))
@@ -95,7 +95,7 @@ func newListCommand(o *options) *cobra.Command {
 		Use:   "list",
 		Short: "List TrainJobs",
 		Long:  "List TrainJobs with their state, reason, pods and progress.",
-		Example: `  # List the pending TrainJobs in all namespaces, with the full cause
+		Example: `  # List pending TrainJobs in all namespaces, including why they are pending
   kubectl trainjob list -A --state=Pending -o wide`,
 		Args: cobra.NoArgs,
 	}, func(ctx context.Context, c *cluster) error {

@@ -36,7 +36,7 @@ type logOptions struct {
 	tail      int64
 	since     time.Duration
 
-	// incomplete is set when a log cannot be printed. fatal is set when the error affects all logs.
+	// incomplete is set if any log stream fails. fatal is set if the error affects all streams.
 	incomplete, fatal atomic.Bool
 }
 
@@ -83,7 +83,7 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 			return false, err
 		}
 		_ = c.readJobSet(readCtx, o)  // Without the JobSet, stale pods are identified by their age.
-		_ = c.readRuntime(readCtx, o) // Only needed for the ranks of MPI pods that Kubeflow Trainer created.
+		_ = c.readRuntime(readCtx, o) // Only needed to compute ranks for MPI pods created by Kubeflow Trainer.
 		removeStaleObjects(o)
 		ranks := inspect.GetRanks(o)
 		pods := l.selectPods(o.Pods, ranks)
@@ -119,7 +119,7 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 	return err
 }
 
-// explainNoLogs explains why the selected pods have no logs.
+// explainNoLogs returns an error that describes why no logs are available.
 func (l *logOptions) explainNoLogs(job *trainer.TrainJob, pods []*corev1.Pod) error {
 	containers := sets.New[string]()
 	for _, pod := range pods {
@@ -136,7 +136,7 @@ func (l *logOptions) explainNoLogs(job *trainer.TrainJob, pods []*corev1.Pod) er
 	case len(pods) > 0 && l.container != "" && !containers.Has(l.container):
 		return fmt.Errorf("invalid --container value %q: must be one of %s", l.container, strings.Join(sets.List(containers), ", "))
 	}
-	return fmt.Errorf(`no container of TrainJob %s/%s has started yet: run "kubectl trainjob status %[2]s" for details`, job.Namespace, job.Name)
+	return fmt.Errorf(`TrainJob %s/%s has no started containers: run "kubectl trainjob status %[2]s" for details`, job.Namespace, job.Name)
 }
 
 // selectPods returns the pods that the flags select, ordered by rank.
@@ -204,7 +204,7 @@ func (l *logOptions) print(ctx context.Context, c *cluster, pod, container, pref
 }
 
 // copyLines writes each log line with a prefix. It uses a single write per line so that concurrent logs can be interleaved.
-// Lines are split at 64 KiB and at carriage returns, which progress bars print.
+// Lines are split at 64 KiB and at carriage returns, which are used by progress bars.
 func copyLines(out io.Writer, prefix string, log io.Reader) error {
 	reader := bufio.NewReaderSize(log, 64<<10)
 	for {

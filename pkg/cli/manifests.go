@@ -89,7 +89,7 @@ func (m *manifests) add(source string, document []byte) error {
 		return err
 	}
 	if typeMeta.APIVersion == "" || typeMeta.Kind == "" {
-		return fmt.Errorf("apiVersion is %q and kind is %q: both must be set", typeMeta.APIVersion, typeMeta.Kind)
+		return fmt.Errorf("apiVersion and kind must be set, got apiVersion %q and kind %q", typeMeta.APIVersion, typeMeta.Kind)
 	}
 	if group, _, _ := strings.Cut(typeMeta.APIVersion, "/"); group != trainer.GroupName {
 		return nil
@@ -113,7 +113,7 @@ func (m *manifests) add(source string, document []byte) error {
 		id.name = object.Name
 		m.runtimes[id] = runtimesnapshot.FromClusterTrainingRuntime(object)
 	default:
-		return fmt.Errorf("cannot render kind %s of %s: use TrainJob, TrainingRuntime or ClusterTrainingRuntime of %s",
+		return fmt.Errorf("unsupported kind %s in version %s: must be TrainJob, TrainingRuntime or ClusterTrainingRuntime in version %s",
 			typeMeta.Kind, typeMeta.APIVersion, trainer.SchemeGroupVersion)
 	}
 	if id.name == "" {

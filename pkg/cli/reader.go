@@ -37,7 +37,7 @@ type getter[T any, L runtime.Object] interface {
 // source caches the result of a list request. It is safe for concurrent use.
 type source struct {
 	sync.Mutex
-	// objects is nil unless a watch is keeping it up to date.
+	// objects holds the cached objects. It is nil if there is no active watch.
 	objects map[types.UID]runtime.Object
 	// err is a Forbidden or NotFound error, which is not retried.
 	err error
@@ -74,7 +74,7 @@ func (c *cluster) follow(ctx context.Context, warnings io.Writer, step func(cont
 	}
 }
 
-// list returns the selected objects in no particular order. The resource name must identify the client.
+// list returns the selected objects in no particular order. resource is used as a cache key and must be unique per client.
 func list[T any, L runtime.Object](ctx context.Context, c *cluster, resource string, client listWatcher[L], opts metav1.ListOptions) ([]T, error) {
 	s := &source{}
 	if c.changed != nil {

@@ -34,10 +34,10 @@ without data, because their keys are generated at creation.
 
 With NAME, render a TrainJob in the cluster from its runtime snapshot.
 
-With -f, render the TrainJobs in the files. If the files also define runtimes, those are
-used and no cluster is needed; otherwise the runtimes are read from the cluster. Unknown
-fields are errors, as is anything that the admission webhook would deny. The schema
-rules of the CRDs are not checked.`,
+With -f, render the TrainJobs in the files. If the files also define runtimes, the command
+runs offline. Otherwise, it reads the runtimes from the cluster. Unknown fields are rejected,
+and TrainJobs are validated with the same rules as the admission webhook. CRD schema
+validation is not performed.`,
 		Example: `  # Render without a cluster
   kubectl trainjob render -f trainjob.yaml -f runtime.yaml
 
@@ -50,7 +50,7 @@ rules of the CRDs are not checked.`,
 			case diff && output != "yaml":
 				return fmt.Errorf("--output=%s cannot be used with --diff, which compares YAML", output)
 			case diff && len(files) > 0:
-				return errors.New("--diff requires the snapshot of a TrainJob in the cluster: specify its name instead of -f")
+				return errors.New("--diff cannot be used with -f: specify the name of an existing TrainJob")
 			case len(files) > 0 && len(args) == 0:
 				return o.renderFiles(cmd.Context(), files, output)
 			case len(files) == 0 && len(args) == 1:
@@ -82,7 +82,7 @@ func (o *options) renderJob(ctx context.Context, name, output string, diff bool)
 		return fmt.Errorf("runtime %s no longer exists: omit --diff to render the snapshot", objects.Job.Spec.RuntimeRef.Name)
 	}
 	if objects.Runtime == nil {
-		return fmt.Errorf("cannot read the current runtime: %s", strings.Join(objects.ReadErrors, "; "))
+		return fmt.Errorf("failed to get the current runtime: %s", strings.Join(objects.ReadErrors, "; "))
 	}
 	current, err := toSnapshot(objects.Job, objects.Runtime)
 	if err != nil {
@@ -93,7 +93,7 @@ func (o *options) renderJob(ctx context.Context, name, output string, diff bool)
 		return err
 	}
 	if err := printRendered(&after, objects.Job, current, output); err != nil {
-		return fmt.Errorf("cannot render the TrainJob with the current runtime: %w", err)
+		return fmt.Errorf("failed to render the TrainJob with the current runtime: %w", err)
 	}
 	// Drop the first line of the diff, which duplicates the file names in the header.
 	_, unified, _ := bytes.Cut(textdiff.Diff("snapshot", before.Bytes(), "current runtime", after.Bytes()), []byte("\n"))
@@ -172,7 +172,7 @@ func (c *cluster) snapshot(ctx context.Context, name string) (o *inspect.Objects
 	case o.Runtime != nil && o.Job.Status.RuntimeSnapshot == nil:
 		snapshot, err = toSnapshot(o.Job, o.Runtime)
 	default:
-		err = fmt.Errorf("cannot get the runtime of %s: %s", jobID(o.Job), cmp.Or(strings.Join(o.ReadErrors, "; "),
+		err = fmt.Errorf("failed to get the runtime for %s: %s", jobID(o.Job), cmp.Or(strings.Join(o.ReadErrors, "; "),
 			fmt.Sprintf(`snapshot and runtime not found: run "kubectl trainjob status %s" for details`, name)))
 	}
 	return o, snapshot, err
@@ -191,7 +191,7 @@ func toSnapshot(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) (*runti
 func newSnapshot(job *trainer.TrainJob, getRuntime func(objectID) (*runtimesnapshot.Runtime, error)) (*runtimesnapshot.Runtime, error) {
 	kind := trainjob.RuntimeKind(job)
 	if !trainjob.IsBuiltInRuntimeKind(kind) {
-		return nil, fmt.Errorf("cannot render %s, because it is managed by an external controller", kind)
+		return nil, fmt.Errorf("unsupported runtime kind %s: external runtimes cannot be rendered", kind)
 	}
 	id := objectID{kind: kind.Kind, name: job.Spec.RuntimeRef.Name}
 	if kind.Kind == trainer.TrainingRuntimeKind {

@@ -77,7 +77,7 @@ func TestRenderFiles(t *testing.T) {
 			map[string]string{"a": "# job\n---\n" + jobYAML + "---\n\n---\n" + runtimeYAML + "---\n"},
 			[]string{"a"}, []string{"research/bert 2"}},
 		"standard input": {map[string]string{"-": runtimeYAML, "a": jobYAML}, []string{"-", "a"}, []string{"research/bert 2"}},
-		"multiple TrainJobs keep their order": {
+		"TrainJob order is preserved": {
 			map[string]string{"a": second + "---\n" + jobYAML, "b": runtimeYAML},
 			[]string{"a", "b"}, []string{"research/gpt 2", "research/bert 2"}},
 		"other API groups are ignored": {
@@ -106,7 +106,7 @@ func TestRenderFiles(t *testing.T) {
 					t.Fatalf("failed to decode the JobSet: %v\n%s", err, text)
 				}
 				if js.Kind != "JobSet" || strings.Contains(text, "\nstatus:") {
-					t.Errorf("want a JobSet without a status, got:\n%s", text)
+					t.Errorf("expected a JobSet without a status, got:\n%s", text)
 				}
 				got = append(got, fmt.Sprintf("%s/%s %d", js.Namespace, js.Name, *js.Spec.ReplicatedJobs[0].Template.Spec.Parallelism))
 			}
@@ -144,14 +144,14 @@ func TestRenderTimeLimits(t *testing.T) {
 			}
 			comment, objects, _ := strings.Cut(out, "---\n")
 			if comment != tc.want || !strings.Contains(objects, "kind: JobSet") {
-				t.Errorf("want a JobSet preceded by %q, got:\n%s", tc.want, out)
+				t.Errorf("expected a JobSet preceded by %q, got:\n%s", tc.want, out)
 			}
 		})
 	}
 }
 
 func TestRenderErrors(t *testing.T) {
-	const supported = ": use TrainJob, TrainingRuntime or ClusterTrainingRuntime of trainer.kubeflow.org/v1alpha1"
+	const supported = ": must be TrainJob, TrainingRuntime or ClusterTrainingRuntime in version trainer.kubeflow.org/v1alpha1"
 	invalid := strings.ReplaceAll(runtimeYAML, "name: node, image", "name: main, image")
 	cases := map[string]struct {
 		files map[string]string
@@ -179,13 +179,13 @@ func TestRenderErrors(t *testing.T) {
 		"invalid YAML": {map[string]string{"a": "kind: x\n y: ["}, []string{"a"},
 			[]string{"a: error converting YAML to JSON: yaml: line 2: mapping values are not allowed in this context"}},
 		"missing kind": {map[string]string{"a": header}, []string{"a"},
-			[]string{`a: apiVersion is "trainer.kubeflow.org/v1alpha1" and kind is "": both must be set`}},
+			[]string{`a: apiVersion and kind must be set, got apiVersion "trainer.kubeflow.org/v1alpha1" and kind ""`}},
 		"unknown kind": {map[string]string{"a": header + "kind: TrainJobs\n"}, []string{"a"},
-			[]string{"a: cannot render kind TrainJobs of trainer.kubeflow.org/v1alpha1" + supported}},
+			[]string{"a: unsupported kind TrainJobs in version trainer.kubeflow.org/v1alpha1" + supported}},
 		"list kind": {map[string]string{"a": header + "kind: TrainJobList\n"}, []string{"a"},
-			[]string{"a: cannot render kind TrainJobList of trainer.kubeflow.org/v1alpha1" + supported}},
+			[]string{"a: unsupported kind TrainJobList in version trainer.kubeflow.org/v1alpha1" + supported}},
 		"unknown version": {map[string]string{"a": strings.ReplaceAll(jobYAML, "v1alpha1", "v2")}, []string{"a"},
-			[]string{"a: cannot render kind TrainJob of trainer.kubeflow.org/v2" + supported}},
+			[]string{"a: unsupported kind TrainJob in version trainer.kubeflow.org/v2" + supported}},
 		"missing names": {map[string]string{"a": header + "kind: TrainJob\n---\n" + header + "kind: TrainingRuntime\n"}, []string{"a"},
 			[]string{"a: TrainJob: metadata.name must be set", "a, document 2: TrainingRuntime: metadata.name must be set"}},
 		"duplicate objects": {map[string]string{"a": jobYAML + "---\n" + runtimeYAML, "b": jobYAML + "---\n" + runtimeYAML}, []string{"a", "b"},
@@ -198,8 +198,8 @@ func TestRenderErrors(t *testing.T) {
 		"external runtime": {
 			map[string]string{"a": strings.ReplaceAll(jobYAML, "{name: jax}", "{name: jax, apiGroup: example.com}"), "b": runtimeYAML},
 			[]string{"a", "b"},
-			[]string{"a: TrainJob research/bert: spec.runtimeRef: cannot render ClusterTrainingRuntime.example.com, " +
-				"because it is managed by an external controller"}},
+			[]string{"a: TrainJob research/bert: spec.runtimeRef: unsupported runtime kind ClusterTrainingRuntime.example.com: " +
+				"external runtimes cannot be rendered"}},
 		"invalid runtime": {map[string]string{"a": jobYAML, "b": invalid}, []string{"a", "b"},
 			[]string{`a: TrainJob research/bert: spec.runtimeRef.name: Invalid value: "jax": ClusterTrainingRuntime "jax" cannot be used for this TrainJob: ` +
 				`spec.template.spec.replicatedJobs[0].template.spec.template.spec.containers: Not found: "node": ` +
@@ -221,7 +221,7 @@ func TestRenderErrors(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			out, _, err := runRender(t, tc.files, tc.names...)
 			if err == nil || out != "" {
-				t.Fatalf("want an error and no output, got error %v and output:\n%s", err, out)
+				t.Fatalf("expected an error and no output, got error %v and output:\n%s", err, out)
 			}
 			got := strings.Split(err.Error(), "\n")
 			if last := len(tc.want) - 1; len(got) == len(tc.want) && strings.HasSuffix(tc.want[last], "is 209") {
@@ -238,7 +238,7 @@ func TestRenderWarnings(t *testing.T) {
 	job := strings.ReplaceAll(jobYAML, "{name: jax}", "{name: jax}, ttlSecondsAfterFinished: 0")
 	out, warnings, err := runRender(t, map[string]string{"a": job, "b": runtimeYAML}, "a", "b")
 	if err != nil || !strings.Contains(out, "kind: JobSet") {
-		t.Errorf("want a JobSet, got error %v and output:\n%s", err, out)
+		t.Errorf("expected a JobSet, got error %v and output:\n%s", err, out)
 	}
 	if want := "Warning: a: TrainJob research/bert: spec.ttlSecondsAfterFinished: "; !strings.HasPrefix(warnings, want) || strings.Count(warnings, "\n") != 1 {
 		t.Errorf("got warnings:\n%s\nwant one line that begins with %q", warnings, want)
@@ -262,7 +262,7 @@ func TestRenderDefaultExamples(t *testing.T) {
 	}
 	out, warnings, err := runRender(t, nil, names...)
 	if err != nil || warnings != "" || !strings.Contains(out, "kind: JobSet") {
-		t.Errorf("want a JobSet, got error %v, warnings:\n%soutput:\n%s", err, warnings, out)
+		t.Errorf("expected a JobSet, got error %v, warnings:\n%soutput:\n%s", err, warnings, out)
 	}
 }
 
@@ -286,7 +286,7 @@ func TestRenderDocumentedJobs(t *testing.T) {
 		for _, job := range jobs {
 			printed, warnings, err := runRender(t, map[string]string{"job.yaml": job[1]}, append([]string{"job.yaml"}, names...)...)
 			if err != nil || warnings != "" || strings.Count(printed, "kind: JobSet\n") != 1 {
-				t.Errorf("%s: want one JobSet, got error %v and warnings %q for:\n%s", name, err, warnings, job[1])
+				t.Errorf("%s: expected one JobSet, got error %v and warnings %q for:\n%s", name, err, warnings, job[1])
 			}
 		}
 		if len(jobs) < want {

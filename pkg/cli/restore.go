@@ -36,12 +36,12 @@ func newRestoreCommand(o *options) *cobra.Command {
 		Short: "Restore TrainJobs from a backup",
 		Long: `Restore TrainJobs and their runtime snapshots from a backup.
 
-The command creates the TrainJobs that are missing, writes their saved status, and makes
-each TrainJob the owner of its runtime snapshot, JobSet and other objects again. A finished TrainJob
-stays finished. The command is idempotent, and only prints its plan unless you pass --write.
+The command creates missing TrainJobs, restores their status, and repairs the owner references
+on their runtime snapshots, JobSets and other objects. Finished TrainJobs are not run again.
+The command is idempotent, and performs a dry run unless you pass --write.
 
-It restores all namespaces unless you pass --namespace. Without -f, it uses the status that
-the TrainJobs have in the cluster. See docs/admin/backup.md for the whole procedure.`,
+It restores all namespaces unless you pass --namespace. Without -f, it uses the current
+status of the TrainJobs in the cluster. See docs/admin/backup.md for the full procedure.`,
 		Example: `  # Back up all TrainJobs and their runtime snapshots
   kubectl get trainjobs,configmaps -A -o yaml > backup.yaml
 
@@ -61,7 +61,7 @@ the TrainJobs have in the cluster. See docs/admin/backup.md for the whole proced
 	return cmd
 }
 
-// restore restores each TrainJob in turn, and continues after an error.
+// restore restores the TrainJobs sequentially. It continues on error and returns all errors.
 func (o *options) restore(ctx context.Context, files []string, write bool) error {
 	c, err := o.connect()
 	if err != nil {
@@ -141,11 +141,11 @@ func (c *cluster) restore(ctx context.Context, saved restore.Saved, write bool, 
 			if err := c.execute(ctx, observed.Job, step); err == nil {
 				report(step)
 			} else if utilerrors.FilterOut(err, apierrors.IsConflict, apierrors.IsAlreadyExists, apierrors.IsNotFound) != nil {
-				return fmt.Errorf("%s: %w", step.Action, err)
+				return fmt.Errorf("failed to %s: %w", step.Action, err)
 			}
 		}
 	}
-	return errors.New("failed after too many conflicts with concurrent updates")
+	return errors.New("retry limit exceeded due to conflicting updates")
 }
 
 // execute performs one step. Patch and delete requests include UID and resourceVersion preconditions.
@@ -158,7 +158,7 @@ func (c *cluster) execute(ctx context.Context, job *trainer.TrainJob, step resto
 		_, err = c.core.CoreV1().ConfigMaps(c.namespace).Create(ctx, step.Object.(*corev1.ConfigMap), metav1.CreateOptions{})
 	case restore.CreateJob:
 		_, err = c.trainer.TrainJobs(c.namespace).Create(ctx, step.Object.(*trainer.TrainJob), metav1.CreateOptions{})
-	case restore.DeleteGuard:
+	case restore.DeletePlaceholder:
 		return resource.Delete(ctx, name, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &uid, ResourceVersion: &version}})
 	case restore.WriteStatus:
 		if patch, err = trainjob.StatusPatch(job, step.Status); patch != nil {

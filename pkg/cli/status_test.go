@@ -51,10 +51,10 @@ func TestStatusLineInjection(t *testing.T) {
 func TestCopyLines(t *testing.T) {
 	long := strings.Repeat("x", 64<<10)
 	for name, tc := range map[string]struct{ log, want string }{
-		"line endings":      {log: "a\r\n\nb", want: "> a\n> \n> b\n"},
-		"progress bar":      {log: "\r10%\r20%\n", want: "> 10%\n> 20%\n"},
-		"escape sequences":  {log: "\x1b[31mred\x1b[0m\a\x9b\n", want: "> red\ufffd\n"},
-		"line is too large": {log: long + "y\n", want: "> " + long + "\n> y\n"},
+		"line endings":     {log: "a\r\n\nb", want: "> a\n> \n> b\n"},
+		"progress bar":     {log: "\r10%\r20%\n", want: "> 10%\n> 20%\n"},
+		"escape sequences": {log: "\x1b[31mred\x1b[0m\a\x9b\n", want: "> red\ufffd\n"},
+		"line is too long": {log: long + "y\n", want: "> " + long + "\n> y\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var out strings.Builder

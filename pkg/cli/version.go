@@ -15,8 +15,8 @@ func newVersionCommand(o *options) *cobra.Command {
 	var output string
 	cmd := &cobra.Command{
 		Use:   "version",
-		Short: "Print the version of the plugin and the image of the controller",
-		Long: `Print the version of the plugin and the image of the controller.
+		Short: "Print the plugin version and the controller image",
+		Long: `Print the plugin version and the controller image.
 
 The command looks for the controller's Deployment in all namespaces, unless you pass --namespace.`,
 		Args: cobra.NoArgs,
@@ -24,7 +24,7 @@ The command looks for the controller's Deployment in all namespaces, unless you 
 			images := []string{}
 			if !clientOnly {
 				if images, err = o.controllerImages(cmd.Context()); err != nil {
-					fmt.Fprintln(o.ErrOut, "Warning: cannot find the controller:", errorWithHint(err))
+					fmt.Fprintln(o.ErrOut, "Warning: failed to find the controller:", errorWithHint(err))
 				}
 			}
 			return printAs(o.Out, output, map[string]any{"clientVersion": version.Get(), "controllerImages": images}, func(out io.Writer) error {
@@ -37,7 +37,7 @@ The command looks for the controller's Deployment in all namespaces, unless you 
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&clientOnly, "client", false, "If true, print only the version of the plugin and do not contact the cluster.")
+	cmd.Flags().BoolVar(&clientOnly, "client", false, "If true, print only the plugin version and do not contact the cluster.")
 	cmd.Flags().StringVarP(&output, "output", "o", "", outputUsage)
 	return cmd
 }
@@ -53,7 +53,7 @@ func (o *options) controllerImages(ctx context.Context) (images []string, _ erro
 		return nil, err
 	}
 	if len(deployments.Items) == 0 {
-		return nil, fmt.Errorf("no Deployment has the label %s", selector)
+		return nil, fmt.Errorf("no Deployment found with label %s", selector)
 	}
 	for _, d := range deployments.Items {
 		images = append(images, d.Spec.Template.Spec.Containers[0].Image)

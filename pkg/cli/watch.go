@@ -26,7 +26,7 @@ func newWatchCommand(o *options) *cobra.Command {
 		Short: "Watch TrainJobs for changes",
 		Long: `Watch TrainJobs for changes.
 
-On a terminal, the command refreshes the status of one TrainJob, or a table of several.
+On a terminal, the command displays the live status of a single TrainJob, or a table for multiple TrainJobs.
 Otherwise, it prints one line for each change.
 
 If you specify names, the command exits when all of those TrainJobs have finished. The exit
@@ -56,7 +56,7 @@ func (s *selection) watch(ctx context.Context, c *cluster) error {
 	return c.follow(ctx, s.ErrOut, func(ctx context.Context) (bool, error) {
 		statuses, err := s.read(ctx, c)
 		if apierrors.IsNotFound(err) && len(s.names) > 0 {
-			return false, fmt.Errorf(`%v: it was deleted before it was observed to finish; see "kubectl trainjob history"`, err)
+			return false, fmt.Errorf(`%v: the TrainJob was deleted while being watched; see "kubectl trainjob history"`, err)
 		} else if err != nil {
 			return false, err
 		}
@@ -143,7 +143,7 @@ func (s *selection) screenRenderer(c *cluster, terminal *os.File) renderer {
 			columns, rows = 80, 24
 		}
 		if final {
-			rows = math.MaxInt // The page is not redrawn, so it can scroll.
+			rows = math.MaxInt // Do not truncate the final output.
 		}
 		_, err = io.WriteString(terminal, cursorHome+fitToTerminal(page.String(), columns, rows)+clearBelow)
 		return err

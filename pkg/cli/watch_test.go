@@ -53,7 +53,7 @@ func TestWatchExitOnFinish(t *testing.T) {
 		{&selection{}, []*inspect.Status{complete}, false, false},
 	} {
 		if done, failed := test.s.allFinished(test.statuses); done != test.done || failed != test.failed {
-			t.Errorf("allFinished() of %d TrainJobs = %t, %t, want %t, %t", len(test.statuses), done, failed, test.done, test.failed)
+			t.Errorf("allFinished(%d statuses) = %t, %t, want %t, %t", len(test.statuses), done, failed, test.done, test.failed)
 		}
 	}
 }
@@ -63,9 +63,11 @@ func TestFitToTerminal(t *testing.T) {
 		page string
 		want []string
 	}{
-		"wraps under the label": {page: "Why:  0/2 nodes are free: 2 lack GPUs\n", want: []string{"Why:  0/2 nodes are", "      free: 2 lack", "      GPUs"}},
+		"indents wrapped lines": {
+			page: "Why:  0/2 nodes are free: 2 lack GPUs\n", want: []string{"Why:  0/2 nodes are", "      free: 2 lack", "      GPUs"},
+		},
 		"breaks a long word":    {page: strings.Repeat("é", 30), want: []string{strings.Repeat("é", 20), "  " + strings.Repeat("é", 10)}},
-		"crops to the height":   {page: strings.Repeat("line\n", 50), want: []string{"line", "line", "line", "... 47 more lines"}},
+		"truncates tall output": {page: strings.Repeat("line\n", 50), want: []string{"line", "line", "line", "... 47 more lines"}},
 		"strips escape codes":   {page: "a\x1b[2Jb\r", want: []string{"ab"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -81,6 +83,6 @@ func TestProgressBar(t *testing.T) {
 	text := formatProgress(&trainer.TrainerStatus{ProgressPercentage: ptr.To[int32](45), EstimatedRemainingSeconds: ptr.To[int32](7200),
 		Metrics: []trainer.Metric{{Name: "loss", Value: "0.3"}}})
 	if want := "[#########...........] 45%, 120m remaining, loss 0.3"; text != want {
-		t.Errorf("progressText() = %q, want %q", text, want)
+		t.Errorf("formatProgress() = %q, want %q", text, want)
 	}
 }

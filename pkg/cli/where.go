@@ -29,7 +29,7 @@ TrainJob, the ML framework or the pod group policy. Secret values are never read
 		Example: `  # Show the source of every setting
   kubectl trainjob where bert
 
-  # Show the source of the environment variables of the training container
+  # Show the source of each environment variable in the training container
   kubectl trainjob where bert -c node --type=env`,
 	}, func(ctx context.Context, c *cluster, name string) error {
 		objects, snapshot, err := c.snapshot(ctx, name)

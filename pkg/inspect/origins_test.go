@@ -46,7 +46,7 @@ func TestOrigins(t *testing.T) {
 			continue
 		}
 		if _, duplicate := got[key]; duplicate {
-			t.Errorf("%s is listed twice", key)
+			t.Errorf("duplicate setting %s", key)
 		}
 		got[key] = o
 	}
@@ -85,7 +85,7 @@ func TestOriginsReplacedSettings(t *testing.T) {
 		}
 	}
 	if len(args) != 1 || args[0].Value != "only" || args[0].Source != "TrainJob" {
-		t.Errorf("got args %+v, want only the TrainJob's", args)
+		t.Errorf("got args %+v, want a single argument from the TrainJob", args)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 
 // Ranks computes the node ranks of a TrainJob's pods. See podinfo.Rank.
 type Ranks struct {
-	// first maps each replicated job to its lowest rank. It is set only for MPI pods that Kubeflow Trainer created.
+	// first maps each replicated job to its lowest rank. It is set only for MPI pods created by Kubeflow Trainer.
 	first map[string]int32
 }
 
@@ -29,7 +29,7 @@ func GetRanks(o *Objects) Ranks {
 	return Ranks{first: framework.FirstRanks(o.Runtime.Spec.MLPolicy, framework.MPILauncher)}
 }
 
-// Of returns the rank of a pod, and false if it has none.
+// Of returns the rank of a pod and reports whether the pod has a rank.
 func (r Ranks) Of(pod *corev1.Pod) (int, bool) {
 	rank := podinfo.Rank(pod)
 	if r.first != nil {

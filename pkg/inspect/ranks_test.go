@@ -86,13 +86,13 @@ func TestRanks(t *testing.T) {
 			objects: renderObjects(t, 6, plain(rjob("slice", trainer.StepTrainer, 3, 1))),
 			want:    []string{"slice 0", "slice 1", "slice 2", "slice 3", "slice 4", "slice 5"},
 		},
-		"no trainer job": {
+		"no trainer replicated job": {
 			objects: renderObjects(t, 1, plain(rjob("node", "", 2, 2))),
 			want:    []string{"node 0", "node 1", "node 2", "node 3"},
 		},
 		"missing pods do not shift ranks": {objects: incomplete, want: []string{"node 3"}},
 		"MPI":                             {objects: renderObjects(t, 2, mpi(false, 1)), want: []string{"launcher", "node 0", "node 1"}},
-		"MPI with launcher as a node":     {objects: renderObjects(t, 3, mpi(true, 1)), want: []string{"launcher 0", "node 1", "node 2"}},
+		"MPI with runLauncherAsNode":      {objects: renderObjects(t, 3, mpi(true, 1)), want: []string{"launcher 0", "node 1", "node 2"}},
 		"MPI with worker replicas":        {objects: renderObjects(t, 3, mpi(true, 2)), want: []string{"launcher 0", "node 1", "node 2"}},
 		"MPI without workers":             {objects: renderObjects(t, 1, mpi(true, 1)), want: []string{"launcher 0"}},
 		"MPI after a runtime edit":        {objects: edited, want: []string{"launcher", "node 0", "node 1"}},

@@ -53,7 +53,7 @@ type Row struct {
 	Failures []metav1.Time `json:"failureTimes,omitempty"`
 }
 
-// Attempt holds the pods that ran between two restarts of the JobSet.
+// Attempt holds the pod timelines for one JobSet restart attempt.
 type Attempt struct {
 	// Number is 1 for the first attempt.
 	Number int `json:"number"`
@@ -171,9 +171,9 @@ func jobRow(o *Objects, transitions []Transition, end time.Time) Row {
 				row.add(Suspended, t.Time, next.Time)
 			}
 		case trainer.TrainJobPending:
-			// The TrainJob is queued until the last of its pods is scheduled.
+			// The TrainJob is queued until all of its pods are scheduled.
 			var scheduled time.Time
-			placed := false // A pod that was scheduled earlier is still bound to its node.
+			placed := false // true if a previously scheduled pod is still bound to a node
 			for _, pod := range pods {
 				placed = placed || pod.scheduled.Before(t.Time) && !pod.end.Before(next.Time)
 				if pod.created.Before(next.Time) && !pod.scheduled.Before(t.Time) {

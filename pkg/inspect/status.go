@@ -32,7 +32,7 @@ type Status struct {
 	LastTransitionTime *metav1.Time `json:"lastTransitionTime,omitempty"`
 	// Terminating is true if the TrainJob has a deletion timestamp.
 	Terminating bool `json:"terminating,omitempty"`
-	// PendingReasons lists why the TrainJob or its pods are not running. Reasons for the TrainJob come first.
+	// PendingReasons lists why the TrainJob or its pods are not running. TrainJob-level reasons are listed first.
 	PendingReasons []PendingReason `json:"pendingReasons,omitempty"`
 	Runtime        RuntimeState    `json:"runtime"`
 	Queue          *Queue          `json:"queue,omitempty"`
@@ -92,7 +92,7 @@ type Pod struct {
 	// Rank is the node rank, or "-" if the pod is not a training node. See Ranks.
 	Rank     string `json:"rank"`
 	NodeName string `json:"nodeName,omitempty"`
-	// Attempt is 1 for the pods that were created before the first restart.
+	// Attempt is the number of the pod's restart attempt, starting at 1.
 	Attempt int `json:"attempt"`
 	// State is the pod phase, or the reason why the pod is not running.
 	State    string `json:"state"`

@@ -20,7 +20,7 @@ func podFromYAML(t *testing.T, name, rank, text string) corev1.Pod {
 	t.Helper()
 	pod := corev1.Pod{}
 	if err := yaml.UnmarshalStrict([]byte(text), &pod); err != nil {
-		t.Fatalf("%v in:\n%s", err, text)
+		t.Fatalf("failed to decode pod: %v\n%s", err, text)
 	}
 	pod.Name = name
 	pod.CreationTimestamp = metav1.NewTime(builders.At(1))
@@ -121,7 +121,7 @@ func TestStateFromConditions(t *testing.T) {
 			t.Errorf("got state %s, want %s", s.State, want)
 		}
 		if trainjob.Finished(job) && (s.Reason == "" || s.LastTransitionTime == nil) {
-			t.Errorf("%s: got reason %q and lastTransitionTime %v, want those of the condition", want, s.Reason, s.LastTransitionTime)
+			t.Errorf("%s: got reason %q and lastTransitionTime %v, want the values from the condition", want, s.Reason, s.LastTransitionTime)
 		}
 	}
 }

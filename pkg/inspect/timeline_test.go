@@ -107,7 +107,7 @@ func expectRows(t *testing.T, timeline *Timeline, want ...string) {
 }
 
 func TestTimelinePhases(t *testing.T) {
-	t.Run("a TrainJob that never got a node is queued until it fails", func(t *testing.T) {
+	t.Run("unscheduled TrainJob is queued until it fails", func(t *testing.T) {
 		o := restartedJob()
 		o.Job = builders.TrainJob("a", builders.State(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, builders.At(25)))
 		o.Job.Status.StartTime, o.Job.Status.TimeSpent = new(at(0)), &trainer.TimeSpent{PendingSeconds: 25}
@@ -121,7 +121,7 @@ func TestTimelinePhases(t *testing.T) {
 		expectRows(t, NewTimeline(&Objects{Job: job}, builders.At(100)),
 			"TrainJob: Starting 0-10 Running 10-40 Suspended 40-70 Starting 70-75 Running 75-100")
 	})
-	t.Run("recorded transitions keep stalls and earlier failures", func(t *testing.T) {
+	t.Run("recorded transitions preserve stalls and earlier failures", func(t *testing.T) {
 		o := &Objects{Job: builders.TrainJob("a")}
 		o.Job.Labels = map[string]string{trainer.LabelKueueQueueName: "gpus"}
 		status := &o.Job.Status

@@ -25,7 +25,7 @@ type Transition struct {
 	State   trainer.TrainJobState `json:"state"`
 	Reason  string                `json:"reason,omitempty"`
 	Message string                `json:"message,omitempty"`
-	// Failure is status.lastFailure at the time, which preserves the causes of earlier attempts. It is nil while Running.
+	// Failure is a copy of status.lastFailure at the time of the transition. It is nil if the state is Running.
 	Failure *trainer.Failure `json:"failure,omitempty"`
 }
 

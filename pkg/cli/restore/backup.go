@@ -66,7 +66,8 @@ func (b Backup) Add(source string, document []byte) error {
 	}
 	object.SetNamespace(key.namespace)
 	if other, found := b[key]; found && !equality.Semantic.DeepEqual(other.object, object) {
-		return fmt.Errorf("%s %s/%s is also in %s with different content: restore one backup at a time", key.kind, key.namespace, key.name, other.source)
+		return fmt.Errorf("%s %s/%s conflicts with the copy in %s: restore one backup at a time",
+			key.kind, key.namespace, key.name, other.source)
 	}
 	b[key] = savedObject{object: object, source: source}
 	return nil

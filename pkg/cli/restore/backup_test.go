@@ -32,7 +32,7 @@ func TestBackupAdd(t *testing.T) {
 		"no snapshot":          {documents: []string{jobYAML}, want: []string{"ns/a Running"}},
 		"conflicting duplicates": {
 			documents: []string{jobYAML, strings.ReplaceAll(jobYAML, "Running", "Failed")},
-			wantErr:   "ns/a is also in file 0",
+			wantErr:   "ns/a conflicts with the copy in file 0",
 		},
 		"other objects are ignored": {documents: []string{
 			"apiVersion: v1\nkind: Secret\nmetadata: {name: s}", "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: other}", "", "# nothing",

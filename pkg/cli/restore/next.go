@@ -24,14 +24,14 @@ import (
 // TrainJob until its status is restored.
 const annotationGuard = "trainer.kubeflow.org/restore-guard"
 
-const noStatusMessage = "the backup has a runtime snapshot but no status, so it is unknown whether the TrainJob has finished"
+const noStatusMessage = "cannot determine whether the TrainJob has finished, because the backup has a runtime snapshot but no status"
 
-// Observed holds the objects of a TrainJob that exist in the cluster. Missing objects are nil.
+// Observed holds the live state of a TrainJob and its related objects. Missing objects are nil.
 type Observed struct {
 	Job      *trainer.TrainJob
 	Snapshot *corev1.ConfigMap
 	JobSet   *jobset.JobSet
-	// Supporting holds the other objects that have the TrainJob's name label.
+	// Supporting holds any other objects that are labeled with the TrainJob name.
 	Supporting []SupportingObject
 }
 
@@ -46,14 +46,14 @@ type Action string
 
 // Values of Action. Done and Reject are terminal. All other actions apply to Step.Object.
 const (
-	Done           Action = "done"
-	Reject         Action = "reject"
-	CreateSnapshot Action = "create runtime snapshot"
-	CreateJob      Action = "create TrainJob"
-	WriteStatus    Action = "restore status"
-	SuspendJobSet  Action = "suspend JobSet"
-	Adopt          Action = "set owner reference"
-	DeleteGuard    Action = "delete placeholder ConfigMap"
+	Done              Action = "done"
+	Reject            Action = "reject"
+	CreateSnapshot    Action = "create runtime snapshot"
+	CreateJob         Action = "create TrainJob"
+	WriteStatus       Action = "restore status"
+	SuspendJobSet     Action = "suspend JobSet"
+	Adopt             Action = "set owner reference"
+	DeletePlaceholder Action = "delete placeholder ConfigMap"
 )
 
 // Step is the next action for a TrainJob, with its arguments.
@@ -122,7 +122,7 @@ func Next(saved Saved, observed Observed, now time.Time) Step {
 	return nextAdoption(observed)
 }
 
-// nextWithoutJob creates the snapshot or its placeholder, and then the TrainJob.
+// nextWithoutJob returns the next step for a TrainJob that does not exist yet. The snapshot or placeholder is created first.
 func nextWithoutJob(saved Saved, observed Observed, now time.Time) Step {
 	switch {
 	case !trainjob.IsManaged(saved.Job): // Neither the TTL nor a snapshot applies in this cluster.
@@ -130,7 +130,7 @@ func nextWithoutJob(saved Saved, observed Observed, now time.Time) Step {
 		return Step{Action: Done, Message: "skipped: ttlSecondsAfterFinished has expired"}
 	case observed.Snapshot != nil:
 	case saved.Snapshot != nil && !hasReliableStatus(saved.Job):
-		return Step{Action: Reject, Message: noStatusMessage + ": if it has not, create it manually"}
+		return Step{Action: Reject, Message: noStatusMessage + "; to run the TrainJob, create it manually"}
 	case saved.Snapshot != nil:
 		return Step{Action: CreateSnapshot, Object: withoutOwner(saved.Snapshot)}
 	case trainjob.Finished(saved.Job) || saved.Job.Status.Lifecycle != nil:
@@ -161,11 +161,11 @@ func findConflict(saved Saved, observed Observed) string {
 	}
 	if cm := observed.Snapshot; cm != nil && trainjob.GetOwnership(job, cm) != trainjob.Owned {
 		switch {
-		case !hasReliableStatus(saved.Job) && !isGuard(cm):
-			return fmt.Sprintf("%s: if it has, delete the TrainJob; otherwise delete ConfigMap %q to start it", noStatusMessage, cm.Name)
+		case !hasReliableStatus(saved.Job) && !isPlaceholder(cm):
+			return fmt.Sprintf("%s; delete the TrainJob if it has finished, or delete ConfigMap %q to start it", noStatusMessage, cm.Name)
 		case !isOrphan(job, cm) || (cm.Labels[trainer.LabelTrainJobName] != job.Name && saved.Snapshot == nil):
-			return fmt.Sprintf("ConfigMap %q already exists and is not owned by this TrainJob: move its data elsewhere, delete it and retry", cm.Name)
-		case saved.Snapshot != nil && !isGuard(cm) && !maps.Equal(cm.Data, saved.Snapshot.Data):
+			return fmt.Sprintf("ConfigMap %q already exists and is not owned by this TrainJob: back it up, delete it and retry", cm.Name)
+		case saved.Snapshot != nil && !isPlaceholder(cm) && !maps.Equal(cm.Data, saved.Snapshot.Data):
 			return fmt.Sprintf("ConfigMap %q contains a different runtime than the backup: delete it and retry", cm.Name)
 		}
 	}
@@ -176,7 +176,7 @@ func findConflict(saved Saved, observed Observed) string {
 }
 
 // hasReliableStatus reports whether the status can be used to determine if the TrainJob has finished. The
-// status must have been written after the snapshot was taken, and must not just report an orphaned snapshot.
+// status must have been written after the snapshot was taken, and not merely to report an orphaned snapshot.
 func hasReliableStatus(job *trainer.TrainJob) bool {
 	return trainjob.Finished(job) || job.Status.RuntimeSnapshot != nil || trainjob.HasForeignStatus(job)
 }
@@ -191,7 +191,7 @@ func startTimeChanged(saved, job *trainer.TrainJob) bool {
 // controller wrote to report the orphaned snapshot.
 func desiredStatus(saved *trainer.TrainJob, observed Observed) *trainer.TrainJobStatus {
 	job, snapshot := observed.Job, observed.Snapshot
-	if snapshot != nil && isGuard(snapshot) {
+	if snapshot != nil && isPlaceholder(snapshot) {
 		snapshot = nil
 	}
 	next := saved.Status.DeepCopy()
@@ -256,8 +256,8 @@ func nextAdoption(observed Observed) Step {
 		objects = append(objects, SupportingObject{Resource: configMaps, Object: observed.Snapshot})
 	}
 	for _, o := range objects {
-		if o.Object == observed.Snapshot && isGuard(observed.Snapshot) {
-			return Step{Action: DeleteGuard, Object: o.Object, Resource: o.Resource}
+		if o.Object == observed.Snapshot && isPlaceholder(observed.Snapshot) {
+			return Step{Action: DeletePlaceholder, Object: o.Object, Resource: o.Resource}
 		}
 		if o.Object.GetDeletionTimestamp().IsZero() && isOrphan(observed.Job, o.Object) {
 			owners := slices.DeleteFunc(slices.Clone(o.Object.GetOwnerReferences()), func(r metav1.OwnerReference) bool {
@@ -286,7 +286,7 @@ func withoutOwner(cm *corev1.ConfigMap) *corev1.ConfigMap {
 	return bare
 }
 
-func isGuard(cm *corev1.ConfigMap) bool {
+func isPlaceholder(cm *corev1.ConfigMap) bool {
 	return metav1.HasAnnotation(cm.ObjectMeta, annotationGuard)
 }
 
@@ -303,7 +303,7 @@ func (o *Observed) Simulate(step Step, uid types.UID) {
 		o.Job.Status = *step.Status.DeepCopy()
 	case SuspendJobSet:
 		o.JobSet.Spec.Suspend = new(true)
-	case DeleteGuard:
+	case DeletePlaceholder:
 		o.Snapshot = nil
 	case Adopt:
 		step.Object.SetOwnerReferences(step.Owners)

@@ -102,9 +102,9 @@ func TestNext(t *testing.T) {
 			saved: saved(queued),
 			want:  []Action{CreateSnapshot, CreateJob, WriteStatus, Adopt},
 		},
-		"finished TrainJob without a snapshot gets a placeholder": {
+		"placeholder for a finished TrainJob without a snapshot": {
 			saved: Saved{Job: savedJob(status(trainer.TrainJobFailed, withoutSnapshotRef, withoutStartTime))},
-			want:  []Action{CreateSnapshot, CreateJob, WriteStatus, DeleteGuard},
+			want:  []Action{CreateSnapshot, CreateJob, WriteStatus, DeletePlaceholder},
 		},
 		"TrainJob that was never synced": {saved: Saved{Job: savedJob()}, want: []Action{CreateJob}},
 		"TrainJob and snapshot were recreated": {
@@ -112,7 +112,7 @@ func TestNext(t *testing.T) {
 			observed: Observed{Job: newJob(), Snapshot: makeSnapshot("snapshot")},
 			want:     []Action{WriteStatus, Adopt},
 		},
-		"controller has reported the ownerless snapshot": {
+		"controller has reported the orphaned snapshot": {
 			saved:    saved(running),
 			observed: Observed{Job: newJob(status(trainer.TrainJobPending, withoutStartTime, withoutSnapshotRef)), Snapshot: makeSnapshot("snapshot")},
 			want:     []Action{WriteStatus, Adopt},
@@ -206,7 +206,7 @@ func TestNext(t *testing.T) {
 			saved:   saved(savedJob(builders.TTL(30), status(trainer.TrainJobComplete))),
 			message: "ttlSecondsAfterFinished",
 		},
-		"finished MultiKueue TrainJob, whose TTL applies only in the worker cluster": {
+		"TTL is ignored for a finished MultiKueue TrainJob": {
 			saved: Saved{Job: savedJob(multiKueue, builders.TTL(30), status(trainer.TrainJobComplete))},
 			want:  []Action{CreateJob, WriteStatus},
 		},
@@ -264,7 +264,7 @@ func simulateRestore(t *testing.T, saved Saved, observed Observed) (actions []Ac
 		}
 		observed.Simulate(step, uid)
 		if observed.Job != nil && trainjob.IsManaged(observed.Job) && trainjob.Finished(saved.Job) && !trainjob.Finished(observed.Job) && observed.Snapshot == nil {
-			t.Errorf("after %q the controller would start a finished TrainJob", step.Action)
+			t.Errorf("expected a snapshot or a terminal status after step %q to prevent a rerun", step.Action)
 		}
 	}
 	t.Fatal("the restore did not converge")

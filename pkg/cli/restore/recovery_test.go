@@ -31,18 +31,18 @@ func TestRestoreStalledJob(t *testing.T) {
 	}{
 		"no JobSet":        {want: restarted},
 		"recreated JobSet": {jobSet: createdAt(4000), want: restarted},
-		"surviving JobSet": {jobSet: createdAt(10), want: &saved.Status},
+		"original JobSet":  {jobSet: createdAt(10), want: &saved.Status},
 	} {
 		t.Run(name, func(t *testing.T) {
 			observed := Observed{Job: newJob(), JobSet: tc.jobSet}
 			observed.Job.CreationTimestamp = at(5000)
 			got := desiredStatus(saved, observed)
 			if diff := cmp.Diff(tc.want, got); diff != "" {
-				t.Fatalf("Unexpected status (-want +got):\n%s", diff)
+				t.Fatalf("unexpected status (-want +got):\n%s", diff)
 			}
 			observed.Simulate(Step{Action: WriteStatus, Status: got}, newUID)
 			if again := desiredStatus(saved, observed); again != nil {
-				t.Errorf("The status is written again: %+v", again)
+				t.Errorf("second desiredStatus() = %+v, want nil", again)
 			}
 		})
 	}
@@ -56,6 +56,6 @@ func TestRestoreElapsedTime(t *testing.T) {
 	}
 	endAttempt(status, metav1.NewTime(builders.At(5000)))
 	if got := status.TimeSpent.RunningSeconds; got != 80 {
-		t.Errorf("Got %d running seconds, want 80", got)
+		t.Errorf("got %d running seconds, want 80", got)
 	}
 }

@@ -428,13 +428,13 @@ func TestPluginWatchExitCode(t *testing.T) {
 	screen, _ := watchOnTerminal(t, 100, 30, "deleted", "-n", namespace)
 	waitForScreen(t, screen, "WaitingForRuntime")
 	env.DeleteTrainJob(t, namespace, "deleted")
-	waitForScreen(t, screen, "deleted before it was observed to finish")
+	waitForScreen(t, screen, "deleted while being watched")
 }
 
 func TestPluginVersion(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
-	if out, errs, code := runPlugin(t, namespace, "version"); code != 0 || !strings.Contains(errs, "no Deployment has the label") {
+	if out, errs, code := runPlugin(t, namespace, "version"); code != 0 || !strings.Contains(errs, "no Deployment found with label") {
 		t.Errorf("version without a controller: got exit code %d, want 0 and a warning: %s%s", code, out, errs)
 	}
 	var deployment appsv1.Deployment
