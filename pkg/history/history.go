@@ -40,7 +40,7 @@ const (
 	DeletionReasonTTLExpired DeletionReason = "TTLExpired"
 	// DeletionReasonRequested means that a user or another controller deleted the TrainJob.
 	DeletionReasonRequested DeletionReason = "Requested"
-	// DeletionReasonUnknown means that the history server missed the deletion. The record contains the last observed state.
+	// DeletionReasonUnknown means that the history server did not observe the deletion. The record contains the last observed state.
 	DeletionReasonUnknown DeletionReason = "Unknown"
 )
 
@@ -49,7 +49,7 @@ type Summary struct {
 	UID       types.UID `json:"uid"`
 	Namespace string    `json:"namespace"`
 	Name      string    `json:"name"`
-	// NamespaceUID distinguishes namespaces that had the same name at different times. It is empty if the namespace
+	// NamespaceUID distinguishes a recreated namespace from its predecessor. It is empty if the namespace
 	// was deleted before it was observed.
 	NamespaceUID types.UID `json:"-"`
 
@@ -119,7 +119,7 @@ type Record struct {
 const (
 	// MaxObjects is the maximum number of objects of each kind that are stored per TrainJob. The newest objects are kept.
 	MaxObjects = 2000
-	// MaxBytesPerKind is the maximum total size of the objects of each kind that are stored per TrainJob, as JSON.
+	// MaxBytesPerKind is the maximum total JSON size in bytes that is stored per TrainJob for each kind of object.
 	MaxBytesPerKind = 4 << 20
 	// MaxProgressPoints is the number of points to which a long progress history is downsampled.
 	MaxProgressPoints = 500

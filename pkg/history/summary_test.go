@@ -58,13 +58,13 @@ func TestPodPhases(t *testing.T) {
 		phase, want     corev1.PodPhase
 		created, exited int
 	}{
-		"last seen running":           {phase: corev1.PodRunning, want: "Deleted"},
-		"failed while running":        {phase: corev1.PodFailed, exited: 20, want: corev1.PodFailed},
-		"succeeded":                   {phase: corev1.PodSucceeded, exited: 20, want: corev1.PodSucceeded},
-		"stopped by a suspension":     {phase: corev1.PodFailed, exited: 40, want: "Deleted"},
-		"stopped after the resume":    {phase: corev1.PodFailed, exited: 65, want: "Deleted"},
-		"exited with 0 when deleted":  {phase: corev1.PodSucceeded, exited: 102, want: "Deleted"},
-		"failed after it was resumed": {phase: corev1.PodFailed, created: 60, exited: 80, want: corev1.PodFailed},
+		"last seen running":          {phase: corev1.PodRunning, want: "Deleted"},
+		"failed while running":       {phase: corev1.PodFailed, exited: 20, want: corev1.PodFailed},
+		"succeeded":                  {phase: corev1.PodSucceeded, exited: 20, want: corev1.PodSucceeded},
+		"terminated on suspend":      {phase: corev1.PodFailed, exited: 40, want: "Deleted"},
+		"terminated after resume":    {phase: corev1.PodFailed, exited: 65, want: "Deleted"},
+		"exit code 0 after deletion": {phase: corev1.PodSucceeded, exited: 102, want: "Deleted"},
+		"failed after resume":        {phase: corev1.PodFailed, created: 60, exited: 80, want: corev1.PodFailed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			pod := corev1.Pod{ObjectMeta: metav1.ObjectMeta{CreationTimestamp: *at(tc.created), DeletionTimestamp: at(130)}}

@@ -28,8 +28,8 @@ func TestInvalidFlags(t *testing.T) {
 	_, err := run(t, "--web-bind-address=:8090", "--write-interval=0s", "--log-lines=-1", "--retention-period=-1h",
 		"--requestheader-client-ca-file=x", "--bind-address=here")
 	for _, flag := range []string{"web-bind-address", "write-interval", "log-lines", "retention-period", "requestheader-client-ca-file", "bind-address"} {
-		if err == nil || !strings.Contains(err.Error(), "--"+flag+": ") {
-			t.Errorf("the error does not mention --%s: %v", flag, err)
+		if err == nil || !strings.Contains(err.Error(), "invalid --"+flag+" ") {
+			t.Errorf("got error %v, want it to mention --%s", err, flag)
 		}
 	}
 }
@@ -76,20 +76,20 @@ func TestBackup(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := backup.Record(t.Context(), job.UID); err != nil {
-			t.Errorf("%s: %v", file, err)
+			t.Errorf("failed to read the record from %s: %v", file, err)
 		}
 		if err := backup.Close(); err != nil {
 			t.Error(err)
 		}
 	}
 	if _, err := run(t, "backup", copied+"2", "--database", filepath.Join(dir, "none.db")); err == nil {
-		t.Error("the backup of a nonexistent database succeeded, want an error")
+		t.Error("expected an error when backing up a nonexistent database")
 	}
 }
 
 func TestBackupHelp(t *testing.T) {
 	out, err := run(t, "backup", "--help")
 	if err != nil || !strings.Contains(out, "backup FILE") || !strings.Contains(out, "--database string") || strings.Contains(out, "--retention-size") {
-		t.Errorf("got error %v and this help, want only the usage and flags of backup:\n%s", err, out)
+		t.Errorf("expected help for the backup command only, got error %v and output:\n%s", err, out)
 	}
 }

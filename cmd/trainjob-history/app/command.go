@@ -103,7 +103,7 @@ func backup(ctx context.Context, database, file string, out io.Writer) (err erro
 		return store.ErrBackupUnsupported
 	}
 	if _, err := os.Stat(database); err != nil { // store.Open would create an empty database
-		return fmt.Errorf("--database: %w", err)
+		return fmt.Errorf("invalid --database: %w", err)
 	}
 	db, err := store.Open(ctx, database)
 	if err != nil {
@@ -113,7 +113,7 @@ func backup(ctx context.Context, database, file string, out io.Writer) (err erro
 	if file != "-" {
 		return db.Backup(ctx, file)
 	}
-	// Use the database's volume for the temporary copy, because it is the most likely to have enough space.
+	// Write the temporary copy to the database volume, which is the most likely to have enough free space.
 	dir, err := os.MkdirTemp(filepath.Dir(database), "backup-")
 	if err != nil {
 		return err

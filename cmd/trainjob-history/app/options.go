@@ -77,18 +77,18 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 		"How long to retain the history of a deleted TrainJob. 0 means forever.")
 	fs.Var(&o.RetentionSize, "retention-size",
 		"Maximum size of the stored history, such as 2Gi. 0 means no limit. "+
-			"The largest namespaces are purged first. TrainJobs that still exist stay in the list.")
+			"The largest namespaces are purged first. The summaries of existing TrainJobs are always retained.")
 	fs.Var(&o.NamespaceSize, "retention-size-per-namespace",
 		"Maximum size of the stored history of one namespace. 0 means no limit. Records of deleted TrainJobs are purged oldest first. "+
-			"If the namespace still exceeds the limit, finished and then unfinished TrainJobs lose their pods, events and metrics, "+
-			"largest first.")
+			"If the namespace still exceeds the limit, the pods, events and metrics of existing TrainJobs are purged, "+
+			"starting with the largest finished TrainJobs.")
 	fs.BoolVar(&o.OmitCommands, "omit-commands", o.OmitCommands,
 		"Do not store the commands, arguments and environment variable values of TrainJobs and runtimes.")
 	fs.DurationVar(&o.WriteInterval, "write-interval", o.WriteInterval,
 		"Interval between database writes. Updates to an object within one interval are coalesced.")
 	fs.Int64Var(&o.LogLines, "log-lines", o.LogLines,
 		"Number of trailing log lines to store per failed container, up to 16 KiB. 0 disables log collection. "+
-			"The server and the users who read the logs need permission to get pods/log.")
+			"Collecting and viewing logs both require permission to get pods/log.")
 
 	fs = sections.FlagSet("serving")
 	fs.StringVar(&o.BindAddress, "bind-address", o.BindAddress,
@@ -126,12 +126,12 @@ func (o *Options) Validate() error {
 	var errs []error
 	check := func(ok bool, flag string, value any, want string) {
 		if !ok {
-			errs = append(errs, fmt.Errorf("--%s: %v: %s", flag, value, want))
+			errs = append(errs, fmt.Errorf("invalid --%s %q: %s", flag, fmt.Sprint(value), want))
 		}
 	}
 	check(o.KubeAPIQPS > 0, "kube-api-qps", o.KubeAPIQPS, "must be greater than 0")
 	check(o.KubeAPIBurst > 0, "kube-api-burst", o.KubeAPIBurst, "must be at least 1")
-	check(o.Database != "", "database", `""`, "must be a file path such as /data/history.db or a URL such as postgres://user@host/name")
+	check(o.Database != "", "database", o.Database, "must be a file path such as /data/history.db or a URL such as postgres://user@host/name")
 	check(o.RetentionPeriod >= 0, "retention-period", o.RetentionPeriod, "must be a duration such as 720h, or 0")
 	check(o.RetentionSize.Sign() >= 0, "retention-size", o.RetentionSize.String(), "must be a size such as 2Gi, or 0")
 	check(o.NamespaceSize.Sign() >= 0, "retention-size-per-namespace", o.NamespaceSize.String(), "must be a size such as 512Mi, or 0")
@@ -141,9 +141,9 @@ func (o *Options) Validate() error {
 	check(httpserver.IsAddress(o.WebBindAddress), "web-bind-address", o.WebBindAddress, "must be host:port, such as 127.0.0.1:8090")
 	if httpserver.IsAddress(o.WebBindAddress) && o.WebCertDir == "" {
 		check(auth.IsLoopback(o.WebBindAddress), "web-bind-address", o.WebBindAddress,
-			"would expose all TrainJobs without authentication: set --web-cert-dir, or use a loopback address such as 127.0.0.1:8090")
+			"must be a loopback address such as 127.0.0.1:8090, unless --web-cert-dir is set to enable authentication")
 	}
 	check(o.Proxy.CAFile == "" || o.WebCertDir != "", "requestheader-client-ca-file", o.Proxy.CAFile,
-		"requires --web-cert-dir, because client certificates require TLS")
+		"requires TLS, which is enabled with --web-cert-dir")
 	return errors.Join(errs...)
 }

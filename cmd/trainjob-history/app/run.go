@@ -37,7 +37,7 @@ func Run(ctx context.Context, o *Options) (err error) {
 	}
 	db, err := store.Open(ctx, o.Database)
 	if err != nil {
-		return fmt.Errorf("--database: %w", err)
+		return fmt.Errorf("failed to initialize the history store: %w", err)
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
 	c, err := newCollector(config, db, o)
@@ -74,7 +74,7 @@ func restConfig(o *Options) (*rest.Config, error) {
 	rules.ExplicitPath = o.Kubeconfig
 	config, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, &clientcmd.ConfigOverrides{}).ClientConfig()
 	if err != nil {
-		return nil, fmt.Errorf("load the kubeconfig: %w (outside a cluster, pass --kubeconfig or set $KUBECONFIG)", err)
+		return nil, fmt.Errorf("failed to load kubeconfig: %w (set --kubeconfig or $KUBECONFIG when running out of cluster)", err)
 	}
 	config.UserAgent = fmt.Sprintf("%s/%s", name, version.Get().GitVersion)
 	config.QPS, config.Burst = o.KubeAPIQPS, o.KubeAPIBurst

@@ -33,8 +33,8 @@ func serveHealth(ctx context.Context, address string, ready func() error) (stop 
 	return serve(ctx, "bind-address", &http.Server{Addr: address, Handler: mux}, 0)
 }
 
-// webConnectionMemory is the memory limit in bytes for web connections. It allows about 400 connections that send a
-// session cookie and a token, or three maximum-size responses.
+// webConnectionMemory is the memory limit in bytes for web connections. It is enough for about 400 connections with a
+// session cookie and a token, or for three maximum-size responses.
 const webConnectionMemory = 96 << 20
 
 func serveWeb(ctx context.Context, o *Options, handler http.Handler) (stop func(), err error) {
@@ -42,7 +42,7 @@ func serveWeb(ctx context.Context, o *Options, handler http.Handler) (stop func(
 	if o.WebCertDir != "" {
 		pair := &keyPair{dir: o.WebCertDir}
 		if _, err := pair.get(nil); err != nil {
-			return nil, fmt.Errorf("--web-cert-dir: %w", err)
+			return nil, fmt.Errorf("failed to load the serving certificate from --web-cert-dir: %w", err)
 		}
 		// Client certificates are optional. They are verified by the delegating package.
 		server.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: pair.get, ClientAuth: tls.RequestClientCert}
@@ -55,7 +55,7 @@ func serve(ctx context.Context, flag string, s *http.Server, connectionMemory in
 	s.ReadTimeout, s.WriteTimeout, s.IdleTimeout, s.MaxHeaderBytes = 10*time.Second, time.Minute, 2*time.Minute, 1<<16
 	server, err := httpserver.Start(ctx, s, httpserver.Options{ShutdownTimeout: 5 * time.Second, ConnectionMemory: connectionMemory})
 	if err != nil {
-		return nil, fmt.Errorf("--%s: %w", flag, err)
+		return nil, fmt.Errorf("failed to listen on --%s: %w", flag, err)
 	}
 	klog.FromContext(ctx).Info("Serving", "address", server.Address())
 	return func() { server.Stop(ctx) }, nil

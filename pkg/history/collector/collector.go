@@ -62,7 +62,7 @@ type Collector struct {
 	snapshots  cache.SharedIndexInformer
 	informers  []informerWithHandler
 	events     typedcorev1.EventInterface
-	// unownedBudget replaces budget for the snapshots whose TrainJob is not in the cache.
+	// unownedBudget is used instead of budget for snapshots whose owner is not in the cache.
 	unownedBudget *memoryBudget
 	// unwrittenEvents is a semaphore that counts the events received since the last successful write began.
 	unwrittenEvents chan struct{}
@@ -132,7 +132,7 @@ func (c *Collector) onTrainJob(obj any, deleted bool) {
 				c.add(job.Namespace, job.UID, &history.Change{Digest: s.digest, Snapshot: s.text})
 			}
 		}
-		// It is safe to let the entry expire, because a snapshot that is not in the cache yet is observed shortly.
+		// The entry can safely expire, because the informer will observe an uncached snapshot within the grace period.
 		c.owners.add(key, job.UID)
 		c.owners.markDeleted(key, c.clock.Now())
 	}
@@ -186,7 +186,7 @@ func (c *Collector) onChild(object metav1.Object, parent types.UID, deleted bool
 	defer c.mu.Unlock()
 	now, key := c.clock.Now(), keyForObject(object)
 	if deleted {
-		c.owners.markDeleted(key, now) // even if the reference to parent was removed
+		c.owners.markDeleted(key, now) // also applies to orphaned objects
 	}
 	if parent == "" {
 		return // not owned by a TrainJob

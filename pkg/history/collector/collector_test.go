@@ -251,14 +251,14 @@ func TestPendingChangesLimit(t *testing.T) {
 	}
 	for i := range 10 { // deleted TrainJobs cannot be recovered from the informer cache
 		if f.pending[types.UID(fmt.Sprintf("job-%d-uid", i))] == nil {
-			t.Errorf("the deletion of job-%d was dropped", i)
+			t.Errorf("expected the deletion of job-%d to be retained", i)
 		}
 	}
 	if f.pending["other-uid"] == nil {
-		t.Error("the change of another namespace was dropped")
+		t.Error("expected the pending change in another namespace to be retained")
 	}
 	if !f.dropped {
-		t.Error("dropped is false, want true to trigger a resync")
+		t.Error("dropped = false, want true")
 	}
 }
 

@@ -24,7 +24,7 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-// makeSnapshot returns a runtime snapshot that job controls.
+// makeSnapshot returns a runtime snapshot owned by job.
 func makeSnapshot(job *trainer.TrainJob, text string) *corev1.ConfigMap {
 	return &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{
@@ -49,10 +49,10 @@ func TestReplacedSnapshot(t *testing.T) {
 	suspended, started, adopted := recordSnapshot(job, forged), recordSnapshot(job, genuine), recordSnapshot(job, forged)
 	started.Status.StartTime, adopted.Status.StartTime = new(metav1.NewTime(builders.At(5))), new(metav1.NewTime(builders.At(5)))
 	for name, objects := range map[string][]any{
-		"forged before the controller's": {job, forged, genuine, started},
-		"forged after the controller's":  {job, genuine, started, forged},
-		"adopted by the controller":      {started, genuine, forged, adopted},
-		"replaced before the start":      {suspended, forged, genuine, started},
+		"forged snapshot observed first":  {job, forged, genuine, started},
+		"forged snapshot observed last":   {job, genuine, started, forged},
+		"adopted by the controller":       {started, genuine, forged, adopted},
+		"replaced before TrainJob starts": {suspended, forged, genuine, started},
 	} {
 		for _, flushEach := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, separate writes: %t", name, flushEach), func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestReplacedSnapshot(t *testing.T) {
 					}
 				}
 				if got := f.record(job.UID).Snapshot; got != "image: genuine" {
-					t.Errorf("got snapshot %q, want the one that the TrainJob started with", got)
+					t.Errorf("got snapshot %q, want the genuine snapshot", got)
 				}
 			})
 		}
@@ -117,7 +117,7 @@ func TestDeferredLookupIsolation(t *testing.T) {
 	f.onJobSet(js, false)
 	f.onTrainJob(job, false)
 	if pods := f.record(job.UID).Pods; len(pods) != 1 {
-		t.Errorf("got %d pods, want the one that was observed before its owner", len(pods))
+		t.Errorf("got %d pods, want 1", len(pods))
 	}
 	if f.owners.expire(f.clock.Now().Add(2 * ownerGracePeriod)); len(f.owners.counts) > 0 {
 		t.Errorf("got counts %v after all lookups expired, want none", f.owners.counts)
@@ -143,7 +143,7 @@ func TestEventFlood(t *testing.T) {
 		t.Helper()
 		condition := func(context.Context) (bool, error) { return done(), nil }
 		if err := wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, time.Minute, true, condition); err != nil {
-			t.Fatalf("waiting for %s: %v", what, err)
+			t.Fatalf("failed to wait for %s: %v", what, err)
 		}
 	}
 
@@ -215,13 +215,13 @@ func TestMemoryBudget(t *testing.T) {
 		t.Errorf("admitted %d large objects, want %d", admitted, want)
 	}
 	if !admit("victim", 0, maxObjectBytes) || !admit("attacker", 0, maxObjectBytes) || !admit("attacker", 999, exemptBytesPerObject) {
-		t.Error("want objects of other namespaces, updates and small objects to be admitted")
+		t.Error("expected updates, small objects and objects in other namespaces to be admitted")
 	}
 	budget.markDeleted("attacker0", builders.Epoch)
 	for _, after := range []time.Duration{0, 2 * ownerGracePeriod} {
 		budget.release(builders.Epoch.Add(after))
 		if got := admit("attacker", 999, maxObjectBytes); got != (after > 0) {
-			t.Errorf("admit() = %t %s after another object was deleted", got, after)
+			t.Errorf("%s after a deletion: admit() = %t, want %t", after, got, after > 0)
 		}
 	}
 }
@@ -247,11 +247,11 @@ func TestRecordNamespaceUID(t *testing.T) {
 		deleted *metav1.Time
 		want    types.UID
 	}{
-		"current namespace":        {created: metav1.NewTime(builders.At(-60)), want: "cached"},
-		"terminating namespace":    {deleted: new(metav1.NewTime(builders.At(60))), want: "cached"},
-		"API server clock skew":    {created: metav1.NewTime(builders.At(1)), want: "cached"},
-		"successor in the cache":   {created: metav1.NewTime(builders.At(6))},
-		"predecessor in the cache": {deleted: new(metav1.NewTime(builders.At(-6)))},
+		"current namespace":      {created: metav1.NewTime(builders.At(-60)), want: "cached"},
+		"terminating namespace":  {deleted: new(metav1.NewTime(builders.At(60))), want: "cached"},
+		"API server clock skew":  {created: metav1.NewTime(builders.At(1)), want: "cached"},
+		"newer namespace cached": {created: metav1.NewTime(builders.At(6))},
+		"older namespace cached": {deleted: new(metav1.NewTime(builders.At(-6)))},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
@@ -262,7 +262,7 @@ func TestRecordNamespaceUID(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, err := f.store.Summary(t.Context(), job.UID); !errors.Is(err, history.ErrNotFound) {
-				t.Errorf("got error %v, want the TrainJob to wait for its namespace", err)
+				t.Errorf("got error %v before the namespace is cached, want ErrNotFound", err)
 			}
 			f.setNamespace(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{
 				Name: "team", UID: "cached", CreationTimestamp: tc.created, DeletionTimestamp: tc.deleted,

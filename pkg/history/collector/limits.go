@@ -20,11 +20,11 @@ const (
 	exemptBytesPerObject = 8 << 10
 	// maxNamespaceBytes is the maximum number of bytes that can be counted against a namespace.
 	maxNamespaceBytes = 32 << 20
-	// maxUnownedBytes is the maximum size per namespace of the snapshots whose TrainJob was not in the cache when they
-	// were observed. None of their bytes are exempt, because a tenant can invent any number of owners.
+	// maxUnownedBytes is the per-namespace size limit for snapshots whose owner was not in the cache when they were
+	// observed. exemptBytesPerObject does not apply, because a tenant can forge any number of owner references.
 	maxUnownedBytes = 16 << 20
-	// maskBytesPerSecond and maskBurstBytes limit the updates that are masked for each namespace. Masking takes about
-	// 0.4 seconds per MiB, during which the informer processes no other objects.
+	// maskBytesPerSecond and maskBurstBytes configure the per-namespace rate limit for masking. Masking blocks the
+	// informer for about 0.4 seconds per MiB.
 	maskBytesPerSecond = 128 << 10
 	maskBurstBytes     = 4 << 20
 )
@@ -83,9 +83,9 @@ func (b *memoryBudget) admit(object metav1.Object, size int) bool {
 	return true
 }
 
-// allowMasking reports whether an admitted object of the given size in bytes can be masked now. The first version of an
-// object is always allowed, because the memory limit already bounds those. So is the version that was last masked, which an
-// informer transforms again when it lists.
+// allowMasking reports whether an admitted object of the given size in bytes can be masked now. New objects are not
+// rate limited, because they are already bounded by the memory limit. The most recently masked version is also exempt,
+// because the informer transforms it again on a relist.
 func (b *memoryBudget) allowMasking(object metav1.Object, size int, now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -112,8 +112,8 @@ func (b *memoryBudget) markDeleted(uid types.UID, now time.Time) {
 	}
 }
 
-// release frees the budget used by objects deleted more than ownerGracePeriod ago. Call it after a successful write,
-// when neither a deferred lookup nor a pending change can refer to them.
+// release frees the budget used by objects deleted more than ownerGracePeriod ago. It must be called after a successful
+// write, to ensure that no deferred lookup or pending change still references the objects.
 func (b *memoryBudget) release(now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -129,7 +129,7 @@ func (b *memoryBudget) release(now time.Time) {
 	}
 }
 
-// jsonSize returns the size of object as JSON, which is how it is stored.
+// jsonSize returns the size in bytes of the JSON encoding of object.
 func jsonSize(object any) int {
 	text, err := json.Marshal(object)
 	if err != nil {

@@ -28,8 +28,8 @@ const (
 	logWorkers = 4
 	// logTimeout limits each log request.
 	logTimeout = 30 * time.Second
-	// logQueueSize is the capacity of the request queue, and maxQueuedLogs is the per-namespace limit. Further
-	// requests are dropped: if many pods fail at once, the first failures are enough to diagnose the problem.
+	// logQueueSize is the capacity of the request queue, and maxQueuedLogs is the per-namespace limit. Excess
+	// requests are dropped, because the first failures are usually sufficient for troubleshooting.
 	logQueueSize  = 2000
 	maxQueuedLogs = 200
 )
@@ -41,7 +41,7 @@ type logReader struct {
 	lines  int64
 	notify func(*corev1.Pod, history.Log)
 	queue  chan logRequest
-	seen   *lru.Cache // container runs whose logs are queued or already fetched
+	seen   *lru.Cache // container instances whose logs are queued or already fetched
 
 	mu     sync.Mutex
 	queued map[string]int // number of queued requests by namespace

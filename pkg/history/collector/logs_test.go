@@ -56,7 +56,7 @@ func TestLogReader(t *testing.T) {
 	for range 2 {
 		log := <-reported
 		if len(log.Text) > maxLogBytes+len("(masked)") {
-			t.Errorf("got %d bytes for container %s, which exceeds the limit", len(log.Text), log.Container)
+			t.Errorf("got %d bytes for container %s, want at most %d", len(log.Text), log.Container, maxLogBytes+len("(masked)"))
 		}
 		tails = append(tails, log.Text[strings.Index(log.Text, "\n")+1:])
 	}
@@ -98,6 +98,6 @@ func TestLogQueueIsolation(t *testing.T) {
 	pod.Namespace, pod.UID = "other", "other"
 	reader.enqueueFailures(pod)
 	if n := len(reader.queue); n != maxQueuedLogs+1 {
-		t.Errorf("got %d queued requests, want %d of the first namespace and one of the second", n, maxQueuedLogs)
+		t.Errorf("got %d queued requests, want %d", n, maxQueuedLogs+1)
 	}
 }

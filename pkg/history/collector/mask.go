@@ -85,7 +85,7 @@ func maskObject[T any](m masker, object *T) (*T, error) {
 }
 
 // maskYAML returns a runtime snapshot with secrets masked. It returns "" if the document cannot be parsed safely,
-// because it might contain secrets.
+// to avoid storing unmasked secrets.
 func (m masker) maskYAML(document string) string {
 	var root map[string]any
 	if untrusted.CheckAliases(document) != nil || yaml.Unmarshal([]byte(document), &root) != nil {

@@ -57,10 +57,10 @@ func TestMaskYAML(t *testing.T) {
 	}
 	got := (masker{}).maskYAML("spec:\n  env:\n  - name: HF_TOKEN\n    value: hunter2\n  - name: N\n    value: \"3\"\n")
 	if strings.Contains(got, "hunter2") || !strings.Contains(got, "value: \"3\"") {
-		t.Errorf("want only HF_TOKEN masked, got:\n%s", got)
+		t.Errorf("expected only HF_TOKEN to be masked, got:\n%s", got)
 	}
 	if got := (masker{}).maskYAML("a: hunter2\n\tb: :"); got != "" {
-		t.Errorf("got %q for invalid YAML, want it dropped", got)
+		t.Errorf("maskYAML() = %q for invalid YAML, want an empty string", got)
 	}
 }
 
@@ -95,9 +95,9 @@ func TestOmitCommands(t *testing.T) {
 		t.Errorf("got error %v, want a record without commands, arguments and values:\n%s", err, text)
 	}
 	if record.Job.Spec.Trainer.Env[0].Name != "EPOCHS" || !strings.Contains(record.Snapshot, "image: torch") {
-		t.Errorf("other fields were not kept:\n%s", text)
+		t.Errorf("expected other fields to be preserved, got:\n%s", text)
 	}
 	if got := f.masker.maskYAML("kind: SlurmRuntime\nspec: {script: private}"); got != "" {
-		t.Errorf("got %q for an external runtime, want it dropped", got)
+		t.Errorf("maskYAML() = %q for an external runtime, want an empty string", got)
 	}
 }

@@ -36,8 +36,8 @@ type requester struct {
 	event bool
 }
 
-// lookupGroup is a set of deferred lookups that share a limit. Events have their own limit, so that they cannot
-// crowd out other objects.
+// lookupGroup is a set of deferred lookups that share a limit. Events have a separate limit, so that they cannot
+// starve other objects.
 type lookupGroup struct {
 	namespace string
 	events    bool
@@ -57,10 +57,10 @@ type deferredLookups struct {
 const (
 	// ownerGracePeriod is how long deleted entries and deferred lookups are retained.
 	ownerGracePeriod = 5 * time.Minute
-	// maxDeferredLookups limits the number of deferred lookups per namespace, excluding those of events.
+	// maxDeferredLookups limits the number of deferred lookups per namespace, excluding event lookups.
 	maxDeferredLookups = 10_000
 	// maxDeferredEvents limits the number of deferred events per namespace. Most are warnings for unrelated pods, and
-	// each takes up to about 4.5 KiB.
+	// each uses up to about 4.5 KiB.
 	maxDeferredEvents = 1000
 )
 

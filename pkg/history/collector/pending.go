@@ -26,7 +26,7 @@ type pendingChange struct {
 
 // add merges c into p.
 func (p *pendingChange) add(c *history.Change) {
-	if c.Snapshot != "" && (p.Snapshot == "" || p.Summary.Started.IsZero()) { // keep the snapshot that the TrainJob started with
+	if c.Snapshot != "" && (p.Snapshot == "" || p.Summary.Started.IsZero()) { // immutable once the TrainJob starts
 		p.Snapshot, p.Digest = c.Snapshot, c.Digest
 	}
 	if c.Job != nil && !(p.Job != nil && isOlder(c.Job, p.Job)) {

@@ -67,8 +67,8 @@ func (c *Collector) trim(obj any) (any, error) {
 	return obj, nil
 }
 
-// maskTrainJob masks a TrainJob of the given size in bytes. If its namespace exceeds the rate limit, it reuses the metadata
-// and spec of the cached version and masks only the status, which tenants cannot write, so that no state is lost.
+// maskTrainJob masks a TrainJob of the given size in bytes. If the namespace exceeds the rate limit, it reuses the cached
+// metadata and spec. The status, which tenants cannot write, is always masked and updated to avoid missing state changes.
 func (c *Collector) maskTrainJob(job *trainer.TrainJob, size int) (*trainer.TrainJob, error) {
 	cached := getCached[trainer.TrainJob](c.trainJobs, job.Namespace, job.Name)
 	if cached == nil || cached.UID != job.UID || c.budget.allowMasking(job, size, c.clock.Now()) {
@@ -121,7 +121,7 @@ type snapshot struct {
 	owner types.UID
 }
 
-// trimSnapshot keeps the data of a ConfigMap only if it is the runtime snapshot of the TrainJob that controls it.
+// trimSnapshot drops the data of a ConfigMap unless it is the runtime snapshot of its owner TrainJob.
 func (c *Collector) trimSnapshot(cm *corev1.ConfigMap) *snapshot {
 	name, isSnapshot := runtimesnapshot.TrainJobName(cm.Name)
 	owner, text := trainjob.GetTrainJobOwner(cm), cm.Data[runtimesnapshot.DataKey]
@@ -129,7 +129,7 @@ func (c *Collector) trimSnapshot(cm *corev1.ConfigMap) *snapshot {
 	if job := getCached[trainer.TrainJob](c.trainJobs, cm.Namespace, name); job == nil || owner == nil || job.UID != owner.UID {
 		budget = c.unownedBudget
 	}
-	// A snapshot is valid only as it was created, so nothing is lost if an update exceeds the rate limit.
+	// Snapshots are immutable, so it is safe to drop an update that exceeds the rate limit.
 	if isSnapshot && owner != nil && owner.Name == name && budget.admit(cm, len(text)) && budget.allowMasking(cm, len(text), c.clock.Now()) {
 		// Masking re-serializes the document, which can increase its size.
 		if masked := c.masker.maskYAML(text); budget.admit(cm, jsonSize(masked)) {

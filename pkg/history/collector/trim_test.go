@@ -50,13 +50,13 @@ func TestUnownedSnapshotLimit(t *testing.T) {
 	f := newFixture(t)
 	f.unownedBudget.limit = 3 * jsonSize(text)
 	for i := range 10 {
-		invented, existing := builders.TrainJob(fmt.Sprint("invented-", i)), builders.TrainJob(fmt.Sprint("existing-", i))
-		if kept := f.trimSnapshot(makeSnapshot(invented, text)).text != ""; kept != (i < 3) {
-			t.Errorf("snapshot %d without a TrainJob: kept is %t, want only the first 3 to be kept", i, kept)
+		missing, existing := builders.TrainJob(fmt.Sprint("missing-", i)), builders.TrainJob(fmt.Sprint("existing-", i))
+		if kept := f.trimSnapshot(makeSnapshot(missing, text)).text != ""; kept != (i < 3) {
+			t.Errorf("unowned snapshot %d: retained = %t, want %t", i, kept, i < 3)
 		}
 		f.addToCache(f.trainJobs, existing)
 		if f.trimSnapshot(makeSnapshot(existing, text)).text == "" {
-			t.Errorf("the snapshot of %s was dropped", existing.Name)
+			t.Errorf("expected the snapshot of %s to be retained", existing.Name)
 		}
 	}
 }
@@ -64,19 +64,19 @@ func TestUnownedSnapshotLimit(t *testing.T) {
 func TestMaskingRateLimit(t *testing.T) {
 	f := newFixture(t)
 	large := strings.Repeat("x", 2*exemptBytesPerObject)
-	// allow reports whether a version of an object that is as large as the test objects can be masked.
+	// allow reports whether the rate limiter allows masking the given version of a large object.
 	allow := func(namespace string, version int) bool {
 		meta := &metav1.ObjectMeta{Namespace: namespace, UID: types.UID(namespace), ResourceVersion: fmt.Sprint(version)}
 		return f.budget.admit(meta, len(large)) && f.budget.allowMasking(meta, len(large), f.clock.Now())
 	}
-	const allowed = 1 + maskBurstBytes/exemptBytesPerObject // the first version is free
+	const allowed = 1 + maskBurstBytes/exemptBytesPerObject // the first version is not rate limited
 	for version := range allowed + 1 {
 		if got := allow(builders.Namespace, version); got != (version < allowed) {
-			t.Fatalf("version %d: allowed is %t, want %d versions to be allowed", version, got, allowed)
+			t.Fatalf("version %d: allow() = %t, want %t", version, got, version < allowed)
 		}
 	}
 	if !allow("other", 1) || !allow("other", 2) || !allow(builders.Namespace, allowed-1) {
-		t.Error("want other namespaces and a relist to be allowed")
+		t.Error("expected relists and other namespaces not to be rate limited")
 	}
 
 	job := builders.TrainJob("a", builders.Trainer(trainer.Trainer{Args: []string{large}}))
@@ -84,7 +84,7 @@ func TestMaskingRateLimit(t *testing.T) {
 	js.Annotations = map[string]string{"a": large}
 	f.addToCache(f.trainJobs, job.DeepCopy())
 	if f.applyTransform(js.DeepCopy()).(*jobset.JobSet).Annotations["a"] == "" || f.trimSnapshot(cm).text == "" {
-		t.Error("want the first version of each object to be kept")
+		t.Error("expected the first version of each object to be retained")
 	}
 
 	builders.State(trainer.TrainJobFailed, "FailedJobs", builders.At(9))(job)
@@ -97,10 +97,10 @@ func TestMaskingRateLimit(t *testing.T) {
 	f.onJobSet(f.applyTransform(js), false)
 	r := f.record(job.UID)
 	if r.Job.Annotations["a"] != "" || r.JobSet.Annotations["a"] != "" || f.trimSnapshot(cm).text != "" {
-		t.Error("an update was masked in full although the namespace exceeds the rate limit")
+		t.Error("expected metadata and data updates to be dropped when the namespace is rate limited")
 	}
 	if r.State != trainer.TrainJobFailed || r.Job.Status.LastFailure.Message != "HF_TOKEN=(masked)" || r.JobSet.Status.TerminalState == "" {
-		t.Errorf("got statuses %+v and %+v, want the final ones with the secret masked", r.Job.Status, r.JobSet.Status)
+		t.Errorf("got statuses %+v and %+v, want terminal statuses with the secret masked", r.Job.Status, r.JobSet.Status)
 	}
 	if r.Job.Spec.Trainer == nil || r.Job.ResourceVersion != "1000" {
 		t.Errorf("got spec %+v at resourceVersion %s, want the cached spec at 1000", r.Job.Spec, r.Job.ResourceVersion)
@@ -108,7 +108,7 @@ func TestMaskingRateLimit(t *testing.T) {
 
 	f.clock.Step(time.Second)
 	if f.applyTransform(job).(*trainer.TrainJob).Annotations["a"] != "new" {
-		t.Error("the rate limit still applies a second later")
+		t.Error("expected the update to be allowed after one second")
 	}
 }
 
@@ -132,6 +132,6 @@ func TestRanksOfTrainerMPIPods(t *testing.T) {
 	}
 	f.onSnapshot(f.applyTransform(cm), false)
 	if got := rank(); got != "1" {
-		t.Errorf("got rank %s for the first worker, want 1 because the launcher has rank 0", got)
+		t.Errorf("got rank %s for the first worker, want 1", got)
 	}
 }

@@ -103,7 +103,7 @@ func (c *Collector) markMissing(ctx context.Context) error {
 	}
 	n, err := c.store.MarkMissing(ctx, existing, c.clock.Now())
 	if err == nil && n > 0 {
-		klog.FromContext(ctx).Info("Found TrainJobs that were deleted while the history server was down", "count", n)
+		klog.FromContext(ctx).Info("Marked missing TrainJobs as deleted", "count", n)
 	}
 	return err
 }
@@ -165,7 +165,7 @@ func (c *Collector) write(ctx context.Context, batch []*pendingChange) error {
 	for _, p := range batch {
 		if cause := rejected[p.UID]; cause != nil {
 			metrics.Dropped.WithLabelValues(p.namespace, metrics.ReasonInvalid).Inc()
-			klog.FromContext(ctx).V(2).Info("Dropped an update that cannot be stored", "namespace", p.namespace, "uid", p.UID, "err", cause)
+			klog.FromContext(ctx).V(2).Info("Dropped invalid update", "namespace", p.namespace, "uid", p.UID, "err", cause)
 		}
 	}
 	return nil

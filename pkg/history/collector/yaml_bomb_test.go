@@ -7,7 +7,7 @@ import (
 
 func TestMaskYAMLBomb(t *testing.T) {
 	if got := (masker{}).maskYAML("args: [&a long, *a, *a]"); got != "" {
-		t.Errorf("got %q for a document with aliases, want it dropped", got)
+		t.Errorf("maskYAML() = %q for a document with aliases, want an empty string", got)
 	}
 	deep := strings.Repeat(`{"a":`, 500) + `{"env":[{"name":"HF_TOKEN","value":"hunter2"}]}` + strings.Repeat("}", 500)
 	if got := (masker{}).maskYAML(deep); got == "" || len(got) > 2*len(deep) || strings.Contains(got, "hunter2") {

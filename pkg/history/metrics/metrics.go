@@ -13,11 +13,11 @@ const (
 
 // Values for the reason label on the Dropped metric.
 const (
-	// ReasonTooLarge means that an object exceeds the size limit for one object.
+	// ReasonTooLarge means that an object exceeds the per-object size limit.
 	ReasonTooLarge = "too_large"
 	// ReasonMemoryLimit means that a namespace has reached its limit for a cache, buffer or queue.
 	ReasonMemoryLimit = "memory_limit"
-	// ReasonRateLimit means that a namespace updates large objects faster than they can be masked.
+	// ReasonRateLimit means that updates to large objects in a namespace exceeded the masking rate limit.
 	ReasonRateLimit = "rate_limit"
 	// ReasonStorageLimit means that the related objects of an existing TrainJob were purged to enforce a storage limit.
 	ReasonStorageLimit = "storage_limit"

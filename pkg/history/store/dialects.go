@@ -116,7 +116,7 @@ func (s *Store) migrate(ctx context.Context) error {
 		return err
 	}
 	if _, err := provider.Up(ctx); err != nil {
-		return fmt.Errorf("migrate schema: %w", err)
+		return fmt.Errorf("failed to migrate schema: %w", err)
 	}
 	return nil
 }

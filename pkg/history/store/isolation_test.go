@@ -46,10 +46,10 @@ func TestWriteMalformedValues(t *testing.T) {
 				c.Transitions = []history.Transition{{Reason: long}}
 			}))
 		if got := read(t, s, "victim-uid").Snapshot; got != "genuine" {
-			t.Errorf("got snapshot %q, want the TrainJob's own", got)
+			t.Errorf("got snapshot %q, want the genuine snapshot", got)
 		}
 		if _, err := read(t, s, "long-uid").Started.MarshalJSON(); err != nil {
-			t.Errorf("a list that contains the TrainJob cannot be encoded: %v", err)
+			t.Errorf("failed to encode the start time: %v", err)
 		}
 	})
 }
@@ -74,7 +74,7 @@ func TestWriteRejectedChanges(t *testing.T) {
 			t.Errorf("got error %v, want b and d to be rejected", err)
 		}
 		if got := listNames(t, s); !got.Equal(sets.New("taken", "a", "c", "e")) {
-			t.Errorf("got TrainJobs %v, want all that were not rejected", sets.List(got))
+			t.Errorf("got TrainJobs %v, want [a c e taken]", sets.List(got))
 		}
 
 		// Other failures must be retried.
@@ -118,7 +118,7 @@ func TestPurgePerNamespace(t *testing.T) {
 					t.Errorf("Purge() = %d, %v; want 8", n, err)
 				}
 				if got := listNames(t, s); !got.Equal(sets.New("oldest", "flood-8", "flood-9")) {
-					t.Errorf("got TrainJobs %v, want the victim's and the attacker's newest two", sets.List(got))
+					t.Errorf("got TrainJobs %v, want [flood-8 flood-9 oldest]", sets.List(got))
 				}
 			})
 		})
@@ -138,13 +138,13 @@ func TestPurgeWithLargeExistingTrainJobs(t *testing.T) {
 				newChange(fmt.Sprint("small-", i), 1, attacker, withEvents(1, 100)))
 		}
 		if n, err := s.Purge(t.Context(), keep, builders.At(100)); n != 0 || err != nil {
-			t.Errorf("Purge() = %d, %v; want all 10 deleted TrainJobs of the victim to be retained", n, err)
+			t.Errorf("Purge() = %d, %v; want 0", n, err)
 		}
 		if size, err := s.Size(t.Context()); size > keep.Bytes || err != nil {
 			t.Errorf("Size() = %d, %v; want at most %d", size, err, keep.Bytes)
 		}
 		if large, small := read(t, s, "large-0-uid"), read(t, s, "small-0-uid"); len(large.Events) != 0 || len(small.Events) != 1 {
-			t.Errorf("got %d and %d events, want only the largest record to lose its events", len(large.Events), len(small.Events))
+			t.Errorf("got %d events in the large record and %d in the small record, want 0 and 1", len(large.Events), len(small.Events))
 		}
 	})
 }

@@ -16,7 +16,7 @@ const updateSize = "UPDATE jobs SET size = (SELECT 1000 + SUM(length(data) + 150
 func (w *rowWriter) enforceLimits(ctx context.Context, id int64) error {
 	large, err := scanStrings(w.tx.QueryContext(ctx, `SELECT kind FROM parts WHERE job = $1 GROUP BY kind
 	  HAVING COUNT(*) > $2 OR SUM(length(data)) > $3 OR (kind = $4 AND COUNT(*) > $5)`,
-		id, history.MaxObjects, history.MaxBytesPerKind, kindPoint, 2*history.MaxProgressPoints)) // twice the limit amortizes downsampling
+		id, history.MaxObjects, history.MaxBytesPerKind, kindPoint, 2*history.MaxProgressPoints)) // 2x to amortize downsampling
 	if err != nil {
 		return err
 	}
@@ -38,8 +38,8 @@ func (w *rowWriter) enforceLimits(ctx context.Context, id int64) error {
 	return err
 }
 
-// downsample reduces the progress history of a TrainJob to at most history.MaxProgressPoints points, or to half
-// of its points if that is fewer.
+// downsample reduces the progress history of a TrainJob to at most history.MaxProgressPoints points. It always
+// removes at least half of the points.
 func (w *rowWriter) downsample(ctx context.Context, id int64) error {
 	rows, err := w.tx.QueryContext(ctx, "SELECT name, data FROM parts WHERE job = $1 AND kind = $2 ORDER BY time, name", id, kindPoint)
 	if err != nil {

@@ -81,7 +81,7 @@ func TestList(t *testing.T) {
 			for pages := 0; ; pages++ {
 				page, err := s.List(t.Context(), q)
 				if err != nil || pages > 5 {
-					t.Fatalf("%+v: page %d: %v", q, pages, err)
+					t.Fatalf("%+v: failed to list page %d: %v", q, pages, err)
 				}
 				for i := range page.Jobs {
 					job := &page.Jobs[i]

@@ -46,7 +46,7 @@ func partsFromChange(c *history.Change) ([]part, error) {
 	add := func(k kind, name string, version int64, at time.Time, v any) {
 		data, err := json.Marshal(v)
 		if err != nil && firstErr == nil {
-			firstErr = fmt.Errorf("encode %q of TrainJob %s: %w", name, c.UID, err)
+			firstErr = fmt.Errorf("failed to encode %q for TrainJob %s: %w", name, c.UID, err)
 		}
 		all = append(all, part{kind: k, name: sanitize(name), version: version, time: timeToMicros(at), data: data})
 	}

@@ -45,7 +45,7 @@ func wrapReadError(err error) error {
 		return history.ErrNotFound
 	}
 	if err != nil {
-		return fmt.Errorf("query database: %w", err)
+		return fmt.Errorf("failed to query database: %w", err)
 	}
 	return nil
 }
@@ -69,7 +69,7 @@ func (s *Store) Record(ctx context.Context, uid types.UID) (*history.Record, err
 			return nil, wrapReadError(err)
 		}
 		if err := p.decodeInto(record); err != nil {
-			return nil, fmt.Errorf("TrainJob %s: decode %q: %w", uid, p.name, err)
+			return nil, fmt.Errorf("failed to decode %q for TrainJob %s: %w", p.name, uid, err)
 		}
 	}
 	if rows.Err() == nil && record.Job == nil {

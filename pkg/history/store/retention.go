@@ -37,9 +37,9 @@ type usage struct {
 // batchSize is the number of records to delete per transaction, so that other writes can interleave.
 const batchSize = 200
 
-// Purge enforces the retention limits and returns how many records it deleted. In a namespace that exceeds its limit, it
-// deletes the records of deleted TrainJobs in order of deletion time. If that is not enough, it prunes the records of
-// finished and then of unfinished TrainJobs, largest first, keeping only the TrainJob object.
+// Purge enforces the retention limits and returns the number of deleted records. If a namespace exceeds its limit, the
+// records of deleted TrainJobs are removed in order of deletion time. If it still exceeds the limit, the largest remaining
+// records are pruned to only the TrainJob object, starting with finished TrainJobs.
 func (s *Store) Purge(ctx context.Context, keep Retention, now time.Time) (deleted int, err error) {
 	if keep.Age > 0 {
 		deleted, _, err = s.purgeRecords(ctx, "age",
@@ -81,7 +81,7 @@ func (s *Store) Purge(ctx context.Context, keep Retention, now time.Time) (delet
 	}
 	if (deleted > 0 || shrunk) && s.dialect.compact != "" {
 		if _, err := s.writer.ExecContext(ctx, s.dialect.compact); err != nil {
-			return deleted, fmt.Errorf("compact database: %w", err)
+			return deleted, fmt.Errorf("failed to compact database: %w", err)
 		}
 	}
 	return deleted, nil
@@ -149,7 +149,7 @@ func (s *Store) purgeRecords(ctx context.Context, limit, query string, args ...a
 			return err
 		})
 		if err != nil {
-			return deleted, reduced, fmt.Errorf("delete records: %w", err)
+			return deleted, reduced, fmt.Errorf("failed to delete records: %w", err)
 		}
 		deleted, reduced = deleted+len(gone), reduced+len(kept)
 		metrics.Purged.WithLabelValues(limit).Add(float64(len(gone)))
@@ -179,7 +179,7 @@ func scanStrings(rows *sql.Rows, err error) ([]string, error) {
 func (s *Store) MarkMissing(ctx context.Context, existing sets.Set[types.UID], now time.Time) (int, error) {
 	known, err := scanStrings(s.reader.QueryContext(ctx, "SELECT uid FROM jobs WHERE deletion_reason = ''"))
 	if err != nil {
-		return 0, fmt.Errorf("query database: %w", err)
+		return 0, fmt.Errorf("failed to query database: %w", err)
 	}
 	missing := slices.DeleteFunc(known, func(uid string) bool { return existing.Has(types.UID(uid)) })
 	if len(missing) == 0 {
@@ -192,7 +192,7 @@ func (s *Store) MarkMissing(ctx context.Context, existing sets.Set[types.UID], n
 			  deleted = CASE WHEN $2 > created AND $2 > finished THEN $2 WHEN finished > created THEN finished ELSE created END
 			  WHERE uid = $3 AND deletion_reason = ''`, string(history.DeletionReasonUnknown), timeToMicros(now), uid)
 			if err != nil {
-				return fmt.Errorf("mark TrainJob %s as deleted: %w", uid, err)
+				return fmt.Errorf("failed to mark TrainJob %s as deleted: %w", uid, err)
 			}
 		}
 		return nil

@@ -26,11 +26,11 @@ var _ history.Reader = (*Store)(nil)
 func Open(ctx context.Context, database string) (*Store, error) {
 	d, writer, reader, err := open(database)
 	if err != nil {
-		return nil, fmt.Errorf("open database: %w", err)
+		return nil, fmt.Errorf("failed to open database: %w", err)
 	}
 	s := &Store{database: database, dialect: d, writer: writer, reader: reader}
 	if err := s.migrate(ctx); err != nil {
-		return nil, errors.Join(fmt.Errorf("open database: %w", err), s.Close())
+		return nil, errors.Join(fmt.Errorf("failed to open database: %w", err), s.Close())
 	}
 	return s, nil
 }
@@ -61,7 +61,7 @@ func (s *Store) Backup(ctx context.Context, file string) error {
 		return err
 	}
 	if _, err := db.ExecContext(ctx, s.dialect.backup, file); err != nil {
-		return errors.Join(fmt.Errorf("back up to %s: %w", file, err), db.Close())
+		return errors.Join(fmt.Errorf("failed to write backup to %s: %w", file, err), db.Close())
 	}
 	return db.Close()
 }

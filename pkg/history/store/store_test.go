@@ -272,6 +272,6 @@ func TestOpenError(t *testing.T) {
 	defer cancel()
 	_, err := Open(ctx, filepath.Join(t.TempDir(), "no", "such", "directory", "history.db"))
 	if err == nil || !strings.Contains(err.Error(), "open database") {
-		t.Errorf("got error %v, want an error about opening the database", err)
+		t.Errorf("got error %v, want it to contain \"open database\"", err)
 	}
 }

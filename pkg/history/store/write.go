@@ -80,7 +80,7 @@ type rowWriter struct {
 	job, part *sql.Stmt
 }
 
-// upsertJob updates the row even if the version is unchanged, so that observing a TrainJob again undoes MarkMissing.
+// upsertJob updates the row even if the version is unchanged, to clear a deletion recorded by MarkMissing.
 const upsertJob = `
 INSERT INTO jobs (uid, namespace_uid, version, namespace, name, runtime, state, reason, nodes, restarts, progress,
   created, started, finished, deleted, deletion_reason, gpus, queue_seconds, run_seconds, counted_until)
@@ -121,7 +121,7 @@ func (w *rowWriter) write(ctx context.Context, r *encodedChange) error {
 	}
 	for _, p := range r.parts {
 		if p.kind == kindSnapshot && digest.Valid && p.name != digest.String {
-			continue // keep the snapshot that the TrainJob started with
+			continue // the snapshot is immutable once the TrainJob starts
 		}
 		if _, err := w.part.ExecContext(ctx, id, p.kind, p.name, p.version, p.time, p.data); err != nil {
 			return err

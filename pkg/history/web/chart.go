@@ -48,7 +48,7 @@ func buildCharts(points []history.ProgressPoint, timeline *inspect.Timeline) []c
 			progress = append(progress, sample{p.Time, float64(*p.Percentage)})
 		}
 		for name, text := range p.Metrics {
-			// The bound excludes NaN, and values for which the axis would overflow.
+			// Skip NaN and values that would overflow the axis.
 			if value, err := strconv.ParseFloat(text, 64); err == nil && math.Abs(value) < 1e300 {
 				series[name] = append(series[name], sample{p.Time, value})
 			}
@@ -112,7 +112,7 @@ func timeAxis(timeline *inspect.Timeline, intervals int) []tick {
 func valueTicks(low, high float64) []float64 {
 	if size := max(math.Abs(low), math.Abs(high)); size < 1e-300 {
 		low, high = 0, 1
-	} else if high-low < size/1000 { // The labels would be identical.
+	} else if high-low < size/1000 { // Widen the range to avoid duplicate labels.
 		low, high = low-size/10, high+size/10
 	}
 	least := (high - low) / 5

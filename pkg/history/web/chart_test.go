@@ -44,7 +44,7 @@ func TestChartAxes(t *testing.T) {
 			}
 		})
 	}
-	t.Run("the line is interrupted by a suspension", func(t *testing.T) {
+	t.Run("line has a gap while suspended", func(t *testing.T) {
 		timeline.TrainJob.Spans = []inspect.Span{{Phase: inspect.Suspended, Start: metav1.NewTime(builders.At(120))}}
 		c := newChart("loss", []sample{{builders.At(0), 1}, {builders.At(100), 0.5}, {builders.At(200), 0}}, timeline)
 		if want := "M0 0L0 0L50 50M100 100L100 100"; c.Path != want {

@@ -86,7 +86,7 @@ func TestUnreadResponses(t *testing.T) {
 		t.Errorf("the heap grew by %d MiB, want at most %d", growth, 2*budgetMiB)
 	}
 	if store.overlapped.Load() {
-		t.Error("one user loaded several records at the same time")
+		t.Error("unexpected concurrent record loads for a single user")
 	}
 	s.URL = "http://" + server.Address()
 	s.get(t, "/jobs/small-uid", http.StatusOK)
@@ -103,7 +103,7 @@ func (c *listCounter) List(ctx context.Context, q history.Query) (history.Page, 
 	return c.Reader.List(ctx, q)
 }
 
-// headerAuthorizer reads the user name from a header. The user "unauthorized" has no permissions, and other users have all.
+// headerAuthorizer reads the user name from a header. The user "unauthorized" has no permissions, and all others have full access.
 type headerAuthorizer struct{}
 
 func (headerAuthorizer) Authenticate(r *http.Request) (*auth.User, error) {
@@ -190,7 +190,7 @@ func TestLogPermissions(t *testing.T) {
 			} {
 				body := server.get(t, path, http.StatusOK)
 				if logs, hidden := strings.Contains(body, "confidential"), strings.Contains(body, notice); logs != tc.wantLogs || hidden == logs {
-					t.Errorf("%s: contains the logs: %t, contains %q: %t; want logs: %t", path, logs, notice, hidden, tc.wantLogs)
+					t.Errorf("%s: got logs = %t and notice = %t, want %t and %t", path, logs, hidden, tc.wantLogs, !tc.wantLogs)
 				}
 				if !strings.Contains(body, "in the status") {
 					t.Errorf("%s does not contain the message from the TrainJob status", path)

@@ -21,10 +21,10 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// Limits on the size of the TrainJob page. The JSON record is complete.
+// Limits on the size of the TrainJob page. They do not apply to the JSON API.
 const (
 	maxAttempts    = 10 // the most recent attempts are shown
-	maxAttemptRows = 16 // the rank that failed is always shown
+	maxAttemptRows = 16 // the failed rank is always shown
 	maxTableRows   = 200
 )
 
@@ -38,7 +38,7 @@ type jobView struct {
 	Timeline *inspect.Timeline
 	Axis     []tick
 	Phases   []inspect.Phase
-	// Attempts are the attempts that are shown, and Cause is the root cause of the most recent failed attempt.
+	// Attempts holds the displayed attempts, and Cause is the root cause of the most recent failed attempt.
 	Attempts []attemptView
 	Cause    *trainer.Failure
 	Charts   []chart

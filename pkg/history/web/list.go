@@ -47,7 +47,7 @@ func (v listView) URL(pairs ...any) string {
 // Filtered reports whether any filter is set.
 func (v listView) Filtered() bool { return v.URL("sort", "", "order", "", "limit", "") != "/" }
 
-// column is the template data of a sortable column header. Order is the value of aria-sort, if the list is sorted by it.
+// column is the template data of a sortable column header. Order is the aria-sort value of the active sort column.
 type column struct{ Label, URL, Order string }
 
 // Column returns the header for a sort key. Its link reverses the order if the list is already sorted by that key.
@@ -61,7 +61,7 @@ func (v listView) Column(label string, key history.SortKey) column {
 	return c
 }
 
-// withListSlot calls read when user is within the limits on concurrent list queries. read must not wait for the API
+// withListSlot calls read while holding a list concurrency slot for user. read must not block on the API
 // server or the client.
 func (s *Server) withListSlot(ctx context.Context, user *auth.User, read func() error) error {
 	release, ok := s.lists.Acquire(ctx, user.Tenant())
@@ -162,13 +162,13 @@ func (s *Server) query(r *http.Request, user *auth.User) (*history.Query, error)
 		Cursor:    params.Get("cursor"),
 	}
 	if q.State != "" && !slices.Contains(history.States, q.State) {
-		return nil, badRequest("state=%s: must be one of %v", q.State, history.States)
+		return nil, badRequest("invalid state %q: must be one of %v", q.State, history.States)
 	}
 	if !slices.Contains(sortKeys, q.Sort) {
-		return nil, badRequest("sort=%s: must be one of %v", q.Sort, sortKeys)
+		return nil, badRequest("invalid sort %q: must be one of %v", q.Sort, sortKeys)
 	}
 	if order := params.Get("order"); order != "" && order != "asc" && order != "desc" {
-		return nil, badRequest("order=%s: must be asc or desc", order)
+		return nil, badRequest("invalid order %q: must be asc or desc", order)
 	}
 	var err error
 	if q.After, err = parseTime(params, "after", 0); err != nil {
@@ -179,7 +179,7 @@ func (s *Server) query(r *http.Request, user *auth.User) (*history.Query, error)
 	}
 	if limit := params.Get("limit"); limit != "" {
 		if q.Limit, err = strconv.Atoi(limit); err != nil || q.Limit < 1 {
-			return nil, badRequest("limit=%s: must be an integer of at least 1", limit)
+			return nil, badRequest("invalid limit %q: must be an integer of at least 1", limit)
 		}
 	}
 	if namespace := params.Get("namespace"); namespace != "" {
@@ -199,7 +199,7 @@ func parseTime(params url.Values, name string, dateOffset time.Duration) (time.T
 	}
 	t, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		return t, badRequest("%s=%s: must be a date such as 2026-03-01 or a timestamp such as 2026-03-01T12:00:00Z", name, text)
+		return t, badRequest("invalid %s %q: must be a date such as 2026-03-01 or a timestamp such as 2026-03-01T12:00:00Z", name, text)
 	}
 	return t, nil
 }

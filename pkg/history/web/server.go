@@ -50,8 +50,8 @@ const (
 	// maxQueuedLoads tenants can be queued.
 	maxLoads       = 2
 	maxQueuedLoads = 256
-	// maxLists is the maximum number of list queries that can run concurrently. Each can scan a whole index, so the limit
-	// leaves database connections for other requests.
+	// maxLists is the maximum number of list queries that can run concurrently. A list query can scan a whole index, so
+	// the limit reserves database connections for other requests.
 	maxLists          = 4
 	maxListsPerTenant = 2
 	maxQueuedLists    = 256

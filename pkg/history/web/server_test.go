@@ -66,7 +66,7 @@ func (s *testServer) get(t testing.TB, path string, want int) string {
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
 	if err != nil || response.StatusCode != want {
-		t.Fatalf("GET %s: %s, want %d (%v)\n%s", path, response.Status, want, err, body)
+		t.Fatalf("GET %s: got status %s, want %d (error: %v)\n%s", path, response.Status, want, err, body)
 	}
 	return string(body)
 }
@@ -116,7 +116,7 @@ func TestJobPage(t *testing.T) {
 		}
 	}
 	if got := s.get(t, "/namespaces/default/jobs/llama", http.StatusOK); got != page {
-		t.Error("the URL by name returned a different page than the URL by UID")
+		t.Error("expected the same page when requested by name and by UID")
 	}
 	s.get(t, "/jobs/missing", http.StatusNotFound)
 	s.get(t, "/namespaces/default/jobs/missing", http.StatusNotFound)
@@ -210,7 +210,7 @@ func FuzzHTMLEscaping(f *testing.F) {
 			with, without := countMarkup(t, s.get(t, paths[0], http.StatusOK)), countMarkup(t, s.get(t, paths[1], http.StatusOK))
 			for what, n := range with {
 				if without[what] == 0 && what != "wbr" {
-					t.Errorf("%s: the text injected %q %d times", paths[0], what, n)
+					t.Errorf("%s: unexpected markup %q (%d occurrences)", paths[0], what, n)
 				}
 			}
 		}

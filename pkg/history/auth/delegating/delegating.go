@@ -51,7 +51,7 @@ type Authorizer struct {
 	authorizer    authorizer.Authorizer
 	reviews       *httpserver.ReviewLimiter
 	accessReviews *httpserver.Semaphore
-	// known holds the hashes of the credentials that were valid when they were last used. They bypass the
+	// known holds the hashes of previously authenticated credentials. They bypass the rate
 	// limiter, so that a flood of requests does not affect known users, even if they share a proxy.
 	known *lru.Cache
 }
@@ -80,7 +80,7 @@ func New(ctx context.Context, config *rest.Config, proxy FrontProxy) (*Authorize
 	if proxy.CAFile != "" {
 		proxyCA, err := dynamiccertificates.NewDynamicCAContentFromFile("request-header", proxy.CAFile)
 		if err != nil {
-			return nil, fmt.Errorf("load the front proxy's CA bundle: %w", err)
+			return nil, fmt.Errorf("failed to load the front proxy CA bundle: %w", err)
 		}
 		go proxyCA.Run(ctx, 1)
 		authn.RequestHeaderConfig = &authenticatorfactory.RequestHeaderConfig{

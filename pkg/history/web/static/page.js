@@ -22,7 +22,7 @@ function updateSelection() {
 
 // Updates a node in place, which preserves the focus, scroll positions, and the user's selections and open details.
 function patch(node, fresh) {
-  // A checkbox for another TrainJob, like an element with another ID, must not inherit any state.
+  // Replace the node if its tag, ID or value differs, so that state does not carry over to another TrainJob's checkbox.
   const key = (n) => [n.nodeName, n.id, n.getAttribute?.("value")].join();
   if (key(node) !== key(fresh)) return node.replaceWith(fresh);
   if (!(node instanceof Element)) {
