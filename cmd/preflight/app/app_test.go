@@ -61,9 +61,9 @@ func TestRun(t *testing.T) {
 		"skipped checks are listed": {
 			args: []string{"--mounts=" + dir}, reason: "Passed", log: "passed: storage; skipped: gpu, cuda, api, dns, nccl, torchrun",
 		},
-		"everything skipped":   {env: []string{"PREFLIGHT_SKIP=all"}, reason: "AllSkipped", log: "disabled by --skip"},
+		"all checks skipped":   {env: []string{"PREFLIGHT_SKIP=all"}, reason: "AllSkipped", log: "disabled by --skip"},
 		"environment variable": {env: []string{"PREFLIGHT_STORAGE_PATHS=" + dir + "/none"}, exitCode: 30, reason: "StorageMissing"},
-		"flag overrides its variable": {
+		"flag overrides environment variable": {
 			args: []string{"--storage-paths=" + dir}, env: []string{"PREFLIGHT_STORAGE_PATHS=" + dir + "/none"}, reason: "Passed",
 		},
 		"empty variable":   {env: []string{"PREFLIGHT_TIMEOUT="}, reason: "AllSkipped"},
@@ -73,7 +73,7 @@ func TestRun(t *testing.T) {
 		"unknown check":    {args: []string{"--skip=tcp"}, exitCode: 30, reason: "InvalidConfig", log: `--skip "tcp": must be one of gpu,`},
 		"unknown backend":  {env: []string{"PREFLIGHT_BACKEND=ncll"}, exitCode: 30, reason: "InvalidConfig", log: "must be auto, gloo or nccl"},
 		"invalid path":     {args: []string{"--storage-paths=/a:rw"}, exitCode: 30, reason: "InvalidConfig", log: "PATH[:ro][:optional]"},
-		"invalid nodes":    {env: []string{"PET_NNODES=4:2"}, exitCode: 30, reason: "InvalidConfig", log: `PET_NNODES "4:2"`},
+		"invalid nnodes":   {env: []string{"PET_NNODES=4:2"}, exitCode: 30, reason: "InvalidConfig", log: `PET_NNODES "4:2"`},
 		"missing rank":     {env: []string{"PET_NNODES=2"}, exitCode: 30, reason: "InvalidConfig", log: "PET_NODE_RANK"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -137,7 +137,7 @@ func TestInstall(t *testing.T) {
 	var out bytes.Buffer
 	for range 2 { // An init container may run more than once.
 		if code := Main([]string{"install", "--dest=" + dir}, nil, &out, &out); code != 0 {
-			t.Fatalf("got exit code %d: %s", code, &out)
+			t.Fatalf("got exit code %d, want 0: %s", code, &out)
 		}
 	}
 	cmd := exec.CommandContext(t.Context(), filepath.Join(dir, "preflight"), "version")

@@ -31,7 +31,7 @@ def all_reduce(local_rank, options, **rendezvous):
     if buffer.min().item() != processes or buffer.max().item() != processes:
         raise RuntimeError("the all-reduce returned an incorrect sum")
 
-    # The second warm-up round aligns the processes. item() waits for the GPU.
+    # The second warm-up round synchronizes the processes. item() blocks until the GPU is done.
     dist.all_reduce(buffer.zero_())
     buffer[0].item()
     start = time.perf_counter()
@@ -52,7 +52,7 @@ def worker(local_rank, options, first_rank, processes):
 
 
 def launch(options, count):
-    # Pods can have different numbers of GPUs, so they add up their processes to assign the ranks.
+    # Pods can have different numbers of GPUs, so ranks are assigned from a shared process counter.
     store = dist.TCPStore(options.host, options.port, is_master=options.pod == 0, timeout=TIMEOUT)
     first_rank = store.add("ranks", count) - count
     if store.add("pods", 1) == options.pods:

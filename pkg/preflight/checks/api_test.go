@@ -38,7 +38,7 @@ func TestAPI(t *testing.T) {
 		expectFinding(t, got, report.Warning, report.ScopeUnknown, "PassedAfterRetry")
 		expectMessage(t, got, "HTTP 503")
 	})
-	t.Run("stops after a persistent failure", func(t *testing.T) {
+	t.Run("persistent failure is fatal", func(t *testing.T) {
 		got := runOnly(t, "api", apiConfig(t, 500))
 		expectFinding(t, got, report.Fatal, report.ScopeCluster, "APINotReady")
 		expectMessage(t, got, "failed 8 times")
@@ -52,7 +52,7 @@ func TestAPI(t *testing.T) {
 		config := newConfig(t, nil, "KUBERNETES_SERVICE_HOST="+unreachableHost, "KUBERNETES_SERVICE_PORT=443")
 		expectFinding(t, runOnly(t, "api", config), report.Fatal, report.ScopeCluster, "APIUnreachable")
 	})
-	t.Run("certificate for another name", func(t *testing.T) {
+	t.Run("certificate hostname mismatch", func(t *testing.T) {
 		config := apiConfig(t, 200)
 		config.Environ = append(config.Environ, "KUBERNETES_SERVICE_HOST=localhost")
 		expectFinding(t, runOnly(t, "api", config), report.Fatal, report.ScopeCluster, "APICertificateInvalid")

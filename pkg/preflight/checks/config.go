@@ -135,7 +135,7 @@ func (c *Config) topology() (topology, error) {
 
 var rankExpression = regexp.MustCompile(`^\d{1,9}\*\d{1,9}\+\d{1,9}$`)
 
-// parseRank parses a number, or the expression REPLICA*PODS+INDEX that is used if the trainer job has several replicas.
+// parseRank parses a number, or the expression REPLICA*PODS+INDEX that is used if the replicated job has multiple replicas.
 func parseRank(value string) (int, error) {
 	if !rankExpression.MatchString(value) {
 		return strconv.Atoi(value)

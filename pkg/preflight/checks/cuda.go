@@ -73,7 +73,7 @@ func (c *checker) cuda(ctx context.Context) report.Finding {
 	case c.countFiles("/usr/local/cuda*/compat/libcuda.so.*")+c.countFiles("/usr/local/cuda*/compat/lib*/libcuda.so.*") > 0:
 		return warn(report.ScopeJob, "CUDAForwardCompatibility",
 			fmt.Sprintf("driver %s supports CUDA %s only through the image's cuda-compat libraries", driver, required),
-			"update the driver, unless the node has data center GPUs")
+			"update the driver if the node does not have data center GPUs")
 	}
 	message := fmt.Sprintf("driver %s is too old for CUDA %s", driver, required)
 	if minDrivers[major] != "" {

@@ -95,17 +95,17 @@ func TestDNS(t *testing.T) {
 		}
 		expectFinding(t, got, outcome, report.ScopeCluster, reason)
 	}
-	t.Run("stops if no pod has a record", func(t *testing.T) {
+	t.Run("fails if no pod has a record", func(t *testing.T) {
 		t.Parallel()
 		expectFailure(t, dnsConfig(t, dnsServer(t, nothing)), report.Fatal, "DNSNameNotFound")
 	})
-	t.Run("stops if the name resolves intermittently", func(t *testing.T) {
+	t.Run("fails if the name resolves intermittently", func(t *testing.T) {
 		t.Parallel()
 		var queries atomic.Int64
 		flapping := func(host string) dnsmessage.RCode { return existsIf(host != "bert-node-0-0" || queries.Add(1)%2 == 1) }
 		expectFailure(t, dnsConfig(t, dnsServer(t, flapping)), report.Fatal, "DNSNameNotFound")
 	})
-	t.Run("stops if the server does not respond", func(t *testing.T) {
+	t.Run("fails if the server does not respond", func(t *testing.T) {
 		t.Parallel()
 		conn, err := net.ListenPacket("udp", "127.0.0.1:0")
 		if err != nil {
@@ -114,13 +114,13 @@ func TestDNS(t *testing.T) {
 		defer conn.Close()
 		expectFailure(t, dnsConfig(t, resolverFor(conn)), report.Fatal, "DNSTimeout")
 	})
-	t.Run("degrades to a reachable fallback address", func(t *testing.T) {
+	t.Run("warns if the fallback address is reachable", func(t *testing.T) {
 		t.Parallel()
 		config := dnsConfig(t, dnsServer(t, nothing))
 		config.DNSFallbackAddr = "127.0.0.1"
 		expectFailure(t, config, report.Warning, "DNSNameNotFound")
 	})
-	t.Run("the pods meet at the fallback address", func(t *testing.T) {
+	t.Run("uses the fallback address for the rendezvous", func(t *testing.T) {
 		t.Parallel()
 		port, resolver := freePorts(t), dnsServer(t, nothing)
 		var pods []func() report.Report
@@ -134,7 +134,7 @@ func TestDNS(t *testing.T) {
 			expectFinding(t, result(wait(), "nccl"), report.Skipped, "", "NoPyTorch")
 		}
 	})
-	t.Run("stops if the fallback address is unreachable", func(t *testing.T) {
+	t.Run("fails if the fallback address is unreachable", func(t *testing.T) {
 		t.Parallel()
 		config := dnsConfig(t, dnsServer(t, nothing))
 		config.DNSFallbackAddr = unreachableHost
@@ -149,7 +149,7 @@ func TestDNS(t *testing.T) {
 		config.Timeout = 5 * time.Second
 		expectFinding(t, runOnly(t, "dns", config), report.Pass, "", "Passed")
 	})
-	t.Run("warns after the peer timeout, also with hostNetwork", func(t *testing.T) {
+	t.Run("warns after the peer timeout with hostNetwork", func(t *testing.T) {
 		t.Parallel()
 		config := dnsConfig(t, dnsServer(t, func(host string) dnsmessage.RCode { return existsIf(host == "bert-node-0-1") }))
 		config.Hostname, config.Timeout, config.PeerTimeout = "worker-7", testTimeout, time.Millisecond

@@ -55,9 +55,9 @@ func (c *checker) gpu(ctx context.Context) report.Finding {
 			"if the cluster uses time slicing, request one GPU per pod; otherwise check the node's device plugin")
 	}
 	if expected == 0 && found < allocated {
-		// With DRA, the device files are the only evidence. They can also come from a hostPath volume, so the node may be healthy.
+		// With DRA, the allocation is inferred from the device files. A hostPath volume can add more, so the node may be healthy.
 		return fail(report.Reschedule, report.ScopeUnknown, "GPUCountTooLow",
-			fmt.Sprintf("found %d GPUs, but %d GPU device files", found, allocated),
+			fmt.Sprintf("found %d GPUs, but expected %d based on the GPU device files", found, allocated),
 			"check the node's kernel log for Xid errors, and that the pod does not mount the node's /dev")
 	}
 

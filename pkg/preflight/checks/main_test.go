@@ -97,7 +97,7 @@ func expectFinding(t *testing.T, got report.Check, outcome report.Outcome, scope
 		t.Errorf("got %+v, want outcome %s, scope %q and reason %s", got, outcome, scope, reason)
 	}
 	if got.Message == "" || got.Outcome.Worse(report.Pass) && got.Hint == "" {
-		t.Errorf("finding has no message or no hint: %+v", got)
+		t.Errorf("expected a message and a hint, got %+v", got)
 	}
 }
 

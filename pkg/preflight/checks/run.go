@@ -10,8 +10,8 @@ import (
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
-// maxNodeFaultReschedules is the reschedule limit for node faults. Other findings are rescheduled only once. The count
-// covers the whole TrainJob, so this limit is higher to keep a few unrelated faults from failing the TrainJob.
+// maxNodeFaultReschedules is the reschedule limit for node faults. The limit for other findings is 1. Reschedules are
+// counted per TrainJob, so the higher limit prevents a few unrelated node faults from failing the TrainJob.
 const maxNodeFaultReschedules = 3
 
 // check defines a preflight check and its retry policy, as specified in KEP-3416.
@@ -19,7 +19,7 @@ type check struct {
 	name string
 	// run runs the check once. It must enforce its own timeout, which excludes the time spent waiting for other pods.
 	run func(*checker, context.Context) report.Finding
-	// retries is the maximum number of retries after a Retryable finding. Retries also stop once their delays add up to Timeout.
+	// retries is the maximum number of retries after a Retryable finding. Retries also stop when the total backoff reaches Timeout.
 	retries int
 	// exhausted is the outcome to report when all retries are exhausted.
 	exhausted report.Outcome
@@ -87,7 +87,7 @@ func Run(ctx context.Context, config Config) (report.Report, error) {
 		result := c.runCheck(ctx, allChecks[len(results)], report.New(results).Outcome.Worse(report.Warning))
 		if result.Reason == reasonPeerLost {
 			// The replacement pod reruns all checks, so every pod must repeat the distributed checks.
-			c.Logf("%s: lost the connection to another pod, waiting for it to return", result.Name)
+			c.Logf("%s: lost connection to a peer pod, waiting for it to reconnect", result.Name)
 			c.leaveGroup()
 			results = results[:slices.Index(Names(), "nccl")]
 			continue
@@ -137,10 +137,10 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 		f = skip(report.ReasonTerminated, "the check did not finish")
 	case f.Status == report.StatusPass && result.Attempts > 1:
 		f = warn(report.ScopeUnknown, "PassedAfterRetry",
-			fmt.Sprintf("passed on attempt %d after: %s", result.Attempts, previous.Message), previous.Hint)
+			fmt.Sprintf("passed on attempt %d; previous error: %s", result.Attempts, previous.Message), previous.Hint)
 	case notVerified && listed(c.Require):
 		f.Status, f.Outcome, f.Scope = report.StatusError, report.Fatal, report.ScopeJob
-		f.Message = "required by --require, but did not run: " + f.Message
+		f.Message = "required check did not run (--require): " + f.Message
 	case f.Outcome == report.Retryable && earlierFailure:
 		f.Outcome = report.Warning // The check was not retried, so the earlier failure determines the exit code.
 	case f.Outcome == report.Retryable:

@@ -35,7 +35,7 @@ func podConfig(t *testing.T, environ []string, commands string) Config {
 func expectExitCode(t *testing.T, r report.Report, exitCode int, outcome report.Outcome) {
 	t.Helper()
 	if r.ExitCode != exitCode || r.Outcome != outcome {
-		t.Errorf("want exit code %d and outcome %s, got:\n%s", exitCode, outcome, r.Text())
+		t.Errorf("expected exit code %d and outcome %s, got:\n%s", exitCode, outcome, r.Text())
 	}
 }
 
@@ -58,12 +58,12 @@ func TestRunActions(t *testing.T) {
 		expectExitCode(t, r, report.ExitReschedule, report.Reschedule)
 		expectFinding(t, result(r, "api"), report.Warning, report.ScopeCluster, "APIUnreachable")
 	})
-	t.Run("stops after one reschedule if the node may be healthy", func(t *testing.T) {
+	t.Run("fails after one reschedule for an unknown scope", func(t *testing.T) {
 		config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, "not-loaded")})
 		config.GPUCount, config.Reschedules = 1, 1
 		expectFinding(t, runOnly(t, "gpu", config), report.Fatal, report.ScopeUnknown, "DriverNotLoaded")
 	})
-	t.Run("stops after three reschedules for a node fault", func(t *testing.T) {
+	t.Run("fails after three reschedules for a node fault", func(t *testing.T) {
 		config := lostGPU(t)
 		config.Reschedules = 2
 		expectExitCode(t, start(t.Context(), t, config)(), report.ExitReschedule, report.Reschedule)
@@ -119,7 +119,7 @@ func TestUntrustedPeer(t *testing.T) {
 	}
 	// join connects to rank 0 as rank 1, and reports whether rank 0 accepted the connection into the group.
 	join := func(t *testing.T, port int, uid string) (conn net.Conn, accepted bool) {
-		waitFor(t, "rank 0 listens", func() bool {
+		waitFor(t, "rank 0 is listening", func() bool {
 			var err error
 			conn, err = net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port+groupPortOffset))
 			return err == nil
@@ -131,7 +131,7 @@ func TestUntrustedPeer(t *testing.T) {
 	expectPassWithRealPeer := func(t *testing.T, port int, first func() report.Report) {
 		second := startPod(t, port, 1)
 		if r := first(); r.Outcome != report.Pass {
-			t.Fatalf("want rank 0 to pass, got:\n%s", r.Text())
+			t.Fatalf("expected rank 0 to pass, got:\n%s", r.Text())
 		}
 		expectExitCode(t, second(), report.ExitPass, report.Pass)
 	}
@@ -167,7 +167,7 @@ func TestUntrustedPeer(t *testing.T) {
 func TestGroup(t *testing.T) {
 	t.Parallel()
 	const hang, crash = "exec sleep 600", "echo 'RuntimeError: boom' >&2; exit 1"
-	t.Run("all pods retry once, and only the failed pod is the cause", func(t *testing.T) {
+	t.Run("all pods retry once and one pod reports the root cause", func(t *testing.T) {
 		t.Parallel()
 		port := freePorts(t)
 		var pods []func() report.Report
@@ -180,14 +180,14 @@ func TestGroup(t *testing.T) {
 			r := wait()
 			expectExitCode(t, r, report.ExitReschedule, report.Reschedule)
 			if got := result(r, "nccl"); got.Attempts != 2 || got.Reason != "AllReduceFailed" || got.Scope == report.ScopeNode {
-				t.Errorf("got %+v, want two failed attempts without blaming the node", got)
+				t.Errorf("got %+v, want 2 failed attempts and a scope other than Node", got)
 			}
 			if r.Scope != report.ScopePeer {
 				causes++
 			}
 		}
 		if causes != 1 {
-			t.Errorf("%d pods report that they are the cause, want 1", causes)
+			t.Errorf("got %d pods with a scope other than Peer, want 1", causes)
 		}
 	})
 	t.Run("a retry can succeed", func(t *testing.T) {
@@ -228,7 +228,7 @@ func TestGroup(t *testing.T) {
 		})
 	}
 	for rank := range 2 {
-		t.Run(fmt.Sprintf("rank %d waits beyond the timeout, then warns", rank), func(t *testing.T) {
+		t.Run(fmt.Sprintf("rank %d warns after the peer timeout", rank), func(t *testing.T) {
 			t.Parallel()
 			config := newConfig(t, nil, jobEnv(freePorts(t), "2", rank)...)
 			config.Timeout, config.PeerTimeout = 3*time.Second, 5*time.Second
@@ -246,7 +246,7 @@ func TestGroup(t *testing.T) {
 		port := freePorts(t)
 		first := start(t.Context(), t, podConfig(t, jobEnv(port, "2", 0), ""))
 		for _, input := range []string{"", "GET / HTTP/1.1\r\n\r\n", `{"kind": "hello", "rank": 7}`, `{"kind": "result", "rank": 1}`} {
-			waitFor(t, "rank 0 listens", func() bool {
+			waitFor(t, "rank 0 is listening", func() bool {
 				conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port+groupPortOffset))
 				if err == nil {
 					t.Cleanup(func() { conn.Close() })
@@ -269,7 +269,7 @@ func TestGroup(t *testing.T) {
 			expectMessage(t, result(r, "torchrun"), "in 2 pods")
 		}
 	})
-	t.Run("a pod that joins a running elastic TrainJob checks itself alone", func(t *testing.T) {
+	t.Run("a pod that joins a running elastic TrainJob runs checks locally", func(t *testing.T) {
 		t.Parallel()
 		port := freePorts(t)
 		rendezvous, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
@@ -282,7 +282,7 @@ func TestGroup(t *testing.T) {
 		expectFinding(t, runOnly(t, "nccl", config), report.Skipped, "", reasonNoPeers)
 		expectFinding(t, runOnly(t, "nccl", podConfig(t, jobEnv(port, "2:4", 3), crash)), report.Reschedule, report.ScopeUnknown, "AllReduceFailed")
 	})
-	t.Run("without PyTorch the pods still wait for each other", func(t *testing.T) {
+	t.Run("pods wait for peers even if PyTorch is not installed", func(t *testing.T) {
 		t.Parallel()
 		port := freePorts(t)
 		var arrived atomic.Bool
@@ -291,7 +291,7 @@ func TestGroup(t *testing.T) {
 		second := start(t.Context(), t, newConfig(t, nil, jobEnv(port, "2", 1)...))
 		for _, r := range []report.Report{start(t.Context(), t, config)(), second()} {
 			if want := "passed: dns; skipped: gpu, cuda, storage, api, nccl, torchrun"; r.Message != want || !arrived.Load() {
-				t.Errorf("got message %q and arrival %t, want %q after rank 1 arrived", r.Message, arrived.Load(), want)
+				t.Errorf("got message %q and arrived = %t, want %q and true", r.Message, arrived.Load(), want)
 			}
 		}
 	})

@@ -102,7 +102,7 @@ func (p storagePath) probe() report.Finding {
 	case errors.Is(err, syscall.EROFS):
 		f.Reason, f.Hint = "StorageReadOnly", "make the volume writable, or set readOnly on its mount"
 	case errors.Is(err, os.ErrPermission):
-		f.Reason, f.Hint = "StoragePermissionDenied", "set fsGroup or runAsUser, or set readOnly on the mount if training only reads it"
+		f.Reason, f.Hint = "StoragePermissionDenied", "set fsGroup or runAsUser, or set readOnly on the mount if write access is not needed"
 	case errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT):
 		f.Reason, f.Hint = "StorageFull", "free up space, or increase the volume's size or quota"
 	default:
@@ -140,7 +140,7 @@ func probeWrite(dir string) (err error) {
 	}
 	read, err := os.ReadFile(name)
 	if err == nil && !bytes.Equal(read, data) {
-		return errors.New("the data read back differs from the data written")
+		return errors.New("data mismatch after writing and reading a test file")
 	}
 	return err
 }

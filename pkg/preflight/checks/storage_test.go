@@ -21,7 +21,7 @@ func TestStorage(t *testing.T) {
 	dir, readOnly := t.TempDir(), t.TempDir()
 	file, missing := filepath.Join(readOnly, "file"), filepath.Join(dir, "missing")
 	writeFile(t, file, "data")
-	t.Run("reports what it verified and leaves no files", func(t *testing.T) {
+	t.Run("reports each path and removes temporary files", func(t *testing.T) {
 		got := runStorage(t, dir, readOnly+":ro", file, os.DevNull)
 		expectFinding(t, got, report.Pass, "", "Passed")
 		expectMessage(t, got, dir+" is writable; "+readOnly+" is readable; "+file+" is readable; /dev/null exists")
@@ -29,14 +29,14 @@ func TestStorage(t *testing.T) {
 			t.Errorf("got error %v and files %v, want an empty directory", err, left)
 		}
 	})
-	t.Run("stops for a required path next to an optional one", func(t *testing.T) {
+	t.Run("fails if a required path is missing", func(t *testing.T) {
 		for _, optional := range []string{dir, missing + "2"} {
 			got := runStorage(t, optional+":optional", missing)
 			expectFinding(t, got, report.Fatal, report.ScopeJob, "StorageMissing")
 			expectMessage(t, got, missing+": ")
 		}
 	})
-	t.Run("warns for an optional path next to a required one", func(t *testing.T) {
+	t.Run("warns if an optional path is missing", func(t *testing.T) {
 		expectFinding(t, runStorage(t, dir, missing+":ro:optional"), report.Warning, report.ScopeJob, "StorageMissing")
 	})
 	t.Run("a storage path overrides a mount", func(t *testing.T) {

@@ -69,7 +69,7 @@ func (c *checker) runTool(ctx context.Context, environ []string, command string,
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.WaitDelay = killDelay // A child process may keep the pipes open.
 	if err := cmd.Start(); err != nil {
-		return toolResult{exitCode: -1, err: fmt.Errorf("start %s: %w", command, err)}
+		return toolResult{exitCode: -1, err: fmt.Errorf("failed to start %s: %w", command, err)}
 	}
 	// Errors are ignored, because the process group may already have exited.
 	signal := func(s syscall.Signal) { _ = syscall.Kill(-cmd.Process.Pid, s) }

@@ -19,7 +19,8 @@ func TestRunTool(t *testing.T) {
 	t.Run("limits the output", func(t *testing.T) {
 		got := runScript(t.Context(), t, "yes | head -c 3000000; echo first >&2; echo last >&2; exit 7")
 		if len(got.stdout) != maxOutput || got.lastLine() != "last" || got.exitCode != 7 {
-			t.Errorf("got %d bytes of stdout, last line %q and exit code %d", len(got.stdout), got.lastLine(), got.exitCode)
+			t.Errorf("got %d bytes of stdout, last line %q and exit code %d, want %d, %q and 7",
+				len(got.stdout), got.lastLine(), got.exitCode, maxOutput, "last")
 		}
 	})
 	t.Run("kills a descendant that keeps the pipes open", func(t *testing.T) {
@@ -44,7 +45,7 @@ func TestRunTool(t *testing.T) {
 		})
 		cancel()
 		if got := <-done; !got.timedOut || got.exitCode != -1 {
-			t.Errorf("got %+v, want a stopped command", got)
+			t.Errorf("got %+v, want a timeout and exit code -1", got)
 		}
 		waitForExit(t, string(pid))
 	})

@@ -26,7 +26,7 @@ const (
 	// maxSmokeProcesses is the maximum number of processes per pod for the torchrun check.
 	maxSmokeProcesses = 8
 
-	hintNetwork = "check the network between the nodes and the NCCL_* and GLOO_* environment variables; the preflight log has PyTorch's output"
+	hintNetwork = "check the network between the nodes and the NCCL_* and GLOO_* environment variables; see the preflight log for details"
 )
 
 // torchInstallation describes the PyTorch installation in the image.
@@ -57,7 +57,7 @@ func (c *checker) findTorch(ctx context.Context) torchInstallation {
 
 // nccl runs an all-reduce across all pods, with one process per GPU. It does not use torchrun, which is checked separately.
 func (c *checker) nccl(ctx context.Context) report.Finding {
-	return c.jointCheck(ctx, func(ctx context.Context, host, port string) report.Finding {
+	return c.runDistributed(ctx, func(ctx context.Context, host, port string) report.Finding {
 		size := defaultBytes
 		if c.MinBusBandwidth > 0 {
 			size = bandwidthBytes
@@ -87,7 +87,7 @@ func busBandwidth(bytes, processes int, seconds float64) float64 {
 
 // torchrun launches the configured number of processes in each pod and runs a small all-reduce.
 func (c *checker) torchrun(ctx context.Context) report.Finding {
-	return c.jointCheck(ctx, func(ctx context.Context, host, port string) report.Finding {
+	return c.runDistributed(ctx, func(ctx context.Context, host, port string) report.Finding {
 		command := []string{"torchrun"}
 		if c.lookPath("torchrun") == "" {
 			command = []string{c.torch.python, "-m", "torch.distributed.run"}
@@ -104,12 +104,12 @@ func (c *checker) torchrun(ctx context.Context) report.Finding {
 	})
 }
 
-// jointCheck waits for the other pods and runs a distributed check. host and port are the PyTorch rendezvous endpoint.
+// runDistributed waits for the peer pods and runs check in all of them. host and port are the PyTorch rendezvous endpoint.
 // It acts as a barrier even if PyTorch is not installed, so that training starts only after all pods pass their local checks.
-func (c *checker) jointCheck(ctx context.Context, check func(ctx context.Context, host, port string) report.Finding) report.Finding {
+func (c *checker) runDistributed(ctx context.Context, check func(ctx context.Context, host, port string) report.Finding) report.Finding {
 	if err := c.joinGroup(ctx); err != nil {
-		return fail(report.Retryable, report.ScopeUnknown, "PeerUnreachable", "cannot connect the pods through rank 0: "+err.Error(),
-			"check NetworkPolicies and the network between this node and the node of rank 0")
+		return fail(report.Retryable, report.ScopeUnknown, "PeerUnreachable", "failed to rendezvous with peer pods through rank 0: "+err.Error(),
+			"check NetworkPolicies and the network connectivity to the rank 0 pod")
 	}
 	incomplete := c.group.incomplete
 	if c.findTorch(ctx).python == "" {
@@ -127,7 +127,7 @@ func (c *checker) jointCheck(ctx context.Context, check func(ctx context.Context
 	})
 	if f.Status == report.StatusPass && incomplete != nil {
 		f = *incomplete
-		f.Message += "; the check passed only within this pod"
+		f.Message += "; the check passed locally, without peer pods"
 	}
 	return f
 }
@@ -202,7 +202,7 @@ var torchErrors = []struct {
 	},
 	{
 		regexp.MustCompile(`Duplicate GPU detected`),
-		warn(report.ScopeJob, "GPUShared", "", "two pods have time slices of one GPU, which NCCL does not support; train with gloo"),
+		warn(report.ScopeJob, "GPUShared", "", "NCCL does not support pods that share a time-sliced GPU; use the gloo backend"),
 	},
 }
 

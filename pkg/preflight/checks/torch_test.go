@@ -105,7 +105,7 @@ if any(arg.endswith("allreduce.py") for arg in sys.argv[:1]):
 		config.MinBusBandwidth = 0.001
 		expectMessage(t, runOnly(t, "nccl", config), "2 processes in 1 pods, bus bandwidth")
 	})
-	t.Run("identifies the pod with a wrong interface", func(t *testing.T) {
+	t.Run("identifies the pod with an invalid network interface", func(t *testing.T) {
 		port := freePorts(t)
 		first := start(t.Context(), t, pod(t, jobEnv(port, "2", 0)))
 		second := start(t.Context(), t, pod(t, jobEnv(port, "2", 1), "GLOO_SOCKET_IFNAME=nope"))

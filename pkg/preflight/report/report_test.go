@@ -63,7 +63,7 @@ func TestCompactLargeReport(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(compact.Checks) != 7 || compact.Checks[0].Status != StatusSkipped {
-			t.Errorf("got checks %+v, want all seven, starting with the skipped one", compact.Checks)
+			t.Errorf("got checks %+v, want 7 checks with the first one skipped", compact.Checks)
 		}
 		if compact.Reason != r.Reason || compact.Scope != ScopeNode || compact.Hint != r.Hint || !strings.HasPrefix(compact.Message, "check0: ä<") {
 			t.Errorf("top-level fields changed: %+v", compact)
@@ -119,7 +119,7 @@ func TestSchemaValidReports(t *testing.T) {
 		}
 		for form, data := range map[string][]byte{"full": full, "compact": compact} {
 			if err := validate(schema, data); err != nil {
-				t.Errorf("%s %s: %v", form, name, err)
+				t.Errorf("failed to validate the %s %s report: %v", form, name, err)
 			}
 		}
 	}
