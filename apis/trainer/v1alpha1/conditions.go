@@ -11,7 +11,8 @@ const (
 	TrainJobPending TrainJobState = "Pending"
 	// TrainJobSuspended means that spec.suspend is true.
 	TrainJobSuspended TrainJobState = "Suspended"
-	// TrainJobRunning means that the training pods are ready or, before they start, another Job's pods are.
+	// TrainJobRunning means that the training pods are ready. Before training starts, it means that all pods of
+	// another Job, such as an initializer, are ready.
 	TrainJobRunning TrainJobState = "Running"
 	// TrainJobComplete means that the TrainJob finished successfully. It is a terminal state.
 	TrainJobComplete TrainJobState = "Complete"
@@ -39,7 +40,7 @@ const (
 	ReasonWaitingForClaimTemplate = "WaitingForClaimTemplate"
 	// ReasonWaitingForPods means that the JobSet exists, but its pods are not ready.
 	ReasonWaitingForPods = "WaitingForPods"
-	// ReasonExternalRuntime means that the TrainJob is waiting for the controller of its external runtime.
+	// ReasonExternalRuntime means that the TrainJob is waiting for the external runtime's controller.
 	ReasonExternalRuntime = "ExternalRuntime"
 )
 

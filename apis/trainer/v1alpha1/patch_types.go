@@ -5,14 +5,14 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// RuntimePatch holds one manager's changes to the runtime's template.
+// RuntimePatch is a patch to the runtime's template, owned by a single manager.
 type RuntimePatch struct {
 	// manager identifies the owner of this entry. It is a domain-prefixed path, such as
 	// "kueue.x-k8s.io/manager".
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/[A-Za-z0-9/._~%!$&\\'()*+,;=:-]+$')",message="manager must be a domain-prefixed path: use a name such as example.com/me"
-	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="manager is immutable: remove the entry while the TrainJob is suspended and add it again"
+	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="manager is immutable: suspend the TrainJob, then remove and re-add the patch"
 	// +required
 	Manager string `json:"manager,omitempty"`
 
@@ -20,14 +20,14 @@ type RuntimePatch struct {
 	// +optional
 	Time *metav1.Time `json:"time,omitempty"`
 
-	// trainingRuntimeSpec holds the changes. Its structure mirrors the runtime's spec.
+	// trainingRuntimeSpec is the patch to apply. Its structure mirrors the runtime's spec.
 	// +optional
 	TrainingRuntimeSpec *TrainingRuntimeSpecPatch `json:"trainingRuntimeSpec,omitempty"`
 }
 
 // TrainingRuntimeSpecPatch mirrors TrainingRuntimeSpec.
 type TrainingRuntimeSpecPatch struct {
-	// template changes the JobSet template.
+	// template patches the JobSet template.
 	// +optional
 	Template *JobSetTemplatePatch `json:"template,omitempty"`
 }
@@ -38,14 +38,14 @@ type JobSetTemplatePatch struct {
 	// +optional
 	Metadata *metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// spec changes the JobSet's spec.
+	// spec patches the JobSet's spec.
 	// +optional
 	Spec *JobSetSpecPatch `json:"spec,omitempty"`
 }
 
 // JobSetSpecPatch mirrors JobSetSpec.
 type JobSetSpecPatch struct {
-	// replicatedJobs changes the runtime's replicated jobs by name.
+	// replicatedJobs patches the runtime's replicated jobs by name.
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=100
@@ -53,7 +53,7 @@ type JobSetSpecPatch struct {
 	ReplicatedJobs []ReplicatedJobPatch `json:"replicatedJobs,omitempty"`
 }
 
-// ReplicatedJobPatch changes one replicated job.
+// ReplicatedJobPatch patches one replicated job.
 type ReplicatedJobPatch struct {
 	// name is the name of a replicated job in the runtime.
 	// +kubebuilder:validation:MinLength=1
@@ -62,7 +62,7 @@ type ReplicatedJobPatch struct {
 	// +required
 	Name string `json:"name,omitempty"`
 
-	// template changes the Job template.
+	// template patches the Job template.
 	// +optional
 	Template *JobTemplatePatch `json:"template,omitempty"`
 }
@@ -73,14 +73,14 @@ type JobTemplatePatch struct {
 	// +optional
 	Metadata *metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// spec changes the Job's spec.
+	// spec patches the Job's spec.
 	// +optional
 	Spec *JobSpecPatch `json:"spec,omitempty"`
 }
 
 // JobSpecPatch mirrors a Job's spec.
 type JobSpecPatch struct {
-	// template changes the pod template.
+	// template patches the pod template.
 	// +optional
 	Template *PodTemplatePatch `json:"template,omitempty"`
 }
@@ -91,18 +91,18 @@ type PodTemplatePatch struct {
 	// +optional
 	Metadata *metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// spec changes the pod's spec.
+	// spec patches the pod's spec.
 	// +optional
 	Spec *PodSpecPatch `json:"spec,omitempty"`
 }
 
 // PodSpecPatch holds the pod fields that a manager can change. Once the JobSet exists, only
 // nodeSelector, tolerations and schedulingGates can change. To correct an immutable field before the
-// TrainJob first starts, remove the manager's entry while the TrainJob is suspended and add it again.
+// TrainJob first starts, suspend the TrainJob, then remove and re-add the patch.
 type PodSpecPatch struct {
 	// serviceAccountName replaces the service account.
 	// +kubebuilder:validation:MaxLength=253
-	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="serviceAccountName of a patch is immutable: remove the entry while the TrainJob is suspended and add it again"
+	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="serviceAccountName is immutable: suspend the TrainJob, then remove and re-add the patch"
 	// +optional
 	ServiceAccountName *string `json:"serviceAccountName,omitempty"`
 
@@ -110,25 +110,25 @@ type PodSpecPatch struct {
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=128
-	// +kubebuilder:validation:XValidation:rule="self.map(v, v.name) == oldSelf.map(v, v.name)",message="volumes of a patch are immutable: remove the entry while the TrainJob is suspended and add it again"
+	// +kubebuilder:validation:XValidation:rule="self.map(v, v.name) == oldSelf.map(v, v.name)",message="volumes is immutable: suspend the TrainJob, then remove and re-add the patch"
 	// +optional
 	Volumes []corev1.Volume `json:"volumes,omitempty"`
 
-	// initContainers changes init containers by name.
+	// initContainers patches init containers by name.
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=64
-	// +kubebuilder:validation:XValidation:rule="self.map(c, c.name) == oldSelf.map(c, c.name)",message="initContainers of a patch are immutable: remove the entry while the TrainJob is suspended and add it again"
-	// +kubebuilder:validation:XValidation:rule="self.map(c, [size(has(c.env) ? c.env : []), size(has(c.volumeMounts) ? c.volumeMounts : [])]) == oldSelf.map(c, [size(has(c.env) ? c.env : []), size(has(c.volumeMounts) ? c.volumeMounts : [])])",message="initContainers of a patch are immutable: remove the entry while the TrainJob is suspended and add it again"
+	// +kubebuilder:validation:XValidation:rule="self.map(c, c.name) == oldSelf.map(c, c.name)",message="initContainers is immutable: suspend the TrainJob, then remove and re-add the patch"
+	// +kubebuilder:validation:XValidation:rule="self.map(c, [size(has(c.env) ? c.env : []), size(has(c.volumeMounts) ? c.volumeMounts : [])]) == oldSelf.map(c, [size(has(c.env) ? c.env : []), size(has(c.volumeMounts) ? c.volumeMounts : [])])",message="initContainers is immutable: suspend the TrainJob, then remove and re-add the patch"
 	// +optional
 	InitContainers []ContainerPatch `json:"initContainers,omitempty"`
 
-	// containers changes containers by name.
+	// containers patches containers by name.
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=64
-	// +kubebuilder:validation:XValidation:rule="self.map(c, c.name) == oldSelf.map(c, c.name)",message="containers of a patch are immutable: remove the entry while the TrainJob is suspended and add it again"
-	// +kubebuilder:validation:XValidation:rule="self.map(c, [size(has(c.env) ? c.env : []), size(has(c.volumeMounts) ? c.volumeMounts : [])]) == oldSelf.map(c, [size(has(c.env) ? c.env : []), size(has(c.volumeMounts) ? c.volumeMounts : [])])",message="containers of a patch are immutable: remove the entry while the TrainJob is suspended and add it again"
+	// +kubebuilder:validation:XValidation:rule="self.map(c, c.name) == oldSelf.map(c, c.name)",message="containers is immutable: suspend the TrainJob, then remove and re-add the patch"
+	// +kubebuilder:validation:XValidation:rule="self.map(c, [size(has(c.env) ? c.env : []), size(has(c.volumeMounts) ? c.volumeMounts : [])]) == oldSelf.map(c, [size(has(c.env) ? c.env : []), size(has(c.volumeMounts) ? c.volumeMounts : [])])",message="containers is immutable: suspend the TrainJob, then remove and re-add the patch"
 	// +optional
 	Containers []ContainerPatch `json:"containers,omitempty"`
 
@@ -136,12 +136,12 @@ type PodSpecPatch struct {
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=64
-	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="imagePullSecrets of a patch are immutable: remove the entry while the TrainJob is suspended and add it again"
+	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="imagePullSecrets is immutable: suspend the TrainJob, then remove and re-add the patch"
 	// +optional
 	ImagePullSecrets []corev1.LocalObjectReference `json:"imagePullSecrets,omitempty"`
 
 	// securityContext is merged into the pod's security context.
-	// +kubebuilder:validation:XValidation:rule="self.?runAsUser.orValue(-1) == oldSelf.?runAsUser.orValue(-1) && self.?runAsGroup.orValue(-1) == oldSelf.?runAsGroup.orValue(-1) && self.?fsGroup.orValue(-1) == oldSelf.?fsGroup.orValue(-1) && self.?runAsNonRoot.orValue(false) == oldSelf.?runAsNonRoot.orValue(false)",message="securityContext of a patch is immutable: remove the entry while the TrainJob is suspended and add it again"
+	// +kubebuilder:validation:XValidation:rule="self.?runAsUser.orValue(-1) == oldSelf.?runAsUser.orValue(-1) && self.?runAsGroup.orValue(-1) == oldSelf.?runAsGroup.orValue(-1) && self.?fsGroup.orValue(-1) == oldSelf.?fsGroup.orValue(-1) && self.?runAsNonRoot.orValue(false) == oldSelf.?runAsNonRoot.orValue(false)",message="securityContext is immutable: suspend the TrainJob, then remove and re-add the patch"
 	// +optional
 	SecurityContext *corev1.PodSecurityContext `json:"securityContext,omitempty"`
 
@@ -183,12 +183,12 @@ type PodSpecPatch struct {
 
 	// terminationGracePeriodSeconds replaces the pod's termination grace period.
 	// +kubebuilder:validation:Minimum=0
-	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="terminationGracePeriodSeconds of a patch is immutable: remove the entry while the TrainJob is suspended and add it again"
+	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="terminationGracePeriodSeconds is immutable: suspend the TrainJob, then remove and re-add the patch"
 	// +optional
 	TerminationGracePeriodSeconds *int64 `json:"terminationGracePeriodSeconds,omitempty"`
 }
 
-// ContainerPatch changes one container.
+// ContainerPatch patches one container.
 type ContainerPatch struct {
 	// name is the name of a container in the runtime.
 	// +kubebuilder:validation:MinLength=1

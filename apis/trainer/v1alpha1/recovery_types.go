@@ -23,7 +23,7 @@ type Failure struct {
 	// +required
 	Reason string `json:"reason"`
 
-	// message has the details, such as the end of the container's termination message.
+	// message is a human-readable description of the failure, such as the tail of the container's termination message.
 	// +kubebuilder:validation:MaxLength=4096
 	// +optional
 	Message string `json:"message,omitempty"`
@@ -67,7 +67,7 @@ type Failure struct {
 	Time metav1.Time `json:"time"`
 }
 
-// These are the values of status.lastFailure.reason, in addition to the kubelet's and those of a stall.
+// These are the values of status.lastFailure.reason. It can also be a kubelet reason or a StallReason.
 const (
 	// FailureError means that a container exited with a non-zero code.
 	FailureError = "Error"
@@ -85,23 +85,23 @@ const (
 	FailurePeerFailed = "PeerFailed"
 )
 
-// StallReason is the rule by which a TrainJob is stalled.
+// StallReason is the reason why a TrainJob is considered stalled.
 // +kubebuilder:validation:Enum=PodsNotReady;NoProgress;NodeLost
 type StallReason string
 
 const (
-	// StallPodsNotReady means that the training pods were ready in this attempt and no longer are, or
-	// that a pod does not terminate.
+	// StallPodsNotReady means that the training pods became unready after being ready in this attempt, or
+	// that a pod is stuck terminating.
 	StallPodsNotReady StallReason = "PodsNotReady"
-	// StallNoProgress means that the training code has reported progress before and is now silent.
+	// StallNoProgress means that the training code has stopped reporting progress.
 	StallNoProgress StallReason = "NoProgress"
 	// StallNodeLost means that the node of a training pod has stopped responding.
 	StallNodeLost StallReason = FailureNodeLost
 )
 
-// Stall describes why a TrainJob holds its resources without training.
+// Stall describes a TrainJob that is consuming resources but not making progress.
 type Stall struct {
-	// reason is the rule by which the TrainJob is stalled.
+	// reason is the reason why the TrainJob is considered stalled.
 	// +required
 	Reason StallReason `json:"reason"`
 
@@ -120,10 +120,10 @@ type Stall struct {
 	DeadlineExceeded bool `json:"deadlineExceeded,omitempty"`
 }
 
-// TimeSpent divides a TrainJob's age by state. The four durations add up to the time from its creation
-// to lastUpdateTime. The time since then belongs to the current state.
+// TimeSpent records how long a TrainJob has spent in each state. The four durations add up to the time from
+// its creation to lastUpdateTime. Time after lastUpdateTime is spent in the current state and is not yet included.
 type TimeSpent struct {
-	// pendingSeconds is the time spent Pending, unless stalled.
+	// pendingSeconds is the time spent Pending, excluding stalls.
 	// +optional
 	PendingSeconds int64 `json:"pendingSeconds,omitempty"`
 
@@ -131,11 +131,11 @@ type TimeSpent struct {
 	// +optional
 	SuspendedSeconds int64 `json:"suspendedSeconds,omitempty"`
 
-	// runningSeconds is the time spent Running, unless stalled.
+	// runningSeconds is the time spent Running, excluding stalls.
 	// +optional
 	RunningSeconds int64 `json:"runningSeconds,omitempty"`
 
-	// stalledSeconds is the time spent in stalls that status.stall reported.
+	// stalledSeconds is the time spent stalled, as reported in status.stall.
 	// +optional
 	StalledSeconds int64 `json:"stalledSeconds,omitempty"`
 
@@ -143,7 +143,7 @@ type TimeSpent struct {
 	// +optional
 	GPUSeconds int64 `json:"gpuSeconds,omitempty"`
 
-	// lastUpdateTime is the time up to which the other fields count.
+	// lastUpdateTime is the last time the durations were updated.
 	// +required
 	LastUpdateTime metav1.Time `json:"lastUpdateTime"`
 }

@@ -73,9 +73,9 @@ type TrainingRuntimeList struct {
 // +kubebuilder:validation:XValidation:rule="!self.?template.spec.replicatedJobs.hasValue() || self.template.spec.replicatedJobs.filter(j, j.template.?metadata.labels['trainer.kubeflow.org/trainjob-ancestor-step'].orValue(\"\") == 'trainer').size() <= 1",message="only one replicatedJob can have the label trainer.kubeflow.org/trainjob-ancestor-step: trainer: remove it from the others",fieldPath=".template.spec.replicatedJobs"
 // +kubebuilder:validation:XValidation:rule="!self.?template.spec.replicatedJobs.hasValue() || self.template.spec.replicatedJobs.filter(j, j.template.?metadata.labels['trainer.kubeflow.org/trainjob-ancestor-step'].orValue(\"\") == 'dataset-initializer').size() <= 1",message="only one replicatedJob can have the label trainer.kubeflow.org/trainjob-ancestor-step: dataset-initializer: remove it from the others",fieldPath=".template.spec.replicatedJobs"
 // +kubebuilder:validation:XValidation:rule="!self.?template.spec.replicatedJobs.hasValue() || self.template.spec.replicatedJobs.filter(j, j.template.?metadata.labels['trainer.kubeflow.org/trainjob-ancestor-step'].orValue(\"\") == 'model-initializer').size() <= 1",message="only one replicatedJob can have the label trainer.kubeflow.org/trainjob-ancestor-step: model-initializer: remove it from the others",fieldPath=".template.spec.replicatedJobs"
-// +kubebuilder:validation:XValidation:rule="has(self.template) && has(self.template.spec) && has(self.template.spec.replicatedJobs) && self.template.spec.replicatedJobs.size() > 0",message="the template has no replicated jobs: add the trainer job",fieldPath=".template.spec.replicatedJobs"
+// +kubebuilder:validation:XValidation:rule="has(self.template) && has(self.template.spec) && has(self.template.spec.replicatedJobs) && self.template.spec.replicatedJobs.size() > 0",message="the template must have at least one replicated job",fieldPath=".template.spec.replicatedJobs"
 // +kubebuilder:validation:XValidation:rule="!has(self.template) || !has(self.template.spec) || !has(self.template.spec.network) || !has(self.template.spec.network.subdomain) || self.template.spec.network.subdomain.size() == 0 || self.template.spec.network.subdomain.matches('^[a-z]([-a-z0-9]{0,61}[a-z0-9])?$')",message="the subdomain must be a valid Service name: use at most 63 lowercase letters, digits and '-', beginning with a letter",fieldPath=".template.spec.network.subdomain"
-// +kubebuilder:validation:XValidation:rule="!has(self.scheduling) || !has(self.podGroupPolicy)",message="scheduling and podGroupPolicy select different schedulers: remove one of them",fieldPath=".scheduling"
+// +kubebuilder:validation:XValidation:rule="!has(self.scheduling) || !has(self.podGroupPolicy)",message="scheduling and podGroupPolicy are mutually exclusive: remove one of them",fieldPath=".scheduling"
 // +kubebuilder:validation:MinProperties=1
 type TrainingRuntimeSpec struct {
 	// mlPolicy configures the machine learning framework.
@@ -86,14 +86,14 @@ type TrainingRuntimeSpec struct {
 	// +optional
 	PodGroupPolicy *PodGroupPolicy `json:"podGroupPolicy,omitempty"`
 
-	// scheduling enables gang scheduling with kube-scheduler. An empty value makes one gang of the pods that
-	// start together with the trainer job. It requires Kubernetes 1.37 or later with the GenericWorkload
+	// scheduling enables gang scheduling with kube-scheduler. If it is empty, all pods that start together
+	// with the trainer job form a single gang. It requires Kubernetes 1.37 or later with the GenericWorkload
 	// feature gate, and cannot be combined with podGroupPolicy.
 	// +optional
 	Scheduling *Scheduling `json:"scheduling,omitempty"`
 
 	// runPolicy provides default time limits for TrainJobs. They are copied to a TrainJob's
-	// status.lifecycle with its first snapshot, so later changes do not affect existing TrainJobs.
+	// status.lifecycle when its first snapshot is taken, so later changes do not affect existing TrainJobs.
 	// +optional
 	RunPolicy *RunPolicy `json:"runPolicy,omitempty"`
 
@@ -122,7 +122,7 @@ type RunPolicy struct {
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
 }
 
-// JobSetTemplateSpec is the template of a JobSet. The JobSet gets the TrainJob's name and namespace.
+// JobSetTemplateSpec is the template of a JobSet. The JobSet has the same name and namespace as the TrainJob.
 // +kubebuilder:validation:MinProperties=1
 type JobSetTemplateSpec struct {
 	// metadata holds the JobSet's labels and annotations.
@@ -134,9 +134,9 @@ type JobSetTemplateSpec struct {
 	Spec jobsetv1alpha2.JobSetSpec `json:"spec,omitempty"`
 }
 
-// MLPolicy configures at most one machine learning framework. Without one, only numNodes applies.
+// MLPolicy configures at most one machine learning framework. If no framework is set, only numNodes applies.
 // +kubebuilder:validation:XValidation:rule="[has(self.torch), has(self.mpi), has(self.jax), has(self.xgboost), has(self.flux)].filter(x, x).size() <= 1",message="only one of torch, mpi, jax, xgboost and flux may be set: remove the others"
-// +kubebuilder:validation:XValidation:rule="!has(self.numNodes) || !has(self.torch) || !has(self.torch.elasticPolicy) || (self.torch.elasticPolicy.minNodes <= self.numNodes && self.numNodes <= self.torch.elasticPolicy.maxNodes)",message="numNodes must be between minNodes and maxNodes of torch.elasticPolicy: change it or the bounds",fieldPath=".numNodes"
+// +kubebuilder:validation:XValidation:rule="!has(self.numNodes) || !has(self.torch) || !has(self.torch.elasticPolicy) || (self.torch.elasticPolicy.minNodes <= self.numNodes && self.numNodes <= self.torch.elasticPolicy.maxNodes)",message="numNodes must be between minNodes and maxNodes of torch.elasticPolicy",fieldPath=".numNodes"
 type MLPolicy struct {
 	// numNodes is the default number of training nodes.
 	// +kubebuilder:validation:Minimum=0
@@ -176,21 +176,21 @@ type TorchMLPolicySource struct {
 	// +optional
 	EnvInjection *EnvInjection `json:"envInjection,omitempty"`
 
-	// elasticPolicy makes a TrainJob's spec.trainer.numNodes mutable. The nodes use torchrun's c10d
+	// elasticPolicy makes a TrainJob's spec.trainer.numNodes mutable. The training nodes use torchrun's c10d
 	// rendezvous.
 	// +optional
 	ElasticPolicy *ElasticPolicy `json:"elasticPolicy,omitempty"`
 }
 
 // ElasticPolicy defines the bounds within which a running TrainJob can be scaled.
-// +kubebuilder:validation:XValidation:rule="self.minNodes <= self.maxNodes",message="minNodes must not be greater than maxNodes: lower it, or raise maxNodes"
+// +kubebuilder:validation:XValidation:rule="self.minNodes <= self.maxNodes",message="minNodes must not be greater than maxNodes"
 type ElasticPolicy struct {
-	// minNodes is the minimum number of nodes that training needs.
+	// minNodes is the minimum number of training nodes.
 	// +kubebuilder:validation:Minimum=1
 	// +required
 	MinNodes int32 `json:"minNodes,omitempty"`
 
-	// maxNodes is the maximum number of nodes.
+	// maxNodes is the maximum number of training nodes.
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=100000
 	// +required
@@ -204,7 +204,7 @@ type ElasticPolicy struct {
 	MaxRestarts *int32 `json:"maxRestarts,omitempty"`
 }
 
-// EnvInjection lists the containers that get the rendezvous environment variables.
+// EnvInjection lists the containers that receive the rendezvous environment variables.
 type EnvInjection struct {
 	// targets lists the containers, with one entry per replicated job.
 	// +listType=map
@@ -224,14 +224,14 @@ type EnvInjectionTarget struct {
 	JobName string `json:"jobName,omitempty"`
 
 	// containerNames lists init containers, native sidecars or containers of the replicated job. It must not
-	// include `node`, which always gets the environment variables.
+	// include `node`, because the environment variables are always injected into that container.
 	// +listType=set
 	// +kubebuilder:validation:MinItems=1
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:MinLength=1
 	// +kubebuilder:validation:items:MaxLength=63
 	// +kubebuilder:validation:items:Pattern=`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`
-	// +kubebuilder:validation:XValidation:rule="!self.exists(c, c == 'node')",message="the container node always has these environment variables: remove it from containerNames"
+	// +kubebuilder:validation:XValidation:rule="!self.exists(c, c == 'node')",message="containerNames must not include node, because the environment variables are always injected into that container"
 	// +required
 	ContainerNames []string `json:"containerNames,omitempty"`
 }
@@ -252,7 +252,7 @@ const (
 
 // MPIMLPolicySource configures MPI.
 type MPIMLPolicySource struct {
-	// numProcPerNode is the number of slots of each node in the hostfile.
+	// numProcPerNode is the number of slots per training node in the hostfile.
 	// +kubebuilder:default=1
 	// +kubebuilder:validation:Minimum=1
 	// +optional

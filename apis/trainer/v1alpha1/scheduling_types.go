@@ -18,10 +18,10 @@ type Scheduling struct {
 
 // ReplicatedJobScheduling defines the PodGroup of one or more replicated jobs.
 // +kubebuilder:validation:XValidation:rule="!has(self.job) || !(has(self.schedulingPolicy) || has(self.schedulingConstraints) || has(self.disruptionMode))",message="job cannot be combined with the entry's schedulingPolicy, schedulingConstraints or disruptionMode: move these fields into job",fieldPath=".job"
-// +kubebuilder:validation:XValidation:rule="!has(self.job) || self.targetReplicatedJobs.size() == 1",message="an entry with job must have exactly one target: add an entry for each replicated job",fieldPath=".targetReplicatedJobs"
+// +kubebuilder:validation:XValidation:rule="!has(self.job) || self.targetReplicatedJobs.size() == 1",message="targetReplicatedJobs must have exactly one target when job is set: add an entry for each replicated job",fieldPath=".targetReplicatedJobs"
 type ReplicatedJobScheduling struct {
 	// targetReplicatedJobs lists the replicated jobs whose pods share the PodGroup. A replicated job can be
-	// the target of only one entry. A target that waits for another target does not count toward the gang size.
+	// the target of only one entry. A target that depends on another target does not count toward the gang size.
 	// +listType=set
 	// +kubebuilder:validation:MinItems=1
 	// +kubebuilder:validation:MaxItems=50
@@ -45,7 +45,7 @@ type JobScheduling struct {
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=4
-	// +kubebuilder:validation:XValidation:rule="self.all(c, has(c.resourceClaimName) != has(c.resourceClaimTemplateName))",message="each claim needs exactly one source: set either resourceClaimName or resourceClaimTemplateName"
+	// +kubebuilder:validation:XValidation:rule="self.all(c, has(c.resourceClaimName) != has(c.resourceClaimTemplateName))",message="each claim must set either resourceClaimName or resourceClaimTemplateName, but not both"
 	// +optional
 	ResourceClaims []corev1.PodResourceClaim `json:"resourceClaims,omitempty"`
 }
@@ -86,7 +86,7 @@ type BasicSchedulingPolicy struct{}
 
 // SchedulingConstraints restricts the placement of a PodGroup.
 type SchedulingConstraints struct {
-	// topology keeps all pods in one topology domain, such as a rack. Kubernetes supports one constraint. It
+	// topology places all pods in one topology domain, such as a rack. Kubernetes supports one constraint. It
 	// requires the TopologyAwareWorkloadScheduling feature gate.
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=1
@@ -111,7 +111,7 @@ type DisruptionMode struct {
 	// +optional
 	All *AllDisruptionMode `json:"all,omitempty"`
 
-	// single allows each pod to be disrupted on its own.
+	// single allows each pod to be disrupted independently.
 	// +optional
 	Single *SingleDisruptionMode `json:"single,omitempty"`
 }

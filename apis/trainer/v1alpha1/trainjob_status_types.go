@@ -49,17 +49,17 @@ type TrainJobStatus struct {
 	// +optional
 	LastProgressTime *metav1.Time `json:"lastProgressTime,omitempty"`
 
-	// attempt is set from when the training pods are first ready until they finish, are restarted or are
-	// suspended.
+	// attempt describes the current attempt. It is set when the training pods first become ready, and cleared
+	// when they finish, are restarted or are suspended.
 	// +optional
 	Attempt *Attempt `json:"attempt,omitempty"`
 
-	// lastFailure is the root cause of the most recent failed attempt. It outlives the pods.
+	// lastFailure is the root cause of the most recent failed attempt. It is retained after the pods are deleted.
 	// +optional
 	LastFailure *Failure `json:"lastFailure,omitempty"`
 
-	// stall is set once training has been stalled for half of progressDeadlineSeconds. Without that
-	// deadline, it is set once the pods have not been ready for five minutes.
+	// stall is set once training has been stalled for half of progressDeadlineSeconds. If there is no
+	// progress deadline, it is set once the pods have not been ready for five minutes.
 	// +optional
 	Stall *Stall `json:"stall,omitempty"`
 
@@ -71,9 +71,9 @@ type TrainJobStatus struct {
 	// +optional
 	Preflight *PreflightStatus `json:"preflight,omitempty"`
 
-	// blockedBy identifies the object that keeps the pods from starting or from reaching each other. Unlike
-	// an event, it does not expire: it is cleared once the problem is resolved. A failed TrainJob keeps the
-	// last value.
+	// blockedBy identifies the object that prevents the pods from starting or from reaching each other. Unlike
+	// an event, it does not expire: it is cleared once the problem is resolved. If the TrainJob fails, the
+	// last value is retained.
 	// +optional
 	BlockedBy *Blocker `json:"blockedBy,omitempty"`
 
@@ -86,7 +86,8 @@ type TrainJobStatus struct {
 	// +optional
 	FirstRunningTime *metav1.Time `json:"firstRunningTime,omitempty"`
 
-	// resumeTime is when the TrainJob was last observed resuming. It is unset if it was never resumed.
+	// resumeTime is when the controller last observed that the TrainJob was resumed.
+	// It is unset if it was never resumed.
 	// +optional
 	ResumeTime *metav1.Time `json:"resumeTime,omitempty"`
 
@@ -125,12 +126,12 @@ type TrainJobStatus struct {
 	RuntimeSnapshot *RuntimeSnapshotReference `json:"runtimeSnapshot,omitempty"`
 
 	// lifecycle holds the enforced time limits (KEP-2899). They are recorded at the first sync from the
-	// spec or, by default, the runtime's runPolicy. Later updates of the spec do not affect them.
+	// spec, and default to the runtime's runPolicy. Later updates to the spec do not affect them.
 	// +optional
 	Lifecycle *LifecycleLimits `json:"lifecycle,omitempty"`
 }
 
-// ClaimTemplateStatus is the number of GPUs that a container gets from a ResourceClaimTemplate.
+// ClaimTemplateStatus records the number of GPUs that a ResourceClaimTemplate provides to a container.
 type ClaimTemplateStatus struct {
 	// name is the name of the ResourceClaimTemplate, which is in the TrainJob's namespace.
 	// +kubebuilder:validation:MaxLength=253
@@ -175,7 +176,7 @@ type ElasticStatus struct {
 // PreflightStatus is the result of the preflight checks on a TrainJob's nodes.
 type PreflightStatus struct {
 	// outcome is the most severe outcome of any node. With Skipped, Pass or Warning, training starts.
-	// Retryable repeats the checks, Reschedule moves the rank to another node, and Fatal fails the TrainJob.
+	// Retryable repeats the checks, Reschedule moves the rank to another Kubernetes node, and Fatal fails the TrainJob.
 	// +kubebuilder:validation:Enum=Skipped;Pass;Warning;Retryable;Reschedule;Fatal
 	// +required
 	Outcome string `json:"outcome"`
@@ -262,7 +263,7 @@ type RuntimeSnapshotReference struct {
 
 // LifecycleLimits holds the enforced time limits of a TrainJob.
 type LifecycleLimits struct {
-	// ttlSecondsAfterFinished is the enforced TTL. If unset, the finished TrainJob is kept.
+	// ttlSecondsAfterFinished is the enforced TTL. If unset, the TrainJob is not deleted automatically.
 	// +optional
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
 

@@ -28,7 +28,7 @@ import (
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.activeDeadlineSeconds) || self.spec.activeDeadlineSeconds == oldSelf.spec.?activeDeadlineSeconds.orValue(oldSelf.?status.lifecycle.activeDeadlineSeconds.orValue(-1))",message="spec.activeDeadlineSeconds is immutable: recreate the TrainJob to change it",fieldPath=".spec.activeDeadlineSeconds"
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.progressDeadlineSeconds) || self.spec.progressDeadlineSeconds == oldSelf.spec.?progressDeadlineSeconds.orValue(oldSelf.?status.lifecycle.progressDeadlineSeconds.orValue(-1))",message="spec.progressDeadlineSeconds is immutable: recreate the TrainJob to change it",fieldPath=".spec.progressDeadlineSeconds"
 // +kubebuilder:validation:XValidation:rule="(has(self.spec.trainer) && has(self.spec.trainer.numNodes) ? self.spec.trainer.numNodes : -1) == (has(oldSelf.spec.trainer) && has(oldSelf.spec.trainer.numNodes) ? oldSelf.spec.trainer.numNodes : -1) || (has(oldSelf.status) && has(oldSelf.status.elastic))",message="spec.trainer.numNodes is immutable, because the runtime has no elasticPolicy: recreate the TrainJob to change it",fieldPath=".spec.trainer.numNodes"
-// +kubebuilder:validation:XValidation:rule="self.spec.?trainer.numNodes.orValue(-1) == oldSelf.spec.?trainer.numNodes.orValue(-1) || !oldSelf.?status.elastic.hasValue() || [self.spec.?trainer.numNodes.orValue(-1)].all(n, oldSelf.status.elastic.minNodes <= n && n <= oldSelf.status.elastic.maxNodes)",message="spec.trainer.numNodes of an elastic TrainJob must be between minNodes and maxNodes of status.elastic: use a number between them",fieldPath=".spec.trainer.numNodes"
+// +kubebuilder:validation:XValidation:rule="self.spec.?trainer.numNodes.orValue(-1) == oldSelf.spec.?trainer.numNodes.orValue(-1) || !oldSelf.?status.elastic.hasValue() || [self.spec.?trainer.numNodes.orValue(-1)].all(n, oldSelf.status.elastic.minNodes <= n && n <= oldSelf.status.elastic.maxNodes)",message="spec.trainer.numNodes of an elastic TrainJob must be between minNodes and maxNodes of status.elastic",fieldPath=".spec.trainer.numNodes"
 
 // TrainJob is a single training run, based on a runtime.
 type TrainJob struct {
@@ -91,9 +91,9 @@ type TrainJobSpec struct {
 	Suspend *bool `json:"suspend,omitempty"`
 
 	// managedBy specifies the controller that manages the TrainJob. This controller ignores TrainJobs that
-	// name another one. The field is immutable.
+	// are managed by another controller. The field is immutable.
 	// +kubebuilder:default="trainer.kubeflow.org/trainjob-controller"
-	// +kubebuilder:validation:XValidation:rule="self in ['trainer.kubeflow.org/trainjob-controller', 'kueue.x-k8s.io/multikueue']",message="spec.managedBy must be trainer.kubeflow.org/trainjob-controller or kueue.x-k8s.io/multikueue: use one of them",messageExpression="'spec.managedBy must be trainer.kubeflow.org/trainjob-controller or kueue.x-k8s.io/multikueue, not ' + self + ': use one of them'"
+	// +kubebuilder:validation:XValidation:rule="self in ['trainer.kubeflow.org/trainjob-controller', 'kueue.x-k8s.io/multikueue']",message="spec.managedBy must be trainer.kubeflow.org/trainjob-controller or kueue.x-k8s.io/multikueue",messageExpression="'spec.managedBy must be trainer.kubeflow.org/trainjob-controller or kueue.x-k8s.io/multikueue, not ' + self"
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="spec.managedBy is immutable: recreate the TrainJob to change it"
 	// +kubebuilder:validation:MaxLength=253
 	// +optional
@@ -101,7 +101,7 @@ type TrainJobSpec struct {
 
 	// ttlSecondsAfterFinished is the number of seconds after which a finished TrainJob and all objects
 	// that it owns are deleted. Zero deletes it immediately. Defaults to the runtime's runPolicy; if
-	// neither is set, the TrainJob is kept. The field is immutable.
+	// neither is set, the TrainJob is not deleted automatically. The field is immutable.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
@@ -150,13 +150,13 @@ type RuntimeRef struct {
 // +kubebuilder:validation:XValidation:rule="has(self.dataset) == has(oldSelf.dataset)",message="spec.initializer.dataset is immutable: recreate the TrainJob to add or remove it",fieldPath=".dataset"
 // +kubebuilder:validation:XValidation:rule="has(self.model) == has(oldSelf.model)",message="spec.initializer.model is immutable: recreate the TrainJob to add or remove it",fieldPath=".model"
 type Initializer struct {
-	// dataset configures the `dataset-initializer` container of the replicated job that is labeled with
-	// that step.
+	// dataset configures the `dataset-initializer` container of the replicated job that has the
+	// dataset-initializer step label.
 	// +optional
 	Dataset *DatasetInitializer `json:"dataset,omitempty"`
 
-	// model configures the `model-initializer` container of the replicated job that is labeled with that
-	// step.
+	// model configures the `model-initializer` container of the replicated job that has the
+	// model-initializer step label.
 	// +optional
 	Model *ModelInitializer `json:"model,omitempty"`
 }
@@ -164,7 +164,7 @@ type Initializer struct {
 // DatasetInitializer specifies the source of the dataset.
 //
 // It is immutable. The CRD treats empty and absent values as equal, because Go clients drop empty
-// values; the webhook compares the fields that the CRD cannot.
+// values; the webhook enforces immutability for the fields that CEL rules cannot compare.
 // +kubebuilder:validation:XValidation:rule="(has(self.storageUri) ? self.storageUri : \"\") == (has(oldSelf.storageUri) ? oldSelf.storageUri : \"\")",message="spec.initializer.dataset.storageUri is immutable: recreate the TrainJob to change it",fieldPath=".storageUri"
 // +kubebuilder:validation:XValidation:rule="(has(self.secretRef) && has(self.secretRef.name) ? self.secretRef.name : \"\") == (has(oldSelf.secretRef) && has(oldSelf.secretRef.name) ? oldSelf.secretRef.name : \"\")",message="spec.initializer.dataset.secretRef is immutable: recreate the TrainJob to change it",fieldPath=".secretRef"
 // +kubebuilder:validation:XValidation:rule="(has(self.env) ? self.env : []).map(e, [e.name, has(e.value) ? e.value : \"\"]) == (has(oldSelf.env) ? oldSelf.env : []).map(e, [e.name, has(e.value) ? e.value : \"\"])",message="spec.initializer.dataset.env is immutable: recreate the TrainJob to change it",fieldPath=".env"
@@ -195,7 +195,7 @@ type DatasetInitializer struct {
 // ModelInitializer specifies the source of the pre-trained model.
 //
 // It is immutable. The CRD treats empty and absent values as equal, because Go clients drop empty
-// values; the webhook compares the fields that the CRD cannot.
+// values; the webhook enforces immutability for the fields that CEL rules cannot compare.
 // +kubebuilder:validation:XValidation:rule="(has(self.storageUri) ? self.storageUri : \"\") == (has(oldSelf.storageUri) ? oldSelf.storageUri : \"\")",message="spec.initializer.model.storageUri is immutable: recreate the TrainJob to change it",fieldPath=".storageUri"
 // +kubebuilder:validation:XValidation:rule="(has(self.secretRef) && has(self.secretRef.name) ? self.secretRef.name : \"\") == (has(oldSelf.secretRef) && has(oldSelf.secretRef.name) ? oldSelf.secretRef.name : \"\")",message="spec.initializer.model.secretRef is immutable: recreate the TrainJob to change it",fieldPath=".secretRef"
 // +kubebuilder:validation:XValidation:rule="(has(self.env) ? self.env : []).map(e, [e.name, has(e.value) ? e.value : \"\"]) == (has(oldSelf.env) ? oldSelf.env : []).map(e, [e.name, has(e.value) ? e.value : \"\"])",message="spec.initializer.model.env is immutable: recreate the TrainJob to change it",fieldPath=".env"
@@ -226,7 +226,7 @@ type ModelInitializer struct {
 // Trainer configures the `node` container of the trainer job.
 //
 // It is immutable. The CRD treats empty and absent values as equal, because Go clients drop empty
-// values; the webhook compares the fields that the CRD cannot.
+// values; the webhook enforces immutability for the fields that CEL rules cannot compare.
 // +kubebuilder:validation:XValidation:rule="(has(self.image) ? self.image : \"\") == (has(oldSelf.image) ? oldSelf.image : \"\")",message="spec.trainer.image is immutable: recreate the TrainJob to change it",fieldPath=".image"
 // +kubebuilder:validation:XValidation:rule="(has(self.command) ? self.command : []) == (has(oldSelf.command) ? oldSelf.command : [])",message="spec.trainer.command is immutable: recreate the TrainJob to change it",fieldPath=".command"
 // +kubebuilder:validation:XValidation:rule="(has(self.args) ? self.args : []) == (has(oldSelf.args) ? oldSelf.args : [])",message="spec.trainer.args is immutable: recreate the TrainJob to change it",fieldPath=".args"
@@ -265,7 +265,7 @@ type Trainer struct {
 	Env []corev1.EnvVar `json:"env,omitempty"`
 
 	// numNodes is the number of training nodes, with one pod per node. It is the total across the replicas
-	// of the trainer job, and must be divisible by their number. For an elastic TrainJob it can be
+	// of the trainer job, and must be divisible by the replica count. For an elastic TrainJob it can be
 	// changed within the bounds in status.elastic, and the webhook defaults it from the runtime.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
@@ -292,7 +292,7 @@ type Trainer struct {
 	NumProcPerNode *int32 `json:"numProcPerNode,omitempty"`
 }
 
-// TrainerResourceClaim gives each training pod its own ResourceClaim.
+// TrainerResourceClaim requests a separate ResourceClaim for each training pod.
 type TrainerResourceClaim struct {
 	// name identifies the claim within the pod. It must be a DNS label.
 	// +kubebuilder:validation:MinLength=1

@@ -10,8 +10,8 @@ const (
 
 // Labels and annotations on runtimes and on the objects created from them.
 const (
-	// LabelAncestorStep, on the Job template of a replicated job, specifies which step of the TrainJob it
-	// runs.
+	// LabelAncestorStep is the label on a replicated job's Job template that specifies which step of the
+	// TrainJob it runs.
 	LabelAncestorStep = "trainer.kubeflow.org/trainjob-ancestor-step"
 
 	// LabelTrainJobName holds the TrainJob's name on every object that the controller creates. The
@@ -30,23 +30,23 @@ const (
 	// SupportDeprecated is the value of LabelSupport that marks a runtime as deprecated.
 	SupportDeprecated = "deprecated"
 
-	// AnnotationPatchesHash, on a JobSet, is the hash of the spec.runtimePatches that were last applied to
-	// the JobSet, excluding their time fields.
+	// AnnotationPatchesHash is the JobSet annotation that holds the hash of the last applied
+	// spec.runtimePatches, excluding their time fields.
 	AnnotationPatchesHash = "trainer.kubeflow.org/runtime-patches-hash"
 
-	// AnnotationTemplateGeneration, on a JobSet's pod template, is the JobSet's generation when an entry was
+	// AnnotationTemplateGeneration is the pod template annotation that records the JobSet's generation when an entry was
 	// last removed from the template. A Job with a different value predates the removal.
 	AnnotationTemplateGeneration = "trainer.kubeflow.org/template-generation"
 
-	// AnnotationFirstRank, on a training pod, is the lowest node rank in its replicated job. It defaults
+	// AnnotationFirstRank is the pod annotation that holds the lowest node rank in the pod's replicated job. It defaults
 	// to 0 in a replicated job named "node", except for MPI.
 	AnnotationFirstRank = "trainer.kubeflow.org/first-rank"
 
-	// AnnotationNodesPerReplica, on the training pods of a replicated job with several replicas, is the number of
-	// pods in each Job. A pod's rank is the first rank, plus its Job index times this number, plus its completion index.
+	// AnnotationNodesPerReplica is the pod annotation that holds the number of training pods per Job. It is set if the
+	// replicated job has multiple replicas. A pod's rank is firstRank + jobIndex*nodesPerReplica + completionIndex.
 	AnnotationNodesPerReplica = "trainer.kubeflow.org/nodes-per-replica"
 
-	// AnnotationOmittedJobs, on a JobSet, lists the runtime's replicated jobs that were omitted. The
+	// AnnotationOmittedJobs is the JobSet annotation that lists the runtime's replicated jobs that were omitted. The
 	// status reports them as succeeded, because Kueue expects every replicated job of the runtime.
 	AnnotationOmittedJobs = "trainer.kubeflow.org/omitted-jobs"
 
@@ -57,17 +57,17 @@ const (
 
 // Names used by preflight checks (KEP-3416).
 const (
-	// AnnotationPreflightInherit, if "true" in a runtime's spec.template.metadata, gives the
-	// ContainerPreflight init container the image, resources, environment, mounts and security context of
-	// the training container, and keeps its pods off nodes that failed preflight.
+	// AnnotationPreflightInherit is an annotation in a runtime's spec.template.metadata. If it is "true", the
+	// ContainerPreflight init container inherits the training container's image, resources, environment, mounts and
+	// security context, and the pods are not scheduled to Kubernetes nodes that failed preflight.
 	AnnotationPreflightInherit = "preflight.trainer.kubeflow.org/inherit"
 
 	// LabelQuarantined marks a faulty Kubernetes node. Its value is the expiry, in Unix seconds.
 	LabelQuarantined = "preflight.trainer.kubeflow.org/quarantined"
-	// LabelQuarantinedBy, on a quarantined node, is the namespace of the pod that reported the fault.
+	// LabelQuarantinedBy is the label on a quarantined node that holds the namespace of the pod that reported the fault.
 	LabelQuarantinedBy = "preflight.trainer.kubeflow.org/quarantined-by"
-	// LabelExcludedFormat, formatted with a TrainJob's UID, marks a Kubernetes node that only this TrainJob
-	// avoids. Its value is the expiry, in Unix seconds.
+	// LabelExcludedFormat is the format of the label that excludes a Kubernetes node for a single TrainJob,
+	// identified by UID. Its value is the expiry, in Unix seconds.
 	LabelExcludedFormat = "preflight.trainer.kubeflow.org/trainjob-%s-excluded"
 )
 

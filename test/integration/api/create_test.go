@@ -70,7 +70,7 @@ var trainJobRules = map[string]rule{
 		`spec: {initializer: {model: {storageUri: "hf://d", env: [{name: OTHER, value: /d}]}}}`,
 		`spec: {initializer: {model: {storageUri: "hf://d", env: [{name: STORAGE_URI, value: /d}]}}}`, "STORAGE_URI is set from storageUri"},
 	"managedBy must be a supported controller": {
-		`spec: {managedBy: kueue.x-k8s.io/multikueue}`, `spec: {managedBy: example.com/mine}`, "not example.com/mine: use one of them"},
+		`spec: {managedBy: kueue.x-k8s.io/multikueue}`, `spec: {managedBy: example.com/mine}`, "multikueue, not example.com/mine"},
 	"TTL must not be negative": {
 		`spec: {ttlSecondsAfterFinished: 0}`, `spec: {ttlSecondsAfterFinished: -1}`, "spec.ttlSecondsAfterFinished"},
 	"TTL must fit in int32": {
@@ -249,10 +249,10 @@ var runtimeRules = map[string]rule{
 	"replicatedJobs must not be empty": {
 		``, `spec: {template: {spec: {replicatedJobs: []}}}`, "spec.template.spec.replicatedJobs: Invalid value"},
 	"mlPolicy without a template is invalid": {
-		`spec: {mlPolicy: {torch: {}}}`, `spec: {mlPolicy: {torch: {}}, template: null}`, "add the trainer job"},
+		`spec: {mlPolicy: {torch: {}}}`, `spec: {mlPolicy: {torch: {}}, template: null}`, "must have at least one replicated job"},
 	"trainer label is optional": {
 		`spec: {template: {spec: {replicatedJobs: [{name: node, template: {spec: {template: {spec: {containers: [{name: node, image: "n:1"}]}}}}}]}}}`,
-		`spec: {template: {spec: {replicatedJobs: null}}}`, "add the trainer job"},
+		`spec: {template: {spec: {replicatedJobs: null}}}`, "must have at least one replicated job"},
 	"subdomain must be a valid Service name": {
 		withSubdomain("mesh-1"), withSubdomain("my.mesh"), "spec.template.spec.network.subdomain: Invalid value"},
 	"subdomain must start with a letter": {
@@ -301,7 +301,8 @@ var runtimeRules = map[string]rule{
 		`spec: {scheduling: {replicatedJobs: [{targetReplicatedJobs: [a, b]}]}}`,
 		`spec: {scheduling: {replicatedJobs: [{targetReplicatedJobs: [a, b], job: {}}]}}`, "exactly one target"},
 	"shared resource claim requires exactly one source": {
-		withNodeGroup(`job: {resourceClaims: [{name: a, resourceClaimName: b}]}`), withNodeGroup(`job: {resourceClaims: [{name: a}]}`), "exactly one source"},
+		withNodeGroup(`job: {resourceClaims: [{name: a, resourceClaimName: b}]}`), withNodeGroup(`job: {resourceClaims: [{name: a}]}`),
+		"either resourceClaimName or resourceClaimTemplateName"},
 	"scheduling entries item limit": {
 		`spec: {scheduling: {replicatedJobs: ` + repeatYAMLList(8, "{targetReplicatedJobs: [j%d]}") + `}}`,
 		`spec: {scheduling: {replicatedJobs: ` + repeatYAMLList(9, "{targetReplicatedJobs: [j%d]}") + `}}`, "spec.scheduling.replicatedJobs"},
