@@ -37,7 +37,7 @@ func addClaims(pod *corev1.PodSpec, node *corev1.Container, claims []trainer.Tra
 }
 
 // countGPUs sets the GPU count and the claim templates of objects. It returns the number of GPUs that each
-// training container gets from claims, by replicated job.
+// training container receives from resource claims, keyed by replicated job name.
 func countGPUs(objects *Objects, recorded []trainer.ClaimTemplateStatus) (map[string]int64, field.ErrorList) {
 	claimed := map[string]int64{}
 	for _, name := range objects.NodeJobs {
@@ -48,7 +48,8 @@ func countGPUs(objects *Objects, recorded []trainer.ClaimTemplateStatus) (map[st
 		if n := len(node.Resources.Claims); n > maxNodeClaims {
 			return nil, field.ErrorList{field.Invalid(
 				replicatedJobsPath.Key(name).Child("template", "spec", "template", "spec", "containers").Key(node.Name).Child("resources", "claims"), n,
-				fmt.Sprintf("must have at most %d claims, including the TrainJob's; combine their requests in one template", maxNodeClaims))}
+				fmt.Sprintf("must have at most %d claims, including claims from the TrainJob; "+
+					"combine the device requests into one ResourceClaimTemplate", maxNodeClaims))}
 		}
 		podClaims := indexBy(framework.FindReplicatedJob(&objects.JobSet.Spec, name).Template.Spec.Template.Spec.ResourceClaims, podClaimName)
 		for _, claim := range node.Resources.Claims {

@@ -90,7 +90,7 @@ func TestClaimedGPUsInFrameworks(t *testing.T) {
 			job.Status.ClaimTemplates[0].GPUs = tc.claimed
 			objects := mustRender(t, job, tc.runtime)
 			if got := toJSON(t, objects); !strings.Contains(got, tc.want) {
-				t.Errorf("the objects do not contain %s:\n%s", tc.want, got)
+				t.Errorf("expected the objects to contain %s, got:\n%s", tc.want, got)
 			}
 			if objects.GPUsPerNode != tc.gpus || len(objects.ClaimTemplates) != 1 || len(objects.UncountedTemplates) != 0 {
 				t.Errorf("got %d GPUs per node, templates %v and uncounted templates %v, want %d GPUs and one counted template",
@@ -108,7 +108,7 @@ func TestTooManyClaims(t *testing.T) {
 	})
 	mustRender(t, trainJob(), runtime)
 	if _, err := Render(jobWithClaimTemplate(), runtime); err == nil || !strings.Contains(err.Error(), "at most 32 claims") {
-		t.Errorf("got error %v, want one about the number of claims", err)
+		t.Errorf("got error %v, want a claim limit error", err)
 	}
 }
 

@@ -28,7 +28,7 @@ type Error struct {
 // Error returns a message that lists the errors, truncated to maxErrorBytes.
 func (e *Error) Error() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "cannot be built from %s: ", trainjob.TruncateValue(e.Runtime, 2*maxValueBytes))
+	fmt.Fprintf(&b, "failed to render from %s: ", trainjob.TruncateValue(e.Runtime, 2*maxValueBytes))
 	for i, err := range e.Errs {
 		text := err.Error()
 		rest := fmt.Sprintf("; and %d more", len(e.Errs)-i)

@@ -124,7 +124,7 @@ func TestEnvInjectionUnknownTargets(t *testing.T) {
 			if objects != nil || err == nil {
 				t.Fatalf("got objects %v and error %v, want only an error", objects, err)
 			}
-			const prefix = "cannot be built from ClusterTrainingRuntime torch: spec.mlPolicy.torch.envInjection."
+			const prefix = "failed to render from ClusterTrainingRuntime torch: spec.mlPolicy.torch.envInjection."
 			if got := err.Error(); len(got) < len(prefix+want) || got[:len(prefix+want)] != prefix+want {
 				t.Errorf("got error %q, want prefix %q", got, prefix+want)
 			}

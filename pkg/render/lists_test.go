@@ -30,7 +30,7 @@ func TestListMergeComplexity(t *testing.T) {
 			t.Errorf("%s: got %d items, want %d", what, got, size+size/2)
 		}
 		if keyCalls > 8*size {
-			t.Errorf("%s of %d items called the key function %d times, want a linear number", what, size, keyCalls)
+			t.Errorf("%s: got %d key function calls for %d items, want at most %d", what, keyCalls, size, 8*size)
 		}
 	}
 }
@@ -71,7 +71,8 @@ func TestTolerationKey(t *testing.T) {
 	}
 }
 
-// longLists has a function for each user-controlled list that builds a runtime and a TrainJob that patches the list.
+// longLists maps each user-controlled list to a fixture builder. The builder returns a runtime with n list items and a
+// TrainJob that patches them.
 var longLists = map[string]func(n int) (*trainer.TrainJob, Runtime){
 	"tolerations": func(n int) (*trainer.TrainJob, Runtime) {
 		return newPatchedListFixture(n, func(pod *corev1.PodSpec, i int) {

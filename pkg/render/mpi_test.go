@@ -183,11 +183,11 @@ func TestUnlabeledMPIRuntimeNodes(t *testing.T) {
 		numNodes       *int32
 		nodes, workers int32
 	}{
-		"the policy's numNodes":        {runtime: mpiRuntime(withMPITrainerLabel("")), nodes: 2, workers: 2},
-		"the template's parallelism":   {runtime: mpiRuntime(withMPITrainerLabel(""), workers(1, 4)), nodes: 4, workers: 4},
-		"the template's replicas":      {runtime: mpiRuntime(withMPITrainerLabel(""), workers(3, 1)), nodes: 3, workers: 3},
-		"launcher counts as a node":    {runtime: mpiRuntime(withMPITrainerLabel(""), workers(1, 4), withLauncherAsNode), nodes: 5, workers: 4},
-		"the TrainJob's numNodes wins": {runtime: mpiRuntime(withMPITrainerLabel(""), workers(1, 4)), numNodes: ptr.To[int32](6), nodes: 6, workers: 6},
+		"numNodes from the policy":      {runtime: mpiRuntime(withMPITrainerLabel("")), nodes: 2, workers: 2},
+		"parallelism from the template": {runtime: mpiRuntime(withMPITrainerLabel(""), workers(1, 4)), nodes: 4, workers: 4},
+		"replicas from the template":    {runtime: mpiRuntime(withMPITrainerLabel(""), workers(3, 1)), nodes: 3, workers: 3},
+		"launcher counts as a node":     {runtime: mpiRuntime(withMPITrainerLabel(""), workers(1, 4), withLauncherAsNode), nodes: 5, workers: 4},
+		"numNodes from the TrainJob":    {runtime: mpiRuntime(withMPITrainerLabel(""), workers(1, 4)), numNodes: ptr.To[int32](6), nodes: 6, workers: 6},
 	} {
 		t.Run(name, func(t *testing.T) {
 			objects := mustRender(t, trainJob(withTrainer(trainer.Trainer{NumNodes: tc.numNodes})), tc.runtime)

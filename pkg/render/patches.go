@@ -119,8 +119,8 @@ func applyContainerPatches(containers []corev1.Container, patches []trainer.Cont
 		container := byName[patch.Name]
 		if container == nil {
 			errs = append(errs, notFound(path.Index(i).Child("name"), patch.Name, fmt.Sprintf(
-				"must match the name of a container in the corresponding runtime field (%s); to correct an existing TrainJob, suspend it, "+
-					"remove the patch and add it again", framework.ContainerNames(containers))))
+				"must be in the runtime's corresponding container list (available: %s); to fix an existing TrainJob, suspend it, "+
+					"then remove and re-add the patch", framework.ContainerNames(containers))))
 			continue
 		}
 		container.Env = upsert(container.Env, patch.Env, envName)

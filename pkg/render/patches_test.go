@@ -281,10 +281,11 @@ func TestPatchErrors(t *testing.T) {
 			})),
 			[]string{
 				prefix + `.template.spec.template.spec.initContainers[0].name: Not found: "node": ` +
-					`must match the name of a container in the corresponding runtime field (none); ` +
-					`to correct an existing TrainJob, suspend it, remove the patch and add it again`,
-				prefix + `.template.spec.template.spec.containers[1].name: Not found: "x": must match the name of a container in the ` +
-					`corresponding runtime field (node); to correct an existing TrainJob, suspend it, remove the patch and add it again`,
+					`must be in the runtime's corresponding container list (available: none); ` +
+					`to fix an existing TrainJob, suspend it, then remove and re-add the patch`,
+				prefix + `.template.spec.template.spec.containers[1].name: Not found: "x": must be in the runtime's ` +
+					`corresponding container list (available: node); to fix an existing TrainJob, suspend it, ` +
+					`then remove and re-add the patch`,
 			}},
 		"changed step label": {stepLabel("model-initializer"),
 			[]string{prefix + `.template.metadata.labels[trainer.kubeflow.org/trainjob-ancestor-step]: Invalid value: "model-initializer": ` +

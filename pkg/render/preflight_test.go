@@ -98,7 +98,7 @@ func TestPreflightInherit(t *testing.T) {
 		t.Errorf("preflight environment (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff(renderPreflight(t).InitContainers[0], install); diff != "" {
-		t.Errorf("the TrainJob changed another init container (-want +got):\n%s", diff)
+		t.Errorf("unexpected change to another init container (-want +got):\n%s", diff)
 	}
 
 	// Kueue renders the runtime without the annotation.
@@ -159,7 +159,7 @@ func TestPreflightOptIn(t *testing.T) {
 		if (err != nil) != (tc.wantErr != "") || err != nil && !strings.Contains(err.Error(), tc.wantErr) {
 			t.Errorf("%q: got error %v, want %q", tc.value, err, tc.wantErr)
 		} else if err == nil && (trainerPod(t, objects).InitContainers[1].Image != "" || trainerPod(t, objects).Affinity != nil) {
-			t.Errorf("%q: the pod was changed without opting in", tc.value)
+			t.Errorf("%q: expected the pod to be unchanged when inheritance is disabled", tc.value)
 		}
 	}
 }

@@ -111,7 +111,7 @@ func TestProgressReportingPrecedence(t *testing.T) {
 	for _, env := range pod.Containers[0].Env {
 		found[env.Name]++
 		if env.Value == "https://elsewhere" {
-			t.Error("the runtime's URL was not replaced")
+			t.Error("expected the runtime's URL to be overridden")
 		}
 	}
 	if found[EnvProgressURL] != 1 || found["KEPT"] != 1 {

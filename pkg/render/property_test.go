@@ -318,7 +318,7 @@ func checkRendered(t *testing.T, seed uint64, objects *Objects, runtime Runtime)
 		}
 		for _, toleration := range want.Tolerations {
 			if !slices.ContainsFunc(have.Tolerations, func(t corev1.Toleration) bool { return equality.Semantic.DeepEqual(t, toleration) }) {
-				t.Fatalf("seed %d: %s lost a toleration from the runtime", seed, template.Name)
+				t.Fatalf("seed %d: %s is missing a toleration from the runtime", seed, template.Name)
 			}
 		}
 		if size := len(longestPodName(objects.JobSet.Name, &jobs[i])); size > 63 {
@@ -331,7 +331,7 @@ func checkRendered(t *testing.T, seed uint64, objects *Objects, runtime Runtime)
 		want = 1 // The launcher.
 	}
 	if *training.Template.Spec.Parallelism*training.Replicas != want || *training.Template.Spec.Completions*training.Replicas != want {
-		t.Fatalf("seed %d: the trainer job does not have %d pods", seed, want)
+		t.Fatalf("seed %d: expected the trainer job to have %d pods", seed, want)
 	}
 	if policy := runtime.Spec.MLPolicy; policy != nil {
 		checkInjected(t, seed, policy, &podSpecFor(&training).Containers[0])
@@ -360,7 +360,7 @@ func checkInjected(t *testing.T, seed uint64, policy *trainer.MLPolicy, containe
 		t.Fatalf("seed %d: the rendezvous port is missing", seed)
 	}
 	if slices.Equal(container.Command, []string{"tune", "run"}) && policy.Torch != nil && len(container.Args) == 0 {
-		t.Fatalf("seed %d: tune run has no recipe", seed)
+		t.Fatalf("seed %d: expected a recipe after tune run", seed)
 	}
 }
 
@@ -376,10 +376,10 @@ func checkMPI(t *testing.T, seed uint64, objects *Objects, policy trainer.MPIMLP
 	}
 	found := slices.IndexFunc(objects.JobSet.Spec.ReplicatedJobs, func(j jobset.ReplicatedJob) bool { return j.Name == "node" })
 	if (workers > 0) != (found >= 0) {
-		t.Fatalf("seed %d: want %d workers, but their replicated job has index %d", seed, workers, found)
+		t.Fatalf("seed %d: worker replicated job exists = %t, want %t", seed, found >= 0, workers > 0)
 	}
 	if workers > 0 && podCount(&objects.JobSet.Spec.ReplicatedJobs[found]) != int64(workers) {
-		t.Fatalf("seed %d: the number of workers is not %d", seed, workers)
+		t.Fatalf("seed %d: expected %d worker pods", seed, workers)
 	}
 	if workers == 0 && strings.Contains(toJSON(t, objects.JobSet.Spec.SuccessPolicy), `"node"`) {
 		t.Fatalf("seed %d: the success policy targets the removed workers", seed)
@@ -408,7 +408,7 @@ func checkGang(t *testing.T, seed uint64, objects *Objects) {
 		wanted, _, _ = unstructured.NestedInt64(object, "spec", "schedulingPolicy", "gang", "minCount")
 	}
 	if wanted != members || members == 0 {
-		t.Fatalf("seed %d: the gang requires %d pods but has %d members", seed, wanted, members)
+		t.Fatalf("seed %d: got gang size %d and %d member pods, want them equal and non-zero", seed, wanted, members)
 	}
 }
 

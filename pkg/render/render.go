@@ -35,7 +35,7 @@ func FromSnapshot(r *runtimesnapshot.Runtime) Runtime {
 	return Runtime{Kind: r.Kind, Name: r.Metadata.Name, Labels: r.Metadata.Labels, Annotations: r.Metadata.Annotations, Spec: r.Spec}
 }
 
-// Objects is the result of rendering. It shares no memory with the inputs.
+// Objects is the result of rendering. It does not share memory with the inputs.
 type Objects struct {
 	// JobSet is the rendered JobSet.
 	JobSet *jobset.JobSet

@@ -217,7 +217,7 @@ func TestRenderErrors(t *testing.T) {
 				"spec.trainer.image ", "spec.trainer.command ", "spec.trainer.args ", "spec.trainer.env ", "spec.trainer.resourcesPerNode ",
 				"spec.trainer.numProcPerNode ",
 			},
-			"label trainer.kubeflow.org/trainjob-ancestor-step: trainer: add it to template.metadata.labels"},
+			"label trainer.kubeflow.org/trainjob-ancestor-step=trainer: add it to template.metadata.labels"},
 		"two trainer jobs": {trainJob(), jobs(replicatedJob("a", "trainer", "node"), replicatedJob("b", "trainer", "node")),
 			[]string{"spec.template.spec.replicatedJobs[1].template.metadata.labels[trainer.kubeflow.org/trainjob-ancestor-step] trainer"},
 			"a and b both have this label"},
@@ -264,7 +264,7 @@ func TestRenderErrors(t *testing.T) {
 			if diff := cmp.Diff(tc.want, fields); diff != "" {
 				t.Errorf("fields and values (-want +got):\n%s", diff)
 			}
-			for _, part := range []string{"cannot be built from ClusterTrainingRuntime torch: ", tc.wantSubstring} {
+			for _, part := range []string{"failed to render from ClusterTrainingRuntime torch: ", tc.wantSubstring} {
 				if !strings.Contains(err.Error(), part) {
 					t.Errorf("%q does not contain %q", err, part)
 				}
@@ -354,6 +354,6 @@ func TestObjectsYAML(t *testing.T) {
 	text, err := objects.YAML()
 	documents := strings.Split(string(text), "---\n")[1:]
 	if err != nil || len(documents) != 2 || !strings.Contains(documents[0], "kind: ConfigMap") || strings.Contains(documents[1], "status:") {
-		t.Errorf("want a ConfigMap and a JobSet without status, got error %v and:\n%s", err, text)
+		t.Errorf("YAML() = %q, %v, want a ConfigMap and a JobSet without status", text, err)
 	}
 }

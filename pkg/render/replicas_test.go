@@ -71,7 +71,7 @@ func TestAddressesAcrossReplicas(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			objects := mustRender(t, trainJob(withTrainer(trainer.Trainer{NumNodes: &tc.nodes})), tc.runtime)
 			if got := toJSON(t, objects.ConfigMaps); !strings.Contains(got, tc.want) {
-				t.Errorf("the ConfigMaps do not contain %s:\n%s", tc.want, got)
+				t.Errorf("expected the ConfigMaps to contain %s, got:\n%s", tc.want, got)
 			}
 			if got := framework.FindReplicatedJob(&objects.JobSet.Spec, "node").Replicas; got != tc.replicas {
 				t.Errorf("got %d replicas, want %d", got, tc.replicas)

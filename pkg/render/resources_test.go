@@ -25,15 +25,15 @@ func TestMergeResources(t *testing.T) {
 		"huge pages request adds a limit": {
 			over: corev1.ResourceRequirements{Requests: of("hugepages-2Mi", "4Mi")},
 			want: corev1.ResourceRequirements{Requests: of("hugepages-2Mi", "4Mi"), Limits: of("hugepages-2Mi", "4Mi")}},
-		"first limit replaces the request": {
+		"new limit replaces the request": {
 			base: corev1.ResourceRequirements{Requests: of("cpu", "1")},
 			over: corev1.ResourceRequirements{Limits: of("cpu", "8")},
 			want: corev1.ResourceRequirements{Requests: of("cpu", "8"), Limits: of("cpu", "8")}},
-		"first limit with its own request": {
+		"new limit with an explicit request": {
 			base: corev1.ResourceRequirements{Requests: of("cpu", "1")},
 			over: corev1.ResourceRequirements{Requests: of("cpu", "2"), Limits: of("cpu", "8")},
 			want: corev1.ResourceRequirements{Requests: of("cpu", "2"), Limits: of("cpu", "8")}},
-		"limit of another resource keeps the request": {
+		"unrelated limit preserves the request": {
 			base: corev1.ResourceRequirements{Requests: of("cpu", "1")},
 			over: corev1.ResourceRequirements{Limits: of("memory", "64Gi")},
 			want: corev1.ResourceRequirements{Requests: of("cpu", "1"), Limits: of("memory", "64Gi")}},

@@ -91,7 +91,7 @@ func TestRenderExamples(t *testing.T) {
 	}
 	for _, name := range yamlFiles(t, defaultRuntimes) {
 		if !used[name] {
-			t.Errorf("no example uses the runtime %s", name)
+			t.Errorf("expected an example that uses runtime %s", name)
 		}
 	}
 }
@@ -157,10 +157,10 @@ func TestDefaultRuntimeDefaults(t *testing.T) {
 			for _, rjob := range runtime.Template.Spec.ReplicatedJobs {
 				job, pod := rjob.Template.Spec, podSpecFor(&rjob)
 				if pod.RestartPolicy != corev1.RestartPolicyNever {
-					t.Errorf("%s: restartPolicy is %q, so a failed Job would delete its logs", rjob.Name, pod.RestartPolicy)
+					t.Errorf("%s: restartPolicy = %q, want Never to retain the logs of failed pods", rjob.Name, pod.RestartPolicy)
 				}
 				if elasticPolicy(runtime.MLPolicy) == nil && ptr.Deref(job.BackoffLimit, 6) != 0 {
-					t.Errorf("%s: backoffLimit is not 0, so ranks would restart one by one", rjob.Name)
+					t.Errorf("%s: expected backoffLimit 0, so that all ranks restart together", rjob.Name)
 				}
 				for _, container := range slices.Concat(pod.InitContainers, pod.Containers) {
 					if container.TerminationMessagePolicy != corev1.TerminationMessageFallbackToLogsOnError {
@@ -177,7 +177,7 @@ func TestDefaultRuntimeDefaults(t *testing.T) {
 				// A command here would replace the entrypoint of the TrainJob's image. Only torchtune has a real command.
 				trains := rjob.Template.Labels[trainer.LabelAncestorStep] == trainer.StepTrainer
 				if trains && len(node.Command)+len(node.Args) > 0 && !strings.HasPrefix(name, "torchtune-") {
-					t.Errorf("%s: the runtime has the placeholder command %q", rjob.Name, slices.Concat(node.Command, node.Args))
+					t.Errorf("%s: got command %q, want none", rjob.Name, slices.Concat(node.Command, node.Args))
 				}
 			}
 		})

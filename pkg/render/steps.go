@@ -71,7 +71,7 @@ func forbidTrainerOverrides(spec *jobset.JobSetSpec, overrides *trainer.Trainer)
 	forbid := func(name string, isSet bool) {
 		if isSet {
 			errs = append(errs, field.Forbidden(field.NewPath("spec", "trainer", name), fmt.Sprintf(
-				"no replicatedJob of the runtime (%s) has the label %s: %s: add it to template.metadata.labels of the trainer job, "+
+				"none of the runtime's replicatedJobs (%s) has the label %s=%s: add it to template.metadata.labels of the trainer job, "+
 					"or remove the field", framework.ReplicatedJobNames(spec), trainer.LabelAncestorStep, trainer.StepTrainer)))
 		}
 	}
@@ -180,7 +180,7 @@ func applyInitializer(spec *jobset.JobSetSpec, step string, config *trainer.Data
 	}
 	if container == nil {
 		return field.ErrorList{field.Invalid(path, step, fmt.Sprintf(
-			"the runtime has no replicatedJob with the label %s: %s: remove the field or use a runtime that has this step",
+			"the runtime has no replicatedJob with the label %s=%s: remove the field or use a runtime that has this step",
 			trainer.LabelAncestorStep, step))}
 	}
 	container.Env = upsert(container.Env, config.Env, envName)

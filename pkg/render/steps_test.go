@@ -167,26 +167,26 @@ func TestResourcesPerNode(t *testing.T) {
 			&req{Limits: list("cpu", "2"), Requests: list("cpu", "1")},
 			req{Limits: list("cpu", "2"), Requests: list("cpu", "1")},
 		},
-		"memory override keeps the GPUs": {
+		"memory override preserves GPUs": {
 			req{Limits: list("nvidia.com/gpu", "4")},
 			&req{Requests: list("memory", "8Gi")},
 			req{Limits: list("nvidia.com/gpu", "4"), Requests: list("memory", "8Gi")},
 		},
-		"a higher limit keeps the request": {
+		"a higher limit preserves the request": {
 			req{Limits: list("cpu", "2"), Requests: list("cpu", "1")},
 			&req{Limits: list("cpu", "4")},
 			req{Limits: list("cpu", "4"), Requests: list("cpu", "1")},
 		},
-		"a limit below the request lowers it": {
+		"a limit below the request lowers the request": {
 			req{Limits: list("cpu", "4"), Requests: list("cpu", "4")}, &req{Limits: list("cpu", "2")},
 			req{Limits: list("cpu", "2"), Requests: list("cpu", "2")}},
-		"a request above the limit raises it": {
+		"a request above the limit raises the limit": {
 			req{Limits: list("cpu", "4"), Requests: list("cpu", "4")}, &req{Requests: list("cpu", "8")},
 			req{Limits: list("cpu", "8"), Requests: list("cpu", "8")}},
-		"a request below the limit keeps it": {
+		"a request below the limit preserves the limit": {
 			req{Limits: list("cpu", "4")}, &req{Requests: list("cpu", "2")},
 			req{Limits: list("cpu", "4"), Requests: list("cpu", "2")}},
-		"a request adds no limit": {req{}, &req{Requests: list("cpu", "2")}, req{Requests: list("cpu", "2")}},
+		"a CPU request does not add a limit": {req{}, &req{Requests: list("cpu", "2")}, req{Requests: list("cpu", "2")}},
 		"a GPU request adds a limit": {
 			req{}, &req{Requests: list("nvidia.com/gpu", "2")},
 			req{Limits: list("nvidia.com/gpu", "2"), Requests: list("nvidia.com/gpu", "2")}},

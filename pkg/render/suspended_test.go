@@ -113,7 +113,7 @@ func TestTemplateGenerationAnnotation(t *testing.T) {
 		updated := UpdateSuspended(live, mustRender(t, selecting(step.keys...), initRuntime()).JobSet)
 		at := slices.IndexFunc(updated.Spec.ReplicatedJobs, func(r jobset.ReplicatedJob) bool { return r.Name == "node" })
 		if generation := updated.Spec.ReplicatedJobs[at].Template.Spec.Template.Annotations[trainer.AnnotationTemplateGeneration]; generation != step.generation {
-			t.Errorf("generation %d with the keys %v: annotation %q, want %q", live.Generation, step.keys, generation, step.generation)
+			t.Errorf("generation %d with keys %v: got annotation %q, want %q", live.Generation, step.keys, generation, step.generation)
 		}
 		live = updated
 	}
@@ -209,7 +209,7 @@ func TestIgnoredChanges(t *testing.T) {
 			live := withServerDefaults(mustRender(t, tc.before, runtime).JobSet)
 			got := IgnoredChanges(tc.after.Spec.RuntimePatches, live, mustRender(t, tc.after, runtime).JobSet)
 			if diff := cmp.Diff(slices.Sorted(slices.Values(tc.want)), got, cmpopts.EquateEmpty()); diff != "" {
-				t.Errorf("unapplied (-want +got):\n%s", diff)
+				t.Errorf("unexpected ignored changes (-want +got):\n%s", diff)
 			}
 		})
 	}

@@ -84,12 +84,12 @@ func TestFluxSettings(t *testing.T) {
 		`queue-policy = "fcfs"`,
 	} {
 		if broker := out.ConfigMaps[0].Data["broker.toml"]; !strings.Contains(broker, "\n"+line+"\n") {
-			t.Errorf("broker.toml has no line %s:\n%s", line, broker)
+			t.Errorf("expected broker.toml to contain the line %s, got:\n%s", line, broker)
 		}
 	}
 	for _, mount := range out.Containers[0].Mounts {
 		if mount.MountPath == "/dev/shm" {
-			t.Error("the existing /dev/shm mount was replaced")
+			t.Error("expected the existing /dev/shm mount to be preserved")
 		}
 	}
 	if diff := cmp.Diff(&Keys{Name: "bert-flux-curve-12345678", Kind: KeysCurve}, out.Keys); diff != "" {

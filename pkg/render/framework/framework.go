@@ -71,7 +71,7 @@ type Keys struct {
 // KeyKind specifies which keys a Secret holds.
 type KeyKind string
 
-// PodAddition changes the pod template of one replicated job.
+// PodAddition describes the changes to the pod template of one replicated job.
 type PodAddition struct {
 	ReplicatedJob string
 	// Count is the total number of pods, or nil to leave it unchanged.
@@ -84,7 +84,7 @@ type PodAddition struct {
 	InitContainers []corev1.Container
 }
 
-// Addition changes one container or init container. Additions share no memory with each other.
+// Addition describes the changes to one container or init container. Additions do not share memory.
 type Addition struct {
 	ReplicatedJob string
 	Container     string

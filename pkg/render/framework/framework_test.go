@@ -151,7 +151,7 @@ func TestEnvInjection(t *testing.T) {
 					t.Errorf("env (-want +got):\n%s", diff)
 				}
 				if len(addition.Ports) > 0 {
-					t.Errorf("container %s got the rendezvous port, want no ports", addition.Container)
+					t.Errorf("container %s: got ports %v, want none", addition.Container, addition.Ports)
 				}
 				if addition.Env[2].ValueFrom == out.Containers[0].Env[2].ValueFrom {
 					t.Error("containers share a ValueFrom pointer")

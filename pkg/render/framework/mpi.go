@@ -136,7 +136,7 @@ func (m mpi) validate() field.ErrorList {
 	workers := FindReplicatedJob(m.Spec, MPIWorkers)
 	if workers == nil {
 		return append(errs, notFound(jobsPath, MPIWorkers, fmt.Sprintf(
-			"the TrainJob needs %d workers, so the runtime must have a replicatedJob with this name that runs sshd", m.workers)))
+			"the runtime must define this replicatedJob to run sshd on the %d MPI workers", m.workers)))
 	}
 	requireIndexed(workers)
 	if network := m.Spec.Network; network != nil && !ptr.Deref(network.EnableDNSHostnames, true) {

@@ -148,7 +148,7 @@ func TestMPIErrors(t *testing.T) {
 			[]string{`spec.trainer.numNodes: Invalid value: 2000000000: hostfile size of 72000000000 bytes exceeds the limit ` +
 				`of 1048576; reduce the number of training nodes`}},
 		"no workers in the template": {mpiInput(func(in *Input) { in.Spec.ReplicatedJobs = in.Spec.ReplicatedJobs[:1] }),
-			[]string{jobs + `: Not found: "node": the TrainJob needs 2 workers, so the runtime must have a replicatedJob with this name that runs sshd`}},
+			[]string{jobs + `: Not found: "node": the runtime must define this replicatedJob to run sshd on the 2 MPI workers`}},
 		"DNS hostnames disabled": {mpiInput(func(in *Input) { in.Spec.Network = &jobset.Network{EnableDNSHostnames: ptr.To(false)} }),
 			[]string{`spec.template.spec.network.enableDNSHostnames: Invalid value: false: must be true or unset, because the launcher ` +
 				`resolves the workers by host name`}},

@@ -29,7 +29,7 @@ func checkReplicas(in Input) field.ErrorList {
 	switch name := Name(in.Policy); {
 	case replicas <= 1:
 	case name == "mpi":
-		return invalid("must be 1, because MPI has one launcher; set replicas on the workers instead")
+		return invalid("must be 1, because MPI supports only one launcher; set replicas on the workers instead")
 	case name == "torch" && in.Policy.Torch.ElasticPolicy != nil:
 		return invalid("must be 1 when spec.mlPolicy.torch.elasticPolicy is set")
 	case name == "flux" && replicas > maxFluxReplicas:
@@ -74,7 +74,7 @@ func setRanksAcrossReplicas(in Input, additions []Addition) field.ErrorList {
 		if container != in.Node {
 			path = trainerJobPath(in).Child("template", "spec", "template", "spec", "containers").Key(container.Name)
 		}
-		reason := fmt.Sprintf("replicatedJob %s has %d replicas, so a shell computes %s before it runs the command",
+		reason := fmt.Sprintf("replicatedJob %s has %d replicas, which requires a shell wrapper to set %s",
 			in.TrainerJob.Name, in.TrainerJob.Replicas, rank)
 		reference := "$(" + rank + ")"
 		refers := func(text string) bool { return strings.Contains(text, reference) }

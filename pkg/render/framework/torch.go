@@ -30,7 +30,7 @@ const (
 	petMaxRestarts  = "PET_MAX_RESTARTS"
 
 	// torchDisableSharedStore makes torchrun publish a new TCP store address for its workers in every rendezvous
-	// round. By default, only newly joined nodes do this, and they then block indefinitely on the existing nodes.
+	// round. By default, only newly joined nodes do this, which causes them to hang waiting for the existing nodes.
 	torchDisableSharedStore = "TORCH_DISABLE_SHARE_RDZV_TCP_STORE"
 )
 
@@ -75,8 +75,8 @@ func buildTorch(in Input) (Output, field.ErrorList) {
 	return Output{DNSHostnames: true, Containers: append([]Addition{node}, targets...)}, errs
 }
 
-// shutdownEnv gives the workers the pod's full grace period to save a checkpoint, unless the
-// container sets its own timeout.
+// shutdownEnv extends torchrun's shutdown timeout to the pod's grace period, so that the workers can save a
+// checkpoint. It returns nil if the container sets its own timeout.
 func shutdownEnv(in Input) []corev1.EnvVar {
 	grace := ptr.Deref(in.TrainerJob.Template.Spec.Template.Spec.TerminationGracePeriodSeconds, 0)
 	if grace <= defaultTorchShutdownTimeout || nodeEnv(in, torchShutdownTimeout) != nil {
@@ -137,7 +137,7 @@ func elasticEnv(in Input, elastic *trainer.ElasticPolicy) []corev1.EnvVar {
 }
 
 // torchEnv returns the rendezvous environment. Each call returns new values, so that
-// containers share no pointers.
+// containers do not share pointers.
 func torchEnv(in Input) []corev1.EnvVar {
 	if elastic := in.Policy.Torch.ElasticPolicy; elastic != nil {
 		return elasticEnv(in, elastic)

@@ -163,7 +163,7 @@ func checkTuning(in Input, model string, selected tuning) field.ErrorList {
 		return nil
 	case selected.topology == multiNode && has(tuneFull, multiNode):
 		return field.ErrorList{field.Invalid(nodesPath(in), in.Nodes, fmt.Sprintf(
-			"torchtune supports LoRA and QLoRA for %s only on a single node: set to 1, or remove %s and %s from spec.trainer.args",
+			"torchtune supports LoRA and QLoRA for %s only on a single node: set it to 1, or remove %s and %s from spec.trainer.args",
 			model, settingAdapters, settingQuantize))}
 	case selected.topology == multiNode:
 		return field.ErrorList{field.Invalid(nodesPath(in), in.Nodes, fmt.Sprintf(
@@ -208,7 +208,7 @@ func checkSettings(in Input) field.ErrorList {
 	for i, arg := range in.Trainer.Args {
 		if key, _, _ := strings.Cut(strings.TrimPrefix(arg, "~"), "="); slices.Contains(runtimeSettings, key) {
 			errs = append(errs, field.Invalid(field.NewPath("spec", "trainer", "args").Index(i), arg,
-				"the runtime sets "+key+" to match its volumes: remove the argument, or use another runtime"))
+				key+" is set by the runtime and may not be overridden: remove the argument, or use another runtime"))
 		}
 	}
 	return errs
@@ -229,7 +229,7 @@ func checkLocalRendezvous(in Input) field.ErrorList {
 		if key == "__rdzv_endpoint" && (host == "localhost" || host == "127.0.0.1") {
 			return field.ErrorList{field.Invalid(nodesPath(in), in.Nodes, fmt.Sprintf(
 				"the command of container %s sets the rendezvous endpoint to %s, which other nodes cannot reach: "+
-					"use one node, or set spec.trainer.command to [tune, run] to use the default endpoint",
+					"set numNodes to 1, or set spec.trainer.command to [tune, run] to use the default endpoint",
 				trainer.ContainerNode, host))}
 		}
 	}

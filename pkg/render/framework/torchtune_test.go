@@ -213,7 +213,7 @@ func TestTorchtuneErrors(t *testing.T) {
 			`spec.mlPolicy.numNodes: Invalid value: 2: must be 1 because torchtune has no multi-node config for llama3_2/1B`}},
 		"LoRA on two nodes": {torchtuneInput(large, withNodes(2), withArgs(loraArgument)), []string{
 			`spec.mlPolicy.numNodes: Invalid value: 2: torchtune supports LoRA and QLoRA for llama3_3/70B only on a single node: ` +
-				`set to 1, or remove model.lora_attn_modules and model.quantize_base from spec.trainer.args`}},
+				`set it to 1, or remove model.lora_attn_modules and model.quantize_base from spec.trainer.args`}},
 		"large model on one GPU": {torchtuneInput(large, withGPUs("1")), []string{
 			`spec.trainer.resourcesPerNode: Invalid value: "1 GPUs": torchtune has no single-device full config for llama3_3/70B: ` +
 				`request more GPUs and omit numProcPerNode`}},
@@ -225,16 +225,17 @@ func TestTorchtuneErrors(t *testing.T) {
 		"model without QLoRA support": {torchtuneInput(qwen, withGPUs("1"), withArgs(qloraArgument)), []string{
 			`spec.trainer.args: Invalid value: "model.quantize_base": torchtune has no qlora config for qwen2_5/1.5B: remove the argument`}},
 		"reserved overrides": {torchtuneInput(small, withArgs("epochs=1", "output_dir=/tmp", "~tokenizer.path")), []string{
-			`spec.trainer.args[1]: Invalid value: "output_dir=/tmp": the runtime sets output_dir to match its volumes: remove the argument, or use another runtime`,
-			`spec.trainer.args[2]: Invalid value: "~tokenizer.path": the runtime sets tokenizer.path to match its volumes: ` +
+			`spec.trainer.args[1]: Invalid value: "output_dir=/tmp": output_dir is set by the runtime and may not be overridden: ` +
+				`remove the argument, or use another runtime`,
+			`spec.trainer.args[2]: Invalid value: "~tokenizer.path": tokenizer.path is set by the runtime and may not be overridden: ` +
 				`remove the argument, or use another runtime`}},
 		"localhost endpoint on two nodes": {torchtuneInput("x", nodes(2), withCommand("tune", "run", "--rdzv_endpoint=localhost:29500", "recipe")), []string{
 			`spec.trainer.numNodes: Invalid value: 2: the command of container node sets the rendezvous endpoint to localhost, which other ` +
-				`nodes cannot reach: use one node, or set spec.trainer.command to [tune, run] to use the default endpoint`}},
+				`nodes cannot reach: set numNodes to 1, or set spec.trainer.command to [tune, run] to use the default endpoint`}},
 		"loopback endpoint as a separate argument": {torchtuneInput("x", withNodes(2),
 			withCommand("tune", "run", "--rdzv-endpoint", "127.0.0.1:29500", "recipe")), []string{
 			`spec.mlPolicy.numNodes: Invalid value: 2: the command of container node sets the rendezvous endpoint to 127.0.0.1, which ` +
-				`other nodes cannot reach: use one node, or set spec.trainer.command to [tune, run] to use the default endpoint`}},
+				`other nodes cannot reach: set numNodes to 1, or set spec.trainer.command to [tune, run] to use the default endpoint`}},
 		"remote endpoint on two nodes": {torchtuneInput("x", withNodes(2), withCommand("tune", "run", "--rdzv_endpoint=elsewhere:1", "recipe")), nil},
 		"localhost endpoint on one node": {
 			torchtuneInput("x", withCommand("tune", "run", "--rdzv_endpoint=localhost:29500", "recipe"), withTrainer(trainer.Trainer{NumNodes: ptr.To[int32](1)})),

@@ -26,5 +26,5 @@ var coscheduling = scheduler{
 			metav1.SetMetaDataLabel(pod, coschedulingLabel, in.JobSet.Name)
 		}), nil
 	},
-	installHint: "install the CRDs of the scheduler",
+	installHint: "install the scheduler-plugins CRDs",
 }

@@ -40,7 +40,7 @@ var volcano = scheduler{
 			metav1.SetMetaDataAnnotation(pod, volcanoAnnotation, in.JobSet.Name)
 		}), nil
 	},
-	installHint: "install the CRDs of the scheduler",
+	installHint: "install the Volcano CRDs",
 }
 
 func volcanoTopology(topology *trainer.VolcanoNetworkTopology) map[string]any {

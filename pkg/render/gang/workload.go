@@ -35,7 +35,7 @@ var workload = scheduler{
 	selected: func(runtime *trainer.TrainingRuntimeSpec) bool { return runtime.Scheduling != nil },
 	kinds:    []schema.GroupVersionKind{workloadKind, podGroupKind},
 	build:    buildWorkload,
-	installHint: "gang scheduling by kube-scheduler needs Kubernetes 1.37 or newer with --feature-gates=GenericWorkload=true " +
+	installHint: "gang scheduling with kube-scheduler requires Kubernetes 1.37 or later with --feature-gates=GenericWorkload=true " +
 		"on kube-apiserver, kube-controller-manager and kube-scheduler, " +
 		"and --runtime-config=scheduling.k8s.io/v1beta1=true on kube-apiserver",
 	gates: map[string]string{
@@ -44,7 +44,7 @@ var workload = scheduler{
 	},
 }
 
-// podGroup is a PodGroup that spec.scheduling defines, at any level.
+// podGroup is a PodGroup defined in spec.scheduling for the TrainJob, a set of replicated jobs or a Job.
 type podGroup struct {
 	// template is the name of the Workload's PodGroup template.
 	template string
@@ -211,14 +211,14 @@ func validateScheduling(in Input) field.ErrorList {
 func validateJobScheduling(path *field.Path, settings *trainer.JobScheduling, rjob *jobset.ReplicatedJob) field.ErrorList {
 	var errs field.ErrorList
 	if rjob.Replicas > 1 {
-		errs = append(errs, field.Forbidden(path, fmt.Sprintf("the %d replicas of %q share a pod template, so they cannot have a PodGroup each: "+
-			"move the settings out of job for one PodGroup that spans all replicas, or set replicas to 1", rjob.Replicas, rjob.Name)))
+		errs = append(errs, field.Forbidden(path, fmt.Sprintf("may not be set because replicatedJob %q has %d replicas: "+
+			"move the settings to the parent entry to use one PodGroup for all replicas, or set replicas to 1", rjob.Name, rjob.Replicas)))
 	}
 	for i, claim := range settings.ResourceClaims {
 		same := func(other corev1.PodResourceClaim) bool { return equality.Semantic.DeepEqual(claim, other) }
 		if !slices.ContainsFunc(rjob.Template.Spec.Template.Spec.ResourceClaims, same) {
 			errs = append(errs, field.Invalid(path.Child("resourceClaims").Index(i), claim.Name,
-				fmt.Sprintf("must match an entry of resourceClaims in the pod template of %q", rjob.Name)))
+				fmt.Sprintf("must also be listed in the pod resourceClaims of replicatedJob %q", rjob.Name)))
 		}
 	}
 	return errs
@@ -231,8 +231,8 @@ func validatePriorityClasses(members []*jobset.ReplicatedJob) field.ErrorList {
 	for _, rjob := range members[1:] {
 		if class := rjob.Template.Spec.Template.Spec.PriorityClassName; class != want {
 			errs = append(errs, field.Invalid(jobPath(rjob.Name).Child("template", "spec", "priorityClassName"), class,
-				fmt.Sprintf("all pods of a PodGroup must have the same priority class, and %q has %q: use one class, "+
-					"or separate the replicated jobs in spec.scheduling.replicatedJobs", members[0].Name, want)))
+				fmt.Sprintf("must match the priority class of replicatedJob %q (%q) in the same PodGroup: use the same priority class, "+
+					"or define separate PodGroups in spec.scheduling.replicatedJobs", members[0].Name, want)))
 		}
 	}
 	return errs

@@ -93,20 +93,20 @@ func TestPodGroups(t *testing.T) {
 		change     func(*Input)
 		want       []string // The name suffix, minCount and members of each PodGroup. A basic PodGroup has minCount 0.
 	}{
-		"the default is one gang":                 {scheduling: `{}`, jobs: jobs{job("node", 2), job("server", 1)}, want: []string{" 3 [node server]"}},
-		"an empty list of entries is the default": {scheduling: `{replicatedJobs: []}`, jobs: jobs{job("node", 2)}, want: []string{" 2 [node]"}},
-		"a TrainJob's gang is the pods that start with the trainer job": {
+		"defaults to one gang":                      {scheduling: `{}`, jobs: jobs{job("node", 2), job("server", 1)}, want: []string{" 3 [node server]"}},
+		"empty replicatedJobs defaults to one gang": {scheduling: `{replicatedJobs: []}`, jobs: jobs{job("node", 2)}, want: []string{" 2 [node]"}},
+		"top-level gang includes only pods that start with the trainer job": {
 			scheduling: `{schedulingPolicy: {gang: {}}}`,
 			jobs:       jobs{job("data", 1), job("node", 2, "data"), job("server", 1, "data"), job("upload", 1, "node")},
 			want:       []string{" 3 [node server]"},
 		},
-		"a TrainJob's basic PodGroup has all pods": {
+		"top-level basic PodGroup includes all pods": {
 			scheduling: `{schedulingPolicy: {basic: {}}}`,
 			jobs:       jobs{job("data", 1), job("node", 2, "data")},
 			want:       []string{" 0 [data node]"},
 		},
 		"a gang spans all replicas": {scheduling: `{}`, jobs: jobs{modifyJob(job("node", 2), withThreeReplicas)}, want: []string{" 6 [node]"}},
-		"an elastic gang waits for minNodes": {
+		"elastic minCount is based on minNodes": {
 			scheduling: `{replicatedJobs: [{targetReplicatedJobs: [node, server]}]}`,
 			jobs:       jobs{job("node", 4), job("server", 1)},
 			change:     func(in *Input) { in.Surplus = 3 },
@@ -117,17 +117,17 @@ func TestPodGroups(t *testing.T) {
 			jobs:       jobs{job("other", 1), modifyJob(job("node", 2), withThreeReplicas), job("server", 1)},
 			want:       []string{"-server 7 [node server]"},
 		},
-		"a gang does not wait for a member that waits for the gang": {
+		"minCount excludes members that depend on another member": {
 			scheduling: `{replicatedJobs: [{targetReplicatedJobs: [node, launcher, upload]}]}`,
 			jobs:       jobs{job("node", 2), job("launcher", 1, "node"), job("check", 1, "node"), job("upload", 1, "check")},
 			want:       []string{"-node 2 [node launcher upload]"},
 		},
-		"a gang waits for a member that waits for something else": {
+		"minCount includes members that depend on a non-member": {
 			scheduling: `{replicatedJobs: [{targetReplicatedJobs: [node, server]}]}`,
 			jobs:       jobs{job("data", 1), job("server", 1), job("node", 2, "data")},
 			want:       []string{"-node 3 [server node]"},
 		},
-		"with InOrder, a gang waits for its first member": {
+		"minCount includes only the first member with InOrder startup": {
 			scheduling: `{replicatedJobs: [{targetReplicatedJobs: [server, node]}]}`,
 			jobs:       jobs{job("data", 1), job("node", 2), job("server", 1)},
 			change: func(in *Input) {
@@ -135,7 +135,7 @@ func TestPodGroups(t *testing.T) {
 			},
 			want: []string{"-server 2 [node server]"},
 		},
-		"a replicated job that rendering omitted has no PodGroup": {
+		"an omitted replicated job has no PodGroup": {
 			scheduling: `{replicatedJobs: [{targetReplicatedJobs: [launcher]}, {targetReplicatedJobs: [node], job: {}}]}`,
 			jobs:       jobs{job("launcher", 1), job("node", 1)},
 			change:     func(in *Input) { in.JobSet.Spec.ReplicatedJobs = in.JobSet.Spec.ReplicatedJobs[:1] },
@@ -225,7 +225,7 @@ func TestKinds(t *testing.T) {
 			for _, object := range objects {
 				built = append(built, object.GroupVersionKind())
 				if InstallHint(object.GroupVersionKind()) == "" {
-					t.Errorf("no install hint for %v", object.GroupVersionKind())
+					t.Errorf("expected an install hint for %v", object.GroupVersionKind())
 				}
 			}
 			if diff := cmp.Diff(built, Kinds(in.Runtime)); diff != "" {

@@ -19,7 +19,7 @@ func TestWorkloadAPIDisabled(t *testing.T) {
 	env.NewRuntime(t, namespace, spec)
 	env.NewTrainJob(t, namespace, "a")
 	job := env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonCreationFailed, harness.Timeout)
-	for _, part := range []string{"does not serve Workload in scheduling.k8s.io/v1beta1", "Kubernetes 1.37 or newer",
+	for _, part := range []string{"does not serve Workload in scheduling.k8s.io/v1beta1", "Kubernetes 1.37 or later",
 		"--feature-gates=GenericWorkload=true", "--runtime-config=scheduling.k8s.io/v1beta1=true"} {
 		if !strings.Contains(job.Status.Message, part) {
 			t.Errorf("the message does not contain %q: %s", part, job.Status.Message)
