@@ -15,6 +15,6 @@ func TestDecodeHugeExponent(t *testing.T) {
 	raw := `{"apiVersion":"trainer.kubeflow.org/v1alpha1","kind":"TrainJob","spec":{"trainer":{"resourcesPerNode":{"limits":{"cpu":"1e-99999"}}}}}`
 	request := &admissionv1.AdmissionRequest{Object: runtime.RawExtension{Raw: []byte(raw)}}
 	if _, _, err := decodeObjects[trainer.TrainJob](request, trainer.TrainJobKind); err == nil || !strings.Contains(err.Error(), "exponent") {
-		t.Errorf("got error %v, want one about the exponent", err)
+		t.Errorf("got error %v, want an exponent limit error", err)
 	}
 }

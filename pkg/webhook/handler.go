@@ -105,7 +105,7 @@ func (h *handler) serve(ctx context.Context, w http.ResponseWriter, r *http.Requ
 	if mediaType, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); mediaType != "application/json" {
 		return metrics.ReviewMalformed, &apierrors.StatusError{ErrStatus: metav1.Status{
 			Code:    http.StatusUnsupportedMediaType,
-			Message: fmt.Sprintf("Content-Type is %q, want application/json", r.Header.Get("Content-Type")),
+			Message: fmt.Sprintf("unsupported Content-Type %q: must be application/json", r.Header.Get("Content-Type")),
 		}}
 	}
 	if r.ContentLength > maxBodyBytes {
@@ -128,7 +128,7 @@ func (h *handler) serve(ctx context.Context, w http.ResponseWriter, r *http.Requ
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return metrics.ReviewMalformed, errTooLarge
 	} else if err != nil {
-		return metrics.ReviewMalformed, apierrors.NewBadRequest(fmt.Sprintf("read the body: %v", err))
+		return metrics.ReviewMalformed, apierrors.NewBadRequest(fmt.Sprintf("failed to read request body: %v", err))
 	}
 
 	release, ok := acquire(ctx, h.reviews, r)

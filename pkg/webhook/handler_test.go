@@ -103,7 +103,7 @@ func TestMalformedRequests(t *testing.T) {
 		want                string
 	}{
 		"wrong media type": {"POST", "application/yaml", "{}", 415, "application/yaml"},
-		"no media type":    {"POST", "", "{}", 415, "want application/json"},
+		"no media type":    {"POST", "", "{}", 415, "must be application/json"},
 		"empty body":       {"POST", "application/json", "", 400, "failed to decode AdmissionReview"},
 		"invalid JSON":     {"POST", "application/json", "hello", 400, "failed to decode AdmissionReview"},
 		"JSON array":       {"POST", "application/json", "[]", 400, "failed to decode AdmissionReview"},
@@ -158,7 +158,7 @@ func TestPanicRecovery(t *testing.T) {
 	}
 	panics = false
 	if !decodeResponse(t, post(t, h, "/x", []byte(minimalReview)), "a").Allowed {
-		t.Error("the request after the panic was denied")
+		t.Error("expected the request after the panic to be allowed")
 	}
 }
 
@@ -206,7 +206,7 @@ func TestQueuedRequestCancellation(t *testing.T) {
 				t.Errorf("results (-want +got):\n%s", diff)
 			}
 			if n := h.reviews.Len() + h.largeBodies.Len(); n != 1 {
-				t.Errorf("%d slots are held, want only the one that the test acquired", n)
+				t.Errorf("got %d held slots, want 1", n)
 			}
 		})
 	}
@@ -217,7 +217,7 @@ func TestLargeReview(t *testing.T) {
 	large := `{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview","request":{"uid":"a","operation":"CREATE","name":"` + name + `"}}`
 	h := newTestHandler(func(_ context.Context, request *admissionv1.AdmissionRequest) (admissionv1.AdmissionResponse, error) {
 		if request.Name != name {
-			t.Errorf("the name has %d bytes, want %d", len(request.Name), len(name))
+			t.Errorf("got a name of %d bytes, want %d", len(request.Name), len(name))
 		}
 		return admissionv1.AdmissionResponse{}, nil
 	})
@@ -230,7 +230,7 @@ func TestLargeReview(t *testing.T) {
 		recorder := httptest.NewRecorder()
 		h.ServeHTTP(recorder, request)
 		if !decodeResponse(t, recorder, "a").Allowed {
-			t.Error("the request was denied, want it allowed")
+			t.Error("expected the request to be allowed")
 		}
 	}
 	if n := h.reviews.Len() + h.largeBodies.Len(); n != 0 {
@@ -263,7 +263,7 @@ func TestExpiredRequest(t *testing.T) {
 	h := newTestHandler(func(ctx context.Context, _ *admissionv1.AdmissionRequest) (admissionv1.AdmissionResponse, error) {
 		reviewed++
 		if _, limited := ctx.Deadline(); !limited {
-			t.Error("the context has no deadline")
+			t.Error("expected the context to have a deadline")
 		}
 		return admissionv1.AdmissionResponse{}, nil
 	})

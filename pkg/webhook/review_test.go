@@ -177,10 +177,10 @@ func TestValidateCreate(t *testing.T) {
 			clusterState{live: []runtime.Object{namespaced}}, builders.TrainJob("a", builders.Runtime(trainer.TrainingRuntimeKind, "torch")), "", 1},
 		"missing runtime": {
 			clusterState{}, builders.TrainJob("a"), "spec.runtimeRef.name: Not found", 1},
-		"only a TrainingRuntime has the name": {
+		"runtime exists only as a TrainingRuntime": {
 			clusterState{cached: []runtime.Object{namespaced}}, builders.TrainJob("a", func(job *trainer.TrainJob) { job.Spec.RuntimeRef.Kind = nil }),
 			`does not exist: to use TrainingRuntime "torch" in namespace "default", set spec.runtimeRef.kind to TrainingRuntime`, 1},
-		"only a ClusterTrainingRuntime has the name": {
+		"runtime exists only as a ClusterTrainingRuntime": {
 			clusterState{cached: []runtime.Object{runtimeWithVersion("1", "node")}}, builders.TrainJob("a", builders.Runtime(trainer.TrainingRuntimeKind, "torch")),
 			"set spec.runtimeRef.kind to ClusterTrainingRuntime", 1},
 		"stale cache with a corrected live runtime": {
@@ -192,7 +192,7 @@ func TestValidateCreate(t *testing.T) {
 		"deleted runtime that is still cached": {
 			clusterState{cached: []runtime.Object{runtimeWithVersion("1", "node")}}, builders.TrainJob("a"), "", 0},
 		"API server unavailable": {
-			clusterState{broken: true}, builders.TrainJob("a"), "spec.runtimeRef: cannot read", 1},
+			clusterState{broken: true}, builders.TrainJob("a"), "spec.runtimeRef: failed to get", 1},
 		"forbidden live read falls back to the cache": {
 			clusterState{forbidden: true}, builders.TrainJob("a"), "spec.runtimeRef.name: Not found", 1},
 		"reserved env with progress reporting disabled": {

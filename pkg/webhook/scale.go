@@ -41,7 +41,7 @@ func (w *trainJobWebhook) defaultNumNodes(ctx context.Context, job *trainer.Trai
 func (w *trainJobWebhook) validateScale(ctx context.Context, request *admissionv1.AdmissionRequest) (admissionv1.AdmissionResponse, error) {
 	var scale autoscalingv1.Scale
 	if err := utiljson.Unmarshal(request.Object.Raw, &scale); err != nil {
-		return admissionv1.AdmissionResponse{}, apierrors.NewBadRequest(fmt.Sprintf("object: %v", err))
+		return admissionv1.AdmissionResponse{}, apierrors.NewBadRequest(fmt.Sprintf("failed to decode object: %v", err))
 	}
 	ctx, cancel := context.WithTimeout(ctx, liveReadTimeout)
 	defer cancel()

@@ -64,7 +64,7 @@ func TestProtocols(t *testing.T) {
 	config.MaxVersion = tls.VersionTLS12
 	if connection, err := tls.Dial("tcp", server.Address(), config); err == nil {
 		connection.Close()
-		t.Error("TLS 1.2 was accepted")
+		t.Error("expected a TLS 1.2 handshake to fail")
 	}
 }
 
@@ -121,7 +121,7 @@ func TestGracefulStop(t *testing.T) {
 	<-stopped
 	if response, err := client.Get("https://" + server.Address()); err == nil {
 		response.Body.Close()
-		t.Error("the server still responds after Stop")
+		t.Error("expected a request after Stop to fail")
 	}
 }
 
@@ -129,7 +129,7 @@ func TestAddressInUse(t *testing.T) {
 	server, _, _ := startServer(t, http.HandlerFunc(helloHandler))
 	if _, err := Serve(t.Context(), server.Address(), staticCertificate{},
 		http.HandlerFunc(helloHandler)); err == nil || !strings.Contains(err.Error(), server.Address()) {
-		t.Errorf("got %v, want an error that names the address", err)
+		t.Errorf("got %v, want an error containing the address", err)
 	}
 }
 

@@ -108,7 +108,8 @@ func (w *trainJobWebhook) validateCreate(ctx context.Context, job *trainer.Train
 	case apierrors.IsForbidden(err): // The controller is not permitted to get the runtime.
 		return review, nil
 	case err != nil:
-		return review, fmt.Errorf("spec.runtimeRef: cannot read %s: %w; try again", trainjob.DescribeRuntime(job, job.Spec.RuntimeRef.Name), err)
+		return review, fmt.Errorf("spec.runtimeRef: failed to get %s, please try again: %w",
+			trainjob.DescribeRuntime(job, job.Spec.RuntimeRef.Name), err)
 	case equality.Semantic.DeepEqual(live, cached):
 		return review, nil
 	}
@@ -135,7 +136,7 @@ func (w *trainJobWebhook) validateUpdate(ctx context.Context, old, job *trainer.
 		return validation.Review{}, ctx.Err()
 	}
 	if err != nil {
-		klog.FromContext(ctx).Error(err, "Validating an update without the TrainJob's snapshot", "trainJob", klog.KObj(job))
+		klog.FromContext(ctx).Error(err, "Failed to get runtime snapshot, validating the update without it", "trainJob", klog.KObj(job))
 	}
 	return w.validateAgainst(old, job, live), nil
 }

@@ -108,10 +108,10 @@ func decodeObjects[T any, P object[T]](request *admissionv1.AdmissionRequest, ki
 			err = utiljson.Unmarshal(raw, obj)
 		}
 		if got := obj.GetObjectKind().GroupVersionKind(); err == nil && got != trainer.SchemeGroupVersion.WithKind(kind) {
-			err = fmt.Errorf("got %q, want a %s", got, kind)
+			err = fmt.Errorf("unexpected kind %q, expected %s", got, kind)
 		}
 		if err != nil {
-			return nil, apierrors.NewBadRequest(fmt.Sprintf("%s: %v", field, err))
+			return nil, apierrors.NewBadRequest(fmt.Sprintf("failed to decode %s: %v", field, err))
 		}
 		obj.SetNamespace(cmp.Or(obj.GetNamespace(), request.Namespace))
 		return obj, nil

@@ -43,7 +43,7 @@ func (m *Manager) syncSecret(ctx context.Context, now time.Time) (*tls.Certifica
 	if missing {
 		secret = &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: m.Secret.Name}, Type: corev1.SecretTypeTLS}
 	} else if err != nil {
-		return nil, nil, fmt.Errorf("get Secret %s: %w", m.Secret, err)
+		return nil, nil, fmt.Errorf("failed to get Secret %s: %w", m.Secret, err)
 	}
 
 	certPEM, keyPEM, bundle := secret.Data[corev1.TLSCertKey], secret.Data[corev1.TLSPrivateKeyKey], secret.Data[bundleKey]
@@ -58,7 +58,7 @@ func (m *Manager) syncSecret(ctx context.Context, now time.Time) (*tls.Certifica
 			previous = append(previous, ca.Leaf)
 		}
 		if secret.Data, err = newCA(now, previous); err != nil {
-			return nil, nil, fmt.Errorf("generate a CA: %w", err)
+			return nil, nil, fmt.Errorf("failed to generate CA: %w", err)
 		}
 		if ca, err = tls.X509KeyPair(secret.Data[corev1.TLSCertKey], secret.Data[corev1.TLSPrivateKeyKey]); err != nil {
 			return nil, nil, err
@@ -75,7 +75,7 @@ func (m *Manager) syncSecret(ctx context.Context, now time.Time) (*tls.Certifica
 		_, err = secrets.Update(ctx, secret, metav1.UpdateOptions{})
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("write Secret %s: %w", m.Secret, err)
+		return nil, nil, fmt.Errorf("failed to write Secret %s: %w", m.Secret, err)
 	}
 	klog.FromContext(ctx).Info("Stored the webhook CA", "secret", m.Secret, "expires", ca.Leaf.NotAfter)
 	return &ca, secret.Data[bundleKey], nil

@@ -29,7 +29,7 @@ func TestCACreationTime(t *testing.T) {
 		})
 	})
 
-	t.Run("is the start of a provided CA's validity", func(t *testing.T) {
+	t.Run("equals NotBefore for a user-provided CA", func(t *testing.T) {
 		run(t, func(f *fixture) {
 			config := f.config()
 			config.Dir = f.TempDir()

@@ -40,7 +40,7 @@ const (
 	propagationDelay = 10 * time.Second
 )
 
-var errNoCertificate = errors.New("no serving certificate yet")
+var errNoCertificate = errors.New("serving certificate is not available yet")
 
 // Config configures a Manager.
 type Config struct {
@@ -66,8 +66,8 @@ type Manager struct {
 	Config
 	bundleChanged chan struct{}
 
-	// Only Run uses these fields. signer signs serving certificates. injected is the CA that
-	// the webhook configurations have trusted since injectedAt.
+	// These fields are accessed only by Run. signer is the CA that signs serving certificates. injected is the
+	// CA that was injected into the webhook configurations at injectedAt.
 	signer     *tls.Certificate
 	injected   *tls.Certificate
 	injectedAt time.Time
@@ -225,7 +225,7 @@ func (m *Manager) renew(ctx context.Context) error {
 	}
 	cert, err := newServingCertificate(m.signer, m.Hosts, time.Now(), m.Lifetime)
 	if err != nil {
-		return fmt.Errorf("issue a serving certificate: %w", err)
+		return fmt.Errorf("failed to issue serving certificate: %w", err)
 	}
 	m.setCertificate(ctx, cert)
 	return nil
@@ -235,7 +235,7 @@ func (m *Manager) renew(ctx context.Context) error {
 func (m *Manager) loadFiles(ctx context.Context) error {
 	cert, err := tls.LoadX509KeyPair(filepath.Join(m.Dir, corev1.TLSCertKey), filepath.Join(m.Dir, corev1.TLSPrivateKeyKey))
 	if err != nil {
-		return fmt.Errorf("load tls.crt and tls.key from %s: %w", m.Dir, err)
+		return fmt.Errorf("failed to load tls.crt and tls.key from %s: %w", m.Dir, err)
 	}
 	if m.ProgressHost != "" {
 		if err := cert.Leaf.VerifyHostname(m.ProgressHost); err != nil {

@@ -174,26 +174,26 @@ func TestRotation(t *testing.T) {
 		a, b := f.start(f.config()), f.start(f.config())
 		bundle := a.CABundle()
 		if bundle == "" || bundle != b.CABundle() || bundle != string(f.secret().Data[corev1.TLSCertKey]) {
-			f.Fatal("the replicas do not share the CA in the Secret")
+			f.Fatal("expected both replicas to use the CA in the Secret")
 		}
 		<-a.CABundleChanged()
 		sleep(time.Second)
 		f.client.ClearActions()
 		sleep(lifetime / 2)
 		if actions := f.client.Actions(); len(actions) > 0 {
-			f.Errorf("idle replicas made requests: %v", actions)
+			f.Errorf("unexpected requests from idle replicas: %v", actions)
 		}
 
 		if got := f.expectTrusted(lifetime, a, b); got != 6 {
-			f.Errorf("saw %d serving certificates, want 3 for each replica", got)
+			f.Errorf("got %d serving certificates, want 3 for each replica", got)
 		}
 		for _, action := range f.client.Actions() {
 			if action.GetVerb() != "get" {
-				f.Errorf("rotation caused a write: %v", action)
+				f.Errorf("unexpected write during rotation: %v", action)
 			}
 		}
 		if len(a.CABundleChanged()) > 0 {
-			f.Error("rotation changed the CA bundle")
+			f.Error("unexpected CA bundle change during rotation")
 		}
 		// A training pod that read the bundle at startup can still connect.
 		pod := admissionregistrationv1.WebhookClientConfig{URL: new("https://" + progressHost), CABundle: []byte(bundle)}
@@ -231,7 +231,7 @@ func TestCAReplacement(t *testing.T) {
 				f.expectTrusted(time.Minute, a, b)
 				current := f.secret().Data[corev1.TLSCertKey]
 				if bytes.Equal(current, old) || b.CABundle() != string(current)+string(old) || len(b.CABundleChanged()) == 0 {
-					f.Fatalf("want a notification and a bundle with the new and the old CA, got:\n%s", b.CABundle())
+					f.Fatalf("expected a change notification and a bundle with the new and old CAs, got:\n%s", b.CABundle())
 				}
 
 				sleep(caOverlap - 2*time.Minute)
@@ -254,7 +254,7 @@ func TestExpiringCA(t *testing.T) {
 		m := f.start(f.config())
 		f.must(m.Check(nil))
 		if got := m.CABundle(); got == string(bundle) || !strings.HasSuffix(got, string(bundle)) {
-			f.Errorf("want a bundle with a new CA and the expiring one, got:\n%s", got)
+			f.Errorf("expected a bundle with the new and expiring CAs, got:\n%s", got)
 		}
 	})
 }

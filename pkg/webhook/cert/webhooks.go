@@ -40,7 +40,7 @@ func (m *Manager) getConfigurations(ctx context.Context) ([]configuration, error
 		}
 		configs = append(configs, config)
 	} else if !apierrors.IsNotFound(err) {
-		return nil, fmt.Errorf("get MutatingWebhookConfiguration: %w", err)
+		return nil, fmt.Errorf("failed to get MutatingWebhookConfiguration: %w", err)
 	}
 	if validating, err := api.ValidatingWebhookConfigurations().Get(ctx, m.ConfigurationName, metav1.GetOptions{}); err == nil {
 		config := configuration{resourceVersion: validating.ResourceVersion}
@@ -49,7 +49,7 @@ func (m *Manager) getConfigurations(ctx context.Context) ([]configuration, error
 		}
 		configs = append(configs, config)
 	} else if !apierrors.IsNotFound(err) {
-		return nil, fmt.Errorf("get ValidatingWebhookConfiguration: %w", err)
+		return nil, fmt.Errorf("failed to get ValidatingWebhookConfiguration: %w", err)
 	}
 	return configs, nil
 }
@@ -77,7 +77,7 @@ func (m *Manager) injectBundle(ctx context.Context, config configuration, bundle
 		_, err = api.ValidatingWebhookConfigurations().Patch(ctx, m.ConfigurationName, types.StrategicMergePatchType, patch, metav1.PatchOptions{})
 	}
 	if err != nil {
-		return fmt.Errorf("inject the CA bundle: %w", err)
+		return fmt.Errorf("failed to inject CA bundle: %w", err)
 	}
 	for i := range config.webhooks {
 		config.webhooks[i].client.CABundle = bundle

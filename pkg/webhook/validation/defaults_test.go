@@ -40,10 +40,10 @@ func TestDefaults(t *testing.T) {
 		old, job, want string // old is empty for a create.
 		warnings       []string
 	}{
-		"create without patches":         {job: `spec: {}`, want: `spec: {}`},
-		"create sets the patch time":     {job: patches(patch("m", "a", "null")), want: patches(patch("m", "a", stamp))},
-		"create keeps the client's time": {job: patches(patch("m", "a", early)), want: patches(patch("m", "a", early))},
-		"unchanged patch keeps its time": {
+		"create without patches":             {job: `spec: {}`, want: `spec: {}`},
+		"create sets the patch time":         {job: patches(patch("m", "a", "null")), want: patches(patch("m", "a", stamp))},
+		"create preserves the client's time": {job: patches(patch("m", "a", early)), want: patches(patch("m", "a", early))},
+		"unchanged patch preserves its time": {
 			old:  patches(patch("m", "a", early)),
 			job:  patches(patch("m", "a", early)),
 			want: patches(patch("m", "a", early)),
@@ -119,7 +119,7 @@ func TestDefaults(t *testing.T) {
 			job:      queued + `, spec: {}}`,
 			want:     queued + `, ` + patches(patch("kueue.x-k8s.io/manager", "b", early)) + `}`,
 			warnings: kueueEntryRestored},
-		"Kueue's emptied entry stays empty": {
+		"Kueue's cleared entry is not restored": {
 			old:  queued + `, ` + patches(patch("kueue.x-k8s.io/manager", "b", early)) + `}`,
 			job:  queued + `, spec: {runtimePatches: [{manager: kueue.x-k8s.io/manager, time: ` + early + `}]}}`,
 			want: queued + `, spec: {runtimePatches: [{manager: kueue.x-k8s.io/manager, time: ` + stamp + `}]}}`},

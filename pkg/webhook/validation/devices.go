@@ -80,10 +80,10 @@ func (r *Review) reviewQueuedReplicas(job *trainer.TrainJob, policy *trainer.MLP
 	case rjob == nil || rjob.Replicas <= 1 || !trainjob.Queued(job):
 	case policy == nil && getTrainer(job).NumNodes == nil:
 		r.Errors = append(r.Errors, field.Required(trainerPath.Child("numNodes"),
-			"must be set to the total number of nodes, because Kueue would otherwise count only one replica toward quota"))
+			"must be set to the total number of training nodes, because Kueue would otherwise count only one replica toward quota"))
 	default:
 		r.warn(runtimeNamePath, "Kueue treats the %d replicas of replicatedJob %s as one Job, so it releases the quota when the first "+
-			"one completes, and waitForPodsReady can evict the running TrainJob; disable waitForPodsReady, or use one replica",
+			"replica completes, and waitForPodsReady can evict the running TrainJob; disable waitForPodsReady, or use one replica",
 			rjob.Replicas, rjob.Name)
 	}
 }
@@ -109,14 +109,15 @@ func validateQueuedMPI(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSp
 		}
 		if !countsResources && len(resources.Requests)+len(resources.Limits) > 0 && framework.FindNodeContainer(&objects.JobSet.Spec, name) != nil {
 			errs = append(errs, field.Forbidden(trainerPath.Child("resourcesPerNode"), fmt.Sprintf(
-				"Kueue does not count it toward quota for replicatedJob %s of this MPI runtime; set the resources in the runtime, "+
-					"or use a runtime that has runLauncherAsNode and the label %s: %s on its launcher",
+				"may not be set, because Kueue does not count it toward quota for MPI replicatedJob %s; set the resources in the runtime, "+
+					"or use a runtime that enables runLauncherAsNode and has the label %s=%s on its launcher",
 				name, trainer.LabelAncestorStep, trainer.StepTrainer)))
 		}
 		counted := int64(max(template.Replicas, 1)) * int64(ptr.Deref(template.Template.Spec.Parallelism, 1))
 		if isWorker && overrides.NumNodes == nil && int64(workers) > counted {
 			errs = append(errs, field.Required(trainerPath.Child("numNodes"), fmt.Sprintf(
-				"Kueue would count only %d of the %d MPI workers toward quota; set it to %d", counted, workers, objects.Nodes)))
+				"must be specified, because Kueue would count only %d of the %d MPI workers toward quota; set it to %d",
+				counted, workers, objects.Nodes)))
 		}
 	}
 	return errs

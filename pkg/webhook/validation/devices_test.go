@@ -56,12 +56,12 @@ func deviceRules() []ruleCase {
 			reviewCreate(torch(withResourceClaim("gpus", "gpus")), inQueue), reviewCreate(torch(), validClaim, inQueue)},
 		{"a Kueue TrainJob does not patch resources", notChecked, pending,
 			reviewCreate(torch(), resources(`{}`), inQueue), reviewCreate(torch(), resources(`{limits: {cpu: 8}}`), inQueue)},
-		{"the replicas divide the number of nodes", notChecked, pending,
+		{"numNodes is divisible by the number of replicas", notChecked, pending,
 			reviewCreate(slices, withCommand, `spec: {trainer: {numNodes: 4}}`), reviewCreate(slices, withCommand, `spec: {trainer: {numNodes: 3}}`)},
-		{"each replica has a node", notChecked, pending,
+		{"each replica has at least one training node", notChecked, pending,
 			reviewCreate(slices, withCommand, twoNodes), reviewCreate(slices, withCommand, `spec: {trainer: {numNodes: 0}}`)},
-		{"with several replicas, the container has a command", notChecked, pending, reviewCreate(slices, withCommand), reviewCreate(slices)},
-		{"with several replicas, Kubernetes does not expand the rank", notChecked, pending,
+		{"a command is set if there are multiple replicas", notChecked, pending, reviewCreate(slices, withCommand), reviewCreate(slices)},
+		{"the rank variable is not referenced if there are multiple replicas", notChecked, pending,
 			reviewCreate(slices, withCommand, `spec: {trainer: {args: ["$(PET_NNODES)"]}}`),
 			reviewCreate(slices, withCommand, `spec: {trainer: {args: ["$(PET_NODE_RANK)"]}}`)},
 		{"Kueue counts all replicas", notChecked, "Kueue counts one replica", reviewCreate(plain), reviewCreate(plain, inQueue)},
@@ -85,7 +85,7 @@ func deviceWarningRules() []ruleCase {
 	return []ruleCase{
 		{"GPU claims use templates", notChecked, "counts no GPUs",
 			reviewCreate(claiming), reviewCreate(claiming, podPatchLayer("node", `{resourceClaims: [{name: gpus, resourceClaimName: shared}]}`))},
-		{"a patch keeps the scheduler of a gang", notChecked, "",
+		{"a patch does not change the gang scheduler", notChecked, "",
 			reviewCreate(gang, podPatchLayer("node", `{schedulerName: volcano}`)), reviewCreate(gang, podPatchLayer("node", `{schedulerName: other}`))},
 		{"a Kueue TrainJob has one trainer replica", notChecked, "",
 			reviewCreate(torch(), inQueue), reviewCreate(torch(withReplicas("node", 2)), withCommand, inQueue)},
@@ -114,10 +114,10 @@ func TestQueuedMPIWithUnlabeledLauncher(t *testing.T) {
 	})
 	const gpus = `spec: {trainer: {resourcesPerNode: {limits: {nvidia.com/gpu: 8}}}}`
 	if errs := reviewCreate(runtime, gpus).Errors; len(errs) > 0 {
-		t.Errorf("got errors %v outside a queue, want none", errs)
+		t.Errorf("got errors %v without the queue label, want none", errs)
 	}
 	if errs := reviewCreate(runtime, gpus, inQueue).Errors; len(errs) != 1 || !strings.Contains(errs[0].Detail, "replicatedJob launcher") {
-		t.Errorf("got errors %v, want one about the resources of the launcher", errs)
+		t.Errorf("got errors %v, want one error for the launcher's resources", errs)
 	}
 }
 
@@ -153,8 +153,8 @@ func TestRestoreDroppedPatchFields(t *testing.T) {
 	for name, tc := range map[string]struct {
 		labels, sent, want string
 	}{
-		"Kueue's update":       {labels: inQueue, sent: `{nodeSelector: {zone: a}}`, want: all},
-		"a user's edit":        {labels: inQueue, sent: `{nodeSelector: {zone: b}}`, want: `{nodeSelector: {zone: b}}`},
+		"update by Kueue":      {labels: inQueue, sent: `{nodeSelector: {zone: a}}`, want: all},
+		"update by a user":     {labels: inQueue, sent: `{nodeSelector: {zone: b}}`, want: `{nodeSelector: {zone: b}}`},
 		"not managed by Kueue": {labels: `metadata: {}`, sent: `{nodeSelector: {zone: a}}`, want: `{nodeSelector: {zone: a}}`},
 	} {
 		t.Run(name, func(t *testing.T) {

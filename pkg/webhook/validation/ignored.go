@@ -47,7 +47,8 @@ func (r *Review) warnAboutIgnoredInRuntime(spec *trainer.TrainingRuntimeSpec, ob
 		}
 		if last != "" && classOf(last) != classOf(objects.TrainerJob) {
 			r.warn(jobsPath.Key(last).Child("template", "spec", "template", "spec", "priorityClassName"),
-				"does not apply to the Volcano PodGroup, which has the trainer job's priority class; set it in replicatedJob %s too", objects.TrainerJob)
+				"does not apply to the Volcano PodGroup, which uses the trainer job's priority class; also set it in replicatedJob %s",
+				objects.TrainerJob)
 		}
 	}
 

@@ -30,7 +30,8 @@ func (r Review) WithProgressChecks(old, job *trainer.TrainJob, runtime *runtimes
 			used = append(used, validateReservedProgressNames(nil, nil, container.Env, container.VolumeMounts)...)
 		}
 		for _, err := range used {
-			r.warn(runtimeNamePath, "%s uses %s, which the controller replaces for progress reporting", describeRuntime(job), err.BadValue)
+			r.warn(runtimeNamePath, "%s uses %s, which is reserved for progress reporting and will be overridden",
+				describeRuntime(job), err.BadValue)
 		}
 	}
 	r.Errors = append(r.Errors, errs...)

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// maxErrors and maxWarnings limit the length of a response.
+	// maxErrors and maxWarnings limit the size of a response.
 	maxErrors   = 20
 	maxWarnings = 20
 	// maxValueBytes limits how much of an invalid value is quoted in a message.

@@ -98,15 +98,15 @@ func (r *Review) warnAboutTemplate(spec *trainer.TrainingRuntimeSpec) {
 		switch isMPI := framework.Name(spec.MLPolicy) == "mpi"; {
 		case rjob.Replicas <= 1 || spec.MLPolicy == nil:
 		case isMPI && rjob.Name == framework.MPIWorkers:
-			r.warn(jobsPath.Index(i).Child("replicas"), "the MPI workers run in a single Job unless their number is a multiple of %d; "+
-				"choose numNodes accordingly, or set to 1", rjob.Replicas)
+			r.warn(jobsPath.Index(i).Child("replicas"), "ignored unless the MPI worker count is a multiple of %d; "+
+				"adjust numNodes, or set replicas to 1", rjob.Replicas)
 		case !isMPI && rjob.Template.Labels[trainer.LabelAncestorStep] == trainer.StepTrainer && ptr.Deref(spec.MLPolicy.NumNodes, 1)%rjob.Replicas != 0:
 			r.warn(specPath.Child("mlPolicy", "numNodes"), "not divisible by the %d replicas of replicatedJob %s, so every TrainJob "+
 				"must set spec.trainer.numNodes; set it to a multiple of %[1]d", rjob.Replicas, rjob.Name)
 		}
 	}
 	if network := template.Network; network != nil && network.Subdomain != "" {
-		r.warn(templatePath.Child("network", "subdomain"), "TrainJobs in one namespace share the Service %s, which only selects "+
-			"the pods of the first TrainJob created; remove the field to give each TrainJob its own Service", network.Subdomain)
+		r.warn(templatePath.Child("network", "subdomain"), "TrainJobs in the same namespace share Service %s, which selects only "+
+			"the first TrainJob's pods; remove the field to create a separate Service for each TrainJob", network.Subdomain)
 	}
 }

@@ -26,7 +26,7 @@ var networkDeviceRegexp = regexp.MustCompile(`(?i)rdma|roce|hca|sriov|infiniband
 func (r *Review) warnAboutTraining(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime, objects *render.Objects) {
 	policy, spec := runtime.Spec.MLPolicy, &objects.JobSet.Spec
 	if objects.Nodes == 0 {
-		r.warn(trainerPath.Child("numNodes"), "the TrainJob has 0 nodes, so it completes without training; set to 1 or more")
+		r.warn(trainerPath.Child("numNodes"), "the TrainJob has no training nodes and will complete without training; set it to at least 1")
 	}
 
 	node := framework.FindNodeContainer(spec, objects.TrainerJob)
@@ -51,11 +51,12 @@ func (r *Review) warnAboutTraining(job *trainer.TrainJob, runtime *runtimesnapsh
 		return
 	}
 	if spec.Network != nil && !ptr.Deref(spec.Network.EnableDNSHostnames, true) {
-		r.warn(runtimeNamePath, "%s disables network.enableDNSHostnames, so the nodes cannot resolve each other", describeRuntime(job))
+		r.warn(runtimeNamePath, "%s disables network.enableDNSHostnames, so the training pods cannot resolve each other's host names",
+			describeRuntime(job))
 	}
 	for _, name := range objects.NodeJobs {
 		if rjob := framework.FindReplicatedJob(spec, name); rjob != nil && !usesClusterDNS(&rjob.Template.Spec.Template.Spec) {
-			r.warn(runtimeNamePath, "the pods of replicatedJob %s do not use the cluster's DNS, so the nodes cannot resolve each other; "+
+			r.warn(runtimeNamePath, "the pods of replicatedJob %s do not use the cluster's DNS and cannot resolve each other's host names; "+
 				"set dnsPolicy to ClusterFirstWithHostNet in the runtime", name)
 		}
 	}
@@ -72,8 +73,8 @@ func (r *Review) warnAboutMPI(job *trainer.TrainJob, runtime *trainer.TrainingRu
 	spec := &objects.JobSet.Spec
 	for _, name := range objects.NodeJobs {
 		if framework.FindReplicatedJob(spec, name) != nil && framework.FindNodeContainer(spec, name) == nil {
-			r.warn(runtimeNamePath, "replicatedJob %s has no container named node, so spec.trainer does not apply to it, and the runtime "+
-				"must mount the volumes mpi-ssh-auth and (launcher only) mpi-hostfile itself", name)
+			r.warn(runtimeNamePath, "replicatedJob %s has no container named node, so spec.trainer does not apply to it; the runtime "+
+				"must explicitly mount the mpi-ssh-auth volume and, in the launcher, the mpi-hostfile volume", name)
 		}
 	}
 
@@ -82,13 +83,15 @@ func (r *Review) warnAboutMPI(job *trainer.TrainJob, runtime *trainer.TrainingRu
 	labeled := findStep(&runtime.Template.Spec, trainer.StepTrainer)
 	if (labeled == nil || labeled.Name != objects.TrainerJob) && !equality.Semantic.DeepEqual(overrides, trainer.Trainer{}) {
 		r.warn(trainerPath, "applies to the launcher and, except for command and args, to the workers. Kubeflow Trainer and Kueue "+
-			"interpret it differently, because the runtime's launcher is missing the label %s: %s", trainer.LabelAncestorStep, trainer.StepTrainer)
+			"interpret it differently, because the runtime's launcher is missing the label %s=%s",
+			trainer.LabelAncestorStep, trainer.StepTrainer)
 	}
 
 	// Rendering has already updated the volumes to use the generated Secret.
 	secret := objects.JobSet.Name + framework.TrainerSSHSecretSuffix
 	if data, _ := json.Marshal(spec); bytes.Contains(data, []byte(secret)) {
-		r.warn(runtimeNamePath, "the pods refer to Secret %s, which only Kubeflow Trainer creates; mount the volume mpi-ssh-auth instead", secret)
+		r.warn(runtimeNamePath, "the pods reference Secret %s, which is created only by Kubeflow Trainer; "+
+			"mount the mpi-ssh-auth volume instead", secret)
 	}
 }
 
@@ -97,8 +100,8 @@ func (r *Review) warnAboutDeadline(parent *field.Path, deadline *int64, spec *jo
 	for _, policy := range spec.VolumeClaimPolicies {
 		retention := ptr.Deref(policy.RetentionPolicy, jobset.VolumeRetentionPolicy{}).WhenDeleted
 		if deadline != nil && ptr.Deref(retention, jobset.RetentionPolicyDelete) == jobset.RetentionPolicyDelete {
-			r.warn(parent.Child("activeDeadlineSeconds"), "after %d seconds, the runtime's volume claims (%s) are deleted with any "+
-				"checkpoints on them; set retentionPolicy.whenDeleted to Retain in its volumeClaimPolicies", *deadline,
+			r.warn(parent.Child("activeDeadlineSeconds"), "after %d seconds, the runtime's volume claims (%s) are deleted, including any "+
+				"checkpoints; set retentionPolicy.whenDeleted to Retain in its volumeClaimPolicies", *deadline,
 				framework.FormatNames(func(claim *corev1.PersistentVolumeClaim) string { return claim.Name }, policy.Templates))
 		}
 	}

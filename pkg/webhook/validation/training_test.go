@@ -86,7 +86,7 @@ func TestWarningLength(t *testing.T) {
 	for _, tc := range append(trainJobWarningRules(), runtimeWarningRules()...) {
 		for _, warning := range tc.violation.Warnings {
 			if len(warning) > 256 && !strings.HasPrefix(warning, "TrainJobs must override") {
-				t.Errorf("%s: %d characters: %s", tc.rule, len(warning), warning)
+				t.Errorf("%s: got a warning of %d characters, want at most 256: %s", tc.rule, len(warning), warning)
 			}
 		}
 	}

@@ -114,7 +114,7 @@ func TestUpdateWithNewErrors(t *testing.T) {
 			[]string{"containers[0].resources", "does not count it toward quota"}},
 		"queue label added to a TrainJob with uncounted replicas": {`spec: {}`, inQueue, nil,
 			makeRuntime(builders.PlainSpec(), withReplicas("node", 2)), []string{"spec.trainer.numNodes", "only one replica"}},
-		"queue label added to a TrainJob that Kueue counts in full": {`spec: {}`, inQueue, nil, torch(), nil},
+		"queue label added to a TrainJob without uncounted resources": {`spec: {}`, inQueue, nil, torch(), nil},
 		"image changed": {
 			`spec: {trainer: {image: a, numNodes: 1}}`, `spec: {trainer: {image: b, numNodes: 1}}`, nil, torch(),
 			[]string{"spec.trainer.image", `cannot be changed to "b"`},

@@ -20,13 +20,14 @@ import (
 // minUsefulTTL is the TTL in seconds below which pods may be deleted before users can read the logs.
 const minUsefulTTL = 60
 
-const msgNoTrainerJob = "has no replicatedJob with the label " + trainer.LabelAncestorStep + ": " + trainer.StepTrainer +
-	", so numNodes, mlPolicy, gang scheduling and hang detection have no effect; label the trainer job"
+const msgNoTrainerJob = "has no replicatedJob with the label " + trainer.LabelAncestorStep + "=" + trainer.StepTrainer +
+	", so numNodes, mlPolicy, gang scheduling and hang detection have no effect; add it to the trainer job"
 
 func (r *Review) warnAboutTTL(parent *field.Path, ttl *int32) {
 	if ttl != nil && *ttl < minUsefulTTL {
 		r.warn(parent.Child("ttlSecondsAfterFinished"),
-			"the TrainJob, its pods and their logs are deleted %d seconds after it finishes; set at least %d to leave time to read the logs",
+			"the TrainJob, its pods and their logs are deleted %d seconds after it finishes; "+
+				"set it to at least %d to allow time to read the logs",
 			*ttl, minUsefulTTL)
 	}
 }
@@ -38,7 +39,7 @@ func (r *Review) warnAboutProgressDeadline(parent *field.Path, seconds *int32) {
 	if seconds != nil && *seconds < minSafeProgressDeadline {
 		r.warn(parent.Child("progressDeadlineSeconds"),
 			"training is stopped if it reports no progress for %d seconds, even while it loads data, evaluates or saves a checkpoint; "+
-				"set at least %d to leave time for these steps", *seconds, minSafeProgressDeadline)
+				"set it to at least %d to allow time for these steps", *seconds, minSafeProgressDeadline)
 	}
 }
 
