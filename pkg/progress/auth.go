@@ -45,7 +45,7 @@ const (
 	// minTokenInterval is the minimum expected interval between new tokens for the same pod. The kubelet rotates
 	// tokens after 48 minutes.
 	minTokenInterval = 10 * time.Minute
-	// A surge is detected when new pods arrive faster than surgeRate per second and use up half of surgeBurst.
+	// A surge is detected when the rate of new pods exceeds surgeRate per second and half of surgeBurst is consumed.
 	// Below this rate, TokenReviews time out before requests from new pods alone can fill the review queue.
 	surgeRate  = httpserver.MaxReviews * rate.Limit(time.Second) / rate.Limit(httpserver.ReviewTimeout)
 	surgeBurst = 100
@@ -164,7 +164,7 @@ func (a *authenticator) review(ctx context.Context, token, namespace, name strin
 		Spec: authenticationv1.TokenReviewSpec{Token: token, Audiences: []string{audience}},
 	}, metav1.CreateOptions{})
 	if err != nil {
-		return "", "", fmt.Errorf("create TokenReview: %v", err)
+		return "", "", fmt.Errorf("failed to create TokenReview: %v", err)
 	}
 	user := review.Status.User
 	podName, podUID := user.Extra[extraPodName], user.Extra[extraPodUID]
@@ -183,7 +183,7 @@ func (a *authenticator) review(ctx context.Context, token, namespace, name strin
 		return "", "", newForbiddenError(name, "the token is bound to pod %q, which no longer exists", podName[0])
 	}
 	if err != nil {
-		return "", "", fmt.Errorf("get pod %q: %v", podName[0], err)
+		return "", "", fmt.Errorf("failed to get pod %q: %v", podName[0], err)
 	}
 	errForeign := newForbiddenError(name, "pod %q does not belong to TrainJob %q", pod.Name, name)
 	if getControllerOfKind(pod, schema.GroupKind{Group: batchv1.GroupName, Kind: "Job"}) == nil {

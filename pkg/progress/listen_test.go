@@ -54,7 +54,7 @@ func TestListen(t *testing.T) {
 			}), err
 		})
 		if err != nil {
-			t.Fatalf("the connection gauge did not become %v: %v", want, err)
+			t.Fatalf("failed to wait for the connection gauge to reach %v: %v", want, err)
 		}
 	}
 	listener, err := server.Listen(t.Context(), "127.0.0.1:0", func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &pair, nil })
@@ -85,7 +85,7 @@ func TestListen(t *testing.T) {
 	listener.Stop(t.Context())
 	if response, err := post(); err == nil {
 		response.Body.Close()
-		t.Error("the server responded after Stop")
+		t.Error("expected a request after Stop to fail")
 	}
 	waitForConnections(0)
 }

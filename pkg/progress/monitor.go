@@ -54,7 +54,7 @@ type Monitor struct {
 	OnProbe func(success bool)
 
 	mu sync.Mutex
-	// first and last are the times of the first and last of the consecutive successful probes.
+	// first and last are the start and end times of the current run of successful probes.
 	// last is zero if the latest probe failed.
 	first, last time.Time
 	probes      int
@@ -89,7 +89,7 @@ func (m *Monitor) update(ctx context.Context) {
 	defer m.mu.Unlock()
 	if m.probes++; err != nil {
 		if !m.last.IsZero() || (m.first.IsZero() && m.probes == startupProbes) {
-			logger.Error(err, "Progress server is unavailable; TrainJobs are not stopped for missing reports", "url", m.URL)
+			logger.Error(err, "Progress server is unavailable, ignoring missing progress reports until it recovers", "url", m.URL)
 		}
 		m.last = time.Time{}
 		return

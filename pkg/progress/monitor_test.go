@@ -74,10 +74,10 @@ func TestMonitor(t *testing.T) {
 
 	bundle = untrusted
 	probeAt(24)
-	expect("with a certificate that pods do not trust", unavailable)
+	expect("with an untrusted certificate", unavailable)
 	bundle = trusted
 	probeAt(27)
-	expect("with the right CA bundle", builders.At(27))
+	expect("with a trusted certificate", builders.At(27))
 
 	clock.SetTime(builders.At(37))
 	expect("after the process was paused", unavailable)
@@ -117,11 +117,11 @@ func TestHealth(t *testing.T) {
 		send   func(*fixture, claims)
 		outage bool
 	}{
-		"written report":                {send: failWrite(nil)},
-		"API server is down":            {send: failWrite(errConnectionRefused), outage: true},
-		"API server is overloaded":      {send: failWrite(apierrors.NewTooManyRequests("", 1)), outage: true},
-		"write that a tenant can break": {send: failWrite(apierrors.NewInternalError(errors.New("request is too large")))},
-		"invalid report":                {send: func(f *fixture, c claims) { f.post(job, c.token(), "{") }},
+		"successful write":               {send: failWrite(nil)},
+		"API server is down":             {send: failWrite(errConnectionRefused), outage: true},
+		"API server is overloaded":       {send: failWrite(apierrors.NewTooManyRequests("", 1)), outage: true},
+		"write error caused by a tenant": {send: failWrite(apierrors.NewInternalError(errors.New("request is too large")))},
+		"invalid report":                 {send: func(f *fixture, c claims) { f.post(job, c.token(), "{") }},
 		"forged token": {send: func(f *fixture, c claims) {
 			c.Forged = true
 			f.post(job, c.token(), "{}")
@@ -145,7 +145,7 @@ func TestHealth(t *testing.T) {
 				}
 				f.advance(time.Second)
 				if !healthy() {
-					t.Errorf("the server is still unhealthy after %v", unhealthyPeriod)
+					t.Errorf("expected the server to be healthy after %v", unhealthyPeriod)
 				}
 			}, job)
 		})

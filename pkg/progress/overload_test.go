@@ -64,7 +64,7 @@ func TestReviewOverload(t *testing.T) {
 		"forged tokens from many addresses":    {token: forged, addresses: requests, maxReviews: 8 * httpserver.MaxReviews},
 		"one pod's tokens from one address":    {token: reissued, addresses: 1, maxReviews: perClient, wantServed: true},
 		"one pod's tokens from many addresses": {token: reissued, addresses: requests, maxReviews: 8 * httpserver.MaxReviews},
-		"real pods after a restart": {
+		"legitimate pods after a restart": {
 			token:      func(f *fixture, _ claims, i int) claims { return f.addJobPod(job, fmt.Sprint("pod-", i)) },
 			addresses:  requests,
 			minReviews: 5 * httpserver.MaxReviews,
@@ -102,7 +102,8 @@ func TestReviewOverload(t *testing.T) {
 				}
 				senders.Wait()
 				if got := reviews.started.Load(); got < tc.minReviews || got > tc.maxReviews || reviews.abandoned.Load() > 0 {
-					t.Errorf("got %d reviews, of which %d were abandoned; want %d to %d, and none", got, reviews.abandoned.Load(), tc.minReviews, tc.maxReviews)
+					t.Errorf("got %d reviews (%d abandoned), want %d to %d (0 abandoned)",
+						got, reviews.abandoned.Load(), tc.minReviews, tc.maxReviews)
 				}
 				if want := int32(httpserver.MaxReviews + httpserver.MaxQueuedReviews); tc.addresses == requests && maxOpen > want {
 					t.Errorf("got %d concurrent requests, want at most %d", maxOpen, want)

@@ -25,6 +25,6 @@ func TestMonitorProbeResults(t *testing.T) {
 	server.Close()
 	m.update(t.Context())
 	if want := []bool{true, false}; !slices.Equal(got, want) {
-		t.Errorf("Got results %v, want %v", got, want)
+		t.Errorf("got results %v, want %v", got, want)
 	}
 }

@@ -44,7 +44,7 @@ func decodeRequest(w http.ResponseWriter, r *http.Request, name string) (*update
 		return nil, apierrors.NewRequestEntityTooLargeError(fmt.Sprintf("request body exceeds the limit of %d bytes; reduce the number of metrics", maxBodyBytes))
 	}
 	if err != nil {
-		return nil, apierrors.NewBadRequest(fmt.Sprintf("read the report: %v", err))
+		return nil, apierrors.NewBadRequest(fmt.Sprintf("failed to read request body: %v", err))
 	}
 	var report struct {
 		TrainerStatus *struct {

@@ -110,7 +110,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		statusErr, ok := errors.AsType[*apierrors.StatusError](err)
 		if !ok {
 			s.writer.health.recordFailure()
-			statusErr = errUnavailable // Tenants must not see the error of a request to the API server.
+			statusErr = errUnavailable // Do not expose API server errors to tenants.
 		}
 		if seconds, ok := apierrors.SuggestsClientDelay(statusErr); ok {
 			w.Header().Set("Retry-After", strconv.Itoa(seconds))
@@ -128,7 +128,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 // accept authenticates, rate-limits and validates a report, and queues it for writing.
 func (s *Server) accept(w http.ResponseWriter, r *http.Request, namespace, name string) (*updateRequest, error) {
 	if name == "" {
-		return nil, newStatusError(http.StatusNotFound, metav1.StatusReasonNotFound, "unknown path: use KUBEFLOW_TRAINER_SERVER_URL unchanged")
+		return nil, newStatusError(http.StatusNotFound, metav1.StatusReasonNotFound,
+			"unknown path; send reports to the URL in KUBEFLOW_TRAINER_SERVER_URL")
 	}
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)

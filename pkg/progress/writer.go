@@ -206,9 +206,9 @@ func (w *writer) sync(ctx context.Context, key cache.ObjectName) error {
 		w.health.recordFailure()
 	}
 	if apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsRequestEntityTooLargeError(err) {
-		klog.FromContext(ctx).Error(err, "Dropping a progress report that the API server rejected", "trainJob", klog.KRef(key.Parts()))
+		klog.FromContext(ctx).Error(err, "Dropping progress report rejected by the API server", "trainJob", klog.KRef(key.Parts()))
 	} else if err != nil && !apierrors.IsNotFound(err) {
-		return fmt.Errorf("patch TrainJob status: %w", err)
+		return fmt.Errorf("failed to patch TrainJob status: %w", err)
 	}
 
 	w.mu.Lock()
@@ -283,7 +283,7 @@ func isComplete(status *trainer.TrainerStatus) bool {
 }
 
 // isOutdated reports whether the TrainJob's status already has a later report, which another replica may have written.
-// Timestamps have a resolution of one second, so a report of 100% is considered the last one in its second.
+// Timestamps have a resolution of one second, so a report of 100% takes precedence if the timestamps are equal.
 func isOutdated(status *trainer.TrainerStatus, job *trainer.TrainJob, now time.Time) bool {
 	stored := storedTime(job, now)
 	return status.LastUpdatedTime.Time.Before(stored) ||

@@ -304,7 +304,7 @@ func TestJobStateCleanup(t *testing.T) {
 		}
 		synctest.Wait()
 		if len(f.server.writer.states) != 0 {
-			t.Errorf("state for %d deleted TrainJobs was kept", len(f.server.writer.states))
+			t.Errorf("got state for %d deleted TrainJobs, want 0", len(f.server.writer.states))
 		}
 	}, all...)
 }

@@ -103,8 +103,9 @@ func (l *listener) grow(c *conn, n int) {
 	}
 }
 
-// selectConnToEvict selects the connection to close after grown caused the limit to be exceeded. It finds the client with the highest
-// memory usage and returns that client's connection with the largest product of memory usage and age.
+// selectConnToEvict selects a connection to close when the limit is exceeded. It finds the client with the highest
+// memory usage and returns its connection with the largest product of memory usage and age. If no client exceeds
+// minClientBytes, it returns grown, the connection that caused the limit to be exceeded.
 func (l *listener) selectConnToEvict(grown *conn) *conn {
 	largest := &client{}
 	for _, candidate := range l.clients {

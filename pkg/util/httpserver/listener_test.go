@@ -102,11 +102,11 @@ func TestConnectionFlood(t *testing.T) {
 		connections int
 		attack      func(net.Conn)
 	}{
-		"silent connections":    {connections: 500, attack: func(net.Conn) {}},
-		"unfinished handshakes": {connections: 300, attack: func(c net.Conn) { c.Write(hello) }},
-		"unfinished headers":    {connections: 100, attack: send("GET / HTTP/1.1\r\n")},
+		"idle connections":      {connections: 500, attack: func(net.Conn) {}},
+		"incomplete handshakes": {connections: 300, attack: func(c net.Conn) { c.Write(hello) }},
+		"incomplete headers":    {connections: 100, attack: send("GET / HTTP/1.1\r\n")},
 		"pipelined headers":     {connections: 100, attack: send("GET / HTTP/1.1\r\nHost: x\r\n\r\nGET / HTTP/1.1\r\n")},
-		"waiting handlers": {connections: 100, attack: func(c net.Conn) {
+		"blocked handlers": {connections: 100, attack: func(c net.Conn) {
 			fmt.Fprintf(tls.Client(c, insecureTLSConfig), "GET /wait HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n%s\r\n", &headers)
 		}},
 	} {

@@ -16,10 +16,10 @@ const (
 	MaxReviews = 32
 	// MaxReviewsPerClient is the maximum number of concurrent reviews for one client.
 	MaxReviewsPerClient = 8
-	// MaxQueuedReviews is the maximum number of requests that wait for other clients' reviews. After a restart
-	// no token is cached, and waiting requests must not hold all connections.
+	// MaxQueuedReviews is the maximum number of requests queued for a review slot. It prevents queued requests
+	// from exhausting all connections after a restart, when the token cache is empty.
 	MaxQueuedReviews = 256
-	// ReviewTimeout limits one review. It excludes the time in the queue, so that reviews still succeed under overload.
+	// ReviewTimeout is the timeout for a single review. It excludes time spent queued, so that reviews still succeed under overload.
 	ReviewTimeout = 5 * time.Second
 	// FailureBurst is the number of failed reviews after which a client is limited to one review every five seconds.
 	FailureBurst = 20
@@ -49,7 +49,7 @@ func NewReviewLimiter() *ReviewLimiter {
 // Do calls review if the limits allow it. review reports whether to count a failure against the client that sent r.
 // Its context is not canceled when the client disconnects, so that the result can be cached.
 //
-// Do returns a TooManyRequests status error if the client has failed too often, and ErrOverloaded if the queue is
+// Do returns a TooManyRequests status error if the client has exceeded its failure limit, and ErrOverloaded if the queue is
 // full or the request has waited for two seconds.
 func (l *ReviewLimiter) Do(r *http.Request, review func(context.Context) (failed bool)) error {
 	client := ClientIP(r)

@@ -18,8 +18,8 @@ var (
 	passwordNameRegexp = regexp.MustCompile(`(?i:password|passwd|passphrase|secret|pwd)|PASS$|-pass$|^pass$`)
 	// tokenizerNameRegexp matches the names of a tokenizer's special tokens.
 	tokenizerNameRegexp = regexp.MustCompile(`(?i)(^|[^a-z])(bos|eos|pad|unk|sep|cls|mask)[_-]token`)
-	// measurementRegexp matches a number with an optional unit, or a constant, at the start of a value.
-	measurementRegexp = regexp.MustCompile(`^([-+]?(\d{1,12}(\.\d*)?|\.\d+)([eE][-+]?\d+)?(%|[mnuµ]?s|[kKMB])?(/\w{1,6})?` +
+	// literalRegexp matches a number with an optional unit, or a constant, at the start of a value.
+	literalRegexp = regexp.MustCompile(`^([-+]?(\d{1,12}(\.\d*)?|\.\d+)([eE][-+]?\d+)?(%|[mnuµ]?s|[kKMB])?(/\w{1,6})?` +
 		`|(?i:-?inf|nan|true|false|none|null))([\s,;&|)}\]"'\\]|$)`)
 	// expressionRegexp matches code that refers to a secret without containing it, such as $HF_TOKEN or os.environ["HF_TOKEN"].
 	expressionRegexp = regexp.MustCompile(`^(\$[({A-Z_]|[a-z_]+(\.\w+)+[(\[]|(tensor|array|getenv|getpass)\(|` +
@@ -92,7 +92,7 @@ func StripControl(text string) string { return controlRegexp.ReplaceAllLiteralSt
 // A number is a secret only if the name suggests a password, so metrics such as mean_token_accuracy are not secrets.
 func IsSecret(name, value string) bool {
 	return value != "" && secretNameRegexp.MatchString(name) && !tokenizerNameRegexp.MatchString(name) &&
-		(!measurementRegexp.MatchString(value) || passwordNameRegexp.MatchString(name))
+		(!literalRegexp.MatchString(value) || passwordNameRegexp.MatchString(name))
 }
 
 // MaskSecrets replaces the secrets in text with Masked, on a best-effort basis. It detects well-known credential formats,

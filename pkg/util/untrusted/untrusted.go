@@ -11,7 +11,7 @@ import (
 	yamlv3 "go.yaml.in/yaml/v3"
 )
 
-// The limits that the CRDs set on the number of digits in a quantity and in its exponent.
+// Maximum number of digits in a quantity and in its exponent. These match the limits in the CRDs.
 const maxDigits, maxExponentDigits = 64, 3
 
 // CheckQuantities returns an error if a JSON document contains a number such as 1e-999999999 in a quantity
@@ -35,7 +35,8 @@ func CheckQuantities[T any](document []byte) error {
 		return nil
 	}
 	if err := json.Unmarshal(append(marked, document[copied:]...), new(T)); err != nil {
-		return fmt.Errorf("a quantity has more than %d digits or an exponent of more than %d, or a field is malformed: %w", maxDigits, maxExponentDigits, err)
+		return fmt.Errorf("malformed field or oversized quantity (at most %d digits and a %d-digit exponent are allowed): %w",
+			maxDigits, maxExponentDigits, err)
 	}
 	return nil
 }
