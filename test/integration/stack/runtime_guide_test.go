@@ -3,6 +3,11 @@ package stack
 import (
 	"testing"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/preflight/report"
+	"github.com/trainjob/controller/test/cluster"
 	"github.com/trainjob/controller/test/harness"
 )
 
@@ -15,4 +20,25 @@ func TestRuntimeGuide(t *testing.T) {
 			harness.ExpectOutput(t, shell.Run(t, block), section.Output[i])
 		}
 	}
+}
+
+func TestPreflightGuide(t *testing.T) {
+	t.Parallel()
+	shell := env.NewShell(t)
+	for _, section := range harness.Guide(t, "admin/preflight.md") {
+		for _, block := range section.Blocks {
+			shell.Run(t, block)
+		}
+	}
+
+	// The documented failure policies must fail the TrainJob after a fatal check.
+	runtime, err := env.Trainer.TrainerV1alpha1().TrainingRuntimes("preflight-demo").Get(t.Context(), "team-preflight", metav1.GetOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	namespace := env.Namespace(t)
+	env.NewRuntime(t, namespace, withPodAnnotation(runtime.Spec, "node", cluster.HoldAnnotation, cluster.HoldPending))
+	env.NewTrainJob(t, namespace, "a")
+	exitPreflight(t, waitForBoundPods(t, namespace, "a", 2)["1"], 30, report.Fatal, "CUDADriverTooOld")
+	env.WaitForState(t, namespace, "a", trainer.TrainJobFailed, "CUDADriverTooOld", harness.Timeout)
 }
