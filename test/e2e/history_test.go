@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -41,7 +42,9 @@ spec: {accessModes: [ReadWriteOnce], capacity: {storage: 4Gi}, hostPath: {path: 
 			t.Errorf("failed to delete the history server: %v\n%s", err, out)
 		}
 	})
-	admin.Run(t, harness.Commands(t, "admin/history.md", "kubectl apply -k artifacts/history"))
+	// The nodes already have the image, without a registry in its name.
+	admin.Write(t, "kustomization.yaml", strings.ReplaceAll(harness.Manifests(t, "admin/history.md")[0], "REGISTRY/", ""))
+	admin.Run(t, "ln -s . trainjob-controller; "+harness.Commands(t, "admin/history.md", "kubectl apply -k ."))
 	out, err := env.TryKubectl(t.Context(), "-n", harness.SystemNamespace,
 		"rollout", "status", "deployment/trainjob-history", "--timeout="+defaultTimeout.String())
 	if err != nil {

@@ -115,7 +115,7 @@ func startOAuth2Proxy(t *testing.T, server *historyServer) string {
 	shell.Run(t, harness.Commands(t, "admin/history-access.md", "kubectl -n trainjob-system create secret generic"))
 	shell.Write(t, "kustomization.yaml", harness.Manifests(t, "admin/history-access.md")[0])
 	var container corev1.Container
-	for manifest := range strings.SplitSeq(shell.Run(t, "kubectl kustomize"), "\n---\n") {
+	for manifest := range strings.SplitSeq(shell.Run(t, "ln -s . trainjob-controller; kubectl kustomize"), "\n---\n") {
 		var deployment appsv1.Deployment
 		if yaml.Unmarshal([]byte(manifest), &deployment) == nil && deployment.Kind == "Deployment" {
 			container = deployment.Spec.Template.Spec.Containers[1]
