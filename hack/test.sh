@@ -9,7 +9,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # These packages need the pinned Kubernetes version or Kueue, so they are in a separate suite.
 needs_pinned=(./test/integration/{gang,kueue})
-# These packages start first, so that none of them runs alone at the end.
+# Start the slowest packages first, to reduce the total run time.
 slowest=(./test/integration/{gang,recovery,snapshot,stack,migration,crash,webhook,state,kueue} ./test/chaos/stall ./test/chaos)
 # These packages are not timing-sensitive, so they can run concurrently with the others.
 untimed=(./test/integration/{deploy,api} ./test/cluster)
@@ -37,14 +37,14 @@ race_test() {
     go_test "$@"
     return
   fi
-  # The YAML parser and SQLite share no memory with our code and are ten times slower when instrumented.
+  # The YAML parser and SQLite share no memory with the code under test and are ten times slower when instrumented.
   # The flags go into GOFLAGS so that they also apply to binaries built by tests.
   local uninstrumented
   uninstrumented=$(printf ' -gcflags=%s=-race=false' go.yaml.in/yaml/... modernc.org/sqlite/lib modernc.org/libc/...)
   CGO_ENABLED=1 GOFLAGS="$(go env GOFLAGS)$uninstrumented" go_test -race "$@"
 }
 
-# build_cluster gets the control plane binaries first, so that the time does not count toward test timeouts.
+# build_cluster downloads or builds the control plane binaries in advance, so that this does not count toward test timeouts.
 build_cluster() { go run ./test/cluster/cmd/localcluster build "$@"; }
 
 use_pinned() {
@@ -107,7 +107,7 @@ suite_tools() {
 
 suite_helm() {
   use_pinned
-  local tests=HelmLifecycle
+  local tests='Helm(Lifecycle|Template)'
   if [[ -n ${TRAINJOB_LONG:-} ]]; then tests=Helm; fi
   cd hack/chart
   TRAINJOB_HELM=1 go_test -count 1 -timeout 30m -run "$tests" .
@@ -181,7 +181,7 @@ suite_preflight-torch() {
 
 suite_release() { TRAINJOB_DEMO=release go_test -count 1 -timeout 1h -run 'Build|Release' ./test/demo; }
 
-# screenshots updates the pictures of the history server in docs/images.
+# screenshots updates the history server screenshots in docs/images.
 suite_screenshots() {
   local dir=$PWD/bin/screenshots
   mkdir -p "$dir"

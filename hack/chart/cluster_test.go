@@ -209,7 +209,6 @@ func TestHelmLifecycle(t *testing.T) {
 		}
 	}
 	c.run(t, "helm lint --strict artifacts/chart")
-	c.run(t, findDocumentedCommand(t, "helm template"))
 
 	// A single command installs every component, even though no webhook server is running.
 	c.useChart(t, newPreviousChart(t))
@@ -245,6 +244,27 @@ func TestHelmLifecycle(t *testing.T) {
 	c.run(t, "kubectl -n trainjob-system get pvc trainjob-history")
 	c.expectOutput(t, "kubectl get clustertrainingruntimes,clusterroles,deployments -A -l app.kubernetes.io/instance=trainjob -o name", "")
 	c.run(t, findDocumentedCommand(t, "kubectl delete crd"))
+}
+
+func TestHelmTemplate(t *testing.T) {
+	c := startCluster(t)
+	// pipe runs a documented command of the form "helm template ... | kubectl apply ...".
+	pipe := func(substring string) {
+		t.Helper()
+		render, apply, _ := strings.Cut(findDocumentedCommand(t, substring), " | ")
+		c.runWithInput(t, c.run(t, render), apply)
+	}
+	c.run(t, findDocumentedCommand(t, "kubectl create namespace"))
+	pipe("--show-only")
+	c.run(t, findDocumentedCommand(t, "--for=condition=Established"))
+	pipe("runtimes.enabled=true |")
+	c.expectOutput(t, "kubectl -n trainjob-system get deployment trainjob-controller -o jsonpath={..image}",
+		"registry.example.com/trainjob-controller:"+loadChart(t, chartDir).Metadata.AppVersion)
+	c.run(t, "kubectl get clustertrainingruntime torch-distributed")
+
+	// The webhook skips only the chart's runtimes, so they can be updated while it is unavailable.
+	c.expectWebhookEnforced(t, customRuntime)
+	c.run(t, `kubectl patch clustertrainingruntime plain --type=merge -p {"spec":{"runPolicy":{"ttlSecondsAfterFinished":3600}}}`)
 }
 
 func TestHelmMigrationFromKustomize(t *testing.T) {
