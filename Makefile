@@ -5,7 +5,7 @@ SHELL := /bin/bash
 # The compiler is faster with less garbage collection. This flag does not affect its output.
 export GOFLAGS := $(shell go env GOFLAGS) "-toolexec=env GOGC=400"
 
-# Kubernetes version of the local control plane. By default it uses prebuilt binaries if it can. K8S=pinned builds the
+# Kubernetes version of the local control plane. Defaults to prebuilt binaries, if available. K8S=pinned builds the
 # pinned version from source, and K8S=1.35 builds a version in hack/cluster/compat.
 ifdef K8S
 export TRAINJOB_CLUSTER_KUBERNETES := $(K8S)

@@ -19,7 +19,7 @@ epoch=$(git log -1 --format=%ct "$commit")
 mkdir -p "$2"
 out=$(cd "$2" && pwd)
 if [[ -n $(ls -A "$out") ]]; then
-  echo "release: $out is not empty: empty it or choose another directory" >&2
+  echo "release: $out is not empty: remove its contents or use another directory" >&2
   exit 1
 fi
 

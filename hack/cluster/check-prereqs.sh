@@ -3,18 +3,18 @@
 set -euo pipefail
 
 fail() {
-  echo "Real nodes $1 To test with simulated nodes, use make test." >&2
+  echo "Cannot run real nodes: $1 To test with simulated nodes, use make test." >&2
   exit 1
 }
 privileged="Use a host or a privileged container."
 
-[[ $(uname) == Linux ]] || fail "require Linux, because they run in Linux namespaces."
-[[ $(id -u) == 0 ]] || fail "require root to create namespaces and mounts. Use sudo."
+[[ $(uname) == Linux ]] || fail "Linux is required."
+[[ $(id -u) == 0 ]] || fail "root is required to create namespaces and mounts. Use sudo."
 [[ -d /sys/fs/cgroup/cpuset ]] ||
-  fail "require cgroup v1, but /sys/fs/cgroup/cpuset does not exist. On Debian 12, boot with systemd.unified_cgroup_hierarchy=0."
-command -v apt-get >/dev/null || fail "require apt-get to install containerd, runc and other Debian packages."
+  fail "cgroup v1 is required, but /sys/fs/cgroup/cpuset does not exist. On Debian 12, boot with systemd.unified_cgroup_hierarchy=0."
+command -v apt-get >/dev/null || fail "apt-get is required to install containerd, runc and other Debian packages."
 { mkdir /sys/fs/cgroup/cpuset/trainjob-probe && rmdir /sys/fs/cgroup/cpuset/trainjob-probe; } 2>/dev/null ||
-  fail "cannot create cgroups in /sys/fs/cgroup. $privileged"
+  fail "failed to create cgroups in /sys/fs/cgroup. $privileged"
 unshare --mount --net --pid --fork mount -t tmpfs none /mnt 2>/dev/null ||
-  fail "cannot create namespaces and mounts with unshare. $privileged"
-"$(dirname "${BASH_SOURCE[0]}")/packages.sh" >/dev/null || fail "need packages that failed to install. See the output above."
+  fail "failed to create namespaces and mounts with unshare. $privileged"
+"$(dirname "${BASH_SOURCE[0]}")/packages.sh" >/dev/null || fail "failed to install the required packages. See the output above."

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	defaultImageName = "trainjob-controller" // default image name
+	defaultImageName = "trainjob-controller"
 	// nonRootUser is numeric so that the kubelet can verify runAsNonRoot. The image has no /etc/passwd.
 	nonRootUser = "65532:65532"
 )
@@ -29,7 +29,7 @@ const (
 // descriptions holds the description label of each released image. Test images have no description.
 var descriptions = map[string]string{
 	defaultImageName:   "Controller for the trainer.kubeflow.org TrainJob API",
-	"preflight":        "Checks a node before training starts on it",
+	"preflight":        "Runs preflight checks before training starts",
 	"trainjob-history": "Records TrainJobs and serves their history after they are deleted",
 }
 

@@ -270,7 +270,7 @@ func TestAlerts(t *testing.T) {
 					t.Error("alert fired immediately, despite its `for` duration")
 				}
 				if diff := cmp.Diff([]string{summary}, summaries); diff != "" {
-					t.Errorf("summaries of %s (-want +got):\n%s", series, diff)
+					t.Errorf("unexpected summaries for %s (-want +got):\n%s", series, diff)
 				}
 			}
 		})

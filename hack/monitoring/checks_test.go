@@ -150,7 +150,7 @@ func TestRunbook(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(alerts, headings); diff != "" {
-		t.Errorf("alerts and headings of docs/troubleshooting/alerts.md (-alerts +headings):\n%s", diff)
+		t.Errorf("unexpected headings in docs/troubleshooting/alerts.md (-alerts +headings):\n%s", diff)
 	}
 	known := loadCatalog(t)
 	metricName := regexp.MustCompile("`((?:trainjob_controller|workqueue|rest_client|leader_election|process)_[a-z_]+)")
@@ -218,7 +218,7 @@ func TestServiceMonitorTarget(t *testing.T) {
 }
 
 func TestCatalogCheck(t *testing.T) {
-	const counterWithoutRate = "metric done_total is a counter: use rate or increase with counters, and only with counters"
+	const counterWithoutRate = "metric done_total is a counter: counters require rate or increase, and other types must not use them"
 	known := catalog{
 		"up":            {"gauge", newSet("job", "instance")},
 		"done_total":    {"counter", newSet("job", "queue")},
@@ -238,7 +238,7 @@ func TestCatalogCheck(t *testing.T) {
 		"counter without rate":   {`done_total{job="x"}`, []string{counterWithoutRate}},
 		"new series":             {`sum(done_total{job="x"} unless done_total{job="x"} offset 5m)`, nil},
 		"unless another series":  {`done_total{job="x"} unless done_total{job="y"} offset 5m`, []string{counterWithoutRate, counterWithoutRate}},
-		"rate of a gauge":        {`rate(up{job="x"}[1m])`, []string{"metric up is a gauge: use rate or increase with counters, and only with counters"}},
+		"rate of a gauge":        {`rate(up{job="x"}[1m])`, []string{"metric up is a gauge: counters require rate or increase, and other types must not use them"}},
 		"changes of a gauge":     {`changes(up{job="x"}[1m])`, nil},
 		"unknown denominator":    {`up{job="x"} / ok{job="x"}`, []string{"metric ok does not exist"}},
 	}

@@ -99,7 +99,7 @@ func (l *lifecycleDriver) sync(ctx context.Context, key cache.ObjectName) error 
 	}
 	js, ok := object.(*jobset.JobSet)
 	if !ok {
-		return fmt.Errorf("JobSet %s is a %T", key, object)
+		return fmt.Errorf("cached JobSet %s has unexpected type %T", key, object)
 	}
 	var status trainer.TrainJobStatus
 	switch {

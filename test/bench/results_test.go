@@ -56,7 +56,7 @@ func TestTable(t *testing.T) {
 		got[4], "| rate | 100 1/s | 80 1/s | 20 1/s |", "| relative to limit | | 0.800 × | 0.200 × |",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("the table differs (-want +got):\n%s", diff)
+		t.Errorf("unexpected table (-want +got):\n%s", diff)
 	}
 }
 
@@ -81,7 +81,7 @@ func TestTableBeforeColumn(t *testing.T) {
 	got := tableLines(r)[3:]
 	want := []string{"| **steady, 50 TrainJobs** | limit | before | ours | peer |", got[1], "| CPU per 1,000 TrainJobs | | 40 s | 20 s | |"}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("the table differs (-want +got):\n%s", diff)
+		t.Errorf("unexpected table (-want +got):\n%s", diff)
 	}
 }
 
@@ -126,7 +126,7 @@ func TestRequestCounts(t *testing.T) {
 		"get trainjobs": 1, "patch trainjobs/status": 3, "patch trainjobs/status (409)": 1,
 	}
 	if diff := cmp.Diff(want, harness.Summary(events)); diff != "" {
-		t.Errorf("counts differ (-want +got):\n%s", diff)
+		t.Errorf("unexpected counts (-want +got):\n%s", diff)
 	}
 }
 

@@ -14,7 +14,7 @@ func TestCheckTargets(t *testing.T) {
 	}{
 		"a maximum is met":          {scenario: "pods", metric: residentMemory, values: map[string]float64{currentName: 499}, want: "ok"},
 		"a maximum is missed":       {scenario: "pods", metric: idleRequests, values: map[string]float64{currentName: 1}, want: "MISSED"},
-		"only our build is checked": {scenario: "pods", metric: idleRequests, values: map[string]float64{previousName: 9, currentName: 0}, want: "ok"},
+		"previous build is ignored": {scenario: "pods", metric: idleRequests, values: map[string]float64{previousName: 9, currentName: 0}, want: "ok"},
 		"another scenario's metric": {scenario: "scale", metric: residentMemory, values: map[string]float64{currentName: 900}},
 		"a minimum ratio is met":    {scenario: "burst", metric: "rate", values: map[string]float64{previousName: 100, currentName: 91}, want: "ok"},
 		"a minimum ratio is missed": {scenario: "burst", metric: "rate", values: map[string]float64{previousName: 100, currentName: 89}, want: "MISSED"},

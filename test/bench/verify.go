@@ -64,7 +64,7 @@ func verifyJobSet(job *trainer.TrainJob, js *jobset.JobSet) error {
 		return fmt.Errorf("TrainJob %s has no JobSet", job.Name)
 	}
 	if !metav1.IsControlledBy(js, job) {
-		return fmt.Errorf("JobSet %s does not belong to its TrainJob", js.Name)
+		return fmt.Errorf("JobSet %s is not owned by its TrainJob", js.Name)
 	}
 	i := slices.IndexFunc(js.Spec.ReplicatedJobs, func(r jobset.ReplicatedJob) bool { return r.Name == "node" })
 	if i < 0 {
@@ -76,7 +76,7 @@ func verifyJobSet(job *trainer.TrainJob, js *jobset.JobSet) error {
 	}
 	node := spec.Template.Spec.Containers[0]
 	if node.Image != jobImage || !slices.Equal(node.Args, job.Spec.Trainer.Args) {
-		return fmt.Errorf("JobSet %s runs %s %v", js.Name, node.Image, node.Args)
+		return fmt.Errorf("JobSet %s has unexpected image %s or args %v", js.Name, node.Image, node.Args)
 	}
 	for name, value := range map[string]string{
 		"PET_NNODES": strconv.Itoa(jobNodes), "LEARNING_RATE": "0.0003", "NCCL_DEBUG": "WARN",
@@ -94,11 +94,11 @@ func verifySnapshot(job *trainer.TrainJob, cm *corev1.ConfigMap) error {
 		return fmt.Errorf("TrainJob %s has no snapshot", job.Name)
 	}
 	if !metav1.IsControlledBy(cm, job) {
-		return fmt.Errorf("ConfigMap %s does not belong to its TrainJob", cm.Name)
+		return fmt.Errorf("ConfigMap %s is not owned by its TrainJob", cm.Name)
 	}
 	snapshot, err := runtimesnapshot.Decode(cm)
 	if err == nil && snapshot.Metadata.Name != job.Spec.RuntimeRef.Name {
-		err = fmt.Errorf("ConfigMap %s holds runtime %s", cm.Name, snapshot.Metadata.Name)
+		err = fmt.Errorf("ConfigMap %s contains unexpected runtime %s", cm.Name, snapshot.Metadata.Name)
 	}
 	return err
 }

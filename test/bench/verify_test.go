@@ -22,12 +22,12 @@ func TestVerifyJobSet(t *testing.T) {
 	}{
 		"valid":              {func(**jobset.JobSet) {}, ""},
 		"missing":            {func(js **jobset.JobSet) { *js = nil }, "has no JobSet"},
-		"wrong owner":        {func(js **jobset.JobSet) { (*js).OwnerReferences[0].UID = "other" }, "does not belong"},
-		"no owner":           {func(js **jobset.JobSet) { (*js).OwnerReferences = nil }, "does not belong"},
+		"wrong owner":        {func(js **jobset.JobSet) { (*js).OwnerReferences[0].UID = "other" }, "is not owned"},
+		"no owner":           {func(js **jobset.JobSet) { (*js).OwnerReferences = nil }, "is not owned"},
 		"no replicated jobs": {func(js **jobset.JobSet) { (*js).Spec.ReplicatedJobs = nil }, "has no replicated job"},
 		"too few nodes":      {func(js **jobset.JobSet) { (*js).Spec.ReplicatedJobs[0].Template.Spec.Parallelism = ptr.To[int32](1) }, "2 nodes"},
-		"wrong image":        {func(js **jobset.JobSet) { node(*js).Image = "other" }, "runs other"},
-		"wrong arguments":    {func(js **jobset.JobSet) { node(*js).Args = nil }, "runs " + jobImage},
+		"wrong image":        {func(js **jobset.JobSet) { node(*js).Image = "other" }, "image other"},
+		"wrong arguments":    {func(js **jobset.JobSet) { node(*js).Args = nil }, "image " + jobImage},
 		"missing env":        {func(js **jobset.JobSet) { node(*js).Env = nil }, "is missing environment variable"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -51,11 +51,11 @@ func TestVerifySnapshot(t *testing.T) {
 	}{
 		"valid":       {func(**corev1.ConfigMap) {}, ""},
 		"missing":     {func(cm **corev1.ConfigMap) { *cm = nil }, "has no snapshot"},
-		"wrong owner": {func(cm **corev1.ConfigMap) { (*cm).OwnerReferences[0].UID = "other" }, "does not belong"},
+		"wrong owner": {func(cm **corev1.ConfigMap) { (*cm).OwnerReferences[0].UID = "other" }, "is not owned"},
 		"no data":     {func(cm **corev1.ConfigMap) { (*cm).Data = nil }, "has no key"},
 		"wrong runtime": {func(cm **corev1.ConfigMap) {
 			(*cm).Data[runtimesnapshot.DataKey] = strings.ReplaceAll((*cm).Data[runtimesnapshot.DataKey], "bench-", "other-")
-		}, "holds runtime other-"},
+		}, "unexpected runtime other-"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			job := newTrainJob("ns", "job", 7)

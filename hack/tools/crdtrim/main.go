@@ -55,7 +55,7 @@ func trimFile(file string) error {
 func trim(crd map[string]any) error {
 	versions, ok := nestedField(crd, "spec", "versions").([]any)
 	if !ok {
-		return fmt.Errorf("spec.versions is missing: is this a CRD?")
+		return fmt.Errorf("invalid CRD: spec.versions is missing")
 	}
 	for _, v := range versions {
 		version, ok := v.(map[string]any)
