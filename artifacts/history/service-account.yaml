@@ -5,5 +5,5 @@ metadata:
   namespace: trainjob-system
   labels:
     app.kubernetes.io/name: trainjob-history
-# The Deployment opts in to the token.
+# The Deployment mounts the token explicitly.
 automountServiceAccountToken: false

@@ -5,5 +5,5 @@ metadata:
   namespace: trainjob-system
   labels:
     app.kubernetes.io/name: trainjob-controller
-# The Deployment opts in to the token. Other pods with this ServiceAccount get none by default.
+# The Deployment mounts the token explicitly. Other pods do not mount it by default.
 automountServiceAccountToken: false

@@ -78,7 +78,7 @@ spec:
           timeoutSeconds: 5
           failureThreshold: 2
         # Sized for 10,000 TrainJobs and 7 new ones per second. The memory limit allows for 30,000.
-        # See docs/admin/deployment.md for measurements.
+        # See docs/admin/deployment.md for sizing.
         resources:
           requests:
             cpu: 100m

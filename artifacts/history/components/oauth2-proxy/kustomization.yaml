@@ -18,7 +18,7 @@ patches:
         - --provider=oidc
         - --code-challenge-method=S256
         - --skip-provider-button
-        # Kubernetes RBAC decides what a user can see.
+        # Authorization is delegated to Kubernetes RBAC.
         - --email-domain=*
         - --pass-authorization-header
         - --pass-basic-auth=false
