@@ -163,7 +163,8 @@ func createDir() (string, error) {
 		return "", err
 	}
 	if fs.Type == overlay {
-		err := fmt.Errorf("cannot unpack container images in %s, which is on an overlay file system: set %s to a directory on a disk", dir, DirEnv)
+		err := fmt.Errorf("cannot unpack container images in %s, which is on an overlay file system: set %s to a different directory",
+			dir, DirEnv)
 		return "", errors.Join(err, os.Remove(dir))
 	}
 	return dir, nil

@@ -125,7 +125,7 @@ func TestCleanupAfterKill(t *testing.T) {
 	cmd, dir := startEnvironment(t, "block")
 	if remaining := findLeakedResources(t, dir); !strings.Contains(remaining, "/proc/") ||
 		!strings.Contains(remaining, cgroupRoot) || !strings.Contains(remaining, dir) {
-		t.Fatalf("found only %q, want the processes, cgroups and directory of a running environment", remaining)
+		t.Fatalf("findLeakedResources() = %q, want the processes, cgroups and directory of a running environment", remaining)
 	}
 	if err := cmd.Process.Kill(); err != nil {
 		t.Fatal(err)

@@ -21,13 +21,13 @@ var files embed.FS
 // Names of the recorded TrainJobs. All except Finished and the MPI TrainJobs reference the ClusterTrainingRuntime
 // "torch", whose training pods run until the hold annotation is removed.
 const (
-	// Running has two pods.
+	// Running is a running TrainJob with two pods.
 	Running = "running"
-	// Queued was created suspended with a Kueue runtime patch and has never run.
+	// Queued is a TrainJob that was created suspended with a Kueue runtime patch and has never run.
 	Queued = "queued"
-	// Paused was suspended while running.
+	// Paused is a TrainJob that was suspended while running.
 	Paused = "paused"
-	// Finished is Complete.
+	// Finished is a TrainJob that completed successfully.
 	Finished = "finished"
 	// MPIRunning and MPIQueued are OpenMPI TrainJobs.
 	MPIRunning = "mpi-running"
@@ -50,7 +50,7 @@ type Options struct {
 	Name string
 	// Without lists kinds to omit. For example, releases before v2.3 did not create a ConfigMap.
 	Without []string
-	// JobSetStatus also writes the recorded JobSet status, for clusters without a JobSet controller.
+	// JobSetStatus makes Create also write the recorded JobSet status, for clusters without a JobSet controller.
 	JobSetStatus bool
 	// Change is applied to each object before it is created.
 	Change func(*unstructured.Unstructured)

@@ -44,7 +44,7 @@ func TestRename(t *testing.T) {
 	for _, object := range objects {
 		rename(object, MPIQueued, "b")
 		if name := object.GetName(); name != "b" && !strings.HasPrefix(name, "b-") {
-			t.Errorf("%s is named %s, want b or the prefix b-", object.GetKind(), name)
+			t.Errorf("got %s name %q, want b or a name that starts with b-", object.GetKind(), name)
 		}
 		for _, owner := range object.GetOwnerReferences() {
 			if owner.Name != "b" {

@@ -58,7 +58,7 @@ func TestExternalRuntimeLifecycle(t *testing.T) {
 	writes := env.Writes(t, start, namespace)
 	want := map[string]int{"create configmaps": 1, "patch trainjobs/status": 2, "delete trainjobs": 1}
 	if diff := cmp.Diff(want, harness.Summary(writes)); diff != "" {
-		t.Errorf("the controller's writes (-want +got):\n%s", diff)
+		t.Errorf("unexpected controller writes (-want +got):\n%s", diff)
 	}
 	expectDeletedAfter(t, writes, done, 7*time.Second)
 }
@@ -93,7 +93,7 @@ func TestExternalRuntimeDeadline(t *testing.T) {
 	writes := env.Writes(t, start, namespace)
 	want := map[string]int{"create configmaps": 1, "patch trainjobs/status": 2, "delete trainjobs": 1}
 	if diff := cmp.Diff(want, harness.Summary(writes)); diff != "" {
-		t.Errorf("the controller's writes (-want +got):\n%s", diff)
+		t.Errorf("unexpected controller writes (-want +got):\n%s", diff)
 	}
 	expectDeletedAfter(t, writes, failed, 5*time.Second)
 }

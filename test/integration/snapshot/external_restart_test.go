@@ -88,7 +88,7 @@ func TestExternalRuntimeKindRemoval(t *testing.T) {
 	env.WaitForState(t, namespace, "waits", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, harness.Timeout)
 	before := env.AuditPosition(t)
 	restartController(t)
-	// TrainJobs without a snapshot are no longer supported.
+	// The runtime kind is no longer supported, so TrainJobs without a snapshot fail.
 	env.WaitForState(t, namespace, "waits", trainer.TrainJobFailed, trainer.ReasonTrainingRuntimeNotSupported, harness.Timeout)
 	env.Create(t, newJob(namespace, "new", "SlurmRuntime"))
 	env.WaitForState(t, namespace, "new", trainer.TrainJobFailed, trainer.ReasonTrainingRuntimeNotSupported, harness.Timeout)
@@ -127,13 +127,13 @@ func TestUnlistedExternalRuntimeKind(t *testing.T) {
 	for _, name := range []string{"ray", "small"} {
 		failed := env.WaitForState(t, namespace, name, trainer.TrainJobFailed, trainer.ReasonTrainingRuntimeNotSupported, harness.Timeout)
 		if !strings.Contains(failed.Status.Message, "--external-runtime-kinds") {
-			t.Errorf("the message does not name the flag: %s", failed.Status.Message)
+			t.Errorf("got message %q, want it to mention --external-runtime-kinds", failed.Status.Message)
 		}
 	}
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, "BatchQueued", harness.Timeout)
 	if reads := env.Audit(t, before, cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Verbs: []string{"get"}, Group: group,
 		Namespace: namespace}); len(reads) != 1 {
-		t.Errorf("got %d runtime reads, want 1 for the TrainJob with a listed kind", len(reads))
+		t.Errorf("got %d runtime reads, want 1 for the TrainJob with a supported runtime kind", len(reads))
 	}
 }
 
@@ -185,7 +185,7 @@ func TestMissingExternalRuntimeBackoff(t *testing.T) {
 }
 
 // expectBackoff checks for 10 seconds that the controller retries a request with exponential backoff.
-// A backoff that doubles from 100 ms allows seven attempts per TrainJob, plus one attempt per watch event.
+// With an initial delay of 100 ms, each TrainJob is tried at most seven times, plus once per watch event.
 func expectBackoff(t *testing.T, jobs int, filter cluster.AuditFilter) {
 	t.Helper()
 	filter.UserAgentPrefix = harness.ControllerAgent

@@ -101,10 +101,10 @@ spec:%s`, kind, name, edgeCaseSpec))
 				t.Errorf("the snapshot differs from the runtime (-runtime +snapshot):\n%s\n%s", diff, cm.Data["runtime"])
 			}
 			if cm.Immutable == nil || !*cm.Immutable || cm.Labels[trainer.LabelTrainJobName] != job.Name || len(cm.Data) != 1 {
-				t.Errorf("got ConfigMap %+v, want it immutable and labeled, with one key", cm)
+				t.Errorf("got ConfigMap %+v, want an immutable ConfigMap with the TrainJob name label and one key", cm)
 			}
 			if owner := metav1.GetControllerOf(cm); owner.BlockOwnerDeletion == nil || !*owner.BlockOwnerDeletion {
-				t.Errorf("the snapshot does not block its owner's deletion: %v", owner)
+				t.Errorf("got snapshot owner reference %v, want blockOwnerDeletion=true", owner)
 			}
 		})
 	}

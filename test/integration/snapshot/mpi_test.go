@@ -93,7 +93,7 @@ func checkHostfile(t *testing.T, job *trainer.TrainJob) {
 	}
 	want := fmt.Sprintf("%[1]s-node-0-0.%[1]s slots=1\n%[1]s-node-0-1.%[1]s slots=1\n", job.Name)
 	if diff := cmp.Diff(want, cm.Data["hostfile"]); diff != "" || !metav1.IsControlledBy(cm, job) {
-		t.Errorf("hostfile of %s (-want +got), owners %v:\n%s", job.Name, cm.OwnerReferences, diff)
+		t.Errorf("TrainJob %s: unexpected hostfile or owner references %v (-want +got):\n%s", job.Name, cm.OwnerReferences, diff)
 	}
 }
 

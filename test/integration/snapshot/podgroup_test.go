@@ -72,11 +72,11 @@ func TestLateGangSchedulerInstall(t *testing.T) {
 	}
 	want := map[string]any{"minMember": int64(2), "scheduleTimeoutSeconds": int64(60)}
 	if diff := cmp.Diff(want, group.Object["spec"]); diff != "" || !metav1.IsControlledBy(group, env.TrainJob(t, namespace, "a-0")) {
-		t.Errorf("PodGroup (-want +got), owners %v:\n%s", group.GetOwnerReferences(), diff)
+		t.Errorf("unexpected PodGroup spec or owner references %v (-want +got):\n%s", group.GetOwnerReferences(), diff)
 	}
 	for _, rjob := range env.JobSetOf(t, namespace, "a-0").Spec.ReplicatedJobs {
 		if member := rjob.Template.Spec.Template.Labels["scheduling.x-k8s.io/pod-group"] == "a-0"; member != (rjob.Name == "node") {
-			t.Errorf("pods of replicated job %s have unexpected PodGroup membership %v", rjob.Name, member)
+			t.Errorf("pods of replicated job %s belong to the PodGroup: got %t, want %t", rjob.Name, member, !member)
 		}
 	}
 
@@ -177,7 +177,7 @@ func TestNoRequestsForFinishedTrainJobs(t *testing.T) {
 	}
 }
 
-// The cache still contains a finished TrainJob, but its name and PodGroup now belong to a newer TrainJob.
+// The cache still contains a finished TrainJob, but a new TrainJob with the same name now owns the PodGroup.
 func TestStaleTrainJobWithNewerPodGroup(t *testing.T) {
 	installCRD(t, "coscheduling.yaml")
 	namespace := env.Namespace(t)

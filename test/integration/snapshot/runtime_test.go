@@ -102,7 +102,7 @@ func TestSnapshotFormat(t *testing.T) {
 			t.Errorf("the snapshot of a %s is mutable or lacks the TrainJob name label: %v", kind, cm.ObjectMeta)
 		}
 		if owner := metav1.GetControllerOf(cm); owner.BlockOwnerDeletion == nil || !*owner.BlockOwnerDeletion {
-			t.Errorf("the snapshot of a %s does not block its owner's deletion: %v", kind, owner)
+			t.Errorf("the snapshot of a %s has owner reference %v, want blockOwnerDeletion=true", kind, owner)
 		}
 		running := env.WaitForState(t, namespace, job.Name, trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 		if recorded := running.Status.RuntimeSnapshot; recorded == nil || recorded.Name != cm.Name || recorded.UID != cm.UID ||
@@ -178,7 +178,7 @@ func TestRuntimeAndSnapshotDeletion(t *testing.T) {
 	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", harness.Timeout)
 }
 
-// Applying changed patches requires the snapshot. The TrainJob is Pending until the snapshot can be
+// Applying updated runtime patches requires the snapshot. The TrainJob is Pending until the snapshot can be
 // recreated.
 func TestPatchChangeWaitsForSnapshot(t *testing.T) {
 	t.Parallel()
@@ -202,13 +202,13 @@ func TestPatchChangeWaitsForSnapshot(t *testing.T) {
 		{"name":"node","template":{"spec":{"template":{"spec":{"nodeSelector":{"zone":"b"}}}}}}]}}}}]}}`)
 	pending := env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonSnapshotInvalid, harness.Timeout)
 	if !strings.Contains(pending.Status.Message, "a-runtime-snapshot") {
-		t.Errorf("the message does not name the snapshot: %s", pending.Status.Message)
+		t.Errorf("got message %q, want it to contain the snapshot name", pending.Status.Message)
 	}
 	env.WaitForJobSet(t, job, true)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
 	js := env.WaitForJobSet(t, job, false)
 	if zone := js.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.NodeSelector["zone"]; zone != "b" {
-		t.Errorf("the JobSet was resumed in zone %q, want b", zone)
+		t.Errorf("the resumed JobSet has zone node selector %q, want b", zone)
 	}
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 }

@@ -27,7 +27,7 @@ func TestRuntimeTooLarge(t *testing.T) {
 	job := env.NewTrainJob(t, namespace, "a")
 	pending := env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonSnapshotTooLarge, harness.Timeout)
 	if message := pending.Status.Message; !strings.Contains(message, `TrainingRuntime "torch" is `) || !strings.Contains(message, "1048576") {
-		t.Errorf("the message does not name both the runtime and the limit: %s", message)
+		t.Errorf("got message %q, want it to contain the runtime name and the size limit", message)
 	}
 	env.WaitForEvent(t, namespace, "a", "Warning/SnapshotTooLarge")
 	if env.SnapshotOf(t, namespace, "a") != nil || env.JobSetOf(t, namespace, "a") != nil {

@@ -50,13 +50,13 @@ func TestNoWritesWhenIdle(t *testing.T) {
 		t.Errorf("the idle controller sent requests: %v; first: %+v", harness.Summary(others), others[0])
 	}
 	if n := len(requests) - len(others); n > 6 {
-		t.Errorf("got %d event lists, want at most 6", n)
+		t.Errorf("got %d list requests for events, want at most 6", n)
 	}
 	if after := env.TrainJob(t, namespace, "running").ResourceVersion; after != before {
 		t.Error("the running TrainJob was modified")
 	}
 	if job := env.TrainJob(t, namespace, "foreign"); job.Status.State != "" || env.SnapshotOf(t, namespace, "foreign") != nil {
-		t.Errorf("the TrainJob managed by another controller has state %q or a snapshot", job.Status.State)
+		t.Errorf("expected no state and no snapshot for the TrainJob managed by another controller, got state %q", job.Status.State)
 	}
 }
 

@@ -25,7 +25,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// The YAML blocks of docs/tasks/devices.md.
+// Indexes of the YAML code blocks in docs/tasks/devices.md.
 const (
 	claimTemplateBlock = iota
 	claimTrainJobBlock
@@ -89,7 +89,7 @@ func TestResourceClaims(t *testing.T) {
 	applyManifest(t, namespace, strings.Replace(blocks[claimTrainJobBlock], "runtimeRef:\n", "runtimeRef:\n    kind: TrainingRuntime\n", 1))
 	job := env.WaitForState(t, namespace, "mistral", trainer.TrainJobPending, trainer.ReasonWaitingForClaimTemplate, harness.Timeout)
 	if !strings.Contains(job.Status.Message, `"four-gpus"`) || env.JobSetOf(t, namespace, "mistral") != nil {
-		t.Errorf("got message %q, want the template's name and no JobSet", job.Status.Message)
+		t.Errorf("got message %q, want it to contain the ResourceClaimTemplate name, and want no JobSet to exist", job.Status.Message)
 	}
 
 	applyManifest(t, namespace, blocks[claimTemplateBlock])
@@ -140,7 +140,7 @@ func TestResourceClaims(t *testing.T) {
 		return ""
 	})
 	if spent := job.Status.TimeSpent; job.Status.GPUsPerNode != 4 || spent.GPUSeconds != 8*(spent.RunningSeconds+spent.StalledSeconds) {
-		t.Errorf("got %d GPUs per node and time spent %+v, want four GPUs on each of two nodes", job.Status.GPUsPerNode, spent)
+		t.Errorf("got gpusPerNode %d and timeSpent %+v, want 4 GPUs on each of 2 training nodes", job.Status.GPUsPerNode, spent)
 	}
 }
 
@@ -189,7 +189,7 @@ func TestTrainerReplicas(t *testing.T) {
 		}
 	}
 	if logs := expectOutput(t, namespace, []string{"gemma-node-1-0: step"}, "logs", "gemma", "--rank", "2"); strings.Contains(logs, "node-0-") {
-		t.Errorf("the logs of rank 2 include another replica:\n%s", logs)
+		t.Errorf("the logs of rank 2 include output from another replica:\n%s", logs)
 	}
 
 	// A failure in the second replica is reported with its global rank, and restarts both replicas.

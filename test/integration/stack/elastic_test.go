@@ -35,7 +35,8 @@ func TestJobSetScalingRejection(t *testing.T) {
 	harness.Consistently(t, 3*time.Second, func() string {
 		status := env.TrainJob(t, namespace, "a").Status
 		if ptr.Deref(status.Nodes, 0) != 2 || status.State != trainer.TrainJobRunning {
-			return fmt.Sprintf("the TrainJob has %d training nodes and is %s: %s", ptr.Deref(status.Nodes, 0), status.State, status.Message)
+			return fmt.Sprintf("got %d training nodes and state %s, want 2 and Running: %s",
+				ptr.Deref(status.Nodes, 0), status.State, status.Message)
 		}
 		return ""
 	})
@@ -71,7 +72,7 @@ func TestResumeAfterScaleDown(t *testing.T) {
 	env.PatchTrainJob(t, namespace, "a", harness.Resume)
 	blocked := env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonCreationFailed, harness.Timeout)
 	if !strings.Contains(blocked.Status.Message, "ElasticJobSet") {
-		t.Errorf("the message does not name the feature gate: %s", blocked.Status.Message)
+		t.Errorf("got message %q, want it to mention the ElasticJobSet feature gate", blocked.Status.Message)
 	}
 	if js := env.JobSetOf(t, namespace, "a"); !*js.Spec.Suspend {
 		t.Error("the JobSet was resumed with 4 training nodes")

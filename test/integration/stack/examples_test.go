@@ -38,7 +38,7 @@ var exampleChecks = map[string]func(t *testing.T, namespace string){
 		expectEnv(t, namespace, "torch", map[string]string{"PET_NNODES": "2", "PET_NPROC_PER_NODE": "2"})
 	},
 	"torch-elastic.yaml": func(t *testing.T, namespace string) {
-		// The Job deletes index 1 if index 0 finishes first, so the number of pods varies.
+		// The Job controller deletes the pod with index 1 if index 0 finishes first, so the number of pods varies.
 		env.WaitForState(t, namespace, "torch-elastic", trainer.TrainJobComplete, "AllJobsCompleted", 2*harness.Timeout)
 		expectEnv(t, namespace, "torch-elastic", map[string]string{"PET_NNODES": "1:16"})
 	},
@@ -164,7 +164,7 @@ func expectEnv(t *testing.T, namespace, job string, want map[string]string) {
 			}
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("environment variables of pod %s (-want +got):\n%s", pod.Name, diff)
+			t.Errorf("unexpected environment variables for pod %s (-want +got):\n%s", pod.Name, diff)
 		}
 	}
 }

@@ -25,14 +25,15 @@ func TestEnvInjection(t *testing.T) {
 			"PET_MASTER_ADDR": "a-node-0-0.a", "PET_MASTER_PORT": "29500"} {
 			got, main := findEnv(preflight, name), findEnv(node, name)
 			if got == nil || main == nil || (want != "" && got.Value != want) || got.Value != main.Value {
-				t.Errorf("%s of pod %s: %v in the init container, %v in the training container, want %q", name, pod.Name, got, main, want)
+				t.Errorf("env var %s of pod %s is %v in the init container and %v in the training container, want %q",
+					name, pod.Name, got, main, want)
 			}
 			if findEnv(other, name) != nil {
 				t.Errorf("%s was injected into an untargeted init container of pod %s", name, pod.Name)
 			}
 		}
 		if rank := findEnv(preflight, "PET_NODE_RANK"); rank != nil && (rank.ValueFrom == nil || rank.ValueFrom.FieldRef == nil) {
-			t.Errorf("the rank does not come from a fieldRef: %v", rank)
+			t.Errorf("got PET_NODE_RANK %v, want it to use a fieldRef", rank)
 		}
 	}
 }

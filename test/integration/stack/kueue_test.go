@@ -74,7 +74,8 @@ func checkAssigned(t *testing.T, pod corev1.Pod) {
 		t.Errorf("pod %s has unexpected node selector %v", pod.Name, pod.Spec.NodeSelector)
 	}
 	if pod.Labels["kueue.x-k8s.io/podset"] != "node" || pod.Annotations["kueue.x-k8s.io/workload"] != "trainjob-a" {
-		t.Errorf("pod %s lacks Kueue's metadata: %v, %v", pod.Name, pod.Labels, pod.Annotations)
+		t.Errorf("pod %s is missing the Kueue label or annotation: got labels %v and annotations %v",
+			pod.Name, pod.Labels, pod.Annotations)
 	}
 	keys := map[string]bool{}
 	for _, toleration := range pod.Spec.Tolerations {
@@ -105,7 +106,7 @@ func TestEvictionWithStaleCache(t *testing.T) {
 	job := env.NewTrainJob(t, namespace, "a")
 	waitForPods(t, namespace, "a", 2)
 	for range 15 {
-		// The JobSet's generation counts spec changes, so even a brief resume is detected.
+		// Every spec change increments the JobSet's generation, so even a brief resume is detected.
 		evicted := evict(t, namespace, "a")
 		harness.Consistently(t, 300*time.Millisecond, func() string { return checkGeneration(env.JobSetOf(t, namespace, "a"), evicted) })
 		env.PatchTrainJob(t, namespace, "a", harness.Resume)

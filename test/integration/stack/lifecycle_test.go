@@ -90,7 +90,7 @@ func checkTorchEnv(t *testing.T, pod corev1.Pod) {
 	}
 }
 
-// Job and pod names add suffixes to the TrainJob's name. With ten training nodes, the name can have at most
+// Job and pod names are the TrainJob's name plus a suffix. With ten training nodes, the name can have at most
 // 48 characters.
 func TestLongName(t *testing.T) {
 	for _, length := range []int{47, 48} {
@@ -154,7 +154,7 @@ func TestCompleteAfterJobSetRestart(t *testing.T) {
 	}
 }
 
-// The pods of each attempt are held until released, so that the test can read the status.
+// The pods keep running until the test releases them, so that it can check the status after each restart.
 func TestJobSetRestartStatus(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
@@ -170,7 +170,7 @@ func TestJobSetRestartStatus(t *testing.T) {
 		harness.Eventually(t, 2*harness.Timeout, func() string {
 			status := env.TrainJob(t, namespace, "a").Status
 			if status.Reason != trainer.ReasonWaitingForPods || len(listActivePods(t, namespace, "a", "node")) != 2 {
-				return fmt.Sprintf("the TrainJob is not waiting for 2 pods: %s, %s", status.Reason, status.Message)
+				return fmt.Sprintf("got reason %s and message %q, want WaitingForPods with 2 active pods", status.Reason, status.Message)
 			}
 			if _, cause, found := strings.Cut(status.Message, prefix); attempt > 1 && (!found || !strings.Contains(cause, "a-node-0")) {
 				return fmt.Sprintf("got message %q, want %q and the name of the failed pod", status.Message, prefix)
@@ -271,7 +271,7 @@ func TestDeadlinePodCleanup(t *testing.T) {
 	harness.Eventually(t, harness.Timeout, func() string {
 		for _, counts := range env.TrainJob(t, namespace, "a").Status.JobsStatus {
 			if counts != (trainer.JobStatus{Name: counts.Name}) {
-				return fmt.Sprintf("got counts %+v for a TrainJob without pods, want zeros", counts)
+				return fmt.Sprintf("got jobsStatus entry %+v for a TrainJob without pods, want all counts to be 0", counts)
 			}
 		}
 		return ""
@@ -323,7 +323,7 @@ func TestJobSetRejectionBackoff(t *testing.T) {
 	message := pending.Status.Message
 	for _, name := range []string{"a-runtime-snapshot", "no-such-job"} {
 		if !strings.Contains(message, name) {
-			t.Errorf("the message does not name %s: %s", name, message)
+			t.Errorf("the message does not contain %q: %s", name, message)
 		}
 	}
 	if len(message) > 1000 {

@@ -225,11 +225,12 @@ func (p *page) checkOutput(t *testing.T, command string, printed func() string, 
 				p.text = p.text[:found[4]] + got + p.text[found[5]:]
 				return ""
 			}
-			return fmt.Sprintf("kubectl trainjob %s (-docs +got); run with -update if the change is intended:\n%s", command, diff)
+			return fmt.Sprintf("unexpected output from kubectl trainjob %s; run with -update if the change is intended (-docs +got):\n%s",
+				command, diff)
 		})
 		return
 	}
-	t.Errorf("the page has no block for kubectl trainjob %s", command)
+	t.Errorf("the page has no console block for kubectl trainjob %s", command)
 }
 
 // checkImage checks that an image on the page matches a newly rendered image, ignoring numbers.
@@ -249,7 +250,7 @@ func (p *page) checkImage(t *testing.T, name, rendered string) {
 		}
 	}
 	if diff != "" {
-		t.Errorf("%s (-docs +got); run with -update if the change is intended:\n%s", name, diff)
+		t.Errorf("image %s is out of date; run with -update if the change is intended (-docs +got):\n%s", name, diff)
 	}
 }
 

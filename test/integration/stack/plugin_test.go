@@ -390,7 +390,8 @@ func TestPluginWatchTerminal(t *testing.T) {
 	waitForScreen(t, screen, "Complete (AllJobsCompleted)")
 }
 
-// The pipe blocks the plugin between two API reads until the test consumes the output.
+// The watch command must report completion even if the TrainJob is deleted immediately. The plugin writes to a pipe,
+// which blocks it between two API reads until the test consumes the output.
 func TestPluginWatchImmediateDeletion(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)

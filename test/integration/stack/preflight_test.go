@@ -120,7 +120,7 @@ func waitForReplacement(t *testing.T, old corev1.Pod) corev1.Pod {
 	return replacement
 }
 
-// The test is not parallel because the nodes are shared.
+// The test is not parallel because it quarantines a cluster node that other tests use.
 func TestPreflightNodeQuarantine(t *testing.T) {
 	namespace := env.Namespace(t)
 	spec := preflightRuntime(t, "torch-distributed-preflight")
@@ -133,7 +133,7 @@ func TestPreflightNodeQuarantine(t *testing.T) {
 	exitPreflight(t, first, 143, "", "")
 	bad := waitForReplacement(t, first)
 	if p := env.TrainJob(t, namespace, "a").Status.Preflight; p != nil {
-		t.Errorf("got status.preflight %+v after a termination, want none", p)
+		t.Errorf("got status.preflight %+v after the container was terminated by a signal, want none", p)
 	}
 
 	t.Cleanup(func() { // t.Context() is canceled before cleanup runs
@@ -162,7 +162,7 @@ func TestPreflightNodeQuarantine(t *testing.T) {
 		}
 		cm, err := env.Core.CoreV1().ConfigMaps(namespace).Get(t.Context(), "a-preflight", metav1.GetOptions{})
 		if err != nil || cm.Data["reschedules"] != "1" {
-			return fmt.Sprintf("got ConfigMap %v (error: %v), want one reschedule", cm, err)
+			return fmt.Sprintf("got ConfigMap %v (error: %v), want it to record one reschedule", cm, err)
 		}
 		return ""
 	})

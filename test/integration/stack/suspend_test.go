@@ -38,7 +38,7 @@ func TestSuspendResumeLatency(t *testing.T) {
 		env.PatchTrainJob(t, namespace, "a", fmt.Sprintf(`{"spec":{"suspend":%v}}`, suspended))
 		harness.Eventually(t, suspendLatency, func() string {
 			if got := ptr.Deref(env.JobSetOf(t, namespace, "a").Spec.Suspend, false); got != suspended {
-				return fmt.Sprintf("the JobSet has suspend=%v", got)
+				return fmt.Sprintf("JobSet spec.suspend = %t, want %t", got, suspended)
 			}
 			if got := env.TrainJob(t, namespace, "a").Status.State == trainer.TrainJobSuspended; got != suspended {
 				return "the state does not match spec.suspend yet"
@@ -165,7 +165,7 @@ func TestPatchBeforeResume(t *testing.T) {
 			})
 			for _, pod := range waitForPods(t, namespace, "a", 2) {
 				if diff := cmp.Diff(osSelector, pod.Spec.NodeSelector); diff != "" {
-					t.Errorf("node selector of pod %s (-want +got):\n%s", pod.Name, diff)
+					t.Errorf("unexpected node selector for pod %s (-want +got):\n%s", pod.Name, diff)
 				}
 			}
 			for _, selector := range states.unsuspendedNodeSelectors() {
@@ -239,7 +239,7 @@ func TestReplacedPatchPropagation(t *testing.T) {
 		env.WaitForJobSet(t, job, false)
 		for _, pod := range waitForPods(t, namespace, "a", 2) {
 			if diff := cmp.Diff(round.selector, pod.Spec.NodeSelector); diff != "" {
-				t.Errorf("node selector of pod %s (-want +got):\n%s", pod.Name, diff)
+				t.Errorf("unexpected node selector for pod %s (-want +got):\n%s", pod.Name, diff)
 			}
 		}
 		if diff := cmp.Diff(kept, preservedUIDs(t, namespace)); diff != "" {
@@ -264,7 +264,7 @@ func preservedUIDs(t *testing.T, namespace string) map[string]types.UID {
 	jobs := childJobs(t, namespace, "a")
 	for _, step := range []string{trainer.StepDatasetInitializer, trainer.StepModelInitializer} {
 		if jobs[step].Status.Succeeded != 1 {
-			t.Errorf("the Job %s has not finished: %+v", step, jobs[step].Status)
+			t.Errorf("Job %s has not finished: %+v", step, jobs[step].Status)
 		}
 		kept["Job "+step] = jobs[step].UID
 		for _, pod := range listPods(t, namespace, "a", step) {

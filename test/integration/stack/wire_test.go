@@ -92,6 +92,6 @@ func TestRuntimeWithoutTrainerLabel(t *testing.T) {
 	env.NewTrainJob(t, namespace, "b", builders.Trainer(trainer.Trainer{Image: ptr.To("trainer:2")}))
 	pending := env.WaitForState(t, namespace, "b", trainer.TrainJobPending, trainer.ReasonRuntimeInvalid, harness.Timeout)
 	if !strings.Contains(pending.Status.Message, "trainer.kubeflow.org/trainjob-ancestor-step") {
-		t.Errorf("the message does not name the label: %s", pending.Status.Message)
+		t.Errorf("got message %q, want it to mention the trainjob-ancestor-step label", pending.Status.Message)
 	}
 }

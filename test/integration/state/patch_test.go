@@ -15,7 +15,7 @@ import (
 )
 
 // A patched volume or mount replaces the runtime's entry, so `readOnly: false` takes effect even
-// after a Go client has dropped it.
+// if a typed Go client omits the field on update.
 func TestWritableVolumePatch(t *testing.T) {
 	t.Parallel()
 	env, namespace := setUpWithoutRuntime(t)

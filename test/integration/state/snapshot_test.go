@@ -262,7 +262,7 @@ func TestModifiedSnapshotWhileRunning(t *testing.T) {
 	}
 	waitForEvent(t, ns, "a", trainer.ReasonSnapshotInvalid)
 	if state := env.TrainJob(t, ns, "a").Status.State; state != trainer.TrainJobRunning {
-		t.Errorf("the TrainJob is %s, want Running: a running JobSet does not need the snapshot", state)
+		t.Errorf("the TrainJob is %s, want Running because a running JobSet does not need the snapshot", state)
 	}
 }
 

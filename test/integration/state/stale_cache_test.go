@@ -138,7 +138,7 @@ func zonePatch(zone string) string {
 }
 
 // The Jobs of a suspended JobSet still contain fields from a removed patch. Another client resumes the JobSet before
-// the controller recreates them.
+// the controller recreates them, so the controller must not delete the Jobs, which are now running.
 func TestStaleCacheRunningJobs(t *testing.T) {
 	t.Parallel()
 	env, ns, proxy := setUpWithWatchProxy(t)
@@ -187,7 +187,7 @@ func waitForZone(t *testing.T, ns, zone string) {
 	t.Helper()
 	harness.Eventually(t, defaultTimeout, func() string {
 		if got := env.JobSetOf(t, ns, "a").Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.NodeSelector["zone"]; got != zone {
-			return fmt.Sprintf("the JobSet selects zone %q, want %q", got, zone)
+			return fmt.Sprintf("the JobSet has zone node selector %q, want %q", got, zone)
 		}
 		return ""
 	})

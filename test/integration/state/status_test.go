@@ -54,7 +54,7 @@ func TestNoRestartAfterFailure(t *testing.T) {
 	setSuspend(t, ns, "a", false)
 	harness.Consistently(t, 3*time.Second, func() string {
 		if got := condition(t, env.TrainJob(t, ns, "a"), trainer.TrainJobFailed); got != condition(t, failed, trainer.TrainJobFailed) {
-			return fmt.Sprintf("the condition has changed to %v", got)
+			return fmt.Sprintf("the Failed condition unexpectedly changed to %v", got)
 		}
 		return ""
 	})
@@ -132,7 +132,7 @@ func waitForSuspend(t *testing.T, ns, name string, want bool, timeout time.Durat
 			return err.Error()
 		}
 		if js.Spec.Suspend == nil || *js.Spec.Suspend != want {
-			return fmt.Sprintf("the JobSet's suspend is not %t", want)
+			return fmt.Sprintf("expected the JobSet to have spec.suspend=%t", want)
 		}
 		return ""
 	})
@@ -207,7 +207,7 @@ func TestConcurrentStatusWriters(t *testing.T) {
 		meta.SetStatusCondition(&job.Status.Conditions, metav1.Condition{
 			Type: "example.com/Checked", Status: metav1.ConditionTrue, Reason: "Checked", Message: fmt.Sprintf("round %d", i),
 		})
-		// Ignore conflicts: this client tries again in the next round.
+		// Ignore conflicts: the update is retried in the next iteration.
 		_, _ = trainJobs(ns).UpdateStatus(t.Context(), job, metav1.UpdateOptions{})
 	}
 	writeAsOtherClient(0) // the first write has no contention

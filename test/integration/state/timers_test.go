@@ -114,7 +114,7 @@ func TestCompletionDeadlineRace(t *testing.T) {
 			// A JobSet is also retained if it finishes after the TrainJob fails but before the controller deletes the JobSet.
 			kept := js != nil && js.DeletionTimestamp.IsZero()
 			if finished := kept && trainjob.JobSetFinishedCondition(js) != nil; kept != finished || (!kept && job.Status.State == trainer.TrainJobComplete) {
-				return fmt.Sprintf("TrainJob %s is %s, but its JobSet has retained=%t, finished=%t",
+				return fmt.Sprintf("TrainJob %s is %s, but its JobSet is in an unexpected state (retained=%t, finished=%t)",
 					job.Name, job.Status.State, kept, finished)
 			}
 			return ""

@@ -51,7 +51,7 @@ func TestSnapshotRecreation(t *testing.T) {
 	harness.Eventually(t, watchEventTimeout, func() string {
 		job := env.TrainJob(t, ns, "a")
 		if job.Status.State != trainer.TrainJobRunning {
-			t.Fatalf("the TrainJob is %s, want Running: a running JobSet does not need the snapshot", job.Status.State)
+			t.Fatalf("the TrainJob is %s, want Running because a running JobSet does not need the snapshot", job.Status.State)
 		}
 		if job.Status.RuntimeSnapshot.UID != cm.UID {
 			return "the status does not refer to the new snapshot"
@@ -183,6 +183,6 @@ func TestRuntimeSnapshotAndJobSetDeletion(t *testing.T) {
 	deleteJobSet(t, ns, "a")
 	job := env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, watchEventTimeout)
 	if got := job.Status.JobsStatus; len(got) != 1 || got[0] != (trainer.JobStatus{Name: "node"}) {
-		t.Errorf("jobsStatus is %+v, want zeros", got)
+		t.Errorf("got jobsStatus %+v, want all counts to be 0", got)
 	}
 }

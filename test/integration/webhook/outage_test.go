@@ -43,7 +43,7 @@ func TestNonSpecChangesDuringOutage(t *testing.T) {
 		out, err := env.TryKubectl(t.Context(), "patch", "tj", name, "-n", namespace, "--type=merge",
 			"-p", `{"spec":{"suspend":true,"runtimePatches":[{"manager":"a.example/b"}]}}`)
 		if err == nil || !strings.Contains(out, "trainjob.trainer.kubeflow.org") || !strings.Contains(out, "failed calling webhook") {
-			t.Errorf("spec change: got error %v and output %s, want a rejection that names the webhook", err, out)
+			t.Errorf("spec change: got error %v and output %s, want an error that mentions the webhook", err, out)
 		}
 		env.DeleteTrainJob(t, namespace, name)
 		env.PatchTrainJob(t, namespace, name, `{"metadata":{"finalizers":null}}`)

@@ -125,7 +125,7 @@ func (w *watcher) run(ctx context.Context, addresses []string) {
 	}
 }
 
-// Two replicas admit TrainJobs across two certificate rotations without a failed request.
+// No TrainJob create request may fail while two webhook replicas rotate their certificates twice.
 func TestCertificateRotation(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())

@@ -75,7 +75,7 @@ func TestScaleAdmittedTrainJob(t *testing.T) {
 	out, scaleErr := env.TryKubectl(t.Context(), "scale", "trainjob", "a", "--replicas=2", "-n", namespace)
 	const want = "the TrainJob is admitted by Kueue"
 	if patchErr == nil || !strings.Contains(patchErr.Error(), want) || scaleErr == nil || !strings.Contains(out, want) {
-		t.Fatalf("patch: %v\nscale: %v: %s\nwant both rejected with %q", patchErr, scaleErr, out, want)
+		t.Fatalf("got patch error %v and scale error %v (output: %s), want both to be rejected with %q", patchErr, scaleErr, out, want)
 	}
 
 	env.PatchTrainJob(t, namespace, "a", `{"spec":{"suspend":true}}`)
@@ -100,6 +100,6 @@ func TestNumNodesDefaulting(t *testing.T) {
 	env.NewRuntime(t, namespace, spec)
 	job := env.NewTrainJob(t, namespace, "elastic", builders.Suspended(true), builders.Trainer(trainer.Trainer{Image: new("mine")}))
 	if got := job.Spec.Trainer; got.NumNodes == nil || *got.NumNodes != 1 || *got.Image != "mine" {
-		t.Errorf("spec.trainer = %+v, want image mine and numNodes 1", got)
+		t.Errorf("spec.trainer = %+v, want image %q and numNodes 1", got, "mine")
 	}
 }
