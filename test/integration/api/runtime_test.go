@@ -38,8 +38,7 @@ spec:
           spec: {template: {spec: {containers: [{name: node, image: "node:1"}]}}}
 `
 
-// These fields are immutable in a JobSet but mutable in a runtime, because existing TrainJobs use a
-// snapshot.
+// The fields in this test are immutable in a JobSet but mutable in a runtime, because existing TrainJobs use a snapshot.
 func TestMutableRuntimeFields(t *testing.T) {
 	t.Parallel()
 	template := func(fields string) string { return `spec: {template: {spec: {` + fields + `}}}` }
@@ -77,7 +76,7 @@ func TestMutableRuntimeFields(t *testing.T) {
 				}
 			})
 			// Also test adding an absent field, which a "self == oldSelf" rule would not detect.
-			t.Run(kinds[resource]+": "+field+" of a plain runtime in use", func(t *testing.T) {
+			t.Run(kinds[resource]+": "+field+" added to a runtime in use", func(t *testing.T) {
 				t.Parallel()
 				runtime := create(t, resource, baseRuntime, jobs(``), "metadata: {name: null, generateName: edited-}")
 				createTrainJobForRuntime(t, runtime)

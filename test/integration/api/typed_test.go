@@ -9,8 +9,8 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// nonCanonicalJob is a hand-written TrainJob. Every field that has several valid representations uses one that
-// differs from its Go serialization.
+// nonCanonicalJob is a hand-written TrainJob. Wherever a value can be written in several ways, it uses a form that changes when
+// a Go client serializes it.
 const nonCanonicalJob = `
 metadata: {name: null, generateName: handwritten-}
 spec:
@@ -114,7 +114,7 @@ func TestTypedClientImmutableFields(t *testing.T) {
 	}
 }
 
-// CEL rules also have a runtime cost limit. Updates to an accepted TrainJob must not exceed that limit.
+// Updating a large TrainJob that was accepted on creation must not exceed the CEL runtime cost limit.
 func TestUpdateLargeTrainJob(t *testing.T) {
 	t.Parallel()
 	value := strings.Repeat("v", 3000)

@@ -35,8 +35,8 @@ func clientWithWarnings(t *testing.T) (dynamic.Interface, *warnings) {
 	return client, received
 }
 
-// JobSet 0.13 adds a deadline and its own PodGroups, which would conflict with the TrainJob's. The CRDs embed older
-// JobSet types, so the API server prunes these fields with a warning.
+// JobSet 0.13 adds activeDeadlineSeconds and scheduling, which would conflict with the TrainJob's deadline and PodGroups. The
+// CRDs embed older JobSet types, so the API server prunes these fields with a warning.
 func TestNewerJobSetFields(t *testing.T) {
 	t.Parallel()
 	client, received := clientWithWarnings(t)

@@ -22,7 +22,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// createRecordedTrainJob creates a namespace with a TrainJob, and waits until server has recorded it. It returns the
+// createRecordedTrainJob creates a namespace with a TrainJob, and waits until the server has recorded it. It returns the
 // namespace and the token of a user who can view it.
 func (server *historyServer) createRecordedTrainJob(t *testing.T, name string) (namespace, token string) {
 	t.Helper()
@@ -143,8 +143,8 @@ func testTokenFlood(t *testing.T, server *historyServer, namespace, viewer strin
 	senders.Wait()
 	expectListed(t, attacker, viewer, "bert") // a previously authenticated token from the same address
 	t.Logf("%d of 500 invalid tokens were reviewed", reviewed.Load())
-	// The rate limiter allows one more TokenReview every five seconds, so leave a margin for slow machines.
+	// The rate limiter refills at one TokenReview every five seconds, so leave a margin for slow machines.
 	if got, want := reviewed.Load(), int32(3*httpserver.FailureBurst); got > want {
-		t.Errorf("got %d reviews of invalid tokens, want at most %d", got, want)
+		t.Errorf("got %d TokenReviews for invalid tokens, want at most %d", got, want)
 	}
 }

@@ -221,7 +221,8 @@ func TestHistoryRecreatedNamespace(t *testing.T) {
 	} {
 		code, body, err := server.get(t.Context(), successor.token, path)
 		if err != nil || bytes.Contains(body, []byte("first-team")) || code != http.StatusNotFound && !bytes.Contains(body, []byte("second-team")) {
-			t.Errorf("GET %s as the new team: got %d (error: %v), want 404 or only the new TrainJob: %.200s", path, code, err, body)
+			t.Errorf("GET %s as a user of the recreated namespace: got %d (error: %v), want 404 or only the new TrainJob: %.200s",
+				path, code, err, body)
 		}
 		if code, body, err := server.get(t.Context(), admin, path); code != http.StatusOK || !bytes.Contains(body, []byte("first-team")) {
 			t.Errorf("GET %s with cluster-wide access: got %d (error: %v), want the old TrainJob: %.200s", path, code, err, body)
@@ -249,7 +250,7 @@ func testLogPermissions(t *testing.T, server *historyServer, viewer tenant, job 
 	namespace, name := job.Namespace, job.Name
 	pods := env.Core.CoreV1().Pods(namespace)
 	pod := &corev1.Pod{
-		// A suspended TrainJob has no JobSet, so the label refers to the TrainJob.
+		// A suspended TrainJob has no JobSet, so the JobSet UID label is set to the TrainJob's UID.
 		ObjectMeta: metav1.ObjectMeta{Name: "p", Labels: map[string]string{jobset.JobSetNameKey: "x", jobset.JobSetUIDKey: string(job.UID)}},
 		Spec: corev1.PodSpec{
 			SchedulerName: "none", ServiceAccountName: "reader", Containers: []corev1.Container{{Name: "node", Image: "train"}},

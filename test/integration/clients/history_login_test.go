@@ -152,7 +152,7 @@ func startOAuth2Proxy(t *testing.T, server *historyServer) string {
 
 func TestHistoryLogin(t *testing.T) {
 	if oauth2Proxy == "" {
-		t.Skip("run make test SUITE=login to test with oauth2-proxy")
+		t.Skip("oauth2-proxy is not available; run 'make test SUITE=login'")
 	}
 	server := startHistoryServer(t, t.TempDir())
 	allowed, _ := server.createRecordedTrainJob(t, "bert")
@@ -186,7 +186,7 @@ func TestHistoryLogin(t *testing.T) {
 		t.Errorf("without a session: got %d %s, want a redirect to the OIDC provider", code, body)
 	}
 	if code, body := get(browser, "/"); code != http.StatusOK || !strings.Contains(body, "bert") || strings.Contains(body, "llama") {
-		t.Errorf("after signing in: got %d, want a list with bert and without llama:\n%s", code, body)
+		t.Errorf("after signing in: got %d, want a page that lists TrainJob bert but not TrainJob llama:\n%s", code, body)
 	}
 	for path, want := range map[string]int{
 		fmt.Sprintf("/namespaces/%s/jobs/bert", allowed): http.StatusOK,

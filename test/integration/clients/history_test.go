@@ -111,7 +111,8 @@ func checkUIAndPluginOutput(t *testing.T, server *historyServer, user string, jo
 		"--history-url", "https://" + server.address, "--history-ca-file", filepath.Join(server.dir, "tls.crt")}
 	code = plugin.Run(args, genericiooptions.IOStreams{In: strings.NewReader(""), Out: &out, ErrOut: &errs})
 	if code != 0 || !strings.Contains(out.String(), "exited 7") {
-		t.Errorf("kubectl trainjob history exited with code %d, want 0 and the pod's exit code:\n%s%s", code, &out, &errs)
+		t.Errorf("kubectl trainjob history exited with code %d, want 0 and output containing the pod's exit code:\n%s%s",
+			code, &out, &errs)
 	}
 }
 
@@ -147,7 +148,7 @@ func TestHistoryAuthorization(t *testing.T) {
 		code, body, err := server.get(t.Context(), allowedToken, "/api/v1/jobs"+query)
 		var page history.Page
 		if err != nil || code != http.StatusOK || json.Unmarshal(body, &page) != nil || len(page.Jobs) != want {
-			t.Errorf("list%s: got %d TrainJobs, want %d (status %d, error %v)", query, len(page.Jobs), want, code, err)
+			t.Errorf("GET /api/v1/jobs%s: got %d TrainJobs, want %d (status %d, error %v)", query, len(page.Jobs), want, code, err)
 		}
 	}
 	t.Run("logs", func(t *testing.T) {

@@ -44,7 +44,7 @@ func TestHistoryDurations(t *testing.T) {
 			return ""
 		})
 		if r.State != trainer.TrainJobFailed || r.QueueSeconds < 3 || r.RunSeconds != 0 || !slices.Equal(phases(r), []inspect.Phase{inspect.Queued}) {
-			t.Errorf("got %+v with phases %v, want a failed TrainJob that was only queued", r.Summary, phases(r))
+			t.Errorf("got %+v with phases %v, want a TrainJob that failed while queued", r.Summary, phases(r))
 		}
 	})
 
@@ -78,7 +78,7 @@ func TestHistoryDurations(t *testing.T) {
 		page := string(body)
 		if err != nil || !strings.Contains(page, "Deleted while running") || !strings.Contains(page, "Suspended for") ||
 			strings.Count(page, `<td><span class="state deleted">`) != len(r.Pods) {
-			t.Errorf("got error %v, want a page with the suspension and %d deleted pods:\n%s", err, len(r.Pods), page)
+			t.Errorf("got error %v, want a page that shows the suspended period and %d deleted pods:\n%s", err, len(r.Pods), page)
 		}
 	})
 }

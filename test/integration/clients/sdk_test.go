@@ -265,7 +265,7 @@ func TestSDKSuspendAndResume(t *testing.T) {
 	waitFor(t, client, name, sdk.Complete)
 }
 
-// The SDK only reports Running if the TrainJob has no conditions, so no condition may be set before it finishes.
+// The SDK only reports Running if the TrainJob has no conditions, so no condition may be set before the TrainJob finishes.
 func TestNoConditionsBeforeCompletion(t *testing.T) {
 	t.Parallel()
 	namespace, client := newSDKClient(t)
@@ -285,7 +285,7 @@ func TestNoConditionsBeforeCompletion(t *testing.T) {
 		case event := <-watch.ResultChan():
 			job, ok := event.Object.(*trainer.TrainJob)
 			if !ok {
-				t.Fatalf("the watch ended with %+v", event.Object)
+				t.Fatalf("unexpected watch event object: %+v", event.Object)
 			}
 			if state := job.Status.State; state != "" && (len(states) == 0 || states[len(states)-1] != state) {
 				states = append(states, state)

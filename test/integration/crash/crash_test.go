@@ -91,7 +91,7 @@ func TestCrashRecovery(t *testing.T) {
 	kills, midFlight := k.end(t)
 	t.Logf("the controller was killed %d times, %d of them after a write", kills, midFlight)
 	if kills < 15 || midFlight < 10 {
-		t.Errorf("the controller was killed %d times, %d of them after a write; want at least 15 and 10", kills, midFlight)
+		t.Errorf("got %d controller kills (%d after a write), want at least 15 (10 after a write)", kills, midFlight)
 	}
 	t.Run("after crashes", func(t *testing.T) {
 		for name, sc := range scenarios {

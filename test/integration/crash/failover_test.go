@@ -84,7 +84,7 @@ func TestDeadlinesAcrossFailover(t *testing.T) {
 	f.verify(jobs)
 }
 
-// createJobs creates TrainJobs with deadlines spread evenly between first and first+over.
+// createJobs creates TrainJobs with deadlines spread evenly over the interval [first, first+over].
 func (f *failoverTest) createJobs(first, over time.Duration) []*trainer.TrainJob {
 	var jobs []*trainer.TrainJob
 	for i := range timers {
@@ -117,7 +117,7 @@ func (f *failoverTest) stop(leader *replica) (failed, takenOverAt time.Time) {
 	position := env.AuditPosition(t)
 	failed = time.Now()
 	leader.proxy.setPaused(true)
-	// Make the leader send a snapshot create, a status patch and a JobSet patch.
+	// Trigger three writes from the leader: creating a snapshot, patching a TrainJob's status and patching a JobSet.
 	fresh := env.NewTrainJob(t, f.namespace, name("fresh"))
 	waiting := env.NewTrainJob(t, f.namespace, name("waiting"), builders.Runtime(trainer.TrainingRuntimeKind, "missing"))
 	env.PatchTrainJob(t, f.namespace, held.Name, harness.Suspend)
@@ -249,8 +249,8 @@ func (f *failoverTest) waitForAll(jobs []*trainer.TrainJob) {
 	})
 }
 
-// verify measures the delay in enforcing each deadline, based on the Failed status write, and checks
-// for duplicate creates.
+// verify measures the delay between each deadline and the status write that marks the TrainJob as Failed. It also checks that no
+// object was created twice.
 func (f *failoverTest) verify(jobs []*trainer.TrainJob) {
 	t := f.t
 	writes := env.Audit(t, f.start, cluster.AuditFilter{User: harness.ControllerUser, Writes: true, Namespace: f.namespace,
@@ -294,7 +294,7 @@ func (f *failoverTest) verify(jobs []*trainer.TrainJob) {
 	}
 	crashes, err := harness.LogCrashes(f.logFile)
 	if err != nil || len(crashes) > 0 {
-		t.Errorf("got crashes %v in the replica log (error: %v), want none", crashes, err)
+		t.Errorf("unexpected crashes in the replica log: %v (error: %v)", crashes, err)
 	}
 	slices.Sort(late)
 	longest := slices.MaxFunc(f.outages, func(a, b outage) int { return int(a.to.Sub(a.from) - b.to.Sub(b.from)) })

@@ -58,7 +58,7 @@ func startKiller() *killer {
 			if stopped {
 				return
 			}
-			// Kill at a random point after the write.
+			// Kill the controller after a short random delay.
 			time.Sleep(time.Duration(rand.IntN(8000)) * time.Microsecond)
 			if err := env.KillController(); err != nil {
 				k.fail(err)
@@ -124,9 +124,9 @@ func (k *killer) end(t *testing.T) (kills, midFlight int) {
 	return k.kills, k.midFlight
 }
 
-// successfulWrites counts the controller's successful writes in a namespace, keyed like "create configmaps".
-// Requests interrupted by a kill are not counted, because the audit log does not record their outcome and
-// the controller may repeat them.
+// successfulWrites counts the controller's successful writes in a namespace, keyed by verb and resource, such as "create
+// configmaps". Requests interrupted by a kill are not counted, because the audit log does not record their outcome and the
+// controller may repeat them.
 func successfulWrites(t *testing.T, since cluster.AuditPosition, namespace string) map[string]int {
 	t.Helper()
 	filter := controllerWrites

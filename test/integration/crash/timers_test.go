@@ -112,7 +112,8 @@ var deniedDeletionScenario = scenario{
 	},
 	after: func(t *testing.T, s *scenarioRun) {
 		if job := env.TrainJob(t, s.namespace, "a"); countTerminalConditions(job) != 1 || job.Status.State != trainer.TrainJobFailed {
-			t.Errorf("the TrainJob is %s with %d terminal conditions, want Failed with 1", job.Status.State, countTerminalConditions(job))
+			t.Errorf("the TrainJob is %s with %d terminal conditions, want Failed with one condition",
+				job.Status.State, countTerminalConditions(job))
 		}
 		expectAtMost(t, successfulWrites(t, s.since, s.namespace), map[string]int{"create configmaps": 1, "create jobsets": 1, "delete jobsets": 1})
 	},
@@ -202,7 +203,7 @@ var ttlExpiryScenario = scenario{
 		}
 		for name, job := range deleted {
 			if job.Status.State != trainer.TrainJobComplete || countTerminalConditions(job) != 1 {
-				t.Errorf("TrainJob %s was deleted in state %s with %d terminal conditions, want Complete with 1",
+				t.Errorf("TrainJob %s was deleted in state %s with %d terminal conditions, want Complete with one condition",
 					name, job.Status.State, countTerminalConditions(job))
 			}
 		}

@@ -81,7 +81,7 @@ func TestCertManagerCALifetime(t *testing.T) {
 	}
 	ca := secretOf(servingIssuer.CA.SecretName)
 	if !ca.IsCA || ca.PrivateKey.RotationPolicy != "Never" {
-		t.Errorf("got CA %+v, want isCA and rotation policy Never", ca)
+		t.Errorf("got CA %+v, want isCA=true and rotationPolicy=Never", ca)
 	}
 	if serving.IsCA || serving.Duration.Duration <= 0 || ca.Duration.Duration < 10*serving.Duration.Duration || ca.Duration.Duration < 5*365*24*time.Hour {
 		t.Errorf("got CA duration %s and serving certificate duration %s, want a much longer-lived CA", ca.Duration.Duration, serving.Duration.Duration)

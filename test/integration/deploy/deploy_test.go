@@ -42,7 +42,7 @@ func TestInstall(t *testing.T) {
 			t.Fatal("controller is ready without CRDs and RBAC rules")
 		}
 		if !strings.Contains(err.Error(), "trainjobs") {
-			return "/readyz does not name the missing resource: " + err.Error()
+			return "/readyz does not mention the missing resource: " + err.Error()
 		}
 		return ""
 	})
@@ -126,8 +126,8 @@ func TestOverlays(t *testing.T) {
 	}
 }
 
-// renderWithoutCRDs renders a kustomization to a file and returns its path. It omits the CRDs that match
-// artifacts/deploy, which are already installed and take seconds to apply.
+// renderWithoutCRDs renders a kustomization to a file and returns its path. It omits CRDs that are identical to those in
+// artifacts/deploy, because they are already installed and are slow to apply.
 func renderWithoutCRDs(t *testing.T, path string) string {
 	t.Helper()
 	var texts []string

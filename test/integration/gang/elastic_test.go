@@ -75,7 +75,8 @@ func TestElasticScaling(t *testing.T) {
 	three := waitForNodes(t, ns, "a", 3)
 	for rank := range first {
 		if first[rank] != four[rank] || first[rank] != three[rank] {
-			t.Errorf("the rank %s pod was replaced: UID %s with 2 nodes, %s with 4, %s with 3", rank, first[rank], four[rank], three[rank])
+			t.Errorf("the rank %s pod was replaced: got UIDs %s (2 nodes), %s (4 nodes) and %s (3 nodes)",
+				rank, first[rank], four[rank], three[rank])
 		}
 	}
 	if three["2"] != four["2"] || three["3"] != "" {
@@ -192,7 +193,7 @@ func TestOutOfBoundsScaling(t *testing.T) {
 	waitForNodes(t, ns, "a", 2)
 	for _, n := range []int{1, 5} {
 		if err := patchNodes(t, ns, "a", n); !apierrors.IsInvalid(err) || !strings.Contains(err.Error(), "must be between minNodes and maxNodes of status.elastic") {
-			t.Errorf("scaling to %d nodes: got error %v, want it rejected as out of bounds", n, err)
+			t.Errorf("scaling to %d nodes: got error %v, want an out-of-range error", n, err)
 		}
 	}
 	env.NewTrainJob(t, ns, "many", withNumNodes(5))
@@ -212,7 +213,7 @@ func TestOutOfBoundsScaling(t *testing.T) {
 	}
 }
 
-// When scaling beyond cluster capacity, the existing pods keep running and the TrainJob stays Running.
+// When a TrainJob is scaled beyond the cluster's capacity, the existing pods keep running and the TrainJob stays Running.
 func TestScalingBeyondCapacity(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(2)...)

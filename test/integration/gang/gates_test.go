@@ -14,7 +14,7 @@ import (
 
 // An administrator enables the feature gates while a TrainJob is waiting for them. The test is not parallel
 // because it restarts the API server.
-func TestLateFeatureGateEnablement(t *testing.T) {
+func TestEnableFeatureGatesWhilePending(t *testing.T) {
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(3)...)
 	env.NewRuntime(t, ns, gangRuntime(ns, builders.TorchSpec(), 3, `{schedulingConstraints: {topology: [{key: `+dedicatedLabel+`}]}}`))
 	gates := cluster.WithGangScheduling()
@@ -58,7 +58,7 @@ func TestLateFeatureGateEnablement(t *testing.T) {
 		return ""
 	})
 	if summary := harness.Summary(env.Writes(t, 0, ns)); summary["delete podgroups"] > 0 {
-		t.Errorf("unexpected PodGroup deletions: got writes %v", summary)
+		t.Errorf("expected no PodGroup deletions, got writes %v", summary)
 	}
 
 	enableGates(t.Context())

@@ -25,7 +25,7 @@ func withServer(spec trainer.TrainingRuntimeSpec) trainer.TrainingRuntimeSpec {
 	return spec
 }
 
-// expectBoundPods waits until the bound pod counts match the expected values, and checks that they do not change.
+// expectBoundPods waits until the bound pod counts match want, and checks that they remain stable.
 func expectBoundPods(t *testing.T, ns string, want map[string]int) {
 	t.Helper()
 	check := func() string {
@@ -116,7 +116,7 @@ func TestSchedulingLevels(t *testing.T) {
 }
 
 // The launcher is created only after the workers are ready, so scheduling the gang must not depend on the launcher pod.
-func TestGangWithDependentMember(t *testing.T) {
+func TestGangWithDependsOn(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(2)...)
 	spec := builders.TorchSpec()

@@ -55,7 +55,7 @@ func TestGangWithSucceededRanks(t *testing.T) {
 		t.Fatal(err)
 	}
 	if replacement := waitForRunningPods(t, ns, "a", 1)[0]; replacement.UID == lost.UID {
-		t.Fatal("the pod of rank 1 was not replaced")
+		t.Fatal("the rank 1 pod was not replaced")
 	}
 	env.ReleasePods(t, ns, "a", "node")
 	env.WaitForState(t, ns, "a", trainer.TrainJobComplete, "", timeout)
@@ -153,7 +153,7 @@ func TestRapidScaling(t *testing.T) {
 	waitForNodes(t, ns, "a", 4)
 }
 
-func TestNoUnschedulableGangPolling(t *testing.T) {
+func TestUnschedulableGangIsNotPolled(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t)
 	env.NewRuntime(t, ns, elasticRuntime(ns))

@@ -194,7 +194,7 @@ func waitForSchedulerMessage(t *testing.T, ns, job string) {
 	})
 }
 
-// A higher-priority gang preempts all pods of a lower-priority gang, and all pods of the preempted gang then remain pending.
+// A higher-priority gang preempts a lower-priority gang as a whole, and none of the preempted gang's pods are rescheduled.
 func TestGangPreemption(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(4)...)
@@ -286,7 +286,7 @@ func TestGangWithInitializers(t *testing.T) {
 	for _, pod := range env.PodsOf(t, ns, "a", "") {
 		member := pod.Spec.SchedulingGroup != nil
 		if rjob := pod.Labels[jobset.ReplicatedJobNameKey]; member != (rjob == "node") {
-			t.Errorf("pod %s of replicated job %s has unexpected gang membership %v", pod.Name, rjob, member)
+			t.Errorf("pod %s of replicated job %s has schedulingGroup set = %t, want %t", pod.Name, rjob, member, !member)
 		}
 	}
 	_, group := gangObjects(t, job)

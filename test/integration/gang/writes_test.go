@@ -34,7 +34,7 @@ func TestGangWriteCount(t *testing.T) {
 	})
 	writes := map[string]int{}
 	for _, event := range env.Writes(t, start, ns) {
-		// These requests were based on a stale cache and had no effect.
+		// Skip requests that were caused by a stale cache and had no effect.
 		if (event.Subresource == "status" && event.Code == http.StatusConflict) || (event.Verb == "delete" && event.Code == http.StatusNotFound) {
 			continue
 		}

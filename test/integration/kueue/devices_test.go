@@ -24,7 +24,7 @@ func withPodPatch(pod trainer.PodSpecPatch) builders.TrainJobOption {
 	}})
 }
 
-// Kueue's TrainJob types do not include resource claims, some patch fields or trainer replicas.
+// Kueue is not aware of resource claims, some runtime patch fields, or multiple replicas of the trainer's replicated job.
 func TestFieldsUnknownToKueue(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)

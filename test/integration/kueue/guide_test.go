@@ -32,6 +32,6 @@ func TestKueueGuide(t *testing.T) {
 		used[pod.Spec.NodeSelector[poolLabel]] = true
 	}
 	if len(used) != 1 || !used["reserved"] {
-		t.Errorf("the pods select pools %v, want only reserved", used)
+		t.Errorf("got node selectors for pools %v, want only the reserved pool", used)
 	}
 }

@@ -22,7 +22,7 @@ func expectPluginOutput(t *testing.T, namespace, want string, args ...string) {
 	streams, _, out, errs := genericiooptions.NewTestIOStreams()
 	code := cli.Run(append(args, "--kubeconfig", env.Cluster.Kubeconfig(), "-n", namespace), streams)
 	if printed := out.String() + errs.String(); code != 0 || !strings.Contains(printed, want) {
-		t.Fatalf("%v: got exit code %d, want 0 and %q:\n%s", args, code, want, printed)
+		t.Fatalf("kubectl trainjob %v: got exit code %d, want 0 and output containing %q:\n%s", args, code, want, printed)
 	}
 }
 
@@ -40,7 +40,7 @@ func TestPluginRerun(t *testing.T) {
 	waitForRunningInPool(t, namespace, "a-2", "spot", 2)
 	expectPluginOutput(t, namespace, "Queue:     queue, admitted", "status", "a-2")
 
-	// A rerun of an admitted TrainJob must be admitted separately.
+	// Rerunning an admitted TrainJob creates a copy that must go through admission again.
 	expectPluginOutput(t, namespace, "a-3 created", "rerun", "a-2")
 	harness.Eventually(t, harness.Timeout, func() string {
 		if w := getWorkload(t, namespace, "a-3"); w == nil || len(w.Status.Conditions) == 0 {

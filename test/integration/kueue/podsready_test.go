@@ -139,7 +139,7 @@ func testSingleNodeMPI(t *testing.T) {
 		w := getWorkload(t, namespace, "a")
 		// A slow start can cause an eviction before the pods are ready.
 		if len(w.evictionReasons()) > len(admitted.evictionReasons()) || w.UID != admitted.UID || !w.isConditionTrue("PodsReady") {
-			return fmt.Sprintf("the Workload was evicted, replaced or lost PodsReady: %+v", w.Status.Conditions)
+			return fmt.Sprintf("the Workload was evicted or replaced, or PodsReady is no longer True: %+v", w.Status.Conditions)
 		}
 		return ""
 	})

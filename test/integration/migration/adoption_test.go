@@ -38,8 +38,7 @@ type fixture struct {
 	since cluster.AuditPosition
 }
 
-// setUpLegacyJobs creates a legacy TrainJob for each scenario, waits until they settle and starts the
-// controller.
+// setUpLegacyJobs creates a legacy TrainJob for each scenario, waits until they reach a steady state and starts the controller.
 func setUpLegacyJobs(t *testing.T) fixture {
 	t.Helper()
 	f := newFixture(t)
@@ -188,7 +187,7 @@ func TestAdoptUnfinishedTrainJobs(t *testing.T) {
 	steps := map[string]func(t *testing.T){
 		"running": func(t *testing.T) {
 			if cm := f.expectSnapshot(t, trainerv23.Running, true); cm.Immutable != nil {
-				t.Error("adoption made the snapshot immutable, want only the label added")
+				t.Error("expected adoption to only add a label, but the snapshot is now immutable")
 			}
 			f.expectJobSetAndPodsUnchanged(t, trainerv23.Running)
 			env.PatchTrainJob(t, f.namespace, trainerv23.Running, harness.Suspend)
@@ -330,8 +329,8 @@ func TestAdoptFinishedTrainJobs(t *testing.T) {
 	}
 	since := env.AuditPosition(t)
 	f.env.WithController(t)
-	// The test recreated the first TrainJob's JobSet, so it runs and completes again. The controller must ignore
-	// those updates.
+	// The test recreated the first TrainJob's JobSet, so the JobSet runs and completes again. The controller must ignore its
+	// status updates.
 	harness.Eventually(t, 2*harness.Timeout, func() string {
 		if js := env.JobSetOf(t, namespace, trainerv23.Finished); js.Status.TerminalState == "" {
 			return "the JobSet has not completed"
@@ -368,8 +367,8 @@ func withCondition(conditionType, reason string) func(*unstructured.Unstructured
 	}
 }
 
-// Trainer tries only once to delete the JobSet of a TrainJob that exceeded its deadline. If that failed, the pods
-// would run forever.
+// Trainer tries only once to delete the JobSet of a TrainJob that exceeded its deadline. If that attempt failed, this controller
+// must delete the JobSet, or its pods would run forever.
 func TestLeftoverJobSetCleanup(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -407,7 +406,7 @@ func TestAdoptSnapshotWithoutRuntime(t *testing.T) {
 	createLegacyJob(t, f.namespace, trainerv23.Running, trainerv23.Options{Change: missingRuntime})
 	createLegacyJob(t, f.namespace, trainerv23.Queued, trainerv23.Options{Change: missingRuntime})
 	createLegacyJob(t, f.namespace, trainerv23.Queued, trainerv23.Options{Name: bareQueued, Change: missingRuntime, Without: []string{"JobSet"}})
-	// Trainer created the snapshot, a ResourceQuota rejected the JobSet, and no status was written.
+	// Simulate a TrainJob that has a snapshot but no status, because a ResourceQuota prevented Trainer from creating its JobSet.
 	createLegacyJob(t, f.namespace, trainerv23.Running,
 		trainerv23.Options{Name: noStatusJob, Without: []string{"JobSet"}, Change: func(object *unstructured.Unstructured) {
 			missingRuntime(object)
@@ -434,7 +433,7 @@ func TestAdoptSnapshotWithoutRuntime(t *testing.T) {
 	f.expectAdoptionWithoutErrors(t)
 }
 
-// This controller enforces a deadline that was set while an older controller was running.
+// The controller must enforce a deadline that was set while an older controller was running.
 func TestAdoptedDeadline(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

@@ -136,8 +136,8 @@ func changeCRD(t *testing.T, resource string, change func(version, schema map[st
 	}
 }
 
-// downgradeCRDs makes the CRDs resemble those of Trainer v2.3. It removes the newer TrainJob fields, so that
-// the API server prunes them, and the TrainingRuntime validation rules.
+// downgradeCRDs makes the CRDs resemble those of Trainer v2.3. It removes the TrainingRuntime validation rules and the newer
+// TrainJob fields, which the API server then prunes.
 func downgradeCRDs(t *testing.T) {
 	t.Helper()
 	changeCRD(t, "trainingruntimes", func(_, schema map[string]any) {
@@ -380,7 +380,7 @@ func (f fixture) protectSnapshots(t *testing.T) {
 	})
 }
 
-// writeSnapshot creates an unlabeled snapshot in a dry run, as Trainer would.
+// writeSnapshot sends a dry-run request to create an unlabeled snapshot like the ones that Trainer creates.
 func (f fixture) writeSnapshot(t *testing.T) error {
 	t.Helper()
 	snapshot := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "another-runtime-snapshot", OwnerReferences: []metav1.OwnerReference{

@@ -203,7 +203,7 @@ func expectBlocked(t *testing.T, namespace string) {
 	for _, job := range []string{finishedJob, runningJob} {
 		pending := env.WaitForState(t, namespace, job, trainer.TrainJobPending, trainer.ReasonSnapshotConflict, harness.Timeout)
 		if !strings.Contains(pending.Status.Message, "kubectl trainjob restore") {
-			t.Errorf("TrainJob %s has message %q, want it to name the restore command", job, pending.Status.Message)
+			t.Errorf("TrainJob %s has message %q, want it to mention the restore command", job, pending.Status.Message)
 		}
 	}
 }

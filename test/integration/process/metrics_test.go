@@ -120,14 +120,14 @@ func TestLatencyMetricsAcrossRestarts(t *testing.T) {
 	patchJobSetStatus(t, namespace, "job", readyStatus)
 	waitForMetric(t, 1, running, notQueued)
 	if diff := cmp.Diff([]float64{0, 1, 0}, counts()); diff != "" {
-		t.Errorf("start, running and finish counts after the first restart (-want +got):\n%s", diff)
+		t.Errorf("unexpected start, running and finish latency counts after the first restart (-want +got):\n%s", diff)
 	}
 
 	restart()
 	patchJobSetStatus(t, namespace, "job", completedStatus)
 	waitForMetric(t, 1, finished, map[string]string{"result": "Complete"})
 	if diff := cmp.Diff([]float64{0, 0, 1}, counts()); diff != "" {
-		t.Errorf("start, running and finish counts after the second restart (-want +got):\n%s", diff)
+		t.Errorf("unexpected start, running and finish latency counts after the second restart (-want +got):\n%s", diff)
 	}
 }
 

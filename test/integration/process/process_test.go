@@ -34,8 +34,8 @@ func electionFlags(t *testing.T) []string {
 	return []string{"--leader-elect=true", "--leader-elect-retry-period=500ms"}
 }
 
-// shortLeaseFlags configure a short lease for tests that wait for it to expire. With these flags, the leader can fail
-// to renew the lease on a heavily loaded machine.
+// shortLeaseFlags configures a short lease for tests that wait for it to expire. With these flags, the leader can fail to renew
+// the lease on a heavily loaded machine.
 var shortLeaseFlags = []string{"--leader-elect-lease-duration=3s", "--leader-elect-renew-deadline=2s"}
 
 const leaseName = "trainjob-controller"
@@ -214,8 +214,8 @@ func TestInvalidFlags(t *testing.T) {
 	}
 }
 
-// This simulates an administrator running the controller locally. In a cluster the pod's namespace always exists,
-// and the ServiceAccount is not allowed to get namespaces.
+// This test simulates an administrator running the controller locally. In a cluster the pod's namespace always exists, and the
+// ServiceAccount is not allowed to get namespaces.
 func TestMissingLeaseNamespace(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), env.Binary, "--kubeconfig", env.Cluster.Kubeconfig(), "--bind-address=0",
 		"--webhook=false", "--leader-elect-resource-namespace=missing")

@@ -177,7 +177,7 @@ func TestCRDValidationParity(t *testing.T) {
 		code, respBody := f.post(t, "a", token, `{"trainerStatus":`+status+`}`)
 		if strings.Contains(status, `"metrics"`) {
 			if kept := strings.Contains(respBody, `"metrics"`); code != http.StatusOK || kept != valid {
-				t.Errorf("report %s: got %d %s, want 200 and the metric only if it is valid", status, code, respBody)
+				t.Errorf("report %s: got %d %s, want 200 with metrics present=%t", status, code, respBody, valid)
 			}
 		} else if want := map[bool]int{true: http.StatusOK, false: http.StatusUnprocessableEntity}[valid]; code != want {
 			t.Errorf("report %s: got %d %s, want %d", status, code, respBody, want)

@@ -167,7 +167,7 @@ func TestEvictionWithExitCodeZero(t *testing.T) {
 		for _, pod := range pods {
 			f.setHoldAnnotation(pod, "")
 		}
-		// The controller races with the Job controller. Regardless of the order, the TrainJob must not be Complete.
+		// The TrainJob controller races with the Job controller. Regardless of the order, the TrainJob must not be Complete.
 		status := f.waitFor("a restart or a failure", func(s *trainer.TrainJobStatus) bool { return s.Restarts > 0 || s.State == trainer.TrainJobFailed })
 		if status.Restarts > 0 {
 			wantRestart(f, pods)

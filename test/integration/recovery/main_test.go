@@ -33,7 +33,7 @@ import (
 var env harness.Env
 
 const (
-	// jobName and ranks are the name and the number of training nodes of each test's TrainJob.
+	// jobName is the name of each test's TrainJob, and ranks is its number of training nodes.
 	jobName = "a"
 	ranks   = 3
 	// deadline is the shortest valid progress deadline.
@@ -196,7 +196,7 @@ func (f fixture) waitForFinished(state trainer.TrainJobState, reason string, mes
 	status := f.waitFor(string(state), func(s *trainer.TrainJobStatus) bool { return s.State == state })
 	f.t.Logf("%s/%s: %s", status.State, status.Reason, status.Message)
 	if status.Reason != reason || !containsAll(status.Message, messageParts) {
-		f.t.Errorf("got reason %s, want %s and a message with %q", status.Reason, reason, messageParts)
+		f.t.Errorf("got reason %s, want %s and a message containing %q", status.Reason, reason, messageParts)
 	}
 	spent, created := status.TimeSpent, env.TrainJob(f.t, f.namespace, jobName).CreationTimestamp
 	expectSeconds(f.t, "the sum of timeSpent", spent.PendingSeconds+spent.SuspendedSeconds+spent.RunningSeconds+spent.StalledSeconds,
@@ -227,7 +227,7 @@ func (f fixture) waitForWarning(reason string, messageParts ...string) {
 			}
 			messages = append(messages, event.Message)
 		}
-		return fmt.Sprintf("got %s events %q, want one with %q", reason, messages, messageParts)
+		return fmt.Sprintf("got %s events %q, want one containing %q", reason, messages, messageParts)
 	})
 }
 

@@ -51,7 +51,7 @@ func createDedicatedNode(t *testing.T, runtime *trainer.ClusterTrainingRuntime, 
 			{Key: dedicated, Value: name},
 			{Key: corev1.TaintNodeUnreachable, Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoExecute, TolerationSeconds: &tolerationSeconds},
 		}
-		// The number of ranks equals the number of eligible nodes.
+		// There are as many ranks as eligible nodes, so spreading the pods places exactly one on each node.
 		pod.Spec.TopologySpreadConstraints = []corev1.TopologySpreadConstraint{{
 			MaxSkew:           1,
 			TopologyKey:       corev1.LabelHostname,

@@ -39,7 +39,7 @@ func TestProgressDeadline(t *testing.T) {
 	for _, reason := range []trainer.StallReason{trainer.StallPodsNotReady, trainer.StallNoProgress, trainer.StallNodeLost} {
 		for _, source := range []string{"runtime", "TrainJob"} {
 			for maxRestarts, outcome := range []string{"fails", "restarts"} {
-				t.Run(fmt.Sprintf("%s %s when the %s sets the deadline", reason, outcome, source), func(t *testing.T) {
+				t.Run(fmt.Sprintf("%s stall %s the TrainJob when the %s sets the deadline", reason, outcome, source), func(t *testing.T) {
 					t.Parallel()
 					runtime := torchRuntime(t, int32(maxRestarts))
 					runtime.Spec.RunPolicy = &trainer.RunPolicy{ProgressDeadlineSeconds: new(int32(deadline.Seconds()))}
@@ -145,15 +145,15 @@ func TestTimeSpent(t *testing.T) {
 	f := newFixture(t, runtime, builders.Suspended(true))
 	created := env.TrainJob(t, f.namespace, jobName).CreationTimestamp.Time
 
-	// stay waits for a state, sleeps for d and returns the transition time. d must exceed the tolerance of expectSeconds.
-	stay := func(state trainer.TrainJobState, d time.Duration) time.Time {
+	// holdState waits for a state, sleeps for d and returns the transition time. d must exceed the tolerance of expectSeconds.
+	holdState := func(state trainer.TrainJobState, d time.Duration) time.Time {
 		began := f.waitFor(string(state), func(s *trainer.TrainJobStatus) bool { return s.State == state }).LastTransitionTime.Time
 		time.Sleep(d)
 		return began
 	}
-	stay(trainer.TrainJobSuspended, 5*time.Second)
+	holdState(trainer.TrainJobSuspended, 5*time.Second)
 	env.PatchTrainJob(t, f.namespace, jobName, harness.Resume)
-	pending := stay(trainer.TrainJobPending, 10*time.Second)
+	pending := holdState(trainer.TrainJobPending, 10*time.Second)
 	harness.Eventually(t, harness.Timeout, func() string {
 		if n := len(env.PodsOf(t, f.namespace, jobName, "")); n != ranks {
 			return fmt.Sprintf("got %d pods, want %d", n, ranks)
@@ -161,7 +161,7 @@ func TestTimeSpent(t *testing.T) {
 		return ""
 	})
 	env.ReleasePods(t, f.namespace, jobName, "")
-	running := stay(trainer.TrainJobRunning, 15*time.Second)
+	running := holdState(trainer.TrainJobRunning, 15*time.Second)
 	for _, pod := range f.waitForPods(ranks) {
 		f.terminatePod(pod, 0, "Completed", "")
 	}
@@ -172,7 +172,8 @@ func TestTimeSpent(t *testing.T) {
 	expectSeconds(t, "pendingSeconds", spent.PendingSeconds, running.Sub(pending))
 	expectSeconds(t, "runningSeconds", spent.RunningSeconds, status.CompletionTime.Sub(running))
 	if spent.StalledSeconds != 0 || spent.GPUSeconds != spent.RunningSeconds*ranks*2 || status.LastFailure != nil {
-		t.Errorf("got %+v and lastFailure %+v, want %d GPUs while running, no stall and no failure", spent, status.LastFailure, ranks*2)
+		t.Errorf("got timeSpent %+v and lastFailure %+v, want gpuSeconds = runningSeconds * %d, no stalled time and no failure",
+			spent, status.LastFailure, ranks*2)
 	}
 }
 
@@ -192,7 +193,7 @@ func TestProgressDeadlineIgnoresHealthyTrainJob(t *testing.T) {
 			since, began := env.AuditPosition(t), time.Now()
 			harness.Consistently(t, deadline+progress.MaxWriteDelay+interval, func() string {
 				if s := env.TrainJob(t, f.namespace, jobName).Status; s.State != trainer.TrainJobRunning || s.Stall != nil {
-					return fmt.Sprintf("the TrainJob is %s with stall %+v", s.State, s.Stall)
+					return fmt.Sprintf("got state %s and stall %+v, want Running and no stall", s.State, s.Stall)
 				}
 				return ""
 			})

@@ -137,7 +137,7 @@ func TestStandbyReplicaReports(t *testing.T) {
 	waitForProgress(t, namespace, "bert", "30")
 	if metrics, err := standby.Get(t.Context(), "/metrics"); err != nil || !strings.Contains(metrics, "\ntrainjob_controller_leader 0\n") ||
 		!strings.Contains(metrics, `trainjob_controller_progress_request_duration_seconds_count{code="200"} 1`) {
-		t.Errorf("metrics do not show a standby replica with one successful report (error: %v)", err)
+		t.Errorf("expected the standby replica's metrics to show that it is not the leader and served one report (error: %v)", err)
 	}
 }
 

@@ -70,7 +70,7 @@ func TestBurstCreationDoesNotRetry(t *testing.T) {
 	for _, queue := range []string{"snapshot", "jobset", "deadline", "ttl"} {
 		for _, result := range []string{"conflict", "permanent", "delayed", "retry", "error", "panic"} {
 			if n := after[queue+" "+result] - before[queue+" "+result]; n != 0 {
-				t.Errorf("%d syncs of work queue %s had result %s, want 0", n, queue, result)
+				t.Errorf("got %d syncs of work queue %s with result %s, want 0", n, queue, result)
 			}
 		}
 	}

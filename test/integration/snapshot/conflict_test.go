@@ -73,7 +73,7 @@ func TestForeignConfigMapConflict(t *testing.T) {
 			job := env.NewTrainJob(t, namespace, "a")
 			pending := env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonSnapshotConflict, harness.Timeout)
 			if !strings.Contains(pending.Status.Message, foreign.Name) {
-				t.Errorf("the message does not name the ConfigMap: %s", pending.Status.Message)
+				t.Errorf("the message does not mention the ConfigMap: %s", pending.Status.Message)
 			}
 			env.WaitForEvent(t, namespace, "a", "Warning/SnapshotConflict")
 			harness.Consistently(t, 3*time.Second, func() string {
@@ -166,7 +166,8 @@ func TestPreviousJobSetStatus(t *testing.T) {
 	harness.Consistently(t, 3*time.Second, func() string {
 		now := env.TrainJob(t, namespace, "a")
 		if now.Status.State != trainer.TrainJobPending || len(now.Status.JobsStatus) > 0 {
-			return fmt.Sprintf("the new TrainJob has state %s and counts %v from the old JobSet", now.Status.State, now.Status.JobsStatus)
+			return fmt.Sprintf("got state %s and jobsStatus %v for the new TrainJob, want Pending and no jobsStatus",
+				now.Status.State, now.Status.JobsStatus)
 		}
 		return ""
 	})
