@@ -66,7 +66,7 @@ type Summary struct {
 	Started  time.Time `json:"started,omitzero"`
 	Finished time.Time `json:"finished,omitzero"`
 
-	// QueueSeconds and RunSeconds are the results of inspect.Durations at CountedUntil. See AdvanceTo.
+	// QueueSeconds and RunSeconds are the queue time and run time as of CountedUntil. See inspect.Durations and AdvanceTo.
 	QueueSeconds int64     `json:"queueSeconds"`
 	RunSeconds   int64     `json:"runSeconds"`
 	CountedUntil time.Time `json:"-"`

@@ -30,7 +30,7 @@ func (r *Record) ObservedUntil(now time.Time) time.Time {
 	return r.Deleted
 }
 
-// Objects returns the objects of the record as of now. A pod that was deleted before it finished has the phase
+// Objects returns the recorded objects as of the given time. A pod that was deleted before it finished has the phase
 // inspect.PodDeleted, because its last status is either Running or the result of being terminated by SIGTERM.
 func (r *Record) Objects(now time.Time) *inspect.Objects {
 	o := &inspect.Objects{
@@ -56,7 +56,7 @@ func (r *Record) Objects(now time.Time) *inspect.Objects {
 	return o
 }
 
-// stopDelay is the maximum delay between pod termination and observing that the TrainJob was suspended or deleted.
+// stopDelay is the maximum time by which a TrainJob's recorded suspension or deletion can lag behind the termination of its pods.
 const stopDelay = 10 * time.Second
 
 // stoppedBeforePodExit reports whether the TrainJob was suspended, or deleted while still active, before the given pod terminated.

@@ -31,7 +31,7 @@ type Origin struct {
 }
 
 // Origins returns every setting of a TrainJob's pods with its source. It renders the TrainJob once per layer
-// and records the last layer that changed each setting. It returns the error of render.Render if the TrainJob
+// and records the last layer that changed each setting. It returns the error from render.Render if the TrainJob
 // cannot be rendered with all layers applied.
 func Origins(job *trainer.TrainJob, runtime render.Runtime) ([]Origin, error) {
 	var all []Origin

@@ -20,7 +20,7 @@ type Ranks struct {
 	first map[string]int32
 }
 
-// GetRanks returns the ranks of a TrainJob.
+// GetRanks returns the Ranks for a TrainJob's pods.
 func GetRanks(o *Objects) Ranks {
 	annotated := func(pod corev1.Pod) bool { return pod.Annotations[trainer.AnnotationFirstRank] != "" }
 	if o.Runtime == nil || framework.Name(o.Runtime.Spec.MLPolicy) != "mpi" || slices.ContainsFunc(o.Pods, annotated) {

@@ -11,7 +11,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// TimeSpent is status.timeSpent with the GPU time in hours.
+// TimeSpent extends status.timeSpent with the GPU time converted to hours.
 type TimeSpent struct {
 	trainer.TimeSpent `json:",inline"`
 	GPUHours          float64 `json:"gpuHours,omitempty"`

@@ -45,7 +45,7 @@ type Span struct {
 // Duration returns the length of the span.
 func (s Span) Duration() time.Duration { return s.End.Sub(s.Start.Time) }
 
-// Row holds the spans of the TrainJob, or of the pods of one rank during one attempt.
+// Row is one row of a timeline. It holds the spans for either the whole TrainJob or a single rank in a single attempt.
 type Row struct {
 	Name  string `json:"name"`
 	Spans []Span `json:"spans"`
@@ -76,7 +76,7 @@ func (r *Row) add(phase Phase, start, end time.Time) {
 // podTimes holds the times at which a pod entered each phase. Phases that were not reached are set to the end time.
 type podTimes struct{ created, scheduled, started, end time.Time }
 
-// getPodTimes returns a pod's phase timestamps. They are ordered even with clock skew between the node and the control plane.
+// getPodTimes returns a pod's phase timestamps. They are clamped so that clock skew on the node cannot put them out of order.
 func getPodTimes(pod *corev1.Pod, now time.Time) podTimes {
 	var started, finished time.Time
 	for _, s := range pod.Status.ContainerStatuses {

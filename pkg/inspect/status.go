@@ -38,13 +38,13 @@ type Status struct {
 	Queue          *Queue          `json:"queue,omitempty"`
 	Nodes          *int32          `json:"nodes,omitempty"`
 	Restarts       int32           `json:"restarts"`
-	// LastFailure, Stall and TimeSpent are the TrainJob's status fields. TimeSpent includes the current state.
+	// LastFailure, Stall and TimeSpent are copied from the TrainJob status. TimeSpent includes the time in the current state.
 	LastFailure *trainer.Failure `json:"lastFailure,omitempty"`
 	Stall       *trainer.Stall   `json:"stall,omitempty"`
 	TimeSpent   *TimeSpent       `json:"timeSpent,omitempty"`
 	// ProgressDeadlineSeconds is the enforced value, which may come from the runtime.
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
-	// Deadline is measured from creation, or from the last resume with --active-deadline-from=resume.
+	// Deadline is measured from the TrainJob's creation or, if --active-deadline-from=resume is set, from when it was last resumed.
 	Deadline  *Limit                   `json:"deadline,omitempty"`
 	TTL       *Limit                   `json:"ttl,omitempty"`
 	Preflight *trainer.PreflightStatus `json:"preflight,omitempty"`

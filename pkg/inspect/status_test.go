@@ -15,7 +15,7 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-// podFromYAML decodes a pod from YAML and labels it as a rank of the replicated job "node".
+// podFromYAML decodes a pod from YAML and labels it with the given rank in the replicated job "node".
 func podFromYAML(t *testing.T, name, rank, text string) corev1.Pod {
 	t.Helper()
 	pod := corev1.Pod{}
@@ -173,7 +173,7 @@ func TestStatusReplacedPods(t *testing.T) {
 	second.CreationTimestamp = metav1.NewTime(builders.At(20))
 	s := NewStatus(&Objects{Job: builders.TrainJob("bert"), Pods: []corev1.Pod{second, other, first}}, trainjob.FromCreation, builders.At(30))
 	if len(s.Pods) != 2 || s.Pods[0].Name != "new" || s.Pods[1].Name != "other" {
-		t.Errorf("got pods %+v, want new and other", s.Pods)
+		t.Errorf("got pods %+v, want the pods named new and other", s.Pods)
 	}
 }
 

@@ -82,7 +82,7 @@ func TestNewTimeline(t *testing.T) {
 		"2 node 0: Queued 50-51 Starting 51-55 Running 55-88")
 }
 
-// expectRows compares the rows of a timeline. Pod rows begin with their attempt, and times are in seconds.
+// expectRows checks that the timeline's rows match want. Pod rows are prefixed with the attempt number, and times are in seconds.
 func expectRows(t *testing.T, timeline *Timeline, want ...string) {
 	t.Helper()
 	describe := func(row Row) string {

@@ -8,7 +8,7 @@ const (
 	labelResult = "result"
 	labelTimer  = "timer"
 	labelReason = "reason"
-	// labelNamespace is not "namespace", which Prometheus sets to the namespace of the controller.
+	// labelNamespace has a prefix to avoid a conflict with the "namespace" target label, which holds the controller's namespace.
 	labelNamespace = "trainjob_namespace"
 )
 
@@ -41,7 +41,7 @@ const (
 	ResultConflict Result = "conflict"
 	// ResultBlocked means that the TrainJob cannot proceed, and its status reports the reason.
 	ResultBlocked Result = "blocked"
-	// ResultError means any other error, including a panic.
+	// ResultError means that the sync failed with any other error or panicked.
 	ResultError Result = "error"
 )
 

@@ -49,7 +49,7 @@ func (p lifecycle) all() []metrics.Registerable {
 	return []metrics.Registerable{p.toStart, p.toRunning, p.toFinish}
 }
 
-// TrainJobStarted records the time from a TrainJob's creation until its JobSet first ran unsuspended. queued
+// TrainJobStarted records the time from a TrainJob's creation until its JobSet first started. The queued argument
 // specifies whether the TrainJob was previously suspended.
 func (m *Metrics) TrainJobStarted(queued bool, elapsed time.Duration) {
 	m.lifecycle.toStart.WithLabelValues(strconv.FormatBool(queued)).Observe(nonNegativeSeconds(elapsed))

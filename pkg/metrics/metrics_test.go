@@ -136,7 +136,7 @@ func TestRegisteredMetrics(t *testing.T) {
 			continue
 		}
 		if help := strings.TrimPrefix(family.GetHelp(), "[ALPHA] "); !strings.HasSuffix(help, ".") {
-			t.Errorf("%s: got help %q, want a sentence", name, help)
+			t.Errorf("%s: got help %q, want it to end with a period", name, help)
 		}
 		got := map[string][]string{}
 		for _, series := range family.GetMetric() {
@@ -157,7 +157,7 @@ func TestRegisteredMetrics(t *testing.T) {
 	}
 	problems, err := testutil.NewPromLinter(strings.NewReader(formatFamilies(t, families))).Lint()
 	if err != nil || len(problems) != 0 {
-		t.Errorf("Lint() = %v, %v, want no problems", problems, err)
+		t.Errorf("Lint() = %v, %v; want no problems", problems, err)
 	}
 }
 
@@ -246,7 +246,7 @@ func TestBuildDate(t *testing.T) {
 	}
 }
 
-// increase() misses the first increment of a series that does not start at zero.
+// Failure counters must be initialized to zero. Otherwise, the PromQL increase() function misses their first increment.
 func TestFailureCounterInitialization(t *testing.T) {
 	_, registry := newRegisteredMetrics(t)
 	families := gather(t, registry)

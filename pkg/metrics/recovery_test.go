@@ -47,7 +47,7 @@ func TestStallAndTimeSpentMetrics(t *testing.T) {
 		"trainjobs_gpu_seconds y":                  80,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("Unexpected series (-want +got):\n%s", diff)
+		t.Errorf("unexpected series (-want +got):\n%s", diff)
 	}
 }
 
@@ -58,12 +58,12 @@ func TestProgressProbeMetric(t *testing.T) {
 		t.Fatal(err)
 	}
 	if family := gather(t, registry)[name]; family != nil {
-		t.Errorf("Got %v before the first probe, want no series", family)
+		t.Errorf("got %v before the first probe, want no series", family)
 	}
 	for success, want := range map[bool]float64{true: 1, false: 0} {
 		m.SetProgressProbe(success)
 		if got := gather(t, registry)[name].GetMetric()[0].GetGauge().GetValue(); got != want {
-			t.Errorf("Got %v after SetProgressProbe(%t), want %v", got, success, want)
+			t.Errorf("got %v after SetProgressProbe(%t), want %v", got, success, want)
 		}
 	}
 }

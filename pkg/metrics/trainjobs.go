@@ -15,7 +15,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// maxRuntimes is the maximum number of ClusterTrainingRuntime names used as label values, in alphabetical order.
+// maxRuntimes is the maximum number of ClusterTrainingRuntime names used as label values. Names are selected in alphabetical order.
 const maxRuntimes = 100
 
 // Placeholder label values. Values in parentheses cannot collide with object names.
@@ -193,8 +193,8 @@ func (c *trainJobCollector) allowedRuntimeNames() []string {
 
 type runtimeLabels struct{ name, framework string }
 
-// runtimeLabels reads the framework from the live runtime. Decoding every snapshot at each scrape
-// would be too expensive.
+// runtimeLabels returns the runtime and framework label values for a TrainJob. It reads the framework from the
+// current runtime, because decoding every snapshot on each scrape would be too expensive.
 func (c *trainJobCollector) runtimeLabels(job *trainer.TrainJob, named []string) runtimeLabels {
 	result, name := runtimeLabels{name: runtimeOther, framework: frameworkUnknown}, job.Spec.RuntimeRef.Name
 	switch trainjob.RuntimeKind(job) {

@@ -45,7 +45,7 @@ func sampleCollector() metrics.StableCollector {
 	return newCollector(true, torch, builders.TrainJob("a", withTimeSpent("team", trainer.TimeSpent{})))
 }
 
-// scrape returns the series as "name label-values...", without the common prefix.
+// scrape returns the value of each series, keyed by the metric name without its prefix, followed by the label values.
 func scrape(t *testing.T, collector metrics.StableCollector) map[string]float64 {
 	registry := metrics.NewKubeRegistry()
 	registry.CustomMustRegister(collector)
@@ -127,7 +127,7 @@ func TestTrainJobCollector(t *testing.T) {
 			got := scrape(t, newCollector(true, append(tc.objects, torch)...))
 			maps.DeleteFunc(got, func(_ string, value float64) bool { return value == 0 })
 			if diff := cmp.Diff(tc.want, got); diff != "" {
-				t.Errorf("Unexpected series (-want +got):\n%s", diff)
+				t.Errorf("unexpected series (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -138,7 +138,7 @@ func TestTrainJobCollectorOnStandby(t *testing.T) {
 		"active_timers deadline": 0, "active_timers ttl": 0, "timer_max_overdue_seconds deadline": 0, "timer_max_overdue_seconds ttl": 0,
 	}
 	if diff := cmp.Diff(want, scrape(t, newCollector(false, torch, builders.TrainJob("a", builders.Deadline(1))))); diff != "" {
-		t.Errorf("Unexpected series (-want +got):\n%s", diff)
+		t.Errorf("unexpected series (-want +got):\n%s", diff)
 	}
 }
 
@@ -151,10 +151,10 @@ func TestTrainJobCollectorCardinality(t *testing.T) {
 	}
 	got := scrape(t, newCollector(true, objects...))
 	if other := got["trainjobs torch (other) Unknown"]; other != 2*maxRuntimes || got["trainjobs torch r099 Unknown"] != 1 {
-		t.Errorf("Got %v TrainJobs with runtime (other), want only the first %d runtimes to be labeled by name", other, maxRuntimes)
+		t.Errorf("got %v TrainJobs with runtime (other), want only the first %d runtimes to be labeled by name", other, maxRuntimes)
 	}
-	// Every state and reason is exported, even with the value zero.
+	// A series is exported for every state and reason, even if its value is zero.
 	if want := (maxRuntimes+1)*len(states) + 2*len(pendingReasons) + len(stallReasons) + 2*len(Timers()); len(got) != want {
-		t.Errorf("Got %d series, want %d", len(got), want)
+		t.Errorf("got %d series, want %d", len(got), want)
 	}
 }

@@ -28,9 +28,9 @@ import (
 
 // Store persists the changes that a Collector observes.
 type Store interface {
-	// Write stores changes. It is idempotent. It returns a history.RejectedError if only individual changes were rejected.
+	// Write stores changes. It is idempotent. It returns a history.RejectedError if some changes were rejected and the rest were stored.
 	Write(ctx context.Context, changes []history.Change) error
-	// MarkMissing marks the stored TrainJobs that are not in existing as deleted, and returns how many were marked.
+	// MarkMissing marks a stored TrainJob as deleted if its UID is not in the existing set. It returns the number of TrainJobs marked.
 	MarkMissing(ctx context.Context, existing sets.Set[types.UID], now time.Time) (int, error)
 }
 
@@ -126,13 +126,13 @@ func (c *Collector) onTrainJob(obj any, deleted bool) {
 	}
 	if recorded := job.Status.RuntimeSnapshot; recorded != nil {
 		key := objectKey{namespace: job.Namespace, uid: snapshotOwner(job.UID, recorded.Digest)}
-		// The snapshot is usually observed before the status, and its deferred lookup may have been dropped or have expired.
+		// The snapshot is usually observed before the status update. Check the cache in case its deferred lookup was dropped or expired.
 		if c.owners.jobs[key] == nil {
 			if s := getCached[snapshot](c.snapshots, job.Namespace, runtimesnapshot.Name(job.Name)); s != nil && s.owner == key.uid {
 				c.add(job.Namespace, job.UID, &history.Change{Digest: s.digest, Snapshot: s.text})
 			}
 		}
-		// The entry can safely expire, because the informer will observe an uncached snapshot within the grace period.
+		// Let the entry expire. If the snapshot is not cached yet, the informer will observe it within ownerGracePeriod.
 		c.owners.add(key, job.UID)
 		c.owners.markDeleted(key, c.clock.Now())
 	}
@@ -180,7 +180,7 @@ func (c *Collector) onLog(pod *corev1.Pod, log history.Log) {
 	})
 }
 
-// onChild records a change to object under the TrainJob that owns parent.
+// onChild records a change to a child object in the history of the TrainJob that its parent belongs to.
 func (c *Collector) onChild(object metav1.Object, parent types.UID, deleted bool, change *history.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

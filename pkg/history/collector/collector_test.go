@@ -146,7 +146,7 @@ func TestChildEventsBeforeOwner(t *testing.T) {
 	f.onTrainJob(recordSnapshot(job, snapshot), false)
 	record := f.record(job.UID)
 	if len(record.Events) != 1 || len(record.Pods) != 1 || len(record.Jobs) != 1 || record.JobSet == nil || record.Pods[0].Spec.NodeName != "gpu-1" {
-		t.Errorf("got record %+v, want the JobSet, one Job, one event and one pod on gpu-1", record)
+		t.Errorf("got record %+v, want one JobSet, one Job, one event and one pod on node gpu-1", record)
 	}
 	if record.Snapshot != snapshot.Data[runtimesnapshot.DataKey] || record.Digest != runtimesnapshot.Digest(record.Snapshot) {
 		t.Errorf("unexpected snapshot with digest %s:\n%s", record.Digest, record.Snapshot)

@@ -28,8 +28,8 @@ var eventSelectors = []fields.Set{
 }
 
 // watchEvents records the selected events until ctx is canceled. It does not use an informer, because a tenant can
-// create any number of events and an informer would cache them all. A watch without a resourceVersion first streams
-// the existing events individually.
+// create any number of events and an informer would cache them all. No list request is needed, because a watch
+// without a resourceVersion starts by sending the existing events.
 func (c *Collector) watchEvents(ctx context.Context, selector fields.Set) {
 	wait.UntilWithContext(ctx, func(ctx context.Context) {
 		w, err := c.events.Watch(ctx, metav1.ListOptions{FieldSelector: selector.String()})

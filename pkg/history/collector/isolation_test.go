@@ -68,7 +68,7 @@ func TestReplacedSnapshot(t *testing.T) {
 					}
 				}
 				if got := f.record(job.UID).Snapshot; got != "image: genuine" {
-					t.Errorf("got snapshot %q, want the genuine snapshot", got)
+					t.Errorf("got snapshot %q, want the original snapshot", got)
 				}
 			})
 		}
@@ -120,7 +120,7 @@ func TestDeferredLookupIsolation(t *testing.T) {
 		t.Errorf("got %d pods, want 1", len(pods))
 	}
 	if f.owners.expire(f.clock.Now().Add(2 * ownerGracePeriod)); len(f.owners.counts) > 0 {
-		t.Errorf("got counts %v after all lookups expired, want none", f.owners.counts)
+		t.Errorf("got deferred lookup counts %v after all lookups expired, want none", f.owners.counts)
 	}
 }
 
@@ -229,7 +229,7 @@ func TestMemoryBudget(t *testing.T) {
 func TestRejectedChangeIsNotRetried(t *testing.T) {
 	f := newFixture(t)
 	invalid, valid := builders.TrainJob("invalid"), builders.TrainJob("valid")
-	// The API server accepts 9999-12-31T23:59:59-12:00, which is in a year that JSON cannot represent.
+	// The API server accepts 9999-12-31T23:59:59-12:00, which is in the year 10000 in UTC and cannot be marshaled to JSON.
 	invalid.Status.TrainerStatus = &trainer.TrainerStatus{LastUpdatedTime: metav1.Date(10000, time.January, 1, 11, 59, 59, 0, time.UTC)}
 	counter := metrics.Dropped.WithLabelValues(invalid.Namespace, metrics.ReasonInvalid)
 	before, _ := testutil.GetCounterMetricValue(counter)

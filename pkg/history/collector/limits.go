@@ -15,10 +15,10 @@ import (
 const (
 	// maxObjectBytes is the maximum size of a trimmed object.
 	maxObjectBytes = 256 << 10
-	// exemptBytesPerObject is the number of bytes per object that do not count against the namespace limit. Typical objects are
-	// smaller, so a large number of TrainJobs alone does not cause history to be dropped.
+	// exemptBytesPerObject is the number of bytes per object that do not count against the namespace limit. Typical
+	// objects are smaller than this, so a namespace does not lose history just because it has many TrainJobs.
 	exemptBytesPerObject = 8 << 10
-	// maxNamespaceBytes is the maximum number of bytes that can be counted against a namespace.
+	// maxNamespaceBytes is the per-namespace size limit for objects, excluding exemptBytesPerObject.
 	maxNamespaceBytes = 32 << 20
 	// maxUnownedBytes is the per-namespace size limit for snapshots whose owner was not in the cache when they were
 	// observed. exemptBytesPerObject does not apply, because a tenant can forge any number of owner references.
@@ -68,7 +68,7 @@ func (b *memoryBudget) admit(object metav1.Object, size int) bool {
 	if c == nil {
 		c = &charge{namespace: namespace, version: object.GetResourceVersion()}
 	}
-	// The recorded usage never decreases, because a buffer may still hold the larger version.
+	// The recorded usage never decreases, because a buffer may still hold an earlier, larger version of the object.
 	extra := size - b.exempt - c.bytes
 	if extra <= 0 {
 		return true

@@ -26,7 +26,7 @@ const (
 	maxReadBytes = 1 << 20
 	// logWorkers is the number of concurrent log requests.
 	logWorkers = 4
-	// logTimeout limits each log request.
+	// logTimeout is the timeout for each log request.
 	logTimeout = 30 * time.Second
 	// logQueueSize is the capacity of the request queue, and maxQueuedLogs is the per-namespace limit. Excess
 	// requests are dropped, because the first failures are usually sufficient for troubleshooting.
@@ -50,7 +50,7 @@ type logReader struct {
 // logRequest identifies a failed container whose log should be fetched.
 type logRequest struct {
 	pod *corev1.Pod
-	// log holds the metadata of the result. The text is set after it is fetched.
+	// log is the result. Its Text field is empty until the log has been fetched.
 	log history.Log
 	// previous is true if the container has restarted since it failed.
 	previous bool
@@ -135,7 +135,7 @@ func (r *logReader) fetch(ctx context.Context, f logRequest) {
 	if err != nil && len(text) == 0 {
 		return
 	}
-	// Mask before the final truncation, which could separate a secret from its name. Progress bars end lines with \r.
+	// Mask first, because truncation could separate a secret from its name. Normalize line endings because progress bars use \r.
 	tail := untrusted.Sanitize(lineEndings.Replace(string(text[max(0, len(text)-2*maxLogBytes):])))
 	f.log.Text = strings.ToValidUTF8(tail[max(0, len(tail)-maxLogBytes):], "")
 	r.notify(f.pod, f.log)

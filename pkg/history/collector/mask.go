@@ -20,7 +20,7 @@ type masker struct {
 }
 
 // mask masks the secrets in decoded JSON, in place where possible, and reports whether it changed anything. field is
-// the name of the field that holds value. References to Secrets and training metrics are left unchanged.
+// the name of the field that holds value. Training metrics and Secret references are not masked.
 func (m masker) mask(field string, value any) (masked any, changed bool) {
 	// child returns the masked form of an element of value.
 	child := func(field string, element any, secret bool) any {

@@ -92,7 +92,7 @@ func TestOmitCommands(t *testing.T) {
 	record := f.record(job.UID)
 	text, err := yaml.Marshal(record)
 	if err != nil || strings.Contains(string(text), "private") {
-		t.Errorf("got error %v, want a record without commands, arguments and values:\n%s", err, text)
+		t.Errorf("expected commands, arguments and environment variable values to be masked (error: %v), got:\n%s", err, text)
 	}
 	if record.Job.Spec.Trainer.Env[0].Name != "EPOCHS" || !strings.Contains(record.Snapshot, "image: torch") {
 		t.Errorf("expected other fields to be preserved, got:\n%s", text)

@@ -30,8 +30,8 @@ func (c *Collector) namespace(name string) *corev1.Namespace {
 	return getCached[corev1.Namespace](c.namespaces, "", name)
 }
 
-// namespaceUIDForJob returns the UID of the namespace in which job was created, or "" if it is not in the cache. The two
-// informers are independent, so the cache may hold an older or newer namespace with the same name.
+// namespaceUIDForJob returns the UID of the namespace in which job was created, or "" if it is not in the cache. The
+// TrainJob and namespace informers are independent, so the cache may hold an older or newer namespace with the same name.
 func (c *Collector) namespaceUIDForJob(job *trainer.TrainJob) types.UID {
 	namespace, created := c.namespace(job.Namespace), job.CreationTimestamp.Time
 	if namespace == nil || created.Add(apiServerSkew).Before(namespace.CreationTimestamp.Time) {

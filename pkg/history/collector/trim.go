@@ -68,7 +68,7 @@ func (c *Collector) trim(obj any) (any, error) {
 }
 
 // maskTrainJob masks a TrainJob of the given size in bytes. If the namespace exceeds the rate limit, it reuses the cached
-// metadata and spec. The status, which tenants cannot write, is always masked and updated to avoid missing state changes.
+// metadata and spec. The status, which tenants cannot write, is always masked and updated so that no state change is missed.
 func (c *Collector) maskTrainJob(job *trainer.TrainJob, size int) (*trainer.TrainJob, error) {
 	cached := getCached[trainer.TrainJob](c.trainJobs, job.Namespace, job.Name)
 	if cached == nil || cached.UID != job.UID || c.budget.allowMasking(job, size, c.clock.Now()) {
@@ -115,7 +115,7 @@ func summarizeTrainJob(job *trainer.TrainJob) *trainer.TrainJob {
 // craft a ConfigMap that appears to be already masked.
 type snapshot struct {
 	metav1.ObjectMeta
-	// digest is computed before text is masked.
+	// text is the masked snapshot, and digest is the digest of the unmasked snapshot.
 	digest, text string
 	// owner is the result of snapshotOwner, or "" if the ConfigMap is not a runtime snapshot.
 	owner types.UID
@@ -142,7 +142,7 @@ func (c *Collector) trimSnapshot(cm *corev1.ConfigMap) *snapshot {
 
 // sanitizeText removes control characters and secrets from text and truncates it to limit bytes.
 func sanitizeText(text string, limit int) string {
-	// Truncate before masking to bound the work, with a margin so that secrets at the limit are still masked.
+	// Truncate first to limit the cost of masking. Leave a margin so that a secret that crosses the limit is still masked.
 	return trainjob.Truncate(untrusted.Sanitize(trainjob.Truncate(text, 2*limit)), limit)
 }
 

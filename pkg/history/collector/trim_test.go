@@ -103,7 +103,7 @@ func TestMaskingRateLimit(t *testing.T) {
 		t.Errorf("got statuses %+v and %+v, want terminal statuses with the secret masked", r.Job.Status, r.JobSet.Status)
 	}
 	if r.Job.Spec.Trainer == nil || r.Job.ResourceVersion != "1000" {
-		t.Errorf("got spec %+v at resourceVersion %s, want the cached spec at 1000", r.Job.Spec, r.Job.ResourceVersion)
+		t.Errorf("got spec %+v at resourceVersion %s, want the cached spec and resourceVersion 1000", r.Job.Spec, r.Job.ResourceVersion)
 	}
 
 	f.clock.Step(time.Second)

@@ -20,7 +20,7 @@ import (
 const (
 	// batchSize is the maximum number of TrainJobs per write.
 	batchSize = 200
-	// writeTimeout limits each write, so that an unresponsive database fails the readiness check.
+	// writeTimeout is the timeout for each write. It ensures that the readiness check fails if the database is unresponsive.
 	writeTimeout = time.Minute
 	// maxPending is the maximum number of objects per namespace that are buffered while writes fail.
 	maxPending = 20_000
@@ -36,7 +36,7 @@ func (c *Collector) Run(ctx context.Context) {
 	}
 	for _, i := range c.informers {
 		wg.Go(func() {
-			// trimSnapshot looks up the owner of each snapshot in the TrainJob cache.
+			// Start the snapshot informer after the TrainJob cache has synced, because trimSnapshot looks up owners in it.
 			if i.SharedIndexInformer != c.snapshots || cache.WaitForCacheSync(ctx.Done(), c.trainJobs.HasSynced) {
 				i.RunWithContext(ctx)
 			}

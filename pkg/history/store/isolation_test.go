@@ -46,7 +46,7 @@ func TestWriteMalformedValues(t *testing.T) {
 				c.Transitions = []history.Transition{{Reason: long}}
 			}))
 		if got := read(t, s, "victim-uid").Snapshot; got != "genuine" {
-			t.Errorf("got snapshot %q, want the genuine snapshot", got)
+			t.Errorf("got snapshot %q, want the original snapshot", got)
 		}
 		if _, err := read(t, s, "long-uid").Started.MarshalJSON(); err != nil {
 			t.Errorf("failed to encode the start time: %v", err)
@@ -57,7 +57,7 @@ func TestWriteMalformedValues(t *testing.T) {
 func TestWriteRejectedChanges(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		s := openStore(t, database)
-		// No known input makes the database reject a row, so add a constraint.
+		// Add a unique constraint to force the database to reject a row.
 		if _, err := s.writer.ExecContext(t.Context(), "CREATE UNIQUE INDEX test ON jobs (name)"); err != nil {
 			t.Fatal(err)
 		}
@@ -77,7 +77,7 @@ func TestWriteRejectedChanges(t *testing.T) {
 			t.Errorf("got TrainJobs %v, want [a c e taken]", sets.List(got))
 		}
 
-		// Other failures must be retried.
+		// Other failures must not be reported as a RejectedError, so that the caller retries them.
 		if _, err := s.writer.ExecContext(t.Context(), "DROP TABLE parts"); err != nil {
 			t.Fatal(err)
 		}
@@ -93,7 +93,7 @@ func TestPerTrainJobSizeLimit(t *testing.T) {
 		s := openStore(t, database)
 		write(t, s, newChange("a", 1, withEvents(5, history.MaxBytesPerKind/4)))
 		if r := read(t, s, "a-uid"); len(r.Events) != 3 || r.Events[0].Name != "2" || r.Job == nil {
-			t.Errorf("got %d events, want the newest 3 and the TrainJob", len(r.Events))
+			t.Errorf("got %d events, want the 3 newest events and the TrainJob object to be retained", len(r.Events))
 		}
 	})
 }

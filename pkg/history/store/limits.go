@@ -9,7 +9,7 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 )
 
-// updateSize recomputes the size of records. It adds the estimated overhead of each row and its index entries, in bytes.
+// updateSize is the statement that recomputes record sizes in bytes, including the estimated overhead of rows and index entries.
 const updateSize = "UPDATE jobs SET size = (SELECT 1000 + SUM(length(data) + 150) FROM parts WHERE job = jobs.id)"
 
 // enforceLimits deletes the oldest parts of a TrainJob that exceed the per-kind limits, and updates its size.

@@ -18,7 +18,7 @@ const (
 	maxSortedRows = 1000
 )
 
-// sortOrders describes each history.SortKey. The column has an index named jobs_by_COLUMN that also covers the
+// sortOrders maps each history.SortKey to a column. Each column has an index named jobs_by_COLUMN that also covers the
 // filters, so a selective filter requires at most one scan of that index.
 var sortOrders = map[history.SortKey]struct {
 	column string
@@ -91,8 +91,8 @@ func (s *Store) List(ctx context.Context, q history.Query) (history.Page, error)
 	return page, wrapReadError(cmp.Or(rows.Err(), rows.Close()))
 }
 
-// jobsTableWithIndex returns the jobs table for a FROM clause. For SQLite, it selects the index on column, because the query
-// planner would otherwise use the index of a filter, and then read and sort all matching rows.
+// jobsTableWithIndex returns the FROM expression for the jobs table. For SQLite, it forces the use of the index on column.
+// Otherwise, the query planner would use the index on a filter column, and then read and sort all matching rows.
 func (s *Store) jobsTableWithIndex(column string) string {
 	if s.dialect == &sqlite {
 		return "jobs INDEXED BY jobs_by_" + column

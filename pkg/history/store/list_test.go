@@ -86,7 +86,7 @@ func TestList(t *testing.T) {
 				for i := range page.Jobs {
 					job := &page.Jobs[i]
 					if !matches(&q, job) || got.Has(job.UID) || (!newest.IsZero() && job.Created.After(newest)) {
-						t.Fatalf("%+v: %+v does not match, is a duplicate or is out of order", q, job)
+						t.Fatalf("query %+v returned a non-matching, duplicate or out-of-order TrainJob: %+v", q, job)
 					}
 					got.Insert(job.UID)
 					newest = job.Created

@@ -130,7 +130,7 @@ func parseResourceVersion(o metav1.Object) int64 {
 	return n
 }
 
-// maxTime is the latest time that JSON can represent. A single timestamp after maxTime would fail the encoding of an entire list.
+// maxTime is the latest time that can be marshaled to JSON. A single later timestamp would cause an entire list to fail to encode.
 var maxTime = time.Date(9999, time.December, 31, 0, 0, 0, 0, time.UTC)
 
 // timeToMicros converts t to Unix microseconds for storage. Times before 1970, including the zero time, map to 0.

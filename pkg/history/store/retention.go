@@ -174,8 +174,8 @@ func scanStrings(rows *sql.Rows, err error) ([]string, error) {
 	return all, cmp.Or(rows.Err(), rows.Close())
 }
 
-// MarkMissing marks stored TrainJobs that are not in existing as deleted with history.DeletionReasonUnknown, unless they
-// are already deleted. It returns the number of TrainJobs marked. A later write of the TrainJob clears the mark.
+// MarkMissing marks a stored TrainJob as deleted with history.DeletionReasonUnknown if its UID is not in the existing set
+// and it is not already deleted. It returns the number of TrainJobs marked. A later write of the TrainJob clears the mark.
 func (s *Store) MarkMissing(ctx context.Context, existing sets.Set[types.UID], now time.Time) (int, error) {
 	known, err := scanStrings(s.reader.QueryContext(ctx, "SELECT uid FROM jobs WHERE deletion_reason = ''"))
 	if err != nil {

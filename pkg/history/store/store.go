@@ -47,7 +47,7 @@ func (s *Store) Close() error {
 func (s *Store) Ping(ctx context.Context) error { return s.reader.PingContext(ctx) }
 
 // ErrBackupUnsupported is returned by Backup for a PostgreSQL database.
-var ErrBackupUnsupported = errors.New("backup supports only SQLite: use pg_dump to back up PostgreSQL")
+var ErrBackupUnsupported = errors.New("backup is only supported for SQLite: use pg_dump to back up PostgreSQL")
 
 // Backup writes a consistent copy of a SQLite database to file, which must not exist. It does not block
 // concurrent reads and writes. For PostgreSQL, it returns ErrBackupUnsupported.

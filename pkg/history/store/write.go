@@ -42,12 +42,12 @@ type encodedChange struct {
 	parts []part
 }
 
-// writeRows writes rows in one transaction. If the database rejects the data, it bisects rows to find the cause.
+// writeRows writes rows in one transaction. If the database rejects the data, it bisects the batch to find the invalid rows.
 func (s *Store) writeRows(ctx context.Context, rows []encodedChange, rejected history.RejectedError) error {
 	err := s.inTx(ctx, func(tx *sql.Tx) error {
 		w := &rowWriter{tx: tx}
 		var err error
-		// The statements are closed with the transaction.
+		// The prepared statements are closed when the transaction ends.
 		if w.job, err = tx.PrepareContext(ctx, upsertJob); err != nil {
 			return err
 		}

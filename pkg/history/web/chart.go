@@ -39,7 +39,7 @@ type sample struct {
 }
 
 // buildCharts returns a chart for each numeric metric, sorted by name, followed by a chart of the progress percentage.
-// They share the time axis of the timeline.
+// All charts use the same time axis as the timeline.
 func buildCharts(points []history.ProgressPoint, timeline *inspect.Timeline) []chart {
 	series := map[string][]sample{}
 	var progress []sample

@@ -190,7 +190,8 @@ func TestLogPermissions(t *testing.T) {
 			} {
 				body := server.get(t, path, http.StatusOK)
 				if logs, hidden := strings.Contains(body, "confidential"), strings.Contains(body, notice); logs != tc.wantLogs || hidden == logs {
-					t.Errorf("%s: got logs = %t and notice = %t, want %t and %t", path, logs, hidden, tc.wantLogs, !tc.wantLogs)
+					t.Errorf("%s: response contains logs = %t and permission notice = %t, want %t and %t",
+						path, logs, hidden, tc.wantLogs, !tc.wantLogs)
 				}
 				if !strings.Contains(body, "in the status") {
 					t.Errorf("%s does not contain the message from the TrainJob status", path)

@@ -65,7 +65,7 @@ type track struct {
 // Track returns the template data for a row.
 func (v *jobView) Track(row inspect.Row) track { return track{row, v.Timeline, v.Axis} }
 
-// Width returns the length of a span in percent, enlarged if necessary to be visible.
+// Width returns the width of a span as a percentage of the timeline. Short spans are widened so that they remain visible.
 func (t track) Width(span inspect.Span) float64 {
 	return max(round(t.Timeline.Position(span.End.Time)-t.Timeline.Position(span.Start.Time)), 0.15)
 }

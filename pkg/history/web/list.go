@@ -33,7 +33,7 @@ type listView struct {
 	Total  int
 }
 
-// URL links to the first page of the list with some parameters replaced. Its arguments are pairs of name and value.
+// URL returns the URL of the first page of the list, with query parameters overridden by the given name/value pairs.
 func (v listView) URL(pairs ...any) string {
 	params := maps.Clone(v.Params)
 	params.Del("cursor")
@@ -61,7 +61,7 @@ func (v listView) Column(label string, key history.SortKey) column {
 	return c
 }
 
-// withListSlot calls read while holding a list concurrency slot for user. read must not block on the API
+// withListSlot acquires the list semaphore for user, calls read, and releases the semaphore. read must not block on the API
 // server or the client.
 func (s *Server) withListSlot(ctx context.Context, user *auth.User, read func() error) error {
 	release, ok := s.lists.Acquire(ctx, user.Tenant())
@@ -188,7 +188,7 @@ func (s *Server) query(r *http.Request, user *auth.User) (*history.Query, error)
 	return q, s.restrictQuery(r.Context(), user, q)
 }
 
-// parseTime parses the query parameter name as a date or an RFC 3339 timestamp. It adds dateOffset to a date.
+// parseTime parses the query parameter name as a date or an RFC 3339 timestamp. If it is a date, dateOffset is added to it.
 func parseTime(params url.Values, name string, dateOffset time.Duration) (time.Time, error) {
 	text := params.Get(name)
 	if text == "" {

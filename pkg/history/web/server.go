@@ -51,7 +51,7 @@ const (
 	maxLoads       = 2
 	maxQueuedLoads = 256
 	// maxLists is the maximum number of list queries that can run concurrently. A list query can scan a whole index, so
-	// the limit reserves database connections for other requests.
+	// this limit keeps some database connections available for other requests.
 	maxLists          = 4
 	maxListsPerTenant = 2
 	maxQueuedLists    = 256

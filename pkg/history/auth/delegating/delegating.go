@@ -51,14 +51,14 @@ type Authorizer struct {
 	authorizer    authorizer.Authorizer
 	reviews       *httpserver.ReviewLimiter
 	accessReviews *httpserver.Semaphore
-	// known holds the hashes of previously authenticated credentials. They bypass the rate
-	// limiter, so that a flood of requests does not affect known users, even if they share a proxy.
+	// known holds the hashes of previously authenticated credentials. These credentials bypass the rate limiter, so that
+	// a flood of requests does not affect known users, even if they connect through the same proxy.
 	known *lru.Cache
 }
 
 // New returns an Authorizer for the cluster in config. It reloads the CA bundles until ctx is canceled.
 func New(ctx context.Context, config *rest.Config, proxy FrontProxy) (*Authorizer, error) {
-	// Separate clients have separate rate limits, so that a flood of tokens cannot delay authorization.
+	// Use two clients with independent rate limits, so that a flood of TokenReviews cannot delay SubjectAccessReviews.
 	tokens, tokensErr := kubernetes.NewForConfig(config)
 	client, err := kubernetes.NewForConfig(config)
 	if err := errors.Join(tokensErr, err); err != nil {
@@ -114,8 +114,8 @@ func New(ctx context.Context, config *rest.Config, proxy FrontProxy) (*Authorize
 }
 
 // Authenticate returns the user who sent r. It returns auth.ErrTooManyRequests if r has new credentials and exceeds
-// the limits of httpserver.ReviewLimiter. Like the API server, it returns auth.ErrUnauthenticated both for invalid
-// credentials and if the TokenReview request fails.
+// the limits of httpserver.ReviewLimiter. Like the API server, it returns auth.ErrUnauthenticated if the credentials
+// are invalid or the TokenReview request fails.
 func (a *Authorizer) Authenticate(r *http.Request) (*auth.User, error) {
 	var certificate []byte
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {

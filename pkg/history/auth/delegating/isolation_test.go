@@ -51,7 +51,7 @@ func TestServiceAccountsShareReviewSlots(t *testing.T) {
 	}
 	time.Sleep(500 * time.Millisecond) // give the other requests time to acquire any free slots
 	if n := authorizer.accessReviews.Len(); n != auth.MaxConcurrentReviews {
-		t.Errorf("got %d slots in use by one namespace, want %d", n, auth.MaxConcurrentReviews)
+		t.Errorf("got %d concurrent SubjectAccessReviews for one namespace, want %d", n, auth.MaxConcurrentReviews)
 	}
 	victim := &auth.User{Name: "system:serviceaccount:victim:sa"}
 	if allowed, err := authorizer.CanGet(ctx, victim, auth.TrainJobs, "victim"); !allowed || err != nil {
