@@ -60,14 +60,14 @@ func TestMPITrainerOverrides(t *testing.T) {
 	type started struct{ Command, Args []string }
 	want := []started{{[]string{"mpirun"}, []string{"train"}}, {[]string{"sshd"}, nil}}
 	if diff := cmp.Diff(want, []started{{launcher.Command, launcher.Args}, {workers.Command, workers.Args}}); diff != "" {
-		t.Errorf("command and args of launcher and workers (-want +got):\n%s", diff)
+		t.Errorf("unexpected launcher or worker command and args (-want +got):\n%s", diff)
 	}
 	for name, c := range map[string]corev1.Container{"launcher": launcher, "workers": workers} {
 		if c.Image != "mine" {
 			t.Errorf("%s: image = %q, want mine", name, c.Image)
 		}
 		if diff := cmp.Diff(memory, c.Resources); diff != "" {
-			t.Errorf("resources of the %s (-want +got):\n%s", name, diff)
+			t.Errorf("%s: unexpected resources (-want +got):\n%s", name, diff)
 		}
 		if last := c.Env[len(c.Env)-1]; last != user {
 			t.Errorf("%s: last environment variable = %v, want %v", name, last, user)
@@ -95,7 +95,7 @@ func TestMPIWithoutWorkers(t *testing.T) {
 	}
 	want := [][]jobset.DependsOn{{}, {{Name: "launcher", Status: jobset.DependencyComplete}}}
 	if diff := cmp.Diff(want, [][]jobset.DependsOn{spec.ReplicatedJobs[0].DependsOn, spec.ReplicatedJobs[1].DependsOn}); diff != "" {
-		t.Errorf("dependsOn (-want +got):\n%s", diff)
+		t.Errorf("unexpected dependsOn (-want +got):\n%s", diff)
 	}
 }
 
@@ -114,10 +114,10 @@ func TestMPIReservedVolumes(t *testing.T) {
 		mounts = append(mounts, m.Name+" "+m.MountPath)
 	}
 	if diff := cmp.Diff([]string{"mine", "mpi-ssh-auth", "mpi-hostfile"}, volumes); diff != "" || pod.Volumes[1].Secret == nil {
-		t.Errorf("volumes (-want +got):\n%s", diff)
+		t.Errorf("unexpected volumes (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff([]string{"mpi-hostfile /etc/mpi", "mine /mine", "mpi-ssh-auth /root/.ssh"}, mounts); diff != "" {
-		t.Errorf("mounts (-want +got):\n%s", diff)
+		t.Errorf("unexpected mounts (-want +got):\n%s", diff)
 	}
 }
 
@@ -136,7 +136,7 @@ func TestMPIVolcanoGoldenFile(t *testing.T) {
 	checkGolden(t, "mpi-volcano", objects)
 	want := []any{objects.Gang[0], objects.ConfigMaps[0], objects.Keys.Secret, objects.JobSet}
 	if diff := cmp.Diff(want, objects.All()); diff != "" {
-		t.Errorf("object order (-want +got):\n%s", diff)
+		t.Errorf("unexpected object order (-want +got):\n%s", diff)
 	}
 }
 
@@ -165,7 +165,7 @@ func TestMPILauncherLookupByName(t *testing.T) {
 	for name, labeled := range map[string]string{"no label": "", "label on the workers": "node"} {
 		t.Run(name, func(t *testing.T) {
 			if diff := cmp.Diff(toJSON(t, want), toJSON(t, mustRender(t, job, mpiRuntime(withMPITrainerLabel(labeled))))); diff != "" {
-				t.Errorf("objects (-labeled launcher +got):\n%s", diff)
+				t.Errorf("objects differ from those of a runtime with a labeled launcher (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -213,7 +213,7 @@ func TestMPIWithoutNodeContainer(t *testing.T) {
 			volumes = append(volumes, volume.Name)
 		}
 		if diff := cmp.Diff([]any{want, []corev1.Container{own}}, []any{volumes, pod.Containers}); diff != "" {
-			t.Errorf("volumes and containers of replicated job %d (-want +got):\n%s", i, diff)
+			t.Errorf("unexpected volumes and containers of replicated job %d (-want +got):\n%s", i, diff)
 		}
 	}
 }
@@ -232,6 +232,6 @@ func TestMPISecretAlias(t *testing.T) {
 		podSpecFor(&spec.Template.Spec.ReplicatedJobs[1]).Volumes = volumes("bert-mpi-ssh-auth")
 	}))
 	if diff := cmp.Diff(volumes(objects.Keys.Secret.Name), podSpecFor(&objects.JobSet.Spec.ReplicatedJobs[1]).Volumes[:3]); diff != "" {
-		t.Errorf("volumes (-want +got):\n%s", diff)
+		t.Errorf("unexpected volumes (-want +got):\n%s", diff)
 	}
 }

@@ -17,7 +17,7 @@ import (
 func longestPodName(jobSet string, rjob *jobset.ReplicatedJob) string {
 	name := fmt.Sprintf("%s-%s-%d", jobSet, rjob.Name, max(rjob.Replicas, 1)-1)
 	if job := &rjob.Template.Spec; ptr.Deref(job.CompletionMode, batchv1.IndexedCompletion) == batchv1.IndexedCompletion {
-		// If there are no pods, the index is -1, as in JobSet's webhook.
+		// If there are no pods, use the index -1 to match the JobSet webhook.
 		name = fmt.Sprintf("%s-%d", name, ptr.Deref(job.Completions, ptr.Deref(job.Parallelism, 1))-1)
 	}
 	return name + "-xxxxx"

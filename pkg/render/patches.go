@@ -62,7 +62,7 @@ func applyJobPatch(spec *jobset.JobSetSpec, patch *trainer.ReplicatedJobPatch, p
 	}
 	path = path.Child("template")
 
-	// A patch cannot set the step label, because Kueue counts nodes from the runtime's labels.
+	// A patch cannot set the step label, because Kueue uses the runtime's labels to count the training nodes.
 	step := getStep(rjob)
 	mergeMetadata(&rjob.Template.ObjectMeta, patch.Template.Metadata)
 	if patched := getStep(rjob); patched != step {

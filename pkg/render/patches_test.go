@@ -162,7 +162,7 @@ func TestPodSpecPatch(t *testing.T) {
 			})
 			got := trainerPod(t, mustRender(t, trainJob(withPodSpecPatch(tc.patch)), runtime))
 			if diff := cmp.Diff(&tc.want, got); diff != "" {
-				t.Errorf("pod (-want +got):\n%s", diff)
+				t.Errorf("unexpected pod (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -178,7 +178,7 @@ func TestPatchOrder(t *testing.T) {
 	} {
 		got := trainerPod(t, mustRender(t, job, torchRuntime())).NodeSelector
 		if diff := cmp.Diff(map[string]string{"pool": want}, got); diff != "" {
-			t.Errorf("node selector (-want +got):\n%s", diff)
+			t.Errorf("unexpected node selector (-want +got):\n%s", diff)
 		}
 	}
 }
@@ -189,7 +189,7 @@ func TestTrainerPatchPrecedence(t *testing.T) {
 		withTrainer(trainer.Trainer{Env: []corev1.EnvVar{{Name: "A", Value: "trainer"}}}))
 	got := trainerPod(t, mustRender(t, job, torchRuntime(withoutPolicy))).Containers[0].Env
 	if diff := cmp.Diff([]corev1.EnvVar{{Name: "A", Value: "trainer"}}, got); diff != "" {
-		t.Errorf("env (-want +got):\n%s", diff)
+		t.Errorf("unexpected env (-want +got):\n%s", diff)
 	}
 }
 
@@ -220,7 +220,7 @@ func TestMetadataPatch(t *testing.T) {
 		{template.Spec.Template.Labels, template.Spec.Template.Annotations},
 	}
 	if diff := cmp.Diff(want, got, cmp.AllowUnexported(pair{})); diff != "" {
-		t.Errorf("JobSet, Job, pod (-want +got):\n%s", diff)
+		t.Errorf("unexpected JobSet, Job or pod metadata (-want +got):\n%s", diff)
 	}
 }
 
@@ -302,7 +302,7 @@ func TestPatchErrors(t *testing.T) {
 				}
 			}
 			if diff := cmp.Diff(tc.want, got); diff != "" {
-				t.Errorf("errors (-want +got):\n%s", diff)
+				t.Errorf("unexpected errors (-want +got):\n%s", diff)
 			}
 		})
 	}

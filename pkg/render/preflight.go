@@ -77,7 +77,7 @@ func preflightEnv(job *trainer.TrainJob, pod *corev1.PodSpec, node *corev1.Conta
 	}
 	var mounts []string
 	for _, mount := range node.VolumeMounts {
-		// JobSet adds the volumes from volumeClaimPolicies later.
+		// A volume that is not found comes from volumeClaimPolicies, which JobSet applies later.
 		switch canWrite, found := writable[mount.Name]; {
 		case strings.ContainsAny(mount.MountPath, ",:$"):
 		case mount.ReadOnly || found && !canWrite:

@@ -32,7 +32,7 @@ func TestPreflightLabel(t *testing.T) {
 		for _, rjob := range js.Spec.ReplicatedJobs {
 			want := checked && rjob.Name == first
 			if got := rjob.Template.Spec.Template.Labels[trainer.LabelPreflight] == "preflight"; got != want {
-				t.Errorf("%s: pods of %s labeled = %t, want %t", name, rjob.Name, got, want)
+				t.Errorf("%s: pod template of %s has the preflight label = %t, want %t", name, rjob.Name, got, want)
 			}
 		}
 	}
@@ -86,7 +86,7 @@ func TestPreflightInherit(t *testing.T) {
 	want.Name, want.Command, want.Ports, want.Env = "preflight", []string{"/preflight/preflight", "run"}, nil, check.Env
 	want.VolumeMounts = append(want.VolumeMounts, corev1.VolumeMount{Name: "preflight", MountPath: "/preflight"})
 	if diff := cmp.Diff(*want, check); diff != "" {
-		t.Errorf("preflight container (-want +got):\n%s", diff)
+		t.Errorf("unexpected preflight container (-want +got):\n%s", diff)
 	}
 	wantEnv := envValues(node)
 	delete(wantEnv, "PREFLIGHT_SKIP")
@@ -95,19 +95,19 @@ func TestPreflightInherit(t *testing.T) {
 		"PREFLIGHT_NODE": "", "PREFLIGHT_RESCHEDULES": "", "PREFLIGHT_TRAINJOB_UID": "u1",
 	})
 	if diff := cmp.Diff(wantEnv, envValues(check)); diff != "" {
-		t.Errorf("preflight environment (-want +got):\n%s", diff)
+		t.Errorf("unexpected preflight environment (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff(renderPreflight(t).InitContainers[0], install); diff != "" {
 		t.Errorf("unexpected change to another init container (-want +got):\n%s", diff)
 	}
 
-	// Kueue renders the runtime without the annotation.
+	// Kueue ignores the annotation when it computes quota usage, so inheritance must not change the pod's effective resources.
 	uninherited := pod.DeepCopy()
 	uninherited.InitContainers[1].Resources = install.Resources
 	for _, sum := range []func(*corev1.Pod, resourcehelper.PodResourcesOptions) corev1.ResourceList{resourcehelper.PodRequests, resourcehelper.PodLimits} {
 		var options resourcehelper.PodResourcesOptions
 		if diff := cmp.Diff(sum(&corev1.Pod{Spec: *uninherited}, options), sum(&corev1.Pod{Spec: *pod}, options)); diff != "" {
-			t.Errorf("pod resources (-without +with inheritance):\n%s", diff)
+			t.Errorf("inheritance changed the pod's effective resources (-before +after):\n%s", diff)
 		}
 	}
 }
@@ -124,7 +124,7 @@ func TestPreflightGPUCount(t *testing.T) {
 	}
 	pod := renderPreflight(t, withTrainer(trainer.Trainer{ResourceClaimsPerNode: []trainer.TrainerResourceClaim{{Name: "a", ResourceClaimTemplateName: "a"}}}))
 	if got, found := envValues(pod.InitContainers[1])["PREFLIGHT_GPU_COUNT"]; found {
-		t.Errorf("got count %q with a claim, want none", got)
+		t.Errorf("PREFLIGHT_GPU_COUNT = %q, want it unset for a container with a resource claim", got)
 	}
 }
 

@@ -27,7 +27,7 @@ var frameworks = map[string]struct {
 	"xgboost": {trainer.MLPolicySource{XGBoost: &trainer.XGBoostMLPolicySource{}}, "$(DMLC_TRACKER_URI):$(DMLC_TRACKER_PORT)", "DMLC_NUM_WORKER"},
 }
 
-// frameworkRuntime returns torchRuntime with another framework.
+// frameworkRuntime returns torchRuntime with the given ML policy.
 func frameworkRuntime(policy trainer.MLPolicySource, change ...func(*trainer.TrainingRuntimeSpec)) Runtime {
 	set := func(spec *trainer.TrainingRuntimeSpec) { spec.MLPolicy.MLPolicySource = policy }
 	return torchRuntime(append([]func(*trainer.TrainingRuntimeSpec){set}, change...)...)
@@ -76,7 +76,7 @@ func TestEnvSourcePreservation(t *testing.T) {
 			got := getMainContainer(t, mustRender(t, job, runtime)).Env
 			want := slices.Concat(fromRuntime, fromPatch, fromJob)
 			if diff := cmp.Diff(want, got[len(got)-len(want):]); diff != "" {
-				t.Errorf("env (-want +got):\n%s", diff)
+				t.Errorf("unexpected env (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -102,7 +102,7 @@ func TestUserFieldPreservation(t *testing.T) {
 				append(slices.Clone(ports), corev1.ContainerPort{ContainerPort: 29500, Protocol: corev1.ProtocolTCP})}
 			have := []any{got.Volumes, got.InitContainers, got.Containers[0], got.Containers[1].VolumeMounts, got.Containers[1].Ports}
 			if diff := cmp.Diff(want, have); diff != "" {
-				t.Errorf("volumes, init containers, first container, mounts and ports (-want +got):\n%s", diff)
+				t.Errorf("unexpected volumes, init containers, first container, mounts and ports (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -123,7 +123,7 @@ func TestTemplatesWithoutLabels(t *testing.T) {
 			want := evaluator.DeepCopy()
 			want.Template.Spec.Template.Labels = map[string]string{"a": "b"}
 			if diff := cmp.Diff(*want, got); diff != "" {
-				t.Errorf("unlabeled replicated job (-want +got):\n%s", diff)
+				t.Errorf("unexpected changes to the unlabeled replicated job (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -138,7 +138,7 @@ func TestInjectedEnvReferences(t *testing.T) {
 			job := trainJob(withTrainer(trainer.Trainer{Env: []corev1.EnvVar{{Name: "RDZV", Value: fw.endpoint}, {Name: fw.count, Value: "200"}}}))
 			container := getMainContainer(t, mustRender(t, job, runtime))
 			if diff := cmp.Diff("2", getEnvValue(container, fw.count)); diff != "" {
-				t.Errorf("%s (-want +got):\n%s", fw.count, diff)
+				t.Errorf("unexpected %s (-want +got):\n%s", fw.count, diff)
 			}
 			defined := map[string]bool{}
 			for _, env := range container.Env {
@@ -153,7 +153,7 @@ func TestInjectedEnvReferences(t *testing.T) {
 				defined[env.Name] = true
 			}
 			if diff := cmp.Diff([]string{fw.endpoint, fw.endpoint}, []string{getEnvValue(container, "FROM_RUNTIME"), getEnvValue(container, "RDZV")}); diff != "" {
-				t.Errorf("values (-want +got):\n%s", diff)
+				t.Errorf("unexpected values (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -168,7 +168,7 @@ func TestNodeCountBoundaryValues(t *testing.T) {
 				want := []string{fmt.Sprint(nodes), fmt.Sprint(nodes), fmt.Sprint(nodes)}
 				got := []string{fmt.Sprint(*job.Parallelism), fmt.Sprint(*job.Completions), getEnvValue(getMainContainer(t, objects), fw.count)}
 				if diff := cmp.Diff(want, got); diff != "" {
-					t.Errorf("parallelism, completions and %s (-want +got):\n%s", fw.count, diff)
+					t.Errorf("unexpected parallelism, completions and %s (-want +got):\n%s", fw.count, diff)
 				}
 			})
 		}
@@ -181,7 +181,7 @@ func TestEmptyTrainerPerFramework(t *testing.T) {
 			without := mustRender(t, trainJob(), frameworkRuntime(fw.policy))
 			empty := mustRender(t, trainJob(withTrainer(trainer.Trainer{})), frameworkRuntime(fw.policy))
 			if diff := cmp.Diff(without, empty); diff != "" {
-				t.Errorf("objects (-nil trainer +empty trainer):\n%s", diff)
+				t.Errorf("objects differ between a nil and an empty spec.trainer (-nil +empty):\n%s", diff)
 			}
 		})
 	}
@@ -219,7 +219,7 @@ func TestGPUCountAfterMerge(t *testing.T) {
 				got[framework] = getEnvValue(getMainContainer(t, mustRender(t, job, runtime)), variable)
 			}
 			if diff := cmp.Diff(map[string]string{"torch": tc.processes, "xgboost": tc.workers}, got); diff != "" {
-				t.Errorf("processes and workers (-want +got):\n%s", diff)
+				t.Errorf("unexpected process count by framework (-want +got):\n%s", diff)
 			}
 		})
 	}

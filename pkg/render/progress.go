@@ -12,8 +12,8 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// The environment variables and the volume that training code uses to reach the progress server.
-// The names match Kubeflow Trainer.
+// The environment variables and the volume that training code uses to reach the progress server. The names match
+// those used by Kubeflow Trainer.
 const (
 	EnvProgressURL   = "KUBEFLOW_TRAINER_SERVER_URL"
 	EnvProgressCA    = "KUBEFLOW_TRAINER_SERVER_CA_CERT"

@@ -47,11 +47,11 @@ func TestProgressReportingUnrelatedFields(t *testing.T) {
 		want, got := mustRender(t, job, from), mustRender(t, job, from)
 		got.EnableProgressReporting(job, server)
 		if cmp.Equal(want, got) {
-			t.Errorf("%s: objects are unchanged, want progress settings", runtime)
+			t.Errorf("%s: expected EnableProgressReporting to modify the objects", runtime)
 		}
 		withoutProgress(got)
 		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("%s: objects without the progress settings (-want +got):\n%s", runtime, diff)
+			t.Errorf("%s: unexpected changes to unrelated fields (-want +got):\n%s", runtime, diff)
 		}
 	}
 }
@@ -74,7 +74,7 @@ func TestEnableProgressReporting(t *testing.T) {
 		},
 	}}}
 	if diff := cmp.Diff([]corev1.Volume{want}, pod.Volumes); diff != "" {
-		t.Errorf("volumes (-want +got):\n%s", diff)
+		t.Errorf("unexpected volumes (-want +got):\n%s", diff)
 	}
 	variables := []corev1.EnvVar{
 		{Name: "KUBEFLOW_TRAINER_SERVER_URL", Value: server + "/apis/trainer.kubeflow.org/v1alpha1/namespaces/research/trainjobs/bert/status"},
@@ -83,7 +83,7 @@ func TestEnableProgressReporting(t *testing.T) {
 	}
 	for _, container := range pod.Containers {
 		if diff := cmp.Diff(variables, container.Env[:3]); diff != "" {
-			t.Errorf("%s: leading env (-want +got):\n%s", container.Name, diff)
+			t.Errorf("%s: unexpected environment variables at the start of the list (-want +got):\n%s", container.Name, diff)
 		}
 		if diff := cmp.Diff([]corev1.VolumeMount{{Name: "kubeflow-trainer-token", MountPath: "/var/run/secrets/kubeflow/trainer", ReadOnly: true}},
 			container.VolumeMounts); diff != "" {
@@ -115,7 +115,7 @@ func TestProgressReportingPrecedence(t *testing.T) {
 		}
 	}
 	if found[EnvProgressURL] != 1 || found["KEPT"] != 1 {
-		t.Errorf("got env counts %v, want the URL and KEPT once each", found)
+		t.Errorf("got environment variable counts %v, want the URL variable and KEPT exactly once each", found)
 	}
 	if mounts := pod.Containers[0].VolumeMounts; len(mounts) != 1 || mounts[0].Name != ProgressVolume {
 		t.Errorf("got mounts %v, want only the progress mount", mounts)

@@ -354,13 +354,13 @@ func checkInjected(t *testing.T, seed uint64, policy *trainer.MLPolicy, containe
 	}
 	named := func(e corev1.EnvVar) bool { return e.Name == first }
 	if !named(container.Env[0]) || slices.ContainsFunc(container.Env[1:], named) {
-		t.Fatalf("seed %d: want %s exactly once, as the first environment variable", seed, first)
+		t.Fatalf("seed %d: expected %s to appear exactly once, as the first environment variable", seed, first)
 	}
 	if !slices.ContainsFunc(container.Ports, func(p corev1.ContainerPort) bool { return p.ContainerPort == 29500 }) {
 		t.Fatalf("seed %d: the rendezvous port is missing", seed)
 	}
 	if slices.Equal(container.Command, []string{"tune", "run"}) && policy.Torch != nil && len(container.Args) == 0 {
-		t.Fatalf("seed %d: expected a recipe after tune run", seed)
+		t.Fatalf("seed %d: expected a recipe argument after 'tune run'", seed)
 	}
 }
 

@@ -23,14 +23,14 @@ import (
 // replicatedJobsPath is the path of the replicated jobs in a runtime.
 var replicatedJobsPath = field.NewPath("spec", "template", "spec", "replicatedJobs")
 
-// Runtime is a decoded snapshot or a live runtime. Spec may lack the CRD's defaults.
+// Runtime is a decoded snapshot or a live runtime. Spec might not have the CRD defaults applied.
 type Runtime struct {
 	Kind, Name          string
 	Labels, Annotations map[string]string
 	Spec                trainer.TrainingRuntimeSpec
 }
 
-// FromSnapshot converts the content of a snapshot. The result shares memory with r.
+// FromSnapshot converts a decoded snapshot to a Runtime. The result shares memory with r.
 func FromSnapshot(r *runtimesnapshot.Runtime) Runtime {
 	return Runtime{Kind: r.Kind, Name: r.Metadata.Name, Labels: r.Metadata.Labels, Annotations: r.Metadata.Annotations, Spec: r.Spec}
 }
@@ -50,15 +50,15 @@ type Objects struct {
 	UncountedTemplates []trainer.ClaimTemplateStatus `json:"-"`
 	// TrainerJob is the name of the trainer's replicated job, or "" if the runtime has none.
 	TrainerJob string
-	// Elastic holds the bounds of the node count, or is nil if the count is immutable.
+	// Elastic holds the minimum and maximum number of training nodes, or is nil if the TrainJob is not elastic.
 	Elastic *trainer.ElasticPolicy `json:",omitempty"`
-	// ConfigMaps are mounted by the pods.
+	// ConfigMaps lists the ConfigMaps that the pods mount.
 	ConfigMaps []*corev1.ConfigMap `json:",omitempty"`
 	// Keys is the Secret that the pods mount, if any.
 	Keys *KeySecret `json:",omitempty"`
 	// Gang holds the gang scheduler's objects in creation order.
 	Gang []*unstructured.Unstructured `json:",omitempty"`
-	// Injected holds the framework's additions to each container, which override existing values.
+	// Injected holds the settings that the ML framework injects into each container. They override existing values.
 	Injected []framework.Addition `json:"-"`
 	// NodeJobs lists the replicated jobs whose `node` container is configured by spec.trainer.
 	NodeJobs []string `json:"-"`
@@ -193,7 +193,7 @@ func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.Training
 	return objects, errs
 }
 
-// newJobSet copies the template, without the time limits that would bypass the TrainJob's lifecycle.
+// newJobSet builds a JobSet from the runtime's template. It clears TTLs and deadlines, which would bypass those of the TrainJob.
 func newJobSet(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec) *jobset.JobSet {
 	js := &jobset.JobSet{
 		TypeMeta:   metav1.TypeMeta{APIVersion: jobset.GroupVersion.String(), Kind: "JobSet"},

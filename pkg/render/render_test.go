@@ -38,10 +38,10 @@ func TestJobSetMetadata(t *testing.T) {
 	}
 	got := mustRender(t, job, runtime).JobSet
 	if diff := cmp.Diff(want, got.ObjectMeta); diff != "" {
-		t.Errorf("metadata (-want +got):\n%s", diff)
+		t.Errorf("unexpected metadata (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff(metav1.TypeMeta{APIVersion: "jobset.x-k8s.io/v1alpha2", Kind: "JobSet"}, got.TypeMeta); diff != "" {
-		t.Errorf("type (-want +got):\n%s", diff)
+		t.Errorf("unexpected type (-want +got):\n%s", diff)
 	}
 }
 
@@ -59,7 +59,7 @@ func TestSuspend(t *testing.T) {
 			runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) { spec.Template.Spec.Suspend = ptr.To(!tc.want) })
 			got := mustRender(t, trainJob(func(s *trainer.TrainJobSpec) { s.Suspend = tc.suspend }), runtime)
 			if diff := cmp.Diff(ptr.To(tc.want), got.JobSet.Spec.Suspend); diff != "" {
-				t.Errorf("suspend (-want +got):\n%s", diff)
+				t.Errorf("unexpected spec.suspend (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -111,7 +111,7 @@ func TestNodeCount(t *testing.T) {
 			got := mustRender(t, trainJob(withTrainer(trainer.Trainer{NumNodes: tc.trainer})), tc.runtime)
 			spec := got.JobSet.Spec.ReplicatedJobs[0].Template.Spec
 			if diff := cmp.Diff([]*int32{&tc.want, &tc.want, &tc.want}, []*int32{&got.Nodes, spec.Parallelism, spec.Completions}); diff != "" {
-				t.Errorf("nodes, parallelism, completions (-want +got):\n%s", diff)
+				t.Errorf("unexpected node count, parallelism or completions (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -131,7 +131,7 @@ func TestStepReplicas(t *testing.T) {
 		got[rjob.Name] = rjob.Replicas
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("replicas (-want +got):\n%s", diff)
+		t.Errorf("unexpected replicas (-want +got):\n%s", diff)
 	}
 }
 
@@ -161,7 +161,7 @@ func TestHostNames(t *testing.T) {
 			})
 			got := mustRender(t, trainJob(withTrainer(trainer.Trainer{NumNodes: ptr.To[int32](1)})), runtime)
 			if diff := cmp.Diff(tc.want, got.JobSet.Spec.Network); diff != "" {
-				t.Errorf("network (-want +got):\n%s", diff)
+				t.Errorf("unexpected network (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -189,7 +189,7 @@ func TestRendezvousPort(t *testing.T) {
 			runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) { trainerContainer(spec).Ports = tc.have })
 			got := trainerPod(t, mustRender(t, trainJob(), runtime)).Containers[0].Ports
 			if diff := cmp.Diff(tc.want, got); diff != "" {
-				t.Errorf("ports (-want +got):\n%s", diff)
+				t.Errorf("unexpected ports (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -250,7 +250,7 @@ func TestRenderErrors(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			objects, err := Render(tc.job, tc.runtime)
 			if objects != nil {
-				t.Error("got objects along with the error, want nil")
+				t.Error("expected nil objects when Render returns an error")
 			}
 			var got *Error
 			if !errors.As(err, &got) {
@@ -262,7 +262,7 @@ func TestRenderErrors(t *testing.T) {
 				fields = append(fields, e.Field+" "+value)
 			}
 			if diff := cmp.Diff(tc.want, fields); diff != "" {
-				t.Errorf("fields and values (-want +got):\n%s", diff)
+				t.Errorf("unexpected error fields and values (-want +got):\n%s", diff)
 			}
 			for _, part := range []string{"failed to render from ClusterTrainingRuntime torch: ", tc.wantSubstring} {
 				if !strings.Contains(err.Error(), part) {
@@ -298,7 +298,7 @@ func TestPodNameLength(t *testing.T) {
 				t.Fatalf("Render() error = %v, want success: %t", err, tc.want)
 			}
 			if err != nil && !strings.Contains(err.Error(), name+"-node-0-999-xxxxx has 64 characters and exceeds the limit of 63") {
-				t.Errorf("got error %v, want the pod name and the limit", err)
+				t.Errorf("got error %v, want one containing the pod name and the length limit", err)
 			}
 		})
 	}

@@ -38,7 +38,8 @@ func TestRanksAcrossReplicas(t *testing.T) {
 			objects := mustRender(t, trainJob(withTrainer(trainer.Trainer{NumNodes: new(int32(6)), Command: command, Args: args})), runtime)
 			rjob := &objects.JobSet.Spec.ReplicatedJobs[0]
 			if job := rjob.Template.Spec; objects.Nodes != 6 || rjob.Replicas != 2 || *job.Parallelism != 3 || *job.Completions != 3 {
-				t.Fatalf("got %d nodes in %d Jobs with parallelism %d and %d completions", objects.Nodes, rjob.Replicas, *job.Parallelism, *job.Completions)
+				t.Fatalf("got %d nodes in %d Jobs with parallelism %d and completions %d, want 6, 2, 3 and 3",
+					objects.Nodes, rjob.Replicas, *job.Parallelism, *job.Completions)
 			}
 			for rank := range 6 {
 				annotations := map[string]string{jobset.JobIndexKey: fmt.Sprint(rank / 3), batchv1.JobCompletionIndexAnnotation: fmt.Sprint(rank % 3)}

@@ -46,7 +46,7 @@ func loadRuntime(t testing.TB, job *trainer.TrainJob, name string) Runtime {
 	var runtime trainer.ClusterTrainingRuntime
 	decode(t, filepath.Join(defaultRuntimes, name+".yaml"), &runtime)
 	if runtime.Name != name {
-		t.Errorf("%s.yaml defines a runtime named %s, want the file name", name, runtime.Name)
+		t.Errorf("%s.yaml defines a runtime named %s, want the name to match the file name", name, runtime.Name)
 	}
 	cm, err := runtimesnapshot.Encode(job, runtimesnapshot.FromClusterTrainingRuntime(&runtime))
 	if err != nil {
@@ -142,7 +142,7 @@ func TestDefaultRuntimeFrameworkLabel(t *testing.T) {
 		var runtime trainer.ClusterTrainingRuntime
 		decode(t, filepath.Join(defaultRuntimes, name+".yaml"), &runtime)
 		if runtime.Labels["trainer.kubeflow.org/framework"] == "" {
-			t.Errorf("%s has no label trainer.kubeflow.org/framework", name)
+			t.Errorf("%s is missing the trainer.kubeflow.org/framework label", name)
 		}
 	}
 }
@@ -174,7 +174,7 @@ func TestDefaultRuntimeDefaults(t *testing.T) {
 				if !hasSharedMemory(pod, node) {
 					t.Errorf("%s: /dev/shm is not a memory-backed volume", rjob.Name)
 				}
-				// A command here would replace the entrypoint of the TrainJob's image. Only torchtune has a real command.
+				// A command here would replace the entrypoint of the TrainJob's image. Only the torchtune runtimes need a command.
 				trains := rjob.Template.Labels[trainer.LabelAncestorStep] == trainer.StepTrainer
 				if trains && len(node.Command)+len(node.Args) > 0 && !strings.HasPrefix(name, "torchtune-") {
 					t.Errorf("%s: got command %q, want none", rjob.Name, slices.Concat(node.Command, node.Args))

@@ -17,7 +17,7 @@ import (
 	"github.com/trainjob/controller/pkg/render/framework"
 )
 
-// envStorageURI is the environment variable that specifies the URI that an initializer downloads from.
+// envStorageURI is the environment variable that specifies an initializer's source URI.
 const envStorageURI = "STORAGE_URI"
 
 // defaultTrainerJob is the conventional name of the trainer job.

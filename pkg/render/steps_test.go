@@ -43,7 +43,7 @@ func TestTrainerOverrides(t *testing.T) {
 			})
 			got := trainerPod(t, mustRender(t, trainJob(func(s *trainer.TrainJobSpec) { s.Trainer = tc.trainer }), runtime))
 			if diff := cmp.Diff([]corev1.Container{sidecar, tc.want}, got.Containers); diff != "" {
-				t.Errorf("containers (-want +got):\n%s", diff)
+				t.Errorf("unexpected containers (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -81,7 +81,7 @@ func TestTrainerEnv(t *testing.T) {
 			runtime := torchRuntime(withoutPolicy, func(spec *trainer.TrainingRuntimeSpec) { trainerContainer(spec).Env = tc.runtime })
 			got := trainerPod(t, mustRender(t, trainJob(withTrainer(trainer.Trainer{Env: tc.trainer})), runtime)).Containers[0].Env
 			if diff := cmp.Diff(tc.want, got); diff != "" {
-				t.Errorf("env (-want +got):\n%s", diff)
+				t.Errorf("unexpected env (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -101,7 +101,7 @@ func TestInjectedEnvOrder(t *testing.T) {
 		got = append(got, env.Name+"="+env.Value)
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("env (-want +got):\n%s", diff)
+		t.Errorf("unexpected env (-want +got):\n%s", diff)
 	}
 }
 
@@ -138,10 +138,10 @@ func TestInitializers(t *testing.T) {
 			job := trainJob(func(s *trainer.TrainJobSpec) { s.Initializer = &trainer.Initializer{Dataset: tc.initializer} })
 			got := podSpecFor(&mustRender(t, job, runtime).JobSet.Spec.ReplicatedJobs[0]).Containers[0]
 			if diff := cmp.Diff(tc.wantEnv, got.Env); diff != "" {
-				t.Errorf("env (-want +got):\n%s", diff)
+				t.Errorf("unexpected env (-want +got):\n%s", diff)
 			}
 			if diff := cmp.Diff(tc.wantFrom, got.EnvFrom); diff != "" {
-				t.Errorf("envFrom (-want +got):\n%s", diff)
+				t.Errorf("unexpected envFrom (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -207,7 +207,7 @@ func TestResourcesPerNode(t *testing.T) {
 			runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) { trainerContainer(spec).Resources = tc.base })
 			got := trainerPod(t, mustRender(t, trainJob(withTrainer(trainer.Trainer{ResourcesPerNode: tc.over})), runtime)).Containers[0].Resources
 			if diff := cmp.Diff(tc.want, got); diff != "" {
-				t.Errorf("resources (-want +got):\n%s", diff)
+				t.Errorf("unexpected resources (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -222,6 +222,6 @@ func TestProcessCountAfterMerge(t *testing.T) {
 	}}))
 	got := trainerPod(t, mustRender(t, job, runtime)).Containers[0].Env[1]
 	if diff := cmp.Diff(corev1.EnvVar{Name: "PET_NPROC_PER_NODE", Value: "auto"}, got); diff != "" {
-		t.Errorf("env (-want +got):\n%s", diff)
+		t.Errorf("unexpected env (-want +got):\n%s", diff)
 	}
 }

@@ -43,7 +43,7 @@ func UpdateSuspended(live, desired *jobset.JobSet) *jobset.JobSet {
 	return updated
 }
 
-// hasRemovedEntry reports whether any entry in have's mutable fields is missing from want.
+// hasRemovedEntry reports whether want is missing any entry from the mutable fields of have.
 func hasRemovedEntry(have, want *corev1.PodTemplateSpec) bool {
 	return hasRemovedKey(have.Labels, want.Labels) ||
 		hasRemovedKey(have.Annotations, want.Annotations) ||

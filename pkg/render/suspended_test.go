@@ -81,7 +81,7 @@ func TestUpdateSuspended(t *testing.T) {
 				}
 			}
 			if diff := cmp.Diff(want, got); diff != "" {
-				t.Errorf("updated JobSet (-want +got):\n%s", diff)
+				t.Errorf("unexpected JobSet (-want +got):\n%s", diff)
 			}
 			overwrite(got)
 			if diff := cmp.Diff([]any{liveBefore, desiredBefore}, []any{live, desired}); diff != "" {
@@ -134,7 +134,7 @@ func TestUpdateSuspendedUnrelatedFields(t *testing.T) {
 	want.Annotations = map[string]string{trainer.AnnotationPatchesHash: PatchesHash(nil)}
 	got := UpdateSuspended(live, desired)
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("updated JobSet (-want +got):\n%s", diff)
+		t.Errorf("unexpected JobSet (-want +got):\n%s", diff)
 	}
 }
 

@@ -29,13 +29,14 @@ func TestRuntimeWithoutTrainerJob(t *testing.T) {
 	want.ReplicatedJobs[0].Replicas = 1
 	podSpecFor(&want.ReplicatedJobs[0]).Containers[0].Env = objects.JobSet.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Env
 	if diff := cmp.Diff(want, &objects.JobSet.Spec); diff != "" {
-		t.Errorf("JobSet spec (-want +got):\n%s", diff)
+		t.Errorf("unexpected JobSet spec (-want +got):\n%s", diff)
 	}
 	if env := podSpecFor(&objects.JobSet.Spec.ReplicatedJobs[0]).Containers[0].Env; len(env) != 1 || env[0].Value != "hf://a/b" {
 		t.Errorf("initializer env = %v, want only the storage URI", env)
 	}
 	if objects.Nodes != 5 || objects.TrainerJob != "" || len(objects.Gang) > 0 {
-		t.Errorf("got %d nodes, trainer job %q and gang %v; want 5 nodes, no trainer job and no gang", objects.Nodes, objects.TrainerJob, objects.Gang)
+		t.Errorf("got %d nodes, trainer job %q and gang objects %v; want 5 nodes, no trainer job and no gang objects",
+			objects.Nodes, objects.TrainerJob, objects.Gang)
 	}
 }
 
@@ -55,9 +56,9 @@ func TestForgedControllerAnnotations(t *testing.T) {
 	want := map[string]string{trainer.AnnotationPatchesHash: PatchesHash(job.Spec.RuntimePatches), "a": "b"}
 	js := mustRender(t, job, runtime).JobSet
 	if diff := cmp.Diff(want, js.Annotations); diff != "" {
-		t.Errorf("JobSet annotations (-want +got):\n%s", diff)
+		t.Errorf("unexpected JobSet annotations (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff(map[string]string{"a": "b"}, js.Spec.ReplicatedJobs[0].Template.Spec.Template.Annotations); diff != "" {
-		t.Errorf("pod annotations (-want +got):\n%s", diff)
+		t.Errorf("unexpected pod annotations (-want +got):\n%s", diff)
 	}
 }

@@ -86,7 +86,7 @@ func (s *crdSchema) document(path []string, value any) any {
 	return []any{item}
 }
 
-// withFieldName returns a copy of the schema with the field name stored in Format if the schema is a list.
+// withFieldName returns a copy of the schema. For a list, it stores the field name in Format.
 func (s *crdSchema) withFieldName(name string) *crdSchema {
 	copied := *s
 	if copied.Items != nil {

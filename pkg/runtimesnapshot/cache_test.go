@@ -84,7 +84,7 @@ func TestCacheLimit(t *testing.T) {
 			t.Fatalf("got cached = %t and cache size %d, want true and at most %d bytes", cached, d.bytes, maxCacheBytes)
 		}
 	}
-	// An entry holds the text and the decoded runtime.
+	// Each entry holds both the text and the decoded runtime, so it uses twice the snapshot size.
 	entries := d.cache.Len()
 	if want := maxCacheBytes / (2 * size); entries != want {
 		t.Errorf("got %d cache entries, want %d", entries, want)

@@ -59,7 +59,7 @@ func toYAML(data []byte) ([]byte, error) {
 	return yaml.JSONToYAML(data) // The conversion is lossless here, and verifying it would double the cost.
 }
 
-// EncodeExternal is like Encode, for an external runtime. It preserves every top-level field except the status.
+// EncodeExternal is like Encode, but for an external runtime. It preserves every top-level field except the status.
 func EncodeExternal(job *trainer.TrainJob, runtime *unstructured.Unstructured) (*corev1.ConfigMap, error) {
 	document := maps.Clone(runtime.Object)
 	delete(document, "status")

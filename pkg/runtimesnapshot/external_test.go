@@ -233,6 +233,6 @@ func TestEncodeExternalTooLarge(t *testing.T) {
 	large.Object["spec"] = map[string]any{"script": strings.Repeat("y", MaxBytes)}
 	_, err := EncodeExternal(builders.TrainJob("a"), large)
 	if tooLarge := (*TooLargeError)(nil); !errors.As(err, &tooLarge) || tooLarge.Kind != "SlurmRuntime" || tooLarge.Name != "big" {
-		t.Errorf("got error %v, want a TooLargeError that names the runtime", err)
+		t.Errorf("got error %v, want a TooLargeError with the runtime's kind and name", err)
 	}
 }

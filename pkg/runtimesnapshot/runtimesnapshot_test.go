@@ -219,7 +219,7 @@ func TestEncodeErrorMessage(t *testing.T) {
 	runtime := FromTrainingRuntime(builders.TrainingRuntime("r", spec))
 	cm, err := Encode(builders.TrainJob("a"), runtime)
 	if err == nil || cm != nil || !strings.HasPrefix(err.Error(), `failed to encode TrainingRuntime "r": `) {
-		t.Errorf("got ConfigMap %v and error %v, want an error that names the runtime", cm, err)
+		t.Errorf("got ConfigMap %v and error %v, want an error containing the runtime name", cm, err)
 	}
 }
 

@@ -29,7 +29,7 @@ func getArgs(runtime *Runtime) []string {
 	return runtime.Spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Args
 }
 
-// TestRoundTripUnicode covers every code point: alone, between other characters, at the end of a line and in a
+// TestRoundTripUnicode tests each code point on its own, between other characters, at the end of a line and in a map
 // key.
 func TestRoundTripUnicode(t *testing.T) {
 	const step = 0x800

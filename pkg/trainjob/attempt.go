@@ -37,8 +37,8 @@ func nextAttempt(observed Observed, next *trainer.TrainJobStatus, now metav1.Tim
 	return next.Attempt
 }
 
-// TrainingFinished reports whether the ranks of the current attempt have succeeded. Their Job may
-// still be waiting for another pod to terminate. Elastic training is complete once any rank succeeds.
+// TrainingFinished reports whether the training pods of the current attempt have succeeded. Their Job may still be
+// waiting for another pod to terminate. Elastic training is complete once any rank succeeds.
 func TrainingFinished(status *trainer.TrainJobStatus, observed Observed) bool {
 	rjob, _ := trainerJob(observed.JobSet, status)
 	succeeded := observed.Pods.Succeeded[rjob.Name]

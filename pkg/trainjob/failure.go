@@ -12,9 +12,9 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// PodCacheIsStale reports whether the JobSet status contains a change that is not yet reflected in the pod
-// cache. Writing next now would require a second update for status.attempt, or omit the
-// cause from the message of a Failed TrainJob, which cannot be corrected later.
+// PodCacheIsStale reports whether the JobSet status contains a change that is not yet reflected in the pod cache.
+// Writing the status in that case would either require a second update to set status.attempt, or permanently omit the
+// cause from a failed TrainJob's message.
 func PodCacheIsStale(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed Observed) bool {
 	js, end := observed.JobSet, JobSetFinishedCondition(observed.JobSet)
 	if end == nil && next.State == trainer.TrainJobRunning && next.Attempt == nil && next.Restarts == job.Status.Restarts {
@@ -120,7 +120,7 @@ func ErrorLine(message string) string {
 	return FirstLine(strings.TrimSuffix(message[strings.LastIndexByte(message, '\n')+1:], "."))
 }
 
-// DescribeFailure summarizes a failure in one line that starts in lowercase and has no final period.
+// DescribeFailure summarizes a failure in a single line that starts with a lowercase letter and has no trailing period.
 func DescribeFailure(f *trainer.Failure) string {
 	if f.Pod == "" {
 		return fmt.Sprintf("%s (%s)", f.Message, f.Reason)

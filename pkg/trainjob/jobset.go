@@ -66,13 +66,13 @@ func ElasticBounds(js *jobset.JobSet) (minNodes, maxNodes int32, ok bool) {
 	return minNodes, maxNodes, err == nil
 }
 
-// IsTrainingJob reports whether a replicated job runs ranks: the trainer job, or an MPI launcher or
-// its workers, which Kubeflow Trainer identifies by name.
+// IsTrainingJob reports whether a replicated job runs training pods. This is true for the trainer job and for the MPI
+// launcher and workers, which Kubeflow Trainer identifies by name.
 func IsTrainingJob(rjob *jobset.ReplicatedJob) bool {
 	return rjob.Template.Labels[trainer.LabelAncestorStep] == trainer.StepTrainer || rjob.Name == "launcher" || rjob.Name == "node"
 }
 
-// TrainingJobs returns the names of the replicated jobs that run ranks.
+// TrainingJobs returns the names of the replicated jobs that run training pods.
 func TrainingJobs(js *jobset.JobSet) map[string]bool {
 	names := map[string]bool{}
 	for i := range js.Spec.ReplicatedJobs {

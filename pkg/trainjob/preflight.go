@@ -10,16 +10,16 @@ import (
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
-// JobSet Failed condition reasons that can result from a failed preflight check. These constants
-// are not exported by the JobSet API package.
+// Reasons that a JobSet's Failed condition can have after a preflight check fails. These constants are not exported
+// by the JobSet API package.
 const (
 	jobSetFailedByPolicy = "FailJobSetFailurePolicyAction"
 	jobSetMaxRestarts    = "ReachedMaxRestarts"
 )
 
-// MaxReschedules is the limit for status.preflight.reschedules, above which the TrainJob fails. It is a safeguard: the
-// preflight binary enforces a lower limit only if it can read the count, and reschedules do not count toward
-// maxRestarts.
+// MaxReschedules is the limit for status.preflight.reschedules. A TrainJob that exceeds it fails. This is a
+// safeguard, because reschedules do not count toward maxRestarts, and the preflight binary can enforce its own,
+// stricter limit only if it can read the count.
 const MaxReschedules = 5
 
 // StoppedByPreflight reports whether the controller failed the TrainJob because of a preflight result that the JobSet's

@@ -48,7 +48,7 @@ type Observed struct {
 type PodSummary struct {
 	// Ready counts the current attempt's ready pods by replicated job.
 	Ready map[string]int32
-	// Succeeded counts the current attempt's successfully exited pods, by replicated job.
+	// Succeeded counts the current attempt's succeeded pods by replicated job.
 	Succeeded map[string]int32
 	// Active contains the replicated jobs that have a non-terminated pod from any attempt.
 	Active sets.Set[string]
@@ -60,12 +60,12 @@ type PodSummary struct {
 	Preflight *trainer.PreflightStatus
 	// Failures are the candidates for status.lastFailure.
 	Failures []*trainer.Failure
-	// Start is when the training Jobs were last created or resumed. Earlier pods have been replaced.
+	// Start is when the training Jobs were last created or resumed. Any pod created before this time has been replaced.
 	Start time.Time
 }
 
-// Next returns the status that the TrainJob should have at the given time. For a finished
-// TrainJob only jobsStatus changes, and nothing changes if another controller finished it.
+// Next returns the status that the TrainJob should have at the given time. If the TrainJob has finished, only
+// jobsStatus is updated. If another controller marked it as finished, the status is returned unchanged.
 func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.TrainJobStatus {
 	next := job.Status.DeepCopy()
 	if HasForeignStatus(job) && Finished(job) {
@@ -78,7 +78,7 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 	}
 	if terminal := terminalCondition(job); terminal != nil {
 		if next.State != trainer.TrainJobState(terminal.Type) {
-			// Another client has changed or dropped the state.
+			// Another client has modified or cleared status.state.
 			next.State, next.Reason, next.Message = trainer.TrainJobState(terminal.Type), terminal.Reason, terminal.Message
 		}
 		return next
@@ -184,7 +184,7 @@ func nextState(job *trainer.TrainJob, observed Observed, next *trainer.TrainJobS
 }
 
 // runningMessage returns the status message and whether the TrainJob is Running. Once training has started, all
-// replicated jobs that run ranks must be ready. Before that, one ready Job is sufficient.
+// replicated jobs that run training pods must be ready. Before that, one ready Job is sufficient.
 func runningMessage(observed Observed, next *trainer.TrainJobStatus) (message string, running bool) {
 	js := observed.JobSet
 	if js == nil || JobSetSuspended(js) {
@@ -210,8 +210,8 @@ func runningMessage(observed Observed, next *trainer.TrainJobStatus) (message st
 			message = fmt.Sprintf("At least %d training nodes are ready", elastic.MinNodes)
 		case (succeeded > 0 || next.State == trainer.TrainJobRunning || next.Attempt != nil) &&
 			ready+succeeded >= rjob.Replicas*ptr.Deref(rjob.Template.Spec.Parallelism, 1):
-			// A Job briefly counts an exiting pod as neither ready nor succeeded, so leaving the Running state depends
-			// only on pod state. Pod state also clears a stall, even if the JobSet status lags behind.
+			// A Job briefly counts an exiting pod as neither ready nor succeeded, so use only the pod counts to decide when to
+			// leave the Running state. They also clear a stall, even if the JobSet status is stale.
 		default:
 			allReady = false
 		}
@@ -309,8 +309,8 @@ func setConditions(status *trainer.TrainJobStatus, timestamp metav1.Time) {
 	}
 }
 
-// jobsStatus mirrors the JobSet's replicatedJobsStatus. After the JobSet is deleted, Jobs stay
-// active until their pods have terminated, because Kueue interprets zero to mean that no pods are running.
+// jobsStatus mirrors the JobSet's replicatedJobsStatus. After the JobSet is deleted, a replicated job is reported as active
+// until its pods have terminated, because Kueue interprets an active count of zero to mean that no pods are running.
 func jobsStatus(current []trainer.JobStatus, observed Observed) []trainer.JobStatus {
 	var next []trainer.JobStatus
 	js := observed.JobSet
@@ -334,7 +334,7 @@ func jobsStatus(current []trainer.JobStatus, observed Observed) []trainer.JobSta
 			Suspended: s.Suspended,
 		})
 	}
-	// Kueue expects every replicated job of the runtime. Reporting an omitted replicated job as succeeded
+	// Kueue expects a status for every replicated job in the runtime. Reporting an omitted replicated job as succeeded
 	// makes Kueue consider it ready and release its quota.
 	if omitted := js.Annotations[trainer.AnnotationOmittedJobs]; omitted != "" {
 		for name := range strings.SplitSeq(omitted, ",") {

@@ -296,14 +296,14 @@ func TestPodCacheIsStaleForPreflight(t *testing.T) {
 		result *trainer.PreflightStatus
 		wait   bool
 	}{
-		"no JobSet":                        {},
-		"no preflight checks":              {js: with(byPolicy, func(js *jobset.JobSet) { js.Labels = nil })},
-		"another failure":                  {js: preflightFailure("FailedJobs")},
-		"no report":                        {js: maxRestarts, wait: true},
-		"report of an earlier attempt":     {js: maxRestarts, result: &trainer.PreflightStatus{Outcome: "Fatal"}, wait: true},
-		"report explains the failure":      {js: byPolicy, result: &trainer.PreflightStatus{Outcome: "Fatal", Attempt: 1}},
-		"passed, then maxRestarts reached": {js: maxRestarts, result: passed},
-		"passed, then failed by policy":    {js: byPolicy, result: passed, wait: true},
+		"no JobSet":                             {},
+		"no preflight checks":                   {js: with(byPolicy, func(js *jobset.JobSet) { js.Labels = nil })},
+		"another failure":                       {js: preflightFailure("FailedJobs")},
+		"no report":                             {js: maxRestarts, wait: true},
+		"report from an earlier attempt":        {js: maxRestarts, result: &trainer.PreflightStatus{Outcome: "Fatal"}, wait: true},
+		"fatal report from the current attempt": {js: byPolicy, result: &trainer.PreflightStatus{Outcome: "Fatal", Attempt: 1}},
+		"passed, then maxRestarts reached":      {js: maxRestarts, result: passed},
+		"passed, then failed by policy":         {js: byPolicy, result: passed, wait: true},
 	} {
 		next, observed := &trainer.TrainJobStatus{Preflight: tc.result}, Observed{JobSet: tc.js}
 		expectEqual(t, name, tc.wait, PodCacheIsStale(newJob(), next, observed))

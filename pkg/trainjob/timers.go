@@ -28,7 +28,7 @@ func DeadlineFromValues() []DeadlineFrom {
 	return []DeadlineFrom{FromCreation, FromResume}
 }
 
-// maxDeadlineSeconds, about 136 years, keeps deadlines within the range of time.Duration.
+// maxDeadlineSeconds caps deadlines at about 136 years to avoid overflowing time.Duration.
 const maxDeadlineSeconds = 1 << 32
 
 // Limits returns the enforced time limits from status.lifecycle, or from the spec before the first sync.
@@ -116,8 +116,8 @@ func DeadlineStart(job *trainer.TrainJob, from DeadlineFrom, now time.Time) (sta
 	return at.Time, true
 }
 
-// resumeTime returns the value for status.resumeTime, which is now if the TrainJob has been
-// resumed since the last status write.
+// resumeTime returns the value for status.resumeTime. It returns the current time if the TrainJob has been resumed
+// since the last status write.
 func resumeTime(job *trainer.TrainJob, now metav1.Time) *metav1.Time {
 	condition := meta.FindStatusCondition(job.Status.Conditions, string(trainer.TrainJobSuspended))
 	wasSuspended := job.Status.State == trainer.TrainJobSuspended || (condition != nil && condition.Status != metav1.ConditionFalse)

@@ -33,8 +33,8 @@ func TimeSpent(status *trainer.TrainJobStatus, now time.Time) *trainer.TimeSpent
 	return spent
 }
 
-// NextTimeSpent returns the new status.timeSpent. To avoid extra writes, the value changes only when the state, the
-// stall or the node count changes.
+// NextTimeSpent returns the new status.timeSpent. To avoid extra writes, the value changes only when the state or the
+// node count changes, or a stall begins or ends.
 func NextTimeSpent(job *trainer.TrainJob, next *trainer.TrainJobStatus, now time.Time) *trainer.TimeSpent {
 	current := &job.Status
 	switch {

@@ -49,7 +49,7 @@ func TerminalState(job *trainer.TrainJob) trainer.TrainJobState {
 	return ""
 }
 
-// FinishTime returns when the TrainJob became Complete or Failed, and false if it has not.
+// FinishTime returns the time at which the TrainJob became Complete or Failed. It returns false if the TrainJob has not finished.
 func FinishTime(job *trainer.TrainJob) (time.Time, bool) {
 	if c := terminalCondition(job); c != nil {
 		return c.LastTransitionTime.Time, true
@@ -116,7 +116,7 @@ func Errorf(reason, format string, args ...any) error {
 type Ownership int
 
 const (
-	// NotOwned means that the object has another controller, or none. It is never modified.
+	// NotOwned means that the object has a different controller owner or no controller owner. Such objects are never modified.
 	NotOwned Ownership = iota
 	// Owned means that this TrainJob controls the object.
 	Owned

@@ -100,7 +100,7 @@ func newRandomWalk(t *testing.T, source rand.Source) *randomWalk {
 
 func (w *randomWalk) oneIn(n int) bool { return w.random.Intn(n) == 0 }
 
-// randomObservation returns a terminal state with low probability, so that each test runs many steps.
+// randomObservation returns a random Observed. Terminal states are rare, so that each test runs for many steps.
 func (w *randomWalk) randomObservation() Observed {
 	var observed Observed
 	if !w.oneIn(4) {
@@ -195,7 +195,7 @@ func (w *randomWalk) checkUnfinished(old, next *trainer.TrainJobStatus) {
 	}
 	expectEqual(t, "trainerStatus", old.TrainerStatus, next.TrainerStatus)
 
-	// Conditions of other clients are preserved, and the controller sets only the condition that matches the state.
+	// Conditions set by other clients are preserved, and the controller sets only the condition that matches the state.
 	conditions := map[string]metav1.Condition{}
 	if other := meta.FindStatusCondition(old.Conditions, "example.com/Other"); other != nil {
 		conditions[other.Type] = *other

@@ -58,8 +58,8 @@ func getPodFailure(pod *corev1.Pod, preflight *Report) *trainer.Failure {
 	return failure
 }
 
-// lastExit returns the first container that failed or, if all succeeded, the last container to exit.
-// Otherwise it returns nil. Sidecars are ignored, because the kubelet kills them when the pod finishes.
+// lastExit returns the first container that failed or, if all succeeded, the last container to exit. It returns nil
+// if there is no such container. Sidecars are ignored, because the kubelet kills them when the pod finishes.
 func lastExit(pod *corev1.Pod) (container string, exit *corev1.ContainerStateTerminated) {
 	for i, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 		t := cmp.Or(s.State.Terminated, s.LastTerminationState.Terminated)
@@ -113,7 +113,7 @@ func getDisruptionFailure(pod *corev1.Pod) (failure *trainer.Failure) {
 	default:
 		return nil
 	}
-	// A pod on an unreachable node is usually deleted by the Job controller before it is evicted, because its peers fail first.
+	// The Job controller usually deletes a pod on an unreachable node before the pod is evicted, because the other ranks fail first.
 	if c.Status == corev1.ConditionTrue && c.Reason == corev1.PodReasonPreemptionByScheduler {
 		failure.Reason = trainer.FailurePreempted
 	} else if c.Reason == "DeletionByPodGC" || nodeNotReady(pod) {

@@ -52,9 +52,9 @@ type NodeFault struct {
 	Time time.Time
 }
 
-// preflightReport parses the preflight container's termination message. r is nil if the container has not terminated
-// or was stopped during pod termination. passed lists the checks that passed, and fault is the first node fault.
-// Both may be set even if r is nil.
+// preflightReport parses the preflight container's termination message. It returns the report, the checks that passed
+// and the first node fault. The report is nil if the container has not terminated or was stopped during pod
+// termination, but the other results may still be set.
 func preflightReport(pod *corev1.Pod) (r *Report, passed []string, fault *NodeFault) {
 	var terminated *corev1.ContainerStateTerminated
 	for _, status := range pod.Status.InitContainerStatuses {
@@ -102,7 +102,7 @@ func preflightReport(pod *corev1.Pod) (r *Report, passed []string, fault *NodeFa
 		return nil, nil, nil // The container was killed with its pod, or never started.
 	default:
 		r.Reason = reasonPreflightCrashed
-		r.Message = strings.TrimSpace(fmt.Sprintf("no report was written, exit code %d (%s) %s",
+		r.Message = strings.TrimSpace(fmt.Sprintf("container exited without a report: exit code %d (%s) %s",
 			terminated.ExitCode, terminated.Reason, terminated.Message))
 	}
 	r.Message = trainjob.Truncate(strings.ToValidUTF8(r.Message, "?"), maxReportMessage)
@@ -137,8 +137,8 @@ func outcomeForExitCode(exitCode int32) report.Outcome {
 	return report.Retryable
 }
 
-// mostSeverePreflightStatus returns the most severe result from the latest attempt that has results, or nil. It reports
-// a pass only after all training nodes have passed.
+// mostSeverePreflightStatus returns the most severe result from the latest attempt that has results, or nil. It
+// reports success only after the checks have passed on all training nodes.
 func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *trainer.PreflightStatus {
 	pods = slices.DeleteFunc(slices.Clone(pods), func(pod *Pod) bool { return pod.Preflight == nil })
 	if len(pods) == 0 {

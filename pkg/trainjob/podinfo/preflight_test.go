@@ -47,11 +47,12 @@ func TestPreflightReport(t *testing.T) {
 		"crash": {
 			137, strings.Repeat("x", 4000),
 			&Report{Outcome: report.Retryable, Reason: "PreflightCrashed",
-				Message: ("no report was written, exit code 137 (Error) " + strings.Repeat("x", 1021))[:1021] + "..."},
+				Message: ("container exited without a report: exit code 137 (Error) " + strings.Repeat("x", 1021))[:1021] + "..."},
 		},
 		"invalid reason": {
 			30, message("Fatal", "not a reason", ""),
-			&Report{Outcome: report.Fatal, Reason: "PreflightCrashed", Message: "no report was written, exit code 30 (Error) " + message("Fatal", "not a reason", "")},
+			&Report{Outcome: report.Fatal, Reason: "PreflightCrashed",
+				Message: "container exited without a report: exit code 30 (Error) " + message("Fatal", "not a reason", "")},
 		},
 		"terminated by a signal": {exitCode: 143},
 	} {
@@ -165,7 +166,7 @@ func TestSummarizePreflight(t *testing.T) {
 }
 
 func TestCountReschedules(t *testing.T) {
-	// Each pod reports one second after its creation.
+	// Each pod writes its report one second after its creation.
 	pod := func(index, attempt int32, created int, outcome report.Outcome) *Pod {
 		return &Pod{
 			Identity:  Identity{CreationTimestamp: metav1.NewTime(builders.At(created))},

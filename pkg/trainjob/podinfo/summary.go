@@ -17,8 +17,8 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// BlockerGracePeriod is how long a TrainJob waits for its pods before the status reports the
-// cause. Many causes are transient, such as a volume whose ConfigMap is still propagating.
+// BlockerGracePeriod is how long pods must be blocked before the cause is reported in the TrainJob's status. Many
+// causes are transient, such as a volume whose ConfigMap is still propagating.
 const BlockerGracePeriod = 5 * time.Second
 
 // Children holds the cached objects that belong to a TrainJob's JobSet.
@@ -106,7 +106,7 @@ func jobSetBlocker(js *jobset.JobSet, children Children, current *trainer.Blocke
 	}
 	var blocker *trainer.Blocker
 	if event := children.Events[js.UID]; event != nil {
-		// JobSet joins the errors of its Jobs in random order.
+		// JobSet joins the per-Job errors in random order, so use the lexically smallest one to keep the message stable.
 		firstError := slices.Min(strings.Split(strings.TrimSpace(event.Message), "\n"))
 		blocker = &trainer.Blocker{
 			Kind: trainer.BlockerKindJobSet,
@@ -150,8 +150,8 @@ func jobBlocker(children Children, current *trainer.Blocker) *trainer.Blocker {
 	return first
 }
 
-// podBlocker returns a blocker for a pod that cannot become ready without intervention. It prefers the pod that is
-// already named in the status, and otherwise selects the first pod by name.
+// podBlocker returns a blocker for a pod that cannot become ready without intervention. It prefers the pod that the
+// status already refers to, and otherwise selects the first pod by name.
 func podBlocker(js *jobset.JobSet, children Children, current *trainer.Blocker) *trainer.Blocker {
 	var name string
 	var problem *Waiting
@@ -192,7 +192,7 @@ func checkSubdomainConflict(owner *jobset.JobSet) *trainer.Blocker {
 	return &trainer.Blocker{
 		Kind: trainer.BlockerKindService,
 		Name: service,
-		Message: fmt.Sprintf("The pods cannot resolve each other, because Service %q belongs to JobSet %q. "+
+		Message: fmt.Sprintf("The pods cannot resolve each other's host names because Service %q belongs to JobSet %q. "+
 			"Remove network.subdomain from the runtime and recreate the TrainJob.", service, owner.Name),
 	}
 }

@@ -34,12 +34,12 @@ func (i *Identity) GetName() string { return i.Name }
 // GetNamespace implements cache.Object.
 func (i *Identity) GetNamespace() string { return i.Namespace }
 
-// GetObjectMeta implements metav1.ObjectMetaAccessor, from which an informer derives the key.
+// GetObjectMeta implements metav1.ObjectMetaAccessor, which informers use to compute the cache key.
 func (i *Identity) GetObjectMeta() metav1.Object {
 	return &metav1.ObjectMeta{Name: i.Name, Namespace: i.Namespace, UID: i.UID, ResourceVersion: i.ResourceVersion}
 }
 
-// Member identifies a pod or Job within its JobSet, from the labels that JobSet sets.
+// Member identifies a pod or Job within its JobSet, based on the labels that JobSet sets.
 type Member struct {
 	JobSetName    string
 	JobSetUID     types.UID
@@ -65,7 +65,7 @@ type Pod struct {
 	Ready bool
 	// Succeeded is true once all containers have exited with code 0. This can happen before the phase changes.
 	Succeeded bool
-	// Terminated is true in the Succeeded and Failed phases.
+	// Terminated is true if the pod's phase is Succeeded or Failed.
 	Terminated bool
 	// Mounting is true while the kubelet has not finished setting up the pod's volumes.
 	Mounting bool
@@ -131,7 +131,7 @@ type Job struct {
 	Suspended bool
 	// Finished is true if the Job is Complete or Failed.
 	Finished bool
-	// HasDeadline is true if spec.activeDeadlineSeconds is 1, which the controller sets to fail the Job.
+	// HasDeadline is true if spec.activeDeadlineSeconds is 1. The controller sets this value to force the Job to fail.
 	HasDeadline bool
 	// WaitsForTermination is true if the Job counts a deleted pod as failed only once it has terminated.
 	WaitsForTermination bool
@@ -224,7 +224,7 @@ func identityFromMeta(meta *metav1.ObjectMeta) Identity {
 	}
 }
 
-// intern deduplicates strings across the pods of a JobSet, which are observed at about the same time.
+// intern deduplicates strings to save memory. It is effective because a JobSet's pods are observed at about the same time.
 func intern(s string) string { return unique.Make(s).Value() }
 
 func memberFromLabels(labels map[string]string) Member {

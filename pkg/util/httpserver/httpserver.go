@@ -19,8 +19,8 @@ const (
 	// defaultConnectionMemory is enough for probes and metrics scrapes.
 	defaultConnectionMemory = 16 << 20
 
-	// Rate limit for TLS handshakes, per second per client. It allows for an API server or a proxy that opens
-	// a connection for each request.
+	// Per-client rate limit for TLS handshakes, in handshakes per second. It is high enough for an API server or a proxy
+	// that opens a connection for each request.
 	handshakeRate  = 500
 	handshakeBurst = 2000
 )
@@ -30,7 +30,7 @@ type GetCertificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
 
 // Options holds settings that http.Server does not provide.
 type Options struct {
-	// ShutdownTimeout is how long Stop waits for requests in flight.
+	// ShutdownTimeout is how long Stop waits for in-flight requests.
 	ShutdownTimeout time.Duration
 	// ConnectionMemory limits the estimated worst-case memory usage of all connections, in bytes. Zero means 16 MiB.
 	ConnectionMemory int
@@ -109,7 +109,7 @@ func Start(ctx context.Context, server *http.Server, options Options) (*Server, 
 // Address returns the address that the server listens on.
 func (s *Server) Address() string { return s.address }
 
-// Stop closes the listener and waits for requests in flight, even if ctx is canceled.
+// Stop closes the listener and waits for in-flight requests, even if ctx is canceled.
 func (s *Server) Stop(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.options.ShutdownTimeout)
 	defer cancel()

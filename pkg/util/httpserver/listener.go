@@ -60,7 +60,7 @@ type conn struct {
 	cost int
 }
 
-// Accept implements net.Listener. The connection may already be closed.
+// Accept implements net.Listener. The returned connection may already have been closed to enforce the memory limit.
 func (l *listener) Accept() (net.Conn, error) {
 	accepted, err := l.Listener.Accept()
 	if err != nil {
@@ -142,7 +142,7 @@ func (l *listener) release(c *conn) {
 	c.cancel()
 }
 
-// isNearLimit reports whether the remaining memory should be reserved for new connections.
+// isNearLimit reports whether memory usage is above 75% of the limit. The remainder is reserved for new connections.
 func (l *listener) isNearLimit() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

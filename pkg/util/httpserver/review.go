@@ -10,7 +10,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
-// Limits of a ReviewLimiter.
+// Limits enforced by ReviewLimiter.
 const (
 	// MaxReviews is the maximum number of concurrent reviews.
 	MaxReviews = 32
@@ -46,8 +46,8 @@ func NewReviewLimiter() *ReviewLimiter {
 	}
 }
 
-// Do calls review if the limits allow it. review reports whether to count a failure against the client that sent r.
-// Its context is not canceled when the client disconnects, so that the result can be cached.
+// Do calls review if the limits allow it. The callback reports whether to count a failure against the client that
+// sent r. The callback's context is not canceled when the client disconnects, so that the result can be cached.
 //
 // Do returns a TooManyRequests status error if the client has exceeded its failure limit, and ErrOverloaded if the queue is
 // full or the request has waited for two seconds.

@@ -22,8 +22,8 @@ type clientSlots struct {
 	users int
 }
 
-// NewSemaphore returns a Semaphore with total slots and a limit of perClient slots per client. At most maxQueued
-// requests that are within their client's limit wait for a slot.
+// NewSemaphore returns a Semaphore with total slots and a limit of perClient slots per client. Up to maxQueued
+// requests can be queued, not counting those that are blocked by the per-client limit.
 func NewSemaphore(total, perClient, maxQueued int) *Semaphore {
 	return &Semaphore{
 		slots:     make(chan struct{}, total),

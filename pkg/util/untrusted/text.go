@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Masked replaces secret values.
+// Masked is the placeholder that replaces secret values.
 const Masked = "(masked)"
 
 var (
@@ -56,7 +56,7 @@ var (
 			regexp.MustCompile(`(wandb login (?:--\S+ )*|(?:docker|podman) login (?:\S+ ){0,4}-p )\w\S*`),
 			"${1}" + Masked,
 		},
-		// Tokens of Hugging Face, GitHub, GitLab, OpenAI, Anthropic and Slack, AWS access key IDs, and JWTs.
+		// Hugging Face, GitHub, GitLab, OpenAI, Anthropic and Slack tokens, AWS access key IDs, and JWTs.
 		{
 			[]string{"hf_", "ghp_", "gho_", "ghs_", "github_pat_", "glpat-", "sk-", "xox", "AKIA", "ASIA", "eyJ"},
 			regexp.MustCompile(`\b((hf|gh[pos])_[A-Za-z0-9]{30,}|(github_pat_|glpat-|sk-|xox[abp]-)[\w-]{20,}|` +
@@ -70,7 +70,7 @@ var (
 	controlRegexp = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]|[^\P{Cc}\n\t]|\p{Cf}`)
 )
 
-// The submatches of separatorRegexp.
+// Submatch indexes of separatorRegexp.
 const (
 	shellAssignment = iota + 1
 	codeAssignment
@@ -79,7 +79,7 @@ const (
 	flagArgument
 )
 
-// lookahead is the number of bytes that are examined to classify a separator or a value. It limits masking to linear time.
+// lookahead is the number of bytes that are examined to classify a separator or a value. It ensures that masking runs in linear time.
 const lookahead = 64
 
 // Sanitize prepares the output of a container for display. It removes control characters, and then masks secrets.

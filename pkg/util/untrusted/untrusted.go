@@ -18,7 +18,7 @@ const maxDigits, maxExponentDigits = 64, 3
 // field of T, because parsing it would compute a power of ten with that many digits. Such text is allowed
 // in other fields.
 func CheckQuantities[T any](document []byte) error {
-	// Append a letter to each such number: a string remains valid, and a quantity fails to parse immediately.
+	// Append a letter to each oversized number. String fields still decode, but quantity fields fail without being evaluated.
 	var marked []byte
 	copied, digits := 0, 0
 	for i, c := range document {
@@ -41,8 +41,8 @@ func CheckQuantities[T any](document []byte) error {
 	return nil
 }
 
-// isExponent reports whether digits could be an exponent, given the surrounding bytes. It excludes
-// most digits in UIDs and digests, which avoids decoding twice.
+// isExponent reports whether a sequence of digits could be an exponent, given the surrounding bytes. It excludes most
+// digits in UIDs and digests, which avoids decoding twice.
 func isExponent(before []byte, after byte) bool {
 	before = bytes.TrimRight(before, "+-")
 	continues := after == '-' || after >= 'a' && after <= 'z'
@@ -60,7 +60,7 @@ func CheckAliases(document string) error {
 		return err
 	}
 	if hasAlias(&root) {
-		return errors.New("YAML aliases are not allowed and must be expanded")
+		return errors.New("YAML aliases are not allowed")
 	}
 	return nil
 }
@@ -72,8 +72,8 @@ func hasAlias(node *yamlv3.Node) bool {
 // maxDepth is much greater than the nesting depth of any field in a runtime.
 const maxDepth = 32
 
-// TooDeep reports whether a decoded JSON value is too deeply nested for block-style YAML, whose size
-// is proportional to depth times lines.
+// TooDeep reports whether a decoded JSON value is too deeply nested for block-style YAML, where indentation makes the
+// size grow with the nesting depth.
 func TooDeep(value any) bool { return exceedsDepth(value, maxDepth) }
 
 func exceedsDepth(value any, levels int) bool {

@@ -24,7 +24,7 @@ func TestCACreationTime(t *testing.T) {
 			f.must(f.client.CoreV1().Secrets(secretName.Namespace).Delete(f.Context(), secretName.Name, metav1.DeleteOptions{}))
 			sleep(time.Minute)
 			if got := first.CACreationTime(); got.Before(deleted) || got.After(time.Now()) {
-				f.Errorf("got %v while the bundle has both CAs, want a time within a minute after %v", got, deleted)
+				f.Errorf("CACreationTime() = %v during CA rotation, want a time within a minute after %v", got, deleted)
 			}
 		})
 	})

@@ -55,8 +55,8 @@ type Config struct {
 	Hosts []string
 	// Lifetime is the lifetime of a serving certificate. It must be positive and at most MaxLifetime.
 	Lifetime time.Duration
-	// ProgressHost is the host name that training pods use for the progress server, if it is
-	// enabled. Files in Dir must then be valid for it and include ca.crt.
+	// ProgressHost is the host name that training pods use for the progress server, if it is enabled. If Dir is also set,
+	// the certificate must be valid for this name and Dir must contain ca.crt.
 	ProgressHost string
 	Metrics      *metrics.Webhook
 }
@@ -105,7 +105,7 @@ func (m *Manager) Run(ctx context.Context) {
 	var nextSync time.Time
 	for {
 		var err error
-		// The signer changes after propagationDelay, and no watch event signals that the delay has elapsed.
+		// Keep syncing while a signer change is pending, because no watch event occurs when propagationDelay elapses.
 		if !time.Now().Before(nextSync) || (m.signer != nil && !m.signer.Leaf.Equal(m.injected.Leaf)) {
 			if err = m.sync(ctx); err == nil {
 				nextSync = time.Now().Add(resyncPeriod)
