@@ -5,14 +5,14 @@ package v1alpha1
 // +kubebuilder:validation:Enum=Pending;Suspended;Running;Complete;Failed
 type TrainJobState string
 
-// These are the valid values of status.state, which is set at the TrainJob's first sync.
+// These are the valid values of status.state, which is set when the TrainJob is first reconciled.
 const (
-	// TrainJobPending means that the TrainJob is waiting or blocked. It starts once the cause is resolved.
+	// TrainJobPending means that the TrainJob is not running yet. status.reason indicates what it is waiting for.
 	TrainJobPending TrainJobState = "Pending"
 	// TrainJobSuspended means that spec.suspend is true.
 	TrainJobSuspended TrainJobState = "Suspended"
-	// TrainJobRunning means that the training pods are ready. Before training starts, it means that all pods of
-	// another Job, such as an initializer, are ready.
+	// TrainJobRunning means that the training pods are ready. A TrainJob is also Running before training starts if
+	// all pods of another Job, such as an initializer, are ready.
 	TrainJobRunning TrainJobState = "Running"
 	// TrainJobComplete means that the TrainJob finished successfully. It is a terminal state.
 	TrainJobComplete TrainJobState = "Complete"
@@ -24,19 +24,19 @@ const (
 const (
 	// ReasonWaitingForRuntime means that the referenced runtime was not found.
 	ReasonWaitingForRuntime = "WaitingForRuntime"
-	// ReasonRuntimeInvalid means that no JobSet can be rendered from the runtime and the TrainJob.
+	// ReasonRuntimeInvalid means that a valid JobSet cannot be built from the runtime and the TrainJob.
 	ReasonRuntimeInvalid = "RuntimeInvalid"
-	// ReasonSnapshotConflict means that the snapshot's name is used by a ConfigMap with another owner.
+	// ReasonSnapshotConflict means that a ConfigMap with the snapshot's name exists but is not owned by the TrainJob.
 	ReasonSnapshotConflict = "SnapshotConflict"
-	// ReasonSnapshotTooLarge means that the runtime does not fit in a ConfigMap.
+	// ReasonSnapshotTooLarge means that the runtime snapshot exceeds the ConfigMap size limit.
 	ReasonSnapshotTooLarge = "SnapshotTooLarge"
 	// ReasonSnapshotInvalid means that the snapshot was modified or cannot be decoded.
 	ReasonSnapshotInvalid = "SnapshotInvalid"
-	// ReasonJobSetConflict means that the JobSet's name is used by a JobSet with another owner.
+	// ReasonJobSetConflict means that a JobSet with the same name exists but is not owned by the TrainJob.
 	ReasonJobSetConflict = "JobSetConflict"
 	// ReasonCreationFailed means that the API server rejected an object that the TrainJob needs.
 	ReasonCreationFailed = "CreationFailed"
-	// ReasonWaitingForClaimTemplate means that a ResourceClaimTemplate of the training container was not found.
+	// ReasonWaitingForClaimTemplate means that a ResourceClaimTemplate used by the training container was not found.
 	ReasonWaitingForClaimTemplate = "WaitingForClaimTemplate"
 	// ReasonWaitingForPods means that the JobSet exists, but its pods are not ready.
 	ReasonWaitingForPods = "WaitingForPods"
@@ -44,12 +44,12 @@ const (
 	ReasonExternalRuntime = "ExternalRuntime"
 )
 
-// These are the values of status.reason in the other states. A finished TrainJob can also have the reason of
-// its JobSet's terminal condition, or of a failed preflight check.
+// These are the values of status.reason in the other states. For a finished TrainJob, the reason can also be
+// copied from the JobSet's terminal condition or from a failed preflight check.
 const (
-	// ReasonSuspended is the reason of a Suspended TrainJob.
+	// ReasonSuspended means that the TrainJob is Suspended because spec.suspend is true.
 	ReasonSuspended = "Suspended"
-	// ReasonPodsReady is the reason of a Running TrainJob.
+	// ReasonPodsReady means that the TrainJob is Running because its pods are ready.
 	ReasonPodsReady = "PodsReady"
 	// ReasonDeadlineExceeded means that the TrainJob failed because it exceeded activeDeadlineSeconds.
 	ReasonDeadlineExceeded = "DeadlineExceeded"

@@ -16,7 +16,7 @@ type RuntimePatch struct {
 	// +required
 	Manager string `json:"manager,omitempty"`
 
-	// time is when the entry last changed. It is set by the webhook and is only informational.
+	// time is when the entry last changed. It is set by the webhook and is for informational purposes only.
 	// +optional
 	Time *metav1.Time `json:"time,omitempty"`
 
@@ -100,13 +100,13 @@ type PodTemplatePatch struct {
 // nodeSelector, tolerations and schedulingGates can change. To correct an immutable field before the
 // TrainJob first starts, suspend the TrainJob, then remove and re-add the patch.
 type PodSpecPatch struct {
-	// serviceAccountName replaces the service account.
+	// serviceAccountName overrides the pod's service account name.
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="serviceAccountName is immutable: suspend the TrainJob, then remove and re-add the patch"
 	// +optional
 	ServiceAccountName *string `json:"serviceAccountName,omitempty"`
 
-	// volumes adds volumes. A volume replaces the runtime's volume with the same name.
+	// volumes lists volumes to add to the pod. If the runtime defines a volume with the same name, it is replaced.
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=128
@@ -132,7 +132,7 @@ type PodSpecPatch struct {
 	// +optional
 	Containers []ContainerPatch `json:"containers,omitempty"`
 
-	// imagePullSecrets adds image pull secrets by name.
+	// imagePullSecrets is merged into the pod's image pull secrets by name.
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=64
@@ -168,13 +168,13 @@ type PodSpecPatch struct {
 	// +optional
 	SchedulingGates []corev1.PodSchedulingGate `json:"schedulingGates,omitempty"`
 
-	// schedulerName replaces the pod's scheduler.
+	// schedulerName overrides the pod's scheduler name.
 	// +kubebuilder:validation:MaxLength=253
 	// +optional
 	SchedulerName *string `json:"schedulerName,omitempty"`
 
-	// resourceClaims adds resource claims, which containers can then list in resources.claims. A claim
-	// replaces the runtime's claim with the same name. It cannot be set on a TrainJob that Kueue manages.
+	// resourceClaims lists claims to add to the pod, which containers can reference in resources.claims. If the runtime
+	// defines a claim with the same name, it is replaced. This field cannot be set on a TrainJob managed by Kueue.
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=32
@@ -204,7 +204,7 @@ type ContainerPatch struct {
 	// +optional
 	Env []corev1.EnvVar `json:"env,omitempty"`
 
-	// volumeMounts adds mounts. A mount replaces the runtime's mount with the same mountPath.
+	// volumeMounts lists mounts to add to the container. If the runtime defines a mount with the same mountPath, it is replaced.
 	// +listType=map
 	// +listMapKey=mountPath
 	// +kubebuilder:validation:MaxItems=128
@@ -212,7 +212,7 @@ type ContainerPatch struct {
 	VolumeMounts []corev1.VolumeMount `json:"volumeMounts,omitempty"`
 
 	// resources is merged into the container's resources, by resource name and claim name. In the training
-	// container, spec.trainer takes precedence. It cannot be set on a TrainJob that Kueue manages.
+	// container, spec.trainer takes precedence. This field cannot be set on a TrainJob managed by Kueue.
 	// +optional
 	Resources *corev1.ResourceRequirements `json:"resources,omitempty"`
 

@@ -16,9 +16,9 @@ type Attempt struct {
 
 // Failure describes what caused an attempt to fail.
 type Failure struct {
-	// reason is a CamelCase cause: Error, OOMKilled or another reason from the kubelet; Evicted, Preempted,
-	// Deleted or NodeLost; PeerFailed if the pod only lost its connection to another rank; or the reason
-	// of a stall that exceeded the progress deadline.
+	// reason is a brief CamelCase reason for the failure. It is a kubelet reason (such as Error or OOMKilled), a
+	// pod disruption (Evicted, Preempted, Deleted or NodeLost), or PeerFailed if the pod failed only because it
+	// lost its connection to another rank. If the progress deadline was exceeded, it is the stall reason.
 	// +kubebuilder:validation:MaxLength=128
 	// +required
 	Reason string `json:"reason"`
@@ -38,7 +38,7 @@ type Failure struct {
 	// +optional
 	Rank *int32 `json:"rank,omitempty"`
 
-	// pod is the name of the pod, which may no longer exist. It is unset if no single pod is responsible.
+	// pod is the name of the pod, which may no longer exist. It is unset if the failure was not caused by a specific pod.
 	// +kubebuilder:validation:MaxLength=253
 	// +optional
 	Pod string `json:"pod,omitempty"`
@@ -67,7 +67,7 @@ type Failure struct {
 	Time metav1.Time `json:"time"`
 }
 
-// These are the values of status.lastFailure.reason. It can also be a kubelet reason or a StallReason.
+// These are the values of status.lastFailure.reason. The field can also contain a kubelet reason or a StallReason.
 const (
 	// FailureError means that a container exited with a non-zero code.
 	FailureError = "Error"
@@ -85,7 +85,7 @@ const (
 	FailurePeerFailed = "PeerFailed"
 )
 
-// StallReason is the reason why a TrainJob is considered stalled.
+// StallReason describes why a TrainJob is considered stalled.
 // +kubebuilder:validation:Enum=PodsNotReady;NoProgress;NodeLost
 type StallReason string
 
@@ -95,22 +95,22 @@ const (
 	StallPodsNotReady StallReason = "PodsNotReady"
 	// StallNoProgress means that the training code has stopped reporting progress.
 	StallNoProgress StallReason = "NoProgress"
-	// StallNodeLost means that the node of a training pod has stopped responding.
+	// StallNodeLost means that the Kubernetes node running a training pod has stopped responding.
 	StallNodeLost StallReason = FailureNodeLost
 )
 
 // Stall describes a TrainJob that is consuming resources but not making progress.
 type Stall struct {
-	// reason is the reason why the TrainJob is considered stalled.
+	// reason indicates why the TrainJob is considered stalled.
 	// +required
 	Reason StallReason `json:"reason"`
 
-	// message is a human-readable explanation.
+	// message is a human-readable description of the stall.
 	// +kubebuilder:validation:MaxLength=4096
 	// +required
 	Message string `json:"message"`
 
-	// since is when the stall began.
+	// since is the time at which the stall began.
 	// +required
 	Since metav1.Time `json:"since"`
 
@@ -121,7 +121,7 @@ type Stall struct {
 }
 
 // TimeSpent records how long a TrainJob has spent in each state. The four durations add up to the time from
-// its creation to lastUpdateTime. Time after lastUpdateTime is spent in the current state and is not yet included.
+// its creation to lastUpdateTime. Time spent in the current state since lastUpdateTime is not included.
 type TimeSpent struct {
 	// pendingSeconds is the time spent Pending, excluding stalls.
 	// +optional
@@ -139,7 +139,7 @@ type TimeSpent struct {
 	// +optional
 	StalledSeconds int64 `json:"stalledSeconds,omitempty"`
 
-	// gpuSeconds is the running and stalled time, multiplied by the number of GPUs at that time.
+	// gpuSeconds is the time spent Running or stalled, multiplied by the number of GPUs requested during that time.
 	// +optional
 	GPUSeconds int64 `json:"gpuSeconds,omitempty"`
 

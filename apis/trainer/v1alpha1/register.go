@@ -21,7 +21,7 @@ var (
 	AddToScheme = schemeBuilder.AddToScheme
 )
 
-// Kinds of this group.
+// These are the kinds in this API group.
 const (
 	TrainJobKind               = "TrainJob"
 	TrainingRuntimeKind        = "TrainingRuntime"

@@ -21,7 +21,7 @@ type ClusterTrainingRuntime struct {
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// spec defines the runtime. It can be changed at any time; existing TrainJobs keep their snapshot.
+	// spec defines the runtime. Updates do not affect existing TrainJobs, which use a snapshot of the runtime.
 	// +optional
 	Spec TrainingRuntimeSpec `json:"spec,omitzero"`
 }
@@ -52,7 +52,7 @@ type TrainingRuntime struct {
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// spec defines the runtime. It can be changed at any time; existing TrainJobs keep their snapshot.
+	// spec defines the runtime. Updates do not affect existing TrainJobs, which use a snapshot of the runtime.
 	// +optional
 	Spec TrainingRuntimeSpec `json:"spec,omitzero"`
 }
@@ -68,7 +68,7 @@ type TrainingRuntimeList struct {
 	Items []TrainingRuntime `json:"items"`
 }
 
-// TrainingRuntimeSpec is the spec of both runtime kinds.
+// TrainingRuntimeSpec is the specification of a TrainingRuntime or ClusterTrainingRuntime.
 // +kubebuilder:validation:XValidation:rule="!self.?template.spec.replicatedJobs.hasValue() || self.template.spec.replicatedJobs.all(j, j.replicas == 1 || !(j.template.?metadata.labels['trainer.kubeflow.org/trainjob-ancestor-step'].orValue(\"\") in ['dataset-initializer', 'model-initializer']))",message="a dataset or model initializer must have one replica: set replicas to 1",fieldPath=".template.spec.replicatedJobs"
 // +kubebuilder:validation:XValidation:rule="!self.?template.spec.replicatedJobs.hasValue() || self.template.spec.replicatedJobs.filter(j, j.template.?metadata.labels['trainer.kubeflow.org/trainjob-ancestor-step'].orValue(\"\") == 'trainer').size() <= 1",message="only one replicatedJob can have the label trainer.kubeflow.org/trainjob-ancestor-step: trainer: remove it from the others",fieldPath=".template.spec.replicatedJobs"
 // +kubebuilder:validation:XValidation:rule="!self.?template.spec.replicatedJobs.hasValue() || self.template.spec.replicatedJobs.filter(j, j.template.?metadata.labels['trainer.kubeflow.org/trainjob-ancestor-step'].orValue(\"\") == 'dataset-initializer').size() <= 1",message="only one replicatedJob can have the label trainer.kubeflow.org/trainjob-ancestor-step: dataset-initializer: remove it from the others",fieldPath=".template.spec.replicatedJobs"
@@ -82,13 +82,13 @@ type TrainingRuntimeSpec struct {
 	// +optional
 	MLPolicy *MLPolicy `json:"mlPolicy,omitempty"`
 
-	// podGroupPolicy enables gang scheduling with a third-party scheduler. It cannot be combined with scheduling.
+	// podGroupPolicy enables gang scheduling with a third-party scheduler. It is mutually exclusive with the scheduling field.
 	// +optional
 	PodGroupPolicy *PodGroupPolicy `json:"podGroupPolicy,omitempty"`
 
-	// scheduling enables gang scheduling with kube-scheduler. If it is empty, all pods that start together
-	// with the trainer job form a single gang. It requires Kubernetes 1.37 or later with the GenericWorkload
-	// feature gate, and cannot be combined with podGroupPolicy.
+	// scheduling enables gang scheduling with kube-scheduler. If it is an empty object, all pods that start
+	// together with the trainer job form a single gang. It requires Kubernetes 1.37 or later with the
+	// GenericWorkload feature gate, and cannot be combined with podGroupPolicy.
 	// +optional
 	Scheduling *Scheduling `json:"scheduling,omitempty"`
 
@@ -97,9 +97,9 @@ type TrainingRuntimeSpec struct {
 	// +optional
 	RunPolicy *RunPolicy `json:"runPolicy,omitempty"`
 
-	// template is the template of the JobSet. The replicated job with the label
-	// trainer.kubeflow.org/trainjob-ancestor-step: trainer is the trainer job, and its `node` container is
-	// the training container.
+	// template describes the JobSet that is created for each TrainJob. The replicated job with the label
+	// trainer.kubeflow.org/trainjob-ancestor-step: trainer is the trainer job, and its `node` container is the
+	// training container.
 	// +optional
 	Template JobSetTemplateSpec `json:"template,omitzero"`
 }
@@ -122,14 +122,14 @@ type RunPolicy struct {
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
 }
 
-// JobSetTemplateSpec is the template of a JobSet. The JobSet has the same name and namespace as the TrainJob.
+// JobSetTemplateSpec describes the JobSet to create. The JobSet has the same name and namespace as the TrainJob.
 // +kubebuilder:validation:MinProperties=1
 type JobSetTemplateSpec struct {
 	// metadata holds the JobSet's labels and annotations.
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// spec is the JobSet's spec.
+	// spec is the specification of the desired behavior of the JobSet.
 	// +optional
 	Spec jobsetv1alpha2.JobSetSpec `json:"spec,omitempty"`
 }
@@ -196,8 +196,8 @@ type ElasticPolicy struct {
 	// +required
 	MaxNodes int32 `json:"maxNodes,omitempty"`
 
-	// maxRestarts is how many times torchrun restarts a node's processes after a failure. Each scale-down
-	// counts as one failure.
+	// maxRestarts is the maximum number of times that torchrun restarts a training node's processes after a
+	// failure. Each scale-down counts as one failure.
 	// +kubebuilder:default=10
 	// +kubebuilder:validation:Minimum=0
 	// +optional
@@ -214,7 +214,7 @@ type EnvInjection struct {
 	Targets []EnvInjectionTarget `json:"targets,omitempty"`
 }
 
-// EnvInjectionTarget lists containers of one replicated job.
+// EnvInjectionTarget selects containers in a replicated job.
 type EnvInjectionTarget struct {
 	// jobName is the name of a replicated job in the template.
 	// +kubebuilder:validation:MinLength=1
@@ -242,7 +242,7 @@ type JAXMLPolicySource struct{}
 // XGBoostMLPolicySource selects XGBoost. It has no options.
 type XGBoostMLPolicySource struct{}
 
-// MPIImplementation is an MPI implementation.
+// MPIImplementation is the name of an MPI implementation.
 type MPIImplementation string
 
 // Known MPI implementations. Only OpenMPI is supported.
@@ -270,7 +270,7 @@ type MPIMLPolicySource struct {
 	// +optional
 	SSHAuthMountPath *string `json:"sshAuthMountPath,omitempty"`
 
-	// runLauncherAsNode makes the launcher the first training node.
+	// runLauncherAsNode specifies whether the launcher also acts as the first training node.
 	// +kubebuilder:default=false
 	// +optional
 	RunLauncherAsNode *bool `json:"runLauncherAsNode,omitempty"`
@@ -278,7 +278,7 @@ type MPIMLPolicySource struct {
 
 // FluxMLPolicySource configures Flux.
 type FluxMLPolicySource struct {
-	// numProcPerNode is the number of processes per node.
+	// numProcPerNode is the number of processes per training node.
 	// +kubebuilder:default=1
 	// +kubebuilder:validation:Minimum=1
 	// +optional
@@ -304,7 +304,7 @@ type PodGroupPolicySource struct {
 
 // CoschedulingPodGroupPolicySource configures coscheduling.
 type CoschedulingPodGroupPolicySource struct {
-	// scheduleTimeoutSeconds is how long the scheduler tries to place all pods.
+	// scheduleTimeoutSeconds is the maximum time to wait for all pods in the PodGroup to be scheduled.
 	// +kubebuilder:default=60
 	// +kubebuilder:validation:Minimum=0
 	// +optional
@@ -313,14 +313,14 @@ type CoschedulingPodGroupPolicySource struct {
 
 // VolcanoPodGroupPolicySource configures Volcano.
 type VolcanoPodGroupPolicySource struct {
-	// networkTopology constrains the network distance between the nodes.
+	// networkTopology constrains the network distance between the Kubernetes nodes that run the pods.
 	// +optional
 	NetworkTopology *VolcanoNetworkTopology `json:"networkTopology,omitempty"`
 }
 
-// VolcanoNetworkTopology mirrors networkTopology of Volcano's PodGroup.
+// VolcanoNetworkTopology mirrors the networkTopology field of a Volcano PodGroup.
 type VolcanoNetworkTopology struct {
-	// mode is hard (required) or soft (preferred).
+	// mode specifies whether the constraint is required (hard) or preferred (soft).
 	// +kubebuilder:default=hard
 	// +kubebuilder:validation:Enum=hard;soft
 	// +optional

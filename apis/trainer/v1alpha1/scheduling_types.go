@@ -2,14 +2,14 @@ package v1alpha1
 
 import corev1 "k8s.io/api/core/v1"
 
-// Scheduling assigns a TrainJob's pods to kube-scheduler PodGroups (Kubeflow Trainer KEP-3015). Without
-// replicatedJobs, the TrainJob has one PodGroup.
+// Scheduling assigns a TrainJob's pods to kube-scheduler PodGroups (Kubeflow Trainer KEP-3015). If
+// replicatedJobs is unset, a single PodGroup is created for the TrainJob.
 // +kubebuilder:validation:XValidation:rule="!has(self.replicatedJobs) || self.replicatedJobs.size() == 0 || !(has(self.schedulingPolicy) || has(self.schedulingConstraints) || has(self.disruptionMode))",message="replicatedJobs cannot be combined with a top-level schedulingPolicy, schedulingConstraints or disruptionMode: move these fields into the entries",fieldPath=".replicatedJobs"
 type Scheduling struct {
 	PodGroupScheduling `json:",inline"`
 
-	// replicatedJobs defines one PodGroup per entry, instead of one for the TrainJob. The pods of a
-	// replicated job that no entry targets are scheduled individually.
+	// replicatedJobs defines one PodGroup per entry, instead of one for the TrainJob. If a replicated job is not
+	// targeted by any entry, its pods are scheduled individually.
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=8
 	// +optional
@@ -40,8 +40,8 @@ type ReplicatedJobScheduling struct {
 type JobScheduling struct {
 	PodGroupScheduling `json:",inline"`
 
-	// resourceClaims lists the resource claims that all pods of the Job share. Each must also be in the pod
-	// template's resourceClaims. It requires the DRAWorkloadResourceClaims feature gate.
+	// resourceClaims lists the resource claims that all pods of the Job share. Each claim must also be listed in
+	// the pod template's resourceClaims. This field requires the DRAWorkloadResourceClaims feature gate.
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=4
@@ -69,11 +69,11 @@ type PodGroupScheduling struct {
 // SchedulingPolicy selects how the pods of a PodGroup are scheduled.
 // +kubebuilder:validation:XValidation:rule="has(self.gang) != has(self.basic)",message="exactly one policy is required: set either gang or basic"
 type SchedulingPolicy struct {
-	// gang schedules all of the pods or none. The controller computes the gang size.
+	// gang specifies that the pods are scheduled with all-or-nothing semantics. The controller computes the gang size.
 	// +optional
 	Gang *GangSchedulingPolicy `json:"gang,omitempty"`
 
-	// basic schedules each pod as soon as it fits.
+	// basic specifies that the pods are scheduled independently of each other.
 	// +optional
 	Basic *BasicSchedulingPolicy `json:"basic,omitempty"`
 }
@@ -86,8 +86,8 @@ type BasicSchedulingPolicy struct{}
 
 // SchedulingConstraints restricts the placement of a PodGroup.
 type SchedulingConstraints struct {
-	// topology places all pods in one topology domain, such as a rack. Kubernetes supports one constraint. It
-	// requires the TopologyAwareWorkloadScheduling feature gate.
+	// topology places all pods in one topology domain, such as a rack. Kubernetes supports only one constraint.
+	// This field requires the TopologyAwareWorkloadScheduling feature gate.
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=1
 	// +optional
@@ -96,8 +96,8 @@ type SchedulingConstraints struct {
 
 // TopologyConstraint selects a level of the cluster's topology.
 type TopologyConstraint struct {
-	// key is a node label key, such as topology.kubernetes.io/zone. All pods are scheduled to nodes that
-	// have the same value for it.
+	// key is a node label key, such as topology.kubernetes.io/zone. All pods are scheduled to nodes that have the
+	// same value for this label.
 	// +kubebuilder:validation:MaxLength=317
 	// +kubebuilder:validation:Pattern=`^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$`
 	// +required
@@ -107,7 +107,7 @@ type TopologyConstraint struct {
 // DisruptionMode selects how a disruption, such as preemption, affects a PodGroup.
 // +kubebuilder:validation:XValidation:rule="has(self.all) != has(self.single)",message="exactly one mode is required: set either all or single"
 type DisruptionMode struct {
-	// all disrupts the pods together. It requires the gang policy.
+	// all specifies that the pods can only be disrupted together. It requires the gang policy.
 	// +optional
 	All *AllDisruptionMode `json:"all,omitempty"`
 

@@ -25,9 +25,9 @@ type TrainJobStatus struct {
 	// +optional
 	LastTransitionTime *metav1.Time `json:"lastTransitionTime,omitempty"`
 
-	// conditions holds the Suspended, Complete and Failed conditions, and any that other controllers add.
-	// The controller sets none while the TrainJob is Pending or Running, because the Kubeflow SDK reports
-	// Running only if the list is empty.
+	// conditions holds the Suspended, Complete and Failed conditions, and any conditions added by other
+	// controllers. This controller sets no conditions while the TrainJob is Pending or Running, because the
+	// Kubeflow SDK reports Running only if the list is empty.
 	// +listType=map
 	// +listMapKey=type
 	// +kubebuilder:validation:MaxItems=32
@@ -41,11 +41,11 @@ type TrainJobStatus struct {
 	// +optional
 	JobsStatus []JobStatus `json:"jobsStatus,omitempty"`
 
-	// trainerStatus is the progress reported by the training code. Reconciliation never modifies it.
+	// trainerStatus is the progress reported by the training code. It is not modified during reconciliation.
 	// +optional
 	TrainerStatus *TrainerStatus `json:"trainerStatus,omitempty"`
 
-	// lastProgressTime is when the progress server last received a report, by the server's clock.
+	// lastProgressTime is when the progress server last received a report, according to the server's clock.
 	// +optional
 	LastProgressTime *metav1.Time `json:"lastProgressTime,omitempty"`
 
@@ -58,8 +58,8 @@ type TrainJobStatus struct {
 	// +optional
 	LastFailure *Failure `json:"lastFailure,omitempty"`
 
-	// stall is set once training has been stalled for half of progressDeadlineSeconds. If there is no
-	// progress deadline, it is set once the pods have not been ready for five minutes.
+	// stall describes why training is stalled. It is set once the stall has lasted for half of progressDeadlineSeconds
+	// or, if there is no progress deadline, once the pods have been unready for five minutes.
 	// +optional
 	Stall *Stall `json:"stall,omitempty"`
 
@@ -71,14 +71,14 @@ type TrainJobStatus struct {
 	// +optional
 	Preflight *PreflightStatus `json:"preflight,omitempty"`
 
-	// blockedBy identifies the object that prevents the pods from starting or from reaching each other. Unlike
-	// an event, it does not expire: it is cleared once the problem is resolved. If the TrainJob fails, the
+	// blockedBy identifies the object that prevents the pods from starting or from communicating with each other.
+	// Unlike an Event, it does not expire. It is cleared once the problem is resolved. If the TrainJob fails, the
 	// last value is retained.
 	// +optional
 	BlockedBy *Blocker `json:"blockedBy,omitempty"`
 
 	// startTime is when the JobSet was first observed unsuspended. With an external runtime, it is when the
-	// TrainJob was first handed over to the runtime's controller.
+	// TrainJob was first delegated to the runtime's controller.
 	// +optional
 	StartTime *metav1.Time `json:"startTime,omitempty"`
 
@@ -87,7 +87,7 @@ type TrainJobStatus struct {
 	FirstRunningTime *metav1.Time `json:"firstRunningTime,omitempty"`
 
 	// resumeTime is when the controller last observed that the TrainJob was resumed.
-	// It is unset if it was never resumed.
+	// It is unset if the TrainJob has never been resumed.
 	// +optional
 	ResumeTime *metav1.Time `json:"resumeTime,omitempty"`
 
@@ -125,8 +125,8 @@ type TrainJobStatus struct {
 	// +optional
 	RuntimeSnapshot *RuntimeSnapshotReference `json:"runtimeSnapshot,omitempty"`
 
-	// lifecycle holds the enforced time limits (KEP-2899). They are recorded at the first sync from the
-	// spec, and default to the runtime's runPolicy. Later updates to the spec do not affect them.
+	// lifecycle holds the enforced time limits (KEP-2899). They are copied from the spec when the TrainJob is
+	// first reconciled, and default to the runtime's runPolicy. Later updates to the spec do not affect them.
 	// +optional
 	Lifecycle *LifecycleLimits `json:"lifecycle,omitempty"`
 }
@@ -138,18 +138,18 @@ type ClaimTemplateStatus struct {
 	// +required
 	Name string `json:"name"`
 
-	// request is the device request that the container uses. If unset, it uses all requests.
+	// request is the device request that the container uses. If unset, the container uses all requests in the claim.
 	// +kubebuilder:validation:MaxLength=253
 	// +optional
 	Request string `json:"request,omitempty"`
 
-	// gpus is the number of GPUs. It excludes other devices, and requests without a fixed count.
+	// gpus is the number of GPUs. Other devices and requests without a fixed count are not included.
 	// +kubebuilder:validation:Minimum=0
 	// +required
 	GPUs int32 `json:"gpus"`
 }
 
-// ElasticStatus describes how an elastic TrainJob can be scaled.
+// ElasticStatus describes the scaling bounds and status of an elastic TrainJob.
 type ElasticStatus struct {
 	// minNodes is the minimum value of spec.trainer.numNodes.
 	// +kubebuilder:validation:Minimum=1
@@ -175,8 +175,8 @@ type ElasticStatus struct {
 
 // PreflightStatus is the result of the preflight checks on a TrainJob's nodes.
 type PreflightStatus struct {
-	// outcome is the most severe outcome of any node. With Skipped, Pass or Warning, training starts.
-	// Retryable repeats the checks, Reschedule moves the rank to another Kubernetes node, and Fatal fails the TrainJob.
+	// outcome is the most severe outcome reported by any training node. Skipped, Pass and Warning allow training to start.
+	// Retryable reruns the checks, Reschedule recreates the pod on another Kubernetes node, and Fatal fails the TrainJob.
 	// +kubebuilder:validation:Enum=Skipped;Pass;Warning;Retryable;Reschedule;Fatal
 	// +required
 	Outcome string `json:"outcome"`
@@ -202,8 +202,8 @@ type PreflightStatus struct {
 	// +optional
 	Attempt int32 `json:"attempt,omitempty"`
 
-	// reschedules is the number of times that preflight has rescheduled a rank since all nodes last
-	// passed. It does not include other restarts.
+	// reschedules is the number of times that a failed preflight check has caused a pod to be rescheduled since
+	// the checks last passed on all nodes. It does not include other restarts.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	Reschedules int32 `json:"reschedules,omitempty"`
@@ -271,7 +271,7 @@ type LifecycleLimits struct {
 	// +optional
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
 
-	// progressDeadlineSeconds is the enforced progress deadline. If unset, stalls are only reported.
+	// progressDeadlineSeconds is the enforced progress deadline. If unset, stalls are reported but do not stop the TrainJob.
 	// +optional
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
 }
@@ -310,7 +310,7 @@ type JobStatus struct {
 	Suspended int32 `json:"suspended"`
 }
 
-// TrainerStatus is progress reported by the training code.
+// TrainerStatus describes the progress reported by the training code.
 // +kubebuilder:validation:XValidation:rule="has(self.lastUpdatedTime)",message="lastUpdatedTime is required when trainerStatus is present: set it to the time at which the values were observed"
 type TrainerStatus struct {
 	// progressPercentage is the estimated progress, from 0 to 100.
@@ -335,7 +335,7 @@ type TrainerStatus struct {
 	LastUpdatedTime metav1.Time `json:"lastUpdatedTime,omitzero"`
 }
 
-// Metric is one value reported by the training code.
+// Metric is a named value reported by the training code.
 type Metric struct {
 	// name is the name of the metric, such as "loss".
 	// +kubebuilder:validation:MinLength=1

@@ -100,24 +100,24 @@ type TrainJobSpec struct {
 	ManagedBy *string `json:"managedBy,omitempty"`
 
 	// ttlSecondsAfterFinished is the number of seconds after which a finished TrainJob and all objects
-	// that it owns are deleted. Zero deletes it immediately. Defaults to the runtime's runPolicy; if
-	// neither is set, the TrainJob is not deleted automatically. The field is immutable.
+	// that it owns are deleted. If set to zero, the TrainJob is deleted as soon as it finishes. Defaults to the value in
+	// the runtime's runPolicy; if neither is set, the TrainJob is not deleted automatically. The field is immutable.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
 
 	// activeDeadlineSeconds is the number of seconds after which an unfinished TrainJob fails with reason
-	// DeadlineExceeded. It counts from creation, including time spent suspended, unless the controller is
-	// configured to count from the last resume. Defaults to the runtime's runPolicy; if neither is set,
-	// there is no deadline. The field is immutable.
+	// DeadlineExceeded. The duration is relative to the creation time and includes time spent suspended, unless
+	// the controller is configured to reset the timer when the TrainJob is resumed. Defaults to the value in the
+	// runtime's runPolicy; if neither is set, there is no deadline. The field is immutable.
 	// +kubebuilder:validation:Minimum=1
 	// +optional
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
 
 	// progressDeadlineSeconds is how long training may be stalled before the controller ends the attempt.
 	// The runtime's failure policy then restarts or fails the TrainJob. Training is stalled if its pods are
-	// no longer ready, or if it has stopped reporting progress. Defaults to the runtime's runPolicy; if
-	// neither is set, a stalled TrainJob is not stopped. The field is immutable.
+	// no longer ready, or if it has stopped reporting progress. Defaults to the value in the runtime's runPolicy;
+	// if neither is set, a stalled TrainJob is not stopped. The field is immutable.
 	// +kubebuilder:validation:Minimum=30
 	// +optional
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
@@ -177,8 +177,8 @@ type DatasetInitializer struct {
 	// +optional
 	StorageURI *string `json:"storageUri,omitempty"`
 
-	// env is merged into the container's environment variables by name, and takes precedence over the
-	// runtime's. Variables that the controller sets cannot be overridden.
+	// env is merged into the container's environment variables by name, and takes precedence over values defined
+	// in the runtime. Environment variables set by the controller cannot be overridden.
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=128
@@ -208,8 +208,8 @@ type ModelInitializer struct {
 	// +optional
 	StorageURI *string `json:"storageUri,omitempty"`
 
-	// env is merged into the container's environment variables by name, and takes precedence over the
-	// runtime's. Variables that the controller sets cannot be overridden.
+	// env is merged into the container's environment variables by name, and takes precedence over values defined
+	// in the runtime. Environment variables set by the controller cannot be overridden.
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=128
@@ -255,8 +255,8 @@ type Trainer struct {
 	// +optional
 	Args []string `json:"args,omitempty"`
 
-	// env is merged into the container's environment variables by name, and takes precedence over the
-	// runtime's. Variables that the controller sets cannot be overridden.
+	// env is merged into the container's environment variables by name, and takes precedence over values defined
+	// in the runtime. Environment variables set by the controller cannot be overridden.
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=128
@@ -266,27 +266,27 @@ type Trainer struct {
 
 	// numNodes is the number of training nodes, with one pod per node. It is the total across the replicas
 	// of the trainer job, and must be divisible by the replica count. For an elastic TrainJob it can be
-	// changed within the bounds in status.elastic, and the webhook defaults it from the runtime.
+	// changed within the bounds in status.elastic, and the webhook defaults it to the runtime's value.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	NumNodes *int32 `json:"numNodes,omitempty"`
 
-	// resourcesPerNode is merged into the container's resources, resource by resource. Quantities can be
-	// strings or numbers, and must not be negative.
+	// resourcesPerNode is merged into the container's resources by resource name. Quantities can be strings or
+	// numbers, and must not be negative.
 	// +optional
 	ResourcesPerNode *corev1.ResourceRequirements `json:"resourcesPerNode,omitempty"`
 
 	// resourceClaimsPerNode requests devices for each training node through dynamic resource allocation
-	// (KEP-2782). Each claim is added to the pod and to the container, and replaces a claim with the same
-	// name. It cannot be set on a TrainJob that Kueue manages.
+	// (KEP-2782). Each claim is added to the pod and to the container, and replaces any existing claim with the
+	// same name. This field cannot be set on a TrainJob managed by Kueue.
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=32
 	// +optional
 	ResourceClaimsPerNode []TrainerResourceClaim `json:"resourceClaimsPerNode,omitempty"`
 
-	// numProcPerNode is the number of processes per node. The default depends on the framework; for torch
-	// it is `auto` with GPUs, and otherwise the number of CPUs.
+	// numProcPerNode is the number of processes per training node. The default depends on the framework. For
+	// PyTorch, it is `auto` if GPUs are requested, and the number of CPUs otherwise.
 	// +kubebuilder:validation:Minimum=1
 	// +optional
 	NumProcPerNode *int32 `json:"numProcPerNode,omitempty"`

@@ -4,7 +4,7 @@ package v1alpha1
 const (
 	// ManagedByTrainJobController is the default, and selects this controller.
 	ManagedByTrainJobController = "trainer.kubeflow.org/trainjob-controller"
-	// ManagedByMultiKueue delegates the TrainJob to MultiKueue. This controller ignores it.
+	// ManagedByMultiKueue delegates the TrainJob to MultiKueue. This controller ignores such TrainJobs.
 	ManagedByMultiKueue = "kueue.x-k8s.io/multikueue"
 )
 
@@ -14,14 +14,14 @@ const (
 	// TrainJob it runs.
 	LabelAncestorStep = "trainer.kubeflow.org/trainjob-ancestor-step"
 
-	// LabelTrainJobName holds the TrainJob's name on every object that the controller creates. The
-	// ConfigMap watch selects on it.
+	// LabelTrainJobName holds the TrainJob's name on every object that the controller creates. The ConfigMap
+	// informer uses it as a label selector.
 	LabelTrainJobName = "trainer.kubeflow.org/trainjob-name"
 
-	// LabelPreflight marks pods that have the ContainerPreflight init container, and their JobSet.
+	// LabelPreflight is set on pods that have the ContainerPreflight init container, and on their JobSet.
 	LabelPreflight = "trainer.kubeflow.org/preflight"
 
-	// LabelFramework names a runtime's framework, such as "torch", for users and SDKs. The controller does
+	// LabelFramework identifies a runtime's framework, such as "torch", for users and SDKs. The controller does
 	// not interpret it.
 	LabelFramework = "trainer.kubeflow.org/framework"
 
@@ -35,23 +35,23 @@ const (
 	AnnotationPatchesHash = "trainer.kubeflow.org/runtime-patches-hash"
 
 	// AnnotationTemplateGeneration is the pod template annotation that records the JobSet's generation when an entry was
-	// last removed from the template. A Job with a different value predates the removal.
+	// last removed from the template. A Job with a different value was created before the removal and is outdated.
 	AnnotationTemplateGeneration = "trainer.kubeflow.org/template-generation"
 
-	// AnnotationFirstRank is the pod annotation that holds the lowest node rank in the pod's replicated job. It defaults
-	// to 0 in a replicated job named "node", except for MPI.
+	// AnnotationFirstRank is the pod annotation that holds the lowest node rank in the pod's replicated job. If it
+	// is absent from a non-MPI replicated job named "node", the lowest rank is 0.
 	AnnotationFirstRank = "trainer.kubeflow.org/first-rank"
 
 	// AnnotationNodesPerReplica is the pod annotation that holds the number of training pods per Job. It is set if the
 	// replicated job has multiple replicas. A pod's rank is firstRank + jobIndex*nodesPerReplica + completionIndex.
 	AnnotationNodesPerReplica = "trainer.kubeflow.org/nodes-per-replica"
 
-	// AnnotationOmittedJobs is the JobSet annotation that lists the runtime's replicated jobs that were omitted. The
-	// status reports them as succeeded, because Kueue expects every replicated job of the runtime.
+	// AnnotationOmittedJobs is the JobSet annotation that lists the runtime's replicated jobs that were omitted from the
+	// JobSet. They are reported as succeeded, because Kueue expects a status for every replicated job in the runtime.
 	AnnotationOmittedJobs = "trainer.kubeflow.org/omitted-jobs"
 
-	// AnnotationProgress marks a JobSet whose pods report progress to the controller, which maintains a CA
-	// bundle ConfigMap for them.
+	// AnnotationProgress marks a JobSet whose pods report progress to the controller. The controller maintains a
+	// CA bundle ConfigMap for these pods.
 	AnnotationProgress = "trainer.kubeflow.org/reports-progress"
 )
 
@@ -62,12 +62,12 @@ const (
 	// security context, and the pods are not scheduled to Kubernetes nodes that failed preflight.
 	AnnotationPreflightInherit = "preflight.trainer.kubeflow.org/inherit"
 
-	// LabelQuarantined marks a faulty Kubernetes node. Its value is the expiry, in Unix seconds.
+	// LabelQuarantined marks a faulty Kubernetes node. Its value is the expiration time, in Unix seconds.
 	LabelQuarantined = "preflight.trainer.kubeflow.org/quarantined"
 	// LabelQuarantinedBy is the label on a quarantined node that holds the namespace of the pod that reported the fault.
 	LabelQuarantinedBy = "preflight.trainer.kubeflow.org/quarantined-by"
 	// LabelExcludedFormat is the format of the label that excludes a Kubernetes node for a single TrainJob,
-	// identified by UID. Its value is the expiry, in Unix seconds.
+	// identified by UID. Its value is the expiration time, in Unix seconds.
 	LabelExcludedFormat = "preflight.trainer.kubeflow.org/trainjob-%s-excluded"
 )
 
@@ -79,15 +79,14 @@ const (
 	ManagerKueue = "kueue.x-k8s.io/manager"
 )
 
-// Values of LabelAncestorStep, which are also the names of the main container of
-// the two initializer steps.
+// Values of LabelAncestorStep. Each initializer's main container has the same name as its step.
 const (
 	StepTrainer            = "trainer"
 	StepDatasetInitializer = "dataset-initializer"
 	StepModelInitializer   = "model-initializer"
 )
 
-// Names of main containers.
+// Well-known container names.
 const (
 	// ContainerNode is the main container of the trainer job.
 	ContainerNode = "node"
