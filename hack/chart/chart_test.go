@@ -321,7 +321,7 @@ func TestAllComponents(t *testing.T) {
 		t.Fatal(err)
 	}
 	if size := base64.StdEncoding.EncodedLen(compressed.Len()); size > 900_000 {
-		t.Errorf("got a release of %d bytes, want at most 900000", size)
+		t.Errorf("got release size %d bytes, want at most 900000", size)
 	}
 }
 
@@ -344,7 +344,7 @@ func TestSubchart(t *testing.T) {
 	expectEqualObjects(t, template{values: allComponents}.objects(t), template{chart: newParentChart(t), values: values}.objects(t))
 }
 
-// Helm 4 ignores null in a parent chart's values.yaml, so a parent chart cannot unset the IDs that way.
+// Helm 4 ignores null in a parent chart's values.yaml, so a parent chart cannot use null to unset the user and group IDs.
 func TestSubchartOnOpenShift(t *testing.T) {
 	parent := newParentChart(t)
 	enabled := map[string]any{"enabled": true}

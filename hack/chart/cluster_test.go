@@ -235,7 +235,7 @@ func TestHelmLifecycle(t *testing.T) {
 	expectRuntimes(1)
 	example := regexp.MustCompile(`(?s)<<EOF\n(.*?)EOF\n`).FindStringSubmatch(notes)
 	if example == nil {
-		t.Fatalf("the notes contain no example TrainJob:\n%s", notes)
+		t.Fatalf("expected NOTES.txt to contain an example TrainJob, got:\n%s", notes)
 	}
 	c.runWithInput(t, example[1], "kubectl apply -f -")
 
@@ -262,7 +262,7 @@ func TestHelmTemplate(t *testing.T) {
 		"registry.example.com/trainjob-controller:"+loadChart(t, chartDir).Metadata.AppVersion)
 	c.run(t, "kubectl get clustertrainingruntime torch-distributed")
 
-	// The webhook skips only the chart's runtimes, so they can be updated while it is unavailable.
+	// Only the chart's runtimes are exempt from the webhook, so they can be updated while the webhook is unavailable.
 	c.expectWebhookEnforced(t, customRuntime)
 	c.run(t, `kubectl patch clustertrainingruntime plain --type=merge -p {"spec":{"runPolicy":{"ttlSecondsAfterFinished":3600}}}`)
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // kustomize builds a kustomization and returns the resulting YAML. The kustomization is placed in a
-// subdirectory of an in-memory copy of artifacts, so it refers to other directories as ../deploy and so on.
+// subdirectory of an in-memory copy of artifacts, so it must use relative paths such as ../deploy.
 func kustomize(artifacts, kustomization string) ([]byte, error) {
 	files := filesys.MakeFsInMemory()
 	err := fs.WalkDir(os.DirFS(artifacts), ".", func(name string, entry fs.DirEntry, err error) error {

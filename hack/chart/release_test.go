@@ -38,7 +38,7 @@ func TestRelease(t *testing.T) {
 		want := template{values: "image: {repository: registry.example.com/trainjob-controller, tag: v1.2.3}"}.objects(t)
 		expectEqualObjects(t, want, template{chart: packaged}.objects(t))
 		if _, err := (template{chart: packaged, values: "replicaCount: two"}).run(t); err == nil {
-			t.Error("invalid values were accepted, want the archive to include the schema")
+			t.Error("expected the packaged chart's schema to reject invalid values")
 		}
 	})
 	t.Run("install.yaml", func(t *testing.T) {
@@ -46,7 +46,7 @@ func TestRelease(t *testing.T) {
 		expectEqualObjects(t, buildKustomization(t, "resources: [../deploy/overlays/ha]\n"+patchController(
 			"{op: replace, path: /spec/template/spec/containers/0/image, value: 'registry.example.com/trainjob-controller:v1.2.3'}")), got)
 		if got["Namespace "+defaultNamespace] == nil {
-			t.Error("the Namespace is missing")
+			t.Error("expected install.yaml to contain the Namespace")
 		}
 	})
 	t.Run("runtimes.yaml", func(t *testing.T) {

@@ -181,8 +181,8 @@ func unpack(t *testing.T, data []byte, dir string) {
 	}
 }
 
-// TestCompileIsReproducible builds the controller twice. The second build uses a copy outside the Git
-// repository, and Go settings that would change the binary or break the build.
+// TestCompileIsReproducible builds the controller twice. The second build uses a copy of the source outside the Git
+// repository, with Go settings that would change the binary or break the build if they were not overridden.
 func TestCompileIsReproducible(t *testing.T) {
 	source, err := filepath.Abs(filepath.Join("..", ".."))
 	if err != nil {
@@ -213,7 +213,7 @@ func TestCompileIsReproducible(t *testing.T) {
 			t.Fatal(err)
 		}
 		if size := len(data); size > 40_000_000 {
-			t.Errorf("got a binary of %d bytes, want at most 40 MB", size)
+			t.Errorf("got binary size %d bytes, want at most 40 MB", size)
 		}
 		sums = append(sums, sha256.Sum256(data))
 	}
@@ -240,7 +240,7 @@ func TestControllerImage(t *testing.T) {
 	}
 	data, digest := packAndRead(t, o, binaries)
 	if limit := 20_000_000 * len(o.platforms); len(data) > limit {
-		t.Errorf("got an image of %d bytes, want at most %d", len(data), limit)
+		t.Errorf("got image size %d bytes, want at most %d", len(data), limit)
 	}
 	dir := t.TempDir()
 	unpack(t, data, dir)
@@ -276,7 +276,7 @@ func TestControllerImage(t *testing.T) {
 		ran = true
 	}
 	if !ran && runtime.GOOS == "linux" {
-		t.Errorf("no image for %s/%s in %+v", runtime.GOOS, runtime.GOARCH, manifest.Manifests)
+		t.Errorf("expected an image for %s/%s, got manifests %+v", runtime.GOOS, runtime.GOARCH, manifest.Manifests)
 	}
 }
 

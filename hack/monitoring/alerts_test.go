@@ -16,7 +16,7 @@ import (
 )
 
 // alertCases has a test case for each alert. Input series use promtool's notation, with one value per
-// minute. J is short for the job label, and a leading C is short for the prefix trainjob_controller_.
+// minute. The placeholder J expands to the job label, and a leading C expands to the prefix trainjob_controller_.
 var alertCases = map[string]struct {
 	quiet, fires string            // input series that must not trigger and must trigger the alert, respectively
 	summary      string            // expected summary when the alert fires

@@ -90,7 +90,7 @@ func TestDashboardLayout(t *testing.T) {
 	}
 	for _, p := range d.Panels {
 		if ids[p.ID] || titles[p.Title] || p.Title == "" {
-			t.Errorf("panel %d %q: duplicate ID, or duplicate or empty title", p.ID, p.Title)
+			t.Errorf("panel %d (%q) must have a unique ID and a unique, non-empty title", p.ID, p.Title)
 		}
 		ids[p.ID], titles[p.Title] = true, true
 		if p.Type == "timeseries" && len(p.Targets) == 0 {
@@ -233,8 +233,8 @@ func TestCatalogCheck(t *testing.T) {
 		"syntax error":           {`sum(`, []string{"1:5: parse error: unclosed left parenthesis"}},
 		"unknown metric":         {`gone{job="x"}`, []string{"metric gone does not exist"}},
 		"unknown label":          {`up{job="x",queue="a"}`, []string{"metric up has no label queue"}},
-		"unknown grouping label": {`sum by (queue) (up{job="x"})`, []string{`by queue: no metric in up{job="x"} has this label`}},
-		"no job selector":        {`up`, []string{"up: must select the job label to exclude other targets"}},
+		"unknown grouping label": {`sum by (queue) (up{job="x"})`, []string{`grouping label queue not found on any metric in up{job="x"}`}},
+		"no job selector":        {`up`, []string{"selector up must match on the job label to exclude other targets"}},
 		"counter without rate":   {`done_total{job="x"}`, []string{counterWithoutRate}},
 		"new series":             {`sum(done_total{job="x"} unless done_total{job="x"} offset 5m)`, nil},
 		"unless another series":  {`done_total{job="x"} unless done_total{job="y"} offset 5m`, []string{counterWithoutRate, counterWithoutRate}},
@@ -269,6 +269,6 @@ func TestDashboardQueryEvaluation(t *testing.T) {
 		}
 	}
 	if samples == 0 {
-		t.Error("no query returned a sample")
+		t.Error("expected at least one query to return samples")
 	}
 }

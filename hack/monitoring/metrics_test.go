@@ -92,7 +92,7 @@ func (c catalog) check(query string) []string {
 			known := c.labelsForExpr(n.Expr)
 			for _, label := range n.Grouping {
 				if !known[label] {
-					problems = append(problems, fmt.Sprintf("by %s: no metric in %s has this label", label, n.Expr))
+					problems = append(problems, fmt.Sprintf("grouping label %s not found on any metric in %s", label, n.Expr))
 				}
 			}
 		}
@@ -108,7 +108,7 @@ func (c catalog) checkSelector(selector *parser.VectorSelector, path []parser.No
 	}
 	var problems []string
 	if !slices.ContainsFunc(selector.LabelMatchers, func(m *labels.Matcher) bool { return m.Name == "job" }) {
-		problems = append(problems, fmt.Sprintf("%s: must select the job label to exclude other targets", selector))
+		problems = append(problems, fmt.Sprintf("selector %s must match on the job label to exclude other targets", selector))
 	}
 	for _, matcher := range selector.LabelMatchers {
 		if matcher.Name != labels.MetricName && !known.labels[matcher.Name] {

@@ -171,7 +171,7 @@ const maxNameAttempts = 100
 
 var numericSuffixRegexp = regexp.MustCompile(`^(.+)-([0-9]{1,3})$`)
 
-// nextName returns the nth name in the sequence that starts with name. For n=2, job becomes job-2 and job-7 becomes job-8.
+// nextName returns the nth name in the sequence that starts with name. For n=2, "foo" yields "foo-2" and "foo-7" yields "foo-8".
 func nextName(name string, n int) string {
 	if parts := numericSuffixRegexp.FindStringSubmatch(name); parts != nil {
 		if last, err := strconv.Atoi(parts[2]); err == nil {

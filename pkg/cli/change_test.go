@@ -25,7 +25,7 @@ func TestRerunGeneratedFields(t *testing.T) {
 	job, _ := copyForRerun(old, nil)
 	switch {
 	case job.Name != "" || job.UID != "" || job.ResourceVersion != "" || len(job.OwnerReferences)+len(job.Finalizers) > 0:
-		t.Errorf("server-set metadata was copied: %+v", job.ObjectMeta)
+		t.Errorf("server-populated metadata was copied: %+v", job.ObjectMeta)
 	case job.Status.State != "" || len(job.Status.Conditions) > 0:
 		t.Errorf("status was copied: %+v", job.Status)
 	case job.Spec.Suspend != nil:

@@ -82,7 +82,7 @@ func TestRun(t *testing.T) {
 				"PREFLIGHT_TERMINATION_LOG="+termination, "PREFLIGHT_REPORT_FILE="+file)
 			var log bytes.Buffer
 			if code := Main(append([]string{"run"}, tc.args...), env, &log, &log); code != tc.exitCode || !strings.Contains(log.String(), tc.log) {
-				t.Errorf("got exit code %d, want %d and a log with %q:\n%s", code, tc.exitCode, tc.log, &log)
+				t.Errorf("got exit code %d, want %d and log output containing %q:\n%s", code, tc.exitCode, tc.log, &log)
 			}
 			for _, path := range []string{termination, file} {
 				r := readReport(t, path)
@@ -124,7 +124,7 @@ func TestSignal(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != report.ExitSignal {
-		t.Errorf("got %v, want exit code 143", err)
+		t.Errorf("Wait() = %v, want exit code 143", err)
 	}
 	r := readReport(t, termination)
 	if r.Outcome != report.Skipped || r.Reason != report.ReasonTerminated || r.Scope != "" || r.Checks[0].Status != report.StatusSkipped {
@@ -143,10 +143,10 @@ func TestInstall(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), filepath.Join(dir, "preflight"), "version")
 	cmd.Env = []string{runAsBinary + "=1"}
 	if got, err := cmd.Output(); err != nil || string(got) != "preflight version v0.0.0\n" {
-		t.Errorf("installed binary returned error %v and output %q, want its version", err, got)
+		t.Errorf("running the installed binary: got error %v and output %q, want the version string", err, got)
 	}
 	if code := Main([]string{"install", "--dest=" + filepath.Join(dir, "none")}, nil, &out, &out); code != report.ExitStop {
-		t.Errorf("missing directory: got exit code %d, want 30", code)
+		t.Errorf("got exit code %d for a nonexistent --dest directory, want 30", code)
 	}
 }
 

@@ -93,7 +93,7 @@ func (r *logChecker) checkCall(call *ast.CallExpr) {
 	shape, known := logCalls[selector.Sel.Name]
 	if !known {
 		if regexp.MustCompile("^(Info|Warning|Error|Fatal|Exit)").MatchString(selector.Sel.Name) {
-			r.errorf(call, "%s is unstructured: use Info or Error with keys", selector.Sel.Name)
+			r.errorf(call, "%s is unstructured: use Info or Error with key/value pairs", selector.Sel.Name)
 		}
 		return
 	}
@@ -203,7 +203,7 @@ func TestLogChecker(t *testing.T) {
 			code: `logger.Error(err, "It failed.")`,
 			want: `message "It failed." must be capitalized, must not end with a period, and must not contain %`,
 		},
-		"format string":      {code: `klog.Infof("%d", 1)`, want: "Infof is unstructured: use Info or Error with keys"},
+		"format string":      {code: `klog.Infof("%d", 1)`, want: "Infof is unstructured: use Info or Error with key/value pairs"},
 		"misnamed variable":  {code: `l := klog.FromContext(ctx)`, want: "logger variable must be named logger"},
 		"misnamed parameter": {code: `func(l klog.Logger) {}(x)`, want: "logger must be named logger, not l"},
 	}

@@ -30,7 +30,7 @@ import (
 	"github.com/trainjob/controller/pkg/webhook/cert"
 )
 
-// Names of objects in artifacts/. The RBAC rules grant access to some of them by name.
+// These names must match the manifests in artifacts/. The RBAC rules refer to some of them in resourceNames.
 const (
 	defaultNamespace = "trainjob-system"
 	webhookService   = name + "-webhook"
@@ -129,21 +129,23 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	fs.StringVar(&o.WatchNamespace, "watch-namespace", o.WatchNamespace,
 		"Namespace to restrict the controller to. Defaults to all namespaces. Must be the same on all replicas.")
 	fs.StringSliceVar(&o.ExternalRuntimeKinds, "external-runtime-kinds", o.ExternalRuntimeKinds,
-		"Comma-separated kinds of external runtimes, such as SlurmRuntime.slurm.example.com. "+
+		"Comma-separated list of external runtime kinds, such as SlurmRuntime.slurm.example.com. "+
 			"The controller snapshots these runtimes and delegates their TrainJobs to an external controller.")
 	fs.StringVar(&o.ActiveDeadlineFrom, "active-deadline-from", o.ActiveDeadlineFrom,
-		"Start time for activeDeadlineSeconds. One of: creation (includes time spent suspended), resume (restarts on "+
+		"Start time for activeDeadlineSeconds. One of: creation (includes time spent suspended), resume (the timer is reset on "+
 			"each resume). Must be the same on all replicas.")
 	fs.BoolVar(&o.ForceDeletePods, "force-delete-pods-on-unreachable-nodes", o.ForceDeletePods,
-		"Force delete a TrainJob's terminating pods on unreachable nodes, so that it can restart. A pod on a partitioned node "+
-			"may keep running and writing to storage. Requires the RBAC in artifacts/rbac/force-delete-pods; see docs/tasks/recovery.md.")
+		"Force delete a TrainJob's terminating pods on unreachable nodes, so that the TrainJob can restart. A pod on a partitioned node "+
+			"may keep running and writing to storage. Requires the RBAC rules in artifacts/rbac/force-delete-pods. "+
+			"See docs/tasks/recovery.md.")
 	fs.DurationVar(&o.PreflightQuarantine, "preflight-quarantine", o.PreflightQuarantine,
-		"The duration for which a node is quarantined after it fails a preflight check because of a node fault, such as 24h. "+
+		"The duration, such as 24h, for which a node is quarantined after it fails a preflight check because of a node fault. "+
 			"If set, rescheduled pods also avoid the node that failed the check. Set to 0 to disable both features. "+
 			"Requires permission to list and patch nodes. See docs/admin/preflight.md.")
 
 	fs = sections.FlagSet("serving")
-	fs.StringVar(&o.BindAddress, "bind-address", o.BindAddress, "Address (host:port) for /healthz, /readyz and /metrics, or 0 to disable them.")
+	fs.StringVar(&o.BindAddress, "bind-address", o.BindAddress,
+		"Address (host:port) on which to serve /healthz, /readyz and /metrics. Set to 0 to disable these endpoints.")
 	fs.BoolVar(&o.Profiling, "profiling", o.Profiling, "Serve /debug/pprof on --bind-address, without authentication.")
 
 	fs = sections.FlagSet("webhook")
@@ -151,26 +153,27 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 		"Serve the admission webhooks. If disabled, validation errors are reported in the TrainJob status instead of at admission.")
 	fs.StringVar(&o.Webhook.BindAddress, "webhook-bind-address", o.Webhook.BindAddress, "Address (host:port) for the webhooks.")
 	fs.StringVar(&o.Webhook.CertDir, "webhook-cert-dir", o.Webhook.CertDir,
-		"Directory with tls.crt, tls.key and optionally ca.crt, for example from cert-manager. The files are reloaded when they change. "+
-			"By default, the controller manages its own CA and certificates.")
+		"Directory containing tls.crt, tls.key and optionally ca.crt, for example from cert-manager. "+
+			"The files are reloaded when they change. By default, the controller manages its own CA and certificates.")
 	fs.StringVar(&o.Webhook.Namespace, "webhook-namespace", o.Webhook.Namespace,
 		"Namespace of the controller's Services and CA Secret. Defaults to the pod's namespace, or "+defaultNamespace+" outside a cluster.")
 	fs.StringSliceVar(&o.Webhook.ExtraSANs, "webhook-extra-sans", o.Webhook.ExtraSANs,
-		"Additional DNS names and IP addresses for the generated certificate, for webhook configurations that use a URL.")
+		"Additional DNS names and IP addresses for the generated certificate. Use this if the webhook configurations specify a URL.")
 	fs.DurationVar(&o.Webhook.CertLifetime, "webhook-cert-lifetime", o.Webhook.CertLifetime,
 		"Lifetime of the generated serving certificate, from 10s to 8760h. It is renewed after two thirds of its lifetime.")
 	fs.DurationVar(&o.Webhook.ShutdownDelay, "webhook-shutdown-delay", o.Webhook.ShutdownDelay,
-		"How long to keep serving webhooks after SIGTERM, so that the pod can be removed from the Service first.")
+		"How long to keep serving webhooks after SIGTERM, so that the pod can be removed from the Service endpoints first.")
 
 	fs = sections.FlagSet("progress")
 	fs.BoolVar(&o.Progress.Enabled, "progress-server", o.Progress.Enabled,
-		"Accept progress reports from training pods. Requires --webhook and the RBAC in artifacts/rbac/progress; "+
-			"see docs/tasks/progress.md. Must be the same on all replicas.")
+		"Accept progress reports from training pods. Requires --webhook and the RBAC rules in artifacts/rbac/progress. "+
+			"See docs/tasks/progress.md. Must be the same on all replicas.")
 	fs.StringVar(&o.Progress.BindAddress, "progress-bind-address", o.Progress.BindAddress, "Address (host:port) for the progress server.")
 	fs.StringVar(&o.Progress.URL, "progress-url", o.Progress.URL,
 		"URL that the pods of new TrainJobs use to reach the progress server. Defaults to https://"+progressService+".NAMESPACE.svc.")
 	fs.DurationVar(&o.Progress.Interval, "progress-interval", o.Progress.Interval,
-		"Minimum interval between writes of a TrainJob's progress, at least 1s. The first and last reports are written immediately.")
+		"Minimum interval between progress updates to a TrainJob's status. Must be at least 1s. "+
+			"The first and last reports are written immediately.")
 
 	configoptions.BindLeaderElectionFlags(&o.LeaderElection, sections.FlagSet("leader election"))
 

@@ -127,7 +127,7 @@ func (s *servers) startProgress(ctx context.Context) error {
 	return nil
 }
 
-// startHealth serves the health checks, the metrics and, if enabled, the profiles.
+// startHealth serves the health, metrics and, if enabled, pprof endpoints.
 func (s *servers) startHealth(ctx context.Context, liveness, readiness healthChecks) (err error) {
 	if s.BindAddress == "0" {
 		return nil

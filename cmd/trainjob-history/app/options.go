@@ -74,7 +74,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	fs = sections.FlagSet("storage")
 	o.addDatabaseFlag(fs)
 	fs.DurationVar(&o.RetentionPeriod, "retention-period", o.RetentionPeriod,
-		"How long to retain the history of a deleted TrainJob. 0 means forever.")
+		"How long to retain the history of a deleted TrainJob. Set to 0 to retain it indefinitely.")
 	fs.Var(&o.RetentionSize, "retention-size",
 		"Maximum size of the stored history, such as 2Gi. 0 means no limit. "+
 			"The largest namespaces are purged first. The summaries of existing TrainJobs are always retained.")
@@ -100,7 +100,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 			"Enables TLS and authentication with bearer tokens and client certificates. "+
 			"Users can read the history of the namespaces in which they can get TrainJobs.")
 	fs.StringVar(&o.Proxy.CAFile, "requestheader-client-ca-file", o.Proxy.CAFile,
-		"PEM-encoded CA bundle that verifies the client certificate of an authenticating front proxy. "+
+		"Path to a PEM-encoded CA bundle used to verify the client certificate of an authenticating front proxy. "+
 			"If unset, the user and group headers are ignored.")
 	fs.StringSliceVar(&o.Proxy.Names, "requestheader-allowed-names", o.Proxy.Names,
 		"Comma-separated list of common names that are allowed in the front proxy's client certificate. If empty, any name is allowed.")
@@ -118,7 +118,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 func (o *Options) addDatabaseFlag(fs *pflag.FlagSet) {
 	fs.StringVar(&o.Database, "database", o.Database,
 		"Path to a SQLite file on a local disk, or a PostgreSQL URL such as postgres://user@host/name. "+
-			"Multiple replicas require PostgreSQL. Set its password with the PGPASSWORD or PGPASSFILE environment variable.")
+			"Multiple replicas require PostgreSQL. Set the password with the PGPASSWORD or PGPASSFILE environment variable.")
 }
 
 // Validate returns an error that lists all invalid options.

@@ -44,13 +44,13 @@ func serveWeb(ctx context.Context, o *Options, handler http.Handler) (stop func(
 		if _, err := pair.get(nil); err != nil {
 			return nil, fmt.Errorf("failed to load the serving certificate from --web-cert-dir: %w", err)
 		}
-		// Client certificates are optional. They are verified by the delegating package.
+		// Client certificates are optional. They are verified later, by delegated authentication.
 		server.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: pair.get, ClientAuth: tls.RequestClientCert}
 	}
 	return serve(ctx, "web-bind-address", server, webConnectionMemory)
 }
 
-// serve runs s until stop is called. flag is the name of the address flag, for error messages.
+// serve runs s until stop is called. flag is the name of the address flag and is used in error messages.
 func serve(ctx context.Context, flag string, s *http.Server, connectionMemory int) (stop func(), err error) {
 	s.ReadTimeout, s.WriteTimeout, s.IdleTimeout, s.MaxHeaderBytes = 10*time.Second, time.Minute, 2*time.Minute, 1<<16
 	server, err := httpserver.Start(ctx, s, httpserver.Options{ShutdownTimeout: 5 * time.Second, ConnectionMemory: connectionMemory})

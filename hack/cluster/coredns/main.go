@@ -1,5 +1,5 @@
-// Command coredns is CoreDNS with only the plugins that the cluster with real nodes needs, which makes it
-// four times faster to build.
+// Command coredns is a minimal build of CoreDNS for the test cluster that runs real kubelets. Omitting the
+// unused plugins makes it four times faster to build.
 package main
 
 import (

@@ -11,7 +11,7 @@ import (
 	"gonum.org/v1/plot/vg"
 )
 
-// chart describes one image.
+// chart holds the labels and data of a single plot.
 type chart struct {
 	title, x, y string
 	cumulative  bool

@@ -22,7 +22,7 @@ var guides = map[string]string{
 // ciRunnerPrefix marks a command that is run by .ci/run rather than by a test.
 const ciRunnerPrefix = "by CI: "
 
-// commands maps the prefix of each command on the other pages to the test that runs it.
+// commands maps the prefix of each command outside the tutorials to the test that runs it.
 var commands = map[string]string{
 	"make demo":       "test/demo.TestLocalControlPlaneCommands",
 	"make test":       ciRunnerPrefix + "make test",
@@ -138,7 +138,7 @@ func checkRunner(t *testing.T, runner string) {
 	t.Helper()
 	if command, found := strings.CutPrefix(runner, ciRunnerPrefix); found {
 		if script, err := os.ReadFile(filepath.Join(root, ".ci", "run")); err != nil || !strings.Contains(string(script), command) {
-			t.Errorf(".ci/run does not run %q (%v)", command, err)
+			t.Errorf("expected .ci/run to contain %q (read error: %v)", command, err)
 		}
 		return
 	}

@@ -23,7 +23,7 @@ func TestReferencedTests(t *testing.T) {
 		all := anyTestName.FindAllString(strings.ReplaceAll(text, "TestName", ""), -1)
 		if !strings.HasPrefix(page, "development/") {
 			if len(all) > 0 {
-				t.Errorf("%s names the tests %v: test names belong in docs/development", page, all)
+				t.Errorf("%s refers to tests %v: test names are allowed only in docs/development", page, all)
 			}
 			continue
 		}
@@ -83,7 +83,7 @@ func docPages(t *testing.T) []string {
 	t.Helper()
 	pages, err := filepath.Glob(filepath.Join(root, "docs", "*", "*.md"))
 	if err != nil || len(pages) == 0 {
-		t.Fatalf("found no documentation pages: %v", err)
+		t.Fatalf("failed to find any documentation pages: %v", err)
 	}
 	return append(pages, filepath.Join(root, "docs", "README.md"))
 }
