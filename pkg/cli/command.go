@@ -80,7 +80,7 @@ and reports any permissions that you are missing.`,
 	cmd.SetErr(streams.ErrOut)
 	o.config.AddFlags(cmd.PersistentFlags())
 	cmd.PersistentFlags().StringVar(&o.deadlineFrom, "active-deadline-from", string(trainjob.FromCreation),
-		"When activeDeadlineSeconds starts counting. One of: (creation, resume). Must match the controller's flag of the same name.")
+		"Start time for activeDeadlineSeconds. One of: (creation, resume). Must match the value set on the controller.")
 	cmd.AddCommand(newListCommand(o), newStatusCommand(o), newWatchCommand(o), newRenderCommand(o), newWhereCommand(o), newLogsCommand(o),
 		newSuspendCommand(o), newResumeCommand(o), newRerunCommand(o), newTimelineCommand(o), newHistoryCommand(o),
 		newRestoreCommand(o), newVersionCommand(o))

@@ -78,7 +78,7 @@ func (o *historyOptions) transportConfig() (*transport.Config, error) {
 	return config, nil
 }
 
-// get decodes a response from the history server's API.
+// get sends a GET request to the history server and decodes the response.
 func (c *historyClient) get(ctx context.Context, into any, query url.Values, path ...string) error {
 	address := c.base.JoinPath(append([]string{"api", "v1"}, path...)...)
 	address.RawQuery = query.Encode()

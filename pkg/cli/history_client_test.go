@@ -16,8 +16,8 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 )
 
-// runHistory runs the history command against server, with a kubeconfig that has a token and does not verify the
-// API server's certificate. It returns the exit code and the combined output.
+// runHistory runs the history command against server, using a kubeconfig that sets a bearer token and
+// insecure-skip-tls-verify. It returns the exit code and the combined output.
 func runHistory(t *testing.T, server *httptest.Server, args ...string) (int, string) {
 	t.Helper()
 	kubeconfig, ca := filepath.Join(t.TempDir(), "kubeconfig"), filepath.Join(t.TempDir(), "ca.crt")
@@ -106,7 +106,7 @@ func TestHistoryControlCharacters(t *testing.T) {
 			}))
 			defer server.Close()
 			if _, out := runHistory(t, server, tc.args...); !strings.Contains(out, "bert") || strings.ContainsAny(out, control) {
-				t.Errorf("got output %q, want bert without control characters", out)
+				t.Errorf("got output %q, want it to contain \"bert\" and no control characters", out)
 			}
 		})
 	}

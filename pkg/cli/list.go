@@ -51,7 +51,7 @@ func (s *selection) command(cmd *cobra.Command, run func(context.Context, *clust
 	return cmd
 }
 
-// read returns the statuses of the selected TrainJobs, based on the TrainJobs and their pods.
+// read fetches the selected TrainJobs and their pods, and returns the status of each TrainJob.
 func (s *selection) read(ctx context.Context, c *cluster) (statuses []*inspect.Status, err error) {
 	var jobs []trainer.TrainJob
 	if len(s.names) == 0 {
@@ -159,7 +159,7 @@ func getReasonAndMessage(s *inspect.Status) (reason, message string) {
 	return s.Reason, ""
 }
 
-// formatPodCounts counts the pods of a TrainJob that have not been replaced, as in "3/4 ready, 1 succeeded".
+// formatPodCounts summarizes a TrainJob's current pods by state, for example "3/4 ready, 1 succeeded".
 func formatPodCounts(s *inspect.Status) string {
 	states, ready := map[string]int{}, 0
 	for _, pod := range s.Pods {

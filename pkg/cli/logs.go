@@ -139,7 +139,7 @@ func (l *logOptions) explainNoLogs(job *trainer.TrainJob, pods []*corev1.Pod) er
 	return fmt.Errorf(`TrainJob %s/%s has no started containers: run "kubectl trainjob status %[2]s" for details`, job.Namespace, job.Name)
 }
 
-// selectPods returns the pods that the flags select, ordered by rank.
+// selectPods returns the pods that match the flags, sorted by rank.
 func (l *logOptions) selectPods(all []corev1.Pod, ranks inspect.Ranks) []*corev1.Pod {
 	pods := inspect.ByRank(all)
 	onlyTraining := !l.all && slices.ContainsFunc(pods, isTrainingPod)
@@ -184,7 +184,7 @@ func (l *logOptions) print(ctx context.Context, c *cluster, pod, container, pref
 		options.SinceSeconds = &n
 	}
 	var stream io.ReadCloser
-	// While following, retry if the kubelet is temporarily unreachable.
+	// With --follow, retry if the kubelet is temporarily unreachable.
 	retriable := func(err error) bool { return l.follow && apierrors.IsInternalError(err) }
 	err := retry.OnError(wait.Backoff{Duration: time.Second, Steps: 10}, retriable, func() (err error) {
 		stream, err = c.core.CoreV1().Pods(c.namespace).GetLogs(pod, options).Stream(ctx)

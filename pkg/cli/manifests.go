@@ -136,6 +136,6 @@ func (m *manifests) runtime(id objectID) (*runtimesnapshot.Runtime, error) {
 		defined = append(defined, other.String())
 	}
 	slices.Sort(defined)
-	return nil, fmt.Errorf("%s not found in the given files (found: %s): correct spec.runtimeRef or add its file with -f",
+	return nil, fmt.Errorf("%s not found in the given files (found: %s): fix spec.runtimeRef or pass the runtime manifest with -f",
 		id, strings.Join(defined, ", "))
 }

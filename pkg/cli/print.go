@@ -36,7 +36,7 @@ func printAs(out io.Writer, format string, data any, text func(io.Writer) error)
 	if err != nil {
 		return err
 	}
-	// JSON allows these control characters in strings. Escape them so that writer does not alter the data.
+	// json.Marshal does not escape C1 control characters. Escape them here so that the output writer does not strip them.
 	raw = c1ControlRegexp.ReplaceAllFunc(raw, func(c []byte) []byte { return fmt.Appendf(nil, `\u%04x`, []rune(string(c))[0]) })
 	return printer.PrintObj(&runtime.Unknown{Raw: raw, ContentType: runtime.ContentTypeJSON}, out)
 }
@@ -80,7 +80,7 @@ func textIf(cond bool, text string) string {
 
 func valueOrDash(text string) string { return cmp.Or(text, "-") }
 
-// pluralize formats a count and a regular noun.
+// pluralize returns the count followed by the noun, with an "s" appended unless the count is 1.
 func pluralize(n int, noun string) string {
 	return fmt.Sprintf("%d %s%s", n, noun, textIf(n != 1, "s"))
 }

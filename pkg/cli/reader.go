@@ -74,7 +74,7 @@ func (c *cluster) follow(ctx context.Context, warnings io.Writer, step func(cont
 	}
 }
 
-// list returns the selected objects in no particular order. resource is used as a cache key and must be unique per client.
+// list returns the selected objects in no particular order. resource is the cache key, so it must uniquely identify the client.
 func list[T any, L runtime.Object](ctx context.Context, c *cluster, resource string, client listWatcher[L], opts metav1.ListOptions) ([]T, error) {
 	s := &source{}
 	if c.changed != nil {

@@ -48,7 +48,7 @@ validation is not performed.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case diff && output != "yaml":
-				return fmt.Errorf("--output=%s cannot be used with --diff, which compares YAML", output)
+				return fmt.Errorf("--output=%s cannot be used with --diff: only YAML output is supported", output)
 			case diff && len(files) > 0:
 				return errors.New("--diff cannot be used with -f: specify the name of an existing TrainJob")
 			case len(files) > 0 && len(args) == 0:
@@ -163,7 +163,7 @@ func (o *options) renderFiles(ctx context.Context, files []string, output string
 	return err
 }
 
-// snapshot reads a TrainJob and returns its snapshot, or the expected snapshot if it has not been created yet.
+// snapshot reads a TrainJob and returns its snapshot, or a snapshot of the current runtime if none has been created yet.
 func (c *cluster) snapshot(ctx context.Context, name string) (o *inspect.Objects, snapshot *runtimesnapshot.Runtime, err error) {
 	switch o, err = c.getObjects(ctx, name); {
 	case err != nil:
@@ -178,7 +178,7 @@ func (c *cluster) snapshot(ctx context.Context, name string) (o *inspect.Objects
 	return o, snapshot, err
 }
 
-// toSnapshot round-trips a runtime through a snapshot, which applies the defaults.
+// toSnapshot encodes a runtime as a snapshot and decodes it again in order to apply defaults.
 func toSnapshot(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) (*runtimesnapshot.Runtime, error) {
 	cm, err := runtimesnapshot.Encode(job, runtime)
 	if err != nil {

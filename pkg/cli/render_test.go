@@ -97,7 +97,7 @@ func TestRenderFiles(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			out, warnings, err := runRender(t, tc.files, tc.names...)
 			if err != nil || warnings != "" {
-				t.Fatalf("unexpected error %v or warnings:\n%s", err, warnings)
+				t.Fatalf("expected no error or warnings, got error %v and warnings:\n%s", err, warnings)
 			}
 			var got []string
 			for _, text := range strings.Split(out, "---\n")[1:] {
@@ -140,7 +140,7 @@ func TestRenderTimeLimits(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			out, warnings, err := runRender(t, map[string]string{"a": tc.job, "b": tc.runtime}, "a", "b")
 			if err != nil || warnings != "" {
-				t.Fatalf("unexpected error %v or warnings:\n%s", err, warnings)
+				t.Fatalf("expected no error or warnings, got error %v and warnings:\n%s", err, warnings)
 			}
 			comment, objects, _ := strings.Cut(out, "---\n")
 			if comment != tc.want || !strings.Contains(objects, "kind: JobSet") {
@@ -194,7 +194,7 @@ func TestRenderErrors(t *testing.T) {
 			map[string]string{"a": strings.ReplaceAll(jobYAML, "{name: jax}", "{name: own, kind: TrainingRuntime}"), "b": namespacedYAML("own", "")},
 			[]string{"a", "b"},
 			[]string{"a: TrainJob research/bert: spec.runtimeRef: TrainingRuntime research/own not found in the given files " +
-				"(found: TrainingRuntime default/own): correct spec.runtimeRef or add its file with -f"}},
+				"(found: TrainingRuntime default/own): fix spec.runtimeRef or pass the runtime manifest with -f"}},
 		"external runtime": {
 			map[string]string{"a": strings.ReplaceAll(jobYAML, "{name: jax}", "{name: jax, apiGroup: example.com}"), "b": runtimeYAML},
 			[]string{"a", "b"},

@@ -70,6 +70,6 @@ func TestRerunProgressDeadline(t *testing.T) {
 	old.Spec.ProgressDeadlineSeconds = new(int32(900))
 	old.Status.LastFailure = &trainer.Failure{Reason: trainer.FailureError}
 	if job, _ := copyForRerun(old, nil); job.Spec.ProgressDeadlineSeconds == nil || job.Status.LastFailure != nil {
-		t.Errorf("got %+v, want the progress deadline and no status", job)
+		t.Errorf("copyForRerun() = %+v, want progressDeadlineSeconds to be preserved and the status to be cleared", job)
 	}
 }

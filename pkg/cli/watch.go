@@ -42,7 +42,7 @@ code is 1 if any of them failed.`,
 
 func (s *selection) watch(ctx context.Context, c *cluster) error {
 	if len(s.names) > 0 && (s.selector != "" || s.allNamespaces) {
-		return errors.New("names cannot be used with --selector or --all-namespaces")
+		return errors.New("TrainJob names cannot be used with --selector or --all-namespaces")
 	}
 	for _, name := range s.names { // After this check, a missing TrainJob is treated as deleted.
 		if _, err := c.get(ctx, name); err != nil {
@@ -110,7 +110,7 @@ func (s *selection) lineRenderer() renderer {
 	}
 }
 
-// ANSI escape codes: move to the top, clear the rest of the line, and clear the rest of the screen.
+// ANSI escape codes: move the cursor to the top left, clear the rest of the line, and clear the rest of the screen.
 const (
 	cursorHome = "\x1b[H"
 	clearLine  = "\x1b[K"
@@ -153,7 +153,7 @@ func (s *selection) screenRenderer(c *cluster, terminal *os.File) renderer {
 // hangingIndent matches the label or the indentation used to align wrapped lines.
 var hangingIndent = regexp.MustCompile(`^(\S+:)? +(\| )?`)
 
-// fitToTerminal wraps a page at word boundaries and truncates it to the terminal height. The last row is reserved for
+// fitToTerminal wraps the text at word boundaries and truncates it to the terminal height. The last row is reserved for
 // the cursor. The last column is left empty because clearLine would erase it.
 func fitToTerminal(page string, columns, rows int) string {
 	var lines []string

@@ -55,7 +55,7 @@ TrainJob, the ML framework or the pod group policy. Secret values are never read
 	return cmd
 }
 
-// filterOrigins returns the entries that match a flag, or all entries if the flag is not set.
+// filterOrigins returns the origins that match the flag value, or all origins if the flag is not set.
 func filterOrigins(all []inspect.Origin, flag, want string, value func(inspect.Origin) string) ([]inspect.Origin, error) {
 	if want == "" {
 		return all, nil

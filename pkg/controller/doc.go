@@ -4,7 +4,7 @@
 // All controllers follow the same pattern:
 //
 //	API server -> shared informers -> rate-limited work queue -> syncHandler(key):
-//	    read listers -> pure decision -> write with preconditions -> events and metrics
+//	    read from listers -> compute changes -> write with preconditions -> record events and metrics
 //
 // A sync is idempotent and compares the desired state with the cached objects.
 // It reads from the API server only before an irreversible write, or for the few objects that

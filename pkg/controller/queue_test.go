@@ -185,7 +185,7 @@ func TestQueueShutdown(t *testing.T) {
 					return 0, ctx.Err()
 				}, "ns/a", "ns/b")()
 				if took := time.Since(start); took != tc.want || syncs != 1 {
-					t.Errorf("Shutdown took %v after %d syncs, want %v after 1", took, syncs, tc.want)
+					t.Errorf("Got shutdown duration %v and %d syncs, want %v and 1 sync", took, syncs, tc.want)
 				}
 			})
 		})

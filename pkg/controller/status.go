@@ -84,7 +84,8 @@ func (c *Config) recordEvents(job *trainer.TrainJob, next *trainer.TrainJobStatu
 	case stall != nil && stall.DeadlineExceeded && (old.Stall == nil || !old.Stall.DeadlineExceeded):
 		c.Metrics.ProgressDeadlineExceeded(stall.Reason)
 		c.Eventf(job, corev1.EventTypeWarning, trainer.ReasonProgressDeadlineExceeded,
-			"Ending the attempt after %.0f seconds (progressDeadlineSeconds). %s", trainjob.ProgressDeadline(job).Seconds(), stall.Message)
+			"Progress deadline of %.0f seconds exceeded, stopping the current attempt. %s",
+			trainjob.ProgressDeadline(job).Seconds(), stall.Message)
 	case stall != nil && (old.Stall == nil || old.Stall.Reason != stall.Reason):
 		c.Eventf(job, corev1.EventTypeWarning, EventStalled, "%s", stall.Message)
 	case stall == nil && old.Stall != nil && !old.Stall.DeadlineExceeded && next.State == trainer.TrainJobRunning:

@@ -10,8 +10,8 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// Store holds in-memory state for each TrainJob. State is tied to the UID, so a recreated
-// TrainJob starts with the zero value. Losing the state must cause at most a redundant request or event.
+// Store holds in-memory state for each TrainJob. State is tied to the UID, so a recreated TrainJob starts with the zero
+// value. The state is lost on restart, which must at worst cause a redundant request or a duplicate event.
 //
 // The zero Store is empty. It is safe for concurrent use.
 type Store[T any] struct {

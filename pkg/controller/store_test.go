@@ -48,7 +48,7 @@ func TestSnapshotErrors(t *testing.T) {
 	for _, err := range []error{failure, nil} {
 		lastErrors.Set(job, err)
 		if got := lastErrors.Get(job); !errors.Is(got, err) || changes != 1 {
-			t.Errorf("After Set(%v): got %v and %d notifications, want 1", err, got, changes)
+			t.Errorf("After Set(%v): got error %v and %d notifications, want the same error and 1 notification", err, got, changes)
 		}
 	}
 }

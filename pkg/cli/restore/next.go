@@ -56,7 +56,7 @@ const (
 	DeletePlaceholder Action = "delete placeholder ConfigMap"
 )
 
-// Step is the next action for a TrainJob, with its arguments.
+// Step describes the next action required to restore a TrainJob.
 type Step struct {
 	Action Action
 	// Message is the reason why a TrainJob is skipped or rejected.
@@ -156,7 +156,8 @@ func findConflict(saved Saved, observed Observed) string {
 	if trainjob.Finished(saved.Job) && !trainjob.Finished(job) {
 		ownJobSet := observed.JobSet != nil && trainjob.GetOwnership(job, observed.JobSet) == trainjob.Owned
 		if ownJobSet || startTimeChanged(saved.Job, job) {
-			return fmt.Sprintf("the TrainJob is %s in the backup but has started again in this cluster: delete it and retry", trainjob.TerminalState(saved.Job))
+			return fmt.Sprintf("the TrainJob is %s in the backup but was restarted in this cluster: delete it and retry",
+				trainjob.TerminalState(saved.Job))
 		}
 	}
 	if cm := observed.Snapshot; cm != nil && trainjob.GetOwnership(job, cm) != trainjob.Owned {
@@ -175,8 +176,8 @@ func findConflict(saved Saved, observed Observed) string {
 	return ""
 }
 
-// hasReliableStatus reports whether the status can be used to determine if the TrainJob has finished. The
-// status must have been written after the snapshot was taken, and not merely to report an orphaned snapshot.
+// hasReliableStatus reports whether the status can be used to determine if the TrainJob has finished. A status is
+// unreliable if it predates the snapshot or only reports an orphaned snapshot.
 func hasReliableStatus(job *trainer.TrainJob) bool {
 	return trainjob.Finished(job) || job.Status.RuntimeSnapshot != nil || trainjob.HasForeignStatus(job)
 }
@@ -224,8 +225,8 @@ func desiredStatus(saved *trainer.TrainJob, observed Observed) *trainer.TrainJob
 	return next
 }
 
-// endAttempt updates the status of a TrainJob whose pods no longer exist. A stall in the previous attempt must not
-// terminate the next attempt, and the time between the last progress report and the restore is not counted as training time.
+// endAttempt clears the attempt and the stall from the status, so that a stall from before the backup cannot fail the
+// restored pods. The time between the last progress report and the restore is not counted as training time.
 func endAttempt(status *trainer.TrainJobStatus, restored metav1.Time) {
 	status.TimeSpent = trainjob.TimeSpent(status, ptr.Deref(status.LastProgressTime, metav1.Time{}).Time)
 	if spent := status.TimeSpent; spent != nil && spent.LastUpdateTime.Before(&restored) {

@@ -21,7 +21,7 @@ const (
 	newUID types.UID = "new"
 )
 
-// status sets the status of a TrainJob that the controller has synced and that has a snapshot.
+// status returns an option that sets the given state and records a runtime snapshot in the status.
 func status(state trainer.TrainJobState, change ...func(*trainer.TrainJobStatus)) builders.TrainJobOption {
 	return func(job *trainer.TrainJob) {
 		started := metav1.NewTime(builders.At(10))
@@ -264,7 +264,7 @@ func simulateRestore(t *testing.T, saved Saved, observed Observed) (actions []Ac
 		}
 		observed.Simulate(step, uid)
 		if observed.Job != nil && trainjob.IsManaged(observed.Job) && trainjob.Finished(saved.Job) && !trainjob.Finished(observed.Job) && observed.Snapshot == nil {
-			t.Errorf("expected a snapshot or a terminal status after step %q to prevent a rerun", step.Action)
+			t.Errorf("after step %q: expected a snapshot or a terminal status that prevents the TrainJob from running again", step.Action)
 		}
 	}
 	t.Fatal("the restore did not converge")

@@ -170,8 +170,8 @@ func (m *Manager) startInformer(ctx context.Context, kind schema.GroupVersionKin
 func (m *Manager) Ensure(ctx context.Context, job *trainer.TrainJob, desired *unstructured.Unstructured, update bool) error {
 	kind, name := desired.GroupVersionKind(), desired.GetName()
 	client := m.resource(kind, job.Namespace)
-	// The API server silently drops a field whose feature gate is disabled. Detect this with a dry run:
-	// creating and deleting the object would trigger the next sync immediately, without backoff.
+	// The API server silently drops a field whose feature gate is disabled. Use a dry run to detect this, because
+	// creating and deleting the object would trigger another sync immediately and cause a hot loop.
 	if gated := rendergang.DroppedFields(desired, &unstructured.Unstructured{}); len(gated) > 0 {
 		result, err := client.Create(ctx, desired, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 		if err == nil && len(rendergang.DroppedFields(desired, result)) > 0 {
@@ -198,7 +198,7 @@ func (m *Manager) Ensure(ctx context.Context, job *trainer.TrainJob, desired *un
 		return controller.ErrStale
 	}
 	if len(rendergang.DroppedFields(desired, actual)) > 0 {
-		// These fields cannot be added later. The retry recreates the object.
+		// The dropped fields are immutable, so delete the object and recreate it in the next sync.
 		if err := m.Delete(ctx, fromUnstructured(actual)); err != nil {
 			return err
 		}
@@ -212,7 +212,7 @@ func (m *Manager) Ensure(ctx context.Context, job *trainer.TrainJob, desired *un
 	unstructured.RemoveNestedField(actual.Object, "metadata", "annotations", annotationSucceededPods)
 	_, err = client.Update(ctx, actual, metav1.UpdateOptions{})
 	if apierrors.IsInvalid(err) {
-		// An immutable field differs. The retry recreates the object.
+		// An immutable field has changed, so delete the object and recreate it in the next sync.
 		if err := m.Delete(ctx, fromUnstructured(actual)); err != nil {
 			return err
 		}
@@ -225,8 +225,8 @@ func (m *Manager) Ensure(ctx context.Context, job *trainer.TrainJob, desired *un
 }
 
 // ExcludeSucceeded subtracts the number of succeeded pods from a kube-scheduler PodGroup's minCount. Otherwise, the
-// scheduler would never reach the quorum for a replacement pod. minCount is restored after a restart. To avoid writes
-// during normal completion, minCount is reduced only if there are unscheduled pods.
+// scheduler would never have enough pods to schedule a replacement pod. minCount is restored when the JobSet restarts.
+// To avoid writes during normal completion, minCount is reduced only if there are unscheduled pods.
 func (m *Manager) ExcludeSucceeded(ctx context.Context, group *Object, succeeded int64, unscheduledPods bool) error {
 	size := group.MinCount + group.SucceededPods
 	succeeded = min(succeeded, size-1)

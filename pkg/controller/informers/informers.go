@@ -59,7 +59,7 @@ var eventSelectors = map[string]string{
 	"Pod":    "involvedObject.kind=Pod,reason=FailedMount",
 }
 
-// Index names. All index keys are namespace/value.
+// Index names. All index keys have the format "<namespace>/<value>".
 const (
 	byJobSet    = "jobSet"
 	byObjectUID = "objectUID"

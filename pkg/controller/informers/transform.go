@@ -36,10 +36,9 @@ func Strip[T metav1.Object](obj T) T {
 	return obj
 }
 
-// TrimJobSet returns a JobSet without its pod templates. It keeps the metadata, the status and,
-// until the JobSet has finished, the name, size, dependencies, step label and template
-// generation of each replicated job. If the JobSet is not controlled by a TrainJob, only its
-// identifying metadata and network settings are kept.
+// TrimJobSet returns a JobSet without its pod templates. It keeps the metadata and the status. For an unfinished
+// JobSet, it also keeps the name, size, dependencies, step label and template generation of each replicated job. If the
+// JobSet is not controlled by a TrainJob, only its identifying metadata and network settings are kept.
 func TrimJobSet(js *jobset.JobSet) *jobset.JobSet {
 	trimmed := &jobset.JobSet{ObjectMeta: identityMetadata(&js.ObjectMeta), Spec: jobset.JobSetSpec{Network: js.Spec.Network}}
 	if trainjob.GetTrainJobOwner(js) == nil {

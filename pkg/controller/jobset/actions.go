@@ -51,7 +51,7 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 	if len(objects.UncountedTemplates) > 0 {
 		return c.countClaimedGPUs(ctx, o, objects)
 	}
-	// The cache may have missed a recent suspension or deletion. Skip the live read for new TrainJobs.
+	// Unless the TrainJob is new, check with the API server that it was not just suspended or deleted.
 	if job.Status.StartTime != nil || job.Generation > 1 || o.state.jobSet.Existed {
 		if err := c.ConfirmTrainJob(ctx, job); err != nil {
 			return err
@@ -98,9 +98,9 @@ func (c *Controller) setSuspend(ctx context.Context, js *jobset.JobSet, suspend 
 	return nil
 }
 
-// resume unsuspends the JobSet. On eviction, Kueue suspends both the TrainJob and the JobSet, and a sync
-// with a stale cache must not revert that. An eviction before the live read is visible in the TrainJob,
-// and an eviction after the live read causes a conflict on the JobSet update.
+// resume unsuspends the JobSet. On eviction, Kueue suspends both the TrainJob and the JobSet, and a sync with a stale
+// cache must not revert that. ConfirmTrainJob detects an eviction that has already happened. A later eviction causes
+// the JobSet update to fail with a conflict.
 func (c *Controller) resume(ctx context.Context, o *observation) error {
 	if err := c.ConfirmTrainJob(ctx, o.job); err != nil {
 		return err
@@ -109,7 +109,7 @@ func (c *Controller) resume(ctx context.Context, o *observation) error {
 	minNodes, _, elastic := trainjob.ElasticBounds(o.jobSet)
 	if t := o.job.Spec.Trainer; elastic && t != nil && t.NumNodes != nil && *t.NumNodes < minNodes {
 		return trainjob.Errorf(trainer.ReasonRuntimeInvalid,
-			"spec.trainer.numNodes is %d, but the runtime's elasticPolicy requires at least %d. Increase it to resume the TrainJob.",
+			"spec.trainer.numNodes is %d, but the runtime's elasticPolicy requires at least %d. Increase numNodes to resume the TrainJob.",
 			*t.NumNodes, minNodes)
 	}
 	// If the snapshot can no longer be rendered, keep using the existing supporting objects.
@@ -143,7 +143,8 @@ func (c *Controller) scale(ctx context.Context, o *observation) (*jobset.JobSet,
 		js.ResourceVersion, trainjob.TrainerIndex(js), desired)
 	scaled, err := c.JobSetClient.JobsetV1alpha2().JobSets(js.Namespace).Patch(ctx, js.Name, types.JSONPatchType, patch, metav1.PatchOptions{})
 	if controller.DeniedByWebhook(err) {
-		return nil, fmt.Errorf("failed to scale JobSet %q to %d nodes, which requires JobSet's ElasticJobSet feature gate: %w", js.Name, desired, err)
+		return nil, fmt.Errorf("failed to scale JobSet %q to %d nodes (requires the ElasticJobSet feature gate in JobSet): %w",
+			js.Name, desired, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("failed to scale JobSet %q to %d nodes: %w", js.Name, desired, err)

@@ -23,7 +23,7 @@ func (c *Controller) countClaimedGPUs(ctx context.Context, o *observation, objec
 		template, err := c.KubeClient.ResourceV1().ResourceClaimTemplates(o.job.Namespace).Get(ctx, entry.Name, metav1.GetOptions{})
 		switch {
 		case controller.KindNotServed(err):
-			return fmt.Errorf("failed to get ResourceClaimTemplate %q, which requires Kubernetes 1.34 or later: %w", entry.Name, err)
+			return fmt.Errorf("failed to get ResourceClaimTemplate %q (requires Kubernetes 1.34 or later): %w", entry.Name, err)
 		case apierrors.IsNotFound(err):
 			return trainjob.Errorf(trainer.ReasonWaitingForClaimTemplate,
 				"ResourceClaimTemplate %q not found. Create it in namespace %q. The request will be retried within a minute.",

@@ -36,7 +36,7 @@ type jobState struct {
 	// lastWrite is the time of the last status write, and preWriteVersion is the resourceVersion before that write.
 	lastWrite       time.Time
 	preWriteVersion string
-	// holdUntil is the deadline for waiting for the pod cache before a status update. It is zero if the cache is up to date.
+	// holdUntil is the time until which status updates wait for the pod cache to catch up. It is zero if the cache is up to date.
 	holdUntil time.Time
 	// deletedPods holds failed pods that were deleted before their failure was recorded in the status.
 	deletedPods []*podinfo.Pod
@@ -105,8 +105,8 @@ func (c *Controller) enqueueTrainJob(namespace, name string) {
 	}
 }
 
-// handleJobSet matches by name instead of by owner, so that a TrainJob is also enqueued on the deletion
-// of a conflicting JobSet.
+// handleJobSet enqueues the TrainJob with the same name as the JobSet. It ignores owner references, so that the
+// TrainJob is also enqueued when a conflicting JobSet is deleted.
 func (c *Controller) handleJobSet(js *jobset.JobSet) {
 	c.enqueueTrainJob(js.Namespace, js.Name)
 	if c.Informers.JobSet(cache.MetaObjectToName(js)) == nil {

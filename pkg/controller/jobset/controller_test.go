@@ -38,7 +38,7 @@ func TestRun(t *testing.T) {
 		f.expectState("Suspended/Suspended")
 	})
 
-	// waiting starts the controller with a TrainJob that has been Pending for a minute.
+	// waiting starts the controller, creates a TrainJob and leaves it Pending for one minute.
 	waiting := func(f *fixture) *jobset.JobSet {
 		f.start()
 		f.createTrainJob(withGang(builders.TorchSpec()))

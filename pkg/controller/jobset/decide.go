@@ -170,7 +170,7 @@ func nodeCounts(o *observation) (current, desired int32) {
 	return current, current
 }
 
-// nodeStatus returns status.nodes and status.elastic. A nil result means no change.
+// nodeStatus computes status.nodes and status.elastic. A nil result means that the field is unchanged.
 func nodeStatus(o *observation, blocked *trainjob.ReasonError) (*int32, *trainer.ElasticStatus) {
 	job := o.job
 	if trainjob.Finished(job) || trainjob.UsesExternalRuntime(job) {

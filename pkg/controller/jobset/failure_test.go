@@ -68,7 +68,7 @@ func TestRecoveryFieldsWriteCount(t *testing.T) {
 }
 
 func TestPodWatchLag(t *testing.T) {
-	// lag makes the JobSet report a ready Job while the cached pods are still starting.
+	// lag simulates a stale pod cache: the JobSet reports a ready Job while the cached pods are still starting.
 	lag := func(f *fixture) {
 		f.setupPending(builders.TorchSpec())
 		starting := func(pod *corev1.Pod) { pod.Status = corev1.PodStatus{Phase: corev1.PodPending} }

@@ -130,7 +130,7 @@ func (f *fixture) trySync(requests ...string) (time.Duration, error) {
 	return requeueAfter, err
 }
 
-// syncAndWait expects a successful sync that requeues after the given delay.
+// syncAndWait runs a sync and verifies that it succeeds and requeues after the given delay.
 func (f *fixture) syncAndWait(want time.Duration, requests ...string) {
 	f.T.Helper()
 	got, err := f.trySync(requests...)
@@ -138,13 +138,13 @@ func (f *fixture) syncAndWait(want time.Duration, requests ...string) {
 	ct.Expect(f.T, "requeue delay", want, got)
 }
 
-// sync expects a successful sync without a requeue.
+// sync runs a sync and verifies that it succeeds without requeuing.
 func (f *fixture) sync(requests ...string) {
 	f.T.Helper()
 	f.syncAndWait(0, requests...)
 }
 
-// expectSyncError expects a sync that is retried with backoff, for a reason other than a stale cache.
+// expectSyncError runs a sync and verifies that it returns a non-Stale error.
 func (f *fixture) expectSyncError(requests ...string) {
 	f.T.Helper()
 	if _, err := f.trySync(requests...); err == nil || controller.Classify(err) == controller.Stale {
@@ -152,7 +152,7 @@ func (f *fixture) expectSyncError(requests ...string) {
 	}
 }
 
-// expectStaleSync expects a sync that detects a stale cache.
+// expectStaleSync runs a sync and verifies that it returns a Stale error.
 func (f *fixture) expectStaleSync(requests ...string) {
 	f.T.Helper()
 	if _, err := f.trySync(requests...); err == nil || controller.Classify(err) != controller.Stale {
@@ -160,7 +160,7 @@ func (f *fixture) expectStaleSync(requests ...string) {
 	}
 }
 
-// expectState checks "state/reason", and that the message contains the given parts.
+// expectState verifies that the status matches want ("<state>/<reason>") and that its message contains the given substrings.
 func (f *fixture) expectState(want string, message ...string) {
 	f.T.Helper()
 	status := f.job().Status

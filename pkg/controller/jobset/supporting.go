@@ -73,7 +73,7 @@ func (c *Controller) ensureConfigMap(ctx context.Context, job *trainer.TrainJob,
 	if actual.Labels[trainer.LabelTrainJobName] != "" && (upToDate || !update) {
 		return nil
 	}
-	// The label makes a ConfigMap created by Kubeflow Trainer visible to the informer.
+	// ConfigMaps created by Kubeflow Trainer are unlabeled. Add the label so that the informer caches them.
 	changes := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{UID: actual.UID, ResourceVersion: actual.ResourceVersion, Labels: desired.Labels}}
 	if update {
 		changes.Data = desired.Data

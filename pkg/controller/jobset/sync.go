@@ -56,7 +56,7 @@ type observation struct {
 	snapshotErr error
 	// runPolicy holds the runtime's default limits until they are recorded in the status.
 	runPolicy *trainer.RunPolicy
-	// claimTemplates is the new status.claimTemplates if this sync has read a template, and otherwise nil.
+	// claimTemplates is the new value of status.claimTemplates, or nil if this sync did not read any templates.
 	claimTemplates []trainer.ClaimTemplateStatus
 	// render renders the snapshot. The result is memoized.
 	render   func() (*render.Objects, error)
@@ -143,8 +143,8 @@ func (c *Controller) observe(ctx context.Context, job *trainer.TrainJob) *observ
 	return o
 }
 
-// render renders the TrainJob's objects from its snapshot. Errors are *trainjob.ReasonError,
-// or Stale if the snapshot controller has not reported a result yet.
+// render renders the TrainJob's objects from its snapshot. It returns a *trainjob.ReasonError on failure, or a Stale
+// error if the snapshot controller has not reported a result yet.
 func (c *Controller) render(o *observation) (*render.Objects, error) {
 	name := runtimesnapshot.Name(o.job.Name)
 	if o.snapshot == nil {
@@ -263,8 +263,8 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, actErr er
 	return requeueAfter, nil
 }
 
-// writeInterval returns the minimum time between the last status write and this one. It is zero
-// unless only counters or messages change.
+// writeInterval returns the minimum time between the last status write and this one. Updates that change only counters
+// or messages are rate limited. For all other updates, it returns zero.
 func writeInterval(current, next *trainer.TrainJobStatus) time.Duration {
 	major := *next
 	major.JobsStatus, major.BlockedBy = current.JobsStatus, current.BlockedBy
@@ -285,7 +285,7 @@ func writeInterval(current, next *trainer.TrainJobStatus) time.Duration {
 	return minorWriteInterval
 }
 
-// warnIgnoredChanges records a warning for each edit that is not propagated to an existing JobSet.
+// warnIgnoredChanges records a Warning event for each change that is not propagated to an existing JobSet.
 func (c *Controller) warnIgnoredChanges(o *observation) {
 	job, js := o.job, o.jobSet
 	if js == nil {

@@ -24,7 +24,7 @@ type fence struct {
 	expiry atomic.Pointer[time.Time]
 }
 
-// isOpen reports whether the Lease is held.
+// isOpen reports whether this replica holds the Lease and is allowed to write.
 func (f *fence) isOpen() bool {
 	// The monotonic clock stops while the machine is suspended, and the wall clock can be set back. Check both.
 	now, expiry := f.clock.Now(), f.expiry.Load()

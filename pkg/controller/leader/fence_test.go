@@ -24,7 +24,7 @@ func (successRoundTripper) RoundTrip(*http.Request) (*http.Response, error) {
 func TestFencedTransport(t *testing.T) {
 	now := clocktesting.NewFakePassiveClock(time.Unix(1000, 0))
 	f := &fence{clock: now, lease: 10 * time.Second}
-	lock := &fencingLock{Interface: &memoryLock{}, fence: f, lost: func() { t.Error("unexpected loss of the lease") }}
+	lock := &fencingLock{Interface: &memoryLock{}, fence: f, lost: func() { t.Error("unexpected call to the lost callback") }}
 	connection := &fencedTransport{fence: f, next: successRoundTripper{}}
 	try := func(method string) error {
 		request, err := http.NewRequestWithContext(t.Context(), method, "https://api/", strings.NewReader("{}"))
@@ -41,7 +41,7 @@ func TestFencedTransport(t *testing.T) {
 		t.Helper()
 		for _, method := range []string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete} {
 			if err := try(method); (err == nil) != open || (err != nil && !errors.Is(err, errFenced)) {
-				t.Errorf("%s, %s: got error %v, want request sent: %v", when, method, err, open)
+				t.Errorf("%s: %s request returned error %v, want allowed=%t", when, method, err, open)
 			}
 		}
 		if err := try(http.MethodGet); err != nil {

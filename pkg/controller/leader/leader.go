@@ -32,7 +32,7 @@ const (
 	healthTolerance = 20 * time.Second
 	// defaultDrainTimeout is used when leader election is disabled.
 	defaultDrainTimeout = 4 * time.Second
-	// maxDrainTimeout is shorter than a pod's default termination grace period of 30 seconds.
+	// maxDrainTimeout must be shorter than a pod's default termination grace period of 30 seconds.
 	maxDrainTimeout = 20 * time.Second
 )
 

@@ -117,7 +117,7 @@ func TestReleaseAfterStop(t *testing.T) {
 		t.Errorf("got error %v on graceful shutdown, want nil", err)
 	}
 	if len(lock.freed) != 1 || lock.freed[0] {
-		t.Errorf("worker running at each release = %v, want [false]", lock.freed)
+		t.Errorf("expected the lease to be released once, after the worker stopped; got worker busy states %v", lock.freed)
 	}
 }
 
@@ -137,7 +137,7 @@ func TestRenewalFailure(t *testing.T) {
 		t.Error("expected workers to stop before Run returns")
 	}
 	if len(lock.freed) != 0 {
-		t.Error("unexpected release of a lost lease")
+		t.Error("expected the lease not to be released after leadership was lost")
 	}
 }
 
@@ -161,7 +161,7 @@ func TestStandbyShutdown(t *testing.T) {
 	}
 	select {
 	case <-w.started:
-		t.Error("unexpected start of workers on a standby replica")
+		t.Error("expected workers not to start on a standby replica")
 	default:
 	}
 }

@@ -44,8 +44,8 @@ func NewController(config controller.Config, recovery RecoveryOptions) *Controll
 	return c
 }
 
-// wallClock drops the monotonic reading, which does not advance while a machine is paused. The work
-// queue checks the time every ten seconds, so timers adjust to wall clock jumps.
+// wallClock is a clock that strips the monotonic clock reading, which does not advance while a machine is paused. The
+// work queue checks the time every ten seconds, so timers adjust to wall clock jumps.
 type wallClock struct{ clock.WithTicker }
 
 func (c wallClock) Now() time.Time { return c.WithTicker.Now().Round(0) }
@@ -124,8 +124,8 @@ func (c *Controller) syncDeadline(ctx context.Context, key cache.ObjectName) (ti
 		return deadline.Sub(now), nil
 	}
 
-	// Completion takes precedence over the deadline. The status write's precondition does not cover the
-	// JobSet, and the Failed state is terminal, so get the JobSet from the API server.
+	// Completion takes precedence over the deadline. Get the JobSet from the API server, because failing the TrainJob
+	// is irreversible and the status update would not conflict if the cached JobSet were stale.
 	var observed trainjob.Observed
 	if !trainjob.UsesExternalRuntime(job) {
 		js, err := c.JobSetClient.JobsetV1alpha2().JobSets(job.Namespace).Get(ctx, job.Name, metav1.GetOptions{})
@@ -164,9 +164,10 @@ func (c *Controller) deadlineMessage(job *trainer.TrainJob, js *jobset.JobSet, n
 	case status.State == trainer.TrainJobPending:
 		message += fmt.Sprintf(" It was Pending (%s): %s", status.Reason, status.Message)
 	case status.State == trainer.TrainJobSuspended && trainjob.Queued(job):
-		message += fmt.Sprintf(" It was waiting in Kueue queue %q, which counts toward the deadline.", job.Labels[trainer.LabelKueueQueueName])
+		message += fmt.Sprintf(" It was waiting in Kueue queue %q. Queued time counts toward the deadline.",
+			job.Labels[trainer.LabelKueueQueueName])
 	case status.State == trainer.TrainJobSuspended:
-		message += " It was suspended, which counts toward the deadline."
+		message += " It was suspended. Time spent suspended counts toward the deadline."
 	}
 	return message
 }

@@ -117,7 +117,7 @@ func TestSyncDeadline(t *testing.T) {
 		f.sync(f.c.syncDeadline, 0)
 	})
 
-	for queue, want := range map[string]string{"": " It was suspended, ", "q": ` It was waiting in Kueue queue "q", `} {
+	for queue, want := range map[string]string{"": " It was suspended. ", "q": ` It was waiting in Kueue queue "q". `} {
 		runWithFixture(t, "explains why a suspended TrainJob did not run, queue="+queue, func(t *testing.T, f *fixture) {
 			overdue(f, builders.Suspended(true), builders.State(trainer.TrainJobSuspended, trainer.ReasonSuspended, builders.Epoch),
 				func(job *trainer.TrainJob) { job.Labels = map[string]string{trainer.LabelKueueQueueName: queue} })

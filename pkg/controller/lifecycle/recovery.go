@@ -62,8 +62,8 @@ func (c *Controller) syncRecovery(ctx context.Context, key cache.ObjectName) (ti
 	return controller.MinDelay(requeueAfter, stallAfter), cmp.Or(stallErr, err)
 }
 
-// syncStall fails the Jobs if the recorded status requires it, and then updates status.stall. Jobs are failed only
-// based on persisted status, so the cause is always recorded before an attempt ends.
+// syncStall fails the Jobs if the current attempt must end, and then updates status.stall. The decision is based on the
+// persisted status, so the cause is always recorded before the Jobs are failed.
 func (c *Controller) syncStall(ctx context.Context, in stallInput) (_ time.Duration, err error) {
 	job := in.job
 	if err := c.failJobs(ctx, job, jobsToFail(in)); err != nil {
@@ -76,7 +76,7 @@ func (c *Controller) syncStall(ctx context.Context, in stallInput) (_ time.Durat
 	}
 	result := evaluateStall(in, server)
 	if result.irreversible {
-		// The status write's precondition covers only the TrainJob.
+		// The status update conflicts only if the TrainJob is stale, so get the JobSet and pods from the API server.
 		if in, err = c.observeLive(ctx, in); err != nil {
 			return 0, err
 		}
@@ -93,7 +93,8 @@ func (c *Controller) syncStall(ctx context.Context, in stallInput) (_ time.Durat
 	}
 	_, err = c.WriteStatus(ctx, job, &next.Status, in.Observed)
 	if err != nil && controller.Classify(err) == controller.Permanent {
-		// Progress updates for this TrainJob are likely rejected too. Treat this as an outage, since the progress server does not.
+		// Progress updates for this TrainJob are probably being rejected too. The progress server does not report this
+		// as an outage, so record it here to postpone the progress deadline.
 		c.statusRejected.Update(job, func(t *time.Time) { *t = in.now })
 	}
 	return result.requeueAfter, err
@@ -122,8 +123,8 @@ func (c *Controller) observeLive(ctx context.Context, in stallInput) (stallInput
 	return live, nil
 }
 
-// failJobs fails Jobs with reason DeadlineExceeded, so that the JobSet's failure policy
-// restarts or fails the TrainJob. It is idempotent, and a recreated Job has a different UID and no deadline.
+// failJobs fails Jobs with reason DeadlineExceeded, so that the JobSet's failure policy restarts or fails the TrainJob.
+// It is idempotent. Recreated Jobs are not affected, because the patch has a UID precondition.
 func (c *Controller) failJobs(ctx context.Context, job *trainer.TrainJob, children []*podinfo.Job) error {
 	if len(children) == 0 {
 		return nil
@@ -141,8 +142,8 @@ func (c *Controller) failJobs(ctx context.Context, job *trainer.TrainJob, childr
 	return nil
 }
 
-// forceDeletePods force deletes pods that are stuck terminating on unreachable nodes, if enabled. It always
-// returns the time until the next pod exceeds its grace period.
+// forceDeletePods force deletes pods that are stuck terminating on unreachable nodes, if enabled. Even if force
+// deletion is disabled, it returns the time until the next pod exceeds its grace period.
 func (c *Controller) forceDeletePods(ctx context.Context, in stallInput) (requeueAfter time.Duration, err error) {
 	for _, pod := range in.children.Pods {
 		if pod.DeletionTimestamp == nil || pod.Terminated || pod.ForceDeleted || pod.Node == "" {

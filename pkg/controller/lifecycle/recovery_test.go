@@ -53,7 +53,8 @@ func (f *recoveryFixture) restart() {
 	f.ShutDownOnCleanup(f.c.deadlineQueue, f.c.recoveryQueue, f.c.ttlQueue)
 }
 
-// syncAt syncs at the given time and expects a requeue at the wake time, or no requeue if wake is 0. Times are in seconds.
+// syncAt syncs at the given time and verifies that the TrainJob is requeued for time wake, or is not requeued if wake
+// is 0. Both times are in seconds.
 func (f *recoveryFixture) syncAt(second, wake int, requests ...string) {
 	f.T.Helper()
 	f.Clock.SetTime(builders.At(second))
@@ -91,7 +92,8 @@ func TestSyncRecovery(t *testing.T) {
 		f.ExpectEvents("Warning Stalled Training is stalled: the training code has not reported progress since 2026-03-01T12:01:40Z")
 		f.syncAt(184, 185)
 		f.syncAt(185, 0, getJobSet, listPods, writeStatus)
-		f.ExpectEvents("Warning ProgressDeadlineExceeded Ending the attempt after 60 seconds (progressDeadlineSeconds). Training is stalled")
+		f.ExpectEvents("Warning ProgressDeadlineExceeded " +
+			"Progress deadline of 60 seconds exceeded, stopping the current attempt. Training is stalled")
 		ct.Expect(t, "cause", "NoProgress", f.job().Status.LastFailure.Reason)
 
 		f.syncAt(185, 0, getTrainJob, patchJob)
@@ -115,7 +117,7 @@ func TestSyncRecovery(t *testing.T) {
 		f.syncAt(160, 0, getTrainJob, patchJob)
 		f.restart()
 		f.syncAt(160, 0)
-		f.ExpectEvents(`Warning Stalled Training is stalled by pod "p1"`, "Warning ProgressDeadlineExceeded")
+		f.ExpectEvents(`Warning Stalled Training is stalled because of pod "p1"`, "Warning ProgressDeadlineExceeded")
 	})
 
 	runWithRecoveryFixture(t, "clears a stall when progress reports resume", func(t *testing.T, f *recoveryFixture) {

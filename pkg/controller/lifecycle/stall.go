@@ -122,7 +122,7 @@ func evaluateStall(in stallInput, server ProgressServerState) (result stallResul
 	if current != nil && current.Reason == result.stall.Reason && !result.stall.DeadlineExceeded {
 		result.stall.Message = current.Message // Avoid a write if only the pod or the error text changed.
 	} else if cause.Pod != "" {
-		result.stall.Message = fmt.Sprintf("Training is stalled by %s: %s", trainjob.DescribePod(cause), cause.Message)
+		result.stall.Message = fmt.Sprintf("Training is stalled because of %s: %s", trainjob.DescribePod(cause), cause.Message)
 	}
 	if result.stall.DeadlineExceeded {
 		result.irreversible = true
@@ -185,9 +185,9 @@ func jobsToFail(in stallInput) (jobs []*podinfo.Job) {
 	}
 	for _, job := range in.children.Jobs {
 		if job.Attempt == in.JobSet.Status.Restarts && targets[job.ReplicatedJob] {
-			// With podReplacementPolicy: Failed, a Job never counts a pod on an unreachable node as failed. Other Jobs delete
-			// their pods but never reach the Failed condition, so JobSet does not stop the remaining Jobs. Elastic TrainJobs
-			// tolerate the lost pod.
+			// With podReplacementPolicy: Failed, a Job never counts a pod on an unreachable node as failed. With other
+			// policies, Jobs delete their pods but never reach the Failed condition, so JobSet does not stop the
+			// remaining Jobs. Elastic TrainJobs tolerate the lost pod.
 			end = end || (status.Elastic == nil && lost[job.Member] && (job.WaitsForTermination || !job.FailedAt.IsZero()))
 			if !job.Finished && job.FailedAt.IsZero() && !job.HasDeadline && !job.Suspended && job.DeletionTimestamp.IsZero() {
 				jobs = append(jobs, job)

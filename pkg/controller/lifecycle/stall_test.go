@@ -171,7 +171,8 @@ func TestEvaluateStall(t *testing.T) {
 		},
 		"unready for the full deadline": {
 			now: 160, opts: options{pending, withPod("p0"), withPod("p2", withPodNotReady), withPod("p1", withPodNotReady)},
-			stall: "PodsNotReady since 100!", cause: "PodsNotReady p1", message: `Training is stalled by pod "p1" on node "node-p1": the pod is not ready`,
+			stall: "PodsNotReady since 100!", cause: "PodsNotReady p1",
+			message: `Training is stalled because of pod "p1" on node "node-p1": the pod is not ready`,
 		},
 		"unready during an outage": {now: 185, opts: options{pending, noProgress, outage}, stall: "PodsNotReady since 100!", cause: "PodsNotReady "},
 		"unready after progress stopped": {
@@ -202,7 +203,8 @@ func TestEvaluateStall(t *testing.T) {
 
 		"a pod blocks the restart": {
 			now: 189, opts: options{pending, noAttempt, stuck, withRestart}, stall: "PodsNotReady since 130", requeueSeconds: 1,
-			message: `Training is stalled by pod "p1" on node "node-p1": the pod is stuck terminating; check its node and its finalizers`,
+			message: `Training is stalled because of pod "p1" on node "node-p1": ` +
+				"the pod is stuck terminating; check its node and its finalizers",
 		},
 		"a pod blocks the restart for the deadline": {
 			now: 190, opts: options{pending, noAttempt, stuck, withRestart}, stall: "PodsNotReady since 130", blocked: "PodsNotReady p1",

@@ -71,8 +71,8 @@ type Controller struct {
 	suspects controller.Store[[]*podinfo.Pod]
 
 	mu sync.Mutex
-	// pending maps each label that has not been applied yet to the latest failure. It is populated by the
-	// event handler, because JobSet may delete the pod before the next sync.
+	// pending holds the labels that have not been applied yet, each with the latest failure that triggered it. It is
+	// populated by the event handler, because JobSet may delete the pod before the next sync.
 	pending map[nodeLabel]failure
 }
 
@@ -233,7 +233,7 @@ func (c *Controller) syncHandler(ctx context.Context, _ cache.ObjectName) (time.
 }
 
 // limitReached reports whether the cluster-wide or per-namespace quarantine limit has been reached for the given nodes.
-// Both maps are keyed by node name.
+// Both maps are keyed by node name, and the values of quarantined are namespaces.
 func limitReached(nodes, quarantined map[string]string, namespace string) bool {
 	var total, own int
 	for node, by := range quarantined {

@@ -147,8 +147,8 @@ func (c *Controller) ensureSnapshot(ctx context.Context, job *trainer.TrainJob, 
 	}
 	snapshot, err := c.newSnapshot(ctx, job)
 
-	// The informer does not cache unlabeled ConfigMaps, such as Kubeflow Trainer's snapshots and conflicting ConfigMaps.
-	// Do a live read if such a ConfigMap is likely to exist, and once before reporting that the snapshot cannot be created.
+	// The informer does not cache unlabeled ConfigMaps, such as Kubeflow Trainer's snapshots and conflicting ConfigMaps. Query
+	// the API server if such a ConfigMap is likely to exist, or before the first report that the snapshot cannot be created.
 	lastReason := reasonForError(c.lastErrors.Get(job))
 	notRuledOut := lastReason == "" || lastReason == trainer.ReasonCreationFailed
 	if lastReason == trainer.ReasonSnapshotConflict || (notRuledOut && (err != nil || trainjob.HasForeignStatus(job))) {

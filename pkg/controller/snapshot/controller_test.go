@@ -82,7 +82,7 @@ func (f *fixture) trySync(requests ...string) (time.Duration, error) {
 
 func (f *fixture) lastError() error { return f.c.lastErrors.Get(builders.TrainJob("a")) }
 
-// sync expects a successful sync that publishes no error.
+// sync runs a sync and verifies that it succeeds without publishing an error.
 func (f *fixture) sync(wantRequeue time.Duration, requests ...string) {
 	f.T.Helper()
 	requeueAfter, err := f.trySync(requests...)
@@ -91,13 +91,13 @@ func (f *fixture) sync(wantRequeue time.Duration, requests ...string) {
 	ct.Expect(f.T, "requeue delay", wantRequeue, requeueAfter)
 }
 
-// expectSnapshotCreated expects a sync that creates or adopts the snapshot, and then waits for the cache.
+// expectSnapshotCreated runs a sync and verifies that it creates or adopts the snapshot and requeues to wait for the cache.
 func (f *fixture) expectSnapshotCreated(requests ...string) {
 	f.T.Helper()
 	f.sync(5*time.Second, requests...)
 }
 
-// expectSyncError expects a sync that is retried, and that publishes an error with the given reason.
+// expectSyncError runs a sync and verifies that it fails and publishes an error with the given reason.
 func (f *fixture) expectSyncError(reason, message string, requests ...string) {
 	f.T.Helper()
 	if _, err := f.trySync(requests...); err == nil || f.lastError() == nil {
@@ -107,7 +107,7 @@ func (f *fixture) expectSyncError(reason, message string, requests ...string) {
 	ct.ExpectContains(f.T, f.lastError().Error(), message)
 }
 
-// expectStaleSync expects a sync that is retried without publishing an error.
+// expectStaleSync runs a sync and verifies that it fails without publishing an error.
 func (f *fixture) expectStaleSync(requests ...string) {
 	f.T.Helper()
 	if _, err := f.trySync(requests...); err == nil || f.lastError() != nil {

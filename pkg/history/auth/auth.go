@@ -37,7 +37,7 @@ func (u *User) Tenant() string {
 // MaxConcurrentReviews is the maximum number of concurrent authorization checks per tenant.
 const MaxConcurrentReviews = 16
 
-// Resource is an API resource that a user must be allowed to get.
+// Resource identifies the API resource in an authorization check for the "get" verb.
 type Resource struct{ Group, Name, Subresource string }
 
 var (
