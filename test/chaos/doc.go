@@ -11,5 +11,5 @@
 // discover the controller's API calls from the audit log of the baseline run.
 //
 // By default the tests run a sample of the cases. Set TRAINJOB_CHAOS=long to run all of them. Each run logs
-// its seed, which you can replay with TRAINJOB_CHAOS_SEED.
+// its seed. Set TRAINJOB_CHAOS_SEED to that value to reproduce the run.
 package chaos

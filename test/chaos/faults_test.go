@@ -20,7 +20,7 @@ import (
 type baseline struct {
 	// objects is the normalized dump of the remaining objects.
 	objects string
-	// calls is the maximum number of attempts per API call. minSuccesses is the minimum number of successful attempts.
+	// calls is the highest count of each API call across the baseline runs. minSuccesses is the lowest count of its successes.
 	calls, minSuccesses map[call]int
 	// writes counts the successful writes by verb and resource.
 	writes map[string]int
@@ -129,8 +129,8 @@ func (tr trial) String() string {
 	return tr.scenario + ", " + tr.plan.String()
 }
 
-// generateTrials returns every combination of scenario, call and fault. Trials on Events come last, because one
-// delayed Event blocks the Events of all other trials.
+// generateTrials returns every combination of scenario, call and fault. Trials that target Event requests come last,
+// because one delayed Event blocks the Events of all other trials.
 func generateTrials(base map[string]baseline, kinds []fault) []trial {
 	var events, others []trial
 	for _, kind := range kinds {
@@ -270,13 +270,13 @@ func waitForObjects(t *testing.T, namespace, want string) {
 
 func TestAPICallFaults(t *testing.T) { runTrials(t, faults, 18) }
 
-// Trials share one controller, so each trial is also affected by crashes that other trials trigger.
+// The trials share one controller, so each trial is also affected by crashes that other trials trigger.
 func TestCrashAtEveryWrite(t *testing.T) { runTrials(t, crashFaults, 5) }
 
 // killer repeatedly kills the controller. It unblocks one scenario step per kill, so that the controller
 // always has work in progress.
 type killer struct {
-	// steps unblocks one scenario step per value. It is closed after the last kill.
+	// Each value sent on steps unblocks one scenario step. The channel is closed after the last kill.
 	steps chan struct{}
 	// idle is the number of scenarios waiting for a step.
 	idle atomic.Int64
@@ -310,8 +310,8 @@ func (k *killer) waitForNextKill() bool {
 	return more
 }
 
-// TestRandomCrashes runs many scenarios while the controller is killed at random times. Each finished
-// scenario is followed by a new scenario.
+// TestRandomCrashes runs many scenarios while the controller is killed at random times. When a scenario
+// finishes, a new one is started.
 func TestRandomCrashes(t *testing.T) {
 	rng, s, base := newRand(t), startProxiedController(t), getBaselines(t)
 	jobs, since, k := shortOrLong(4, 200), env.AuditPosition(t), &killer{steps: make(chan struct{}, 1)}

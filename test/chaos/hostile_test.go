@@ -19,7 +19,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// createFuzzedInputs creates n fuzzed inputs and periodically invokes the between callback. It returns the number of accepted
+// createFuzzedInputs creates n fuzzed inputs and calls between() at regular intervals. It returns the number of accepted
 // TrainJobs, excluding those with a TTL so short that they may already be deleted.
 func createFuzzedInputs(t *testing.T, m mutator, namespace string, n int, between func()) (accepted int) {
 	t.Helper()
@@ -50,7 +50,7 @@ func checkAcceptedOrRejected(t *testing.T, err error) {
 	if err == nil || apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsForbidden(err) || apierrors.IsRequestEntityTooLargeError(err) {
 		return
 	}
-	t.Errorf("got error %v, want success or a rejection", err)
+	t.Errorf("got error %v, want no error or a 4xx rejection", err)
 }
 
 // describeStatusMismatch describes what is wrong with a TrainJob's status, or returns "" if it is accurate.
@@ -59,7 +59,7 @@ func describeStatusMismatch(job *trainer.TrainJob, hasJobSet bool) string {
 	switch {
 	case job.Spec.ManagedBy != nil && *job.Spec.ManagedBy != trainer.ManagedByTrainJobController:
 		if status.State != "" {
-			return "has a state but is managed by another controller"
+			return "status.state is set on a TrainJob that is managed by another controller"
 		}
 		return ""
 	case status.State == "" || status.Reason == "" || status.Message == "":
@@ -73,7 +73,7 @@ func describeStatusMismatch(job *trainer.TrainJob, hasJobSet bool) string {
 	case !hasJobSet && (status.Reason == trainer.ReasonWaitingForPods || status.Reason == trainer.ReasonPodsReady):
 		return "waiting for pods without a JobSet: " + status.Message
 	case hasJobSet && (status.Reason == trainer.ReasonCreationFailed || status.Reason == trainer.ReasonRuntimeInvalid):
-		return "has a JobSet but the reason is " + status.Reason
+		return "the JobSet exists, but status.reason is " + status.Reason
 	}
 	return ""
 }

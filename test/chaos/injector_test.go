@@ -70,7 +70,7 @@ type fault struct {
 
 var errAborted = errors.New("connection aborted by the test")
 
-// faults is sorted by how long each fault delays the delivery of subsequent Events.
+// faults lists the API call faults, sorted by how long each one delays the delivery of subsequent Events.
 var faults = []fault{
 	{"409 Conflict", false, respondWithStatus(http.StatusConflict, metav1.StatusReasonConflict)},
 	{"500", true, respondWithStatus(http.StatusInternalServerError, metav1.StatusReasonInternalError)},
@@ -166,7 +166,7 @@ type injector struct {
 	watches map[*stream]bool
 	// lastEvent is when the controller last sent an Event.
 	lastEvent time.Time
-	// stale is true if watches that resume from a resourceVersion fail with 410 Gone.
+	// stale causes watches that resume from a resourceVersion to fail with 410 Gone.
 	stale       bool
 	expirations int
 }
@@ -256,7 +256,7 @@ func (i *injector) blockRequests() (release func()) {
 
 var watchExpired = fault{"410 Gone", true, respondWithStatus(http.StatusGone, metav1.StatusReasonExpired)}
 
-// nextFault counts a request and returns the fault to inject, if any.
+// nextFault records a request and returns the fault to inject, if any.
 func (i *injector) nextFault(request *http.Request) (fault, bool) {
 	c := parseRequest(request)
 	i.mu.Lock()
@@ -294,8 +294,8 @@ func (i *injector) cancel(namespace string) bool {
 	return i.plans[namespace] == nil
 }
 
-// hasPendingEventFault reports whether an Event with a planned fault may still be sent. client-go sends Events
-// sequentially and waits up to ten seconds after a connection error.
+// hasPendingEventFault reports whether the Event request that a planned fault targets may still be sent.
+// client-go sends Events sequentially and waits up to ten seconds after a connection error.
 func (i *injector) hasPendingEventFault() bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -54,7 +54,7 @@ func (p *probe) start(t *testing.T) time.Duration {
 	env.NewTrainJob(t, p.namespace, job)
 	defer env.DeleteTrainJob(t, p.namespace, job)
 	if event := <-w.ResultChan(); event.Type != "ADDED" {
-		t.Fatalf("valid TrainJob has no JobSet after %v: %v", time.Since(start), event)
+		t.Fatalf("JobSet was not created for a valid TrainJob after %v; got watch event %v", time.Since(start), event)
 	}
 	return time.Since(start)
 }
@@ -266,6 +266,6 @@ func checkOnlyAllowedCalls(t *testing.T, since cluster.AuditPosition, own, other
 		t.Errorf("unexpected calls in the victim's namespace: %v", calls)
 	}
 	if reads := env.Audit(t, since, cluster.AuditFilter{User: harness.ControllerUser, Resource: "clusterslurmruntimes"}); len(reads) > 0 {
-		t.Errorf("unexpected reads of an unlisted runtime kind: %v", reads)
+		t.Errorf("unexpected reads of a runtime kind that is not in --external-runtime-kinds: %v", reads)
 	}
 }

@@ -124,7 +124,7 @@ func intRange(n int) []int {
 	return all
 }
 
-// newNamespace creates a namespace that is never deleted, because deletion requires more API calls than a scenario.
+// newNamespace creates a namespace. It is not cleaned up, because deleting a namespace takes more API calls than running a scenario.
 func newNamespace(t *testing.T) string {
 	t.Helper()
 	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "test-"}}
@@ -147,7 +147,7 @@ var (
 	slurmRuntimes = schema.GroupVersionResource{Group: "slurm.example.com", Version: "v1", Resource: "slurmruntimes"}
 )
 
-// startController runs a controller without an injector until the test ends. It treats SlurmRuntime as an
+// startController runs a controller without an injector until the test ends. The controller treats SlurmRuntime as an
 // external runtime and can read SlurmRuntimes in all namespaces.
 func startController(t *testing.T, flags ...string) {
 	t.Helper()

@@ -79,7 +79,7 @@ type interruption struct {
 
 func (i interruption) String() string { return fmt.Sprint(i.scenario, ", step ", i.step) }
 
-// A long run applies each outage at every step of every scenario. A short run uses one step of the scenario
+// A long run applies each outage at every step of every scenario. A short run uses one random step of a scenario
 // that does not depend on timers or the garbage collector.
 func TestControlPlaneOutages(t *testing.T) {
 	rng, names := newRand(t), []string{"suspended and resumed"}

@@ -187,7 +187,7 @@ func waitForJobSetSuspended(suspended bool) func(*testing.T, string) {
 		t.Helper()
 		eventually(t, func() string {
 			if js := env.JobSetOf(t, namespace, name); js == nil || (js.Spec.Suspend != nil && *js.Spec.Suspend) != suspended {
-				return fmt.Sprintf("no JobSet with spec.suspend %v", suspended)
+				return fmt.Sprintf("expected a JobSet with spec.suspend=%v", suspended)
 			}
 			return ""
 		})
@@ -223,7 +223,7 @@ func waitForDeadline(t *testing.T, namespace string) {
 	waitForState(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded)(t, namespace)
 	job := env.TrainJob(t, namespace, name)
 	if elapsed := job.Status.CompletionTime.Sub(job.CreationTimestamp.Time); elapsed < deadline*time.Second {
-		t.Errorf("TrainJob failed after %v, before its deadline", elapsed)
+		t.Errorf("TrainJob failed after %v, before its deadline expired", elapsed)
 	}
 	waitForNoObjects(jobSets)(t, namespace)
 }

@@ -21,7 +21,8 @@ import (
 // Each churn goroutine starts one scenario per interval.
 const churnWorkers, interval = 8, 20 * time.Second
 
-// maxHeapGrowth is in bytes. A relative limit would hide a leak, because the caches account for most of the heap.
+// maxHeapGrowth is the allowed heap growth in bytes. A relative limit would hide a leak, because
+// the caches account for most of the heap.
 const maxHeapGrowth = 1e6
 
 // sample is the controller's resource usage at one point in time.
@@ -137,12 +138,12 @@ func TestSoak(t *testing.T) {
 	}
 }
 
-// fillCaches fills the snapshot caches to their combined limit of 20 MiB. Otherwise, the caches would grow
-// for hours with small runtimes, which could be mistaken for a memory leak.
+// fillCaches fills the snapshot caches to their combined limit of 20 MiB. Otherwise, the small test runtimes would
+// take hours to fill them, and the growth could be mistaken for a memory leak.
 func fillCaches(t *testing.T) {
 	t.Helper()
 	spec := builders.TorchSpec()
-	spec.Template.Annotations = map[string]string{"ballast": strings.Repeat("x", 125_000)}
+	spec.Template.Annotations = map[string]string{"padding": strings.Repeat("x", 125_000)}
 	runParallel(t, intRange(64), 4, func(t *testing.T, _ int) {
 		namespace := newNamespace(t)
 		env.NewRuntime(t, namespace, spec)

@@ -35,7 +35,7 @@ type AuditEvent struct {
 	// Credential distinguishes credentials of the same user. For a token, it is "JTI=" and the token's ID.
 	Credential string
 	// Group, Resource, Subresource, Namespace and Name are empty for non-resource requests. Name is also
-	// empty for a create.
+	// empty for create requests.
 	Group, Resource, Subresource string
 	Namespace, Name              string
 	RequestURI                   string
@@ -140,7 +140,8 @@ func (c *Cluster) auditBarrier(ctx context.Context) (AuditPosition, error) {
 	if _, err := fetch(c.probe, request); err != nil {
 		return 0, fmt.Errorf("failed to send the audit barrier request: %w", err)
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, 30*time.Second, errors.New("timed out waiting for the barrier in the audit log"))
+	ctx, cancel := context.WithTimeoutCause(ctx, 30*time.Second,
+		errors.New("timed out waiting for the barrier request to appear in the audit log"))
 	defer cancel()
 	var end AuditPosition
 	err = poll(ctx, 5*time.Millisecond, func(context.Context) (bool, error) {

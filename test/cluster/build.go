@@ -134,7 +134,7 @@ func (b builder) build(ctx context.Context, t target, label string) error {
 	if b.isCached(t) {
 		return nil // the previous lock holder built it
 	}
-	fmt.Fprintf(b.out, "cluster: building %s, about %s with a cold cache\n", label, t.estimate)
+	fmt.Fprintf(b.out, "cluster: building %s, which takes about %s with a cold cache\n", label, t.estimate)
 	start := time.Now()
 	if err := b.compile(ctx, t); err != nil {
 		return err
@@ -221,7 +221,7 @@ func (b builder) goCommand(ctx context.Context, module string, args ...string) (
 	return strings.TrimSpace(stdout.String()), nil
 }
 
-// nestedModules is the directory of the modules that pin the components' versions.
+// nestedModules is the directory that contains the Go modules that pin the components' versions.
 var nestedModules = filepath.Join("hack", "cluster")
 
 // findSource returns the root of this module's source tree.

@@ -133,9 +133,9 @@ func TestBuildProgress(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := `cluster: building etcd (1 of 2), about 30 seconds with a cold cache
+	want := `cluster: building etcd (1 of 2), which takes about 30 seconds with a cold cache
 cluster: built etcd (1 of 2) in 0s
-cluster: building kwok (2 of 2), about 30 seconds with a cold cache
+cluster: building kwok (2 of 2), which takes about 30 seconds with a cold cache
 cluster: built kwok (2 of 2) in 0s
 `
 	if diff := cmp.Diff(want, out.String()); diff != "" {

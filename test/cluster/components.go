@@ -78,7 +78,7 @@ var definitions = map[Component]definition{
 	},
 	JobSet: {
 		ports: []string{jobSetHealthPort, jobSetWebhookPort},
-		// Use a dedicated user to identify its requests in the audit log.
+		// Use a dedicated user so that the JobSet controller's requests can be identified in the audit log.
 		user: "jobset-controller", groups: []string{adminGroup},
 		prepare: writeJobSetConfig,
 		args:    jobSetArgs,
@@ -112,7 +112,7 @@ func etcdArgs(c *Cluster) []string {
 		"--quota-backend-bytes=8589934592",
 		// Test clusters do not need durability.
 		"--unsafe-no-fsync",
-		// A short election timeout speeds up the startup of the single member.
+		// A short election timeout speeds up the startup of a single-member etcd cluster.
 		"--heartbeat-interval=50", "--election-timeout=250",
 	}
 }

@@ -42,7 +42,7 @@ func TestFullStack(t *testing.T) {
 		t.Fatalf("got processes %v, want 6 components", pids)
 	}
 	t.Run("objects", func(t *testing.T) {
-		// This group waits for its parallel subtests.
+		// The enclosing t.Run does not return until these parallel subtests have finished.
 		t.Run("JobSet completes", func(t *testing.T) { t.Parallel(); s.testCompletion(t) })
 		t.Run("held pod runs until released", func(t *testing.T) { t.Parallel(); s.testHold(t) })
 		t.Run("pod fails once and succeeds after restart", func(t *testing.T) { t.Parallel(); s.testFailingAttempt(t) })
@@ -450,7 +450,7 @@ func (s *stack) waitForPods(t *testing.T, jobSet string, match func(corev1.Pod) 
 func (s *stack) eventually(t *testing.T, what string, probe func(context.Context) (bool, error)) {
 	t.Helper()
 	if err := poll(withTimeout(t, time.Minute), 100*time.Millisecond, probe); err != nil {
-		t.Fatalf("failed to wait for %s: %v", what, err)
+		t.Fatalf("error waiting for %s: %v", what, err)
 	}
 }
 

@@ -140,8 +140,8 @@ func (c *Cluster) jobSetWebhooks() ([]*unstructured.Unstructured, error) {
 	return c.webhooksByURL(jobSetWebhookFile, "jobset-", jobSetWebhookPort, c.ca.pem, func(map[string]any) bool { return true })
 }
 
-// webhooksByURL reads a component's webhook configurations and adds prefix to their names. It filters the webhooks
-// with wanted and points them at the component's local port, with ca as the CA bundle.
+// webhooksByURL reads a component's webhook configurations and adds prefix to their names. It keeps only the webhooks
+// for which wanted returns true and points them at the component's local port, with ca as the CA bundle.
 func (c *Cluster) webhooksByURL(file, prefix, port string, ca []byte, wanted func(hook map[string]any) bool) ([]*unstructured.Unstructured, error) {
 	configurations, err := readManifests(filepath.Join(c.bin.Built, file))
 	if err != nil {
@@ -181,8 +181,8 @@ func webhookResource(configuration *unstructured.Unstructured) schema.GroupVersi
 	}
 }
 
-// areJobSetWebhooksActive reports whether the API server calls JobSet's webhooks. It dry-runs a JobSet that only
-// the validating webhook rejects. Mutation runs first, so a rejection confirms that both webhooks work.
+// areJobSetWebhooksActive reports whether the API server calls JobSet's webhooks. It sends a dry-run create request for a JobSet
+// that only the validating webhook rejects. Mutating webhooks run first, so a rejection confirms that both webhooks work.
 func areJobSetWebhooksActive(ctx context.Context, client dynamic.Interface) (bool, error) {
 	probe := &unstructured.Unstructured{Object: map[string]any{
 		"apiVersion": jobSetResource.GroupVersion().String(),

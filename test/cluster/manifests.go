@@ -39,7 +39,7 @@ func (c *Cluster) InstallCRDs(ctx context.Context, path string) error {
 	}
 	objects = slices.DeleteFunc(objects, func(o *unstructured.Unstructured) bool { return o.GetKind() != "CustomResourceDefinition" })
 	if len(objects) == 0 {
-		return fmt.Errorf("no CRD in %s: generate the manifests first", path)
+		return fmt.Errorf("no CRDs found in %s: generate the manifests first", path)
 	}
 	return c.installCRDs(ctx, objects)
 }
@@ -64,7 +64,7 @@ func (c *Cluster) installCRDs(ctx context.Context, objects []*unstructured.Unstr
 	defer cancel()
 	for _, crd := range objects {
 		if err := c.waitForServed(ctx, crd); err != nil {
-			return fmt.Errorf("failed to wait for CRD %s: %w", crd.GetName(), err)
+			return fmt.Errorf("failed waiting for CRD %s to be served: %w", crd.GetName(), err)
 		}
 	}
 	return nil

@@ -42,7 +42,7 @@ func TestInstallCRDsWithoutCRDs(t *testing.T) {
 	dir := t.TempDir()
 	writeTestFile(t, dir+"/a.yaml", "kind: ConfigMap\n")
 	err := new(Cluster).InstallCRDs(t.Context(), dir)
-	if err == nil || !strings.Contains(err.Error(), "no CRD in "+dir) {
+	if err == nil || !strings.Contains(err.Error(), "no CRDs found in "+dir) {
 		t.Errorf("got error %v, want a missing CRD error", err)
 	}
 }

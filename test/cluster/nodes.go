@@ -29,7 +29,7 @@ const (
 	// InitExitCodeAnnotation is the exit code of the init containers. A nonzero value fails the pod before its
 	// containers start.
 	InitExitCodeAnnotation = "trainjob.test/init-exit-code"
-	// FailingAttemptsAnnotation applies both exit codes only to the first N attempts of a JobSet. With "1",
+	// FailingAttemptsAnnotation limits both exit code annotations to the first N attempts of a JobSet. With "1",
 	// the pod fails once and succeeds after the JobSet restarts.
 	FailingAttemptsAnnotation = "trainjob.test/failing-attempts"
 )
@@ -56,7 +56,7 @@ spec:
   - {logsFile: %[1]q, previousLogsFile: %[1]q}
 `
 
-// nodeNames are the simulated nodes.
+// nodeNames are the names of the simulated nodes.
 var nodeNames = []string{"node-0", "node-1"}
 
 //go:embed stages.yaml

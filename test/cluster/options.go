@@ -102,11 +102,11 @@ type Options struct {
 	SourceDir string `json:"-"`
 }
 
-// APIServerOnly returns options for only etcd and kube-apiserver, for benchmarks and CRD and webhook tests.
+// APIServerOnly returns options that run only etcd and kube-apiserver. Use it for benchmarks and for CRD and webhook tests.
 func APIServerOnly() Options { return Options{} }
 
-// WithoutJobSetController returns options for kube-controller-manager and the JobSet CRD, without the
-// JobSet controller.
+// WithoutJobSetController returns options that run kube-controller-manager and install the JobSet CRD, but do not
+// run the JobSet controller.
 func WithoutJobSetController() Options {
 	return Options{ControllerManager: true, JobSetCRD: true}
 }

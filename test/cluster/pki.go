@@ -57,7 +57,7 @@ func newCA() (*certificateAuthority, error) {
 	return &certificateAuthority{cert: cert, key: key, pem: pemBlock("CERTIFICATE", der)}, nil
 }
 
-// server issues a serving certificate for loopback, the kubernetes Service and, if it is not empty, address.
+// server issues a serving certificate for the loopback address, the kubernetes Service and the given address, if any.
 func (a *certificateAuthority) server(address string) (keyPair, error) {
 	addresses := []net.IP{net.IPv4(127, 0, 0, 1), net.IPv4(10, 0, 0, 1)}
 	if address != "" {

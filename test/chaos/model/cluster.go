@@ -141,7 +141,7 @@ func (s *simulation) updateJobSetStatus(random *rand.Rand, js *jobset.JobSet, jo
 	}
 }
 
-// runJobController also acts as the scheduler and the kubelet. One pod represents all of a Job's pods.
+// runJobController simulates the Job controller, the scheduler and the kubelet. One pod represents all of a Job's pods.
 func (s *simulation) runJobController(ctx context.Context, random *rand.Rand) {
 	// overQuota tracks Jobs that can never create a pod. terminating tracks pods that are shutting down.
 	overQuota, terminating := map[types.UID]bool{}, map[types.UID]bool{}
@@ -168,7 +168,7 @@ func (s *simulation) runJobController(ctx context.Context, random *rand.Rand) {
 				continue
 			}
 			terminating[pod.GetUID()] = true
-			// Some pods are on an unreachable node and remain in Terminating indefinitely.
+			// Leave some pods in Terminating indefinitely, to simulate an unreachable node.
 			if k := (key{resource: pods, name: pod.GetName()}); !oneIn(random, 3) {
 				s.afterFunc(randomDuration(random, podGracePeriod/2), func() { s.patch(actorKubelet, k, `{"metadata":{"finalizers":null}}`) })
 			}

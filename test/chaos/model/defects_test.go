@@ -13,7 +13,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// envDefect names the defect that is active in a binary with injected defects.
+// envDefect is the environment variable that selects which injected defect is active.
 const envDefect = "TRAINJOB_CHAOS_DEFECT"
 
 // defect is a plausible bug in the controller that the model must detect.
@@ -291,7 +291,7 @@ func (d defect) findFailingSeed(t *testing.T, binary string, first, last int) (s
 		}
 		match := failedSeed.FindStringSubmatch(string(output))
 		if match == nil {
-			t.Fatalf("The model failed without a violation: %v\n%s", err, output)
+			t.Fatalf("TestInvariants failed without reporting a violation: %v\n%s", err, output)
 		}
 		seed, err = strconv.Atoi(match[1])
 		must(err)
@@ -304,7 +304,7 @@ func (d defect) findFailingSeed(t *testing.T, binary string, first, last int) (s
 
 func TestDefectDetection(t *testing.T) {
 	if !isLongRun() {
-		t.Skip("Runs only under make test SUITE=chaos, because it recompiles the controllers")
+		t.Skip("Skipping because this test recompiles the controllers; run it with make test SUITE=chaos")
 	}
 	const (
 		maxSeeds = 3000

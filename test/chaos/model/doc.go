@@ -9,8 +9,8 @@
 // for longer than the progress deadline. See training.go for the implementation and the related invariants.
 //
 // The model implements the API server semantics that controllers rely on (resource versions,
-// preconditions, subresources, finalizers and watches), and simplified users, Kueue, JobSet and
-// Job controllers, kubelet and garbage collector. It imports the controller packages only to
+// preconditions, subresources, finalizers and watches). It also simulates users, Kueue, the JobSet and
+// Job controllers, the kubelet and the garbage collector. It imports the controller packages only to
 // construct the controllers, in the same way as the controller binary.
 //
 // Every request, watch event and user action happens at a distinct virtual time that depends only on

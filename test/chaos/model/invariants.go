@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// maxWrites limits the controller's writes for one TrainJob, regardless of failures.
+	// maxWrites is the maximum number of writes that the controller may make for one TrainJob, even if requests fail.
 	maxWrites = 120
 	// maxSyncDuration bounds how long an in-flight sync can keep writing after a change.
 	maxSyncDuration = 2 * time.Second
@@ -51,7 +51,7 @@ type checker struct {
 	lastPods map[types.UID]types.UID
 	faults   map[types.UID]podFault
 	// atRest is true once the controller is expected to be idle. After that, requests are allowed only
-	// for the TrainJobs in retrying.
+	// for the TrainJobs in the retrying set.
 	atRest   bool
 	retrying sets.Set[string]
 }
@@ -282,7 +282,7 @@ func getDeadline(job *trainer.TrainJob, limits trainer.LifecycleLimits) time.Tim
 	return job.CreationTimestamp.Add(time.Duration(*limits.ActiveDeadlineSeconds) * time.Second)
 }
 
-// checkStatus checks a status write.
+// checkStatus validates an update to a TrainJob's status.
 func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 	before := h.job
 	if problem := harness.StatusViolation(after); problem != "" {
@@ -291,7 +291,7 @@ func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 
 	c.checkNoFalsePositive(h, after)
 
-	// The runtime's defaults apply once, when the first snapshot is recorded.
+	// The runtime's defaults are applied only once, when the first snapshot is recorded.
 	wantLimits := getEffectiveLimits(before)
 	if snapshot := after.Status.RuntimeSnapshot; snapshot != nil {
 		revision, own := h.snapshots[snapshot.UID]

@@ -64,7 +64,7 @@ func (c *checker) checkFinished(job *trainer.TrainJob, js *jobset.JobSet) {
 }
 
 // checkUnfinished checks that a TrainJob has progressed as far as possible, and that its status
-// reports why it is blocked.
+// reports the reason if it is blocked.
 func (c *checker) checkUnfinished(job *trainer.TrainJob, js *jobset.JobSet) {
 	status := &job.Status
 	if getEffectiveLimits(job).ActiveDeadlineSeconds != nil {

@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	// With one thread, goroutines that wake up at the same time run in a deterministic order.
 	goruntime.GOMAXPROCS(1)
 	debug.SetGCPercent(800)
-	// Remove the second handler, a rate limiter whose timestamp would leak between runs.
+	// Remove the second error handler. It is a rate limiter whose state would leak between runs.
 	utilruntime.ErrorHandlers = utilruntime.ErrorHandlers[:1]
 	os.Exit(m.Run())
 }
@@ -107,7 +107,7 @@ func TestInvariants(t *testing.T) {
 // The Go scheduler orders goroutines that run at the same virtual time, so a few seeds do not replay exactly.
 func TestSeedReplay(t *testing.T) {
 	if !isLongRun() {
-		t.Skip("Runs only under make test SUITE=chaos, because the race detector randomizes scheduling")
+		t.Skip("Skipping because the race detector randomizes scheduling; run this test with make test SUITE=chaos")
 	}
 	const seeds = 100
 	identical := 0

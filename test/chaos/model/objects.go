@@ -45,10 +45,10 @@ func isManagedExternally(job *trainer.TrainJob) bool {
 	return *job.Spec.ManagedBy != trainer.ManagedByTrainJobController
 }
 
-// getNumNodes returns the node count that a TrainJob requests.
+// getNumNodes returns a TrainJob's spec.trainer.numNodes.
 func getNumNodes(job *trainer.TrainJob) int32 { return *job.Spec.Trainer.NumNodes }
 
-// getParallelism returns the node count of a JobSet.
+// getParallelism returns the parallelism of a JobSet's first replicated job.
 func getParallelism(js *jobset.JobSet) int32 {
 	if len(js.Spec.ReplicatedJobs) == 0 {
 		return 0

@@ -123,7 +123,7 @@ func restConfigFor(n *network, userAgent string) *rest.Config {
 	}
 }
 
-// withClients adds clients with the given user agent.
+// withClients returns a copy of config with clients that use the given user agent.
 func withClients(config controller.Config, n *network, userAgent string) controller.Config {
 	restConfig := restConfigFor(n, userAgent)
 	config.KubeClient = kubeClient{

@@ -232,7 +232,7 @@ func (s *server) update(actor string, k key, subresource string, mutate func(*ob
 	return after, nil
 }
 
-// checkPreconditions returns a Conflict error if a non-empty UID or resource version differs.
+// checkPreconditions returns a Conflict error if uid or version is set and does not match the stored object.
 func checkPreconditions(k key, stored *object, uid types.UID, version string) error {
 	if (uid != "" && uid != stored.GetUID()) || (version != "" && version != stored.GetResourceVersion()) {
 		return apierrors.NewConflict(k.groupResource(), k.name, errors.New("the object has been modified"))
@@ -276,7 +276,7 @@ func (s *server) patch(actor string, k key, subresource string, patchType types.
 			patch, err := jsonpatch.DecodePatch(body)
 			must(err)
 			// The patch fails if the JobSet was replaced by a JobSet without replicated jobs. In that
-			// case, fail the resourceVersion precondition.
+			// case, set an invalid resourceVersion so that the update fails with a Conflict error.
 			if patched, err := patch.Apply(toJSON(o.Object)); err == nil {
 				must(o.UnmarshalJSON(patched))
 			} else {
@@ -288,7 +288,7 @@ func (s *server) patch(actor string, k key, subresource string, patchType types.
 	})
 }
 
-// mergePatch patches in place, which is much faster than the library's JSON encoding and decoding.
+// mergePatch applies a JSON merge patch in place. This is much faster than the jsonpatch library, which encodes and decodes JSON.
 func mergePatch(target, patch map[string]any) {
 	for name, value := range patch {
 		switch value := value.(type) {

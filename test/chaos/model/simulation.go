@@ -169,7 +169,7 @@ func (s *simulation) describe(c change) string {
 	return summary
 }
 
-// The following writes ignore errors, because the simulated clients race with each other and some failures are expected.
+// The following write helpers ignore errors, because the simulated clients race with each other and some failures are expected.
 
 func (s *simulation) create(actor string, k key, typed runtime.Object) {
 	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(typed)

@@ -171,12 +171,12 @@ func (s *simulation) injectFault(pod *object, fault podFault) bool {
 // waitForStop checks that a hung pod is stopped within detectionBound after the progress deadline. The timeout
 // starts after the injected faults that can prevent hang detection have ended.
 func (s *simulation) waitForStop(ctx context.Context, k key) {
-	calm := max(faultPeriod+backoffAllowance, s.outage.End)
+	faultsEnd := max(faultPeriod+backoffAllowance, s.outage.End)
 	if s.outage.Kind != outageUnreachable {
-		calm = max(calm, s.outage.End+backoffAllowance)
+		faultsEnd = max(faultsEnd, s.outage.End+backoffAllowance)
 	}
 	job := s.server.trainJob(s.server.get(key{resource: trainJobs, name: s.server.get(k).GetLabels()[jobset.JobSetNameKey]}))
-	if !sleep(ctx, max(calm-s.elapsed(), 0)+getProgressDeadline(job)+detectionBound) {
+	if !sleep(ctx, max(faultsEnd-s.elapsed(), 0)+getProgressDeadline(job)+detectionBound) {
 		return
 	}
 	s.server.mu.Lock()
@@ -230,7 +230,7 @@ func (c *checker) checkStop(write change) {
 	c.count("stopped: " + fault.kind)
 }
 
-// checkNoFalsePositive checks that a status write attributes no stall or failure to a healthy TrainJob or pod.
+// checkNoFalsePositive checks that a status update does not report a stall or failure for a healthy TrainJob or pod.
 func (c *checker) checkNoFalsePositive(h *history, job *trainer.TrainJob) {
 	status := &job.Status
 	expired := getOutcome(job) == progressDeadlineExceeded || (status.Stall != nil && status.Stall.DeadlineExceeded)

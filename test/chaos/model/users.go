@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// maxNodes is the largest node count of a TrainJob.
+	// maxNodes is the maximum numNodes of a TrainJob.
 	maxNodes = 4
 	// labelRevision is a pod template label that identifies each version of the runtime.
 	labelRevision = "revision"
@@ -73,12 +73,12 @@ func (s *simulation) newUserActor(name string) func(context.Context, *rand.Rand)
 			gang:     key{resource: podGroups, name: name},
 		}
 		// Repeating a small subset of the actions covers more complex states than choosing from all actions.
-		habits := []action{pick(random, actions...), pick(random, actions...), pick(random, actions...)}
+		subset := []action{pick(random, actions...), pick(random, actions...), pick(random, actions...)}
 		for s.inFaultPeriod() && sleep(ctx, randomDuration(random, 10*time.Second)) {
 			if s.server.get(t.job) == nil {
 				s.createTrainJob(random, name)
 			} else {
-				pick(random, habits...)(s, random, t)
+				pick(random, subset...)(s, random, t)
 			}
 		}
 	}
@@ -149,7 +149,7 @@ func (s *simulation) evict(random *rand.Rand, t target) {
 	}
 }
 
-// scale changes an elastic TrainJob's node count. Sometimes it reverts the change within milliseconds.
+// scale changes an elastic TrainJob's numNodes. Sometimes it reverts the change within milliseconds.
 func (s *simulation) scale(random *rand.Rand, t target) {
 	const patch = `{"spec":{"trainer":{"numNodes":%d}}}`
 	job := s.server.trainJob(s.server.get(t.job))
@@ -185,7 +185,7 @@ func (s *simulation) deleteChild(random *rand.Rand, t target) {
 	s.delete(actorUser, pick(random, t.jobSet, t.jobSet, t.snapshot, t.gang), pick(random, background, foreground))
 }
 
-// replaceSnapshot edits the runtime, and usually deletes the snapshot so that the edit applies.
+// replaceSnapshot edits the runtime, and usually deletes the snapshot so that the edit takes effect.
 func (s *simulation) replaceSnapshot(random *rand.Rand, t target) {
 	s.applyRuntime(random)
 	if !oneIn(random, 3) {
@@ -193,7 +193,7 @@ func (s *simulation) replaceSnapshot(random *rand.Rand, t target) {
 	}
 }
 
-// deleteRuntime deletes the runtime, usually followed by the snapshot and the JobSet. The runtime
+// deleteRuntime deletes the runtime, and usually also the snapshot and the JobSet. The runtime
 // may never be recreated.
 func (s *simulation) deleteRuntime(random *rand.Rand, t target) {
 	s.delete(actorAdmin, runtimeKey, background)

@@ -1,5 +1,5 @@
-// Package stall tests stall detection during outages: the controller must stop hung TrainJobs, but never
-// healthy TrainJobs whose progress reports were lost. Set TRAINJOB_CHAOS=long for the long run.
+// Package stall tests stall detection during outages: the controller must stop hung TrainJobs, but must never stop
+// healthy TrainJobs whose progress reports were lost. Set TRAINJOB_CHAOS=long to run the extended version of the test.
 package stall
 
 import (
@@ -42,12 +42,12 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// run is the state of the test.
+// run holds the state of a test run.
 type run struct {
 	t         *testing.T
 	rng       *rand.Rand
 	namespace string
-	// service forwards to the progress server at address.
+	// service is a proxy that forwards requests to the progress server, which listens on address.
 	service *harness.Proxy
 	address string
 	// hung holds the names of the TrainJobs that have stopped reporting.
@@ -169,7 +169,8 @@ func (r *run) waitFor(condition func(*trainer.TrainJob) bool) {
 			switch {
 			case !r.hung[job.Name] && (s.State != trainer.TrainJobRunning || s.Stall != nil || s.TimeSpent.StalledSeconds > 0 || s.LastFailure != nil),
 				s.State == trainer.TrainJobFailed && (s.Reason != trainer.ReasonProgressDeadlineExceeded || s.LastFailure.Reason != string(trainer.StallNoProgress)):
-				wrong = append(wrong, fmt.Sprintf("%s is %s/%s (%s) with stall %+v after %+v", job.Name, s.State, s.Reason, s.Message, s.Stall, s.TimeSpent))
+				wrong = append(wrong, fmt.Sprintf("%s: state %s, reason %s, message %q, stall %+v, timeSpent %+v",
+					job.Name, s.State, s.Reason, s.Message, s.Stall, s.TimeSpent))
 			case !condition(&job):
 				waiting = append(waiting, job.Name)
 			}

@@ -56,7 +56,7 @@ func joinPath(parts ...string) string {
 	return strings.TrimSuffix(strings.Join(parts, "/"), "/")
 }
 
-// get reads an object into a model.
+// get fetches an object and decodes it into one of the SDK's model types.
 func (c *Client) get(ctx context.Context, path string, query url.Values, into any) error {
 	if len(query) > 0 {
 		path += "?" + query.Encode()

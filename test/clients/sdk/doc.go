@@ -3,6 +3,6 @@
 // an error where the SDK would raise an exception.
 //
 // The models mirror the required fields and types of the Python models in Kubeflow Trainer v2.3. The package
-// must not import this project's API types (apis, generated), so that the client does not share bugs in those
-// types. It polls only in the calls where the SDK polls.
+// must not import this project's API types (apis, generated), so that bugs in those types cannot also affect
+// the client. Its methods poll only if the corresponding SDK methods do.
 package sdk

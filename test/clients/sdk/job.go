@@ -127,7 +127,7 @@ func readStep(pod corev1.Pod, runtime Runtime) (Step, error) {
 	}
 	i := slices.IndexFunc(pod.Spec.Containers, func(c corev1.Container) bool { return slices.Contains(wanted, c.Name) })
 	if i < 0 {
-		return Step{}, fmt.Errorf("expected a container named one of %v", wanted)
+		return Step{}, fmt.Errorf("container not found: expected one of %v", wanted)
 	}
 	container := pod.Spec.Containers[i]
 	step.Name = container.Name

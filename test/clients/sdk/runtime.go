@@ -90,7 +90,8 @@ func readRuntime(model runtimeModel) (Runtime, error) {
 	}
 	container := trainerContainer(model.Spec.Template.Spec.ReplicatedJobs)
 	if container == nil || container.Image == "" {
-		return Runtime{}, fmt.Errorf("runtime %q: no container %q with an image in a replicated job labeled %s", name, node, ancestorLabel)
+		return Runtime{}, fmt.Errorf("runtime %q: must have a %q container with an image in a replicated job labeled %s",
+			name, node, ancestorLabel)
 	}
 	runtime := Runtime{Name: name, Framework: framework, Image: container.Image, Device: "Unknown", DeviceCount: "Unknown", NumNodes: 1}
 	var err error
@@ -155,5 +156,6 @@ func getDevices(resources corev1.ResourceRequirements) (device, count string, er
 			return short, quantity.String(), nil
 		}
 	}
-	return "", "", fmt.Errorf("no device supported by the SDK in resource limits %v", slices.Collect(maps.Keys(resources.Limits)))
+	return "", "", fmt.Errorf("resource limits %v do not include a device that the SDK supports",
+		slices.Collect(maps.Keys(resources.Limits)))
 }
