@@ -54,7 +54,7 @@ func TestCountWrites(t *testing.T) {
 			response.Body.Close()
 		}
 		if (err == nil) == (code == 0) {
-			t.Errorf("status code %d: got error %v, want an error: %t", code, err, code == 0)
+			t.Errorf("status code %d: got error %v, wantErr %t", code, err, code == 0)
 		}
 	}
 	want := `

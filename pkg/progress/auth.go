@@ -28,16 +28,16 @@ import (
 	"github.com/trainjob/controller/pkg/util/httpserver"
 )
 
-// User info extra keys that a TokenReview returns for a pod-bound token.
+// Keys in UserInfo.Extra that a TokenReview returns for a pod-bound token.
 const (
 	extraPodName = "authentication.kubernetes.io/pod-name"
 	extraPodUID  = "authentication.kubernetes.io/pod-uid"
 )
 
 const (
-	// maxTokenBytes is well above the typical size of a service account token (1 to 2 kB).
+	// maxTokenBytes is the maximum size of a bearer token. A typical service account token is 1 to 2 kB.
 	maxTokenBytes = 16 << 10
-	// maxCachedTokens bounds the token cache, at about 200 bytes per entry.
+	// maxCachedTokens is the maximum number of entries in the token cache. Each entry uses about 200 bytes.
 	maxCachedTokens = 100_000
 	// maxCacheTTL matches the lifetime of the projected service account tokens.
 	maxCacheTTL = time.Hour
@@ -46,7 +46,7 @@ const (
 	// tokens after 48 minutes.
 	minTokenInterval = 10 * time.Minute
 	// A surge is detected when the rate of new pods exceeds surgeRate per second and half of surgeBurst is consumed.
-	// Below this rate, TokenReviews time out before requests from new pods alone can fill the review queue.
+	// At a lower rate, new pods alone cannot fill the review queue, even if every TokenReview runs until it times out.
 	surgeRate  = httpserver.MaxReviews * rate.Limit(time.Second) / rate.Limit(httpserver.ReviewTimeout)
 	surgeBurst = 100
 )
@@ -84,8 +84,8 @@ func newAuthenticator(cfg Config) *authenticator {
 	}
 }
 
-// authenticate returns the UID of the named TrainJob that the request's token belongs to.
-// A StatusError is returned to the client. Any other error indicates an outage, during which valid reports may be lost.
+// authenticate returns the UID of the named TrainJob if the request's token is valid for it. The caller should send
+// a StatusError to the client unchanged. Any other error indicates an outage, during which valid reports may be lost.
 func (a *authenticator) authenticate(r *http.Request, namespace, name string) (types.UID, error) {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	token = strings.TrimSpace(token)

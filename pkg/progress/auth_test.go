@@ -114,7 +114,7 @@ func TestAuthenticate(t *testing.T) {
 					t.Errorf("got %d %s, want %d with %q", got.Code, got.Body, wantCode, c.want)
 				}
 				if writes := f.recordedWrites(); (len(writes) == 1) != (c.want == "") {
-					t.Errorf("got writes %v, want one only if the token is accepted", writes)
+					t.Errorf("got writes %v, want one write for an accepted token and none otherwise", writes)
 				}
 			}, job)
 		})
@@ -238,7 +238,7 @@ func TestRetryableReviewFailure(t *testing.T) {
 		})
 		got := f.post(job, c.token(), halfwayReport)
 		if got.Code != http.StatusServiceUnavailable || got.Header().Get("Retry-After") == "" || strings.Contains(got.Body.String(), errConnectionRefused.Error()) {
-			t.Errorf("got %d %v %s, want 503 with Retry-After and without the cause", got.Code, got.Header(), got.Body)
+			t.Errorf("got %d %v %s, want 503 with a Retry-After header and no internal error details", got.Code, got.Header(), got.Body)
 		}
 		down = false
 		f.report(job, c, 5)

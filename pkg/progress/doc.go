@@ -4,10 +4,10 @@
 //
 // # Authentication
 //
-// A token is valid for one TrainJob, and only if all of the following hold:
+// Each token is scoped to a single TrainJob. It is accepted only if all of the following are true:
 //
-//   - A TokenReview confirms that it has the TrainJob's audience, belongs to a service
-//     account in its namespace, and is bound to a pod.
+//   - A TokenReview confirms that the token has the TrainJob's audience, belongs to a service
+//     account in the TrainJob's namespace, and is bound to a pod.
 //   - That pod still exists with the same UID, and is controlled by a Job.
 //   - The pod's labels identify an existing JobSet by name and UID.
 //   - That JobSet is controlled by the TrainJob.

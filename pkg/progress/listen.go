@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// connectionMemory is the memory budget, sufficient for about 1,500 connections with typical report sizes.
+	// connectionMemory is the memory budget for all connections. It allows about 1,500 connections with typical report sizes.
 	connectionMemory = 160 << 20
-	// readTimeout covers the handshake and the whole request.
+	// readTimeout is the timeout for completing the TLS handshake and reading the request.
 	readTimeout = 5 * time.Second
-	// idleTimeout is longer than the 5s reporting interval of known clients.
+	// idleTimeout exceeds the 5s reporting interval of known clients, so that they can reuse connections.
 	idleTimeout     = 15 * time.Second
 	shutdownTimeout = 3 * time.Second
 )

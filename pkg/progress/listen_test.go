@@ -54,7 +54,7 @@ func TestListen(t *testing.T) {
 			}), err
 		})
 		if err != nil {
-			t.Fatalf("failed to wait for the connection gauge to reach %v: %v", want, err)
+			t.Fatalf("failed waiting for the connection gauge to reach %v: %v", want, err)
 		}
 	}
 	listener, err := server.Listen(t.Context(), "127.0.0.1:0", func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &pair, nil })

@@ -22,7 +22,7 @@ const (
 	// unhealthyPeriod is how long a replica stays unhealthy after a report is lost or delayed. It spans
 	// several probe intervals, because each probe is routed to a random replica.
 	unhealthyPeriod = 15 * time.Second
-	// startupProbes is the number of probes that can fail at startup, while the Service has no endpoints, before an error is logged.
+	// startupProbes is the number of failed probes at startup before an error is logged. The Service initially has no endpoints.
 	startupProbes = 10
 )
 
@@ -40,8 +40,8 @@ func (h *health) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	}
 }
 
-// Monitor tracks how long progress reports have been received without interruption. It probes
-// the progress server at the URL that training pods use, so it also detects problems with the Service.
+// Monitor tracks how long the progress server has been continuously available. It probes
+// the server at the URL that training pods use, so it also detects problems with the Service.
 type Monitor struct {
 	// URL is the server's base URL.
 	URL string
@@ -65,7 +65,7 @@ func (m *Monitor) Run(ctx context.Context) {
 	wait.UntilWithContext(ctx, m.update, probeInterval)
 }
 
-// AvailableSince returns the time since which every probe has succeeded, or the current time if the last probe failed.
+// AvailableSince returns the time when the server last became available, or the current time if the latest probe failed.
 func (m *Monitor) AvailableSince() time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -52,7 +52,7 @@ func TestMonitor(t *testing.T) {
 			want = clock.Now()
 		}
 		if got := monitor.AvailableSince(); !got.Equal(want) {
-			t.Errorf("%s: got available since %v, want %v", what, got, want)
+			t.Errorf("%s: AvailableSince() = %v, want %v", what, got, want)
 		}
 	}
 	probeAt := func(second int) {

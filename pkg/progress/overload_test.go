@@ -56,7 +56,7 @@ func TestReviewOverload(t *testing.T) {
 		token                  func(f *fixture, c claims, i int) claims
 		addresses              int
 		minReviews, maxReviews int32
-		// wantServed is whether a new token from another pod should be accepted while the server is overloaded.
+		// wantServed is true if a new token from another pod should be accepted while the server is overloaded.
 		wantServed, wantOutage bool
 	}{
 		"forged tokens from one address":       {token: forged, addresses: 1, maxReviews: perClient, wantServed: true},

@@ -24,7 +24,7 @@ import (
 
 const (
 	maxBodyBytes = 64 << 10
-	// maxMetrics and maxMetricLength (in characters) match the CRD.
+	// maxMetrics and maxMetricLength (in characters) must match the limits in the CRD.
 	maxMetrics      = 256
 	maxMetricLength = 64
 	// maxStoredMetrics limits the number of stored metrics, because they increase the memory usage of every TrainJob informer cache.

@@ -33,8 +33,8 @@ const (
 	// maxBacklog is the number of queued reports that can be written within writeTimeout.
 	maxBacklog = 3000
 
-	// MaxWriteDelay is the maximum delay after a report's scheduled write time before either the status
-	// is updated or a Monitor reports an outage.
+	// MaxWriteDelay bounds how late a report can be written. Within this duration after the scheduled write
+	// time, either the status is updated or the Monitor reports an outage.
 	MaxWriteDelay = writeTimeout + 5*time.Second
 )
 
@@ -53,10 +53,10 @@ type writer struct {
 	flushing bool
 }
 
-// jobState holds the state of a TrainJob that has reported to this replica.
+// jobState holds the state of a TrainJob for which this replica has received a report.
 type jobState struct {
 	uid types.UID
-	// pending is the report to write, or nil. It is replaced, never modified.
+	// pending is the report to write, or nil. The report must not be modified in place.
 	pending *report
 	// urgent causes pending to be written immediately. It is set once, for the first report of 100%.
 	urgent      bool

@@ -219,7 +219,7 @@ func TestPatch(t *testing.T) {
 		live, err := f.trainer.TrainerV1alpha1().TrainJobs(job.Namespace).Get(context.Background(), job.Name, metav1.GetOptions{})
 		if err != nil || live.Status.State != trainer.TrainJobRunning ||
 			len(live.Status.TrainerStatus.Metrics) != 0 || live.Status.TrainerStatus.EstimatedRemainingSeconds != nil {
-			t.Errorf("got status %+v (error %v), want Running with only the last report", live.Status, err)
+			t.Errorf("got status %+v (error %v), want state Running and only the fields from the last report", live.Status, err)
 		}
 	}, job)
 }
@@ -237,7 +237,7 @@ func TestRetryWithLatestReport(t *testing.T) {
 		f.mu.Unlock()
 		f.advance(time.Minute)
 		if got := f.recordedWrites(); len(got) != 1 || !strings.HasSuffix(got[0], " 2%") {
-			t.Errorf("got writes %v, want 2%% once", got)
+			t.Errorf("got writes %v, want a single write of 2%%", got)
 		}
 	}, job)
 }

@@ -36,8 +36,8 @@ func addClaims(pod *corev1.PodSpec, node *corev1.Container, claims []trainer.Tra
 	node.Resources.Claims = upsert(node.Resources.Claims, references, claimName)
 }
 
-// countGPUs sets the GPU count and the claim templates of objects. It returns the number of GPUs that each
-// training container receives from resource claims, keyed by replicated job name.
+// countGPUs records the GPU count and the referenced claim templates in objects. It returns the number of GPUs that
+// each training container receives from resource claims, keyed by replicated job name.
 func countGPUs(objects *Objects, recorded []trainer.ClaimTemplateStatus) (map[string]int64, field.ErrorList) {
 	claimed := map[string]int64{}
 	for _, name := range objects.NodeJobs {

@@ -57,10 +57,10 @@ func TestClaimAndResourceMergeOrder(t *testing.T) {
 		containers: [{name: node, resources: {limits: {cpu: 3, memory: 2Gi, ephemeral-storage: 1Gi},
 			claims: [{name: gpus}, {name: nic, request: rdma}]}}, {name: proxy}]}`)
 	if diff := cmp.Diff(&want, trainerPod(t, objects)); diff != "" {
-		t.Errorf("pod spec (-want +got):\n%s", diff)
+		t.Errorf("unexpected pod spec (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff([]trainer.ClaimTemplateStatus{{Name: "patched", Request: "rdma"}}, objects.UncountedTemplates); diff != "" {
-		t.Errorf("uncounted templates (-want +got):\n%s", diff)
+		t.Errorf("unexpected uncounted templates (-want +got):\n%s", diff)
 	}
 }
 

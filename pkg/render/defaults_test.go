@@ -23,7 +23,8 @@ func (s *crdSchema) withDefaults(object map[string]any) map[string]any {
 	return object
 }
 
-// A snapshot can predate a CRD default, so rendering applies the same defaults.
+// TestRenderCRDDefaults verifies that Render applies the CRD defaults, because a runtime snapshot may have been
+// created before a default was added.
 func TestRenderCRDDefaults(t *testing.T) {
 	schema := specSchema(t, "trainingruntimes")
 	job := trainJob(withTrainer(trainer.Trainer{
@@ -54,7 +55,7 @@ func TestRenderCRDDefaults(t *testing.T) {
 				t.Fatal("the CRD has no defaults for this policy")
 			}
 			if diff := cmp.Diff(render(defaulted), render(sparse)); diff != "" {
-				t.Errorf("objects (-with defaults +without):\n%s", diff)
+				t.Errorf("objects differ with and without CRD defaults (-with +without):\n%s", diff)
 			}
 		})
 	}

@@ -27,7 +27,7 @@ func TestElasticSuccessPolicy(t *testing.T) {
 			runtime.Spec.Template.Spec.ReplicatedJobs[0].Template.Spec.SuccessPolicy = tc.template
 			got := mustRender(t, job, runtime).JobSet.Spec.ReplicatedJobs[0].Template.Spec.SuccessPolicy
 			if diff := cmp.Diff(tc.want, got); diff != "" {
-				t.Errorf("successPolicy (-want +got):\n%s", diff)
+				t.Errorf("unexpected successPolicy (-want +got):\n%s", diff)
 			}
 		})
 	}

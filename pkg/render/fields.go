@@ -54,7 +54,7 @@ var mergeKeys = map[string]string{
 	"resourceClaims": "name", "claims": "name",
 }
 
-// shortNames removes the nested templates from a JSON path.
+// shortNames shortens a JSON path by removing the nested template segments.
 var shortNames = strings.NewReplacer(
 	".spec.replicatedJobs", "replicatedJobs",
 	"].template.spec.template.spec.", "].",

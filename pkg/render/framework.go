@@ -43,7 +43,7 @@ func applyFramework(objects *Objects, job *trainer.TrainJob, added framework.Out
 		objects.JobSet.Annotations[trainer.AnnotationOmittedJobs] = strings.Join(added.Removed, ",")
 	}
 	if added.DNSHostnames {
-		// JobSet's webhook applies the same default, but it may not be installed.
+		// The JobSet webhook applies the same default, but the webhook may not be installed.
 		spec.Network = cmp.Or(spec.Network, &jobset.Network{})
 		spec.Network.EnableDNSHostnames = cmp.Or(spec.Network.EnableDNSHostnames, ptr.To(true))
 	}

@@ -46,7 +46,7 @@ func TestEmptyTrainer(t *testing.T) {
 	without, runtime := loadTestdata(t, "torch", "bare")
 	empty, _ := loadTestdata(t, "torch", "empty-trainer")
 	if diff := cmp.Diff(mustRender(t, without, runtime), mustRender(t, empty, runtime)); diff != "" {
-		t.Errorf("objects (-nil trainer +empty trainer):\n%s", diff)
+		t.Errorf("objects differ between a nil and an empty spec.trainer (-nil +empty):\n%s", diff)
 	}
 }
 

@@ -80,7 +80,7 @@ func TestEnvInjectionTargets(t *testing.T) {
 			runtime := preflightRuntime(tc.targets...)
 			runtime.Name = "torchtune-llama3.2-1b"
 			if diff := cmp.Diff(tc.want, petEnvNames(mustRender(t, tc.job, runtime))); diff != "" {
-				t.Errorf("env (-want +got):\n%s", diff)
+				t.Errorf("unexpected env (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -92,7 +92,7 @@ func TestEnvInjectionPrecedence(t *testing.T) {
 	check := findContainer(pod, "z-check").Env
 	want := append(append([]corev1.EnvVar{}, findContainer(pod, "node").Env...), corev1.EnvVar{Name: "WAIT", Value: "$(PET_MASTER_ADDR)"})
 	if diff := cmp.Diff(want, check); diff != "" {
-		t.Errorf("env of z-check (-want +got):\n%s", diff)
+		t.Errorf("unexpected env in container z-check (-want +got):\n%s", diff)
 	}
 }
 
@@ -106,10 +106,10 @@ func TestEnvInjectionWithPatchedInitContainers(t *testing.T) {
 		got = append(got, container.Name)
 	}
 	if diff := cmp.Diff([]string{"z-check", "agent", "a-check"}, got); diff != "" {
-		t.Errorf("init containers (-want +got):\n%s", diff)
+		t.Errorf("unexpected init containers (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff("2", getEnvValue(findContainer(pod, "a-check"), "PET_NNODES")); diff != "" {
-		t.Errorf("PET_NNODES (-want +got):\n%s", diff)
+		t.Errorf("unexpected PET_NNODES (-want +got):\n%s", diff)
 	}
 }
 

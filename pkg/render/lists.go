@@ -70,7 +70,7 @@ func injectEnv(base, injected []corev1.EnvVar) []corev1.EnvVar {
 	return slices.Concat(injected, slices.DeleteFunc(base, func(env corev1.EnvVar) bool { return reserved[env.Name] != nil }))
 }
 
-// Merge keys.
+// The following functions return the merge key of a list item.
 
 func claimName(c *corev1.ResourceClaim) string         { return c.Name }
 func containerName(c *corev1.Container) string         { return c.Name }

@@ -11,7 +11,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// A quadratic merge would call the key function millions of times.
+// TestListMergeComplexity verifies that lists are merged in linear time by counting the calls to the key function.
 func TestListMergeComplexity(t *testing.T) {
 	const size = 5000
 	base, overrides := make([]int, size), make([]int, size)
@@ -53,7 +53,7 @@ func TestUpsert(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if diff := cmp.Diff(tc.want, upsert(tc.base, tc.overrides, envName)); diff != "" {
-				t.Errorf("(-want +got):\n%s", diff)
+				t.Errorf("unexpected result (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -67,7 +67,7 @@ func TestTolerationKey(t *testing.T) {
 	again.TolerationSeconds = ptr.To[int64](0)
 	got := appendMissing([]corev1.Toleration{spot}, []corev1.Toleration{spot, limited, again}, tolerationKey)
 	if diff := cmp.Diff([]corev1.Toleration{spot, limited}, got); diff != "" {
-		t.Errorf("(-want +got):\n%s", diff)
+		t.Errorf("unexpected result (-want +got):\n%s", diff)
 	}
 }
 

@@ -39,7 +39,7 @@ func (c *checker) api(ctx context.Context) report.Finding {
 	response, err := transport.RoundTrip(request)
 	if _, invalid := errors.AsType[*tls.CertificateVerificationError](err); invalid {
 		return fail(report.Retryable, report.ScopeCluster, "APICertificateInvalid", url+": "+err.Error(),
-			"check the mounted CA bundle, and whether a proxy intercepts connections to the API server")
+			"verify the mounted CA bundle, and check whether a proxy intercepts connections to the API server")
 	}
 	if err != nil {
 		return fail(report.Retryable, report.ScopeCluster, "APIUnreachable", url+": "+err.Error(),

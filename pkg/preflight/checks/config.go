@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Config is the configuration for the preflight checks. Fields up to Reschedules correspond to command-line flags.
+// Config is the configuration for the preflight checks. The fields Skip through Reschedules correspond to command-line flags.
 type Config struct {
 	Skip            []string
 	Require         []string
@@ -81,9 +81,9 @@ func (c *Config) validate() error {
 
 // topology describes the TrainJob's distributed training setup.
 type topology struct {
-	// rank is this pod's index.
+	// rank is this pod's node rank.
 	rank int
-	// minPods and maxPods differ only for an elastic TrainJob.
+	// minPods and maxPods are the minimum and maximum number of pods. They are equal unless the TrainJob is elastic.
 	minPods, maxPods int
 	// host is the address of rank 0, or "" if it is unknown.
 	host string

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// dnsSuccesses is the number of consecutive lookups that must succeed. DNS replicas may be inconsistent for new records.
+	// dnsSuccesses is the number of consecutive lookups that must succeed, because a new record may not have reached all DNS replicas.
 	dnsSuccesses = 5
 	// pollInterval is the initial delay between lookups or connection attempts. The delay increases up to maxPollInterval.
 	pollInterval    = 200 * time.Millisecond
@@ -52,7 +52,7 @@ func (c *checker) dns(ctx context.Context) report.Finding {
 	}
 
 	f := fail(report.Fatal, report.ScopeCluster, "DNSFailed",
-		fmt.Sprintf("%s did not resolve %d consecutive times within %s: %v", c.job.host, dnsSuccesses, c.Timeout, err),
+		fmt.Sprintf("failed to resolve %s consistently (%d consecutive lookups) within %s: %v", c.job.host, dnsSuccesses, c.Timeout, err),
 		"check the cluster DNS service")
 	if isNotFound(err) {
 		f.Reason, f.Hint = "DNSNameNotFound", "check that the runtime sets network.publishNotReadyAddresses, and check the cluster DNS service"

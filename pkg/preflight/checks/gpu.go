@@ -21,7 +21,7 @@ const (
 	reasonNoGPU    = "NoGPU"
 	gpuDeviceFiles = "/dev/nvidia[0-9]*"
 
-	// minHangTimeout is the shortest timeout that indicates a node fault. nvidia-smi can be slow on a healthy node.
+	// minHangTimeout is how long nvidia-smi must hang before a node fault is reported, because it can be slow on a healthy node.
 	minHangTimeout = time.Minute
 )
 
@@ -55,10 +55,11 @@ func (c *checker) gpu(ctx context.Context) report.Finding {
 			"if the cluster uses time slicing, request one GPU per pod; otherwise check the node's device plugin")
 	}
 	if expected == 0 && found < allocated {
-		// With DRA, the allocation is inferred from the device files. A hostPath volume can add more, so the node may be healthy.
+		// With DRA, the allocation is inferred from the device files. A hostPath volume can expose extra devices,
+		// so the node may be healthy.
 		return fail(report.Reschedule, report.ScopeUnknown, "GPUCountTooLow",
 			fmt.Sprintf("found %d GPUs, but expected %d based on the GPU device files", found, allocated),
-			"check the node's kernel log for Xid errors, and that the pod does not mount the node's /dev")
+			"check the node's kernel log for Xid errors, and verify that the pod does not mount the node's /dev")
 	}
 
 	f := c.gpuHealth(ctx, found)
@@ -69,7 +70,7 @@ func (c *checker) gpu(ctx context.Context) report.Finding {
 		}
 	}
 	if n, _ := strconv.Atoi(c.Getenv("PET_NPROC_PER_NODE")); f.Status == report.StatusPass && n > found {
-		return warn(report.ScopeJob, "FewerGPUsThanProcesses", fmt.Sprintf("%d processes are configured for %d GPUs", n, found),
+		return warn(report.ScopeJob, "FewerGPUsThanProcesses", fmt.Sprintf("numProcPerNode is %d, but only %d GPUs were found", n, found),
 			"request one GPU per process, or lower numProcPerNode")
 	}
 	return f
@@ -125,8 +126,8 @@ var gpuFaults = map[string]struct{ reason, problem string }{
 	"remapped_rows.pending":                 {"GPURowRemapPending", "must be reset: row remapping is pending"},
 }
 
-// gpuQueries are the nvidia-smi queries. The first field identifies the GPU. pstate is one of the few fields in
-// which nvidia-smi reports that a GPU requires a reset.
+// gpuQueries are the nvidia-smi queries. The first field of each query identifies the GPU. pstate is queried because
+// it is one of the few fields in which nvidia-smi reports that a GPU requires a reset.
 var gpuQueries = []struct {
 	flag   string
 	fields []string

@@ -24,11 +24,11 @@ const (
 	// reasonPeerLost causes Run to recreate the group. It is internal and is never included in a report.
 	reasonPeerLost = "PeerLost"
 
-	// lastCall is how long to wait for additional pods after an elastic TrainJob reaches its minimum size.
-	lastCall = 5 * time.Second
-	// resultDelay is the grace period after Timeout for a pod to send its result before it is considered lost.
+	// joinGracePeriod is how long to wait for additional pods after an elastic TrainJob reaches its minimum size.
+	joinGracePeriod = 5 * time.Second
+	// resultDelay is how long to wait for a pod's result after Timeout expires, before treating the pod as disconnected.
 	resultDelay = time.Minute
-	// maxConnectionBytes is the maximum number of bytes read per connection, because any pod in the cluster can connect.
+	// maxConnectionBytes limits the number of bytes read per connection, because any pod in the cluster can connect.
 	maxConnectionBytes = 1 << 20
 )
 
@@ -38,7 +38,7 @@ const (
 type group struct {
 	// rank is this pod's rank within the group. In an elastic TrainJob, it can be lower than the pod's index.
 	rank, size int
-	// incomplete, if set, replaces a passing result. It is set if no peers joined but the TrainJob may have multiple pods.
+	// incomplete, if set, is reported instead of a passing result. It is set if the TrainJob may have multiple pods but no peers joined.
 	incomplete *report.Finding
 	// peers holds the open connections. Rank 0 is connected to every other pod; other ranks are connected only to rank 0.
 	peers  []net.Conn
@@ -160,7 +160,7 @@ func (c *checker) hostGroup(ctx context.Context) error {
 	for late := false; !late && len(arrived)+1 < c.job.maxPods; {
 		var enough <-chan time.Time
 		if len(arrived)+1 >= c.job.minPods {
-			enough = time.After(lastCall)
+			enough = time.After(joinGracePeriod)
 		}
 		select {
 		case <-ctx.Done():
@@ -229,10 +229,10 @@ func (c *checker) connectToGroup(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// together runs a check on every pod in the group. If the check fails on any pod, all pods return the finding that is the
-// most likely root cause. Pods other than the one that reported it set the scope to Peer. If a pod disconnects, the
-// reason is reasonPeerLost.
-func (c *checker) together(ctx context.Context, check func(context.Context) report.Finding) report.Finding {
+// runOnGroup runs a check on every pod in the group. If the check fails on any pod, all pods return the finding that is the
+// most likely root cause. The scope is set to Peer on all pods except the pod that reported the finding. If a pod
+// disconnects, the reason is reasonPeerLost.
+func (c *checker) runOnGroup(ctx context.Context, check func(context.Context) report.Finding) report.Finding {
 	g := c.group
 	checkCtx, abort := context.WithCancel(ctx)
 	done := make(chan report.Finding, 1)
@@ -285,7 +285,7 @@ func (c *checker) together(ctx context.Context, check func(context.Context) repo
 			send(m, g.peers...)
 		case m.Kind == msgResult:
 			pending--
-			if explanatoryValue(m.Finding) > explanatoryValue(decision.Finding) {
+			if rootCauseScore(m.Finding) > rootCauseScore(decision.Finding) {
 				decision = m
 				abort()
 				send(message{Kind: msgAbort}, g.peers...)
@@ -299,7 +299,7 @@ func (c *checker) together(ctx context.Context, check func(context.Context) repo
 
 	f := decision.Finding
 	switch {
-	case explanatoryValue(f) == 0:
+	case rootCauseScore(f) == 0:
 		return own
 	case decision.Rank != g.rank:
 		f.Scope, f.Message = report.ScopePeer, fmt.Sprintf("rank %d: %s", decision.Rank, f.Message)
@@ -309,8 +309,8 @@ func (c *checker) together(ctx context.Context, check func(context.Context) repo
 	return f
 }
 
-// explanatoryValue scores a finding by how likely it is to be the root cause. It returns 0 for passed or skipped checks.
-func explanatoryValue(f report.Finding) int {
+// rootCauseScore scores a finding by how likely it is to be the root cause. It returns 0 for passed or skipped checks.
+func rootCauseScore(f report.Finding) int {
 	switch {
 	case !f.Outcome.Worse(report.Pass):
 		return 0

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// testTimeout is a timeout that is not expected to expire.
+	// testTimeout is long enough that it does not expire in a passing test.
 	testTimeout = 3 * time.Minute
 	// unreachableHost is a multicast address, to which TCP connections fail immediately.
 	unreachableHost = "224.0.0.1"

@@ -174,7 +174,7 @@ func TestGroup(t *testing.T) {
 		for rank, commands := range []string{hang, crash, "echo 'RuntimeError: Connection reset by peer' >&2; exit 1", ""} {
 			pods = append(pods, start(t.Context(), t, podConfig(t, jobEnv(port, "4", rank), commands)))
 		}
-		// Rank 2's failure may abort rank 1 before it fails. In either case, exactly one pod is reported as the cause.
+		// Rank 1 may be aborted by the failure of rank 2 before it fails itself. Either way, exactly one pod is reported as the cause.
 		causes := 0
 		for _, wait := range pods {
 			r := wait()
@@ -213,7 +213,7 @@ func TestGroup(t *testing.T) {
 		}
 	})
 	for terminated := range 2 {
-		t.Run(fmt.Sprintf("the replacement of terminated rank %d rejoins", terminated), func(t *testing.T) {
+		t.Run(fmt.Sprintf("replacement pod joins after rank %d is terminated", terminated), func(t *testing.T) {
 			t.Parallel()
 			port, marker := freePorts(t), t.TempDir()+"/started"
 			survivor := start(t.Context(), t, podConfig(t, jobEnv(port, "2", 1-terminated), ""))

@@ -140,7 +140,7 @@ func probeWrite(dir string) (err error) {
 	}
 	read, err := os.ReadFile(name)
 	if err == nil && !bytes.Equal(read, data) {
-		return errors.New("data mismatch after writing and reading a test file")
+		return errors.New("data read from the test file does not match the data written")
 	}
 	return err
 }

@@ -122,7 +122,7 @@ func (c *checker) runDistributed(ctx context.Context, check func(ctx context.Con
 	if c.group.size == 1 {
 		host = "127.0.0.1"
 	}
-	f := c.together(ctx, func(ctx context.Context) report.Finding {
+	f := c.runOnGroup(ctx, func(ctx context.Context) report.Finding {
 		return check(ctx, host, strconv.Itoa(c.job.port+torchPortOffset))
 	})
 	if f.Status == report.StatusPass && incomplete != nil {
@@ -169,7 +169,8 @@ func (c *checker) allReduce(ctx context.Context, reasonPrefix string, launcher [
 	args = slices.Concat(launcher[1:], []string{script, "--backend", backend, "--result", resultFile}, args)
 	ran := c.runTool(ctx, append(environ, "TMPDIR="+dir), launcher[0], args...)
 	if data, err := os.ReadFile(resultFile); ran.exitCode == 0 && err == nil && json.Unmarshal(data, &result) == nil {
-		return result, pass(fmt.Sprintf("all-reduce over %s with %d processes in %d pods", result.Backend, result.Processes, c.group.size))
+		return result, pass(fmt.Sprintf("all-reduce over %s succeeded with %d processes in %d pods",
+			result.Backend, result.Processes, c.group.size))
 	}
 	output := ran.stdout + ran.stderr
 	c.Logf("%s output:\n%s", launcher[0], output[max(len(output)-16<<10, 0):])
@@ -198,7 +199,7 @@ var torchErrors = []struct {
 	},
 	{
 		regexp.MustCompile(`no kernel image is available|Unsupported nproc_per_node`),
-		fail(report.Fatal, report.ScopeJob, "PyTorchMisconfigured", "", "check numProcPerNode, and that the image supports this GPU model"),
+		fail(report.Fatal, report.ScopeJob, "PyTorchMisconfigured", "", "check numProcPerNode and the image's support for this GPU model"),
 	},
 	{
 		regexp.MustCompile(`Duplicate GPU detected`),

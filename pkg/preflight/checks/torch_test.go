@@ -66,7 +66,7 @@ func TestTorchFailure(t *testing.T) {
 	}
 }
 
-// TestRealPyTorch runs with "make test SUITE=preflight-torch".
+// TestRealPyTorch requires PyTorch to be installed. Run it with "make test SUITE=preflight-torch".
 func TestRealPyTorch(t *testing.T) {
 	frameworks := os.Getenv("TRAINJOB_E2E_FRAMEWORKS")
 	if frameworks == "" {

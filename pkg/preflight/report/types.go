@@ -17,7 +17,7 @@ const (
 	ExitSignal     = 143 // Terminated by a signal. Not treated as a check failure.
 )
 
-// Status is the result of a check.
+// Status indicates whether a check passed.
 type Status string
 
 // These are the valid statuses. StatusFail means that the check found a problem, and StatusError means it could not run.

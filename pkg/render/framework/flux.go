@@ -17,7 +17,7 @@ const KeysCurve KeyKind = "curve"
 // CurveCertificate is the Secret data key for the CURVE certificate.
 const CurveCertificate = "curve.cert"
 
-// Names and paths that the scripts rely on.
+// Names and paths used by the Flux shell scripts.
 const (
 	fluxInstaller  = "flux-installer"
 	fluxInstallDir = "/mnt/flux"
@@ -110,7 +110,7 @@ func checkFlux(in Input) field.ErrorList {
 	return errs
 }
 
-// fluxSetting returns an environment variable of the training container, or its default.
+// fluxSetting returns the value of an environment variable in the training container, or its default if it is not set.
 func fluxSetting(in Input, name string) string {
 	for i := range in.Node.Env {
 		if env := &in.Node.Env[i]; env.Name == name && env.Value != "" {

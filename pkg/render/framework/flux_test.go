@@ -61,7 +61,7 @@ func TestFluxCommand(t *testing.T) {
 			}
 			want := "hosts='" + hosts + "'\nfirst='bert-node-0-0'\nresources='" + tc.resources + "'\nflags='" + tc.flags + "'\n"
 			if diff := cmp.Diff(want, out.ConfigMaps[0].Data["job.sh"]); diff != "" {
-				t.Errorf("job.sh (-want +got):\n%s", diff)
+				t.Errorf("unexpected job.sh (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -93,7 +93,7 @@ func TestFluxSettings(t *testing.T) {
 		}
 	}
 	if diff := cmp.Diff(&Keys{Name: "bert-flux-curve-12345678", Kind: KeysCurve}, out.Keys); diff != "" {
-		t.Errorf("keys (-want +got):\n%s", diff)
+		t.Errorf("unexpected keys (-want +got):\n%s", diff)
 	}
 }
 

@@ -24,8 +24,8 @@ type Input struct {
 	Policy *trainer.MLPolicy
 	// Spec is the template after merging the patches, spec.initializer and spec.trainer.
 	Spec *jobset.JobSetSpec
-	// TrainerJob and Node point to the trainer job in Spec and to its main container. Node points to an
-	// empty container if an MPI launcher has no main container.
+	// TrainerJob and Node point to the trainer job in Spec and to its `node` container. Node points to an
+	// empty container if an MPI launcher has no `node` container.
 	TrainerJob *jobset.ReplicatedJob
 	Node       *corev1.Container
 	// Nodes is the number of training nodes, across all replicas.
@@ -34,7 +34,7 @@ type Input struct {
 	ClaimedGPUs map[string]int64
 	// RuntimeName is the name of the runtime.
 	RuntimeName string
-	// RuntimeCommand is the main container's command and arguments before spec.trainer is applied.
+	// RuntimeCommand is the `node` container's command and arguments before spec.trainer is applied.
 	RuntimeCommand []string
 }
 
@@ -80,15 +80,15 @@ type PodAddition struct {
 	Replicas int32
 	// Volumes replace existing volumes with the same name.
 	Volumes []corev1.Volume
-	// InitContainers are appended.
+	// InitContainers are appended to the pod's init containers.
 	InitContainers []corev1.Container
 }
 
-// Addition describes the changes to one container or init container. Additions do not share memory.
+// Addition describes the changes to one container or init container. Additions must not share slices or pointers.
 type Addition struct {
 	ReplicatedJob string
 	Container     string
-	// Env is prepended, and replaces existing variables with the same name.
+	// Env is prepended to the container's environment variables, replacing any that have the same name.
 	Env []corev1.EnvVar
 	// Ports are added unless the container already has a port with the same number and protocol.
 	Ports []corev1.ContainerPort

@@ -105,7 +105,7 @@ func TestBuildTorch(t *testing.T) {
 				Ports: []corev1.ContainerPort{{ContainerPort: 29500, Protocol: corev1.ProtocolTCP}},
 			}}}
 			if diff := cmp.Diff(want, got); diff != "" {
-				t.Errorf("output (-want +got):\n%s", diff)
+				t.Errorf("unexpected output (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -148,7 +148,7 @@ func TestEnvInjection(t *testing.T) {
 			for _, addition := range out.Containers[1:] {
 				got = append(got, addition.ReplicatedJob+"/"+addition.Container)
 				if diff := cmp.Diff(petEnv("1", "bert-node-0-0.bert"), addition.Env); diff != "" {
-					t.Errorf("env (-want +got):\n%s", diff)
+					t.Errorf("unexpected env (-want +got):\n%s", diff)
 				}
 				if len(addition.Ports) > 0 {
 					t.Errorf("container %s: got ports %v, want none", addition.Container, addition.Ports)
@@ -161,10 +161,10 @@ func TestEnvInjection(t *testing.T) {
 				messages = append(messages, err.Error())
 			}
 			if diff := cmp.Diff(tc.want, got); diff != "" {
-				t.Errorf("containers (-want +got):\n%s", diff)
+				t.Errorf("unexpected containers (-want +got):\n%s", diff)
 			}
 			if diff := cmp.Diff(tc.errs, messages); diff != "" {
-				t.Errorf("errors (-want +got):\n%s", diff)
+				t.Errorf("unexpected errors (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -179,7 +179,7 @@ func TestBuildWithoutFramework(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, errs := Build(input(withPolicy(policy)))
 			if diff := cmp.Diff(Output{}, got); diff != "" || len(errs) > 0 {
-				t.Errorf("errors %v, output (-want +got):\n%s", errs, diff)
+				t.Errorf("unexpected errors %v or output (-want +got):\n%s", errs, diff)
 			}
 		})
 	}
@@ -203,7 +203,7 @@ func TestBuildErrors(t *testing.T) {
 				t.Fatalf("got errors %v, want one", errs)
 			}
 			if diff := cmp.Diff(tc.want, errs[0].Error()); diff != "" {
-				t.Errorf("error (-want +got):\n%s", diff)
+				t.Errorf("unexpected error (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -262,7 +262,7 @@ func TestGPUsAndCPUs(t *testing.T) {
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			if diff := cmp.Diff([]int64{tc.gpus, tc.cpus}, []int64{GPUs(&tc.resources), CPUs(&tc.resources, nil)}); diff != "" {
-				t.Errorf("GPUs, CPUs (-want +got):\n%s", diff)
+				t.Errorf("unexpected GPU and CPU counts (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -290,14 +290,14 @@ func TestPodResourcesCPUFallback(t *testing.T) {
 
 func TestFormatNames(t *testing.T) {
 	if diff := cmp.Diff("none", ContainerNames(nil, nil)); diff != "" {
-		t.Errorf("no containers (-want +got):\n%s", diff)
+		t.Errorf("unexpected ContainerNames() result for empty lists (-want +got):\n%s", diff)
 	}
 	many := &jobset.JobSetSpec{ReplicatedJobs: make([]jobset.ReplicatedJob, 20)}
 	for i := range many.ReplicatedJobs {
 		many.ReplicatedJobs[i].Name = "j"
 	}
 	if diff := cmp.Diff("j, j, j, j, j, j, j, j, …", ReplicatedJobNames(many)); diff != "" {
-		t.Errorf("many replicated jobs (-want +got):\n%s", diff)
+		t.Errorf("unexpected ReplicatedJobNames() result for a long list (-want +got):\n%s", diff)
 	}
 }
 
@@ -310,7 +310,7 @@ func expectErrors(t *testing.T, in Input, want []string) {
 		got = append(got, err.Error())
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("errors (-want +got):\n%s", diff)
+		t.Errorf("unexpected errors (-want +got):\n%s", diff)
 	}
 }
 
@@ -333,7 +333,7 @@ func TestNameAndNodeJobs(t *testing.T) {
 	} {
 		got := result{Name: Name(tc.policy), NodeJobNames: NodeJobs(tc.policy, "main")}
 		if diff := cmp.Diff(tc.want, got); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", name, diff)
+			t.Errorf("%s: unexpected result (-want +got):\n%s", name, diff)
 		}
 	}
 }

@@ -66,8 +66,8 @@ func ContainerNames(lists ...[]corev1.Container) string {
 	return FormatNames(func(c *corev1.Container) string { return c.Name }, lists...)
 }
 
-// FormatNames joins the names of the first few items. It runs in constant time, because one long
-// list can cause thousands of errors.
+// FormatNames joins the names of the first few items. It must run in constant time, because it is called
+// for each validation error, and a long list can produce thousands of errors.
 func FormatNames[T any](name func(*T) string, lists ...[]T) string {
 	const maxNames = 8
 	var names []string

@@ -97,7 +97,7 @@ func buildMPI(in Input) (Output, field.ErrorList) {
 	if worker := FindNodeContainer(in.Spec, MPIWorkers); worker != nil {
 		out.Containers = append(out.Containers, Addition{ReplicatedJob: MPIWorkers, Container: worker.Name, Mounts: []corev1.VolumeMount{sshMount}})
 	}
-	// A launcher that starts after its workers cannot be in the same gang.
+	// If the launcher starts after the workers, it cannot be gang-scheduled with them.
 	inOrder := in.Spec.StartupPolicy != nil && in.Spec.StartupPolicy.StartupPolicyOrder == jobset.InOrder
 	if inOrder || slices.ContainsFunc(in.TrainerJob.DependsOn, func(d jobset.DependsOn) bool { return d.Name == MPIWorkers }) {
 		out.Gang = MPIWorkers

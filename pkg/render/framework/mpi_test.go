@@ -67,10 +67,10 @@ func TestHostfile(t *testing.T) {
 				t.Fatal(errs)
 			}
 			if diff := cmp.Diff([]Files{{Name: "bert-mpi-hostfile", Data: map[string]string{"hostfile": tc.want}}}, out.ConfigMaps); diff != "" {
-				t.Errorf("hostfile (-want +got):\n%s", diff)
+				t.Errorf("unexpected hostfile (-want +got):\n%s", diff)
 			}
 			if diff := cmp.Diff(&Keys{Name: "bert-mpi-ssh-12345678", Alias: "bert-mpi-ssh-auth", Kind: KeysSSH}, out.Keys); diff != "" {
-				t.Errorf("keys (-want +got):\n%s", diff)
+				t.Errorf("unexpected keys (-want +got):\n%s", diff)
 			}
 			env := []corev1.EnvVar{
 				{Name: "OMPI_MCA_orte_default_hostfile", Value: "/etc/mpi/hostfile"},
@@ -83,7 +83,7 @@ func TestHostfile(t *testing.T) {
 				{Name: "PRTE_MCA_plm_ssh_args", Value: "-o ConnectionAttempts=10"},
 			}
 			if diff := cmp.Diff(env, out.Containers[0].Env); diff != "" {
-				t.Errorf("launcher env (-want +got):\n%s", diff)
+				t.Errorf("unexpected launcher env (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -122,10 +122,10 @@ func TestMPIReplicatedJobs(t *testing.T) {
 				counts[pods.ReplicatedJob] = *pods.Count
 			}
 			if diff := cmp.Diff(tc.counts, counts); diff != "" {
-				t.Errorf("pods (-want +got):\n%s", diff)
+				t.Errorf("unexpected pods (-want +got):\n%s", diff)
 			}
 			if diff := cmp.Diff(tc.removed, out.Removed); diff != "" {
-				t.Errorf("removed (-want +got):\n%s", diff)
+				t.Errorf("unexpected removed (-want +got):\n%s", diff)
 			}
 			if out.Gang != tc.gang {
 				t.Errorf("Gang = %q, want %q", out.Gang, tc.gang)

@@ -64,7 +64,7 @@ func checkAddressable(in Input) field.ErrorList {
 }
 
 // buildRendezvous builds the output of a framework that needs only environment variables and the
-// port in the training container.
+// rendezvous port in the training container.
 func buildRendezvous(in Input, env ...corev1.EnvVar) (Output, field.ErrorList) {
 	if errs := checkAddressable(in); len(errs) > 0 {
 		return Output{}, errs

@@ -23,7 +23,7 @@ func xgboostInput(change ...func(*Input)) Input {
 	return input(append([]func(*Input){withPolicy(policy)}, change...)...)
 }
 
-// rendezvousOutput returns the Output of a framework that adds only environment variables and the port.
+// rendezvousOutput returns the Output of a framework that adds only environment variables and the rendezvous port.
 func rendezvousOutput(env ...corev1.EnvVar) Output {
 	return Output{DNSHostnames: true, Containers: []Addition{{
 		ReplicatedJob: "node", Container: "node", Env: env,
@@ -70,7 +70,7 @@ func TestBuildJAX(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, errs := Build(tc.in)
 			if diff := cmp.Diff(rendezvousOutput(tc.want...), got); diff != "" || len(errs) > 0 {
-				t.Errorf("errors %v, output (-want +got):\n%s", errs, diff)
+				t.Errorf("unexpected errors %v or output (-want +got):\n%s", errs, diff)
 			}
 		})
 	}
@@ -100,7 +100,7 @@ func TestBuildXGBoost(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, errs := Build(tc.in)
 			if diff := cmp.Diff(rendezvousOutput(tc.want...), got); diff != "" || len(errs) > 0 {
-				t.Errorf("errors %v, output (-want +got):\n%s", errs, diff)
+				t.Errorf("unexpected errors %v or output (-want +got):\n%s", errs, diff)
 			}
 		})
 	}
@@ -122,7 +122,7 @@ func TestFrameworkHostNameRequirement(t *testing.T) {
 			t.Run(policy+" "+name, func(t *testing.T) {
 				out, errs := Build(makeInput(tc.change))
 				if diff := cmp.Diff(Output{}, out); diff != "" {
-					t.Errorf("output (-want +got):\n%s", diff)
+					t.Errorf("unexpected output (-want +got):\n%s", diff)
 				}
 				if len(errs) != 1 || errs[0].Field != tc.want {
 					t.Errorf("got errors %v, want one for %s", errs, tc.want)

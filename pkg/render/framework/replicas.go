@@ -11,7 +11,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 )
 
-// Environment variables from which a pod's rank is computed if the trainer job has several replicas.
+// Environment variables used to compute a pod's rank when the trainer job has multiple replicas.
 const (
 	envReplicaIndex = "TRAINJOB_REPLICA_INDEX"
 	envPodIndex     = "TRAINJOB_POD_INDEX"
@@ -46,7 +46,7 @@ func trainerJobPath(in Input) *field.Path {
 	return field.NewPath("spec", "template", "spec", "replicatedJobs").Key(in.TrainerJob.Name)
 }
 
-// setRanksAcrossReplicas makes the ranks unique if the trainer job has several replicas, because completion indexes
+// setRanksAcrossReplicas makes the ranks unique if the trainer job has multiple replicas, because completion indexes
 // start at 0 in each Job. The downward API does not support arithmetic, so the rank variable is set to an expression,
 // which a shell wrapper evaluates before it execs the container command.
 func setRanksAcrossReplicas(in Input, additions []Addition) field.ErrorList {

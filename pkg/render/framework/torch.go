@@ -34,7 +34,7 @@ const (
 	torchDisableSharedStore = "TORCH_DISABLE_SHARE_RDZV_TCP_STORE"
 )
 
-// torchShutdownTimeout is the number of seconds that torchrun waits after SIGTERM before it kills its workers.
+// torchShutdownTimeout is the environment variable that sets how many seconds torchrun waits after SIGTERM before it kills its workers.
 const (
 	torchShutdownTimeout        = "TORCH_ELASTIC_SHUTDOWN_TIMEOUT"
 	defaultTorchShutdownTimeout = 30
@@ -93,7 +93,7 @@ func nodeEnv(in Input, name string) *corev1.EnvVar {
 	return nil
 }
 
-// checkElastic rejects elastic torchtune and node counts outside the elastic policy's bounds.
+// checkElastic verifies that the node count is within the elastic policy's bounds, and that the policy is not used with torchtune.
 func checkElastic(in Input) field.ErrorList {
 	elastic := in.Policy.Torch.ElasticPolicy
 	if elastic == nil {
@@ -113,7 +113,7 @@ func checkElastic(in Input) field.ErrorList {
 
 // elasticEndpoint returns the fully qualified address of the pod with index 0. torchrun hosts the rendezvous
 // only if the endpoint matches the local host, and it checks this only at startup. The
-// kubelet writes this name to the pod's /etc/hosts. Any shorter name is resolved by the cluster DNS,
+// kubelet writes the FQDN to the pod's /etc/hosts. Any shorter name is resolved by the cluster DNS,
 // which may not have a record for the pod yet or may have cached a negative response.
 func elasticEndpoint(in Input) string {
 	var domain string
@@ -148,7 +148,7 @@ func torchEnv(in Input) []corev1.EnvVar {
 	)
 }
 
-// torchTopology returns the number of nodes, the number of processes and this node's rank.
+// torchTopology returns the environment variables for the number of nodes, the number of processes per node and the node rank.
 func torchTopology(in Input) []corev1.EnvVar {
 	return []corev1.EnvVar{
 		{Name: petNNodes, Value: strconv.Itoa(int(in.Nodes))},

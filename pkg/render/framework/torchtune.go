@@ -108,7 +108,7 @@ func torchtuneCommand(in Input) ([]string, field.ErrorList) {
 	return command, errs
 }
 
-// torchtuneModel converts a runtime name, such as torchtune-llama3.2-1b, to a model, llama3_2/1B.
+// torchtuneModel converts a runtime name, such as torchtune-llama3.2-1b, to a torchtune model name, such as llama3_2/1B.
 func torchtuneModel(runtime string) string {
 	parts := strings.Split(runtime, "-")
 	if len(parts) != 3 {
@@ -163,7 +163,7 @@ func checkTuning(in Input, model string, selected tuning) field.ErrorList {
 		return nil
 	case selected.topology == multiNode && has(tuneFull, multiNode):
 		return field.ErrorList{field.Invalid(nodesPath(in), in.Nodes, fmt.Sprintf(
-			"torchtune supports LoRA and QLoRA for %s only on a single node: set it to 1, or remove %s and %s from spec.trainer.args",
+			"torchtune supports LoRA and QLoRA for %s only on a single node: set numNodes to 1, or remove %s and %s from spec.trainer.args",
 			model, settingAdapters, settingQuantize))}
 	case selected.topology == multiNode:
 		return field.ErrorList{field.Invalid(nodesPath(in), in.Nodes, fmt.Sprintf(

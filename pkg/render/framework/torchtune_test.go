@@ -134,7 +134,7 @@ func TestTorchtuneRecipeAndConfig(t *testing.T) {
 			want := append(strings.Split(tc.want, " "), "output_dir=/workspace/output", "tokenizer.path=/workspace/model/tokenizer.model",
 				"checkpointer.checkpoint_dir=/workspace/model", "tokenizer.merges_file=/workspace/model/merges.txt")
 			if diff := cmp.Diff(want, out.Containers[0].Command); diff != "" {
-				t.Errorf("command (-want +got):\n%s", diff)
+				t.Errorf("unexpected command (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -168,7 +168,7 @@ func TestTorchtuneEnv(t *testing.T) {
 				}
 			}
 			if diff := cmp.Diff(map[string][]string{"node": tc.want, "wait": all}, got); diff != "" {
-				t.Errorf("env (-want +got):\n%s", diff)
+				t.Errorf("unexpected env (-want +got):\n%s", diff)
 			}
 			if added := out.Containers[0].Command; tc.command != (len(added) > 0) {
 				t.Errorf("got command %q, want non-empty: %t", added, tc.command)
@@ -185,7 +185,7 @@ func TestTorchtuneRuntimeOverrides(t *testing.T) {
 	out, errs := Build(in)
 	if diff := cmp.Diff([]string{"full_finetune_single_device", "--config", "llama3_2/1B_full_single_device"},
 		out.Containers[0].Command); diff != "" || len(errs) > 0 {
-		t.Errorf("errors %v, command (-want +got):\n%s", errs, diff)
+		t.Errorf("unexpected errors %v or command (-want +got):\n%s", errs, diff)
 	}
 }
 
@@ -213,7 +213,7 @@ func TestTorchtuneErrors(t *testing.T) {
 			`spec.mlPolicy.numNodes: Invalid value: 2: must be 1 because torchtune has no multi-node config for llama3_2/1B`}},
 		"LoRA on two nodes": {torchtuneInput(large, withNodes(2), withArgs(loraArgument)), []string{
 			`spec.mlPolicy.numNodes: Invalid value: 2: torchtune supports LoRA and QLoRA for llama3_3/70B only on a single node: ` +
-				`set it to 1, or remove model.lora_attn_modules and model.quantize_base from spec.trainer.args`}},
+				`set numNodes to 1, or remove model.lora_attn_modules and model.quantize_base from spec.trainer.args`}},
 		"large model on one GPU": {torchtuneInput(large, withGPUs("1")), []string{
 			`spec.trainer.resourcesPerNode: Invalid value: "1 GPUs": torchtune has no single-device full config for llama3_3/70B: ` +
 				`request more GPUs and omit numProcPerNode`}},

@@ -15,11 +15,11 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// Input is the input of Build.
+// Input holds the parameters for Build.
 type Input struct {
-	// JobSet is fully rendered, except for gang membership.
+	// JobSet is the rendered JobSet. Its pods are not yet assigned to a PodGroup.
 	JobSet *jobset.JobSet
-	// Owner is the TrainJob.
+	// Owner is the owner reference to the TrainJob.
 	Owner metav1.OwnerReference
 	// Runtime is the unpatched runtime. It is not modified.
 	Runtime *trainer.TrainingRuntimeSpec

@@ -76,11 +76,11 @@ func TestCoscheduling(t *testing.T) {
 		"spec": map[string]any{"minMember": int64(2), "minResources": map[string]any{"cpu": "2"}, "scheduleTimeoutSeconds": int64(30)},
 	}
 	if diff := cmp.Diff(want, got.Object); diff != "" {
-		t.Errorf("PodGroup (-want +got):\n%s", diff)
+		t.Errorf("unexpected PodGroup (-want +got):\n%s", diff)
 	}
 	pod := in.JobSet.Spec.ReplicatedJobs[0].Template.Spec.Template
 	if diff := cmp.Diff(metav1.ObjectMeta{Labels: map[string]string{"scheduling.x-k8s.io/pod-group": "bert"}}, pod.ObjectMeta); diff != "" {
-		t.Errorf("pod metadata (-want +got):\n%s", diff)
+		t.Errorf("unexpected pod metadata (-want +got):\n%s", diff)
 	}
 }
 
@@ -112,14 +112,14 @@ func TestVolcano(t *testing.T) {
 			got := mustBuildOne(t, in)
 			tc.want["minMember"], tc.want["minResources"] = int64(2), map[string]any{"cpu": "2"}
 			if diff := cmp.Diff(tc.want, got.Object["spec"]); diff != "" {
-				t.Errorf("spec (-want +got):\n%s", diff)
+				t.Errorf("unexpected spec (-want +got):\n%s", diff)
 			}
 			if got.GetAPIVersion() != "scheduling.volcano.sh/v1beta1" {
 				t.Errorf("apiVersion = %s, want scheduling.volcano.sh/v1beta1", got.GetAPIVersion())
 			}
 			pod := in.JobSet.Spec.ReplicatedJobs[1].Template.Spec.Template
 			if diff := cmp.Diff(metav1.ObjectMeta{Annotations: map[string]string{"scheduling.k8s.io/group-name": "bert"}}, pod.ObjectMeta); diff != "" {
-				t.Errorf("pod metadata (-want +got):\n%s", diff)
+				t.Errorf("unexpected pod metadata (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -182,7 +182,7 @@ func TestGangMembers(t *testing.T) {
 				}
 			}
 			if diff := cmp.Diff(tc.members, members); diff != "" {
-				t.Errorf("members (-want +got):\n%s", diff)
+				t.Errorf("unexpected members (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -267,7 +267,7 @@ func TestPodRequests(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			before := tc.pod.DeepCopy()
 			if diff := cmp.Diff(tc.want, podRequests(&tc.pod)); diff != "" {
-				t.Errorf("requests (-want +got):\n%s", diff)
+				t.Errorf("unexpected requests (-want +got):\n%s", diff)
 			}
 			if diff := cmp.Diff(before, &tc.pod); diff != "" {
 				t.Errorf("the pod was modified (-before +after):\n%s", diff)
@@ -281,6 +281,6 @@ func TestZeroRequests(t *testing.T) {
 	rjob.Template.Spec.Template.Spec.Containers[0].Resources.Requests = list("cpu", "0")
 	group := mustBuildOne(t, input(coschedulingPolicy(), rjob))
 	if diff := cmp.Diff(map[string]any{"minMember": int64(2), "scheduleTimeoutSeconds": int64(60)}, group.Object["spec"]); diff != "" {
-		t.Errorf("spec (-want +got):\n%s", diff)
+		t.Errorf("unexpected spec (-want +got):\n%s", diff)
 	}
 }

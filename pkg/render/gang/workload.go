@@ -174,7 +174,7 @@ func (g *podGroup) config(size int64) *workloadbuilder.SchedulingConfig {
 	return config
 }
 
-// validateScheduling validates spec.scheduling against the template. The CRD validates only the field itself.
+// validateScheduling validates spec.scheduling against the template. The CRD schema does not check references to the template.
 func validateScheduling(in Input) field.ErrorList {
 	var errs field.ErrorList
 	const owned = "may not be specified when spec.scheduling is set"
@@ -218,7 +218,7 @@ func validateJobScheduling(path *field.Path, settings *trainer.JobScheduling, rj
 		same := func(other corev1.PodResourceClaim) bool { return equality.Semantic.DeepEqual(claim, other) }
 		if !slices.ContainsFunc(rjob.Template.Spec.Template.Spec.ResourceClaims, same) {
 			errs = append(errs, field.Invalid(path.Child("resourceClaims").Index(i), claim.Name,
-				fmt.Sprintf("must also be listed in the pod resourceClaims of replicatedJob %q", rjob.Name)))
+				fmt.Sprintf("must also be listed in resourceClaims in the pod template of replicatedJob %q", rjob.Name)))
 		}
 	}
 	return errs
@@ -231,8 +231,9 @@ func validatePriorityClasses(members []*jobset.ReplicatedJob) field.ErrorList {
 	for _, rjob := range members[1:] {
 		if class := rjob.Template.Spec.Template.Spec.PriorityClassName; class != want {
 			errs = append(errs, field.Invalid(jobPath(rjob.Name).Child("template", "spec", "priorityClassName"), class,
-				fmt.Sprintf("must match the priority class of replicatedJob %q (%q) in the same PodGroup: use the same priority class, "+
-					"or define separate PodGroups in spec.scheduling.replicatedJobs", members[0].Name, want)))
+				fmt.Sprintf("must match the priority class of replicatedJob %q (%q) in the same PodGroup; "+
+					"to use different priority classes, define separate PodGroups in spec.scheduling.replicatedJobs",
+					members[0].Name, want)))
 		}
 	}
 	return errs

@@ -80,7 +80,7 @@ func TestWorkloadObjects(t *testing.T) {
 		wantYAML, _ := yaml.Marshal(spec)
 		gotYAML, _ := yaml.Marshal(object.Object["spec"])
 		if diff := cmp.Diff(string(wantYAML), string(gotYAML)); diff != "" {
-			t.Errorf("spec of %s (-want +got):\n%s", want[i].name, diff)
+			t.Errorf("unexpected spec of %s (-want +got):\n%s", want[i].name, diff)
 		}
 	}
 }
@@ -150,7 +150,7 @@ func TestPodGroups(t *testing.T) {
 			}
 			objects, errs := Build(in)
 			if len(errs) > 0 || len(tc.want) == 0 && len(objects) > 0 {
-				t.Fatalf("got objects %v and errors %v", objects, errs)
+				t.Fatalf("unexpected result from Build(): objects %v, errors %v", objects, errs)
 			}
 			var got []string
 			for _, object := range objects[min(1, len(objects)):] {
@@ -164,13 +164,13 @@ func TestPodGroups(t *testing.T) {
 				got = append(got, fmt.Sprintf("%s %d %v", strings.TrimPrefix(object.GetName(), "bert-01234567"), size, members))
 			}
 			if diff := cmp.Diff(tc.want, got); diff != "" {
-				t.Errorf("PodGroups (-want +got):\n%s", diff)
+				t.Errorf("unexpected PodGroups (-want +got):\n%s", diff)
 			}
 		})
 	}
 }
 
-// pkg/webhook/validation.TestRules covers the other errors.
+// TestInvalidScheduling covers the errors that are not tested by TestRules in pkg/webhook/validation.
 func TestInvalidScheduling(t *testing.T) {
 	const path = "spec.template.spec.replicatedJobs[node].template.spec"
 	withPolicy := schedulingInput(t, `{}`, job("node", 1))
@@ -201,7 +201,7 @@ func TestDroppedFields(t *testing.T) {
 	}
 	unstructured.RemoveNestedField(stored.Object, "spec", "schedulingConstraints")
 	if diff := cmp.Diff([]string{"spec.schedulingConstraints (feature gate TopologyAwareWorkloadScheduling)"}, DroppedFields(objects[1], stored)); diff != "" {
-		t.Errorf("dropped fields (-want +got):\n%s", diff)
+		t.Errorf("unexpected dropped fields (-want +got):\n%s", diff)
 	}
 	if missing := DroppedFields(stored, stored); len(missing) > 0 {
 		t.Errorf("got dropped fields %v that were never set, want none", missing)
@@ -229,7 +229,7 @@ func TestKinds(t *testing.T) {
 				}
 			}
 			if diff := cmp.Diff(built, Kinds(in.Runtime)); diff != "" {
-				t.Errorf("kinds (-built +got):\n%s", diff)
+				t.Errorf("Kinds() does not match the built objects (-built +got):\n%s", diff)
 			}
 		})
 	}
