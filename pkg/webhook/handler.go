@@ -34,7 +34,7 @@ const (
 	// Together they limit the memory used by request bodies to 33 MiB.
 	maxReviews     = 128
 	maxLargeBodies = 4
-	// maxQueued limits the number of requests queued behind other clients on each semaphore.
+	// maxQueued limits the number of requests waiting on each semaphore, excluding those blocked by the per-client limit.
 	maxQueued = 1024
 	// queueTimeout limits the time spent waiting on either semaphore. It matches the timeout in the webhook configurations.
 	queueTimeout = 5 * time.Second
@@ -92,7 +92,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.metrics.ObserveReview(h.path, result, time.Since(start))
 }
 
-// reviewTimeout returns the caller's timeout, which the API server passes in the URL.
+// reviewTimeout returns the request timeout, which the API server passes as a query parameter.
 func reviewTimeout(r *http.Request) time.Duration {
 	if timeout, err := time.ParseDuration(r.URL.Query().Get("timeout")); err == nil && timeout > 0 {
 		return min(timeout, maxReviewTimeout)
@@ -183,7 +183,7 @@ func (h *handler) review(ctx context.Context, request *admissionv1.AdmissionRequ
 	return response, metrics.ReviewError
 }
 
-// decide calls admit for creates and updates of an object or its scale subresource, and allows everything else.
+// decide calls admit for create and update requests on an object or its scale subresource. All other requests are allowed.
 func (h *handler) decide(ctx context.Context, request *admissionv1.AdmissionRequest) (response admissionv1.AdmissionResponse, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {

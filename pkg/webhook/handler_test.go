@@ -23,7 +23,7 @@ import (
 	"github.com/trainjob/controller/pkg/util/httpserver"
 )
 
-// post sends a body to a handler.
+// post sends a POST request to h and returns the recorded response.
 func post(t testing.TB, h http.Handler, path string, body []byte) *httptest.ResponseRecorder {
 	t.Helper()
 	request := httptest.NewRequest(http.MethodPost, path, bytes.NewReader(body))
@@ -154,7 +154,7 @@ func TestPanicRecovery(t *testing.T) {
 	})
 	response := decodeResponse(t, post(t, h, "/x", []byte(minimalReview)), "a")
 	if response.Allowed || response.Result.Code != http.StatusInternalServerError || strings.Contains(response.Result.Message, "a bug") {
-		t.Errorf("got %+v, want a 500 denial without the panic value", response.Result)
+		t.Errorf("got %+v, want a denial with code 500 that does not include the panic value", response.Result)
 	}
 	panics = false
 	if !decodeResponse(t, post(t, h, "/x", []byte(minimalReview)), "a").Allowed {
@@ -206,7 +206,7 @@ func TestQueuedRequestCancellation(t *testing.T) {
 				t.Errorf("results (-want +got):\n%s", diff)
 			}
 			if n := h.reviews.Len() + h.largeBodies.Len(); n != 1 {
-				t.Errorf("got %d held slots, want 1", n)
+				t.Errorf("got %d semaphore slots in use, want 1", n)
 			}
 		})
 	}
@@ -234,7 +234,7 @@ func TestLargeReview(t *testing.T) {
 		}
 	}
 	if n := h.reviews.Len() + h.largeBodies.Len(); n != 0 {
-		t.Errorf("%d slots are still held, want 0", n)
+		t.Errorf("got %d semaphore slots in use, want 0", n)
 	}
 }
 
@@ -281,7 +281,8 @@ func TestExpiredRequest(t *testing.T) {
 	cancel()
 	response, result := h.review(canceled, &admissionv1.AdmissionRequest{UID: "a", Operation: admissionv1.Create})
 	if reviewed != 2 || response.Allowed || response.UID != "a" || result != metrics.ReviewError {
-		t.Errorf("canceled request: got %d admit calls, response %+v and result %v, want an error without a call", reviewed-2, response, result)
+		t.Errorf("canceled request: got %d admit calls, response %+v and result %v, want no calls and an error",
+			reviewed-2, response, result)
 	}
 	h.ServeHTTP(httptest.NewRecorder(), request(t.Context(), "/x?timeout=1ns"))
 	if reviewed != 2 {

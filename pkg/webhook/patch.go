@@ -69,7 +69,7 @@ func structOperations[T any](path string, sent, defaulted *T) (operations []oper
 	return operations
 }
 
-// fieldOperations replaces or removes a whole field if it has changed.
+// fieldOperations returns the operation that replaces or removes a field, if the field has changed.
 func fieldOperations(path string, sent, defaulted any) []operation {
 	switch {
 	case equality.Semantic.DeepEqual(sent, defaulted):

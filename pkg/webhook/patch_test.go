@@ -56,7 +56,7 @@ func getVerifiedPatch(t *testing.T, oldSpec, sentSpec string) string {
 		}
 	}
 	if got := decodeJob(applied); !equality.Semantic.DeepEqual(defaulted, got) {
-		t.Fatalf("%s applied to %s (-want +got):\n%s", patch, sentSpec, cmp.Diff(defaulted, got))
+		t.Fatalf("unexpected result of applying patch %s to %s (-want +got):\n%s", patch, sentSpec, cmp.Diff(defaulted, got))
 	}
 	return string(patch)
 }

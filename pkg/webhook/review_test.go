@@ -274,7 +274,7 @@ func TestValidateAddedQueueLabel(t *testing.T) {
 	state := clusterState{live: []runtime.Object{snapshotFor(t, old, runtimeWithVersion("1", "node"))}}
 	response := state.start(t).review(t, PathValidateTrainJob, old, job)
 	if response.Allowed || !strings.Contains(response.Result.Message, "spec.trainer.resourceClaimsPerNode") {
-		t.Errorf("got allowed %v and result %+v, want the claims to be rejected", response.Allowed, response.Result)
+		t.Errorf("got allowed %v and result %+v, want a denial for resourceClaimsPerNode", response.Allowed, response.Result)
 	}
 }
 
@@ -289,7 +289,7 @@ func TestUpdatesWithoutLiveReads(t *testing.T) {
 	deleted.Spec.RuntimeRef.Name = "another"
 	for name, object := range map[string]*trainer.TrainJob{"suspend": suspended, "no change": job, "deleted": deleted} {
 		if response := f.review(t, PathValidateTrainJob, job, object); !response.Allowed {
-			t.Errorf("%s: got denial %+v, want allowed", name, response.Result)
+			t.Errorf("%s: expected the update to be allowed, got %+v", name, response.Result)
 		}
 	}
 	if f.requestCount() > 0 {
@@ -308,14 +308,14 @@ func TestOtherOperationsAndResources(t *testing.T) {
 			"no operation": func(r *admissionv1.AdmissionRequest) { r.Operation = "" },
 		} {
 			if response := f.review(t, path, nil, invalid, change); !response.Allowed || response.Patch != nil {
-				t.Errorf("%s at %s: got %+v, want allowed without a patch", name, path, response)
+				t.Errorf("%s (%s): expected the request to be allowed without a patch, got %+v", name, path, response)
 			}
 		}
 		response := f.review(t, path, nil, invalid, func(r *admissionv1.AdmissionRequest) {
 			r.Resource = metav1.GroupVersionResource{Group: "batch", Version: "v1", Resource: "jobs"}
 		})
 		if response.Allowed || !strings.Contains(response.Result.Message, "check the rules in the webhook configuration") {
-			t.Errorf("Job at %s: got %+v, want a denial about the webhook rules", path, response.Result)
+			t.Errorf("%s: expected the Job to be denied as an unsupported resource, got %+v", path, response.Result)
 		}
 	}
 }
@@ -326,10 +326,10 @@ func TestUndecodableObjects(t *testing.T) {
 		`{"apiVersion":"trainer.kubeflow.org/v1alpha1","kind":"TrainJob","spec":{"trainer":{"numNodes":"two"}}}`} {
 		change := func(r *admissionv1.AdmissionRequest) { r.Object = runtime.RawExtension{Raw: []byte(raw)} }
 		if response := f.review(t, PathMutateTrainJob, nil, builders.TrainJob("a"), change); !response.Allowed || response.Patch != nil {
-			t.Errorf("mutating %s: got %+v, want allowed without a patch", raw, response)
+			t.Errorf("expected the mutating webhook to allow %s without a patch, got %+v", raw, response)
 		}
 		if response := f.review(t, PathValidateTrainJob, nil, builders.TrainJob("a"), change); response.Allowed || response.Result.Code != http.StatusBadRequest {
-			t.Errorf("validating %s: got %+v, want a 400 denial", raw, response)
+			t.Errorf("expected the validating webhook to deny %s with code 400, got %+v", raw, response)
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (w *trainJobWebhook) defaultNumNodes(ctx context.Context, job *trainer.Trai
 }
 
 // validateScale validates an update of the scale subresource by validating the equivalent TrainJob
-// update. The request does not contain the TrainJob.
+// update. It fetches the TrainJob from the API server, because the request contains only the Scale object.
 func (w *trainJobWebhook) validateScale(ctx context.Context, request *admissionv1.AdmissionRequest) (admissionv1.AdmissionResponse, error) {
 	var scale autoscalingv1.Scale
 	if err := utiljson.Unmarshal(request.Object.Raw, &scale); err != nil {

@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// readTimeout is short because the API server sends its request without delay.
+	// readTimeout is short because the API server sends the whole request immediately.
 	readTimeout = 3 * time.Second
 	// idleTimeout exceeds the API server's idle timeout, so that the API server never reuses a connection that is being closed.
 	idleTimeout = 3 * time.Minute
-	// shutdownTimeout exceeds the timeout in the webhook configurations.
+	// shutdownTimeout exceeds the timeout in the webhook configurations, so that in-flight requests can finish.
 	shutdownTimeout = 10 * time.Second
 	// connectionMemory is sufficient for about 600 connections with typical admission requests.
 	connectionMemory = 128 << 20
@@ -60,7 +60,7 @@ func Serve(ctx context.Context, address string, certificates Certificates, handl
 		IdleTimeout:    idleTimeout,
 		MaxHeaderBytes: 4 << 10,
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			// SetKeepAlivesEnabled would also close idle connections, on which a request may be in flight.
+			// Avoid SetKeepAlivesEnabled(false): it also closes idle connections, which races with new requests.
 			if s.draining.Load() {
 				w.Header().Set("Connection", "close")
 			}
@@ -75,7 +75,7 @@ func Serve(ctx context.Context, address string, certificates Certificates, handl
 	return s, nil
 }
 
-// Check is the readiness check.
+// Check returns an error if the server is not ready.
 func (s *Server) Check(r *http.Request) error {
 	if s.draining.Load() {
 		return errors.New("shutting down")

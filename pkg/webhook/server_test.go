@@ -89,7 +89,7 @@ func TestShutdownDelay(t *testing.T) {
 	}
 	server.Stop(t.Context(), delay)
 	if took := time.Since(start); took < delay {
-		t.Errorf("stopped after %v, want at least %v", took, delay)
+		t.Errorf("Stop() returned after %v, want at least %v", took, delay)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestSlowClients(t *testing.T) {
 			openStalledRequests(t, tc.clients, server, config, "/x", tc.length, tc.sent)
 			for range 20 { // Repeat so that some requests arrive after all slow requests have been accepted.
 				if n := reviewed.reviews.Len(); n != 0 {
-					t.Errorf("%d incomplete requests hold a review slot, want 0", n)
+					t.Errorf("got %d review slots held by incomplete requests, want 0", n)
 				}
 				response, err := client.Post("https://"+server.Address()+"/x", "application/json", strings.NewReader(minimalReview))
 				if err != nil {

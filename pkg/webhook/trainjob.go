@@ -116,9 +116,8 @@ func (w *trainJobWebhook) validateCreate(ctx context.Context, job *trainer.Train
 	return w.validateAgainst(nil, job, live), nil
 }
 
-// validateUpdate validates against the TrainJob's snapshot, or its runtime if there is no snapshot
-// yet. If neither can be read it validates without a runtime, so that users can still update the
-// TrainJob. It returns an error only if ctx is done.
+// validateUpdate validates against the TrainJob's snapshot, or against its runtime if there is no snapshot yet. If neither can
+// be read, it validates without a runtime, so that users can still update the TrainJob. It returns an error only if ctx is done.
 func (w *trainJobWebhook) validateUpdate(ctx context.Context, old, job *trainer.TrainJob) (validation.Review, error) {
 	if equality.Semantic.DeepEqual(old.Spec.RuntimePatches, job.Spec.RuntimePatches) && trainjob.Queued(old) == trainjob.Queued(job) {
 		return validation.UpdateTrainJob(old, job, nil), nil // The JobSet is not re-rendered.
@@ -141,7 +140,7 @@ func (w *trainJobWebhook) validateUpdate(ctx context.Context, old, job *trainer.
 	return w.validateAgainst(old, job, live), nil
 }
 
-// cachedRuntime returns the TrainJob's runtime from the cache, or nil.
+// cachedRuntime returns the TrainJob's runtime from the cache, or nil if it is not found.
 func (w *trainJobWebhook) cachedRuntime(job *trainer.TrainJob) *runtimesnapshot.Runtime {
 	name := job.Spec.RuntimeRef.Name
 	if trainjob.RuntimeKind(job).Kind == trainer.TrainingRuntimeKind {
@@ -154,7 +153,7 @@ func (w *trainJobWebhook) cachedRuntime(job *trainer.TrainJob) *runtimesnapshot.
 	return nil
 }
 
-// liveRuntime reads the TrainJob's runtime from the API server. It returns nil if there is none.
+// liveRuntime reads the TrainJob's runtime from the API server. It returns nil if the runtime does not exist.
 func (w *trainJobWebhook) liveRuntime(ctx context.Context, job *trainer.TrainJob) (*runtimesnapshot.Runtime, error) {
 	ctx, cancel := context.WithTimeout(ctx, liveReadTimeout)
 	defer cancel()
@@ -176,7 +175,7 @@ func (w *trainJobWebhook) liveRuntime(ctx context.Context, job *trainer.TrainJob
 	return runtimesnapshot.FromClusterTrainingRuntime(runtime), nil
 }
 
-// liveSnapshot reads the TrainJob's snapshot from the API server, or its runtime if it has no snapshot.
+// liveSnapshot reads the TrainJob's snapshot from the API server. It falls back to the runtime if there is no snapshot.
 func (w *trainJobWebhook) liveSnapshot(ctx context.Context, job *trainer.TrainJob) (*runtimesnapshot.Runtime, error) {
 	ctx, cancel := context.WithTimeout(ctx, liveReadTimeout)
 	defer cancel()

@@ -91,7 +91,7 @@ func checkResource(request *admissionv1.AdmissionRequest, resource string) error
 	return nil
 }
 
-// object is a pointer to an API type T.
+// object is a type constraint for a pointer to the API type T.
 type object[T any] interface {
 	*T
 	metav1.Object

@@ -195,7 +195,7 @@ func TestRotation(t *testing.T) {
 		if len(a.CABundleChanged()) > 0 {
 			f.Error("unexpected CA bundle change during rotation")
 		}
-		// A training pod that read the bundle at startup can still connect.
+		// A training pod that read the CA bundle before the rotation must still be able to connect.
 		pod := admissionregistrationv1.WebhookClientConfig{URL: new("https://" + progressHost), CABundle: []byte(bundle)}
 		f.must(webhook{client: pod}.verify(f.servingCertificate(b)))
 	})
@@ -259,7 +259,7 @@ func TestExpiringCA(t *testing.T) {
 	})
 }
 
-// A replica whose CA was dropped from the bundle must switch without waiting for propagationDelay.
+// A replica whose CA was dropped from the bundle must switch to the new CA without waiting for propagationDelay.
 func TestCAReplacementByNewReplica(t *testing.T) {
 	run(t, func(f *fixture) {
 		old := f.start(f.config())
@@ -314,7 +314,7 @@ func TestNotReady(t *testing.T) {
 	})
 }
 
-// writeFiles writes a new certificate for the hosts and returns its chain, which is also the bundle.
+// writeFiles writes a new certificate for the hosts and returns its chain, which is also used as the CA bundle.
 func (f *fixture) writeFiles(dir string, hosts ...string) []byte {
 	f.Helper()
 	cert, key, err := certutil.GenerateSelfSignedCertKey(hosts[0], nil, hosts[1:])

@@ -17,7 +17,7 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// configuration is a MutatingWebhookConfiguration or a ValidatingWebhookConfiguration.
+// configuration represents either a MutatingWebhookConfiguration or a ValidatingWebhookConfiguration.
 type configuration struct {
 	mutating        bool
 	resourceVersion string

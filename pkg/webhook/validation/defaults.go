@@ -11,9 +11,9 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// DefaultTrainJob modifies job in place and returns warnings. It sets the time of new and changed
-// patches, and on update restores fields that clients drop or rewrite. old is nil on create. It is
-// idempotent, because the API server may call the webhook again.
+// DefaultTrainJob applies defaults to job in place and returns any warnings. It sets the timestamp of new and changed patches.
+// On update, it restores fields that clients drop or rewrite. old is nil on create. Defaulting is idempotent, because the API
+// server may call the webhook again.
 func DefaultTrainJob(old, job *trainer.TrainJob, now time.Time) []string {
 	if trainjob.BeingDeleted(job) {
 		return nil
@@ -41,7 +41,7 @@ func DefaultTrainJob(old, job *trainer.TrainJob, now time.Time) []string {
 	return review.Warnings
 }
 
-// restoreLimit restores a limit that was dropped by a client with older API types.
+// restoreLimit restores a TTL or deadline field that was dropped by a client with older API types.
 func restoreLimit[T int32 | int64](review *Review, name string, oldValue *T, newValue **T) {
 	if oldValue != nil && *newValue == nil {
 		*newValue = ptr.To(*oldValue)
@@ -51,7 +51,7 @@ func restoreLimit[T int32 | int64](review *Review, name string, oldValue *T, new
 
 func (r *Review) restoreForKueue(old, job *trainer.TrainJob) {
 	// Kueue 0.17 rewrites the command of torchtune and Flux TrainJobs when it admits them. If the
-	// update were rejected, they would never start.
+	// update were rejected, these TrainJobs would never start.
 	for _, err := range restoreImmutable(old, job) {
 		r.Warnings = append(r.Warnings, err.Field+": the change was reverted, because the field is immutable")
 	}
@@ -73,7 +73,7 @@ func (r *Review) restoreForKueue(old, job *trainer.TrainJob) {
 		}
 	}
 
-	// Client-side apply replaces the whole list. Kueue clears its entry, but never removes it.
+	// Kueue never removes its own entry, so restore the entry if a client-side apply dropped it.
 	patches, at := job.Spec.RuntimePatches, indexOfManager(old.Spec.RuntimePatches, trainer.ManagerKueue)
 	if at >= 0 && indexOfManager(patches, trainer.ManagerKueue) < 0 {
 		job.Spec.RuntimePatches = slices.Insert(patches, min(at, len(patches)), *old.Spec.RuntimePatches[at].DeepCopy())

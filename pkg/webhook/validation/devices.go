@@ -17,7 +17,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// validatePodClaim applies the Pod API's rules to an entry of resourceClaims.
+// validatePodClaim validates a resourceClaims entry using the same rules as pod validation.
 func validatePodClaim(claim corev1.PodResourceClaim, path *field.Path) field.ErrorList {
 	source, name := "resourceClaimTemplateName", claim.ResourceClaimTemplateName
 	if name == nil {
@@ -35,7 +35,7 @@ func validatePodClaim(claim corev1.PodResourceClaim, path *field.Path) field.Err
 }
 
 // warnAboutSharedClaims warns if the process count would depend on an existing ResourceClaim. Kubeflow
-// Trainer counts its devices, but the controller reads only templates.
+// Trainer counts the devices of such a claim, but this controller reads only ResourceClaimTemplates.
 func (r *Review) warnAboutSharedClaims(policy *trainer.MLPolicy, objects *render.Objects) {
 	if name := framework.Name(policy); name != "mpi" && name != "xgboost" && name != "flux" {
 		return
@@ -73,7 +73,7 @@ func (r *Review) warnAboutSchedulerName(job *trainer.TrainJob, runtime *trainer.
 	}
 }
 
-// reviewQueuedReplicas checks a Kueue TrainJob whose trainer job has several replicas. Kueue treats the
+// reviewQueuedReplicas checks a Kueue-managed TrainJob whose trainer job has multiple replicas. Kueue treats the
 // trainer job as a single Job with numNodes pods or, if numNodes is unset, with the template's parallelism.
 func (r *Review) reviewQueuedReplicas(job *trainer.TrainJob, policy *trainer.MLPolicy, objects *render.Objects) {
 	switch rjob := framework.FindReplicatedJob(&objects.JobSet.Spec, objects.TrainerJob); {

@@ -43,7 +43,7 @@ func formatTableCell(text string) string {
 	return "`" + strings.ReplaceAll(text, "|", `\|`) + "`"
 }
 
-// crdSchema is the schema of a kind.
+// crdSchema holds the kind and the OpenAPI schema of a CRD.
 type crdSchema struct {
 	kind   string
 	schema any
@@ -100,7 +100,7 @@ func TestCELRuleLength(t *testing.T) {
 		schemaRules(loadCRDSchema(t, resource).schema, "", func(path string, rule celRule) {
 			rules++
 			if len(rule.rule) > maxLength {
-				t.Errorf("%s%s has a rule of %d characters, want at most %d: %s", resource, path, len(rule.rule), maxLength, rule.rule)
+				t.Errorf("%s%s: CEL rule is %d characters long, want at most %d: %s", resource, path, len(rule.rule), maxLength, rule.rule)
 			}
 		})
 		if rules == 0 {

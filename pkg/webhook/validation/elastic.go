@@ -4,9 +4,9 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// warnAboutElasticHostNetwork warns that the elastic rendezvous might never start. With hostNetwork,
-// torchrun compares the endpoint with the node's host name instead of the pod's. All pods of a Job
-// share one environment, so the controller cannot set torchrun's is_host for index 0 alone.
+// warnAboutElasticHostNetwork warns that the elastic rendezvous might never start. With hostNetwork, torchrun compares the
+// endpoint with the Kubernetes node's hostname instead of the pod's. All pods of a Job have the same environment variables, so
+// the controller cannot set torchrun's is_host only for the pod with index 0.
 func (r *Review) warnAboutElasticHostNetwork(spec *trainer.TrainingRuntimeSpec) {
 	if spec.MLPolicy == nil || spec.MLPolicy.Torch == nil || spec.MLPolicy.Torch.ElasticPolicy == nil {
 		return

@@ -69,7 +69,7 @@ func getReplicatedJob(spec *trainer.TrainingRuntimeSpec, name string) *jobset.Re
 	panic("no replicatedJob " + name)
 }
 
-// withLimits sets the limits of the training container from name and quantity pairs.
+// withLimits sets the resource limits of the training container from name and quantity pairs.
 func withLimits(limits ...string) specChange {
 	return func(spec *trainer.TrainingRuntimeSpec) {
 		list := corev1.ResourceList{}

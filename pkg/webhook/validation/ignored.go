@@ -10,8 +10,8 @@ import (
 	"github.com/trainjob/controller/pkg/render/gang"
 )
 
-// This file warns about settings that Kubeflow Trainer honors and this controller ignores.
-// docs/admin/migration.md lists them.
+// This file contains the warnings for settings that Kubeflow Trainer honors but this controller ignores.
+// These settings are listed in docs/admin/migration.md.
 
 // labelSkipValidation exempts a runtime from Kubeflow Trainer's webhook when its value is "disabled".
 const labelSkipValidation = "trainer.kubeflow.org/webhook-validation"
@@ -72,7 +72,7 @@ func (r *Review) warnAboutIgnoredInRuntime(spec *trainer.TrainingRuntimeSpec, ob
 }
 
 // warnAboutIgnored warns about ignored fields of a new TrainJob and its runtime. The runtime may have been created
-// under Kubeflow Trainer, in which case no warning was returned at that time.
+// under Kubeflow Trainer, in which case the user has not seen its warnings.
 func (r *Review) warnAboutIgnored(job *trainer.TrainJob, spec *trainer.TrainingRuntimeSpec, objects *render.Objects) {
 	var inRuntime Review
 	inRuntime.warnAboutIgnoredInRuntime(spec, objects)

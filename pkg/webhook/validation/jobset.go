@@ -16,7 +16,7 @@ import (
 // maxObjectBytes is etcd's default request size limit.
 const maxObjectBytes = 3 << 19
 
-// validateJobSet checks the references within a JobSet, as JobSet's webhook does, and its size.
+// validateJobSet checks the size of a JobSet and, like the JobSet webhook, the references between its fields.
 func validateJobSet(js *jobset.JobSet) field.ErrorList {
 	spec := &js.Spec
 	errs := validateVolumeClaims(spec)

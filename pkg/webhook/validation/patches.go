@@ -23,7 +23,7 @@ type patchPart[T any] struct {
 	path  *field.Path
 }
 
-// patchParts is spec.runtimePatches, flattened in list order. No value is nil.
+// patchParts holds the flattened contents of spec.runtimePatches, in list order. All values are non-nil.
 type patchParts struct {
 	metadata   []patchPart[metav1.ObjectMeta]
 	pods       []patchPart[trainer.PodSpecPatch]
@@ -67,7 +67,7 @@ func flattenPatches(job *trainer.TrainJob) patchParts {
 	return parts
 }
 
-// validatePatches checks the parts of the patches that are too expensive for CEL.
+// validatePatches runs the checks on spec.runtimePatches that are too expensive to implement in CEL.
 func validatePatches(job *trainer.TrainJob) field.ErrorList {
 	var errs field.ErrorList
 	parts := flattenPatches(job)
@@ -94,7 +94,7 @@ func validatePatches(job *trainer.TrainJob) field.ErrorList {
 			}
 		}
 	}
-	// Labels and annotations are validated in map order.
+	// Sort the errors, because labels and annotations are validated in random map iteration order.
 	slices.SortFunc(errs, func(a, b *field.Error) int { return strings.Compare(a.Error(), b.Error()) })
 	return errs
 }

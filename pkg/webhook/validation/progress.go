@@ -9,9 +9,9 @@ import (
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 )
 
-// WithProgressChecks adds the checks that apply when progress reporting is enabled, which reserves some names
-// in the trainer job. A TrainJob that uses them is rejected. A runtime that uses them only causes a warning,
-// because it may also be used in other clusters. old is nil on create.
+// WithProgressChecks adds the checks that apply when progress reporting is enabled. Progress reporting reserves some names in
+// the trainer job. A TrainJob that uses these names is rejected. A runtime that uses them only causes a warning, because it may
+// also be used in other clusters. old is nil on create.
 func (r Review) WithProgressChecks(old, job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) Review {
 	if runtime == nil {
 		return r

@@ -16,7 +16,7 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-// ruleCase is a validation rule with the results for a valid and an invalid object. docs/reference/validation.md shows
+// ruleCase describes a validation rule and holds the results for a valid and an invalid object. docs/reference/validation.md shows
 // the message for the invalid object.
 type ruleCase struct {
 	// rule describes the rule in one sentence.
@@ -262,7 +262,7 @@ func updateRules() []ruleCase {
 	}
 }
 
-// runtimeRules returns the rules for runtimes of both kinds.
+// runtimeRules returns the rules for TrainingRuntimes and ClusterTrainingRuntimes.
 func runtimeRules() []ruleCase {
 	plain, torchSpec, mpiSpec := builders.PlainSpec, builders.TorchSpec, builders.MPISpec
 	on := func(spec func() trainer.TrainingRuntimeSpec, changes ...specChange) Review {

@@ -13,7 +13,7 @@ import (
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 )
 
-// Runtime validates a runtime of either kind by rendering a minimal TrainJob from it. Problems that
+// Runtime validates a TrainingRuntime or ClusterTrainingRuntime by rendering a minimal TrainJob from it. Problems that
 // a TrainJob can fix by overriding fields are reported as warnings.
 func Runtime(metadata *metav1.ObjectMeta, spec *trainer.TrainingRuntimeSpec) Review {
 	var review Review
@@ -47,8 +47,8 @@ func Runtime(metadata *metav1.ObjectMeta, spec *trainer.TrainingRuntimeSpec) Rev
 	return review.truncate()
 }
 
-// minimalTrainJob returns a TrainJob with a short name, an image, a command if required, a valid number
-// of nodes, and every initializer defined by the runtime.
+// minimalTrainJob returns a TrainJob with a short name, an image, a command if required, a valid numNodes, and
+// every initializer defined by the runtime.
 func minimalTrainJob(spec *trainer.TrainingRuntimeSpec) *trainer.TrainJob {
 	job := &trainer.TrainJob{
 		ObjectMeta: metav1.ObjectMeta{Name: "a", Namespace: "a", UID: "a"},

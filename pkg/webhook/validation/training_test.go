@@ -75,7 +75,7 @@ func TestTrainingWarnings(t *testing.T) {
 			if tc.want == "" {
 				expectValid(t, "create", review)
 			} else if len(review.Errors) > 0 || len(review.Warnings) != 1 || !strings.Contains(review.Warnings[0], tc.want) {
-				t.Errorf("got %q, want one warning with %q", messages(review), tc.want)
+				t.Errorf("got %q, want one warning containing %q", messages(review), tc.want)
 			}
 		})
 	}

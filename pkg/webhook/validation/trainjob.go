@@ -17,7 +17,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// CreateTrainJob validates a new TrainJob against its live runtime, which is nil if it does not exist.
+// CreateTrainJob validates a new TrainJob against its current runtime. runtime is nil if the runtime does not exist.
 func CreateTrainJob(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) Review {
 	review := reviewSpec(job)
 	switch {
@@ -42,8 +42,8 @@ func CreateTrainJob(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) Rev
 	return review.truncate()
 }
 
-// SuggestRuntime updates the hint in a runtime-not-found error. other is a copy of the TrainJob with a
-// different spec.runtimeRef.kind, for which the runtime exists.
+// SuggestRuntime updates the hint in a runtime-not-found error. other is a copy of the TrainJob that references
+// an existing runtime with the same name but a different kind.
 func (r *Review) SuggestRuntime(job, other *trainer.TrainJob) {
 	for _, err := range r.Errors {
 		if err.Type == field.ErrorTypeNotFound && err.Field == runtimeNamePath.String() {
@@ -118,7 +118,7 @@ func validateRendered(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) (
 	return objects, slices.Concat(validateReservedEnv(job, objects), validateJobSet(objects.JobSet), validateJobs(job, objects))
 }
 
-// toTrainJobErrors reports runtime errors against the TrainJob's spec.runtimeRef. It also removes
+// toTrainJobErrors converts errors in the runtime to errors on the TrainJob's spec.runtimeRef. It also removes
 // duplicate errors, which occur when spec.trainer applies to several containers.
 func toTrainJobErrors(errs field.ErrorList, job *trainer.TrainJob) field.ErrorList {
 	var attributed field.ErrorList

@@ -30,7 +30,7 @@ func UpdateTrainJob(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtim
 		review.Errors = append(review.Errors, field.Forbidden(trainerPath.Child("numNodes"),
 			"may not be changed while the TrainJob is admitted by Kueue; suspend the TrainJob first"))
 	}
-	// The JobSet may already exist, so rendering alone does not enforce the rules that protect Kueue's quota.
+	// Enforce the Kueue quota rules when the queue label is added. Rendering is too late if the JobSet already exists.
 	if snapshot != nil && trainjob.Queued(job) && !trainjob.Queued(old) {
 		unqueued := job.DeepCopy()
 		delete(unqueued.Labels, trainer.LabelKueueQueueName)
@@ -80,7 +80,7 @@ func validatePatchUpdate(old, job *trainer.TrainJob, snapshot *runtimesnapshot.R
 	return errs
 }
 
-// patchesEqual reports whether two entries are equal apart from their time.
+// patchesEqual reports whether two runtime patches are equal, ignoring their timestamps.
 func patchesEqual(a, b trainer.RuntimePatch) bool {
 	return a.Manager == b.Manager && equality.Semantic.DeepEqual(a.TrainingRuntimeSpec, b.TrainingRuntimeSpec)
 }
@@ -94,7 +94,7 @@ func findNewErrors(oldErrs field.ErrorList, old *trainer.TrainJob, errs field.Er
 	return slices.DeleteFunc(errs, func(err *field.Error) bool { return known.Has(errorKey(err, job)) })
 }
 
-// errorKey identifies an error by the manager of its patch, because indexes shift between updates.
+// errorKey returns a key for err that uses the patch's manager instead of its index, which can change between updates.
 func errorKey(err *field.Error, job *trainer.TrainJob) string {
 	text := err.Error()
 	for i, patch := range job.Spec.RuntimePatches {

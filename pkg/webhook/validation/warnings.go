@@ -87,7 +87,7 @@ func (r *Review) warnAboutRendered(job *trainer.TrainJob, runtime *runtimesnapsh
 		return
 	}
 
-	// Kubeflow Trainer accepts the field with every framework, so this is only a warning.
+	// Kubeflow Trainer accepts numProcPerNode with every framework, so this is only a warning.
 	if name := framework.Name(runtime.Spec.MLPolicy); overrides.NumProcPerNode != nil && name != "torch" && name != "mpi" && name != "flux" {
 		r.warn(trainerPath.Child("numProcPerNode"),
 			"%d has no effect with the runtime's framework (%s); remove it, or use a runtime with torch, mpi or flux",
