@@ -65,7 +65,7 @@ func (c *auditLog) waitForNoWrites(ctx context.Context) error {
 	return err
 }
 
-// settleTimeout is how long a controller can continue to send writes before the benchmark fails.
+// settleTimeout is the maximum time to wait for a controller to stop sending requests.
 const settleTimeout = 5 * time.Minute
 
 // waitForNoRequests waits until no matching request is made for the quiet period, and returns the time of the last object write.
@@ -99,7 +99,7 @@ func (c *auditLog) lastWrite() time.Time {
 	return last
 }
 
-// countStatusWrites counts successful TrainJob status writes: the maximum for any one TrainJob, and the total.
+// countStatusWrites returns the maximum number of successful status writes for a single TrainJob, and the total for all TrainJobs.
 func countStatusWrites(events []cluster.AuditEvent) (maxPerJob, total int) {
 	byJob := map[string]int{}
 	for _, e := range events {

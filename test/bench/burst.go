@@ -11,7 +11,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// runBurstScenario measures creating N TrainJobs at once and then running them to completion.
+// runBurstScenario measures how a controller handles a burst of new TrainJobs, from creation to completion.
 func (b *bench) runBurstScenario(ctx context.Context) error {
 	var errs []error
 	for _, n := range b.options.burst {
@@ -28,9 +28,9 @@ func (b *bench) runBurstScenario(ctx context.Context) error {
 
 // measureBurst measures one burst of n TrainJobs for one system under test.
 func (env *environment) measureBurst(ctx context.Context, s *subject, n int) error {
-	// The first requests to a newly started API server are slower.
+	// Warm up the API server, because it is slower to serve its first requests.
 	if _, err := s.build(ctx, env, min(n, 20)); err != nil {
-		return fmt.Errorf("warm-up: %w", err)
+		return fmt.Errorf("failed to warm up: %w", err)
 	}
 	before, err := env.cpuUsage(s)
 	if err != nil {

@@ -116,7 +116,7 @@ func (env *environment) reset(ctx context.Context) error {
 			env.core.CoreV1().ConfigMaps(ns).DeleteCollection(ctx, metav1.DeleteOptions{}, metav1.ListOptions{}),
 			env.core.CoreV1().Pods(ns).DeleteCollection(ctx, metav1.DeleteOptions{}, metav1.ListOptions{}),
 		); err != nil {
-			return fmt.Errorf("reset the control plane: %w", err)
+			return fmt.Errorf("failed to reset the control plane: %w", err)
 		}
 	}
 	return nil
@@ -140,7 +140,7 @@ func (env *environment) namespaces() []string {
 func (env *environment) createNamespace(ctx context.Context, name string) error {
 	_, err := env.core.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}}, metav1.CreateOptions{})
 	if err != nil {
-		return fmt.Errorf("create namespace %s: %w", name, err)
+		return fmt.Errorf("failed to create namespace %s: %w", name, err)
 	}
 	return nil
 }
@@ -172,10 +172,10 @@ func waitFor(ctx context.Context, what string, missing func() int) error {
 			last, since = left, time.Now()
 		}
 		if time.Since(since) > stallTimeout {
-			return fmt.Errorf("wait for %s: %d remaining, no progress for %v", what, left, stallTimeout)
+			return fmt.Errorf("timed out waiting for %s: %d remaining, no progress for %v", what, left, stallTimeout)
 		}
 		if err := sleep(ctx, 5*time.Millisecond); err != nil {
-			return fmt.Errorf("wait for %s: %d remaining: %w", what, left, err)
+			return fmt.Errorf("failed to wait for %s (%d remaining): %w", what, left, err)
 		}
 	}
 }

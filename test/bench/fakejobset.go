@@ -81,7 +81,7 @@ func (c *fakeJobSetController) run(ctx context.Context) {
 				}
 				if err := c.apply(ctx, t); err != nil && ctx.Err() == nil {
 					c.mu.Lock()
-					c.errs = append(c.errs, fmt.Errorf("mark JobSet %s as %s: %w", t.key, t.phase, err))
+					c.errs = append(c.errs, fmt.Errorf("failed to mark JobSet %s as %s: %w", t.key, t.phase, err))
 					c.mu.Unlock()
 				}
 				c.queue.Done(t)

@@ -25,7 +25,7 @@ type lifecycleDriver struct {
 	jobs map[cache.ObjectName]*trainer.TrainJob // last written version
 }
 
-// startLifecycleDriver must be called before the first TrainJob is processed.
+// startLifecycleDriver starts a lifecycleDriver. It must be called before the first TrainJob is processed.
 func (p *plainClient) startLifecycleDriver(ctx context.Context, ttl time.Duration) error {
 	l := &lifecycleDriver{
 		plainClient: p, ttl: ttl, jobs: map[cache.ObjectName]*trainer.TrainJob{},

@@ -135,7 +135,7 @@ func (env *environment) deleteHugeRuntimes(ctx context.Context, jobs []*trainer.
 		}
 	}
 	return waitFor(ctx, "snapshot deletions", func() int {
-		// The controller may be about to write a snapshot for a deleted TrainJob.
+		// Delete on every poll, because the controller may still create a snapshot for a deleted TrainJob.
 		_ = env.core.CoreV1().ConfigMaps(namespace).DeleteCollection(ctx, metav1.DeleteOptions{}, metav1.ListOptions{})
 		list, err := env.core.CoreV1().ConfigMaps(namespace).List(ctx, metav1.ListOptions{})
 		if err != nil {

@@ -54,7 +54,8 @@ func (env *environment) measureIdleLatency(ctx context.Context, recorder *record
 	return nil
 }
 
-// measureDuringBurst creates and measures TrainJobs one at a time until a burst in another namespace is processed.
+// measureDuringBurst creates TrainJobs one at a time and measures their latency while the controller processes a
+// burst in another namespace.
 func (env *environment) measureDuringBurst(ctx context.Context, recorder *recorder, n int) error {
 	namespace, err := env.newNamespace(ctx)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-// runtimeNames lists the runtimes that TrainJobs use, round-robin.
+// runtimeNames lists the runtimes that are assigned to TrainJobs in round-robin order.
 var runtimeNames = []string{"bench-a", "bench-b", "bench-c"}
 
 const (
@@ -60,7 +60,7 @@ func (env *environment) createRuntimes(ctx context.Context) error {
 	for _, name := range runtimeNames {
 		_, err := env.trainer.TrainerV1alpha1().ClusterTrainingRuntimes().Create(ctx, newRuntime(name), metav1.CreateOptions{})
 		if err != nil {
-			return fmt.Errorf("create runtime %s: %w", name, err)
+			return fmt.Errorf("failed to create runtime %s: %w", name, err)
 		}
 	}
 	return nil
@@ -147,7 +147,7 @@ func (env *environment) createOne(ctx context.Context, job *trainer.TrainJob, on
 	return err
 }
 
-// parallelize calls fn for 0 to n-1 with one worker per client. It stops at the first error.
+// parallelize calls fn for each index in [0, n), with one worker per client. It stops at the first error.
 func (env *environment) parallelize(ctx context.Context, n int, fn func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

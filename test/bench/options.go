@@ -51,7 +51,7 @@ type options struct {
 	oneControlPlane bool
 }
 
-// parse reads the command line.
+// parse parses and validates the command-line flags.
 func parse(args []string) (*options, error) {
 	o := &options{}
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
@@ -59,29 +59,29 @@ func parse(args []string) (*options, error) {
 	n := fs.Int("n", 0, "number of TrainJobs for all scenarios; overrides the per-scenario flags")
 	burst := fs.String("burst", "100,1000,5000", "burst: comma-separated burst sizes, in ascending order")
 	scale := fs.String("scale", "1000,10000,100000", "scale: comma-separated numbers of existing TrainJobs, in ascending order")
-	fs.IntVar(&o.timers, "timers", 1000, "timers: number of deadlines, and of TTLs, that expire in the same second")
+	fs.IntVar(&o.timers, "timers", 1000, "timers: number of TrainJobs whose deadline or TTL expires in the same second")
 	fs.IntVar(&o.spread, "spread", 20, "timers: also spread the deadlines over this many seconds; 0 skips this measurement")
 	fs.IntVar(&o.pods, "pods", 10000, "pods: number of TrainJobs with 8 pods each, half of them running and half unschedulable")
 	fs.DurationVar(&o.podsFor, "pods-for", 65*time.Second, "pods: how long to count the requests of the idle controller")
-	fs.BoolVar(&o.limit, "limit", true, "also measure plain clients that make the same writes without a controller")
+	fs.BoolVar(&o.limit, "limit", true, "also measure a baseline of plain clients that send the same writes without a controller")
 	fs.IntVar(&o.foreign, "foreign", 1000, "foreign: number of existing TrainJobs")
 	fs.IntVar(&o.largeJobs, "large-jobs", 10, "neighbors: number of TrainJobs with thousands of tolerations")
 	fs.IntVar(&o.neighbors, "neighbors", 5000, "neighbors: number of TrainJobs to create at once in the busy namespace")
 	fs.IntVar(&o.memory, "memory", 40, "memory: number of large runtimes to create and delete")
 	fs.IntVar(&o.reports, "reports", 2000, "reports: number of TrainJobs whose ranks report their progress")
 	fs.DurationVar(&o.reportsFor, "reports-for", time.Minute, "reports: duration of the measurement")
-	fs.Float64Var(&o.foreignRate, "foreign-rate", 100, "foreign: updates to unrelated objects per second")
+	fs.Float64Var(&o.foreignRate, "foreign-rate", 100, "foreign: number of updates per second to unrelated objects")
 	fs.DurationVar(&o.foreignFor, "foreign-for", 30*time.Second, "foreign: duration of the measurement")
 	rates := fs.String("rate", "20,50",
 		"steady: comma-separated TrainJob creation rates per second, in ascending order; a run stops early if its backlog exceeds 20s")
 	fs.DurationVar(&o.steady, "steady", 5*time.Minute, "steady: duration of the measurement at each rate")
-	fs.DurationVar(&o.runFor, "run-for", 3*time.Second, "steady: how long a TrainJob runs")
+	fs.DurationVar(&o.runFor, "run-for", 3*time.Second, "steady: run time of each TrainJob")
 	ttl := fs.Int("ttl", 10, "steady: ttlSecondsAfterFinished of the TrainJobs")
-	fs.DurationVar(&o.idle, "idle", 20*time.Second, "scale: how long to watch the idle controller")
+	fs.DurationVar(&o.idle, "idle", 20*time.Second, "scale: how long to measure the idle controller")
 	fs.DurationVar(&o.quiet, "quiet", 1500*time.Millisecond, "period without writes after which a controller is considered idle")
-	fs.IntVar(&o.clients, "clients", 20, "number of concurrent clients that create TrainJobs, and of plain clients")
-	fs.Float64Var(&o.qps, "qps", 500, "maximum requests per second of each plain client")
-	fs.IntVar(&o.apiBurst, "api-burst", 1000, "maximum burst of requests of each plain client")
+	fs.IntVar(&o.clients, "clients", 20, "number of concurrent clients, used both to create TrainJobs and for the baseline")
+	fs.Float64Var(&o.qps, "qps", 500, "maximum QPS of each baseline client")
+	fs.IntVar(&o.apiBurst, "api-burst", 1000, "maximum request burst of each baseline client")
 	fs.StringVar(&o.controller, "controller", "", "path to the controller binary (default: build from source)")
 	fs.StringVar(&o.flags, "flags", "", "additional flags for the controller")
 	fs.StringVar(&o.before, "before", os.Getenv("BEFORE"), "path to a previous build of the controller to compare with (default: $BEFORE)")
@@ -115,7 +115,7 @@ func parseScenarios(list string) ([]string, error) {
 	var names []string
 	for name := range strings.SplitSeq(list, ",") {
 		if !slices.Contains(scenarios, name) {
-			return nil, fmt.Errorf("-scenarios: unknown scenario %q, must be one of %s", name, strings.Join(scenarios, ", "))
+			return nil, fmt.Errorf("invalid -scenarios value %q: must be one of %s", name, strings.Join(scenarios, ", "))
 		}
 		names = append(names, name)
 	}
@@ -127,12 +127,12 @@ func parseSizes(name, list string) ([]int, error) {
 	for word := range strings.SplitSeq(list, ",") {
 		var n int
 		if _, err := fmt.Sscanf(word+"\n", "%d\n", &n); err != nil || n < 1 {
-			return nil, fmt.Errorf("-%s: %q is not a positive integer", name, word)
+			return nil, fmt.Errorf("invalid -%s value %q: must be a positive integer", name, word)
 		}
 		all = append(all, n)
 	}
 	if !slices.IsSorted(all) {
-		return nil, fmt.Errorf("-%s: %s is not in ascending order", name, list)
+		return nil, fmt.Errorf("invalid -%s value %q: must be in ascending order", name, list)
 	}
 	return all, nil
 }
@@ -148,11 +148,11 @@ func (o *options) validate() error {
 		"clients": float64(o.clients), "qps": o.qps, "api-burst": float64(o.apiBurst),
 	} {
 		if value <= 0 {
-			errs = append(errs, fmt.Errorf("-%s: must be greater than 0", name))
+			errs = append(errs, fmt.Errorf("-%s must be greater than 0", name))
 		}
 	}
 	if o.spread < 0 {
-		errs = append(errs, errors.New("-spread: must not be negative"))
+		errs = append(errs, errors.New("-spread must not be negative"))
 	}
 	return errors.Join(errs...)
 }

@@ -19,9 +19,9 @@ func TestOptions(t *testing.T) {
 		"-n overrides all sizes": {args: []string{"-n", "7"}, check: func(o *options) bool {
 			return slices.Equal(o.burst, []int{7}) && slices.Equal(o.scale, []int{7}) && o.timers == 7 && o.foreign == 7
 		}},
-		"unknown scenario":    {args: []string{"-scenarios", "burst,bursts"}, wantErr: `"bursts", must be one of burst, timers`},
-		"invalid number":      {args: []string{"-burst", "10,x"}, wantErr: `-burst: "x" is not a positive integer`},
-		"descending sizes":    {args: []string{"-scale", "10,5"}, wantErr: "-scale: 10,5 is not in ascending order"},
+		"unknown scenario":    {args: []string{"-scenarios", "burst,bursts"}, wantErr: `"bursts": must be one of burst, timers`},
+		"invalid number":      {args: []string{"-burst", "10,x"}, wantErr: `-burst value "x": must be a positive integer`},
+		"descending sizes":    {args: []string{"-scale", "10,5"}, wantErr: `-scale value "10,5": must be in ascending order`},
 		"zero duration":       {args: []string{"-steady", "0s", "-rate", "-1"}, wantErr: "must be greater than 0"},
 		"positional argument": {args: []string{"burst"}, wantErr: `"burst"`},
 	}
@@ -30,7 +30,7 @@ func TestOptions(t *testing.T) {
 			o, err := parse(tc.args)
 			if tc.wantErr != "" {
 				if err == nil || !strings.Contains(err.Error(), tc.wantErr) {
-					t.Fatalf("got %v, want an error with %q", err, tc.wantErr)
+					t.Fatalf("got %v, want an error containing %q", err, tc.wantErr)
 				}
 				return
 			}

@@ -63,7 +63,7 @@ type renderedObjects struct {
 }
 
 // startPlainClient creates the clients and starts their watches. If ttl is positive, the clients also update
-// the status of each TrainJob and delete it ttl after it finishes.
+// the status of each TrainJob and delete it when ttl has elapsed after it finishes.
 func (env *environment) startPlainClient(ctx context.Context, ttl time.Duration) (*plainClient, error) {
 	o := env.bench.options
 	config, err := env.cluster.RESTConfigFor(baselineUser, "system:masters")
@@ -145,12 +145,12 @@ func (p *plainClient) build(ctx context.Context, job *trainer.TrainJob) error {
 	objects.snapshot.OwnerReferences[0].UID, objects.jobSet.OwnerReferences[0].UID = job.UID, job.UID
 	cm, err := p.core.CoreV1().ConfigMaps(job.Namespace).Create(ctx, objects.snapshot, metav1.CreateOptions{})
 	if err != nil {
-		return fmt.Errorf("create snapshot: %w", err)
+		return fmt.Errorf("failed to create snapshot: %w", err)
 	}
 	p.recorder.Event(job, corev1.EventTypeNormal, "SnapshotCreated", "Created the snapshot")
 	js, err := p.jobSet.JobsetV1alpha2().JobSets(job.Namespace).Create(ctx, objects.jobSet, metav1.CreateOptions{})
 	if err != nil {
-		return fmt.Errorf("create JobSet: %w", err)
+		return fmt.Errorf("failed to create JobSet: %w", err)
 	}
 	p.recorder.Event(job, corev1.EventTypeNormal, "JobSetCreated", "Created the JobSet")
 	now := metav1.Now()
@@ -180,12 +180,12 @@ func (p *plainClient) patchStatus(ctx context.Context, job *trainer.TrainJob, st
 	}
 	job, err = p.trainer.TrainerV1alpha1().TrainJobs(job.Namespace).Patch(ctx, job.Name, types.MergePatchType, patch, metav1.PatchOptions{}, "status")
 	if err != nil {
-		return nil, fmt.Errorf("write status: %w", err)
+		return nil, fmt.Errorf("failed to patch TrainJob status: %w", err)
 	}
 	return job, nil
 }
 
-// fail marks a TrainJob as failed because of its deadline.
+// fail marks a TrainJob as failed because it exceeded its deadline.
 func (p *plainClient) fail(ctx context.Context, job *trainer.TrainJob) error {
 	const message = "TrainJob was active longer than its deadline"
 	_, err := p.patchStatus(ctx, job, terminalStatus(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, message, time.Now()))

@@ -38,9 +38,9 @@ func (b *bench) runPodsScenario(ctx context.Context) error {
 		}
 		jobs := newTrainJobs(namespace, seededPrefix, 2)
 		if err := errors.Join(env.startRunningAndUnschedulable(ctx, s, jobs[0], jobs[1]), s.stop()); err != nil {
-			return fmt.Errorf("create the TrainJobs to copy: %w", err)
+			return fmt.Errorf("failed to create the template TrainJobs: %w", err)
 		}
-		// After this point, nothing may change the pods or compete with the controller for CPU.
+		// Stop the other components so that they do not modify the pods or compete with the controller for CPU.
 		for _, component := range []cluster.Component{cluster.Kwok, cluster.JobSet, cluster.Scheduler, cluster.ControllerManager} {
 			if err := env.cluster.StopComponent(component); err != nil {
 				return err

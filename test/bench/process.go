@@ -61,7 +61,7 @@ func binaryCommand(ctx context.Context, name, binary, flags string) (command, er
 	line := binary + " --kubeconfig {kubeconfig} --bind-address {address}"
 	help, err := exec.CommandContext(ctx, binary, "--help").CombinedOutput()
 	if err != nil {
-		return command{}, fmt.Errorf("%s --help: %w", binary, err)
+		return command{}, fmt.Errorf("failed to run %s --help: %w", binary, err)
 	}
 	has := func(flag string) bool {
 		return slices.ContainsFunc(strings.Fields(string(help)), func(word string) bool {
@@ -114,7 +114,7 @@ func (env *environment) start(c command) (*process, error) {
 	p.cmd.Env = append(os.Environ(), "GOGC=100", "GOMEMLIMIT=off")
 	p.cmd.Stdout, p.cmd.Stderr = log, log
 	if err := cluster.StartChild(p.cmd); err != nil {
-		return nil, fmt.Errorf("start %s: %w", c.name, err)
+		return nil, fmt.Errorf("failed to start %s: %w", c.name, err)
 	}
 	go func() {
 		p.err = p.cmd.Wait()
@@ -193,7 +193,7 @@ func (p *process) waitForReady(ctx context.Context) (time.Duration, error) {
 			return 0, err
 		}
 	}
-	return 0, fmt.Errorf("%s is not ready after five minutes\n%s", p.name, p.logTail())
+	return 0, fmt.Errorf("%s did not become ready within 5m\n%s", p.name, p.logTail())
 }
 
 // checkRunning returns an error if the process has exited.

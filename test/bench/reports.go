@@ -93,7 +93,7 @@ func (env *environment) deleteWebhooks(ctx context.Context) error {
 	)
 }
 
-// rank is one training pod.
+// rank represents a training pod that sends progress reports.
 type rank struct {
 	job   *trainer.TrainJob
 	token string
@@ -197,7 +197,8 @@ func (env *environment) verifyStatusWrites(ctx context.Context, recorder *record
 	maxPerJob, total := countStatusWrites(burst.auditLog.all)
 	allowed := int(time.Since(burst.start)/reportInterval) + 2
 	if total < len(burst.jobs) || maxPerJob > allowed {
-		return fmt.Errorf("got %d status writes for %d TrainJobs (up to %d for one), want 1 to %d for each", total, len(burst.jobs), maxPerJob, allowed)
+		return fmt.Errorf("got %d status writes for %d TrainJobs (max %d per TrainJob), want 1 to %d per TrainJob",
+			total, len(burst.jobs), maxPerJob, allowed)
 	}
 	_, inWindow := countStatusWrites(slices.DeleteFunc(slices.Clone(burst.auditLog.all), func(e cluster.AuditEvent) bool {
 		return e.Received.Before(start) || e.Received.After(start.Add(elapsed))
@@ -281,7 +282,7 @@ func (env *environment) newProgressClient(ctx context.Context, job *trainer.Trai
 			return dialer.DialContext(ctx, network, address)
 		},
 		TLSClientConfig: &tls.Config{RootCAs: roots}, MaxIdleConnsPerHost: maxConnections, MaxConnsPerHost: maxConnections,
-		// The server closes connections that are unused for five seconds after they open, and net/http does not
+		// The server closes connections that send no request within five seconds of being opened, and net/http does not
 		// retry a request that fails on such a connection.
 		IdleConnTimeout: 2 * time.Second,
 	}}, nil

@@ -98,10 +98,10 @@ func TestDiscardOnError(t *testing.T) {
 	}
 	wantErr := errors.New("a JobSet is missing")
 	if err := r.discardOnError(measure(wantErr)); !errors.Is(err, wantErr) || len(r.Measurements) != 1 || len(r.Series) != 0 {
-		t.Errorf("got %v, %v and %v, want the error and only the earlier measurement", err, r.Measurements, r.Series)
+		t.Errorf("got error %v, measurements %v and series %v, want an error, 1 measurement and no series", err, r.Measurements, r.Series)
 	}
 	if err := r.discardOnError(measure(nil)); err != nil || len(r.Measurements) != 2 || len(r.Series) != 1 {
-		t.Errorf("got %v, %v and %v, want two measurements and one series", err, r.Measurements, r.Series)
+		t.Errorf("got error %v, measurements %v and series %v, want no error, 2 measurements and 1 series", err, r.Measurements, r.Series)
 	}
 }
 

@@ -21,7 +21,7 @@ func (b *bench) runScaleScenario(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		// The first size is the baseline for the memory per TrainJob.
+		// The first measurement is the baseline for computing the memory usage per TrainJob.
 		var baseline footprint
 		for i, n := range append([]int{len(phaseDistribution)}, b.options.scale...) {
 			if i > 0 && n <= seeder.size {
@@ -69,7 +69,7 @@ func (env *environment) newSeederForPhases(ctx context.Context, c command) (*see
 	}
 	jobs := newTrainJobs(namespace, seededPrefix, len(phaseDistribution))
 	if err := errors.Join(env.createJobsInPhases(ctx, s, jobs), s.stop()); err != nil {
-		return nil, fmt.Errorf("create the TrainJobs to copy: %w", err)
+		return nil, fmt.Errorf("failed to create the template TrainJobs: %w", err)
 	}
 	return env.newSeeder(ctx, jobs)
 }
@@ -131,7 +131,7 @@ func (env *environment) measureStartup(ctx context.Context, recorder *recorder, 
 	if err != nil {
 		return footprint{}, err
 	}
-	// This TrainJob's JobSet indicates when syncing starts, even for a controller without /readyz.
+	// Create a TrainJob to detect when the controller starts syncing, even if it does not serve /readyz.
 	namespace, err := env.newNamespace(ctx)
 	if err != nil {
 		return footprint{}, err

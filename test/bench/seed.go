@@ -58,7 +58,7 @@ type seeder struct {
 	size int
 }
 
-// template is a TrainJob and its dependents as etcd stores them.
+// template holds the etcd entries of a TrainJob and its dependents.
 type template struct {
 	name    string
 	uids    []string
@@ -197,10 +197,10 @@ func (s *seeder) verify(ctx context.Context, name string) error {
 	updated, errSpec := client.Update(ctx, job, dryRun)
 	updatedStatus, errStatus := client.UpdateStatus(ctx, job, dryRun)
 	if err := errors.Join(errSpec, errStatus); err != nil {
-		return fmt.Errorf("the API server rejects copy %s: %w", name, err)
+		return fmt.Errorf("dry-run update of seeded TrainJob %s failed: %w", name, err)
 	}
 	if !equality.Semantic.DeepEqual(job.Spec, updated.Spec) || !equality.Semantic.DeepEqual(job.Status, updatedStatus.Status) {
-		return fmt.Errorf("copy %s differs from what the API server would store", name)
+		return fmt.Errorf("seeded TrainJob %s was modified by a dry-run update", name)
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // TestSmoke runs every scenario with a few TrainJobs. The benchmark verifies the objects that it measures,
-// so this also tests the controller. It asserts request counts, but no timings.
+// so this also tests the controller. It checks request counts but not timings.
 func TestSmoke(t *testing.T) {
 	t.Setenv("GOGC", "300") // for the control plane
 	binary, err := harness.BuildBinary(t.Context(), "./cmd/trainjob-controller", false)
@@ -80,7 +80,7 @@ func TestSmoke(t *testing.T) {
 		mustGetMetric(t, r.recorder("reports", currentName, n), "status writes")
 		expectValue(t, r.recorder("reports", currentName, n), "TokenReviews", float64(n*ranks))
 		if !slices.ContainsFunc(r.Series, func(s series) bool { return s.Subject == currentName && s.Metric == "create to JobSet" }) {
-			t.Error("the results have no latency curve")
+			t.Error("expected the results to contain a latency series")
 		}
 	})
 }

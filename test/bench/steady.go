@@ -13,7 +13,7 @@ import (
 	"github.com/trainjob/controller/test/cluster"
 )
 
-// runSteadyScenario measures a constant stream of TrainJobs that start, complete and are deleted.
+// runSteadyScenario measures a controller under a constant stream of TrainJobs that start, complete and are deleted.
 func (b *bench) runSteadyScenario(ctx context.Context) error {
 	ttl := time.Duration(b.options.ttl) * time.Second
 	var errs []error
@@ -145,7 +145,7 @@ func (s *sampler) run(ctx context.Context, p *process) {
 	}
 }
 
-// report records the medians of the second and last quarters of the run. They are equal in a steady state.
+// report records the medians of the second and last quarters of the run. In a steady state, the two should be equal.
 func (s *sampler) report(recorder *recorder, elapsed time.Duration) {
 	n := 0
 	for n < len(s.at) && s.at[n] <= elapsed.Seconds() {

@@ -17,7 +17,7 @@ type subject struct {
 	process     *process
 }
 
-// startBaseline starts the plain clients as the system under test. See startPlainClient for ttl.
+// startBaseline starts the plain clients as the system under test. ttl is passed to startPlainClient.
 func (env *environment) startBaseline(ctx context.Context, ttl time.Duration) (*subject, error) {
 	p, err := env.startPlainClient(ctx, ttl)
 	return &subject{command: command{name: baselineName, snapshots: true}, plainClient: p}, err
@@ -35,7 +35,7 @@ func (env *environment) startController(ctx context.Context, c command) (*subjec
 	return &subject{command: c, process: p}, nil
 }
 
-// forEachSubject calls measure for the plain clients and for every controller. See startPlainClient for ttl.
+// forEachSubject calls measure for the plain clients and for every controller. ttl is passed to startPlainClient.
 func (b *bench) forEachSubject(
 	ctx context.Context,
 	components cluster.Options,

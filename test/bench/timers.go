@@ -18,7 +18,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// Metrics of the deadlines that expire in the same second.
+// Metric names for deadlines that expire in the same second.
 const (
 	simultaneousDeadlines = "simultaneous deadlines"
 	statusWriteSuffix     = ": to status write"
@@ -49,7 +49,7 @@ func (env *environment) measureBaselineTimers(ctx context.Context, n int) error 
 	recorder := env.bench.results.recorder("timers", baselineName, n)
 	return env.measureAndStop(s, func() error {
 		if _, err := s.build(ctx, env, min(n, 20)); err != nil {
-			return fmt.Errorf("warm-up: %w", err)
+			return fmt.Errorf("failed to warm up: %w", err)
 		}
 		done, err := s.build(ctx, env, n)
 		if err != nil {
@@ -134,7 +134,7 @@ func (env *environment) measureTimers(ctx context.Context, c command, n int) err
 }
 
 // errTooSlow means that the setup did not finish before the timers expired.
-var errTooSlow = errors.New("the setup did not finish before the timers expired: the machine is too slow")
+var errTooSlow = errors.New("setup did not finish before the timers expired; the machine may be too slow")
 
 // retryWithLongerLead calls try. On errTooSlow, it doubles the lead time and retries, up to three times.
 func retryWithLongerLead(lead time.Duration, try func(time.Duration) error) error {
@@ -165,7 +165,7 @@ func (env *environment) estimateLead(ctx context.Context, n int) (time.Duration,
 	return lead, errors.Join(err, s.stop())
 }
 
-// measureDeadlines creates n TrainJobs whose deadlines expire in the same second, or across spread seconds, and
+// measureDeadlines creates n TrainJobs whose deadlines expire in the same second, or over a period of spread seconds, and
 // measures the enforcement latency. It creates one more TrainJob when the first deadline expires.
 func (env *environment) measureDeadlines(ctx context.Context, recorder *recorder, metric string, s *subject, n int, lead time.Duration, spread int) error {
 	namespace, err := env.newNamespace(ctx)

@@ -65,14 +65,14 @@ func (rec *recorder) cpu(before, after usage, n int) {
 func cpuTime(pid int) (time.Duration, error) {
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
-		return 0, fmt.Errorf("read CPU time: %w", err)
+		return 0, fmt.Errorf("failed to read CPU time: %w", err)
 	}
 	// The process name in parentheses can contain spaces; the fields after it do not.
 	fields := strings.Fields(string(raw[strings.LastIndexByte(string(raw), ')')+1:]))
 	user, errUser := strconv.ParseInt(fields[11], 10, 64)
 	system, errSystem := strconv.ParseInt(fields[12], 10, 64)
 	if errUser != nil || errSystem != nil {
-		return 0, fmt.Errorf("read CPU time: %q", raw)
+		return 0, fmt.Errorf("failed to read CPU time: %q", raw)
 	}
 	const ticks = 100 // per second, on every Linux platform Go runs on
 	return time.Duration(user+system) * time.Second / ticks, nil
@@ -82,7 +82,7 @@ func cpuTime(pid int) (time.Duration, error) {
 func (p *process) memory(field string) (float64, error) {
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
 	if err != nil {
-		return 0, fmt.Errorf("read memory: %w", errors.Join(p.checkRunning(), err))
+		return 0, fmt.Errorf("failed to read memory usage: %w", errors.Join(p.checkRunning(), err))
 	}
 	for line := range strings.Lines(string(raw)) {
 		if value, ok := strings.CutPrefix(line, field+":"); ok {

@@ -72,7 +72,7 @@ func verifyJobSet(job *trainer.TrainJob, js *jobset.JobSet) error {
 	}
 	spec := js.Spec.ReplicatedJobs[i].Template.Spec
 	if ptr.Deref(spec.Parallelism, 0) != jobNodes || ptr.Deref(spec.Completions, 0) != jobNodes {
-		return fmt.Errorf("JobSet %s does not have the %d nodes of its TrainJob", js.Name, jobNodes)
+		return fmt.Errorf("JobSet %s must have parallelism and completions of %d", js.Name, jobNodes)
 	}
 	node := spec.Template.Spec.Containers[0]
 	if node.Image != jobImage || !slices.Equal(node.Args, job.Spec.Trainer.Args) {

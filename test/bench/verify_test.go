@@ -25,10 +25,12 @@ func TestVerifyJobSet(t *testing.T) {
 		"wrong owner":        {func(js **jobset.JobSet) { (*js).OwnerReferences[0].UID = "other" }, "is not owned"},
 		"no owner":           {func(js **jobset.JobSet) { (*js).OwnerReferences = nil }, "is not owned"},
 		"no replicated jobs": {func(js **jobset.JobSet) { (*js).Spec.ReplicatedJobs = nil }, "has no replicated job"},
-		"too few nodes":      {func(js **jobset.JobSet) { (*js).Spec.ReplicatedJobs[0].Template.Spec.Parallelism = ptr.To[int32](1) }, "2 nodes"},
-		"wrong image":        {func(js **jobset.JobSet) { node(*js).Image = "other" }, "image other"},
-		"wrong arguments":    {func(js **jobset.JobSet) { node(*js).Args = nil }, "image " + jobImage},
-		"missing env":        {func(js **jobset.JobSet) { node(*js).Env = nil }, "is missing environment variable"},
+		"too few nodes": {func(js **jobset.JobSet) {
+			(*js).Spec.ReplicatedJobs[0].Template.Spec.Parallelism = ptr.To[int32](1)
+		}, "completions of 2"},
+		"wrong image":     {func(js **jobset.JobSet) { node(*js).Image = "other" }, "image other"},
+		"wrong arguments": {func(js **jobset.JobSet) { node(*js).Args = nil }, "image " + jobImage},
+		"missing env":     {func(js **jobset.JobSet) { node(*js).Env = nil }, "is missing environment variable"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			job := newTrainJob("ns", "job", 7)
@@ -74,8 +76,8 @@ func expectError(t *testing.T, err error, wantErr string) {
 	t.Helper()
 	switch {
 	case wantErr == "" && err != nil:
-		t.Errorf("got %v, want no error", err)
+		t.Errorf("unexpected error: %v", err)
 	case wantErr != "" && (err == nil || !strings.Contains(err.Error(), wantErr)):
-		t.Errorf("got %v, want an error with %q", err, wantErr)
+		t.Errorf("got %v, want an error containing %q", err, wantErr)
 	}
 }

@@ -115,7 +115,7 @@ func evaluate[T any](t *testing.T, ctx context.Context, script string) T {
 	return result
 }
 
-// expectTexts compares the text of the elements that match a CSS selector.
+// expectTexts checks that the elements that match a CSS selector have the expected text.
 func expectTexts(t *testing.T, ctx context.Context, selector string, want ...string) {
 	t.Helper()
 	script := fmt.Sprintf(`[...document.querySelectorAll(%q)].map((e) => e.textContent.trim().replace(/\s+/g, " "))`, selector)

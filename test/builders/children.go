@@ -26,8 +26,8 @@ func JobOf(js *jobset.JobSet, replicatedJob string, opts ...func(*batchv1.Job)) 
 // PodOption modifies a pod.
 type PodOption = func(*corev1.Pod)
 
-// PodOf returns a ready pod of the replicated job "node" in the JobSet's current attempt. It
-// runs on the node "node-<name>".
+// PodOf returns a ready pod of the replicated job "node" in the JobSet's current attempt. The pod is bound to
+// the Kubernetes node "node-<name>".
 func PodOf(js *jobset.JobSet, name string, opts ...PodOption) *corev1.Pod {
 	return applyOptions(&corev1.Pod{
 		ObjectMeta: memberMeta(js, "node", name),
