@@ -16,8 +16,8 @@ const (
 	lastPort  = 31999
 )
 
-// Each process scans the range sequentially from a random offset, so that it does not allocate a port twice
-// before it is bound.
+// Each process scans the range sequentially from a random offset, so that it does not return a port that it has already
+// allocated but that is not yet bound.
 var (
 	portOffset = rand.IntN(lastPort - firstPort)
 	portsTried atomic.Int64
@@ -30,7 +30,7 @@ func FreePorts(n int) ([]int, error) {
 	var lastErr error
 	for tries := 0; len(ports) < n; tries++ {
 		if tries > 200 {
-			return nil, fmt.Errorf("no free port between %d and %d: %w", firstPort, lastPort, lastErr)
+			return nil, fmt.Errorf("failed to find a free port between %d and %d: %w", firstPort, lastPort, lastErr)
 		}
 		port := firstPort + (portOffset+int(portsTried.Add(1)))%(lastPort-firstPort+1)
 		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))

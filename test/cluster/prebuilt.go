@@ -20,7 +20,7 @@ const BinariesEnv = "TRAINJOB_CLUSTER_BINARIES"
 var kubernetesComponents = []Component{APIServer, ControllerManager, Scheduler}
 
 // condaPackages are the conda-forge packages that provide kubernetesComponents and kubectl. The etcd package is
-// not used: version 3.4.16 lacks the watch progress requests that streaming lists need, which stalls kwok.
+// not used: version 3.4.16 does not support watch progress requests, which streaming lists require, so kwok hangs.
 var condaPackages = []string{"kubernetes-server=1.34.3", "kubernetes-client=1.34.3"}
 
 // Binaries holds the directories that contain a cluster's binaries.
@@ -107,11 +107,11 @@ func findPrebuilt(ctx context.Context, out io.Writer) (string, error) {
 	}
 	// Each test package runs in its own directory, so a relative path would be ambiguous.
 	if !filepath.IsAbs(dir) {
-		return "", fmt.Errorf("%s=%s: must be an absolute path", BinariesEnv, dir)
+		return "", fmt.Errorf("invalid %s %q: must be an absolute path", BinariesEnv, dir)
 	}
 	for _, name := range kubernetesComponents {
 		if !isExecutable(filepath.Join(dir, string(name))) {
-			return "", fmt.Errorf("%s=%s: %s is missing or not executable: add it, or unset the variable", BinariesEnv, dir, name)
+			return "", fmt.Errorf("invalid %s %q: %s is missing or not executable; add it or unset the variable", BinariesEnv, dir, name)
 		}
 	}
 	return dir, nil

@@ -97,13 +97,13 @@ func (p *process) kill() error {
 	return nil
 }
 
-// isRunning reports whether pid is running binary for the cluster in dir.
+// isRunning reports whether the process with the given PID runs the given binary for the cluster in dir.
 func isRunning(pid int, binary, dir string) bool {
 	line, ok := commandLine(pid)
 	return ok && strings.HasPrefix(line, binary) && strings.Contains(line, dir)
 }
 
-// psCommandLine returns a process's command line using ps. A zombie has no arguments, so it never matches.
+// psCommandLine returns a process's command line using ps. For a zombie, the result has no arguments.
 func psCommandLine(pid int) (string, bool) {
 	out, err := exec.Command("ps", "-ww", "-o", "command=", "-p", fmt.Sprint(pid)).Output()
 	if err != nil {

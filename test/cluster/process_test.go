@@ -39,7 +39,7 @@ func TestStartComponentPortConflict(t *testing.T) {
 		t.Fatal(err)
 	}
 	if attempts != 2 || c.port(etcdPort) == listener.Addr().(*net.TCPAddr).Port {
-		t.Errorf("got %d attempts, port %d; want a second attempt with another port", attempts, c.port(etcdPort))
+		t.Errorf("got %d attempts and port %d, want 2 attempts and a different port", attempts, c.port(etcdPort))
 	}
 }
 
@@ -61,7 +61,7 @@ func TestStartComponentEarlyExit(t *testing.T) {
 		t.Errorf("got error %v, want it to include the log", err)
 	}
 	if len(c.Pids()) != 0 {
-		t.Errorf("processes %v are still recorded", c.Pids())
+		t.Errorf("Pids() = %v, want none", c.Pids())
 	}
 }
 

@@ -34,7 +34,7 @@ func versionOverridesFromEnv() versionOverrides {
 	return o
 }
 
-// module returns the directory under hack/cluster that is used to build a package from a pinned module.
+// module returns the module directory under hack/cluster to build pkg from. It returns pinned if no override applies.
 func (o versionOverrides) module(pinned, pkg string) string {
 	switch {
 	// Node components, kubectl and etcd always use the pinned version.
@@ -86,7 +86,7 @@ func (o versionOverrides) version(root string) (string, error) {
 	return string(found[1]), nil
 }
 
-// ldflags strips debug information and sets the version of the Kubernetes binaries. Without a version,
+// ldflags returns linker flags that strip debug information and set the version of the Kubernetes binaries. Without a version,
 // the components and kubectl fail or warn about version skew.
 func ldflags(version string) string {
 	const variable = " -X k8s.io/component-base/version."

@@ -51,7 +51,7 @@ func TestCompatKubernetesVersions(t *testing.T) {
 		release := strings.TrimPrefix(filepath.Base(dir), "kubernetes-")
 		version, err := versionOverrides{kubernetes: release}.version(root)
 		if err != nil || !strings.HasPrefix(version, "v"+release+".") {
-			t.Errorf("release %s: got version %q, error %v", release, version, err)
+			t.Errorf("version() = %q, %v, want a v%s patch release", version, err, release)
 		}
 	}
 	if _, err := (versionOverrides{kubernetes: "1.2"}).version(root); !errors.Is(err, fs.ErrNotExist) {

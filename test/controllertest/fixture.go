@@ -84,7 +84,7 @@ func Run(t *testing.T, name string, test func(*testing.T, *Fixture)) {
 	})
 }
 
-// New returns an empty cluster.
+// New returns a Fixture that contains no objects.
 func New(t *testing.T) *Fixture {
 	f := &Fixture{
 		T:     t,
@@ -129,7 +129,7 @@ func (f *Fixture) Must(err error) {
 	}
 }
 
-// ShutDownOnCleanup stops the goroutines of work queues at cleanup, even if the test never runs the queues.
+// ShutDownOnCleanup shuts down the work queues when the test ends, so that their goroutines exit even if the queues never ran.
 func (f *Fixture) ShutDownOnCleanup(queues ...*controller.Queue) {
 	f.T.Cleanup(func() {
 		for _, queue := range queues {
@@ -166,7 +166,7 @@ func (f *Fixture) Step(d time.Duration) {
 	synctest.Wait()
 }
 
-// SetLive creates or replaces objects in the API server only.
+// SetLive creates or replaces objects in the fake API server without updating the informer caches.
 func (f *Fixture) SetLive(objects ...Object) {
 	f.T.Helper()
 	for _, obj := range objects {
@@ -184,14 +184,14 @@ func (f *Fixture) SetLive(objects ...Object) {
 	}
 }
 
-// Set is SetLive followed by SyncCaches.
+// Set creates or replaces objects in the fake API server and updates the informer caches.
 func (f *Fixture) Set(objects ...Object) {
 	f.T.Helper()
 	f.SetLive(objects...)
 	f.SyncCaches()
 }
 
-// DeleteLive deletes objects in the API server only.
+// DeleteLive deletes objects from the fake API server without updating the informer caches.
 func (f *Fixture) DeleteLive(objects ...Object) {
 	f.T.Helper()
 	for _, obj := range objects {
@@ -200,7 +200,7 @@ func (f *Fixture) DeleteLive(objects ...Object) {
 	}
 }
 
-// Delete is DeleteLive followed by SyncCaches.
+// Delete deletes objects from the fake API server and updates the informer caches.
 func (f *Fixture) Delete(objects ...Object) {
 	f.T.Helper()
 	f.DeleteLive(objects...)
@@ -270,8 +270,8 @@ func (f *Fixture) trackerFor(obj Object) (clienttesting.ObjectTracker, schema.Gr
 	return tracker, resource
 }
 
-// Before calls hook before each request of one type, such as "patch trainjobs/status". If the
-// hook returns an error, the request fails with it.
+// Before registers a hook that runs before each request of the given type, such as "patch trainjobs/status". If the hook
+// returns an error, the request fails with that error.
 func (f *Fixture) Before(request string, hook func() error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -340,7 +340,7 @@ func (f *Fixture) Metric(name string, labelValues ...string) (count int, sum flo
 	return count, sum
 }
 
-// ExpectCount checks the count that Metric returns.
+// ExpectCount checks the value of a counter or the sample count of a histogram.
 func (f *Fixture) ExpectCount(want int, name string, labelValues ...string) {
 	f.T.Helper()
 	if got, _ := f.Metric(name, labelValues...); got != want {
@@ -348,7 +348,7 @@ func (f *Fixture) ExpectCount(want int, name string, labelValues ...string) {
 	}
 }
 
-// Expect fails the test if want and got differ. Nil and empty collections are equal.
+// Expect fails the test if want and got differ. Nil and empty collections are treated as equal.
 func Expect[T any](t *testing.T, what string, want, got T) {
 	t.Helper()
 	if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
@@ -409,7 +409,7 @@ func (t versionedTracker) Update(resource schema.GroupVersionResource, object ru
 	return t.Patch(resource, object.DeepCopyObject(), ns)
 }
 
-// Patch modifies its argument, which the fake clientset returns as the response.
+// Patch updates the patched object in place, because the fake clientset returns that object as the response.
 func (t versionedTracker) Patch(resource schema.GroupVersionResource, patched runtime.Object, ns string, _ ...metav1.PatchOptions) error {
 	obj := patched.(Object)
 	old, err := t.check(resource, ns, obj.GetName(), obj.GetUID(), obj.GetResourceVersion())

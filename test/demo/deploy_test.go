@@ -75,7 +75,7 @@ func TestBuildAndDeploy(t *testing.T) {
 	expectFailure(deploy, "Helm release trainjob manages the controller")
 	env.Kubectl(t, "delete", "clusterrole", "trainjob-controller")
 
-	// The taint delays the rollout until the webhook is available.
+	// Taint the nodes to block the rollout until the test has started the webhook server.
 	env.Kubectl(t, "taint", "nodes", "--all", "example.com/hold:NoSchedule")
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
@@ -84,7 +84,7 @@ func TestBuildAndDeploy(t *testing.T) {
 			t.Errorf("make deploy failed: %v\n%s", err, out)
 		}
 	})
-	// kubectl applies this object last. There is no timeout, because an uncached build can take several minutes.
+	// Wait for the last object that kubectl applies. There is no timeout, because an uncached build can take several minutes.
 	for !t.Failed() {
 		if _, err := env.TryKubectl(t.Context(), "wait", "--for=create", "validatingwebhookconfiguration/trainjob-controller"); err == nil {
 			break

@@ -12,8 +12,8 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// cloneRepository clones the repository and returns a shell prefix that runs a command in the clone, so that bin is
-// not overwritten. It also limits builds to the host architecture.
+// cloneRepository clones the repository and returns a shell prefix that runs a command in the clone, so that the bin
+// directory is not overwritten. The prefix also limits builds to the host architecture.
 func cloneRepository(t *testing.T) string {
 	t.Helper()
 	if os.Getenv("TRAINJOB_DEMO") != "release" {

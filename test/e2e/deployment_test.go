@@ -13,7 +13,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// The controller is deployed with one replica on each node and with its NetworkPolicy.
+// TestControllerDeployment verifies that each node runs one controller replica and that the NetworkPolicy exists.
 func TestControllerDeployment(t *testing.T) {
 	logControllerOnFailure(t)
 	pods, err := listControllerPods(t.Context())
@@ -40,7 +40,7 @@ func TestProfilingPortForward(t *testing.T) {
 		// The tests run in their own network namespace, so the ports used in the docs are free.
 		body, err := harness.Get(t.Context(), "http://127.0.0.1:8080/debug/pprof/goroutine?debug=1")
 		if !strings.Contains(body, "trainjob-controller/app") {
-			return fmt.Sprintf("no controller goroutines in %.100q (%v)", body, err)
+			return fmt.Sprintf("expected controller goroutines in the profile, got %.100q (error: %v)", body, err)
 		}
 		return ""
 	})

@@ -260,5 +260,5 @@ func killController(t *testing.T, pod corev1.Pod) {
 			return
 		}
 	}
-	t.Fatalf("failed to kill the controller among processes %v: %v", all, err)
+	t.Fatalf("failed to kill the controller process (processes in the pod: %v): %v", all, err)
 }

@@ -74,7 +74,8 @@ func testDDP(t *testing.T) {
 	tr.waitForFullProgress("loss")
 }
 
-// With restartPolicy OnFailure, a single crash in a six-node TrainJob would exhaust the Job's default backoffLimit.
+// testCrash verifies that a TrainJob with six training nodes recovers from a worker crash. With restartPolicy OnFailure,
+// a single crash would exhaust the Job's default backoffLimit.
 func testCrash(t *testing.T) {
 	tr := newTraining(t, "torch")
 	tr.trainer.NumNodes, tr.trainer.NumProcPerNode = ptr.To[int32](6), ptr.To[int32](1)
@@ -176,7 +177,8 @@ func testElastic(t *testing.T) {
 	tr.checkResult(2)
 }
 
-// The third pod can start only after the other pods have finished and the rendezvous no longer exists.
+// testFewerNodes verifies that an elastic TrainJob completes when a quota allows only two of its three pods. The third
+// pod can start only after the other pods have finished and the rendezvous no longer exists.
 func testFewerNodes(t *testing.T) {
 	tr := newTraining(t, "torch-elastic")
 	tr.trainer.NumNodes = ptr.To[int32](3)
@@ -213,7 +215,7 @@ func testSlowCheckpoint(t *testing.T) {
 	}
 }
 
-// training is a scenario that runs a bundled example. Tests may change trainer before they submit it.
+// training is a scenario that runs a bundled example. Tests may modify the trainer field before they call submit.
 type training struct {
 	*scenario
 	trainer *trainer.Trainer
@@ -323,12 +325,12 @@ func (tr *training) waitFor(what string, done func() bool) {
 	tr.t.Helper()
 	for deadline := time.Now().Add(trainingTimeout); !done(); time.Sleep(500 * time.Millisecond) {
 		if status := tr.getJob().Status; status.State == trainer.TrainJobFailed || time.Now().After(deadline) {
-			tr.t.Fatalf("failed to wait for %s: the TrainJob is %s: %s", what, status.State, status.Message)
+			tr.t.Fatalf("failed waiting for %s: TrainJob state is %s: %s", what, status.State, status.Message)
 		}
 	}
 }
 
-// waitForFullProgress waits until the TrainJob's status shows 100% and a metric.
+// waitForFullProgress waits until the TrainJob's status reports 100% progress and the given metric.
 func (tr *training) waitForFullProgress(metric string) {
 	tr.t.Helper()
 	harness.Eventually(tr.t, defaultTimeout, func() string {
@@ -361,7 +363,7 @@ func (tr *training) checkResult(processes int) {
 		e := last.epochs[len(last.epochs)-1]
 		result = fmt.Sprintf("%s, %d processes: accuracy %.3f after epoch %d", last.framework, last.processes, e.accuracy, e.number)
 		if last.processes != processes || e.accuracy < minAccuracy {
-			return fmt.Sprintf("%s, want %d processes and an accuracy of at least %.2f", result, processes, minAccuracy)
+			return fmt.Sprintf("got %s, want %d processes and an accuracy of at least %.2f", result, processes, minAccuracy)
 		}
 		return ""
 	})

@@ -42,7 +42,7 @@ spec: {accessModes: [ReadWriteOnce], capacity: {storage: 4Gi}, hostPath: {path: 
 			t.Errorf("failed to delete the history server: %v\n%s", err, out)
 		}
 	})
-	// The nodes already have the image, without a registry in its name.
+	// The image is preloaded on the nodes without a registry prefix.
 	admin.Write(t, "kustomization.yaml", strings.ReplaceAll(harness.Manifests(t, "admin/history.md")[0], "REGISTRY/", ""))
 	admin.Run(t, "ln -s . trainjob-controller; "+harness.Commands(t, "admin/history.md", "kubectl apply -k ."))
 	out, err := env.TryKubectl(t.Context(), "-n", harness.SystemNamespace,

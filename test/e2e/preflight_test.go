@@ -118,7 +118,7 @@ func (s *scenario) checkStartedRanks(want ...string) {
 	}
 	slices.Sort(got)
 	if !slices.Equal(want, got) {
-		s.t.Errorf("got started ranks %v, want %v", got, want)
+		s.t.Errorf("ranks that started training: got %v, want %v", got, want)
 	}
 }
 
@@ -249,8 +249,8 @@ func givenGPUs(t *testing.T, cudaVersion string, args ...string) *scenario {
 	return s
 }
 
-// KEP-3416, row 1. This test is not parallel because the kubelet would reject other tests' pods that were
-// bound just before the quarantine.
+// TestPreflightNodeQuarantine covers the gpu check in KEP-3416. It does not run in parallel because the kubelet would
+// reject other tests' pods that were bound just before the quarantine.
 func TestPreflightNodeQuarantine(t *testing.T) {
 	bad, good := nodes.Names[0], nodes.Names[1]
 	t.Cleanup(func() {
@@ -275,7 +275,7 @@ func TestPreflightNodeQuarantine(t *testing.T) {
 		})
 }
 
-// KEP-3416, row 2.
+// TestPreflightDriverTooOld covers the cuda check in KEP-3416.
 func TestPreflightDriverTooOld(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -291,7 +291,7 @@ func expectNoQuarantine(s *scenario) {
 	}
 }
 
-// expectOneReschedule checks that a TrainJob fails a check on the first node, is rescheduled to the second node, and fails.
+// expectOneReschedule checks that a TrainJob fails a check on the first node, is rescheduled to the second node, and fails again.
 func expectOneReschedule(s *scenario, reason string) {
 	s.t.Helper()
 	s.then("it fails after being rescheduled once", expectStop(reason, 1)).
@@ -330,20 +330,20 @@ func TestPreflightWithPyTorch(t *testing.T) {
 		return given(t, "a TrainJob with "+variable.Name+"="+variable.Value,
 			preferFirstNode(withPreflightEnv(spec, slowImports)), builders.Trainer(*job.Spec.Trainer))
 	}
-	t.Run("all-reduce fails", func(t *testing.T) { // KEP-3416, row 3.
+	t.Run("all-reduce fails", func(t *testing.T) { // Covers the nccl check in KEP-3416.
 		s := start(t, 2, corev1.EnvVar{Name: "GLOO_SOCKET_IFNAME", Value: "missing0"})
 		expectOneReschedule(s, "AllReduceFailed")
 		s.waitForEvent("failed 2 times", "exit code 21")
 		s.preflightLog(0)
 	})
-	t.Run("torchrun fails", func(t *testing.T) { // KEP-3416, row 6.
+	t.Run("torchrun fails", func(t *testing.T) { // Covers the torchrun check in KEP-3416.
 		s := start(t, 1, corev1.EnvVar{Name: "TORCH_ELASTIC_SHUTDOWN_TIMEOUT", Value: "soon"})
 		expectOneReschedule(s, "TorchrunFailed")
 		s.preflightLog(0)
 	})
 }
 
-// KEP-3416, row 4.
+// TestPreflightRetryInPlace covers the api check in KEP-3416.
 func TestPreflightRetryInPlace(t *testing.T) {
 	t.Parallel()
 	t.Run("persistent failure", func(t *testing.T) {
@@ -393,7 +393,7 @@ func forwardAfterFirst(listener net.Listener, target string) {
 	}
 }
 
-// KEP-3416, row 5.
+// TestPreflightFatalFailure covers the storage check in KEP-3416 for a required path.
 func TestPreflightFatalFailure(t *testing.T) {
 	t.Parallel()
 	spec := withPreflight("PREFLIGHT_STORAGE_PATHS=/cache:optional,/shared/rank-$(INDEX)")
@@ -416,7 +416,7 @@ func TestPreflightFatalFailure(t *testing.T) {
 		})
 }
 
-// KEP-3416, row 5.
+// TestPreflightWarning covers the storage check in KEP-3416 for an optional path.
 func TestPreflightWarning(t *testing.T) {
 	t.Parallel()
 	given(t, "a TrainJob without its optional cache", withPreflight("PREFLIGHT_STORAGE_PATHS=/cache:optional"), withNodes(2, "-steps=10")).
@@ -441,7 +441,7 @@ func TestPreflightStorageTimeout(t *testing.T) {
 		then("it fails when the check times out", expectStop("StorageTimeout", 0))
 }
 
-// KEP-3416, row 7.
+// TestPreflightDNS covers the dns check in KEP-3416.
 func TestPreflightDNS(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -31,8 +31,8 @@ import (
 )
 
 const (
-	// progressDeadline must be long enough for PyTorch to start under load, because a TrainJob that has
-	// reported progress sends no reports during a restart.
+	// progressDeadline must be long enough for PyTorch to start under load, because the deadline still applies during a
+	// restart, when the TrainJob sends no progress reports.
 	progressDeadline = 60 * time.Second
 	gracePeriod      = 10 * time.Second
 	// recoveryTimeout is the maximum time from a fault until the attempt ends and the status reports the cause.
@@ -90,7 +90,7 @@ func testException(t *testing.T) {
 	r.waitForEvent("Restarted", "rank 1", exceptionLine)
 }
 
-// Without @record, torchrun's own traceback and report follow the exception. Their length depends on
+// Without @record, torchrun logs its own traceback and error report after the exception. Their length depends on
 // where PyTorch is installed, so this test runs torchrun from /usr/local, as the runtime's image does.
 func testExceptionWithoutRecord(t *testing.T) {
 	r := newRecovery(t, "torch-distributed", withMaxRestarts(0))
@@ -110,7 +110,8 @@ func testOutOfMemory(t *testing.T) {
 	r.expectFailure("ReachedMaxRestarts", "rank 1", "OOMKilled", "memory limit is 1Gi")
 }
 
-// Rank 0 exits with the same code, and would be reported as the cause if both ranks had the same termination time.
+// testKilledRank verifies that the killed rank is reported as the cause of the failure. Rank 0 exits with the same code,
+// so it would be reported instead if both ranks had the same termination time.
 func testKilledRank(t *testing.T) {
 	r := newRecovery(t, "torch-distributed")
 	r.start()
@@ -160,7 +161,7 @@ func (r *recovery) expectRecoveryFromStoppedRank() {
 	r.waitForEvent("Stalled", "has not reported progress")
 }
 
-// The ranks run on the workers and do not report progress. A readiness probe detects the hang instead.
+// MPI ranks run in the worker pods and do not report progress, so a readiness probe detects the hang instead.
 func testStoppedMPIRank(t *testing.T) {
 	r := newRecovery(t, "torch-distributed", func(spec *trainer.TrainingRuntimeSpec) {
 		torchPod, failurePolicy := firstPod(spec), spec.Template.Spec.FailurePolicy
@@ -205,8 +206,8 @@ func testPodDoesNotTerminate(t *testing.T) {
 	expectNoRunningPods(r.scenario)
 }
 
-// newEvictionScenario returns a scenario whose main process exits with code 0 on SIGTERM. If training fails,
-// it keeps running, like a rank that waits for its peer in an NCCL collective.
+// newEvictionScenario returns a scenario whose main process exits with code 0 on SIGTERM. If training fails, the process
+// keeps running, like a rank that waits for its peer in an NCCL collective.
 func newEvictionScenario(t *testing.T) *recovery {
 	r := newRecovery(t, preflightRuntime)
 	r.edit("exec torchrun /tmp/train.py", "trap 'exit 0' TERM\ntorchrun /tmp/train.py &\nwait $! || { sleep infinity & wait; }")
@@ -235,7 +236,7 @@ func testAllPodsEvicted(t *testing.T) {
 	}
 }
 
-// The subtests are serial, because they disconnect a node.
+// The subtests run serially because they disconnect a node.
 func TestRecoveryFromNodeLoss(t *testing.T) {
 	skipUnlessRecovery(t)
 	t.Run("fails and terminates the healthy pod by default", func(t *testing.T) {
@@ -263,7 +264,7 @@ func TestRecoveryFromNodeLoss(t *testing.T) {
 		out, err := env.TryKubectl(t.Context(), "-n", r.namespace, "delete", "pod", r.pod(0).Name, "--dry-run=server",
 			"--as=system:serviceaccount:"+harness.SystemNamespace+":"+deployment)
 		if err == nil || !strings.Contains(out, "only the terminating pods") {
-			t.Errorf("deleting a running pod as the controller returned %q (%v), want a denial by the admission policy", out, err)
+			t.Errorf("expected the admission policy to deny the controller's deletion of a running pod, got %q (error: %v)", out, err)
 		}
 		lost := r.disconnectNode()
 		r.waitForCause(trainer.FailureNodeLost)
@@ -277,7 +278,7 @@ func TestRecoveryFromNodeLoss(t *testing.T) {
 // that trains indefinitely unless it has resumed from a checkpoint.
 type recovery struct {
 	*training
-	// injected is when the fault occurred, and detected is when the status first reported its cause.
+	// injected is the time of the fault, and detected is the time at which the status first reported its cause.
 	injected, detected time.Time
 }
 

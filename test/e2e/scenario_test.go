@@ -93,9 +93,9 @@ func mustParseRuntime(text string) trainer.TrainingRuntimeSpec {
 	return spec
 }
 
-// withFakeTrainer returns a default runtime for two nodes that runs the Go program in ./trainer in place
-// of the framework. It starts in milliseconds, which is useful for testing timeouts and failures. TrainJobs
-// set only args, so they rely on the image's entrypoint.
+// withFakeTrainer returns a default runtime with two training nodes that runs the fake trainer in ./trainer instead of
+// the ML framework. The fake trainer starts in milliseconds, which is useful for testing timeouts and failures.
+// TrainJobs set only args, so they rely on the image's entrypoint.
 func withFakeTrainer(name string) trainer.TrainingRuntimeSpec {
 	spec := testbed.Runtime(name)
 	spec.MLPolicy.NumNodes = ptr.To[int32](2)
@@ -266,7 +266,7 @@ func expectNoRunningPods(s *scenario) {
 	})
 }
 
-// expectTrained checks that training started at least runs times with size processes, that every run except
+// expectTrained checks that training started at least the given number of times with the given world size, that every run except
 // the first resumed from a checkpoint, and that the last run finished all steps.
 func expectTrained(runs int, size int, steps int) func(*scenario) {
 	return func(s *scenario) {
@@ -278,7 +278,8 @@ func expectTrained(runs int, size int, steps int) func(*scenario) {
 		for i, line := range lines[:len(lines)-1] {
 			var processes, step int
 			if _, err := fmt.Sscanf(line, "%d processes start at step %d", &processes, &step); err != nil || processes != size || (step > 0) != (i > 0) {
-				s.t.Errorf("run %d of %q: want %d processes, and every run except the first to resume from a checkpoint", i+1, lines, size)
+				s.t.Errorf("got journal %q, want run %d to have %d processes and to resume from a checkpoint unless it is the first run",
+					lines, i+1, size)
 			}
 		}
 		if last, want := lines[len(lines)-1], fmt.Sprintf("done at step %d", steps); last != want {
@@ -323,7 +324,7 @@ func expectDeleted(s *scenario) {
 		if apierrors.IsNotFound(err) {
 			return ""
 		}
-		return fmt.Sprintf("the TrainJob still exists (%v)", err)
+		return fmt.Sprintf("expected the TrainJob to be deleted, got error %v", err)
 	})
 	env.WaitForDeleted(s.t, s.namespace, s.job)
 	expectNoPods(s)

@@ -40,7 +40,7 @@ func TestTrainerReplicas(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	if os.Getenv(testbed.DebianRootEnv) == "" {
-		t.Skip("no image with a shell: " + testbed.DebianRootEnv + " is empty")
+		t.Skip("requires an image with a shell: " + testbed.DebianRootEnv + " is not set")
 	}
 	spec := withFakeTrainer("jax-distributed")
 	spec.Template.Spec.ReplicatedJobs[0].Replicas = 2
@@ -64,7 +64,7 @@ func TestDeadlineWithIgnoredSIGTERM(t *testing.T) {
 			pods = s.uids()
 			for _, uid := range pods {
 				if got := listPodProcesses(s.t, uid); !strings.Contains(got, "-fault=ignore-sigterm") {
-					s.t.Errorf("pod %s runs %q, want the trainer", uid, got)
+					s.t.Errorf("pod %s has processes %q, want the trainer process", uid, got)
 				}
 			}
 		}).
@@ -270,7 +270,7 @@ if world.rank == 0:
 func TestOpenMPIOverSSH(t *testing.T) {
 	t.Parallel()
 	if os.Getenv(testbed.DebianRootEnv) == "" {
-		t.Skip("no Open MPI image: " + testbed.DebianRootEnv + " is empty")
+		t.Skip("requires the Open MPI image: " + testbed.DebianRootEnv + " is not set")
 	}
 	given(t, "an MPI TrainJob with two workers of two slots each", mustParseRuntime(mpiRuntimeYAML), builders.Trainer(trainer.Trainer{
 		Command: []string{"mpirun.openmpi", "--allow-run-as-root", "--mca", "pml", "ob1", "--mca", "btl", "tcp,self"},

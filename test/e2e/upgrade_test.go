@@ -71,7 +71,7 @@ func useFakeTrainer(object *unstructured.Unstructured) {
 	}
 }
 
-// The controller adopts TrainJobs that Kubeflow Trainer v2.3 created, without restarting their pods.
+// TestMigrationFromTrainer verifies that the controller adopts TrainJobs from Kubeflow Trainer v2.3 without restarting their pods.
 func TestMigrationFromTrainer(t *testing.T) {
 	s := &scenario{t: t, namespace: env.Namespace(t), job: trainerv23.Running}
 	t.Cleanup(s.dumpOnFailure)

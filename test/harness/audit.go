@@ -12,7 +12,7 @@ import (
 // ControllerAgent is the prefix of the controller's user agent.
 const ControllerAgent = "trainjob-controller/"
 
-// AuditPosition returns the audit log position after all requests completed so far.
+// AuditPosition returns the current position in the audit log, which follows all completed requests.
 func (e *Env) AuditPosition(t *testing.T) cluster.AuditPosition {
 	t.Helper()
 	position, err := e.Cluster.AuditPosition(t.Context())
@@ -22,7 +22,7 @@ func (e *Env) AuditPosition(t *testing.T) cluster.AuditPosition {
 	return position
 }
 
-// Audit returns the audit events after a position that match the filter.
+// Audit returns the audit events that match the filter and were logged after the given position.
 func (e *Env) Audit(t *testing.T, after cluster.AuditPosition, filter cluster.AuditFilter) []cluster.AuditEvent {
 	t.Helper()
 	events, err := e.Cluster.AuditEvents(t.Context(), after, filter)
@@ -32,7 +32,7 @@ func (e *Env) Audit(t *testing.T, after cluster.AuditPosition, filter cluster.Au
 	return events
 }
 
-// Writes returns the controller's write requests after a position, except for Events. An empty namespace
+// Writes returns the controller's write requests since the given position, excluding Events. An empty namespace
 // matches all namespaces.
 func (e *Env) Writes(t *testing.T, after cluster.AuditPosition, namespace string) []cluster.AuditEvent {
 	t.Helper()

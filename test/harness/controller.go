@@ -61,7 +61,7 @@ func build(ctx context.Context, sourceDir, binary, pkg string, race bool) error 
 
 // Controller is a running controller process.
 type Controller struct {
-	// Address serves /healthz, /readyz and /metrics.
+	// Address is the host:port on which the controller serves /healthz, /readyz and /metrics.
 	Address string
 	// LogFile is the path of the process's combined stdout and stderr.
 	LogFile string
@@ -90,7 +90,7 @@ func withDefaultFlags(flags []string) []string {
 	return append([]string{"--leader-elect=false", "--webhook=false"}, flags...)
 }
 
-// LaunchController starts the controller on a free address without waiting for it. It adds only
+// LaunchController starts the controller on a free address without waiting for it to become ready. It adds only
 // --kubeconfig and --bind-address to flags.
 func LaunchController(binary, kubeconfig, logFile string, flags ...string) (*Controller, error) {
 	address, err := FreeAddress()

@@ -157,7 +157,7 @@ func LogCrashes(logFile string) ([]string, error) {
 }
 
 // Namespace creates a namespace and deletes its TrainJobs, runtimes and JobSets when the test ends. The
-// namespace itself is deleted only if this cleanup fails, because deleting it requires more API requests than a typical test.
+// namespace itself is deleted only if this cleanup fails, because deleting it requires more API requests than a typical test makes.
 func (e *Env) Namespace(t *testing.T) string {
 	t.Helper()
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "test-"}}

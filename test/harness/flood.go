@@ -21,8 +21,8 @@ func AttackerDialer(t *testing.T) *net.Dialer {
 	return &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}, Timeout: Timeout}
 }
 
-// FloodHandshakes opens thousands of connections to a TLS port of the process, and sends an unfinished ClientHello of
-// 64 KiB on each. It calls expectServed during and after the flood, and fails the test if the process's peak memory
+// FloodHandshakes opens thousands of connections to one of the controller's TLS ports and sends an incomplete 64 KiB
+// ClientHello on each. It calls expectServed during and after the flood, and fails the test if the process's peak memory
 // usage grows by more than 160 MiB. The race detector increases memory usage, so the limit is higher when it is enabled.
 func (c *Controller) FloodHandshakes(t *testing.T, address string, expectServed func()) {
 	t.Helper()
@@ -49,7 +49,7 @@ func (c *Controller) FloodHandshakes(t *testing.T, address string, expectServed 
 	}
 }
 
-// peakMemory returns the highest resident memory of the process so far, in bytes.
+// peakMemory returns the peak resident set size of the process, in bytes.
 func (c *Controller) peakMemory(t *testing.T) int {
 	t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.Pid()))

@@ -68,7 +68,7 @@ func WriteControllerKubeconfig(ctx context.Context, c *cluster.Cluster, path str
 }
 
 // ControllerKubeconfig returns the path of the kubeconfig that this Env's controllers use. It has only the
-// permissions of the default ServiceAccount.
+// permissions of the controller's ServiceAccount.
 func (e *Env) ControllerKubeconfig() string { return filepath.Join(e.dir, "controller.kubeconfig") }
 
 // NewIdentity is like ControllerKubeconfig but uses a new token and also returns its credential ID, so

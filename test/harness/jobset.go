@@ -46,7 +46,7 @@ func (e *Env) CreateChildJobs(t *testing.T, namespace, name string) {
 			Spec: *rjob.Template.Spec.DeepCopy(),
 		}
 		job.Spec.Suspend = new(true)
-		// JobSet's webhook would default these.
+		// Set the defaults that the JobSet webhook would apply.
 		job.Spec.Template.Spec.RestartPolicy = corev1.RestartPolicyNever
 		job.Spec.CompletionMode = new(batchv1.IndexedCompletion)
 		if _, err := e.Core.BatchV1().Jobs(namespace).Create(t.Context(), job, metav1.CreateOptions{}); err != nil {

@@ -17,10 +17,10 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-// KueueManager is the manager of Kueue's runtime patch.
+// KueueManager is the manager name that Kueue uses in spec.runtimePatches.
 const KueueManager = "kueue.x-k8s.io/manager"
 
-// KueueQueue is the name of the LocalQueue that Queued submits to.
+// KueueQueue is the name of the LocalQueue that the tests submit TrainJobs to.
 const KueueQueue = "queue"
 
 // KueueResource returns the GroupVersionResource of a Kueue resource, such as "workloads".
@@ -47,7 +47,7 @@ func (e *Env) CreateKueue(t *testing.T, plural, namespace, text string) {
 	})
 }
 
-// Queued labels a TrainJob for the LocalQueue KueueQueue.
+// Queued sets a TrainJob's queue-name label to KueueQueue.
 func Queued(job *trainer.TrainJob) {
 	metav1.SetMetaDataLabel(&job.ObjectMeta, "kueue.x-k8s.io/queue-name", KueueQueue)
 }

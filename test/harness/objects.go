@@ -109,7 +109,7 @@ func (e *Env) SnapshotOf(t *testing.T, namespace, job string) *corev1.ConfigMap 
 	return objectOrNil(t, cm, err)
 }
 
-// JobSetOf returns the JobSet with a TrainJob's name, or nil if it does not exist.
+// JobSetOf returns the JobSet that has the same name as the TrainJob, or nil if it does not exist.
 func (e *Env) JobSetOf(t *testing.T, namespace, job string) *jobset.JobSet {
 	t.Helper()
 	js, err := e.JobSet.JobsetV1alpha2().JobSets(namespace).Get(t.Context(), job, metav1.GetOptions{})
@@ -199,7 +199,7 @@ func (e *Env) DeleteNamespace(t *testing.T, namespace string) {
 	})
 }
 
-// WaitForEvent waits for an event, given as "Type/Reason", on a TrainJob. The timeout is long because events
+// WaitForEvent waits for a TrainJob event, specified as "Type/Reason". The timeout is long because events
 // are sent sequentially and rate limited, so a burst of TrainJobs can delay them.
 func (e *Env) WaitForEvent(t *testing.T, namespace, job, event string) {
 	t.Helper()

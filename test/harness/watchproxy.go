@@ -103,8 +103,8 @@ func (e *Env) StartBehindWatchProxy(t *testing.T) *WatchProxy {
 	return proxy
 }
 
-// WithStaleTrainJobs runs a controller whose TrainJob and snapshot caches receive no further updates. The
-// controller's workers start after change returns, and it is stopped when the test ends.
+// WithStaleTrainJobs runs a controller whose TrainJob and snapshot caches receive no further updates. Its workers start
+// after the change function returns. The controller is stopped when the test ends.
 func (e *Env) WithStaleTrainJobs(t *testing.T, change func()) {
 	t.Helper()
 	proxy := NewWatchProxy(t, e.Config)

@@ -43,7 +43,7 @@ func ControllerImage() Image {
 	return Image{Name: "trainjob-controller", Version: Version, Package: "./cmd/trainjob-controller", User: NonRoot}
 }
 
-// BaseImages returns the sandbox image, the controller's image and, if its files exist, DebianImage.
+// BaseImages returns the sandbox image, the controller's image and, if DebianRootEnv is set, DebianImage.
 func BaseImages() []Image {
 	images := []Image{ControllerImage(), {Name: "pause", Version: "v1.0.0", Package: "./test/nodes/pause", User: Root}}
 	if root := os.Getenv(DebianRootEnv); root != "" {
@@ -77,8 +77,8 @@ func Build(ctx context.Context, images []Image) error {
 	return nil
 }
 
-// build writes the image's archive. An image with a RootFS is built only once, because the name
-// of that directory changes with its content.
+// build writes the image's archive. An image with a RootFS is built only once, because the RootFS directory name changes
+// whenever its content does.
 func (i Image) build(ctx context.Context, builder string) error {
 	stamp := i.archive() + ".root"
 	if built, err := os.ReadFile(stamp); i.RootFS != "" && err == nil && string(built) == i.RootFS {

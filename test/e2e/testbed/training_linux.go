@@ -127,10 +127,10 @@ func SignalWorker(pod *corev1.Pod, signal syscall.Signal) error {
 			return syscall.Kill(pid, signal)
 		}
 	}
-	return fmt.Errorf("pod %s has no worker process among %v", pod.Name, processes)
+	return fmt.Errorf("no worker process found in pod %s (processes: %v)", pod.Name, processes)
 }
 
-// LogLine is one line that a container has printed.
+// LogLine is a single line of a container log.
 type LogLine struct {
 	Time      time.Time
 	Pod, Text string

@@ -95,7 +95,7 @@ func (o options) checkFiles() error {
 	return nil
 }
 
-// exitOnSIGTERM exits on SIGTERM. PID 1 in a container has no default signal handlers.
+// exitOnSIGTERM installs a SIGTERM handler, which is required because PID 1 in a container has no default signal handlers.
 func exitOnSIGTERM() {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM)
@@ -125,7 +125,6 @@ func trainIgnoringSIGTERM(o options, w world) error {
 	return nil
 }
 
-// writeFileAtomic writes a file atomically.
 func writeFileAtomic(path, content string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err

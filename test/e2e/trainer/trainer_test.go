@@ -129,7 +129,7 @@ func TestCheckFiles(t *testing.T) {
 	}
 	for needs, want := range map[string]bool{file + "=hf://a": true, file + "=hf://b": false, file + "-not=hf://a": false} {
 		if err := (options{needs: needs}).checkFiles(); (err == nil) != want {
-			t.Errorf("-needs=%s: got error %v, want success %t", needs, err, want)
+			t.Errorf("checkFiles() with -needs=%s: error = %v, wantErr %t", needs, err, !want)
 		}
 	}
 }

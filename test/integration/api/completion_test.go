@@ -8,7 +8,7 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-// kubectl delegates completion to a helper executable, which calls the plugin, which queries the cluster.
+// TestShellCompletion verifies completion end to end: kubectl runs a helper executable that calls the plugin to query the cluster.
 func TestShellCompletion(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)

@@ -118,7 +118,7 @@ func TestKubectlExplain(t *testing.T) {
 	}
 }
 
-// Only fields that are more than two levels below a pod spec may lack a description.
+// TestFieldDescriptions verifies that every field has a description, unless it is nested more than two levels below a pod spec.
 func TestFieldDescriptions(t *testing.T) {
 	t.Parallel()
 	type fieldSchema struct {

@@ -273,21 +273,21 @@ var runtimeRules = map[string]rule{
 		`spec: {mlPolicy: {numNodes: 1}}`, `spec: {mlPolicy: {numNodes: -1}}`, "spec.mlPolicy.numNodes"},
 	"at most one gang scheduler": {
 		`spec: {podGroupPolicy: {coscheduling: {}}}`, `spec: {podGroupPolicy: {coscheduling: {}, volcano: {}}}`, "spec.podGroupPolicy"},
-	"scheduling excludes podGroupPolicy": {
+	"scheduling and podGroupPolicy are mutually exclusive": {
 		`spec: {scheduling: {}}`, `spec: {scheduling: {}, podGroupPolicy: {volcano: {}}}`, "spec.scheduling: Invalid value"},
-	"top-level scheduling excludes replicatedJobs": {
+	"top-level scheduling fields and replicatedJobs are mutually exclusive": {
 		`spec: {scheduling: {disruptionMode: {all: {}}, replicatedJobs: []}}`,
 		`spec: {scheduling: {disruptionMode: {all: {}}, replicatedJobs: [{targetReplicatedJobs: [node]}]}}`, "move these fields into the entries"},
 	"exactly one scheduling policy": {
 		`spec: {scheduling: {schedulingPolicy: {gang: {}}}}`, `spec: {scheduling: {schedulingPolicy: {gang: {}, basic: {}}}}`, "either gang or basic"},
 	"exactly one disruption mode": {
 		`spec: {scheduling: {disruptionMode: {single: {}}}}`, `spec: {scheduling: {disruptionMode: {}}}`, "either all or single"},
-	"top-level basic policy excludes disruptionMode all": {
+	"top-level basic policy does not allow disruptionMode all": {
 		`spec: {scheduling: {schedulingPolicy: {basic: {}}, disruptionMode: {single: {}}}}`,
 		`spec: {scheduling: {schedulingPolicy: {basic: {}}, disruptionMode: {all: {}}}}`, "spec.scheduling.disruptionMode"},
-	"replicated job basic policy excludes disruptionMode all": {
+	"replicated job basic policy does not allow disruptionMode all": {
 		withNodeGroup(`schedulingPolicy: {basic: {}}`), withNodeGroup(`schedulingPolicy: {basic: {}}, disruptionMode: {all: {}}`), "requires a gang"},
-	"Job basic policy excludes disruptionMode all": {
+	"Job basic policy does not allow disruptionMode all": {
 		withNodeGroup(`job: {disruptionMode: {all: {}}}`),
 		withNodeGroup(`job: {schedulingPolicy: {basic: {}}, disruptionMode: {all: {}}}`), "replicatedJobs[0].job.disruptionMode"},
 	"at most one topology constraint": {
@@ -295,7 +295,7 @@ var runtimeRules = map[string]rule{
 	"topology key must be a label key": {
 		withNodeGroup(`schedulingConstraints: {topology: [{key: a.b/c}]}`),
 		withNodeGroup(`schedulingConstraints: {topology: [{key: a/b/c}]}`), "topology[0].key"},
-	"job field excludes replicated job scheduling fields": {
+	"job field and replicated job scheduling fields are mutually exclusive": {
 		withNodeGroup(`job: {}`), withNodeGroup(`job: {}, schedulingPolicy: {gang: {}}`), "move these fields into job"},
 	"job field requires exactly one target": {
 		`spec: {scheduling: {replicatedJobs: [{targetReplicatedJobs: [a, b]}]}}`,

@@ -19,7 +19,7 @@ import (
 // yamlBlockRegexp matches the fenced YAML blocks of a page, including those indented in a list.
 var yamlBlockRegexp = regexp.MustCompile("(?s)\n *```yaml\n(.*?)\n *```")
 
-// acceptedJob checks a complete or partial TrainJob.
+// acceptedJob checks that the API server accepts a YAML block that contains a complete or partial TrainJob.
 var acceptedJob = expectAcceptedWithBase(trainJobs, baseJob)
 
 // pageBlocks lists the check for each YAML block of a page, in order.
@@ -53,7 +53,7 @@ var pageBlocks = map[string][]func(t *testing.T, block string){
 		expectAcceptedWithBase(trainJobs, baseJob)},
 }
 
-// Prefixes of the user's kustomization, to which a documented block is appended.
+// A documented YAML block is appended to one of these prefixes to form a complete kustomization.
 const (
 	baseKustomization  = "resources: [trainjob-controller/artifacts/deploy]\n"
 	patchKustomization = baseKustomization + "patches:\n"
@@ -84,7 +84,7 @@ func expectWebhooksAnnotated(t *testing.T, block string) {
 		applied := shell.Run(t, "kubectl patch --local --patch-file patch.yaml -o yaml -f artifacts/webhook/"+file+
 			" | kubectl apply --server-side --force-conflicts --dry-run=server -o yaml -f -")
 		if !strings.Contains(applied, "cert-manager.io/inject-ca-from: "+harness.SystemNamespace+"/") {
-			t.Errorf("the annotation is missing:\n%s", applied)
+			t.Errorf("expected the cert-manager.io/inject-ca-from annotation, got:\n%s", applied)
 		}
 	}
 }

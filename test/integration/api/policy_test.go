@@ -51,7 +51,7 @@ func withControllerRef(cm *corev1.ConfigMap, apiVersion, kind string) *corev1.Co
 	return cm
 }
 
-// newOwnedSnapshot returns a snapshot as the controller creates it.
+// newOwnedSnapshot returns a snapshot with the labels and owner reference that the controller sets.
 func newOwnedSnapshot(name string) *corev1.ConfigMap {
 	return withControllerRef(snapshot(name, trainJobLabels), trainer.SchemeGroupVersion.String(), trainer.TrainJobKind)
 }
@@ -174,7 +174,7 @@ func TestSnapshotPolicyScope(t *testing.T) {
 	t.Run("restoring a snapshot requires the restore verb", func(t *testing.T) {
 		ownerless := snapshot("r-runtime-snapshot", trainJobLabels)
 		if _, err := client.Create(t.Context(), ownerless, metav1.CreateOptions{}); !apierrors.IsForbidden(err) {
-			t.Errorf("create by a tenant: got error %v, want Forbidden", err)
+			t.Errorf("creating the snapshot as a tenant: got error %v, want Forbidden", err)
 		}
 		cm, err := admin.Create(t.Context(), ownerless, metav1.CreateOptions{})
 		if err != nil {
@@ -182,13 +182,13 @@ func TestSnapshotPolicyScope(t *testing.T) {
 		}
 		cm.OwnerReferences = newOwnedSnapshot("").OwnerReferences
 		if _, err := client.Update(t.Context(), cm, metav1.UpdateOptions{}); !apierrors.IsForbidden(err) {
-			t.Errorf("adoption by a tenant: got error %v, want Forbidden", err)
+			t.Errorf("adding an owner reference as a tenant: got error %v, want Forbidden", err)
 		}
 		if _, err := admin.Update(t.Context(), cm, metav1.UpdateOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		if err := admin.Delete(t.Context(), cm.Name, metav1.DeleteOptions{}); !apierrors.IsForbidden(err) {
-			t.Errorf("deletion after the adoption: got error %v, want Forbidden", err)
+			t.Errorf("deleting the adopted snapshot: got error %v, want Forbidden", err)
 		}
 	})
 	for desc, cm := range map[string]*corev1.ConfigMap{

@@ -145,6 +145,6 @@ func TestServerSideApplyQuantityOwnership(t *testing.T) {
 	apply("b", `{"memory": "1Gi"}`)
 	limits := apply("a", `{"example.com/a": 0.5}`).Spec.Trainer.ResourcesPerNode.Limits
 	if _, cpu := limits["cpu"]; len(limits) != 2 || cpu {
-		t.Errorf("got limits %v after manager a replaced cpu, want one limit from each manager", limits)
+		t.Errorf("got limits %v after the first field manager replaced its cpu limit, want one limit from each field manager", limits)
 	}
 }
