@@ -39,8 +39,7 @@ func mergeResources(base, overrides *corev1.ResourceRequirements) {
 	}
 }
 
-// RequestMustEqualLimit reports whether a resource cannot be overcommitted, which is true of
-// extended resources and huge pages.
+// RequestMustEqualLimit reports whether a resource cannot be overcommitted. This applies to extended resources and huge pages.
 func RequestMustEqualLimit(name corev1.ResourceName) bool {
 	return IsExtendedResource(name) || strings.HasPrefix(string(name), corev1.ResourceHugePagesPrefix)
 }

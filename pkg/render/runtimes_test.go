@@ -40,7 +40,7 @@ func yamlFiles(t testing.TB, dir string) []string {
 	return names
 }
 
-// loadRuntime loads a runtime from artifacts/runtimes and passes it through a snapshot, as the controller does.
+// loadRuntime loads a runtime from artifacts/runtimes and round-trips it through a snapshot, as the controller does.
 func loadRuntime(t testing.TB, job *trainer.TrainJob, name string) Runtime {
 	t.Helper()
 	var runtime trainer.ClusterTrainingRuntime
@@ -114,7 +114,7 @@ func TestRuntimeKustomization(t *testing.T) {
 	}
 }
 
-// projectImage is built from this repository, so administrators choose its registry.
+// projectImage is the prefix of the image that is built from this repository. It has no registry because administrators choose one.
 const projectImage = "preflight:"
 
 // An image without a registry or a pinned tag can resolve differently between clusters and over time.

@@ -136,8 +136,8 @@ func annotateRanks(spec *jobset.JobSetSpec, policy *trainer.MLPolicy, trainerJob
 	}
 }
 
-// applyTrainer applies spec.trainer to the `node` containers. Only the trainer job receives the command
-// and the arguments. An empty list clears the runtime's value.
+// applyTrainer applies spec.trainer to the `node` containers. The command and arguments are applied only to
+// the trainer job. An empty list clears the runtime's value.
 func applyTrainer(objects *Objects, overrides *trainer.Trainer) {
 	for _, name := range objects.NodeJobs {
 		node := framework.FindNodeContainer(&objects.JobSet.Spec, name)

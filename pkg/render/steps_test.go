@@ -65,7 +65,7 @@ func TestTrainerEnv(t *testing.T) {
 		"appended to the runtime's env": {
 			[]corev1.EnvVar{{Name: "B", Value: "1"}, {Name: "A", Value: "1"}}, []corev1.EnvVar{{Name: "0", Value: "2"}},
 			[]corev1.EnvVar{{Name: "B", Value: "1"}, {Name: "A", Value: "1"}, {Name: "0", Value: "2"}}},
-		"same name is replaced in place": {
+		"variable with the same name is replaced in place": {
 			[]corev1.EnvVar{{Name: "B", Value: "1"}, {Name: "A", Value: "1"}}, []corev1.EnvVar{{Name: "B", ValueFrom: secret}},
 			[]corev1.EnvVar{{Name: "B", ValueFrom: secret}, {Name: "A", Value: "1"}}},
 		"value replaces valueFrom": {

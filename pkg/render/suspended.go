@@ -11,7 +11,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// UpdateSuspended returns a copy of live with the patches hash and the mutable pod template fields
+// UpdateSuspended returns a copy of live with the runtime patch hash and the mutable pod template fields
 // copied from desired. The fields that are mutable in a suspended JobSet are labels, annotations,
 // nodeSelector, tolerations and schedulingGates.
 //

@@ -40,7 +40,7 @@ func TestRuntimeWithoutTrainerJob(t *testing.T) {
 	}
 }
 
-// Spoofed controller annotations could cause Jobs to be deleted or status counters to be wrong.
+// Spoofed controller annotations could cause the controller to delete Jobs or report incorrect counts in the status.
 func TestForgedControllerAnnotations(t *testing.T) {
 	annotations := map[string]string{trainer.AnnotationOmittedJobs: "x", trainer.AnnotationPatchesHash: "x", "a": "b"}
 	runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {

@@ -64,7 +64,7 @@ func (s *crdSchema) leafPaths(at []string) [][]string {
 	return all
 }
 
-// itemNames are the names of the list items in the test runtime, so that patches match them.
+// itemNames maps each list field to the name of its item in the test runtime. A patch must use the same name to match the item.
 var itemNames = map[string]string{"replicatedJobs": "node", "containers": "node", "initContainers": "init"}
 
 // document returns the smallest JSON value that sets the leaf at path.

@@ -107,14 +107,14 @@ func Decode(cm *corev1.ConfigMap) (*Runtime, error) {
 		return nil, fmt.Errorf("failed to decode data.%s of ConfigMap %q: %w", DataKey, cm.Name, err)
 	}
 	if runtime.TypeMeta != typeMeta(trainer.ClusterTrainingRuntimeKind) && runtime.TypeMeta != typeMeta(trainer.TrainingRuntimeKind) {
-		return nil, fmt.Errorf("data.%s of ConfigMap %q has unexpected apiVersion %q and kind %q, expected %s and %s or %s",
+		return nil, fmt.Errorf("data.%s of ConfigMap %q has unexpected apiVersion %q and kind %q, expected apiVersion %s and kind %s or %s",
 			DataKey, cm.Name, runtime.APIVersion, runtime.Kind,
 			trainer.SchemeGroupVersion, trainer.ClusterTrainingRuntimeKind, trainer.TrainingRuntimeKind)
 	}
 	return runtime, nil
 }
 
-// parse treats its input as untrusted, because any user who can write ConfigMaps can tamper with it.
+// parse decodes snapshot data. The data is untrusted, because any user who can write ConfigMaps can tamper with it.
 func parse(data string) (*Runtime, error) {
 	if err := untrusted.CheckAliases(data); err != nil {
 		return nil, err

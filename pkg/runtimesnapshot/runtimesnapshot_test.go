@@ -300,22 +300,22 @@ func TestVerifyDigest(t *testing.T) {
 	}, taken)
 
 	if err := VerifyDigest(cm, nil); err != nil {
-		t.Errorf("no reference: got error %v, want nil", err)
+		t.Errorf("VerifyDigest() = %v without a recorded reference, want nil", err)
 	}
 	if err := VerifyDigest(cm, taken); err != nil {
-		t.Errorf("unchanged: got error %v, want nil", err)
+		t.Errorf("VerifyDigest() = %v for an unchanged snapshot, want nil", err)
 	}
 	replaced := cm.DeepCopy()
 	replaced.UID = "another"
 	if err := VerifyDigest(replaced, taken); err != nil {
-		t.Errorf("recreated with the same content: got error %v, want nil", err)
+		t.Errorf("VerifyDigest() = %v for a snapshot recreated with the same content, want nil", err)
 	}
 	edited := cm.DeepCopy()
 	edited.Data[DataKey] += "# edited\n"
 	err := VerifyDigest(edited, taken)
 	for _, part := range []string{"a-runtime-snapshot", Digest(edited.Data[DataKey]), taken.Digest, "delete the ConfigMap"} {
 		if err == nil || !strings.Contains(err.Error(), part) {
-			t.Errorf("edited: got error %v, want one containing %q", err, part)
+			t.Errorf("VerifyDigest() = %v for a modified snapshot, want an error containing %q", err, part)
 		}
 	}
 }

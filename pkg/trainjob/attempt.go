@@ -24,8 +24,8 @@ func SameAttempt(status *trainer.TrainJobStatus, observed Observed) bool {
 	return js.Status.Restarts <= status.Restarts
 }
 
-// nextAttempt returns the new status.attempt. The field is set from the time the trainer job is ready until it
-// completes, so that time spent in initializers or later Jobs does not count as a stall.
+// nextAttempt returns the new status.attempt. The field is set when the trainer job becomes ready and cleared
+// when it completes, so that time spent in initializers or later Jobs does not count as a stall.
 func nextAttempt(observed Observed, next *trainer.TrainJobStatus, now metav1.Time) *trainer.Attempt {
 	switch rjob, s := trainerJob(observed.JobSet, next); {
 	case (next.State != trainer.TrainJobRunning && next.State != trainer.TrainJobPending) || s.Succeeded >= rjob.Replicas:

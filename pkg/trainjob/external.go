@@ -59,8 +59,8 @@ func SupportedKinds(external sets.Set[schema.GroupKind]) string {
 	return strings.Join(append([]string{trainer.ClusterTrainingRuntimeKind, trainer.TrainingRuntimeKind}, kinds...), ", ")
 }
 
-// UsesExternalRuntime reports whether the TrainJob references an external runtime. Such a TrainJob is run by the
-// runtime's controller, based on the snapshot. The result does not depend on --external-runtime-kinds.
+// UsesExternalRuntime reports whether the TrainJob references an external runtime. The runtime's controller
+// runs such a TrainJob using the snapshot. The result does not depend on --external-runtime-kinds.
 func UsesExternalRuntime(job *trainer.TrainJob) bool {
 	return !IsBuiltInRuntimeKind(RuntimeKind(job))
 }

@@ -46,7 +46,7 @@ func Interrupted(f *trainer.Failure) bool {
 	return f != nil && ptr.Deref(f.ExitCode, -1) == 0 && (f.Reason == trainer.FailureEvicted || f.Reason == trainer.FailurePreempted)
 }
 
-// failurePrecedence ranks the failures within an attempt. Lower values are more likely to be the root cause. Failures
+// failurePrecedence ranks the failures within an attempt. A failure with a lower value is more likely to be the root cause. Failures
 // with precedence 0 or 1 end the attempt, so they must be recorded.
 func failurePrecedence(f *trainer.Failure) int {
 	if Interrupted(f) {

@@ -273,7 +273,7 @@ func TestTimeSpent(t *testing.T) {
 
 	t.Run("adds up to the age of a TrainJob", func(t *testing.T) {
 		job, ready := newJob(builders.Suspended(true)), Observed{JobSet: jobSet(builders.Ready("train"))}
-		// Fractions of a second must not accumulate.
+		// Sub-second rounding errors must not accumulate.
 		now := func(second int) time.Time { return builders.At(second).Add(900 * time.Millisecond) }
 		job.Status = *Next(job, Observed{Nodes: new(int32(2)), GPUsPerNode: new(int32(8))}, now(1))
 		job.Spec.Suspend = new(false)

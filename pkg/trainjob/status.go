@@ -210,8 +210,8 @@ func runningMessage(observed Observed, next *trainer.TrainJobStatus) (message st
 			message = fmt.Sprintf("At least %d training nodes are ready", elastic.MinNodes)
 		case (succeeded > 0 || next.State == trainer.TrainJobRunning || next.Attempt != nil) &&
 			ready+succeeded >= rjob.Replicas*ptr.Deref(rjob.Template.Spec.Parallelism, 1):
-			// A Job briefly counts an exiting pod as neither ready nor succeeded, so use only the pod counts to decide when to
-			// leave the Running state. They also clear a stall, even if the JobSet status is stale.
+			// A Job briefly counts an exiting pod as neither ready nor succeeded, so only the pod counts determine when the
+			// TrainJob stops being Running. They are also used to clear a stall, even if the JobSet status is stale.
 		default:
 			allReady = false
 		}

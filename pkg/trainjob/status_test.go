@@ -302,8 +302,8 @@ func TestPodCacheIsStaleForPreflight(t *testing.T) {
 		"no report":                             {js: maxRestarts, wait: true},
 		"report from an earlier attempt":        {js: maxRestarts, result: &trainer.PreflightStatus{Outcome: "Fatal"}, wait: true},
 		"fatal report from the current attempt": {js: byPolicy, result: &trainer.PreflightStatus{Outcome: "Fatal", Attempt: 1}},
-		"passed, then maxRestarts reached":      {js: maxRestarts, result: passed},
-		"passed, then failed by policy":         {js: byPolicy, result: passed, wait: true},
+		"maxRestarts reached after checks pass": {js: maxRestarts, result: passed},
+		"failed by policy after checks pass":    {js: byPolicy, result: passed, wait: true},
 	} {
 		next, observed := &trainer.TrainJobStatus{Preflight: tc.result}, Observed{JobSet: tc.js}
 		expectEqual(t, name, tc.wait, PodCacheIsStale(newJob(), next, observed))

@@ -17,9 +17,9 @@ import (
 type DeadlineFrom string
 
 const (
-	// FromCreation counts from the TrainJob's creation, including time spent suspended.
+	// FromCreation measures the deadline from the TrainJob's creation, including time spent suspended.
 	FromCreation DeadlineFrom = "creation"
-	// FromResume counts from the last resume and stops while suspended, like a Job's deadline.
+	// FromResume measures the deadline from the last resume. As with a Job, the timer is stopped while the TrainJob is suspended.
 	FromResume DeadlineFrom = "resume"
 )
 
@@ -61,7 +61,7 @@ func WithRunPolicy(job *trainer.TrainJob, policy *trainer.RunPolicy) *trainer.Tr
 }
 
 // Deadline returns when the active deadline (KEP-2899) expires. It returns false if the
-// TrainJob has no deadline, has finished, or is suspended under FromResume.
+// TrainJob has no deadline, has finished, or is suspended (FromResume only).
 func Deadline(job *trainer.TrainJob, from DeadlineFrom, now time.Time) (time.Time, bool) {
 	seconds := Limits(job).ActiveDeadlineSeconds
 	if seconds == nil || Finished(job) || (from == FromResume && Suspended(job)) {

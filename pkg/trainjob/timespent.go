@@ -8,7 +8,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// TimeSpent returns status.timeSpent, including the current state up to now. It returns nil if
+// TimeSpent returns status.timeSpent, including the time spent so far in the current state. It returns nil if
 // the field is not set, as is the case for a TrainJob with an external runtime.
 func TimeSpent(status *trainer.TrainJobStatus, now time.Time) *trainer.TimeSpent {
 	spent := status.TimeSpent.DeepCopy()

@@ -20,7 +20,7 @@ import (
 const maxFailureMessage = 2048
 
 // peerDisconnectRegexp matches the errors that Gloo, NCCL and the torchrun store report when another rank has exited.
-// Ranks exit within the same second, so exit times alone do not identify the rank that failed first.
+// Ranks often exit within the same second, so exit times alone do not identify the rank that failed first.
 var peerDisconnectRegexp = regexp.MustCompile(`Connection closed by peer|gloo.*Connection reset by peer|ncclRemoteError|remote process exited|` +
 	`DistNetworkError|RendezvousConnectionError`)
 
@@ -97,7 +97,7 @@ func exitFailure(pod *corev1.Pod, container string, exit *corev1.ContainerStateT
 	return failure
 }
 
-// getDisruptionFailure returns the reason the pod was disrupted, or nil.
+// getDisruptionFailure returns a failure that describes why the pod was disrupted, or nil.
 func getDisruptionFailure(pod *corev1.Pod) (failure *trainer.Failure) {
 	deleted, c := pod.DeletionTimestamp != nil, getPodCondition(pod, corev1.DisruptionTarget)
 	switch {

@@ -26,10 +26,10 @@ const (
 	reasonPreflightCrashed = "PreflightCrashed"
 )
 
-// validReasonRegexp matches the reported reasons that are safe to use in a condition.
+// validReasonRegexp matches reason strings that are safe to use in a condition.
 var validReasonRegexp = regexp.MustCompile(`^[A-Z][A-Za-z0-9]{0,127}$`)
 
-// Report is the result of one run of a pod's preflight container (KEP-3416).
+// Report is the result of a single run of a pod's preflight container (KEP-3416).
 type Report struct {
 	// Node is read from the pod spec, never from the container's termination message.
 	Node string

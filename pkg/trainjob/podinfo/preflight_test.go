@@ -79,7 +79,7 @@ func TestNodeFault(t *testing.T) {
 	}{
 		"rescheduled":                  {21, "Reschedule", fault},
 		"reschedule limit exceeded":    {30, "Fatal", fault},
-		"stopped by another check":     {30, "Reschedule", fault},
+		"another check is fatal":       {30, "Reschedule", fault},
 		"terminated after the failure": {143, "Reschedule", fault},
 		"failure not enforced":         {0, "Reschedule", nil},
 		"warning":                      {30, "Warning", nil},

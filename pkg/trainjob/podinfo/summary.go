@@ -94,7 +94,7 @@ func Summarize(job *trainer.TrainJob, js *jobset.JobSet, children Children, now 
 
 const rejectionHint = "Creation will be retried. If the error is caused by the runtime, fix the runtime and recreate the TrainJob."
 
-// jobSetBlocker returns a blocker if JobSet fails to create a Job, Service or PersistentVolumeClaim. The cause is only
+// jobSetBlocker returns a blocker if the JobSet controller fails to create a Job, Service or PersistentVolumeClaim. The cause is only
 // available in an Event, which can expire, so the current blocker is retained until a Job is created.
 func jobSetBlocker(js *jobset.JobSet, children Children, current *trainer.Blocker) *trainer.Blocker {
 	replicas := 0
@@ -106,7 +106,7 @@ func jobSetBlocker(js *jobset.JobSet, children Children, current *trainer.Blocke
 	}
 	var blocker *trainer.Blocker
 	if event := children.Events[js.UID]; event != nil {
-		// JobSet joins the per-Job errors in random order, so use the lexically smallest one to keep the message stable.
+		// The JobSet controller joins the per-Job errors in random order. Use the first in sorted order to keep the message stable.
 		firstError := slices.Min(strings.Split(strings.TrimSpace(event.Message), "\n"))
 		blocker = &trainer.Blocker{
 			Kind: trainer.BlockerKindJobSet,

@@ -43,7 +43,7 @@ func TestSummarizeCounts(t *testing.T) {
 	expectEqual(t, "summary without a JobSet", want, got)
 }
 
-// TestSummarizeBlocker summarizes a JobSet with two expected Jobs at t=60s.
+// Each case calls Summarize at t=60s for a JobSet that should have two Jobs.
 func TestSummarizeBlocker(t *testing.T) {
 	job := builders.TrainJob("a")
 	js := builders.JobSetOf(job, func(js *jobset.JobSet) { js.Spec.ReplicatedJobs = []jobset.ReplicatedJob{{Replicas: 1}, {Replicas: 1}} })
@@ -85,7 +85,7 @@ func TestSummarizeBlocker(t *testing.T) {
 		"all Jobs exist":                       {children: Children{Events: rejected, Jobs: []*Job{child("j", 1, false), child("k", 1, false)}}},
 		"JobSet finished":                      {children: Children{Events: rejected}, jobSet: builders.Finished(jobset.JobSetFailed, "", "")},
 		"JobSet's Event expired":               {current: recorded(trainer.BlockerKindJobSet, "a", 10), want: "JobSet a: recorded"},
-		"blocker of an older JobSet":           {current: recorded(trainer.BlockerKindJobSet, "a", -10)},
+		"blocker recorded for an older JobSet": {current: recorded(trainer.BlockerKindJobSet, "a", -10)},
 
 		"pods rejected": {
 			children: Children{
@@ -95,10 +95,14 @@ func TestSummarizeBlocker(t *testing.T) {
 			},
 			want: `Job j: Job "j" cannot create pods: pods "j-*" is forbidden. Creation`,
 		},
-		"Job's Event expired":     {children: Children{Jobs: lacking}, current: recorded(trainer.BlockerKindJob, "j", 10), want: "Job j: recorded"},
-		"blocker of an older Job": {children: Children{Jobs: lacking}, current: recorded(trainer.BlockerKindJob, "j", 1)},
-		"blocker of another Job":  {children: Children{Jobs: lacking}, current: recorded(trainer.BlockerKindJob, "k", 10)},
-		"blocker of another kind": {children: Children{Jobs: lacking}, current: recorded(trainer.BlockerKindPod, "j", 10)},
+		"Job's Event expired": {
+			children: Children{Jobs: lacking},
+			current:  recorded(trainer.BlockerKindJob, "j", 10),
+			want:     "Job j: recorded",
+		},
+		"blocker recorded for an older Job": {children: Children{Jobs: lacking}, current: recorded(trainer.BlockerKindJob, "j", 1)},
+		"blocker recorded for another Job":  {children: Children{Jobs: lacking}, current: recorded(trainer.BlockerKindJob, "k", 10)},
+		"blocker recorded for a pod":        {children: Children{Jobs: lacking}, current: recorded(trainer.BlockerKindPod, "j", 10)},
 
 		"first pod by name": {children: Children{Pods: []*Pod{{}, stuck("q"), stuck("p")}}, want: `Pod p: Pod "p" is blocked: 0/3 nodes`},
 		"pod already in the status": {

@@ -137,7 +137,7 @@ type Job struct {
 	WaitsForTermination bool
 	// StartedAt is when the Job was created or last resumed.
 	StartedAt time.Time
-	// FailedAt is when the Job started to fail, or zero. The Job then waits for its pods to terminate.
+	// FailedAt is when the Job controller determined that the Job failed, or zero. The Job's pods may still be terminating.
 	FailedAt time.Time
 	// MissingPods is true if the Job has fewer active pods than expected.
 	MissingPods bool
@@ -224,7 +224,7 @@ func identityFromMeta(meta *metav1.ObjectMeta) Identity {
 	}
 }
 
-// intern deduplicates strings to save memory. It is effective because a JobSet's pods are observed at about the same time.
+// intern deduplicates strings to save memory. The pods of a JobSet have many strings in common.
 func intern(s string) string { return unique.Make(s).Value() }
 
 func memberFromLabels(labels map[string]string) Member {

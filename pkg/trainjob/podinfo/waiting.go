@@ -108,7 +108,7 @@ func waitingForContainer(pod *corev1.Pod, status *corev1.ContainerStatus) *Waiti
 	detail := trainjob.FirstLine(status.State.Waiting.Message)
 	switch last := status.LastTerminationState.Terminated; {
 	case slices.Contains(imageReasons, waiting.Reason):
-		// During backoff the kubelet prefixes the last pull error. Drop the prefix to keep the message stable.
+		// During backoff, the kubelet adds a prefix to the last pull error. Drop the prefix to keep the message stable.
 		if _, pullError, found := strings.Cut(detail, reasonImagePull+": "); found {
 			detail = pullError
 		}

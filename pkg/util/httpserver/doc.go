@@ -5,7 +5,7 @@
 // fairly, so that a client that floods a server causes only its own requests to be delayed or dropped:
 //
 //   - [Start] bounds the memory of all connections and the rate of each client's TLS handshakes.
-//   - [WriteBody] counts responses that the client has not read toward the memory limit.
+//   - [WriteBody] counts unread responses toward the memory limit.
 //   - [ReviewLimiter] bounds the requests that verify credentials with the API server.
 //   - [Semaphore] and [RateLimiter] bound other work in handlers.
 package httpserver

@@ -21,8 +21,8 @@ const (
 	maxBufferedBytes = 256 << 10
 )
 
-// minClientBytes is the amount of memory that a client can use without having its connections evicted. When many clients below
-// this threshold overload the server, it rejects new work so that in-progress connections can finish.
+// minClientBytes is the amount of memory that a client can use without having its connections evicted. If the server is
+// overloaded by many clients below this threshold, it rejects new requests so that in-flight requests can finish.
 const minClientBytes = 256 << 10
 
 // listener bounds the estimated memory usage of its connections. When the limit is exceeded, it closes connections from
@@ -52,7 +52,7 @@ type conn struct {
 	client *client
 	// cancel cancels the connection's requests, so that handlers stop waiting when it is closed.
 	cancel context.CancelFunc
-	// since is when the connection was accepted or last became idle, and received counts the bytes read since then.
+	// since is the time at which the connection was accepted or last became idle. received is the number of bytes read after that.
 	since    time.Time
 	received int
 	// cost is the connection's estimated memory usage: the largest request received so far (buffers never shrink),

@@ -25,8 +25,8 @@ const testMemory = 8 << 20
 
 var insecureTLSConfig = &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.X25519}}
 
-// startTLS starts a server without timeouts, so that only the memory limit closes connections. Its handler
-// waits until a request for /wait is canceled.
+// startTLS starts a server without timeouts, so that only the memory limit closes connections. Requests for
+// /wait block until they are canceled.
 func startTLS(t *testing.T) *Server {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -134,7 +134,7 @@ func TestConnectionFlood(t *testing.T) {
 	}
 }
 
-// Clients behind a proxy or NAT have the same address as the client that floods the server.
+// Behind a proxy or NAT, legitimate clients can share an IP address with a client that floods the server.
 func TestFloodFromSameAddress(t *testing.T) {
 	server := startTLS(t)
 	for range 2 * testMemory / baseCost {
@@ -144,7 +144,7 @@ func TestFloodFromSameAddress(t *testing.T) {
 	expectResponse(t, dialFrom(t, "127.0.0.1", server))
 }
 
-// When many low-usage clients overload the server, in-progress connections must still complete.
+// In-flight requests must still complete when the server is overloaded by many clients that each use little memory.
 func TestOverloadRejectsNewConnections(t *testing.T) {
 	server := startTLS(t)
 	var conns []net.Conn

@@ -25,7 +25,7 @@ func NewRateLimiter(perSecond rate.Limit, burst int) *RateLimiter {
 	return &RateLimiter{rate: perSecond, burst: burst, buckets: lru.New(maxLimiterKeys)}
 }
 
-// Reserve consumes n tokens, which may be zero, if the key's bucket has at least one token.
+// Reserve consumes n tokens (n may be zero) and returns 0 if the key's bucket has at least one token.
 // Otherwise it returns how long the caller must wait.
 func (l *RateLimiter) Reserve(key string, now time.Time, n int) time.Duration {
 	l.mu.Lock()

@@ -31,7 +31,7 @@ const (
 // ErrOverloaded is returned when the review queue is full or a request times out in the queue.
 var ErrOverloaded = errors.New("too many concurrent token reviews")
 
-// ReviewLimiter bounds the API requests, such as TokenReviews, that unauthenticated clients can cause. Callers
+// ReviewLimiter limits the API requests, such as TokenReviews, that unauthenticated clients can trigger. Callers
 // should bypass it for credentials that they have already verified. It is safe for concurrent use.
 type ReviewLimiter struct {
 	reviews  *Semaphore

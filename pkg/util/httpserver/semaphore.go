@@ -6,7 +6,7 @@ import (
 )
 
 // Semaphore limits concurrency per client and in total. A request first waits for a per-client slot, so
-// it never queues behind more than perClient requests of any other client. It is safe for concurrent use.
+// it never queues behind more than perClient requests from any other client. It is safe for concurrent use.
 type Semaphore struct {
 	slots     chan struct{}
 	admitted  chan struct{} // requests that hold or wait for one of the slots

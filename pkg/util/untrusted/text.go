@@ -14,7 +14,7 @@ var (
 	secretNameRegexp = regexp.MustCompile(`(?i)(token|secret|password|passwd|passphrase|credentials?|` +
 		`(api|access|account|private|secret)_?key)([^a-z]|$)` +
 		`|(^|[^a-z])(auth|authorization|cookie|pass|pwd|keys?|sig|signature)([^a-z]|$)`)
-	// passwordNameRegexp matches the secret names whose value can be a number.
+	// passwordNameRegexp matches the names of settings that are treated as secrets even if the value is numeric.
 	passwordNameRegexp = regexp.MustCompile(`(?i:password|passwd|passphrase|secret|pwd)|PASS$|-pass$|^pass$`)
 	// tokenizerNameRegexp matches the names of a tokenizer's special tokens.
 	tokenizerNameRegexp = regexp.MustCompile(`(?i)(^|[^a-z])(bos|eos|pad|unk|sep|cls|mask)[_-]token`)
@@ -36,7 +36,7 @@ var (
 	authSchemeRegexp   = regexp.MustCompile(`^(?i:bearer|basic|token) +`)
 
 	// unnamedSecrets lists the secrets that are detected by format rather than by name. Each regular expression is evaluated
-	// only if the text contains one of its hints.
+	// only if the text contains one of the substrings in hints.
 	unnamedSecrets = []struct {
 		hints       []string
 		pattern     *regexp.Regexp

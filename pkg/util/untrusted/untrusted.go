@@ -15,7 +15,7 @@ import (
 const maxDigits, maxExponentDigits = 64, 3
 
 // CheckQuantities returns an error if a JSON document contains a number such as 1e-999999999 in a quantity
-// field of T, because parsing it would compute a power of ten with that many digits. Such text is allowed
+// field of T, because parsing it would compute a power of ten with that many digits. Such values are allowed
 // in other fields.
 func CheckQuantities[T any](document []byte) error {
 	// Append a letter to each oversized number. String fields still decode, but quantity fields fail without being evaluated.
@@ -41,8 +41,8 @@ func CheckQuantities[T any](document []byte) error {
 	return nil
 }
 
-// isExponent reports whether a sequence of digits could be an exponent, given the surrounding bytes. It excludes most
-// digits in UIDs and digests, which avoids decoding twice.
+// isExponent reports whether a sequence of digits could be an exponent, given the surrounding bytes. It
+// returns false for most digits in UIDs and digests, so that typical documents are not decoded twice.
 func isExponent(before []byte, after byte) bool {
 	before = bytes.TrimRight(before, "+-")
 	continues := after == '-' || after >= 'a' && after <= 'z'

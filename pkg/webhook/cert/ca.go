@@ -50,7 +50,7 @@ func (m *Manager) syncSecret(ctx context.Context, now time.Time) (*tls.Certifica
 	ca, err := tls.X509KeyPair(certPEM, keyPEM)
 	switch {
 	case err != nil || !ca.Leaf.IsCA || now.Add(MaxLifetime).After(ca.Leaf.NotAfter):
-		// Other replicas still serve certificates from the previous CA.
+		// Other replicas still serve certificates signed by the previous CA.
 		var previous []*x509.Certificate
 		if m.signer != nil {
 			previous = append(previous, m.signer.Leaf)

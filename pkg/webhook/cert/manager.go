@@ -77,7 +77,7 @@ type Manager struct {
 	bundle  []byte
 	// caCreated is the creation time of the newest CA in bundle.
 	caCreated time.Time
-	// configs is the result of the last complete sync. Until a sync completes, notReady holds the error.
+	// configs is the result of the last complete sync. notReady is the readiness error until the first sync completes.
 	configs  []configuration
 	notReady error
 }
