@@ -213,7 +213,7 @@ func (c *Cluster) Disconnect(name string) error { return run("ip", "link", "set"
 // Reconnect re-enables a node's network interface.
 func (c *Cluster) Reconnect(name string) error { return run("ip", "link", "set", name, "up") }
 
-// HostPath returns the host path of a path under a node's /var/lib, and panics for other paths. Each
+// HostPath translates a path under a node's /var/lib to a path on the host. It panics for any other path. Each
 // node has its own /var/lib and shares most other directories with the host.
 func (c *Cluster) HostPath(node, path string) string {
 	rel, err := filepath.Rel("/var/lib", path)

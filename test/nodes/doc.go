@@ -1,4 +1,4 @@
-// Package nodes adds two real nodes on the local machine to a control plane from package cluster.
+// Package nodes runs two real nodes on the local machine and joins them to a control plane from package cluster.
 // Each node runs a kubelet, containerd, runc and kube-proxy, and the cluster has a pod network and
 // DNS. Pods run as real containers, so tests can rely on DNS names, ports, signals and exit codes.
 //
@@ -9,7 +9,7 @@
 //
 // The cluster runs in an Environment: a dedicated set of network, PID and mount namespaces. This
 // requires Linux and root. Call Enter at the start of main or TestMain. It re-executes the binary
-// inside the namespaces and calls the work function there:
+// inside the namespaces and calls the work callback there:
 //
 //	func TestMain(m *testing.M) {
 //		os.Exit(nodes.Enter(prepare, func(e nodes.Environment) int { ...; return m.Run() }))
@@ -23,7 +23,7 @@
 //
 //	host   Enter ── janitor (waits for init to exit, then cleans up)
 //	          └── init (PID 1 of the environment)
-//	                 └── work function: etcd, kube-apiserver, ..., CoreDNS
+//	                 └── work callback: etcd, kube-apiserver, ..., CoreDNS
 //	                        ├── n1 (PID 1 of a node): containerd, kubelet, kube-proxy
 //	                        └── n2
 package nodes

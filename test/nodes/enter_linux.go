@@ -24,7 +24,7 @@ const (
 	stageNode    = "node"
 )
 
-// DirEnv names the environment variable that sets the parent of the working directory. It must
+// DirEnv is the environment variable that sets the parent of the working directory. That directory must
 // not be on an overlay file system. The default is the system's temporary directory.
 const DirEnv = "TRAINJOB_NODES_TMP"
 
@@ -186,8 +186,8 @@ func runJanitor(dir string) error {
 	return errors.Join(err, os.RemoveAll(dir))
 }
 
-// runInit is PID 1 of the environment. It sets up the network, starts the work process and reaps
-// orphaned processes. It exits when the work process exits, which kills all other processes in the environment.
+// runInit is PID 1 of the environment. It sets up the network, starts the child process that runs the callback, and
+// reaps orphaned processes. It exits when that child exits, which kills all other processes in the environment.
 func runInit() (code int) {
 	err := errors.Join(
 		syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""),

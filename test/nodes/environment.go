@@ -16,8 +16,8 @@ type Environment struct {
 	Dir string
 }
 
-// Gateway is the address of the control plane and of cluster DNS on the node bridge. Pods can
-// reach servers that the work function starts on this address.
+// Gateway is the address of the control plane and of cluster DNS on the node bridge. Pods can reach any test
+// server that listens on this address.
 const Gateway = "10.250.0.1"
 
 // Network settings. serviceNetwork must match the API server's Service IP range.

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// enterEnv makes the test binary call Enter instead of running the tests. Its value selects the work function.
+// enterEnv makes the test binary call Enter instead of running the tests. Its value selects the callback.
 const enterEnv = "TRAINJOB_NODES_TEST"
 
 func TestMain(m *testing.M) {
@@ -114,7 +114,7 @@ func TestCleanupAfterExit(t *testing.T) {
 	cmd, dir := startEnvironment(t, "exit")
 	err := cmd.Wait()
 	if cmd.ProcessState.ExitCode() != 3 {
-		t.Errorf("got %v, want exit code 3 from the work function", err)
+		t.Errorf("got %v, want exit code 3 from the callback", err)
 	}
 	if remaining := findLeakedResources(t, dir); remaining != "" {
 		t.Errorf("leaked resources after exit: %s", remaining)

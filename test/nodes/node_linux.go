@@ -219,7 +219,7 @@ func (n nodeConfig) start(name, binary string, args ...string) (int, error) {
 	return p.Pid, nil
 }
 
-// waitFor retries try until it succeeds. If ctx is done first, it returns the cause and the last error.
+// waitFor calls the given function until it succeeds. If ctx is done first, it returns the cause and the last error.
 func waitFor(ctx context.Context, try func() error) error {
 	ticker := time.NewTicker(50 * time.Millisecond)
 	defer ticker.Stop()

@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-// nobodyUID is the user that runs the server when the test runs as root, because PostgreSQL does not run as root.
+// nobodyUID is the user that runs the server when the test runs as root, because PostgreSQL cannot run as root.
 const nobodyUID = 65534
 
 // ErrNotInstalled is returned if PostgreSQL is not installed and cannot be installed automatically.

@@ -19,7 +19,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// controller runs each TrainJob that references a SlurmRuntime as a Job.
+// controller creates a Job for each TrainJob that references a SlurmRuntime.
 type controller struct {
 	dynamic   dynamic.Interface
 	core      kubernetes.Interface

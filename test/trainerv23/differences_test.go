@@ -158,7 +158,7 @@ func TestSchemaDifferences(t *testing.T) {
 	for _, d := range found {
 		i := slices.IndexFunc(differences, func(i intendedDifference) bool { return i.covers(d) })
 		if i < 0 {
-			t.Errorf("%s: %s is %q, but %q in Trainer's schema: change the schema to match, or add an entry to differences",
+			t.Errorf("%s: %s is %q, but %q in Trainer's schema: change the schema to match, or add an entry to the differences list",
 				d.path, d.constraint, d.ours, d.theirs)
 			continue
 		}
@@ -167,7 +167,8 @@ func TestSchemaDifferences(t *testing.T) {
 	for i, row := range rows {
 		for _, path := range differences[i].paths {
 			if !slices.ContainsFunc(row, func(d difference) bool { return matches(path, d.path) }) {
-				t.Errorf("%s, %s: stale entry: remove it from differences", path, differences[i].constraints)
+				t.Errorf("stale entry for path %s and constraints %q: remove it from the differences list",
+					path, differences[i].constraints)
 			}
 		}
 	}

@@ -56,7 +56,7 @@ type Options struct {
 	Change func(*unstructured.Unstructured)
 }
 
-// CreateRuntimes creates the runtimes of all recorded TrainJobs. ClusterTrainingRuntimes may already exist.
+// CreateRuntimes creates the runtimes of all recorded TrainJobs. It is not an error if a ClusterTrainingRuntime already exists.
 func CreateRuntimes(ctx context.Context, client dynamic.Interface, namespace string) error {
 	objects, err := load("runtimes")
 	if err != nil {

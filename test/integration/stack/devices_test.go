@@ -89,7 +89,7 @@ func TestResourceClaims(t *testing.T) {
 	applyManifest(t, namespace, strings.Replace(blocks[claimTrainJobBlock], "runtimeRef:\n", "runtimeRef:\n    kind: TrainingRuntime\n", 1))
 	job := env.WaitForState(t, namespace, "mistral", trainer.TrainJobPending, trainer.ReasonWaitingForClaimTemplate, harness.Timeout)
 	if !strings.Contains(job.Status.Message, `"four-gpus"`) || env.JobSetOf(t, namespace, "mistral") != nil {
-		t.Errorf("got message %q, want it to contain the ResourceClaimTemplate name, and want no JobSet to exist", job.Status.Message)
+		t.Errorf("expected no JobSet and a message that names the ResourceClaimTemplate, got message %q", job.Status.Message)
 	}
 
 	applyManifest(t, namespace, blocks[claimTemplateBlock])
@@ -185,7 +185,7 @@ func TestTrainerReplicas(t *testing.T) {
 			t.Errorf("pod %s printed %q, want %q", pod.Name, got, want)
 		}
 		if !hasLineWith(status, fmt.Sprint(rank), pod.Name) {
-			t.Errorf("the plugin does not show pod %s with rank %d:\n%s", pod.Name, rank, status)
+			t.Errorf("plugin output does not list pod %s with rank %d:\n%s", pod.Name, rank, status)
 		}
 	}
 	if logs := expectOutput(t, namespace, []string{"gemma-node-1-0: step"}, "logs", "gemma", "--rank", "2"); strings.Contains(logs, "node-0-") {

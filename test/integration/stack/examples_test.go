@@ -86,13 +86,13 @@ var exampleChecks = map[string]func(t *testing.T, namespace string){
 			t.Fatal(err)
 		}
 		if !strings.Contains(files.Data["job.sh"], "flags='-N 2 -n 8'") {
-			t.Errorf("job.sh lacks the expected Flux flags: %q", files.Data["job.sh"])
+			t.Errorf("job.sh does not contain the expected Flux flags: %q", files.Data["job.sh"])
 		}
 	},
 	"suspended.yaml": func(t *testing.T, namespace string) {
 		env.WaitForState(t, namespace, "suspended", trainer.TrainJobSuspended, trainer.ReasonSuspended, harness.Timeout)
 		if env.JobSetOf(t, namespace, "suspended") != nil {
-			t.Error("a TrainJob that was never resumed has a JobSet")
+			t.Error("expected no JobSet for a TrainJob that was never resumed")
 		}
 		// Run the command from the example's comment.
 		env.Kubectl(t, "-n", namespace, "patch", "trainjob", "suspended", "--type", "merge", "-p", `{"spec":{"suspend":false}}`)
@@ -144,7 +144,7 @@ func checkPreflightExample(t *testing.T, namespace, job string, nodes int) {
 			t.Errorf("pod %s: environment variables differ (-training +preflight):\n%s", pod.Name, diff)
 		}
 		if pod.Labels[trainer.LabelPreflight] != trainer.ContainerPreflight {
-			t.Errorf("pod %s lacks the preflight label: %v", pod.Name, pod.Labels)
+			t.Errorf("pod %s is missing the preflight label: %v", pod.Name, pod.Labels)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func TestEnvInjection(t *testing.T) {
 					name, pod.Name, got, main, want)
 			}
 			if findEnv(other, name) != nil {
-				t.Errorf("%s was injected into an untargeted init container of pod %s", name, pod.Name)
+				t.Errorf("pod %s: %s was injected into an init container that is not listed in envInjection.targets", pod.Name, name)
 			}
 		}
 		if rank := findEnv(preflight, "PET_NODE_RANK"); rank != nil && (rank.ValueFrom == nil || rank.ValueFrom.FieldRef == nil) {

@@ -28,7 +28,7 @@ func TestKueueAdmitAndEvict(t *testing.T) {
 		builders.Patches(trainer.RuntimePatch{Manager: harness.KueueManager}))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, trainer.ReasonSuspended, harness.Timeout)
 	if env.JobSetOf(t, namespace, "a") != nil {
-		t.Error("a queued TrainJob has a JobSet")
+		t.Error("expected no JobSet before Kueue admits the TrainJob")
 	}
 
 	for range 2 {
@@ -122,7 +122,7 @@ func checkGeneration(js *jobset.JobSet, want int64) string {
 	if js.Generation == want {
 		return ""
 	}
-	return fmt.Sprintf("the JobSet of an evicted TrainJob was changed: its generation is %d, want %d; suspend is %v",
+	return fmt.Sprintf("JobSet was modified after eviction: got generation %d, want %d (suspend=%v)",
 		js.Generation, want, ptr.Deref(js.Spec.Suspend, false))
 }
 

@@ -134,7 +134,8 @@ func TestPodFailure(t *testing.T) {
 	end := meta.FindStatusCondition(js.Status.Conditions, string(jobset.JobSetFailed))
 	condition := meta.FindStatusCondition(failed.Status.Conditions, string(trainer.TrainJobFailed))
 	if end == nil || condition.Reason != end.Reason || !strings.HasPrefix(condition.Message, end.Message+". Cause: rank ") {
-		t.Errorf("got TrainJob condition %+v, want the reason and message of JobSet condition %+v, and the cause", condition, end)
+		t.Errorf("got TrainJob condition %+v, want the reason and message from JobSet condition %+v followed by the failure cause",
+			condition, end)
 	}
 	env.WaitForEvent(t, namespace, "a", "Warning/Failed")
 }
@@ -237,7 +238,7 @@ func waitForChildrenDeleted(t *testing.T, namespace, job string) {
 }
 
 // shortenDeadline makes the deadline in a TrainJob's status expire within two seconds, and returns the new deadline.
-// A TrainJob that is created with a short deadline could fail before its pods start.
+// Tests use it because a TrainJob created with a short deadline could fail before its pods start.
 func shortenDeadline(t *testing.T, job *trainer.TrainJob) time.Duration {
 	t.Helper()
 	deadline := time.Since(job.CreationTimestamp.Time).Truncate(time.Second) + 2*time.Second

@@ -1,4 +1,4 @@
-// Package stack tests TrainJobs with the other controllers of a cluster: JobSet and its webhooks, the
+// Package stack tests TrainJobs together with the other cluster components: JobSet and its webhooks, the
 // scheduler and kube-controller-manager. Nodes are simulated.
 package stack
 
@@ -62,7 +62,7 @@ func waitForPods(t *testing.T, namespace, job string, n int) []corev1.Pod {
 	return env.WaitForPods(t, namespace, job, n)
 }
 
-// releasePods lets the held training pods of a TrainJob finish.
+// releasePods removes the hold annotation from a TrainJob's training pods, which allows them to finish.
 func releasePods(t *testing.T, namespace, job string) {
 	t.Helper()
 	env.ReleasePods(t, namespace, job, "node")

@@ -196,8 +196,8 @@ func openPage(t *testing.T) *page {
 	return p
 }
 
-// checkCommand checks that a command's output matches the page. It waits until the output contains all of
-// the words.
+// checkCommand checks that a command's output matches the page. It waits until the output contains all of the
+// given substrings.
 func (p *page) checkCommand(t *testing.T, command string, words ...string) {
 	t.Helper()
 	p.checkOutput(t, command, func() string { return expectOutput(t, team, nil, strings.Fields(command)...) }, words...)

@@ -44,7 +44,7 @@ func runPlugin(t *testing.T, namespace string, args ...string) (out, errs string
 	return stdout.String(), stderr.String(), code
 }
 
-// expectOutput checks that the plugin succeeds and that its output contains all of the words. It returns the
+// expectOutput checks that the plugin succeeds and that its output contains all of the given substrings. It returns the
 // output.
 func expectOutput(t *testing.T, namespace string, words []string, args ...string) string {
 	t.Helper()
@@ -70,7 +70,7 @@ func TestPluginCommands(t *testing.T) {
 	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "", harness.Timeout)
 
 	if list := expectOutput(t, namespace, nil, "list"); !hasLineWith(list, "a", "Running", "PodsReady", "2/2") {
-		t.Errorf("list does not show two ready pods:\n%s", list)
+		t.Errorf("list output does not show two ready pods:\n%s", list)
 	}
 	expectOutput(t, namespace, []string{"TrainJob " + namespace + "/a", "Running (PodsReady)", "unchanged since the snapshot",
 		"Deadline:  expires in ", "TTL:       120m after the TrainJob finishes", "a-node-0-0", "a-node-0-1"}, "status", "a")
@@ -128,7 +128,7 @@ func TestPluginCommands(t *testing.T) {
 		t.Errorf("invalid SVG: %v:\n%s", err, svg)
 	}
 	if _, errs, code := runPlugin(t, namespace, "resume", "a"); code != 1 || !strings.Contains(errs, "kubectl trainjob rerun") {
-		t.Errorf("resume of a finished TrainJob: got exit code %d, want 1 and a rerun hint: %s", code, errs)
+		t.Errorf("resuming a finished TrainJob: got exit code %d, want 1 and an error that suggests the rerun command: %s", code, errs)
 	}
 	expectOutput(t, namespace, []string{"trainjob.trainer.kubeflow.org/a-2 created"}, "rerun", "a")
 	expectOutput(t, namespace, []string{"trainjob.trainer.kubeflow.org/a-3 created"}, "rerun", "a")
@@ -170,7 +170,7 @@ func TestPluginStatusPending(t *testing.T) {
 		return ""
 	})
 	if _, errs, code := runPlugin(t, namespace, "logs", "a"); code != 1 || !strings.Contains(errs, `run "kubectl trainjob status a" for details`) {
-		t.Errorf("logs without running pods: got exit code %d, want 1 and a status hint: %s", code, errs)
+		t.Errorf("logs without running pods: got exit code %d, want 1 and an error that suggests the status command: %s", code, errs)
 	}
 
 	env.NewTrainJob(t, namespace, "b", builders.Runtime(trainer.TrainingRuntimeKind, "missing"))
@@ -185,7 +185,7 @@ func TestPluginStatusPending(t *testing.T) {
 	} {
 		harness.Eventually(t, harness.Timeout, func() string { // the status can lag behind the pods
 			if out := expectOutput(t, namespace, nil, strings.Fields(command)...); !hasLineWith(out, want...) {
-				return fmt.Sprintf("%s has no line with %q:\n%s", command, want, out)
+				return fmt.Sprintf("output of %q has no line containing %q:\n%s", command, want, out)
 			}
 			return ""
 		})
@@ -234,7 +234,7 @@ func TestPluginMissingPermissions(t *testing.T) {
 		}
 		for _, want := range []string{"Running (PodsReady)", "cannot read pods: permission denied", `cannot list resource "pods"`, "cannot read runtime snapshot"} {
 			if !strings.Contains(out, want) {
-				t.Fatalf("status does not contain %q:\n%s", want, out)
+				t.Fatalf("status output does not contain %q:\n%s", want, out)
 			}
 		}
 		return ""
@@ -322,7 +322,7 @@ func watchOnTerminal(t *testing.T, columns, rows int, args ...string) (fmt.Strin
 	return screen, exitCode
 }
 
-// waitForScreen waits until a screen shows all of the texts, ignoring line breaks and repeated spaces.
+// waitForScreen waits until a screen shows all of the given strings, ignoring line breaks and repeated spaces.
 func waitForScreen(t *testing.T, screen fmt.Stringer, texts ...string) {
 	t.Helper()
 	harness.Eventually(t, harness.Timeout, func() string {
@@ -423,7 +423,7 @@ func TestPluginWatchExitCode(t *testing.T) {
 	missing := builders.Runtime(trainer.TrainingRuntimeKind, "missing")
 	env.NewTrainJob(t, namespace, "expires", missing, builders.Deadline(2))
 	if out, errs, code := runPlugin(t, namespace, "watch", "expires"); code != 1 || !strings.Contains(out, "Failed DeadlineExceeded: ") {
-		t.Errorf("watch of a failing TrainJob: got exit code %d, want 1 and reason DeadlineExceeded: %s%s", code, out, errs)
+		t.Errorf("watching a failing TrainJob: got exit code %d, want 1 and reason DeadlineExceeded: %s%s", code, out, errs)
 	}
 	env.NewTrainJob(t, namespace, "deleted", missing)
 	screen, _ := watchOnTerminal(t, 100, 30, "deleted", "-n", namespace)

@@ -58,7 +58,7 @@ func waitForBoundPods(t *testing.T, namespace, job string, ranks int) map[string
 	return byRank
 }
 
-// exitPreflight simulates the kubelet by marking a pod's preflight container as terminated with a gpu check report.
+// exitPreflight simulates the kubelet by marking a pod's preflight container as terminated, with a report from the GPU check.
 // The report is omitted for exit code 143.
 func exitPreflight(t *testing.T, pod corev1.Pod, exitCode int32, outcome report.Outcome, reason string) {
 	t.Helper()

@@ -177,7 +177,7 @@ func TestPatchBeforeResume(t *testing.T) {
 	}
 }
 
-// runtimeWithClaim returns a runtime with initializers, a volume claim and held training pods. It also
+// runtimeWithClaim returns a runtime with initializers, a volume claim and training pods that run until they are released. It also
 // creates the PersistentVolume, because the cluster has no provisioner.
 func runtimeWithClaim(t *testing.T, namespace, job string) trainer.TrainingRuntimeSpec {
 	t.Helper()
@@ -211,7 +211,7 @@ func runtimeWithClaim(t *testing.T, namespace, job string) trainer.TrainingRunti
 	return spec
 }
 
-// JobSet merges its template into existing Jobs, so a removed key would remain in the pods unless the
+// The JobSet controller merges the pod template into existing Jobs, so a removed key would remain in the pods unless the
 // controller recreates the Job.
 func TestReplacedPatchPropagation(t *testing.T) {
 	t.Parallel()

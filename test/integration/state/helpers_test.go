@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// defaultTimeout is the timeout for actions that the controller performs immediately. It allows for a busy machine.
+	// defaultTimeout is the timeout for actions that the controller performs immediately. It is long enough for a heavily loaded machine.
 	defaultTimeout = harness.Timeout
 	// quietPeriod is how long a test checks that the controller does not react to a change.
 	quietPeriod = 4 * time.Second
@@ -88,7 +88,7 @@ func editRuntime(t *testing.T, ns, name string, edit func(*trainer.TrainingRunti
 	}
 }
 
-// newJob returns a TrainJob that references the namespace's runtime. It does not create it.
+// newJob returns a TrainJob that references the namespace's runtime. The TrainJob is not created in the cluster.
 func newJob(ns, name string, opts ...builders.TrainJobOption) *trainer.TrainJob {
 	opts = append([]builders.TrainJobOption{
 		builders.Runtime(trainer.TrainingRuntimeKind, "torch"),

@@ -138,8 +138,8 @@ func TestKillDuringCreation(t *testing.T) {
 		env.WaitForState(t, ns, name, trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
 		waitForSnapshotRecorded(t, ns, name, waitForSnapshot(t, ns, name, "", defaultTimeout))
 	}
-	// A request interrupted by a kill may be applied without being logged as a success, so the test checks only
-	// an upper bound.
+	// If the controller is killed during a request, the request may be applied without being logged as
+	// successful, so the test checks only an upper bound.
 	for _, resource := range []string{"configmaps", "jobsets"} {
 		creates := requests(t, before, ns, cluster.AuditFilter{
 			Verbs: []string{"create"}, Resource: resource, Match: func(e cluster.AuditEvent) bool { return e.Code == 201 },

@@ -31,7 +31,7 @@ func expectFailedAfter(t *testing.T, job *trainer.TrainJob, start time.Time, wan
 	t.Helper()
 	took := condition(t, job, trainer.TrainJobFailed).LastTransitionTime.Sub(start)
 	if took < want || took > want+3*time.Second {
-		t.Errorf("TrainJob %s failed %v after %v, want %v", job.Name, took, start, want)
+		t.Errorf("TrainJob %s failed after %v (measured from %v), want %v", job.Name, took, start, want)
 	}
 }
 
@@ -103,7 +103,7 @@ func TestDeadlineFromResumeWhileControllerDown(t *testing.T) {
 		expectFailedAfter(t, job, resumed, limit)
 	}
 	if state := env.TrainJob(t, ns, "suspended-unrecorded").Status.State; state != trainer.TrainJobSuspended {
-		t.Errorf("the suspended TrainJob is %s, want Suspended", state)
+		t.Errorf("got state %s, want Suspended", state)
 	}
 	if env.SnapshotOf(t, ns, "overdue") != nil || env.JobSetOf(t, ns, "overdue") != nil {
 		t.Error("a snapshot or JobSet was created for a TrainJob past its deadline")

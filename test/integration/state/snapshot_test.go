@@ -17,7 +17,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// expectMessage checks that a TrainJob's status message contains all of the words.
+// expectMessage checks that a TrainJob's status message contains all of the given substrings.
 func expectMessage(t *testing.T, job *trainer.TrainJob, words ...string) {
 	t.Helper()
 	message := job.Status.Message
@@ -29,7 +29,7 @@ func expectMessage(t *testing.T, job *trainer.TrainJob, words ...string) {
 }
 
 // maxWatchLatency returns the time within which the controller must react to a watch event. In long mode the
-// test runs serially with a tight limit. Otherwise maxWatchLatency marks it as parallel.
+// test runs serially with a tight limit. In short mode, maxWatchLatency calls t.Parallel.
 func maxWatchLatency(t *testing.T) time.Duration {
 	if serial := harness.ShortOrLong(false, true); serial {
 		return watchEventTimeout
@@ -169,7 +169,7 @@ func TestSnapshotConflict(t *testing.T) {
 			expectMessage(t, job, foreign.Name)
 			current, err := env.Core.CoreV1().ConfigMaps(ns).Get(t.Context(), foreign.Name, metav1.GetOptions{})
 			if err != nil || current.ResourceVersion != foreign.ResourceVersion {
-				t.Errorf("the foreign ConfigMap was modified (error: %v)", err)
+				t.Errorf("the unowned ConfigMap was modified (error: %v)", err)
 			}
 			before := env.AuditPosition(t)
 			harness.Consistently(t, 4*time.Second, func() string { return checkSnapshotConflict(t, ns) })

@@ -85,7 +85,7 @@ func TestStaleTTLDoesNotDeleteRecreatedTrainJob(t *testing.T) {
 	newer := env.Create(t, newJob(ns, "a", builders.Suspended(true)))
 	env.WaitForRequest(t, since, ns, "delete", "trainjobs", 409)
 	if now := env.TrainJob(t, ns, "a"); now.UID != newer.UID || now.DeletionTimestamp != nil {
-		t.Error("the newer TrainJob was deleted")
+		t.Error("the recreated TrainJob was deleted")
 	}
 	proxy.Release("trainjobs")
 	env.WaitForState(t, ns, "a", trainer.TrainJobSuspended, trainer.ReasonSuspended, defaultTimeout)
@@ -137,8 +137,8 @@ func zonePatch(zone string) string {
 		{"name":"node","template":{"spec":{"template":{"spec":{"nodeSelector":{"zone":%q}}}}}}]}}}}]}}`, zone)
 }
 
-// The Jobs of a suspended JobSet still contain fields from a removed patch. Another client resumes the JobSet before
-// the controller recreates them, so the controller must not delete the Jobs, which are now running.
+// The Jobs of a suspended JobSet still contain fields from a removed patch. Another client resumes the JobSet
+// before the controller recreates the Jobs. The controller must not delete them, because they are now running.
 func TestStaleCacheRunningJobs(t *testing.T) {
 	t.Parallel()
 	env, ns, proxy := setUpWithWatchProxy(t)

@@ -301,7 +301,7 @@ func TestManagedByOtherController(t *testing.T) {
 	if _, err := trainJobs(ns).Patch(t.Context(), "ended", types.MergePatchType, status, metav1.PatchOptions{}, "status"); err != nil {
 		t.Fatal(err)
 	}
-	// Wait until well after the deadline and the TTL.
+	// Wait long enough for both the deadline and the TTL to expire.
 	harness.Consistently(t, 10*time.Second, func() string {
 		if job := env.TrainJob(t, ns, "ended"); len(job.Status.Conditions) != 1 {
 			return fmt.Sprintf("the finished TrainJob has unexpected conditions: %v", job.Status.Conditions)

@@ -138,7 +138,7 @@ func TestJobSetConflict(t *testing.T) {
 	job := env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonJobSetConflict, defaultTimeout)
 	expectMessage(t, job, `JobSet "a"`)
 	if len(job.Status.JobsStatus) > 0 {
-		t.Errorf("jobsStatus was copied from a foreign JobSet: %v", job.Status.JobsStatus)
+		t.Errorf("jobsStatus was copied from a JobSet that the TrainJob does not own: %v", job.Status.JobsStatus)
 	}
 	setSuspend(t, ns, "a", true)
 	env.WaitForState(t, ns, "a", trainer.TrainJobSuspended, "", defaultTimeout)
@@ -146,7 +146,7 @@ func TestJobSetConflict(t *testing.T) {
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonJobSetConflict, defaultTimeout)
 	current, err := jobSets(ns).Get(t.Context(), "a", metav1.GetOptions{})
 	if err != nil || current.Generation != foreign.Generation || !current.DeletionTimestamp.IsZero() {
-		t.Errorf("the foreign JobSet was modified: %v (error: %v)", current, err)
+		t.Errorf("a JobSet that the TrainJob does not own was modified: %v (error: %v)", current, err)
 	}
 	deleteJobSet(t, ns, "a")
 	waitForJobSet(t, ns, "a", foreign.UID, time.Minute)

@@ -141,7 +141,7 @@ func TestKubectlWarnings(t *testing.T) {
 	}
 }
 
-// A stale cache must not cause a denial when a runtime and its TrainJob are applied from the same file.
+// A stale cache must not cause the webhook to reject a TrainJob when it and its runtime are applied from the same file.
 func TestCombinedRuntimeAndTrainJobApply(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
@@ -178,7 +178,7 @@ func TestPatchTimeDefaulting(t *testing.T) {
 		var got [2]time.Time
 		for i, patch := range job.Spec.RuntimePatches {
 			if patch.Time == nil || patch.Time.Time.Before(before) || patch.Time.After(time.Now().Add(time.Second)) {
-				t.Fatalf("time of patch %s = %v, want the current time", patch.Manager, patch.Time)
+				t.Fatalf("runtimePatches[%s].time = %v, want the current time", patch.Manager, patch.Time)
 			}
 			got[i] = patch.Time.Time
 		}
@@ -186,9 +186,9 @@ func TestPatchTimeDefaulting(t *testing.T) {
 	}
 	created := times(job)
 	if labeled := times(env.PatchTrainJob(t, namespace, "a", `{"metadata":{"labels":{"a":"b"}}}`)); labeled != created {
-		t.Errorf("got patch times %v after a label was set, want %v", labeled, created)
+		t.Errorf("got patch timestamps %v after a label was set, want %v", labeled, created)
 	}
-	harness.Eventually(t, harness.Timeout, func() string { // Patch times have a resolution of one second.
+	harness.Eventually(t, harness.Timeout, func() string { // Patch timestamps have a resolution of one second.
 		if time.Since(created[0]) < 1100*time.Millisecond {
 			return "waiting for the next second"
 		}
@@ -200,7 +200,7 @@ func TestPatchTimeDefaulting(t *testing.T) {
 	})
 	changed := times(env.TrainJob(t, namespace, "a"))
 	if changed[0] != created[0] || !changed[1].After(created[1]) {
-		t.Errorf("got patch times %v after the second patch was changed, want the first to be %v and the second to be later", changed, created[0])
+		t.Errorf("got patch timestamps %v after editing the second patch, want %v followed by a later timestamp", changed, created[0])
 	}
 }
 

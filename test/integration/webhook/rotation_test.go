@@ -125,7 +125,7 @@ func (w *watcher) run(ctx context.Context, addresses []string) {
 	}
 }
 
-// No TrainJob create request may fail while two webhook replicas rotate their certificates twice.
+// All TrainJob create requests must succeed while two webhook replicas each rotate their certificate twice.
 func TestCertificateRotation(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
