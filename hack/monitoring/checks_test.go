@@ -218,7 +218,8 @@ func TestServiceMonitorTarget(t *testing.T) {
 }
 
 func TestCatalogCheck(t *testing.T) {
-	const counterWithoutRate = "metric done_total is a counter: counters require rate or increase, and other types must not use them"
+	const gaugeWithRate = "metric up is a gauge: rate() or increase() must be used with counters, and only with counters"
+	const counterWithoutRate = "metric done_total is a counter: rate() or increase() must be used with counters, and only with counters"
 	known := catalog{
 		"up":            {"gauge", newSet("job", "instance")},
 		"done_total":    {"counter", newSet("job", "queue")},
@@ -238,7 +239,7 @@ func TestCatalogCheck(t *testing.T) {
 		"counter without rate":   {`done_total{job="x"}`, []string{counterWithoutRate}},
 		"new series":             {`sum(done_total{job="x"} unless done_total{job="x"} offset 5m)`, nil},
 		"unless another series":  {`done_total{job="x"} unless done_total{job="y"} offset 5m`, []string{counterWithoutRate, counterWithoutRate}},
-		"rate of a gauge":        {`rate(up{job="x"}[1m])`, []string{"metric up is a gauge: counters require rate or increase, and other types must not use them"}},
+		"rate of a gauge":        {`rate(up{job="x"}[1m])`, []string{gaugeWithRate}},
 		"changes of a gauge":     {`changes(up{job="x"}[1m])`, nil},
 		"unknown denominator":    {`up{job="x"} / ok{job="x"}`, []string{"metric ok does not exist"}},
 	}

@@ -128,7 +128,8 @@ func (c catalog) checkSelector(selector *parser.VectorSelector, path []parser.No
 		}
 	}
 	if counted != (known.kind == "counter") {
-		problems = append(problems, fmt.Sprintf("metric %s is a %s: counters require rate or increase, and other types must not use them", selector.Name, known.kind))
+		problems = append(problems, fmt.Sprintf("metric %s is a %s: rate() or increase() must be used with counters, and only with counters",
+			selector.Name, known.kind))
 	}
 	return problems
 }

@@ -88,7 +88,7 @@ func (c *historyClient) get(ctx context.Context, into any, query url.Values, pat
 	}
 	response, err := c.client.Do(request)
 	if err != nil {
-		// The error may contain text from the server certificate. It is not wrapped, because it is not an API server error.
+		// Sanitize the error, which may quote the server certificate. Do not wrap it, or it would be treated as an API server error.
 		return fmt.Errorf("failed to query the history server: %s", untrusted.StripControl(err.Error()))
 	}
 	defer response.Body.Close()

@@ -73,7 +73,7 @@ logs of pods that are created after a restart, until the TrainJob finishes.`,
 func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 	seen := sets.New[string]()
 	var streams sync.WaitGroup
-	// printNew prints the logs of containers started since the last call. The streams use ctx, which outlives the watches.
+	// printNew prints the logs of containers started since the last call. Log streams use ctx, which outlives readCtx.
 	printNew := func(readCtx context.Context) (done bool, err error) {
 		o := &inspect.Objects{}
 		if o.Job, err = c.get(readCtx, name); err != nil {

@@ -116,7 +116,7 @@ func stripControlCharacters(text string) string {
 	return controlRegexp.ReplaceAllLiteralString(strings.ToValidUTF8(text, "\ufffd"), "")
 }
 
-// collapseWhitespace collapses whitespace, so that untrusted text cannot add a line or a table column.
+// collapseWhitespace replaces each run of whitespace with one space, so that untrusted text cannot inject lines or table columns.
 func collapseWhitespace(text string) string {
 	return strings.Join(strings.Fields(untrusted.StripControl(text)), " ")
 }

@@ -44,8 +44,8 @@ type source struct {
 }
 
 // follow calls step whenever an object read by step changes, and about once per second, until step returns done or an
-// error, or ctx is canceled. While follow is running, get and list are served from watch caches. Connection failures are
-// written to warnings and retried.
+// error, or ctx is canceled. While follow is running, get and list are served from watch caches. On a connection error,
+// follow writes a message to the warnings writer and retries.
 func (c *cluster) follow(ctx context.Context, warnings io.Writer, step func(context.Context) (done bool, err error)) error {
 	ctx, stopWatches := context.WithCancel(ctx)
 	defer stopWatches()

@@ -163,7 +163,7 @@ func (o *options) renderFiles(ctx context.Context, files []string, output string
 	return err
 }
 
-// snapshot reads a TrainJob and returns its snapshot, or a snapshot of the current runtime if none has been created yet.
+// snapshot reads a TrainJob and returns its runtime snapshot. If none exists yet, it builds one from the current runtime.
 func (c *cluster) snapshot(ctx context.Context, name string) (o *inspect.Objects, snapshot *runtimesnapshot.Runtime, err error) {
 	switch o, err = c.getObjects(ctx, name); {
 	case err != nil:

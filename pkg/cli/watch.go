@@ -150,7 +150,7 @@ func (s *selection) screenRenderer(c *cluster, terminal *os.File) renderer {
 	}
 }
 
-// hangingIndent matches the label or the indentation used to align wrapped lines.
+// hangingIndent matches a line's leading label and whitespace, which determine the indentation of its continuation lines.
 var hangingIndent = regexp.MustCompile(`^(\S+:)? +(\| )?`)
 
 // fitToTerminal wraps the text at word boundaries and truncates it to the terminal height. The last row is reserved for

@@ -39,7 +39,7 @@ func buildCharts(r *results) map[string]chart {
 	}
 }
 
-// latencyLines returns the latency distribution of each burst. The baseline is dashed.
+// latencyLines returns the latency distribution of each burst. The baseline is drawn as a dashed line.
 func latencyLines(r *results) []line {
 	var lines []line
 	for _, s := range r.Series {
@@ -93,7 +93,7 @@ func (c chart) save(path string) error {
 	p.BackgroundColor = color.White // Keeps the chart readable in dark mode.
 	p.Title.Text, p.X.Label.Text, p.Y.Label.Text = c.title, c.x, c.y
 	p.Title.Padding = vg.Points(6)
-	// Place the legend below a cumulative distribution, and above other curves.
+	// Place the legend at the bottom right for a cumulative distribution, and at the top left otherwise.
 	p.Legend.Top, p.Legend.Left = !c.cumulative, !c.cumulative
 	p.Add(plotter.NewGrid())
 	p.Y.Min = 0

@@ -75,14 +75,14 @@ func TestRunWithoutData(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := os.ReadFile(filepath.Join(dir, "bench-memory.svg")); err != nil || string(got) != "previous chart" {
-		t.Errorf("got %q, %v; want the previous chart", got, err)
+		t.Errorf("got chart %q and error %v, want the existing chart to be unchanged", got, err)
 	}
 }
 
 func TestReplaceTableMissingMarkers(t *testing.T) {
 	for _, page := range []string{"", beginMarker, endMarker, endMarker + beginMarker} {
 		if _, err := replaceTable(page, "table"); err == nil || !strings.Contains(err.Error(), beginMarker) {
-			t.Errorf("page %q: got %v, want an error that names the markers", page, err)
+			t.Errorf("page %q: got error %v, want it to mention the missing markers", page, err)
 		}
 	}
 }

@@ -13,7 +13,7 @@ func trimPodDescriptions(node any) {
 	})
 }
 
-// dropDescriptionsBelow removes the descriptions of the fields that are more than levels below a schema. It also
+// dropDescriptionsBelow removes the descriptions of fields nested more than the given number of levels deep. It also
 // removes the descriptions of list items and map values, which duplicate the description of the parent field.
 func dropDescriptionsBelow(node any, levels int) {
 	schema, _ := node.(map[string]any)

@@ -148,8 +148,8 @@ func checkRunner(t *testing.T, runner string) {
 	}
 }
 
-// extractCommands returns the commands on a page: the lines after a prompt in console blocks and, unless the page
-// is a guide, all lines of sh blocks.
+// extractCommands returns the commands that follow a prompt in a page's console blocks. If the page is not a
+// guide, it also returns every line of its sh blocks.
 func extractCommands(t *testing.T, file string, guide bool) []string {
 	t.Helper()
 	text, err := os.ReadFile(file)

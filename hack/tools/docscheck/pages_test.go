@@ -14,7 +14,7 @@ const root = "../../.."
 // qualifiedTestName matches a reference of the form `package.TestName`.
 var qualifiedTestName = regexp.MustCompile("`((?:pkg|cmd|test|hack)/[a-z0-9/]+)\\.(Test[A-Za-z0-9_]+)`")
 
-// anyTestName also matches unqualified test names, which would otherwise not be verified.
+// anyTestName matches any test name. It is used to detect unqualified names, which cannot be verified.
 var anyTestName = regexp.MustCompile(`\bTest[A-Z][A-Za-z0-9_]+`)
 
 func TestReferencedTests(t *testing.T) {

@@ -225,7 +225,7 @@ func desiredStatus(saved *trainer.TrainJob, observed Observed) *trainer.TrainJob
 	return next
 }
 
-// endAttempt clears the attempt and the stall from the status, so that a stall from before the backup cannot fail the
+// endAttempt clears status.attempt and status.stall, so that a stall detected before the backup cannot fail the
 // restored pods. The time between the last progress report and the restore is not counted as training time.
 func endAttempt(status *trainer.TrainJobStatus, restored metav1.Time) {
 	status.TimeSpent = trainjob.TimeSpent(status, ptr.Deref(status.LastProgressTime, metav1.Time{}).Time)
@@ -270,7 +270,7 @@ func nextAdoption(observed Observed) Step {
 	return Step{Action: Done}
 }
 
-// isOrphan reports whether an object has no controller, or belongs to an earlier TrainJob with this name.
+// isOrphan reports whether an object has no controller reference, or is owned by an earlier TrainJob with the same name.
 func isOrphan(job *trainer.TrainJob, object metav1.Object) bool {
 	return metav1.GetControllerOfNoCopy(object) == nil || trainjob.GetOwnership(job, object) == trainjob.OwnedByPredecessor
 }

@@ -94,7 +94,7 @@ func NewManager(config *controller.Config, enqueue func(cache.ObjectName)) *Mana
 // This includes objects created from a snapshot that has since been deleted or replaced.
 //
 // It starts an informer for each given kind that is not watched yet. The informers run until ctx is done, and
-// enqueue the TrainJob when they observe an object that it owns.
+// enqueue the owning TrainJob whenever an object changes.
 func (m *Manager) List(ctx context.Context, job *trainer.TrainJob, kinds []schema.GroupVersionKind) []*Object {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -133,7 +133,7 @@ func (c *Controller) resume(ctx context.Context, o *observation) error {
 	return c.setSuspend(ctx, js, false)
 }
 
-// scale sets the trainer job's parallelism and completions in one write, as JobSet requires.
+// scale sets the parallelism and completions of the trainer replicated job. JobSet requires both to change in the same request.
 func (c *Controller) scale(ctx context.Context, o *observation) (*jobset.JobSet, error) {
 	js := o.jobSet
 	current, desired := nodeCounts(o)

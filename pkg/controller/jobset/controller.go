@@ -98,7 +98,7 @@ func (c *Controller) Run(ctx context.Context, workers int) {
 	c.gangs.Wait()
 }
 
-// enqueueTrainJob enqueues a TrainJob if it exists. A JobSet may also belong to another kind of workload.
+// enqueueTrainJob enqueues a TrainJob if it exists. It might not exist, because not every JobSet belongs to a TrainJob.
 func (c *Controller) enqueueTrainJob(namespace, name string) {
 	if key := cache.NewObjectName(namespace, name); c.Informers.TrainJob(key) != nil {
 		c.queue.Add(key)
@@ -144,7 +144,7 @@ func (c *Controller) addPod(pod *podinfo.Pod, isInInitialList bool) {
 // before the next sync.
 func (c *Controller) updatePod(old, pod *podinfo.Pod) {
 	if pod.ForceDeleted && !old.ForceDeleted && old.Failure != nil {
-		// Force deletion resets the deletion timestamp, so save the earlier failure. deletePod saves the preflight report.
+		// Force deletion resets the deletion timestamp, so retain the old pod's failure. deletePod retains the preflight report.
 		last := *old
 		last.Preflight = nil
 		c.retainFailedPod(&last)

@@ -95,7 +95,7 @@ func templateGeneration(rjob *jobset.ReplicatedJob) string {
 // outdatedJobs returns the Jobs that must be recreated before the JobSet is resumed:
 //   - Jobs created before a patch removed a value from their template, because JobSet only
 //     adds values to existing Jobs and never removes them.
-//   - On resume, training Jobs with succeeded pods, because a Job does not restart those ranks.
+//   - Training Jobs with succeeded pods (only on resume), because the Job controller does not recreate those pods.
 //     This includes a finished Job if another replica of its replicated job is unfinished.
 func outdatedJobs(o *observation) []*podinfo.Job {
 	rjobs := make(map[string]*jobset.ReplicatedJob, len(o.jobSet.Spec.ReplicatedJobs))

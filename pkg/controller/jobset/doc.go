@@ -1,8 +1,8 @@
 // Package jobset creates a JobSet from a TrainJob and its runtime snapshot, and reports the
 // JobSet's progress in the TrainJob's status.
 //
-// The JobSet is created when the TrainJob is first unsuspended. While it runs, only spec.suspend
-// and the elastic node count are updated. While it is suspended, spec.runtimePatches is also applied.
+// The JobSet is created when the TrainJob is first unsuspended. While the JobSet is running, only spec.suspend
+// and the elastic node count are updated. While it is suspended, changes to spec.runtimePatches are also applied.
 // A JobSet that the TrainJob does not control is never modified.
 //
 // The entry point is syncHandler in sync.go. pkg/render builds the objects, and pkg/trainjob computes the status.

@@ -182,7 +182,7 @@ func numNodes(n int32) builders.TrainJobOption {
 	return builders.Trainer(trainer.Trainer{NumNodes: &n})
 }
 
-// podPatch replaces spec.runtimePatches with a single patch for the trainer job's pods.
+// podPatch replaces spec.runtimePatches with a single patch for the trainer pods.
 func podPatch(pod trainer.PodSpecPatch) builders.TrainJobOption {
 	template := &trainer.JobTemplatePatch{Spec: &trainer.JobSpecPatch{Template: &trainer.PodTemplatePatch{Spec: &pod}}}
 	return func(job *trainer.TrainJob) {

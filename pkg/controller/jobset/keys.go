@@ -16,7 +16,7 @@ import (
 	"github.com/trainjob/controller/pkg/render/framework"
 )
 
-// withKeys returns the Secret with newly generated keys.
+// withKeys returns a copy of the desired Secret, populated with newly generated keys.
 func withKeys(wanted *render.KeySecret) (*corev1.Secret, error) {
 	secret := wanted.Secret.DeepCopy()
 	switch wanted.Kind {

@@ -103,7 +103,7 @@ func (c *Controller) ensureCABundle(ctx context.Context, job *trainer.TrainJob, 
 }
 
 // maintainSupportingObjects keeps the gang size, the reschedule count and the CA bundle of an existing JobSet up to date.
-// Its errors are retried, but do not change the TrainJob's state.
+// An error causes the sync to be retried, but does not change the TrainJob's state.
 func (c *Controller) maintainSupportingObjects(ctx context.Context, o *observation) error {
 	if o.created || !trainjob.JobSetActive(o.jobSet) || trainjob.BeingDeleted(o.job) {
 		return nil

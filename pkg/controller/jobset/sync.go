@@ -129,7 +129,7 @@ func (c *Controller) observe(ctx context.Context, job *trainer.TrainJob) *observ
 			spec = &runtime.Spec
 		}
 	}
-	// Defaults do not apply to a TrainJob that was already running under Kubeflow Trainer.
+	// The runtime's runPolicy does not apply to a TrainJob that was already running under Kubeflow Trainer.
 	if o.jobSet == nil || o.jobSet.Labels[trainer.LabelTrainJobName] != "" {
 		o.runPolicy = spec.RunPolicy
 	}
@@ -253,7 +253,7 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, actErr er
 		}
 	}
 	if n := len(o.state.deletedPods); n > 0 {
-		// A pod deletion is recorded only after the Job fails. Until then, the Job finalizer prevents the pod from being removed.
+		// A pod deletion is recorded only after the Job fails. Until then, the Job tracking finalizer blocks removal of the pod.
 		waiting := slices.DeleteFunc(slices.Clone(o.state.deletedPods), func(pod *podinfo.Pod) bool {
 			return pod.Failure == nil || pod.Failure.Reason != trainer.FailureDeleted ||
 				!slices.ContainsFunc(o.children.Pods, func(cached *podinfo.Pod) bool { return cached.UID == pod.UID })

@@ -31,8 +31,8 @@ func (f *fence) isOpen() bool {
 	return expiry != nil && now.Before(*expiry) && now.Round(0).Before(expiry.Round(0))
 }
 
-// recordRenewal extends the expiry, counting from when the successful renewal was sent. No other replica
-// can have observed the renewal before that time. A Lease stores its duration in whole seconds.
+// recordRenewal computes the expiry from the time that the successful renewal request was sent. No other replica
+// can have observed the renewal before that time. The duration is truncated to match leaseDurationSeconds.
 func (f *fence) recordRenewal(sent time.Time) {
 	f.expiry.Store(new(sent.Add(f.lease.Truncate(time.Second))))
 }

@@ -96,8 +96,8 @@ func TestFenceClocks(t *testing.T) {
 	}
 }
 
-// timeAfterSuspend returns the time after a simulated system suspend. The monotonic clock advances by running, and the
-// wall clock by running+asleep. The time package cannot construct such a value.
+// timeAfterSuspend returns the time after a simulated system suspend. The monotonic clock advances by the running
+// duration, and the wall clock by running+asleep. The time package has no API for constructing such a value.
 func timeAfterSuspend(start time.Time, running, asleep time.Duration) time.Time {
 	at := start.Add(running + asleep)
 	monotonic := reflect.ValueOf(&at).Elem().FieldByName("ext")

@@ -164,7 +164,7 @@ func (e *Elector) run(ctx context.Context, lock resourcelock.Interface, work fun
 	if ctx.Err() == nil {
 		return ErrLeadershipLost
 	}
-	// ReleaseOnCancel would also release the Lease after a failed renewal, while the workers are still draining.
+	// Do not use ReleaseOnCancel, because it also releases the Lease after a failed renewal, while the workers are still draining.
 	if elector.IsLeader() {
 		e.release(context.WithoutCancel(ctx), lock)
 	}

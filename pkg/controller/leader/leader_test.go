@@ -117,7 +117,7 @@ func TestReleaseAfterStop(t *testing.T) {
 		t.Errorf("got error %v on graceful shutdown, want nil", err)
 	}
 	if len(lock.freed) != 1 || lock.freed[0] {
-		t.Errorf("expected the lease to be released once, after the worker stopped; got worker busy states %v", lock.freed)
+		t.Errorf("expected the lease to be released once, after the worker stopped (worker busy at each release: %v)", lock.freed)
 	}
 }
 
