@@ -14,7 +14,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// lifecycleDriver uses the plain clients to manage a TrainJob after its JobSet is created. It updates the status after
+// lifecycleDriver uses the baseline clients to manage a TrainJob after its JobSet is created. It updates the status after
 // each JobSet change and deletes the TrainJob after its TTL.
 type lifecycleDriver struct {
 	plainClient *plainClient

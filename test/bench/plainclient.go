@@ -102,7 +102,7 @@ func (env *environment) startPlainClient(ctx context.Context, ttl time.Duration)
 	return p, nil
 }
 
-// watch starts informers for the kinds that the plain clients read and write, as a controller would.
+// watch starts informers for the kinds that the baseline clients read and write, as a controller would.
 func (p *plainClient) watch(ctx context.Context) error {
 	configs := coreinformers.NewFilteredConfigMapInformer(p.core, metav1.NamespaceAll, 0, nil, func(options *metav1.ListOptions) {
 		options.LabelSelector = trainer.LabelTrainJobName
@@ -117,7 +117,7 @@ func (p *plainClient) watch(ctx context.Context) error {
 		synced = append(synced, i.HasSynced)
 	}
 	if !cache.WaitForCacheSync(ctx.Done(), synced...) {
-		return errors.New("the plain client's caches did not sync")
+		return errors.New("failed to sync the baseline client's caches")
 	}
 	return nil
 }

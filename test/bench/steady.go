@@ -122,7 +122,7 @@ type sampler struct {
 	at, backlog, depth, rss, heap []float64
 }
 
-// run samples until ctx is canceled. For the plain clients, p is nil and only the backlog is sampled.
+// run samples until ctx is canceled. For the baseline, p is nil and only the backlog is sampled.
 func (s *sampler) run(ctx context.Context, p *process) {
 	start := time.Now()
 	for sleep(ctx, 2*time.Second) == nil {

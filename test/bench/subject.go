@@ -9,7 +9,7 @@ import (
 	"github.com/trainjob/controller/test/cluster"
 )
 
-// subject is the system under test: either the plain clients or a controller.
+// subject is the system under test: either a controller, or the baseline of plain client-go clients.
 type subject struct {
 	command
 	// Exactly one of the following fields is set.
@@ -17,7 +17,7 @@ type subject struct {
 	process     *process
 }
 
-// startBaseline starts the plain clients as the system under test. ttl is passed to startPlainClient.
+// startBaseline starts the baseline clients as the system under test. ttl is passed to startPlainClient.
 func (env *environment) startBaseline(ctx context.Context, ttl time.Duration) (*subject, error) {
 	p, err := env.startPlainClient(ctx, ttl)
 	return &subject{command: command{name: baselineName, snapshots: true}, plainClient: p}, err
@@ -35,7 +35,7 @@ func (env *environment) startController(ctx context.Context, c command) (*subjec
 	return &subject{command: c, process: p}, nil
 }
 
-// forEachSubject calls measure for the plain clients and for every controller. ttl is passed to startPlainClient.
+// forEachSubject calls measure for the baseline and for every controller. ttl is passed to startPlainClient.
 func (b *bench) forEachSubject(
 	ctx context.Context,
 	components cluster.Options,
@@ -72,15 +72,15 @@ func (s *subject) stop() error {
 	return s.plainClient.firstError()
 }
 
-// enqueue passes a new TrainJob to the plain clients. It does nothing for a controller, which has its own watch.
+// enqueue passes a new TrainJob to the baseline clients. It does nothing for a controller, which has its own watch.
 func (s *subject) enqueue(job *trainer.TrainJob) {
 	if s.plainClient != nil {
 		s.plainClient.enqueue(job)
 	}
 }
 
-// build creates n TrainJobs in a new namespace, waits until all have JobSets and the writes stop, and verifies
-// the objects.
+// build creates n TrainJobs in a new namespace, waits until they all have JobSets and there are no more API writes,
+// and verifies the objects.
 func (s *subject) build(ctx context.Context, env *environment, n int) (*burstResult, error) {
 	namespace, err := env.newNamespace(ctx)
 	if err != nil {

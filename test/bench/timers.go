@@ -73,7 +73,7 @@ func (env *environment) measureBaselineTimers(ctx context.Context, n int) error 
 	})
 }
 
-// measureBaselineTTLs deletes finished TrainJobs with plain clients, as a controller does when their TTLs expire.
+// measureBaselineTTLs deletes finished TrainJobs with the baseline clients, as a controller does when their TTLs expire.
 func (env *environment) measureBaselineTTLs(ctx context.Context, recorder *recorder, p *plainClient, n int) error {
 	namespace, jobs, err := env.createFinishedJobs(ctx, n, time.Now(), math.MaxInt32)
 	if err != nil {
@@ -147,7 +147,7 @@ func retryWithLongerLead(lead time.Duration, try func(time.Duration) error) erro
 }
 
 // estimateLead estimates the time needed to create JobSets for n TrainJobs and for the controller to become idle. It
-// extrapolates from a small burst with the plain clients.
+// extrapolates from a small burst handled by the baseline clients.
 func (env *environment) estimateLead(ctx context.Context, n int) (time.Duration, error) {
 	s, err := env.startBaseline(ctx, 0)
 	if err != nil {
@@ -165,8 +165,8 @@ func (env *environment) estimateLead(ctx context.Context, n int) (time.Duration,
 	return lead, errors.Join(err, s.stop())
 }
 
-// measureDeadlines creates n TrainJobs whose deadlines expire in the same second, or over a period of spread seconds, and
-// measures the enforcement latency. It creates one more TrainJob when the first deadline expires.
+// measureDeadlines creates n TrainJobs whose deadlines expire in the same second, or are spread over the given number of
+// seconds, and measures the enforcement latency. It creates one more TrainJob when the first deadline expires.
 func (env *environment) measureDeadlines(ctx context.Context, recorder *recorder, metric string, s *subject, n int, lead time.Duration, spread int) error {
 	namespace, err := env.newNamespace(ctx)
 	if err != nil {
@@ -255,7 +255,7 @@ func (env *environment) createWithDeadlines(ctx context.Context, jobs []*trainer
 	})
 }
 
-// waitForSetup waits until the TrainJobs have their JobSets and the writes stop. It returns errTooSlow if less
+// waitForSetup waits until the TrainJobs have JobSets and there are no more API writes. It returns errTooSlow if less
 // than a second remains before expiry.
 func (env *environment) waitForSetup(ctx context.Context, s *subject, jobs []*trainer.TrainJob, expiry time.Time) error {
 	// A TrainJob that expires before its first sync never gets a JobSet.
@@ -276,7 +276,7 @@ func (env *environment) waitForSetup(ctx context.Context, s *subject, jobs []*tr
 	return nil
 }
 
-// recordProbe records the latency of one new TrainJob as metric.
+// recordProbe creates a TrainJob and records its JobSet creation latency under the given metric name.
 func (env *environment) recordProbe(ctx context.Context, recorder *recorder, metric string) error {
 	elapsed, err := env.probeLatency(ctx)
 	if err == nil {
@@ -333,7 +333,7 @@ func (env *environment) measureTTLs(ctx context.Context, recorder *recorder, c c
 	})
 }
 
-// createFinishedJobs creates n TrainJobs without dependents that completed at the given time.
+// createFinishedJobs creates n TrainJobs that completed at the given time and have no dependents.
 func (env *environment) createFinishedJobs(ctx context.Context, n int, finish time.Time, ttl int32) (namespace string, jobs []*trainer.TrainJob, err error) {
 	if namespace, err = env.newNamespace(ctx); err != nil {
 		return "", nil, err

@@ -32,7 +32,7 @@ type usage struct {
 	subject, apiServer, etcd, bench time.Duration
 }
 
-// cpuUsage returns the current usage. The CPU time of the plain clients counts toward the benchmark process.
+// cpuUsage returns the current usage. The CPU time of the baseline clients is attributed to the benchmark process.
 func (env *environment) cpuUsage(s *subject) (u usage, err error) {
 	var errs [4]error
 	if s.process != nil {
@@ -44,7 +44,7 @@ func (env *environment) cpuUsage(s *subject) (u usage, err error) {
 	return u, errors.Join(errs[:]...)
 }
 
-// cpu records the CPU time per 1,000 TrainJobs, given the usage before and after n TrainJobs.
+// cpu records the CPU time per 1,000 TrainJobs, given the usage before and after processing n TrainJobs.
 func (rec *recorder) cpu(before, after usage, n int) {
 	for _, proc := range []struct {
 		metric        string
@@ -72,7 +72,7 @@ func cpuTime(pid int) (time.Duration, error) {
 	user, errUser := strconv.ParseInt(fields[11], 10, 64)
 	system, errSystem := strconv.ParseInt(fields[12], 10, 64)
 	if errUser != nil || errSystem != nil {
-		return 0, fmt.Errorf("failed to read CPU time: %q", raw)
+		return 0, fmt.Errorf("failed to parse CPU time from %q", raw)
 	}
 	const ticks = 100 // per second, on every Linux platform Go runs on
 	return time.Duration(user+system) * time.Second / ticks, nil

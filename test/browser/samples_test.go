@@ -30,7 +30,7 @@ const traceback = `[rank2]: Traceback (most recent call last):
 // now is the current time of the server's fake clock.
 var now = builders.Epoch.Add(9 * time.Hour)
 
-// newSampleChanges returns the histories of TrainJobs in every state.
+// newSampleChanges returns the history changes for a set of sample TrainJobs that covers every state.
 func newSampleChanges(t *testing.T) []history.Change {
 	t.Helper()
 	first := newSample(t, "llm", "llama-tune-1", 9*time.Hour, 4, "--learning-rate=1e-5", "--batch-size=8")

@@ -65,7 +65,7 @@ func Generation(generation int64) TrainJobOption {
 	return func(job *trainer.TrainJob) { job.Generation = generation }
 }
 
-// Queued submits the TrainJob to a Kueue queue.
+// Queued sets the Kueue queue name label.
 func Queued(queue string) TrainJobOption {
 	return func(job *trainer.TrainJob) {
 		metav1.SetMetaDataLabel(&job.ObjectMeta, trainer.LabelKueueQueueName, queue)

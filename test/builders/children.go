@@ -10,7 +10,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 )
 
-// JobOf returns the Job that JobSet creates for a replicated job in its current attempt.
+// JobOf returns the Job that JobSet creates for a replicated job in the JobSet's current restart attempt.
 func JobOf(js *jobset.JobSet, replicatedJob string, opts ...func(*batchv1.Job)) *batchv1.Job {
 	job := &batchv1.Job{ObjectMeta: memberMeta(js, replicatedJob, js.Name+"-"+replicatedJob+"-0")}
 	job.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(js, jobset.GroupVersion.WithKind("JobSet"))}
@@ -26,7 +26,7 @@ func JobOf(js *jobset.JobSet, replicatedJob string, opts ...func(*batchv1.Job)) 
 // PodOption modifies a pod.
 type PodOption = func(*corev1.Pod)
 
-// PodOf returns a ready pod of the replicated job "node" in the JobSet's current attempt. The pod is bound to
+// PodOf returns a ready pod of the replicated job "node" in the JobSet's current restart attempt. The pod is bound to
 // the Kubernetes node "node-<name>".
 func PodOf(js *jobset.JobSet, name string, opts ...PodOption) *corev1.Pod {
 	return applyOptions(&corev1.Pod{

@@ -20,7 +20,8 @@ import (
 type baseline struct {
 	// objects is the normalized dump of the remaining objects.
 	objects string
-	// calls is the highest count of each API call across the baseline runs. minSuccesses is the lowest count of its successes.
+	// For each API call, calls holds the maximum number of requests in any baseline run, and minSuccesses holds the
+	// minimum number of successful requests.
 	calls, minSuccesses map[call]int
 	// writes counts the successful writes by verb and resource.
 	writes map[string]int
@@ -150,7 +151,7 @@ func generateTrials(base map[string]baseline, kinds []fault) []trial {
 	return append(others, events...)
 }
 
-// isDeterministic reports whether a trial's call happens regardless of timing. The number of reads, status
+// isDeterministic reports whether the API call that a trial targets is made regardless of timing. The number of reads, status
 // updates and delivered Events varies between runs.
 func (tr trial) isDeterministic(base map[string]baseline) bool {
 	c, minSuccesses := tr.plan.call, base[tr.scenario].minSuccesses[tr.plan.call]
@@ -285,7 +286,7 @@ type killer struct {
 func (k *killer) run(t *testing.T, s *proxiedController, rng *rand.Rand, jobs, kills int) {
 	defer close(k.steps)
 	for n := 0; n < kills && !t.Failed() && !nearDeadline(t); n++ {
-		// A short-lived controller never drains its work queue, so periodically let it catch up.
+		// The controller is killed too often to drain its work queue, so pause periodically to let it catch up.
 		for n%40 == 0 && k.idle.Load() < int64(jobs) && !t.Failed() {
 			time.Sleep(50 * time.Millisecond)
 		}
@@ -302,7 +303,7 @@ func (k *killer) run(t *testing.T, s *proxiedController, rng *rand.Rand, jobs, k
 	}
 }
 
-// waitForNextKill waits for the next step and reports whether more kills will follow.
+// waitForNextKill blocks until the killer allows the next scenario step, and reports whether more kills will follow.
 func (k *killer) waitForNextKill() bool {
 	k.idle.Add(1)
 	defer k.idle.Add(-1)

@@ -195,7 +195,7 @@ func TestUndecodableValues(t *testing.T) {
 			_, err := env.Dynamic.Resource(field.resource).Namespace(metav1.NamespaceDefault).Create(t.Context(),
 				newObject(field.resource, field.kind, name, parseYAML(t, spec)), metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 			if valid := i == 0; valid && err != nil || !valid && !apierrors.IsInvalid(err) {
-				t.Errorf("%s with %.200s: got error %v, want valid: %t", field.kind, spec, err, valid)
+				t.Errorf("%s with %.200s: got error %v, wantErr %t", field.kind, spec, err, !valid)
 			}
 		}
 	}

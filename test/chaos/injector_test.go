@@ -157,7 +157,7 @@ func (p plan) String() string {
 type injector struct {
 	// kill kills and restarts the controller.
 	kill func()
-	// gate blocks all calls while it is locked.
+	// gate is a lock that blocks all API calls while it is held for writing.
 	gate sync.RWMutex
 
 	mu sync.Mutex
@@ -224,7 +224,7 @@ func (s *stream) Close() error {
 }
 
 // closeWatch closes the watch for a call's resource, falling back to the TrainJob watch, and returns true on success.
-// It skips watches opened less than about a second ago, because client-go would back off for up to a minute.
+// It skips watches opened less than about a second ago, because closing them would make client-go back off for up to a minute.
 func (i *injector) closeWatch(c call) bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -294,7 +294,7 @@ func (i *injector) cancel(namespace string) bool {
 	return i.plans[namespace] == nil
 }
 
-// hasPendingEventFault reports whether the Event request that a planned fault targets may still be sent.
+// hasPendingEventFault reports whether a planned fault targets an Event request that the controller may still send.
 // client-go sends Events sequentially and waits up to ten seconds after a connection error.
 func (i *injector) hasPendingEventFault() bool {
 	i.mu.Lock()

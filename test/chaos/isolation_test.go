@@ -54,7 +54,7 @@ func (p *probe) start(t *testing.T) time.Duration {
 	env.NewTrainJob(t, p.namespace, job)
 	defer env.DeleteTrainJob(t, p.namespace, job)
 	if event := <-w.ResultChan(); event.Type != "ADDED" {
-		t.Fatalf("JobSet was not created for a valid TrainJob after %v; got watch event %v", time.Since(start), event)
+		t.Fatalf("expected a JobSet for the valid TrainJob, but after %v got watch event %v", time.Since(start), event)
 	}
 	return time.Since(start)
 }
@@ -171,7 +171,7 @@ func TestNoisyNeighbor(t *testing.T) {
 const confidentialContent = "confidential-content"
 
 // createTargets creates the objects that the tenant tries to read or overwrite: runtimes in another
-// namespace, and a Secret and ConfigMaps in its own namespace that its RBAC role does not grant access to.
+// namespace, and a Secret and ConfigMaps in the tenant's namespace that the tenant has no permission to access.
 func createTargets(t *testing.T, own, other string) {
 	t.Helper()
 	spec := builders.TorchSpec()

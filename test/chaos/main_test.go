@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 // isLongRun reports whether to run all cases instead of a sample.
 func isLongRun() bool { return os.Getenv("TRAINJOB_CHAOS") == "long" }
 
-// shortOrLong returns the value for a short or a long run.
+// shortOrLong returns longValue if TRAINJOB_CHAOS=long is set, and shortValue otherwise.
 func shortOrLong(shortValue, longValue int) int {
 	if isLongRun() {
 		return longValue

@@ -32,7 +32,7 @@ type AuditEvent struct {
 	Verb      string // get, list, watch, create, update, patch, delete, deletecollection
 	User      string
 	UserAgent string
-	// Credential distinguishes credentials of the same user. For a token, it is "JTI=" and the token's ID.
+	// Credential identifies the credential that authenticated the request. For a token, it is "JTI=" followed by the token ID.
 	Credential string
 	// Group, Resource, Subresource, Namespace and Name are empty for non-resource requests. Name is also
 	// empty for create requests.
@@ -95,7 +95,7 @@ func (f AuditFilter) excludes(line []byte) bool {
 // AuditPosition is a byte offset between two events in the audit log. Zero is the start of the log.
 type AuditPosition int64
 
-// AuditPosition returns the position after all requests completed so far. It requires Options.AuditLog.
+// AuditPosition returns the log position that follows all completed requests. It requires Options.AuditLog.
 func (c *Cluster) AuditPosition(ctx context.Context) (AuditPosition, error) {
 	if !c.opts.AuditLog {
 		return 0, errors.New("audit logging is disabled: set Options.AuditLog")

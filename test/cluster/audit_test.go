@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// auditLines is a sample kube-apiserver audit log without the fields that are not decoded.
+// auditLines is a sample kube-apiserver audit log, trimmed to the fields that decodeAudit reads.
 const auditLines = `{"kind":"Event","apiVersion":"audit.k8s.io/v1","level":"Metadata","stage":"ResponseComplete",` +
 	`"requestURI":"/apis/jobset.x-k8s.io/v1alpha2/namespaces/ns/jobsets","verb":"create","user":{"username":"ann","groups":["dev"]},` +
 	`"userAgent":"controller/v1","objectRef":{"resource":"jobsets","namespace":"ns","apiGroup":"jobset.x-k8s.io","apiVersion":"v1alpha2"},` +

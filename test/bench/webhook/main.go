@@ -1,4 +1,4 @@
-// Command webhook measures the latency of the admission webhook. It sends TrainJob create and update reviews at
+// Command webhook measures the latency of the admission webhook. It sends AdmissionReviews for TrainJob creates and updates at
 // a fixed rate directly to a controller process, over TLS on loopback. The controller is connected to an API
 // server, so its caches contain the runtime and the snapshot.
 //
@@ -96,7 +96,7 @@ type request struct {
 	body []byte
 }
 
-// prepareRequests creates a runtime and a suspended TrainJob and waits for the snapshot. It returns the reviews for
+// prepareRequests creates a runtime and a suspended TrainJob and waits for the snapshot. It returns the AdmissionReviews for
 // creating a new TrainJob and for patching the existing TrainJob.
 func prepareRequests(ctx context.Context, env *harness.Env) ([]request, error) {
 	clusterRuntime := builders.ClusterTrainingRuntime("torch", builders.TorchSpec())
@@ -183,7 +183,7 @@ type bench struct {
 	err error
 }
 
-// send sends reviews at a fixed rate, without waiting for earlier responses, and returns their latencies.
+// send sends AdmissionReviews at a fixed rate, without waiting for earlier responses, and returns their latencies.
 func (b *bench) send(ctx context.Context, rate int, duration time.Duration) []time.Duration {
 	var latencies []time.Duration
 	var wg sync.WaitGroup

@@ -24,8 +24,9 @@ type defect struct {
 	violation string
 }
 
-// edit replaces the only occurrence of old in a file under pkg. In new, OLD expands to old, and DEFECT expands
-// to a condition that is true if the defect is active. This allows all defects to be compiled into one binary.
+// edit is a text replacement in a file under pkg. The old text must occur exactly once. In the new text, the
+// placeholder OLD expands to the old text, and DEFECT expands to a condition that is true if the defect is active.
+// This allows all defects to be compiled into one binary.
 type edit struct{ file, old, new string }
 
 const (
@@ -308,7 +309,7 @@ func TestDefectDetection(t *testing.T) {
 	}
 	const (
 		maxSeeds = 3000
-		// replayAttempts allows for nondeterministic goroutine scheduling. See the package comment.
+		// replayAttempts is greater than one because goroutine scheduling is nondeterministic. See the package comment.
 		replayAttempts = 3
 	)
 	binary := buildWithDefects(t)

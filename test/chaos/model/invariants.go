@@ -45,7 +45,7 @@ type checker struct {
 	histories map[types.UID]*history
 	// runPolicies maps each runtime revision to its runPolicy.
 	runPolicies map[string]*trainer.RunPolicy
-	// seenPods records when the current process first observed each pod.
+	// seenPods records when the current controller process first observed each pod.
 	seenPods map[types.UID]time.Time
 	// lastPods records the most recent pod of each Job. faults records the fault injected into each pod.
 	lastPods map[types.UID]types.UID
@@ -63,7 +63,7 @@ type history struct {
 	writes int
 	// suspendedAt is when the TrainJob was suspended, or zero. scaledAt is when its node count last changed.
 	suspendedAt, scaledAt time.Time
-	// seenDoneAt is when the current process observed that the TrainJob was finished or deleted, or zero.
+	// seenDoneAt is when the current controller process observed that the TrainJob was finished or deleted, or zero.
 	seenDoneAt time.Time
 	// snapshots maps each snapshot's UID to its runtime revision.
 	snapshots map[types.UID]string
@@ -71,7 +71,7 @@ type history struct {
 	lostSnapshots int
 	// gangLostAt is when another client last deleted or orphaned the TrainJob's PodGroup.
 	gangLostAt time.Time
-	// gangFromThisProcess is true if the current process created the TrainJob's PodGroup.
+	// gangFromThisProcess is true if the current controller process created the TrainJob's PodGroup.
 	gangFromThisProcess bool
 	// jobSetReasons holds the terminal reasons of the TrainJob's JobSets.
 	jobSetReasons []string
@@ -110,7 +110,7 @@ func (c *checker) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// onRequest is called for each of the controller's requests other than watches.
+// onRequest is called for every non-watch request from the controller.
 func (c *checker) onRequest(method string, k key) {
 	c.server.mu.Lock()
 	defer c.server.mu.Unlock()

@@ -30,7 +30,8 @@ func (c *checker) checkLiveness() {
 	}
 }
 
-// checkJobsStatus checks that jobsStatus mirrors the JobSet, or is zero once the JobSet and its pods are deleted.
+// checkJobsStatus checks that status.jobsStatus matches the JobSet status, and that its counts are zero once
+// the JobSet and its pods are deleted.
 func (c *checker) checkJobsStatus(job *trainer.TrainJob, js *jobset.JobSet) {
 	var got, want trainer.JobStatus
 	if len(job.Status.JobsStatus) > 0 {

@@ -63,8 +63,8 @@ type network struct {
 	lastDelay time.Time
 }
 
-// random returns a random number generator derived from the seed, the purpose argument and the number of earlier
-// calls with the same argument. The result does not depend on the order of unrelated calls.
+// random returns a random number generator derived from the seed, the given purpose string and the number of earlier
+// calls with the same purpose. The result does not depend on the order of unrelated calls.
 func (n *network) random(purpose string) *rand.Rand {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -88,7 +88,7 @@ type server struct {
 	version int64
 	objects map[key]*object
 	history map[string][]change
-	// changed holds one channel per watched resource, closed on the next change. The key "" matches any resource.
+	// changed holds one channel per watched resource, which is closed on the next change. The key "" matches any resource.
 	changed map[string]chan struct{}
 }
 

@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	// reportInterval is the maximum interval between reports from a healthy pod, and the progress
-	// server's write interval.
+	// reportInterval is the maximum interval between reports from a healthy pod. It is also the progress
+	// server's status write interval.
 	reportInterval = 8 * time.Second
 	// trainingFaultPeriod is the period during which pods can hang or crash and reports can be lost. It is
 	// longer than faultPeriod, so that an outage can exceed a progress deadline.

@@ -72,7 +72,7 @@ func (s *simulation) newUserActor(name string) func(context.Context, *rand.Rand)
 			snapshot: snapshotKey(name),
 			gang:     key{resource: podGroups, name: name},
 		}
-		// Repeating a small subset of the actions covers more complex states than choosing from all actions.
+		// Repeating a small subset of the actions reaches deeper states than choosing from all actions each time.
 		subset := []action{pick(random, actions...), pick(random, actions...), pick(random, actions...)}
 		for s.inFaultPeriod() && sleep(ctx, randomDuration(random, 10*time.Second)) {
 			if s.server.get(t.job) == nil {
@@ -130,7 +130,7 @@ func (s *simulation) suspend(random *rand.Rand, t target) {
 
 func (s *simulation) resume(_ *rand.Rand, t target) { s.patch(actorUser, t.job, harness.Resume) }
 
-// evict suspends a running TrainJob and its JobSet as Kueue does, and usually admits it later
+// evict suspends a running TrainJob and its JobSet as Kueue does, and usually readmits the TrainJob later
 // with a node selector. In between, the user can scale the TrainJob or delete its PodGroup.
 func (s *simulation) evict(random *rand.Rand, t target) {
 	const admit = `{"spec":{"suspend":false,"runtimePatches":[{"manager":"kueue.x-k8s.io/manager","trainingRuntimeSpec":{"template":{"spec":{

@@ -195,7 +195,7 @@ func (r *run) waitForReports() {
 	})
 }
 
-// killRepeatedly kills the API server in 1 out of 25 iterations, and the controller otherwise. One in five
+// killRepeatedly kills the API server in one out of 25 iterations, and the controller in the others. One in five
 // controller processes runs until it is ready; the others are killed during startup, as in a crash loop.
 func (r *run) killRepeatedly(kills int) {
 	for i := range kills {

@@ -4,5 +4,5 @@
 //
 // The models mirror the required fields and types of the Python models in Kubeflow Trainer v2.3. The package
 // must not import this project's API types (apis, generated), so that bugs in those types cannot also affect
-// the client. Its methods poll only if the corresponding SDK methods do.
+// the client. Client methods poll only if the corresponding SDK methods do.
 package sdk

@@ -203,7 +203,7 @@ func (c *Client) WaitForJobStatus(ctx context.Context, name string, timeout time
 	}
 }
 
-// stepSuffixRegexp matches the suffix that a step name adds to the container name.
+// stepSuffixRegexp matches the numeric suffix of a step name. Removing the suffix yields the container name.
 var stepSuffixRegexp = regexp.MustCompile(`-\d+$`)
 
 // LogOf returns the pod and container that GetJobLogs reads for a step. ok is false if the step does not exist
@@ -235,7 +235,8 @@ func (c *Client) GetJobLogs(ctx context.Context, name, step string) (string, err
 // Event is the SDK's view of a Kubernetes Event.
 type Event struct{ Kind, Name, Reason, Message string }
 
-// GetJobEvents emulates get_job_events. It returns the events of the TrainJob and its pods that have a firstTimestamp.
+// GetJobEvents emulates get_job_events. It returns the events for the TrainJob and its pods, omitting events without
+// a firstTimestamp.
 func (c *Client) GetJobEvents(ctx context.Context, name string) ([]Event, error) {
 	job, err := c.GetJob(ctx, name)
 	if err != nil {

@@ -121,7 +121,7 @@ func readRuntime(model runtimeModel) (Runtime, error) {
 	return runtime, nil
 }
 
-// trainerContainer returns the "node" container of the first labeled replicated job that has such a container.
+// trainerContainer returns the first container named "node" in any replicated job that has the ancestor step label.
 func trainerContainer(jobs []jobset.ReplicatedJob) *corev1.Container {
 	for _, job := range jobs {
 		if _, labeled := job.Template.Labels[ancestorLabel]; !labeled {
