@@ -22,8 +22,8 @@ const (
 	// request is retried within a minute, so maxBackoff must stay below one minute.
 	minBackoff = 100 * time.Millisecond
 	maxBackoff = 45 * time.Second
-	// maxRequeueDelay limits how long the work queue holds the key of a deleted object, because
-	// AddAfter cannot be canceled.
+	// maxRequeueDelay caps the delay passed to AddAfter. AddAfter cannot be canceled, so the work queue retains the key
+	// of a deleted object until the delay expires.
 	maxRequeueDelay = time.Hour
 )
 
@@ -140,8 +140,8 @@ func (q *Queue) processNextWorkItem(ctx context.Context) bool {
 	return true
 }
 
-// sync calls the handler and converts a panic to an error, so that one TrainJob that triggers
-// a bug cannot crash the controller for all tenants.
+// sync calls the handler and converts a panic to an error, so that a bug triggered by one TrainJob cannot crash the
+// controller for all tenants.
 func (q *Queue) sync(ctx context.Context, key cache.ObjectName) (requeueAfter time.Duration, err error) {
 	defer func() {
 		if r := recover(); r != nil {

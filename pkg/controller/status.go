@@ -46,7 +46,7 @@ var blockerEvents = map[string]string{
 }
 
 // WriteStatus patches the TrainJob's status and records events and metrics for the transition. next is the new status,
-// computed from observed. It reports whether the TrainJob was modified.
+// computed from observed. WriteStatus reports whether the TrainJob was modified.
 //
 // It returns a Stale error if the TrainJob has changed since it was cached, so each transition
 // is written and recorded only once, even across restarts and leader changes.

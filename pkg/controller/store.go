@@ -11,9 +11,9 @@ import (
 )
 
 // Store holds in-memory state for each TrainJob. State is tied to the UID, so a recreated TrainJob starts with the zero
-// value. The state is lost on restart, which must at worst cause a redundant request or a duplicate event.
+// value. The state is lost on restart, so use it only where that causes at most a redundant request or a duplicate event.
 //
-// The zero Store is empty. It is safe for concurrent use.
+// The zero value is ready for use. A Store is safe for concurrent use.
 type Store[T any] struct {
 	mu      sync.Mutex
 	entries map[cache.ObjectName]*storeEntry[T]
@@ -67,8 +67,8 @@ const expectationTimeout = 5 * time.Second
 type Expectation struct {
 	// CreatedAt is when the child was created. It is zero once the child has been observed in the cache.
 	CreatedAt time.Time
-	// Existed is true if the child has ever existed. If so, a missing child may have been garbage collected, and the
-	// cached TrainJob may be stale.
+	// Existed is true if the child has ever existed. If it is now missing, it may have been garbage collected after a
+	// TrainJob deletion that the cache has not observed yet.
 	Existed bool
 }
 

@@ -49,8 +49,8 @@ type Summary struct {
 	UID       types.UID `json:"uid"`
 	Namespace string    `json:"namespace"`
 	Name      string    `json:"name"`
-	// NamespaceUID distinguishes a recreated namespace from its predecessor. It is empty if the namespace
-	// was deleted before it was observed.
+	// NamespaceUID distinguishes a recreated namespace from an earlier one with the same name. It is empty if the
+	// namespace was deleted before it was observed.
 	NamespaceUID types.UID `json:"-"`
 
 	Runtime string                `json:"runtime"` // name of the runtime
@@ -98,11 +98,11 @@ type Log struct {
 }
 
 // Record is the stored history of one TrainJob. The collector trims the objects and masks secrets in them.
-// A Record holds at most MaxObjects objects and MaxBytesPerKind bytes of each kind.
+// For each kind of object, a Record holds at most MaxObjects objects and MaxBytesPerKind bytes.
 type Record struct {
 	Summary
 	Job *trainer.TrainJob `json:"job"`
-	// Snapshot is the runtime snapshot as YAML. Digest is its digest before secrets were masked.
+	// Snapshot is the runtime snapshot as YAML. Digest is the digest of the original, unmasked snapshot.
 	Snapshot        string          `json:"snapshot,omitempty"`
 	Digest          string          `json:"digest,omitempty"`
 	Transitions     []Transition    `json:"transitions,omitempty"`

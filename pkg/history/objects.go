@@ -11,7 +11,7 @@ import (
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 )
 
-// MPIVolume is the name of the volume that identifies an MPI pod. It is the only volume that a record retains.
+// MPIVolume is the name of the volume that identifies an MPI pod. All other volumes are removed from recorded pods.
 const MPIVolume = "mpi-ssh-auth"
 
 // HasMPIVolume reports whether pod has a volume named MPIVolume.
@@ -31,7 +31,7 @@ func (r *Record) ObservedUntil(now time.Time) time.Time {
 }
 
 // Objects returns the recorded objects as of the given time. A pod that was deleted before it finished has the phase
-// inspect.PodDeleted, because its last status is either Running or the result of being terminated by SIGTERM.
+// inspect.PodDeleted, because its last observed phase is either out of date or only reflects the SIGTERM sent on deletion.
 func (r *Record) Objects(now time.Time) *inspect.Objects {
 	o := &inspect.Objects{
 		Job: r.Job, JobSet: r.JobSet, Jobs: r.Jobs, Pods: slices.Clone(r.Pods), Events: r.Events, Transitions: r.Transitions,

@@ -30,7 +30,7 @@ type Controller struct {
 	deadlineQueue *controller.Queue
 	recoveryQueue *controller.Queue
 	ttlQueue      *controller.Queue
-	// statusRejected is when the API server last rejected a status update that reported a stall.
+	// statusRejected records, for each TrainJob, when the API server last rejected a stall status update.
 	statusRejected controller.Store[time.Time]
 }
 
@@ -45,7 +45,7 @@ func NewController(config controller.Config, recovery RecoveryOptions) *Controll
 }
 
 // wallClock is a clock that strips the monotonic clock reading, which does not advance while a machine is paused. The
-// work queue checks the time every ten seconds, so timers adjust to wall clock jumps.
+// work queue checks the time every ten seconds, so timers still fire promptly after the wall clock jumps.
 type wallClock struct{ clock.WithTicker }
 
 func (c wallClock) Now() time.Time { return c.WithTicker.Now().Round(0) }
@@ -164,7 +164,7 @@ func (c *Controller) deadlineMessage(job *trainer.TrainJob, js *jobset.JobSet, n
 	case status.State == trainer.TrainJobPending:
 		message += fmt.Sprintf(" It was Pending (%s): %s", status.Reason, status.Message)
 	case status.State == trainer.TrainJobSuspended && trainjob.Queued(job):
-		message += fmt.Sprintf(" It was waiting in Kueue queue %q. Queued time counts toward the deadline.",
+		message += fmt.Sprintf(" It was waiting in Kueue queue %q. Time spent in the queue counts toward the deadline.",
 			job.Labels[trainer.LabelKueueQueueName])
 	case status.State == trainer.TrainJobSuspended:
 		message += " It was suspended. Time spent suspended counts toward the deadline."

@@ -1,10 +1,10 @@
 // Package lifecycle enforces the time limits of KEP-2899. When the active deadline expires, the TrainJob
 // is marked as failed and its JobSet is deleted. When its TTL expires, a finished TrainJob is deleted.
 //
-// It also enforces the progress deadline. When training is stalled for longer than this deadline, the
+// The package also enforces the progress deadline. When training is stalled for longer than this deadline, the
 // controller fails the training Jobs, and the JobSet then restarts or fails according to its failure policy.
 //
 // Timers are implemented as delayed enqueues. Each sync recomputes the expiry from timestamps in the TrainJob,
-// so an early sync, a restart or a leader change does not affect the expiry. Each kind of timer has
-// its own queue, so that a backlog of deletions cannot delay a deadline.
+// so it is not affected by an early sync, a controller restart or a leader change. Each kind of timer has its own
+// queue, so that a backlog of deletions cannot delay a deadline.
 package lifecycle

@@ -26,7 +26,7 @@ const nodeRecheckInterval = 30 * time.Second
 
 // RecoveryOptions configures how the controller recovers stalled TrainJobs.
 type RecoveryOptions struct {
-	// ProgressServerState returns the state of the progress server. If it is nil, missing reports never count as a stall.
+	// ProgressServerState returns the state of the progress server. If it is nil, missing progress reports are never treated as a stall.
 	ProgressServerState func() ProgressServerState
 	// ForceDeletePods enables the force deletion of terminating pods on unreachable nodes.
 	ForceDeletePods bool
@@ -76,7 +76,7 @@ func (c *Controller) syncStall(ctx context.Context, in stallInput) (_ time.Durat
 	}
 	result := evaluateStall(in, server)
 	if result.irreversible {
-		// The status update conflicts only if the TrainJob is stale, so get the JobSet and pods from the API server.
+		// A stale JobSet or pod would not cause the status update to conflict, so get them from the API server.
 		if in, err = c.observeLive(ctx, in); err != nil {
 			return 0, err
 		}
@@ -123,8 +123,8 @@ func (c *Controller) observeLive(ctx context.Context, in stallInput) (stallInput
 	return live, nil
 }
 
-// failJobs fails Jobs with reason DeadlineExceeded, so that the JobSet's failure policy restarts or fails the TrainJob.
-// It is idempotent. Recreated Jobs are not affected, because the patch has a UID precondition.
+// failJobs sets activeDeadlineSeconds on the Jobs to make them fail, so that the JobSet's failure policy restarts or
+// fails the TrainJob. It is idempotent. Recreated Jobs are not affected, because the patch has a UID precondition.
 func (c *Controller) failJobs(ctx context.Context, job *trainer.TrainJob, children []*podinfo.Job) error {
 	if len(children) == 0 {
 		return nil
@@ -136,7 +136,7 @@ func (c *Controller) failJobs(ctx context.Context, job *trainer.TrainJob, childr
 		// The resourceVersion precondition prevents failing a Job that Kueue has just suspended.
 		patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"resourceVersion":%q},"spec":{"activeDeadlineSeconds":1}}`, child.UID, child.ResourceVersion)
 		if _, err := c.KubeClient.BatchV1().Jobs(child.Namespace).Patch(ctx, child.Name, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
-			return fmt.Errorf("failed to set the deadline of Job %q: %w", child.Name, err)
+			return fmt.Errorf("failed to set activeDeadlineSeconds on Job %q: %w", child.Name, err)
 		}
 	}
 	return nil

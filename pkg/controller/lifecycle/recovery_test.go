@@ -53,8 +53,8 @@ func (f *recoveryFixture) restart() {
 	f.ShutDownOnCleanup(f.c.deadlineQueue, f.c.recoveryQueue, f.c.ttlQueue)
 }
 
-// syncAt syncs at the given time and verifies that the TrainJob is requeued for time wake, or is not requeued if wake
-// is 0. Both times are in seconds.
+// syncAt runs a sync at the given time and verifies that the next sync is scheduled at wake. If wake is 0, the TrainJob
+// must not be requeued. Both times are in seconds since builders.Epoch.
 func (f *recoveryFixture) syncAt(second, wake int, requests ...string) {
 	f.T.Helper()
 	f.Clock.SetTime(builders.At(second))

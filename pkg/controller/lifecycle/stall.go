@@ -18,7 +18,7 @@ import (
 const (
 	// defaultStallWarning is the delay before a stall is reported if the TrainJob has no progress deadline.
 	defaultStallWarning = 5 * time.Minute
-	// failureStallWindow is the maximum time between a pod failure and a stall for the failure to count as the cause.
+	// failureStallWindow is the period after a pod failure during which a new stall is attributed to that failure.
 	failureStallWindow = time.Minute
 )
 
@@ -62,8 +62,8 @@ type stallResult struct {
 	requeueAfter time.Duration
 }
 
-// evaluateStall applies the stall rules and has no side effects. A stall is reported after half of the
-// progress deadline. A stall that has exceeded the deadline persists until the next attempt starts.
+// evaluateStall applies the stall rules and has no side effects. A stall is reported once half of the progress deadline
+// has elapsed. A stall that has exceeded the deadline persists until the next attempt starts.
 func evaluateStall(in stallInput, server ProgressServerState) (result stallResult) {
 	status, deadline := &in.job.Status, trainjob.ProgressDeadline(in.job)
 	elapsed := func(since time.Time, d time.Duration) bool {
@@ -93,7 +93,7 @@ func evaluateStall(in stallInput, server ProgressServerState) (result stallResul
 		}
 		start = since
 	}
-	// Missing reports count as a stall only if the training code has reported before and can currently send reports.
+	// Treat missing progress reports as a stall only if the training code has sent a report before and is still able to.
 	if attempt := status.Attempt; attempt != nil && deadline > 0 && status.LastProgressTime != nil &&
 		!server.AvailableSince.IsZero() && !attempt.ReadyTime.Time.Before(server.CACreationTime) {
 		silent := trainjob.Latest(status.LastProgressTime.Time, attempt.ReadyTime.Time)
@@ -139,8 +139,8 @@ func evaluateStall(in stallInput, server ProgressServerState) (result stallResul
 
 // stalledPods returns the pods that are causing a stall. Either result may be nil. blocking is the oldest terminating
 // pod that prevents the JobSet from restarting or failing. (A Job fails only after its pods have terminated, and is
-// recreated only after they are deleted.) unready is a training pod that is not ready. Pods on unreachable nodes take
-// precedence.
+// recreated only after they are deleted.) unready is a training pod that is not ready, preferably one on an unreachable
+// node.
 func stalledPods(in stallInput) (blocking, unready *podinfo.Pod) {
 	restarts, training := in.JobSet.Status.Restarts, trainjob.TrainingJobs(in.JobSet)
 	for _, pod := range slices.SortedFunc(slices.Values(in.children.Pods), func(a, b *podinfo.Pod) int { return cmp.Compare(a.Name, b.Name) }) {
@@ -159,7 +159,8 @@ func stalledPods(in stallInput) (blocking, unready *podinfo.Pod) {
 	return blocking, unready
 }
 
-// newRestartBlockedError returns the error for a TrainJob whose restart is blocked by a pod. trainjob.Next appends status.lastFailure.
+// newRestartBlockedError returns the error for a TrainJob whose restart is blocked by a pod. trainjob.Next appends the
+// details from status.lastFailure to the message.
 func newRestartBlockedError(job *trainer.TrainJob, pod *trainer.Failure) *trainjob.ReasonError {
 	detail := fmt.Sprintf("%s: %s", trainjob.DescribePod(pod), pod.Message)
 	if f := job.Status.LastFailure; f != nil && f.Pod == pod.Pod && f.Reason == pod.Reason {

@@ -40,7 +40,7 @@ func pendingSince(second int) builders.TrainJobOption {
 	return builders.State(trainer.TrainJobPending, trainer.ReasonWaitingForPods, builders.At(second))
 }
 
-// withTwoRanks configures a JobSet with a two-pod trainer job named "node".
+// withTwoRanks configures a JobSet with a replicated job named "node" that runs two trainer pods.
 func withTwoRanks(js *jobset.JobSet) {
 	js.Spec.ReplicatedJobs = builders.PlainSpec().Template.Spec.ReplicatedJobs
 	js.Spec.ReplicatedJobs[0].Template.Spec.Parallelism = new(int32(2))

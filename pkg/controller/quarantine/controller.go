@@ -38,12 +38,11 @@ import (
 const (
 	// exclusionPeriod is how long a node is excluded from scheduling for a rescheduled TrainJob.
 	exclusionPeriod = 10 * time.Minute
-	// clusterPercent and namespacePercent are the maximum percentage of nodes that can be quarantined
-	// cluster-wide and per namespace, respectively. Both limits also apply to each instance type, and
-	// allow at least one node.
+	// clusterPercent and namespacePercent are the maximum percentages of nodes that can be quarantined cluster-wide and
+	// per namespace, respectively. Both limits also apply to each instance type. At least one node can always be quarantined.
 	clusterPercent   = 10
 	namespacePercent = 2
-	// annotationLastFault is the time of the latest fault reported for a quarantined node, in Unix seconds. It is not
+	// annotationLastFault records the time of the latest fault reported for a quarantined node, in Unix seconds. It is not
 	// removed with the label, which prevents an old report from quarantining a node that an administrator has released.
 	annotationLastFault = "preflight.trainer.kubeflow.org/last-fault"
 )
@@ -127,7 +126,7 @@ func (c *Controller) handlePod(pod *podinfo.Pod) {
 			failures[suspect.Attempt]++
 		}
 		*suspects = slices.DeleteFunc(*suspects, func(suspect *podinfo.Pod) bool {
-			// If multiple nodes failed in the same attempt, ignore later attempts: the cause may have been a transient outage.
+			// Multiple failures in one attempt may be due to a transient outage, so a pass in a later attempt does not confirm them.
 			passed := func(peer *podinfo.Pod) bool {
 				return peer.Node != suspect.Node && slices.Contains(peer.PassedChecks, suspect.NodeFault.Check) &&
 					(peer.Attempt == suspect.Attempt || failures[suspect.Attempt] == 1)
@@ -157,7 +156,7 @@ func (c *Controller) syncHandler(ctx context.Context, _ cache.ObjectName) (time.
 	pending := maps.Clone(c.pending)
 	c.mu.Unlock()
 
-	// Write exclusions before the slow list request, because the replacement pods are about to be scheduled.
+	// Apply exclusion labels first, because listing nodes is slow and the replacement pods are about to be scheduled.
 	for label, f := range pending {
 		if expiry := f.time.Add(exclusionPeriod); label.key != trainer.LabelQuarantined && expiry.After(now) {
 			if err := c.patchNode(ctx, label.node, map[string]any{"labels": map[string]any{label.key: fmt.Sprint(expiry.Unix())}}); err != nil {

@@ -2,8 +2,8 @@
 // immutable ConfigMap that the TrainJob owns. After that, the live runtime is never read for that
 // TrainJob, so an administrator can edit or delete it.
 //
-// The controller does not write the TrainJob's status. It publishes its errors through
-// controller.SnapshotErrors, and the JobSet controller reports them.
+// The controller does not write the TrainJob's status. It exposes its errors through controller.SnapshotErrors, and the
+// JobSet controller reports them.
 package snapshot
 
 import (
@@ -102,7 +102,7 @@ func (c *Controller) handleRuntime(runtime metav1.Object) {
 	}
 }
 
-// syncHandler ensures that the TrainJob has a snapshot, and publishes the result.
+// syncHandler ensures that the TrainJob has a snapshot, and records the result in lastErrors.
 func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (time.Duration, error) {
 	job, now := c.Informers.TrainJob(key), c.Clock.Now()
 	if job == nil || trainjob.Finished(job) {
@@ -148,7 +148,7 @@ func (c *Controller) ensureSnapshot(ctx context.Context, job *trainer.TrainJob, 
 	snapshot, err := c.newSnapshot(ctx, job)
 
 	// The informer does not cache unlabeled ConfigMaps, such as Kubeflow Trainer's snapshots and conflicting ConfigMaps. Query
-	// the API server if such a ConfigMap is likely to exist, or before the first report that the snapshot cannot be created.
+	// the API server if such a ConfigMap is likely to exist, or before reporting a snapshot error for the first time.
 	lastReason := reasonForError(c.lastErrors.Get(job))
 	notRuledOut := lastReason == "" || lastReason == trainer.ReasonCreationFailed
 	if lastReason == trainer.ReasonSnapshotConflict || (notRuledOut && (err != nil || trainjob.HasForeignStatus(job))) {
@@ -215,8 +215,8 @@ func (c *Controller) cachedRuntime(job *trainer.TrainJob) *runtimesnapshot.Runti
 	return nil
 }
 
-// adopt gets the snapshot ConfigMap from the API server and, if the TrainJob controls it, adds
-// the label that makes it visible to the informer. Its data is never changed.
+// adopt gets the snapshot ConfigMap from the API server and, if the TrainJob controls it, adds the label that makes it
+// visible to the informer. The ConfigMap's data is never modified.
 func (c *Controller) adopt(ctx context.Context, job *trainer.TrainJob) error {
 	client, name := c.KubeClient.CoreV1().ConfigMaps(job.Namespace), runtimesnapshot.Name(job.Name)
 	cm, err := client.Get(ctx, name, metav1.GetOptions{})

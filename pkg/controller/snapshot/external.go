@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// labelAggregate is the label that aggregates a ClusterRole's rules into this controller's permissions.
+	// labelAggregate is the label that aggregates a ClusterRole into this controller's ClusterRole.
 	labelAggregate = "trainer.kubeflow.org/aggregate-to-trainjob-controller"
 	// rediscoveryInterval is the minimum time between discovery requests for a missing kind,
 	// regardless of how many TrainJobs are waiting for it.
@@ -58,7 +58,7 @@ func (r *externalRuntimes) get(ctx context.Context, job *trainer.TrainJob) (*uns
 		if job.Status.RuntimeSnapshot != nil || trainjob.IsDelegated(job) {
 			// The kind was previously supported, and its controller may still be running the TrainJob.
 			return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime,
-				"Cannot recreate the snapshot of %s, because its kind is no longer in --external-runtime-kinds.", name)
+				"Cannot recreate the snapshot of %s because its kind is no longer in --external-runtime-kinds.", name)
 		}
 		return nil, trainjob.Errorf(trainer.ReasonTrainingRuntimeNotSupported,
 			"spec.runtimeRef: %s has an unsupported kind. Recreate the TrainJob with a supported kind (%s), "+
@@ -87,7 +87,8 @@ func (r *externalRuntimes) get(ctx context.Context, job *trainer.TrainJob) (*uns
 	case meta.IsNoMatchError(err) || controller.KindNotServed(err):
 		r.rediscover.Do(func() { r.mapper.ResetWithContext(ctx) })
 		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime,
-			"The API server does not serve the kind of %s. The TrainJob will start within a minute after the CRD is installed.", describeRuntime(job))
+			"Cannot get %s because the API server does not serve the kind. "+
+				"The TrainJob will start within a minute after the CRD is installed.", describeRuntime(job))
 	case apierrors.IsNotFound(err):
 		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime, "%s not found. The TrainJob will start within a minute after the runtime is created.", name)
 	case apierrors.IsForbidden(err):

@@ -25,8 +25,8 @@ type User struct {
 	Extra  map[string][]string
 }
 
-// Tenant returns the key used to limit the user's requests. All ServiceAccounts in a namespace share one key,
-// because a tenant can create any number of ServiceAccounts.
+// Tenant returns the key for per-tenant request limits. All ServiceAccounts in a namespace share one key, because a
+// tenant can create any number of ServiceAccounts.
 func (u *User) Tenant() string {
 	if strings.HasPrefix(u.Name, "system:serviceaccount:") {
 		return u.Name[:strings.LastIndex(u.Name, ":")]

@@ -126,13 +126,13 @@ func (c *Collector) onTrainJob(obj any, deleted bool) {
 	}
 	if recorded := job.Status.RuntimeSnapshot; recorded != nil {
 		key := objectKey{namespace: job.Namespace, uid: snapshotOwner(job.UID, recorded.Digest)}
-		// The snapshot is usually observed before the status update. Check the cache in case its deferred lookup was dropped or expired.
+		// The snapshot is usually observed before the status update. Check the cache in case its owner lookup expired or was dropped.
 		if c.owners.jobs[key] == nil {
 			if s := getCached[snapshot](c.snapshots, job.Namespace, runtimesnapshot.Name(job.Name)); s != nil && s.owner == key.uid {
 				c.add(job.Namespace, job.UID, &history.Change{Digest: s.digest, Snapshot: s.text})
 			}
 		}
-		// Let the entry expire. If the snapshot is not cached yet, the informer will observe it within ownerGracePeriod.
+		// Mark the entry as deleted so that it expires. A snapshot that is not cached yet will be observed within ownerGracePeriod.
 		c.owners.add(key, job.UID)
 		c.owners.markDeleted(key, c.clock.Now())
 	}
@@ -180,7 +180,7 @@ func (c *Collector) onLog(pod *corev1.Pod, log history.Log) {
 	})
 }
 
-// onChild records a change to a child object in the history of the TrainJob that its parent belongs to.
+// onChild resolves parent to a TrainJob and records the change to the child object in that TrainJob's history.
 func (c *Collector) onChild(object metav1.Object, parent types.UID, deleted bool, change *history.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

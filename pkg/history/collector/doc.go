@@ -4,8 +4,8 @@
 // Objects are trimmed and secrets are masked before they enter an informer cache. The collector is read-only
 // and uses its own clients, so it does not affect the controller.
 //
-// Every watched object is untrusted, because tenants can write it. References are resolved only within a namespace,
-// and cache and buffer sizes are limited per namespace. Events are not cached.
+// All watched objects are treated as untrusted because tenants can modify them. References are resolved only within a
+// namespace, and cache and buffer sizes are limited per namespace. Events are not cached.
 //
 // If a write fails, the changes are buffered in memory and retried. TrainJobs that were deleted while the
 // collector was down are detected by their absence from the initial list.

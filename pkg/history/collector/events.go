@@ -16,7 +16,7 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 )
 
-// maxUnwrittenEvents is the maximum number of buffered events. At this limit, the watches pause until a write succeeds.
+// maxUnwrittenEvents is the maximum number of buffered events. When it is reached, the watches block until a write succeeds.
 const maxUnwrittenEvents = 5000
 
 // eventSelectors select all events for TrainJobs and JobSets, and only warnings for Jobs and pods.

@@ -143,7 +143,7 @@ func TestEventFlood(t *testing.T) {
 		t.Helper()
 		condition := func(context.Context) (bool, error) { return done(), nil }
 		if err := wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, time.Minute, true, condition); err != nil {
-			t.Fatalf("failed to wait for %s: %v", what, err)
+			t.Fatalf("timed out waiting for %s: %v", what, err)
 		}
 	}
 
@@ -221,7 +221,7 @@ func TestMemoryBudget(t *testing.T) {
 	for _, after := range []time.Duration{0, 2 * ownerGracePeriod} {
 		budget.release(builders.Epoch.Add(after))
 		if got := admit("attacker", 999, maxObjectBytes); got != (after > 0) {
-			t.Errorf("%s after a deletion: admit() = %t, want %t", after, got, after > 0)
+			t.Errorf("admit() = %t when called %s after a deletion, want %t", got, after, after > 0)
 		}
 	}
 }

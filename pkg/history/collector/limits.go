@@ -18,7 +18,7 @@ const (
 	// exemptBytesPerObject is the number of bytes per object that do not count against the namespace limit. Typical
 	// objects are smaller than this, so a namespace does not lose history just because it has many TrainJobs.
 	exemptBytesPerObject = 8 << 10
-	// maxNamespaceBytes is the per-namespace size limit for objects, excluding exemptBytesPerObject.
+	// maxNamespaceBytes limits the total size of a namespace's objects, not counting the first exemptBytesPerObject of each.
 	maxNamespaceBytes = 32 << 20
 	// maxUnownedBytes is the per-namespace size limit for snapshots whose owner was not in the cache when they were
 	// observed. exemptBytesPerObject does not apply, because a tenant can forge any number of owner references.

@@ -22,7 +22,7 @@ import (
 const (
 	// maxLogBytes is the maximum size of the log tail that is stored per container.
 	maxLogBytes = 16 << 10
-	// maxReadBytes limits the response size. The request limits only the number of lines, and lines can be long.
+	// maxReadBytes limits the response size. TailLines alone is not sufficient because lines can be arbitrarily long.
 	maxReadBytes = 1 << 20
 	// logWorkers is the number of concurrent log requests.
 	logWorkers = 4

@@ -65,7 +65,7 @@ func TestLogReader(t *testing.T) {
 	slices.Sort(tails)
 	want := []string{"HF_TOKEN=(masked) again previous=true lines=100\n", "HF_TOKEN=(masked) failed previous= lines=100\n"}
 	if !slices.Equal(tails, want) || len(reported) > 0 {
-		t.Errorf("got logs %q and %d unexpected logs, want %q", tails, len(reported), want)
+		t.Errorf("got logs %q and %d more, want only %q", tails, len(reported), want)
 	}
 }
 

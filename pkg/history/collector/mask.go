@@ -15,7 +15,7 @@ import (
 
 // masker masks the secrets in objects.
 type masker struct {
-	// omitCommands also masks all commands, arguments and environment variable values.
+	// omitCommands enables masking of all commands, arguments and environment variable values.
 	omitCommands bool
 }
 

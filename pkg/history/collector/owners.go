@@ -21,8 +21,8 @@ func keyForObject(object metav1.Object) objectKey {
 }
 
 // ownerIndex maps a TrainJob or one of its descendants to the UID of the TrainJob. Entries are kept for
-// ownerGracePeriod after the object is deleted, because final pod updates and events can arrive late. Lookups for
-// an unknown object are deferred until the object is observed.
+// ownerGracePeriod after the object is deleted, because final pod updates and events can arrive late. If an object has
+// not been observed yet, looking up its owner is deferred until it is.
 type ownerIndex struct {
 	jobs map[objectKey]*ownerEntry
 	// waiting holds the deferred lookups, keyed by the object that has not been observed yet.
@@ -36,8 +36,8 @@ type requester struct {
 	event bool
 }
 
-// lookupGroup is a set of deferred lookups that share a limit. Events have a separate limit, so that they cannot
-// starve other objects.
+// lookupGroup is a set of deferred lookups that share a limit. Lookups for events have a separate limit, so that they
+// cannot starve lookups for other objects.
 type lookupGroup struct {
 	namespace string
 	events    bool
@@ -59,8 +59,8 @@ const (
 	ownerGracePeriod = 5 * time.Minute
 	// maxDeferredLookups limits the number of deferred lookups per namespace, excluding event lookups.
 	maxDeferredLookups = 10_000
-	// maxDeferredEvents limits the number of deferred events per namespace. Most are warnings for unrelated pods, and
-	// each uses up to about 4.5 KiB.
+	// maxDeferredEvents limits the number of deferred event lookups per namespace. Most of these events are warnings
+	// for unrelated pods, and each uses up to about 4.5 KiB.
 	maxDeferredEvents = 1000
 )
 

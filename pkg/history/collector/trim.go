@@ -67,7 +67,7 @@ func (c *Collector) trim(obj any) (any, error) {
 	return obj, nil
 }
 
-// maskTrainJob masks a TrainJob of the given size in bytes. If the namespace exceeds the rate limit, it reuses the cached
+// maskTrainJob masks a TrainJob of the given size in bytes. If the namespace exceeds the rate limit, maskTrainJob reuses the cached
 // metadata and spec. The status, which tenants cannot write, is always masked and updated so that no state change is missed.
 func (c *Collector) maskTrainJob(job *trainer.TrainJob, size int) (*trainer.TrainJob, error) {
 	cached := getCached[trainer.TrainJob](c.trainJobs, job.Namespace, job.Name)

@@ -186,7 +186,7 @@ func (c *Collector) requeue(waiting map[types.UID]*pendingChange) {
 	for _, p := range c.pending {
 		sizes[p.namespace] += p.size()
 	}
-	// Drop deleted TrainJobs last, because they cannot be recovered from the informer caches.
+	// Drop the changes for deleted TrainJobs last, because they cannot be recovered from the informer caches.
 	for _, dropDeleted := range []bool{false, true} {
 		for uid, p := range c.pending {
 			if sizes[p.namespace] > maxPending && (dropDeleted || p.Summary.DeletionReason == history.NotDeleted) {

@@ -45,7 +45,7 @@ var (
 		Help:           "Number of updates that were dropped or truncated, by namespace and reason.",
 		StabilityLevel: metrics.ALPHA,
 	}, []string{"namespace", "reason"})
-	// StoredBytes is the size of each namespace's history.
+	// StoredBytes is the size in bytes of the stored history, per namespace.
 	StoredBytes = metrics.NewGaugeVec(&metrics.GaugeOpts{
 		Namespace: namespace, Subsystem: subsystem, Name: "stored_bytes",
 		Help:           "Size in bytes of the stored history after the last purge, by namespace.",

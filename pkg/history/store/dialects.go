@@ -27,7 +27,7 @@ type dialect struct {
 	migrationsDir string
 	// compact is the statement that releases free pages to the file system. It is empty if no explicit step is needed.
 	compact string
-	// backup is the statement that writes a consistent copy of the database to the file $1. It is empty if unsupported.
+	// backup is the statement that writes a consistent copy of the database to the file $1. It is empty if backups are not supported.
 	backup string
 }
 
@@ -97,7 +97,7 @@ func openFile(path, settings string) (*sql.DB, error) {
 	return sql.Open(sqlite.driver, file.String())
 }
 
-// migrate applies the schema migrations. On PostgreSQL, a session lock serializes replicas that start together.
+// migrate applies the schema migrations. On PostgreSQL, a session lock prevents replicas from migrating concurrently.
 func (s *Store) migrate(ctx context.Context) error {
 	migrations, err := fs.Sub(files, s.dialect.migrationsDir)
 	if err != nil {

@@ -71,7 +71,7 @@ func TestWriteRejectedChanges(t *testing.T) {
 		})
 		rejected, _ := errors.AsType[history.RejectedError](err)
 		if got := slices.Sorted(maps.Keys(rejected)); !slices.Equal(got, []types.UID{"b-uid", "d-uid"}) {
-			t.Errorf("got error %v, want b and d to be rejected", err)
+			t.Errorf("got error %v, want a RejectedError for TrainJobs b and d", err)
 		}
 		if got := listNames(t, s); !got.Equal(sets.New("taken", "a", "c", "e")) {
 			t.Errorf("got TrainJobs %v, want [a c e taken]", sets.List(got))
@@ -170,7 +170,7 @@ func TestListByNamespaceUID(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		s := openStore(t, database)
 		write(t, s, newChange("old", 1, inNamespace("team", "1")), newChange("new", 1, inNamespace("team", "")))
-		// An unknown namespace UID can be set later. Once set, it is immutable.
+		// An empty namespace UID can be set by a later write. Once set, it is immutable.
 		write(t, s, newChange("old", 2, inNamespace("team", "2")), newChange("new", 2, inNamespace("team", "2")))
 		for want, uids := range map[string][]types.UID{"new old": nil, "new": {"2", "3"}, "": {}} {
 			page, err := s.List(t.Context(), history.Query{Namespaces: []string{"team"}, NamespaceUIDs: uids})

@@ -14,7 +14,7 @@ import (
 const (
 	defaultLimit = 50
 	maxLimit     = 500
-	// maxSortedRows is the threshold below which sorting the matching rows is faster than scanning a sorted index.
+	// maxSortedRows is the number of matching rows below which sorting them is faster than scanning an index in order.
 	maxSortedRows = 1000
 )
 

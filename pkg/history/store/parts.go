@@ -33,7 +33,7 @@ type part struct {
 	kind kind
 	// name is a stable key that is unique within the TrainJob and kind.
 	name string
-	// version orders writes to the same part. Among equal versions, the last write wins.
+	// version orders writes to the same part. If the versions are equal, the last write wins.
 	version int64
 	time    int64
 	data    []byte
@@ -130,7 +130,8 @@ func parseResourceVersion(o metav1.Object) int64 {
 	return n
 }
 
-// maxTime is the latest time that can be marshaled to JSON. A single later timestamp would cause an entire list to fail to encode.
+// maxTime is the latest time that can be marshaled to JSON. One timestamp after maxTime would make it impossible to
+// encode an entire list response.
 var maxTime = time.Date(9999, time.December, 31, 0, 0, 0, 0, time.UTC)
 
 // timeToMicros converts t to Unix microseconds for storage. Times before 1970, including the zero time, map to 0.
@@ -145,7 +146,7 @@ func timeFromMicros(micros int64) time.Time {
 	return time.UnixMicro(micros).UTC()
 }
 
-// maxTextBytes limits text columns. PostgreSQL rejects index entries of more than about 2,700 bytes.
+// maxTextBytes is the maximum size of a text column. PostgreSQL rejects index entries of more than about 2,700 bytes.
 const maxTextBytes = 512
 
 // sanitize truncates text and removes NUL bytes and invalid UTF-8, which PostgreSQL rejects.

@@ -39,7 +39,7 @@ const batchSize = 200
 
 // Purge enforces the retention limits and returns the number of deleted records. If a namespace exceeds its limit, the
 // records of deleted TrainJobs are removed in order of deletion time. If it still exceeds the limit, the largest remaining
-// records are pruned to only the TrainJob object, starting with finished TrainJobs.
+// records are pruned so that only the TrainJob object remains, starting with finished TrainJobs.
 func (s *Store) Purge(ctx context.Context, keep Retention, now time.Time) (deleted int, err error) {
 	if keep.Age > 0 {
 		deleted, _, err = s.purgeRecords(ctx, "age",

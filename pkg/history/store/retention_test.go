@@ -84,7 +84,7 @@ func TestPurgeBySize(t *testing.T) {
 			t.Errorf("got %d of %d bytes remaining (error: %v), want about half", after, before, err)
 		}
 		if left := listNames(t, s); !left.Has("job-999") || left.Has("job-0") || !left.Has("running") {
-			t.Errorf("got TrainJobs %v, want running and job-999, but not job-0", sets.List(left))
+			t.Errorf("got TrainJobs %v, want them to include running and job-999 but not job-0", sets.List(left))
 		}
 		// TrainJobs that still exist are retained regardless of the limit.
 		if _, err := s.Purge(t.Context(), Retention{Bytes: 1}, builders.At(10_000)); err != nil {

@@ -113,9 +113,9 @@ func New(ctx context.Context, config *rest.Config, proxy FrontProxy) (*Authorize
 	return a, nil
 }
 
-// Authenticate returns the user who sent r. It returns auth.ErrTooManyRequests if r has new credentials and exceeds
-// the limits of httpserver.ReviewLimiter. Like the API server, it returns auth.ErrUnauthenticated if the credentials
-// are invalid or the TokenReview request fails.
+// Authenticate returns the user who sent r. It returns auth.ErrTooManyRequests if r has credentials that have not been
+// seen before and exceeds the limits of httpserver.ReviewLimiter. Like the API server, it returns
+// auth.ErrUnauthenticated if the credentials are invalid or the TokenReview request fails.
 func (a *Authorizer) Authenticate(r *http.Request) (*auth.User, error) {
 	var certificate []byte
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
