@@ -53,7 +53,7 @@ var notInlined = map[string][]string{
 }
 
 // copiedManifests lists the manifests copied from each component's module, so that they always match the
-// binary. The files of a directory are concatenated.
+// binary. If the source is a directory, its files are concatenated.
 var copiedManifests = []struct{ module, path, from, to string }{
 	{"jobset", "sigs.k8s.io/jobset", "config/components/crd/bases/jobset.x-k8s.io_jobsets.yaml", jobSetCRDFile},
 	{"jobset", "sigs.k8s.io/jobset", "config/components/webhook/manifests.yaml", jobSetWebhookFile},

@@ -50,7 +50,7 @@ func TestCacheKey(t *testing.T) {
 				t.Fatal(err)
 			}
 			if (got == want) != test.same {
-				t.Errorf("got key %s, base key %s, want equal: %t", got, want, test.same)
+				t.Errorf("key %s equals base key %s: got %t, want %t", got, want, got == want, test.same)
 			}
 		})
 	}
@@ -120,7 +120,7 @@ func TestConcurrentBuild(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff([]string{"etcd", "kwok"}, calls()); diff != "" {
-		t.Errorf("unexpected built binaries (-want +got):\n%s", diff)
+		t.Errorf("unexpected list of built binaries (-want +got):\n%s", diff)
 	}
 }
 

@@ -74,7 +74,7 @@ func cacheKey(root string, modules []string, parts ...string) (string, error) {
 }
 
 // lockFile acquires an exclusive file lock, which is released by unlock or when the process exits.
-// It calls waiting once if the lock is already held.
+// If the lock is already held, it invokes the waiting callback once and blocks.
 func lockFile(ctx context.Context, path string, waiting func()) (unlock func(), err error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {

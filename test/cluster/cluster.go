@@ -214,7 +214,7 @@ func (c *Cluster) launch(ctx context.Context, name Component, def definition) er
 	return nil
 }
 
-// waitForReady waits until the component is ready, it exits, or ctx is done.
+// waitForReady waits until the component becomes ready or exits, or until ctx is done.
 func (c *Cluster) waitForReady(ctx context.Context, name Component, def definition, p *process) error {
 	var readyErr error
 	err := poll(ctx, 50*time.Millisecond, func(ctx context.Context) (bool, error) {

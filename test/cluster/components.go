@@ -117,8 +117,8 @@ func etcdArgs(c *Cluster) []string {
 	}
 }
 
-// etcdName returns a name that is unique on this machine, so that etcdReady can detect another etcd that
-// bound the port first.
+// etcdName returns a name that is unique on this machine, so that etcdReady can detect whether another etcd instance is
+// using the port.
 func (c *Cluster) etcdName() string {
 	return fmt.Sprintf("etcd-%x", sha256.Sum256([]byte(c.dir)))
 }
@@ -303,7 +303,8 @@ func (c *Cluster) environment() []string {
 	return append(append(env, c.opts.Environment...), "KWOK_WORKDIR="+c.path("kwok"))
 }
 
-// get returns nil if url responds with 200. An HTTPS server must present a certificate from the cluster's CA.
+// get sends a GET request to url and returns an error unless the status is 200 OK. An HTTPS server must present a
+// certificate from the cluster's CA.
 func (c *Cluster) get(ctx context.Context, url string) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
@@ -368,7 +369,7 @@ func (c *Cluster) url(scheme, port string) string {
 // EtcdURL returns etcd's plaintext loopback URL. Writing to etcd directly is a fast way to create many objects.
 func (c *Cluster) EtcdURL() string { return c.url("http", etcdPort) }
 
-// server returns the API server URL for kubeconfigs.
+// server returns the API server URL to use in kubeconfig files.
 func (c *Cluster) server() string {
 	if c.opts.Address != "" {
 		return fmt.Sprintf("https://%s:%d", c.opts.Address, c.port(apiPort))

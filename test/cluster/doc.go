@@ -13,7 +13,7 @@
 //
 // FullStack, WithoutJobSetController and APIServerOnly return common Options, which you can modify before
 // calling Start. The first call installs or builds the binaries (see Prepare), which takes minutes. With cached
-// binaries, a full stack starts in under 30 seconds.
+// binaries, a FullStack cluster starts in under 30 seconds.
 //
 // # Processes
 //
@@ -30,5 +30,5 @@
 //
 // A pod starts shortly after it is bound to a node. If a Job owns it, it succeeds one second later. Use the
 // Annotation constants on a pod or pod template to change this behavior. Annotation changes take effect
-// immediately, so a test can release a held pod by removing HoldAnnotation.
+// immediately, so a test can resume a paused pod by removing HoldAnnotation.
 package cluster

@@ -110,7 +110,7 @@ func TestPersistentCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(started.Pids(), loaded.Pids()); diff != "" {
-		t.Errorf("unexpected change in processes (-started +loaded):\n%s", diff)
+		t.Errorf("unexpected processes after Load() (-want +got):\n%s", diff)
 	}
 	if _, err := kubernetes.NewForConfigOrDie(loaded.RESTConfig()).Discovery().ServerVersion(); err != nil {
 		t.Error(err)
@@ -192,7 +192,7 @@ func TestEnforceOwnerReferences(t *testing.T) {
 		t.Fatalf("RoleBinding did not take effect: %v", err)
 	}
 	if err := create(); !apierrors.IsForbidden(err) {
-		t.Errorf("create with blockOwnerDeletion: got error %v, want Forbidden", err)
+		t.Errorf("got error %v when creating a ConfigMap with blockOwnerDeletion, want Forbidden", err)
 	}
 	reference.BlockOwnerDeletion = nil
 	if err := create(); err != nil {
@@ -220,13 +220,13 @@ func (s *stack) testHold(t *testing.T) {
 	ctx := testContext(t)
 	s.create(t, jobSet("held", map[string]string{HoldAnnotation: HoldRunning}))
 	pods := s.waitForPods(t, "held", func(p corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
-	// Wait longer than the pods would run if they were not held.
+	// Wait longer than the pods would run without HoldAnnotation.
 	err := poll(withTimeout(t, 2500*time.Millisecond), 100*time.Millisecond, func(ctx context.Context) (bool, error) {
 		js, err := s.jobsets.JobsetV1alpha2().JobSets(namespace).Get(ctx, "held", metav1.GetOptions{})
 		return err == nil && js.Status.TerminalState != "", nil
 	})
 	if err == nil {
-		t.Error("JobSet finished while its pods were held")
+		t.Error("JobSet finished while its pods had the hold annotation")
 	}
 	for _, pod := range pods {
 		patch := fmt.Appendf(nil, `{"metadata":{"annotations":{%q:null}}}`, HoldAnnotation)
@@ -324,7 +324,7 @@ func (s *stack) testRBAC(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(events) != 1 || events[0].Verb != "list" || events[0].Resource != "secrets" || events[0].Code != 403 {
-		t.Errorf("got audit events %+v, want one forbidden list of secrets", events)
+		t.Errorf("got audit events %+v, want one forbidden request to list Secrets", events)
 	}
 }
 

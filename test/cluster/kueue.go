@@ -32,7 +32,7 @@ const (
 	kueueWebhookFile = "manifests/kueue-webhooks.yaml"
 )
 
-// Names that Kueue expects.
+// These names must match the names that Kueue expects.
 const (
 	kueueNamespace = "kueue-system"
 	kueueService   = "kueue-webhook-service"
@@ -181,9 +181,9 @@ func (c *Cluster) installKueueCRDs(ctx context.Context) error {
 	return nil
 }
 
-// kueueKeys returns Kueue's webhook certificates and keys, indexed by their names in its Secret. The certificates
-// that Kueue generates are not valid for 127.0.0.1. Kueue reuses the provided certificates because the CA has the
-// expected name and key type.
+// kueueKeys returns Kueue's webhook certificates and keys in the format of the data in Kueue's Secret. The
+// certificates that Kueue generates are not valid for 127.0.0.1. Kueue reuses the provided certificates because the CA
+// has the expected name and key type.
 func (c *Cluster) kueueKeys() (map[string][]byte, error) {
 	keys := map[string][]byte{}
 	for _, name := range []string{"ca.crt", "ca.key", "tls.crt", "tls.key"} {

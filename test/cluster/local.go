@@ -24,7 +24,7 @@ func Local(dir string, out io.Writer) (Options, error) {
 }
 
 // Ensure resumes the persistent cluster in opts.Dir, or starts one if there is none or its initial startup did not
-// finish. It reports whether it started a new cluster. The options and binaries of an existing cluster are unchanged.
+// finish. It reports whether it started a new cluster. An existing cluster keeps its original options and binaries.
 func Ensure(ctx context.Context, opts Options) (c *Cluster, created bool, err error) {
 	unlock, err := Lock(ctx, opts.Dir)
 	if err != nil {
@@ -33,7 +33,7 @@ func Ensure(ctx context.Context, opts Options) (c *Cluster, created bool, err er
 	defer unlock()
 	c, err = Resume(ctx, opts.Dir, opts.Out)
 	if requested := os.Getenv(KubernetesEnv); err == nil && requested != "" && c.bin.Prebuilt != "" {
-		return nil, false, fmt.Errorf("%s=%s, but the cluster in %s uses prebuilt binaries: run \"make local-down\" first",
+		return nil, false, fmt.Errorf("%s is set to %q, but the cluster in %s uses prebuilt binaries: run \"make local-down\" first",
 			KubernetesEnv, requested, opts.Dir)
 	}
 	if !errors.Is(err, ErrNotRunning) {

@@ -21,15 +21,15 @@ const (
 	// HoldAnnotation pauses a pod's lifecycle until the annotation is removed. HoldPending prevents the pod from
 	// starting, HoldRunning prevents it from finishing, and HoldTerminating prevents its removal after deletion.
 	HoldAnnotation = "trainjob.test/hold"
-	// RunForAnnotation is how long a Job's pod runs, as a Go duration such as "30s". The default is one second.
+	// RunForAnnotation specifies how long a Job's pod runs, as a Go duration such as "30s". The default is one second.
 	RunForAnnotation = "trainjob.test/run-for"
-	// ExitCodeAnnotation is the exit code of the containers in a Job's pod. A nonzero value fails the pod
+	// ExitCodeAnnotation specifies the exit code of the containers in a Job's pod. A nonzero value fails the pod
 	// regardless of its restart policy.
 	ExitCodeAnnotation = "trainjob.test/exit-code"
-	// InitExitCodeAnnotation is the exit code of the init containers. A nonzero value fails the pod before its
+	// InitExitCodeAnnotation specifies the exit code of the init containers. A nonzero value fails the pod before its
 	// containers start.
 	InitExitCodeAnnotation = "trainjob.test/init-exit-code"
-	// FailingAttemptsAnnotation limits both exit code annotations to the first N attempts of a JobSet. With "1",
+	// FailingAttemptsAnnotation limits both exit code annotations to the first N attempts of a JobSet. If it is "1",
 	// the pod fails once and succeeds after the JobSet restarts.
 	FailingAttemptsAnnotation = "trainjob.test/failing-attempts"
 )
@@ -82,7 +82,7 @@ func prepareNodes(ctx context.Context, c *Cluster) error {
 	for _, name := range nodeNames {
 		err := client.CoordinationV1().Leases(corev1.NamespaceNodeLease).Delete(ctx, name, metav1.DeleteOptions{})
 		if err != nil && !apierrors.IsNotFound(err) {
-			return fmt.Errorf("failed to delete lease of node %s: %w", name, err)
+			return fmt.Errorf("failed to delete the Lease for node %s: %w", name, err)
 		}
 	}
 	return nil

@@ -31,8 +31,8 @@ type Options struct {
 	// a temporary directory and Stop removes it.
 	Dir string
 
-	// Pinned builds etcd and Kubernetes from source even if prebuilt binaries are available. Set it to use features
-	// that the prebuilt binaries do not support. It is implied if Kueue or Address is set.
+	// Pinned builds the pinned versions of etcd and Kubernetes from source even if prebuilt binaries are available. Set
+	// it to use features that the prebuilt binaries do not support. It is implied if Kueue or Address is set.
 	Pinned bool
 
 	// ControllerManager, Scheduler and Kwok enable the corresponding components.
@@ -71,8 +71,8 @@ type Options struct {
 	// PodLogs makes kwok serve a one-line log for each simulated container. Otherwise, log requests fail.
 	PodLogs bool
 
-	// Address is a local IPv4 address on which real nodes and their pods reach the API server. Setting it also
-	// enables ServiceAccounts for pods and kubelet access. If it is empty, the API server listens only on
+	// Address is a local IPv4 address on which real nodes and their pods reach the API server. Setting it also enables
+	// ServiceAccount admission and API server access to kubelets. If it is empty, the API server listens only on
 	// loopback, which is enough for simulated nodes.
 	Address string
 

@@ -9,15 +9,15 @@ import (
 	"sync/atomic"
 )
 
-// Ports are allocated below the usual ephemeral range. Otherwise, an outgoing connection could be assigned a port
-// after it is checked and before the component binds it.
+// Ports are allocated below the usual ephemeral range. Otherwise, the kernel could assign a port to an outgoing
+// connection after FreePorts checks it and before the component binds it.
 const (
 	firstPort = 20000
 	lastPort  = 31999
 )
 
-// Each process scans the range sequentially from a random offset, so that it does not return a port that it has already
-// allocated but that is not yet bound.
+// Each process scans the range sequentially from a random offset, so that it does not allocate the same port twice
+// before the port is bound.
 var (
 	portOffset = rand.IntN(lastPort - firstPort)
 	portsTried atomic.Int64

@@ -74,7 +74,7 @@ func TestPrepare(t *testing.T) {
 				t.Fatal(err)
 			}
 			if diff := cmp.Diff(tc.wantBuilt, built()); diff != "" {
-				t.Errorf("unexpected built binaries (-want +got):\n%s", diff)
+				t.Errorf("unexpected list of built binaries (-want +got):\n%s", diff)
 			}
 			if !strings.Contains(out.String(), tc.wantOutput) {
 				t.Errorf("got output %q, want it to contain %q", out.String(), tc.wantOutput)

@@ -97,7 +97,7 @@ func (p *process) kill() error {
 	return nil
 }
 
-// isRunning reports whether the process with the given PID runs the given binary for the cluster in dir.
+// isRunning reports whether the process with the given PID is running the given binary for the cluster in dir.
 func isRunning(pid int, binary, dir string) bool {
 	line, ok := commandLine(pid)
 	return ok && strings.HasPrefix(line, binary) && strings.Contains(line, dir)

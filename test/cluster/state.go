@@ -84,7 +84,7 @@ func Resume(ctx context.Context, dir string, out io.Writer) (*Cluster, error) {
 	return c, nil
 }
 
-// openInitialized loads a cluster whose initial startup finished, with its credentials.
+// openInitialized loads a cluster's state and credentials. It fails if the initial startup did not finish.
 func openInitialized(dir string) (*Cluster, error) {
 	c, err := open(dir)
 	if err != nil {

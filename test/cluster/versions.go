@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// Environment variables that override the pinned version of a component, such as 1.35 or 0.11. Each
-// supported version has a directory under hack/cluster/compat. Setting KubernetesEnv, even to
-// "pinned", disables prebuilt binaries.
+// These environment variables override a component's pinned version with a minor version such as 1.35 or 0.11. Each
+// supported version has a directory under hack/cluster/compat. Setting KubernetesEnv, even to "pinned", disables
+// prebuilt binaries.
 const (
 	KubernetesEnv = "TRAINJOB_CLUSTER_KUBERNETES"
 	JobSetEnv     = "TRAINJOB_CLUSTER_JOBSET"
@@ -34,7 +34,7 @@ func versionOverridesFromEnv() versionOverrides {
 	return o
 }
 
-// module returns the module directory under hack/cluster to build pkg from. It returns pinned if no override applies.
+// module returns the module directory under hack/cluster to build pkg from. If no override applies, it returns the pinned argument.
 func (o versionOverrides) module(pinned, pkg string) string {
 	switch {
 	// Node components, kubectl and etcd always use the pinned version.

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
-// API errors for Fixture.Fail.
+// These API errors can be injected with Fixture.Fail.
 var (
 	ErrUnavailable = apierrors.NewServiceUnavailable("etcd is unavailable")
 	ErrQuota       = apierrors.NewForbidden(schema.GroupResource{Resource: "objects"}, "a", errors.New("exceeded quota"))

@@ -409,7 +409,7 @@ func (t versionedTracker) Update(resource schema.GroupVersionResource, object ru
 	return t.Patch(resource, object.DeepCopyObject(), ns)
 }
 
-// Patch updates the patched object in place, because the fake clientset returns that object as the response.
+// Patch modifies its argument in place, because the fake clientset returns that object as the response.
 func (t versionedTracker) Patch(resource schema.GroupVersionResource, patched runtime.Object, ns string, _ ...metav1.PatchOptions) error {
 	obj := patched.(Object)
 	old, err := t.check(resource, ns, obj.GetName(), obj.GetUID(), obj.GetResourceVersion())

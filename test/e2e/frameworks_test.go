@@ -38,7 +38,7 @@ const (
 // parallel with each other, but not with the timing-sensitive tests, because they use a lot of CPU.
 func TestRealFrameworks(t *testing.T) {
 	if os.Getenv(testbed.FrameworksEnv) == "" {
-		t.Skip("the frameworks are not installed: put micromamba, mamba or conda on PATH and run make e2e")
+		t.Skip("the ML frameworks are not installed: put micromamba, mamba or conda on PATH and run make e2e")
 	}
 	for _, tc := range []struct {
 		name  string
@@ -109,8 +109,8 @@ func testElastic(t *testing.T) {
 	tr := newTraining(t, "torch-elastic")
 	tr.setEpochs(1_000_000)
 
-	// Pod 0 must host the rendezvous even if its DNS name does not resolve yet. To simulate this, create
-	// the JobSet's Service in advance with a selector that matches no pods.
+	// Pod 0 must host the rendezvous even if its DNS name does not resolve yet. To simulate the missing DNS record,
+	// create the JobSet's Service in advance with a selector that matches no pods.
 	services := env.Core.CoreV1().Services(tr.namespace)
 	_, err := services.Create(t.Context(), &corev1.Service{
 		ObjectMeta: metav1.ObjectMeta{Name: tr.job},
@@ -305,7 +305,7 @@ func (tr *training) runs() []run {
 	return slices.DeleteFunc(runs, func(r run) bool { return len(r.epochs) == 0 })
 }
 
-// waitForRun waits until a run with the given number of processes has started after since and has finished three epochs.
+// waitForRun waits for a run that uses the given number of processes, started after the given time, and has finished three epochs.
 func (tr *training) waitForRun(processes int, since time.Time) {
 	tr.t.Helper()
 	tr.waitFor(fmt.Sprintf("a run with %d processes", processes), func() bool {
@@ -393,7 +393,7 @@ func (tr *training) checkRestarts(want int32) {
 	}
 }
 
-// longestPause returns the longest gap between consecutive epochs, considering only gaps that ended after since.
+// longestPause returns the longest gap between consecutive epochs, considering only gaps that ended after the given time.
 func (tr *training) longestPause(since time.Time) time.Duration {
 	var longest time.Duration
 	var previous time.Time

@@ -21,7 +21,7 @@ import (
 )
 
 // deployHistoryServer deploys the history server for the duration of the test, following
-// docs/admin/history.md. The cluster has no provisioner, so it also creates the PersistentVolume.
+// docs/admin/history.md. It also creates the PersistentVolume, because the cluster has no dynamic provisioner.
 func deployHistoryServer(t *testing.T, admin harness.Shell) {
 	t.Helper()
 	if err := os.MkdirAll(sharedDir, 0o777); err != nil {
@@ -72,7 +72,7 @@ func TestHistoryServer(t *testing.T) {
 					return err.Error()
 				}
 				if life.State != trainer.TrainJobComplete || life.Deleted.IsZero() || len(life.Pods) < 2 {
-					return fmt.Sprintf("got record %+v with %d pods, want a deleted, complete TrainJob with at least 2 pods",
+					return fmt.Sprintf("got record %+v with %d pods, want a completed and deleted TrainJob with at least 2 pods",
 						life.Summary, len(life.Pods))
 				}
 				return ""

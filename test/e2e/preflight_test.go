@@ -34,12 +34,13 @@ import (
 // preflightRuntime is the default runtime with preflight checks.
 const preflightRuntime = "torch-distributed-preflight"
 
-// withPreflight returns preflightRuntime with the test trainer instead of PyTorch, and the given environment variables.
+// withPreflight returns the spec of preflightRuntime with the fake trainer instead of PyTorch, and sets the given
+// environment variables on the preflight container.
 func withPreflight(variables ...string) trainer.TrainingRuntimeSpec {
 	return withPreflightEnv(withFakeTrainer(preflightRuntime), variables...)
 }
 
-// withPreflightEnv adds NAME=VALUE pairs to the preflight container. Every rank writes its full report to /shared.
+// withPreflightEnv adds environment variables (NAME=VALUE) to the preflight container. Every rank writes its full report to /shared.
 func withPreflightEnv(spec trainer.TrainingRuntimeSpec, variables ...string) trainer.TrainingRuntimeSpec {
 	check := &firstPod(&spec).InitContainers[1]
 	for _, variable := range append(variables, "PREFLIGHT_REPORT_FILE=/shared/report-$(INDEX)") {
@@ -163,8 +164,8 @@ func (s *scenario) preflightLog(rank int) string {
 	return log
 }
 
-// expectStop waits until a check fails the TrainJob with exit code 30, after the given number of restarts
-// and before any rank has started training.
+// expectStop waits until the TrainJob fails because a preflight check exited with code 30. It verifies the number of
+// restarts and that no rank has started training.
 func expectStop(reason string, restarts int32) func(*scenario) {
 	return func(s *scenario) {
 		s.t.Helper()
@@ -172,7 +173,7 @@ func expectStop(reason string, restarts int32) func(*scenario) {
 		job := s.waitForFailure(reason)
 		s.t.Log(job.Status.Message)
 		if job.Status.Restarts != restarts || job.Status.Preflight.Reschedules != restarts {
-			s.t.Errorf("got %d restarts and %d reschedules, want %d", job.Status.Restarts, job.Status.Preflight.Reschedules, restarts)
+			s.t.Errorf("got %d restarts and %d reschedules, want %d of each", job.Status.Restarts, job.Status.Preflight.Reschedules, restarts)
 		}
 		s.waitForEvent(reason, "exit code 30, Stop")
 		expectNoRunningPods(s)
@@ -212,8 +213,8 @@ func TestPreflightPass(t *testing.T) {
 		then("all four ranks started training", func(s *scenario) { s.checkStartedRanks("0", "1", "2", "3") })
 }
 
-// fakeNvidiaSMI reports eight GPUs and driver version 535. After the trainer injects its fault, the script reports
-// a lost GPU on the node specified in /shared/bad-node.
+// fakeNvidiaSMI reports eight GPUs and driver version 535. After the trainer injects its fault, the script reports a
+// "GPU is lost" error on the node specified in /shared/bad-node.
 const fakeNvidiaSMI = `#!/bin/sh
 if [ -e /shared/fault-injected ] && [ "$PREFLIGHT_NODE" = "$(cat /shared/bad-node)" ]; then
   echo "Unable to determine the device handle for GPU0000:01:00.0: GPU is lost.  Reboot the system to recover this GPU"
@@ -306,7 +307,7 @@ func expectOneReschedule(s *scenario, reason string) {
 func TestPreflightWithPyTorch(t *testing.T) {
 	skipIfShort(t)
 	if os.Getenv(testbed.FrameworksEnv) == "" {
-		t.Skip("the frameworks are not installed: put micromamba, mamba or conda on PATH and run make e2e")
+		t.Skip("the ML frameworks are not installed: put micromamba, mamba or conda on PATH and run make e2e")
 	}
 	const slowImports = "PREFLIGHT_TIMEOUT=10m" // Importing PyTorch can take minutes on a loaded machine.
 	for _, example := range []string{preflightRuntime, "torch-elastic-preflight"} {

@@ -70,7 +70,7 @@ func skipUnlessRecovery(t *testing.T) {
 	t.Helper()
 	skipIfShort(t)
 	if os.Getenv(testbed.FrameworksEnv) == "" {
-		t.Skip("the frameworks are not installed: put micromamba, mamba or conda on PATH and run make e2e")
+		t.Skip("the ML frameworks are not installed: put micromamba, mamba or conda on PATH and run make e2e")
 	}
 }
 
@@ -90,8 +90,8 @@ func testException(t *testing.T) {
 	r.waitForEvent("Restarted", "rank 1", exceptionLine)
 }
 
-// Without @record, torchrun logs its own traceback and error report after the exception. Their length depends on
-// where PyTorch is installed, so this test runs torchrun from /usr/local, as the runtime's image does.
+// Without @record, torchrun logs its own traceback and error report after the exception. The length of that output
+// depends on where PyTorch is installed, so this test runs torchrun from /usr/local, as the runtime's image does.
 func testExceptionWithoutRecord(t *testing.T) {
 	r := newRecovery(t, "torch-distributed", withMaxRestarts(0))
 	r.edit("@record", "")
@@ -151,7 +151,8 @@ func testStoppedElasticRank(t *testing.T) {
 	r.expectRecoveryFromStoppedRank()
 }
 
-// expectRecoveryFromStoppedRank stops rank 1. Its pod stays ready, so the hang is detected only from missing progress reports.
+// expectRecoveryFromStoppedRank sends SIGSTOP to rank 1 and checks that the TrainJob recovers. The rank's pod stays
+// ready, so the hang is detected only from missing progress reports.
 func (r *recovery) expectRecoveryFromStoppedRank() {
 	r.t.Helper()
 	r.waitFor("a progress report", func() bool { return r.getJob().Status.LastProgressTime != nil })
@@ -374,8 +375,8 @@ func (r *recovery) evict(pods ...corev1.Pod) {
 	}
 }
 
-// disconnectNode disconnects the non-leader node until the test ends, and returns the training pod on it.
-// This simulates a power failure. Killing the node's processes is not equivalent, because it closes their connections.
+// disconnectNode disconnects the node that is not running the leader until the test ends, and returns the training pod on that
+// node. This simulates a power failure. Killing the node's processes is not equivalent, because it closes their connections.
 func (r *recovery) disconnectNode() *corev1.Pod {
 	r.t.Helper()
 	expectPodsOnBothNodes(r.scenario)
@@ -400,7 +401,8 @@ func (r *recovery) waitForStatus(what string, done func(*trainer.TrainJobStatus)
 	var status *trainer.TrainJobStatus
 	harness.Eventually(r.t, recoveryTimeout-time.Since(r.injected), func() string {
 		if status = &r.getJob().Status; !done(status) {
-			return fmt.Sprintf("waiting for %s: the TrainJob is %s (%s), and its last failure is %+v", what, status.State, status.Message, status.LastFailure)
+			return fmt.Sprintf("failed waiting for %s: TrainJob state is %s (%s), last failure is %+v",
+				what, status.State, status.Message, status.LastFailure)
 		}
 		return ""
 	})
@@ -419,7 +421,7 @@ func (r *recovery) waitForEndOfAttempt() *trainer.TrainJobStatus {
 }
 
 // expectRecovery checks that the TrainJob restarts once, with an event that contains the given strings,
-// and trains from its checkpoint to the required accuracy.
+// and that it resumes from its checkpoint and reaches the required accuracy.
 func (r *recovery) expectRecovery(texts ...string) {
 	r.t.Helper()
 	r.waitForEndOfAttempt()

@@ -93,9 +93,9 @@ func mustParseRuntime(text string) trainer.TrainingRuntimeSpec {
 	return spec
 }
 
-// withFakeTrainer returns a default runtime with two training nodes that runs the fake trainer in ./trainer instead of
-// the ML framework. The fake trainer starts in milliseconds, which is useful for testing timeouts and failures.
-// TrainJobs set only args, so they rely on the image's entrypoint.
+// withFakeTrainer returns the named default runtime, modified to use two training nodes and to run the fake trainer in
+// ./trainer instead of the ML framework. The fake trainer starts in milliseconds, which is useful for testing timeouts
+// and failures. TrainJobs set only args, so they rely on the image's entrypoint.
 func withFakeTrainer(name string) trainer.TrainingRuntimeSpec {
 	spec := testbed.Runtime(name)
 	spec.MLPolicy.NumNodes = ptr.To[int32](2)
@@ -141,9 +141,9 @@ func (s *scenario) waitForState(want trainer.TrainJobState, within time.Duration
 			return ""
 		}
 		if got == trainer.TrainJobComplete || got == trainer.TrainJobFailed {
-			s.t.Fatalf("the TrainJob is %s, want %s", got, want)
+			s.t.Fatalf("got TrainJob state %q, want %q", got, want)
 		}
-		return fmt.Sprintf("the TrainJob is %q, want %s", got, want)
+		return fmt.Sprintf("got TrainJob state %q, want %q", got, want)
 	})
 	return job
 }
@@ -190,7 +190,7 @@ func (s *scenario) pod(index int) *corev1.Pod {
 		return pod.Annotations[batchv1.JobCompletionIndexAnnotation] != strconv.Itoa(index)
 	})
 	if len(pods) == 0 {
-		s.t.Fatalf("found no pod with index %d", index)
+		s.t.Fatalf("no pod found with completion index %d", index)
 	}
 	return ptr.To(slices.MaxFunc(pods, func(a, b corev1.Pod) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) }))
 }

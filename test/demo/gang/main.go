@@ -1,7 +1,7 @@
 // Command gang demonstrates gang scheduling with kube-scheduler on a temporary control plane. Two TrainJobs with
-// three pods each compete for a cluster with capacity for four pods. One TrainJob runs while the other stays
-// Pending with the reason reported by the scheduler, and then the second TrainJob runs. The command exits with
-// status 0 only if the TrainJobs run in this sequence.
+// three pods each compete for a cluster with capacity for four pods. One TrainJob runs while the other stays Pending
+// with the reason reported by the scheduler. The second TrainJob runs after the first one finishes. The command exits
+// with status 0 only if the TrainJobs run in this sequence.
 package main
 
 import (

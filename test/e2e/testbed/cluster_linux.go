@@ -77,8 +77,8 @@ func Build(ctx context.Context, images []Image) error {
 	return nil
 }
 
-// build writes the image's archive. An image with a RootFS is built only once, because the RootFS directory name changes
-// whenever its content does.
+// build writes the image's archive. An image with a RootFS is rebuilt only if the RootFS path has changed, which
+// happens whenever its content changes.
 func (i Image) build(ctx context.Context, builder string) error {
 	stamp := i.archive() + ".root"
 	if built, err := os.ReadFile(stamp); i.RootFS != "" && err == nil && string(built) == i.RootFS {
