@@ -39,7 +39,7 @@ func TestInstall(t *testing.T) {
 	harness.Eventually(t, harness.Timeout, func() string {
 		_, err := c.Get(ctx, "/readyz")
 		if err == nil {
-			t.Fatal("controller is ready without CRDs and RBAC rules")
+			t.Fatal("expected the controller not to be ready before its CRDs and RBAC rules exist")
 		}
 		if !strings.Contains(err.Error(), "trainjobs") {
 			return "/readyz does not mention the missing resource: " + err.Error()
@@ -214,7 +214,7 @@ func TestKustomizeBuild(t *testing.T) {
 	}
 }
 
-// Setting the kustomization's namespace moves all objects and all references to the namespace. The
+// Setting the kustomization's namespace must update the namespace of every object and every namespace reference. The
 // cert-manager overlay also needs the transformer described in docs/admin/deployment.md.
 func TestCustomNamespace(t *testing.T) {
 	for name, c := range map[string]struct{ base, extraResource, transformer string }{

@@ -78,8 +78,8 @@ func startLocalController(t *testing.T) {
 
 var inlineCommand = regexp.MustCompile("`(kubectl(?: [^ `]+){3,})`")
 
-// runInlineCommands runs the kubectl commands quoted in the prose and tables of the docs, against an
-// installation with one TrainJob. Destructive commands are dry runs.
+// runInlineCommands runs the kubectl commands that appear as inline code in the docs against a cluster with
+// one TrainJob. Destructive commands run in dry-run mode.
 func runInlineCommands(t *testing.T, job string) {
 	installCertManagerCRDs(t)
 	if err := env.ServeLogs(t.Context(), func(string, string) string { return "a line\n" }); err != nil {

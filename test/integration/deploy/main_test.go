@@ -1,6 +1,6 @@
-// Package deploy tests the installation manifests: artifacts/deploy is complete, the API server accepts it,
-// and it grants the controller exactly the permissions it needs. Pods are simulated. The controller runs as
-// a local process with the Deployment's ServiceAccount and arguments.
+// Package deploy verifies that the manifests in artifacts/deploy are complete, are accepted by the API
+// server, and grant the controller exactly the permissions it needs. Pods are simulated. The controller runs
+// as a local process with the Deployment's ServiceAccount and arguments.
 package deploy
 
 import (

@@ -33,7 +33,7 @@ func newUser(t *testing.T, name, role string) user {
 	namespace := env.Namespace(t)
 	env.Kubectl(t, "create", "rolebinding", name, "--clusterrole="+role, "--user="+name, "--namespace", namespace)
 	config := rest.CopyConfig(env.Cluster.RESTConfig())
-	// Every authenticated user is in this group.
+	// Every authenticated user is in the system:authenticated group.
 	config.Impersonate = rest.ImpersonationConfig{UserName: name, Groups: []string{"system:authenticated"}}
 	trainerClient, err := versioned.NewForConfig(config)
 	if err != nil {
@@ -146,7 +146,7 @@ func TestSDKVersionConfigMap(t *testing.T) {
 	installCRDsAndRoles(t)
 	u := newUser(t, "curious", "view")
 	if all := objectNames(t, writeOverlay(t, "sdk-version")); !slices.Contains(all, "ConfigMap/kubeflow-trainer-public") {
-		t.Errorf("the component does not add the ConfigMap, got %v", all)
+		t.Errorf("got objects %v, want them to include the kubeflow-trainer-public ConfigMap", all)
 	}
 	for _, file := range []string{"namespace.yaml", "public.yaml"} {
 		env.Kubectl(t, "apply", "-f", artifactPath("deploy", "components", "sdk-version", file))

@@ -29,8 +29,8 @@ const metricName = "waiting-tokens"
 
 var apiServices = schema.GroupVersionResource{Group: "apiregistration.k8s.io", Version: "v1", Resource: "apiservices"}
 
-// serveExternalMetric registers an external metrics API with one metric, like a monitoring adapter, and
-// returns the metric's value for the test to set.
+// serveExternalMetric registers an external metrics API with one metric, simulating a metrics adapter. The
+// test sets the metric through the returned value.
 func serveExternalMetric(t *testing.T, ns string) *atomic.Int64 {
 	t.Helper()
 	const groupVersion = "external.metrics.k8s.io/v1beta1"
@@ -80,7 +80,7 @@ func serveExternalMetric(t *testing.T, ns string) *atomic.Int64 {
 	return value
 }
 
-// A HorizontalPodAutoscaler scales an elastic TrainJob up and down, within the TrainJob's node limits.
+// A HorizontalPodAutoscaler scales an elastic TrainJob up and down, between minNodes and maxNodes.
 func TestHorizontalPodAutoscaler(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(4)...)

@@ -242,7 +242,7 @@ func TestScalingBeyondCapacity(t *testing.T) {
 }
 
 // Kueue reserves quota at admission, so a new node count takes effect only on readmission. The test
-// simulates Kueue with its queue label and spec.suspend.
+// simulates Kueue by setting the queue label and spec.suspend.
 func TestDeferredScaling(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(4)...)

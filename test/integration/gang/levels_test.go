@@ -16,7 +16,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// withServer adds a replicated job with two pods that each require an entire node.
+// withServer adds a "server" replicated job with two pods that each require an entire node.
 func withServer(spec trainer.TrainingRuntimeSpec) trainer.TrainingRuntimeSpec {
 	server := builders.ReplicatedJob("server", "", "server")
 	server.Template.Spec.Parallelism, server.Template.Spec.Completions = new(int32(2)), new(int32(2))

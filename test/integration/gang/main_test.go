@@ -80,7 +80,7 @@ func createNamespaceWithNodes(t *testing.T, labels ...map[string]string) string 
 func emptyNodeLabels(n int) []map[string]string { return make([]map[string]string, n) }
 
 // gangRuntime returns a runtime with spec.scheduling set to the given YAML. Each training pod requires an entire
-// dedicated node and runs until it is released.
+// dedicated node and runs until the test removes its hold annotation.
 func gangRuntime(ns string, spec trainer.TrainingRuntimeSpec, nodes int32, scheduling string) trainer.TrainingRuntimeSpec {
 	spec = harness.WithHeldPods(spec)
 	spec.MLPolicy.NumNodes = &nodes

@@ -16,7 +16,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// setHold sets the phase in which a simulated pod is held. The JSON value null releases the pod.
+// setHold sets the annotation that keeps a simulated pod in the given phase. Pass the JSON value null to remove the annotation.
 func setHold(t *testing.T, pod *corev1.Pod, phase string) {
 	t.Helper()
 	patch := fmt.Appendf(nil, `{"metadata":{"annotations":{%q:%s}}}`, cluster.HoldAnnotation, phase)
@@ -25,7 +25,7 @@ func setHold(t *testing.T, pod *corev1.Pod, phase string) {
 	}
 }
 
-// setUpGangWithSucceededRank starts a two-pod gang, lets rank 0 exit, and returns the pod of rank 1.
+// setUpGangWithSucceededRank starts a two-pod gang, lets rank 0 exit, and returns the rank 1 pod.
 func setUpGangWithSucceededRank(t *testing.T) corev1.Pod {
 	t.Helper()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(2)...)

@@ -20,7 +20,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// rounds returns how many times two TrainJobs compete for nodes. GANG_ROUNDS overrides the default.
+// rounds returns the number of iterations for TestCompetingGangs. The GANG_ROUNDS environment variable overrides the default.
 func rounds(t *testing.T) int {
 	t.Helper()
 	text := os.Getenv("GANG_ROUNDS")
@@ -286,7 +286,7 @@ func TestGangWithInitializers(t *testing.T) {
 	for _, pod := range env.PodsOf(t, ns, "a", "") {
 		member := pod.Spec.SchedulingGroup != nil
 		if rjob := pod.Labels[jobset.ReplicatedJobNameKey]; member != (rjob == "node") {
-			t.Errorf("pod %s of replicated job %s has schedulingGroup set = %t, want %t", pod.Name, rjob, member, !member)
+			t.Errorf("pod %s of replicated job %s: got schedulingGroup present=%t, want %t", pod.Name, rjob, member, !member)
 		}
 	}
 	_, group := gangObjects(t, job)

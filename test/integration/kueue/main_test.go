@@ -1,4 +1,4 @@
-// Package kueue tests TrainJobs with the real Kueue on simulated nodes. It checks that Kueue's admission
+// Package kueue tests TrainJobs with a real Kueue controller on simulated nodes. It checks that Kueue's admission
 // decisions are applied to the pods and that TrainJobs still behave correctly after Kueue updates them.
 package kueue
 

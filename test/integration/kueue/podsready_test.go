@@ -137,7 +137,7 @@ func testSingleNodeMPI(t *testing.T) {
 	admitted := waitForWorkload(t, namespace, "a", "PodsReady")
 	harness.Consistently(t, harness.ShortOrLong(podsReadyTimeout+3*time.Second, 2*podsReadyTimeout), func() string {
 		w := getWorkload(t, namespace, "a")
-		// A slow start can cause an eviction before the pods are ready.
+		// A slow startup can cause an eviction before the pods are ready, so count only later evictions.
 		if len(w.evictionReasons()) > len(admitted.evictionReasons()) || w.UID != admitted.UID || !w.isConditionTrue("PodsReady") {
 			return fmt.Sprintf("the Workload was evicted or replaced, or PodsReady is no longer True: %+v", w.Status.Conditions)
 		}

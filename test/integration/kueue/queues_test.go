@@ -45,7 +45,7 @@ func withCPU(spec trainer.TrainingRuntimeSpec, quantity string) trainer.Training
 	return spec
 }
 
-// submit creates a queued TrainJob that uses the namespace's runtime.
+// submit creates a Kueue-managed TrainJob that uses the namespace's runtime.
 func submit(t *testing.T, namespace, name string, opts ...builders.TrainJobOption) {
 	t.Helper()
 	env.SubmitQueued(t, namespace, name, opts...)
@@ -100,7 +100,7 @@ func (w *workload) isConditionTrue(condition string) bool {
 	return w != nil && meta.IsStatusConditionTrue(w.Status.Conditions, condition)
 }
 
-// evictionReasons returns the reasons for which Kueue has evicted the Workload.
+// evictionReasons returns the reasons for the Workload's past evictions.
 func (w *workload) evictionReasons() []string {
 	var reasons []string
 	if w != nil && w.Status.SchedulingStats != nil {

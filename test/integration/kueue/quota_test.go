@@ -167,8 +167,7 @@ func TestTorchtuneAdmission(t *testing.T) {
 	}
 }
 
-// Kueue computes pod sets from the live runtime, while the controller uses the snapshot. See docs/admin/kueue.md
-// for the consequences.
+// Kueue computes pod sets from the live runtime, while the controller uses the snapshot. See docs/admin/kueue.md for details.
 func TestReadmissionOnRuntimeEdit(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)

@@ -27,7 +27,7 @@ const (
 	noStatusJob   = "no-status"
 )
 
-// fixture is a namespace with objects created by an older controller.
+// fixture holds a test namespace with objects created by an older controller.
 type fixture struct {
 	env       *harness.Env
 	namespace string
@@ -128,7 +128,7 @@ func (f fixture) expectJobSetAndPodsUnchanged(t *testing.T, job string) {
 		}
 	}
 	if diff := cmp.Diff(f.pods[job], uids(pods(t, f.namespace, job))); diff != "" {
-		t.Errorf("pods of %s (-before +after):\n%s", job, diff)
+		t.Errorf("the pods of %s changed (-before +after):\n%s", job, diff)
 	}
 	if got := env.JobSetOf(t, f.namespace, job).UID; got != f.uids["JobSet "+job] {
 		t.Errorf("the JobSet of %s was recreated", job)
@@ -157,7 +157,7 @@ func (f fixture) resumeWithNodeSelector(t *testing.T, job string, n int) {
 	env.PatchTrainJob(t, f.namespace, job, patch)
 	for _, pod := range waitForPods(t, f.namespace, job, n) {
 		if diff := cmp.Diff(map[string]string{selectorLabel: "yes"}, pod.Spec.NodeSelector); diff != "" {
-			t.Errorf("node selector of pod %s (-want +got):\n%s", pod.Name, diff)
+			t.Errorf("unexpected node selector for pod %s (-want +got):\n%s", pod.Name, diff)
 		}
 	}
 	env.WaitForState(t, f.namespace, job, trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
@@ -270,7 +270,7 @@ func (f fixture) expectMounted(t *testing.T, pod corev1.Pod) {
 }
 
 // expectAdoptionWithoutErrors checks that there are no warning events and that a restarted controller makes no writes. It also
-// checks that no request failed, except for objects that already exist or are already deleted.
+// checks that no write failed, except with a conflict or because the object was already deleted.
 func (f fixture) expectAdoptionWithoutErrors(t *testing.T) {
 	t.Helper()
 	for _, e := range env.Writes(t, f.since, f.namespace) {
@@ -329,8 +329,8 @@ func TestAdoptFinishedTrainJobs(t *testing.T) {
 	}
 	since := env.AuditPosition(t)
 	f.env.WithController(t)
-	// The test recreated the first TrainJob's JobSet, so the JobSet runs and completes again. The controller must ignore its
-	// status updates.
+	// The test recreated the first TrainJob's JobSet, so the JobSet runs and completes again. The controller
+	// must ignore the JobSet's status updates.
 	harness.Eventually(t, 2*harness.Timeout, func() string {
 		if js := env.JobSetOf(t, namespace, trainerv23.Finished); js.Status.TerminalState == "" {
 			return "the JobSet has not completed"
@@ -349,7 +349,7 @@ func TestAdoptFinishedTrainJobs(t *testing.T) {
 	})
 	for name, job := range before {
 		if diff := cmp.Diff(job.Status, env.TrainJob(t, namespace, name).Status); diff != "" {
-			t.Errorf("status of %s (-before +after):\n%s", name, diff)
+			t.Errorf("the status of %s changed (-before +after):\n%s", name, diff)
 		}
 	}
 }
@@ -390,7 +390,7 @@ func TestLeftoverJobSetCleanup(t *testing.T) {
 		return ""
 	})
 	if diff := cmp.Diff(before.Status, env.TrainJob(t, namespace, trainerv23.Finished).Status); diff != "" {
-		t.Errorf("status (-before +after):\n%s", diff)
+		t.Errorf("the status changed (-before +after):\n%s", diff)
 	}
 }
 

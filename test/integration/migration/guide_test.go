@@ -159,7 +159,7 @@ func downgradeCRDs(t *testing.T) {
 	})
 }
 
-// dropRules removes the validation rules that refer to any of the fields.
+// dropRules removes the validation rules that refer to any of the given fields.
 func dropRules(schema map[string]any, fields []string) {
 	rules, _ := schema["x-kubernetes-validations"].([]any)
 	rules = slices.DeleteFunc(rules, func(rule any) bool {
@@ -270,7 +270,7 @@ func TestMigrationGuide(t *testing.T) {
 		"6. Verify the migration": func(output string) {
 			expectInOutput(t, output, "running-runtime-snapshot", "queued-runtime-snapshot", "Suspended")
 			if diff := cmp.Diff(before.Status, env.TrainJob(t, f.namespace, trainerv23.Finished).Status); diff != "" {
-				t.Errorf("status of the finished TrainJob (-before +after):\n%s", diff)
+				t.Errorf("the status of the finished TrainJob changed (-before +after):\n%s", diff)
 			}
 			f.protectSnapshots(t)
 			f.runAndSuspend(t, "ours")
@@ -344,7 +344,7 @@ func (f fixture) expectDeletable(t *testing.T, name string) {
 	}
 	others := slices.DeleteFunc(slices.Clone(runtimeFinalizers[name]), func(finalizer string) bool { return finalizer == resourceInUseFinalizer })
 	if diff := cmp.Diff(others, runtime.GetFinalizers()); diff != "" {
-		t.Errorf("finalizers of %s (-want +got):\n%s", name, diff)
+		t.Errorf("unexpected finalizers on %s (-want +got):\n%s", name, diff)
 	}
 	f.setFinalizers(t, name)
 	if err := f.runtimes(name).Delete(t.Context(), name, metav1.DeleteOptions{}); err != nil {
@@ -459,7 +459,7 @@ func (f fixture) runAndSuspend(t *testing.T, name string) {
 func (f fixture) expectRolledBack(t *testing.T) {
 	t.Helper()
 	if diff := cmp.Diff(f.pods[trainerv23.Running], uids(pods(t, f.namespace, trainerv23.Running))); diff != "" {
-		t.Errorf("pods (-before +after):\n%s", diff)
+		t.Errorf("the pods changed (-before +after):\n%s", diff)
 	}
 	now := f.currentUIDs(t)
 	for object, uid := range f.uids {

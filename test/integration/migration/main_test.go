@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 }
 
 // newFixture creates a namespace with the runtimes of the recorded Trainer v2.3 TrainJobs. It does not start
-// the namespace's controller.
+// a controller for the namespace.
 func newFixture(t *testing.T) fixture {
 	t.Helper()
 	scoped, namespace := env.Scoped(t)

@@ -40,8 +40,8 @@ var resources = map[string]schema.GroupVersionResource{
 	"TrainJob":  trainer.SchemeGroupVersion.WithResource("trainjobs"),
 }
 
-// createBackup creates a namespace with a TrainJob in each state. It returns the namespace and a kubectl export of
-// it.
+// createBackup creates a namespace with a TrainJob in each state. It returns the namespace and a backup of
+// its objects, exported with kubectl.
 func createBackup(t *testing.T) (namespace, backup string) {
 	t.Helper()
 	env.WithController(t)
@@ -251,7 +251,7 @@ func expectRestored(t *testing.T, from, namespace string) {
 			}
 		}
 		if diff := cmp.Diff(saved.Lifecycle, restored.Status.Lifecycle); diff != "" {
-			t.Errorf("status.lifecycle of TrainJob %s (-saved +restored):\n%s", job, diff)
+			t.Errorf("unexpected status.lifecycle for TrainJob %s (-saved +restored):\n%s", job, diff)
 		}
 	}
 	waitForPods(t, namespace, runningJob, 2)

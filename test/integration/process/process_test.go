@@ -24,7 +24,7 @@ import (
 )
 
 // electionFlags returns flags that enable leader election. It also deletes any existing Lease. All tests use the
-// same Lease because RBAC allows the ServiceAccount to update only that name.
+// same Lease because RBAC allows the ServiceAccount to update only the Lease with that name.
 func electionFlags(t *testing.T) []string {
 	t.Helper()
 	err := env.Core.CoordinationV1().Leases(harness.SystemNamespace).Delete(t.Context(), leaseName, metav1.DeleteOptions{})

@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 // serviceAccountName is the service account of the test pods.
 const serviceAccountName = "trainer"
 
-// fixture is a test namespace and a progress server.
+// fixture holds a test namespace and a progress server.
 type fixture struct {
 	namespace string
 	server    *httptest.Server

@@ -107,7 +107,7 @@ func TestCrashLoop(t *testing.T) {
 	})
 }
 
-// preflightRuntime is a default runtime with a podFailurePolicy.
+// preflightRuntime is the name of a default runtime that has a podFailurePolicy.
 const preflightRuntime = "torch-distributed-preflight"
 
 // A Job with a podFailurePolicy counts an evicted pod that exits with code 0 as succeeded.

@@ -125,7 +125,7 @@ func withProgressDeadline(d time.Duration) builders.TrainJobOption {
 	return func(job *trainer.TrainJob) { job.Spec.ProgressDeadlineSeconds = new(int32(d.Seconds())) }
 }
 
-// fixture is a TrainJob in its own namespace.
+// fixture holds the state for a test that runs one TrainJob in its own namespace.
 type fixture struct {
 	t         *testing.T
 	namespace string
@@ -141,7 +141,7 @@ func newFixture(t *testing.T, runtime *trainer.ClusterTrainingRuntime, opts ...b
 	return f
 }
 
-// waitFor waits until the status satisfies a condition, and returns it.
+// waitFor waits until the status satisfies the condition, and returns the status.
 func (f fixture) waitFor(description string, condition func(*trainer.TrainJobStatus) bool) *trainer.TrainJobStatus {
 	f.t.Helper()
 	var job *trainer.TrainJob
@@ -289,20 +289,20 @@ func (f fixture) patchPod(pod corev1.Pod, patch string) {
 	must(f.t, err)
 }
 
-// setHoldAnnotation sets a pod's cluster.HoldAnnotation. An empty value releases the pod.
+// setHoldAnnotation sets a pod's cluster.HoldAnnotation. An empty value lets the pod proceed.
 func (f fixture) setHoldAnnotation(pod corev1.Pod, value string) {
 	f.t.Helper()
 	f.patchPod(pod, fmt.Sprintf(`{"metadata":{"annotations":{%q:%q}}}`, cluster.HoldAnnotation, value))
 }
 
-// evict evicts a pod as a node drain does. The pod remains until it is released.
+// evict evicts a pod to simulate a node drain. The pod stays Terminating until its hold annotation is removed.
 func (f fixture) evict(pod corev1.Pod) {
 	f.t.Helper()
 	f.setHoldAnnotation(pod, cluster.HoldTerminating)
 	must(f.t, env.Core.CoreV1().Pods(f.namespace).EvictV1(f.t.Context(), &policyv1.Eviction{ObjectMeta: metav1.ObjectMeta{Name: pod.Name}}))
 }
 
-// setNotReady acts as the kubelet and marks a pod as not ready. If change is not nil, it is also applied to the status.
+// setNotReady simulates the kubelet marking a pod as not ready. If change is not nil, it is also applied to the status.
 func (f fixture) setNotReady(pod corev1.Pod, change func(*corev1.PodStatus)) {
 	f.t.Helper()
 	pods := env.Core.CoreV1().Pods(f.namespace)
@@ -327,7 +327,7 @@ func (f fixture) setNotReady(pod corev1.Pod, change func(*corev1.PodStatus)) {
 	}))
 }
 
-// terminatePod acts as the kubelet and terminates a pod.
+// terminatePod simulates the kubelet reporting that a pod has terminated.
 func (f fixture) terminatePod(pod corev1.Pod, code int32, reason, message string) {
 	f.t.Helper()
 	f.setNotReady(pod, func(status *corev1.PodStatus) {

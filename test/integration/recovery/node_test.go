@@ -67,7 +67,7 @@ func createDedicatedNode(t *testing.T, runtime *trainer.ClusterTrainingRuntime, 
 func stopKubelet(t *testing.T, node string) {
 	t.Helper()
 	// kwok ignores a node whose lease has another holder, but may still manage the node's pods, depending on the
-	// startup order of its controllers. Hold the pods explicitly.
+	// startup order of its controllers. Set the hold annotation so that the pods never finish terminating.
 	pods, err := env.Core.CoreV1().Pods("").List(t.Context(), metav1.ListOptions{FieldSelector: "spec.nodeName=" + node})
 	must(t, err)
 	for _, pod := range pods.Items {
@@ -89,13 +89,13 @@ func splitByNode(t *testing.T, pods []corev1.Pod, node string) (corev1.Pod, []co
 	return pods[i], slices.Concat(pods[:i], pods[i+1:])
 }
 
-// forceDelete removes a pod as an administrator would.
+// forceDelete simulates an administrator force deleting a pod.
 func (f fixture) forceDelete(pod corev1.Pod) {
 	f.t.Helper()
 	must(f.t, env.Core.CoreV1().Pods(f.namespace).Delete(f.t.Context(), pod.Name, *metav1.NewDeleteOptions(0)))
 }
 
-// None of these TrainJobs has a progress deadline.
+// The TrainJobs in this test do not have a progress deadline.
 func TestLostNode(t *testing.T) {
 	t.Parallel()
 	env.ProvisionVolumes(t)

@@ -43,7 +43,7 @@ func setUp(ctx context.Context) error {
 	return env.WaitForWebhooks(ctx)
 }
 
-// controllerFlags returns flags that serve the webhooks on the given address and the progress server on a free address.
+// controllerFlags returns flags that bind the webhook server to the given address and the progress server to a free port.
 func controllerFlags(webhook string) ([]string, error) {
 	address, err := harness.FreeAddress()
 	return append(harness.WebhookFlags(webhook),

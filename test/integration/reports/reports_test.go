@@ -22,7 +22,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// reportBody returns a request body in the format of the transformers callback: timestamps have
+// reportBody returns a request body in the format sent by the Hugging Face Transformers callback: timestamps have
 // microseconds, and metric values are strings.
 func reportBody(percent int) string {
 	return fmt.Sprintf(`{"trainerStatus": {"lastUpdatedTime": %q, "progressPercentage": %d, "estimatedRemainingSeconds": 7956, `+

@@ -150,7 +150,7 @@ func TestConcurrentRuntimeEdits(t *testing.T) {
 	n, took := stopEditing()
 	t.Logf("the runtime was edited %d times in %v", n, took)
 	if minEdits := harness.ShortOrLong[int64](5, 50); n < minEdits {
-		t.Errorf("inconclusive run: the runtime was edited %d times while %d TrainJobs were built, want at least %d", n, count, minEdits)
+		t.Errorf("inconclusive run: the runtime was edited %d times while %d TrainJobs were synced, want at least %d", n, count, minEdits)
 	}
 
 	images := map[string]bool{}

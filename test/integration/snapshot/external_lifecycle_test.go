@@ -23,7 +23,7 @@ func TestExternalRuntimeLifecycle(t *testing.T) {
 	job := env.Create(t, newJob(namespace, "a", "SlurmRuntime", builders.TTL(7)))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, harness.Timeout)
 
-	// The controller detects a runtime that is created later, although it does not watch the kind.
+	// The controller detects a runtime that is created after the TrainJob, even though it does not watch that kind.
 	created := createFromYAML(t, runtimes("slurmruntimes", namespace), slurmRuntime)
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, "BatchQueued", pollTimeout)
 	env.WaitForSnapshot(t, job)
@@ -63,7 +63,7 @@ func TestExternalRuntimeLifecycle(t *testing.T) {
 	expectDeletedAfter(t, writes, done, 7*time.Second)
 }
 
-// expectDeletedAfter checks that a TrainJob was deleted ttl after its last state transition.
+// expectDeletedAfter checks that a TrainJob was deleted once ttl had elapsed since its last state transition.
 func expectDeletedAfter(t *testing.T, writes []cluster.AuditEvent, job *trainer.TrainJob, ttl time.Duration) {
 	t.Helper()
 	finished := job.Status.LastTransitionTime.Time

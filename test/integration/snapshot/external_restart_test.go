@@ -55,7 +55,7 @@ func setUpExternalJobs(t *testing.T) (namespace string) {
 	return namespace
 }
 
-func TestExternalRuntimeRestartWrites(t *testing.T) {
+func TestExternalRuntimeNoWritesAfterRestart(t *testing.T) {
 	namespace := setUpExternalJobs(t)
 	env.Create(t, newJob(namespace, "waits", "SlurmRuntime", func(job *trainer.TrainJob) { job.Spec.RuntimeRef.Name = "missing" }))
 	env.WaitForState(t, namespace, "waits", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, harness.Timeout)
@@ -185,7 +185,7 @@ func TestMissingExternalRuntimeBackoff(t *testing.T) {
 }
 
 // expectBackoff checks for 10 seconds that the controller retries a request with exponential backoff.
-// With an initial delay of 100 ms, each TrainJob is tried at most seven times, plus once per watch event.
+// With an initial delay of 100 ms, each TrainJob is synced at most seven times, plus once per watch event.
 func expectBackoff(t *testing.T, jobs int, filter cluster.AuditFilter) {
 	t.Helper()
 	filter.UserAgentPrefix = harness.ControllerAgent

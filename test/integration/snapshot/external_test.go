@@ -114,7 +114,7 @@ func batchJob(t *testing.T, namespace, name string) *batchv1.Job {
 	return job
 }
 
-// setPodPhase acts as the kubelet. It waits until a TrainJob has the given number of pods and sets their
+// setPodPhase simulates the kubelet. It waits until a TrainJob has the given number of pods and sets their
 // phase.
 func setPodPhase(t *testing.T, namespace, name string, phase corev1.PodPhase, pods int) {
 	t.Helper()

@@ -42,7 +42,7 @@ func getPodGroup(t *testing.T, group, version, namespace, name string) *unstruct
 	return object
 }
 
-// A gang scheduler can be installed after the TrainJobs that need it.
+// A gang scheduler can be installed after the TrainJobs that need it have been created.
 func TestLateGangSchedulerInstall(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, gangRuntime(trainer.PodGroupPolicySource{Coscheduling: &trainer.CoschedulingPodGroupPolicySource{}}))
@@ -76,7 +76,7 @@ func TestLateGangSchedulerInstall(t *testing.T) {
 	}
 	for _, rjob := range env.JobSetOf(t, namespace, "a-0").Spec.ReplicatedJobs {
 		if member := rjob.Template.Spec.Template.Labels["scheduling.x-k8s.io/pod-group"] == "a-0"; member != (rjob.Name == "node") {
-			t.Errorf("pods of replicated job %s belong to the PodGroup: got %t, want %t", rjob.Name, member, !member)
+			t.Errorf("replicated job %s: got PodGroup membership=%t, want %t", rjob.Name, member, !member)
 		}
 	}
 
@@ -124,7 +124,7 @@ func TestVolcanoPodGroupOnResume(t *testing.T) {
 	}
 }
 
-// A cluster can have thousands of finished TrainJobs, so a restart must not send requests for them.
+// A cluster can have thousands of finished TrainJobs, so the controller must not send requests for them after a restart.
 func TestNoRequestsForFinishedTrainJobs(t *testing.T) {
 	for _, scheduler := range []string{"coscheduling", "volcano"} {
 		installCRD(t, scheduler+".yaml")
@@ -140,7 +140,7 @@ func TestNoRequestsForFinishedTrainJobs(t *testing.T) {
 		env.NewRuntime(t, namespace, spec)
 		env.WaitForJobSet(t, env.NewTrainJob(t, namespace, "complete", builders.TTL(3600)), false)
 		setJobSetStatus(t, namespace, "complete", markCompleted)
-		// Shorten the deadline once the JobSet exists, because a short deadline could expire before that.
+		// Start with a long deadline and shorten it later, so that it cannot expire before the JobSet is created.
 		env.NewTrainJob(t, namespace, "late", builders.Deadline(3600))
 		env.WaitForState(t, namespace, "late", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 		if _, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Patch(t.Context(), "late", types.MergePatchType,

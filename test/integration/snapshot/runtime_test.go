@@ -180,7 +180,7 @@ func TestRuntimeAndSnapshotDeletion(t *testing.T) {
 
 // Applying updated runtime patches requires the snapshot. The TrainJob is Pending until the snapshot can be
 // recreated.
-func TestPatchChangeWaitsForSnapshot(t *testing.T) {
+func TestRuntimePatchUpdateWaitsForSnapshot(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())

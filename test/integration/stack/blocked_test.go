@@ -120,8 +120,8 @@ func waitForBlocker(t *testing.T, namespace, name, kind string, wantParts ...str
 	harness.Eventually(t, time.Minute, func() string { return checkBlocker(env.TrainJob(t, namespace, name), kind, wantParts) })
 }
 
-// checkBlocker returns "" if a TrainJob's status has a blocker of the given kind and a message with all of
-// the given parts, and a description of the mismatch otherwise.
+// checkBlocker checks that status.blockedBy has the given kind and that the status message contains all of
+// wantParts. It returns a description of the mismatch, or "" if there is none.
 func checkBlocker(job *trainer.TrainJob, kind string, wantParts []string) string {
 	for _, part := range wantParts {
 		if !strings.Contains(job.Status.Message, part) {
