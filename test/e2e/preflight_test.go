@@ -173,7 +173,8 @@ func expectStop(reason string, restarts int32) func(*scenario) {
 		job := s.waitForFailure(reason)
 		s.t.Log(job.Status.Message)
 		if job.Status.Restarts != restarts || job.Status.Preflight.Reschedules != restarts {
-			s.t.Errorf("got %d restarts and %d reschedules, want %d of each", job.Status.Restarts, job.Status.Preflight.Reschedules, restarts)
+			s.t.Errorf("got %d restarts and %d reschedules, want %d of each",
+				job.Status.Restarts, job.Status.Preflight.Reschedules, restarts)
 		}
 		s.waitForEvent(reason, "exit code 30, Stop")
 		expectNoRunningPods(s)
