@@ -53,7 +53,7 @@ const (
 
 var podsResource = corev1.SchemeGroupVersion.WithResource("pods")
 
-// errUnavailable is the response to a request whose token was not reviewed.
+// errUnavailable is returned to the client when its token could not be verified.
 var errUnavailable = &apierrors.StatusError{ErrStatus: metav1.Status{
 	Status:  metav1.StatusFailure,
 	Code:    http.StatusServiceUnavailable,
@@ -68,9 +68,9 @@ type authenticator struct {
 	// cache maps a hash of the audience and the token to the UID of a TrainJob.
 	cache   *utilcache.LRUExpireCache
 	reviews *httpserver.ReviewLimiter
-	// podTokens tracks the pods that have recently presented a new token, by UID.
+	// podTokens is a rate limiter, keyed by pod UID, that detects pods that present new tokens too often.
 	podTokens *httpserver.RateLimiter
-	// newPods is a token bucket that detects a surge of requests from new pods.
+	// newPods is a rate limiter that detects a surge of requests from new pods.
 	newPods *rate.Limiter
 }
 
@@ -84,8 +84,8 @@ func newAuthenticator(cfg Config) *authenticator {
 	}
 }
 
-// authenticate returns the UID of the named TrainJob if the request's token is valid for it. The caller should send
-// a StatusError to the client unchanged. Any other error indicates an outage, during which valid reports may be lost.
+// authenticate returns the UID of the named TrainJob if the request's token is valid for it. If the error is a StatusError, the
+// caller should return it to the client unchanged. Any other error indicates an outage, during which valid reports may be lost.
 func (a *authenticator) authenticate(r *http.Request, namespace, name string) (types.UID, error) {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	token = strings.TrimSpace(token)

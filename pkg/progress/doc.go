@@ -17,7 +17,7 @@
 // namespace, because such a user can set any pod labels.
 //
 // Verifying a new token requires two API requests. The result is cached until the token expires.
-// TokenReviews are limited per client and globally. Requests with a cached token bypass these limits.
+// TokenReviews are throttled per client and globally. Requests with a cached token bypass these limits.
 //
 // # Writes
 //
@@ -29,7 +29,7 @@
 //
 // # Outages
 //
-// Each write also sets status.lastProgressTime, from which the progress deadline is measured. A
+// Each write also sets status.lastProgressTime, which resets the progress deadline. A
 // [Monitor] notifies the lifecycle controller when reports may have been lost, so that TrainJobs
 // are not considered stalled because of a server outage.
 package progress

@@ -165,7 +165,7 @@ func (f *fixture) recordPatch(action clienttesting.Action) (bool, runtime.Object
 	return false, nil, nil
 }
 
-// addJobPod creates the JobSet of a TrainJob and one of its pods, and returns the pod's token claims.
+// addJobPod creates a JobSet and one pod for the TrainJob, and returns the pod's token claims.
 func (f *fixture) addJobPod(job *trainer.TrainJob, pod string) claims {
 	f.Helper()
 	js := builders.JobSetOf(job)
@@ -176,7 +176,7 @@ func (f *fixture) addJobPod(job *trainer.TrainJob, pod string) claims {
 	return f.pod(job.Namespace, pod, map[string]string{jobset.JobSetNameKey: js.Name, jobset.JobSetUIDKey: string(js.UID)}, job.Name)
 }
 
-// pod creates a pod and returns the claims of its token for the named TrainJob.
+// pod creates a pod and returns the claims of a pod-bound token for the named TrainJob.
 func (f *fixture) pod(namespace, name string, labels map[string]string, job string) claims {
 	f.Helper()
 	pod := &metav1.PartialObjectMetadata{

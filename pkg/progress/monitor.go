@@ -22,11 +22,11 @@ const (
 	// unhealthyPeriod is how long a replica stays unhealthy after a report is lost or delayed. It spans
 	// several probe intervals, because each probe is routed to a random replica.
 	unhealthyPeriod = 15 * time.Second
-	// startupProbes is the number of failed probes at startup before an error is logged. The Service initially has no endpoints.
+	// startupProbes is how many probes may fail at startup before an error is logged, because the Service initially has no endpoints.
 	startupProbes = 10
 )
 
-// health reports whether this replica has recently failed to review a token or to write a report.
+// health tracks whether this replica has recently failed to review a token or to write a report.
 type health struct {
 	clock       clock.PassiveClock
 	lastFailure atomic.Pointer[time.Time]
@@ -54,7 +54,7 @@ type Monitor struct {
 	OnProbe func(success bool)
 
 	mu sync.Mutex
-	// first and last are the start and end times of the current run of successful probes.
+	// first and last are the start and end times of the current streak of successful probes.
 	// last is zero if the latest probe failed.
 	first, last time.Time
 	probes      int

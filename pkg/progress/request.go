@@ -31,13 +31,13 @@ const (
 	maxStoredMetrics = 64
 )
 
-// updateRequest is the body of a report and of a successful response.
+// updateRequest is the request body of a progress report. A successful response has the same format.
 type updateRequest struct {
 	TrainerStatus *trainer.TrainerStatus `json:"trainerStatus,omitempty"`
 }
 
 // decodeRequest reads and validates the report for the named TrainJob. It drops invalid and excess metrics
-// with a Warning header, so that the rest of the report is not lost.
+// and sets a Warning header, rather than rejecting the entire report.
 func decodeRequest(w http.ResponseWriter, r *http.Request, name string) (*updateRequest, error) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {

@@ -202,7 +202,7 @@ func TestUnknownPathsAndMethods(t *testing.T) {
 	})
 }
 
-func TestPerJobRateLimit(t *testing.T) {
+func TestPerTrainJobRateLimit(t *testing.T) {
 	job, other := builders.TrainJob("a", builders.UID("a-uid")), builders.TrainJob("b", builders.UID("b-uid"))
 	withFixture(t, func(t *testing.T, f *fixture) {
 		jobToken, otherToken := f.addJobPod(job, "a-0"), f.addJobPod(other, "b-0")

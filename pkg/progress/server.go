@@ -45,7 +45,7 @@ var trainJobsResource = trainer.Resource("trainjobs")
 // Config holds the dependencies of a Server.
 type Config struct {
 	TokenReviews authenticationclient.TokenReviewInterface
-	// Pods reads the metadata of the pod that a token is bound to.
+	// Pods is the metadata client used to get the pod that a token is bound to.
 	Pods    metadata.Interface
 	JobSets jobsetlisters.JobSetLister
 	Jobs    trainerinformers.TrainJobInformer

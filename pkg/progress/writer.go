@@ -33,8 +33,8 @@ const (
 	// maxBacklog is the number of queued reports that can be written within writeTimeout.
 	maxBacklog = 3000
 
-	// MaxWriteDelay bounds how late a report can be written. Within this duration after the scheduled write
-	// time, either the status is updated or the Monitor reports an outage.
+	// MaxWriteDelay is the maximum delay between a report's scheduled write time and the status update. If a
+	// write takes longer, the Monitor reports an outage.
 	MaxWriteDelay = writeTimeout + 5*time.Second
 )
 
@@ -58,7 +58,7 @@ type jobState struct {
 	uid types.UID
 	// pending is the report to write, or nil. The report must not be modified in place.
 	pending *report
-	// urgent causes pending to be written immediately. It is set once, for the first report of 100%.
+	// urgent is true if the pending report must be written immediately. It is set once, for the first report of 100%.
 	urgent      bool
 	reported100 bool
 	lastReport  time.Time
@@ -193,7 +193,7 @@ func (w *writer) sync(ctx context.Context, key cache.ObjectName) error {
 	if pending == nil {
 		return nil
 	}
-	// Include the UID as a precondition.
+	// Include the UID as a precondition, in case the TrainJob was recreated.
 	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"uid": state.uid}, "status": changes})
 	if err != nil {
 		return err
@@ -269,7 +269,7 @@ func (w *writer) nextReport(key cache.ObjectName) (*jobState, *report, map[strin
 	return state, state.pending, changes
 }
 
-// storedTime returns the timestamp of the report in the status. It ignores a timestamp in the
+// storedTime returns status.trainerStatus.lastUpdatedTime. It ignores a timestamp in the
 // future, which would otherwise block all reports.
 func storedTime(job *trainer.TrainJob, now time.Time) time.Time {
 	if status := job.Status.TrainerStatus; status != nil && !status.LastUpdatedTime.After(now) {
@@ -282,7 +282,7 @@ func isComplete(status *trainer.TrainerStatus) bool {
 	return status != nil && ptr.Deref(status.ProgressPercentage, 0) == 100
 }
 
-// isOutdated reports whether the TrainJob's status already has a later report, which another replica may have written.
+// isOutdated reports whether the TrainJob's status already has a newer report, which another replica may have written.
 // Timestamps have a resolution of one second, so a report of 100% takes precedence if the timestamps are equal.
 func isOutdated(status *trainer.TrainerStatus, job *trainer.TrainJob, now time.Time) bool {
 	stored := storedTime(job, now)

@@ -63,7 +63,7 @@ func TestWriteIntervalAt100Percent(t *testing.T) {
 	}, job)
 }
 
-func TestFlushOnJobFinish(t *testing.T) {
+func TestFlushWhenTrainJobFinishes(t *testing.T) {
 	job := builders.TrainJob("a")
 	withFixture(t, func(t *testing.T, f *fixture) {
 		c := f.addJobPod(job, "a-0")
@@ -273,7 +273,7 @@ func TestFlushAtShutdown(t *testing.T) {
 	}, job)
 }
 
-func TestExternallyManagedJob(t *testing.T) {
+func TestExternallyManagedTrainJob(t *testing.T) {
 	job := builders.TrainJob("a", builders.ManagedBy(trainer.ManagedByMultiKueue))
 	withFixture(t, func(t *testing.T, f *fixture) {
 		f.report(job, f.addJobPod(job, "a-0"), 1)
@@ -309,7 +309,7 @@ func TestJobStateCleanup(t *testing.T) {
 	}, all...)
 }
 
-func TestRequestsPerJob(t *testing.T) {
+func TestAPIRequestsPerTrainJob(t *testing.T) {
 	const count, minutes = 40, 1 // The fake watch holds 100 events, and each write causes two.
 	var all []*trainer.TrainJob
 	for i := range count {

@@ -94,7 +94,7 @@ func ClaimedGPUs(claim *resourcev1.ResourceClaimSpec, request string) int32 {
 }
 
 // forbidUncountedResources rejects the fields that would let a TrainJob exceed its Kueue quota. Kueue
-// computes the pods' requests with older TrainJob types, which lack these fields.
+// computes pod requests using an older version of the TrainJob API, which does not have these fields.
 func forbidUncountedResources(job *trainer.TrainJob) field.ErrorList {
 	if !trainjob.Queued(job) {
 		return nil

@@ -17,8 +17,8 @@ func elasticPolicy(policy *trainer.MLPolicy) *trainer.ElasticPolicy {
 	return policy.Torch.ElasticPolicy.DeepCopy()
 }
 
-// defaultElasticSuccessPolicy makes an elastic trainer Job complete when index 0 succeeds, unless the
-// runtime sets its own success policy. torchrun on index 0 exits only after all participating nodes
+// defaultElasticSuccessPolicy makes an elastic trainer Job complete when the pod with index 0 succeeds, unless the
+// runtime sets its own success policy. In that pod, torchrun exits only after all participating training nodes
 // have finished. Pods that start later cannot join the rendezvous, so they can never succeed.
 func defaultElasticSuccessPolicy(objects *Objects) {
 	if objects.Elastic == nil {

@@ -47,7 +47,7 @@ func PatchedFields(patch *trainer.RuntimePatch) map[string]any {
 	return fields
 }
 
-// mergeKeys maps each list that is merged by key to its merge key.
+// mergeKeys maps the name of a list field to its merge key.
 var mergeKeys = map[string]string{
 	"replicatedJobs": "name", "initContainers": "name", "containers": "name", "env": "name",
 	"volumes": "name", "volumeMounts": "mountPath", "imagePullSecrets": "name", "schedulingGates": "name",

@@ -15,7 +15,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// torchRuntime returns a minimal torch runtime with two nodes, one replicated job and one container.
+// torchRuntime returns a minimal torch runtime with two training nodes, one replicated job and one container.
 func torchRuntime(change ...func(*trainer.TrainingRuntimeSpec)) Runtime {
 	runtime := Runtime{Kind: trainer.ClusterTrainingRuntimeKind, Name: "torch", Spec: trainer.TrainingRuntimeSpec{
 		MLPolicy: &trainer.MLPolicy{
@@ -32,7 +32,7 @@ func torchRuntime(change ...func(*trainer.TrainingRuntimeSpec)) Runtime {
 	return runtime
 }
 
-// initRuntime returns torchRuntime with both initializers before the trainer job.
+// initRuntime returns a torchRuntime with dataset and model initializers that precede the trainer job.
 func initRuntime() Runtime {
 	return torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
 		training := spec.Template.Spec.ReplicatedJobs[0]

@@ -27,7 +27,7 @@ func labelMPILauncher(spec *jobset.JobSetSpec, policy *trainer.MLPolicy, labeled
 	return launcher
 }
 
-// mpiNodesFromTemplate derives the node count from an unlabeled MPI runtime's template, as Kubeflow Trainer
+// mpiNodesFromTemplate derives the node count from the template of an MPI runtime without a trainer label, as Kubeflow Trainer
 // and Kueue do. It returns nil unless the template specifies more than one worker.
 func mpiNodesFromTemplate(spec *jobset.JobSetSpec, policy *trainer.MPIMLPolicySource) *int32 {
 	workers := framework.FindReplicatedJob(spec, framework.MPIWorkers)

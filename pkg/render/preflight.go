@@ -67,7 +67,7 @@ func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *trainer.Tr
 	return nil
 }
 
-// preflightEnv returns the environment variables that pass the training container's configuration to the checks.
+// preflightEnv returns the environment variables that pass the training container's configuration to the preflight checks.
 func preflightEnv(job *trainer.TrainJob, pod *corev1.PodSpec, node *corev1.Container) []corev1.EnvVar {
 	// Run write checks only on data volumes. A hostPath volume may be a device or system directory.
 	writable := map[string]bool{}
@@ -77,7 +77,7 @@ func preflightEnv(job *trainer.TrainJob, pod *corev1.PodSpec, node *corev1.Conta
 	}
 	var mounts []string
 	for _, mount := range node.VolumeMounts {
-		// A volume that is not found comes from volumeClaimPolicies, which JobSet applies later.
+		// If the volume is not in the pod spec, JobSet adds it later from volumeClaimPolicies.
 		switch canWrite, found := writable[mount.Name]; {
 		case strings.ContainsAny(mount.MountPath, ",:$"):
 		case mount.ReadOnly || found && !canWrite:

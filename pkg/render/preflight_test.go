@@ -32,7 +32,7 @@ func TestPreflightLabel(t *testing.T) {
 		for _, rjob := range js.Spec.ReplicatedJobs {
 			want := checked && rjob.Name == first
 			if got := rjob.Template.Spec.Template.Labels[trainer.LabelPreflight] == "preflight"; got != want {
-				t.Errorf("%s: pod template of %s has the preflight label = %t, want %t", name, rjob.Name, got, want)
+				t.Errorf("%s: pod template of %s: got preflight label present=%t, want %t", name, rjob.Name, got, want)
 			}
 		}
 	}
@@ -101,7 +101,8 @@ func TestPreflightInherit(t *testing.T) {
 		t.Errorf("unexpected change to another init container (-want +got):\n%s", diff)
 	}
 
-	// Kueue ignores the annotation when it computes quota usage, so inheritance must not change the pod's effective resources.
+	// Kueue ignores the annotation when it computes quota usage, so inheriting the training container's
+	// resources must not change the pod's effective resources.
 	uninherited := pod.DeepCopy()
 	uninherited.InitContainers[1].Resources = install.Resources
 	for _, sum := range []func(*corev1.Pod, resourcehelper.PodResourcesOptions) corev1.ResourceList{resourcehelper.PodRequests, resourcehelper.PodLimits} {

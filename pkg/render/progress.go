@@ -12,8 +12,8 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// The environment variables and the volume that training code uses to reach the progress server. The names match
-// those used by Kubeflow Trainer.
+// Names of the environment variables and the volume that training code uses to reach the progress server.
+// They match the names used by Kubeflow Trainer.
 const (
 	EnvProgressURL   = "KUBEFLOW_TRAINER_SERVER_URL"
 	EnvProgressCA    = "KUBEFLOW_TRAINER_SERVER_CA_CERT"
@@ -70,7 +70,7 @@ func (o *Objects) EnableProgressReporting(job *trainer.TrainJob, server string) 
 // TrainJob.
 func CABundleConfigMapName(job string) string { return job + caConfigMapSuffix }
 
-// TrainJobForCABundleConfigMap is the inverse of CABundleConfigMapName. It reports false for any other name.
+// TrainJobForCABundleConfigMap is the inverse of CABundleConfigMapName. It returns false if name lacks the expected suffix.
 func TrainJobForCABundleConfigMap(name string) (string, bool) {
 	return strings.CutSuffix(name, caConfigMapSuffix)
 }

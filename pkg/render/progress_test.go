@@ -41,7 +41,7 @@ func deleteMatching[T any](list []T, drop func(T) bool) []T {
 	return rest
 }
 
-func TestProgressReportingUnrelatedFields(t *testing.T) {
+func TestProgressReportingPreservesUnrelatedFields(t *testing.T) {
 	for _, runtime := range []string{"plain", "torch", "mpi"} {
 		job, from := loadTestdata(t, runtime, "bare")
 		want, got := mustRender(t, job, from), mustRender(t, job, from)
@@ -144,6 +144,6 @@ func TestCABundleConfigMap(t *testing.T) {
 	job := builders.TrainJob("a")
 	cm := CABundleConfigMap(job, "PEM")
 	if name, found := TrainJobForCABundleConfigMap(cm.Name); !found || name != "a" || cm.OwnerReferences[0].UID != job.UID || cm.Data["ca.crt"] != "PEM" {
-		t.Errorf("got TrainJob name %q (found: %t) for unexpected ConfigMap %+v", name, found, cm)
+		t.Errorf("got TrainJob name %q (found: %t) and ConfigMap %+v, want a CA bundle owned by TrainJob a", name, found, cm)
 	}
 }

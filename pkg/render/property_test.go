@@ -376,7 +376,7 @@ func checkMPI(t *testing.T, seed uint64, objects *Objects, policy trainer.MPIMLP
 	}
 	found := slices.IndexFunc(objects.JobSet.Spec.ReplicatedJobs, func(j jobset.ReplicatedJob) bool { return j.Name == "node" })
 	if (workers > 0) != (found >= 0) {
-		t.Fatalf("seed %d: worker replicated job exists = %t, want %t", seed, found >= 0, workers > 0)
+		t.Fatalf("seed %d: got worker replicated job present=%t, want %t", seed, found >= 0, workers > 0)
 	}
 	if workers > 0 && podCount(&objects.JobSet.Spec.ReplicatedJobs[found]) != int64(workers) {
 		t.Fatalf("seed %d: expected %d worker pods", seed, workers)

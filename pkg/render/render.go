@@ -23,7 +23,7 @@ import (
 // replicatedJobsPath is the path of the replicated jobs in a runtime.
 var replicatedJobsPath = field.NewPath("spec", "template", "spec", "replicatedJobs")
 
-// Runtime is a decoded snapshot or a live runtime. Spec might not have the CRD defaults applied.
+// Runtime is a runtime read from a snapshot or from the cluster. Spec might not have the CRD defaults applied.
 type Runtime struct {
 	Kind, Name          string
 	Labels, Annotations map[string]string
@@ -103,8 +103,8 @@ func (o *Objects) YAML() ([]byte, error) {
 	return stream, nil
 }
 
-// Render builds the objects of a TrainJob. Any error is an *Error, and is permanent until the
-// runtime or the TrainJob changes.
+// Render builds the JobSet and supporting objects for a TrainJob. Errors are of type *Error, and retrying
+// does not help unless the runtime or the TrainJob changes.
 func Render(job *trainer.TrainJob, runtime Runtime) (*Objects, error) {
 	objects, errs := render(job, runtime.Name, &runtime.Spec)
 	if len(errs) > 0 {
@@ -117,7 +117,7 @@ func Render(job *trainer.TrainJob, runtime Runtime) (*Objects, error) {
 	return objects, nil
 }
 
-// render stops at the first stage that has errors, and returns all errors of that stage.
+// render implements Render. It stops at the first stage that fails, and returns all errors from that stage.
 func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.TrainingRuntimeSpec) (*Objects, field.ErrorList) {
 	if len(runtime.Template.Spec.ReplicatedJobs) == 0 {
 		return nil, field.ErrorList{field.Required(replicatedJobsPath, "must have at least one replicated job")}
@@ -193,7 +193,7 @@ func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.Training
 	return objects, errs
 }
 
-// newJobSet builds a JobSet from the runtime's template. It clears TTLs and deadlines, which would bypass those of the TrainJob.
+// newJobSet builds a JobSet from the runtime's template. It clears TTLs and deadlines, so that only the TrainJob's limits apply.
 func newJobSet(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec) *jobset.JobSet {
 	js := &jobset.JobSet{
 		TypeMeta:   metav1.TypeMeta{APIVersion: jobset.GroupVersion.String(), Kind: "JobSet"},

@@ -41,7 +41,7 @@ func TestJobSetMetadata(t *testing.T) {
 		t.Errorf("unexpected metadata (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff(metav1.TypeMeta{APIVersion: "jobset.x-k8s.io/v1alpha2", Kind: "JobSet"}, got.TypeMeta); diff != "" {
-		t.Errorf("unexpected type (-want +got):\n%s", diff)
+		t.Errorf("unexpected TypeMeta (-want +got):\n%s", diff)
 	}
 }
 

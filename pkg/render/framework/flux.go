@@ -128,7 +128,7 @@ func fluxTasks(in Input) (int64, *field.Path) {
 	return int64(ptr.Deref(in.Policy.Flux.NumProcPerNode, 1)), policyPath().Child("flux", "numProcPerNode")
 }
 
-// fluxScriptVars returns the shell variables that the scripts source. The values never contain quotes.
+// fluxScriptVars returns the shell variable definitions that are sourced by the Flux scripts. The values never contain quotes.
 func fluxScriptVars(in Input) string {
 	tasks, _ := fluxTasks(in)
 	gpus := nodeGPUs(in)

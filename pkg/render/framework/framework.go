@@ -40,7 +40,7 @@ type Input struct {
 
 // Output describes the changes that a framework makes to the JobSet, and the objects that it needs.
 type Output struct {
-	// Containers and Pods are applied in order.
+	// Containers and Pods list the changes to containers and pod templates. They are applied in order.
 	Containers []Addition
 	Pods       []PodAddition
 	// Removed lists the replicated jobs to omit, together with all references to them.
@@ -60,7 +60,7 @@ type Files struct {
 	Data map[string]string
 }
 
-// Keys describes a Secret whose random content is generated when it is created.
+// Keys describes a Secret whose data is randomly generated at creation time.
 type Keys struct {
 	Name string
 	// Alias, if set, is another name that volumes in the template can use for the Secret.

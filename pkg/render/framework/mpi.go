@@ -40,7 +40,7 @@ const (
 	mpiDefaultSSHDir  = "/root/.ssh"
 )
 
-// mpi represents an OpenMPI TrainJob: one launcher, which is the trainer job, and workers that run sshd.
+// mpi represents an Open MPI TrainJob, which consists of a launcher (the trainer job) and workers that run sshd.
 type mpi struct {
 	Input
 	// workers is the number of worker pods.

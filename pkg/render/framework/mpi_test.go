@@ -13,7 +13,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// mpiInput returns an Input with the launcher `eval`, the workers `node` and an empty MPI policy.
+// mpiInput returns an Input with an empty MPI policy. The `eval` replicated job is the launcher, and `node` runs the workers.
 func mpiInput(change ...func(*Input)) Input {
 	return input(append([]func(*Input){func(in *Input) {
 		in.UID = "1234567890"
@@ -125,7 +125,7 @@ func TestMPIReplicatedJobs(t *testing.T) {
 				t.Errorf("unexpected pods (-want +got):\n%s", diff)
 			}
 			if diff := cmp.Diff(tc.removed, out.Removed); diff != "" {
-				t.Errorf("unexpected removed (-want +got):\n%s", diff)
+				t.Errorf("unexpected removed replicated jobs (-want +got):\n%s", diff)
 			}
 			if out.Gang != tc.gang {
 				t.Errorf("Gang = %q, want %q", out.Gang, tc.gang)

@@ -171,8 +171,8 @@ func torchProcesses(in Input) string {
 	}
 }
 
-// torchTargets resolves envInjection. It skips the training container, which always receives the
-// environment variables, and containers that are listed twice.
+// torchTargets returns an Addition for each envInjection target. It skips duplicate targets and the training container, which always
+// receives the environment variables.
 func torchTargets(in Input) ([]Addition, field.ErrorList) {
 	injection := in.Policy.Torch.EnvInjection
 	if injection == nil {

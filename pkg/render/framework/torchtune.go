@@ -19,7 +19,7 @@ const (
 	tuneQLoRA = "qlora"
 )
 
-// Suffixes of torchtune's config names, by topology.
+// Suffixes that identify the topology in a torchtune config name.
 const (
 	singleDevice = "_single_device"
 	singleNode   = ""
@@ -182,7 +182,7 @@ func checkTuning(in Input, model string, selected tuning) field.ErrorList {
 	}
 }
 
-// nodesPath returns the field that sets the number of nodes.
+// nodesPath returns the path of the field that sets the number of training nodes.
 func nodesPath(in Input) *field.Path {
 	if in.Trainer != nil && in.Trainer.NumNodes != nil {
 		return field.NewPath("spec", "trainer", "numNodes")
@@ -190,7 +190,7 @@ func nodesPath(in Input) *field.Path {
 	return policyPath().Child("numNodes")
 }
 
-// devicesPerNode returns the field that sets the number of devices per node, and its value.
+// devicesPerNode returns the path and value of the field that sets the number of devices per node.
 func devicesPerNode(in Input) (*field.Path, string) {
 	trainerPath := field.NewPath("spec", "trainer")
 	if in.Trainer != nil && in.Trainer.NumProcPerNode != nil {

@@ -14,7 +14,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// torchtuneInput returns the Input of a single-node TrainJob that replaces the runtime's complete command with
+// torchtuneInput returns the Input of a single-node TrainJob that replaces the runtime's entire command with
 // `tune run`.
 func torchtuneInput(runtime string, change ...func(*Input)) Input {
 	return input(append([]func(*Input){func(in *Input) {

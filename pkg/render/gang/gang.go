@@ -27,7 +27,7 @@ type Input struct {
 	TrainerJob string
 	// GangJob, if set, is the replicated job to gang-schedule instead of TrainerJob.
 	GangJob string
-	// Surplus is the number of pods above minNodes in the primary replicated job (see gangJob) of an elastic TrainJob.
+	// Surplus is the number of pods in excess of minNodes in the primary replicated job (see gangJob) of an elastic TrainJob.
 	Surplus int64
 }
 
@@ -40,7 +40,7 @@ type scheduler struct {
 	kinds []schema.GroupVersionKind
 	// build returns the objects in creation order, and marks the JobSet's pods as members.
 	build func(in Input) ([]*unstructured.Unstructured, field.ErrorList)
-	// installHint contains installation instructions to report if the cluster does not serve the kinds.
+	// installHint holds the installation instructions shown to the user if the API server does not serve these kinds.
 	installHint string
 	// gates maps the feature-gated fields of a PodGroup to their feature gates.
 	gates map[string]string
@@ -70,7 +70,7 @@ func Kinds(runtime *trainer.TrainingRuntimeSpec) []schema.GroupVersionKind {
 	return kinds
 }
 
-// InstallHint returns installation instructions to report if the cluster does not serve the given kind.
+// InstallHint returns the installation instructions to show to the user if the API server does not serve the given kind.
 func InstallHint(kind schema.GroupVersionKind) string {
 	if s := schedulerForKind(kind); s != nil {
 		return s.installHint
@@ -131,7 +131,7 @@ func newObject(in Input, kind schema.GroupVersionKind, name string, spec map[str
 }
 
 // buildPodGroup builds the single PodGroup for a third-party scheduler. The PodGroup is named after the TrainJob,
-// and minMember and minResources are added to the given spec. join assigns a pod template to the PodGroup.
+// and minMember and minResources are added to the given spec. The join callback assigns a pod template to the PodGroup.
 func buildPodGroup(in Input, kind schema.GroupVersionKind, spec map[string]any, join func(*metav1.ObjectMeta)) []*unstructured.Unstructured {
 	members := gangMembers(in)
 	var size int64

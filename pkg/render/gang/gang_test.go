@@ -188,7 +188,7 @@ func TestGangMembers(t *testing.T) {
 	}
 }
 
-func TestBuildWithoutSingleScheduler(t *testing.T) {
+func TestBuildWithZeroOrMultipleSchedulers(t *testing.T) {
 	for name, policy := range map[string]*trainer.PodGroupPolicy{"none": nil, "empty": {}} {
 		t.Run(name, func(t *testing.T) {
 			if group, errs := Build(input(policy, job("node", 1))); len(group) > 0 || len(errs) > 0 {

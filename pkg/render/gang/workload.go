@@ -254,7 +254,7 @@ func toUnstructured(spec any) (map[string]any, field.ErrorList) {
 	return content, nil
 }
 
-// removeNullFields removes null fields, so that an object compares equal to its stored form.
+// removeNullFields removes null fields, so that an object compares equal to the one returned by the API server.
 func removeNullFields(value any) {
 	switch value := value.(type) {
 	case map[string]any:
