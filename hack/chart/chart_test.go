@@ -30,7 +30,7 @@ history: {enabled: true, logLines: 100, tlsSecretName: trainjob-history-tls}
 
 const allMonitoring = "monitoring: {serviceMonitor: {enabled: true}, prometheusRule: {enabled: true}, dashboard: {enabled: true}}\n"
 
-// overlayValues maps each overlay in artifacts/deploy/overlays to the equivalent values.
+// overlayValues maps each overlay in artifacts/deploy/overlays to the equivalent Helm values.
 var overlayValues = map[string]string{
 	"ha":           "",
 	"single":       "replicaCount: 1\naffinity: null\n",
@@ -38,7 +38,7 @@ var overlayValues = map[string]string{
 	"no-webhook":   "webhook: {enabled: false}\n",
 }
 
-// componentValues maps each component in artifacts/deploy/components to the equivalent values, except for the
+// componentValues maps each component in artifacts/deploy/components to the equivalent Helm values, except for the
 // components that the overlays are built from.
 var componentValues = map[string]string{
 	"force-delete-pods":        "forceDeletePods: {enabled: true}",

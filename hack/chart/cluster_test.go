@@ -120,7 +120,7 @@ func (c *cluster) deleteServices(t *testing.T, namespace string) {
 }
 
 // simulateReadiness simulates the controller during an initial installation: it marks the workloads as ready
-// once the API server serves the runtimes. It returns when the update succeeds or ctx is canceled.
+// once the ClusterTrainingRuntime API is available. It returns when the update succeeds or ctx is canceled.
 func (c *cluster) simulateReadiness(ctx context.Context) {
 	const available = `{"status":{"observedGeneration":1,"replicas":%d,"updatedReplicas":%[1]d,"readyReplicas":%[1]d,"availableReplicas":%[1]d,` +
 		`"conditions":[{"type":"Available","status":"True"},{"type":"Progressing","status":"True","reason":"NewReplicaSetAvailable"}]}}`
@@ -262,7 +262,7 @@ func TestHelmTemplate(t *testing.T) {
 		"registry.example.com/trainjob-controller:"+loadChart(t, chartDir).Metadata.AppVersion)
 	c.run(t, "kubectl get clustertrainingruntime torch-distributed")
 
-	// Only the chart's runtimes are exempt from the webhook, so they can be updated while the webhook is unavailable.
+	// The chart's runtimes bypass the webhook, so they can be updated while it is unavailable. Other runtimes cannot.
 	c.expectWebhookEnforced(t, customRuntime)
 	c.run(t, `kubectl patch clustertrainingruntime plain --type=merge -p {"spec":{"runPolicy":{"ttlSecondsAfterFinished":3600}}}`)
 }
@@ -312,7 +312,7 @@ func TestHelmMigrationFromTrainer(t *testing.T) {
 	if err := chartutil.SaveDir(trainer, c.workDir); err != nil {
 		t.Fatal(err)
 	}
-	// Trainer's controller does not run here, so create the objects before its webhooks are enforced.
+	// The Kubeflow Trainer controller does not run in this cluster, so create the objects before its webhooks are enforced.
 	c.run(t, "helm install kubeflow-trainer ./kubeflow-trainer --namespace kubeflow-system --create-namespace --set webhook.failurePolicy=Ignore")
 	c.run(t, "kubectl wait --for=condition=Established crd --all")
 	c.deleteServices(t, "kubeflow-system")
@@ -322,7 +322,7 @@ func TestHelmMigrationFromTrainer(t *testing.T) {
 	const getUIDs = "kubectl get trainjob/existing clustertrainingruntime/custom -o jsonpath={.items[*].metadata.uid}"
 	uids := c.run(t, getUIDs)
 
-	// While Trainer is installed, the chart must fail to install without modifying any resources.
+	// While Kubeflow Trainer is installed, installing the chart must fail and must not modify any resources.
 	install := findDocumentedCommand(t, "--create-namespace --take-ownership")
 	c.expectError(t, "", install, "Kubeflow Trainer is installed")
 	c.expectOutput(t, "kubectl get validatingwebhookconfiguration trainjob-controller --ignore-not-found", "")

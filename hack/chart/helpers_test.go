@@ -30,7 +30,7 @@ const (
 // objects holds Kubernetes objects keyed by "Kind namespace/name", or "Kind name" if they are cluster-scoped.
 type objects map[string]*unstructured.Unstructured
 
-// template renders a chart like helm template.
+// template holds the inputs for rendering a chart in the same way as "helm template".
 type template struct {
 	values    string       // YAML
 	namespace string       // defaults to defaultNamespace

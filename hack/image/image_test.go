@@ -152,7 +152,7 @@ func checkImage(t *testing.T, image v1.Image, platform, content string) {
 		t.Errorf("got binary %q, error %v; want %q", got, err, content)
 	}
 	if _, err := reader.Next(); !errors.Is(err, io.EOF) {
-		t.Errorf("got error %v after the binary, want EOF", err)
+		t.Errorf("Next() = %v, want EOF because the layer should contain only the binary", err)
 	}
 }
 

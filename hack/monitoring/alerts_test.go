@@ -267,7 +267,7 @@ func TestAlerts(t *testing.T) {
 			for series, summary := range all {
 				summaries, minutes := evaluateAlert(t, rule, series)
 				if minutes == 60 && rule.For > 0 {
-					t.Error("alert fired immediately, despite its `for` duration")
+					t.Error("alert fired immediately, want it to be pending for its `for` duration")
 				}
 				if diff := cmp.Diff([]string{summary}, summaries); diff != "" {
 					t.Errorf("unexpected summaries for %s (-want +got):\n%s", series, diff)

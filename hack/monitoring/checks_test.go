@@ -211,7 +211,8 @@ func TestServiceMonitorTarget(t *testing.T) {
 	if monitor.Namespace != service.Metadata.Namespace {
 		t.Errorf("ServiceMonitor is in namespace %s, but the Service is in %s", monitor.Namespace, service.Metadata.Namespace)
 	}
-	// Without a namespaceSelector, a ServiceMonitor selects its own namespace. kustomize does not update matchNames.
+	// Without a namespaceSelector, a ServiceMonitor selects Services in its own namespace. Avoid matchNames, because
+	// kustomize does not update it when the namespace is overridden.
 	if selector := monitor.Spec.NamespaceSelector; selector.Any || len(selector.MatchNames) > 0 {
 		t.Errorf("got namespaceSelector %+v, want none", selector)
 	}

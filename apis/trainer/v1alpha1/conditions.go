@@ -26,7 +26,8 @@ const (
 	ReasonWaitingForRuntime = "WaitingForRuntime"
 	// ReasonRuntimeInvalid means that a valid JobSet cannot be built from the runtime and the TrainJob.
 	ReasonRuntimeInvalid = "RuntimeInvalid"
-	// ReasonSnapshotConflict means that a ConfigMap with the snapshot's name exists but is not owned by the TrainJob.
+	// ReasonSnapshotConflict means that a ConfigMap with the same name as the runtime snapshot exists but is not
+	// owned by the TrainJob.
 	ReasonSnapshotConflict = "SnapshotConflict"
 	// ReasonSnapshotTooLarge means that the runtime snapshot exceeds the ConfigMap size limit.
 	ReasonSnapshotTooLarge = "SnapshotTooLarge"
@@ -44,8 +45,8 @@ const (
 	ReasonExternalRuntime = "ExternalRuntime"
 )
 
-// These are the values of status.reason in the other states. For a finished TrainJob, the reason can also be
-// copied from the JobSet's terminal condition or from a failed preflight check.
+// These are the values of status.reason for a TrainJob that is not Pending. For a finished TrainJob, the
+// reason can also be copied from the JobSet's terminal condition or from a failed preflight check.
 const (
 	// ReasonSuspended means that the TrainJob is Suspended because spec.suspend is true.
 	ReasonSuspended = "Suspended"
@@ -56,8 +57,8 @@ const (
 	// ReasonProgressDeadlineExceeded means that the TrainJob failed because it was stalled for longer than
 	// progressDeadlineSeconds and could not be restarted.
 	ReasonProgressDeadlineExceeded = "ProgressDeadlineExceeded"
-	// ReasonPodDisrupted means that the TrainJob failed although its JobSet completed, because a pod exited
-	// with code 0 while it was being evicted or preempted.
+	// ReasonPodDisrupted means that the TrainJob failed because a pod exited with code 0 while it was being
+	// evicted or preempted. In this case, the JobSet itself is reported as completed.
 	ReasonPodDisrupted = "PodDisrupted"
 	// ReasonTrainingRuntimeNotSupported means that the TrainJob failed because its runtime kind is not supported.
 	ReasonTrainingRuntimeNotSupported = "TrainingRuntimeNotSupported"

@@ -96,7 +96,7 @@ type PodTemplatePatch struct {
 	Spec *PodSpecPatch `json:"spec,omitempty"`
 }
 
-// PodSpecPatch holds the pod fields that a manager can change. Once the JobSet exists, only
+// PodSpecPatch holds the pod spec fields that can be patched. Once the JobSet exists, only
 // nodeSelector, tolerations and schedulingGates can change. To correct an immutable field before the
 // TrainJob first starts, suspend the TrainJob, then remove and re-add the patch.
 type PodSpecPatch struct {
@@ -145,7 +145,7 @@ type PodSpecPatch struct {
 	// +optional
 	SecurityContext *corev1.PodSecurityContext `json:"securityContext,omitempty"`
 
-	// nodeSelector is merged, key by key, into the pod's node selector.
+	// nodeSelector is merged into the pod's node selector by key.
 	// +optional
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
 

@@ -16,9 +16,9 @@ type Attempt struct {
 
 // Failure describes what caused an attempt to fail.
 type Failure struct {
-	// reason is a brief CamelCase reason for the failure. It is a kubelet reason (such as Error or OOMKilled), a
-	// pod disruption (Evicted, Preempted, Deleted or NodeLost), or PeerFailed if the pod failed only because it
-	// lost its connection to another rank. If the progress deadline was exceeded, it is the stall reason.
+	// reason is a brief CamelCase reason for the failure. It is a reason reported by the kubelet (such as Error or
+	// OOMKilled), a pod disruption reason (Evicted, Preempted, Deleted or NodeLost), or PeerFailed if the pod failed only
+	// because it lost its connection to another rank. If the progress deadline was exceeded, it is the stall reason.
 	// +kubebuilder:validation:MaxLength=128
 	// +required
 	Reason string `json:"reason"`
@@ -67,7 +67,7 @@ type Failure struct {
 	Time metav1.Time `json:"time"`
 }
 
-// These are the values of status.lastFailure.reason. The field can also contain a kubelet reason or a StallReason.
+// These are the values of status.lastFailure.reason. The field can also contain a StallReason or a reason reported by the kubelet.
 const (
 	// FailureError means that a container exited with a non-zero code.
 	FailureError = "Error"
@@ -115,7 +115,7 @@ type Stall struct {
 	Since metav1.Time `json:"since"`
 
 	// deadlineExceeded is true once the stall has lasted for progressDeadlineSeconds. The controller then
-	// ends the attempt, and the runtime's failure policy restarts or fails the TrainJob.
+	// terminates the current attempt, and the runtime's failure policy restarts or fails the TrainJob.
 	// +optional
 	DeadlineExceeded bool `json:"deadlineExceeded,omitempty"`
 }

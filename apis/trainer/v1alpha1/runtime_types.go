@@ -93,7 +93,7 @@ type TrainingRuntimeSpec struct {
 	Scheduling *Scheduling `json:"scheduling,omitempty"`
 
 	// runPolicy provides default time limits for TrainJobs. They are copied to a TrainJob's
-	// status.lifecycle when its first snapshot is taken, so later changes do not affect existing TrainJobs.
+	// status.lifecycle when its runtime snapshot is first created, so later changes do not affect existing TrainJobs.
 	// +optional
 	RunPolicy *RunPolicy `json:"runPolicy,omitempty"`
 
@@ -206,7 +206,7 @@ type ElasticPolicy struct {
 
 // EnvInjection lists the containers that receive the rendezvous environment variables.
 type EnvInjection struct {
-	// targets lists the containers, with one entry per replicated job.
+	// targets lists the containers to inject the environment variables into, with one entry per replicated job.
 	// +listType=map
 	// +listMapKey=jobName
 	// +kubebuilder:validation:MaxItems=100
@@ -245,7 +245,7 @@ type XGBoostMLPolicySource struct{}
 // MPIImplementation is the name of an MPI implementation.
 type MPIImplementation string
 
-// Known MPI implementations. Only OpenMPI is supported.
+// These are the known MPI implementations. Only OpenMPI is supported.
 const (
 	MPIImplementationOpenMPI MPIImplementation = "OpenMPI"
 )

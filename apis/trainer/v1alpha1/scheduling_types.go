@@ -20,8 +20,8 @@ type Scheduling struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.job) || !(has(self.schedulingPolicy) || has(self.schedulingConstraints) || has(self.disruptionMode))",message="job cannot be combined with the entry's schedulingPolicy, schedulingConstraints or disruptionMode: move these fields into job",fieldPath=".job"
 // +kubebuilder:validation:XValidation:rule="!has(self.job) || self.targetReplicatedJobs.size() == 1",message="targetReplicatedJobs must have exactly one target when job is set: add an entry for each replicated job",fieldPath=".targetReplicatedJobs"
 type ReplicatedJobScheduling struct {
-	// targetReplicatedJobs lists the replicated jobs whose pods share the PodGroup. A replicated job can be
-	// the target of only one entry. A target that depends on another target does not count toward the gang size.
+	// targetReplicatedJobs lists the replicated jobs whose pods share the PodGroup. A replicated job can be the target of
+	// only one entry. If a replicated job depends on another one in this list, its pods do not count toward the gang size.
 	// +listType=set
 	// +kubebuilder:validation:MinItems=1
 	// +kubebuilder:validation:MaxItems=50
@@ -31,7 +31,8 @@ type ReplicatedJobScheduling struct {
 
 	PodGroupScheduling `json:",inline"`
 
-	// job defines a PodGroup for the Job of a single target. The target must have one replica.
+	// job defines a PodGroup for a single Job. If set, targetReplicatedJobs must list exactly one replicated job,
+	// which must have one replica.
 	// +optional
 	Job *JobScheduling `json:"job,omitempty"`
 }
@@ -78,10 +79,10 @@ type SchedulingPolicy struct {
 	Basic *BasicSchedulingPolicy `json:"basic,omitempty"`
 }
 
-// GangSchedulingPolicy selects all-or-nothing scheduling. It has no options.
+// GangSchedulingPolicy specifies that pods are scheduled with all-or-nothing semantics. It has no options.
 type GangSchedulingPolicy struct{}
 
-// BasicSchedulingPolicy selects pod-by-pod scheduling. It has no options.
+// BasicSchedulingPolicy specifies that pods are scheduled independently. It has no options.
 type BasicSchedulingPolicy struct{}
 
 // SchedulingConstraints restricts the placement of a PodGroup.
@@ -116,8 +117,8 @@ type DisruptionMode struct {
 	Single *SingleDisruptionMode `json:"single,omitempty"`
 }
 
-// AllDisruptionMode selects disruption of the whole PodGroup. It has no options.
+// AllDisruptionMode specifies that all pods in the PodGroup are disrupted together. It has no options.
 type AllDisruptionMode struct{}
 
-// SingleDisruptionMode selects disruption of individual pods. It has no options.
+// SingleDisruptionMode specifies that pods can be disrupted individually. It has no options.
 type SingleDisruptionMode struct{}

@@ -34,8 +34,8 @@ type TrainJobStatus struct {
 	// +optional
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 
-	// jobsStatus counts the child Jobs of each replicated job, even after the TrainJob finishes. The list
-	// has no size limit, so that it never blocks a status update.
+	// jobsStatus tracks the child Jobs of each replicated job, and is retained after the TrainJob finishes.
+	// The list has no maximum length, so that its size never causes a status update to fail validation.
 	// +listType=map
 	// +listMapKey=name
 	// +optional
@@ -67,7 +67,7 @@ type TrainJobStatus struct {
 	// +optional
 	TimeSpent *TimeSpent `json:"timeSpent,omitempty"`
 
-	// preflight is the most severe result of the latest preflight run.
+	// preflight is the most severe result from the most recent run of the preflight checks.
 	// +optional
 	Preflight *PreflightStatus `json:"preflight,omitempty"`
 
@@ -143,7 +143,7 @@ type ClaimTemplateStatus struct {
 	// +optional
 	Request string `json:"request,omitempty"`
 
-	// gpus is the number of GPUs. Other devices and requests without a fixed count are not included.
+	// gpus is the number of GPUs. It excludes other device types, and requests that do not specify an exact count.
 	// +kubebuilder:validation:Minimum=0
 	// +required
 	GPUs int32 `json:"gpus"`
@@ -175,8 +175,9 @@ type ElasticStatus struct {
 
 // PreflightStatus is the result of the preflight checks on a TrainJob's nodes.
 type PreflightStatus struct {
-	// outcome is the most severe outcome reported by any training node. Skipped, Pass and Warning allow training to start.
-	// Retryable reruns the checks, Reschedule recreates the pod on another Kubernetes node, and Fatal fails the TrainJob.
+	// outcome is the most severe outcome reported by any training node. Skipped, Pass and Warning allow training to
+	// start. Retryable causes the checks to be rerun, Reschedule causes the pod to be recreated on another Kubernetes
+	// node, and Fatal causes the TrainJob to fail.
 	// +kubebuilder:validation:Enum=Skipped;Pass;Warning;Retryable;Reschedule;Fatal
 	// +required
 	Outcome string `json:"outcome"`
@@ -197,7 +198,7 @@ type PreflightStatus struct {
 	// +optional
 	Nodes []string `json:"nodes,omitempty"`
 
-	// attempt is the number of JobSet restarts before this run.
+	// attempt is the JobSet's restart count when the checks ran.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	Attempt int32 `json:"attempt,omitempty"`
@@ -213,7 +214,7 @@ type PreflightStatus struct {
 	Time metav1.Time `json:"time,omitzero"`
 }
 
-// Blocker identifies an object that blocks a TrainJob's pods.
+// Blocker identifies an object that prevents a TrainJob's pods from starting or communicating.
 type Blocker struct {
 	// kind is the kind of the object: a JobSet that cannot create its Jobs, a Job that cannot create its
 	// pods, a Pod that cannot become ready, or a Service that belongs to another JobSet.
@@ -276,7 +277,7 @@ type LifecycleLimits struct {
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
 }
 
-// JobStatus counts the child Jobs of one replicated job. Counts are serialized even if they are zero.
+// JobStatus holds the number of child Jobs of a replicated job in each state. Counts are serialized even if they are zero.
 type JobStatus struct {
 	// name is the name of the replicated job.
 	// +kubebuilder:validation:MinLength=1

@@ -114,7 +114,7 @@ type TrainJobSpec struct {
 	// +optional
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
 
-	// progressDeadlineSeconds is how long training may be stalled before the controller ends the attempt.
+	// progressDeadlineSeconds is how long training may be stalled before the controller terminates the current attempt.
 	// The runtime's failure policy then restarts or fails the TrainJob. Training is stalled if its pods are
 	// no longer ready, or if it has stopped reporting progress. Defaults to the value in the runtime's runPolicy;
 	// if neither is set, a stalled TrainJob is not stopped. The field is immutable.
@@ -150,13 +150,13 @@ type RuntimeRef struct {
 // +kubebuilder:validation:XValidation:rule="has(self.dataset) == has(oldSelf.dataset)",message="spec.initializer.dataset is immutable: recreate the TrainJob to add or remove it",fieldPath=".dataset"
 // +kubebuilder:validation:XValidation:rule="has(self.model) == has(oldSelf.model)",message="spec.initializer.model is immutable: recreate the TrainJob to add or remove it",fieldPath=".model"
 type Initializer struct {
-	// dataset configures the `dataset-initializer` container of the replicated job that has the
-	// dataset-initializer step label.
+	// dataset configures the `dataset-initializer` container of the replicated job labeled
+	// trainer.kubeflow.org/trainjob-ancestor-step=dataset-initializer.
 	// +optional
 	Dataset *DatasetInitializer `json:"dataset,omitempty"`
 
-	// model configures the `model-initializer` container of the replicated job that has the
-	// model-initializer step label.
+	// model configures the `model-initializer` container of the replicated job labeled
+	// trainer.kubeflow.org/trainjob-ancestor-step=model-initializer.
 	// +optional
 	Model *ModelInitializer `json:"model,omitempty"`
 }
@@ -264,7 +264,7 @@ type Trainer struct {
 	// +optional
 	Env []corev1.EnvVar `json:"env,omitempty"`
 
-	// numNodes is the number of training nodes, with one pod per node. It is the total across the replicas
+	// numNodes is the number of training nodes, each of which is a pod. It is the total across the replicas
 	// of the trainer job, and must be divisible by the replica count. For an elastic TrainJob it can be
 	// changed within the bounds in status.elastic, and the webhook defaults it to the runtime's value.
 	// +kubebuilder:validation:Minimum=0

@@ -34,8 +34,8 @@ const (
 	// spec.runtimePatches, excluding their time fields.
 	AnnotationPatchesHash = "trainer.kubeflow.org/runtime-patches-hash"
 
-	// AnnotationTemplateGeneration is the pod template annotation that records the JobSet's generation when an entry was
-	// last removed from the template. A Job with a different value was created before the removal and is outdated.
+	// AnnotationTemplateGeneration is the pod template annotation that records the JobSet's generation when an entry, such as a
+	// toleration, was last removed from the template. A Job with a different value was created before the removal and is outdated.
 	AnnotationTemplateGeneration = "trainer.kubeflow.org/template-generation"
 
 	// AnnotationFirstRank is the pod annotation that holds the lowest node rank in the pod's replicated job. If it
@@ -66,8 +66,8 @@ const (
 	LabelQuarantined = "preflight.trainer.kubeflow.org/quarantined"
 	// LabelQuarantinedBy is the label on a quarantined node that holds the namespace of the pod that reported the fault.
 	LabelQuarantinedBy = "preflight.trainer.kubeflow.org/quarantined-by"
-	// LabelExcludedFormat is the format of the label that excludes a Kubernetes node for a single TrainJob,
-	// identified by UID. Its value is the expiration time, in Unix seconds.
+	// LabelExcludedFormat is the key format of the node label that prevents a TrainJob's pods from being scheduled to
+	// the node. The format argument is the TrainJob's UID. The label's value is the expiration time, in Unix seconds.
 	LabelExcludedFormat = "preflight.trainer.kubeflow.org/trainjob-%s-excluded"
 )
 

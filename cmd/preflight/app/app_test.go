@@ -128,7 +128,7 @@ func TestSignal(t *testing.T) {
 	}
 	r := readReport(t, termination)
 	if r.Outcome != report.Skipped || r.Reason != report.ReasonTerminated || r.Scope != "" || r.Checks[0].Status != report.StatusSkipped {
-		t.Errorf("got report %+v, want a terminated run without a failed check", r)
+		t.Errorf("got report %+v, want reason Terminated and no failed checks", r)
 	}
 }
 

@@ -43,7 +43,8 @@ func (o *options) addFlags(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&o.WarnOnly, "warn-only", nil,
 		"Comma-separated list of checks for which failures are reported as warnings. Use 'all' to select all checks.")
 	flags.DurationVar(&o.Timeout, "timeout", 2*time.Minute,
-		"The timeout for each step of a check, excluding the time spent waiting for other pods. Also limits retries of the api check.")
+		"The timeout for each step of a check, excluding the time spent waiting for other pods. "+
+			"It also limits how long the api check retries.")
 	flags.DurationVar(&o.PeerTimeout, "peer-timeout", time.Hour,
 		"The maximum time to wait for the other pods. If the timeout expires, preflight reports a warning and continues.")
 	flags.StringSliceVar(&o.StoragePaths, "storage-paths", nil,
@@ -93,7 +94,7 @@ func (o *options) applyEnvironment(flags *pflag.FlagSet) error {
 	})
 	for _, entry := range o.Environ {
 		name, _, _ := strings.Cut(entry, "=")
-		// The kubelet injects environment variables for any Service whose name starts with "preflight".
+		// Ignore the service link variables that the kubelet injects for any Service whose name starts with "preflight".
 		serviceLink := strings.Contains(name, "_PORT") || strings.Contains(name, "_SERVICE_")
 		if strings.HasPrefix(name, envPrefix) && !known[name] && !serviceLink {
 			o.Logf("ignoring unknown environment variable %s", name)

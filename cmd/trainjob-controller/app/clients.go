@@ -52,7 +52,7 @@ func restConfig(o *Options) (*rest.Config, error) {
 }
 
 // clients is a set of API clients that share a rate limiter. The controllers, the webhook, the progress server and the
-// event recorder each use a separate set to avoid throttling each other.
+// event recorder each use a separate set so that they do not throttle each other.
 type clients struct {
 	core     kubernetes.Interface
 	trainer  versioned.Interface

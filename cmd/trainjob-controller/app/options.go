@@ -127,7 +127,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	fs.Int32Var(&o.LifecycleSyncs, "concurrent-lifecycle-syncs", o.LifecycleSyncs,
 		"Number of workers for each lifecycle queue (active deadline, progress deadline and TTL).")
 	fs.StringVar(&o.WatchNamespace, "watch-namespace", o.WatchNamespace,
-		"Namespace to restrict the controller to. Defaults to all namespaces. Must be the same on all replicas.")
+		"If set, the controller watches only this namespace. Defaults to all namespaces. Must be the same on all replicas.")
 	fs.StringSliceVar(&o.ExternalRuntimeKinds, "external-runtime-kinds", o.ExternalRuntimeKinds,
 		"Comma-separated list of external runtime kinds, such as SlurmRuntime.slurm.example.com. "+
 			"The controller snapshots these runtimes and delegates their TrainJobs to an external controller.")
@@ -140,7 +140,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 			"See docs/tasks/recovery.md.")
 	fs.DurationVar(&o.PreflightQuarantine, "preflight-quarantine", o.PreflightQuarantine,
 		"The duration, such as 24h, for which a node is quarantined after it fails a preflight check because of a node fault. "+
-			"If set, rescheduled pods also avoid the node that failed the check. Set to 0 to disable both features. "+
+			"If set, rescheduled pods also avoid the node that failed the check. Set to 0 to disable both behaviors. "+
 			"Requires permission to list and patch nodes. See docs/admin/preflight.md.")
 
 	fs = sections.FlagSet("serving")
@@ -151,7 +151,8 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	fs = sections.FlagSet("webhook")
 	fs.BoolVar(&o.Webhook.Enabled, "webhook", o.Webhook.Enabled,
 		"Serve the admission webhooks. If disabled, validation errors are reported in the TrainJob status instead of at admission.")
-	fs.StringVar(&o.Webhook.BindAddress, "webhook-bind-address", o.Webhook.BindAddress, "Address (host:port) for the webhooks.")
+	fs.StringVar(&o.Webhook.BindAddress, "webhook-bind-address", o.Webhook.BindAddress,
+		"Address (host:port) that the webhook server binds to.")
 	fs.StringVar(&o.Webhook.CertDir, "webhook-cert-dir", o.Webhook.CertDir,
 		"Directory containing tls.crt, tls.key and optionally ca.crt, for example from cert-manager. "+
 			"The files are reloaded when they change. By default, the controller manages its own CA and certificates.")
@@ -168,7 +169,8 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	fs.BoolVar(&o.Progress.Enabled, "progress-server", o.Progress.Enabled,
 		"Accept progress reports from training pods. Requires --webhook and the RBAC rules in artifacts/rbac/progress. "+
 			"See docs/tasks/progress.md. Must be the same on all replicas.")
-	fs.StringVar(&o.Progress.BindAddress, "progress-bind-address", o.Progress.BindAddress, "Address (host:port) for the progress server.")
+	fs.StringVar(&o.Progress.BindAddress, "progress-bind-address", o.Progress.BindAddress,
+		"Address (host:port) that the progress server binds to.")
 	fs.StringVar(&o.Progress.URL, "progress-url", o.Progress.URL,
 		"URL that the pods of new TrainJobs use to reach the progress server. Defaults to https://"+progressService+".NAMESPACE.svc.")
 	fs.DurationVar(&o.Progress.Interval, "progress-interval", o.Progress.Interval,

@@ -23,13 +23,13 @@ import (
 )
 
 // Run runs the controller until ctx is canceled. It returns an error if the controller cannot
-// start or loses the leader Lease. Shutdown stops the workers, releases the Lease, stops the
+// start or loses the leader Lease. On shutdown, it stops the workers, releases the Lease, stops the
 // servers, and finally stops the informers.
 func Run(ctx context.Context, o *Options) error {
 	logger := klog.FromContext(ctx)
 	logger.Info("Starting", "version", version.Get().GitVersion)
 
-	// Informers, Events and certificates are still needed while workers and servers drain.
+	// The informers, event recorder and certificate manager must keep running until the workers and servers have stopped.
 	var background sync.WaitGroup
 	defer background.Wait()
 	backgroundCtx, stopBackground := context.WithCancel(context.WithoutCancel(ctx))

@@ -46,7 +46,7 @@ type servers struct {
 	health   *httpserver.Server
 	webhook  *webhook.Server
 	progress *httpserver.Server
-	// progressForPods specifies how training pods reach the progress server.
+	// progressForPods holds the settings that training pods use to connect to the progress server.
 	progressForPods *jobset.ProgressServer
 }
 
@@ -99,7 +99,7 @@ func (s *servers) startWebhook(ctx context.Context) error {
 }
 
 func (s *servers) startProgress(ctx context.Context) error {
-	// Token reviews and status writes have separate rate limits, so that a burst of new tokens cannot block writes.
+	// Token reviews and status writes have separate rate limits, so that a burst of token reviews cannot delay status writes.
 	auth, authErr := newClients(s.config, 2*progressQPS, 4*progressQPS) // two requests per token
 	writes, err := newClients(s.config, progressQPS, 2*progressQPS)
 	m := metrics.NewProgressServer()
@@ -158,8 +158,8 @@ func (s *servers) startHealth(ctx context.Context, liveness, readiness healthChe
 	return nil
 }
 
-// stop shuts down the running servers. The webhook is stopped first, because its shutdown delay
-// also applies to the progress server's Service.
+// stop shuts down the running servers. The webhook is stopped first, so that its shutdown delay also allows
+// time for the pod to be removed from the progress Service's endpoints.
 func (s *servers) stop(ctx context.Context) {
 	if s.webhook != nil {
 		s.webhook.Stop(ctx, s.Webhook.ShutdownDelay)

@@ -74,7 +74,7 @@ func restConfig(o *Options) (*rest.Config, error) {
 	rules.ExplicitPath = o.Kubeconfig
 	config, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, &clientcmd.ConfigOverrides{}).ClientConfig()
 	if err != nil {
-		return nil, fmt.Errorf("failed to load kubeconfig: %w (set --kubeconfig or $KUBECONFIG when running out of cluster)", err)
+		return nil, fmt.Errorf("failed to load kubeconfig: %w (set --kubeconfig or $KUBECONFIG when running outside a cluster)", err)
 	}
 	config.UserAgent = fmt.Sprintf("%s/%s", name, version.Get().GitVersion)
 	config.QPS, config.Burst = o.KubeAPIQPS, o.KubeAPIBurst
