@@ -26,12 +26,13 @@ import (
 )
 
 const (
-	// maxBodyBytes is large enough for an update request: two objects of up to 3 MiB each, and the user info.
+	// maxBodyBytes is the request size limit. It allows for an update with two objects of up to 3 MiB each, and the user info.
 	maxBodyBytes = 2*(3<<20) + 256<<10
-	// smallBodyBytes is large enough for most requests, and is comparable to the per-connection memory overhead.
+	// smallBodyBytes is the largest body that is read without acquiring a semaphore. It is large enough for most
+	// requests, and is comparable to the per-connection memory overhead.
 	smallBodyBytes = 64 << 10
-	// maxReviews limits concurrent reviews, and maxLargeBodies limits the large request bodies in memory.
-	// Together they limit the memory used by request bodies to 33 MiB.
+	// maxReviews limits the number of concurrent admission reviews, and maxLargeBodies limits the number of
+	// large request bodies held in memory. Together they limit the memory used by request bodies to 33 MiB.
 	maxReviews     = 128
 	maxLargeBodies = 4
 	// maxQueued limits the number of requests waiting on each semaphore, excluding those blocked by the per-client limit.
@@ -63,7 +64,7 @@ func newSemaphore(size int) *httpserver.Semaphore {
 	return httpserver.NewSemaphore(size, (size+1)/2, maxQueued)
 }
 
-// acquire waits for a slot. It returns false if queueTimeout elapses or ctx is canceled first.
+// acquire blocks until it acquires the semaphore. It returns false if queueTimeout elapses or ctx is canceled first.
 func acquire(ctx context.Context, s *httpserver.Semaphore, r *http.Request) (release func(), ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
@@ -75,9 +76,11 @@ type handler struct {
 	path    string
 	admit   admitFunc
 	metrics *metrics.Webhook
-	// reviews is acquired only after the body has been read, so slow clients cannot exhaust it.
+	// reviews is a semaphore that limits concurrent admission reviews. It is acquired after the request body has been
+	// read, so that slow clients cannot exhaust it.
 	reviews *httpserver.Semaphore
-	// largeBodies can be exhausted by several slow clients, but small requests do not acquire it.
+	// largeBodies is a semaphore that limits concurrent requests larger than smallBodyBytes. Several slow clients can
+	// exhaust it, but that does not affect smaller requests.
 	largeBodies *httpserver.Semaphore
 }
 
@@ -120,7 +123,7 @@ func (h *handler) serve(ctx context.Context, w http.ResponseWriter, r *http.Requ
 			return metrics.ReviewError, errBusy
 		}
 		defer release()
-		// Time spent waiting for a slot does not count toward the read timeout.
+		// Time spent waiting for the semaphore does not count toward the read timeout.
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(readTimeout))
 		body.Grow(max(int(r.ContentLength), 0))
 		_, err = body.ReadFrom(reader)

@@ -55,7 +55,7 @@ func decodeResponse(t testing.TB, recorder *httptest.ResponseRecorder, uid strin
 	}
 	for _, warning := range response.Warnings {
 		if strings.ContainsAny(warning, "\n\r") || utf8.RuneCountInString(warning) > maxWarningLength {
-			t.Fatalf("warning is too long or has multiple lines: %q", warning)
+			t.Fatalf("got warning %q, want a single line within the length limit", warning)
 		}
 	}
 	return response

@@ -26,8 +26,8 @@ func marshalPatch(sent, defaulted *trainer.TrainJob) ([]byte, error) {
 	return json.Marshal(operations)
 }
 
-// getVerifiedPatch defaults an update of a Kueue-managed TrainJob and returns the patch. It checks that applying
-// the patch to the submitted JSON produces the defaulted TrainJob.
+// getVerifiedPatch applies defaults to an update of a Kueue-managed TrainJob and returns the patch. It checks
+// that applying the patch to the submitted JSON produces the defaulted TrainJob.
 func getVerifiedPatch(t *testing.T, oldSpec, sentSpec string) string {
 	t.Helper()
 	raw := func(spec string) []byte {

@@ -101,7 +101,7 @@ func (w clusterState) start(t testing.TB) fixture {
 // requestCount returns the number of API requests.
 func (f fixture) requestCount() int { return len(f.trainer.Actions()) + len(f.core.Actions()) }
 
-// review sends an AdmissionReview for a create, or for an update if old is not nil.
+// review sends an AdmissionReview for a create request, or for an update request if old is not nil.
 func (f fixture) review(t testing.TB, path string, old, object runtime.Object, opts ...func(*admissionv1.AdmissionRequest)) *admissionv1.AdmissionResponse {
 	t.Helper()
 	raw := func(object runtime.Object) runtime.RawExtension {

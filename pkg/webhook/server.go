@@ -21,7 +21,8 @@ const (
 	idleTimeout = 3 * time.Minute
 	// shutdownTimeout exceeds the timeout in the webhook configurations, so that in-flight requests can finish.
 	shutdownTimeout = 10 * time.Second
-	// connectionMemory is sufficient for about 600 connections with typical admission requests.
+	// connectionMemory is the memory limit in bytes for all connections. It allows about 600 connections with typical
+	// admission requests.
 	connectionMemory = 128 << 20
 )
 
@@ -38,7 +39,7 @@ type Server struct {
 	certificates Certificates
 	wasReady     atomic.Bool
 	draining     atomic.Bool
-	// drain starts draining and returns the time at which draining first started.
+	// drain starts draining connections and returns the time of its first call.
 	drain func() time.Time
 }
 

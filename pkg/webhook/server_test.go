@@ -177,7 +177,7 @@ func TestSlowClients(t *testing.T) {
 			openStalledRequests(t, tc.clients, server, config, "/x", tc.length, tc.sent)
 			for range 20 { // Repeat so that some requests arrive after all slow requests have been accepted.
 				if n := reviewed.reviews.Len(); n != 0 {
-					t.Errorf("got %d review slots held by incomplete requests, want 0", n)
+					t.Errorf("got %d semaphore slots held by incomplete requests, want 0", n)
 				}
 				response, err := client.Post("https://"+server.Address()+"/x", "application/json", strings.NewReader(minimalReview))
 				if err != nil {
@@ -193,7 +193,7 @@ func TestSlowClients(t *testing.T) {
 	}
 }
 
-// A client that stalls large requests must not exhaust the slots needed for requests from the API server.
+// A client that sends many incomplete large requests must not exhaust the semaphore and block requests from the API server.
 func TestLargeBodyFlood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newTestHandler(allow)

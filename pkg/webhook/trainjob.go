@@ -19,7 +19,7 @@ import (
 	"github.com/trainjob/controller/pkg/webhook/validation"
 )
 
-// liveReadTimeout leaves time to respond within the webhook's five-second timeout.
+// liveReadTimeout is the timeout for reads from the API server. It must be less than the webhook's five-second timeout.
 const liveReadTimeout = 3 * time.Second
 
 // trainJobWebhook defaults and validates TrainJobs.

@@ -40,7 +40,7 @@ type Config struct {
 	ClusterRuntimes trainerlisters.ClusterTrainingRuntimeLister
 	Runtimes        trainerlisters.TrainingRuntimeLister
 	Snapshots       corelisters.ConfigMapLister
-	// Trainer and ConfigMaps are used for live reads before a request is denied.
+	// Trainer and ConfigMaps are used to read from the API server, bypassing the cache, before a request is denied.
 	Trainer    trainerclient.TrainerV1alpha1Interface
 	ConfigMaps corev1client.ConfigMapsGetter
 
@@ -98,7 +98,7 @@ type object[T any] interface {
 	GetObjectKind() schema.ObjectKind
 }
 
-// decodeObjects decodes the objects in a request. For a create, old is nil. Unknown fields are
+// decodeObjects decodes the objects in a request. old is nil on create. Unknown fields are
 // ignored, because the CRD can be newer than the controller.
 func decodeObjects[T any, P object[T]](request *admissionv1.AdmissionRequest, kind string) (old, current P, err error) {
 	decode := func(field string, raw []byte) (P, error) {

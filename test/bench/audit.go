@@ -18,7 +18,7 @@ type auditLog struct {
 	all         []cluster.AuditEvent
 }
 
-// auditLogFor starts collecting the subsequent requests of the given user.
+// auditLogFor returns an auditLog that collects the requests that user makes from now on.
 func (env *environment) auditLogFor(ctx context.Context, user string) (*auditLog, error) {
 	now, err := env.cluster.AuditPosition(ctx)
 	return &auditLog{environment: env, user: user, next: now}, err

@@ -22,7 +22,7 @@ import (
 // systemNamespace is the default namespace of the leader election Lease.
 const systemNamespace = "trainjob-system"
 
-// environment is a control plane together with the benchmark's own clients, which are not rate limited.
+// environment holds a control plane and the benchmark's clients, which are not rate limited.
 type environment struct {
 	bench   *bench
 	cluster *cluster.Cluster
@@ -42,7 +42,8 @@ type environment struct {
 func (b *bench) setupEnvironment(ctx context.Context, options cluster.Options) (*environment, error) {
 	var env *environment
 	var err error
-	// The real JobSet controller would interfere with the fake JobSet controller in the next scenario.
+	// Do not run the real JobSet controller on the shared control plane, because it would interfere with the fake
+	// JobSet controller in the next scenario.
 	if b.options.oneControlPlane && !options.JobSetController {
 		env, err = b.sharedEnvironment(ctx, options)
 	} else {
@@ -159,8 +160,8 @@ func (env *environment) kubeconfig(user string) (string, error) {
 // stallTimeout is how long the benchmark waits without progress before it fails.
 const stallTimeout = time.Minute
 
-// waitFor polls until missing returns 0. Because machines differ in speed, it has no overall timeout. It fails if
-// the count does not change for stallTimeout.
+// waitFor polls until the missing function returns 0. Because machines differ in speed, it has no overall
+// timeout. It fails if the count does not change for stallTimeout.
 func waitFor(ctx context.Context, what string, missing func() int) error {
 	last, since := -1, time.Now()
 	for {

@@ -15,7 +15,7 @@ import (
 )
 
 // lifecycleDriver uses the baseline clients to manage a TrainJob after its JobSet is created. It updates the status after
-// each JobSet change and deletes the TrainJob after its TTL.
+// each JobSet change and deletes the TrainJob when its TTL expires.
 type lifecycleDriver struct {
 	plainClient *plainClient
 	ttl         time.Duration

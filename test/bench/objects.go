@@ -66,10 +66,11 @@ func (env *environment) createRuntimes(ctx context.Context) error {
 	return nil
 }
 
-// jobName returns the name of the i-th TrainJob. Names with the same prefix have equal length for i below one million.
+// jobName returns the name of the i-th TrainJob. The index is zero-padded to six digits, so that names with the same
+// prefix have the same length.
 func jobName(prefix string, i int) string { return fmt.Sprintf("%s-%06d", prefix, i) }
 
-// newTrainJob returns the i-th TrainJob of a namespace, as a user would apply it.
+// newTrainJob returns the i-th TrainJob in a namespace, as if created with kubectl apply.
 func newTrainJob(namespace, prefix string, i int) *trainer.TrainJob {
 	job := &trainer.TrainJob{
 		ObjectMeta: metav1.ObjectMeta{
@@ -100,7 +101,7 @@ func newTrainJob(namespace, prefix string, i int) *trainer.TrainJob {
 	return job
 }
 
-// newTrainJobs returns the first n TrainJobs of a namespace.
+// newTrainJobs returns n sequentially named TrainJobs in a namespace.
 func newTrainJobs(namespace, prefix string, n int) []*trainer.TrainJob {
 	jobs := make([]*trainer.TrainJob, n)
 	for i := range jobs {
@@ -172,9 +173,9 @@ func (env *environment) parallelize(ctx context.Context, n int, fn func(ctx cont
 
 func neverStop() bool { return false }
 
-// runAtRate generates open-loop load: it starts fn rate times per second, without waiting for earlier calls,
-// until duration elapses or shouldStop returns true. It stores the number of calls in started and returns when
-// all of them have finished.
+// runAtRate generates open-loop load: it calls fn at the given rate per second, without waiting for earlier
+// calls to return, until duration elapses or shouldStop returns true. It stores the number of calls in
+// started and returns when all of them have finished.
 func runAtRate(
 	ctx context.Context,
 	rate float64,

@@ -209,7 +209,7 @@ func (o *observer) waitForAll(ctx context.Context, what string, jobs []*trainer.
 	})
 }
 
-// delays returns the sorted durations between two timestamps of each TrainJob.
+// delays returns the time elapsed between the from and to timestamps for each TrainJob, in ascending order.
 func (o *observer) delays(jobs []*trainer.TrainJob, from func(*trainer.TrainJob, observation) time.Time, to func(observation) time.Time) []time.Duration {
 	delays := make([]time.Duration, len(jobs))
 	for i, job := range jobs {

@@ -17,15 +17,15 @@ var scenarios = []string{"burst", "timers", "scale", "pods", "foreign", "steady"
 // options holds the command-line options.
 type options struct {
 	scenarios []string
-	// These fields set the size of each scenario: the number of runtimes for memory, and the number of TrainJobs
-	// for the others.
+	// These fields set the size of each scenario: the number of runtimes for the memory scenario, and the
+	// number of TrainJobs for the others.
 	burst, scale                                []int
 	timers, foreign, neighbors, memory, reports int
 	largeJobs                                   int
 	// pods is the number of TrainJobs in the pods scenario, and podsFor is how long that scenario counts requests.
 	pods    int
 	podsFor time.Duration
-	// limit enables the baseline measurement, which uses plain clients instead of a controller.
+	// limit enables the baseline measurement, which uses client-go clients directly instead of a controller.
 	limit bool
 	// reportsFor is the duration of the reports scenario.
 	reportsFor time.Duration
@@ -63,12 +63,12 @@ func parse(args []string) (*options, error) {
 	fs.IntVar(&o.spread, "spread", 20, "timers: also spread the deadlines over this many seconds; 0 skips this measurement")
 	fs.IntVar(&o.pods, "pods", 10000, "pods: number of TrainJobs with 8 pods each, half of them running and half unschedulable")
 	fs.DurationVar(&o.podsFor, "pods-for", 65*time.Second, "pods: how long to count the requests of the idle controller")
-	fs.BoolVar(&o.limit, "limit", true, "also measure a baseline of plain clients that send the same writes without a controller")
+	fs.BoolVar(&o.limit, "limit", true, "also measure a baseline in which client-go clients send the same writes without a controller")
 	fs.IntVar(&o.foreign, "foreign", 1000, "foreign: number of existing TrainJobs")
 	fs.IntVar(&o.largeJobs, "large-jobs", 10, "neighbors: number of TrainJobs with thousands of tolerations")
-	fs.IntVar(&o.neighbors, "neighbors", 5000, "neighbors: number of TrainJobs to create at once in the busy namespace")
+	fs.IntVar(&o.neighbors, "neighbors", 5000, "neighbors: number of TrainJobs to create in a burst in the noisy neighbor's namespace")
 	fs.IntVar(&o.memory, "memory", 40, "memory: number of large runtimes to create and delete")
-	fs.IntVar(&o.reports, "reports", 2000, "reports: number of TrainJobs whose ranks report their progress")
+	fs.IntVar(&o.reports, "reports", 2000, "reports: number of TrainJobs whose pods report progress")
 	fs.DurationVar(&o.reportsFor, "reports-for", time.Minute, "reports: duration of the measurement")
 	fs.Float64Var(&o.foreignRate, "foreign-rate", 100, "foreign: number of updates per second to unrelated objects")
 	fs.DurationVar(&o.foreignFor, "foreign-for", 30*time.Second, "foreign: duration of the measurement")

@@ -32,11 +32,11 @@ import (
 
 const baselineUser = "bench-limit"
 
-// queueSize is large enough that creating TrainJobs never blocks on the queue.
+// queueSize is the queue's capacity. It is large enough that creating TrainJobs never blocks on the queue.
 const queueSize = 100_000
 
-// plainClient is the baseline ("limit"). It makes the same writes as a controller, with the same rate limits
-// and watches, but uses pre-rendered objects.
+// plainClient implements the baseline, which is labeled "limit" in the results. It makes the same writes as a
+// controller, with the same rate limits and watches, but uses pre-rendered objects.
 type plainClient struct {
 	environment *environment
 	core        kubernetes.Interface
@@ -56,14 +56,14 @@ type plainClient struct {
 	errs []error
 }
 
-// renderedObjects holds the objects of a TrainJob that are rendered in advance. Only the owner UID is missing.
+// renderedObjects holds the pre-rendered objects for a TrainJob. Only the owner UID is missing.
 type renderedObjects struct {
 	snapshot *corev1.ConfigMap
 	jobSet   *jobset.JobSet
 }
 
 // startPlainClient creates the clients and starts their watches. If ttl is positive, the clients also update
-// the status of each TrainJob and delete it when ttl has elapsed after it finishes.
+// the status of each TrainJob and delete the finished TrainJob when ttl expires.
 func (env *environment) startPlainClient(ctx context.Context, ttl time.Duration) (*plainClient, error) {
 	o := env.bench.options
 	config, err := env.cluster.RESTConfigFor(baselineUser, "system:masters")

@@ -26,7 +26,7 @@ const (
 )
 
 // command describes how to start a controller. In the shell command line, {kubeconfig} is replaced with the path
-// of a kubeconfig, and {address} with a free host:port for health checks, metrics and profiles.
+// of a kubeconfig, and {address} with an unused host:port for health checks, metrics and profiles.
 type command struct {
 	name, line string
 	// snapshots is true if the controller creates runtime snapshots in this project's format.

@@ -30,8 +30,8 @@ import (
 )
 
 const (
-	// ranks is the number of pods per TrainJob. Each pod has its own token and sends a report at the reportSendPeriod
-	// interval, which matches the highest known client reporting rate.
+	// ranks is the number of pods per TrainJob. Each pod has its own token and sends a report every
+	// reportSendPeriod, which is the shortest interval that any known client uses.
 	ranks            = 8
 	reportSendPeriod = 5 * time.Second
 	// reportInterval is the default of --progress-interval.
@@ -208,7 +208,7 @@ func (env *environment) verifyStatusWrites(ctx context.Context, recorder *record
 	return nil
 }
 
-// createRanks creates the pods of the TrainJobs and their tokens, in place of the Job controller and the kubelet.
+// createRanks creates the TrainJobs' pods and service account tokens, simulating the Job controller and the kubelet.
 func (env *environment) createRanks(ctx context.Context, burst *burstResult) ([]rank, error) {
 	account := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: trainerServiceAccount}}
 	if _, err := env.core.CoreV1().ServiceAccounts(burst.namespace).Create(ctx, account, metav1.CreateOptions{}); err != nil {
@@ -301,7 +301,8 @@ func report(ctx context.Context, client *http.Client, serverURL string, sender r
 	}
 	request.Header.Set("Authorization", "Bearer "+sender.token)
 	request.Header.Set("Content-Type", "application/json")
-	// This makes net/http retry the request if the server closes the connection. A nil header is not sent.
+	// Mark the request as idempotent, so that net/http retries it if the server closes the connection. A header with
+	// a nil value is not sent.
 	request.Header["Idempotency-Key"] = nil
 	response, err := client.Do(request)
 	if err != nil {

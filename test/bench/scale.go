@@ -56,8 +56,8 @@ var phaseDistribution = []jobSetPhase{
 	phaseCompleted, phaseReady, phaseSuspended, phaseCompleted, phaseCompleted,
 }
 
-// newSeederForPhases runs the controller on one TrainJob for each entry of phaseDistribution, stops the controller, and returns a
-// seeder that copies those TrainJobs.
+// newSeederForPhases has the controller reconcile one TrainJob for each entry of phaseDistribution, stops the
+// controller, and returns a seeder that copies those TrainJobs.
 func (env *environment) newSeederForPhases(ctx context.Context, c command) (*seeder, error) {
 	namespace, err := env.newNamespace(ctx)
 	if err != nil {
@@ -114,7 +114,7 @@ func (env *environment) createJobsInPhases(ctx context.Context, s *subject, jobs
 	return env.observer.waitForAll(ctx, "completed TrainJobs", steps[phaseCompleted], finishedAt)
 }
 
-// Metrics of a controller in steady state.
+// Names of the metrics that are recorded for an idle controller.
 const (
 	idleRequests   = "idle: requests other than watches and the Lease"
 	residentMemory = "resident memory"
@@ -123,7 +123,7 @@ const (
 // footprint is the memory usage of a process, in bytes. The heap is zero if the process does not report it.
 type footprint struct{ rss, heap float64 }
 
-// measureStartup starts a controller on the existing objects, measures its startup, observes it for the
+// measureStartup starts a controller in a cluster with existing objects, measures its startup, observes it for the
 // idle period, and stops it.
 func (env *environment) measureStartup(ctx context.Context, recorder *recorder, c command, idle time.Duration) (footprint, error) {
 	env.bench.logf("starting %s with %d TrainJobs", c.name, recorder.n)
@@ -239,7 +239,7 @@ func (env *environment) measureFootprint(ctx context.Context, recorder *recorder
 	}
 	slices.Sort(delays)
 	recorder.recordDuration("new TrainJob, create to JobSet, median of 5", delays[2])
-	// This forces a garbage collection, so it must run last.
+	// Reading the live heap forces a garbage collection, so it must run last.
 	heap, ok := p.liveHeap(ctx)
 	if ok {
 		recorder.add("live heap", "MB", heap/1e6)

@@ -23,9 +23,9 @@ import (
 const (
 	// seededPrefix is the name prefix of both the original and the copied TrainJobs.
 	seededPrefix = "existing"
-	// jobsPerTxn keeps a transaction within etcd's limits of 128 operations and 1.5 MiB.
+	// jobsPerTxn is the number of TrainJobs per transaction, chosen to stay within etcd's limits of 128 operations and 1.5 MiB.
 	jobsPerTxn = 8
-	// jobsPerRound limits how far the API server's watch caches can lag behind etcd.
+	// jobsPerRound is the number of TrainJobs to write before waiting for the API server's watch caches to catch up.
 	jobsPerRound = 1000
 )
 
@@ -71,7 +71,7 @@ type keyValue struct {
 	Value []byte `json:"value"`
 }
 
-// newSeeder returns a seeder that copies the given TrainJobs round-robin. Their namespace must contain no other
+// newSeeder returns a seeder that copies the given TrainJobs in round-robin order. Their namespace must contain no other
 // TrainJobs. The environment stops watching that namespace, so that the benchmark does not decode every copy.
 func (env *environment) newSeeder(ctx context.Context, jobs []*trainer.TrainJob) (*seeder, error) {
 	s := &seeder{environment: env, namespace: jobs[0].Namespace, size: len(jobs)}

@@ -143,8 +143,8 @@ func (f *fixture) servingCertificate(m *Manager) *tls.Certificate {
 	return cert
 }
 
-// expectTrusted checks every few seconds that the replicas are ready, and that both an up-to-date
-// API server and a lagging API server accept their certificates. It returns the number of certificates observed.
+// expectTrusted checks every few seconds that the replicas are ready, and that their certificates are accepted by
+// an API server with either the current or a stale CA bundle. It returns the number of certificates observed.
 func (f *fixture) expectTrusted(d time.Duration, replicas ...*Manager) int {
 	f.Helper()
 	seen := map[string]bool{}

@@ -56,7 +56,7 @@ func (r *Review) restoreForKueue(old, job *trainer.TrainJob) {
 		r.Warnings = append(r.Warnings, err.Field+": the change was reverted, because the field is immutable")
 	}
 
-	// Kueue's API types lack some patch fields, so Kueue drops those fields from other managers' entries on update.
+	// Kueue's API types lack some patch fields, so Kueue drops those fields from other managers' patches on update.
 	known := old.DeepCopy()
 	parts := flattenPatches(known)
 	for _, pod := range parts.pods {
@@ -73,7 +73,7 @@ func (r *Review) restoreForKueue(old, job *trainer.TrainJob) {
 		}
 	}
 
-	// Kueue never removes its own entry, so restore the entry if a client-side apply dropped it.
+	// Kueue never removes its own runtimePatches entry, so restore the entry if a client-side apply dropped it.
 	patches, at := job.Spec.RuntimePatches, indexOfManager(old.Spec.RuntimePatches, trainer.ManagerKueue)
 	if at >= 0 && indexOfManager(patches, trainer.ManagerKueue) < 0 {
 		job.Spec.RuntimePatches = slices.Insert(patches, min(at, len(patches)), *old.Spec.RuntimePatches[at].DeepCopy())

@@ -34,8 +34,8 @@ func validatePodClaim(claim corev1.PodResourceClaim, path *field.Path) field.Err
 	return nil
 }
 
-// warnAboutSharedClaims warns if the process count would depend on an existing ResourceClaim. Kubeflow
-// Trainer counts the devices of such a claim, but this controller reads only ResourceClaimTemplates.
+// warnAboutSharedClaims warns if the number of processes per training node would be derived from a pre-existing
+// ResourceClaim. Kubeflow Trainer counts the devices of such a claim, but this controller reads only ResourceClaimTemplates.
 func (r *Review) warnAboutSharedClaims(policy *trainer.MLPolicy, objects *render.Objects) {
 	if name := framework.Name(policy); name != "mpi" && name != "xgboost" && name != "flux" {
 		return
@@ -90,7 +90,7 @@ func (r *Review) reviewQueuedReplicas(job *trainer.TrainJob, policy *trainer.MLP
 
 // validateQueuedMPI rejects a Kueue-managed TrainJob whose MPI pods would exceed the quota that Kueue reserves. Kueue
 // uses Kubeflow Trainer's logic, which applies resourcesPerNode only to the replicated job with the trainer label
-// and, with runLauncherAsNode, to the workers. The runtime's numNodes applies only to the labeled replicated job.
+// and, with runLauncherAsNode, to the workers. It applies the runtime's numNodes only to the replicated job with that label.
 func validateQueuedMPI(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec, objects *render.Objects) (errs field.ErrorList) {
 	if framework.Name(runtime.MLPolicy) != "mpi" || !trainjob.Queued(job) {
 		return nil

@@ -111,7 +111,7 @@ func TestCELRuleLength(t *testing.T) {
 
 type celRule struct{ rule, fieldPath, message string }
 
-// schemaRules visits the CEL rules of a schema, parents first.
+// schemaRules calls visit for each CEL rule in a schema, in pre-order.
 func schemaRules(node any, path string, visit func(path string, rule celRule)) {
 	schema, _ := node.(map[string]any)
 	rules, _ := schema["x-kubernetes-validations"].([]any)

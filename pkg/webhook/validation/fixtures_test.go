@@ -16,7 +16,7 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-// makeTrainJob returns a TrainJob for the runtime `torch`, with the YAML layers applied in order.
+// makeTrainJob returns a TrainJob for the runtime `torch`, with the given YAML fragments merged into it in order.
 func makeTrainJob(layers ...string) *trainer.TrainJob {
 	job := builders.TrainJob("bert")
 	for _, layer := range layers {
@@ -27,7 +27,7 @@ func makeTrainJob(layers ...string) *trainer.TrainJob {
 	return job
 }
 
-// podPatchLayer returns a YAML layer in which manager `m` patches the pod spec of a replicated job.
+// podPatchLayer returns a YAML fragment in which manager `m` patches the pod spec of a replicated job.
 func podPatchLayer(rjob, pod string) string {
 	return `spec: {runtimePatches: [` + patchEntry("m", rjob, pod) + `]}`
 }
@@ -106,7 +106,7 @@ func reviewRuntime(name string, spec trainer.TrainingRuntimeSpec, changes ...spe
 	return Runtime(&metav1.ObjectMeta{Name: name}, &spec)
 }
 
-// startedStatus is a YAML layer with the status of a TrainJob whose JobSet exists.
+// startedStatus is a YAML fragment with the status of a TrainJob whose JobSet exists.
 const startedStatus = `status: {startTime: "2026-03-01T12:00:10Z"}`
 
 var now = builders.At(60).Add(300 * time.Millisecond)

@@ -34,7 +34,7 @@ func (r *Review) warnAboutIgnoredInRuntime(spec *trainer.TrainingRuntimeSpec, ob
 		return
 	}
 
-	// Kubeflow Trainer uses the last priority class in the template for the PodGroup.
+	// Kubeflow Trainer sets the PodGroup's priority class from the last replicated job that specifies one.
 	if usesVolcano(spec) {
 		var last string
 		for _, rjob := range template.ReplicatedJobs {

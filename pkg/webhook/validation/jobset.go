@@ -16,7 +16,7 @@ import (
 // maxObjectBytes is etcd's default request size limit.
 const maxObjectBytes = 3 << 19
 
-// validateJobSet checks the size of a JobSet and, like the JobSet webhook, the references between its fields.
+// validateJobSet checks the size of a JobSet. It also validates cross-field references, as the JobSet webhook does.
 func validateJobSet(js *jobset.JobSet) field.ErrorList {
 	spec := &js.Spec
 	errs := validateVolumeClaims(spec)

@@ -12,7 +12,7 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-// longLists contains functions that each append one valid or invalid item to a list in a runtime.
+// longLists holds functions for building runtimes with long lists. Each function appends one item, which may be invalid.
 var longLists = map[string]func(spec *trainer.TrainingRuntimeSpec, i int){
 	"tolerations": func(spec *trainer.TrainingRuntimeSpec, i int) {
 		pod := podSpecFor(spec, "node")

@@ -16,7 +16,7 @@ import (
 	"github.com/trainjob/controller/pkg/render"
 )
 
-// patchPart is a part of spec.runtimePatches, with its path and the replicated job it applies to.
+// patchPart is a value nested in spec.runtimePatches, together with its field path and the replicated job it applies to.
 type patchPart[T any] struct {
 	value *T
 	rjob  string

@@ -156,8 +156,8 @@ func (v podValidator) validateContainer(c *corev1.Container, path *field.Path, o
 	return errs
 }
 
-// validateQuantities validates merged resources. It returns at most one error per resource. The error uses the
-// field path of the last layer that sets the resource, or path if no layer sets it.
+// validateQuantities validates merged resources. It returns at most one error per resource. The error is
+// reported on the last entry in layers that sets the resource, or on path if there is none.
 func validateQuantities(resources *corev1.ResourceRequirements, layers []resourceLayer, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for _, name := range sets.List(resourceNames(resources)) {

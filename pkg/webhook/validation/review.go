@@ -16,7 +16,7 @@ const (
 	// maxValueBytes limits how much of an invalid value is quoted in a message.
 	maxValueBytes = 100
 
-	// originPatchable marks errors in a runtime that a TrainJob can fix with a patch.
+	// originPatchable is the Origin of errors in a runtime that can be fixed with a TrainJob's runtimePatches.
 	originPatchable = "patchable"
 )
 

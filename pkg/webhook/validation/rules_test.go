@@ -323,7 +323,8 @@ func runtimeRules() []ruleCase {
 			"the training container is `node`", notChecked, pending, on(plain),
 			on(plain, func(spec *trainer.TrainingRuntimeSpec) { podSpecFor(spec, "node").Containers[0].Name = "main" }),
 		},
-		{"an initializer's container is named after its step", notChecked, "`Pending/RuntimeInvalid` for TrainJobs that use it",
+		{"an initializer's container name matches its ancestor-step label", notChecked,
+			"`Pending/RuntimeInvalid` for TrainJobs that use it",
 			on(plain, add(builders.ReplicatedJob("data", trainer.StepDatasetInitializer, trainer.StepDatasetInitializer))),
 			on(plain, add(builders.ReplicatedJob("data", trainer.StepDatasetInitializer, "loader")))},
 		{"there is at most one gang scheduler", rejected, pending,
@@ -461,7 +462,7 @@ func withDataMount(spec *trainer.TrainingRuntimeSpec) {
 	podSpecFor(spec, "node").Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "data", MountPath: "/d"}}
 }
 
-// withoutTrainerLabel removes the step label from the trainer job.
+// withoutTrainerLabel removes the ancestor-step label from the trainer job.
 func withoutTrainerLabel(spec *trainer.TrainingRuntimeSpec) {
 	getReplicatedJob(spec, "node").Template.Labels = nil
 }
@@ -522,7 +523,8 @@ func runtimeWarningRules() []ruleCase {
 			"the API server rejects the pods of TrainJobs that do not add it", on(withDataMount, withVolume("data")), on(withDataMount),
 		},
 		{"a volume claim is mounted", notChecked, "`Pending/CreationFailed` for TrainJobs that do not mount it", on(withDataMount, withDataClaim), on(withDataClaim)},
-		{"a torchtune recipe can be derived", notChecked, "`Pending/RuntimeInvalid` for TrainJobs that do not specify one",
+		{"the torchtune recipe can be inferred from the runtime", notChecked,
+			"`Pending/RuntimeInvalid` for TrainJobs that do not specify one",
 			reviewRuntime("torchtune-llama3.2-1b", applyChanges(builders.TorchSpec(), withOneNode), tune),
 			reviewRuntime("my-tune", applyChanges(builders.TorchSpec(), withOneNode), tune)},
 	}
@@ -583,7 +585,7 @@ func withElasticNodes(minNodes, maxNodes int32) specChange {
 	}
 }
 
-// withConcurrentJob adds a replicated job with a priority class that starts together with the trainer job.
+// withConcurrentJob adds a replicated job that has the given priority class and starts at the same time as the trainer job.
 func withConcurrentJob(class string) specChange {
 	return func(spec *trainer.TrainingRuntimeSpec) {
 		server := builders.ReplicatedJob("server", "", "server")

@@ -24,7 +24,8 @@ func Runtime(metadata *metav1.ObjectMeta, spec *trainer.TrainingRuntimeSpec) Rev
 		case isInRuntime(err) && err.Origin != originPatchable:
 			review.Errors = append(review.Errors, err)
 		case err.Field == "metadata.name":
-			review.Errors = append(review.Errors, field.Invalid(jobsPath, field.OmitValueType{}, "for any TrainJob name, "+err.Detail))
+			review.Errors = append(review.Errors,
+				field.Invalid(jobsPath, field.OmitValueType{}, "regardless of the TrainJob name, "+err.Detail))
 		default:
 			review.Warnings = append(review.Warnings,
 				fmt.Sprintf("TrainJobs must override this invalid value: %v", err))

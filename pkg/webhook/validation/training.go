@@ -30,7 +30,7 @@ func (r *Review) warnAboutTraining(job *trainer.TrainJob, runtime *runtimesnapsh
 	}
 
 	node := framework.FindNodeContainer(spec, objects.TrainerJob)
-	// The framework label marks a general-purpose runtime, whose image has no training code.
+	// A runtime with the framework label is general-purpose, so its image contains no training code.
 	if runtime.Metadata.Labels[trainer.LabelFramework] != "" && getTrainer(job).Image == nil && node != nil && len(node.Command)+len(node.Args) == 0 {
 		r.warn(trainerPath.Child("command"), "not set, so the default command of image %s runs and the TrainJob may complete without training; "+
 			"set command or image", node.Image)
@@ -68,7 +68,8 @@ func usesClusterDNS(pod *corev1.PodSpec) bool {
 	return policy != corev1.DNSDefault && (policy != corev1.DNSClusterFirst || !pod.HostNetwork)
 }
 
-// warnAboutMPI warns about differences from Kubeflow Trainer, and about MPI pods that receive no volume mounts.
+// warnAboutMPI warns about differences from Kubeflow Trainer, and about MPI pods in which the SSH and hostfile
+// volumes are not mounted automatically.
 func (r *Review) warnAboutMPI(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec, objects *render.Objects) {
 	spec := &objects.JobSet.Spec
 	for _, name := range objects.NodeJobs {

@@ -103,7 +103,7 @@ func validateInitializers(job *trainer.TrainJob) field.ErrorList {
 }
 
 // validateRendered renders a TrainJob and checks for anything that JobSet or the API server would
-// reject later. The objects are nil if rendering fails.
+// reject later. The returned objects are nil if rendering fails.
 func validateRendered(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) (*render.Objects, field.ErrorList) {
 	if job.Name == "" {
 		job = job.DeepCopy()

@@ -30,7 +30,8 @@ func UpdateTrainJob(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtim
 		review.Errors = append(review.Errors, field.Forbidden(trainerPath.Child("numNodes"),
 			"may not be changed while the TrainJob is admitted by Kueue; suspend the TrainJob first"))
 	}
-	// Enforce the Kueue quota rules when the queue label is added. Rendering is too late if the JobSet already exists.
+	// Enforce the Kueue quota rules when the queue label is added. The controller checks them only when it renders
+	// the JobSet, which may already exist.
 	if snapshot != nil && trainjob.Queued(job) && !trainjob.Queued(old) {
 		unqueued := job.DeepCopy()
 		delete(unqueued.Labels, trainer.LabelKueueQueueName)
@@ -48,7 +49,7 @@ func UpdateTrainJob(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtim
 	switch {
 	case !trainjob.Suspended(old) && !trainjob.Suspended(job):
 		review.Errors = append(review.Errors, field.Forbidden(patchesPath,
-			"may only be changed when spec.suspend is true before or after the update"))
+			"may only be changed while the TrainJob is suspended, or in an update that suspends it"))
 	case !trainjob.Finished(old):
 		review.Errors = append(review.Errors, validatePatchUpdate(old, job, snapshot)...)
 	}

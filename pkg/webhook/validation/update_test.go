@@ -22,7 +22,7 @@ func snapshotVariants() map[string]*runtimesnapshot.Runtime {
 	}
 }
 
-// invalidJob is a YAML layer with many errors that CRD validation does not catch.
+// invalidJob is a YAML fragment with many errors that CRD validation does not catch.
 const invalidJob = `
 spec:
   trainer: {numProcPerNode: 2, env: [{name: PET_NNODES, value: "1"}, {name: A=B}], resourcesPerNode: {limits: {gpu: 1, cpu: 1}, requests: {cpu: 2}}}
