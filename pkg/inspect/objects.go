@@ -25,7 +25,7 @@ type Objects struct {
 	Events []corev1.Event
 	// Transitions holds the state transitions that the history server recorded, oldest first. It can be empty.
 	Transitions []Transition
-	// Queue is the Kueue admission state, or nil if the TrainJob is not queued.
+	// Queue is the Kueue admission state, or nil if the TrainJob is not managed by Kueue.
 	Queue *Queue
 	// ReadErrors contains one message for each resource that could not be read, usually for lack of permission.
 	ReadErrors []string

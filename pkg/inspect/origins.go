@@ -26,13 +26,13 @@ type Origin struct {
 	// for types that have a single value.
 	Name  string `json:"name,omitempty"`
 	Value string `json:"value"`
-	// Source is the last layer that changed the value.
+	// Source identifies what last changed the value, such as the runtime, a runtime patch or the TrainJob.
 	Source string `json:"source"`
 }
 
-// Origins returns every setting of a TrainJob's pods with its source. It renders the TrainJob once per layer
-// and records the last layer that changed each setting. It returns the error from render.Render if the TrainJob
-// cannot be rendered with all layers applied.
+// Origins returns every setting of a TrainJob's pods with its source. It applies the configuration layers (the runtime, each
+// runtime patch, the TrainJob, and so on) one at a time and records the last layer that changed each setting. It returns
+// the error from render.Render if the TrainJob cannot be rendered with all layers applied.
 func Origins(job *trainer.TrainJob, runtime render.Runtime) ([]Origin, error) {
 	var all []Origin
 	layers := buildLayers(job, runtime)
@@ -67,7 +67,7 @@ type layer struct {
 	runtime render.Runtime
 }
 
-// buildLayers returns the cumulative render inputs of a TrainJob, in the order in which they are applied.
+// buildLayers returns a TrainJob's configuration layers in the order in which they are applied. Each layer includes the previous ones.
 func buildLayers(job *trainer.TrainJob, runtime render.Runtime) []layer {
 	bare := job.DeepCopy()
 	bare.Spec.RuntimePatches, bare.Spec.Trainer, bare.Spec.Initializer = nil, nil, nil

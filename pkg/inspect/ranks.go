@@ -38,8 +38,8 @@ func (r Ranks) Of(pod *corev1.Pod) (int, bool) {
 	return int(rank), rank >= 0
 }
 
-// Label returns a short name for a pod, consisting of its replicated job and rank, such as "node 3". For a pod without
-// a rank, it returns the replicated job name for the first pod and the pod name for any other pod.
+// Label returns a short name for a pod, consisting of its replicated job and rank, such as "node 3". If the pod has no
+// rank, Label returns the replicated job name if it is the first pod of that replicated job, and the pod name otherwise.
 func (r Ranks) Label(pod *corev1.Pod) string {
 	if rank, ok := r.Of(pod); ok {
 		return replicatedJobName(pod) + " " + strconv.Itoa(rank)

@@ -17,7 +17,7 @@ type TimeSpent struct {
 	GPUHours          float64 `json:"gpuHours,omitempty"`
 }
 
-// GetTimeSpent returns the time that a TrainJob has spent in each state until now, or nil if it is not recorded.
+// GetTimeSpent returns the time that a TrainJob has spent in each state as of now, or nil if it is not recorded.
 func GetTimeSpent(job *trainer.TrainJob, now time.Time) *TimeSpent {
 	spent := trainjob.TimeSpent(&job.Status, now)
 	if spent == nil {

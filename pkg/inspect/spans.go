@@ -20,7 +20,7 @@ import (
 type Phase string
 
 const (
-	// Queued means waiting for admission by Kueue or for the scheduler.
+	// Queued means that the TrainJob is waiting to be admitted by Kueue, or that pods are waiting to be scheduled.
 	Queued Phase = "Queued"
 	// Starting means that the pods are scheduled, but not yet running.
 	Starting Phase = "Starting"
@@ -49,7 +49,7 @@ func (s Span) Duration() time.Duration { return s.End.Sub(s.Start.Time) }
 type Row struct {
 	Name  string `json:"name"`
 	Spans []Span `json:"spans"`
-	// Failures are the times at which an attempt failed. For pod rows, it is set only for the pod that caused the failure.
+	// Failures lists the times at which an attempt failed. In pod rows, it is set only for the pod that caused the failure.
 	Failures []metav1.Time `json:"failureTimes,omitempty"`
 }
 
@@ -73,7 +73,7 @@ func (r *Row) add(phase Phase, start, end time.Time) {
 	}
 }
 
-// podTimes holds the times at which a pod entered each phase. Phases that were not reached are set to the end time.
+// podTimes holds the times at which a pod entered each phase. The time of a phase that the pod never reached is the end time.
 type podTimes struct{ created, scheduled, started, end time.Time }
 
 // getPodTimes returns a pod's phase timestamps. They are clamped so that clock skew on the node cannot put them out of order.
@@ -96,8 +96,8 @@ func getPodTimes(pod *corev1.Pod, now time.Time) podTimes {
 	return t
 }
 
-// getTransitions returns the recorded transitions. Earlier transitions are reconstructed from the status,
-// which retains only the latest restart and the total time of all suspensions.
+// getTransitions returns a TrainJob's state transitions. Transitions before the first recorded one are reconstructed from
+// the status, which retains only the latest restart and the total time of all suspensions.
 func getTransitions(o *Objects) []Transition {
 	job, status := o.Job, &o.Job.Status
 	recorded := o.Transitions
@@ -148,7 +148,7 @@ func getTransitions(o *Objects) []Transition {
 	return append(all, recorded...)
 }
 
-// jobRow returns the phases of the TrainJob until end.
+// jobRow returns the timeline row for the TrainJob as a whole, up to the given end time.
 func jobRow(o *Objects, transitions []Transition, end time.Time) Row {
 	pods := make([]podTimes, len(o.Pods))
 	for i := range o.Pods {

@@ -42,7 +42,7 @@ type Status struct {
 	LastFailure *trainer.Failure `json:"lastFailure,omitempty"`
 	Stall       *trainer.Stall   `json:"stall,omitempty"`
 	TimeSpent   *TimeSpent       `json:"timeSpent,omitempty"`
-	// ProgressDeadlineSeconds is the enforced value, which may come from the runtime.
+	// ProgressDeadlineSeconds is the effective progress deadline, which may be inherited from the runtime.
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
 	// Deadline is measured from the TrainJob's creation or, if --active-deadline-from=resume is set, from when it was last resumed.
 	Deadline  *Limit                   `json:"deadline,omitempty"`

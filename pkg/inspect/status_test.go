@@ -138,7 +138,7 @@ func TestRemainingTime(t *testing.T) {
 	ended := builders.TrainJob("bert", builders.Deadline(100), builders.TTL(60), builders.State(trainer.TrainJobComplete, "Done", builders.At(50)))
 	s = NewStatus(&Objects{Job: ended}, trainjob.FromCreation, builders.At(120))
 	if s.TTL.RemainingSeconds == nil || *s.TTL.RemainingSeconds != -10 || s.Deadline.RemainingSeconds != nil {
-		t.Errorf("got TTL %+v and deadline %+v, want the TTL expired 10 seconds ago and the deadline stopped", s.TTL, s.Deadline)
+		t.Errorf("got TTL %+v and deadline %+v, want -10 seconds remaining for the TTL and nil for the deadline", s.TTL, s.Deadline)
 	}
 	suspended := builders.TrainJob("bert", builders.Deadline(100), builders.Suspended(true))
 	if s = NewStatus(&Objects{Job: suspended}, trainjob.FromResume, builders.At(0)); s.Deadline.ExpirationTime != nil {

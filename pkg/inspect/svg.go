@@ -19,7 +19,7 @@ const (
 	margin     = 44
 )
 
-// colors maps each phase to a color. The palette is safe for red-green color blindness.
+// colors maps each phase to a color. The colors are distinguishable with red-green color blindness.
 var colors = map[Phase]string{Queued: "#a8b1bd", Starting: "#8ec5ee", Running: "#2563c9", Suspended: "#a678d6", Stalled: "#eda020"}
 
 // SVG renders the timeline as a standalone chart with a time axis and a legend.

@@ -134,7 +134,7 @@ func (t *Timeline) addTrainJobEntries(o *Objects) {
 	}
 }
 
-// addJobEntries adds the creation and the terminal condition of a Job.
+// addJobEntries adds timeline entries for a Job's creation and its terminal condition.
 func (t *Timeline) addJobEntries(child *batchv1.Job) {
 	message := "created"
 	if attempt := child.Labels[trainjob.LabelRestartAttempt]; attempt != "" && attempt != "0" {

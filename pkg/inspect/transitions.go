@@ -29,8 +29,8 @@ type Transition struct {
 	Failure *trainer.Failure `json:"failure,omitempty"`
 }
 
-// CurrentTransition returns the transition into the current state of a TrainJob, which can be StateStalled.
-// Its time is zero if the status does not specify one.
+// CurrentTransition returns a TrainJob's most recent state transition. The state can be StateStalled.
+// The transition time is zero if it is not recorded in the status.
 func CurrentTransition(job *trainer.TrainJob) Transition {
 	status := &job.Status
 	t := Transition{Time: timeOrZero(status.LastTransitionTime), State: GetState(job), Reason: status.Reason, Message: status.Message}
@@ -69,8 +69,8 @@ func LastActivity(job *trainer.TrainJob) time.Time {
 	return maxTime(maxTime(job.CreationTimestamp.Time, CurrentTransition(job).Time), timeOrZero(job.Status.LastProgressTime))
 }
 
-// Durations returns the queue time and run time of a TrainJob, from its creation until it finished or until now. Queue
-// time is the time spent Suspended or Pending. Run time is the time spent Running or stalled.
+// Durations returns the queue time and run time of a TrainJob, as of its finish time or, if it has not finished, now.
+// Queue time is the time spent in the Suspended or Pending state. Run time is the time spent in the Running state, including stalls.
 func Durations(job *trainer.TrainJob, now time.Time) (queue, run time.Duration) {
 	if finished, ok := trainjob.FinishTime(job); ok {
 		now = finished

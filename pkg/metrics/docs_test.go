@@ -61,7 +61,7 @@ func (failingLock) Identity() string   { return "me" }
 func (failingLock) Describe() string   { return "nothing" }
 func (failingLock) RecordEvent(string) {}
 
-// recordClientGoMetrics uses a work queue, a client and a leader elector, so that their metrics are exported.
+// recordClientGoMetrics exercises a work queue, a client and a leader elector so that their metrics are exported.
 func recordClientGoMetrics(t *testing.T) {
 	t.Helper()
 	queue := workqueue.NewTypedRateLimitingQueueWithConfig(workqueue.DefaultTypedControllerRateLimiter[string](),
@@ -271,7 +271,7 @@ func formatLabelNames(family *dto.MetricFamily) string {
 	return strings.Join(slices.Sorted(maps.Keys(names)), ", ")
 }
 
-// helpText returns a metric's help text for a Markdown table, without its stability level and with a final period.
+// helpText returns a metric's help text for a Markdown table, without its stability level and with a trailing period.
 func helpText(family *dto.MetricFamily) string {
 	help := family.GetHelp()
 	for _, level := range []metrics.StabilityLevel{metrics.ALPHA, metrics.BETA, metrics.STABLE} {

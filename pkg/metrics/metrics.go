@@ -46,7 +46,7 @@ func New() *Metrics {
 		syncDuration: metrics.NewHistogramVec(&metrics.HistogramOpts{
 			Namespace: namespace, Subsystem: subsystem, Name: "sync_duration_seconds",
 			Help: "Duration in seconds of a sync, by work queue and result.",
-			// From 1ms (a no-op served from the cache) to 65s (an overloaded API server).
+			// The buckets range from 1ms (a no-op sync that only reads the cache) to 65s (an overloaded API server).
 			Buckets:        metrics.ExponentialBuckets(0.001, 2, 17),
 			StabilityLevel: metrics.ALPHA,
 		}, []string{labelQueue, labelResult}),
@@ -99,8 +99,8 @@ func New() *Metrics {
 	}
 }
 
-// Register registers all metrics with the given function, such as legacyregistry.Register for the registry
-// that Handler serves. The returned error names every metric that failed to register.
+// Register registers all metrics with the given function, such as legacyregistry.Register. Handler serves only
+// the legacy registry. The returned error lists every metric that failed to register.
 func (m *Metrics) Register(register func(metrics.Registerable) error) error {
 	err := registerAll(register, append(m.lifecycle.all(),
 		m.syncDuration, m.syncPanics, m.snapshotsCreated, m.snapshotFailures, m.jobSetsCreated,
@@ -139,7 +139,7 @@ func buildDate(date string) string {
 	return date
 }
 
-// Handler serves the process-wide registry in the Prometheus formats.
+// Handler returns an HTTP handler that serves the global registry in the Prometheus exposition format.
 func Handler() http.Handler {
 	return legacyregistry.Handler()
 }
@@ -157,7 +157,7 @@ func (m *Metrics) SyncPanicked(queue Queue) {
 // JobSetCreated records the creation of a JobSet.
 func (m *Metrics) JobSetCreated() { m.jobSetsCreated.Inc() }
 
-// SetLeader records whether this replica runs the workers.
+// SetLeader records whether this replica is the leader.
 func (m *Metrics) SetLeader(leader bool) { m.leader.Set(boolValue(leader)) }
 
 // ProgressDeadlineExceeded records that an attempt exceeded the progress deadline.

@@ -25,7 +25,7 @@ func NewProgressServer() *ProgressServer {
 		requestDuration: metrics.NewHistogramVec(&metrics.HistogramOpts{
 			Namespace: namespace, Subsystem: subsystem, Name: "progress_request_duration_seconds",
 			Help: "Duration in seconds of requests to the progress server, by status code.",
-			// From 0.1ms (a cached token) to 6.5s (longer than the timeout for authenticating a new token).
+			// The buckets range from 0.1ms (a token cache hit) to 6.5s (longer than the timeout for authenticating a new token).
 			Buckets:        metrics.ExponentialBuckets(0.0001, 4, 9),
 			StabilityLevel: metrics.ALPHA,
 		}, []string{"code"}),

@@ -13,7 +13,7 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-// timeSpentStates are the values of the "state" label for time spent.
+// timeSpentStates are the values of the "state" label in the metrics for status.timeSpent.
 var timeSpentStates = [...]string{"Pending", "Suspended", "Running", "Stalled"}
 
 // withTimeSpent sets a TrainJob's namespace and its status.timeSpent as of 10 seconds before the scrape.

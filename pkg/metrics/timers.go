@@ -42,7 +42,7 @@ func (m *Metrics) DeadlineEnforced(delay time.Duration) {
 func (m *Metrics) TTLEnforced(delay time.Duration) { m.ttlDelay.Observe(nonNegativeSeconds(delay)) }
 
 // nonNegativeSeconds returns d in seconds, or zero if d is negative. Clock skew and the one-second resolution
-// of API timestamps would otherwise decrease a histogram's sum.
+// of API timestamps can produce negative durations, which would decrease a histogram's sum.
 func nonNegativeSeconds(d time.Duration) float64 {
 	return max(d, 0).Seconds()
 }

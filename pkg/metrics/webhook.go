@@ -40,7 +40,7 @@ func NewWebhook(paths ...string) *Webhook {
 		reviews: metrics.NewHistogramVec(&metrics.HistogramOpts{
 			Namespace: namespace, Subsystem: subsystem, Name: "webhook_request_duration_seconds",
 			Help: "Duration in seconds of admission requests, by path and result.",
-			// From 0.5ms (served from the cache) to 16s (longer than the webhook timeout).
+			// The buckets range from 0.5ms (served from the cache) to 16s (longer than the webhook timeout).
 			Buckets:        metrics.ExponentialBuckets(0.0005, 2, 16),
 			StabilityLevel: metrics.ALPHA,
 		}, []string{labelPath, labelResult}),

@@ -13,8 +13,8 @@ import (
 	"github.com/trainjob/controller/pkg/history/auth"
 )
 
-// canGet reports whether user can get resource in the namespace of job. RBAC refers to namespaces by name, so
-// permissions in a namespace do not apply to a deleted namespace with the same name. Reading the history of
+// canGet reports whether user can get resource in the namespace of job. RBAC identifies namespaces only by name,
+// so a recreated namespace could otherwise expose the history of the deleted one. To prevent this, reading the history of
 // a deleted namespace requires cluster-wide permissions.
 func (s *Server) canGet(ctx context.Context, user *auth.User, resource auth.Resource, job *history.Summary) (bool, error) {
 	all, err := s.Authorizer.CanGet(ctx, user, resource, metav1.NamespaceAll)
@@ -24,7 +24,7 @@ func (s *Server) canGet(ctx context.Context, user *auth.User, resource auth.Reso
 	return s.Authorizer.CanGet(ctx, user, resource, job.Namespace)
 }
 
-// authorize returns history.ErrNotFound if user cannot read the record of job, so as not to reveal that it exists.
+// authorize returns history.ErrNotFound if user is not allowed to read the record of job, to avoid revealing that it exists.
 func (s *Server) authorize(ctx context.Context, user *auth.User, job *history.Summary) error {
 	if allowed, err := s.canGet(ctx, user, auth.TrainJobs, job); !allowed {
 		return cmp.Or(err, history.ErrNotFound)

@@ -20,7 +20,7 @@ const maxCharts = 12
 type chart struct {
 	Name, Last, Min, Max string
 	X, Y                 []tick
-	// Path is SVG path data. The line is interrupted where training was restarted or suspended.
+	// Path is the SVG path data of the line. The line has gaps where training was restarted or suspended.
 	Path     string
 	LastX    float64
 	LastY    float64
@@ -99,7 +99,7 @@ func newChart(name string, samples []sample, timeline *inspect.Timeline) chart {
 	return c
 }
 
-// timeAxis returns the ticks for the time since the TrainJob was created.
+// timeAxis returns the ticks of the time axis, labeled with the time elapsed since the TrainJob was created.
 func timeAxis(timeline *inspect.Timeline, intervals int) []tick {
 	var ticks []tick
 	for _, d := range inspect.TimeTicks(timeline.Duration(), intervals) {
@@ -108,7 +108,7 @@ func timeAxis(timeline *inspect.Timeline, intervals int) []tick {
 	return ticks
 }
 
-// valueTicks returns at least two evenly spaced ticks that cover low to high. The step is 1, 2 or 5 times a power of ten.
+// valueTicks returns at least two evenly spaced ticks that span the range [low, high]. The step is 1, 2 or 5 times a power of ten.
 func valueTicks(low, high float64) []float64 {
 	if size := max(math.Abs(low), math.Abs(high)); size < 1e-300 {
 		low, high = 0, 1

@@ -22,7 +22,7 @@ type diffView struct {
 	Documents []documentDiff
 }
 
-// fieldDiff holds both TrainJobs' values for a summary field, or their last values for a metric.
+// fieldDiff compares a summary field, or the last reported value of a metric, between two TrainJobs.
 type fieldDiff struct {
 	Name   string
 	Values [2]string

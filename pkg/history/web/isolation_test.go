@@ -81,12 +81,12 @@ func TestUnreadResponses(t *testing.T) {
 		growth = heapMiB() - before
 		return growth <= 2*budgetMiB, nil
 	})
-	t.Logf("%d unread responses of 8 MiB hold %d MiB", connections, growth)
+	t.Logf("%d unread 8 MiB responses use %d MiB of heap memory", connections, growth)
 	if err != nil {
 		t.Errorf("the heap grew by %d MiB, want at most %d", growth, 2*budgetMiB)
 	}
 	if store.overlapped.Load() {
-		t.Error("unexpected concurrent record loads for a single user")
+		t.Error("expected a single user's records to be loaded sequentially, got concurrent calls to Record")
 	}
 	s.URL = "http://" + server.Address()
 	s.get(t, "/jobs/small-uid", http.StatusOK)
@@ -190,7 +190,7 @@ func TestLogPermissions(t *testing.T) {
 			} {
 				body := server.get(t, path, http.StatusOK)
 				if logs, hidden := strings.Contains(body, "confidential"), strings.Contains(body, notice); logs != tc.wantLogs || hidden == logs {
-					t.Errorf("%s: response contains logs = %t and permission notice = %t, want %t and %t",
+					t.Errorf("%s: got hasLogs=%t and hasPermissionNotice=%t, want %t and %t",
 						path, logs, hidden, tc.wantLogs, !tc.wantLogs)
 				}
 				if !strings.Contains(body, "in the status") {

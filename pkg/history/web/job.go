@@ -28,7 +28,7 @@ const (
 	maxTableRows   = 200
 )
 
-// podPriorities orders the pods within an attempt by phase. Other phases have priority 0.
+// podPriorities defines the sort order of the pods within an attempt, by phase. Unlisted phases have priority 0.
 var podPriorities = map[corev1.PodPhase]int{corev1.PodFailed: -1, inspect.PodDeleted: 1}
 
 // jobView is the template data of the TrainJob page.
@@ -73,7 +73,7 @@ func (t track) Width(span inspect.Span) float64 {
 // Active reports whether the record can still change.
 func (v *jobView) Active() bool { return v.Finished.IsZero() && v.Deleted.IsZero() }
 
-// LastPendingMessage returns the reason the TrainJob was pending, if it failed or was deleted while Pending.
+// LastPendingMessage returns the last Pending message of a TrainJob that failed or was deleted while Pending, and "" otherwise.
 func (v *jobView) LastPendingMessage() string {
 	for _, t := range slices.Backward(v.Transitions) {
 		if t.State == trainer.TrainJobPending && !v.Active() {

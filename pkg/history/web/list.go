@@ -61,8 +61,8 @@ func (v listView) Column(label string, key history.SortKey) column {
 	return c
 }
 
-// withListSlot acquires the list semaphore for user, calls read, and releases the semaphore. read must not block on the API
-// server or the client.
+// withListSlot acquires the list semaphore for user, calls read, and releases the semaphore. The read function must
+// not block on calls to the API server or on writes to the HTTP client.
 func (s *Server) withListSlot(ctx context.Context, user *auth.User, read func() error) error {
 	release, ok := s.lists.Acquire(ctx, user.Tenant())
 	if !ok {
@@ -126,8 +126,8 @@ func (s *Server) listPage(w http.ResponseWriter, r *http.Request, user *auth.Use
 	return err
 }
 
-// listAndCount returns a page of TrainJobs and the number of TrainJobs in each state. Each query can require an index
-// scan, so it derives one result from the other when possible.
+// listAndCount returns a page of TrainJobs and the number of TrainJobs in each state. Both queries can require an index
+// scan, so it skips the second query if its result can be derived from the first.
 func (s *Server) listAndCount(ctx context.Context, q *history.Query) (page history.Page, counts map[trainer.TrainJobState]int, err error) {
 	if q.State != "" {
 		if counts, err = s.Store.CountByState(ctx, *q); counts[q.State] > 0 {
@@ -188,7 +188,7 @@ func (s *Server) query(r *http.Request, user *auth.User) (*history.Query, error)
 	return q, s.restrictQuery(r.Context(), user, q)
 }
 
-// parseTime parses the query parameter name as a date or an RFC 3339 timestamp. If it is a date, dateOffset is added to it.
+// parseTime parses the named query parameter as a date or an RFC 3339 timestamp. If the value is a date, dateOffset is added to it.
 func parseTime(params url.Values, name string, dateOffset time.Duration) (time.Time, error) {
 	text := params.Get(name)
 	if text == "" {

@@ -46,8 +46,8 @@ const (
 	// requestTimeout is the deadline for handling a request.
 	requestTimeout = 30 * time.Second
 	// maxLoads is the maximum number of requests that can load records concurrently. Each request uses up to about
-	// 100 MiB while encoding its response. Each tenant is limited to one such request at a time, and up to
-	// maxQueuedLoads tenants can be queued.
+	// 100 MiB while encoding its response. Each tenant (see auth.User.Tenant) is limited to one such request at a
+	// time, and requests from up to maxQueuedLoads tenants can be queued.
 	maxLoads       = 2
 	maxQueuedLoads = 256
 	// maxLists is the maximum number of list queries that can run concurrently. A list query can scan a whole index, so

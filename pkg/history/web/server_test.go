@@ -71,7 +71,7 @@ func (s *testServer) get(t testing.TB, path string, want int) string {
 	return string(body)
 }
 
-// makePopulatedChange returns a fully populated change, with text in every user-controlled field.
+// makePopulatedChange returns a fully populated change, with every user-controlled field set to the given text.
 func makePopulatedChange(t testing.TB, name, text string) history.Change {
 	t.Helper()
 	job := builders.TrainJob(name, builders.State(trainer.TrainJobFailed, "JobFailed", builders.At(90)),
@@ -215,7 +215,7 @@ func FuzzHTMLEscaping(f *testing.F) {
 			}
 		}
 		if found := countMarkup(t, s.get(t, "/", http.StatusOK)); found["script"] != 1 || found["img"] != 0 {
-			t.Errorf("got list page markup %v, want one script and no img", found)
+			t.Errorf("got element counts %v on the list page, want one <script> and no <img>", found)
 		}
 	})
 }

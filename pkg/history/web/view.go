@@ -18,7 +18,7 @@ import (
 //go:embed templates
 var templateFiles embed.FS
 
-// templates maps a file name to its template, combined with the layout.
+// templates maps each file name to its parsed template, which includes the shared page layout.
 var templates = func() map[string]*template.Template {
 	layout := template.Must(template.New("layout.html").Funcs(templateFuncs).ParseFS(templateFiles, "templates/layout.html"))
 	all := map[string]*template.Template{}

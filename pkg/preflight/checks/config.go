@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Config is the configuration for the preflight checks. The fields Skip through Reschedules correspond to command-line flags.
+// Config is the configuration for the preflight checks. The fields from Skip to Reschedules correspond to command-line flags.
 type Config struct {
 	Skip            []string
 	Require         []string

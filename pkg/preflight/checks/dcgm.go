@@ -28,8 +28,8 @@ const (
 	dcgmPersistenceMode = 29
 )
 
-// dcgm runs NVIDIA DCGM diagnostics as part of the gpu check. Tests can also fail because of the container configuration
-// or another pod that shares the GPU, so a node fault is reported only if DCGM recommends isolating or resetting a GPU.
+// dcgm runs NVIDIA DCGM diagnostics as part of the gpu check. A diagnostic can fail on a healthy node, because of the container
+// configuration or another pod that shares the GPU, so a node fault is reported only if DCGM recommends isolating or resetting a GPU.
 func (c *checker) dcgm(ctx context.Context) report.Finding {
 	args := []string{"diag", "-r", strconv.Itoa(c.DCGMLevel), "--json"}
 	if c.DCGMHost != "" {
@@ -74,7 +74,7 @@ type dcgmSummary struct {
 
 type dcgmResult struct {
 	Status string
-	// The field that contains the GPU ID, and its type (string or number), depend on the DCGM version.
+	// The name and type (string or number) of the GPU ID field depend on the DCGM version.
 	GPU    json.RawMessage `json:"gpu_id"`
 	GPUs   json.RawMessage `json:"gpu_ids"`
 	Entity json.RawMessage `json:"entity_id"`

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// dnsSuccesses is the number of consecutive lookups that must succeed, because a new record may not have reached all DNS replicas.
+	// dnsSuccesses is the required number of consecutive successful lookups. A new record takes time to propagate to all DNS replicas.
 	dnsSuccesses = 5
 	// pollInterval is the initial delay between lookups or connection attempts. The delay increases up to maxPollInterval.
 	pollInterval    = 200 * time.Millisecond

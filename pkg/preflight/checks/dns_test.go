@@ -86,7 +86,7 @@ func TestDNS(t *testing.T) {
 			t.Errorf("got %d queries, want at least %d", n, 3+dnsSuccesses)
 		}
 	})
-	// The remaining tests accept a timeout as the reason, because any lookup can time out on a slow machine.
+	// The remaining subtests also accept the reason DNSTimeout, because any lookup can time out on a slow machine.
 	expectFailure := func(t *testing.T, config Config, outcome report.Outcome, reason string) {
 		t.Helper()
 		got := runOnly(t, "dns", config)

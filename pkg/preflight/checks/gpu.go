@@ -21,7 +21,7 @@ const (
 	reasonNoGPU    = "NoGPU"
 	gpuDeviceFiles = "/dev/nvidia[0-9]*"
 
-	// minHangTimeout is how long nvidia-smi must hang before a node fault is reported, because it can be slow on a healthy node.
+	// minHangTimeout is the minimum timeout at which a hung nvidia-smi counts as a node fault. The command can be slow on a healthy node.
 	minHangTimeout = time.Minute
 )
 
@@ -79,7 +79,7 @@ func (c *checker) gpu(ctx context.Context) report.Finding {
 // expectedGPUs returns the expected number of devices in the container, or 0 if unknown. It also
 // returns the number of distinct GPUs that are known to be allocated to the container.
 func (c *checker) expectedGPUs() (expected, allocated int) {
-	// The device plugin sets this variable to the allocated devices, one entry per time slice. With CDI or DRA, it is "void".
+	// The device plugin lists the allocated devices in this variable, one entry per time slice. With CDI or DRA, it is "void".
 	devices := strings.Split(c.Getenv("NVIDIA_VISIBLE_DEVICES"), ",")
 	devices = slices.DeleteFunc(devices, func(device string) bool { return !deviceID.MatchString(device) })
 	slices.Sort(devices)
@@ -126,8 +126,8 @@ var gpuFaults = map[string]struct{ reason, problem string }{
 	"remapped_rows.pending":                 {"GPURowRemapPending", "must be reset: row remapping is pending"},
 }
 
-// gpuQueries are the nvidia-smi queries. The first field of each query identifies the GPU. pstate is queried because
-// it is one of the few fields in which nvidia-smi reports that a GPU requires a reset.
+// gpuQueries lists the nvidia-smi queries that check GPU health. The first field of each query identifies the GPU. pstate is
+// queried because it is one of the few fields in which nvidia-smi reports that a GPU requires a reset.
 var gpuQueries = []struct {
 	flag   string
 	fields []string

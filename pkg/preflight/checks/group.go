@@ -33,17 +33,17 @@ const (
 )
 
 // group is the set of pods that participate in the distributed PyTorch checks. Each pod connects to rank 0, which starts
-// the checks after all pods have joined and broadcasts the result. This ensures that all pods retry in sync, and that
+// the checks after all pods have joined and broadcasts the result. This ensures that all pods retry together, and that
 // no pod starts training before the checks have finished on its peers.
 type group struct {
 	// rank is this pod's rank within the group. In an elastic TrainJob, it can be lower than the pod's index.
 	rank, size int
-	// incomplete, if set, is reported instead of a passing result. It is set if the TrainJob may have multiple pods but no peers joined.
+	// incomplete is the finding to report instead of a passing result. It is set if peers were expected but did not join.
 	incomplete *report.Finding
 	// peers holds the open connections. Rank 0 is connected to every other pod; other ranks are connected only to rank 0.
 	peers  []net.Conn
 	events chan event
-	// closed is canceled when the pod leaves the group. Canceling it closes all connections.
+	// closed is a context that is canceled when the pod leaves the group. Canceling it closes all connections.
 	closed context.Context
 	close  context.CancelFunc
 }
@@ -191,7 +191,7 @@ func (c *checker) hostGroup(ctx context.Context) error {
 	return nil
 }
 
-// connectToGroup connects a nonzero rank to rank 0. It fails only if rank 0 is unreachable for longer than Timeout.
+// connectToGroup runs on all other ranks and connects to rank 0. It fails only if rank 0 is unreachable for longer than Timeout.
 func (c *checker) connectToGroup(ctx context.Context) error {
 	g := c.group
 	c.Logf("waiting for rank 0 (%s) and the other pods", c.job.host)

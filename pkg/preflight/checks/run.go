@@ -21,7 +21,7 @@ type check struct {
 	run func(*checker, context.Context) report.Finding
 	// retries is the maximum number of retries after a Retryable finding. Retries also stop when the total backoff reaches Timeout.
 	retries int
-	// exhausted is the outcome to report when all retries are exhausted.
+	// exhausted is the outcome that is reported when all retries are exhausted.
 	exhausted report.Outcome
 	// needsPeers is true if the check waits for other pods. Such checks are skipped after a failure, in order to fail fast.
 	needsPeers bool

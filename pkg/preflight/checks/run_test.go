@@ -111,7 +111,7 @@ func TestUntrustedPeer(t *testing.T) {
 	t.Parallel()
 	const uid = "u1"
 	forged := fail(report.Reschedule, report.ScopeNode, "Forged", "forged", "none")
-	// startPod starts a pod of a TrainJob with two pods.
+	// startPod starts the checks for one rank of a two-pod TrainJob.
 	startPod := func(t *testing.T, port, rank int) func() report.Report {
 		config := only(podConfig(t, jobEnv(port, "2", rank), ""), "nccl")
 		config.TrainJobUID = uid
@@ -174,7 +174,7 @@ func TestGroup(t *testing.T) {
 		for rank, commands := range []string{hang, crash, "echo 'RuntimeError: Connection reset by peer' >&2; exit 1", ""} {
 			pods = append(pods, start(t.Context(), t, podConfig(t, jobEnv(port, "4", rank), commands)))
 		}
-		// Rank 1 may be aborted by the failure of rank 2 before it fails itself. Either way, exactly one pod is reported as the cause.
+		// The failure of rank 2 may abort rank 1 before rank 1 fails. In either case, exactly one pod must be reported as the cause.
 		causes := 0
 		for _, wait := range pods {
 			r := wait()
@@ -291,7 +291,7 @@ func TestGroup(t *testing.T) {
 		second := start(t.Context(), t, newConfig(t, nil, jobEnv(port, "2", 1)...))
 		for _, r := range []report.Report{start(t.Context(), t, config)(), second()} {
 			if want := "passed: dns; skipped: gpu, cuda, storage, api, nccl, torchrun"; r.Message != want || !arrived.Load() {
-				t.Errorf("got message %q and arrived = %t, want %q and true", r.Message, arrived.Load(), want)
+				t.Errorf("got message %q (peer arrival logged: %t), want %q and a log entry", r.Message, arrived.Load(), want)
 			}
 		}
 	})

@@ -199,7 +199,7 @@ var torchErrors = []struct {
 	},
 	{
 		regexp.MustCompile(`no kernel image is available|Unsupported nproc_per_node`),
-		fail(report.Fatal, report.ScopeJob, "PyTorchMisconfigured", "", "check numProcPerNode and the image's support for this GPU model"),
+		fail(report.Fatal, report.ScopeJob, "PyTorchMisconfigured", "", "check numProcPerNode and that the image supports this GPU model"),
 	},
 	{
 		regexp.MustCompile(`Duplicate GPU detected`),
@@ -213,7 +213,7 @@ var (
 	peerError = regexp.MustCompile(`(?i)connection (closed|reset)|broken pipe|remote process exited|failed to recv|SignalException`)
 )
 
-// torchFailure returns the failure details for a run. aborted is true if the run was canceled because another pod failed.
+// torchFailure returns the finding for a failed PyTorch command. aborted is true if the command was canceled because another pod failed.
 func torchFailure(reasonPrefix string, ran toolResult, aborted bool) report.Finding {
 	// The first exception is the root cause. Subsequent exceptions are raised by the launcher.
 	exception := firstMatch(pythonException, ran.stderr)

@@ -79,7 +79,7 @@ func (o Outcome) Action() Action {
 type Scope string
 
 const (
-	// ScopeNode indicates a fault on the Kubernetes node. It is the only scope that can trigger a quarantine.
+	// ScopeNode indicates a fault on the Kubernetes node. It is the only scope that can cause the node to be quarantined.
 	ScopeNode Scope = "Node"
 	// ScopeJob indicates that the TrainJob, its runtime or its image is misconfigured.
 	ScopeJob Scope = "Job"
@@ -128,7 +128,7 @@ type Report struct {
 	APIVersion string `json:"apiVersion" jsonschema:"enum=preflight.trainer.kubeflow.org/v1alpha1"`
 	Kind       string `json:"kind" jsonschema:"enum=PreflightReport"`
 	ExitCode   int    `json:"exitCode" jsonschema:"enum=0,enum=21,enum=30,enum=143"`
-	// Outcome is the most severe outcome across all checks. Scope, Reason, Message and Hint are copied from that check.
+	// Outcome is the most severe outcome across all checks. Scope, Reason, Message and Hint are copied from the same check.
 	Outcome Outcome `json:"outcome" jsonschema:"enum=Skipped,enum=Pass,enum=Warning,enum=Reschedule,enum=Fatal"`
 	Scope   Scope   `json:"scope,omitempty" jsonschema:"enum=Node,enum=Job,enum=Peer,enum=Cluster,enum=Unknown"`
 	Reason  string  `json:"reason" jsonschema:"pattern=^[A-Z][A-Za-z0-9]*$,maxLength=128"`
