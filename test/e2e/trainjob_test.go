@@ -35,7 +35,7 @@ func TestXGBoostCompletion(t *testing.T) {
 		then("three processes ran all steps", expectTrained(1, 3, 10))
 }
 
-// Completion indexes start at 0 in each Job, so the ranks are computed in a shell. Training fails if ranks are duplicated.
+// Completion indexes start at 0 in each Job, so a shell expression computes each pod's rank. Training fails on duplicate ranks.
 func TestTrainerReplicas(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -104,8 +104,8 @@ func listPodProcesses(t *testing.T, podUID string) string {
 	return strings.Join(slices.Sorted(maps.Values(all)), ", ")
 }
 
-// checkSurvivedSIGTERM checks how long the process that ignores SIGTERM kept running after the signal.
-// The process records this periodically, so the last value is slightly less than the actual duration.
+// checkSurvivedSIGTERM checks that a process that ignores SIGTERM kept running for the grace period.
+// The process records the elapsed time periodically, so the last value is slightly less than the actual duration.
 func (s *scenario) checkSurvivedSIGTERM(grace time.Duration) {
 	s.t.Helper()
 	data, err := os.ReadFile(filepath.Join(s.dir(), "survived-sigterm"))
@@ -285,7 +285,7 @@ func TestOpenMPIOverSSH(t *testing.T) {
 		then("its workers are stopped", expectNoRunningPods)
 }
 
-// The API server reaches the webhook through its Service and kube-proxy.
+// TestWebhookRejection verifies that the API server can reach the webhook through its Service and kube-proxy.
 func TestWebhookRejection(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)

@@ -58,7 +58,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 		then("it ran all steps", expectTrained(1, 4, 10))
 }
 
-// useFakeTrainer changes a recorded object to run the test trainer indefinitely.
+// useFakeTrainer modifies a recorded object so that its pods run the fake trainer indefinitely.
 func useFakeTrainer(object *unstructured.Unstructured) {
 	data, err := json.Marshal(object)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 // ControllerAgent is the prefix of the controller's user agent.
 const ControllerAgent = "trainjob-controller/"
 
-// AuditPosition returns the current position in the audit log, which follows all completed requests.
+// AuditPosition returns the current position in the audit log. All completed requests are logged before this position.
 func (e *Env) AuditPosition(t *testing.T) cluster.AuditPosition {
 	t.Helper()
 	position, err := e.Cluster.AuditPosition(t.Context())

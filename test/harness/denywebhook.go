@@ -17,7 +17,7 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// DenyWebhook is a third-party admission webhook that denies create requests. Its responses have a message
+// DenyWebhook simulates a third-party admission webhook that denies create requests. Its responses have a message
 // but no code or reason.
 type DenyWebhook struct {
 	denied atomic.Int64

@@ -118,7 +118,7 @@ func (e *Env) StartController(ctx context.Context, flags ...string) error {
 // LogFile returns the path of the log file shared by all controllers that this Env starts.
 func (e *Env) LogFile() string { return filepath.Join(e.dir, "controller.log") }
 
-// StopController stops the controller if it is running. It returns an error unless the exit is clean.
+// StopController stops the controller if it is running. It returns an error if the controller does not exit cleanly.
 func (e *Env) StopController() error {
 	if e.Controller == nil {
 		return nil
@@ -231,8 +231,8 @@ func (e *Env) WaitForState(t *testing.T, namespace, name string, state trainer.T
 }
 
 // StatusViolation describes any mismatch between a TrainJob's conditions and status.state, or returns "" if they
-// are consistent. A Pending or Running TrainJob must have no state condition. Any other TrainJob must have
-// exactly one state condition, which is True and matches the state, reason and message.
+// are consistent. A Pending or Running TrainJob must have no condition whose type is a state name. Any other
+// TrainJob must have exactly one such condition, which must be True and match the state, reason and message.
 func StatusViolation(job *trainer.TrainJob) string {
 	status := &job.Status
 	if status.State == "" && status.Lifecycle == nil {
@@ -294,7 +294,7 @@ func Connect(c *cluster.Cluster) (*Env, error) {
 }
 
 // Scoped creates a namespace and returns it with an Env whose controller watches only that namespace, so
-// that parallel tests can stop and start their own controllers. No cluster-wide controller may be running.
+// that parallel tests can stop and start their own controllers. The cluster-wide controller must be stopped.
 // The caller starts the controller, which is stopped when the test ends.
 func (e *Env) Scoped(t *testing.T, flags ...string) (*Env, string) {
 	t.Helper()

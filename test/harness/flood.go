@@ -12,7 +12,7 @@ import (
 )
 
 // AttackerDialer returns a dialer whose source address is not used by other loopback clients. It skips the
-// test except on Linux, where all of 127.0.0.0/8 is local.
+// test on platforms other than Linux, because only Linux routes all of 127.0.0.0/8 to the loopback interface.
 func AttackerDialer(t *testing.T) *net.Dialer {
 	t.Helper()
 	if runtime.GOOS != "linux" {

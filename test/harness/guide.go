@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// Section is a second-level section of a page in docs/, with its shell code blocks.
+// Section holds a level-2 heading of a page in docs/ and the shell code blocks under it.
 type Section struct {
 	Heading string
 	Blocks  []string

@@ -92,7 +92,7 @@ func (e *Env) setUpServiceAccount(ctx context.Context) error {
 	return err
 }
 
-// RBACUsageDirEnv is the environment variable that names the directory where each test package records
+// RBACUsageDirEnv is the environment variable that specifies the directory where each test package records
 // the permissions that its controllers used. `go run ./test/rbac` reads the records.
 const RBACUsageDirEnv = "TRAINJOB_RBAC_USAGE_DIR"
 

@@ -59,7 +59,7 @@ func KueuePriority(class string) builders.TrainJobOption {
 	}
 }
 
-// SubmitQueued creates a queued TrainJob that references RuntimeName. It retries because Kueue's webhook
+// SubmitQueued creates a Kueue-managed TrainJob that references RuntimeName. It retries because Kueue's webhook
 // rejects the TrainJob until Kueue has observed the runtime.
 func (e *Env) SubmitQueued(t *testing.T, namespace, name string, opts ...builders.TrainJobOption) {
 	t.Helper()

@@ -80,8 +80,8 @@ func Parallel(n int) {
 	}
 }
 
-// Go runtime settings for the supporting processes. Many processes share a few CPUs, so these settings reduce
-// garbage collection frequency and cross-thread wakeups, at the cost of higher memory usage.
+// Go runtime settings for the control plane and kubectl processes. Many processes share a few CPUs, so these settings
+// reduce garbage collection frequency and cross-thread wakeups, at the cost of higher memory usage.
 const goGCEnv, goMaxProcsEnv = "GOGC=300", "GOMAXPROCS=1"
 
 // withControlPlane starts a control plane, calls run, and stops the control plane.

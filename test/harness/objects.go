@@ -49,7 +49,7 @@ func (e *Env) NewNamedRuntime(t *testing.T, namespace, name string, spec trainer
 	return created
 }
 
-// NewTrainJob creates a TrainJob that references the TrainingRuntime RuntimeName.
+// NewTrainJob creates a TrainJob that references the TrainingRuntime named RuntimeName.
 func (e *Env) NewTrainJob(t *testing.T, namespace, name string, opts ...builders.TrainJobOption) *trainer.TrainJob {
 	t.Helper()
 	opts = append([]builders.TrainJobOption{builders.Runtime(trainer.TrainingRuntimeKind, RuntimeName)}, opts...)

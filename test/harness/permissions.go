@@ -18,7 +18,7 @@ import (
 // Permission holds the RBAC attributes of a request.
 type Permission struct {
 	Verb, Group, Resource string // Resource includes the subresource, as in trainjobs/status
-	// Namespace is set only for the controller's namespace. Name is set only for objects in that namespace
+	// Namespace is set only for requests in the controller's namespace. Name is set only for objects in that namespace
 	// and for cluster-scoped objects.
 	Namespace, Name string
 }

@@ -90,7 +90,7 @@ func (e *Env) NewReporter(t *testing.T, pod *corev1.Pod) Reporter {
 	}
 }
 
-// Post sends a report as the transformers callback does, and returns the status code and the response body.
+// Post sends a progress report in the same way as the Hugging Face Transformers callback. It returns the status code and response body.
 func (r Reporter) Post(ctx context.Context, body string) (int, string, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, r.URL, strings.NewReader(body))
 	if err != nil {
@@ -107,8 +107,8 @@ func (r Reporter) Post(ctx context.Context, body string) (int, string, error) {
 	return response.StatusCode, string(data), err
 }
 
-// Start sends a report approximately once per interval, until stop is called or the test ends. Like the
-// transformers callback, it does not retry a report that fails.
+// Start sends a progress report approximately once per interval, until stop is called or the test ends. Like the
+// Hugging Face Transformers callback, it does not retry a report that fails.
 func (r Reporter) Start(t *testing.T, interval time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})

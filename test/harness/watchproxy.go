@@ -58,7 +58,7 @@ func (h *WatchProxy) releaseAll() {
 	}
 }
 
-// wait blocks while the resource is held.
+// wait blocks until the resource is released, if Hold was called for it.
 func (h *WatchProxy) wait(resource string) {
 	h.mu.Lock()
 	gate := h.held[resource]
@@ -68,7 +68,7 @@ func (h *WatchProxy) wait(resource string) {
 	}
 }
 
-// wrap blocks watch responses while their resource is held.
+// wrap returns a RoundTripper that delays the watch responses for the resources passed to Hold.
 func (h *WatchProxy) wrap(next http.RoundTripper) http.RoundTripper {
 	return RoundTripperFunc(func(request *http.Request) (*http.Response, error) {
 		response, err := next.RoundTrip(request)

@@ -27,8 +27,8 @@ import (
 	"github.com/trainjob/controller/test/nodes"
 )
 
-// FrameworksEnv names the environment variable that points to the directory of conda environments that
-// hack/cluster/frameworks.sh creates.
+// FrameworksEnv is the environment variable that specifies the directory of the conda environments created by
+// hack/cluster/frameworks.sh.
 const FrameworksEnv = "TRAINJOB_E2E_FRAMEWORKS"
 
 // sharedVolume is the name of the volume that MountShared adds.
@@ -76,7 +76,7 @@ func adaptForTestbed(job *trainer.TrainJob, spec trainer.TrainingRuntimeSpec) (*
 	node := &pod.Containers[0]
 	node.Image = DebianImage
 	node.VolumeMounts = append(node.VolumeMounts,
-		// Conda hard-codes the environment's path. The second mount puts its commands on PATH.
+		// Conda hard-codes the environment's path, so mount it at the same path. The second mount adds its binaries to PATH.
 		corev1.VolumeMount{Name: "conda", MountPath: conda, ReadOnly: true},
 		corev1.VolumeMount{Name: "conda", MountPath: "/usr/local", ReadOnly: true},
 		corev1.VolumeMount{Name: sharedVolume, MountPath: "/tmp/checkpoints"},
@@ -88,8 +88,8 @@ func adaptForTestbed(job *trainer.TrainJob, spec trainer.TrainingRuntimeSpec) (*
 	return job, spec
 }
 
-// MountShared mounts a directory that is shared by both nodes at /shared, in each pod's first
-// container. It also spreads each Job's pods over the nodes.
+// MountShared mounts dir at /shared in each pod's first container. The directory is shared by both nodes.
+// MountShared also spreads each Job's pods across the nodes.
 func MountShared(spec *trainer.TrainingRuntimeSpec, dir string) {
 	mount := corev1.VolumeMount{Name: sharedVolume, MountPath: "/shared"}
 	for i := range spec.Template.Spec.ReplicatedJobs {

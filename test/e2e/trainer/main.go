@@ -109,8 +109,8 @@ func exitOnSIGTERM() {
 // heartbeatInterval is how often a process that ignores SIGTERM records that it is still running.
 const heartbeatInterval = 50 * time.Millisecond
 
-// trainIgnoringSIGTERM trains and keeps running until it is killed, even if its peers exit. It records
-// the time since SIGTERM in a file.
+// trainIgnoringSIGTERM runs the training loop and then keeps running until it is killed, even if its peers exit.
+// It records the time elapsed since SIGTERM in a file.
 func trainIgnoringSIGTERM(o options, w world) error {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM)

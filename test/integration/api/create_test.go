@@ -210,7 +210,7 @@ spec:
           spec: {template: {spec: {containers: [{name: node, image: "node:1"}]}}}
 `
 
-// templateWithJobs returns the YAML of a template with the given replicated jobs, each specified by name, step and replica count.
+// templateWithJobs returns the YAML of a template with the given replicated jobs, each as {name, ancestor step, replicas}.
 func templateWithJobs(jobs ...[3]string) string {
 	var all []string
 	for _, job := range jobs {

@@ -60,7 +60,7 @@ const (
 )
 
 // expectKustomizationApplies returns a check that builds a kustomization from the given prefix and a YAML block.
-// The check applies the rendered objects that contain wantSubstring in dry-run mode.
+// The check then performs a dry-run apply of the rendered objects that contain wantSubstring.
 func expectKustomizationApplies(prefix, wantSubstring string) func(*testing.T, string) {
 	return func(t *testing.T, block string) {
 		t.Helper()

@@ -38,7 +38,7 @@ func configMapsAs(t *testing.T, user, namespace string) typedcore.ConfigMapInter
 	return clientset.CoreV1().ConfigMaps(namespace)
 }
 
-// snapshot returns a ConfigMap in the form of a runtime snapshot.
+// snapshot returns a runtime snapshot ConfigMap with the given labels.
 func snapshot(name string, labels map[string]string) *corev1.ConfigMap {
 	return &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels}, Immutable: ptr.To(true), Data: map[string]string{"runtime": "{}"},

@@ -68,7 +68,7 @@ func expectDenied(t *testing.T, err error, message string) {
 	}
 }
 
-// movedControllerUser is the controller's identity if kustomize installs it in another namespace.
+// movedControllerUser is the controller's username when it is installed in a non-default namespace with kustomize.
 const movedControllerUser = "system:serviceaccount:elsewhere:trainjob-controller"
 
 var minimalPodSpec = corev1.PodSpec{

@@ -75,7 +75,7 @@ func TestMutableRuntimeFields(t *testing.T) {
 					patch(t, resource, runtime.GetName(), edit) // fails the test if rejected
 				}
 			})
-			// Also test adding an absent field, which a "self == oldSelf" rule would not detect.
+			// Also test setting a previously unset field, which a "self == oldSelf" rule would not detect.
 			t.Run(kinds[resource]+": "+field+" added to a runtime in use", func(t *testing.T) {
 				t.Parallel()
 				runtime := create(t, resource, baseRuntime, jobs(``), "metadata: {name: null, generateName: edited-}")
@@ -200,7 +200,7 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-// CD pipelines reapply manifests regularly, and a reapply must not report spurious changes.
+// CD pipelines reapply manifests regularly, so reapplying an unchanged manifest must be a no-op.
 func TestBundledRuntimeReapply(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(harness.SourceDir(), "artifacts", "runtimes")

@@ -9,8 +9,8 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// nonCanonicalJob is a hand-written TrainJob. Wherever a value can be written in several ways, it uses a form that changes when
-// a Go client serializes it.
+// nonCanonicalJob is a TrainJob that uses non-canonical values wherever possible. These values change when
+// a Go client decodes and re-encodes the object.
 const nonCanonicalJob = `
 metadata: {name: null, generateName: handwritten-}
 spec:
@@ -57,8 +57,8 @@ spec:
                     - {name: node, env: [{name: EMPTY, value: ""}], volumeMounts: [{name: data, mountPath: /d, readOnly: false, subPath: ""}]}
 `
 
-// Kueue and other Go clients decode a TrainJob, change one field and update the whole object. The changed
-// serialization must not count as a change to immutable fields.
+// Kueue and other Go clients decode a TrainJob, change one field and update the whole object. The resulting
+// differences in serialization must not be treated as changes to immutable fields.
 func TestTypedClientRoundTrip(t *testing.T) {
 	t.Parallel()
 	jobs := env.Trainer.TrainerV1alpha1().TrainJobs(namespace)

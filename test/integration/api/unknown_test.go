@@ -51,12 +51,12 @@ func TestNewerJobSetFields(t *testing.T) {
 	} {
 		_, stored, _ := unstructured.NestedFieldNoCopy(created.Object, "spec", "template", "spec", field)
 		if all := strings.Join(received.messages, "\n"); stored || !strings.Contains(all, `unknown field "spec.template.spec.`+field+`"`) {
-			t.Errorf("%s was not pruned with a warning (got %q): if the JobSet types now have it, %s", field, all, fix)
+			t.Errorf("%s was not pruned with a warning (got %q): if the JobSet API now has this field, %s", field, all, fix)
 		}
 	}
 }
 
-// Fields from earlier API versions are pruned before admission, and the API server itself reports them.
+// The API server prunes fields from earlier API versions before admission, and reports them as unknown fields.
 func TestRemovedFields(t *testing.T) {
 	t.Parallel()
 	for _, field := range []string{"podTemplateOverrides", "podSpecOverrides", "labels", "annotations"} {

@@ -148,9 +148,9 @@ func podPatchWithReplacement(from, to string) string {
 }
 
 func init() {
-	// Fields that JobSet cannot update after the first start are immutable even while the TrainJob is suspended.
-	// In list items, CRD validation compares only the fields that have a single serialized form. The webhook compares the
-	// remaining fields.
+	// Fields that JobSet cannot update once it has started are immutable even while the TrainJob is suspended.
+	// In list items, CRD validation compares only the fields whose serialization is always canonical. The webhook
+	// compares the remaining fields.
 	for field, change := range map[string][2]string{
 		"serviceAccountName": {"serviceAccountName: a", "serviceAccountName: b"},
 		"volumes":            {"name: v", "name: w"},
@@ -208,7 +208,7 @@ func TestImmutableFields(t *testing.T) {
 	}
 }
 
-// CRD validation compares the managers of a running TrainJob's patches; the webhook compares their content.
+// For a running TrainJob, CRD validation compares only the manager names in spec.runtimePatches. The webhook compares the patches.
 func TestRuntimePatchMutability(t *testing.T) {
 	t.Parallel()
 	selector := func(value string) string { return podPatch(`{nodeSelector: {zone: ` + value + `}}`) }

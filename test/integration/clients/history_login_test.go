@@ -34,7 +34,7 @@ import (
 const oidcClientID = "kubernetes"
 
 var (
-	// oauth2Proxy is the path of the oauth2-proxy binary. make test SUITE=login sets it.
+	// oauth2Proxy is the path of the oauth2-proxy binary. It is set by "make test SUITE=login".
 	oauth2Proxy = os.Getenv("TRAINJOB_OAUTH2_PROXY")
 	issuer      *oidcIssuer
 )

@@ -59,7 +59,7 @@ func installHistory(t *testing.T) (args []string) {
 	return deployment.Spec.Template.Spec.Containers[0].Args
 }
 
-// startHistoryServer runs the history server with the arguments of its Deployment. dir may contain existing data.
+// startHistoryServer runs the history server with the container arguments from its Deployment. dir may contain existing data.
 func startHistoryServer(t *testing.T, dir string, extraArgs ...string) *historyServer {
 	t.Helper()
 	binary, err := harness.BuildBinary(t.Context(), "./cmd/trainjob-history", harness.Race)

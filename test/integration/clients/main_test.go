@@ -1,5 +1,5 @@
 // Package clients tests the controller through its clients. The Kubeflow SDK runs as a user with the edit role
-// in one namespace. The history server runs with the arguments and RBAC permissions of its manifests.
+// in one namespace. The history server runs with the arguments and RBAC permissions from its manifests.
 package clients
 
 import (

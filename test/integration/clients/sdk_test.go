@@ -160,7 +160,7 @@ func waitFor(t *testing.T, client *sdk.Client, name, status string) sdk.Job {
 }
 
 // checkLogs requests the log of every step. The simulated nodes may not serve logs, but the API server still
-// checks authorization and that the pod and container exist.
+// authorizes the request and verifies that the pod and container exist.
 func checkLogs(t *testing.T, namespace string, client *sdk.Client, job sdk.Job) {
 	t.Helper()
 	pod, _, ok := job.LogOf("node-0")

@@ -18,11 +18,11 @@ type scenario struct {
 	// once marks a slow scenario that runs only once. Other scenarios run once per round, each time in a new
 	// namespace.
 	once bool
-	// before creates the objects that must exist before the controller first starts.
+	// before is a hook that creates the objects that must exist before the controller first starts.
 	before func(t *testing.T, s *scenarioRun)
-	// during runs while the controller is being killed.
+	// during is a hook that runs while the controller is repeatedly killed and restarted.
 	during func(t *testing.T, s *scenarioRun)
-	// after verifies the result once the controller is running normally.
+	// after is a hook that verifies the result once the controller is running normally.
 	after func(t *testing.T, s *scenarioRun)
 }
 
@@ -31,9 +31,9 @@ type scenarioRun struct {
 	namespace string
 	// since is the audit log position at the start of the run.
 	since cluster.AuditPosition
-	// mark is an audit log position that the scenario may record.
+	// mark is an optional audit log position that one hook records for use by a later hook.
 	mark cluster.AuditPosition
-	// saved holds values that are passed between phases.
+	// saved holds values that are passed between hooks.
 	saved map[string]string
 }
 

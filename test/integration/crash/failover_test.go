@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// failoversEnv names the environment variable that overrides the number of failovers for longer runs.
+	// failoversEnv is the environment variable that overrides the number of failovers for longer runs.
 	failoversEnv = "TRAINJOB_FAILOVERS"
 	// maxDeadlineDelay is the guaranteed upper bound on the delay in enforcing a deadline during a failover.
 	maxDeadlineDelay = 15 * time.Second
@@ -28,7 +28,7 @@ const (
 
 var (
 	timers = harness.ShortOrLong(25, 100)
-	// timePerFailover is the time allotted to each failover. The deadlines are spread over the total time.
+	// timePerFailover is the time allotted to each failover. The TrainJob deadlines are spread across all failovers.
 	timePerFailover = harness.ShortOrLong(12*time.Second, 20*time.Second)
 )
 
@@ -158,7 +158,7 @@ func (f *failoverTest) stop(leader *replica) (failed, takenOverAt time.Time) {
 	for _, e := range f.lateWrites(leader, position, takenOverAt) {
 		// Deleting an object that the new leader already deleted returns NotFound.
 		if e.Code != http.StatusConflict && !(e.Verb == "delete" && e.Code == http.StatusNotFound) {
-			t.Errorf("old leader's write arrived %s after the takeover: %s %s/%s %s: got code %d, want %d",
+			t.Errorf("write from the old leader %s after the failover (%s %s/%s %s): got status code %d, want %d",
 				e.Received.Sub(takenOverAt), e.Verb, e.Resource, e.Subresource, e.Name, e.Code, http.StatusConflict)
 		}
 		f.inFlight++
@@ -166,7 +166,7 @@ func (f *failoverTest) stop(leader *replica) (failed, takenOverAt time.Time) {
 	return failed, takenOverAt
 }
 
-// lateWrites returns the writes from an old leader that arrived after the takeover, excluding lease renewals
+// lateWrites returns the writes from an old leader that arrived after the failover, excluding lease renewals
 // and events.
 func (f *failoverTest) lateWrites(leader *replica, position cluster.AuditPosition, takenOverAt time.Time) []cluster.AuditEvent {
 	f.t.Helper()
@@ -175,9 +175,9 @@ func (f *failoverTest) lateWrites(leader *replica, position cluster.AuditPositio
 	}})
 }
 
-// revoke denies all replicas access to the lease. No replica can acquire the lease until access is restored, so the
-// order of exit and takeover is not meaningful. Instead, revoke checks that the old leader stops before its lease
-// expires, which is when a healthy replica would become the leader.
+// revoke denies all replicas access to the lease. No replica can acquire the lease until access is restored, so checking
+// that the old leader exits before a new one is elected would prove nothing. Instead, revoke checks that the old leader
+// stops before its lease expires, which is when a healthy replica would become the leader.
 func (f *failoverTest) revoke(leader *replica) (failed, takenOverAt time.Time) {
 	t := f.t
 	restore := revokeLeaseAccess(t)
@@ -197,7 +197,7 @@ func (f *failoverTest) revoke(leader *replica) (failed, takenOverAt time.Time) {
 		wrote.Sub(renewed).Seconds(), failed.Sub(renewed).Seconds())
 	for key, at := range map[string]time.Time{"exited": failed, "wrote": wrote} {
 		if past := at.Sub(renewed); past >= lease {
-			t.Errorf("the leader %s %s after its last renewal, want less than the lease duration of %s", key, past, lease)
+			t.Errorf("the leader %s %s after its last lease renewal, want less than the lease duration of %s", key, past, lease)
 		}
 	}
 	position := env.AuditPosition(t)

@@ -59,7 +59,7 @@ func completedJobSetOptions() []builders.JobSetOption {
 	}
 }
 
-// setFinalizers sets a JobSet's finalizers to a JSON list or null.
+// setFinalizers replaces a JobSet's finalizers. The list argument is a JSON array, or "null" to remove them.
 func setFinalizers(t *testing.T, s *scenarioRun, name, list string) {
 	t.Helper()
 	patch := fmt.Appendf(nil, `{"metadata":{"finalizers":%s}}`, list)

@@ -1,7 +1,7 @@
 // Package crash tests crash recovery and failover. It kills the controller repeatedly at arbitrary points
 // while TrainJobs go through their lifecycle, and uses the API server audit log to check that no work is
 // lost or repeated. It also tests leader failover between replicas that use the ServiceAccount and lease
-// settings of artifacts/deploy.
+// settings from artifacts/deploy.
 //
 // The tests run a real etcd, kube-apiserver and kube-controller-manager. They simulate the JobSet controller
 // to control timing.

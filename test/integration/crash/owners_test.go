@@ -119,7 +119,7 @@ func waitForRunningInZone(t *testing.T, s *scenarioRun, name, value string) {
 	waitForSuspended(t, s, name, false)
 	got := env.JobSetOf(t, s.namespace, name).Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.NodeSelector
 	if diff := cmp.Diff(map[string]string{"zone": value}, got); diff != "" {
-		t.Errorf("node selector of the JobSet of %s (-want +got):\n%s", name, diff)
+		t.Errorf("unexpected node selector in JobSet %s (-want +got):\n%s", name, diff)
 	}
 }
 
@@ -162,7 +162,7 @@ var v23AdoptionScenario = scenario{
 	during: func(t *testing.T, s *scenarioRun) {
 		for job, state := range map[string]trainer.TrainJobState{trainerv23.Running: trainer.TrainJobRunning, trainerv23.Queued: trainer.TrainJobSuspended} {
 			if cm := waitForSnapshot(t, s, job); string(cm.UID) != s.saved[job] || cm.Labels[trainer.LabelTrainJobName] != job {
-				t.Errorf("the snapshot of %s was not adopted: got UID %s and labels %v", job, cm.UID, cm.Labels)
+				t.Errorf("the snapshot for TrainJob %s was not adopted: got UID %s and labels %v", job, cm.UID, cm.Labels)
 			}
 			waitFor(t, s, job, state, "")
 		}

@@ -21,7 +21,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// replica is a controller process with its own token that connects to the API server through a pausable proxy.
+// replica is a controller process that has its own token and connects to the API server through a proxy that can be paused.
 type replica struct {
 	*harness.Controller
 	credential string

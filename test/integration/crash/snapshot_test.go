@@ -57,7 +57,7 @@ func waitForSuspended(t *testing.T, s *scenarioRun, name string, suspended bool)
 	harness.Eventually(t, crashTimeout, func() string {
 		js := env.JobSetOf(t, s.namespace, name)
 		if js == nil || (js.Spec.Suspend != nil && *js.Spec.Suspend) != suspended {
-			return fmt.Sprintf("the JobSet of %s does not have suspend=%v", name, suspended)
+			return fmt.Sprintf("JobSet %s does not have spec.suspend=%v", name, suspended)
 		}
 		return ""
 	})
@@ -149,7 +149,7 @@ var runtimeFloodScenario = scenario{
 		for i := range floodJobs {
 			js, cm := waitForJobSet(t, s, jobName(i)), waitForSnapshot(t, s, jobName(i))
 			if built, snapshotted := jobSetImage(js.Spec), snapshotImage(t, cm); built != snapshotted {
-				t.Errorf("the JobSet of %s has image %s, but its snapshot has %s", jobName(i), built, snapshotted)
+				t.Errorf("JobSet %s has image %s, want %s from the snapshot", jobName(i), built, snapshotted)
 			}
 			s.saved[jobName(i)] = cm.ResourceVersion
 		}
@@ -157,7 +157,7 @@ var runtimeFloodScenario = scenario{
 	after: func(t *testing.T, s *scenarioRun) {
 		for i := range floodJobs {
 			if now := env.SnapshotOf(t, s.namespace, jobName(i)).ResourceVersion; now != s.saved[jobName(i)] {
-				t.Errorf("the snapshot of %s was modified", jobName(i))
+				t.Errorf("the snapshot for TrainJob %s was modified", jobName(i))
 			}
 		}
 		expectAtMost(t, successfulWrites(t, s.since, s.namespace), map[string]int{
@@ -180,7 +180,7 @@ var bothRuntimeKindsScenario = scenario{
 		for name, kind := range map[string]string{"of-namespace": trainer.TrainingRuntimeKind, "of-cluster": trainer.ClusterTrainingRuntimeKind} {
 			want := "apiVersion: trainer.kubeflow.org/v1alpha1\nkind: " + kind + "\n"
 			if data := waitForSnapshot(t, s, name).Data["runtime"]; !strings.HasPrefix(data, want) {
-				t.Errorf("the snapshot of %s has unexpected prefix %.80q", name, data)
+				t.Errorf("the snapshot for TrainJob %s has unexpected prefix %.80q", name, data)
 			}
 		}
 	},

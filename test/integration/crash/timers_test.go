@@ -83,7 +83,7 @@ var deniedDeletionScenario = scenario{
 	},
 	during: func(t *testing.T, s *scenarioRun) {
 		const deadline = 30
-		// Shorten the deadline once the JobSet exists, because the crashes can delay its creation.
+		// Shorten the deadline once the JobSet exists, because controller restarts can delay its creation.
 		env.NewTrainJob(t, s.namespace, "a", builders.Deadline(3600))
 		waitFor(t, s, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods)
 		env.UpdateJobSetStatus(t, s.namespace, "a", builders.Jobs(builders.Ready("node")))
@@ -163,7 +163,7 @@ var expiredAtStartupScenario = scenario{
 		if n := attemptedWrites(t, s.since, s.namespace, "create", ""); n > 0 {
 			t.Errorf("%d objects were created for TrainJobs past their deadline", n)
 		}
-		// A status write that was applied just before a kill is not repeated.
+		// A status write that was applied just before the controller was killed must not be repeated.
 		expectAtMost(t, successfulWrites(t, s.since, s.namespace), map[string]int{"patch trainjobs/status": 20})
 	},
 }
