@@ -4,6 +4,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -114,11 +115,19 @@ func summarizeTrainJob(job *trainer.TrainJob) *trainer.TrainJob {
 // snapshot is the cached form of a runtime snapshot ConfigMap. It is a separate type so that a tenant cannot
 // craft a ConfigMap that appears to be already masked.
 type snapshot struct {
+	metav1.TypeMeta
 	metav1.ObjectMeta
 	// text is the masked snapshot, and digest is the digest of the unmasked snapshot.
 	digest, text string
 	// owner is the result of snapshotOwner, or "" if the ConfigMap is not a runtime snapshot.
 	owner types.UID
+}
+
+// DeepCopyObject implements runtime.Object.
+func (s *snapshot) DeepCopyObject() runtime.Object {
+	out := *s
+	s.ObjectMeta.DeepCopyInto(&out.ObjectMeta)
+	return &out
 }
 
 // trimSnapshot drops the data of a ConfigMap unless it is the runtime snapshot of its owner TrainJob.
