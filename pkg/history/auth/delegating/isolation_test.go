@@ -3,58 +3,42 @@ package delegating
 import (
 	"context"
 	"fmt"
-	"io"
-	"net/http"
-	"net/http/httptest"
 	"strings"
-	"sync"
 	"testing"
-	"time"
+	"testing/synctest"
 
+	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/client-go/rest"
 
 	"github.com/trainjob/controller/pkg/history/auth"
 )
 
 func TestServiceAccountsShareReviewSlots(t *testing.T) {
-	// The fake API server blocks the attacker's SubjectAccessReviews, so they never release their concurrency slots.
-	blocked := make(chan struct{}, maxAuthorizations)
-	apiServer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "attacker") {
-			select {
-			case blocked <- struct{}{}:
-			default:
-			}
-			<-r.Context().Done()
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		fmt.Fprint(w, `{"apiVersion":"authorization.k8s.io/v1","kind":"SubjectAccessReview","status":{"allowed":true}}`)
-	}))
-	t.Cleanup(apiServer.Close)
-	authorizer, err := New(t.Context(), &rest.Config{Host: apiServer.URL, QPS: -1}, FrontProxy{})
+	a, err := New(t.Context(), &rest.Config{Host: "127.0.0.1:1"}, FrontProxy{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	var attackers sync.WaitGroup
-	defer attackers.Wait()
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	for i := range maxAuthorizations {
-		attackers.Go(func() {
-			user := &auth.User{Name: fmt.Sprint("system:serviceaccount:attacker:sa-", i/auth.MaxConcurrentReviews)}
-			_, _ = authorizer.CanGet(ctx, user, auth.TrainJobs, fmt.Sprint("namespace-", i))
-		})
-	}
-	for range auth.MaxConcurrentReviews {
-		<-blocked
-	}
-	time.Sleep(500 * time.Millisecond) // give the other requests time to acquire any free slots
-	if n := authorizer.accessReviews.Len(); n != auth.MaxConcurrentReviews {
-		t.Errorf("got %d concurrent SubjectAccessReviews for one namespace, want %d", n, auth.MaxConcurrentReviews)
-	}
-	victim := &auth.User{Name: "system:serviceaccount:victim:sa"}
-	if allowed, err := authorizer.CanGet(ctx, victim, auth.TrainJobs, "victim"); !allowed || err != nil {
-		t.Errorf("CanGet() = %t, %v for another namespace; want true", allowed, err)
-	}
+	// The attacker's reviews block, so they never release their concurrency slots.
+	a.authorizer = authorizer.AuthorizerFunc(func(ctx context.Context, attributes authorizer.Attributes) (authorizer.Decision, string, error) {
+		if strings.Contains(attributes.GetUser().GetName(), "attacker") {
+			<-ctx.Done()
+		}
+		return authorizer.DecisionAllow, "", ctx.Err()
+	})
+	synctest.Test(t, func(t *testing.T) {
+		for i := range maxAuthorizations {
+			go func() {
+				user := &auth.User{Name: fmt.Sprint("system:serviceaccount:attacker:sa-", i)}
+				_, _ = a.CanGet(t.Context(), user, auth.TrainJobs, "attacker")
+			}()
+		}
+		synctest.Wait()
+		if n := a.accessReviews.Len(); n != auth.MaxConcurrentReviews {
+			t.Errorf("the ServiceAccounts of one namespace hold %d slots, want %d", n, auth.MaxConcurrentReviews)
+		}
+		victim := &auth.User{Name: "system:serviceaccount:victim:sa"}
+		if allowed, err := a.CanGet(t.Context(), victim, auth.TrainJobs, "victim"); !allowed || err != nil {
+			t.Errorf("CanGet() = %t, %v for another namespace; want true", allowed, err)
+		}
+	})
 }
