@@ -97,9 +97,7 @@ func (c *Collector) hasSynced() bool {
 func (c *Collector) markMissing(ctx context.Context) error {
 	existing := sets.New[types.UID]()
 	for _, obj := range c.trainJobs.GetStore().List() {
-		if object, ok := obj.(interface{ GetUID() types.UID }); ok {
-			existing.Insert(object.GetUID())
-		}
+		existing.Insert(objectFromEvent(obj).GetUID())
 	}
 	n, err := c.store.MarkMissing(ctx, existing, c.clock.Now())
 	if err == nil && n > 0 {

@@ -37,10 +37,7 @@ func Open(ctx context.Context, database string) (*Store, error) {
 
 // Close closes all database connections.
 func (s *Store) Close() error {
-	if s.reader == s.writer {
-		return s.writer.Close()
-	}
-	return errors.Join(s.reader.Close(), s.writer.Close())
+	return errors.Join(s.reader.Close(), s.writer.Close()) // Closing the same pool twice has no effect.
 }
 
 // Ping checks that the database is reachable.
