@@ -9,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
@@ -17,12 +18,16 @@ import (
 const (
 	preflightConfigMapSuffix = "-preflight"
 	reschedulesKey           = "reschedules"
+	nodesKey                 = "nodes"
 )
 
-// PreflightConfigMap returns the ConfigMap that passes status.preflight.reschedules to a TrainJob's new pods.
-// The count cannot be stored in the pod template, because the template is immutable.
-func PreflightConfigMap(job *trainer.TrainJob, reschedules int32) *corev1.ConfigMap {
-	return newConfigMap(job, job.Name+preflightConfigMapSuffix, map[string]string{reschedulesKey: fmt.Sprint(reschedules)})
+// PreflightConfigMap returns the ConfigMap that passes status.preflight.reschedules and status.nodes to a TrainJob's
+// new pods. The counts cannot be stored in the pod template, because the template is immutable.
+func PreflightConfigMap(job *trainer.TrainJob) *corev1.ConfigMap {
+	return newConfigMap(job, job.Name+preflightConfigMapSuffix, map[string]string{
+		reschedulesKey: fmt.Sprint(ptr.Deref(job.Status.Preflight, trainer.PreflightStatus{}).Reschedules),
+		nodesKey:       fmt.Sprint(ptr.Deref(job.Status.Nodes, 0)),
+	})
 }
 
 // applyPreflight implements trainer.AnnotationPreflightInherit for the trainer job. The pod's effective requests and
@@ -86,14 +91,18 @@ func preflightEnv(job *trainer.TrainJob, pod *corev1.PodSpec, node *corev1.Conta
 			mounts = append(mounts, mount.MountPath)
 		}
 	}
+	fromConfigMap := func(key string) *corev1.EnvVarSource {
+		return &corev1.EnvVarSource{ConfigMapKeyRef: &corev1.ConfigMapKeySelector{
+			LocalObjectReference: corev1.LocalObjectReference{Name: job.Name + preflightConfigMapSuffix},
+			Key:                  key,
+			Optional:             new(true),
+		}}
+	}
 	env := []corev1.EnvVar{
 		{Name: "PREFLIGHT_MOUNTS", Value: strings.Join(mounts, ",")},
 		{Name: "PREFLIGHT_TRAINJOB_UID", Value: string(job.UID)},
-		{Name: "PREFLIGHT_RESCHEDULES", ValueFrom: &corev1.EnvVarSource{ConfigMapKeyRef: &corev1.ConfigMapKeySelector{
-			LocalObjectReference: corev1.LocalObjectReference{Name: job.Name + preflightConfigMapSuffix},
-			Key:                  reschedulesKey,
-			Optional:             new(true),
-		}}},
+		{Name: "PREFLIGHT_RESCHEDULES", ValueFrom: fromConfigMap(reschedulesKey)},
+		{Name: "PREFLIGHT_NUM_NODES", ValueFrom: fromConfigMap(nodesKey)},
 	}
 
 	// The GPU count is unknown if the container uses resource claims or other devices. In that case, the checks detect the GPUs.

@@ -92,7 +92,7 @@ func TestPreflightInherit(t *testing.T) {
 	delete(wantEnv, "PREFLIGHT_SKIP")
 	wantEnv = mergeMaps(wantEnv, map[string]string{
 		"NVIDIA_DISABLE_REQUIRE": "1", "PREFLIGHT_GPU_COUNT": "8", "PREFLIGHT_MOUNTS": "/dev/shm,/out,/in:ro,/token:ro",
-		"PREFLIGHT_NODE": "", "PREFLIGHT_RESCHEDULES": "", "PREFLIGHT_TRAINJOB_UID": "u1",
+		"PREFLIGHT_NODE": "", "PREFLIGHT_NUM_NODES": "", "PREFLIGHT_RESCHEDULES": "", "PREFLIGHT_TRAINJOB_UID": "u1",
 	})
 	if diff := cmp.Diff(wantEnv, envValues(check)); diff != "" {
 		t.Errorf("unexpected preflight environment (-want +got):\n%s", diff)

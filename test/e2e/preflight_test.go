@@ -315,15 +315,21 @@ func TestPreflightWithPyTorch(t *testing.T) {
 		t.Run(example, func(t *testing.T) {
 			job, spec := testbed.Example(example)
 			job.Spec.Trainer.NumNodes = new(int32(2))
-			if elastic := spec.MLPolicy.Torch.ElasticPolicy; elastic != nil {
-				elastic.MinNodes, spec.MLPolicy.NumNodes = 2, job.Spec.Trainer.NumNodes // Prevent rank 0 from starting without its peer.
-			}
 			s := given(t, "the example "+example+".yaml", withPreflightEnv(spec, slowImports), builders.Trainer(*job.Spec.Trainer))
 			s.waitForState(trainer.TrainJobComplete, trainingTimeout)
-			s.then("all checks that do not require a GPU passed", expectChecks(2, "storage api dns nccl torchrun", "gpu cuda"))
-			if spec.MLPolicy.Torch.ElasticPolicy == nil { // An elastic Job deletes its remaining pods.
-				s.then("the pods were on both nodes", expectPodsOnBothNodes).preflightLog(0)
-			}
+			s.then("all checks that do not require a GPU passed", expectChecks(2, "storage api dns nccl torchrun", "gpu cuda")).
+				then("the all-reduce crossed both nodes", func(s *scenario) {
+					reports := s.reports(2)
+					for _, r := range reports {
+						if !slices.ContainsFunc(r.Checks, func(c report.Check) bool { return c.Name == "nccl" && strings.Contains(c.Message, "in 2 pods") }) {
+							s.t.Errorf("want an all-reduce in 2 pods, got:\n%s", r.Text())
+						}
+					}
+					if reports[0].Node == reports[1].Node {
+						s.t.Errorf("both ranks ran on node %s", reports[0].Node)
+					}
+				}).
+				preflightLog(0)
 		})
 	}
 	start := func(t *testing.T, ranks int32, variable corev1.EnvVar) *scenario {

@@ -102,16 +102,17 @@ func (c *Controller) ensureCABundle(ctx context.Context, job *trainer.TrainJob, 
 	return c.ensureConfigMap(ctx, job, render.CABundleConfigMap(job, c.progress.CABundle()), true)
 }
 
-// maintainSupportingObjects keeps the gang size, the reschedule count and the CA bundle of an existing JobSet up to date.
+// maintainSupportingObjects keeps the gang size, the preflight ConfigMap and the CA bundle of an existing JobSet up to date.
 // An error causes the sync to be retried, but does not change the TrainJob's state.
 func (c *Controller) maintainSupportingObjects(ctx context.Context, o *observation) error {
 	if o.created || !trainjob.JobSetActive(o.jobSet) || trainjob.BeingDeleted(o.job) {
 		return nil
 	}
 	var preflightErr error
-	if p := o.job.Status.Preflight; p != nil {
-		// Most TrainJobs are never rescheduled and do not need the ConfigMap.
-		if cm := render.PreflightConfigMap(o.job, p.Reschedules); p.Reschedules > 0 || c.Informers.ConfigMap(cm.Namespace, cm.Name) != nil {
+	if status := &o.job.Status; status.Preflight != nil || o.jobSet.Labels[trainer.LabelPreflight] != "" {
+		// Most TrainJobs are neither elastic nor rescheduled, and do not need the ConfigMap.
+		needed := status.Elastic != nil || status.Preflight != nil && status.Preflight.Reschedules > 0
+		if cm := render.PreflightConfigMap(o.job); needed || c.Informers.ConfigMap(cm.Namespace, cm.Name) != nil {
 			preflightErr = c.ensureConfigMap(ctx, o.job, cm, true)
 		}
 	}

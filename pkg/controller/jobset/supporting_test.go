@@ -194,6 +194,19 @@ func TestSyncHandlerReschedules(t *testing.T) {
 	})
 }
 
+func TestSyncHandlerPreflightNodes(t *testing.T) {
+	runWithFixture(t, "passes the current size of an elastic TrainJob to its pods", func(t *testing.T, f *fixture) {
+		spec := elasticSpec()
+		spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.InitContainers = []corev1.Container{{Name: trainer.ContainerPreflight}}
+		f.setupPending(spec, numNodes(4))
+		ct.Expect(t, "data", map[string]string{"nodes": "4", "reschedules": "0"}, f.configMap("a-preflight").Data)
+		f.editJob(numNodes(3))
+		f.syncAndReset()
+		f.sync("patch configmaps")
+		ct.Expect(t, "nodes", "3", f.configMap("a-preflight").Data["nodes"])
+	})
+}
+
 func TestSyncHandlerProgress(t *testing.T) {
 	server := func(bundle string) *ProgressServer {
 		return &ProgressServer{URL: "https://progress", CABundle: func() string { return bundle }}

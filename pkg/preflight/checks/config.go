@@ -18,6 +18,7 @@ type Config struct {
 	WarnOnly        []string
 	Timeout         time.Duration
 	PeerTimeout     time.Duration
+	LastCallTimeout time.Duration
 	StoragePaths    []string
 	DNSFallbackAddr string
 	Backend         string
@@ -27,6 +28,7 @@ type Config struct {
 	GPUCount        int
 	Mounts          []string
 	TrainJobUID     string
+	NumNodes        int
 	Reschedules     int
 
 	// Environ holds the container's environment variables, in the format of os.Environ.
@@ -85,6 +87,8 @@ type topology struct {
 	rank int
 	// minPods and maxPods are the minimum and maximum number of pods. They are equal unless the TrainJob is elastic.
 	minPods, maxPods int
+	// requestedPods is the TrainJob's current size, or maxPods if it is unknown.
+	requestedPods int
 	// host is the address of rank 0, or "" if it is unknown.
 	host string
 	// port is the port that rank 0 listens on during training.
@@ -122,6 +126,7 @@ func (c *Config) topology() (topology, error) {
 	if t.minPods < 1 || t.maxPods < t.minPods {
 		return t, fmt.Errorf("invalid PET_NNODES %q: must be a positive number or MIN:MAX", nodes)
 	}
+	t.requestedPods = min(max(cmp.Or(c.NumNodes, t.maxPods), t.minPods), t.maxPods)
 	if t.maxPods == 1 {
 		return t, nil
 	}

@@ -24,8 +24,6 @@ const (
 	// reasonPeerLost causes Run to recreate the group. It is internal and is never included in a report.
 	reasonPeerLost = "PeerLost"
 
-	// joinGracePeriod is how long to wait for additional pods after an elastic TrainJob reaches its minimum size.
-	joinGracePeriod = 5 * time.Second
 	// resultDelay is how long to wait for a pod's result after Timeout expires, before treating the pod as disconnected.
 	resultDelay = time.Minute
 	// maxConnectionBytes limits the number of bytes read per connection, because any pod in the cluster can connect.
@@ -157,15 +155,18 @@ func (c *checker) hostGroup(ctx context.Context) error {
 	}()
 	c.Logf("waiting for the other pods, at least %d", c.job.minPods-1)
 	arrived := map[int]net.Conn{}
-	for late := false; !late && len(arrived)+1 < c.job.maxPods; {
-		var enough <-chan time.Time
-		if len(arrived)+1 >= c.job.minPods {
-			enough = time.After(joinGracePeriod)
+	var lastCall <-chan time.Time
+	for late := false; !late && len(arrived)+1 < c.job.requestedPods; {
+		if len(arrived)+1 < c.job.minPods {
+			lastCall = nil
+		} else if lastCall == nil {
+			c.Logf("waiting up to %s for all %d requested pods", c.LastCallTimeout, c.job.requestedPods)
+			lastCall = time.After(c.LastCallTimeout)
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-enough:
+		case <-lastCall:
 			late = true
 		case e := <-g.events:
 			maps.DeleteFunc(arrived, func(_ int, conn net.Conn) bool { return conn == e.from })
@@ -185,7 +186,7 @@ func (c *checker) hostGroup(ctx context.Context) error {
 		g.peers = append(g.peers, arrived[index])
 		send(message{Kind: msgStart, Rank: i + 1, Size: g.size}, arrived[index])
 	}
-	if g.size == 1 {
+	if g.size == 1 && c.job.requestedPods > 1 {
 		g.incomplete = new(skip(reasonNoPeers, "no other pod has started"))
 	}
 	return nil

@@ -33,14 +33,15 @@ func newConfig(t *testing.T, scripts map[string]string, environ ...string) Confi
 		writeFile(t, filepath.Join(root, "bin", name), "#!/bin/sh\nPATH=/usr/bin:/bin\n"+script)
 	}
 	return Config{
-		Timeout:     testTimeout,
-		PeerTimeout: testTimeout,
-		Backend:     "auto",
-		GPUCount:    -1,
-		Environ:     append([]string{"PATH=" + filepath.Join(root, "bin")}, environ...),
-		Root:        root,
-		RetryDelay:  time.Millisecond,
-		Logf:        t.Logf,
+		Timeout:         testTimeout,
+		PeerTimeout:     testTimeout,
+		LastCallTimeout: testTimeout,
+		Backend:         "auto",
+		GPUCount:        -1,
+		Environ:         append([]string{"PATH=" + filepath.Join(root, "bin")}, environ...),
+		Root:            root,
+		RetryDelay:      time.Millisecond,
+		Logf:            t.Logf,
 	}
 }
 

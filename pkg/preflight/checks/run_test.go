@@ -258,10 +258,37 @@ func TestGroup(t *testing.T) {
 		expectExitCode(t, start(t.Context(), t, podConfig(t, jobEnv(port, "2", 1), ""))(), report.ExitPass, report.Pass)
 		expectExitCode(t, first(), report.ExitPass, report.Pass)
 	})
+	t.Run("an elastic TrainJob waits for its requested pods, and no longer", func(t *testing.T) {
+		t.Parallel()
+		port := freePorts(t)
+		var waiting atomic.Bool
+		config := podConfig(t, jobEnv(port, "1:4", 0), "")
+		config.NumNodes, config.LastCallTimeout = 2, 2*config.PeerTimeout
+		config.Logf = func(format string, _ ...any) {
+			waiting.CompareAndSwap(false, strings.Contains(format, "requested pods"))
+		}
+		first := start(t.Context(), t, config)
+		waitFor(t, "rank 0 waits beyond its minimum", waiting.Load)
+		second := start(t.Context(), t, podConfig(t, jobEnv(port, "1:4", 1), ""))
+		for _, r := range []report.Report{first(), second()} {
+			expectExitCode(t, r, report.ExitPass, report.Pass)
+			expectMessage(t, result(r, "nccl"), "in 2 pods")
+		}
+	})
+	t.Run("the only pod of an elastic TrainJob skips the all-reduce only if more were requested", func(t *testing.T) {
+		t.Parallel()
+		config := podConfig(t, jobEnv(freePorts(t), "1:4", 0), "")
+		config.NumNodes = 1
+		expectFinding(t, runOnly(t, "nccl", config), report.Pass, "", "Passed")
+		config.NumNodes, config.LastCallTimeout = 2, time.Millisecond
+		expectFinding(t, runOnly(t, "nccl", config), report.Skipped, "", reasonNoPeers)
+	})
 	t.Run("an elastic TrainJob starts with its minimum number of pods", func(t *testing.T) {
 		t.Parallel()
 		port := freePorts(t)
-		first := start(t.Context(), t, podConfig(t, jobEnv(port, "2:4", 0), ""))
+		config := podConfig(t, jobEnv(port, "2:4", 0), "")
+		config.NumNodes, config.LastCallTimeout = 3, time.Millisecond
+		first := start(t.Context(), t, config)
 		// The pod with index 2 must be assigned rank 1.
 		third := start(t.Context(), t, podConfig(t, jobEnv(port, "2:4", 2), `case "$*" in *"--pod 1" | *"--node_rank 1 "*) ;; *) exit 1 ;; esac`))
 		for _, r := range []report.Report{first(), third()} {

@@ -88,10 +88,12 @@ if any(arg.endswith("allreduce.py") for arg in sys.argv[:1]):
 		return "PYTHONPATH=" + dir
 	}
 
-	for _, nodes := range []string{"2", "2:3"} {
+	for _, nodes := range []string{"2", "1:3"} {
 		t.Run("passes with nnodes "+nodes, func(t *testing.T) {
 			port := freePorts(t)
-			first, second := start(t.Context(), t, pod(t, jobEnv(port, nodes, 0))), start(t.Context(), t, pod(t, jobEnv(port, nodes, 1)))
+			config := pod(t, jobEnv(port, nodes, 0))
+			config.NumNodes = 2
+			first, second := start(t.Context(), t, config), start(t.Context(), t, pod(t, jobEnv(port, nodes, 1)))
 			for _, r := range []report.Report{first(), second()} {
 				expectExitCode(t, r, report.ExitPass, report.Pass)
 				expectMessage(t, result(r, "nccl"), "over gloo with 2 processes in 2 pods")

@@ -152,6 +152,12 @@ JobSet:
                       key: reschedules
                       name: bert-preflight
                       optional: true
+                - name: PREFLIGHT_NUM_NODES
+                  valueFrom:
+                    configMapKeyRef:
+                      key: nodes
+                      name: bert-preflight
+                      optional: true
                 - name: PREFLIGHT_GPU_COUNT
                   value: "0"
                 - name: PREFLIGHT_NODE

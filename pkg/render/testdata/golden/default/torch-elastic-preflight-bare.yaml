@@ -134,6 +134,12 @@ JobSet:
                       key: reschedules
                       name: bert-preflight
                       optional: true
+                - name: PREFLIGHT_NUM_NODES
+                  valueFrom:
+                    configMapKeyRef:
+                      key: nodes
+                      name: bert-preflight
+                      optional: true
                 - name: PREFLIGHT_GPU_COUNT
                   value: "0"
                 - name: PREFLIGHT_NODE
