@@ -138,7 +138,7 @@ func outcomeForExitCode(exitCode int32) report.Outcome {
 }
 
 // mostSeverePreflightStatus returns the most severe result from the latest attempt that has results, or nil. It
-// reports success only after the checks have passed on all training nodes.
+// reports success only after the checks have passed on all training nodes, or on minNodes nodes if the TrainJob is elastic.
 func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *trainer.PreflightStatus {
 	pods = slices.DeleteFunc(slices.Clone(pods), func(pod *Pod) bool { return pod.Preflight == nil })
 	if len(pods) == 0 {
@@ -177,6 +177,9 @@ func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *tr
 	counted := previous.Outcome == string(report.Reschedule) && previous.Attempt == attempt &&
 		(current.Elastic == nil || !worst.CreationTimestamp.After(previous.Time.Time) || !status.Time.After(previous.Time.Time))
 	complete := len(pods) >= int(ptr.Deref(current.Nodes, 1))
+	if current.Elastic != nil {
+		complete = len(pods) >= int(current.Elastic.MinNodes) // The remaining pods may never be scheduled.
+	}
 	switch {
 	case r.Outcome == report.Reschedule && !counted:
 		status.Reschedules++

@@ -198,6 +198,10 @@ func TestCountReschedules(t *testing.T) {
 			{[]*Pod{passed, failed, failedAgain}, "Reschedule [n1] 2"},
 			{[]*Pod{passed, failed, failedAgain, pod(1, 0, 20, report.Pass)}, "Pass [] 0"},
 		}},
+		"elastic with fewer pods than requested": {elastic: &trainer.ElasticStatus{MinNodes: 1}, steps: []step{
+			{[]*Pod{failed}, "Reschedule [n1] 1"},
+			{[]*Pod{failed, pod(1, 0, 20, report.Pass)}, "Pass [] 0"},
+		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			status := &trainer.TrainJobStatus{Nodes: new(int32(2)), Elastic: tc.elastic}
