@@ -277,6 +277,43 @@ func TestPreflightNodeQuarantine(t *testing.T) {
 		})
 }
 
+func TestPreflightElasticReschedule(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	bad, good := nodes.Names[0], nodes.Names[1]
+	spec := withPreflightEnv(withFakeTrainer("torch-elastic-preflight"), "PREFLIGHT_GPU_COUNT=1", "PATH=/shared:/usr/bin:/bin")
+	s := newScenario(t, "an elastic TrainJob with two ranks, and a node on which nvidia-smi fails", spec)
+	// This error does not cause a quarantine, which would affect the other tests.
+	script := fakeNvidiaSMI + `[ "$PREFLIGHT_NODE" != ` + bad + ` ] || { echo "Failed to initialize NVML: Unknown Error"; exit 255; }`
+	if err := os.WriteFile(filepath.Join(s.dir(), "nvidia-smi"), []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	env.NewTrainJob(t, s.namespace, s.job, builders.Trainer(trainer.Trainer{
+		Image:    new(testbed.DebianImage),
+		NumNodes: new(int32(2)),
+		Command:  []string{"sh", "-c", "trap exit TERM; touch /shared/started-$JOB_COMPLETION_INDEX; sleep 3600 & wait"},
+	}))
+	s.then("preflight reschedules one rank", func(s *scenario) {
+		s.waitForEvent("GPUAccessLost", fmt.Sprintf("on node %q", bad), "exit code 21, Reschedule")
+	}).
+		then("both ranks start training", func(s *scenario) { s.waitForFile("started-0"); s.waitForFile("started-1") }).
+		then("only the failed pod was replaced, on the other node", func(s *scenario) {
+			got := map[string]int{}
+			for _, pod := range s.pods() {
+				got[pod.Spec.NodeName]++
+			}
+			if diff := cmp.Diff(map[string]int{bad: 1, good: 2}, got); diff != "" {
+				s.t.Errorf("pods per node (-want +got):\n%s", diff)
+			}
+		}).
+		then("the count is reset, and the TrainJob has not restarted", func(s *scenario) {
+			if p, restarts := s.waitForPreflight(report.Pass, "Passed"), s.getJob().Status.Restarts; p.Reschedules != 0 || restarts != 0 {
+				s.t.Errorf("got %d reschedules and %d restarts, want none", p.Reschedules, restarts)
+			}
+		}).
+		then("no node is quarantined", expectNoQuarantine)
+}
+
 // TestPreflightDriverTooOld covers the cuda check in KEP-3416.
 func TestPreflightDriverTooOld(t *testing.T) {
 	skipIfShort(t)
