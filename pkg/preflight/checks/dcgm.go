@@ -1,6 +1,7 @@
 package checks
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -37,7 +38,7 @@ func (c *checker) dcgm(ctx context.Context) report.Finding {
 	}
 	result := c.runTool(ctx, c.Environ, "dcgmi", args...)
 	summary := parseDCGM(result.stdout)
-	exited := fmt.Sprintf("dcgmi exited with code %d: %s", result.exitCode, result.lastLine())
+	exited := fmt.Sprintf("dcgmi exited with code %d: %s", result.exitCode, cmp.Or(summary.runtimeError, result.lastLine()))
 	failed := exited
 	if len(summary.failed) > 0 {
 		failed = "DCGM tests failed: " + strings.Join(summary.failed, "; ")
@@ -52,7 +53,7 @@ func (c *checker) dcgm(ctx context.Context) report.Finding {
 		return fail(report.Retryable, report.ScopeUnknown, "DCGMBusy", exited, "wait for other DCGM diagnostics on the node to finish")
 	case code == dcgmExitIsolate || summary.faultyGPU:
 		return fail(report.Reschedule, report.ScopeNode, "DCGMFailed", failed, hintCordon)
-	case len(summary.failed) > 0 || code == dcgmExitTestFailed && !summary.misconfigured:
+	case len(summary.failed) > 0 || code == dcgmExitTestFailed && !summary.misconfigured && summary.runtimeError == "":
 		return fail(report.Reschedule, report.ScopeUnknown, "DCGMFailed", failed, "run dcgmi diag on the node when it is idle")
 	case len(summary.warned) > 0:
 		return warn(report.ScopeUnknown, "DCGMWarning", strings.Join(summary.warned, "; "), "run dcgmi diag on the node when it is idle")
@@ -70,6 +71,8 @@ type dcgmSummary struct {
 	faultyGPU bool
 	// misconfigured is true if a test failed because of a configuration issue. Such failures are treated as warnings.
 	misconfigured bool
+	// runtimeError explains why the diagnostic could not run. The exit code can be the same as for a failed test.
+	runtimeError string
 }
 
 type dcgmResult struct {
@@ -98,6 +101,7 @@ func parseDCGM(text string) dcgmSummary {
 				Results []dcgmResult
 			}
 		} `json:"test_categories"`
+		RuntimeError string `json:"runtime_error"`
 	}
 	var output struct {
 		V3 diagnostic `json:"DCGM GPU Diagnostic"`
@@ -107,6 +111,7 @@ func parseDCGM(text string) dcgmSummary {
 	if json.NewDecoder(strings.NewReader(text[max(strings.Index(text, "{"), 0):])).Decode(&output) != nil {
 		return summary
 	}
+	summary.runtimeError = strings.ReplaceAll(output.V3.RuntimeError+output.V4.RuntimeError, "\n", " ")
 	for _, category := range slices.Concat(output.V3.Categories, output.V4.Categories) {
 		for _, test := range category.Tests {
 			for _, result := range test.Results {

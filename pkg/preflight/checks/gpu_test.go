@@ -50,15 +50,11 @@ func TestGPUHealth(t *testing.T) {
 		scope   report.Scope
 		reason  string
 	}{
-		"healthy-a100-470":            {report.Pass, "", "Passed"},
-		"healthy-b200-580":            {report.Pass, "", "Passed"},
-		"healthy-consumer":            {report.Pass, "", "Passed"},
 		"recorded-470-rtx2080":        {report.Pass, "", "Passed"},
 		"recorded-590-h200":           {report.Pass, "", "Passed"},
 		"recorded-610-h200-mig":       {report.Pass, "", "Passed"},
-		"recorded-470-no-handle":      {report.Reschedule, report.ScopeNode, "GPULost"},
 		"recorded-520-fallen-off-bus": {report.Reschedule, report.ScopeNode, "GPULost"},
-		"lost":                        {report.Reschedule, report.ScopeNode, "GPULost"},
+		"recorded-lost":               {report.Reschedule, report.ScopeNode, "GPULost"},
 		"lost-later":                  {report.Reschedule, report.ScopeNode, "GPULost"},
 		"ecc":                         {report.Reschedule, report.ScopeNode, "GPUMemoryErrors"},
 		"retirement-pending":          {report.Reschedule, report.ScopeNode, "GPUPageRetirementPending"},
@@ -66,11 +62,11 @@ func TestGPUHealth(t *testing.T) {
 		"remap-failed":                {report.Reschedule, report.ScopeNode, "GPURowRemapFailed"},
 		"reset-required":              {report.Reschedule, report.ScopeNode, "GPUResetRequired"},
 		"reset-required-rows":         {report.Reschedule, report.ScopeNode, "GPUResetRequired"},
-		"no-devices":                  {report.Reschedule, report.ScopeNode, "GPUCountTooLow"},
-		"not-loaded":                  {report.Reschedule, report.ScopeUnknown, "DriverNotLoaded"},
-		"mismatch":                    {report.Reschedule, report.ScopeUnknown, "DriverLibraryMismatch"},
-		"unknown-error":               {report.Reschedule, report.ScopeUnknown, "GPUAccessLost"},
-		"no-library":                  {report.Warning, report.ScopeJob, "GPUToolFailed"},
+		"recorded-no-devices":         {report.Reschedule, report.ScopeNode, "GPUCountTooLow"},
+		"recorded-not-loaded":         {report.Reschedule, report.ScopeUnknown, "DriverNotLoaded"},
+		"recorded-mismatch":           {report.Reschedule, report.ScopeUnknown, "DriverLibraryMismatch"},
+		"recorded-unknown-error":      {report.Reschedule, report.ScopeUnknown, "GPUAccessLost"},
+		"recorded-no-library":         {report.Warning, report.ScopeJob, "GPUToolFailed"},
 		"old-fields":                  {report.Warning, report.ScopeJob, "GPUToolFailed"},
 		"inforom":                     {report.Warning, report.ScopeNode, "GPUInfoROMCorrupted"},
 	} {
@@ -125,8 +121,8 @@ func TestGPUAllocation(t *testing.T) {
 		},
 		"DRA":                           {fixture: four, requested: -1, files: 4, visible: "void"},
 		"DRA with devices set in image": {fixture: one, requested: -1, files: 1, visible: "0,1"},
-		"DRA without GPUs":              {fixture: "not-loaded", requested: -1, visible: "all", outcome: report.Skipped, reason: "NoGPU"},
-		"CPU pod on a GPU node":         {fixture: "lost", files: 8, visible: "all", outcome: report.Skipped, reason: "NoGPU"},
+		"DRA without GPUs":              {fixture: "recorded-not-loaded", requested: -1, visible: "all", outcome: report.Skipped, reason: "NoGPU"},
+		"CPU pod on a GPU node":         {fixture: "recorded-lost", files: 8, visible: "all", outcome: report.Skipped, reason: "NoGPU"},
 		"no nvidia-smi":                 {requested: 1, files: 1, outcome: report.Warning, scope: report.ScopeJob, reason: "ToolMissing"},
 		"wrong runtime class": {
 			requested: 1, visible: "GPU-a", outcome: report.Reschedule, scope: report.ScopeUnknown, reason: "GPUCountTooLow",
@@ -166,10 +162,11 @@ func TestDCGM(t *testing.T) {
 		scope           report.Scope
 		reason, message string
 	}{
-		{"pass-3.json", 0, report.Pass, "", "Passed", "2 DCGM tests passed"},
 		{"recorded-3.1.0-eight-gpus.json", 0, report.Pass, "", "Passed", "17 DCGM tests passed"},
 		{persistenceMode, 226, report.Warning, report.ScopeUnknown, "DCGMWarning", "software (GPU 0) Persistence Mode"},
 		{persistenceMode, 205, report.Reschedule, report.ScopeNode, "DCGMFailed", "code 205"},
+		{"recorded-4.4.2-no-host-engine.json", 226, report.Warning, report.ScopeJob, "DCGMNotRun", "No available testing entities"},
+		{"recorded-3.3.9-no-host-engine.json", 221, report.Warning, report.ScopeJob, "DCGMNotRun", "The specified group is empty"},
 		{"fail-4.json", 226, report.Reschedule, report.ScopeNode, "DCGMFailed", "software (GPU 3) Pending row remappings"},
 		{"fail-3.json", 0, report.Reschedule, report.ScopeUnknown, "DCGMFailed", "GPU Memory (GPU 1) Detected 2 uncorrectable"},
 		{"warn-4.json", 0, report.Warning, report.ScopeUnknown, "DCGMWarning", "Persistence mode is off"},
@@ -199,19 +196,19 @@ func TestCUDACompatibility(t *testing.T) {
 		outcome         report.Outcome
 		reason, message string
 	}{
-		{"healthy-b200-580", "13.0", report.Pass, "Passed", ""},
-		{"healthy-b200-580", "11.8", report.Pass, "Passed", ""},
-		{"healthy-h100-535", "12.2.140", report.Pass, "Passed", ""},
+		{"recorded-590-h200", "13.1", report.Pass, "Passed", ""},
+		{"recorded-590-h200", "11.8", report.Pass, "Passed", ""},
+		{"recorded-535-rtx2080", "12.2.140", report.Pass, "Passed", ""},
 		{"recorded-610-h200-mig", "13.3", report.Pass, "Passed", "driver 610.43.02"},
-		{"healthy-a40-550", "12.10", report.Warning, "CUDAMinorVersionCompatibility", "supports CUDA 12.4"},
+		{"recorded-535-rtx2080", "12.10", report.Warning, "CUDAMinorVersionCompatibility", "supports CUDA 12.2"},
 		{"recorded-590-h200", "13.3", report.Warning, "CUDAMinorVersionCompatibility", ""},
-		{"healthy-h100-535", "13.0", report.Fatal, "CUDADriverTooOld", "driver 535.104.05 is too old for CUDA 13.0, which requires 580.65.06"},
+		{"recorded-535-rtx2080", "13.0", report.Fatal, "CUDADriverTooOld", "driver 535.230.02 is too old for CUDA 13.0, which requires 580.65.06"},
 		{"recorded-470-rtx2080", "12.8", report.Fatal, "CUDADriverTooOld", ""},
-		{"healthy-b200-580", "17.1", report.Fatal, "CUDADriverTooOld", ""},
+		{"recorded-590-h200", "17.1", report.Fatal, "CUDADriverTooOld", ""},
 		{"recorded-460-no-cuda-version", "11.0", report.Warning, "CUDASupportUnknown", ""},
 		{"recorded-460-no-cuda-version", "12.0", report.Fatal, "CUDADriverTooOld", ""},
-		{"recorded-470-no-handle", "11.4", report.Warning, "DriverUnknown", ""},
-		{"healthy-b200-580", "", report.Skipped, "NoCUDA", ""},
+		{"recorded-520-fallen-off-bus", "11.4", report.Warning, "DriverUnknown", ""},
+		{"recorded-590-h200", "", report.Skipped, "NoCUDA", ""},
 	} {
 		t.Run(tc.fixture+" CUDA "+tc.cuda, func(t *testing.T) {
 			config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, tc.fixture)}, "CUDA_VERSION="+tc.cuda)
@@ -229,7 +226,7 @@ func TestCUDACompatibility(t *testing.T) {
 
 func TestCUDADetection(t *testing.T) {
 	t.Parallel()
-	driver535 := fakeSMI(t, "healthy-h100-535")
+	driver535 := fakeSMI(t, "recorded-535-rtx2080")
 	t.Run("PyTorch takes precedence over CUDA_VERSION", func(t *testing.T) {
 		config := newConfig(t, map[string]string{"nvidia-smi": driver535, "python3": fakePython(t, "'13.0'", "")}, "CUDA_VERSION=12.0")
 		expectFinding(t, runOnly(t, "cuda", config), report.Fatal, report.ScopeJob, "CUDADriverTooOld")

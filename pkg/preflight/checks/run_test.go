@@ -42,7 +42,7 @@ func expectExitCode(t *testing.T, r report.Report, exitCode int, outcome report.
 func TestRunActions(t *testing.T) {
 	t.Parallel()
 	lostGPU := func(t *testing.T) Config {
-		config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, "lost")}, jobEnv(freePorts(t), "2", 1)...)
+		config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, "recorded-lost")}, jobEnv(freePorts(t), "2", 1)...)
 		config.GPUCount = 2
 		return config
 	}
@@ -59,7 +59,7 @@ func TestRunActions(t *testing.T) {
 		expectFinding(t, result(r, "api"), report.Warning, report.ScopeCluster, "APIUnreachable")
 	})
 	t.Run("fails after one reschedule for an unknown scope", func(t *testing.T) {
-		config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, "not-loaded")})
+		config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, "recorded-not-loaded")})
 		config.GPUCount, config.Reschedules = 1, 1
 		expectFinding(t, runOnly(t, "gpu", config), report.Fatal, report.ScopeUnknown, "DriverNotLoaded")
 	})
@@ -83,7 +83,7 @@ func TestRunActions(t *testing.T) {
 		expectExitCode(t, start(t.Context(), t, config)(), report.ExitStop, report.Fatal)
 	})
 	t.Run("nccl runs even if nvidia-smi fails", func(t *testing.T) {
-		config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, "no-library"), "python3": fakePython(t, "'13.0'", "")})
+		config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, "recorded-no-library"), "python3": fakePython(t, "'13.0'", "")})
 		config.GPUCount = 1
 		addGPUDeviceFiles(t, config, 1)
 		expectMessage(t, result(start(t.Context(), t, config)(), "nccl"), "all-reduce over nccl")
