@@ -139,7 +139,7 @@ func (o *options) renderFiles(ctx context.Context, files []string, output string
 			errs = append(errs, fmt.Errorf("%s: spec.runtimeRef: %w", prefix, err))
 			continue
 		}
-		review := validation.CreateTrainJob(job, snapshot)
+		review := validation.ValidateCreate(job, snapshot)
 		for _, warning := range review.Warnings {
 			fmt.Fprintf(o.ErrOut, "Warning: %s: %s\n", prefix, warning)
 		}

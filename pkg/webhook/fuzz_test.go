@@ -26,8 +26,8 @@ func FuzzHandler(f *testing.F) {
 		return string(data)
 	}
 	resource := `"resource":{"group":"trainer.kubeflow.org","version":"v1alpha1","resource":"trainjobs"}`
-	job := object(builders.TrainJob("a", builders.TTL(5), builders.Deadline(60), builders.Patches(patchFor("node"))))
-	suspended := object(builders.TrainJob("a", builders.Suspended(true), builders.Patches(patchFor("worker"))))
+	job := object(builders.TrainJob("a", builders.TTL(5), builders.Deadline(60), builders.Patches(makePatch("node"))))
+	suspended := object(builders.TrainJob("a", builders.Suspend(true), builders.Patches(makePatch("worker"))))
 	f.Add([]byte(``))
 	f.Add([]byte(`{"request":{"uid":"a"}}`))
 	f.Add(review(`{"uid":"a"}`))
@@ -40,7 +40,7 @@ func FuzzHandler(f *testing.F) {
 	f.Add(review(`{"uid":"a","operation":"CREATE","resource":{"group":"trainer.kubeflow.org","resource":"clustertrainingruntimes"},"object":` +
 		object(builders.ClusterTrainingRuntime("mpi", builders.MPISpec())) + `}`))
 	handler := clusterState{cached: []runtime.Object{
-		runtimeWithVersion("1", "node"), snapshotFor(f, builders.TrainJob("a"), runtimeWithVersion("1", "node")),
+		runtimeWithVersion("1", "node"), makeSnapshot(f, builders.TrainJob("a"), runtimeWithVersion("1", "node")),
 	}}.start(f).handler
 
 	f.Fuzz(func(t *testing.T, body []byte) {
@@ -66,6 +66,6 @@ func FuzzHandler(f *testing.F) {
 func expectNoPanic(t *testing.T, response *admissionv1.AdmissionResponse) {
 	t.Helper()
 	if response.Result != nil && strings.Contains(response.Result.Message, errPanic.Error()) {
-		t.Fatal("the handler panicked")
+		t.Fatal("unexpected panic in the handler")
 	}
 }

@@ -28,15 +28,16 @@ import (
 const (
 	// maxBodyBytes is the request size limit. It allows for an update with two objects of up to 3 MiB each, and the user info.
 	maxBodyBytes = 2*(3<<20) + 256<<10
-	// smallBodyBytes is the largest body that is read without acquiring a semaphore. It is large enough for most
+	// maxSmallBodyBytes is the largest body that is read without acquiring a semaphore. It is large enough for most
 	// requests, and is comparable to the per-connection memory overhead.
-	smallBodyBytes = 64 << 10
-	// maxReviews limits the number of concurrent admission reviews, and maxLargeBodies limits the number of
+	maxSmallBodyBytes = 64 << 10
+	// maxConcurrentReviews limits the number of concurrent admission reviews, and maxLargeBodies limits the number of
 	// large request bodies held in memory. Together they limit the memory used by request bodies to 33 MiB.
-	maxReviews     = 128
-	maxLargeBodies = 4
-	// maxQueued limits the number of requests waiting on each semaphore, excluding those blocked by the per-client limit.
-	maxQueued = 1024
+	maxConcurrentReviews = 128
+	maxLargeBodies       = 4
+	// maxQueueLength limits the number of requests waiting on each semaphore. Requests blocked by the per-client limit
+	// are not counted.
+	maxQueueLength = 1024
 	// queueTimeout limits the time spent waiting on either semaphore. It matches the timeout in the webhook configurations.
 	queueTimeout = 5 * time.Second
 	// maxReviewTimeout is the longest timeout that the API server allows for a webhook.
@@ -50,9 +51,9 @@ const (
 var (
 	reviewTypeMeta = metav1.TypeMeta{APIVersion: admissionv1.SchemeGroupVersion.String(), Kind: "AdmissionReview"}
 
-	errBusy     = apierrors.NewServiceUnavailable("too many concurrent admission requests, please try again later")
-	errTooLarge = apierrors.NewRequestEntityTooLargeError(fmt.Sprintf("request body exceeds the limit of %d bytes", maxBodyBytes))
-	errPanic    = errors.New("internal error: trainjob-controller panicked, see the controller logs for details")
+	errTooManyRequests = apierrors.NewServiceUnavailable("too many concurrent admission requests, please try again later")
+	errTooLarge        = apierrors.NewRequestEntityTooLargeError(fmt.Sprintf("request body exceeds the limit of %d bytes", maxBodyBytes))
+	errPanic           = errors.New("internal error: trainjob-controller panicked, see the controller logs for details")
 )
 
 // admitFunc admits or denies a request. It returns an error to deny the request, and may return a response with
@@ -61,7 +62,7 @@ type admitFunc func(context.Context, *admissionv1.AdmissionRequest) (admissionv1
 
 // newSemaphore returns a semaphore of the given size. A single client can hold at most half of the slots.
 func newSemaphore(size int) *httpserver.Semaphore {
-	return httpserver.NewSemaphore(size, (size+1)/2, maxQueued)
+	return httpserver.NewSemaphore(size, (size+1)/2, maxQueueLength)
 }
 
 // acquire blocks until it acquires the semaphore. It returns false if queueTimeout elapses or ctx is canceled first.
@@ -76,12 +77,12 @@ type handler struct {
 	path    string
 	admit   admitFunc
 	metrics *metrics.Webhook
-	// reviews is a semaphore that limits concurrent admission reviews. It is acquired after the request body has been
-	// read, so that slow clients cannot exhaust it.
-	reviews *httpserver.Semaphore
-	// largeBodies is a semaphore that limits concurrent requests larger than smallBodyBytes. Several slow clients can
+	// reviewSem limits the number of concurrent admission reviews. The handler reads the request body before acquiring
+	// the semaphore, so that slow clients cannot exhaust it.
+	reviewSem *httpserver.Semaphore
+	// largeBodySem limits concurrent requests larger than maxSmallBodyBytes. Several slow clients can
 	// exhaust it, but that does not affect smaller requests.
-	largeBodies *httpserver.Semaphore
+	largeBodySem *httpserver.Semaphore
 }
 
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -116,11 +117,11 @@ func (h *handler) serve(ctx context.Context, w http.ResponseWriter, r *http.Requ
 	}
 	var body bytes.Buffer
 	reader := http.MaxBytesReader(w, r.Body, maxBodyBytes)
-	_, err := body.ReadFrom(io.LimitReader(reader, smallBodyBytes+1))
-	if err == nil && body.Len() > smallBodyBytes {
-		release, ok := acquire(ctx, h.largeBodies, r)
+	_, err := body.ReadFrom(io.LimitReader(reader, maxSmallBodyBytes+1))
+	if err == nil && body.Len() > maxSmallBodyBytes {
+		release, ok := acquire(ctx, h.largeBodySem, r)
 		if !ok {
-			return metrics.ReviewError, errBusy
+			return metrics.ReviewError, errTooManyRequests
 		}
 		defer release()
 		// Time spent waiting for the semaphore does not count toward the read timeout.
@@ -134,9 +135,9 @@ func (h *handler) serve(ctx context.Context, w http.ResponseWriter, r *http.Requ
 		return metrics.ReviewMalformed, apierrors.NewBadRequest(fmt.Sprintf("failed to read request body: %v", err))
 	}
 
-	release, ok := acquire(ctx, h.reviews, r)
+	release, ok := acquire(ctx, h.reviewSem, r)
 	if !ok {
-		return metrics.ReviewError, errBusy
+		return metrics.ReviewError, errTooManyRequests
 	}
 	defer release()
 	request, err := decodeReview(body.Bytes())
@@ -166,16 +167,16 @@ func decodeReview(body []byte) (*admissionv1.AdmissionRequest, error) {
 	return review.Request, nil
 }
 
-// review converts the admission decision for a request into a response.
+// review handles an admission request and returns the response and the result to record in metrics.
 func (h *handler) review(ctx context.Context, request *admissionv1.AdmissionRequest) (admissionv1.AdmissionResponse, metrics.ReviewResult) {
-	response, err := h.decide(ctx, request)
+	response, err := h.admitRequest(ctx, request)
 	response.UID = request.UID
 	response.Allowed = err == nil
 	response.Warnings = truncateWarnings(response.Warnings)
 	if err == nil {
 		return response, metrics.ReviewAllowed
 	}
-	if denial, ok := err.(*apierrors.StatusError); ok { //nolint:errorlint // A wrapped StatusError is a failed API request.
+	if denial, ok := err.(*apierrors.StatusError); ok { //nolint:errorlint // A wrapped StatusError is an API error, not a denial.
 		response.Result = &denial.ErrStatus
 		return response, metrics.ReviewDenied
 	}
@@ -186,8 +187,10 @@ func (h *handler) review(ctx context.Context, request *admissionv1.AdmissionRequ
 	return response, metrics.ReviewError
 }
 
-// decide calls admit for create and update requests on an object or its scale subresource. All other requests are allowed.
-func (h *handler) decide(ctx context.Context, request *admissionv1.AdmissionRequest) (response admissionv1.AdmissionResponse, err error) {
+// admitRequest calls admit for create and update requests on an object or its scale subresource. All other requests are allowed.
+func (h *handler) admitRequest(
+	ctx context.Context, request *admissionv1.AdmissionRequest,
+) (response admissionv1.AdmissionResponse, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			klog.FromContext(ctx).Error(nil, "Admission review panicked", "panic", fmt.Sprint(cause), "stack", string(debug.Stack()),

@@ -51,7 +51,7 @@ func decodeResponse(t testing.TB, recorder *httptest.ResponseRecorder, uid strin
 	case (response.Patch == nil) != (response.PatchType == nil) || (response.Patch != nil && !response.Allowed):
 		t.Fatalf("inconsistent response: allowed %v, patch type %v, patch %s", response.Allowed, response.PatchType, response.Patch)
 	case !response.Allowed && (response.Result == nil || response.Result.Message == "" || response.Result.Code < 400 || response.Result.Reason == ""):
-		t.Fatalf("denied without a reason: %+v", response.Result)
+		t.Fatalf("expected the denial to have a message, code and reason, got %+v", response.Result)
 	}
 	for _, warning := range response.Warnings {
 		if strings.ContainsAny(warning, "\n\r") || utf8.RuneCountInString(warning) > maxWarningLength {
@@ -62,10 +62,10 @@ func decodeResponse(t testing.TB, recorder *httptest.ResponseRecorder, uid strin
 }
 
 func newTestHandler(admit admitFunc) *handler {
-	return &handler{path: "/x", admit: admit, metrics: metrics.NewWebhook("/x"), reviews: newSemaphore(1), largeBodies: newSemaphore(1)}
+	return &handler{path: "/x", admit: admit, metrics: metrics.NewWebhook("/x"), reviewSem: newSemaphore(1), largeBodySem: newSemaphore(1)}
 }
 
-func allow(context.Context, *admissionv1.AdmissionRequest) (admissionv1.AdmissionResponse, error) {
+func allowAll(context.Context, *admissionv1.AdmissionRequest) (admissionv1.AdmissionResponse, error) {
 	return admissionv1.AdmissionResponse{}, nil
 }
 
@@ -86,14 +86,14 @@ func TestReviewResults(t *testing.T) {
 		})
 		response, got := h.review(t.Context(), &admissionv1.AdmissionRequest{Operation: admissionv1.Create})
 		if got != tc.want || response.Allowed != (tc.err == nil) || len(response.Warnings) != 1 || (tc.err != nil && response.Result.Code != tc.code) {
-			t.Errorf("error %v: got %s with %+v, want %s with code %d", tc.err, got, response, tc.want, tc.code)
+			t.Errorf("review() with admit error %v = %s, %+v; want %s with code %d", tc.err, got, response, tc.want, tc.code)
 		}
 	}
 }
 
 func TestMalformedRequests(t *testing.T) {
-	never := newTestHandler(func(context.Context, *admissionv1.AdmissionRequest) (admissionv1.AdmissionResponse, error) {
-		t.Error("admit was called for a malformed request")
+	h := newTestHandler(func(context.Context, *admissionv1.AdmissionRequest) (admissionv1.AdmissionResponse, error) {
+		t.Error("unexpected call to admit for a malformed request")
 		return admissionv1.AdmissionResponse{}, nil
 	})
 	large := `{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview","request":{"uid":"a","object":"` + strings.Repeat("x", maxBodyBytes) + `"}}`
@@ -114,7 +114,7 @@ func TestMalformedRequests(t *testing.T) {
 			`{"apiVersion":"admission.k8s.io/v1beta1","kind":"AdmissionReview","request":{"uid":"a"}}`,
 			400, "v1beta1",
 		},
-		"keys in the wrong case": {
+		"keys are case-sensitive": {
 			"POST", "application/json",
 			`{"APIVersion":"admission.k8s.io/v1","Kind":"AdmissionReview","request":{"uid":"a"}}`,
 			400, `apiVersion ""`,
@@ -133,7 +133,7 @@ func TestMalformedRequests(t *testing.T) {
 				}
 				request.Header.Set("Content-Type", tc.media)
 				recorder := httptest.NewRecorder()
-				never.ServeHTTP(recorder, request)
+				h.ServeHTTP(recorder, request)
 				if recorder.Code != tc.status || !strings.Contains(recorder.Body.String(), tc.want) {
 					t.Errorf("got %d %q, want %d with %q", recorder.Code, recorder.Body, tc.status, tc.want)
 				}
@@ -164,20 +164,20 @@ func TestPanicRecovery(t *testing.T) {
 
 func TestQueuedRequestCancellation(t *testing.T) {
 	large := `{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview","request":{"uid":"a","operation":"CREATE","name":"` +
-		strings.Repeat("x", smallBodyBytes) + `"}}`
+		strings.Repeat("x", maxSmallBodyBytes) + `"}}`
 	cases := map[string]struct {
 		body   string
 		slots  func(*handler) *httpserver.Semaphore
 		media  string
 		result string
 	}{
-		"waiting for a review slot":       {minimalReview, func(h *handler) *httpserver.Semaphore { return h.reviews }, "application/json", "error"},
-		"waiting for a large body slot":   {large, func(h *handler) *httpserver.Semaphore { return h.largeBodies }, "application/json", "error"},
-		"malformed request does not wait": {minimalReview, func(h *handler) *httpserver.Semaphore { return h.reviews }, "text/plain", "malformed"},
+		"waiting for a review slot":       {minimalReview, func(h *handler) *httpserver.Semaphore { return h.reviewSem }, "application/json", "error"},
+		"waiting for a large body slot":   {large, func(h *handler) *httpserver.Semaphore { return h.largeBodySem }, "application/json", "error"},
+		"malformed request does not wait": {minimalReview, func(h *handler) *httpserver.Semaphore { return h.reviewSem }, "text/plain", "malformed"},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			h := newTestHandler(allow)
+			h := newTestHandler(allowAll)
 			registry := componentmetrics.NewKubeRegistry()
 			if err := h.metrics.Register(registry.Register); err != nil {
 				t.Fatal(err)
@@ -203,9 +203,9 @@ func TestQueuedRequestCancellation(t *testing.T) {
 				}
 			}
 			if diff := cmp.Diff([]string{tc.result}, counted); diff != "" {
-				t.Errorf("results (-want +got):\n%s", diff)
+				t.Errorf("unexpected results (-want +got):\n%s", diff)
 			}
-			if n := h.reviews.Len() + h.largeBodies.Len(); n != 1 {
+			if n := h.reviewSem.Len() + h.largeBodySem.Len(); n != 1 {
 				t.Errorf("got %d semaphore slots in use, want 1", n)
 			}
 		})
@@ -213,11 +213,11 @@ func TestQueuedRequestCancellation(t *testing.T) {
 }
 
 func TestLargeReview(t *testing.T) {
-	name := strings.Repeat("x", 3*smallBodyBytes)
+	name := strings.Repeat("x", 3*maxSmallBodyBytes)
 	large := `{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview","request":{"uid":"a","operation":"CREATE","name":"` + name + `"}}`
 	h := newTestHandler(func(_ context.Context, request *admissionv1.AdmissionRequest) (admissionv1.AdmissionResponse, error) {
 		if request.Name != name {
-			t.Errorf("got a name of %d bytes, want %d", len(request.Name), len(name))
+			t.Errorf("len(request.Name) = %d, want %d", len(request.Name), len(name))
 		}
 		return admissionv1.AdmissionResponse{}, nil
 	})
@@ -233,7 +233,7 @@ func TestLargeReview(t *testing.T) {
 			t.Error("expected the request to be allowed")
 		}
 	}
-	if n := h.reviews.Len() + h.largeBodies.Len(); n != 0 {
+	if n := h.reviewSem.Len() + h.largeBodySem.Len(); n != 0 {
 		t.Errorf("got %d semaphore slots in use, want 0", n)
 	}
 }
@@ -251,14 +251,14 @@ func TestTruncateWarnings(t *testing.T) {
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			if diff := cmp.Diff(tc.want, truncateWarnings(tc.warnings)); diff != "" {
-				t.Errorf("warnings (-want +got):\n%s", diff)
+				t.Errorf("unexpected warnings (-want +got):\n%s", diff)
 			}
 		})
 	}
 }
 
 // A request whose caller has already timed out is skipped, so that it does not delay other requests.
-func TestExpiredRequest(t *testing.T) {
+func TestTimedOutRequest(t *testing.T) {
 	reviewed := 0
 	h := newTestHandler(func(ctx context.Context, _ *admissionv1.AdmissionRequest) (admissionv1.AdmissionResponse, error) {
 		reviewed++
@@ -286,7 +286,7 @@ func TestExpiredRequest(t *testing.T) {
 	}
 	h.ServeHTTP(httptest.NewRecorder(), request(t.Context(), "/x?timeout=1ns"))
 	if reviewed != 2 {
-		t.Error("admit was called after the timeout")
+		t.Error("unexpected call to admit after the timeout")
 	}
 }
 

@@ -63,13 +63,13 @@ func getVerifiedPatch(t *testing.T, oldSpec, sentSpec string) string {
 
 func TestDefaultingPatch(t *testing.T) {
 	cases := map[string]struct{ old, sent, want string }{
-		"equal":                  {`{"trainer":{"args":["a"]}}`, `{"trainer":{"args":["a"]}}`, ``},
-		"added":                  {`{"trainer":{"image":"a"}}`, `{}`, `[{"op":"add","path":"/spec/trainer","value":{"image":"a"}}]`},
-		"progress deadline":      {`{"progressDeadlineSeconds":600}`, `{}`, `[{"op":"add","path":"/spec/progressDeadlineSeconds","value":600}]`},
-		"added zero":             {`{"ttlSecondsAfterFinished":0}`, `{}`, `[{"op":"add","path":"/spec/ttlSecondsAfterFinished","value":0}]`},
-		"added in place of null": {`{"managedBy":"a"}`, `{"managedBy":null}`, `[{"op":"add","path":"/spec/managedBy","value":"a"}]`},
-		"removed":                {`{"trainer":{}}`, `{"trainer":{"image":"a"}}`, `[{"op":"remove","path":"/spec/trainer/image"}]`},
-		"changed next to an unknown field": {`{"initializer":{"model":{"storageUri":"/a"}}}`, `{"initializer":{"model":{"storageUri":"/b","new":1}}}`,
+		"no change":           {`{"trainer":{"args":["a"]}}`, `{"trainer":{"args":["a"]}}`, ``},
+		"field added":         {`{"trainer":{"image":"a"}}`, `{}`, `[{"op":"add","path":"/spec/trainer","value":{"image":"a"}}]`},
+		"progress deadline":   {`{"progressDeadlineSeconds":600}`, `{}`, `[{"op":"add","path":"/spec/progressDeadlineSeconds","value":600}]`},
+		"zero value added":    {`{"ttlSecondsAfterFinished":0}`, `{}`, `[{"op":"add","path":"/spec/ttlSecondsAfterFinished","value":0}]`},
+		"null value replaced": {`{"managedBy":"a"}`, `{"managedBy":null}`, `[{"op":"add","path":"/spec/managedBy","value":"a"}]`},
+		"field removed":       {`{"trainer":{}}`, `{"trainer":{"image":"a"}}`, `[{"op":"remove","path":"/spec/trainer/image"}]`},
+		"unknown sibling field is preserved": {`{"initializer":{"model":{"storageUri":"/a"}}}`, `{"initializer":{"model":{"storageUri":"/b","new":1}}}`,
 			`[{"op":"add","path":"/spec/initializer/model/storageUri","value":"/a"}]`},
 		"list length changed": {`{"trainer":{"command":["a"]}}`, `{"trainer":{"command":["a","b"]}}`,
 			`[{"op":"add","path":"/spec/trainer/command","value":["a"]}]`},
@@ -79,7 +79,7 @@ func TestDefaultingPatch(t *testing.T) {
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			if diff := cmp.Diff(tc.want, getVerifiedPatch(t, tc.old, tc.sent)); diff != "" {
-				t.Errorf("patch (-want +got):\n%s", diff)
+				t.Errorf("unexpected patch (-want +got):\n%s", diff)
 			}
 		})
 	}

@@ -34,7 +34,7 @@ import (
 // clusterState holds the objects in the informer caches and in the API server, which may have newer data.
 type clusterState struct {
 	cached, live []runtime.Object
-	broken       bool // All API requests fail.
+	unavailable  bool // All API requests fail.
 	forbidden    bool // Reading runtimes is forbidden.
 	progress     bool // The progress server is enabled.
 }
@@ -77,7 +77,7 @@ func (w clusterState) start(t testing.TB) fixture {
 			return true, nil, apierrors.NewForbidden(action.GetResource().GroupResource(), "torch", errors.New("permission denied"))
 		})
 	}
-	if w.broken {
+	if w.unavailable {
 		fail := func(clienttesting.Action) (bool, runtime.Object, error) {
 			return true, nil, errors.New("connection refused")
 		}
@@ -92,7 +92,7 @@ func (w clusterState) start(t testing.TB) fixture {
 		ConfigMaps:      f.core.CoreV1(),
 		ExternalKinds:   sets.New(trainer.Kind("External")),
 		Progress:        w.progress,
-		Clock:           clocktesting.NewFakePassiveClock(builders.At(60)),
+		Clock:           clocktesting.NewFakePassiveClock(builders.Time(60)),
 		Metrics:         metrics.NewWebhook(Paths()...),
 	})
 	return f
@@ -138,8 +138,8 @@ func runtimeWithVersion(version, job string) *trainer.ClusterTrainingRuntime {
 	return runtime
 }
 
-// patchFor returns a patch that targets the named replicated job.
-func patchFor(job string) trainer.RuntimePatch {
+// makePatch returns a patch that targets the named replicated job.
+func makePatch(job string) trainer.RuntimePatch {
 	return trainer.RuntimePatch{Manager: "example.com/me", TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{
 		Template: &trainer.JobSetTemplatePatch{Spec: &trainer.JobSetSpecPatch{ReplicatedJobs: []trainer.ReplicatedJobPatch{{
 			Name: job, Template: &trainer.JobTemplatePatch{Spec: &trainer.JobSpecPatch{Template: &trainer.PodTemplatePatch{
@@ -149,7 +149,7 @@ func patchFor(job string) trainer.RuntimePatch {
 	}}
 }
 
-func snapshotFor(t testing.TB, job *trainer.TrainJob, of *trainer.ClusterTrainingRuntime) *corev1.ConfigMap {
+func makeSnapshot(t testing.TB, job *trainer.TrainJob, of *trainer.ClusterTrainingRuntime) *corev1.ConfigMap {
 	t.Helper()
 	cm, err := runtimesnapshot.Encode(job, runtimesnapshot.FromClusterTrainingRuntime(of))
 	if err != nil {
@@ -168,7 +168,7 @@ func TestValidateCreate(t *testing.T) {
 		reads int
 	}{
 		"cached runtime": {
-			clusterState{cached: []runtime.Object{runtimeWithVersion("1", "node")}, broken: true}, builders.TrainJob("a"), "", 0},
+			clusterState{cached: []runtime.Object{runtimeWithVersion("1", "node")}, unavailable: true}, builders.TrainJob("a"), "", 0},
 		"runtime not yet cached": {
 			clusterState{live: []runtime.Object{runtimeWithVersion("1", "node")}}, builders.TrainJob("a"), "", 1},
 		"cached namespaced runtime": {
@@ -183,16 +183,16 @@ func TestValidateCreate(t *testing.T) {
 		"runtime exists only as a ClusterTrainingRuntime": {
 			clusterState{cached: []runtime.Object{runtimeWithVersion("1", "node")}}, builders.TrainJob("a", builders.Runtime(trainer.TrainingRuntimeKind, "torch")),
 			"set spec.runtimeRef.kind to ClusterTrainingRuntime", 1},
-		"stale cache with a corrected live runtime": {
+		"stale cache falls back to the API server": {
 			clusterState{cached: []runtime.Object{runtimeWithVersion("1", "node")}, live: []runtime.Object{runtimeWithVersion("2", "worker")}},
-			builders.TrainJob("a", builders.Patches(patchFor("worker"))), "", 1},
-		"invalid TrainJob with a current cache": {
+			builders.TrainJob("a", builders.Patches(makePatch("worker"))), "", 1},
+		"invalid TrainJob with an up-to-date cache": {
 			clusterState{cached: []runtime.Object{runtimeWithVersion("1", "node")}, live: []runtime.Object{runtimeWithVersion("1", "node")}},
-			builders.TrainJob("a", builders.Patches(patchFor("worker"))), "worker", 1},
+			builders.TrainJob("a", builders.Patches(makePatch("worker"))), "worker", 1},
 		"deleted runtime that is still cached": {
 			clusterState{cached: []runtime.Object{runtimeWithVersion("1", "node")}}, builders.TrainJob("a"), "", 0},
 		"API server unavailable": {
-			clusterState{broken: true}, builders.TrainJob("a"), "spec.runtimeRef: failed to get", 1},
+			clusterState{unavailable: true}, builders.TrainJob("a"), "spec.runtimeRef: failed to get", 1},
 		"forbidden live read falls back to the cache": {
 			clusterState{forbidden: true}, builders.TrainJob("a"), "spec.runtimeRef.name: Not found", 1},
 		"reserved env with progress reporting disabled": {
@@ -201,9 +201,9 @@ func TestValidateCreate(t *testing.T) {
 			clusterState{cached: []runtime.Object{runtimeWithVersion("1", "node")}, live: []runtime.Object{runtimeWithVersion("1", "node")}, progress: true},
 			builders.TrainJob("a", withReservedProgressEnv), "reserved for progress reporting", 1},
 		"external runtime kind": {
-			clusterState{broken: true}, builders.TrainJob("a", builders.Runtime("External", "x")), "", 0},
+			clusterState{unavailable: true}, builders.TrainJob("a", builders.Runtime("External", "x")), "", 0},
 		"unsupported runtime kind": {
-			clusterState{broken: true}, builders.TrainJob("a", builders.Runtime("Foo", "x")), "External.trainer.kubeflow.org; ", 0},
+			clusterState{unavailable: true}, builders.TrainJob("a", builders.Runtime("Foo", "x")), "External.trainer.kubeflow.org; ", 0},
 		"empty runtime name": {
 			clusterState{}, builders.TrainJob("a", builders.Runtime(trainer.TrainingRuntimeKind, "")), "spec.runtimeRef.name: Not found", 0},
 	}
@@ -222,8 +222,8 @@ func TestValidateCreate(t *testing.T) {
 }
 
 func TestValidateUpdate(t *testing.T) {
-	suspended := builders.TrainJob("a", builders.Suspended(true))
-	snapshot := snapshotFor(t, suspended, runtimeWithVersion("1", "node"))
+	suspended := builders.TrainJob("a", builders.Suspend(true))
+	snapshot := makeSnapshot(t, suspended, runtimeWithVersion("1", "node"))
 	foreign := snapshot.DeepCopy()
 	foreign.OwnerReferences = nil
 	unreadable := snapshot.DeepCopy()
@@ -234,7 +234,7 @@ func TestValidateUpdate(t *testing.T) {
 		patch string // The replicated job that the new patch targets.
 		want  string
 	}{
-		"snapshot takes precedence over the runtime": {clusterState{cached: []runtime.Object{snapshot, runtimeNow}, broken: true}, "node", ""},
+		"snapshot takes precedence over the runtime": {clusterState{cached: []runtime.Object{snapshot, runtimeNow}, unavailable: true}, "node", ""},
 		"patch does not match the snapshot": {
 			clusterState{cached: []runtime.Object{snapshot}, live: []runtime.Object{snapshot, runtimeNow}},
 			"worker",
@@ -250,13 +250,13 @@ func TestValidateUpdate(t *testing.T) {
 		},
 		"corrupt snapshot does not block updates":           {clusterState{cached: []runtime.Object{unreadable}, live: []runtime.Object{unreadable}}, "anything", ""},
 		"missing snapshot and runtime do not block updates": {clusterState{}, "anything", ""},
-		"unavailable API server does not block updates":     {clusterState{broken: true}, "anything", ""},
-		"cached snapshot with an unavailable API server":    {clusterState{cached: []runtime.Object{snapshot}, broken: true}, "node", ""},
+		"unavailable API server does not block updates":     {clusterState{unavailable: true}, "anything", ""},
+		"cached snapshot with an unavailable API server":    {clusterState{cached: []runtime.Object{snapshot}, unavailable: true}, "node", ""},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			job := suspended.DeepCopy()
-			job.Spec.RuntimePatches = []trainer.RuntimePatch{patchFor(tc.patch)}
+			job.Spec.RuntimePatches = []trainer.RuntimePatch{makePatch(tc.patch)}
 			response := tc.start(t).review(t, PathValidateTrainJob, suspended, job)
 			if response.Allowed != (tc.want == "") || (tc.want != "" && !strings.Contains(response.Result.Message, tc.want)) {
 				t.Errorf("got allowed %v and result %+v, want denial %q", response.Allowed, response.Result, tc.want)
@@ -270,8 +270,8 @@ func TestValidateAddedQueueLabel(t *testing.T) {
 		ResourceClaimsPerNode: []trainer.TrainerResourceClaim{{Name: "gpus", ResourceClaimTemplateName: "gpus"}},
 	}))
 	job := old.DeepCopy()
-	builders.Queued("q")(job)
-	state := clusterState{live: []runtime.Object{snapshotFor(t, old, runtimeWithVersion("1", "node"))}}
+	builders.Queue("q")(job)
+	state := clusterState{live: []runtime.Object{makeSnapshot(t, old, runtimeWithVersion("1", "node"))}}
 	response := state.start(t).review(t, PathValidateTrainJob, old, job)
 	if response.Allowed || !strings.Contains(response.Result.Message, "spec.trainer.resourceClaimsPerNode") {
 		t.Errorf("got allowed %v and result %+v, want a denial for resourceClaimsPerNode", response.Allowed, response.Result)
@@ -279,13 +279,13 @@ func TestValidateAddedQueueLabel(t *testing.T) {
 }
 
 func TestUpdatesWithoutLiveReads(t *testing.T) {
-	f := clusterState{broken: true}.start(t)
-	job := builders.TrainJob("a", builders.Patches(patchFor("node")))
+	f := clusterState{unavailable: true}.start(t)
+	job := builders.TrainJob("a", builders.Patches(makePatch("node")))
 	suspended := job.DeepCopy()
 	suspended.Spec.Suspend = new(bool)
 	*suspended.Spec.Suspend = true
 	deleted := job.DeepCopy()
-	deleted.DeletionTimestamp = &metav1.Time{Time: builders.At(1)}
+	deleted.DeletionTimestamp = &metav1.Time{Time: builders.Time(1)}
 	deleted.Spec.RuntimeRef.Name = "another"
 	for name, object := range map[string]*trainer.TrainJob{"suspend": suspended, "no change": job, "deleted": deleted} {
 		if response := f.review(t, PathValidateTrainJob, job, object); !response.Allowed {
@@ -297,8 +297,8 @@ func TestUpdatesWithoutLiveReads(t *testing.T) {
 	}
 }
 
-func TestOtherOperationsAndResources(t *testing.T) {
-	f := clusterState{broken: true}.start(t)
+func TestUnsupportedOperationsAndResources(t *testing.T) {
+	f := clusterState{unavailable: true}.start(t)
 	invalid := builders.TrainJob("a", builders.Runtime("Foo", ""))
 	for _, path := range Paths() {
 		for name, change := range map[string]func(*admissionv1.AdmissionRequest){
@@ -336,10 +336,10 @@ func TestUndecodableObjects(t *testing.T) {
 
 func TestMutate(t *testing.T) {
 	f := clusterState{}.start(t)
-	now := metav1.NewTime(builders.At(60)).UTC().Format(time.RFC3339)
-	job := builders.TrainJob("a", builders.TTL(60), builders.Patches(patchFor("node")))
+	now := metav1.NewTime(builders.Time(60)).UTC().Format(time.RFC3339)
+	job := builders.TrainJob("a", builders.TTL(60), builders.Patches(makePatch("node")))
 	stamped := job.DeepCopy()
-	stamped.Spec.RuntimePatches[0].Time = &metav1.Time{Time: builders.At(60)}
+	stamped.Spec.RuntimePatches[0].Time = &metav1.Time{Time: builders.Time(60)}
 	dropped := stamped.DeepCopy()
 	dropped.Spec.TTLSecondsAfterFinished = nil
 	cases := map[string]struct {
@@ -347,14 +347,14 @@ func TestMutate(t *testing.T) {
 		patch    string
 		warnings int
 	}{
-		"create":              {nil, job, fmt.Sprintf(`[{"op":"add","path":"/spec/runtimePatches/0/time","value":%q}]`, now), 0},
-		"possibly null entry": {nil, builders.TrainJob("a", builders.Patches(trainer.RuntimePatch{})), "", 0},
-		"reinvocation":        {nil, stamped, "", 0},
-		"no change":           {stamped, stamped, "", 0},
-		"dropped TTL":         {stamped, dropped, `[{"op":"add","path":"/spec/ttlSecondsAfterFinished","value":60}]`, 1},
+		"create":            {nil, job, fmt.Sprintf(`[{"op":"add","path":"/spec/runtimePatches/0/time","value":%q}]`, now), 0},
+		"empty patch entry": {nil, builders.TrainJob("a", builders.Patches(trainer.RuntimePatch{})), "", 0},
+		"reinvocation":      {nil, stamped, "", 0},
+		"no change":         {stamped, stamped, "", 0},
+		"dropped TTL":       {stamped, dropped, `[{"op":"add","path":"/spec/ttlSecondsAfterFinished","value":60}]`, 1},
 		"TrainJob being deleted": {stamped, func() *trainer.TrainJob {
 			deleted := dropped.DeepCopy()
-			deleted.DeletionTimestamp = &metav1.Time{Time: builders.At(1)}
+			deleted.DeletionTimestamp = &metav1.Time{Time: builders.Time(1)}
 			return deleted
 		}(), "", 0},
 	}
@@ -369,7 +369,7 @@ func TestMutate(t *testing.T) {
 				t.Errorf("got allowed %v and warnings %q, want allowed with %d warnings", response.Allowed, response.Warnings, tc.warnings)
 			}
 			if diff := cmp.Diff(tc.patch, string(response.Patch)); diff != "" {
-				t.Errorf("patch (-want +got):\n%s", diff)
+				t.Errorf("unexpected patch (-want +got):\n%s", diff)
 			}
 		})
 	}

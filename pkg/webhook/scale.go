@@ -23,9 +23,9 @@ func (w *trainJobWebhook) defaultNumNodes(ctx context.Context, job *trainer.Trai
 	if overrides.NumNodes != nil || trainjob.UsesExternalRuntime(job) {
 		return
 	}
-	runtime := w.cachedRuntime(job)
+	runtime := w.getCachedRuntime(job)
 	if runtime == nil {
-		runtime, _ = w.liveRuntime(ctx, job) // Read errors are reported during validation.
+		runtime, _ = w.getLiveRuntime(ctx, job) // Read errors are reported during validation.
 	}
 	if runtime == nil {
 		return
@@ -52,5 +52,5 @@ func (w *trainJobWebhook) validateScale(ctx context.Context, request *admissionv
 	job := old.DeepCopy()
 	job.Spec.Trainer = ptr.To(ptr.Deref(job.Spec.Trainer, trainer.Trainer{}))
 	job.Spec.Trainer.NumNodes = &scale.Spec.Replicas
-	return toResponse(trainer.TrainJobKind, job, validation.UpdateTrainJob(old, job, nil))
+	return toResponse(trainer.TrainJobKind, job, validation.ValidateUpdate(old, job, nil))
 }

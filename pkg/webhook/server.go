@@ -21,9 +21,9 @@ const (
 	idleTimeout = 3 * time.Minute
 	// shutdownTimeout exceeds the timeout in the webhook configurations, so that in-flight requests can finish.
 	shutdownTimeout = 10 * time.Second
-	// connectionMemory is the memory limit in bytes for all connections. It allows about 600 connections with typical
+	// maxConnectionMemory is the memory limit in bytes for all connections. It allows about 600 connections with typical
 	// admission requests.
-	connectionMemory = 128 << 20
+	maxConnectionMemory = 128 << 20
 )
 
 // Certificates provides the serving certificate.
@@ -39,7 +39,7 @@ type Server struct {
 	certificates Certificates
 	wasReady     atomic.Bool
 	draining     atomic.Bool
-	// drain starts draining connections and returns the time of its first call.
+	// drain starts draining connections and returns the time when draining started. It is idempotent.
 	drain func() time.Time
 }
 
@@ -67,7 +67,7 @@ func Serve(ctx context.Context, address string, certificates Certificates, handl
 			}
 			handler.ServeHTTP(w, r)
 		}),
-	}, httpserver.Options{ShutdownTimeout: shutdownTimeout, ConnectionMemory: connectionMemory})
+	}, httpserver.Options{ShutdownTimeout: shutdownTimeout, ConnectionMemory: maxConnectionMemory})
 	if err != nil {
 		return nil, err
 	}

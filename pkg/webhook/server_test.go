@@ -166,17 +166,17 @@ func TestSlowClients(t *testing.T) {
 		clients, length int
 		sent            string
 	}{
-		"small requests": {maxReviews, 1000, "{"},
-		"large requests": {2 * maxLargeBodies, maxBodyBytes, strings.Repeat(" ", 2*smallBodyBytes)},
+		"small requests": {maxConcurrentReviews, 1000, "{"},
+		"large requests": {2 * maxLargeBodies, maxBodyBytes, strings.Repeat(" ", 2*maxSmallBodyBytes)},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			reviewed := newTestHandler(allow)
-			reviewed.reviews, reviewed.largeBodies = newSemaphore(maxReviews), newSemaphore(maxLargeBodies)
-			server, client, config := startServer(t, reviewed)
+			webhookHandler := newTestHandler(allowAll)
+			webhookHandler.reviewSem, webhookHandler.largeBodySem = newSemaphore(maxConcurrentReviews), newSemaphore(maxLargeBodies)
+			server, client, config := startServer(t, webhookHandler)
 			openStalledRequests(t, tc.clients, server, config, "/x", tc.length, tc.sent)
 			for range 20 { // Repeat so that some requests arrive after all slow requests have been accepted.
-				if n := reviewed.reviews.Len(); n != 0 {
+				if n := webhookHandler.reviewSem.Len(); n != 0 {
 					t.Errorf("got %d semaphore slots held by incomplete requests, want 0", n)
 				}
 				response, err := client.Post("https://"+server.Address()+"/x", "application/json", strings.NewReader(minimalReview))
@@ -194,11 +194,11 @@ func TestSlowClients(t *testing.T) {
 }
 
 // A client that sends many incomplete large requests must not exhaust the semaphore and block requests from the API server.
-func TestLargeBodyFlood(t *testing.T) {
+func TestLargeBodyPerClientLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newTestHandler(allow)
-		h.largeBodies = newSemaphore(maxLargeBodies)
-		large := strings.Repeat(" ", 2*smallBodyBytes) + minimalReview
+		h := newTestHandler(allowAll)
+		h.largeBodySem = newSemaphore(maxLargeBodies)
+		large := strings.Repeat(" ", 2*maxSmallBodyBytes) + minimalReview
 		send := func(from string, body io.Reader) int {
 			request, recorder := httptest.NewRequest(http.MethodPost, "/x", body), httptest.NewRecorder()
 			request.RemoteAddr = from

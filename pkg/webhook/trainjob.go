@@ -58,18 +58,18 @@ func (w *trainJobWebhook) validate(ctx context.Context, request *admissionv1.Adm
 		return w.validateScale(ctx, request)
 	}
 	old, job, err := decodeObjects[trainer.TrainJob](request, trainer.TrainJobKind)
-	if err != nil || trainjob.BeingDeleted(job) {
+	if err != nil || trainjob.IsBeingDeleted(job) {
 		return admissionv1.AdmissionResponse{}, err
 	}
 	var review validation.Review
 	switch {
 	case trainjob.UsesExternalRuntime(job) && w.ExternalKinds.Has(trainjob.RuntimeKind(job)):
-		review = validation.ExternalTrainJob(old, job)
+		review = validation.ValidateExternal(old, job)
 	case trainjob.UsesExternalRuntime(job):
-		review = validation.UnsupportedTrainJob(old, job, w.ExternalKinds)
+		review = validation.ValidateUnsupported(old, job, w.ExternalKinds)
 	case old == nil:
 		review, err = w.validateCreate(ctx, job)
-		if other := trainjob.WithOtherRuntimeKind(job); len(review.Errors) > 0 && w.cachedRuntime(other) != nil {
+		if other := trainjob.WithOtherRuntimeKind(job); len(review.Errors) > 0 && w.getCachedRuntime(other) != nil {
 			review.SuggestRuntime(job, other)
 		}
 	default:
@@ -81,13 +81,13 @@ func (w *trainJobWebhook) validate(ctx context.Context, request *admissionv1.Adm
 	return toResponse(trainer.TrainJobKind, job, review)
 }
 
-// validateAgainst validates a create or an update against a runtime, which can be nil.
-func (w *trainJobWebhook) validateAgainst(old, job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) validation.Review {
+// validateWithRuntime validates a create or an update against a runtime, which can be nil.
+func (w *trainJobWebhook) validateWithRuntime(old, job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) validation.Review {
 	var review validation.Review
 	if old == nil {
-		review = validation.CreateTrainJob(job, runtime)
+		review = validation.ValidateCreate(job, runtime)
 	} else {
-		review = validation.UpdateTrainJob(old, job, runtime)
+		review = validation.ValidateUpdate(old, job, runtime)
 	}
 	if w.Progress {
 		review = review.WithProgressChecks(old, job, runtime)
@@ -98,12 +98,12 @@ func (w *trainJobWebhook) validateAgainst(old, job *trainer.TrainJob, runtime *r
 // validateCreate re-reads the runtime from the API server before denying a request, because the runtime may have been applied
 // just before the TrainJob.
 func (w *trainJobWebhook) validateCreate(ctx context.Context, job *trainer.TrainJob) (validation.Review, error) {
-	cached := w.cachedRuntime(job)
-	review := w.validateAgainst(nil, job, cached)
+	cached := w.getCachedRuntime(job)
+	review := w.validateWithRuntime(nil, job, cached)
 	if cached != nil && len(review.Errors) == 0 {
 		return review, nil
 	}
-	live, err := w.liveRuntime(ctx, job)
+	live, err := w.getLiveRuntime(ctx, job)
 	switch {
 	case apierrors.IsForbidden(err): // The controller is not permitted to get the runtime.
 		return review, nil
@@ -113,35 +113,35 @@ func (w *trainJobWebhook) validateCreate(ctx context.Context, job *trainer.Train
 	case equality.Semantic.DeepEqual(live, cached):
 		return review, nil
 	}
-	return w.validateAgainst(nil, job, live), nil
+	return w.validateWithRuntime(nil, job, live), nil
 }
 
 // validateUpdate validates against the TrainJob's snapshot, or against its runtime if there is no snapshot yet. If neither can
 // be read, it validates without a runtime, so that users can still update the TrainJob. It returns an error only if ctx is done.
 func (w *trainJobWebhook) validateUpdate(ctx context.Context, old, job *trainer.TrainJob) (validation.Review, error) {
-	if equality.Semantic.DeepEqual(old.Spec.RuntimePatches, job.Spec.RuntimePatches) && trainjob.Queued(old) == trainjob.Queued(job) {
-		return validation.UpdateTrainJob(old, job, nil), nil // The JobSet is not re-rendered.
+	if equality.Semantic.DeepEqual(old.Spec.RuntimePatches, job.Spec.RuntimePatches) && trainjob.IsQueued(old) == trainjob.IsQueued(job) {
+		return validation.ValidateUpdate(old, job, nil), nil // The JobSet is not re-rendered.
 	}
 	cm, err := w.Snapshots.ConfigMaps(job.Namespace).Get(runtimesnapshot.Name(job.Name))
 	if err == nil && trainjob.GetOwnership(job, cm) == trainjob.Owned {
 		if snapshot, err := runtimesnapshot.Decode(cm); err == nil {
-			if review := w.validateAgainst(old, job, snapshot); len(review.Errors) == 0 {
+			if review := w.validateWithRuntime(old, job, snapshot); len(review.Errors) == 0 {
 				return review, nil
 			}
 		}
 	}
-	live, err := w.liveSnapshot(ctx, job)
+	live, err := w.getLiveSnapshot(ctx, job)
 	if ctx.Err() != nil {
 		return validation.Review{}, ctx.Err()
 	}
 	if err != nil {
 		klog.FromContext(ctx).Error(err, "Failed to get runtime snapshot, validating the update without it", "trainJob", klog.KObj(job))
 	}
-	return w.validateAgainst(old, job, live), nil
+	return w.validateWithRuntime(old, job, live), nil
 }
 
-// cachedRuntime returns the TrainJob's runtime from the cache, or nil if it is not found.
-func (w *trainJobWebhook) cachedRuntime(job *trainer.TrainJob) *runtimesnapshot.Runtime {
+// getCachedRuntime returns the TrainJob's runtime from the cache, or nil if it is not found.
+func (w *trainJobWebhook) getCachedRuntime(job *trainer.TrainJob) *runtimesnapshot.Runtime {
 	name := job.Spec.RuntimeRef.Name
 	if trainjob.RuntimeKind(job).Kind == trainer.TrainingRuntimeKind {
 		if runtime, err := w.Runtimes.TrainingRuntimes(job.Namespace).Get(name); err == nil {
@@ -153,8 +153,8 @@ func (w *trainJobWebhook) cachedRuntime(job *trainer.TrainJob) *runtimesnapshot.
 	return nil
 }
 
-// liveRuntime reads the TrainJob's runtime from the API server. It returns nil if the runtime does not exist.
-func (w *trainJobWebhook) liveRuntime(ctx context.Context, job *trainer.TrainJob) (*runtimesnapshot.Runtime, error) {
+// getLiveRuntime reads the TrainJob's runtime from the API server. It returns nil if the runtime does not exist.
+func (w *trainJobWebhook) getLiveRuntime(ctx context.Context, job *trainer.TrainJob) (*runtimesnapshot.Runtime, error) {
 	ctx, cancel := context.WithTimeout(ctx, liveReadTimeout)
 	defer cancel()
 	name := job.Spec.RuntimeRef.Name
@@ -175,8 +175,8 @@ func (w *trainJobWebhook) liveRuntime(ctx context.Context, job *trainer.TrainJob
 	return runtimesnapshot.FromClusterTrainingRuntime(runtime), nil
 }
 
-// liveSnapshot reads the TrainJob's snapshot from the API server. It falls back to the runtime if there is no snapshot.
-func (w *trainJobWebhook) liveSnapshot(ctx context.Context, job *trainer.TrainJob) (*runtimesnapshot.Runtime, error) {
+// getLiveSnapshot reads the TrainJob's snapshot from the API server. It falls back to the runtime if there is no snapshot.
+func (w *trainJobWebhook) getLiveSnapshot(ctx context.Context, job *trainer.TrainJob) (*runtimesnapshot.Runtime, error) {
 	ctx, cancel := context.WithTimeout(ctx, liveReadTimeout)
 	defer cancel()
 	cm, err := w.ConfigMaps.ConfigMaps(job.Namespace).Get(ctx, runtimesnapshot.Name(job.Name), metav1.GetOptions{})
@@ -184,7 +184,7 @@ func (w *trainJobWebhook) liveSnapshot(ctx context.Context, job *trainer.TrainJo
 		return nil, err
 	}
 	if err != nil || trainjob.GetOwnership(job, cm) != trainjob.Owned {
-		return w.liveRuntime(ctx, job)
+		return w.getLiveRuntime(ctx, job)
 	}
 	snapshot, err := runtimesnapshot.Decode(cm)
 	if err != nil {

@@ -55,14 +55,14 @@ type Config struct {
 // NewHandler returns a handler that serves all webhooks.
 func NewHandler(config Config) http.Handler {
 	jobs := &trainJobWebhook{Config: config}
-	reviews, largeBodies := newSemaphore(maxReviews), newSemaphore(maxLargeBodies)
+	reviewSem, largeBodySem := newSemaphore(maxConcurrentReviews), newSemaphore(maxLargeBodies)
 	mux := http.NewServeMux()
 	for path, admit := range map[string]admitFunc{
 		PathMutateTrainJob:   jobs.mutate,
 		PathValidateTrainJob: jobs.validate,
 		PathValidateRuntime:  validateRuntime,
 	} {
-		mux.Handle("POST "+path, &handler{path: path, admit: admit, metrics: config.Metrics, reviews: reviews, largeBodies: largeBodies})
+		mux.Handle("POST "+path, &handler{path: path, admit: admit, metrics: config.Metrics, reviewSem: reviewSem, largeBodySem: largeBodySem})
 	}
 	return mux
 }
@@ -79,7 +79,7 @@ func validateRuntime(_ context.Context, request *admissionv1.AdmissionRequest) (
 	if err != nil || !runtime.DeletionTimestamp.IsZero() || (old != nil && equality.Semantic.DeepEqual(old.Spec, runtime.Spec)) {
 		return admissionv1.AdmissionResponse{}, err
 	}
-	return toResponse(kind, runtime, validation.Runtime(&runtime.ObjectMeta, &runtime.Spec))
+	return toResponse(kind, runtime, validation.ValidateRuntime(&runtime.ObjectMeta, &runtime.Spec))
 }
 
 // checkResource returns an error if the webhook configuration routed an unexpected resource to this webhook.

@@ -18,8 +18,8 @@ type auditLog struct {
 	all         []cluster.AuditEvent
 }
 
-// auditLogFor returns an auditLog that collects the requests that user makes from now on.
-func (env *environment) auditLogFor(ctx context.Context, user string) (*auditLog, error) {
+// newAuditLog returns an auditLog that collects the requests that user makes from now on.
+func (env *environment) newAuditLog(ctx context.Context, user string) (*auditLog, error) {
 	now, err := env.cluster.AuditPosition(ctx)
 	return &auditLog{environment: env, user: user, next: now}, err
 }
@@ -44,8 +44,8 @@ func isNonLeaseWrite(e cluster.AuditEvent) bool { return e.IsWrite() && e.Resour
 // isNotWatchOrLease reports whether a request is neither a watch nor a Lease request.
 func isNotWatchOrLease(e cluster.AuditEvent) bool { return e.Verb != "watch" && e.Resource != "leases" }
 
-// count returns the number of requests that match.
-func count(events []cluster.AuditEvent, match func(cluster.AuditEvent) bool) (n int) {
+// countRequests returns the number of requests for which match returns true.
+func countRequests(events []cluster.AuditEvent, match func(cluster.AuditEvent) bool) (n int) {
 	for _, e := range events {
 		if match(e) {
 			n++
@@ -116,5 +116,5 @@ func countStatusWrites(events []cluster.AuditEvent) (maxPerJob, total int) {
 
 // countCreates counts the successful creates of objects other than Events and Leases.
 func countCreates(events []cluster.AuditEvent) int {
-	return count(events, func(e cluster.AuditEvent) bool { return e.Verb == "create" && isObjectWrite(e) && e.Code < 300 })
+	return countRequests(events, func(e cluster.AuditEvent) bool { return e.Verb == "create" && isObjectWrite(e) && e.Code < 300 })
 }

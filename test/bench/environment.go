@@ -160,12 +160,12 @@ func (env *environment) kubeconfig(user string) (string, error) {
 // stallTimeout is how long the benchmark waits without progress before it fails.
 const stallTimeout = time.Minute
 
-// waitFor polls until the missing function returns 0. Because machines differ in speed, it has no overall
+// waitFor polls until remaining returns 0. Because machines differ in speed, it has no overall
 // timeout. It fails if the count does not change for stallTimeout.
-func waitFor(ctx context.Context, what string, missing func() int) error {
+func waitFor(ctx context.Context, what string, remaining func() int) error {
 	last, since := -1, time.Now()
 	for {
-		left := missing()
+		left := remaining()
 		if left == 0 {
 			return nil
 		}

@@ -23,9 +23,9 @@ type fakeJobSetController struct {
 	queue       workqueue.TypedDelayingInterface[transition]
 
 	mu sync.Mutex
-	// runFor, if set, is how long each new JobSet runs before it completes.
-	runFor time.Duration
-	errs   []error
+	// runDuration, if set, is how long each new JobSet runs before it completes.
+	runDuration time.Duration
+	errs        []error
 }
 
 // transition is a work item that moves a JobSet to a phase.
@@ -47,11 +47,11 @@ func newFakeJobSetController(env *environment) *fakeJobSetController {
 	return &fakeJobSetController{environment: env, queue: workqueue.NewTypedDelayingQueue[transition]()}
 }
 
-// autoComplete makes all future JobSets become ready and then complete after runFor.
-func (c *fakeJobSetController) autoComplete(runFor time.Duration) {
+// autoComplete marks each new JobSet as ready, and then as completed after runDuration.
+func (c *fakeJobSetController) autoComplete(runDuration time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.runFor = runFor
+	c.runDuration = runDuration
 }
 
 func (c *fakeJobSetController) onJobSetUpdate(object any) {
@@ -61,11 +61,11 @@ func (c *fakeJobSetController) onJobSetUpdate(object any) {
 	}
 	key := cache.MetaObjectToName(js)
 	c.mu.Lock()
-	runFor := c.runFor
+	runDuration := c.runDuration
 	c.mu.Unlock()
-	if runFor > 0 && len(js.Status.ReplicatedJobsStatus) == 0 {
+	if runDuration > 0 && len(js.Status.ReplicatedJobsStatus) == 0 {
 		c.queue.Add(transition{key, phaseReady})
-		c.queue.AddAfter(transition{key, phaseCompleted}, runFor)
+		c.queue.AddAfter(transition{key, phaseCompleted}, runDuration)
 	}
 }
 
@@ -105,7 +105,7 @@ func (c *fakeJobSetController) firstError() error {
 
 // apply writes the status of one JobSet. It ignores deleted JobSets.
 func (c *fakeJobSetController) apply(ctx context.Context, t transition) error {
-	patch, err := json.Marshal(map[string]any{"status": statusFor(t.phase)})
+	patch, err := json.Marshal(map[string]any{"status": jobSetStatusForPhase(t.phase)})
 	if err != nil {
 		return err
 	}
@@ -124,8 +124,8 @@ func (c *fakeJobSetController) setPhase(ctx context.Context, phase jobSetPhase, 
 	})
 }
 
-// statusFor returns the status of a JobSet in a phase. The benchmark's runtimes have one replicated job, "node".
-func statusFor(phase jobSetPhase) jobset.JobSetStatus {
+// jobSetStatusForPhase returns the status of a JobSet in a phase. The benchmark's runtimes have one replicated job, "node".
+func jobSetStatusForPhase(phase jobSetPhase) jobset.JobSetStatus {
 	counters := jobset.ReplicatedJobStatus{Name: "node"}
 	var status jobset.JobSetStatus
 	switch phase {

@@ -26,7 +26,7 @@ func (b *bench) runForeignScenario(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := seeder.growTo(ctx, n); err != nil {
+		if err := seeder.seedTrainJobs(ctx, n); err != nil {
 			return err
 		}
 		s, err := env.startController(ctx, c)
@@ -37,12 +37,12 @@ func (b *bench) runForeignScenario(ctx context.Context) error {
 	})
 }
 
-// unrelatedCount is the number of unrelated objects of each kind.
-const unrelatedCount = 50
+// unrelatedObjectCount is the number of unrelated objects of each kind.
+const unrelatedObjectCount = 50
 
 // measureChurn updates unrelated objects and measures the controller's resource use.
 func (env *environment) measureChurn(ctx context.Context, recorder *recorder, s *subject) error {
-	auditLog, err := env.auditLogFor(ctx, s.user())
+	auditLog, err := env.newAuditLog(ctx, s.user())
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,9 @@ func (env *environment) measureChurn(ctx context.Context, recorder *recorder, s 
 	if err != nil {
 		return err
 	}
-	if err := env.parallelize(ctx, unrelatedCount, func(ctx context.Context, i int) error { return env.createUnrelated(ctx, namespace, i) }); err != nil {
+	if err := env.parallelize(ctx, unrelatedObjectCount, func(ctx context.Context, i int) error {
+		return env.createUnrelatedObjects(ctx, namespace, i)
+	}); err != nil {
 		return err
 	}
 	rss, err := s.process.memory("VmRSS")
@@ -67,8 +69,8 @@ func (env *environment) measureChurn(ctx context.Context, recorder *recorder, s 
 		return err
 	}
 	start, changes := time.Now(), 0
-	err = runAtRate(ctx, env.bench.options.foreignRate, env.bench.options.foreignFor, neverStop, func(ctx context.Context, i int) error {
-		return env.updateUnrelated(ctx, namespace, i)
+	err = runAtRate(ctx, env.bench.options.foreignRate, env.bench.options.foreignDuration, neverStop, func(ctx context.Context, i int) error {
+		return env.updateUnrelatedObject(ctx, namespace, i)
 	}, &changes)
 	if err != nil {
 		return err
@@ -87,15 +89,15 @@ func (env *environment) measureChurn(ctx context.Context, recorder *recorder, s 
 	if _, err := auditLog.waitForNoObjectWrites(ctx); err != nil {
 		return err
 	}
-	recorder.add("requests other than watches and the Lease", "", float64(count(auditLog.all, isNotWatchOrLease)))
+	recorder.add("requests other than watches and the Lease", "", float64(countRequests(auditLog.all, isNotWatchOrLease)))
 	return env.recordProbe(ctx, recorder, "new TrainJob afterward, create to JobSet")
 }
 
-func unrelatedName(i int) string { return fmt.Sprintf("unrelated-%d", i) }
+func unrelatedObjectName(i int) string { return fmt.Sprintf("unrelated-%d", i) }
 
-// createUnrelated creates a ConfigMap, a Secret, a pod and a JobSet that do not belong to any TrainJob.
-func (env *environment) createUnrelated(ctx context.Context, namespace string, i int) error {
-	name := unrelatedName(i)
+// createUnrelatedObjects creates a ConfigMap, a Secret, a pod and a JobSet that do not belong to any TrainJob.
+func (env *environment) createUnrelatedObjects(ctx context.Context, namespace string, i int) error {
+	name := unrelatedObjectName(i)
 	meta := metav1.ObjectMeta{Name: name, Namespace: namespace}
 	_, errConfig := env.core.CoreV1().ConfigMaps(namespace).Create(ctx, &corev1.ConfigMap{
 		ObjectMeta: meta, Data: map[string]string{"config": strings.Repeat("x", 8<<10)},
@@ -113,10 +115,10 @@ func (env *environment) createUnrelated(ctx context.Context, namespace string, i
 	return errors.Join(errConfig, errSecret, errPod, errJobSet)
 }
 
-// updateUnrelated patches one unrelated object, cycling through the kinds.
-func (env *environment) updateUnrelated(ctx context.Context, namespace string, i int) error {
+// updateUnrelatedObject patches one unrelated object, cycling through the kinds.
+func (env *environment) updateUnrelatedObject(ctx context.Context, namespace string, i int) error {
 	patch := fmt.Appendf(nil, `{"metadata":{"annotations":{"changed":"%d"}}}`, i)
-	name := unrelatedName(i / 4 % unrelatedCount)
+	name := unrelatedObjectName(i / 4 % unrelatedObjectCount)
 	var err error
 	switch i % 4 {
 	case 0:

@@ -17,18 +17,18 @@ import (
 // lifecycleDriver uses the baseline clients to manage a TrainJob after its JobSet is created. It updates the status after
 // each JobSet change and deletes the TrainJob when its TTL expires.
 type lifecycleDriver struct {
-	plainClient *plainClient
-	ttl         time.Duration
-	queue       workqueue.TypedDelayingInterface[cache.ObjectName]
+	baselineClient *baselineClient
+	ttl            time.Duration
+	queue          workqueue.TypedDelayingInterface[cache.ObjectName]
 
 	mu   sync.Mutex
-	jobs map[cache.ObjectName]*trainer.TrainJob // last written version
+	jobs map[cache.ObjectName]*trainer.TrainJob // the most recently written version of each TrainJob
 }
 
 // startLifecycleDriver starts a lifecycleDriver. It must be called before the first TrainJob is processed.
-func (p *plainClient) startLifecycleDriver(ctx context.Context, ttl time.Duration) error {
+func (p *baselineClient) startLifecycleDriver(ctx context.Context, ttl time.Duration) error {
 	l := &lifecycleDriver{
-		plainClient: p, ttl: ttl, jobs: map[cache.ObjectName]*trainer.TrainJob{},
+		baselineClient: p, ttl: ttl, jobs: map[cache.ObjectName]*trainer.TrainJob{},
 		queue: workqueue.NewTypedDelayingQueue[cache.ObjectName](),
 	}
 	_, err := p.jobSets.AddEventHandler(cache.ResourceEventHandlerFuncs{UpdateFunc: func(_, object any) {
@@ -60,14 +60,14 @@ func (l *lifecycleDriver) store(key cache.ObjectName, job *trainer.TrainJob) {
 // run runs one worker per client until ctx is canceled.
 func (l *lifecycleDriver) run(ctx context.Context) {
 	var wg sync.WaitGroup
-	for range l.plainClient.environment.bench.options.clients {
+	for range l.baselineClient.environment.bench.options.clients {
 		wg.Go(func() {
 			for {
 				key, shutdown := l.queue.Get()
 				if shutdown {
 					return
 				}
-				l.plainClient.recordError(ctx, l.sync(ctx, key))
+				l.baselineClient.recordError(ctx, l.sync(ctx, key))
 				l.queue.Done(key)
 			}
 		})
@@ -82,7 +82,7 @@ func (l *lifecycleDriver) sync(ctx context.Context, key cache.ObjectName) error 
 	l.mu.Lock()
 	job := l.jobs[key]
 	l.mu.Unlock()
-	object, exists, err := l.plainClient.jobSets.GetStore().GetByKey(key.String())
+	object, exists, err := l.baselineClient.jobSets.GetStore().GetByKey(key.String())
 	if err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (l *lifecycleDriver) sync(ctx context.Context, key cache.ObjectName) error 
 			return nil
 		}
 		l.store(key, nil)
-		return l.plainClient.remove(ctx, job)
+		return l.baselineClient.remove(ctx, job)
 	}
 	js, ok := object.(*jobset.JobSet)
 	if !ok {
@@ -117,7 +117,7 @@ func (l *lifecycleDriver) sync(ctx context.Context, key cache.ObjectName) error 
 	default:
 		return nil
 	}
-	job, err = l.plainClient.patchStatus(ctx, job, status)
+	job, err = l.baselineClient.patchStatus(ctx, job, status)
 	if err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	o, err := parse(os.Args[1:])
+	o, err := parseOptions(os.Args[1:])
 	if errors.Is(err, flag.ErrHelp) {
 		return
 	}
@@ -95,7 +95,7 @@ func discardLogs() {
 	var flags flag.FlagSet
 	klog.InitFlags(&flags)
 	for name, value := range map[string]string{"logtostderr": "false", "stderrthreshold": "FATAL"} {
-		_ = flags.Set(name, value) // both flags exist
+		_ = flags.Set(name, value) // cannot fail, because klog registers both flags
 	}
 	klog.SetOutput(io.Discard)
 }

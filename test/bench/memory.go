@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// hugeInitContainers is the number of init containers needed for a runtime snapshot of about 800 kB.
-	hugeInitContainers = 850
+	// largeRuntimeInitContainers is the number of init containers needed for a runtime snapshot of about 800 kB.
+	largeRuntimeInitContainers = 850
 	// maxRetainedBytes is the maximum allowed growth of the live heap after the large runtimes are deleted.
 	maxRetainedBytes = 30 << 20
 )
@@ -43,16 +43,16 @@ func (env *environment) measureRetainedHeap(ctx context.Context, recorder *recor
 	}
 	before, ok := p.liveHeap(ctx)
 	if !ok {
-		return fmt.Errorf("%s does not report its live heap", p.name)
+		return fmt.Errorf("%s does not expose a live heap metric", p.name)
 	}
 	recorder.add("live heap before", "MB", before/1e6)
-	jobs, err := env.createHugeRuntimes(ctx, n)
+	jobs, err := env.createLargeRuntimes(ctx, n)
 	if err != nil {
 		return err
 	}
 	during, _ := p.liveHeap(ctx)
 	recorder.add("live heap with large runtimes and their snapshots", "MB", during/1e6)
-	if err := env.deleteHugeRuntimes(ctx, jobs); err != nil {
+	if err := env.deleteLargeRuntimes(ctx, jobs); err != nil {
 		return err
 	}
 	after, err := p.waitForStableHeap(ctx, min(10*time.Second, 2*time.Duration(n)*time.Second))
@@ -67,16 +67,16 @@ func (env *environment) measureRetainedHeap(ctx context.Context, recorder *recor
 	return nil
 }
 
-// createHugeRuntimes creates n runtimes whose snapshots are close to the ConfigMap size limit, and one suspended TrainJob
+// createLargeRuntimes creates n runtimes whose snapshots are close to the ConfigMap size limit, and one suspended TrainJob
 // for each. It waits for the snapshots.
-func (env *environment) createHugeRuntimes(ctx context.Context, n int) ([]*trainer.TrainJob, error) {
+func (env *environment) createLargeRuntimes(ctx context.Context, n int) ([]*trainer.TrainJob, error) {
 	namespace, err := env.newNamespace(ctx)
 	if err != nil {
 		return nil, err
 	}
 	jobs := newTrainJobs(namespace, "huge", n)
 	for i, job := range jobs {
-		runtime := newHugeRuntime(fmt.Sprintf("bench-huge-%s-%d", namespace, i))
+		runtime := newLargeRuntime(fmt.Sprintf("bench-huge-%s-%d", namespace, i))
 		if _, err := env.trainer.TrainerV1alpha1().ClusterTrainingRuntimes().Create(ctx, runtime, metav1.CreateOptions{}); err != nil {
 			return nil, err
 		}
@@ -107,12 +107,12 @@ func (env *environment) createHugeRuntimes(ctx context.Context, n int) ([]*train
 	return jobs, nil
 }
 
-// newHugeRuntime returns a runtime with many small fields, so that the decoded object is several times larger than
+// newLargeRuntime returns a runtime with many small fields, so that the decoded object is several times larger than
 // the serialized form. Each runtime has distinct content.
-func newHugeRuntime(name string) *trainer.ClusterTrainingRuntime {
+func newLargeRuntime(name string) *trainer.ClusterTrainingRuntime {
 	runtime := newRuntime(name)
 	pod := &runtime.Spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec
-	for i := range hugeInitContainers {
+	for i := range largeRuntimeInitContainers {
 		c := corev1.Container{Name: fmt.Sprintf("prepare-%d", i), Image: jobImage}
 		for j := range 8 {
 			c.Env = append(c.Env, corev1.EnvVar{Name: fmt.Sprintf("PART_%d", j), Value: name})
@@ -123,8 +123,8 @@ func newHugeRuntime(name string) *trainer.ClusterTrainingRuntime {
 	return runtime
 }
 
-// deleteHugeRuntimes deletes the TrainJobs and their runtimes. It also deletes the snapshots, because no garbage collector is running.
-func (env *environment) deleteHugeRuntimes(ctx context.Context, jobs []*trainer.TrainJob) error {
+// deleteLargeRuntimes deletes the TrainJobs and their runtimes. It also deletes the snapshots, because no garbage collector is running.
+func (env *environment) deleteLargeRuntimes(ctx context.Context, jobs []*trainer.TrainJob) error {
 	namespace := jobs[0].Namespace
 	if err := env.trainer.TrainerV1alpha1().TrainJobs(namespace).DeleteCollection(ctx, metav1.DeleteOptions{}, metav1.ListOptions{}); err != nil {
 		return err
@@ -151,7 +151,7 @@ func (p *process) waitForStableHeap(ctx context.Context, period time.Duration) (
 	for time.Since(since) < period {
 		heap, ok := p.liveHeap(ctx)
 		if !ok {
-			return 0, fmt.Errorf("%s does not report its live heap", p.name)
+			return 0, fmt.Errorf("%s does not expose a live heap metric", p.name)
 		}
 		if heap < lowest-1e6 {
 			lowest, since = heap, time.Now()

@@ -32,7 +32,11 @@ func (b *bench) runNeighborsScenario(ctx context.Context) error {
 		}
 		return env.measureAndStop(s, func() error {
 			recorder := env.bench.results.recorder("neighbors", c.name, n)
-			return errors.Join(env.measureIdleLatency(ctx, recorder), env.measureDuringBurst(ctx, recorder, n), env.measureDuringLargeJobs(ctx, recorder))
+			return errors.Join(
+				env.measureIdleLatency(ctx, recorder),
+				env.measureLatencyDuringBurst(ctx, recorder, n),
+				env.measureLatencyWithLargeJobs(ctx, recorder),
+			)
 		})
 	})
 }
@@ -50,13 +54,13 @@ func (env *environment) measureIdleLatency(ctx context.Context, recorder *record
 		}
 	}
 	slices.Sort(delays)
-	recorder.delays("new TrainJob without other load, create to JobSet", delays)
+	recorder.recordLatencies("new TrainJob without other load, create to JobSet", delays)
 	return nil
 }
 
-// measureDuringBurst creates TrainJobs one at a time and measures their latency while the controller processes a
+// measureLatencyDuringBurst creates TrainJobs one at a time and measures their latency while the controller processes a
 // burst in another namespace.
-func (env *environment) measureDuringBurst(ctx context.Context, recorder *recorder, n int) error {
+func (env *environment) measureLatencyDuringBurst(ctx context.Context, recorder *recorder, n int) error {
 	namespace, err := env.newNamespace(ctx)
 	if err != nil {
 		return err
@@ -88,15 +92,15 @@ func (env *environment) measureDuringBurst(ctx context.Context, recorder *record
 	recorder.recordDuration("burst: create to the last JobSet", env.observer.latestTime(jobs, jobSetAt).Sub(start))
 	slices.Sort(delays)
 	recorder.add("burst: TrainJobs measured in other namespaces", "", float64(len(delays)))
-	recorder.delays(latencyDuringBurst, delays)
+	recorder.recordLatencies(latencyDuringBurst, delays)
 	return env.verifyChildren(ctx, namespace, jobs, true)
 }
 
 const largeTolerationCount = 6000
 
-// measureDuringLargeJobs patches suspended TrainJobs whose runtime has thousands of tolerations, and measures the
+// measureLatencyWithLargeJobs patches suspended TrainJobs whose runtime has thousands of tolerations, and measures the
 // latency of new TrainJobs until all of the patched JobSets are up to date.
-func (env *environment) measureDuringLargeJobs(ctx context.Context, recorder *recorder) error {
+func (env *environment) measureLatencyWithLargeJobs(ctx context.Context, recorder *recorder) error {
 	jobs, err := env.createLargeJobs(ctx)
 	if err != nil {
 		return err
@@ -127,7 +131,7 @@ func (env *environment) measureDuringLargeJobs(ctx context.Context, recorder *re
 		delays = append(delays, elapsed)
 	}
 	slices.Sort(delays)
-	recorder.delays(latencyDuringLargeJobs, delays)
+	recorder.recordLatencies(latencyDuringLargeJobs, delays)
 	return <-patched
 }
 

@@ -136,10 +136,10 @@ func completeStatus(finished time.Time) trainer.TrainJobStatus {
 // create creates TrainJobs concurrently and records when each request started. If onCreated is not nil, it is
 // called with each created TrainJob.
 func (env *environment) create(ctx context.Context, jobs []*trainer.TrainJob, onCreated func(*trainer.TrainJob)) error {
-	return env.parallelize(ctx, len(jobs), func(ctx context.Context, i int) error { return env.createOne(ctx, jobs[i], onCreated) })
+	return env.parallelize(ctx, len(jobs), func(ctx context.Context, i int) error { return env.createTrainJob(ctx, jobs[i], onCreated) })
 }
 
-func (env *environment) createOne(ctx context.Context, job *trainer.TrainJob, onCreated func(*trainer.TrainJob)) error {
+func (env *environment) createTrainJob(ctx context.Context, job *trainer.TrainJob, onCreated func(*trainer.TrainJob)) error {
 	env.observer.recordCreateStart(job)
 	created, err := env.trainer.TrainerV1alpha1().TrainJobs(job.Namespace).Create(ctx, job, metav1.CreateOptions{})
 	if err == nil && onCreated != nil {

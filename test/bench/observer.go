@@ -75,7 +75,7 @@ func (env *environment) watch(ctx context.Context, selector fields.Selector) err
 	running.Go(func() { env.fakeJobSet.run(ctx) })
 	env.stop = func() { cancel(); running.Wait() }
 	if !cache.WaitForCacheSync(ctx.Done(), env.observer.jobs.HasSynced, env.observer.jobSets.HasSynced) {
-		return errors.New("the benchmark's caches did not sync")
+		return errors.New("failed to wait for caches to sync")
 	}
 	return nil
 }

@@ -22,20 +22,20 @@ type options struct {
 	burst, scale                                []int
 	timers, foreign, neighbors, memory, reports int
 	largeJobs                                   int
-	// pods is the number of TrainJobs in the pods scenario, and podsFor is how long that scenario counts requests.
-	pods    int
-	podsFor time.Duration
+	// pods is the number of TrainJobs in the pods scenario, and podsDuration is how long that scenario counts requests.
+	pods         int
+	podsDuration time.Duration
 	// limit enables the baseline measurement, which uses client-go clients directly instead of a controller.
 	limit bool
-	// reportsFor is the duration of the reports scenario.
-	reportsFor time.Duration
+	// reportsDuration is the duration of the reports scenario.
+	reportsDuration time.Duration
 	// rates lists the TrainJob creation rates, per second, of the steady scenario.
 	rates           []int
 	steady          time.Duration
-	runFor          time.Duration
+	runDuration     time.Duration
 	ttl             int32
 	foreignRate     float64
-	foreignFor      time.Duration
+	foreignDuration time.Duration
 	idle            time.Duration
 	quiet           time.Duration
 	spread          int
@@ -51,8 +51,8 @@ type options struct {
 	oneControlPlane bool
 }
 
-// parse parses and validates the command-line flags.
-func parse(args []string) (*options, error) {
+// parseOptions parses and validates the command-line flags.
+func parseOptions(args []string) (*options, error) {
 	o := &options{}
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
 	which := fs.String("scenarios", strings.Join(scenarios, ","), "comma-separated list of scenarios to run")
@@ -62,20 +62,20 @@ func parse(args []string) (*options, error) {
 	fs.IntVar(&o.timers, "timers", 1000, "timers: number of TrainJobs whose deadline or TTL expires in the same second")
 	fs.IntVar(&o.spread, "spread", 20, "timers: also spread the deadlines over this many seconds; 0 skips this measurement")
 	fs.IntVar(&o.pods, "pods", 10000, "pods: number of TrainJobs with 8 pods each, half of them running and half unschedulable")
-	fs.DurationVar(&o.podsFor, "pods-for", 65*time.Second, "pods: how long to count the requests of the idle controller")
+	fs.DurationVar(&o.podsDuration, "pods-for", 65*time.Second, "pods: how long to count the requests of the idle controller")
 	fs.BoolVar(&o.limit, "limit", true, "also measure a baseline in which client-go clients send the same writes without a controller")
 	fs.IntVar(&o.foreign, "foreign", 1000, "foreign: number of existing TrainJobs")
 	fs.IntVar(&o.largeJobs, "large-jobs", 10, "neighbors: number of TrainJobs with thousands of tolerations")
 	fs.IntVar(&o.neighbors, "neighbors", 5000, "neighbors: number of TrainJobs to create in a burst in the noisy neighbor's namespace")
 	fs.IntVar(&o.memory, "memory", 40, "memory: number of large runtimes to create and delete")
 	fs.IntVar(&o.reports, "reports", 2000, "reports: number of TrainJobs whose pods report progress")
-	fs.DurationVar(&o.reportsFor, "reports-for", time.Minute, "reports: duration of the measurement")
+	fs.DurationVar(&o.reportsDuration, "reports-for", time.Minute, "reports: duration of the measurement")
 	fs.Float64Var(&o.foreignRate, "foreign-rate", 100, "foreign: number of updates per second to unrelated objects")
-	fs.DurationVar(&o.foreignFor, "foreign-for", 30*time.Second, "foreign: duration of the measurement")
+	fs.DurationVar(&o.foreignDuration, "foreign-for", 30*time.Second, "foreign: duration of the measurement")
 	rates := fs.String("rate", "20,50",
 		"steady: comma-separated TrainJob creation rates per second, in ascending order; a run stops early if its backlog exceeds 20s")
 	fs.DurationVar(&o.steady, "steady", 5*time.Minute, "steady: duration of the measurement at each rate")
-	fs.DurationVar(&o.runFor, "run-for", 3*time.Second, "steady: run time of each TrainJob")
+	fs.DurationVar(&o.runDuration, "run-for", 3*time.Second, "steady: run time of each TrainJob")
 	ttl := fs.Int("ttl", 10, "steady: ttlSecondsAfterFinished of the TrainJobs")
 	fs.DurationVar(&o.idle, "idle", 20*time.Second, "scale: how long to measure the idle controller")
 	fs.DurationVar(&o.quiet, "quiet", 1500*time.Millisecond, "period without writes after which a controller is considered idle")
@@ -141,9 +141,9 @@ func (o *options) validate() error {
 	var errs []error
 	for name, value := range map[string]float64{
 		"timers": float64(o.timers), "foreign": float64(o.foreign), "neighbors": float64(o.neighbors), "large-jobs": float64(o.largeJobs),
-		"pods": float64(o.pods), "pods-for": float64(o.podsFor),
-		"memory": float64(o.memory), "reports": float64(o.reports), "reports-for": float64(o.reportsFor), "foreign-rate": o.foreignRate,
-		"foreign-for": float64(o.foreignFor), "steady": float64(o.steady), "run-for": float64(o.runFor),
+		"pods": float64(o.pods), "pods-for": float64(o.podsDuration),
+		"memory": float64(o.memory), "reports": float64(o.reports), "reports-for": float64(o.reportsDuration), "foreign-rate": o.foreignRate,
+		"foreign-for": float64(o.foreignDuration), "steady": float64(o.steady), "run-for": float64(o.runDuration),
 		"ttl": float64(o.ttl), "idle": float64(o.idle), "quiet": float64(o.quiet),
 		"clients": float64(o.clients), "qps": o.qps, "api-burst": float64(o.apiBurst),
 	} {

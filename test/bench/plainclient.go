@@ -35,9 +35,9 @@ const baselineUser = "bench-limit"
 // queueSize is the queue's capacity. It is large enough that creating TrainJobs never blocks on the queue.
 const queueSize = 100_000
 
-// plainClient implements the baseline, which is labeled "limit" in the results. It makes the same writes as a
+// baselineClient implements the baseline, which is labeled "limit" in the results. It makes the same writes as a
 // controller, with the same rate limits and watches, but uses pre-rendered objects.
-type plainClient struct {
+type baselineClient struct {
 	environment *environment
 	core        kubernetes.Interface
 	trainer     versioned.Interface
@@ -62,9 +62,9 @@ type renderedObjects struct {
 	jobSet   *jobset.JobSet
 }
 
-// startPlainClient creates the clients and starts their watches. If ttl is positive, the clients also update
+// startBaselineClient creates the clients and starts their watches. If ttl is positive, the clients also update
 // the status of each TrainJob and delete the finished TrainJob when ttl expires.
-func (env *environment) startPlainClient(ctx context.Context, ttl time.Duration) (*plainClient, error) {
+func (env *environment) startBaselineClient(ctx context.Context, ttl time.Duration) (*baselineClient, error) {
 	o := env.bench.options
 	config, err := env.cluster.RESTConfigFor(baselineUser, "system:masters")
 	if err != nil {
@@ -73,12 +73,12 @@ func (env *environment) startPlainClient(ctx context.Context, ttl time.Duration)
 	config.QPS, config.Burst = float32(o.qps), o.apiBurst
 	events := *config
 	events.QPS, events.Burst = 30, 100
-	inProtobuf := *config
-	inProtobuf.ContentType = runtime.ContentTypeProtobuf
-	p := &plainClient{environment: env, rendered: map[cache.ObjectName]renderedObjects{}, queue: make(chan *trainer.TrainJob, queueSize)}
+	protobufConfig := *config
+	protobufConfig.ContentType = runtime.ContentTypeProtobuf
+	p := &baselineClient{environment: env, rendered: map[cache.ObjectName]renderedObjects{}, queue: make(chan *trainer.TrainJob, queueSize)}
 	var errs [4]error
 	var eventClient kubernetes.Interface
-	p.core, errs[0] = kubernetes.NewForConfig(&inProtobuf)
+	p.core, errs[0] = kubernetes.NewForConfig(&protobufConfig)
 	p.trainer, errs[1] = versioned.NewForConfig(config)
 	p.jobSet, errs[2] = jobsetversioned.NewForConfig(config)
 	eventClient, errs[3] = kubernetes.NewForConfig(&events)
@@ -103,7 +103,7 @@ func (env *environment) startPlainClient(ctx context.Context, ttl time.Duration)
 }
 
 // watch starts informers for the kinds that the baseline clients read and write, as a controller would.
-func (p *plainClient) watch(ctx context.Context) error {
+func (p *baselineClient) watch(ctx context.Context) error {
 	configs := coreinformers.NewFilteredConfigMapInformer(p.core, metav1.NamespaceAll, 0, nil, func(options *metav1.ListOptions) {
 		options.LabelSelector = trainer.LabelTrainJobName
 	})
@@ -123,7 +123,7 @@ func (p *plainClient) watch(ctx context.Context) error {
 }
 
 // prepare renders the snapshots and JobSets of the TrainJobs in advance.
-func (p *plainClient) prepare(jobs []*trainer.TrainJob) error {
+func (p *baselineClient) prepare(jobs []*trainer.TrainJob) error {
 	for _, job := range jobs {
 		snapshot := runtimesnapshot.FromClusterTrainingRuntime(newRuntime(job.Spec.RuntimeRef.Name))
 		cm, err := runtimesnapshot.Encode(job, snapshot)
@@ -140,7 +140,7 @@ func (p *plainClient) prepare(jobs []*trainer.TrainJob) error {
 }
 
 // build writes the snapshot, JobSet, status and events of a TrainJob.
-func (p *plainClient) build(ctx context.Context, job *trainer.TrainJob) error {
+func (p *baselineClient) build(ctx context.Context, job *trainer.TrainJob) error {
 	objects := p.rendered[cache.MetaObjectToName(job)]
 	objects.snapshot.OwnerReferences[0].UID, objects.jobSet.OwnerReferences[0].UID = job.UID, job.UID
 	cm, err := p.core.CoreV1().ConfigMaps(job.Namespace).Create(ctx, objects.snapshot, metav1.CreateOptions{})
@@ -170,7 +170,7 @@ func (p *plainClient) build(ctx context.Context, job *trainer.TrainJob) error {
 }
 
 // patchStatus merges the fields that are set in status into a TrainJob's status and returns the updated TrainJob.
-func (p *plainClient) patchStatus(ctx context.Context, job *trainer.TrainJob, status trainer.TrainJobStatus) (*trainer.TrainJob, error) {
+func (p *baselineClient) patchStatus(ctx context.Context, job *trainer.TrainJob, status trainer.TrainJobStatus) (*trainer.TrainJob, error) {
 	patch, err := json.Marshal(map[string]any{
 		"metadata": map[string]any{"resourceVersion": job.ResourceVersion},
 		"status":   status,
@@ -186,7 +186,7 @@ func (p *plainClient) patchStatus(ctx context.Context, job *trainer.TrainJob, st
 }
 
 // fail marks a TrainJob as failed because it exceeded its deadline.
-func (p *plainClient) fail(ctx context.Context, job *trainer.TrainJob) error {
+func (p *baselineClient) fail(ctx context.Context, job *trainer.TrainJob) error {
 	const message = "TrainJob was active longer than its deadline"
 	_, err := p.patchStatus(ctx, job, terminalStatus(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, message, time.Now()))
 	if err == nil {
@@ -196,7 +196,7 @@ func (p *plainClient) fail(ctx context.Context, job *trainer.TrainJob) error {
 }
 
 // remove deletes a TrainJob with UID and resourceVersion preconditions.
-func (p *plainClient) remove(ctx context.Context, job *trainer.TrainJob) error {
+func (p *baselineClient) remove(ctx context.Context, job *trainer.TrainJob) error {
 	err := p.trainer.TrainerV1alpha1().TrainJobs(job.Namespace).Delete(ctx, job.Name, metav1.DeleteOptions{
 		Preconditions:     &metav1.Preconditions{UID: &job.UID, ResourceVersion: &job.ResourceVersion},
 		PropagationPolicy: ptr.To(metav1.DeletePropagationBackground),
@@ -208,7 +208,7 @@ func (p *plainClient) remove(ctx context.Context, job *trainer.TrainJob) error {
 }
 
 // run processes queued TrainJobs with one worker per client until ctx is canceled.
-func (p *plainClient) run(ctx context.Context) {
+func (p *baselineClient) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	for range p.environment.bench.options.clients {
 		wg.Go(func() {
@@ -226,7 +226,7 @@ func (p *plainClient) run(ctx context.Context) {
 }
 
 // recordError records err unless it is nil or ctx is canceled.
-func (p *plainClient) recordError(ctx context.Context, err error) {
+func (p *baselineClient) recordError(ctx context.Context, err error) {
 	if err == nil || ctx.Err() != nil {
 		return
 	}
@@ -236,10 +236,10 @@ func (p *plainClient) recordError(ctx context.Context, err error) {
 }
 
 // enqueue adds a TrainJob to the queue.
-func (p *plainClient) enqueue(job *trainer.TrainJob) { p.queue <- job }
+func (p *baselineClient) enqueue(job *trainer.TrainJob) { p.queue <- job }
 
 // firstError returns the first write error.
-func (p *plainClient) firstError() error {
+func (p *baselineClient) firstError() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.errs) > 0 {

@@ -37,7 +37,7 @@ func (b *bench) runPodsScenario(ctx context.Context) error {
 			return err
 		}
 		jobs := newTrainJobs(namespace, seededPrefix, 2)
-		if err := errors.Join(env.startRunningAndUnschedulable(ctx, s, jobs[0], jobs[1]), s.stop()); err != nil {
+		if err := errors.Join(env.createTemplateTrainJobs(ctx, s, jobs[0], jobs[1]), s.stop()); err != nil {
 			return fmt.Errorf("failed to create the template TrainJobs: %w", err)
 		}
 		// Stop the other components so that they do not modify the pods or compete with the controller for CPU.
@@ -54,23 +54,23 @@ func (b *bench) runPodsScenario(ctx context.Context) error {
 			return err
 		}
 		b.logf("seeding %d TrainJobs with %d pods each", n, podsPerJob)
-		if err := seeder.growTo(ctx, n); err != nil {
+		if err := seeder.seedTrainJobs(ctx, n); err != nil {
 			return err
 		}
-		stored, err := env.etcdRange(ctx, "/registry/pods/", countOnly)
+		stored, err := env.etcdRange(ctx, "/registry/pods/", rangeCountOnly)
 		if err != nil {
 			return err
 		}
 		recorder := b.results.recorder("pods", c.name, n)
 		recorder.add("pods", "", float64(stored.Count))
-		_, err = env.measureStartup(ctx, recorder, c, b.options.podsFor)
+		_, err = env.measureStartup(ctx, recorder, c, b.options.podsDuration)
 		return err
 	})
 }
 
-// startRunningAndUnschedulable creates two TrainJobs, the first of which requests all GPUs, and waits until
-// their statuses stop changing.
-func (env *environment) startRunningAndUnschedulable(ctx context.Context, s *subject, running, unschedulable *trainer.TrainJob) error {
+// createTemplateTrainJobs creates a running TrainJob that uses all GPUs and an unschedulable TrainJob, and waits
+// until their statuses stop changing.
+func (env *environment) createTemplateTrainJobs(ctx context.Context, s *subject, running, unschedulable *trainer.TrainJob) error {
 	runtime := newRuntime("bench-pods")
 	runtime.Spec = harness.WithHeldPods(runtime.Spec)
 	if _, err := env.trainer.TrainerV1alpha1().ClusterTrainingRuntimes().Create(ctx, runtime, metav1.CreateOptions{}); err != nil {
@@ -79,14 +79,14 @@ func (env *environment) startRunningAndUnschedulable(ctx context.Context, s *sub
 	if err := env.createPodDependencies(ctx, running.Namespace, &runtime.Spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec); err != nil {
 		return err
 	}
-	auditLog, err := env.auditLogFor(ctx, s.user())
+	auditLog, err := env.newAuditLog(ctx, s.user())
 	if err != nil {
 		return err
 	}
 	for _, job := range []*trainer.TrainJob{running, unschedulable} {
 		job.Spec.RuntimeRef.Name = runtime.Name
 		job.Spec.Trainer.NumNodes = ptr.To[int32](podsPerJob)
-		if err := env.createOne(ctx, job, nil); err != nil {
+		if err := env.createTrainJob(ctx, job, nil); err != nil {
 			return err
 		}
 		var status trainer.TrainJobStatus

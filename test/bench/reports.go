@@ -30,9 +30,9 @@ import (
 )
 
 const (
-	// ranks is the number of pods per TrainJob. Each pod has its own token and sends a report every
+	// ranksPerJob is the number of pods per TrainJob. Each pod has its own token and sends a report every
 	// reportSendPeriod, which is the shortest interval that any known client uses.
-	ranks            = 8
+	ranksPerJob      = 8
 	reportSendPeriod = 5 * time.Second
 	// reportInterval is the default of --progress-interval.
 	reportInterval = 10 * time.Second
@@ -49,7 +49,7 @@ func (b *bench) runReportsScenario(ctx context.Context) error {
 		if !c.reports {
 			return nil // the controller has no progress server
 		}
-		b.logf("measuring %s with %d TrainJobs of %d ranks that report their progress", c.name, n, ranks)
+		b.logf("measuring progress reporting for %s with %d TrainJobs and %d ranks each", c.name, n, ranksPerJob)
 		s, serverURL, err := env.startWithProgressServer(ctx, c)
 		if err != nil {
 			return err
@@ -101,7 +101,7 @@ type rank struct {
 
 // measureReports sends reports from all ranks for the -reports-for duration and checks that status writes are rate limited.
 func (env *environment) measureReports(ctx context.Context, recorder *recorder, s *subject, serverURL string, n int) error {
-	burst, err := s.build(ctx, env, n)
+	burst, err := s.createBurst(ctx, env, n)
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (env *environment) measureReports(ctx context.Context, recorder *recorder, 
 		return err
 	}
 	start := time.Now()
-	latencies, err := env.reportAll(ctx, client, serverURL, all)
+	latencies, err := env.sendReportsFromAllRanks(ctx, client, serverURL, all)
 	if err != nil {
 		return err
 	}
@@ -138,7 +138,7 @@ func (env *environment) measureReports(ctx context.Context, recorder *recorder, 
 	if rss, err := s.process.memory("VmRSS"); err == nil {
 		recorder.add("resident memory", "MB", rss/1e6)
 	}
-	recorder.delays("report latency", latencies)
+	recorder.recordLatencies("report latency", latencies)
 	return env.verifyStatusWrites(ctx, recorder, burst, start, elapsed)
 }
 
@@ -150,9 +150,9 @@ func reportWithNewTokens(ctx context.Context, recorder *recorder, client *http.C
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var unavailable atomic.Int64
-	start, jobs := time.Now(), len(all)/ranks
+	start, jobs := time.Now(), len(all)/ranksPerJob
 	workqueue.ParallelizeUntil(ctx, min(maxConnections/2, jobs), len(all), func(i int) {
-		sender := all[i%ranks*jobs+i/ranks] // the ranks of a TrainJob start together
+		sender := all[i%ranksPerJob*jobs+i/ranksPerJob] // all ranks of a TrainJob start at the same time
 		err := report(ctx, client, serverURL, sender, 0)
 		for errors.Is(err, errUnavailable) && time.Since(start) < settleTimeout && sleep(ctx, reportSendPeriod) == nil {
 			unavailable.Add(1)
@@ -170,11 +170,11 @@ func reportWithNewTokens(ctx context.Context, recorder *recorder, client *http.C
 	return nil
 }
 
-// reportAll sends reports from all ranks in round-robin order and returns the sorted latencies.
-func (env *environment) reportAll(ctx context.Context, client *http.Client, serverURL string, all []rank) ([]time.Duration, error) {
+// sendReportsFromAllRanks sends reports from all ranks in round-robin order and returns the sorted latencies.
+func (env *environment) sendReportsFromAllRanks(ctx context.Context, client *http.Client, serverURL string, all []rank) ([]time.Duration, error) {
 	var mu sync.Mutex
 	var latencies []time.Duration
-	duration, sent := env.bench.options.reportsFor, 0
+	duration, sent := env.bench.options.reportsDuration, 0
 	rate := float64(len(all)) / reportSendPeriod.Seconds()
 	err := runAtRate(ctx, rate, duration, neverStop, func(ctx context.Context, i int) error {
 		start := time.Now()
@@ -223,16 +223,16 @@ func (env *environment) createRanks(ctx context.Context, burst *burstResult) ([]
 		byName[list.Items[i].Name] = &list.Items[i]
 	}
 	// Interleave the TrainJobs so that the ranks of one TrainJob do not report at the same time.
-	all := make([]rank, ranks*len(burst.jobs))
+	all := make([]rank, ranksPerJob*len(burst.jobs))
 	return all, env.parallelize(ctx, len(all), func(ctx context.Context, i int) error {
 		job := burst.jobs[i%len(burst.jobs)]
-		token, err := env.podToken(ctx, byName[job.Name], i/len(burst.jobs))
+		token, err := env.createPodAndToken(ctx, byName[job.Name], i/len(burst.jobs))
 		all[i] = rank{job, token}
 		return err
 	})
 }
 
-func (env *environment) podToken(ctx context.Context, js *jobset.JobSet, index int) (string, error) {
+func (env *environment) createPodAndToken(ctx context.Context, js *jobset.JobSet, index int) (string, error) {
 	core := env.core.CoreV1()
 	pod, err := core.Pods(js.Namespace).Create(ctx, &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{

@@ -22,19 +22,19 @@ func (b *bench) runScaleScenario(ctx context.Context) error {
 			return err
 		}
 		// The first measurement is the baseline for computing the memory usage per TrainJob.
-		var baseline footprint
+		var baseline memoryUsage
 		for i, n := range append([]int{len(phaseDistribution)}, b.options.scale...) {
 			if i > 0 && n <= seeder.size {
 				continue
 			}
 			b.logf("seeding %d TrainJobs", n)
-			if err := seeder.growTo(ctx, n); err != nil {
+			if err := seeder.seedTrainJobs(ctx, n); err != nil {
 				return err
 			}
 			recorder := b.results.recorder("scale", c.name, n)
 			used, err := env.measureStartup(ctx, recorder, c, b.options.idle)
 			if err != nil {
-				return fmt.Errorf("%d TrainJobs: %w", n, err)
+				return fmt.Errorf("failed to measure startup with %d TrainJobs: %w", n, err)
 			}
 			if i == 0 {
 				baseline = used
@@ -56,8 +56,8 @@ var phaseDistribution = []jobSetPhase{
 	phaseCompleted, phaseReady, phaseSuspended, phaseCompleted, phaseCompleted,
 }
 
-// newSeederForPhases has the controller reconcile one TrainJob for each entry of phaseDistribution, stops the
-// controller, and returns a seeder that copies those TrainJobs.
+// newSeederForPhases runs the controller until there is one TrainJob for each entry of phaseDistribution. It then
+// stops the controller and returns a seeder that copies those TrainJobs.
 func (env *environment) newSeederForPhases(ctx context.Context, c command) (*seeder, error) {
 	namespace, err := env.newNamespace(ctx)
 	if err != nil {
@@ -76,7 +76,7 @@ func (env *environment) newSeederForPhases(ctx context.Context, c command) (*see
 
 // createJobsInPhases creates one TrainJob for each entry of phaseDistribution and drives it to that phase.
 func (env *environment) createJobsInPhases(ctx context.Context, s *subject, jobs []*trainer.TrainJob) error {
-	auditLog, err := env.auditLogFor(ctx, s.user())
+	auditLog, err := env.newAuditLog(ctx, s.user())
 	if err != nil {
 		return err
 	}
@@ -120,35 +120,35 @@ const (
 	residentMemory = "resident memory"
 )
 
-// footprint is the memory usage of a process, in bytes. The heap is zero if the process does not report it.
-type footprint struct{ rss, heap float64 }
+// memoryUsage is the memory usage of a process, in bytes. The heap is zero if the process does not report it.
+type memoryUsage struct{ rss, heap float64 }
 
 // measureStartup starts a controller in a cluster with existing objects, measures its startup, observes it for the
 // idle period, and stops it.
-func (env *environment) measureStartup(ctx context.Context, recorder *recorder, c command, idle time.Duration) (footprint, error) {
+func (env *environment) measureStartup(ctx context.Context, recorder *recorder, c command, idle time.Duration) (memoryUsage, error) {
 	env.bench.logf("starting %s with %d TrainJobs", c.name, recorder.n)
-	auditLog, err := env.auditLogFor(ctx, c.user())
+	auditLog, err := env.newAuditLog(ctx, c.user())
 	if err != nil {
-		return footprint{}, err
+		return memoryUsage{}, err
 	}
 	// Create a TrainJob to detect when the controller starts syncing, even if it does not serve /readyz.
 	namespace, err := env.newNamespace(ctx)
 	if err != nil {
-		return footprint{}, err
+		return memoryUsage{}, err
 	}
 	waiting := newTrainJobs(namespace, "waiting", 1)
 	if err := env.create(ctx, waiting, nil); err != nil {
-		return footprint{}, err
+		return memoryUsage{}, err
 	}
 	serverBefore, err := env.apiServerCPU()
 	if err != nil {
-		return footprint{}, err
+		return memoryUsage{}, err
 	}
 	p, err := env.start(c)
 	if err != nil {
-		return footprint{}, err
+		return memoryUsage{}, err
 	}
-	var used footprint
+	var used memoryUsage
 	err = env.measureAndStop(&subject{command: c, process: p}, func() error {
 		ready, err := p.waitForReady(ctx)
 		if err != nil {
@@ -172,7 +172,7 @@ func (env *environment) measureStartup(ctx context.Context, recorder *recorder, 
 		if err := measureIdle(ctx, recorder, p, auditLog, idle); err != nil {
 			return err
 		}
-		used, err = env.measureFootprint(ctx, recorder, p)
+		used, err = env.measureMemoryAndLatency(ctx, recorder, p)
 		return errors.Join(err, env.observer.violations())
 	})
 	return used, err
@@ -195,8 +195,8 @@ func waitForIdle(ctx context.Context, recorder *recorder, p *process, auditLog *
 		return err
 	}
 	recorder.recordDuration("CPU during startup", used)
-	recorder.add("writes during startup, with one new TrainJob", "", float64(count(auditLog.all, isObjectWrite)))
-	recorder.add("requests during startup", "", float64(count(auditLog.all, isNotWatchOrLease)))
+	recorder.add("writes during startup, with one new TrainJob", "", float64(countRequests(auditLog.all, isObjectWrite)))
+	recorder.add("requests during startup", "", float64(countRequests(auditLog.all, isNotWatchOrLease)))
 	return nil
 }
 
@@ -210,7 +210,7 @@ func measureIdle(ctx context.Context, recorder *recorder, p *process, auditLog *
 		return err
 	}
 	recorder.add("idle: CPU", "% of a core", 100*(after-before).Seconds()/idle.Seconds())
-	recorder.add("idle: writes excluding the Lease", "", float64(count(requests, isNonLeaseWrite)))
+	recorder.add("idle: writes excluding the Lease", "", float64(countRequests(requests, isNonLeaseWrite)))
 	requests = slices.DeleteFunc(requests, func(e cluster.AuditEvent) bool { return !isNotWatchOrLease(e) })
 	recorder.add(idleRequests, "", float64(len(requests)))
 	byKind := harness.Summary(requests)
@@ -220,12 +220,12 @@ func measureIdle(ctx context.Context, recorder *recorder, p *process, auditLog *
 	return nil
 }
 
-// measureFootprint records the memory usage of an idle controller and its latency for a new TrainJob.
-func (env *environment) measureFootprint(ctx context.Context, recorder *recorder, p *process) (footprint, error) {
+// measureMemoryAndLatency records the memory usage of an idle controller and its latency for a new TrainJob.
+func (env *environment) measureMemoryAndLatency(ctx context.Context, recorder *recorder, p *process) (memoryUsage, error) {
 	rss, errRSS := p.memory("VmRSS")
 	peak, errPeak := p.memory("VmHWM")
 	if err := errors.Join(errRSS, errPeak); err != nil {
-		return footprint{}, err
+		return memoryUsage{}, err
 	}
 	recorder.add(residentMemory, "MB", rss/1e6)
 	recorder.add("peak resident memory", "MB", peak/1e6)
@@ -233,7 +233,7 @@ func (env *environment) measureFootprint(ctx context.Context, recorder *recorder
 	for range 5 {
 		elapsed, err := env.probeLatency(ctx)
 		if err != nil {
-			return footprint{}, err
+			return memoryUsage{}, err
 		}
 		delays = append(delays, elapsed)
 	}
@@ -244,5 +244,5 @@ func (env *environment) measureFootprint(ctx context.Context, recorder *recorder
 	if ok {
 		recorder.add("live heap", "MB", heap/1e6)
 	}
-	return footprint{rss: rss, heap: heap}, nil
+	return memoryUsage{rss: rss, heap: heap}, nil
 }

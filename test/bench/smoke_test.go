@@ -20,7 +20,7 @@ func TestSmoke(t *testing.T) {
 	}
 	n, huge := harness.ShortOrLong(20, 50), harness.ShortOrLong(1, 5)
 	measure := func(t *testing.T, scenarios string) *results {
-		o, err := parse([]string{
+		o, err := parseOptions([]string{
 			"-controller=" + binary, "-scenarios=" + scenarios, "-one-control-plane",
 			fmt.Sprint("-n=", n), fmt.Sprint("-memory=", huge), fmt.Sprint("-large-jobs=", harness.ShortOrLong(1, 10)),
 			"-spread=0", "-quiet=300ms", "-idle=500ms", "-pods-for=3s", "-foreign-for=1s", "-reports-for=2s",
@@ -78,7 +78,7 @@ func TestSmoke(t *testing.T) {
 		mustGetMetric(t, r.recorder("neighbors", currentName, n), latencyDuringLargeJobs+" max")
 		mustGetMetric(t, r.recorder("memory", currentName, huge), "live heap after deletion")
 		mustGetMetric(t, r.recorder("reports", currentName, n), "status writes")
-		expectValue(t, r.recorder("reports", currentName, n), "TokenReviews", float64(n*ranks))
+		expectValue(t, r.recorder("reports", currentName, n), "TokenReviews", float64(n*ranksPerJob))
 		if !slices.ContainsFunc(r.Series, func(s series) bool { return s.Subject == currentName && s.Metric == "create to JobSet" }) {
 			t.Error("expected the results to contain a latency series")
 		}

@@ -28,12 +28,12 @@ func (b *bench) runSteadyScenario(ctx context.Context) error {
 // measureSteadyLoad measures one system under test at the given creation rate.
 func (env *environment) measureSteadyLoad(ctx context.Context, s *subject, rate int) error {
 	o := env.bench.options
-	env.bench.logf("%s: %d TrainJobs per second for %v", s.name, rate, o.steady)
+	env.bench.logf("%s: creating %d TrainJobs per second for %v", s.name, rate, o.steady)
 	namespace, err := env.newNamespace(ctx)
 	if err != nil {
 		return err
 	}
-	auditLog, err := env.auditLogFor(ctx, s.user())
+	auditLog, err := env.newAuditLog(ctx, s.user())
 	if err != nil {
 		return err
 	}
@@ -42,12 +42,12 @@ func (env *environment) measureSteadyLoad(ctx context.Context, s *subject, rate 
 		job.Spec.TTLSecondsAfterFinished = &o.ttl
 	}
 	recorder := env.bench.results.recorder(fmt.Sprintf("steady, %d per second", rate), s.name, len(jobs)-1)
-	if s.plainClient != nil {
-		if err := s.plainClient.prepare(jobs); err != nil {
+	if s.baselineClient != nil {
+		if err := s.baselineClient.prepare(jobs); err != nil {
 			return err
 		}
 	}
-	env.fakeJobSet.autoComplete(o.runFor)
+	env.fakeJobSet.autoComplete(o.runDuration)
 	watching, stop := context.WithCancel(ctx)
 	// A backlog of more than 20 seconds means that the machine cannot sustain the rate.
 	sampler := sampler{waiting: env.observer.backlog, maxBacklog: 20 * rate}
@@ -62,7 +62,7 @@ func (env *environment) measureSteadyLoad(ctx context.Context, s *subject, rate 
 	}
 	start, created := time.Now(), 0
 	err = runAtRate(ctx, float64(rate), o.steady, sampler.behind.Load, func(ctx context.Context, i int) error {
-		return env.createOne(ctx, jobs[i], s.enqueue)
+		return env.createTrainJob(ctx, jobs[i], s.enqueue)
 	}, &created)
 	elapsed := time.Since(start)
 	if err != nil {
@@ -85,9 +85,9 @@ func (env *environment) measureSteadyLoad(ctx context.Context, s *subject, rate 
 	}
 	stop()
 	sampling.Wait()
-	recorder.cpu(before, after, created)
-	recorder.delays("create to JobSet", env.observer.delays(jobs, createdAt, jobSetAt))
-	recorder.delays("create to completion", env.observer.delays(jobs, createdAt, finishedAt))
+	recorder.recordCPU(before, after, created)
+	recorder.recordLatencies("create to JobSet", env.observer.delays(jobs, createdAt, jobSetAt))
+	recorder.recordLatencies("create to completion", env.observer.delays(jobs, createdAt, finishedAt))
 	sampler.report(recorder, elapsed)
 	if _, err := auditLog.waitForNoObjectWrites(ctx); err != nil {
 		return err
@@ -98,12 +98,12 @@ func (env *environment) measureSteadyLoad(ctx context.Context, s *subject, rate 
 	if err := waitFor(ctx, "garbage collection of the JobSets", func() int { return env.countJobSets(namespace) }); err != nil {
 		return err
 	}
-	return errors.Join(env.verifyCompleted(jobs), env.verifyEmpty(ctx, namespace))
+	return errors.Join(env.verifyJobsCompleted(jobs), env.verifyNamespaceEmpty(ctx, namespace))
 }
 
-// verifyCompleted checks that every TrainJob completed before it was deleted. It does not require the Running
+// verifyJobsCompleted checks that every TrainJob completed before it was deleted. It does not require the Running
 // state, which a busy controller can skip.
-func (env *environment) verifyCompleted(jobs []*trainer.TrainJob) error {
+func (env *environment) verifyJobsCompleted(jobs []*trainer.TrainJob) error {
 	for _, job := range jobs {
 		n := env.observer.get(job)
 		if n.jobSet.IsZero() || n.finished.IsZero() || n.reason != "AllJobsCompleted" {
@@ -164,7 +164,7 @@ func (s *sampler) report(recorder *recorder, elapsed time.Duration) {
 		if len(metric.values) < n {
 			continue // not measured
 		}
-		recorder.timeSeries(metric.name, s.at[:n], metric.values[:n])
+		recorder.recordTimeSeries(metric.name, s.at[:n], metric.values[:n])
 		recorder.add(metric.name+", second quarter", metric.unit, median(metric.values[n/4:n/2]))
 		recorder.add(metric.name+", last quarter", metric.unit, median(metric.values[n-n/4:n]))
 	}

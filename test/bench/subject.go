@@ -13,14 +13,14 @@ import (
 type subject struct {
 	command
 	// Exactly one of the following fields is set.
-	plainClient *plainClient
-	process     *process
+	baselineClient *baselineClient
+	process        *process
 }
 
-// startBaseline starts the baseline clients as the system under test. ttl is passed to startPlainClient.
+// startBaseline starts the baseline clients as the system under test. ttl is passed to startBaselineClient.
 func (env *environment) startBaseline(ctx context.Context, ttl time.Duration) (*subject, error) {
-	p, err := env.startPlainClient(ctx, ttl)
-	return &subject{command: command{name: baselineName, snapshots: true}, plainClient: p}, err
+	p, err := env.startBaselineClient(ctx, ttl)
+	return &subject{command: command{name: baselineName, snapshots: true}, baselineClient: p}, err
 }
 
 // startController starts a controller and waits until it is ready.
@@ -35,7 +35,7 @@ func (env *environment) startController(ctx context.Context, c command) (*subjec
 	return &subject{command: c, process: p}, nil
 }
 
-// forEachSubject calls measure for the baseline and for every controller. ttl is passed to startPlainClient.
+// forEachSubject calls measure for the baseline and for every controller. ttl is passed to startBaselineClient.
 func (b *bench) forEachSubject(
 	ctx context.Context,
 	components cluster.Options,
@@ -68,31 +68,31 @@ func (s *subject) stop() error {
 	if s.process != nil {
 		return s.process.stop()
 	}
-	s.plainClient.stop()
-	return s.plainClient.firstError()
+	s.baselineClient.stop()
+	return s.baselineClient.firstError()
 }
 
 // enqueue passes a new TrainJob to the baseline clients. It does nothing for a controller, which has its own watch.
 func (s *subject) enqueue(job *trainer.TrainJob) {
-	if s.plainClient != nil {
-		s.plainClient.enqueue(job)
+	if s.baselineClient != nil {
+		s.baselineClient.enqueue(job)
 	}
 }
 
-// build creates n TrainJobs in a new namespace, waits until they all have JobSets and there are no more API writes,
+// createBurst creates n TrainJobs in a new namespace, waits until they all have JobSets and there are no more API writes,
 // and verifies the objects.
-func (s *subject) build(ctx context.Context, env *environment, n int) (*burstResult, error) {
+func (s *subject) createBurst(ctx context.Context, env *environment, n int) (*burstResult, error) {
 	namespace, err := env.newNamespace(ctx)
 	if err != nil {
 		return nil, err
 	}
 	result := &burstResult{namespace: namespace, jobs: newTrainJobs(namespace, "job", n)}
-	if s.plainClient != nil {
-		if err := s.plainClient.prepare(result.jobs); err != nil {
+	if s.baselineClient != nil {
+		if err := s.baselineClient.prepare(result.jobs); err != nil {
 			return nil, err
 		}
 	}
-	if result.auditLog, err = env.auditLogFor(ctx, s.user()); err != nil {
+	if result.auditLog, err = env.newAuditLog(ctx, s.user()); err != nil {
 		return nil, err
 	}
 	result.start = time.Now()

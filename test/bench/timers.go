@@ -48,18 +48,18 @@ func (env *environment) measureBaselineTimers(ctx context.Context, n int) error 
 	}
 	recorder := env.bench.results.recorder("timers", baselineName, n)
 	return env.measureAndStop(s, func() error {
-		if _, err := s.build(ctx, env, min(n, 20)); err != nil {
+		if _, err := s.createBurst(ctx, env, min(n, 20)); err != nil {
 			return fmt.Errorf("failed to warm up: %w", err)
 		}
-		done, err := s.build(ctx, env, n)
+		done, err := s.createBurst(ctx, env, n)
 		if err != nil {
 			return err
 		}
 		start := time.Now()
-		if err := env.forEachCached(ctx, done.jobs, s.plainClient.fail); err != nil {
+		if err := env.forEachCachedTrainJob(ctx, done.jobs, s.baselineClient.fail); err != nil {
 			return err
 		}
-		jobSets := s.plainClient.jobSet.JobsetV1alpha2().JobSets(done.namespace)
+		jobSets := s.baselineClient.jobSet.JobsetV1alpha2().JobSets(done.namespace)
 		err = env.parallelize(ctx, n, func(ctx context.Context, i int) error {
 			return jobSets.Delete(ctx, done.jobs[i].Name, metav1.DeleteOptions{})
 		})
@@ -69,29 +69,29 @@ func (env *environment) measureBaselineTimers(ctx context.Context, n int) error 
 		if err := env.waitForExpiry(ctx, recorder, simultaneousDeadlines, done.jobs, fixedStartTime(start)); err != nil {
 			return err
 		}
-		return env.measureBaselineTTLs(ctx, recorder, s.plainClient, n)
+		return env.measureBaselineTTLs(ctx, recorder, s.baselineClient, n)
 	})
 }
 
 // measureBaselineTTLs deletes finished TrainJobs with the baseline clients, as a controller does when their TTLs expire.
-func (env *environment) measureBaselineTTLs(ctx context.Context, recorder *recorder, p *plainClient, n int) error {
+func (env *environment) measureBaselineTTLs(ctx context.Context, recorder *recorder, p *baselineClient, n int) error {
 	namespace, jobs, err := env.createFinishedJobs(ctx, n, time.Now(), math.MaxInt32)
 	if err != nil {
 		return err
 	}
 	start := time.Now()
-	if err := env.forEachCached(ctx, jobs, p.remove); err != nil {
+	if err := env.forEachCachedTrainJob(ctx, jobs, p.remove); err != nil {
 		return err
 	}
 	if err := env.observer.waitForAll(ctx, "deletions", jobs, deletedAt); err != nil {
 		return err
 	}
-	recorder.delays("simultaneous TTLs", env.observer.delays(jobs, fixedStartTime(start), deletedAt))
-	return env.verifyEmpty(ctx, namespace)
+	recorder.recordLatencies("simultaneous TTLs", env.observer.delays(jobs, fixedStartTime(start), deletedAt))
+	return env.verifyNamespaceEmpty(ctx, namespace)
 }
 
-// forEachCached reads the TrainJobs from the cache and calls fn for all of them concurrently.
-func (env *environment) forEachCached(ctx context.Context, jobs []*trainer.TrainJob, fn func(context.Context, *trainer.TrainJob) error) error {
+// forEachCachedTrainJob reads the TrainJobs from the cache and calls fn for all of them concurrently.
+func (env *environment) forEachCachedTrainJob(ctx context.Context, jobs []*trainer.TrainJob, fn func(context.Context, *trainer.TrainJob) error) error {
 	live := make([]*trainer.TrainJob, len(jobs))
 	for i, job := range jobs {
 		object, found, err := env.observer.jobs.GetStore().GetByKey(cache.MetaObjectToName(job).String())
@@ -105,7 +105,7 @@ func (env *environment) forEachCached(ctx context.Context, jobs []*trainer.Train
 
 // measureTimers runs the timers scenario for one controller.
 func (env *environment) measureTimers(ctx context.Context, c command, n int) error {
-	lead, err := env.estimateLead(ctx, n)
+	setupTime, err := env.estimateSetupTime(ctx, n)
 	if err != nil {
 		return err
 	}
@@ -114,65 +114,65 @@ func (env *environment) measureTimers(ctx context.Context, c command, n int) err
 		return err
 	}
 	recorder := env.bench.results.recorder("timers", c.name, n)
-	inOneSecond := func(lead time.Duration) error {
-		return env.measureDeadlines(ctx, recorder, simultaneousDeadlines, s, n, lead, 0)
+	inOneSecond := func(setupTime time.Duration) error {
+		return env.measureDeadlines(ctx, recorder, simultaneousDeadlines, s, n, setupTime, 0)
 	}
-	spread := func(lead time.Duration) error {
+	spread := func(setupTime time.Duration) error {
 		o := env.bench.options
 		if o.spread == 0 {
 			return nil
 		}
-		return env.measureDeadlines(ctx, recorder, fmt.Sprintf("deadlines over %d s", o.spread), s, n, lead, o.spread)
+		return env.measureDeadlines(ctx, recorder, fmt.Sprintf("deadlines over %d s", o.spread), s, n, setupTime, o.spread)
 	}
 	err = env.measureAndStop(s, func() error {
-		return errors.Join(retryWithLongerLead(lead, inOneSecond), retryWithLongerLead(lead, spread))
+		return errors.Join(retryWithMoreSetupTime(setupTime, inOneSecond), retryWithMoreSetupTime(setupTime, spread))
 	})
 	if err != nil {
 		return err
 	}
-	return retryWithLongerLead(lead, func(lead time.Duration) error { return env.measureTTLs(ctx, recorder, c, n, lead) })
+	return retryWithMoreSetupTime(setupTime, func(setupTime time.Duration) error { return env.measureTTLs(ctx, recorder, c, n, setupTime) })
 }
 
-// errTooSlow means that the setup did not finish before the timers expired.
-var errTooSlow = errors.New("setup did not finish before the timers expired; the machine may be too slow")
+// errSetupTooSlow means that the setup did not finish before the timers expired.
+var errSetupTooSlow = errors.New("setup did not finish before the timers expired; the machine may be too slow")
 
-// retryWithLongerLead calls try. On errTooSlow, it doubles the lead time and retries, up to three times.
-func retryWithLongerLead(lead time.Duration, try func(time.Duration) error) error {
-	err := try(lead)
-	for i := 0; i < 3 && errors.Is(err, errTooSlow); i++ {
-		lead *= 2
-		err = try(lead)
+// retryWithMoreSetupTime calls try. On errSetupTooSlow, it doubles the setup time and retries, up to three times.
+func retryWithMoreSetupTime(setupTime time.Duration, try func(time.Duration) error) error {
+	err := try(setupTime)
+	for i := 0; i < 3 && errors.Is(err, errSetupTooSlow); i++ {
+		setupTime *= 2
+		err = try(setupTime)
 	}
 	return err
 }
 
-// estimateLead estimates the time needed to create JobSets for n TrainJobs and for the controller to become idle. It
+// estimateSetupTime estimates the time needed to create JobSets for n TrainJobs and for the controller to become idle. It
 // extrapolates from a small burst handled by the baseline clients.
-func (env *environment) estimateLead(ctx context.Context, n int) (time.Duration, error) {
+func (env *environment) estimateSetupTime(ctx context.Context, n int) (time.Duration, error) {
 	s, err := env.startBaseline(ctx, 0)
 	if err != nil {
 		return 0, err
 	}
-	var lead time.Duration
+	var setupTime time.Duration
 	for range 2 { // the first run is a warm-up
 		var done *burstResult
-		if done, err = s.build(ctx, env, 20); err != nil {
+		if done, err = s.createBurst(ctx, env, 20); err != nil {
 			break
 		}
 		perJob := env.observer.latestTime(done.jobs, jobSetAt).Sub(done.start) / 20
-		lead = 3*time.Second + 3*env.bench.options.quiet/2 + time.Duration(n)*perJob*3/2
+		setupTime = 3*time.Second + 3*env.bench.options.quiet/2 + time.Duration(n)*perJob*3/2
 	}
-	return lead, errors.Join(err, s.stop())
+	return setupTime, errors.Join(err, s.stop())
 }
 
 // measureDeadlines creates n TrainJobs whose deadlines expire in the same second, or are spread over the given number of
 // seconds, and measures the enforcement latency. It creates one more TrainJob when the first deadline expires.
-func (env *environment) measureDeadlines(ctx context.Context, recorder *recorder, metric string, s *subject, n int, lead time.Duration, spread int) error {
+func (env *environment) measureDeadlines(ctx context.Context, recorder *recorder, metric string, s *subject, n int, setupTime time.Duration, spread int) error {
 	namespace, err := env.newNamespace(ctx)
 	if err != nil {
 		return err
 	}
-	expiry := time.Now().Add(lead).Truncate(time.Second).Add(time.Second)
+	expiry := time.Now().Add(setupTime).Truncate(time.Second).Add(time.Second)
 	jobs := newTrainJobs(namespace, "job", n)
 	due := make(map[string]time.Time, n)
 	for i, job := range jobs {
@@ -184,7 +184,7 @@ func (env *environment) measureDeadlines(ctx context.Context, recorder *recorder
 	if err := env.waitForSetup(ctx, s, jobs, expiry); err != nil {
 		return err
 	}
-	auditLog, err := env.auditLogFor(ctx, s.user())
+	auditLog, err := env.newAuditLog(ctx, s.user())
 	if err != nil {
 		return err
 	}
@@ -205,7 +205,7 @@ func (env *environment) measureDeadlines(ctx context.Context, recorder *recorder
 	for _, what := range sortedKeys(requests) {
 		recorder.add(metric+": "+what, "per TrainJob", float64(requests[what])/float64(n))
 	}
-	return env.verifyFailed(ctx, namespace, n, trainer.ReasonDeadlineExceeded)
+	return env.verifyJobsFailed(ctx, namespace, n, trainer.ReasonDeadlineExceeded)
 }
 
 // waitForExpiry waits until every TrainJob has failed and its JobSet has been deleted, and records how long
@@ -223,8 +223,8 @@ func (env *environment) waitForExpiry(
 	if err := env.observer.waitForAll(ctx, "JobSet deletions", jobs, jobSetDeletedAt); err != nil {
 		return err
 	}
-	recorder.delays(metric+statusWriteSuffix, env.observer.delays(jobs, deadline, finishedAt))
-	recorder.delays(metric+jobSetDeletionSuffix, env.observer.delays(jobs, deadline, jobSetDeletedAt))
+	recorder.recordLatencies(metric+statusWriteSuffix, env.observer.delays(jobs, deadline, finishedAt))
+	recorder.recordLatencies(metric+jobSetDeletionSuffix, env.observer.delays(jobs, deadline, jobSetDeletedAt))
 	return nil
 }
 
@@ -247,7 +247,7 @@ func (env *environment) createWithDeadlines(ctx context.Context, jobs []*trainer
 		seconds := max(due[job.Name].Unix()-time.Now().Unix(), 1) // waitForSetup returns an error if the due time has passed
 		mu.Unlock()
 		job.Spec.ActiveDeadlineSeconds = &seconds
-		return env.createOne(ctx, job, func(created *trainer.TrainJob) {
+		return env.createTrainJob(ctx, job, func(created *trainer.TrainJob) {
 			mu.Lock()
 			defer mu.Unlock()
 			due[job.Name] = created.CreationTimestamp.Add(time.Duration(seconds) * time.Second)
@@ -255,7 +255,7 @@ func (env *environment) createWithDeadlines(ctx context.Context, jobs []*trainer
 	})
 }
 
-// waitForSetup waits until the TrainJobs have JobSets and there are no more API writes. It returns errTooSlow if less
+// waitForSetup waits until the TrainJobs have JobSets and there are no more API writes. It returns errSetupTooSlow if less
 // than a second remains before expiry.
 func (env *environment) waitForSetup(ctx context.Context, s *subject, jobs []*trainer.TrainJob, expiry time.Time) error {
 	// A TrainJob that expires before its first sync never gets a JobSet.
@@ -263,7 +263,7 @@ func (env *environment) waitForSetup(ctx context.Context, s *subject, jobs []*tr
 	if err := env.observer.waitForAll(ctx, "JobSets", jobs, synced); err != nil {
 		return err
 	}
-	auditLog, err := env.auditLogFor(ctx, s.user())
+	auditLog, err := env.newAuditLog(ctx, s.user())
 	if err != nil {
 		return err
 	}
@@ -271,7 +271,7 @@ func (env *environment) waitForSetup(ctx context.Context, s *subject, jobs []*tr
 		return err
 	}
 	if time.Until(expiry) < time.Second {
-		return errTooSlow
+		return errSetupTooSlow
 	}
 	return nil
 }
@@ -303,9 +303,9 @@ func (env *environment) probeLatency(ctx context.Context) (time.Duration, error)
 
 // measureTTLs creates n finished TrainJobs whose TTLs expire in the same second, starts the controller, and measures
 // the deletion latency.
-func (env *environment) measureTTLs(ctx context.Context, recorder *recorder, c command, n int, lead time.Duration) error {
+func (env *environment) measureTTLs(ctx context.Context, recorder *recorder, c command, n int, setupTime time.Duration) error {
 	finish := time.Now().Truncate(time.Second)
-	ttl := int32(lead / time.Second)
+	ttl := int32(setupTime / time.Second)
 	namespace, jobs, err := env.createFinishedJobs(ctx, n, finish, ttl)
 	if err != nil {
 		return err
@@ -317,7 +317,7 @@ func (env *environment) measureTTLs(ctx context.Context, recorder *recorder, c c
 	return env.measureAndStop(s, func() error {
 		expiry := finish.Add(time.Duration(ttl) * time.Second)
 		if time.Until(expiry) < time.Second {
-			return errTooSlow
+			return errSetupTooSlow
 		}
 		if err := sleep(ctx, time.Until(expiry)); err != nil {
 			return err
@@ -328,8 +328,8 @@ func (env *environment) measureTTLs(ctx context.Context, recorder *recorder, c c
 		if err := env.observer.waitForAll(ctx, "deletions", jobs, deletedAt); err != nil {
 			return err
 		}
-		recorder.delays("simultaneous TTLs", env.observer.delays(jobs, fixedStartTime(expiry), deletedAt))
-		return env.verifyEmpty(ctx, namespace)
+		recorder.recordLatencies("simultaneous TTLs", env.observer.delays(jobs, fixedStartTime(expiry), deletedAt))
+		return env.verifyNamespaceEmpty(ctx, namespace)
 	})
 }
 
@@ -341,7 +341,7 @@ func (env *environment) createFinishedJobs(ctx context.Context, n int, finish ti
 	jobs = newTrainJobs(namespace, "job", n)
 	err = env.parallelize(ctx, n, func(ctx context.Context, i int) error {
 		jobs[i].Spec.TTLSecondsAfterFinished = &ttl
-		return env.createFinished(ctx, jobs[i], finish)
+		return env.createFinishedJob(ctx, jobs[i], finish)
 	})
 	if err != nil {
 		return "", nil, err
@@ -349,8 +349,8 @@ func (env *environment) createFinishedJobs(ctx context.Context, n int, finish ti
 	return namespace, jobs, env.observer.waitForAll(ctx, "finished TrainJobs", jobs, finishedAt)
 }
 
-// createFinished creates a TrainJob that completed at the given time.
-func (env *environment) createFinished(ctx context.Context, job *trainer.TrainJob, finish time.Time) error {
+// createFinishedJob creates a TrainJob that completed at the given time.
+func (env *environment) createFinishedJob(ctx context.Context, job *trainer.TrainJob, finish time.Time) error {
 	client := env.trainer.TrainerV1alpha1().TrainJobs(job.Namespace)
 	created, err := client.Create(ctx, job, metav1.CreateOptions{})
 	if err != nil {

@@ -10,13 +10,13 @@ import (
 
 func TestCACreationTime(t *testing.T) {
 	t.Run("changes only when the CA is replaced", func(t *testing.T) {
-		run(t, func(f *fixture) {
+		runWithFixture(t, func(f *fixture) {
 			created := time.Now()
 			first := f.start(f.config())
 			sleep(time.Minute)
 			for _, m := range []*Manager{first, f.start(f.config())} {
 				if got := m.CACreationTime(); !got.Equal(created) {
-					f.Errorf("got %v, want %v", got, created)
+					f.Errorf("CACreationTime() = %v, want %v", got, created)
 				}
 			}
 
@@ -30,13 +30,13 @@ func TestCACreationTime(t *testing.T) {
 	})
 
 	t.Run("equals NotBefore for a user-provided CA", func(t *testing.T) {
-		run(t, func(f *fixture) {
+		runWithFixture(t, func(f *fixture) {
 			config := f.config()
 			config.Dir = f.TempDir()
 			chain, err := certutil.ParseCertsPEM(f.writeFiles(config.Dir, webhookHost, progressHost))
 			f.must(err)
 			if got, want := f.start(config).CACreationTime(), chain[1].NotBefore; !got.Equal(want) {
-				f.Errorf("got %v, want %v", got, want)
+				f.Errorf("CACreationTime() = %v, want %v", got, want)
 			}
 		})
 	})

@@ -66,10 +66,10 @@ type Manager struct {
 	Config
 	bundleChanged chan struct{}
 
-	// These fields are accessed only by Run. signer is the CA that signs serving certificates. injected is the
+	// These fields are accessed only by Run. signer is the CA that signs serving certificates. injectedCA is the
 	// CA that was injected into the webhook configurations at injectedAt.
 	signer     *tls.Certificate
-	injected   *tls.Certificate
+	injectedCA *tls.Certificate
 	injectedAt time.Time
 
 	mu      sync.Mutex
@@ -77,14 +77,14 @@ type Manager struct {
 	bundle  []byte
 	// caCreated is the creation time of the newest CA in bundle.
 	caCreated time.Time
-	// configs is the result of the last complete sync. notReady is the readiness error until the first sync completes.
-	configs  []configuration
-	notReady error
+	// configs is the result of the last successful sync. readinessErr is the readiness error until the first sync completes.
+	configs      []configuration
+	readinessErr error
 }
 
-// NewManager creates a Manager. If config.Dir is set, it returns an error unless the files are usable.
+// NewManager creates a Manager. If config.Dir is set, it returns an error if the files are missing or invalid.
 func NewManager(ctx context.Context, config Config) (*Manager, error) {
-	m := &Manager{Config: config, bundleChanged: make(chan struct{}, 1), notReady: errNoCertificate}
+	m := &Manager{Config: config, bundleChanged: make(chan struct{}, 1), readinessErr: errNoCertificate}
 	if m.Dir != "" {
 		return m, m.loadFiles(ctx)
 	}
@@ -106,7 +106,7 @@ func (m *Manager) Run(ctx context.Context) {
 	for {
 		var err error
 		// Keep syncing while a signer change is pending, because no watch event occurs when propagationDelay elapses.
-		if !time.Now().Before(nextSync) || (m.signer != nil && !m.signer.Leaf.Equal(m.injected.Leaf)) {
+		if !time.Now().Before(nextSync) || (m.signer != nil && !m.signer.Leaf.Equal(m.injectedCA.Leaf)) {
 			if err = m.sync(ctx); err == nil {
 				nextSync = time.Now().Add(resyncPeriod)
 			}
@@ -185,9 +185,9 @@ func (m *Manager) sync(ctx context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err == nil {
-		m.configs, m.notReady = configs, nil
-	} else if m.notReady != nil { // An API server outage must not make a working webhook unready.
-		m.notReady = err
+		m.configs, m.readinessErr = configs, nil
+	} else if m.readinessErr != nil { // An API server outage must not make a working webhook unready.
+		m.readinessErr = err
 	}
 	return err
 }
@@ -204,8 +204,8 @@ func (m *Manager) syncCA(ctx context.Context, configs []configuration) error {
 			return err
 		}
 	}
-	if m.injected == nil || !m.injected.Leaf.Equal(ca.Leaf) {
-		m.injected, m.injectedAt = ca, time.Now()
+	if m.injectedCA == nil || !m.injectedCA.Leaf.Equal(ca.Leaf) {
+		m.injectedCA, m.injectedAt = ca, time.Now()
 	}
 	trusted, err := certutil.ParseCertsPEM(bundle)
 	if m.signer == nil || !slices.ContainsFunc(trusted, m.signer.Leaf.Equal) || time.Since(m.injectedAt) >= propagationDelay {
@@ -311,11 +311,11 @@ func (m *Manager) CABundleChanged() <-chan struct{} { return m.bundleChanged }
 // Check is a readiness check. It succeeds if the API server would accept the serving certificate for every webhook.
 func (m *Manager) Check(*http.Request) error {
 	m.mu.Lock()
-	serving, configs, notReady := m.serving, m.configs, m.notReady
+	serving, configs, readinessErr := m.serving, m.configs, m.readinessErr
 	m.mu.Unlock()
 	switch {
-	case notReady != nil:
-		return notReady
+	case readinessErr != nil:
+		return readinessErr
 	case serving == nil:
 		return errNoCertificate
 	case len(configs) == 0:

@@ -55,7 +55,7 @@ type fixture struct {
 	down   atomic.Bool
 }
 
-func run(t *testing.T, test func(*fixture)) {
+func runWithFixture(t *testing.T, test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fixture{T: t, client: fake.NewSimpleClientset(
 			&admissionregistrationv1.MutatingWebhookConfiguration{
@@ -170,7 +170,7 @@ func (f *fixture) expectNotReady(m *Manager, want string) {
 }
 
 func TestRotation(t *testing.T) {
-	run(t, func(f *fixture) {
+	runWithFixture(t, func(f *fixture) {
 		a, b := f.start(f.config()), f.start(f.config())
 		bundle := a.CABundle()
 		if bundle == "" || bundle != b.CABundle() || bundle != string(f.secret().Data[corev1.TLSCertKey]) {
@@ -220,7 +220,7 @@ func TestCAReplacement(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			run(t, func(f *fixture) {
+			runWithFixture(t, func(f *fixture) {
 				a := f.start(f.config())
 				sleep(3 * time.Second)
 				b := f.start(f.config())
@@ -238,7 +238,7 @@ func TestCAReplacement(t *testing.T) {
 				f.expectTrusted(2*time.Minute, a, b)
 				for _, w := range f.webhooks() {
 					if !bytes.Equal(w.client.CABundle, current) {
-						f.Errorf("%s still trusts the old CA", w.name)
+						f.Errorf("expected the caBundle of %s to contain only the new CA", w.name)
 					}
 				}
 			})
@@ -247,7 +247,7 @@ func TestCAReplacement(t *testing.T) {
 }
 
 func TestExpiringCA(t *testing.T) {
-	run(t, func(f *fixture) {
+	runWithFixture(t, func(f *fixture) {
 		old, bundle, err := (&Manager{Config: f.config()}).syncSecret(f.Context(), time.Now())
 		f.must(err)
 		sleep(time.Until(old.Leaf.NotAfter) - MaxLifetime + time.Second)
@@ -261,7 +261,7 @@ func TestExpiringCA(t *testing.T) {
 
 // A replica whose CA was dropped from the bundle must switch to the new CA without waiting for propagationDelay.
 func TestCAReplacementByNewReplica(t *testing.T) {
-	run(t, func(f *fixture) {
+	runWithFixture(t, func(f *fixture) {
 		old := f.start(f.config())
 		f.must(f.client.CoreV1().Secrets(secretName.Namespace).Delete(f.Context(), secretName.Name, metav1.DeleteOptions{}))
 		f.start(f.config())
@@ -270,8 +270,8 @@ func TestCAReplacementByNewReplica(t *testing.T) {
 	})
 }
 
-func TestBundleRepair(t *testing.T) {
-	run(t, func(f *fixture) {
+func TestCABundleIsRestored(t *testing.T) {
+	runWithFixture(t, func(f *fixture) {
 		m := f.start(f.config())
 		f.setBundle([]byte("garbage"))
 		sleep(checkPeriod)
@@ -282,7 +282,7 @@ func TestBundleRepair(t *testing.T) {
 }
 
 func TestAPIServerOutage(t *testing.T) {
-	run(t, func(f *fixture) {
+	runWithFixture(t, func(f *fixture) {
 		f.down.Store(true)
 		m := f.start(f.config())
 		f.expectNotReady(m, "connection refused")
@@ -298,7 +298,7 @@ func TestAPIServerOutage(t *testing.T) {
 }
 
 func TestNotReady(t *testing.T) {
-	run(t, func(f *fixture) {
+	runWithFixture(t, func(f *fixture) {
 		config := f.config()
 		config.Hosts = []string{"webhook.elsewhere.svc"}
 		f.expectNotReady(f.start(config), "not "+webhookHost)
@@ -326,7 +326,7 @@ func (f *fixture) writeFiles(dir string, hosts ...string) []byte {
 }
 
 func TestCertificateFromFiles(t *testing.T) {
-	run(t, func(f *fixture) {
+	runWithFixture(t, func(f *fixture) {
 		config := f.config()
 		config.Dir = f.TempDir()
 		f.setBundle(f.writeFiles(config.Dir, webhookHost, progressHost))
@@ -340,7 +340,7 @@ func TestCertificateFromFiles(t *testing.T) {
 		sleep(checkPeriod)
 		f.expectNotReady(m, "unknown authority") // The manager does not inject this bundle.
 		if m.CABundle() != string(bundle) {
-			f.Error("ca.crt was not reloaded")
+			f.Error("expected ca.crt to be reloaded")
 		}
 		f.setBundle(bundle)
 		sleep(checkPeriod)
@@ -353,7 +353,7 @@ func TestCertificateFromFiles(t *testing.T) {
 	})
 }
 
-func TestUnusableFiles(t *testing.T) {
+func TestInvalidCertificateFiles(t *testing.T) {
 	for want, prepare := range map[string]func(f *fixture, dir string){
 		"load tls.crt and tls.key":       func(*fixture, string) {},
 		"also be valid for the progress": func(f *fixture, dir string) { f.writeFiles(dir, webhookHost) },
@@ -362,7 +362,7 @@ func TestUnusableFiles(t *testing.T) {
 			f.must(os.Remove(filepath.Join(dir, bundleKey)))
 		},
 	} {
-		run(t, func(f *fixture) {
+		runWithFixture(t, func(f *fixture) {
 			config := f.config()
 			config.Dir = f.TempDir()
 			prepare(f, config.Dir)

@@ -15,15 +15,15 @@ import (
 // On update, it restores fields that clients drop or rewrite. old is nil on create. Defaulting is idempotent, because the API
 // server may call the webhook again.
 func DefaultTrainJob(old, job *trainer.TrainJob, now time.Time) []string {
-	if trainjob.BeingDeleted(job) {
+	if trainjob.IsBeingDeleted(job) {
 		return nil
 	}
 	var review Review
 	var oldPatches []trainer.RuntimePatch
 	if old != nil {
 		oldPatches = old.Spec.RuntimePatches
-		if trainjob.Queued(job) {
-			review.restoreForKueue(old, job)
+		if trainjob.IsQueued(job) {
+			review.revertKueueChanges(old, job)
 		}
 		restoreLimit(&review, "ttlSecondsAfterFinished", old.Spec.TTLSecondsAfterFinished, &job.Spec.TTLSecondsAfterFinished)
 		restoreLimit(&review, "activeDeadlineSeconds", old.Spec.ActiveDeadlineSeconds, &job.Spec.ActiveDeadlineSeconds)
@@ -49,10 +49,10 @@ func restoreLimit[T int32 | int64](review *Review, name string, oldValue *T, new
 	}
 }
 
-func (r *Review) restoreForKueue(old, job *trainer.TrainJob) {
+func (r *Review) revertKueueChanges(old, job *trainer.TrainJob) {
 	// Kueue 0.17 rewrites the command of torchtune and Flux TrainJobs when it admits them. If the
 	// update were rejected, these TrainJobs would never start.
-	for _, err := range restoreImmutable(old, job) {
+	for _, err := range restoreImmutableFields(old, job) {
 		r.Warnings = append(r.Warnings, err.Field+": the change was reverted, because the field is immutable")
 	}
 

@@ -83,12 +83,12 @@ func TestDefaults(t *testing.T) {
 		"dropped deadline is restored": {
 			old: `spec: {activeDeadlineSeconds: 9223372036854775807}`, job: `spec: {}`, want: `spec: {activeDeadlineSeconds: 9223372036854775807}`,
 			warnings: []string{"spec.activeDeadlineSeconds: restored to 9223372036854775807, because the field is immutable"}},
-		"limits in the status are not copied to the spec": {
+		"TTL and deadline in the status are not copied to the spec": {
 			old: `status: {lifecycle: {ttlSecondsAfterFinished: 5, activeDeadlineSeconds: 6}}`, job: `spec: {suspend: true}`,
 			want: `spec: {suspend: true}`},
-		"changed limit is left to validation": {
+		"changed TTL is not reverted": {
 			old: `spec: {ttlSecondsAfterFinished: 5}`, job: `spec: {ttlSecondsAfterFinished: 6}`, want: `spec: {ttlSecondsAfterFinished: 6}`},
-		"scaling an elastic Kueue TrainJob is left to validation": {
+		"numNodes of an elastic Kueue TrainJob is not reverted": {
 			old:  queued + `, spec: {trainer: {numNodes: 2}}, status: {elastic: {minNodes: 2, maxNodes: 4}}}`,
 			job:  queued + `, spec: {trainer: {numNodes: 3}}}`,
 			want: queued + `, spec: {trainer: {numNodes: 3}}}`},
@@ -136,17 +136,17 @@ func TestDefaults(t *testing.T) {
 			job := makeTrainJob(c.job)
 			warnings := DefaultTrainJob(old, job, now)
 			if diff := cmp.Diff(c.warnings, warnings); diff != "" {
-				t.Errorf("warnings (-want +got):\n%s", diff)
+				t.Errorf("unexpected warnings (-want +got):\n%s", diff)
 			}
 			if diff := cmp.Diff(makeTrainJob(c.want), job); diff != "" {
-				t.Errorf("TrainJob (-want +got):\n%s", diff)
+				t.Errorf("unexpected TrainJob (-want +got):\n%s", diff)
 			}
 			again := job.DeepCopy()
 			if warnings := DefaultTrainJob(old, again, now.Add(3*time.Second)); len(warnings) > 0 {
-				t.Errorf("second call returned warnings %q, want none", warnings)
+				t.Errorf("DefaultTrainJob() = %q on the second call, want no warnings", warnings)
 			}
 			if diff := cmp.Diff(job, again); diff != "" {
-				t.Errorf("defaulting is not idempotent (-once +twice):\n%s", diff)
+				t.Errorf("defaulting is not idempotent (-first +second):\n%s", diff)
 			}
 		})
 	}

@@ -25,11 +25,12 @@ func validatePodClaim(claim corev1.PodResourceClaim, path *field.Path) field.Err
 	}
 	switch {
 	case len(validation.IsDNS1123Label(claim.Name)) > 0:
-		return field.ErrorList{invalid(path.Child("name"), claim.Name, "must be a DNS label of at most 63 lowercase letters, digits and '-'")}
+		return field.ErrorList{invalidf(path.Child("name"), claim.Name, "must be a DNS label of at most 63 lowercase letters, digits and '-'")}
 	case (claim.ResourceClaimName == nil) == (claim.ResourceClaimTemplateName == nil):
-		return field.ErrorList{invalid(path, claim.Name, "must specify exactly one of resourceClaimName and resourceClaimTemplateName")}
+		return field.ErrorList{invalidf(path, claim.Name, "must specify exactly one of resourceClaimName and resourceClaimTemplateName")}
 	case len(validation.IsDNS1123Subdomain(*name)) > 0:
-		return field.ErrorList{invalid(path.Child(source), *name, "must be a valid object name, consisting of lowercase letters, digits, '-' and '.'")}
+		return field.ErrorList{invalidf(path.Child(source), *name,
+			"must be a valid object name, consisting of lowercase letters, digits, '-' and '.'")}
 	}
 	return nil
 }
@@ -73,11 +74,11 @@ func (r *Review) warnAboutSchedulerName(job *trainer.TrainJob, runtime *trainer.
 	}
 }
 
-// reviewQueuedReplicas checks a Kueue-managed TrainJob whose trainer job has multiple replicas. Kueue treats the
+// validateKueueReplicas checks a Kueue-managed TrainJob whose trainer job has multiple replicas. Kueue treats the
 // trainer job as a single Job with numNodes pods or, if numNodes is unset, with the template's parallelism.
-func (r *Review) reviewQueuedReplicas(job *trainer.TrainJob, policy *trainer.MLPolicy, objects *render.Objects) {
+func (r *Review) validateKueueReplicas(job *trainer.TrainJob, policy *trainer.MLPolicy, objects *render.Objects) {
 	switch rjob := framework.FindReplicatedJob(&objects.JobSet.Spec, objects.TrainerJob); {
-	case rjob == nil || rjob.Replicas <= 1 || !trainjob.Queued(job):
+	case rjob == nil || rjob.Replicas <= 1 || !trainjob.IsQueued(job):
 	case policy == nil && getTrainer(job).NumNodes == nil:
 		r.Errors = append(r.Errors, field.Required(trainerPath.Child("numNodes"),
 			"must be set to the total number of training nodes, because Kueue would otherwise count only one replica toward quota"))
@@ -88,11 +89,11 @@ func (r *Review) reviewQueuedReplicas(job *trainer.TrainJob, policy *trainer.MLP
 	}
 }
 
-// validateQueuedMPI rejects a Kueue-managed TrainJob whose MPI pods would exceed the quota that Kueue reserves. Kueue
+// validateKueueMPIQuota rejects a Kueue-managed TrainJob whose MPI pods would exceed the quota that Kueue reserves. Kueue
 // uses Kubeflow Trainer's logic, which applies resourcesPerNode only to the replicated job with the trainer label
 // and, with runLauncherAsNode, to the workers. It applies the runtime's numNodes only to the replicated job with that label.
-func validateQueuedMPI(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec, objects *render.Objects) (errs field.ErrorList) {
-	if framework.Name(runtime.MLPolicy) != "mpi" || !trainjob.Queued(job) {
+func validateKueueMPIQuota(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec, objects *render.Objects) (errs field.ErrorList) {
+	if framework.Name(runtime.MLPolicy) != "mpi" || !trainjob.IsQueued(job) {
 		return nil
 	}
 	overrides, launcherIsNode := getTrainer(job), ptr.Deref(runtime.MLPolicy.MPI.RunLauncherAsNode, false)

@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	inQueue     = `metadata: {labels: {kueue.x-k8s.io/queue-name: q}}`
-	withCommand = `spec: {trainer: {command: [train]}}`
+	queueLabel  = `metadata: {labels: {kueue.x-k8s.io/queue-name: q}}`
+	commandSpec = `spec: {trainer: {command: [train]}}`
 )
 
 func reviewCreate(runtime *runtimesnapshot.Runtime, layers ...string) Review {
-	return CreateTrainJob(makeTrainJob(layers...), runtime)
+	return ValidateCreate(makeTrainJob(layers...), runtime)
 }
 
 func withReplicas(rjob string, replicas int32) specChange {
@@ -32,43 +32,45 @@ func withLauncherAsNode(spec *trainer.TrainingRuntimeSpec) {
 // deviceRules returns the rules for the resource claims, resource patches and replicas of new TrainJobs.
 func deviceRules() []ruleCase {
 	const claim = `spec: {trainer: {resourceClaimsPerNode: [{name: gpus, resourceClaimTemplateName: eight}]}}`
-	podClaim := func(fields string) string { return podPatchLayer("node", `{resourceClaims: [{`+fields+`}]}`) }
+	podClaim := func(fields string) string { return podPatchYAML("node", `{resourceClaims: [{`+fields+`}]}`) }
 	resources := func(value string) string {
-		return podPatchLayer("node", `{containers: [{name: node, resources: `+value+`}]}`)
+		return podPatchYAML("node", `{containers: [{name: node, resources: `+value+`}]}`)
 	}
 	validClaim, slices := podClaim(`name: nic, resourceClaimTemplateName: rdma`), torch(withReplicas("node", 2))
 	plain := makeRuntime(builders.PlainSpec(), withReplicas("node", 2))
 	const twoNodes, gpus = `spec: {trainer: {numNodes: 2}}`, `spec: {trainer: {resourcesPerNode: {limits: {nvidia.com/gpu: 8}}}}`
 	mpi := makeRuntime(builders.MPISpec())
 	return []ruleCase{
-		{"a patched claim has a valid name", notChecked, podsRejected,
+		{"a patched claim has a valid name", noCRDCheck, podRejection,
 			reviewCreate(torch(), validClaim), reviewCreate(torch(), podClaim(`name: NIC, resourceClaimTemplateName: rdma`))},
-		{"a patched claim has one source", notChecked, podsRejected, reviewCreate(torch(), validClaim), reviewCreate(torch(), podClaim(`name: nic`))},
-		{"a patched claim refers to a valid object name", notChecked, podsRejected,
+		{"a patched claim has one source", noCRDCheck, podRejection,
+			reviewCreate(torch(), validClaim), reviewCreate(torch(), podClaim(`name: nic`))},
+		{"a patched claim refers to a valid object name", noCRDCheck, podRejection,
 			reviewCreate(torch(), validClaim), reviewCreate(torch(), podClaim(`name: nic, resourceClaimName: a/b`))},
-		{"a patched container uses only the pod's claims", notChecked, podsRejected,
+		{"a patched container uses only the pod's claims", noCRDCheck, podRejection,
 			reviewCreate(torch(withResourceClaim("gpus", "gpus")), resources(`{claims: [{name: gpus}]}`)),
 			reviewCreate(torch(), resources(`{claims: [{name: gpus}]}`))},
-		{"patched resources are valid", notChecked, podsRejected,
+		{"patched resources are valid", noCRDCheck, podRejection,
 			reviewCreate(torch(), resources(`{limits: {cpu: 1}}`)), reviewCreate(torch(), resources(`{limits: {cpu: -1}}`))},
-		{"a Kueue TrainJob has no resourceClaimsPerNode", notChecked, pending, reviewCreate(torch(), claim), reviewCreate(torch(), claim, inQueue)},
-		{"a Kueue TrainJob does not patch claims", notChecked, pending,
-			reviewCreate(torch(withResourceClaim("gpus", "gpus")), inQueue), reviewCreate(torch(), validClaim, inQueue)},
-		{"a Kueue TrainJob does not patch resources", notChecked, pending,
-			reviewCreate(torch(), resources(`{}`), inQueue), reviewCreate(torch(), resources(`{limits: {cpu: 8}}`), inQueue)},
-		{"numNodes is divisible by the number of replicas", notChecked, pending,
-			reviewCreate(slices, withCommand, `spec: {trainer: {numNodes: 4}}`), reviewCreate(slices, withCommand, `spec: {trainer: {numNodes: 3}}`)},
-		{"each replica has at least one training node", notChecked, pending,
-			reviewCreate(slices, withCommand, twoNodes), reviewCreate(slices, withCommand, `spec: {trainer: {numNodes: 0}}`)},
-		{"a command is set if there are multiple replicas", notChecked, pending, reviewCreate(slices, withCommand), reviewCreate(slices)},
-		{"the rank variable is not referenced if there are multiple replicas", notChecked, pending,
-			reviewCreate(slices, withCommand, `spec: {trainer: {args: ["$(PET_NNODES)"]}}`),
-			reviewCreate(slices, withCommand, `spec: {trainer: {args: ["$(PET_NODE_RANK)"]}}`)},
-		{"Kueue counts all replicas", notChecked, "Kueue counts one replica", reviewCreate(plain), reviewCreate(plain, inQueue)},
-		{"Kueue counts all MPI workers", notChecked, "Kueue counts the template's workers",
-			reviewCreate(mpi, inQueue, twoNodes), reviewCreate(mpi, inQueue)},
-		{"Kueue counts the resources of the MPI workers", notChecked, "Kueue counts the runtime's resources",
-			reviewCreate(makeRuntime(builders.MPISpec(), withLauncherAsNode), inQueue, gpus), reviewCreate(mpi, inQueue, twoNodes, gpus)},
+		{"a Kueue TrainJob has no resourceClaimsPerNode", noCRDCheck, statusInvalid,
+			reviewCreate(torch(), claim), reviewCreate(torch(), claim, queueLabel)},
+		{"a Kueue TrainJob does not patch claims", noCRDCheck, statusInvalid,
+			reviewCreate(torch(withResourceClaim("gpus", "gpus")), queueLabel), reviewCreate(torch(), validClaim, queueLabel)},
+		{"a Kueue TrainJob does not patch resources", noCRDCheck, statusInvalid,
+			reviewCreate(torch(), resources(`{}`), queueLabel), reviewCreate(torch(), resources(`{limits: {cpu: 8}}`), queueLabel)},
+		{"numNodes is divisible by the number of replicas", noCRDCheck, statusInvalid,
+			reviewCreate(slices, commandSpec, `spec: {trainer: {numNodes: 4}}`), reviewCreate(slices, commandSpec, `spec: {trainer: {numNodes: 3}}`)},
+		{"each replica has at least one training node", noCRDCheck, statusInvalid,
+			reviewCreate(slices, commandSpec, twoNodes), reviewCreate(slices, commandSpec, `spec: {trainer: {numNodes: 0}}`)},
+		{"a command is set if there are multiple replicas", noCRDCheck, statusInvalid, reviewCreate(slices, commandSpec), reviewCreate(slices)},
+		{"the rank variable is not referenced if there are multiple replicas", noCRDCheck, statusInvalid,
+			reviewCreate(slices, commandSpec, `spec: {trainer: {args: ["$(PET_NNODES)"]}}`),
+			reviewCreate(slices, commandSpec, `spec: {trainer: {args: ["$(PET_NODE_RANK)"]}}`)},
+		{"Kueue counts all replicas", noCRDCheck, "Kueue counts one replica", reviewCreate(plain), reviewCreate(plain, queueLabel)},
+		{"Kueue counts all MPI workers", noCRDCheck, "Kueue counts the template's workers",
+			reviewCreate(mpi, queueLabel, twoNodes), reviewCreate(mpi, queueLabel)},
+		{"Kueue counts the resources of the MPI workers", noCRDCheck, "Kueue counts the runtime's resources",
+			reviewCreate(makeRuntime(builders.MPISpec(), withLauncherAsNode), queueLabel, gpus), reviewCreate(mpi, queueLabel, twoNodes, gpus)},
 	}
 }
 
@@ -80,25 +82,26 @@ func deviceWarningRules() []ruleCase {
 	gang := torch(func(spec *trainer.TrainingRuntimeSpec) {
 		spec.PodGroupPolicy = &trainer.PodGroupPolicy{}
 		spec.PodGroupPolicy.Volcano = &trainer.VolcanoPodGroupPolicySource{}
-		podSpecFor(spec, "node").SchedulerName = "volcano"
+		getPodSpec(spec, "node").SchedulerName = "volcano"
 	})
 	return []ruleCase{
-		{"GPU claims use templates", notChecked, "counts no GPUs",
-			reviewCreate(claiming), reviewCreate(claiming, podPatchLayer("node", `{resourceClaims: [{name: gpus, resourceClaimName: shared}]}`))},
-		{"a patch does not change the gang scheduler", notChecked, "",
-			reviewCreate(gang, podPatchLayer("node", `{schedulerName: volcano}`)), reviewCreate(gang, podPatchLayer("node", `{schedulerName: other}`))},
-		{"a Kueue TrainJob has one trainer replica", notChecked, "",
-			reviewCreate(torch(), inQueue), reviewCreate(torch(withReplicas("node", 2)), withCommand, inQueue)},
+		{"GPU claims use templates", noCRDCheck, "counts no GPUs",
+			reviewCreate(claiming), reviewCreate(claiming, podPatchYAML("node", `{resourceClaims: [{name: gpus, resourceClaimName: shared}]}`))},
+		{"a patch does not change the gang scheduler", noCRDCheck, "",
+			reviewCreate(gang, podPatchYAML("node", `{schedulerName: volcano}`)), reviewCreate(gang, podPatchYAML("node", `{schedulerName: other}`))},
+		{"a Kueue TrainJob has one trainer replica", noCRDCheck, "",
+			reviewCreate(torch(), queueLabel), reviewCreate(torch(withReplicas("node", 2)), commandSpec, queueLabel)},
 	}
 }
 
 func replicaRuntimeRules() []ruleCase {
 	return []ruleCase{
-		{"MPI has one launcher", notChecked, pending,
+		{"MPI has one launcher", noCRDCheck, statusInvalid,
 			reviewRuntime("mpi", builders.MPISpec()), reviewRuntime("mpi", builders.MPISpec(), withReplicas("launcher", 2))},
-		{"an elastic trainer job has one replica", notChecked, pending, reviewRuntime("torch", builders.TorchSpec(), withReplicas("node", 2)),
+		{"an elastic trainer job has one replica", noCRDCheck, statusInvalid,
+			reviewRuntime("torch", builders.TorchSpec(), withReplicas("node", 2)),
 			reviewRuntime("torch", builders.TorchSpec(), withReplicas("node", 2), withElasticNodes(2, 4))},
-		{"Flux has at most 1,000 replicas", notChecked, pending, reviewFluxReplicas(1000), reviewFluxReplicas(1001)},
+		{"Flux has at most 1,000 replicas", noCRDCheck, statusInvalid, reviewFluxReplicas(1000), reviewFluxReplicas(1001)},
 	}
 }
 
@@ -116,7 +119,7 @@ func TestQueuedMPIWithUnlabeledLauncher(t *testing.T) {
 	if errs := reviewCreate(runtime, gpus).Errors; len(errs) > 0 {
 		t.Errorf("got errors %v without the queue label, want none", errs)
 	}
-	if errs := reviewCreate(runtime, gpus, inQueue).Errors; len(errs) != 1 || !strings.Contains(errs[0].Detail, "replicatedJob launcher") {
+	if errs := reviewCreate(runtime, gpus, queueLabel).Errors; len(errs) != 1 || !strings.Contains(errs[0].Detail, "replicatedJob launcher") {
 		t.Errorf("got errors %v, want one error for the launcher's resources", errs)
 	}
 }
@@ -140,7 +143,7 @@ func TestQueuedMPINodesWithLauncherAsNode(t *testing.T) {
 					getReplicatedJob(spec, "launcher").Template.Labels = nil
 				}
 			})
-			err := reviewCreate(runtime, tc.job, inQueue).Errors.ToAggregate()
+			err := reviewCreate(runtime, tc.job, queueLabel).Errors.ToAggregate()
 			if (err == nil) != (tc.wantErr == "") || err != nil && !strings.Contains(err.Error(), tc.wantErr) {
 				t.Errorf("got error %v, want %q", err, tc.wantErr)
 			}
@@ -153,16 +156,16 @@ func TestRestoreDroppedPatchFields(t *testing.T) {
 	for name, tc := range map[string]struct {
 		labels, sent, want string
 	}{
-		"update by Kueue":      {labels: inQueue, sent: `{nodeSelector: {zone: a}}`, want: all},
-		"update by a user":     {labels: inQueue, sent: `{nodeSelector: {zone: b}}`, want: `{nodeSelector: {zone: b}}`},
+		"update by Kueue":      {labels: queueLabel, sent: `{nodeSelector: {zone: a}}`, want: all},
+		"update by a user":     {labels: queueLabel, sent: `{nodeSelector: {zone: b}}`, want: `{nodeSelector: {zone: b}}`},
 		"not managed by Kueue": {labels: `metadata: {}`, sent: `{nodeSelector: {zone: a}}`, want: `{nodeSelector: {zone: a}}`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			job := makeTrainJob(tc.labels, podPatchLayer("node", tc.sent))
-			DefaultTrainJob(makeTrainJob(tc.labels, podPatchLayer("node", all)), job, now)
-			want := makeTrainJob(podPatchLayer("node", tc.want)).Spec.RuntimePatches[0].TrainingRuntimeSpec
+			job := makeTrainJob(tc.labels, podPatchYAML("node", tc.sent))
+			DefaultTrainJob(makeTrainJob(tc.labels, podPatchYAML("node", all)), job, now)
+			want := makeTrainJob(podPatchYAML("node", tc.want)).Spec.RuntimePatches[0].TrainingRuntimeSpec
 			if diff := cmp.Diff(want, job.Spec.RuntimePatches[0].TrainingRuntimeSpec); diff != "" {
-				t.Errorf("patch (-want +got):\n%s", diff)
+				t.Errorf("unexpected patch (-want +got):\n%s", diff)
 			}
 		})
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/trainjob/controller/test/golden"
 )
 
-const page = "../../../docs/reference/validation.md"
+const validationDocPath = "../../../docs/reference/validation.md"
 
 // TestRuleTablesInDocs checks that the tables in docs/reference/validation.md match the rule examples and the CRDs.
 func TestRuleTablesInDocs(t *testing.T) {
@@ -30,7 +30,7 @@ func TestRuleTablesInDocs(t *testing.T) {
 	}
 	want.WriteString(schemaTable(t))
 	want.WriteString("\n")
-	golden.Section(t, page, begin, end, want.String())
+	golden.Section(t, validationDocPath, begin, end, want.String())
 }
 
 var objectSizeRegexp = regexp.MustCompile(`(Invalid value: 168)\d{4}`)
@@ -78,7 +78,7 @@ func schemaTable(t *testing.T) string {
 		crd := loadCRDSchema(t, resource)
 		kind := strings.Replace(crd.kind, "TrainingRuntime", "both runtimes", 1)
 		reported := map[string]bool{}
-		schemaRules(crd.schema, "", func(path string, rule celRule) {
+		walkCELRules(crd.schema, "", func(path string, rule celRule) {
 			if strings.HasPrefix(path, ".spec.template.spec") {
 				return // These rules come from the JobSet schema.
 			}
@@ -97,22 +97,22 @@ func TestCELRuleLength(t *testing.T) {
 	const maxLength = 300
 	for _, resource := range []string{"trainjobs", "trainingruntimes", "clustertrainingruntimes"} {
 		rules := 0
-		schemaRules(loadCRDSchema(t, resource).schema, "", func(path string, rule celRule) {
+		walkCELRules(loadCRDSchema(t, resource).schema, "", func(path string, rule celRule) {
 			rules++
 			if len(rule.rule) > maxLength {
 				t.Errorf("%s%s: CEL rule is %d characters long, want at most %d: %s", resource, path, len(rule.rule), maxLength, rule.rule)
 			}
 		})
 		if rules == 0 {
-			t.Errorf("found no rules in %s", resource)
+			t.Errorf("expected at least one CEL rule in %s", resource)
 		}
 	}
 }
 
 type celRule struct{ rule, fieldPath, message string }
 
-// schemaRules calls visit for each CEL rule in a schema, in pre-order.
-func schemaRules(node any, path string, visit func(path string, rule celRule)) {
+// walkCELRules calls visit for each CEL rule in a schema, in pre-order.
+func walkCELRules(node any, path string, visit func(path string, rule celRule)) {
 	schema, _ := node.(map[string]any)
 	rules, _ := schema["x-kubernetes-validations"].([]any)
 	for _, item := range rules {
@@ -122,9 +122,9 @@ func schemaRules(node any, path string, visit func(path string, rule celRule)) {
 	}
 	properties, _ := schema["properties"].(map[string]any)
 	for _, name := range slices.Sorted(maps.Keys(properties)) {
-		schemaRules(properties[name], path+"."+name, visit)
+		walkCELRules(properties[name], path+"."+name, visit)
 	}
 	if items := schema["items"]; items != nil {
-		schemaRules(items, path+"[]", visit)
+		walkCELRules(items, path+"[]", visit)
 	}
 }

@@ -27,8 +27,8 @@ func makeTrainJob(layers ...string) *trainer.TrainJob {
 	return job
 }
 
-// podPatchLayer returns a YAML fragment in which manager `m` patches the pod spec of a replicated job.
-func podPatchLayer(rjob, pod string) string {
+// podPatchYAML returns a YAML fragment in which manager `m` patches the pod spec of a replicated job.
+func podPatchYAML(rjob, pod string) string {
 	return `spec: {runtimePatches: [` + patchEntry("m", rjob, pod) + `]}`
 }
 
@@ -55,8 +55,8 @@ func torch(changes ...specChange) *runtimesnapshot.Runtime {
 	return makeRuntime(builders.TorchSpec(), changes...)
 }
 
-// podSpecFor returns the pod spec of a replicated job.
-func podSpecFor(spec *trainer.TrainingRuntimeSpec, rjob string) *corev1.PodSpec {
+// getPodSpec returns the pod spec of a replicated job.
+func getPodSpec(spec *trainer.TrainingRuntimeSpec, rjob string) *corev1.PodSpec {
 	return &getReplicatedJob(spec, rjob).Template.Spec.Template.Spec
 }
 
@@ -76,20 +76,20 @@ func withLimits(limits ...string) specChange {
 		for i := 0; i < len(limits); i += 2 {
 			list[corev1.ResourceName(limits[i])] = resource.MustParse(limits[i+1])
 		}
-		podSpecFor(spec, "node").Containers[0].Resources.Limits = list
+		getPodSpec(spec, "node").Containers[0].Resources.Limits = list
 	}
 }
 
 func withVolume(name string) specChange {
 	return func(spec *trainer.TrainingRuntimeSpec) {
-		pod := podSpecFor(spec, "node")
+		pod := getPodSpec(spec, "node")
 		pod.Volumes = append(pod.Volumes, corev1.Volume{Name: name, VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}})
 	}
 }
 
-func withInit(name string) specChange {
+func withInitContainer(name string) specChange {
 	return func(spec *trainer.TrainingRuntimeSpec) {
-		pod := podSpecFor(spec, "node")
+		pod := getPodSpec(spec, "node")
 		pod.InitContainers = append(pod.InitContainers, corev1.Container{Name: name, Image: name})
 	}
 }
@@ -103,13 +103,13 @@ func withEnvInjection(rjob, container string) specChange {
 // reviewRuntime validates a ClusterTrainingRuntime with the given name.
 func reviewRuntime(name string, spec trainer.TrainingRuntimeSpec, changes ...specChange) Review {
 	spec = applyChanges(spec, changes...)
-	return Runtime(&metav1.ObjectMeta{Name: name}, &spec)
+	return ValidateRuntime(&metav1.ObjectMeta{Name: name}, &spec)
 }
 
 // startedStatus is a YAML fragment with the status of a TrainJob whose JobSet exists.
 const startedStatus = `status: {startTime: "2026-03-01T12:00:10Z"}`
 
-var now = builders.At(60).Add(300 * time.Millisecond)
+var now = builders.Time(60).Add(300 * time.Millisecond)
 
 // messages returns the errors and warnings of a review.
 func messages(review Review) []string {

@@ -38,7 +38,7 @@ func TestReservedEnv(t *testing.T) {
 	} {
 		for _, variable := range strings.Fields(c.reserved) {
 			t.Run(name+" rejects "+variable, func(t *testing.T) {
-				review := CreateTrainJob(makeTrainJob(`spec: {trainer: {env: [{name: `+variable+`, value: "1"}]}}`), c.runtime)
+				review := ValidateCreate(makeTrainJob(`spec: {trainer: {env: [{name: `+variable+`, value: "1"}]}}`), c.runtime)
 				if len(review.Errors) != 1 || review.Errors[0].Field != "spec.trainer.env[0].name" || !strings.Contains(review.Errors[0].Detail, variable) {
 					t.Errorf("got %q, want one error for spec.trainer.env[0].name", messages(review))
 				}
@@ -46,7 +46,7 @@ func TestReservedEnv(t *testing.T) {
 		}
 		for _, variable := range strings.Fields(c.free) {
 			t.Run(name+" accepts "+variable, func(t *testing.T) {
-				expectValid(t, variable, CreateTrainJob(makeTrainJob(`spec: {trainer: {env: [{name: `+variable+`, value: "1"}]}}`), c.runtime))
+				expectValid(t, variable, ValidateCreate(makeTrainJob(`spec: {trainer: {env: [{name: `+variable+`, value: "1"}]}}`), c.runtime))
 			})
 		}
 	}
@@ -66,7 +66,7 @@ func TestIgnoredNumProcPerNodeWarning(t *testing.T) {
 		"plain":   {makeRuntime(builders.PlainSpec()), false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			review := CreateTrainJob(makeTrainJob(`spec: {trainer: {numProcPerNode: 2}}`), c.runtime)
+			review := ValidateCreate(makeTrainJob(`spec: {trainer: {numProcPerNode: 2}}`), c.runtime)
 			if c.used {
 				expectValid(t, "create", review)
 				return
@@ -80,7 +80,7 @@ func TestIgnoredNumProcPerNodeWarning(t *testing.T) {
 
 // spec.trainer applies to both the MPI launcher and the workers, but an error in it is reported once.
 func TestErrorDeduplication(t *testing.T) {
-	review := CreateTrainJob(makeTrainJob(`spec: {trainer: {resourcesPerNode: {limits: {gpu: 1}}}}`), makeRuntime(builders.MPISpec()))
+	review := ValidateCreate(makeTrainJob(`spec: {trainer: {resourcesPerNode: {limits: {gpu: 1}}}}`), makeRuntime(builders.MPISpec()))
 	if len(review.Errors) != 1 || review.Errors[0].Field != "spec.trainer.resourcesPerNode.limits[gpu]" {
 		t.Errorf("got %q, want one error for the gpu limit", messages(review))
 	}
@@ -92,8 +92,8 @@ func TestGenerateName(t *testing.T) {
 		job.Name, job.GenerateName = "", prefix
 		return job
 	}
-	expectValid(t, "short prefix", CreateTrainJob(withGenerateName("bert-"), torch()))
-	review := CreateTrainJob(withGenerateName(strings.Repeat("b", 45)), torch())
+	expectValid(t, "short prefix", ValidateCreate(withGenerateName("bert-"), torch()))
+	review := ValidateCreate(withGenerateName(strings.Repeat("b", 45)), torch())
 	if len(review.Errors) != 1 || review.Errors[0].Field != "metadata.name" {
 		t.Errorf("long prefix: got %q, want one error for metadata.name", messages(review))
 	}
@@ -102,9 +102,9 @@ func TestGenerateName(t *testing.T) {
 func BenchmarkPatchUpdate(b *testing.B) {
 	runtime := makeRuntime(builders.InitializerSpec())
 	old := makeTrainJob(`spec: {suspend: true}`, startedStatus)
-	job := makeTrainJob(`spec: {suspend: true}`, startedStatus, podPatchLayer("node", `{nodeSelector: {zone: a}}`))
+	job := makeTrainJob(`spec: {suspend: true}`, startedStatus, podPatchYAML("node", `{nodeSelector: {zone: a}}`))
 	for b.Loop() {
-		if review := UpdateTrainJob(old, job, runtime); len(review.Errors) > 0 {
+		if review := ValidateUpdate(old, job, runtime); len(review.Errors) > 0 {
 			b.Fatal(review.Errors)
 		}
 	}
@@ -112,7 +112,7 @@ func BenchmarkPatchUpdate(b *testing.B) {
 
 func TestNegativeQuantityPath(t *testing.T) {
 	requesting := torch(func(spec *trainer.TrainingRuntimeSpec) {
-		podSpecFor(spec, "node").Containers[0].Resources = corev1.ResourceRequirements{
+		getPodSpec(spec, "node").Containers[0].Resources = corev1.ResourceRequirements{
 			Limits:   corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("1"), "cpu": resource.MustParse("2")},
 			Requests: corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("1"), "cpu": resource.MustParse("1")},
 		}
@@ -125,13 +125,13 @@ func TestNegativeQuantityPath(t *testing.T) {
 		`{limits: {cpu: -1}, requests: {cpu: -1}}`:          {"requests[cpu]"},
 		`{limits: {cpu: -1}, requests: {example.com/a: 1}}`: {"limits[cpu]"},
 	} {
-		review := CreateTrainJob(makeTrainJob(`spec: {trainer: {resourcesPerNode: `+given+`}}`), requesting)
+		review := ValidateCreate(makeTrainJob(`spec: {trainer: {resourcesPerNode: `+given+`}}`), requesting)
 		var got []string
 		for _, err := range review.Errors {
 			got = append(got, strings.TrimPrefix(err.Field, "spec.trainer.resourcesPerNode."))
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("%s: fields (-want +got):\n%s\n%v", given, diff, review.Errors)
+			t.Errorf("%s: unexpected fields (-want +got):\n%s\n%v", given, diff, review.Errors)
 		}
 	}
 }

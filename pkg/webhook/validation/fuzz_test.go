@@ -75,12 +75,12 @@ func checkInput(t *testing.T, in *input) (reported int) {
 	before := in.deepCopy()
 	reviews := func() []Review {
 		all := []Review{
-			CreateTrainJob(in.Job, in.Runtime), CreateTrainJob(in.Job, nil),
-			UpdateTrainJob(in.Old, in.Job, in.Runtime), UpdateTrainJob(in.Old, in.Job, nil),
-			ExternalTrainJob(nil, in.Job), ExternalTrainJob(in.Old, in.Job), UnsupportedTrainJob(nil, in.Job, nil), UnsupportedTrainJob(in.Old, in.Job, nil),
+			ValidateCreate(in.Job, in.Runtime), ValidateCreate(in.Job, nil),
+			ValidateUpdate(in.Old, in.Job, in.Runtime), ValidateUpdate(in.Old, in.Job, nil),
+			ValidateExternal(nil, in.Job), ValidateExternal(in.Old, in.Job), ValidateUnsupported(nil, in.Job, nil), ValidateUnsupported(in.Old, in.Job, nil),
 		}
 		if in.Runtime != nil {
-			all = append(all, Runtime(in.Metadata, &in.Runtime.Spec))
+			all = append(all, ValidateRuntime(in.Metadata, &in.Runtime.Spec))
 		}
 		return all
 	}
@@ -100,10 +100,10 @@ func checkInput(t *testing.T, in *input) (reported int) {
 	}
 	DefaultTrainJob(nil, job, now)
 	if !equality.Semantic.DeepEqual(before, in) {
-		t.Errorf("an input was modified:\n%s", cmp.Diff(before, in))
+		t.Errorf("unexpected change to the input (-want +got):\n%s", cmp.Diff(before, in))
 	}
 	same := in.Job.DeepCopy()
-	expectValid(t, "no-op update", UpdateTrainJob(in.Job, same, in.Runtime))
+	expectValid(t, "no-op update", ValidateUpdate(in.Job, same, in.Runtime))
 	return reported
 }
 
@@ -117,7 +117,7 @@ func (in *input) deepCopy() *input {
 	return out
 }
 
-func TestReviewRandomObjects(t *testing.T) {
+func TestValidateRandomObjects(t *testing.T) {
 	reported := 0
 	for seed := range int64(150) {
 		reported += checkInput(t, randomInput(seed))
@@ -126,7 +126,7 @@ func TestReviewRandomObjects(t *testing.T) {
 		}
 	}
 	if reported < 1000 {
-		t.Errorf("got %d errors and warnings, want at least 1000: the random objects may no longer reach the rules", reported)
+		t.Errorf("got %d errors and warnings, want at least 1000: the random objects may no longer trigger the validation rules", reported)
 	}
 }
 

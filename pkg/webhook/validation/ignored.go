@@ -16,8 +16,8 @@ import (
 // labelSkipValidation exempts a runtime from Kubeflow Trainer's webhook when its value is "disabled".
 const labelSkipValidation = "trainer.kubeflow.org/webhook-validation"
 
-// warnAboutIgnoredInRuntime warns about ignored fields of a runtime. objects is nil if rendering failed.
-func (r *Review) warnAboutIgnoredInRuntime(spec *trainer.TrainingRuntimeSpec, objects *render.Objects) {
+// warnAboutIgnoredRuntimeFields warns about ignored fields of a runtime. objects is nil if rendering failed.
+func (r *Review) warnAboutIgnoredRuntimeFields(spec *trainer.TrainingRuntimeSpec, objects *render.Objects) {
 	template := &spec.Template.Spec
 	timeLimit := func(parent *field.Path, name string, isSet bool) {
 		if isSet {
@@ -71,11 +71,11 @@ func (r *Review) warnAboutIgnoredInRuntime(spec *trainer.TrainingRuntimeSpec, ob
 	}
 }
 
-// warnAboutIgnored warns about ignored fields of a new TrainJob and its runtime. The runtime may have been created
-// under Kubeflow Trainer, in which case the user has not seen its warnings.
-func (r *Review) warnAboutIgnored(job *trainer.TrainJob, spec *trainer.TrainingRuntimeSpec, objects *render.Objects) {
+// warnAboutIgnoredFields warns about ignored fields of a new TrainJob and its runtime. The runtime may have been created
+// before migrating from Kubeflow Trainer, in which case the user has not seen these warnings.
+func (r *Review) warnAboutIgnoredFields(job *trainer.TrainJob, spec *trainer.TrainingRuntimeSpec, objects *render.Objects) {
 	var inRuntime Review
-	inRuntime.warnAboutIgnoredInRuntime(spec, objects)
+	inRuntime.warnAboutIgnoredRuntimeFields(spec, objects)
 	for _, warning := range inRuntime.Warnings {
 		r.warn(runtimeNamePath, "in the runtime, %s", warning)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-const inVolcanoQueue = `spec: {runtimePatches: [{manager: m,
+const volcanoQueuePatch = `spec: {runtimePatches: [{manager: m,
 	trainingRuntimeSpec: {template: {metadata: {annotations: {scheduling.volcano.sh/queue-name: gold}}}}}]}`
 
 func withVolcano(spec *trainer.TrainingRuntimeSpec) {
@@ -21,17 +21,17 @@ func withVolcano(spec *trainer.TrainingRuntimeSpec) {
 
 func withTrainerEnv(name string) specChange {
 	return func(spec *trainer.TrainingRuntimeSpec) {
-		podSpecFor(spec, "node").Containers[0].Env = []corev1.EnvVar{{Name: name, Value: "1"}}
+		getPodSpec(spec, "node").Containers[0].Env = []corev1.EnvVar{{Name: name, Value: "1"}}
 	}
 }
 
 func TestVolcanoQueueInUpdate(t *testing.T) {
 	const suspended = `spec: {suspend: true}`
-	old, job := makeTrainJob(suspended), makeTrainJob(suspended, inVolcanoQueue)
-	if review := UpdateTrainJob(old, job, torch(withVolcano)); len(review.Errors) > 0 || len(review.Warnings) != 1 {
+	old, job := makeTrainJob(suspended), makeTrainJob(suspended, volcanoQueuePatch)
+	if review := ValidateUpdate(old, job, torch(withVolcano)); len(review.Errors) > 0 || len(review.Warnings) != 1 {
 		t.Errorf("got %q, want one warning", messages(review))
 	}
-	expectValid(t, "the runtime's own queue", UpdateTrainJob(old, job, torch(withVolcano, func(spec *trainer.TrainingRuntimeSpec) {
+	expectValid(t, "same queue as the runtime", ValidateUpdate(old, job, torch(withVolcano, func(spec *trainer.TrainingRuntimeSpec) {
 		spec.Template.Annotations = map[string]string{"scheduling.volcano.sh/queue-name": "gold"}
 	})))
 }
@@ -39,9 +39,9 @@ func TestVolcanoQueueInUpdate(t *testing.T) {
 func TestSkipValidationLabel(t *testing.T) {
 	metadata := &metav1.ObjectMeta{Name: "torch", Labels: map[string]string{labelSkipValidation: "disabled"}}
 	spec := builders.TorchSpec()
-	expectValid(t, "valid runtime", Runtime(metadata, &spec))
-	podSpecFor(&spec, "node").Containers[0].Name = "main"
-	if review := Runtime(metadata, &spec); len(review.Errors) != 1 || !strings.Contains(strings.Join(review.Warnings, ""), labelSkipValidation) {
+	expectValid(t, "valid runtime", ValidateRuntime(metadata, &spec))
+	getPodSpec(&spec, "node").Containers[0].Name = "main"
+	if review := ValidateRuntime(metadata, &spec); len(review.Errors) != 1 || !strings.Contains(strings.Join(review.Warnings, ""), labelSkipValidation) {
 		t.Errorf("got %q, want an error and a warning about the label", messages(review))
 	}
 }

@@ -24,7 +24,7 @@ func validateJobSet(js *jobset.JobSet) field.ErrorList {
 	for _, rjob := range spec.ReplicatedJobs {
 		for k, dependency := range rjob.DependsOn {
 			if !jobs.Has(dependency.Name) {
-				errs = append(errs, invalid(jobsPath.Key(rjob.Name).Child("dependsOn").Index(k).Child("name"), dependency.Name,
+				errs = append(errs, invalidf(jobsPath.Key(rjob.Name).Child("dependsOn").Index(k).Child("name"), dependency.Name,
 					"must refer to a replicatedJob that is listed earlier"))
 			}
 		}
@@ -33,7 +33,7 @@ func validateJobSet(js *jobset.JobSet) field.ErrorList {
 	checkReferences := func(path *field.Path, names ...string) {
 		for _, name := range names {
 			if !jobs.Has(name) {
-				errs = append(errs, invalid(path, name, "must be one of the template's replicatedJobs: %s", framework.ReplicatedJobNames(spec)))
+				errs = append(errs, invalidf(path, name, "must be one of the template's replicatedJobs: %s", framework.ReplicatedJobNames(spec)))
 			}
 		}
 	}
@@ -73,10 +73,10 @@ func validateVolumeClaims(spec *jobset.JobSetSpec) field.ErrorList {
 		for k, claim := range policy.Templates {
 			path := templatePath.Child("volumeClaimPolicies").Index(i).Child("templates").Index(k).Child("metadata", "name")
 			if volumes.Has(claim.Name) {
-				errs = append(errs, invalid(path, claim.Name, "must not match the name of a volume in a pod template"))
+				errs = append(errs, invalidf(path, claim.Name, "must not match the name of a volume in a pod template"))
 			}
 			if !mounts.Has(claim.Name) {
-				errs = append(errs, invalid(path, claim.Name,
+				errs = append(errs, invalidf(path, claim.Name,
 					"must match a volumeMount in at least one container").WithOrigin(originPatchable))
 			}
 		}

@@ -12,28 +12,28 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-// longLists holds functions for building runtimes with long lists. Each function appends one item, which may be invalid.
-var longLists = map[string]func(spec *trainer.TrainingRuntimeSpec, i int){
+// listAppenders holds functions for building runtimes with long lists. Each function appends one item, which may be invalid.
+var listAppenders = map[string]func(spec *trainer.TrainingRuntimeSpec, i int){
 	"tolerations": func(spec *trainer.TrainingRuntimeSpec, i int) {
-		pod := podSpecFor(spec, "node")
+		pod := getPodSpec(spec, "node")
 		pod.Tolerations = append(pod.Tolerations, corev1.Toleration{Key: fmt.Sprint("k", i), Operator: corev1.TolerationOpExists})
 	},
 	"mounts of unknown volumes": func(spec *trainer.TrainingRuntimeSpec, i int) {
-		node := &podSpecFor(spec, "node").Containers[0]
+		node := &getPodSpec(spec, "node").Containers[0]
 		node.VolumeMounts = append(node.VolumeMounts, corev1.VolumeMount{Name: fmt.Sprint("v", i), MountPath: fmt.Sprint("/", i)})
 	},
-	"mounts at one path": func(spec *trainer.TrainingRuntimeSpec, i int) {
-		node := &podSpecFor(spec, "node").Containers[0]
+	"duplicate mount paths": func(spec *trainer.TrainingRuntimeSpec, i int) {
+		node := &getPodSpec(spec, "node").Containers[0]
 		node.VolumeMounts = append(node.VolumeMounts, corev1.VolumeMount{Name: fmt.Sprint("v", i), MountPath: "/"})
 	},
-	"volumes and their mounts": func(spec *trainer.TrainingRuntimeSpec, i int) {
-		pod := podSpecFor(spec, "node")
+	"mounted volumes": func(spec *trainer.TrainingRuntimeSpec, i int) {
+		pod := getPodSpec(spec, "node")
 		withVolume(fmt.Sprint("v", i))(spec)
 		pod.Containers[0].VolumeMounts = append(pod.Containers[0].VolumeMounts, corev1.VolumeMount{Name: fmt.Sprint("v", i), MountPath: fmt.Sprint("/", i)})
 	},
 	"unmounted claims": func(spec *trainer.TrainingRuntimeSpec, i int) { appendClaim(spec, i) },
 	"containers without an image": func(spec *trainer.TrainingRuntimeSpec, i int) {
-		pod := podSpecFor(spec, "node")
+		pod := getPodSpec(spec, "node")
 		pod.Containers = append(pod.Containers, corev1.Container{Name: fmt.Sprint("c", i)})
 	},
 	"unknown dependencies": func(spec *trainer.TrainingRuntimeSpec, i int) {
@@ -42,7 +42,7 @@ var longLists = map[string]func(spec *trainer.TrainingRuntimeSpec, i int){
 		spec.Template.Spec.ReplicatedJobs = append(spec.Template.Spec.ReplicatedJobs, rjob)
 	},
 	"env": func(spec *trainer.TrainingRuntimeSpec, i int) {
-		node := &podSpecFor(spec, "node").Containers[0]
+		node := &getPodSpec(spec, "node").Containers[0]
 		node.Env = append(node.Env, corev1.EnvVar{Name: fmt.Sprint("V", i)})
 	},
 }
@@ -55,7 +55,7 @@ func appendClaim(spec *trainer.TrainingRuntimeSpec, i int) {
 	*templates = append(*templates, (*templates)[0])
 }
 
-func longRuntime(n int, add func(*trainer.TrainingRuntimeSpec, int)) trainer.TrainingRuntimeSpec {
+func makeLargeRuntimeSpec(n int, add func(*trainer.TrainingRuntimeSpec, int)) trainer.TrainingRuntimeSpec {
 	spec := builders.TorchSpec()
 	for i := range n {
 		add(&spec, i)
@@ -64,18 +64,18 @@ func longRuntime(n int, add func(*trainer.TrainingRuntimeSpec, int)) trainer.Tra
 }
 
 func TestResponseSizeLimit(t *testing.T) {
-	for name, add := range longLists {
+	for name, add := range listAppenders {
 		t.Run(name, func(t *testing.T) {
-			spec := longRuntime(1300, add)
+			spec := makeLargeRuntimeSpec(1300, add)
 			for what, review := range map[string]Review{
 				"runtime":  reviewRuntime("torch", spec),
-				"TrainJob": CreateTrainJob(makeTrainJob(`spec: {trainer: {numNodes: 1}}`), makeRuntime(spec)),
+				"TrainJob": ValidateCreate(makeTrainJob(`spec: {trainer: {numNodes: 1}}`), makeRuntime(spec)),
 			} {
 				if len(review.Errors) > maxErrors+1 || len(review.Warnings) > maxWarnings+1 {
 					t.Errorf("%s: got %d errors and %d warnings, want them truncated", what, len(review.Errors), len(review.Warnings))
 				}
 				if size := len(strings.Join(messages(review), "")); size > 1<<14 {
-					t.Errorf("%s: response has %d bytes, want at most 16 KiB", what, size)
+					t.Errorf("%s: response size = %d bytes, want at most 16 KiB", what, size)
 				}
 			}
 		})
@@ -83,7 +83,7 @@ func TestResponseSizeLimit(t *testing.T) {
 }
 
 func TestOmittedErrorCount(t *testing.T) {
-	spec := longRuntime(1300, longLists["containers without an image"])
+	spec := makeLargeRuntimeSpec(1300, listAppenders["containers without an image"])
 	review := reviewRuntime("torch", spec)
 	if len(review.Errors) != maxErrors+1 {
 		t.Fatalf("got %d errors, want %d and a summary", len(review.Errors), maxErrors)
@@ -96,13 +96,13 @@ func TestOmittedErrorCount(t *testing.T) {
 
 // BenchmarkValidateLongLists checks that validation scales linearly with list size.
 func BenchmarkValidateLongLists(b *testing.B) {
-	for name, add := range longLists {
+	for name, add := range listAppenders {
 		for _, size := range []int{100, 1000, 10000} {
 			b.Run(fmt.Sprintf("%s/%d", name, size), func(b *testing.B) {
-				spec := longRuntime(size, add)
+				spec := makeLargeRuntimeSpec(size, add)
 				runtime, job := makeRuntime(spec), makeTrainJob(`spec: {trainer: {numNodes: 1}}`)
 				for b.Loop() {
-					CreateTrainJob(job, runtime)
+					ValidateCreate(job, runtime)
 				}
 			})
 		}

@@ -12,12 +12,12 @@ import (
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 )
 
-// documents returns the YAML documents in a subdirectory of artifacts.
-func documents(t *testing.T, dir string) map[string][]byte {
+// readManifests returns the YAML documents in a subdirectory of artifacts.
+func readManifests(t *testing.T, dir string) map[string][]byte {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join("..", "..", "..", "artifacts", dir, "*.yaml"))
 	if err != nil || len(files) == 0 {
-		t.Fatalf("no files in %s: %v", dir, err)
+		t.Fatalf("failed to find manifests in %s: %v", dir, err)
 	}
 	all := map[string][]byte{}
 	for _, file := range files {
@@ -43,7 +43,7 @@ func getKind(t *testing.T, document []byte) string {
 
 func TestDefaultManifests(t *testing.T) {
 	runtimes := map[string]*runtimesnapshot.Runtime{}
-	for name, document := range documents(t, "runtimes") {
+	for name, document := range readManifests(t, "runtimes") {
 		if getKind(t, document) != trainer.ClusterTrainingRuntimeKind {
 			continue
 		}
@@ -51,11 +51,11 @@ func TestDefaultManifests(t *testing.T) {
 		if err := yaml.UnmarshalStrict(document, &runtime); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		expectValid(t, name, Runtime(&runtime.ObjectMeta, &runtime.Spec))
+		expectValid(t, name, ValidateRuntime(&runtime.ObjectMeta, &runtime.Spec))
 		runtimes[runtime.Name] = runtimesnapshot.FromClusterTrainingRuntime(&runtime)
 	}
 	jobs := 0
-	for name, document := range documents(t, "examples") {
+	for name, document := range readManifests(t, "examples") {
 		if getKind(t, document) != trainer.TrainJobKind {
 			continue
 		}
@@ -63,14 +63,14 @@ func TestDefaultManifests(t *testing.T) {
 		if err := yaml.UnmarshalStrict(document, job); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		review := CreateTrainJob(job, runtimes[job.Spec.RuntimeRef.Name])
-		if ttl := job.Spec.TTLSecondsAfterFinished; ttl != nil && *ttl < minUsefulTTL {
+		review := ValidateCreate(job, runtimes[job.Spec.RuntimeRef.Name])
+		if ttl := job.Spec.TTLSecondsAfterFinished; ttl != nil && *ttl < minRecommendedTTL {
 			review.Warnings = review.Warnings[1:] // The example uses a short TTL on purpose.
 		}
 		expectValid(t, name, review)
 		jobs++
 	}
 	if len(runtimes) < 5 || jobs < 10 {
-		t.Errorf("checked %d runtimes and %d TrainJobs, want at least 5 and 10", len(runtimes), jobs)
+		t.Errorf("got %d runtimes and %d TrainJobs, want at least 5 and 10", len(runtimes), jobs)
 	}
 }

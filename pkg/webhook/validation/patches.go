@@ -16,52 +16,52 @@ import (
 	"github.com/trainjob/controller/pkg/render"
 )
 
-// patchPart is a value nested in spec.runtimePatches, together with its field path and the replicated job it applies to.
-type patchPart[T any] struct {
+// patchField is a value nested in spec.runtimePatches, together with its field path and the replicated job it applies to.
+type patchField[T any] struct {
 	value *T
 	rjob  string
 	path  *field.Path
 }
 
-// patchParts holds the flattened contents of spec.runtimePatches, in list order. All values are non-nil.
-type patchParts struct {
-	metadata   []patchPart[metav1.ObjectMeta]
-	pods       []patchPart[trainer.PodSpecPatch]
-	containers []patchPart[trainer.ContainerPatch] // Includes init containers.
+// flattenedPatches holds the flattened contents of spec.runtimePatches, in list order. All values are non-nil.
+type flattenedPatches struct {
+	metadata   []patchField[metav1.ObjectMeta]
+	pods       []patchField[trainer.PodSpecPatch]
+	containers []patchField[trainer.ContainerPatch] // Includes init containers.
 }
 
-func appendPart[T any](parts []patchPart[T], value *T, rjob string, path *field.Path) []patchPart[T] {
+func appendPatchField[T any](parts []patchField[T], value *T, rjob string, path *field.Path) []patchField[T] {
 	if value == nil {
 		return parts
 	}
-	return append(parts, patchPart[T]{value: value, rjob: rjob, path: path})
+	return append(parts, patchField[T]{value: value, rjob: rjob, path: path})
 }
 
-func flattenPatches(job *trainer.TrainJob) patchParts {
-	var parts patchParts
+func flattenPatches(job *trainer.TrainJob) flattenedPatches {
+	var parts flattenedPatches
 	for i, patch := range job.Spec.RuntimePatches {
 		if patch.TrainingRuntimeSpec == nil || patch.TrainingRuntimeSpec.Template == nil {
 			continue
 		}
 		template, path := patch.TrainingRuntimeSpec.Template, patchesPath.Index(i).Child("trainingRuntimeSpec", "template")
-		parts.metadata = appendPart(parts.metadata, template.Metadata, "", path.Child("metadata"))
+		parts.metadata = appendPatchField(parts.metadata, template.Metadata, "", path.Child("metadata"))
 		for k, rjob := range ptr.Deref(template.Spec, trainer.JobSetSpecPatch{}).ReplicatedJobs {
 			path := path.Child("spec", "replicatedJobs").Index(k).Child("template")
 			jobPatch := ptr.Deref(rjob.Template, trainer.JobTemplatePatch{})
-			parts.metadata = appendPart(parts.metadata, jobPatch.Metadata, rjob.Name, path.Child("metadata"))
+			parts.metadata = appendPatchField(parts.metadata, jobPatch.Metadata, rjob.Name, path.Child("metadata"))
 			if jobPatch.Spec != nil && jobPatch.Spec.Template != nil {
 				pod, path := jobPatch.Spec.Template, path.Child("spec", "template")
-				parts.metadata = appendPart(parts.metadata, pod.Metadata, rjob.Name, path.Child("metadata"))
-				parts.pods = appendPart(parts.pods, pod.Spec, rjob.Name, path.Child("spec"))
+				parts.metadata = appendPatchField(parts.metadata, pod.Metadata, rjob.Name, path.Child("metadata"))
+				parts.pods = appendPatchField(parts.pods, pod.Spec, rjob.Name, path.Child("spec"))
 			}
 		}
 	}
 	for _, pod := range parts.pods {
 		for i := range pod.value.InitContainers {
-			parts.containers = appendPart(parts.containers, &pod.value.InitContainers[i], pod.rjob, pod.path.Child("initContainers").Index(i))
+			parts.containers = appendPatchField(parts.containers, &pod.value.InitContainers[i], pod.rjob, pod.path.Child("initContainers").Index(i))
 		}
 		for i := range pod.value.Containers {
-			parts.containers = appendPart(parts.containers, &pod.value.Containers[i], pod.rjob, pod.path.Child("containers").Index(i))
+			parts.containers = appendPatchField(parts.containers, &pod.value.Containers[i], pod.rjob, pod.path.Child("containers").Index(i))
 		}
 	}
 	return parts
@@ -89,7 +89,7 @@ func validatePatches(job *trainer.TrainJob) field.ErrorList {
 	for _, container := range parts.containers {
 		for i, env := range container.value.Env {
 			if env.Value != "" && env.ValueFrom != nil {
-				errs = append(errs, invalid(container.path.Child("env").Index(i).Child("value"), env.Value,
+				errs = append(errs, invalidf(container.path.Child("env").Index(i).Child("value"), env.Value,
 					"value and valueFrom are mutually exclusive"))
 			}
 		}
@@ -99,21 +99,21 @@ func validatePatches(job *trainer.TrainJob) field.ErrorList {
 	return errs
 }
 
-// containerItem identifies an environment variable or a mount of a container.
-type containerItem struct{ rjob, container, key string }
+// containerItemKey identifies an environment variable or a mount of a container.
+type containerItemKey struct{ rjob, container, key string }
 
 // validateReservedEnv rejects environment variables that the framework would override.
 func validateReservedEnv(job *trainer.TrainJob, objects *render.Objects) field.ErrorList {
-	reserved := sets.New[containerItem]()
+	reserved := sets.New[containerItemKey]()
 	for _, addition := range objects.Injected {
 		for _, env := range addition.Env {
-			reserved.Insert(containerItem{rjob: addition.ReplicatedJob, container: addition.Container, key: env.Name})
+			reserved.Insert(containerItemKey{rjob: addition.ReplicatedJob, container: addition.Container, key: env.Name})
 		}
 	}
 	var errs field.ErrorList
 	check := func(rjob, container string, envs []corev1.EnvVar, path *field.Path) {
 		for i, env := range envs {
-			if reserved.Has(containerItem{rjob: rjob, container: container, key: env.Name}) {
+			if reserved.Has(containerItemKey{rjob: rjob, container: container, key: env.Name}) {
 				errs = append(errs, field.Forbidden(path.Child("env").Index(i).Child("name"),
 					env.Name+" is reserved for the runtime's framework and may not be set"))
 			}

@@ -25,14 +25,14 @@ const maxIndexedPods = 100_000
 // only report when JobSet creates them. Each error refers to the field in which the value was set: in
 // spec.trainer, in a patch or in the runtime.
 func validateJobs(job *trainer.TrainJob, objects *render.Objects) field.ErrorList {
-	patchedMounts := map[containerItem]*field.Path{}
-	patchedResources := map[containerItem][]resourceLayer{}
+	patchedMounts := map[containerItemKey]*field.Path{}
+	patchedResources := map[containerItemKey][]resourceOverride{}
 	for _, c := range flattenPatches(job).containers {
-		if id := (containerItem{rjob: c.rjob, container: c.value.Name}); c.value.Resources != nil {
-			patchedResources[id] = append(patchedResources[id], resourceLayer{resources: c.value.Resources, path: c.path.Child("resources")})
+		if id := (containerItemKey{rjob: c.rjob, container: c.value.Name}); c.value.Resources != nil {
+			patchedResources[id] = append(patchedResources[id], resourceOverride{resources: c.value.Resources, path: c.path.Child("resources")})
 		}
 		for i, mount := range c.value.VolumeMounts {
-			patchedMounts[containerItem{rjob: c.rjob, container: c.value.Name, key: mount.MountPath}] = c.path.Child("volumeMounts").Index(i)
+			patchedMounts[containerItemKey{rjob: c.rjob, container: c.value.Name, key: mount.MountPath}] = c.path.Child("volumeMounts").Index(i)
 		}
 	}
 	claims := sets.New[string]()
@@ -72,9 +72,9 @@ func validateJobSpec(job *batchv1.JobSpec, path, countPath *field.Path) field.Er
 	var errs field.ErrorList
 	policy, policyPath := job.Template.Spec.RestartPolicy, path.Child("template", "spec", "restartPolicy")
 	if job.PodFailurePolicy != nil && policy != corev1.RestartPolicyNever {
-		errs = append(errs, invalid(policyPath, string(policy), "must be Never when podFailurePolicy is set"))
+		errs = append(errs, invalidf(policyPath, string(policy), "must be Never when podFailurePolicy is set"))
 	} else if policy != "" && policy != corev1.RestartPolicyNever && policy != corev1.RestartPolicyOnFailure {
-		errs = append(errs, invalid(policyPath, string(policy), "must be Never or OnFailure in a Job"))
+		errs = append(errs, invalidf(policyPath, string(policy), "must be Never or OnFailure in a Job"))
 	}
 	pods := max(ptr.Deref(job.Parallelism, 1), ptr.Deref(job.Completions, 1))
 	if pods > maxIndexedPods && ptr.Deref(job.CompletionMode, batchv1.IndexedCompletion) == batchv1.IndexedCompletion {
@@ -90,17 +90,17 @@ type podValidator struct {
 	volumes          sets.Set[string]
 	volumeClaims     sets.Set[string] // Volumes that JobSet adds from volumeClaimPolicies.
 	resourceClaims   sets.Set[string]
-	patchedMounts    map[containerItem]*field.Path
-	patchedResources map[containerItem][]resourceLayer
+	patchedMounts    map[containerItemKey]*field.Path
+	patchedResources map[containerItemKey][]resourceOverride
 }
 
-// resourceLayer holds resources that the TrainJob merges into a container, and the field that sets them.
-type resourceLayer struct {
+// resourceOverride holds resources that the TrainJob merges into a container, and the field that sets them.
+type resourceOverride struct {
 	resources *corev1.ResourceRequirements
 	path      *field.Path
 }
 
-func newPodValidator(rjob string, spec *corev1.PodSpec, claims sets.Set[string], mounts map[containerItem]*field.Path) podValidator {
+func newPodValidator(rjob string, spec *corev1.PodSpec, claims sets.Set[string], mounts map[containerItemKey]*field.Path) podValidator {
 	v := podValidator{rjob: rjob, spec: spec, volumeClaims: claims, patchedMounts: mounts}
 	v.volumes, v.resourceClaims = sets.New[string](), sets.New[string]()
 	for _, volume := range spec.Volumes {
@@ -121,9 +121,9 @@ func (v podValidator) validateContainer(c *corev1.Container, path *field.Path, o
 		errs = append(errs, field.Required(path.Child("image"), "must specify an image"))
 	}
 
-	layers := v.patchedResources[containerItem{rjob: v.rjob, container: c.Name}]
+	layers := v.patchedResources[containerItemKey{rjob: v.rjob, container: c.Name}]
 	if overrides != nil && overrides.ResourcesPerNode != nil {
-		layers = append(slices.Clip(layers), resourceLayer{resources: overrides.ResourcesPerNode, path: trainerPath.Child("resourcesPerNode")})
+		layers = append(slices.Clip(layers), resourceOverride{resources: overrides.ResourcesPerNode, path: trainerPath.Child("resourcesPerNode")})
 	}
 	errs = append(errs, validateQuantities(&c.Resources, layers, path.Child("resources"))...)
 	claimPaths := map[string]*field.Path{}
@@ -135,20 +135,21 @@ func (v podValidator) validateContainer(c *corev1.Container, path *field.Path, o
 	for i, claim := range c.Resources.Claims {
 		claimPath := cmp.Or(claimPaths[claim.Name], path.Child("resources", "claims").Index(i).Child("name"))
 		if !v.resourceClaims.Has(claim.Name) {
-			errs = append(errs, notFound(claimPath, claim.Name,
+			errs = append(errs, notFoundf(claimPath, claim.Name,
 				"must be one of the names in the resourceClaims of replicatedJob %s", v.rjob))
 		}
 	}
 
 	mounted := sets.New[string]()
 	for i, mount := range c.VolumeMounts {
-		path := cmp.Or(v.patchedMounts[containerItem{rjob: v.rjob, container: c.Name, key: mount.MountPath}], path.Child("volumeMounts").Index(i))
+		key := containerItemKey{rjob: v.rjob, container: c.Name, key: mount.MountPath}
+		path := cmp.Or(v.patchedMounts[key], path.Child("volumeMounts").Index(i))
 		if mounted.Has(mount.MountPath) {
-			errs = append(errs, invalid(path.Child("mountPath"), mount.MountPath, "must be unique within the container"))
+			errs = append(errs, invalidf(path.Child("mountPath"), mount.MountPath, "must be unique within the container"))
 		}
 		mounted.Insert(mount.MountPath)
 		if !v.volumes.Has(mount.Name) && !v.volumeClaims.Has(mount.Name) {
-			errs = append(errs, notFound(path.Child("name"), mount.Name,
+			errs = append(errs, notFoundf(path.Child("name"), mount.Name,
 				"must be one of the volumes of replicatedJob %s (available: %s)",
 				v.rjob, framework.FormatNames(func(v *corev1.Volume) string { return v.Name }, v.spec.Volumes)).WithOrigin(originPatchable))
 		}
@@ -158,7 +159,7 @@ func (v podValidator) validateContainer(c *corev1.Container, path *field.Path, o
 
 // validateQuantities validates merged resources. It returns at most one error per resource. The error is
 // reported on the last entry in layers that sets the resource, or on path if there is none.
-func validateQuantities(resources *corev1.ResourceRequirements, layers []resourceLayer, path *field.Path) field.ErrorList {
+func validateQuantities(resources *corev1.ResourceRequirements, layers []resourceOverride, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for _, name := range sets.List(resourceNames(resources)) {
 		source, path := resources, path
@@ -180,16 +181,16 @@ func validateQuantities(resources *corev1.ResourceRequirements, layers []resourc
 		}
 		switch {
 		case !isValidResourceName(name):
-			errs = append(errs, invalid(path, string(name),
+			errs = append(errs, invalidf(path, string(name),
 				"must be cpu, memory, ephemeral-storage, hugepages-SIZE, or a qualified name such as nvidia.com/gpu"))
 		case request.Sign() < 0:
-			errs = append(errs, invalid(path, request.String(), "must be greater than or equal to 0"))
+			errs = append(errs, invalidf(path, request.String(), "must be greater than or equal to 0"))
 		case render.IsExtendedResource(name) && request.MilliValue()%1000 != 0:
-			errs = append(errs, invalid(path, request.String(), "must be an integer, because %s is an extended resource", name))
+			errs = append(errs, invalidf(path, request.String(), "must be an integer, because %s is an extended resource", name))
 		case render.RequestMustEqualLimit(name) && (!hasLimit || request.Cmp(limit) != 0):
-			errs = append(errs, invalid(path, request.String(), "must be equal to the %s limit", name))
+			errs = append(errs, invalidf(path, request.String(), "must be equal to the %s limit", name))
 		case hasLimit && request.Cmp(limit) > 0:
-			errs = append(errs, invalid(path, request.String(), "must be less than or equal to the limit of %s", &limit))
+			errs = append(errs, invalidf(path, request.String(), "must be less than or equal to the limit of %s", &limit))
 		}
 	}
 	return errs

@@ -24,7 +24,7 @@ func TestProgressDeadlineWarning(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			job, spec := builders.TrainJob("a"), builders.TorchSpec()
 			job.Spec.ProgressDeadlineSeconds, spec.RunPolicy = tc.seconds, &trainer.RunPolicy{ProgressDeadlineSeconds: tc.seconds}
-			for path, review := range map[string]Review{"spec": reviewSpec(job), "spec.runPolicy": Runtime(&metav1.ObjectMeta{Name: "torch"}, &spec)} {
+			for path, review := range map[string]Review{"spec": reviewSpec(job), "spec.runPolicy": ValidateRuntime(&metav1.ObjectMeta{Name: "torch"}, &spec)} {
 				var want []string
 				if tc.warn {
 					want = []string{path + ".progressDeadlineSeconds: training is stopped if it reports no progress for 299 seconds"}
@@ -37,13 +37,13 @@ func TestProgressDeadlineWarning(t *testing.T) {
 	}
 }
 
-func TestProgressDeadlineRestoration(t *testing.T) {
+func TestRestoreProgressDeadline(t *testing.T) {
 	job := makeTrainJob(`spec: {}`)
 	warnings := DefaultTrainJob(makeTrainJob(`spec: {progressDeadlineSeconds: 600}`), job, now)
 	if diff := cmp.Diff(new(int32(600)), job.Spec.ProgressDeadlineSeconds); diff != "" {
-		t.Errorf("progressDeadlineSeconds (-want +got):\n%s", diff)
+		t.Errorf("unexpected progressDeadlineSeconds (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff([]string{"spec.progressDeadlineSeconds: restored to 600, because the field is immutable"}, warnings); diff != "" {
-		t.Errorf("warnings (-want +got):\n%s", diff)
+		t.Errorf("unexpected warnings (-want +got):\n%s", diff)
 	}
 }

@@ -64,18 +64,18 @@ func (r Review) truncate() Review {
 
 func truncateValue(value string) string { return trainjob.TruncateValue(value, maxValueBytes) }
 
-func invalid(path *field.Path, value, format string, args ...any) *field.Error {
+func invalidf(path *field.Path, value, format string, args ...any) *field.Error {
 	return field.Invalid(path, truncateValue(value), fmt.Sprintf(format, args...))
 }
 
-func notFound(path *field.Path, value, format string, args ...any) *field.Error {
+func notFoundf(path *field.Path, value, format string, args ...any) *field.Error {
 	err := field.NotFound(path, truncateValue(value))
 	err.Detail = fmt.Sprintf(format, args...)
 	return err
 }
 
-// isInRuntime reports whether an error is about a field of the runtime rather than the TrainJob.
-func isInRuntime(err *field.Error) bool {
+// isRuntimeError reports whether an error is about a field of the runtime rather than the TrainJob.
+func isRuntimeError(err *field.Error) bool {
 	return strings.HasPrefix(err.Field, "spec.template") || strings.HasPrefix(err.Field, "spec.mlPolicy") ||
 		strings.HasPrefix(err.Field, "spec.podGroupPolicy") || strings.HasPrefix(err.Field, "spec.scheduling")
 }

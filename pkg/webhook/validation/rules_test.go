@@ -27,117 +27,120 @@ type ruleCase struct {
 }
 
 const (
-	rejected       = "rejects"
-	pending        = "`Pending/RuntimeInvalid`"
-	podsRejected   = "the API server rejects the pods"
-	notChecked     = ""
-	creationFailed = "`Pending/CreationFailed`"
+	crdRejection    = "rejects"
+	statusInvalid   = "`Pending/RuntimeInvalid`"
+	podRejection    = "the API server rejects the pods"
+	noCRDCheck      = ""
+	creationFailure = "`Pending/CreationFailed`"
 )
 
 // createRules returns the rules for new TrainJobs.
 func createRules() []ruleCase {
 	on := func(runtime *runtimesnapshot.Runtime, layers ...string) Review {
-		return CreateTrainJob(makeTrainJob(layers...), runtime)
+		return ValidateCreate(makeTrainJob(layers...), runtime)
 	}
 	mpi := func(layers ...string) Review { return on(makeRuntime(builders.MPISpec()), layers...) }
 	flux := runtimeWithPolicy(trainer.MLPolicySource{Flux: &trainer.FluxMLPolicySource{}})
 	onLong := func(runtime *runtimesnapshot.Runtime) Review {
 		job := makeTrainJob(`spec: {trainer: {}}`)
 		job.Spec.Trainer.Args = builders.LongArguments(14)
-		return CreateTrainJob(job, runtime)
+		return ValidateCreate(job, runtime)
 	}
 	long := func(nodes string) Review {
 		return on(torch(), `metadata: {name: `+strings.Repeat("a", 47)+`}`, `spec: {trainer: {numNodes: `+nodes+`}}`)
 	}
 	return []ruleCase{
-		{"the runtime exists", notChecked, "`Pending/WaitingForRuntime`", on(torch()), on(nil)},
-		{"the runtime is of a supported kind", notChecked, "`Failed/TrainingRuntimeNotSupported`",
-			ExternalTrainJob(nil, makeTrainJob(`spec: {runtimeRef: {apiGroup: example.com, kind: Recipe}}`)),
-			UnsupportedTrainJob(nil, makeTrainJob(`spec: {runtimeRef: {apiGroup: example.com, kind: Recipe}}`), nil)},
-		{"the runtime is valid", notChecked, pending, on(torch()),
-			on(torch(func(spec *trainer.TrainingRuntimeSpec) { podSpecFor(spec, "node").Containers[0].Name = "trainer" }))},
-		{"spec.trainer is unset if the runtime has no trainer job", notChecked, pending,
+		{"the runtime exists", noCRDCheck, "`Pending/WaitingForRuntime`", on(torch()), on(nil)},
+		{"the runtime is of a supported kind", noCRDCheck, "`Failed/TrainingRuntimeNotSupported`",
+			ValidateExternal(nil, makeTrainJob(`spec: {runtimeRef: {apiGroup: example.com, kind: Recipe}}`)),
+			ValidateUnsupported(nil, makeTrainJob(`spec: {runtimeRef: {apiGroup: example.com, kind: Recipe}}`), nil)},
+		{"the runtime is valid", noCRDCheck, statusInvalid, on(torch()),
+			on(torch(func(spec *trainer.TrainingRuntimeSpec) { getPodSpec(spec, "node").Containers[0].Name = "trainer" }))},
+		{"spec.trainer is unset if the runtime has no trainer job", noCRDCheck, statusInvalid,
 			on(torch()), on(torch(withoutTrainerLabel), `spec: {trainer: {image: "x:1"}}`)},
-		{"pod names fit in 63 characters", notChecked, pending, long("10"), long("1000")},
-		{"a TrainJob has at most 100,000 nodes", notChecked, podsRejected,
+		{"pod names fit in 63 characters", noCRDCheck, statusInvalid, long("10"), long("1000")},
+		{"a TrainJob has at most 100,000 nodes", noCRDCheck, podRejection,
 			on(torch(), `metadata: {name: a}`, `spec: {trainer: {numNodes: 100000}}`), on(torch(), `metadata: {name: a}`, `spec: {trainer: {numNodes: 100001}}`)},
-		{"resourcesPerNode uses only the runtime's resource claims", notChecked, podsRejected,
+		{"resourcesPerNode uses only the runtime's resource claims", noCRDCheck, podRejection,
 			on(torch(withResourceClaim("gpus", "gpus")), `spec: {trainer: {resourcesPerNode: {claims: [{name: gpus}]}}}`),
 			on(torch(), `spec: {trainer: {resourcesPerNode: {claims: [{name: nope}]}}}`)},
-		{"the rendered JobSet is within the object size limit", notChecked, creationFailed, on(torch(withLongArgs(14))), onLong(torch(withLongArgs(14)))},
-		{"reserved environment variables are not set", notChecked, "the framework's value takes precedence",
+		{"the rendered JobSet is within the object size limit", noCRDCheck, creationFailure,
+			on(torch(withLongArgs(14))), onLong(torch(withLongArgs(14)))},
+		{"reserved environment variables are not set", noCRDCheck, "the framework's value takes precedence",
 			on(torch(), `spec: {trainer: {env: [{name: PET_MAX_RESTARTS, value: "3"}]}}`),
 			on(torch(), `spec: {trainer: {env: [{name: A}, {name: PET_NNODES, value: "3"}]}}`)},
-		{"reserved environment variables are not set in patches", notChecked, "the framework's value takes precedence",
-			on(torch(withInit("check")), podPatchLayer("node", `{initContainers: [{name: check, env: [{name: PET_NNODES, value: "3"}]}]}`)),
-			on(torch(withInit("check"), withEnvInjection("node", "check")),
-				podPatchLayer("node", `{initContainers: [{name: check, env: [{name: PET_NNODES, value: "3"}]}]}`))},
-		{"the runtime has a step for each initializer", notChecked, pending,
+		{"reserved environment variables are not set in patches", noCRDCheck, "the framework's value takes precedence",
+			on(torch(withInitContainer("check")), podPatchYAML("node", `{initContainers: [{name: check, env: [{name: PET_NNODES, value: "3"}]}]}`)),
+			on(torch(withInitContainer("check"), withEnvInjection("node", "check")),
+				podPatchYAML("node", `{initContainers: [{name: check, env: [{name: PET_NNODES, value: "3"}]}]}`))},
+		{"the runtime has a step for each initializer", noCRDCheck, statusInvalid,
 			on(makeRuntime(builders.InitializerSpec()), `spec: {initializer: {model: {storageUri: "hf://org/m"}}}`),
 			on(torch(), `spec: {initializer: {model: {storageUri: "hf://org/m"}}}`)},
-		{"an initializer's Secret name is valid", "rejects an empty name", podsRejected,
+		{"an initializer's Secret name is valid", "rejects an empty name", podRejection,
 			on(makeRuntime(builders.InitializerSpec()), `spec: {initializer: {dataset: {secretRef: {name: s3}}}}`),
 			on(makeRuntime(builders.InitializerSpec()), `spec: {initializer: {dataset: {secretRef: {name: ""}}}}`)},
-		{"MPI has at least one node", notChecked, pending, mpi(`spec: {trainer: {numNodes: 1}}`), mpi(`spec: {trainer: {numNodes: 0}}`)},
-		{"Flux has at least one node", notChecked, pending, on(flux, `spec: {trainer: {numNodes: 1}}`), on(flux, `spec: {trainer: {numNodes: 0}}`)},
-		{"a patched replicatedJob exists", notChecked, pending, on(torch(), podPatchLayer("node", `{}`)), on(torch(), podPatchLayer("worker", `{}`))},
-		{"a patched container exists", notChecked, pending,
-			on(torch(), podPatchLayer("node", `{containers: [{name: node}]}`)), on(torch(), podPatchLayer("node", `{containers: [{name: trainer}]}`))},
-		{"a patched init container exists", notChecked, pending,
-			on(torch(withInit("check")), podPatchLayer("node", `{initContainers: [{name: check}]}`)),
-			on(torch(), podPatchLayer("node", `{initContainers: [{name: check}]}`))},
-		{"a volume claim is mounted", notChecked, creationFailed, on(torch(withDataMount, withDataClaim)), on(torch(withDataClaim))},
-		{"a mounted volume exists", notChecked, podsRejected,
-			on(torch(withVolume("data")), podPatchLayer("node", `{containers: [{name: node, volumeMounts: [{name: data, mountPath: /d}]}]}`)),
-			on(torch(withVolume("data")), podPatchLayer("node", `{containers: [{name: node, volumeMounts: [{name: date, mountPath: /d}]}]}`))},
-		{"a patch does not change a step label", notChecked, pending,
+		{"MPI has at least one node", noCRDCheck, statusInvalid, mpi(`spec: {trainer: {numNodes: 1}}`), mpi(`spec: {trainer: {numNodes: 0}}`)},
+		{"Flux has at least one node", noCRDCheck, statusInvalid,
+			on(flux, `spec: {trainer: {numNodes: 1}}`), on(flux, `spec: {trainer: {numNodes: 0}}`)},
+		{"a patched replicatedJob exists", noCRDCheck, statusInvalid,
+			on(torch(), podPatchYAML("node", `{}`)), on(torch(), podPatchYAML("worker", `{}`))},
+		{"a patched container exists", noCRDCheck, statusInvalid,
+			on(torch(), podPatchYAML("node", `{containers: [{name: node}]}`)), on(torch(), podPatchYAML("node", `{containers: [{name: trainer}]}`))},
+		{"a patched init container exists", noCRDCheck, statusInvalid,
+			on(torch(withInitContainer("check")), podPatchYAML("node", `{initContainers: [{name: check}]}`)),
+			on(torch(), podPatchYAML("node", `{initContainers: [{name: check}]}`))},
+		{"a volume claim is mounted", noCRDCheck, creationFailure, on(torch(withDataMount, withDataClaim)), on(torch(withDataClaim))},
+		{"a mounted volume exists", noCRDCheck, podRejection,
+			on(torch(withVolume("data")), podPatchYAML("node", `{containers: [{name: node, volumeMounts: [{name: data, mountPath: /d}]}]}`)),
+			on(torch(withVolume("data")), podPatchYAML("node", `{containers: [{name: node, volumeMounts: [{name: date, mountPath: /d}]}]}`))},
+		{"a patch does not change a step label", noCRDCheck, statusInvalid,
 			on(torch(), `spec: {runtimePatches: [{manager: example.com/m, trainingRuntimeSpec: {template: {spec: {replicatedJobs: [{name: `+
 				`node, template: {metadata: {labels: {a: b}}}}]}}}}]}`),
 			on(torch(), `spec: {runtimePatches: [{manager: example.com/m, trainingRuntimeSpec: {template: {spec: {replicatedJobs: [{name: `+
 				`node, template: {metadata: {labels: {trainer.kubeflow.org/trainjob-ancestor-step: dataset-initializer}}}}]}}}}]}`)},
-		{"a node selector value is valid", notChecked, podsRejected,
-			on(torch(), podPatchLayer("node", `{nodeSelector: {zone: a-1}}`)), on(torch(), podPatchLayer("node", `{nodeSelector: {zone: "a 1"}}`))},
-		{"a toleration key is valid", notChecked, podsRejected,
-			on(torch(), podPatchLayer("node", `{tolerations: [{key: nvidia.com/gpu}]}`)), on(torch(), podPatchLayer("node", `{tolerations: [{key: "n v"}]}`))},
-		{"a node selector key is valid", notChecked, podsRejected,
-			on(torch(), podPatchLayer("node", `{nodeSelector: {topology.kubernetes.io/zone: a}}`)), on(torch(), podPatchLayer("node", `{nodeSelector: {"/zone": a}}`))},
-		{"an annotation key is valid", notChecked, podsRejected,
+		{"a node selector value is valid", noCRDCheck, podRejection,
+			on(torch(), podPatchYAML("node", `{nodeSelector: {zone: a-1}}`)), on(torch(), podPatchYAML("node", `{nodeSelector: {zone: "a 1"}}`))},
+		{"a toleration key is valid", noCRDCheck, podRejection,
+			on(torch(), podPatchYAML("node", `{tolerations: [{key: nvidia.com/gpu}]}`)), on(torch(), podPatchYAML("node", `{tolerations: [{key: "n v"}]}`))},
+		{"a node selector key is valid", noCRDCheck, podRejection,
+			on(torch(), podPatchYAML("node", `{nodeSelector: {topology.kubernetes.io/zone: a}}`)), on(torch(), podPatchYAML("node", `{nodeSelector: {"/zone": a}}`))},
+		{"an annotation key is valid", noCRDCheck, podRejection,
 			on(torch(), `spec: {runtimePatches: [{manager: example.com/m, trainingRuntimeSpec: {template: {metadata: {annotations: {example.com/a: "b c"}}}}}]}`),
 			on(torch(), `spec: {runtimePatches: [{manager: example.com/m, trainingRuntimeSpec: {template: {metadata: {annotations: {"a b": c}}}}}]}`)},
-		{"a label is valid", notChecked, podsRejected,
+		{"a label is valid", noCRDCheck, podRejection,
 			on(torch(), `spec: {runtimePatches: [{manager: example.com/m, trainingRuntimeSpec: {template: {metadata: {labels: {a: b}}}}}]}`),
 			on(torch(), `spec: {runtimePatches: [{manager: example.com/m, trainingRuntimeSpec: {template: {metadata: {labels: {a: "b c"}}}}}]}`)},
-		{"an environment variable has either value or valueFrom", "rejects, except in patches", podsRejected,
-			on(torch(), podPatchLayer("node", `{containers: [{name: node, env: [{name: A, value: "", valueFrom: {fieldRef: {fieldPath: metadata.name}}}]}]}`)),
-			on(torch(), podPatchLayer("node", `{containers: [{name: node, env: [{name: A, value: "1", valueFrom: {fieldRef: {fieldPath: metadata.name}}}]}]}`))},
-		{"a request is within its limit", notChecked, podsRejected,
+		{"an environment variable has either value or valueFrom", "rejects, except in patches", podRejection,
+			on(torch(), podPatchYAML("node", `{containers: [{name: node, env: [{name: A, value: "", valueFrom: {fieldRef: {fieldPath: metadata.name}}}]}]}`)),
+			on(torch(), podPatchYAML("node", `{containers: [{name: node, env: [{name: A, value: "1", valueFrom: {fieldRef: {fieldPath: metadata.name}}}]}]}`))},
+		{"a request is within its limit", noCRDCheck, podRejection,
 			on(torch(), `spec: {trainer: {resourcesPerNode: {limits: {cpu: 2}, requests: {cpu: 1500m}}}}`),
 			on(torch(), `spec: {trainer: {resourcesPerNode: {limits: {cpu: 2}, requests: {cpu: 3}}}}`)},
-		{"a quantity is not negative", rejected, podsRejected,
+		{"a quantity is not negative", crdRejection, podRejection,
 			on(torch(), `spec: {trainer: {resourcesPerNode: {limits: {memory: 0}}}}`),
 			on(torch(), `spec: {trainer: {resourcesPerNode: {limits: {memory: -1Gi}}}}`)},
-		{"resource names are valid", notChecked, podsRejected,
+		{"resource names are valid", noCRDCheck, podRejection,
 			on(torch(), `spec: {trainer: {resourcesPerNode: {limits: {nvidia.com/gpu: 8}}}}`),
 			on(torch(), `spec: {trainer: {resourcesPerNode: {limits: {gpu: 8}}}}`)},
-		{"extended resources are integers", notChecked, podsRejected,
+		{"extended resources are integers", noCRDCheck, podRejection,
 			on(torch(), `spec: {trainer: {resourcesPerNode: {limits: {nvidia.com/gpu: "1.0"}}}}`),
 			on(torch(), `spec: {trainer: {resourcesPerNode: {limits: {nvidia.com/gpu: "0.5"}}}}`)},
-		{"request and limit of an extended resource are equal", notChecked, podsRejected,
+		{"request and limit of an extended resource are equal", noCRDCheck, podRejection,
 			on(torch(), `spec: {trainer: {resourcesPerNode: {requests: {nvidia.com/gpu: 2}}}}`),
 			on(torch(), `spec: {trainer: {resourcesPerNode: {limits: {nvidia.com/gpu: 2}, requests: {nvidia.com/gpu: 1}}}}`)},
-		{"a kubernetes.io resource is within its limit, if it has one", notChecked, podsRejected,
+		{"a kubernetes.io resource is within its limit, if it has one", noCRDCheck, podRejection,
 			on(torch(), `spec: {trainer: {resourcesPerNode: {limits: {example.kubernetes.io/a: 2}, requests: {example.kubernetes.io/a: "1.5", kubernetes.io/b: 1}}}}`),
 			on(torch(), `spec: {trainer: {resourcesPerNode: {limits: {example.kubernetes.io/a: 2}, requests: {example.kubernetes.io/a: 3}}}}`)},
-		{"the training container has an image", notChecked, podsRejected,
-			on(torch(func(spec *trainer.TrainingRuntimeSpec) { podSpecFor(spec, "node").Containers[0].Image = "" }), `spec: {trainer: {image: mine}}`),
-			on(torch(func(spec *trainer.TrainingRuntimeSpec) { podSpecFor(spec, "node").Containers[0].Image = "" }))},
+		{"the training container has an image", noCRDCheck, podRejection,
+			on(torch(func(spec *trainer.TrainingRuntimeSpec) { getPodSpec(spec, "node").Containers[0].Image = "" }), `spec: {trainer: {image: mine}}`),
+			on(torch(func(spec *trainer.TrainingRuntimeSpec) { getPodSpec(spec, "node").Containers[0].Image = "" }))},
 	}
 }
 
 // trainJobWarningRules returns the rules that only cause a warning for a TrainJob.
 func trainJobWarningRules() []ruleCase {
 	on := func(runtime *runtimesnapshot.Runtime, layers ...string) Review {
-		return CreateTrainJob(makeTrainJob(layers...), runtime)
+		return ValidateCreate(makeTrainJob(layers...), runtime)
 	}
 	deprecated := torch()
 	deprecated.Metadata.Labels = map[string]string{trainer.LabelSupport: trainer.SupportDeprecated}
@@ -148,7 +151,7 @@ func trainJobWarningRules() []ruleCase {
 	const foreign = `spec: {managedBy: kueue.x-k8s.io/multikueue, runtimeRef: {apiGroup: example.com, kind: Recipe}}`
 	gpus := torch(withLimits("nvidia.com/gpu", "4", "cpu", "2"))
 	noSharedVolume := makeRuntime(builders.InitializerSpec(), func(spec *trainer.TrainingRuntimeSpec) {
-		podSpecFor(spec, "node").Containers[0].VolumeMounts = nil
+		getPodSpec(spec, "node").Containers[0].VolumeMounts = nil
 	})
 	both := func(zone string) Review {
 		return on(torch(), `spec: {runtimePatches: [`+patchEntry("a", "node", `{nodeSelector: {zone: x}, tolerations: [{key: x}]}`)+`,`+
@@ -168,7 +171,8 @@ func trainJobWarningRules() []ruleCase {
 		return Review{Warnings: DefaultTrainJob(makeTrainJob(`spec: {ttlSecondsAfterFinished: 600}`), makeTrainJob(layer), now)}
 	}
 	return []ruleCase{
-		{"the TTL is at least 60 seconds", notChecked, "", on(torch(), `spec: {ttlSecondsAfterFinished: 60}`), on(torch(), `spec: {ttlSecondsAfterFinished: 59}`)},
+		{"the TTL is at least 60 seconds", noCRDCheck, "",
+			on(torch(), `spec: {ttlSecondsAfterFinished: 60}`), on(torch(), `spec: {ttlSecondsAfterFinished: 59}`)},
 		{
 			"a time limit dropped by a client is restored", "allows removal", "enforces `status.lifecycle`",
 			back(`spec: {ttlSecondsAfterFinished: 600}`), back(`spec: {}`),
@@ -177,85 +181,88 @@ func trainJobWarningRules() []ruleCase {
 			queueing(`spec: {trainer: {command: [tune, run]}}`), queueing(`spec: {trainer: {command: [tune, run, full]}}`)},
 		{"Kueue's patch entry is restored", "allows removal while suspended", "the TrainJob runs without Kueue's placement",
 			queueing(kueueEntry), queueing(`spec: {}`, kueueEntry)},
-		{"the runtime is not deprecated", notChecked, "", on(torch()), on(deprecated)},
-		{"the runtime has a trainer job", notChecked, "runs the template unchanged", on(torch()), on(torch(withoutTrainerLabel), `spec: {trainer: {numNodes: 2}}`)},
-		{"the framework uses numProcPerNode", notChecked, "ignored",
+		{"the runtime is not deprecated", noCRDCheck, "", on(torch()), on(deprecated)},
+		{"the runtime has a trainer job", noCRDCheck, "runs the template unchanged",
+			on(torch()), on(torch(withoutTrainerLabel), `spec: {trainer: {numNodes: 2}}`)},
+		{"the framework uses numProcPerNode", noCRDCheck, "ignored",
 			on(torch(), `spec: {trainer: {numProcPerNode: 2}}`), on(torch(jax), `spec: {trainer: {numProcPerNode: 2}}`)},
-		{"Kueue counts all requested devices", notChecked, "",
+		{"Kueue counts all requested devices", noCRDCheck, "",
 			on(gpus, queued, `spec: {trainer: {resourcesPerNode: {limits: {cpu: 4, nvidia.com/gpu: 4}}}}`),
 			on(gpus, queued, `spec: {trainer: {resourcesPerNode: {limits: {cpu: 4}}}}`)},
-		{"the TrainJob has at least one node", notChecked, "", on(torch(), `spec: {trainer: {numNodes: 1}}`), on(torch(), `spec: {trainer: {numNodes: 0}}`)},
-		{"the process count is set for accelerators other than GPUs", notChecked, "one process per CPU",
+		{"the TrainJob has at least one node", noCRDCheck, "",
+			on(torch(), `spec: {trainer: {numNodes: 1}}`), on(torch(), `spec: {trainer: {numNodes: 0}}`)},
+		{"the process count is set for accelerators other than GPUs", noCRDCheck, "one process per CPU",
 			on(torch(withLimits("google.com/tpu", "4")), `spec: {trainer: {numProcPerNode: 4}}`), on(torch(withLimits("google.com/tpu", "4")))},
-		{"the training pods use the cluster's DNS", notChecked, "",
+		{"the training pods use the cluster's DNS", noCRDCheck, "",
 			on(torch(withHostNetwork(corev1.DNSClusterFirstWithHostNet))), on(torch(withHostNetwork("")))},
-		{"the training pods have DNS names", notChecked, "",
+		{"the training pods have DNS names", noCRDCheck, "",
 			on(makeRuntime(builders.PlainSpec(), withoutHostnames), `spec: {trainer: {numNodes: 1}}`),
 			on(makeRuntime(builders.PlainSpec(), withoutHostnames), `spec: {trainer: {numNodes: 2}}`)},
-		{"a deadline does not delete volume claims", notChecked, "the claims are deleted with the JobSet",
+		{"a deadline does not delete volume claims", noCRDCheck, "the claims are deleted with the JobSet",
 			on(torch(withDataMount, withDataClaim, withRetainedClaim), `spec: {activeDeadlineSeconds: 600}`),
 			on(torch(withDataMount, withDataClaim), `spec: {activeDeadlineSeconds: 600}`)},
-		{"the MPI launcher is labeled if spec.trainer changes its container", notChecked, "looks up the launcher by name",
+		{"the MPI launcher is labeled if spec.trainer changes its container", noCRDCheck, "looks up the launcher by name",
 			on(makeRuntime(builders.MPISpec(), withUnlabeledLauncher), `spec: {trainer: {numNodes: 4, numProcPerNode: 8}}`),
 			on(makeRuntime(builders.MPISpec(), withUnlabeledLauncher), `spec: {trainer: {image: mine}}`)},
-		{"MPI pods have a container `node`", notChecked, "adds only the volumes", on(makeRuntime(builders.MPISpec())),
-			on(makeRuntime(builders.MPISpec(), func(spec *trainer.TrainingRuntimeSpec) { podSpecFor(spec, "node").Containers[0].Name = "sshd" }))},
-		{"only volumes refer to Trainer's SSH Secret", notChecked, "",
-			on(makeRuntime(builders.MPISpec()), podPatchLayer("node", `{volumes: [{name: keys, secret: {secretName: bert-mpi-ssh-auth}}]}`)),
+		{"MPI pods have a container `node`", noCRDCheck, "adds only the volumes", on(makeRuntime(builders.MPISpec())),
+			on(makeRuntime(builders.MPISpec(), func(spec *trainer.TrainingRuntimeSpec) { getPodSpec(spec, "node").Containers[0].Name = "sshd" }))},
+		{"only volumes refer to Trainer's SSH Secret", noCRDCheck, "",
+			on(makeRuntime(builders.MPISpec()), podPatchYAML("node", `{volumes: [{name: keys, secret: {secretName: bert-mpi-ssh-auth}}]}`)),
 			on(makeRuntime(builders.MPISpec()), `spec: {trainer: {env: [{name: KEY, valueFrom: {secretKeyRef: {name: bert-mpi-ssh-auth, key: k}}}]}}`)},
-		{"the runtime has no ignored fields", notChecked, "ignored", on(torch()), on(torch(func(spec *trainer.TrainingRuntimeSpec) {
+		{"the runtime has no ignored fields", noCRDCheck, "ignored", on(torch()), on(torch(func(spec *trainer.TrainingRuntimeSpec) {
 			getReplicatedJob(spec, "node").Template.Spec.TTLSecondsAfterFinished = ptr.To[int32](5)
 		}))},
-		{"a patch does not select a Volcano queue", notChecked, "ignored", on(torch(), inVolcanoQueue), on(torch(withVolcano), inVolcanoQueue)},
-		{"managers do not set conflicting values", notChecked, "the later patch takes precedence", both("x"), both("z")},
-		{"an initializer shares a volume with the training container", notChecked, "",
+		{"a patch does not select a Volcano queue", noCRDCheck, "ignored",
+			on(torch(), volcanoQueuePatch), on(torch(withVolcano), volcanoQueuePatch)},
+		{"managers do not set conflicting values", noCRDCheck, "the later patch takes precedence", both("x"), both("z")},
+		{"an initializer shares a volume with the training container", noCRDCheck, "",
 			on(makeRuntime(builders.InitializerSpec()), `spec: {initializer: {dataset: {storageUri: "hf://d"}}}`),
 			on(noSharedVolume, `spec: {initializer: {dataset: {storageUri: "hf://d"}}}`)},
-		{"the runtime of an externally managed TrainJob exists in this cluster", notChecked, "",
+		{"the runtime of an externally managed TrainJob exists in this cluster", noCRDCheck, "",
 			on(torch(), `spec: {managedBy: kueue.x-k8s.io/multikueue}`), on(nil, `spec: {managedBy: kueue.x-k8s.io/multikueue}`)},
-		{"the runtime kind of an externally managed TrainJob is supported", notChecked, "",
-			ExternalTrainJob(nil, makeTrainJob(foreign)), UnsupportedTrainJob(nil, makeTrainJob(foreign), nil)},
+		{"the runtime kind of an externally managed TrainJob is supported", noCRDCheck, "",
+			ValidateExternal(nil, makeTrainJob(foreign)), ValidateUnsupported(nil, makeTrainJob(foreign), nil)},
 	}
 }
 
 // updateRules returns the rules for TrainJob updates.
 func updateRules() []ruleCase {
 	change := func(before, after string, layers ...string) Review {
-		return UpdateTrainJob(makeTrainJob(append([]string{before}, layers...)...), makeTrainJob(append([]string{after}, layers...)...), torch(withVolume("data")))
+		return ValidateUpdate(makeTrainJob(append([]string{before}, layers...)...), makeTrainJob(append([]string{after}, layers...)...), torch(withVolume("data")))
 	}
 	const suspended, elastic = `spec: {suspend: true}`, `status: {elastic: {minNodes: 2, maxNodes: 4}}`
 	const queued = `metadata: {labels: {kueue.x-k8s.io/queue-name: q}}`
-	selector := func(zone string) string { return podPatchLayer("node", `{nodeSelector: {zone: `+zone+`}}`) }
+	selector := func(zone string) string { return podPatchYAML("node", `{nodeSelector: {zone: `+zone+`}}`) }
 	affinity := func(name string) string {
-		return podPatchLayer("node",
+		return podPatchYAML("node",
 			`{nodeSelector: {zone: `+name+`}, affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: `+
 				`[{matchExpressions: [{key: `+name+`, operator: Exists}]}]}}}}`)
 	}
 	return []ruleCase{
-		{"the runtime is immutable", rejected, "the snapshot is unchanged",
+		{"the runtime is immutable", crdRejection, "the snapshot is unchanged",
 			change(`spec: {runtimeRef: {kind: ClusterTrainingRuntime}}`, suspended), change(`spec: {}`, `spec: {runtimeRef: {name: other}}`)},
 		{"trainer is immutable", "rejects, except for quantities and `valueFrom`", "an existing JobSet is unchanged",
 			change(`spec: {trainer: {resourcesPerNode: {limits: {cpu: "0.5"}}, env: [{name: A, value: ""}]}}`,
 				`spec: {trainer: {resourcesPerNode: {limits: {cpu: 500m}}, env: [{name: A}]}}`),
 			change(`spec: {trainer: {resourcesPerNode: {limits: {cpu: "0.5"}}}}`, `spec: {trainer: {resourcesPerNode: {limits: {cpu: "0.6"}}}}`)},
-		{"the number of nodes is immutable unless the TrainJob is elastic", rejected, "an existing JobSet is unchanged",
+		{"the number of nodes is immutable unless the TrainJob is elastic", crdRejection, "an existing JobSet is unchanged",
 			change(`spec: {trainer: {numNodes: 2}}`, `spec: {trainer: {numNodes: 4}}`, elastic),
 			change(`spec: {trainer: {numNodes: 2}}`, `spec: {trainer: {numNodes: 3}}`)},
-		{"a TrainJob that Kueue has admitted is not scaled", notChecked, "event `ScalingRejected`",
+		{"a TrainJob that Kueue has admitted is not scaled", noCRDCheck, "event `ScalingRejected`",
 			change(`spec: {trainer: {numNodes: 2}}`, `spec: {trainer: {numNodes: 4}}`, elastic, queued, suspended),
 			change(`spec: {trainer: {numNodes: 2}}`, `spec: {trainer: {numNodes: 4}}`, elastic, queued)},
-		{"initializer is immutable", rejected, "an existing JobSet is unchanged",
+		{"initializer is immutable", crdRejection, "an existing JobSet is unchanged",
 			change(`spec: {initializer: {model: {storageUri: "hf://a", env: []}}}`, `spec: {initializer: {model: {storageUri: "hf://a"}}}`),
 			change(`spec: {initializer: {model: {storageUri: "hf://a"}}}`, `spec: {initializer: {model: {storageUri: "hf://b"}}}`)},
-		{"managedBy is immutable", rejected, "stops managing the TrainJob",
+		{"managedBy is immutable", crdRejection, "stops managing the TrainJob",
 			change(`spec: {managedBy: trainer.kubeflow.org/trainjob-controller}`, suspended), change(`spec: {}`, `spec: {managedBy: kueue.x-k8s.io/multikueue}`)},
 		{"patches change only while suspended", "rejects added or removed entries", "event `PatchNotApplied`",
 			change(selector("a"), selector("b"), suspended), change(selector("a"), selector("b"))},
 		{"only mutable fields change once the JobSet exists", "rejects most changes", "event `PatchNotApplied`",
 			change(selector("a"), selector("b"), suspended, startedStatus), change(selector("a"), affinity("a"), suspended, startedStatus)},
-		{"immutable fields are not removed once the JobSet exists", notChecked, "event `PatchNotApplied`",
+		{"immutable fields are not removed once the JobSet exists", noCRDCheck, "event `PatchNotApplied`",
 			change(affinity("a"), selector("a"), suspended), change(affinity("a"), selector("a"), suspended, startedStatus)},
-		{"an update does not introduce new errors", notChecked, "`Pending/RuntimeInvalid`",
+		{"an update does not introduce new errors", noCRDCheck, "`Pending/RuntimeInvalid`",
 			change(selector("a"), `spec: {runtimePatches: [`+patchEntry("m", "node", `{nodeSelector: {zone: a}}`)+`, `+patchEntry("n", "node", `{}`)+`]}`, suspended),
 			change(selector("a"),
 				`spec: {runtimePatches: [`+patchEntry("m", "node", `{nodeSelector: {zone: a}}`)+`, `+patchEntry("n", "worker", `{}`)+`]}`, suspended)},
@@ -311,23 +318,23 @@ func runtimeRules() []ruleCase {
 	renamed := func(name string) specChange { return node(func(rjob *jobset.ReplicatedJob) { rjob.Name = name }) }
 	return []ruleCase{
 		{
-			"the template has replicated jobs", rejected, pending, on(plain),
+			"the template has replicated jobs", crdRejection, statusInvalid, on(plain),
 			on(plain, func(spec *trainer.TrainingRuntimeSpec) { spec.Template.Spec.ReplicatedJobs = nil }),
 		},
 		{
-			"there is at most one trainer job", rejected, pending,
+			"there is at most one trainer job", crdRejection, statusInvalid,
 			on(plain, add(builders.ReplicatedJob("more", "", "c"))),
 			on(plain, add(builders.ReplicatedJob("more", trainer.StepTrainer, "node"))),
 		},
 		{
-			"the training container is `node`", notChecked, pending, on(plain),
-			on(plain, func(spec *trainer.TrainingRuntimeSpec) { podSpecFor(spec, "node").Containers[0].Name = "main" }),
+			"the training container is `node`", noCRDCheck, statusInvalid, on(plain),
+			on(plain, func(spec *trainer.TrainingRuntimeSpec) { getPodSpec(spec, "node").Containers[0].Name = "main" }),
 		},
-		{"an initializer's container name matches its ancestor-step label", notChecked,
+		{"an initializer's container name matches its ancestor-step label", noCRDCheck,
 			"`Pending/RuntimeInvalid` for TrainJobs that use it",
 			on(plain, add(builders.ReplicatedJob("data", trainer.StepDatasetInitializer, trainer.StepDatasetInitializer))),
 			on(plain, add(builders.ReplicatedJob("data", trainer.StepDatasetInitializer, "loader")))},
-		{"there is at most one gang scheduler", rejected, pending,
+		{"there is at most one gang scheduler", crdRejection, statusInvalid,
 			on(torchSpec, func(spec *trainer.TrainingRuntimeSpec) {
 				spec.PodGroupPolicy = &trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{Volcano: &trainer.VolcanoPodGroupPolicySource{}}}
 			}),
@@ -335,93 +342,99 @@ func runtimeRules() []ruleCase {
 				spec.PodGroupPolicy = &trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{
 					Volcano: &trainer.VolcanoPodGroupPolicySource{}, Coscheduling: &trainer.CoschedulingPodGroupPolicySource{}}}
 			})},
-		{"numNodes is within the bounds of the elastic policy", rejected, pending,
+		{"numNodes is within the bounds of the elastic policy", crdRejection, statusInvalid,
 			on(torchSpec, withElasticNodes(2, 4)), on(torchSpec, withElasticNodes(3, 4))},
-		{"torchtune is not elastic", notChecked, pending,
+		{"torchtune is not elastic", noCRDCheck, statusInvalid,
 			on(torchSpec, withElasticNodes(2, 4)), on(torchSpec, withElasticNodes(2, 4), func(spec *trainer.TrainingRuntimeSpec) {
-				podSpecFor(spec, "node").Containers[0].Command = []string{"tune", "run", "full_finetune_distributed", "--config", "x"}
+				getPodSpec(spec, "node").Containers[0].Command = []string{"tune", "run", "full_finetune_distributed", "--config", "x"}
 			})},
-		{"all pods of a PodGroup have the same priority class", notChecked, pending,
+		{"all pods of a PodGroup have the same priority class", noCRDCheck, statusInvalid,
 			on(torchSpec, withConcurrentJob(""), withScheduling(`{}`)), on(torchSpec, withConcurrentJob("high"), withScheduling(`{}`))},
-		{"scheduling targets existing replicated jobs", notChecked, pending,
+		{"scheduling targets existing replicated jobs", noCRDCheck, statusInvalid,
 			on(torchSpec, withScheduling(`{replicatedJobs: [{targetReplicatedJobs: [node]}]}`)),
 			on(torchSpec, withScheduling(`{replicatedJobs: [{targetReplicatedJobs: [worker]}]}`))},
-		{"scheduling targets a replicated job only once", notChecked, pending,
+		{"scheduling targets a replicated job only once", noCRDCheck, statusInvalid,
 			on(torchSpec, withConcurrentJob(""), withScheduling(`{replicatedJobs: [{targetReplicatedJobs: [node]}, {targetReplicatedJobs: [server]}]}`)),
 			on(torchSpec, withScheduling(`{replicatedJobs: [{targetReplicatedJobs: [node]}, {targetReplicatedJobs: [node]}]}`))},
-		{"Job-level scheduling targets one replica", notChecked, pending,
+		{"Job-level scheduling targets one replica", noCRDCheck, statusInvalid,
 			on(torchSpec, withConcurrentJob(""), withScheduling(`{replicatedJobs: [{targetReplicatedJobs: [server], job: {}}]}`)),
 			on(torchSpec, withConcurrentJob(""), withScheduling(`{replicatedJobs: [{targetReplicatedJobs: [server], job: {}}]}`),
 				func(spec *trainer.TrainingRuntimeSpec) { getReplicatedJob(spec, "server").Replicas = 2 })},
-		{"the pods use a Job's shared claims", notChecked, pending,
+		{"the pods use a Job's shared claims", noCRDCheck, statusInvalid,
 			on(torchSpec, withScheduling(`{replicatedJobs: [{targetReplicatedJobs: [node], job: {}}]}`)),
 			on(torchSpec, withScheduling(`{replicatedJobs: [{targetReplicatedJobs: [node], job: {resourceClaims: [{name: a, resourceClaimName: b}]}}]}`))},
-		{"the template does not set schedulingGroup if scheduling is set", notChecked, pending, on(torchSpec, withScheduling(`{}`)),
+		{"the template does not set schedulingGroup if scheduling is set", noCRDCheck, statusInvalid, on(torchSpec, withScheduling(`{}`)),
 			on(torchSpec, withScheduling(`{}`), func(spec *trainer.TrainingRuntimeSpec) {
-				podSpecFor(spec, "node").SchedulingGroup = &corev1.PodSchedulingGroup{PodGroupName: new("mine")}
+				getPodSpec(spec, "node").SchedulingGroup = &corev1.PodSchedulingGroup{PodGroupName: new("mine")}
 			})},
 		{
-			"an envInjection target names an existing replicated job", notChecked, pending,
-			on(torchSpec, withInit("check"), withEnvInjection("node", "check")),
-			on(torchSpec, withInit("check"), withEnvInjection("worker", "check")),
+			"an envInjection target names an existing replicated job", noCRDCheck, statusInvalid,
+			on(torchSpec, withInitContainer("check"), withEnvInjection("node", "check")),
+			on(torchSpec, withInitContainer("check"), withEnvInjection("worker", "check")),
 		},
 		{
-			"an envInjection target names an existing container", notChecked, pending,
-			on(torchSpec, withInit("check"), withEnvInjection("node", "check")),
-			on(torchSpec, withInit("check"), withEnvInjection("node", "czech")),
+			"an envInjection target names an existing container", noCRDCheck, statusInvalid,
+			on(torchSpec, withInitContainer("check"), withEnvInjection("node", "check")),
+			on(torchSpec, withInitContainer("check"), withEnvInjection("node", "czech")),
 		},
-		{"the trainer job is indexed", notChecked, pending, on(torchSpec, mode(batchv1.IndexedCompletion)), on(torchSpec, mode(batchv1.NonIndexedCompletion))},
-		{"DNS hostnames are enabled", notChecked, pending,
+		{"the trainer job is indexed", noCRDCheck, statusInvalid,
+			on(torchSpec, mode(batchv1.IndexedCompletion)), on(torchSpec, mode(batchv1.NonIndexedCompletion))},
+		{"DNS hostnames are enabled", noCRDCheck, statusInvalid,
 			on(torchSpec, func(spec *trainer.TrainingRuntimeSpec) {
 				spec.Template.Spec.Network = &jobset.Network{EnableDNSHostnames: ptr.To(true)}
 			}),
 			on(torchSpec, func(spec *trainer.TrainingRuntimeSpec) {
 				spec.Template.Spec.Network = &jobset.Network{EnableDNSHostnames: ptr.To(false)}
 			})},
-		{"MPI has workers", notChecked, pending, on(mpiSpec), on(mpiSpec, renamed("worker"))},
-		{"MPI has a launcher", notChecked, pending, on(mpiSpec, withUnlabeledLauncher), on(torchSpec, func(spec *trainer.TrainingRuntimeSpec) {
-			spec.MLPolicy = mpiSpec().MLPolicy
-		})},
-		{"the MPI implementation is OpenMPI", rejected, pending, on(mpiSpec), on(mpiSpec, func(spec *trainer.TrainingRuntimeSpec) {
+		{"MPI has workers", noCRDCheck, statusInvalid, on(mpiSpec), on(mpiSpec, renamed("worker"))},
+		{"MPI has a launcher", noCRDCheck, statusInvalid,
+			on(mpiSpec, withUnlabeledLauncher), on(torchSpec, func(spec *trainer.TrainingRuntimeSpec) {
+				spec.MLPolicy = mpiSpec().MLPolicy
+			})},
+		{"the MPI implementation is OpenMPI", crdRejection, statusInvalid, on(mpiSpec), on(mpiSpec, func(spec *trainer.TrainingRuntimeSpec) {
 			spec.MLPolicy.MPI.MPIImplementation = ptr.To(trainer.MPIImplementation("MPICH"))
 		})},
-		{"no init container uses the name reserved for Flux", notChecked, pending, on(flux, withInit("check")), on(flux, withInit("flux-installer"))},
-		{"pod names fit in 63 characters", notChecked, pending, on(plain, renamed(strings.Repeat("n", 51))), on(plain, renamed(strings.Repeat("n", 52)))},
-		{"dependsOn names an earlier replicated job", notChecked, creationFailed, on(plain, waiting("node")), on(plain, waiting("other"))},
-		{"the success policy targets existing replicated jobs", notChecked, creationFailed, on(plain, targets("node")), on(plain, targets("other"))},
-		{"the failure policy targets existing replicated jobs", notChecked, creationFailed, on(plain, rule("node")), on(plain, rule("other"))},
-		{"the coordinator is an existing replicated job", notChecked, creationFailed, on(plain, coordinator("node")), on(plain, coordinator("other"))},
+		{"no init container uses the name reserved for Flux", noCRDCheck, statusInvalid,
+			on(flux, withInitContainer("check")), on(flux, withInitContainer("flux-installer"))},
+		{"pod names fit in 63 characters", noCRDCheck, statusInvalid,
+			on(plain, renamed(strings.Repeat("n", 51))), on(plain, renamed(strings.Repeat("n", 52)))},
+		{"dependsOn names an earlier replicated job", noCRDCheck, creationFailure, on(plain, waiting("node")), on(plain, waiting("other"))},
+		{"the success policy targets existing replicated jobs", noCRDCheck, creationFailure,
+			on(plain, targets("node")), on(plain, targets("other"))},
+		{"the failure policy targets existing replicated jobs", noCRDCheck, creationFailure, on(plain, rule("node")), on(plain, rule("other"))},
+		{"the coordinator is an existing replicated job", noCRDCheck, creationFailure,
+			on(plain, coordinator("node")), on(plain, coordinator("other"))},
 		{
-			"a volume claim name does not conflict with a volume name", notChecked, creationFailed, on(plain, withDataMount, withDataClaim),
+			"a volume claim name does not conflict with a volume name", noCRDCheck, creationFailure, on(plain, withDataMount, withDataClaim),
 			on(plain, withDataMount, withDataClaim, withVolume("data")),
 		},
-		{"mount paths are unique", rejected, podsRejected, on(plain, withVolume("data"), withDataMount),
+		{"mount paths are unique", crdRejection, podRejection, on(plain, withVolume("data"), withDataMount),
 			on(plain, withVolume("data"), withDataMount, func(spec *trainer.TrainingRuntimeSpec) {
-				node := &podSpecFor(spec, "node").Containers[0]
+				node := &getPodSpec(spec, "node").Containers[0]
 				node.VolumeMounts = append(node.VolumeMounts, node.VolumeMounts[0])
 			})},
 		{
-			"a container has an image", notChecked, podsRejected, on(plain, withInit("check")),
-			on(plain, withInit("check"), func(spec *trainer.TrainingRuntimeSpec) { podSpecFor(spec, "node").InitContainers[0].Image = "" }),
+			"a container has an image", noCRDCheck, podRejection, on(plain, withInitContainer("check")),
+			on(plain, withInitContainer("check"), func(spec *trainer.TrainingRuntimeSpec) { getPodSpec(spec, "node").InitContainers[0].Image = "" }),
 		},
 		{
-			"podFailurePolicy has restartPolicy Never", notChecked, podsRejected,
+			"podFailurePolicy has restartPolicy Never", noCRDCheck, podRejection,
 			on(plain, withPodFailurePolicy, withRestartPolicy(corev1.RestartPolicyNever)),
 			on(plain, withPodFailurePolicy, withRestartPolicy("")),
 		},
 		{
-			"restartPolicy is Never or OnFailure", notChecked, podsRejected,
+			"restartPolicy is Never or OnFailure", noCRDCheck, podRejection,
 			on(plain, withRestartPolicy(corev1.RestartPolicyOnFailure)),
 			on(plain, withRestartPolicy(corev1.RestartPolicyAlways)),
 		},
-		{"a Job has at most 100,000 pods", notChecked, podsRejected, on(plain, withParallelism(100_000)), on(plain, withParallelism(100_001))},
+		{"a Job has at most 100,000 pods", noCRDCheck, podRejection, on(plain, withParallelism(100_000)), on(plain, withParallelism(100_001))},
 		{
-			"a container uses only the pod's resource claims", notChecked, podsRejected,
+			"a container uses only the pod's resource claims", noCRDCheck, podRejection,
 			on(plain, withResourceClaim("gpus", "gpus")),
 			on(plain, withResourceClaim("gpus", "nope")),
 		},
-		{"the JobSet is within the object size limit", notChecked, creationFailed, on(plain, withLongArgs(14)), on(plain, withLongArgs(28))},
-		{"resource names are valid", notChecked, podsRejected, on(plain, withLimits("amd.com/gpu", "1")), on(plain, withLimits("gpu", "1"))},
+		{"the JobSet is within the object size limit", noCRDCheck, creationFailure, on(plain, withLongArgs(14)), on(plain, withLongArgs(28))},
+		{"resource names are valid", noCRDCheck, podRejection, on(plain, withLimits("amd.com/gpu", "1")), on(plain, withLimits("gpu", "1"))},
 	}
 }
 
@@ -430,7 +443,7 @@ func withPodFailurePolicy(spec *trainer.TrainingRuntimeSpec) {
 }
 
 func withRestartPolicy(policy corev1.RestartPolicy) specChange {
-	return func(spec *trainer.TrainingRuntimeSpec) { podSpecFor(spec, "node").RestartPolicy = policy }
+	return func(spec *trainer.TrainingRuntimeSpec) { getPodSpec(spec, "node").RestartPolicy = policy }
 }
 
 // withParallelism sets the parallelism of the trainer job and removes the mlPolicy, which would override it.
@@ -444,7 +457,7 @@ func withParallelism(pods int32) specChange {
 // withResourceClaim defines a resource claim in the pod and references one in the training container.
 func withResourceClaim(defined, referenced string) specChange {
 	return func(spec *trainer.TrainingRuntimeSpec) {
-		pod := podSpecFor(spec, "node")
+		pod := getPodSpec(spec, "node")
 		pod.ResourceClaims = []corev1.PodResourceClaim{{Name: defined, ResourceClaimTemplateName: ptr.To("eight")}}
 		pod.Containers[0].Resources.Claims = []corev1.ResourceClaim{{Name: referenced}}
 	}
@@ -459,7 +472,7 @@ func withLongArgs(count int) specChange {
 
 // withDataMount mounts the volume `data` in the training container.
 func withDataMount(spec *trainer.TrainingRuntimeSpec) {
-	podSpecFor(spec, "node").Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "data", MountPath: "/d"}}
+	getPodSpec(spec, "node").Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "data", MountPath: "/d"}}
 }
 
 // withoutTrainerLabel removes the ancestor-step label from the trainer job.
@@ -476,54 +489,56 @@ func withDataClaim(spec *trainer.TrainingRuntimeSpec) {
 func runtimeWarningRules() []ruleCase {
 	on := func(changes ...specChange) Review { return reviewRuntime("torch", builders.PlainSpec(), changes...) }
 	tune := func(spec *trainer.TrainingRuntimeSpec) {
-		podSpecFor(spec, "node").Containers[0].Command = []string{"tune", "run"}
+		getPodSpec(spec, "node").Containers[0].Command = []string{"tune", "run"}
 	}
 	return []ruleCase{
 		{
-			"the JobSet template has no TTL", notChecked, "omitted", on(),
+			"the JobSet template has no TTL", noCRDCheck, "omitted", on(),
 			on(func(spec *trainer.TrainingRuntimeSpec) { spec.Template.Spec.TTLSecondsAfterFinished = ptr.To[int32](5) }),
 		},
-		{"a Job template has no TTL", notChecked, "omitted", on(), on(func(spec *trainer.TrainingRuntimeSpec) {
+		{"a Job template has no TTL", noCRDCheck, "omitted", on(), on(func(spec *trainer.TrainingRuntimeSpec) {
 			getReplicatedJob(spec, "node").Template.Spec.TTLSecondsAfterFinished = ptr.To[int32](5)
 		})},
-		{"a Job template has no deadline", notChecked, "omitted", on(), on(func(spec *trainer.TrainingRuntimeSpec) {
+		{"a Job template has no deadline", noCRDCheck, "omitted", on(), on(func(spec *trainer.TrainingRuntimeSpec) {
 			getReplicatedJob(spec, "node").Template.Spec.ActiveDeadlineSeconds = ptr.To[int64](5)
 		})},
-		{"the template does not set the framework's environment variables", notChecked, "the framework's value takes precedence",
+		{"the template does not set the framework's environment variables", noCRDCheck, "the framework's value takes precedence",
 			reviewRuntime("r", builders.TorchSpec(), withTrainerEnv("PET_RDZV_CONF")), reviewRuntime("r", builders.TorchSpec(), withTrainerEnv("PET_NNODES"))},
-		{"the trainer job has the priority class for Volcano", notChecked, "the PodGroup has the trainer job's class",
+		{"the trainer job has the priority class for Volcano", noCRDCheck, "the PodGroup has the trainer job's class",
 			on(withVolcano, withConcurrentJob("")), on(withVolcano, withConcurrentJob("high"))},
-		{"the default TTL is at least 60 seconds", notChecked, "", on(func(spec *trainer.TrainingRuntimeSpec) {
+		{"the default TTL is at least 60 seconds", noCRDCheck, "", on(func(spec *trainer.TrainingRuntimeSpec) {
 			spec.RunPolicy = &trainer.RunPolicy{TTLSecondsAfterFinished: ptr.To[int32](60)}
 		}), on(func(spec *trainer.TrainingRuntimeSpec) {
 			spec.RunPolicy = &trainer.RunPolicy{TTLSecondsAfterFinished: ptr.To[int32](59)}
 		})},
-		{"a step label has a known value", notChecked, "", on(), on(func(spec *trainer.TrainingRuntimeSpec) {
+		{"a step label has a known value", noCRDCheck, "", on(), on(func(spec *trainer.TrainingRuntimeSpec) {
 			extra := builders.ReplicatedJob("data", "data-initializer", "c")
 			spec.Template.Spec.ReplicatedJobs = append(spec.Template.Spec.ReplicatedJobs, extra)
 		})},
-		{"a default deadline does not delete volume claims", notChecked, "the claims are deleted with the JobSet",
+		{"a default deadline does not delete volume claims", noCRDCheck, "the claims are deleted with the JobSet",
 			on(withDataMount, withDataClaim, withRetainedClaim, withDefaultDeadline), on(withDataMount, withDataClaim, withDefaultDeadline)},
-		{"the default numNodes is divisible by the number of replicas", notChecked, "`Pending/RuntimeInvalid` for TrainJobs without numNodes",
+		{"the default numNodes is divisible by the number of replicas", noCRDCheck, "`Pending/RuntimeInvalid` for TrainJobs without numNodes",
 			reviewRuntime("torch", builders.TorchSpec(), withReplicas("node", 2)), reviewRuntime("torch", builders.TorchSpec(), withReplicas("node", 3))},
-		{"the MPI workers have one replica", notChecked, "uses one Job if the workers cannot be split evenly",
+		{"the MPI workers have one replica", noCRDCheck, "uses one Job if the workers cannot be split evenly",
 			reviewRuntime("mpi", builders.MPISpec()),
 			reviewRuntime("mpi", builders.MPISpec(), func(spec *trainer.TrainingRuntimeSpec) { getReplicatedJob(spec, "node").Replicas = 2 })},
-		{"the runtime has a trainer job", notChecked, "runs the template unchanged", on(), on(withoutTrainerLabel)},
-		{"index 0 can host the elastic rendezvous", notChecked, "the pods may wait for a rendezvous that does not exist",
+		{"the runtime has a trainer job", noCRDCheck, "runs the template unchanged", on(), on(withoutTrainerLabel)},
+		{"index 0 can host the elastic rendezvous", noCRDCheck, "the pods may wait for a rendezvous that does not exist",
 			reviewRuntime("r", builders.TorchSpec(), withElasticNodes(2, 4)),
 			reviewRuntime("r", builders.TorchSpec(), withElasticNodes(2, 4), func(spec *trainer.TrainingRuntimeSpec) {
-				podSpecFor(spec, "node").HostNetwork, podSpecFor(spec, "node").DNSPolicy = true, corev1.DNSClusterFirstWithHostNet
+				getPodSpec(spec, "node").HostNetwork, getPodSpec(spec, "node").DNSPolicy = true, corev1.DNSClusterFirstWithHostNet
 			})},
-		{"each TrainJob has its own Service", notChecked, "the pods of a second TrainJob have no DNS records", on(), on(func(spec *trainer.TrainingRuntimeSpec) {
-			spec.Template.Spec.Network = &jobset.Network{Subdomain: "train"}
-		})},
+		{"each TrainJob has its own Service", noCRDCheck, "the pods of a second TrainJob have no DNS records",
+			on(), on(func(spec *trainer.TrainingRuntimeSpec) {
+				spec.Template.Spec.Network = &jobset.Network{Subdomain: "train"}
+			})},
 		{
-			"a mounted volume exists", notChecked,
+			"a mounted volume exists", noCRDCheck,
 			"the API server rejects the pods of TrainJobs that do not add it", on(withDataMount, withVolume("data")), on(withDataMount),
 		},
-		{"a volume claim is mounted", notChecked, "`Pending/CreationFailed` for TrainJobs that do not mount it", on(withDataMount, withDataClaim), on(withDataClaim)},
-		{"the torchtune recipe can be inferred from the runtime", notChecked,
+		{"a volume claim is mounted", noCRDCheck, "`Pending/CreationFailed` for TrainJobs that do not mount it",
+			on(withDataMount, withDataClaim), on(withDataClaim)},
+		{"the torchtune recipe can be inferred from the runtime", noCRDCheck,
 			"`Pending/RuntimeInvalid` for TrainJobs that do not specify one",
 			reviewRuntime("torchtune-llama3.2-1b", applyChanges(builders.TorchSpec(), withOneNode), tune),
 			reviewRuntime("my-tune", applyChanges(builders.TorchSpec(), withOneNode), tune)},
@@ -569,11 +584,11 @@ func TestRules(t *testing.T) {
 	}
 }
 
-func TestBothRuntimeKinds(t *testing.T) {
+func TestRuntimeKindsReturnSameErrors(t *testing.T) {
 	spec := builders.PlainSpec()
 	spec.Template.Spec.ReplicatedJobs = nil
-	cluster := Runtime(&metav1.ObjectMeta{Name: "r"}, &spec)
-	namespaced := Runtime(&metav1.ObjectMeta{Name: "r", Namespace: "n"}, &spec)
+	cluster := ValidateRuntime(&metav1.ObjectMeta{Name: "r"}, &spec)
+	namespaced := ValidateRuntime(&metav1.ObjectMeta{Name: "r", Namespace: "n"}, &spec)
 	if len(cluster.Errors) != 1 || len(namespaced.Errors) != 1 || cluster.Errors[0].Error() != namespaced.Errors[0].Error() {
 		t.Errorf("got errors %v for the cluster runtime and %v for the namespaced one, want the same single error", cluster.Errors, namespaced.Errors)
 	}

@@ -13,15 +13,15 @@ import (
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 )
 
-// Runtime validates a TrainingRuntime or ClusterTrainingRuntime by rendering a minimal TrainJob from it. Problems that
+// ValidateRuntime validates a TrainingRuntime or ClusterTrainingRuntime by rendering a minimal TrainJob from it. Problems that
 // a TrainJob can fix by overriding fields are reported as warnings.
-func Runtime(metadata *metav1.ObjectMeta, spec *trainer.TrainingRuntimeSpec) Review {
+func ValidateRuntime(metadata *metav1.ObjectMeta, spec *trainer.TrainingRuntimeSpec) Review {
 	var review Review
 	runtime := &runtimesnapshot.Runtime{Metadata: runtimesnapshot.Metadata{Name: metadata.Name}, Spec: *spec}
-	objects, errs := validateRendered(minimalTrainJob(spec), runtime)
+	objects, errs := renderAndValidate(minimalTrainJob(spec), runtime)
 	for _, err := range errs {
 		switch {
-		case isInRuntime(err) && err.Origin != originPatchable:
+		case isRuntimeError(err) && err.Origin != originPatchable:
 			review.Errors = append(review.Errors, err)
 		case err.Field == "metadata.name":
 			review.Errors = append(review.Errors,
@@ -37,7 +37,7 @@ func Runtime(metadata *metav1.ObjectMeta, spec *trainer.TrainingRuntimeSpec) Rev
 	if len(review.Errors) > 0 && metadata.Labels[labelSkipValidation] == "disabled" {
 		review.warn(field.NewPath("metadata", "labels").Key(labelSkipValidation), "has no effect, because all runtimes are validated")
 	}
-	review.warnAboutIgnoredInRuntime(spec, objects)
+	review.warnAboutIgnoredRuntimeFields(spec, objects)
 	review.warnAboutTemplate(spec)
 	review.warnAboutElasticHostNetwork(spec)
 	if policy := spec.RunPolicy; policy != nil {
@@ -75,7 +75,7 @@ func minimalTrainJob(spec *trainer.TrainingRuntimeSpec) *trainer.TrainJob {
 	return job
 }
 
-// findStep returns the replicated job that is labeled with step, or nil.
+// findStep returns the replicated job with the given ancestor-step label, or nil if there is none.
 func findStep(spec *jobset.JobSetSpec, step string) *jobset.ReplicatedJob {
 	for i := range spec.ReplicatedJobs {
 		if spec.ReplicatedJobs[i].Template.Labels[trainer.LabelAncestorStep] == step {

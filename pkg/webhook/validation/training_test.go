@@ -22,7 +22,7 @@ func withoutHostnames(spec *trainer.TrainingRuntimeSpec) {
 
 func withHostNetwork(policy corev1.DNSPolicy) specChange {
 	return func(spec *trainer.TrainingRuntimeSpec) {
-		podSpecFor(spec, "node").HostNetwork, podSpecFor(spec, "node").DNSPolicy = true, policy
+		getPodSpec(spec, "node").HostNetwork, getPodSpec(spec, "node").DNSPolicy = true, policy
 	}
 }
 
@@ -36,18 +36,18 @@ func withDefaultDeadline(spec *trainer.TrainingRuntimeSpec) {
 
 func TestTrainingWarnings(t *testing.T) {
 	const oneNode = `spec: {trainer: {numNodes: 1}}`
-	generalPurpose := torch(func(spec *trainer.TrainingRuntimeSpec) { podSpecFor(spec, "node").Containers[0].Command = nil })
+	generalPurpose := torch(func(spec *trainer.TrainingRuntimeSpec) { getPodSpec(spec, "node").Containers[0].Command = nil })
 	generalPurpose.Metadata.Labels = map[string]string{trainer.LabelFramework: "torch"}
 	for name, tc := range map[string]struct {
 		runtime *runtimesnapshot.Runtime
 		job     string
 		want    string // Substring of the single expected warning, or "" for no warning.
 	}{
-		"neither command nor image":  {runtime: generalPurpose, want: "may complete without training"},
-		"image without a command":    {runtime: generalPurpose, job: `spec: {trainer: {image: "x:1"}}`},
-		"a command":                  {runtime: generalPurpose, job: `spec: {trainer: {command: [torchrun]}}`},
-		"GPUs are counted":           {runtime: torch(withLimits("nvidia.com/gpu", "4", "nvidia.com/gpumem", "8192"))},
-		"GPU shares are not counted": {runtime: torch(withLimits("nvidia.com/gpumem", "8192")), want: "nvidia.com/gpumem is not counted"},
+		"neither command nor image": {runtime: generalPurpose, want: "may complete without training"},
+		"image without a command":   {runtime: generalPurpose, job: `spec: {trainer: {image: "x:1"}}`},
+		"command is set":            {runtime: generalPurpose, job: `spec: {trainer: {command: [torchrun]}}`},
+		"GPUs are counted":          {runtime: torch(withLimits("nvidia.com/gpu", "4", "nvidia.com/gpumem", "8192"))},
+		"GPU memory is not counted": {runtime: torch(withLimits("nvidia.com/gpumem", "8192")), want: "nvidia.com/gpumem is not counted"},
 		"accelerator from the TrainJob": {
 			runtime: torch(), job: `spec: {trainer: {resourcesPerNode: {requests: {habana.ai/gaudi: 8}}}}`, want: "habana.ai/gaudi",
 		},
@@ -65,13 +65,13 @@ func TestTrainingWarnings(t *testing.T) {
 		"unlabeled MPI runtime": {runtime: makeRuntime(builders.MPISpec(), withUnlabeledLauncher)},
 		"launcher without a node container": {
 			runtime: makeRuntime(builders.MPISpec(), withUnlabeledLauncher, func(spec *trainer.TrainingRuntimeSpec) {
-				podSpecFor(spec, "launcher").Containers[0].Name = "mpirun"
+				getPodSpec(spec, "launcher").Containers[0].Name = "mpirun"
 			}),
 			want: "replicatedJob launcher has no container named node",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			review := CreateTrainJob(makeTrainJob(tc.job), tc.runtime)
+			review := ValidateCreate(makeTrainJob(tc.job), tc.runtime)
 			if tc.want == "" {
 				expectValid(t, "create", review)
 			} else if len(review.Errors) > 0 || len(review.Warnings) != 1 || !strings.Contains(review.Warnings[0], tc.want) {

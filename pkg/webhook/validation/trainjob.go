@@ -17,24 +17,24 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// CreateTrainJob validates a new TrainJob against its current runtime. runtime is nil if the runtime does not exist.
-func CreateTrainJob(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) Review {
+// ValidateCreate validates a new TrainJob against its current runtime. runtime is nil if the runtime does not exist.
+func ValidateCreate(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) Review {
 	review := reviewSpec(job)
 	switch {
 	case runtime != nil:
-		objects, errs := validateRendered(job, runtime)
+		objects, errs := renderAndValidate(job, runtime)
 		review.Errors = append(toTrainJobErrors(errs, job), review.Errors...)
 		if objects != nil {
-			review.warnAboutRendered(job, runtime, objects)
-			review.reviewQueuedReplicas(job, runtime.Spec.MLPolicy, objects)
-			review.Errors = append(review.Errors, validateQueuedMPI(job, &runtime.Spec, objects)...)
+			review.warnAboutRenderedObjects(job, runtime, objects)
+			review.validateKueueReplicas(job, runtime.Spec.MLPolicy, objects)
+			review.Errors = append(review.Errors, validateKueueMPIQuota(job, &runtime.Spec, objects)...)
 		}
 	case trainjob.IsManaged(job):
 		list := "clustertrainingruntimes"
 		if trainjob.RuntimeKind(job).Kind == trainer.TrainingRuntimeKind {
 			list = "trainingruntimes -n " + job.Namespace
 		}
-		review.Errors = append(review.Errors, notFound(runtimeNamePath, job.Spec.RuntimeRef.Name,
+		review.Errors = append(review.Errors, notFoundf(runtimeNamePath, job.Spec.RuntimeRef.Name,
 			"%s does not exist: create it first, or use an existing runtime (kubectl get %s)", describeRuntime(job), list))
 	default: // The TrainJob runs in another cluster.
 		review.warn(runtimeNamePath, "%s does not exist in this cluster, so the TrainJob was not validated against it", describeRuntime(job))
@@ -53,22 +53,22 @@ func (r *Review) SuggestRuntime(job, other *trainer.TrainJob) {
 	}
 }
 
-// ExternalTrainJob validates a TrainJob that uses an external runtime. old is nil on create.
-func ExternalTrainJob(old, job *trainer.TrainJob) Review {
+// ValidateExternal validates a TrainJob that uses an external runtime. old is nil on create.
+func ValidateExternal(old, job *trainer.TrainJob) Review {
 	if old != nil {
-		return UpdateTrainJob(old, job, nil)
+		return ValidateUpdate(old, job, nil)
 	}
 	return reviewSpec(job).truncate()
 }
 
-// UnsupportedTrainJob validates a TrainJob whose runtime kind is neither built in nor in externalKinds.
+// ValidateUnsupported validates a TrainJob whose runtime kind is neither built in nor in externalKinds.
 // The kind is rejected only on create, when old is nil.
-func UnsupportedTrainJob(old, job *trainer.TrainJob, externalKinds sets.Set[schema.GroupKind]) Review {
-	review := ExternalTrainJob(old, job)
+func ValidateUnsupported(old, job *trainer.TrainJob, externalKinds sets.Set[schema.GroupKind]) Review {
+	review := ValidateExternal(old, job)
 	switch {
 	case old != nil:
 	case trainjob.IsManaged(job):
-		review.Errors = append(review.Errors, invalid(runtimeRefPath, describeRuntime(job),
+		review.Errors = append(review.Errors, invalidf(runtimeRefPath, describeRuntime(job),
 			"must be one of %s; an administrator can enable other kinds with --external-runtime-kinds",
 			trainjob.SupportedKinds(externalKinds)))
 	default: // The TrainJob runs in another cluster.
@@ -91,7 +91,7 @@ func validateInitializers(job *trainer.TrainJob) field.ErrorList {
 	var errs field.ErrorList
 	check := func(name string, secret *corev1.LocalObjectReference) {
 		if secret != nil && len(validation.IsDNS1123Subdomain(secret.Name)) > 0 {
-			errs = append(errs, invalid(specPath.Child("initializer", name, "secretRef", "name"), secret.Name,
+			errs = append(errs, invalidf(specPath.Child("initializer", name, "secretRef", "name"), secret.Name,
 				"must be a valid Secret name, consisting of lowercase alphanumeric characters, '-' or '.'"))
 		}
 	}
@@ -102,16 +102,16 @@ func validateInitializers(job *trainer.TrainJob) field.ErrorList {
 	return errs
 }
 
-// validateRendered renders a TrainJob and checks for anything that JobSet or the API server would
+// renderAndValidate renders a TrainJob and checks for anything that JobSet or the API server would
 // reject later. The returned objects are nil if rendering fails.
-func validateRendered(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) (*render.Objects, field.ErrorList) {
+func renderAndValidate(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) (*render.Objects, field.ErrorList) {
 	if job.Name == "" {
 		job = job.DeepCopy()
 		job.Name = job.GenerateName + "xxxxx"
 	}
 	objects, err := render.Render(job, render.FromSnapshot(runtime))
-	if invalid, ok := errors.AsType[*render.Error](err); ok {
-		return nil, invalid.Errs
+	if invalidf, ok := errors.AsType[*render.Error](err); ok {
+		return nil, invalidf.Errs
 	} else if err != nil {
 		return nil, field.ErrorList{field.InternalError(runtimeRefPath, err)}
 	}
@@ -128,8 +128,8 @@ func toTrainJobErrors(errs field.ErrorList, job *trainer.TrainJob) field.ErrorLi
 			continue
 		}
 		seen.Insert(err.Error())
-		if isInRuntime(err) {
-			err = invalid(runtimeNamePath, job.Spec.RuntimeRef.Name,
+		if isRuntimeError(err) {
+			err = invalidf(runtimeNamePath, job.Spec.RuntimeRef.Name,
 				"%s cannot be used for this TrainJob: %v; correct the runtime or use another one", describeRuntime(job), err)
 		}
 		attributed = append(attributed, err)

@@ -18,25 +18,25 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// UpdateTrainJob validates an update against the TrainJob's snapshot. If there is no snapshot yet, the
+// ValidateUpdate validates an update against the TrainJob's snapshot. If there is no snapshot yet, the
 // caller passes the live runtime, or nil. Errors that already exist in the old TrainJob are ignored.
-func UpdateTrainJob(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtime) Review {
+func ValidateUpdate(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtime) Review {
 	var review Review
-	if trainjob.BeingDeleted(job) {
+	if trainjob.IsBeingDeleted(job) {
 		return review
 	}
-	review.Errors = restoreImmutable(old, job.DeepCopy())
-	if old.Status.Elastic != nil && !ptr.Equal(getTrainer(old).NumNodes, getTrainer(job).NumNodes) && trainjob.Queued(job) && !trainjob.Suspended(job) {
+	review.Errors = restoreImmutableFields(old, job.DeepCopy())
+	if old.Status.Elastic != nil && !ptr.Equal(getTrainer(old).NumNodes, getTrainer(job).NumNodes) && trainjob.IsQueued(job) && !trainjob.IsSuspended(job) {
 		review.Errors = append(review.Errors, field.Forbidden(trainerPath.Child("numNodes"),
 			"may not be changed while the TrainJob is admitted by Kueue; suspend the TrainJob first"))
 	}
 	// Enforce the Kueue quota rules when the queue label is added. The controller checks them only when it renders
 	// the JobSet, which may already exist.
-	if snapshot != nil && trainjob.Queued(job) && !trainjob.Queued(old) {
+	if snapshot != nil && trainjob.IsQueued(job) && !trainjob.IsQueued(old) {
 		unqueued := job.DeepCopy()
 		delete(unqueued.Labels, trainer.LabelKueueQueueName)
 		review.Errors = append(review.Errors,
-			findNewErrors(CreateTrainJob(unqueued, snapshot).Errors, unqueued, CreateTrainJob(job, snapshot).Errors, job)...)
+			findNewErrors(ValidateCreate(unqueued, snapshot).Errors, unqueued, ValidateCreate(job, snapshot).Errors, job)...)
 	}
 
 	if slices.EqualFunc(old.Spec.RuntimePatches, job.Spec.RuntimePatches, patchesEqual) {
@@ -47,10 +47,10 @@ func UpdateTrainJob(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtim
 		review.warnAboutIgnoredPatches(job, &snapshot.Spec)
 	}
 	switch {
-	case !trainjob.Suspended(old) && !trainjob.Suspended(job):
+	case !trainjob.IsSuspended(old) && !trainjob.IsSuspended(job):
 		review.Errors = append(review.Errors, field.Forbidden(patchesPath,
 			"may only be changed while the TrainJob is suspended, or in an update that suspends it"))
-	case !trainjob.Finished(old):
+	case !trainjob.IsFinished(old):
 		review.Errors = append(review.Errors, validatePatchUpdate(old, job, snapshot)...)
 	}
 	return review.truncate()
@@ -61,8 +61,8 @@ func validatePatchUpdate(old, job *trainer.TrainJob, snapshot *runtimesnapshot.R
 	if snapshot == nil {
 		return errs
 	}
-	before, oldErrs := validateRendered(old, snapshot)
-	after, newErrs := validateRendered(job, snapshot)
+	before, oldErrs := renderAndValidate(old, snapshot)
+	after, newErrs := renderAndValidate(job, snapshot)
 	newErrs = findNewErrors(oldErrs, old, newErrs, job)
 	if before == nil {
 		// The old TrainJob could not be fully validated, so only errors in the patches are known to be new.
@@ -106,9 +106,9 @@ func errorKey(err *field.Error, job *trainer.TrainJob) string {
 	return text
 }
 
-// restoreImmutable resets the immutable fields of job to their values in old, and returns an error
+// restoreImmutableFields resets the immutable fields of job to their values in old, and returns an error
 // for each changed field. The comparison is semantic, because Go clients serialize "0.5" as "500m".
-func restoreImmutable(old, job *trainer.TrainJob) field.ErrorList {
+func restoreImmutableFields(old, job *trainer.TrainJob) field.ErrorList {
 	oldValue, newValue := old.Spec.DeepCopy(), &job.Spec
 	if old.Status.Elastic != nil && oldValue.Trainer != nil && newValue.Trainer != nil {
 		oldValue.Trainer.NumNodes = newValue.Trainer.NumNodes // The CRD checks the bounds.
@@ -121,7 +121,7 @@ func restoreImmutable(old, job *trainer.TrainJob) field.ErrorList {
 	)
 }
 
-// restoreImmutableValue implements restoreImmutable for two pointers to the same type. It recurses into structs
+// restoreImmutableValue implements restoreImmutableFields for two pointers to the same type. It recurses into structs
 // that are set in both values, so that errors identify the field that changed.
 func restoreImmutableValue(path *field.Path, oldValue, newValue reflect.Value) field.ErrorList {
 	oldValue, newValue = oldValue.Elem(), newValue.Elem()

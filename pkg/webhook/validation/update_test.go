@@ -42,14 +42,14 @@ func TestUpdateWithExistingErrors(t *testing.T) {
 		"suspend":                {before: `spec: {suspend: false}`, after: `spec: {suspend: true}`},
 		"resume":                 {before: `spec: {suspend: true}`, after: `spec: {suspend: false}`},
 		"resume after running":   {before: `spec: {suspend: true}` + "\n" + startedStatus, after: `spec: {suspend: false}` + "\n" + startedStatus},
-		"first suspend":          {before: `spec: {suspend: null}`, after: `spec: {suspend: true}`},
+		"suspend when unset":     {before: `spec: {suspend: null}`, after: `spec: {suspend: true}`},
 		"add a label":            {change: func(job *trainer.TrainJob) { job.Labels = map[string]string{"a": "b"} }},
 		"remove the finalizer":   {both: deleted, change: func(job *trainer.TrainJob) { job.Finalizers = []string{} }},
 		"change during deletion": {both: deleted, change: func(job *trainer.TrainJob) { job.Spec.RuntimePatches = nil }},
 		"update the status":      {change: finished},
 		"patch after finishing": {both: finished, before: `spec: {suspend: true}`, after: `spec: {suspend: true}`,
 			change: func(job *trainer.TrainJob) { job.Spec.RuntimePatches[0].Manager = "other" }},
-		"old client drops the time limits": {before: `spec: {ttlSecondsAfterFinished: 1, activeDeadlineSeconds: 1}`},
+		"old client drops TTL and deadline": {before: `spec: {ttlSecondsAfterFinished: 1, activeDeadlineSeconds: 1}`},
 		"remove the invalid patch": {
 			before: `spec: {suspend: true}`,
 			after:  `spec: {suspend: true}`,
@@ -72,9 +72,9 @@ func TestUpdateWithExistingErrors(t *testing.T) {
 				if c.change != nil {
 					c.change(job)
 				}
-				expectValid(t, "update", UpdateTrainJob(old, job, snapshot))
-				expectValid(t, "update with an external runtime", ExternalTrainJob(old, job))
-				expectValid(t, "update with an unsupported runtime", UnsupportedTrainJob(old, job, nil))
+				expectValid(t, "update", ValidateUpdate(old, job, snapshot))
+				expectValid(t, "update with an external runtime", ValidateExternal(old, job))
+				expectValid(t, "update with an unsupported runtime", ValidateUnsupported(old, job, nil))
 			})
 		}
 	}
@@ -109,12 +109,12 @@ func TestUpdateWithNewErrors(t *testing.T) {
 		"immutable patch field before the TrainJob starts": {
 			patches(patchEntry("a", "node", `{serviceAccountName: a}`)), patches(patchEntry("a", "node", `{serviceAccountName: b}`)),
 			[]string{suspended}, torch(), nil},
-		"queue label added to a TrainJob that patches resources": {`spec: {}`, inQueue,
+		"queue label added to a TrainJob that patches resources": {`spec: {}`, queueLabel,
 			[]string{patches(patchEntry("a", "node", `{containers: [{name: node, resources: {limits: {cpu: 8}}}]}`))}, torch(),
 			[]string{"containers[0].resources", "does not count it toward quota"}},
-		"queue label added to a TrainJob with uncounted replicas": {`spec: {}`, inQueue, nil,
+		"queue label added to a TrainJob with replicas that Kueue does not count": {`spec: {}`, queueLabel, nil,
 			makeRuntime(builders.PlainSpec(), withReplicas("node", 2)), []string{"spec.trainer.numNodes", "only one replica"}},
-		"queue label added to a TrainJob without uncounted resources": {`spec: {}`, inQueue, nil, torch(), nil},
+		"queue label added to a Kueue-compatible TrainJob": {`spec: {}`, queueLabel, nil, torch(), nil},
 		"image changed": {
 			`spec: {trainer: {image: a, numNodes: 1}}`, `spec: {trainer: {image: b, numNodes: 1}}`, nil, torch(),
 			[]string{"spec.trainer.image", `cannot be changed to "b"`},
@@ -135,7 +135,7 @@ func TestUpdateWithNewErrors(t *testing.T) {
 		"initializer removed": {`spec: {initializer: {model: {}}}`, `spec: {}`, nil, torch(), []string{"spec.initializer:", "cannot be changed to null"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			review := UpdateTrainJob(makeTrainJob(append(c.layers, c.before)...), makeTrainJob(append(c.layers, c.after)...), c.snapshot)
+			review := ValidateUpdate(makeTrainJob(append(c.layers, c.before)...), makeTrainJob(append(c.layers, c.after)...), c.snapshot)
 			if len(c.want) == 0 {
 				expectValid(t, "update", review)
 				return
@@ -170,10 +170,10 @@ func TestKueueUpdateSequence(t *testing.T) {
 		`spec: {suspend: false}` + "\n---\n" + assigned,
 	}
 	before := makeTrainJob(strings.Split(steps[0], "\n---\n")...)
-	expectValid(t, "create", CreateTrainJob(before, torch()))
+	expectValid(t, "create", ValidateCreate(before, torch()))
 	for i, step := range steps[1:] {
 		after := makeTrainJob(append(strings.Split(step, "\n---\n"), startedStatus)...)
-		expectValid(t, "step "+step, UpdateTrainJob(before, after, torch()))
+		expectValid(t, "step "+step, ValidateUpdate(before, after, torch()))
 		if i >= 1 {
 			before = after
 			continue

@@ -17,29 +17,29 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// minUsefulTTL is the TTL in seconds below which pods may be deleted before users can read the logs.
-const minUsefulTTL = 60
+// minRecommendedTTL is the TTL in seconds below which pods may be deleted before users can read the logs.
+const minRecommendedTTL = 60
 
 const msgNoTrainerJob = "has no replicatedJob with the label " + trainer.LabelAncestorStep + "=" + trainer.StepTrainer +
 	", so numNodes, mlPolicy, gang scheduling and hang detection have no effect; add it to the trainer job"
 
 func (r *Review) warnAboutTTL(parent *field.Path, ttl *int32) {
-	if ttl != nil && *ttl < minUsefulTTL {
+	if ttl != nil && *ttl < minRecommendedTTL {
 		r.warn(parent.Child("ttlSecondsAfterFinished"),
 			"the TrainJob, its pods and their logs are deleted %d seconds after it finishes; "+
 				"set it to at least %d to allow time to read the logs",
-			*ttl, minUsefulTTL)
+			*ttl, minRecommendedTTL)
 	}
 }
 
-// minSafeProgressDeadline is the shortest progress deadline, in seconds, that does not trigger a warning.
-const minSafeProgressDeadline = 300
+// minRecommendedProgressDeadline is the shortest progress deadline, in seconds, that does not trigger a warning.
+const minRecommendedProgressDeadline = 300
 
 func (r *Review) warnAboutProgressDeadline(parent *field.Path, seconds *int32) {
-	if seconds != nil && *seconds < minSafeProgressDeadline {
+	if seconds != nil && *seconds < minRecommendedProgressDeadline {
 		r.warn(parent.Child("progressDeadlineSeconds"),
 			"training is stopped if it reports no progress for %d seconds, even while it loads data, evaluates or saves a checkpoint; "+
-				"set it to at least %d to allow time for these steps", *seconds, minSafeProgressDeadline)
+				"set it to at least %d to allow time for these steps", *seconds, minRecommendedProgressDeadline)
 	}
 }
 
@@ -61,9 +61,9 @@ func (r *Review) warnAboutConflicts(patches []trainer.RuntimePatch) {
 	}
 }
 
-// warnAboutRendered warns about a TrainJob that is valid for its runtime but probably misconfigured.
-func (r *Review) warnAboutRendered(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime, objects *render.Objects) {
-	r.warnAboutIgnored(job, &runtime.Spec, objects)
+// warnAboutRenderedObjects warns about a TrainJob that is valid for its runtime but probably misconfigured.
+func (r *Review) warnAboutRenderedObjects(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime, objects *render.Objects) {
+	r.warnAboutIgnoredFields(job, &runtime.Spec, objects)
 	r.warnAboutElasticHostNetwork(&runtime.Spec)
 	if runtime.Metadata.Labels[trainer.LabelSupport] == trainer.SupportDeprecated {
 		r.warn(runtimeNamePath, "%s is deprecated and will be removed (label %s); use another runtime for new TrainJobs",
@@ -95,7 +95,7 @@ func (r *Review) warnAboutRendered(job *trainer.TrainJob, runtime *runtimesnapsh
 	}
 
 	// Kueue replaces the runtime's resources with resourcesPerNode, whereas rendering merges them.
-	if trainjob.Queued(job) && overrides.ResourcesPerNode != nil {
+	if trainjob.IsQueued(job) && overrides.ResourcesPerNode != nil {
 		for _, name := range sets.List(resourceNames(&node.Resources).Difference(resourceNames(overrides.ResourcesPerNode))) {
 			if render.IsExtendedResource(name) {
 				r.warn(trainerPath.Child("resourcesPerNode"),

@@ -15,8 +15,8 @@ func TestConflictWarnings(t *testing.T) {
 	}{
 		"same node selector":           {`{nodeSelector: {zone: x}}`, `{nodeSelector: {zone: x}}`, nil},
 		"different node selector keys": {`{nodeSelector: {zone: x}}`, `{nodeSelector: {disk: z}}`, nil},
-		"tolerations accumulate":       {`{tolerations: [{key: x}]}`, `{tolerations: [{key: z}]}`, nil},
-		"scheduling gates accumulate":  {`{schedulingGates: [{name: x}]}`, `{schedulingGates: [{name: z}]}`, nil},
+		"tolerations are merged":       {`{tolerations: [{key: x}]}`, `{tolerations: [{key: z}]}`, nil},
+		"scheduling gates are merged":  {`{schedulingGates: [{name: x}]}`, `{schedulingGates: [{name: z}]}`, nil},
 		"different service accounts":   {`{serviceAccountName: x}`, `{serviceAccountName: z}`, []string{"serviceAccountName"}},
 		"different node selector values": {
 			`{nodeSelector: {zone: x, disk: ssd}}`,
@@ -48,7 +48,7 @@ func TestConflictWarnings(t *testing.T) {
 			`{volumes: [{name: v, emptyDir: {sizeLimit: 2Gi}}]}`,
 			[]string{"volumes[v]"},
 		},
-		"different volumes at one path": {
+		"different volumes at the same mount path": {
 			`{containers: [{name: node, volumeMounts: [{name: v, mountPath: /d}]}]}`,
 			`{containers: [{name: node, volumeMounts: [{name: w, mountPath: /d}]}]}`,
 			[]string{"containers[node].volumeMounts[/d]"},
@@ -75,7 +75,7 @@ func TestConflictWarnings(t *testing.T) {
 				got = append(got, path)
 			}
 			if diff := cmp.Diff(c.want, got); diff != "" {
-				t.Errorf("fields (-want +got):\n%s", diff)
+				t.Errorf("unexpected fields (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -96,7 +96,7 @@ func TestKueueResourceWarning(t *testing.T) {
 		"only memory is omitted": {[]string{queued, `spec: {trainer: {resourcesPerNode: {limits: {nvidia.com/gpu: 2}}}}`}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			review := CreateTrainJob(makeTrainJob(c.layers...), torch(withLimits("nvidia.com/gpu", "4", "memory", "8Gi")))
+			review := ValidateCreate(makeTrainJob(c.layers...), torch(withLimits("nvidia.com/gpu", "4", "memory", "8Gi")))
 			switch {
 			case c.want == "":
 				expectValid(t, "create", review)

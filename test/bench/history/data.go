@@ -19,7 +19,7 @@ import (
 
 func namespace(i int) string { return fmt.Sprintf("team-%d", i%40) }
 
-func name(i int) string {
+func jobName(i int) string {
 	return fmt.Sprintf("%s-%s-%d", []string{"llama", "bert", "whisper"}[i%3], []string{"tune", "eval"}[i%2], i)
 }
 
@@ -37,7 +37,7 @@ func newChange(i int) (history.Change, error) {
 	if i%7 == 0 {
 		state, reason, code = trainer.TrainJobFailed, "FailedJobs", 1
 	}
-	job := builders.TrainJob(name(i), builders.UID(types.UID(uid(i))), builders.TTL(3600), builders.Trainer(trainer.Trainer{
+	job := builders.TrainJob(jobName(i), builders.UID(types.UID(uid(i))), builders.TTL(3600), builders.Trainer(trainer.Trainer{
 		NumNodes: ptr.To[int32](2), Image: ptr.To("registry.example.com/team/train:2026-03"),
 		Command: []string{"torchrun", "train.py"}, Args: []string{fmt.Sprintf("--learning-rate=%d.%de-5", i%9+1, i%10), "--epochs=3"},
 		Env: []corev1.EnvVar{{Name: "WANDB_PROJECT", Value: namespace(i)}},
@@ -52,7 +52,7 @@ func newChange(i int) (history.Change, error) {
 	}
 	text := snapshot.Data[runtimesnapshot.DataKey]
 	c := history.Change{
-		UID: job.UID, Job: job, JobSet: builders.JobSetOf(job), Snapshot: text, Digest: runtimesnapshot.Digest(text),
+		UID: job.UID, Job: job, JobSet: builders.JobSet(job), Snapshot: text, Digest: runtimesnapshot.Digest(text),
 		Summary: history.Summary{UID: job.UID, Namespace: job.Namespace, NamespaceUID: types.UID(uid(i % 40)), Name: job.Name,
 			Runtime: runtime.Name, State: state, Reason: reason, Nodes: 2,
 			GPUs: int64(2 << (i % 3)), QueueSeconds: int64(i * 7 % 600), RunSeconds: int64(i * 7919 % 86400),

@@ -132,7 +132,7 @@ func measurePages(server *httptest.Server, n, requests int) error {
 		}},
 		{"list, sorted by queue time, with no results", listTarget, func() string { return "/?sort=queueTime&state=Stalled" }},
 		{"search for a common word", listTarget, func() string { return "/?text=tune" }},
-		{"search for an exact name", listTarget, func() string { return "/?text=" + url.QueryEscape(name(pick())) }},
+		{"search for an exact name", listTarget, func() string { return "/?text=" + url.QueryEscape(jobName(pick())) }},
 		{"search with no results", listTarget, func() string { return "/?text=nonsense&state=Failed" }},
 		{"TrainJob details", trainJobTarget, func() string { return "/jobs/" + uid(pick()) }},
 		{"diff of two TrainJobs", noTarget, func() string { return "/diff?job=" + uid(pick()) + "&job=" + uid(pick()) }},
