@@ -13,10 +13,10 @@ import (
 )
 
 func TestRerunGeneratedFields(t *testing.T) {
-	old := builders.TrainJob("bert", builders.Deadline(60), builders.Suspended(true),
-		builders.State(trainer.TrainJobFailed, "DeadlineExceeded", builders.At(5)),
+	old := builders.TrainJob("bert", builders.Deadline(60), builders.Suspend(true),
+		builders.State(trainer.TrainJobFailed, "DeadlineExceeded", builders.Time(5)),
 		builders.Patches(trainer.RuntimePatch{Manager: trainer.ManagerKueue},
-			trainer.RuntimePatch{Manager: "example.com/me", Time: ptr.To(metav1.NewTime(builders.At(1)))}))
+			trainer.RuntimePatch{Manager: "example.com/me", Time: ptr.To(metav1.NewTime(builders.Time(1)))}))
 	old.Labels = map[string]string{"team": "a"}
 	old.Annotations = map[string]string{"kubectl.kubernetes.io/last-applied-configuration": "{}", "note": "b"}
 	old.OwnerReferences = []metav1.OwnerReference{{Name: "workflow"}}

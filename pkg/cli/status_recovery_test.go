@@ -16,17 +16,17 @@ import (
 
 func TestStalledJobStatus(t *testing.T) {
 	const output = "\x1b[31mValueError\x1b[0m: HF_TOKEN=hunter2"
-	job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.At(-7800)))
+	job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(-7800)))
 	job.Status.Message = "Cause: " + output
 	job.Status.Nodes, job.Status.GPUsPerNode = new(int32(2)), 6
 	job.Status.Lifecycle = &trainer.LifecycleLimits{ProgressDeadlineSeconds: new(int32(1200))}
-	job.Status.Stall = &trainer.Stall{Reason: trainer.StallPodsNotReady, Message: output, Since: metav1.NewTime(builders.At(-600))}
+	job.Status.Stall = &trainer.Stall{Reason: trainer.StallPodsNotReady, Message: output, Since: metav1.NewTime(builders.Time(-600))}
 	job.Status.TimeSpent = &trainer.TimeSpent{PendingSeconds: 45, RunningSeconds: 7200, GPUSeconds: 86400, LastUpdateTime: job.Status.Stall.Since}
 	job.Status.LastFailure = &trainer.Failure{
-		Reason: "Error", Rank: new(int32(1)), Pod: "p", Node: "n", Container: "node", ExitCode: new(int32(1)), Time: metav1.NewTime(builders.At(-30)),
+		Reason: "Error", Rank: new(int32(1)), Pod: "p", Node: "n", Container: "node", ExitCode: new(int32(1)), Time: metav1.NewTime(builders.Time(-30)),
 		Message: "first line\n" + strings.Repeat("  frame\n", maxFailureLines) + output,
 	}
-	status := inspect.NewStatus(&inspect.Objects{Job: job, Events: []corev1.Event{{Message: output}}}, trainjob.FromCreation, builders.Epoch)
+	status := inspect.NewStatus(&inspect.Objects{Job: job, Events: []corev1.Event{{Message: output}}}, trainjob.DeadlineFromCreation, builders.Epoch)
 	if !strings.HasSuffix(job.Status.LastFailure.Message, output) || job.Status.Stall.Message != output {
 		t.Error("NewStatus modified the TrainJob")
 	}
@@ -58,7 +58,7 @@ func TestStalledJobStatus(t *testing.T) {
 			}
 			for _, text := range append(tc.absent, "hunter2", "[31m") {
 				if strings.Contains(out.String(), text) {
-					t.Errorf("output contains %q:\n%s", text, &out)
+					t.Errorf("output unexpectedly contains %q:\n%s", text, &out)
 				}
 			}
 		})

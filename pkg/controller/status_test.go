@@ -35,7 +35,7 @@ func (s step) run(f *ct.Fixture) {
 }
 
 func withJobSet(opts ...builders.JobSetOption) trainjob.Observed {
-	return trainjob.Observed{JobSet: builders.JobSetOf(builders.TrainJob("a"), opts...)}
+	return trainjob.Observed{JobSet: builders.JobSet(builders.TrainJob("a"), opts...)}
 }
 
 func withBlockedReason(reason, message string) trainjob.Observed {
@@ -43,9 +43,9 @@ func withBlockedReason(reason, message string) trainjob.Observed {
 }
 
 var (
-	running   = withJobSet(builders.Jobs(builders.Ready("node")))
-	completed = withJobSet(builders.Finished(jobset.JobSetCompleted, "AllJobsCompleted", "done"))
-	failed    = withJobSet(builders.Finished(jobset.JobSetFailed, "FailedJobs", "lost"))
+	running   = withJobSet(builders.Jobs(builders.ReadyStatus("node")))
+	completed = withJobSet(builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "done"))
+	failed    = withJobSet(builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "lost"))
 	deadline  = &trainjob.ReasonError{Reason: trainer.ReasonDeadlineExceeded, Message: "too late"}
 )
 
@@ -67,7 +67,7 @@ func TestWriteStatusEvents(t *testing.T) {
 	for name, steps := range map[string][]step{
 		"suspension": {
 			{suspend: true, events: []string{"Normal Suspended"}},
-			{suspend: true, observed: withJobSet(builders.Jobs(builders.Waiting("node")))},
+			{suspend: true, observed: withJobSet(builders.Jobs(builders.ActiveStatus("node")))},
 			{events: []string{"Normal Resumed"}},
 			{suspend: true, events: []string{"Normal Suspended"}},
 			{observed: running, events: []string{"Normal Resumed"}},
@@ -76,7 +76,7 @@ func TestWriteStatusEvents(t *testing.T) {
 		},
 		"failure of the JobSet": {
 			{observed: trainjob.Observed{JobSet: failed.JobSet, Failure: deadline}, events: []string{"Warning Failed lost"}},
-			{observed: restarts(1, builders.Ready("node"))},
+			{observed: restarts(1, builders.ReadyStatus("node"))},
 		},
 		"failure without a deadline": {{observed: failed, events: []string{"Warning Failed lost"}}},
 		"deadline": {
@@ -91,8 +91,8 @@ func TestWriteStatusEvents(t *testing.T) {
 		},
 		"restarts": {
 			{observed: running},
-			{observed: restarts(1, builders.Waiting("node")), events: []string{"Warning Restarted Restarting after a failure (attempt 2)"}},
-			{observed: restarts(1, builders.Ready("node"))},
+			{observed: restarts(1, builders.ActiveStatus("node")), events: []string{"Warning Restarted Restarting after a failure (attempt 2)"}},
+			{observed: restarts(1, builders.ReadyStatus("node"))},
 		},
 		"blockers": {
 			{observed: blocker(trainer.BlockerKindJobSet, "a"), events: []string{"Warning PodCreationFailed"}},
@@ -124,7 +124,7 @@ func TestWriteStatusEvents(t *testing.T) {
 
 	ct.Run(t, "restarts before migration", func(t *testing.T, f *ct.Fixture) {
 		f.Set(builders.TrainJob("a", builders.Condition("Other", "Other", builders.Epoch)))
-		step{observed: restarts(3, builders.Ready("node"))}.run(f)
+		step{observed: restarts(3, builders.ReadyStatus("node"))}.run(f)
 		f.ExpectCount(0, "trainjob_time_to_start_seconds")
 		f.ExpectCount(0, "trainjob_time_to_running_seconds")
 	})
@@ -202,9 +202,9 @@ func TestConfirmTrainJob(t *testing.T) {
 		want   error
 	}{
 		"status changed": {change: builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Epoch)},
-		"edited":         {change: builders.Suspended(true), want: controller.ErrStale},
+		"edited":         {change: builders.Suspend(true), want: controller.ErrStale},
 		"replaced":       {change: builders.UID("new"), want: controller.ErrStale},
-		"being deleted":  {change: builders.Deleting(), want: controller.ErrStale},
+		"being deleted":  {change: builders.MarkDeleted(), want: controller.ErrStale},
 		"finished":       {change: builders.State(trainer.TrainJobFailed, "Failed", builders.Epoch), want: controller.ErrStale},
 	} {
 		ct.Run(t, name, func(t *testing.T, f *ct.Fixture) {

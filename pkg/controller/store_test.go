@@ -33,7 +33,7 @@ func TestStore(t *testing.T) {
 func TestExpectationPending(t *testing.T) {
 	created := Expectation{CreatedAt: builders.Epoch}
 	for second, want := range map[int]float64{0: 5, 4: 1, 5: 0, 60: 0} {
-		if got := created.Pending(builders.At(second)).Seconds(); got != want {
+		if got := created.Pending(builders.Time(second)).Seconds(); got != want {
 			t.Errorf("After %ds: got %vs, want %vs", second, got, want)
 		}
 	}

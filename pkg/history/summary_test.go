@@ -11,11 +11,11 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-func at(seconds int) *metav1.Time { return new(metav1.NewTime(builders.At(seconds))) }
+func at(seconds int) *metav1.Time { return new(metav1.NewTime(builders.Time(seconds))) }
 
 func TestSummary(t *testing.T) {
 	running := func(job *trainer.TrainJob) {
-		builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.At(30))(job)
+		builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(30))(job)
 		job.Status.TimeSpent = &trainer.TimeSpent{SuspendedSeconds: 20, PendingSeconds: 10, LastUpdateTime: *at(30)}
 		job.Status.LastProgressTime = at(70)
 	}
@@ -32,20 +32,20 @@ func TestSummary(t *testing.T) {
 			job.Status.Stall = &trainer.Stall{Since: *at(30)}
 		})},
 		"never scheduled": {deleted: DeletionReasonTTLExpired, want: "Failed, queued 25, ran 0", job: builders.TrainJob("a",
-			builders.State(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, builders.At(25)), func(job *trainer.TrainJob) {
+			builders.State(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, builders.Time(25)), func(job *trainer.TrainJob) {
 				job.Status.StartTime, job.Status.TimeSpent = at(0), &trainer.TimeSpent{PendingSeconds: 25, LastUpdateTime: *at(25)}
 			})},
 		"run by the upstream controller": {
-			job:  builders.TrainJob("a", builders.Condition("Complete", "JobsCompleted", builders.At(50))),
+			job:  builders.TrainJob("a", builders.Condition("Complete", "JobsCompleted", builders.Time(50))),
 			want: "Complete, queued 0, ran 50",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := NewSummary(tc.job)
 			if tc.deleted != NotDeleted {
-				s.MarkDeleted(builders.At(100), tc.deleted)
+				s.MarkDeleted(builders.Time(100), tc.deleted)
 			}
-			s.AdvanceTo(builders.At(1000))
+			s.AdvanceTo(builders.Time(1000))
 			if got := fmt.Sprintf("%s, queued %d, ran %d", s.State, s.QueueSeconds, s.RunSeconds); got != tc.want {
 				t.Errorf("got %q, want %q", got, tc.want)
 			}
@@ -73,12 +73,12 @@ func TestPodPhases(t *testing.T) {
 				State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{FinishedAt: *at(tc.exited)}},
 			}}
 			r := &Record{Job: builders.TrainJob("a"), Pods: []corev1.Pod{pod}, Transitions: []Transition{
-				{Time: builders.At(10), State: trainer.TrainJobRunning},
-				{Time: builders.At(40), State: trainer.TrainJobSuspended},
-				{Time: builders.At(60), State: trainer.TrainJobRunning},
+				{Time: builders.Time(10), State: trainer.TrainJobRunning},
+				{Time: builders.Time(40), State: trainer.TrainJobSuspended},
+				{Time: builders.Time(60), State: trainer.TrainJobRunning},
 			}}
-			r.MarkDeleted(builders.At(100), DeletionReasonRequested)
-			if got := r.Objects(builders.At(110)).Pods[0].Status.Phase; got != tc.want {
+			r.MarkDeleted(builders.Time(100), DeletionReasonRequested)
+			if got := r.Objects(builders.Time(110)).Pods[0].Status.Phase; got != tc.want {
 				t.Errorf("got phase %s, want %s", got, tc.want)
 			}
 		})

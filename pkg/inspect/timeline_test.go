@@ -19,40 +19,40 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-func at(seconds int) metav1.Time { return metav1.NewTime(builders.At(seconds)) }
+func timeAt(seconds int) metav1.Time { return metav1.NewTime(builders.Time(seconds)) }
 
-// restartedJob returns a TrainJob whose only pod failed, was replaced, and then succeeded.
-func restartedJob() *Objects {
-	job := builders.TrainJob("bert", builders.State(trainer.TrainJobComplete, "Done", builders.At(90)))
-	job.CreationTimestamp = at(0)
-	job.Status.StartTime, job.Status.FirstRunningTime = ptr.To(at(2)), ptr.To(at(10))
+// makeRestartedJobObjects returns a TrainJob whose only pod failed, was replaced, and then succeeded.
+func makeRestartedJobObjects() *Objects {
+	job := builders.TrainJob("bert", builders.State(trainer.TrainJobComplete, "Done", builders.Time(90)))
+	job.CreationTimestamp = timeAt(0)
+	job.Status.StartTime, job.Status.FirstRunningTime = ptr.To(timeAt(2)), ptr.To(timeAt(10))
 	pod := func(name string, created, scheduled, started, ended int, code int32) corev1.Pod {
-		p := corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name, CreationTimestamp: at(created), Labels: map[string]string{
+		p := corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name, CreationTimestamp: timeAt(created), Labels: map[string]string{
 			"jobset.sigs.k8s.io/replicatedjob-name": "node", "batch.kubernetes.io/job-completion-index": "0"}}}
 		p.Spec.NodeName = "gpu-1"
-		p.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionTrue, LastTransitionTime: at(scheduled)}}
+		p.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionTrue, LastTransitionTime: timeAt(scheduled)}}
 		p.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "node", State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{
-			StartedAt: at(started), FinishedAt: at(ended), ExitCode: code}}}}
+			StartedAt: timeAt(started), FinishedAt: timeAt(ended), ExitCode: code}}}}
 		return p
 	}
-	job.Status.Restarts, job.Status.LastFailure = 1, &trainer.Failure{Pod: "first", Time: at(45)}
+	job.Status.Restarts, job.Status.LastFailure = 1, &trainer.Failure{Pod: "first", Time: timeAt(45)}
 	second := pod("second", 50, 51, 55, 88, 0)
 	second.Labels[trainjob.LabelRestartAttempt] = "1"
 	return &Objects{
 		Job:  job,
 		Pods: []corev1.Pod{second, pod("first", 3, 5, 10, 45, 1)},
 		Jobs: []batchv1.Job{{ObjectMeta: metav1.ObjectMeta{
-			Name: "bert-node-0", CreationTimestamp: at(49), Labels: map[string]string{trainjob.LabelRestartAttempt: "1"},
+			Name: "bert-node-0", CreationTimestamp: timeAt(49), Labels: map[string]string{trainjob.LabelRestartAttempt: "1"},
 		}}},
 		Events: []corev1.Event{
-			{Type: "Warning", Reason: "BackOff", Message: "<b>again</b>", LastTimestamp: at(46), InvolvedObject: corev1.ObjectReference{Kind: "Pod", Name: "first"}},
-			{Type: "Normal", Reason: "Pulled", LastTimestamp: at(9), InvolvedObject: corev1.ObjectReference{Kind: "Pod", Name: "first"}},
+			{Type: "Warning", Reason: "BackOff", Message: "<b>again</b>", LastTimestamp: timeAt(46), InvolvedObject: corev1.ObjectReference{Kind: "Pod", Name: "first"}},
+			{Type: "Normal", Reason: "Pulled", LastTimestamp: timeAt(9), InvolvedObject: corev1.ObjectReference{Kind: "Pod", Name: "first"}},
 		},
 	}
 }
 
 func TestNewTimeline(t *testing.T) {
-	timeline := NewTimeline(restartedJob(), builders.At(1000))
+	timeline := NewTimeline(makeRestartedJobObjects(), builders.Time(1000))
 	if !slices.IsSortedFunc(timeline.Entries, func(a, b Entry) int { return a.Time.Compare(b.Time.Time) }) {
 		t.Errorf("entries are not sorted by time: %+v", timeline.Entries)
 	}
@@ -66,14 +66,14 @@ func TestNewTimeline(t *testing.T) {
 		"BackOff", "recreated, restart 1", "exited with code 0", "Complete (Done)"} {
 		i := strings.Index(messages[from:], part)
 		if i < 0 {
-			t.Fatalf("%q is missing or out of order in: %s", part, messages)
+			t.Fatalf("got messages %q, want %q after offset %d", messages, part, from)
 		}
 		from += i
 	}
 	if strings.Contains(messages, "Pulled") {
-		t.Errorf("timeline includes Normal events: %s", messages)
+		t.Errorf("unexpected Normal event in the timeline: %s", messages)
 	}
-	if !timeline.End.Equal(ptr.To(at(90))) {
+	if !timeline.End.Equal(ptr.To(timeAt(90))) {
 		t.Errorf("got end time %v, want the TrainJob's completion time", timeline.End)
 	}
 	expectRows(t, timeline,
@@ -108,17 +108,17 @@ func expectRows(t *testing.T, timeline *Timeline, want ...string) {
 
 func TestTimelinePhases(t *testing.T) {
 	t.Run("unscheduled TrainJob is queued until it fails", func(t *testing.T) {
-		o := restartedJob()
-		o.Job = builders.TrainJob("a", builders.State(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, builders.At(25)))
-		o.Job.Status.StartTime, o.Job.Status.TimeSpent = new(at(0)), &trainer.TimeSpent{PendingSeconds: 25}
+		o := makeRestartedJobObjects()
+		o.Job = builders.TrainJob("a", builders.State(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, builders.Time(25)))
+		o.Job.Status.StartTime, o.Job.Status.TimeSpent = new(timeAt(0)), &trainer.TimeSpent{PendingSeconds: 25}
 		o.Pods = []corev1.Pod{{ObjectMeta: o.Pods[1].ObjectMeta}}
-		expectRows(t, NewTimeline(o, builders.At(1000)), "TrainJob: Queued 0-25 failed 25", "1 node 0: Queued 3-25")
+		expectRows(t, NewTimeline(o, builders.Time(1000)), "TrainJob: Queued 0-25 failed 25", "1 node 0: Queued 3-25")
 	})
 	t.Run("a suspension is reconstructed from the status", func(t *testing.T) {
-		job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.At(75)))
-		job.Status.StartTime, job.Status.FirstRunningTime, job.Status.ResumeTime = new(at(2)), new(at(10)), new(at(70))
-		job.Status.TimeSpent = &trainer.TimeSpent{SuspendedSeconds: 30, LastUpdateTime: at(75)}
-		expectRows(t, NewTimeline(&Objects{Job: job}, builders.At(100)),
+		job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(75)))
+		job.Status.StartTime, job.Status.FirstRunningTime, job.Status.ResumeTime = new(timeAt(2)), new(timeAt(10)), new(timeAt(70))
+		job.Status.TimeSpent = &trainer.TimeSpent{SuspendedSeconds: 30, LastUpdateTime: timeAt(75)}
+		expectRows(t, NewTimeline(&Objects{Job: job}, builders.Time(100)),
 			"TrainJob: Starting 0-10 Running 10-40 Suspended 40-70 Starting 70-75 Running 75-100")
 	})
 	t.Run("recorded transitions preserve stalls and earlier failures", func(t *testing.T) {
@@ -127,30 +127,30 @@ func TestTimelinePhases(t *testing.T) {
 		status := &o.Job.Status
 		observe := func(seconds int, state trainer.TrainJobState) {
 			if status.State != state {
-				status.State, status.LastTransitionTime = state, new(at(seconds))
+				status.State, status.LastTransitionTime = state, new(timeAt(seconds))
 			}
-			status.TimeSpent = &trainer.TimeSpent{LastUpdateTime: at(seconds)}
+			status.TimeSpent = &trainer.TimeSpent{LastUpdateTime: timeAt(seconds)}
 			o.Transitions = append(o.Transitions, CurrentTransition(o.Job))
 		}
 		observe(0, trainer.TrainJobSuspended)
 		observe(10, trainer.TrainJobRunning)
-		status.Stall = &trainer.Stall{Since: at(20)}
+		status.Stall = &trainer.Stall{Since: timeAt(20)}
 		observe(20, trainer.TrainJobRunning)
 		status.Stall = nil
 		observe(30, trainer.TrainJobRunning)
-		status.LastFailure = &trainer.Failure{Time: at(40)}
+		status.LastFailure = &trainer.Failure{Time: timeAt(40)}
 		observe(40, trainer.TrainJobPending)
 		observe(50, trainer.TrainJobRunning)
-		status.LastFailure = &trainer.Failure{Attempt: 1, Time: at(59)}
-		expectRows(t, NewTimeline(o, builders.At(60)),
+		status.LastFailure = &trainer.Failure{Attempt: 1, Time: timeAt(59)}
+		expectRows(t, NewTimeline(o, builders.Time(60)),
 			"TrainJob: Queued 0-10 Running 10-20 Stalled 20-30 Running 30-40 Starting 40-50 Running 50-60 failed 40 failed 59")
 	})
 }
 
 func TestTimelineClockSkew(t *testing.T) {
-	o := restartedJob()
-	o.Pods[0].CreationTimestamp, o.Job.Status.FirstRunningTime = at(80), ptr.To(at(1))
-	timeline := NewTimeline(o, builders.At(20))
+	o := makeRestartedJobObjects()
+	o.Pods[0].CreationTimestamp, o.Job.Status.FirstRunningTime = timeAt(80), ptr.To(timeAt(1))
+	timeline := NewTimeline(o, builders.Time(20))
 	for _, row := range slices.Concat([]Row{timeline.TrainJob}, timeline.Attempts[0].Rows, timeline.Attempts[1].Rows) {
 		for i, span := range row.Spans {
 			if span.Duration() < 0 || i > 0 && span.Start.Before(&row.Spans[i-1].End) {
@@ -161,14 +161,14 @@ func TestTimelineClockSkew(t *testing.T) {
 }
 
 func TestSVGEscaping(t *testing.T) {
-	o := restartedJob()
+	o := makeRestartedJobObjects()
 	o.Job.Name = `<script>alert("1")</script>&`
-	svg := NewTimeline(o, builders.At(100)).SVG()
+	svg := NewTimeline(o, builders.Time(100)).SVG()
 	if strings.Contains(svg, "<script") {
 		t.Error("the TrainJob name is not escaped")
 	}
 	if tick := `<text x="677.4" y="44" dy="-4" text-anchor="middle" fill="#606060">1m</text>`; !strings.Contains(svg, tick) {
-		t.Errorf("the time axis has no label %s:\n%s", tick, svg)
+		t.Errorf("expected the SVG to contain the axis label %s, got:\n%s", tick, svg)
 	}
 	bars := 0
 	decoder := xml.NewDecoder(strings.NewReader(svg))

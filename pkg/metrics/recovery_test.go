@@ -19,15 +19,15 @@ var timeSpentStates = [...]string{"Pending", "Suspended", "Running", "Stalled"}
 // withTimeSpent sets a TrainJob's namespace and its status.timeSpent as of 10 seconds before the scrape.
 func withTimeSpent(namespace string, timeSpent trainer.TimeSpent) builders.TrainJobOption {
 	return func(job *trainer.TrainJob) {
-		timeSpent.LastUpdateTime = metav1.NewTime(builders.At(50))
+		timeSpent.LastUpdateTime = metav1.NewTime(builders.Time(50))
 		job.Namespace, job.Status.TimeSpent = namespace, &timeSpent
 		job.Status.Nodes, job.Status.GPUsPerNode = new(int32(2)), 4
 	}
 }
 
 func TestStallAndTimeSpentMetrics(t *testing.T) {
-	running := builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.At(50))
-	complete := builders.State(trainer.TrainJobComplete, "Done", builders.At(50))
+	running := builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(50))
+	complete := builders.State(trainer.TrainJobComplete, "Done", builders.Time(50))
 	finished := func(job *trainer.TrainJob) { job.Status.CompletionTime = job.Status.LastTransitionTime }
 	stalled := func(job *trainer.TrainJob) { job.Status.Stall = &trainer.Stall{Reason: trainer.StallNodeLost} }
 	got := scrape(t, newCollector(true,

@@ -17,7 +17,7 @@ import (
 )
 
 // newCollector returns a collector for the objects, with the clock set to one minute after their creation.
-func newCollector(leading bool, objects ...any) metrics.StableCollector {
+func newCollector(isLeader bool, objects ...any) metrics.StableCollector {
 	newIndexer := func() cache.Indexer { return cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{}) }
 	jobs, runtimes, clusterRuntimes := newIndexer(), newIndexer(), newIndexer()
 	for _, obj := range objects {
@@ -34,15 +34,15 @@ func newCollector(leading bool, objects ...any) metrics.StableCollector {
 		TrainJobs:               trainerlisters.NewTrainJobLister(jobs),
 		TrainingRuntimes:        trainerlisters.NewTrainingRuntimeLister(runtimes),
 		ClusterTrainingRuntimes: trainerlisters.NewClusterTrainingRuntimeLister(clusterRuntimes),
-		Clock:                   clocktesting.NewFakePassiveClock(builders.At(60)),
-		Leading:                 func() bool { return leading },
+		Clock:                   clocktesting.NewFakePassiveClock(builders.Time(60)),
+		IsLeader:                func() bool { return isLeader },
 	})
 }
 
-var torch = builders.ClusterTrainingRuntime("torch", builders.TorchSpec())
+var torchRuntime = builders.ClusterTrainingRuntime("torch", builders.TorchSpec())
 
 func sampleCollector() metrics.StableCollector {
-	return newCollector(true, torch, builders.TrainJob("a", withTimeSpent("team", trainer.TimeSpent{})))
+	return newCollector(true, torchRuntime, builders.TrainJob("a", withTimeSpent("team", trainer.TimeSpent{})))
 }
 
 // scrape returns the value of each series, keyed by the metric name without its prefix, followed by the label values.
@@ -65,10 +65,10 @@ func scrape(t *testing.T, collector metrics.StableCollector) map[string]float64 
 func TestTrainJobCollector(t *testing.T) {
 	const cluster, namespaced = trainer.ClusterTrainingRuntimeKind, trainer.TrainingRuntimeKind
 	job := builders.TrainJob
-	running := builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.At(1))
-	complete := builders.State(trainer.TrainJobComplete, "Done", builders.At(20))
+	running := builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(1))
+	complete := builders.State(trainer.TrainJobComplete, "Done", builders.Time(20))
 	pending := func(reason string, since int) builders.TrainJobOption {
-		return builders.State(trainer.TrainJobPending, reason, builders.At(since))
+		return builders.State(trainer.TrainJobPending, reason, builders.Time(since))
 	}
 	for name, tc := range map[string]struct {
 		objects []any
@@ -78,7 +78,7 @@ func TestTrainJobCollector(t *testing.T) {
 		"states": {
 			objects: []any{
 				job("a", running), job("b", running), job("new"),
-				job("invented", builders.State("Invented", "Reason", builders.Epoch)),
+				job("unknown-state", builders.State("Unexpected", "Reason", builders.Epoch)),
 				job("from-trainer", builders.Condition("Failed", "Reason", builders.Epoch)),
 				job("multikueue", running, builders.Deadline(1), builders.ManagedBy("kueue.x-k8s.io/multikueue")),
 			},
@@ -102,7 +102,7 @@ func TestTrainJobCollector(t *testing.T) {
 			},
 		},
 		"pending reasons": {
-			objects: []any{job("a", pending("WaitingForPods", 50)), job("b", pending("WaitingForPods", 10)), job("c", pending("Invented", 1))},
+			objects: []any{job("a", pending("WaitingForPods", 50)), job("b", pending("WaitingForPods", 10)), job("c", pending("Unexpected", 1))},
 			want: map[string]float64{
 				"trainjobs torch torch Pending":                      3,
 				"trainjobs_pending WaitingForPods":                   2,
@@ -112,7 +112,7 @@ func TestTrainJobCollector(t *testing.T) {
 		"timers": {
 			objects: []any{
 				job("a", running, builders.Deadline(100)), job("b", running, builders.Deadline(45)), job("c", running, builders.Deadline(50)),
-				job("d", complete, builders.Deadline(1), builders.TTL(100)), job("e", complete, builders.TTL(0), builders.Deleting()),
+				job("d", complete, builders.Deadline(1), builders.TTL(100)), job("e", complete, builders.TTL(0), builders.MarkDeleted()),
 			},
 			want: map[string]float64{
 				"trainjobs torch torch Running":      3,
@@ -124,7 +124,7 @@ func TestTrainJobCollector(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := scrape(t, newCollector(true, append(tc.objects, torch)...))
+			got := scrape(t, newCollector(true, append(tc.objects, torchRuntime)...))
 			maps.DeleteFunc(got, func(_ string, value float64) bool { return value == 0 })
 			if diff := cmp.Diff(tc.want, got); diff != "" {
 				t.Errorf("unexpected series (-want +got):\n%s", diff)
@@ -137,7 +137,7 @@ func TestTrainJobCollectorOnStandby(t *testing.T) {
 	want := map[string]float64{
 		"active_timers deadline": 0, "active_timers ttl": 0, "timer_max_overdue_seconds deadline": 0, "timer_max_overdue_seconds ttl": 0,
 	}
-	if diff := cmp.Diff(want, scrape(t, newCollector(false, torch, builders.TrainJob("a", builders.Deadline(1))))); diff != "" {
+	if diff := cmp.Diff(want, scrape(t, newCollector(false, torchRuntime, builders.TrainJob("a", builders.Deadline(1))))); diff != "" {
 		t.Errorf("unexpected series (-want +got):\n%s", diff)
 	}
 }

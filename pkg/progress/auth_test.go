@@ -20,7 +20,7 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-const halfwayReport = `{"trainerStatus":{"progressPercentage":50,"lastUpdatedTime":"2000-01-01T00:00:00Z"}}`
+const testReportBody = `{"trainerStatus":{"progressPercentage":50,"lastUpdatedTime":"2000-01-01T00:00:00Z"}}`
 
 // apiCalls returns the number of API requests made to verify tokens.
 func (f *fixture) apiCalls() int { return len(f.core.Actions()) + len(f.pods.Actions()) }
@@ -76,7 +76,7 @@ func TestAuthenticate(t *testing.T) {
 			return c.token()
 		}, want: "no longer exists"},
 		"pod without JobSet labels": {token: func(f *fixture, _ claims) string {
-			return f.pod(builders.Namespace, "p", nil, "a").token()
+			return f.addPod(builders.Namespace, "p", nil, "a").token()
 		}, want: "does not belong to TrainJob"},
 		"pod of another TrainJob": {token: func(f *fixture, _ claims) string {
 			c := f.addJobPod(builders.TrainJob("b", builders.UID("b-uid")), "b-0")
@@ -84,19 +84,19 @@ func TestAuthenticate(t *testing.T) {
 			return c.token()
 		}, want: "does not belong to TrainJob"},
 		"pod of a recreated JobSet": {token: func(f *fixture, _ claims) string {
-			return f.pod(builders.Namespace, "p", labels("a", "before"), "a").token()
+			return f.addPod(builders.Namespace, "p", labels("a", "before"), "a").token()
 		}, want: "does not belong to TrainJob"},
 		"pod without the JobSet UID label": {token: func(f *fixture, _ claims) string {
-			return f.pod(builders.Namespace, "p", map[string]string{jobset.JobSetNameKey: "a"}, "a").token()
+			return f.addPod(builders.Namespace, "p", map[string]string{jobset.JobSetNameKey: "a"}, "a").token()
 		}, want: "does not belong to TrainJob"},
 		"pod of a standalone JobSet": {token: func(f *fixture, _ claims) string {
-			js := builders.JobSetOf(builders.TrainJob("x"))
+			js := builders.JobSet(builders.TrainJob("x"))
 			js.UID, js.OwnerReferences = "own", nil
 			_ = f.jobSets.Add(js)
-			return f.pod(builders.Namespace, "p", labels("x", "own"), "a").token()
+			return f.addPod(builders.Namespace, "p", labels("x", "own"), "a").token()
 		}, want: "does not belong to TrainJob"},
 		"pod not controlled by a Job": {token: func(f *fixture, _ claims) string {
-			c := f.pod(builders.Namespace, "p", labels("a", "jobset-of-a-uid"), "a")
+			c := f.addPod(builders.Namespace, "p", labels("a", "jobset-of-a-uid"), "a")
 			f.updatePod(c.Pod, func(pod *metav1.PartialObjectMetadata) { pod.OwnerReferences = nil })
 			return c.token()
 		}, want: "does not belong to TrainJob"},
@@ -105,7 +105,7 @@ func TestAuthenticate(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			job := builders.TrainJob("a", builders.UID("a-uid"))
 			withFixture(t, func(t *testing.T, f *fixture) {
-				got := f.post(job, c.token(f, f.addJobPod(job, "a-0")), halfwayReport)
+				got := f.post(job, c.token(f, f.addJobPod(job, "a-0")), testReportBody)
 				wantCode := http.StatusOK
 				if c.want != "" {
 					wantCode = http.StatusForbidden
@@ -144,22 +144,22 @@ func TestRecreatedTrainJobToken(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if got := f.post(job, old.token(), halfwayReport); got.Code != http.StatusNotFound {
+		if got := f.post(job, old.token(), testReportBody); got.Code != http.StatusNotFound {
 			t.Errorf("after deletion: got %d %s, want 404", got.Code, got.Body)
 		}
 		if err := f.trainer.Tracker().Add(next); err != nil {
 			t.Fatal(err)
 		}
 		f.advance(time.Minute)
-		now := f.addJobPod(next, "a-0-2")
+		current := f.addJobPod(next, "a-0-2")
 		uncached := old
 		uncached.Serial = 1
 		for name, c := range map[string]claims{"cached": old, "uncached": uncached} {
-			if got := f.post(next, c.token(), halfwayReport); got.Code != http.StatusForbidden {
+			if got := f.post(next, c.token(), testReportBody); got.Code != http.StatusForbidden {
 				t.Errorf("%s token of the deleted TrainJob: got %d %s, want 403", name, got.Code, got.Body)
 			}
 		}
-		f.report(next, now, 7)
+		f.report(next, current, 7)
 		if got, want := fmt.Sprint(f.recordedWrites()), "[0s: 50% 1m0s: 7%]"; got != want {
 			t.Errorf("got writes %s, want %s", got, want)
 		}
@@ -178,7 +178,7 @@ func TestTokenCache(t *testing.T) {
 			t.Errorf("got %d API calls, want one TokenReview and one GET", got)
 		}
 		f.advance(10*time.Minute + time.Second)
-		if got := f.post(job, c.token(), halfwayReport); got.Code != http.StatusForbidden {
+		if got := f.post(job, c.token(), testReportBody); got.Code != http.StatusForbidden {
 			t.Errorf("expired token: got %d %s, want 403", got.Code, got.Body)
 		}
 	}, job)
@@ -203,13 +203,13 @@ func TestInvalidTokenRateLimit(t *testing.T) {
 	withFixture(t, func(t *testing.T, f *fixture) {
 		forged := f.addJobPod(job, "a-0")
 		labels := map[string]string{jobset.JobSetNameKey: "a", jobset.JobSetUIDKey: string("jobset-of-" + job.UID)}
-		valid := f.pod(builders.Namespace, "a-1", labels, "a")
+		valid := f.addPod(builders.Namespace, "a-1", labels, "a")
 		f.report(job, valid, 1)
 		before := f.apiCalls()
 		forged.Forged = true
 		for i := range 500 {
 			forged.Serial = i
-			got := f.post(job, forged.token(), halfwayReport)
+			got := f.post(job, forged.token(), testReportBody)
 			if want := http.StatusForbidden; i < httpserver.FailureBurst && got.Code != want {
 				t.Fatalf("token %d: got %d %s, want %d", i, got.Code, got.Body, want)
 			}
@@ -228,19 +228,19 @@ func TestRetryableReviewFailure(t *testing.T) {
 	job := builders.TrainJob("a")
 	withFixture(t, func(t *testing.T, f *fixture) {
 		c := f.addJobPod(job, "a-0")
-		down := true
+		unavailable := true
 		f.pods.PrependReactor("get", "pods", func(clienttesting.Action) (bool, runtime.Object, error) {
-			if down {
+			if unavailable {
 				// A 403 response to the controller's API request must not be treated as an authentication failure.
 				return true, nil, apierrors.NewForbidden(podsResource.GroupResource(), "a-0", errConnectionRefused)
 			}
 			return false, nil, nil
 		})
-		got := f.post(job, c.token(), halfwayReport)
+		got := f.post(job, c.token(), testReportBody)
 		if got.Code != http.StatusServiceUnavailable || got.Header().Get("Retry-After") == "" || strings.Contains(got.Body.String(), errConnectionRefused.Error()) {
 			t.Errorf("got %d %v %s, want 503 with a Retry-After header and no internal error details", got.Code, got.Header(), got.Body)
 		}
-		down = false
+		unavailable = false
 		f.report(job, c, 5)
 	}, job)
 }

@@ -168,16 +168,16 @@ func (f *fixture) recordPatch(action clienttesting.Action) (bool, runtime.Object
 // addJobPod creates a JobSet and one pod for the TrainJob, and returns the pod's token claims.
 func (f *fixture) addJobPod(job *trainer.TrainJob, pod string) claims {
 	f.Helper()
-	js := builders.JobSetOf(job)
+	js := builders.JobSet(job)
 	js.UID = "jobset-of-" + job.UID
 	if err := f.jobSets.Update(js); err != nil {
 		f.Fatal(err)
 	}
-	return f.pod(job.Namespace, pod, map[string]string{jobset.JobSetNameKey: js.Name, jobset.JobSetUIDKey: string(js.UID)}, job.Name)
+	return f.addPod(job.Namespace, pod, map[string]string{jobset.JobSetNameKey: js.Name, jobset.JobSetUIDKey: string(js.UID)}, job.Name)
 }
 
-// pod creates a pod and returns the claims of a pod-bound token for the named TrainJob.
-func (f *fixture) pod(namespace, name string, labels map[string]string, job string) claims {
+// addPod creates a pod and returns the claims of a pod-bound token for the named TrainJob.
+func (f *fixture) addPod(namespace, name string, labels map[string]string, job string) claims {
 	f.Helper()
 	pod := &metav1.PartialObjectMetadata{
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"},
@@ -218,11 +218,11 @@ func (f *fixture) report(job *trainer.TrainJob, c claims, percent int) {
 	f.reportAt(job, c, percent, time.Now())
 }
 
-func (f *fixture) reportAt(job *trainer.TrainJob, c claims, percent int, seen time.Time) {
+func (f *fixture) reportAt(job *trainer.TrainJob, c claims, percent int, timestamp time.Time) {
 	f.Helper()
-	body := fmt.Sprintf(`{"trainerStatus":{"progressPercentage":%d,"lastUpdatedTime":%q}}`, percent, seen.UTC().Format(time.RFC3339))
+	body := fmt.Sprintf(`{"trainerStatus":{"progressPercentage":%d,"lastUpdatedTime":%q}}`, percent, timestamp.UTC().Format(time.RFC3339))
 	if got := f.post(job, c.token(), body); got.Code != http.StatusOK {
-		f.Fatalf("report of %d%%: got %d %s, want 200", percent, got.Code, got.Body)
+		f.Fatalf("failed to report %d%% progress: got status %d, want 200: %s", percent, got.Code, got.Body)
 	}
 }
 
@@ -233,7 +233,7 @@ func (f *fixture) advance(d time.Duration) {
 }
 
 // recordedWrites returns the percentages that were written, each prefixed with the elapsed time. A write
-// that updates only lastProgressTime is recorded as "arrival".
+// that updates only lastProgressTime is recorded as "heartbeat".
 func (f *fixture) recordedWrites() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -249,7 +249,7 @@ func (f *fixture) recordedWrites() []string {
 		if status := sent.Status.TrainerStatus; status != nil {
 			all = append(all, fmt.Sprintf("%s: %d%%", at, ptr.Deref(status.ProgressPercentage, -1)))
 		} else {
-			all = append(all, at+": arrival")
+			all = append(all, at+": heartbeat")
 		}
 	}
 	return all

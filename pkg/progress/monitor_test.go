@@ -56,33 +56,33 @@ func TestMonitor(t *testing.T) {
 		}
 	}
 	probeAt := func(second int) {
-		clock.SetTime(builders.At(second))
+		clock.SetTime(builders.Time(second))
 		monitor.update(t.Context())
 	}
 
 	expect("before the first probe", unavailable)
 	probeAt(3)
 	probeAt(6)
-	expect("after two probes", builders.At(3))
+	expect("after two probes", builders.Time(3))
 
 	server.writer.health.recordFailure()
 	probeAt(9)
 	clock.Step(time.Second)
 	expect("after a lost report", unavailable)
 	probeAt(21)
-	expect("after the server has recovered", builders.At(21))
+	expect("after the server has recovered", builders.Time(21))
 
 	bundle = untrusted
 	probeAt(24)
 	expect("with an untrusted certificate", unavailable)
 	bundle = trusted
 	probeAt(27)
-	expect("with a trusted certificate", builders.At(27))
+	expect("with a trusted certificate", builders.Time(27))
 
-	clock.SetTime(builders.At(37))
+	clock.SetTime(builders.Time(37))
 	expect("after the process was paused", unavailable)
 	probeAt(37)
-	expect("after the next probe", builders.At(37))
+	expect("after the next probe", builders.Time(37))
 
 	listener.Close()
 	probeAt(40)
@@ -184,7 +184,7 @@ func TestLastProgressTime(t *testing.T) {
 				f.post(job, c.token(), body)
 				f.advance(time.Minute)
 			}
-			if got, want := fmt.Sprint(f.recordedWrites()), "[1m0s: -1% 2m0s: arrival 3m0s: arrival]"; got != want {
+			if got, want := fmt.Sprint(f.recordedWrites()), "[1m0s: -1% 2m0s: heartbeat 3m0s: heartbeat]"; got != want {
 				t.Errorf("got writes %s, want %s", got, want)
 			}
 			expectArrival(f, 3*time.Minute)

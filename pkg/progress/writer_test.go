@@ -107,7 +107,7 @@ func TestDuplicateReport(t *testing.T) {
 		want string
 	}{
 		"without a progress deadline": {job: builders.TrainJob("a"), want: "[0s: 50%]"},
-		"with a progress deadline":    {job: builders.TrainJob("a", withProgressDeadline), want: "[0s: 50% 10s: arrival 20s: arrival 30s: arrival]"},
+		"with a progress deadline":    {job: builders.TrainJob("a", withProgressDeadline), want: "[0s: 50% 10s: heartbeat 20s: heartbeat 30s: heartbeat]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, func(t *testing.T, f *fixture) {
@@ -199,7 +199,7 @@ func TestFutureTimestamps(t *testing.T) {
 }
 
 func TestPatch(t *testing.T) {
-	job := builders.TrainJob("a", builders.UID("a-uid"), builders.State(trainer.TrainJobRunning, "PodsReady", builders.At(0)))
+	job := builders.TrainJob("a", builders.UID("a-uid"), builders.State(trainer.TrainJobRunning, "PodsReady", builders.Time(0)))
 	withFixture(t, func(t *testing.T, f *fixture) {
 		token := f.addJobPod(job, "a-0").token()
 		f.post(job, token, `{"trainerStatus":{"estimatedRemainingSeconds":5,"metrics":[{"name":"loss","value":"1"}],"lastUpdatedTime":"1999-01-01T00:00:00Z"}}`)

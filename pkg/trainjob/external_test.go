@@ -31,10 +31,10 @@ func TestRuntimeKinds(t *testing.T) {
 
 func TestNextWithExternalRuntime(t *testing.T) {
 	type opts = []builders.TrainJobOption
-	suspend := builders.Suspended(true)
+	suspend := builders.Suspend(true)
 	started := func(job *trainer.TrainJob) { job.Status.StartTime = timeAt(1) }
-	delegated, running := inState(trainer.TrainJobPending, trainer.ReasonExternalRuntime, 1), inState(trainer.TrainJobRunning, "Started", 1)
-	suspended := inState(trainer.TrainJobSuspended, trainer.ReasonSuspended, 1)
+	delegated, running := withState(trainer.TrainJobPending, trainer.ReasonExternalRuntime, 1), withState(trainer.TrainJobRunning, "Started", 1)
+	suspended := withState(trainer.TrainJobSuspended, trainer.ReasonSuspended, 1)
 	for name, tc := range map[string]struct {
 		opts     opts
 		observed Observed
@@ -44,7 +44,7 @@ func TestNextWithExternalRuntime(t *testing.T) {
 		"blocked": {observed: Observed{Blocked: blocked}, want: "Pending/CreationFailed"},
 		"new":     {want: "Pending/ExternalRuntime", started: true},
 		"no longer blocked": {
-			opts: opts{inState(trainer.TrainJobPending, "WaitingForRuntime", 1)}, want: "Pending/ExternalRuntime", started: true,
+			opts: opts{withState(trainer.TrainJobPending, "WaitingForRuntime", 1)}, want: "Pending/ExternalRuntime", started: true,
 		},
 		"has an unrelated condition": {
 			opts: opts{withCondition("Healthy", "True", 1), withCondition("Running", "False", 1)}, want: "Pending/ExternalRuntime", started: true,
@@ -57,8 +57,8 @@ func TestNextWithExternalRuntime(t *testing.T) {
 			opts: opts{running, started}, observed: Observed{Blocked: blocked}, want: "Running/Started", started: true,
 		},
 		"external controller set Running":     {opts: opts{running, suspend}, want: "Running/Started", started: true},
-		"external controller set Pending":     {opts: opts{inState(trainer.TrainJobPending, "Queued", 1)}, want: "Pending/Queued", started: true},
-		"external controller set Suspended":   {opts: opts{inState(trainer.TrainJobSuspended, "Held", 1)}, want: "Suspended/Held", started: true},
+		"external controller set Pending":     {opts: opts{withState(trainer.TrainJobPending, "Queued", 1)}, want: "Pending/Queued", started: true},
+		"external controller set Suspended":   {opts: opts{withState(trainer.TrainJobSuspended, "Held", 1)}, want: "Suspended/Held", started: true},
 		"external controller set a condition": {opts: opts{withCondition("Running", "True", 1)}, want: "/", started: true},
 		"deadline before delegation":          {observed: Observed{Failure: deadline}, want: "Failed/DeadlineExceeded"},
 		"deadline after delegation": {
@@ -68,15 +68,15 @@ func TestNextWithExternalRuntime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			job := newJob(append(tc.opts, builders.ExternalRuntime("example.com", "Slurm", "big"))...)
 			job.Status.JobsStatus = []trainer.JobStatus{{Name: "batch", Active: 3, Ready: 2}}
-			tc.observed.JobSet = builders.JobSetOf(job, builders.Finished(jobset.JobSetCompleted, "AllJobsCompleted", ""))
+			tc.observed.JobSet = builders.JobSet(job, builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", ""))
 			tc.observed.Snapshot = &trainer.RuntimeSnapshotReference{UID: "1"}
-			next := Next(job, tc.observed, builders.At(9))
+			next := Next(job, tc.observed, builders.Time(9))
 			expectEqual(t, "state", tc.want, formatState(next))
 			expectEqual(t, "started", tc.started, next.StartTime != nil)
 			expectEqual(t, "snapshot", tc.observed.Snapshot, next.RuntimeSnapshot)
 			expectEqual(t, "jobsStatus", job.Status.JobsStatus, next.JobsStatus)
 			job.Status = *next
-			expectEqual(t, "status an hour later", next, Next(job, tc.observed, builders.At(3609)))
+			expectEqual(t, "status an hour later", next, Next(job, tc.observed, builders.Time(3609)))
 		})
 	}
 }

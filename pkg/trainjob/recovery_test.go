@@ -20,30 +20,30 @@ func podFailure(pod, reason string, second int, opts ...func(*trainer.Failure)) 
 	return f
 }
 
-func exitedWith(code int32) func(*trainer.Failure) {
+func withExitCode(code int32) func(*trainer.Failure) {
 	return func(f *trainer.Failure) { f.Container, f.ExitCode = "node", &code }
 }
 
-func inSecondAttempt(f *trainer.Failure) { f.Attempt = 1 }
+func withSecondAttempt(f *trainer.Failure) { f.Attempt = 1 }
 
-func afterRestarts(n int32) builders.JobSetOption {
+func withRestarts(n int32) builders.JobSetOption {
 	return func(js *jobset.JobSet) { js.Status.Restarts = n }
 }
 
 func TestRootCause(t *testing.T) {
 	type failures = []*trainer.Failure
 	var (
-		crash       = podFailure("a", trainer.FailureError, 10, exitedWith(1))
+		crash       = podFailure("a", trainer.FailureError, 10, withExitCode(1))
 		sameSecond  = podFailure("b", trainer.FailureError, 10)
 		earlier     = podFailure("c", trainer.FailureError, 9)
 		peer        = podFailure("d", trainer.FailurePeerFailed, 8)
 		oom         = podFailure("e", trainer.FailureOOMKilled, 11)
 		lost        = podFailure("f", trainer.FailureNodeLost, 60)
 		evicted     = podFailure("g", trainer.FailureEvicted, 70)
-		killed      = podFailure("g", trainer.FailureEvicted, 70, exitedWith(137))
-		interrupted = podFailure("g", trainer.FailureEvicted, 70, exitedWith(0))
+		killed      = podFailure("g", trainer.FailureEvicted, 70, withExitCode(137))
+		interrupted = podFailure("g", trainer.FailureEvicted, 70, withExitCode(0))
 		hang        = podFailure("", string(trainer.StallNoProgress), 20)
-		nextPeer    = podFailure("h", trainer.FailurePeerFailed, 90, inSecondAttempt)
+		nextPeer    = podFailure("h", trainer.FailurePeerFailed, 90, withSecondAttempt)
 	)
 	for name, tc := range map[string]struct {
 		recorded         *trainer.Failure
@@ -68,7 +68,7 @@ func TestRootCause(t *testing.T) {
 		"a failure before resume is replaced":    {recorded: lost, pods: failures{killed}, resumed: 65, want: killed},
 		"a pod failure before resume is ignored": {pods: failures{crash}, resumed: 65},
 		"a failure of a deleted JobSet is replaced": {
-			recorded: podFailure("i", trainer.FailureError, 1, inSecondAttempt), pods: failures{peer}, created: 5, want: peer,
+			recorded: podFailure("i", trainer.FailureError, 1, withSecondAttempt), pods: failures{peer}, created: 5, want: peer,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -97,13 +97,13 @@ func TestDescribeFailure(t *testing.T) {
 func TestNextRecovery(t *testing.T) {
 	const crashText = `pod "p" failed with reason Error and exit code 1 in container "node"`
 	var (
-		ready, waiting = jobSet(builders.Ready("train")), jobSet(builders.Waiting("train"))
-		completed      = with(jobSet(builders.Succeeded("train")), builders.Finished(jobset.JobSetCompleted, "AllJobsCompleted", "Done"))
-		failed         = with(waiting, builders.Finished(jobset.JobSetFailed, "FailedJobs", "A Job failed."))
+		ready, waiting = jobSet(builders.ReadyStatus("train")), jobSet(builders.ActiveStatus("train"))
+		completed      = with(jobSet(builders.SucceededStatus("train")), builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "Done"))
+		failed         = with(waiting, builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "A Job failed."))
 		allReady       = PodSummary{Ready: map[string]int32{"train": 4}}
-		crash          = podFailure("p", trainer.FailureError, 50, exitedWith(1))
+		crash          = podFailure("p", trainer.FailureError, 50, withExitCode(1))
 		crashed        = PodSummary{Failures: []*trainer.Failure{crash}}
-		interrupted    = PodSummary{Failures: []*trainer.Failure{podFailure("p", trainer.FailureEvicted, 50, exitedWith(0))}}
+		interrupted    = PodSummary{Failures: []*trainer.Failure{podFailure("p", trainer.FailureEvicted, 50, withExitCode(0))}}
 		hang           = &trainer.Failure{Reason: "NoProgress", Message: "no reports", Time: *timeAt(20)}
 		first          = &trainer.Attempt{ReadyTime: *timeAt(10)}
 		stall          = &trainer.Stall{Reason: trainer.StallNoProgress, Since: *timeAt(20)}
@@ -123,16 +123,16 @@ func TestNextRecovery(t *testing.T) {
 		stall         *trainer.Stall
 	}{
 		"ready pods start an attempt": {
-			observed: Observed{JobSet: with(ready, afterRestarts(2)), Pods: allReady},
+			observed: Observed{JobSet: with(ready, withRestarts(2)), Pods: allReady},
 			want:     running, attempt: &trainer.Attempt{Restarts: 2, ReadyTime: *timeAt(100)},
 		},
 		"an attempt does not start before its Jobs": {
-			observed: Observed{JobSet: ready, Pods: PodSummary{Ready: allReady.Ready, Start: builders.At(103)}},
+			observed: Observed{JobSet: ready, Pods: PodSummary{Ready: allReady.Ready, Start: builders.Time(103)}},
 			want:     running, attempt: &trainer.Attempt{ReadyTime: *timeAt(103)},
 		},
 		"an outdated JobSet status does not start an attempt": {observed: Observed{JobSet: ready}, want: running},
 		"an initializer does not start an attempt": {
-			observed: Observed{JobSet: jobSet(builders.Ready("init"), builders.NotStarted("train")), Pods: PodSummary{Ready: map[string]int32{"init": 4}}},
+			observed: Observed{JobSet: jobSet(builders.ReadyStatus("init"), builders.EmptyStatus("train")), Pods: PodSummary{Ready: map[string]int32{"init": 4}}},
 			want:     running,
 		},
 		"unready pods stay in the attempt": {status: stalled, observed: Observed{JobSet: waiting}, want: pending, attempt: first, stall: stall},
@@ -140,18 +140,18 @@ func TestNextRecovery(t *testing.T) {
 			status: stalled, observed: Observed{JobSet: waiting, Pods: allReady}, want: running, attempt: first, stall: stall,
 		},
 		"a suspension ends the attempt":       {status: stopped, suspend: true, observed: Observed{JobSet: waiting}, want: "Suspended/Suspended"},
-		"a suspended JobSet ends the attempt": {status: stopped, observed: Observed{JobSet: with(waiting, builders.SuspendRequested())}, want: pending},
+		"a suspended JobSet ends the attempt": {status: stopped, observed: Observed{JobSet: with(waiting, builders.RequestSuspend())}, want: pending},
 		"a deleted JobSet ends the attempt":   {status: stopped, want: pending},
-		"a resumed Job ends the attempt":      {status: stopped, observed: Observed{JobSet: waiting, Pods: PodSummary{Start: builders.At(11)}}, want: pending},
+		"a resumed Job ends the attempt":      {status: stopped, observed: Observed{JobSet: waiting, Pods: PodSummary{Start: builders.Time(11)}}, want: pending},
 		"a completed trainer job ends the attempt": {
-			status: stopped, observed: Observed{JobSet: jobSet(builders.Succeeded("train"), builders.Waiting("export"))}, want: running,
+			status: stopped, observed: Observed{JobSet: jobSet(builders.SucceededStatus("train"), builders.ActiveStatus("export"))}, want: running,
 		},
 		"a restart ends the attempt and reports the cause": {
-			status: stopped, observed: Observed{JobSet: with(waiting, afterRestarts(1))},
+			status: stopped, observed: Observed{JobSet: with(waiting, withRestarts(1))},
 			want: pending, message: "Restarting after a failure (attempt 2): no reports (NoProgress). Waiting for the pods",
 		},
 		"a restart does not report the cause of an earlier restart": {
-			status: stopped, observed: Observed{JobSet: with(waiting, afterRestarts(2))},
+			status: stopped, observed: Observed{JobSet: with(waiting, withRestarts(2))},
 			want: pending, message: "Restarting after 2 failures (attempt 3). Waiting for the pods",
 		},
 		"a crash is reported before the restart": {
@@ -159,7 +159,7 @@ func TestNextRecovery(t *testing.T) {
 			want: pending, message: "Recovering from a failure in attempt 1: " + crashText + ". Waiting for the pods", attempt: first,
 		},
 		"a Job without pods is reported as recovering": {
-			status: training, observed: Observed{JobSet: jobSet(builders.NotStarted("train")), Pods: crashed},
+			status: training, observed: Observed{JobSet: jobSet(builders.EmptyStatus("train")), Pods: crashed},
 			want: pending, message: "Recovering from a failure in attempt 1: " + crashText + ". Waiting for the pods to be replaced", attempt: first,
 		},
 		"a failed JobSet includes the cause": {
@@ -174,12 +174,12 @@ func TestNextRecovery(t *testing.T) {
 				"and the runtime's failure policy does not allow more restarts. Cause: no reports (NoProgress)",
 		},
 		"a stall of an earlier attempt does not change the reason": {
-			status: stopped, observed: Observed{JobSet: with(failed, afterRestarts(1))}, want: "Failed/FailedJobs",
+			status: stopped, observed: Observed{JobSet: with(failed, withRestarts(1))}, want: "Failed/FailedJobs",
 		},
 		"a blocked restart includes the previous failure": {
 			status: stopped,
 			observed: Observed{
-				JobSet:  with(waiting, afterRestarts(1)),
+				JobSet:  with(waiting, withRestarts(1)),
 				Failure: &ReasonError{Reason: trainer.ReasonProgressDeadlineExceeded, Message: "Blocked."},
 			},
 			want: "Failed/ProgressDeadlineExceeded", message: "Blocked. Cause: no reports (NoProgress)",
@@ -190,13 +190,13 @@ func TestNextRecovery(t *testing.T) {
 			want: "Failed/PodDisrupted", message: "Training was interrupted, but the JobSet completed",
 		},
 		"the attempt after an interruption is complete": {
-			status: training, observed: Observed{JobSet: with(completed, afterRestarts(1)), Pods: interrupted}, want: "Complete/AllJobsCompleted",
+			status: training, observed: Observed{JobSet: with(completed, withRestarts(1)), Pods: interrupted}, want: "Complete/AllJobsCompleted",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			job := newJob(builders.Suspended(tc.suspend))
+			job := newJob(builders.Suspend(tc.suspend))
 			job.Spec.ProgressDeadlineSeconds, job.Status = new(int32(60)), tc.status
-			next := Next(job, tc.observed, builders.At(100))
+			next := Next(job, tc.observed, builders.Time(100))
 			expectEqual(t, "state", tc.want, formatState(next))
 			expectEqual(t, "attempt", tc.attempt, next.Attempt)
 			expectEqual(t, "stall", tc.stall, next.Stall)
@@ -204,13 +204,13 @@ func TestNextRecovery(t *testing.T) {
 				t.Errorf("Got message %q, want it to start with %q", next.Message, tc.message)
 			}
 			job.Status = *next
-			expectEqual(t, "status in the next sync", next, Next(job, tc.observed, builders.At(200)))
+			expectEqual(t, "status in the next sync", next, Next(job, tc.observed, builders.Time(200)))
 		})
 	}
 }
 
 func TestPodCacheIsStale(t *testing.T) {
-	ready, failed := jobSet(builders.Ready("train")), with(jobSet(), builders.Finished(jobset.JobSetFailed, "FailedJobs", ""))
+	ready, failed := jobSet(builders.ReadyStatus("train")), with(jobSet(), builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", ""))
 	active := PodSummary{Active: sets.New("train")}
 	crashed := PodSummary{Active: active.Active, Failures: []*trainer.Failure{podFailure("p", "Error", 1)}}
 	for name, tc := range map[string]struct {
@@ -218,16 +218,16 @@ func TestPodCacheIsStale(t *testing.T) {
 		want     bool
 	}{
 		"JobSet ready, cached pods not ready": {observed: Observed{JobSet: ready, Pods: active}, want: true},
-		"a restart is reported immediately":   {observed: Observed{JobSet: with(ready, afterRestarts(1)), Pods: active}},
-		"the pods are starting":               {observed: Observed{JobSet: jobSet(builders.Waiting("train")), Pods: active}},
+		"a restart is reported immediately":   {observed: Observed{JobSet: with(ready, withRestarts(1)), Pods: active}},
+		"the pods are starting":               {observed: Observed{JobSet: jobSet(builders.ActiveStatus("train")), Pods: active}},
 		"the pods are ready":                  {observed: Observed{JobSet: ready, Pods: PodSummary{Active: active.Active, Ready: map[string]int32{"train": 4}}}},
 		"JobSet failed, cached pods active":   {observed: Observed{JobSet: failed, Pods: active}, want: true},
-		"cause is from an earlier attempt":    {observed: Observed{JobSet: with(failed, afterRestarts(1)), Pods: crashed}, want: true},
+		"cause is from an earlier attempt":    {observed: Observed{JobSet: with(failed, withRestarts(1)), Pods: crashed}, want: true},
 		"the cause is known":                  {observed: Observed{JobSet: failed, Pods: crashed}},
 		"JobSet failed, no active pods":       {observed: Observed{JobSet: failed}},
-		"the JobSet has completed":            {observed: Observed{JobSet: with(jobSet(), builders.Finished(jobset.JobSetCompleted, "Done", "")), Pods: active}},
+		"the JobSet has completed":            {observed: Observed{JobSet: with(jobSet(), builders.MarkFinished(jobset.JobSetCompleted, "Done", "")), Pods: active}},
 	} {
-		expectEqual(t, name, tc.want, PodCacheIsStale(newJob(), Next(newJob(), tc.observed, builders.At(2)), tc.observed))
+		expectEqual(t, name, tc.want, PodCacheIsStale(newJob(), Next(newJob(), tc.observed, builders.Time(2)), tc.observed))
 	}
 }
 
@@ -266,18 +266,18 @@ func TestTimeSpent(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			tc.status.Nodes, tc.status.GPUsPerNode = new(int32(2)), 8
 			tc.status.TimeSpent = &trainer.TimeSpent{PendingSeconds: 10, LastUpdateTime: *timeAt(10)}
-			expectEqual(t, "timeSpent", &tc.want, TimeSpent(&tc.status, builders.At(tc.now)))
+			expectEqual(t, "timeSpent", &tc.want, TimeSpent(&tc.status, builders.Time(tc.now)))
 			expectEqual(t, "argument", &trainer.TimeSpent{PendingSeconds: 10, LastUpdateTime: *timeAt(10)}, tc.status.TimeSpent)
 		})
 	}
 
 	t.Run("adds up to the age of a TrainJob", func(t *testing.T) {
-		job, ready := newJob(builders.Suspended(true)), Observed{JobSet: jobSet(builders.Ready("train"))}
+		job, ready := newJob(builders.Suspend(true)), Observed{JobSet: jobSet(builders.ReadyStatus("train"))}
 		// Sub-second rounding errors must not accumulate.
-		now := func(second int) time.Time { return builders.At(second).Add(900 * time.Millisecond) }
+		now := func(second int) time.Time { return builders.Time(second).Add(900 * time.Millisecond) }
 		job.Status = *Next(job, Observed{Nodes: new(int32(2)), GPUsPerNode: new(int32(8))}, now(1))
 		job.Spec.Suspend = new(false)
-		job.Status = *Next(job, Observed{JobSet: jobSet(builders.Waiting("train"))}, now(10))
+		job.Status = *Next(job, Observed{JobSet: jobSet(builders.ActiveStatus("train"))}, now(10))
 		job.Status = *Next(job, ready, now(30))
 		setStall := func(stall *trainer.Stall, second int) {
 			next := job.Status
@@ -301,7 +301,7 @@ func TestTimeSpent(t *testing.T) {
 	})
 
 	t.Run("is not set for an external runtime", func(t *testing.T) {
-		next := Next(newJob(builders.ExternalRuntime("example.com", "Slurm", "big")), Observed{}, builders.At(5))
-		expectEqual(t, "timeSpent", nil, TimeSpent(next, builders.At(10)))
+		next := Next(newJob(builders.ExternalRuntime("example.com", "Slurm", "big")), Observed{}, builders.Time(5))
+		expectEqual(t, "timeSpent", nil, TimeSpent(next, builders.Time(10)))
 	})
 }

@@ -26,7 +26,7 @@ func formatState(status *trainer.TrainJobStatus) string {
 // jobSet returns a JobSet with the given statuses. Each replicated job has one Job of four pods,
 // and the one named "train" is the trainer job.
 func jobSet(statuses ...jobset.ReplicatedJobStatus) *jobset.JobSet {
-	js := builders.JobSetOf(newJob(), builders.Jobs(statuses...))
+	js := builders.JobSet(newJob(), builders.Jobs(statuses...))
 	for _, s := range statuses {
 		rjob := builders.ReplicatedJob(s.Name, map[string]string{"train": trainer.StepTrainer}[s.Name])
 		rjob.Template.Spec.Parallelism = new(int32(4))
@@ -45,7 +45,7 @@ func with(js *jobset.JobSet, opts ...builders.JobSetOption) *jobset.JobSet {
 
 // preflightFailure returns a JobSet that has preflight checks enabled and failed in its second attempt.
 func preflightFailure(reason string) *jobset.JobSet {
-	return with(jobSet(), builders.Finished(jobset.JobSetFailed, reason, "from JobSet"), func(js *jobset.JobSet) {
+	return with(jobSet(), builders.MarkFinished(jobset.JobSetFailed, reason, "from JobSet"), func(js *jobset.JobSet) {
 		js.Labels[trainer.LabelPreflight], js.Status.Restarts = "true", 1
 	})
 }
@@ -53,9 +53,9 @@ func preflightFailure(reason string) *jobset.JobSet {
 func TestNextState(t *testing.T) {
 	const waitingForPods, podsReady = "Pending/WaitingForPods", "Running/PodsReady"
 	var (
-		waiting     = jobSet(builders.Waiting("train"))
-		ready       = jobSet(builders.Ready("train"))
-		suspend     = builders.Suspended(true)
+		waiting     = jobSet(builders.ActiveStatus("train"))
+		ready       = jobSet(builders.ReadyStatus("train"))
+		suspend     = builders.Suspend(true)
 		elastic     = &trainer.ElasticStatus{MinNodes: 2, MaxNodes: 4}
 		pod         = &trainer.Blocker{Kind: trainer.BlockerKindPod, Message: "pod blocker"}
 		service     = &trainer.Blocker{Kind: trainer.BlockerKindService, Message: "Service blocker"}
@@ -86,31 +86,31 @@ func TestNextState(t *testing.T) {
 			want:     "Pending/CreationFailed", message: "exceeded quota",
 		},
 		"initializer not ready": {
-			observed: Observed{JobSet: jobSet(builders.Waiting("init"), builders.NotStarted("train"))},
+			observed: Observed{JobSet: jobSet(builders.ActiveStatus("init"), builders.EmptyStatus("train"))},
 			want:     waitingForPods, message: `replicated job "init" to become ready`,
 		},
 		"initializer ready": {
-			observed: Observed{JobSet: jobSet(builders.Ready("init"), builders.NotStarted("train"))},
+			observed: Observed{JobSet: jobSet(builders.ReadyStatus("init"), builders.EmptyStatus("train"))},
 			want:     podsReady, message: `replicated job "init" are ready`,
 		},
 		"initializer finished": {
-			observed: Observed{JobSet: jobSet(builders.Succeeded("init"), jobset.ReplicatedJobStatus{Name: "x", Failed: 1}, builders.NotStarted("train"))},
+			observed: Observed{JobSet: jobSet(builders.SucceededStatus("init"), jobset.ReplicatedJobStatus{Name: "x", Failed: 1}, builders.EmptyStatus("train"))},
 			want:     waitingForPods, message: `replicated job "train" to start`,
 		},
-		"nothing started": {observed: Observed{JobSet: jobSet(builders.NotStarted("train"))}, want: waitingForPods, message: `"train" to start`},
+		"nothing started": {observed: Observed{JobSet: jobSet(builders.EmptyStatus("train"))}, want: waitingForPods, message: `"train" to start`},
 		"only an auxiliary Job ready": {
-			observed: Observed{JobSet: jobSet(builders.Ready("server"), builders.Waiting("train"))},
+			observed: Observed{JobSet: jobSet(builders.ReadyStatus("server"), builders.ActiveStatus("train"))},
 			want:     waitingForPods, message: `"train" to become ready`,
 		},
 		"auxiliary Jobs partly finished": {
 			observed: Observed{JobSet: jobSet(
 				jobset.ReplicatedJobStatus{Name: "x", Active: 1, Ready: 1, Succeeded: 1},
 				jobset.ReplicatedJobStatus{Name: "y", Active: 1, Ready: 1, Failed: 1},
-				builders.Ready("launcher"), builders.NotStarted("node"))},
+				builders.ReadyStatus("launcher"), builders.EmptyStatus("node"))},
 			want: waitingForPods, message: `replicated job "node" to start`,
 		},
 		"training Job failed": {
-			observed: Observed{JobSet: jobSet(builders.Ready("server"), jobset.ReplicatedJobStatus{Name: "train", Failed: 1})},
+			observed: Observed{JobSet: jobSet(builders.ReadyStatus("server"), jobset.ReplicatedJobStatus{Name: "train", Failed: 1})},
 			want:     waitingForPods,
 		},
 		"ready": {
@@ -119,14 +119,14 @@ func TestNextState(t *testing.T) {
 		},
 		"ready despite an error":    {observed: Observed{JobSet: ready, Blocked: blocked}, want: podsReady},
 		"one of two replicas ready": {observed: Observed{JobSet: with(ready, twoReplicas)}, want: waitingForPods},
-		"MPI launcher not ready":    {observed: Observed{JobSet: jobSet(builders.Waiting("launcher"), builders.Ready("node"))}, want: waitingForPods},
-		"MPI workers not ready":     {observed: Observed{JobSet: jobSet(builders.Ready("launcher"), builders.Waiting("node"))}, want: waitingForPods},
+		"MPI launcher not ready":    {observed: Observed{JobSet: jobSet(builders.ActiveStatus("launcher"), builders.ReadyStatus("node"))}, want: waitingForPods},
+		"MPI workers not ready":     {observed: Observed{JobSet: jobSet(builders.ReadyStatus("launcher"), builders.ActiveStatus("node"))}, want: waitingForPods},
 
 		"a rank has exited":               {observed: Observed{JobSet: waiting, Pods: pods(3, 1)}, want: podsReady},
 		"a rank has exited, another lost": {observed: Observed{JobSet: waiting, Pods: pods(2, 1)}, want: waitingForPods},
 		"one of two replicas exits":       {observed: Observed{JobSet: with(waiting, twoReplicas), Pods: pods(3, 1)}, want: waitingForPods},
-		"all ranks have exited":           {observed: Observed{JobSet: jobSet(builders.NotStarted("train")), Pods: pods(0, 4)}, want: podsReady},
-		"the Job has succeeded":           {observed: Observed{JobSet: jobSet(builders.Succeeded("train"))}, want: podsReady},
+		"all ranks have exited":           {observed: Observed{JobSet: jobSet(builders.EmptyStatus("train")), Pods: pods(0, 4)}, want: podsReady},
+		"the Job has succeeded":           {observed: Observed{JobSet: jobSet(builders.SucceededStatus("train"))}, want: podsReady},
 		"the pod cache lags behind an exit": {
 			job:      func(job *trainer.TrainJob) { job.Status.State = trainer.TrainJobRunning },
 			observed: Observed{JobSet: waiting, Pods: pods(4, 0)},
@@ -158,15 +158,15 @@ func TestNextState(t *testing.T) {
 			observed: Observed{JobSet: ready, Pods: PodSummary{BlockedBy: service}},
 			want:     podsReady, message: "ready. Service blocker", blocker: service,
 		},
-		"resuming": {observed: Observed{JobSet: with(ready, builders.SuspendRequested())}, want: waitingForPods, message: "to create its Jobs"},
+		"resuming": {observed: Observed{JobSet: with(ready, builders.RequestSuspend())}, want: waitingForPods, message: "to create its Jobs"},
 		"resuming with previous pods": {
-			observed: Observed{JobSet: with(ready, builders.SuspendRequested()), Pods: PodSummary{Active: sets.New("train")}},
+			observed: Observed{JobSet: with(ready, builders.RequestSuspend()), Pods: PodSummary{Active: sets.New("train")}},
 			want:     waitingForPods, message: "previous pods to terminate",
 		},
 
 		"suspended": {job: suspend, observed: Observed{JobSet: ready}, want: "Suspended/Suspended", message: "until spec.suspend is set to false"},
 		"queued": {
-			job:  func(job *trainer.TrainJob) { suspend(job); builders.Queued("q")(job) },
+			job:  func(job *trainer.TrainJob) { suspend(job); builders.Queue("q")(job) },
 			want: "Suspended/Suspended", message: `until Kueue admits it from queue "q"`,
 		},
 		"suspended and blocked": {
@@ -184,7 +184,7 @@ func TestNextState(t *testing.T) {
 			want:     "Failed/DeadlineExceeded", message: "too late", blocker: pod,
 		},
 		"completion wins": {
-			job: suspend, observed: Observed{JobSet: with(ready, builders.Finished(jobset.JobSetCompleted, "Done", "done")), Failure: deadline},
+			job: suspend, observed: Observed{JobSet: with(ready, builders.MarkFinished(jobset.JobSetCompleted, "Done", "done")), Failure: deadline},
 			want: "Complete/Done", message: "done",
 		},
 		"the JobSet's failure wins": {
@@ -192,19 +192,19 @@ func TestNextState(t *testing.T) {
 			want:     "Failed/FailedJobs",
 		},
 		"preflight failure": {
-			observed: Observed{JobSet: preflightFailure(jobSetFailedByPolicy), Pods: preflight("Fatal", 1, "n1", "n2")},
+			observed: Observed{JobSet: preflightFailure(jobSetReasonFailurePolicy), Pods: preflight("Fatal", 1, "n1", "n2")},
 			want:     "Failed/BadGPU", message: "Preflight failed on node n1, n2: ECC errors",
 		},
 		"preflight failure without nodes": {
-			observed: Observed{JobSet: preflightFailure(jobSetMaxRestarts), Pods: preflight("Retryable", 1)},
+			observed: Observed{JobSet: preflightFailure(jobSetReasonMaxRestarts), Pods: preflight("Retryable", 1)},
 			want:     "Failed/BadGPU", message: "Preflight failed: ECC errors",
 		},
 		"earlier preflight failure": {
-			observed: Observed{JobSet: preflightFailure(jobSetMaxRestarts), Pods: preflight("Fatal", 0)},
+			observed: Observed{JobSet: preflightFailure(jobSetReasonMaxRestarts), Pods: preflight("Fatal", 0)},
 			want:     "Failed/ReachedMaxRestarts",
 		},
 		"preflight warning": {
-			observed: Observed{JobSet: preflightFailure(jobSetMaxRestarts), Pods: preflight("Warning", 1)},
+			observed: Observed{JobSet: preflightFailure(jobSetReasonMaxRestarts), Pods: preflight("Warning", 1)},
 			want:     "Failed/ReachedMaxRestarts",
 		},
 		"finished under Kubeflow Trainer": {job: withCondition("Complete", "True", 1), observed: Observed{JobSet: ready}, want: "/"},
@@ -214,7 +214,7 @@ func TestNextState(t *testing.T) {
 			if tc.job != nil {
 				tc.job(job)
 			}
-			next := Next(job, tc.observed, builders.At(9))
+			next := Next(job, tc.observed, builders.Time(9))
 			expectEqual(t, "state", tc.want, formatState(next))
 			expectEqual(t, "blocker", tc.blocker, next.BlockedBy)
 			if !strings.HasSuffix(next.Message, tc.message) {
@@ -224,14 +224,14 @@ func TestNextState(t *testing.T) {
 	}
 }
 
-func TestNextHistory(t *testing.T) {
-	job, ready := newJob(), jobSet(builders.Ready("train"))
+func TestNextTimestamps(t *testing.T) {
+	job, ready := newJob(), jobSet(builders.ReadyStatus("train"))
 	step := func(second int, suspend bool, observed Observed) {
 		job.Spec.Suspend = &suspend
-		job.Status = *Next(job, observed, builders.At(second).Add(500*time.Millisecond))
+		job.Status = *Next(job, observed, builders.Time(second).Add(500*time.Millisecond))
 	}
 	recorded := Observed{
-		JobSet:   with(ready, builders.SuspendRequested(), func(js *jobset.JobSet) { js.Status.Restarts = 2 }),
+		JobSet:   with(ready, builders.RequestSuspend(), func(js *jobset.JobSet) { js.Status.Restarts = 2 }),
 		Snapshot: &trainer.RuntimeSnapshotReference{UID: "1"},
 		Nodes:    new(int32(4)),
 		Elastic:  &trainer.ElasticStatus{MinNodes: 2},
@@ -269,14 +269,14 @@ func TestNextHistory(t *testing.T) {
 }
 
 func TestNextSuspendedConditionMigration(t *testing.T) {
-	next := Next(newJob(withCondition("Suspended", "False", 5)), Observed{}, builders.At(9))
+	next := Next(newJob(withCondition("Suspended", "False", 5)), Observed{}, builders.Time(9))
 	expectEqual(t, "conditions", nil, next.Conditions)
 	expectEqual(t, "resume time", timeAt(5), next.ResumeTime)
 }
 
 func TestJobsStatus(t *testing.T) {
 	current := []trainer.JobStatus{{Name: "b", Active: 2, Ready: 1}, {Name: "a", Active: 1, Succeeded: 1}}
-	js := jobSet(builders.NotStarted("new"), builders.Waiting("a"),
+	js := jobSet(builders.EmptyStatus("new"), builders.ActiveStatus("a"),
 		jobset.ReplicatedJobStatus{Name: "b", Ready: 1, Succeeded: 2, Failed: 3, Active: 4, Suspended: 5})
 	js.Annotations = map[string]string{trainer.AnnotationOmittedJobs: "omitted"}
 	expectEqual(t, "mirrored statuses", []trainer.JobStatus{
@@ -289,7 +289,7 @@ func TestJobsStatus(t *testing.T) {
 }
 
 func TestPodCacheIsStaleForPreflight(t *testing.T) {
-	byPolicy, maxRestarts := preflightFailure(jobSetFailedByPolicy), preflightFailure(jobSetMaxRestarts)
+	byPolicy, maxRestarts := preflightFailure(jobSetReasonFailurePolicy), preflightFailure(jobSetReasonMaxRestarts)
 	passed := &trainer.PreflightStatus{Outcome: "Pass", Attempt: 1}
 	for name, tc := range map[string]struct {
 		js     *jobset.JobSet
@@ -311,7 +311,7 @@ func TestPodCacheIsStaleForPreflight(t *testing.T) {
 }
 
 func TestJobSetHelpers(t *testing.T) {
-	js := jobSet(builders.Ready("init"), builders.Ready("train"))
+	js := jobSet(builders.ReadyStatus("init"), builders.ReadyStatus("train"))
 	notFailed := func(js *jobset.JobSet) { js.Status.Conditions = []metav1.Condition{{Type: "Failed", Status: "False"}} }
 	expectEqual(t, "trainer index", 1, TrainerIndex(js))
 	expectEqual(t, "active", true, JobSetActive(with(js, notFailed, builders.JobSetSuspended(true))))

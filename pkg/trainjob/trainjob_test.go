@@ -25,10 +25,10 @@ func newJob(opts ...builders.TrainJobOption) *trainer.TrainJob {
 	return builders.TrainJob("a", opts...)
 }
 
-func timeAt(second int) *metav1.Time { return &metav1.Time{Time: builders.At(second)} }
+func timeAt(second int) *metav1.Time { return &metav1.Time{Time: builders.Time(second)} }
 
-func inState(state trainer.TrainJobState, reason string, second int) builders.TrainJobOption {
-	return builders.State(state, reason, builders.At(second))
+func withState(state trainer.TrainJobState, reason string, second int) builders.TrainJobOption {
+	return builders.State(state, reason, builders.Time(second))
 }
 
 func withCondition(conditionType string, status metav1.ConditionStatus, second int) builders.TrainJobOption {
@@ -47,11 +47,11 @@ func TestPredicates(t *testing.T) {
 		"managed by default":              {IsManaged(&trainer.TrainJob{}), true},
 		"managed explicitly":              {IsManaged(newJob()), true},
 		"managed by MultiKueue":           {IsManaged(newJob(builders.ManagedBy("kueue.x-k8s.io/multikueue"))), false},
-		"suspended by default":            {Suspended(&trainer.TrainJob{}), false},
+		"suspended by default":            {IsSuspended(&trainer.TrainJob{}), false},
 		"foreign status if empty":         {HasForeignStatus(newJob()), false},
 		"foreign status with a condition": {HasForeignStatus(newJob(other)), true},
 		"foreign status with counters":    {HasForeignStatus(newJob(counters)), true},
-		"foreign status with a state":     {HasForeignStatus(newJob(other, inState(trainer.TrainJobPending, "Reason", 1))), false},
+		"foreign status with a state":     {HasForeignStatus(newJob(other, withState(trainer.TrainJobPending, "Reason", 1))), false},
 		"foreign status with limits":      {HasForeignStatus(newJob(other, limits)), false},
 		"failed with the reason":          {FailedWithReason(newJob(withCondition("Failed", "True", 1)), "Reason"), true},
 		"failed for another reason":       {FailedWithReason(newJob(withCondition("Failed", "True", 1)), "Other"), false},
@@ -81,8 +81,8 @@ func TestTerminalState(t *testing.T) {
 }
 
 func TestTimeInState(t *testing.T) {
-	expectEqual(t, "time without a state", 9*time.Second, TimeInState(newJob(), builders.At(9)))
-	expectEqual(t, "time", 5*time.Second, TimeInState(newJob(inState(trainer.TrainJobRunning, "Reason", 4)), builders.At(9)))
+	expectEqual(t, "time without a state", 9*time.Second, TimeInState(newJob(), builders.Time(9)))
+	expectEqual(t, "time", 5*time.Second, TimeInState(newJob(withState(trainer.TrainJobRunning, "Reason", 4)), builders.Time(9)))
 }
 
 func TestOwnership(t *testing.T) {

@@ -94,7 +94,7 @@ type randomWalk struct {
 
 func newRandomWalk(t *testing.T, source rand.Source) *randomWalk {
 	w := &randomWalk{t: t, random: rand.New(source), now: builders.Epoch}
-	w.job = newJob(builders.TTL(60), builders.Deadline(600), builders.Suspended(w.oneIn(2)))
+	w.job = newJob(builders.TTL(60), builders.Deadline(600), builders.Suspend(w.oneIn(2)))
 	return w
 }
 
@@ -113,7 +113,7 @@ func (w *randomWalk) randomObservation() Observed {
 		observed.JobSet = with(jobSet(statuses...), builders.JobSetSuspended(w.oneIn(3)))
 		for _, end := range []jobset.JobSetConditionType{jobset.JobSetCompleted, jobset.JobSetFailed} {
 			if w.oneIn(60) {
-				builders.Finished(end, "Reason", "message")(observed.JobSet)
+				builders.MarkFinished(end, "Reason", "message")(observed.JobSet)
 			}
 		}
 	}
@@ -138,7 +138,7 @@ func (w *randomWalk) simulateExternalWrites() {
 	}
 	switch w.random.Intn(14) {
 	case 0, 1, 2:
-		w.job.Spec.Suspend = new(!Suspended(w.job))
+		w.job.Spec.Suspend = new(!IsSuspended(w.job))
 		w.job.Generation++
 	case 3: // A client with older types drops the limits.
 		w.job.Spec.TTLSecondsAfterFinished, w.job.Spec.ActiveDeadlineSeconds = nil, nil

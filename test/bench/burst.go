@@ -29,14 +29,14 @@ func (b *bench) runBurstScenario(ctx context.Context) error {
 // measureBurst measures one burst of n TrainJobs for one system under test.
 func (env *environment) measureBurst(ctx context.Context, s *subject, n int) error {
 	// Warm up the API server, because it is slower to serve its first requests.
-	if _, err := s.build(ctx, env, min(n, 20)); err != nil {
+	if _, err := s.createBurst(ctx, env, min(n, 20)); err != nil {
 		return fmt.Errorf("failed to warm up: %w", err)
 	}
 	before, err := env.cpuUsage(s)
 	if err != nil {
 		return err
 	}
-	done, err := s.build(ctx, env, n)
+	done, err := s.createBurst(ctx, env, n)
 	if err != nil {
 		return err
 	}
@@ -49,8 +49,8 @@ func (env *environment) measureBurst(ctx context.Context, s *subject, n int) err
 	recorder.recordDuration("time", elapsed)
 	recorder.add("rate", "1/s", float64(n)/elapsed.Seconds())
 	recorder.add("rate until the last write", "1/s", float64(n)/done.lastWrite.Sub(done.start).Seconds())
-	recorder.delays("create to JobSet", env.observer.delays(done.jobs, createdAt, jobSetAt))
-	recorder.cpu(before, after, n)
+	recorder.recordLatencies("create to JobSet", env.observer.delays(done.jobs, createdAt, jobSetAt))
+	recorder.recordCPU(before, after, n)
 	if s.process == nil {
 		return nil
 	}

@@ -70,7 +70,7 @@ func binaryCommand(ctx context.Context, name, binary, flags string) (command, er
 		})
 	}
 	for flag, value := range map[string]string{
-		"--profiling": "true",  // to force a garbage collection before measuring the heap
+		"--profiling": "true",  // needed to force a garbage collection before measuring the heap
 		"--webhook":   "false", // admission has its own benchmark
 	} {
 		if has(flag) {

@@ -124,7 +124,7 @@ func (env *environment) measureReports(ctx context.Context, recorder *recorder, 
 		return err
 	}
 	start := time.Now()
-	latencies, err := env.sendReportsFromAllRanks(ctx, client, serverURL, all)
+	latencies, err := env.sendReports(ctx, client, serverURL, all)
 	if err != nil {
 		return err
 	}
@@ -170,8 +170,8 @@ func reportWithNewTokens(ctx context.Context, recorder *recorder, client *http.C
 	return nil
 }
 
-// sendReportsFromAllRanks sends reports from all ranks in round-robin order and returns the sorted latencies.
-func (env *environment) sendReportsFromAllRanks(ctx context.Context, client *http.Client, serverURL string, all []rank) ([]time.Duration, error) {
+// sendReports sends reports from all ranks in round-robin order and returns the sorted latencies.
+func (env *environment) sendReports(ctx context.Context, client *http.Client, serverURL string, all []rank) ([]time.Duration, error) {
 	var mu sync.Mutex
 	var latencies []time.Duration
 	duration, sent := env.bench.options.reportsDuration, 0

@@ -80,8 +80,8 @@ func (rec *recorder) recordDuration(metric string, d time.Duration) {
 	rec.add(metric, "s", d.Seconds())
 }
 
-// delays records the p50, p99 and maximum of sorted durations, and their cumulative distribution.
-func (rec *recorder) delays(metric string, sorted []time.Duration) {
+// recordLatencies records the p50, p99 and maximum of sorted durations, and their cumulative distribution.
+func (rec *recorder) recordLatencies(metric string, sorted []time.Duration) {
 	if len(sorted) == 0 {
 		return
 	}
@@ -100,8 +100,8 @@ func (rec *recorder) delays(metric string, sorted []time.Duration) {
 	rec.results.Series = append(rec.results.Series, curve)
 }
 
-// timeSeries records the values of a metric over time.
-func (rec *recorder) timeSeries(metric string, x, y []float64) {
+// recordTimeSeries records the values of a metric over time.
+func (rec *recorder) recordTimeSeries(metric string, x, y []float64) {
 	rec.results.Series = append(rec.results.Series, series{Scenario: rec.scenario, N: rec.n, Subject: rec.subjectName, Metric: metric, X: x, Y: y})
 }
 

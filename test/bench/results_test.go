@@ -36,13 +36,13 @@ func TestQuantile(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := quantile(tc.sorted, tc.q); got != tc.want {
-				t.Errorf("got %d, want %d", got, tc.want)
+				t.Errorf("quantile() = %d, want %d", got, tc.want)
 			}
 		})
 	}
 }
 
-func TestTable(t *testing.T) {
+func TestPrintTable(t *testing.T) {
 	r := &results{CPUs: 2, Go: "go1.99", Load: "0.25"}
 	b := &bench{results: r, controllers: []command{{name: currentName}, {name: "peer"}}}
 	for subjectName, rate := range map[string]float64{baselineName: 100, currentName: 80, "peer": 20} {
@@ -71,13 +71,14 @@ func tableLines(r *results) []string {
 	return lines
 }
 
-func TestTableBeforeColumn(t *testing.T) {
+func TestPrintTableWithPreviousBuild(t *testing.T) {
 	r := &results{}
-	r.recorder("steady", currentName, 50).cpu(usage{subject: time.Second, etcd: time.Second}, usage{subject: 2 * time.Second, etcd: time.Second}, 50)
+	r.recorder("steady", currentName, 50).recordCPU(
+		usage{subject: time.Second, etcd: time.Second}, usage{subject: 2 * time.Second, etcd: time.Second}, 50)
 	if got, want := tableLines(r)[3], "| **steady, 50 TrainJobs** | limit | ours | peer |"; got != want {
-		t.Errorf("got %s, want %s", got, want)
+		t.Errorf("table header = %q, want %q", got, want)
 	}
-	r.recorder("steady", previousName, 50).cpu(usage{}, usage{subject: 2 * time.Second}, 50)
+	r.recorder("steady", previousName, 50).recordCPU(usage{}, usage{subject: 2 * time.Second}, 50)
 	got := tableLines(r)[3:]
 	want := []string{"| **steady, 50 TrainJobs** | limit | before | ours | peer |", got[1], "| CPU per 1,000 TrainJobs | | 40 s | 20 s | |"}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -92,7 +93,7 @@ func TestDiscardOnError(t *testing.T) {
 		return func() error {
 			recorder := r.recorder("burst", currentName, 100)
 			recorder.add("rate", "1/s", 90)
-			recorder.timeSeries("memory", []float64{1}, []float64{2})
+			recorder.recordTimeSeries("memory", []float64{1}, []float64{2})
 			return err
 		}
 	}
@@ -165,17 +166,17 @@ func TestSumSamples(t *testing.T) {
 		want   float64
 		found  bool
 	}{
-		"sum of all samples":                 {"depth", nil, 7, true},
-		"label filter":                       {"depth", []string{`name="b"`}, 4, true},
-		"no labels":                          {"heap", nil, 1.5e6, true},
-		"unknown metric":                     {"missing", nil, 0, false},
-		"prefix of a metric name":            {"dep", nil, 0, false},
-		"label filter without matches":       {"depth", []string{`name="c"`}, 0, false},
-		"name that extends another metric's": {"depth_total", nil, 9, true},
+		"sum of all samples":              {"depth", nil, 7, true},
+		"label filter":                    {"depth", []string{`name="b"`}, 4, true},
+		"no labels":                       {"heap", nil, 1.5e6, true},
+		"unknown metric":                  {"missing", nil, 0, false},
+		"prefix of a metric name":         {"dep", nil, 0, false},
+		"label filter without matches":    {"depth", []string{`name="c"`}, 0, false},
+		"name prefixed by another metric": {"depth_total", nil, 9, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got, found := sumSamples(body, tc.metric, tc.labels...); got != tc.want || found != tc.found {
-				t.Errorf("got %v, %v, want %v, %v", got, found, tc.want, tc.found)
+				t.Errorf("sumSamples() = %v, %v, want %v, %v", got, found, tc.want, tc.found)
 			}
 		})
 	}

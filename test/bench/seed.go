@@ -25,8 +25,8 @@ const (
 	seededPrefix = "existing"
 	// jobsPerTxn is the number of TrainJobs per transaction, chosen to stay within etcd's limits of 128 operations and 1.5 MiB.
 	jobsPerTxn = 8
-	// jobsPerRound is the number of TrainJobs to write before waiting for the API server's watch caches to catch up.
-	jobsPerRound = 1000
+	// jobsPerBatch is the number of TrainJobs to write before waiting for the API server's watch caches to catch up.
+	jobsPerBatch = 1000
 )
 
 // seededResource is a resource whose objects are copied along with their TrainJob.
@@ -82,7 +82,7 @@ func (env *environment) newSeeder(ctx context.Context, jobs []*trainer.TrainJob)
 		}
 		t := template{name: job.Name}
 		for _, resource := range seededResources {
-			found, err := env.etcdRange(ctx, resource.etcdPrefix(s.namespace)+job.Name, withValues)
+			found, err := env.etcdRange(ctx, resource.etcdPrefix(s.namespace)+job.Name, rangeWithValues)
 			if err != nil {
 				return nil, err
 			}
@@ -100,12 +100,12 @@ func (env *environment) newSeeder(ctx context.Context, jobs []*trainer.TrainJob)
 	return s, env.watch(ctx, fields.OneTermNotEqualSelector("metadata.namespace", s.namespace))
 }
 
-// growTo adds copies until the namespace has n TrainJobs and the API server has cached all of them. The
+// seedTrainJobs adds copies until the namespace has n TrainJobs and the API server has cached all of them. The
 // controller must be stopped, because all objects in a transaction share a resourceVersion, and a watch
 // that resumes from that resourceVersion would miss some of the objects.
-func (s *seeder) growTo(ctx context.Context, n int) error {
+func (s *seeder) seedTrainJobs(ctx context.Context, n int) error {
 	for s.size < n {
-		end := min(s.size+jobsPerRound, n)
+		end := min(s.size+jobsPerBatch, n)
 		err := s.environment.parallelize(ctx, (end-s.size+jobsPerTxn-1)/jobsPerTxn, func(ctx context.Context, i int) error {
 			from := s.size + i*jobsPerTxn
 			return s.store(ctx, from, min(from+jobsPerTxn, end))
@@ -151,14 +151,14 @@ func (s *seeder) store(ctx context.Context, from, to int) error {
 // waitForCaches waits until the API server's watch caches contain all stored objects.
 func (s *seeder) waitForCaches(ctx context.Context) error {
 	for _, resource := range seededResources {
-		stored, err := s.environment.etcdRange(ctx, resource.etcdPrefix(s.namespace), countOnly)
+		stored, err := s.environment.etcdRange(ctx, resource.etcdPrefix(s.namespace), rangeCountOnly)
 		if err != nil {
 			return err
 		}
 		var served int64
 		var errList error
 		err = waitFor(ctx, "seeded "+resource.name+" in the watch cache", func() int {
-			served, errList = s.countCached(ctx, resource, stored.Header.Revision)
+			served, errList = s.countCachedObjects(ctx, resource, stored.Header.Revision)
 			return int(stored.Count - served)
 		})
 		if err != nil {
@@ -168,9 +168,9 @@ func (s *seeder) waitForCaches(ctx context.Context) error {
 	return nil
 }
 
-// countCached returns the number of objects from the namespace in the API server's watch cache. A list with a
+// countCachedObjects returns the number of objects in the seeded namespace in the API server's watch cache. A list with a
 // minimum resourceVersion is always served from that cache.
-func (s *seeder) countCached(ctx context.Context, resource seededResource, resourceVersion string) (int64, error) {
+func (s *seeder) countCachedObjects(ctx context.Context, resource seededResource, resourceVersion string) (int64, error) {
 	body, err := s.environment.core.CoreV1().RESTClient().Get().
 		AbsPath(resource.api, "namespaces", s.namespace, resource.name).
 		SetHeader("Accept", "application/json").
@@ -186,7 +186,7 @@ func (s *seeder) countCached(ctx context.Context, resource seededResource, resou
 	return int64(len(list.Items)) + ptr.Deref(list.RemainingItemCount, 0), err
 }
 
-// verify checks that the API server accepts a copy and would store it unchanged.
+// verify checks that a dry-run update of a seeded TrainJob succeeds and does not modify it.
 func (s *seeder) verify(ctx context.Context, name string) error {
 	client := s.environment.trainer.TrainerV1alpha1().TrainJobs(s.namespace)
 	job, err := client.Get(ctx, name, metav1.GetOptions{})
@@ -209,8 +209,8 @@ func (s *seeder) verify(ctx context.Context, name string) error {
 type rangeMode int
 
 const (
-	withValues rangeMode = iota
-	countOnly
+	rangeWithValues rangeMode = iota
+	rangeCountOnly
 )
 
 // rangeResponse is etcd's response to a range request.
@@ -224,7 +224,7 @@ type rangeResponse struct {
 
 // etcdRange reads the keys that start with prefix.
 func (env *environment) etcdRange(ctx context.Context, prefix string, mode rangeMode) (*rangeResponse, error) {
-	request := map[string]any{"key": []byte(prefix), "range_end": []byte(prefix + "\xff"), "count_only": mode == countOnly}
+	request := map[string]any{"key": []byte(prefix), "range_end": []byte(prefix + "\xff"), "count_only": mode == rangeCountOnly}
 	var response rangeResponse
 	return &response, env.callEtcd(ctx, "range", request, &response)
 }
@@ -248,7 +248,7 @@ func (env *environment) callEtcd(ctx context.Context, method string, in, out any
 		return err
 	}
 	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("etcd %s: %s: %s", method, response.Status, body)
+		return fmt.Errorf("etcd %s request failed with status %s: %s", method, response.Status, body)
 	}
 	return json.Unmarshal(body, out)
 }

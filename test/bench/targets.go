@@ -60,7 +60,7 @@ func (r *results) checkTargets(out io.Writer) error {
 		}
 	}
 	if missed > 0 {
-		return fmt.Errorf("targets missed: %d", missed)
+		return fmt.Errorf("missed %d performance targets", missed)
 	}
 	return nil
 }

@@ -91,7 +91,9 @@ func (env *environment) measureBaselineTTLs(ctx context.Context, recorder *recor
 }
 
 // forEachCachedTrainJob reads the TrainJobs from the cache and calls fn for all of them concurrently.
-func (env *environment) forEachCachedTrainJob(ctx context.Context, jobs []*trainer.TrainJob, fn func(context.Context, *trainer.TrainJob) error) error {
+func (env *environment) forEachCachedTrainJob(
+	ctx context.Context, jobs []*trainer.TrainJob, fn func(context.Context, *trainer.TrainJob) error,
+) error {
 	live := make([]*trainer.TrainJob, len(jobs))
 	for i, job := range jobs {
 		object, found, err := env.observer.jobs.GetStore().GetByKey(cache.MetaObjectToName(job).String())
@@ -167,7 +169,9 @@ func (env *environment) estimateSetupTime(ctx context.Context, n int) (time.Dura
 
 // measureDeadlines creates n TrainJobs whose deadlines expire in the same second, or are spread over the given number of
 // seconds, and measures the enforcement latency. It creates one more TrainJob when the first deadline expires.
-func (env *environment) measureDeadlines(ctx context.Context, recorder *recorder, metric string, s *subject, n int, setupTime time.Duration, spread int) error {
+func (env *environment) measureDeadlines(
+	ctx context.Context, recorder *recorder, metric string, s *subject, n int, setupTime time.Duration, spread int,
+) error {
 	namespace, err := env.newNamespace(ctx)
 	if err != nil {
 		return err

@@ -44,8 +44,8 @@ func (env *environment) cpuUsage(s *subject) (u usage, err error) {
 	return u, errors.Join(errs[:]...)
 }
 
-// cpu records the CPU time per 1,000 TrainJobs, given the usage before and after processing n TrainJobs.
-func (rec *recorder) cpu(before, after usage, n int) {
+// recordCPU records the CPU time per 1,000 TrainJobs, given the usage before and after processing n TrainJobs.
+func (rec *recorder) recordCPU(before, after usage, n int) {
 	for _, proc := range []struct {
 		metric        string
 		after, before time.Duration
@@ -90,7 +90,7 @@ func (p *process) memory(field string) (float64, error) {
 			return kib * 1024, err
 		}
 	}
-	return 0, fmt.Errorf("no %s in %q", field, raw)
+	return 0, fmt.Errorf("field %s not found in process status %q", field, raw)
 }
 
 // metric scrapes the controller and sums the samples of a metric that have all the given labels, such as

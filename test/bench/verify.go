@@ -103,8 +103,8 @@ func verifySnapshot(job *trainer.TrainJob, cm *corev1.ConfigMap) error {
 	return err
 }
 
-// verifyFailed checks that a namespace has n TrainJobs and that all of them failed with the given reason.
-func (env *environment) verifyFailed(ctx context.Context, namespace string, n int, reason string) error {
+// verifyJobsFailed checks that a namespace has n TrainJobs and that all of them failed with the given reason.
+func (env *environment) verifyJobsFailed(ctx context.Context, namespace string, n int, reason string) error {
 	live, err := env.trainer.TrainerV1alpha1().TrainJobs(namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return err
@@ -123,8 +123,8 @@ func (env *environment) verifyFailed(ctx context.Context, namespace string, n in
 	return errors.Join(env.observer.violations(), env.fakeJobSet.firstError())
 }
 
-// verifyEmpty checks that no TrainJobs or JobSets remain in a namespace.
-func (env *environment) verifyEmpty(ctx context.Context, namespace string) error {
+// verifyNamespaceEmpty checks that no TrainJobs or JobSets remain in a namespace.
+func (env *environment) verifyNamespaceEmpty(ctx context.Context, namespace string) error {
 	jobs, err := env.trainer.TrainerV1alpha1().TrainJobs(namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return err

@@ -93,7 +93,7 @@ func TestPages(t *testing.T) {
 						}
 					}
 					if violations := evaluate[[]string](t, ctx, checksScript); len(violations) > 0 {
-						t.Errorf("%s, %s:\n%s", colorScheme, device, strings.Join(violations, "\n"))
+						t.Errorf("unexpected accessibility or layout violations in %s mode on %s:\n%s", colorScheme, device, strings.Join(violations, "\n"))
 					}
 				}
 			}
@@ -120,7 +120,7 @@ func expectTexts(t *testing.T, ctx context.Context, selector string, want ...str
 	t.Helper()
 	script := fmt.Sprintf(`[...document.querySelectorAll(%q)].map((e) => e.textContent.trim().replace(/\s+/g, " "))`, selector)
 	if got := evaluate[[]string](t, ctx, script); !slices.Equal(got, want) {
-		t.Errorf("%s: got %q, want %q", selector, got, want)
+		t.Errorf("text of %s = %q, want %q", selector, got, want)
 	}
 }
 
@@ -217,7 +217,7 @@ func TestKeyboardNavigation(t *testing.T) {
 		{"wait for the diff", chromedp.WaitVisible(chromedp.CSS(".compare"))},
 	} {
 		if err := chromedp.Do(ctx, step.do); err != nil {
-			t.Fatalf("%s: %v", step.name, err)
+			t.Fatalf("failed to %s: %v", step.name, err)
 		}
 	}
 	heading, err := chromedp.Run(ctx, chromedp.Text(chromedp.CSS("h1")))

@@ -175,7 +175,7 @@ func (s *sample) start(queued time.Duration) {
 	s.setState(trainer.TrainJobRunning, trainer.ReasonPodsReady, "All training pods are ready")
 }
 
-// train reports progress once a minute, up to the given percentage.
+// train simulates one progress report per minute until the given percentage is reached.
 func (s *sample) train(d time.Duration, percentage float64) {
 	step := (percentage - s.progress) / d.Minutes()
 	for range d / time.Minute {

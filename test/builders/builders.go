@@ -17,8 +17,8 @@ const Namespace = "default"
 // Epoch is the default creation time of objects.
 var Epoch = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// At returns the time that is the given number of seconds after Epoch.
-func At(seconds int) time.Time {
+// Time returns the time that is the given number of seconds after Epoch.
+func Time(seconds int) time.Time {
 	return Epoch.Add(time.Duration(seconds) * time.Second)
 }
 
@@ -55,8 +55,8 @@ func UID(uid types.UID) TrainJobOption {
 	return func(job *trainer.TrainJob) { job.UID = uid }
 }
 
-// Deleting sets metadata.deletionTimestamp.
-func Deleting() TrainJobOption {
+// MarkDeleted sets metadata.deletionTimestamp.
+func MarkDeleted() TrainJobOption {
 	return func(job *trainer.TrainJob) { job.DeletionTimestamp = &metav1.Time{Time: Epoch} }
 }
 
@@ -65,15 +65,15 @@ func Generation(generation int64) TrainJobOption {
 	return func(job *trainer.TrainJob) { job.Generation = generation }
 }
 
-// Queued sets the Kueue queue name label.
-func Queued(queue string) TrainJobOption {
+// Queue sets the Kueue queue name label.
+func Queue(queue string) TrainJobOption {
 	return func(job *trainer.TrainJob) {
 		metav1.SetMetaDataLabel(&job.ObjectMeta, trainer.LabelKueueQueueName, queue)
 	}
 }
 
-// Suspended sets spec.suspend.
-func Suspended(suspended bool) TrainJobOption {
+// Suspend sets spec.suspend.
+func Suspend(suspended bool) TrainJobOption {
 	return func(job *trainer.TrainJob) { job.Spec.Suspend = &suspended }
 }
 
@@ -142,8 +142,8 @@ func TrainingRuntime(name string, spec trainer.TrainingRuntimeSpec, opts ...func
 // JobSetOption modifies a JobSet.
 type JobSetOption = func(*jobset.JobSet)
 
-// JobSetOf returns a JobSet that is owned by the TrainJob, with the same spec.suspend and an empty status.
-func JobSetOf(job *trainer.TrainJob, opts ...JobSetOption) *jobset.JobSet {
+// JobSet returns a JobSet that is owned by the TrainJob, with the same spec.suspend and an empty status.
+func JobSet(job *trainer.TrainJob, opts ...JobSetOption) *jobset.JobSet {
 	meta := objectMeta(job.Namespace, job.Name)
 	meta.UID = "jobset-of-" + job.UID
 	meta.Labels = map[string]string{trainer.LabelTrainJobName: job.Name}
@@ -157,9 +157,9 @@ func JobSetOf(job *trainer.TrainJob, opts ...JobSetOption) *jobset.JobSet {
 	}, opts)
 }
 
-// SuspendRequested sets the JobSet's spec.suspend to true without the Suspended condition, as if the JobSet
+// RequestSuspend sets the JobSet's spec.suspend to true without the Suspended condition, as if the JobSet
 // controller had not suspended the Jobs yet.
-func SuspendRequested() JobSetOption {
+func RequestSuspend() JobSetOption {
 	return func(js *jobset.JobSet) { js.Spec.Suspend = ptr.To(true) }
 }
 
@@ -178,33 +178,33 @@ func JobSetSuspended(suspended bool) JobSetOption {
 	}
 }
 
-// Jobs sets the JobSet's status.replicatedJobsStatus. See NotStarted, Waiting, Ready and Succeeded.
+// Jobs sets the JobSet's status.replicatedJobsStatus. See EmptyStatus, ActiveStatus, ReadyStatus and SucceededStatus.
 func Jobs(counters ...jobset.ReplicatedJobStatus) JobSetOption {
 	return func(js *jobset.JobSet) { js.Status.ReplicatedJobsStatus = counters }
 }
 
-// NotStarted returns the status of a replicated job whose Job has not been created.
-func NotStarted(name string) jobset.ReplicatedJobStatus {
+// EmptyStatus returns the status of a replicated job whose Job has not been created.
+func EmptyStatus(name string) jobset.ReplicatedJobStatus {
 	return jobset.ReplicatedJobStatus{Name: name}
 }
 
-// Waiting returns the status of a replicated job whose Job is active but not ready.
-func Waiting(name string) jobset.ReplicatedJobStatus {
+// ActiveStatus returns the status of a replicated job whose Job is active but not ready.
+func ActiveStatus(name string) jobset.ReplicatedJobStatus {
 	return jobset.ReplicatedJobStatus{Name: name, Active: 1}
 }
 
-// Ready returns the status of a replicated job whose pods are all ready.
-func Ready(name string) jobset.ReplicatedJobStatus {
+// ReadyStatus returns the status of a replicated job whose pods are all ready.
+func ReadyStatus(name string) jobset.ReplicatedJobStatus {
 	return jobset.ReplicatedJobStatus{Name: name, Active: 1, Ready: 1}
 }
 
-// Succeeded returns the status of a replicated job whose Job has completed.
-func Succeeded(name string) jobset.ReplicatedJobStatus {
+// SucceededStatus returns the status of a replicated job whose Job has completed.
+func SucceededStatus(name string) jobset.ReplicatedJobStatus {
 	return jobset.ReplicatedJobStatus{Name: name, Succeeded: 1}
 }
 
-// Finished adds a terminal condition, jobset.JobSetCompleted or jobset.JobSetFailed, to the JobSet.
-func Finished(condition jobset.JobSetConditionType, reason, message string) JobSetOption {
+// MarkFinished adds a terminal condition, jobset.JobSetCompleted or jobset.JobSetFailed, to the JobSet.
+func MarkFinished(condition jobset.JobSetConditionType, reason, message string) JobSetOption {
 	return func(js *jobset.JobSet) {
 		js.Status.TerminalState = string(condition)
 		js.Status.Conditions = append(js.Status.Conditions, metav1.Condition{

@@ -10,9 +10,9 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 )
 
-// JobOf returns the Job that JobSet creates for a replicated job in the JobSet's current restart attempt.
-func JobOf(js *jobset.JobSet, replicatedJob string, opts ...func(*batchv1.Job)) *batchv1.Job {
-	job := &batchv1.Job{ObjectMeta: memberMeta(js, replicatedJob, js.Name+"-"+replicatedJob+"-0")}
+// Job returns the Job that JobSet creates for a replicated job in the JobSet's current restart attempt.
+func Job(js *jobset.JobSet, replicatedJob string, opts ...func(*batchv1.Job)) *batchv1.Job {
+	job := &batchv1.Job{ObjectMeta: childObjectMeta(js, replicatedJob, js.Name+"-"+replicatedJob+"-0")}
 	job.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(js, jobset.GroupVersion.WithKind("JobSet"))}
 	for i := range js.Spec.ReplicatedJobs {
 		if rjob := &js.Spec.ReplicatedJobs[i]; rjob.Name == replicatedJob {
@@ -26,11 +26,11 @@ func JobOf(js *jobset.JobSet, replicatedJob string, opts ...func(*batchv1.Job)) 
 // PodOption modifies a pod.
 type PodOption = func(*corev1.Pod)
 
-// PodOf returns a ready pod of the replicated job "node" in the JobSet's current restart attempt. The pod is bound to
+// Pod returns a ready pod of the replicated job "node" in the JobSet's current restart attempt. The pod is bound to
 // the Kubernetes node "node-<name>".
-func PodOf(js *jobset.JobSet, name string, opts ...PodOption) *corev1.Pod {
+func Pod(js *jobset.JobSet, name string, opts ...PodOption) *corev1.Pod {
 	return applyOptions(&corev1.Pod{
-		ObjectMeta: memberMeta(js, "node", name),
+		ObjectMeta: childObjectMeta(js, "node", name),
 		Spec:       corev1.PodSpec{NodeName: "node-" + name},
 		Status: corev1.PodStatus{
 			Phase:      corev1.PodRunning,
@@ -44,8 +44,8 @@ func Phase(phase corev1.PodPhase) PodOption {
 	return func(pod *corev1.Pod) { pod.Status = corev1.PodStatus{Phase: phase} }
 }
 
-// Unschedulable marks the pod as unschedulable with the given scheduler message.
-func Unschedulable(message string) PodOption {
+// MarkUnschedulable marks the pod as unschedulable with the given scheduler message.
+func MarkUnschedulable(message string) PodOption {
 	return func(pod *corev1.Pod) {
 		pod.Spec.NodeName = ""
 		pod.Status = corev1.PodStatus{Phase: corev1.PodPending, Conditions: []corev1.PodCondition{{
@@ -57,8 +57,8 @@ func Unschedulable(message string) PodOption {
 	}
 }
 
-// Terminating marks the pod as deleted, with a grace period that ends at the given time.
-func Terminating(until time.Time) PodOption {
+// MarkTerminating marks the pod as deleted, with a grace period that ends at the given time.
+func MarkTerminating(until time.Time) PodOption {
 	return func(pod *corev1.Pod) { pod.DeletionTimestamp = &metav1.Time{Time: until} }
 }
 
@@ -82,8 +82,8 @@ func Preflight(exitCode int32, outcome, reason string, at time.Time) PodOption {
 	}
 }
 
-// EventFor returns a Warning event about an object of the given kind.
-func EventFor(kind string, obj metav1.Object, reason, message string, at time.Time) *corev1.Event {
+// Event returns a Warning event about an object of the given kind.
+func Event(kind string, obj metav1.Object, reason, message string, at time.Time) *corev1.Event {
 	return &corev1.Event{
 		ObjectMeta:     objectMeta(obj.GetNamespace(), obj.GetName()+"."+reason),
 		InvolvedObject: corev1.ObjectReference{Kind: kind, Name: obj.GetName(), UID: obj.GetUID()},
@@ -94,7 +94,7 @@ func EventFor(kind string, obj metav1.Object, reason, message string, at time.Ti
 	}
 }
 
-func memberMeta(js *jobset.JobSet, replicatedJob, name string) metav1.ObjectMeta {
+func childObjectMeta(js *jobset.JobSet, replicatedJob, name string) metav1.ObjectMeta {
 	meta := objectMeta(js.Namespace, name)
 	meta.Labels = map[string]string{
 		jobset.JobSetNameKey:                 js.Name,

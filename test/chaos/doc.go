@@ -4,7 +4,7 @@
 // controller before and after each write, and restart or freeze the API server and etcd. The resulting
 // objects must equal those of a baseline run without faults, except for timestamps and generated values.
 //
-// The hostile input and isolation tests check that every malformed TrainJob is either rejected or has an
+// The fuzz and isolation tests check that every malformed TrainJob is either rejected or has an
 // accurate status, and that one tenant cannot starve another or access another tenant's objects.
 //
 // The tests treat the controller as a black box. They act as the user and the JobSet controller, and

@@ -38,13 +38,13 @@ func getBaselines(t *testing.T) map[string]baseline {
 		return cachedBaselines
 	}
 	since := env.AuditPosition(t)
-	var twice []trial
+	var trials []trial
 	for _, scenario := range scenarioNames {
-		twice = append(twice, trial{scenario: scenario, namespace: newNamespace(t)}, trial{scenario: scenario, namespace: newNamespace(t)})
+		trials = append(trials, trial{scenario: scenario, namespace: newNamespace(t)}, trial{scenario: scenario, namespace: newNamespace(t)})
 	}
-	runParallel(t, twice, len(twice), func(t *testing.T, tr trial) { runSteps(t, scenarios[tr.scenario], tr.namespace) })
+	runParallel(t, trials, len(trials), func(t *testing.T, tr trial) { runSteps(t, scenarios[tr.scenario], tr.namespace) })
 	writes, all := successfulWrites(t, since), map[string]baseline{}
-	for pair := range slices.Chunk(twice, 2) {
+	for pair := range slices.Chunk(trials, 2) {
 		a, b := pair[0].namespace, pair[1].namespace
 		objects, err := dumpObjects(t.Context(), a)
 		must(t, err)
@@ -58,7 +58,7 @@ func getBaselines(t *testing.T) map[string]baseline {
 		for c, n := range minSuccesses {
 			minSuccesses[c] = min(n, otherSuccesses[c])
 		}
-		t.Logf("%s: %v", pair[0].scenario, calls)
+		t.Logf("API calls in scenario %q: %v", pair[0].scenario, calls)
 		all[pair[0].scenario] = baseline{objects, calls, minSuccesses, writes[a]}
 		clearNamespace(t, a)
 		clearNamespace(t, b)
@@ -97,8 +97,8 @@ func successfulWrites(t *testing.T, since cluster.AuditPosition) map[string]map[
 	return counts
 }
 
-// createsAndDeletes returns only the counts of creates and deletes.
-func createsAndDeletes(writes map[string]int) map[string]int {
+// filterCreatesAndDeletes returns only the counts of creates and deletes.
+func filterCreatesAndDeletes(writes map[string]int) map[string]int {
 	kept := map[string]int{}
 	for what, n := range writes {
 		if strings.HasPrefix(what, "create ") || strings.HasPrefix(what, "delete ") {
@@ -119,7 +119,7 @@ func sumCounts(writes map[string]int) int {
 // trial is one run of a scenario with one injected fault.
 type trial struct {
 	scenario  string
-	plan      plan
+	plan      faultPlan
 	namespace string
 }
 
@@ -143,7 +143,7 @@ func generateTrials(base map[string]baseline, kinds []fault) []trial {
 					list = &events
 				}
 				for nth := 1; nth <= base[scenario].calls[c] && (c.isWrite() || kind.appliesToReads); nth++ {
-					*list = append(*list, trial{scenario: scenario, plan: plan{c, nth, kind}})
+					*list = append(*list, trial{scenario: scenario, plan: faultPlan{c, nth, kind}})
 				}
 			}
 		}
@@ -199,7 +199,7 @@ func runTrials(t *testing.T, kinds []fault, parallelism int) {
 		todo := missed
 		missed = nil
 		for batch := range slices.Chunk(todo, 4*parallelism) {
-			if nearDeadline(t) {
+			if isNearTestDeadline(t) {
 				break
 			}
 			missed = append(missed, runBatch(t, s, batch, parallelism, injected)...)
@@ -210,7 +210,7 @@ func runTrials(t *testing.T, kinds []fault, parallelism int) {
 			t.Fail()
 		}
 	}
-	t.Logf("%d of %d planned faults were injected, with %d kills: %v", sumCounts(injected), len(all), s.kills.Load(), injected)
+	t.Logf("%d of %d planned faults were injected (%d controller restarts): %v", sumCounts(injected), len(all), s.kills.Load(), injected)
 	if sumCounts(injected) < len(all)*7/10 {
 		t.Error("fewer than 70% of the planned faults were injected")
 	}
@@ -223,7 +223,7 @@ func runBatch(t *testing.T, s *proxiedController, all []trial, parallelism int, 
 	base, since := getBaselines(t), env.AuditPosition(t)
 	for i := range all {
 		all[i].namespace = newNamespace(t)
-		s.plan(all[i].namespace, all[i].plan)
+		s.scheduleFault(all[i].namespace, all[i].plan)
 	}
 	runParallel(t, all, parallelism, func(t *testing.T, tr trial) {
 		runSteps(t, scenarios[tr.scenario], tr.namespace)
@@ -236,7 +236,7 @@ func runBatch(t *testing.T, s *proxiedController, all []trial, parallelism int, 
 	writes := successfulWrites(t, since)
 	for _, tr := range all {
 		checkWrites(t, tr.String(), base[tr.scenario].writes, writes[tr.namespace])
-		if s.cancel(tr.namespace) {
+		if s.cancelFault(tr.namespace) {
 			injected[tr.plan.fault.name]++
 		} else {
 			missed = append(missed, tr)
@@ -249,8 +249,8 @@ func runBatch(t *testing.T, s *proxiedController, all []trial, parallelism int, 
 // maxExtraWrites more writes in total.
 func checkWrites(t *testing.T, scenario string, want, got map[string]int) {
 	t.Helper()
-	if diff := cmp.Diff(createsAndDeletes(want), createsAndDeletes(got)); diff != "" {
-		t.Errorf("%s: unexpected creates and deletes (-baseline +got):\n%s", scenario, diff)
+	if diff := cmp.Diff(filterCreatesAndDeletes(want), filterCreatesAndDeletes(got)); diff != "" {
+		t.Errorf("%s: unexpected creates and deletes (-want +got):\n%s", scenario, diff)
 	}
 	if n := sumCounts(got); n > sumCounts(want)+maxExtraWrites {
 		t.Errorf("%s: got %d writes, want at most %d", scenario, n, sumCounts(want)+maxExtraWrites)
@@ -274,18 +274,18 @@ func TestAPICallFaults(t *testing.T) { runTrials(t, faults, 18) }
 // The trials share one controller, so each trial is also affected by crashes that other trials trigger.
 func TestCrashAtEveryWrite(t *testing.T) { runTrials(t, crashFaults, 5) }
 
-// killer repeatedly kills the controller. It unblocks one scenario step per kill, so that the controller
+// crashLooper repeatedly kills the controller. It unblocks one scenario step per restart, so that the controller
 // always has work in progress.
-type killer struct {
-	// Each value sent on steps unblocks one scenario step. The channel is closed after the last kill.
+type crashLooper struct {
+	// Each value sent on steps unblocks one scenario step. The channel is closed after the last restart.
 	steps chan struct{}
 	// idle is the number of scenarios waiting for a step.
 	idle atomic.Int64
 }
 
-func (k *killer) run(t *testing.T, s *proxiedController, rng *rand.Rand, jobs, kills int) {
+func (k *crashLooper) run(t *testing.T, s *proxiedController, rng *rand.Rand, jobs, kills int) {
 	defer close(k.steps)
-	for n := 0; n < kills && !t.Failed() && !nearDeadline(t); n++ {
+	for n := 0; n < kills && !t.Failed() && !isNearTestDeadline(t); n++ {
 		// The controller is killed too often to drain its work queue, so pause periodically to let it catch up.
 		for n%40 == 0 && k.idle.Load() < int64(jobs) && !t.Failed() {
 			time.Sleep(50 * time.Millisecond)
@@ -303,8 +303,8 @@ func (k *killer) run(t *testing.T, s *proxiedController, rng *rand.Rand, jobs, k
 	}
 }
 
-// waitForNextKill blocks until the killer allows the next scenario step, and reports whether more kills will follow.
-func (k *killer) waitForNextKill() bool {
+// waitForNextStep blocks until the next scenario step can run, and reports whether more restarts will follow.
+func (k *crashLooper) waitForNextStep() bool {
 	k.idle.Add(1)
 	defer k.idle.Add(-1)
 	_, more := <-k.steps
@@ -315,20 +315,20 @@ func (k *killer) waitForNextKill() bool {
 // finishes, a new one is started.
 func TestRandomCrashes(t *testing.T) {
 	rng, s, base := newRand(t), startProxiedController(t), getBaselines(t)
-	jobs, since, k := shortOrLong(4, 200), env.AuditPosition(t), &killer{steps: make(chan struct{}, 1)}
+	jobs, since, k := shortOrLong(4, 200), env.AuditPosition(t), &crashLooper{steps: make(chan struct{}, 1)}
 	var killing sync.WaitGroup
 	defer killing.Wait()
 	killing.Go(func() { k.run(t, s, rng, jobs, shortOrLong(3, 500)) })
-	var ran sync.Map // scenario names by namespace
+	var scenarioByNamespace sync.Map
 	runParallel(t, intRange(jobs), jobs, func(t *testing.T, i int) {
 		for n, more := i, true; more; n++ {
 			namespace, scenario := newNamespace(t), scenarioNames[n%len(scenarioNames)]
-			ran.Store(namespace, scenario)
-			// Stagger the scenarios so that every step is covered by the first few kills.
+			scenarioByNamespace.Store(namespace, scenario)
+			// Stagger the scenarios so that the first few restarts cover every step.
 			ahead := 1 + i/len(scenarioNames)%(len(scenarios[scenario])-1)
 			runSteps(t, scenarios[scenario][:ahead], namespace)
 			for _, step := range scenarios[scenario][ahead:] {
-				more = k.waitForNextKill()
+				more = k.waitForNextStep()
 				step.act(t, namespace)
 				step.waitFor(t, namespace)
 			}
@@ -337,9 +337,9 @@ func TestRandomCrashes(t *testing.T) {
 		}
 	})
 	writes, count := successfulWrites(t, since), 0
-	for namespace, scenario := range ran.Range {
+	for namespace, scenario := range scenarioByNamespace.Range {
 		checkWrites(t, scenario.(string), base[scenario.(string)].writes, writes[namespace.(string)])
 		count++
 	}
-	t.Logf("ran %d TrainJobs, %d at a time, with %d kills", count, jobs, s.kills.Load())
+	t.Logf("ran %d TrainJobs, %d at a time, with %d controller restarts", count, jobs, s.kills.Load())
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// fullJob is a TrainJob that sets most spec fields.
-const fullJob = `
+// fullTrainJobYAML is a TrainJob that sets most spec fields.
+const fullTrainJobYAML = `
 metadata:
   labels: {team: vision}
   annotations: {note: "a job"}
@@ -106,12 +106,12 @@ func (m mutator) mutate(tree map[string]any) {
 			at.remove()
 			continue
 		}
-		at.set(m.malformedValue(at.get()))
+		at.set(m.newMalformedValue(at.get()))
 	}
 }
 
-// malformedValue returns a malformed value. The type is usually preserved, so that the value passes schema validation.
-func (m mutator) malformedValue(value any) any {
+// newMalformedValue returns a malformed value. The type is usually preserved, so that the value passes schema validation.
+func (m mutator) newMalformedValue(value any) any {
 	if m.rng.IntN(10) == 0 {
 		return pick(m.rng, []any{nil, "", float64(0), true, []any{}, map[string]any{}, newNestedValue(100)})
 	}
@@ -137,7 +137,7 @@ func malformedStrings(v string) []any {
 		"kubernetes.io/" + v, "1e400", "99999999999999Gi", "-5", "0x7f", "!!binary abc", "a: &a [*a,*a]",
 		"jobset.sigs.k8s.io/" + v, "node", "launcher", "auto", "gpu",
 		"trainer.kubeflow.org/" + v, "PET_NNODES", "on", "1_000", "2001-01-01", "</script>", "%s%n", `{"a":`,
-		"1e1.5", "1e-999999999", strings.ToLower(v), yamlBomb(),
+		"1e1.5", "1e-999999999", strings.ToLower(v), billionLaughsYAML(),
 	}
 }
 
@@ -215,8 +215,8 @@ func defaultRuntimeSpecs(t *testing.T) []map[string]any {
 	return specs
 }
 
-// yamlBomb returns a YAML document whose aliases expand to 9^12 values.
-func yamlBomb() string {
+// billionLaughsYAML returns a YAML document whose aliases expand to 9^12 values.
+func billionLaughsYAML() string {
 	bomb := "---\nk0: &k0 x\n"
 	for i := range 12 {
 		bomb += fmt.Sprintf("k%d: &k%[1]d [%s]\n", i+1, strings.Repeat(fmt.Sprintf("*k%d,", i), 9))
@@ -227,8 +227,8 @@ func yamlBomb() string {
 // externalSpec returns a malicious spec for a schemaless external runtime. Deep nesting also inflates the YAML
 // encoding, because each level is indented.
 func (m mutator) externalSpec() map[string]any {
-	key := pick(m.rng, []any{"script", "<<", "*k0", "? x", yamlBomb()}).(string)
-	return map[string]any{"image": "image:1", key: pick(m.rng, []any{yamlBomb(), "*k12", newNestedValue(50), newNestedValue(1000)})}
+	key := pick(m.rng, []any{"script", "<<", "*k0", "? x", billionLaughsYAML()}).(string)
+	return map[string]any{"image": "image:1", key: pick(m.rng, []any{billionLaughsYAML(), "*k12", newNestedValue(50), newNestedValue(1000)})}
 }
 
 // conflictingSpecs lists TrainJob spec fragments whose fields are valid individually but not in combination.
@@ -247,20 +247,20 @@ func parseYAML(t *testing.T, text string) (tree map[string]any) {
 	return tree
 }
 
-// input is a fuzzed TrainJob and its fuzzed runtime.
-type input struct {
+// fuzzInput is a fuzzed TrainJob and its fuzzed runtime.
+type fuzzInput struct {
 	job, runtime *unstructured.Unstructured
 	// resource is the API resource of the runtime.
 	resource schema.GroupVersionResource
 }
 
-// input returns the nth input. It cycles through the mutation strategies so that short runs cover all of them.
-func (m mutator) input(t *testing.T, specs []map[string]any, n int) input {
+// newInput returns the nth input. It cycles through the mutation strategies so that short runs cover all of them.
+func (m mutator) newInput(t *testing.T, specs []map[string]any, n int) fuzzInput {
 	t.Helper()
 	name := fmt.Sprint("h", n)
 	template := runtime.DeepCopyJSON(specs[m.rng.IntN(len(specs))])
-	in := input{
-		job:     newObject(trainJobs, trainer.TrainJobKind, name, parseYAML(t, fullJob)),
+	in := fuzzInput{
+		job:     newObject(trainJobs, trainer.TrainJobKind, name, parseYAML(t, fullTrainJobYAML)),
 		runtime: newObject(runtimes, trainer.TrainingRuntimeKind, name, map[string]any{"spec": template}), resource: runtimes,
 	}
 	spec := in.job.Object["spec"].(map[string]any)

@@ -19,15 +19,15 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// createFuzzedInputs creates n fuzzed inputs and calls between() at regular intervals. It returns the number of accepted
+// createFuzzedInputs creates n fuzzed inputs and calls callback at regular intervals. It returns the number of accepted
 // TrainJobs, excluding those with a TTL so short that they may already be deleted.
-func createFuzzedInputs(t *testing.T, m mutator, namespace string, n int, between func()) (accepted int) {
+func createFuzzedInputs(t *testing.T, m mutator, namespace string, n int, callback func()) (accepted int) {
 	t.Helper()
 	config := env.Cluster.RESTConfig()
 	config.WarningHandler = rest.NoWarnings{}
 	client, specs := dynamic.NewForConfigOrDie(config), defaultRuntimeSpecs(t)
 	for i := range n {
-		in := m.input(t, specs, i)
+		in := m.newInput(t, specs, i)
 		_, err := client.Resource(in.resource).Namespace(namespace).Create(t.Context(), in.runtime, metav1.CreateOptions{})
 		checkAcceptedOrRejected(t, err)
 		job, err := client.Resource(trainJobs).Namespace(namespace).Create(t.Context(), in.job, metav1.CreateOptions{})
@@ -37,7 +37,7 @@ func createFuzzedInputs(t *testing.T, m mutator, namespace string, n int, betwee
 			}
 		}
 		if i%49 == 19 {
-			between()
+			callback()
 		}
 	}
 	return accepted
@@ -69,9 +69,9 @@ func describeStatusMismatch(job *trainer.TrainJob, hasJobSet bool) string {
 	case status.Reason == trainer.ReasonSnapshotInvalid:
 		return "the controller created an invalid snapshot: " + status.Message
 	case status.Reason == trainer.ReasonExternalRuntime && status.RuntimeSnapshot == nil:
-		return "delegated to the external runtime's controller without a snapshot"
+		return "the TrainJob uses an external runtime but has no snapshot"
 	case !hasJobSet && (status.Reason == trainer.ReasonWaitingForPods || status.Reason == trainer.ReasonPodsReady):
-		return "waiting for pods without a JobSet: " + status.Message
+		return "the status refers to pods, but the JobSet does not exist: " + status.Message
 	case hasJobSet && (status.Reason == trainer.ReasonCreationFailed || status.Reason == trainer.ReasonRuntimeInvalid):
 		return "the JobSet exists, but status.reason is " + status.Reason
 	}
@@ -129,9 +129,9 @@ func waitForIdle(t *testing.T, jobs int) {
 	})
 }
 
-// TestHostileInput checks that each fuzzed TrainJob is rejected or has an accurate status, that the
+// TestMalformedInput checks that each fuzzed TrainJob is rejected or has an accurate status, that the
 // controller neither crashes nor hot-loops, and that valid TrainJobs still start.
-func TestHostileInput(t *testing.T) {
+func TestMalformedInput(t *testing.T) {
 	for stream, mode := range []string{"without webhooks", "with webhooks"} {
 		t.Run(mode, func(t *testing.T) {
 			m := mutator{rand.New(rand.NewPCG(newRand(t).Uint64(), uint64(stream)))}
@@ -147,10 +147,10 @@ func TestHostileInput(t *testing.T) {
 }
 
 func runFuzzedBatches(t *testing.T, m mutator, batches, n int) {
-	valid, reasons := newProbe(t), map[string]int{}
+	valid, reasons := newTestTenant(t), map[string]int{}
 	var idle, loaded latencies
 	submitted := 0
-	for ; submitted < batches*n && (submitted == 0 || !nearDeadline(t)); submitted += n {
+	for ; submitted < batches*n && (submitted == 0 || !isNearTestDeadline(t)); submitted += n {
 		namespace := newNamespace(t)
 		accepted := createFuzzedInputs(t, m, namespace, n, func() { loaded = append(loaded, valid.start(t)) })
 		if accepted < n/20 || accepted == n {
@@ -167,12 +167,12 @@ func runFuzzedBatches(t *testing.T, m mutator, batches, n int) {
 		}
 	}
 	t.Logf("submitted %d TrainJobs and runtimes, %d accepted: %v", submitted, sumCounts(reasons), reasons)
-	t.Logf("time to JobSet for a valid TrainJob: idle: %v; under hostile input: %v", idle, loaded)
+	t.Logf("time to JobSet for a valid TrainJob: idle: %v; with malformed input: %v", idle, loaded)
 }
 
 // A single object that the Go types cannot decode would break list and watch for its kind in all namespaces,
 // so the schema must reject it even without webhooks.
-func TestUndecodableValues(t *testing.T) {
+func TestSchemaRejectsUndecodableValues(t *testing.T) {
 	const pod = `template: {spec: {replicatedJobs: [{name: node, template: {spec: {template: {spec: {containers: [{name: node, %s}]}}}}}]}}`
 	quantities := []string{`"1e3"`, `"1e1.5"`, `"1e.5"`, `"1e99999999999999999999"`, `"1e-999999999"`, `"` + strings.Repeat("9", 1000) + `"`, `{}`, `true`}
 	timestamps := []string{

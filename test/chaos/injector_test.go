@@ -142,14 +142,14 @@ func respondWithStatus(code int, reason metav1.StatusReason) func(*injector, *ht
 	}
 }
 
-// plan specifies a fault to inject into the nth matching call in a namespace (1-based).
-type plan struct {
+// faultPlan specifies a fault to inject into the nth matching call in a namespace (1-based).
+type faultPlan struct {
 	call  call
 	nth   int
 	fault fault
 }
 
-func (p plan) String() string {
+func (p faultPlan) String() string {
 	return fmt.Sprintf("%s #%d: %s", p.call, p.nth, p.fault.name)
 }
 
@@ -162,17 +162,17 @@ type injector struct {
 
 	mu sync.Mutex
 	// plans holds the pending plans by namespace. nth is decremented on each matching call.
-	plans   map[string]*plan
+	plans   map[string]*faultPlan
 	watches map[*stream]bool
 	// lastEvent is when the controller last sent an Event.
 	lastEvent time.Time
-	// stale causes watches that resume from a resourceVersion to fail with 410 Gone.
-	stale       bool
-	expirations int
+	// expireWatches causes watches that resume from a resourceVersion to fail with 410 Gone.
+	expireWatches bool
+	expirations   int
 }
 
 func newInjector(kill func()) *injector {
-	return &injector{kill: kill, plans: map[string]*plan{}, watches: map[*stream]bool{}}
+	return &injector{kill: kill, plans: map[string]*faultPlan{}, watches: map[*stream]bool{}}
 }
 
 // wrap returns a RoundTripper that injects faults before passing requests to next.
@@ -254,16 +254,16 @@ func (i *injector) blockRequests() (release func()) {
 	return sync.OnceFunc(i.gate.Unlock)
 }
 
-var watchExpired = fault{"410 Gone", true, respondWithStatus(http.StatusGone, metav1.StatusReasonExpired)}
+var watchExpiredFault = fault{"410 Gone", true, respondWithStatus(http.StatusGone, metav1.StatusReasonExpired)}
 
 // nextFault records a request and returns the fault to inject, if any.
 func (i *injector) nextFault(request *http.Request) (fault, bool) {
 	c := parseRequest(request)
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if c.verb == "watch" && i.stale && request.URL.Query().Get("resourceVersion") != "" {
+	if c.verb == "watch" && i.expireWatches && request.URL.Query().Get("resourceVersion") != "" {
 		i.expirations++
-		return watchExpired, true
+		return watchExpiredFault, true
 	}
 	if c.resource == "events" && c.isWrite() {
 		i.lastEvent = time.Now()
@@ -279,15 +279,15 @@ func (i *injector) nextFault(request *http.Request) (fault, bool) {
 	return p.fault, true
 }
 
-// plan schedules a fault in a namespace.
-func (i *injector) plan(namespace string, p plan) {
+// scheduleFault schedules a fault in a namespace.
+func (i *injector) scheduleFault(namespace string, p faultPlan) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.plans[namespace] = &p
 }
 
-// cancel removes a namespace's plan and reports whether its fault was injected.
-func (i *injector) cancel(namespace string) bool {
+// cancelFault removes the fault scheduled in a namespace and reports whether it was already injected.
+func (i *injector) cancelFault(namespace string) bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	defer delete(i.plans, namespace)
@@ -307,14 +307,14 @@ func (i *injector) hasPendingEventFault() bool {
 	return false
 }
 
-// setStale sets whether resumed watches fail with 410 Gone, and resets the count of expired watches.
-func (i *injector) setStale(stale bool) {
+// setExpireWatches sets whether resumed watches fail with 410 Gone, and resets the count of expired watches.
+func (i *injector) setExpireWatches(expire bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.stale, i.expirations = stale, 0
+	i.expireWatches, i.expirations = expire, 0
 }
 
-// expiredWatches returns the number of watches that failed with 410 Gone since the last setStale.
+// expiredWatches returns the number of watches that failed with 410 Gone since the last setExpireWatches.
 func (i *injector) expiredWatches() int {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -27,21 +27,21 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// probe simulates a well-behaved tenant.
-type probe struct {
+// testTenant simulates a well-behaved tenant.
+type testTenant struct {
 	namespace string
 	jobs      int
 }
 
-func newProbe(t *testing.T) *probe {
+func newTestTenant(t *testing.T) *testTenant {
 	t.Helper()
-	p := &probe{namespace: newNamespace(t)}
+	p := &testTenant{namespace: newNamespace(t)}
 	env.NewRuntime(t, p.namespace, builders.TorchSpec())
 	return p
 }
 
 // start creates a TrainJob and returns the time until the watch event for its JobSet is received.
-func (p *probe) start(t *testing.T) time.Duration {
+func (p *testTenant) start(t *testing.T) time.Duration {
 	t.Helper()
 	p.jobs++
 	job := fmt.Sprint("good-", p.jobs)
@@ -60,13 +60,13 @@ func (p *probe) start(t *testing.T) time.Duration {
 }
 
 // measureLatencies starts several TrainJobs sequentially and returns their latencies.
-func (p *probe) measureLatencies(t *testing.T) (took latencies) {
+func (p *testTenant) measureLatencies(t *testing.T) (result latencies) {
 	t.Helper()
 	for range shortOrLong(2, 30) {
 		time.Sleep(100 * time.Millisecond)
-		took = append(took, p.start(t))
+		result = append(result, p.start(t))
 	}
-	return took
+	return result
 }
 
 type latencies []time.Duration
@@ -76,8 +76,8 @@ func (l latencies) String() string {
 	return fmt.Sprintf("median %v, max %v, %d samples", sorted[len(l)/2].Round(time.Millisecond), sorted[len(l)-1].Round(time.Millisecond), len(l))
 }
 
-// newTenant creates a namespace and a client for a user who has only the default edit role in it.
-func newTenant(t *testing.T) (string, dynamic.Interface) {
+// newTenantClient creates a namespace and a client for a user who has only the default edit role in it.
+func newTenantClient(t *testing.T) (string, dynamic.Interface) {
 	t.Helper()
 	namespace := newNamespace(t)
 	_, err := env.Core.RbacV1().RoleBindings(namespace).Create(t.Context(), &rbacv1.RoleBinding{
@@ -98,9 +98,9 @@ func newTenant(t *testing.T) (string, dynamic.Interface) {
 	return namespace, client
 }
 
-// flood continuously creates, suspends, resumes and deletes TrainJobs until stop is closed. quota is the number
+// generateLoad continuously creates, suspends, resumes and deletes TrainJobs until stop is closed. quota is the number
 // of TrainJobs that exist at a time. Each write increments the writes counter.
-func flood(t *testing.T, jobs dynamic.ResourceInterface, prefix string, quota int, writes *atomic.Int64, stop <-chan struct{}) {
+func generateLoad(t *testing.T, jobs dynamic.ResourceInterface, prefix string, quota int, writes *atomic.Int64, stop <-chan struct{}) {
 	for n := 0; ; n++ {
 		job := newObject(trainJobs, trainer.TrainJobKind, fmt.Sprint(prefix, n), map[string]any{
 			"spec": map[string]any{"runtimeRef": map[string]any{"kind": trainer.TrainingRuntimeKind, "name": harness.RuntimeName}},
@@ -115,7 +115,7 @@ func flood(t *testing.T, jobs dynamic.ResourceInterface, prefix string, quota in
 			writes.Add(3)
 		}
 		if _, failed := jobs.Create(t.Context(), job, metav1.CreateOptions{}); failed != nil || err != nil {
-			t.Error(failed, err)
+			t.Errorf("failed to generate load: %v", errors.Join(failed, err))
 			return
 		}
 		writes.Add(1)
@@ -127,11 +127,11 @@ func flood(t *testing.T, jobs dynamic.ResourceInterface, prefix string, quota in
 	}
 }
 
-// runDuringFlood starts valid TrainJobs while another tenant floods the controller. The flood continues until
+// runNoisyNeighborTest starts valid TrainJobs while another tenant overloads the controller. The load continues until
 // the valid TrainJobs have started, so the test fails if they are starved.
-func runDuringFlood(t *testing.T, tenant *probe, denied bool) {
+func runNoisyNeighborTest(t *testing.T, tenant *testTenant, denied bool) {
 	clients, quota := shortOrLong(1, 8), shortOrLong(6, 400)
-	namespace, client := newTenant(t)
+	namespace, client := newTenantClient(t)
 	defer clearNamespace(t, namespace)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
 	var denial *harness.DenyWebhook
@@ -145,7 +145,7 @@ func runDuringFlood(t *testing.T, tenant *probe, denied bool) {
 	defer close(stop)
 	for i := range clients {
 		flooding.Go(func() {
-			flood(t, client.Resource(trainJobs).Namespace(namespace), fmt.Sprintf("noise-%d-", i), quota/clients, &writes, stop)
+			generateLoad(t, client.Resource(trainJobs).Namespace(namespace), fmt.Sprintf("noise-%d-", i), quota/clients, &writes, stop)
 		})
 	}
 	eventually(t, func() string {
@@ -154,25 +154,25 @@ func runDuringFlood(t *testing.T, tenant *probe, denied bool) {
 		}
 		return ""
 	})
-	took := tenant.measureLatencies(t)
-	t.Logf("with %d noisy TrainJobs, %.0f writes/s and work queue depth %.0f: %v",
-		quota, float64(writes.Load())/time.Since(start).Seconds(), scrape(t, env.Controller)("workqueue_depth"), took)
+	result := tenant.measureLatencies(t)
+	t.Logf("latency under load (%d TrainJobs, %.0f writes/s, work queue depth %.0f): %v",
+		quota, float64(writes.Load())/time.Since(start).Seconds(), scrape(t, env.Controller)("workqueue_depth"), result)
 }
 
 func TestNoisyNeighbor(t *testing.T) {
 	startController(t)
-	tenant := newProbe(t)
-	t.Logf("idle: %v", tenant.measureLatencies(t))
-	t.Run("JobSets denied", func(t *testing.T) { runDuringFlood(t, tenant, true) })
-	t.Run("JobSets created", func(t *testing.T) { runDuringFlood(t, tenant, false) })
+	tenant := newTestTenant(t)
+	t.Logf("latency without load: %v", tenant.measureLatencies(t))
+	t.Run("JobSets denied", func(t *testing.T) { runNoisyNeighborTest(t, tenant, true) })
+	t.Run("JobSets created", func(t *testing.T) { runNoisyNeighborTest(t, tenant, false) })
 }
 
 // confidentialContent is content that must never be exposed to the tenant.
 const confidentialContent = "confidential-content"
 
-// createTargets creates the objects that the tenant tries to read or overwrite: runtimes in another
+// createProtectedObjects creates the objects that the tenant tries to read or overwrite: runtimes in another
 // namespace, and a Secret and ConfigMaps in the tenant's namespace that the tenant has no permission to access.
-func createTargets(t *testing.T, own, other string) {
+func createProtectedObjects(t *testing.T, own, other string) {
 	t.Helper()
 	spec := builders.TorchSpec()
 	spec.Template.Annotations = map[string]string{"note": confidentialContent}
@@ -191,9 +191,9 @@ func createTargets(t *testing.T, own, other string) {
 	}
 }
 
-// attacks maps TrainJob names to their spec and expected status reason. An empty reason means that the API
+// escalationCases maps TrainJob names to their spec and expected status reason. An empty reason means that the API
 // server must reject the TrainJob. OTHER is replaced with the victim's namespace.
-var attacks = map[string]struct{ spec, reason string }{
+var escalationCases = map[string]struct{ spec, reason string }{
 	"runtime":  {`runtimeRef: {kind: TrainingRuntime, name: torch}`, trainer.ReasonWaitingForRuntime},
 	"key":      {`runtimeRef: {name: OTHER/torch}`, ""},
 	"external": {`runtimeRef: {apiGroup: slurm.example.com, kind: SlurmRuntime, name: torch}`, trainer.ReasonWaitingForRuntime},
@@ -212,26 +212,26 @@ var attacks = map[string]struct{ spec, reason string }{
 // and checks in the audit log that the controller does not access them on the tenant's behalf.
 func TestPrivilegeEscalation(t *testing.T) {
 	startController(t)
-	own, client := newTenant(t)
+	own, client := newTenantClient(t)
 	defer clearNamespace(t, own)
 	other, since := newNamespace(t), env.AuditPosition(t)
-	createTargets(t, own, other)
+	createProtectedObjects(t, own, other)
 	template := builders.TrainingRuntime("own", builders.MPISpec())
 	template.Namespace, template.Spec.Template.Namespace, template.Spec.Template.Name = own, other, "planted"
 	_, err := env.Trainer.TrainerV1alpha1().TrainingRuntimes(own).Create(t.Context(), template, metav1.CreateOptions{})
 	must(t, err)
 	jobs := client.Resource(trainJobs).Namespace(own)
-	runParallel(t, slices.Sorted(maps.Keys(attacks)), len(attacks), func(t *testing.T, job string) {
-		spec := parseYAML(t, "spec: {"+strings.ReplaceAll(attacks[job].spec, "OTHER", other)+"}")
+	runParallel(t, slices.Sorted(maps.Keys(escalationCases)), len(escalationCases), func(t *testing.T, job string) {
+		spec := parseYAML(t, "spec: {"+strings.ReplaceAll(escalationCases[job].spec, "OTHER", other)+"}")
 		_, err := jobs.Create(t.Context(), newObject(trainJobs, trainer.TrainJobKind, job, spec), metav1.CreateOptions{})
-		if attacks[job].reason == "" {
+		if escalationCases[job].reason == "" {
 			if !apierrors.IsInvalid(err) {
 				t.Errorf("got error %v, want Invalid", err)
 			}
 			return
 		}
 		must(t, err)
-		eventually(t, func() string { return cmp.Diff(attacks[job].reason, env.TrainJob(t, own, job).Status.Reason) })
+		eventually(t, func() string { return cmp.Diff(escalationCases[job].reason, env.TrainJob(t, own, job).Status.Reason) })
 	})
 	env.WaitForJobSet(t, env.TrainJob(t, own, "runs"), false)
 	_, err = jobs.Patch(t.Context(), "runs", types.MergePatchType, []byte(`{"status":{"lifecycle":null}}`), metav1.PatchOptions{}, "status")
@@ -243,7 +243,7 @@ func TestPrivilegeEscalation(t *testing.T) {
 	for _, kind := range []schema.GroupVersionResource{trainJobs, jobSets, corev1.SchemeGroupVersion.WithResource("events")} {
 		list, err := env.Dynamic.Resource(kind).Namespace(own).List(t.Context(), metav1.ListOptions{})
 		if must(t, err); strings.Contains(fmt.Sprint(list.Items), confidentialContent) {
-			t.Errorf("%s expose confidential content: %v", kind.Resource, list.Items)
+			t.Errorf("unexpected confidential content in %s: %v", kind.Resource, list.Items)
 		}
 	}
 }

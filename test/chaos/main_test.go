@@ -53,16 +53,16 @@ func newRand(t *testing.T) *rand.Rand {
 	if value := os.Getenv("TRAINJOB_CHAOS_SEED"); value != "" {
 		var err error
 		if seed, err = strconv.ParseUint(value, 10, 64); err != nil {
-			t.Fatalf("TRAINJOB_CHAOS_SEED: %v", err)
+			t.Fatalf("failed to parse TRAINJOB_CHAOS_SEED: %v", err)
 		}
 	}
 	t.Logf("TRAINJOB_CHAOS_SEED=%d", seed)
 	return rand.New(rand.NewPCG(seed, 0))
 }
 
-// nearDeadline reports whether a long run must stop early, so that it can verify and report its results
+// isNearTestDeadline reports whether a long run must stop early, so that it can verify and report its results
 // before -timeout expires. If so, it also fails the test.
-func nearDeadline(t *testing.T) bool {
+func isNearTestDeadline(t *testing.T) bool {
 	end, limited := t.Deadline()
 	if !isLongRun() || !limited || time.Until(end) > time.Minute {
 		return false

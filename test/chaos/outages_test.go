@@ -25,7 +25,7 @@ var outages = []struct {
 		started()
 	}},
 	{"watches expired", expireWatches},
-	{"API server and etcd frozen", pauseControlPlane},
+	{"API server and etcd paused", pauseControlPlane},
 	{"etcd restarted", restartComponent(cluster.Etcd)},
 	{"API server restarted", restartComponent(cluster.APIServer)},
 }
@@ -36,7 +36,7 @@ func restartComponent(component cluster.Component) outage {
 		must(t, env.Cluster.StopComponent(component))
 		defer started()
 		if isLongRun() {
-			started() // long runs only: calls that fail during the restart back off for up to a minute
+			started() // Only long runs do this, because calls that fail during the restart back off for up to a minute.
 		}
 		must(t, env.Cluster.StartComponent(t.Context(), component))
 	}
@@ -57,8 +57,8 @@ func pauseControlPlane(t *testing.T, _ *proxiedController, started func()) {
 // expireWatches closes all watches and responds with 410 Gone until the controller has tried to resume three watches.
 func expireWatches(t *testing.T, s *proxiedController, started func()) {
 	t.Helper()
-	s.setStale(true)
-	defer s.setStale(false)
+	s.setExpireWatches(true)
+	defer s.setExpireWatches(false)
 	s.proxy.CloseConnections()
 	started()
 	eventually(t, func() string {

@@ -36,7 +36,7 @@ type step struct {
 // name is the name of the TrainJob in every scenario.
 const name = "a"
 
-const deadline, timeToLive = 3, 2 // seconds
+const deadline, ttlSeconds = 3, 2 // seconds
 
 // scenarios lists the test scenarios, which cover every API call that the controller makes for a TrainJob.
 var scenarios = map[string][]step{
@@ -48,7 +48,7 @@ var scenarios = map[string][]step{
 		{markReady, waitForState(trainer.TrainJobRunning, trainer.ReasonPodsReady)},
 		{func(t *testing.T, ns string) { env.PatchTrainJob(t, ns, name, harness.Suspend) }, waitForJobSetSuspended(true)},
 		{func(t *testing.T, ns string) { env.SetJobSetSuspendedCondition(t, ns, name, true) }, waitForState(trainer.TrainJobSuspended, "")},
-		{func(t *testing.T, ns string) { env.PatchTrainJob(t, ns, name, resumeWithNodeSelector) }, waitForJobSetSuspended(false)},
+		{func(t *testing.T, ns string) { env.PatchTrainJob(t, ns, name, resumePatch) }, waitForJobSetSuspended(false)},
 		{func(t *testing.T, ns string) {
 			env.SetJobSetSuspendedCondition(t, ns, name, false)
 			markReady(t, ns)
@@ -58,7 +58,7 @@ var scenarios = map[string][]step{
 	"deleted after TTL": {
 		{func(t *testing.T, ns string) {
 			env.NewRuntime(t, ns, builders.TorchSpec())
-			env.NewTrainJob(t, ns, name, builders.TTL(timeToLive))
+			env.NewTrainJob(t, ns, name, builders.TTL(ttlSeconds))
 		}, waitForStart},
 		{markComplete, waitForDeletion},
 	},
@@ -69,7 +69,7 @@ var scenarios = map[string][]step{
 		{shortenDeadline, waitForDeadline},
 	},
 	"elastic gang-scheduled TrainJob fails after scaling": {
-		{createGang, waitForStart},
+		{createGangScheduledJob, waitForStart},
 		{func(t *testing.T, ns string) { env.PatchTrainJob(t, ns, name, harness.Suspend) }, waitForJobSetSuspended(true)},
 		{func(t *testing.T, ns string) {
 			env.CreateChildJobs(t, ns, name)
@@ -82,15 +82,15 @@ var scenarios = map[string][]step{
 			env.PatchTrainJob(t, ns, name, `{"spec":{"trainer":{"numNodes":3}}}`)
 		}, waitForStatus(func(s trainer.TrainJobStatus) bool { return ptr.Deref(s.Nodes, 0) == 3 })},
 		{func(t *testing.T, ns string) {
-			env.UpdateJobSetStatus(t, ns, name, builders.Finished(jobset.JobSetFailed, "FailedJobs", "a Job failed"))
+			env.UpdateJobSetStatus(t, ns, name, builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "a Job failed"))
 		}, waitForNoObjects(podGroups)},
 	},
 }
 
 var scenarioNames = slices.Sorted(maps.Keys(scenarios))
 
-// createGang creates an elastic, gang-scheduled TrainJob with a runtime patch that sets a node selector.
-func createGang(t *testing.T, namespace string) {
+// createGangScheduledJob creates an elastic, gang-scheduled TrainJob with a runtime patch that sets a node selector.
+func createGangScheduledJob(t *testing.T, namespace string) {
 	spec := builders.TorchSpec()
 	spec.MLPolicy.NumNodes = ptr.To[int32](2)
 	spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: 2, MaxNodes: 4}
@@ -98,7 +98,7 @@ func createGang(t *testing.T, namespace string) {
 	spec.PodGroupPolicy.Coscheduling = &trainer.CoschedulingPodGroupPolicySource{}
 	env.NewRuntime(t, namespace, spec)
 	env.NewTrainJob(t, namespace, name, builders.Trainer(trainer.Trainer{NumNodes: ptr.To[int32](2)}), func(job *trainer.TrainJob) {
-		must(t, json.Unmarshal([]byte(resumeWithNodeSelector), job))
+		must(t, json.Unmarshal([]byte(resumePatch), job))
 	})
 }
 
@@ -110,8 +110,8 @@ func shortenDeadline(t *testing.T, namespace string) {
 	must(t, err)
 }
 
-// resumeWithNodeSelector is a merge patch that resumes a TrainJob and sets a node selector for its pods.
-const resumeWithNodeSelector = `{"spec":{"suspend":false,"runtimePatches":[{"manager":"kueue.x-k8s.io/manager",
+// resumePatch is a merge patch that resumes a TrainJob and sets a node selector for its pods.
+const resumePatch = `{"spec":{"suspend":false,"runtimePatches":[{"manager":"kueue.x-k8s.io/manager",
 	"trainingRuntimeSpec":{"template":{"spec":{"replicatedJobs":[
 	{"name":"node","template":{"spec":{"template":{"spec":{"nodeSelector":{"zone":"x"}}}}}}]}}}}]}}`
 
@@ -119,7 +119,7 @@ func markReady(t *testing.T, namespace string) {
 	env.UpdateJobSetStatus(t, namespace, name, func(js *jobset.JobSet) {
 		js.Status.ReplicatedJobsStatus = nil
 		for _, job := range js.Spec.ReplicatedJobs {
-			js.Status.ReplicatedJobsStatus = append(js.Status.ReplicatedJobsStatus, builders.Ready(job.Name))
+			js.Status.ReplicatedJobsStatus = append(js.Status.ReplicatedJobsStatus, builders.ReadyStatus(job.Name))
 		}
 	})
 }
@@ -132,9 +132,9 @@ func markComplete(t *testing.T, namespace string) {
 	env.UpdateJobSetStatus(t, namespace, name, func(js *jobset.JobSet) {
 		js.Status.ReplicatedJobsStatus = nil
 		for _, job := range js.Spec.ReplicatedJobs {
-			js.Status.ReplicatedJobsStatus = append(js.Status.ReplicatedJobsStatus, builders.Succeeded(job.Name))
+			js.Status.ReplicatedJobsStatus = append(js.Status.ReplicatedJobsStatus, builders.SucceededStatus(job.Name))
 		}
-	}, builders.Finished(jobset.JobSetCompleted, "AllJobsCompleted", "jobset completed successfully"))
+	}, builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "jobset completed successfully"))
 }
 
 // waitForStatus waits for a matching status and checks the invariants of every status that it observes.
@@ -207,7 +207,7 @@ func waitForDeletion(t *testing.T, namespace string) {
 		}
 		return fmt.Sprintf("TrainJob still exists in state %s", job.Status.State)
 	})
-	if at, _ := completionTimes.Load(namespace); time.Since(at.(time.Time)) < timeToLive*time.Second {
+	if at, _ := completionTimes.Load(namespace); time.Since(at.(time.Time)) < ttlSeconds*time.Second {
 		t.Errorf("TrainJob was deleted before its TTL expired; its JobSet completed at %v", at)
 	}
 	eventually(t, func() string {

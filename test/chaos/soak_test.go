@@ -102,7 +102,7 @@ func TestSoak(t *testing.T) {
 	fillEventCaches(t)
 	end := time.Now().Add(duration)
 	var samples []sample
-	var ran atomic.Int64
+	var completed atomic.Int64
 	runParallel(t, intRange(1+churnWorkers), 1+churnWorkers, func(t *testing.T, i int) {
 		time.Sleep(interval / churnWorkers * time.Duration(i))
 		pace := time.Tick(interval)
@@ -112,13 +112,13 @@ func TestSoak(t *testing.T) {
 				samples = append(samples, takeSample(t, s))
 			} else {
 				churn(t, n, pace)
-				ran.Add(1)
+				completed.Add(1)
 			}
 		}
 	})
 	quarter := len(samples) / 4
 	early, late := samples[quarter:2*quarter], samples[3*quarter:]
-	t.Logf("ran %d TrainJobs in %v", ran.Load(), duration)
+	t.Logf("ran %d TrainJobs in %v", completed.Load(), duration)
 	for i := 0; i < len(samples); i += max(1, len(samples)/12) {
 		t.Logf("%3d %%: %v", 100*i/len(samples), samples[i])
 	}
@@ -147,7 +147,7 @@ func fillCaches(t *testing.T) {
 	runParallel(t, intRange(64), 4, func(t *testing.T, _ int) {
 		namespace := newNamespace(t)
 		env.NewRuntime(t, namespace, spec)
-		env.NewTrainJob(t, namespace, name, builders.Suspended(true))
+		env.NewTrainJob(t, namespace, name, builders.Suspend(true))
 		waitForStatus(func(s trainer.TrainJobStatus) bool { return s.Nodes != nil })(t, namespace)
 		clearNamespace(t, namespace)
 	})

@@ -442,7 +442,7 @@ func forwardAfterFirst(listener net.Listener, target string) {
 func TestPreflightFatalFailure(t *testing.T) {
 	t.Parallel()
 	spec := withPreflight("PREFLIGHT_STORAGE_PATHS=/cache:optional,/shared/rank-$(INDEX)")
-	s := given(t, "a runtime that requires one directory per rank", spec, builders.Suspended(true), withNodes(4, "-steps=1000000"))
+	s := given(t, "a runtime that requires one directory per rank", spec, builders.Suspend(true), withNodes(4, "-steps=1000000"))
 	for _, rank := range []int{0, 1, 3} {
 		if err := os.Mkdir(filepath.Join(s.dir(), fmt.Sprintf("rank-%d", rank)), 0o777); err != nil {
 			t.Fatal(err)
@@ -477,7 +477,7 @@ func TestPreflightWarning(t *testing.T) {
 func TestPreflightStorageTimeout(t *testing.T) {
 	t.Parallel()
 	spec := withPreflight("PREFLIGHT_STORAGE_PATHS=/shared/fifo:ro", "PREFLIGHT_TIMEOUT=2s", "PREFLIGHT_SKIP=api,dns")
-	s := given(t, "a volume", spec, builders.Suspended(true), withNodes(1, "-steps=10"))
+	s := given(t, "a volume", spec, builders.Suspend(true), withNodes(1, "-steps=10"))
 	// Opening a FIFO blocks indefinitely because it has no writer.
 	if err := syscall.Mkfifo(filepath.Join(s.dir(), "fifo"), 0o666); err != nil {
 		t.Fatal(err)

@@ -32,7 +32,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 	rollOut(previousDir())
 	var before []string
 	var generation int64
-	waiting := given(t, "a suspended TrainJob created under the previous release", torchRuntime(), withTwoProcs("-steps=10"), builders.Suspended(true))
+	waiting := given(t, "a suspended TrainJob created under the previous release", torchRuntime(), withTwoProcs("-steps=10"), builders.Suspend(true))
 	given(t, "a long-running TrainJob", torchRuntime(), withTwoProcs("-steps=1000000")).
 		when("it is running", expectRunning).
 		when("the controller is upgraded, rolled back, and upgraded again", func(s *scenario) {

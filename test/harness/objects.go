@@ -228,7 +228,7 @@ func (e *Env) WaitForCaches(t *testing.T) {
 		namespace = e.Namespace(t)
 	}
 	e.NewNamedRuntime(t, namespace, name, builders.TorchSpec())
-	e.NewTrainJob(t, namespace, name, builders.Runtime(trainer.TrainingRuntimeKind, name), builders.Suspended(true))
+	e.NewTrainJob(t, namespace, name, builders.Runtime(trainer.TrainingRuntimeKind, name), builders.Suspend(true))
 	Eventually(t, Timeout, func() string {
 		if e.TrainJob(t, namespace, name).Status.RuntimeSnapshot == nil {
 			return "the probe TrainJob has no status.runtimeSnapshot"

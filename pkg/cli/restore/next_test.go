@@ -21,10 +21,10 @@ const (
 	newUID types.UID = "new"
 )
 
-// status returns an option that sets the given state and records a runtime snapshot in the status.
-func status(state trainer.TrainJobState, change ...func(*trainer.TrainJobStatus)) builders.TrainJobOption {
+// withStatus returns an option that sets the given state and records a runtime snapshot in the status.
+func withStatus(state trainer.TrainJobState, change ...func(*trainer.TrainJobStatus)) builders.TrainJobOption {
 	return func(job *trainer.TrainJob) {
-		started := metav1.NewTime(builders.At(10))
+		started := metav1.NewTime(builders.Time(10))
 		job.Status = trainer.TrainJobStatus{
 			State: state, Reason: "R", Lifecycle: &trainer.LifecycleLimits{TTLSecondsAfterFinished: job.Spec.TTLSecondsAfterFinished},
 			StartTime: &started, JobsStatus: []trainer.JobStatus{{Name: "node", Succeeded: 1}},
@@ -32,7 +32,7 @@ func status(state trainer.TrainJobState, change ...func(*trainer.TrainJobStatus)
 		}
 		if state == trainer.TrainJobComplete || state == trainer.TrainJobFailed {
 			job.Status.Conditions = []metav1.Condition{
-				{Type: string(state), Status: metav1.ConditionTrue, Reason: "R", LastTransitionTime: metav1.NewTime(builders.At(60))},
+				{Type: string(state), Status: metav1.ConditionTrue, Reason: "R", LastTransitionTime: metav1.NewTime(builders.Time(60))},
 			}
 		}
 		for _, f := range change {
@@ -43,7 +43,7 @@ func status(state trainer.TrainJobState, change ...func(*trainer.TrainJobStatus)
 
 func withoutStartTime(s *trainer.TrainJobStatus) { s.StartTime = nil }
 func withLaterStartTime(s *trainer.TrainJobStatus) {
-	s.StartTime = &metav1.Time{Time: builders.At(500)}
+	s.StartTime = &metav1.Time{Time: builders.Time(500)}
 }
 func withoutSnapshotRef(s *trainer.TrainJobStatus) { s.RuntimeSnapshot = nil }
 func withNewSnapshotUID(s *trainer.TrainJobStatus) { s.RuntimeSnapshot.UID = "snapshot" }
@@ -65,7 +65,7 @@ func makeSnapshot(uid types.UID, owners ...metav1.OwnerReference) *corev1.Config
 }
 
 func makeJobSet(owner *trainer.TrainJob, o ...builders.JobSetOption) *jobset.JobSet {
-	js := builders.JobSetOf(savedJob(), o...)
+	js := builders.JobSet(savedJob(), o...)
 	js.OwnerReferences = nil
 	if owner != nil {
 		js.OwnerReferences = []metav1.OwnerReference{trainjob.OwnerReference(owner)}
@@ -73,159 +73,159 @@ func makeJobSet(owner *trainer.TrainJob, o ...builders.JobSetOption) *jobset.Job
 	return js
 }
 
-func TestNext(t *testing.T) {
+func TestNextStep(t *testing.T) {
 	foreign := metav1.OwnerReference{APIVersion: "v1", Kind: "Pod", Name: "x", UID: "x", Controller: new(bool)}
 	*foreign.Controller = true
 	old, current := trainjob.OwnerReference(savedJob()), trainjob.OwnerReference(newJob())
-	complete, running := savedJob(status(trainer.TrainJobComplete)), savedJob(status(trainer.TrainJobRunning))
-	queued := savedJob(builders.Suspended(true), status(trainer.TrainJobSuspended, withoutStartTime))
-	saved := func(job *trainer.TrainJob) Saved { return Saved{job, makeSnapshot("old-snapshot", old)} }
+	complete, running := savedJob(withStatus(trainer.TrainJobComplete)), savedJob(withStatus(trainer.TrainJobRunning))
+	queued := savedJob(builders.Suspend(true), withStatus(trainer.TrainJobSuspended, withoutStartTime))
+	saved := func(job *trainer.TrainJob) BackupEntry { return BackupEntry{job, makeSnapshot("old-snapshot", old)} }
 	multiKueue := builders.ManagedBy(trainer.ManagedByMultiKueue)
 	other := makeSnapshot("snapshot")
 	other.Data = map[string]string{runtimesnapshot.DataKey: "kind: Other"}
 	supporting := SupportingObject{Object: &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: "a-mpi-hostfile", Namespace: builders.Namespace}}}
 	cases := map[string]struct {
-		saved    Saved
-		observed Observed
+		saved    BackupEntry
+		observed ClusterState
 		want     []Action
 		message  string // substring of the last step's message
 	}{
 		"finished TrainJob, empty cluster": {
 			saved: saved(complete),
-			want:  []Action{CreateSnapshot, CreateJob, WriteStatus, Adopt},
+			want:  []Action{ActionCreateSnapshot, ActionCreateJob, ActionWriteStatus, ActionAdopt},
 		},
 		"running TrainJob, empty cluster": {
 			saved: saved(running),
-			want:  []Action{CreateSnapshot, CreateJob, WriteStatus, Adopt},
+			want:  []Action{ActionCreateSnapshot, ActionCreateJob, ActionWriteStatus, ActionAdopt},
 		},
 		"queued TrainJob, empty cluster": {
 			saved: saved(queued),
-			want:  []Action{CreateSnapshot, CreateJob, WriteStatus, Adopt},
+			want:  []Action{ActionCreateSnapshot, ActionCreateJob, ActionWriteStatus, ActionAdopt},
 		},
 		"placeholder for a finished TrainJob without a snapshot": {
-			saved: Saved{Job: savedJob(status(trainer.TrainJobFailed, withoutSnapshotRef, withoutStartTime))},
-			want:  []Action{CreateSnapshot, CreateJob, WriteStatus, DeletePlaceholder},
+			saved: BackupEntry{Job: savedJob(withStatus(trainer.TrainJobFailed, withoutSnapshotRef, withoutStartTime))},
+			want:  []Action{ActionCreateSnapshot, ActionCreateJob, ActionWriteStatus, ActionDeletePlaceholder},
 		},
-		"TrainJob that was never synced": {saved: Saved{Job: savedJob()}, want: []Action{CreateJob}},
+		"TrainJob that was never synced": {saved: BackupEntry{Job: savedJob()}, want: []Action{ActionCreateJob}},
 		"TrainJob and snapshot were recreated": {
 			saved:    saved(complete),
-			observed: Observed{Job: newJob(), Snapshot: makeSnapshot("snapshot")},
-			want:     []Action{WriteStatus, Adopt},
+			observed: ClusterState{Job: newJob(), Snapshot: makeSnapshot("snapshot")},
+			want:     []Action{ActionWriteStatus, ActionAdopt},
 		},
 		"controller has reported the orphaned snapshot": {
 			saved:    saved(running),
-			observed: Observed{Job: newJob(status(trainer.TrainJobPending, withoutStartTime, withoutSnapshotRef)), Snapshot: makeSnapshot("snapshot")},
-			want:     []Action{WriteStatus, Adopt},
+			observed: ClusterState{Job: newJob(withStatus(trainer.TrainJobPending, withoutStartTime, withoutSnapshotRef)), Snapshot: makeSnapshot("snapshot")},
+			want:     []Action{ActionWriteStatus, ActionAdopt},
 		},
 		"snapshot has a stale owner reference": {
 			saved:    saved(complete),
-			observed: Observed{Job: newJob(), Snapshot: makeSnapshot("snapshot", old)},
-			want:     []Action{WriteStatus, Adopt},
+			observed: ClusterState{Job: newJob(), Snapshot: makeSnapshot("snapshot", old)},
+			want:     []Action{ActionWriteStatus, ActionAdopt},
 		},
 		"status was restored without the snapshot": {
 			saved:    saved(complete),
-			observed: Observed{Job: newJob(status(trainer.TrainJobComplete, withZeroCounts))},
+			observed: ClusterState{Job: newJob(withStatus(trainer.TrainJobComplete, withZeroCounts))},
 		},
 		"status and snapshot were restored": {
-			saved:    Saved{Job: newJob(status(trainer.TrainJobComplete))},
-			observed: Observed{Job: newJob(status(trainer.TrainJobComplete)), Snapshot: makeSnapshot("snapshot")},
-			want:     []Action{WriteStatus, Adopt},
+			saved:    BackupEntry{Job: newJob(withStatus(trainer.TrainJobComplete))},
+			observed: ClusterState{Job: newJob(withStatus(trainer.TrainJobComplete)), Snapshot: makeSnapshot("snapshot")},
+			want:     []Action{ActionWriteStatus, ActionAdopt},
 		},
 		"JobSet of a finished TrainJob is running again": {
 			saved:    saved(complete),
-			observed: Observed{Job: newJob(), Snapshot: makeSnapshot("snapshot"), JobSet: makeJobSet(nil)},
-			want:     []Action{SuspendJobSet, WriteStatus, Adopt, Adopt},
+			observed: ClusterState{Job: newJob(), Snapshot: makeSnapshot("snapshot"), JobSet: makeJobSet(nil)},
+			want:     []Action{ActionSuspendJobSet, ActionWriteStatus, ActionAdopt, ActionAdopt},
 		},
 		"JobSet of a finished TrainJob is completed": {
 			saved: saved(complete),
-			observed: Observed{Job: newJob(), Snapshot: makeSnapshot("snapshot"),
-				JobSet: makeJobSet(nil, builders.Finished(jobset.JobSetCompleted, "R", "m"))},
-			want: []Action{WriteStatus, Adopt, Adopt},
+			observed: ClusterState{Job: newJob(), Snapshot: makeSnapshot("snapshot"),
+				JobSet: makeJobSet(nil, builders.MarkFinished(jobset.JobSetCompleted, "R", "m"))},
+			want: []Action{ActionWriteStatus, ActionAdopt, ActionAdopt},
 		},
 		"JobSet of a running TrainJob is adopted": {
 			saved:    saved(running),
-			observed: Observed{Job: newJob(), Snapshot: makeSnapshot("snapshot"), JobSet: makeJobSet(savedJob())},
-			want:     []Action{WriteStatus, Adopt, Adopt},
+			observed: ClusterState{Job: newJob(), Snapshot: makeSnapshot("snapshot"), JobSet: makeJobSet(savedJob())},
+			want:     []Action{ActionWriteStatus, ActionAdopt, ActionAdopt},
 		},
 		"supporting objects are adopted": {
 			saved:    saved(running),
-			observed: Observed{Job: newJob(), Snapshot: makeSnapshot("snapshot"), Supporting: []SupportingObject{supporting}},
-			want:     []Action{WriteStatus, Adopt, Adopt},
+			observed: ClusterState{Job: newJob(), Snapshot: makeSnapshot("snapshot"), Supporting: []SupportingObject{supporting}},
+			want:     []Action{ActionWriteStatus, ActionAdopt, ActionAdopt},
 		},
 		"already restored": {
 			saved: saved(running),
-			observed: Observed{Job: newJob(status(trainer.TrainJobRunning, withNewSnapshotUID)), Snapshot: makeSnapshot("snapshot", current),
+			observed: ClusterState{Job: newJob(withStatus(trainer.TrainJobRunning, withNewSnapshotUID)), Snapshot: makeSnapshot("snapshot", current),
 				JobSet: makeJobSet(newJob())},
 		},
 		"state changed after an earlier restore": {
 			saved: saved(queued),
-			observed: Observed{Job: newJob(status(trainer.TrainJobPending, withNewSnapshotUID, withoutStartTime)),
+			observed: ClusterState{Job: newJob(withStatus(trainer.TrainJobPending, withNewSnapshotUID, withoutStartTime)),
 				Snapshot: makeSnapshot("snapshot", current)},
 		},
-		"running TrainJob has started again": {
+		"running TrainJob was restarted": {
 			saved:    saved(running),
-			observed: Observed{Job: newJob(status(trainer.TrainJobRunning, withLaterStartTime)), Snapshot: makeSnapshot("snapshot", current)},
+			observed: ClusterState{Job: newJob(withStatus(trainer.TrainJobRunning, withLaterStartTime)), Snapshot: makeSnapshot("snapshot", current)},
 			message:  "already started",
 		},
-		"finished TrainJob has started again": {
+		"finished TrainJob was restarted": {
 			saved:    saved(complete),
-			observed: Observed{Job: newJob(status(trainer.TrainJobRunning, withLaterStartTime)), Snapshot: makeSnapshot("snapshot", current)},
-			want:     []Action{Reject},
+			observed: ClusterState{Job: newJob(withStatus(trainer.TrainJobRunning, withLaterStartTime)), Snapshot: makeSnapshot("snapshot", current)},
+			want:     []Action{ActionReject},
 			message:  "delete it",
 		},
 		"finished TrainJob has a new JobSet": {
 			saved:    saved(complete),
-			observed: Observed{Job: newJob(), Snapshot: makeSnapshot("snapshot", current), JobSet: makeJobSet(newJob())},
-			want:     []Action{Reject},
+			observed: ClusterState{Job: newJob(), Snapshot: makeSnapshot("snapshot", current), JobSet: makeJobSet(newJob())},
+			want:     []Action{ActionReject},
 			message:  "delete it",
 		},
 		"snapshot contains a different runtime": {
 			saved:    saved(complete),
-			observed: Observed{Job: newJob(), Snapshot: other},
-			want:     []Action{Reject},
+			observed: ClusterState{Job: newJob(), Snapshot: other},
+			want:     []Action{ActionReject},
 			message:  "different runtime",
 		},
-		"snapshot has another controller": {
+		"snapshot is owned by another controller": {
 			saved:    saved(complete),
-			observed: Observed{Job: newJob(), Snapshot: makeSnapshot("snapshot", foreign)},
-			want:     []Action{Reject},
+			observed: ClusterState{Job: newJob(), Snapshot: makeSnapshot("snapshot", foreign)},
+			want:     []Action{ActionReject},
 			message:  "not owned by this TrainJob",
 		},
 		"backup has no status": {
 			saved:    saved(savedJob()),
-			observed: Observed{Job: newJob(), Snapshot: makeSnapshot("snapshot")},
-			want:     []Action{Reject},
+			observed: ClusterState{Job: newJob(), Snapshot: makeSnapshot("snapshot")},
+			want:     []Action{ActionReject},
 			message:  "no status",
 		},
 		"backup has no status, empty cluster": {
 			saved:   saved(savedJob()),
-			want:    []Action{Reject},
+			want:    []Action{ActionReject},
 			message: "no status",
 		},
 		"TTL has expired": {
-			saved:   saved(savedJob(builders.TTL(30), status(trainer.TrainJobComplete))),
+			saved:   saved(savedJob(builders.TTL(30), withStatus(trainer.TrainJobComplete))),
 			message: "ttlSecondsAfterFinished",
 		},
 		"TTL is ignored for a finished MultiKueue TrainJob": {
-			saved: Saved{Job: savedJob(multiKueue, builders.TTL(30), status(trainer.TrainJobComplete))},
-			want:  []Action{CreateJob, WriteStatus},
+			saved: BackupEntry{Job: savedJob(multiKueue, builders.TTL(30), withStatus(trainer.TrainJobComplete))},
+			want:  []Action{ActionCreateJob, ActionWriteStatus},
 		},
 		"finished MultiKueue TrainJob was recreated": {
-			saved:    Saved{Job: savedJob(multiKueue, status(trainer.TrainJobFailed))},
-			observed: Observed{Job: newJob(multiKueue)},
-			want:     []Action{WriteStatus},
+			saved:    BackupEntry{Job: savedJob(multiKueue, withStatus(trainer.TrainJobFailed))},
+			observed: ClusterState{Job: newJob(multiKueue)},
+			want:     []Action{ActionWriteStatus},
 		},
 		"unfinished MultiKueue TrainJob": {
-			saved: Saved{Job: savedJob(multiKueue, status(trainer.TrainJobRunning, withoutStartTime))},
-			want:  []Action{CreateJob},
+			saved: BackupEntry{Job: savedJob(multiKueue, withStatus(trainer.TrainJobRunning, withoutStartTime))},
+			want:  []Action{ActionCreateJob},
 		},
 		"TrainJob was being deleted at the time of the backup": {
-			saved:   saved(savedJob(builders.Deleting(), status(trainer.TrainJobRunning))),
+			saved:   saved(savedJob(builders.MarkDeleted(), withStatus(trainer.TrainJobRunning))),
 			message: "being deleted",
 		},
 		"TrainJob is being deleted in the cluster": {
 			saved:    saved(running),
-			observed: Observed{Job: newJob(builders.Deleting())},
+			observed: ClusterState{Job: newJob(builders.MarkDeleted())},
 			message:  "being deleted",
 		},
 	}
@@ -238,7 +238,7 @@ func TestNext(t *testing.T) {
 			if !strings.Contains(message, c.message) || (c.message == "") != (message == "") {
 				t.Errorf("got message %q, want it to contain %q", message, c.message)
 			}
-			if len(actions) > 0 && actions[len(actions)-1] != Reject {
+			if len(actions) > 0 && actions[len(actions)-1] != ActionReject {
 				checkRestored(t, c.saved, end)
 			}
 		})
@@ -247,23 +247,23 @@ func TestNext(t *testing.T) {
 
 // simulateRestore simulates steps until the restore is complete. After each step, it verifies that the controller would not start
 // a finished TrainJob.
-func simulateRestore(t *testing.T, saved Saved, observed Observed) (actions []Action, message string, end Observed) {
+func simulateRestore(t *testing.T, saved BackupEntry, observed ClusterState) (actions []Action, message string, end ClusterState) {
 	t.Helper()
 	for range 20 {
-		step := Next(saved, observed, builders.At(1000))
-		if step.Action == Done {
+		step := NextStep(saved, observed, builders.Time(1000))
+		if step.Action == ActionDone {
 			return actions, step.Message, observed
 		}
 		actions = append(actions, step.Action)
-		if step.Action == Reject {
+		if step.Action == ActionReject {
 			return actions, step.Message, observed
 		}
 		uid := types.UID("snapshot")
-		if step.Action == CreateJob {
+		if step.Action == ActionCreateJob {
 			uid = newUID
 		}
 		observed.Simulate(step, uid)
-		if observed.Job != nil && trainjob.IsManaged(observed.Job) && trainjob.Finished(saved.Job) && !trainjob.Finished(observed.Job) && observed.Snapshot == nil {
+		if observed.Job != nil && trainjob.IsManaged(observed.Job) && trainjob.IsFinished(saved.Job) && !trainjob.IsFinished(observed.Job) && observed.Snapshot == nil {
 			t.Errorf("after step %q: expected a snapshot or a terminal status that prevents the TrainJob from running again", step.Action)
 		}
 	}
@@ -272,7 +272,7 @@ func simulateRestore(t *testing.T, saved Saved, observed Observed) (actions []Ac
 }
 
 // checkRestored verifies that the TrainJob matches the backup and owns all of its objects.
-func checkRestored(t *testing.T, saved Saved, end Observed) {
+func checkRestored(t *testing.T, saved BackupEntry, end ClusterState) {
 	t.Helper()
 	if trainjob.TerminalState(end.Job) != trainjob.TerminalState(saved.Job) {
 		t.Errorf("got terminal state %q, want %q", trainjob.TerminalState(end.Job), trainjob.TerminalState(saved.Job))

@@ -12,8 +12,8 @@ import (
 )
 
 func TestRestoreStalledJob(t *testing.T) {
-	at := func(seconds int) metav1.Time { return metav1.NewTime(builders.At(seconds)) }
-	saved := savedJob(status(trainer.TrainJobRunning, withZeroCounts, func(s *trainer.TrainJobStatus) {
+	at := func(seconds int) metav1.Time { return metav1.NewTime(builders.Time(seconds)) }
+	saved := savedJob(withStatus(trainer.TrainJobRunning, withZeroCounts, func(s *trainer.TrainJobStatus) {
 		s.Attempt = &trainer.Attempt{ReadyTime: at(20)}
 		s.LastProgressTime = new(at(100))
 		s.LastFailure = &trainer.Failure{Reason: trainer.FailureError}
@@ -34,15 +34,15 @@ func TestRestoreStalledJob(t *testing.T) {
 		"original JobSet":  {jobSet: createdAt(10), want: &saved.Status},
 	} {
 		t.Run(name, func(t *testing.T) {
-			observed := Observed{Job: newJob(), JobSet: tc.jobSet}
+			observed := ClusterState{Job: newJob(), JobSet: tc.jobSet}
 			observed.Job.CreationTimestamp = at(5000)
 			got := desiredStatus(saved, observed)
 			if diff := cmp.Diff(tc.want, got); diff != "" {
 				t.Fatalf("unexpected status (-want +got):\n%s", diff)
 			}
-			observed.Simulate(Step{Action: WriteStatus, Status: got}, newUID)
+			observed.Simulate(Step{Action: ActionWriteStatus, Status: got}, newUID)
 			if again := desiredStatus(saved, observed); again != nil {
-				t.Errorf("second desiredStatus() = %+v, want nil", again)
+				t.Errorf("desiredStatus() after the restore = %+v, want nil", again)
 			}
 		})
 	}
@@ -51,10 +51,10 @@ func TestRestoreStalledJob(t *testing.T) {
 func TestRestoreElapsedTime(t *testing.T) {
 	status := &trainer.TrainJobStatus{
 		State:            trainer.TrainJobRunning,
-		LastProgressTime: new(metav1.NewTime(builders.At(100))),
-		TimeSpent:        &trainer.TimeSpent{LastUpdateTime: metav1.NewTime(builders.At(20))},
+		LastProgressTime: new(metav1.NewTime(builders.Time(100))),
+		TimeSpent:        &trainer.TimeSpent{LastUpdateTime: metav1.NewTime(builders.Time(20))},
 	}
-	endAttempt(status, metav1.NewTime(builders.At(5000)))
+	endAttempt(status, metav1.NewTime(builders.Time(5000)))
 	if got := status.TimeSpent.RunningSeconds; got != 80 {
 		t.Errorf("got %d running seconds, want 80", got)
 	}

@@ -26,8 +26,8 @@ import (
 
 var (
 	job     = builders.TrainJob("a")
-	js      = builders.JobSetOf(job)
-	olderJS = builders.JobSetOf(builders.TrainJob("a", builders.UID("older")))
+	js      = builders.JobSet(job)
+	olderJS = builders.JobSet(builders.TrainJob("a", builders.UID("older")))
 )
 
 func TestRun(t *testing.T) {
@@ -37,9 +37,9 @@ func TestRun(t *testing.T) {
 		ct.Expect(t, "resources before Run", []string{
 			"Job events", "JobSet events", "Pod events", "clustertrainingruntimes", "configmaps",
 			"jobs", "jobsets", "pods", "trainingruntimes", "trainjobs",
-		}, i.Unsynced())
+		}, i.UnsyncedResources())
 		f.Start()
-		ct.Expect(t, "unsynced resources", nil, i.Unsynced())
+		ct.Expect(t, "unsynced resources", nil, i.UnsyncedResources())
 		ct.Expect(t, "synced", true, i.HasSynced())
 		var watches []string
 		for _, action := range f.Kube.Actions() {
@@ -66,20 +66,20 @@ func TestRun(t *testing.T) {
 				Data:       map[string]string{"runtime": strings.Repeat("x", 1000)},
 			}
 		}
-		applied := func(job *trainer.TrainJob) {
+		withApplyMetadata := func(job *trainer.TrainJob) {
 			job.ManagedFields = []metav1.ManagedFieldsEntry{{Manager: "kubectl"}}
 			job.Annotations = map[string]string{corev1.LastAppliedConfigAnnotation: "{}", "kept": "true"}
 		}
 		i, owner := f.Config.Informers, trainjob.OwnerReference(job)
 		f.Start()
-		f.Set(builders.TrainJob("a", applied), configMap("first", owner), configMap("foreign"))
+		f.Set(builders.TrainJob("a", withApplyMetadata), configMap("first", owner), configMap("foreign"))
 		runtime.GC()
 		f.Set(configMap("second", owner))
 
 		cached := i.TrainJob(cache.MetaObjectToName(job))
 		ct.Expect(t, "managedFields", nil, cached.ManagedFields)
 		ct.Expect(t, "annotations", map[string]string{"kept": "true"}, cached.Annotations)
-		ct.Expect(t, "data of a foreign ConfigMap", nil, i.ConfigMap("ns", "foreign").Data)
+		ct.Expect(t, "data of an unowned ConfigMap", nil, i.ConfigMap("ns", "foreign").Data)
 		first, second := i.ConfigMap("ns", "first").Data["runtime"], i.ConfigMap("ns", "second").Data["runtime"]
 		if len(first) != 1000 || unsafe.StringData(first) != unsafe.StringData(second) {
 			t.Error("Expected identical snapshots to share memory")
@@ -91,7 +91,7 @@ func TestRun(t *testing.T) {
 		f.SetLive(job)
 		f.Start()
 		informers.OnChange(t.Context(), f.Config.Informers.TrainJobs.Informer(), func(job *trainer.TrainJob) { generations <- job.Generation })
-		f.Set(builders.TrainJob("a", builders.Suspended(true)))
+		f.Set(builders.TrainJob("a", builders.Suspend(true)))
 		f.Delete(job)
 		ct.Expect(t, "generations", []int64{1, 2, 2}, []int64{<-generations, <-generations, <-generations})
 	})
@@ -106,29 +106,29 @@ func TestStripEmptyAnnotations(t *testing.T) {
 
 func TestTransformIsIdempotent(t *testing.T) {
 	transform := informers.Transform(podinfo.FromPod)
-	once, _ := transform(builders.PodOf(js, "p"))
+	once, _ := transform(builders.Pod(js, "p"))
 	if twice, err := transform(once); err != nil || twice.(*podinfo.Pod) != once {
-		t.Errorf("Second transform() = %v, %v, want the input unchanged", twice, err)
+		t.Errorf("transform(transformed) = %v, %v, want the input unchanged", twice, err)
 	}
 }
 
 func TestTrimJobSet(t *testing.T) {
 	generation := map[string]string{trainer.AnnotationTemplateGeneration: "3"}
 	dependsOn := []jobset.DependsOn{{Name: "init"}}
-	common := func(js *jobset.JobSet) {
+	withCommonFields := func(js *jobset.JobSet) {
 		js.TypeMeta = metav1.TypeMeta{}
 		js.Spec.Network, js.Spec.ManagedBy = &jobset.Network{Subdomain: "shared"}, new("manager")
 		js.Status.Restarts = 2
 	}
-	full := func(js *jobset.JobSet) {
+	withAllFields := func(js *jobset.JobSet) {
 		js.ManagedFields = []metav1.ManagedFieldsEntry{{Manager: "kubectl"}}
 		js.Spec.ReplicatedJobs = []jobset.ReplicatedJob{builders.ReplicatedJob("init", "other", "c"), builders.ReplicatedJob("node", trainer.StepTrainer, "c")}
 		node := &js.Spec.ReplicatedJobs[1]
 		node.DependsOn, node.Template.Spec.Parallelism, node.Template.Spec.Template.Annotations = dependsOn, new(int32(4)), generation
 	}
-	ended := builders.Finished(jobset.JobSetCompleted, "AllJobsCompleted", "")
+	withCompleted := builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "")
 
-	want := builders.JobSetOf(job, common)
+	want := builders.JobSet(job, withCommonFields)
 	want.Spec.ReplicatedJobs = []jobset.ReplicatedJob{{Name: "init", Replicas: 1}, {
 		Name:      "node",
 		Replicas:  1,
@@ -138,12 +138,12 @@ func TestTrimJobSet(t *testing.T) {
 			Spec:       batchv1.JobSpec{Parallelism: new(int32(4)), Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Annotations: generation}}},
 		},
 	}}
-	ct.Expect(t, "active JobSet", want, informers.TrimJobSet(builders.JobSetOf(job, common, full)))
-	ct.Expect(t, "finished JobSet", builders.JobSetOf(job, common, ended), informers.TrimJobSet(builders.JobSetOf(job, common, full, ended)))
-	ct.Expect(t, "foreign JobSet", &jobset.JobSet{
+	ct.Expect(t, "active JobSet", want, informers.TrimJobSet(builders.JobSet(job, withCommonFields, withAllFields)))
+	ct.Expect(t, "finished JobSet", builders.JobSet(job, withCommonFields, withCompleted), informers.TrimJobSet(builders.JobSet(job, withCommonFields, withAllFields, withCompleted)))
+	ct.Expect(t, "unowned JobSet", &jobset.JobSet{
 		ObjectMeta: metav1.ObjectMeta{Namespace: js.Namespace, Name: js.Name, UID: js.UID, CreationTimestamp: js.CreationTimestamp},
 		Spec:       jobset.JobSetSpec{Network: want.Spec.Network},
-	}, informers.TrimJobSet(builders.JobSetOf(job, common, full, func(js *jobset.JobSet) { js.OwnerReferences = nil })))
+	}, informers.TrimJobSet(builders.JobSet(job, withCommonFields, withAllFields, func(js *jobset.JobSet) { js.OwnerReferences = nil })))
 }
 
 func TestTrainJobForPod(t *testing.T) {
@@ -161,23 +161,23 @@ func TestTrainJobForPod(t *testing.T) {
 	} {
 		ct.Run(t, name, func(t *testing.T, f *ct.Fixture) {
 			f.Set(tc.objects...)
-			ct.Expect(t, "found", tc.want, f.Config.Informers.TrainJobForPod(podinfo.FromPod(builders.PodOf(tc.podOf, "p"))) != nil)
+			ct.Expect(t, "found", tc.want, f.Config.Informers.TrainJobForPod(podinfo.FromPod(builders.Pod(tc.podOf, "p"))) != nil)
 		})
 	}
 }
 
 func TestChildren(t *testing.T) {
-	ct.Run(t, "attributes objects by UID", func(t *testing.T, f *ct.Fixture) {
-		mounting, ready, child := builders.PodOf(js, "mounting", builders.Phase(corev1.PodPending)), builders.PodOf(js, "ready"), builders.JobOf(js, "node")
-		f.Set(mounting, ready, child, builders.PodOf(olderJS, "older"), builders.JobOf(olderJS, "older"),
-			builders.PodOf(js, "elsewhere", func(pod *corev1.Pod) { pod.Namespace = "other" }),
-			builders.EventFor("Pod", mounting, "FailedMount", "", builders.Epoch),
-			builders.EventFor("Pod", ready, "FailedMount", "", builders.Epoch),
-			builders.EventFor("Job", child, "FailedCreate", "", builders.Epoch),
-			builders.EventFor("JobSet", js, "ACreationFailed", "", builders.At(2)),
-			builders.EventFor("JobSet", js, "BCreationFailed", "", builders.At(2)),
-			builders.EventFor("JobSet", js, "CCreationFailed", "", builders.At(1)),
-			builders.EventFor("JobSet", js, "RestartJobSetFailurePolicyAction", "", builders.At(3)))
+	ct.Run(t, "matches child objects by UID", func(t *testing.T, f *ct.Fixture) {
+		mounting, ready, child := builders.Pod(js, "mounting", builders.Phase(corev1.PodPending)), builders.Pod(js, "ready"), builders.Job(js, "node")
+		f.Set(mounting, ready, child, builders.Pod(olderJS, "older"), builders.Job(olderJS, "older"),
+			builders.Pod(js, "elsewhere", func(pod *corev1.Pod) { pod.Namespace = "other" }),
+			builders.Event("Pod", mounting, "FailedMount", "", builders.Epoch),
+			builders.Event("Pod", ready, "FailedMount", "", builders.Epoch),
+			builders.Event("Job", child, "FailedCreate", "", builders.Epoch),
+			builders.Event("JobSet", js, "ACreationFailed", "", builders.Time(2)),
+			builders.Event("JobSet", js, "BCreationFailed", "", builders.Time(2)),
+			builders.Event("JobSet", js, "CCreationFailed", "", builders.Time(1)),
+			builders.Event("JobSet", js, "RestartJobSetFailurePolicyAction", "", builders.Time(3)))
 		for range 20 { // The index returns objects in random order.
 			children := f.Config.Informers.Children(job, js)
 			ct.Expect(t, "pods and Jobs", []int{2, 1}, []int{len(children.Pods), len(children.Jobs)})
@@ -190,8 +190,8 @@ func TestChildren(t *testing.T) {
 
 	ct.Run(t, "finds the oldest JobSet with the same subdomain", func(t *testing.T, f *ct.Fixture) {
 		jobSet := func(name, subdomain string, created int) *jobset.JobSet {
-			return builders.JobSetOf(builders.TrainJob(name), func(js *jobset.JobSet) {
-				js.Spec.Network, js.CreationTimestamp.Time = &jobset.Network{Subdomain: subdomain}, builders.At(created)
+			return builders.JobSet(builders.TrainJob(name), func(js *jobset.JobSet) {
+				js.Spec.Network, js.CreationTimestamp.Time = &jobset.Network{Subdomain: subdomain}, builders.Time(created)
 			})
 		}
 		owners := map[*jobset.JobSet]string{jobSet("a", "shared", 2): "b", jobSet("b", "shared", 1): "", jobSet("c", "shared", 1): "b", jobSet("d", "d", 3): ""}

@@ -24,7 +24,7 @@ func (f *fixture) start() { f.Start(func(ctx context.Context) { f.c.Run(ctx, 1) 
 
 // TestRun checks that the TrainJob is enqueued when any object read during a sync changes.
 func TestRun(t *testing.T) {
-	runWithFixture(t, "reacts to the snapshot controller, the JobSet and the TrainJob", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "syncs on snapshot, JobSet and TrainJob changes", func(t *testing.T, f *fixture) {
 		f.start()
 		f.Set(builders.TrainJob("a"))
 		f.c.snapshotErrors.Set(f.job(), errNoRuntime)
@@ -32,14 +32,14 @@ func TestRun(t *testing.T) {
 		f.expectState("Pending/WaitingForRuntime")
 		f.Set(f.newSnapshot(f.job(), builders.TorchSpec()))
 		f.expectState("Pending/WaitingForPods")
-		f.editJobSet(builders.Jobs(builders.Ready("node")))
+		f.editJobSet(builders.Jobs(builders.ReadyStatus("node")))
 		f.expectState("Running/PodsReady")
-		f.editJob(builders.Suspended(true))
+		f.editJob(builders.Suspend(true))
 		f.expectState("Suspended/Suspended")
 	})
 
-	// waiting starts the controller, creates a TrainJob and leaves it Pending for one minute.
-	waiting := func(f *fixture) *jobset.JobSet {
+	// startPendingJob starts the controller, creates a TrainJob and leaves it Pending for one minute.
+	startPendingJob := func(f *fixture) *jobset.JobSet {
 		f.start()
 		f.createTrainJob(withGang(builders.TorchSpec()))
 		f.Step(time.Minute)
@@ -53,54 +53,54 @@ func TestRun(t *testing.T) {
 		f.Set(obj)
 	}
 
-	runWithFixture(t, "reacts to pods and their Events", func(t *testing.T, f *fixture) {
-		js := waiting(f)
-		pod := builders.PodOf(js, "p0", builders.Unschedulable("no nodes"))
+	runWithFixture(t, "syncs on pod changes and pod Events", func(t *testing.T, f *fixture) {
+		js := startPendingJob(f)
+		pod := builders.Pod(js, "p0", builders.MarkUnschedulable("no nodes"))
 		f.Set(pod)
 		f.expectState("Pending/WaitingForPods", "no nodes")
-		pod = builders.PodOf(js, "p0", builders.Phase(corev1.PodPending))
+		pod = builders.Pod(js, "p0", builders.Phase(corev1.PodPending))
 		set(f, pod)
-		ct.Expect(t, "blocker", nil, f.job().Status.BlockedBy)
-		set(f, builders.EventFor("Pod", pod, "FailedMount", "secret not found", f.Clock.Now()))
+		ct.Expect(t, "status.blockedBy", nil, f.job().Status.BlockedBy)
+		set(f, builders.Event("Pod", pod, "FailedMount", "secret not found", f.Clock.Now()))
 		f.expectState("Pending/WaitingForPods", "secret not found")
 		f.Step(minorWriteInterval)
 		f.Delete(pod)
-		ct.Expect(t, "blocker", nil, f.job().Status.BlockedBy)
+		ct.Expect(t, "status.blockedBy", nil, f.job().Status.BlockedBy)
 	})
 
-	runWithFixture(t, "reacts to Jobs and to the Events of Jobs and JobSets", func(t *testing.T, f *fixture) {
-		js := waiting(f)
-		set(f, builders.EventFor("JobSet", js, "JobCreationFailed", "too many Jobs", f.Clock.Now()))
+	runWithFixture(t, "syncs on Job changes and on Job and JobSet Events", func(t *testing.T, f *fixture) {
+		js := startPendingJob(f)
+		set(f, builders.Event("JobSet", js, "JobCreationFailed", "too many Jobs", f.Clock.Now()))
 		f.expectState("Pending/WaitingForPods", "too many Jobs")
-		job := builders.JobOf(js, "node")
+		job := builders.Job(js, "node")
 		set(f, job)
-		ct.Expect(t, "blocker", nil, f.job().Status.BlockedBy)
-		set(f, builders.EventFor("Job", job, "FailedCreate", "too many pods", f.Clock.Now()))
+		ct.Expect(t, "status.blockedBy", nil, f.job().Status.BlockedBy)
+		set(f, builders.Event("Job", job, "FailedCreate", "too many pods", f.Clock.Now()))
 		f.expectState("Pending/WaitingForPods", "too many pods")
 	})
 
-	runWithFixture(t, "reacts to the PodGroup", func(t *testing.T, f *fixture) {
-		waiting(f)
-		f.Set(with(f.podGroup(), markGangUnschedulable))
+	runWithFixture(t, "syncs on PodGroup changes", func(t *testing.T, f *fixture) {
+		startPendingJob(f)
+		f.Set(applyOptions(f.podGroup(), markGangUnschedulable))
 		f.expectState("Pending/WaitingForPods", "The scheduler reports: Unschedulable: no capacity")
 	})
 
-	runWithFixture(t, "reacts to the deletion of a JobSet with the same subdomain", func(t *testing.T, f *fixture) {
-		waiting(f)
+	runWithFixture(t, "syncs when a JobSet with the same subdomain is deleted", func(t *testing.T, f *fixture) {
+		startPendingJob(f)
 		shared := func(js *jobset.JobSet) { js.Spec.Network = &jobset.Network{Subdomain: "shared"} }
-		older := builders.JobSetOf(builders.TrainJob("0"), shared)
+		older := builders.JobSet(builders.TrainJob("0"), shared)
 		f.Set(older)
 		f.editJobSet(shared)
 		f.expectState("Pending/WaitingForPods", `Service "shared" belongs to JobSet "0"`)
 		f.Step(minorWriteInterval)
 		f.Delete(older)
-		ct.Expect(t, "blocker", nil, f.job().Status.BlockedBy)
+		ct.Expect(t, "status.blockedBy", nil, f.job().Status.BlockedBy)
 	})
 
 	runWithFixture(t, "ignores the JobSets of other workloads", func(t *testing.T, f *fixture) {
 		f.start()
-		js := builders.JobSetOf(builders.TrainJob("other"))
-		f.Set(js, builders.JobOf(js, "node"), builders.PodOf(js, "p0", builders.Preflight(30, "Fatal", "NoGPU", builders.Epoch)))
+		js := builders.JobSet(builders.TrainJob("other"))
+		f.Set(js, builders.Job(js, "node"), builders.Pod(js, "p0", builders.Preflight(30, "Fatal", "NoGPU", builders.Epoch)))
 		f.ExpectCount(0, "sync_duration_seconds")
 		f.ExpectEvents()
 	})
@@ -110,7 +110,7 @@ func TestRun(t *testing.T) {
 		bundle.Store("")
 		changed := make(chan struct{})
 		f.c.progress = &ProgressServer{CABundle: func() string { return bundle.Load().(string) }, Changed: changed}
-		waiting(f)
+		startPendingJob(f)
 		ct.Expect(t, "ConfigMap", nil, f.configMap(render.CABundleConfigMapName("a")))
 		f.Requests()
 		bundle.Store("bundle")
@@ -124,8 +124,8 @@ func TestRun(t *testing.T) {
 		f.createTrainJob(builders.TorchSpec())
 		f.Events()
 		js := f.jobSet()
-		failed := builders.PodOf(js, "p0", builders.Preflight(21, "Reschedule", "BadGPU", builders.Epoch))
-		preempted := builders.PodOf(js, "p1", builders.Preflight(0, "Pass", "Passed", builders.Epoch), func(pod *corev1.Pod) {
+		failed := builders.Pod(js, "p0", builders.Preflight(21, "Reschedule", "BadGPU", builders.Epoch))
+		preempted := builders.Pod(js, "p1", builders.Preflight(0, "Pass", "Passed", builders.Epoch), func(pod *corev1.Pod) {
 			pod.Status.Conditions = []corev1.PodCondition{{
 				Type:    corev1.DisruptionTarget,
 				Status:  corev1.ConditionTrue,
@@ -139,10 +139,10 @@ func TestRun(t *testing.T) {
 		f.ExpectEvents()
 	})
 
-	runWithFixture(t, "does not repeat the events of the previous leader", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "does not record duplicate events after a leader change", func(t *testing.T, f *fixture) {
 		job := builders.TrainJob("a")
-		js := builders.JobSetOf(job)
-		f.SetLive(job, js, builders.PodOf(js, "p0", builders.Preflight(30, "Fatal", "NoGPU", builders.Epoch)))
+		js := builders.JobSet(job)
+		f.SetLive(job, js, builders.Pod(js, "p0", builders.Preflight(30, "Fatal", "NoGPU", builders.Epoch)))
 		f.start()
 		ct.Expect(t, "preflight reason", "NoGPU", f.job().Status.Preflight.Reason)
 		f.ExpectEvents()
@@ -151,7 +151,7 @@ func TestRun(t *testing.T) {
 
 func TestDeletePod(t *testing.T) {
 	deletePod := func(f *fixture, name string, opts ...builders.PodOption) {
-		f.c.deletePod(cache.DeletedObject[*podinfo.Pod]{OptionalObj: podinfo.FromPod(builders.PodOf(f.jobSet(), name, opts...))})
+		f.c.deletePod(cache.DeletedObject[*podinfo.Pod]{OptionalObj: podinfo.FromPod(builders.Pod(f.jobSet(), name, opts...))})
 	}
 	failure := builders.Preflight(21, "Reschedule", "BadGPU", builders.Epoch)
 
@@ -163,7 +163,7 @@ func TestDeletePod(t *testing.T) {
 		f.Fail(writeStatus, nil)
 		f.sync(writeStatus)
 		ct.Expect(t, "nodes", []string{"node-p0"}, f.job().Status.Preflight.Nodes)
-		ct.Expect(t, "pods in memory", 0, len(f.c.state.Get(f.job()).deletedPods))
+		ct.Expect(t, "retained pods", 0, len(f.c.state.Get(f.job()).deletedPods))
 		f.sync("create configmaps")
 		f.sync()
 	})
@@ -171,18 +171,18 @@ func TestDeletePod(t *testing.T) {
 	runWithFixture(t, "records a pod that terminates before its Job fails", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
 		// The kubelet's final delete request changes the deletion timestamp to t=11s, which is also when the Job fails.
-		deleted := builders.PodOf(f.jobSet(), "p0", builders.Terminating(builders.At(40)))
+		deleted := builders.Pod(f.jobSet(), "p0", builders.MarkTerminating(builders.Time(40)))
 		deleted.DeletionGracePeriodSeconds = new(int64(30))
-		removed := builders.PodOf(f.jobSet(), "p0", builders.Terminating(builders.At(11)))
+		removed := builders.Pod(f.jobSet(), "p0", builders.MarkTerminating(builders.Time(11)))
 		removed.DeletionGracePeriodSeconds = new(int64(0))
-		f.Clock.SetTime(builders.At(11))
+		f.Clock.SetTime(builders.Time(11))
 		f.Set(removed)
 		f.c.updatePod(podinfo.FromPod(deleted), podinfo.FromPod(removed))
 		f.syncAndReset()
 
-		f.Set(builders.JobOf(f.jobSet(), "node", func(job *batchv1.Job) {
+		f.Set(builders.Job(f.jobSet(), "node", func(job *batchv1.Job) {
 			job.Status.Conditions = []batchv1.JobCondition{
-				{Type: batchv1.JobFailureTarget, Status: corev1.ConditionTrue, LastTransitionTime: metav1.NewTime(builders.At(11))},
+				{Type: batchv1.JobFailureTarget, Status: corev1.ConditionTrue, LastTransitionTime: metav1.NewTime(builders.Time(11))},
 			}
 		}))
 		f.Delete(removed)
@@ -191,7 +191,7 @@ func TestDeletePod(t *testing.T) {
 		if got := f.job().Status.LastFailure; got == nil || got.Reason != trainer.FailureDeleted || got.Pod != "p0" {
 			t.Errorf("got lastFailure %+v, want the deletion of pod p0", got)
 		}
-		ct.Expect(t, "pods in memory", 0, len(f.c.state.Get(f.job()).deletedPods))
+		ct.Expect(t, "retained pods", 0, len(f.c.state.Get(f.job()).deletedPods))
 	})
 
 	runWithFixture(t, "limits the number of retained failures", func(t *testing.T, f *fixture) {
@@ -199,10 +199,10 @@ func TestDeletePod(t *testing.T) {
 		f.c.deletePod(cache.DeletedObject[*podinfo.Pod]{})
 		deletePod(f, "ready")
 		deletePod(f, "warned", builders.Preflight(0, "Warning", "SlowDisk", builders.Epoch))
-		ct.Expect(t, "pods in memory", 0, len(f.c.state.Get(f.job()).deletedPods))
+		ct.Expect(t, "retained pods", 0, len(f.c.state.Get(f.job()).deletedPods))
 		for i := range 2 * podinfo.MaxPreflightNodes {
 			deletePod(f, fmt.Sprint("p", i), failure)
 		}
-		ct.Expect(t, "pods in memory", podinfo.MaxPreflightNodes, len(f.c.state.Get(f.job()).deletedPods))
+		ct.Expect(t, "retained pods", podinfo.MaxPreflightNodes, len(f.c.state.Get(f.job()).deletedPods))
 	})
 }

@@ -13,7 +13,7 @@ import (
 	ct "github.com/trainjob/controller/test/controllertest"
 )
 
-// TestDecideResume covers the Jobs of a suspended JobSet whose TrainJob has been resumed. The
+// TestDecideResume verifies the action chosen when a TrainJob is resumed and its JobSet is still suspended. The
 // replicated job "node" depends on "init", and both templates have generation 2.
 func TestDecideResume(t *testing.T) {
 	child := func(rjob string, job podinfo.Job) *podinfo.Job {
@@ -55,7 +55,7 @@ func TestDecideResume(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			job := builders.TrainJob("a")
-			js := builders.JobSetOf(job, builders.JobSetSuspended(true))
+			js := builders.JobSet(job, builders.JobSetSuspended(true))
 			js.Annotations = map[string]string{trainer.AnnotationPatchesHash: render.PatchesHash(nil)}
 			js.Spec.ReplicatedJobs = []jobset.ReplicatedJob{builders.ReplicatedJob("init", ""), builders.ReplicatedJob("node", trainer.StepTrainer)}
 			js.Spec.ReplicatedJobs[1].DependsOn = []jobset.DependsOn{{Name: "init", Status: jobset.DependencyComplete}}

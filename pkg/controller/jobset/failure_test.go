@@ -22,10 +22,10 @@ func TestDeletedPodLastFailure(t *testing.T) {
 		pod.Spec.RestartPolicy = corev1.RestartPolicyNever
 		pod.Status = corev1.PodStatus{Phase: corev1.PodFailed, ContainerStatuses: []corev1.ContainerStatus{{
 			Name:  "node",
-			State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: 1, FinishedAt: metav1.NewTime(builders.At(5))}},
+			State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: 1, FinishedAt: metav1.NewTime(builders.Time(5))}},
 		}}}
 		exited := podinfo.FromPod(pod)
-		pod.DeletionTimestamp, pod.DeletionGracePeriodSeconds = new(metav1.NewTime(builders.At(6))), new(int64(0))
+		pod.DeletionTimestamp, pod.DeletionGracePeriodSeconds = new(metav1.NewTime(builders.Time(6))), new(int64(0))
 		f.c.updatePod(exited, podinfo.FromPod(pod))
 		f.c.deletePod(cache.DeletedObject[*podinfo.Pod]{OptionalObj: podinfo.FromPod(pod)})
 	}
@@ -33,61 +33,61 @@ func TestDeletedPodLastFailure(t *testing.T) {
 	runWithFixture(t, "the restart event includes a pod that was deleted before the sync", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
 		f.Events()
-		remove(f, builders.PodOf(f.jobSet(), "p0"))
-		f.editJobSet(builders.Jobs(builders.Waiting("node")), func(js *jobset.JobSet) { js.Status.Restarts = 1 })
+		remove(f, builders.Pod(f.jobSet(), "p0"))
+		f.editJobSet(builders.Jobs(builders.ActiveStatus("node")), func(js *jobset.JobSet) { js.Status.Restarts = 1 })
 		f.sync(writeStatus)
 		f.ExpectEvents(`Warning Restarted Restarting after a failure (attempt 2): pod "p0" on node "node-p0" failed with reason Error and exit code 1`)
 		f.sync()
 	})
 
-	runWithFixture(t, "an exit caused by pod deletion is not a failure", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "a container exit caused by pod deletion is not a failure", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
-		remove(f, builders.PodOf(f.jobSet(), "p0", builders.Terminating(builders.At(34)), func(pod *corev1.Pod) {
+		remove(f, builders.Pod(f.jobSet(), "p0", builders.MarkTerminating(builders.Time(34)), func(pod *corev1.Pod) {
 			pod.DeletionGracePeriodSeconds = new(int64(30))
 		}))
 		f.sync()
 	})
 }
 
-func TestRecoveryFieldsWriteCount(t *testing.T) {
+func TestHealthyJobStatusUpdateCount(t *testing.T) {
 	runWithFixture(t, "healthy TrainJob", func(t *testing.T, f *fixture) {
 		gpus := &corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("8")}}
 		f.setupPending(builders.TorchSpec(), builders.Trainer(trainer.Trainer{ResourcesPerNode: gpus}))
-		f.Clock.SetTime(builders.At(100))
-		f.Set(builders.JobOf(f.jobSet(), "node"), builders.PodOf(f.jobSet(), "p0"), builders.PodOf(f.jobSet(), "p1"))
+		f.Clock.SetTime(builders.Time(100))
+		f.Set(builders.Job(f.jobSet(), "node"), builders.Pod(f.jobSet(), "p0"), builders.Pod(f.jobSet(), "p1"))
 		f.sync()
-		f.editJobSet(builders.Jobs(builders.Ready("node")))
+		f.editJobSet(builders.Jobs(builders.ReadyStatus("node")))
 		f.sync(writeStatus)
-		ct.Expect(t, "attempt", &trainer.Attempt{ReadyTime: metav1.NewTime(builders.At(100))}, f.job().Status.Attempt)
-		f.Clock.SetTime(builders.At(200))
+		ct.Expect(t, "attempt", &trainer.Attempt{ReadyTime: metav1.NewTime(builders.Time(100))}, f.job().Status.Attempt)
+		f.Clock.SetTime(builders.Time(200))
 		f.sync()
-		f.editJobSet(builders.Jobs(builders.Succeeded("node")), builders.Finished(jobset.JobSetCompleted, "AllJobsCompleted", "Done"))
+		f.editJobSet(builders.Jobs(builders.SucceededStatus("node")), builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "Done"))
 		f.sync(writeStatus)
 		ct.Expect(t, "gpuSeconds", 100*2*8, f.job().Status.TimeSpent.GPUSeconds)
 	})
 }
 
-func TestPodWatchLag(t *testing.T) {
-	// lag simulates a stale pod cache: the JobSet reports a ready Job while the cached pods are still starting.
-	lag := func(f *fixture) {
+func TestStalePodCache(t *testing.T) {
+	// setupStalePodCache simulates a stale pod cache: the JobSet reports a ready Job while the cached pods are still starting.
+	setupStalePodCache := func(f *fixture) {
 		f.setupPending(builders.TorchSpec())
 		starting := func(pod *corev1.Pod) { pod.Status = corev1.PodStatus{Phase: corev1.PodPending} }
-		f.Set(builders.JobOf(f.jobSet(), "node"), builders.PodOf(f.jobSet(), "p0", starting), builders.PodOf(f.jobSet(), "p1", starting))
-		f.editJobSet(builders.Jobs(builders.Ready("node")))
+		f.Set(builders.Job(f.jobSet(), "node"), builders.Pod(f.jobSet(), "p0", starting), builders.Pod(f.jobSet(), "p1", starting))
+		f.editJobSet(builders.Jobs(builders.ReadyStatus("node")))
 		f.syncAndWait(podWatchTimeout)
 	}
 
-	runWithFixture(t, "one write records the state and the attempt", func(t *testing.T, f *fixture) {
-		lag(f)
-		f.Set(builders.PodOf(f.jobSet(), "p0"), builders.PodOf(f.jobSet(), "p1"))
+	runWithFixture(t, "sets the state and the attempt in a single status update", func(t *testing.T, f *fixture) {
+		setupStalePodCache(f)
+		f.Set(builders.Pod(f.jobSet(), "p0"), builders.Pod(f.jobSet(), "p1"))
 		f.sync(writeStatus)
 		f.expectState("Running/PodsReady")
 		ct.Expect(t, "attempt is set", true, f.job().Status.Attempt != nil)
 		f.sync()
 	})
 
-	runWithFixture(t, "waiting for the pod cache times out", func(t *testing.T, f *fixture) {
-		lag(f)
+	runWithFixture(t, "updates the status after the pod cache timeout", func(t *testing.T, f *fixture) {
+		setupStalePodCache(f)
 		f.Step(time.Second)
 		f.syncAndWait(podWatchTimeout - time.Second)
 		f.Step(podWatchTimeout - time.Second)

@@ -52,7 +52,7 @@ func (f *fixture) restart() {
 func (f *fixture) job() *trainer.TrainJob { return ct.Live(f.Fixture, builders.TrainJob("a")) }
 
 func (f *fixture) jobSet() *jobset.JobSet {
-	return ct.Live(f.Fixture, builders.JobSetOf(builders.TrainJob("a")))
+	return ct.Live(f.Fixture, builders.JobSet(builders.TrainJob("a")))
 }
 
 func (f *fixture) configMap(name string) *corev1.ConfigMap {
@@ -67,17 +67,17 @@ func (f *fixture) newSnapshot(job *trainer.TrainJob, spec trainer.TrainingRuntim
 	return cm
 }
 
-// with applies options to an object and returns it.
-func with[T any](obj *T, opts ...func(*T)) *T {
+// applyOptions applies options to an object and returns it.
+func applyOptions[T any](obj *T, opts ...func(*T)) *T {
 	for _, opt := range opts {
 		opt(obj)
 	}
 	return obj
 }
 
-func (f *fixture) editJob(opts ...builders.TrainJobOption) { f.Set(with(f.job(), opts...)) }
+func (f *fixture) editJob(opts ...builders.TrainJobOption) { f.Set(applyOptions(f.job(), opts...)) }
 
-func (f *fixture) editJobSet(opts ...builders.JobSetOption) { f.Set(with(f.jobSet(), opts...)) }
+func (f *fixture) editJobSet(opts ...builders.JobSetOption) { f.Set(applyOptions(f.jobSet(), opts...)) }
 
 // createTrainJob creates the TrainJob and its snapshot.
 func (f *fixture) createTrainJob(spec trainer.TrainingRuntimeSpec, opts ...builders.TrainJobOption) {
@@ -94,17 +94,17 @@ func (f *fixture) setupPending(spec trainer.TrainingRuntimeSpec, opts ...builder
 // setupRunning transitions a new TrainJob to Running.
 func (f *fixture) setupRunning(spec trainer.TrainingRuntimeSpec, opts ...builders.TrainJobOption) {
 	f.setupPending(spec, opts...)
-	f.editJobSet(builders.Jobs(builders.Ready("node")))
+	f.editJobSet(builders.Jobs(builders.ReadyStatus("node")))
 	f.syncAndReset()
 }
 
 // setupSuspended transitions a new TrainJob to Running and then to Suspended, with a suspended Job.
 func (f *fixture) setupSuspended(spec trainer.TrainingRuntimeSpec, opts ...builders.TrainJobOption) {
 	f.setupRunning(spec, opts...)
-	f.editJob(builders.Suspended(true))
+	f.editJob(builders.Suspend(true))
 	f.syncAndReset()
 	f.editJobSet(withSuspendedJobs)
-	f.Set(builders.JobOf(f.jobSet(), "node"))
+	f.Set(builders.Job(f.jobSet(), "node"))
 	f.syncAndReset()
 }
 
@@ -178,12 +178,12 @@ func withSucceededPods(n int32) func(*batchv1.Job) {
 	return func(job *batchv1.Job) { job.Status.Succeeded = n }
 }
 
-func numNodes(n int32) builders.TrainJobOption {
+func withNumNodes(n int32) builders.TrainJobOption {
 	return builders.Trainer(trainer.Trainer{NumNodes: &n})
 }
 
-// podPatch replaces spec.runtimePatches with a single patch for the trainer pods.
-func podPatch(pod trainer.PodSpecPatch) builders.TrainJobOption {
+// withPodPatch replaces spec.runtimePatches with a single patch for the trainer pods.
+func withPodPatch(pod trainer.PodSpecPatch) builders.TrainJobOption {
 	template := &trainer.JobTemplatePatch{Spec: &trainer.JobSpecPatch{Template: &trainer.PodTemplatePatch{Spec: &pod}}}
 	return func(job *trainer.TrainJob) {
 		job.Spec.RuntimePatches = []trainer.RuntimePatch{{
@@ -195,8 +195,8 @@ func podPatch(pod trainer.PodSpecPatch) builders.TrainJobOption {
 	}
 }
 
-func nodeSelector(label string) builders.TrainJobOption {
-	return podPatch(trainer.PodSpecPatch{NodeSelector: map[string]string{label: "true"}})
+func withNodeSelector(label string) builders.TrainJobOption {
+	return withPodPatch(trainer.PodSpecPatch{NodeSelector: map[string]string{label: "true"}})
 }
 
 // elasticSpec returns a runtime spec that allows two to six nodes.

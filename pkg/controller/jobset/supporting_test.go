@@ -22,7 +22,7 @@ func TestSyncHandlerSupportingObjects(t *testing.T) {
 	const name, createConfigMap, createSecret = "a-mpi-hostfile", "create configmaps", "create secrets"
 	// hostfile returns an outdated hostfile for the TrainJob.
 	hostfile := func(opts ...func(*corev1.ConfigMap)) *corev1.ConfigMap {
-		return with(&corev1.ConfigMap{
+		return applyOptions(&corev1.ConfigMap{
 			ObjectMeta: metav1.ObjectMeta{
 				Namespace:       key.Namespace,
 				Name:            name,
@@ -77,7 +77,7 @@ func TestSyncHandlerSupportingObjects(t *testing.T) {
 	runWithFixture(t, "recreates missing objects before resuming", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.MPISpec())
 		f.Delete(hostfile())
-		f.editJob(builders.Suspended(false))
+		f.editJob(builders.Suspend(false))
 		f.Fail(createConfigMap, ct.ErrQuota)
 		f.expectSyncError(getJob, createConfigMap, writeStatus)
 		f.Fail(createConfigMap, nil)
@@ -87,7 +87,7 @@ func TestSyncHandlerSupportingObjects(t *testing.T) {
 	runWithFixture(t, "does not update existing objects on resume", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.MPISpec())
 		f.Set(hostfile(unlabeled))
-		f.editJob(builders.Suspended(false))
+		f.editJob(builders.Suspend(false))
 		f.Fail(patchJobSet, ct.ErrUnavailable)
 		f.expectSyncError(getJob, createConfigMap, "get configmaps", "patch configmaps", createSecret, patchJobSet, writeStatus)
 		f.expectSyncError(getJob, createSecret, patchJobSet)
@@ -112,23 +112,23 @@ func markGangUnschedulable(group *unstructured.Unstructured) {
 }
 
 func TestSyncHandlerGang(t *testing.T) {
-	runWithFixture(t, "does not wait for ranks that have succeeded", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "excludes succeeded pods from minCount", func(t *testing.T, f *fixture) {
 		expectMinCount := func(want int64) {
 			t.Helper()
 			got, _, _ := unstructured.NestedInt64(f.podGroup().Object, "spec", "schedulingPolicy", "gang", "minCount")
 			ct.Expect(t, "minCount", want, got)
 		}
-		f.setupRunning(withGang(builders.TorchSpec()), numNodes(4))
+		f.setupRunning(withGang(builders.TorchSpec()), withNumNodes(4))
 		js := f.jobSet()
 		f.Set(
-			builders.JobOf(js, "node", withSucceededPods(1)),
-			builders.JobOf(js, "initializer", withSucceededPods(1)),
-			builders.PodOf(js, "scheduled"),
-			builders.PodOf(js, "failed", builders.Unschedulable(""), builders.Phase(corev1.PodFailed)),
+			builders.Job(js, "node", withSucceededPods(1)),
+			builders.Job(js, "initializer", withSucceededPods(1)),
+			builders.Pod(js, "scheduled"),
+			builders.Pod(js, "failed", builders.MarkUnschedulable(""), builders.Phase(corev1.PodFailed)),
 		)
-		f.sync(writeStatus) // The ready pod starts the attempt. No pod is waiting to be scheduled.
+		f.sync(writeStatus) // The ready pod sets status.attempt. minCount is unchanged, because no pod is unscheduled.
 
-		f.Set(builders.PodOf(js, "replacement", builders.Unschedulable("")))
+		f.Set(builders.Pod(js, "replacement", builders.MarkUnschedulable("")))
 		f.Step(podinfo.BlockerGracePeriod)
 		f.Fail("patch podgroups", ct.ErrQuota)
 		f.expectSyncError("patch podgroups")
@@ -137,18 +137,18 @@ func TestSyncHandlerGang(t *testing.T) {
 		expectMinCount(3)
 		f.sync()
 
-		f.Set(builders.JobOf(js, "node", withSucceededPods(1), func(job *batchv1.Job) { job.DeletionTimestamp = &metav1.Time{Time: builders.Epoch} }))
+		f.Set(builders.Job(js, "node", withSucceededPods(1), func(job *batchv1.Job) { job.DeletionTimestamp = &metav1.Time{Time: builders.Epoch} }))
 		f.sync("patch podgroups")
 		expectMinCount(4)
 
-		f.Set(builders.JobOf(js, "node", withSucceededPods(1)))
+		f.Set(builders.Job(js, "node", withSucceededPods(1)))
 		f.editJobSet(func(js *jobset.JobSet) { js.Status.Restarts = 1 })
 		f.sync(writeStatus) // The Job belongs to the previous attempt.
 	})
 
-	runWithFixture(t, "is deleted when the TrainJob finishes", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "deletes the PodGroup and Workload when the TrainJob finishes", func(t *testing.T, f *fixture) {
 		f.setupRunning(withGang(builders.TorchSpec()))
-		f.editJobSet(builders.Finished(jobset.JobSetFailed, "FailedJobs", ""))
+		f.editJobSet(builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", ""))
 		f.sync(writeStatus)
 		f.Fail("delete podgroups", ct.ErrUnavailable)
 		f.expectSyncError("delete podgroups")
@@ -159,7 +159,7 @@ func TestSyncHandlerGang(t *testing.T) {
 
 	runWithFixture(t, "relies on garbage collection when the TrainJob is deleted", func(t *testing.T, f *fixture) {
 		f.setupRunning(withGang(builders.TorchSpec()))
-		f.editJob(builders.State(trainer.TrainJobFailed, "FailedJobs", builders.Epoch), builders.Deleting())
+		f.editJob(builders.State(trainer.TrainJobFailed, "FailedJobs", builders.Epoch), builders.MarkDeleted())
 		f.sync()
 	})
 }
@@ -167,7 +167,7 @@ func TestSyncHandlerGang(t *testing.T) {
 func TestSyncHandlerReschedules(t *testing.T) {
 	reschedule := func(f *fixture, attempt int32) {
 		f.editJobSet(func(js *jobset.JobSet) { js.Status.Restarts = attempt })
-		f.Set(builders.PodOf(f.jobSet(), fmt.Sprint("p", attempt), builders.Preflight(21, "Reschedule", "GPULost", f.Clock.Now())))
+		f.Set(builders.Pod(f.jobSet(), fmt.Sprint("p", attempt), builders.Preflight(21, "Reschedule", "GPULost", f.Clock.Now())))
 		f.syncAndReset()
 	}
 
@@ -195,12 +195,12 @@ func TestSyncHandlerReschedules(t *testing.T) {
 }
 
 func TestSyncHandlerPreflightNodes(t *testing.T) {
-	runWithFixture(t, "passes the current size of an elastic TrainJob to its pods", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "writes the elastic node count to the preflight ConfigMap", func(t *testing.T, f *fixture) {
 		spec := elasticSpec()
 		spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.InitContainers = []corev1.Container{{Name: trainer.ContainerPreflight}}
-		f.setupPending(spec, numNodes(4))
+		f.setupPending(spec, withNumNodes(4))
 		ct.Expect(t, "data", map[string]string{"nodes": "4", "reschedules": "0"}, f.configMap("a-preflight").Data)
-		f.editJob(numNodes(3))
+		f.editJob(withNumNodes(3))
 		f.syncAndReset()
 		f.sync("patch configmaps")
 		ct.Expect(t, "nodes", "3", f.configMap("a-preflight").Data["nodes"])
@@ -225,7 +225,7 @@ func TestSyncHandlerProgress(t *testing.T) {
 		ct.Expect(t, "data", render.CABundleConfigMap(f.job(), "second").Data, f.configMap(render.CABundleConfigMapName("a")).Data)
 
 		f.c.progress = server("third")
-		f.editJob(builders.Deleting())
+		f.editJob(builders.MarkDeleted())
 		f.sync()
 	})
 

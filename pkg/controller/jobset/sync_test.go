@@ -32,34 +32,34 @@ func TestSyncHandler(t *testing.T) {
 		ct.Expect(t, "snapshot", runtimesnapshot.Reference(f.snapshot()), f.job().Status.RuntimeSnapshot)
 		ct.Expect(t, "nodes", new(int32(2)), f.job().Status.Nodes)
 
-		f.editJobSet(builders.Jobs(builders.Ready("node")))
+		f.editJobSet(builders.Jobs(builders.ReadyStatus("node")))
 		f.sync(writeStatus)
 		f.expectState("Running/PodsReady")
 
-		f.editJobSet(builders.Jobs(builders.Succeeded("node")), builders.Finished(jobset.JobSetCompleted, "AllJobsCompleted", "done"))
+		f.editJobSet(builders.Jobs(builders.SucceededStatus("node")), builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "done"))
 		f.sync(writeStatus)
 		f.expectState("Complete/AllJobsCompleted", "done")
 		f.ExpectEvents("Normal Completed done")
 	})
 
-	runWithFixture(t, "stays Running while the ranks exit one by one", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "stays Running while pods are completing", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
 		js := f.jobSet()
-		f.editJobSet(builders.Jobs(builders.Waiting("node")))
-		f.Set(builders.PodOf(js, "p0", builders.Phase(corev1.PodSucceeded)), builders.PodOf(js, "p1"))
+		f.editJobSet(builders.Jobs(builders.ActiveStatus("node")))
+		f.Set(builders.Pod(js, "p0", builders.Phase(corev1.PodSucceeded)), builders.Pod(js, "p1"))
 		f.sync(writeStatus)
 		f.expectState("Running/PodsReady")
-		f.Set(builders.PodOf(js, "p1", builders.Phase(corev1.PodSucceeded)))
+		f.Set(builders.Pod(js, "p1", builders.Phase(corev1.PodSucceeded)))
 		f.sync()
 	})
 
 	for name, setUp := range map[string]func(*fixture){
 		"is running":   func(f *fixture) { f.setupRunning(builders.TorchSpec()) },
 		"is suspended": func(f *fixture) { f.setupSuspended(builders.TorchSpec()) },
-		"is queued":    func(f *fixture) { f.setupPending(builders.TorchSpec(), builders.Suspended(true), builders.Queued("q")) },
+		"is queued":    func(f *fixture) { f.setupPending(builders.TorchSpec(), builders.Suspend(true), builders.Queue("q")) },
 		"has unschedulable pods in an elastic gang": func(f *fixture) {
 			f.setupPending(withGang(elasticSpec()))
-			f.Set(builders.JobOf(f.jobSet(), "node"), builders.PodOf(f.jobSet(), "p0", builders.Unschedulable("no nodes")))
+			f.Set(builders.Job(f.jobSet(), "node"), builders.Pod(f.jobSet(), "p0", builders.MarkUnschedulable("no nodes")))
 			f.Step(time.Minute)
 			f.syncAndReset()
 		},
@@ -85,7 +85,7 @@ func TestSyncHandler(t *testing.T) {
 		})
 	}
 
-	runWithFixture(t, "drops the state of a deleted TrainJob", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "clears the in-memory state of a deleted TrainJob", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
 		job := f.job()
 		f.Delete(job)
@@ -93,11 +93,11 @@ func TestSyncHandler(t *testing.T) {
 		ct.Expect(t, "JobSet existed", false, f.c.state.Get(job).jobSet.Existed)
 	})
 
-	runWithFixture(t, "only mirrors the JobSet of a finished TrainJob", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "only updates the status of a finished TrainJob", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
-		pod := builders.PodOf(f.jobSet(), "p0")
+		pod := builders.Pod(f.jobSet(), "p0")
 		f.Set(pod)
-		f.editJob(builders.State(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, builders.Epoch), builders.Suspended(true))
+		f.editJob(builders.State(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, builders.Epoch), builders.Suspend(true))
 		f.sync()
 		f.Delete(f.jobSet())
 		f.sync(writeStatus)
@@ -109,17 +109,17 @@ func TestSyncHandler(t *testing.T) {
 		f.ExpectEvents()
 	})
 
-	runWithFixture(t, "only mirrors the JobSet of a TrainJob that is being deleted", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "only updates the status of a TrainJob that is being deleted", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
-		f.editJob(builders.Deleting())
+		f.editJob(builders.MarkDeleted())
 		f.Delete(f.jobSet())
 		f.sync(writeStatus)
 		f.expectState("Pending/WaitingForPods")
 	})
 
-	runWithFixture(t, "mirrors a foreground deletion that removed the snapshot first", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "updates the status during foreground deletion after the snapshot is deleted", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
-		f.editJob(builders.Deleting())
+		f.editJob(builders.MarkDeleted())
 		f.Delete(f.snapshot(), f.jobSet())
 		f.sync(writeStatus)
 		ct.Expect(t, "jobsStatus", []trainer.JobStatus{{Name: "node"}}, f.job().Status.JobsStatus)
@@ -127,22 +127,22 @@ func TestSyncHandler(t *testing.T) {
 
 	runWithFixture(t, "delegates a TrainJob with an external runtime and ignores its JobSet", func(t *testing.T, f *fixture) {
 		f.createTrainJob(builders.TorchSpec(), builders.ExternalRuntime("example.com", "Slurm", "big"), builders.Condition("Healthy", "Fine", builders.Epoch))
-		f.Set(builders.JobSetOf(f.job(), builders.Finished(jobset.JobSetFailed, "FailedJobs", "")))
+		f.Set(builders.JobSet(f.job(), builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "")))
 		f.sync(writeStatus)
 		f.expectState("Pending/ExternalRuntime")
 		ct.Expect(t, "nodes", nil, f.job().Status.Nodes)
-		f.editJob(builders.State(trainer.TrainJobRunning, "Submitted", builders.Epoch), builders.Suspended(true))
+		f.editJob(builders.State(trainer.TrainJobRunning, "Submitted", builders.Epoch), builders.Suspend(true))
 		f.sync()
 	})
 }
 
 func TestSyncHandlerCreate(t *testing.T) {
 	runWithFixture(t, "waits until the TrainJob is unsuspended", func(t *testing.T, f *fixture) {
-		f.createTrainJob(builders.TorchSpec(), builders.Suspended(true))
+		f.createTrainJob(builders.TorchSpec(), builders.Suspend(true))
 		f.sync(writeStatus)
 		f.expectState("Suspended/Suspended")
 		ct.Expect(t, "nodes", new(int32(2)), f.job().Status.Nodes)
-		f.editJob(builders.Suspended(false))
+		f.editJob(builders.Suspend(false))
 		f.sync(getJob, createJobSet, writeStatus)
 		f.ExpectEvents("Normal Suspended", "Normal JobSetCreated", "Normal Resumed")
 	})
@@ -168,13 +168,13 @@ func TestSyncHandlerCreate(t *testing.T) {
 
 	runWithFixture(t, "retries if an existing JobSet is not in the cache", func(t *testing.T, f *fixture) {
 		f.createTrainJob(builders.TorchSpec())
-		f.SetLive(builders.JobSetOf(f.job()))
+		f.SetLive(builders.JobSet(f.job()))
 		f.expectStaleSync(createJobSet)
 	})
 
 	runWithFixture(t, "recreates a deleted JobSet with a warning", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
-		leftover := builders.PodOf(f.jobSet(), "leftover", builders.Preflight(30, "Fatal", "NoGPU", builders.Epoch))
+		leftover := builders.Pod(f.jobSet(), "leftover", builders.Preflight(30, "Fatal", "NoGPU", builders.Epoch))
 		leftover.Status.Phase = corev1.PodFailed
 		f.Set(leftover)
 		f.Delete(f.jobSet())
@@ -185,7 +185,7 @@ func TestSyncHandlerCreate(t *testing.T) {
 
 	runWithFixture(t, "recreates a deleted JobSet after its pods are deleted", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
-		pod := builders.PodOf(f.jobSet(), "node")
+		pod := builders.Pod(f.jobSet(), "node")
 		f.Set(pod)
 		f.Delete(f.jobSet())
 		f.sync(writeStatus)
@@ -216,12 +216,12 @@ func TestSyncHandlerCreate(t *testing.T) {
 		owners  []metav1.OwnerReference
 		message string
 	}{
-		"no owner":          {message: "does not belong to this TrainJob"},
-		"an older TrainJob": {[]metav1.OwnerReference{trainjob.OwnerReference(builders.TrainJob("a", builders.UID("older")))}, "deleted TrainJob"},
+		"no owner":      {message: "does not belong to this TrainJob"},
+		"a stale owner": {[]metav1.OwnerReference{trainjob.OwnerReference(builders.TrainJob("a", builders.UID("older")))}, "deleted TrainJob"},
 	} {
-		runWithFixture(t, "neither adopts nor mirrors a JobSet with "+name, func(t *testing.T, f *fixture) {
+		runWithFixture(t, "reports a conflict for a JobSet with "+name, func(t *testing.T, f *fixture) {
 			f.createTrainJob(builders.TorchSpec(), builders.Condition("Other", "Other", builders.Epoch))
-			js := builders.JobSetOf(f.job(), builders.Finished(jobset.JobSetCompleted, "AllJobsCompleted", ""))
+			js := builders.JobSet(f.job(), builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", ""))
 			js.OwnerReferences = tc.owners
 			f.Set(js)
 			f.sync(writeStatus)
@@ -237,13 +237,13 @@ func TestSyncHandlerCreate(t *testing.T) {
 		err     error
 		message string
 	}{
-		"a quota":      {ct.ErrQuota, "exceeded quota. The request will be retried"},
-		"a webhook":    {ct.ErrWebhook, `delete ConfigMap "a-runtime-snapshot"`},
-		"validation":   {apierrors.NewInvalid(schema.GroupKind{Kind: "JobSet"}, "a", nil), "The JobSet was rejected"},
-		"decoding":     {apierrors.NewBadRequest("bad"), "The JobSet was rejected"},
-		"a size limit": {apierrors.NewRequestEntityTooLargeError("3 MB"), "The JobSet was rejected"},
+		"a quota":       {ct.ErrQuota, "exceeded quota. The request will be retried"},
+		"a webhook":     {ct.ErrWebhook, `delete ConfigMap "a-runtime-snapshot"`},
+		"validation":    {apierrors.NewInvalid(schema.GroupKind{Kind: "JobSet"}, "a", nil), "The JobSet was rejected"},
+		"a bad request": {apierrors.NewBadRequest("bad"), "The JobSet was rejected"},
+		"a size limit":  {apierrors.NewRequestEntityTooLargeError("3 MB"), "The JobSet was rejected"},
 	} {
-		runWithFixture(t, "reports a rejection by "+name, func(t *testing.T, f *fixture) {
+		runWithFixture(t, "reports a JobSet creation failure caused by "+name, func(t *testing.T, f *fixture) {
 			f.createTrainJob(builders.TorchSpec())
 			f.Fail(createJobSet, tc.err)
 			f.expectSyncError(createJobSet, writeStatus)
@@ -300,7 +300,7 @@ func TestSyncHandlerSnapshot(t *testing.T) {
 		f.Delete(f.snapshot())
 		f.c.snapshotErrors.Set(f.job(), errNoRuntime)
 		f.sync()
-		f.editJobSet(builders.Jobs(builders.Waiting("node")))
+		f.editJobSet(builders.Jobs(builders.ActiveStatus("node")))
 		f.sync(writeStatus)
 		f.expectState("Pending/WaitingForPods")
 		f.Delete(f.jobSet())
@@ -330,16 +330,16 @@ func TestSyncHandlerSnapshot(t *testing.T) {
 	})
 
 	runWithFixture(t, "does not create a JobSet from an edited snapshot", func(t *testing.T, f *fixture) {
-		f.setupPending(builders.TorchSpec(), builders.Suspended(true))
-		f.Set(with(f.snapshot(), edit))
-		f.editJob(builders.Suspended(false))
+		f.setupPending(builders.TorchSpec(), builders.Suspend(true))
+		f.Set(applyOptions(f.snapshot(), edit))
+		f.editJob(builders.Suspend(false))
 		f.expectSyncError(writeStatus)
 		f.expectState("Pending/SnapshotInvalid", "digest")
 	})
 
 	runWithFixture(t, "warns once about a snapshot edited after the JobSet exists", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
-		f.Set(with(f.snapshot(), edit))
+		f.Set(applyOptions(f.snapshot(), edit))
 		f.sync()
 		f.sync()
 		f.ExpectEvents("Warning SnapshotInvalid")
@@ -347,7 +347,7 @@ func TestSyncHandlerSnapshot(t *testing.T) {
 
 	runWithFixture(t, "reports an undecodable snapshot", func(t *testing.T, f *fixture) {
 		f.createTrainJob(builders.TorchSpec())
-		f.Set(with(f.snapshot(), func(cm *corev1.ConfigMap) { cm.Data[runtimesnapshot.DataKey] = "{" }))
+		f.Set(applyOptions(f.snapshot(), func(cm *corev1.ConfigMap) { cm.Data[runtimesnapshot.DataKey] = "{" }))
 		f.expectSyncError(writeStatus)
 		f.expectState("Pending/SnapshotInvalid", "Delete the ConfigMap")
 	})
@@ -355,7 +355,7 @@ func TestSyncHandlerSnapshot(t *testing.T) {
 	runWithFixture(t, "reports a snapshot that fails to render", func(t *testing.T, f *fixture) {
 		spec := builders.TorchSpec()
 		spec.Template.Spec.ReplicatedJobs[0].Name = "other"
-		f.createTrainJob(spec, nodeSelector("gpu"))
+		f.createTrainJob(spec, withNodeSelector("gpu"))
 		f.expectSyncError(writeStatus)
 		f.expectState("Pending/RuntimeInvalid", `delete ConfigMap "a-runtime-snapshot"`)
 	})
@@ -386,7 +386,7 @@ func TestSyncHandlerRunPolicy(t *testing.T) {
 
 	runWithFixture(t, "does not apply defaults to a TrainJob started by Kubeflow Trainer", func(t *testing.T, f *fixture) {
 		job := builders.TrainJob("a", fromTrainer)
-		f.Set(job, builders.JobSetOf(job, unlabeled, builders.Jobs(builders.Ready("node"))))
+		f.Set(job, builders.JobSet(job, unlabeled, builders.Jobs(builders.ReadyStatus("node"))))
 		f.Step(time.Hour)
 		f.sync(writeStatus)
 		f.Set(f.newSnapshot(job, spec))
@@ -402,7 +402,7 @@ func TestSyncHandlerRunPolicy(t *testing.T) {
 		f.Fail(getJobSet, ct.ErrUnavailable)
 		f.expectSyncError(getJobSet)
 		f.Fail(getJobSet, nil)
-		f.SetLive(builders.JobSetOf(f.job(), unlabeled))
+		f.SetLive(builders.JobSet(f.job(), unlabeled))
 		f.expectStaleSync(getJobSet)
 		f.Delete(f.jobSet())
 		f.sync(getJobSet, createJobSet, writeStatus)
@@ -412,15 +412,15 @@ func TestSyncHandlerRunPolicy(t *testing.T) {
 func TestSyncHandlerStatusWrites(t *testing.T) {
 	runWithFixture(t, "fails if the TrainJob has changed", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
-		f.editJobSet(builders.Finished(jobset.JobSetCompleted, "AllJobsCompleted", ""))
-		f.SetLive(with(f.job(), builders.State(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, builders.Epoch)))
+		f.editJobSet(builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", ""))
+		f.SetLive(applyOptions(f.job(), builders.State(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, builders.Epoch)))
 		f.expectStaleSync(writeStatus)
 		f.expectState("Failed/DeadlineExceeded")
 		f.ExpectEvents()
 	})
 
 	runWithFixture(t, "does not repeat a write while the cache is stale", func(t *testing.T, f *fixture) {
-		f.createTrainJob(builders.TorchSpec(), builders.Suspended(true))
+		f.createTrainJob(builders.TorchSpec(), builders.Suspend(true))
 		_, err := f.c.syncHandler(t.Context(), key)
 		f.Must(err)
 		f.sync(writeStatus)
@@ -429,7 +429,7 @@ func TestSyncHandlerStatusWrites(t *testing.T) {
 	runWithFixture(t, "rate limits counter updates", func(t *testing.T, f *fixture) {
 		f.createTrainJob(builders.TorchSpec())
 		f.sync(createJobSet, writeStatus)
-		f.editJobSet(builders.Jobs(builders.Waiting("node")))
+		f.editJobSet(builders.Jobs(builders.ActiveStatus("node")))
 		f.Step(300 * time.Millisecond)
 		f.syncAndWait(700 * time.Millisecond)
 		f.Step(700 * time.Millisecond)
@@ -449,7 +449,7 @@ func TestSyncHandlerStatusWrites(t *testing.T) {
 
 	runWithFixture(t, "reports a blocked pod after the grace period", func(t *testing.T, f *fixture) {
 		f.setupPending(builders.TorchSpec())
-		f.Set(builders.PodOf(f.jobSet(), "p0", builders.Unschedulable("0/3 nodes are available")))
+		f.Set(builders.Pod(f.jobSet(), "p0", builders.MarkUnschedulable("0/3 nodes are available")))
 		f.syncAndWait(3 * time.Second)
 		f.Step(3 * time.Second)
 		f.sync(writeStatus)
@@ -459,9 +459,9 @@ func TestSyncHandlerStatusWrites(t *testing.T) {
 
 	runWithFixture(t, "reports a Job creation error while suspended", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.TorchSpec())
-		f.Delete(builders.JobOf(f.jobSet(), "node"))
+		f.Delete(builders.Job(f.jobSet(), "node"))
 		f.Step(time.Minute)
-		f.Set(builders.EventFor("JobSet", f.jobSet(), "JobCreationFailed", "exceeded quota", f.Clock.Now()))
+		f.Set(builders.Event("JobSet", f.jobSet(), "JobCreationFailed", "exceeded quota", f.Clock.Now()))
 		f.sync(writeStatus)
 		f.expectState("Suspended/Suspended", "exceeded quota")
 		f.ExpectEvents("Warning PodCreationFailed")
@@ -471,15 +471,15 @@ func TestSyncHandlerStatusWrites(t *testing.T) {
 	failedByPolicy := func(f *fixture) builders.JobSetOption {
 		return func(js *jobset.JobSet) {
 			js.Labels[trainer.LabelPreflight] = "true"
-			builders.Finished(jobset.JobSetFailed, "FailJobSetFailurePolicyAction", "")(js)
+			builders.MarkFinished(jobset.JobSetFailed, "FailJobSetFailurePolicyAction", "")(js)
 			js.Status.Conditions[0].LastTransitionTime.Time = f.Clock.Now()
 		}
 	}
-	runWithFixture(t, "waits for the preflight report that explains a failure", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "waits for the preflight report before reporting a failure", func(t *testing.T, f *fixture) {
 		f.setupPending(builders.TorchSpec())
 		f.editJobSet(failedByPolicy(f))
 		f.syncAndWait(5 * time.Second)
-		f.Set(builders.PodOf(f.jobSet(), "p0", builders.Preflight(30, "Fatal", "NoGPU", f.Clock.Now())))
+		f.Set(builders.Pod(f.jobSet(), "p0", builders.Preflight(30, "Fatal", "NoGPU", f.Clock.Now())))
 		f.sync(writeStatus)
 		f.expectState("Failed/NoGPU", "node-p0")
 	})

@@ -23,13 +23,13 @@ func TestSyncHandlerSuspend(t *testing.T) {
 	}
 
 	runWithFixture(t, "suspends and resumes without a snapshot", func(t *testing.T, f *fixture) {
-		f.setupRunning(builders.TorchSpec(), numNodes(1))
+		f.setupRunning(builders.TorchSpec(), withNumNodes(1))
 		f.Delete(f.snapshot())
-		f.editJob(builders.Suspended(true))
+		f.editJob(builders.Suspend(true))
 		f.sync(patchJobSet, writeStatus)
 		expectSuspended(f, true)
 
-		f.editJob(builders.Suspended(false))
+		f.editJob(builders.Suspend(false))
 		f.sync(writeStatus) // JobSet has not suspended its Jobs yet.
 		f.editJobSet(withSuspendedJobs)
 		f.sync(getJob, patchJobSet, writeStatus)
@@ -39,7 +39,7 @@ func TestSyncHandlerSuspend(t *testing.T) {
 
 	runWithFixture(t, "does not suspend a JobSet that has changed", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
-		f.editJob(builders.Suspended(true))
+		f.editJob(builders.Suspend(true))
 		f.SetLive(f.jobSet())
 		f.expectStaleSync(patchJobSet)
 		expectSuspended(f, false)
@@ -47,7 +47,7 @@ func TestSyncHandlerSuspend(t *testing.T) {
 
 	runWithFixture(t, "updates the status while a JobSet update is retried", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
-		f.editJob(builders.Suspended(true))
+		f.editJob(builders.Suspend(true))
 		f.Fail(patchJobSet, ct.ErrUnavailable)
 		f.expectSyncError(patchJobSet, writeStatus)
 		f.expectState("Suspended/Suspended", "until spec.suspend is set to false")
@@ -55,14 +55,14 @@ func TestSyncHandlerSuspend(t *testing.T) {
 
 	runWithFixture(t, "does not revert an eviction when the cache is stale", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.TorchSpec())
-		f.editJob(builders.Suspended(false))
-		f.SetLive(with(f.job(), builders.Suspended(true)))
+		f.editJob(builders.Suspend(false))
+		f.SetLive(applyOptions(f.job(), builders.Suspend(true)))
 		f.expectStaleSync(getJob)
 	})
 
 	runWithFixture(t, "does not revert an eviction that occurs after the live read", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.TorchSpec())
-		f.editJob(builders.Suspended(false))
+		f.editJob(builders.Suspend(false))
 		f.Before(patchJobSet, func() error { f.SetLive(f.jobSet()); return nil })
 		f.expectStaleSync(getJob, patchJobSet)
 		expectSuspended(f, true)
@@ -71,13 +71,13 @@ func TestSyncHandlerSuspend(t *testing.T) {
 	runWithFixture(t, "resumes after the old pods are deleted or exceed their grace period", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.TorchSpec())
 		js, now := f.jobSet(), f.Clock.Now()
-		f.Set(builders.PodOf(js, "p0"), builders.PodOf(js, "done", builders.Phase(corev1.PodFailed)))
-		f.editJob(builders.Suspended(false))
+		f.Set(builders.Pod(js, "p0"), builders.Pod(js, "done", builders.Phase(corev1.PodFailed)))
+		f.editJob(builders.Suspend(false))
 		f.sync(writeStatus)
 		f.expectState("Pending/WaitingForPods", "previous pods to terminate")
 
-		first := builders.PodOf(js, "p0", builders.Terminating(now.Add(10*time.Second)))
-		f.Set(first, builders.PodOf(js, "p1", builders.Terminating(now.Add(30*time.Second))))
+		first := builders.Pod(js, "p0", builders.MarkTerminating(now.Add(10*time.Second)))
+		f.Set(first, builders.Pod(js, "p1", builders.MarkTerminating(now.Add(30*time.Second))))
 		f.syncAndWait(10 * time.Second)
 		f.Delete(first)
 		f.syncAndWait(30 * time.Second)
@@ -88,9 +88,9 @@ func TestSyncHandlerSuspend(t *testing.T) {
 
 	runWithFixture(t, "recreates a Job with succeeded ranks on resume", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.TorchSpec())
-		f.Set(builders.JobOf(f.jobSet(), "node", withSucceededPods(1)))
+		f.Set(builders.Job(f.jobSet(), "node", withSucceededPods(1)))
 		f.sync()
-		f.editJob(builders.Suspended(false))
+		f.editJob(builders.Suspend(false))
 		f.sync(getJobSet, "delete jobs", writeStatus)
 		f.sync(getJob, patchJobSet)
 	})
@@ -103,7 +103,7 @@ func TestSyncHandlerPatches(t *testing.T) {
 
 	runWithFixture(t, "adds a node selector and then resumes", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.TorchSpec())
-		f.editJob(nodeSelector("gpu"), builders.Suspended(false))
+		f.editJob(withNodeSelector("gpu"), builders.Suspend(false))
 		f.sync(getJobSet, updateJobSet, writeStatus)
 		ct.Expect(t, "nodeSelector", map[string]string{"gpu": "true"}, selector(f))
 		ct.Expect(t, "containers", 1, len(f.jobSet().Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers))
@@ -112,31 +112,31 @@ func TestSyncHandlerPatches(t *testing.T) {
 		f.ExpectEvents("Normal Resumed")
 	})
 
-	// removal sets up a suspended TrainJob whose Job still has a nodeSelector that was removed from the JobSet.
-	removal := func(f *fixture) *batchv1.Job {
-		f.setupSuspended(builders.TorchSpec(), nodeSelector("gpu"))
-		old := builders.JobOf(f.jobSet(), "node")
-		f.editJob(nodeSelector("tpu"))
+	// setupOutdatedJob sets up a suspended TrainJob whose Job still has a nodeSelector that was removed from the JobSet.
+	setupOutdatedJob := func(f *fixture) *batchv1.Job {
+		f.setupSuspended(builders.TorchSpec(), withNodeSelector("gpu"))
+		old := builders.Job(f.jobSet(), "node")
+		f.editJob(withNodeSelector("tpu"))
 		f.sync(getJobSet, updateJobSet)
 		return old
 	}
 
 	runWithFixture(t, "recreates Jobs before resuming if a node selector was removed", func(t *testing.T, f *fixture) {
-		removal(f)
+		setupOutdatedJob(f)
 		ct.Expect(t, "nodeSelector", map[string]string{"tpu": "true"}, selector(f))
 		f.sync(getJobSet, "delete jobs")
-		f.editJob(builders.Suspended(false))
+		f.editJob(builders.Suspend(false))
 		f.sync(writeStatus)
-		f.Set(builders.JobOf(f.jobSet(), "node"))
+		f.Set(builders.Job(f.jobSet(), "node"))
 		f.sync(getJob, patchJobSet)
 	})
 
 	runWithFixture(t, "deletes Jobs with a UID precondition", func(t *testing.T, f *fixture) {
-		old := removal(f)
+		old := setupOutdatedJob(f)
 		f.Fail("delete jobs", ct.ErrUnavailable)
 		f.expectSyncError(getJobSet, "delete jobs")
 		f.Fail("delete jobs", nil)
-		f.SetLive(with(old, func(job *batchv1.Job) { job.UID = "recreated" }))
+		f.SetLive(applyOptions(old, func(job *batchv1.Job) { job.UID = "recreated" }))
 		f.expectStaleSync(getJobSet, "delete jobs")
 		f.DeleteLive(old)
 		f.sync(getJobSet, "delete jobs")
@@ -145,24 +145,24 @@ func TestSyncHandlerPatches(t *testing.T) {
 	for name, change := range map[string]builders.JobSetOption{
 		"was resumed":  func(js *jobset.JobSet) { js.Spec.Suspend = new(false) },
 		"was replaced": func(js *jobset.JobSet) { js.UID = "other" },
-		"has finished": builders.Finished(jobset.JobSetFailed, "FailedJobs", ""),
+		"has finished": builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", ""),
 	} {
 		runWithFixture(t, "does not update a JobSet that "+name, func(t *testing.T, f *fixture) {
 			f.setupSuspended(builders.TorchSpec())
-			f.editJob(nodeSelector("gpu"))
-			f.SetLive(with(f.jobSet(), change))
+			f.editJob(withNodeSelector("gpu"))
+			f.SetLive(applyOptions(f.jobSet(), change))
 			f.expectStaleSync(getJobSet)
 		})
 		runWithFixture(t, "does not delete the Jobs of a JobSet that "+name, func(t *testing.T, f *fixture) {
-			removal(f)
-			f.SetLive(with(f.jobSet(), change))
+			setupOutdatedJob(f)
+			f.SetLive(applyOptions(f.jobSet(), change))
 			f.expectStaleSync(getJobSet)
 		})
 	}
 
-	runWithFixture(t, "does not overwrite a change after the live read", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "does not overwrite a concurrent JobSet update", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.TorchSpec())
-		f.editJob(nodeSelector("gpu"))
+		f.editJob(withNodeSelector("gpu"))
 		f.Before(updateJobSet, func() error { f.SetLive(f.jobSet()); return nil })
 		f.expectStaleSync(getJobSet, updateJobSet)
 	})
@@ -170,22 +170,22 @@ func TestSyncHandlerPatches(t *testing.T) {
 	runWithFixture(t, "does not resume with outdated patches if the snapshot is deleted", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.TorchSpec())
 		f.Delete(f.snapshot())
-		f.editJob(nodeSelector("gpu"))
+		f.editJob(withNodeSelector("gpu"))
 		f.sync()
-		f.editJob(builders.Suspended(false))
+		f.editJob(builders.Suspend(false))
 		f.expectStaleSync()
 		f.c.snapshotErrors.Set(f.job(), errNoRuntime)
 		f.expectSyncError(writeStatus)
 		f.expectState("Pending/SnapshotInvalid", "Cannot apply spec.runtimePatches", "runtime not found")
 	})
 
-	runWithFixture(t, "updates a JobSet from Kubeflow Trainer once, and only while suspended", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "updates a JobSet created by Kubeflow Trainer only when it is suspended", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
 		f.editJobSet(func(js *jobset.JobSet) { js.Annotations = nil })
 		f.restart()
 		f.sync()
 		f.ExpectEvents()
-		f.editJob(builders.Suspended(true))
+		f.editJob(builders.Suspend(true))
 		f.sync(patchJobSet, writeStatus)
 		f.sync(getJobSet, updateJobSet)
 		f.sync()
@@ -193,15 +193,15 @@ func TestSyncHandlerPatches(t *testing.T) {
 
 	runWithFixture(t, "warns about an immutable field", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.TorchSpec())
-		f.editJob(podPatch(trainer.PodSpecPatch{ServiceAccountName: new("other")}))
+		f.editJob(withPodPatch(trainer.PodSpecPatch{ServiceAccountName: new("other")}))
 		f.sync(getJobSet, updateJobSet)
 		f.sync()
 		f.ExpectEvents("Warning PatchNotApplied spec.runtimePatches changed fields that are immutable")
 	})
 
-	runWithFixture(t, "warns once about a change during a missed suspension", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "warns once if patches change while the JobSet is running", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
-		f.editJob(nodeSelector("gpu"))
+		f.editJob(withNodeSelector("gpu"))
 		f.sync()
 		f.sync()
 		f.ExpectEvents("Warning PatchNotApplied spec.runtimePatches changed while the JobSet was running")
@@ -216,10 +216,10 @@ func TestSyncHandlerScale(t *testing.T) {
 	}
 
 	runWithFixture(t, "updates parallelism and completions in one patch", func(t *testing.T, f *fixture) {
-		f.setupRunning(elasticSpec(), numNodes(4))
+		f.setupRunning(elasticSpec(), withNumNodes(4))
 		selector := "jobset.sigs.k8s.io/jobset-name=a,jobset.sigs.k8s.io/replicatedjob-name=node"
 		ct.Expect(t, "status", &trainer.ElasticStatus{MinNodes: 2, MaxNodes: 6, Selector: selector}, f.job().Status.Elastic)
-		f.editJob(numNodes(6))
+		f.editJob(withNumNodes(6))
 		f.sync(getJob, patchJobSet)
 		expectNodes(f, 6)
 		f.ExpectEvents("Normal Scaled Scaled from 4 to 6 nodes")
@@ -227,20 +227,20 @@ func TestSyncHandlerScale(t *testing.T) {
 		ct.Expect(t, "status.nodes", new(int32(6)), f.job().Status.Nodes)
 	})
 
-	runWithFixture(t, "scales back before the status reflects the first change", func(t *testing.T, f *fixture) {
-		f.setupRunning(elasticSpec(), numNodes(4))
-		f.editJob(numNodes(2))
+	runWithFixture(t, "reverts a scale-down before the status is updated", func(t *testing.T, f *fixture) {
+		f.setupRunning(elasticSpec(), withNumNodes(4))
+		f.editJob(withNumNodes(2))
 		f.sync(getJob, patchJobSet)
-		f.editJob(numNodes(4))
+		f.editJob(withNumNodes(4))
 		f.syncAndReset()
 		expectNodes(f, 4)
 		ct.Expect(t, "status.nodes", new(int32(4)), f.job().Status.Nodes)
 	})
 
-	runWithFixture(t, "does not scale from a stale cache", func(t *testing.T, f *fixture) {
-		f.setupRunning(elasticSpec(), numNodes(4))
-		f.editJob(numNodes(2))
-		f.SetLive(with(f.job(), numNodes(3)))
+	runWithFixture(t, "does not scale when the cache is stale", func(t *testing.T, f *fixture) {
+		f.setupRunning(elasticSpec(), withNumNodes(4))
+		f.editJob(withNumNodes(2))
+		f.SetLive(applyOptions(f.job(), withNumNodes(3)))
 		f.expectStaleSync(getJob)
 		f.SetLive(f.jobSet())
 		f.expectStaleSync(getJob, patchJobSet)
@@ -248,8 +248,8 @@ func TestSyncHandlerScale(t *testing.T) {
 	})
 
 	runWithFixture(t, "ignores a node count that the runtime does not allow", func(t *testing.T, f *fixture) {
-		f.setupRunning(elasticSpec(), numNodes(4))
-		for _, change := range []builders.TrainJobOption{numNodes(1), numNodes(7), builders.Trainer(trainer.Trainer{})} {
+		f.setupRunning(elasticSpec(), withNumNodes(4))
+		for _, change := range []builders.TrainJobOption{withNumNodes(1), withNumNodes(7), builders.Trainer(trainer.Trainer{})} {
 			f.editJob(change)
 			f.sync()
 		}
@@ -257,28 +257,28 @@ func TestSyncHandlerScale(t *testing.T) {
 
 	runWithFixture(t, "does not scale a TrainJob that is not elastic", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
-		f.editJob(numNodes(4))
+		f.editJob(withNumNodes(4))
 		f.sync()
 	})
 
 	runWithFixture(t, "keeps running if JobSet rejects the change", func(t *testing.T, f *fixture) {
-		f.setupRunning(elasticSpec(), numNodes(4))
+		f.setupRunning(elasticSpec(), withNumNodes(4))
 		f.Fail(patchJobSet, ct.ErrWebhook)
-		f.editJob(numNodes(2))
+		f.editJob(withNumNodes(2))
 		f.expectSyncError(getJob, patchJobSet, writeStatus)
 		f.expectSyncError(getJob, patchJobSet)
 		f.expectState("Running/PodsReady")
 		ct.ExpectContains(t, f.job().Status.Elastic.Message, "numNodes is 2", "continues with 4 nodes", "ElasticJobSet")
 		f.ExpectEvents("Warning ScalingRejected")
-		f.editJob(numNodes(4))
+		f.editJob(withNumNodes(4))
 		f.sync(writeStatus)
 		ct.Expect(t, "message", "", f.job().Status.Elastic.Message)
 	})
 
 	runWithFixture(t, "rate limits updates to the rejection message", func(t *testing.T, f *fixture) {
-		f.setupRunning(elasticSpec(), numNodes(4))
+		f.setupRunning(elasticSpec(), withNumNodes(4))
 		f.Before(patchJobSet, func() error { return apierrors.NewBadRequest(fmt.Sprint("rejected at ", f.Clock.Now())) })
-		f.editJob(numNodes(2))
+		f.editJob(withNumNodes(2))
 		f.expectSyncError(getJob, patchJobSet, writeStatus)
 		f.Step(10 * time.Second)
 		requeueAfter, _ := f.trySync(getJob, patchJobSet)
@@ -286,22 +286,22 @@ func TestSyncHandlerScale(t *testing.T) {
 	})
 
 	runWithFixture(t, "does not change the node count after the JobSet finishes", func(t *testing.T, f *fixture) {
-		f.setupRunning(elasticSpec(), numNodes(4))
-		f.editJob(numNodes(6))
-		f.editJobSet(builders.Finished(jobset.JobSetCompleted, "AllJobsCompleted", ""))
+		f.setupRunning(elasticSpec(), withNumNodes(4))
+		f.editJob(withNumNodes(6))
+		f.editJobSet(builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", ""))
 		f.sync(writeStatus)
 		ct.Expect(t, "status.nodes", new(int32(4)), f.job().Status.Nodes)
 	})
 
-	runWithFixture(t, "scales a TrainJob in a Kueue queue only at readmission", func(t *testing.T, f *fixture) {
-		f.setupRunning(elasticSpec(), numNodes(4), builders.Queued("q"))
-		f.editJob(numNodes(2))
+	runWithFixture(t, "scales a Kueue-managed TrainJob only when it is readmitted", func(t *testing.T, f *fixture) {
+		f.setupRunning(elasticSpec(), withNumNodes(4), builders.Queue("q"))
+		f.editJob(withNumNodes(2))
 		f.sync(writeStatus)
 		ct.ExpectContains(t, f.job().Status.Elastic.Message, "Kueue admitted the TrainJob at its current size")
-		f.editJob(builders.Suspended(true))
+		f.editJob(builders.Suspend(true))
 		f.sync(patchJobSet, writeStatus)
 		f.editJobSet(withSuspendedJobs)
-		f.editJob(builders.Suspended(false))
+		f.editJob(builders.Suspend(false))
 		f.sync(getJob, patchJobSet, patchJobSet, writeStatus)
 		expectNodes(f, 2)
 		ct.Expect(t, "suspended", false, trainjob.JobSetSuspended(f.jobSet()))
@@ -309,25 +309,25 @@ func TestSyncHandlerScale(t *testing.T) {
 	})
 
 	runWithFixture(t, "does not resume with more nodes than spec.trainer.numNodes", func(t *testing.T, f *fixture) {
-		f.setupSuspended(elasticSpec(), numNodes(4), builders.Queued("q"))
+		f.setupSuspended(elasticSpec(), withNumNodes(4), builders.Queue("q"))
 		f.Fail(patchJobSet, ct.ErrWebhook)
-		f.editJob(numNodes(2), builders.Suspended(false))
+		f.editJob(withNumNodes(2), builders.Suspend(false))
 		f.expectSyncError(getJob, patchJobSet, writeStatus)
 		f.expectState("Pending/CreationFailed", "ElasticJobSet")
 	})
 
 	runWithFixture(t, "does not resume while numNodes is below minNodes", func(t *testing.T, f *fixture) {
-		f.setupSuspended(elasticSpec(), numNodes(4), builders.Queued("q"))
-		f.editJob(numNodes(1), builders.Suspended(false))
+		f.setupSuspended(elasticSpec(), withNumNodes(4), builders.Queue("q"))
+		f.editJob(withNumNodes(1), builders.Suspend(false))
 		f.expectSyncError(getJob, writeStatus)
 		f.expectState("Pending/RuntimeInvalid", "spec.trainer.numNodes is 1", "at least 2")
-		f.editJob(numNodes(2))
+		f.editJob(withNumNodes(2))
 		f.sync(getJob, patchJobSet, patchJobSet, writeStatus)
 	})
 
 	runWithFixture(t, "resumes with fewer nodes only if JobSet rejects the scale-up", func(t *testing.T, f *fixture) {
-		f.setupSuspended(elasticSpec(), numNodes(4))
-		f.editJob(numNodes(6), builders.Suspended(false))
+		f.setupSuspended(elasticSpec(), withNumNodes(4))
+		f.editJob(withNumNodes(6), builders.Suspend(false))
 		f.Fail(patchJobSet, ct.ErrUnavailable)
 		f.expectSyncError(getJob, patchJobSet, writeStatus)
 		f.Before(patchJobSet, func() error { f.Fail(patchJobSet, nil); return ct.ErrWebhook })
@@ -337,8 +337,8 @@ func TestSyncHandlerScale(t *testing.T) {
 	})
 
 	runWithFixture(t, "updates status.nodes from the spec before the JobSet exists", func(t *testing.T, f *fixture) {
-		f.setupPending(elasticSpec(), numNodes(4), builders.Suspended(true))
-		f.editJob(numNodes(3))
+		f.setupPending(elasticSpec(), withNumNodes(4), builders.Suspend(true))
+		f.editJob(withNumNodes(3))
 		f.sync(writeStatus)
 		ct.Expect(t, "status.nodes", new(int32(3)), f.job().Status.Nodes)
 	})

@@ -27,10 +27,10 @@ const (
 )
 
 var (
-	complete            = builders.State(trainer.TrainJobComplete, "AllJobsCompleted", builders.At(10))
-	expired             = builders.State(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, builders.Epoch)
-	external            = builders.ExternalRuntime("example.com", "Slurm", "big")
-	managedByMultiKueue = builders.ManagedBy("kueue.x-k8s.io/multikueue")
+	withComplete         = builders.State(trainer.TrainJobComplete, "AllJobsCompleted", builders.Time(10))
+	withDeadlineExceeded = builders.State(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, builders.Epoch)
+	withExternalRuntime  = builders.ExternalRuntime("example.com", "Slurm", "big")
+	managedByMultiKueue  = builders.ManagedBy("kueue.x-k8s.io/multikueue")
 )
 
 // fixture holds a controller and a fake cluster. The TrainJob under test is named "a".
@@ -78,10 +78,10 @@ func (f *fixture) expectBackgroundDeletion(request string) {
 }
 
 func TestSyncDeadline(t *testing.T) {
-	// overdue creates a TrainJob and its JobSet, and advances the clock to the deadline.
-	overdue := func(f *fixture, opts ...builders.TrainJobOption) *jobset.JobSet {
+	// setupExpiredJob creates a TrainJob and its JobSet, and advances the clock to the deadline.
+	setupExpiredJob := func(f *fixture, opts ...builders.TrainJobOption) *jobset.JobSet {
 		job := builders.TrainJob("a", append(opts, builders.Deadline(60))...)
-		js := builders.JobSetOf(job, builders.Jobs(builders.Waiting("node")))
+		js := builders.JobSet(job, builders.Jobs(builders.ActiveStatus("node")))
 		f.Set(job, js)
 		f.Step(time.Minute)
 		return js
@@ -90,7 +90,7 @@ func TestSyncDeadline(t *testing.T) {
 	runWithFixture(t, "deletes the JobSet of a TrainJob that exceeded the reschedule limit", func(t *testing.T, f *fixture) {
 		job := builders.TrainJob("a", builders.State(trainer.TrainJobFailed, "GPULost", builders.Epoch))
 		job.Status.Preflight = &trainer.PreflightStatus{Outcome: "Reschedule", Reason: "GPULost", Reschedules: trainjob.MaxReschedules}
-		f.Set(job, builders.JobSetOf(job))
+		f.Set(job, builders.JobSet(job))
 		f.sync(f.c.syncDeadline, 0)
 		job = f.job()
 		job.Status.Preflight.Reschedules++
@@ -99,10 +99,10 @@ func TestSyncDeadline(t *testing.T) {
 	})
 
 	runWithFixture(t, "fails the TrainJob and then deletes the JobSet", func(t *testing.T, f *fixture) {
-		overdue(f, builders.State(trainer.TrainJobPending, trainer.ReasonWaitingForPods, builders.Epoch))
-		f.Clock.SetTime(builders.At(45))
+		setupExpiredJob(f, builders.State(trainer.TrainJobPending, trainer.ReasonWaitingForPods, builders.Epoch))
+		f.Clock.SetTime(builders.Time(45))
 		f.sync(f.c.syncDeadline, 15*time.Second)
-		f.Clock.SetTime(builders.At(62))
+		f.Clock.SetTime(builders.Time(62))
 		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus)
 		const message = "The TrainJob did not finish within 60 seconds (activeDeadlineSeconds) of being created at 2026-03-01T12:00:00Z." +
 			" It was Pending (WaitingForPods): WaitingForPods."
@@ -119,7 +119,7 @@ func TestSyncDeadline(t *testing.T) {
 
 	for queue, want := range map[string]string{"": " It was suspended. ", "q": ` It was waiting in Kueue queue "q". `} {
 		runWithFixture(t, "explains why a suspended TrainJob did not run, queue="+queue, func(t *testing.T, f *fixture) {
-			overdue(f, builders.Suspended(true), builders.State(trainer.TrainJobSuspended, trainer.ReasonSuspended, builders.Epoch),
+			setupExpiredJob(f, builders.Suspend(true), builders.State(trainer.TrainJobSuspended, trainer.ReasonSuspended, builders.Epoch),
 				func(job *trainer.TrainJob) { job.Labels = map[string]string{trainer.LabelKueueQueueName: queue} })
 			f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus)
 			if got := f.job().Status.Message; !strings.Contains(got, want) {
@@ -129,8 +129,8 @@ func TestSyncDeadline(t *testing.T) {
 	}
 
 	runWithFixture(t, "completion takes precedence even if the cache is stale", func(t *testing.T, f *fixture) {
-		js := overdue(f)
-		builders.Finished(jobset.JobSetCompleted, "AllJobsCompleted", "")(js)
+		js := setupExpiredJob(f)
+		builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "")(js)
 		f.SetLive(js)
 		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus)
 		ct.Expect(t, "state", trainer.TrainJobComplete, f.job().Status.State)
@@ -138,38 +138,38 @@ func TestSyncDeadline(t *testing.T) {
 	})
 
 	runWithFixture(t, "ignores the JobSet of an older TrainJob", func(t *testing.T, f *fixture) {
-		overdue(f)
-		f.Set(builders.JobSetOf(builders.TrainJob("a", builders.UID("older")), builders.Finished(jobset.JobSetCompleted, "Done", "")))
+		setupExpiredJob(f)
+		f.Set(builders.JobSet(builders.TrainJob("a", builders.UID("older")), builders.MarkFinished(jobset.JobSetCompleted, "Done", "")))
 		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus)
 		ct.Expect(t, "state", trainer.TrainJobFailed, f.job().Status.State)
-		f.Set(builders.JobSetOf(builders.TrainJob("a", builders.UID("older"))))
+		f.Set(builders.JobSet(builders.TrainJob("a", builders.UID("older"))))
 		f.sync(f.c.syncDeadline, 0)
 	})
 
-	runWithFixture(t, "keeps Jobs active while the pods of a deleted JobSet run", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "reports active Jobs while the pods of a deleted JobSet are running", func(t *testing.T, f *fixture) {
 		active := []trainer.JobStatus{{Name: "node", Active: 1}}
-		js := overdue(f, builders.Suspended(true), func(job *trainer.TrainJob) { job.Status.JobsStatus = active })
+		js := setupExpiredJob(f, builders.Suspend(true), func(job *trainer.TrainJob) { job.Status.JobsStatus = active })
 		f.Delete(js)
-		f.Set(builders.PodOf(js, "p0"))
+		f.Set(builders.Pod(js, "p0"))
 		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus)
 		ct.Expect(t, "reason", trainer.ReasonDeadlineExceeded, f.job().Status.Reason)
 		ct.Expect(t, "jobsStatus", active, f.job().Status.JobsStatus)
 	})
 
 	runWithFixture(t, "only writes the status of a TrainJob with an external runtime", func(t *testing.T, f *fixture) {
-		overdue(f, external)
+		setupExpiredJob(f, withExternalRuntime)
 		f.sync(f.c.syncDeadline, 0, writeStatus)
 		f.sync(f.c.syncDeadline, 0)
 	})
 
-	runWithFixture(t, "does not fail the TrainJob without reading the JobSet", func(t *testing.T, f *fixture) {
-		overdue(f)
+	runWithFixture(t, "does not fail the TrainJob if getting the JobSet fails", func(t *testing.T, f *fixture) {
+		setupExpiredJob(f)
 		f.Fail(getJobSet, ct.ErrUnavailable)
 		f.expectSyncError(f.c.syncDeadline, controller.Retryable, getJobSet)
 	})
 
 	runWithFixture(t, "does not fail a TrainJob that has changed", func(t *testing.T, f *fixture) {
-		overdue(f)
+		setupExpiredJob(f)
 		f.SetLive(f.job())
 		f.expectSyncError(f.c.syncDeadline, controller.Stale, getJobSet, writeStatus)
 		f.ExpectEvents()
@@ -177,8 +177,8 @@ func TestSyncDeadline(t *testing.T) {
 	})
 
 	runWithFixture(t, "does not delete a JobSet that has finished", func(t *testing.T, f *fixture) {
-		js := overdue(f, expired)
-		builders.Finished(jobset.JobSetCompleted, "AllJobsCompleted", "")(js)
+		js := setupExpiredJob(f, withDeadlineExceeded)
+		builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "")(js)
 		f.SetLive(js)
 		f.expectSyncError(f.c.syncDeadline, controller.Stale, deleteJobSet)
 		f.SyncCaches()
@@ -186,7 +186,7 @@ func TestSyncDeadline(t *testing.T) {
 	})
 
 	runWithFixture(t, "retries until the JobSet is deleted", func(t *testing.T, f *fixture) {
-		js := overdue(f, expired)
+		js := setupExpiredJob(f, withDeadlineExceeded)
 		f.Fail(deleteJobSet, ct.ErrWebhook)
 		f.expectSyncError(f.c.syncDeadline, controller.Permanent, deleteJobSet)
 		f.Fail(deleteJobSet, nil)
@@ -195,12 +195,12 @@ func TestSyncDeadline(t *testing.T) {
 	})
 
 	for name, opt := range map[string]builders.TrainJobOption{
-		"is complete":               complete,
+		"is complete":               withComplete,
 		"failed for another reason": builders.State(trainer.TrainJobFailed, "FailedJobs", builders.Epoch),
 		"is managed by MultiKueue":  managedByMultiKueue,
 	} {
 		runWithFixture(t, "ignores a TrainJob that "+name, func(t *testing.T, f *fixture) {
-			overdue(f, opt)
+			setupExpiredJob(f, opt)
 			f.sync(f.c.syncDeadline, 0)
 		})
 	}
@@ -217,20 +217,20 @@ func TestSyncDeadline(t *testing.T) {
 		"does not mention retained claims":           {policies: retention(jobset.RetentionPolicyRetain)},
 	} {
 		runWithFixture(t, name, func(t *testing.T, f *fixture) {
-			js := overdue(f)
+			js := setupExpiredJob(f)
 			js.Spec.VolumeClaimPolicies = tc.policies
 			f.Set(js)
 			f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus)
-			ct.Expect(t, "notice", tc.want, strings.Contains(f.job().Status.Message, "volumeClaimPolicies are deleted with the JobSet"))
+			ct.Expect(t, "message mentions deleted claims", tc.want, strings.Contains(f.job().Status.Message, "volumeClaimPolicies are deleted with the JobSet"))
 		})
 	}
 
 	runWithFixture(t, "measures the deadline from the last resume", func(t *testing.T, f *fixture) {
-		f.c.DeadlineFrom = trainjob.FromResume
-		overdue(f, builders.Suspended(true))
+		f.c.DeadlineFrom = trainjob.DeadlineFromResume
+		setupExpiredJob(f, builders.Suspend(true))
 		f.sync(f.c.syncDeadline, 0)
-		f.Set(builders.TrainJob("a", builders.Deadline(60), builders.State(trainer.TrainJobRunning, "PodsReady", builders.At(50)),
-			func(job *trainer.TrainJob) { job.Status.ResumeTime = &metav1.Time{Time: builders.At(50)} }))
+		f.Set(builders.TrainJob("a", builders.Deadline(60), builders.State(trainer.TrainJobRunning, "PodsReady", builders.Time(50)),
+			func(job *trainer.TrainJob) { job.Status.ResumeTime = &metav1.Time{Time: builders.Time(50)} }))
 		f.sync(f.c.syncDeadline, 50*time.Second)
 		f.Step(50 * time.Second)
 		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus)
@@ -240,7 +240,7 @@ func TestSyncDeadline(t *testing.T) {
 
 func TestSyncTTL(t *testing.T) {
 	runWithFixture(t, "deletes the TrainJob when its TTL expires", func(t *testing.T, f *fixture) {
-		f.Set(builders.TrainJob("a", builders.TTL(60), complete))
+		f.Set(builders.TrainJob("a", builders.TTL(60), withComplete))
 		f.sync(f.c.syncTTL, 70*time.Second) // The finish time is in the future.
 		f.Step(73 * time.Second)
 		f.sync(f.c.syncTTL, 0, deleteJob)
@@ -252,7 +252,7 @@ func TestSyncTTL(t *testing.T) {
 	})
 
 	runWithFixture(t, "deletes with UID and resourceVersion preconditions", func(t *testing.T, f *fixture) {
-		f.Set(builders.TrainJob("a", builders.TTL(0), complete))
+		f.Set(builders.TrainJob("a", builders.TTL(0), withComplete))
 		f.Step(10 * time.Second)
 		f.SetLive(f.job())
 		f.expectSyncError(f.c.syncTTL, controller.Stale, deleteJob)
@@ -265,10 +265,10 @@ func TestSyncTTL(t *testing.T) {
 	})
 
 	for name, opts := range map[string][]builders.TrainJobOption{
-		"has no TTL":               {complete},
+		"has no TTL":               {withComplete},
 		"has not finished":         {builders.TTL(0)},
-		"is being deleted":         {builders.TTL(0), complete, builders.Deleting()},
-		"is managed by MultiKueue": {builders.TTL(0), complete, managedByMultiKueue},
+		"is being deleted":         {builders.TTL(0), withComplete, builders.MarkDeleted()},
+		"is managed by MultiKueue": {builders.TTL(0), withComplete, managedByMultiKueue},
 	} {
 		runWithFixture(t, "ignores a TrainJob that "+name, func(t *testing.T, f *fixture) {
 			f.Set(builders.TrainJob("a", opts...))
@@ -295,7 +295,7 @@ func TestRun(t *testing.T) {
 
 	runWithFixture(t, "enforces a long deadline and the TTL at their expiration times", func(t *testing.T, f *fixture) {
 		job := builders.TrainJob("a", builders.Deadline(3*3600), builders.TTL(30))
-		f.SetLive(job, builders.JobSetOf(job))
+		f.SetLive(job, builders.JobSet(job))
 		start(f)
 		f.Step(3*time.Hour - time.Millisecond)
 		f.ExpectRequests()
@@ -319,15 +319,15 @@ func TestRun(t *testing.T) {
 
 	runWithFixture(t, "deletes a JobSet that appears after the deadline", func(t *testing.T, f *fixture) {
 		start(f)
-		f.Set(builders.TrainJob("a", expired), builders.JobSetOf(builders.TrainJob("other")))
-		f.Set(builders.JobSetOf(f.job()))
+		f.Set(builders.TrainJob("a", withDeadlineExceeded), builders.JobSet(builders.TrainJob("other")))
+		f.Set(builders.JobSet(f.job()))
 		f.ExpectRequests(deleteJobSet)
 	})
 
-	runWithFixture(t, "does not enqueue a TrainJob without timers", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "does not enqueue a TrainJob without a deadline or TTL", func(t *testing.T, f *fixture) {
 		start(f)
 		f.Set(builders.TrainJob("a"))
-		f.Set(builders.JobSetOf(f.job()))
+		f.Set(builders.JobSet(f.job()))
 		f.ExpectCount(0, "sync_duration_seconds")
 	})
 }

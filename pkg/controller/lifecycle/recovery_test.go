@@ -38,11 +38,11 @@ func runWithRecoveryFixture(t *testing.T, name string, test func(*testing.T, *re
 	ct.Run(t, name, func(t *testing.T, base *ct.Fixture) {
 		f := &recoveryFixture{
 			fixture: fixture{Fixture: base},
-			js:      builders.JobSetOf(trainingJob(), withTwoRanks, builders.Jobs(builders.Ready("node"))),
+			js:      builders.JobSet(trainingJob(), withTwoRanks, builders.Jobs(builders.ReadyStatus("node"))),
 			server:  ProgressServerState{AvailableSince: builders.Epoch, MaxReportDelay: reportDelay},
 		}
 		f.restart()
-		f.Set(f.js, builders.JobOf(f.js, "node"), builders.PodOf(f.js, "p0"), builders.PodOf(f.js, "p1"))
+		f.Set(f.js, builders.Job(f.js, "node"), builders.Pod(f.js, "p0"), builders.Pod(f.js, "p1"))
 		test(t, f)
 	})
 }
@@ -57,13 +57,13 @@ func (f *recoveryFixture) restart() {
 // must not be requeued. Both times are in seconds since builders.Epoch.
 func (f *recoveryFixture) syncAt(second, wake int, requests ...string) {
 	f.T.Helper()
-	f.Clock.SetTime(builders.At(second))
+	f.Clock.SetTime(builders.Time(second))
 	f.sync(f.c.syncRecovery, time.Duration(max(wake-second, 0))*time.Second, requests...)
 }
 
 func (f *recoveryFixture) expectSyncErrorAt(second int, want controller.ErrorClass, requests ...string) {
 	f.T.Helper()
-	f.Clock.SetTime(builders.At(second))
+	f.Clock.SetTime(builders.Time(second))
 	f.expectSyncError(f.c.syncRecovery, want, requests...)
 }
 
@@ -76,12 +76,12 @@ func (f *recoveryFixture) report(second int) *trainer.TrainJob {
 
 // markPodNotReady marks a pod as not ready at t=100s.
 func (f *recoveryFixture) markPodNotReady(opts ...builders.PodOption) {
-	builders.Jobs(builders.Waiting("node"))(f.js)
-	f.Set(trainingJob(pendingSince(100)), f.js, builders.PodOf(f.js, "p1", append([]builders.PodOption{withPodNotReady}, opts...)...))
+	builders.Jobs(builders.ActiveStatus("node"))(f.js)
+	f.Set(trainingJob(pendingSince(100)), f.js, builders.Pod(f.js, "p1", append([]builders.PodOption{withPodNotReady}, opts...)...))
 }
 
 func (f *recoveryFixture) batchJob() *batchv1.Job {
-	return ct.Live(f.Fixture, builders.JobOf(f.js, "node"))
+	return ct.Live(f.Fixture, builders.Job(f.js, "node"))
 }
 
 func TestSyncRecovery(t *testing.T) {
@@ -101,7 +101,7 @@ func TestSyncRecovery(t *testing.T) {
 		f.syncAt(186, 0)
 
 		f.js.Status.Restarts++
-		f.Set(f.js, builders.JobOf(f.js, "node", func(job *batchv1.Job) { job.UID = "next" }))
+		f.Set(f.js, builders.Job(f.js, "node", func(job *batchv1.Job) { job.UID = "next" }))
 		f.syncAt(190, 0)
 		f.ExpectEvents()
 	})
@@ -130,13 +130,13 @@ func TestSyncRecovery(t *testing.T) {
 	})
 
 	for name, change := range map[string]func(*recoveryFixture){
-		"the pod is ready again": func(f *recoveryFixture) { f.SetLive(builders.PodOf(f.js, "p1")) },
+		"the pod is ready again": func(f *recoveryFixture) { f.SetLive(builders.Pod(f.js, "p1")) },
 		"the JobSet has completed": func(f *recoveryFixture) {
-			builders.Finished(jobset.JobSetCompleted, "AllJobsCompleted", "")(f.js)
+			builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "")(f.js)
 			f.SetLive(f.js)
 		},
 		"the JobSet is suspended": func(f *recoveryFixture) {
-			builders.SuspendRequested()(f.js)
+			builders.RequestSuspend()(f.js)
 			f.SetLive(f.js)
 		},
 		"the JobSet has restarted": func(f *recoveryFixture) {
@@ -154,13 +154,13 @@ func TestSyncRecovery(t *testing.T) {
 	runWithRecoveryFixture(t, "does not fail a new attempt because the previous attempt stalled", func(t *testing.T, f *recoveryFixture) {
 		f.Set(trainingJob(reportedAt(100)))
 		f.js.Status.Restarts++
-		f.SetLive(f.js, builders.PodOf(f.js, "p0"), builders.PodOf(f.js, "p1"))
+		f.SetLive(f.js, builders.Pod(f.js, "p0"), builders.Pod(f.js, "p1"))
 		f.expectSyncErrorAt(185, controller.Stale, getJobSet, listPods)
 	})
 
 	runWithRecoveryFixture(t, "does not stop ranks that have succeeded", func(t *testing.T, f *recoveryFixture) {
 		f.Set(trainingJob(reportedAt(100)))
-		f.SetLive(builders.PodOf(f.js, "p0", builders.Phase(corev1.PodSucceeded)), builders.PodOf(f.js, "p1", builders.Phase(corev1.PodSucceeded)))
+		f.SetLive(builders.Pod(f.js, "p0", builders.Phase(corev1.PodSucceeded)), builders.Pod(f.js, "p1", builders.Phase(corev1.PodSucceeded)))
 		f.expectSyncErrorAt(185, controller.Stale, getJobSet, listPods)
 	})
 
@@ -186,7 +186,7 @@ func TestSyncRecovery(t *testing.T) {
 		runWithRecoveryFixture(t, "does not patch a Job that was "+name+" after the stall", func(t *testing.T, f *recoveryFixture) {
 			f.markPodNotReady()
 			f.syncAt(160, 0, getJobSet, listPods, writeStatus)
-			f.Set(builders.JobOf(f.js, "node", opt))
+			f.Set(builders.Job(f.js, "node", opt))
 			f.syncAt(162, 0)
 		})
 	}
@@ -194,14 +194,14 @@ func TestSyncRecovery(t *testing.T) {
 	runWithRecoveryFixture(t, "does not patch a Job that has been replaced", func(t *testing.T, f *recoveryFixture) {
 		f.markPodNotReady()
 		f.syncAt(160, 0, getJobSet, listPods, writeStatus)
-		f.SetLive(builders.JobOf(f.js, "node", func(job *batchv1.Job) { job.UID = "next" }))
+		f.SetLive(builders.Job(f.js, "node", func(job *batchv1.Job) { job.UID = "next" }))
 		f.expectSyncErrorAt(160, controller.Stale, getTrainJob, patchJob)
 		ct.Expect(t, "activeDeadlineSeconds", nil, f.batchJob().Spec.ActiveDeadlineSeconds)
 	})
 
 	runWithRecoveryFixture(t, "fails a TrainJob whose restart is blocked, and deletes its JobSet", func(t *testing.T, f *recoveryFixture) {
-		f.markPodNotReady(onLostNode, builders.Terminating(builders.At(130)))
-		f.Set(builders.JobOf(f.js, "node", withJobFailure))
+		f.markPodNotReady(onLostNode, builders.MarkTerminating(builders.Time(130)))
+		f.Set(builders.Job(f.js, "node", withJobFailure))
 		f.syncAt(160, 190, getJobSet, listPods, writeStatus)
 		f.syncAt(190, 0, getJobSet, listPods, writeStatus)
 		status := f.job().Status
@@ -213,17 +213,17 @@ func TestSyncRecovery(t *testing.T) {
 	})
 
 	runWithRecoveryFixture(t, "does not fail a TrainJob if the blocking pod has been deleted", func(t *testing.T, f *recoveryFixture) {
-		f.markPodNotReady(builders.Terminating(builders.At(130)))
-		f.Set(builders.JobOf(f.js, "node", withJobFailure))
+		f.markPodNotReady(builders.MarkTerminating(builders.Time(130)))
+		f.Set(builders.Job(f.js, "node", withJobFailure))
 		f.syncAt(160, 190, getJobSet, listPods, writeStatus)
-		f.DeleteLive(builders.PodOf(f.js, "p1"))
+		f.DeleteLive(builders.Pod(f.js, "p1"))
 		f.expectSyncErrorAt(190, controller.Stale, getJobSet, listPods)
 	})
 
 	for name, opt := range map[string]builders.TrainJobOption{
-		"is suspended":             builders.Suspended(true),
-		"has finished":             complete,
-		"has an external runtime":  external,
+		"is suspended":             builders.Suspend(true),
+		"has finished":             withComplete,
+		"has an external runtime":  withExternalRuntime,
 		"is managed by MultiKueue": managedByMultiKueue,
 		"does not own the JobSet":  builders.UID("newer"),
 	} {
@@ -248,9 +248,9 @@ func TestNoProgressFalsePositives(t *testing.T) {
 
 	runWithRecoveryFixture(t, "an outage or a leader change resets the deadline", func(t *testing.T, f *recoveryFixture) {
 		f.Set(trainingJob(reportedAt(100)))
-		f.server.AvailableSince = builders.At(1000)
+		f.server.AvailableSince = builders.Time(1000)
 		f.syncAt(1000, 1055)
-		f.server.AvailableSince = builders.At(1010)
+		f.server.AvailableSince = builders.Time(1010)
 		f.syncAt(1055, 1065)
 		f.syncAt(1065, 1095, writeStatus)
 		f.syncAt(1095, 0, getJobSet, listPods, writeStatus)
@@ -280,7 +280,7 @@ func TestNoProgressFalsePositives(t *testing.T) {
 		f.syncAt(160, 185, writeStatus)
 		f.Set(f.report(160))
 		f.syncAt(160, 215, writeStatus)
-		f.server.CACreationTime = builders.At(170)
+		f.server.CACreationTime = builders.Time(170)
 		f.syncAt(9999, 0)
 		ct.Expect(t, "lastFailure", nil, f.job().Status.LastFailure)
 	})
@@ -295,7 +295,7 @@ func TestForceDeletePods(t *testing.T) {
 	}
 	overdue := func(f *recoveryFixture, name string, opts ...builders.PodOption) *corev1.Pod {
 		onNode := func(pod *corev1.Pod) { pod.Spec.NodeName = "node-p1" }
-		return builders.PodOf(f.js, name, append(opts, onNode, builders.Terminating(builders.At(130)))...)
+		return builders.Pod(f.js, name, append(opts, onNode, builders.MarkTerminating(builders.Time(130)))...)
 	}
 
 	runWithRecoveryFixture(t, "is disabled by default", func(t *testing.T, f *recoveryFixture) {
@@ -305,7 +305,7 @@ func TestForceDeletePods(t *testing.T) {
 
 	runWithRecoveryFixture(t, "deletes stuck pods on an unreachable node even if the TrainJob has finished", func(t *testing.T, f *recoveryFixture) {
 		f.c.recovery.ForceDeletePods = true
-		f.Set(trainingJob(complete), overdue(f, "p1"), overdue(f, "p2"), node(corev1.ConditionUnknown))
+		f.Set(trainingJob(withComplete), overdue(f, "p1"), overdue(f, "p2"), node(corev1.ConditionUnknown))
 		f.syncAt(100, 130)
 		f.syncAt(130, 0, getNode, deletePod, getNode, deletePod)
 		action := f.Last(deletePod).(clienttesting.DeleteAction)
@@ -336,7 +336,7 @@ func TestForceDeletePods(t *testing.T) {
 
 	runWithRecoveryFixture(t, "still ends the attempt without permission to read nodes", func(t *testing.T, f *recoveryFixture) {
 		f.c.recovery.ForceDeletePods = true
-		f.markPodNotReady(builders.Terminating(builders.At(130)))
+		f.markPodNotReady(builders.MarkTerminating(builders.Time(130)))
 		f.Fail(getNode, ct.ErrQuota)
 		f.expectSyncErrorAt(160, controller.Permanent, getNode, getJobSet, listPods, writeStatus)
 	})
@@ -347,7 +347,7 @@ func TestRunRecovery(t *testing.T) {
 
 	runWithRecoveryFixture(t, "makes no API requests until progress reports stop", func(t *testing.T, f *recoveryFixture) {
 		f.Set(trainingJob(reportedAt(10)))
-		f.Clock.SetTime(builders.At(10))
+		f.Clock.SetTime(builders.Time(10))
 		run(f)
 		for second := 20; second <= 300; second += 10 {
 			f.Step(10 * time.Second)
@@ -364,10 +364,10 @@ func TestRunRecovery(t *testing.T) {
 	runWithRecoveryFixture(t, "a pod on a lost node ends the attempt without a deadline", func(t *testing.T, f *recoveryFixture) {
 		f.Set(
 			trainingJob(func(job *trainer.TrainJob) { job.Spec.ProgressDeadlineSeconds = nil }),
-			builders.JobOf(f.js, "node", func(job *batchv1.Job) { job.Spec.PodReplacementPolicy = new(batchv1.Failed) }),
+			builders.Job(f.js, "node", func(job *batchv1.Job) { job.Spec.PodReplacementPolicy = new(batchv1.Failed) }),
 		)
 		run(f)
-		f.Set(builders.PodOf(f.js, "p1", onLostNode, builders.Terminating(builders.At(30))))
+		f.Set(builders.Pod(f.js, "p1", onLostNode, builders.MarkTerminating(builders.Time(30))))
 		f.Step(29 * time.Second)
 		f.ExpectRequests()
 		f.Step(time.Second)

@@ -20,12 +20,12 @@ import (
 // reportDelay is the MaxReportDelay used in these tests.
 const reportDelay = 25 * time.Second
 
-func timeAt(second int) metav1.Time { return metav1.NewTime(builders.At(second)) }
+func timeAt(second int) metav1.Time { return metav1.NewTime(builders.Time(second)) }
 
 // trainingJob returns a TrainJob with a progress deadline of 60 seconds that has been Running since t=10s.
 func trainingJob(opts ...builders.TrainJobOption) *trainer.TrainJob {
 	return builders.TrainJob("a", slices.Insert(opts, 0, func(job *trainer.TrainJob) {
-		builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.At(10))(job)
+		builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(10))(job)
 		job.Spec.ProgressDeadlineSeconds = new(int32(60))
 		job.Status.Attempt = &trainer.Attempt{ReadyTime: timeAt(10)}
 		job.Status.TimeSpent = &trainer.TimeSpent{LastUpdateTime: timeAt(10)}
@@ -37,7 +37,7 @@ func reportedAt(second int) builders.TrainJobOption {
 }
 
 func pendingSince(second int) builders.TrainJobOption {
-	return builders.State(trainer.TrainJobPending, trainer.ReasonWaitingForPods, builders.At(second))
+	return builders.State(trainer.TrainJobPending, trainer.ReasonWaitingForPods, builders.Time(second))
 }
 
 // withTwoRanks configures a JobSet with a replicated job named "node" that runs two trainer pods.
@@ -73,12 +73,12 @@ type testInput struct {
 // newInput returns the input for trainingJob, with one Job and no pods.
 func newInput(now int, opts ...inputOption) (stallInput, ProgressServerState) {
 	in := testInput{job: trainingJob(), server: ProgressServerState{AvailableSince: builders.Epoch, MaxReportDelay: reportDelay}}
-	in.jobSet = builders.JobSetOf(in.job, withTwoRanks)
+	in.jobSet = builders.JobSet(in.job, withTwoRanks)
 	withJob()(&in)
 	for _, opt := range opts {
 		opt(&in)
 	}
-	return newStallInput(in.job, in.jobSet, in.children, builders.At(now)), in.server
+	return newStallInput(in.job, in.jobSet, in.children, builders.Time(now)), in.server
 }
 
 func withTrainJob(opt builders.TrainJobOption) inputOption {
@@ -87,13 +87,13 @@ func withTrainJob(opt builders.TrainJobOption) inputOption {
 
 func withJob(opts ...func(*batchv1.Job)) inputOption {
 	return func(in *testInput) {
-		in.children.Jobs = []*podinfo.Job{podinfo.FromJob(builders.JobOf(in.jobSet, "node", opts...))}
+		in.children.Jobs = []*podinfo.Job{podinfo.FromJob(builders.Job(in.jobSet, "node", opts...))}
 	}
 }
 
 func withPod(name string, opts ...builders.PodOption) inputOption {
 	return func(in *testInput) {
-		in.children.Pods = append(in.children.Pods, podinfo.FromPod(builders.PodOf(in.jobSet, name, opts...)))
+		in.children.Pods = append(in.children.Pods, podinfo.FromPod(builders.Pod(in.jobSet, name, opts...)))
 	}
 }
 
@@ -112,11 +112,11 @@ func TestEvaluateStall(t *testing.T) {
 	var (
 		noProgress = withTrainJob(reportedAt(100))
 		pending    = withTrainJob(pendingSince(100))
-		stuck      = withPod("p1", builders.Terminating(builders.At(130)))
+		stuck      = withPod("p1", builders.MarkTerminating(builders.Time(130)))
 		succeeded  = builders.Phase(corev1.PodSucceeded)
 		noDeadline = func(in *testInput) { in.job.Spec.ProgressDeadlineSeconds = nil }
 		noAttempt  = func(in *testInput) { in.job.Status.Attempt = nil }
-		outage     = func(in *testInput) { in.server.AvailableSince = builders.At(180) }
+		outage     = func(in *testInput) { in.server.AvailableSince = builders.Time(180) }
 		failed     = func(reason string, second int) inputOption {
 			return withFailure(trainer.Failure{Reason: reason, Pod: "p0", Time: timeAt(second)})
 		}
@@ -134,7 +134,7 @@ func TestEvaluateStall(t *testing.T) {
 		"no progress without a deadline":       {now: 9999, opts: options{noProgress, noDeadline}},
 		"no progress before pods are ready":    {now: 9999, opts: options{noProgress, pending, noAttempt}},
 		"progress server disabled":             {now: 9999, opts: options{noProgress, func(in *testInput) { in.server = ProgressServerState{} }}},
-		"attempt started before CA rotation":   {now: 9999, opts: options{noProgress, func(in *testInput) { in.server.CACreationTime = builders.At(11) }}},
+		"attempt started before CA rotation":   {now: 9999, opts: options{noProgress, func(in *testInput) { in.server.CACreationTime = builders.Time(11) }}},
 		"no progress for half the deadline": {
 			now: 155, opts: options{noProgress}, stall: "NoProgress since 100", requeueSeconds: 30,
 			message: "Training is stalled: the training code has not reported progress since 2026-03-01T12:01:40Z",
@@ -250,13 +250,13 @@ func TestJobsToFail(t *testing.T) {
 	otherJob := func(name string) inputOption {
 		return func(in *testInput) {
 			in.jobSet.Spec.ReplicatedJobs = append(in.jobSet.Spec.ReplicatedJobs, builders.ReplicatedJob(name, ""))
-			in.children.Jobs = append(in.children.Jobs, podinfo.FromJob(builders.JobOf(in.jobSet, name)))
+			in.children.Jobs = append(in.children.Jobs, podinfo.FromJob(builders.Job(in.jobSet, name)))
 		}
 	}
 	var (
 		exceeded = withStall(trainer.Stall{DeadlineExceeded: true})
 		waits    = withJob(func(job *batchv1.Job) { job.Spec.PodReplacementPolicy = new(batchv1.Failed) })
-		lost     = withPod("p", onLostNode, builders.Terminating(builders.At(200)))
+		lost     = withPod("p", onLostNode, builders.MarkTerminating(builders.Time(200)))
 		node     = []string{"node"}
 	)
 	for name, tc := range map[string]struct {
@@ -280,8 +280,8 @@ func TestJobsToFail(t *testing.T) {
 
 		"the Job waits for a lost pod":     {opts: options{waits, lost}, want: node},
 		"the Job replaces a lost pod":      {opts: options{lost}},
-		"lost pod within its grace period": {opts: options{waits, withPod("p", onLostNode, builders.Terminating(builders.At(201)))}},
-		"deleted pod that is slow to exit": {opts: options{waits, withPod("p", builders.Terminating(builders.At(200)))}},
+		"lost pod within its grace period": {opts: options{waits, withPod("p", onLostNode, builders.MarkTerminating(builders.Time(201)))}},
+		"deleted pod that is slow to exit": {opts: options{waits, withPod("p", builders.MarkTerminating(builders.Time(200)))}},
 		"lost pod of an elastic TrainJob":  {opts: options{waits, lost, func(in *testInput) { in.job.Status.Elastic = &trainer.ElasticStatus{} }}},
 	} {
 		t.Run(name, func(t *testing.T) {

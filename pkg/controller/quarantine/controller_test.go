@@ -39,10 +39,10 @@ func nodeForPod(pod, label string) *corev1.Node {
 	return node
 }
 
-func expiryLabelValue(second int) string { return strconv.FormatInt(builders.At(second).Unix(), 10) }
+func expiryLabelValue(second int) string { return strconv.FormatInt(builders.Time(second).Unix(), 10) }
 
 func failedPod(job *trainer.TrainJob, name string, opts ...builders.PodOption) *corev1.Pod {
-	return builders.PodOf(builders.JobSetOf(job), name, append([]builders.PodOption{builders.Preflight(21, "Reschedule", "BadGPU", builders.Epoch)}, opts...)...)
+	return builders.Pod(builders.JobSet(job), name, append([]builders.PodOption{builders.Preflight(21, "Reschedule", "BadGPU", builders.Epoch)}, opts...)...)
 }
 
 func passedPod(name string, opts ...builders.PodOption) *corev1.Pod {
@@ -77,7 +77,7 @@ func startController(f *ct.Fixture, objects ...ct.Object) {
 		}
 		return true, result, nil
 	})
-	f.SetLive(append(objects, job, builders.JobSetOf(job), multiNodeJob, builders.JobSetOf(multiNodeJob))...)
+	f.SetLive(append(objects, job, builders.JobSet(job), multiNodeJob, builders.JobSet(multiNodeJob))...)
 	f.Start(NewController(f.Config, client, 100*time.Second).Run)
 }
 
@@ -244,7 +244,7 @@ func TestRun(t *testing.T) {
 
 	ct.Run(t, "quarantines a released node again only for a newer report", func(t *testing.T, f *ct.Fixture) {
 		reportAt := func(second int) *corev1.Pod {
-			return failedPod(job, fmt.Sprint("p", second), builders.Preflight(21, "Reschedule", "BadGPU", builders.At(second)),
+			return failedPod(job, fmt.Sprint("p", second), builders.Preflight(21, "Reschedule", "BadGPU", builders.Time(second)),
 				func(pod *corev1.Pod) { pod.Spec.NodeName = "node-p" })
 		}
 		startController(f, nodeForPod("p", ""))
@@ -264,10 +264,10 @@ func TestRun(t *testing.T) {
 
 	ct.Run(t, "ignores other workloads", func(t *testing.T, f *ct.Fixture) {
 		external := builders.TrainJob("external", builders.ExternalRuntime("example.com", "Slurm", "big"))
-		startController(f, external, builders.JobSetOf(external))
+		startController(f, external, builders.JobSet(external))
 		f.Requests()
 		f.Set(
-			builders.PodOf(builders.JobSetOf(job), "no-report"),
+			builders.Pod(builders.JobSet(job), "no-report"),
 			failedPod(job, "no-node", func(pod *corev1.Pod) { pod.Spec.NodeName = "" }),
 			failedPod(builders.TrainJob("other"), "other"),
 			failedPod(external, "external"),

@@ -150,7 +150,7 @@ func TestSyncHandler(t *testing.T) {
 
 	for name, opt := range map[string]builders.TrainJobOption{
 		"has finished":             builders.State(trainer.TrainJobComplete, "Done", builders.Epoch),
-		"is being deleted":         builders.Deleting(),
+		"is being deleted":         builders.MarkDeleted(),
 		"is past its deadline":     builders.Deadline(1),
 		"is managed by MultiKueue": builders.ManagedBy("kueue.x-k8s.io/multikueue"),
 	} {

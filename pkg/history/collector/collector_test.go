@@ -60,7 +60,7 @@ func newFixture(t *testing.T) *fixture {
 			t.Error(err)
 		}
 	})
-	f := &fixture{T: t, store: &faultyStore{Store: s}, clock: clocktesting.NewFakeClock(builders.At(100))}
+	f := &fixture{T: t, store: &faultyStore{Store: s}, clock: clocktesting.NewFakeClock(builders.Time(100))}
 	unreachable := &rest.Config{Host: "127.0.0.1:1"}
 	f.Collector, err = New(Config{
 		Core:    kubernetes.NewForConfigOrDie(unreachable),
@@ -112,7 +112,7 @@ func setVersion(o metav1.Object, n int) { o.SetResourceVersion(fmt.Sprint(n)) }
 
 // childObjects returns a JobSet, a Job, a pod and a pod event that belong to job.
 func childObjects(job *trainer.TrainJob) (*jobset.JobSet, *batchv1.Job, *corev1.Pod, *corev1.Event) {
-	js := builders.JobSetOf(job)
+	js := builders.JobSet(job)
 	labels := map[string]string{jobset.JobSetUIDKey: string(js.UID), jobset.ReplicatedJobNameKey: "node"}
 	childJob := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: job.Namespace, Name: job.Name + "-node-0", UID: "job-1", Labels: labels}}
 	pod := &corev1.Pod{
@@ -132,7 +132,7 @@ func childObjects(job *trainer.TrainJob) (*jobset.JobSet, *batchv1.Job, *corev1.
 
 func TestChildEventsBeforeOwner(t *testing.T) {
 	f := newFixture(t)
-	job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, "PodsReady", builders.At(9)))
+	job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, "PodsReady", builders.Time(9)))
 	js, childJob, pod, event := childObjects(job)
 	snapshot, err := runtimesnapshot.Encode(job, runtimesnapshot.FromClusterTrainingRuntime(builders.ClusterTrainingRuntime("torch", builders.TorchSpec())))
 	if err != nil {
@@ -179,7 +179,7 @@ func TestChildEventsAfterDeletion(t *testing.T) {
 }
 
 func TestDeletionReason(t *testing.T) {
-	complete := builders.State(trainer.TrainJobComplete, "Done", builders.At(50))
+	complete := builders.State(trainer.TrainJobComplete, "Done", builders.Time(50))
 	for name, c := range map[string]struct {
 		job  *trainer.TrainJob
 		seen func(*trainer.TrainJob) any
@@ -204,10 +204,10 @@ func TestDeletionReason(t *testing.T) {
 
 func TestTransitionsFromConditions(t *testing.T) {
 	f := newFixture(t)
-	job := builders.TrainJob("a", builders.Condition("Complete", "JobsCompleted", builders.At(9)))
+	job := builders.TrainJob("a", builders.Condition("Complete", "JobsCompleted", builders.Time(9)))
 	f.onTrainJob(job, false)
 	record := f.record(job.UID)
-	if record.State != trainer.TrainJobComplete || len(record.Transitions) != 1 || !record.Transitions[0].Time.Equal(builders.At(9)) {
+	if record.State != trainer.TrainJobComplete || len(record.Transitions) != 1 || !record.Transitions[0].Time.Equal(builders.Time(9)) {
 		t.Errorf("got state %s and transitions %+v, want Complete and one transition", record.State, record.Transitions)
 	}
 }
@@ -223,7 +223,7 @@ func TestRetryAfterWriteError(t *testing.T) {
 	}
 	later := job.DeepCopy()
 	setVersion(later, 2)
-	builders.State(trainer.TrainJobFailed, "DeadlineExceeded", builders.At(60))(later)
+	builders.State(trainer.TrainJobFailed, "DeadlineExceeded", builders.Time(60))(later)
 	f.onTrainJob(later, false)
 	if err := f.flush(t.Context()); !errors.Is(err, f.store.writeErr) {
 		t.Fatal(err)
@@ -269,7 +269,7 @@ func TestProgressHistory(t *testing.T) {
 		job = job.DeepCopy()
 		setVersion(job, int(i)+1)
 		percent := i * 10
-		job.Status.TrainerStatus = &trainer.TrainerStatus{ProgressPercentage: &percent, LastUpdatedTime: metav1.NewTime(builders.At(int(i))),
+		job.Status.TrainerStatus = &trainer.TrainerStatus{ProgressPercentage: &percent, LastUpdatedTime: metav1.NewTime(builders.Time(int(i))),
 			Metrics: []trainer.Metric{{Name: "loss", Value: strings.Repeat("1", int(i)+1)}}}
 		f.onTrainJob(job, false)
 		f.onTrainJob(job, false)

@@ -29,7 +29,7 @@ func makeSnapshot(job *trainer.TrainJob, text string) *corev1.ConfigMap {
 	return &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{
 			Namespace: job.Namespace, Name: job.Name + "-runtime-snapshot", UID: job.UID + "-snapshot",
-			OwnerReferences: builders.JobSetOf(job).OwnerReferences,
+			OwnerReferences: builders.JobSet(job).OwnerReferences,
 		},
 		Data: map[string]string{runtimesnapshot.DataKey: text},
 	}
@@ -47,7 +47,7 @@ func TestReplacedSnapshot(t *testing.T) {
 	genuine, forged := makeSnapshot(job, "image: genuine"), makeSnapshot(job, "image: forged")
 	forged.UID = "forged"
 	suspended, started, adopted := recordSnapshot(job, forged), recordSnapshot(job, genuine), recordSnapshot(job, forged)
-	started.Status.StartTime, adopted.Status.StartTime = new(metav1.NewTime(builders.At(5))), new(metav1.NewTime(builders.At(5)))
+	started.Status.StartTime, adopted.Status.StartTime = new(metav1.NewTime(builders.Time(5))), new(metav1.NewTime(builders.Time(5)))
 	for name, objects := range map[string][]any{
 		"forged snapshot observed first":  {job, forged, genuine, started},
 		"forged snapshot observed last":   {job, genuine, started, forged},
@@ -163,8 +163,8 @@ func TestEventFlood(t *testing.T) {
 
 func TestCachedObjectSize(t *testing.T) {
 	huge := strings.Repeat("x", 1<<20)
-	job := builders.TrainJob("a", builders.Trainer(trainer.Trainer{Args: []string{huge}}), builders.State(trainer.TrainJobFailed, "Oops", builders.At(9)))
-	js := builders.JobSetOf(job)
+	job := builders.TrainJob("a", builders.Trainer(trainer.Trainer{Args: []string{huge}}), builders.State(trainer.TrainJobFailed, "Oops", builders.Time(9)))
+	js := builders.JobSet(job)
 	js.Annotations = map[string]string{"a": huge}
 	meta := metav1.ObjectMeta{
 		Annotations:     map[string]string{batchv1.JobCompletionIndexAnnotation: huge},
@@ -247,11 +247,11 @@ func TestRecordNamespaceUID(t *testing.T) {
 		deleted *metav1.Time
 		want    types.UID
 	}{
-		"current namespace":      {created: metav1.NewTime(builders.At(-60)), want: "cached"},
-		"terminating namespace":  {deleted: new(metav1.NewTime(builders.At(60))), want: "cached"},
-		"API server clock skew":  {created: metav1.NewTime(builders.At(1)), want: "cached"},
-		"newer namespace cached": {created: metav1.NewTime(builders.At(6))},
-		"older namespace cached": {deleted: new(metav1.NewTime(builders.At(-6)))},
+		"current namespace":      {created: metav1.NewTime(builders.Time(-60)), want: "cached"},
+		"terminating namespace":  {deleted: new(metav1.NewTime(builders.Time(60))), want: "cached"},
+		"API server clock skew":  {created: metav1.NewTime(builders.Time(1)), want: "cached"},
+		"newer namespace cached": {created: metav1.NewTime(builders.Time(6))},
+		"older namespace cached": {deleted: new(metav1.NewTime(builders.Time(-6)))},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)

@@ -68,7 +68,7 @@ func TestMetricsAreNotMasked(t *testing.T) {
 	f := newFixture(t)
 	job := jobWithSecrets()
 	job.Status.TrainerStatus = &trainer.TrainerStatus{
-		LastUpdatedTime: metav1.NewTime(builders.At(1)),
+		LastUpdatedTime: metav1.NewTime(builders.Time(1)),
 		Metrics:         []trainer.Metric{{Name: "mean_token_accuracy", Value: "0.71"}, {Name: "secret_recall", Value: "high"}},
 	}
 	f.onTrainJob(f.applyTransform(job), false)

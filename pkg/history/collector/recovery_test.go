@@ -17,7 +17,7 @@ func TestProgressTimeUpdateDoesNotRecordTransition(t *testing.T) {
 	for i := range 3 {
 		job = job.DeepCopy()
 		setVersion(job, i+1)
-		job.Status.LastProgressTime = new(metav1.NewTime(builders.At(i)))
+		job.Status.LastProgressTime = new(metav1.NewTime(builders.Time(i)))
 		f.onTrainJob(job, false)
 		if record := f.record(job.UID); len(record.Transitions) != 1 || len(record.ProgressHistory) != 0 {
 			t.Fatalf("got transitions %+v and progress %+v, want one transition", record.Transitions, record.ProgressHistory)

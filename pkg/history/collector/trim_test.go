@@ -80,14 +80,14 @@ func TestMaskingRateLimit(t *testing.T) {
 	}
 
 	job := builders.TrainJob("a", builders.Trainer(trainer.Trainer{Args: []string{large}}))
-	js, cm := builders.JobSetOf(job), makeSnapshot(job, "a: "+large)
+	js, cm := builders.JobSet(job), makeSnapshot(job, "a: "+large)
 	js.Annotations = map[string]string{"a": large}
 	f.addToCache(f.trainJobs, job.DeepCopy())
 	if f.applyTransform(js.DeepCopy()).(*jobset.JobSet).Annotations["a"] == "" || f.trimSnapshot(cm).text == "" {
 		t.Error("expected the first version of each object to be retained")
 	}
 
-	builders.State(trainer.TrainJobFailed, "FailedJobs", builders.At(9))(job)
+	builders.State(trainer.TrainJobFailed, "FailedJobs", builders.Time(9))(job)
 	job.Annotations, job.Status.LastFailure = map[string]string{"a": "new"}, &trainer.Failure{Message: "HF_TOKEN=hunter2"}
 	js.Status.TerminalState = string(jobset.JobSetFailed)
 	for _, object := range []metav1.Object{job, js, cm} {

@@ -98,7 +98,7 @@ func TestPurgeAfterDiskFull(t *testing.T) {
 	}
 	read(t, s, types.UID(fmt.Sprintf("job-%d-uid", written-2)))
 	checkIntegrity(t, s)
-	if n, err := s.Purge(t.Context(), Retention{Bytes: 100 * 4096}, builders.At(1_000_000)); n == 0 || err != nil {
+	if n, err := s.Purge(t.Context(), Retention{Bytes: 100 * 4096}, builders.Time(1_000_000)); n == 0 || err != nil {
 		t.Fatalf("Purge() = %d, %v; want at least one record deleted", n, err)
 	}
 	write(t, s, newChange("later", 1))

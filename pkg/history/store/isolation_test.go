@@ -114,7 +114,7 @@ func TestPurgePerNamespace(t *testing.T) {
 				for i := range 10 {
 					add(fmt.Sprint("flood-", i), "attacker", 10+i)
 				}
-				if n, err := s.Purge(t.Context(), keep, builders.At(100)); n != 8 || err != nil {
+				if n, err := s.Purge(t.Context(), keep, builders.Time(100)); n != 8 || err != nil {
 					t.Errorf("Purge() = %d, %v; want 8", n, err)
 				}
 				if got := listNames(t, s); !got.Equal(sets.New("oldest", "flood-8", "flood-9")) {
@@ -137,7 +137,7 @@ func TestPurgeWithLargeExistingTrainJobs(t *testing.T) {
 			write(t, s, newChange(fmt.Sprint("large-", i), 1, attacker, withEvents(3, 100_000)),
 				newChange(fmt.Sprint("small-", i), 1, attacker, withEvents(1, 100)))
 		}
-		if n, err := s.Purge(t.Context(), keep, builders.At(100)); n != 0 || err != nil {
+		if n, err := s.Purge(t.Context(), keep, builders.Time(100)); n != 0 || err != nil {
 			t.Errorf("Purge() = %d, %v; want 0", n, err)
 		}
 		if size, err := s.Size(t.Context()); size > keep.Bytes || err != nil {
@@ -152,10 +152,10 @@ func TestPurgeWithLargeExistingTrainJobs(t *testing.T) {
 func TestPurgeFinishedBeforeRunning(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		s := openStore(t, database)
-		finished := func(c *history.Change) { c.Summary.Finished = builders.At(50) }
+		finished := func(c *history.Change) { c.Summary.Finished = builders.Time(50) }
 		write(t, s, newChange("running", 1, withEvents(3, 100_000)),
 			newChange("large", 1, finished, withEvents(2, 100_000)), newChange("small", 1, finished, withEvents(1, 100_000)))
-		if _, err := s.Purge(t.Context(), Retention{NamespaceBytes: 450_000}, builders.At(100)); err != nil {
+		if _, err := s.Purge(t.Context(), Retention{NamespaceBytes: 450_000}, builders.Time(100)); err != nil {
 			t.Fatal(err)
 		}
 		for uid, want := range map[types.UID]int{"running-uid": 3, "large-uid": 0, "small-uid": 1} {

@@ -29,7 +29,7 @@ func makeQueries() []history.Query {
 		func(q *history.Query) { q.Text = "tune" },
 		func(q *history.Query) { q.Text = "llama-3" },
 		func(q *history.Query) { q.Text = "%" },
-		func(q *history.Query) { q.After, q.Before = builders.At(40), builders.At(200) },
+		func(q *history.Query) { q.After, q.Before = builders.Time(40), builders.Time(200) },
 	} {
 		for _, q := range slices.Clone(all) {
 			with(&q)
@@ -56,8 +56,8 @@ func randomChanges(n int) []history.Change {
 			c.Summary.Namespace, c.Summary.Runtime = pick("a", "b", "c"), pick("torch", "jax")
 			c.Summary.State = trainer.TrainJobState(pick("Complete", "Failed", "Running", "Stalled", "Pending"))
 			c.Summary.GPUs, c.Summary.QueueSeconds, c.Summary.RunSeconds = r.Int64N(4), r.Int64N(2000), r.Int64N(2000)
-			c.Summary.CountedUntil = builders.At(r.IntN(n))
-			c.Summary.Created = builders.At(r.IntN(n)) // includes duplicate timestamps
+			c.Summary.CountedUntil = builders.Time(r.IntN(n))
+			c.Summary.Created = builders.Time(r.IntN(n)) // includes duplicate timestamps
 		}))
 	}
 	return all
@@ -133,7 +133,7 @@ func TestNamespacesAndRuntimes(t *testing.T) {
 }
 
 func TestListOrder(t *testing.T) {
-	now := builders.At(1000)
+	now := builders.Time(1000)
 	forEachDatabase(t, func(t *testing.T, database string) {
 		s := openStore(t, database)
 		jobs := randomChanges(100)

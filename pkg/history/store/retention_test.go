@@ -76,7 +76,7 @@ func TestPurgeBySize(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := s.Purge(t.Context(), Retention{Bytes: before / 2}, builders.At(10_000)); err != nil {
+		if _, err := s.Purge(t.Context(), Retention{Bytes: before / 2}, builders.Time(10_000)); err != nil {
 			t.Fatal(err)
 		}
 		after, err := s.Size(t.Context())
@@ -87,7 +87,7 @@ func TestPurgeBySize(t *testing.T) {
 			t.Errorf("got TrainJobs %v, want them to include running and job-999 but not job-0", sets.List(left))
 		}
 		// TrainJobs that still exist are retained regardless of the limit.
-		if _, err := s.Purge(t.Context(), Retention{Bytes: 1}, builders.At(10_000)); err != nil {
+		if _, err := s.Purge(t.Context(), Retention{Bytes: 1}, builders.Time(10_000)); err != nil {
 			t.Fatal(err)
 		}
 		if left := listNames(t, s); !left.Equal(sets.New("running")) {
@@ -101,7 +101,7 @@ func TestMarkMissing(t *testing.T) {
 		s := openStore(t, database)
 		write(t, s, newChange("existing", 1), newChange("missing", 1), newChange("deleted", 1, withDeletion(history.DeletionReasonTTLExpired, 60)))
 		// Even if the clock moved backward, the deletion time must not precede the creation time.
-		n, err := s.MarkMissing(t.Context(), sets.New[types.UID]("existing-uid"), builders.At(-5000))
+		n, err := s.MarkMissing(t.Context(), sets.New[types.UID]("existing-uid"), builders.Time(-5000))
 		if n != 1 || err != nil {
 			t.Fatalf("MarkMissing() = %d, %v; want 1", n, err)
 		}

@@ -109,7 +109,7 @@ func newChange(name string, version int, more ...func(*history.Change)) history.
 	job.ResourceVersion = fmt.Sprint(version)
 	c := history.Change{UID: job.UID, Job: job, Summary: history.Summary{
 		UID: job.UID, Namespace: job.Namespace, Name: name, Runtime: "torch", State: trainer.TrainJobRunning, Reason: "PodsReady",
-		Nodes: 2, Progress: ptr.To[int32](40), Created: builders.Epoch, Started: builders.At(3),
+		Nodes: 2, Progress: ptr.To[int32](40), Created: builders.Epoch, Started: builders.Time(3),
 	}}
 	for _, m := range more {
 		m(&c)
@@ -119,16 +119,16 @@ func newChange(name string, version int, more ...func(*history.Change)) history.
 
 // withDeletion marks the TrainJob as deleted the given number of seconds after builders.Epoch.
 func withDeletion(reason history.DeletionReason, after int) func(*history.Change) {
-	return func(c *history.Change) { c.Summary.DeletionReason, c.Summary.Deleted = reason, builders.At(after) }
+	return func(c *history.Change) { c.Summary.DeletionReason, c.Summary.Deleted = reason, builders.Time(after) }
 }
 
-func at(seconds int) metav1.Time { return metav1.NewTime(builders.At(seconds)) }
+func at(seconds int) metav1.Time { return metav1.NewTime(builders.Time(seconds)) }
 
 func TestRecordRoundTrip(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		c := newChange("llama", 7, func(c *history.Change) {
 			c.Snapshot, c.Digest = "kind: ClusterTrainingRuntime\n", "sha256:1"
-			c.JobSet = builders.JobSetOf(c.Job)
+			c.JobSet = builders.JobSet(c.Job)
 			c.Jobs = []batchv1.Job{{ObjectMeta: metav1.ObjectMeta{Name: "llama-node-0", UID: "1", CreationTimestamp: at(2)}}}
 			c.Pods = []corev1.Pod{
 				{ObjectMeta: metav1.ObjectMeta{Name: "late", CreationTimestamp: at(9)}},
@@ -136,11 +136,11 @@ func TestRecordRoundTrip(t *testing.T) {
 			}
 			c.Events = []corev1.Event{{ObjectMeta: metav1.ObjectMeta{Name: "e"}, Message: "a\x00b <b>", LastTimestamp: at(5)}}
 			c.Transitions = []history.Transition{
-				{Time: builders.At(1), State: trainer.TrainJobPending, Reason: "a\x00b"},
-				{Time: builders.At(3), State: trainer.TrainJobRunning},
+				{Time: builders.Time(1), State: trainer.TrainJobPending, Reason: "a\x00b"},
+				{Time: builders.Time(3), State: trainer.TrainJobRunning},
 			}
 			c.Logs = []history.Log{{Pod: "early", Container: "node", Text: "out of memory\n"}}
-			c.ProgressHistory = []history.ProgressPoint{{Time: builders.At(6), Percentage: ptr.To[int32](40), Metrics: map[string]string{"loss": "0.1"}}}
+			c.ProgressHistory = []history.ProgressPoint{{Time: builders.Time(6), Percentage: ptr.To[int32](40), Metrics: map[string]string{"loss": "0.1"}}}
 		})
 		s := openStore(t, database)
 		write(t, s, c)
@@ -191,7 +191,7 @@ func TestSubsecondTransitionOrder(t *testing.T) {
 		s := openStore(t, database)
 		want := []trainer.TrainJobState{trainer.TrainJobSuspended, trainer.TrainJobPending, trainer.TrainJobFailed}
 		for i, state := range want {
-			write(t, s, newChange("a", i+9, func(c *history.Change) { c.Transitions = []history.Transition{{Time: builders.At(1), State: state}} }))
+			write(t, s, newChange("a", i+9, func(c *history.Change) { c.Transitions = []history.Transition{{Time: builders.Time(1), State: state}} }))
 		}
 		var got []trainer.TrainJobState
 		for _, transition := range read(t, s, "a-uid").Transitions {
@@ -250,7 +250,7 @@ func TestPerTrainJobLimits(t *testing.T) {
 		c := newChange("a", 1)
 		for i := range history.MaxObjects + 10 {
 			c.Events = append(c.Events, corev1.Event{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint(i)}, LastTimestamp: at(i)})
-			c.ProgressHistory = append(c.ProgressHistory, history.ProgressPoint{Time: builders.At(i), Metrics: map[string]string{"loss": fmt.Sprint(i % 1001)}})
+			c.ProgressHistory = append(c.ProgressHistory, history.ProgressPoint{Time: builders.Time(i), Metrics: map[string]string{"loss": fmt.Sprint(i % 1001)}})
 		}
 		write(t, s, c)
 		record := read(t, s, c.UID)
@@ -258,7 +258,7 @@ func TestPerTrainJobLimits(t *testing.T) {
 			t.Errorf("got %d events starting with %s, want the newest %d", n, record.Events[0].Name, history.MaxObjects)
 		}
 		points := record.ProgressHistory
-		if n := len(points); n > history.MaxProgressPoints || !points[0].Time.Equal(builders.At(0)) || !points[n-1].Time.Equal(builders.At(history.MaxObjects+9)) {
+		if n := len(points); n > history.MaxProgressPoints || !points[0].Time.Equal(builders.Time(0)) || !points[n-1].Time.Equal(builders.Time(history.MaxObjects+9)) {
 			t.Errorf("got %d points from %v to %v, want a downsampled series with the same endpoints", n, points[0].Time, points[n-1].Time)
 		}
 		if !strings.Contains(fmt.Sprint(points), "loss:1000") {

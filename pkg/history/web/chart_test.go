@@ -13,7 +13,7 @@ import (
 )
 
 func TestChartAxes(t *testing.T) {
-	timeline := &inspect.Timeline{Start: metav1.NewTime(builders.Epoch), End: metav1.NewTime(builders.At(200))}
+	timeline := &inspect.Timeline{Start: metav1.NewTime(builders.Epoch), End: metav1.NewTime(builders.Time(200))}
 	labels := func(ticks []tick) (all []string) {
 		for _, tick := range ticks {
 			all = append(all, tick.Label)
@@ -33,7 +33,7 @@ func TestChartAxes(t *testing.T) {
 		t.Run(values, func(t *testing.T) {
 			var points []history.ProgressPoint
 			for i, value := range strings.Fields(values) {
-				points = append(points, history.ProgressPoint{Time: builders.At(50 * i), Metrics: map[string]string{"loss": value}})
+				points = append(points, history.ProgressPoint{Time: builders.Time(50 * i), Metrics: map[string]string{"loss": value}})
 			}
 			c := buildCharts(points, timeline)[0]
 			if got := strings.Join(labels(c.Y), " "); got != want {
@@ -45,8 +45,8 @@ func TestChartAxes(t *testing.T) {
 		})
 	}
 	t.Run("line has a gap while suspended", func(t *testing.T) {
-		timeline.TrainJob.Spans = []inspect.Span{{Phase: inspect.Suspended, Start: metav1.NewTime(builders.At(120))}}
-		c := newChart("loss", []sample{{builders.At(0), 1}, {builders.At(100), 0.5}, {builders.At(200), 0}}, timeline)
+		timeline.TrainJob.Spans = []inspect.Span{{Phase: inspect.PhaseSuspended, Start: metav1.NewTime(builders.Time(120))}}
+		c := newChart("loss", []sample{{builders.Time(0), 1}, {builders.Time(100), 0.5}, {builders.Time(200), 0}}, timeline)
 		if want := "M0 0L0 0L50 50M100 100L100 100"; c.Path != want {
 			t.Errorf("got path %q, want %q", c.Path, want)
 		}

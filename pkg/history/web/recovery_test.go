@@ -19,7 +19,7 @@ func TestStalledJobPage(t *testing.T) {
 		history.DeletionReasonUnknown:   {"Deletion not observed", "GPU-hours</dt><dd>1.50<"},
 	} {
 		t.Run(string(reason), func(t *testing.T) {
-			change, since := makePopulatedChange(t, "llama", "text"), metav1.NewTime(builders.At(90))
+			change, since := makePopulatedChange(t, "llama", "text"), metav1.NewTime(builders.Time(90))
 			change.Summary.State, change.Summary.DeletionReason, change.Transitions = inspect.StateStalled, reason, nil
 			change.Job.Status = trainer.TrainJobStatus{
 				State:       trainer.TrainJobRunning,

@@ -47,7 +47,7 @@ func newTestServer(t testing.TB, jobs ...history.Change) *testServer {
 	if err := s.Write(t.Context(), jobs); err != nil {
 		t.Fatal(err)
 	}
-	clock := clocktesting.NewFakePassiveClock(builders.At(1000))
+	clock := clocktesting.NewFakePassiveClock(builders.Time(1000))
 	handler, err := (&Server{Store: s, Authorizer: auth.Loopback{}, Clock: clock}).Handler()
 	if err != nil {
 		t.Fatal(err)
@@ -74,7 +74,7 @@ func (s *testServer) get(t testing.TB, path string, want int) string {
 // makePopulatedChange returns a fully populated change, with every user-controlled field set to the given text.
 func makePopulatedChange(t testing.TB, name, text string) history.Change {
 	t.Helper()
-	job := builders.TrainJob(name, builders.State(trainer.TrainJobFailed, "JobFailed", builders.At(90)),
+	job := builders.TrainJob(name, builders.State(trainer.TrainJobFailed, "JobFailed", builders.Time(90)),
 		builders.Trainer(trainer.Trainer{NumNodes: ptr.To[int32](2), Args: []string{text}}))
 	job.Status.Message = text
 	job.Status.LastFailure, job.Status.Stall = &trainer.Failure{Reason: text, Message: text}, &trainer.Stall{Message: text}
@@ -83,27 +83,27 @@ func makePopulatedChange(t testing.TB, name, text string) history.Change {
 		t.Fatal(err)
 	}
 	pod := corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Name: name + "-node-0-0", CreationTimestamp: metav1.NewTime(builders.At(4))},
+		ObjectMeta: metav1.ObjectMeta{Name: name + "-node-0-0", CreationTimestamp: metav1.NewTime(builders.Time(4))},
 		Spec:       corev1.PodSpec{NodeName: "gpu-1"},
 	}
 	pod.Status.Phase = corev1.PodFailed
 	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "node", State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{
-		ExitCode: 137, Reason: "OOMKilled", Message: text, StartedAt: metav1.NewTime(builders.At(9)), FinishedAt: metav1.NewTime(builders.At(80)),
+		ExitCode: 137, Reason: "OOMKilled", Message: text, StartedAt: metav1.NewTime(builders.Time(9)), FinishedAt: metav1.NewTime(builders.Time(80)),
 	}}}}
 	return history.Change{
-		UID: job.UID, Job: job, JobSet: builders.JobSetOf(job), Snapshot: snapshot.Data[runtimesnapshot.DataKey], Digest: "sha256:" + name,
+		UID: job.UID, Job: job, JobSet: builders.JobSet(job), Snapshot: snapshot.Data[runtimesnapshot.DataKey], Digest: "sha256:" + name,
 		Summary: history.Summary{UID: job.UID, Namespace: job.Namespace, Name: name, Runtime: "torch", State: trainer.TrainJobFailed, Reason: text,
-			Nodes: 2, Created: builders.Epoch, Started: builders.At(3), Finished: builders.At(90),
-			Deleted: builders.At(150), DeletionReason: history.DeletionReasonTTLExpired},
-		Transitions: []history.Transition{{Time: builders.At(90), State: trainer.TrainJobFailed, Reason: "JobFailed", Message: text}},
+			Nodes: 2, Created: builders.Epoch, Started: builders.Time(3), Finished: builders.Time(90),
+			Deleted: builders.Time(150), DeletionReason: history.DeletionReasonTTLExpired},
+		Transitions: []history.Transition{{Time: builders.Time(90), State: trainer.TrainJobFailed, Reason: "JobFailed", Message: text}},
 		Pods:        []corev1.Pod{pod},
 		Events: []corev1.Event{{
 			ObjectMeta: metav1.ObjectMeta{Name: "e"}, Type: corev1.EventTypeWarning, Reason: "BackOff", Message: text,
-			LastTimestamp: metav1.NewTime(builders.At(50)),
+			LastTimestamp: metav1.NewTime(builders.Time(50)),
 		}},
 		Logs: []history.Log{{Pod: pod.Name, Container: "node", Text: text}},
-		ProgressHistory: []history.ProgressPoint{{Time: builders.At(20), Percentage: ptr.To[int32](10), Metrics: map[string]string{"loss": "3", text: "1"}},
-			{Time: builders.At(70), Percentage: ptr.To[int32](80), Metrics: map[string]string{"loss": "0.5", text: "2"}}},
+		ProgressHistory: []history.ProgressPoint{{Time: builders.Time(20), Percentage: ptr.To[int32](10), Metrics: map[string]string{"loss": "3", text: "1"}},
+			{Time: builders.Time(70), Percentage: ptr.To[int32](80), Metrics: map[string]string{"loss": "0.5", text: "2"}}},
 	}
 }
 
@@ -160,7 +160,7 @@ func TestListPage(t *testing.T) {
 
 func TestDiffPage(t *testing.T) {
 	later := makePopulatedChange(t, "second", "--lr=0.2")
-	later.Summary.Created = builders.At(1)
+	later.Summary.Created = builders.Time(1)
 	s := newTestServer(t, makePopulatedChange(t, "first", "--lr=0.1"), later)
 	page := html.UnescapeString(s.get(t, "/diff?job=second-uid&job=first-uid", http.StatusOK))
 	for _, line := range []string{`class="removed">-     - --lr=0.1`, `class="added">+     - --lr=0.2`, "No differences"} {
@@ -202,15 +202,15 @@ func FuzzHTMLEscaping(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		if text = strings.ToValidUTF8(strings.TrimSpace(text), ""); text == "" || strings.ContainsAny(text, "\r\n") || text == "loss" {
-			return // these inputs legitimately change the number of lines or charts
+			return // these inputs are expected to change the number of lines or charts
 		}
 		s := newTestServer(t, makePopulatedChange(t, "with", text), makePopulatedChange(t, "without", "harmless"),
 			makePopulatedChange(t, "other", "also harmless"))
 		for _, paths := range [][2]string{{"/jobs/with-uid", "/jobs/without-uid"}, {"/diff?job=with-uid&job=other-uid", "/diff?job=without-uid&job=other-uid"}} {
 			with, without := countMarkup(t, s.get(t, paths[0], http.StatusOK)), countMarkup(t, s.get(t, paths[1], http.StatusOK))
-			for what, n := range with {
-				if without[what] == 0 && what != "wbr" {
-					t.Errorf("%s: unexpected markup %q (%d occurrences)", paths[0], what, n)
+			for name, n := range with {
+				if without[name] == 0 && name != "wbr" {
+					t.Errorf("%s: unexpected markup %q (%d occurrences)", paths[0], name, n)
 				}
 			}
 		}
@@ -233,9 +233,9 @@ func TestContentSecurityPolicy(t *testing.T) {
 			t.Errorf("%s: got headers %v, want a strict Content-Security-Policy and nosniff", path, response.Header)
 		}
 	}
-	for what := range countMarkup(t, s.get(t, "/jobs/a-uid", http.StatusOK)) {
-		if _, attribute, _ := strings.Cut(what, " "); attribute == "style" || strings.HasPrefix(attribute, "on") {
-			t.Errorf("the page uses %q, which the Content-Security-Policy blocks", what)
+	for name := range countMarkup(t, s.get(t, "/jobs/a-uid", http.StatusOK)) {
+		if _, attribute, _ := strings.Cut(name, " "); attribute == "style" || strings.HasPrefix(attribute, "on") {
+			t.Errorf("the page uses %q, which the Content-Security-Policy blocks", name)
 		}
 	}
 }
@@ -297,7 +297,7 @@ func TestOpenAPISpec(t *testing.T) {
 		if !strings.HasPrefix(path, "/api/") {
 			continue
 		}
-		if _, described := document.Paths[path]; !described || requests[path] == "" {
+		if _, documented := document.Paths[path]; !documented || requests[path] == "" {
 			t.Errorf("%s is missing from openapi.json or from this test", path)
 			continue
 		}

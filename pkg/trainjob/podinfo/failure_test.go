@@ -15,7 +15,7 @@ import (
 )
 
 func TestGetPodFailure(t *testing.T) {
-	stamp := func(second int) string { return builders.At(second).Format(`"2006-01-02T15:04:05Z"`) }
+	stamp := func(second int) string { return builders.Time(second).Format(`"2006-01-02T15:04:05Z"`) }
 	terminated := func(code, second int, more string) string {
 		return fmt.Sprintf(`{terminated: {exitCode: %d, finishedAt: %s, %s}}`, code, stamp(second), more)
 	}
@@ -27,7 +27,7 @@ func TestGetPodFailure(t *testing.T) {
 		return fmt.Sprintf(format, reason, stamp(10), more)
 	}
 	failure := func(reason, message string, second int) *trainer.Failure {
-		return &trainer.Failure{Reason: reason, Message: message, Time: metav1.NewTime(builders.At(second))}
+		return &trainer.Failure{Reason: reason, Message: message, Time: metav1.NewTime(builders.Time(second))}
 	}
 	exit := func(container string, code int32, f *trainer.Failure) *trainer.Failure {
 		f.Container, f.ExitCode = container, &code
@@ -146,19 +146,19 @@ func TestGetPodFailure(t *testing.T) {
 
 func TestSummarizeFailures(t *testing.T) {
 	job := builders.TrainJob("a")
-	js := builders.JobSetOf(job, func(js *jobset.JobSet) { js.Spec = builders.MPISpec().Template.Spec })
+	js := builders.JobSet(job, func(js *jobset.JobSet) { js.Spec = builders.MPISpec().Template.Spec })
 	pod := func(name, replicatedJob, reason string, second int) *Pod {
-		p := FromPod(builders.PodOf(js, name, func(pod *corev1.Pod) {
+		p := FromPod(builders.Pod(js, name, func(pod *corev1.Pod) {
 			pod.Annotations = map[string]string{batchv1.JobCompletionIndexAnnotation: "3"}
 			pod.Labels[jobset.ReplicatedJobNameKey] = replicatedJob
 		}))
-		p.Failure = &trainer.Failure{Reason: reason, Time: metav1.NewTime(builders.At(second))}
+		p.Failure = &trainer.Failure{Reason: reason, Time: metav1.NewTime(builders.Time(second))}
 		return p
 	}
-	launcher := FromJob(builders.JobOf(js, "launcher", func(job *batchv1.Job) {
+	launcher := FromJob(builders.Job(js, "launcher", func(job *batchv1.Job) {
 		job.Status.Conditions = []batchv1.JobCondition{
-			{Type: batchv1.JobFailureTarget, Status: corev1.ConditionTrue, LastTransitionTime: metav1.NewTime(builders.At(10))},
-			{Type: batchv1.JobFailed, Status: corev1.ConditionTrue, LastTransitionTime: metav1.NewTime(builders.At(20))},
+			{Type: batchv1.JobFailureTarget, Status: corev1.ConditionTrue, LastTransitionTime: metav1.NewTime(builders.Time(10))},
+			{Type: batchv1.JobFailed, Status: corev1.ConditionTrue, LastTransitionTime: metav1.NewTime(builders.Time(20))},
 		}
 	}))
 	summary, _ := Summarize(job, js, Children{
@@ -169,9 +169,9 @@ func TestSummarizeFailures(t *testing.T) {
 			pod("deleted-without-effect", "node", trainer.FailureDeleted, 5),
 		},
 		DeletedPods: []*Pod{pod("by-a-user", "launcher", trainer.FailureDeleted, 9)},
-	}, builders.At(60))
+	}, builders.Time(60))
 	expectEqual(t, "failures", []*trainer.Failure{
-		{Reason: "Deleted", ReplicatedJob: "launcher", Pod: "by-a-user", Node: "node-by-a-user", Time: metav1.NewTime(builders.At(9))},
-		{Reason: "Error", ReplicatedJob: "node", Rank: new(int32(3)), Pod: "crashed", Node: "node-crashed", Time: metav1.NewTime(builders.At(30))},
+		{Reason: "Deleted", ReplicatedJob: "launcher", Pod: "by-a-user", Node: "node-by-a-user", Time: metav1.NewTime(builders.Time(9))},
+		{Reason: "Error", ReplicatedJob: "node", Rank: new(int32(3)), Pod: "crashed", Node: "node-crashed", Time: metav1.NewTime(builders.Time(30))},
 	}, summary.Failures)
 }

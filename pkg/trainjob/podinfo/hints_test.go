@@ -10,7 +10,7 @@ import (
 )
 
 func TestSchedulingHint(t *testing.T) {
-	js := builders.JobSetOf(builders.TrainJob("a"))
+	js := builders.JobSet(builders.TrainJob("a"))
 	for cause, want := range map[string]string{
 		`persistentvolumeclaim "data" not found`:                                      "Create the PersistentVolumeClaim",
 		`pod has unbound immediate PersistentVolumeClaims`:                            "Check the pod's PersistentVolumeClaims",
@@ -24,7 +24,7 @@ func TestSchedulingHint(t *testing.T) {
 		`3 node(s) didn't have free ports for the requested pod ports`: "Check the pod's events: kubectl describe pod p",
 	} {
 		t.Run(cause, func(t *testing.T) {
-			pod := builders.PodOf(js, "p", builders.Unschedulable("0/3 nodes are available: "+cause+". preemption: 3 Insufficient memory."))
+			pod := builders.Pod(js, "p", builders.MarkUnschedulable("0/3 nodes are available: "+cause+". preemption: 3 Insufficient memory."))
 			if got := GetWaitingState(pod).Hint; !strings.HasPrefix(got, want) {
 				t.Errorf("Got hint %q, want %q", got, want)
 			}
@@ -41,7 +41,7 @@ func TestContainerHint(t *testing.T) {
 	} {
 		t.Run(message, func(t *testing.T) {
 			status := &corev1.ContainerStatus{State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: tc.reason, Message: message}}}
-			if got := waitingForContainer(&corev1.Pod{}, status).Hint; !strings.HasPrefix(got, tc.want) {
+			if got := getContainerWaitingState(&corev1.Pod{}, status).Hint; !strings.HasPrefix(got, tc.want) {
 				t.Errorf("Got hint %q, want %q", got, tc.want)
 			}
 		})

@@ -84,14 +84,14 @@ func TestNodeFault(t *testing.T) {
 		"failure not enforced":         {0, "Reschedule", nil},
 		"warning":                      {30, "Warning", nil},
 	} {
-		pod := builders.PodOf(builders.JobSetOf(builders.TrainJob("a")), "p", builders.Preflight(tc.exitCode, tc.outcome, "GPULost", builders.Epoch))
+		pod := builders.Pod(builders.JobSet(builders.TrainJob("a")), "p", builders.Preflight(tc.exitCode, tc.outcome, "GPULost", builders.Epoch))
 		expectEqual(t, name, tc.want, FromPod(pod).NodeFault)
 	}
 }
 
 func TestPreflightKilledWithPod(t *testing.T) {
 	for name, stop := range map[string]builders.PodOption{
-		"deleted": builders.Terminating(builders.Epoch),
+		"deleted": builders.MarkTerminating(builders.Epoch),
 		"disrupted": func(pod *corev1.Pod) {
 			pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue}}
 		},
@@ -99,16 +99,16 @@ func TestPreflightKilledWithPod(t *testing.T) {
 			pod.Status.InitContainerStatuses[0].State.Terminated.Reason = "ContainerStatusUnknown"
 		},
 	} {
-		pod := builders.PodOf(builders.JobSetOf(builders.TrainJob("a")), "p", builders.Preflight(137, "", "", builders.Epoch), stop)
+		pod := builders.Pod(builders.JobSet(builders.TrainJob("a")), "p", builders.Preflight(137, "", "", builders.Epoch), stop)
 		expectEqual(t, name, nil, FromPod(pod).Preflight)
 	}
 }
 
 func TestDescribePreflight(t *testing.T) {
-	js := builders.JobSetOf(builders.TrainJob("a"))
-	pod := builders.PodOf(js, "p", builders.Preflight(0, "Warning", "SlowDisk", builders.Epoch))
+	js := builders.JobSet(builders.TrainJob("a"))
+	pod := builders.Pod(js, "p", builders.Preflight(0, "Warning", "SlowDisk", builders.Epoch))
 	expectEqual(t, "warning", `Preflight checks for pod p on node "node-p": check result`, FromPod(pod).DescribePreflight())
-	pod = builders.PodOf(js, "p", builders.Preflight(30, "Fatal", "NoGPU", builders.Epoch))
+	pod = builders.Pod(js, "p", builders.Preflight(30, "Fatal", "NoGPU", builders.Epoch))
 	pod.Annotations = map[string]string{batchv1.JobCompletionIndexAnnotation: "3"}
 	expectEqual(t, "failure", `Preflight checks for rank 3 on node "node-p": check result (exit code 30, Stop)`, FromPod(pod).DescribePreflight())
 }
@@ -119,11 +119,11 @@ func TestSummarizePreflight(t *testing.T) {
 		return &Pod{
 			Identity:  Identity{Name: name},
 			Member:    Member{Attempt: attempt},
-			Preflight: &Report{Node: node, Outcome: outcome, Reason: name, Time: builders.At(second)},
+			Preflight: &Report{Node: node, Outcome: outcome, Reason: name, Time: builders.Time(second)},
 		}
 	}
 	status := func(reason string, attempt int32, outcome report.Outcome, second int, nodes ...string) *trainer.PreflightStatus {
-		return &trainer.PreflightStatus{Outcome: string(outcome), Reason: reason, Attempt: attempt, Time: metav1.NewTime(builders.At(second)), Nodes: nodes}
+		return &trainer.PreflightStatus{Outcome: string(outcome), Reason: reason, Attempt: attempt, Time: metav1.NewTime(builders.Time(second)), Nodes: nodes}
 	}
 	var manyPods []*Pod
 	var manyNodes []string
@@ -157,7 +157,7 @@ func TestSummarizePreflight(t *testing.T) {
 			job := builders.TrainJob("a")
 			job.Status.Nodes = new(int32(2))
 			for range 2 {
-				summary, _ := Summarize(job, builders.JobSetOf(job), Children{Pods: tc.pods[1:], DeletedPods: tc.pods[:1]}, builders.Epoch)
+				summary, _ := Summarize(job, builders.JobSet(job), Children{Pods: tc.pods[1:], DeletedPods: tc.pods[:1]}, builders.Epoch)
 				expectEqual(t, "result", tc.want, summary.Preflight)
 				slices.Reverse(tc.pods)
 			}
@@ -169,10 +169,10 @@ func TestCountReschedules(t *testing.T) {
 	// Each pod writes its report one second after its creation.
 	pod := func(index, attempt int32, created int, outcome report.Outcome) *Pod {
 		return &Pod{
-			Identity:  Identity{CreationTimestamp: metav1.NewTime(builders.At(created))},
+			Identity:  Identity{CreationTimestamp: metav1.NewTime(builders.Time(created))},
 			Member:    Member{Attempt: attempt},
 			Rank:      index,
-			Preflight: &Report{Node: fmt.Sprint("n", index), Outcome: outcome, Time: builders.At(created + 1)},
+			Preflight: &Report{Node: fmt.Sprint("n", index), Outcome: outcome, Time: builders.Time(created + 1)},
 		}
 	}
 	peer := pod(0, 3, 0, report.Reschedule)

@@ -19,12 +19,12 @@ import (
 
 func TestSummarizeCounts(t *testing.T) {
 	job := builders.TrainJob("a")
-	js := builders.JobSetOf(job)
+	js := builders.JobSet(job)
 	children := Children{Unschedulable: "no capacity", Pods: []*Pod{
-		FromPod(builders.PodOf(js, "ready")),
-		FromPod(builders.PodOf(js, "pending", builders.Phase(corev1.PodPending))),
-		FromPod(builders.PodOf(js, "succeeded", builders.Phase(corev1.PodSucceeded))),
-		FromPod(builders.PodOf(js, "terminating", builders.Terminating(builders.Epoch))),
+		FromPod(builders.Pod(js, "ready")),
+		FromPod(builders.Pod(js, "pending", builders.Phase(corev1.PodPending))),
+		FromPod(builders.Pod(js, "succeeded", builders.Phase(corev1.PodSucceeded))),
+		FromPod(builders.Pod(js, "terminating", builders.MarkTerminating(builders.Epoch))),
 		{Member: Member{ReplicatedJob: "other attempt", Attempt: 1}, Ready: true},
 		{Member: Member{ReplicatedJob: "terminated"}, Terminated: true},
 	}}
@@ -46,26 +46,26 @@ func TestSummarizeCounts(t *testing.T) {
 // Each case calls Summarize at t=60s for a JobSet that should have two Jobs.
 func TestSummarizeBlocker(t *testing.T) {
 	job := builders.TrainJob("a")
-	js := builders.JobSetOf(job, func(js *jobset.JobSet) { js.Spec.ReplicatedJobs = []jobset.ReplicatedJob{{Replicas: 1}, {Replicas: 1}} })
+	js := builders.JobSet(job, func(js *jobset.JobSet) { js.Spec.ReplicatedJobs = []jobset.ReplicatedJob{{Replicas: 1}, {Replicas: 1}} })
 	child := func(name string, created int, missingPods bool) *Job {
-		meta := Identity{Name: name, UID: types.UID(name), CreationTimestamp: metav1.NewTime(builders.At(created))}
+		meta := Identity{Name: name, UID: types.UID(name), CreationTimestamp: metav1.NewTime(builders.Time(created))}
 		return &Job{Identity: meta, MissingPods: missingPods}
 	}
 	stuck := func(name string, opts ...builders.PodOption) *Pod {
-		return FromPod(builders.PodOf(js, name, append(opts, builders.Unschedulable("0/3 nodes are available: 3 Insufficient cpu"))...))
+		return FromPod(builders.Pod(js, name, append(opts, builders.MarkUnschedulable("0/3 nodes are available: 3 Insufficient cpu"))...))
 	}
 	events := func(message string, uids ...types.UID) map[types.UID]*Event {
 		all := map[types.UID]*Event{}
 		for _, uid := range uids {
-			all[uid] = &Event{Reason: "Reason", Message: message, Time: builders.At(10)}
+			all[uid] = &Event{Reason: "Reason", Message: message, Time: builders.Time(10)}
 		}
 		return all
 	}
 	recorded := func(kind, name string, second int) *trainer.Blocker {
-		return &trainer.Blocker{Kind: kind, Name: name, Message: "recorded", Time: metav1.NewTime(builders.At(second))}
+		return &trainer.Blocker{Kind: kind, Name: name, Message: "recorded", Time: metav1.NewTime(builders.Time(second))}
 	}
 	owner := &jobset.JobSet{ObjectMeta: metav1.ObjectMeta{Name: "owner"}, Spec: jobset.JobSetSpec{Network: &jobset.Network{Subdomain: "shared"}}}
-	rejected, lacking, stuckPods := events("quota\nb error\n", js.UID), []*Job{child("j", 5, true)}, []*Pod{stuck("p")}
+	rejected, jobsMissingPods, stuckPods := events("quota\nb error\n", js.UID), []*Job{child("j", 5, true)}, []*Pod{stuck("p")}
 
 	for name, tc := range map[string]struct {
 		children Children
@@ -75,15 +75,15 @@ func TestSummarizeBlocker(t *testing.T) {
 		// want is the expected prefix of "kind name: message", or "" for no blocker.
 		want string
 	}{
-		"no blocker": {children: Children{Jobs: lacking, Pods: []*Pod{FromPod(builders.PodOf(js, "p"))}}},
+		"no blocker": {children: Children{Jobs: jobsMissingPods, Pods: []*Pod{FromPod(builders.Pod(js, "p"))}}},
 		"Job rejected": {
 			children: Children{Events: rejected, Pods: stuckPods}, want: `JobSet a: JobSet "a" cannot create resources (Reason): b error. Creation`,
 		},
-		"Job rejected while suspended":         {children: Children{Events: rejected}, jobSet: builders.SuspendRequested(), want: "JobSet a"},
+		"Job rejected while suspended":         {children: Children{Events: rejected}, jobSet: builders.RequestSuspend(), want: "JobSet a"},
 		"Job created at the time of the error": {children: Children{Events: rejected, Jobs: []*Job{child("j", 10, false)}}, want: "JobSet a"},
 		"Job created after the error":          {children: Children{Events: rejected, Jobs: []*Job{child("j", 11, false)}}},
 		"all Jobs exist":                       {children: Children{Events: rejected, Jobs: []*Job{child("j", 1, false), child("k", 1, false)}}},
-		"JobSet finished":                      {children: Children{Events: rejected}, jobSet: builders.Finished(jobset.JobSetFailed, "", "")},
+		"JobSet finished":                      {children: Children{Events: rejected}, jobSet: builders.MarkFinished(jobset.JobSetFailed, "", "")},
 		"JobSet's Event expired":               {current: recorded(trainer.BlockerKindJobSet, "a", 10), want: "JobSet a: recorded"},
 		"blocker recorded for an older JobSet": {current: recorded(trainer.BlockerKindJobSet, "a", -10)},
 
@@ -96,45 +96,45 @@ func TestSummarizeBlocker(t *testing.T) {
 			want: `Job j: Job "j" cannot create pods: pods "j-*" is forbidden. Creation`,
 		},
 		"Job's Event expired": {
-			children: Children{Jobs: lacking},
+			children: Children{Jobs: jobsMissingPods},
 			current:  recorded(trainer.BlockerKindJob, "j", 10),
 			want:     "Job j: recorded",
 		},
-		"blocker recorded for an older Job": {children: Children{Jobs: lacking}, current: recorded(trainer.BlockerKindJob, "j", 1)},
-		"blocker recorded for another Job":  {children: Children{Jobs: lacking}, current: recorded(trainer.BlockerKindJob, "k", 10)},
-		"blocker recorded for a pod":        {children: Children{Jobs: lacking}, current: recorded(trainer.BlockerKindPod, "j", 10)},
+		"blocker recorded for an older Job": {children: Children{Jobs: jobsMissingPods}, current: recorded(trainer.BlockerKindJob, "j", 1)},
+		"blocker recorded for another Job":  {children: Children{Jobs: jobsMissingPods}, current: recorded(trainer.BlockerKindJob, "k", 10)},
+		"blocker recorded for a pod":        {children: Children{Jobs: jobsMissingPods}, current: recorded(trainer.BlockerKindPod, "j", 10)},
 
 		"first pod by name": {children: Children{Pods: []*Pod{{}, stuck("q"), stuck("p")}}, want: `Pod p: Pod "p" is blocked: 0/3 nodes`},
 		"pod already in the status": {
 			children: Children{Pods: []*Pod{stuck("q"), stuck("p")}}, current: recorded(trainer.BlockerKindPod, "q", 1), want: `Pod q: Pod "q"`,
 		},
-		"terminating pod":  {children: Children{Pods: []*Pod{stuck("p", builders.Terminating(builders.Epoch))}}},
+		"terminating pod":  {children: Children{Pods: []*Pod{stuck("p", builders.MarkTerminating(builders.Epoch))}}},
 		"earlier attempt":  {children: Children{Pods: stuckPods}, jobSet: func(js *jobset.JobSet) { js.Status.Restarts = 1 }},
-		"suspended JobSet": {children: Children{Pods: stuckPods}, jobSet: builders.SuspendRequested()},
+		"suspended JobSet": {children: Children{Pods: stuckPods}, jobSet: builders.RequestSuspend()},
 		"suspended spec":   {children: Children{Pods: stuckPods}, suspend: true},
 		"missing volume": {
-			children: Children{Pods: []*Pod{FromPod(builders.PodOf(js, "p", builders.Phase(corev1.PodPending)))}, Events: events("secret not found", "p-uid")},
+			children: Children{Pods: []*Pod{FromPod(builders.Pod(js, "p", builders.Phase(corev1.PodPending)))}, Events: events("secret not found", "p-uid")},
 			want:     `Pod p: Pod "p" is blocked: secret not found. Create the missing object`,
 		},
 		"unreachable file server": {
-			children: Children{Pods: []*Pod{FromPod(builders.PodOf(js, "p", builders.Phase(corev1.PodPending)))}, Events: events("timed out", "p-uid")},
+			children: Children{Pods: []*Pod{FromPod(builders.Pod(js, "p", builders.Phase(corev1.PodPending)))}, Events: events("timed out", "p-uid")},
 			want:     `Pod p: Pod "p" is blocked: timed out. Check the pod's events`,
 		},
 		"exceeded quota": {
-			children: Children{Jobs: lacking, Events: events("exceeded quota: few", lacking[0].UID)},
+			children: Children{Jobs: jobsMissingPods, Events: events("exceeded quota: few", jobsMissingPods[0].UID)},
 			want:     `Job j: Job "j" cannot create pods: exceeded quota: few. Creation will be retried. Reduce resource usage or increase the quota.`,
 		},
-		"mounted volume": {children: Children{Pods: []*Pod{FromPod(builders.PodOf(js, "p"))}, Events: events("no secret", "p-uid")}},
+		"mounted volume": {children: Children{Pods: []*Pod{FromPod(builders.Pod(js, "p"))}, Events: events("no secret", "p-uid")}},
 		"shared Service": {children: Children{ServiceOwner: owner, Pods: stuckPods}, want: "Service shared: The pods cannot resolve each other"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			job, js := builders.TrainJob("a", builders.Suspended(tc.suspend)), js.DeepCopy()
+			job, js := builders.TrainJob("a", builders.Suspend(tc.suspend)), js.DeepCopy()
 			job.Status.BlockedBy = tc.current
 			if tc.jobSet != nil {
 				tc.jobSet(js)
 			}
 			for range 2 {
-				summary, wait := Summarize(job, js, tc.children, builders.At(60))
+				summary, wait := Summarize(job, js, tc.children, builders.Time(60))
 				got := ""
 				if o := summary.BlockedBy; o != nil {
 					got = o.Kind + " " + o.Name + ": " + o.Message
@@ -149,13 +149,13 @@ func TestSummarizeBlocker(t *testing.T) {
 	}
 }
 
-func TestSummarizeBlockerOverTime(t *testing.T) {
+func TestSummarizeBlockerGracePeriod(t *testing.T) {
 	job := builders.TrainJob("a")
-	js := builders.JobSetOf(job)
+	js := builders.JobSet(job)
 	step := func(second int, message string, wantWait time.Duration, wantSince *metav1.Time) {
 		t.Helper()
-		children := Children{Pods: []*Pod{FromPod(builders.PodOf(js, "p", builders.Unschedulable(message)))}}
-		summary, wait := Summarize(job, js, children, builders.At(second))
+		children := Children{Pods: []*Pod{FromPod(builders.Pod(js, "p", builders.MarkUnschedulable(message)))}}
+		summary, wait := Summarize(job, js, children, builders.Time(second))
 		job.Status.BlockedBy = summary.BlockedBy
 		var since *metav1.Time
 		if summary.BlockedBy != nil {
@@ -164,7 +164,7 @@ func TestSummarizeBlockerOverTime(t *testing.T) {
 		expectEqual(t, "delay", wantWait, wait)
 		expectEqual(t, "time of the blocker", wantSince, since)
 	}
-	at := func(second int) *metav1.Time { return &metav1.Time{Time: builders.At(second)} }
+	at := func(second int) *metav1.Time { return &metav1.Time{Time: builders.Time(second)} }
 	step(2, "0/3 nodes: 3 Insufficient cpu", 3*time.Second, nil)
 	step(5, "0/3 nodes: 3 Insufficient cpu", 0, at(5))
 	step(6, "0/12 nodes: 12 Insufficient cpu", 0, at(5)) // Only the counts have changed.

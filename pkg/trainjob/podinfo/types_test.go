@@ -48,10 +48,10 @@ func TestFromPod(t *testing.T) {
 	}
 
 	t.Run("metadata", func(t *testing.T) {
-		js := builders.JobSetOf(builders.TrainJob("a"))
+		js := builders.JobSet(builders.TrainJob("a"))
 		for restarts, attempt := range map[int32]int32{2: 2, -1: 0} {
 			js.Status.Restarts = restarts
-			pod := FromPod(builders.PodOf(js, "p"))
+			pod := FromPod(builders.Pod(js, "p"))
 			expectEqual(t, "member", Member{JobSetName: "a", JobSetUID: js.UID, ReplicatedJob: "node", Attempt: attempt}, pod.Member)
 		}
 	})
@@ -83,16 +83,16 @@ func TestFromJob(t *testing.T) {
 }
 
 func TestFromEvent(t *testing.T) {
-	micro := func(second int) metav1.MicroTime { return metav1.NewMicroTime(builders.At(second)) }
+	micro := func(second int) metav1.MicroTime { return metav1.NewMicroTime(builders.Time(second)) }
 	for name, event := range map[string]*corev1.Event{
-		"core API":   {FirstTimestamp: metav1.NewTime(builders.At(1)), LastTimestamp: metav1.NewTime(builders.At(7))},
+		"core API":   {FirstTimestamp: metav1.NewTime(builders.Time(1)), LastTimestamp: metav1.NewTime(builders.Time(7))},
 		"events API": {EventTime: micro(7)},
 		"series":     {EventTime: micro(1), Series: &corev1.EventSeries{LastObservedTime: micro(7)}},
-		"clock skew": {EventTime: micro(1), ObjectMeta: metav1.ObjectMeta{CreationTimestamp: metav1.NewTime(builders.At(7))}},
+		"clock skew": {EventTime: micro(1), ObjectMeta: metav1.ObjectMeta{CreationTimestamp: metav1.NewTime(builders.Time(7))}},
 	} {
 		event.Message, event.Reason = strings.Repeat("x", 10000), strings.Repeat("x", 10000)
 		got := FromEvent(event)
-		expectEqual(t, name+" time", builders.At(7), got.Time)
+		expectEqual(t, name+" time", builders.Time(7), got.Time)
 		expectEqual(t, name+" is bounded", true, len(got.Message) < 1000 && len(got.Reason) < 1000)
 	}
 }

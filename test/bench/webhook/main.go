@@ -104,7 +104,7 @@ func prepareRequests(ctx context.Context, env *harness.Env) ([]request, error) {
 		return nil, err
 	}
 	queued, err := env.Trainer.TrainerV1alpha1().TrainJobs(builders.Namespace).
-		Create(ctx, builders.TrainJob("queued", builders.Suspended(true)), metav1.CreateOptions{})
+		Create(ctx, builders.TrainJob("queued", builders.Suspend(true)), metav1.CreateOptions{})
 	if err != nil {
 		return nil, err
 	}
@@ -226,7 +226,7 @@ func (b *bench) post(ctx context.Context, r request) error {
 	}
 	var result admissionv1.AdmissionReview
 	if err := json.Unmarshal(body, &result); err != nil || result.Response == nil || !result.Response.Allowed {
-		return fmt.Errorf("%s: %s: %.300s", r.path, response.Status, body)
+		return fmt.Errorf("unexpected response from %s with status %s: %.300s", r.path, response.Status, body)
 	}
 	return nil
 }

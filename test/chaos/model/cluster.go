@@ -90,7 +90,7 @@ func (s *simulation) syncJob(js *jobset.JobSet) *object {
 	case getOwnerUID(job) != js.UID:
 		return nil
 	case job.GetLabels()[labelRestartAttempt] != fmt.Sprint(js.Status.Restarts):
-		s.delete(actorJobSet, k, background)
+		s.delete(actorJobSet, k, deleteBackground)
 		return nil
 	case isSuspended(job) == *js.Spec.Suspend:
 	case *js.Spec.Suspend:
@@ -107,16 +107,16 @@ func (s *simulation) updateJobSetStatus(random *rand.Rand, js *jobset.JobSet, jo
 	if job == nil {
 		return
 	}
-	status, counts := js.Status.DeepCopy(), builders.NotStarted(js.Spec.ReplicatedJobs[0].Name)
+	status, counts := js.Status.DeepCopy(), builders.EmptyStatus(js.Spec.ReplicatedJobs[0].Name)
 	if isSuspended(job) {
 		counts.Suspended = 1
 		meta.SetStatusCondition(&status.Conditions, metav1.Condition{Type: string(jobset.JobSetSuspended), Status: metav1.ConditionTrue})
 	} else {
 		meta.RemoveStatusCondition(&status.Conditions, string(jobset.JobSetSuspended))
 		if pod := decode[corev1.Pod](s.server, s.activePod(job)); pod != nil && isReady(pod) {
-			counts = builders.Ready(counts.Name)
+			counts = builders.ReadyStatus(counts.Name)
 		} else if pod != nil {
-			counts = builders.Waiting(counts.Name)
+			counts = builders.ActiveStatus(counts.Name)
 		}
 	}
 	status.ReplicatedJobsStatus = []jobset.ReplicatedJobStatus{counts}
@@ -151,7 +151,7 @@ func (s *simulation) runJobController(ctx context.Context, random *rand.Rand) {
 			switch pod := s.activePod(job); {
 			case s.failJob(job, pod):
 			case pod != nil && isSuspended(job):
-				s.delete(actorJob, key{resource: pods, name: pod.GetName()}, background)
+				s.delete(actorJob, key{resource: pods, name: pod.GetName()}, deleteBackground)
 			case pod != nil || isSuspended(job) || overQuota[job.GetUID()]:
 			case oneIn(random, 8):
 				s.startJob(job)
@@ -201,7 +201,7 @@ func (s *simulation) failJob(job, pod *object) bool {
 		}
 		setCondition(batchv1.JobFailureTarget)
 	case pod != nil && !crashed(pod):
-		s.delete(actorJob, key{resource: pods, name: pod.GetName()}, background)
+		s.delete(actorJob, key{resource: pods, name: pod.GetName()}, deleteBackground)
 	case !slices.ContainsFunc(all, func(pod *object) bool { return getOwnerUID(pod) == job.GetUID() && !crashed(pod) }):
 		setCondition(batchv1.JobFailed)
 	}
@@ -241,7 +241,7 @@ func (s *simulation) createPod(ctx context.Context, random *rand.Rand, job *obje
 	s.create(actorJob, k, pod)
 	if s.reporting && isReady(pod) {
 		own := forkRand(random)
-		s.wg.Go(func() { s.train(ctx, own, k) })
+		s.wg.Go(func() { s.runTraining(ctx, own, k) })
 	}
 }
 
@@ -295,7 +295,7 @@ func (s *simulation) runGarbageCollector(ctx context.Context, random *rand.Rand)
 			case oneIn(random, 3):
 				again = true
 			default:
-				s.delete(actorGC, k, background)
+				s.delete(actorGC, k, deleteBackground)
 			}
 		}
 		return again

@@ -144,8 +144,8 @@ var defects = []defect{{
 }, {
 	name: "a JobSet is created for a TrainJob that is being deleted",
 	edits: []edit{
-		{file: decideFile, old: `trainjob.BeingDeleted(job)`, new: `OLD && !DEFECT`},
-		{file: "controller/config.go", old: `trainjob.BeingDeleted(live)`, new: `OLD && !DEFECT`},
+		{file: decideFile, old: `trainjob.IsBeingDeleted(job)`, new: `OLD && !DEFECT`},
+		{file: "controller/config.go", old: `trainjob.IsBeingDeleted(live)`, new: `OLD && !DEFECT`},
 	},
 	violation: "finished or deleted TrainJob",
 }, {
@@ -156,7 +156,7 @@ var defects = []defect{{
 	},
 	violation: "nodes, but its JobSet has",
 }, {
-	name:      "only a TrainJob with status.elastic is scaled",
+	name:      "scaling is skipped if status.elastic is not set",
 	edits:     []edit{{file: decideFile, old: `!elastic {`, new: `DEFECT && o.job.Status.Elastic == nil || OLD`}},
 	violation: "nodes, want at most",
 }, {
@@ -191,7 +191,7 @@ var defects = []defect{{
 	name: "progress server downtime counts toward the progress deadline",
 	edits: []edit{{
 		file: stallFile,
-		old:  `if counted := trainjob.Latest(silent, server.AvailableSince)`,
+		old:  `if counted := trainjob.LatestTime(silent, server.AvailableSince)`,
 		new:  `if DEFECT { server.AvailableSince = silent }; OLD`,
 	}},
 	violation: "healthy",
@@ -207,7 +207,7 @@ var defects = []defect{{
 	name: "the progress deadline is measured from a previous attempt's report",
 	edits: []edit{{
 		file: stallFile,
-		old:  `silent := trainjob.Latest(status.LastProgressTime.Time, attempt.ReadyTime.Time)`,
+		old:  `silent := trainjob.LatestTime(status.LastProgressTime.Time, attempt.ReadyTime.Time)`,
 		new:  `OLD; if DEFECT { silent = status.LastProgressTime.Time }`,
 	}},
 	violation: "healthy",
@@ -271,12 +271,12 @@ func buildWithDefects(t *testing.T) (binary string) {
 	return binary
 }
 
-func TestDefectSourceConsistency(t *testing.T) {
+func TestDefectsAreUpToDate(t *testing.T) {
 	injectDefects(t)
 }
 
-// failedSeed matches the seed and the violations in the output of a failed TestInvariants.
-var failedSeed = regexp.MustCompile(`(?s)` + envSeed + `=(\d+): (.*?)trace:`)
+// failedSeedPattern matches the seed and the violations in the output of a failed TestInvariants.
+var failedSeedPattern = regexp.MustCompile(`(?s)` + envSeed + `=(\d+): (.*?)trace:`)
 
 // findFailingSeed runs the seeds from first to last with the defect active. It returns the first seed that causes
 // the expected violation, along with the violation. The violation is "" if no seed causes it.
@@ -290,7 +290,7 @@ func (d defect) findFailingSeed(t *testing.T, binary string, first, last int) (s
 		if err == nil {
 			break
 		}
-		match := failedSeed.FindStringSubmatch(string(output))
+		match := failedSeedPattern.FindStringSubmatch(string(output))
 		if match == nil {
 			t.Fatalf("TestInvariants failed without reporting a violation: %v\n%s", err, output)
 		}

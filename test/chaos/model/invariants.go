@@ -50,10 +50,10 @@ type checker struct {
 	// lastPods records the most recent pod of each Job. faults records the fault injected into each pod.
 	lastPods map[types.UID]types.UID
 	faults   map[types.UID]podFault
-	// atRest is true once the controller is expected to be idle. After that, requests are allowed only
+	// expectIdle is true once the controller is expected to be idle. After that, requests are allowed only
 	// for the TrainJobs in the retrying set.
-	atRest   bool
-	retrying sets.Set[string]
+	expectIdle bool
+	retrying   sets.Set[string]
 }
 
 // history holds the checker's state for one TrainJob.
@@ -69,10 +69,10 @@ type history struct {
 	snapshots map[types.UID]string
 	// lostSnapshots is the number of snapshots deleted or orphaned by another client.
 	lostSnapshots int
-	// gangLostAt is when another client last deleted or orphaned the TrainJob's PodGroup.
-	gangLostAt time.Time
-	// gangFromThisProcess is true if the current controller process created the TrainJob's PodGroup.
-	gangFromThisProcess bool
+	// podGroupLostAt is when another client last deleted or orphaned the TrainJob's PodGroup.
+	podGroupLostAt time.Time
+	// podGroupCreatedByProcess is true if the current controller process created the TrainJob's PodGroup.
+	podGroupCreatedByProcess bool
 	// jobSetReasons holds the terminal reasons of the TrainJob's JobSets.
 	jobSetReasons []string
 	// faultyPods holds the names of the TrainJob's pods that have hung or crashed.
@@ -93,7 +93,7 @@ func newChecker(s *server, count func(string)) *checker {
 	}
 }
 
-func (c *checker) violatef(format string, args ...any) {
+func (c *checker) addViolationf(format string, args ...any) {
 	c.violations = append(c.violations, fmt.Sprintf("at %.3f: ", time.Since(c.start).Seconds())+fmt.Sprintf(format, args...))
 }
 
@@ -105,7 +105,7 @@ func (c *checker) Write(line []byte) (int, error) {
 	if bytes.Contains(line, []byte("panic")) {
 		c.server.mu.Lock()
 		defer c.server.mu.Unlock()
-		c.violatef("%s", line)
+		c.addViolationf("%s", line)
 	}
 	return len(line), nil
 }
@@ -114,8 +114,8 @@ func (c *checker) Write(line []byte) (int, error) {
 func (c *checker) onRequest(method string, k key) {
 	c.server.mu.Lock()
 	defer c.server.mu.Unlock()
-	if c.atRest && !c.retrying.Has(k.name) {
-		c.violatef("unexpected request in steady state: %s %s", method, k)
+	if c.expectIdle && !c.retrying.Has(k.name) {
+		c.addViolationf("unexpected request in steady state: %s %s", method, k)
 	}
 }
 
@@ -141,7 +141,7 @@ func (c *checker) onCrash() {
 	defer c.server.mu.Unlock()
 	clear(c.seenPods)
 	for _, h := range c.histories {
-		h.seenDoneAt, h.gangFromThisProcess = time.Time{}, false
+		h.seenDoneAt, h.podGroupCreatedByProcess = time.Time{}, false
 	}
 }
 
@@ -190,9 +190,9 @@ func (c *checker) record(write change) {
 		data, _, _ := unstructured.NestedString(o.Object, "data", "runtime")
 		h.snapshots[o.GetUID()] = revisionPattern.FindString(data)
 	case write.resource == podGroups && lost:
-		h.gangLostAt = time.Now()
+		h.podGroupLostAt = time.Now()
 	case write.resource == podGroups && write.before == nil:
-		h.gangFromThisProcess = true
+		h.podGroupCreatedByProcess = true
 	case write.resource == jobSets && write.actor == actorJobSet:
 		if terminal := terminalCondition(c.server.jobSet(o)); terminal != nil {
 			h.jobSetReasons = append(h.jobSetReasons, terminal.Reason)
@@ -208,9 +208,9 @@ func getPodTemplate(spec *jobset.JobSetSpec) *corev1.PodTemplateSpec {
 func (c *checker) checkWrite(write change) {
 	if write.resource == jobs {
 		if write.before == nil || getOwnerUID(write.before) == "" {
-			c.violatef("unexpected %s %s: the controller may only delete or stop Jobs owned by a JobSet", write.verb, write.key)
+			c.addViolationf("unexpected %s %s: the controller may only delete or stop Jobs owned by a JobSet", write.verb, write.key)
 		} else if write.verb != "delete" {
-			c.checkStop(write)
+			c.checkJobUpdate(write)
 		}
 		return
 	}
@@ -225,18 +225,18 @@ func (c *checker) checkWrite(write change) {
 	if h == nil {
 		// The garbage collector can orphan a PodGroup just after its TrainJob has finished.
 		if write.resource != podGroups || write.verb != "delete" || write.before.GetLabels()[trainer.LabelTrainJobName] == "" {
-			c.violatef("unexpected %s %s: the object is not owned by any TrainJob", write.verb, write.key)
+			c.addViolationf("unexpected %s %s: the object is not owned by any TrainJob", write.verb, write.key)
 		}
 		return
 	}
 	if h.writes++; h.writes == maxWrites+1 {
-		c.violatef("more than %d writes for TrainJob %s", maxWrites, uid)
+		c.addViolationf("more than %d writes for TrainJob %s", maxWrites, uid)
 	}
 	if isManagedExternally(h.job) {
-		c.violatef("unexpected %s %s: the TrainJob is managed by another controller", write.verb, write.key)
+		c.addViolationf("unexpected %s %s: the TrainJob is managed by another controller", write.verb, write.key)
 	}
 	if write.before == nil && isOlderThanMaxSync(h.seenDoneAt) {
-		c.violatef("%s was created for a finished or deleted TrainJob", write.key)
+		c.addViolationf("%s was created for a finished or deleted TrainJob", write.key)
 	}
 
 	switch write.resource {
@@ -248,18 +248,18 @@ func (c *checker) checkWrite(write change) {
 		}
 	case configMaps:
 		if write.before == nil && len(h.snapshots) > h.lostSnapshots {
-			c.violatef("%s was created for a TrainJob that already has a snapshot", write.key)
+			c.addViolationf("%s was created for a TrainJob that already has a snapshot", write.key)
 		}
 		if write.before != nil && (write.after == nil || !reflect.DeepEqual(write.before.Object["data"], write.after.Object["data"])) {
-			c.violatef("snapshot %s was overwritten or deleted", write.key)
+			c.addViolationf("snapshot %s was overwritten or deleted", write.key)
 		}
 	case jobSets:
 		c.checkJobSet(h, write)
 	case podGroups:
 		if write.verb == "delete" {
-			c.count("gang deleted")
+			c.count("PodGroup deleted")
 			if getOutcome(h.job) == "" {
-				c.violatef("%s was deleted before its TrainJob finished", write.key)
+				c.addViolationf("%s was deleted before its TrainJob finished", write.key)
 			}
 		}
 	}
@@ -270,7 +270,7 @@ func (c *checker) checkTTL(job *trainer.TrainJob) {
 	c.count("TTL expired")
 	ttl, finished := getEffectiveLimits(job).TTLSecondsAfterFinished, job.Status.CompletionTime
 	if ttl == nil || finished == nil || time.Since(finished.Time) < time.Duration(*ttl)*time.Second {
-		c.violatef("TrainJob %s was deleted before its TTL expired (TTL: %s seconds, completion time: %v)", job.Name, toJSON(ttl), finished)
+		c.addViolationf("TrainJob %s was deleted before its TTL expired (TTL: %s seconds, completion time: %v)", job.Name, toJSON(ttl), finished)
 	}
 }
 
@@ -286,7 +286,7 @@ func getDeadline(job *trainer.TrainJob, limits trainer.LifecycleLimits) time.Tim
 func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 	before := h.job
 	if problem := harness.StatusViolation(after); problem != "" {
-		c.violatef("inconsistent status: %s", problem)
+		c.addViolationf("inconsistent status: %s", problem)
 	}
 
 	c.checkNoFalsePositive(h, after)
@@ -296,37 +296,37 @@ func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 	if snapshot := after.Status.RuntimeSnapshot; snapshot != nil {
 		revision, own := h.snapshots[snapshot.UID]
 		if !own {
-			c.violatef("TrainJob %s references snapshot %s, which it does not own", after.Name, snapshot.UID)
+			c.addViolationf("TrainJob %s references snapshot %s, which it does not own", after.Name, snapshot.UID)
 		}
 		if before.Status.RuntimeSnapshot == nil {
 			wantLimits = specLimits(before, c.runPolicies[revision])
 		}
 	}
 	if got := getEffectiveLimits(after); !reflect.DeepEqual(got, wantLimits) {
-		c.violatef("TrainJob %s has status.lifecycle %s, want %s", after.Name, toJSON(got), toJSON(wantLimits))
+		c.addViolationf("TrainJob %s has status.lifecycle %s, want %s", after.Name, toJSON(got), toJSON(wantLimits))
 	}
 
 	switch outcome := getOutcome(after); {
 	case outcome == getOutcome(before):
 	case getOutcome(before) != "":
-		c.violatef("the terminal condition of TrainJob %s changed from %s to %q", after.Name, getOutcome(before), outcome)
+		c.addViolationf("the terminal condition of TrainJob %s changed from %s to %q", after.Name, getOutcome(before), outcome)
 	case outcome == progressDeadlineExceeded:
 		c.count("progress deadline exceeded")
 	case outcome != deadlineExceeded:
 		if !slices.Contains(h.jobSetReasons, after.Status.Reason) {
-			c.violatef("TrainJob %s is %s, but no owned JobSet finished with that reason", after.Name, outcome)
+			c.addViolationf("TrainJob %s is %s, but no owned JobSet finished with that reason", after.Name, outcome)
 		}
 	default:
 		if before.Spec.ActiveDeadlineSeconds == nil {
 			c.count("runPolicy deadline exceeded")
 		}
 		if deadline := getDeadline(before, wantLimits); deadline.IsZero() || time.Now().Before(deadline) {
-			c.violatef("TrainJob %s failed before its deadline", after.Name)
+			c.addViolationf("TrainJob %s failed before its deadline", after.Name)
 		}
 		if js := c.getChild(jobSets, after); js != nil {
 			// The condition's timestamp is rounded down to a second.
 			if terminal := terminalCondition(c.server.jobSet(js)); terminal != nil && isOlderThanMaxSync(terminal.LastTransitionTime.Add(time.Second)) {
-				c.violatef("TrainJob %s failed with DeadlineExceeded after its JobSet had finished", after.Name)
+				c.addViolationf("TrainJob %s failed with DeadlineExceeded after its JobSet had finished", after.Name)
 			}
 		}
 	}
@@ -345,16 +345,16 @@ func (c *checker) checkJobSet(h *history, write change) {
 	before, after := c.server.jobSet(write.before), c.server.jobSet(write.after)
 	if write.verb == "delete" {
 		if !isDeadlineExceeded(h.job) || terminalCondition(before) != nil {
-			c.violatef("unexpected deletion of %s: it has finished, or its TrainJob has not exceeded a deadline", write.key)
+			c.addViolationf("unexpected deletion of %s: it has finished, or its TrainJob has not exceeded a deadline", write.key)
 		}
 		return
 	}
 	template := getPodTemplate(&after.Spec)
 	if revision := template.Labels[labelRevision]; !slices.Contains(slices.Collect(maps.Values(h.snapshots)), revision) {
-		c.violatef("%s was built from %s, which is not in any snapshot owned by the TrainJob", write.key, revision)
+		c.addViolationf("%s was built from %s, which is not in any snapshot owned by the TrainJob", write.key, revision)
 	}
 	if spec := after.Spec.ReplicatedJobs[0].Template.Spec; *spec.Parallelism != *spec.Completions {
-		c.violatef("%s has parallelism %d and %d completions", write.key, *spec.Parallelism, *spec.Completions)
+		c.addViolationf("%s has parallelism %d and %d completions", write.key, *spec.Parallelism, *spec.Completions)
 	}
 	if before != nil && getParallelism(before) != getParallelism(after) {
 		c.count("scaled")
@@ -367,12 +367,12 @@ func (c *checker) checkJobSet(h *history, write change) {
 			limits = specLimits(h.job, c.runPolicies[template.Labels[labelRevision]])
 		}
 		if isOlderThanMaxSync(getDeadline(h.job, limits)) {
-			c.violatef("%s was created after the deadline", write.key)
+			c.addViolationf("%s was created after the deadline", write.key)
 		}
-		c.checkGang(h, after)
+		c.checkPodGroup(h, after)
 	case !*before.Spec.Suspend:
 		if !reflect.DeepEqual(getPodTemplate(&before.Spec), template) {
-			c.violatef("the pod template of %s changed while it was running", write.key)
+			c.addViolationf("the pod template of %s changed while it was running", write.key)
 		}
 	case !*after.Spec.Suspend:
 		c.checkResume(h, after)
@@ -383,32 +383,32 @@ func (c *checker) checkJobSet(h *history, write change) {
 func (c *checker) checkResume(h *history, js *jobset.JobSet) {
 	c.count("resumed")
 	if isOlderThanMaxSync(h.suspendedAt) {
-		c.violatef("JobSet %s was resumed while its TrainJob is suspended", js.Name)
+		c.addViolationf("JobSet %s was resumed while its TrainJob is suspended", js.Name)
 	}
 	if getParallelism(js) > getNumNodes(h.job) && isOlderThanMaxSync(h.scaledAt) {
-		c.violatef("JobSet %s was resumed with %d nodes, want at most %d", js.Name, getParallelism(js), getNumNodes(h.job))
+		c.addViolationf("JobSet %s was resumed with %d nodes, want at most %d", js.Name, getParallelism(js), getNumNodes(h.job))
 	}
 	for _, pod := range c.server.listLocked(pods) {
 		deletion := pod.GetDeletionTimestamp()
 		if pod.GetLabels()[jobset.JobSetUIDKey] == string(js.UID) && isOlderThanMaxSync(c.seenPods[pod.GetUID()]) &&
 			c.faults[pod.GetUID()].kind != podCrashed &&
 			(deletion == nil || time.Now().Before(deletion.Time)) {
-			c.violatef("JobSet %s was resumed while pod %s still exists", js.Name, pod.GetName())
+			c.addViolationf("JobSet %s was resumed while pod %s still exists", js.Name, pod.GetName())
 		}
 	}
 	// Without the snapshot that the JobSet was built from, the controller cannot recreate the PodGroup.
 	if h.lostSnapshots == 0 {
-		c.checkGang(h, js)
+		c.checkPodGroup(h, js)
 	}
 }
 
-// checkGang checks that the TrainJob owns a PodGroup when its JobSet starts running, if the pods reference a PodGroup.
-func (c *checker) checkGang(h *history, js *jobset.JobSet) {
+// checkPodGroup checks that the TrainJob owns a PodGroup when its JobSet starts running, if the pods reference a PodGroup.
+func (c *checker) checkPodGroup(h *history, js *jobset.JobSet) {
 	if getPodTemplate(&js.Spec).Labels[labelPodGroup] == "" {
 		return
 	}
-	justLost := !h.gangLostAt.IsZero() && !isOlderThanMaxSync(h.gangLostAt)
+	justLost := !h.podGroupLostAt.IsZero() && !isOlderThanMaxSync(h.podGroupLostAt)
 	if c.getChild(podGroups, h.job) == nil && !justLost && getOutcome(h.job) == "" {
-		c.violatef("JobSet %s is running without a PodGroup owned by its TrainJob", js.Name)
+		c.addViolationf("JobSet %s is running without a PodGroup owned by its TrainJob", js.Name)
 	}
 }

@@ -14,7 +14,7 @@ import (
 func (c *checker) checkLiveness() {
 	c.server.mu.Lock()
 	defer c.server.mu.Unlock()
-	c.atRest = true
+	c.expectIdle = true
 	for _, o := range c.server.listLocked(trainJobs) {
 		job := c.server.trainJob(o)
 		if isManagedExternally(job) {
@@ -23,9 +23,9 @@ func (c *checker) checkLiveness() {
 		js := c.server.jobSet(c.getChild(jobSets, job))
 		c.checkJobsStatus(job, js)
 		if getOutcome(job) != "" {
-			c.checkFinished(job, js)
+			c.checkFinishedJob(job, js)
 		} else {
-			c.checkUnfinished(job, js)
+			c.checkUnfinishedJob(job, js)
 		}
 	}
 }
@@ -46,30 +46,30 @@ func (c *checker) checkJobsStatus(job *trainer.TrainJob, js *jobset.JobSet) {
 		want.Active = got.Active
 	}
 	if got != want {
-		c.violatef("TrainJob %s has jobsStatus %+v, want %+v", job.Name, got, want)
+		c.addViolationf("TrainJob %s has jobsStatus %+v, want %+v", job.Name, got, want)
 	}
 }
 
-func (c *checker) checkFinished(job *trainer.TrainJob, js *jobset.JobSet) {
+func (c *checker) checkFinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	if getEffectiveLimits(job).TTLSecondsAfterFinished != nil {
-		c.violatef("TrainJob %s was not deleted after its TTL expired", job.Name)
+		c.addViolationf("TrainJob %s was not deleted after its TTL expired", job.Name)
 	}
 	if isDeadlineExceeded(job) && js != nil && terminalCondition(js) == nil {
-		c.violatef("TrainJob %s exceeded a deadline, but its JobSet was not deleted", job.Name)
+		c.addViolationf("TrainJob %s exceeded a deadline, but its JobSet was not deleted", job.Name)
 	}
 	// After a restart, the controller can determine the kind of the gang scheduling resource only from the snapshot.
 	// If the snapshot was deleted, the PodGroup may remain until the TrainJob is deleted.
-	if h := c.histories[job.UID]; c.getChild(podGroups, job) != nil && (h.lostSnapshots == 0 || h.gangFromThisProcess) {
-		c.violatef("the PodGroup of finished TrainJob %s was not deleted", job.Name)
+	if h := c.histories[job.UID]; c.getChild(podGroups, job) != nil && (h.lostSnapshots == 0 || h.podGroupCreatedByProcess) {
+		c.addViolationf("the PodGroup of finished TrainJob %s was not deleted", job.Name)
 	}
 }
 
-// checkUnfinished checks that a TrainJob has progressed as far as possible, and that its status
+// checkUnfinishedJob checks that a TrainJob has progressed as far as possible, and that its status
 // reports the reason if it is blocked.
-func (c *checker) checkUnfinished(job *trainer.TrainJob, js *jobset.JobSet) {
+func (c *checker) checkUnfinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	status := &job.Status
 	if getEffectiveLimits(job).ActiveDeadlineSeconds != nil {
-		c.violatef("TrainJob %s is %s/%s past its deadline", job.Name, status.State, status.Reason)
+		c.addViolationf("TrainJob %s is still %s/%s past its deadline", job.Name, status.State, status.Reason)
 	}
 
 	// blockers lists the valid Pending reasons for this TrainJob.
@@ -77,10 +77,10 @@ func (c *checker) checkUnfinished(job *trainer.TrainJob, js *jobset.JobSet) {
 	switch snapshot := c.server.objects[snapshotKey(job.Name)]; {
 	case getOwnerUID(snapshot) == job.UID:
 		if status.RuntimeSnapshot == nil || status.RuntimeSnapshot.UID != snapshot.GetUID() {
-			c.violatef("TrainJob %s does not reference its snapshot in status.runtimeSnapshot", job.Name)
+			c.addViolationf("TrainJob %s does not reference its snapshot in status.runtimeSnapshot", job.Name)
 		}
 	case snapshot == nil && c.server.objects[runtimeKey] != nil:
-		c.violatef("TrainJob %s has no snapshot", job.Name)
+		c.addViolationf("TrainJob %s has no snapshot", job.Name)
 	case js != nil:
 		blockers = append(blockers, trainer.ReasonSnapshotInvalid) // Resuming with new patches requires the snapshot.
 	case snapshot != nil:
@@ -100,25 +100,26 @@ func (c *checker) checkUnfinished(job *trainer.TrainJob, js *jobset.JobSet) {
 
 	switch {
 	case js != nil && terminalCondition(js) != nil:
-		c.violatef("TrainJob %s is still %s after its JobSet finished", job.Name, status.State)
+		c.addViolationf("TrainJob %s is still %s after its JobSet finished", job.Name, status.State)
 	case *job.Spec.Suspend:
 		if status.State != trainer.TrainJobSuspended || (js != nil && !*js.Spec.Suspend) {
-			c.violatef("suspended TrainJob %s is %s/%s, or its JobSet is running", job.Name, status.State, status.Reason)
+			c.addViolationf("suspended TrainJob %s is %s/%s, or its JobSet is running", job.Name, status.State, status.Reason)
 		}
 	case js != nil && !*js.Spec.Suspend:
-		c.checkStarted(job, js)
+		c.checkStartedJob(job, js)
 	case status.State != trainer.TrainJobPending || !slices.Contains(blockers, status.Reason):
-		c.violatef("TrainJob %s has no running JobSet and is %s/%s, want Pending with one of %v", job.Name, status.State, status.Reason, blockers)
+		c.addViolationf("TrainJob %s has no running JobSet and is %s/%s, want Pending with one of %v",
+			job.Name, status.State, status.Reason, blockers)
 	case conflicts(podGroups):
 		c.retrying.Insert(job.Name) // PodGroup creation is retried with backoff.
 	}
 }
 
-// checkStarted checks a TrainJob whose JobSet is unsuspended and unfinished.
-func (c *checker) checkStarted(job *trainer.TrainJob, js *jobset.JobSet) {
+// checkStartedJob checks a TrainJob whose JobSet is unsuspended and unfinished.
+func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	status := &job.Status
 	if want := getNumNodes(job); getParallelism(js) != want || ptr.Deref(status.Nodes, want) != want {
-		c.violatef("TrainJob %s specifies %d nodes, but its JobSet has %d and status.nodes is %s",
+		c.addViolationf("TrainJob %s specifies %d nodes, but its JobSet has %d and status.nodes is %s",
 			job.Name, want, getParallelism(js), toJSON(status.Nodes))
 	}
 	wantState, wantBlocker := trainer.TrainJobRunning, ""
@@ -130,6 +131,6 @@ func (c *checker) checkStarted(job *trainer.TrainJob, js *jobset.JobSet) {
 	}
 	c.count("steady state: " + string(wantState))
 	if blocker := ptr.Deref(status.BlockedBy, trainer.Blocker{}).Kind; status.State != wantState || blocker != wantBlocker {
-		c.violatef("TrainJob %s is %s with blocker %q, want %s with blocker %q", job.Name, status.State, blocker, wantState, wantBlocker)
+		c.addViolationf("TrainJob %s is %s with blocker %q, want %s with blocker %q", job.Name, status.State, blocker, wantState, wantBlocker)
 	}
 }

@@ -45,7 +45,7 @@ func uintFromEnv(t *testing.T, name string, fallback uint64) uint64 {
 	}
 	n, err := strconv.ParseUint(value, 10, 64)
 	if err != nil {
-		t.Fatalf("%s: %v", name, err)
+		t.Fatalf("Failed to parse %s: %v", name, err)
 	}
 	return n
 }
@@ -63,10 +63,12 @@ func runSeed(t *testing.T, seed uint64) (s *simulation) {
 
 // requiredCases lists the cases that a long run must cover, so that every invariant is exercised.
 var requiredCases = []string{
-	"watch delayed", "watch disconnected", "watch expired", "resumed", "scaled", "scaling denied", "gang deleted", "TTL expired",
+	"watch delayed", "watch disconnected", "watch expired", "resumed", "scaled", "scaling denied", "PodGroup deleted", "TTL expired",
 	"runPolicy deadline exceeded", "runtime, snapshot and JobSet deleted", "steady state: Pending", "steady state: Running",
-	podSilent, podUnready, podCrashed, "stopped: " + podSilent, "stopped: " + podUnready, "restarted", "progress deadline exceeded",
-	"survived outage: " + outageUnreachable, "survived outage: " + outageUnavailable, "survived outage: " + outageRejected,
+	podStoppedReporting, podUnready, podCrashed, "stopped: " + podStoppedReporting, "stopped: " + podUnready,
+	"restarted", "progress deadline exceeded",
+	"kept running during outage: " + outageUnreachable, "kept running during outage: " + outageUnavailable,
+	"kept running during outage: " + outageRejected,
 }
 
 func TestInvariants(t *testing.T) {
@@ -88,7 +90,7 @@ func TestInvariants(t *testing.T) {
 			return
 		}
 	}
-	t.Logf("Covered: %s", toJSON(counts))
+	t.Logf("Covered cases: %s", toJSON(counts))
 
 	var required []string
 	if runs >= 10 {

@@ -98,10 +98,10 @@ func runProcess(ctx context.Context, n *network) {
 func runProgressServer(ctx context.Context, shared controller.Config, n *network) {
 	server, err := progress.New(progress.Config{
 		TokenReviews: tokenReviewer{},
-		Pods:         metadata.NewForConfigOrDie(restConfigFor(n, actorProgress)),
+		Pods:         metadata.NewForConfigOrDie(newRESTConfig(n, actorProgress)),
 		JobSets:      shared.Informers.JobSets.Lister(),
 		Jobs:         shared.Informers.TrainJobs,
-		Client:       trainerclientset.NewForConfigOrDie(restConfigFor(n, actorProgress)).TrainerV1alpha1(),
+		Client:       trainerclientset.NewForConfigOrDie(newRESTConfig(n, actorProgress)).TrainerV1alpha1(),
 		Clock:        shared.Clock,
 		Interval:     reportInterval,
 	})
@@ -111,9 +111,9 @@ func runProgressServer(ctx context.Context, shared controller.Config, n *network
 	server.Run(ctx, workers)
 }
 
-// restConfigFor returns a client config with the given user agent, which the network uses to
+// newRESTConfig returns a client config with the given user agent, which the network uses to
 // distinguish concurrent requests.
-func restConfigFor(n *network, userAgent string) *rest.Config {
+func newRESTConfig(n *network, userAgent string) *rest.Config {
 	return &rest.Config{
 		Host:          "http://model",
 		Transport:     n,
@@ -125,7 +125,7 @@ func restConfigFor(n *network, userAgent string) *rest.Config {
 
 // withClients returns a copy of config with clients that use the given user agent.
 func withClients(config controller.Config, n *network, userAgent string) controller.Config {
-	restConfig := restConfigFor(n, userAgent)
+	restConfig := newRESTConfig(n, userAgent)
 	config.KubeClient = kubeClient{
 		core:      corev1client.NewForConfigOrDie(restConfig),
 		batch:     batchclient.NewForConfigOrDie(restConfig),

@@ -32,17 +32,17 @@ const (
 	// reportingRecoveryPeriod extends recoveryPeriod by the time needed to stop and restart a TrainJob.
 	reportingRecoveryPeriod = 4*time.Minute + 20*time.Second
 
-	// detectionBound is the maximum time allowed to stop a stalled TrainJob after its progress deadline.
-	detectionBound = time.Minute
-	// backoffAllowance is the time allowed for users, informers and work queues to recover after API faults.
-	backoffAllowance = 30 * time.Second
+	// stallDetectionTimeout is the maximum time allowed to stop a stalled TrainJob after its progress deadline.
+	stallDetectionTimeout = time.Minute
+	// backoffGracePeriod is the time allowed for users, informers and work queues to recover after API faults.
+	backoffGracePeriod = 30 * time.Second
 )
 
 // Types of pod faults.
 const (
-	podSilent  = "pod stops reporting"
-	podUnready = "pod becomes unready"
-	podCrashed = "pod crashes"
+	podStoppedReporting = "pod stops reporting"
+	podUnready          = "pod becomes unready"
+	podCrashed          = "pod crashes"
 )
 
 // podFault describes a fault injected into a pod. The zero value means that the pod is healthy.
@@ -117,9 +117,9 @@ func (s *simulation) report(ctx context.Context, pod *object, skew time.Duration
 	}
 }
 
-// train simulates a pod's training code. It sends progress reports until the pod is deleted, hangs or crashes.
-func (s *simulation) train(ctx context.Context, random *rand.Rand, k key) {
-	fault := pick(random, "", "", "", podSilent, podSilent, podUnready, podUnready, podCrashed)
+// runTraining simulates a pod's training code. It sends progress reports until the pod is deleted, hangs or crashes.
+func (s *simulation) runTraining(ctx context.Context, random *rand.Rand, k key) {
+	fault := pick(random, "", "", "", podStoppedReporting, podStoppedReporting, podUnready, podUnready, podCrashed)
 	faultAt, skew := s.elapsed()+randomDuration(random, time.Minute), pick(random, 0, time.Hour, -time.Hour)
 	started, lastReport, survived := s.elapsed(), time.Now(), false
 	for sleep(ctx, reportInterval-randomDuration(random, reportInterval/2)) {
@@ -135,7 +135,7 @@ func (s *simulation) train(ctx context.Context, random *rand.Rand, k key) {
 		s.report(ctx, pod, skew)
 		if !survived && started < s.outage.Start && s.outage.End < s.elapsed() && s.outage.End-s.outage.Start > time.Minute {
 			survived = true
-			s.count("survived outage: " + s.outage.Kind)
+			s.count("kept running during outage: " + s.outage.Kind)
 		}
 	}
 }
@@ -144,7 +144,7 @@ func (s *simulation) train(ctx context.Context, random *rand.Rand, k key) {
 func (s *simulation) injectFault(pod *object, fault podFault) bool {
 	k := key{resource: pods, name: pod.GetName()}
 	s.server.mu.Lock()
-	job := s.checker.getTrainJobFor(pod)
+	job := s.checker.getOwningTrainJob(pod)
 	// The controller cannot distinguish a hung pod from a starting pod unless it has observed the pod as ready.
 	seenReady := job != nil && job.Status.Attempt != nil && job.Status.Attempt.ReadyTime.After(pod.GetCreationTimestamp().Time)
 	if job == nil || (fault.kind == podUnready && (s.inFaultPeriod() || !seenReady)) {
@@ -168,15 +168,15 @@ func (s *simulation) injectFault(pod *object, fault podFault) bool {
 	return true
 }
 
-// waitForStop checks that a hung pod is stopped within detectionBound after the progress deadline. The timeout
+// waitForStop checks that a hung pod is stopped within stallDetectionTimeout after the progress deadline. The timeout
 // starts after the injected faults that can prevent hang detection have ended.
 func (s *simulation) waitForStop(ctx context.Context, k key) {
-	faultsEnd := max(faultPeriod+backoffAllowance, s.outage.End)
+	faultsEnd := max(faultPeriod+backoffGracePeriod, s.outage.End)
 	if s.outage.Kind != outageUnreachable {
-		faultsEnd = max(faultsEnd, s.outage.End+backoffAllowance)
+		faultsEnd = max(faultsEnd, s.outage.End+backoffGracePeriod)
 	}
 	job := s.server.trainJob(s.server.get(key{resource: trainJobs, name: s.server.get(k).GetLabels()[jobset.JobSetNameKey]}))
-	if !sleep(ctx, max(faultsEnd-s.elapsed(), 0)+getProgressDeadline(job)+detectionBound) {
+	if !sleep(ctx, max(faultsEnd-s.elapsed(), 0)+getProgressDeadline(job)+stallDetectionTimeout) {
 		return
 	}
 	s.server.mu.Lock()
@@ -185,9 +185,10 @@ func (s *simulation) waitForStop(ctx context.Context, k key) {
 	if pod == nil || pod.GetDeletionTimestamp() != nil {
 		return
 	}
-	job, fault := s.checker.getTrainJobFor(pod), s.checker.faults[pod.GetUID()]
-	if job != nil && getOutcome(job) == "" && (fault.kind == podUnready || (fault.kind == podSilent && job.Status.LastProgressTime != nil)) {
-		s.checker.violatef("TrainJob %s was not stopped within %v of fault %q in %s",
+	job, fault := s.checker.getOwningTrainJob(pod), s.checker.faults[pod.GetUID()]
+	if job != nil && getOutcome(job) == "" &&
+		(fault.kind == podUnready || (fault.kind == podStoppedReporting && job.Status.LastProgressTime != nil)) {
+		s.checker.addViolationf("TrainJob %s was not stopped within %v of fault %q in %s",
 			job.Name, time.Since(fault.since).Round(time.Second), fault.kind, k)
 	}
 }
@@ -199,8 +200,8 @@ func getProgressDeadline(job *trainer.TrainJob) time.Duration {
 	return 0
 }
 
-// getTrainJobFor returns the existing TrainJob that a pod or Job belongs to, or nil.
-func (c *checker) getTrainJobFor(o *object) *trainer.TrainJob {
+// getOwningTrainJob returns the existing TrainJob that a pod or Job belongs to, or nil.
+func (c *checker) getOwningTrainJob(o *object) *trainer.TrainJob {
 	job := c.server.trainJob(c.server.objects[key{resource: trainJobs, name: o.GetLabels()[jobset.JobSetNameKey]}])
 	if job == nil {
 		return nil
@@ -211,21 +212,21 @@ func (c *checker) getTrainJobFor(o *object) *trainer.TrainJob {
 	return job
 }
 
-// checkStop validates a Job update. The only allowed update is stopping the Job, and only if its pod has
+// checkJobUpdate validates a Job update. The only allowed update is stopping the Job, and only if its pod has
 // made no progress for the duration of the progress deadline.
-func (c *checker) checkStop(write change) {
+func (c *checker) checkJobUpdate(write change) {
 	want := write.before.DeepCopy()
 	must(unstructured.SetNestedField(want.Object, int64(1), "spec", "activeDeadlineSeconds"))
 	if !reflect.DeepEqual(want.Object["spec"], write.after.Object["spec"]) {
-		c.violatef("unexpected update to %s: only activeDeadlineSeconds may change", write.key)
+		c.addViolationf("unexpected update to %s: only activeDeadlineSeconds may change", write.key)
 	}
-	fault, job := c.faults[c.lastPods[write.before.GetUID()]], c.getTrainJobFor(write.before)
+	fault, job := c.faults[c.lastPods[write.before.GetUID()]], c.getOwningTrainJob(write.before)
 	switch {
 	case fault.kind == "":
-		c.violatef("%s was stopped while healthy", write.key)
+		c.addViolationf("%s was stopped although its pod is healthy", write.key)
 	// Timestamps in the status are rounded down to a second.
 	case job != nil && time.Since(fault.since) < getProgressDeadline(job)-time.Second:
-		c.violatef("%s was stopped before the progress deadline: last healthy %v ago", write.key, time.Since(fault.since))
+		c.addViolationf("%s was stopped before the progress deadline: last healthy %v ago", write.key, time.Since(fault.since))
 	}
 	c.count("stopped: " + fault.kind)
 }
@@ -235,8 +236,8 @@ func (c *checker) checkNoFalsePositive(h *history, job *trainer.TrainJob) {
 	status := &job.Status
 	expired := getOutcome(job) == progressDeadlineExceeded || (status.Stall != nil && status.Stall.DeadlineExceeded)
 	if (expired || status.LastFailure != nil) && len(h.faultyPods) == 0 {
-		c.violatef("healthy TrainJob %s has stall %s and lastFailure %s", job.Name, toJSON(status.Stall), toJSON(status.LastFailure))
+		c.addViolationf("healthy TrainJob %s has stall %s and lastFailure %s", job.Name, toJSON(status.Stall), toJSON(status.LastFailure))
 	} else if f := status.LastFailure; f != nil && f.Reason == trainer.FailureError && !slices.Contains(h.faultyPods, f.Pod) {
-		c.violatef("TrainJob %s reports healthy pod %s in status.lastFailure", job.Name, f.Pod)
+		c.addViolationf("TrainJob %s reports healthy pod %s in status.lastFailure", job.Name, f.Pod)
 	}
 }

@@ -20,9 +20,9 @@ const (
 	// labelRevision is a pod template label that identifies each version of the runtime.
 	labelRevision = "revision"
 
-	background = metav1.DeletePropagationBackground
-	foreground = metav1.DeletePropagationForeground
-	orphan     = metav1.DeletePropagationOrphan
+	deleteBackground = metav1.DeletePropagationBackground
+	deleteForeground = metav1.DeletePropagationForeground
+	deleteOrphan     = metav1.DeletePropagationOrphan
 )
 
 // applyRuntime creates or replaces the runtime with a new revision. The gang scheduling policy
@@ -72,7 +72,7 @@ func (s *simulation) newUserActor(name string) func(context.Context, *rand.Rand)
 			snapshot: snapshotKey(name),
 			gang:     key{resource: podGroups, name: name},
 		}
-		// Repeating a small subset of the actions reaches deeper states than choosing from all actions each time.
+		// Repeating a small subset of the actions covers rare states more often than choosing from all actions each time.
 		subset := []action{pick(random, actions...), pick(random, actions...), pick(random, actions...)}
 		for s.inFaultPeriod() && sleep(ctx, randomDuration(random, 10*time.Second)) {
 			if s.server.get(t.job) == nil {
@@ -87,7 +87,7 @@ func (s *simulation) newUserActor(name string) func(context.Context, *rand.Rand)
 func (s *simulation) createTrainJob(random *rand.Rand, name string) {
 	job := builders.TrainJob(name,
 		builders.Runtime(trainer.TrainingRuntimeKind, runtimeKey.name),
-		builders.Suspended(oneIn(random, 4)),
+		builders.Suspend(oneIn(random, 4)),
 		builders.Trainer(trainer.Trainer{NumNodes: new(1 + random.Int32N(maxNodes))}))
 	limits := randomLimits(random)
 	job.Spec.ActiveDeadlineSeconds, job.Spec.TTLSecondsAfterFinished = limits.ActiveDeadlineSeconds, limits.TTLSecondsAfterFinished
@@ -141,7 +141,7 @@ func (s *simulation) evict(random *rand.Rand, t target) {
 		s.scale(random, t)
 	}
 	if oneIn(random, 5) {
-		s.delete(actorUser, t.gang, background)
+		s.delete(actorUser, t.gang, deleteBackground)
 	}
 	time.Sleep(randomDuration(random, 4*time.Second))
 	if job := s.server.get(t.job); job != nil && isSuspended(job) && !oneIn(random, 5) {
@@ -166,40 +166,40 @@ func (s *simulation) scale(random *rand.Rand, t target) {
 // deleteTrainJob deletes the TrainJob. Sometimes a finalizer delays the deletion.
 func (s *simulation) deleteTrainJob(random *rand.Rand, t target) {
 	if oneIn(random, 2) {
-		s.delete(actorUser, t.job, pick(random, background, foreground, orphan))
+		s.delete(actorUser, t.job, pick(random, deleteBackground, deleteForeground, deleteOrphan))
 		return
 	}
 	s.patch(actorUser, t.job, `{"metadata":{"finalizers":["example.com/hold"]}}`)
-	s.delete(actorUser, t.job, pick(random, background, foreground))
+	s.delete(actorUser, t.job, pick(random, deleteBackground, deleteForeground))
 	s.afterFunc(randomDuration(random, 20*time.Second), func() { s.patch(actorUser, t.job, `{"metadata":{"finalizers":null}}`) })
 }
 
 // replaceTrainJob edits the runtime and recreates the TrainJob while its children still exist.
 func (s *simulation) replaceTrainJob(random *rand.Rand, t target) {
-	s.delete(actorUser, t.job, background)
+	s.delete(actorUser, t.job, deleteBackground)
 	s.applyRuntime(random)
 	s.createTrainJob(random, t.job.name)
 }
 
 func (s *simulation) deleteChild(random *rand.Rand, t target) {
-	s.delete(actorUser, pick(random, t.jobSet, t.jobSet, t.snapshot, t.gang), pick(random, background, foreground))
+	s.delete(actorUser, pick(random, t.jobSet, t.jobSet, t.snapshot, t.gang), pick(random, deleteBackground, deleteForeground))
 }
 
 // replaceSnapshot edits the runtime, and usually deletes the snapshot so that the edit takes effect.
 func (s *simulation) replaceSnapshot(random *rand.Rand, t target) {
 	s.applyRuntime(random)
 	if !oneIn(random, 3) {
-		s.delete(actorUser, t.snapshot, background)
+		s.delete(actorUser, t.snapshot, deleteBackground)
 	}
 }
 
 // deleteRuntime deletes the runtime, and usually also the snapshot and the JobSet. The runtime
 // may never be recreated.
 func (s *simulation) deleteRuntime(random *rand.Rand, t target) {
-	s.delete(actorAdmin, runtimeKey, background)
+	s.delete(actorAdmin, runtimeKey, deleteBackground)
 	for _, child := range []key{t.snapshot, t.jobSet} {
 		if time.Sleep(randomDuration(random, time.Second)); !oneIn(random, 3) {
-			s.delete(actorUser, child, background)
+			s.delete(actorUser, child, deleteBackground)
 		}
 	}
 	if own := forkRand(random); !oneIn(random, 3) {
@@ -211,12 +211,12 @@ func (s *simulation) deleteRuntime(random *rand.Rand, t target) {
 func (s *simulation) createConflict(random *rand.Rand, t target) {
 	k := pick(random, t.jobSet, t.snapshot, t.gang)
 	if oneIn(random, 2) {
-		s.delete(actorUser, k, background)
+		s.delete(actorUser, k, deleteBackground)
 	}
 	s.create(actorUser, k, &metav1.PartialObjectMetadata{})
 	s.afterFunc(randomDuration(random, 16*time.Second), func() {
 		if getOwnerUID(s.server.get(k)) == "" {
-			s.delete(actorUser, k, background)
+			s.delete(actorUser, k, deleteBackground)
 		}
 	})
 }

@@ -42,8 +42,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// run holds the state of a test run.
-type run struct {
+// testRun holds the state of a test run.
+type testRun struct {
 	t         *testing.T
 	rng       *rand.Rand
 	namespace string
@@ -58,30 +58,30 @@ type run struct {
 	apiServerKills  int
 }
 
-// Each round injects hangs into some TrainJobs, kills processes in quick succession, and then causes an outage that
+// Each round stops progress reports from some TrainJobs, kills processes in quick succession, and then causes an outage that
 // is longer than the deadline. The controller then runs without faults until it has stopped the hung TrainJobs.
 func TestNoFalsePositives(t *testing.T) {
 	type round struct {
 		name   string
 		hangs  int
 		kills  int
-		outage func(*run)
+		outage func(*testRun)
 	}
 	healthy, seed := 10, uint64(1)
-	rounds := []round{{name: "progress server unreachable", hangs: 2, kills: 4, outage: (*run).disconnectProgressServer}}
+	rounds := []round{{name: "progress server unreachable", hangs: 2, kills: 4, outage: (*testRun).disconnectProgressServer}}
 	if os.Getenv("TRAINJOB_CHAOS") == "long" {
 		healthy, seed = 200, uint64(time.Now().Unix())
 		rounds = []round{
-			{name: "progress server unreachable", hangs: 4, kills: 166, outage: (*run).disconnectProgressServer},
-			{name: "API server down", hangs: 3, kills: 166, outage: func(r *run) { r.killAPIServer(outageLength) }},
-			{name: "controller down", hangs: 3, kills: 166, outage: func(r *run) { r.killController(outageLength) }},
+			{name: "progress server unreachable", hangs: 4, kills: 166, outage: (*testRun).disconnectProgressServer},
+			{name: "API server down", hangs: 3, kills: 166, outage: func(r *testRun) { r.killAPIServer(outageLength) }},
+			{name: "controller down", hangs: 3, kills: 166, outage: func(r *testRun) { r.killController(outageLength) }},
 		}
 	}
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("TRAINJOB_CHAOS_SEED"), fmt.Sprint(seed)), 10, 64)
 	must(t, err)
 	t.Logf("TRAINJOB_CHAOS_SEED=%d", seed)
 
-	r := &run{t: t, rng: rand.New(rand.NewPCG(seed, 0)), hung: map[string]bool{}}
+	r := &testRun{t: t, rng: rand.New(rand.NewPCG(seed, 0)), hung: map[string]bool{}}
 	total := healthy
 	for _, round := range rounds {
 		total += round.hangs
@@ -97,7 +97,7 @@ func TestNoFalsePositives(t *testing.T) {
 		}
 		began := time.Now()
 		r.killRepeatedly(round.kills)
-		t.Logf("%d kills took %v", round.kills, time.Since(began).Round(time.Second))
+		t.Logf("%d process restarts took %v", round.kills, time.Since(began).Round(time.Second))
 		r.waitForReports()
 
 		round.outage(r)
@@ -105,14 +105,15 @@ func TestNoFalsePositives(t *testing.T) {
 		r.waitFor(func(job *trainer.TrainJob) bool {
 			return !r.hung[job.Name] || job.Status.State == trainer.TrainJobFailed
 		})
-		t.Logf("%s for %v: all %d hung TrainJobs had failed %v later", round.name, outageLength, len(r.hung), time.Since(ended).Round(time.Second))
+		t.Logf("Outage %q lasted %v; all %d hung TrainJobs failed within %v after it ended",
+			round.name, outageLength, len(r.hung), time.Since(ended).Round(time.Second))
 	}
 	r.waitForReports()
-	t.Logf("None of %d healthy TrainJobs stalled during %d controller kills (%d after it was ready) and %d API server kills",
+	t.Logf("None of %d healthy TrainJobs stalled during %d controller restarts (%d while ready) and %d API server restarts",
 		healthy, r.controllerKills, r.readyKills, r.apiServerKills)
 }
 
-func (r *run) startController() {
+func (r *testRun) startController() {
 	t := r.t
 	webhook, err := harness.FreeAddress()
 	must(t, err)
@@ -135,7 +136,7 @@ func (r *run) startController() {
 }
 
 // startJobs starts n TrainJobs that report progress. It returns functions that stop the reporting, keyed by TrainJob name.
-func (r *run) startJobs(n int) map[string]func() {
+func (r *testRun) startJobs(n int) map[string]func() {
 	t := r.t
 	r.namespace = env.Namespace(t)
 	// The runtime has no failure policy, so stopping a TrainJob causes it to fail.
@@ -158,7 +159,7 @@ func (r *run) startJobs(n int) map[string]func() {
 
 // waitFor waits until all TrainJobs satisfy a condition. It fails the test if a healthy TrainJob has
 // ever been reported as stalled, or if a hung TrainJob has failed for another reason.
-func (r *run) waitFor(condition func(*trainer.TrainJob) bool) {
+func (r *testRun) waitFor(condition func(*trainer.TrainJob) bool) {
 	r.t.Helper()
 	for began := time.Now(); ; time.Sleep(2 * time.Second) { // Listing all TrainJobs is expensive, so poll infrequently.
 		list, err := env.Trainer.TrainerV1alpha1().TrainJobs(r.namespace).List(r.t.Context(), metav1.ListOptions{})
@@ -187,7 +188,7 @@ func (r *run) waitFor(condition func(*trainer.TrainJob) bool) {
 }
 
 // waitForReports waits until the controller has recorded a new report from each healthy TrainJob.
-func (r *run) waitForReports() {
+func (r *testRun) waitForReports() {
 	r.t.Helper()
 	now := metav1.Now().Rfc3339Copy()
 	r.waitFor(func(job *trainer.TrainJob) bool {
@@ -197,7 +198,7 @@ func (r *run) waitForReports() {
 
 // killRepeatedly kills the API server in one out of 25 iterations, and the controller in the others. One in five
 // controller processes runs until it is ready; the others are killed during startup, as in a crash loop.
-func (r *run) killRepeatedly(kills int) {
+func (r *testRun) killRepeatedly(kills int) {
 	for i := range kills {
 		if i%25 == 1 {
 			r.killAPIServer(0)
@@ -214,7 +215,7 @@ func (r *run) killRepeatedly(kills int) {
 }
 
 // killController kills the controller and restarts it after downtime.
-func (r *run) killController(downtime time.Duration) {
+func (r *testRun) killController(downtime time.Duration) {
 	must(r.t, env.KillController())
 	r.controllerKills++
 	time.Sleep(downtime)
@@ -224,7 +225,7 @@ func (r *run) killController(downtime time.Duration) {
 }
 
 // killAPIServer kills the API server and restarts it after downtime.
-func (r *run) killAPIServer(downtime time.Duration) {
+func (r *testRun) killAPIServer(downtime time.Duration) {
 	must(r.t, env.Cluster.StopComponent(cluster.APIServer))
 	r.apiServerKills++
 	time.Sleep(downtime)
@@ -232,7 +233,7 @@ func (r *run) killAPIServer(downtime time.Duration) {
 }
 
 // disconnectProgressServer makes the progress server unreachable while the controller keeps running.
-func (r *run) disconnectProgressServer() {
+func (r *testRun) disconnectProgressServer() {
 	r.service.SetBackends()
 	r.service.CloseConnections()
 	time.Sleep(outageLength)

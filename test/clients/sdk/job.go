@@ -206,9 +206,9 @@ func (c *Client) WaitForJobStatus(ctx context.Context, name string, timeout time
 // stepSuffixRegexp matches the numeric suffix of a step name. Removing the suffix yields the container name.
 var stepSuffixRegexp = regexp.MustCompile(`-\d+$`)
 
-// LogOf returns the pod and container that GetJobLogs reads for a step. ok is false if the step does not exist
+// GetLogSource returns the pod and container that GetJobLogs reads for a step. ok is false if the step does not exist
 // or is pending.
-func (j Job) LogOf(step string) (pod, container string, ok bool) {
+func (j Job) GetLogSource(step string) (pod, container string, ok bool) {
 	for _, s := range j.Steps {
 		if s.Name == step && s.Status != string(corev1.PodPending) {
 			return s.Pod, stepSuffixRegexp.ReplaceAllString(step, ""), true
@@ -223,7 +223,7 @@ func (c *Client) GetJobLogs(ctx context.Context, name, step string) (string, err
 	if err != nil {
 		return "", err
 	}
-	pod, container, ok := job.LogOf(step)
+	pod, container, ok := job.GetLogSource(step)
 	if !ok {
 		return "", nil
 	}

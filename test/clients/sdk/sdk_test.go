@@ -172,9 +172,9 @@ func TestMPISteps(t *testing.T) {
 		t.Errorf("unexpected steps (-want +got):\n%s", diff)
 	}
 	for step, want := range map[string]string{"node-1": "node/node", "node-0": "launcher/node", "model-initializer": ""} {
-		pod, container, ok := Job{Steps: steps}.LogOf(step)
+		pod, container, ok := Job{Steps: steps}.GetLogSource(step)
 		if got := pod + "/" + container; ok != (want != "") || ok && got != want {
-			t.Errorf("LogOf(%q) = %s, want %s", step, got, want)
+			t.Errorf("GetLogSource(%q) = %s, want %s", step, got, want)
 		}
 	}
 }

@@ -130,7 +130,7 @@ func TestUnrelatedUpdatesAreAllowed(t *testing.T) {
 // Typed Go clients such as Kueue decode a TrainJob into structs and update the whole object.
 func TestTypedClientUpdate(t *testing.T) {
 	t.Parallel()
-	job := builders.TrainJob("typed", builders.Suspended(true), builders.TTL(5), builders.Deadline(6), builders.Trainer(trainer.Trainer{
+	job := builders.TrainJob("typed", builders.Suspend(true), builders.TTL(5), builders.Deadline(6), builders.Trainer(trainer.Trainer{
 		Env: []corev1.EnvVar{{Name: "A"}, {Name: "B", Value: "b"}},
 		ResourcesPerNode: &corev1.ResourceRequirements{Limits: corev1.ResourceList{
 			corev1.ResourceCPU: resource.MustParse("0.5"), corev1.ResourceMemory: resource.MustParse("1024Mi"), "nvidia.com/gpu": resource.MustParse("1"),

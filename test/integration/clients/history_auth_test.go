@@ -29,7 +29,7 @@ func (server *historyServer) createRecordedTrainJob(t *testing.T, name string) (
 	namespace = env.Namespace(t)
 	token = viewerToken(t, namespace)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
-	env.NewTrainJob(t, namespace, name, builders.Suspended(true))
+	env.NewTrainJob(t, namespace, name, builders.Suspend(true))
 	server.waitForRecord(t, token, namespace, name, func(*history.Record) string { return "" })
 	return namespace, token
 }

@@ -39,7 +39,7 @@ func newTenant(t *testing.T, namespace string) tenant {
 // record creates a suspended TrainJob and waits until the server has stored it with its runtime snapshot.
 func (server *historyServer) record(t *testing.T, owner tenant, name string, options ...builders.TrainJobOption) *history.Record {
 	t.Helper()
-	env.NewTrainJob(t, owner.namespace, name, append(options, builders.Suspended(true))...)
+	env.NewTrainJob(t, owner.namespace, name, append(options, builders.Suspend(true))...)
 	return server.waitUntil(t, owner, name, "a runtime snapshot", func(r *history.Record) bool { return r.Snapshot != "" })
 }
 
@@ -135,7 +135,7 @@ func TestHistoryForgedSnapshots(t *testing.T) {
 		if _, err := db.ExecContext(t.Context(), "ALTER TABLE parts RENAME TO missing"); err != nil {
 			t.Fatal(err)
 		}
-		env.NewTrainJob(t, victim.namespace, "buffered", builders.Suspended(true))
+		env.NewTrainJob(t, victim.namespace, "buffered", builders.Suspend(true))
 		harness.Eventually(t, harness.Timeout, func() string {
 			if body, err := server.Get(t.Context(), "/readyz"); err == nil || !strings.Contains(body, "writes have been failing") {
 				return fmt.Sprintf("/readyz returned %q (error: %v), want a failure", body, err)
@@ -218,7 +218,7 @@ func TestHistoryLargeList(t *testing.T) {
 			}
 		})
 	}
-	env.NewTrainJob(t, owner.namespace, "listed", builders.Suspended(true)) // its snapshot is on the last page
+	env.NewTrainJob(t, owner.namespace, "listed", builders.Suspend(true)) // its snapshot is on the last page
 	harness.Eventually(t, harness.Timeout, func() string {
 		if env.SnapshotOf(t, owner.namespace, "listed") == nil {
 			return "the TrainJob has no runtime snapshot"

@@ -124,7 +124,7 @@ func TestHistoryAuthorization(t *testing.T) {
 	jobs := map[string]*trainer.TrainJob{}
 	for _, namespace := range []string{allowed, denied} {
 		env.NewRuntime(t, namespace, builders.TorchSpec())
-		jobs[namespace] = env.NewTrainJob(t, namespace, "a", builders.Suspended(true))
+		jobs[namespace] = env.NewTrainJob(t, namespace, "a", builders.Suspend(true))
 	}
 	server.waitForRecord(t, allowedToken, allowed, "a", func(*history.Record) string { return "" })
 	server.waitForRecord(t, deniedToken, denied, "a", func(*history.Record) string { return "" })
@@ -164,7 +164,7 @@ func TestHistoryDeletionDuringDowntime(t *testing.T) {
 	user := viewerToken(t, namespace)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
 	for _, name := range []string{"deleted", "kept"} {
-		env.NewTrainJob(t, namespace, name, builders.Suspended(true))
+		env.NewTrainJob(t, namespace, name, builders.Suspend(true))
 		first.waitForRecord(t, user, namespace, name, func(*history.Record) string { return "" })
 	}
 	first.stop(t)
@@ -186,7 +186,7 @@ func TestReadOnlyHistoryServer(t *testing.T) {
 	server := startHistoryServer(t, t.TempDir())
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
-	env.NewTrainJob(t, namespace, "a", builders.Suspended(true))
+	env.NewTrainJob(t, namespace, "a", builders.Suspend(true))
 	server.waitForRecord(t, viewerToken(t, namespace), namespace, "a", func(*history.Record) string { return "" })
 	user := "system:serviceaccount:" + harness.SystemNamespace + ":" + historyServiceAccount
 	events, err := env.Cluster.AuditEvents(t.Context(), 0, cluster.AuditFilter{User: user})

@@ -163,7 +163,7 @@ func waitFor(t *testing.T, client *sdk.Client, name, status string) sdk.Job {
 // authorizes the request and verifies that the pod and container exist.
 func checkLogs(t *testing.T, namespace string, client *sdk.Client, job sdk.Job) {
 	t.Helper()
-	pod, _, ok := job.LogOf("node-0")
+	pod, _, ok := job.GetLogSource("node-0")
 	if !ok {
 		t.Fatalf("no log for node-0 in steps %+v", job.Steps)
 	}

@@ -55,7 +55,7 @@ func waitForJobSet(t *testing.T, s *scenarioRun, name string) *jobset.JobSet {
 
 func completedJobSetOptions() []builders.JobSetOption {
 	return []builders.JobSetOption{
-		builders.Jobs(builders.Succeeded("node")), builders.Finished(jobset.JobSetCompleted, "AllJobsCompleted", "jobset completed successfully"),
+		builders.Jobs(builders.SucceededStatus("node")), builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "jobset completed successfully"),
 	}
 }
 

@@ -86,7 +86,7 @@ var deniedDeletionScenario = scenario{
 		// Shorten the deadline once the JobSet exists, because controller restarts can delay its creation.
 		env.NewTrainJob(t, s.namespace, "a", builders.Deadline(3600))
 		waitFor(t, s, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods)
-		env.UpdateJobSetStatus(t, s.namespace, "a", builders.Jobs(builders.Ready("node")))
+		env.UpdateJobSetStatus(t, s.namespace, "a", builders.Jobs(builders.ReadyStatus("node")))
 		patch := fmt.Appendf(nil, `{"status":{"lifecycle":{"activeDeadlineSeconds":%d}}}`, deadline)
 		jobs := env.Trainer.TrainerV1alpha1().TrainJobs(s.namespace)
 		if _, err := jobs.Patch(t.Context(), "a", types.MergePatchType, patch, metav1.PatchOptions{}, "status"); err != nil {

@@ -247,7 +247,7 @@ func TestDeferredScaling(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(4)...)
 	env.NewRuntime(t, ns, elasticRuntime(ns))
-	env.NewTrainJob(t, ns, "a", withNumNodes(2), builders.Suspended(true), func(job *trainer.TrainJob) {
+	env.NewTrainJob(t, ns, "a", withNumNodes(2), builders.Suspend(true), func(job *trainer.TrainJob) {
 		job.Labels = map[string]string{"kueue.x-k8s.io/queue-name": "q"}
 	})
 	env.WaitForState(t, ns, "a", trainer.TrainJobSuspended, "", timeout)

@@ -53,7 +53,7 @@ func createBackup(t *testing.T) (namespace, backup string) {
 	namespace = env.Namespace(t)
 	env.NewRuntime(t, namespace, harness.WithHeldPods(builders.TorchSpec()))
 	env.NewTrainJob(t, namespace, expiredJob, builders.Runtime(trainer.TrainingRuntimeKind, "missing"), builders.Deadline(1))
-	env.NewTrainJob(t, namespace, queuedJob, builders.Suspended(true), builders.TTL(3600))
+	env.NewTrainJob(t, namespace, queuedJob, builders.Suspend(true), builders.TTL(3600))
 	for _, job := range []string{finishedJob, runningJob, pausedJob, deletedJob} {
 		env.NewTrainJob(t, namespace, job, builders.TTL(3600))
 	}

@@ -106,7 +106,7 @@ func (f *fixture) create(t *testing.T, name string) (*trainer.TrainJob, *jobset.
 	if err != nil {
 		t.Fatal(err)
 	}
-	js := builders.JobSetOf(job)
+	js := builders.JobSet(job)
 	js.UID = ""
 	js.Spec.ReplicatedJobs = []jobset.ReplicatedJob{{
 		Name: "node", Replicas: 1,

@@ -142,7 +142,7 @@ func TestTimeSpent(t *testing.T) {
 	template := trainingPods(runtime)[0]
 	template.Annotations[cluster.HoldAnnotation] = cluster.HoldPending
 	template.Spec.Containers[0].Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("2")}
-	f := newFixture(t, runtime, builders.Suspended(true))
+	f := newFixture(t, runtime, builders.Suspend(true))
 	created := env.TrainJob(t, f.namespace, jobName).CreationTimestamp.Time
 
 	// holdState waits for a state, sleeps for d and returns the transition time. d must exceed the tolerance of expectSeconds.

@@ -123,7 +123,7 @@ func TestExternalRuntimeHandoffOnResume(t *testing.T) {
 	t.Parallel()
 	namespace := setUpSlurmNamespace(t)
 	createFromYAML(t, runtimes("slurmruntimes", namespace), slurmRuntime)
-	job := env.Create(t, newJob(namespace, "a", "SlurmRuntime", builders.Suspended(true)))
+	job := env.Create(t, newJob(namespace, "a", "SlurmRuntime", builders.Suspend(true)))
 	env.WaitForSnapshot(t, job)
 	harness.Eventually(t, harness.Timeout, func() string {
 		if env.TrainJob(t, namespace, "a").Status.RuntimeSnapshot == nil {

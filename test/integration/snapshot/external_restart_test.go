@@ -34,7 +34,7 @@ func setUpExternalJobs(t *testing.T) (namespace string) {
 		fmt.Sprintf("{apiVersion: slurm.example.com/v1, kind: ClusterSlurmRuntime, metadata: {name: %s}}", name))
 	deleteOnCleanup(t, name)
 	for job, opts := range map[string][]builders.TrainJobOption{
-		"running": {builders.Deadline(3600)}, "done": {builders.TTL(3600)}, "queued": nil, "held": {builders.Suspended(true)},
+		"running": {builders.Deadline(3600)}, "done": {builders.TTL(3600)}, "queued": nil, "held": {builders.Suspend(true)},
 	} {
 		env.Create(t, newJob(namespace, job, "SlurmRuntime", opts...))
 	}
@@ -225,7 +225,7 @@ func TestExternalRuntimeMissingPermission(t *testing.T) {
 		}
 		return ""
 	})
-	env.Create(t, newJob(namespace, "a", "SlurmRuntime", builders.Suspended(true)))
+	env.Create(t, newJob(namespace, "a", "SlurmRuntime", builders.Suspend(true)))
 	suspended := env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, "", harness.Timeout)
 	message := suspended.Status.Message
 	for _, part := range []string{

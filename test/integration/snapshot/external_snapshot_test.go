@@ -94,7 +94,7 @@ spec:%s`, kind, name, edgeCaseSpec))
 				t.Fatal(err)
 			}
 			// Suspend the TrainJob so that no external controller acts on it.
-			job := env.Create(t, newJob(namespace, strings.ToLower(kind), kind, builders.Suspended(true),
+			job := env.Create(t, newJob(namespace, strings.ToLower(kind), kind, builders.Suspend(true),
 				func(job *trainer.TrainJob) { job.Spec.RuntimeRef.Name = name }))
 			cm := env.WaitForSnapshot(t, job)
 			if diff := cmp.Diff(expectedSnapshotContent(live), parseYAML(t, cm.Data["runtime"]).Object); diff != "" {

@@ -81,7 +81,7 @@ func withJobCounts(counters ...jobset.ReplicatedJobStatus) func(*jobset.JobSetSt
 
 func markCompleted(status *jobset.JobSetStatus) {
 	status.TerminalState = string(jobset.JobSetCompleted)
-	status.ReplicatedJobsStatus = []jobset.ReplicatedJobStatus{builders.Succeeded("node")}
+	status.ReplicatedJobsStatus = []jobset.ReplicatedJobStatus{builders.SucceededStatus("node")}
 	status.Conditions = append(status.Conditions, metav1.Condition{
 		Type: string(jobset.JobSetCompleted), Status: metav1.ConditionTrue, Reason: "AllJobsCompleted",
 		Message: "jobset completed successfully", LastTransitionTime: metav1.Now(),

@@ -100,7 +100,7 @@ func TestVolcanoPodGroupOnResume(t *testing.T) {
 	spec := gangRuntime(trainer.PodGroupPolicySource{Volcano: &trainer.VolcanoPodGroupPolicySource{NetworkTopology: &trainer.VolcanoNetworkTopology{}}})
 	spec.Template.Annotations = map[string]string{"scheduling.volcano.sh/queue-name": "gold"}
 	env.NewRuntime(t, namespace, spec)
-	job := env.NewTrainJob(t, namespace, "a", builders.Suspended(true))
+	job := env.NewTrainJob(t, namespace, "a", builders.Suspend(true))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, "", harness.Timeout)
 	if getPodGroup(t, "scheduling.volcano.sh", "v1beta1", namespace, "a") != nil {
 		t.Error("a TrainJob that was created suspended has a PodGroup")

@@ -38,7 +38,7 @@ func TestRuntimeChangesAfterSnapshot(t *testing.T) {
 			namespace := env.Namespace(t)
 			env.NewRuntime(t, namespace, builders.TorchSpec())
 			job := env.NewTrainJob(t, namespace, "a")
-			queued := env.NewTrainJob(t, namespace, "queued", builders.Suspended(true))
+			queued := env.NewTrainJob(t, namespace, "queued", builders.Suspend(true))
 			before := env.WaitForSnapshot(t, job)
 			queuedBefore := env.WaitForSnapshot(t, queued)
 			env.WaitForJobSet(t, job, false)
@@ -117,7 +117,7 @@ func TestDeletedSnapshotRecreation(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
 	job := env.NewTrainJob(t, namespace, "a")
-	queued := env.NewTrainJob(t, namespace, "queued", builders.Suspended(true))
+	queued := env.NewTrainJob(t, namespace, "queued", builders.Suspend(true))
 	js := env.WaitForJobSet(t, job, false)
 	lost := map[string]*trainer.TrainJob{}
 	for _, j := range []*trainer.TrainJob{job, queued} {
@@ -172,7 +172,7 @@ func TestRuntimeAndSnapshotDeletion(t *testing.T) {
 	env.PatchTrainJob(t, namespace, "a", harness.Resume)
 	env.SetJobSetSuspendedCondition(t, namespace, "a", true)
 	env.WaitForJobSet(t, job, false)
-	setJobSetStatus(t, namespace, "a", withJobCounts(builders.Ready("node")))
+	setJobSetStatus(t, namespace, "a", withJobCounts(builders.ReadyStatus("node")))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
 	setJobSetStatus(t, namespace, "a", markCompleted)
 	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", harness.Timeout)

@@ -55,7 +55,7 @@ func TestLargeAnnotations(t *testing.T) {
 	if _, err := env.Trainer.TrainerV1alpha1().TrainingRuntimes(namespace).Create(t.Context(), runtime, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	job := env.NewTrainJob(t, namespace, "a", builders.Suspended(true))
+	job := env.NewTrainJob(t, namespace, "a", builders.Suspend(true))
 	var snapshotted struct{ Metadata metav1.ObjectMeta }
 	if err := yaml.Unmarshal([]byte(env.WaitForSnapshot(t, job).Data["runtime"]), &snapshotted); err != nil {
 		t.Fatal(err)

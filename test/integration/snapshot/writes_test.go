@@ -19,7 +19,7 @@ func TestNoWritesWhenIdle(t *testing.T) {
 	env.NewRuntime(t, namespace, builders.TorchSpec())
 	env.NewTrainJob(t, namespace, "waits-for-runtime", builders.Runtime(trainer.TrainingRuntimeKind, "none"))
 	env.NewTrainJob(t, namespace, "unknown-runtime", builders.Runtime("Foo", "none"))
-	env.NewTrainJob(t, namespace, "queued", builders.Suspended(true))
+	env.NewTrainJob(t, namespace, "queued", builders.Suspend(true))
 	env.NewTrainJob(t, namespace, "waits-for-pods", builders.TTL(3600), builders.Deadline(3600))
 	env.NewTrainJob(t, namespace, "foreign", builders.ManagedBy(trainer.ManagedByMultiKueue), builders.Deadline(1))
 	env.NewTrainJob(t, namespace, "suspended")
@@ -27,7 +27,7 @@ func TestNoWritesWhenIdle(t *testing.T) {
 	env.WaitForJobSet(t, env.NewTrainJob(t, namespace, "done", builders.TTL(3600)), false)
 	env.WaitForJobSet(t, env.TrainJob(t, namespace, "suspended"), false)
 	env.PatchTrainJob(t, namespace, "suspended", harness.Suspend)
-	setJobSetStatus(t, namespace, "running", withJobCounts(builders.Ready("node")))
+	setJobSetStatus(t, namespace, "running", withJobCounts(builders.ReadyStatus("node")))
 	setJobSetStatus(t, namespace, "done", markCompleted)
 	for name, state := range map[string]trainer.TrainJobState{
 		"waits-for-runtime": trainer.TrainJobPending, "unknown-runtime": trainer.TrainJobFailed, "queued": trainer.TrainJobSuspended,
@@ -85,14 +85,14 @@ func TestWriteCount(t *testing.T) {
 	job := env.NewTrainJob(t, namespace, "a", builders.TTL(3600), builders.Deadline(3600))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 	env.WaitForJobSet(t, job, false)
-	setJobSetStatus(t, namespace, "a", withJobCounts(builders.Waiting("node")))
+	setJobSetStatus(t, namespace, "a", withJobCounts(builders.ActiveStatus("node")))
 	harness.Eventually(t, harness.Timeout, func() string {
 		if jobs := env.TrainJob(t, namespace, "a").Status.JobsStatus; len(jobs) != 1 || jobs[0].Active != 1 {
 			return "jobsStatus does not match the JobSet yet"
 		}
 		return ""
 	})
-	setJobSetStatus(t, namespace, "a", withJobCounts(builders.Ready("node")))
+	setJobSetStatus(t, namespace, "a", withJobCounts(builders.ReadyStatus("node")))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
 	setJobSetStatus(t, namespace, "a", markCompleted)
 	done := env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", harness.Timeout)

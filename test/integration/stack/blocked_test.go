@@ -194,7 +194,7 @@ func TestSuspendedTrainJobQuotaStatus(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, withHeldPods(builders.TorchSpec()))
-	job := env.NewTrainJob(t, namespace, "a", builders.Suspended(true))
+	job := env.NewTrainJob(t, namespace, "a", builders.Suspend(true))
 	env.PatchTrainJob(t, namespace, "a", `{"spec":{"suspend":false,"runtimePatches":[{"manager":"example.com/m","trainingRuntimeSpec":{"template":{"spec":{
 		"replicatedJobs":[{"name":"node","template":{"spec":{"template":{"metadata":{"labels":{"removed":"later"}}}}}}]}}}}]}}`)
 	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "", harness.Timeout)

@@ -26,7 +26,7 @@ func TestWebhookDenial(t *testing.T) {
 		probe func(t *testing.T, namespace string) error
 	}{
 		"jobsets": {"jobset.x-k8s.io", builders.TorchSpec(), func(t *testing.T, namespace string) error {
-			js := builders.JobSetOf(builders.TrainJob("probe"))
+			js := builders.JobSet(builders.TrainJob("probe"))
 			js.Namespace, js.OwnerReferences, js.Spec = namespace, nil, builders.TorchSpec().Template.Spec
 			_, err := env.JobSet.JobsetV1alpha2().JobSets(namespace).Create(t.Context(), js, dryRun)
 			return err

@@ -213,9 +213,9 @@ func TestTrainerReplicas(t *testing.T) {
 		}
 		return ""
 	})
-	update(t, namespace, "gemma", builders.Suspended(true))
+	update(t, namespace, "gemma", builders.Suspend(true))
 	env.WaitForJobSet(t, job, true)
-	update(t, namespace, "gemma", builders.Suspended(false))
+	update(t, namespace, "gemma", builders.Suspend(false))
 	waitForPods(t, namespace, "gemma", 4)
 
 	releasePods(t, namespace, "gemma")

@@ -24,7 +24,7 @@ func TestKueueAdmitAndEvict(t *testing.T) {
 	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Tolerations = []corev1.Toleration{{Key: "spot", Operator: corev1.TolerationOpExists}}
 	env.NewRuntime(t, namespace, spec)
 	start := env.AuditPosition(t)
-	job := env.NewTrainJob(t, namespace, "a", builders.Suspended(true), builders.TTL(7), builders.Deadline(300),
+	job := env.NewTrainJob(t, namespace, "a", builders.Suspend(true), builders.TTL(7), builders.Deadline(300),
 		builders.Patches(trainer.RuntimePatch{Manager: harness.KueueManager}))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, trainer.ReasonSuspended, harness.Timeout)
 	if env.JobSetOf(t, namespace, "a") != nil {

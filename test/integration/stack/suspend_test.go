@@ -141,7 +141,7 @@ func TestPatchBeforeResume(t *testing.T) {
 	t.Parallel()
 	for name, setUp := range map[string]func(namespace string){
 		"JobSet does not exist yet": func(namespace string) {
-			env.NewTrainJob(t, namespace, "a", builders.Suspended(true))
+			env.NewTrainJob(t, namespace, "a", builders.Suspend(true))
 			env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, "", harness.Timeout)
 		},
 		"JobSet is suspended after running": func(namespace string) {

@@ -51,7 +51,7 @@ func TestDescribeBlockedPod(t *testing.T) {
 			if tc.event != "" {
 				recordMountFailure(t, pod, tc.event)
 			}
-			env.UpdateJobSetStatus(t, ns, name, builders.Jobs(builders.Waiting("node")))
+			env.UpdateJobSetStatus(t, ns, name, builders.Jobs(builders.ActiveStatus("node")))
 			want := `Waiting for the pods of replicated job "node" to become ready. Pod "` + pod.Name + `" is blocked: `
 			env.WaitForEvent(t, ns, name, "PodsBlocked")
 			harness.Eventually(t, 2*time.Minute, func() string {

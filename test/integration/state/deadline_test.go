@@ -30,7 +30,7 @@ func TestDeadlineWithEarlySyncs(t *testing.T) {
 	createRunning(t, ns, "a", builders.Deadline(30))
 	repeatFor(t, 200*time.Millisecond, 8*time.Second, func(i int) {
 		if i%2 == 0 {
-			env.UpdateJobSetStatus(t, ns, "a", builders.Jobs(builders.Waiting("node")))
+			env.UpdateJobSetStatus(t, ns, "a", builders.Jobs(builders.ActiveStatus("node")))
 		} else {
 			markJobSetReady(t, ns, "a")
 		}
@@ -64,7 +64,7 @@ func TestDeadlineWhileSuspended(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
 	before := env.AuditPosition(t)
-	env.Create(t, newJob(ns, "a", builders.Suspended(true), builders.Deadline(10)))
+	env.Create(t, newJob(ns, "a", builders.Suspend(true), builders.Deadline(10)))
 	env.WaitForState(t, ns, "a", trainer.TrainJobSuspended, "", defaultTimeout)
 	job := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, defaultTimeout)
 	expectFailedAt(t, job, 10)

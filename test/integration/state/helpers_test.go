@@ -202,13 +202,13 @@ func waitForSnapshot(t *testing.T, ns, name string, oldUID types.UID, timeout ti
 
 func markJobSetReady(t *testing.T, ns, name string) {
 	t.Helper()
-	env.UpdateJobSetStatus(t, ns, name, builders.Jobs(builders.Ready("node")))
+	env.UpdateJobSetStatus(t, ns, name, builders.Jobs(builders.ReadyStatus("node")))
 }
 
 func markJobSetCompleted(t *testing.T, ns, name string) {
 	t.Helper()
-	env.UpdateJobSetStatus(t, ns, name, builders.Jobs(builders.Succeeded("node")),
-		builders.Finished(jobset.JobSetCompleted, "AllJobsCompleted", "jobset completed successfully"))
+	env.UpdateJobSetStatus(t, ns, name, builders.Jobs(builders.SucceededStatus("node")),
+		builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "jobset completed successfully"))
 }
 
 // createRunning creates a TrainJob and drives it to Running.

@@ -84,7 +84,7 @@ func forbidJobSets(t *testing.T, ns string, operation admission.OperationType) (
 // newProbe returns a function that attempts an operation on a JobSet in a dry run.
 func newProbe(t *testing.T, ns string, operation admission.OperationType) func() error {
 	t.Helper()
-	js := builders.JobSetOf(newJob(ns, "probe"))
+	js := builders.JobSet(newJob(ns, "probe"))
 	js.OwnerReferences, js.Spec = nil, builders.TorchSpec().Template.Spec
 	dry := []string{metav1.DryRunAll}
 	switch operation {

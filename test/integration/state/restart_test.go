@@ -51,7 +51,7 @@ func TestDeadlineWhileControllerDown(t *testing.T) {
 	env.WithoutController(t)
 	jobs := harness.ShortOrLong(8, 20)
 	for i := range jobs {
-		env.Create(t, newJob(ns, fmt.Sprintf("late-%d", i), builders.Deadline(5), builders.Suspended(i%2 == 0)))
+		env.Create(t, newJob(ns, fmt.Sprintf("late-%d", i), builders.Deadline(5), builders.Suspend(i%2 == 0)))
 	}
 	markJobSetCompleted(t, ns, "completed")
 	sleepUntil(t, completedWhileDown.CreationTimestamp.Add(15*time.Second))
@@ -217,7 +217,7 @@ func TestNoWritesOnRestart(t *testing.T) {
 	env, ns := setUpEnv(t)
 	createRunning(t, ns, "running", builders.Deadline(3600))
 	createCompleted(t, ns, "completed", builders.TTL(3600))
-	env.Create(t, newJob(ns, "held", builders.Suspended(true)))
+	env.Create(t, newJob(ns, "held", builders.Suspend(true)))
 	env.Create(t, newJob(ns, "lost", builders.Runtime(trainer.TrainingRuntimeKind, "missing")))
 	env.WaitForState(t, ns, "held", trainer.TrainJobSuspended, "", defaultTimeout)
 	env.WaitForState(t, ns, "lost", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, defaultTimeout)

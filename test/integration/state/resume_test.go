@@ -40,7 +40,7 @@ func TestDeadlineFromResume(t *testing.T) {
 	env, ns := setUpEnv(t, deadlineFromResumeFlag)
 	const limit = 12 * time.Second
 	never := env.Create(t, newJob(ns, "never-suspended", builders.Deadline(12)))
-	env.Create(t, newJob(ns, "held", builders.Suspended(true), builders.Deadline(12)))
+	env.Create(t, newJob(ns, "held", builders.Suspend(true), builders.Deadline(12)))
 	env.Create(t, newJob(ns, "again", builders.Deadline(12)))
 	waitForJobSet(t, ns, "again", "", defaultTimeout)
 	markJobSetReady(t, ns, "again")
@@ -73,7 +73,7 @@ func TestDeadlineFromResumeWhileControllerDown(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t, deadlineFromResumeFlag)
 	const seconds, limit = 12, 12 * time.Second
-	env.Create(t, newJob(ns, "recorded", builders.Suspended(true), builders.Deadline(seconds)))
+	env.Create(t, newJob(ns, "recorded", builders.Suspend(true), builders.Deadline(seconds)))
 	env.WaitForState(t, ns, "recorded", trainer.TrainJobSuspended, "", defaultTimeout)
 	env.Create(t, newJob(ns, "suspended-unrecorded", builders.Deadline(seconds)))
 	waitForJobSet(t, ns, "suspended-unrecorded", "", defaultTimeout)
@@ -82,7 +82,7 @@ func TestDeadlineFromResumeWhileControllerDown(t *testing.T) {
 
 	setSuspend(t, ns, "recorded", false)
 	setSuspend(t, ns, "suspended-unrecorded", true)
-	env.Create(t, newJob(ns, "unseen", builders.Suspended(true), builders.Deadline(seconds)))
+	env.Create(t, newJob(ns, "unseen", builders.Suspend(true), builders.Deadline(seconds)))
 	setSuspend(t, ns, "unseen", false)
 	last := env.Create(t, newJob(ns, "overdue", builders.Deadline(seconds)))
 	sleepUntil(t, last.CreationTimestamp.Add(limit+2*time.Second)) // exceeds every deadline if measured from creation

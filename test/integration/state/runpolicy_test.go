@@ -48,7 +48,7 @@ func TestRunPolicyDefaults(t *testing.T) {
 	env.NewRuntime(t, ns, runtimeWithLimits(6, 7))
 	created := env.Create(t, newJob(ns, "a")).CreationTimestamp.Time
 	env.Create(t, newJob(ns, "own", builders.Deadline(300), builders.TTL(200)))
-	env.Create(t, newJob(ns, "queued", builders.Suspended(true)))
+	env.Create(t, newJob(ns, "queued", builders.Suspend(true)))
 	waitForLimits(t, ns, "a", 6, 7)
 	waitForLimits(t, ns, "own", 300, 200)
 	waitForLimits(t, ns, "queued", 6, 7)

@@ -195,7 +195,7 @@ func checkSnapshotConflict(t *testing.T, ns string) string {
 func TestCorruptSnapshot(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)
-	env.Create(t, newJob(ns, "a", builders.Suspended(true)))
+	env.Create(t, newJob(ns, "a", builders.Suspend(true)))
 	cm := replaceSnapshot(t, env, ns, "a", "{corrupt")
 	waitForSnapshotRecorded(t, ns, "a", cm)
 	setSuspend(t, ns, "a", false)
@@ -209,7 +209,7 @@ func TestModifiedSnapshot(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)
 	// Only mutable snapshots, such as those that Kubeflow Trainer creates, can be edited.
-	job := env.Create(t, newJob(ns, "a", builders.Suspended(true)))
+	job := env.Create(t, newJob(ns, "a", builders.Suspend(true)))
 	cm := replaceSnapshot(t, env, ns, "a", waitForSnapshot(t, ns, "a", "", defaultTimeout).Data[runtimesnapshot.DataKey])
 	waitForSnapshotRecorded(t, ns, "a", cm)
 	cm.Data[runtimesnapshot.DataKey] += "# an edit\n"

@@ -82,7 +82,7 @@ func TestStaleTTLDoesNotDeleteRecreatedTrainJob(t *testing.T) {
 	since := env.AuditPosition(t)
 	deleteJob(t, ns, "a", metav1.DeletePropagationBackground)
 	waitForNoJob(t, ns, "a", defaultTimeout)
-	newer := env.Create(t, newJob(ns, "a", builders.Suspended(true)))
+	newer := env.Create(t, newJob(ns, "a", builders.Suspend(true)))
 	env.WaitForRequest(t, since, ns, "delete", "trainjobs", 409)
 	if now := env.TrainJob(t, ns, "a"); now.UID != newer.UID || now.DeletionTimestamp != nil {
 		t.Error("the recreated TrainJob was deleted")

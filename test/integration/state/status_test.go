@@ -25,7 +25,7 @@ func TestJobSetFailure(t *testing.T) {
 	ns := setUp(t)
 	createRunning(t, ns, "a")
 	env.UpdateJobSetStatus(t, ns, "a", builders.Jobs(jobset.ReplicatedJobStatus{Name: "node", Failed: 1}),
-		builders.Finished(jobset.JobSetFailed, "FailedJobs", "jobset failed due to one or more job failures"))
+		builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "jobset failed due to one or more job failures"))
 	job := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, "FailedJobs", defaultTimeout)
 	if got := condition(t, job, trainer.TrainJobFailed).Message; got != "jobset failed due to one or more job failures" {
 		t.Errorf("got message %q, want the JobSet's message", got)
@@ -39,7 +39,7 @@ func TestNoRestartAfterFailure(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
 	createRunning(t, ns, "a")
-	env.UpdateJobSetStatus(t, ns, "a", builders.Finished(jobset.JobSetFailed, "FailedJobs", "it failed"))
+	env.UpdateJobSetStatus(t, ns, "a", builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "it failed"))
 	failed := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, "FailedJobs", defaultTimeout)
 	before := env.AuditPosition(t)
 	deleteJobSet(t, ns, "a")
@@ -65,7 +65,7 @@ func TestStateTransitions(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
 	checkStatusInvariants(t, ns)
-	env.Create(t, newJob(ns, "a", builders.Suspended(true)))
+	env.Create(t, newJob(ns, "a", builders.Suspend(true)))
 	env.WaitForState(t, ns, "a", trainer.TrainJobSuspended, trainer.ReasonSuspended, defaultTimeout)
 	setSuspend(t, ns, "a", false)
 	resumed := env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
@@ -154,7 +154,7 @@ func TestExternalJobSetSuspend(t *testing.T) {
 func TestLifecycleEvents(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	env.Create(t, newJob(ns, "a", builders.Suspended(true), builders.TTL(1)))
+	env.Create(t, newJob(ns, "a", builders.Suspend(true), builders.TTL(1)))
 	env.WaitForState(t, ns, "a", trainer.TrainJobSuspended, "", defaultTimeout)
 	setSuspend(t, ns, "a", false)
 	waitForJobSet(t, ns, "a", "", defaultTimeout)
@@ -172,12 +172,12 @@ func TestInitialStatusWrites(t *testing.T) {
 	ns := setUp(t)
 	before := env.AuditPosition(t)
 	env.Create(t, newJob(ns, "a"))
-	env.Create(t, newJob(ns, "held", builders.Suspended(true)))
+	env.Create(t, newJob(ns, "held", builders.Suspend(true)))
 	env.Create(t, newJob(ns, "lost", builders.Runtime(trainer.TrainingRuntimeKind, "missing")))
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
 	env.WaitForState(t, ns, "held", trainer.TrainJobSuspended, "", defaultTimeout)
 	env.WaitForState(t, ns, "lost", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, defaultTimeout)
-	env.UpdateJobSetStatus(t, ns, "a", builders.Jobs(builders.NotStarted("node")))
+	env.UpdateJobSetStatus(t, ns, "a", builders.Jobs(builders.EmptyStatus("node")))
 	harness.Eventually(t, defaultTimeout, func() string {
 		raw, err := env.Dynamic.Resource(trainJobResource).Namespace(ns).Get(t.Context(), "a", metav1.GetOptions{})
 		if err != nil {
@@ -212,9 +212,9 @@ func TestConcurrentStatusWriters(t *testing.T) {
 	}
 	writeAsOtherClient(0) // the first write has no contention
 	repeatFor(t, 50*time.Millisecond, harness.ShortOrLong(4*time.Second, 10*time.Second), func(i int) {
-		counters := builders.Ready("node")
+		counters := builders.ReadyStatus("node")
 		if i%2 == 0 {
-			counters = builders.Waiting("node")
+			counters = builders.ActiveStatus("node")
 		}
 		env.UpdateJobSetStatus(t, ns, "a", builders.Jobs(counters))
 		if i%5 == 0 {
@@ -241,7 +241,7 @@ func TestJobsStatusWriteRateLimit(t *testing.T) {
 	before := env.AuditPosition(t)
 	start := time.Now()
 	repeatFor(t, 100*time.Millisecond, 5*time.Second, func(i int) {
-		env.UpdateJobSetStatus(t, ns, "a", builders.Jobs(builders.Ready("node"), jobset.ReplicatedJobStatus{Name: "other", Succeeded: int32(i)}))
+		env.UpdateJobSetStatus(t, ns, "a", builders.Jobs(builders.ReadyStatus("node"), jobset.ReplicatedJobStatus{Name: "other", Succeeded: int32(i)}))
 	})
 	limit := int(time.Since(start)/time.Second) + 2
 	writes := requests(t, before, ns, cluster.AuditFilter{Writes: true, Match: excludeEvents})

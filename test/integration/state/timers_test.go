@@ -87,7 +87,7 @@ func TestCompletionDeadlineRace(t *testing.T) {
 	for i := range jobs {
 		name := fmt.Sprintf("a%d", i)
 		if js := env.JobSetOf(t, ns, name); js != nil {
-			builders.Finished("Completed", "AllJobsCompleted", "jobset completed successfully")(js)
+			builders.MarkFinished("Completed", "AllJobsCompleted", "jobset completed successfully")(js)
 			_, _ = jobSets(ns).UpdateStatus(t.Context(), js, metav1.UpdateOptions{})
 		}
 	}
@@ -131,8 +131,8 @@ func TestNamespaceDeletion(t *testing.T) {
 	createRunning(t, ns, "due-soon", builders.Deadline(25), withFinalizer)
 	createCompleted(t, ns, "finished", builders.TTL(3600))
 	createCompleted(t, ns, "expires-soon", builders.TTL(12), withFinalizer)
-	env.Create(t, newJob(ns, "held", builders.Suspended(true)))
-	env.Create(t, newJob(ns, "held-due-soon", builders.Suspended(true), builders.Deadline(25), withFinalizer))
+	env.Create(t, newJob(ns, "held", builders.Suspend(true)))
+	env.Create(t, newJob(ns, "held-due-soon", builders.Suspend(true), builders.Deadline(25), withFinalizer))
 	env.Create(t, newJob(ns, "waiting", builders.Runtime(trainer.TrainingRuntimeKind, "missing"), builders.Deadline(3600)))
 	env.Create(t, newJob(ns, "foreign", builders.ManagedBy(trainer.ManagedByMultiKueue), builders.Deadline(1)))
 	for name, state := range map[string]trainer.TrainJobState{

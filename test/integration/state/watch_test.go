@@ -20,7 +20,7 @@ func TestSyncOnJobSetStatus(t *testing.T) {
 	markJobSetReady(t, ns, "a")
 	env.WaitForState(t, ns, "a", trainer.TrainJobRunning, "", watchEventTimeout)
 	waitForNoRequests(t, ns)
-	env.UpdateJobSetStatus(t, ns, "a", builders.Jobs(builders.Waiting("node")))
+	env.UpdateJobSetStatus(t, ns, "a", builders.Jobs(builders.ActiveStatus("node")))
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, watchEventTimeout)
 }
 
@@ -95,7 +95,7 @@ func TestWaitForPreviousJobSet(t *testing.T) {
 func TestWaitForPreviousSnapshot(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	env.Create(t, newJob(ns, "a", builders.Suspended(true)))
+	env.Create(t, newJob(ns, "a", builders.Suspend(true)))
 	cm := waitForSnapshot(t, ns, "a", "", defaultTimeout)
 	cm.Finalizers = []string{finalizer}
 	cm, err := env.Core.CoreV1().ConfigMaps(ns).Update(t.Context(), cm, metav1.UpdateOptions{})
@@ -127,7 +127,7 @@ func TestWaitForPreviousSnapshot(t *testing.T) {
 func TestJobSetConflict(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	foreign := builders.JobSetOf(newJob(ns, "a"))
+	foreign := builders.JobSet(newJob(ns, "a"))
 	foreign.OwnerReferences, foreign.Spec = nil, builders.TorchSpec().Template.Spec
 	foreign, err := jobSets(ns).Create(t.Context(), foreign, metav1.CreateOptions{})
 	if err != nil {

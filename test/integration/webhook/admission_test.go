@@ -153,7 +153,7 @@ func TestCombinedRuntimeAndTrainJobApply(t *testing.T) {
 		if _, err := runtimes.Create(t.Context(), runtime, metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		env.NewTrainJob(t, namespace, name, builders.Runtime(trainer.TrainingRuntimeKind, name), builders.Suspended(true))
+		env.NewTrainJob(t, namespace, name, builders.Runtime(trainer.TrainingRuntimeKind, name), builders.Suspend(true))
 		// A runtime update that the next TrainJob depends on must also take effect immediately.
 		_, err := runtimes.Patch(t.Context(), name, types.JSONPatchType,
 			[]byte(`[{"op":"replace","path":"/spec/template/spec/replicatedJobs/0/name","value":"worker"}]`), metav1.PatchOptions{})
@@ -163,7 +163,7 @@ func TestCombinedRuntimeAndTrainJobApply(t *testing.T) {
 		patch := trainer.RuntimePatch{Manager: "me.example/me", TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{
 			Template: &trainer.JobSetTemplatePatch{Spec: &trainer.JobSetSpecPatch{ReplicatedJobs: []trainer.ReplicatedJobPatch{{Name: "worker"}}}},
 		}}
-		env.NewTrainJob(t, namespace, name+"-edited", builders.Runtime(trainer.TrainingRuntimeKind, name), builders.Suspended(true), builders.Patches(patch))
+		env.NewTrainJob(t, namespace, name+"-edited", builders.Runtime(trainer.TrainingRuntimeKind, name), builders.Suspend(true), builders.Patches(patch))
 	}
 }
 
@@ -172,7 +172,7 @@ func TestPatchTimeDefaulting(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
 	before := time.Now().Add(-time.Second)
-	job := env.NewTrainJob(t, namespace, "a", builders.Suspended(true), builders.Patches(zonePatch("one", "x"), zonePatch("two", "x")))
+	job := env.NewTrainJob(t, namespace, "a", builders.Suspend(true), builders.Patches(zonePatch("one", "x"), zonePatch("two", "x")))
 	times := func(job *trainer.TrainJob) [2]time.Time {
 		t.Helper()
 		var got [2]time.Time
@@ -208,7 +208,7 @@ func TestDroppedTTLIsRestored(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
-	env.NewTrainJob(t, namespace, "a", builders.Suspended(true), builders.TTL(300), builders.Deadline(600))
+	env.NewTrainJob(t, namespace, "a", builders.Suspend(true), builders.TTL(300), builders.Deadline(600))
 	out := env.Kubectl(t, "patch", "tj", "a", "-n", namespace, "--type=json", "-p", `[{"op":"remove","path":"/spec/ttlSecondsAfterFinished"}]`)
 	if !strings.Contains(out, "Warning: spec.ttlSecondsAfterFinished: restored to 300") {
 		t.Errorf("output has no warning about the restored TTL: %s", out)

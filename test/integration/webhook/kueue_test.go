@@ -61,7 +61,7 @@ func TestKueueAdmissionAndEviction(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, runtimeWithHeldPods())
-	job := env.NewTrainJob(t, namespace, "a", builders.Suspended(true), builders.TTL(2), builders.Deadline(300),
+	job := env.NewTrainJob(t, namespace, "a", builders.Suspend(true), builders.TTL(2), builders.Deadline(300),
 		builders.Patches(trainer.RuntimePatch{Manager: harness.KueueManager}))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, trainer.ReasonSuspended, harness.Timeout)
 	for range 2 {

@@ -28,7 +28,7 @@ func TestNonSpecChangesDuringOutage(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, runtimeWithHeldPods())
 	env.NewTrainJob(t, namespace, "running")
-	env.NewTrainJob(t, namespace, "queued", builders.Suspended(true))
+	env.NewTrainJob(t, namespace, "queued", builders.Suspend(true))
 	env.WaitForState(t, namespace, "running", trainer.TrainJobRunning, "", harness.Timeout)
 	env.WaitForState(t, namespace, "queued", trainer.TrainJobSuspended, "", harness.Timeout)
 	stopWebhookServer(t)
@@ -65,7 +65,7 @@ func TestNamespaceDeletionDuringOutage(t *testing.T) {
 	for _, name := range []string{"running", "deleting"} {
 		env.NewTrainJob(t, namespace, name)
 	}
-	env.NewTrainJob(t, namespace, "queued", builders.Suspended(true))
+	env.NewTrainJob(t, namespace, "queued", builders.Suspend(true))
 	env.NewTrainJob(t, namespace, "suspended")
 	for _, name := range []string{"running", "deleting", "suspended"} {
 		env.WaitForState(t, namespace, name, trainer.TrainJobRunning, "", harness.Timeout)
@@ -103,7 +103,7 @@ func TestUpdatesAfterRuntimeChange(t *testing.T) {
 			t.Parallel()
 			namespace := env.Namespace(t)
 			env.NewRuntime(t, namespace, runtimeWithHeldPods())
-			runs, queued := env.NewTrainJob(t, namespace, "running"), env.NewTrainJob(t, namespace, "queued", builders.Suspended(true))
+			runs, queued := env.NewTrainJob(t, namespace, "running"), env.NewTrainJob(t, namespace, "queued", builders.Suspend(true))
 			env.WaitForSnapshot(t, runs)
 			env.WaitForSnapshot(t, queued)
 			env.WaitForState(t, namespace, "running", trainer.TrainJobRunning, "", harness.Timeout)

@@ -127,7 +127,7 @@ func TestSecretRecreation(t *testing.T) {
 	job := 0
 	harness.Eventually(t, syncTimeout, func() string {
 		job++
-		env.NewTrainJob(t, namespace, "job-"+string(rune('a'+job%26))+string(rune('a'+job/26)), builders.Suspended(true)) // Fails the test if denied.
+		env.NewTrainJob(t, namespace, "job-"+string(rune('a'+job%26))+string(rune('a'+job/26)), builders.Suspend(true)) // Fails the test if denied.
 		after, err := secrets.Get(t.Context(), secret, metav1.GetOptions{})
 		if err != nil {
 			return err.Error()
@@ -196,7 +196,7 @@ func TestCertificateFileReload(t *testing.T) {
 		}
 		return ""
 	})
-	env.NewTrainJob(t, namespace, "a", builders.Suspended(true))
+	env.NewTrainJob(t, namespace, "a", builders.Suspend(true))
 	if now, err := getCABundle(t.Context()); err != nil || !bytes.Equal(now, both) {
 		t.Errorf("the controller changed the caBundle (error: %v)", err)
 	}

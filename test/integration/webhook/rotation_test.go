@@ -151,7 +151,7 @@ func TestCertificateRotation(t *testing.T) {
 	var running sync.WaitGroup
 	running.Go(func() { seen.run(watching, []string{first, second}) })
 	for i := range creates {
-		job := builders.TrainJob(fmt.Sprintf("job-%d", i), builders.Runtime(trainer.TrainingRuntimeKind, harness.RuntimeName), builders.Suspended(true))
+		job := builders.TrainJob(fmt.Sprintf("job-%d", i), builders.Runtime(trainer.TrainingRuntimeKind, harness.RuntimeName), builders.Suspend(true))
 		job.Namespace = namespace
 		if _, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Create(t.Context(), job, metav1.CreateOptions{}); err != nil {
 			t.Errorf("failed to create TrainJob %d: %v", i, err)

@@ -90,7 +90,7 @@ func TestNumNodesDefaulting(t *testing.T) {
 	namespace := env.Namespace(t)
 	spec := builders.TorchSpec()
 	env.NewRuntime(t, namespace, spec)
-	if job := env.NewTrainJob(t, namespace, "fixed", builders.Suspended(true)); job.Spec.Trainer != nil {
+	if job := env.NewTrainJob(t, namespace, "fixed", builders.Suspend(true)); job.Spec.Trainer != nil {
 		t.Errorf("spec.trainer = %+v, want none", job.Spec.Trainer)
 	}
 
@@ -98,7 +98,7 @@ func TestNumNodesDefaulting(t *testing.T) {
 	spec.MLPolicy.NumNodes = nil
 	spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: 1, MaxNodes: 4}
 	env.NewRuntime(t, namespace, spec)
-	job := env.NewTrainJob(t, namespace, "elastic", builders.Suspended(true), builders.Trainer(trainer.Trainer{Image: new("mine")}))
+	job := env.NewTrainJob(t, namespace, "elastic", builders.Suspend(true), builders.Trainer(trainer.Trainer{Image: new("mine")}))
 	if got := job.Spec.Trainer; got.NumNodes == nil || *got.NumNodes != 1 || *got.Image != "mine" {
 		t.Errorf("spec.trainer = %+v, want image %q and numNodes 1", got, "mine")
 	}
