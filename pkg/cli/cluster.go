@@ -42,7 +42,7 @@ type cluster struct {
 	dynamic   dynamic.Interface
 	metadata  metadata.Interface
 
-	// changed is signaled when a watched object changes. It is nil unless follow is running.
+	// changed is signaled when a watched object changes. It is nil unless the command is watching for changes.
 	changed chan struct{}
 	sources sync.Map
 }
@@ -115,14 +115,14 @@ func (c *cluster) getObjects(ctx context.Context, name string) (*inspect.Objects
 		return err
 	})
 	read("runtime", func() error { return c.readRuntime(ctx, o) })
-	read("Kueue Workload", func() error { return c.readQueue(ctx, o) })
+	read("Kueue Workload", func() error { return c.readWorkload(ctx, o) })
 	read("JobSet", func() error { return c.readJobSet(ctx, o) })
 	read("Jobs", func() (err error) {
 		o.Jobs, err = list[batchv1.Job](ctx, c, "jobs", c.core.BatchV1().Jobs(c.namespace), listOptionsForJobSets(name))
 		return err
 	})
 	read("pods", func() (err error) {
-		o.Pods, err = c.pods(ctx, name)
+		o.Pods, err = c.listPods(ctx, name)
 		return err
 	})
 	all.Wait()
@@ -138,12 +138,12 @@ func listOptionsForJobSets(names ...string) metav1.ListOptions {
 	return metav1.ListOptions{LabelSelector: jobset.JobSetNameKey + textIf(len(names) > 0, " in ("+strings.Join(names, ",")+")")}
 }
 
-func (c *cluster) pods(ctx context.Context, names ...string) ([]corev1.Pod, error) {
+func (c *cluster) listPods(ctx context.Context, names ...string) ([]corev1.Pod, error) {
 	return list[corev1.Pod](ctx, c, "pods", c.core.CoreV1().Pods(c.namespace), listOptionsForJobSets(names...))
 }
 
-// runtime reads the current version of a runtime.
-func (c *cluster) runtime(ctx context.Context, id objectID) (*runtimesnapshot.Runtime, error) {
+// getRuntime reads the current version of a runtime.
+func (c *cluster) getRuntime(ctx context.Context, id objectID) (*runtimesnapshot.Runtime, error) {
 	if id.kind == trainer.TrainingRuntimeKind {
 		r, err := get(ctx, c, "trainingruntimes", c.trainer.TrainingRuntimes(id.namespace), id.name)
 		if err != nil {
@@ -160,7 +160,7 @@ func (c *cluster) runtime(ctx context.Context, id objectID) (*runtimesnapshot.Ru
 
 func (c *cluster) readRuntime(ctx context.Context, o *inspect.Objects) (err error) {
 	if kind := trainjob.RuntimeKind(o.Job); trainjob.IsBuiltInRuntimeKind(kind) {
-		o.Runtime, err = c.runtime(ctx, objectID{kind: kind.Kind, namespace: c.namespace, name: o.Job.Spec.RuntimeRef.Name})
+		o.Runtime, err = c.getRuntime(ctx, objectID{kind: kind.Kind, namespace: c.namespace, name: o.Job.Spec.RuntimeRef.Name})
 		o.RuntimeNotFound = apierrors.IsNotFound(err)
 	}
 	return err
@@ -201,7 +201,7 @@ func (c *cluster) readEvents(ctx context.Context, o *inspect.Objects) error {
 		names = append(names, j.Name)
 		known.Insert(j.UID)
 	}
-	for _, pod := range inspect.Latest(o.Pods) {
+	for _, pod := range inspect.LatestPods(o.Pods) {
 		_, ready := podinfo.ConditionTrueSince(pod, corev1.PodReady)
 		if pod.Status.Phase != corev1.PodSucceeded && !ready && len(names) <= len(o.Jobs)+maxPodsWithEvents {
 			names = append(names, pod.Name)
@@ -226,9 +226,9 @@ func (c *cluster) readEvents(ctx context.Context, o *inspect.Objects) error {
 	return nil
 }
 
-// readQueue reads the admission state of a queued TrainJob from its Kueue Workload.
-func (c *cluster) readQueue(ctx context.Context, o *inspect.Objects) (err error) {
-	if !trainjob.Queued(o.Job) {
+// readWorkload reads the admission state of a queued TrainJob from its Kueue Workload.
+func (c *cluster) readWorkload(ctx context.Context, o *inspect.Objects) (err error) {
+	if !trainjob.IsQueued(o.Job) {
 		return nil
 	}
 	o.Queue = &inspect.Queue{Name: o.Job.Labels[trainer.LabelKueueQueueName]}

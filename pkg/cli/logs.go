@@ -25,7 +25,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// logOptions selects the logs to print.
+// logOptions holds the flags of the logs command.
 type logOptions struct {
 	*options
 	container string
@@ -79,7 +79,7 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 		if o.Job, err = c.get(readCtx, name); err != nil {
 			return false, err
 		}
-		if o.Pods, err = c.pods(readCtx, name); err != nil {
+		if o.Pods, err = c.listPods(readCtx, name); err != nil {
 			return false, err
 		}
 		_ = c.readJobSet(readCtx, o)  // Without the JobSet, stale pods are identified by their age.
@@ -88,9 +88,9 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 		ranks := inspect.GetRanks(o)
 		pods := l.selectPods(o.Pods, ranks)
 		for _, pod := range pods {
-			container := cmp.Or(l.container, mainContainer(pod))
-			restarts, started := hasStarted(pod, container)
-			run := fmt.Sprint(pod.Name, "/", restarts) // a container restart ends the stream
+			container := cmp.Or(l.container, getMainContainer(pod))
+			restarts, started := getContainerState(pod, container)
+			run := fmt.Sprint(pod.Name, "/", restarts) // A restarted container needs a new log stream.
 			if !started || seen.Has(run) {
 				continue
 			}
@@ -100,9 +100,9 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 				streams.Wait()
 			}
 		}
-		done = !l.follow || trainjob.Finished(o.Job)
+		done = !l.follow || trainjob.IsFinished(o.Job)
 		if done && seen.Len() == 0 {
-			return true, l.explainNoLogs(o.Job, pods)
+			return true, l.newNoLogsError(o.Job, pods)
 		}
 		return done || l.fatal.Load(), nil
 	}
@@ -114,13 +114,13 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 	}
 	streams.Wait()
 	if err == nil && l.incomplete.Load() {
-		return errReported
+		return errAlreadyReported
 	}
 	return err
 }
 
-// explainNoLogs returns an error that describes why no logs are available.
-func (l *logOptions) explainNoLogs(job *trainer.TrainJob, pods []*corev1.Pod) error {
+// newNoLogsError returns an error that describes why no logs are available.
+func (l *logOptions) newNoLogsError(job *trainer.TrainJob, pods []*corev1.Pod) error {
 	containers := sets.New[string]()
 	for _, pod := range pods {
 		for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
@@ -131,7 +131,7 @@ func (l *logOptions) explainNoLogs(job *trainer.TrainJob, pods []*corev1.Pod) er
 	case len(pods) == 0 && l.rank >= 0:
 		return fmt.Errorf(`TrainJob %s/%s has no pod with rank %d: run "kubectl trainjob status %[2]s" to list its ranks`,
 			job.Namespace, job.Name, l.rank)
-	case len(pods) == 0 && trainjob.Finished(job):
+	case len(pods) == 0 && trainjob.IsFinished(job):
 		return fmt.Errorf(`TrainJob %s/%s has finished and has no pods: run "kubectl trainjob status %[2]s" for details`, job.Namespace, job.Name)
 	case len(pods) > 0 && l.container != "" && !containers.Has(l.container):
 		return fmt.Errorf("invalid --container value %q: must be one of %s", l.container, strings.Join(sets.List(containers), ", "))
@@ -141,10 +141,10 @@ func (l *logOptions) explainNoLogs(job *trainer.TrainJob, pods []*corev1.Pod) er
 
 // selectPods returns the pods that match the flags, sorted by rank.
 func (l *logOptions) selectPods(all []corev1.Pod, ranks inspect.Ranks) []*corev1.Pod {
-	pods := inspect.ByRank(all)
+	pods := inspect.SortPodsByRank(all)
 	onlyTraining := !l.all && slices.ContainsFunc(pods, isTrainingPod)
 	return slices.DeleteFunc(pods, func(pod *corev1.Pod) bool {
-		if rank, ok := ranks.Of(pod); l.rank >= 0 {
+		if rank, ok := ranks.Get(pod); l.rank >= 0 {
 			return !ok || rank != l.rank
 		}
 		return onlyTraining && !isTrainingPod(pod)
@@ -156,14 +156,14 @@ func isTrainingPod(pod *corev1.Pod) bool {
 	return slices.ContainsFunc(pod.Spec.Containers, func(c corev1.Container) bool { return c.Name == trainer.ContainerNode })
 }
 
-func mainContainer(pod *corev1.Pod) string {
+func getMainContainer(pod *corev1.Pod) string {
 	if isTrainingPod(pod) {
 		return trainer.ContainerNode
 	}
 	return pod.Spec.Containers[0].Name
 }
 
-func hasStarted(pod *corev1.Pod, container string) (restarts int32, started bool) {
+func getContainerState(pod *corev1.Pod, container string) (restarts int32, started bool) {
 	for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 		if s.Name == container {
 			return s.RestartCount, s.State.Running != nil || s.State.Terminated != nil || s.LastTerminationState.Terminated != nil
@@ -196,7 +196,7 @@ func (l *logOptions) print(ctx context.Context, c *cluster, pod, container, pref
 	}
 	if err != nil && ctx.Err() == nil {
 		l.incomplete.Store(true)
-		_, outputErr := l.Out.Write(nil) // returns the error of an earlier write
+		_, outputErr := l.Out.Write(nil) // Check whether an earlier write failed.
 		if fatal := apierrors.IsForbidden(err) || outputErr != nil; !fatal || !l.fatal.Swap(true) {
 			fmt.Fprintf(l.ErrOut, "%s%s: %s\n", prefix, pod, describeError(err))
 		}

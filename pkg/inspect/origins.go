@@ -69,17 +69,17 @@ type layer struct {
 
 // buildLayers returns a TrainJob's configuration layers in the order in which they are applied. Each layer includes the previous ones.
 func buildLayers(job *trainer.TrainJob, runtime render.Runtime) []layer {
-	bare := job.DeepCopy()
-	bare.Spec.RuntimePatches, bare.Spec.Trainer, bare.Spec.Initializer = nil, nil, nil
+	baseJob := job.DeepCopy()
+	baseJob.Spec.RuntimePatches, baseJob.Spec.Trainer, baseJob.Spec.Initializer = nil, nil, nil
 	template := runtime
 	template.Spec = *runtime.Spec.DeepCopy()
 	template.Spec.PodGroupPolicy, template.Spec.Scheduling = nil, nil
 	if policy := template.Spec.MLPolicy; policy != nil {
 		template.Spec.MLPolicy = &trainer.MLPolicy{NumNodes: policy.NumNodes}
 	}
-	all := []layer{{"runtime " + runtime.Name, bare, template}}
+	all := []layer{{"runtime " + runtime.Name, baseJob, template}}
 	for i, patch := range job.Spec.RuntimePatches {
-		patched := bare.DeepCopy()
+		patched := baseJob.DeepCopy()
 		patched.Spec.RuntimePatches = job.Spec.RuntimePatches[:i+1]
 		all = append(all, layer{"patch " + patch.Manager, patched, template})
 	}
@@ -134,12 +134,12 @@ func addPodSettings(pod *corev1.PodTemplateSpec, add addSettingFunc) {
 	for _, claim := range pod.Spec.ResourceClaims {
 		add("", "resourceClaim", claim.Name, ptr.Deref(cmp.Or(claim.ResourceClaimTemplateName, claim.ResourceClaimName), ""))
 	}
-	for _, single := range []struct{ settingType, value string }{
+	for _, field := range []struct{ settingType, value string }{
 		{"schedulerName", pod.Spec.SchedulerName}, {"priorityClassName", pod.Spec.PriorityClassName},
 		{"serviceAccountName", pod.Spec.ServiceAccountName}, {"runtimeClassName", ptr.Deref(pod.Spec.RuntimeClassName, "")},
 	} {
-		if single.value != "" {
-			add("", single.settingType, "", single.value)
+		if field.value != "" {
+			add("", field.settingType, "", field.value)
 		}
 	}
 	if pod.Spec.Affinity != nil {
@@ -149,11 +149,11 @@ func addPodSettings(pod *corev1.PodTemplateSpec, add addSettingFunc) {
 
 func addContainerSettings(c *corev1.Container, add addSettingFunc) {
 	add(c.Name, "image", "", c.Image)
-	for i, word := range c.Command {
-		add(c.Name, "command", fmt.Sprint(i), word)
+	for i, arg := range c.Command {
+		add(c.Name, "command", fmt.Sprint(i), arg)
 	}
-	for i, word := range c.Args {
-		add(c.Name, "arg", fmt.Sprint(i), word)
+	for i, arg := range c.Args {
+		add(c.Name, "arg", fmt.Sprint(i), arg)
 	}
 	for _, e := range c.Env {
 		value := e.Value

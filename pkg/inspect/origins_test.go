@@ -12,7 +12,7 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-const patches = `
+const runtimePatchesYAML = `
 - manager: example.com/first
   trainingRuntimeSpec: {template: {spec: {replicatedJobs: [{name: node, template: {spec: {template: {spec: {
     nodeSelector: {pool: a}, tolerations: [{key: gpu, operator: Exists, effect: NoSchedule}],
@@ -32,7 +32,7 @@ func TestOrigins(t *testing.T) {
 	job := builders.TrainJob("bert", builders.Trainer(trainer.Trainer{
 		Image: ptr.To("job:1"), NumNodes: ptr.To[int32](3), Env: []corev1.EnvVar{{Name: "MINE", Value: "x"}},
 	}))
-	if err := yaml.UnmarshalStrict([]byte(patches), &job.Spec.RuntimePatches); err != nil {
+	if err := yaml.UnmarshalStrict([]byte(runtimePatchesYAML), &job.Spec.RuntimePatches); err != nil {
 		t.Fatal(err)
 	}
 	all, err := Origins(job, render.Runtime{Kind: "ClusterTrainingRuntime", Name: "torch", Spec: spec})

@@ -43,7 +43,7 @@ func renderObjects(t *testing.T, nodes int32, spec trainer.TrainingRuntimeSpec) 
 
 func getRankLabels(o *Objects) []string {
 	var labels []string
-	for _, pod := range Latest(o.Pods) {
+	for _, pod := range LatestPods(o.Pods) {
 		labels = append(labels, GetRanks(o).Label(pod))
 	}
 	return labels
@@ -90,13 +90,13 @@ func TestRanks(t *testing.T) {
 			objects: renderObjects(t, 1, plain(rjob("node", "", 2, 2))),
 			want:    []string{"node 0", "node 1", "node 2", "node 3"},
 		},
-		"missing pods do not shift ranks": {objects: incomplete, want: []string{"node 3"}},
-		"MPI":                             {objects: renderObjects(t, 2, mpi(false, 1)), want: []string{"launcher", "node 0", "node 1"}},
-		"MPI with runLauncherAsNode":      {objects: renderObjects(t, 3, mpi(true, 1)), want: []string{"launcher 0", "node 1", "node 2"}},
-		"MPI with worker replicas":        {objects: renderObjects(t, 3, mpi(true, 2)), want: []string{"launcher 0", "node 1", "node 2"}},
-		"MPI without workers":             {objects: renderObjects(t, 1, mpi(true, 1)), want: []string{"launcher 0"}},
-		"MPI after a runtime edit":        {objects: edited, want: []string{"launcher", "node 0", "node 1"}},
-		"MPI run by Kubeflow Trainer":     {objects: upstream, want: []string{"launcher 0", "node 1", "node 2"}},
+		"ranks with missing pods":     {objects: incomplete, want: []string{"node 3"}},
+		"MPI":                         {objects: renderObjects(t, 2, mpi(false, 1)), want: []string{"launcher", "node 0", "node 1"}},
+		"MPI with runLauncherAsNode":  {objects: renderObjects(t, 3, mpi(true, 1)), want: []string{"launcher 0", "node 1", "node 2"}},
+		"MPI with worker replicas":    {objects: renderObjects(t, 3, mpi(true, 2)), want: []string{"launcher 0", "node 1", "node 2"}},
+		"MPI without workers":         {objects: renderObjects(t, 1, mpi(true, 1)), want: []string{"launcher 0"}},
+		"MPI after a runtime edit":    {objects: edited, want: []string{"launcher", "node 0", "node 1"}},
+		"MPI run by Kubeflow Trainer": {objects: upstream, want: []string{"launcher 0", "node 1", "node 2"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if diff := cmp.Diff(tc.want, getRankLabels(tc.objects)); diff != "" {

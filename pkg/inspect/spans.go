@@ -20,20 +20,20 @@ import (
 type Phase string
 
 const (
-	// Queued means that the TrainJob is waiting to be admitted by Kueue, or that pods are waiting to be scheduled.
-	Queued Phase = "Queued"
-	// Starting means that the pods are scheduled, but not yet running.
-	Starting Phase = "Starting"
-	// Running means that the TrainJob is Running, or that a pod's containers have started.
-	Running Phase = "Running"
-	// Suspended means that the TrainJob is suspended and is not managed by Kueue.
-	Suspended Phase = "Suspended"
-	// Stalled means that status.stall is set.
-	Stalled Phase = "Stalled"
+	// PhaseQueued means that the TrainJob is waiting to be admitted by Kueue, or that pods are waiting to be scheduled.
+	PhaseQueued Phase = "Queued"
+	// PhaseStarting means that the pods are scheduled, but not yet running.
+	PhaseStarting Phase = "Starting"
+	// PhaseRunning means that the TrainJob is Running, or that a pod's containers have started.
+	PhaseRunning Phase = "Running"
+	// PhaseSuspended means that the TrainJob is suspended and is not managed by Kueue.
+	PhaseSuspended Phase = "Suspended"
+	// PhaseStalled means that status.stall is set.
+	PhaseStalled Phase = "Stalled"
 )
 
 // Phases lists all phases in the order in which they appear in the chart legend.
-var Phases = []Phase{Queued, Starting, Running, Suspended, Stalled}
+var Phases = []Phase{PhaseQueued, PhaseStarting, PhaseRunning, PhaseSuspended, PhaseStalled}
 
 // Span is an interval spent in one phase.
 type Span struct {
@@ -73,7 +73,7 @@ func (r *Row) add(phase Phase, start, end time.Time) {
 	}
 }
 
-// podTimes holds the times at which a pod entered each phase. The time of a phase that the pod never reached is the end time.
+// podTimes holds the times at which a pod entered each phase. Phases that the pod never reached use the end time.
 type podTimes struct{ created, scheduled, started, end time.Time }
 
 // getPodTimes returns a pod's phase timestamps. They are clamped so that clock skew on the node cannot put them out of order.
@@ -117,7 +117,7 @@ func getTransitions(o *Objects) []Transition {
 	if status.TimeSpent != nil {
 		suspended = secondsToDuration(status.TimeSpent.SuspendedSeconds)
 	}
-	if trainjob.Queued(job) || !resumed.After(started) && suspended > 0 || started.IsZero() && trainjob.Suspended(job) {
+	if trainjob.IsQueued(job) || !resumed.After(started) && suspended > 0 || started.IsZero() && trainjob.IsSuspended(job) {
 		add(created, trainer.TrainJobSuspended)
 		suspended -= max(started.Sub(created), 0)
 	} else {
@@ -137,7 +137,7 @@ func getTransitions(o *Objects) []Transition {
 	}
 	if !interrupted.IsZero() {
 		var running time.Time
-		for _, pod := range Latest(o.Pods) {
+		for _, pod := range LatestPods(o.Pods) {
 			running = maxTime(running, getPodTimes(pod, recorded[0].Time).started)
 		}
 		if running.After(interrupted) {
@@ -165,10 +165,10 @@ func jobRow(o *Objects, transitions []Transition, end time.Time) Row {
 		case trainer.TrainJobRunning, StateStalled:
 			row.add(Phase(t.State), t.Time, next.Time)
 		case trainer.TrainJobSuspended:
-			if trainjob.Queued(o.Job) {
-				row.add(Queued, t.Time, next.Time)
+			if trainjob.IsQueued(o.Job) {
+				row.add(PhaseQueued, t.Time, next.Time)
 			} else {
-				row.add(Suspended, t.Time, next.Time)
+				row.add(PhaseSuspended, t.Time, next.Time)
 			}
 		case trainer.TrainJobPending:
 			// The TrainJob is queued until all of its pods are scheduled.
@@ -184,8 +184,8 @@ func jobRow(o *Objects, transitions []Transition, end time.Time) Row {
 				scheduled = t.Time
 			}
 			scheduled = minTime(scheduled, next.Time)
-			row.add(Queued, t.Time, scheduled)
-			row.add(Starting, scheduled, next.Time)
+			row.add(PhaseQueued, t.Time, scheduled)
+			row.add(PhaseStarting, scheduled, next.Time)
 		}
 	}
 	return row
@@ -202,11 +202,11 @@ func buildAttempts(o *Objects, transitions []Transition, end time.Time) []Attemp
 	failures := map[int]*trainer.Failure{}
 	for _, t := range append(slices.Clone(transitions), Transition{Failure: lastFailure(o.Job)}) {
 		if t.Failure != nil {
-			failures[int(t.Failure.Attempt)+1] = t.Failure // The controller refines the root cause as more pods exit.
+			failures[int(t.Failure.Attempt)+1] = t.Failure // Keep the latest failure, because the root cause can change as pods exit.
 		}
 	}
 	pods := map[int][]*corev1.Pod{}
-	for _, pod := range ByRank(o.Pods) {
+	for _, pod := range SortPodsByRank(o.Pods) {
 		pods[getPodAttempt(pod)] = append(pods[getPodAttempt(pod)], pod)
 	}
 	numbers := slices.AppendSeq(slices.Collect(maps.Keys(pods)), maps.Keys(failures))
@@ -226,9 +226,9 @@ func buildAttempts(o *Objects, transitions []Transition, end time.Time) []Attemp
 				attempt.Rows = append(attempt.Rows, Row{Name: name})
 			}
 			row, t := &attempt.Rows[len(attempt.Rows)-1], getPodTimes(pod, end)
-			row.add(Queued, t.created, t.scheduled)
-			row.add(Starting, t.scheduled, t.started)
-			row.add(Running, t.started, t.end)
+			row.add(PhaseQueued, t.created, t.scheduled)
+			row.add(PhaseStarting, t.scheduled, t.started)
+			row.add(PhaseRunning, t.started, t.end)
 			if attempt.Failure != nil && attempt.Failure.Pod == pod.Name {
 				row.Failures = append(row.Failures, attempt.Failure.Time)
 			}
@@ -247,7 +247,7 @@ func firstContainerFailure(pods []*corev1.Pod, ranks Ranks) (first *trainer.Fail
 					Reason: cmp.Or(t.Reason, "Error"), Message: untrusted.Sanitize(t.Message), ExitCode: &t.ExitCode, Time: t.FinishedAt,
 					Pod: pod.Name, Node: pod.Spec.NodeName, Container: s.Name, Attempt: int32(getPodAttempt(pod) - 1),
 				}
-				if rank, ok := ranks.Of(pod); ok {
+				if rank, ok := ranks.Get(pod); ok {
 					first.Rank = new(int32(rank))
 				}
 			}

@@ -129,7 +129,7 @@ func GetState(job *trainer.TrainJob) trainer.TrainJobState {
 	if end := trainjob.TerminalState(job); end != "" {
 		return end
 	}
-	if meta.IsStatusConditionTrue(job.Status.Conditions, string(trainer.TrainJobSuspended)) || trainjob.Suspended(job) {
+	if meta.IsStatusConditionTrue(job.Status.Conditions, string(trainer.TrainJobSuspended)) || trainjob.IsSuspended(job) {
 		return trainer.TrainJobSuspended
 	}
 	for _, s := range job.Status.JobsStatus {
@@ -146,7 +146,7 @@ func NewStatus(o *Objects, from trainjob.DeadlineFrom, now time.Time) *Status {
 	s := &Status{
 		Namespace: job.Namespace, Name: job.Name, CreationTime: job.CreationTimestamp,
 		State: GetState(job), Reason: job.Status.Reason, Message: job.Status.Message, LastTransitionTime: job.Status.LastTransitionTime,
-		Terminating: trainjob.BeingDeleted(job), Queue: o.Queue, Runtime: runtimeState(o),
+		Terminating: trainjob.IsBeingDeleted(job), Queue: o.Queue, Runtime: runtimeState(o),
 		Nodes: job.Status.Nodes, Restarts: job.Status.Restarts,
 		Preflight: job.Status.Preflight, Progress: job.Status.TrainerStatus, Jobs: job.Status.JobsStatus,
 		Events: summarizeEvents(o.Events), ReadErrors: o.ReadErrors,
@@ -169,10 +169,10 @@ func NewStatus(o *Objects, from trainjob.DeadlineFrom, now time.Time) *Status {
 	s.ProgressDeadlineSeconds = trainjob.Limits(job).ProgressDeadlineSeconds
 	s.Deadline, s.TTL = getLimits(job, from, now)
 	ranks := GetRanks(o)
-	for _, pod := range Latest(o.Pods) {
+	for _, pod := range LatestPods(o.Pods) {
 		s.Pods = append(s.Pods, summarizePod(pod, ranks))
 	}
-	if !trainjob.Finished(job) {
+	if !trainjob.IsFinished(job) {
 		s.PendingReasons = pendingReasons(o, s)
 	}
 	return s
@@ -183,7 +183,7 @@ func getLimits(job *trainer.TrainJob, from trainjob.DeadlineFrom, now time.Time)
 	finished, ended := trainjob.FinishTime(job)
 	if seconds := limits.ActiveDeadlineSeconds; seconds != nil {
 		deadline = &Limit{Seconds: *seconds}
-		if start, _ := trainjob.DeadlineStart(job, from, now); !ended && (from != trainjob.FromResume || !trainjob.Suspended(job)) {
+		if start, _ := trainjob.DeadlineStart(job, from, now); !ended && (from != trainjob.DeadlineFromResume || !trainjob.IsSuspended(job)) {
 			deadline.setExpiration(start.Add(secondsToDuration(*seconds)), now)
 		}
 	}
@@ -230,12 +230,12 @@ func runtimeState(o *Objects) RuntimeState {
 		state.Drift = RuntimeDeleted
 	case o.Runtime == nil || digest == "":
 	default:
-		fresh, err := runtimesnapshot.Encode(o.Job, o.Runtime)
+		current, err := runtimesnapshot.Encode(o.Job, o.Runtime)
 		if err != nil {
 			return state // the current runtime cannot be encoded, so the drift is unknown
 		}
 		state.Drift = RuntimeChanged
-		if runtimesnapshot.Digest(fresh.Data[runtimesnapshot.DataKey]) == digest {
+		if runtimesnapshot.Digest(current.Data[runtimesnapshot.DataKey]) == digest {
 			state.Drift = RuntimeUnchanged
 		}
 	}
@@ -245,7 +245,7 @@ func runtimeState(o *Objects) RuntimeState {
 func summarizePod(pod *corev1.Pod, ranks Ranks) Pod {
 	p := Pod{Name: pod.Name, ReplicatedJob: replicatedJobName(pod), Rank: "-", NodeName: pod.Spec.NodeName, State: getPodState(pod)}
 	p.Attempt = getPodAttempt(pod)
-	if rank, ok := ranks.Of(pod); ok {
+	if rank, ok := ranks.Get(pod); ok {
 		p.Rank = strconv.Itoa(rank)
 	}
 	_, p.Ready = podinfo.ConditionTrueSince(pod, corev1.PodReady)

@@ -13,14 +13,20 @@ import (
 
 // Dimensions of the chart, in pixels.
 const (
-	chartWidth = 960
-	nameWidth  = 200
-	rowHeight  = 24
-	margin     = 44
+	chartWidth  = 960
+	nameWidth   = 200
+	rowHeight   = 24
+	chartMargin = 44
 )
 
-// colors maps each phase to a color. The colors are distinguishable with red-green color blindness.
-var colors = map[Phase]string{Queued: "#a8b1bd", Starting: "#8ec5ee", Running: "#2563c9", Suspended: "#a678d6", Stalled: "#eda020"}
+// phaseColors maps each phase to a color. The colors are distinguishable with red-green color blindness.
+var phaseColors = map[Phase]string{
+	PhaseQueued:    "#a8b1bd",
+	PhaseStarting:  "#8ec5ee",
+	PhaseRunning:   "#2563c9",
+	PhaseSuspended: "#a678d6",
+	PhaseStalled:   "#eda020",
+}
 
 // SVG renders the timeline as a standalone chart with a time axis and a legend.
 func (t *Timeline) SVG() string {
@@ -31,8 +37,10 @@ func (t *Timeline) SVG() string {
 		}
 		rows = append(rows, attempt.Rows...)
 	}
-	height := rowHeight*len(rows) + 2*margin
-	x := func(at metav1.Time) float64 { return nameWidth + t.Position(at.Time)/100*(chartWidth-nameWidth-margin) }
+	height := rowHeight*len(rows) + 2*chartMargin
+	x := func(at metav1.Time) float64 {
+		return nameWidth + t.Position(at.Time)/100*(chartWidth-nameWidth-chartMargin)
+	}
 	title := html.EscapeString(fmt.Sprintf("TrainJob %s/%s from %s, %s",
 		t.Namespace, t.Name, t.Start.UTC().Format(time.RFC3339), FormatDuration(t.Duration())))
 	var b strings.Builder
@@ -42,15 +50,15 @@ func (t *Timeline) SVG() string {
 	printf(`<title>%s</title><rect width="100%%" height="100%%" fill="#fff"/><text x="8" y="18" font-weight="bold">%[1]s</text>`, title)
 	for _, tick := range TimeTicks(t.Duration(), 6) {
 		printf(`<path d="M%.1f %dV%d" stroke="#e0e0e0"/><text x="%.1[1]f" y="%[2]d" dy="-4" text-anchor="middle" fill="#606060">%[4]s</text>`,
-			x(metav1.NewTime(t.Start.Add(tick))), margin, height-margin, FormatDuration(tick))
+			x(metav1.NewTime(t.Start.Add(tick))), chartMargin, height-chartMargin, FormatDuration(tick))
 	}
 	const cross = `<text x="%.1f" y="%d" text-anchor="middle" font-size="18" font-weight="bold" fill="#c62828">✕</text>`
 	for i, row := range rows {
-		y := margin + i*rowHeight
+		y := chartMargin + i*rowHeight
 		printf(`<text x="8" y="%d">%s</text>`, y+16, html.EscapeString(trainjob.TruncateRunes(row.Name, 28)))
 		for _, span := range row.Spans {
 			printf(`<rect x="%.1f" y="%d" width="%.1f" height="14" fill="%s"><title>%s, %s</title></rect>`,
-				x(span.Start), y+5, max(x(span.End)-x(span.Start), 1), colors[span.Phase], span.Phase, FormatDuration(span.Duration()))
+				x(span.Start), y+5, max(x(span.End)-x(span.Start), 1), phaseColors[span.Phase], span.Phase, FormatDuration(span.Duration()))
 		}
 		for _, at := range row.Failures {
 			printf(cross, x(at), y+18)
@@ -59,7 +67,7 @@ func (t *Timeline) SVG() string {
 	left := nameWidth
 	for _, phase := range Phases {
 		printf(`<rect x="%d" y="%d" width="12" height="12" fill="%s"/><text x="%[1]d" y="%[2]d" dx="18" dy="10">%[4]s</text>`,
-			left, height-20, colors[phase], phase)
+			left, height-20, phaseColors[phase], phase)
 		left += 100
 	}
 	printf(cross+`<text x="%d" y="%d">Failure</text></svg>`, float64(left+6), height-8, left+18, height-10)
@@ -69,10 +77,10 @@ func (t *Timeline) SVG() string {
 // TimeTicks returns rounded tick values that divide the range from 0 to length into at most the given number of intervals.
 func TimeTicks(length time.Duration, intervals int) []time.Duration {
 	const day = 24 * time.Hour
-	least := length / time.Duration(intervals)
-	step := (least/day + 1) * day
+	minStep := length / time.Duration(intervals)
+	step := (minStep/day + 1) * day
 	for _, seconds := range []time.Duration{1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10800, 21600, 43200} {
-		if seconds*time.Second >= least {
+		if seconds*time.Second >= minStep {
 			step = seconds * time.Second
 			break
 		}

@@ -70,15 +70,15 @@ func NewTimeline(o *Objects, now time.Time) *Timeline {
 	}
 	t.addTrainJobEntries(o)
 	for _, span := range t.TrainJob.Spans {
-		if span.Phase == Suspended || span.Phase == Stalled {
+		if span.Phase == PhaseSuspended || span.Phase == PhaseStalled {
 			message := strings.ToLower(string(span.Phase)) + " for " + FormatDuration(span.Duration())
-			t.add(span.Start, "trainjob/"+job.Name, message, span.Phase == Stalled)
+			t.add(span.Start, "trainjob/"+job.Name, message, span.Phase == PhaseStalled)
 		}
 	}
 	for i := range o.Jobs {
 		t.addJobEntries(&o.Jobs[i])
 	}
-	for _, pod := range ByRank(o.Pods) {
+	for _, pod := range SortPodsByRank(o.Pods) {
 		t.addPodEntries(pod)
 	}
 	for _, e := range summarizeEvents(o.Events) {
@@ -106,31 +106,31 @@ func (t *Timeline) add(at metav1.Time, object, message string, warning bool) {
 
 func (t *Timeline) addTrainJobEntries(o *Objects) {
 	job, status := o.Job, &o.Job.Status
-	self := "trainjob/" + job.Name
-	t.add(job.CreationTimestamp, self, "created", false)
+	object := "trainjob/" + job.Name
+	t.add(job.CreationTimestamp, object, "created", false)
 	if o.Snapshot != nil {
 		t.add(o.Snapshot.CreationTimestamp, "configmap/"+o.Snapshot.Name, "runtime snapshot created", false)
 	}
 	if o.JobSet != nil {
 		t.add(o.JobSet.CreationTimestamp, "jobset/"+o.JobSet.Name, "created", false)
 	}
-	for _, known := range []struct {
+	for _, entry := range []struct {
 		at      *metav1.Time
 		message string
 	}{
 		{status.StartTime, "started"}, {status.FirstRunningTime, "running for the first time"}, {status.ResumeTime, "resumed"},
 		{job.DeletionTimestamp, "deletion requested"},
 	} {
-		if known.at != nil {
-			t.add(*known.at, self, known.message, false)
+		if entry.at != nil {
+			t.add(*entry.at, object, entry.message, false)
 		}
 	}
 	if status.Preflight != nil {
-		t.add(status.Preflight.Time, self, "preflight: "+status.Preflight.Outcome, false)
+		t.add(status.Preflight.Time, object, "preflight: "+status.Preflight.Outcome, false)
 	}
 	if finished, ok := trainjob.FinishTime(job); ok {
 		message := fmt.Sprintf("%s (%s)", trainjob.TerminalState(job), cmp.Or(status.Reason, "unknown reason"))
-		t.add(metav1.NewTime(finished), self, message, false)
+		t.add(metav1.NewTime(finished), object, message, false)
 	}
 }
 
@@ -147,16 +147,17 @@ func (t *Timeline) addJobEntries(child *batchv1.Job) {
 }
 
 func (t *Timeline) addPodEntries(pod *corev1.Pod) {
-	self := "pod/" + pod.Name
+	object := "pod/" + pod.Name
 	if at, _ := podinfo.ConditionTrueSince(pod, corev1.PodScheduled); !at.IsZero() {
-		t.add(at, self, "scheduled to node "+pod.Spec.NodeName, false)
+		t.add(at, object, "scheduled to node "+pod.Spec.NodeName, false)
 	}
 	if at, _ := podinfo.ConditionTrueSince(pod, corev1.PodReady); !at.IsZero() {
-		t.add(at, self, "ready", false)
+		t.add(at, object, "ready", false)
 	}
 	for _, s := range allContainerStatuses(pod) {
 		if terminated := s.State.Terminated; terminated != nil {
-			t.add(terminated.FinishedAt, self, fmt.Sprintf("container %s exited with code %d", s.Name, terminated.ExitCode), terminated.ExitCode != 0)
+			t.add(terminated.FinishedAt, object, fmt.Sprintf("container %s exited with code %d", s.Name, terminated.ExitCode),
+				terminated.ExitCode != 0)
 		}
 	}
 }

@@ -45,7 +45,8 @@ func makeRestartedJobObjects() *Objects {
 			Name: "bert-node-0", CreationTimestamp: timeAt(49), Labels: map[string]string{trainjob.LabelRestartAttempt: "1"},
 		}}},
 		Events: []corev1.Event{
-			{Type: "Warning", Reason: "BackOff", Message: "<b>again</b>", LastTimestamp: timeAt(46), InvolvedObject: corev1.ObjectReference{Kind: "Pod", Name: "first"}},
+			{Type: "Warning", Reason: "BackOff", Message: "<b>again</b>", LastTimestamp: timeAt(46),
+				InvolvedObject: corev1.ObjectReference{Kind: "Pod", Name: "first"}},
 			{Type: "Normal", Reason: "Pulled", LastTimestamp: timeAt(9), InvolvedObject: corev1.ObjectReference{Kind: "Pod", Name: "first"}},
 		},
 	}

@@ -26,7 +26,7 @@ type PendingReason struct {
 // pendingReasons returns the pending reasons of an unfinished TrainJob.
 func pendingReasons(o *Objects, s *Status) []PendingReason {
 	var all []PendingReason
-	if trainjob.Suspended(o.Job) {
+	if trainjob.IsSuspended(o.Job) {
 		return append(all, suspendedReason(o))
 	}
 	if s.State == trainer.TrainJobPending && s.Reason != "" && s.Reason != trainer.ReasonWaitingForPods {
@@ -59,16 +59,16 @@ type reasonKey struct{ reason, message string }
 func podReasons(pods []corev1.Pod) []PendingReason {
 	var all []PendingReason
 	index := map[reasonKey]int{}
-	for _, pod := range Latest(pods) {
+	for _, pod := range LatestPods(pods) {
 		b := podinfo.GetWaitingState(pod)
 		if b == nil || !pod.DeletionTimestamp.IsZero() {
 			continue
 		}
-		same := reasonKey{b.Reason, b.Message}
-		i, known := index[same]
-		if !known {
+		key := reasonKey{b.Reason, b.Message}
+		i, found := index[key]
+		if !found {
 			i = len(all)
-			index[same] = i
+			index[key] = i
 			all = append(all, PendingReason{Reason: b.Reason, Message: untrusted.Sanitize(b.Message)})
 		}
 		all[i].Pods = append(all[i].Pods, pod.Name)

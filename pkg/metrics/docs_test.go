@@ -224,7 +224,7 @@ API timestamps have a resolution of one second, which limits the precision of th
 `
 
 func TestMetricDocs(t *testing.T) {
-	recordAll(globalMetrics(t))
+	recordAllMetrics(globalMetrics(t))
 	recordClientGoMetrics(t)
 	families, err := legacyregistry.DefaultGatherer.Gather()
 	if err != nil {

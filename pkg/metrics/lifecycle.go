@@ -19,19 +19,19 @@ const (
 // Outcomes returns all outcomes.
 func Outcomes() []Outcome { return []Outcome{OutcomeComplete, OutcomeFailed} }
 
-// lifecycle holds the histograms of the time from a TrainJob's creation to each stage of its lifecycle. API
+// lifecycleMetrics holds the histograms of the time from a TrainJob's creation to each stage of its lifecycle. API
 // timestamps have a resolution of one second.
-type lifecycle struct {
-	toStart, toRunning, toFinish *metrics.HistogramVec
+type lifecycleMetrics struct {
+	timeToStart, timeToRunning, timeToFinish *metrics.HistogramVec
 }
 
-func newLifecycle() lifecycle {
-	return lifecycle{
-		toStart: newLifecycleHistogram("trainjob_time_to_start_seconds",
+func newLifecycleMetrics() lifecycleMetrics {
+	return lifecycleMetrics{
+		timeToStart: newLifecycleHistogram("trainjob_time_to_start_seconds",
 			"Time in seconds from TrainJob creation until its JobSet was first unsuspended. The queued label is true if the TrainJob was ever suspended.", "queued"),
-		toRunning: newLifecycleHistogram("trainjob_time_to_running_seconds",
+		timeToRunning: newLifecycleHistogram("trainjob_time_to_running_seconds",
 			"Time in seconds from TrainJob creation until it was first Running. The queued label is true if the TrainJob was ever suspended.", "queued"),
-		toFinish: newLifecycleHistogram("trainjob_time_to_finish_seconds",
+		timeToFinish: newLifecycleHistogram("trainjob_time_to_finish_seconds",
 			"Time in seconds from a TrainJob's creation until it finished, by result.", labelResult),
 	}
 }
@@ -45,22 +45,22 @@ func newLifecycleHistogram(name, help, label string) *metrics.HistogramVec {
 	}, []string{label})
 }
 
-func (p lifecycle) all() []metrics.Registerable {
-	return []metrics.Registerable{p.toStart, p.toRunning, p.toFinish}
+func (p lifecycleMetrics) collectors() []metrics.Registerable {
+	return []metrics.Registerable{p.timeToStart, p.timeToRunning, p.timeToFinish}
 }
 
 // TrainJobStarted records the time from a TrainJob's creation until its JobSet first started. The queued argument
 // specifies whether the TrainJob was previously suspended.
 func (m *Metrics) TrainJobStarted(queued bool, elapsed time.Duration) {
-	m.lifecycle.toStart.WithLabelValues(strconv.FormatBool(queued)).Observe(nonNegativeSeconds(elapsed))
+	m.lifecycle.timeToStart.WithLabelValues(strconv.FormatBool(queued)).Observe(nonNegativeSeconds(elapsed))
 }
 
 // TrainJobRunning records the time from a TrainJob's creation until it first reached the Running state.
 func (m *Metrics) TrainJobRunning(queued bool, elapsed time.Duration) {
-	m.lifecycle.toRunning.WithLabelValues(strconv.FormatBool(queued)).Observe(nonNegativeSeconds(elapsed))
+	m.lifecycle.timeToRunning.WithLabelValues(strconv.FormatBool(queued)).Observe(nonNegativeSeconds(elapsed))
 }
 
 // TrainJobFinished records the time from a TrainJob's creation until it finished.
 func (m *Metrics) TrainJobFinished(outcome Outcome, elapsed time.Duration) {
-	m.lifecycle.toFinish.WithLabelValues(boundedLabelValue(Outcomes(), outcome)).Observe(nonNegativeSeconds(elapsed))
+	m.lifecycle.timeToFinish.WithLabelValues(boundedLabelValue(Outcomes(), outcome)).Observe(nonNegativeSeconds(elapsed))
 }

@@ -25,19 +25,19 @@ const (
 // Metrics holds the controllers' metrics. Its methods are no-ops until Register is called, so tests that
 // do not check metrics do not need a registry. It is safe for concurrent use.
 type Metrics struct {
-	syncDuration     *metrics.HistogramVec
-	syncPanics       *metrics.CounterVec
-	snapshotsCreated *metrics.Counter
-	snapshotFailures *metrics.CounterVec
-	jobSetsCreated   *metrics.Counter
-	deadlineDelay    *metrics.Histogram
-	ttlDelay         *metrics.Histogram
-	attemptsEnded    *metrics.CounterVec
-	progressProbe    *metrics.GaugeVec // has no labels; a plain gauge would report 0 until it is set
-	buildInfo        *metrics.GaugeVec
-	leader           *metrics.Gauge
-	apiWrites        *metrics.CounterVec
-	lifecycle        lifecycle
+	syncDuration              *metrics.HistogramVec
+	syncPanics                *metrics.CounterVec
+	snapshotsCreated          *metrics.Counter
+	snapshotFailures          *metrics.CounterVec
+	jobSetsCreated            *metrics.Counter
+	deadlineDelay             *metrics.Histogram
+	ttlDelay                  *metrics.Histogram
+	progressDeadlinesExceeded *metrics.CounterVec
+	progressProbe             *metrics.GaugeVec // has no labels; a plain gauge would report 0 until it is set
+	buildInfo                 *metrics.GaugeVec
+	leader                    *metrics.Gauge
+	apiWrites                 *metrics.CounterVec
+	lifecycle                 lifecycleMetrics
 }
 
 // New returns unregistered metrics.
@@ -70,7 +70,7 @@ func New() *Metrics {
 			"Time in seconds from a TrainJob's deadline until it was marked as failed."),
 		ttlDelay: newDelayHistogram("ttl_deletion_delay_seconds",
 			"Time in seconds from the expiry of a finished TrainJob's TTL until it was deleted."),
-		attemptsEnded: metrics.NewCounterVec(&metrics.CounterOpts{
+		progressDeadlinesExceeded: metrics.NewCounterVec(&metrics.CounterOpts{
 			Namespace: namespace, Subsystem: subsystem, Name: "progress_deadline_exceeded_total",
 			Help:           "Number of attempts that exceeded the progress deadline, by stall reason.",
 			StabilityLevel: metrics.ALPHA,
@@ -95,16 +95,16 @@ func New() *Metrics {
 			Help:           "Number of API write requests, by verb, resource and status code (none if there was no response).",
 			StabilityLevel: metrics.ALPHA,
 		}, []string{"verb", "resource", "code"}),
-		lifecycle: newLifecycle(),
+		lifecycle: newLifecycleMetrics(),
 	}
 }
 
 // Register registers all metrics with the given function, such as legacyregistry.Register. Handler serves only
 // the legacy registry. The returned error lists every metric that failed to register.
 func (m *Metrics) Register(register func(metrics.Registerable) error) error {
-	err := registerAll(register, append(m.lifecycle.all(),
+	err := registerAll(register, append(m.lifecycle.collectors(),
 		m.syncDuration, m.syncPanics, m.snapshotsCreated, m.snapshotFailures, m.jobSetsCreated,
-		m.deadlineDelay, m.ttlDelay, m.attemptsEnded, m.progressProbe, m.buildInfo, m.leader, m.apiWrites,
+		m.deadlineDelay, m.ttlDelay, m.progressDeadlinesExceeded, m.progressProbe, m.buildInfo, m.leader, m.apiWrites,
 	)...)
 	// Initialize these series to zero, so that increase() detects the first occurrence.
 	for _, queue := range Queues() {
@@ -114,7 +114,7 @@ func (m *Metrics) Register(register func(metrics.Registerable) error) error {
 		m.snapshotFailures.WithLabelValues(string(reason))
 	}
 	for _, reason := range stallReasons {
-		m.attemptsEnded.WithLabelValues(string(reason))
+		m.progressDeadlinesExceeded.WithLabelValues(string(reason))
 	}
 	info := version.Get()
 	m.buildInfo.WithLabelValues(info.GitVersion, info.GitCommit, buildDate(info.BuildDate), info.GoVersion, info.Platform).Set(1)
@@ -162,7 +162,7 @@ func (m *Metrics) SetLeader(leader bool) { m.leader.Set(boolValue(leader)) }
 
 // ProgressDeadlineExceeded records that an attempt exceeded the progress deadline.
 func (m *Metrics) ProgressDeadlineExceeded(reason trainer.StallReason) {
-	m.attemptsEnded.WithLabelValues(boundedLabelValue(stallReasons, reason)).Inc()
+	m.progressDeadlinesExceeded.WithLabelValues(boundedLabelValue(stallReasons, reason)).Inc()
 }
 
 // SetProgressProbe records the result of a progress server probe.

@@ -18,10 +18,10 @@ import (
 	"k8s.io/component-base/version"
 )
 
-// recordAll calls every method with every expected label value, and with an unexpected value.
-func recordAll(m *Metrics) {
+// recordAllMetrics calls every method with every expected label value, and with an unexpected value.
+func recordAllMetrics(m *Metrics) {
 	for _, queue := range append(Queues(), "my-job-1") {
-		for _, result := range append(Results(), "exploded") {
+		for _, result := range append(Results(), "unexpected") {
 			m.ObserveSync(queue, result, 3*time.Millisecond)
 		}
 		m.SyncPanicked(queue)
@@ -40,7 +40,7 @@ func recordAll(m *Metrics) {
 		m.TrainJobStarted(queued, time.Second)
 		m.TrainJobRunning(queued, time.Second)
 	}
-	for _, outcome := range append(Outcomes(), "exploded") {
+	for _, outcome := range append(Outcomes(), "unexpected") {
 		m.TrainJobFinished(outcome, time.Second)
 	}
 	for _, verb := range []string{"POST", "PUT", "PATCH", "DELETE", "GET"} {
@@ -95,7 +95,7 @@ func TestRegisteredMetrics(t *testing.T) {
 	if err := registry.CustomRegister(sampleCollector()); err != nil {
 		t.Fatal(err)
 	}
-	recordAll(m)
+	recordAllMetrics(m)
 	families := gather(t, registry)
 
 	queues, results := append(toStrings(Queues()), labelValueOther), append(toStrings(Results()), labelValueOther)
@@ -177,7 +177,7 @@ func TestNegativeDelay(t *testing.T) {
 	if err := m.Register(registry.Register); err != nil {
 		t.Fatal(err)
 	}
-	recordAll(m)
+	recordAllMetrics(m)
 	families := gather(t, registry)
 	for name, want := range map[string]float64{
 		"trainjob_controller_deadline_enforcement_delay_seconds": 1.5,
@@ -190,7 +190,7 @@ func TestNegativeDelay(t *testing.T) {
 }
 
 func TestUnregisteredMetrics(_ *testing.T) {
-	recordAll(New())
+	recordAllMetrics(New())
 }
 
 func TestRegisterErrors(t *testing.T) {

@@ -47,9 +47,9 @@ type TrainJobSource struct {
 	ClusterTrainingRuntimes trainerlisters.ClusterTrainingRuntimeLister
 	Clock                   clock.PassiveClock
 	DeadlineFrom            trainjob.DeadlineFrom
-	// Leading reports whether this replica is the leader. Only the leader counts TrainJobs, so
+	// IsLeader reports whether this replica is the leader. Only the leader counts TrainJobs, so
 	// that the series can be summed across replicas.
-	Leading func() bool
+	IsLeader func() bool
 }
 
 type trainJobCollector struct {
@@ -108,11 +108,11 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 		ch <- metrics.NewLazyConstMetric(desc, metrics.GaugeValue, value, labels...)
 	}
 	var jobs []*trainer.TrainJob
-	leading := c.Leading()
-	if leading {
+	isLeader := c.IsLeader()
+	if isLeader {
 		jobs, _ = c.TrainJobs.List(labels.Everything()) // Listing from an in-memory store cannot fail.
 	}
-	now, named := c.Clock.Now(), c.allowedRuntimeNames()
+	now, allowedNames := c.Clock.Now(), c.allowedRuntimeNames()
 	totals, pending, timers := map[runtimeLabels]map[trainer.TrainJobState]int{}, map[string]jobStats{}, map[Timer]jobStats{}
 	stalled, namespaces := map[trainer.StallReason]int{}, map[string]trainer.TimeSpent{}
 	for _, job := range jobs {
@@ -124,7 +124,7 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 		if !slices.Contains(states, state) {
 			state = stateUnknown
 		}
-		runtime := c.runtimeLabels(job, named)
+		runtime := c.runtimeLabels(job, allowedNames)
 		if totals[runtime] == nil {
 			totals[runtime] = map[trainer.TrainJobState]int{}
 		}
@@ -147,7 +147,7 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 		if deadline, ok := trainjob.Deadline(job, c.DeadlineFrom, now); ok {
 			timers[TimerDeadline] = timers[TimerDeadline].add(now.Sub(deadline))
 		}
-		if expiry, ok := trainjob.TTLExpiry(job); ok && !trainjob.BeingDeleted(job) {
+		if expiry, ok := trainjob.TTLExpiry(job); ok && !trainjob.IsBeingDeleted(job) {
 			timers[TimerTTL] = timers[TimerTTL].add(now.Sub(expiry))
 		}
 	}
@@ -158,7 +158,7 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 			gauge(c.total, float64(byState[state]), string(state), runtime.name, runtime.framework)
 		}
 	}
-	if leading {
+	if isLeader {
 		for _, reason := range pendingReasons {
 			gauge(c.pending, float64(pending[reason].count), reason)
 			gauge(c.oldestPending, pending[reason].longest.Seconds(), reason)
@@ -195,7 +195,7 @@ type runtimeLabels struct{ name, framework string }
 
 // runtimeLabels returns the runtime and framework label values for a TrainJob. It reads the framework from the
 // current runtime, because decoding every snapshot on each scrape would be too expensive.
-func (c *trainJobCollector) runtimeLabels(job *trainer.TrainJob, named []string) runtimeLabels {
+func (c *trainJobCollector) runtimeLabels(job *trainer.TrainJob, allowedNames []string) runtimeLabels {
 	result, name := runtimeLabels{name: runtimeOther, framework: frameworkUnknown}, job.Spec.RuntimeRef.Name
 	switch trainjob.RuntimeKind(job) {
 	case trainer.Kind(trainer.ClusterTrainingRuntimeKind):
@@ -205,7 +205,7 @@ func (c *trainJobCollector) runtimeLabels(job *trainer.TrainJob, named []string)
 			break
 		}
 		result.framework = cmp.Or(framework.Name(runtime.Spec.MLPolicy), frameworkNone)
-		if _, found := slices.BinarySearch(named, name); found {
+		if _, found := slices.BinarySearch(allowedNames, name); found {
 			result.name = name
 		}
 	case trainer.Kind(trainer.TrainingRuntimeKind):

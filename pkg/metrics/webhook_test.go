@@ -16,7 +16,7 @@ func TestWebhookMetrics(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, path := range []string{"/a", "/b", "/unknown"} {
-		for _, result := range append(ReviewResults(), "exploded") {
+		for _, result := range append(ReviewResults(), "unexpected") {
 			m.ObserveReview(path, result, time.Millisecond)
 		}
 	}

@@ -25,7 +25,7 @@ func TestParseWrite(t *testing.T) {
 		"cluster-scoped object":      {"PATCH", "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/x", "patch validatingwebhookconfigurations"},
 		"namespace":                  {"DELETE", "/api/v1/namespaces/team", "delete other"},
 		"proxy prefix":               {"POST", "/k8s/clusters/c-1/api/v1/namespaces/team/events", "create events"},
-		"unknown resource":           {"POST", "/apis/example.com/v1/namespaces/team/surprises", "create other"},
+		"unknown resource":           {"POST", "/apis/example.com/v1/namespaces/team/widgets", "create other"},
 		"non-resource path":          {"POST", "/healthz", "create other"},
 		"path without a resource":    {"POST", "/apis/example.com", "create other"},
 		"trailing slash":             {"POST", "/api/v1/namespaces/team/secrets/", "create secrets"},

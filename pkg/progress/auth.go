@@ -45,8 +45,8 @@ const (
 	// minTokenInterval is the minimum expected interval between new tokens for the same pod. The kubelet rotates
 	// tokens after 48 minutes.
 	minTokenInterval = 10 * time.Minute
-	// A surge is detected when the rate of new pods exceeds surgeRate per second and half of surgeBurst is consumed.
-	// At a lower rate, new pods alone cannot fill the review queue, even if every TokenReview runs until it times out.
+	// surgeRate and surgeBurst configure the token bucket for new pods. A surge is detected when the bucket is half empty.
+	// Below surgeRate, requests from new pods cannot fill the TokenReview queue, even if every TokenReview times out.
 	surgeRate  = httpserver.MaxReviews * rate.Limit(time.Second) / rate.Limit(httpserver.ReviewTimeout)
 	surgeBurst = 100
 )
@@ -185,17 +185,17 @@ func (a *authenticator) review(ctx context.Context, token, namespace, name strin
 	if err != nil {
 		return "", "", fmt.Errorf("failed to get pod %q: %v", podName[0], err)
 	}
-	errForeign := newForbiddenError(name, "pod %q does not belong to TrainJob %q", pod.Name, name)
+	errNotOwned := newForbiddenError(name, "pod %q does not belong to TrainJob %q", pod.Name, name)
 	if getControllerOfKind(pod, schema.GroupKind{Group: batchv1.GroupName, Kind: "Job"}) == nil {
-		return "", "", errForeign
+		return "", "", errNotOwned
 	}
 	jobSet, err := a.JobSets.JobSets(namespace).Get(pod.Labels[jobset.JobSetNameKey])
 	if err != nil || string(jobSet.UID) != pod.Labels[jobset.JobSetUIDKey] {
-		return "", "", errForeign
+		return "", "", errNotOwned
 	}
 	owner := getControllerOfKind(jobSet, trainjob.Kind)
 	if owner == nil || owner.Name != name {
-		return "", "", errForeign
+		return "", "", errNotOwned
 	}
 	return owner.UID, pod.UID, nil
 }

@@ -94,9 +94,9 @@ func TestMonitorLogsAtStartup(t *testing.T) {
 	defer listener.Close()
 	logger := ktesting.NewLogger(t, ktesting.NewConfig(ktesting.BufferLogs(true)))
 	monitor := &Monitor{URL: listener.URL, Clock: clocktesting.NewFakeClock(builders.Epoch), Transport: listener.Client().Transport}
-	for probes := 1; probes < 2*startupProbes; probes++ {
+	for probes := 1; probes < 2*startupFailureThreshold; probes++ {
 		monitor.update(klog.NewContext(t.Context(), logger))
-		if got, want := len(logger.GetSink().(ktesting.Underlier).GetBuffer().Data()), probes/startupProbes; got != want {
+		if got, want := len(logger.GetSink().(ktesting.Underlier).GetBuffer().Data()), probes/startupFailureThreshold; got != want {
 			t.Fatalf("got %d log entries after %d failed probes, want %d", got, probes, want)
 		}
 	}
@@ -141,7 +141,7 @@ func TestHealth(t *testing.T) {
 				tc.send(f, f.addJobPod(job, "a-0"))
 				f.advance(unhealthyPeriod - time.Second)
 				if got := healthy(); got == tc.outage {
-					t.Errorf("got healthy %t, want %t", got, !tc.outage)
+					t.Errorf("healthy = %t, want %t", got, !tc.outage)
 				}
 				f.advance(time.Second)
 				if !healthy() {
@@ -156,7 +156,7 @@ func withProgressDeadline(job *trainer.TrainJob) { job.Spec.ProgressDeadlineSeco
 
 func TestLastProgressTime(t *testing.T) {
 	job := builders.TrainJob("a", withProgressDeadline)
-	expectArrival := func(f *fixture, want time.Duration) {
+	expectLastProgressTime := func(f *fixture, want time.Duration) {
 		f.Helper()
 		live, err := f.server.jobs.TrainJobs(job.Namespace).Get(job.Name)
 		if err != nil || live.Status.LastProgressTime == nil || live.Status.LastProgressTime.Sub(f.start) != want {
@@ -165,19 +165,19 @@ func TestLastProgressTime(t *testing.T) {
 	}
 
 	for _, skew := range []time.Duration{-time.Hour, time.Hour} {
-		t.Run(fmt.Sprint("is the arrival time if the pod's clock is off by ", skew), func(t *testing.T) {
+		t.Run(fmt.Sprint("uses the server time when the pod's clock is skewed by ", skew), func(t *testing.T) {
 			withFixture(t, func(_ *testing.T, f *fixture) {
 				c := f.addJobPod(job, "a-0")
 				f.report(job, c, 1)
 				f.advance(3 * time.Second)
 				f.reportAt(job, c, 2, time.Now().Add(skew))
 				f.advance(DefaultInterval)
-				expectArrival(f, 3*time.Second)
+				expectLastProgressTime(f, 3*time.Second)
 			}, job)
 		})
 	}
 
-	t.Run("counts empty and invalid reports only after a valid one", func(t *testing.T) {
+	t.Run("empty and invalid reports update lastProgressTime only after a valid report", func(t *testing.T) {
 		withFixture(t, func(t *testing.T, f *fixture) {
 			c := f.addJobPod(job, "a-0")
 			for _, body := range []string{`{}`, `{"trainerStatus":{"lastUpdatedTime":"1999-01-01T00:00:00Z"}}`, `{}`, `{`} {
@@ -187,7 +187,7 @@ func TestLastProgressTime(t *testing.T) {
 			if got, want := fmt.Sprint(f.recordedWrites()), "[1m0s: -1% 2m0s: heartbeat 3m0s: heartbeat]"; got != want {
 				t.Errorf("got writes %s, want %s", got, want)
 			}
-			expectArrival(f, 3*time.Minute)
+			expectLastProgressTime(f, 3*time.Minute)
 		}, job)
 	})
 }

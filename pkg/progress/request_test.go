@@ -131,7 +131,7 @@ func TestResponses(t *testing.T) {
 			warning: "must be a list",
 		},
 		"body too large": {
-			body: strings.Repeat(" ", maxBodyBytes) + halfwayReport,
+			body: strings.Repeat(" ", maxBodyBytes) + testReportBody,
 			code: 413,
 			want: "exceeds the limit of 65536",
 		},
@@ -193,7 +193,7 @@ func TestUnknownPathsAndMethods(t *testing.T) {
 			{http.MethodPost, trainjob.ProgressPath("ns", "a"), http.StatusForbidden},
 		} {
 			got := httptest.NewRecorder()
-			f.server.ServeHTTP(got, httptest.NewRequest(c.method, c.path, strings.NewReader(halfwayReport)))
+			f.server.ServeHTTP(got, httptest.NewRequest(c.method, c.path, strings.NewReader(testReportBody)))
 			if got.Code != c.code {
 				t.Errorf("%s %s: got %d, want %d", c.method, c.path, got.Code, c.code)
 			}
@@ -209,7 +209,7 @@ func TestPerTrainJobRateLimit(t *testing.T) {
 		for range jobBurst {
 			f.report(job, jobToken, 1)
 		}
-		got := f.post(job, jobToken.token(), halfwayReport)
+		got := f.post(job, jobToken.token(), testReportBody)
 		if got.Code != http.StatusTooManyRequests || got.Header().Get("Retry-After") != "1" {
 			t.Errorf("got %d, Retry-After %q, want 429 and 1", got.Code, got.Header().Get("Retry-After"))
 		}
@@ -229,7 +229,7 @@ func TestPerNamespaceRateLimit(t *testing.T) {
 		jobToken, siblingToken, otherToken := f.addJobPod(job, "a-0"), f.addJobPod(sibling, "b-0"), f.addJobPod(other, "c-0")
 		f.report(job, jobToken, 1)
 		f.report(sibling, siblingToken, 1)
-		got := f.post(sibling, siblingToken.token(), halfwayReport)
+		got := f.post(sibling, siblingToken.token(), testReportBody)
 		if got.Code != http.StatusTooManyRequests || got.Header().Get("Retry-After") != "2" {
 			t.Errorf("got %d, Retry-After %q, want 429 and 2", got.Code, got.Header().Get("Retry-After"))
 		}

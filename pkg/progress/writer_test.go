@@ -50,7 +50,7 @@ func TestWriteIntervalAt100Percent(t *testing.T) {
 		f.report(job, c, 99)
 		f.advance(time.Second)
 		f.report(job, c, 100)
-		for range 5 { // later reports of 100% wait for the interval
+		for range 5 { // Subsequent reports with 100% progress are rate limited.
 			f.advance(time.Second)
 			f.report(job, c, 99)
 			f.advance(time.Second)
@@ -76,10 +76,10 @@ func TestFlushWhenTrainJobFinishes(t *testing.T) {
 			t.Errorf("got writes %s, want %s", got, want)
 		}
 		f.advance(time.Second)
-		f.report(job, c, 30) // accepted but discarded
+		f.report(job, c, 30) // The report is accepted but not written.
 		f.advance(time.Minute)
 		if got := len(f.recordedWrites()); got != 2 {
-			t.Errorf("got %d writes, want 2 and none after the TrainJob finished", got)
+			t.Errorf("got %d writes after the TrainJob finished, want the count to remain 2", got)
 		}
 	}, job)
 }
@@ -181,7 +181,7 @@ func TestFutureTimestamps(t *testing.T) {
 	job := builders.TrainJob("a")
 	withFixture(t, func(t *testing.T, f *fixture) {
 		c := f.addJobPod(job, "a-0")
-		f.updateJob(job, func(job *trainer.TrainJob) { // by another client
+		f.updateJob(job, func(job *trainer.TrainJob) { // Simulate an update by another client.
 			job.Status.TrainerStatus = &trainer.TrainerStatus{LastUpdatedTime: metav1.NewTime(time.Now().Add(24 * time.Hour))}
 		})
 		f.reportAt(job, c, 1, time.Now().Add(time.Hour))
@@ -237,7 +237,7 @@ func TestRetryWithLatestReport(t *testing.T) {
 		f.mu.Unlock()
 		f.advance(time.Minute)
 		if got := f.recordedWrites(); len(got) != 1 || !strings.HasSuffix(got[0], " 2%") {
-			t.Errorf("got writes %v, want a single write of 2%%", got)
+			t.Errorf("got writes %v, want a single write with 2%% progress", got)
 		}
 	}, job)
 }
@@ -292,7 +292,7 @@ func TestJobStateCleanup(t *testing.T) {
 		for _, job := range all {
 			c := f.addJobPod(job, job.Name+"-0")
 			f.report(job, c, 1)
-			f.report(job, c, 2) // stays pending
+			f.report(job, c, 2) // This report remains pending.
 		}
 		if len(f.server.writer.states) != len(all) {
 			t.Fatalf("got state for %d TrainJobs, want %d", len(f.server.writer.states), len(all))
@@ -310,7 +310,7 @@ func TestJobStateCleanup(t *testing.T) {
 }
 
 func TestAPIRequestsPerTrainJob(t *testing.T) {
-	const count, minutes = 40, 1 // The fake watch holds 100 events, and each write causes two.
+	const count, minutes = 40, 1 // The fake watcher buffers only 100 events, and each write generates two events.
 	var all []*trainer.TrainJob
 	for i := range count {
 		job := builders.TrainJob(fmt.Sprint("a", i), builders.UID(types.UID(fmt.Sprint("uid-", i))))

@@ -13,8 +13,8 @@ import (
 // Reasons that a JobSet's Failed condition can have after a preflight check fails. These constants are not exported
 // by the JobSet API package.
 const (
-	jobSetFailedByPolicy = "FailJobSetFailurePolicyAction"
-	jobSetMaxRestarts    = "ReachedMaxRestarts"
+	jobSetReasonFailurePolicy = "FailJobSetFailurePolicyAction"
+	jobSetReasonMaxRestarts   = "ReachedMaxRestarts"
 )
 
 // MaxReschedules is the limit for status.preflight.reschedules. A TrainJob that exceeds it fails. This is a
@@ -26,7 +26,7 @@ const MaxReschedules = 5
 // failure policy does not handle.
 func StoppedByPreflight(job *trainer.TrainJob) bool {
 	status := &job.Status
-	return (tooManyReschedules(status.Preflight) || hasFatalElasticPreflight(status)) && FailedWithReason(job, status.Preflight.Reason)
+	return (exceedsRescheduleLimit(status.Preflight) || hasFatalElasticPreflight(status)) && FailedWithReason(job, status.Preflight.Reason)
 }
 
 // hasFatalElasticPreflight reports whether an elastic TrainJob has a fatal preflight result. The controller must fail
@@ -35,29 +35,30 @@ func hasFatalElasticPreflight(status *trainer.TrainJobStatus) bool {
 	return status.Elastic != nil && status.Preflight != nil && status.Preflight.Outcome == string(report.Fatal)
 }
 
-func tooManyReschedules(result *trainer.PreflightStatus) bool {
+func exceedsRescheduleLimit(result *trainer.PreflightStatus) bool {
 	return result != nil && result.Reschedules > MaxReschedules
 }
 
-// preflightPending reports whether the JobSet may have failed because of a preflight check whose report
+// isPreflightReportPending reports whether the JobSet may have failed because of a preflight check whose report
 // has not been observed yet.
-func preflightPending(js *jobset.JobSet, result *trainer.PreflightStatus) bool {
-	if !preflightMayHaveFailed(js) || failedByPreflight(js, result) {
+func isPreflightReportPending(js *jobset.JobSet, result *trainer.PreflightStatus) bool {
+	if !preflightMayHaveFailed(js) || isPreflightFailure(js, result) {
 		return false
 	}
 	passed := result != nil && result.Attempt == js.Status.Restarts
-	return !passed || JobSetFinishedCondition(js).Reason != jobSetMaxRestarts
+	return !passed || JobSetFinishedCondition(js).Reason != jobSetReasonMaxRestarts
 }
 
-// failedByPreflight reports whether a check in the last attempt caused the JobSet to fail.
-func failedByPreflight(js *jobset.JobSet, result *trainer.PreflightStatus) bool {
+// isPreflightFailure reports whether a preflight check in the last attempt caused the JobSet to fail.
+func isPreflightFailure(js *jobset.JobSet, result *trainer.PreflightStatus) bool {
 	return preflightMayHaveFailed(js) && result != nil && result.Attempt == js.Status.Restarts &&
-		report.Outcome(result.Outcome).Worse(report.Warning)
+		report.Outcome(result.Outcome).WorseThan(report.Warning)
 }
 
 func preflightMayHaveFailed(js *jobset.JobSet) bool {
 	end := JobSetFinishedCondition(js)
-	return end != nil && js.Labels[trainer.LabelPreflight] != "" && (end.Reason == jobSetFailedByPolicy || end.Reason == jobSetMaxRestarts)
+	return end != nil && js.Labels[trainer.LabelPreflight] != "" &&
+		(end.Reason == jobSetReasonFailurePolicy || end.Reason == jobSetReasonMaxRestarts)
 }
 
 func preflightMessage(result *trainer.PreflightStatus) string {

@@ -75,7 +75,7 @@ func Run(ctx context.Context, o *Options) error {
 	}
 
 	readiness := healthChecks{"caches": func(*http.Request) error {
-		if unsynced := shared.Unsynced(); len(unsynced) > 0 {
+		if unsynced := shared.UnsyncedResources(); len(unsynced) > 0 {
 			return fmt.Errorf("informers have not synced: %s", strings.Join(unsynced, ", "))
 		}
 		return nil
@@ -123,6 +123,6 @@ func registerMetrics(config controller.Config, leading func() bool) error {
 		ClusterTrainingRuntimes: config.Informers.ClusterTrainingRuntimes.Lister(),
 		Clock:                   config.Clock,
 		DeadlineFrom:            config.DeadlineFrom,
-		Leading:                 leading,
+		IsLeader:                leading,
 	}))
 }

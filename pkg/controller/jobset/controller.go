@@ -36,7 +36,7 @@ type jobState struct {
 	// lastWrite is the time of the last status write, and preWriteVersion is the resourceVersion before that write.
 	lastWrite       time.Time
 	preWriteVersion string
-	// holdUntil is the time until which status updates wait for the pod cache to catch up. It is zero if the cache is up to date.
+	// holdUntil is the deadline for the pod cache to catch up before the status is updated. It is zero if the cache is up to date.
 	holdUntil time.Time
 	// deletedPods holds failed pods that were deleted before their failure was recorded in the status.
 	deletedPods []*podinfo.Pod
@@ -150,7 +150,7 @@ func (c *Controller) updatePod(old, pod *podinfo.Pod) {
 		c.retainFailedPod(&last)
 	}
 	c.enqueueTrainJob(pod.Namespace, pod.JobSetName)
-	newReport := pod.Preflight != nil && pod.Preflight.Outcome.Worse(report.Pass) && !pod.Preflight.PeerFailed &&
+	newReport := pod.Preflight != nil && pod.Preflight.Outcome.WorseThan(report.Pass) && !pod.Preflight.PeerFailed &&
 		!reflect.DeepEqual(old.Preflight, pod.Preflight)
 	preempted := pod.Preemption != "" && old.Preemption == ""
 	if !newReport && !preempted {
@@ -178,11 +178,11 @@ func (c *Controller) deletePod(deleted cache.DeletedObject[*podinfo.Pod]) {
 }
 
 func (c *Controller) retainFailedPod(pod *podinfo.Pod) {
-	failed := pod.Preflight != nil && pod.Preflight.Outcome.Worse(report.Warning) ||
+	failed := pod.Preflight != nil && pod.Preflight.Outcome.WorseThan(report.Warning) ||
 		pod.Failure != nil && pod.Failure.Reason != trainer.FailureDeleted
 	if job := c.Informers.TrainJobForPod(pod); job != nil && (failed || pod.Failure != nil) {
 		c.state.Update(job, func(s *jobState) {
-			// If several pods were deleted without failing, only the first pod can be the root cause.
+			// Among pods that were deleted rather than failed, retain only the first, because later deletions are not the root cause.
 			if len(s.deletedPods) == 0 || (failed && len(s.deletedPods) < podinfo.MaxPreflightNodes) {
 				s.deletedPods = append(s.deletedPods, pod)
 			}
@@ -199,7 +199,7 @@ func (c *Controller) watchCABundle(ctx context.Context) {
 		case <-c.progress.Changed:
 		}
 		for _, obj := range c.Informers.JobSets.Informer().GetStore().List() {
-			if js := obj.(*jobset.JobSet); reportsProgress(js) {
+			if js := obj.(*jobset.JobSet); isProgressReportingEnabled(js) {
 				c.enqueueTrainJob(js.Namespace, js.Name)
 			}
 		}

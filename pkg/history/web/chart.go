@@ -87,7 +87,7 @@ func newChart(name string, samples []sample, timeline *inspect.Timeline) chart {
 	for i, s := range samples {
 		interrupted := i == 0
 		for ; len(spans) > 0 && spans[0].Start.Time.Before(s.at); spans = spans[1:] {
-			interrupted = interrupted || spans[0].Phase != inspect.Running && spans[0].Phase != inspect.Stalled
+			interrupted = interrupted || spans[0].Phase != inspect.PhaseRunning && spans[0].Phase != inspect.PhaseStalled
 		}
 		c.LastX, c.LastY = timeline.Position(s.at), y(s.value)
 		if interrupted {

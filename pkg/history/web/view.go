@@ -41,13 +41,13 @@ var templateFuncs = template.FuncMap{
 		}
 		return "Not deleted"
 	},
-	"timestamp": formatTimestamp,
-	"duration":  inspect.FormatDuration,
-	"seconds":   formatSeconds,
-	"jobURL":    func(s history.Summary) string { return "/jobs/" + url.PathEscape(string(s.UID)) },
-	"inc":       func(n int32) int32 { return n + 1 },
-	"errorLine": trainjob.LastError,
-	"words":     insertWordBreaks,
+	"timestamp":  formatTimestamp,
+	"duration":   inspect.FormatDuration,
+	"seconds":    formatSeconds,
+	"jobURL":     func(s history.Summary) string { return "/jobs/" + url.PathEscape(string(s.UID)) },
+	"inc":        func(n int32) int32 { return n + 1 },
+	"errorLine":  trainjob.LastError,
+	"wordBreaks": insertWordBreaks,
 }
 
 func formatSeconds(n int64) string { return inspect.FormatDuration(time.Duration(n) * time.Second) }

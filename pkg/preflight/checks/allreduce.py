@@ -13,7 +13,7 @@ import torch
 import torch.distributed as dist
 
 ROUNDS = 5
-# The preflight binary enforces the actual timeout.
+# This is only an upper bound. The preflight binary enforces the configured timeout.
 TIMEOUT = datetime.timedelta(hours=1)
 
 

@@ -20,7 +20,7 @@ const (
 )
 
 // api checks that the API server is reachable. The request is unauthenticated, so 401 and 403 are treated as success.
-func (c *checker) api(ctx context.Context) report.Finding {
+func (c *checker) api(ctx context.Context) report.Result {
 	host, port := c.Getenv("KUBERNETES_SERVICE_HOST"), c.Getenv("KUBERNETES_SERVICE_PORT")
 	if host == "" || port == "" {
 		return skip("NotInCluster", "KUBERNETES_SERVICE_HOST is not set")
@@ -34,7 +34,7 @@ func (c *checker) api(ctx context.Context) report.Finding {
 	}
 	roots := x509.NewCertPool()
 	verify := roots.AppendCertsFromPEM([]byte(c.readFile(serviceAccountCA)))
-	//nolint:gosec // Without a CA bundle, only reachability is checked and the finding is a warning.
+	//nolint:gosec // Without a CA bundle, only reachability is checked and the result is a warning.
 	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, InsecureSkipVerify: !verify}, DisableKeepAlives: true}
 	response, err := transport.RoundTrip(request)
 	if _, invalid := errors.AsType[*tls.CertificateVerificationError](err); invalid {

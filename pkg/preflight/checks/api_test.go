@@ -12,8 +12,8 @@ import (
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
-// apiConfig starts a TLS server that responds with the given status codes in order, and then repeats the last one.
-func apiConfig(t *testing.T, statuses ...int) Config {
+// newAPIConfig starts a TLS server that responds with the given status codes in order, and then repeats the last one.
+func newAPIConfig(t *testing.T, statuses ...int) Config {
 	t.Helper()
 	var requests atomic.Int64
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -30,36 +30,36 @@ func TestAPI(t *testing.T) {
 	t.Parallel()
 	for _, status := range []int{200, 401, 403} {
 		t.Run(fmt.Sprint("passes with HTTP ", status), func(t *testing.T) {
-			expectFinding(t, runOnly(t, "api", apiConfig(t, status)), report.Pass, "", "Passed")
+			expectResult(t, runCheck(t, "api", newAPIConfig(t, status)), report.Pass, "", "Passed")
 		})
 	}
 	t.Run("warns after a transient failure", func(t *testing.T) {
-		got := runOnly(t, "api", apiConfig(t, 429, 503, 200))
-		expectFinding(t, got, report.Warning, report.ScopeUnknown, "PassedAfterRetry")
+		got := runCheck(t, "api", newAPIConfig(t, 429, 503, 200))
+		expectResult(t, got, report.Warning, report.ScopeUnknown, "PassedAfterRetry")
 		expectMessage(t, got, "HTTP 503")
 	})
 	t.Run("persistent failure is fatal", func(t *testing.T) {
-		got := runOnly(t, "api", apiConfig(t, 500))
-		expectFinding(t, got, report.Fatal, report.ScopeCluster, "APINotReady")
+		got := runCheck(t, "api", newAPIConfig(t, 500))
+		expectResult(t, got, report.Fatal, report.ScopeCluster, "APINotReady")
 		expectMessage(t, got, "failed 8 times")
 	})
 	t.Run("the timeout limits the retries", func(t *testing.T) {
 		config := newConfig(t, nil, "KUBERNETES_SERVICE_HOST="+unreachableHost, "KUBERNETES_SERVICE_PORT=443")
 		config.Timeout = 15 * config.RetryDelay
-		expectMessage(t, runOnly(t, "api", config), "failed 5 times")
+		expectMessage(t, runCheck(t, "api", config), "failed 5 times")
 	})
 	t.Run("unreachable", func(t *testing.T) {
 		config := newConfig(t, nil, "KUBERNETES_SERVICE_HOST="+unreachableHost, "KUBERNETES_SERVICE_PORT=443")
-		expectFinding(t, runOnly(t, "api", config), report.Fatal, report.ScopeCluster, "APIUnreachable")
+		expectResult(t, runCheck(t, "api", config), report.Fatal, report.ScopeCluster, "APIUnreachable")
 	})
 	t.Run("certificate hostname mismatch", func(t *testing.T) {
-		config := apiConfig(t, 200)
+		config := newAPIConfig(t, 200)
 		config.Environ = append(config.Environ, "KUBERNETES_SERVICE_HOST=localhost")
-		expectFinding(t, runOnly(t, "api", config), report.Fatal, report.ScopeCluster, "APICertificateInvalid")
+		expectResult(t, runCheck(t, "api", config), report.Fatal, report.ScopeCluster, "APICertificateInvalid")
 	})
 	t.Run("no CA bundle", func(t *testing.T) {
-		config := apiConfig(t, 200)
+		config := newAPIConfig(t, 200)
 		config.Root = t.TempDir()
-		expectFinding(t, runOnly(t, "api", config), report.Warning, report.ScopeJob, "APICertificateUnverified")
+		expectResult(t, runCheck(t, "api", config), report.Warning, report.ScopeJob, "APICertificateUnverified")
 	})
 }

@@ -15,28 +15,28 @@ import (
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
-// minDrivers maps a CUDA major version to the oldest driver that supports all its minor versions.
+// minDriverVersions maps a CUDA major version to the oldest driver that supports all its minor versions.
 // See NVIDIA's CUDA compatibility guide.
-var minDrivers = map[uint64]string{11: "450.80.02", 12: "525.60.13", 13: "580.65.06"}
+var minDriverVersions = map[uint64]string{11: "450.80.02", 12: "525.60.13", 13: "580.65.06"}
 
 var (
-	headerCUDA   = regexp.MustCompile(`CUDA (?:UMD )?Version:\s*([0-9]+\.[0-9]+)`)
-	headerDriver = regexp.MustCompile(`(?:Driver|KMD) Version:\s*([0-9][0-9.]*)`)
-	procDriver   = regexp.MustCompile(`Kernel Module[^\n]*?\s([0-9]+\.[0-9]+(?:\.[0-9]+)?)\s`)
-	toolkitCUDA  = regexp.MustCompile(`"cuda"\s*:\s*\{[^}]*"version"\s*:\s*"([0-9]+\.[0-9]+)`)
-	majorMinor   = regexp.MustCompile(`^([0-9]+\.[0-9]+)`)
+	smiCUDAVersionRE    = regexp.MustCompile(`CUDA (?:UMD )?Version:\s*([0-9]+\.[0-9]+)`)
+	smiDriverVersionRE  = regexp.MustCompile(`(?:Driver|KMD) Version:\s*([0-9][0-9.]*)`)
+	procDriverVersionRE = regexp.MustCompile(`Kernel Module[^\n]*?\s([0-9]+\.[0-9]+(?:\.[0-9]+)?)\s`)
+	toolkitVersionRE    = regexp.MustCompile(`"cuda"\s*:\s*\{[^}]*"version"\s*:\s*"([0-9]+\.[0-9]+)`)
+	majorMinorRE        = regexp.MustCompile(`^([0-9]+\.[0-9]+)`)
 )
 
 // cuda checks that the node's driver supports the image's CUDA version.
-func (c *checker) cuda(ctx context.Context) report.Finding {
+func (c *checker) cuda(ctx context.Context) report.Result {
 	if c.GPUCount == 0 {
 		return skip(reasonNoGPU, "the container requests no GPUs")
 	}
 	// PyTorch takes precedence, because it bundles its own CUDA libraries.
 	required := cmp.Or(
-		firstMatch(majorMinor, c.findTorch(ctx).cuda),
-		firstMatch(majorMinor, c.Getenv("CUDA_VERSION")),
-		firstMatch(toolkitCUDA, c.readFile("/usr/local/cuda/version.json")))
+		firstMatch(majorMinorRE, c.findTorch(ctx).cuda),
+		firstMatch(majorMinorRE, c.Getenv("CUDA_VERSION")),
+		firstMatch(toolkitVersionRE, c.readFile("/usr/local/cuda/version.json")))
 	if required == "" {
 		return skip("NoCUDA", "the image does not contain CUDA")
 	}
@@ -44,28 +44,30 @@ func (c *checker) cuda(ctx context.Context) report.Finding {
 	libraries := slices.DeleteFunc(filepath.SplitList(c.Getenv("LD_LIBRARY_PATH")),
 		func(dir string) bool { return strings.Contains(dir, "/compat") })
 	header := c.runTool(ctx, append(slices.Clone(c.Environ), "LD_LIBRARY_PATH="+strings.Join(libraries, ":")), "nvidia-smi")
-	supported := firstMatch(headerCUDA, header.stdout)
+	supported := firstMatch(smiCUDAVersionRE, header.stdout)
 	// The host's driver version is visible in /proc even if the container has no GPUs.
 	if expected, allocated := c.expectedGPUs(); supported == "" && expected == 0 && allocated == 0 {
 		return skip(reasonNoGPU, "the container has no NVIDIA GPUs")
 	}
-	driver := cmp.Or(firstMatch(headerDriver, header.stdout), firstMatch(procDriver, c.readFile("/proc/driver/nvidia/version")))
+	driver := cmp.Or(firstMatch(smiDriverVersionRE, header.stdout),
+		firstMatch(procDriverVersionRE, c.readFile("/proc/driver/nvidia/version")))
 	if driver == "" {
-		return notRun("DriverUnknown", "cannot determine the driver version: "+header.lastLine(), hintUtility)
+		return errorResult("DriverUnknown", "cannot determine the driver version: "+header.lastLine(), hintDriverCapabilities)
 	}
 
 	// A driver fully supports CUDA versions up to the version it reports, and partially supports newer minor versions.
 	// A newer major version requires the cuda-compat libraries and a data center GPU.
 	major := parseVersion(required).Major
 	driverSupports := func(major uint64) bool {
-		return minDrivers[major] != "" && parseVersion(driver).GE(parseVersion(minDrivers[major]))
+		return minDriverVersions[major] != "" && parseVersion(driver).GE(parseVersion(minDriverVersions[major]))
 	}
 	switch {
 	case parseVersion(supported).GE(parseVersion(required)) || driverSupports(major+1):
 		return pass(fmt.Sprintf("driver %s supports the image's CUDA %s", driver, required))
-	case supported == "" && (driverSupports(major) || minDrivers[major] == ""):
-		return notRun("CUDASupportUnknown",
-			fmt.Sprintf("cannot determine whether driver %s fully supports CUDA %s: %s", driver, required, header.lastLine()), hintUtility)
+	case supported == "" && (driverSupports(major) || minDriverVersions[major] == ""):
+		return errorResult("CUDASupportUnknown",
+			fmt.Sprintf("cannot determine whether driver %s fully supports CUDA %s: %s", driver, required, header.lastLine()),
+			hintDriverCapabilities)
 	case parseVersion(supported).Major == major:
 		return warn(report.ScopeJob, "CUDAMinorVersionCompatibility",
 			fmt.Sprintf("driver %s supports CUDA %s, so the image's CUDA %s relies on minor version compatibility", driver, supported, required),
@@ -76,8 +78,8 @@ func (c *checker) cuda(ctx context.Context) report.Finding {
 			"update the driver if the node does not have data center GPUs")
 	}
 	message := fmt.Sprintf("driver %s is too old for CUDA %s", driver, required)
-	if minDrivers[major] != "" {
-		message += ", which requires " + minDrivers[major] + " or newer"
+	if minDriverVersions[major] != "" {
+		message += ", which requires " + minDriverVersions[major] + " or newer"
 	}
 	return fail(report.Fatal, report.ScopeJob, reasonDriverTooOld, message, hintDriverTooOld)
 }

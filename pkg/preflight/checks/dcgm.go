@@ -31,34 +31,35 @@ const (
 
 // dcgm runs NVIDIA DCGM diagnostics as part of the gpu check. A diagnostic can fail on a healthy node, because of the container
 // configuration or another pod that shares the GPU, so a node fault is reported only if DCGM recommends isolating or resetting a GPU.
-func (c *checker) dcgm(ctx context.Context) report.Finding {
+func (c *checker) dcgm(ctx context.Context) report.Result {
 	args := []string{"diag", "-r", strconv.Itoa(c.DCGMLevel), "--json"}
 	if c.DCGMHost != "" {
 		args = append(args, "--host", c.DCGMHost)
 	}
 	result := c.runTool(ctx, c.Environ, "dcgmi", args...)
 	summary := parseDCGM(result.stdout)
-	exited := fmt.Sprintf("dcgmi exited with code %d: %s", result.exitCode, cmp.Or(summary.runtimeError, result.lastLine()))
-	failed := exited
+	exitMessage := fmt.Sprintf("dcgmi exited with code %d: %s", result.exitCode, cmp.Or(summary.runtimeError, result.lastLine()))
+	failureMessage := exitMessage
 	if len(summary.failed) > 0 {
-		failed = "DCGM tests failed: " + strings.Join(summary.failed, "; ")
+		failureMessage = "DCGM tests failed: " + strings.Join(summary.failed, "; ")
 	}
 	switch code := result.exitCode; {
-	case result.missing():
-		return notRun("ToolMissing", "dcgmi is not installed in this container",
+	case result.isNotFound():
+		return errorResult("ToolMissing", "dcgmi is not installed in this container",
 			"use an image with datacenter-gpu-manager, or unset --dcgm-level")
 	case result.timedOut:
-		return notRun("DCGMTimeout", result.err.Error(), "increase --timeout, or lower --dcgm-level")
+		return errorResult("DCGMTimeout", result.err.Error(), "increase --timeout, or lower --dcgm-level")
 	case code == dcgmExitAlreadyRunning || code == dcgmExitBadLaunch || code == dcgmExitKilled:
-		return fail(report.Retryable, report.ScopeUnknown, "DCGMBusy", exited, "wait for other DCGM diagnostics on the node to finish")
+		return fail(report.Retryable, report.ScopeUnknown, "DCGMBusy", exitMessage, "wait for other DCGM diagnostics on the node to finish")
 	case code == dcgmExitIsolate || summary.faultyGPU:
-		return fail(report.Reschedule, report.ScopeNode, "DCGMFailed", failed, hintCordon)
+		return fail(report.Reschedule, report.ScopeNode, "DCGMFailed", failureMessage, hintCordon)
 	case len(summary.failed) > 0 || code == dcgmExitTestFailed && !summary.misconfigured && summary.runtimeError == "":
-		return fail(report.Reschedule, report.ScopeUnknown, "DCGMFailed", failed, "run dcgmi diag on the node when it is idle")
+		return fail(report.Reschedule, report.ScopeUnknown, "DCGMFailed", failureMessage, "run dcgmi diag on the node when it is idle")
 	case len(summary.warned) > 0:
 		return warn(report.ScopeUnknown, "DCGMWarning", strings.Join(summary.warned, "; "), "run dcgmi diag on the node when it is idle")
 	case code != 0 || summary.passed == 0:
-		return notRun("DCGMNotRun", "no test ran: "+exited, "check that a DCGM host engine is running and matches the dcgmi version")
+		return errorResult("DCGMNotRun", "no test ran: "+exitMessage,
+			"check that a DCGM host engine is running and matches the dcgmi version")
 	}
 	return pass(fmt.Sprintf("%d DCGM tests passed", summary.passed))
 }
@@ -128,10 +129,10 @@ func (s *dcgmSummary) add(test string, result dcgmResult) {
 		errs = []dcgmError{{Warning: strings.Trim(string(result.Warnings), "[]\" \t\n")}}
 	}
 	line := fmt.Sprintf("%s (GPU %s)", test, strings.Trim(string(result.GPU)+string(result.GPUs)+string(result.Entity), `"`))
-	onlySettings, faulty := len(errs) > 0, false
+	configErrorsOnly, faulty := len(errs) > 0, false
 	for _, e := range errs {
 		line = strings.TrimSpace(line + " " + e.Warning)
-		onlySettings = onlySettings && (e.Severity == dcgmSeverityConfig || e.ID == dcgmPersistenceMode)
+		configErrorsOnly = configErrorsOnly && (e.Severity == dcgmSeverityConfig || e.ID == dcgmPersistenceMode)
 		faulty = faulty || e.Severity == dcgmSeverityIsolate || e.Severity == dcgmSeverityReset
 	}
 	switch status := strings.ToLower(result.Status); {
@@ -139,7 +140,7 @@ func (s *dcgmSummary) add(test string, result dcgmResult) {
 		s.passed++
 	case status == "warn":
 		s.warned = append(s.warned, line)
-	case status == "fail" && onlySettings:
+	case status == "fail" && configErrorsOnly:
 		s.warned, s.misconfigured = append(s.warned, line), true
 	case status == "fail":
 		s.failed, s.faultyGPU = append(s.failed, line), s.faultyGPU || faulty

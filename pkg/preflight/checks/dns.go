@@ -14,15 +14,16 @@ import (
 )
 
 const (
-	// dnsSuccesses is the required number of consecutive successful lookups. A new record takes time to propagate to all DNS replicas.
-	dnsSuccesses = 5
+	// dnsSuccessThreshold is the required number of consecutive successful lookups.
+	// A new record takes time to propagate to all DNS replicas.
+	dnsSuccessThreshold = 5
 	// pollInterval is the initial delay between lookups or connection attempts. The delay increases up to maxPollInterval.
 	pollInterval    = 200 * time.Millisecond
 	maxPollInterval = 2 * time.Second
 )
 
 // dns checks that the rank 0 hostname resolves consistently. If it does not, the remaining checks use the fallback address.
-func (c *checker) dns(ctx context.Context) report.Finding {
+func (c *checker) dns(ctx context.Context) report.Result {
 	if c.job.host == "" {
 		return skip(reasonNoAddress, messageNoAddress)
 	}
@@ -30,7 +31,7 @@ func (c *checker) dns(ctx context.Context) report.Finding {
 	deadline, successes, resolved, waiting := time.Now().Add(c.Timeout), 0, false, false
 	for delay := pollInterval; ctx.Err() == nil; sleep(ctx, delay) {
 		if err = c.lookup(ctx, c.job.host); err == nil {
-			if successes++; successes == dnsSuccesses {
+			if successes++; successes == dnsSuccessThreshold {
 				return pass(fmt.Sprintf("%s resolved %d consecutive times", c.job.host, successes))
 			}
 			resolved, delay = true, pollInterval
@@ -40,7 +41,7 @@ func (c *checker) dns(ctx context.Context) report.Finding {
 		// Rank 0 has no DNS record until it is scheduled. If this pod's own name resolves, cluster DNS is working.
 		if !resolved && c.job.rank != 0 && isNotFound(err) && c.hasOwnRecord(ctx) {
 			if time.Now().After(c.peerDeadline) {
-				return c.peersMissing()
+				return c.peerTimeoutResult()
 			}
 			if !waiting {
 				c.Logf("dns: waiting for rank 0 (%s) to be scheduled", c.job.host)
@@ -51,24 +52,26 @@ func (c *checker) dns(ctx context.Context) report.Finding {
 		}
 	}
 
-	f := fail(report.Fatal, report.ScopeCluster, "DNSFailed",
-		fmt.Sprintf("failed to resolve %s consistently (%d consecutive lookups) within %s: %v", c.job.host, dnsSuccesses, c.Timeout, err),
+	res := fail(report.Fatal, report.ScopeCluster, "DNSFailed",
+		fmt.Sprintf("failed to resolve %s consistently (%d consecutive lookups) within %s: %v",
+			c.job.host, dnsSuccessThreshold, c.Timeout, err),
 		"check the cluster DNS service")
 	if isNotFound(err) {
-		f.Reason, f.Hint = "DNSNameNotFound", "check that the runtime sets network.publishNotReadyAddresses, and check the cluster DNS service"
+		res.Reason = "DNSNameNotFound"
+		res.Hint = "check that the runtime sets network.publishNotReadyAddresses, and check the cluster DNS service"
 	} else if dnsErr, ok := errors.AsType[*net.DNSError](err); ok && dnsErr.IsTimeout {
-		f.Reason, f.Hint = "DNSTimeout", "check NetworkPolicies and the cluster DNS service"
+		res.Reason, res.Hint = "DNSTimeout", "check NetworkPolicies and the cluster DNS service"
 	}
 	if c.DNSFallbackAddr == "" {
-		return f
+		return res
 	}
 	c.job.host = c.DNSFallbackAddr
 	// Rank 0 is not listening yet, but a "connection refused" error indicates that the host is reachable.
 	if err := c.probePort(ctx, c.job.address(0)); err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
-		f.Message += "; the fallback address is also unreachable: " + err.Error()
-		return f
+		res.Message += "; the fallback address is also unreachable: " + err.Error()
+		return res
 	}
-	return warn(f.Scope, f.Reason, f.Message+"; continuing with the fallback address "+c.DNSFallbackAddr, f.Hint)
+	return warn(res.Scope, res.Reason, res.Message+"; continuing with the fallback address "+c.DNSFallbackAddr, res.Hint)
 }
 
 // hasOwnRecord reports whether this pod has a DNS record in the same subdomain as rank 0. It looks up the short name,

@@ -13,9 +13,9 @@ import (
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
-// dnsServer starts a DNS server and returns a resolver that uses it. respond returns the response code for an address
+// startDNSServer starts a DNS server and returns a resolver that uses it. respond returns the response code for an address
 // query, given the first label of the name. Names that exist resolve to 127.0.0.1.
-func dnsServer(t *testing.T, respond func(host string) dnsmessage.RCode) *net.Resolver {
+func startDNSServer(t *testing.T, respond func(host string) dnsmessage.RCode) *net.Resolver {
 	t.Helper()
 	conn, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
@@ -51,22 +51,22 @@ func dnsServer(t *testing.T, respond func(host string) dnsmessage.RCode) *net.Re
 			}
 		}
 	}()
-	return resolverFor(conn)
+	return newResolver(conn)
 }
 
-func resolverFor(server net.PacketConn) *net.Resolver {
+func newResolver(server net.PacketConn) *net.Resolver {
 	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, server.LocalAddr().String())
 	}}
 }
 
-func dnsConfig(t *testing.T, resolver *net.Resolver) Config {
+func newDNSConfig(t *testing.T, resolver *net.Resolver) Config {
 	config := newConfig(t, nil, append(jobEnv(freePorts(t), "2", 1), "PET_MASTER_ADDR=bert-node-0-0.bert.")...)
 	config.Hostname, config.Resolver, config.Timeout = "bert-node-0-1", resolver, 2*time.Second
 	return config
 }
 
-func existsIf(exists bool) dnsmessage.RCode {
+func responseCode(exists bool) dnsmessage.RCode {
 	if exists {
 		return dnsmessage.RCodeSuccess
 	}
@@ -75,35 +75,37 @@ func existsIf(exists bool) dnsmessage.RCode {
 
 func TestDNS(t *testing.T) {
 	t.Parallel()
-	nothing := func(string) dnsmessage.RCode { return dnsmessage.RCodeNameError }
-	t.Run("counts consecutive lookups", func(t *testing.T) {
+	notFound := func(string) dnsmessage.RCode { return dnsmessage.RCodeNameError }
+	t.Run("requires consecutive successful lookups", func(t *testing.T) {
 		t.Parallel()
 		var queries atomic.Int64
-		config := dnsConfig(t, dnsServer(t, func(string) dnsmessage.RCode { return existsIf(queries.Add(1) != 3) }))
+		config := newDNSConfig(t, startDNSServer(t, func(string) dnsmessage.RCode { return responseCode(queries.Add(1) != 3) }))
 		config.Timeout = testTimeout
-		expectFinding(t, runOnly(t, "dns", config), report.Pass, "", "Passed")
-		if n := queries.Load(); n < 3+dnsSuccesses {
-			t.Errorf("got %d queries, want at least %d", n, 3+dnsSuccesses)
+		expectResult(t, runCheck(t, "dns", config), report.Pass, "", "Passed")
+		if n := queries.Load(); n < 3+dnsSuccessThreshold {
+			t.Errorf("got %d queries, want at least %d", n, 3+dnsSuccessThreshold)
 		}
 	})
 	// The remaining subtests also accept the reason DNSTimeout, because any lookup can time out on a slow machine.
 	expectFailure := func(t *testing.T, config Config, outcome report.Outcome, reason string) {
 		t.Helper()
-		got := runOnly(t, "dns", config)
+		got := runCheck(t, "dns", config)
 		if got.Reason == "DNSTimeout" {
 			reason = got.Reason
 		}
-		expectFinding(t, got, outcome, report.ScopeCluster, reason)
+		expectResult(t, got, outcome, report.ScopeCluster, reason)
 	}
 	t.Run("fails if no pod has a record", func(t *testing.T) {
 		t.Parallel()
-		expectFailure(t, dnsConfig(t, dnsServer(t, nothing)), report.Fatal, "DNSNameNotFound")
+		expectFailure(t, newDNSConfig(t, startDNSServer(t, notFound)), report.Fatal, "DNSNameNotFound")
 	})
 	t.Run("fails if the name resolves intermittently", func(t *testing.T) {
 		t.Parallel()
 		var queries atomic.Int64
-		flapping := func(host string) dnsmessage.RCode { return existsIf(host != "bert-node-0-0" || queries.Add(1)%2 == 1) }
-		expectFailure(t, dnsConfig(t, dnsServer(t, flapping)), report.Fatal, "DNSNameNotFound")
+		flapping := func(host string) dnsmessage.RCode {
+			return responseCode(host != "bert-node-0-0" || queries.Add(1)%2 == 1)
+		}
+		expectFailure(t, newDNSConfig(t, startDNSServer(t, flapping)), report.Fatal, "DNSNameNotFound")
 	})
 	t.Run("fails if the server does not respond", func(t *testing.T) {
 		t.Parallel()
@@ -112,47 +114,47 @@ func TestDNS(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		expectFailure(t, dnsConfig(t, resolverFor(conn)), report.Fatal, "DNSTimeout")
+		expectFailure(t, newDNSConfig(t, newResolver(conn)), report.Fatal, "DNSTimeout")
 	})
 	t.Run("warns if the fallback address is reachable", func(t *testing.T) {
 		t.Parallel()
-		config := dnsConfig(t, dnsServer(t, nothing))
+		config := newDNSConfig(t, startDNSServer(t, notFound))
 		config.DNSFallbackAddr = "127.0.0.1"
 		expectFailure(t, config, report.Warning, "DNSNameNotFound")
 	})
 	t.Run("uses the fallback address for the rendezvous", func(t *testing.T) {
 		t.Parallel()
-		port, resolver := freePorts(t), dnsServer(t, nothing)
+		port, resolver := freePorts(t), startDNSServer(t, notFound)
 		var pods []func() report.Report
 		for rank := range 2 {
 			config := newConfig(t, nil, append(jobEnv(port, "2", rank), "PET_MASTER_ADDR=bert-node-0-0.bert.")...)
 			config.Resolver, config.Timeout, config.DNSFallbackAddr = resolver, 2*time.Second, "127.0.0.1"
-			pods = append(pods, start(t.Context(), t, config))
+			pods = append(pods, startChecks(t.Context(), t, config))
 		}
 		for _, wait := range pods {
 			expectExitCode(t, wait(), report.ExitPass, report.Warning)
-			expectFinding(t, result(wait(), "nccl"), report.Skipped, "", "NoPyTorch")
+			expectResult(t, getCheck(wait(), "nccl"), report.Skipped, "", "NoPyTorch")
 		}
 	})
 	t.Run("fails if the fallback address is unreachable", func(t *testing.T) {
 		t.Parallel()
-		config := dnsConfig(t, dnsServer(t, nothing))
+		config := newDNSConfig(t, startDNSServer(t, notFound))
 		config.DNSFallbackAddr = unreachableHost
 		expectFailure(t, config, report.Fatal, "DNSNameNotFound")
 	})
 	t.Run("waits beyond the timeout for rank 0 to be scheduled", func(t *testing.T) {
 		t.Parallel()
 		scheduled := time.Now().Add(7 * time.Second)
-		config := dnsConfig(t, dnsServer(t, func(host string) dnsmessage.RCode {
-			return existsIf(host == "bert-node-0-1" || time.Now().After(scheduled))
+		config := newDNSConfig(t, startDNSServer(t, func(host string) dnsmessage.RCode {
+			return responseCode(host == "bert-node-0-1" || time.Now().After(scheduled))
 		}))
 		config.Timeout = 5 * time.Second
-		expectFinding(t, runOnly(t, "dns", config), report.Pass, "", "Passed")
+		expectResult(t, runCheck(t, "dns", config), report.Pass, "", "Passed")
 	})
 	t.Run("warns after the peer timeout with hostNetwork", func(t *testing.T) {
 		t.Parallel()
-		config := dnsConfig(t, dnsServer(t, func(host string) dnsmessage.RCode { return existsIf(host == "bert-node-0-1") }))
+		config := newDNSConfig(t, startDNSServer(t, func(host string) dnsmessage.RCode { return responseCode(host == "bert-node-0-1") }))
 		config.Hostname, config.Timeout, config.PeerTimeout = "worker-7", testTimeout, time.Millisecond
-		expectFinding(t, runOnly(t, "dns", config), report.Warning, report.ScopePeer, "PeersMissing")
+		expectResult(t, runCheck(t, "dns", config), report.Warning, report.ScopePeer, "PeersMissing")
 	})
 }

@@ -14,19 +14,19 @@ import (
 )
 
 const (
-	hintUtility = "set NVIDIA_DRIVER_CAPABILITIES=compute,utility on the container"
-	hintCordon  = "cordon the node and check its kernel log for Xid errors"
-	hintRuntime = "check that the pod uses the NVIDIA container runtime (runtimeClassName), and that the node's driver is loaded"
+	hintDriverCapabilities = "set NVIDIA_DRIVER_CAPABILITIES=compute,utility on the container"
+	hintCordon             = "cordon the node and check its kernel log for Xid errors"
+	hintRuntime            = "check that the pod uses the NVIDIA container runtime (runtimeClassName), and that the node's driver is loaded"
 
 	reasonNoGPU    = "NoGPU"
 	gpuDeviceFiles = "/dev/nvidia[0-9]*"
 
-	// minHangTimeout is the minimum timeout at which a hung nvidia-smi counts as a node fault. The command can be slow on a healthy node.
+	// minHangTimeout is how long nvidia-smi must hang before a node fault is reported. The command can be slow on a healthy node.
 	minHangTimeout = time.Minute
 )
 
 // gpu checks that the allocated NVIDIA GPUs are present and healthy.
-func (c *checker) gpu(ctx context.Context) report.Finding {
+func (c *checker) gpu(ctx context.Context) report.Result {
 	if c.GPUCount == 0 {
 		return skip(reasonNoGPU, "the container requests no GPUs")
 	}
@@ -38,12 +38,12 @@ func (c *checker) gpu(ctx context.Context) report.Finding {
 		// Some images contain nvidia-smi, which fails on a node without GPUs.
 		return skip(reasonNoGPU, "the container has no NVIDIA GPUs")
 	}
-	if f, failed := c.smiFailure(list); failed {
-		if f.Status == report.StatusError && c.countFiles(gpuDeviceFiles) == 0 && expected > 0 {
+	if res, failed := c.classifySMIError(list); failed {
+		if res.Status == report.StatusError && c.countFiles(gpuDeviceFiles) == 0 && expected > 0 {
 			return fail(report.Reschedule, report.ScopeUnknown, "GPUCountTooLow",
-				fmt.Sprintf("found no GPU device files, but expected %d GPUs; %s", expected, f.Message), hintRuntime)
+				fmt.Sprintf("found no GPU device files, but expected %d GPUs; %s", expected, res.Message), hintRuntime)
 		}
-		return f
+		return res
 	}
 	if found < max(expected, 1) {
 		message := fmt.Sprintf("found %d GPUs, but expected %d", found, max(expected, 1))
@@ -62,18 +62,18 @@ func (c *checker) gpu(ctx context.Context) report.Finding {
 			"check the node's kernel log for Xid errors, and verify that the pod does not mount the node's /dev")
 	}
 
-	f := c.gpuHealth(ctx, found)
-	if f.Status == report.StatusPass && c.DCGMLevel > 0 {
-		health := f.Message
-		if f = c.dcgm(ctx); f.Status == report.StatusPass {
-			f.Message = health + "; " + f.Message
+	res := c.gpuHealth(ctx, found)
+	if res.Status == report.StatusPass && c.DCGMLevel > 0 {
+		health := res.Message
+		if res = c.dcgm(ctx); res.Status == report.StatusPass {
+			res.Message = health + "; " + res.Message
 		}
 	}
-	if n, _ := strconv.Atoi(c.Getenv("PET_NPROC_PER_NODE")); f.Status == report.StatusPass && n > found {
+	if n, _ := strconv.Atoi(c.Getenv("PET_NPROC_PER_NODE")); res.Status == report.StatusPass && n > found {
 		return warn(report.ScopeJob, "FewerGPUsThanProcesses", fmt.Sprintf("numProcPerNode is %d, but only %d GPUs were found", n, found),
 			"request one GPU per process, or lower numProcPerNode")
 	}
-	return f
+	return res
 }
 
 // expectedGPUs returns the expected number of devices in the container, or 0 if unknown. It also
@@ -81,7 +81,7 @@ func (c *checker) gpu(ctx context.Context) report.Finding {
 func (c *checker) expectedGPUs() (expected, allocated int) {
 	// The device plugin lists the allocated devices in this variable, one entry per time slice. With CDI or DRA, it is "void".
 	devices := strings.Split(c.Getenv("NVIDIA_VISIBLE_DEVICES"), ",")
-	devices = slices.DeleteFunc(devices, func(device string) bool { return !deviceID.MatchString(device) })
+	devices = slices.DeleteFunc(devices, func(device string) bool { return !deviceIDRE.MatchString(device) })
 	slices.Sort(devices)
 	devices = slices.Compact(devices)
 	expected, allocated = max(c.GPUCount, 0), c.countFiles(gpuDeviceFiles)
@@ -97,8 +97,8 @@ func (c *checker) expectedGPUs() (expected, allocated int) {
 	return expected, allocated
 }
 
-// deviceID matches the UUID or index of a GPU or a MIG device.
-var deviceID = regexp.MustCompile(`^(GPU-|MIG-|[0-9])`)
+// deviceIDRE matches the UUID or index of a GPU or a MIG device.
+var deviceIDRE = regexp.MustCompile(`^(GPU-|MIG-|[0-9])`)
 
 // countGPUs counts the devices in the output of nvidia-smi -L. For a GPU that is partitioned with MIG,
 // each MIG device is counted separately.
@@ -142,21 +142,22 @@ var gpuQueries = []struct {
 }
 
 // gpuHealth checks the GPUs for memory errors and pending resets.
-func (c *checker) gpuHealth(ctx context.Context, count int) report.Finding {
+func (c *checker) gpuHealth(ctx context.Context, count int) report.Result {
 	model, infoROMCorrupted := "GPU", false
 	for _, query := range gpuQueries {
-		result := c.runTool(ctx, c.Environ, "nvidia-smi", query.flag+"="+strings.Join(query.fields, ","), "--format=csv,noheader,nounits")
-		if f, failed := c.smiFailure(result); failed && (f.Status == report.StatusFail || !query.optional) {
-			return f
+		cmdResult := c.runTool(ctx, c.Environ, "nvidia-smi", query.flag+"="+strings.Join(query.fields, ","), "--format=csv,noheader,nounits")
+		if res, failed := c.classifySMIError(cmdResult); failed && (res.Status == report.StatusFail || !query.optional) {
+			return res
 		}
-		infoROMCorrupted = infoROMCorrupted || strings.Contains(result.stdout+result.stderr, "infoROM is corrupted")
-		reader := csv.NewReader(strings.NewReader(result.stdout))
+		infoROMCorrupted = infoROMCorrupted || strings.Contains(cmdResult.stdout+cmdResult.stderr, "infoROM is corrupted")
+		reader := csv.NewReader(strings.NewReader(cmdResult.stdout))
 		reader.TrimLeadingSpace, reader.LazyQuotes, reader.FieldsPerRecord = true, true, -1
 		rows, err := reader.ReadAll()
 		// nvidia-smi may interleave warnings with the result rows.
 		rows = slices.DeleteFunc(rows, func(row []string) bool { return len(row) != len(query.fields) })
-		if !query.optional && (err != nil || len(rows) == 0 && result.stdout != "") {
-			return notRun("GPUToolFailed", "unexpected nvidia-smi output: "+result.lastLine(), "file a bug report and include the driver version")
+		if !query.optional && (err != nil || len(rows) == 0 && cmdResult.stdout != "") {
+			return errorResult("GPUToolFailed", "unexpected nvidia-smi output: "+cmdResult.lastLine(),
+				"file a bug report and include the driver version")
 		}
 		for _, row := range rows {
 			for i, value := range row {
@@ -193,15 +194,15 @@ var smiErrors = []struct {
 	{"Failed to initialize NVML", report.ScopeUnknown, "GPUAccessLost", "check the pod's security context and the node's container runtime"},
 }
 
-// smiFailure returns a finding and true if nvidia-smi failed. An empty device list is not treated as a failure.
-func (c *checker) smiFailure(result toolResult) (report.Finding, bool) {
-	if result.timedOut && c.Timeout < minHangTimeout {
-		return fail(report.Reschedule, report.ScopeUnknown, "GPUToolHung", result.err.Error(), "increase --timeout to at least 1m"), true
+// classifySMIError returns a result and true if nvidia-smi failed. An empty device list is not treated as a failure.
+func (c *checker) classifySMIError(cmdResult toolResult) (report.Result, bool) {
+	if cmdResult.timedOut && c.Timeout < minHangTimeout {
+		return fail(report.Reschedule, report.ScopeUnknown, "GPUToolHung", cmdResult.err.Error(), "increase --timeout to at least 1m"), true
 	}
-	if result.timedOut {
-		return fail(report.Reschedule, report.ScopeNode, "GPUToolHung", result.err.Error(), hintCordon), true
+	if cmdResult.timedOut {
+		return fail(report.Reschedule, report.ScopeNode, "GPUToolHung", cmdResult.err.Error(), hintCordon), true
 	}
-	output := result.stdout + result.stderr
+	output := cmdResult.stdout + cmdResult.stderr
 	for line := range strings.Lines(output) {
 		for _, known := range smiErrors {
 			if strings.Contains(line, known.text) {
@@ -211,10 +212,11 @@ func (c *checker) smiFailure(result toolResult) (report.Finding, bool) {
 	}
 	const infoROMWarning = 14 // The output is still valid.
 	switch {
-	case result.exitCode == 0 || result.exitCode == infoROMWarning || strings.Contains(output, "No devices were found"):
-		return report.Finding{}, false
-	case result.missing():
-		return notRun("ToolMissing", "nvidia-smi is not installed in this container", hintUtility), true
+	case cmdResult.exitCode == 0 || cmdResult.exitCode == infoROMWarning || strings.Contains(output, "No devices were found"):
+		return report.Result{}, false
+	case cmdResult.isNotFound():
+		return errorResult("ToolMissing", "nvidia-smi is not installed in this container", hintDriverCapabilities), true
 	}
-	return notRun("GPUToolFailed", fmt.Sprintf("nvidia-smi exited with code %d: %s", result.exitCode, result.lastLine()), hintUtility), true
+	return errorResult("GPUToolFailed", fmt.Sprintf("nvidia-smi exited with code %d: %s", cmdResult.exitCode, cmdResult.lastLine()),
+		hintDriverCapabilities), true
 }

@@ -74,7 +74,7 @@ func TestGPUHealth(t *testing.T) {
 			config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, fixture)})
 			config.GPUCount = 1
 			addGPUDeviceFiles(t, config, 1)
-			expectFinding(t, runOnly(t, "gpu", config), want.outcome, want.scope, want.reason)
+			expectResult(t, runCheck(t, "gpu", config), want.outcome, want.scope, want.reason)
 		})
 	}
 }
@@ -105,12 +105,12 @@ func TestGPUAllocation(t *testing.T) {
 		},
 		"time slices listed by UUID":  {fixture: one, requested: 2, files: 1, visible: "GPU-a,GPU-a"},
 		"time slices listed by index": {fixture: one, requested: 2, files: 1, visible: "3,3"},
-		"listed GPU is missing": {
+		"GPU in NVIDIA_VISIBLE_DEVICES is missing": {
 			fixture: one, requested: 2, files: 1, visible: "GPU-a,GPU-b",
 			outcome: report.Reschedule, scope: report.ScopeNode, reason: "GPUCountTooLow",
 		},
-		"user lists more GPUs than requested": {fixture: one, requested: 1, files: 1, visible: "GPU-a,GPU-b"},
-		"MIG":                                 {fixture: mig, requested: 2, files: 1, visible: "MIG-a,MIG-b"},
+		"more visible devices than requested GPUs": {fixture: one, requested: 1, files: 1, visible: "GPU-a,GPU-b"},
+		"MIG": {fixture: mig, requested: 2, files: 1, visible: "MIG-a,MIG-b"},
 		"DRA with a missing GPU": {
 			fixture: four, requested: -1, files: 5, visible: "void",
 			outcome: report.Reschedule, scope: report.ScopeUnknown, reason: "GPUCountTooLow",
@@ -136,7 +136,7 @@ func TestGPUAllocation(t *testing.T) {
 			config := newConfig(t, scripts, "NVIDIA_VISIBLE_DEVICES="+tc.visible, "PET_NPROC_PER_NODE="+tc.processes)
 			config.GPUCount = tc.requested
 			addGPUDeviceFiles(t, config, tc.files)
-			expectFinding(t, runOnly(t, "gpu", config), cmp.Or(tc.outcome, report.Pass), tc.scope, cmp.Or(tc.reason, "Passed"))
+			expectResult(t, runCheck(t, "gpu", config), cmp.Or(tc.outcome, report.Pass), tc.scope, cmp.Or(tc.reason, "Passed"))
 		})
 	}
 }
@@ -145,11 +145,11 @@ func TestGPUToolTimeout(t *testing.T) {
 	t.Parallel()
 	config := newConfig(t, map[string]string{"nvidia-smi": "exec sleep 600"})
 	config.GPUCount, config.Timeout = 1, 100*time.Millisecond
-	expectFinding(t, runOnly(t, "gpu", config), report.Reschedule, report.ScopeUnknown, "GPUToolHung")
+	expectResult(t, runCheck(t, "gpu", config), report.Reschedule, report.ScopeUnknown, "GPUToolHung")
 
 	c := &checker{Config: Config{Timeout: minHangTimeout}}
-	f, _ := c.smiFailure(toolResult{timedOut: true, err: errors.New("timed out")})
-	expectFinding(t, report.Check{Finding: f}, report.Reschedule, report.ScopeNode, "GPUToolHung")
+	f, _ := c.classifySMIError(toolResult{timedOut: true, err: errors.New("timed out")})
+	expectResult(t, report.Check{Result: f}, report.Reschedule, report.ScopeNode, "GPUToolHung")
 }
 
 func TestDCGM(t *testing.T) {
@@ -182,8 +182,8 @@ func TestDCGM(t *testing.T) {
 			}
 			config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, "recorded-590-h200"), "dcgmi": fmt.Sprint(script, "exit ", tc.exitCode)})
 			config.DCGMLevel, config.DCGMHost = 2, "dcgm:5555"
-			got := runOnly(t, "gpu", config)
-			expectFinding(t, got, tc.outcome, tc.scope, tc.reason)
+			got := runCheck(t, "gpu", config)
+			expectResult(t, got, tc.outcome, tc.scope, tc.reason)
 			expectMessage(t, got, tc.message)
 		})
 	}
@@ -214,11 +214,11 @@ func TestCUDACompatibility(t *testing.T) {
 			config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, tc.fixture)}, "CUDA_VERSION="+tc.cuda)
 			config.GPUCount = 1
 			var scope report.Scope
-			if tc.outcome.Worse(report.Pass) {
+			if tc.outcome.WorseThan(report.Pass) {
 				scope = report.ScopeJob
 			}
-			got := runOnly(t, "cuda", config)
-			expectFinding(t, got, tc.outcome, scope, tc.reason)
+			got := runCheck(t, "cuda", config)
+			expectResult(t, got, tc.outcome, scope, tc.reason)
 			expectMessage(t, got, tc.message)
 		})
 	}
@@ -229,18 +229,18 @@ func TestCUDADetection(t *testing.T) {
 	driver535 := fakeSMI(t, "recorded-535-rtx2080")
 	t.Run("PyTorch takes precedence over CUDA_VERSION", func(t *testing.T) {
 		config := newConfig(t, map[string]string{"nvidia-smi": driver535, "python3": fakePython(t, "'13.0'", "")}, "CUDA_VERSION=12.0")
-		expectFinding(t, runOnly(t, "cuda", config), report.Fatal, report.ScopeJob, "CUDADriverTooOld")
+		expectResult(t, runCheck(t, "cuda", config), report.Fatal, report.ScopeJob, "CUDADriverTooOld")
 	})
 	t.Run("toolkit with compatibility libraries", func(t *testing.T) {
 		config := newConfig(t, map[string]string{"nvidia-smi": driver535})
 		writeFile(t, config.Root+"/usr/local/cuda/version.json", `{"cuda" : {"name" : "CUDA SDK", "version" : "13.0.1"}}`)
 		writeFile(t, config.Root+"/usr/local/cuda/compat/libcuda.so.580.65.06", "")
-		expectFinding(t, runOnly(t, "cuda", config), report.Warning, report.ScopeJob, "CUDAForwardCompatibility")
+		expectResult(t, runCheck(t, "cuda", config), report.Warning, report.ScopeJob, "CUDAForwardCompatibility")
 	})
 	t.Run("only the compatibility libraries are removed from the library path", func(t *testing.T) {
 		config := newConfig(t, map[string]string{"nvidia-smi": `[ "$LD_LIBRARY_PATH" = /usr/local/nvidia/lib64 ] || exit 12; ` + driver535},
 			"CUDA_VERSION=12.2", "LD_LIBRARY_PATH=/usr/local/cuda/compat/lib:/usr/local/nvidia/lib64")
-		expectFinding(t, runOnly(t, "cuda", config), report.Pass, "", "Passed")
+		expectResult(t, runCheck(t, "cuda", config), report.Pass, "", "Passed")
 	})
 	for kernelModule, want := range map[string]string{
 		"Open Kernel Module for x86_64  580.82.09  Release Build": "Passed",
@@ -251,7 +251,7 @@ func TestCUDADetection(t *testing.T) {
 			config := newConfig(t, map[string]string{"nvidia-smi": "exec sleep 600"}, "CUDA_VERSION=12.8")
 			config.GPUCount, config.Timeout = 1, 100*time.Millisecond
 			writeFile(t, config.Root+"/proc/driver/nvidia/version", "NVRM version: NVIDIA UNIX "+kernelModule+"\n")
-			if got := runOnly(t, "cuda", config); got.Reason != want || want != "CUDADriverTooOld" && strings.Contains(got.Message, "old") {
+			if got := runCheck(t, "cuda", config); got.Reason != want || want != "CUDADriverTooOld" && strings.Contains(got.Message, "old") {
 				t.Errorf("got %+v, want reason %s", got, want)
 			}
 		})

@@ -24,8 +24,8 @@ const (
 	// reasonPeerLost causes Run to recreate the group. It is internal and is never included in a report.
 	reasonPeerLost = "PeerLost"
 
-	// resultDelay is how long to wait for a pod's result after Timeout expires, before treating the pod as disconnected.
-	resultDelay = time.Minute
+	// resultGracePeriod is how long to wait for a pod's result after Timeout expires, before treating the pod as disconnected.
+	resultGracePeriod = time.Minute
 	// maxConnectionBytes limits the number of bytes read per connection, because any pod in the cluster can connect.
 	maxConnectionBytes = 1 << 20
 )
@@ -36,8 +36,8 @@ const (
 type group struct {
 	// rank is this pod's rank within the group. In an elastic TrainJob, it can be lower than the pod's index.
 	rank, size int
-	// incomplete is the finding to report instead of a passing result. It is set if peers were expected but did not join.
-	incomplete *report.Finding
+	// incomplete is reported instead of a passing result if the expected peers did not join.
+	incomplete *report.Result
 	// peers holds the open connections. Rank 0 is connected to every other pod; other ranks are connected only to rank 0.
 	peers  []net.Conn
 	events chan event
@@ -51,18 +51,18 @@ type messageKind string
 const (
 	msgHello    messageKind = "hello"    // Sent to rank 0 to join the group. Rank is the sender's pod index, and UID identifies its TrainJob.
 	msgStart    messageKind = "start"    // Sent by rank 0 with the receiver's assigned Rank and the group Size.
-	msgResult   messageKind = "result"   // Sent to rank 0 with the sender's Finding when its check finishes.
+	msgResult   messageKind = "result"   // Sent to rank 0 with the sender's Result when its check finishes.
 	msgAbort    messageKind = "abort"    // Sent by rank 0 after a failure. Receivers cancel the check and send a result.
-	msgDecision messageKind = "decision" // Sent by rank 0 when all pods finish, with the Rank and Finding of any failure.
+	msgDecision messageKind = "decision" // Sent by rank 0 when all pods finish, with the Rank and Result of any failure.
 )
 
 // message is the wire format for communication between pods. It is encoded as newline-delimited JSON.
 type message struct {
-	Kind    messageKind    `json:"kind"`
-	UID     string         `json:"uid,omitempty"`
-	Rank    int            `json:"rank"`
-	Size    int            `json:"size"`
-	Finding report.Finding `json:"finding"`
+	Kind   messageKind   `json:"kind"`
+	UID    string        `json:"uid,omitempty"`
+	Rank   int           `json:"rank"`
+	Size   int           `json:"size"`
+	Result report.Result `json:"finding"`
 }
 
 // event represents a received message or, if err is not nil, a closed connection.
@@ -91,7 +91,7 @@ func (g *group) watch(conn net.Conn) {
 // send writes m to each connection. If a write fails, the connection is closed, so that watch reports the error.
 func send(m message, to ...net.Conn) {
 	for _, conn := range to {
-		if conn.SetWriteDeadline(time.Now().Add(resultDelay)) != nil || json.NewEncoder(conn).Encode(m) != nil {
+		if conn.SetWriteDeadline(time.Now().Add(resultGracePeriod)) != nil || json.NewEncoder(conn).Encode(m) != nil {
 			conn.Close()
 		}
 	}
@@ -112,21 +112,21 @@ func (c *checker) joinGroup(ctx context.Context) (err error) {
 	}
 	c.group = &group{size: 1, events: make(chan event)}
 	c.group.closed, c.group.close = context.WithCancel(ctx)
-	waiting, cancel := context.WithDeadline(ctx, c.peerDeadline)
+	waitCtx, cancel := context.WithDeadline(ctx, c.peerDeadline)
 	defer cancel()
 	switch {
 	case c.job.maxPods == 1:
 	case c.job.host == "":
 		c.group.incomplete = new(skip(reasonNoAddress, messageNoAddress))
 	case c.job.rank == 0:
-		err = c.hostGroup(waiting)
+		err = c.serveGroup(waitCtx)
 	default:
-		err = c.connectToGroup(waiting)
+		err = c.connectToGroup(waitCtx)
 	}
-	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
+	if err != nil && waitCtx.Err() != nil && ctx.Err() == nil {
 		// Close the connections, so that the other pods do not wait for this pod.
 		c.group.close()
-		c.group.incomplete = new(c.peersMissing())
+		c.group.incomplete = new(c.peerTimeoutResult())
 		return nil
 	}
 	if err != nil {
@@ -135,13 +135,13 @@ func (c *checker) joinGroup(ctx context.Context) (err error) {
 	return err
 }
 
-func (c *checker) peersMissing() report.Finding {
+func (c *checker) peerTimeoutResult() report.Result {
 	return warn(report.ScopePeer, "PeersMissing", fmt.Sprintf("stopped waiting for the other pods after %s", c.PeerTimeout),
 		"check whether the other pods are unschedulable or cannot pull their image")
 }
 
-// hostGroup runs on rank 0. It accepts connections from the other pods and assigns their ranks.
-func (c *checker) hostGroup(ctx context.Context) error {
+// serveGroup runs on rank 0. It accepts connections from the other pods and assigns their ranks.
+func (c *checker) serveGroup(ctx context.Context) error {
 	g := c.group
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", ":"+strconv.Itoa(c.job.port+groupPortOffset))
 	if err != nil {
@@ -153,11 +153,11 @@ func (c *checker) hostGroup(ctx context.Context) error {
 			go g.watch(conn)
 		}
 	}()
-	c.Logf("waiting for the other pods, at least %d", c.job.minPods-1)
-	arrived := map[int]net.Conn{}
+	c.Logf("waiting for at least %d other pods to join", c.job.minPods-1)
+	joined := map[int]net.Conn{}
 	var lastCall <-chan time.Time
-	for late := false; !late && len(arrived)+1 < c.job.requestedPods; {
-		if len(arrived)+1 < c.job.minPods {
+	for expired := false; !expired && len(joined)+1 < c.job.requestedPods; {
+		if len(joined)+1 < c.job.minPods {
 			lastCall = nil
 		} else if lastCall == nil {
 			c.Logf("waiting up to %s for all %d requested pods", c.LastCallTimeout, c.job.requestedPods)
@@ -167,24 +167,24 @@ func (c *checker) hostGroup(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-lastCall:
-			late = true
+			expired = true
 		case e := <-g.events:
-			maps.DeleteFunc(arrived, func(_ int, conn net.Conn) bool { return conn == e.from })
+			maps.DeleteFunc(joined, func(_ int, conn net.Conn) bool { return conn == e.from })
 			if e.err != nil || e.Kind != msgHello || e.UID != c.TrainJobUID || e.Rank < 1 || e.Rank >= c.job.maxPods {
 				e.from.Close()
 				continue
 			}
-			if replaced := arrived[e.Rank]; replaced != nil {
+			if replaced := joined[e.Rank]; replaced != nil {
 				replaced.Close()
 			}
-			arrived[e.Rank] = e.from
-			c.Logf("rank %d arrived", e.Rank)
+			joined[e.Rank] = e.from
+			c.Logf("rank %d joined", e.Rank)
 		}
 	}
-	g.size = len(arrived) + 1
-	for i, index := range slices.Sorted(maps.Keys(arrived)) {
-		g.peers = append(g.peers, arrived[index])
-		send(message{Kind: msgStart, Rank: i + 1, Size: g.size}, arrived[index])
+	g.size = len(joined) + 1
+	for i, index := range slices.Sorted(maps.Keys(joined)) {
+		g.peers = append(g.peers, joined[index])
+		send(message{Kind: msgStart, Rank: i + 1, Size: g.size}, joined[index])
 	}
 	if g.size == 1 && c.job.requestedPods > 1 {
 		g.incomplete = new(skip(reasonNoPeers, "no other pod has started"))
@@ -230,13 +230,13 @@ func (c *checker) connectToGroup(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// runOnGroup runs a check on every pod in the group. If the check fails on any pod, all pods return the finding that is the
-// most likely root cause. The scope is set to Peer on all pods except the pod that reported the finding. If a pod
+// runOnGroup runs a check on every pod in the group. If the check fails on any pod, all pods return the result that is the
+// most likely root cause. The scope is set to Peer on all pods except the pod that reported the result. If a pod
 // disconnects, the reason is reasonPeerLost.
-func (c *checker) runOnGroup(ctx context.Context, check func(context.Context) report.Finding) report.Finding {
+func (c *checker) runOnGroup(ctx context.Context, check func(context.Context) report.Result) report.Result {
 	g := c.group
 	checkCtx, abort := context.WithCancel(ctx)
-	done := make(chan report.Finding, 1)
+	done := make(chan report.Result, 1)
 	go func() {
 		defer close(done)
 		done <- check(checkCtx)
@@ -244,38 +244,38 @@ func (c *checker) runOnGroup(ctx context.Context, check func(context.Context) re
 	// Wait for the check to release its ports and GPUs before returning.
 	defer func() { abort(); <-done }()
 
-	var own report.Finding
+	var localResult report.Result
 	var decision message
 	reported := map[net.Conn]bool{}
-	lost, running, timeout := skip(reasonPeerLost, ""), done, time.After(c.Timeout+resultDelay)
+	peerLost, running, timeout := skip(reasonPeerLost, ""), done, time.After(c.Timeout+resultGracePeriod)
 	for pending := g.size; pending > 0; {
 		var m message
 		select {
-		case own = <-running:
+		case localResult = <-running:
 			if ctx.Err() != nil {
-				return own // Do not send a result on termination, because peers would treat it as a check failure.
+				return localResult // Do not send a result on termination, because peers would treat it as a check failure.
 			}
-			m, running = message{Kind: msgResult, Rank: g.rank, Finding: own}, nil
+			m, running = message{Kind: msgResult, Rank: g.rank, Result: localResult}, nil
 		case e := <-g.events:
 			if !slices.Contains(g.peers, e.from) {
 				e.from.Close() // The pod connected after the group was formed.
 				continue
 			}
 			if e.err != nil {
-				return lost
+				return peerLost
 			}
 			m = e.message
 			if g.rank == 0 {
 				// A peer may send only one result, and only for its own rank.
 				if m.Kind != msgResult || reported[e.from] {
-					return lost
+					return peerLost
 				}
 				m.Rank, reported[e.from] = slices.Index(g.peers, e.from)+1, true
 			}
 		case <-timeout:
-			return lost
+			return peerLost
 		case <-ctx.Done():
-			return own
+			return localResult
 		}
 		switch {
 		case m.Kind == msgAbort:
@@ -286,7 +286,7 @@ func (c *checker) runOnGroup(ctx context.Context, check func(context.Context) re
 			send(m, g.peers...)
 		case m.Kind == msgResult:
 			pending--
-			if rootCauseScore(m.Finding) > rootCauseScore(decision.Finding) {
+			if rootCauseScore(m.Result) > rootCauseScore(decision.Result) {
 				decision = m
 				abort()
 				send(message{Kind: msgAbort}, g.peers...)
@@ -298,26 +298,26 @@ func (c *checker) runOnGroup(ctx context.Context, check func(context.Context) re
 		send(decision, g.peers...)
 	}
 
-	f := decision.Finding
+	res := decision.Result
 	switch {
-	case rootCauseScore(f) == 0:
-		return own
+	case rootCauseScore(res) == 0:
+		return localResult
 	case decision.Rank != g.rank:
-		f.Scope, f.Message = report.ScopePeer, fmt.Sprintf("rank %d: %s", decision.Rank, f.Message)
-	case f.Scope == report.ScopePeer:
-		f.Scope = report.ScopeUnknown // No peer reported a more specific error.
+		res.Scope, res.Message = report.ScopePeer, fmt.Sprintf("rank %d: %s", decision.Rank, res.Message)
+	case res.Scope == report.ScopePeer:
+		res.Scope = report.ScopeUnknown // No peer reported a more specific error.
 	}
-	return f
+	return res
 }
 
-// rootCauseScore scores a finding by how likely it is to be the root cause. It returns 0 for passed or skipped checks.
-func rootCauseScore(f report.Finding) int {
+// rootCauseScore scores a result by how likely it is to be the root cause. It returns 0 for passed or skipped checks.
+func rootCauseScore(res report.Result) int {
 	switch {
-	case !f.Outcome.Worse(report.Pass):
+	case !res.Outcome.WorseThan(report.Pass):
 		return 0
-	case f.Scope == report.ScopePeer:
+	case res.Scope == report.ScopePeer:
 		return 1
-	case f.Scope == report.ScopeUnknown:
+	case res.Scope == report.ScopeUnknown:
 		return 2
 	}
 	return 3

@@ -59,14 +59,14 @@ func writeFile(t *testing.T, path, content string) {
 	}
 }
 
-// only returns a copy of config that skips all checks except the named checks.
-func only(config Config, names ...string) Config {
+// withChecks returns a copy of config that skips all checks except the named checks.
+func withChecks(config Config, names ...string) Config {
 	config.Skip = slices.DeleteFunc(Names(), func(name string) bool { return slices.Contains(names, name) })
 	return config
 }
 
-// start runs the checks in the background, and returns a function that waits for the report.
-func start(ctx context.Context, t *testing.T, config Config) func() report.Report {
+// startChecks runs the checks in the background, and returns a function that waits for the report.
+func startChecks(ctx context.Context, t *testing.T, config Config) func() report.Report {
 	var r report.Report
 	done := make(chan struct{})
 	go func() {
@@ -83,21 +83,22 @@ func start(ctx context.Context, t *testing.T, config Config) func() report.Repor
 	}
 }
 
-// runOnly runs one check, including its retries, and returns its result.
-func runOnly(t *testing.T, name string, config Config) report.Check {
-	return result(start(t.Context(), t, only(config, name))(), name)
+// runCheck runs one check, including its retries, and returns its result.
+func runCheck(t *testing.T, name string, config Config) report.Check {
+	return getCheck(startChecks(t.Context(), t, withChecks(config, name))(), name)
 }
 
-func result(r report.Report, name string) report.Check {
+// getCheck returns the named check from a report.
+func getCheck(r report.Report, name string) report.Check {
 	return r.Checks[slices.Index(Names(), name)]
 }
 
-func expectFinding(t *testing.T, got report.Check, outcome report.Outcome, scope report.Scope, reason string) {
+func expectResult(t *testing.T, got report.Check, outcome report.Outcome, scope report.Scope, reason string) {
 	t.Helper()
 	if got.Outcome != outcome || got.Scope != scope || got.Reason != reason {
 		t.Errorf("got %+v, want outcome %s, scope %q and reason %s", got, outcome, scope, reason)
 	}
-	if got.Message == "" || got.Outcome.Worse(report.Pass) && got.Hint == "" {
+	if got.Message == "" || got.Outcome.WorseThan(report.Pass) && got.Hint == "" {
 		t.Errorf("expected a message and a hint, got %+v", got)
 	}
 }
@@ -113,7 +114,7 @@ func waitFor(t *testing.T, what string, condition func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(testTimeout); !condition(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until %s", what)
+			t.Fatalf("timed out waiting for condition: %s", what)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
-// maxNodeFaultReschedules is the reschedule limit for node faults. The limit for other findings is 1. Reschedules are
+// maxNodeFaultReschedules is the reschedule limit for node faults. The limit for other results is 1. Reschedules are
 // counted per TrainJob, so the higher limit prevents a few unrelated node faults from failing the TrainJob.
 const maxNodeFaultReschedules = 3
 
@@ -18,23 +18,23 @@ const maxNodeFaultReschedules = 3
 type check struct {
 	name string
 	// run runs the check once. It must enforce its own timeout, which excludes the time spent waiting for other pods.
-	run func(*checker, context.Context) report.Finding
-	// retries is the maximum number of retries after a Retryable finding. Retries also stop when the total backoff reaches Timeout.
+	run func(*checker, context.Context) report.Result
+	// retries is the maximum number of retries after a Retryable result. Retries also stop when the total backoff reaches Timeout.
 	retries int
-	// exhausted is the outcome that is reported when all retries are exhausted.
-	exhausted report.Outcome
+	// finalOutcome is the outcome that is reported when all retries are exhausted.
+	finalOutcome report.Outcome
 	// needsPeers is true if the check waits for other pods. Such checks are skipped after a failure, in order to fail fast.
 	needsPeers bool
 }
 
 var allChecks = []check{
-	{name: "gpu", run: (*checker).gpu, retries: 1, exhausted: report.Reschedule},
+	{name: "gpu", run: (*checker).gpu, retries: 1, finalOutcome: report.Reschedule},
 	{name: "cuda", run: (*checker).cuda},
 	{name: "storage", run: (*checker).storage},
-	{name: "api", run: (*checker).api, retries: 7, exhausted: report.Fatal},
+	{name: "api", run: (*checker).api, retries: 7, finalOutcome: report.Fatal},
 	{name: "dns", run: (*checker).dns, needsPeers: true},
-	{name: "nccl", run: (*checker).nccl, retries: 1, exhausted: report.Reschedule, needsPeers: true},
-	{name: "torchrun", run: (*checker).torchrun, exhausted: report.Reschedule, needsPeers: true},
+	{name: "nccl", run: (*checker).nccl, retries: 1, finalOutcome: report.Reschedule, needsPeers: true},
+	{name: "torchrun", run: (*checker).torchrun, finalOutcome: report.Reschedule, needsPeers: true},
 }
 
 // Names returns the names of the checks in the order in which they run.
@@ -84,7 +84,7 @@ func Run(ctx context.Context, config Config) (report.Report, error) {
 	defer c.leaveGroup()
 	var results []report.Check
 	for len(results) < len(allChecks) {
-		result := c.runCheck(ctx, allChecks[len(results)], report.New(results).Outcome.Worse(report.Warning))
+		result := c.runCheck(ctx, allChecks[len(results)], report.New(results).Outcome.WorseThan(report.Warning))
 		if result.Reason == reasonPeerLost {
 			// The replacement pod reruns all checks, so every pod must repeat the distributed checks.
 			c.Logf("%s: lost connection to a peer pod, waiting for it to reconnect", result.Name)
@@ -105,63 +105,63 @@ func Run(ctx context.Context, config Config) (report.Report, error) {
 
 // runCheck runs a check with retries, and adjusts the outcome based on options such as --require and --warn-only.
 func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool) report.Check {
-	listed := func(names []string) bool { return slices.Contains(names, check.name) || slices.Contains(names, "all") }
-	result := report.Check{Name: check.name}
-	if listed(c.Skip) {
-		result.Finding = skip(report.ReasonDisabled, "disabled by --skip")
-		return result
+	isListed := func(names []string) bool { return slices.Contains(names, check.name) || slices.Contains(names, "all") }
+	entry := report.Check{Name: check.name}
+	if isListed(c.Skip) {
+		entry.Result = skip(report.ReasonDisabled, "disabled by --skip")
+		return entry
 	}
 	if earlierFailure && check.needsPeers {
-		result.Finding = skip(report.ReasonPreviousCheckFailed, "an earlier check failed")
-		return result
+		entry.Result = skip(report.ReasonPreviousCheckFailed, "an earlier check failed")
+		return entry
 	}
 
 	start := time.Now()
-	var f, previous report.Finding
+	var res, previous report.Result
 	var waited time.Duration
 	for delay := c.RetryDelay; ctx.Err() == nil; delay *= 2 {
-		result.Attempts++
-		previous, f = f, check.run(c, ctx)
-		if f.Outcome != report.Retryable || result.Attempts > check.retries || waited >= c.Timeout || earlierFailure || ctx.Err() != nil {
+		entry.Attempts++
+		previous, res = res, check.run(c, ctx)
+		if res.Outcome != report.Retryable || entry.Attempts > check.retries || waited >= c.Timeout || earlierFailure || ctx.Err() != nil {
 			break
 		}
-		c.Logf("%s: warning: attempt %d failed, retrying in %s: %s", check.name, result.Attempts, delay, f.Message)
+		c.Logf("%s: warning: attempt %d failed, retrying in %s: %s", check.name, entry.Attempts, delay, res.Message)
 		sleep(ctx, delay)
 		waited += delay
 	}
-	result.DurationMS = time.Since(start).Milliseconds()
+	entry.DurationMS = time.Since(start).Milliseconds()
 
-	notVerified := f.Status == report.StatusError || f.Status == report.StatusSkipped && f.Reason != reasonNoPeers
+	notVerified := res.Status == report.StatusError || res.Status == report.StatusSkipped && res.Reason != reasonNoPeers
 	switch {
 	case ctx.Err() != nil:
-		f = skip(report.ReasonTerminated, "the check did not finish")
-	case f.Status == report.StatusPass && result.Attempts > 1:
-		f = warn(report.ScopeUnknown, "PassedAfterRetry",
-			fmt.Sprintf("passed on attempt %d; previous error: %s", result.Attempts, previous.Message), previous.Hint)
-	case notVerified && listed(c.Require):
-		f.Status, f.Outcome, f.Scope = report.StatusError, report.Fatal, report.ScopeJob
-		f.Message = "required check did not run (--require): " + f.Message
-	case f.Outcome == report.Retryable && earlierFailure:
-		f.Outcome = report.Warning // The check was not retried, so the earlier failure determines the exit code.
-	case f.Outcome == report.Retryable:
-		f.Outcome = check.exhausted
-		if result.Attempts > 1 {
-			f.Message += fmt.Sprintf(" (failed %d times)", result.Attempts)
+		res = skip(report.ReasonTerminated, "the check did not finish")
+	case res.Status == report.StatusPass && entry.Attempts > 1:
+		res = warn(report.ScopeUnknown, "PassedAfterRetry",
+			fmt.Sprintf("passed on attempt %d; previous error: %s", entry.Attempts, previous.Message), previous.Hint)
+	case notVerified && isListed(c.Require):
+		res.Status, res.Outcome, res.Scope = report.StatusError, report.Fatal, report.ScopeJob
+		res.Message = "required check did not run (--require): " + res.Message
+	case res.Outcome == report.Retryable && earlierFailure:
+		res.Outcome = report.Warning // The check was not retried, so the earlier failure determines the exit code.
+	case res.Outcome == report.Retryable:
+		res.Outcome = check.finalOutcome
+		if entry.Attempts > 1 {
+			res.Message += fmt.Sprintf(" (failed %d times)", entry.Attempts)
 		}
 	}
 	limit := 1
-	if f.Scope == report.ScopeNode {
+	if res.Scope == report.ScopeNode {
 		limit = maxNodeFaultReschedules
 	}
-	if f.Outcome == report.Reschedule && c.Reschedules >= limit {
-		f.Outcome = report.Fatal
-		f.Message += " (reschedule limit reached)"
+	if res.Outcome == report.Reschedule && c.Reschedules >= limit {
+		res.Outcome = report.Fatal
+		res.Message += " (reschedule limit reached)"
 	}
-	if f.Outcome.Worse(report.Warning) && listed(c.WarnOnly) {
-		f.Outcome = report.Warning
+	if res.Outcome.WorseThan(report.Warning) && isListed(c.WarnOnly) {
+		res.Outcome = report.Warning
 	}
-	result.Finding = f
-	return result
+	entry.Result = res
+	return entry
 }
 
 // sleep blocks until the duration elapses or ctx is done.
@@ -178,25 +178,25 @@ func (c *checker) countFiles(pattern string) int {
 	return len(found)
 }
 
-func pass(message string) report.Finding {
-	return report.Finding{Status: report.StatusPass, Outcome: report.Pass, Reason: report.ReasonPassed, Message: message}
+func pass(message string) report.Result {
+	return report.Result{Status: report.StatusPass, Outcome: report.Pass, Reason: report.ReasonPassed, Message: message}
 }
 
-func skip(reason, message string) report.Finding {
-	return report.Finding{Status: report.StatusSkipped, Outcome: report.Skipped, Reason: reason, Message: message}
+func skip(reason, message string) report.Result {
+	return report.Result{Status: report.StatusSkipped, Outcome: report.Skipped, Reason: reason, Message: message}
 }
 
-func warn(scope report.Scope, reason, message, hint string) report.Finding {
-	return report.Finding{Status: report.StatusWarn, Outcome: report.Warning, Scope: scope, Reason: reason, Message: message, Hint: hint}
+func warn(scope report.Scope, reason, message, hint string) report.Result {
+	return report.Result{Status: report.StatusWarn, Outcome: report.Warning, Scope: scope, Reason: reason, Message: message, Hint: hint}
 }
 
-func fail(outcome report.Outcome, scope report.Scope, reason, message, hint string) report.Finding {
-	return report.Finding{Status: report.StatusFail, Outcome: outcome, Scope: scope, Reason: reason, Message: message, Hint: hint}
+func fail(outcome report.Outcome, scope report.Scope, reason, message, hint string) report.Result {
+	return report.Result{Status: report.StatusFail, Outcome: outcome, Scope: scope, Reason: reason, Message: message, Hint: hint}
 }
 
-// notRun returns the finding for a check that applies to the pod but could not run.
-func notRun(reason, message, hint string) report.Finding {
-	f := warn(report.ScopeJob, reason, message, hint)
-	f.Status = report.StatusError
-	return f
+// errorResult returns the result for an applicable check that could not be run.
+func errorResult(reason, message, hint string) report.Result {
+	res := warn(report.ScopeJob, reason, message, hint)
+	res.Status = report.StatusError
+	return res
 }

@@ -27,9 +27,9 @@ echo '{"backend": "'$backend'", "processes": 2, "seconds": 1}' >"$2"
 `
 }
 
-// podConfig returns the configuration of a pod that runs only the distributed checks, with a fake PyTorch.
-func podConfig(t *testing.T, environ []string, commands string) Config {
-	return only(newConfig(t, map[string]string{"python3": fakePython(t, "None", commands)}, environ...), "nccl", "torchrun")
+// newPodConfig returns the configuration of a pod that runs only the distributed checks, with a fake PyTorch.
+func newPodConfig(t *testing.T, environ []string, commands string) Config {
+	return withChecks(newConfig(t, map[string]string{"python3": fakePython(t, "None", commands)}, environ...), "nccl", "torchrun")
 }
 
 func expectExitCode(t *testing.T, r report.Report, exitCode int, outcome report.Outcome) {
@@ -39,59 +39,59 @@ func expectExitCode(t *testing.T, r report.Report, exitCode int, outcome report.
 	}
 }
 
-func TestRunActions(t *testing.T) {
+func TestFailureHandling(t *testing.T) {
 	t.Parallel()
-	lostGPU := func(t *testing.T) Config {
+	newLostGPUConfig := func(t *testing.T) Config {
 		config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, "recorded-lost")}, jobEnv(freePorts(t), "2", 1)...)
 		config.GPUCount = 2
 		return config
 	}
 	t.Run("a failed pod does not wait for its peers", func(t *testing.T) {
-		r := start(t.Context(), t, lostGPU(t))()
+		r := startChecks(t.Context(), t, newLostGPUConfig(t))()
 		expectExitCode(t, r, report.ExitReschedule, report.Reschedule)
-		expectFinding(t, result(r, "nccl"), report.Skipped, "", report.ReasonPreviousCheckFailed)
+		expectResult(t, getCheck(r, "nccl"), report.Skipped, "", report.ReasonPreviousCheckFailed)
 	})
 	t.Run("a failed API request does not prevent a reschedule", func(t *testing.T) {
-		config := lostGPU(t)
+		config := newLostGPUConfig(t)
 		config.Environ = append(config.Environ, "KUBERNETES_SERVICE_HOST="+unreachableHost, "KUBERNETES_SERVICE_PORT=443")
-		r := start(t.Context(), t, config)()
+		r := startChecks(t.Context(), t, config)()
 		expectExitCode(t, r, report.ExitReschedule, report.Reschedule)
-		expectFinding(t, result(r, "api"), report.Warning, report.ScopeCluster, "APIUnreachable")
+		expectResult(t, getCheck(r, "api"), report.Warning, report.ScopeCluster, "APIUnreachable")
 	})
-	t.Run("fails after one reschedule for an unknown scope", func(t *testing.T) {
+	t.Run("fails after one reschedule if the scope is Unknown", func(t *testing.T) {
 		config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, "recorded-not-loaded")})
 		config.GPUCount, config.Reschedules = 1, 1
-		expectFinding(t, runOnly(t, "gpu", config), report.Fatal, report.ScopeUnknown, "DriverNotLoaded")
+		expectResult(t, runCheck(t, "gpu", config), report.Fatal, report.ScopeUnknown, "DriverNotLoaded")
 	})
 	t.Run("fails after three reschedules for a node fault", func(t *testing.T) {
-		config := lostGPU(t)
+		config := newLostGPUConfig(t)
 		config.Reschedules = 2
-		expectExitCode(t, start(t.Context(), t, config)(), report.ExitReschedule, report.Reschedule)
+		expectExitCode(t, startChecks(t.Context(), t, config)(), report.ExitReschedule, report.Reschedule)
 		config.Reschedules = 3
-		r := start(t.Context(), t, config)()
+		r := startChecks(t.Context(), t, config)()
 		expectExitCode(t, r, report.ExitStop, report.Fatal)
-		expectFinding(t, result(r, "gpu"), report.Fatal, report.ScopeNode, "GPULost")
+		expectResult(t, getCheck(r, "gpu"), report.Fatal, report.ScopeNode, "GPULost")
 	})
-	t.Run("warn-only", func(t *testing.T) {
-		config := only(lostGPU(t), "gpu")
+	t.Run("--warn-only turns a failure into a warning", func(t *testing.T) {
+		config := withChecks(newLostGPUConfig(t), "gpu")
 		config.WarnOnly = []string{"gpu"}
-		expectExitCode(t, start(t.Context(), t, config)(), report.ExitPass, report.Warning)
+		expectExitCode(t, startChecks(t.Context(), t, config)(), report.ExitPass, report.Warning)
 	})
 	t.Run("a required check cannot be skipped", func(t *testing.T) {
 		config := newConfig(t, nil)
 		config.Require = []string{"nccl"}
-		expectExitCode(t, start(t.Context(), t, config)(), report.ExitStop, report.Fatal)
+		expectExitCode(t, startChecks(t.Context(), t, config)(), report.ExitStop, report.Fatal)
 	})
 	t.Run("nccl runs even if nvidia-smi fails", func(t *testing.T) {
 		config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, "recorded-no-library"), "python3": fakePython(t, "'13.0'", "")})
 		config.GPUCount = 1
 		addGPUDeviceFiles(t, config, 1)
-		expectMessage(t, result(start(t.Context(), t, config)(), "nccl"), "all-reduce over nccl")
+		expectMessage(t, getCheck(startChecks(t.Context(), t, config)(), "nccl"), "all-reduce over nccl")
 	})
 	t.Run("MIG devices use gloo", func(t *testing.T) {
 		config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, "recorded-610-h200-mig"), "python3": fakePython(t, "'13.0'", "")})
 		config.GPUCount = 1
-		expectMessage(t, result(start(t.Context(), t, config)(), "nccl"), "all-reduce over gloo")
+		expectMessage(t, getCheck(startChecks(t.Context(), t, config)(), "nccl"), "all-reduce over gloo")
 	})
 }
 
@@ -113,9 +113,9 @@ func TestUntrustedPeer(t *testing.T) {
 	forged := fail(report.Reschedule, report.ScopeNode, "Forged", "forged", "none")
 	// startPod starts the checks for one rank of a two-pod TrainJob.
 	startPod := func(t *testing.T, port, rank int) func() report.Report {
-		config := only(podConfig(t, jobEnv(port, "2", rank), ""), "nccl")
+		config := withChecks(newPodConfig(t, jobEnv(port, "2", rank), ""), "nccl")
 		config.TrainJobUID = uid
-		return start(t.Context(), t, config)
+		return startChecks(t.Context(), t, config)
 	}
 	// join connects to rank 0 as rank 1, and reports whether rank 0 accepted the connection into the group.
 	join := func(t *testing.T, port int, uid string) (conn net.Conn, accepted bool) {
@@ -141,16 +141,16 @@ func TestUntrustedPeer(t *testing.T) {
 		first := startPod(t, port, 0)
 		for _, wrong := range []string{"", "u2"} {
 			if _, accepted := join(t, port, wrong); accepted {
-				t.Fatalf("rank 0 accepted the UID %q", wrong)
+				t.Fatalf("expected rank 0 to reject UID %q", wrong)
 			}
 		}
 		expectPassWithRealPeer(t, port, first)
 	})
-	t.Run("cannot send a decision", func(t *testing.T) {
+	t.Run("a decision message from a peer is rejected", func(t *testing.T) {
 		port := freePorts(t)
 		first := startPod(t, port, 0)
 		conn, _ := join(t, port, uid)
-		send(message{Kind: msgDecision, Finding: forged}, conn)
+		send(message{Kind: msgDecision, Result: forged}, conn)
 		_, _ = io.Copy(io.Discard, conn) // Wait until rank 0 closes the connection.
 		expectPassWithRealPeer(t, port, first)
 	})
@@ -158,9 +158,9 @@ func TestUntrustedPeer(t *testing.T) {
 		port := freePorts(t)
 		first := startPod(t, port, 0)
 		conn, _ := join(t, port, uid)
-		send(message{Kind: msgResult, Rank: 0, Finding: forged}, conn)
-		expectFinding(t, result(first(), "nccl"), report.Reschedule, report.ScopePeer, "Forged")
-		expectMessage(t, result(first(), "nccl"), "rank 1: forged")
+		send(message{Kind: msgResult, Rank: 0, Result: forged}, conn)
+		expectResult(t, getCheck(first(), "nccl"), report.Reschedule, report.ScopePeer, "Forged")
+		expectMessage(t, getCheck(first(), "nccl"), "rank 1: forged")
 	})
 }
 
@@ -172,14 +172,14 @@ func TestGroup(t *testing.T) {
 		port := freePorts(t)
 		var pods []func() report.Report
 		for rank, commands := range []string{hang, crash, "echo 'RuntimeError: Connection reset by peer' >&2; exit 1", ""} {
-			pods = append(pods, start(t.Context(), t, podConfig(t, jobEnv(port, "4", rank), commands)))
+			pods = append(pods, startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "4", rank), commands)))
 		}
 		// The failure of rank 2 may abort rank 1 before rank 1 fails. In either case, exactly one pod must be reported as the cause.
 		causes := 0
 		for _, wait := range pods {
 			r := wait()
 			expectExitCode(t, r, report.ExitReschedule, report.Reschedule)
-			if got := result(r, "nccl"); got.Attempts != 2 || got.Reason != "AllReduceFailed" || got.Scope == report.ScopeNode {
+			if got := getCheck(r, "nccl"); got.Attempts != 2 || got.Reason != "AllReduceFailed" || got.Scope == report.ScopeNode {
 				t.Errorf("got %+v, want 2 failed attempts and a scope other than Node", got)
 			}
 			if r.Scope != report.ScopePeer {
@@ -193,22 +193,22 @@ func TestGroup(t *testing.T) {
 	t.Run("a retry can succeed", func(t *testing.T) {
 		t.Parallel()
 		port, marker := freePorts(t), t.TempDir()+"/failed"
-		first := start(t.Context(), t, podConfig(t, jobEnv(port, "2", 0), ""))
-		second := start(t.Context(), t, podConfig(t, jobEnv(port, "2", 1), "[ -f "+marker+" ] || { touch "+marker+"; "+crash+"; }"))
+		first := startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "2", 0), ""))
+		second := startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "2", 1), "[ -f "+marker+" ] || { touch "+marker+"; "+crash+"; }"))
 		for _, r := range []report.Report{first(), second()} {
-			expectFinding(t, result(r, "nccl"), report.Warning, report.ScopeUnknown, "PassedAfterRetry")
-			expectFinding(t, result(r, "torchrun"), report.Pass, "", "Passed")
+			expectResult(t, getCheck(r, "nccl"), report.Warning, report.ScopeUnknown, "PassedAfterRetry")
+			expectResult(t, getCheck(r, "torchrun"), report.Pass, "", "Passed")
 		}
 	})
-	t.Run("torchrun is rescheduled without a retry", func(t *testing.T) {
+	t.Run("a torchrun failure causes a reschedule without a retry", func(t *testing.T) {
 		t.Parallel()
 		port := freePorts(t)
-		first := start(t.Context(), t, podConfig(t, jobEnv(port, "2", 0), `[ "$1" != -m ] || `+hang))
-		second := start(t.Context(), t, podConfig(t, jobEnv(port, "2", 1), `[ "$1" != -m ] || { `+crash+`; }`))
-		expectFinding(t, result(first(), "torchrun"), report.Reschedule, report.ScopePeer, "TorchrunFailed")
-		expectMessage(t, result(first(), "torchrun"), "rank 1: RuntimeError: boom")
-		expectFinding(t, result(second(), "torchrun"), report.Reschedule, report.ScopeUnknown, "TorchrunFailed")
-		if n := result(second(), "torchrun").Attempts; n != 1 {
+		first := startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "2", 0), `[ "$1" != -m ] || `+hang))
+		second := startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "2", 1), `[ "$1" != -m ] || { `+crash+`; }`))
+		expectResult(t, getCheck(first(), "torchrun"), report.Reschedule, report.ScopePeer, "TorchrunFailed")
+		expectMessage(t, getCheck(first(), "torchrun"), "rank 1: RuntimeError: boom")
+		expectResult(t, getCheck(second(), "torchrun"), report.Reschedule, report.ScopeUnknown, "TorchrunFailed")
+		if n := getCheck(second(), "torchrun").Attempts; n != 1 {
 			t.Errorf("got %d attempts, want 1", n)
 		}
 	})
@@ -216,15 +216,17 @@ func TestGroup(t *testing.T) {
 		t.Run(fmt.Sprintf("replacement pod joins after rank %d is terminated", terminated), func(t *testing.T) {
 			t.Parallel()
 			port, marker := freePorts(t), t.TempDir()+"/started"
-			survivor := start(t.Context(), t, podConfig(t, jobEnv(port, "2", 1-terminated), ""))
+			waitForPeer := startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "2", 1-terminated), ""))
 			ctx, terminate := context.WithCancel(t.Context())
 			defer terminate()
-			victim := start(ctx, t, podConfig(t, jobEnv(port, "2", terminated), `[ "$1" != -m ] || { touch `+marker+"; "+hang+"; }"))
+			waitForTerminated := startChecks(ctx, t, newPodConfig(t, jobEnv(port, "2", terminated),
+				`[ "$1" != -m ] || { touch `+marker+"; "+hang+"; }"))
 			waitFor(t, "the torchrun check has started", func() bool { _, err := os.Stat(marker); return err == nil })
 			terminate()
-			expectExitCode(t, victim(), report.ExitSignal, report.Skipped)
-			expectExitCode(t, start(t.Context(), t, podConfig(t, jobEnv(port, "2", terminated), ""))(), report.ExitPass, report.Pass)
-			expectExitCode(t, survivor(), report.ExitPass, report.Pass)
+			expectExitCode(t, waitForTerminated(), report.ExitSignal, report.Skipped)
+			expectExitCode(t, startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "2", terminated), ""))(),
+				report.ExitPass, report.Pass)
+			expectExitCode(t, waitForPeer(), report.ExitPass, report.Pass)
 		})
 	}
 	for rank := range 2 {
@@ -232,19 +234,19 @@ func TestGroup(t *testing.T) {
 			t.Parallel()
 			config := newConfig(t, nil, jobEnv(freePorts(t), "2", rank)...)
 			config.Timeout, config.PeerTimeout = 3*time.Second, 5*time.Second
-			expectFinding(t, runOnly(t, "nccl", config), report.Warning, report.ScopePeer, "PeersMissing")
+			expectResult(t, runCheck(t, "nccl", config), report.Warning, report.ScopePeer, "PeersMissing")
 		})
 	}
-	t.Run("an unreachable rank 0 is a failure", func(t *testing.T) {
+	t.Run("fails if rank 0 is unreachable", func(t *testing.T) {
 		t.Parallel()
 		config := newConfig(t, nil, append(jobEnv(freePorts(t), "2", 1), "PET_MASTER_ADDR="+unreachableHost)...)
 		config.Timeout = time.Millisecond
-		expectFinding(t, runOnly(t, "nccl", config), report.Reschedule, report.ScopeUnknown, "PeerUnreachable")
+		expectResult(t, runCheck(t, "nccl", config), report.Reschedule, report.ScopeUnknown, "PeerUnreachable")
 	})
-	t.Run("other clients are ignored", func(t *testing.T) {
+	t.Run("connections with invalid messages are ignored", func(t *testing.T) {
 		t.Parallel()
 		port := freePorts(t)
-		first := start(t.Context(), t, podConfig(t, jobEnv(port, "2", 0), ""))
+		first := startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "2", 0), ""))
 		for _, input := range []string{"", "GET / HTTP/1.1\r\n\r\n", `{"kind": "hello", "rank": 7}`, `{"kind": "result", "rank": 1}`} {
 			waitFor(t, "rank 0 is listening", func() bool {
 				conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port+groupPortOffset))
@@ -255,45 +257,46 @@ func TestGroup(t *testing.T) {
 				return err == nil
 			})
 		}
-		expectExitCode(t, start(t.Context(), t, podConfig(t, jobEnv(port, "2", 1), ""))(), report.ExitPass, report.Pass)
+		expectExitCode(t, startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "2", 1), ""))(), report.ExitPass, report.Pass)
 		expectExitCode(t, first(), report.ExitPass, report.Pass)
 	})
-	t.Run("an elastic TrainJob waits for its requested pods, and no longer", func(t *testing.T) {
+	t.Run("an elastic TrainJob starts when all requested pods have joined", func(t *testing.T) {
 		t.Parallel()
 		port := freePorts(t)
 		var waiting atomic.Bool
-		config := podConfig(t, jobEnv(port, "1:4", 0), "")
+		config := newPodConfig(t, jobEnv(port, "1:4", 0), "")
 		config.NumNodes, config.LastCallTimeout = 2, 2*config.PeerTimeout
 		config.Logf = func(format string, _ ...any) {
 			waiting.CompareAndSwap(false, strings.Contains(format, "requested pods"))
 		}
-		first := start(t.Context(), t, config)
-		waitFor(t, "rank 0 waits beyond its minimum", waiting.Load)
-		second := start(t.Context(), t, podConfig(t, jobEnv(port, "1:4", 1), ""))
+		first := startChecks(t.Context(), t, config)
+		waitFor(t, "rank 0 is waiting for the requested pods", waiting.Load)
+		second := startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "1:4", 1), ""))
 		for _, r := range []report.Report{first(), second()} {
 			expectExitCode(t, r, report.ExitPass, report.Pass)
-			expectMessage(t, result(r, "nccl"), "in 2 pods")
+			expectMessage(t, getCheck(r, "nccl"), "in 2 pods")
 		}
 	})
-	t.Run("the only pod of an elastic TrainJob skips the all-reduce only if more were requested", func(t *testing.T) {
+	t.Run("a single elastic pod skips the all-reduce only if more pods were requested", func(t *testing.T) {
 		t.Parallel()
-		config := podConfig(t, jobEnv(freePorts(t), "1:4", 0), "")
+		config := newPodConfig(t, jobEnv(freePorts(t), "1:4", 0), "")
 		config.NumNodes = 1
-		expectFinding(t, runOnly(t, "nccl", config), report.Pass, "", "Passed")
+		expectResult(t, runCheck(t, "nccl", config), report.Pass, "", "Passed")
 		config.NumNodes, config.LastCallTimeout = 2, time.Millisecond
-		expectFinding(t, runOnly(t, "nccl", config), report.Skipped, "", reasonNoPeers)
+		expectResult(t, runCheck(t, "nccl", config), report.Skipped, "", reasonNoPeers)
 	})
 	t.Run("an elastic TrainJob starts with its minimum number of pods", func(t *testing.T) {
 		t.Parallel()
 		port := freePorts(t)
-		config := podConfig(t, jobEnv(port, "2:4", 0), "")
+		config := newPodConfig(t, jobEnv(port, "2:4", 0), "")
 		config.NumNodes, config.LastCallTimeout = 3, time.Millisecond
-		first := start(t.Context(), t, config)
+		first := startChecks(t.Context(), t, config)
 		// The pod with index 2 must be assigned rank 1.
-		third := start(t.Context(), t, podConfig(t, jobEnv(port, "2:4", 2), `case "$*" in *"--pod 1" | *"--node_rank 1 "*) ;; *) exit 1 ;; esac`))
+		third := startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "2:4", 2),
+			`case "$*" in *"--pod 1" | *"--node_rank 1 "*) ;; *) exit 1 ;; esac`))
 		for _, r := range []report.Report{first(), third()} {
 			expectExitCode(t, r, report.ExitPass, report.Pass)
-			expectMessage(t, result(r, "torchrun"), "in 2 pods")
+			expectMessage(t, getCheck(r, "torchrun"), "in 2 pods")
 		}
 	})
 	t.Run("a pod that joins a running elastic TrainJob runs checks locally", func(t *testing.T) {
@@ -304,21 +307,22 @@ func TestGroup(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer rendezvous.Close()
-		config := podConfig(t, jobEnv(port, "2:4", 3), "")
+		config := newPodConfig(t, jobEnv(port, "2:4", 3), "")
 		config.Require = []string{"nccl"}
-		expectFinding(t, runOnly(t, "nccl", config), report.Skipped, "", reasonNoPeers)
-		expectFinding(t, runOnly(t, "nccl", podConfig(t, jobEnv(port, "2:4", 3), crash)), report.Reschedule, report.ScopeUnknown, "AllReduceFailed")
+		expectResult(t, runCheck(t, "nccl", config), report.Skipped, "", reasonNoPeers)
+		expectResult(t, runCheck(t, "nccl", newPodConfig(t, jobEnv(port, "2:4", 3), crash)),
+			report.Reschedule, report.ScopeUnknown, "AllReduceFailed")
 	})
 	t.Run("pods wait for peers even if PyTorch is not installed", func(t *testing.T) {
 		t.Parallel()
 		port := freePorts(t)
-		var arrived atomic.Bool
+		var joinLogged atomic.Bool
 		config := newConfig(t, nil, jobEnv(port, "2", 0)...)
-		config.Logf = func(format string, _ ...any) { arrived.CompareAndSwap(false, strings.Contains(format, "arrived")) }
-		second := start(t.Context(), t, newConfig(t, nil, jobEnv(port, "2", 1)...))
-		for _, r := range []report.Report{start(t.Context(), t, config)(), second()} {
-			if want := "passed: dns; skipped: gpu, cuda, storage, api, nccl, torchrun"; r.Message != want || !arrived.Load() {
-				t.Errorf("got message %q (peer arrival logged: %t), want %q and a log entry", r.Message, arrived.Load(), want)
+		config.Logf = func(format string, _ ...any) { joinLogged.CompareAndSwap(false, strings.Contains(format, "joined")) }
+		second := startChecks(t.Context(), t, newConfig(t, nil, jobEnv(port, "2", 1)...))
+		for _, r := range []report.Report{startChecks(t.Context(), t, config)(), second()} {
+			if want := "passed: dns; skipped: gpu, cuda, storage, api, nccl, torchrun"; r.Message != want || !joinLogged.Load() {
+				t.Errorf("got message %q (peer join logged: %t), want %q and a log entry", r.Message, joinLogged.Load(), want)
 			}
 		}
 	})

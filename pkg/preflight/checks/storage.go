@@ -44,35 +44,35 @@ func parseStoragePaths(entries []string) ([]storagePath, error) {
 }
 
 // storage checks all paths concurrently, so that an unresponsive path does not block the remaining checks.
-func (c *checker) storage(ctx context.Context) report.Finding {
+func (c *checker) storage(ctx context.Context) report.Result {
 	if len(c.paths) == 0 {
 		return skip("NoPaths", "the container has no volumes to check")
 	}
-	findings := make([]report.Finding, len(c.paths))
+	results := make([]report.Result, len(c.paths))
 	var wg sync.WaitGroup
 	for i, p := range c.paths {
 		wg.Go(func() {
 			// File I/O cannot be canceled, so the goroutine leaks if the call blocks.
-			done := make(chan report.Finding, 1)
+			done := make(chan report.Result, 1)
 			go func() { done <- p.probe() }()
 			select {
-			case findings[i] = <-done:
+			case results[i] = <-done:
 			case <-ctx.Done():
 			case <-time.After(c.Timeout):
-				findings[i] = fail(report.Fatal, report.ScopeCluster, "StorageTimeout", p.path+": I/O timed out", hintFileServer)
+				results[i] = fail(report.Fatal, report.ScopeCluster, "StorageTimeout", p.path+": I/O timed out", hintFileServer)
 			}
-			if f := findings[i]; f.Status == report.StatusFail && p.optional {
-				findings[i] = warn(f.Scope, f.Reason, "continuing without optional path "+f.Message, f.Hint)
+			if res := results[i]; res.Status == report.StatusFail && p.optional {
+				results[i] = warn(res.Scope, res.Reason, "continuing without optional path "+res.Message, res.Hint)
 			}
 		})
 	}
 	wg.Wait()
-	worst := findings[0]
-	for _, f := range findings[1:] {
-		if f.Outcome.Worse(worst.Outcome) {
-			worst = f
-		} else if f.Outcome == worst.Outcome {
-			worst.Message += "; " + f.Message
+	worst := results[0]
+	for _, res := range results[1:] {
+		if res.Outcome.WorseThan(worst.Outcome) {
+			worst = res
+		} else if res.Outcome == worst.Outcome {
+			worst.Message += "; " + res.Message
 		}
 	}
 	return worst
@@ -80,7 +80,7 @@ func (c *checker) storage(ctx context.Context) report.Finding {
 
 const hintFileServer = "check the file server and the mount on this node"
 
-func (p storagePath) probe() report.Finding {
+func (p storagePath) probe() report.Result {
 	info, err := os.Stat(p.path)
 	var verified string
 	switch {
@@ -95,20 +95,21 @@ func (p storagePath) probe() report.Finding {
 	if err == nil {
 		return pass(p.path + " " + verified)
 	}
-	f := fail(report.Fatal, report.ScopeJob, "", p.path+": "+err.Error(), "")
+	res := fail(report.Fatal, report.ScopeJob, "", p.path+": "+err.Error(), "")
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		f.Reason, f.Hint = "StorageMissing", "mount a volume at this path"
+		res.Reason, res.Hint = "StorageMissing", "mount a volume at this path"
 	case errors.Is(err, syscall.EROFS):
-		f.Reason, f.Hint = "StorageReadOnly", "make the volume writable, or set readOnly on its mount"
+		res.Reason, res.Hint = "StorageReadOnly", "make the volume writable, or set readOnly on its mount"
 	case errors.Is(err, os.ErrPermission):
-		f.Reason, f.Hint = "StoragePermissionDenied", "set fsGroup or runAsUser, or set readOnly on the mount if write access is not needed"
+		res.Reason = "StoragePermissionDenied"
+		res.Hint = "set fsGroup or runAsUser, or set readOnly on the mount if write access is not needed"
 	case errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT):
-		f.Reason, f.Hint = "StorageFull", "free up space, or increase the volume's size or quota"
+		res.Reason, res.Hint = "StorageFull", "free up space, or increase the volume's size or quota"
 	default:
-		f.Reason, f.Hint, f.Scope = "StorageFailed", hintFileServer, report.ScopeCluster
+		res.Reason, res.Hint, res.Scope = "StorageFailed", hintFileServer, report.ScopeCluster
 	}
-	return f
+	return res
 }
 
 // probeRead opens a path. For a directory it also reads one entry, which forces a request to the file server.

@@ -26,15 +26,15 @@ func mountTemp(t *testing.T, fstype string, flags uintptr, data string) string {
 
 func TestStorageReadOnly(t *testing.T) {
 	dir := mountTemp(t, "tmpfs", syscall.MS_RDONLY, "size=64k")
-	expectFinding(t, runStorage(t, dir), report.Fatal, report.ScopeJob, "StorageReadOnly")
-	expectFinding(t, runStorage(t, dir+":ro"), report.Pass, "", "Passed")
+	expectResult(t, runStorage(t, dir), report.Fatal, report.ScopeJob, "StorageReadOnly")
+	expectResult(t, runStorage(t, dir+":ro"), report.Pass, "", "Passed")
 }
 
 func TestStorageFull(t *testing.T) {
 	dir := mountTemp(t, "tmpfs", 0, "size=64k")
 	writeFile(t, filepath.Join(dir, "data"), string(make([]byte, 64<<10)))
-	expectFinding(t, runStorage(t, dir), report.Fatal, report.ScopeJob, "StorageFull")
-	if left, err := os.ReadDir(dir); err != nil || len(left) != 1 {
-		t.Errorf("got error %v and files %v, want only the data file", err, left)
+	expectResult(t, runStorage(t, dir), report.Fatal, report.ScopeJob, "StorageFull")
+	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 1 {
+		t.Errorf("got error %v and files %v, want only the data file", err, entries)
 	}
 }

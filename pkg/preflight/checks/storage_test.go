@@ -13,7 +13,7 @@ import (
 func runStorage(t *testing.T, paths ...string) report.Check {
 	config := newConfig(t, nil)
 	config.StoragePaths = paths
-	return runOnly(t, "storage", config)
+	return runCheck(t, "storage", config)
 }
 
 func TestStorage(t *testing.T) {
@@ -23,26 +23,26 @@ func TestStorage(t *testing.T) {
 	writeFile(t, file, "data")
 	t.Run("reports each path and removes temporary files", func(t *testing.T) {
 		got := runStorage(t, dir, readOnly+":ro", file, os.DevNull)
-		expectFinding(t, got, report.Pass, "", "Passed")
+		expectResult(t, got, report.Pass, "", "Passed")
 		expectMessage(t, got, dir+" is writable; "+readOnly+" is readable; "+file+" is readable; /dev/null exists")
-		if left, err := os.ReadDir(dir); err != nil || len(left) != 0 {
-			t.Errorf("got error %v and files %v, want an empty directory", err, left)
+		if entries, err := os.ReadDir(dir); err != nil || len(entries) != 0 {
+			t.Errorf("got error %v and files %v, want an empty directory", err, entries)
 		}
 	})
 	t.Run("fails if a required path is missing", func(t *testing.T) {
 		for _, optional := range []string{dir, missing + "2"} {
 			got := runStorage(t, optional+":optional", missing)
-			expectFinding(t, got, report.Fatal, report.ScopeJob, "StorageMissing")
+			expectResult(t, got, report.Fatal, report.ScopeJob, "StorageMissing")
 			expectMessage(t, got, missing+": ")
 		}
 	})
 	t.Run("warns if an optional path is missing", func(t *testing.T) {
-		expectFinding(t, runStorage(t, dir, missing+":ro:optional"), report.Warning, report.ScopeJob, "StorageMissing")
+		expectResult(t, runStorage(t, dir, missing+":ro:optional"), report.Warning, report.ScopeJob, "StorageMissing")
 	})
 	t.Run("a storage path overrides a mount", func(t *testing.T) {
 		config := newConfig(t, nil)
 		config.Mounts, config.StoragePaths = []string{missing}, []string{missing + "/:optional"}
-		expectFinding(t, runOnly(t, "storage", config), report.Warning, report.ScopeJob, "StorageMissing")
+		expectResult(t, runCheck(t, "storage", config), report.Warning, report.ScopeJob, "StorageMissing")
 	})
 	t.Run("blocked I/O times out", func(t *testing.T) {
 		fifo := filepath.Join(t.TempDir(), "fifo") // Opening a FIFO without a writer blocks.
@@ -51,6 +51,6 @@ func TestStorage(t *testing.T) {
 		}
 		config := newConfig(t, nil)
 		config.StoragePaths, config.Timeout = []string{fifo}, 100*time.Millisecond
-		expectFinding(t, runOnly(t, "storage", config), report.Fatal, report.ScopeCluster, "StorageTimeout")
+		expectResult(t, runCheck(t, "storage", config), report.Fatal, report.ScopeCluster, "StorageTimeout")
 	})
 }

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// maxOutput is the maximum number of bytes captured from each output stream of a child process.
-	maxOutput = 1 << 20
-	// killDelay is the grace period between SIGTERM and SIGKILL, which allows torchrun to stop its workers.
-	killDelay = 3 * time.Second
+	// maxOutputBytes is the maximum number of bytes captured from each output stream of a child process.
+	maxOutputBytes = 1 << 20
+	// killGracePeriod is the grace period between SIGTERM and SIGKILL, which allows torchrun to stop its workers.
+	killGracePeriod = 3 * time.Second
 )
 
 // toolResult is the result of an external command.
@@ -29,7 +29,7 @@ type toolResult struct {
 	err      error
 }
 
-func (r toolResult) missing() bool { return errors.Is(r.err, exec.ErrNotFound) }
+func (r toolResult) isNotFound() bool { return errors.Is(r.err, exec.ErrNotFound) }
 
 // lastLine returns the last line of output, or the error if there is no output.
 func (r toolResult) lastLine() string {
@@ -67,7 +67,7 @@ func (c *checker) runTool(ctx context.Context, environ []string, command string,
 	cmd := exec.Command(path, args...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = environ, &stdout, &stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.WaitDelay = killDelay // A child process may keep the pipes open.
+	cmd.WaitDelay = killGracePeriod // A child process may keep the pipes open.
 	if err := cmd.Start(); err != nil {
 		return toolResult{exitCode: -1, err: fmt.Errorf("failed to start %s: %w", command, err)}
 	}
@@ -88,14 +88,14 @@ func (c *checker) runTool(ctx context.Context, environ []string, command string,
 		signal(syscall.SIGTERM)
 		select {
 		case <-exited: //nolint:errcheck // The timeout is reported instead.
-		case <-time.After(killDelay):
+		case <-time.After(killGracePeriod):
 		}
 	}
 	result.stdout, result.stderr = stdout.String(), stderr.String()
 	return result
 }
 
-// boundedBuffer retains the first maxOutput bytes written to it. It is safe for concurrent use.
+// boundedBuffer retains the first maxOutputBytes bytes written to it. It is safe for concurrent use.
 type boundedBuffer struct {
 	mu   sync.Mutex
 	data []byte
@@ -104,7 +104,7 @@ type boundedBuffer struct {
 func (b *boundedBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.data = append(b.data, p[:min(len(p), maxOutput-len(b.data))]...)
+	b.data = append(b.data, p[:min(len(p), maxOutputBytes-len(b.data))]...)
 	return len(p), nil
 }
 

@@ -18,9 +18,9 @@ func TestRunTool(t *testing.T) {
 	t.Parallel()
 	t.Run("limits the output", func(t *testing.T) {
 		got := runScript(t.Context(), t, "yes | head -c 3000000; echo first >&2; echo last >&2; exit 7")
-		if len(got.stdout) != maxOutput || got.lastLine() != "last" || got.exitCode != 7 {
+		if len(got.stdout) != maxOutputBytes || got.lastLine() != "last" || got.exitCode != 7 {
 			t.Errorf("got %d bytes of stdout, last line %q and exit code %d, want %d, %q and 7",
-				len(got.stdout), got.lastLine(), got.exitCode, maxOutput, "last")
+				len(got.stdout), got.lastLine(), got.exitCode, maxOutputBytes, "last")
 		}
 	})
 	t.Run("kills a descendant that keeps the pipes open", func(t *testing.T) {

@@ -20,11 +20,11 @@ import (
 var allReduceScript []byte
 
 const (
-	// bandwidthBytes is the all-reduce buffer size when --min-bus-bandwidth is set. Otherwise, a smaller buffer is used.
-	bandwidthBytes = 256 << 20
-	defaultBytes   = 1 << 20
-	// maxSmokeProcesses is the maximum number of processes per pod for the torchrun check.
-	maxSmokeProcesses = 8
+	// bandwidthBufferBytes is the all-reduce buffer size when --min-bus-bandwidth is set. Otherwise, a smaller buffer is used.
+	bandwidthBufferBytes = 256 << 20
+	defaultBufferBytes   = 1 << 20
+	// maxTorchrunProcesses is the maximum number of processes per pod for the torchrun check.
+	maxTorchrunProcesses = 8
 
 	hintNetwork = "check the network between the nodes and the NCCL_* and GLOO_* environment variables; see the preflight log for details"
 )
@@ -37,7 +37,7 @@ type torchInstallation struct {
 	cuda string
 }
 
-var torchCUDA = regexp.MustCompile(`(?m)^cuda[^=]*=\s*['"]([0-9.]+)['"]`)
+var torchCUDAVersionRE = regexp.MustCompile(`(?m)^cuda[^=]*=\s*['"]([0-9.]+)['"]`)
 
 // findTorch locates PyTorch without importing it, because the import takes several seconds.
 func (c *checker) findTorch(ctx context.Context) torchInstallation {
@@ -47,7 +47,7 @@ func (c *checker) findTorch(ctx context.Context) torchInstallation {
 			result := c.runTool(ctx, c.Environ, python, "-c", "import importlib.util as u; print(u.find_spec('torch').origin)")
 			lines := strings.Split(strings.TrimSpace(result.stdout), "\n")
 			if version, err := os.ReadFile(filepath.Join(filepath.Dir(lines[len(lines)-1]), "version.py")); result.exitCode == 0 && err == nil {
-				c.torch = &torchInstallation{python: python, cuda: firstMatch(torchCUDA, string(version))}
+				c.torch = &torchInstallation{python: python, cuda: firstMatch(torchCUDAVersionRE, string(version))}
 				break
 			}
 		}
@@ -56,18 +56,18 @@ func (c *checker) findTorch(ctx context.Context) torchInstallation {
 }
 
 // nccl runs an all-reduce across all pods, with one process per GPU. It does not use torchrun, which is checked separately.
-func (c *checker) nccl(ctx context.Context) report.Finding {
-	return c.runDistributed(ctx, func(ctx context.Context, host, port string) report.Finding {
-		size := defaultBytes
+func (c *checker) nccl(ctx context.Context) report.Result {
+	return c.runDistributed(ctx, func(ctx context.Context, host, port string) report.Result {
+		size := defaultBufferBytes
 		if c.MinBusBandwidth > 0 {
-			size = bandwidthBytes
+			size = bandwidthBufferBytes
 		}
-		result, f := c.allReduce(ctx, "AllReduce", []string{c.torch.python},
+		result, res := c.allReduce(ctx, "AllReduce", []string{c.torch.python},
 			"--bytes", strconv.Itoa(size), "--host", host, "--port", port,
 			"--pods", strconv.Itoa(c.group.size), "--pod", strconv.Itoa(c.group.rank))
 		// No data is transferred if there is only one process.
-		if f.Status != report.StatusPass || c.MinBusBandwidth == 0 || result.Processes == 1 {
-			return f
+		if res.Status != report.StatusPass || c.MinBusBandwidth == 0 || result.Processes == 1 {
+			return res
 		}
 		bandwidth := busBandwidth(size, result.Processes, result.Seconds)
 		if bandwidth < c.MinBusBandwidth {
@@ -75,8 +75,8 @@ func (c *checker) nccl(ctx context.Context) report.Finding {
 				fmt.Sprintf("bus bandwidth %.2f GB/s is below the minimum of %g GB/s", bandwidth, c.MinBusBandwidth),
 				"set NCCL_DEBUG=INFO to see which transport NCCL uses, and check the NVLinks and network adapters")
 		}
-		f.Message += fmt.Sprintf(", bus bandwidth %.2f GB/s", bandwidth)
-		return f
+		res.Message += fmt.Sprintf(", bus bandwidth %.2f GB/s", bandwidth)
+		return res
 	})
 }
 
@@ -86,27 +86,27 @@ func busBandwidth(bytes, processes int, seconds float64) float64 {
 }
 
 // torchrun launches the configured number of processes in each pod and runs a small all-reduce.
-func (c *checker) torchrun(ctx context.Context) report.Finding {
-	return c.runDistributed(ctx, func(ctx context.Context, host, port string) report.Finding {
+func (c *checker) torchrun(ctx context.Context) report.Result {
+	return c.runDistributed(ctx, func(ctx context.Context, host, port string) report.Result {
 		command := []string{"torchrun"}
 		if c.lookPath("torchrun") == "" {
 			command = []string{c.torch.python, "-m", "torch.distributed.run"}
 		}
 		processes := cmp.Or(c.Getenv("PET_NPROC_PER_NODE"), "1")
 		if n, err := strconv.Atoi(processes); err == nil {
-			processes = strconv.Itoa(min(n, maxSmokeProcesses))
+			processes = strconv.Itoa(min(n, maxTorchrunProcesses))
 		}
 		// PyTorch 1 accepts these flags only with underscores.
 		command = append(command, "--nnodes", strconv.Itoa(c.group.size), "--node_rank", strconv.Itoa(c.group.rank),
 			"--nproc_per_node", processes, "--master_addr", host, "--master_port", port)
-		_, f := c.allReduce(ctx, "Torchrun", command, "--bytes", strconv.Itoa(defaultBytes))
-		return f
+		_, res := c.allReduce(ctx, "Torchrun", command, "--bytes", strconv.Itoa(defaultBufferBytes))
+		return res
 	})
 }
 
 // runDistributed waits for the peer pods and runs check in all of them. host and port are the PyTorch rendezvous endpoint.
 // It acts as a barrier even if PyTorch is not installed, so that training starts only after all pods pass their local checks.
-func (c *checker) runDistributed(ctx context.Context, check func(ctx context.Context, host, port string) report.Finding) report.Finding {
+func (c *checker) runDistributed(ctx context.Context, check func(ctx context.Context, host, port string) report.Result) report.Result {
 	if err := c.joinGroup(ctx); err != nil {
 		return fail(report.Retryable, report.ScopeUnknown, "PeerUnreachable", "failed to rendezvous with peer pods through rank 0: "+err.Error(),
 			"check NetworkPolicies and the network connectivity to the rank 0 pod")
@@ -122,14 +122,14 @@ func (c *checker) runDistributed(ctx context.Context, check func(ctx context.Con
 	if c.group.size == 1 {
 		host = "127.0.0.1"
 	}
-	f := c.runOnGroup(ctx, func(ctx context.Context) report.Finding {
+	res := c.runOnGroup(ctx, func(ctx context.Context) report.Result {
 		return check(ctx, host, strconv.Itoa(c.job.port+torchPortOffset))
 	})
-	if f.Status == report.StatusPass && incomplete != nil {
-		f = *incomplete
-		f.Message += "; the check passed locally, without peer pods"
+	if res.Status == report.StatusPass && incomplete != nil {
+		res = *incomplete
+		res.Message += "; the check passed locally, without peer pods"
 	}
-	return f
+	return res
 }
 
 // allReduceResult is the output of allreduce.py.
@@ -141,7 +141,7 @@ type allReduceResult struct {
 }
 
 // allReduce runs allreduce.py with the given launcher. reasonPrefix is prepended to the reason for unrecognized errors.
-func (c *checker) allReduce(ctx context.Context, reasonPrefix string, launcher []string, args ...string) (allReduceResult, report.Finding) {
+func (c *checker) allReduce(ctx context.Context, reasonPrefix string, launcher []string, args ...string) (allReduceResult, report.Result) {
 	var result allReduceResult
 	dir, err := os.MkdirTemp(c.Getenv("TMPDIR"), "preflight-")
 	if err != nil {
@@ -153,7 +153,7 @@ func (c *checker) allReduce(ctx context.Context, reasonPrefix string, launcher [
 		err = os.WriteFile(script, allReduceScript, 0o600)
 	}
 	if err != nil {
-		return result, notRun("NoTemporaryDirectory", err.Error(), "mount a writable volume at /tmp, or set TMPDIR")
+		return result, errorResult("NoTemporaryDirectory", err.Error(), "mount a writable volume at /tmp, or set TMPDIR")
 	}
 
 	backend := c.Backend
@@ -167,23 +167,23 @@ func (c *checker) allReduce(ctx context.Context, reasonPrefix string, launcher [
 	// Prevent torchrun from reading the training rendezvous settings from the PET_* environment variables.
 	environ := slices.DeleteFunc(slices.Clone(c.Environ), func(entry string) bool { return strings.HasPrefix(entry, "PET_") })
 	args = slices.Concat(launcher[1:], []string{script, "--backend", backend, "--result", resultFile}, args)
-	ran := c.runTool(ctx, append(environ, "TMPDIR="+dir), launcher[0], args...)
-	if data, err := os.ReadFile(resultFile); ran.exitCode == 0 && err == nil && json.Unmarshal(data, &result) == nil {
+	cmdResult := c.runTool(ctx, append(environ, "TMPDIR="+dir), launcher[0], args...)
+	if data, err := os.ReadFile(resultFile); cmdResult.exitCode == 0 && err == nil && json.Unmarshal(data, &result) == nil {
 		return result, pass(fmt.Sprintf("all-reduce over %s succeeded with %d processes in %d pods",
 			result.Backend, result.Processes, c.group.size))
 	}
-	output := ran.stdout + ran.stderr
+	output := cmdResult.stdout + cmdResult.stderr
 	c.Logf("%s output:\n%s", launcher[0], output[max(len(output)-16<<10, 0):])
-	return result, torchFailure(reasonPrefix, ran, ctx.Err() != nil)
+	return result, classifyTorchError(reasonPrefix, cmdResult, ctx.Err() != nil)
 }
 
-// pythonException matches the last line of a traceback. After init_process_group, PyTorch prefixes it with the rank.
-var pythonException = regexp.MustCompile(`(?m)^(?:\[rank\d+\]: *)?([\w.]*(?:Error|Exception): \S.*)$`)
+// pythonExceptionRE matches the last line of a traceback. After init_process_group, PyTorch prefixes it with the rank.
+var pythonExceptionRE = regexp.MustCompile(`(?m)^(?:\[rank\d+\]: *)?([\w.]*(?:Error|Exception): \S.*)$`)
 
 // torchErrors lists known PyTorch errors. The first matching entry is used.
 var torchErrors = []struct {
 	pattern *regexp.Regexp
-	finding report.Finding
+	result  report.Result
 }{
 	{
 		regexp.MustCompile(`uncorrectable (ECC|NVLink) error`),
@@ -208,32 +208,33 @@ var torchErrors = []struct {
 }
 
 var (
-	importError = regexp.MustCompile(`^(ImportError|ModuleNotFoundError):`)
-	// peerError matches errors that are caused by the failure of a peer process.
-	peerError = regexp.MustCompile(`(?i)connection (closed|reset)|broken pipe|remote process exited|failed to recv|SignalException`)
+	importErrorRE = regexp.MustCompile(`^(ImportError|ModuleNotFoundError):`)
+	// peerErrorRE matches errors that are caused by the failure of a peer process.
+	peerErrorRE = regexp.MustCompile(`(?i)connection (closed|reset)|broken pipe|remote process exited|failed to recv|SignalException`)
 )
 
-// torchFailure returns the finding for a failed PyTorch command. aborted is true if the command was canceled because another pod failed.
-func torchFailure(reasonPrefix string, ran toolResult, aborted bool) report.Finding {
+// classifyTorchError returns the result for a failed PyTorch command.
+// aborted is true if the command was canceled because another pod failed.
+func classifyTorchError(reasonPrefix string, cmdResult toolResult, aborted bool) report.Result {
 	// The first exception is the root cause. Subsequent exceptions are raised by the launcher.
-	exception := firstMatch(pythonException, ran.stderr)
-	message := report.Truncate(cmp.Or(exception, ran.lastLine()), 1024, "...")
+	exception := firstMatch(pythonExceptionRE, cmdResult.stderr)
+	message := report.Truncate(cmp.Or(exception, cmdResult.lastLine()), 1024, "...")
 	for _, known := range torchErrors {
 		// NCCL prints error details after the exception. Ignore earlier output, which may contain unrelated warnings.
-		if _, rest, _ := strings.Cut(ran.stderr, exception); exception != "" && known.pattern.MatchString(exception+rest) {
-			f := known.finding
-			f.Message = message
-			return f
+		if _, rest, _ := strings.Cut(cmdResult.stderr, exception); exception != "" && known.pattern.MatchString(exception+rest) {
+			res := known.result
+			res.Message = message
+			return res
 		}
 	}
-	f := fail(report.Retryable, report.ScopeUnknown, reasonPrefix+"Failed", message, hintNetwork)
+	res := fail(report.Retryable, report.ScopeUnknown, reasonPrefix+"Failed", message, hintNetwork)
 	switch {
-	case importError.MatchString(exception):
+	case importErrorRE.MatchString(exception):
 		return fail(report.Fatal, report.ScopeJob, "PyTorchMisconfigured", message, "fix the PyTorch installation in the image")
-	case ran.timedOut && !aborted:
-		f.Reason, f.Message = reasonPrefix+"Timeout", ran.err.Error()
-	case peerError.MatchString(exception) || ran.timedOut && exception == "":
-		f.Scope = report.ScopePeer
+	case cmdResult.timedOut && !aborted:
+		res.Reason, res.Message = reasonPrefix+"Timeout", cmdResult.err.Error()
+	case peerErrorRE.MatchString(exception) || cmdResult.timedOut && exception == "":
+		res.Scope = report.ScopePeer
 	}
-	return f
+	return res
 }

@@ -34,14 +34,14 @@ func TestBusBandwidthMatchesNCCLTests(t *testing.T) {
 
 func TestMinBusBandwidth(t *testing.T) {
 	t.Parallel()
-	config := podConfig(t, nil, "") // The fake all-reduce reports 256 MiB in one second.
+	config := newPodConfig(t, nil, "") // The fake all-reduce reports 256 MiB in one second.
 	config.MinBusBandwidth = 0.2
-	expectMessage(t, runOnly(t, "nccl", config), "bus bandwidth 0.27 GB/s")
+	expectMessage(t, runCheck(t, "nccl", config), "bus bandwidth 0.27 GB/s")
 	config.MinBusBandwidth = 0.3
-	expectFinding(t, runOnly(t, "nccl", config), report.Reschedule, report.ScopeUnknown, "AllReduceSlow")
+	expectResult(t, runCheck(t, "nccl", config), report.Reschedule, report.ScopeUnknown, "AllReduceSlow")
 }
 
-func TestTorchFailure(t *testing.T) {
+func TestClassifyTorchError(t *testing.T) {
 	const launcher = "\ntorch.distributed.elastic.multiprocessing.errors.ChildFailedError: \n====\nallreduce.py FAILED\n"
 	for _, tc := range []struct {
 		exception, details string
@@ -56,12 +56,12 @@ func TestTorchFailure(t *testing.T) {
 		{"torch.distributed.DistBackendError: NCCL error", "\nLast error:\nDuplicate GPU detected : rank 0", report.Warning, report.ScopeJob},
 	} {
 		stderr := "UserWarning: Found no NVIDIA driver\n[rank0]: Traceback (most recent call last):\n[rank0]: " + tc.exception + tc.details + launcher
-		if got := torchFailure("Torchrun", toolResult{stderr: stderr}, false); got.Message != tc.exception ||
+		if got := classifyTorchError("Torchrun", toolResult{stderr: stderr}, false); got.Message != tc.exception ||
 			got.Outcome != tc.outcome || got.Scope != tc.scope {
 			t.Errorf("got %+v, want %s with scope %s and message %q", got, tc.outcome, tc.scope, tc.exception)
 		}
 	}
-	if got := torchFailure("Torchrun", toolResult{timedOut: true, err: errors.New("late")}, false); got.Reason != "TorchrunTimeout" {
+	if got := classifyTorchError("Torchrun", toolResult{timedOut: true, err: errors.New("late")}, false); got.Reason != "TorchrunTimeout" {
 		t.Errorf("got %+v, want a timeout", got)
 	}
 }
@@ -93,11 +93,11 @@ if any(arg.endswith("allreduce.py") for arg in sys.argv[:1]):
 			port := freePorts(t)
 			config := pod(t, jobEnv(port, nodes, 0))
 			config.NumNodes = 2
-			first, second := start(t.Context(), t, config), start(t.Context(), t, pod(t, jobEnv(port, nodes, 1)))
+			first, second := startChecks(t.Context(), t, config), startChecks(t.Context(), t, pod(t, jobEnv(port, nodes, 1)))
 			for _, r := range []report.Report{first(), second()} {
 				expectExitCode(t, r, report.ExitPass, report.Pass)
-				expectMessage(t, result(r, "nccl"), "over gloo with 2 processes in 2 pods")
-				expectMessage(t, result(r, "torchrun"), "over gloo with 2 processes in 2 pods")
+				expectMessage(t, getCheck(r, "nccl"), "over gloo with 2 processes in 2 pods")
+				expectMessage(t, getCheck(r, "torchrun"), "over gloo with 2 processes in 2 pods")
 				t.Log("\n" + r.Text())
 			}
 		})
@@ -105,37 +105,37 @@ if any(arg.endswith("allreduce.py") for arg in sys.argv[:1]):
 	t.Run("measures the bandwidth within one pod", func(t *testing.T) {
 		config := pod(t, jobEnv(freePorts(t), "1", 0))
 		config.MinBusBandwidth = 0.001
-		expectMessage(t, runOnly(t, "nccl", config), "2 processes in 1 pods, bus bandwidth")
+		expectMessage(t, runCheck(t, "nccl", config), "2 processes in 1 pods, bus bandwidth")
 	})
 	t.Run("identifies the pod with an invalid network interface", func(t *testing.T) {
 		port := freePorts(t)
-		first := start(t.Context(), t, pod(t, jobEnv(port, "2", 0)))
-		second := start(t.Context(), t, pod(t, jobEnv(port, "2", 1), "GLOO_SOCKET_IFNAME=nope"))
-		expectFinding(t, result(first(), "nccl"), report.Reschedule, report.ScopePeer, "AllReduceFailed")
-		expectFinding(t, result(second(), "nccl"), report.Reschedule, report.ScopeUnknown, "AllReduceFailed")
-		expectMessage(t, result(first(), "nccl"), "nope")
+		first := startChecks(t.Context(), t, pod(t, jobEnv(port, "2", 0)))
+		second := startChecks(t.Context(), t, pod(t, jobEnv(port, "2", 1), "GLOO_SOCKET_IFNAME=nope"))
+		expectResult(t, getCheck(first(), "nccl"), report.Reschedule, report.ScopePeer, "AllReduceFailed")
+		expectResult(t, getCheck(second(), "nccl"), report.Reschedule, report.ScopeUnknown, "AllReduceFailed")
+		expectMessage(t, getCheck(first(), "nccl"), "nope")
 		t.Log("\n" + first().Text())
 	})
 	t.Run("nccl without GPUs is a configuration error", func(t *testing.T) {
 		config := pod(t, jobEnv(freePorts(t), "1", 0))
 		config.Backend = "nccl"
-		expectFinding(t, runOnly(t, "nccl", config), report.Fatal, report.ScopeJob, "NCCLUnavailable")
+		expectResult(t, runCheck(t, "nccl", config), report.Fatal, report.ScopeJob, "NCCLUnavailable")
 	})
 	t.Run("reports an exception after init_process_group", func(t *testing.T) {
-		got := runOnly(t, "torchrun", pod(t, jobEnv(freePorts(t), "1", 0), runAfterInit(t, `raise ValueError("boom")`)))
-		expectFinding(t, got, report.Reschedule, report.ScopeUnknown, "TorchrunFailed")
+		got := runCheck(t, "torchrun", pod(t, jobEnv(freePorts(t), "1", 0), runAfterInit(t, `raise ValueError("boom")`)))
+		expectResult(t, got, report.Reschedule, report.ScopeUnknown, "TorchrunFailed")
 		expectMessage(t, got, "ValueError: boom")
 	})
 	t.Run("detects an incorrect sum", func(t *testing.T) {
-		got := runOnly(t, "torchrun", pod(t, jobEnv(freePorts(t), "1", 0), runAfterInit(t, "args[0].add_(1)")))
+		got := runCheck(t, "torchrun", pod(t, jobEnv(freePorts(t), "1", 0), runAfterInit(t, "args[0].add_(1)")))
 		expectMessage(t, got, "incorrect sum")
 	})
-	t.Run("termination stops the workers", func(t *testing.T) {
+	t.Run("workers are stopped when the context is canceled", func(t *testing.T) {
 		marker := t.TempDir() + "/pid"
 		ctx, terminate := context.WithCancel(t.Context())
 		defer terminate()
 		hang := runAfterInit(t, fmt.Sprintf(`import os, pathlib, time; pathlib.Path(%q).write_text(str(os.getpid())); time.sleep(600)`, marker))
-		wait := start(ctx, t, only(pod(t, jobEnv(freePorts(t), "1", 0), hang), "torchrun"))
+		wait := startChecks(ctx, t, withChecks(pod(t, jobEnv(freePorts(t), "1", 0), hang), "torchrun"))
 		var pid []byte
 		waitFor(t, "the worker has started", func() bool {
 			pid, _ = os.ReadFile(marker)

@@ -17,9 +17,9 @@ import (
 
 // largeReport returns a failed report with long messages that require JSON escaping.
 func largeReport() Report {
-	checks := []Check{{Name: "gpu", Finding: Finding{Status: StatusSkipped, Outcome: Skipped, Reason: "NoGPU"}}}
+	checks := []Check{{Name: "gpu", Result: Result{Status: StatusSkipped, Outcome: Skipped, Reason: "NoGPU"}}}
 	for i := range 6 {
-		checks = append(checks, Check{Name: fmt.Sprintf("check%d", i), Attempts: 2, Finding: Finding{
+		checks = append(checks, Check{Name: fmt.Sprintf("check%d", i), Attempts: 2, Result: Result{
 			Status: StatusFail, Outcome: Fatal, Scope: ScopeNode, Reason: "Worst", Message: strings.Repeat("ä<", 2000), Hint: "replace it",
 		}})
 	}
@@ -29,17 +29,19 @@ func largeReport() Report {
 }
 
 func TestNew(t *testing.T) {
-	passed := Check{Name: "api", Finding: Finding{Status: StatusPass, Outcome: Pass, Reason: ReasonPassed, Message: "ok"}}
-	skipped := Check{Name: "gpu", Finding: Finding{Status: StatusSkipped, Outcome: Skipped, Reason: "NoGPU"}}
-	warned := Check{Name: "dns", Finding: Finding{Status: StatusWarn, Outcome: Warning, Scope: ScopeCluster, Reason: "Slow", Message: "slow"}}
-	moved := Check{Name: "nccl", Finding: Finding{Status: StatusFail, Outcome: Reschedule, Scope: ScopeNode, Reason: "Lost", Message: "lost"}}
-	fatal := Check{Name: "cuda", Finding: Finding{Status: StatusFail, Outcome: Fatal, Scope: ScopeJob, Reason: "Old", Message: "old"}}
+	passed := Check{Name: "api", Result: Result{Status: StatusPass, Outcome: Pass, Reason: ReasonPassed, Message: "ok"}}
+	skipped := Check{Name: "gpu", Result: Result{Status: StatusSkipped, Outcome: Skipped, Reason: "NoGPU"}}
+	warned := Check{Name: "dns", Result: Result{Status: StatusWarn, Outcome: Warning, Scope: ScopeCluster, Reason: "Slow", Message: "slow"}}
+	rescheduled := Check{Name: "nccl", Result: Result{
+		Status: StatusFail, Outcome: Reschedule, Scope: ScopeNode, Reason: "Lost", Message: "lost",
+	}}
+	fatal := Check{Name: "cuda", Result: Result{Status: StatusFail, Outcome: Fatal, Scope: ScopeJob, Reason: "Old", Message: "old"}}
 	for want, checks := range map[string][]Check{
 		"0 Skipped  AllSkipped skipped: gpu":             {skipped},
 		"0 Pass  Passed passed: api; skipped: gpu":       {skipped, passed},
 		"0 Warning Cluster Slow dns: slow; skipped: gpu": {skipped, passed, warned},
-		"21 Reschedule Node Lost nccl: lost":             {skipped, warned, moved},
-		"30 Fatal Job Old cuda: old":                     {moved, fatal, passed},
+		"21 Reschedule Node Lost nccl: lost":             {skipped, warned, rescheduled},
+		"30 Fatal Job Old cuda: old":                     {rescheduled, fatal, passed},
 	} {
 		r := New(checks)
 		if got := fmt.Sprintf("%d %s %s %s %s", r.ExitCode, r.Outcome, r.Scope, r.Reason, r.Message); got != want {
@@ -66,7 +68,7 @@ func TestCompactLargeReport(t *testing.T) {
 			t.Errorf("got checks %+v, want 7 checks with the first one skipped", compact.Checks)
 		}
 		if compact.Reason != r.Reason || compact.Scope != ScopeNode || compact.Hint != r.Hint || !strings.HasPrefix(compact.Message, "check0: ä<") {
-			t.Errorf("top-level fields changed: %+v", compact)
+			t.Errorf("got compact report %+v, want the top-level fields to be preserved", compact)
 		}
 	}
 	if data, err := r.Compact(10); err == nil {
@@ -86,7 +88,7 @@ func TestParseInvalidReport(t *testing.T) {
 	}
 }
 
-const publishedSchema = "../../../docs/reference/preflight-report.schema.json"
+const schemaPath = "../../../docs/reference/preflight-report.schema.json"
 
 func TestSchemaUpToDate(t *testing.T) {
 	// Allow unknown fields, because newer versions of the binary may add fields.
@@ -101,7 +103,7 @@ func TestSchemaUpToDate(t *testing.T) {
 		t.Fatal(err)
 	}
 	data = append(data, '\n')
-	golden.File(t, publishedSchema, string(data))
+	golden.File(t, schemaPath, string(data))
 }
 
 func TestSchemaValidReports(t *testing.T) {
@@ -127,7 +129,7 @@ func TestSchemaValidReports(t *testing.T) {
 
 func TestSchemaInvalidReports(t *testing.T) {
 	schema := compileSchema(t)
-	good, err := json.Marshal(largeReport())
+	valid, err := json.Marshal(largeReport())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,19 +142,19 @@ func TestSchemaInvalidReports(t *testing.T) {
 		`"durationMs":0,"version"`:  `"version"`,
 		`"startTime":"2026-01-02T0`: `"startTime":"yesterday `,
 	} {
-		bad := strings.ReplaceAll(string(good), from, to)
-		if bad == string(good) {
-			t.Fatalf("%s is not in %s", from, good)
+		invalid := strings.ReplaceAll(string(valid), from, to)
+		if invalid == string(valid) {
+			t.Fatalf("got report %s, want it to contain %s", valid, from)
 		}
-		if validate(schema, []byte(bad)) == nil {
-			t.Errorf("schema accepted %s, want an error", to)
+		if validate(schema, []byte(invalid)) == nil {
+			t.Errorf("expected a validation error for a report with %s", to)
 		}
 	}
 }
 
 func compileSchema(t *testing.T) *jsonschema.Schema {
 	t.Helper()
-	data, err := os.ReadFile(publishedSchema)
+	data, err := os.ReadFile(schemaPath)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -46,8 +46,8 @@ const (
 // Outcomes lists the outcomes from least to most severe.
 var Outcomes = []Outcome{Skipped, Pass, Warning, Retryable, Reschedule, Fatal}
 
-// Worse reports whether o is more severe than other.
-func (o Outcome) Worse(other Outcome) bool { return o.severity() > other.severity() }
+// WorseThan reports whether o is more severe than other.
+func (o Outcome) WorseThan(other Outcome) bool { return o.severity() > other.severity() }
 
 func (o Outcome) severity() int { return slices.Index(Outcomes, o) }
 
@@ -56,23 +56,23 @@ type Action string
 
 // These are the valid actions.
 const (
-	Continue         Action = "Continue"
-	Retry            Action = "Retry"
-	RescheduleAction Action = "Reschedule"
-	Stop             Action = "Stop"
+	ActionContinue   Action = "Continue"
+	ActionRetry      Action = "Retry"
+	ActionReschedule Action = "Reschedule"
+	ActionStop       Action = "Stop"
 )
 
 // Action returns the action for the outcome.
 func (o Outcome) Action() Action {
 	switch o {
 	case Retryable:
-		return Retry
+		return ActionRetry
 	case Reschedule:
-		return RescheduleAction
+		return ActionReschedule
 	case Fatal:
-		return Stop
+		return ActionStop
 	}
-	return Continue
+	return ActionContinue
 }
 
 // Scope identifies the source of a problem.
@@ -101,8 +101,8 @@ const (
 	ReasonTerminated          = "Terminated"
 )
 
-// Finding is the result of a check.
-type Finding struct {
+// Result is the result of a check.
+type Result struct {
 	Status Status `json:"status" jsonschema:"enum=Pass,enum=Warn,enum=Fail,enum=Error,enum=Skipped"`
 	// Outcome describes how this check affects the TrainJob.
 	Outcome Outcome `json:"outcome" jsonschema:"enum=Skipped,enum=Pass,enum=Warning,enum=Reschedule,enum=Fatal"`
@@ -117,7 +117,7 @@ type Finding struct {
 // Check holds the name, result and execution details of a preflight check.
 type Check struct {
 	Name string `json:"name" jsonschema:"minLength=1"`
-	Finding
+	Result
 	// Attempts is the number of times that the check ran.
 	Attempts   int   `json:"attempts,omitempty" jsonschema:"minimum=1"`
 	DurationMS int64 `json:"durationMs,omitempty" jsonschema:"minimum=0"`

@@ -10,21 +10,21 @@ import (
 // New builds a report from the given checks. The outcome and exit code are determined by the first check with the most
 // severe outcome. If there are no failures or warnings, the message lists the passed and skipped checks.
 func New(checks []Check) Report {
-	worst := Check{Finding: Finding{Outcome: Skipped, Reason: ReasonAllSkipped}}
+	worst := Check{Result: Result{Outcome: Skipped, Reason: ReasonAllSkipped}}
 	names := map[Status][]string{}
 	for _, check := range checks {
 		names[check.Status] = append(names[check.Status], check.Name)
-		if check.Outcome.Worse(worst.Outcome) {
+		if check.Outcome.WorseThan(worst.Outcome) {
 			worst = check
 		}
 	}
 	var message []string
-	if worst.Outcome.Worse(Pass) {
+	if worst.Outcome.WorseThan(Pass) {
 		message = append(message, worst.Name+": "+worst.Message)
 	} else if passed := names[StatusPass]; len(passed) > 0 {
 		message = append(message, "passed: "+strings.Join(passed, ", "))
 	}
-	if skipped := names[StatusSkipped]; len(skipped) > 0 && !worst.Outcome.Worse(Warning) {
+	if skipped := names[StatusSkipped]; len(skipped) > 0 && !worst.Outcome.WorseThan(Warning) {
 		message = append(message, "skipped: "+strings.Join(skipped, ", "))
 	}
 	return Report{

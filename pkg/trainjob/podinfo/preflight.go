@@ -78,7 +78,8 @@ func preflightReport(pod *corev1.Pod) (r *Report, passed []string, fault *NodeFa
 	for _, check := range parsed.Checks {
 		if check.Status == report.StatusPass {
 			passed = append(passed, intern(check.Name))
-		} else if fault == nil && r.Outcome.Worse(report.Warning) && check.Outcome.Worse(report.Warning) && check.Scope == report.ScopeNode {
+		} else if fault == nil && r.Outcome.WorseThan(report.Warning) &&
+			check.Outcome.WorseThan(report.Warning) && check.Scope == report.ScopeNode {
 			fault = &NodeFault{Check: check.Name, Reason: check.Reason, Time: r.Time}
 		}
 	}
@@ -90,7 +91,7 @@ func preflightReport(pod *corev1.Pod) (r *Report, passed []string, fault *NodeFa
 		if parsed.Hint != "" {
 			r.Message += "; " + parsed.Hint
 		}
-		if r.Outcome == report.Pass && parsed.Outcome.Worse(report.Pass) {
+		if r.Outcome == report.Pass && parsed.Outcome.WorseThan(report.Pass) {
 			r.Outcome = report.Warning // A check failed, but training continues.
 		} else if r.Outcome == report.Pass && parsed.Outcome == report.Skipped {
 			r.Outcome = report.Skipped
@@ -157,9 +158,9 @@ func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *tr
 	// Break ties by choosing the earliest failure that was not propagated from a peer, so that the message is stable.
 	worst := slices.MinFunc(pods, func(a, b *Pod) int {
 		switch x, y := a.Preflight, b.Preflight; {
-		case x.Outcome.Worse(y.Outcome), x.Outcome == y.Outcome && !x.PeerFailed && y.PeerFailed:
+		case x.Outcome.WorseThan(y.Outcome), x.Outcome == y.Outcome && !x.PeerFailed && y.PeerFailed:
 			return -1
-		case y.Outcome.Worse(x.Outcome), x.PeerFailed && !y.PeerFailed:
+		case y.Outcome.WorseThan(x.Outcome), x.PeerFailed && !y.PeerFailed:
 			return 1
 		}
 		return cmp.Or(a.Preflight.Time.Compare(b.Preflight.Time), cmp.Compare(a.Name, b.Name))
@@ -183,14 +184,14 @@ func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *tr
 	switch {
 	case r.Outcome == report.Reschedule && !counted:
 		status.Reschedules++
-	case r.Outcome.Worse(report.Warning):
+	case r.Outcome.WorseThan(report.Warning):
 	case complete:
 		status.Reschedules = 0
 	case r.Outcome != report.Warning:
 		return nil
 	}
 	for _, pod := range pods {
-		if p := pod.Preflight; p.Outcome == r.Outcome && p.Outcome.Worse(report.Pass) && !p.PeerFailed && p.Node != "" {
+		if p := pod.Preflight; p.Outcome == r.Outcome && p.Outcome.WorseThan(report.Pass) && !p.PeerFailed && p.Node != "" {
 			status.Nodes = append(status.Nodes, p.Node)
 		}
 	}

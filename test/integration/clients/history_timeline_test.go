@@ -43,7 +43,8 @@ func TestHistoryDurations(t *testing.T) {
 			}
 			return ""
 		})
-		if r.State != trainer.TrainJobFailed || r.QueueSeconds < 3 || r.RunSeconds != 0 || !slices.Equal(phases(r), []inspect.Phase{inspect.Queued}) {
+		if r.State != trainer.TrainJobFailed || r.QueueSeconds < 3 || r.RunSeconds != 0 ||
+			!slices.Equal(phases(r), []inspect.Phase{inspect.PhaseQueued}) {
 			t.Errorf("got %+v with phases %v, want a TrainJob that failed while queued", r.Summary, phases(r))
 		}
 	})
@@ -59,11 +60,11 @@ func TestHistoryDurations(t *testing.T) {
 			})
 		}
 		job := env.NewTrainJob(t, namespace, "deleted")
-		waitForPhase(inspect.Running)
+		waitForPhase(inspect.PhaseRunning)
 		env.PatchTrainJob(t, namespace, job.Name, `{"spec": {"suspend": true}}`)
-		waitForPhase(inspect.Suspended)
+		waitForPhase(inspect.PhaseSuspended)
 		env.PatchTrainJob(t, namespace, job.Name, `{"spec": {"suspend": false}}`)
-		waitForPhase(inspect.Running)
+		waitForPhase(inspect.PhaseRunning)
 		env.DeleteTrainJob(t, namespace, job.Name)
 		r := server.waitForRecord(t, user, namespace, job.Name, func(r *history.Record) string {
 			if r.State != inspect.StateDeleted || slices.ContainsFunc(r.Pods, func(p corev1.Pod) bool { return p.DeletionTimestamp == nil }) {

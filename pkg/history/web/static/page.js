@@ -21,23 +21,23 @@ function updateSelection() {
 }
 
 // Updates a node in place, which preserves the focus, scroll positions, and the user's selections and open details.
-function patch(node, fresh) {
+function patch(node, newNode) {
   // Replace the node if its tag, ID or value differs, so that state does not carry over to another TrainJob's checkbox.
   const key = (n) => [n.nodeName, n.id, n.getAttribute?.("value")].join();
-  if (key(node) !== key(fresh)) return node.replaceWith(fresh);
+  if (key(node) !== key(newNode)) return node.replaceWith(newNode);
   if (!(node instanceof Element)) {
-    if (node.data !== fresh.data) node.data = fresh.data;
+    if (node.data !== newNode.data) node.data = newNode.data;
     return;
   }
-  for (const name of new Set([...node.getAttributeNames(), ...fresh.getAttributeNames()])) {
-    if (name === "open" || node.getAttribute(name) === fresh.getAttribute(name)) continue;
-    if (fresh.hasAttribute(name)) node.setAttribute(name, fresh.getAttribute(name));
+  for (const name of new Set([...node.getAttributeNames(), ...newNode.getAttributeNames()])) {
+    if (name === "open" || node.getAttribute(name) === newNode.getAttribute(name)) continue;
+    if (newNode.hasAttribute(name)) node.setAttribute(name, newNode.getAttribute(name));
     else node.removeAttribute(name);
   }
   const children = [...node.childNodes];
-  const freshChildren = [...fresh.childNodes];
-  freshChildren.forEach((child, i) => (children[i] ? patch(children[i], child) : node.append(child)));
-  children.slice(freshChildren.length).forEach((child) => child.remove());
+  const newChildren = [...newNode.childNodes];
+  newChildren.forEach((child, i) => (children[i] ? patch(children[i], child) : node.append(child)));
+  children.slice(newChildren.length).forEach((child) => child.remove());
 }
 
 // Fetches the page again and updates the elements that have the data-live attribute.
