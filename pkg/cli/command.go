@@ -39,7 +39,7 @@ func Run(args []string, streams genericiooptions.IOStreams) int {
 	switch {
 	case err == nil:
 		return 0
-	case errors.Is(err, errReported):
+	case errors.Is(err, errAlreadyReported):
 	case ctx.Err() != nil: // interrupted by the user
 	default:
 		fmt.Fprintln(streams.ErrOut, "error:", stripControlCharacters(errorWithHint(err)))
@@ -47,8 +47,8 @@ func Run(args []string, streams genericiooptions.IOStreams) int {
 	return 1
 }
 
-// errReported indicates that the command failed and has already printed the error.
-var errReported = errors.New("already reported")
+// errAlreadyReported indicates that the command failed and has already printed the error.
+var errAlreadyReported = errors.New("already reported")
 
 // NewCommand returns the root command of the plugin.
 func NewCommand(streams genericiooptions.IOStreams) *cobra.Command {
@@ -79,7 +79,7 @@ and reports any permissions that you are missing.`,
 	cmd.SetOut(streams.Out)
 	cmd.SetErr(streams.ErrOut)
 	o.config.AddFlags(cmd.PersistentFlags())
-	cmd.PersistentFlags().StringVar(&o.deadlineFrom, "active-deadline-from", string(trainjob.FromCreation),
+	cmd.PersistentFlags().StringVar(&o.deadlineFrom, "active-deadline-from", string(trainjob.DeadlineFromCreation),
 		"Start time for activeDeadlineSeconds. One of: (creation, resume). Must match the value set on the controller.")
 	cmd.AddCommand(newListCommand(o), newStatusCommand(o), newWatchCommand(o), newRenderCommand(o), newWhereCommand(o), newLogsCommand(o),
 		newSuspendCommand(o), newResumeCommand(o), newRerunCommand(o), newTimelineCommand(o), newHistoryCommand(o),

@@ -76,7 +76,7 @@ func TestHistoryCredentials(t *testing.T) {
 				t.Errorf("got exit code %d and output %q, want error %q", code, out, tc.wantErr)
 			}
 			if got := tokens.Swap(0); got != tc.wantTokens {
-				t.Errorf("got %d requests with the token, want %d", got, tc.wantTokens)
+				t.Errorf("got %d requests with a bearer token, want %d", got, tc.wantTokens)
 			}
 		})
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// selection specifies the TrainJobs that the list and watch commands show.
-type selection struct {
+// listOptions specifies the TrainJobs that the list and watch commands show.
+type listOptions struct {
 	*options
 	names         []string
 	selector      string
@@ -28,8 +28,8 @@ type selection struct {
 	from          trainjob.DeadlineFrom
 }
 
-// command adds the selection flags to cmd and configures it to connect to the cluster and call run.
-func (s *selection) command(cmd *cobra.Command, run func(context.Context, *cluster) error) *cobra.Command {
+// setupCommand adds the filter flags to cmd and configures it to connect to the cluster and call run.
+func (s *listOptions) setupCommand(cmd *cobra.Command, run func(context.Context, *cluster) error) *cobra.Command {
 	cmd.Flags().StringVarP(&s.selector, "selector", "l", "", "Selector (label query) to filter on, such as key1=value1,key2=value2.")
 	cmd.Flags().BoolVarP(&s.allNamespaces, "all-namespaces", "A", false, "If true, list TrainJobs across all namespaces.")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
@@ -52,7 +52,7 @@ func (s *selection) command(cmd *cobra.Command, run func(context.Context, *clust
 }
 
 // read fetches the selected TrainJobs and their pods, and returns the status of each TrainJob.
-func (s *selection) read(ctx context.Context, c *cluster) (statuses []*inspect.Status, err error) {
+func (s *listOptions) read(ctx context.Context, c *cluster) (statuses []*inspect.Status, err error) {
 	var jobs []trainer.TrainJob
 	if len(s.names) == 0 {
 		jobs, err = list[trainer.TrainJob](ctx, c, "trainjobs", c.trainer.TrainJobs(c.namespace), metav1.ListOptions{LabelSelector: s.selector})
@@ -70,15 +70,15 @@ func (s *selection) read(ctx context.Context, c *cluster) (statuses []*inspect.S
 		}
 		jobs = append(jobs, *job)
 	}
-	pods, podsErr := c.pods(ctx, s.names...)
-	podsOf := map[[2]string][]corev1.Pod{}
+	pods, podsErr := c.listPods(ctx, s.names...)
+	podsByJobSet := map[[2]string][]corev1.Pod{}
 	for _, pod := range pods {
 		key := [2]string{pod.Namespace, pod.Labels[jobset.JobSetNameKey]}
-		podsOf[key] = append(podsOf[key], pod)
+		podsByJobSet[key] = append(podsByJobSet[key], pod)
 	}
 	statuses = make([]*inspect.Status, len(jobs))
 	for i := range jobs {
-		o := &inspect.Objects{Job: &jobs[i], Pods: podsOf[[2]string{jobs[i].Namespace, jobs[i].Name}]}
+		o := &inspect.Objects{Job: &jobs[i], Pods: podsByJobSet[[2]string{jobs[i].Namespace, jobs[i].Name}]}
 		if podsErr != nil {
 			o.ReadErrors = []string{"pods: " + describeError(podsErr)}
 		}
@@ -89,9 +89,9 @@ func (s *selection) read(ctx context.Context, c *cluster) (statuses []*inspect.S
 }
 
 func newListCommand(o *options) *cobra.Command {
-	s := &selection{options: o}
+	s := &listOptions{options: o}
 	var output, state string
-	cmd := s.command(&cobra.Command{
+	cmd := s.setupCommand(&cobra.Command{
 		Use:   "list",
 		Short: "List TrainJobs",
 		Long:  "List TrainJobs with their state, reason, pods and progress.",
@@ -122,7 +122,7 @@ func newListCommand(o *options) *cobra.Command {
 }
 
 // print prints a table with one row for each TrainJob.
-func (s *selection) print(out io.Writer, statuses []*inspect.Status, wide bool) error {
+func (s *listOptions) print(out io.Writer, statuses []*inspect.Status, wide bool) error {
 	rows := [][]string{{"NAMESPACE", "NAME", "STATE", "REASON", "PODS", "RESTARTS", "PROGRESS", "AGE", "RUNTIME", "CAUSE"}}
 	for _, status := range statuses {
 		var progress string

@@ -28,7 +28,7 @@ func printAs(out io.Writer, format string, data any, text func(io.Writer) error)
 	if format == "" || format == "text" {
 		return text(out)
 	}
-	printer, err := printerFor(format)
+	printer, err := newPrinter(format)
 	if err != nil {
 		return fmt.Errorf("invalid --output value %q: %w", format, err)
 	}
@@ -41,7 +41,7 @@ func printAs(out io.Writer, format string, data any, text func(io.Writer) error)
 	return printer.PrintObj(&runtime.Unknown{Raw: raw, ContentType: runtime.ContentTypeJSON}, out)
 }
 
-func printerFor(format string) (printers.ResourcePrinter, error) {
+func newPrinter(format string) (printers.ResourcePrinter, error) {
 	switch name, template, _ := strings.Cut(format, "="); {
 	case format == "json":
 		return &printers.JSONPrinter{}, nil

@@ -34,18 +34,18 @@ type getter[T any, L runtime.Object] interface {
 	Get(context.Context, string, metav1.GetOptions) (*T, error)
 }
 
-// source caches the result of a list request. It is safe for concurrent use.
-type source struct {
+// watchCache caches the result of a list request. It is safe for concurrent use.
+type watchCache struct {
 	sync.Mutex
 	// objects holds the cached objects. It is nil if there is no active watch.
 	objects map[types.UID]runtime.Object
-	// err is a Forbidden or NotFound error, which is not retried.
+	// err caches a Forbidden or NotFound error, so that the request is not retried.
 	err error
 }
 
-// follow calls step whenever an object read by step changes, and about once per second, until step returns done or an
-// error, or ctx is canceled. While follow is running, get and list are served from watch caches. On a connection error,
-// follow writes a message to the warnings writer and retries.
+// follow calls the step function about once per second, and whenever an object that it reads changes. It stops when step is done
+// or fails, or when ctx is canceled. While follow is running, get and list requests are served from watch caches.
+// On a connection error, it prints a warning and retries.
 func (c *cluster) follow(ctx context.Context, warnings io.Writer, step func(context.Context) (done bool, err error)) error {
 	ctx, stopWatches := context.WithCancel(ctx)
 	defer stopWatches()
@@ -76,10 +76,10 @@ func (c *cluster) follow(ctx context.Context, warnings io.Writer, step func(cont
 
 // list returns the selected objects in no particular order. resource is the cache key, so it must uniquely identify the client.
 func list[T any, L runtime.Object](ctx context.Context, c *cluster, resource string, client listWatcher[L], opts metav1.ListOptions) ([]T, error) {
-	s := &source{}
+	s := &watchCache{}
 	if c.changed != nil {
 		known, _ := c.sources.LoadOrStore([3]string{resource, opts.LabelSelector, opts.FieldSelector}, s)
-		s = known.(*source)
+		s = known.(*watchCache)
 	}
 	s.Lock()
 	defer s.Unlock()
@@ -118,7 +118,7 @@ func list[T any, L runtime.Object](ctx context.Context, c *cluster, resource str
 }
 
 // apply updates the cache until the watch ends, and then clears the cache so that the next read starts a new watch.
-func (s *source) apply(changes watch.Interface, byName bool, changed chan<- struct{}) {
+func (s *watchCache) apply(changes watch.Interface, byName bool, changed chan<- struct{}) {
 	defer changes.Stop()
 	for change := range changes.ResultChan() {
 		object, ok := change.Object.(metav1.Object)
@@ -129,7 +129,7 @@ func (s *source) apply(changes watch.Interface, byName bool, changed chan<- stru
 		s.Lock()
 		s.objects[object.GetUID()] = change.Object
 		// A TrainJob with a short TTL can finish and be deleted between two reads. Retain it so callers can read its status.
-		final := change.Type == watch.Deleted && byName && isJob && trainjob.Finished(job)
+		final := change.Type == watch.Deleted && byName && isJob && trainjob.IsFinished(job)
 		if change.Type == watch.Deleted && !final {
 			delete(s.objects, object.GetUID())
 		}

@@ -71,7 +71,7 @@ func (o *options) renderJob(ctx context.Context, name, output string, diff bool)
 	if err != nil {
 		return err
 	}
-	objects, snapshot, err := c.snapshot(ctx, name)
+	objects, snapshot, err := c.getSnapshot(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func (o *options) renderFiles(ctx context.Context, files []string, output string
 			if err != nil {
 				return nil, err
 			}
-			return c.runtime(ctx, id)
+			return c.getRuntime(ctx, id)
 		}
 	}
 
@@ -163,8 +163,8 @@ func (o *options) renderFiles(ctx context.Context, files []string, output string
 	return err
 }
 
-// snapshot reads a TrainJob and returns its runtime snapshot. If none exists yet, it builds one from the current runtime.
-func (c *cluster) snapshot(ctx context.Context, name string) (o *inspect.Objects, snapshot *runtimesnapshot.Runtime, err error) {
+// getSnapshot reads a TrainJob and returns its runtime snapshot. If none exists yet, it builds one from the current runtime.
+func (c *cluster) getSnapshot(ctx context.Context, name string) (o *inspect.Objects, snapshot *runtimesnapshot.Runtime, err error) {
 	switch o, err = c.getObjects(ctx, name); {
 	case err != nil:
 	case o.Snapshot != nil:

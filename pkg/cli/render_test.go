@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	header       = "apiVersion: trainer.kubeflow.org/v1alpha1\n"
-	runtimeYAML  = header + "kind: ClusterTrainingRuntime\nmetadata: {name: jax}\nspec:\n  mlPolicy: {numNodes: 2, jax: {}}\n" + templateYAML
+	apiVersionYAML = "apiVersion: trainer.kubeflow.org/v1alpha1\n"
+	runtimeYAML    = apiVersionYAML + "kind: ClusterTrainingRuntime\nmetadata: {name: jax}\nspec:\n  mlPolicy: {numNodes: 2, jax: {}}\n" +
+		templateYAML
 	templateYAML = `  template:
     spec:
       replicatedJobs:
@@ -28,14 +29,14 @@ const (
               spec:
                 containers: [{name: node, image: x}]
 `
-	jobYAML       = header + "kind: TrainJob\nmetadata: {name: bert, namespace: research}\nspec: {runtimeRef: {name: jax}}\n"
+	jobYAML       = apiVersionYAML + "kind: TrainJob\nmetadata: {name: bert, namespace: research}\nspec: {runtimeRef: {name: jax}}\n"
 	unrelatedYAML = "apiVersion: v1\nkind: Secret\nmetadata: {name: token}\nunknown: field\n"
 )
 
-// namespacedYAML returns a TrainingRuntime without an ML framework.
-func namespacedYAML(name, metadata string) string {
+// namespacedRuntimeYAML returns a TrainingRuntime without an ML framework.
+func namespacedRuntimeYAML(name, metadata string) string {
 	return fmt.Sprintf("%skind: TrainingRuntime\nmetadata: {name: %s%s}\nspec:\n  mlPolicy: {numNodes: 3}\n%s",
-		header, name, metadata, templateYAML)
+		apiVersionYAML, name, metadata, templateYAML)
 }
 
 // runRender writes files to a temporary directory and renders the named files, without
@@ -69,10 +70,10 @@ func TestRenderFiles(t *testing.T) {
 	cases := map[string]struct {
 		files map[string]string
 		names []string
-		want  []string // namespace/name, nodes
+		want  []string // "<namespace>/<name> <node count>" of each JobSet
 	}{
-		"TrainJob and runtime": {map[string]string{"a": jobYAML, "b": runtimeYAML}, []string{"a", "b"}, []string{"research/bert 2"}},
-		"runtime first":        {map[string]string{"a": jobYAML, "b": runtimeYAML}, []string{"b", "a"}, []string{"research/bert 2"}},
+		"TrainJob and runtime":    {map[string]string{"a": jobYAML, "b": runtimeYAML}, []string{"a", "b"}, []string{"research/bert 2"}},
+		"runtime before TrainJob": {map[string]string{"a": jobYAML, "b": runtimeYAML}, []string{"b", "a"}, []string{"research/bert 2"}},
 		"one file with empty documents": {
 			map[string]string{"a": "# job\n---\n" + jobYAML + "---\n\n---\n" + runtimeYAML + "---\n"},
 			[]string{"a"}, []string{"research/bert 2"}},
@@ -84,13 +85,13 @@ func TestRenderFiles(t *testing.T) {
 			map[string]string{"a": unrelatedYAML + "---\n" + jobYAML, "b": runtimeYAML},
 			[]string{"a", "b"}, []string{"research/bert 2"}},
 		"namespaced runtime": {
-			map[string]string{"a": own, "b": namespacedYAML("own", ", namespace: research")},
+			map[string]string{"a": own, "b": namespacedRuntimeYAML("own", ", namespace: research")},
 			[]string{"a", "b"}, []string{"research/bert 3"}},
 		"default namespace": {
-			map[string]string{"a": strings.ReplaceAll(own, ", namespace: research", ""), "b": namespacedYAML("own", "")},
+			map[string]string{"a": strings.ReplaceAll(own, ", namespace: research", ""), "b": namespacedRuntimeYAML("own", "")},
 			[]string{"a", "b"}, []string{"default/bert 3"}},
 		"runtimes of both kinds with the same name": {
-			map[string]string{"a": jobYAML, "b": runtimeYAML + "---\n" + namespacedYAML("jax", ", namespace: research")},
+			map[string]string{"a": jobYAML, "b": runtimeYAML + "---\n" + namespacedRuntimeYAML("jax", ", namespace: research")},
 			[]string{"a", "b"}, []string{"research/bert 2"}},
 	}
 	for name, tc := range cases {
@@ -127,7 +128,7 @@ func TestRenderTimeLimits(t *testing.T) {
 	)
 	own := strings.ReplaceAll(jobYAML, "spec: {", "spec: {ttlSecondsAfterFinished: 60, ")
 	cases := map[string]struct{ job, runtime, want string }{
-		"none":                           {jobYAML, runtimeYAML, ""},
+		"no limits":                      {jobYAML, runtimeYAML, ""},
 		"set by the runtime":             {jobYAML, limited, runtimeDeadline + runtimeTTL},
 		"TrainJob overrides the runtime": {own, limited, runtimeDeadline + jobTTL},
 		"progress deadline": {
@@ -156,7 +157,7 @@ func TestRenderErrors(t *testing.T) {
 	cases := map[string]struct {
 		files map[string]string
 		names []string
-		want  []string // lines
+		want  []string // expected lines of the error message
 	}{
 		"no arguments": {nil, nil, []string{"specify either the name of a TrainJob or files with -f"}},
 		"missing file": {nil, []string{"a"}, []string{"open a: no such file or directory"}},
@@ -178,20 +179,22 @@ func TestRenderErrors(t *testing.T) {
 			[]string{"a: json: cannot unmarshal string into Go struct field TrainJobSpec.spec.suspend of type bool"}},
 		"invalid YAML": {map[string]string{"a": "kind: x\n y: ["}, []string{"a"},
 			[]string{"a: error converting YAML to JSON: yaml: line 2: mapping values are not allowed in this context"}},
-		"missing kind": {map[string]string{"a": header}, []string{"a"},
+		"missing kind": {map[string]string{"a": apiVersionYAML}, []string{"a"},
 			[]string{`a: apiVersion and kind must be set, got apiVersion "trainer.kubeflow.org/v1alpha1" and kind ""`}},
-		"unknown kind": {map[string]string{"a": header + "kind: TrainJobs\n"}, []string{"a"},
+		"unknown kind": {map[string]string{"a": apiVersionYAML + "kind: TrainJobs\n"}, []string{"a"},
 			[]string{"a: unsupported kind TrainJobs in version trainer.kubeflow.org/v1alpha1" + supported}},
-		"list kind": {map[string]string{"a": header + "kind: TrainJobList\n"}, []string{"a"},
+		"list kind": {map[string]string{"a": apiVersionYAML + "kind: TrainJobList\n"}, []string{"a"},
 			[]string{"a: unsupported kind TrainJobList in version trainer.kubeflow.org/v1alpha1" + supported}},
 		"unknown version": {map[string]string{"a": strings.ReplaceAll(jobYAML, "v1alpha1", "v2")}, []string{"a"},
 			[]string{"a: unsupported kind TrainJob in version trainer.kubeflow.org/v2" + supported}},
-		"missing names": {map[string]string{"a": header + "kind: TrainJob\n---\n" + header + "kind: TrainingRuntime\n"}, []string{"a"},
+		"missing names": {map[string]string{"a": apiVersionYAML + "kind: TrainJob\n---\n" + apiVersionYAML + "kind: TrainingRuntime\n"},
+			[]string{"a"},
 			[]string{"a: TrainJob: metadata.name must be set", "a, document 2: TrainingRuntime: metadata.name must be set"}},
 		"duplicate objects": {map[string]string{"a": jobYAML + "---\n" + runtimeYAML, "b": jobYAML + "---\n" + runtimeYAML}, []string{"a", "b"},
 			[]string{"b: TrainJob research/bert is also defined in a", "b, document 2: ClusterTrainingRuntime jax is also defined in a, document 2"}},
 		"runtime in another namespace": {
-			map[string]string{"a": strings.ReplaceAll(jobYAML, "{name: jax}", "{name: own, kind: TrainingRuntime}"), "b": namespacedYAML("own", "")},
+			map[string]string{"a": strings.ReplaceAll(jobYAML, "{name: jax}", "{name: own, kind: TrainingRuntime}"),
+				"b": namespacedRuntimeYAML("own", "")},
 			[]string{"a", "b"},
 			[]string{"a: TrainJob research/bert: spec.runtimeRef: TrainingRuntime research/own not found in the given files " +
 				"(found: TrainingRuntime default/own): fix spec.runtimeRef or pass the runtime manifest with -f"}},
@@ -266,8 +269,8 @@ func TestRenderDefaultExamples(t *testing.T) {
 	}
 }
 
-// The TrainJobs in the task guides must render with the bundled runtimes, without warnings.
-func TestRenderDocumentedJobs(t *testing.T) {
+// TestRenderDocExamples verifies that the example TrainJobs in docs/tasks render without warnings using the default runtimes.
+func TestRenderDocExamples(t *testing.T) {
 	root, err := filepath.Abs(filepath.Join("..", ".."))
 	if err != nil {
 		t.Fatal(err)

@@ -67,8 +67,8 @@ func (o *options) restore(ctx context.Context, files []string, write bool) error
 	if err != nil {
 		return err
 	}
-	namespace := *o.config.Namespace // ignore the context's default, because a backup can span namespaces
-	var jobs []restore.Saved
+	namespace := *o.config.Namespace // Ignore the kubeconfig default, because a backup can span namespaces.
+	var jobs []restore.BackupEntry
 	if len(files) > 0 {
 		backup, err := o.readBackup(files)
 		if err != nil {
@@ -83,7 +83,7 @@ func (o *options) restore(ctx context.Context, files []string, write bool) error
 			return err
 		}
 		for i := range live.Items {
-			jobs = append(jobs, restore.Saved{Job: &live.Items[i]})
+			jobs = append(jobs, restore.BackupEntry{Job: &live.Items[i]})
 		}
 	}
 
@@ -92,7 +92,7 @@ func (o *options) restore(ctx context.Context, files []string, write bool) error
 	for _, job := range jobs {
 		c.namespace = job.Job.Namespace
 		err := c.restore(ctx, job, write, func(step restore.Step) {
-			if step.Action != restore.Done {
+			if step.Action != restore.ActionDone {
 				steps++
 			}
 			fmt.Fprintf(o.Out, "%s/%s: %s\n", job.Job.Namespace, job.Job.Name, step)
@@ -116,19 +116,19 @@ func (o *options) restore(ctx context.Context, files []string, write bool) error
 
 // restore restores one TrainJob and reports each step. It rereads the objects before each write, because the
 // controller may be running.
-func (c *cluster) restore(ctx context.Context, saved restore.Saved, write bool, report func(restore.Step)) (err error) {
+func (c *cluster) restore(ctx context.Context, saved restore.BackupEntry, write bool, report func(restore.Step)) (err error) {
 	const maxSteps = 100 // prevents an infinite loop if another client reverts the changes
-	var observed restore.Observed
+	var observed restore.ClusterState
 	for i := range maxSteps {
 		if write || i == 0 {
 			if observed, err = c.observe(ctx, saved.Job.Name); err != nil {
 				return err
 			}
 		}
-		switch step := restore.Next(saved, observed, time.Now()); {
-		case step.Action == restore.Reject:
+		switch step := restore.NextStep(saved, observed, time.Now()); {
+		case step.Action == restore.ActionReject:
 			return errors.New(step.Message)
-		case step.Action == restore.Done:
+		case step.Action == restore.ActionDone:
 			if step.Message != "" {
 				report(step)
 			}
@@ -154,13 +154,13 @@ func (c *cluster) execute(ctx context.Context, job *trainer.TrainJob, step resto
 	name, uid, version := step.Object.GetName(), step.Object.GetUID(), step.Object.GetResourceVersion()
 	resource := c.metadata.Resource(step.Resource).Namespace(c.namespace)
 	switch step.Action {
-	case restore.CreateSnapshot:
+	case restore.ActionCreateSnapshot:
 		_, err = c.core.CoreV1().ConfigMaps(c.namespace).Create(ctx, step.Object.(*corev1.ConfigMap), metav1.CreateOptions{})
-	case restore.CreateJob:
+	case restore.ActionCreateJob:
 		_, err = c.trainer.TrainJobs(c.namespace).Create(ctx, step.Object.(*trainer.TrainJob), metav1.CreateOptions{})
-	case restore.DeletePlaceholder:
+	case restore.ActionDeletePlaceholder:
 		return resource.Delete(ctx, name, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &uid, ResourceVersion: &version}})
-	case restore.WriteStatus:
+	case restore.ActionWriteStatus:
 		if patch, err = trainjob.StatusPatch(job, step.Status); patch != nil {
 			_, err = c.trainer.TrainJobs(c.namespace).Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{}, "status")
 		}
@@ -168,7 +168,7 @@ func (c *cluster) execute(ctx context.Context, job *trainer.TrainJob, step resto
 	default:
 		metadata := map[string]any{"uid": uid, "resourceVersion": version}
 		content := map[string]any{"metadata": metadata}
-		if step.Action == restore.SuspendJobSet {
+		if step.Action == restore.ActionSuspendJobSet {
 			content["spec"] = map[string]any{"suspend": true}
 		} else {
 			metadata["labels"], metadata["ownerReferences"] = map[string]string{trainer.LabelTrainJobName: job.Name}, step.Owners
@@ -185,8 +185,8 @@ func (c *cluster) execute(ctx context.Context, job *trainer.TrainJob, step resto
 }
 
 // observe reads the objects of a TrainJob. For supporting objects, which include Secrets, it reads only the metadata.
-func (c *cluster) observe(ctx context.Context, name string) (restore.Observed, error) {
-	var o restore.Observed
+func (c *cluster) observe(ctx context.Context, name string) (restore.ClusterState, error) {
+	var o restore.ClusterState
 	errs := make([]error, 3)
 	o.Job, errs[0] = c.get(ctx, name)
 	o.Snapshot, errs[1] = get(ctx, c, "configmaps", c.core.CoreV1().ConfigMaps(c.namespace), runtimesnapshot.Name(name))

@@ -23,7 +23,7 @@ func newStatusCommand(o *options) *cobra.Command {
 		Long: `Show the status of a TrainJob.
 
 The output includes the state, the reasons why the TrainJob or its pods are pending, progress,
-restarts, the last failure, a stall, time spent and GPU-hours, the deadlines and TTL, whether
+restarts, the last failure, stall details, elapsed time and GPU-hours, the deadlines and TTL, whether
 the runtime has changed since the snapshot, the pod of each rank, and recent events.`,
 		Example: `  # Show the status of the TrainJob bert
   kubectl trainjob status bert

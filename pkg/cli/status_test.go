@@ -18,33 +18,33 @@ func statusOutput(t *testing.T, status *inspect.Status) string {
 	return out.String()
 }
 
-func TestLargeJobStatus(t *testing.T) {
+func TestStatusTruncatesPodList(t *testing.T) {
 	status := &inspect.Status{}
 	for rank := range 512 {
 		status.Pods = append(status.Pods, inspect.Pod{Name: fmt.Sprint("pod-", rank), Ready: rank != 300})
 	}
 	status.Pods[400].FailedContainers = []inspect.FailedContainer{{Container: "node", ExitCode: 137}}
-	screen := statusOutput(t, status)
+	output := statusOutput(t, status)
 	for _, want := range []string{"pod-300", "pod-400", "and 496 more"} {
-		if !strings.Contains(screen, want) {
-			t.Errorf("output does not contain %q:\n%s", want, screen)
+		if !strings.Contains(output, want) {
+			t.Errorf("output does not contain %q:\n%s", want, output)
 		}
 	}
 }
 
-func TestControlCharacterEscaping(t *testing.T) {
-	if screen := statusOutput(t, &inspect.Status{Message: "\x1b[2J\rall is well"}); strings.ContainsAny(screen, "\x1b\r") {
-		t.Errorf("output contains control characters: %q", screen)
+func TestStatusStripsControlCharacters(t *testing.T) {
+	if output := statusOutput(t, &inspect.Status{Message: "\x1b[2J\rall is well"}); strings.ContainsAny(output, "\x1b\r") {
+		t.Errorf("output contains control characters: %q", output)
 	}
 }
 
 func TestStatusLineInjection(t *testing.T) {
 	const forged = "x\nState:     Complete"
-	screen := statusOutput(t, &inspect.Status{
+	output := statusOutput(t, &inspect.Status{
 		State: "Failed", Message: forged, Events: []inspect.Event{{Reason: forged}}, Pods: []inspect.Pod{{State: forged}},
 	})
-	if n := strings.Count(screen, "\nState:"); n != 1 {
-		t.Errorf("got %d state lines, want 1:\n%s", n, screen)
+	if n := strings.Count(output, "\nState:"); n != 1 {
+		t.Errorf("got %d state lines, want 1:\n%s", n, output)
 	}
 }
 

@@ -20,8 +20,8 @@ import (
 )
 
 func newWatchCommand(o *options) *cobra.Command {
-	s := &selection{options: o}
-	return s.command(&cobra.Command{
+	s := &listOptions{options: o}
+	return s.setupCommand(&cobra.Command{
 		Use:   "watch [NAME...]",
 		Short: "Watch TrainJobs for changes",
 		Long: `Watch TrainJobs for changes.
@@ -40,11 +40,11 @@ code is 1 if any of them failed.`,
 	}, s.watch)
 }
 
-func (s *selection) watch(ctx context.Context, c *cluster) error {
+func (s *listOptions) watch(ctx context.Context, c *cluster) error {
 	if len(s.names) > 0 && (s.selector != "" || s.allNamespaces) {
 		return errors.New("TrainJob names cannot be used with --selector or --all-namespaces")
 	}
-	for _, name := range s.names { // After this check, a missing TrainJob is treated as deleted.
+	for _, name := range s.names { // Verify that the TrainJobs exist, so that a later NotFound error indicates a deletion.
 		if _, err := c.get(ctx, name); err != nil {
 			return err
 		}
@@ -62,14 +62,14 @@ func (s *selection) watch(ctx context.Context, c *cluster) error {
 		}
 		done, failed := s.allFinished(statuses)
 		if err = show(ctx, statuses, done); err == nil && done && failed {
-			err = errReported
+			err = errAlreadyReported
 		}
 		return done, err
 	})
 }
 
 // allFinished reports whether all named TrainJobs have finished, and whether any has failed.
-func (s *selection) allFinished(statuses []*inspect.Status) (done, failed bool) {
+func (s *listOptions) allFinished(statuses []*inspect.Status) (done, failed bool) {
 	done = len(s.names) > 0
 	for _, status := range statuses {
 		done = done && (status.State == trainer.TrainJobComplete || status.State == trainer.TrainJobFailed)
@@ -82,7 +82,7 @@ func (s *selection) allFinished(statuses []*inspect.Status) (done, failed bool) 
 type renderer func(ctx context.Context, statuses []*inspect.Status, final bool) error
 
 // lineRenderer prints a line whenever a TrainJob changes.
-func (s *selection) lineRenderer() renderer {
+func (s *listOptions) lineRenderer() renderer {
 	var last map[string]string
 	return func(_ context.Context, statuses []*inspect.Status, _ bool) error {
 		w, now, current := &writer{out: s.Out}, time.Now().UTC().Format(time.RFC3339), map[string]string{}
@@ -110,7 +110,7 @@ func (s *selection) lineRenderer() renderer {
 	}
 }
 
-// ANSI escape codes: move the cursor to the top left, clear the rest of the line, and clear the rest of the screen.
+// ANSI escape sequences for moving the cursor and clearing the screen.
 const (
 	cursorHome = "\x1b[H"
 	clearLine  = "\x1b[K"
@@ -118,7 +118,7 @@ const (
 )
 
 // screenRenderer redraws the whole terminal in place.
-func (s *selection) screenRenderer(c *cluster, terminal *os.File) renderer {
+func (s *listOptions) screenRenderer(c *cluster, terminal *os.File) renderer {
 	return func(ctx context.Context, statuses []*inspect.Status, final bool) (err error) {
 		var page strings.Builder
 		if len(s.names) == 1 {
@@ -150,8 +150,8 @@ func (s *selection) screenRenderer(c *cluster, terminal *os.File) renderer {
 	}
 }
 
-// hangingIndent matches a line's leading label and whitespace, which determine the indentation of its continuation lines.
-var hangingIndent = regexp.MustCompile(`^(\S+:)? +(\| )?`)
+// hangingIndentRegexp matches a line's leading label and whitespace, which determine the indentation of its continuation lines.
+var hangingIndentRegexp = regexp.MustCompile(`^(\S+:)? +(\| )?`)
 
 // fitToTerminal wraps the text at word boundaries and truncates it to the terminal height. The last row is reserved for
 // the cursor. The last column is left empty because clearLine would erase it.
@@ -159,7 +159,7 @@ func fitToTerminal(page string, columns, rows int) string {
 	var lines []string
 	for text := range strings.SplitSeq(strings.TrimRight(stripControlCharacters(page), "\n"), "\n") {
 		rest := []rune(strings.ReplaceAll(text, "\t", "    "))
-		indent, prefix := strings.Repeat(" ", min(max(len(hangingIndent.FindString(text)), 2), columns/3)), ""
+		indent, prefix := strings.Repeat(" ", min(max(len(hangingIndentRegexp.FindString(text)), 2), columns/3)), ""
 		for width := columns - 1; len(rest) > width; width = columns - 1 - len(indent) {
 			end := width // Break a word only if it is longer than half the line width.
 			for i := width/2 + 1; i <= width; i++ {

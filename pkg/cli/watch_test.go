@@ -15,7 +15,7 @@ import (
 
 func TestWatchWithoutTerminal(t *testing.T) {
 	var out bytes.Buffer
-	show := (&selection{options: &options{IOStreams: genericiooptions.IOStreams{Out: &out}}}).lineRenderer()
+	show := (&listOptions{options: &options{IOStreams: genericiooptions.IOStreams{Out: &out}}}).lineRenderer()
 	pending := &inspect.Status{Name: "bert", State: trainer.TrainJobPending}
 	blocked := &inspect.Status{Name: "bert", State: trainer.TrainJobPending, Pods: []inspect.Pod{{Ready: true}, {}},
 		PendingReasons: []inspect.PendingReason{{Reason: "Unschedulable", Message: "no\nnodes"}}}
@@ -41,16 +41,16 @@ func TestWatchWithoutTerminal(t *testing.T) {
 
 func TestWatchExitOnFinish(t *testing.T) {
 	complete, failed := &inspect.Status{State: trainer.TrainJobComplete}, &inspect.Status{State: trainer.TrainJobFailed}
-	named := &selection{names: []string{"a"}}
+	named := &listOptions{names: []string{"a"}}
 	for _, test := range []struct {
-		s            *selection
+		s            *listOptions
 		statuses     []*inspect.Status
 		done, failed bool
 	}{
 		{named, []*inspect.Status{complete}, true, false},
 		{named, []*inspect.Status{complete, failed}, true, true},
 		{named, []*inspect.Status{failed, {State: trainer.TrainJobRunning}}, false, true},
-		{&selection{}, []*inspect.Status{complete}, false, false},
+		{&listOptions{}, []*inspect.Status{complete}, false, false},
 	} {
 		if done, failed := test.s.allFinished(test.statuses); done != test.done || failed != test.failed {
 			t.Errorf("allFinished(%d statuses) = %t, %t, want %t, %t", len(test.statuses), done, failed, test.done, test.failed)
@@ -66,9 +66,11 @@ func TestFitToTerminal(t *testing.T) {
 		"indents wrapped lines": {
 			page: "Why:  0/2 nodes are free: 2 lack GPUs\n", want: []string{"Why:  0/2 nodes are", "      free: 2 lack", "      GPUs"},
 		},
-		"breaks a long word":    {page: strings.Repeat("é", 30), want: []string{strings.Repeat("é", 20), "  " + strings.Repeat("é", 10)}},
-		"truncates tall output": {page: strings.Repeat("line\n", 50), want: []string{"line", "line", "line", "... 47 more lines"}},
-		"strips escape codes":   {page: "a\x1b[2Jb\r", want: []string{"ab"}},
+		"breaks a long word": {
+			page: strings.Repeat("é", 30), want: []string{strings.Repeat("é", 20), "  " + strings.Repeat("é", 10)},
+		},
+		"truncates to the terminal height": {page: strings.Repeat("line\n", 50), want: []string{"line", "line", "line", "... 47 more lines"}},
+		"strips escape codes":              {page: "a\x1b[2Jb\r", want: []string{"ab"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := strings.Split(fitToTerminal(tc.page, 21, 5), clearLine+"\r\n")

@@ -32,7 +32,7 @@ TrainJob, the ML framework or the pod group policy. Secret values are never read
   # Show the source of each environment variable in the training container
   kubectl trainjob where bert -c node --type=env`,
 	}, func(ctx context.Context, c *cluster, name string) error {
-		objects, snapshot, err := c.snapshot(ctx, name)
+		objects, snapshot, err := c.getSnapshot(ctx, name)
 		if err != nil {
 			return err
 		}
@@ -73,7 +73,7 @@ func filterOrigins(all []inspect.Origin, flag, want string, value func(inspect.O
 func printOrigins(out io.Writer, all []inspect.Origin) error {
 	rows := [][]string{{"REPLICATED JOB", "CONTAINER", "TYPE", "NAME", "SOURCE", "VALUE"}}
 	for _, o := range all {
-		quoted := strconv.Quote(o.Value) // shows newlines and control characters as escapes
+		quoted := strconv.Quote(o.Value) // Escape newlines and control characters.
 		value := strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
 		rows = append(rows, []string{o.ReplicatedJob, o.Container, o.Type, o.Name, o.Source, trainjob.TruncateRunes(value, 100)})
 	}

@@ -20,8 +20,8 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// maxEventMessage is the maximum length of an Event message, in bytes.
-const maxEventMessage = 1024
+// maxEventMessageBytes is the maximum length of an Event message, in bytes.
+const maxEventMessageBytes = 1024
 
 // Config holds the dependencies that all controllers share.
 type Config struct {
@@ -43,17 +43,17 @@ type Config struct {
 
 // Eventf records an event for a TrainJob, truncating the message to the API's limit.
 func (c *Config) Eventf(job *trainer.TrainJob, eventType, reason, format string, args ...any) {
-	c.Recorder.Event(job, eventType, reason, trainjob.Truncate(fmt.Sprintf(format, args...), maxEventMessage))
+	c.Recorder.Event(job, eventType, reason, trainjob.Truncate(fmt.Sprintf(format, args...), maxEventMessageBytes))
 }
 
 // ConfirmTrainJob checks a cached TrainJob against the API server before an irreversible write. It
-// returns a Stale error if the TrainJob has been deleted, replaced or edited, or has finished.
+// returns ErrStale if the TrainJob has been deleted, replaced or edited, or has finished.
 func (c *Config) ConfirmTrainJob(ctx context.Context, cached *trainer.TrainJob) error {
 	live, err := c.TrainerClient.TrainerV1alpha1().TrainJobs(cached.Namespace).Get(ctx, cached.Name, metav1.GetOptions{})
 	if err != nil {
 		return fmt.Errorf("failed to get TrainJob: %w", err)
 	}
-	if live.UID != cached.UID || live.Generation != cached.Generation || trainjob.BeingDeleted(live) || trainjob.Finished(live) {
+	if live.UID != cached.UID || live.Generation != cached.Generation || trainjob.IsBeingDeleted(live) || trainjob.IsFinished(live) {
 		return ErrStale
 	}
 	return nil

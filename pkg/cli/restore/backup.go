@@ -17,8 +17,8 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// Saved holds the objects of one TrainJob in a backup.
-type Saved struct {
+// BackupEntry holds the objects of one TrainJob in a backup.
+type BackupEntry struct {
 	Job *trainer.TrainJob
 	// Snapshot is nil if the backup does not contain a snapshot.
 	Snapshot *corev1.ConfigMap
@@ -75,15 +75,15 @@ func (b Backup) Add(source string, document []byte) error {
 
 // Jobs returns the TrainJobs in a namespace with their snapshots, sorted by namespace and name.
 // An empty namespace selects all namespaces.
-func (b Backup) Jobs(namespace string) []Saved {
-	var all []Saved
+func (b Backup) Jobs(namespace string) []BackupEntry {
+	var all []BackupEntry
 	for key, saved := range b {
 		if job, ok := saved.object.(*trainer.TrainJob); ok && (namespace == "" || key.namespace == namespace) {
 			snapshot, _ := b[objectKey{kind: "ConfigMap", namespace: key.namespace, name: runtimesnapshot.Name(key.name)}].object.(*corev1.ConfigMap)
-			all = append(all, Saved{Job: job, Snapshot: snapshot})
+			all = append(all, BackupEntry{Job: job, Snapshot: snapshot})
 		}
 	}
-	slices.SortFunc(all, func(x, y Saved) int {
+	slices.SortFunc(all, func(x, y BackupEntry) int {
 		return cmp.Or(cmp.Compare(x.Job.Namespace, y.Job.Namespace), cmp.Compare(x.Job.Name, y.Job.Name))
 	})
 	return all

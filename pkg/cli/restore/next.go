@@ -20,14 +20,14 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// annotationGuard marks a placeholder ConfigMap that prevents the controller from starting a
+// annotationRestoreGuard marks a placeholder ConfigMap that prevents the controller from starting a
 // TrainJob until its status is restored.
-const annotationGuard = "trainer.kubeflow.org/restore-guard"
+const annotationRestoreGuard = "trainer.kubeflow.org/restore-guard"
 
 const noStatusMessage = "cannot determine whether the TrainJob has finished, because the backup has a runtime snapshot but no status"
 
-// Observed holds the live state of a TrainJob and its related objects. Missing objects are nil.
-type Observed struct {
+// ClusterState holds the live state of a TrainJob and its related objects. Missing objects are nil.
+type ClusterState struct {
 	Job      *trainer.TrainJob
 	Snapshot *corev1.ConfigMap
 	JobSet   *jobset.JobSet
@@ -44,16 +44,16 @@ type SupportingObject struct {
 // Action is the operation that a Step performs.
 type Action string
 
-// Values of Action. Done and Reject are terminal. All other actions apply to Step.Object.
+// Values of Action. ActionDone and ActionReject are terminal. All other actions apply to Step.Object.
 const (
-	Done              Action = "done"
-	Reject            Action = "reject"
-	CreateSnapshot    Action = "create runtime snapshot"
-	CreateJob         Action = "create TrainJob"
-	WriteStatus       Action = "restore status"
-	SuspendJobSet     Action = "suspend JobSet"
-	Adopt             Action = "set owner reference"
-	DeletePlaceholder Action = "delete placeholder ConfigMap"
+	ActionDone              Action = "done"
+	ActionReject            Action = "reject"
+	ActionCreateSnapshot    Action = "create runtime snapshot"
+	ActionCreateJob         Action = "create TrainJob"
+	ActionWriteStatus       Action = "restore status"
+	ActionSuspendJobSet     Action = "suspend JobSet"
+	ActionAdopt             Action = "set owner reference"
+	ActionDeletePlaceholder Action = "delete placeholder ConfigMap"
 )
 
 // Step describes the next action required to restore a TrainJob.
@@ -64,7 +64,7 @@ type Step struct {
 	// Object is the object to create, patch or delete, and Resource is its API resource.
 	Object   metav1.Object
 	Resource schema.GroupVersionResource
-	// Status is the new status for WriteStatus, and Owners are the new owner references for Adopt.
+	// Status is the new status for ActionWriteStatus, and Owners are the new owner references for ActionAdopt.
 	Status *trainer.TrainJobStatus
 	Owners []metav1.OwnerReference
 }
@@ -72,76 +72,76 @@ type Step struct {
 // String describes the step.
 func (s Step) String() string {
 	switch s.Action {
-	case Done, Reject:
+	case ActionDone, ActionReject:
 		return s.Message
-	case WriteStatus:
+	case ActionWriteStatus:
 		return fmt.Sprintf("%s (state %s)", s.Action, cmp.Or(s.Status.State, "unknown"))
-	case Adopt:
+	case ActionAdopt:
 		return fmt.Sprintf("%s on %s %q", s.Action, s.Resource.Resource, s.Object.GetName())
 	}
 	return fmt.Sprintf("%s %q", s.Action, s.Object.GetName())
 }
 
 var (
-	configMaps = corev1.SchemeGroupVersion.WithResource("configmaps")
-	jobSets    = jobset.SchemeGroupVersion.WithResource("jobsets")
+	configMapsResource = corev1.SchemeGroupVersion.WithResource("configmaps")
+	jobSetsResource    = jobset.SchemeGroupVersion.WithResource("jobsets")
 )
 
-// Next returns the next step in restoring the saved TrainJob, or Done if no steps remain.
+// NextStep returns the next step in restoring the saved TrainJob, or ActionDone if no steps remain.
 // It is a pure function.
-func Next(saved Saved, observed Observed, now time.Time) Step {
+func NextStep(saved BackupEntry, observed ClusterState, now time.Time) Step {
 	job := observed.Job
 	switch {
-	case trainjob.BeingDeleted(saved.Job) || (job != nil && trainjob.BeingDeleted(job)):
-		return Step{Action: Done, Message: "skipped: the TrainJob was being deleted"}
+	case trainjob.IsBeingDeleted(saved.Job) || (job != nil && trainjob.IsBeingDeleted(job)):
+		return Step{Action: ActionDone, Message: "skipped: the TrainJob was being deleted"}
 	case job == nil:
-		return nextWithoutJob(saved, observed, now)
+		return nextCreateStep(saved, observed, now)
 	case !trainjob.IsManaged(job):
 		// The child objects are in a worker cluster. MultiKueue dispatches the TrainJob again unless it has finished.
-		if trainjob.Finished(saved.Job) && !trainjob.Finished(job) {
-			return Step{Action: WriteStatus, Object: job, Status: &saved.Job.Status}
+		if trainjob.IsFinished(saved.Job) && !trainjob.IsFinished(job) {
+			return Step{Action: ActionWriteStatus, Object: job, Status: &saved.Job.Status}
 		}
-		return Step{Action: Done}
+		return Step{Action: ActionDone}
 	}
 	if message := findConflict(saved, observed); message != "" {
-		return Step{Action: Reject, Message: message}
+		return Step{Action: ActionReject, Message: message}
 	}
 	if startTimeChanged(saved.Job, job) {
-		return Step{Action: Done, Message: "skipped: the TrainJob has already started in this cluster"}
+		return Step{Action: ActionDone, Message: "skipped: the TrainJob has already started in this cluster"}
 	}
-	finished := trainjob.Finished(saved.Job) || trainjob.Finished(job)
+	finished := trainjob.IsFinished(saved.Job) || trainjob.IsFinished(job)
 	if js := observed.JobSet; finished && js != nil && isOrphan(job, js) && trainjob.JobSetFinishedCondition(js) == nil && !trainjob.JobSetSuspended(js) {
-		return Step{Action: SuspendJobSet, Object: js, Resource: jobSets}
+		return Step{Action: ActionSuspendJobSet, Object: js, Resource: jobSetsResource}
 	}
-	if observed.Snapshot == nil && saved.Snapshot != nil && !trainjob.Finished(job) {
-		return Step{Action: CreateSnapshot, Object: withoutOwner(saved.Snapshot)}
+	if observed.Snapshot == nil && saved.Snapshot != nil && !trainjob.IsFinished(job) {
+		return Step{Action: ActionCreateSnapshot, Object: copyWithoutOwners(saved.Snapshot)}
 	}
 	if status := desiredStatus(saved.Job, observed); status != nil {
-		return Step{Action: WriteStatus, Object: job, Status: status}
+		return Step{Action: ActionWriteStatus, Object: job, Status: status}
 	}
-	return nextAdoption(observed)
+	return nextAdoptStep(observed)
 }
 
-// nextWithoutJob returns the next step for a TrainJob that does not exist yet. The snapshot or placeholder is created first.
-func nextWithoutJob(saved Saved, observed Observed, now time.Time) Step {
+// nextCreateStep returns the next step for a TrainJob that does not exist yet. The snapshot or placeholder is created first.
+func nextCreateStep(saved BackupEntry, observed ClusterState, now time.Time) Step {
 	switch {
-	case !trainjob.IsManaged(saved.Job): // Neither the TTL nor a snapshot applies in this cluster.
+	case !trainjob.IsManaged(saved.Job): // TrainJobs managed by another controller skip the TTL and snapshot checks.
 	case trainjob.TTLExpired(saved.Job, now):
-		return Step{Action: Done, Message: "skipped: ttlSecondsAfterFinished has expired"}
+		return Step{Action: ActionDone, Message: "skipped: ttlSecondsAfterFinished has expired"}
 	case observed.Snapshot != nil:
 	case saved.Snapshot != nil && !hasReliableStatus(saved.Job):
-		return Step{Action: Reject, Message: noStatusMessage + "; to run the TrainJob, create it manually"}
+		return Step{Action: ActionReject, Message: noStatusMessage + "; to run the TrainJob, create it manually"}
 	case saved.Snapshot != nil:
-		return Step{Action: CreateSnapshot, Object: withoutOwner(saved.Snapshot)}
-	case trainjob.Finished(saved.Job) || saved.Job.Status.Lifecycle != nil:
-		return Step{Action: CreateSnapshot, Object: withoutOwner(&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{
-			Name: runtimesnapshot.Name(saved.Job.Name), Namespace: saved.Job.Namespace, Annotations: map[string]string{annotationGuard: ""},
+		return Step{Action: ActionCreateSnapshot, Object: copyWithoutOwners(saved.Snapshot)}
+	case trainjob.IsFinished(saved.Job) || saved.Job.Status.Lifecycle != nil:
+		return Step{Action: ActionCreateSnapshot, Object: copyWithoutOwners(&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{
+			Name: runtimesnapshot.Name(saved.Job.Name), Namespace: saved.Job.Namespace, Annotations: map[string]string{annotationRestoreGuard: ""},
 		}})}
 	}
 	// Kueue's webhook adds its runtime patch to every new TrainJob, and the API server rejects a duplicate.
 	spec := *saved.Job.Spec.DeepCopy()
 	spec.RuntimePatches = slices.DeleteFunc(spec.RuntimePatches, func(p trainer.RuntimePatch) bool { return p.Manager == trainer.ManagerKueue })
-	return Step{Action: CreateJob, Object: &trainer.TrainJob{
+	return Step{Action: ActionCreateJob, Object: &trainer.TrainJob{
 		ObjectMeta: metav1.ObjectMeta{
 			Name: saved.Job.Name, Namespace: saved.Job.Namespace,
 			Labels: saved.Job.Labels, Annotations: saved.Job.Annotations,
@@ -151,9 +151,9 @@ func nextWithoutJob(saved Saved, observed Observed, now time.Time) Step {
 }
 
 // findConflict describes the conflict between the backup and the cluster state, or returns "" if there is none.
-func findConflict(saved Saved, observed Observed) string {
+func findConflict(saved BackupEntry, observed ClusterState) string {
 	job := observed.Job
-	if trainjob.Finished(saved.Job) && !trainjob.Finished(job) {
+	if trainjob.IsFinished(saved.Job) && !trainjob.IsFinished(job) {
 		ownJobSet := observed.JobSet != nil && trainjob.GetOwnership(job, observed.JobSet) == trainjob.Owned
 		if ownJobSet || startTimeChanged(saved.Job, job) {
 			return fmt.Sprintf("the TrainJob is %s in the backup but was restarted in this cluster: delete it and retry",
@@ -177,27 +177,27 @@ func findConflict(saved Saved, observed Observed) string {
 }
 
 // hasReliableStatus reports whether the status can be used to determine if the TrainJob has finished. A status is
-// unreliable if it predates the snapshot or only reports an orphaned snapshot.
+// unreliable if it was written before the snapshot was created, or if it only reports that the snapshot is orphaned.
 func hasReliableStatus(job *trainer.TrainJob) bool {
-	return trainjob.Finished(job) || job.Status.RuntimeSnapshot != nil || trainjob.HasForeignStatus(job)
+	return trainjob.IsFinished(job) || job.Status.RuntimeSnapshot != nil || trainjob.HasForeignStatus(job)
 }
 
 // startTimeChanged reports whether the live TrainJob and the saved TrainJob have different start times.
 func startTimeChanged(saved, job *trainer.TrainJob) bool {
 	started := job.Status.StartTime
-	return started != nil && !trainjob.Finished(job) && !started.Equal(saved.Status.StartTime)
+	return started != nil && !trainjob.IsFinished(job) && !started.Equal(saved.Status.StartTime)
 }
 
 // desiredStatus returns the status to write, or nil if it is already up to date. It ignores any status that the
 // controller wrote to report the orphaned snapshot.
-func desiredStatus(saved *trainer.TrainJob, observed Observed) *trainer.TrainJobStatus {
+func desiredStatus(saved *trainer.TrainJob, observed ClusterState) *trainer.TrainJobStatus {
 	job, snapshot := observed.Job, observed.Snapshot
 	if snapshot != nil && isPlaceholder(snapshot) {
 		snapshot = nil
 	}
 	next := saved.Status.DeepCopy()
 	restored := snapshot != nil && trainjob.GetOwnership(job, snapshot) == trainjob.Owned
-	if trainjob.Finished(job) {
+	if trainjob.IsFinished(job) {
 		next = job.Status.DeepCopy()
 	} else if restored || (next.Lifecycle == nil && len(next.Conditions) == 0) {
 		return nil
@@ -210,16 +210,16 @@ func desiredStatus(saved *trainer.TrainJob, observed Observed) *trainer.TrainJob
 	if recorded := next.RuntimeSnapshot; recorded != nil && snapshot != nil {
 		recorded.Name, recorded.UID = snapshot.Name, snapshot.UID
 	}
-	if trainjob.Finished(job) {
+	if trainjob.IsFinished(job) {
 		if equality.Semantic.DeepEqual(next.RuntimeSnapshot, job.Status.RuntimeSnapshot) {
 			return nil
 		}
 		return next
 	}
-	if js := observed.JobSet; !trainjob.Finished(saved) && (js == nil || (next.Attempt != nil && next.Attempt.ReadyTime.Before(&js.CreationTimestamp))) {
+	if js := observed.JobSet; !trainjob.IsFinished(saved) && (js == nil || (next.Attempt != nil && next.Attempt.ReadyTime.Before(&js.CreationTimestamp))) {
 		endAttempt(next, job.CreationTimestamp)
 	}
-	if !trainjob.Finished(saved) && equality.Semantic.DeepEqual(preservedStatusFields(next), preservedStatusFields(&job.Status)) {
+	if !trainjob.IsFinished(saved) && equality.Semantic.DeepEqual(preservedStatusFields(next), preservedStatusFields(&job.Status)) {
 		return nil
 	}
 	return next
@@ -246,28 +246,28 @@ func preservedStatusFields(status *trainer.TrainJobStatus) trainer.TrainJobStatu
 	}
 }
 
-// nextAdoption restores the owner references. The snapshot is adopted last, because the controller
+// nextAdoptStep restores the owner references. The snapshot is adopted last, because the controller
 // resumes reconciling as soon as the TrainJob owns the snapshot.
-func nextAdoption(observed Observed) Step {
+func nextAdoptStep(observed ClusterState) Step {
 	objects := slices.Clone(observed.Supporting)
 	if observed.JobSet != nil {
-		objects = append(objects, SupportingObject{Resource: jobSets, Object: observed.JobSet})
+		objects = append(objects, SupportingObject{Resource: jobSetsResource, Object: observed.JobSet})
 	}
 	if observed.Snapshot != nil {
-		objects = append(objects, SupportingObject{Resource: configMaps, Object: observed.Snapshot})
+		objects = append(objects, SupportingObject{Resource: configMapsResource, Object: observed.Snapshot})
 	}
 	for _, o := range objects {
 		if o.Object == observed.Snapshot && isPlaceholder(observed.Snapshot) {
-			return Step{Action: DeletePlaceholder, Object: o.Object, Resource: o.Resource}
+			return Step{Action: ActionDeletePlaceholder, Object: o.Object, Resource: o.Resource}
 		}
 		if o.Object.GetDeletionTimestamp().IsZero() && isOrphan(observed.Job, o.Object) {
 			owners := slices.DeleteFunc(slices.Clone(o.Object.GetOwnerReferences()), func(r metav1.OwnerReference) bool {
 				return ptr.Deref(r.Controller, false)
 			})
-			return Step{Action: Adopt, Object: o.Object, Resource: o.Resource, Owners: append(owners, trainjob.OwnerReference(observed.Job))}
+			return Step{Action: ActionAdopt, Object: o.Object, Resource: o.Resource, Owners: append(owners, trainjob.OwnerReference(observed.Job))}
 		}
 	}
-	return Step{Action: Done}
+	return Step{Action: ActionDone}
 }
 
 // isOrphan reports whether an object has no controller reference, or is owned by an earlier TrainJob with the same name.
@@ -275,9 +275,9 @@ func isOrphan(job *trainer.TrainJob, object metav1.Object) bool {
 	return metav1.GetControllerOfNoCopy(object) == nil || trainjob.GetOwnership(job, object) == trainjob.OwnedByPredecessor
 }
 
-// withoutOwner returns a saved snapshot without owner references, so that the controller does
+// copyWithoutOwners returns a saved snapshot without owner references, so that the controller does
 // not start the TrainJob and the garbage collector does not delete the snapshot.
-func withoutOwner(cm *corev1.ConfigMap) *corev1.ConfigMap {
+func copyWithoutOwners(cm *corev1.ConfigMap) *corev1.ConfigMap {
 	job, _ := runtimesnapshot.TrainJobName(cm.Name)
 	bare := &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{Name: cm.Name, Namespace: cm.Namespace, Labels: maps.Clone(cm.Labels), Annotations: cm.Annotations},
@@ -288,25 +288,25 @@ func withoutOwner(cm *corev1.ConfigMap) *corev1.ConfigMap {
 }
 
 func isPlaceholder(cm *corev1.ConfigMap) bool {
-	return metav1.HasAnnotation(cm.ObjectMeta, annotationGuard)
+	return metav1.HasAnnotation(cm.ObjectMeta, annotationRestoreGuard)
 }
 
-// Simulate applies a step returned by Next to the objects in o, for a dry run. A created object is assigned the given UID.
-func (o *Observed) Simulate(step Step, uid types.UID) {
+// Simulate applies a step returned by NextStep to the objects in o, for a dry run. A created object is assigned the given UID.
+func (o *ClusterState) Simulate(step Step, uid types.UID) {
 	switch step.Action {
-	case CreateSnapshot:
+	case ActionCreateSnapshot:
 		o.Snapshot = step.Object.(*corev1.ConfigMap)
 		o.Snapshot.UID = uid
-	case CreateJob:
+	case ActionCreateJob:
 		o.Job = step.Object.(*trainer.TrainJob)
 		o.Job.UID = uid
-	case WriteStatus:
+	case ActionWriteStatus:
 		o.Job.Status = *step.Status.DeepCopy()
-	case SuspendJobSet:
+	case ActionSuspendJobSet:
 		o.JobSet.Spec.Suspend = new(true)
-	case DeletePlaceholder:
+	case ActionDeletePlaceholder:
 		o.Snapshot = nil
-	case Adopt:
+	case ActionAdopt:
 		step.Object.SetOwnerReferences(step.Owners)
 	}
 }

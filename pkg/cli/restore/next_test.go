@@ -113,9 +113,10 @@ func TestNextStep(t *testing.T) {
 			want:     []Action{ActionWriteStatus, ActionAdopt},
 		},
 		"controller has reported the orphaned snapshot": {
-			saved:    saved(running),
-			observed: ClusterState{Job: newJob(withStatus(trainer.TrainJobPending, withoutStartTime, withoutSnapshotRef)), Snapshot: makeSnapshot("snapshot")},
-			want:     []Action{ActionWriteStatus, ActionAdopt},
+			saved: saved(running),
+			observed: ClusterState{Job: newJob(withStatus(trainer.TrainJobPending, withoutStartTime, withoutSnapshotRef)),
+				Snapshot: makeSnapshot("snapshot")},
+			want: []Action{ActionWriteStatus, ActionAdopt},
 		},
 		"snapshot has a stale owner reference": {
 			saved:    saved(complete),
@@ -154,8 +155,9 @@ func TestNextStep(t *testing.T) {
 		},
 		"already restored": {
 			saved: saved(running),
-			observed: ClusterState{Job: newJob(withStatus(trainer.TrainJobRunning, withNewSnapshotUID)), Snapshot: makeSnapshot("snapshot", current),
-				JobSet: makeJobSet(newJob())},
+			observed: ClusterState{Job: newJob(withStatus(trainer.TrainJobRunning, withNewSnapshotUID)),
+				Snapshot: makeSnapshot("snapshot", current),
+				JobSet:   makeJobSet(newJob())},
 		},
 		"state changed after an earlier restore": {
 			saved: saved(queued),
@@ -163,15 +165,17 @@ func TestNextStep(t *testing.T) {
 				Snapshot: makeSnapshot("snapshot", current)},
 		},
 		"running TrainJob was restarted": {
-			saved:    saved(running),
-			observed: ClusterState{Job: newJob(withStatus(trainer.TrainJobRunning, withLaterStartTime)), Snapshot: makeSnapshot("snapshot", current)},
-			message:  "already started",
+			saved: saved(running),
+			observed: ClusterState{Job: newJob(withStatus(trainer.TrainJobRunning, withLaterStartTime)),
+				Snapshot: makeSnapshot("snapshot", current)},
+			message: "already started",
 		},
 		"finished TrainJob was restarted": {
-			saved:    saved(complete),
-			observed: ClusterState{Job: newJob(withStatus(trainer.TrainJobRunning, withLaterStartTime)), Snapshot: makeSnapshot("snapshot", current)},
-			want:     []Action{ActionReject},
-			message:  "delete it",
+			saved: saved(complete),
+			observed: ClusterState{Job: newJob(withStatus(trainer.TrainJobRunning, withLaterStartTime)),
+				Snapshot: makeSnapshot("snapshot", current)},
+			want:    []Action{ActionReject},
+			message: "delete it",
 		},
 		"finished TrainJob has a new JobSet": {
 			saved:    saved(complete),

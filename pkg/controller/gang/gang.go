@@ -61,7 +61,7 @@ func fromUnstructured(u *unstructured.Unstructured) *Object {
 			DeletionTimestamp: u.GetDeletionTimestamp(),
 		},
 		Kind:          u.GroupVersionKind(),
-		Unschedulable: trainjob.TruncateMiddle(rendergang.Unschedulable(u)),
+		Unschedulable: trainjob.TruncateMiddle(rendergang.UnschedulableReason(u)),
 	}
 	// Missing and malformed values are treated as zero.
 	obj.MinCount, _, _ = unstructured.NestedInt64(u.Object, "spec", "schedulingPolicy", "gang", "minCount")
@@ -151,7 +151,7 @@ func (m *Manager) startInformer(ctx context.Context, kind schema.GroupVersionKin
 	// These two calls fail only if the informer has already started.
 	_ = informer.SetTransform(informers.Transform(fromUnstructured))
 	_ = informer.SetWatchErrorHandlerWithContext(func(ctx context.Context, r *cache.Reflector, err error) {
-		// The reflector retries with backoff until the kind is served. The TrainJob status reports the missing kind.
+		// The reflector retries with backoff until the API is available. The missing API is reported in the TrainJob status.
 		if !apierrors.IsNotFound(err) {
 			cache.DefaultWatchErrorHandler(ctx, r, err)
 		}

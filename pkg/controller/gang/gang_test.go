@@ -74,21 +74,31 @@ func TestEnsure(t *testing.T) {
 		wantErr    error
 		wantSize   [2]int64
 	}{
-		"missing":                    {requests: []string{create}, wantSize: [2]int64{4, 0}},
-		"has defaulted fields":       {existing: podGroup(4, withTopology), requests: []string{create, get}, wantSize: [2]int64{4, 0}},
-		"outdated":                   {existing: podGroup(3, withExcludedPods("1")), requests: []string{create, get, update}, wantSize: [2]int64{4, 0}},
-		"outdated, without updating": {existing: podGroup(3, withExcludedPods("1")), keep: true, requests: []string{create, get}, wantSize: [2]int64{3, 1}},
-		"another owner":              {existing: podGroup(3, withoutOwner), requests: []string{create, get}, wantReason: trainer.ReasonJobSetConflict},
-		"being deleted":              {existing: podGroup(4, withDeletionTimestamp), requests: []string{create, get}, wantErr: controller.ErrStale},
-		"kind not served":            {fail: map[string]error{create: ct.ErrNotServed}, requests: []string{create}, wantReason: trainer.ReasonCreationFailed},
-		"creation rejected":          {fail: map[string]error{create: ct.ErrQuota}, requests: []string{create}, wantErr: ct.ErrQuota},
+		"PodGroup does not exist":      {requests: []string{create}, wantSize: [2]int64{4, 0}},
+		"defaulted fields are ignored": {existing: podGroup(4, withTopology), requests: []string{create, get}, wantSize: [2]int64{4, 0}},
+		"outdated spec is updated": {
+			existing: podGroup(3, withExcludedPods("1")), requests: []string{create, get, update}, wantSize: [2]int64{4, 0},
+		},
+		"updates are disabled": {
+			existing: podGroup(3, withExcludedPods("1")), keep: true, requests: []string{create, get}, wantSize: [2]int64{3, 1},
+		},
+		"not owned by the TrainJob": {
+			existing: podGroup(3, withoutOwner), requests: []string{create, get}, wantReason: trainer.ReasonJobSetConflict,
+		},
+		"being deleted": {
+			existing: podGroup(4, withDeletionTimestamp), requests: []string{create, get}, wantErr: controller.ErrStale,
+		},
+		"kind not served": {
+			fail: map[string]error{create: ct.ErrNotServed}, requests: []string{create}, wantReason: trainer.ReasonCreationFailed,
+		},
+		"creation rejected": {fail: map[string]error{create: ct.ErrQuota}, requests: []string{create}, wantErr: ct.ErrQuota},
 		"update rejected": {
 			existing: podGroup(3), fail: map[string]error{update: ct.ErrQuota}, requests: []string{create, get, update}, wantErr: ct.ErrQuota,
 		},
 		"immutable field differs": {
 			existing: podGroup(3), fail: map[string]error{update: invalid}, requests: []string{create, get, update, remove}, wantErr: controller.ErrStale,
 		},
-		"created while a feature gate was off": {
+		"created while a feature gate was disabled": {
 			existing: podGroup(4), desired: []option{withTopology}, requests: []string{create, create, get, remove}, wantErr: controller.ErrStale,
 		},
 	} {
@@ -121,12 +131,14 @@ func TestExcludeSucceeded(t *testing.T) {
 		// want is nil if no request is expected.
 		want *[2]int64
 	}{
-		"a pod is unscheduled":     {group: podGroup(4), succeeded: 1, unscheduled: true, want: &[2]int64{3, 1}},
-		"all pods are scheduled":   {group: podGroup(4), succeeded: 1},
-		"already excluded":         {group: podGroup(3, withExcludedPods("1")), succeeded: 1, unscheduled: true},
-		"minCount is at least one": {group: podGroup(3, withExcludedPods("1")), succeeded: 9, unscheduled: true, want: &[2]int64{1, 3}},
-		"restored after a restart": {group: podGroup(2, withExcludedPods("2")), want: &[2]int64{4, 0}},
-		"not a native gang":        {group: podGroup(0), succeeded: 1, unscheduled: true},
+		"a pod is unscheduled":                {group: podGroup(4), succeeded: 1, unscheduled: true, want: &[2]int64{3, 1}},
+		"all pods are scheduled":              {group: podGroup(4), succeeded: 1},
+		"succeeded pods are already excluded": {group: podGroup(3, withExcludedPods("1")), succeeded: 1, unscheduled: true},
+		"minCount is at least one": {
+			group: podGroup(3, withExcludedPods("1")), succeeded: 9, unscheduled: true, want: &[2]int64{1, 3},
+		},
+		"minCount is restored after a restart": {group: podGroup(2, withExcludedPods("2")), want: &[2]int64{4, 0}},
+		"PodGroup has no minCount":             {group: podGroup(0), succeeded: 1, unscheduled: true},
 	} {
 		ct.Run(t, name, func(t *testing.T, f *ct.Fixture) {
 			f.SetLive(tc.group)
@@ -145,7 +157,7 @@ func TestExcludeSucceeded(t *testing.T) {
 }
 
 func TestDelete(t *testing.T) {
-	ct.Run(t, "deletes only the given UID", func(t *testing.T, f *ct.Fixture) {
+	ct.Run(t, "deletes with a UID precondition", func(t *testing.T, f *ct.Fixture) {
 		f.SetLive(podGroup(4))
 		m, cached := NewManager(&f.Config, nil), fromUnstructured(ct.Live(f, podGroup(4)))
 		f.Must(m.Delete(t.Context(), cached))

@@ -120,8 +120,8 @@ func (i *Informers) Run(ctx context.Context) {
 	wg.Wait()
 }
 
-// Unsynced returns the sorted names of the resources whose informers have not synced.
-func (i *Informers) Unsynced() []string {
+// UnsyncedResources returns the sorted names of the resources whose informers have not synced.
+func (i *Informers) UnsyncedResources() []string {
 	var resources []string
 	for resource, informer := range i.byResource {
 		if !informer.HasSynced() {
@@ -133,7 +133,7 @@ func (i *Informers) Unsynced() []string {
 }
 
 // HasSynced reports whether all informers have synced.
-func (i *Informers) HasSynced() bool { return len(i.Unsynced()) == 0 }
+func (i *Informers) HasSynced() bool { return len(i.UnsyncedResources()) == 0 }
 
 // TrainJob returns the cached TrainJob, or nil if it does not exist or is managed by another
 // controller.

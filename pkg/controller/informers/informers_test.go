@@ -139,7 +139,8 @@ func TestTrimJobSet(t *testing.T) {
 		},
 	}}
 	ct.Expect(t, "active JobSet", want, informers.TrimJobSet(builders.JobSet(job, withCommonFields, withAllFields)))
-	ct.Expect(t, "finished JobSet", builders.JobSet(job, withCommonFields, withCompleted), informers.TrimJobSet(builders.JobSet(job, withCommonFields, withAllFields, withCompleted)))
+	ct.Expect(t, "finished JobSet", builders.JobSet(job, withCommonFields, withCompleted),
+		informers.TrimJobSet(builders.JobSet(job, withCommonFields, withAllFields, withCompleted)))
 	ct.Expect(t, "unowned JobSet", &jobset.JobSet{
 		ObjectMeta: metav1.ObjectMeta{Namespace: js.Namespace, Name: js.Name, UID: js.UID, CreationTimestamp: js.CreationTimestamp},
 		Spec:       jobset.JobSetSpec{Network: want.Spec.Network},

@@ -49,9 +49,9 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 		return err
 	}
 	if len(objects.UncountedTemplates) > 0 {
-		return c.countClaimedGPUs(ctx, o, objects)
+		return c.resolveClaimTemplateGPUs(ctx, o, objects)
 	}
-	// Unless the TrainJob is new, check with the API server that it was not just suspended or deleted.
+	// Unless the TrainJob is new, use a live read to verify that it has not been suspended or deleted.
 	if job.Status.StartTime != nil || job.Generation > 1 || o.state.jobSet.Existed {
 		if err := c.ConfirmTrainJob(ctx, job); err != nil {
 			return err
@@ -105,7 +105,7 @@ func (c *Controller) resume(ctx context.Context, o *observation) error {
 	if err := c.ConfirmTrainJob(ctx, o.job); err != nil {
 		return err
 	}
-	// If the webhook is disabled, the spec can request fewer nodes than the JobSet's minimum.
+	// If the validating webhook is disabled, numNodes can be less than the elastic policy's minNodes.
 	minNodes, _, elastic := trainjob.ElasticBounds(o.jobSet)
 	if t := o.job.Spec.Trainer; elastic && t != nil && t.NumNodes != nil && *t.NumNodes < minNodes {
 		return trainjob.Errorf(trainer.ReasonRuntimeInvalid,

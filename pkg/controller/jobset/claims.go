@@ -14,10 +14,10 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// countClaimedGPUs gets the ResourceClaimTemplates that are not yet recorded in the status, and adds their GPU
+// resolveClaimTemplateGPUs gets the ResourceClaimTemplates that are not yet recorded in the status, and adds their GPU
 // counts to the observation. The JobSet is created in the next sync, after the status update, so that it is always
 // rendered from persisted counts. Templates are not watched; if a template is missing, the sync is retried with backoff.
-func (c *Controller) countClaimedGPUs(ctx context.Context, o *observation, objects *render.Objects) error {
+func (c *Controller) resolveClaimTemplateGPUs(ctx context.Context, o *observation, objects *render.Objects) error {
 	counted := objects.ClaimTemplates
 	for _, entry := range objects.UncountedTemplates {
 		template, err := c.KubeClient.ResourceV1().ResourceClaimTemplates(o.job.Namespace).Get(ctx, entry.Name, metav1.GetOptions{})

@@ -34,9 +34,9 @@ const (
 func decide(o *observation) (action, time.Duration) {
 	job, js := o.job, o.jobSet
 	switch {
-	case trainjob.UsesExternalRuntime(job) || trainjob.BeingDeleted(job) || o.conflict != nil:
+	case trainjob.UsesExternalRuntime(job) || trainjob.IsBeingDeleted(job) || o.conflict != nil:
 		return actionNone, 0
-	case js == nil && o.snapshot != nil && !trainjob.Suspended(job):
+	case js == nil && o.snapshot != nil && !trainjob.IsSuspended(job):
 		return delayUntilOldPodsExit(o, actionCreate)
 	case !trainjob.JobSetActive(js):
 		return actionNone, 0
@@ -45,20 +45,20 @@ func decide(o *observation) (action, time.Duration) {
 	current, desired := nodeCounts(o)
 	if !trainjob.JobSetSuspended(js) {
 		switch {
-		case trainjob.Suspended(job):
+		case trainjob.IsSuspended(job):
 			return actionSuspend, 0
-		case current != desired && !trainjob.Queued(job): // Kueue admitted the TrainJob at its current size.
+		case current != desired && !trainjob.IsQueued(job): // Kueue admitted the TrainJob at its current size.
 			return actionScale, 0
 		}
 		return actionNone, 0
 	}
 
 	switch {
-	case !patchesApplied(job, js) && (o.snapshot != nil || !trainjob.Suspended(job)):
+	case !patchesApplied(job, js) && (o.snapshot != nil || !trainjob.IsSuspended(job)):
 		return actionApplyPatches, 0
 	case len(outdatedJobs(o)) > 0:
 		return actionRecreateJobs, 0
-	case trainjob.Suspended(job) || !jobsReadyToResume(js, o.children.Jobs):
+	case trainjob.IsSuspended(job) || !jobsReadyToResume(js, o.children.Jobs):
 		return actionNone, 0
 	}
 	return delayUntilOldPodsExit(o, actionResume)
@@ -112,9 +112,9 @@ func outdatedJobs(o *observation) []*podinfo.Job {
 		if rjob == nil || !child.DeletionTimestamp.IsZero() {
 			continue
 		}
-		lacksRanks := child.Succeeded > 0 && trainjob.IsTrainingJob(rjob) && !trainjob.Suspended(o.job)
-		if child.Finished && lacksRanks && child.FailedAt.IsZero() && suspended[rjob.Name] ||
-			!child.Finished && child.Suspended && (lacksRanks || child.TemplateGeneration != templateGeneration(rjob)) {
+		hasSucceededRanks := child.Succeeded > 0 && trainjob.IsTrainingJob(rjob) && !trainjob.IsSuspended(o.job)
+		if child.Finished && hasSucceededRanks && child.FailedAt.IsZero() && suspended[rjob.Name] ||
+			!child.Finished && child.Suspended && (hasSucceededRanks || child.TemplateGeneration != templateGeneration(rjob)) {
 			outdated = append(outdated, child)
 		}
 	}
@@ -173,7 +173,7 @@ func nodeCounts(o *observation) (current, desired int32) {
 // nodeStatus computes status.nodes and status.elastic. A nil result means that the field is unchanged.
 func nodeStatus(o *observation, blocked *trainjob.ReasonError) (*int32, *trainer.ElasticStatus) {
 	job := o.job
-	if trainjob.Finished(job) || trainjob.UsesExternalRuntime(job) {
+	if trainjob.IsFinished(job) || trainjob.UsesExternalRuntime(job) {
 		return nil, nil
 	}
 	if current, desired := nodeCounts(o); current > 0 {
@@ -182,10 +182,10 @@ func nodeStatus(o *observation, blocked *trainjob.ReasonError) (*int32, *trainer
 		elastic.Message = ptr.Deref(job.Status.Elastic, trainer.ElasticStatus{}).Message
 		const format = "spec.trainer.numNodes is %d, but the TrainJob continues with %d nodes: %s"
 		switch {
-		case current == desired || trainjob.Suspended(job):
+		case current == desired || trainjob.IsSuspended(job):
 			elastic.Message = ""
 		case trainjob.JobSetSuspended(o.jobSet):
-		case trainjob.Queued(job):
+		case trainjob.IsQueued(job):
 			elastic.Message = fmt.Sprintf(format, desired, current, "Kueue admitted the TrainJob at its current size. The change will apply when it is readmitted.")
 		case blocked != nil:
 			elastic.Message = fmt.Sprintf(format, desired, current, blocked.Message)

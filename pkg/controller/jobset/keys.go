@@ -16,10 +16,10 @@ import (
 	"github.com/trainjob/controller/pkg/render/framework"
 )
 
-// withKeys returns a copy of the desired Secret, populated with newly generated keys.
-func withKeys(wanted *render.KeySecret) (*corev1.Secret, error) {
-	secret := wanted.Secret.DeepCopy()
-	switch wanted.Kind {
+// generateKeySecret returns a copy of the desired Secret, populated with newly generated keys.
+func generateKeySecret(desired *render.KeySecret) (*corev1.Secret, error) {
+	secret := desired.Secret.DeepCopy()
+	switch desired.Kind {
 	case framework.KeysSSH:
 		private, public, err := newSSHKey()
 		if err != nil {
@@ -29,14 +29,14 @@ func withKeys(wanted *render.KeySecret) (*corev1.Secret, error) {
 		secret.Data = map[string][]byte{framework.SSHPrivateKey: private, framework.SSHPublicKey: public}
 		return secret, nil
 	case framework.KeysCurve:
-		certificate, err := newCurveCertificate(wanted.Secret.Name)
+		certificate, err := newCurveCertificate(desired.Secret.Name)
 		if err != nil {
 			return nil, fmt.Errorf("failed to generate a CURVE certificate: %w", err)
 		}
 		secret.Data = map[string][]byte{framework.CurveCertificate: certificate}
 		return secret, nil
 	}
-	return nil, fmt.Errorf("unsupported key kind %q", wanted.Kind)
+	return nil, fmt.Errorf("unsupported key kind %q", desired.Kind)
 }
 
 // newSSHKey generates an ECDSA P-256 key pair, which OpenSSH also accepts in FIPS mode.

@@ -13,15 +13,15 @@ import (
 	ct "github.com/trainjob/controller/test/controllertest"
 )
 
-func TestWithKeys(t *testing.T) {
+func TestGenerateKeySecret(t *testing.T) {
 	generate := func(t *testing.T, kind framework.KeyKind) *corev1.Secret {
 		template := &render.KeySecret{Secret: &corev1.Secret{}, Kind: kind}
 		template.Secret.Name = "a"
-		first, err := withKeys(template)
+		first, err := generateKeySecret(template)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if second, _ := withKeys(template); reflect.DeepEqual(first.Data, second.Data) || template.Secret.Data != nil {
+		if second, _ := generateKeySecret(template); reflect.DeepEqual(first.Data, second.Data) || template.Secret.Data != nil {
 			t.Error("Expected each Secret to have unique keys and the template to be unmodified")
 		}
 		return first
@@ -45,7 +45,7 @@ func TestWithKeys(t *testing.T) {
 	})
 
 	t.Run("unknown kind", func(t *testing.T) {
-		if _, err := withKeys(&render.KeySecret{Secret: &corev1.Secret{}, Kind: "other"}); err == nil {
+		if _, err := generateKeySecret(&render.KeySecret{Secret: &corev1.Secret{}, Kind: "other"}); err == nil {
 			t.Error("Expected an error, got nil")
 		}
 	})

@@ -38,7 +38,7 @@ func (c *Controller) ensureSupportingObjects(ctx context.Context, job *trainer.T
 	if objects.Keys == nil {
 		return nil
 	}
-	secret, err := withKeys(objects.Keys)
+	secret, err := generateKeySecret(objects.Keys)
 	if err != nil {
 		return err
 	}
@@ -88,29 +88,29 @@ func (c *Controller) ensureConfigMap(ctx context.Context, job *trainer.TrainJob,
 	return nil
 }
 
-// reportsProgress reports whether the pods of an active JobSet mount the progress server's CA bundle.
-func reportsProgress(js *jobset.JobSet) bool {
+// isProgressReportingEnabled reports whether the pods of an active JobSet mount the progress server's CA bundle.
+func isProgressReportingEnabled(js *jobset.JobSet) bool {
 	return trainjob.JobSetActive(js) && js.Annotations[trainer.AnnotationProgress] != ""
 }
 
 // ensureCABundle writes the ConfigMap with the progress server's CA bundle. Pod startup does not depend on it. If the
 // bundle is not available yet, watchCABundle enqueues the TrainJob later.
 func (c *Controller) ensureCABundle(ctx context.Context, job *trainer.TrainJob, js *jobset.JobSet) error {
-	if c.progress == nil || !reportsProgress(js) || c.progress.CABundle() == "" {
+	if c.progress == nil || !isProgressReportingEnabled(js) || c.progress.CABundle() == "" {
 		return nil
 	}
 	return c.ensureConfigMap(ctx, job, render.CABundleConfigMap(job, c.progress.CABundle()), true)
 }
 
-// maintainSupportingObjects keeps the gang size, the preflight ConfigMap and the CA bundle of an existing JobSet up to date.
+// syncSupportingObjects keeps the gang size, the preflight ConfigMap and the CA bundle of an existing JobSet up to date.
 // An error causes the sync to be retried, but does not change the TrainJob's state.
-func (c *Controller) maintainSupportingObjects(ctx context.Context, o *observation) error {
-	if o.created || !trainjob.JobSetActive(o.jobSet) || trainjob.BeingDeleted(o.job) {
+func (c *Controller) syncSupportingObjects(ctx context.Context, o *observation) error {
+	if o.created || !trainjob.JobSetActive(o.jobSet) || trainjob.IsBeingDeleted(o.job) {
 		return nil
 	}
 	var preflightErr error
 	if status := &o.job.Status; status.Preflight != nil || o.jobSet.Labels[trainer.LabelPreflight] != "" {
-		// Most TrainJobs are neither elastic nor rescheduled, and do not need the ConfigMap.
+		// Only elastic or rescheduled TrainJobs need the ConfigMap.
 		needed := status.Elastic != nil || status.Preflight != nil && status.Preflight.Reschedules > 0
 		if cm := render.PreflightConfigMap(o.job); needed || c.Informers.ConfigMap(cm.Namespace, cm.Name) != nil {
 			preflightErr = c.ensureConfigMap(ctx, o.job, cm, true)
@@ -131,10 +131,10 @@ func (c *Controller) maintainSupportingObjects(ctx context.Context, o *observati
 	return errors.Join(preflightErr, c.ensureCABundle(ctx, o.job, o.jobSet))
 }
 
-// deleteGang deletes a finished TrainJob's gang scheduling resources, so that the scheduler releases its reservation.
-func (c *Controller) deleteGang(ctx context.Context, o *observation) error {
-	if trainjob.BeingDeleted(o.job) {
-		return nil // The garbage collector deletes it.
+// deleteGangResources deletes a finished TrainJob's gang scheduling resources, so that the scheduler releases its reservation.
+func (c *Controller) deleteGangResources(ctx context.Context, o *observation) error {
+	if trainjob.IsBeingDeleted(o.job) {
+		return nil // The garbage collector deletes the resources.
 	}
 	for _, obj := range slices.Backward(o.gang) {
 		if err := c.gangs.Delete(ctx, obj); err != nil {

@@ -73,15 +73,15 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 	}
 	o := c.observe(ctx, job)
 	switch {
-	case trainjob.Finished(job):
+	case trainjob.IsFinished(job):
 		requeueAfter, err := c.updateStatus(ctx, o, nil)
-		return requeueAfter, cmp.Or(c.deleteGang(ctx, o), err)
+		return requeueAfter, cmp.Or(c.deleteGangResources(ctx, o), err)
 	case trainjob.DeadlineExceeded(job, c.DeadlineFrom, o.now):
 		return 0, nil // The lifecycle controller will mark the TrainJob as failed.
 	case o.jobSet == nil && o.state.jobSet.Pending(o.now) > 0:
 		return o.state.jobSet.Pending(o.now), nil // The new JobSet is not in the cache yet.
-	case o.jobSet == nil && o.snapshot == nil && o.snapshotErr == nil && !(trainjob.BeingDeleted(job) && job.Status.StartTime != nil):
-		return 0, nil // The TrainJob is enqueued when the snapshot controller reports a result.
+	case o.jobSet == nil && o.snapshot == nil && o.snapshotErr == nil && !(trainjob.IsBeingDeleted(job) && job.Status.StartTime != nil):
+		return 0, nil // Wait for the snapshot controller, which requeues the TrainJob when it finishes.
 	}
 	if err := c.confirmNoExistingJobSet(ctx, o); err != nil {
 		return 0, err
@@ -89,7 +89,7 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 
 	action, requeueAfter := decide(o)
 	if trainjob.DeadlineExceeded(trainjob.WithRunPolicy(job, o.runPolicy), c.DeadlineFrom, o.now) {
-		action = actionNone // Only record the runtime's deadline, which has already expired.
+		action = actionNone // The runtime's default deadline has already expired, so only update the status.
 	}
 	err := controller.WrapPermanentError(c.executeAction(ctx, o, action))
 	if err != nil && controller.Classify(err) == controller.Stale {
@@ -97,7 +97,7 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 	}
 	statusAfter, statusErr := c.updateStatus(ctx, o, err)
 	c.warnIgnoredChanges(o)
-	return controller.MinDelay(requeueAfter, statusAfter), cmp.Or(statusErr, err, c.maintainSupportingObjects(ctx, o))
+	return controller.MinDelay(requeueAfter, statusAfter), cmp.Or(statusErr, err, c.syncSupportingObjects(ctx, o))
 }
 
 // observe reads the state of a TrainJob from the caches.
@@ -117,7 +117,7 @@ func (c *Controller) observe(ctx context.Context, job *trainer.TrainJob) *observ
 			o.jobSet = js
 		}
 	}
-	if fulfilled := (controller.Expectation{Existed: true}); o.jobSet != nil && o.state.jobSet != fulfilled && !trainjob.Finished(job) {
+	if fulfilled := (controller.Expectation{Existed: true}); o.jobSet != nil && o.state.jobSet != fulfilled && !trainjob.IsFinished(job) {
 		c.state.Update(job, func(s *jobState) { s.jobSet = fulfilled })
 	}
 	o.children = c.Informers.Children(job, o.jobSet)
@@ -134,7 +134,7 @@ func (c *Controller) observe(ctx context.Context, job *trainer.TrainJob) *observ
 		o.runPolicy = spec.RunPolicy
 	}
 	// Until a JobSet exists, the cluster might not serve the gang scheduling APIs.
-	if o.jobSet != nil || trainjob.Finished(job) {
+	if o.jobSet != nil || trainjob.IsFinished(job) {
 		o.gang = c.gangs.List(ctx, job, rendergang.Kinds(spec))
 	}
 	for _, obj := range o.gang {
@@ -190,24 +190,24 @@ func (c *Controller) confirmNoExistingJobSet(ctx context.Context, o *observation
 	return controller.ErrStale
 }
 
-// updateStatus computes and writes the TrainJob status. actErr is the error returned by executeAction, if any. It
+// updateStatus computes and writes the TrainJob status. actionErr is the error returned by executeAction, if any. It
 // returns a requeue delay if the status must be recomputed later.
-func (c *Controller) updateStatus(ctx context.Context, o *observation, actErr error) (time.Duration, error) {
+func (c *Controller) updateStatus(ctx context.Context, o *observation, actionErr error) (time.Duration, error) {
 	job := o.job
 	observed := trainjob.Observed{JobSet: o.jobSet, RunPolicy: o.runPolicy, ClaimTemplates: o.claimTemplates}
 	if o.snapshot != nil && !trainjob.SnapshotRecorded(job, o.snapshot) {
 		observed.Snapshot = runtimesnapshot.Reference(o.snapshot)
 	}
 
-	err := cmp.Or(actErr, o.conflict)
+	err := cmp.Or(actionErr, o.conflict)
 	if o.jobSet == nil {
 		err = cmp.Or(err, o.snapshotErr)
 	}
-	if err != nil && !errors.As(err, &observed.Blocked) && !trainjob.Finished(job) {
+	if err != nil && !errors.As(err, &observed.Blocked) && !trainjob.IsFinished(job) {
 		if trainjob.TimeInState(job, o.now) >= retryableErrorGracePeriod {
 			observed.Blocked = controller.CreationFailed(err)
 		} else if o.jobSet == nil {
-			return 0, nil // There is nothing to report yet, and the request is retried.
+			return 0, nil // Retry without reporting the error until the grace period expires.
 		}
 	}
 	if observed.Blocked != nil && observed.Blocked.Reason == trainer.ReasonTrainingRuntimeNotSupported {
@@ -236,7 +236,7 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, actErr er
 	switch {
 	case equality.Semantic.DeepEqual(&job.Status, next):
 		if next.Reason == trainer.ReasonCreationFailed && observed.Blocked != nil {
-			c.Eventf(job, corev1.EventTypeWarning, next.Reason, "%s", observed.Blocked.Message) // The event count reflects the retries.
+			c.Eventf(job, corev1.EventTypeWarning, next.Reason, "%s", observed.Blocked.Message) // Record an event on every retry.
 		}
 	case o.state.preWriteVersion == job.ResourceVersion:
 		return 0, nil // The cache does not reflect the last write yet. The watch event will enqueue the TrainJob.
@@ -298,7 +298,7 @@ func (c *Controller) warnIgnoredChanges(o *observation) {
 		}
 	}
 	// Patches can only change while the TrainJob is suspended, but the controller may have missed a brief suspension.
-	if job.Generation != o.state.checkedGeneration && !trainjob.Suspended(job) && !trainjob.JobSetSuspended(js) {
+	if job.Generation != o.state.checkedGeneration && !trainjob.IsSuspended(job) && !trainjob.JobSetSuspended(js) {
 		c.state.Update(job, func(s *jobState) { s.checkedGeneration = job.Generation })
 		if js.Annotations[trainer.AnnotationPatchesHash] != "" && !patchesApplied(job, js) {
 			c.Eventf(job, corev1.EventTypeWarning, controller.EventPatchNotApplied,

@@ -24,8 +24,8 @@ type fence struct {
 	expiry atomic.Pointer[time.Time]
 }
 
-// isOpen reports whether this replica holds the Lease and is allowed to write.
-func (f *fence) isOpen() bool {
+// allowsWrites reports whether this replica holds the Lease and is allowed to write.
+func (f *fence) allowsWrites() bool {
 	// The monotonic clock stops while the machine is suspended, and the wall clock can be set back. Check both.
 	now, expiry := f.clock.Now(), f.expiry.Load()
 	return expiry != nil && now.Before(*expiry) && now.Round(0).Before(expiry.Round(0))
@@ -44,7 +44,7 @@ type fencedTransport struct {
 }
 
 func (t *fencedTransport) RoundTrip(request *http.Request) (*http.Response, error) {
-	if request.Method == http.MethodGet || t.fence.isOpen() {
+	if request.Method == http.MethodGet || t.fence.allowsWrites() {
 		return t.next.RoundTrip(request)
 	}
 	if request.Body != nil {

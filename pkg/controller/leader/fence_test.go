@@ -24,7 +24,7 @@ func (successRoundTripper) RoundTrip(*http.Request) (*http.Response, error) {
 func TestFencedTransport(t *testing.T) {
 	now := clocktesting.NewFakePassiveClock(time.Unix(1000, 0))
 	f := &fence{clock: now, lease: 10 * time.Second}
-	lock := &fencingLock{Interface: &memoryLock{}, fence: f, lost: func() { t.Error("unexpected call to the lost callback") }}
+	lock := &fencingLock{Interface: &fakeLock{}, fence: f, lost: func() { t.Error("unexpected call to the lost callback") }}
 	connection := &fencedTransport{fence: f, next: successRoundTripper{}}
 	try := func(method string) error {
 		request, err := http.NewRequestWithContext(t.Context(), method, "https://api/", strings.NewReader("{}"))
@@ -45,24 +45,24 @@ func TestFencedTransport(t *testing.T) {
 			}
 		}
 		if err := try(http.MethodGet); err != nil {
-			t.Errorf("%s, GET: unexpected error: %v", when, err)
+			t.Errorf("%s: unexpected error for GET request: %v", when, err)
 		}
 	}
-	expect("before the first lease", false)
+	expect("before acquiring the lease", false)
 	renew := func(holder string) {
 		if err := lock.Update(t.Context(), resourcelock.LeaderElectionRecord{HolderIdentity: holder}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	renew("me")
-	expect("with a lease", true)
+	expect("after acquiring the lease", true)
 	now.SetTime(now.Now().Add(10*time.Second - 1))
 	expect("just before expiry", true)
 	now.SetTime(now.Now().Add(1))
 	expect("at expiry", false)
 	renew("me")
-	expect("renewed", true)
-	lock.Interface.(*memoryLock).injectFailure()
+	expect("after renewal", true)
+	lock.Interface.(*fakeLock).injectFailure()
 	now.SetTime(now.Now().Add(10 * time.Second))
 	if err := lock.Update(t.Context(), resourcelock.LeaderElectionRecord{HolderIdentity: "me"}); err == nil {
 		t.Fatal("renewal succeeded, want an error")
@@ -70,52 +70,53 @@ func TestFencedTransport(t *testing.T) {
 	expect("after a failed renewal", false)
 }
 
-func TestFenceClocks(t *testing.T) {
+func TestFenceClockChanges(t *testing.T) {
 	start := time.Now()
 	for name, c := range map[string]struct {
-		lease           time.Duration
-		running, asleep time.Duration
-		open            bool
+		lease              time.Duration
+		running, suspended time.Duration
+		open               bool
 	}{
-		"within the lease":                            {lease: 10 * time.Second, running: 9 * time.Second, open: true},
-		"after the lease":                             {lease: 10 * time.Second, running: 10 * time.Second},
-		"suspended until the lease expires":           {lease: 10 * time.Second, running: time.Second, asleep: 9 * time.Second},
-		"suspended for less than the remaining lease": {lease: 10 * time.Second, running: time.Second, asleep: 8 * time.Second, open: true},
-		"wall clock set back after expiry":            {lease: 10 * time.Second, running: 10 * time.Second, asleep: -time.Hour},
-		"wall clock set back before expiry":           {lease: 10 * time.Second, running: 9 * time.Second, asleep: -time.Hour, open: true},
+		"lease is valid":                              {lease: 10 * time.Second, running: 9 * time.Second, open: true},
+		"lease has expired":                           {lease: 10 * time.Second, running: 10 * time.Second},
+		"suspended until the lease expires":           {lease: 10 * time.Second, running: time.Second, suspended: 9 * time.Second},
+		"suspended for less than the remaining lease": {lease: 10 * time.Second, running: time.Second, suspended: 8 * time.Second, open: true},
+		"wall clock set back after expiry":            {lease: 10 * time.Second, running: 10 * time.Second, suspended: -time.Hour},
+		"wall clock set back before expiry":           {lease: 10 * time.Second, running: 9 * time.Second, suspended: -time.Hour, open: true},
 		"at the truncated lease duration":             {lease: 2900 * time.Millisecond, running: 2 * time.Second},
 		"before the truncated lease duration":         {lease: 2900 * time.Millisecond, running: 2*time.Second - 1, open: true},
 	} {
 		now := clocktesting.NewFakePassiveClock(start)
 		f := &fence{clock: now, lease: c.lease}
 		f.recordRenewal(start)
-		now.SetTime(timeAfterSuspend(start, c.running, c.asleep))
-		if got := f.isOpen(); got != c.open {
-			t.Errorf("%s: isOpen() = %v, want %v", name, got, c.open)
+		now.SetTime(timeAfterSuspend(start, c.running, c.suspended))
+		if got := f.allowsWrites(); got != c.open {
+			t.Errorf("%s: allowsWrites() = %v, want %v", name, got, c.open)
 		}
 	}
 }
 
 // timeAfterSuspend returns the time after a simulated system suspend. The monotonic clock advances by the running
-// duration, and the wall clock by running+asleep. The time package has no API for constructing such a value.
-func timeAfterSuspend(start time.Time, running, asleep time.Duration) time.Time {
-	at := start.Add(running + asleep)
+// duration, and the wall clock by running+suspended. The time package has no API for constructing such a value.
+func timeAfterSuspend(start time.Time, running, suspended time.Duration) time.Time {
+	at := start.Add(running + suspended)
 	monotonic := reflect.ValueOf(&at).Elem().FieldByName("ext")
-	*(*int64)(monotonic.Addr().UnsafePointer()) -= int64(asleep)
+	*(*int64)(monotonic.Addr().UnsafePointer()) -= int64(suspended)
 	return at
 }
 
-func TestSimulatedSuspend(t *testing.T) {
+func TestTimeAfterSuspend(t *testing.T) {
 	start := time.Now()
 	at := timeAfterSuspend(start, time.Second, time.Hour)
-	if ran, passed := at.Sub(start), at.Round(0).Sub(start.Round(0)); ran != time.Second || passed != time.Hour+time.Second {
-		t.Errorf("got monotonic duration %s and wall clock duration %s, want 1s and 1h0m1s", ran, passed)
+	monotonicElapsed, wallElapsed := at.Sub(start), at.Round(0).Sub(start.Round(0))
+	if monotonicElapsed != time.Second || wallElapsed != time.Hour+time.Second {
+		t.Errorf("got monotonic duration %s and wall clock duration %s, want 1s and 1h0m1s", monotonicElapsed, wallElapsed)
 	}
 }
 
 func TestStopOnTakeover(t *testing.T) {
-	w := &worker{started: make(chan struct{})}
-	lock := &memoryLock{busy: w.isBusy}
+	w := &fakeWorker{started: make(chan struct{})}
+	lock := &fakeLock{busy: w.isBusy}
 	slow := fastConfig
 	slow.LeaseDuration.Duration, slow.RenewDeadline.Duration = 2*time.Hour, time.Hour
 	result := make(chan error)
@@ -135,7 +136,7 @@ func TestStopOnTakeover(t *testing.T) {
 }
 
 // simulateTakeover simulates a takeover by another replica. Later updates fail with a conflict.
-func (l *memoryLock) simulateTakeover(holder string) {
+func (l *fakeLock) simulateTakeover(holder string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := metav1.Now()

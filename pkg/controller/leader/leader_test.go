@@ -15,21 +15,21 @@ import (
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
 )
 
-// memoryLock is an in-memory resource lock that can be made to fail.
-type memoryLock struct {
-	mu     sync.Mutex
-	record *resourcelock.LeaderElectionRecord
-	broken bool
-	taken  bool        // whether another replica holds the lock, which makes updates conflict
-	busy   func() bool // reports whether work is in progress; called on each release
-	freed  []bool      // the result of busy at each release
+// fakeLock is an in-memory resource lock that can be made to fail.
+type fakeLock struct {
+	mu            sync.Mutex
+	record        *resourcelock.LeaderElectionRecord
+	unavailable   bool
+	taken         bool        // whether another replica holds the lock, which makes updates conflict
+	busy          func() bool // reports whether work is in progress; called on each release
+	busyOnRelease []bool      // the result of busy at each release
 }
 
-func (l *memoryLock) Get(context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
+func (l *fakeLock) Get(context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.broken {
-		return nil, nil, errors.New("no API server")
+	if l.unavailable {
+		return nil, nil, errors.New("API server is unavailable")
 	}
 	if l.record == nil {
 		return nil, nil, apierrors.NewNotFound(schema.GroupResource{Resource: "leases"}, "lease")
@@ -38,35 +38,35 @@ func (l *memoryLock) Get(context.Context) (*resourcelock.LeaderElectionRecord, [
 	return &record, []byte(record.HolderIdentity + record.RenewTime.String()), nil
 }
 
-func (l *memoryLock) Create(ctx context.Context, record resourcelock.LeaderElectionRecord) error {
+func (l *fakeLock) Create(ctx context.Context, record resourcelock.LeaderElectionRecord) error {
 	return l.Update(ctx, record)
 }
 
-func (l *memoryLock) Update(_ context.Context, record resourcelock.LeaderElectionRecord) error {
+func (l *fakeLock) Update(_ context.Context, record resourcelock.LeaderElectionRecord) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.broken {
-		return errors.New("no API server")
+	if l.unavailable {
+		return errors.New("API server is unavailable")
 	}
 	if l.taken {
 		return errors.New("conflict")
 	}
 	if record.HolderIdentity == "" {
-		l.freed = append(l.freed, l.busy())
+		l.busyOnRelease = append(l.busyOnRelease, l.busy())
 	}
 	l.record = &record
 	return nil
 }
 
-func (l *memoryLock) RecordEvent(string)                                           {}
-func (l *memoryLock) Identity() string                                             { return "me" }
-func (l *memoryLock) Describe() string                                             { return "memory" }
-func (l *memoryLock) ObjectReference(string) (runtime.Object, map[string]struct{}) { return nil, nil }
+func (l *fakeLock) RecordEvent(string)                                           {}
+func (l *fakeLock) Identity() string                                             { return "me" }
+func (l *fakeLock) Describe() string                                             { return "memory" }
+func (l *fakeLock) ObjectReference(string) (runtime.Object, map[string]struct{}) { return nil, nil }
 
-func (l *memoryLock) injectFailure() {
+func (l *fakeLock) injectFailure() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.broken = true
+	l.unavailable = true
 }
 
 var fastConfig = Config{
@@ -75,14 +75,14 @@ var fastConfig = Config{
 	RetryPeriod:   metav1.Duration{Duration: 50 * time.Millisecond},
 }
 
-// worker is a fake worker that is slow to stop.
-type worker struct {
+// fakeWorker simulates a worker that is slow to stop.
+type fakeWorker struct {
 	started chan struct{}
 	mu      sync.Mutex
 	busy    bool
 }
 
-func (w *worker) work(ctx context.Context) {
+func (w *fakeWorker) work(ctx context.Context) {
 	w.setBusy(true)
 	close(w.started)
 	<-ctx.Done()
@@ -91,21 +91,21 @@ func (w *worker) work(ctx context.Context) {
 	w.setBusy(false)
 }
 
-func (w *worker) setBusy(busy bool) {
+func (w *fakeWorker) setBusy(busy bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.busy = busy
 }
 
-func (w *worker) isBusy() bool {
+func (w *fakeWorker) isBusy() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.busy
 }
 
 func TestReleaseAfterStop(t *testing.T) {
-	w := &worker{started: make(chan struct{})}
-	lock := &memoryLock{busy: w.isBusy}
+	w := &fakeWorker{started: make(chan struct{})}
+	lock := &fakeLock{busy: w.isBusy}
 	ctx, stop := context.WithCancel(t.Context())
 	result := make(chan error)
 	go func() {
@@ -116,14 +116,14 @@ func TestReleaseAfterStop(t *testing.T) {
 	if err := <-result; err != nil {
 		t.Errorf("got error %v on graceful shutdown, want nil", err)
 	}
-	if len(lock.freed) != 1 || lock.freed[0] {
-		t.Errorf("expected the lease to be released once, after the worker stopped (worker busy at each release: %v)", lock.freed)
+	if len(lock.busyOnRelease) != 1 || lock.busyOnRelease[0] {
+		t.Errorf("expected the lease to be released once, after the worker stopped (worker busy at each release: %v)", lock.busyOnRelease)
 	}
 }
 
 func TestRenewalFailure(t *testing.T) {
-	w := &worker{started: make(chan struct{})}
-	lock := &memoryLock{busy: w.isBusy}
+	w := &fakeWorker{started: make(chan struct{})}
+	lock := &fakeLock{busy: w.isBusy}
 	result := make(chan error)
 	go func() {
 		result <- New(fastConfig).run(t.Context(), lock, w.work)
@@ -136,15 +136,15 @@ func TestRenewalFailure(t *testing.T) {
 	if w.isBusy() {
 		t.Error("expected workers to stop before Run returns")
 	}
-	if len(lock.freed) != 0 {
+	if len(lock.busyOnRelease) != 0 {
 		t.Error("expected the lease not to be released after leadership was lost")
 	}
 }
 
 func TestStandbyShutdown(t *testing.T) {
-	w := &worker{started: make(chan struct{})}
+	w := &fakeWorker{started: make(chan struct{})}
 	now := metav1.Now()
-	lock := &memoryLock{busy: w.isBusy, record: &resourcelock.LeaderElectionRecord{
+	lock := &fakeLock{busy: w.isBusy, record: &resourcelock.LeaderElectionRecord{
 		HolderIdentity: "another", LeaseDurationSeconds: 3600, AcquireTime: now, RenewTime: now,
 	}}
 	ctx, stop := context.WithCancel(t.Context())
@@ -166,8 +166,8 @@ func TestStandbyShutdown(t *testing.T) {
 	}
 }
 
-func TestStuckLeaderHealth(t *testing.T) {
-	lock := &memoryLock{busy: func() bool { return true }}
+func TestHealthCheckFailsAfterLeaseExpiry(t *testing.T) {
+	lock := &fakeLock{busy: func() bool { return true }}
 	elector := New(fastConfig)
 	elector.watchdog = leaderelection.NewLeaderHealthzAdaptor(0)
 	started, stuck := make(chan struct{}), make(chan struct{})
@@ -200,15 +200,15 @@ func TestDrainTimeout(t *testing.T) {
 		elect        bool
 		want         time.Duration
 	}{
-		"by default":                 {15 * time.Second, 10 * time.Second, true, 4 * time.Second},
-		"short":                      {5 * time.Second, 4 * time.Second, true, 800 * time.Millisecond},
-		"long":                       {60 * time.Second, 40 * time.Second, true, 16 * time.Second},
+		"default durations":          {15 * time.Second, 10 * time.Second, true, 4 * time.Second},
+		"short lease":                {5 * time.Second, 4 * time.Second, true, 800 * time.Millisecond},
+		"long lease":                 {60 * time.Second, 40 * time.Second, true, 16 * time.Second},
 		"capped by the grace period": {10 * time.Minute, time.Minute, true, 20 * time.Second},
-		"without a lease":            {15 * time.Second, 10 * time.Second, false, 4 * time.Second},
+		"leader election disabled":   {15 * time.Second, 10 * time.Second, false, 4 * time.Second},
 	} {
 		config := Config{LeaderElect: c.elect, LeaseDuration: metav1.Duration{Duration: c.lease}, RenewDeadline: metav1.Duration{Duration: c.renew}}
 		if got := DrainTimeout(config); got != c.want {
-			t.Errorf("%s: got %v, want %v", name, got, c.want)
+			t.Errorf("%s: DrainTimeout() = %v, want %v", name, got, c.want)
 		}
 	}
 }

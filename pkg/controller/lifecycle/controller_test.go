@@ -221,7 +221,8 @@ func TestSyncDeadline(t *testing.T) {
 			js.Spec.VolumeClaimPolicies = tc.policies
 			f.Set(js)
 			f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus)
-			ct.Expect(t, "message mentions deleted claims", tc.want, strings.Contains(f.job().Status.Message, "volumeClaimPolicies are deleted with the JobSet"))
+			ct.Expect(t, "message mentions deleted claims", tc.want,
+				strings.Contains(f.job().Status.Message, "volumeClaimPolicies are deleted with the JobSet"))
 		})
 	}
 

@@ -167,7 +167,7 @@ var defects = []defect{{
 	name: "the PodGroup is not deleted",
 	edits: []edit{{
 		file: syncFile,
-		old:  `return requeueAfter, cmp.Or(c.deleteGang(ctx, o), err)`,
+		old:  `return requeueAfter, cmp.Or(c.deleteGangResources(ctx, o), err)`,
 		new:  `if DEFECT { return requeueAfter, err }; OLD`,
 	}},
 	violation: "PodGroup of finished TrainJob",
