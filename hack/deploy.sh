@@ -25,7 +25,7 @@ make --no-print-directory image IMAGES='trainjob-controller preflight'
 controller=$(hack/push.sh bin/trainjob-controller.tar "$registry/$name:$tag")
 preflight=$(hack/push.sh bin/preflight.tar "$registry/preflight:$tag")
 
-# apply DIRECTORY applies a directory of artifacts/ with the pushed images.
+# apply DIRECTORY applies artifacts/DIRECTORY, using the pushed images.
 apply() {
   mkdir -p "bin/$1"
   cat >"bin/$1/kustomization.yaml" <<YAML

@@ -8,11 +8,11 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # These packages need the pinned Kubernetes version or Kueue, so they are in a separate suite.
-needs_pinned=(./test/integration/{gang,kueue})
+pinned_packages=(./test/integration/{gang,kueue})
 # Start the slowest packages first, to reduce the total run time.
-slowest=(./test/integration/{gang,recovery,snapshot,stack,migration,crash,webhook,state,kueue} ./test/chaos/stall ./test/chaos)
+slow_packages=(./test/integration/{gang,recovery,snapshot,stack,migration,crash,webhook,state,kueue} ./test/chaos/stall ./test/chaos)
 # These packages are not timing-sensitive, so they can run concurrently with the others.
-untimed=(./test/integration/{deploy,api} ./test/cluster)
+timing_insensitive_packages=(./test/integration/{deploy,api} ./test/cluster)
 
 # Disable cgo, like all other builds, so that they share the build cache.
 export CGO_ENABLED=0
@@ -47,35 +47,35 @@ race_test() {
 # build_cluster downloads or builds the control plane binaries in advance, so that this does not count toward test timeouts.
 build_cluster() { go run ./test/cluster/cmd/localcluster build "$@"; }
 
-use_pinned() {
+use_pinned_kubernetes() {
   export TRAINJOB_CLUSTER_KUBERNETES=${TRAINJOB_CLUSTER_KUBERNETES:-pinned}
   build_cluster
 }
 
-# except and only filter a list of packages, one per line.
-except() { grep -vxF "$(printf '%s\n' "$@")" || true; }
-only() { grep -xF "$(printf '%s\n' "$@")" || true; }
+# exclude_packages and select_packages filter the packages on standard input, one per line.
+exclude_packages() { grep -vxF "$(printf '%s\n' "$@")" || true; }
+select_packages() { grep -xF "$(printf '%s\n' "$@")" || true; }
 
 integration_packages() {
-  printf '%s\n' "${slowest[@]}" ./test/cluster
-  go list ./test/integration/... | sed "s|^$(go list -m)|.|" | except "${slowest[@]}"
+  printf '%s\n' "${slow_packages[@]}" ./test/cluster
+  go list ./test/integration/... | sed "s|^$(go list -m)|.|" | exclude_packages "${slow_packages[@]}"
 }
 
 # integration_test runs the packages that are listed on standard input.
 integration_test() {
-  local packages timed others status=0
+  local packages timing_sensitive others status=0
   packages=$(cat)
   # Some tests build these binaries. Compile them now, so that the compiler does not slow down other tests.
   go list -export -deps ./cmd/... ./test/slurm >/dev/null
-  timed=$(except "${untimed[@]}" <<<"$packages")
-  others=$(only "${untimed[@]}" <<<"$packages")
-  if [[ ${P:-} == 1 || -z $timed || -z $others ]]; then
+  timing_sensitive=$(exclude_packages "${timing_insensitive_packages[@]}" <<<"$packages")
+  others=$(select_packages "${timing_insensitive_packages[@]}" <<<"$packages")
+  if [[ ${P:-} == 1 || -z $timing_sensitive || -z $others ]]; then
     race_test -p "${P:-2}" -count 1 -timeout 30m $packages
     return
   fi
   # Unlike a background job, a process substitution is interrupted by Ctrl-C.
   exec 3< <(race_test -p 1 -count 1 -timeout 30m $others >&2 && echo passed)
-  race_test -p "${P:-2}" -count 1 -timeout 30m $timed || status=$?
+  race_test -p "${P:-2}" -count 1 -timeout 30m $timing_sensitive || status=$?
   [[ $(cat <&3) == passed && $status == 0 ]]
 }
 
@@ -88,13 +88,13 @@ suite_unit() {
 suite_integration() {
   rm -rf "$TRAINJOB_RBAC_USAGE_DIR"
   build_cluster
-  integration_packages | except "${needs_pinned[@]}" | integration_test
+  integration_packages | exclude_packages "${pinned_packages[@]}" | integration_test
 }
 
 suite_pinned() {
-  use_pinned
+  use_pinned_kubernetes
   build_cluster kueue
-  integration_packages | only "${needs_pinned[@]}" | integration_test
+  integration_packages | select_packages "${pinned_packages[@]}" | integration_test
 }
 
 # rbac verifies that the integration and pinned suites, which must run first, used every RBAC rule.
@@ -106,7 +106,7 @@ suite_tools() {
 }
 
 suite_helm() {
-  use_pinned
+  use_pinned_kubernetes
   local tests='Helm(Lifecycle|Template)'
   if [[ -n ${TRAINJOB_LONG:-} ]]; then tests=Helm; fi
   cd hack/chart
@@ -114,7 +114,7 @@ suite_helm() {
 }
 
 suite_bench() {
-  use_pinned
+  use_pinned_kubernetes
   cd test/bench
   go_test -count 1 -timeout 30m ./...
 }
@@ -135,7 +135,7 @@ suite_compat() {
     return 1
   fi
   export TRAINJOB_CLUSTER_JOBSET=${JOBSET:-} TRAINJOB_CLUSTER_KUEUE=${KUEUE:-}
-  use_pinned
+  use_pinned_kubernetes
   if [[ -n ${KUEUE:-} ]]; then build_cluster kueue; fi
   race_test -p 1 -count 1 -timeout 30m ./test/integration/{api,stack} ${KUEUE:+./test/integration/kueue}
 }
@@ -169,7 +169,7 @@ suite_cert-rotation() {
 suite_gang-contention() { GANG_ROUNDS=200 race_test -count 1 -timeout 90m -run TestCompetingGangs ./test/integration/gang; }
 
 suite_login() {
-  use_pinned
+  use_pinned_kubernetes
   proxy=$(hack/cluster/oauth2-proxy.sh)
   TRAINJOB_OAUTH2_PROXY=$proxy go_test -count 1 -run TestHistoryLogin ./test/integration/clients
 }

@@ -17,8 +17,8 @@ import (
 	"k8s.io/client-go/util/jsonpath"
 )
 
-// allComponents enables every optional component that does not require third-party CRDs.
-const allComponents = `
+// allComponentsValues enables every optional component that does not require third-party CRDs.
+const allComponentsValues = `
 runtimes: {enabled: true}
 progress: {enabled: true}
 preflight: {quarantineDuration: 24h}
@@ -28,7 +28,7 @@ sdkVersion: {enabled: true}
 history: {enabled: true, logLines: 100, tlsSecretName: trainjob-history-tls}
 `
 
-const allMonitoring = "monitoring: {serviceMonitor: {enabled: true}, prometheusRule: {enabled: true}, dashboard: {enabled: true}}\n"
+const allMonitoringValues = "monitoring: {serviceMonitor: {enabled: true}, prometheusRule: {enabled: true}, dashboard: {enabled: true}}\n"
 
 // overlayValues maps each overlay in artifacts/deploy/overlays to the equivalent Helm values.
 var overlayValues = map[string]string{
@@ -82,7 +82,7 @@ func TestChartKustomizeParity(t *testing.T) {
 			kustomization: "resources: [../deploy, ../history]\ncomponents: [../history/components/logs, ../history/components/tls]",
 			values:        "history: {enabled: true, logLines: 100, tlsSecretName: trainjob-history-tls}",
 		},
-		"history server with a login": {
+		"history server with oauth2-proxy": {
 			kustomization: "resources: [../deploy, ../history]\ncomponents: [../history/components/tls, ../history/components/oauth2-proxy]",
 			values:        "history: {enabled: true, tlsSecretName: trainjob-history-tls, oauth2Proxy: {secretName: trainjob-history-oidc}}",
 		},
@@ -294,7 +294,8 @@ func TestSelectedRuntimes(t *testing.T) {
 }
 
 func TestAllComponents(t *testing.T) {
-	values := allComponents + allMonitoring + overlayValues["cert-manager"] + "commonLabels: {team: ml}\ncommonAnnotations: {owner: ml}"
+	values := allComponentsValues + allMonitoringValues + overlayValues["cert-manager"] +
+		"commonLabels: {team: ml}\ncommonAnnotations: {owner: ml}"
 	rendered := template{values: values, namespace: "ml"}.mustRun(t)
 
 	if len(rendered.Hooks) > 0 {
@@ -340,8 +341,8 @@ func newParentChart(t *testing.T) *chart.Chart {
 }
 
 func TestSubchart(t *testing.T) {
-	values := "global: {region: eu}\ntrainer:\n  enabled: true" + strings.ReplaceAll(allComponents, "\n", "\n  ")
-	expectEqualObjects(t, template{values: allComponents}.objects(t), template{chart: newParentChart(t), values: values}.objects(t))
+	values := "global: {region: eu}\ntrainer:\n  enabled: true" + strings.ReplaceAll(allComponentsValues, "\n", "\n  ")
+	expectEqualObjects(t, template{values: allComponentsValues}.objects(t), template{chart: newParentChart(t), values: values}.objects(t))
 }
 
 // Helm 4 ignores null in a parent chart's values.yaml, so a parent chart cannot use null to unset the user and group IDs.

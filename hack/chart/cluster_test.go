@@ -18,8 +18,8 @@ import (
 	chartutil "helm.sh/helm/v4/pkg/chart/v2/util"
 )
 
-// noWait overrides --wait, because no pod becomes ready in the test cluster.
-const noWait = "--wait=hookOnly"
+// noWaitFlag overrides --wait, because no pod becomes ready in the test cluster.
+const noWaitFlag = "--wait=hookOnly"
 
 // cluster runs Helm and kubectl against a real API server that has no nodes or controllers. The tests in
 // test/integration/deploy verify that the Deployment runs.
@@ -102,7 +102,7 @@ func (c *cluster) runWithInput(t *testing.T, stdin, line string) string {
 func (c *cluster) expectOutput(t *testing.T, line, want string) {
 	t.Helper()
 	if got := c.run(t, line); got != want {
-		t.Errorf("%s printed %q, want %q", line, got, want)
+		t.Errorf("%s: got output %q, want %q", line, got, want)
 	}
 }
 
@@ -215,7 +215,7 @@ func TestHelmLifecycle(t *testing.T) {
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
 	wg.Go(func() { c.simulateReadiness(t.Context()) })
-	notes := c.runWithInput(t, allComponents, findDocumentedCommand(t, "helm install")+" --values=-")
+	notes := c.runWithInput(t, allComponentsValues, findDocumentedCommand(t, "helm install")+" --values=-")
 	c.run(t, findDocumentedCommand(t, "kubectl label namespace"))
 	expectRuntimes(runtimes)
 	c.expectOutput(t, getShortNames, "")
@@ -296,7 +296,7 @@ func TestHelmMigrationFromKustomize(t *testing.T) {
 	c.expectError(t, "", install+" --timeout=3s", "context deadline exceeded")
 	c.expectOutput(t, getState, before)
 
-	c.run(t, install+" "+noWait)
+	c.run(t, install+" "+noWaitFlag)
 	c.expectOutput(t, getState, before)
 	c.expectOutput(t, "kubectl get deployments -A -l app.kubernetes.io/managed-by=Helm -o name", "deployment.apps/trainjob-controller\n")
 	c.run(t, "kubectl get trainjob existing")
@@ -339,7 +339,7 @@ func TestHelmMigrationFromTrainer(t *testing.T) {
 	c.deleteServices(t, defaultNamespace)
 	c.runWithInput(t, trainJobManifest("during-migration"), "kubectl create -f -")
 
-	c.run(t, install+" "+noWait)
+	c.run(t, install+" "+noWaitFlag)
 	c.run(t, findDocumentedCommand(t, "webhook.failurePolicy=Fail"))
 	c.expectWebhookEnforced(t, trainJobManifest("after-migration"))
 

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Creates the CPU-only conda environments that the end-to-end tests train with, and prints the
+# Creates the CPU-only conda environments that the end-to-end tests use for training, and prints the
 # directory that contains them. They are cached, and recreated when the pinned versions change.
 # Exits with status 3 if they are not cached and there is no conda client on PATH.
 set -euo pipefail
 
-# PyTorch is older than in the images of the bundled runtimes. JAX needs a separate environment because it
-# links against a different version of Abseil.
+# This PyTorch version is older than the one in the bundled runtime images. JAX needs a separate environment
+# because it links against a different version of Abseil.
 torch=(python=3.12 'pytorch-cpu=2.13.0=cpu_generic*' transformers=5.17.0 accelerate=1.13.0 scikit-learn=1.9.1 'py-xgboost=3.4.2=cpu*')
 jax=(python=3.12 jax=0.10.2 'jaxlib=0.10.2=cpu*' scikit-learn=1.9.1)
 
@@ -15,7 +15,7 @@ mkdir -p "$cache"
 exec 9>"$cache/.lock"
 flock 9
 
-# A conda environment cannot be moved, so it is created in place and marked when it is complete.
+# A conda environment cannot be moved, so it is created in place and a marker file records that it is complete.
 if [[ ! -e $root/.complete ]]; then
   client=$(command -v micromamba || command -v mamba || command -v conda) || {
     echo "frameworks: no conda client on PATH: install micromamba, mamba or conda" >&2

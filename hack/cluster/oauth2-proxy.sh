@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the version of oauth2-proxy that the history server's manifests use from conda-forge, and prints
+# Installs oauth2-proxy from conda-forge, at the version used in the history server's manifests, and prints
 # the path of the binary. Requires micromamba, mamba or conda, unless the binary is cached.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."

@@ -3,8 +3,8 @@
 # Open MPI test image, and prints its directory. Requires root and apt.
 set -euo pipefail
 
-nodes=(containerd runc containernetworking-plugins iptables nftables conntrack iproute2)
-image=(openmpi-bin openssh-server openssh-client python3-mpi4py dash coreutils libc-bin)
+node_packages=(containerd runc containernetworking-plugins iptables nftables conntrack iproute2)
+image_packages=(openmpi-bin openssh-server openssh-client python3-mpi4py dash coreutils libc-bin)
 export DEBIAN_FRONTEND=noninteractive
 
 cache=${TRAINJOB_CLUSTER_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/trainjob-controller}/debian
@@ -20,7 +20,7 @@ apt_get() {
 }
 
 missing=()
-for package in "${nodes[@]}"; do
+for package in "${node_packages[@]}"; do
   if [[ $(dpkg-query -W -f '${Status}' "$package" 2>/dev/null) != "install ok installed" ]]; then missing+=("$package"); fi
 done
 if ((${#missing[@]})); then
@@ -38,7 +38,7 @@ if [[ ! -d $root ]]; then
   touch "$work/status"
   echo "packages: unpacking Open MPI and sshd for the test image" >&2
   apt_get install -y --no-install-recommends --download-only -o Dir::State::status="$work/status" -o Dir::Cache::archives="$work/archives" \
-    -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache= -o APT::Sandbox::User=root "${image[@]}"
+    -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache= -o APT::Sandbox::User=root "${image_packages[@]}"
   for dir in bin sbin lib lib64; do ln -s "usr/$dir" "$work/root/$dir"; done
   for package in "$work"/archives/*.deb; do
     # The tests do not need these packages, which account for a third of the image size.

@@ -1,4 +1,4 @@
-"""MkDocs hooks that adapt Markdown that is written for GitHub to the site."""
+"""MkDocs hooks that adapt GitHub-flavored Markdown for the documentation site."""
 
 import posixpath
 import re
@@ -41,7 +41,7 @@ def on_files(files, config):
 
 
 def on_page_markdown(markdown, page, config, **_):
-    """Points links that leave docs/ to the repository."""
+    """Rewrites links to files outside docs/ as repository URLs."""
 
     def rewrite(link):
         target = posixpath.normpath(posixpath.join("docs", posixpath.dirname(page.file.src_uri), link[1]))

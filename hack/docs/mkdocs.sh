@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs MkDocs on the documentation. Installs Material for MkDocs from conda-forge first, unless it is cached,
+# Runs MkDocs on the documentation. If Material for MkDocs is not cached, it is installed from conda-forge,
 # which requires micromamba, mamba or conda.
 #
 # Usage: hack/docs/mkdocs.sh build|serve [FLAG...]

@@ -55,9 +55,9 @@ func packAndRead(t *testing.T, o options, binaries map[string]string) ([]byte, v
 
 func TestPackIsReproducible(t *testing.T) {
 	first, digest := packFakeBinaries(t, "one", "two")
-	second, again := packFakeBinaries(t, "one", "two")
-	if !bytes.Equal(first, second) || digest != again {
-		t.Errorf("archives of identical binaries differ: digests %s and %s", digest, again)
+	second, secondDigest := packFakeBinaries(t, "one", "two")
+	if !bytes.Equal(first, second) || digest != secondDigest {
+		t.Errorf("archives of identical binaries differ: digests %s and %s", digest, secondDigest)
 	}
 	if _, other := packFakeBinaries(t, "one", "three"); other == digest {
 		t.Error("different binaries produced the same digest")
@@ -102,7 +102,7 @@ func TestImageContents(t *testing.T) {
 		delete(want, platform)
 	}
 	if len(want) > 0 {
-		t.Errorf("no image for %v", want)
+		t.Errorf("missing images for platforms %v", want)
 	}
 }
 
@@ -191,7 +191,7 @@ func TestCompileIsReproducible(t *testing.T) {
 	copied := t.TempDir()
 	for _, part := range []string{"go.mod", "go.sum", "apis", "cmd", "generated", "pkg"} {
 		if out, err := exec.CommandContext(t.Context(), "cp", "-R", filepath.Join(source, part), copied).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
+			t.Fatalf("failed to copy %s: %v\n%s", part, err, out)
 		}
 	}
 	platform := "linux/" + runtime.GOARCH
@@ -260,7 +260,7 @@ func TestControllerImage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ran := false
+	found := false
 	for _, descriptor := range manifest.Manifests {
 		if descriptor.Platform.String() != runtime.GOOS+"/"+runtime.GOARCH {
 			continue
@@ -273,9 +273,9 @@ func TestControllerImage(t *testing.T) {
 		if err != nil || string(out) != defaultImageName+" version v1.2.3\n" {
 			t.Errorf("unexpected --version output %q, error %v", out, err)
 		}
-		ran = true
+		found = true
 	}
-	if !ran && runtime.GOOS == "linux" {
+	if !found && runtime.GOOS == "linux" {
 		t.Errorf("expected an image for %s/%s, got manifests %+v", runtime.GOOS, runtime.GOARCH, manifest.Manifests)
 	}
 }
@@ -292,7 +292,7 @@ func extractEntrypoint(t *testing.T, image v1.Image) string {
 	for reader := tar.NewReader(files); ; {
 		header, err := reader.Next()
 		if err != nil {
-			t.Fatalf("%s: %v", config.Config.Entrypoint[0], err)
+			t.Fatalf("failed to find entrypoint %s in the image: %v", config.Config.Entrypoint[0], err)
 		}
 		if "/"+header.Name != config.Config.Entrypoint[0] {
 			continue

@@ -104,7 +104,7 @@ func compile(ctx context.Context, o options, platform, dir string) (string, erro
 		// `go env -w` would apply.
 		"GOFLAGS=-mod=readonly", "GOEXPERIMENT=", "GOFIPS140=off", "GOAMD64=v1", "GOARM64=v8.0")
 	if err := cmd.Run(); err != nil {
-		return "", fmt.Errorf("build for %s: %w", platform, err)
+		return "", fmt.Errorf("failed to build the binary for %s: %w", platform, err)
 	}
 	return binary, nil
 }

@@ -39,7 +39,7 @@ func pack(o options, binaries map[string]string) (v1.Hash, error) {
 	for _, platform := range o.platforms {
 		image, err := newImage(o, platform, binaries[platform])
 		if err != nil {
-			return v1.Hash{}, fmt.Errorf("image for %s: %w", platform, err)
+			return v1.Hash{}, fmt.Errorf("failed to create the image for %s: %w", platform, err)
 		}
 		goos, arch, _ := strings.Cut(platform, "/")
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{
@@ -201,7 +201,7 @@ func writeArchive(dir, out string, modified time.Time) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, ignoreMissing(os.Remove(partial))) }()
+	defer func() { err = errors.Join(err, ignoreNotExist(os.Remove(partial))) }()
 	files := tar.NewWriter(f)
 	err = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || path == dir {
@@ -235,7 +235,7 @@ func addBlob(files *tar.Writer, path, relPath string, isDir bool, modified time.
 	return err
 }
 
-func ignoreMissing(err error) error {
+func ignoreNotExist(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -18,90 +18,91 @@ import (
 // alertCases has a test case for each alert. Input series use promtool's notation, with one value per
 // minute. The placeholder J expands to the job label, and a leading C expands to the prefix trainjob_controller_.
 var alertCases = map[string]struct {
-	quiet, fires string            // input series that must not trigger and must trigger the alert, respectively
-	summary      string            // expected summary when the alert fires
-	also         map[string]string // additional series that must trigger the alert, mapped to the expected summaries
+	notFiring   string            // input series that must not trigger the alert
+	firing      string            // input series that must trigger the alert
+	summary     string            // expected summary when the alert fires
+	extraFiring map[string]string // additional series that must trigger the alert, mapped to the expected summaries
 }{
 	"TrainJobControllerDown": {
-		quiet: `up{J,instance="a"} 0x60
+		notFiring: `up{J,instance="a"} 0x60
 			up{J,instance="b"} 1x60`,
-		fires:   `up{J,instance="a"} 1x10 0x60`,
+		firing:  `up{J,instance="a"} 1x10 0x60`,
 		summary: "The TrainJob controller is down",
 	},
 	"TrainJobControllerReplicaDown": {
-		quiet:   `up{J,instance="a"} 1x20 0x5 1x60`,
-		fires:   `up{J,instance="a"} 1x20 0x60`,
-		summary: "A TrainJob controller replica is down",
+		notFiring: `up{J,instance="a"} 1x20 0x5 1x60`,
+		firing:    `up{J,instance="a"} 1x20 0x60`,
+		summary:   "A TrainJob controller replica is down",
 	},
 	"TrainJobControllerNoLeader": {
-		quiet: `Cleader{J,instance="a"} 1x20 0x60
+		notFiring: `Cleader{J,instance="a"} 1x20 0x60
 			Cleader{J,instance="b"} 0x21 1x60`,
-		fires: `Cleader{J,instance="a"} 1x20 0x60
+		firing: `Cleader{J,instance="a"} 1x20 0x60
 			Cleader{J,instance="b"} 0x60`,
 		summary: "The TrainJob controller has no leader",
 	},
 	"TrainJobControllerMultipleLeaders": {
-		quiet: `Cleader{J,instance="a"} 1x20 0x60
+		notFiring: `Cleader{J,instance="a"} 1x20 0x60
 			Cleader{J,instance="b"} 0x19 1x60`,
-		fires: `Cleader{J,instance="a"} 1x60
+		firing: `Cleader{J,instance="a"} 1x60
 			Cleader{J,instance="b"} 0x19 1x60`,
 		summary: "2 TrainJob controller replicas are acting as leader",
 	},
 	"TrainJobControllerRestarting": {
-		quiet:   `process_start_time_seconds{J,instance="a"} 100x20 2000x20 3000x20`,
-		fires:   `process_start_time_seconds{J,instance="a"} 100x40 2000 2100 2200 2300 2400x20`,
-		summary: "The TrainJob controller is restarting frequently",
+		notFiring: `process_start_time_seconds{J,instance="a"} 100x20 2000x20 3000x20`,
+		firing:    `process_start_time_seconds{J,instance="a"} 100x40 2000 2100 2200 2300 2400x20`,
+		summary:   "The TrainJob controller is restarting frequently",
 	},
 	"TrainJobControllerPanics": {
-		quiet:   `Csync_panics_total{J,queue="jobset"} 3x60`,
-		fires:   `Csync_panics_total{J,queue="jobset"} 0x50 1x10`,
-		summary: "The TrainJob controller is panicking in work queue jobset",
+		notFiring: `Csync_panics_total{J,queue="jobset"} 3x60`,
+		firing:    `Csync_panics_total{J,queue="jobset"} 0x50 1x10`,
+		summary:   "The TrainJob controller is panicking in work queue jobset",
 	},
 	"TrainJobSyncErrors": {
-		quiet: `Csync_duration_seconds_count{J,queue="jobset",result="success"} 0+100x60
+		notFiring: `Csync_duration_seconds_count{J,queue="jobset",result="success"} 0+100x60
 			Csync_duration_seconds_count{J,queue="jobset",result="conflict"} 0+100x60
 			Csync_duration_seconds_count{J,queue="jobset",result="blocked"} 0+100x60
 			Csync_duration_seconds_count{J,queue="jobset",result="error"} 0+10x60`,
-		fires: `Csync_duration_seconds_count{J,queue="jobset",result="success"} 0+100x60
+		firing: `Csync_duration_seconds_count{J,queue="jobset",result="success"} 0+100x60
 			Csync_duration_seconds_count{J,queue="jobset",result="error"} 0+20x60`,
 		summary: "Syncs are failing in work queue jobset",
 	},
 	"TrainJobQueueBacklog": {
-		quiet:   `workqueue_depth{J,name="jobset"} 0 5000x5 0x5 900x12 0 900x12 10x60`,
-		fires:   `workqueue_depth{J,name="jobset"} 60x60`,
-		summary: "Work queue jobset has a backlog",
+		notFiring: `workqueue_depth{J,name="jobset"} 0 5000x5 0x5 900x12 0 900x12 10x60`,
+		firing:    `workqueue_depth{J,name="jobset"} 60x60`,
+		summary:   "Work queue jobset has a backlog",
 	},
 	"TrainJobQueueLatencyHigh": {
-		quiet: `workqueue_queue_duration_seconds_bucket{J,name="jobset",le="1"} 0+95x60
+		notFiring: `workqueue_queue_duration_seconds_bucket{J,name="jobset",le="1"} 0+95x60
 			workqueue_queue_duration_seconds_bucket{J,name="jobset",le="10"} 0+100x60
 			workqueue_queue_duration_seconds_bucket{J,name="jobset",le="+Inf"} 0+100x60`,
-		fires: `workqueue_queue_duration_seconds_bucket{J,name="jobset",le="1"} 0+70x60
+		firing: `workqueue_queue_duration_seconds_bucket{J,name="jobset",le="1"} 0+70x60
 			workqueue_queue_duration_seconds_bucket{J,name="jobset",le="10"} 0+95x60
 			workqueue_queue_duration_seconds_bucket{J,name="jobset",le="+Inf"} 0+100x60`,
 		summary: "Latency is high in work queue jobset",
 	},
 	"TrainJobWorkerStuck": {
-		quiet:   `workqueue_longest_running_processor_seconds{J,name="jobset"} 100x60`,
-		fires:   `workqueue_longest_running_processor_seconds{J,name="jobset"} 0x50 60 120 180 240x10`,
-		summary: "A worker is stuck in work queue jobset",
+		notFiring: `workqueue_longest_running_processor_seconds{J,name="jobset"} 100x60`,
+		firing:    `workqueue_longest_running_processor_seconds{J,name="jobset"} 0x50 60 120 180 240x10`,
+		summary:   "A worker is stuck in work queue jobset",
 	},
 	"TrainJobAPIWriteErrors": {
-		quiet: `Capi_writes_total{J,verb="create",resource="jobsets",code="201"} 0+100x60
+		notFiring: `Capi_writes_total{J,verb="create",resource="jobsets",code="201"} 0+100x60
 			Capi_writes_total{J,verb="create",resource="jobsets",code="409"} 0+100x60
 			Capi_writes_total{J,verb="create",resource="jobsets",code="403"} 0+100x60
 			Capi_writes_total{J,verb="create",resource="jobsets",code="500"} 0+10x60`,
-		fires: `Capi_writes_total{J,verb="create",resource="jobsets",code="201"} 0+100x60
+		firing: `Capi_writes_total{J,verb="create",resource="jobsets",code="201"} 0+100x60
 			Capi_writes_total{J,verb="create",resource="jobsets",code="none"} 0+10x60
 			Capi_writes_total{J,verb="update",resource="jobsets",code="503"} 0+10x60`,
 		summary: "API writes are failing for jobsets",
 	},
 	"TrainJobAPIWritesRejected": {
-		quiet: `Capi_writes_total{J,verb="patch",resource="trainjobs/status",code="409"} 0+10x60
+		notFiring: `Capi_writes_total{J,verb="patch",resource="trainjobs/status",code="409"} 0+10x60
 			Capi_writes_total{J,verb="create",resource="jobsets",code="403"} 0+10x60
 			Capi_writes_total{J,verb="create",resource="secrets",code="403"} 0+10x60
 			Capi_writes_total{J,verb="create",resource="secrets",code="409"} 0+10x60`,
-		fires: `Capi_writes_total{J,verb="patch",resource="trainjobs/status",code="403"} 0+10x60`,
-		also: map[string]string{
+		firing: `Capi_writes_total{J,verb="patch",resource="trainjobs/status",code="403"} 0+10x60`,
+		extraFiring: map[string]string{
 			`Capi_writes_total{J,verb="update",resource="secrets",code="403"} 0+10x60`: "API writes are rejected for secrets with 403",
 			`Capi_writes_total{J,verb="patch",resource="mutatingwebhookconfigurations",code="403"} 0+10x60`: "API writes are rejected for " +
 				"mutatingwebhookconfigurations with 403",
@@ -111,84 +112,84 @@ var alertCases = map[string]struct {
 		summary: "API writes are rejected for trainjobs/status with 403",
 	},
 	"TrainJobDeadlineEnforcementDelayed": {
-		quiet: delayHistogram("deadline_enforcement_delay", "0+10x60") + `
+		notFiring: delayHistogram("deadline_enforcement_delay", "0+10x60") + `
 			Ctimer_max_overdue_seconds{J,timer="deadline"} 20x60
 			Ctimer_max_overdue_seconds{J,timer="ttl"} 9000x60` + newPodHistogram("deadline_enforcement_delay", "10x19"),
-		fires: delayHistogram("deadline_enforcement_delay", "0x60"),
-		also: map[string]string{
+		firing: delayHistogram("deadline_enforcement_delay", "0x60"),
+		extraFiring: map[string]string{
 			newPodHistogram("deadline_enforcement_delay", "0x19"):         "TrainJob deadlines are enforced late",
 			`Ctimer_max_overdue_seconds{J,timer="deadline"} 0x40 0+60x19`: "TrainJob deadlines are enforced late",
 		},
 		summary: "TrainJob deadlines are enforced late",
 	},
 	"TrainJobTTLDeletionDelayed": {
-		quiet: delayHistogram("ttl_deletion_delay", "0+10x60") + `
+		notFiring: delayHistogram("ttl_deletion_delay", "0+10x60") + `
 			Ctimer_max_overdue_seconds{J,timer="ttl"} 200x60
 			Ctimer_max_overdue_seconds{J,timer="deadline"} 9000x60` + newPodHistogram("ttl_deletion_delay", "10x19"),
-		fires: delayHistogram("ttl_deletion_delay", "0x60"),
-		also: map[string]string{
+		firing: delayHistogram("ttl_deletion_delay", "0x60"),
+		extraFiring: map[string]string{
 			newPodHistogram("ttl_deletion_delay", "0x19"):            "Finished TrainJobs are deleted long after their TTL expires",
 			`Ctimer_max_overdue_seconds{J,timer="ttl"} 0x40 0+60x19`: "Finished TrainJobs are deleted long after their TTL expires",
 		},
 		summary: "Finished TrainJobs are deleted long after their TTL expires",
 	},
 	"TrainJobsBlocked": {
-		quiet: `Coldest_pending_trainjob_age_seconds{J,reason="WaitingForRuntime"} 0+60x25 0x35
+		notFiring: `Coldest_pending_trainjob_age_seconds{J,reason="WaitingForRuntime"} 0+60x25 0x35
 			Coldest_pending_trainjob_age_seconds{J,reason="WaitingForPods"} 0+60x60
 			Coldest_pending_trainjob_age_seconds{J,reason="CreationFailed"} 0x40 9000x3 0x16`,
-		fires:   `Coldest_pending_trainjob_age_seconds{J,reason="WaitingForRuntime"} 0+60x60`,
+		firing:  `Coldest_pending_trainjob_age_seconds{J,reason="WaitingForRuntime"} 0+60x60`,
 		summary: "TrainJobs are blocked: WaitingForRuntime",
 	},
 	"TrainJobsWaitingForPods": {
-		quiet:   `Coldest_pending_trainjob_age_seconds{J,reason="WaitingForPods"} 0+60x60`,
-		fires:   `Coldest_pending_trainjob_age_seconds{J,reason="WaitingForPods"} 20000+60x60`,
-		summary: "A TrainJob has been waiting for pods for more than 6 hours",
+		notFiring: `Coldest_pending_trainjob_age_seconds{J,reason="WaitingForPods"} 0+60x60`,
+		firing:    `Coldest_pending_trainjob_age_seconds{J,reason="WaitingForPods"} 20000+60x60`,
+		summary:   "A TrainJob has been waiting for pods for more than 6 hours",
 	},
 	"TrainJobStartLatencyHigh": {
-		quiet: `Ctrainjob_time_to_start_seconds_bucket{J,queued="false",le="10"} 0+60x60
+		notFiring: `Ctrainjob_time_to_start_seconds_bucket{J,queued="false",le="10"} 0+60x60
 			Ctrainjob_time_to_start_seconds_bucket{J,queued="false",le="60"} 0+100x60
 			Ctrainjob_time_to_start_seconds_bucket{J,queued="false",le="+Inf"} 0+100x60
 			Ctrainjob_time_to_start_seconds_bucket{J,queued="true",le="10"} 0x60
 			Ctrainjob_time_to_start_seconds_bucket{J,queued="true",le="+Inf"} 0+100x60`,
-		fires: `Ctrainjob_time_to_start_seconds_bucket{J,queued="false",le="10"} 0+40x60
+		firing: `Ctrainjob_time_to_start_seconds_bucket{J,queued="false",le="10"} 0+40x60
 			Ctrainjob_time_to_start_seconds_bucket{J,queued="false",le="60"} 0+100x60
 			Ctrainjob_time_to_start_seconds_bucket{J,queued="false",le="+Inf"} 0+100x60`,
 		summary: "JobSet creation for new TrainJobs is slow",
 	},
 	"TrainJobsStalled": {
-		quiet: `Ctrainjobs_stalled{J,reason="NoProgress"} 0x20 1x8 0x20 2x8
+		notFiring: `Ctrainjobs_stalled{J,reason="NoProgress"} 0x20 1x8 0x20 2x8
 			Ctrainjobs_stalled{J,reason="NodeLost"} 0x60`,
-		fires:   `Ctrainjobs_stalled{J,reason="NodeLost"} 0x20 1x40`,
+		firing:  `Ctrainjobs_stalled{J,reason="NodeLost"} 0x20 1x40`,
 		summary: "TrainJobs are stalled: NodeLost",
 	},
 	"TrainJobHangDetectionUnavailable": {
-		quiet:   `Cprogress_probe_success{J,instance="a"} 1x20 0x5 1x20 0x5 1x10`,
-		fires:   `Cprogress_probe_success{J,instance="a"} 1x20 0x40`,
-		summary: "Hung TrainJobs are not detected",
-		also: map[string]string{
+		notFiring: `Cprogress_probe_success{J,instance="a"} 1x20 0x5 1x20 0x5 1x10`,
+		firing:    `Cprogress_probe_success{J,instance="a"} 1x20 0x40`,
+		summary:   "Hung TrainJobs are not detected",
+		extraFiring: map[string]string{
 			`Cprogress_probe_success{J,instance="a"} ` + strings.Repeat("1 1 1 0 ", 16): "Hung TrainJobs are not detected",
 		},
 	},
 	"TrainJobWebhookErrors": {
-		quiet: `Cwebhook_request_duration_seconds_count{J,path="/p",result="allowed"} 0+100x60
+		notFiring: `Cwebhook_request_duration_seconds_count{J,path="/p",result="allowed"} 0+100x60
 			Cwebhook_request_duration_seconds_count{J,path="/p",result="malformed"} 0+100x60
 			Cwebhook_request_duration_seconds_count{J,path="/p",result="denied"} 0+100x60`,
-		fires: `Cwebhook_request_duration_seconds_count{J,path="/p",result="allowed"} 0+90x60
+		firing: `Cwebhook_request_duration_seconds_count{J,path="/p",result="allowed"} 0+90x60
 			Cwebhook_request_duration_seconds_count{J,path="/p",result="error"} 0+10x60`,
 		summary: "The admission webhook is returning errors on /p",
 	},
 	"TrainJobWebhookLatencyHigh": {
-		quiet: `Cwebhook_request_duration_seconds_bucket{J,path="/p",result="allowed",le="0.512"} 0+100x60
+		notFiring: `Cwebhook_request_duration_seconds_bucket{J,path="/p",result="allowed",le="0.512"} 0+100x60
 			Cwebhook_request_duration_seconds_bucket{J,path="/p",result="allowed",le="+Inf"} 0+100x60`,
-		fires: `Cwebhook_request_duration_seconds_bucket{J,path="/p",result="allowed",le="0.512"} 0+90x60
+		firing: `Cwebhook_request_duration_seconds_bucket{J,path="/p",result="allowed",le="0.512"} 0+90x60
 			Cwebhook_request_duration_seconds_bucket{J,path="/p",result="allowed",le="2.048"} 0+100x60
 			Cwebhook_request_duration_seconds_bucket{J,path="/p",result="allowed",le="+Inf"} 0+100x60`,
 		summary: "The admission webhook is slow on /p",
 	},
 	"TrainJobWebhookCertificateExpiring": {
-		quiet:   `Cwebhook_certificate_expiration_timestamp_seconds{J,instance="a"} 700000x60`,
-		fires:   `Cwebhook_certificate_expiration_timestamp_seconds{J,instance="a"} 600000x60`,
-		summary: "The admission webhook certificate expires within 7 days",
+		notFiring: `Cwebhook_certificate_expiration_timestamp_seconds{J,instance="a"} 700000x60`,
+		firing:    `Cwebhook_certificate_expiration_timestamp_seconds{J,instance="a"} 600000x60`,
+		summary:   "The admission webhook certificate expires within 7 days",
 	},
 }
 
@@ -213,14 +214,14 @@ func evaluateAlert(t *testing.T, rule rulefmt.Rule, series string) (summaries []
 	input := "load 1m\n"
 	for line := range strings.Lines(strings.TrimSpace(series)) {
 		line = strings.ReplaceAll(strings.TrimSpace(line), "{J,", `{job="trainjob-controller",`)
-		if rest, ours := strings.CutPrefix(line, "C"); ours {
+		if rest, found := strings.CutPrefix(line, "C"); found {
 			line = "trainjob_controller_" + rest
 		}
 		input += "  " + line + "\n"
 	}
 	store := promqltest.LoadedStorage(t, input)
 	engine := promqltest.NewTestEngine(t, false, 0, 100000)
-	expr, err := parse(rule.Expr)
+	expr, err := parseExpr(rule.Expr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -238,7 +239,7 @@ func evaluateAlert(t *testing.T, rule rulefmt.Rule, series string) (summaries []
 			}
 			summaries = append(summaries, active.Annotations.Get("summary"))
 			if text := active.Annotations.Get("summary") + active.Annotations.Get("description"); strings.Contains(text, "error expanding template") {
-				t.Error(text)
+				t.Errorf("failed to expand the annotation templates: %s", text)
 			}
 		}
 		if summaries != nil {
@@ -259,11 +260,11 @@ func TestAlerts(t *testing.T) {
 			if !found {
 				t.Fatal("alert has no test case")
 			}
-			if summaries, minutes := evaluateAlert(t, rule, tc.quiet); minutes > 0 {
+			if summaries, minutes := evaluateAlert(t, rule, tc.notFiring); minutes > 0 {
 				t.Errorf("alert fired for %d minutes, want 0: %v", minutes, summaries)
 			}
-			all := map[string]string{tc.fires: tc.summary}
-			maps.Copy(all, tc.also)
+			all := map[string]string{tc.firing: tc.summary}
+			maps.Copy(all, tc.extraFiring)
 			for series, summary := range all {
 				summaries, minutes := evaluateAlert(t, rule, series)
 				if minutes == 60 && rule.For > 0 {

@@ -67,7 +67,7 @@ func TestDashboardLegends(t *testing.T) {
 	known := loadCatalog(t)
 	for _, p := range loadDashboard(t).Panels {
 		for _, target := range p.Targets {
-			expr, err := parse(expandVariables(target.Expr, "x", "1m"))
+			expr, err := parseExpr(expandVariables(target.Expr, "x", "1m"))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -230,24 +230,24 @@ func TestCatalogCheck(t *testing.T) {
 		query string
 		want  []string
 	}{
-		"valid rate":             {`sum by (queue) (rate(done_total{job="x",queue!="a"}[5m])) > 0`, nil},
-		"valid quantile":         {`histogram_quantile(0.9, sum by (le) (rate(time_s_bucket{job="x"}[5m])))`, nil},
-		"syntax error":           {`sum(`, []string{"1:5: parse error: unclosed left parenthesis"}},
-		"unknown metric":         {`gone{job="x"}`, []string{"metric gone does not exist"}},
-		"unknown label":          {`up{job="x",queue="a"}`, []string{"metric up has no label queue"}},
-		"unknown grouping label": {`sum by (queue) (up{job="x"})`, []string{`grouping label queue not found on any metric in up{job="x"}`}},
-		"no job selector":        {`up`, []string{"selector up must match on the job label to exclude other targets"}},
-		"counter without rate":   {`done_total{job="x"}`, []string{counterWithoutRate}},
-		"new series":             {`sum(done_total{job="x"} unless done_total{job="x"} offset 5m)`, nil},
-		"unless another series":  {`done_total{job="x"} unless done_total{job="y"} offset 5m`, []string{counterWithoutRate, counterWithoutRate}},
-		"rate of a gauge":        {`rate(up{job="x"}[1m])`, []string{gaugeWithRate}},
-		"changes of a gauge":     {`changes(up{job="x"}[1m])`, nil},
-		"unknown denominator":    {`up{job="x"} / ok{job="x"}`, []string{"metric ok does not exist"}},
+		"valid rate":               {`sum by (queue) (rate(done_total{job="x",queue!="a"}[5m])) > 0`, nil},
+		"valid quantile":           {`histogram_quantile(0.9, sum by (le) (rate(time_s_bucket{job="x"}[5m])))`, nil},
+		"syntax error":             {`sum(`, []string{"1:5: parse error: unclosed left parenthesis"}},
+		"unknown metric":           {`gone{job="x"}`, []string{"metric gone does not exist"}},
+		"unknown label":            {`up{job="x",queue="a"}`, []string{"metric up has no label queue"}},
+		"unknown grouping label":   {`sum by (queue) (up{job="x"})`, []string{`grouping label queue not found on any metric in up{job="x"}`}},
+		"no job selector":          {`up`, []string{"selector up must match on the job label to exclude other targets"}},
+		"counter without rate":     {`done_total{job="x"}`, []string{counterWithoutRate}},
+		"new series":               {`sum(done_total{job="x"} unless done_total{job="x"} offset 5m)`, nil},
+		"unless, different series": {`done_total{job="x"} unless done_total{job="y"} offset 5m`, []string{counterWithoutRate, counterWithoutRate}},
+		"rate() on a gauge":        {`rate(up{job="x"}[1m])`, []string{gaugeWithRate}},
+		"changes() on a gauge":     {`changes(up{job="x"}[1m])`, nil},
+		"unknown divisor metric":   {`up{job="x"} / ok{job="x"}`, []string{"metric ok does not exist"}},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			if diff := cmp.Diff(tc.want, known.check(tc.query)); diff != "" {
-				t.Errorf("problems (-want +got):\n%s", diff)
+				t.Errorf("unexpected problems (-want +got):\n%s", diff)
 			}
 		})
 	}

@@ -68,8 +68,8 @@ func newSet(names ...string) map[string]bool {
 	return all
 }
 
-// parse parses a PromQL expression.
-func parse(expr string) (parser.Expr, error) {
+// parseExpr parses a PromQL expression.
+func parseExpr(expr string) (parser.Expr, error) {
 	return parser.NewParser(parser.Options{}).ParseExpr(expr)
 }
 
@@ -79,7 +79,7 @@ var counterFunctions = []string{"rate", "irate", "increase", "changes", "resets"
 // check returns the problems in a query: unknown metrics or labels, counters used as gauges, and gauges used
 // as counters.
 func (c catalog) check(query string) []string {
-	expr, err := parse(query)
+	expr, err := parseExpr(query)
 	if err != nil {
 		return []string{err.Error()}
 	}
@@ -115,19 +115,19 @@ func (c catalog) checkSelector(selector *parser.VectorSelector, path []parser.No
 			problems = append(problems, fmt.Sprintf("metric %s has no label %s", selector.Name, matcher.Name))
 		}
 	}
-	counted := false
+	usedAsCounter := false
 	for _, node := range path {
 		if call, ok := node.(*parser.Call); ok && slices.Contains(counterFunctions, call.Func.Name) {
-			counted = call.Func.Name != "changes"
+			usedAsCounter = call.Func.Name != "changes"
 			break
 		}
 		// For a new series, the current value equals the increase.
 		if binary, ok := node.(*parser.BinaryExpr); ok && isNewSeries(binary) {
-			counted = true
+			usedAsCounter = true
 			break
 		}
 	}
-	if counted != (known.kind == "counter") {
+	if usedAsCounter != (known.kind == "counter") {
 		problems = append(problems, fmt.Sprintf("metric %s is a %s: rate() or increase() must be used with counters, and only with counters",
 			selector.Name, known.kind))
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-func TestRerunGeneratedFields(t *testing.T) {
+func TestRerunOmitsGeneratedFields(t *testing.T) {
 	old := builders.TrainJob("bert", builders.Deadline(60), builders.Suspend(true),
 		builders.State(trainer.TrainJobFailed, "DeadlineExceeded", builders.Time(5)),
 		builders.Patches(trainer.RuntimePatch{Manager: trainer.ManagerKueue},
@@ -64,7 +64,7 @@ func TestRerunOmitsControllerMetadata(t *testing.T) {
 	}
 }
 
-func TestRerunNames(t *testing.T) {
+func TestNextName(t *testing.T) {
 	for _, test := range []struct {
 		name string
 		n    int

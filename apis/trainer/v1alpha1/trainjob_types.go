@@ -59,7 +59,7 @@ type TrainJobList struct {
 // TrainJobSpec defines the desired state of a TrainJob.
 // +kubebuilder:validation:XValidation:rule="has(self.initializer) == has(oldSelf.initializer)",message="spec.initializer is immutable: recreate the TrainJob to add or remove it",fieldPath=".initializer"
 // +kubebuilder:validation:XValidation:rule="has(self.trainer) == has(oldSelf.trainer)",message="spec.trainer is immutable: recreate the TrainJob to add or remove it",fieldPath=".trainer"
-// +kubebuilder:validation:XValidation:rule="(has(self.suspend) && self.suspend) || (has(oldSelf.suspend) && oldSelf.suspend) || (has(self.runtimePatches) ? self.runtimePatches : []).map(p, p.manager) == (has(oldSelf.runtimePatches) ? oldSelf.runtimePatches : []).map(p, p.manager)",message="spec.runtimePatches can be changed only while spec.suspend is true before or after the update: suspend the TrainJob first, or in the same update",fieldPath=".runtimePatches"
+// +kubebuilder:validation:XValidation:rule="(has(self.suspend) && self.suspend) || (has(oldSelf.suspend) && oldSelf.suspend) || (has(self.runtimePatches) ? self.runtimePatches : []).map(p, p.manager) == (has(oldSelf.runtimePatches) ? oldSelf.runtimePatches : []).map(p, p.manager)",message="spec.runtimePatches may only be changed while the TrainJob is suspended, or in an update that suspends it",fieldPath=".runtimePatches"
 type TrainJobSpec struct {
 	// runtimeRef refers to the runtime that the TrainJob is based on. The controller takes a snapshot of
 	// the runtime when it first reconciles the TrainJob, so later changes to the runtime have no effect.

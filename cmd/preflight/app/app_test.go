@@ -18,18 +18,18 @@ import (
 	"github.com/trainjob/controller/test/golden"
 )
 
-// runAsBinary is an environment variable that makes the test binary act as the preflight binary.
-const runAsBinary = "TEST_RUN_AS_PREFLIGHT"
+// runAsBinaryEnv is an environment variable that makes the test binary act as the preflight binary.
+const runAsBinaryEnv = "TEST_RUN_AS_PREFLIGHT"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(runAsBinary) != "" {
+	if os.Getenv(runAsBinaryEnv) != "" {
 		os.Exit(Main(os.Args[1:], os.Environ(), os.Stdout, os.Stderr))
 	}
 	os.Exit(m.Run())
 }
 
-// terminationLog creates an empty termination log file, as the kubelet does, and returns its path.
-func terminationLog(t *testing.T) string {
+// createTerminationLog creates an empty termination log file, as the kubelet does, and returns its path.
+func createTerminationLog(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "termination-log")
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
@@ -77,7 +77,7 @@ func TestRun(t *testing.T) {
 		"missing rank":     {env: []string{"PET_NNODES=2"}, exitCode: 30, reason: "InvalidConfig", log: "PET_NODE_RANK"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			termination, file := terminationLog(t), filepath.Join(t.TempDir(), "report.json")
+			termination, file := createTerminationLog(t), filepath.Join(t.TempDir(), "report.json")
 			env := append(slices.Clone(tc.env), "PREFLIGHT_GPU_COUNT=0", "PREFLIGHT_NODE=n1",
 				"PREFLIGHT_TERMINATION_LOG="+termination, "PREFLIGHT_REPORT_FILE="+file)
 			var log bytes.Buffer
@@ -102,13 +102,13 @@ func TestSubcommandRequired(t *testing.T) {
 }
 
 func TestSignal(t *testing.T) {
-	dir, termination := t.TempDir(), terminationLog(t)
+	dir, termination := t.TempDir(), createTerminationLog(t)
 	started := filepath.Join(dir, "started")
 	if err := os.WriteFile(filepath.Join(dir, "nvidia-smi"), []byte("#!/bin/sh\n: >"+started+"\nexec /bin/sleep 600\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "run", "--gpu-count=1", "--timeout=1h", "--termination-log="+termination)
-	cmd.Env = []string{runAsBinary + "=1", "PATH=" + dir}
+	cmd.Env = []string{runAsBinaryEnv + "=1", "PATH=" + dir}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -141,9 +141,9 @@ func TestInstall(t *testing.T) {
 		}
 	}
 	cmd := exec.CommandContext(t.Context(), filepath.Join(dir, "preflight"), "version")
-	cmd.Env = []string{runAsBinary + "=1"}
+	cmd.Env = []string{runAsBinaryEnv + "=1"}
 	if got, err := cmd.Output(); err != nil || string(got) != "preflight version v0.0.0\n" {
-		t.Errorf("running the installed binary: got error %v and output %q, want the version string", err, got)
+		t.Errorf("got error %v and output %q from the installed binary, want the version string", err, got)
 	}
 	if code := Main([]string{"install", "--dest=" + filepath.Join(dir, "none")}, nil, &out, &out); code != report.ExitStop {
 		t.Errorf("got exit code %d for a nonexistent --dest directory, want 30", code)

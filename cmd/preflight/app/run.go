@@ -20,9 +20,9 @@ import (
 
 const (
 	envPrefix = "PREFLIGHT_"
-	// maxTerminationMessage is the size limit of the compact report in bytes. The kubelet divides 12 KiB among the
+	// maxTerminationMessageBytes is the size limit of the compact report. The kubelet divides 12 KiB among the
 	// containers of a pod, and truncates longer messages.
-	maxTerminationMessage = 1536
+	maxTerminationMessageBytes = 1536
 )
 
 // options holds the flags of "preflight run".
@@ -72,7 +72,7 @@ func (o *options) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.TrainJobUID, "trainjob-uid", "",
 		"The UID of the TrainJob. Rank 0 accepts connections only from pods that send the same value. Set by the controller.")
 	flags.IntVar(&o.NumNodes, "num-nodes", 0,
-		"The current number of nodes of an elastic TrainJob. If 0, its maximum is assumed. Set by the controller.")
+		"The current number of nodes of an elastic TrainJob. If 0, maxNodes is used. Set by the controller.")
 	flags.IntVar(&o.Reschedules, "reschedules", 0,
 		"The number of times the TrainJob has been rescheduled because of a failed preflight check. Set by the controller.")
 }
@@ -168,7 +168,7 @@ func (o *options) writeTerminationMessage(r report.Report) error {
 	if _, err := os.Stat(o.terminationLog); errors.Is(err, fs.ErrNotExist) {
 		return nil // Not running in a pod.
 	}
-	data, err := r.Compact(maxTerminationMessage)
+	data, err := r.Compact(maxTerminationMessageBytes)
 	if err != nil {
 		return err
 	}

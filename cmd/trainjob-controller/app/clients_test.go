@@ -41,7 +41,7 @@ func TestRestConfig(t *testing.T) {
 					t.Errorf("got error %v, want one containing %q", err, tc.wantErr)
 				}
 			} else if err != nil || config.Host != tc.wantHost {
-				t.Errorf("got %v, %v, want host %q", config, err, tc.wantHost)
+				t.Errorf("restConfig() = %v, %v, want host %q", config, err, tc.wantHost)
 			}
 		})
 	}
@@ -68,7 +68,7 @@ func TestSharedClientRateLimit(t *testing.T) {
 	}
 }
 
-func TestSpamFilterTerminalEvent(t *testing.T) {
+func TestSpamFilterAllowsTerminalEvent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const warnings = 100
 		sent := map[string]int{}

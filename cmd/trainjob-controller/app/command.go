@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/signal"
 	"syscall"
@@ -32,7 +33,7 @@ and use:
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := errors.Join(logsapi.ValidateAndApply(options.Logs, nil), options.Validate()); err != nil {
-				return err
+				return fmt.Errorf("%w\nSee '%s --help'", err, cmd.CommandPath())
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()

@@ -22,10 +22,10 @@ func newControllers(config controller.Config, nodes metadata.Interface, o *Optio
 	if err != nil {
 		return nil, err
 	}
-	jobSetController := jobset.NewController(config, snapshotErrors, s.progressForPods)
+	jobSetController := jobset.NewController(config, snapshotErrors, s.progressEndpoint)
 	recovery := lifecycle.RecoveryOptions{ForceDeletePods: o.ForceDeletePods}
 	var monitor *progress.Monitor
-	if p := s.progressForPods; p != nil {
+	if p := s.progressEndpoint; p != nil {
 		monitor = &progress.Monitor{URL: p.URL, CABundle: p.CABundle, Clock: config.Clock, OnProbe: config.Metrics.SetProgressProbe}
 		recovery.ProgressServerState = func() lifecycle.ProgressServerState {
 			return lifecycle.ProgressServerState{

@@ -21,7 +21,7 @@ import (
 
 // logCalls lists the structured logging methods, with the number of arguments before the key/value pairs and
 // the index of the message argument (-1 if there is none).
-var logCalls = map[string]struct{ before, message int }{
+var logCalls = map[string]struct{ fixedArgs, messageIndex int }{
 	"Info": {1, 0}, "Error": {2, 1}, "WithValues": {0, -1}, "InfoS": {1, 0}, "ErrorS": {2, 1},
 }
 
@@ -90,7 +90,7 @@ func (r *logChecker) checkCall(call *ast.CallExpr) {
 	if !ok || !isLoggerExpr(call) {
 		return
 	}
-	shape, known := logCalls[selector.Sel.Name]
+	signature, known := logCalls[selector.Sel.Name]
 	if !known {
 		if regexp.MustCompile("^(Info|Warning|Error|Fatal|Exit)").MatchString(selector.Sel.Name) {
 			r.errorf(call, "%s is unstructured: use Info or Error with key/value pairs", selector.Sel.Name)
@@ -98,10 +98,10 @@ func (r *logChecker) checkCall(call *ast.CallExpr) {
 		return
 	}
 	r.calls++
-	if shape.message >= 0 {
-		r.checkMessage(call.Args[shape.message])
+	if signature.messageIndex >= 0 {
+		r.checkMessage(call.Args[signature.messageIndex])
 	}
-	pairs := call.Args[shape.before:]
+	pairs := call.Args[signature.fixedArgs:]
 	if len(pairs)%2 != 0 {
 		r.errorf(call, "key has no value")
 		return
@@ -199,7 +199,7 @@ func TestLogChecker(t *testing.T) {
 			code: `logger.Info(fmt.Sprint("a"))`,
 			want: "message must be a string literal: pass variable data as key/value pairs",
 		},
-		"final period": {
+		"trailing period": {
 			code: `logger.Error(err, "It failed.")`,
 			want: `message "It failed." must be capitalized, must not end with a period, and must not contain %`,
 		},

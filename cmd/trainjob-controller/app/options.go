@@ -89,7 +89,7 @@ func NewOptions() *Options {
 		SnapshotSyncs:      10,
 		JobSetSyncs:        10,
 		LifecycleSyncs:     20,
-		ActiveDeadlineFrom: string(trainjob.FromCreation),
+		ActiveDeadlineFrom: string(trainjob.DeadlineFromCreation),
 		BindAddress:        ":8080",
 		Webhook: WebhookOptions{
 			Enabled:       true,
@@ -196,7 +196,7 @@ func (o *Options) Validate() error {
 	errs := leader.Validate(o.LeaderElection)
 	check := func(valid bool, flag string, value any, message string) {
 		if !valid {
-			errs = append(errs, fmt.Errorf("--%s=%v: %s", flag, value, message))
+			errs = append(errs, fmt.Errorf("invalid --%s %q: %s", flag, fmt.Sprint(value), message))
 		}
 	}
 	isNamespace := func(s string) bool { return s == "" || len(validation.IsDNS1123Label(s)) == 0 }

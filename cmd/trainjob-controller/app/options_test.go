@@ -2,6 +2,7 @@ package app
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -11,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 )
 
-func parse(t *testing.T, args ...string) *Options {
+func parseFlags(t *testing.T, args ...string) *Options {
 	t.Helper()
 	options := NewOptions()
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
@@ -38,7 +39,7 @@ func TestValidFlags(t *testing.T) {
 		"--progress-url=x",
 		"--leader-elect=false --leader-elect-lease-duration=1ns",
 	} {
-		if err := parse(t, strings.Fields(args)...).Validate(); err != nil {
+		if err := parseFlags(t, strings.Fields(args)...).Validate(); err != nil {
 			t.Errorf("Validate() with %q = %v, want nil", args, err)
 		}
 	}
@@ -89,15 +90,17 @@ func TestInvalidFlags(t *testing.T) {
 		"--leader-elect-resource-namespace=a.b",
 	} {
 		flags := strings.Fields(args)
-		err := parse(t, flags...).Validate()
-		if want := flags[len(flags)-1] + ": "; err == nil || !strings.HasPrefix(err.Error(), want) || strings.Contains(err.Error(), "\n") {
-			t.Errorf("%q: got %v, want one error that starts with %q", args, err, want)
+		err := parseFlags(t, flags...).Validate()
+		flag, value, _ := strings.Cut(flags[len(flags)-1], "=")
+		want := fmt.Sprintf("invalid %s %q: ", flag, value)
+		if err == nil || !strings.HasPrefix(err.Error(), want) || strings.Contains(err.Error(), "\n") {
+			t.Errorf("Validate() with %q = %v, want a single error that starts with %q", args, err, want)
 		}
 	}
 }
 
 func TestExternalKinds(t *testing.T) {
-	got := parse(t, "--external-runtime-kinds=SlurmRuntime.slurm.example.com,RayCluster.ray.io").externalKinds()
+	got := parseFlags(t, "--external-runtime-kinds=SlurmRuntime.slurm.example.com,RayCluster.ray.io").externalKinds()
 	want := sets.New(schema.GroupKind{Group: "slurm.example.com", Kind: "SlurmRuntime"}, schema.GroupKind{Group: "ray.io", Kind: "RayCluster"})
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("unexpected kinds (-want +got):\n%s", diff)
@@ -110,7 +113,7 @@ func TestProgressURL(t *testing.T) {
 		"https://example.com:8443/": "https://example.com:8443",
 		"https://[::1]:8443":        "https://[::1]:8443",
 	} {
-		if got := parse(t, "--webhook-namespace=system", "--progress-url="+flag).progressURL(); got == nil || got.String() != want {
+		if got := parseFlags(t, "--webhook-namespace=system", "--progress-url="+flag).progressURL(); got == nil || got.String() != want {
 			t.Errorf("--progress-url=%s: got %v, want %s", flag, got, want)
 		}
 	}

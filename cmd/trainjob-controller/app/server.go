@@ -46,8 +46,8 @@ type servers struct {
 	health   *httpserver.Server
 	webhook  *webhook.Server
 	progress *httpserver.Server
-	// progressForPods holds the settings that training pods use to connect to the progress server.
-	progressForPods *jobset.ProgressServer
+	// progressEndpoint holds the settings that training pods use to connect to the progress server.
+	progressEndpoint *jobset.ProgressServer
 }
 
 // startWebhook starts the webhook server and, if it is enabled, the progress server.
@@ -123,7 +123,7 @@ func (s *servers) startProgress(ctx context.Context) error {
 		return fmt.Errorf("--progress-bind-address: %w", err)
 	}
 	s.goBackground(func(ctx context.Context) { server.Run(ctx, progressWorkers) })
-	s.progressForPods = &jobset.ProgressServer{URL: s.progressURL().String(), CABundle: s.certs.CABundle, Changed: s.certs.CABundleChanged()}
+	s.progressEndpoint = &jobset.ProgressServer{URL: s.progressURL().String(), CABundle: s.certs.CABundle, Changed: s.certs.CABundleChanged()}
 	return nil
 }
 

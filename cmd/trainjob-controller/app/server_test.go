@@ -17,11 +17,11 @@ func TestHealthServer(t *testing.T) {
 		wantCode  int
 		wantBody  string
 	}{
-		"healthy":              {path: "/healthz", wantCode: http.StatusOK, wantBody: "ok\n"},
-		"all failures":         {path: "/readyz", wantCode: http.StatusServiceUnavailable, wantBody: "a: not yet\nc: not yet\n"},
-		"metrics":              {path: "/metrics", wantCode: http.StatusOK, wantBody: "# HELP"},
-		"profiling is enabled": {path: "/debug/pprof/heap", profiling: true, wantCode: http.StatusOK},
-		"profiling is opt-in":  {path: "/debug/pprof/heap", wantCode: http.StatusNotFound},
+		"healthy":                {path: "/healthz", wantCode: http.StatusOK, wantBody: "ok\n"},
+		"multiple failed checks": {path: "/readyz", wantCode: http.StatusServiceUnavailable, wantBody: "a: not yet\nc: not yet\n"},
+		"metrics":                {path: "/metrics", wantCode: http.StatusOK, wantBody: "# HELP"},
+		"profiling is enabled":   {path: "/debug/pprof/heap", profiling: true, wantCode: http.StatusOK},
+		"profiling is disabled":  {path: "/debug/pprof/heap", wantCode: http.StatusNotFound},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &servers{Options: &Options{BindAddress: "127.0.0.1:0", Profiling: tc.profiling}}
@@ -36,7 +36,8 @@ func TestHealthServer(t *testing.T) {
 			defer response.Body.Close()
 			body, err := io.ReadAll(response.Body)
 			if err != nil || response.StatusCode != tc.wantCode || !strings.HasPrefix(string(body), tc.wantBody) {
-				t.Errorf("got %d %.100q, %v, want %d %q", response.StatusCode, body, err, tc.wantCode, tc.wantBody)
+				t.Errorf("got status %d, body %.100q and error %v, want status %d and body prefix %q",
+					response.StatusCode, body, err, tc.wantCode, tc.wantBody)
 			}
 		})
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-func run(t *testing.T, args ...string) (string, error) {
+func runCommand(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	var out bytes.Buffer
 	cmd := NewCommand()
@@ -25,7 +25,7 @@ func run(t *testing.T, args ...string) (string, error) {
 }
 
 func TestInvalidFlags(t *testing.T) {
-	_, err := run(t, "--web-bind-address=:8090", "--write-interval=0s", "--log-lines=-1", "--retention-period=-1h",
+	_, err := runCommand(t, "--web-bind-address=:8090", "--write-interval=0s", "--log-lines=-1", "--retention-period=-1h",
 		"--requestheader-client-ca-file=x", "--bind-address=here")
 	for _, flag := range []string{"web-bind-address", "write-interval", "log-lines", "retention-period", "requestheader-client-ca-file", "bind-address"} {
 		if err == nil || !strings.Contains(err.Error(), "invalid --"+flag+" ") {
@@ -34,7 +34,7 @@ func TestInvalidFlags(t *testing.T) {
 	}
 }
 
-func TestValidateListenWithoutTLS(t *testing.T) {
+func TestValidateWebBindAddressWithoutTLS(t *testing.T) {
 	for address, want := range map[string]bool{
 		"127.0.0.1:0": true, "[::1]:8090": true, "localhost:8090": true,
 		":8090": false, "0.0.0.0:8090": false, "10.0.0.1:8090": false,
@@ -60,10 +60,10 @@ func TestBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	copied, streamed := filepath.Join(dir, "copied.db"), filepath.Join(dir, "streamed.db")
-	if out, err := run(t, "backup", copied, "--database", database); err != nil {
-		t.Fatal(err, out)
+	if out, err := runCommand(t, "backup", copied, "--database", database); err != nil {
+		t.Fatalf("backup failed: %v\n%s", err, out)
 	}
-	out, err := run(t, "backup", "-", "--database", database)
+	out, err := runCommand(t, "backup", "-", "--database", database)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,13 +82,13 @@ func TestBackup(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if _, err := run(t, "backup", copied+"2", "--database", filepath.Join(dir, "none.db")); err == nil {
+	if _, err := runCommand(t, "backup", copied+"2", "--database", filepath.Join(dir, "none.db")); err == nil {
 		t.Error("expected an error when backing up a nonexistent database")
 	}
 }
 
 func TestBackupHelp(t *testing.T) {
-	out, err := run(t, "backup", "--help")
+	out, err := runCommand(t, "backup", "--help")
 	if err != nil || !strings.Contains(out, "backup FILE") || !strings.Contains(out, "--database string") || strings.Contains(out, "--retention-size") {
 		t.Errorf("expected help for the backup command only, got error %v and output:\n%s", err, out)
 	}

@@ -103,7 +103,7 @@ func backup(ctx context.Context, database, file string, out io.Writer) (err erro
 		return store.ErrBackupUnsupported
 	}
 	if _, err := os.Stat(database); err != nil { // store.Open would create an empty database
-		return fmt.Errorf("invalid --database: %w", err)
+		return fmt.Errorf("invalid --database %q: %w", database, err)
 	}
 	db, err := store.Open(ctx, database)
 	if err != nil {

@@ -98,20 +98,20 @@ func (c chart) save(path string) error {
 	p.Add(plotter.NewGrid())
 	p.Y.Min = 0
 	for i, l := range c.lines {
-		drawn, dots, err := plotter.NewLinePoints(l.points)
+		curve, dots, err := plotter.NewLinePoints(l.points)
 		if err != nil {
 			return fmt.Errorf("%s: %w", l.name, err)
 		}
-		drawn.Color, drawn.Width = colors[i%len(colors)], vg.Points(1.5)
+		curve.Color, curve.Width = colors[i%len(colors)], vg.Points(1.5)
 		if l.dashed {
-			drawn.Dashes = []vg.Length{vg.Points(5), vg.Points(3)}
+			curve.Dashes = []vg.Length{vg.Points(5), vg.Points(3)}
 		}
-		p.Add(drawn)
+		p.Add(curve)
 		if l.showPoints {
-			dots.Color = drawn.Color
+			dots.Color = curve.Color
 			p.Add(dots)
 		}
-		p.Legend.Add(l.name, drawn)
+		p.Legend.Add(l.name, curve)
 	}
 	if !c.cumulative {
 		p.Y.Max *= 1.4 // Leave room for the legend.

@@ -61,7 +61,7 @@ func TestRun(t *testing.T) {
 			}
 		}
 		if !strings.Contains(string(data), "<path") && !strings.Contains(string(data), "<polyline") {
-			t.Errorf("%s has no line", name)
+			t.Errorf("expected %s to contain a path or polyline element", name)
 		}
 	}
 }
@@ -96,7 +96,7 @@ func checkWellFormed(t *testing.T, name, svg string) {
 			return
 		}
 		if err != nil {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("failed to parse %s as XML: %v", name, err)
 		}
 	}
 }

@@ -27,8 +27,8 @@ var rows = []struct{ scenario, metric, title string }{
 	{"timers", "simultaneous deadlines: to status write p99", "%d simultaneous deadlines: status written, p99"},
 	{"timers", "simultaneous deadlines: to JobSet deletion p99", "%d simultaneous deadlines: JobSet deleted, p99"},
 	{"timers", "simultaneous TTLs p99", "%d simultaneous TTLs: TrainJob deleted, p99"},
-	{"neighbors", "new TrainJob during the burst, create to JobSet p50", "Time to JobSet next to a burst of %d in another namespace, median"},
-	{"neighbors", "new TrainJob during the burst, create to JobSet max", "Time to JobSet next to a burst of %d in another namespace, maximum"},
+	{"neighbors", "new TrainJob during the burst, create to JobSet p50", "Burst of %d TrainJobs in another namespace: JobSet latency, p50"},
+	{"neighbors", "new TrainJob during the burst, create to JobSet max", "Burst of %d TrainJobs in another namespace: JobSet latency, max"},
 	{"scale", "start to ready", "%d existing TrainJobs: startup time"},
 	{"scale", "resident memory", "%d existing TrainJobs: resident memory"},
 	{"pods", "resident memory", "%d TrainJobs with 8 pods each: resident memory"},
@@ -52,7 +52,7 @@ func summaryTable(r *results) string {
 				if cells[s] == nil {
 					cells[s] = map[string]string{}
 				}
-				cells[s][title] = format(m)
+				cells[s][title] = formatMeasurement(m)
 			}
 		}
 	}
@@ -74,8 +74,8 @@ func summaryTable(r *results) string {
 	return table.String()
 }
 
-// format formats a measurement with three significant digits, followed by its unit.
-func format(m measurement) string {
+// formatMeasurement formats a measurement with three significant digits, followed by its unit.
+func formatMeasurement(m measurement) string {
 	value := strconv.FormatFloat(m.Value, 'g', 3, 64)
 	if m.Value >= 100 {
 		value = strconv.FormatFloat(m.Value, 'f', 0, 64)

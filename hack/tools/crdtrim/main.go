@@ -65,13 +65,13 @@ func trim(crd map[string]any) error {
 		spec := nestedField(version, "schema", "openAPIV3Schema", "properties", "spec", "properties")
 		dropTransitionRules(nestedField(spec, "template", "properties", "spec"))
 		if nestedField(spec, "runtimePatches") != nil {
-			limitEnvVars(spec)
+			addEnvVarConstraints(spec)
 		}
 		describeMetadata(spec)
 		trimPodDescriptions(spec)
 		allowNumericQuantities(spec)
-		limitStrings(spec)
-		limitNumbers(nestedField(version, "schema"))
+		addStringConstraints(spec)
+		addInt32Bounds(nestedField(version, "schema"))
 		rejectNegativeQuantities(nestedField(spec, "trainer", "properties", "resourcesPerNode"))
 	}
 	return nil
@@ -99,8 +99,8 @@ func dropTransitionRules(node any) {
 	})
 }
 
-// limitEnvVars applies the Pod API's constraints to the name and valueFrom of environment variables.
-func limitEnvVars(node any) {
+// addEnvVarConstraints applies the Pod API's constraints to the name and valueFrom of environment variables.
+func addEnvVarConstraints(node any) {
 	walk(node, func(m map[string]any) {
 		name, hasName := nestedField(m, "env", "items", "properties", "name").(map[string]any)
 		source, hasSource := nestedField(m, "env", "items", "properties", "valueFrom").(map[string]any)

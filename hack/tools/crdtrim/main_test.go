@@ -141,7 +141,7 @@ spec:
 `
 
 func TestTrim(t *testing.T) {
-	got, want := parse(t, crd), parse(t, trimmedCRD)
+	got, want := parseYAML(t, crd), parseYAML(t, trimmedCRD)
 	if err := trim(got); err != nil {
 		t.Fatal(err)
 	}
@@ -150,7 +150,7 @@ func TestTrim(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got = parse(t, string(written))
+	got = parseYAML(t, string(written))
 	if !reflect.DeepEqual(got, want) {
 		raw, _ := json.MarshalIndent(got, "", " ")
 		t.Errorf("unexpected result:\n%s", raw)
@@ -158,22 +158,22 @@ func TestTrim(t *testing.T) {
 }
 
 func TestTrimPodDescriptions(t *testing.T) {
-	got := parse(t, `{description: pod, properties: {volumes: {description: one}, containers: {description: one, items: {description: item,
+	got := parseYAML(t, `{description: pod, properties: {volumes: {description: one}, containers: {description: one, items: {description: item,
 		properties: {env: {description: two, items: {properties: {description: {description: three, type: string}}}}}}}}}`)
-	want := parse(t, `{description: pod, properties: {volumes: {description: one}, containers: {description: one, items: {
+	want := parseYAML(t, `{description: pod, properties: {volumes: {description: one}, containers: {description: one, items: {
 		properties: {env: {description: two, items: {properties: {description: {type: string}}}}}}}}}`)
 	if trimPodDescriptions(got); !reflect.DeepEqual(got, want) {
-		t.Errorf("got %v, want %v", got, want)
+		t.Errorf("got schema %v, want %v", got, want)
 	}
 }
 
-func TestTrimUnsupportedKinds(t *testing.T) {
+func TestTrimRejectsNonCRD(t *testing.T) {
 	if err := trim(map[string]any{"kind": "List"}); err == nil {
 		t.Error("trim() succeeded, want an error")
 	}
 }
 
-func parse(t *testing.T, text string) map[string]any {
+func parseYAML(t *testing.T, text string) map[string]any {
 	t.Helper()
 	var m map[string]any
 	if err := yaml.Unmarshal([]byte(text), &m); err != nil {
@@ -182,7 +182,7 @@ func parse(t *testing.T, text string) map[string]any {
 	return m
 }
 
-func TestLimitNumbers(t *testing.T) {
+func TestAddInt32Bounds(t *testing.T) {
 	schema := map[string]any{"properties": map[string]any{
 		"plain":   map[string]any{"type": "integer", "format": "int32"},
 		"limited": map[string]any{"type": "integer", "format": "int32", "minimum": 0, "maximum": 100},
@@ -191,7 +191,7 @@ func TestLimitNumbers(t *testing.T) {
 		"cpu":     map[string]any{"x-kubernetes-int-or-string": true, "pattern": quantityPrefix + "$"},
 		"text":    map[string]any{"type": "string"},
 	}}
-	limitNumbers(schema)
+	addInt32Bounds(schema)
 	for name, want := range map[string][2]any{
 		"plain":   {-1 << 31, 1<<31 - 1},
 		"limited": {0, 100},

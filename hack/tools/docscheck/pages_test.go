@@ -11,23 +11,23 @@ import (
 
 const root = "../../.."
 
-// qualifiedTestName matches a reference of the form `package.TestName`.
-var qualifiedTestName = regexp.MustCompile("`((?:pkg|cmd|test|hack)/[a-z0-9/]+)\\.(Test[A-Za-z0-9_]+)`")
+// qualifiedTestNamePattern matches a reference of the form `package.TestName`.
+var qualifiedTestNamePattern = regexp.MustCompile("`((?:pkg|cmd|test|hack)/[a-z0-9/]+)\\.(Test[A-Za-z0-9_]+)`")
 
-// anyTestName matches any test name. It is used to detect unqualified names, which cannot be verified.
-var anyTestName = regexp.MustCompile(`\bTest[A-Z][A-Za-z0-9_]+`)
+// testNamePattern matches any test name. It is used to detect unqualified names, which cannot be verified.
+var testNamePattern = regexp.MustCompile(`\bTest[A-Z][A-Za-z0-9_]+`)
 
 func TestReferencedTests(t *testing.T) {
 	for _, file := range append(docPages(t), filepath.Join(root, "README.md")) {
 		page, text := pageName(file), readPage(t, file)
-		all := anyTestName.FindAllString(strings.ReplaceAll(text, "TestName", ""), -1)
+		all := testNamePattern.FindAllString(strings.ReplaceAll(text, "TestName", ""), -1)
 		if !strings.HasPrefix(page, "development/") {
 			if len(all) > 0 {
 				t.Errorf("%s refers to tests %v: test names are allowed only in docs/development", page, all)
 			}
 			continue
 		}
-		names := qualifiedTestName.FindAllStringSubmatch(text, -1)
+		names := qualifiedTestNamePattern.FindAllStringSubmatch(text, -1)
 		if len(all) != len(names) {
 			t.Errorf("%s: found %d test names, but only %d have the form `package.TestName`", page, len(all), len(names))
 		}
@@ -39,24 +39,24 @@ func TestReferencedTests(t *testing.T) {
 	}
 }
 
-// maxWords limits the size of the hand-written documentation, including its code blocks.
+// maxWords is the word limit for the documentation. It includes code blocks and excludes generated content.
 const maxWords = 30000
 
 var (
-	generatedPage    = regexp.MustCompile(`\A# .*\n\n<!-- Generated `)
-	generatedSection = regexp.MustCompile(`(?s)<!-- BEGIN GENERATED.*?<!-- END GENERATED.*?-->`)
+	generatedPagePattern    = regexp.MustCompile(`\A# .*\n\n<!-- Generated `)
+	generatedSectionPattern = regexp.MustCompile(`(?s)<!-- BEGIN GENERATED.*?<!-- END GENERATED.*?-->`)
 )
 
 func TestWordLimit(t *testing.T) {
 	total := 0
 	for _, file := range append(docPages(t), filepath.Join(root, "README.md"), filepath.Join(root, "CONTRIBUTING.md")) {
-		if text := readPage(t, file); !generatedPage.MatchString(text) {
-			total += len(strings.Fields(generatedSection.ReplaceAllString(text, "")))
+		if text := readPage(t, file); !generatedPagePattern.MatchString(text) {
+			total += len(strings.Fields(generatedSectionPattern.ReplaceAllString(text, "")))
 		}
 	}
-	t.Logf("the documentation has %d hand-written words", total)
+	t.Logf("Documentation word count, excluding generated content: %d", total)
 	if total > maxWords {
-		t.Errorf("got %d hand-written words, want at most %d: shorten or remove a page", total, maxWords)
+		t.Errorf("documentation word count = %d, want at most %d: shorten or remove a page", total, maxWords)
 	}
 }
 

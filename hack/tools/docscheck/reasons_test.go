@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// reasonConstant matches the API's constants for status.reason, status.lastFailure.reason and status.stall.reason.
-var reasonConstant = regexp.MustCompile(`(?m)^\t(?:Reason|Failure|Stall)\w+ (?:\w+ )?= "(\w+)"`)
+// reasonConstantPattern matches the API's constants for status.reason, status.lastFailure.reason and status.stall.reason.
+var reasonConstantPattern = regexp.MustCompile(`(?m)^\t(?:Reason|Failure|Stall)\w+ (?:\w+ )?= "(\w+)"`)
 
 func TestStatusReasonsAreDocumented(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(root, "docs", "troubleshooting", "status-reasons.md"))
@@ -18,9 +18,9 @@ func TestStatusReasonsAreDocumented(t *testing.T) {
 	}
 	for _, name := range []string{"conditions.go", "recovery_types.go"} {
 		source, err := os.ReadFile(filepath.Join(root, "apis", "trainer", "v1alpha1", name))
-		reasons := reasonConstant.FindAllStringSubmatch(string(source), -1)
+		reasons := reasonConstantPattern.FindAllStringSubmatch(string(source), -1)
 		if len(reasons) == 0 {
-			t.Fatalf("found no reasons in %s (error: %v)", name, err)
+			t.Fatalf("failed to find any reason constants in %s (read error: %v)", name, err)
 		}
 		for _, reason := range reasons {
 			if !strings.Contains(string(page), "`"+reason[1]+"`") {

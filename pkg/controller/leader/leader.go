@@ -44,7 +44,7 @@ func Validate(c Config) []error {
 	var errs []error
 	check := func(valid bool, flag string, value any, message string) {
 		if c.LeaderElect && !valid {
-			errs = append(errs, fmt.Errorf("--leader-elect-%s=%v: %s", flag, value, message))
+			errs = append(errs, fmt.Errorf("invalid --leader-elect-%s %q: %s", flag, fmt.Sprint(value), message))
 		}
 	}
 	lease, renew, retry := c.LeaseDuration.Duration, c.RenewDeadline.Duration, c.RetryPeriod.Duration
