@@ -55,10 +55,10 @@ func (o *options) setSuspend(ctx context.Context, c *cluster, name string, suspe
 	}
 	operation := map[bool]string{true: "suspended", false: "resumed"}[suspend]
 	switch {
-	case trainjob.Finished(job):
+	case trainjob.IsFinished(job):
 		return fmt.Errorf("TrainJob %s/%s is %s and cannot be %s: use \"kubectl trainjob rerun\" to run it again",
 			job.Namespace, name, trainjob.TerminalState(job), operation)
-	case trainjob.Suspended(job) == suspend:
+	case trainjob.IsSuspended(job) == suspend:
 		operation = "already " + operation
 	default:
 		patch := fmt.Appendf(nil, `{"spec":{"suspend":%t}}`, suspend)
@@ -154,7 +154,7 @@ func copyForRerun(old *trainer.TrainJob, keep []string) (*trainer.TrainJob, []st
 		}
 	}
 	job.Spec.Suspend = nil
-	if trainjob.Queued(job) {
+	if trainjob.IsQueued(job) {
 		job.Spec.ManagedBy = nil // Kueue sets it again if the queue still uses MultiKueue.
 	}
 	job.Spec.RuntimePatches = slices.DeleteFunc(job.Spec.RuntimePatches, func(p trainer.RuntimePatch) bool {

@@ -60,7 +60,7 @@ func (c *Config) WriteStatus(ctx context.Context, job *trainer.TrainJob, next *t
 	if err != nil {
 		return false, fmt.Errorf("failed to update TrainJob status: %w", err)
 	}
-	if !trainjob.Finished(job) {
+	if !trainjob.IsFinished(job) {
 		c.recordEvents(job, next, observed)
 		c.recordMetrics(job, next)
 	}

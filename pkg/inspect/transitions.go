@@ -39,7 +39,7 @@ func CurrentTransition(job *trainer.TrainJob) Transition {
 			t.Time, t.Reason, t.Message = c.LastTransitionTime.Time, cmp.Or(t.Reason, c.Reason), cmp.Or(t.Message, c.Message)
 		}
 	}
-	if !trainjob.Finished(job) {
+	if !trainjob.IsFinished(job) {
 		if stall := status.Stall; stall != nil {
 			t = Transition{Time: stall.Since.Time, State: StateStalled, Reason: string(stall.Reason), Message: stall.Message}
 		}

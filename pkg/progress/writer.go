@@ -46,7 +46,7 @@ type writer struct {
 	clock    clock.PassiveClock
 	interval time.Duration
 	queue    workqueue.TypedRateLimitingInterface[cache.ObjectName]
-	health   *health
+	health   *healthTracker
 
 	mu       sync.Mutex
 	states   map[cache.ObjectName]*jobState
@@ -58,11 +58,11 @@ type jobState struct {
 	uid types.UID
 	// pending is the report to write, or nil. The report must not be modified in place.
 	pending *report
-	// urgent is true if the pending report must be written immediately. It is set once, for the first report of 100%.
-	urgent      bool
-	reported100 bool
-	lastReport  time.Time
-	lastWrite   time.Time
+	// urgent is true if the pending report must be written immediately. It is set only when progress first reaches 100%.
+	urgent             bool
+	completionReported bool
+	lastReport         time.Time
+	lastWrite          time.Time
 }
 
 type report struct {
@@ -77,7 +77,7 @@ func newWriter(cfg Config) (*writer, error) {
 		jobs:     cfg.Jobs.Lister(),
 		clock:    cfg.Clock,
 		interval: cmp.Or(cfg.Interval, DefaultInterval),
-		health:   &health{clock: cfg.Clock},
+		health:   &healthTracker{clock: cfg.Clock},
 		states:   map[cache.ObjectName]*jobState{},
 		queue: workqueue.NewTypedRateLimitingQueueWithConfig(
 			workqueue.NewTypedItemExponentialFailureRateLimiter[cache.ObjectName](100*time.Millisecond, writeTimeout),
@@ -86,16 +86,16 @@ func newWriter(cfg Config) (*writer, error) {
 	}
 	_, err := cfg.Jobs.Informer().AddEventHandler(cache.ResourceEventHandlerFuncs{
 		UpdateFunc: func(_, obj any) {
-			if trainjob.Finished(obj.(*trainer.TrainJob)) {
-				w.enqueueIfKnown(obj)
+			if trainjob.IsFinished(obj.(*trainer.TrainJob)) {
+				w.enqueueIfTracked(obj)
 			}
 		},
-		DeleteFunc: w.enqueueIfKnown,
+		DeleteFunc: w.enqueueIfTracked,
 	})
 	return w, err
 }
 
-func (w *writer) enqueueIfKnown(obj any) {
+func (w *writer) enqueueIfTracked(obj any) {
 	key, err := cache.DeletionHandlingObjectToName(obj)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -107,7 +107,7 @@ func (w *writer) enqueueIfKnown(obj any) {
 // add queues a report for writing. If status is nil, or a newer status has already been received,
 // only the arrival time is written.
 func (w *writer) add(job *trainer.TrainJob, status *trainer.TrainerStatus) {
-	if trainjob.Finished(job) || !trainjob.IsManaged(job) {
+	if trainjob.IsFinished(job) || !trainjob.IsManaged(job) {
 		return
 	}
 	now := w.clock.Now()
@@ -135,8 +135,8 @@ func (w *writer) add(job *trainer.TrainJob, status *trainer.TrainerStatus) {
 	}
 	if status != nil && !status.LastUpdatedTime.Time.Before(state.lastReport) && !isOutdated(status, job, now) {
 		next.status, state.lastReport = status, status.LastUpdatedTime.Time
-		if isComplete(status) && !state.reported100 {
-			state.reported100 = true
+		if isComplete(status) && !state.completionReported {
+			state.completionReported = true
 			state.urgent = !isComplete(job.Status.TrainerStatus)
 		}
 	}
@@ -258,8 +258,8 @@ func (w *writer) nextReport(key cache.ObjectName) (*jobState, *report, map[strin
 		return nil, nil, nil
 	}
 	// Use the stored timestamp to estimate when another replica last updated the status.
-	wait := max(state.lastWrite.Add(w.interval).Sub(now), storedTime(job, now).Add(w.interval).Sub(now))
-	if wait > 0 && !state.urgent && !w.flushing && !trainjob.Finished(job) {
+	wait := max(state.lastWrite.Add(w.interval).Sub(now), getLastUpdatedTime(job, now).Add(w.interval).Sub(now))
+	if wait > 0 && !state.urgent && !w.flushing && !trainjob.IsFinished(job) {
 		w.queue.AddAfter(key, wait)
 		return nil, nil, nil
 	}
@@ -269,9 +269,9 @@ func (w *writer) nextReport(key cache.ObjectName) (*jobState, *report, map[strin
 	return state, state.pending, changes
 }
 
-// storedTime returns status.trainerStatus.lastUpdatedTime. It ignores a timestamp in the
+// getLastUpdatedTime returns status.trainerStatus.lastUpdatedTime. It ignores a timestamp in the
 // future, which would otherwise block all reports.
-func storedTime(job *trainer.TrainJob, now time.Time) time.Time {
+func getLastUpdatedTime(job *trainer.TrainJob, now time.Time) time.Time {
 	if status := job.Status.TrainerStatus; status != nil && !status.LastUpdatedTime.After(now) {
 		return status.LastUpdatedTime.Time
 	}
@@ -283,9 +283,9 @@ func isComplete(status *trainer.TrainerStatus) bool {
 }
 
 // isOutdated reports whether the TrainJob's status already has a newer report, which another replica may have written.
-// Timestamps have a resolution of one second, so a report of 100% takes precedence if the timestamps are equal.
+// Timestamps have a resolution of one second, so if they are equal, a report with 100% progress takes precedence.
 func isOutdated(status *trainer.TrainerStatus, job *trainer.TrainJob, now time.Time) bool {
-	stored := storedTime(job, now)
+	stored := getLastUpdatedTime(job, now)
 	return status.LastUpdatedTime.Time.Before(stored) ||
 		status.LastUpdatedTime.Time.Equal(stored) && isComplete(job.Status.TrainerStatus) && !isComplete(status)
 }

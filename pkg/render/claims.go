@@ -93,10 +93,10 @@ func ClaimedGPUs(claim *resourcev1.ResourceClaimSpec, request string) int32 {
 	return int32(min(gpus, maxGPUsPerNode))
 }
 
-// forbidUncountedResources rejects the fields that would let a TrainJob exceed its Kueue quota. Kueue
+// validateKueueQuotaFields rejects the fields that would let a TrainJob exceed its Kueue quota. Kueue
 // computes pod requests using an older version of the TrainJob API, which does not have these fields.
-func forbidUncountedResources(job *trainer.TrainJob) field.ErrorList {
-	if !trainjob.Queued(job) {
+func validateKueueQuotaFields(job *trainer.TrainJob) field.ErrorList {
+	if !trainjob.IsQueued(job) {
 		return nil
 	}
 	var errs field.ErrorList

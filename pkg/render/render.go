@@ -59,12 +59,12 @@ type Objects struct {
 	// Gang holds the gang scheduler's objects in creation order.
 	Gang []*unstructured.Unstructured `json:",omitempty"`
 	// Injected holds the settings that the ML framework injects into each container. They override existing values.
-	Injected []framework.Addition `json:"-"`
+	Injected []framework.ContainerAddition `json:"-"`
 	// NodeJobs lists the replicated jobs whose `node` container is configured by spec.trainer.
 	NodeJobs []string `json:"-"`
 }
 
-// KeySecret is a Secret without data. The caller generates the keys, because they are random.
+// KeySecret is a Secret whose data is not populated yet. The caller generates the keys, so that rendering stays deterministic.
 type KeySecret struct {
 	Secret *corev1.Secret
 	Kind   framework.KeyKind
@@ -123,7 +123,7 @@ func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.Training
 		return nil, field.ErrorList{field.Required(replicatedJobsPath, "must have at least one replicated job")}
 	}
 	js := newJobSet(job, runtime)
-	if errs := append(applyPatches(js, job.Spec.RuntimePatches), forbidUncountedResources(job)...); len(errs) > 0 {
+	if errs := append(applyPatches(js, job.Spec.RuntimePatches), validateKueueQuotaFields(job)...); len(errs) > 0 {
 		return nil, errs
 	}
 	setControllerMetadata(js, job)
@@ -188,7 +188,7 @@ func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.Training
 		Runtime:    runtime,
 		TrainerJob: objects.TrainerJob,
 		GangJob:    added.Gang,
-		Surplus:    surplusNodes(objects),
+		ExtraPods:  nodesAboveMinimum(objects),
 	})
 	return objects, errs
 }
@@ -201,7 +201,7 @@ func newJobSet(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec) *job
 		Spec:       *runtime.Template.Spec.DeepCopy(),
 	}
 	mergeMetadata(&js.ObjectMeta, &runtime.Template.ObjectMeta)
-	js.Spec.Suspend = ptr.To(trainjob.Suspended(job))
+	js.Spec.Suspend = ptr.To(trainjob.IsSuspended(job))
 	js.Spec.TTLSecondsAfterFinished = nil
 	for i := range js.Spec.ReplicatedJobs {
 		rjob := &js.Spec.ReplicatedJobs[i]

@@ -66,7 +66,7 @@ func TestSuspend(t *testing.T) {
 }
 
 func TestTemplateTimeLimitsAreDropped(t *testing.T) {
-	runtime := initRuntime()
+	runtime := runtimeWithInitializers()
 	runtime.Spec.Template.Spec.TTLSecondsAfterFinished = ptr.To[int32](1)
 	for i := range runtime.Spec.Template.Spec.ReplicatedJobs {
 		job := &runtime.Spec.Template.Spec.ReplicatedJobs[i].Template.Spec
@@ -79,10 +79,10 @@ func TestTemplateTimeLimitsAreDropped(t *testing.T) {
 	}
 	for _, rjob := range got.Spec.ReplicatedJobs {
 		if rjob.Template.Spec.TTLSecondsAfterFinished != nil || rjob.Template.Spec.ActiveDeadlineSeconds != nil {
-			t.Errorf("%s has a TTL or deadline, want none: %s", rjob.Name, toJSON(t, rjob.Template.Spec))
+			t.Errorf("expected no TTL or deadline on replicated job %s, got: %s", rjob.Name, toJSON(t, rjob.Template.Spec))
 		}
 		if diff := cmp.Diff(ptr.To[int32](3), rjob.Template.Spec.BackoffLimit); diff != "" {
-			t.Errorf("%s: backoffLimit (-want +got):\n%s", rjob.Name, diff)
+			t.Errorf("%s: unexpected backoffLimit (-want +got):\n%s", rjob.Name, diff)
 		}
 	}
 }
@@ -104,7 +104,7 @@ func TestNodeCount(t *testing.T) {
 		"policy defaults to one":                {nil, torchRuntime(parallelism(9), func(s *trainer.TrainingRuntimeSpec) { s.MLPolicy.NumNodes = nil }), 1},
 		"template parallelism without a policy": {nil, torchRuntime(parallelism(9), withoutPolicy), 9},
 		"no policy and no parallelism":          {nil, torchRuntime(withoutPolicy), 1},
-		"TrainJob without a policy":             {ptr.To[int32](4), torchRuntime(parallelism(9), withoutPolicy), 4},
+		"TrainJob numNodes without a policy":    {ptr.To[int32](4), torchRuntime(parallelism(9), withoutPolicy), 4},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -118,7 +118,7 @@ func TestNodeCount(t *testing.T) {
 }
 
 func TestStepReplicas(t *testing.T) {
-	runtime := initRuntime()
+	runtime := runtimeWithInitializers()
 	jobs := &runtime.Spec.Template.Spec.ReplicatedJobs
 	*jobs = append(*jobs, replicatedJob("evaluator", "", "main"))
 	for i := range *jobs {

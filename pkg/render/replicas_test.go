@@ -32,7 +32,7 @@ func TestRanksAcrossReplicas(t *testing.T) {
 			command, args := []string{"sh", "-c", `echo "$` + variable + ` $0"`}, []string{"a  * $HOME"}
 			runtime := torchRuntime(withFramework(source), withTwoReplicas, func(spec *trainer.TrainingRuntimeSpec) {
 				if source.Torch != nil {
-					podSpecFor(&spec.Template.Spec.ReplicatedJobs[0]).InitContainers = []corev1.Container{{Name: "check", Command: command, Args: args}}
+					getPodSpec(&spec.Template.Spec.ReplicatedJobs[0]).InitContainers = []corev1.Container{{Name: "check", Command: command, Args: args}}
 				}
 			})
 			objects := mustRender(t, trainJob(withTrainer(trainer.Trainer{NumNodes: new(int32(6)), Command: command, Args: args})), runtime)
@@ -43,7 +43,7 @@ func TestRanksAcrossReplicas(t *testing.T) {
 			}
 			for rank := range 6 {
 				annotations := map[string]string{jobset.JobIndexKey: fmt.Sprint(rank / 3), batchv1.JobCompletionIndexAnnotation: fmt.Sprint(rank % 3)}
-				for _, c := range allContainers(podSpecFor(rjob)) {
+				for _, c := range allContainers(getPodSpec(rjob)) {
 					if got, want := container.Run(t, &c, annotations), fmt.Sprintf("%d a  * $HOME\n", rank); got != want {
 						t.Errorf("container %s printed %q, want %q", c.Name, got, want)
 					}

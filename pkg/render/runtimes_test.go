@@ -44,9 +44,9 @@ func yamlFiles(t testing.TB, dir string) []string {
 func loadRuntime(t testing.TB, job *trainer.TrainJob, name string) Runtime {
 	t.Helper()
 	var runtime trainer.ClusterTrainingRuntime
-	decode(t, filepath.Join(defaultRuntimes, name+".yaml"), &runtime)
+	decodeFile(t, filepath.Join(defaultRuntimes, name+".yaml"), &runtime)
 	if runtime.Name != name {
-		t.Errorf("%s.yaml defines a runtime named %s, want the name to match the file name", name, runtime.Name)
+		t.Errorf("runtime name = %q, want %q to match the file name", runtime.Name, name)
 	}
 	cm, err := runtimesnapshot.Encode(job, runtimesnapshot.FromClusterTrainingRuntime(&runtime))
 	if err != nil {
@@ -68,14 +68,14 @@ func TestDefaultRuntimeGoldenFiles(t *testing.T) {
 			}
 			t.Run(name+"-"+variant, func(t *testing.T) {
 				var job trainer.TrainJob
-				decode(t, filepath.Join("testdata", "jobs", file+".yaml"), &job)
+				decodeFile(t, filepath.Join("testdata", "jobs", file+".yaml"), &job)
 				job.Spec.RuntimeRef.Name = name
 				checkGolden(t, filepath.Join("default", name+"-"+variant), mustRender(t, &job, loadRuntime(t, &job, name)))
 			})
 		}
 	}
 	if got, want := len(yamlFiles(t, "testdata/golden/default")), len(jobs)*len(yamlFiles(t, defaultRuntimes)); got != want {
-		t.Errorf("testdata/golden/default has %d files, want %d", got, want)
+		t.Errorf("got %d files in testdata/golden/default, want %d", got, want)
 	}
 }
 
@@ -84,7 +84,7 @@ func TestRenderExamples(t *testing.T) {
 	for _, name := range yamlFiles(t, defaultExamples) {
 		t.Run(name, func(t *testing.T) {
 			var job trainer.TrainJob
-			decode(t, filepath.Join(defaultExamples, name+".yaml"), &job)
+			decodeFile(t, filepath.Join(defaultExamples, name+".yaml"), &job)
 			used[job.Spec.RuntimeRef.Name] = true
 			mustRender(t, &job, loadRuntime(t, &job, job.Spec.RuntimeRef.Name))
 		})
@@ -110,7 +110,7 @@ func TestRuntimeKustomization(t *testing.T) {
 		want[i] += ".yaml"
 	}
 	if diff := cmp.Diff(want, kustomization.Resources); diff != "" {
-		t.Errorf("resources (-directory +kustomization.yaml):\n%s", diff)
+		t.Errorf("unexpected resources in kustomization.yaml (-want +got):\n%s", diff)
 	}
 }
 
@@ -121,7 +121,7 @@ const projectImage = "preflight:"
 func TestDefaultRuntimeImages(t *testing.T) {
 	for _, name := range yamlFiles(t, defaultRuntimes) {
 		for _, rjob := range loadRuntime(t, trainJob(), name).Spec.Template.Spec.ReplicatedJobs {
-			pod := podSpecFor(&rjob)
+			pod := getPodSpec(&rjob)
 			for _, container := range append(append([]corev1.Container{}, pod.InitContainers...), pod.Containers...) {
 				if strings.HasPrefix(container.Image, projectImage) || container.Name == trainer.ContainerPreflight && container.Image == "" {
 					continue
@@ -140,7 +140,7 @@ func TestDefaultRuntimeImages(t *testing.T) {
 func TestDefaultRuntimeFrameworkLabel(t *testing.T) {
 	for _, name := range yamlFiles(t, defaultRuntimes) {
 		var runtime trainer.ClusterTrainingRuntime
-		decode(t, filepath.Join(defaultRuntimes, name+".yaml"), &runtime)
+		decodeFile(t, filepath.Join(defaultRuntimes, name+".yaml"), &runtime)
 		if runtime.Labels["trainer.kubeflow.org/framework"] == "" {
 			t.Errorf("%s is missing the trainer.kubeflow.org/framework label", name)
 		}
@@ -155,7 +155,7 @@ func TestDefaultRuntimeDefaults(t *testing.T) {
 				t.Error("failurePolicy.maxRestarts is not set")
 			}
 			for _, rjob := range runtime.Template.Spec.ReplicatedJobs {
-				job, pod := rjob.Template.Spec, podSpecFor(&rjob)
+				job, pod := rjob.Template.Spec, getPodSpec(&rjob)
 				if pod.RestartPolicy != corev1.RestartPolicyNever {
 					t.Errorf("%s: restartPolicy = %q, want Never to retain the logs of failed pods", rjob.Name, pod.RestartPolicy)
 				}

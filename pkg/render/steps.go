@@ -54,7 +54,7 @@ func findStep(spec *jobset.JobSetSpec, step, containerName string) (*jobset.Repl
 	containers := rjob.Template.Spec.Template.Spec.Containers
 	container := framework.FindContainer(containers, containerName)
 	if container == nil {
-		return nil, nil, field.ErrorList{notFound(path.Child("spec", "template", "spec", "containers"), containerName, fmt.Sprintf(
+		return nil, nil, field.ErrorList{newNotFoundError(path.Child("spec", "template", "spec", "containers"), containerName, fmt.Sprintf(
 			"replicatedJob %s is labeled %s and must have a container with this name (found: %s): rename its main container",
 			rjob.Name, step, framework.ContainerNames(containers)))}
 	}

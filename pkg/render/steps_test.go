@@ -39,7 +39,7 @@ func TestTrainerOverrides(t *testing.T) {
 			sidecar := corev1.Container{Name: "sidecar", Image: "runtime"}
 			runtime := torchRuntime(withoutPolicy, func(spec *trainer.TrainingRuntimeSpec) {
 				*trainerContainer(spec) = base
-				podSpecFor(&spec.Template.Spec.ReplicatedJobs[0]).Containers = []corev1.Container{sidecar, base}
+				getPodSpec(&spec.Template.Spec.ReplicatedJobs[0]).Containers = []corev1.Container{sidecar, base}
 			})
 			got := trainerPod(t, mustRender(t, trainJob(func(s *trainer.TrainJobSpec) { s.Trainer = tc.trainer }), runtime))
 			if diff := cmp.Diff([]corev1.Container{sidecar, tc.want}, got.Containers); diff != "" {
@@ -109,8 +109,8 @@ func TestInitializers(t *testing.T) {
 	fromSecret := func(name, prefix string) corev1.EnvFromSource {
 		return corev1.EnvFromSource{Prefix: prefix, SecretRef: &corev1.SecretEnvSource{LocalObjectReference: corev1.LocalObjectReference{Name: name}}}
 	}
-	runtime := initRuntime()
-	dataset := &podSpecFor(&runtime.Spec.Template.Spec.ReplicatedJobs[0]).Containers[0]
+	runtime := runtimeWithInitializers()
+	dataset := &getPodSpec(&runtime.Spec.Template.Spec.ReplicatedJobs[0]).Containers[0]
 	dataset.Env = []corev1.EnvVar{{Name: "CACHE", Value: "1"}, {Name: "STORAGE_URI", Value: "runtime"}}
 	dataset.EnvFrom = []corev1.EnvFromSource{fromSecret("token", "HUB_"), fromSecret("other", "")}
 
@@ -136,7 +136,7 @@ func TestInitializers(t *testing.T) {
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			job := trainJob(func(s *trainer.TrainJobSpec) { s.Initializer = &trainer.Initializer{Dataset: tc.initializer} })
-			got := podSpecFor(&mustRender(t, job, runtime).JobSet.Spec.ReplicatedJobs[0]).Containers[0]
+			got := getPodSpec(&mustRender(t, job, runtime).JobSet.Spec.ReplicatedJobs[0]).Containers[0]
 			if diff := cmp.Diff(tc.wantEnv, got.Env); diff != "" {
 				t.Errorf("unexpected env (-want +got):\n%s", diff)
 			}
@@ -157,9 +157,9 @@ func TestResourcesPerNode(t *testing.T) {
 	}
 	type req = corev1.ResourceRequirements
 	cases := map[string]struct {
-		base req
-		over *req
-		want req
+		base      req
+		overrides *req
+		want      req
 	}{
 		"no override": {req{Limits: list("cpu", "2")}, nil, req{Limits: list("cpu", "2")}},
 		"no resources in the runtime": {
@@ -205,7 +205,7 @@ func TestResourcesPerNode(t *testing.T) {
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) { trainerContainer(spec).Resources = tc.base })
-			got := trainerPod(t, mustRender(t, trainJob(withTrainer(trainer.Trainer{ResourcesPerNode: tc.over})), runtime)).Containers[0].Resources
+			got := trainerPod(t, mustRender(t, trainJob(withTrainer(trainer.Trainer{ResourcesPerNode: tc.overrides})), runtime)).Containers[0].Resources
 			if diff := cmp.Diff(tc.want, got); diff != "" {
 				t.Errorf("unexpected resources (-want +got):\n%s", diff)
 			}

@@ -21,7 +21,7 @@ func withServerDefaults(js *jobset.JobSet) *jobset.JobSet {
 	live.Spec.SuccessPolicy = &jobset.SuccessPolicy{Operator: jobset.OperatorAll}
 	for i := range live.Spec.ReplicatedJobs {
 		live.Spec.ReplicatedJobs[i].GroupName = "default"
-		podSpecFor(&live.Spec.ReplicatedJobs[i]).RestartPolicy = corev1.RestartPolicyOnFailure
+		getPodSpec(&live.Spec.ReplicatedJobs[i]).RestartPolicy = corev1.RestartPolicyOnFailure
 	}
 	live.Status.Restarts = 1
 	return live
@@ -36,41 +36,41 @@ func TestUpdateSuspended(t *testing.T) {
 			SchedulingGates: []corev1.PodSchedulingGate{{Name: "topology"}},
 		},
 	}
-	without := func(f func(*trainer.PodTemplatePatch)) *trainer.TrainJob {
+	modifiedJob := func(f func(*trainer.PodTemplatePatch)) *trainer.TrainJob {
 		patch := kueue.DeepCopy()
 		f(patch)
 		return trainJob(withPodPatch("node", *patch))
 	}
-	admittedWith := trainJob(withPodPatch("node", kueue))
+	admittedJob := trainJob(withPodPatch("node", kueue))
 	cases := map[string]struct {
 		before, after *trainer.TrainJob
 		removed       []string
 	}{
-		"no change":          {admittedWith, admittedWith, nil},
-		"patch added":        {trainJob(), admittedWith, nil},
-		"patch removed":      {admittedWith, trainJob(), []string{"node"}},
-		"value changed":      {admittedWith, without(func(p *trainer.PodTemplatePatch) { p.Spec.NodeSelector["pool"] = "b" }), nil},
-		"label removed":      {admittedWith, without(func(p *trainer.PodTemplatePatch) { p.Metadata.Labels = nil }), []string{"node"}},
-		"annotation removed": {admittedWith, without(func(p *trainer.PodTemplatePatch) { p.Metadata.Annotations = nil }), []string{"node"}},
+		"no change":          {admittedJob, admittedJob, nil},
+		"patch added":        {trainJob(), admittedJob, nil},
+		"patch removed":      {admittedJob, trainJob(), []string{"node"}},
+		"value changed":      {admittedJob, modifiedJob(func(p *trainer.PodTemplatePatch) { p.Spec.NodeSelector["pool"] = "b" }), nil},
+		"label removed":      {admittedJob, modifiedJob(func(p *trainer.PodTemplatePatch) { p.Metadata.Labels = nil }), []string{"node"}},
+		"annotation removed": {admittedJob, modifiedJob(func(p *trainer.PodTemplatePatch) { p.Metadata.Annotations = nil }), []string{"node"}},
 		"node selector removed": {
-			admittedWith,
-			without(func(p *trainer.PodTemplatePatch) { p.Spec.NodeSelector = map[string]string{"x": "y"} }),
+			admittedJob,
+			modifiedJob(func(p *trainer.PodTemplatePatch) { p.Spec.NodeSelector = map[string]string{"x": "y"} }),
 			[]string{"node"},
 		},
-		"toleration removed": {admittedWith, without(func(p *trainer.PodTemplatePatch) { p.Spec.Tolerations = nil }), []string{"node"}},
+		"toleration removed": {admittedJob, modifiedJob(func(p *trainer.PodTemplatePatch) { p.Spec.Tolerations = nil }), []string{"node"}},
 		"toleration changed": {
-			admittedWith,
-			without(func(p *trainer.PodTemplatePatch) { p.Spec.Tolerations[0].TolerationSeconds = ptr.To[int64](8) }),
+			admittedJob,
+			modifiedJob(func(p *trainer.PodTemplatePatch) { p.Spec.Tolerations[0].TolerationSeconds = ptr.To[int64](8) }),
 			[]string{"node"},
 		},
-		"scheduling gate removed":   {admittedWith, without(func(p *trainer.PodTemplatePatch) { p.Spec.SchedulingGates = nil }), []string{"node"}},
+		"scheduling gate removed":   {admittedJob, modifiedJob(func(p *trainer.PodTemplatePatch) { p.Spec.SchedulingGates = nil }), []string{"node"}},
 		"initializer patch added":   {trainJob(), trainJob(withPodPatch("model-initializer", kueue)), nil},
 		"initializer patch removed": {trainJob(withPodPatch("model-initializer", kueue)), trainJob(), []string{"model-initializer"}},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			live := withServerDefaults(mustRender(t, tc.before, initRuntime()).JobSet)
-			desired := mustRender(t, tc.after, initRuntime()).JobSet
+			live := withServerDefaults(mustRender(t, tc.before, runtimeWithInitializers()).JobSet)
+			desired := mustRender(t, tc.after, runtimeWithInitializers()).JobSet
 			liveBefore, desiredBefore := live.DeepCopy(), desired.DeepCopy()
 
 			got := UpdateSuspended(live, desired)
@@ -83,7 +83,7 @@ func TestUpdateSuspended(t *testing.T) {
 			if diff := cmp.Diff(want, got); diff != "" {
 				t.Errorf("unexpected JobSet (-want +got):\n%s", diff)
 			}
-			overwrite(got)
+			mutateAllFields(got)
 			if diff := cmp.Diff([]any{liveBefore, desiredBefore}, []any{live, desired}); diff != "" {
 				t.Errorf("an input was modified or shares memory with the output (-before +after):\n%s", diff)
 			}
@@ -94,14 +94,14 @@ func TestUpdateSuspended(t *testing.T) {
 // The annotation distinguishes Jobs created before an entry was removed from Jobs created afterward. It changes
 // only when another entry is removed.
 func TestTemplateGenerationAnnotation(t *testing.T) {
-	selecting := func(keys ...string) *trainer.TrainJob {
+	jobWithSelector := func(keys ...string) *trainer.TrainJob {
 		selector := map[string]string{}
 		for _, key := range keys {
 			selector[key] = "x"
 		}
 		return trainJob(withPodPatch("node", trainer.PodTemplatePatch{Spec: &trainer.PodSpecPatch{NodeSelector: selector}}))
 	}
-	live := withServerDefaults(mustRender(t, selecting("a"), initRuntime()).JobSet)
+	live := withServerDefaults(mustRender(t, jobWithSelector("a"), runtimeWithInitializers()).JobSet)
 	for i, step := range []struct {
 		keys       []string
 		generation string
@@ -110,7 +110,7 @@ func TestTemplateGenerationAnnotation(t *testing.T) {
 		{[]string{"b", "c"}, "2"}, {[]string{"b"}, "5"},
 	} {
 		live.Generation = int64(i + 1)
-		updated := UpdateSuspended(live, mustRender(t, selecting(step.keys...), initRuntime()).JobSet)
+		updated := UpdateSuspended(live, mustRender(t, jobWithSelector(step.keys...), runtimeWithInitializers()).JobSet)
 		at := slices.IndexFunc(updated.Spec.ReplicatedJobs, func(r jobset.ReplicatedJob) bool { return r.Name == "node" })
 		if generation := updated.Spec.ReplicatedJobs[at].Template.Spec.Template.Annotations[trainer.AnnotationTemplateGeneration]; generation != step.generation {
 			t.Errorf("generation %d with keys %v: got annotation %q, want %q", live.Generation, step.keys, generation, step.generation)
@@ -120,7 +120,7 @@ func TestTemplateGenerationAnnotation(t *testing.T) {
 }
 
 func TestUpdateSuspendedUnrelatedFields(t *testing.T) {
-	live := withServerDefaults(mustRender(t, trainJob(), initRuntime()).JobSet)
+	live := withServerDefaults(mustRender(t, trainJob(), runtimeWithInitializers()).JobSet)
 	live.Annotations = nil // As written by an older controller.
 	extra := replicatedJob("extra", "", "main")
 	extra.Template.Spec.Template.Labels = map[string]string{"keep": "me"}
@@ -128,7 +128,7 @@ func TestUpdateSuspendedUnrelatedFields(t *testing.T) {
 
 	desired := mustRender(t, trainJob(func(s *trainer.TrainJobSpec) { s.Suspend = ptr.To(true) }, withTrainer(trainer.Trainer{
 		Image: ptr.To("other"), NumNodes: ptr.To[int32](9),
-	})), initRuntime()).JobSet
+	})), runtimeWithInitializers()).JobSet
 
 	want := live.DeepCopy()
 	want.Annotations = map[string]string{trainer.AnnotationPatchesHash: PatchesHash(nil)}
@@ -139,7 +139,7 @@ func TestUpdateSuspendedUnrelatedFields(t *testing.T) {
 }
 
 func TestIgnoredChanges(t *testing.T) {
-	everything := func(suffix string) trainer.PodTemplatePatch {
+	fullPatch := func(suffix string) trainer.PodTemplatePatch {
 		return trainer.PodTemplatePatch{Metadata: &metav1.ObjectMeta{Labels: map[string]string{"pod": suffix}}, Spec: &trainer.PodSpecPatch{
 			ServiceAccountName: ptr.To("account" + suffix),
 			ImagePullSecrets:   []corev1.LocalObjectReference{{Name: "secret" + suffix}},
@@ -168,7 +168,7 @@ func TestIgnoredChanges(t *testing.T) {
 		template.Spec.ReplicatedJobs[0].Template.Metadata = &metav1.ObjectMeta{Annotations: map[string]string{"a": "1"}}
 		return job
 	}
-	mounting := func(readOnly bool) *trainer.TrainJob {
+	jobWithMount := func(readOnly bool) *trainer.TrainJob {
 		return trainJob(withPodSpecPatch(trainer.PodSpecPatch{Containers: []trainer.ContainerPatch{{
 			Name: "node", VolumeMounts: []corev1.VolumeMount{{Name: "v", MountPath: "/v", ReadOnly: readOnly}}}}}))
 	}
@@ -187,22 +187,22 @@ func TestIgnoredChanges(t *testing.T) {
 		before, after *trainer.TrainJob
 		want          []string
 	}{
-		"no change": {withMeta(trainJob(withPodPatch("node", everything("x")))), withMeta(trainJob(withPodPatch("node", everything("x")))), nil},
-		"all fields added": {trainJob(), withMeta(trainJob(withPodPatch("node", everything("x")))),
+		"no change": {withMeta(trainJob(withPodPatch("node", fullPatch("x")))), withMeta(trainJob(withPodPatch("node", fullPatch("x")))), nil},
+		"all fields added": {trainJob(), withMeta(trainJob(withPodPatch("node", fullPatch("x")))),
 			append([]string{"metadata.labels.l", "replicatedJobs[node].metadata.annotations.a"}, allPodFields...)},
-		"all fields changed by a second manager": {trainJob(withPodPatch("node", everything("xy"))),
-			trainJob(withPodPatch("node", everything("xy")), withPodPatch("node", everything("x"))), allPodFields},
+		"all fields changed by a second manager": {trainJob(withPodPatch("node", fullPatch("xy"))),
+			trainJob(withPodPatch("node", fullPatch("xy")), withPodPatch("node", fullPatch("x"))), allPodFields},
 		"mutable fields only":  {trainJob(), trainJob(withPodSpecPatch(trainer.PodSpecPatch{NodeSelector: map[string]string{"a": "b"}})), nil},
-		"boolean set to false": {mounting(true), mounting(false), []string{"replicatedJobs[node].containers[node].volumeMounts[/v]"}},
-		"empty entry":          {trainJob(), trainJob(func(s *trainer.TrainJobSpec) { s.RuntimePatches = []trainer.RuntimePatch{{Manager: "m"}} }), nil},
-		"pod labels only":      {trainJob(), trainJob(withPodPatch("node", trainer.PodTemplatePatch{Metadata: everything("x").Metadata})), nil},
+		"boolean set to false": {jobWithMount(true), jobWithMount(false), []string{"replicatedJobs[node].containers[node].volumeMounts[/v]"}},
+		"empty patch":          {trainJob(), trainJob(func(s *trainer.TrainJobSpec) { s.RuntimePatches = []trainer.RuntimePatch{{Manager: "m"}} }), nil},
+		"pod labels only":      {trainJob(), trainJob(withPodPatch("node", trainer.PodTemplatePatch{Metadata: fullPatch("x").Metadata})), nil},
 		"JobSet annotations": {trainJob(), trainJob(func(s *trainer.TrainJobSpec) {
 			s.RuntimePatches = []trainer.RuntimePatch{{TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{
 				Template: &trainer.JobSetTemplatePatch{Metadata: &metav1.ObjectMeta{Annotations: map[string]string{"a": "1"}}}}}}
 		}), []string{"metadata.annotations.a"}},
 	}
 	runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
-		podSpecFor(&spec.Template.Spec.ReplicatedJobs[0]).InitContainers = []corev1.Container{{Name: "wait"}}
+		getPodSpec(&spec.Template.Spec.ReplicatedJobs[0]).InitContainers = []corev1.Container{{Name: "wait"}}
 	})
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {

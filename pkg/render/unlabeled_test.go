@@ -27,11 +27,11 @@ func TestRuntimeWithoutTrainerJob(t *testing.T) {
 	want := runtime.Spec.Template.Spec.DeepCopy()
 	want.Suspend = ptr.To(false)
 	want.ReplicatedJobs[0].Replicas = 1
-	podSpecFor(&want.ReplicatedJobs[0]).Containers[0].Env = objects.JobSet.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Env
+	getPodSpec(&want.ReplicatedJobs[0]).Containers[0].Env = objects.JobSet.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Env
 	if diff := cmp.Diff(want, &objects.JobSet.Spec); diff != "" {
 		t.Errorf("unexpected JobSet spec (-want +got):\n%s", diff)
 	}
-	if env := podSpecFor(&objects.JobSet.Spec.ReplicatedJobs[0]).Containers[0].Env; len(env) != 1 || env[0].Value != "hf://a/b" {
+	if env := getPodSpec(&objects.JobSet.Spec.ReplicatedJobs[0]).Containers[0].Env; len(env) != 1 || env[0].Value != "hf://a/b" {
 		t.Errorf("initializer env = %v, want only the storage URI", env)
 	}
 	if objects.Nodes != 5 || objects.TrainerJob != "" || len(objects.Gang) > 0 {
@@ -41,7 +41,7 @@ func TestRuntimeWithoutTrainerJob(t *testing.T) {
 }
 
 // Spoofed controller annotations could cause the controller to delete Jobs or report incorrect counts in the status.
-func TestForgedControllerAnnotations(t *testing.T) {
+func TestSpoofedControllerAnnotations(t *testing.T) {
 	annotations := map[string]string{trainer.AnnotationOmittedJobs: "x", trainer.AnnotationPatchesHash: "x", "a": "b"}
 	runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
 		spec.Template.Annotations = annotations

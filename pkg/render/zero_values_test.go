@@ -67,7 +67,7 @@ func (s *crdSchema) leafPaths(at []string) [][]string {
 // itemNames maps each list field to the name of its item in the test runtime. A patch must use the same name to match the item.
 var itemNames = map[string]string{"replicatedJobs": "node", "containers": "node", "initContainers": "init"}
 
-// document returns the smallest JSON value that sets the leaf at path.
+// document returns a minimal JSON document that sets the field at path to value.
 func (s *crdSchema) document(path []string, value any) any {
 	if len(path) == 0 {
 		return value
@@ -118,7 +118,7 @@ func valuesAt(tree any, path []string) []any {
 
 func isZero(value any) bool { return value == nil || value == false || value == 0.0 }
 
-// TestZeroValuePatches sets each boolean and number that a patch supports, and resets it to zero with a
+// TestZeroValuePatches sets each boolean and numeric field that a patch supports, and resets it to zero with a
 // second patch.
 func TestZeroValuePatches(t *testing.T) {
 	root := specSchema(t, "trainjobs").Properties["runtimePatches"].Items.Properties["trainingRuntimeSpec"]
@@ -158,10 +158,10 @@ func TestZeroValuePatches(t *testing.T) {
 		"volumes.*.persistentVolumeClaim.readOnly", "volumes.*.gcePersistentDisk.partition", "terminationGracePeriodSeconds",
 	} {
 		if !tried[known] {
-			t.Errorf("%s is not in the schema", known)
+			t.Errorf("expected field %s in the schema", known)
 		}
 	}
-	t.Logf("checked %d booleans and numbers", len(tried))
+	t.Logf("checked %d boolean and numeric fields", len(tried))
 }
 
 // patchedJobSet applies patches to a minimal JobSet and returns it as unstructured JSON.

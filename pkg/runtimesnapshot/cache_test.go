@@ -71,7 +71,7 @@ func TestCacheEncode(t *testing.T) {
 func TestCacheLimit(t *testing.T) {
 	d := NewCache()
 	decode := func(args ...string) (cached bool) {
-		cm := mustEncode(t, builders.TrainJob("a"), FromClusterTrainingRuntime(withArgs(args, nil)))
+		cm := mustEncode(t, builders.TrainJob("a"), FromClusterTrainingRuntime(makeRuntimeWithArgs(args, nil)))
 		if _, err := d.Decode(cm); err != nil {
 			t.Fatal(err)
 		}

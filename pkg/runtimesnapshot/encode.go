@@ -76,7 +76,7 @@ func EncodeExternal(job *trainer.TrainJob, runtime *unstructured.Unstructured) (
 func newSnapshot(job *trainer.TrainJob, kind string, metadata Metadata, encode func(Metadata) ([]byte, error)) (*corev1.ConfigMap, error) {
 	data, err := encode(metadata)
 	if excess := len(data) - MaxBytes; excess > 0 && len(metadata.Annotations) > 0 {
-		metadata.Annotations = withoutLargestAnnotations(metadata.Annotations, excess)
+		metadata.Annotations = dropLargestAnnotations(metadata.Annotations, excess)
 		data, err = encode(metadata)
 	}
 	if err != nil {
@@ -97,9 +97,9 @@ func newSnapshot(job *trainer.TrainJob, kind string, metadata Metadata, encode f
 	}, nil
 }
 
-// withoutLargestAnnotations removes the largest annotations until at least excess bytes are removed. Large annotations
+// dropLargestAnnotations removes the largest annotations until at least excess bytes are removed. Large annotations
 // are typically copies of the object added by a deployment tool, rather than configuration.
-func withoutLargestAnnotations(annotations map[string]string, excess int) map[string]string {
+func dropLargestAnnotations(annotations map[string]string, excess int) map[string]string {
 	kept := maps.Clone(annotations)
 	size := func(key string) int { return len(key) + len(annotations[key]) }
 	bySize := func(a, b string) int { return cmp.Or(size(b)-size(a), strings.Compare(a, b)) }
@@ -120,7 +120,7 @@ func toVerifiedYAML(data []byte) ([]byte, error) {
 		return nil, err
 	}
 	data = escapeUnprintable(data)
-	if !untrusted.TooDeep(want) {
+	if !untrusted.IsTooDeep(want) {
 		if block, err := yaml.JSONToYAML(data); err == nil && (len(block) > MaxBytes || verify(block, want) == nil) {
 			return block, nil
 		}

@@ -121,7 +121,7 @@ func TestEncodeExternalEdgeCases(t *testing.T) {
 func TestEncodeExternalBlockStyle(t *testing.T) {
 	data := mustEncodeExternal(t, parseUnstructured(t, fmt.Sprintf(slurmRuntimeJSON, `{"partition": "gpu", "limits": {"bytes": 9007199254740993}}`)))
 	if want := "\nspec:\n  limits:\n    bytes: 9007199254740993\n  partition: gpu\n"; !strings.Contains(data, want) {
-		t.Errorf("the snapshot does not contain %q:\n%s", want, data)
+		t.Errorf("expected the snapshot to contain %q, got:\n%s", want, data)
 	}
 }
 

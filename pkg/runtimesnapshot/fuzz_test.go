@@ -76,7 +76,7 @@ func FuzzDecode(f *testing.F) {
 		"{podGroupPolicy: {volcano: {networkTopology: {}}}}", "{template: {spec: {replicatedJobs: [null]}}}",
 		"{template: &a {spec: *a}}", "{template: {metadata: {creationTimestamp: 0000-00-00}}}",
 	} {
-		f.Add(document("TrainingRuntime", spec))
+		f.Add(makeRuntimeYAML("TrainingRuntime", spec))
 	}
 	f.Fuzz(func(t *testing.T, data string) {
 		first, err := Decode(&corev1.ConfigMap{Data: map[string]string{DataKey: data}})

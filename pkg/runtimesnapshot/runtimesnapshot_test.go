@@ -149,8 +149,8 @@ func TestAnnotations(t *testing.T) {
 	}
 }
 
-// runtimeWithSize returns a runtime whose spec has about the given size.
-func runtimeWithSize(bytes int, annotations map[string]string) *Runtime {
+// makeRuntimeWithSize returns a runtime whose spec has about the given size.
+func makeRuntimeWithSize(bytes int, annotations map[string]string) *Runtime {
 	spec := builders.PlainSpec()
 	spec.Template.Spec.ReplicatedJobs[0].Template.Annotations = map[string]string{"fill": strings.Repeat("x", bytes)}
 	return FromTrainingRuntime(builders.TrainingRuntime("big", spec, func(r *trainer.TrainingRuntime) {
@@ -160,13 +160,13 @@ func runtimeWithSize(bytes int, annotations map[string]string) *Runtime {
 
 func TestEncodeTooLarge(t *testing.T) {
 	job := builders.TrainJob("a")
-	overhead := len(mustEncode(t, job, runtimeWithSize(1, nil)).Data[DataKey]) - 1
-	fits := mustEncode(t, job, runtimeWithSize(MaxBytes-overhead, nil))
+	overhead := len(mustEncode(t, job, makeRuntimeWithSize(1, nil)).Data[DataKey]) - 1
+	fits := mustEncode(t, job, makeRuntimeWithSize(MaxBytes-overhead, nil))
 	expectEqual(t, "size of the largest snapshot", MaxBytes, len(fits.Data[DataKey]))
 
-	for name, annotations := range map[string]map[string]string{"bare": nil, "with annotations": {"a": "b", "c": strings.Repeat("d", 5000)}} {
+	for name, annotations := range map[string]map[string]string{"without annotations": nil, "with annotations": {"a": "b", "c": strings.Repeat("d", 5000)}} {
 		t.Run(name, func(t *testing.T) {
-			_, err := Encode(job, runtimeWithSize(MaxBytes-overhead+1, annotations))
+			_, err := Encode(job, makeRuntimeWithSize(MaxBytes-overhead+1, annotations))
 			var tooLarge *TooLargeError
 			if !errors.As(err, &tooLarge) {
 				t.Fatalf("got error %v, want a TooLargeError", err)
@@ -180,23 +180,23 @@ func TestEncodeTooLarge(t *testing.T) {
 
 func TestLargeAnnotations(t *testing.T) {
 	job := builders.TrainJob("a")
-	overhead := len(mustEncode(t, job, runtimeWithSize(1, nil)).Data[DataKey]) - 1
+	overhead := len(mustEncode(t, job, makeRuntimeWithSize(1, nil)).Data[DataKey]) - 1
 	long := func(n int) string { return strings.Repeat("y", n) }
 	cases := map[string]struct {
 		available   int // Bytes available for annotations.
 		annotations map[string]string
 		kept        []string
 	}{
-		"all fit":                  {4000, map[string]string{"a": long(1000), "b": long(1000)}, []string{"a", "b"}},
-		"largest is omitted first": {2000, map[string]string{"queue": "gpu", "copy": long(3000), "note": "x"}, []string{"note", "queue"}},
-		"several are omitted":      {500, map[string]string{"a": long(1000), "b": long(3000), "c": "x"}, []string{"c"}},
-		"ties are broken by key":   {2000, map[string]string{"b": long(1500), "a": long(1500), "c": long(10)}, []string{"b", "c"}},
-		"all are omitted":          {0, map[string]string{"a": "1", "b": "2"}, nil},
+		"all annotations fit":                 {4000, map[string]string{"a": long(1000), "b": long(1000)}, []string{"a", "b"}},
+		"largest annotation is omitted first": {2000, map[string]string{"queue": "gpu", "copy": long(3000), "note": "x"}, []string{"note", "queue"}},
+		"multiple annotations are omitted":    {500, map[string]string{"a": long(1000), "b": long(3000), "c": "x"}, []string{"c"}},
+		"ties are broken by key":              {2000, map[string]string{"b": long(1500), "a": long(1500), "c": long(10)}, []string{"b", "c"}},
+		"all annotations are omitted":         {0, map[string]string{"a": "1", "b": "2"}, nil},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			before := maps.Clone(tc.annotations)
-			runtime := runtimeWithSize(MaxBytes-overhead-tc.available, tc.annotations)
+			runtime := makeRuntimeWithSize(MaxBytes-overhead-tc.available, tc.annotations)
 			cm := mustEncode(t, job, runtime)
 			expectEqual(t, "second encoding", cm, mustEncode(t, job, runtime))
 			got := mustDecode(t, cm)
@@ -235,11 +235,11 @@ func TestDecodeErrors(t *testing.T) {
 		"invalid YAML":       {map[string]string{DataKey: "kind: [unclosed"}, "failed to decode"},
 		"truncated document": {map[string]string{DataKey: "apiVersion: trainer.kubeflow.org/v1alpha1\nkind"}, "failed to decode"},
 		"list":               {map[string]string{DataKey: "- a\n- b"}, "failed to decode"},
-		"wrong field type":   {map[string]string{DataKey: document("TrainingRuntime", "mlPolicy: {numNodes: many}")}, "failed to decode"},
-		"wrong kind":         {map[string]string{DataKey: document("TrainJob", "{}")}, `kind "TrainJob", expected`},
+		"wrong field type":   {map[string]string{DataKey: makeRuntimeYAML("TrainingRuntime", "mlPolicy: {numNodes: many}")}, "failed to decode"},
+		"wrong kind":         {map[string]string{DataKey: makeRuntimeYAML("TrainJob", "{}")}, `kind "TrainJob", expected`},
 		"no kind":            {map[string]string{DataKey: "apiVersion: trainer.kubeflow.org/v1alpha1\nspec: {}"}, `kind "", expected`},
 		"wrong version": {
-			map[string]string{DataKey: strings.Replace(document("TrainingRuntime", "{}"), "v1alpha1", "v9", 1)},
+			map[string]string{DataKey: strings.Replace(makeRuntimeYAML("TrainingRuntime", "{}"), "v1alpha1", "v9", 1)},
 			`unexpected apiVersion "trainer.kubeflow.org/v9"`,
 		},
 	}
@@ -256,8 +256,8 @@ func TestDecodeErrors(t *testing.T) {
 	}
 }
 
-// document returns the YAML of a runtime with the given flow-style spec.
-func document(kind, spec string) string {
+// makeRuntimeYAML returns the YAML of a runtime with the given flow-style spec.
+func makeRuntimeYAML(kind, spec string) string {
 	return "apiVersion: trainer.kubeflow.org/v1alpha1\nkind: " + kind + "\nmetadata: {name: r}\nspec:\n  " + spec + "\n"
 }
 

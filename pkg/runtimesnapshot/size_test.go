@@ -27,7 +27,7 @@ func TestEstimateSize(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			object := withArgs(nil, nil)
+			object := makeRuntimeWithArgs(nil, nil)
 			spec := &object.Spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec
 			spec.NodeSelector = map[string]string{}
 			for i := range 2000 {
@@ -36,12 +36,12 @@ func TestEstimateSize(t *testing.T) {
 			cm := mustEncode(t, builders.TrainJob("a"), FromClusterTrainingRuntime(object))
 			before := heapAllocBytes()
 			decoded := mustDecode(t, cm)
-			took := heapAllocBytes() - before
+			actual := heapAllocBytes() - before
 			estimate := estimateSize(decoded)
 			runtime.KeepAlive(decoded)
 			// Overestimating is safe: it only reduces the cache's capacity.
-			if ratio := float64(estimate) / float64(took); ratio < 0.6 || ratio > 6 {
-				t.Errorf("estimateSize() = %d, want close to the measured %d bytes", estimate, took)
+			if ratio := float64(estimate) / float64(actual); ratio < 0.6 || ratio > 6 {
+				t.Errorf("estimateSize() = %d, want close to the measured %d bytes", estimate, actual)
 			}
 		})
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-// withArgs returns a runtime whose training container has the given arguments.
-func withArgs(args []string, annotations map[string]string) *trainer.ClusterTrainingRuntime {
+// makeRuntimeWithArgs returns a runtime whose training container has the given arguments.
+func makeRuntimeWithArgs(args []string, annotations map[string]string) *trainer.ClusterTrainingRuntime {
 	runtime := builders.ClusterTrainingRuntime("r", trainer.TrainingRuntimeSpec{Template: trainer.JobSetTemplateSpec{Spec: jobset.JobSetSpec{
 		ReplicatedJobs: []jobset.ReplicatedJob{{Name: "node", Replicas: 1, Template: batchv1.JobTemplateSpec{Spec: batchv1.JobSpec{
 			Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{Containers: []corev1.Container{{Name: "node", Args: args}}}},
@@ -48,7 +48,7 @@ func TestRoundTripUnicode(t *testing.T) {
 			}
 		}
 		args = append(args, block.String())
-		want := FromClusterTrainingRuntime(withArgs(args, annotations))
+		want := FromClusterTrainingRuntime(makeRuntimeWithArgs(args, annotations))
 		got := mustDecode(t, mustEncode(t, builders.TrainJob("a"), want))
 		expectEqual(t, fmt.Sprintf("args in block %U", first), args, getArgs(got))
 		expectEqual(t, fmt.Sprintf("annotations in block %U", first), want.Metadata.Annotations, got.Metadata.Annotations)
@@ -59,8 +59,8 @@ func TestRoundTripUnicode(t *testing.T) {
 }
 
 func TestPrintableCharacters(t *testing.T) {
-	plain := withArgs([]string{"caf\u00e9 \u4e16\u754c \U0001f600"}, nil)
+	plain := makeRuntimeWithArgs([]string{"caf\u00e9 \u4e16\u754c \U0001f600"}, nil)
 	if data := mustEncode(t, builders.TrainJob("a"), FromClusterTrainingRuntime(plain)).Data[DataKey]; !strings.Contains(data, "caf\u00e9 \u4e16\u754c") {
-		t.Errorf("printable characters were escaped:\n%s", data)
+		t.Errorf("expected printable characters not to be escaped, got:\n%s", data)
 	}
 }

@@ -13,14 +13,14 @@ import (
 
 // Any user who can write ConfigMaps can tamper with a snapshot. These payloads are small, so that the test
 // terminates even if they are expanded.
-func TestDecodeExpansionBombs(t *testing.T) {
+func TestDecodeRejectsAliasesAndLargeExponents(t *testing.T) {
 	const pod = "template: {spec: {replicatedJobs: [{template: {spec: {template: {spec: %s}}}}]}}"
 	for spec, want := range map[string]string{
 		`{containers: [{args: [&a long, *a, *a]}]}`: "alias",
 		`{overhead: {cpu: "1e-99999"}}`:             "exponent",
 		`{OVERHEAD: {cpu: "1\x65-99999"}}`:          "exponent",
 	} {
-		_, err := Decode(&corev1.ConfigMap{Data: map[string]string{DataKey: document("TrainingRuntime", fmt.Sprintf(pod, spec))}})
+		_, err := Decode(&corev1.ConfigMap{Data: map[string]string{DataKey: makeRuntimeYAML("TrainingRuntime", fmt.Sprintf(pod, spec))}})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got error %v, want one containing %q", spec, err, want)
 		}
@@ -37,6 +37,6 @@ func TestEncodeDeeplyNestedRuntime(t *testing.T) {
 		t.Fatal(err)
 	}
 	if size := len(cm.Data[DataKey]); size > 12_000 {
-		t.Errorf("snapshot has %d bytes, want at most 12000", size)
+		t.Errorf("snapshot size = %d bytes, want at most 12000", size)
 	}
 }

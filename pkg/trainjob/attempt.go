@@ -10,10 +10,10 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// SameAttempt reports whether the observed JobSet is still in the attempt described by the status, even if that attempt
+// IsSameAttempt reports whether the observed JobSet is still in the attempt described by the status, even if that attempt
 // is not ready yet. It returns false if the pods were replaced because of a restart, a suspension, or a recreated Job
 // or JobSet.
-func SameAttempt(status *trainer.TrainJobStatus, observed Observed) bool {
+func IsSameAttempt(status *trainer.TrainJobStatus, observed Observed) bool {
 	js := observed.JobSet
 	if js == nil || JobSetSuspended(js) {
 		return false
@@ -32,7 +32,7 @@ func nextAttempt(observed Observed, next *trainer.TrainJobStatus, now metav1.Tim
 		return nil
 	case next.Attempt == nil && next.State == trainer.TrainJobRunning && observed.Pods.Ready[rjob.Name] > 0:
 		// The control plane's clock may be ahead of the local clock.
-		return &trainer.Attempt{Restarts: observed.JobSet.Status.Restarts, ReadyTime: metav1.NewTime(Latest(now.Time, observed.Pods.Start))}
+		return &trainer.Attempt{Restarts: observed.JobSet.Status.Restarts, ReadyTime: metav1.NewTime(LatestTime(now.Time, observed.Pods.Start))}
 	}
 	return next.Attempt
 }

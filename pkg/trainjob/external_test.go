@@ -41,7 +41,7 @@ func TestNextWithExternalRuntime(t *testing.T) {
 		want     string
 		started  bool
 	}{
-		"blocked": {observed: Observed{Blocked: blocked}, want: "Pending/CreationFailed"},
+		"blocked": {observed: Observed{Blocked: errQuota}, want: "Pending/CreationFailed"},
 		"new":     {want: "Pending/ExternalRuntime", started: true},
 		"no longer blocked": {
 			opts: opts{withState(trainer.TrainJobPending, "WaitingForRuntime", 1)}, want: "Pending/ExternalRuntime", started: true,
@@ -54,15 +54,15 @@ func TestNextWithExternalRuntime(t *testing.T) {
 		"suspended after delegation":  {opts: opts{delegated, started, suspend}, want: "Pending/ExternalRuntime", started: true},
 		"resumed after delegation":    {opts: opts{suspended, started}, want: "Suspended/Suspended", started: true},
 		"blocked after delegation": {
-			opts: opts{running, started}, observed: Observed{Blocked: blocked}, want: "Running/Started", started: true,
+			opts: opts{running, started}, observed: Observed{Blocked: errQuota}, want: "Running/Started", started: true,
 		},
 		"external controller set Running":     {opts: opts{running, suspend}, want: "Running/Started", started: true},
 		"external controller set Pending":     {opts: opts{withState(trainer.TrainJobPending, "Queued", 1)}, want: "Pending/Queued", started: true},
 		"external controller set Suspended":   {opts: opts{withState(trainer.TrainJobSuspended, "Held", 1)}, want: "Suspended/Held", started: true},
 		"external controller set a condition": {opts: opts{withCondition("Running", "True", 1)}, want: "/", started: true},
-		"deadline before delegation":          {observed: Observed{Failure: deadline}, want: "Failed/DeadlineExceeded"},
+		"deadline before delegation":          {observed: Observed{Failure: errDeadline}, want: "Failed/DeadlineExceeded"},
 		"deadline after delegation": {
-			opts: opts{running, started}, observed: Observed{Failure: deadline}, want: "Failed/DeadlineExceeded", started: true,
+			opts: opts{running, started}, observed: Observed{Failure: errDeadline}, want: "Failed/DeadlineExceeded", started: true,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -21,8 +21,8 @@ func PodCacheIsStale(job *trainer.TrainJob, next *trainer.TrainJobStatus, observ
 		rjob, s := trainerJob(js, next)
 		return s.Ready > 0 && observed.Pods.Active.Has(rjob.Name)
 	}
-	return end != nil && end.Type == string(jobset.JobSetFailed) && !Finished(job) && !failedByPreflight(js, next.Preflight) &&
-		(preflightPending(js, next.Preflight) || (CurrentFailure(next, js) == nil && observed.Pods.Active.Len() > 0))
+	return end != nil && end.Type == string(jobset.JobSetFailed) && !IsFinished(job) && !isPreflightFailure(js, next.Preflight) &&
+		(isPreflightReportPending(js, next.Preflight) || (CurrentFailure(next, js) == nil && observed.Pods.Active.Len() > 0))
 }
 
 // CurrentFailure returns status.lastFailure if it occurred in the JobSet's current attempt and
@@ -40,16 +40,16 @@ func isFailureOutdated(f *trainer.Failure, status *trainer.TrainJobStatus, js *j
 	return f.Time.Before(&js.CreationTimestamp) || f.Time.Before(status.ResumeTime)
 }
 
-// Interrupted reports whether f describes an evicted or preempted pod that exited with code 0. The Job controller
+// IsInterruption reports whether f describes an evicted or preempted pod that exited with code 0. The Job controller
 // counts such a pod as succeeded, even though training is incomplete. f may be nil.
-func Interrupted(f *trainer.Failure) bool {
+func IsInterruption(f *trainer.Failure) bool {
 	return f != nil && ptr.Deref(f.ExitCode, -1) == 0 && (f.Reason == trainer.FailureEvicted || f.Reason == trainer.FailurePreempted)
 }
 
 // failurePrecedence ranks the failures within an attempt. A failure with a lower value is more likely to be the root cause. Failures
 // with precedence 0 or 1 end the attempt, so they must be recorded.
 func failurePrecedence(f *trainer.Failure) int {
-	if Interrupted(f) {
+	if IsInterruption(f) {
 		return 0
 	}
 	switch f.Reason {
@@ -75,14 +75,14 @@ func rootCause(status *trainer.TrainJobStatus, js *jobset.JobSet, failures []*tr
 		case cmp.Or(cmp.Compare(cause.Attempt, f.Attempt), failurePrecedence(f)-failurePrecedence(cause), f.Time.Compare(cause.Time.Time)) < 0:
 			cause = f
 		case f.Pod == cause.Pod && f.Reason == cause.Reason && cause.ExitCode == nil && f.ExitCode != nil:
-			cause = f // The pod was still terminating when it was recorded.
+			cause = f // The pod was still terminating when its failure was recorded.
 		}
 	}
 	return cause
 }
 
-// withCause appends the failure cause to a status message. f may be nil.
-func withCause(message string, f *trainer.Failure) string {
+// appendCause appends the failure cause to a status message. f may be nil.
+func appendCause(message string, f *trainer.Failure) string {
 	if f == nil {
 		return message
 	}

@@ -51,28 +51,28 @@ func TestRootCause(t *testing.T) {
 		created, resumed int
 		want             *trainer.Failure
 	}{
-		"no failure":                             {},
-		"persists after the pods are deleted":    {recorded: crash, want: crash},
-		"the earliest failure wins":              {pods: failures{crash, earlier}, want: earlier},
-		"a tie prefers the first pod":            {pods: failures{crash, sameSecond}, want: crash},
-		"a tie prefers the recorded failure":     {recorded: sameSecond, pods: failures{crash, sameSecond}, want: sameSecond},
-		"a crash overrides a peer failure":       {recorded: peer, pods: failures{peer, crash}, want: crash},
-		"an OOM kill overrides a crash":          {pods: failures{crash, oom}, want: oom},
-		"a lost node overrides failed ranks":     {recorded: oom, pods: failures{peer, lost}, want: lost},
-		"a hang overrides terminated ranks":      {recorded: hang, pods: failures{crash, evicted}, want: hang},
-		"an interruption overrides all others":   {recorded: lost, pods: failures{interrupted}, want: interrupted},
-		"the exit code is added later":           {recorded: evicted, pods: failures{killed}, want: killed},
-		"the exit code is not removed":           {recorded: killed, pods: failures{evicted}, want: killed},
-		"a later attempt wins":                   {recorded: lost, pods: failures{nextPeer}, want: nextPeer},
-		"a pod of an earlier attempt is ignored": {recorded: nextPeer, pods: failures{lost}, want: nextPeer},
-		"a failure before resume is replaced":    {recorded: lost, pods: failures{killed}, resumed: 65, want: killed},
-		"a pod failure before resume is ignored": {pods: failures{crash}, resumed: 65},
-		"a failure of a deleted JobSet is replaced": {
+		"no failure":                                     {},
+		"persists after the pods are deleted":            {recorded: crash, want: crash},
+		"the earliest failure wins":                      {pods: failures{crash, earlier}, want: earlier},
+		"a tie prefers the first pod":                    {pods: failures{crash, sameSecond}, want: crash},
+		"a tie prefers the recorded failure":             {recorded: sameSecond, pods: failures{crash, sameSecond}, want: sameSecond},
+		"a crash overrides a peer failure":               {recorded: peer, pods: failures{peer, crash}, want: crash},
+		"an OOM kill overrides a crash":                  {pods: failures{crash, oom}, want: oom},
+		"a lost node takes precedence over pod failures": {recorded: oom, pods: failures{peer, lost}, want: lost},
+		"a stall takes precedence over pod failures":     {recorded: hang, pods: failures{crash, evicted}, want: hang},
+		"an interruption overrides all others":           {recorded: lost, pods: failures{interrupted}, want: interrupted},
+		"the exit code is added later":                   {recorded: evicted, pods: failures{killed}, want: killed},
+		"the exit code is not removed":                   {recorded: killed, pods: failures{evicted}, want: killed},
+		"a later attempt wins":                           {recorded: lost, pods: failures{nextPeer}, want: nextPeer},
+		"a pod from an earlier attempt is ignored":       {recorded: nextPeer, pods: failures{lost}, want: nextPeer},
+		"a failure before resume is replaced":            {recorded: lost, pods: failures{killed}, resumed: 65, want: killed},
+		"a pod failure before resume is ignored":         {pods: failures{crash}, resumed: 65},
+		"a failure from a deleted JobSet is replaced": {
 			recorded: podFailure("i", trainer.FailureError, 1, withSecondAttempt), pods: failures{peer}, created: 5, want: peer,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			js, status := jobSet(), &trainer.TrainJobStatus{LastFailure: tc.recorded, ResumeTime: timeAt(tc.resumed)}
+			js, status := makeJobSet(), &trainer.TrainJobStatus{LastFailure: tc.recorded, ResumeTime: timeAt(tc.resumed)}
 			js.CreationTimestamp = *timeAt(tc.created)
 			status.LastFailure = rootCause(status, js, tc.pods)
 			expectEqual(t, "cause", tc.want, status.LastFailure)
@@ -97,9 +97,9 @@ func TestDescribeFailure(t *testing.T) {
 func TestNextRecovery(t *testing.T) {
 	const crashText = `pod "p" failed with reason Error and exit code 1 in container "node"`
 	var (
-		ready, waiting = jobSet(builders.ReadyStatus("train")), jobSet(builders.ActiveStatus("train"))
-		completed      = with(jobSet(builders.SucceededStatus("train")), builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "Done"))
-		failed         = with(waiting, builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "A Job failed."))
+		ready, waiting = makeJobSet(builders.ReadyStatus("train")), makeJobSet(builders.ActiveStatus("train"))
+		completed      = copyJobSet(makeJobSet(builders.SucceededStatus("train")), builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "Done"))
+		failed         = copyJobSet(waiting, builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "A Job failed."))
 		allReady       = PodSummary{Ready: map[string]int32{"train": 4}}
 		crash          = podFailure("p", trainer.FailureError, 50, withExitCode(1))
 		crashed        = PodSummary{Failures: []*trainer.Failure{crash}}
@@ -123,7 +123,7 @@ func TestNextRecovery(t *testing.T) {
 		stall         *trainer.Stall
 	}{
 		"ready pods start an attempt": {
-			observed: Observed{JobSet: with(ready, withRestarts(2)), Pods: allReady},
+			observed: Observed{JobSet: copyJobSet(ready, withRestarts(2)), Pods: allReady},
 			want:     running, attempt: &trainer.Attempt{Restarts: 2, ReadyTime: *timeAt(100)},
 		},
 		"an attempt does not start before its Jobs": {
@@ -132,26 +132,26 @@ func TestNextRecovery(t *testing.T) {
 		},
 		"an outdated JobSet status does not start an attempt": {observed: Observed{JobSet: ready}, want: running},
 		"an initializer does not start an attempt": {
-			observed: Observed{JobSet: jobSet(builders.ReadyStatus("init"), builders.EmptyStatus("train")), Pods: PodSummary{Ready: map[string]int32{"init": 4}}},
+			observed: Observed{JobSet: makeJobSet(builders.ReadyStatus("init"), builders.EmptyStatus("train")), Pods: PodSummary{Ready: map[string]int32{"init": 4}}},
 			want:     running,
 		},
-		"unready pods stay in the attempt": {status: stalled, observed: Observed{JobSet: waiting}, want: pending, attempt: first, stall: stall},
+		"unready pods do not end the attempt": {status: stalled, observed: Observed{JobSet: waiting}, want: pending, attempt: first, stall: stall},
 		"pods are ready again before the JobSet reports it": {
 			status: stalled, observed: Observed{JobSet: waiting, Pods: allReady}, want: running, attempt: first, stall: stall,
 		},
 		"a suspension ends the attempt":       {status: stopped, suspend: true, observed: Observed{JobSet: waiting}, want: "Suspended/Suspended"},
-		"a suspended JobSet ends the attempt": {status: stopped, observed: Observed{JobSet: with(waiting, builders.RequestSuspend())}, want: pending},
+		"a suspended JobSet ends the attempt": {status: stopped, observed: Observed{JobSet: copyJobSet(waiting, builders.RequestSuspend())}, want: pending},
 		"a deleted JobSet ends the attempt":   {status: stopped, want: pending},
 		"a resumed Job ends the attempt":      {status: stopped, observed: Observed{JobSet: waiting, Pods: PodSummary{Start: builders.Time(11)}}, want: pending},
 		"a completed trainer job ends the attempt": {
-			status: stopped, observed: Observed{JobSet: jobSet(builders.SucceededStatus("train"), builders.ActiveStatus("export"))}, want: running,
+			status: stopped, observed: Observed{JobSet: makeJobSet(builders.SucceededStatus("train"), builders.ActiveStatus("export"))}, want: running,
 		},
 		"a restart ends the attempt and reports the cause": {
-			status: stopped, observed: Observed{JobSet: with(waiting, withRestarts(1))},
+			status: stopped, observed: Observed{JobSet: copyJobSet(waiting, withRestarts(1))},
 			want: pending, message: "Restarting after a failure (attempt 2): no reports (NoProgress). Waiting for the pods",
 		},
 		"a restart does not report the cause of an earlier restart": {
-			status: stopped, observed: Observed{JobSet: with(waiting, withRestarts(2))},
+			status: stopped, observed: Observed{JobSet: copyJobSet(waiting, withRestarts(2))},
 			want: pending, message: "Restarting after 2 failures (attempt 3). Waiting for the pods",
 		},
 		"a crash is reported before the restart": {
@@ -159,38 +159,38 @@ func TestNextRecovery(t *testing.T) {
 			want: pending, message: "Recovering from a failure in attempt 1: " + crashText + ". Waiting for the pods", attempt: first,
 		},
 		"a Job without pods is reported as recovering": {
-			status: training, observed: Observed{JobSet: jobSet(builders.EmptyStatus("train")), Pods: crashed},
+			status: training, observed: Observed{JobSet: makeJobSet(builders.EmptyStatus("train")), Pods: crashed},
 			want: pending, message: "Recovering from a failure in attempt 1: " + crashText + ". Waiting for the pods to be replaced", attempt: first,
 		},
 		"a failed JobSet includes the cause": {
 			status: training, observed: Observed{JobSet: failed, Pods: crashed},
 			want: "Failed/FailedJobs", message: "A Job failed. Cause: " + crashText,
 		},
-		"a stall below the deadline does not change the reason": {status: stalled, observed: Observed{JobSet: failed}, want: "Failed/FailedJobs"},
+		"a stall within the deadline does not change the reason": {status: stalled, observed: Observed{JobSet: failed}, want: "Failed/FailedJobs"},
 		"a stall fails the JobSet": {
 			status: stopped, observed: Observed{JobSet: failed},
 			want: "Failed/ProgressDeadlineExceeded",
 			message: "Training was stalled for more than 60 seconds (progressDeadlineSeconds), " +
 				"and the runtime's failure policy does not allow more restarts. Cause: no reports (NoProgress)",
 		},
-		"a stall of an earlier attempt does not change the reason": {
-			status: stopped, observed: Observed{JobSet: with(failed, withRestarts(1))}, want: "Failed/FailedJobs",
+		"a stall in an earlier attempt does not change the reason": {
+			status: stopped, observed: Observed{JobSet: copyJobSet(failed, withRestarts(1))}, want: "Failed/FailedJobs",
 		},
 		"a blocked restart includes the previous failure": {
 			status: stopped,
 			observed: Observed{
-				JobSet:  with(waiting, withRestarts(1)),
+				JobSet:  copyJobSet(waiting, withRestarts(1)),
 				Failure: &ReasonError{Reason: trainer.ReasonProgressDeadlineExceeded, Message: "Blocked."},
 			},
 			want: "Failed/ProgressDeadlineExceeded", message: "Blocked. Cause: no reports (NoProgress)",
 		},
-		"completion wins over a stall": {status: stopped, observed: Observed{JobSet: completed}, want: "Complete/AllJobsCompleted"},
-		"an interrupted attempt is not complete": {
+		"completion takes precedence over a stall": {status: stopped, observed: Observed{JobSet: completed}, want: "Complete/AllJobsCompleted"},
+		"an interrupted attempt fails the TrainJob": {
 			status: training, observed: Observed{JobSet: completed, Pods: interrupted},
 			want: "Failed/PodDisrupted", message: "Training was interrupted, but the JobSet completed",
 		},
-		"the attempt after an interruption is complete": {
-			status: training, observed: Observed{JobSet: with(completed, withRestarts(1)), Pods: interrupted}, want: "Complete/AllJobsCompleted",
+		"an interruption in an earlier attempt does not prevent completion": {
+			status: training, observed: Observed{JobSet: copyJobSet(completed, withRestarts(1)), Pods: interrupted}, want: "Complete/AllJobsCompleted",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -210,7 +210,7 @@ func TestNextRecovery(t *testing.T) {
 }
 
 func TestPodCacheIsStale(t *testing.T) {
-	ready, failed := jobSet(builders.ReadyStatus("train")), with(jobSet(), builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", ""))
+	ready, failed := makeJobSet(builders.ReadyStatus("train")), copyJobSet(makeJobSet(), builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", ""))
 	active := PodSummary{Active: sets.New("train")}
 	crashed := PodSummary{Active: active.Active, Failures: []*trainer.Failure{podFailure("p", "Error", 1)}}
 	for name, tc := range map[string]struct {
@@ -218,14 +218,14 @@ func TestPodCacheIsStale(t *testing.T) {
 		want     bool
 	}{
 		"JobSet ready, cached pods not ready": {observed: Observed{JobSet: ready, Pods: active}, want: true},
-		"a restart is reported immediately":   {observed: Observed{JobSet: with(ready, withRestarts(1)), Pods: active}},
-		"the pods are starting":               {observed: Observed{JobSet: jobSet(builders.ActiveStatus("train")), Pods: active}},
+		"a restart is reported immediately":   {observed: Observed{JobSet: copyJobSet(ready, withRestarts(1)), Pods: active}},
+		"the pods are starting":               {observed: Observed{JobSet: makeJobSet(builders.ActiveStatus("train")), Pods: active}},
 		"the pods are ready":                  {observed: Observed{JobSet: ready, Pods: PodSummary{Active: active.Active, Ready: map[string]int32{"train": 4}}}},
 		"JobSet failed, cached pods active":   {observed: Observed{JobSet: failed, Pods: active}, want: true},
-		"cause is from an earlier attempt":    {observed: Observed{JobSet: with(failed, withRestarts(1)), Pods: crashed}, want: true},
+		"cause is from an earlier attempt":    {observed: Observed{JobSet: copyJobSet(failed, withRestarts(1)), Pods: crashed}, want: true},
 		"the cause is known":                  {observed: Observed{JobSet: failed, Pods: crashed}},
 		"JobSet failed, no active pods":       {observed: Observed{JobSet: failed}},
-		"the JobSet has completed":            {observed: Observed{JobSet: with(jobSet(), builders.MarkFinished(jobset.JobSetCompleted, "Done", "")), Pods: active}},
+		"the JobSet has completed":            {observed: Observed{JobSet: copyJobSet(makeJobSet(), builders.MarkFinished(jobset.JobSetCompleted, "Done", "")), Pods: active}},
 	} {
 		expectEqual(t, name, tc.want, PodCacheIsStale(newJob(), Next(newJob(), tc.observed, builders.Time(2)), tc.observed))
 	}
@@ -272,12 +272,12 @@ func TestTimeSpent(t *testing.T) {
 	}
 
 	t.Run("adds up to the age of a TrainJob", func(t *testing.T) {
-		job, ready := newJob(builders.Suspend(true)), Observed{JobSet: jobSet(builders.ReadyStatus("train"))}
+		job, ready := newJob(builders.Suspend(true)), Observed{JobSet: makeJobSet(builders.ReadyStatus("train"))}
 		// Sub-second rounding errors must not accumulate.
 		now := func(second int) time.Time { return builders.Time(second).Add(900 * time.Millisecond) }
 		job.Status = *Next(job, Observed{Nodes: new(int32(2)), GPUsPerNode: new(int32(8))}, now(1))
 		job.Spec.Suspend = new(false)
-		job.Status = *Next(job, Observed{JobSet: jobSet(builders.ActiveStatus("train"))}, now(10))
+		job.Status = *Next(job, Observed{JobSet: makeJobSet(builders.ActiveStatus("train"))}, now(10))
 		job.Status = *Next(job, ready, now(30))
 		setStall := func(stall *trainer.Stall, second int) {
 			next := job.Status
@@ -289,7 +289,7 @@ func TestTimeSpent(t *testing.T) {
 		setStall(nil, 140)
 		ready.Nodes = new(int32(4))
 		job.Status = *Next(job, ready, now(150))
-		job.Status = *Next(job, Observed{Failure: deadline}, now(200))
+		job.Status = *Next(job, Observed{Failure: errDeadline}, now(200))
 		expectEqual(t, "timeSpent", &trainer.TimeSpent{
 			SuspendedSeconds: 10,
 			PendingSeconds:   20,

@@ -68,7 +68,7 @@ type PodSummary struct {
 // jobsStatus is updated. If another controller marked it as finished, the status is returned unchanged.
 func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.TrainJobStatus {
 	next := job.Status.DeepCopy()
-	if HasForeignStatus(job) && Finished(job) {
+	if HasForeignStatus(job) && IsFinished(job) {
 		return next
 	}
 	if UsesExternalRuntime(job) {
@@ -104,7 +104,7 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 		next.Restarts = max(next.Restarts, js.Status.Restarts)
 		next.LastFailure = rootCause(next, js, observed.Pods.Failures)
 	}
-	if !SameAttempt(&job.Status, observed) {
+	if !IsSameAttempt(&job.Status, observed) {
 		next.Attempt, next.Stall = nil, nil
 	}
 
@@ -135,7 +135,7 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 // controller may run the TrainJob.
 func hasStarted(job *trainer.TrainJob, observed Observed) bool {
 	if UsesExternalRuntime(job) {
-		return IsDelegated(job) || (observed.Failure == nil && observed.Blocked == nil && !Suspended(job))
+		return IsDelegated(job) || (observed.Failure == nil && observed.Blocked == nil && !IsSuspended(job))
 	}
 	return observed.JobSet != nil && !JobSetSuspended(observed.JobSet)
 }
@@ -144,27 +144,27 @@ func hasStarted(job *trainer.TrainJob, observed Observed) bool {
 func nextState(job *trainer.TrainJob, observed Observed, next *trainer.TrainJobStatus) (_ trainer.TrainJobState, reason, message string) {
 	end, failure := JobSetFinishedCondition(observed.JobSet), CurrentFailure(next, observed.JobSet)
 	switch {
-	case end != nil && end.Type == string(jobset.JobSetCompleted) && Interrupted(failure):
-		return trainer.TrainJobFailed, trainer.ReasonPodDisrupted, withCause("Training was interrupted, but the JobSet completed "+
+	case end != nil && end.Type == string(jobset.JobSetCompleted) && IsInterruption(failure):
+		return trainer.TrainJobFailed, trainer.ReasonPodDisrupted, appendCause("Training was interrupted, but the JobSet completed "+
 			"before it could be restarted. To trigger a restart, the training code must exit with a non-zero code on SIGTERM", failure)
 	case end != nil && end.Type == string(jobset.JobSetCompleted):
 		return trainer.TrainJobComplete, end.Reason, end.Message
-	case failedByPreflight(observed.JobSet, next.Preflight), hasFatalElasticPreflight(next):
+	case isPreflightFailure(observed.JobSet, next.Preflight), hasFatalElasticPreflight(next):
 		return trainer.TrainJobFailed, next.Preflight.Reason, preflightMessage(next.Preflight)
 	case end != nil && next.Stall != nil && next.Stall.DeadlineExceeded:
-		return trainer.TrainJobFailed, trainer.ReasonProgressDeadlineExceeded, withCause(fmt.Sprintf(
+		return trainer.TrainJobFailed, trainer.ReasonProgressDeadlineExceeded, appendCause(fmt.Sprintf(
 			"Training was stalled for more than %.0f seconds (progressDeadlineSeconds), and the runtime's failure policy does not allow more restarts",
 			ProgressDeadline(job).Seconds()), failure)
 	case end != nil:
-		return trainer.TrainJobFailed, end.Reason, withCause(end.Message, failure)
+		return trainer.TrainJobFailed, end.Reason, appendCause(end.Message, failure)
 	case observed.Failure != nil && observed.Failure.Reason == trainer.ReasonProgressDeadlineExceeded:
-		return trainer.TrainJobFailed, observed.Failure.Reason, withCause(observed.Failure.Message, next.LastFailure)
+		return trainer.TrainJobFailed, observed.Failure.Reason, appendCause(observed.Failure.Message, next.LastFailure)
 	case observed.Failure != nil:
 		return trainer.TrainJobFailed, observed.Failure.Reason, observed.Failure.Message
-	case tooManyReschedules(next.Preflight):
+	case exceedsRescheduleLimit(next.Preflight):
 		return trainer.TrainJobFailed, next.Preflight.Reason,
 			fmt.Sprintf("The TrainJob exceeded the limit of %d reschedules. %s", MaxReschedules, preflightMessage(next.Preflight))
-	case Suspended(job):
+	case IsSuspended(job):
 		return trainer.TrainJobSuspended, trainer.ReasonSuspended, suspendedMessage(job, observed)
 	}
 	if message, running := runningMessage(observed, next); running {
@@ -265,7 +265,7 @@ func suspendedMessage(job *trainer.TrainJob, observed Observed) string {
 		return fmt.Sprintf("The TrainJob is suspended, and will be Pending (%s) when resumed: %s", observed.Blocked.Reason, observed.Blocked.Message)
 	case observed.Pods.BlockedBy != nil:
 		return "The TrainJob is suspended. " + observed.Pods.BlockedBy.Message
-	case Queued(job):
+	case IsQueued(job):
 		return fmt.Sprintf("The TrainJob is suspended until Kueue admits it from queue %q", job.Labels[trainer.LabelKueueQueueName])
 	}
 	return "The TrainJob is suspended until spec.suspend is set to false"

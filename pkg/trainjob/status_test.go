@@ -15,17 +15,17 @@ import (
 )
 
 var (
-	blocked  = &ReasonError{Reason: trainer.ReasonCreationFailed, Message: "exceeded quota"}
-	deadline = &ReasonError{Reason: trainer.ReasonDeadlineExceeded, Message: "too late"}
+	errQuota    = &ReasonError{Reason: trainer.ReasonCreationFailed, Message: "exceeded quota"}
+	errDeadline = &ReasonError{Reason: trainer.ReasonDeadlineExceeded, Message: "too late"}
 )
 
 func formatState(status *trainer.TrainJobStatus) string {
 	return string(status.State) + "/" + status.Reason
 }
 
-// jobSet returns a JobSet with the given statuses. Each replicated job has one Job of four pods,
+// makeJobSet returns a JobSet with the given statuses. Each replicated job has one Job of four pods,
 // and the one named "train" is the trainer job.
-func jobSet(statuses ...jobset.ReplicatedJobStatus) *jobset.JobSet {
+func makeJobSet(statuses ...jobset.ReplicatedJobStatus) *jobset.JobSet {
 	js := builders.JobSet(newJob(), builders.Jobs(statuses...))
 	for _, s := range statuses {
 		rjob := builders.ReplicatedJob(s.Name, map[string]string{"train": trainer.StepTrainer}[s.Name])
@@ -35,7 +35,7 @@ func jobSet(statuses ...jobset.ReplicatedJobStatus) *jobset.JobSet {
 	return js
 }
 
-func with(js *jobset.JobSet, opts ...builders.JobSetOption) *jobset.JobSet {
+func copyJobSet(js *jobset.JobSet, opts ...builders.JobSetOption) *jobset.JobSet {
 	js = js.DeepCopy()
 	for _, opt := range opts {
 		opt(js)
@@ -45,7 +45,7 @@ func with(js *jobset.JobSet, opts ...builders.JobSetOption) *jobset.JobSet {
 
 // preflightFailure returns a JobSet that has preflight checks enabled and failed in its second attempt.
 func preflightFailure(reason string) *jobset.JobSet {
-	return with(jobSet(), builders.MarkFinished(jobset.JobSetFailed, reason, "from JobSet"), func(js *jobset.JobSet) {
+	return copyJobSet(makeJobSet(), builders.MarkFinished(jobset.JobSetFailed, reason, "from JobSet"), func(js *jobset.JobSet) {
 		js.Labels[trainer.LabelPreflight], js.Status.Restarts = "true", 1
 	})
 }
@@ -53,8 +53,8 @@ func preflightFailure(reason string) *jobset.JobSet {
 func TestNextState(t *testing.T) {
 	const waitingForPods, podsReady = "Pending/WaitingForPods", "Running/PodsReady"
 	var (
-		waiting     = jobSet(builders.ActiveStatus("train"))
-		ready       = jobSet(builders.ReadyStatus("train"))
+		waiting     = makeJobSet(builders.ActiveStatus("train"))
+		ready       = makeJobSet(builders.ReadyStatus("train"))
 		suspend     = builders.Suspend(true)
 		elastic     = &trainer.ElasticStatus{MinNodes: 2, MaxNodes: 4}
 		pod         = &trainer.Blocker{Kind: trainer.BlockerKindPod, Message: "pod blocker"}
@@ -80,69 +80,69 @@ func TestNextState(t *testing.T) {
 		blocker *trainer.Blocker
 	}{
 		"no JobSet": {want: waitingForPods, message: "Waiting for the JobSet to be created"},
-		"no Jobs":   {observed: Observed{JobSet: jobSet()}, want: waitingForPods, message: "to create its Jobs"},
+		"no Jobs":   {observed: Observed{JobSet: makeJobSet()}, want: waitingForPods, message: "to create its Jobs"},
 		"blocked": {
-			observed: Observed{Blocked: blocked, Pods: PodSummary{BlockedBy: pod}},
+			observed: Observed{Blocked: errQuota, Pods: PodSummary{BlockedBy: pod}},
 			want:     "Pending/CreationFailed", message: "exceeded quota",
 		},
 		"initializer not ready": {
-			observed: Observed{JobSet: jobSet(builders.ActiveStatus("init"), builders.EmptyStatus("train"))},
+			observed: Observed{JobSet: makeJobSet(builders.ActiveStatus("init"), builders.EmptyStatus("train"))},
 			want:     waitingForPods, message: `replicated job "init" to become ready`,
 		},
 		"initializer ready": {
-			observed: Observed{JobSet: jobSet(builders.ReadyStatus("init"), builders.EmptyStatus("train"))},
+			observed: Observed{JobSet: makeJobSet(builders.ReadyStatus("init"), builders.EmptyStatus("train"))},
 			want:     podsReady, message: `replicated job "init" are ready`,
 		},
 		"initializer finished": {
-			observed: Observed{JobSet: jobSet(builders.SucceededStatus("init"), jobset.ReplicatedJobStatus{Name: "x", Failed: 1}, builders.EmptyStatus("train"))},
+			observed: Observed{JobSet: makeJobSet(builders.SucceededStatus("init"), jobset.ReplicatedJobStatus{Name: "x", Failed: 1}, builders.EmptyStatus("train"))},
 			want:     waitingForPods, message: `replicated job "train" to start`,
 		},
-		"nothing started": {observed: Observed{JobSet: jobSet(builders.EmptyStatus("train"))}, want: waitingForPods, message: `"train" to start`},
+		"no Jobs have started": {observed: Observed{JobSet: makeJobSet(builders.EmptyStatus("train"))}, want: waitingForPods, message: `"train" to start`},
 		"only an auxiliary Job ready": {
-			observed: Observed{JobSet: jobSet(builders.ReadyStatus("server"), builders.ActiveStatus("train"))},
+			observed: Observed{JobSet: makeJobSet(builders.ReadyStatus("server"), builders.ActiveStatus("train"))},
 			want:     waitingForPods, message: `"train" to become ready`,
 		},
 		"auxiliary Jobs partly finished": {
-			observed: Observed{JobSet: jobSet(
+			observed: Observed{JobSet: makeJobSet(
 				jobset.ReplicatedJobStatus{Name: "x", Active: 1, Ready: 1, Succeeded: 1},
 				jobset.ReplicatedJobStatus{Name: "y", Active: 1, Ready: 1, Failed: 1},
 				builders.ReadyStatus("launcher"), builders.EmptyStatus("node"))},
 			want: waitingForPods, message: `replicated job "node" to start`,
 		},
 		"training Job failed": {
-			observed: Observed{JobSet: jobSet(builders.ReadyStatus("server"), jobset.ReplicatedJobStatus{Name: "train", Failed: 1})},
+			observed: Observed{JobSet: makeJobSet(builders.ReadyStatus("server"), jobset.ReplicatedJobStatus{Name: "train", Failed: 1})},
 			want:     waitingForPods,
 		},
 		"ready": {
 			observed: Observed{JobSet: ready, Pods: PodSummary{BlockedBy: pod}},
 			want:     podsReady, message: "All training pods are ready",
 		},
-		"ready despite an error":    {observed: Observed{JobSet: ready, Blocked: blocked}, want: podsReady},
-		"one of two replicas ready": {observed: Observed{JobSet: with(ready, twoReplicas)}, want: waitingForPods},
-		"MPI launcher not ready":    {observed: Observed{JobSet: jobSet(builders.ActiveStatus("launcher"), builders.ReadyStatus("node"))}, want: waitingForPods},
-		"MPI workers not ready":     {observed: Observed{JobSet: jobSet(builders.ReadyStatus("launcher"), builders.ActiveStatus("node"))}, want: waitingForPods},
+		"ready despite an error":    {observed: Observed{JobSet: ready, Blocked: errQuota}, want: podsReady},
+		"one of two replicas ready": {observed: Observed{JobSet: copyJobSet(ready, twoReplicas)}, want: waitingForPods},
+		"MPI launcher not ready":    {observed: Observed{JobSet: makeJobSet(builders.ActiveStatus("launcher"), builders.ReadyStatus("node"))}, want: waitingForPods},
+		"MPI workers not ready":     {observed: Observed{JobSet: makeJobSet(builders.ReadyStatus("launcher"), builders.ActiveStatus("node"))}, want: waitingForPods},
 
-		"a rank has exited":               {observed: Observed{JobSet: waiting, Pods: pods(3, 1)}, want: podsReady},
-		"a rank has exited, another lost": {observed: Observed{JobSet: waiting, Pods: pods(2, 1)}, want: waitingForPods},
-		"one of two replicas exits":       {observed: Observed{JobSet: with(waiting, twoReplicas), Pods: pods(3, 1)}, want: waitingForPods},
-		"all ranks have exited":           {observed: Observed{JobSet: jobSet(builders.EmptyStatus("train")), Pods: pods(0, 4)}, want: podsReady},
-		"the Job has succeeded":           {observed: Observed{JobSet: jobSet(builders.SucceededStatus("train"))}, want: podsReady},
-		"the pod cache lags behind an exit": {
+		"a rank has exited":                            {observed: Observed{JobSet: waiting, Pods: pods(3, 1)}, want: podsReady},
+		"one rank has exited and another is not ready": {observed: Observed{JobSet: waiting, Pods: pods(2, 1)}, want: waitingForPods},
+		"one of two replicas exits":                    {observed: Observed{JobSet: copyJobSet(waiting, twoReplicas), Pods: pods(3, 1)}, want: waitingForPods},
+		"all ranks have exited":                        {observed: Observed{JobSet: makeJobSet(builders.EmptyStatus("train")), Pods: pods(0, 4)}, want: podsReady},
+		"the Job has succeeded":                        {observed: Observed{JobSet: makeJobSet(builders.SucceededStatus("train"))}, want: podsReady},
+		"the pod cache has not observed a pod exit": {
 			job:      func(job *trainer.TrainJob) { job.Status.State = trainer.TrainJobRunning },
 			observed: Observed{JobSet: waiting, Pods: pods(4, 0)},
 			want:     podsReady,
 		},
-		"pods ready before the JobSet": {observed: Observed{JobSet: waiting, Pods: pods(4, 0)}, want: waitingForPods},
+		"pods are ready but the JobSet status is stale": {observed: Observed{JobSet: waiting, Pods: pods(4, 0)}, want: waitingForPods},
 
-		"elastic at its minimum": {
+		"elastic TrainJob at minNodes": {
 			observed: Observed{JobSet: waiting, Elastic: elastic, Pods: pods(2, 0)},
 			want:     podsReady, message: "At least 2 training nodes are ready",
 		},
-		"elastic below its minimum": {observed: Observed{JobSet: waiting, Elastic: elastic, Pods: pods(1, 0)}, want: waitingForPods},
-		"elastic and finishing":     {observed: Observed{JobSet: waiting, Elastic: elastic, Pods: pods(0, 1)}, want: podsReady},
+		"elastic TrainJob below minNodes":       {observed: Observed{JobSet: waiting, Elastic: elastic, Pods: pods(1, 0)}, want: waitingForPods},
+		"elastic TrainJob with a succeeded pod": {observed: Observed{JobSet: waiting, Elastic: elastic, Pods: pods(0, 1)}, want: podsReady},
 
 		"restarting": {
-			observed: Observed{JobSet: with(waiting, restarting), Pods: PodSummary{BlockedBy: pod}},
+			observed: Observed{JobSet: copyJobSet(waiting, restarting), Pods: PodSummary{BlockedBy: pod}},
 			want:     waitingForPods, blocker: pod,
 			message: `Restarting after a failure (attempt 2): Job failed. Waiting for the pods of replicated job "train" to become ready. pod blocker`,
 		},
@@ -158,9 +158,9 @@ func TestNextState(t *testing.T) {
 			observed: Observed{JobSet: ready, Pods: PodSummary{BlockedBy: service}},
 			want:     podsReady, message: "ready. Service blocker", blocker: service,
 		},
-		"resuming": {observed: Observed{JobSet: with(ready, builders.RequestSuspend())}, want: waitingForPods, message: "to create its Jobs"},
-		"resuming with previous pods": {
-			observed: Observed{JobSet: with(ready, builders.RequestSuspend()), Pods: PodSummary{Active: sets.New("train")}},
+		"resuming": {observed: Observed{JobSet: copyJobSet(ready, builders.RequestSuspend())}, want: waitingForPods, message: "to create its Jobs"},
+		"resuming while old pods are terminating": {
+			observed: Observed{JobSet: copyJobSet(ready, builders.RequestSuspend()), Pods: PodSummary{Active: sets.New("train")}},
 			want:     waitingForPods, message: "previous pods to terminate",
 		},
 
@@ -170,7 +170,7 @@ func TestNextState(t *testing.T) {
 			want: "Suspended/Suspended", message: `until Kueue admits it from queue "q"`,
 		},
 		"suspended and blocked": {
-			job: suspend, observed: Observed{Blocked: blocked},
+			job: suspend, observed: Observed{Blocked: errQuota},
 			want: "Suspended/Suspended", message: "will be Pending (CreationFailed) when resumed: exceeded quota",
 		},
 		"suspended with a blocker": {
@@ -180,15 +180,15 @@ func TestNextState(t *testing.T) {
 
 		"deadline preserves the last blocker": {
 			job:      func(job *trainer.TrainJob) { suspend(job); job.Status.BlockedBy = pod },
-			observed: Observed{JobSet: ready, Failure: deadline},
+			observed: Observed{JobSet: ready, Failure: errDeadline},
 			want:     "Failed/DeadlineExceeded", message: "too late", blocker: pod,
 		},
-		"completion wins": {
-			job: suspend, observed: Observed{JobSet: with(ready, builders.MarkFinished(jobset.JobSetCompleted, "Done", "done")), Failure: deadline},
+		"JobSet completion takes precedence over the deadline": {
+			job: suspend, observed: Observed{JobSet: copyJobSet(ready, builders.MarkFinished(jobset.JobSetCompleted, "Done", "done")), Failure: errDeadline},
 			want: "Complete/Done", message: "done",
 		},
-		"the JobSet's failure wins": {
-			observed: Observed{JobSet: preflightFailure("FailedJobs"), Failure: deadline, Pods: preflight("Fatal", 1)},
+		"JobSet failure takes precedence over the deadline": {
+			observed: Observed{JobSet: preflightFailure("FailedJobs"), Failure: errDeadline, Pods: preflight("Fatal", 1)},
 			want:     "Failed/FailedJobs",
 		},
 		"preflight failure": {
@@ -207,7 +207,7 @@ func TestNextState(t *testing.T) {
 			observed: Observed{JobSet: preflightFailure(jobSetReasonMaxRestarts), Pods: preflight("Warning", 1)},
 			want:     "Failed/ReachedMaxRestarts",
 		},
-		"finished under Kubeflow Trainer": {job: withCondition("Complete", "True", 1), observed: Observed{JobSet: ready}, want: "/"},
+		"marked Complete by Kubeflow Trainer": {job: withCondition("Complete", "True", 1), observed: Observed{JobSet: ready}, want: "/"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			job := newJob()
@@ -225,13 +225,13 @@ func TestNextState(t *testing.T) {
 }
 
 func TestNextTimestamps(t *testing.T) {
-	job, ready := newJob(), jobSet(builders.ReadyStatus("train"))
+	job, ready := newJob(), makeJobSet(builders.ReadyStatus("train"))
 	step := func(second int, suspend bool, observed Observed) {
 		job.Spec.Suspend = &suspend
 		job.Status = *Next(job, observed, builders.Time(second).Add(500*time.Millisecond))
 	}
 	recorded := Observed{
-		JobSet:   with(ready, builders.RequestSuspend(), func(js *jobset.JobSet) { js.Status.Restarts = 2 }),
+		JobSet:   copyJobSet(ready, builders.RequestSuspend(), func(js *jobset.JobSet) { js.Status.Restarts = 2 }),
 		Snapshot: &trainer.RuntimeSnapshotReference{UID: "1"},
 		Nodes:    new(int32(4)),
 		Elastic:  &trainer.ElasticStatus{MinNodes: 2},
@@ -239,18 +239,18 @@ func TestNextTimestamps(t *testing.T) {
 	}
 	step(1, true, recorded)
 	step(2, false, Observed{})
-	step(3, false, Observed{JobSet: jobSet()})
+	step(3, false, Observed{JobSet: makeJobSet()})
 	step(4, false, Observed{JobSet: ready})
 	step(5, true, Observed{JobSet: ready})
 	step(6, false, Observed{JobSet: ready})
 	step(7, false, Observed{JobSet: ready})
-	step(8, false, Observed{Failure: deadline})
+	step(8, false, Observed{Failure: errDeadline})
 	expectEqual(t, "status", trainer.TrainJobStatus{
 		State:   trainer.TrainJobFailed,
-		Reason:  deadline.Reason,
-		Message: deadline.Message,
+		Reason:  errDeadline.Reason,
+		Message: errDeadline.Message,
 		Conditions: []metav1.Condition{
-			{Type: "Failed", Status: "True", Reason: deadline.Reason, Message: deadline.Message, LastTransitionTime: *timeAt(8)},
+			{Type: "Failed", Status: "True", Reason: errDeadline.Reason, Message: errDeadline.Message, LastTransitionTime: *timeAt(8)},
 		},
 		JobsStatus:         []trainer.JobStatus{{Name: "train"}},
 		StartTime:          timeAt(3),
@@ -276,13 +276,13 @@ func TestNextSuspendedConditionMigration(t *testing.T) {
 
 func TestJobsStatus(t *testing.T) {
 	current := []trainer.JobStatus{{Name: "b", Active: 2, Ready: 1}, {Name: "a", Active: 1, Succeeded: 1}}
-	js := jobSet(builders.EmptyStatus("new"), builders.ActiveStatus("a"),
+	js := makeJobSet(builders.EmptyStatus("new"), builders.ActiveStatus("a"),
 		jobset.ReplicatedJobStatus{Name: "b", Ready: 1, Succeeded: 2, Failed: 3, Active: 4, Suspended: 5})
 	js.Annotations = map[string]string{trainer.AnnotationOmittedJobs: "omitted"}
 	expectEqual(t, "mirrored statuses", []trainer.JobStatus{
 		{Name: "b", Ready: 1, Succeeded: 2, Failed: 3, Active: 4, Suspended: 5}, {Name: "a", Active: 1}, {Name: "new"}, {Name: "omitted", Succeeded: 1},
 	}, jobsStatus(slices.Clone(current), Observed{JobSet: js}))
-	for _, js := range []*jobset.JobSet{nil, jobSet()} {
+	for _, js := range []*jobset.JobSet{nil, makeJobSet()} {
 		expectEqual(t, "statuses without Jobs", []trainer.JobStatus{{Name: "b", Active: 2}, {Name: "a"}},
 			jobsStatus(current, Observed{JobSet: js, Pods: PodSummary{Active: sets.New("b")}}))
 	}
@@ -297,8 +297,8 @@ func TestPodCacheIsStaleForPreflight(t *testing.T) {
 		wait   bool
 	}{
 		"no JobSet":                             {},
-		"no preflight checks":                   {js: with(byPolicy, func(js *jobset.JobSet) { js.Labels = nil })},
-		"another failure":                       {js: preflightFailure("FailedJobs")},
+		"no preflight checks":                   {js: copyJobSet(byPolicy, func(js *jobset.JobSet) { js.Labels = nil })},
+		"unrelated failure":                     {js: preflightFailure("FailedJobs")},
 		"no report":                             {js: maxRestarts, wait: true},
 		"report from an earlier attempt":        {js: maxRestarts, result: &trainer.PreflightStatus{Outcome: "Fatal"}, wait: true},
 		"fatal report from the current attempt": {js: byPolicy, result: &trainer.PreflightStatus{Outcome: "Fatal", Attempt: 1}},
@@ -311,13 +311,13 @@ func TestPodCacheIsStaleForPreflight(t *testing.T) {
 }
 
 func TestJobSetHelpers(t *testing.T) {
-	js := jobSet(builders.ReadyStatus("init"), builders.ReadyStatus("train"))
+	js := makeJobSet(builders.ReadyStatus("init"), builders.ReadyStatus("train"))
 	notFailed := func(js *jobset.JobSet) { js.Status.Conditions = []metav1.Condition{{Type: "Failed", Status: "False"}} }
 	expectEqual(t, "trainer index", 1, TrainerIndex(js))
-	expectEqual(t, "active", true, JobSetActive(with(js, notFailed, builders.JobSetSuspended(true))))
-	expectEqual(t, "active if nil", false, JobSetActive(nil))
-	expectEqual(t, "active if finished", false, JobSetActive(preflightFailure("FailedJobs")))
-	expectEqual(t, "active if being deleted", false, JobSetActive(with(js, func(js *jobset.JobSet) { js.DeletionTimestamp = timeAt(1) })))
+	expectEqual(t, "active", true, JobSetActive(copyJobSet(js, notFailed, builders.JobSetSuspended(true))))
+	expectEqual(t, "JobSetActive() for a nil JobSet", false, JobSetActive(nil))
+	expectEqual(t, "JobSetActive() for a finished JobSet", false, JobSetActive(preflightFailure("FailedJobs")))
+	expectEqual(t, "JobSetActive() for a terminating JobSet", false, JobSetActive(copyJobSet(js, func(js *jobset.JobSet) { js.DeletionTimestamp = timeAt(1) })))
 	expectEqual(t, "restart message without a cause", "Restarting after a failure (attempt 2)", RestartMessage(preflightFailure("FailedJobs"), nil))
 	expectEqual(t, "restart message without a JobSet", "", RestartMessage(nil, nil))
 }

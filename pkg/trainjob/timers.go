@@ -13,19 +13,20 @@ import (
 )
 
 // DeadlineFrom specifies the start time for activeDeadlineSeconds. The zero value means
-// FromCreation. All controllers in a process must use the same value.
+// DeadlineFromCreation. All controllers in a process must use the same value.
 type DeadlineFrom string
 
 const (
-	// FromCreation measures the deadline from the TrainJob's creation, including time spent suspended.
-	FromCreation DeadlineFrom = "creation"
-	// FromResume measures the deadline from the last resume. As with a Job, the timer is stopped while the TrainJob is suspended.
-	FromResume DeadlineFrom = "resume"
+	// DeadlineFromCreation measures the deadline from the TrainJob's creation, including time spent suspended.
+	DeadlineFromCreation DeadlineFrom = "creation"
+	// DeadlineFromResume measures the deadline from the last resume. As with a Job, the timer is stopped
+	// while the TrainJob is suspended.
+	DeadlineFromResume DeadlineFrom = "resume"
 )
 
 // DeadlineFromValues returns all valid values of DeadlineFrom.
 func DeadlineFromValues() []DeadlineFrom {
-	return []DeadlineFrom{FromCreation, FromResume}
+	return []DeadlineFrom{DeadlineFromCreation, DeadlineFromResume}
 }
 
 // maxDeadlineSeconds caps deadlines at about 136 years to avoid overflowing time.Duration.
@@ -61,10 +62,10 @@ func WithRunPolicy(job *trainer.TrainJob, policy *trainer.RunPolicy) *trainer.Tr
 }
 
 // Deadline returns when the active deadline (KEP-2899) expires. It returns false if the
-// TrainJob has no deadline, has finished, or is suspended (FromResume only).
+// TrainJob has no deadline, has finished, or is suspended (DeadlineFromResume only).
 func Deadline(job *trainer.TrainJob, from DeadlineFrom, now time.Time) (time.Time, bool) {
 	seconds := Limits(job).ActiveDeadlineSeconds
-	if seconds == nil || Finished(job) || (from == FromResume && Suspended(job)) {
+	if seconds == nil || IsFinished(job) || (from == DeadlineFromResume && IsSuspended(job)) {
 		return time.Time{}, false
 	}
 	start, _ := DeadlineStart(job, from, now)
@@ -82,8 +83,8 @@ func ProgressDeadline(job *trainer.TrainJob) time.Duration {
 	return time.Duration(ptr.Deref(Limits(job).ProgressDeadlineSeconds, 0)) * time.Second
 }
 
-// Latest returns the latest of one or more times.
-func Latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+// LatestTime returns the latest of one or more times.
+func LatestTime(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
 
 // TTLExpiry returns when the TrainJob's ttlSecondsAfterFinished (KEP-2899) expires. It returns
 // false if the TrainJob has no TTL or has not finished.
@@ -106,7 +107,7 @@ func TTLExpired(job *trainer.TrainJob, now time.Time) bool {
 // is not yet recorded in the status is treated as happening now, so that the TrainJob does not fail prematurely.
 func DeadlineStart(job *trainer.TrainJob, from DeadlineFrom, now time.Time) (start time.Time, resumed bool) {
 	created := job.CreationTimestamp.Time
-	if from != FromResume {
+	if from != DeadlineFromResume {
 		return created, false
 	}
 	at := resumeTime(job, metav1.NewTime(now))
@@ -122,7 +123,7 @@ func resumeTime(job *trainer.TrainJob, now metav1.Time) *metav1.Time {
 	condition := meta.FindStatusCondition(job.Status.Conditions, string(trainer.TrainJobSuspended))
 	wasSuspended := job.Status.State == trainer.TrainJobSuspended || (condition != nil && condition.Status != metav1.ConditionFalse)
 	switch {
-	case !Suspended(job) && (wasSuspended || editedBeforeFirstSync(job)):
+	case !IsSuspended(job) && (wasSuspended || wasEditedBeforeFirstSync(job)):
 		return &now
 	case condition != nil && condition.Status == metav1.ConditionFalse:
 		return condition.LastTransitionTime.DeepCopy() // Kubeflow Trainer records a resume this way.
@@ -130,14 +131,14 @@ func resumeTime(job *trainer.TrainJob, now metav1.Time) *metav1.Time {
 	return job.Status.ResumeTime.DeepCopy()
 }
 
-// editedBeforeFirstSync reports whether the spec changed before any controller wrote a status.
+// wasEditedBeforeFirstSync reports whether the spec changed before any controller wrote a status.
 // Until then the spec can change only when the TrainJob is being suspended or is already suspended.
-func editedBeforeFirstSync(job *trainer.TrainJob) bool {
+func wasEditedBeforeFirstSync(job *trainer.TrainJob) bool {
 	if job.Status.State != "" || meta.FindStatusCondition(job.Status.Conditions, string(trainer.TrainJobSuspended)) != nil {
 		return false
 	}
 	edits := job.Generation - 1
-	if BeingDeleted(job) {
+	if IsBeingDeleted(job) {
 		edits-- // Setting the deletion timestamp also increments the generation.
 	}
 	return edits > 0

@@ -26,28 +26,30 @@ func TestDeadline(t *testing.T) {
 		opts                     opts
 		fromCreation, fromResume int
 	}{
-		"new":                               {nil, 30, 30},
-		"no deadline":                       {opts{noSpec}, none, none},
-		"dropped from the spec":             {opts{noSpec, recorded}, 100, 100},
-		"finished":                          {opts{withCondition("Complete", "True", 1)}, none, none},
-		"huge":                              {opts{builders.Deadline(math.MaxInt64)}, 1 << 32, 1 << 32},
-		"negative":                          {opts{builders.Deadline(math.MinInt64)}, 0, 0},
-		"suspended":                         {opts{builders.Suspend(true)}, 30, none},
-		"resume recorded":                   {opts{pending, resumed(80)}, 30, 110},
-		"resume not recorded yet":           {opts{withState(trainer.TrainJobSuspended, "Suspended", 50), resumed(20)}, 30, 130},
-		"Suspended state without condition": {opts{func(job *trainer.TrainJob) { job.Status.State = trainer.TrainJobSuspended }}, 30, 130},
-		"suspended by Kubeflow Trainer":     {opts{withCondition("Suspended", "True", 5)}, 30, 130},
-		"resumed by Kubeflow Trainer":       {opts{withCondition("Suspended", "False", 20), builders.Generation(2)}, 30, 50},
-		"resume time before creation":       {opts{pending, resumed(-50)}, 30, 30},
-		"resumed before the first sync":     {opts{builders.Generation(2)}, 30, 130},
-		"resumed with a skewed clock":       {opts{builders.Generation(2), createdInTheFuture}, 140, 130},
-		"deleted before the first sync":     {opts{builders.Generation(2), builders.MarkDeleted()}, 30, 30},
-		"resumed and deleted":               {opts{builders.Generation(3), builders.MarkDeleted()}, 30, 130},
-		"missed suspension":                 {opts{builders.Generation(3), pending}, 30, 30},
+		"new":                                 {nil, 30, 30},
+		"no deadline":                         {opts{noSpec}, none, none},
+		"deadline removed from the spec":      {opts{noSpec, recorded}, 100, 100},
+		"finished":                            {opts{withCondition("Complete", "True", 1)}, none, none},
+		"very large deadline":                 {opts{builders.Deadline(math.MaxInt64)}, 1 << 32, 1 << 32},
+		"negative deadline":                   {opts{builders.Deadline(math.MinInt64)}, 0, 0},
+		"suspended":                           {opts{builders.Suspend(true)}, 30, none},
+		"resume recorded":                     {opts{pending, resumed(80)}, 30, 110},
+		"resume not recorded yet":             {opts{withState(trainer.TrainJobSuspended, "Suspended", 50), resumed(20)}, 30, 130},
+		"Suspended state without condition":   {opts{func(job *trainer.TrainJob) { job.Status.State = trainer.TrainJobSuspended }}, 30, 130},
+		"suspended by Kubeflow Trainer":       {opts{withCondition("Suspended", "True", 5)}, 30, 130},
+		"resumed by Kubeflow Trainer":         {opts{withCondition("Suspended", "False", 20), builders.Generation(2)}, 30, 50},
+		"resume time before creation":         {opts{pending, resumed(-50)}, 30, 30},
+		"resumed before the first sync":       {opts{builders.Generation(2)}, 30, 130},
+		"resumed with a skewed clock":         {opts{builders.Generation(2), createdInTheFuture}, 140, 130},
+		"deleted before the first sync":       {opts{builders.Generation(2), builders.MarkDeleted()}, 30, 30},
+		"resumed and deleted":                 {opts{builders.Generation(3), builders.MarkDeleted()}, 30, 130},
+		"suspended and resumed between syncs": {opts{builders.Generation(3), pending}, 30, 30},
 	} {
 		t.Run(name, func(t *testing.T) {
 			job, now := newJob(append(opts{builders.Deadline(30)}, tc.opts...)...), builders.Time(100)
-			for from, want := range map[DeadlineFrom]int{"": tc.fromCreation, DeadlineFromCreation: tc.fromCreation, DeadlineFromResume: tc.fromResume} {
+			for from, want := range map[DeadlineFrom]int{
+				"": tc.fromCreation, DeadlineFromCreation: tc.fromCreation, DeadlineFromResume: tc.fromResume,
+			} {
 				got := none
 				if deadline, ok := Deadline(job, from, now); ok {
 					got = int(deadline.Sub(builders.Epoch) / time.Second)
@@ -66,12 +68,12 @@ func TestTTLExpired(t *testing.T) {
 		second int
 		want   bool
 	}{
-		"no TTL":     {newJob(finished), 1000, false},
-		"unfinished": {newJob(builders.TTL(0)), 1000, false},
-		"zero":       {newJob(builders.TTL(0), finished), 10, true},
-		"not yet":    {newJob(builders.TTL(60), finished), 69, false},
-		"expired":    {newJob(builders.TTL(60), finished), 70, true},
-		"huge":       {newJob(builders.TTL(math.MaxInt32), finished), 1000, false},
+		"no TTL":         {newJob(finished), 1000, false},
+		"unfinished":     {newJob(builders.TTL(0)), 1000, false},
+		"zero TTL":       {newJob(builders.TTL(0), finished), 10, true},
+		"not expired":    {newJob(builders.TTL(60), finished), 69, false},
+		"expired":        {newJob(builders.TTL(60), finished), 70, true},
+		"very large TTL": {newJob(builders.TTL(math.MaxInt32), finished), 1000, false},
 	} {
 		expectEqual(t, name, tc.want, TTLExpired(tc.job, builders.Time(tc.second)))
 	}

@@ -21,23 +21,23 @@ func IsManaged(job *trainer.TrainJob) bool {
 	return by == "" || by == trainer.ManagedByTrainJobController
 }
 
-// Suspended reports whether spec.suspend is true.
-func Suspended(job *trainer.TrainJob) bool {
+// IsSuspended reports whether spec.suspend is true.
+func IsSuspended(job *trainer.TrainJob) bool {
 	return ptr.Deref(job.Spec.Suspend, false)
 }
 
-// Queued reports whether the TrainJob is submitted to a Kueue queue.
-func Queued(job *trainer.TrainJob) bool {
+// IsQueued reports whether the TrainJob is submitted to a Kueue queue.
+func IsQueued(job *trainer.TrainJob) bool {
 	return job.Labels[trainer.LabelKueueQueueName] != ""
 }
 
-// BeingDeleted reports whether the TrainJob has a deletion timestamp.
-func BeingDeleted(job *trainer.TrainJob) bool {
+// IsBeingDeleted reports whether the TrainJob has a deletion timestamp.
+func IsBeingDeleted(job *trainer.TrainJob) bool {
 	return !job.DeletionTimestamp.IsZero()
 }
 
-// Finished reports whether the TrainJob is Complete or Failed.
-func Finished(job *trainer.TrainJob) bool {
+// IsFinished reports whether the TrainJob is Complete or Failed.
+func IsFinished(job *trainer.TrainJob) bool {
 	return terminalCondition(job) != nil
 }
 

@@ -44,22 +44,22 @@ func TestPredicates(t *testing.T) {
 	limits := func(job *trainer.TrainJob) { job.Status.Lifecycle = &trainer.LifecycleLimits{} }
 	recorded := newJob(func(job *trainer.TrainJob) { job.Status.RuntimeSnapshot = &trainer.RuntimeSnapshotReference{UID: "1"} })
 	for name, tc := range map[string]struct{ got, want bool }{
-		"managed by default":              {IsManaged(&trainer.TrainJob{}), true},
-		"managed explicitly":              {IsManaged(newJob()), true},
-		"managed by MultiKueue":           {IsManaged(newJob(builders.ManagedBy("kueue.x-k8s.io/multikueue"))), false},
-		"suspended by default":            {IsSuspended(&trainer.TrainJob{}), false},
-		"foreign status if empty":         {HasForeignStatus(newJob()), false},
-		"foreign status with a condition": {HasForeignStatus(newJob(other)), true},
-		"foreign status with counters":    {HasForeignStatus(newJob(counters)), true},
-		"foreign status with a state":     {HasForeignStatus(newJob(other, withState(trainer.TrainJobPending, "Reason", 1))), false},
-		"foreign status with limits":      {HasForeignStatus(newJob(other, limits)), false},
-		"failed with the reason":          {FailedWithReason(newJob(withCondition("Failed", "True", 1)), "Reason"), true},
-		"failed for another reason":       {FailedWithReason(newJob(withCondition("Failed", "True", 1)), "Other"), false},
-		"completed with the reason":       {FailedWithReason(newJob(withCondition("Complete", "True", 1)), "Reason"), false},
-		"failed while unfinished":         {FailedWithReason(newJob(), "Reason"), false},
-		"snapshot recorded":               {SnapshotRecorded(recorded, &metav1.ObjectMeta{UID: "1"}), true},
-		"another snapshot recorded":       {SnapshotRecorded(recorded, &metav1.ObjectMeta{UID: "2"}), false},
-		"no snapshot recorded":            {SnapshotRecorded(newJob(), &metav1.ObjectMeta{UID: "1"}), false},
+		"managed by default":                          {IsManaged(&trainer.TrainJob{}), true},
+		"managed explicitly":                          {IsManaged(newJob()), true},
+		"managed by MultiKueue":                       {IsManaged(newJob(builders.ManagedBy("kueue.x-k8s.io/multikueue"))), false},
+		"not suspended by default":                    {IsSuspended(&trainer.TrainJob{}), false},
+		"empty status is not foreign":                 {HasForeignStatus(newJob()), false},
+		"status with only a condition is foreign":     {HasForeignStatus(newJob(other)), true},
+		"status with only jobsStatus is foreign":      {HasForeignStatus(newJob(counters)), true},
+		"status with a state is not foreign":          {HasForeignStatus(newJob(other, withState(trainer.TrainJobPending, "Reason", 1))), false},
+		"status with lifecycle limits is not foreign": {HasForeignStatus(newJob(other, limits)), false},
+		"failed with a matching reason":               {FailedWithReason(newJob(withCondition("Failed", "True", 1)), "Reason"), true},
+		"failed for another reason":                   {FailedWithReason(newJob(withCondition("Failed", "True", 1)), "Other"), false},
+		"completed with a matching reason":            {FailedWithReason(newJob(withCondition("Complete", "True", 1)), "Reason"), false},
+		"unfinished TrainJob has not failed":          {FailedWithReason(newJob(), "Reason"), false},
+		"snapshot recorded":                           {SnapshotRecorded(recorded, &metav1.ObjectMeta{UID: "1"}), true},
+		"another snapshot recorded":                   {SnapshotRecorded(recorded, &metav1.ObjectMeta{UID: "2"}), false},
+		"no snapshot recorded":                        {SnapshotRecorded(newJob(), &metav1.ObjectMeta{UID: "1"}), false},
 	} {
 		expectEqual(t, name, tc.want, tc.got)
 	}
@@ -70,11 +70,11 @@ func TestTerminalState(t *testing.T) {
 		job  *trainer.TrainJob
 		want trainer.TrainJobState
 	}{
-		"no conditions":       {newJob(), ""},
-		"a False condition":   {newJob(withCondition("Failed", "False", 1)), ""},
-		"complete":            {newJob(withCondition("Complete", "True", 1)), trainer.TrainJobComplete},
-		"failed first":        {newJob(withCondition("Complete", "True", 2), withCondition("Failed", "True", 1)), trainer.TrainJobFailed},
-		"both simultaneously": {newJob(withCondition("Failed", "True", 1), withCondition("Complete", "True", 1)), trainer.TrainJobComplete},
+		"no conditions":                        {newJob(), ""},
+		"a False condition":                    {newJob(withCondition("Failed", "False", 1)), ""},
+		"complete":                             {newJob(withCondition("Complete", "True", 1)), trainer.TrainJobComplete},
+		"Failed before Complete":               {newJob(withCondition("Complete", "True", 2), withCondition("Failed", "True", 1)), trainer.TrainJobFailed},
+		"Complete and Failed at the same time": {newJob(withCondition("Failed", "True", 1), withCondition("Complete", "True", 1)), trainer.TrainJobComplete},
 	} {
 		expectEqual(t, name, tc.want, TerminalState(tc.job))
 	}

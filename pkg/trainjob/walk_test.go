@@ -66,7 +66,7 @@ func FuzzStatus(f *testing.F) {
 		message := strings.Repeat(strings.ToValidUTF8(text[:min(len(text), 16)], "?"), int(repeat))
 		w.sync(Observed{Failure: &ReasonError{Reason: trainer.ReasonDeadlineExceeded, Message: message}})
 		if got := w.job.Status.Message; len(got) > maxStatusMessage || !utf8.ValidString(got) {
-			t.Errorf("Got a message of %d bytes, want valid UTF-8 within the size limit", len(got))
+			t.Errorf("Got message length %d, want valid UTF-8 of at most %d bytes", len(got), maxStatusMessage)
 		}
 	})
 }
@@ -84,7 +84,7 @@ func (s *byteSource) Int63() int64 {
 	return int64(next) << 32 // Intn uses the upper half.
 }
 
-// randomWalk is a TrainJob whose status is computed from random observations while other clients edit it.
+// randomWalk simulates a TrainJob whose status is computed from random observations while other clients edit it.
 type randomWalk struct {
 	t      *testing.T
 	random *rand.Rand
@@ -110,7 +110,7 @@ func (w *randomWalk) randomObservation() Observed {
 				statuses = append(statuses, jobset.ReplicatedJobStatus{Name: name, Ready: n(2), Active: n(2), Succeeded: n(2), Failed: n(2)})
 			}
 		}
-		observed.JobSet = with(jobSet(statuses...), builders.JobSetSuspended(w.oneIn(3)))
+		observed.JobSet = copyJobSet(makeJobSet(statuses...), builders.JobSetSuspended(w.oneIn(3)))
 		for _, end := range []jobset.JobSetConditionType{jobset.JobSetCompleted, jobset.JobSetFailed} {
 			if w.oneIn(60) {
 				builders.MarkFinished(end, "Reason", "message")(observed.JobSet)
@@ -121,7 +121,7 @@ func (w *randomWalk) randomObservation() Observed {
 		observed.Blocked = &ReasonError{Reason: trainer.ReasonCreationFailed, Message: fmt.Sprint("error ", w.random.Intn(3))}
 	}
 	if w.oneIn(60) {
-		observed.Failure = deadline
+		observed.Failure = errDeadline
 	}
 	if w.oneIn(3) {
 		observed.Snapshot = &trainer.RuntimeSnapshotReference{Digest: fmt.Sprint(w.random.Intn(2))}
@@ -140,7 +140,7 @@ func (w *randomWalk) simulateExternalWrites() {
 	case 0, 1, 2:
 		w.job.Spec.Suspend = new(!IsSuspended(w.job))
 		w.job.Generation++
-	case 3: // A client with older types drops the limits.
+	case 3: // A client with older types drops the TTL and deadline fields.
 		w.job.Spec.TTLSecondsAfterFinished, w.job.Spec.ActiveDeadlineSeconds = nil, nil
 		w.job.Generation++
 	case 4:
@@ -217,7 +217,7 @@ func (w *randomWalk) checkUnfinished(old, next *trainer.TrainJobStatus) {
 		transition = old.LastTransitionTime
 	}
 	expectEqual(t, "lastTransitionTime", transition, next.LastTransitionTime)
-	expectEqual(t, "completionTime is now", slices.Contains(allStates[3:], next.State), now.Equal(next.CompletionTime))
+	expectEqual(t, "result of now.Equal(completionTime)", slices.Contains(allStates[3:], next.State), now.Equal(next.CompletionTime))
 	if (old.StartTime != nil && !old.StartTime.Equal(next.StartTime)) || (old.ResumeTime != nil && next.ResumeTime == nil) {
 		t.Errorf("Expected the start and resume times to be preserved, got %+v", next)
 	}
@@ -229,7 +229,7 @@ func (w *randomWalk) checkPatch(next *trainer.TrainJobStatus) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	expectEqual(w.t, "absence of a patch", equality.Semantic.DeepEqual(&w.job.Status, next), patch == nil)
+	expectEqual(w.t, "result of patch == nil", equality.Semantic.DeepEqual(&w.job.Status, next), patch == nil)
 	if patch == nil || !w.oneIn(4) {
 		return // Applying patches is slow, so only check a sample.
 	}

@@ -163,7 +163,7 @@ func (c *Controller) deadlineMessage(job *trainer.TrainJob, js *jobset.JobSet, n
 	switch status := &job.Status; {
 	case status.State == trainer.TrainJobPending:
 		message += fmt.Sprintf(" It was Pending (%s): %s", status.Reason, status.Message)
-	case status.State == trainer.TrainJobSuspended && trainjob.Queued(job):
+	case status.State == trainer.TrainJobSuspended && trainjob.IsQueued(job):
 		message += fmt.Sprintf(" It was waiting in Kueue queue %q. Time spent in the queue counts toward the deadline.",
 			job.Labels[trainer.LabelKueueQueueName])
 	case status.State == trainer.TrainJobSuspended:
@@ -179,7 +179,7 @@ func deletesClaims(policy jobset.VolumeClaimPolicy) bool {
 // syncTTL deletes a finished TrainJob whose TTL has expired.
 func (c *Controller) syncTTL(ctx context.Context, key cache.ObjectName) (time.Duration, error) {
 	job := c.Informers.TrainJob(key)
-	if job == nil || trainjob.BeingDeleted(job) {
+	if job == nil || trainjob.IsBeingDeleted(job) {
 		return 0, nil
 	}
 	expiry, ok := trainjob.TTLExpiry(job)

@@ -36,7 +36,7 @@ type RecoveryOptions struct {
 func mayNeedRecovery(job *trainer.TrainJob) bool {
 	s := &job.Status
 	if s.State == trainer.TrainJobRunning {
-		return s.Stall != nil || trainjob.Interrupted(s.LastFailure) || (s.LastProgressTime != nil && trainjob.ProgressDeadline(job) > 0)
+		return s.Stall != nil || trainjob.IsInterruption(s.LastFailure) || (s.LastProgressTime != nil && trainjob.ProgressDeadline(job) > 0)
 	}
 	return s.State == trainer.TrainJobPending && (s.Attempt != nil || s.Stall != nil || s.LastFailure != nil || s.Restarts > 0)
 }
@@ -55,7 +55,8 @@ func (c *Controller) syncRecovery(ctx context.Context, key cache.ObjectName) (ti
 	in := newStallInput(job, js, c.Informers.Children(job, js), c.Clock.Now())
 	requeueAfter, err := c.forceDeletePods(ctx, in)
 	// If a new attempt has started, the JobSet controller is about to update the status.
-	if trainjob.Finished(job) || trainjob.Suspended(job) || !trainjob.JobSetActive(js) || !trainjob.SameAttempt(&job.Status, in.Observed) {
+	if trainjob.IsFinished(job) || trainjob.IsSuspended(job) || !trainjob.JobSetActive(js) ||
+		!trainjob.IsSameAttempt(&job.Status, in.Observed) {
 		return requeueAfter, err
 	}
 	stallAfter, stallErr := c.syncStall(ctx, in)
@@ -66,18 +67,18 @@ func (c *Controller) syncRecovery(ctx context.Context, key cache.ObjectName) (ti
 // persisted status, so the cause is always recorded before the Jobs are failed.
 func (c *Controller) syncStall(ctx context.Context, in stallInput) (_ time.Duration, err error) {
 	job := in.job
-	if err := c.failJobs(ctx, job, jobsToFail(in)); err != nil {
+	if err := c.failJobs(ctx, job, getJobsToFail(in)); err != nil {
 		return 0, err
 	}
 	var server ProgressServerState
 	if c.recovery.ProgressServerState != nil {
 		server = c.recovery.ProgressServerState()
-		server.AvailableSince = trainjob.Latest(server.AvailableSince, c.statusRejected.Get(job))
+		server.AvailableSince = trainjob.LatestTime(server.AvailableSince, c.statusRejected.Get(job))
 	}
 	result := evaluateStall(in, server)
 	if result.irreversible {
 		// A stale JobSet or pod would not cause the status update to conflict, so get them from the API server.
-		if in, err = c.observeLive(ctx, in); err != nil {
+		if in, err = c.getLiveInput(ctx, in); err != nil {
 			return 0, err
 		}
 		if result = evaluateStall(in, server); !result.irreversible {
@@ -100,9 +101,9 @@ func (c *Controller) syncStall(ctx context.Context, in stallInput) (_ time.Durat
 	return result.requeueAfter, err
 }
 
-// observeLive replaces the cached JobSet and pods with live copies from the API server. It returns
+// getLiveInput returns a copy of in with the JobSet and pods read from the API server. It returns
 // a Stale error if the live objects indicate that the TrainJob's state or attempt has changed.
-func (c *Controller) observeLive(ctx context.Context, in stallInput) (stallInput, error) {
+func (c *Controller) getLiveInput(ctx context.Context, in stallInput) (stallInput, error) {
 	js, err := c.JobSetClient.JobsetV1alpha2().JobSets(in.job.Namespace).Get(ctx, in.job.Name, metav1.GetOptions{})
 	if err != nil {
 		return in, fmt.Errorf("failed to get JobSet: %w", err)
@@ -123,7 +124,7 @@ func (c *Controller) observeLive(ctx context.Context, in stallInput) (stallInput
 	return live, nil
 }
 
-// failJobs sets activeDeadlineSeconds on the Jobs to make them fail, so that the JobSet's failure policy restarts or
+// failJobs fails the given Jobs by setting activeDeadlineSeconds, so that the JobSet's failure policy restarts or
 // fails the TrainJob. It is idempotent. Recreated Jobs are not affected, because the patch has a UID precondition.
 func (c *Controller) failJobs(ctx context.Context, job *trainer.TrainJob, children []*podinfo.Job) error {
 	if len(children) == 0 {

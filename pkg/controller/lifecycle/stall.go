@@ -50,7 +50,7 @@ func newStallInput(job *trainer.TrainJob, js *jobset.JobSet, children podinfo.Ch
 
 // stallResult is the result of evaluateStall.
 type stallResult struct {
-	// stall is the value for status.stall.
+	// stall is the desired value of status.stall.
 	stall *trainer.Stall
 	// cause replaces status.lastFailure if it is not nil.
 	cause *trainer.Failure
@@ -76,10 +76,10 @@ func evaluateStall(in stallInput, server ProgressServerState) (result stallResul
 	// from which the deadline is measured.
 	var cause *trainer.Failure
 	var since, start time.Time
-	blocking, unready := stalledPods(in)
+	blocking, unready := findStalledPods(in)
 	if status.State == trainer.TrainJobPending && status.LastTransitionTime != nil {
 		if blocking != nil {
-			cause, since = blocking.StallCause(), trainjob.Latest(status.LastTransitionTime.Time, blocking.DeletionTimestamp.Time)
+			cause, since = blocking.StallCause(), trainjob.LatestTime(status.LastTransitionTime.Time, blocking.DeletionTimestamp.Time)
 			if deadline > 0 && elapsed(since, deadline) {
 				result.blocked, result.irreversible = cause, true
 			}
@@ -96,10 +96,10 @@ func evaluateStall(in stallInput, server ProgressServerState) (result stallResul
 	// Treat missing progress reports as a stall only if the training code has sent a report before and is still able to.
 	if attempt := status.Attempt; attempt != nil && deadline > 0 && status.LastProgressTime != nil &&
 		!server.AvailableSince.IsZero() && !attempt.ReadyTime.Time.Before(server.CACreationTime) {
-		silent := trainjob.Latest(status.LastProgressTime.Time, attempt.ReadyTime.Time)
-		if counted := trainjob.Latest(silent, server.AvailableSince).Add(server.MaxReportDelay); cause == nil || counted.Before(start) {
-			message := "the training code has not reported progress since " + silent.UTC().Format(time.RFC3339)
-			cause, since, start = cmp.Or(cause, &trainer.Failure{Reason: string(trainer.StallNoProgress), Message: message}), silent, counted
+		lastActivity := trainjob.LatestTime(status.LastProgressTime.Time, attempt.ReadyTime.Time)
+		if deadlineStart := trainjob.LatestTime(lastActivity, server.AvailableSince).Add(server.MaxReportDelay); cause == nil || deadlineStart.Before(start) {
+			message := "the training code has not reported progress since " + lastActivity.UTC().Format(time.RFC3339)
+			cause, since, start = cmp.Or(cause, &trainer.Failure{Reason: string(trainer.StallNoProgress), Message: message}), lastActivity, deadlineStart
 		}
 	}
 
@@ -108,7 +108,7 @@ func evaluateStall(in stallInput, server ProgressServerState) (result stallResul
 		result.stall = current
 		return result
 	}
-	// An outage postpones the deadline, but does not clear a stall that is already in the status.
+	// A progress server outage postpones the deadline, but does not clear a stall that is already in the status.
 	reported := current != nil && current.Since.Time.Equal(since)
 	if cause == nil || trainjob.TrainingFinished(status, in.Observed) || (!reported && !elapsed(start, cmp.Or(deadline/2, defaultStallWarning))) {
 		return result
@@ -137,17 +137,17 @@ func evaluateStall(in stallInput, server ProgressServerState) (result stallResul
 	return result
 }
 
-// stalledPods returns the pods that are causing a stall. Either result may be nil. blocking is the oldest terminating
+// findStalledPods returns the pods that are causing a stall. Either result may be nil. blocking is the oldest terminating
 // pod that prevents the JobSet from restarting or failing. (A Job fails only after its pods have terminated, and is
-// recreated only after they are deleted.) unready is a training pod that is not ready, preferably one on an unreachable
-// node.
-func stalledPods(in stallInput) (blocking, unready *podinfo.Pod) {
+// recreated only after they are deleted.) unready is a training pod that is not ready. Pods on unreachable nodes take
+// precedence.
+func findStalledPods(in stallInput) (blocking, unready *podinfo.Pod) {
 	restarts, training := in.JobSet.Status.Restarts, trainjob.TrainingJobs(in.JobSet)
 	for _, pod := range slices.SortedFunc(slices.Values(in.children.Pods), func(a, b *podinfo.Pod) int { return cmp.Compare(a.Name, b.Name) }) {
-		waits := func(job *podinfo.Job) bool {
+		waitsForPod := func(job *podinfo.Job) bool {
 			return job.Member == pod.Member && (job.Attempt < restarts || (!job.FailedAt.IsZero() && !pod.Terminated))
 		}
-		if pod.DeletionTimestamp != nil && slices.ContainsFunc(in.children.Jobs, waits) &&
+		if pod.DeletionTimestamp != nil && slices.ContainsFunc(in.children.Jobs, waitsForPod) &&
 			(blocking == nil || pod.DeletionTimestamp.Before(blocking.DeletionTimestamp)) {
 			blocking = pod
 		}
@@ -171,13 +171,13 @@ func newRestartBlockedError(job *trainer.TrainJob, pod *trainer.Failure) *trainj
 		trainjob.ProgressDeadline(job).Seconds(), detail)}
 }
 
-// jobsToFail returns the Jobs that must be failed to end the current attempt, in cases that the
+// getJobsToFail returns the Jobs that must be failed to end the current attempt, in cases that the
 // Job controller does not handle itself.
-func jobsToFail(in stallInput) (jobs []*podinfo.Job) {
+func getJobsToFail(in stallInput) (jobs []*podinfo.Job) {
 	status, targets := &in.job.Status, trainjob.TrainingJobs(in.JobSet)
-	end := status.Stall != nil && status.Stall.DeadlineExceeded
-	if failure := trainjob.CurrentFailure(status, in.JobSet); trainjob.Interrupted(failure) {
-		end, targets[failure.ReplicatedJob] = true, true
+	shouldFail := status.Stall != nil && status.Stall.DeadlineExceeded
+	if failure := trainjob.CurrentFailure(status, in.JobSet); trainjob.IsInterruption(failure) {
+		shouldFail, targets[failure.ReplicatedJob] = true, true
 	}
 	lost := map[podinfo.Member]bool{}
 	for _, pod := range in.children.Pods {
@@ -189,13 +189,13 @@ func jobsToFail(in stallInput) (jobs []*podinfo.Job) {
 			// With podReplacementPolicy: Failed, a Job never counts a pod on an unreachable node as failed. With other
 			// policies, Jobs delete their pods but never reach the Failed condition, so JobSet does not stop the
 			// remaining Jobs. Elastic TrainJobs tolerate the lost pod.
-			end = end || (status.Elastic == nil && lost[job.Member] && (job.WaitsForTermination || !job.FailedAt.IsZero()))
+			shouldFail = shouldFail || (status.Elastic == nil && lost[job.Member] && (job.WaitsForTermination || !job.FailedAt.IsZero()))
 			if !job.Finished && job.FailedAt.IsZero() && !job.HasDeadline && !job.Suspended && job.DeletionTimestamp.IsZero() {
 				jobs = append(jobs, job)
 			}
 		}
 	}
-	if !end {
+	if !shouldFail {
 		return nil
 	}
 	return jobs

@@ -47,19 +47,19 @@ func NewController(config controller.Config, externalKinds sets.Set[schema.Group
 		lastErrors: lastErrors,
 	}
 	c.queue = controller.NewQueue(metrics.QueueSnapshot, &c.Config, c.syncHandler)
-	indexers := cache.TypedIndexersToIndexers(cache.TypedIndexers[*trainer.TrainJob]{byRuntime: indexByRuntime})
+	indexers := cache.TypedIndexersToIndexers(cache.TypedIndexers[*trainer.TrainJob]{runtimeIndex: indexByRuntime})
 	if err := config.Informers.TrainJobs.Informer().AddIndexers(indexers); err != nil {
 		return nil, fmt.Errorf("failed to index TrainJobs by runtime: %w", err)
 	}
 	return c, nil
 }
 
-// byRuntime indexes unfinished TrainJobs by the cache key of their runtime. TrainingRuntime and ClusterTrainingRuntime
+// runtimeIndex indexes unfinished TrainJobs by the cache key of their runtime. TrainingRuntime and ClusterTrainingRuntime
 // keys cannot collide, because only the former include a namespace.
-const byRuntime = "runtime"
+const runtimeIndex = "runtime"
 
 func indexByRuntime(job *trainer.TrainJob) ([]string, error) {
-	if trainjob.Finished(job) || trainjob.UsesExternalRuntime(job) {
+	if trainjob.IsFinished(job) || trainjob.UsesExternalRuntime(job) {
 		return nil, nil
 	}
 	return []string{runtimeKey(job).String()}, nil
@@ -92,8 +92,8 @@ func (c *Controller) enqueueTrainJob(job *trainer.TrainJob) {
 
 // handleRuntime enqueues the TrainJobs that refer to a runtime and have no snapshot.
 func (c *Controller) handleRuntime(runtime metav1.Object) {
-	// This fails only for an unknown index.
-	jobs, _ := c.Informers.TrainJobs.Informer().GetIndexer().ByIndex(byRuntime, cache.MetaObjectToName(runtime).String())
+	// ByIndex returns an error only if the index does not exist.
+	jobs, _ := c.Informers.TrainJobs.Informer().GetIndexer().ByIndex(runtimeIndex, cache.MetaObjectToName(runtime).String())
 	for _, obj := range jobs {
 		job := obj.(*trainer.TrainJob)
 		if cm := c.Informers.ConfigMap(job.Namespace, runtimesnapshot.Name(job.Name)); cm == nil || trainjob.GetOwnership(job, cm) != trainjob.Owned {
@@ -105,12 +105,12 @@ func (c *Controller) handleRuntime(runtime metav1.Object) {
 // syncHandler ensures that the TrainJob has a snapshot, and records the result in lastErrors.
 func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (time.Duration, error) {
 	job, now := c.Informers.TrainJob(key), c.Clock.Now()
-	if job == nil || trainjob.Finished(job) {
+	if job == nil || trainjob.IsFinished(job) {
 		c.lastErrors.Delete(key)
 		c.expectations.Delete(key)
 		return 0, nil
 	}
-	if trainjob.BeingDeleted(job) || trainjob.DeadlineExceeded(job, c.DeadlineFrom, now) {
+	if trainjob.IsBeingDeleted(job) || trainjob.DeadlineExceeded(job, c.DeadlineFrom, now) {
 		return 0, nil
 	}
 	cached := c.Informers.ConfigMap(job.Namespace, runtimesnapshot.Name(job.Name))
@@ -150,8 +150,8 @@ func (c *Controller) ensureSnapshot(ctx context.Context, job *trainer.TrainJob, 
 	// The informer does not cache unlabeled ConfigMaps, such as Kubeflow Trainer's snapshots and conflicting ConfigMaps. Query
 	// the API server if such a ConfigMap is likely to exist, or before reporting a snapshot error for the first time.
 	lastReason := reasonForError(c.lastErrors.Get(job))
-	notRuledOut := lastReason == "" || lastReason == trainer.ReasonCreationFailed
-	if lastReason == trainer.ReasonSnapshotConflict || (notRuledOut && (err != nil || trainjob.HasForeignStatus(job))) {
+	mayExist := lastReason == "" || lastReason == trainer.ReasonCreationFailed
+	if lastReason == trainer.ReasonSnapshotConflict || (mayExist && (err != nil || trainjob.HasForeignStatus(job))) {
 		if adoptErr := c.adopt(ctx, job); !apierrors.IsNotFound(adoptErr) {
 			return adoptErr
 		}

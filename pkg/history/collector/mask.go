@@ -22,11 +22,11 @@ type masker struct {
 // mask masks the secrets in decoded JSON, in place where possible, and reports whether it changed anything. field is
 // the name of the field that holds value. Training metrics and Secret references are not masked.
 func (m masker) mask(field string, value any) (masked any, changed bool) {
-	// child returns the masked form of an element of value.
-	child := func(field string, element any, secret bool) any {
+	// maskChild returns a map value or slice element with its secrets masked.
+	maskChild := func(field string, element any, secret bool) any {
 		if secret {
-			changed = changed || element != untrusted.Masked
-			return untrusted.Masked
+			changed = changed || element != untrusted.MaskedValue
+			return untrusted.MaskedValue
 		}
 		element, ok := m.mask(field, element)
 		changed = changed || ok
@@ -45,17 +45,17 @@ func (m masker) mask(field string, value any) (masked any, changed bool) {
 			text, _ := element.(string)
 			isValue := key == "value" && text != "" && (m.omitCommands && field == "env" || untrusted.IsSecret(name, text))
 			isAnnotation := field == "annotations" && (key == corev1.LastAppliedConfigAnnotation || untrusted.IsSecret(path.Base(key), text))
-			v[key] = child(key, element, isValue || isAnnotation)
+			v[key] = maskChild(key, element, isValue || isAnnotation)
 		}
 	case []any:
 		if m.omitCommands && (field == "command" || field == "args") && len(v) > 0 {
-			return []any{untrusted.Masked}, len(v) > 1 || v[0] != untrusted.Masked
+			return []any{untrusted.MaskedValue}, len(v) > 1 || v[0] != untrusted.MaskedValue
 		}
 		previous := ""
 		for i, element := range v {
 			text, _ := element.(string)
 			followsFlag := strings.HasPrefix(previous, "-") && !strings.ContainsAny(previous, "= ") && !strings.HasPrefix(text, "--")
-			v[i], previous = child(field, element, followsFlag && untrusted.IsSecret(previous, text)), text
+			v[i], previous = maskChild(field, element, followsFlag && untrusted.IsSecret(previous, text)), text
 		}
 	}
 	return value, changed
@@ -99,7 +99,7 @@ func (m masker) maskYAML(document string) string {
 		return document
 	}
 	marshal := yaml.Marshal
-	if untrusted.TooDeep(value) {
+	if untrusted.IsTooDeep(value) {
 		marshal = json.Marshal
 	}
 	text, err := marshal(value)

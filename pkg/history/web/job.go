@@ -31,7 +31,7 @@ const (
 // podPriorities defines the sort order of the pods within an attempt, by phase. Unlisted phases have priority 0.
 var podPriorities = map[corev1.PodPhase]int{corev1.PodFailed: -1, inspect.PodDeleted: 1}
 
-// jobView is the template data of the TrainJob page.
+// jobView is the template data for the TrainJob page.
 type jobView struct {
 	*history.Record
 	Status   *inspect.Status
@@ -55,18 +55,18 @@ type attemptView struct {
 	MoreRows int
 }
 
-// track is the template data of one row of the timeline.
-type track struct {
+// timelineTrack is the template data for one row of the timeline.
+type timelineTrack struct {
 	inspect.Row
 	Timeline *inspect.Timeline
 	Axis     []tick
 }
 
 // Track returns the template data for a row.
-func (v *jobView) Track(row inspect.Row) track { return track{row, v.Timeline, v.Axis} }
+func (v *jobView) Track(row inspect.Row) timelineTrack { return timelineTrack{row, v.Timeline, v.Axis} }
 
 // Width returns the width of a span as a percentage of the timeline. Short spans are widened so that they remain visible.
-func (t track) Width(span inspect.Span) float64 {
+func (t timelineTrack) Width(span inspect.Span) float64 {
 	return max(round(t.Timeline.Position(span.End.Time)-t.Timeline.Position(span.Start.Time)), 0.15)
 }
 
@@ -136,7 +136,7 @@ func newJobView(record *history.Record, now time.Time) (*jobView, error) {
 	o, until := record.Objects(now), record.ObservedUntil(now)
 	v := &jobView{
 		Record:   record,
-		Status:   inspect.NewStatus(o, trainjob.FromCreation, until),
+		Status:   inspect.NewStatus(o, trainjob.DeadlineFromCreation, until),
 		Timeline: inspect.NewTimeline(o, until),
 		Phases:   inspect.Phases,
 		Pods:     inspect.AllPods(o),

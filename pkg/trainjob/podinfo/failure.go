@@ -34,7 +34,7 @@ func getPodFailure(pod *corev1.Pod, preflight *Report) *trainer.Failure {
 	case exit.ExitCode == 0:
 		return nil // The pod succeeded before the disruption.
 	case failure.Reason == trainer.FailureDeleted && ptr.Deref(pod.DeletionGracePeriodSeconds, 1) == 0:
-		exit = nil // The final deletion resets the deletion timestamp, so the order is unknown.
+		exit = nil // Deleting with a zero grace period resets deletionTimestamp, so it is unknown whether the container exited first.
 	case pod.Spec.RestartPolicy == corev1.RestartPolicyNever:
 		failure = nil // The pod failed before the disruption.
 	default:
@@ -64,9 +64,9 @@ func lastExit(pod *corev1.Pod) (container string, exit *corev1.ContainerStateTer
 	for i, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 		t := cmp.Or(s.State.Terminated, s.LastTerminationState.Terminated)
 		// An init container that is being retried in place has not failed yet.
-		gaveUp := pod.Status.Phase == corev1.PodFailed || (s.State.Waiting != nil && s.State.Waiting.Reason == reasonCrashLoop)
+		stoppedRetrying := pod.Status.Phase == corev1.PodFailed || (s.State.Waiting != nil && s.State.Waiting.Reason == reasonCrashLoop)
 		switch {
-		case t == nil, i < len(pod.Status.InitContainerStatuses) && (!gaveUp || isSidecar(pod, s.Name)):
+		case t == nil, i < len(pod.Status.InitContainerStatuses) && (!stoppedRetrying || isSidecar(pod, s.Name)):
 		case t.ExitCode != 0 && (exit == nil || t.FinishedAt.Before(&exit.FinishedAt)),
 			isPodSucceeded(pod) && (exit == nil || exit.FinishedAt.Before(&t.FinishedAt)):
 			container, exit = s.Name, t
@@ -116,7 +116,7 @@ func getDisruptionFailure(pod *corev1.Pod) (failure *trainer.Failure) {
 	// The Job controller usually deletes a pod on an unreachable node before the pod is evicted, because the other ranks fail first.
 	if c.Status == corev1.ConditionTrue && c.Reason == corev1.PodReasonPreemptionByScheduler {
 		failure.Reason = trainer.FailurePreempted
-	} else if c.Reason == "DeletionByPodGC" || nodeNotReady(pod) {
+	} else if c.Reason == "DeletionByPodGC" || isNodeNotReady(pod) {
 		failure.Reason, failure.Message = trainer.FailureNodeLost, messageNodeLost
 	}
 	return failure
@@ -124,9 +124,9 @@ func getDisruptionFailure(pod *corev1.Pod) (failure *trainer.Failure) {
 
 const messageNodeLost = "the node stopped responding"
 
-// nodeNotReady reports whether the node lifecycle controller has marked the pod as not ready.
+// isNodeNotReady reports whether the node lifecycle controller has marked the pod as not ready.
 // Unlike the kubelet, that controller sets no reason and leaves ContainersReady true.
-func nodeNotReady(pod *corev1.Pod) bool {
+func isNodeNotReady(pod *corev1.Pod) bool {
 	ready := getPodCondition(pod, corev1.PodReady)
 	return ready.Status == corev1.ConditionFalse && ready.Reason == "" && getPodCondition(pod, corev1.ContainersReady).Status == corev1.ConditionTrue
 }

@@ -56,13 +56,13 @@ func TestGetPodFailure(t *testing.T) {
 			status: `phase: Failed, ` + exited(1, 5, `reason: Error, message: "ValueError: x\n"`),
 			want:   exit("node", 1, failure("Error", "ValueError: x", 5)),
 		},
-		"restarted in place": {status: restarted, want: exit("node", 1, failure("Error", "", 5))},
-		"invalid reason":     {status: exited(1, 5, `reason: "not a reason"`), want: exit("node", 1, failure("Error", "", 5))},
+		"container restarted in place": {status: restarted, want: exit("node", 1, failure("Error", "", 5))},
+		"invalid reason":               {status: exited(1, 5, `reason: "not a reason"`), want: exit("node", 1, failure("Error", "", 5))},
 		"long message is truncated to a valid UTF-8 suffix": {
 			status: exited(1, 5, `message: `+longLog+`end`),
 			want:   exit("node", 1, failure("Error", strings.Repeat("€", 681)+"end", 5)),
 		},
-		"the container that failed first": {
+		"reports the container that failed first": {
 			status: `containerStatuses: [{name: a, state: ` + terminated(1, 6, "") + `}, {name: b, state: ` + terminated(2, 5, "") + `}]`,
 			want:   exit("b", 2, failure("Error", "", 5)),
 		},

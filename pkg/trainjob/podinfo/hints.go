@@ -27,8 +27,8 @@ var creationHints = []hint{
 	{regexp.MustCompile(`exceeded quota`), "Creation will be retried. Reduce resource usage or increase the quota."},
 }
 
-// hintFor returns the first hint that matches the message, or fallback if none matches.
-func hintFor(message string, known []hint, fallback string) string {
+// findHint returns the first hint that matches the message, or fallback if none matches.
+func findHint(message string, known []hint, fallback string) string {
 	for _, a := range known {
 		if a.cause.MatchString(message) {
 			return a.text

@@ -135,23 +135,23 @@ func TestSummarizePreflight(t *testing.T) {
 		pods []*Pod
 		want *trainer.PreflightStatus
 	}{
-		"no reports":        {pods: []*Pod{{}}},
-		"one of two passed": {pods: []*Pod{pod("A", "n1", 0, report.Pass, 1), {}}},
-		"both passed": {
+		"no reports":             {pods: []*Pod{{}}},
+		"one of two pods passed": {pods: []*Pod{pod("A", "n1", 0, report.Pass, 1), {}}},
+		"all pods passed": {
 			pods: []*Pod{pod("A", "n1", 0, report.Pass, 1), pod("B", "n2", 0, report.Pass, 2)}, want: status("A", 0, report.Pass, 1),
 		},
-		"worst and earliest wins": {
+		"reports the earliest of the most severe results": {
 			pods: []*Pod{
 				pod("A", "n1", 0, report.Warning, 1), pod("B", "n3", 0, report.Fatal, 3), pod("C", "n2", 0, report.Fatal, 2),
 				pod("D", "n2", 0, report.Fatal, 2), pod("E", "", 0, report.Fatal, 4),
 			},
 			want: status("C", 0, report.Fatal, 2, "n2", "n3"),
 		},
-		"latest attempt wins": {
+		"latest attempt takes precedence": {
 			pods: []*Pod{pod("A", "n1", 0, report.Fatal, 1), pod("B", "n2", 1, report.Warning, 2)},
 			want: status("B", 1, report.Warning, 2, "n2"),
 		},
-		"nodes are limited": {pods: manyPods, want: status("A", 0, report.Fatal, 1, manyNodes[:MaxPreflightNodes]...)},
+		"node list is truncated": {pods: manyPods, want: status("A", 0, report.Fatal, 1, manyNodes[:MaxPreflightNodes]...)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			job := builders.TrainJob("a")
@@ -193,12 +193,12 @@ func TestCountReschedules(t *testing.T) {
 			{[]*Pod{pod(0, 4, 10, report.Warning), pod(1, 4, 10, report.Reschedule)}, "Reschedule [n1] 2"},
 			{[]*Pod{pod(0, 5, 20, report.Pass), pod(1, 5, 20, report.Pass)}, "Pass [] 0"},
 		}},
-		"elastic replacements": {elastic: &trainer.ElasticStatus{}, steps: []step{
+		"elastic TrainJob with replaced pods": {elastic: &trainer.ElasticStatus{}, steps: []step{
 			{[]*Pod{passed, failed}, "Reschedule [n1] 1"},
 			{[]*Pod{passed, failed, failedAgain}, "Reschedule [n1] 2"},
 			{[]*Pod{passed, failed, failedAgain, pod(1, 0, 20, report.Pass)}, "Pass [] 0"},
 		}},
-		"elastic with fewer pods than requested": {elastic: &trainer.ElasticStatus{MinNodes: 1}, steps: []step{
+		"elastic TrainJob with fewer pods than requested": {elastic: &trainer.ElasticStatus{MinNodes: 1}, steps: []step{
 			{[]*Pod{failed}, "Reschedule [n1] 1"},
 			{[]*Pod{failed, pod(1, 0, 20, report.Pass)}, "Pass [] 0"},
 		}},

@@ -30,7 +30,7 @@ func Rank(pod *corev1.Pod) int32 {
 // RankWithDefaults is like Rank. For a pod without trainer.AnnotationFirstRank, it looks up
 // the lowest rank of the pod's replicated job in firstRanks.
 func RankWithDefaults(pod *corev1.Pod, firstRanks map[string]int32) int32 {
-	first := metadataNumber(pod, trainer.AnnotationFirstRank)
+	first := parseMetadataInt(pod, trainer.AnnotationFirstRank)
 	if rank, ok := firstRanks[pod.Labels[jobset.ReplicatedJobNameKey]]; ok && first < 0 {
 		first = int64(rank)
 	}
@@ -38,16 +38,16 @@ func RankWithDefaults(pod *corev1.Pod, firstRanks map[string]int32) int32 {
 	if first < 0 || index < 0 {
 		return -1
 	}
-	return int32(min(first+replica*max(metadataNumber(pod, trainer.AnnotationNodesPerReplica), 0)+index, math.MaxInt32))
+	return int32(min(first+replica*max(parseMetadataInt(pod, trainer.AnnotationNodesPerReplica), 0)+index, math.MaxInt32))
 }
 
 // Position returns the index of a pod's Job within its replicated job, and the pod's completion index (-1 if unset).
 func Position(pod *corev1.Pod) (replica, index int64) {
-	return max(metadataNumber(pod, jobset.JobIndexKey), 0), metadataNumber(pod, batchv1.JobCompletionIndexAnnotation)
+	return max(parseMetadataInt(pod, jobset.JobIndexKey), 0), parseMetadataInt(pod, batchv1.JobCompletionIndexAnnotation)
 }
 
-// metadataNumber returns the non-negative 32-bit integer in an annotation or label, or -1.
-func metadataNumber(pod *corev1.Pod, key string) int64 {
+// parseMetadataInt returns the non-negative 32-bit integer in an annotation or label, or -1.
+func parseMetadataInt(pod *corev1.Pod, key string) int64 {
 	value := cmp.Or(pod.Annotations[key], pod.Labels[key])
 	if value == "" {
 		return -1 // Avoid allocating an error for most pods.

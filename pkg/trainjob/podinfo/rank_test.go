@@ -17,15 +17,15 @@ func TestRank(t *testing.T) {
 		rjob, first, replica, perReplica, index, volume string
 		want                                            int32
 	}{
-		"one replica":                {rjob: "node", replica: "0", index: "2", want: 2},
-		"several replicas":           {rjob: "node", replica: "2", perReplica: "4", index: "1", want: 9},
-		"trainer job of any name":    {rjob: "slice", first: "0", index: "1", want: 1},
-		"MPI worker":                 {rjob: "node", first: "1", replica: "1", perReplica: "2", index: "1", volume: "mpi-ssh-auth", want: 4},
-		"MPI worker without a first": {rjob: "node", index: "1", volume: "mpi-ssh-auth", want: -1},
-		"not a training pod":         {rjob: "dataset-initializer", replica: "2", index: "1", want: -1},
-		"no completion index":        {rjob: "node", replica: "2", perReplica: "4", want: -1},
-		"invalid values":             {rjob: "node", first: "x", replica: "x", perReplica: "-4", index: "1", want: 1},
-		"overflow":                   {rjob: "node", replica: "2147483647", perReplica: "2147483647", index: "1", want: math.MaxInt32},
+		"one replica":                    {rjob: "node", replica: "0", index: "2", want: 2},
+		"several replicas":               {rjob: "node", replica: "2", perReplica: "4", index: "1", want: 9},
+		"trainer job with a custom name": {rjob: "slice", first: "0", index: "1", want: 1},
+		"MPI worker":                     {rjob: "node", first: "1", replica: "1", perReplica: "2", index: "1", volume: "mpi-ssh-auth", want: 4},
+		"MPI worker without the first rank annotation": {rjob: "node", index: "1", volume: "mpi-ssh-auth", want: -1},
+		"not a training pod":                           {rjob: "dataset-initializer", replica: "2", index: "1", want: -1},
+		"no completion index":                          {rjob: "node", replica: "2", perReplica: "4", want: -1},
+		"invalid values":                               {rjob: "node", first: "x", replica: "x", perReplica: "-4", index: "1", want: 1},
+		"overflow":                                     {rjob: "node", replica: "2147483647", perReplica: "2147483647", index: "1", want: math.MaxInt32},
 	} {
 		t.Run(name, func(t *testing.T) {
 			values := map[string]string{

@@ -75,12 +75,12 @@ func Summarize(job *trainer.TrainJob, js *jobset.JobSet, children Children, now 
 
 	current := job.Status.BlockedBy
 	blocker := jobSetBlocker(js, children, current)
-	if !trainjob.JobSetSuspended(js) && !trainjob.Suspended(job) {
+	if !trainjob.JobSetSuspended(js) && !trainjob.IsSuspended(job) {
 		blocker = cmp.Or(blocker, checkSubdomainConflict(children.ServiceOwner), jobBlocker(children, current), podBlocker(js, children, current))
 	}
 	switch {
 	case blocker == nil:
-	case current != nil && current.Kind == blocker.Kind && withoutCounts(current.Message) == withoutCounts(blocker.Message):
+	case current != nil && current.Kind == blocker.Kind && stripCounts(current.Message) == stripCounts(blocker.Message):
 		summary.BlockedBy = current // The scheduler's node counts change too often to justify a status update.
 	default:
 		if wait := BlockerGracePeriod - trainjob.TimeInState(job, now); current == nil && wait > 0 {
@@ -112,7 +112,7 @@ func jobSetBlocker(js *jobset.JobSet, children Children, current *trainer.Blocke
 			Kind: trainer.BlockerKindJobSet,
 			Name: js.Name,
 			Message: fmt.Sprintf("JobSet %q cannot create resources (%s): %s. %s",
-				js.Name, event.Reason, firstError, hintFor(firstError, creationHints, rejectionHint)),
+				js.Name, event.Reason, firstError, findHint(firstError, creationHints, rejectionHint)),
 			Time: metav1.NewTime(event.Time),
 		}
 	} else if current != nil && current.Kind == trainer.BlockerKindJobSet && !current.Time.Before(&js.CreationTimestamp) {
@@ -141,7 +141,7 @@ func jobBlocker(children Children, current *trainer.Blocker) *trainer.Blocker {
 			first = &trainer.Blocker{
 				Kind:    trainer.BlockerKindJob,
 				Name:    job.Name,
-				Message: fmt.Sprintf("Job %q cannot create pods: %s. %s", job.Name, cause, hintFor(cause, creationHints, rejectionHint)),
+				Message: fmt.Sprintf("Job %q cannot create pods: %s. %s", job.Name, cause, findHint(cause, creationHints, rejectionHint)),
 			}
 		} else if current != nil && current.Kind == trainer.BlockerKindJob && current.Name == job.Name && !current.Time.Before(&job.CreationTimestamp) {
 			first = current
@@ -159,7 +159,7 @@ func podBlocker(js *jobset.JobSet, children Children, current *trainer.Blocker) 
 		waiting := pod.Problem
 		if event := children.Events[pod.UID]; event != nil && pod.Mounting {
 			cause := trainjob.FirstLine(event.Message)
-			waiting = &Waiting{Message: cause, Hint: hintFor(cause, referenceHints, describePodHint(pod.Name))}
+			waiting = &Waiting{Message: cause, Hint: findHint(cause, referenceHints, describePodHint(pod.Name))}
 		}
 		if waiting == nil || pod.Attempt != js.Status.Restarts || !pod.DeletionTimestamp.IsZero() {
 			continue
@@ -199,5 +199,5 @@ func checkSubdomainConflict(owner *jobset.JobSet) *trainer.Blocker {
 
 var countsRegexp = regexp.MustCompile(`\b[0-9]+[/ ]`)
 
-// withoutCounts removes counts, such as those in "0/3 nodes are available: 3 Insufficient cpu".
-func withoutCounts(message string) string { return countsRegexp.ReplaceAllLiteralString(message, "") }
+// stripCounts removes counts, such as those in "0/3 nodes are available: 3 Insufficient cpu".
+func stripCounts(message string) string { return countsRegexp.ReplaceAllLiteralString(message, "") }

@@ -104,14 +104,14 @@ func TestSummarizeBlocker(t *testing.T) {
 		"blocker recorded for another Job":  {children: Children{Jobs: jobsMissingPods}, current: recorded(trainer.BlockerKindJob, "k", 10)},
 		"blocker recorded for a pod":        {children: Children{Jobs: jobsMissingPods}, current: recorded(trainer.BlockerKindPod, "j", 10)},
 
-		"first pod by name": {children: Children{Pods: []*Pod{{}, stuck("q"), stuck("p")}}, want: `Pod p: Pod "p" is blocked: 0/3 nodes`},
-		"pod already in the status": {
+		"selects the first pod by name": {children: Children{Pods: []*Pod{{}, stuck("q"), stuck("p")}}, want: `Pod p: Pod "p" is blocked: 0/3 nodes`},
+		"prefers the pod that is already in the status": {
 			children: Children{Pods: []*Pod{stuck("q"), stuck("p")}}, current: recorded(trainer.BlockerKindPod, "q", 1), want: `Pod q: Pod "q"`,
 		},
-		"terminating pod":  {children: Children{Pods: []*Pod{stuck("p", builders.MarkTerminating(builders.Epoch))}}},
-		"earlier attempt":  {children: Children{Pods: stuckPods}, jobSet: func(js *jobset.JobSet) { js.Status.Restarts = 1 }},
-		"suspended JobSet": {children: Children{Pods: stuckPods}, jobSet: builders.RequestSuspend()},
-		"suspended spec":   {children: Children{Pods: stuckPods}, suspend: true},
+		"terminating pod":    {children: Children{Pods: []*Pod{stuck("p", builders.MarkTerminating(builders.Epoch))}}},
+		"earlier attempt":    {children: Children{Pods: stuckPods}, jobSet: func(js *jobset.JobSet) { js.Status.Restarts = 1 }},
+		"suspended JobSet":   {children: Children{Pods: stuckPods}, jobSet: builders.RequestSuspend()},
+		"suspended TrainJob": {children: Children{Pods: stuckPods}, suspend: true},
 		"missing volume": {
 			children: Children{Pods: []*Pod{FromPod(builders.Pod(js, "p", builders.Phase(corev1.PodPending)))}, Events: events("secret not found", "p-uid")},
 			want:     `Pod p: Pod "p" is blocked: secret not found. Create the missing object`,
@@ -140,7 +140,7 @@ func TestSummarizeBlocker(t *testing.T) {
 					got = o.Kind + " " + o.Name + ": " + o.Message
 				}
 				if !strings.HasPrefix(got, tc.want) || (got == "") != (tc.want == "") || wait != 0 {
-					t.Errorf("Got %q and a delay of %v, want %q", got, wait, tc.want)
+					t.Errorf("Got blocker %q and delay %v, want prefix %q and no delay", got, wait, tc.want)
 				}
 				slices.Reverse(tc.children.Pods)
 				slices.Reverse(tc.children.Jobs)
@@ -162,7 +162,7 @@ func TestSummarizeBlockerGracePeriod(t *testing.T) {
 			since = &summary.BlockedBy.Time
 		}
 		expectEqual(t, "delay", wantWait, wait)
-		expectEqual(t, "time of the blocker", wantSince, since)
+		expectEqual(t, "blocker timestamp", wantSince, since)
 	}
 	at := func(second int) *metav1.Time { return &metav1.Time{Time: builders.Time(second)} }
 	step(2, "0/3 nodes: 3 Insufficient cpu", 3*time.Second, nil)

@@ -91,7 +91,7 @@ func FromPod(pod *corev1.Pod) *Pod {
 		Member:       memberFromLabels(pod.Labels),
 		Node:         intern(pod.Spec.NodeName),
 		Rank:         Rank(pod),
-		NodeNotReady: nodeNotReady(pod),
+		NodeNotReady: isNodeNotReady(pod),
 		ForceDeleted: ptr.Deref(pod.DeletionGracePeriodSeconds, 1) == 0,
 		Ready:        ready,
 		Succeeded:    isPodSucceeded(pod),

@@ -18,14 +18,14 @@ func TestFromPod(t *testing.T) {
 		status string
 		want   Pod
 	}{
-		"ready":                {`phase: Running, conditions: [{type: Ready, status: "True"}]`, Pod{Ready: true}},
-		"not ready":            {`phase: Running, conditions: [{type: Ready, status: "False"}]`, Pod{}},
-		"succeeded":            {`phase: Succeeded`, Pod{Succeeded: true, Terminated: true}},
-		"failed":               {`phase: Failed`, Pod{Terminated: true}},
-		"all containers done":  {`phase: Running, containerStatuses: [` + exited + `]`, Pod{Succeeded: true}},
-		"some containers done": {`phase: Running, containerStatuses: [` + exited + `,` + running + `]`, Pod{}},
-		"mounting":             {`phase: Pending`, Pod{Mounting: true}},
-		"mounted":              {`phase: Pending, conditions: [{type: PodReadyToStartContainers, status: "True"}]`, Pod{}},
+		"ready":                   {`phase: Running, conditions: [{type: Ready, status: "True"}]`, Pod{Ready: true}},
+		"not ready":               {`phase: Running, conditions: [{type: Ready, status: "False"}]`, Pod{}},
+		"succeeded":               {`phase: Succeeded`, Pod{Succeeded: true, Terminated: true}},
+		"failed":                  {`phase: Failed`, Pod{Terminated: true}},
+		"all containers exited":   {`phase: Running, containerStatuses: [` + exited + `]`, Pod{Succeeded: true}},
+		"some containers exited":  {`phase: Running, containerStatuses: [` + exited + `,` + running + `]`, Pod{}},
+		"volumes not mounted yet": {`phase: Pending`, Pod{Mounting: true}},
+		"volumes mounted":         {`phase: Pending, conditions: [{type: PodReadyToStartContainers, status: "True"}]`, Pod{}},
 		"a container failed": {
 			`phase: Running, containerStatuses: [{name: a, state: {terminated: {exitCode: 1}}}]`,
 			Pod{Failure: &trainer.Failure{Reason: "Error", Container: "a", ExitCode: new(int32(1))}},
@@ -68,15 +68,15 @@ func TestFromJob(t *testing.T) {
 			`{spec: {parallelism: 3, completions: 3}, status: {active: 1, succeeded: 1, uncountedTerminatedPods: {succeeded: [x]}}}`,
 			Job{Succeeded: 2},
 		},
-		"suspended": {`{spec: {suspend: true}}`, Job{Suspended: true}},
-		"complete":  {`{status: {conditions: [{type: Complete, status: "True"}]}}`, Job{Finished: true}},
-		"failed":    {`{status: {conditions: [{type: Failed, status: "True"}]}}`, Job{Finished: true}},
-		"failing":   {`{status: {conditions: [{type: FailureTarget, status: "True"}, {type: Failed, status: "False"}]}}`, Job{MissingPods: true}},
-		"in a gang": {`{spec: {template: {spec: {schedulingGroup: {podGroupName: g}}}}, status: {active: 1}}`, Job{PodGroup: "g"}},
+		"suspended":            {`{spec: {suspend: true}}`, Job{Suspended: true}},
+		"complete":             {`{status: {conditions: [{type: Complete, status: "True"}]}}`, Job{Finished: true}},
+		"failed":               {`{status: {conditions: [{type: Failed, status: "True"}]}}`, Job{Finished: true}},
+		"failing":              {`{status: {conditions: [{type: FailureTarget, status: "True"}, {type: Failed, status: "False"}]}}`, Job{MissingPods: true}},
+		"member of a PodGroup": {`{spec: {template: {spec: {schedulingGroup: {podGroupName: g}}}}, status: {active: 1}}`, Job{PodGroup: "g"}},
 		"owned": {
 			`{metadata: {ownerReferences: [{uid: owner, controller: true}]}, status: {active: 1}}`, Job{Member: Member{JobSetUID: "owner"}},
 		},
-		"only labeled": {`{metadata: {labels: {jobset.sigs.k8s.io/jobset-uid: forged}}, status: {active: 1}}`, Job{}},
+		"JobSet UID label without an owner reference": {`{metadata: {labels: {jobset.sigs.k8s.io/jobset-uid: forged}}, status: {active: 1}}`, Job{}},
 	} {
 		t.Run(name, func(t *testing.T) { expectEqual(t, "Job", &tc.want, FromJob(parse[batchv1.Job](t, tc.job))) })
 	}

@@ -44,13 +44,13 @@ func GetWaitingState(pod *corev1.Pod) *Waiting {
 		return nil
 	}
 	if pod.Spec.NodeName == "" {
-		return waitingForNode(pod)
+		return getSchedulingWaitingState(pod)
 	}
 	for i := range pod.Status.InitContainerStatuses {
 		status := &pod.Status.InitContainerStatuses[i]
 		switch terminated := status.State.Terminated; {
-		case cannotStart(status):
-			return waitingForContainer(pod, status)
+		case hasStartError(status):
+			return getContainerWaitingState(pod, status)
 		case status.State.Running != nil && !isSidecar(pod, status.Name):
 			return &Waiting{
 				Reason:  "InitContainerRunning",
@@ -65,8 +65,8 @@ func GetWaitingState(pod *corev1.Pod) *Waiting {
 		}
 	}
 	for i := range pod.Status.ContainerStatuses {
-		if status := &pod.Status.ContainerStatuses[i]; cannotStart(status) {
-			return waitingForContainer(pod, status)
+		if status := &pod.Status.ContainerStatuses[i]; hasStartError(status) {
+			return getContainerWaitingState(pod, status)
 		}
 	}
 	if pod.Status.Phase != corev1.PodRunning {
@@ -80,7 +80,7 @@ func GetWaitingState(pod *corev1.Pod) *Waiting {
 	return nil
 }
 
-func waitingForNode(pod *corev1.Pod) *Waiting {
+func getSchedulingWaitingState(pod *corev1.Pod) *Waiting {
 	if gates := pod.Spec.SchedulingGates; len(gates) > 0 {
 		return &Waiting{
 			Reason:  corev1.PodReasonSchedulingGated,
@@ -95,15 +95,15 @@ func waitingForNode(pod *corev1.Pod) *Waiting {
 			return &Waiting{
 				Reason:  cmp.Or(trainjob.FirstLine(c.Reason), corev1.PodReasonUnschedulable),
 				Message: strings.TrimSuffix(cause, "."),
-				Hint:    hintFor(cause, schedulingHints, describePodHint(pod.Name)),
+				Hint:    findHint(cause, schedulingHints, describePodHint(pod.Name)),
 			}
 		}
 	}
 	return &Waiting{Reason: "Unscheduled", Message: "the scheduler has not processed the pod yet"}
 }
 
-// waitingForContainer describes a container that the kubelet cannot start.
-func waitingForContainer(pod *corev1.Pod, status *corev1.ContainerStatus) *Waiting {
+// getContainerWaitingState describes a container that the kubelet cannot start.
+func getContainerWaitingState(pod *corev1.Pod, status *corev1.ContainerStatus) *Waiting {
 	waiting := &Waiting{Reason: status.State.Waiting.Reason}
 	detail := trainjob.FirstLine(status.State.Waiting.Message)
 	switch last := status.LastTerminationState.Terminated; {
@@ -125,13 +125,13 @@ func waitingForContainer(pod *corev1.Pod, status *corev1.ContainerStatus) *Waiti
 		waiting.Message = fmt.Sprintf("container %s cannot start: %s", status.Name, cmp.Or(detail, waiting.Reason))
 		waiting.Hint = describePodHint(pod.Name)
 		if waiting.Reason == reasonConfigError {
-			waiting.Hint = hintFor(detail, referenceHints, waiting.Hint)
+			waiting.Hint = findHint(detail, referenceHints, waiting.Hint)
 		}
 	}
 	return waiting
 }
 
-func cannotStart(status *corev1.ContainerStatus) bool {
+func hasStartError(status *corev1.ContainerStatus) bool {
 	waiting := status.State.Waiting
 	return waiting != nil && waiting.Reason != "" && waiting.Reason != reasonInitializing && waiting.Reason != reasonCreating
 }

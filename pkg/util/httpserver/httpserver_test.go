@@ -40,7 +40,7 @@ func TestDrainOnStop(t *testing.T) {
 	server, done := startWithRequest(ctx, t, time.Minute, func(r *http.Request) {
 		<-stopping
 		if err := r.Context().Err(); err != nil {
-			t.Errorf("request context is done: %v", err)
+			t.Errorf("unexpected request context error: %v", err)
 		}
 	})
 	server.http.RegisterOnShutdown(func() { close(stopping) })

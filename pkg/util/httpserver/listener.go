@@ -13,10 +13,10 @@ import (
 const (
 	// baseCost covers the goroutine and the buffers of an open connection.
 	baseCost = 32 << 10
-	// headerExpansion is the memory used per request byte when a request consists of very short headers.
-	headerExpansion = 20
-	// headerSlack is the number of bytes that net/http reads beyond MaxHeaderBytes.
-	headerSlack = 4 << 10
+	// headerMemoryFactor is the memory used per request byte when a request consists of very short headers.
+	headerMemoryFactor = 20
+	// extraHeaderBytes is the number of bytes that net/http reads beyond MaxHeaderBytes.
+	extraHeaderBytes = 4 << 10
 	// maxBufferedBytes is the size of the largest TLS handshake message. Handlers must bound larger bodies themselves.
 	maxBufferedBytes = 256 << 10
 )
@@ -78,12 +78,12 @@ func (l *listener) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// charge records that c has received n bytes.
+// charge updates the estimated memory usage of c after it has received n bytes.
 func (l *listener) charge(c *conn, n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c.received = min(c.received+n, maxBufferedBytes)
-	cost := baseCost + headerExpansion*min(c.received, l.maxHeaderBytes+headerSlack) + 2*c.received
+	cost := baseCost + headerMemoryFactor*min(c.received, l.maxHeaderBytes+extraHeaderBytes) + 2*c.received
 	l.grow(c, max(cost-c.cost, 0))
 }
 

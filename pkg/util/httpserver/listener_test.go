@@ -21,7 +21,7 @@ import (
 	certutil "k8s.io/client-go/util/cert"
 )
 
-const testMemory = 8 << 20
+const testMemoryLimit = 8 << 20
 
 var insecureTLSConfig = &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.X25519}}
 
@@ -48,7 +48,7 @@ func startTLS(t *testing.T) *Server {
 				runtime.KeepAlive(r)
 			}
 		}),
-	}, Options{ConnectionMemory: testMemory})
+	}, Options{ConnectionMemory: testMemoryLimit})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,12 +123,12 @@ func TestConnectionFlood(t *testing.T) {
 				var used, open int
 				err := wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, 30*time.Second, false, func(context.Context) (bool, error) {
 					used, open = memoryInUse()-before, runtime.NumGoroutine()-goroutines
-					return used < testMemory && open <= testMemory/baseCost, nil
+					return used < testMemoryLimit && open <= testMemoryLimit/baseCost, nil
 				})
 				if err != nil {
-					t.Errorf("got %d bytes and %d goroutines, want at most %d and %d", used, open, testMemory, testMemory/baseCost)
+					t.Errorf("got %d bytes and %d goroutines, want at most %d and %d", used, open, testMemoryLimit, testMemoryLimit/baseCost)
 				}
-				t.Logf("%d KiB in %d goroutines", used>>10, open)
+				t.Logf("memory usage: %d KiB, goroutines: %d", used>>10, open)
 			})
 		}
 	}
@@ -137,7 +137,7 @@ func TestConnectionFlood(t *testing.T) {
 // Behind a proxy or NAT, legitimate clients can share an IP address with a client that floods the server.
 func TestFloodFromSameAddress(t *testing.T) {
 	server := startTLS(t)
-	for range 2 * testMemory / baseCost {
+	for range 2 * testMemoryLimit / baseCost {
 		dialFrom(t, "127.0.0.1", server)
 	}
 	time.Sleep(time.Second) // The server prefers to close old connections.
@@ -148,20 +148,20 @@ func TestFloodFromSameAddress(t *testing.T) {
 func TestOverloadRejectsNewConnections(t *testing.T) {
 	server := startTLS(t)
 	var conns []net.Conn
-	for i := range testMemory/baseCost + 1 {
+	for i := range testMemoryLimit/baseCost + 1 {
 		conns = append(conns, dialFrom(t, fmt.Sprintf("127.1.%d.%d", i/200, 1+i%200), server))
 	}
 	last := conns[len(conns)-1]
 	last.SetDeadline(time.Now().Add(30 * time.Second))
 	if _, err := last.Read(make([]byte, 1)); err != io.EOF { //nolint:errorlint // Read returns io.EOF unwrapped.
-		t.Errorf("got error %v on the connection above the limit, want EOF", err)
+		t.Errorf("Read() error = %v, want EOF for a connection that exceeds the limit", err)
 	}
 }
 
-// serverSide wraps a client's connection so that it reports the remote address that the server sees.
-type serverSide struct{ net.Conn }
+// serverSideConn wraps a client's connection so that it reports the remote address that the server sees.
+type serverSideConn struct{ net.Conn }
 
-func (c serverSide) RemoteAddr() net.Addr { return c.LocalAddr() }
+func (c serverSideConn) RemoteAddr() net.Addr { return c.LocalAddr() }
 
 func TestHandshakeRateLimit(t *testing.T) {
 	server := startTLS(t)
@@ -169,7 +169,7 @@ func TestHandshakeRateLimit(t *testing.T) {
 		_, err := server.http.TLSConfig.GetConfigForClient(&tls.ClientHelloInfo{Conn: c})
 		return err
 	}
-	flooder := serverSide{dialFrom(t, "127.0.0.2", server)}
+	flooder := serverSideConn{dialFrom(t, "127.0.0.2", server)}
 	allowed := 0
 	for allowed < 100*handshakeBurst && handshake(flooder) == nil {
 		allowed++

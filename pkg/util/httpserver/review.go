@@ -34,15 +34,15 @@ var ErrOverloaded = errors.New("too many concurrent token reviews")
 // ReviewLimiter limits the API requests, such as TokenReviews, that unauthenticated clients can trigger. Callers
 // should bypass it for credentials that they have already verified. It is safe for concurrent use.
 type ReviewLimiter struct {
-	reviews  *Semaphore
-	failures *RateLimiter
+	semaphore *Semaphore
+	failures  *RateLimiter
 }
 
 // NewReviewLimiter returns a ReviewLimiter.
 func NewReviewLimiter() *ReviewLimiter {
 	return &ReviewLimiter{
-		reviews:  NewSemaphore(MaxReviews, MaxReviewsPerClient, MaxQueuedReviews),
-		failures: NewRateLimiter(failureRate, FailureBurst),
+		semaphore: NewSemaphore(MaxReviews, MaxReviewsPerClient, MaxQueuedReviews),
+		failures:  NewRateLimiter(failureRate, FailureBurst),
 	}
 }
 
@@ -58,7 +58,7 @@ func (l *ReviewLimiter) Do(r *http.Request, review func(context.Context) (failed
 	}
 	queueCtx, cancel := context.WithTimeout(r.Context(), queueTimeout)
 	defer cancel()
-	release, ok := l.reviews.Acquire(queueCtx, client)
+	release, ok := l.semaphore.Acquire(queueCtx, client)
 	if !ok {
 		return ErrOverloaded
 	}

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Masked is the placeholder that replaces secret values.
-const Masked = "(masked)"
+// MaskedValue is the placeholder that replaces secret values.
+const MaskedValue = "(masked)"
 
 var (
 	// secretNameRegexp matches the names of settings that typically hold secrets. It does not match common training
@@ -35,9 +35,9 @@ var (
 	openingQuoteRegexp = regexp.MustCompile(`^[ \t]*[bfru]?("""|'''|\\?["'])`)
 	authSchemeRegexp   = regexp.MustCompile(`^(?i:bearer|basic|token) +`)
 
-	// unnamedSecrets lists the secrets that are detected by format rather than by name. Each regular expression is evaluated
+	// secretPatterns lists the secrets that are detected by format rather than by name. Each regular expression is evaluated
 	// only if the text contains one of the substrings in hints.
-	unnamedSecrets = []struct {
+	secretPatterns = []struct {
 		hints       []string
 		pattern     *regexp.Regexp
 		replacement string
@@ -46,22 +46,22 @@ var (
 		{
 			[]string{"://"},
 			regexp.MustCompile(`://([^/\s"':\[]*:(\d*[^\d/\s"']|\d?/|\d{6})[^\s"']*|[^/\s"']+)@`),
-			"://" + Masked + "@",
+			"://" + MaskedValue + "@",
 		},
-		{[]string{"PRIVATE KEY"}, regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(-----END |$)`), "${1}" + Masked + "${2}"},
-		{[]string{"Bearer "}, regexp.MustCompile(`Bearer [\w.~+/=-]{16,}`), "Bearer " + Masked},
-		{[]string{"curl "}, regexp.MustCompile(`( (?:-u|--user)[ =]["']?[^\s:]+:)[^\s"']+`), "${1}" + Masked},
+		{[]string{"PRIVATE KEY"}, regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(-----END |$)`), "${1}" + MaskedValue + "${2}"},
+		{[]string{"Bearer "}, regexp.MustCompile(`Bearer [\w.~+/=-]{16,}`), "Bearer " + MaskedValue},
+		{[]string{"curl "}, regexp.MustCompile(`( (?:-u|--user)[ =]["']?[^\s:]+:)[^\s"']+`), "${1}" + MaskedValue},
 		{
 			[]string{" login "},
 			regexp.MustCompile(`(wandb login (?:--\S+ )*|(?:docker|podman) login (?:\S+ ){0,4}-p )\w\S*`),
-			"${1}" + Masked,
+			"${1}" + MaskedValue,
 		},
 		// Hugging Face, GitHub, GitLab, OpenAI, Anthropic and Slack tokens, AWS access key IDs, and JWTs.
 		{
 			[]string{"hf_", "ghp_", "gho_", "ghs_", "github_pat_", "glpat-", "sk-", "xox", "AKIA", "ASIA", "eyJ"},
 			regexp.MustCompile(`\b((hf|gh[pos])_[A-Za-z0-9]{30,}|(github_pat_|glpat-|sk-|xox[abp]-)[\w-]{20,}|` +
 				`A[KS]IA[A-Z0-9]{16}|eyJ[\w-]+\.eyJ[\w.-]+)`),
-			Masked,
+			MaskedValue,
 		},
 	}
 
@@ -79,8 +79,9 @@ const (
 	flagArgument
 )
 
-// lookahead is the number of bytes that are examined to classify a separator or a value. It ensures that masking runs in linear time.
-const lookahead = 64
+// maxLookaheadBytes is the number of bytes that are examined to classify a separator or a value.
+// It ensures that masking runs in linear time.
+const maxLookaheadBytes = 64
 
 // Sanitize prepares the output of a container for display. It removes control characters, and then masks secrets.
 func Sanitize(text string) string { return MaskSecrets(StripControl(text)) }
@@ -95,11 +96,11 @@ func IsSecret(name, value string) bool {
 		(!literalRegexp.MatchString(value) || passwordNameRegexp.MatchString(name))
 }
 
-// MaskSecrets replaces the secrets in text with Masked, on a best-effort basis. It detects well-known credential formats,
+// MaskSecrets replaces the secrets in text with MaskedValue, on a best-effort basis. It detects well-known credential formats,
 // and values assigned to sensitive names in command lines, Python source, JSON, YAML, HTTP headers and URLs. It is
 // idempotent and runs in linear time.
 func MaskSecrets(text string) string {
-	for _, secret := range unnamedSecrets {
+	for _, secret := range secretPatterns {
 		for _, hint := range secret.hints {
 			if strings.Contains(text, hint) {
 				text = secret.pattern.ReplaceAllString(text, secret.replacement)
@@ -120,7 +121,7 @@ func MaskSecrets(text string) string {
 		i += max(length, 1)
 		if start, end := findSecret(name, text[i:]); start < end {
 			masked.WriteString(text[copied : i+start])
-			masked.WriteString(Masked)
+			masked.WriteString(MaskedValue)
 			i += end
 			copied = i
 		}
@@ -136,7 +137,7 @@ func findSecret(name, text string) (start, end int) {
 	if len(name) < len("key") || !secretNameRegexp.MatchString(name) {
 		return 0, 0
 	}
-	peek := func() string { return text[start:min(start+lookahead, len(text))] }
+	peek := func() string { return text[start:min(start+maxLookaheadBytes, len(text))] }
 	match := separatorRegexp.FindStringSubmatch(peek())
 	if match == nil {
 		return 0, 0
@@ -154,7 +155,7 @@ func findSecret(name, text string) (start, end int) {
 	start += len(scheme)
 	value, isFlag := peek(), strings.HasPrefix(name, "--")
 	switch {
-	case !IsSecret(name, value), strings.HasPrefix(value, Masked),
+	case !IsSecret(name, value), strings.HasPrefix(value, MaskedValue),
 		syntax == flagArgument && !isFlag,
 		syntax == listElement && (quote == "" || !isFlag && name != strings.ToUpper(name)),
 		syntax >= listElement && strings.HasPrefix(value, "--"),

@@ -51,7 +51,7 @@ func TestMaskSecrets(t *testing.T) {
 		"-----BEGIN RSA PRIVATE KEY-----§-----END RSA PRIVATE KEY-----",
 	} {
 		for _, secret := range []string{"abc", "9fA2-x_Q%2B8"} {
-			expectMasked(t, strings.ReplaceAll(template, "§", secret), strings.ReplaceAll(template, "§", Masked))
+			expectMasked(t, strings.ReplaceAll(template, "§", secret), strings.ReplaceAll(template, "§", MaskedValue))
 		}
 	}
 	for text, want := range map[string]string{
@@ -88,7 +88,7 @@ func TestMaskSecretsKeepsOtherText(t *testing.T) {
 	}
 }
 
-// expectMasked checks the result of MaskSecrets and that masking it again changes nothing.
+// expectMasked checks that MaskSecrets returns want and is idempotent.
 func expectMasked(t *testing.T, text, want string) {
 	t.Helper()
 	for _, input := range []string{text, want} {

@@ -72,9 +72,9 @@ func hasAlias(node *yamlv3.Node) bool {
 // maxDepth is much greater than the nesting depth of any field in a runtime.
 const maxDepth = 32
 
-// TooDeep reports whether a decoded JSON value is too deeply nested for block-style YAML, where indentation makes the
+// IsTooDeep reports whether a decoded JSON value is too deeply nested for block-style YAML, where indentation makes the
 // size grow with the nesting depth.
-func TooDeep(value any) bool { return exceedsDepth(value, maxDepth) }
+func IsTooDeep(value any) bool { return exceedsDepth(value, maxDepth) }
 
 func exceedsDepth(value any, levels int) bool {
 	if levels < 0 {
