@@ -22,19 +22,20 @@ const (
 	// unhealthyPeriod is how long a replica stays unhealthy after a report is lost or delayed. It spans
 	// several probe intervals, because each probe is routed to a random replica.
 	unhealthyPeriod = 15 * time.Second
-	// startupProbes is how many probes may fail at startup before an error is logged, because the Service initially has no endpoints.
-	startupProbes = 10
+	// startupFailureThreshold is the number of failed probes at startup after which an error is logged. Earlier failures
+	// are expected, because the Service initially has no endpoints.
+	startupFailureThreshold = 10
 )
 
-// health tracks whether this replica has recently failed to review a token or to write a report.
-type health struct {
+// healthTracker tracks whether this replica has recently failed to review a token or to write a report.
+type healthTracker struct {
 	clock       clock.PassiveClock
 	lastFailure atomic.Pointer[time.Time]
 }
 
-func (h *health) recordFailure() { h.lastFailure.Store(new(h.clock.Now())) }
+func (h *healthTracker) recordFailure() { h.lastFailure.Store(new(h.clock.Now())) }
 
-func (h *health) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+func (h *healthTracker) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	if last := h.lastFailure.Load(); last != nil && h.clock.Since(*last) < unhealthyPeriod {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
@@ -54,7 +55,7 @@ type Monitor struct {
 	OnProbe func(success bool)
 
 	mu sync.Mutex
-	// first and last are the start and end times of the current streak of successful probes.
+	// first and last are the start and end times of the current series of consecutive successful probes.
 	// last is zero if the latest probe failed.
 	first, last time.Time
 	probes      int
@@ -88,7 +89,7 @@ func (m *Monitor) update(ctx context.Context) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.probes++; err != nil {
-		if !m.last.IsZero() || (m.first.IsZero() && m.probes == startupProbes) {
+		if !m.last.IsZero() || (m.first.IsZero() && m.probes == startupFailureThreshold) {
 			logger.Error(err, "Progress server is unavailable, ignoring missing progress reports until it recovers", "url", m.URL)
 		}
 		m.last = time.Time{}

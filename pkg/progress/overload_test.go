@@ -23,7 +23,7 @@ import (
 // slowTokenReviewClient is a TokenReview client that takes one second per review.
 type slowTokenReviewClient struct {
 	authenticationclient.TokenReviewInterface
-	started, abandoned atomic.Int32
+	started, canceled atomic.Int32
 }
 
 func (s *slowTokenReviewClient) Create(
@@ -34,13 +34,14 @@ func (s *slowTokenReviewClient) Create(
 	case <-time.After(time.Second):
 		return s.TokenReviewInterface.Create(ctx, review, options)
 	case <-ctx.Done():
-		s.abandoned.Add(1)
+		s.canceled.Add(1)
 		return nil, ctx.Err()
 	}
 }
 
-// TestReviewOverload sends 200 new tokens per second for five seconds. The server can review 32 per second.
-func TestReviewOverload(t *testing.T) {
+// TestTokenReviewOverload sends 200 requests per second with uncached tokens for five seconds, which exceeds
+// the server's capacity of 32 TokenReviews per second.
+func TestTokenReviewOverload(t *testing.T) {
 	const requests = 1000
 	job := builders.TrainJob("a")
 	forged := func(_ *fixture, c claims, i int) claims {
@@ -59,11 +60,11 @@ func TestReviewOverload(t *testing.T) {
 		// wantServed is true if a new token from another pod should be accepted while the server is overloaded.
 		wantServed, wantOutage bool
 	}{
-		"forged tokens from one address":       {token: forged, addresses: 1, maxReviews: perClient, wantServed: true},
-		"forged tokens from five addresses":    {token: forged, addresses: 5, maxReviews: 5 * perClient, wantServed: true},
-		"forged tokens from many addresses":    {token: forged, addresses: requests, maxReviews: 8 * httpserver.MaxReviews},
-		"one pod's tokens from one address":    {token: reissued, addresses: 1, maxReviews: perClient, wantServed: true},
-		"one pod's tokens from many addresses": {token: reissued, addresses: requests, maxReviews: 8 * httpserver.MaxReviews},
+		"forged tokens from one address":      {token: forged, addresses: 1, maxReviews: perClient, wantServed: true},
+		"forged tokens from five addresses":   {token: forged, addresses: 5, maxReviews: 5 * perClient, wantServed: true},
+		"forged tokens from many addresses":   {token: forged, addresses: requests, maxReviews: 8 * httpserver.MaxReviews},
+		"reissued tokens from one address":    {token: reissued, addresses: 1, maxReviews: perClient, wantServed: true},
+		"reissued tokens from many addresses": {token: reissued, addresses: requests, maxReviews: 8 * httpserver.MaxReviews},
 		"legitimate pods after a restart": {
 			token:      func(f *fixture, _ claims, i int) claims { return f.addJobPod(job, fmt.Sprint("pod-", i)) },
 			addresses:  requests,
@@ -74,7 +75,7 @@ func TestReviewOverload(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, func(t *testing.T, f *fixture) {
-				attacker, known, newcomer := f.addJobPod(job, "a-0"), f.addJobPod(job, "a-1"), f.addJobPod(job, "a-2")
+				attacker, known, newPod := f.addJobPod(job, "a-0"), f.addJobPod(job, "a-1"), f.addJobPod(job, "a-2")
 				f.report(job, known, 1)
 				reviews := &slowTokenReviewClient{TokenReviewInterface: f.server.authenticator.TokenReviews}
 				f.server.authenticator.TokenReviews = reviews
@@ -93,7 +94,7 @@ func TestReviewOverload(t *testing.T) {
 					f.advance(5 * time.Millisecond)
 					maxOpen = max(maxOpen, open.Load())
 					if i == requests/4 && tc.wantServed {
-						f.report(job, newcomer, 2)
+						f.report(job, newPod, 2)
 						reviews.started.Add(-1)
 					}
 					if i == requests/2 {
@@ -101,9 +102,9 @@ func TestReviewOverload(t *testing.T) {
 					}
 				}
 				senders.Wait()
-				if got := reviews.started.Load(); got < tc.minReviews || got > tc.maxReviews || reviews.abandoned.Load() > 0 {
-					t.Errorf("got %d reviews (%d abandoned), want %d to %d (0 abandoned)",
-						got, reviews.abandoned.Load(), tc.minReviews, tc.maxReviews)
+				if got := reviews.started.Load(); got < tc.minReviews || got > tc.maxReviews || reviews.canceled.Load() > 0 {
+					t.Errorf("got %d TokenReviews (%d canceled), want between %d and %d (0 canceled)",
+						got, reviews.canceled.Load(), tc.minReviews, tc.maxReviews)
 				}
 				if want := int32(httpserver.MaxReviews + httpserver.MaxQueuedReviews); tc.addresses == requests && maxOpen > want {
 					t.Errorf("got %d concurrent requests, want at most %d", maxOpen, want)
@@ -111,7 +112,7 @@ func TestReviewOverload(t *testing.T) {
 				health := httptest.NewRecorder()
 				f.server.ServeHTTP(health, httptest.NewRequest(http.MethodGet, healthPath, nil))
 				if got := health.Code != http.StatusOK; got != tc.wantOutage {
-					t.Errorf("got outage %t, want %t", got, tc.wantOutage)
+					t.Errorf("health check failed = %t, want %t", got, tc.wantOutage)
 				}
 			}, job)
 		})

@@ -72,7 +72,7 @@ func decodeRequest(w http.ResponseWriter, r *http.Request, name string) (*update
 }
 
 // decodeMetrics returns the metrics to store. If any are dropped, it also returns an error for the first dropped metric.
-func decodeMetrics(raw json.RawMessage) (kept []trainer.Metric, dropped error) {
+func decodeMetrics(raw json.RawMessage) (kept []trainer.Metric, firstErr error) {
 	var items []json.RawMessage
 	if len(raw) > 0 && json.Unmarshal(raw, &items) != nil {
 		return nil, errors.New("dropped trainerStatus.metrics: must be a list of objects with a name and a value")
@@ -80,17 +80,17 @@ func decodeMetrics(raw json.RawMessage) (kept []trainer.Metric, dropped error) {
 	valid := func(text string) bool { return text != "" && utf8.RuneCountInString(text) <= maxMetricLength }
 	for i, item := range items {
 		if i == maxMetrics || len(kept) == maxStoredMetrics {
-			return kept, cmp.Or(dropped, fmt.Errorf("dropped trainerStatus.metrics[%d:]: must have at most %d items", i, maxStoredMetrics))
+			return kept, cmp.Or(firstErr, fmt.Errorf("dropped trainerStatus.metrics[%d:]: must have at most %d items", i, maxStoredMetrics))
 		}
 		var metric trainer.Metric
 		if utiljson.Unmarshal(item, &metric) == nil && valid(metric.Name) && valid(metric.Value) {
 			kept = append(kept, metric)
-		} else if dropped == nil {
+		} else if firstErr == nil {
 			dropped = fmt.Errorf("dropped trainerStatus.metrics[%d] (%.64q): name and value must be strings of 1 to %d characters",
 				i, metric.Name, maxMetricLength)
 		}
 	}
-	return kept, dropped
+	return kept, firstErr
 }
 
 // validateStatus mirrors the CRD validation rules, because the response is sent before the status is written.
@@ -102,7 +102,7 @@ func validateStatus(status *trainer.TrainerStatus) field.ErrorList {
 	}
 	if updated := status.LastUpdatedTime; updated.IsZero() {
 		errs = append(errs, field.Required(path.Child("lastUpdatedTime"), "must specify when the values were observed"))
-	} else if updated.UTC().Year() < 1 { // RFC 3339 cannot represent it in UTC
+	} else if updated.UTC().Year() < 1 { // Such a timestamp cannot be serialized as RFC 3339 in UTC.
 		errs = append(errs, field.Invalid(path.Child("lastUpdatedTime"), updated, "must not be before the year 1"))
 	}
 	return errs

@@ -121,7 +121,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_ = json.NewEncoder(w).Encode(body) // fails only if the client has disconnected
+	_ = json.NewEncoder(w).Encode(body) // Encoding fails only if the client has disconnected.
 	s.metrics.ObserveRequest(code, s.clock.Since(start))
 }
 

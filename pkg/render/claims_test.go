@@ -14,7 +14,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-func parse[T any](t *testing.T, text string) T {
+func mustParseYAML[T any](t *testing.T, text string) T {
 	t.Helper()
 	var value T
 	if err := yaml.UnmarshalStrict([]byte(text), &value); err != nil {
@@ -38,20 +38,20 @@ func jobWithClaimTemplate() *trainer.TrainJob {
 
 func TestClaimAndResourceMergeOrder(t *testing.T) {
 	runtime := torchRuntime(withoutPolicy, func(spec *trainer.TrainingRuntimeSpec) {
-		*podSpecFor(&spec.Template.Spec.ReplicatedJobs[0]) = parse[corev1.PodSpec](t, `{schedulerName: runtime,
+		*getPodSpec(&spec.Template.Spec.ReplicatedJobs[0]) = mustParseYAML[corev1.PodSpec](t, `{schedulerName: runtime,
 			resourceClaims: [{name: gpus, resourceClaimName: shared}, {name: nic, resourceClaimName: shared}],
 			initContainers: [{name: check}],
 			containers: [{name: node, resources: {limits: {cpu: 1, memory: 1Gi, ephemeral-storage: 1Gi}, claims: [{name: gpus, request: a}]}}, {name: proxy}]}`)
 	})
 	job := jobWithClaimTemplate()
 	job.Spec.Trainer.ResourcesPerNode = &corev1.ResourceRequirements{Limits: corev1.ResourceList{"cpu": resource.MustParse("3")}}
-	withPodSpecPatch(parse[trainer.PodSpecPatch](t, `{schedulerName: patched,
+	withPodSpecPatch(mustParseYAML[trainer.PodSpecPatch](t, `{schedulerName: patched,
 		resourceClaims: [{name: gpus, resourceClaimTemplateName: patched}, {name: nic, resourceClaimTemplateName: patched}],
 		initContainers: [{name: check, resources: {claims: [{name: gpus}]}}],
 		containers: [{name: node, resources: {limits: {cpu: 2, memory: 2Gi}, claims: [{name: nic, request: rdma}]}}]}`))(&job.Spec)
 
 	objects := mustRender(t, job, runtime)
-	want := parse[corev1.PodSpec](t, `{schedulerName: patched,
+	want := mustParseYAML[corev1.PodSpec](t, `{schedulerName: patched,
 		resourceClaims: [{name: gpus, resourceClaimTemplateName: four}, {name: nic, resourceClaimTemplateName: patched}],
 		initContainers: [{name: check, resources: {claims: [{name: gpus}]}}],
 		containers: [{name: node, resources: {limits: {cpu: 3, memory: 2Gi, ephemeral-storage: 1Gi},
@@ -60,7 +60,7 @@ func TestClaimAndResourceMergeOrder(t *testing.T) {
 		t.Errorf("unexpected pod spec (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff([]trainer.ClaimTemplateStatus{{Name: "patched", Request: "rdma"}}, objects.UncountedTemplates); diff != "" {
-		t.Errorf("unexpected uncounted templates (-want +got):\n%s", diff)
+		t.Errorf("unexpected UncountedTemplates (-want +got):\n%s", diff)
 	}
 }
 
@@ -93,7 +93,7 @@ func TestClaimedGPUsInFrameworks(t *testing.T) {
 				t.Errorf("expected the objects to contain %s, got:\n%s", tc.want, got)
 			}
 			if objects.GPUsPerNode != tc.gpus || len(objects.ClaimTemplates) != 1 || len(objects.UncountedTemplates) != 0 {
-				t.Errorf("got %d GPUs per node, templates %v and uncounted templates %v, want %d GPUs and one counted template",
+				t.Errorf("got GPUsPerNode=%d, ClaimTemplates=%v, UncountedTemplates=%v, want %d GPUs and a single entry in ClaimTemplates",
 					objects.GPUsPerNode, objects.ClaimTemplates, objects.UncountedTemplates, tc.gpus)
 			}
 		})
@@ -118,18 +118,18 @@ func TestClaimedGPUs(t *testing.T) {
 		requests, request string
 		want              int32
 	}{
-		"all requests":          {requests: two, want: 5},
-		"one request":           {requests: two, request: "b", want: 3},
-		"matches by name":       {requests: `{name: h100-gpu, exactly: {deviceClassName: large, count: 8}}`, want: 8},
-		"default count":         {requests: `{name: a, exactly: {deviceClassName: mig.nvidia.com}}`, want: 1},
-		"other devices":         {requests: `{name: nic, exactly: {deviceClassName: rdma.example.com, count: 8}}`},
-		"all devices of a node": {requests: `{name: gpu, exactly: {deviceClassName: a, allocationMode: All}}`},
-		"administrative access": {requests: `{name: gpu, exactly: {deviceClassName: a, count: 2, adminAccess: true}}`},
-		"alternatives":          {requests: `{name: gpu, firstAvailable: [{name: a, deviceClassName: a, count: 2}]}`},
-		"huge count":            {requests: two + `, {name: gpu, exactly: {deviceClassName: a, count: 9223372036854775807}}`, want: maxGPUsPerNode},
+		"all requests":                  {requests: two, want: 5},
+		"one request":                   {requests: two, request: "b", want: 3},
+		"matches by name":               {requests: `{name: h100-gpu, exactly: {deviceClassName: large, count: 8}}`, want: 8},
+		"default count":                 {requests: `{name: a, exactly: {deviceClassName: mig.nvidia.com}}`, want: 1},
+		"non-GPU devices are ignored":   {requests: `{name: nic, exactly: {deviceClassName: rdma.example.com, count: 8}}`},
+		"allocationMode All is ignored": {requests: `{name: gpu, exactly: {deviceClassName: a, allocationMode: All}}`},
+		"adminAccess is ignored":        {requests: `{name: gpu, exactly: {deviceClassName: a, count: 2, adminAccess: true}}`},
+		"firstAvailable is ignored":     {requests: `{name: gpu, firstAvailable: [{name: a, deviceClassName: a, count: 2}]}`},
+		"count is capped":               {requests: two + `, {name: gpu, exactly: {deviceClassName: a, count: 9223372036854775807}}`, want: maxGPUsPerNode},
 	} {
 		t.Run(name, func(t *testing.T) {
-			claim := parse[resourcev1.ResourceClaimSpec](t, `devices: {requests: [`+tc.requests+`]}`)
+			claim := mustParseYAML[resourcev1.ResourceClaimSpec](t, `devices: {requests: [`+tc.requests+`]}`)
 			if got := ClaimedGPUs(&claim, tc.request); got != tc.want {
 				t.Errorf("ClaimedGPUs() = %d, want %d", got, tc.want)
 			}

@@ -52,7 +52,7 @@ func TestRenderCRDDefaults(t *testing.T) {
 			sparse := toJSON(t, object)
 			defaulted := toJSON(t, schema.withDefaults(object))
 			if defaulted == sparse {
-				t.Fatal("the CRD has no defaults for this policy")
+				t.Fatal("expected the CRD to define defaults for this policy")
 			}
 			if diff := cmp.Diff(render(defaulted), render(sparse)); diff != "" {
 				t.Errorf("objects differ with and without CRD defaults (-with +without):\n%s", diff)

@@ -45,7 +45,7 @@ func TestFrameworkTableInDocs(t *testing.T) {
 		runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
 			spec.MLPolicy.MLPolicySource = row.policy
 			trainerContainer(spec).Command = row.command
-			podSpecFor(&spec.Template.Spec.ReplicatedJobs[0]).InitContainers = []corev1.Container{{Name: "preflight", Image: "runtime"}}
+			getPodSpec(&spec.Template.Spec.ReplicatedJobs[0]).InitContainers = []corev1.Container{{Name: "preflight", Image: "runtime"}}
 		})
 		if row.policy.MPI != nil {
 			runtime = mpiRuntime()
@@ -54,8 +54,8 @@ func TestFrameworkTableInDocs(t *testing.T) {
 		objects := mustRender(t, trainJob(), runtime)
 		for i := range objects.JobSet.Spec.ReplicatedJobs {
 			rjob := &objects.JobSet.Spec.ReplicatedJobs[i]
-			for _, container := range allContainers(podSpecFor(rjob)) {
-				have := findContainer(podSpecFor(&runtime.Spec.Template.Spec.ReplicatedJobs[i]), container.Name)
+			for _, container := range allContainers(getPodSpec(rjob)) {
+				have := findContainer(getPodSpec(&runtime.Spec.Template.Spec.ReplicatedJobs[i]), container.Name)
 				if cells := describeAdditions(have, &container); cells != noAdditions || container.Name == trainer.ContainerNode {
 					table += fmt.Sprintf("| %s | %s/%s | %s |\n", row.name, rjob.Name, container.Name, cells)
 				}

@@ -40,8 +40,8 @@ func scaleToMaxNodes(js *jobset.JobSet, objects *Objects) *jobset.JobSet {
 	return js
 }
 
-// surplusNodes returns the number of requested training nodes above the elastic policy's minNodes.
-func surplusNodes(objects *Objects) int64 {
+// nodesAboveMinimum returns the number of requested training nodes above the elastic policy's minNodes.
+func nodesAboveMinimum(objects *Objects) int64 {
 	if objects.Elastic == nil {
 		return 0
 	}

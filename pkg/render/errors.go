@@ -44,8 +44,8 @@ func (e *Error) Error() string {
 	return b.String()
 }
 
-// notFound is field.NotFound with a detail message.
-func notFound(path *field.Path, name, detail string) *field.Error {
+// newNotFoundError is field.NotFound with a detail message.
+func newNotFoundError(path *field.Path, name, detail string) *field.Error {
 	err := field.NotFound(path, trainjob.TruncateValue(name, maxValueBytes))
 	err.Detail = detail
 	return err

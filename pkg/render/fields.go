@@ -13,8 +13,8 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// mutableField matches the fields that UpdateSuspended updates.
-var mutableField = regexp.MustCompile(`^replicatedJobs\[[^]]*]\.(podMetadata|nodeSelector|tolerations|schedulingGates)`)
+// mutableFieldRegexp matches the fields that UpdateSuspended updates.
+var mutableFieldRegexp = regexp.MustCompile(`^replicatedJobs\[[^]]*]\.(podMetadata|nodeSelector|tolerations|schedulingGates)`)
 
 // IgnoredChanges returns the patched fields that differ between live and desired but are immutable in an
 // existing JobSet. desired must have been rendered with the given patches. The field names are sorted
@@ -24,10 +24,10 @@ var mutableField = regexp.MustCompile(`^replicatedJobs\[[^]]*]\.(podMetadata|nod
 // versions are not reported. A field that was removed from the patches is not reported either.
 func IgnoredChanges(patches []trainer.RuntimePatch, live, desired *jobset.JobSet) []string {
 	names := sets.New[string]()
-	liveTree, desiredTree := toTree(live), toTree(desired)
+	liveTree, desiredTree := toUnstructuredMap(live), toUnstructuredMap(desired)
 	for i := range patches {
-		walkPatch("", patchTree(&patches[i]), liveTree, desiredTree, func(name string, _, live, desired any) {
-			if !mutableField.MatchString(name) && !reflect.DeepEqual(live, desired) {
+		walkPatch("", patchToUnstructuredMap(&patches[i]), liveTree, desiredTree, func(name string, _, live, desired any) {
+			if !mutableFieldRegexp.MatchString(name) && !reflect.DeepEqual(live, desired) {
 				names.Insert(name)
 			}
 		})
@@ -39,8 +39,8 @@ func IgnoredChanges(patches []trainer.RuntimePatch, live, desired *jobset.JobSet
 // field name, in the same format as the result of IgnoredChanges.
 func PatchedFields(patch *trainer.RuntimePatch) map[string]any {
 	fields := map[string]any{}
-	walkPatch("", patchTree(patch), nil, nil, func(name string, value, _, _ any) {
-		if !strings.HasSuffix(name, "].tolerations") { // Tolerations accumulate.
+	walkPatch("", patchToUnstructuredMap(patch), nil, nil, func(name string, value, _, _ any) {
+		if !strings.HasSuffix(name, "].tolerations") { // Tolerations are appended, so they are never overwritten.
 			fields[name] = value
 		}
 	})
@@ -54,8 +54,8 @@ var mergeKeys = map[string]string{
 	"resourceClaims": "name", "claims": "name",
 }
 
-// shortNames shortens a JSON path by removing the nested template segments.
-var shortNames = strings.NewReplacer(
+// pathShortener shortens a JSON path by removing the nested template segments.
+var pathShortener = strings.NewReplacer(
 	".spec.replicatedJobs", "replicatedJobs",
 	"].template.spec.template.spec.", "].",
 	"].template.spec.template.metadata", "].podMetadata",
@@ -66,12 +66,12 @@ var shortNames = strings.NewReplacer(
 // in the JobSets a and b. It assumes that a patch has the same structure as a JobSet.
 func walkPatch(path string, patch, a, b map[string]any, visit func(name string, patch, a, b any)) {
 	leaf := func(path string, patch, a, b any) {
-		visit(strings.TrimPrefix(shortNames.Replace(path), "."), patch, a, b)
+		visit(strings.TrimPrefix(pathShortener.Replace(path), "."), patch, a, b)
 	}
 	for name, value := range patch {
 		switch value := value.(type) {
 		case map[string]any:
-			walkPatch(path+"."+name, value, asObject(a[name]), asObject(b[name]), visit)
+			walkPatch(path+"."+name, value, asMap(a[name]), asMap(b[name]), visit)
 		case []any:
 			key := mergeKeys[name]
 			if key == "" {
@@ -98,24 +98,24 @@ func itemsByKey(list any, key string) map[any]map[string]any {
 	items, _ := list.([]any)
 	byKey := make(map[any]map[string]any, len(items))
 	for _, item := range items {
-		byKey[asObject(item)[key]] = asObject(item)
+		byKey[asMap(item)[key]] = asMap(item)
 	}
 	return byKey
 }
 
-func asObject(value any) map[string]any {
+func asMap(value any) map[string]any {
 	object, _ := value.(map[string]any)
 	return object
 }
 
-func patchTree(patch *trainer.RuntimePatch) map[string]any {
+func patchToUnstructuredMap(patch *trainer.RuntimePatch) map[string]any {
 	if isEmptyPatch(patch) {
 		return nil
 	}
-	return toTree(patch.TrainingRuntimeSpec.Template)
+	return toUnstructuredMap(patch.TrainingRuntimeSpec.Template)
 }
 
-func toTree(object any) map[string]any {
+func toUnstructuredMap(object any) map[string]any {
 	tree, _ := runtime.DefaultUnstructuredConverter.ToUnstructured(object) // Cannot fail for API types.
 	return tree
 }

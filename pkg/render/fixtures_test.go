@@ -32,8 +32,8 @@ func torchRuntime(change ...func(*trainer.TrainingRuntimeSpec)) Runtime {
 	return runtime
 }
 
-// initRuntime returns a torchRuntime with dataset and model initializers that precede the trainer job.
-func initRuntime() Runtime {
+// runtimeWithInitializers returns a torchRuntime with dataset and model initializers that precede the trainer job.
+func runtimeWithInitializers() Runtime {
 	return torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
 		training := spec.Template.Spec.ReplicatedJobs[0]
 		training.DependsOn = []jobset.DependsOn{{Name: "dataset-initializer", Status: jobset.DependencyComplete}}
@@ -53,20 +53,20 @@ func replicatedJob(name, step string, containers ...string) jobset.ReplicatedJob
 		rjob.Template.Labels = map[string]string{trainer.LabelAncestorStep: step}
 	}
 	for _, container := range containers {
-		pod := podSpecFor(&rjob)
+		pod := getPodSpec(&rjob)
 		pod.Containers = append(pod.Containers, corev1.Container{Name: container, Image: "runtime"})
 	}
 	return rjob
 }
 
-func podSpecFor(rjob *jobset.ReplicatedJob) *corev1.PodSpec {
+func getPodSpec(rjob *jobset.ReplicatedJob) *corev1.PodSpec {
 	return &rjob.Template.Spec.Template.Spec
 }
 
 // trainerContainer returns the training container of a torchRuntime.
 func trainerContainer(spec *trainer.TrainingRuntimeSpec) *corev1.Container {
 	rjobs := spec.Template.Spec.ReplicatedJobs
-	return &podSpecFor(&rjobs[len(rjobs)-1]).Containers[0]
+	return &getPodSpec(&rjobs[len(rjobs)-1]).Containers[0]
 }
 
 func trainJob(change ...func(*trainer.TrainJobSpec)) *trainer.TrainJob {
@@ -114,10 +114,10 @@ func trainerPod(t testing.TB, objects *Objects) *corev1.PodSpec {
 	t.Helper()
 	for i := range objects.JobSet.Spec.ReplicatedJobs {
 		if rjob := &objects.JobSet.Spec.ReplicatedJobs[i]; rjob.Name == objects.TrainerJob {
-			return podSpecFor(rjob)
+			return getPodSpec(rjob)
 		}
 	}
-	t.Fatalf("the JobSet has no replicatedJob %q", objects.TrainerJob)
+	t.Fatalf("replicatedJob %q not found in the JobSet", objects.TrainerJob)
 	return nil
 }
 
@@ -126,15 +126,15 @@ func loadTestdata(t testing.TB, runtimeName, jobName string) (*trainer.TrainJob,
 	t.Helper()
 	var runtime trainer.ClusterTrainingRuntime
 	var job trainer.TrainJob
-	decode(t, filepath.Join("testdata", "runtimes", runtimeName+".yaml"), &runtime)
-	decode(t, filepath.Join("testdata", "jobs", jobName+".yaml"), &job)
+	decodeFile(t, filepath.Join("testdata", "runtimes", runtimeName+".yaml"), &runtime)
+	decodeFile(t, filepath.Join("testdata", "jobs", jobName+".yaml"), &job)
 	return &job, Runtime{
 		Kind: runtime.Kind, Name: runtime.Name,
 		Labels: runtime.Labels, Annotations: runtime.Annotations, Spec: runtime.Spec,
 	}
 }
 
-func decode(t testing.TB, file string, into any) {
+func decodeFile(t testing.TB, file string, into any) {
 	t.Helper()
 	data, err := os.ReadFile(file)
 	if err != nil {

@@ -29,7 +29,7 @@ func applyFramework(objects *Objects, job *trainer.TrainJob, added framework.Out
 	}
 
 	objects.Injected = added.Containers
-	containers := framework.Containers{}
+	containers := framework.ContainerIndex{}
 	for _, addition := range added.Containers {
 		container := containers.Find(framework.FindReplicatedJob(spec, addition.ReplicatedJob), addition.Container)
 		container.Env = injectEnv(container.Env, addition.Env)
@@ -48,8 +48,8 @@ func applyFramework(objects *Objects, job *trainer.TrainJob, added framework.Out
 		spec.Network.EnableDNSHostnames = cmp.Or(spec.Network.EnableDNSHostnames, ptr.To(true))
 	}
 
-	for _, files := range added.ConfigMaps {
-		objects.ConfigMaps = append(objects.ConfigMaps, newConfigMap(job, files.Name, files.Data))
+	for _, configMap := range added.ConfigMaps {
+		objects.ConfigMaps = append(objects.ConfigMaps, newConfigMap(job, configMap.Name, configMap.Data))
 	}
 	if keys := added.Keys; keys != nil {
 		if keys.Alias != "" {

@@ -21,7 +21,7 @@ func FuzzRender(f *testing.F) {
 		f.Add(`{"trainer":{"numNodes":2,"resourcesPerNode":{"limits":{"nvidia.com/gpu":2}}}}`, toJSON(f, loadRuntime(f, trainJob(), name).Spec))
 	}
 	for seed := range uint64(20) {
-		r := random{rand.New(rand.NewPCG(seed, 1))}
+		r := randomGenerator{rand.New(rand.NewPCG(seed, 1))}
 		f.Add(toJSON(f, r.job().Spec), toJSON(f, r.runtime().Spec))
 	}
 	f.Fuzz(func(t *testing.T, jobSpec, runtimeSpec string) {
@@ -29,9 +29,9 @@ func FuzzRender(f *testing.F) {
 		job.Spec, runtime.Spec = decodeOrSkip[trainer.TrainJobSpec](t, jobSpec), decodeOrSkip[trainer.TrainingRuntimeSpec](t, runtimeSpec)
 		before := toJSON(t, []any{job, runtime})
 		first, err := Render(job, runtime)
-		second, again := Render(job, runtime)
-		if fmt.Sprint(err) != fmt.Sprint(again) || toJSON(t, first) != toJSON(t, second) {
-			t.Fatalf("Render() is not deterministic: %v, %v\n%s", err, again, cmp.Diff(toJSON(t, first), toJSON(t, second)))
+		second, secondErr := Render(job, runtime)
+		if fmt.Sprint(err) != fmt.Sprint(secondErr) || toJSON(t, first) != toJSON(t, second) {
+			t.Fatalf("Render() is not deterministic: %v, %v\n%s", err, secondErr, cmp.Diff(toJSON(t, first), toJSON(t, second)))
 		}
 		if err == nil {
 			for _, object := range first.All() {
@@ -39,7 +39,7 @@ func FuzzRender(f *testing.F) {
 					t.Errorf("%T %s/%s with owners %v does not belong to the TrainJob", o, o.GetNamespace(), o.GetName(), o.GetOwnerReferences())
 				}
 			}
-			overwrite(first)
+			mutateAllFields(first)
 		}
 		if after := toJSON(t, []any{job, runtime}); before != after {
 			t.Errorf("an input was modified or shares memory with the output:\n%s", cmp.Diff(before, after))

@@ -50,22 +50,22 @@ func TestEmptyTrainer(t *testing.T) {
 	}
 }
 
-// envPrintRendered is the environment variable that makes the test binary print a rendered JobSet and exit.
-const envPrintRendered = "RENDER_TEST_PRINT"
+// envPrintJobSet is the environment variable that makes the test binary print a rendered JobSet and exit.
+const envPrintJobSet = "RENDER_TEST_PRINT"
 
 func TestCrossProcessDeterminism(t *testing.T) {
 	job, runtime := loadTestdata(t, "torch", "patches")
 	want := toJSON(t, mustRender(t, job, runtime).JobSet)
-	if os.Getenv(envPrintRendered) != "" {
+	if os.Getenv(envPrintJobSet) != "" {
 		fmt.Printf("%s\n", want)
 		os.Exit(0)
 	}
 	if testing.Short() {
-		t.Skip("starts 50 processes")
+		t.Skip("skipping in short mode because the test starts 50 processes")
 	}
 	for range 50 {
 		child := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
-		child.Env = append(os.Environ(), envPrintRendered+"=1")
+		child.Env = append(os.Environ(), envPrintJobSet+"=1")
 		got, err := child.Output()
 		if err != nil {
 			t.Fatal(err)

@@ -25,14 +25,14 @@ func TestPatchesHash(t *testing.T) {
 		a, b patches
 		same bool
 	}{
-		"nil and empty list":       {nil, patches{}, true},
-		"nil and empty entries":    {nil, patches{empty, {Manager: "m"}}, true},
-		"empty entry among others": {patches{selector("a", "x")}, patches{empty, selector("a", "x")}, true},
-		"different times":          {patches{selector("a", "x")}, patches{timed(selector("a", "x"))}, true},
-		"nil and non-empty entry":  {nil, patches{selector("a", "x")}, false},
-		"different values":         {patches{selector("a", "x")}, patches{selector("a", "y")}, false},
-		"different managers":       {patches{selector("a", "x")}, patches{selector("b", "x")}, false},
-		"different order":          {patches{selector("a", "x"), selector("b", "y")}, patches{selector("b", "y"), selector("a", "x")}, false},
+		"nil and empty list":      {nil, patches{}, true},
+		"nil and empty entries":   {nil, patches{empty, {Manager: "m"}}, true},
+		"empty entry is ignored":  {patches{selector("a", "x")}, patches{empty, selector("a", "x")}, true},
+		"different times":         {patches{selector("a", "x")}, patches{timed(selector("a", "x"))}, true},
+		"nil and non-empty entry": {nil, patches{selector("a", "x")}, false},
+		"different values":        {patches{selector("a", "x")}, patches{selector("a", "y")}, false},
+		"different managers":      {patches{selector("a", "x")}, patches{selector("b", "x")}, false},
+		"different order":         {patches{selector("a", "x"), selector("b", "y")}, patches{selector("b", "y"), selector("a", "x")}, false},
 		"empty and nil node selector": {
 			trainJob(withPodSpecPatch(trainer.PodSpecPatch{NodeSelector: map[string]string{}})).Spec.RuntimePatches,
 			trainJob(withPodSpecPatch(trainer.PodSpecPatch{})).Spec.RuntimePatches, true},

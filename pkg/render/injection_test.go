@@ -17,7 +17,7 @@ func preflightRuntime(targets ...trainer.EnvInjectionTarget) Runtime {
 		jobs := &spec.Template.Spec.ReplicatedJobs
 		*jobs = append(*jobs, replicatedJob("evaluator", "", "main"))
 		for i := range *jobs {
-			pod := podSpecFor(&(*jobs)[i])
+			pod := getPodSpec(&(*jobs)[i])
 			pod.InitContainers = []corev1.Container{
 				{Name: "z-check", Env: []corev1.EnvVar{{Name: "PET_NNODES", Value: "7"}, {Name: "WAIT", Value: "$(PET_MASTER_ADDR)"}, {Name: "PET_NNODES", Value: "8"}}},
 				{Name: "agent", RestartPolicy: ptr.To(corev1.ContainerRestartPolicyAlways)},
@@ -31,14 +31,14 @@ func preflightRuntime(targets ...trainer.EnvInjectionTarget) Runtime {
 	})
 }
 
-var petNames = []string{"PET_NNODES", "PET_NPROC_PER_NODE", "PET_NODE_RANK", "PET_MASTER_ADDR", "PET_MASTER_PORT"}
+var petEnvVars = []string{"PET_NNODES", "PET_NPROC_PER_NODE", "PET_NODE_RANK", "PET_MASTER_ADDR", "PET_MASTER_PORT"}
 
 // petEnvNames returns the names of the PET_ environment variables, keyed by "replicatedJob/container".
 func petEnvNames(objects *Objects) map[string][]string {
 	found := map[string][]string{}
 	for i := range objects.JobSet.Spec.ReplicatedJobs {
 		rjob := &objects.JobSet.Spec.ReplicatedJobs[i]
-		for _, container := range allContainers(podSpecFor(rjob)) {
+		for _, container := range allContainers(getPodSpec(rjob)) {
 			for _, env := range container.Env {
 				if env.Name != "WAIT" {
 					found[rjob.Name+"/"+container.Name] = append(found[rjob.Name+"/"+container.Name], env.Name)
@@ -51,29 +51,29 @@ func petEnvNames(objects *Objects) map[string][]string {
 
 func TestEnvInjectionTargets(t *testing.T) {
 	type target = trainer.EnvInjectionTarget
-	untouched := []string{"PET_NNODES", "PET_NNODES"} // Defined by z-check itself.
+	untouched := []string{"PET_NNODES", "PET_NNODES"} // The runtime defines these variables in the z-check container.
 	cases := map[string]struct {
 		targets []target
 		job     *trainer.TrainJob
 		want    map[string][]string
 	}{
 		"no targets": {nil, trainJob(), map[string][]string{
-			"node/node": petNames, "node/z-check": untouched, "evaluator/z-check": untouched}},
+			"node/node": petEnvVars, "node/z-check": untouched, "evaluator/z-check": untouched}},
 		"init containers and a native sidecar": {[]target{{JobName: "node", ContainerNames: []string{"z-check", "agent"}}}, trainJob(), map[string][]string{
-			"node/node": petNames, "node/z-check": petNames, "node/agent": petNames, "evaluator/z-check": untouched}},
+			"node/node": petEnvVars, "node/z-check": petEnvVars, "node/agent": petEnvVars, "evaluator/z-check": untouched}},
 		"containers in two replicated jobs": {[]target{
 			{JobName: "node", ContainerNames: []string{"proxy"}},
 			{JobName: "evaluator", ContainerNames: []string{"main"}},
 		}, trainJob(), map[string][]string{
-			"node/node": petNames, "node/proxy": petNames, "evaluator/main": petNames, "node/z-check": untouched, "evaluator/z-check": untouched}},
+			"node/node": petEnvVars, "node/proxy": petEnvVars, "evaluator/main": petEnvVars, "node/z-check": untouched, "evaluator/z-check": untouched}},
 		"duplicate targets": {[]target{
 			{JobName: "node", ContainerNames: []string{"a-check", "a-check"}},
 			{JobName: "node", ContainerNames: []string{"a-check"}},
 		}, trainJob(), map[string][]string{
-			"node/node": petNames, "node/a-check": petNames, "node/z-check": untouched, "evaluator/z-check": untouched}},
+			"node/node": petEnvVars, "node/a-check": petEnvVars, "node/z-check": untouched, "evaluator/z-check": untouched}},
 		"torchtune targets get the full environment": {[]target{{JobName: "node", ContainerNames: []string{"a-check", "node"}}},
 			trainJob(withTrainer(trainer.Trainer{Command: []string{"tune", "run"}, NumNodes: ptr.To[int32](1)})), map[string][]string{
-				"node/node": petNames[:3], "node/a-check": petNames, "node/z-check": untouched, "evaluator/z-check": untouched}},
+				"node/node": petEnvVars[:3], "node/a-check": petEnvVars, "node/z-check": untouched, "evaluator/z-check": untouched}},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {

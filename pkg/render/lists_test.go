@@ -43,13 +43,13 @@ func TestUpsert(t *testing.T) {
 		return list
 	}
 	for name, tc := range map[string]struct{ base, overrides, want []corev1.EnvVar }{
-		"both empty":                              {nil, nil, nil},
-		"existing name is replaced in place":      {env("a", "1", "b", "2"), env("a", "3"), env("a", "3", "b", "2")},
-		"new name is appended":                    {env("a", "1"), env("b", "2"), env("a", "1", "b", "2")},
-		"duplicate of a replaced name is dropped": {env("a", "1", "b", "2", "a", "3"), env("a", "4"), env("a", "4", "b", "2")},
-		"unrelated duplicates are kept":           {env("a", "1", "a", "2", "b", "3"), env("b", "4"), env("a", "1", "a", "2", "b", "4")},
-		"last override of a new name wins":        {nil, env("a", "1", "a", "2"), env("a", "2")},
-		"last override of an existing name wins":  {env("a", "0", "b", "1"), env("a", "1", "a", "2"), env("a", "2", "b", "1")},
+		"both empty":                                 {nil, nil, nil},
+		"existing name is replaced in place":         {env("a", "1", "b", "2"), env("a", "3"), env("a", "3", "b", "2")},
+		"new name is appended":                       {env("a", "1"), env("b", "2"), env("a", "1", "b", "2")},
+		"duplicate of a replaced name is dropped":    {env("a", "1", "b", "2", "a", "3"), env("a", "4"), env("a", "4", "b", "2")},
+		"unrelated duplicates are kept":              {env("a", "1", "a", "2", "b", "3"), env("b", "4"), env("a", "1", "a", "2", "b", "4")},
+		"last override is used for a new name":       {nil, env("a", "1", "a", "2"), env("a", "2")},
+		"last override is used for an existing name": {env("a", "0", "b", "1"), env("a", "1", "a", "2"), env("a", "2", "b", "1")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if diff := cmp.Diff(tc.want, upsert(tc.base, tc.overrides, envName)); diff != "" {
@@ -71,9 +71,9 @@ func TestTolerationKey(t *testing.T) {
 	}
 }
 
-// longLists maps each user-controlled list to a fixture builder. The builder returns a runtime with n list items and a
+// listFixtureBuilders maps each user-controlled list to a fixture builder. The builder returns a runtime with n list items and a
 // TrainJob that patches them.
-var longLists = map[string]func(n int) (*trainer.TrainJob, Runtime){
+var listFixtureBuilders = map[string]func(n int) (*trainer.TrainJob, Runtime){
 	"tolerations": func(n int) (*trainer.TrainJob, Runtime) {
 		return newPatchedListFixture(n, func(pod *corev1.PodSpec, i int) {
 			pod.Tolerations = append(pod.Tolerations, corev1.Toleration{Key: fmt.Sprint("k", i), Operator: corev1.TolerationOpExists})
@@ -117,7 +117,7 @@ var longLists = map[string]func(n int) (*trainer.TrainJob, Runtime){
 // newPatchedListFixture returns a runtime with n items in a pod list, and a TrainJob that patches the same items.
 func newPatchedListFixture(n int, add func(*corev1.PodSpec, int), take func(*trainer.PodSpecPatch, *corev1.PodSpec)) (*trainer.TrainJob, Runtime) {
 	runtime := torchRuntime()
-	pod := podSpecFor(&runtime.Spec.Template.Spec.ReplicatedJobs[0])
+	pod := getPodSpec(&runtime.Spec.Template.Spec.ReplicatedJobs[0])
 	for i := range n {
 		add(pod, i)
 	}
@@ -128,7 +128,7 @@ func newPatchedListFixture(n int, add func(*corev1.PodSpec, int), take func(*tra
 
 // BenchmarkLists checks that Render, UpdateSuspended and IgnoredChanges scale linearly with list size.
 func BenchmarkLists(b *testing.B) {
-	for name, build := range longLists {
+	for name, build := range listFixtureBuilders {
 		for _, size := range []int{100, 1000, 10000} {
 			b.Run(fmt.Sprintf("%s/%d", name, size), func(b *testing.B) {
 				job, runtime := build(size)

@@ -19,7 +19,7 @@ func mpiRuntime(change ...func(*trainer.TrainingRuntimeSpec)) Runtime {
 	return torchRuntime(append([]func(*trainer.TrainingRuntimeSpec){func(spec *trainer.TrainingRuntimeSpec) {
 		spec.MLPolicy.Torch, spec.MLPolicy.MPI = nil, &trainer.MPIMLPolicySource{}
 		workers := replicatedJob("node", "", "node")
-		podSpecFor(&workers).Containers[0].Command = []string{"sshd"}
+		getPodSpec(&workers).Containers[0].Command = []string{"sshd"}
 		spec.Template.Spec.ReplicatedJobs = []jobset.ReplicatedJob{replicatedJob("launcher", trainer.StepTrainer, "node"), workers}
 	}}, change...)...)
 }
@@ -29,20 +29,20 @@ func withLauncherAsNode(spec *trainer.TrainingRuntimeSpec) {
 }
 
 func TestMPIGoldenFiles(t *testing.T) {
-	for _, launcherTrains := range []bool{false, true} {
+	for _, launcherAsNode := range []bool{false, true} {
 		for nodes := int32(1); nodes <= 3; nodes++ {
 			name := fmt.Sprintf("mpi-%d", nodes)
-			if launcherTrains {
+			if launcherAsNode {
 				name = fmt.Sprintf("mpi-as-node-%d", nodes)
 			}
 			t.Run(name, func(t *testing.T) {
 				job, runtime := loadTestdata(t, "mpi", "bare")
 				job.Spec.Trainer = &trainer.Trainer{NumNodes: &nodes, Command: []string{"mpirun", "train"}}
-				runtime.Spec.MLPolicy.MPI.RunLauncherAsNode = &launcherTrains
+				runtime.Spec.MLPolicy.MPI.RunLauncherAsNode = &launcherAsNode
 				objects := mustRender(t, job, runtime)
 				checkGolden(t, name, objects)
 				if lines := strings.Count(objects.ConfigMaps[0].Data["hostfile"], "\n"); lines != int(nodes) {
-					t.Errorf("hostfile has %d lines, want %d", lines, nodes)
+					t.Errorf("got %d hostfile lines, want %d", lines, nodes)
 				}
 			})
 		}
@@ -55,11 +55,11 @@ func TestMPITrainerOverrides(t *testing.T) {
 	objects := mustRender(t, trainJob(withTrainer(trainer.Trainer{
 		Image: ptr.To("mine"), Command: []string{"mpirun"}, Args: []string{"train"}, ResourcesPerNode: &memory, Env: []corev1.EnvVar{user},
 	})), mpiRuntime())
-	launcher, workers := podSpecFor(&objects.JobSet.Spec.ReplicatedJobs[0]).Containers[0], podSpecFor(&objects.JobSet.Spec.ReplicatedJobs[1]).Containers[0]
+	launcher, workers := getPodSpec(&objects.JobSet.Spec.ReplicatedJobs[0]).Containers[0], getPodSpec(&objects.JobSet.Spec.ReplicatedJobs[1]).Containers[0]
 
-	type started struct{ Command, Args []string }
-	want := []started{{[]string{"mpirun"}, []string{"train"}}, {[]string{"sshd"}, nil}}
-	if diff := cmp.Diff(want, []started{{launcher.Command, launcher.Args}, {workers.Command, workers.Args}}); diff != "" {
+	type invocation struct{ Command, Args []string }
+	want := []invocation{{[]string{"mpirun"}, []string{"train"}}, {[]string{"sshd"}, nil}}
+	if diff := cmp.Diff(want, []invocation{{launcher.Command, launcher.Args}, {workers.Command, workers.Args}}); diff != "" {
 		t.Errorf("unexpected launcher or worker command and args (-want +got):\n%s", diff)
 	}
 	for name, c := range map[string]corev1.Container{"launcher": launcher, "workers": workers} {
@@ -75,7 +75,7 @@ func TestMPITrainerOverrides(t *testing.T) {
 	}
 	launcher.Resources.Limits["memory"] = resource.MustParse("9Gi")
 	if workers.Resources.Limits.Memory().String() != "1Gi" {
-		t.Error("launcher and workers share a ResourceList")
+		t.Error("expected the launcher and workers not to share a ResourceList")
 	}
 }
 
@@ -101,7 +101,7 @@ func TestMPIWithoutWorkers(t *testing.T) {
 
 func TestMPIReservedVolumes(t *testing.T) {
 	objects := mustRender(t, trainJob(), mpiRuntime(func(spec *trainer.TrainingRuntimeSpec) {
-		pod := podSpecFor(&spec.Template.Spec.ReplicatedJobs[0])
+		pod := getPodSpec(&spec.Template.Spec.ReplicatedJobs[0])
 		pod.Volumes = []corev1.Volume{{Name: "mine"}, {Name: "mpi-ssh-auth", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}}}
 		pod.Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "mine", MountPath: "/etc/mpi"}, {Name: "mine", MountPath: "/mine"}}
 	}))
@@ -203,11 +203,11 @@ func TestMPIWithoutNodeContainer(t *testing.T) {
 	own := corev1.Container{Name: "mpi", Image: "runtime", VolumeMounts: []corev1.VolumeMount{{Name: "mpi-ssh-auth", MountPath: "/keys"}}}
 	objects := mustRender(t, trainJob(), mpiRuntime(withMPITrainerLabel(""), func(spec *trainer.TrainingRuntimeSpec) {
 		for i := range spec.Template.Spec.ReplicatedJobs {
-			podSpecFor(&spec.Template.Spec.ReplicatedJobs[i]).Containers = []corev1.Container{own}
+			getPodSpec(&spec.Template.Spec.ReplicatedJobs[i]).Containers = []corev1.Container{own}
 		}
 	}))
 	for i, want := range [][]string{{"mpi-ssh-auth", "mpi-hostfile"}, {"mpi-ssh-auth"}} {
-		pod := podSpecFor(&objects.JobSet.Spec.ReplicatedJobs[i])
+		pod := getPodSpec(&objects.JobSet.Spec.ReplicatedJobs[i])
 		var volumes []string
 		for _, volume := range pod.Volumes {
 			volumes = append(volumes, volume.Name)
@@ -229,9 +229,9 @@ func TestMPISecretAlias(t *testing.T) {
 		}
 	}
 	objects := mustRender(t, trainJob(), mpiRuntime(func(spec *trainer.TrainingRuntimeSpec) {
-		podSpecFor(&spec.Template.Spec.ReplicatedJobs[1]).Volumes = volumes("bert-mpi-ssh-auth")
+		getPodSpec(&spec.Template.Spec.ReplicatedJobs[1]).Volumes = volumes("bert-mpi-ssh-auth")
 	}))
-	if diff := cmp.Diff(volumes(objects.Keys.Secret.Name), podSpecFor(&objects.JobSet.Spec.ReplicatedJobs[1]).Volumes[:3]); diff != "" {
+	if diff := cmp.Diff(volumes(objects.Keys.Secret.Name), getPodSpec(&objects.JobSet.Spec.ReplicatedJobs[1]).Volumes[:3]); diff != "" {
 		t.Errorf("unexpected volumes (-want +got):\n%s", diff)
 	}
 }

@@ -54,7 +54,7 @@ func isEmptyPatch(patch *trainer.RuntimePatch) bool {
 func applyJobPatch(spec *jobset.JobSetSpec, patch *trainer.ReplicatedJobPatch, path *field.Path) field.ErrorList {
 	rjob := framework.FindReplicatedJob(spec, patch.Name)
 	if rjob == nil {
-		return field.ErrorList{notFound(path.Child("name"), patch.Name, fmt.Sprintf(
+		return field.ErrorList{newNotFoundError(path.Child("name"), patch.Name, fmt.Sprintf(
 			"must be one of the runtime's replicatedJobs (%s)", framework.ReplicatedJobNames(spec)))}
 	}
 	if patch.Template == nil {
@@ -62,7 +62,7 @@ func applyJobPatch(spec *jobset.JobSetSpec, patch *trainer.ReplicatedJobPatch, p
 	}
 	path = path.Child("template")
 
-	// A patch cannot set the step label, because Kueue uses the runtime's labels to count the training nodes.
+	// A patch cannot change the ancestor step label, because Kueue uses the runtime's labels to count the training nodes.
 	step := getStep(rjob)
 	mergeMetadata(&rjob.Template.ObjectMeta, patch.Template.Metadata)
 	if patched := getStep(rjob); patched != step {
@@ -107,20 +107,23 @@ func applyPodPatch(pod *corev1.PodSpec, patch *trainer.PodSpecPatch, path *field
 	return slices.Concat(
 		strategicMerge(&pod.Affinity, patch.Affinity, path.Child("affinity")),
 		strategicMerge(&pod.SecurityContext, patch.SecurityContext, path.Child("securityContext")),
-		applyContainerPatches(pod.InitContainers, patch.InitContainers, path.Child("initContainers")),
-		applyContainerPatches(pod.Containers, patch.Containers, path.Child("containers")),
+		applyContainerPatches(pod.InitContainers, patch.InitContainers, path, "initContainers"),
+		applyContainerPatches(pod.Containers, patch.Containers, path, "containers"),
 	)
 }
 
-func applyContainerPatches(containers []corev1.Container, patches []trainer.ContainerPatch, path *field.Path) field.ErrorList {
+func applyContainerPatches(
+	containers []corev1.Container, patches []trainer.ContainerPatch, podPath *field.Path, fieldName string,
+) field.ErrorList {
+	path := podPath.Child(fieldName)
 	var errs field.ErrorList
 	byName := indexBy(containers, containerName)
 	for i, patch := range patches {
 		container := byName[patch.Name]
 		if container == nil {
-			errs = append(errs, notFound(path.Index(i).Child("name"), patch.Name, fmt.Sprintf(
-				"must be in the runtime's corresponding container list (available: %s); to fix an existing TrainJob, suspend it, "+
-					"then remove and re-add the patch", framework.ContainerNames(containers))))
+			errs = append(errs, newNotFoundError(path.Index(i).Child("name"), patch.Name, fmt.Sprintf(
+				"must be one of the runtime's %s (%s); to fix an existing TrainJob, suspend it, "+
+					"then remove and re-add the patch", fieldName, framework.ContainerNames(containers))))
 			continue
 		}
 		container.Env = upsert(container.Env, patch.Env, envName)

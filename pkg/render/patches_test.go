@@ -50,7 +50,7 @@ func TestPodSpecPatch(t *testing.T) {
 				SchedulingGates:  []corev1.PodSchedulingGate{{Name: "a"}, {Name: "b"}},
 				ImagePullSecrets: []corev1.LocalObjectReference{{Name: "a"}, {Name: "b"}},
 			}},
-		"service account also clears the deprecated field": {
+		"serviceAccountName clears the deprecated serviceAccount field": {
 			corev1.PodSpec{ServiceAccountName: "a", DeprecatedServiceAccount: "a"},
 			trainer.PodSpecPatch{ServiceAccountName: ptr.To("b")},
 			corev1.PodSpec{ServiceAccountName: "b"}},
@@ -90,7 +90,7 @@ func TestPodSpecPatch(t *testing.T) {
 			corev1.PodSpec{},
 			trainer.PodSpecPatch{SecurityContext: &corev1.PodSecurityContext{RunAsNonRoot: ptr.To(true)}},
 			corev1.PodSpec{SecurityContext: &corev1.PodSecurityContext{RunAsNonRoot: ptr.To(true)}}},
-		"an affinity is merged by kind": {
+		"affinity is merged by field": {
 			corev1.PodSpec{
 				Affinity: &corev1.Affinity{
 					PodAffinity: &corev1.PodAffinity{RequiredDuringSchedulingIgnoredDuringExecution: []corev1.PodAffinityTerm{{TopologyKey: "zone"}}},
@@ -158,7 +158,7 @@ func TestPodSpecPatch(t *testing.T) {
 				tc.base.Containers, tc.want.Containers = []corev1.Container{{Name: "node"}}, []corev1.Container{{Name: "node"}}
 			}
 			runtime := torchRuntime(withoutPolicy, func(spec *trainer.TrainingRuntimeSpec) {
-				*podSpecFor(&spec.Template.Spec.ReplicatedJobs[0]) = tc.base
+				*getPodSpec(&spec.Template.Spec.ReplicatedJobs[0]) = tc.base
 			})
 			got := trainerPod(t, mustRender(t, trainJob(withPodSpecPatch(tc.patch)), runtime))
 			if diff := cmp.Diff(&tc.want, got); diff != "" {
@@ -254,7 +254,7 @@ func TestEmptyPatches(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got := mustRender(t, job, torchRuntime())
 			if diff := cmp.Diff(want.JobSet.Spec, got.JobSet.Spec); diff != "" {
-				t.Errorf("spec (-without +with):\n%s", diff)
+				t.Errorf("unexpected JobSet spec (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -281,10 +281,10 @@ func TestPatchErrors(t *testing.T) {
 			})),
 			[]string{
 				prefix + `.template.spec.template.spec.initContainers[0].name: Not found: "node": ` +
-					`must be in the runtime's corresponding container list (available: none); ` +
+					`must be one of the runtime's initContainers (none); ` +
 					`to fix an existing TrainJob, suspend it, then remove and re-add the patch`,
-				prefix + `.template.spec.template.spec.containers[1].name: Not found: "x": must be in the runtime's ` +
-					`corresponding container list (available: node); to fix an existing TrainJob, suspend it, ` +
+				prefix + `.template.spec.template.spec.containers[1].name: Not found: "x": must be one of the runtime's ` +
+					`containers (node); to fix an existing TrainJob, suspend it, ` +
 					`then remove and re-add the patch`,
 			}},
 		"changed step label": {stepLabel("model-initializer"),

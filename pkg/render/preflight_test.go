@@ -18,7 +18,7 @@ func TestPreflightLabel(t *testing.T) {
 	for name, checked := range map[string]bool{"preflight": true, "other": false} {
 		runtime := preflightRuntime()
 		for i := range runtime.Spec.Template.Spec.ReplicatedJobs {
-			pod := podSpecFor(&runtime.Spec.Template.Spec.ReplicatedJobs[i])
+			pod := getPodSpec(&runtime.Spec.Template.Spec.ReplicatedJobs[i])
 			pod.InitContainers = nil
 			if i == 0 {
 				pod.InitContainers = []corev1.Container{{Name: name, Image: "check"}}
@@ -26,25 +26,25 @@ func TestPreflightLabel(t *testing.T) {
 		}
 		js := mustRender(t, trainJob(), runtime).JobSet
 		if got := js.Labels[trainer.LabelPreflight] == "preflight"; got != checked {
-			t.Errorf("%s: JobSet labeled = %t, want %t", name, got, checked)
+			t.Errorf("%s: JobSet has preflight label = %t, want %t", name, got, checked)
 		}
 		first := runtime.Spec.Template.Spec.ReplicatedJobs[0].Name
 		for _, rjob := range js.Spec.ReplicatedJobs {
 			want := checked && rjob.Name == first
 			if got := rjob.Template.Spec.Template.Labels[trainer.LabelPreflight] == "preflight"; got != want {
-				t.Errorf("%s: pod template of %s: got preflight label present=%t, want %t", name, rjob.Name, got, want)
+				t.Errorf("%s: pod template of %s has preflight label = %t, want %t", name, rjob.Name, got, want)
 			}
 		}
 	}
 }
 
-const shippedPreflightRuntime = "torch-distributed-preflight"
+const defaultPreflightRuntime = "torch-distributed-preflight"
 
 // renderPreflight renders a TrainJob with the default preflight runtime, and returns the trainer pod.
 func renderPreflight(t *testing.T, changes ...func(*trainer.TrainJobSpec)) *corev1.PodSpec {
 	t.Helper()
 	job := trainJob(changes...)
-	return trainerPod(t, mustRender(t, job, loadRuntime(t, job, shippedPreflightRuntime)))
+	return trainerPod(t, mustRender(t, job, loadRuntime(t, job, defaultPreflightRuntime)))
 }
 
 func envValues(container corev1.Container) map[string]string {
@@ -120,7 +120,7 @@ func TestPreflightGPUCount(t *testing.T) {
 		limits := corev1.ResourceList{name: resource.MustParse("2")}
 		pod := renderPreflight(t, withTrainer(trainer.Trainer{ResourcesPerNode: &corev1.ResourceRequirements{Limits: limits}}))
 		if got := envValues(pod.InitContainers[1])["PREFLIGHT_GPU_COUNT"]; got != want {
-			t.Errorf("%s: got count %q, want %q", name, got, want)
+			t.Errorf("%s: PREFLIGHT_GPU_COUNT = %q, want %q", name, got, want)
 		}
 	}
 	pod := renderPreflight(t, withTrainer(trainer.Trainer{ResourceClaimsPerNode: []trainer.TrainerResourceClaim{{Name: "a", ResourceClaimTemplateName: "a"}}}))
@@ -153,9 +153,9 @@ func TestPreflightOptIn(t *testing.T) {
 		{value: "yes", container: "preflight", wantErr: `Unsupported value: "yes"`},
 		{value: "true", container: "other", wantErr: "an init container named preflight"},
 	} {
-		runtime := loadRuntime(t, trainJob(), shippedPreflightRuntime)
+		runtime := loadRuntime(t, trainJob(), defaultPreflightRuntime)
 		runtime.Spec.Template.Annotations[trainer.AnnotationPreflightInherit] = tc.value
-		podSpecFor(&runtime.Spec.Template.Spec.ReplicatedJobs[0]).InitContainers[1].Name = tc.container
+		getPodSpec(&runtime.Spec.Template.Spec.ReplicatedJobs[0]).InitContainers[1].Name = tc.container
 		objects, err := Render(trainJob(), runtime)
 		if (err != nil) != (tc.wantErr != "") || err != nil && !strings.Contains(err.Error(), tc.wantErr) {
 			t.Errorf("%q: got error %v, want %q", tc.value, err, tc.wantErr)

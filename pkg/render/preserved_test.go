@@ -93,7 +93,7 @@ func TestUserFieldPreservation(t *testing.T) {
 			runtime := frameworkRuntime(fw.policy, func(spec *trainer.TrainingRuntimeSpec) {
 				main := *trainerContainer(spec)
 				main.VolumeMounts, main.Ports = mounts, ports
-				pod := podSpecFor(&spec.Template.Spec.ReplicatedJobs[0])
+				pod := getPodSpec(&spec.Template.Spec.ReplicatedJobs[0])
 				pod.Volumes, pod.InitContainers = volumes, inits
 				pod.Containers = []corev1.Container{{Name: "proxy", Image: "proxy"}, main}
 			})
@@ -144,7 +144,7 @@ func TestInjectedEnvReferences(t *testing.T) {
 			for _, env := range container.Env {
 				for _, part := range strings.Split(env.Value, "$(")[1:] {
 					if reference, _, _ := strings.Cut(part, ")"); !defined[reference] {
-						t.Errorf("%s refers to %s before it is defined", env.Name, reference)
+						t.Errorf("expected %s to be defined before %s, which references it", reference, env.Name)
 					}
 				}
 				if defined[env.Name] {
@@ -162,7 +162,7 @@ func TestInjectedEnvReferences(t *testing.T) {
 func TestNodeCountBoundaryValues(t *testing.T) {
 	for name, fw := range frameworks {
 		for _, nodes := range []int32{0, 1, 5000} {
-			t.Run(fmt.Sprintf("%s on %d", name, nodes), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%s with %d nodes", name, nodes), func(t *testing.T) {
 				objects := mustRender(t, trainJob(withTrainer(trainer.Trainer{NumNodes: ptr.To(nodes)})), frameworkRuntime(fw.policy))
 				job := objects.JobSet.Spec.ReplicatedJobs[0].Template.Spec
 				want := []string{fmt.Sprint(nodes), fmt.Sprint(nodes), fmt.Sprint(nodes)}

@@ -11,14 +11,14 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-const server = "https://progress.system.svc"
+const progressServerURL = "https://progress.system.svc"
 
-// withoutProgress removes the fields added by EnableProgressReporting.
-func withoutProgress(objects *Objects) {
+// removeProgressFields removes the fields added by EnableProgressReporting.
+func removeProgressFields(objects *Objects) {
 	js := objects.JobSet
 	delete(js.Annotations, trainer.AnnotationProgress)
 	for i := range js.Spec.ReplicatedJobs {
-		pod := podSpecFor(&js.Spec.ReplicatedJobs[i])
+		pod := getPodSpec(&js.Spec.ReplicatedJobs[i])
 		pod.Volumes = deleteMatching(pod.Volumes, func(v corev1.Volume) bool { return v.Name == ProgressVolume })
 		for k := range pod.Containers {
 			c := &pod.Containers[k]
@@ -45,11 +45,11 @@ func TestProgressReportingPreservesUnrelatedFields(t *testing.T) {
 	for _, runtime := range []string{"plain", "torch", "mpi"} {
 		job, from := loadTestdata(t, runtime, "bare")
 		want, got := mustRender(t, job, from), mustRender(t, job, from)
-		got.EnableProgressReporting(job, server)
+		got.EnableProgressReporting(job, progressServerURL)
 		if cmp.Equal(want, got) {
 			t.Errorf("%s: expected EnableProgressReporting to modify the objects", runtime)
 		}
-		withoutProgress(got)
+		removeProgressFields(got)
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("%s: unexpected changes to unrelated fields (-want +got):\n%s", runtime, diff)
 		}
@@ -57,12 +57,12 @@ func TestProgressReportingPreservesUnrelatedFields(t *testing.T) {
 }
 
 func TestEnableProgressReporting(t *testing.T) {
-	runtime := initRuntime()
+	runtime := runtimeWithInitializers()
 	training := &runtime.Spec.Template.Spec.ReplicatedJobs[2]
-	podSpecFor(training).Containers = append(podSpecFor(training).Containers, corev1.Container{Name: "sidecar", Image: "runtime"})
+	getPodSpec(training).Containers = append(getPodSpec(training).Containers, corev1.Container{Name: "sidecar", Image: "runtime"})
 	job := trainJob()
 	objects := mustRender(t, job, runtime)
-	objects.EnableProgressReporting(job, server)
+	objects.EnableProgressReporting(job, progressServerURL)
 	pod := trainerPod(t, objects)
 	want := corev1.Volume{Name: "kubeflow-trainer-token", VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{
 		Sources: []corev1.VolumeProjection{
@@ -77,7 +77,7 @@ func TestEnableProgressReporting(t *testing.T) {
 		t.Errorf("unexpected volumes (-want +got):\n%s", diff)
 	}
 	variables := []corev1.EnvVar{
-		{Name: "KUBEFLOW_TRAINER_SERVER_URL", Value: server + "/apis/trainer.kubeflow.org/v1alpha1/namespaces/research/trainjobs/bert/status"},
+		{Name: "KUBEFLOW_TRAINER_SERVER_URL", Value: progressServerURL + "/apis/trainer.kubeflow.org/v1alpha1/namespaces/research/trainjobs/bert/status"},
 		{Name: "KUBEFLOW_TRAINER_SERVER_CA_CERT", Value: "/var/run/secrets/kubeflow/trainer/ca.crt"},
 		{Name: "KUBEFLOW_TRAINER_SERVER_TOKEN", Value: "/var/run/secrets/kubeflow/trainer/token"},
 	}
@@ -87,11 +87,11 @@ func TestEnableProgressReporting(t *testing.T) {
 		}
 		if diff := cmp.Diff([]corev1.VolumeMount{{Name: "kubeflow-trainer-token", MountPath: "/var/run/secrets/kubeflow/trainer", ReadOnly: true}},
 			container.VolumeMounts); diff != "" {
-			t.Errorf("%s: mounts (-want +got):\n%s", container.Name, diff)
+			t.Errorf("%s: unexpected volume mounts (-want +got):\n%s", container.Name, diff)
 		}
 	}
 	for _, rjob := range objects.JobSet.Spec.ReplicatedJobs[:2] {
-		if pod := podSpecFor(&rjob); len(pod.Volumes) > 0 || len(pod.Containers[0].Env) > 0 {
+		if pod := getPodSpec(&rjob); len(pod.Volumes) > 0 || len(pod.Containers[0].Env) > 0 {
 			t.Errorf("initializer %s has volumes %v and env %v, want none", rjob.Name, pod.Volumes, pod.Containers[0].Env)
 		}
 	}
@@ -101,11 +101,11 @@ func TestProgressReportingPrecedence(t *testing.T) {
 	runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
 		trainerContainer(spec).Env = []corev1.EnvVar{{Name: EnvProgressURL, Value: "https://elsewhere"}, {Name: "KEPT", Value: "$(" + EnvProgressURL + ")"}}
 		trainerContainer(spec).VolumeMounts = []corev1.VolumeMount{{Name: "own", MountPath: ProgressMountPath}}
-		podSpecFor(&spec.Template.Spec.ReplicatedJobs[0]).Volumes = []corev1.Volume{{Name: ProgressVolume}, {Name: "own"}}
+		getPodSpec(&spec.Template.Spec.ReplicatedJobs[0]).Volumes = []corev1.Volume{{Name: ProgressVolume}, {Name: "own"}}
 	})
 	job := trainJob()
 	objects := mustRender(t, job, runtime)
-	objects.EnableProgressReporting(job, server)
+	objects.EnableProgressReporting(job, progressServerURL)
 	pod := trainerPod(t, objects)
 	found := map[string]int{}
 	for _, env := range pod.Containers[0].Env {
@@ -131,12 +131,12 @@ func TestProgressReportingWithoutTrainerJob(t *testing.T) {
 	runtime.Spec.Template.Annotations = map[string]string{trainer.AnnotationProgress: "true"} // Simulates a spoofed annotation.
 	job := trainJob()
 	want, got := mustRender(t, job, runtime), mustRender(t, job, runtime)
-	got.EnableProgressReporting(job, server)
+	got.EnableProgressReporting(job, progressServerURL)
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("(-want +got):\n%s", diff)
+		t.Errorf("unexpected objects (-want +got):\n%s", diff)
 	}
 	if got.JobSet.Annotations[trainer.AnnotationProgress] != "" {
-		t.Error("JobSet has the progress annotation, want none")
+		t.Error("expected the JobSet not to have the progress annotation")
 	}
 }
 

@@ -24,23 +24,23 @@ import (
 var (
 	jobPool       = []string{"node", "dataset-initializer", "model-initializer", "worker"}
 	containerPool = []string{"node", "dataset-initializer", "model-initializer", "sidecar"}
-	wordPool      = []string{"", "a", "b", "PET_NNODES", "JAX_NUM_PROCESSES", "DMLC_TRACKER_URI", "STORAGE_URI", "/data"}
+	stringPool    = []string{"", "a", "b", "PET_NNODES", "JAX_NUM_PROCESSES", "DMLC_TRACKER_URI", "STORAGE_URI", "/data"}
 	resourcePool  = []corev1.ResourceName{"cpu", "memory", "nvidia.com/gpu", "nvidia.com/gpumem"}
 )
 
-type random struct{ *rand.Rand }
+type randomGenerator struct{ *rand.Rand }
 
-func (r random) chance(percent int) bool { return r.IntN(100) < percent }
-func pick[T any](r random, pool []T) T   { return pool[r.IntN(len(pool))] }
-func (r random) word() string            { return pick(r, wordPool) }
-func randomPtr[T any](r random, value func() T) *T {
-	if r.chance(40) {
+func (r randomGenerator) randomBool(percent int) bool    { return r.IntN(100) < percent }
+func randomElement[T any](r randomGenerator, pool []T) T { return pool[r.IntN(len(pool))] }
+func (r randomGenerator) randomString() string           { return randomElement(r, stringPool) }
+func randomPtr[T any](r randomGenerator, value func() T) *T {
+	if r.randomBool(40) {
 		return nil
 	}
 	return ptr.To(value())
 }
 
-func randomSlice[T any](r random, item func() T) []T {
+func randomSlice[T any](r randomGenerator, item func() T) []T {
 	var list []T
 	for range r.IntN(4) {
 		list = append(list, item())
@@ -48,190 +48,198 @@ func randomSlice[T any](r random, item func() T) []T {
 	return list
 }
 
-func (r random) texts() map[string]string {
+func (r randomGenerator) stringMap() map[string]string {
 	texts := map[string]string{}
 	for range r.IntN(3) {
-		texts[r.word()] = r.word()
+		texts[r.randomString()] = r.randomString()
 	}
 	return texts
 }
 
-func (r random) env() corev1.EnvVar {
-	if r.chance(30) {
-		return corev1.EnvVar{Name: r.word(), ValueFrom: &corev1.EnvVarSource{SecretKeyRef: &corev1.SecretKeySelector{Key: r.word(), Optional: ptr.To(true)}}}
+func (r randomGenerator) env() corev1.EnvVar {
+	if r.randomBool(30) {
+		return corev1.EnvVar{Name: r.randomString(), ValueFrom: &corev1.EnvVarSource{
+			SecretKeyRef: &corev1.SecretKeySelector{Key: r.randomString(), Optional: ptr.To(true)},
+		}}
 	}
-	return corev1.EnvVar{Name: r.word(), Value: r.word()}
+	return corev1.EnvVar{Name: r.randomString(), Value: r.randomString()}
 }
 
-func (r random) resources() corev1.ResourceRequirements {
+func (r randomGenerator) resources() corev1.ResourceRequirements {
 	list := func() corev1.ResourceList {
 		l := corev1.ResourceList{}
 		for range r.IntN(3) {
-			l[pick(r, resourcePool)] = *resource.NewMilliQuantity(r.Int64N(9000), resource.DecimalSI)
+			l[randomElement(r, resourcePool)] = *resource.NewMilliQuantity(r.Int64N(9000), resource.DecimalSI)
 		}
 		return l
 	}
 	return corev1.ResourceRequirements{
 		Limits:   list(),
 		Requests: list(),
-		Claims:   randomSlice(r, func() corev1.ResourceClaim { return corev1.ResourceClaim{Name: r.word()} }),
+		Claims:   randomSlice(r, func() corev1.ResourceClaim { return corev1.ResourceClaim{Name: r.randomString()} }),
 	}
 }
 
-func (r random) volume() corev1.Volume {
-	volume := corev1.Volume{Name: r.word()}
+func (r randomGenerator) volume() corev1.Volume {
+	volume := corev1.Volume{Name: r.randomString()}
 	switch r.IntN(3) {
 	case 0:
 		volume.EmptyDir = &corev1.EmptyDirVolumeSource{SizeLimit: resource.NewQuantity(r.Int64N(9), resource.BinarySI)}
 	case 1:
-		volume.Secret = &corev1.SecretVolumeSource{SecretName: r.word(), Items: randomSlice(r, func() corev1.KeyToPath { return corev1.KeyToPath{Key: r.word()} })}
+		volume.Secret = &corev1.SecretVolumeSource{SecretName: r.randomString(),
+			Items: randomSlice(r, func() corev1.KeyToPath { return corev1.KeyToPath{Key: r.randomString()} })}
 	}
 	return volume
 }
 
-func (r random) mount() corev1.VolumeMount {
-	return corev1.VolumeMount{Name: r.word(), MountPath: r.word(), SubPath: r.word()}
+func (r randomGenerator) mount() corev1.VolumeMount {
+	return corev1.VolumeMount{Name: r.randomString(), MountPath: r.randomString(), SubPath: r.randomString()}
 }
 
-func (r random) toleration() corev1.Toleration {
-	return corev1.Toleration{Key: r.word(), TolerationSeconds: randomPtr(r, func() int64 { return r.Int64N(2) })}
+func (r randomGenerator) toleration() corev1.Toleration {
+	return corev1.Toleration{Key: r.randomString(), TolerationSeconds: randomPtr(r, func() int64 { return r.Int64N(2) })}
 }
 
-func (r random) affinity() corev1.Affinity {
+func (r randomGenerator) affinity() corev1.Affinity {
 	return corev1.Affinity{PodAffinity: randomPtr(r, func() corev1.PodAffinity {
 		return corev1.PodAffinity{RequiredDuringSchedulingIgnoredDuringExecution: randomSlice(r, func() corev1.PodAffinityTerm {
-			return corev1.PodAffinityTerm{TopologyKey: r.word(), LabelSelector: &metav1.LabelSelector{MatchLabels: r.texts()}}
+			return corev1.PodAffinityTerm{TopologyKey: r.randomString(), LabelSelector: &metav1.LabelSelector{MatchLabels: r.stringMap()}}
 		})}
 	})}
 }
 
-func (r random) security() corev1.SecurityContext {
+func (r randomGenerator) securityContext() corev1.SecurityContext {
 	return corev1.SecurityContext{RunAsUser: randomPtr(r, r.Int64), Capabilities: randomPtr(r, func() corev1.Capabilities {
-		return corev1.Capabilities{Add: []corev1.Capability{corev1.Capability(r.word())}}
+		return corev1.Capabilities{Add: []corev1.Capability{corev1.Capability(r.randomString())}}
 	})}
 }
 
-func (r random) container(name string) corev1.Container {
-	command := randomSlice(r, r.word)
-	if name == "node" && r.chance(20) {
+func (r randomGenerator) container(name string) corev1.Container {
+	command := randomSlice(r, r.randomString)
+	if name == "node" && r.randomBool(20) {
 		command = []string{"tune", "run"}
 	}
-	return corev1.Container{Name: name, Image: r.word(), Command: command,
-		Env: randomSlice(r, r.env), Resources: r.resources(), VolumeMounts: randomSlice(r, r.mount), SecurityContext: randomPtr(r, r.security),
-		Ports: randomSlice(r, func() corev1.ContainerPort { return corev1.ContainerPort{ContainerPort: pick(r, []int32{80, 29500})} })}
+	return corev1.Container{Name: name, Image: r.randomString(), Command: command,
+		Env: randomSlice(r, r.env), Resources: r.resources(), VolumeMounts: randomSlice(r, r.mount),
+		SecurityContext: randomPtr(r, r.securityContext),
+		Ports: randomSlice(r, func() corev1.ContainerPort {
+			return corev1.ContainerPort{ContainerPort: randomElement(r, []int32{80, 29500})}
+		})}
 }
 
-func (r random) replicatedJob(name string) jobset.ReplicatedJob {
+func (r randomGenerator) replicatedJob(name string) jobset.ReplicatedJob {
 	step := map[string]string{"node": "trainer", "worker": ""}[name]
 	if name != "node" && name != "worker" {
 		step = name
 	}
 	rjob := replicatedJob(name, step)
 	rjob.Replicas = r.Int32N(3)
-	if name == "node" && r.chance(60) {
+	if name == "node" && r.randomBool(60) {
 		rjob.Replicas = r.Int32N(2) // Several replicas often make a random TrainJob invalid.
 	}
 	rjob.Template.Spec.Parallelism = randomPtr(r, func() int32 { return r.Int32N(20) })
-	rjob.Template.Spec.Template.Labels, rjob.Template.Spec.Template.Annotations = r.texts(), r.texts()
-	pod := podSpecFor(&rjob)
+	rjob.Template.Spec.Template.Labels, rjob.Template.Spec.Template.Annotations = r.stringMap(), r.stringMap()
+	pod := getPodSpec(&rjob)
 	pod.Containers = []corev1.Container{r.container(name), r.container("sidecar")}
 	pod.InitContainers = []corev1.Container{r.container("wait")}
-	pod.Volumes, pod.Tolerations, pod.NodeSelector = randomSlice(r, r.volume), randomSlice(r, r.toleration), r.texts()
+	pod.Volumes, pod.Tolerations, pod.NodeSelector = randomSlice(r, r.volume), randomSlice(r, r.toleration), r.stringMap()
 	pod.Affinity = randomPtr(r, r.affinity)
 	return rjob
 }
 
-func (r random) runtime() Runtime {
+func (r randomGenerator) runtime() Runtime {
 	runtime := Runtime{Kind: "TrainingRuntime", Name: "torchtune-llama3.3-70b", Spec: trainer.TrainingRuntimeSpec{MLPolicy: randomPtr(r, func() trainer.MLPolicy {
 		policy := trainer.MLPolicy{NumNodes: randomPtr(r, func() int32 { return r.Int32N(20) })}
 		policy.Torch = randomPtr(r, func() trainer.TorchMLPolicySource {
 			return trainer.TorchMLPolicySource{EnvInjection: randomPtr(r, func() trainer.EnvInjection {
 				return trainer.EnvInjection{Targets: randomSlice(r, func() trainer.EnvInjectionTarget {
-					return trainer.EnvInjectionTarget{JobName: "node", ContainerNames: []string{pick(r, []string{"wait", "sidecar", "node"})}}
+					return trainer.EnvInjectionTarget{JobName: "node", ContainerNames: []string{randomElement(r, []string{"wait", "sidecar", "node"})}}
 				})}
 			})}
 		})
 		switch {
 		case policy.Torch != nil:
-		case r.chance(40):
+		case r.randomBool(40):
 			policy.JAX = &trainer.JAXMLPolicySource{}
-		case r.chance(60):
+		case r.randomBool(60):
 			policy.XGBoost = &trainer.XGBoostMLPolicySource{}
 		}
-		if r.chance(10) {
+		if r.randomBool(10) {
 			policy.MLPolicySource = trainer.MLPolicySource{Flux: &trainer.FluxMLPolicySource{}}
 		}
-		if r.chance(30) {
-			policy.MLPolicySource = trainer.MLPolicySource{MPI: ptr.To(trainer.MPIMLPolicySource{RunLauncherAsNode: randomPtr(r, func() bool { return r.chance(70) }),
-				NumProcPerNode: randomPtr(r, func() int32 { return r.Int32N(4) }), SSHAuthMountPath: randomPtr(r, r.word)})}
+		if r.randomBool(30) {
+			policy.MLPolicySource = trainer.MLPolicySource{MPI: ptr.To(trainer.MPIMLPolicySource{RunLauncherAsNode: randomPtr(r, func() bool { return r.randomBool(70) }),
+				NumProcPerNode: randomPtr(r, func() int32 { return r.Int32N(4) }), SSHAuthMountPath: randomPtr(r, r.randomString)})}
 		}
 		return policy
 	}), PodGroupPolicy: randomPtr(r, r.podGroupPolicy)}}
-	if runtime.Spec.PodGroupPolicy != nil && r.chance(33) {
+	if runtime.Spec.PodGroupPolicy != nil && r.randomBool(33) {
 		runtime.Spec.PodGroupPolicy, runtime.Spec.Scheduling = nil, &trainer.Scheduling{}
 		runtime.Spec.Scheduling.SchedulingConstraints = &trainer.SchedulingConstraints{
-			Topology: randomSlice(r, func() trainer.TopologyConstraint { return trainer.TopologyConstraint{Key: r.word()} }),
+			Topology: randomSlice(r, func() trainer.TopologyConstraint { return trainer.TopologyConstraint{Key: r.randomString()} }),
 		}
 	}
 	names := jobPool
-	if r.chance(30) {
+	if r.randomBool(30) {
 		names = jobPool[:r.IntN(len(jobPool)+1)]
 	}
 	template := &runtime.Spec.Template
-	template.Labels, template.Annotations = r.texts(), r.texts()
-	template.Spec.Network = randomPtr(r, func() jobset.Network { return jobset.Network{Subdomain: r.word()} })
+	template.Labels, template.Annotations = r.stringMap(), r.stringMap()
+	template.Spec.Network = randomPtr(r, func() jobset.Network { return jobset.Network{Subdomain: r.randomString()} })
 	for _, name := range names {
 		template.Spec.ReplicatedJobs = append(template.Spec.ReplicatedJobs, r.replicatedJob(name))
 	}
-	if policy := runtime.Spec.MLPolicy; policy != nil && policy.MPI != nil && r.chance(90) {
+	if policy := runtime.Spec.MLPolicy; policy != nil && policy.MPI != nil && r.randomBool(90) {
 		r.addLauncher(&template.Spec)
 	}
 	return runtime
 }
 
 // addLauncher adds an MPI launcher and moves the trainer label to it.
-func (r random) addLauncher(spec *jobset.JobSetSpec) {
+func (r randomGenerator) addLauncher(spec *jobset.JobSetSpec) {
 	for i := range spec.ReplicatedJobs {
 		delete(spec.ReplicatedJobs[i].Template.Labels, trainer.LabelAncestorStep)
 	}
 	launcher := r.replicatedJob("node")
 	launcher.Name = "launcher"
 	launcher.DependsOn = randomSlice(r, func() jobset.DependsOn {
-		return jobset.DependsOn{Name: pick(r, jobPool), Status: jobset.DependencyReady}
+		return jobset.DependsOn{Name: randomElement(r, jobPool), Status: jobset.DependencyReady}
 	})
 	spec.ReplicatedJobs = append(spec.ReplicatedJobs, launcher)
 	spec.SuccessPolicy = randomPtr(r, func() jobset.SuccessPolicy {
-		return jobset.SuccessPolicy{TargetReplicatedJobs: randomSlice(r, func() string { return pick(r, []string{"node", "launcher"}) })}
+		return jobset.SuccessPolicy{TargetReplicatedJobs: randomSlice(r, func() string { return randomElement(r, []string{"node", "launcher"}) })}
 	})
 }
 
-func (r random) podGroupPolicy() trainer.PodGroupPolicy {
-	if r.chance(50) {
+func (r randomGenerator) podGroupPolicy() trainer.PodGroupPolicy {
+	if r.randomBool(50) {
 		return trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{Coscheduling: &trainer.CoschedulingPodGroupPolicySource{
 			ScheduleTimeoutSeconds: randomPtr(r, r.Int32)}}}
 	}
 	return trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{Volcano: &trainer.VolcanoPodGroupPolicySource{
-		NetworkTopology: randomPtr(r, func() trainer.VolcanoNetworkTopology { return trainer.VolcanoNetworkTopology{Mode: r.word()} })}}}
+		NetworkTopology: randomPtr(r, func() trainer.VolcanoNetworkTopology { return trainer.VolcanoNetworkTopology{Mode: r.randomString()} })}}}
 }
 
-func (r random) patch() trainer.RuntimePatch {
-	meta := func() metav1.ObjectMeta { return metav1.ObjectMeta{Labels: r.texts(), Annotations: r.texts()} }
+func (r randomGenerator) patch() trainer.RuntimePatch {
+	meta := func() metav1.ObjectMeta { return metav1.ObjectMeta{Labels: r.stringMap(), Annotations: r.stringMap()} }
 	name := jobPool[0]
-	if r.chance(20) {
-		name = pick(r, jobPool)
+	if r.randomBool(20) {
+		name = randomElement(r, jobPool)
 	}
 	container := func() trainer.ContainerPatch {
 		target := name
-		if r.chance(5) {
-			target = pick(r, containerPool)
+		if r.randomBool(5) {
+			target = randomElement(r, containerPool)
 		}
-		return trainer.ContainerPatch{Name: target, Env: randomSlice(r, r.env), VolumeMounts: randomSlice(r, r.mount), SecurityContext: randomPtr(r, r.security)}
+		return trainer.ContainerPatch{Name: target, Env: randomSlice(r, r.env), VolumeMounts: randomSlice(r, r.mount),
+			SecurityContext: randomPtr(r, r.securityContext)}
 	}
 	pod := func() trainer.PodSpecPatch {
-		return trainer.PodSpecPatch{ServiceAccountName: randomPtr(r, r.word), Volumes: randomSlice(r, r.volume), Containers: randomSlice(r, container),
-			NodeSelector: r.texts(), Affinity: randomPtr(r, r.affinity), Tolerations: randomSlice(r, r.toleration),
+		return trainer.PodSpecPatch{ServiceAccountName: randomPtr(r, r.randomString), Volumes: randomSlice(r, r.volume),
+			Containers:   randomSlice(r, container),
+			NodeSelector: r.stringMap(), Affinity: randomPtr(r, r.affinity), Tolerations: randomSlice(r, r.toleration),
 			TerminationGracePeriodSeconds: randomPtr(r, func() int64 { return int64(r.IntN(100)) }),
-			SchedulingGates:               randomSlice(r, func() corev1.PodSchedulingGate { return corev1.PodSchedulingGate{Name: r.word()} })}
+			SchedulingGates:               randomSlice(r, func() corev1.PodSchedulingGate { return corev1.PodSchedulingGate{Name: r.randomString()} })}
 	}
 	template := func() trainer.JobSetTemplatePatch {
 		return trainer.JobSetTemplatePatch{Metadata: randomPtr(r, meta), Spec: &trainer.JobSetSpecPatch{ReplicatedJobs: []trainer.ReplicatedJobPatch{{
@@ -240,21 +248,21 @@ func (r random) patch() trainer.RuntimePatch {
 					Metadata: randomPtr(r, meta), Spec: randomPtr(r, pod)}}}
 			})}}}}
 	}
-	return trainer.RuntimePatch{Manager: r.word(), TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{Template: randomPtr(r, template)}}
+	return trainer.RuntimePatch{Manager: r.randomString(), TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{Template: randomPtr(r, template)}}
 }
 
-func (r random) job() *trainer.TrainJob {
+func (r randomGenerator) job() *trainer.TrainJob {
 	job := trainJob()
-	job.Spec.Suspend = randomPtr(r, func() bool { return r.chance(50) })
+	job.Spec.Suspend = randomPtr(r, func() bool { return r.randomBool(50) })
 	job.Spec.RuntimePatches = randomSlice(r, r.patch)
 	job.Spec.Trainer = randomPtr(r, func() trainer.Trainer {
-		return trainer.Trainer{Image: randomPtr(r, r.word), Args: randomSlice(r, r.word), Env: randomSlice(r, r.env),
+		return trainer.Trainer{Image: randomPtr(r, r.randomString), Args: randomSlice(r, r.randomString), Env: randomSlice(r, r.env),
 			NumNodes: randomPtr(r, func() int32 { return r.Int32N(2000) }), ResourcesPerNode: randomPtr(r, r.resources)}
 	})
 	job.Spec.Initializer = randomPtr(r, func() trainer.Initializer {
 		return trainer.Initializer{Dataset: randomPtr(r, func() trainer.DatasetInitializer {
-			return trainer.DatasetInitializer{StorageURI: randomPtr(r, r.word), Env: randomSlice(r, r.env),
-				SecretRef: randomPtr(r, func() corev1.LocalObjectReference { return corev1.LocalObjectReference{Name: r.word()} })}
+			return trainer.DatasetInitializer{StorageURI: randomPtr(r, r.randomString), Env: randomSlice(r, r.env),
+				SecretRef: randomPtr(r, func() corev1.LocalObjectReference { return corev1.LocalObjectReference{Name: r.randomString()} })}
 		})}
 	})
 	return job
@@ -264,22 +272,22 @@ func TestRenderRandomInputs(t *testing.T) {
 	const rounds = 2000
 	rendered := 0
 	for seed := range uint64(rounds) {
-		r := random{rand.New(rand.NewPCG(seed, 1))}
+		r := randomGenerator{rand.New(rand.NewPCG(seed, 1))}
 		job, runtime := r.job(), r.runtime()
 		jobBefore, specBefore := job.DeepCopy(), runtime.Spec.DeepCopy()
 
 		first, err := Render(job, runtime)
-		second, again := Render(job, runtime)
-		if fmt.Sprint(err) != fmt.Sprint(again) {
-			t.Fatalf("seed %d: errors are not deterministic: %v, %v", seed, err, again)
+		second, secondErr := Render(job, runtime)
+		if fmt.Sprint(err) != fmt.Sprint(secondErr) {
+			t.Fatalf("seed %d: errors are not deterministic: %v, %v", seed, err, secondErr)
 		}
 		if err == nil {
 			rendered++
-			checkRendered(t, seed, first, runtime)
+			checkJobSetInvariants(t, seed, first, runtime)
 			if a, b := toJSON(t, first), toJSON(t, second); a != b {
 				t.Fatalf("seed %d: output is not deterministic (-first +second):\n%s", seed, cmp.Diff(a, b))
 			}
-			overwrite(first)
+			mutateAllFields(first)
 		}
 		before, after := []any{jobBefore, specBefore}, []any{job, &runtime.Spec}
 		if !reflect.DeepEqual(before, after) { // cmp.Diff alone is ten times slower.
@@ -287,12 +295,12 @@ func TestRenderRandomInputs(t *testing.T) {
 		}
 	}
 	if rendered < rounds/3 {
-		t.Errorf("only %d of %d random TrainJobs rendered, want at least a third", rendered, rounds)
+		t.Errorf("rendered %d of %d random TrainJobs successfully, want at least one third", rendered, rounds)
 	}
 }
 
-// checkRendered checks the invariants of a rendered JobSet.
-func checkRendered(t *testing.T, seed uint64, objects *Objects, runtime Runtime) {
+// checkJobSetInvariants checks the invariants of a rendered JobSet.
+func checkJobSetInvariants(t *testing.T, seed uint64, objects *Objects, runtime Runtime) {
 	t.Helper()
 	jobs := objects.JobSet.Spec.ReplicatedJobs
 	templates := slices.Clone(runtime.Spec.Template.Spec.ReplicatedJobs)
@@ -308,38 +316,38 @@ func checkRendered(t *testing.T, seed uint64, objects *Objects, runtime Runtime)
 	for i := range jobs {
 		template := templates[i]
 		if jobs[i].Name != template.Name {
-			t.Fatalf("seed %d: replicated job %d is %s, want %s", seed, i, jobs[i].Name, template.Name)
+			t.Fatalf("seed %d: name of replicated job %d = %s, want %s", seed, i, jobs[i].Name, template.Name)
 		}
-		have, want := podSpecFor(&jobs[i]), podSpecFor(&template)
+		have, want := getPodSpec(&jobs[i]), getPodSpec(&template)
 		for k := range want.Containers {
 			if have.Containers[k].Name != want.Containers[k].Name {
-				t.Fatalf("seed %d: the containers of %s were reordered", seed, template.Name)
+				t.Fatalf("seed %d: expected the container order of %s to be preserved", seed, template.Name)
 			}
 		}
 		for _, toleration := range want.Tolerations {
 			if !slices.ContainsFunc(have.Tolerations, func(t corev1.Toleration) bool { return equality.Semantic.DeepEqual(t, toleration) }) {
-				t.Fatalf("seed %d: %s is missing a toleration from the runtime", seed, template.Name)
+				t.Fatalf("seed %d: expected %s to keep the runtime's tolerations", seed, template.Name)
 			}
 		}
 		if size := len(longestPodName(objects.JobSet.Name, &jobs[i])); size > 63 {
-			t.Fatalf("seed %d: a pod name has %d characters, want at most 63", seed, size)
+			t.Fatalf("seed %d: pod name length = %d, want at most 63", seed, size)
 		}
 	}
 	training := jobs[slices.IndexFunc(jobs, func(j jobset.ReplicatedJob) bool { return j.Name == objects.TrainerJob })]
 	want := objects.Nodes
 	if policy := runtime.Spec.MLPolicy; policy != nil && policy.MPI != nil {
-		want = 1 // The launcher.
+		want = 1 // The trainer job is the MPI launcher, which has one pod.
 	}
 	if *training.Template.Spec.Parallelism*training.Replicas != want || *training.Template.Spec.Completions*training.Replicas != want {
 		t.Fatalf("seed %d: expected the trainer job to have %d pods", seed, want)
 	}
 	if policy := runtime.Spec.MLPolicy; policy != nil {
-		checkInjected(t, seed, policy, &podSpecFor(&training).Containers[0])
+		checkFrameworkInvariants(t, seed, policy, &getPodSpec(&training).Containers[0])
 	}
 }
 
-// checkInjected checks the invariants of a training container that a framework has configured.
-func checkInjected(t *testing.T, seed uint64, policy *trainer.MLPolicy, container *corev1.Container) {
+// checkFrameworkInvariants checks the invariants of a training container that a framework has configured.
+func checkFrameworkInvariants(t *testing.T, seed uint64, policy *trainer.MLPolicy, container *corev1.Container) {
 	t.Helper()
 	first := ""
 	switch {
@@ -357,7 +365,7 @@ func checkInjected(t *testing.T, seed uint64, policy *trainer.MLPolicy, containe
 		t.Fatalf("seed %d: expected %s to appear exactly once, as the first environment variable", seed, first)
 	}
 	if !slices.ContainsFunc(container.Ports, func(p corev1.ContainerPort) bool { return p.ContainerPort == 29500 }) {
-		t.Fatalf("seed %d: the rendezvous port is missing", seed)
+		t.Fatalf("seed %d: expected the container to expose the rendezvous port", seed)
 	}
 	if slices.Equal(container.Command, []string{"tune", "run"}) && policy.Torch != nil && len(container.Args) == 0 {
 		t.Fatalf("seed %d: expected a recipe argument after 'tune run'", seed)
@@ -368,7 +376,7 @@ func checkInjected(t *testing.T, seed uint64, policy *trainer.MLPolicy, containe
 func checkMPI(t *testing.T, seed uint64, objects *Objects, policy trainer.MPIMLPolicySource) {
 	t.Helper()
 	if lines := strings.Count(objects.ConfigMaps[0].Data["hostfile"], "\n"); lines != int(objects.Nodes) {
-		t.Fatalf("seed %d: hostfile has %d lines, want %d", seed, lines, objects.Nodes)
+		t.Fatalf("seed %d: got %d hostfile lines, want %d", seed, lines, objects.Nodes)
 	}
 	workers := objects.Nodes
 	if ptr.Deref(policy.RunLauncherAsNode, false) {
@@ -376,13 +384,13 @@ func checkMPI(t *testing.T, seed uint64, objects *Objects, policy trainer.MPIMLP
 	}
 	found := slices.IndexFunc(objects.JobSet.Spec.ReplicatedJobs, func(j jobset.ReplicatedJob) bool { return j.Name == "node" })
 	if (workers > 0) != (found >= 0) {
-		t.Fatalf("seed %d: got worker replicated job present=%t, want %t", seed, found >= 0, workers > 0)
+		t.Fatalf("seed %d: worker replicated job exists = %t, want %t", seed, found >= 0, workers > 0)
 	}
 	if workers > 0 && podCount(&objects.JobSet.Spec.ReplicatedJobs[found]) != int64(workers) {
 		t.Fatalf("seed %d: expected %d worker pods", seed, workers)
 	}
 	if workers == 0 && strings.Contains(toJSON(t, objects.JobSet.Spec.SuccessPolicy), `"node"`) {
-		t.Fatalf("seed %d: the success policy targets the removed workers", seed)
+		t.Fatalf("seed %d: expected the success policy not to target the removed workers", seed)
 	}
 }
 
@@ -412,24 +420,24 @@ func checkGang(t *testing.T, seed uint64, objects *Objects) {
 	}
 }
 
-// overwrite modifies every field of an object, to detect memory that it shares with other objects.
-func overwrite(object any) { overwriteValue(reflect.ValueOf(object)) }
+// mutateAllFields modifies every field of an object, to detect memory that it shares with other objects.
+func mutateAllFields(object any) { mutateValue(reflect.ValueOf(object)) }
 
-func overwriteValue(v reflect.Value) {
+func mutateValue(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer:
 		if !v.IsNil() {
-			overwriteValue(v.Elem())
+			mutateValue(v.Elem())
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if v.Type().Field(i).IsExported() {
-				overwriteValue(v.Field(i))
+				mutateValue(v.Field(i))
 			}
 		}
 	case reflect.Slice:
 		for i := range v.Len() {
-			overwriteValue(v.Index(i))
+			mutateValue(v.Index(i))
 		}
 	case reflect.Map:
 		v.Clear()

@@ -53,11 +53,11 @@ var fluxDefaults = map[string]string{
 
 // buildFlux installs Flux in the training container and wraps its command to run on all nodes.
 func buildFlux(in Input) (Output, field.ErrorList) {
-	if errs := checkFlux(in); len(errs) > 0 {
+	if errs := validateFlux(in); len(errs) > 0 {
 		return Output{}, errs
 	}
 	keys := &Keys{Name: uniqueSecretName(in, "flux-curve"), Kind: KeysCurve}
-	files := in.TrainJobName + "-flux-entrypoint"
+	configMapName := in.TrainJobName + "-flux-entrypoint"
 	mounts := []corev1.VolumeMount{
 		{Name: fluxInstallVolume, MountPath: fluxInstallDir},
 		{Name: fluxSoftwareVolume, MountPath: "/opt/software"},
@@ -67,7 +67,7 @@ func buildFlux(in Input) (Output, field.ErrorList) {
 	volumes := []corev1.Volume{
 		emptyDir(fluxInstallVolume, corev1.StorageMediumDefault), emptyDir(fluxSoftwareVolume, corev1.StorageMediumDefault),
 		{Name: fluxConfigVolume, VolumeSource: corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{
-			LocalObjectReference: corev1.LocalObjectReference{Name: files}, DefaultMode: ptr.To[int32](0o755)}}},
+			LocalObjectReference: corev1.LocalObjectReference{Name: configMapName}, DefaultMode: ptr.To[int32](0o755)}}},
 		{Name: fluxCurveVolume, VolumeSource: corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{
 			SecretName: keys.Name, DefaultMode: ptr.To[int32](0o400)}}},
 	}
@@ -80,38 +80,38 @@ func buildFlux(in Input) (Output, field.ErrorList) {
 	return Output{
 		DNSHostnames: true,
 		Pods: []PodAddition{{ReplicatedJob: in.TrainerJob.Name, Volumes: volumes, InitContainers: []corev1.Container{{
-			Name: fluxInstaller, Image: fluxSetting(in, fluxViewImage), Command: []string{"/bin/bash", fluxConfigDir + "/init.sh"},
+			Name: fluxInstaller, Image: fluxEnvOrDefault(in, fluxViewImage), Command: []string{"/bin/bash", fluxConfigDir + "/init.sh"},
 			VolumeMounts: []corev1.VolumeMount{
 				{Name: fluxInstallVolume, MountPath: fluxInstallDir}, {Name: fluxConfigVolume, MountPath: fluxConfigDir, ReadOnly: true}},
 		}}}},
-		Containers: []Addition{{
+		Containers: []ContainerAddition{{
 			ReplicatedJob: in.TrainerJob.Name, Container: in.Node.Name,
 			Wrapper: []string{"/bin/bash", fluxConfigDir + "/entrypoint.sh"}, Mounts: mounts,
 		}},
-		ConfigMaps: []Files{{Name: files, Data: map[string]string{
+		ConfigMaps: []ConfigMap{{Name: configMapName, Data: map[string]string{
 			"init.sh": fluxInitScript, "entrypoint.sh": fluxEntrypoint, "job.sh": fluxScriptVars(in), "broker.toml": fluxBrokerConfig(in)}}},
 		Keys: keys,
 	}, nil
 }
 
-func checkFlux(in Input) field.ErrorList {
-	errs := checkAddressable(in)
+func validateFlux(in Input) field.ErrorList {
+	errs := validatePodHostnames(in)
 	if in.Nodes < 1 {
 		errs = append(errs, field.Invalid(field.NewPath("spec", "trainer", "numNodes"), in.Nodes, "must be at least 1 for Flux"))
 	}
-	if (Containers{}).Find(in.TrainerJob, fluxInstaller) != nil {
+	if (ContainerIndex{}).Find(in.TrainerJob, fluxInstaller) != nil {
 		errs = append(errs, field.Invalid(trainerJobPath(in).
 			Child("template", "spec", "template", "spec", "initContainers").Key(fluxInstaller).Child("name"),
 			fluxInstaller, "must not use the name reserved for the Flux init container"))
 	}
-	if tasks, path := fluxTasks(in); tasks < 1 {
+	if tasks, path := fluxTasksPerNode(in); tasks < 1 {
 		errs = append(errs, field.Invalid(path, tasks, "must be at least 1 for Flux"))
 	}
 	return errs
 }
 
-// fluxSetting returns the value of an environment variable in the training container, or its default if it is not set.
-func fluxSetting(in Input, name string) string {
+// fluxEnvOrDefault returns the value of an environment variable in the training container, or its default if it is not set.
+func fluxEnvOrDefault(in Input, name string) string {
 	for i := range in.Node.Env {
 		if env := &in.Node.Env[i]; env.Name == name && env.Value != "" {
 			return env.Value
@@ -120,8 +120,8 @@ func fluxSetting(in Input, name string) string {
 	return fluxDefaults[name]
 }
 
-// fluxTasks returns the number of processes per node and the field that sets it.
-func fluxTasks(in Input) (int64, *field.Path) {
+// fluxTasksPerNode returns the number of processes per node and the field that sets it.
+func fluxTasksPerNode(in Input) (int64, *field.Path) {
 	if in.Trainer != nil && in.Trainer.NumProcPerNode != nil {
 		return int64(*in.Trainer.NumProcPerNode), field.NewPath("spec", "trainer", "numProcPerNode")
 	}
@@ -130,7 +130,7 @@ func fluxTasks(in Input) (int64, *field.Path) {
 
 // fluxScriptVars returns the shell variable definitions that are sourced by the Flux scripts. The values never contain quotes.
 func fluxScriptVars(in Input) string {
-	tasks, _ := fluxTasks(in)
+	tasks, _ := fluxTasksPerNode(in)
 	gpus := nodeGPUs(in)
 	resources := "--cores=" + idRange(tasks)
 	flags := fmt.Sprintf("-N %d -n %d", in.Nodes, tasks*int64(in.Nodes))
@@ -170,7 +170,8 @@ busytimeout = "50s"
 
 [sched-fluxion-qmanager]
 queue-policy = %q
-`, "tcp://"+fluxSetting(in, fluxNetworkDevice)+":%p", "tcp://%h."+subdomain(in)+":%p", fluxHosts(in), fluxSetting(in, fluxQueuePolicy))
+`, "tcp://"+fluxEnvOrDefault(in, fluxNetworkDevice)+":%p", "tcp://%h."+subdomain(in)+":%p",
+		fluxHosts(in), fluxEnvOrDefault(in, fluxQueuePolicy))
 }
 
 // fluxHosts returns the host names of all nodes as a Flux hostlist.

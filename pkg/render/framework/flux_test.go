@@ -14,7 +14,7 @@ import (
 )
 
 func fluxInput(change ...func(*Input)) Input {
-	return input(append([]func(*Input){func(in *Input) {
+	return newInput(append([]func(*Input){func(in *Input) {
 		in.UID = "1234567890"
 		in.Policy = &trainer.MLPolicy{MLPolicySource: trainer.MLPolicySource{Flux: &trainer.FluxMLPolicySource{}}}
 	}}, change...)...)

@@ -41,26 +41,26 @@ type Input struct {
 // Output describes the changes that a framework makes to the JobSet, and the objects that it needs.
 type Output struct {
 	// Containers and Pods list the changes to containers and pod templates. They are applied in order.
-	Containers []Addition
+	Containers []ContainerAddition
 	Pods       []PodAddition
 	// Removed lists the replicated jobs to omit, together with all references to them.
 	Removed []string
 	// DNSHostnames reports whether the pods require DNS hostnames to reach each other.
 	DNSHostnames bool
 	// ConfigMaps and Keys are the objects that the pods mount. Keys may be nil.
-	ConfigMaps []Files
+	ConfigMaps []ConfigMap
 	Keys       *Keys
 	// Gang names the replicated job to gang-schedule instead of the trainer job, if any.
 	Gang string
 }
 
-// Files describes a ConfigMap.
-type Files struct {
+// ConfigMap holds the name and data of a ConfigMap to create.
+type ConfigMap struct {
 	Name string
 	Data map[string]string
 }
 
-// Keys describes a Secret whose data is randomly generated at creation time.
+// Keys describes a Secret whose key material is randomly generated at creation time.
 type Keys struct {
 	Name string
 	// Alias, if set, is another name that volumes in the template can use for the Secret.
@@ -84,8 +84,8 @@ type PodAddition struct {
 	InitContainers []corev1.Container
 }
 
-// Addition describes the changes to one container or init container. Additions must not share slices or pointers.
-type Addition struct {
+// ContainerAddition describes the changes to one container or init container. Additions must not share slices or pointers.
+type ContainerAddition struct {
 	ReplicatedJob string
 	Container     string
 	// Env is prepended to the container's environment variables, replacing any that have the same name.
@@ -119,7 +119,7 @@ func Name(policy *trainer.MLPolicy) string {
 // Build returns the output of the framework selected by the policy, or validation errors if the input is invalid
 // for that framework. The CRD allows at most one framework.
 func Build(in Input) (Output, field.ErrorList) {
-	if errs := checkReplicas(in); len(errs) > 0 {
+	if errs := validateReplicas(in); len(errs) > 0 {
 		return Output{}, errs
 	}
 	out, errs := build(in)

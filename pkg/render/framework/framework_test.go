@@ -13,8 +13,8 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// input returns the Input of a two-node torch TrainJob with a second replicated job, `eval`.
-func input(change ...func(*Input)) Input {
+// newInput returns the Input of a two-node torch TrainJob with a second replicated job, `eval`.
+func newInput(change ...func(*Input)) Input {
 	job := func(name string, containers ...string) jobset.ReplicatedJob {
 		rjob := jobset.ReplicatedJob{Name: name}
 		pod := &rjob.Template.Spec.Template.Spec
@@ -63,34 +63,34 @@ func TestBuildTorch(t *testing.T) {
 		in              Input
 		processes, host string
 	}{
-		"defaults": {input(), "1", "bert-node-0-0.bert"},
-		"custom subdomain": {input(func(in *Input) {
+		"defaults": {newInput(), "1", "bert-node-0-0.bert"},
+		"custom subdomain": {newInput(func(in *Input) {
 			in.Spec.Network = &jobset.Network{Subdomain: "net"}
 		}), "1", "bert-node-0-0.net"},
-		"numProcPerNode overrides the GPU count": {input(func(in *Input) {
+		"numProcPerNode overrides the GPU count": {newInput(func(in *Input) {
 			in.Trainer = &trainer.Trainer{NumProcPerNode: ptr.To[int32](3)}
 			in.Node.Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("4")}
 		}), "3", "bert-node-0-0.bert"},
-		"GPUs": {input(func(in *Input) {
+		"GPUs": {newInput(func(in *Input) {
 			in.Trainer = &trainer.Trainer{}
 			in.Node.Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("4"), "cpu": resource.MustParse("8")}
 		}), "auto", "bert-node-0-0.bert"},
-		"CPUs only": {input(func(in *Input) {
+		"CPUs only": {newInput(func(in *Input) {
 			in.Node.Resources.Limits = corev1.ResourceList{"cpu": resource.MustParse("8")}
 		}), "8", "bert-node-0-0.bert"},
-		"CPU request below the limit": {input(func(in *Input) {
+		"CPU request below the limit": {newInput(func(in *Input) {
 			in.Node.Resources.Requests = corev1.ResourceList{"cpu": resource.MustParse("2")}
 			in.Node.Resources.Limits = corev1.ResourceList{"cpu": resource.MustParse("6")}
 		}), "2", "bert-node-0-0.bert"},
-		"pod-level CPUs": {input(func(in *Input) {
+		"pod-level CPUs": {newInput(func(in *Input) {
 			in.TrainerJob.Template.Spec.Template.Spec.Resources = &corev1.ResourceRequirements{Limits: corev1.ResourceList{"cpu": resource.MustParse("12")}}
 		}), "12", "bert-node-0-0.bert"},
-		"resource claim": {input(func(in *Input) {
+		"resource claim": {newInput(func(in *Input) {
 			in.TrainerJob.Template.Spec.Template.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "gpus", ResourceClaimTemplateName: ptr.To("eight")}}
 			in.Node.Resources.Claims = []corev1.ResourceClaim{{Name: "gpus"}}
 			in.Node.Resources.Requests = corev1.ResourceList{"cpu": resource.MustParse("64")}
 		}), "auto", "bert-node-0-0.bert"},
-		"explicit Indexed completion mode": {input(func(in *Input) {
+		"explicit Indexed completion mode": {newInput(func(in *Input) {
 			in.TrainerJob.Template.Spec.CompletionMode = ptr.To(batchv1.IndexedCompletion)
 		}), "1", "bert-node-0-0.bert"},
 	}
@@ -100,7 +100,7 @@ func TestBuildTorch(t *testing.T) {
 			if len(errs) > 0 {
 				t.Fatal(errs)
 			}
-			want := Output{DNSHostnames: true, Containers: []Addition{{
+			want := Output{DNSHostnames: true, Containers: []ContainerAddition{{
 				ReplicatedJob: "node", Container: "node", Env: petEnv(tc.processes, tc.host),
 				Ports: []corev1.ContainerPort{{ContainerPort: 29500, Protocol: corev1.ProtocolTCP}},
 			}}}
@@ -143,7 +143,7 @@ func TestEnvInjection(t *testing.T) {
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			out, errs := Build(input(withTargets(tc.targets...)))
+			out, errs := Build(newInput(withTargets(tc.targets...)))
 			var got, messages []string
 			for _, addition := range out.Containers[1:] {
 				got = append(got, addition.ReplicatedJob+"/"+addition.Container)
@@ -154,7 +154,7 @@ func TestEnvInjection(t *testing.T) {
 					t.Errorf("container %s: got ports %v, want none", addition.Container, addition.Ports)
 				}
 				if addition.Env[2].ValueFrom == out.Containers[0].Env[2].ValueFrom {
-					t.Error("containers share a ValueFrom pointer")
+					t.Error("expected the containers not to share a ValueFrom pointer")
 				}
 			}
 			for _, err := range errs {
@@ -177,7 +177,7 @@ func TestBuildWithoutFramework(t *testing.T) {
 		"numNodes only": {NumNodes: ptr.To[int32](3)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, errs := Build(input(withPolicy(policy)))
+			got, errs := Build(newInput(withPolicy(policy)))
 			if diff := cmp.Diff(Output{}, got); diff != "" || len(errs) > 0 {
 				t.Errorf("unexpected errors %v or output (-want +got):\n%s", errs, diff)
 			}
@@ -190,9 +190,9 @@ func TestBuildErrors(t *testing.T) {
 		in   Input
 		want string
 	}{
-		"DNS hostnames disabled": {input(func(in *Input) { in.Spec.Network = &jobset.Network{EnableDNSHostnames: ptr.To(false)} }),
+		"DNS hostnames disabled": {newInput(func(in *Input) { in.Spec.Network = &jobset.Network{EnableDNSHostnames: ptr.To(false)} }),
 			`spec.template.spec.network.enableDNSHostnames: Invalid value: false: must be true or unset, because the 2 training nodes resolve each other by host name`},
-		"NonIndexed completion mode": {input(func(in *Input) { in.TrainerJob.Template.Spec.CompletionMode = ptr.To(batchv1.NonIndexedCompletion) }),
+		"NonIndexed completion mode": {newInput(func(in *Input) { in.TrainerJob.Template.Spec.CompletionMode = ptr.To(batchv1.NonIndexedCompletion) }),
 			`spec.template.spec.replicatedJobs[node].template.spec.completionMode: Invalid value: "NonIndexed": ` +
 				`must be Indexed or unset, because the completion index is the node rank`},
 	}
@@ -222,20 +222,20 @@ func TestGPUsAndCPUs(t *testing.T) {
 		resources  req
 		gpus, cpus int64
 	}{
-		"none":                             {req{}, 0, 1},
-		"GPU limit":                        {req{Limits: list("nvidia.com/gpu", "4")}, 4, 1},
-		"GPU request":                      {req{Requests: list("nvidia.com/gpu", "4")}, 4, 1},
-		"GPU request and limit count once": {req{Limits: list("nvidia.com/gpu", "4"), Requests: list("nvidia.com/gpu", "4")}, 4, 1},
-		"multiple vendors":                 {req{Limits: list("nvidia.com/gpu", "4", "amd.com/gpu", "2")}, 6, 1},
-		"shared GPUs":                      {req{Limits: list("nvidia.com/gpu.shared", "3")}, 3, 1},
-		"MIG partitions":                   {req{Limits: list("nvidia.com/mig-1g.5gb", "2", "nvidia.com/mig-3g.20gb", "1")}, 3, 1},
-		"GPU shares are ignored":           {req{Limits: list("nvidia.com/gpu", "1", "nvidia.com/gpumem", "8192", "nvidia.com/gpucores", "50")}, 1, 1},
-		"unqualified names are ignored":    {req{Limits: list("gpu", "1", "/gpu", "1")}, 0, 1},
-		"zero GPUs":                        {req{Limits: list("nvidia.com/gpu", "0")}, 0, 1},
-		"CPU limit":                        {req{Limits: list("cpu", "8")}, 0, 8},
-		"CPU request takes precedence":     {req{Limits: list("cpu", "8"), Requests: list("cpu", "2")}, 0, 2},
-		"Intel GPUs":                       {req{Limits: list("gpu.intel.com/i915", "2", "gpu.intel.com/xe", "1")}, 3, 1},
-		"Intel GPU shares are ignored": {
+		"none":                                 {req{}, 0, 1},
+		"GPU limit":                            {req{Limits: list("nvidia.com/gpu", "4")}, 4, 1},
+		"GPU request":                          {req{Requests: list("nvidia.com/gpu", "4")}, 4, 1},
+		"GPU request and limit count once":     {req{Limits: list("nvidia.com/gpu", "4"), Requests: list("nvidia.com/gpu", "4")}, 4, 1},
+		"multiple vendors":                     {req{Limits: list("nvidia.com/gpu", "4", "amd.com/gpu", "2")}, 6, 1},
+		"shared GPUs":                          {req{Limits: list("nvidia.com/gpu.shared", "3")}, 3, 1},
+		"MIG partitions":                       {req{Limits: list("nvidia.com/mig-1g.5gb", "2", "nvidia.com/mig-3g.20gb", "1")}, 3, 1},
+		"fractional GPU resources are ignored": {req{Limits: list("nvidia.com/gpu", "1", "nvidia.com/gpumem", "8192", "nvidia.com/gpucores", "50")}, 1, 1},
+		"unqualified names are ignored":        {req{Limits: list("gpu", "1", "/gpu", "1")}, 0, 1},
+		"zero GPUs":                            {req{Limits: list("nvidia.com/gpu", "0")}, 0, 1},
+		"CPU limit":                            {req{Limits: list("cpu", "8")}, 0, 8},
+		"CPU request takes precedence":         {req{Limits: list("cpu", "8"), Requests: list("cpu", "2")}, 0, 2},
+		"Intel GPUs":                           {req{Limits: list("gpu.intel.com/i915", "2", "gpu.intel.com/xe", "1")}, 3, 1},
+		"fractional Intel GPU resources are ignored": {
 			req{Limits: list("gpu.intel.com/tiles", "2", "gpu.intel.com/millicores", "500", "gpu.intel.com/i915_monitoring", "1", "gpu.intel.com/memory.max", "8")},
 			0,
 			1,
@@ -246,7 +246,7 @@ func TestGPUsAndCPUs(t *testing.T) {
 			5,
 			1,
 		},
-		"cloud GPU shares are ignored": {
+		"fractional cloud GPU resources are ignored": {
 			req{
 				Limits: list("aliyun.com/gpu-mem", "16", "aliyun.com/gpu-core.percentage", "50", "volcano.sh/vgpu-memory",
 					"8192", "volcano.sh/vgpu-cores", "50", "tencent.com/vcuda-core", "50"),

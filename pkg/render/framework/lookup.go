@@ -38,12 +38,12 @@ func FindNodeContainer(spec *jobset.JobSetSpec, name string) *corev1.Container {
 	return nil
 }
 
-// Containers is a lazily built index of the containers and init containers in each replicated job. The
+// ContainerIndex is a lazily built index of the containers and init containers in each replicated job. The
 // container lists must not be modified while the index is in use.
-type Containers map[*jobset.ReplicatedJob]map[string]*corev1.Container
+type ContainerIndex map[*jobset.ReplicatedJob]map[string]*corev1.Container
 
 // Find returns the container or init container with the given name, or nil.
-func (c Containers) Find(rjob *jobset.ReplicatedJob, name string) *corev1.Container {
+func (c ContainerIndex) Find(rjob *jobset.ReplicatedJob, name string) *corev1.Container {
 	if c[rjob] == nil {
 		c[rjob] = map[string]*corev1.Container{}
 		pod := &rjob.Template.Spec.Template.Spec

@@ -40,8 +40,8 @@ const (
 	mpiDefaultSSHDir  = "/root/.ssh"
 )
 
-// mpi represents an Open MPI TrainJob, which consists of a launcher (the trainer job) and workers that run sshd.
-type mpi struct {
+// mpiJob represents an Open MPI TrainJob, which consists of a launcher (the trainer job) and workers that run sshd.
+type mpiJob struct {
 	Input
 	// workers is the number of worker pods.
 	workers int32
@@ -54,7 +54,7 @@ type mpi struct {
 // buildMPI adds a hostfile to the launcher, and an SSH key pair to both the launcher and the workers. As in
 // Kubeflow Trainer, a pod without a `node` container receives only the volumes, which it can mount by name.
 func buildMPI(in Input) (Output, field.ErrorList) {
-	m := mpi{Input: in, workers: in.Nodes, replicas: 1, launcherIsNode: ptr.Deref(in.Policy.MPI.RunLauncherAsNode, false)}
+	m := mpiJob{Input: in, workers: in.Nodes, replicas: 1, launcherIsNode: ptr.Deref(in.Policy.MPI.RunLauncherAsNode, false)}
 	if m.launcherIsNode {
 		m.workers--
 	}
@@ -65,18 +65,18 @@ func buildMPI(in Input) (Output, field.ErrorList) {
 	if errs := m.validate(); len(errs) > 0 {
 		return Output{}, errs
 	}
-	hostfile := Files{Name: in.TrainJobName + "-mpi-hostfile", Data: map[string]string{mpiHostfileName: m.hostfile()}}
+	hostfile := ConfigMap{Name: in.TrainJobName + "-mpi-hostfile", Data: map[string]string{mpiHostfileName: m.hostfile()}}
 	keys := &Keys{Name: uniqueSecretName(in, "mpi-ssh"), Alias: in.TrainJobName + TrainerSSHSecretSuffix, Kind: KeysSSH}
 	sshMount := corev1.VolumeMount{Name: mpiSSHVolume, MountPath: cmp.Or(ptr.Deref(in.Policy.MPI.SSHAuthMountPath, ""), mpiDefaultSSHDir)}
 
-	out := Output{DNSHostnames: true, ConfigMaps: []Files{hostfile}, Keys: keys}
+	out := Output{DNSHostnames: true, ConfigMaps: []ConfigMap{hostfile}, Keys: keys}
 	out.Pods = append(out.Pods, PodAddition{
 		ReplicatedJob: in.TrainerJob.Name,
 		Count:         ptr.To[int32](1),
 		Volumes:       []corev1.Volume{sshVolume(keys.Name), hostfileVolume(hostfile.Name)},
 	})
 	if in.Node.Name != "" {
-		out.Containers = append(out.Containers, Addition{
+		out.Containers = append(out.Containers, ContainerAddition{
 			ReplicatedJob: in.TrainerJob.Name,
 			Container:     in.Node.Name,
 			Env:           m.env(),
@@ -95,7 +95,8 @@ func buildMPI(in Input) (Output, field.ErrorList) {
 		Volumes:       []corev1.Volume{sshVolume(keys.Name)},
 	})
 	if worker := FindNodeContainer(in.Spec, MPIWorkers); worker != nil {
-		out.Containers = append(out.Containers, Addition{ReplicatedJob: MPIWorkers, Container: worker.Name, Mounts: []corev1.VolumeMount{sshMount}})
+		out.Containers = append(out.Containers,
+			ContainerAddition{ReplicatedJob: MPIWorkers, Container: worker.Name, Mounts: []corev1.VolumeMount{sshMount}})
 	}
 	// If the launcher starts after the workers, it cannot be gang-scheduled with them.
 	inOrder := in.Spec.StartupPolicy != nil && in.Spec.StartupPolicy.StartupPolicyOrder == jobset.InOrder
@@ -105,7 +106,7 @@ func buildMPI(in Input) (Output, field.ErrorList) {
 	return out, nil
 }
 
-func (m mpi) validate() field.ErrorList {
+func (m mpiJob) validate() field.ErrorList {
 	var errs field.ErrorList
 	jobsPath, numNodesPath := field.NewPath("spec", "template", "spec", "replicatedJobs"), field.NewPath("spec", "trainer", "numNodes")
 	requireIndexed := func(rjob *jobset.ReplicatedJob) {
@@ -123,7 +124,7 @@ func (m mpi) validate() field.ErrorList {
 		errs = append(errs, field.Invalid(numNodesPath, m.Nodes, "must be at least 1 for MPI"))
 	}
 	if m.TrainerJob.Name == MPIWorkers {
-		return append(errs, notFound(jobsPath, MPILauncher, "an MPI runtime must have a launcher replicatedJob with this name"))
+		return append(errs, newNotFoundError(jobsPath, MPILauncher, "an MPI runtime must have a launcher replicatedJob with this name"))
 	}
 	requireIndexed(m.TrainerJob)
 	if size := int64(m.Nodes) * int64(len(m.hostfileLine(MPIWorkers, max(m.workers, 1)-1, m.slots()))); size > corev1.MaxSecretSize {
@@ -135,7 +136,7 @@ func (m mpi) validate() field.ErrorList {
 	}
 	workers := FindReplicatedJob(m.Spec, MPIWorkers)
 	if workers == nil {
-		return append(errs, notFound(jobsPath, MPIWorkers, fmt.Sprintf(
+		return append(errs, newNotFoundError(jobsPath, MPIWorkers, fmt.Sprintf(
 			"the runtime must define this replicatedJob to run sshd on the %d MPI workers", m.workers)))
 	}
 	requireIndexed(workers)
@@ -147,7 +148,7 @@ func (m mpi) validate() field.ErrorList {
 }
 
 // env returns the environment variables that are equivalent to mpirun flags, for Open MPI 4 and 5.
-func (m mpi) env() []corev1.EnvVar {
+func (m mpiJob) env() []corev1.EnvVar {
 	const sshArgs = "-o ConnectionAttempts=10" // A worker's DNS record may be published after its pod is ready.
 	hostfile, slots := mpiHostfileDir+"/"+mpiHostfileName, strconv.FormatInt(m.slots(), 10)
 	return []corev1.EnvVar{
@@ -164,7 +165,7 @@ func (m mpi) env() []corev1.EnvVar {
 
 // slots returns the number of processes per node. In order of precedence, it uses the TrainJob's value,
 // the runtime's value (unless it is the default of 1), or the number of GPUs.
-func (m mpi) slots() int64 {
+func (m mpiJob) slots() int64 {
 	if m.Trainer != nil && m.Trainer.NumProcPerNode != nil {
 		return int64(*m.Trainer.NumProcPerNode)
 	}
@@ -178,7 +179,7 @@ func (m mpi) slots() int64 {
 }
 
 // hostfile returns one line for each training node.
-func (m mpi) hostfile() string {
+func (m mpiJob) hostfile() string {
 	var b strings.Builder
 	slots := m.slots()
 	if m.launcherIsNode {
@@ -191,9 +192,9 @@ func (m mpi) hostfile() string {
 }
 
 // hostfileLine returns the hostfile line of a replicated job's nth pod, counted across its replicas.
-func (m mpi) hostfileLine(rjob string, n int32, slots int64) string {
+func (m mpiJob) hostfileLine(rjob string, n int32, slots int64) string {
 	perReplica := max(m.workers/m.replicas, 1)
-	return fmt.Sprintf("%s slots=%d\n", host(m.Input, rjob, n/perReplica, n%perReplica), slots)
+	return fmt.Sprintf("%s slots=%d\n", podDNSName(m.Input, rjob, n/perReplica, n%perReplica), slots)
 }
 
 func hostfileVolume(configMap string) corev1.Volume {

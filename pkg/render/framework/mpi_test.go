@@ -15,7 +15,7 @@ import (
 
 // mpiInput returns an Input with an empty MPI policy. The `eval` replicated job is the launcher, and `node` runs the workers.
 func mpiInput(change ...func(*Input)) Input {
-	return input(append([]func(*Input){func(in *Input) {
+	return newInput(append([]func(*Input){func(in *Input) {
 		in.UID = "1234567890"
 		in.Policy = &trainer.MLPolicy{MLPolicySource: trainer.MLPolicySource{MPI: &trainer.MPIMLPolicySource{}}}
 		in.TrainerJob = &in.Spec.ReplicatedJobs[0]
@@ -56,7 +56,7 @@ func TestHostfile(t *testing.T) {
 			in.Nodes, in.Policy.MPI.NumProcPerNode = 1, ptr.To[int32](1)
 			workerContainer(in).Resources.Limits = gpus("4")
 		}), "bert-node-0-0.bert slots=4\n", "4"},
-		"one slot per launcher GPU without workers": {mpiInput(withLauncherAsNode, func(in *Input) {
+		"slots default to the launcher's GPU count if there are no workers": {mpiInput(withLauncherAsNode, func(in *Input) {
 			in.Nodes, in.Node.Resources.Limits = 1, gpus("8")
 		}), "bert-eval-0-0.bert slots=8\n", "8"},
 	}
@@ -66,7 +66,7 @@ func TestHostfile(t *testing.T) {
 			if len(errs) > 0 {
 				t.Fatal(errs)
 			}
-			if diff := cmp.Diff([]Files{{Name: "bert-mpi-hostfile", Data: map[string]string{"hostfile": tc.want}}}, out.ConfigMaps); diff != "" {
+			if diff := cmp.Diff([]ConfigMap{{Name: "bert-mpi-hostfile", Data: map[string]string{"hostfile": tc.want}}}, out.ConfigMaps); diff != "" {
 				t.Errorf("unexpected hostfile (-want +got):\n%s", diff)
 			}
 			if diff := cmp.Diff(&Keys{Name: "bert-mpi-ssh-12345678", Alias: "bert-mpi-ssh-auth", Kind: KeysSSH}, out.Keys); diff != "" {

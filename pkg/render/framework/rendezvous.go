@@ -16,11 +16,11 @@ func rendezvousPort() corev1.ContainerPort {
 	return corev1.ContainerPort{ContainerPort: RendezvousPort, Protocol: corev1.ProtocolTCP}
 }
 
-// firstHost returns the DNS name of the trainer pod with rank 0.
-func firstHost(in Input) string { return host(in, in.TrainerJob.Name, 0, 0) }
+// rankZeroHost returns the DNS name of the trainer pod with rank 0.
+func rankZeroHost(in Input) string { return podDNSName(in, in.TrainerJob.Name, 0, 0) }
 
-// host returns the DNS name of the pod with the given completion index in one replica of a replicated job.
-func host(in Input, rjob string, replica, index int32) string {
+// podDNSName returns the DNS name of the pod with the given completion index in one replica of a replicated job.
+func podDNSName(in Input, rjob string, replica, index int32) string {
 	return fmt.Sprintf("%s-%s-%d-%d.%s", in.TrainJobName, rjob, replica, index, subdomain(in))
 }
 
@@ -33,7 +33,7 @@ func subdomain(in Input) string {
 
 // rendezvousEndpoint returns the host and port of the first training node.
 func rendezvousEndpoint(in Input) string {
-	return fmt.Sprintf("%s:%d", firstHost(in), RendezvousPort)
+	return fmt.Sprintf("%s:%d", rankZeroHost(in), RendezvousPort)
 }
 
 // completionIndex returns an environment variable source for the pod's completion index.
@@ -45,9 +45,9 @@ func annotationSource(key string) *corev1.EnvVarSource {
 	return &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: fmt.Sprintf("metadata.annotations['%s']", key)}}
 }
 
-// checkAddressable rejects templates whose pods cannot resolve each other. Ranks and host
+// validatePodHostnames rejects templates whose pods cannot resolve each other. Ranks and host
 // names require an Indexed Job with DNS hostnames.
-func checkAddressable(in Input) field.ErrorList {
+func validatePodHostnames(in Input) field.ErrorList {
 	var errs field.ErrorList
 	template := field.NewPath("spec", "template", "spec")
 	if mode := in.TrainerJob.Template.Spec.CompletionMode; mode != nil && *mode != batchv1.IndexedCompletion {
@@ -66,10 +66,10 @@ func checkAddressable(in Input) field.ErrorList {
 // buildRendezvous builds the output of a framework that needs only environment variables and the
 // rendezvous port in the training container.
 func buildRendezvous(in Input, env ...corev1.EnvVar) (Output, field.ErrorList) {
-	if errs := checkAddressable(in); len(errs) > 0 {
+	if errs := validatePodHostnames(in); len(errs) > 0 {
 		return Output{}, errs
 	}
-	return Output{DNSHostnames: true, Containers: []Addition{{
+	return Output{DNSHostnames: true, Containers: []ContainerAddition{{
 		ReplicatedJob: in.TrainerJob.Name,
 		Container:     in.Node.Name,
 		Env:           env,

@@ -15,17 +15,17 @@ import (
 
 func jaxInput(change ...func(*Input)) Input {
 	policy := &trainer.MLPolicy{MLPolicySource: trainer.MLPolicySource{JAX: &trainer.JAXMLPolicySource{}}}
-	return input(append([]func(*Input){withPolicy(policy)}, change...)...)
+	return newInput(append([]func(*Input){withPolicy(policy)}, change...)...)
 }
 
 func xgboostInput(change ...func(*Input)) Input {
 	policy := &trainer.MLPolicy{MLPolicySource: trainer.MLPolicySource{XGBoost: &trainer.XGBoostMLPolicySource{}}}
-	return input(append([]func(*Input){withPolicy(policy)}, change...)...)
+	return newInput(append([]func(*Input){withPolicy(policy)}, change...)...)
 }
 
 // rendezvousOutput returns the Output of a framework that adds only environment variables and the rendezvous port.
 func rendezvousOutput(env ...corev1.EnvVar) Output {
-	return Output{DNSHostnames: true, Containers: []Addition{{
+	return Output{DNSHostnames: true, Containers: []ContainerAddition{{
 		ReplicatedJob: "node", Container: "node", Env: env,
 		Ports: []corev1.ContainerPort{{ContainerPort: 29500, Protocol: corev1.ProtocolTCP}},
 	}}}
@@ -88,13 +88,13 @@ func TestBuildXGBoost(t *testing.T) {
 		in   Input
 		want []corev1.EnvVar
 	}{
-		"one worker per node without GPUs": {xgboostInput(), env("2", "bert-node-0-0.bert")},
-		"one worker per GPU":               {xgboostInput(withGPUs("4")), env("8", "bert-node-0-0.bert")},
-		"GPU shares are ignored":           {xgboostInput(withGPUs("1"), shares), env("2", "bert-node-0-0.bert")},
-		"custom subdomain":                 {xgboostInput(withSubdomain), env("2", "bert-node-0-0.net")},
-		"zero nodes":                       {xgboostInput(withNodes(0), withGPUs("4")), env("0", "bert-node-0-0.bert")},
-		"worker count exceeds int32":       {xgboostInput(withNodes(2147483647), withGPUs("8")), env("17179869176", "bert-node-0-0.bert")},
-		"numProcPerNode is ignored":        {xgboostInput(withTrainer(trainer.Trainer{NumProcPerNode: ptr.To[int32](4)})), env("2", "bert-node-0-0.bert")},
+		"one worker per node without GPUs":     {xgboostInput(), env("2", "bert-node-0-0.bert")},
+		"one worker per GPU":                   {xgboostInput(withGPUs("4")), env("8", "bert-node-0-0.bert")},
+		"fractional GPU resources are ignored": {xgboostInput(withGPUs("1"), shares), env("2", "bert-node-0-0.bert")},
+		"custom subdomain":                     {xgboostInput(withSubdomain), env("2", "bert-node-0-0.net")},
+		"zero nodes":                           {xgboostInput(withNodes(0), withGPUs("4")), env("0", "bert-node-0-0.bert")},
+		"worker count exceeds int32":           {xgboostInput(withNodes(2147483647), withGPUs("8")), env("17179869176", "bert-node-0-0.bert")},
+		"numProcPerNode is ignored":            {xgboostInput(withTrainer(trainer.Trainer{NumProcPerNode: ptr.To[int32](4)})), env("2", "bert-node-0-0.bert")},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -107,7 +107,7 @@ func TestBuildXGBoost(t *testing.T) {
 }
 
 func TestFrameworkHostNameRequirement(t *testing.T) {
-	policies := map[string]func(...func(*Input)) Input{"torch": input, "jax": jaxInput, "xgboost": xgboostInput}
+	policies := map[string]func(...func(*Input)) Input{"torch": newInput, "jax": jaxInput, "xgboost": xgboostInput}
 	cases := map[string]struct {
 		change func(*Input)
 		want   string

@@ -20,8 +20,8 @@ const (
 // maxFluxReplicas ensures that the Flux hostlist, which has an entry per replica, fits in a ConfigMap.
 const maxFluxReplicas = 1000
 
-// checkReplicas validates the trainer job's replicas against the node count and the framework.
-func checkReplicas(in Input) field.ErrorList {
+// validateReplicas validates the trainer job's replicas against the node count and the framework.
+func validateReplicas(in Input) field.ErrorList {
 	replicas := in.TrainerJob.Replicas
 	invalid := func(detail string) field.ErrorList {
 		return field.ErrorList{field.Invalid(trainerJobPath(in).Child("replicas"), replicas, detail)}
@@ -49,12 +49,12 @@ func trainerJobPath(in Input) *field.Path {
 // setRanksAcrossReplicas makes the ranks unique if the trainer job has multiple replicas, because completion indexes
 // start at 0 in each Job. The downward API does not support arithmetic, so the rank variable is set to an expression,
 // which a shell wrapper evaluates before it execs the container command.
-func setRanksAcrossReplicas(in Input, additions []Addition) field.ErrorList {
+func setRanksAcrossReplicas(in Input, additions []ContainerAddition) field.ErrorList {
 	if in.TrainerJob.Replicas <= 1 {
 		return nil
 	}
 	var errs field.ErrorList
-	containers := Containers{}
+	containers := ContainerIndex{}
 	for i := range additions {
 		addition := &additions[i]
 		at := slices.IndexFunc(addition.Env, func(env corev1.EnvVar) bool { return reflect.DeepEqual(env.ValueFrom, completionIndex()) })

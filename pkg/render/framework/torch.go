@@ -53,26 +53,26 @@ const defaultMaxRestarts = 10
 // envInjection targets. torchtune starts torchrun itself, and receives the rendezvous endpoint on its
 // command line.
 func buildTorch(in Input) (Output, field.ErrorList) {
-	node := Addition{
+	node := ContainerAddition{
 		ReplicatedJob: in.TrainerJob.Name,
 		Container:     in.Node.Name,
 		Env:           torchEnv(in),
 		Ports:         []corev1.ContainerPort{rendezvousPort()},
 	}
-	errs := append(checkAddressable(in), checkElastic(in)...)
+	errs := append(validatePodHostnames(in), validateElasticPolicy(in)...)
 	if needsRecipe(in) {
 		command, invalid := torchtuneCommand(in)
-		node.Env, node.Command = torchTopology(in), command
+		node.Env, node.Command = torchTopologyEnv(in), command
 		errs = append(errs, invalid...)
 	} else {
-		errs = append(errs, checkLocalRendezvous(in)...)
+		errs = append(errs, validateRendezvousEndpoint(in)...)
 	}
 	if len(errs) > 0 {
 		return Output{}, errs
 	}
 	node.Env = append(node.Env, shutdownEnv(in)...)
-	targets, errs := torchTargets(in)
-	return Output{DNSHostnames: true, Containers: append([]Addition{node}, targets...)}, errs
+	targets, errs := buildEnvInjectionTargets(in)
+	return Output{DNSHostnames: true, Containers: append([]ContainerAddition{node}, targets...)}, errs
 }
 
 // shutdownEnv extends torchrun's shutdown timeout to the pod's grace period, so that the workers can save a
@@ -93,8 +93,9 @@ func nodeEnv(in Input, name string) *corev1.EnvVar {
 	return nil
 }
 
-// checkElastic verifies that the node count is within the elastic policy's bounds, and that the policy is not used with torchtune.
-func checkElastic(in Input) field.ErrorList {
+// validateElasticPolicy verifies that the node count is within the elastic policy's bounds,
+// and that the policy is not used with torchtune.
+func validateElasticPolicy(in Input) field.ErrorList {
 	elastic := in.Policy.Torch.ElasticPolicy
 	if elastic == nil {
 		return nil
@@ -120,14 +121,14 @@ func elasticEndpoint(in Input) string {
 	if env := nodeEnv(in, envClusterDomain); env != nil {
 		domain = env.Value
 	}
-	return fmt.Sprintf("%s.%s.svc.%s:%d", firstHost(in), in.Namespace, cmp.Or(domain, defaultClusterDomain), RendezvousPort)
+	return fmt.Sprintf("%s.%s.svc.%s:%d", rankZeroHost(in), in.Namespace, cmp.Or(domain, defaultClusterDomain), RendezvousPort)
 }
 
 // elasticEnv returns the environment variables for the elastic rendezvous.
 func elasticEnv(in Input, elastic *trainer.ElasticPolicy) []corev1.EnvVar {
 	return []corev1.EnvVar{
 		{Name: petNNodes, Value: fmt.Sprintf("%d:%d", elastic.MinNodes, elastic.MaxNodes)},
-		{Name: petNProcPerNode, Value: torchProcesses(in)},
+		{Name: petNProcPerNode, Value: torchProcsPerNode(in)},
 		{Name: petRdzvBackend, Value: "c10d"},
 		{Name: petRdzvEndpoint, Value: elasticEndpoint(in)},
 		{Name: petRdzvID, Value: string(in.UID)},
@@ -142,25 +143,25 @@ func torchEnv(in Input) []corev1.EnvVar {
 	if elastic := in.Policy.Torch.ElasticPolicy; elastic != nil {
 		return elasticEnv(in, elastic)
 	}
-	return append(torchTopology(in),
-		corev1.EnvVar{Name: petMasterAddr, Value: firstHost(in)},
+	return append(torchTopologyEnv(in),
+		corev1.EnvVar{Name: petMasterAddr, Value: rankZeroHost(in)},
 		corev1.EnvVar{Name: petMasterPort, Value: strconv.Itoa(RendezvousPort)},
 	)
 }
 
-// torchTopology returns the environment variables for the number of nodes, the number of processes per node and the node rank.
-func torchTopology(in Input) []corev1.EnvVar {
+// torchTopologyEnv returns the environment variables for the number of nodes, the number of processes per node and the node rank.
+func torchTopologyEnv(in Input) []corev1.EnvVar {
 	return []corev1.EnvVar{
 		{Name: petNNodes, Value: strconv.Itoa(int(in.Nodes))},
-		{Name: petNProcPerNode, Value: torchProcesses(in)},
+		{Name: petNProcPerNode, Value: torchProcsPerNode(in)},
 		{Name: petNodeRank, ValueFrom: completionIndex()},
 	}
 }
 
-// torchProcesses returns numProcPerNode if it is set. With GPUs or resource claims it returns
+// torchProcsPerNode returns numProcPerNode if it is set. With GPUs or resource claims it returns
 // "auto", so that torchrun counts the devices. Otherwise it returns the container's CPU count,
 // because "auto" would count the CPUs of the Kubernetes node.
-func torchProcesses(in Input) string {
+func torchProcsPerNode(in Input) string {
 	switch {
 	case in.Trainer != nil && in.Trainer.NumProcPerNode != nil:
 		return strconv.Itoa(int(*in.Trainer.NumProcPerNode))
@@ -171,22 +172,22 @@ func torchProcesses(in Input) string {
 	}
 }
 
-// torchTargets returns an Addition for each envInjection target. It skips duplicate targets and the training container, which always
-// receives the environment variables.
-func torchTargets(in Input) ([]Addition, field.ErrorList) {
+// buildEnvInjectionTargets returns a ContainerAddition for each envInjection target. It skips duplicate targets and
+// the training container, which always receives the environment variables.
+func buildEnvInjectionTargets(in Input) ([]ContainerAddition, field.ErrorList) {
 	injection := in.Policy.Torch.EnvInjection
 	if injection == nil {
 		return nil, nil
 	}
-	var additions []Addition
+	var additions []ContainerAddition
 	var errs field.ErrorList
 	type containerRef struct{ rjob, container string }
-	seen, containers := map[containerRef]bool{}, Containers{}
+	seen, containers := map[containerRef]bool{}, ContainerIndex{}
 	path := policyPath().Child("torch", "envInjection", "targets")
 	for i, target := range injection.Targets {
 		rjob := FindReplicatedJob(in.Spec, target.JobName)
 		if rjob == nil {
-			errs = append(errs, notFound(path.Index(i).Child("jobName"), target.JobName, fmt.Sprintf(
+			errs = append(errs, newNotFoundError(path.Index(i).Child("jobName"), target.JobName, fmt.Sprintf(
 				"must be one of the template's replicatedJobs (%s)", ReplicatedJobNames(in.Spec))))
 			continue
 		}
@@ -196,19 +197,19 @@ func torchTargets(in Input) ([]Addition, field.ErrorList) {
 			switch {
 			case name == trainer.ContainerNode || seen[ref]:
 			case containers.Find(rjob, name) == nil:
-				errs = append(errs, notFound(path.Index(i).Child("containerNames").Index(k), name, fmt.Sprintf(
+				errs = append(errs, newNotFoundError(path.Index(i).Child("containerNames").Index(k), name, fmt.Sprintf(
 					"must be a container or init container of replicatedJob %s (%s)",
 					rjob.Name, ContainerNames(pod.InitContainers, pod.Containers))))
 			default:
 				seen[ref] = true
-				additions = append(additions, Addition{ReplicatedJob: rjob.Name, Container: name, Env: torchEnv(in)})
+				additions = append(additions, ContainerAddition{ReplicatedJob: rjob.Name, Container: name, Env: torchEnv(in)})
 			}
 		}
 	}
 	return additions, errs
 }
 
-func notFound(path *field.Path, name, detail string) *field.Error {
+func newNotFoundError(path *field.Path, name, detail string) *field.Error {
 	err := field.NotFound(path, name)
 	err.Detail = detail
 	return err

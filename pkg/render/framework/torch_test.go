@@ -30,18 +30,18 @@ func TestTorchrunSettings(t *testing.T) {
 		want string // Empty if the environment variable must not be injected.
 	}{
 		"elastic endpoint is fully qualified": {
-			in: input(elastic), name: endpoint, want: "bert-node-0-0.bert.research.svc.cluster.local:29500",
+			in: newInput(elastic), name: endpoint, want: "bert-node-0-0.bert.research.svc.cluster.local:29500",
 		},
 		"custom cluster domain": {
-			in:   input(elastic, env("KUBERNETES_CLUSTER_DOMAIN", "k8s.example")),
+			in:   newInput(elastic, env("KUBERNETES_CLUSTER_DOMAIN", "k8s.example")),
 			name: endpoint, want: "bert-node-0-0.bert.research.svc.k8s.example:29500",
 		},
-		"elastic workers do not share the store":        {in: input(elastic), name: store, want: "1"},
-		"fixed-size workers share the store":            {in: input(), name: store},
-		"long grace period sets the shutdown timeout":   {in: input(grace(120)), name: timeout, want: "120"},
-		"short grace period sets no timeout":            {in: input(grace(30)), name: timeout},
-		"explicit shutdown timeout is kept":             {in: input(grace(120), env(timeout, "60")), name: timeout},
-		"elastic workers also get the shutdown timeout": {in: input(elastic, grace(120)), name: timeout, want: "120"},
+		"elastic training disables the shared TCP store":  {in: newInput(elastic), name: store, want: "1"},
+		"non-elastic training keeps the shared TCP store": {in: newInput(), name: store},
+		"long grace period sets the shutdown timeout":     {in: newInput(grace(120)), name: timeout, want: "120"},
+		"short grace period does not set the timeout":     {in: newInput(grace(30)), name: timeout},
+		"explicit shutdown timeout is kept":               {in: newInput(grace(120), env(timeout, "60")), name: timeout},
+		"elastic workers also get the shutdown timeout":   {in: newInput(elastic, grace(120)), name: timeout, want: "120"},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {

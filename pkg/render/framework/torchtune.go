@@ -14,48 +14,52 @@ import (
 
 // Fine-tuning methods.
 const (
-	tuneFull  = "full"
-	tuneLoRA  = "lora"
-	tuneQLoRA = "qlora"
+	methodFull  = "full"
+	methodLoRA  = "lora"
+	methodQLoRA = "qlora"
 )
 
 // Suffixes that identify the topology in a torchtune config name.
 const (
-	singleDevice = "_single_device"
-	singleNode   = ""
-	multiNode    = "_multinode"
+	topologySingleDevice = "_single_device"
+	topologySingleNode   = ""
+	topologyMultiNode    = "_multinode"
 )
 
-// torchtuneConfigs lists the configs that torchtune ships for each supported model.
+// torchtuneConfigs lists the configs that torchtune provides for each supported model.
 var torchtuneConfigs = map[string][]string{
-	"llama3_2/1B":  {tuneFull + singleDevice, tuneFull, tuneLoRA + singleDevice, tuneLoRA, tuneQLoRA + singleDevice},
-	"llama3_2/3B":  {tuneFull + singleDevice, tuneFull, tuneLoRA + singleDevice, tuneLoRA, tuneQLoRA + singleDevice},
-	"llama3_3/70B": {tuneFull, tuneFull + multiNode, tuneLoRA, tuneQLoRA},
-	"qwen2_5/1.5B": {tuneFull + singleDevice, tuneFull, tuneLoRA + singleDevice, tuneLoRA},
+	"llama3_2/1B": {
+		methodFull + topologySingleDevice, methodFull, methodLoRA + topologySingleDevice, methodLoRA, methodQLoRA + topologySingleDevice,
+	},
+	"llama3_2/3B": {
+		methodFull + topologySingleDevice, methodFull, methodLoRA + topologySingleDevice, methodLoRA, methodQLoRA + topologySingleDevice,
+	},
+	"llama3_3/70B": {methodFull, methodFull + topologyMultiNode, methodLoRA, methodQLoRA},
+	"qwen2_5/1.5B": {methodFull + topologySingleDevice, methodFull, methodLoRA + topologySingleDevice, methodLoRA},
 }
 
 // Config overrides that select the fine-tuning method.
 const (
-	settingAdapters = "model.lora_attn_modules"
-	settingQuantize = "model.quantize_base"
-	settingDoRA     = "model.use_dora"
+	overrideLoRAModules  = "model.lora_attn_modules"
+	overrideQuantizeBase = "model.quantize_base"
+	overrideUseDoRA      = "model.use_dora"
 )
 
-// runtimeSettings are the overrides that only the runtime can set, because they depend on its volumes.
-var runtimeSettings = []string{"output_dir", "tokenizer.path", "tokenizer.merges_file", "checkpointer.checkpoint_dir"}
+// runtimeOnlyOverrides are the overrides that only the runtime can set, because they depend on its volumes.
+var runtimeOnlyOverrides = []string{"output_dir", "tokenizer.path", "tokenizer.merges_file", "checkpointer.checkpoint_dir"}
 
-// tuning combines a fine-tuning method with a topology.
-type tuning struct{ method, topology string }
+// fineTuningConfig combines a fine-tuning method with a topology.
+type fineTuningConfig struct{ method, topology string }
 
-func (t tuning) String() string { return t.method + t.topology }
+func (t fineTuningConfig) String() string { return t.method + t.topology }
 
 // recipe returns the name of the torchtune recipe. LoRA and QLoRA use the same recipe.
-func (t tuning) recipe() string {
+func (t fineTuningConfig) recipe() string {
 	method := t.method
-	if method == tuneQLoRA {
-		method = tuneLoRA
+	if method == methodQLoRA {
+		method = methodLoRA
 	}
-	if t.topology == singleDevice {
+	if t.topology == topologySingleDevice {
 		return method + "_finetune_single_device"
 	}
 	return method + "_finetune_distributed"
@@ -83,7 +87,7 @@ func isOverride(arg string) bool {
 // torchtuneCommand returns the arguments of `tune run`: the rendezvous endpoint, the recipe, the
 // config and the runtime's overrides.
 func torchtuneCommand(in Input) ([]string, field.ErrorList) {
-	errs := checkSettings(in)
+	errs := validateOverrides(in)
 	model := torchtuneModel(in.RuntimeName)
 	if _, found := torchtuneConfigs[model]; !found {
 		return nil, append(errs, field.Invalid(field.NewPath("spec", "runtimeRef", "name"), in.RuntimeName, fmt.Sprintf(
@@ -91,17 +95,17 @@ func torchtuneCommand(in Input) ([]string, field.ErrorList) {
 				"unless spec.trainer.command specifies the recipe and config",
 			strings.Join(torchtuneModels(), ", "))))
 	}
-	selected := tuningFor(in)
-	errs = append(errs, checkTuning(in, model, selected)...)
+	selected := selectFineTuningConfig(in)
+	errs = append(errs, validateFineTuningConfig(in, model, selected)...)
 
 	var command []string
-	if selected.topology != singleDevice {
+	if selected.topology != topologySingleDevice {
 		command = append(command, "--rdzv_endpoint="+rendezvousEndpoint(in))
 	}
 	command = append(command, selected.recipe(), "--config", fmt.Sprintf("%s_%s", model, selected))
 	given := sets.New(in.Node.Args...)
 	for _, arg := range in.RuntimeCommand {
-		if key, _, _ := strings.Cut(arg, "="); slices.Contains(runtimeSettings, key) && !given.Has(arg) {
+		if key, _, _ := strings.Cut(arg, "="); slices.Contains(runtimeOnlyOverrides, key) && !given.Has(arg) {
 			command = append(command, arg)
 		}
 	}
@@ -127,20 +131,20 @@ func torchtuneModels() []string {
 	return names
 }
 
-// tuningFor derives the fine-tuning method and topology from the arguments and the number of devices.
-func tuningFor(in Input) tuning {
-	selected := tuning{method: tuneFull, topology: singleNode}
+// selectFineTuningConfig derives the fine-tuning method and topology from the arguments and the number of devices.
+func selectFineTuningConfig(in Input) fineTuningConfig {
+	selected := fineTuningConfig{method: methodFull, topology: topologySingleNode}
 	switch {
-	case overrideEnabled(in, settingQuantize) && !overrideEnabled(in, settingDoRA):
-		selected.method = tuneQLoRA
-	case overrideEnabled(in, settingAdapters):
-		selected.method = tuneLoRA
+	case overrideEnabled(in, overrideQuantizeBase) && !overrideEnabled(in, overrideUseDoRA):
+		selected.method = methodQLoRA
+	case overrideEnabled(in, overrideLoRAModules):
+		selected.method = methodLoRA
 	}
 	switch {
 	case in.Nodes > 1:
-		selected.topology = multiNode
-	case torchProcesses(in) == "1" || nodeGPUs(in) == 1:
-		selected.topology = singleDevice
+		selected.topology = topologyMultiNode
+	case torchProcsPerNode(in) == "1" || nodeGPUs(in) == 1:
+		selected.topology = topologySingleDevice
 	}
 	return selected
 }
@@ -153,31 +157,31 @@ func overrideEnabled(in Input, name string) bool {
 	})
 }
 
-// checkTuning rejects a combination of method and topology for which torchtune provides no config.
-func checkTuning(in Input, model string, selected tuning) field.ErrorList {
+// validateFineTuningConfig rejects a combination of method and topology for which torchtune provides no config.
+func validateFineTuningConfig(in Input, model string, selected fineTuningConfig) field.ErrorList {
 	configs := torchtuneConfigs[model]
 	has := func(method, topology string) bool { return slices.Contains(configs, method+topology) }
 	args := field.NewPath("spec", "trainer", "args")
 	switch {
 	case has(selected.method, selected.topology):
 		return nil
-	case selected.topology == multiNode && has(tuneFull, multiNode):
+	case selected.topology == topologyMultiNode && has(methodFull, topologyMultiNode):
 		return field.ErrorList{field.Invalid(nodesPath(in), in.Nodes, fmt.Sprintf(
 			"torchtune supports LoRA and QLoRA for %s only on a single node: set numNodes to 1, or remove %s and %s from spec.trainer.args",
-			model, settingAdapters, settingQuantize))}
-	case selected.topology == multiNode:
+			model, overrideLoRAModules, overrideQuantizeBase))}
+	case selected.topology == topologyMultiNode:
 		return field.ErrorList{field.Invalid(nodesPath(in), in.Nodes, fmt.Sprintf(
 			"must be 1 because torchtune has no multi-node config for %s", model))}
-	case selected.topology == singleDevice && has(selected.method, singleNode):
-		path, value := devicesPerNode(in)
+	case selected.topology == topologySingleDevice && has(selected.method, topologySingleNode):
+		path, value := devicesPerNodeField(in)
 		return field.ErrorList{field.Invalid(path, value, fmt.Sprintf(
 			"torchtune has no single-device %s config for %s: request more GPUs and omit numProcPerNode", selected.method, model))}
-	case selected.topology == singleNode && has(selected.method, singleDevice):
-		path, value := devicesPerNode(in)
+	case selected.topology == topologySingleNode && has(selected.method, topologySingleDevice):
+		path, value := devicesPerNodeField(in)
 		return field.ErrorList{field.Invalid(path, value, fmt.Sprintf(
 			"torchtune has only a single-device %s config for %s: request one GPU, or set numProcPerNode to 1", selected.method, model))}
 	default:
-		return field.ErrorList{field.Invalid(args, settingQuantize, fmt.Sprintf(
+		return field.ErrorList{field.Invalid(args, overrideQuantizeBase, fmt.Sprintf(
 			"torchtune has no %s config for %s: remove the argument", selected.method, model))}
 	}
 }
@@ -190,23 +194,23 @@ func nodesPath(in Input) *field.Path {
 	return policyPath().Child("numNodes")
 }
 
-// devicesPerNode returns the path and value of the field that sets the number of devices per node.
-func devicesPerNode(in Input) (*field.Path, string) {
+// devicesPerNodeField returns the path and value of the field that sets the number of devices per node.
+func devicesPerNodeField(in Input) (*field.Path, string) {
 	trainerPath := field.NewPath("spec", "trainer")
 	if in.Trainer != nil && in.Trainer.NumProcPerNode != nil {
-		return trainerPath.Child("numProcPerNode"), torchProcesses(in)
+		return trainerPath.Child("numProcPerNode"), torchProcsPerNode(in)
 	}
 	return trainerPath.Child("resourcesPerNode"), fmt.Sprintf("%d GPUs", nodeGPUs(in))
 }
 
-// checkSettings rejects arguments that override runtimeSettings.
-func checkSettings(in Input) field.ErrorList {
+// validateOverrides rejects arguments that override runtimeOnlyOverrides.
+func validateOverrides(in Input) field.ErrorList {
 	if in.Trainer == nil {
 		return nil
 	}
 	var errs field.ErrorList
 	for i, arg := range in.Trainer.Args {
-		if key, _, _ := strings.Cut(strings.TrimPrefix(arg, "~"), "="); slices.Contains(runtimeSettings, key) {
+		if key, _, _ := strings.Cut(strings.TrimPrefix(arg, "~"), "="); slices.Contains(runtimeOnlyOverrides, key) {
 			errs = append(errs, field.Invalid(field.NewPath("spec", "trainer", "args").Index(i), arg,
 				key+" is set by the runtime and may not be overridden: remove the argument, or use another runtime"))
 		}
@@ -214,9 +218,9 @@ func checkSettings(in Input) field.ErrorList {
 	return errs
 }
 
-// checkLocalRendezvous rejects a multi-node TrainJob whose torchtune command sets a rendezvous endpoint on
+// validateRendezvousEndpoint rejects a multi-node TrainJob whose torchtune command sets a rendezvous endpoint on
 // localhost.
-func checkLocalRendezvous(in Input) field.ErrorList {
+func validateRendezvousEndpoint(in Input) field.ErrorList {
 	if in.Nodes <= 1 || !isTorchtuneCommand(in) {
 		return nil
 	}

@@ -17,7 +17,7 @@ import (
 // torchtuneInput returns the Input of a single-node TrainJob that replaces the runtime's entire command with
 // `tune run`.
 func torchtuneInput(runtime string, change ...func(*Input)) Input {
-	return input(append([]func(*Input){func(in *Input) {
+	return newInput(append([]func(*Input){func(in *Input) {
 		in.Nodes = 1
 		in.RuntimeName = runtime
 		in.RuntimeCommand = []string{"tune", "run", "--rdzv_endpoint=localhost:29500", "full_finetune_distributed", "--config", "llama3_2/1B_full",
@@ -88,7 +88,7 @@ func TestTorchtuneRecipeAndConfig(t *testing.T) {
 			torchtuneInput(model, withGPUs("1"), withArgs(loraArgument, qloraArgument)),
 			"lora_finetune_single_device --config llama3_2/1B_qlora_single_device",
 		},
-		"quantization alone selects QLoRA": {
+		"quantize_base without LoRA modules selects QLoRA": {
 			torchtuneInput(model, withGPUs("1"), withArgs(qloraArgument)),
 			"lora_finetune_single_device --config llama3_2/1B_qlora_single_device",
 		},
@@ -149,11 +149,11 @@ func TestTorchtuneEnv(t *testing.T) {
 		want    []string // Environment variables of the training container.
 		command bool     // Whether the command is extended.
 	}{
-		"generated recipe passes the endpoint as a flag": {torchtuneInput("torchtune-llama3.2-1b", withTargets(target)), all[:3], true},
-		"complete command":       {torchtuneInput("x", withCommand("tune", "run", "recipe", "--config", "c"), withTargets(target)), all, false},
-		"recipe in args":         {torchtuneInput("x", withArgs("recipe", "--config", "c"), withTargets(target)), all, false},
-		"torchrun flags in args": {torchtuneInput("x", withArgs("--nnodes=1", "recipe"), withTargets(target)), all, false},
-		"other tune subcommand":  {torchtuneInput("x", withCommand("tune", "ls"), withTargets(target)), all, false},
+		"automatically selected recipe": {torchtuneInput("torchtune-llama3.2-1b", withTargets(target)), all[:3], true},
+		"complete command":              {torchtuneInput("x", withCommand("tune", "run", "recipe", "--config", "c"), withTargets(target)), all, false},
+		"recipe in args":                {torchtuneInput("x", withArgs("recipe", "--config", "c"), withTargets(target)), all, false},
+		"torchrun flags in args":        {torchtuneInput("x", withArgs("--nnodes=1", "recipe"), withTargets(target)), all, false},
+		"other tune subcommand":         {torchtuneInput("x", withCommand("tune", "ls"), withTargets(target)), all, false},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -254,9 +254,9 @@ func TestTorchtuneTableInDocs(t *testing.T) {
 	}
 	for _, name := range torchtuneModels() {
 		row := "| torchtune-" + name + " |"
-		for _, on := range []string{singleDevice, singleNode, multiNode} {
+		for _, on := range []string{topologySingleDevice, topologySingleNode, topologyMultiNode} {
 			var methods []string
-			for _, what := range []string{tuneFull, tuneLoRA, tuneQLoRA} {
+			for _, what := range []string{methodFull, methodLoRA, methodQLoRA} {
 				if slices.Contains(torchtuneConfigs[torchtuneModel("torchtune-"+name)], what+on) {
 					methods = append(methods, what)
 				}

@@ -27,8 +27,8 @@ type Input struct {
 	TrainerJob string
 	// GangJob, if set, is the replicated job to gang-schedule instead of TrainerJob.
 	GangJob string
-	// Surplus is the number of pods in excess of minNodes in the primary replicated job (see gangJob) of an elastic TrainJob.
-	Surplus int64
+	// ExtraPods is the number of training pods above minNodes in an elastic TrainJob. They do not count toward the minimum gang size.
+	ExtraPods int64
 }
 
 // scheduler describes a gang scheduler.
@@ -131,8 +131,10 @@ func newObject(in Input, kind schema.GroupVersionKind, name string, spec map[str
 }
 
 // buildPodGroup builds the single PodGroup for a third-party scheduler. The PodGroup is named after the TrainJob,
-// and minMember and minResources are added to the given spec. The join callback assigns a pod template to the PodGroup.
-func buildPodGroup(in Input, kind schema.GroupVersionKind, spec map[string]any, join func(*metav1.ObjectMeta)) []*unstructured.Unstructured {
+// and minMember and minResources are added to the given spec. The assignPod callback assigns a pod template to the PodGroup.
+func buildPodGroup(
+	in Input, kind schema.GroupVersionKind, spec map[string]any, assignPod func(*metav1.ObjectMeta),
+) []*unstructured.Unstructured {
 	members := gangMembers(in)
 	var size int64
 	total := corev1.ResourceList{}
@@ -160,7 +162,7 @@ func buildPodGroup(in Input, kind schema.GroupVersionKind, spec map[string]any, 
 		spec["minResources"] = needed
 	}
 	for _, rjob := range members {
-		join(&rjob.Template.Spec.Template.ObjectMeta)
+		assignPod(&rjob.Template.Spec.Template.ObjectMeta)
 	}
 	return []*unstructured.Unstructured{newObject(in, kind, in.JobSet.Name, spec)}
 }

@@ -14,7 +14,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-func list(pairs ...string) corev1.ResourceList {
+func resourceList(pairs ...string) corev1.ResourceList {
 	l := corev1.ResourceList{}
 	for i := 0; i < len(pairs); i += 2 {
 		l[corev1.ResourceName(pairs[i])] = resource.MustParse(pairs[i+1])
@@ -22,11 +22,11 @@ func list(pairs ...string) corev1.ResourceList {
 	return l
 }
 
-// job returns a replicated job whose pods each request one CPU.
-func job(name string, pods int32, dependsOn ...string) jobset.ReplicatedJob {
+// newJob returns a replicated job whose pods each request one CPU.
+func newJob(name string, pods int32, dependsOn ...string) jobset.ReplicatedJob {
 	rjob := jobset.ReplicatedJob{Name: name}
 	rjob.Template.Spec.Parallelism, rjob.Template.Spec.Completions = &pods, ptr.To(pods)
-	rjob.Template.Spec.Template.Spec.Containers = []corev1.Container{{Name: "c", Resources: corev1.ResourceRequirements{Requests: list("cpu", "1")}}}
+	rjob.Template.Spec.Template.Spec.Containers = []corev1.Container{{Name: "c", Resources: corev1.ResourceRequirements{Requests: resourceList("cpu", "1")}}}
 	for _, name := range dependsOn {
 		rjob.DependsOn = append(rjob.DependsOn, jobset.DependsOn{Name: name, Status: jobset.DependencyComplete})
 	}
@@ -41,7 +41,7 @@ func volcanoPolicy(topology *trainer.VolcanoNetworkTopology) *trainer.PodGroupPo
 	return &trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{Volcano: &trainer.VolcanoPodGroupPolicySource{NetworkTopology: topology}}}
 }
 
-func input(policy *trainer.PodGroupPolicy, jobs ...jobset.ReplicatedJob) Input {
+func newInput(policy *trainer.PodGroupPolicy, jobs ...jobset.ReplicatedJob) Input {
 	return Input{
 		JobSet: &jobset.JobSet{ObjectMeta: metav1.ObjectMeta{Name: "bert", Namespace: "research"}, Spec: jobset.JobSetSpec{ReplicatedJobs: jobs}},
 		Owner:  metav1.OwnerReference{APIVersion: "trainer.kubeflow.org/v1alpha1", Kind: "TrainJob", Name: "bert", UID: "u1", Controller: ptr.To(true)},
@@ -64,7 +64,7 @@ func mustBuildOne(t *testing.T, in Input) *unstructured.Unstructured {
 }
 
 func TestCoscheduling(t *testing.T) {
-	in := input(coschedulingPolicy(), job("node", 2))
+	in := newInput(coschedulingPolicy(), newJob("node", 2))
 	in.Runtime.PodGroupPolicy.Coscheduling.ScheduleTimeoutSeconds = ptr.To[int32](30)
 	got := mustBuildOne(t, in)
 	want := map[string]any{
@@ -103,10 +103,10 @@ func TestVolcano(t *testing.T) {
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			other, node := job("other", 1), job("node", 1)
+			other, node := newJob("other", 1), newJob("node", 1)
 			other.Template.Spec.Template.Spec.PriorityClassName = "unrelated"
 			node.Template.Spec.Template.Spec.PriorityClassName = tc.class
-			in := input(volcanoPolicy(tc.topology), other, node)
+			in := newInput(volcanoPolicy(tc.topology), other, node)
 			in.Runtime.Template.Annotations = map[string]string{"scheduling.volcano.sh/queue-name": tc.queue}
 			in.JobSet.Annotations = map[string]string{"scheduling.volcano.sh/queue-name": "from-patch"}
 			got := mustBuildOne(t, in)
@@ -126,7 +126,7 @@ func TestVolcano(t *testing.T) {
 }
 
 func TestGangMembers(t *testing.T) {
-	replicated, sparse, unset := job("other", 2), job("node", 5), job("node", 1)
+	replicated, sparse, unset := newJob("other", 2), newJob("node", 5), newJob("node", 1)
 	replicated.Replicas = 3
 	sparse.Template.Spec.Completions = ptr.To[int32](4)
 	unset.Template.Spec.Parallelism, unset.Template.Spec.Completions = nil, nil
@@ -136,31 +136,31 @@ func TestGangMembers(t *testing.T) {
 		count   int64
 		members []string
 	}{
-		"single replicated job":     {[]jobset.ReplicatedJob{job("node", 2)}, nil, 2, []string{"node"}},
-		"initializers are excluded": {[]jobset.ReplicatedJob{job("dataset", 1), job("model", 1), job("node", 2, "dataset", "model")}, nil, 2, []string{"node"}},
-		"dependents are excluded":   {[]jobset.ReplicatedJob{job("node", 2), job("eval", 1, "node")}, nil, 2, []string{"node"}},
-		"concurrent replicated job": {[]jobset.ReplicatedJob{job("node", 2), job("server", 3)}, nil, 5, []string{"node", "server"}},
+		"single replicated job":      {[]jobset.ReplicatedJob{newJob("node", 2)}, nil, 2, []string{"node"}},
+		"initializers are excluded":  {[]jobset.ReplicatedJob{newJob("dataset", 1), newJob("model", 1), newJob("node", 2, "dataset", "model")}, nil, 2, []string{"node"}},
+		"dependents are excluded":    {[]jobset.ReplicatedJob{newJob("node", 2), newJob("eval", 1, "node")}, nil, 2, []string{"node"}},
+		"concurrent job is included": {[]jobset.ReplicatedJob{newJob("node", 2), newJob("server", 3)}, nil, 5, []string{"node", "server"}},
 		"same dependencies": {
-			[]jobset.ReplicatedJob{job("a", 1), job("b", 1), job("node", 2, "a", "b"), job("server", 3, "b", "a")},
+			[]jobset.ReplicatedJob{newJob("a", 1), newJob("b", 1), newJob("node", 2, "a", "b"), newJob("server", 3, "b", "a")},
 			nil, 5, []string{"node", "server"},
 		},
-		"different dependencies":        {[]jobset.ReplicatedJob{job("a", 1), job("node", 2, "a"), job("server", 3)}, nil, 2, []string{"node"}},
-		"multiple replicas":             {[]jobset.ReplicatedJob{job("node", 2), replicated}, nil, 8, []string{"node", "other"}},
+		"different dependencies":        {[]jobset.ReplicatedJob{newJob("a", 1), newJob("node", 2, "a"), newJob("server", 3)}, nil, 2, []string{"node"}},
+		"multiple replicas":             {[]jobset.ReplicatedJob{newJob("node", 2), replicated}, nil, 8, []string{"node", "other"}},
 		"completions below parallelism": {[]jobset.ReplicatedJob{sparse}, nil, 4, []string{"node"}},
 		"parallelism unset":             {[]jobset.ReplicatedJob{unset}, nil, 1, []string{"node"}},
 		"launcher depends on the workers": {
-			[]jobset.ReplicatedJob{job("launcher", 1, "node"), job("node", 4)},
+			[]jobset.ReplicatedJob{newJob("launcher", 1, "node"), newJob("node", 4)},
 			func(in *Input) { in.TrainerJob, in.GangJob = "launcher", "node" }, 4, []string{"node"},
 		},
-		"InOrder startup policy": {[]jobset.ReplicatedJob{job("server", 3), job("node", 2)}, func(in *Input) {
+		"InOrder startup policy": {[]jobset.ReplicatedJob{newJob("server", 3), newJob("node", 2)}, func(in *Input) {
 			in.JobSet.Spec.StartupPolicy = &jobset.StartupPolicy{StartupPolicyOrder: "InOrder"}
 		}, 2, []string{"node"}},
-		"zero pods":           {[]jobset.ReplicatedJob{job("node", 0)}, nil, 0, nil},
-		"missing trainer job": {[]jobset.ReplicatedJob{job("other", 1)}, nil, 0, nil},
+		"zero pods":           {[]jobset.ReplicatedJob{newJob("node", 0)}, nil, 0, nil},
+		"missing trainer job": {[]jobset.ReplicatedJob{newJob("other", 1)}, nil, 0, nil},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			in := input(coschedulingPolicy(), tc.jobs...)
+			in := newInput(coschedulingPolicy(), tc.jobs...)
 			if tc.change != nil {
 				tc.change(&in)
 			}
@@ -191,76 +191,76 @@ func TestGangMembers(t *testing.T) {
 func TestBuildWithZeroOrMultipleSchedulers(t *testing.T) {
 	for name, policy := range map[string]*trainer.PodGroupPolicy{"none": nil, "empty": {}} {
 		t.Run(name, func(t *testing.T) {
-			if group, errs := Build(input(policy, job("node", 1))); len(group) > 0 || len(errs) > 0 {
+			if group, errs := Build(newInput(policy, newJob("node", 1))); len(group) > 0 || len(errs) > 0 {
 				t.Errorf("got objects %v and errors %v, want none", group, errs)
 			}
 		})
 	}
 	both := coschedulingPolicy()
 	both.Volcano = &trainer.VolcanoPodGroupPolicySource{}
-	if group, errs := Build(input(both, job("node", 1))); len(group) > 0 || len(errs) != 1 {
-		t.Errorf("two schedulers: got objects %v and errors %v, want one error", group, errs)
+	if group, errs := Build(newInput(both, newJob("node", 1))); len(group) > 0 || len(errs) != 1 {
+		t.Errorf("Build() with two schedulers returned objects %v and errors %v, want one error", group, errs)
 	}
 }
 
 func TestPodRequests(t *testing.T) {
 	always := ptr.To(corev1.ContainerRestartPolicyAlways)
 	c := func(pairs ...string) corev1.Container {
-		return corev1.Container{Resources: corev1.ResourceRequirements{Requests: list(pairs...)}}
+		return corev1.Container{Resources: corev1.ResourceRequirements{Requests: resourceList(pairs...)}}
 	}
 	sidecar := func(pairs ...string) corev1.Container {
 		container := c(pairs...)
 		container.RestartPolicy = always
 		return container
 	}
-	limited := corev1.Container{Resources: corev1.ResourceRequirements{Limits: list("cpu", "4", "nvidia.com/gpu", "8"), Requests: list("cpu", "2")}}
+	limited := corev1.Container{Resources: corev1.ResourceRequirements{Limits: resourceList("cpu", "4", "nvidia.com/gpu", "8"), Requests: resourceList("cpu", "2")}}
 	cases := map[string]struct {
 		pod  corev1.PodSpec
 		want corev1.ResourceList
 	}{
 		"containers are summed": {
 			corev1.PodSpec{Containers: []corev1.Container{c("cpu", "1"), c("cpu", "2", "memory", "1Gi")}},
-			list("cpu", "3", "memory", "1Gi"),
+			resourceList("cpu", "3", "memory", "1Gi"),
 		},
-		"request defaults to the limit": {corev1.PodSpec{Containers: []corev1.Container{limited}}, list("cpu", "2", "nvidia.com/gpu", "8")},
-		"largest init container dominates": {
+		"request defaults to the limit": {corev1.PodSpec{Containers: []corev1.Container{limited}}, resourceList("cpu", "2", "nvidia.com/gpu", "8")},
+		"largest init container request is used": {
 			corev1.PodSpec{InitContainers: []corev1.Container{c("cpu", "5"), c("cpu", "3")}, Containers: []corev1.Container{c("cpu", "1")}},
-			list("cpu", "5"),
+			resourceList("cpu", "5"),
 		},
 		"smaller init containers are ignored": {
 			corev1.PodSpec{InitContainers: []corev1.Container{c("cpu", "1")}, Containers: []corev1.Container{c("cpu", "2")}},
-			list("cpu", "2"),
+			resourceList("cpu", "2"),
 		},
 		"sidecar is added to containers": {
 			corev1.PodSpec{InitContainers: []corev1.Container{sidecar("cpu", "1")}, Containers: []corev1.Container{c("cpu", "2")}},
-			list("cpu", "3"),
+			resourceList("cpu", "3"),
 		},
 		"sidecar is added to later init containers": {
 			corev1.PodSpec{InitContainers: []corev1.Container{sidecar("cpu", "1"), c("cpu", "5")}, Containers: []corev1.Container{c("cpu", "2")}},
-			list("cpu", "6"),
+			resourceList("cpu", "6"),
 		},
 		"sidecar is not added to earlier init containers": {
 			corev1.PodSpec{InitContainers: []corev1.Container{c("cpu", "5"), sidecar("cpu", "1")}, Containers: []corev1.Container{c("cpu", "2")}},
-			list("cpu", "5"),
+			resourceList("cpu", "5"),
 		},
 		"pod overhead": {
-			corev1.PodSpec{Containers: []corev1.Container{c("cpu", "1")}, Overhead: list("cpu", "250m", "memory", "64Mi")},
-			list("cpu", "1250m", "memory", "64Mi"),
+			corev1.PodSpec{Containers: []corev1.Container{c("cpu", "1")}, Overhead: resourceList("cpu", "250m", "memory", "64Mi")},
+			resourceList("cpu", "1250m", "memory", "64Mi"),
 		},
 		"pod-level requests": {
 			corev1.PodSpec{
 				Containers: []corev1.Container{c("cpu", "1")},
-				Resources:  &corev1.ResourceRequirements{Requests: list("cpu", "3"), Limits: list("cpu", "4", "memory", "1Gi")},
+				Resources:  &corev1.ResourceRequirements{Requests: resourceList("cpu", "3"), Limits: resourceList("cpu", "4", "memory", "1Gi")},
 			},
-			list("cpu", "3", "memory", "1Gi"),
+			resourceList("cpu", "3", "memory", "1Gi"),
 		},
 		"pod-level GPUs are ignored": {
-			corev1.PodSpec{Resources: &corev1.ResourceRequirements{Requests: list("nvidia.com/gpu", "3"), Limits: list("nvidia.com/gpu", "3")}},
-			list(),
+			corev1.PodSpec{Resources: &corev1.ResourceRequirements{Requests: resourceList("nvidia.com/gpu", "3"), Limits: resourceList("nvidia.com/gpu", "3")}},
+			resourceList(),
 		},
 		"pod-level limits without requests": {
-			corev1.PodSpec{Containers: []corev1.Container{c("cpu", "1")}, Resources: &corev1.ResourceRequirements{Limits: list("cpu", "4", "hugepages-2Mi", "2Mi")}},
-			list("cpu", "1", "hugepages-2Mi", "2Mi"),
+			corev1.PodSpec{Containers: []corev1.Container{c("cpu", "1")}, Resources: &corev1.ResourceRequirements{Limits: resourceList("cpu", "4", "hugepages-2Mi", "2Mi")}},
+			resourceList("cpu", "1", "hugepages-2Mi", "2Mi"),
 		},
 	}
 	for name, tc := range cases {
@@ -277,9 +277,9 @@ func TestPodRequests(t *testing.T) {
 }
 
 func TestZeroRequests(t *testing.T) {
-	rjob := job("node", 2)
-	rjob.Template.Spec.Template.Spec.Containers[0].Resources.Requests = list("cpu", "0")
-	group := mustBuildOne(t, input(coschedulingPolicy(), rjob))
+	rjob := newJob("node", 2)
+	rjob.Template.Spec.Template.Spec.Containers[0].Resources.Requests = resourceList("cpu", "0")
+	group := mustBuildOne(t, newInput(coschedulingPolicy(), rjob))
 	if diff := cmp.Diff(map[string]any{"minMember": int64(2), "scheduleTimeoutSeconds": int64(60)}, group.Object["spec"]); diff != "" {
 		t.Errorf("unexpected spec (-want +got):\n%s", diff)
 	}

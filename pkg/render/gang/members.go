@@ -8,10 +8,10 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 )
 
-// gangMembers returns the replicated jobs that start at the same time as the primary replicated job (see gangJob).
+// gangMembers returns the replicated jobs that start at the same time as the primary replicated job (see primaryJobName).
 // Including pods that start earlier or later would make the gang unschedulable.
 func gangMembers(in Input) []*jobset.ReplicatedJob {
-	name := gangJob(in)
+	name := primaryJobName(in)
 	jobs := in.JobSet.Spec.ReplicatedJobs
 	at := slices.IndexFunc(jobs, func(r jobset.ReplicatedJob) bool { return r.Name == name })
 	if at < 0 {
@@ -26,8 +26,8 @@ func gangMembers(in Input) []*jobset.ReplicatedJob {
 	return members
 }
 
-// gangJob returns the name of the primary replicated job, which determines gang membership.
-func gangJob(in Input) string {
+// primaryJobName returns the name of the primary replicated job, which determines gang membership.
+func primaryJobName(in Input) string {
 	if in.GangJob != "" {
 		return in.GangJob
 	}
@@ -59,8 +59,8 @@ func podCount(rjob *jobset.ReplicatedJob) int64 {
 
 // requiredPods returns the number of pods that a replicated job contributes to the minimum gang size.
 func requiredPods(in Input, rjob *jobset.ReplicatedJob) int64 {
-	if rjob.Name == gangJob(in) {
-		return max(podCount(rjob)-in.Surplus, 0)
+	if rjob.Name == primaryJobName(in) {
+		return max(podCount(rjob)-in.ExtraPods, 0)
 	}
 	return podCount(rjob)
 }

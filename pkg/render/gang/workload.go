@@ -44,7 +44,7 @@ var workload = scheduler{
 	},
 }
 
-// podGroup is a PodGroup defined in spec.scheduling for the TrainJob, a set of replicated jobs or a Job.
+// podGroup describes a PodGroup defined in spec.scheduling. It applies to the whole TrainJob, a set of replicated jobs, or a single Job.
 type podGroup struct {
 	// template is the name of the Workload's PodGroup template.
 	template string
@@ -177,15 +177,14 @@ func (g *podGroup) config(size int64) *workloadbuilder.SchedulingConfig {
 // validateScheduling validates spec.scheduling against the template. The CRD schema does not check references to the template.
 func validateScheduling(in Input) field.ErrorList {
 	var errs field.ErrorList
-	const owned = "may not be specified when spec.scheduling is set"
-	untargeted := sets.New[string]()
+	const forbiddenMsg = "may not be specified when spec.scheduling is set"
+	targeted := sets.New[string]()
 	for _, rjob := range in.Runtime.Template.Spec.ReplicatedJobs {
-		untargeted.Insert(rjob.Name)
 		if rjob.Template.Spec.Scheduling != nil {
-			errs = append(errs, field.Forbidden(jobPath(rjob.Name).Child("scheduling"), owned))
+			errs = append(errs, field.Forbidden(jobPath(rjob.Name).Child("scheduling"), forbiddenMsg))
 		}
 		if rjob.Template.Spec.Template.Spec.SchedulingGroup != nil {
-			errs = append(errs, field.Forbidden(jobPath(rjob.Name).Child("template", "spec", "schedulingGroup"), owned))
+			errs = append(errs, field.Forbidden(jobPath(rjob.Name).Child("template", "spec", "schedulingGroup"), forbiddenMsg))
 		}
 	}
 	for i, entry := range in.Runtime.Scheduling.ReplicatedJobs {
@@ -196,10 +195,10 @@ func validateScheduling(in Input) field.ErrorList {
 				return append(errs, field.Invalid(target, name,
 					"must be one of the template's replicatedJobs: "+framework.ReplicatedJobNames(&in.Runtime.Template.Spec)))
 			}
-			if !untargeted.Has(name) {
+			if targeted.Has(name) {
 				return append(errs, field.Invalid(target, name, "must not be targeted by more than one entry, because a pod can belong to only one PodGroup"))
 			}
-			untargeted.Delete(name)
+			targeted.Insert(name)
 			if rjob := framework.FindReplicatedJob(&in.JobSet.Spec, name); rjob != nil && entry.Job != nil {
 				errs = append(errs, validateJobScheduling(path.Child("job"), entry.Job, rjob)...)
 			}
@@ -271,9 +270,9 @@ func removeNullFields(value any) {
 	}
 }
 
-// Unschedulable returns kube-scheduler's reason for not scheduling a PodGroup, or "" if there is
+// UnschedulableReason returns kube-scheduler's reason for not scheduling a PodGroup, or "" if there is
 // none or the object belongs to another scheduler.
-func Unschedulable(group *unstructured.Unstructured) string {
+func UnschedulableReason(group *unstructured.Unstructured) string {
 	var podGroup schedulingv1beta1.PodGroup
 	if group.GroupVersionKind() != podGroupKind || runtime.DefaultUnstructuredConverter.FromUnstructured(group.Object, &podGroup) != nil {
 		return ""

@@ -18,7 +18,7 @@ import (
 // schedulingInput returns the input for a runtime whose spec.scheduling is given as YAML.
 func schedulingInput(t *testing.T, scheduling string, jobs ...jobset.ReplicatedJob) Input {
 	t.Helper()
-	in := input(nil, jobs...)
+	in := newInput(nil, jobs...)
 	in.Owner.UID = "0123456789"
 	if err := yaml.UnmarshalStrict([]byte(scheduling), &in.Runtime.Scheduling); err != nil {
 		t.Fatal(err)
@@ -49,7 +49,8 @@ func TestWorkloadObjects(t *testing.T) {
     schedulingConstraints: {topology: [{key: rack}]}
     disruptionMode: {all: {}}
     resourceClaims: [{name: slice, resourceClaimTemplateName: tpu}]
-- targetReplicatedJobs: [server]`, job("data", 1), modifyJob(job("node", 2, "data"), withSliceClaim), modifyJob(job("server", 3), withHighPriority))
+- targetReplicatedJobs: [server]`, newJob("data", 1), modifyJob(newJob("node", 2, "data"), withSliceClaim),
+		modifyJob(newJob("server", 3), withHighPriority))
 	const (
 		data = `schedulingPolicy: {basic: {}}, disruptionMode: {single: {}}`
 		node = `schedulingPolicy: {gang: {minCount: 2}}, disruptionMode: {all: {}}, schedulingConstraints: {topology: [{key: rack}]},
@@ -93,43 +94,43 @@ func TestPodGroups(t *testing.T) {
 		change     func(*Input)
 		want       []string // The name suffix, minCount and members of each PodGroup. A basic PodGroup has minCount 0.
 	}{
-		"defaults to one gang":                      {scheduling: `{}`, jobs: jobs{job("node", 2), job("server", 1)}, want: []string{" 3 [node server]"}},
-		"empty replicatedJobs defaults to one gang": {scheduling: `{replicatedJobs: []}`, jobs: jobs{job("node", 2)}, want: []string{" 2 [node]"}},
+		"defaults to one gang":                      {scheduling: `{}`, jobs: jobs{newJob("node", 2), newJob("server", 1)}, want: []string{" 3 [node server]"}},
+		"empty replicatedJobs defaults to one gang": {scheduling: `{replicatedJobs: []}`, jobs: jobs{newJob("node", 2)}, want: []string{" 2 [node]"}},
 		"top-level gang includes only pods that start with the trainer job": {
 			scheduling: `{schedulingPolicy: {gang: {}}}`,
-			jobs:       jobs{job("data", 1), job("node", 2, "data"), job("server", 1, "data"), job("upload", 1, "node")},
+			jobs:       jobs{newJob("data", 1), newJob("node", 2, "data"), newJob("server", 1, "data"), newJob("upload", 1, "node")},
 			want:       []string{" 3 [node server]"},
 		},
 		"top-level basic PodGroup includes all pods": {
 			scheduling: `{schedulingPolicy: {basic: {}}}`,
-			jobs:       jobs{job("data", 1), job("node", 2, "data")},
+			jobs:       jobs{newJob("data", 1), newJob("node", 2, "data")},
 			want:       []string{" 0 [data node]"},
 		},
-		"a gang spans all replicas": {scheduling: `{}`, jobs: jobs{modifyJob(job("node", 2), withThreeReplicas)}, want: []string{" 6 [node]"}},
+		"a gang spans all replicas": {scheduling: `{}`, jobs: jobs{modifyJob(newJob("node", 2), withThreeReplicas)}, want: []string{" 6 [node]"}},
 		"elastic minCount is based on minNodes": {
 			scheduling: `{replicatedJobs: [{targetReplicatedJobs: [node, server]}]}`,
-			jobs:       jobs{job("node", 4), job("server", 1)},
-			change:     func(in *Input) { in.Surplus = 3 },
+			jobs:       jobs{newJob("node", 4), newJob("server", 1)},
+			change:     func(in *Input) { in.ExtraPods = 3 },
 			want:       []string{"-node 2 [node server]"},
 		},
-		"an untargeted replicated job has no PodGroup": {
+		"a replicated job that is not in targetReplicatedJobs has no PodGroup": {
 			scheduling: `{replicatedJobs: [{targetReplicatedJobs: [server, node]}]}`,
-			jobs:       jobs{job("other", 1), modifyJob(job("node", 2), withThreeReplicas), job("server", 1)},
+			jobs:       jobs{newJob("other", 1), modifyJob(newJob("node", 2), withThreeReplicas), newJob("server", 1)},
 			want:       []string{"-server 7 [node server]"},
 		},
 		"minCount excludes members that depend on another member": {
 			scheduling: `{replicatedJobs: [{targetReplicatedJobs: [node, launcher, upload]}]}`,
-			jobs:       jobs{job("node", 2), job("launcher", 1, "node"), job("check", 1, "node"), job("upload", 1, "check")},
+			jobs:       jobs{newJob("node", 2), newJob("launcher", 1, "node"), newJob("check", 1, "node"), newJob("upload", 1, "check")},
 			want:       []string{"-node 2 [node launcher upload]"},
 		},
 		"minCount includes members that depend on a non-member": {
 			scheduling: `{replicatedJobs: [{targetReplicatedJobs: [node, server]}]}`,
-			jobs:       jobs{job("data", 1), job("server", 1), job("node", 2, "data")},
+			jobs:       jobs{newJob("data", 1), newJob("server", 1), newJob("node", 2, "data")},
 			want:       []string{"-node 3 [server node]"},
 		},
 		"minCount includes only the first member with InOrder startup": {
 			scheduling: `{replicatedJobs: [{targetReplicatedJobs: [server, node]}]}`,
-			jobs:       jobs{job("data", 1), job("node", 2), job("server", 1)},
+			jobs:       jobs{newJob("data", 1), newJob("node", 2), newJob("server", 1)},
 			change: func(in *Input) {
 				in.JobSet.Spec.StartupPolicy = &jobset.StartupPolicy{StartupPolicyOrder: jobset.InOrder}
 			},
@@ -137,11 +138,11 @@ func TestPodGroups(t *testing.T) {
 		},
 		"an omitted replicated job has no PodGroup": {
 			scheduling: `{replicatedJobs: [{targetReplicatedJobs: [launcher]}, {targetReplicatedJobs: [node], job: {}}]}`,
-			jobs:       jobs{job("launcher", 1), job("node", 1)},
+			jobs:       jobs{newJob("launcher", 1), newJob("node", 1)},
 			change:     func(in *Input) { in.JobSet.Spec.ReplicatedJobs = in.JobSet.Spec.ReplicatedJobs[:1] },
 			want:       []string{"-launcher 1 [launcher]"},
 		},
-		"no pods": {scheduling: `{}`, jobs: jobs{job("node", 0)}},
+		"no pods": {scheduling: `{}`, jobs: jobs{newJob("node", 0)}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			in := schedulingInput(t, tc.scheduling, tc.jobs...)
@@ -173,18 +174,18 @@ func TestPodGroups(t *testing.T) {
 // TestInvalidScheduling covers the errors that are not tested by TestRules in pkg/webhook/validation.
 func TestInvalidScheduling(t *testing.T) {
 	const path = "spec.template.spec.replicatedJobs[node].template.spec"
-	withPolicy := schedulingInput(t, `{}`, job("node", 1))
+	withPolicy := schedulingInput(t, `{}`, newJob("node", 1))
 	withPolicy.Runtime.PodGroupPolicy = coschedulingPolicy()
 	for want, in := range map[string]Input{
 		"spec.scheduling": withPolicy,
-		path + ".scheduling": schedulingInput(t, `{}`, modifyJob(job("node", 1), func(rjob *jobset.ReplicatedJob) {
+		path + ".scheduling": schedulingInput(t, `{}`, modifyJob(newJob("node", 1), func(rjob *jobset.ReplicatedJob) {
 			rjob.Template.Spec.Scheduling = &batchv1.JobSchedulingConfiguration{}
 		})),
 		path + ".template.spec.priorityClassName": schedulingInput(t, `{replicatedJobs: [{targetReplicatedJobs: [server, node]}]}`,
-			modifyJob(job("server", 1), withHighPriority), job("node", 1)),
+			modifyJob(newJob("server", 1), withHighPriority), newJob("node", 1)),
 		"spec.scheduling.replicatedJobs[0].job.resourceClaims[0]": schedulingInput(t,
 			`{replicatedJobs: [{targetReplicatedJobs: [node], job: {resourceClaims: [{name: slice, resourceClaimName: tpu}]}}]}`,
-			modifyJob(job("node", 1), withSliceClaim)),
+			modifyJob(newJob("node", 1), withSliceClaim)),
 	} {
 		if objects, errs := Build(in); len(objects) > 0 || len(errs) != 1 || errs[0].Field != want {
 			t.Errorf("got %d objects and errors %v, want one error for %s", len(objects), errs, want)
@@ -193,7 +194,7 @@ func TestInvalidScheduling(t *testing.T) {
 }
 
 func TestDroppedFields(t *testing.T) {
-	in := schedulingInput(t, `{schedulingConstraints: {topology: [{key: rack}]}}`, job("node", 2))
+	in := schedulingInput(t, `{schedulingConstraints: {topology: [{key: rack}]}}`, newJob("node", 2))
 	objects, _ := Build(in)
 	stored := objects[1].DeepCopy()
 	if missing := DroppedFields(objects[1], stored); len(missing) > 0 {
@@ -204,7 +205,7 @@ func TestDroppedFields(t *testing.T) {
 		t.Errorf("unexpected dropped fields (-want +got):\n%s", diff)
 	}
 	if missing := DroppedFields(stored, stored); len(missing) > 0 {
-		t.Errorf("got dropped fields %v that were never set, want none", missing)
+		t.Errorf("DroppedFields() = %v for an object without feature-gated fields, want none", missing)
 	}
 	foreign := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "v1", "kind": "ConfigMap"}}
 	if missing := DroppedFields(foreign, foreign); len(missing) > 0 {
@@ -214,10 +215,10 @@ func TestDroppedFields(t *testing.T) {
 
 func TestKinds(t *testing.T) {
 	for name, in := range map[string]Input{
-		"none":         input(nil, job("node", 2)),
-		"coscheduling": input(coschedulingPolicy(), job("node", 2)),
-		"volcano":      input(volcanoPolicy(nil), job("node", 2)),
-		"workload":     schedulingInput(t, `{}`, job("node", 2)),
+		"none":         newInput(nil, newJob("node", 2)),
+		"coscheduling": newInput(coschedulingPolicy(), newJob("node", 2)),
+		"volcano":      newInput(volcanoPolicy(nil), newJob("node", 2)),
+		"workload":     schedulingInput(t, `{}`, newJob("node", 2)),
 	} {
 		t.Run(name, func(t *testing.T) {
 			objects, _ := Build(in)
@@ -241,7 +242,7 @@ func TestInstallHintForUnknownKind(t *testing.T) {
 	}
 }
 
-func TestUnschedulable(t *testing.T) {
+func TestUnschedulableReason(t *testing.T) {
 	const native = "scheduling.k8s.io/v1beta1"
 	scheduled := func(status string) any {
 		return map[string]any{"conditions": []any{
@@ -261,8 +262,8 @@ func TestUnschedulable(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			group := &unstructured.Unstructured{Object: map[string]any{"apiVersion": tc.apiVersion, "kind": "PodGroup", "status": tc.status}}
-			if got := Unschedulable(group); got != tc.want {
-				t.Errorf("Unschedulable() = %q, want %q", got, tc.want)
+			if got := UnschedulableReason(group); got != tc.want {
+				t.Errorf("UnschedulableReason() = %q, want %q", got, tc.want)
 			}
 		})
 	}

@@ -52,7 +52,7 @@ func (r *Review) warnAboutIgnoredRuntimeFields(spec *trainer.TrainingRuntimeSpec
 		}
 	}
 
-	containers := framework.Containers{}
+	containers := framework.ContainerIndex{}
 	for _, addition := range objects.Injected {
 		container := containers.Find(framework.FindReplicatedJob(template, addition.ReplicatedJob), addition.Container)
 		if container == nil {
