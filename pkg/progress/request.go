@@ -86,7 +86,7 @@ func decodeMetrics(raw json.RawMessage) (kept []trainer.Metric, firstErr error) 
 		if utiljson.Unmarshal(item, &metric) == nil && valid(metric.Name) && valid(metric.Value) {
 			kept = append(kept, metric)
 		} else if firstErr == nil {
-			dropped = fmt.Errorf("dropped trainerStatus.metrics[%d] (%.64q): name and value must be strings of 1 to %d characters",
+			firstErr = fmt.Errorf("dropped trainerStatus.metrics[%d] (%.64q): name and value must be strings of 1 to %d characters",
 				i, metric.Name, maxMetricLength)
 		}
 	}
