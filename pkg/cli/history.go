@@ -121,7 +121,7 @@ func printHistory(out io.Writer, record *history.Record, now time.Time) error {
 	}
 	o := record.Objects(now)
 	if w.err == nil {
-		w.err = printTimeline(out, inspect.NewTimeline(o, record.ObservedUntil(now)))
+		w.err = printTimeline(out, inspect.NewTimeline(o, record.EndTime(now)))
 	}
 	if w.err == nil {
 		w.err = printPods(out, inspect.AllPods(o))

@@ -154,13 +154,13 @@ func (q *Queue) sync(ctx context.Context, key cache.ObjectName) (requeueAfter ti
 
 // MinDelay returns the shortest positive requeue delay, or zero if there is none.
 func MinDelay(delays ...time.Duration) time.Duration {
-	var soonest time.Duration
+	var shortest time.Duration
 	for _, delay := range delays {
-		if delay > 0 && (soonest == 0 || delay < soonest) {
-			soonest = delay
+		if delay > 0 && (shortest == 0 || delay < shortest) {
+			shortest = delay
 		}
 	}
-	return soonest
+	return shortest
 }
 
 // roundRobin is a workqueue.Queue that alternates between namespaces and is FIFO within each namespace,

@@ -53,7 +53,7 @@ func TestQueueRequeue(t *testing.T) {
 	}
 	for name, tc := range map[string]struct {
 		results []result
-		want    []time.Duration // between syncs
+		want    []time.Duration // expected delays between syncs
 	}{
 		"success":                    {results: []result{{}}},
 		"delay":                      {results: []result{{requeueAfter: time.Minute}}, want: []time.Duration{time.Minute}},
@@ -64,7 +64,7 @@ func TestQueueRequeue(t *testing.T) {
 			results: []result{failure, failure, {requeueAfter: time.Second}, failure},
 			want:    []time.Duration{base, 2 * base, time.Second, base},
 		},
-		"backoff is limited": {results: slices.Repeat([]result{failure}, 12), want: backoffs},
+		"backoff is capped": {results: slices.Repeat([]result{failure}, 12), want: backoffs},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -170,7 +170,7 @@ func TestQueueNamespaceLimit(t *testing.T) {
 
 func TestQueueShutdown(t *testing.T) {
 	for name, tc := range map[string]struct{ syncDuration, want time.Duration }{
-		"a sync in progress finishes":             {syncDuration: 3 * time.Second, want: 3 * time.Second},
+		"waits for an in-flight sync":             {syncDuration: 3 * time.Second, want: 3 * time.Second},
 		"a sync is canceled at the drain timeout": {syncDuration: time.Hour, want: 10 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -43,10 +43,10 @@ func withBlockedReason(reason, message string) trainjob.Observed {
 }
 
 var (
-	running   = withJobSet(builders.Jobs(builders.ReadyStatus("node")))
-	completed = withJobSet(builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "done"))
-	failed    = withJobSet(builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "lost"))
-	deadline  = &trainjob.ReasonError{Reason: trainer.ReasonDeadlineExceeded, Message: "too late"}
+	observedRunning     = withJobSet(builders.Jobs(builders.ReadyStatus("node")))
+	observedCompleted   = withJobSet(builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "done"))
+	observedFailed      = withJobSet(builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "lost"))
+	errDeadlineExceeded = &trainjob.ReasonError{Reason: trainer.ReasonDeadlineExceeded, Message: "too late"}
 )
 
 func TestWriteStatusEvents(t *testing.T) {
@@ -70,17 +70,17 @@ func TestWriteStatusEvents(t *testing.T) {
 			{suspend: true, observed: withJobSet(builders.Jobs(builders.ActiveStatus("node")))},
 			{events: []string{"Normal Resumed"}},
 			{suspend: true, events: []string{"Normal Suspended"}},
-			{observed: running, events: []string{"Normal Resumed"}},
+			{observed: observedRunning, events: []string{"Normal Resumed"}},
 			{suspend: true, events: []string{"Normal Suspended"}},
-			{observed: completed, events: []string{"Normal Completed done"}},
+			{observed: observedCompleted, events: []string{"Normal Completed done"}},
 		},
-		"failure of the JobSet": {
-			{observed: trainjob.Observed{JobSet: failed.JobSet, Failure: deadline}, events: []string{"Warning Failed lost"}},
+		"JobSet failure": {
+			{observed: trainjob.Observed{JobSet: observedFailed.JobSet, Failure: errDeadlineExceeded}, events: []string{"Warning Failed lost"}},
 			{observed: restarts(1, builders.ReadyStatus("node"))},
 		},
-		"failure without a deadline": {{observed: failed, events: []string{"Warning Failed lost"}}},
+		"failure without a deadline": {{observed: observedFailed, events: []string{"Warning Failed lost"}}},
 		"deadline": {
-			{observed: trainjob.Observed{Failure: deadline, Blocked: quota.Blocked}, events: []string{"Warning DeadlineExceeded too late"}},
+			{observed: trainjob.Observed{Failure: errDeadlineExceeded, Blocked: quota.Blocked}, events: []string{"Warning DeadlineExceeded too late"}},
 		},
 		"blocking reasons": {
 			{observed: quota, events: []string{"Warning CreationFailed quota"}},
@@ -90,7 +90,7 @@ func TestWriteStatusEvents(t *testing.T) {
 			{suspend: true, observed: trainjob.Observed{Blocked: withBlockedReason(trainer.ReasonRuntimeInvalid, "invalid").Blocked, Nodes: new(int32(2))}},
 		},
 		"restarts": {
-			{observed: running},
+			{observed: observedRunning},
 			{observed: restarts(1, builders.ActiveStatus("node")), events: []string{"Warning Restarted Restarting after a failure (attempt 2)"}},
 			{observed: restarts(1, builders.ReadyStatus("node"))},
 		},
@@ -138,10 +138,10 @@ func TestWriteStatusMetrics(t *testing.T) {
 		ct.Expect(f.T, name, seconds, sum)
 	}
 
-	ct.Run(t, "each transition is recorded once", func(t *testing.T, f *ct.Fixture) {
+	ct.Run(t, "records each transition once", func(t *testing.T, f *ct.Fixture) {
 		f.Set(builders.TrainJob("a"))
-		for _, s := range []step{{}, {observed: withJobSet()}, {observed: running}, {observed: withJobSet()}, {observed: running},
-			{observed: completed, events: []string{"Normal Completed"}}, {observed: running}} {
+		for _, s := range []step{{}, {observed: withJobSet()}, {observed: observedRunning}, {observed: withJobSet()}, {observed: observedRunning},
+			{observed: observedCompleted, events: []string{"Normal Completed"}}, {observed: observedRunning}} {
 			s.run(f)
 		}
 		expectOnce(f, "trainjob_time_to_start_seconds", "false", 2)
@@ -152,8 +152,8 @@ func TestWriteStatusMetrics(t *testing.T) {
 
 	ct.Run(t, "a TrainJob that was suspended counts as queued", func(t *testing.T, f *ct.Fixture) {
 		f.Set(builders.TrainJob("a", builders.State(trainer.TrainJobSuspended, trainer.ReasonSuspended, builders.Epoch)))
-		step{observed: running, events: []string{"Normal Resumed"}}.run(f)
-		step{observed: failed, events: []string{"Warning Failed"}}.run(f)
+		step{observed: observedRunning, events: []string{"Normal Resumed"}}.run(f)
+		step{observed: observedFailed, events: []string{"Warning Failed"}}.run(f)
 		expectOnce(f, "trainjob_time_to_start_seconds", "true", 1)
 		expectOnce(f, "trainjob_time_to_running_seconds", "true", 1)
 		expectOnce(f, "trainjob_time_to_finish_seconds", "Failed", 2)
@@ -171,7 +171,7 @@ func TestWriteStatusMetrics(t *testing.T) {
 
 func TestWriteStatus(t *testing.T) {
 	write := func(f *ct.Fixture, job *trainer.TrainJob) (bool, error) {
-		return f.Config.WriteStatus(f.T.Context(), job, trainjob.Next(job, completed, f.Clock.Now()), completed)
+		return f.Config.WriteStatus(f.T.Context(), job, trainjob.Next(job, observedCompleted, f.Clock.Now()), observedCompleted)
 	}
 
 	ct.Run(t, "skips the write if the status is unchanged", func(t *testing.T, f *ct.Fixture) {
@@ -184,7 +184,7 @@ func TestWriteStatus(t *testing.T) {
 		f.ExpectRequests("patch trainjobs/status")
 	})
 
-	ct.Run(t, "records nothing after a conflict", func(t *testing.T, f *ct.Fixture) {
+	ct.Run(t, "does not record events or metrics after a conflict", func(t *testing.T, f *ct.Fixture) {
 		f.Set(builders.TrainJob("a"))
 		stale := ct.Live(f, builders.TrainJob("a"))
 		f.Set(stale)

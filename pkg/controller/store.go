@@ -11,7 +11,7 @@ import (
 )
 
 // Store holds in-memory state for each TrainJob. State is tied to the UID, so a recreated TrainJob starts with the zero
-// value. The state is lost on restart, so use it only where that causes at most a redundant request or a duplicate event.
+// value. The state is lost on restart, so only store data whose loss causes at most a redundant request or a duplicate event.
 //
 // The zero value is ready for use. A Store is safe for concurrent use.
 type Store[T any] struct {
@@ -81,7 +81,7 @@ func (e Expectation) Pending(now time.Time) time.Duration {
 // controller, which writes the status. The zero value is ready for use.
 type SnapshotErrors struct {
 	Store[error]
-	// OnChange is called after Set. It must be assigned before any controller runs.
+	// OnChange is called when Set records an error. It must be set before the controllers start.
 	OnChange func(cache.ObjectName)
 }
 

@@ -34,8 +34,8 @@ func (e RejectedError) Error() string {
 type DeletionReason string
 
 const (
-	// NotDeleted means that the TrainJob still exists.
-	NotDeleted DeletionReason = ""
+	// DeletionReasonNone means that the TrainJob still exists.
+	DeletionReasonNone DeletionReason = ""
 	// DeletionReasonTTLExpired means that the TrainJob was deleted after its TTL expired.
 	DeletionReasonTTLExpired DeletionReason = "TTLExpired"
 	// DeletionReasonRequested means that a user or another controller deleted the TrainJob.
@@ -44,7 +44,7 @@ const (
 	DeletionReasonUnknown DeletionReason = "Unknown"
 )
 
-// Summary holds the fields of a TrainJob that appear in a list.
+// Summary holds the TrainJob fields that are included in list results.
 type Summary struct {
 	UID       types.UID `json:"uid"`
 	Namespace string    `json:"namespace"`
@@ -66,10 +66,10 @@ type Summary struct {
 	Started  time.Time `json:"started,omitzero"`
 	Finished time.Time `json:"finished,omitzero"`
 
-	// QueueSeconds and RunSeconds are the queue time and run time as of CountedUntil. See inspect.Durations and AdvanceTo.
-	QueueSeconds int64     `json:"queueSeconds"`
-	RunSeconds   int64     `json:"runSeconds"`
-	CountedUntil time.Time `json:"-"`
+	// QueueSeconds and RunSeconds are the queue time and run time as of LastUpdateTime. See inspect.Durations and AdvanceTo.
+	QueueSeconds   int64     `json:"queueSeconds"`
+	RunSeconds     int64     `json:"runSeconds"`
+	LastUpdateTime time.Time `json:"-"`
 
 	// Deleted is the time at which the deletion was observed. It is zero while the TrainJob exists.
 	Deleted        time.Time      `json:"deleted,omitzero"`

@@ -19,10 +19,10 @@ func HasMPIVolume(pod *corev1.Pod) bool {
 	return slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == MPIVolume })
 }
 
-// ObservedUntil returns the end of the recorded period, which is the current time or the TrainJob's deletion time.
-func (r *Record) ObservedUntil(now time.Time) time.Time {
+// EndTime returns the end of the period that the record covers: the TrainJob's deletion time, or now if it still exists.
+func (r *Record) EndTime(now time.Time) time.Time {
 	switch r.DeletionReason {
-	case NotDeleted:
+	case DeletionReasonNone:
 		return now
 	case DeletionReasonUnknown: // The TrainJob may have been deleted long before the deletion was detected.
 		return inspect.LastActivity(r.Job)
@@ -48,7 +48,7 @@ func (r *Record) Objects(now time.Time) *inspect.Objects {
 				pod.Status.Phase = inspect.PodDeleted
 			}
 		default:
-			if r.DeletionReason != NotDeleted || pod.DeletionTimestamp != nil && !pod.DeletionTimestamp.After(now) {
+			if r.DeletionReason != DeletionReasonNone || pod.DeletionTimestamp != nil && !pod.DeletionTimestamp.After(now) {
 				pod.Status.Phase = inspect.PodDeleted
 			}
 		}
@@ -56,8 +56,8 @@ func (r *Record) Objects(now time.Time) *inspect.Objects {
 	return o
 }
 
-// stopDelay is the maximum time by which a TrainJob's recorded suspension or deletion can lag behind the termination of its pods.
-const stopDelay = 10 * time.Second
+// maxStopDelay is the maximum time by which a TrainJob's recorded suspension or deletion can lag behind the termination of its pods.
+const maxStopDelay = 10 * time.Second
 
 // stoppedBeforePodExit reports whether the TrainJob was suspended, or deleted while still active, before the given pod terminated.
 func (r *Record) stoppedBeforePodExit(pod *corev1.Pod) bool {
@@ -71,7 +71,7 @@ func (r *Record) stoppedBeforePodExit(pod *corev1.Pod) bool {
 		return false
 	}
 	if pod.Status.Phase == corev1.PodFailed {
-		exited = exited.Add(stopDelay)
+		exited = exited.Add(maxStopDelay)
 	}
 	whileRunning := func(t time.Time) bool { return t.After(pod.CreationTimestamp.Time) && !t.After(exited) }
 	requested := r.Job.DeletionTimestamp

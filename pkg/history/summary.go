@@ -20,23 +20,23 @@ var States = []trainer.TrainJobState{
 func NewSummary(job *trainer.TrainJob) Summary {
 	status, current := &job.Status, inspect.CurrentTransition(job)
 	s := Summary{
-		UID:          job.UID,
-		Namespace:    job.Namespace,
-		Name:         job.Name,
-		Runtime:      job.Spec.RuntimeRef.Name,
-		State:        current.State,
-		Reason:       current.Reason,
-		Nodes:        ptr.Deref(status.Nodes, 0),
-		GPUs:         int64(ptr.Deref(status.Nodes, 0)) * int64(status.GPUsPerNode),
-		Restarts:     status.Restarts,
-		Created:      job.CreationTimestamp.Time,
-		CountedUntil: inspect.LastActivity(job),
+		UID:            job.UID,
+		Namespace:      job.Namespace,
+		Name:           job.Name,
+		Runtime:        job.Spec.RuntimeRef.Name,
+		State:          current.State,
+		Reason:         current.Reason,
+		Nodes:          ptr.Deref(status.Nodes, 0),
+		GPUs:           int64(ptr.Deref(status.Nodes, 0)) * int64(status.GPUsPerNode),
+		Restarts:       status.Restarts,
+		Created:        job.CreationTimestamp.Time,
+		LastUpdateTime: inspect.LastActivity(job),
 	}
 	if status.StartTime != nil {
 		s.Started = status.StartTime.Time
 	}
 	s.Finished, _ = trainjob.FinishTime(job)
-	queue, run := inspect.Durations(job, s.CountedUntil)
+	queue, run := inspect.Durations(job, s.LastUpdateTime)
 	s.QueueSeconds, s.RunSeconds = int64(queue.Seconds()), int64(run.Seconds())
 	if status.TrainerStatus != nil {
 		s.Progress = status.TrainerStatus.ProgressPercentage
@@ -46,8 +46,8 @@ func NewSummary(job *trainer.TrainJob) Summary {
 
 // AdvanceTo updates the queue time or run time of an active TrainJob to include the time spent in its current state.
 func (s *Summary) AdvanceTo(now time.Time) {
-	seconds := now.Unix() - s.CountedUntil.Unix()
-	if seconds <= 0 || s.CountedUntil.IsZero() {
+	seconds := now.Unix() - s.LastUpdateTime.Unix()
+	if seconds <= 0 || s.LastUpdateTime.IsZero() {
 		return
 	}
 	switch s.State {
@@ -58,7 +58,7 @@ func (s *Summary) AdvanceTo(now time.Time) {
 	default:
 		return
 	}
-	s.CountedUntil = now
+	s.LastUpdateTime = now
 }
 
 // MarkDeleted records the deletion of the TrainJob, after which its queue time and run time no longer increase.

@@ -11,13 +11,13 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-func at(seconds int) *metav1.Time { return new(metav1.NewTime(builders.Time(seconds))) }
+func timeAt(seconds int) *metav1.Time { return new(metav1.NewTime(builders.Time(seconds))) }
 
 func TestSummary(t *testing.T) {
 	running := func(job *trainer.TrainJob) {
 		builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(30))(job)
-		job.Status.TimeSpent = &trainer.TimeSpent{SuspendedSeconds: 20, PendingSeconds: 10, LastUpdateTime: *at(30)}
-		job.Status.LastProgressTime = at(70)
+		job.Status.TimeSpent = &trainer.TimeSpent{SuspendedSeconds: 20, PendingSeconds: 10, LastUpdateTime: *timeAt(30)}
+		job.Status.LastProgressTime = timeAt(70)
 	}
 	for name, tc := range map[string]struct {
 		job     *trainer.TrainJob
@@ -29,11 +29,11 @@ func TestSummary(t *testing.T) {
 		"deletion not observed": {job: builders.TrainJob("a", running), deleted: DeletionReasonUnknown, want: "Deleted, queued 30, ran 40"},
 		"not yet reconciled":    {job: builders.TrainJob("a"), want: "Pending, queued 1000, ran 0"},
 		"stalled": {want: "Stalled, queued 30, ran 970", job: builders.TrainJob("a", running, func(job *trainer.TrainJob) {
-			job.Status.Stall = &trainer.Stall{Since: *at(30)}
+			job.Status.Stall = &trainer.Stall{Since: *timeAt(30)}
 		})},
 		"never scheduled": {deleted: DeletionReasonTTLExpired, want: "Failed, queued 25, ran 0", job: builders.TrainJob("a",
 			builders.State(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, builders.Time(25)), func(job *trainer.TrainJob) {
-				job.Status.StartTime, job.Status.TimeSpent = at(0), &trainer.TimeSpent{PendingSeconds: 25, LastUpdateTime: *at(25)}
+				job.Status.StartTime, job.Status.TimeSpent = timeAt(0), &trainer.TimeSpent{PendingSeconds: 25, LastUpdateTime: *timeAt(25)}
 			})},
 		"run by the upstream controller": {
 			job:  builders.TrainJob("a", builders.Condition("Complete", "JobsCompleted", builders.Time(50))),
@@ -42,7 +42,7 @@ func TestSummary(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := NewSummary(tc.job)
-			if tc.deleted != NotDeleted {
+			if tc.deleted != DeletionReasonNone {
 				s.MarkDeleted(builders.Time(100), tc.deleted)
 			}
 			s.AdvanceTo(builders.Time(1000))
@@ -58,19 +58,19 @@ func TestPodPhases(t *testing.T) {
 		phase, want     corev1.PodPhase
 		created, exited int
 	}{
-		"last seen running":          {phase: corev1.PodRunning, want: "Deleted"},
-		"failed while running":       {phase: corev1.PodFailed, exited: 20, want: corev1.PodFailed},
-		"succeeded":                  {phase: corev1.PodSucceeded, exited: 20, want: corev1.PodSucceeded},
-		"terminated on suspend":      {phase: corev1.PodFailed, exited: 40, want: "Deleted"},
-		"terminated after resume":    {phase: corev1.PodFailed, exited: 65, want: "Deleted"},
-		"exit code 0 after deletion": {phase: corev1.PodSucceeded, exited: 102, want: "Deleted"},
-		"failed after resume":        {phase: corev1.PodFailed, created: 60, exited: 80, want: corev1.PodFailed},
+		"last observed as running":              {phase: corev1.PodRunning, want: "Deleted"},
+		"failed while the TrainJob was running": {phase: corev1.PodFailed, exited: 20, want: corev1.PodFailed},
+		"succeeded":                             {phase: corev1.PodSucceeded, exited: 20, want: corev1.PodSucceeded},
+		"terminated on suspend":                 {phase: corev1.PodFailed, exited: 40, want: "Deleted"},
+		"terminated after resume":               {phase: corev1.PodFailed, exited: 65, want: "Deleted"},
+		"exit code 0 after deletion":            {phase: corev1.PodSucceeded, exited: 102, want: "Deleted"},
+		"failed after resume":                   {phase: corev1.PodFailed, created: 60, exited: 80, want: corev1.PodFailed},
 	} {
 		t.Run(name, func(t *testing.T) {
-			pod := corev1.Pod{ObjectMeta: metav1.ObjectMeta{CreationTimestamp: *at(tc.created), DeletionTimestamp: at(130)}}
+			pod := corev1.Pod{ObjectMeta: metav1.ObjectMeta{CreationTimestamp: *timeAt(tc.created), DeletionTimestamp: timeAt(130)}}
 			pod.Status.Phase = tc.phase
 			pod.Status.ContainerStatuses = []corev1.ContainerStatus{{
-				State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{FinishedAt: *at(tc.exited)}},
+				State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{FinishedAt: *timeAt(tc.exited)}},
 			}}
 			r := &Record{Job: builders.TrainJob("a"), Pods: []corev1.Pod{pod}, Transitions: []Transition{
 				{Time: builders.Time(10), State: trainer.TrainJobRunning},

@@ -53,12 +53,12 @@ func (f *recoveryFixture) restart() {
 	f.ShutDownOnCleanup(f.c.deadlineQueue, f.c.recoveryQueue, f.c.ttlQueue)
 }
 
-// syncAt runs a sync at the given time and verifies that the next sync is scheduled at wake. If wake is 0, the TrainJob
-// must not be requeued. Both times are in seconds since builders.Epoch.
-func (f *recoveryFixture) syncAt(second, wake int, requests ...string) {
+// syncAt runs a sync at the given time and verifies that the next sync is scheduled at nextSync. If nextSync is 0,
+// the TrainJob must not be requeued. Both times are in seconds since builders.Epoch.
+func (f *recoveryFixture) syncAt(second, nextSync int, requests ...string) {
 	f.T.Helper()
 	f.Clock.SetTime(builders.Time(second))
-	f.sync(f.c.syncRecovery, time.Duration(max(wake-second, 0))*time.Second, requests...)
+	f.sync(f.c.syncRecovery, time.Duration(max(nextSync-second, 0))*time.Second, requests...)
 }
 
 func (f *recoveryFixture) expectSyncErrorAt(second int, want controller.ErrorClass, requests ...string) {
@@ -67,17 +67,17 @@ func (f *recoveryFixture) expectSyncErrorAt(second int, want controller.ErrorCla
 	f.expectSyncError(f.c.syncRecovery, want, requests...)
 }
 
-// report returns the TrainJob after a progress report is received at the given time, in seconds.
-func (f *recoveryFixture) report(second int) *trainer.TrainJob {
+// jobWithProgress returns the current TrainJob with lastProgressTime set to the given time, in seconds.
+func (f *recoveryFixture) jobWithProgress(second int) *trainer.TrainJob {
 	job := f.job()
-	reportedAt(second)(job)
+	withLastProgressTime(second)(job)
 	return job
 }
 
 // markPodNotReady marks a pod as not ready at t=100s.
 func (f *recoveryFixture) markPodNotReady(opts ...builders.PodOption) {
 	builders.Jobs(builders.ActiveStatus("node"))(f.js)
-	f.Set(trainingJob(pendingSince(100)), f.js, builders.Pod(f.js, "p1", append([]builders.PodOption{withPodNotReady}, opts...)...))
+	f.Set(trainingJob(withPendingState(100)), f.js, builders.Pod(f.js, "p1", append([]builders.PodOption{withPodNotReady}, opts...)...))
 }
 
 func (f *recoveryFixture) batchJob() *batchv1.Job {
@@ -85,8 +85,8 @@ func (f *recoveryFixture) batchJob() *batchv1.Job {
 }
 
 func TestSyncRecovery(t *testing.T) {
-	runWithRecoveryFixture(t, "warns, records the cause and then ends the attempt once", func(t *testing.T, f *recoveryFixture) {
-		f.Set(trainingJob(reportedAt(100)))
+	runWithRecoveryFixture(t, "emits a warning, records the failure and patches the Job only once", func(t *testing.T, f *recoveryFixture) {
+		f.Set(trainingJob(withLastProgressTime(100)))
 		f.syncAt(100, 155)
 		f.syncAt(155, 185, writeStatus)
 		f.ExpectEvents("Warning Stalled Training is stalled: the training code has not reported progress since 2026-03-01T12:01:40Z")
@@ -121,9 +121,9 @@ func TestSyncRecovery(t *testing.T) {
 	})
 
 	runWithRecoveryFixture(t, "clears a stall when progress reports resume", func(t *testing.T, f *recoveryFixture) {
-		f.Set(trainingJob(reportedAt(100)))
+		f.Set(trainingJob(withLastProgressTime(100)))
 		f.syncAt(155, 185, writeStatus)
-		f.Set(f.report(170))
+		f.Set(f.jobWithProgress(170))
 		f.syncAt(170, 225, writeStatus)
 		ct.Expect(t, "stall", nil, f.job().Status.Stall)
 		f.ExpectEvents("Warning Stalled", "Normal StallCleared")
@@ -152,19 +152,19 @@ func TestSyncRecovery(t *testing.T) {
 	}
 
 	runWithRecoveryFixture(t, "does not fail a new attempt because the previous attempt stalled", func(t *testing.T, f *recoveryFixture) {
-		f.Set(trainingJob(reportedAt(100)))
+		f.Set(trainingJob(withLastProgressTime(100)))
 		f.js.Status.Restarts++
 		f.SetLive(f.js, builders.Pod(f.js, "p0"), builders.Pod(f.js, "p1"))
 		f.expectSyncErrorAt(185, controller.Stale, getJobSet, listPods)
 	})
 
-	runWithRecoveryFixture(t, "does not stop ranks that have succeeded", func(t *testing.T, f *recoveryFixture) {
-		f.Set(trainingJob(reportedAt(100)))
+	runWithRecoveryFixture(t, "does not stop a TrainJob whose pods have succeeded", func(t *testing.T, f *recoveryFixture) {
+		f.Set(trainingJob(withLastProgressTime(100)))
 		f.SetLive(builders.Pod(f.js, "p0", builders.Phase(corev1.PodSucceeded)), builders.Pod(f.js, "p1", builders.Phase(corev1.PodSucceeded)))
 		f.expectSyncErrorAt(185, controller.Stale, getJobSet, listPods)
 	})
 
-	runWithRecoveryFixture(t, "does not stop a TrainJob without reading its pods", func(t *testing.T, f *recoveryFixture) {
+	runWithRecoveryFixture(t, "does not stop a TrainJob if listing its pods fails", func(t *testing.T, f *recoveryFixture) {
 		f.markPodNotReady()
 		f.Fail(listPods, ct.ErrUnavailable)
 		f.expectSyncErrorAt(160, controller.Retryable, getJobSet, listPods)
@@ -200,7 +200,7 @@ func TestSyncRecovery(t *testing.T) {
 	})
 
 	runWithRecoveryFixture(t, "fails a TrainJob whose restart is blocked, and deletes its JobSet", func(t *testing.T, f *recoveryFixture) {
-		f.markPodNotReady(onLostNode, builders.MarkTerminating(builders.Time(130)))
+		f.markPodNotReady(withLostNode, builders.MarkTerminating(builders.Time(130)))
 		f.Set(builders.Job(f.js, "node", withJobFailure))
 		f.syncAt(160, 190, getJobSet, listPods, writeStatus)
 		f.syncAt(190, 0, getJobSet, listPods, writeStatus)
@@ -228,7 +228,7 @@ func TestSyncRecovery(t *testing.T) {
 		"does not own the JobSet":  builders.UID("newer"),
 	} {
 		runWithRecoveryFixture(t, "ignores a TrainJob that "+name, func(t *testing.T, f *recoveryFixture) {
-			f.Set(trainingJob(reportedAt(100), opt))
+			f.Set(trainingJob(withLastProgressTime(100), opt))
 			f.syncAt(1000, 0)
 		})
 	}
@@ -237,17 +237,17 @@ func TestSyncRecovery(t *testing.T) {
 // TestNoProgressFalsePositives covers cases in which a healthy TrainJob appears to have stopped reporting.
 func TestNoProgressFalsePositives(t *testing.T) {
 	runWithRecoveryFixture(t, "ignores pod timestamps and reports from an earlier attempt", func(t *testing.T, f *recoveryFixture) {
-		f.Set(trainingJob(reportedAt(20), func(job *trainer.TrainJob) {
+		f.Set(trainingJob(withLastProgressTime(20), func(job *trainer.TrainJob) {
 			job.Status.TrainerStatus = &trainer.TrainerStatus{LastUpdatedTime: timeAt(-3600)}
 			job.Status.Attempt.ReadyTime = timeAt(1000)
 		}))
 		f.syncAt(1000, 1055)
-		f.Set(f.report(1050))
+		f.Set(f.jobWithProgress(1050))
 		f.syncAt(1055, 1105)
 	})
 
 	runWithRecoveryFixture(t, "an outage or a leader change resets the deadline", func(t *testing.T, f *recoveryFixture) {
-		f.Set(trainingJob(reportedAt(100)))
+		f.Set(trainingJob(withLastProgressTime(100)))
 		f.server.AvailableSince = builders.Time(1000)
 		f.syncAt(1000, 1055)
 		f.server.AvailableSince = builders.Time(1010)
@@ -257,7 +257,7 @@ func TestNoProgressFalsePositives(t *testing.T) {
 	})
 
 	runWithRecoveryFixture(t, "a rejected status write resets the deadline", func(t *testing.T, f *recoveryFixture) {
-		f.Set(trainingJob(reportedAt(100)))
+		f.Set(trainingJob(withLastProgressTime(100)))
 		f.Fail(writeStatus, apierrors.NewInternalError(errors.New("failed calling webhook")))
 		f.expectSyncErrorAt(185, controller.Permanent, getJobSet, listPods, writeStatus)
 		f.Fail(writeStatus, nil)
@@ -265,20 +265,20 @@ func TestNoProgressFalsePositives(t *testing.T) {
 	})
 
 	runWithRecoveryFixture(t, "a delayed report does not exceed the deadline", func(t *testing.T, f *recoveryFixture) {
-		f.Set(trainingJob(reportedAt(100)))
+		f.Set(trainingJob(withLastProgressTime(100)))
 		f.syncAt(184, 185, writeStatus)
 		// Another replica buffered this report for the maximum delay, and the cache is also stale.
-		f.SetLive(f.report(159))
+		f.SetLive(f.jobWithProgress(159))
 		f.expectSyncErrorAt(185, controller.Stale, getJobSet, listPods, writeStatus)
 		f.SyncCaches()
 		f.syncAt(185, 214, writeStatus)
 		f.ExpectEvents("Warning Stalled", "Normal StallCleared")
 	})
 
-	runWithRecoveryFixture(t, "tolerates a pause for evaluation and a CA rotation", func(t *testing.T, f *recoveryFixture) {
-		f.Set(trainingJob(reportedAt(100)))
+	runWithRecoveryFixture(t, "does not fail a TrainJob during model evaluation or after a CA rotation", func(t *testing.T, f *recoveryFixture) {
+		f.Set(trainingJob(withLastProgressTime(100)))
 		f.syncAt(160, 185, writeStatus)
-		f.Set(f.report(160))
+		f.Set(f.jobWithProgress(160))
 		f.syncAt(160, 215, writeStatus)
 		f.server.CACreationTime = builders.Time(170)
 		f.syncAt(9999, 0)
@@ -293,19 +293,19 @@ func TestForceDeletePods(t *testing.T) {
 			Status:     corev1.NodeStatus{Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: ready}}},
 		}
 	}
-	overdue := func(f *recoveryFixture, name string, opts ...builders.PodOption) *corev1.Pod {
+	stuckPod := func(f *recoveryFixture, name string, opts ...builders.PodOption) *corev1.Pod {
 		onNode := func(pod *corev1.Pod) { pod.Spec.NodeName = "node-p1" }
 		return builders.Pod(f.js, name, append(opts, onNode, builders.MarkTerminating(builders.Time(130)))...)
 	}
 
 	runWithRecoveryFixture(t, "is disabled by default", func(t *testing.T, f *recoveryFixture) {
-		f.Set(trainingJob(), overdue(f, "p1"), node(corev1.ConditionUnknown))
+		f.Set(trainingJob(), stuckPod(f, "p1"), node(corev1.ConditionUnknown))
 		f.syncAt(1000, 0)
 	})
 
 	runWithRecoveryFixture(t, "deletes stuck pods on an unreachable node even if the TrainJob has finished", func(t *testing.T, f *recoveryFixture) {
 		f.c.recovery.ForceDeletePods = true
-		f.Set(trainingJob(withComplete), overdue(f, "p1"), overdue(f, "p2"), node(corev1.ConditionUnknown))
+		f.Set(trainingJob(withComplete), stuckPod(f, "p1"), stuckPod(f, "p2"), node(corev1.ConditionUnknown))
 		f.syncAt(100, 130)
 		f.syncAt(130, 0, getNode, deletePod, getNode, deletePod)
 		action := f.Last(deletePod).(clienttesting.DeleteAction)
@@ -319,7 +319,7 @@ func TestForceDeletePods(t *testing.T) {
 
 	runWithRecoveryFixture(t, "does not delete pods if the node is reachable or not found", func(t *testing.T, f *recoveryFixture) {
 		f.c.recovery.ForceDeletePods = true
-		f.Set(trainingJob(), overdue(f, "p1"))
+		f.Set(trainingJob(), stuckPod(f, "p1"))
 		f.syncAt(130, 160, getNode)
 		f.Set(node(corev1.ConditionFalse))
 		f.syncAt(160, 190, getNode)
@@ -329,12 +329,12 @@ func TestForceDeletePods(t *testing.T) {
 
 	runWithRecoveryFixture(t, "skips pods that are blocked only by a finalizer", func(t *testing.T, f *recoveryFixture) {
 		f.c.recovery.ForceDeletePods = true
-		deleted := overdue(f, "p1", func(pod *corev1.Pod) { pod.DeletionGracePeriodSeconds = new(int64(0)) })
-		f.Set(trainingJob(), deleted, overdue(f, "p2", builders.Phase(corev1.PodFailed)), node(corev1.ConditionUnknown))
+		deleted := stuckPod(f, "p1", func(pod *corev1.Pod) { pod.DeletionGracePeriodSeconds = new(int64(0)) })
+		f.Set(trainingJob(), deleted, stuckPod(f, "p2", builders.Phase(corev1.PodFailed)), node(corev1.ConditionUnknown))
 		f.syncAt(130, 0)
 	})
 
-	runWithRecoveryFixture(t, "still ends the attempt without permission to read nodes", func(t *testing.T, f *recoveryFixture) {
+	runWithRecoveryFixture(t, "enforces the progress deadline even if getting the node is forbidden", func(t *testing.T, f *recoveryFixture) {
 		f.c.recovery.ForceDeletePods = true
 		f.markPodNotReady(builders.MarkTerminating(builders.Time(130)))
 		f.Fail(getNode, ct.ErrQuota)
@@ -346,12 +346,12 @@ func TestRunRecovery(t *testing.T) {
 	run := func(f *recoveryFixture) { f.Start(func(ctx context.Context) { f.c.Run(ctx, 1) }) }
 
 	runWithRecoveryFixture(t, "makes no API requests until progress reports stop", func(t *testing.T, f *recoveryFixture) {
-		f.Set(trainingJob(reportedAt(10)))
+		f.Set(trainingJob(withLastProgressTime(10)))
 		f.Clock.SetTime(builders.Time(10))
 		run(f)
 		for second := 20; second <= 300; second += 10 {
 			f.Step(10 * time.Second)
-			f.Set(f.report(second))
+			f.Set(f.jobWithProgress(second))
 		}
 		f.Step(54 * time.Second)
 		f.ExpectRequests()
@@ -361,13 +361,13 @@ func TestRunRecovery(t *testing.T) {
 		f.ExpectRequests(getJobSet, listPods, writeStatus, getTrainJob, patchJob)
 	})
 
-	runWithRecoveryFixture(t, "a pod on a lost node ends the attempt without a deadline", func(t *testing.T, f *recoveryFixture) {
+	runWithRecoveryFixture(t, "fails the Job of a pod on a lost node even if no progress deadline is set", func(t *testing.T, f *recoveryFixture) {
 		f.Set(
 			trainingJob(func(job *trainer.TrainJob) { job.Spec.ProgressDeadlineSeconds = nil }),
 			builders.Job(f.js, "node", func(job *batchv1.Job) { job.Spec.PodReplacementPolicy = new(batchv1.Failed) }),
 		)
 		run(f)
-		f.Set(builders.Pod(f.js, "p1", onLostNode, builders.MarkTerminating(builders.Time(30))))
+		f.Set(builders.Pod(f.js, "p1", withLostNode, builders.MarkTerminating(builders.Time(30))))
 		f.Step(29 * time.Second)
 		f.ExpectRequests()
 		f.Step(time.Second)

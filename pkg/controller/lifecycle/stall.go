@@ -97,9 +97,11 @@ func evaluateStall(in stallInput, server ProgressServerState) (result stallResul
 	if attempt := status.Attempt; attempt != nil && deadline > 0 && status.LastProgressTime != nil &&
 		!server.AvailableSince.IsZero() && !attempt.ReadyTime.Time.Before(server.CACreationTime) {
 		lastActivity := trainjob.LatestTime(status.LastProgressTime.Time, attempt.ReadyTime.Time)
-		if deadlineStart := trainjob.LatestTime(lastActivity, server.AvailableSince).Add(server.MaxReportDelay); cause == nil || deadlineStart.Before(start) {
+		if deadlineStart := trainjob.LatestTime(lastActivity, server.AvailableSince).Add(server.MaxReportDelay); cause == nil ||
+			deadlineStart.Before(start) {
 			message := "the training code has not reported progress since " + lastActivity.UTC().Format(time.RFC3339)
-			cause, since, start = cmp.Or(cause, &trainer.Failure{Reason: string(trainer.StallNoProgress), Message: message}), lastActivity, deadlineStart
+			cause = cmp.Or(cause, &trainer.Failure{Reason: string(trainer.StallNoProgress), Message: message})
+			since, start = lastActivity, deadlineStart
 		}
 	}
 

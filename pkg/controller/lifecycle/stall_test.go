@@ -32,11 +32,11 @@ func trainingJob(opts ...builders.TrainJobOption) *trainer.TrainJob {
 	})...)
 }
 
-func reportedAt(second int) builders.TrainJobOption {
+func withLastProgressTime(second int) builders.TrainJobOption {
 	return func(job *trainer.TrainJob) { job.Status.LastProgressTime = new(timeAt(second)) }
 }
 
-func pendingSince(second int) builders.TrainJobOption {
+func withPendingState(second int) builders.TrainJobOption {
 	return builders.State(trainer.TrainJobPending, trainer.ReasonWaitingForPods, builders.Time(second))
 }
 
@@ -48,7 +48,7 @@ func withTwoRanks(js *jobset.JobSet) {
 
 func withPodNotReady(pod *corev1.Pod) { pod.Status.Conditions = nil }
 
-func onLostNode(pod *corev1.Pod) {
+func withLostNode(pod *corev1.Pod) {
 	pod.Status.Conditions = []corev1.PodCondition{
 		{Type: corev1.PodReady, Status: corev1.ConditionFalse},
 		{Type: corev1.ContainersReady, Status: corev1.ConditionTrue},
@@ -110,8 +110,8 @@ func withRestart(in *testInput) { in.jobSet.Status.Restarts++ }
 func TestEvaluateStall(t *testing.T) {
 	type options = []inputOption
 	var (
-		noProgress = withTrainJob(reportedAt(100))
-		pending    = withTrainJob(pendingSince(100))
+		noProgress = withTrainJob(withLastProgressTime(100))
+		pending    = withTrainJob(withPendingState(100))
 		stuck      = withPod("p1", builders.MarkTerminating(builders.Time(130)))
 		succeeded  = builders.Phase(corev1.PodSucceeded)
 		noDeadline = func(in *testInput) { in.job.Spec.ProgressDeadlineSeconds = nil }
@@ -129,31 +129,31 @@ func TestEvaluateStall(t *testing.T) {
 		stall, message, cause, blocked string
 		requeueSeconds                 int
 	}{
-		"never reported":                       {now: 9999},
-		"no progress before half the deadline": {now: 154, opts: options{noProgress}, requeueSeconds: 1},
-		"no progress without a deadline":       {now: 9999, opts: options{noProgress, noDeadline}},
-		"no progress before pods are ready":    {now: 9999, opts: options{noProgress, pending, noAttempt}},
-		"progress server disabled":             {now: 9999, opts: options{noProgress, func(in *testInput) { in.server = ProgressServerState{} }}},
-		"attempt started before CA rotation":   {now: 9999, opts: options{noProgress, func(in *testInput) { in.server.CACreationTime = builders.Time(11) }}},
+		"progress was never reported":                 {now: 9999},
+		"no progress for less than half the deadline": {now: 154, opts: options{noProgress}, requeueSeconds: 1},
+		"no progress without a deadline":              {now: 9999, opts: options{noProgress, noDeadline}},
+		"no progress before pods are ready":           {now: 9999, opts: options{noProgress, pending, noAttempt}},
+		"progress server disabled":                    {now: 9999, opts: options{noProgress, func(in *testInput) { in.server = ProgressServerState{} }}},
+		"attempt started before CA rotation":          {now: 9999, opts: options{noProgress, func(in *testInput) { in.server.CACreationTime = builders.Time(11) }}},
 		"no progress for half the deadline": {
 			now: 155, opts: options{noProgress}, stall: "NoProgress since 100", requeueSeconds: 30,
 			message: "Training is stalled: the training code has not reported progress since 2026-03-01T12:01:40Z",
 		},
 		"no progress for the full deadline":     {now: 185, opts: options{noProgress}, stall: "NoProgress since 100!", cause: "NoProgress "},
-		"no progress since the attempt started": {now: 65, opts: options{withTrainJob(reportedAt(1))}, stall: "NoProgress since 10", requeueSeconds: 30},
+		"no progress since the attempt started": {now: 65, opts: options{withTrainJob(withLastProgressTime(1))}, stall: "NoProgress since 10", requeueSeconds: 30},
 		"no progress during an outage":          {now: 185, opts: options{noProgress, outage}, requeueSeconds: 50},
 		"an outage postpones a reported stall": {
 			now: 185, opts: options{noProgress, outage, withStall(trainer.Stall{Reason: trainer.StallNoProgress, Since: timeAt(100)})},
 			stall: "NoProgress since 100", requeueSeconds: 80,
 		},
-		"a report clears a stall": {
-			now: 160, opts: options{withTrainJob(reportedAt(160)), withStall(trainer.Stall{Reason: trainer.StallNoProgress, Since: timeAt(100)})},
+		"a progress report clears the stall": {
+			now: 160, opts: options{withTrainJob(withLastProgressTime(160)), withStall(trainer.Stall{Reason: trainer.StallNoProgress, Since: timeAt(100)})},
 			requeueSeconds: 55,
 		},
-		"an exceeded deadline is final": {
+		"a stall is not cleared after the deadline is exceeded": {
 			now: 190,
 			opts: options{
-				withTrainJob(reportedAt(190)),
+				withTrainJob(withLastProgressTime(190)),
 				withStall(trainer.Stall{Reason: trainer.StallNoProgress, Since: timeAt(100), DeadlineExceeded: true}),
 			},
 			stall: "NoProgress since 100!",
@@ -163,25 +163,25 @@ func TestEvaluateStall(t *testing.T) {
 			now: 185, opts: options{noProgress, withPod("p0", succeeded), withPod("p1")}, stall: "NoProgress since 100!", cause: "NoProgress ",
 		},
 
-		"starting":                         {now: 9999, opts: options{pending, noAttempt, withPod("p0", withPodNotReady)}},
-		"unready before half the deadline": {now: 129, opts: options{pending}, requeueSeconds: 1},
+		"pods are still starting":                        {now: 9999, opts: options{pending, noAttempt, withPod("p0", withPodNotReady)}},
+		"pods not ready for less than half the deadline": {now: 129, opts: options{pending}, requeueSeconds: 1},
 		"missing pods": {
 			now: 130, opts: options{pending, withPod("p0")}, stall: "PodsNotReady since 100", requeueSeconds: 30,
 			message: "Training is stalled: some training pods are missing",
 		},
-		"unready for the full deadline": {
+		"pods not ready for the full deadline": {
 			now: 160, opts: options{pending, withPod("p0"), withPod("p2", withPodNotReady), withPod("p1", withPodNotReady)},
 			stall: "PodsNotReady since 100!", cause: "PodsNotReady p1",
 			message: `Training is stalled because of pod "p1" on node "node-p1": the pod is not ready`,
 		},
-		"unready during an outage": {now: 185, opts: options{pending, noProgress, outage}, stall: "PodsNotReady since 100!", cause: "PodsNotReady "},
-		"unready after progress stopped": {
-			now: 185, opts: options{noProgress, withTrainJob(pendingSince(180))}, stall: "PodsNotReady since 100!", cause: "PodsNotReady ",
+		"pods not ready during an outage": {now: 185, opts: options{pending, noProgress, outage}, stall: "PodsNotReady since 100!", cause: "PodsNotReady "},
+		"pods not ready after progress stopped": {
+			now: 185, opts: options{noProgress, withTrainJob(withPendingState(180))}, stall: "PodsNotReady since 100!", cause: "PodsNotReady ",
 		},
-		"unready without a deadline":           {now: 399, opts: options{pending, noDeadline}, requeueSeconds: 1},
+		"pods not ready and no deadline set":   {now: 399, opts: options{pending, noDeadline}, requeueSeconds: 1},
 		"stall is reported without a deadline": {now: 9999, opts: options{pending, noDeadline}, stall: "PodsNotReady since 100"},
-		"a lost node is preferred": {
-			now: 160, opts: options{pending, withPod("p0", withPodNotReady), withPod("p1", onLostNode), withPod("p2", withPodNotReady)},
+		"a pod on a lost node takes precedence over other unready pods": {
+			now: 160, opts: options{pending, withPod("p0", withPodNotReady), withPod("p1", withLostNode), withPod("p2", withPodNotReady)},
 			stall: "NodeLost since 100!", cause: "NodeLost p1",
 		},
 		"message is stable when the pod changes": {
@@ -190,15 +190,15 @@ func TestEvaluateStall(t *testing.T) {
 			stall: "PodsNotReady since 100", message: "p1", requeueSeconds: 20,
 		},
 
-		"a recent crash remains the cause": {now: 160, opts: options{pending, failed("OOMKilled", 98)}, stall: "PodsNotReady since 100!"},
-		"an old crash is not the cause": {
+		"a recent crash is kept as the last failure": {now: 160, opts: options{pending, failed("OOMKilled", 98)}, stall: "PodsNotReady since 100!"},
+		"an old crash is not reported as the cause of the stall": {
 			now: 160, opts: options{pending, failed("Error", 20)}, stall: "PodsNotReady since 100!", cause: "PodsNotReady ",
 		},
-		"a peer failure is not the cause": {
+		"a peer failure is not reported as the cause of the stall": {
 			now: 160, opts: options{pending, failed("PeerFailed", 98)}, stall: "PodsNotReady since 100!", cause: "PodsNotReady ",
 		},
-		"a lost node replaces a crash": {
-			now: 160, opts: options{pending, failed("Error", 98), withPod("p1", onLostNode)}, stall: "NodeLost since 100!", cause: "NodeLost p1",
+		"NodeLost overrides an earlier crash as the last failure": {
+			now: 160, opts: options{pending, failed("Error", 98), withPod("p1", withLostNode)}, stall: "NodeLost since 100!", cause: "NodeLost p1",
 		},
 
 		"a pod blocks the restart": {
@@ -206,7 +206,7 @@ func TestEvaluateStall(t *testing.T) {
 			message: `Training is stalled because of pod "p1" on node "node-p1": ` +
 				"the pod is stuck terminating; check its node and its finalizers",
 		},
-		"a pod blocks the restart for the deadline": {
+		"a pod blocks the restart until the deadline is exceeded": {
 			now: 190, opts: options{pending, noAttempt, stuck, withRestart}, stall: "PodsNotReady since 130", blocked: "PodsNotReady p1",
 		},
 		"a terminating pod blocks Job failure": {
@@ -237,12 +237,12 @@ func TestEvaluateStall(t *testing.T) {
 			ct.Expect(t, "requeue delay", time.Duration(tc.requeueSeconds)*time.Second, result.requeueAfter)
 
 			in.job.Status.Stall = result.stall
-			ct.Expect(t, "stall in the next sync", result.stall, evaluateStall(in, server).stall)
+			ct.Expect(t, "stall after reevaluation", result.stall, evaluateStall(in, server).stall)
 		})
 	}
 }
 
-func TestJobsToFail(t *testing.T) {
+func TestGetJobsToFail(t *testing.T) {
 	type options = []inputOption
 	evicted := func(replicatedJob string, exitCode int32) inputOption {
 		return withFailure(trainer.Failure{Reason: trainer.FailureEvicted, ReplicatedJob: replicatedJob, ExitCode: &exitCode, Time: timeAt(100)})
@@ -254,23 +254,23 @@ func TestJobsToFail(t *testing.T) {
 		}
 	}
 	var (
-		exceeded = withStall(trainer.Stall{DeadlineExceeded: true})
-		waits    = withJob(func(job *batchv1.Job) { job.Spec.PodReplacementPolicy = new(batchv1.Failed) })
-		lost     = withPod("p", onLostNode, builders.MarkTerminating(builders.Time(200)))
-		node     = []string{"node"}
+		exceeded     = withStall(trainer.Stall{DeadlineExceeded: true})
+		waitsForPods = withJob(func(job *batchv1.Job) { job.Spec.PodReplacementPolicy = new(batchv1.Failed) })
+		lost         = withPod("p", withLostNode, builders.MarkTerminating(builders.Time(200)))
+		node         = []string{"node"}
 	)
 	for name, tc := range map[string]struct {
 		opts options
 		want []string
 	}{
-		"healthy":                {},
-		"stalled":                {opts: options{withStall(trainer.Stall{})}},
-		"deadline exceeded":      {opts: options{exceeded}, want: node},
-		"only the training Jobs": {opts: options{exceeded, otherJob("launcher"), otherJob("tensorboard")}, want: []string{"node", "launcher"}},
-		"already stopped":        {opts: options{exceeded, withJob(func(job *batchv1.Job) { job.Spec.ActiveDeadlineSeconds = new(int64(1)) })}},
-		"already failing":        {opts: options{exceeded, withJob(withJobFailure)}},
-		"suspended":              {opts: options{exceeded, withJob(func(job *batchv1.Job) { job.Spec.Suspend = new(true) })}},
-		"being deleted":          {opts: options{exceeded, withJob(func(job *batchv1.Job) { job.DeletionTimestamp = new(timeAt(1)) })}},
+		"healthy":                       {},
+		"stalled":                       {opts: options{withStall(trainer.Stall{})}},
+		"deadline exceeded":             {opts: options{exceeded}, want: node},
+		"only training Jobs are failed": {opts: options{exceeded, otherJob("launcher"), otherJob("tensorboard")}, want: []string{"node", "launcher"}},
+		"Job already has a deadline":    {opts: options{exceeded, withJob(func(job *batchv1.Job) { job.Spec.ActiveDeadlineSeconds = new(int64(1)) })}},
+		"already failing":               {opts: options{exceeded, withJob(withJobFailure)}},
+		"suspended":                     {opts: options{exceeded, withJob(func(job *batchv1.Job) { job.Spec.Suspend = new(true) })}},
+		"being deleted":                 {opts: options{exceeded, withJob(func(job *batchv1.Job) { job.DeletionTimestamp = new(timeAt(1)) })}},
 
 		"evicted with exit code 0":       {opts: options{evicted("node", 0)}, want: node},
 		"evicted with another exit code": {opts: options{evicted("node", 143)}},
@@ -278,16 +278,16 @@ func TestJobsToFail(t *testing.T) {
 		"evicted before resume":          {opts: options{evicted("node", 0), func(in *testInput) { in.job.Status.ResumeTime = new(timeAt(150)) }}},
 		"evicted initializer":            {opts: options{evicted("dataset", 0), otherJob("dataset")}, want: []string{"node", "dataset"}},
 
-		"the Job waits for a lost pod":     {opts: options{waits, lost}, want: node},
-		"the Job replaces a lost pod":      {opts: options{lost}},
-		"lost pod within its grace period": {opts: options{waits, withPod("p", onLostNode, builders.MarkTerminating(builders.Time(201)))}},
-		"deleted pod that is slow to exit": {opts: options{waits, withPod("p", builders.MarkTerminating(builders.Time(200)))}},
-		"lost pod of an elastic TrainJob":  {opts: options{waits, lost, func(in *testInput) { in.job.Status.Elastic = &trainer.ElasticStatus{} }}},
+		"the Job waits for a lost pod":         {opts: options{waitsForPods, lost}, want: node},
+		"the Job replaces a lost pod":          {opts: options{lost}},
+		"lost pod within its grace period":     {opts: options{waitsForPods, withPod("p", withLostNode, builders.MarkTerminating(builders.Time(201)))}},
+		"deleted pod exceeds its grace period": {opts: options{waitsForPods, withPod("p", builders.MarkTerminating(builders.Time(200)))}},
+		"lost pod of an elastic TrainJob":      {opts: options{waitsForPods, lost, func(in *testInput) { in.job.Status.Elastic = &trainer.ElasticStatus{} }}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got []string
 			in, _ := newInput(200, tc.opts...)
-			for _, job := range jobsToFail(in) {
+			for _, job := range getJobsToFail(in) {
 				got = append(got, job.ReplicatedJob)
 			}
 			ct.Expect(t, "Jobs", tc.want, got)

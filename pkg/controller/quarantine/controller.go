@@ -38,10 +38,10 @@ import (
 const (
 	// exclusionPeriod is how long a node is excluded from scheduling for a rescheduled TrainJob.
 	exclusionPeriod = 10 * time.Minute
-	// clusterPercent and namespacePercent are the maximum percentages of nodes that can be quarantined cluster-wide and
+	// maxClusterPercent and maxNamespacePercent are the maximum percentages of nodes that can be quarantined cluster-wide and
 	// per namespace, respectively. Both limits also apply to each instance type. At least one node can always be quarantined.
-	clusterPercent   = 10
-	namespacePercent = 2
+	maxClusterPercent   = 10
+	maxNamespacePercent = 2
 	// annotationLastFault records the time of the latest fault reported for a quarantined node, in Unix seconds. It is not
 	// removed with the label, which prevents an old report from quarantining a node that an administrator has released.
 	annotationLastFault = "preflight.trainer.kubeflow.org/last-fault"
@@ -65,9 +65,9 @@ type Controller struct {
 	nodes  metadata.ResourceInterface
 	period time.Duration
 	queue  *controller.Queue
-	// suspects tracks each TrainJob's pods that reported an unconfirmed node fault. It stores one pod per node
+	// unconfirmedFaults tracks each TrainJob's pods that reported an unconfirmed node fault. It stores one pod per node
 	// for each recent attempt.
-	suspects controller.Store[[]*podinfo.Pod]
+	unconfirmedFaults controller.Store[[]*podinfo.Pod]
 
 	mu sync.Mutex
 	// pending holds the labels that have not been applied yet, each with the latest failure that triggered it. It is
@@ -93,7 +93,7 @@ func (c *Controller) Run(ctx context.Context) {
 	informers.OnChange(ctx, c.Informers.Pods, c.handlePod)
 	informers.OnChange(ctx, c.Informers.TrainJobs.Informer(), func(job *trainer.TrainJob) {
 		if key := cache.MetaObjectToName(job); c.Informers.TrainJob(key) == nil {
-			c.suspects.Delete(key)
+			c.unconfirmedFaults.Delete(key)
 		}
 	})
 	c.queue.Add(queueKey)
@@ -115,25 +115,26 @@ func (c *Controller) handlePod(pod *podinfo.Pod) {
 	if pod.NodeFault != nil {
 		peers = c.Informers.Children(job, c.Informers.JobSet(cache.MetaObjectToName(job))).Pods
 	}
-	c.suspects.Update(job, func(suspects *[]*podinfo.Pod) {
+	c.unconfirmedFaults.Update(job, func(pods *[]*podinfo.Pod) {
 		if pod.NodeFault != nil {
-			*suspects = append(slices.DeleteFunc(*suspects, func(p *podinfo.Pod) bool {
+			*pods = append(slices.DeleteFunc(*pods, func(p *podinfo.Pod) bool {
 				return p.Node == pod.Node && p.Attempt == pod.Attempt || p.Attempt < pod.Attempt-trainjob.MaxReschedules
 			}), pod)
 		}
-		failures := map[int32]int{} // by attempt
-		for _, suspect := range *suspects {
-			failures[suspect.Attempt]++
+		failures := map[int32]int{} // number of failures per attempt
+		for _, faultyPod := range *pods {
+			failures[faultyPod.Attempt]++
 		}
-		*suspects = slices.DeleteFunc(*suspects, func(suspect *podinfo.Pod) bool {
-			// Multiple failures in one attempt may be due to a transient outage, so a pass in a later attempt does not confirm them.
+		*pods = slices.DeleteFunc(*pods, func(faultyPod *podinfo.Pod) bool {
+			// If several nodes fail in the same attempt, the cause may be a transient outage. In that case, a successful
+			// check in a later attempt does not confirm that the nodes are faulty.
 			passed := func(peer *podinfo.Pod) bool {
-				return peer.Node != suspect.Node && slices.Contains(peer.PassedChecks, suspect.NodeFault.Check) &&
-					(peer.Attempt == suspect.Attempt || failures[suspect.Attempt] == 1)
+				return peer.Node != faultyPod.Node && slices.Contains(peer.PassedChecks, faultyPod.NodeFault.Check) &&
+					(peer.Attempt == faultyPod.Attempt || failures[faultyPod.Attempt] == 1)
 			}
-			confirmed := ptr.Deref(job.Status.Nodes, 0) == 1 || passed(pod) || suspect == pod && slices.ContainsFunc(peers, passed)
+			confirmed := ptr.Deref(job.Status.Nodes, 0) == 1 || passed(pod) || faultyPod == pod && slices.ContainsFunc(peers, passed)
 			if confirmed {
-				c.enqueueLabel(trainer.LabelQuarantined, failure{pod: suspect, time: suspect.NodeFault.Time})
+				c.enqueueLabel(trainer.LabelQuarantined, failure{pod: faultyPod, time: faultyPod.NodeFault.Time})
 			}
 			return confirmed
 		})
@@ -208,8 +209,8 @@ func (c *Controller) syncHandler(ctx context.Context, _ cache.ObjectName) (time.
 		sameType := maps.Clone(instanceTypes)
 		maps.DeleteFunc(sameType, func(_, instanceType string) bool { return instanceType != instanceTypes[label.node] })
 		annotations := map[string]any{annotationLastFault: fmt.Sprint(f.time.Unix())}
-		switch _, already := quarantined[label.node]; {
-		case already:
+		switch _, isQuarantined := quarantined[label.node]; {
+		case isQuarantined:
 			if err := c.patchNode(ctx, label.node, map[string]any{"annotations": annotations}); err != nil {
 				return 0, err
 			}
@@ -234,18 +235,18 @@ func (c *Controller) syncHandler(ctx context.Context, _ cache.ObjectName) (time.
 // limitReached reports whether the cluster-wide or per-namespace quarantine limit has been reached for the given nodes.
 // Both maps are keyed by node name, and the values of quarantined are namespaces.
 func limitReached(nodes, quarantined map[string]string, namespace string) bool {
-	var total, own int
-	for node, by := range quarantined {
+	var total, inNamespace int
+	for node, reportedBy := range quarantined {
 		if _, ok := nodes[node]; !ok {
 			continue
 		}
 		total++
-		if by == namespace {
-			own++
+		if reportedBy == namespace {
+			inNamespace++
 		}
 	}
 	limit := func(percent int) int { return max(len(nodes)*percent/100, 1) }
-	return total >= limit(clusterPercent) || own >= limit(namespacePercent)
+	return total >= limit(maxClusterPercent) || inNamespace >= limit(maxNamespacePercent)
 }
 
 // patchNode applies a merge patch to a node's metadata. It ignores a node that has been deleted.

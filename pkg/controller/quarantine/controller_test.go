@@ -56,7 +56,7 @@ func withScope(scope string) builders.PodOption {
 	}
 }
 
-func restarted(pod *corev1.Pod) { pod.Labels[trainjob.LabelRestartAttempt] = "1" }
+func withRestartAttempt(pod *corev1.Pod) { pod.Labels[trainjob.LabelRestartAttempt] = "1" }
 
 // startController runs a controller with a quarantine period of 100 seconds. Its metadata client
 // forwards to the fixture's client.
@@ -115,22 +115,22 @@ func TestNodeFaultConfirmation(t *testing.T) {
 		pods                  []*corev1.Pod
 		excluded, quarantined []int
 	}{
-		"no other node has reported": {pods: []*corev1.Pod{failed("0")}, excluded: []int{0}},
-		"another node passed before": {pods: []*corev1.Pod{passedPod("1"), failed("0")}, excluded: []int{0}, quarantined: []int{0}},
+		"no other node has reported":            {pods: []*corev1.Pod{failed("0")}, excluded: []int{0}},
+		"another node passed the check earlier": {pods: []*corev1.Pod{passedPod("1"), failed("0")}, excluded: []int{0}, quarantined: []int{0}},
 		"another node passes after the restart": {
-			pods: []*corev1.Pod{failed("0"), passedPod("1", restarted)}, excluded: []int{0}, quarantined: []int{0},
+			pods: []*corev1.Pod{failed("0"), passedPod("1", withRestartAttempt)}, excluded: []int{0}, quarantined: []int{0},
 		},
 		"another node passed before it was terminated": {
 			pods:     []*corev1.Pod{failed("0"), failed("1", builders.Preflight(143, "Pass", "Terminated", builders.Epoch))},
 			excluded: []int{0}, quarantined: []int{0},
 		},
-		"only the same node passes": {
+		"the check later passes on the same node": {
 			pods: []*corev1.Pod{failed("0"), passedPod("1", func(pod *corev1.Pod) { pod.Spec.NodeName = "node-0" })}, excluded: []int{0},
 		},
 		"two of three nodes fail": {
 			pods: []*corev1.Pod{failed("0"), failed("1"), passedPod("2")}, excluded: []int{0, 1}, quarantined: []int{0, 1},
 		},
-		"all nodes fail": {pods: []*corev1.Pod{failed("0"), failed("1"), failed("2"), passedPod("3", restarted)}, excluded: []int{0, 1, 2}},
+		"all nodes fail": {pods: []*corev1.Pod{failed("0"), failed("1"), failed("2"), passedPod("3", withRestartAttempt)}, excluded: []int{0, 1, 2}},
 		"unknown cause":  {pods: []*corev1.Pod{failed("0", withScope("Unknown")), passedPod("1")}, excluded: []int{0}},
 		"failed peer":    {pods: []*corev1.Pod{failed("0", withScope("Peer")), passedPod("1")}},
 		"driver too old": {
@@ -138,11 +138,11 @@ func TestNodeFaultConfirmation(t *testing.T) {
 		},
 		"a node fault stops the TrainJob": {pods: []*corev1.Pod{failed("0", fatal), passedPod("1")}, quarantined: []int{0}},
 		"all nodes fail, but only one exits before it is terminated": {
-			pods: []*corev1.Pod{failed("0"), failed("1", terminated), passedPod("2", restarted)}, excluded: []int{0},
+			pods: []*corev1.Pod{failed("0"), failed("1", terminated), passedPod("2", withRestartAttempt)}, excluded: []int{0},
 		},
 		"all nodes fail in two attempts": {
 			pods: []*corev1.Pod{
-				failed("0"), failed("1", terminated), failed("again", onNode1, restarted), failed("2", terminated, restarted),
+				failed("0"), failed("1", terminated), failed("again", onNode1, withRestartAttempt), failed("2", terminated, withRestartAttempt),
 				passedPod("3", func(pod *corev1.Pod) { pod.Labels[trainjob.LabelRestartAttempt] = "2" }),
 			},
 			excluded: []int{0, 1},

@@ -82,7 +82,7 @@ func (f *fixture) trySync(requests ...string) (time.Duration, error) {
 
 func (f *fixture) lastError() error { return f.c.lastErrors.Get(builders.TrainJob("a")) }
 
-// sync runs a sync and verifies that it succeeds without publishing an error.
+// sync runs a sync and verifies that it succeeds without recording an error.
 func (f *fixture) sync(wantRequeue time.Duration, requests ...string) {
 	f.T.Helper()
 	requeueAfter, err := f.trySync(requests...)
@@ -97,21 +97,21 @@ func (f *fixture) expectSnapshotCreated(requests ...string) {
 	f.sync(5*time.Second, requests...)
 }
 
-// expectSyncError runs a sync and verifies that it fails and publishes an error with the given reason.
+// expectSyncError runs a sync and verifies that it fails and records an error with the given reason.
 func (f *fixture) expectSyncError(reason, message string, requests ...string) {
 	f.T.Helper()
 	if _, err := f.trySync(requests...); err == nil || f.lastError() == nil {
-		f.T.Fatalf("Got sync error %v and published error %v, want both non-nil", err, f.lastError())
+		f.T.Fatalf("Got sync error %v and recorded error %v, want both non-nil", err, f.lastError())
 	}
 	ct.Expect(f.T, "reason", reason, reasonForError(f.lastError()))
 	ct.ExpectContains(f.T, f.lastError().Error(), message)
 }
 
-// expectStaleSync runs a sync and verifies that it fails without publishing an error.
+// expectStaleSync runs a sync and verifies that it fails without recording an error.
 func (f *fixture) expectStaleSync(requests ...string) {
 	f.T.Helper()
 	if _, err := f.trySync(requests...); err == nil || f.lastError() != nil {
-		f.T.Errorf("Got sync error %v and published error %v, want only a sync error", err, f.lastError())
+		f.T.Errorf("Got sync error %v and recorded error %v, want only a sync error", err, f.lastError())
 	}
 }
 
@@ -130,7 +130,7 @@ func TestSyncHandler(t *testing.T) {
 		f.sync(0)
 		f.Delete(builders.TrainJob("a"))
 		f.sync(0)
-		ct.Expect(t, "state after the deletion", controller.Expectation{}, f.c.expectations.Get(builders.TrainJob("a")))
+		ct.Expect(t, "expectation after deletion", controller.Expectation{}, f.c.expectations.Get(builders.TrainJob("a")))
 	})
 
 	runWithFixture(t, "clears its error when the snapshot appears", func(t *testing.T, f *fixture) {
@@ -199,7 +199,7 @@ func TestSyncHandler(t *testing.T) {
 		})
 	}
 
-	runWithFixture(t, "publishes API errors", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "records API errors", func(t *testing.T, f *fixture) {
 		f.Set(torch, builders.TrainJob("a"))
 		f.Fail(create, apierrors.NewNotFound(schema.GroupResource{Resource: "namespaces"}, "default"))
 		f.expectStaleSync(create)
@@ -214,7 +214,7 @@ func TestSyncHandler(t *testing.T) {
 		older := newSnapshotConfigMap(builders.TrainJob("a", builders.UID("older")))
 		f.Set(torch, builders.TrainJob("a"), older)
 		f.expectSyncError(trainer.ReasonSnapshotConflict, "belongs to a deleted TrainJob")
-		ct.Expect(t, "hint to restore", false, strings.Contains(f.lastError().Error(), "restore"))
+		ct.Expect(t, "presence of the restore hint", false, strings.Contains(f.lastError().Error(), "restore"))
 		f.Delete(older)
 		f.expectSnapshotCreated(get, create)
 	})
@@ -232,8 +232,8 @@ func TestSyncHandler(t *testing.T) {
 		objects  []ct.Object
 		requests []string
 	}{
-		"after AlreadyExists": {objects: []ct.Object{torch, builders.TrainJob("a")}, requests: []string{create, get, patch}},
-		"without its runtime": {objects: []ct.Object{builders.TrainJob("a")}, requests: []string{get, patch}},
+		"after AlreadyExists":             {objects: []ct.Object{torch, builders.TrainJob("a")}, requests: []string{create, get, patch}},
+		"when the runtime does not exist": {objects: []ct.Object{builders.TrainJob("a")}, requests: []string{get, patch}},
 		"for a migrated TrainJob": {
 			objects:  []ct.Object{torch, builders.TrainJob("a", builders.Condition("Suspended", "Suspended", builders.Epoch))},
 			requests: []string{get, patch},
@@ -302,7 +302,7 @@ func TestSyncHandlerExternalRuntime(t *testing.T) {
 		f.sync(0)
 	})
 
-	runWithFixture(t, "finds a kind that is installed later, with rate-limited discovery", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "discovers a newly installed kind after the rediscovery interval", func(t *testing.T, f *fixture) {
 		install(f, "Other", false)
 		f.Set(builders.TrainJob("a", slurm), runtime(""))
 		f.expectSyncError(waiting, "does not serve the kind", append(append(discovery, discovery...), get)...)
@@ -320,7 +320,7 @@ func TestSyncHandlerExternalRuntime(t *testing.T) {
 		"a rejected request":   {err: apierrors.NewBadRequest("conversion failed"), reason: waiting, message: "conversion failed"},
 		"an outage":            {err: ct.ErrUnavailable, message: "etcd is unavailable"},
 	} {
-		runWithFixture(t, "publishes "+name, func(t *testing.T, f *fixture) {
+		runWithFixture(t, "records an error for "+name, func(t *testing.T, f *fixture) {
 			install(f, "Slurm", true)
 			f.Set(builders.TrainJob("a", slurm))
 			f.Fail(getRuntime, tc.err)
@@ -362,7 +362,7 @@ func TestRun(t *testing.T) {
 		trainer.ClusterTrainingRuntimeKind: torch,
 		trainer.TrainingRuntimeKind:        builders.TrainingRuntime("torch", builders.TorchSpec()),
 	} {
-		runWithFixture(t, "reacts to a "+kind+" and to the snapshot's deletion", func(t *testing.T, f *fixture) {
+		runWithFixture(t, "syncs when a "+kind+" is created or the snapshot is deleted", func(t *testing.T, f *fixture) {
 			start(f)
 			f.Set(builders.TrainJob("a", builders.Runtime(kind, "torch")))
 			f.ExpectRequests(get)
@@ -373,7 +373,7 @@ func TestRun(t *testing.T) {
 		})
 	}
 
-	runWithFixture(t, "enqueues only the TrainJobs that need an edited runtime", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "a runtime update enqueues only TrainJobs that are waiting for a snapshot", func(t *testing.T, f *fixture) {
 		first, second := builders.TrainJob("first"), builders.TrainJob("second")
 		f.SetLive(first, newSnapshotConfigMap(first), second, newSnapshotConfigMap(second),
 			builders.TrainJob("conflict"), newSnapshotConfigMap(builders.TrainJob("conflict", builders.UID("older"))),

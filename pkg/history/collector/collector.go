@@ -64,7 +64,7 @@ type Collector struct {
 	events     typedcorev1.EventInterface
 	// unownedBudget is used instead of budget for snapshots whose owner is not in the cache.
 	unownedBudget *memoryBudget
-	// unwrittenEvents is a semaphore that counts the events received since the last successful write began.
+	// unwrittenEvents is a semaphore that limits the number of events that are waiting to be written.
 	unwrittenEvents chan struct{}
 
 	mu      sync.Mutex
@@ -126,13 +126,15 @@ func (c *Collector) onTrainJob(obj any, deleted bool) {
 	}
 	if recorded := job.Status.RuntimeSnapshot; recorded != nil {
 		key := objectKey{namespace: job.Namespace, uid: snapshotOwner(job.UID, recorded.Digest)}
-		// The snapshot is usually observed before the status update. Check the cache in case its owner lookup expired or was dropped.
+		// The snapshot is usually observed before the status update, and is buffered until the update arrives. Read it from
+		// the informer cache in case it has already been dropped from that buffer.
 		if c.owners.jobs[key] == nil {
 			if s := getCached[snapshot](c.snapshots, job.Namespace, runtimesnapshot.Name(job.Name)); s != nil && s.owner == key.uid {
 				c.add(job.Namespace, job.UID, &history.Change{Digest: s.digest, Snapshot: s.text})
 			}
 		}
-		// Mark the entry as deleted so that it expires. A snapshot that is not cached yet will be observed within ownerGracePeriod.
+		// Mark the index entry as deleted so that it is removed after ownerGracePeriod. This leaves enough time for the
+		// informer to observe the snapshot.
 		c.owners.add(key, job.UID)
 		c.owners.markDeleted(key, c.clock.Now())
 	}
@@ -186,7 +188,7 @@ func (c *Collector) onChild(object metav1.Object, parent types.UID, deleted bool
 	defer c.mu.Unlock()
 	now, key := c.clock.Now(), keyForObject(object)
 	if deleted {
-		c.owners.markDeleted(key, now) // also applies to orphaned objects
+		c.owners.markDeleted(key, now) // Do this even if the object has been orphaned.
 	}
 	if parent == "" {
 		return // not owned by a TrainJob

@@ -95,8 +95,8 @@ func (f *fixture) applyTransform(obj any) any {
 	return obj
 }
 
-// record flushes the pending changes and returns the stored record of a TrainJob.
-func (f *fixture) record(uid types.UID) *history.Record {
+// flushAndGetRecord flushes the pending changes and returns the stored record of a TrainJob.
+func (f *fixture) flushAndGetRecord(uid types.UID) *history.Record {
 	f.Helper()
 	if err := f.flush(f.Context()); err != nil {
 		f.Fatal(err)
@@ -143,8 +143,8 @@ func TestChildEventsBeforeOwner(t *testing.T) {
 	f.onJob(childJob, false)
 	f.onSnapshot(f.applyTransform(snapshot), false)
 	f.onJobSet(js, false)
-	f.onTrainJob(recordSnapshot(job, snapshot), false)
-	record := f.record(job.UID)
+	f.onTrainJob(withSnapshotStatus(job, snapshot), false)
+	record := f.flushAndGetRecord(job.UID)
 	if len(record.Events) != 1 || len(record.Pods) != 1 || len(record.Jobs) != 1 || record.JobSet == nil || record.Pods[0].Spec.NodeName != "gpu-1" {
 		t.Errorf("got record %+v, want one JobSet, one Job, one event and one pod on node gpu-1", record)
 	}
@@ -167,23 +167,23 @@ func TestChildEventsAfterDeletion(t *testing.T) {
 	f.onJobSet(js, true)
 	f.onPod(pod, false)
 	f.onPod(pod, true)
-	record := f.record(job.UID)
+	record := f.flushAndGetRecord(job.UID)
 	if len(record.Pods) != 1 || record.DeletionReason != history.DeletionReasonRequested || !record.Deleted.Equal(f.clock.Now()) {
 		t.Errorf("got record %+v, want a deleted TrainJob with one pod", record)
 	}
 	f.clock.Step(2 * ownerGracePeriod)
-	f.record(job.UID)
+	f.flushAndGetRecord(job.UID)
 	if n := len(f.owners.jobs) - 1; n != 0 { // the Job still exists
-		t.Errorf("the owner index leaked %d entries", n)
+		t.Errorf("got %d stale entries in the owner index, want 0", n)
 	}
 }
 
 func TestDeletionReason(t *testing.T) {
 	complete := builders.State(trainer.TrainJobComplete, "Done", builders.Time(50))
 	for name, c := range map[string]struct {
-		job  *trainer.TrainJob
-		seen func(*trainer.TrainJob) any
-		want history.DeletionReason
+		job         *trainer.TrainJob
+		deleteEvent func(*trainer.TrainJob) any
+		want        history.DeletionReason
 	}{
 		"TTL expired":     {builders.TrainJob("a", complete, builders.TTL(50)), func(j *trainer.TrainJob) any { return j }, history.DeletionReasonTTLExpired},
 		"TTL not expired": {builders.TrainJob("a", complete, builders.TTL(90)), func(j *trainer.TrainJob) any { return j }, history.DeletionReasonRequested},
@@ -194,8 +194,8 @@ func TestDeletionReason(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
 			f.onTrainJob(c.job, false)
-			f.onTrainJob(c.seen(c.job), true)
-			if got := f.record(c.job.UID).DeletionReason; got != c.want {
+			f.onTrainJob(c.deleteEvent(c.job), true)
+			if got := f.flushAndGetRecord(c.job.UID).DeletionReason; got != c.want {
 				t.Errorf("got deletion reason %q, want %q", got, c.want)
 			}
 		})
@@ -206,7 +206,7 @@ func TestTransitionsFromConditions(t *testing.T) {
 	f := newFixture(t)
 	job := builders.TrainJob("a", builders.Condition("Complete", "JobsCompleted", builders.Time(9)))
 	f.onTrainJob(job, false)
-	record := f.record(job.UID)
+	record := f.flushAndGetRecord(job.UID)
 	if record.State != trainer.TrainJobComplete || len(record.Transitions) != 1 || !record.Transitions[0].Time.Equal(builders.Time(9)) {
 		t.Errorf("got state %s and transitions %+v, want Complete and one transition", record.State, record.Transitions)
 	}
@@ -229,7 +229,7 @@ func TestRetryAfterWriteError(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.store.writeErr = nil
-	if record := f.record(job.UID); record.State != trainer.TrainJobFailed || record.Job.ResourceVersion != "2" {
+	if record := f.flushAndGetRecord(job.UID); record.State != trainer.TrainJobFailed || record.Job.ResourceVersion != "2" {
 		t.Errorf("got summary %+v, want the Failed TrainJob at resourceVersion 2", record.Summary)
 	}
 }
@@ -274,7 +274,7 @@ func TestProgressHistory(t *testing.T) {
 		f.onTrainJob(job, false)
 		f.onTrainJob(job, false)
 	}
-	record := f.record(job.UID)
+	record := f.flushAndGetRecord(job.UID)
 	if len(record.ProgressHistory) != 3 || *record.ProgressHistory[2].Percentage != 20 ||
 		record.ProgressHistory[2].Metrics["loss"] != "111" || *record.Progress != 20 {
 		t.Errorf("got progress history %+v, want 3 points ending at 20%%", record.ProgressHistory)

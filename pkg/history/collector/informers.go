@@ -38,7 +38,7 @@ func (c *Collector) setupInformers(config *Config) error {
 		c.watch(pods, c.onPod),
 	)
 	if err != nil {
-		return fmt.Errorf("set up informers: %w", err)
+		return fmt.Errorf("failed to set up informers: %w", err)
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func newInformer[L interface {
 			return client.Watch(ctx, options)
 		},
 	}, example, 0, cache.Indexers{})
-	_ = informer.SetTransform(transform) // This fails only if the informer has started.
+	_ = informer.SetTransform(transform) // SetTransform fails only if the informer has already started.
 	return informer
 }
 

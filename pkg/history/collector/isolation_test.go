@@ -35,8 +35,8 @@ func makeSnapshot(job *trainer.TrainJob, text string) *corev1.ConfigMap {
 	}
 }
 
-// recordSnapshot sets status.runtimeSnapshot, as the controller does.
-func recordSnapshot(job *trainer.TrainJob, cm *corev1.ConfigMap) *trainer.TrainJob {
+// withSnapshotStatus sets status.runtimeSnapshot, as the controller does.
+func withSnapshotStatus(job *trainer.TrainJob, cm *corev1.ConfigMap) *trainer.TrainJob {
 	job = job.DeepCopy()
 	job.Status.RuntimeSnapshot = &trainer.RuntimeSnapshotReference{Digest: runtimesnapshot.Digest(cm.Data[runtimesnapshot.DataKey])}
 	return job
@@ -46,7 +46,7 @@ func TestReplacedSnapshot(t *testing.T) {
 	job := builders.TrainJob("a")
 	genuine, forged := makeSnapshot(job, "image: genuine"), makeSnapshot(job, "image: forged")
 	forged.UID = "forged"
-	suspended, started, adopted := recordSnapshot(job, forged), recordSnapshot(job, genuine), recordSnapshot(job, forged)
+	suspended, started, adopted := withSnapshotStatus(job, forged), withSnapshotStatus(job, genuine), withSnapshotStatus(job, forged)
 	started.Status.StartTime, adopted.Status.StartTime = new(metav1.NewTime(builders.Time(5))), new(metav1.NewTime(builders.Time(5)))
 	for name, objects := range map[string][]any{
 		"forged snapshot observed first":  {job, forged, genuine, started},
@@ -64,10 +64,10 @@ func TestReplacedSnapshot(t *testing.T) {
 						f.onTrainJob(object, false)
 					}
 					if flushEach {
-						f.record(job.UID)
+						f.flushAndGetRecord(job.UID)
 					}
 				}
-				if got := f.record(job.UID).Snapshot; got != "image: genuine" {
+				if got := f.flushAndGetRecord(job.UID).Snapshot; got != "image: genuine" {
 					t.Errorf("got snapshot %q, want the original snapshot", got)
 				}
 			})
@@ -83,7 +83,7 @@ func TestReferencesAcrossNamespaces(t *testing.T) {
 	f.onJobSet(js.DeepCopy(), false)
 	event.InvolvedObject.UID, js.Name = victim.UID, "forged"
 	forgedSnapshot := makeSnapshot(victim, "image: forged")
-	f.onTrainJob(recordSnapshot(victim, forgedSnapshot), false) // the digest also matches
+	f.onTrainJob(withSnapshotStatus(victim, forgedSnapshot), false) // the digest also matches
 	for _, object := range []metav1.Object{js, childJob, pod, event, forgedSnapshot} {
 		object.SetNamespace("attacker")
 	}
@@ -92,8 +92,8 @@ func TestReferencesAcrossNamespaces(t *testing.T) {
 	f.onPod(f.applyTransform(pod), false)
 	f.onEvent(event)
 	f.onSnapshot(f.applyTransform(forgedSnapshot), false)
-	if r := f.record(victim.UID); r.JobSet.Name != victim.Name || len(r.Jobs)+len(r.Pods)+len(r.Events)+len(r.Snapshot) > 0 {
-		t.Errorf("the record contains objects from another namespace: %+v", r)
+	if r := f.flushAndGetRecord(victim.UID); r.JobSet.Name != victim.Name || len(r.Jobs)+len(r.Pods)+len(r.Events)+len(r.Snapshot) > 0 {
+		t.Errorf("got record %+v, want no objects from other namespaces", r)
 	}
 }
 
@@ -110,13 +110,13 @@ func TestDeferredLookupIsolation(t *testing.T) {
 		})
 	}
 	if n, want := len(f.owners.waiting), maxDeferredLookups+maxDeferredEvents; n != want {
-		t.Errorf("got %d deferred lookups, want %d", n, want)
+		t.Errorf("got %d deferred owner lookups, want %d", n, want)
 	}
 	js, _, pod, _ := childObjects(job)
 	f.onPod(pod, false)
 	f.onJobSet(js, false)
 	f.onTrainJob(job, false)
-	if pods := f.record(job.UID).Pods; len(pods) != 1 {
+	if pods := f.flushAndGetRecord(job.UID).Pods; len(pods) != 1 {
 		t.Errorf("got %d pods, want 1", len(pods))
 	}
 	if f.owners.expire(f.clock.Now().Add(2 * ownerGracePeriod)); len(f.owners.counts) > 0 {
@@ -124,7 +124,7 @@ func TestDeferredLookupIsolation(t *testing.T) {
 	}
 }
 
-func TestEventFlood(t *testing.T) {
+func TestEventBufferLimit(t *testing.T) {
 	const limit, sent = 10, 35
 	f := newFixture(t)
 	f.unwrittenEvents = make(chan struct{}, limit)
@@ -158,7 +158,7 @@ func TestEventFlood(t *testing.T) {
 	}
 	f.mu.Unlock()
 	f.store.writeErr = nil
-	waitFor("all events to be stored", func() bool { return len(f.record(job.UID).Events) == sent })
+	waitFor("all events to be stored", func() bool { return len(f.flushAndGetRecord(job.UID).Events) == sent })
 }
 
 func TestCachedObjectSize(t *testing.T) {
@@ -195,7 +195,7 @@ func TestCachedObjectSize(t *testing.T) {
 		}
 	}
 	f.onTrainJob(f.applyTransform(job), false)
-	if r := f.record(job.UID); r.State != trainer.TrainJobFailed || r.Finished.IsZero() || r.Job.Annotations[annotationTruncated] == "" {
+	if r := f.flushAndGetRecord(job.UID); r.State != trainer.TrainJobFailed || r.Finished.IsZero() || r.Job.Annotations[annotationTruncated] == "" {
 		t.Errorf("got %+v with annotations %v, want a failed TrainJob that is marked as truncated", r.Summary, r.Job.Annotations)
 	}
 }
@@ -212,7 +212,7 @@ func TestMemoryBudget(t *testing.T) {
 		}
 	}
 	if want := maxNamespaceBytes / (maxObjectBytes - exemptBytesPerObject); admitted != want {
-		t.Errorf("admitted %d large objects, want %d", admitted, want)
+		t.Errorf("got %d admitted objects, want %d", admitted, want)
 	}
 	if !admit("victim", 0, maxObjectBytes) || !admit("attacker", 0, maxObjectBytes) || !admit("attacker", 999, exemptBytesPerObject) {
 		t.Error("expected updates, small objects and objects in other namespaces to be admitted")
@@ -235,7 +235,7 @@ func TestRejectedChangeIsNotRetried(t *testing.T) {
 	before, _ := testutil.GetCounterMetricValue(counter)
 	f.onTrainJob(invalid, false)
 	f.onTrainJob(valid, false)
-	f.record(valid.UID)
+	f.flushAndGetRecord(valid.UID)
 	if after, err := testutil.GetCounterMetricValue(counter); after != before+1 || err != nil || len(f.pending) > 0 {
 		t.Errorf("got %v dropped updates (error: %v) and %d pending changes, want 1 and 0", after-before, err, len(f.pending))
 	}
@@ -247,11 +247,11 @@ func TestRecordNamespaceUID(t *testing.T) {
 		deleted *metav1.Time
 		want    types.UID
 	}{
-		"current namespace":      {created: metav1.NewTime(builders.Time(-60)), want: "cached"},
-		"terminating namespace":  {deleted: new(metav1.NewTime(builders.Time(60))), want: "cached"},
-		"API server clock skew":  {created: metav1.NewTime(builders.Time(1)), want: "cached"},
-		"newer namespace cached": {created: metav1.NewTime(builders.Time(6))},
-		"older namespace cached": {deleted: new(metav1.NewTime(builders.Time(-6)))},
+		"current namespace":                                            {created: metav1.NewTime(builders.Time(-60)), want: "cached"},
+		"terminating namespace":                                        {deleted: new(metav1.NewTime(builders.Time(60))), want: "cached"},
+		"API server clock skew":                                        {created: metav1.NewTime(builders.Time(1)), want: "cached"},
+		"cached namespace was created after the TrainJob":              {created: metav1.NewTime(builders.Time(6))},
+		"cached namespace was deleted before the TrainJob was created": {deleted: new(metav1.NewTime(builders.Time(-6)))},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
@@ -268,7 +268,7 @@ func TestRecordNamespaceUID(t *testing.T) {
 				Name: "team", UID: "cached", CreationTimestamp: tc.created, DeletionTimestamp: tc.deleted,
 			}})
 			f.clock.Step(namespaceWaitTimeout)
-			if got := f.record(job.UID).NamespaceUID; got != tc.want {
+			if got := f.flushAndGetRecord(job.UID).NamespaceUID; got != tc.want {
 				t.Errorf("got namespace UID %q, want %q", got, tc.want)
 			}
 		})

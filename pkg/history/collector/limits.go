@@ -23,7 +23,7 @@ const (
 	// maxUnownedBytes is the per-namespace size limit for snapshots whose owner was not in the cache when they were
 	// observed. exemptBytesPerObject does not apply, because a tenant can forge any number of owner references.
 	maxUnownedBytes = 16 << 20
-	// maskBytesPerSecond and maskBurstBytes configure the per-namespace rate limit for masking. Masking blocks the
+	// maskBytesPerSecond and maskBurstBytes configure the per-namespace rate limit for masking secrets, which blocks the
 	// informer for about 0.4 seconds per MiB.
 	maskBytesPerSecond = 128 << 10
 	maskBurstBytes     = 4 << 20
@@ -38,20 +38,20 @@ type memoryBudget struct {
 	mu       sync.Mutex
 	used     map[string]int           // bytes by namespace
 	limiters map[string]*rate.Limiter // by namespace
-	charges  map[types.UID]*charge
+	usages   map[types.UID]*objectUsage
 }
 
-type charge struct {
+type objectUsage struct {
 	namespace string
 	bytes     int
-	version   string    // the resourceVersion that was last masked
+	version   string    // resourceVersion of the object when its secrets were last masked
 	deletedAt time.Time // zero while the object exists
 }
 
 func newMemoryBudget(exempt, limit int) *memoryBudget {
 	return &memoryBudget{
 		exempt: exempt, limit: limit,
-		used: map[string]int{}, limiters: map[string]*rate.Limiter{}, charges: map[types.UID]*charge{},
+		used: map[string]int{}, limiters: map[string]*rate.Limiter{}, usages: map[types.UID]*objectUsage{},
 	}
 }
 
@@ -64,9 +64,9 @@ func (b *memoryBudget) admit(object metav1.Object, size int) bool {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	c := b.charges[object.GetUID()]
+	c := b.usages[object.GetUID()]
 	if c == nil {
-		c = &charge{namespace: namespace, version: object.GetResourceVersion()}
+		c = &objectUsage{namespace: namespace, version: object.GetResourceVersion()}
 	}
 	// The recorded usage never decreases, because a buffer may still hold an earlier, larger version of the object.
 	extra := size - b.exempt - c.bytes
@@ -79,7 +79,7 @@ func (b *memoryBudget) admit(object metav1.Object, size int) bool {
 	}
 	c.bytes += extra
 	b.used[namespace] += extra
-	b.charges[object.GetUID()] = c
+	b.usages[object.GetUID()] = c
 	return true
 }
 
@@ -89,7 +89,7 @@ func (b *memoryBudget) admit(object metav1.Object, size int) bool {
 func (b *memoryBudget) allowMasking(object metav1.Object, size int, now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	c := b.charges[object.GetUID()]
+	c := b.usages[object.GetUID()]
 	if c == nil || size <= exemptBytesPerObject || c.version == object.GetResourceVersion() {
 		return true
 	}
@@ -107,7 +107,7 @@ func (b *memoryBudget) allowMasking(object metav1.Object, size int, now time.Tim
 func (b *memoryBudget) markDeleted(uid types.UID, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if c := b.charges[uid]; c != nil {
+	if c := b.usages[uid]; c != nil {
 		c.deletedAt = now
 	}
 }
@@ -117,11 +117,11 @@ func (b *memoryBudget) markDeleted(uid types.UID, now time.Time) {
 func (b *memoryBudget) release(now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for uid, c := range b.charges {
+	for uid, c := range b.usages {
 		if c.deletedAt.IsZero() || now.Sub(c.deletedAt) <= ownerGracePeriod {
 			continue
 		}
-		delete(b.charges, uid)
+		delete(b.usages, uid)
 		if b.used[c.namespace] -= c.bytes; b.used[c.namespace] == 0 {
 			delete(b.used, c.namespace)
 			delete(b.limiters, c.namespace)

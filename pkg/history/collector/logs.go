@@ -56,7 +56,7 @@ type logRequest struct {
 	previous bool
 }
 
-type attempt struct {
+type containerInstance struct {
 	pod       types.UID
 	container string
 	restarts  int32
@@ -80,7 +80,7 @@ func (r *logReader) enqueueFailures(pod *corev1.Pod) {
 		if terminated == nil || terminated.ExitCode == 0 {
 			continue
 		}
-		key := attempt{pod.UID, s.Name, restarts}
+		key := containerInstance{pod.UID, s.Name, restarts}
 		if _, known := r.seen.Get(key); known {
 			continue
 		}

@@ -65,7 +65,7 @@ func TestLogReader(t *testing.T) {
 	slices.Sort(tails)
 	want := []string{"HF_TOKEN=(masked) again previous=true lines=100\n", "HF_TOKEN=(masked) failed previous= lines=100\n"}
 	if !slices.Equal(tails, want) || len(reported) > 0 {
-		t.Errorf("got logs %q and %d more, want only %q", tails, len(reported), want)
+		t.Errorf("got logs %q and %d unexpected logs, want only %q", tails, len(reported), want)
 	}
 }
 
@@ -82,7 +82,7 @@ func TestLogIsFetchedForEachFailure(t *testing.T) {
 		pod.Status.ContainerStatuses[0].RestartCount = restarts
 		f.onPod(pod, false)
 		f.logs.fetch(t.Context(), <-f.logs.queue)
-		if logs := f.record(job.UID).Logs; len(logs) != int(restarts)+1 || logs[restarts].RestartCount != restarts {
+		if logs := f.flushAndGetRecord(job.UID).Logs; len(logs) != int(restarts)+1 || logs[restarts].RestartCount != restarts {
 			t.Fatalf("got %d logs after %d restarts, want one for each failure, in order", len(logs), restarts)
 		}
 	}

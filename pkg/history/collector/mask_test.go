@@ -39,21 +39,21 @@ func TestTrimSecretMasking(t *testing.T) {
 	}
 	text := string(written)
 	if strings.Contains(text, "hunter2") {
-		t.Errorf("the trimmed TrainJob contains a secret:\n%s", text)
+		t.Errorf("expected all secrets in the trimmed TrainJob to be masked, got:\n%s", text)
 	}
 	if job.Spec.Trainer.Env[1].Value != "3" || job.Spec.Trainer.Env[2].ValueFrom.SecretKeyRef.Key != "password" || job.Spec.Trainer.Args[3] != "3" {
-		t.Errorf("non-secret values were masked:\n%s", text)
+		t.Errorf("expected non-secret values to be preserved, got:\n%s", text)
 	}
 	again, err := f.trim(job)
 	if err != nil || again != any(job) {
-		t.Errorf("trim() is not idempotent (error: %v)", err)
+		t.Errorf("expected trim() to be idempotent (error: %v)", err)
 	}
 }
 
 func TestMaskYAML(t *testing.T) {
 	const plain = "spec: # a comment\n  env: [{name: A, value: b}]\n"
 	if got := (masker{}).maskYAML(plain); got != plain {
-		t.Errorf("a document without secrets was modified:\n%s", got)
+		t.Errorf("expected a document without secrets to be unchanged, got:\n%s", got)
 	}
 	got := (masker{}).maskYAML("spec:\n  env:\n  - name: HF_TOKEN\n    value: hunter2\n  - name: N\n    value: \"3\"\n")
 	if strings.Contains(got, "hunter2") || !strings.Contains(got, "value: \"3\"") {
@@ -73,7 +73,7 @@ func TestMetricsAreNotMasked(t *testing.T) {
 	}
 	f.onTrainJob(f.applyTransform(job), false)
 	want := map[string]string{"mean_token_accuracy": "0.71", "secret_recall": "high"}
-	if diff := cmp.Diff(want, f.record(job.UID).ProgressHistory[0].Metrics); diff != "" {
+	if diff := cmp.Diff(want, f.flushAndGetRecord(job.UID).ProgressHistory[0].Metrics); diff != "" {
 		t.Errorf("unexpected metrics (-want +got):\n%s", diff)
 	}
 }
@@ -87,9 +87,9 @@ func TestOmitCommands(t *testing.T) {
 	job.Spec.Initializer = &trainer.Initializer{Model: &trainer.ModelInitializer{Env: []corev1.EnvVar{{Name: "A", Value: "private"}}}}
 	const container = "{image: torch, args: [private], env: [{name: B, value: private}], livenessProbe: {exec: {command: [private]}}}"
 	cm := makeSnapshot(job, "kind: TrainingRuntime\nspec: {containers: ["+container+"]}")
-	f.onTrainJob(f.applyTransform(recordSnapshot(job, cm)), false)
+	f.onTrainJob(f.applyTransform(withSnapshotStatus(job, cm)), false)
 	f.onSnapshot(f.applyTransform(cm), false)
-	record := f.record(job.UID)
+	record := f.flushAndGetRecord(job.UID)
 	text, err := yaml.Marshal(record)
 	if err != nil || strings.Contains(string(text), "private") {
 		t.Errorf("expected commands, arguments and environment variable values to be masked (error: %v), got:\n%s", err, text)

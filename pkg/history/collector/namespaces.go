@@ -20,20 +20,20 @@ const (
 // NamespaceUID returns the UID of the namespace that currently has the given name. It returns "" if there is no
 // such namespace or the cache has not synced.
 func (c *Collector) NamespaceUID(name string) types.UID {
-	if namespace := c.namespace(name); namespace != nil {
+	if namespace := c.getNamespace(name); namespace != nil {
 		return namespace.UID
 	}
 	return ""
 }
 
-func (c *Collector) namespace(name string) *corev1.Namespace {
+func (c *Collector) getNamespace(name string) *corev1.Namespace {
 	return getCached[corev1.Namespace](c.namespaces, "", name)
 }
 
 // namespaceUIDForJob returns the UID of the namespace in which job was created, or "" if it is not in the cache. The
 // TrainJob and namespace informers are independent, so the cache may hold an older or newer namespace with the same name.
 func (c *Collector) namespaceUIDForJob(job *trainer.TrainJob) types.UID {
-	namespace, created := c.namespace(job.Namespace), job.CreationTimestamp.Time
+	namespace, created := c.getNamespace(job.Namespace), job.CreationTimestamp.Time
 	if namespace == nil || created.Add(apiServerSkew).Before(namespace.CreationTimestamp.Time) {
 		return ""
 	}

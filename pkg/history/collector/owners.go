@@ -21,8 +21,8 @@ func keyForObject(object metav1.Object) objectKey {
 }
 
 // ownerIndex maps a TrainJob or one of its descendants to the UID of the TrainJob. Entries are kept for
-// ownerGracePeriod after the object is deleted, because final pod updates and events can arrive late. If an object has
-// not been observed yet, looking up its owner is deferred until it is.
+// ownerGracePeriod after the object is deleted, because final pod updates and events can arrive late. A lookup for an
+// unknown object is deferred until that object is added to the index.
 type ownerIndex struct {
 	jobs map[objectKey]*ownerEntry
 	// waiting holds the deferred lookups, keyed by the object that has not been observed yet.
@@ -30,7 +30,7 @@ type ownerIndex struct {
 	counts  map[lookupGroup]int // number of deferred lookups
 }
 
-// requester identifies the source of a lookup.
+// requester identifies the object or container log whose owner is being looked up.
 type requester struct {
 	id    string
 	event bool
@@ -50,7 +50,7 @@ type ownerEntry struct {
 
 type deferredLookups struct {
 	since time.Time
-	// callbacks holds the latest lookup of each requester, so that old versions of an object are not retained.
+	// callbacks holds only the most recent callback for each requester, to avoid retaining old versions of an object.
 	callbacks map[requester]func(job types.UID)
 }
 

@@ -26,7 +26,7 @@ type pendingChange struct {
 
 // add merges c into p.
 func (p *pendingChange) add(c *history.Change) {
-	if c.Snapshot != "" && (p.Snapshot == "" || p.Summary.Started.IsZero()) { // immutable once the TrainJob starts
+	if c.Snapshot != "" && (p.Snapshot == "" || p.Summary.Started.IsZero()) { // The snapshot is immutable once the TrainJob starts.
 		p.Snapshot, p.Digest = c.Snapshot, c.Digest
 	}
 	if c.Job != nil && !(p.Job != nil && isOlder(c.Job, p.Job)) {
@@ -65,14 +65,14 @@ func (p *pendingChange) size() int {
 func putIfNewer[T any, O interface {
 	*T
 	metav1.Object
-}](into *map[types.UID]O, objects []T) {
-	if *into == nil && len(objects) > 0 {
-		*into = map[types.UID]O{}
+}](dst *map[types.UID]O, objects []T) {
+	if *dst == nil && len(objects) > 0 {
+		*dst = map[types.UID]O{}
 	}
 	for i := range objects {
 		o := O(&objects[i])
-		if existing, found := (*into)[o.GetUID()]; !found || !isOlder(o, existing) {
-			(*into)[o.GetUID()] = o
+		if existing, found := (*dst)[o.GetUID()]; !found || !isOlder(o, existing) {
+			(*dst)[o.GetUID()] = o
 		}
 	}
 }
@@ -83,14 +83,14 @@ func isOlder(a, b metav1.Object) bool {
 	return err == nil && order < 0
 }
 
-// change returns the merged change.
-func (p *pendingChange) change() history.Change {
+// toChange returns the accumulated updates as a single history.Change.
+func (p *pendingChange) toChange() history.Change {
 	c := p.Change
-	c.Jobs, c.Pods, c.Events = values(p.jobs), values(p.pods), values(p.events)
+	c.Jobs, c.Pods, c.Events = sortedValues(p.jobs), sortedValues(p.pods), sortedValues(p.events)
 	return c
 }
 
-func values[T any](objects map[types.UID]*T) []T {
+func sortedValues[T any](objects map[types.UID]*T) []T {
 	var all []T
 	for _, uid := range slices.Sorted(maps.Keys(objects)) {
 		all = append(all, *objects[uid])

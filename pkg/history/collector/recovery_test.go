@@ -19,7 +19,7 @@ func TestProgressTimeUpdateDoesNotRecordTransition(t *testing.T) {
 		setVersion(job, i+1)
 		job.Status.LastProgressTime = new(metav1.NewTime(builders.Time(i)))
 		f.onTrainJob(job, false)
-		if record := f.record(job.UID); len(record.Transitions) != 1 || len(record.ProgressHistory) != 0 {
+		if record := f.flushAndGetRecord(job.UID); len(record.Transitions) != 1 || len(record.ProgressHistory) != 0 {
 			t.Fatalf("got transitions %+v and progress %+v, want one transition", record.Transitions, record.ProgressHistory)
 		}
 	}
@@ -32,7 +32,7 @@ func TestTerminationMessageMasking(t *testing.T) {
 	job.Status.LastFailure, job.Status.Stall = &trainer.Failure{Message: message}, &trainer.Stall{Message: message}
 	f := newFixture(t)
 	f.onTrainJob(f.applyTransform(job), false)
-	record := f.record(job.UID)
+	record := f.flushAndGetRecord(job.UID)
 	stored, err := json.Marshal(record)
 	if err != nil || strings.Contains(string(stored), "hunter2") || record.Job.Status.LastFailure.Message != "ValueError: HF_TOKEN=(masked)" {
 		t.Errorf("got record %s and error %v, want the secret masked", stored, err)

@@ -119,7 +119,7 @@ type snapshot struct {
 	metav1.ObjectMeta
 	// text is the masked snapshot, and digest is the digest of the unmasked snapshot.
 	digest, text string
-	// owner is the result of snapshotOwner, or "" if the ConfigMap is not a runtime snapshot.
+	// owner is the key returned by snapshotOwner, or "" if the ConfigMap is not a runtime snapshot.
 	owner types.UID
 }
 

@@ -37,8 +37,8 @@ func TestSnapshotFromCache(t *testing.T) {
 			f := newFixture(t)
 			f.onSnapshot(f.addToCache(f.snapshots, makeSnapshot(job, cached)), false)
 			f.owners.expire(f.clock.Now().Add(2 * ownerGracePeriod))
-			f.onTrainJob(recordSnapshot(job, genuine), false)
-			if got := f.record(job.UID).Snapshot; got != want {
+			f.onTrainJob(withSnapshotStatus(job, genuine), false)
+			if got := f.flushAndGetRecord(job.UID).Snapshot; got != want {
 				t.Errorf("got snapshot %q, want %q", got, want)
 			}
 		})
@@ -95,7 +95,7 @@ func TestMaskingRateLimit(t *testing.T) {
 	}
 	f.onTrainJob(f.applyTransform(job.DeepCopy()), false)
 	f.onJobSet(f.applyTransform(js), false)
-	r := f.record(job.UID)
+	r := f.flushAndGetRecord(job.UID)
 	if r.Job.Annotations["a"] != "" || r.JobSet.Annotations["a"] != "" || f.trimSnapshot(cm).text != "" {
 		t.Error("expected metadata and data updates to be dropped when the namespace is rate limited")
 	}
@@ -112,7 +112,7 @@ func TestMaskingRateLimit(t *testing.T) {
 	}
 }
 
-func TestRanksOfTrainerMPIPods(t *testing.T) {
+func TestKubeflowTrainerMPIPodRanks(t *testing.T) {
 	job, spec := builders.TrainJob("a"), builders.MPISpec()
 	spec.MLPolicy.MPI.RunLauncherAsNode = new(true)
 	cm, err := runtimesnapshot.Encode(job, runtimesnapshot.FromClusterTrainingRuntime(builders.ClusterTrainingRuntime("mpi", spec)))
@@ -123,12 +123,12 @@ func TestRanksOfTrainerMPIPods(t *testing.T) {
 	pod.Annotations = map[string]string{batchv1.JobCompletionIndexAnnotation: "0"}
 	pod.Spec.Volumes = []corev1.Volume{{Name: "data"}, {Name: "mpi-ssh-auth"}}
 	f := newFixture(t)
-	f.onTrainJob(recordSnapshot(job, cm), false)
+	f.onTrainJob(withSnapshotStatus(job, cm), false)
 	f.onJobSet(js, false)
 	f.onPod(f.applyTransform(pod), false)
-	rank := func() string { return inspect.AllPods(f.record(job.UID).Objects(f.clock.Now()))[0].Rank }
+	rank := func() string { return inspect.AllPods(f.flushAndGetRecord(job.UID).Objects(f.clock.Now()))[0].Rank }
 	if got := rank(); got != "-" {
-		t.Errorf("got rank %s without a snapshot, want none", got)
+		t.Errorf("got rank %s without a snapshot, want no rank", got)
 	}
 	f.onSnapshot(f.applyTransform(cm), false)
 	if got := rank(); got != "1" {

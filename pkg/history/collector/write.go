@@ -148,7 +148,7 @@ func (c *Collector) flush(ctx context.Context) error {
 func (c *Collector) write(ctx context.Context, batch []*pendingChange) error {
 	changes := make([]history.Change, len(batch))
 	for i, p := range batch {
-		changes[i] = p.change()
+		changes[i] = p.toChange()
 	}
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
@@ -175,7 +175,7 @@ func (c *Collector) requeue(waiting map[types.UID]*pendingChange) {
 	defer c.mu.Unlock()
 	for uid, p := range waiting {
 		if newer := c.pending[uid]; newer != nil {
-			change := newer.change()
+			change := newer.toChange()
 			p.add(&change)
 		}
 		c.pending[uid] = p
@@ -187,7 +187,7 @@ func (c *Collector) requeue(waiting map[types.UID]*pendingChange) {
 	// Drop the changes for deleted TrainJobs last, because they cannot be recovered from the informer caches.
 	for _, dropDeleted := range []bool{false, true} {
 		for uid, p := range c.pending {
-			if sizes[p.namespace] > maxPending && (dropDeleted || p.Summary.DeletionReason == history.NotDeleted) {
+			if sizes[p.namespace] > maxPending && (dropDeleted || p.Summary.DeletionReason == history.DeletionReasonNone) {
 				sizes[p.namespace] -= p.size()
 				delete(c.pending, uid)
 				c.dropped = true

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestMaskYAMLBomb(t *testing.T) {
+func TestMaskYAMLExpansionLimits(t *testing.T) {
 	if got := (masker{}).maskYAML("args: [&a long, *a, *a]"); got != "" {
 		t.Errorf("maskYAML() = %q for a document with aliases, want an empty string", got)
 	}

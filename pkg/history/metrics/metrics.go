@@ -39,7 +39,7 @@ var (
 		Help:           "Number of TrainJobs whose changes were still buffered after the last write.",
 		StabilityLevel: metrics.ALPHA,
 	})
-	// Dropped counts the updates that were not stored in full.
+	// Dropped counts the updates that were dropped or truncated.
 	Dropped = metrics.NewCounterVec(&metrics.CounterOpts{
 		Namespace: namespace, Subsystem: subsystem, Name: "dropped_updates_total",
 		Help:           "Number of updates that were dropped or truncated, by namespace and reason.",

@@ -59,15 +59,15 @@ func TestCommitDurability(t *testing.T) {
 			for lines.Scan() {
 				reported = append(reported, lines.Text())
 			}
-			_ = writer.Wait() // killed
+			_ = writer.Wait() // The error is expected because the process was killed.
 		}
 		s := openStore(t, database)
 		for _, uid := range reported {
-			if record := read(t, s, types.UID(uid)); len(record.Logs) != 1 || len(record.Logs[0].Text) != 10_000 {
-				t.Errorf("the record of TrainJob %s is incomplete", uid)
+			if record := mustGetRecord(t, s, types.UID(uid)); len(record.Logs) != 1 || len(record.Logs[0].Text) != 10_000 {
+				t.Errorf("expected the record of TrainJob %s to contain the complete log", uid)
 			}
 		}
-		write(t, s, newChange("later", 1))
+		mustWrite(t, s, newChange("later", 1))
 		if s.dialect == &sqlite {
 			checkIntegrity(t, s)
 		}
@@ -96,12 +96,12 @@ func TestPurgeAfterDiskFull(t *testing.T) {
 	if !strings.Contains(full.Error(), "full") {
 		t.Fatal(full)
 	}
-	read(t, s, types.UID(fmt.Sprintf("job-%d-uid", written-2)))
+	mustGetRecord(t, s, types.UID(fmt.Sprintf("job-%d-uid", written-2)))
 	checkIntegrity(t, s)
 	if n, err := s.Purge(t.Context(), Retention{Bytes: 100 * 4096}, builders.Time(1_000_000)); n == 0 || err != nil {
 		t.Fatalf("Purge() = %d, %v; want at least one record deleted", n, err)
 	}
-	write(t, s, newChange("later", 1))
+	mustWrite(t, s, newChange("later", 1))
 	checkIntegrity(t, s)
 }
 
@@ -120,7 +120,7 @@ func TestWriteLockContention(t *testing.T) {
 	}
 	select {
 	case err := <-done:
-		t.Errorf("Write() returned %v while another connection held the lock", err)
+		t.Errorf("Write() = %v, want it to block while another connection holds the lock", err)
 	default:
 	}
 	if err := tx.Rollback(); err != nil {
@@ -133,7 +133,7 @@ func TestWriteLockContention(t *testing.T) {
 
 func TestBackupDuringWrites(t *testing.T) {
 	s := openStore(t, filepath.Join(t.TempDir(), "history.db"))
-	write(t, s, newChange("first", 1))
+	mustWrite(t, s, newChange("first", 1))
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() {
@@ -151,9 +151,9 @@ func TestBackupDuringWrites(t *testing.T) {
 	}
 	backup := openStore(t, copied)
 	checkIntegrity(t, backup)
-	read(t, backup, "first-uid")
+	mustGetRecord(t, backup, "first-uid")
 	if err := s.Backup(t.Context(), copied); err == nil {
-		t.Error("Backup() overwrote an existing file, want an error")
+		t.Error("Backup() to an existing file succeeded, want an error")
 	}
 }
 

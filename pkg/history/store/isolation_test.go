@@ -19,7 +19,7 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-func inNamespace(name string, uid types.UID) func(*history.Change) {
+func withNamespace(name string, uid types.UID) func(*history.Change) {
 	return func(c *history.Change) { c.Summary.Namespace, c.Summary.NamespaceUID = name, uid }
 }
 
@@ -28,7 +28,7 @@ func withEvents(n, size int) func(*history.Change) {
 	return func(c *history.Change) {
 		for i := range n {
 			c.Events = append(c.Events, corev1.Event{
-				ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint(i)}, LastTimestamp: at(i), Message: strings.Repeat("x", size),
+				ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint(i)}, LastTimestamp: timeAt(i), Message: strings.Repeat("x", size),
 			})
 		}
 	}
@@ -38,17 +38,17 @@ func TestWriteMalformedValues(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		s := openStore(t, database)
 		long := "\x00\xff" + rand.String(10_000) // too large for a PostgreSQL index, even if compressed
-		write(t, s, newChange("attacker", 1, func(c *history.Change) { c.Digest, c.Snapshot = "sha256:1", "forged" }))
-		write(t, s, newChange("victim", 1, func(c *history.Change) { c.Digest, c.Snapshot = "sha256:1", "genuine" }),
+		mustWrite(t, s, newChange("attacker", 1, func(c *history.Change) { c.Digest, c.Snapshot = "sha256:1", "forged" }))
+		mustWrite(t, s, newChange("victim", 1, func(c *history.Change) { c.Digest, c.Snapshot = "sha256:1", "genuine" }),
 			newChange("attacker", 2, func(c *history.Change) { c.Digest, c.Snapshot = "\x00", "forged" }),
 			newChange("long", 1, func(c *history.Change) {
 				c.Summary.Runtime, c.Summary.Reason, c.Summary.Started = long, long, time.Date(10000, time.June, 1, 0, 0, 0, 0, time.UTC)
 				c.Transitions = []history.Transition{{Reason: long}}
 			}))
-		if got := read(t, s, "victim-uid").Snapshot; got != "genuine" {
+		if got := mustGetRecord(t, s, "victim-uid").Snapshot; got != "genuine" {
 			t.Errorf("got snapshot %q, want the original snapshot", got)
 		}
-		if _, err := read(t, s, "long-uid").Started.MarshalJSON(); err != nil {
+		if _, err := mustGetRecord(t, s, "long-uid").Started.MarshalJSON(); err != nil {
 			t.Errorf("failed to encode the start time: %v", err)
 		}
 	})
@@ -61,7 +61,7 @@ func TestWriteRejectedChanges(t *testing.T) {
 		if _, err := s.writer.ExecContext(t.Context(), "CREATE UNIQUE INDEX test ON jobs (name)"); err != nil {
 			t.Fatal(err)
 		}
-		write(t, s, newChange("taken", 1))
+		mustWrite(t, s, newChange("taken", 1))
 		err := s.Write(t.Context(), []history.Change{
 			newChange("a", 1), newChange("b", 1, func(c *history.Change) { c.Summary.Name = "taken" }), newChange("c", 1),
 			newChange("d", 1, func(c *history.Change) {
@@ -91,15 +91,15 @@ func TestWriteRejectedChanges(t *testing.T) {
 func TestPerTrainJobSizeLimit(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		s := openStore(t, database)
-		write(t, s, newChange("a", 1, withEvents(5, history.MaxBytesPerKind/4)))
-		if r := read(t, s, "a-uid"); len(r.Events) != 3 || r.Events[0].Name != "2" || r.Job == nil {
+		mustWrite(t, s, newChange("a", 1, withEvents(5, history.MaxBytesPerKind/4)))
+		if r := mustGetRecord(t, s, "a-uid"); len(r.Events) != 3 || r.Events[0].Name != "2" || r.Job == nil {
 			t.Errorf("got %d events, want the 3 newest events and the TrainJob object to be retained", len(r.Events))
 		}
 	})
 }
 
 func TestPurgePerNamespace(t *testing.T) {
-	for name, keep := range map[string]Retention{
+	for name, retention := range map[string]Retention{
 		"namespace limit": {NamespaceBytes: 250_000},
 		"total limit":     {Bytes: 400_000},
 		"both limits":     {NamespaceBytes: 350_000, Bytes: 400_000},
@@ -108,13 +108,13 @@ func TestPurgePerNamespace(t *testing.T) {
 			forEachDatabase(t, func(t *testing.T, database string) {
 				s := openStore(t, database)
 				add := func(name, namespace string, deleted int) {
-					write(t, s, newChange(name, 1, inNamespace(namespace, "1"), withEvents(1, 100_000), withDeletion(history.DeletionReasonRequested, deleted)))
+					mustWrite(t, s, newChange(name, 1, withNamespace(namespace, "1"), withEvents(1, 100_000), withDeletion(history.DeletionReasonRequested, deleted)))
 				}
 				add("oldest", "victim", 1)
 				for i := range 10 {
 					add(fmt.Sprint("flood-", i), "attacker", 10+i)
 				}
-				if n, err := s.Purge(t.Context(), keep, builders.Time(100)); n != 8 || err != nil {
+				if n, err := s.Purge(t.Context(), retention, builders.Time(100)); n != 8 || err != nil {
 					t.Errorf("Purge() = %d, %v; want 8", n, err)
 				}
 				if got := listNames(t, s); !got.Equal(sets.New("oldest", "flood-8", "flood-9")) {
@@ -128,38 +128,38 @@ func TestPurgePerNamespace(t *testing.T) {
 func TestPurgeWithLargeExistingTrainJobs(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		s := openStore(t, database)
-		keep := Retention{NamespaceBytes: 250_000, Bytes: 1_000_000}
+		retention := Retention{NamespaceBytes: 250_000, Bytes: 1_000_000}
 		for i := range 10 {
-			write(t, s, newChange(fmt.Sprint("deleted-", i), 1, inNamespace("victim", "1"), withDeletion(history.DeletionReasonRequested, i+1)))
+			mustWrite(t, s, newChange(fmt.Sprint("deleted-", i), 1, withNamespace("victim", "1"), withDeletion(history.DeletionReasonRequested, i+1)))
 		}
 		for i := range 4 {
-			attacker := inNamespace(fmt.Sprint("attacker-", i), "2")
-			write(t, s, newChange(fmt.Sprint("large-", i), 1, attacker, withEvents(3, 100_000)),
+			attacker := withNamespace(fmt.Sprint("attacker-", i), "2")
+			mustWrite(t, s, newChange(fmt.Sprint("large-", i), 1, attacker, withEvents(3, 100_000)),
 				newChange(fmt.Sprint("small-", i), 1, attacker, withEvents(1, 100)))
 		}
-		if n, err := s.Purge(t.Context(), keep, builders.Time(100)); n != 0 || err != nil {
+		if n, err := s.Purge(t.Context(), retention, builders.Time(100)); n != 0 || err != nil {
 			t.Errorf("Purge() = %d, %v; want 0", n, err)
 		}
-		if size, err := s.Size(t.Context()); size > keep.Bytes || err != nil {
-			t.Errorf("Size() = %d, %v; want at most %d", size, err, keep.Bytes)
+		if size, err := s.Size(t.Context()); size > retention.Bytes || err != nil {
+			t.Errorf("Size() = %d, %v; want at most %d", size, err, retention.Bytes)
 		}
-		if large, small := read(t, s, "large-0-uid"), read(t, s, "small-0-uid"); len(large.Events) != 0 || len(small.Events) != 1 {
+		if large, small := mustGetRecord(t, s, "large-0-uid"), mustGetRecord(t, s, "small-0-uid"); len(large.Events) != 0 || len(small.Events) != 1 {
 			t.Errorf("got %d events in the large record and %d in the small record, want 0 and 1", len(large.Events), len(small.Events))
 		}
 	})
 }
 
-func TestPurgeFinishedBeforeRunning(t *testing.T) {
+func TestPurgePrunesFinishedTrainJobsFirst(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		s := openStore(t, database)
 		finished := func(c *history.Change) { c.Summary.Finished = builders.Time(50) }
-		write(t, s, newChange("running", 1, withEvents(3, 100_000)),
+		mustWrite(t, s, newChange("running", 1, withEvents(3, 100_000)),
 			newChange("large", 1, finished, withEvents(2, 100_000)), newChange("small", 1, finished, withEvents(1, 100_000)))
 		if _, err := s.Purge(t.Context(), Retention{NamespaceBytes: 450_000}, builders.Time(100)); err != nil {
 			t.Fatal(err)
 		}
 		for uid, want := range map[types.UID]int{"running-uid": 3, "large-uid": 0, "small-uid": 1} {
-			if got := len(read(t, s, uid).Events); got != want {
+			if got := len(mustGetRecord(t, s, uid).Events); got != want {
 				t.Errorf("%s: got %d events, want %d", uid, got, want)
 			}
 		}
@@ -169,9 +169,9 @@ func TestPurgeFinishedBeforeRunning(t *testing.T) {
 func TestListByNamespaceUID(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		s := openStore(t, database)
-		write(t, s, newChange("old", 1, inNamespace("team", "1")), newChange("new", 1, inNamespace("team", "")))
+		mustWrite(t, s, newChange("old", 1, withNamespace("team", "1")), newChange("new", 1, withNamespace("team", "")))
 		// An empty namespace UID can be set by a later write. Once set, it is immutable.
-		write(t, s, newChange("old", 2, inNamespace("team", "2")), newChange("new", 2, inNamespace("team", "2")))
+		mustWrite(t, s, newChange("old", 2, withNamespace("team", "2")), newChange("new", 2, withNamespace("team", "2")))
 		for want, uids := range map[string][]types.UID{"new old": nil, "new": {"2", "3"}, "": {}} {
 			page, err := s.List(t.Context(), history.Query{Namespaces: []string{"team"}, NamespaceUIDs: uids})
 			var got []string

@@ -9,18 +9,19 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 )
 
-// updateSize is the statement that recomputes record sizes in bytes, including the estimated overhead of rows and index entries.
-const updateSize = "UPDATE jobs SET size = (SELECT 1000 + SUM(length(data) + 150) FROM parts WHERE job = jobs.id)"
+// updateSizeSQL is the statement that recomputes record sizes in bytes, including the estimated overhead of rows and index entries.
+const updateSizeSQL = "UPDATE jobs SET size = (SELECT 1000 + SUM(length(data) + 150) FROM parts WHERE job = jobs.id)"
 
-// enforceLimits deletes the oldest parts of a TrainJob that exceed the per-kind limits, and updates its size.
+// enforceLimits deletes a TrainJob's oldest objects if a per-kind limit is exceeded, and updates the record size.
 func (w *rowWriter) enforceLimits(ctx context.Context, id int64) error {
+	// Allow twice the maximum number of progress points, so that downsampling does not run on every write.
 	large, err := scanStrings(w.tx.QueryContext(ctx, `SELECT kind FROM parts WHERE job = $1 GROUP BY kind
 	  HAVING COUNT(*) > $2 OR SUM(length(data)) > $3 OR (kind = $4 AND COUNT(*) > $5)`,
-		id, history.MaxObjects, history.MaxBytesPerKind, kindPoint, 2*history.MaxProgressPoints)) // 2x to amortize downsampling
+		id, history.MaxObjects, history.MaxBytesPerKind, kindProgressPoint, 2*history.MaxProgressPoints))
 	if err != nil {
 		return err
 	}
-	if slices.Contains(large, strconv.Itoa(int(kindPoint))) {
+	if slices.Contains(large, strconv.Itoa(int(kindProgressPoint))) {
 		if err := w.downsample(ctx, id); err != nil {
 			return err
 		}
@@ -34,14 +35,14 @@ func (w *rowWriter) enforceLimits(ctx context.Context, id int64) error {
 			return err
 		}
 	}
-	_, err = w.tx.ExecContext(ctx, updateSize+" WHERE id = $1", id)
+	_, err = w.tx.ExecContext(ctx, updateSizeSQL+" WHERE id = $1", id)
 	return err
 }
 
 // downsample reduces the progress history of a TrainJob to at most history.MaxProgressPoints points. It always
 // removes at least half of the points.
 func (w *rowWriter) downsample(ctx context.Context, id int64) error {
-	rows, err := w.tx.QueryContext(ctx, "SELECT name, data FROM parts WHERE job = $1 AND kind = $2 ORDER BY time, name", id, kindPoint)
+	rows, err := w.tx.QueryContext(ctx, "SELECT name, data FROM parts WHERE job = $1 AND kind = $2 ORDER BY time, name", id, kindProgressPoint)
 	if err != nil {
 		return err
 	}
@@ -54,7 +55,7 @@ func (w *rowWriter) downsample(ctx context.Context, id int64) error {
 		if err := rows.Scan(&name, &data); err != nil {
 			return err
 		}
-		if err := appendTo[history.ProgressPoint](&points, data); err != nil {
+		if err := unmarshalAndAppend[history.ProgressPoint](&points, data); err != nil {
 			return err
 		}
 		names = append(names, name)
@@ -67,7 +68,7 @@ func (w *rowWriter) downsample(ctx context.Context, id int64) error {
 		if kept.Has(i) {
 			continue
 		}
-		if _, err := w.tx.ExecContext(ctx, "DELETE FROM parts WHERE job = $1 AND kind = $2 AND name = $3", id, kindPoint, name); err != nil {
+		if _, err := w.tx.ExecContext(ctx, "DELETE FROM parts WHERE job = $1 AND kind = $2 AND name = $3", id, kindProgressPoint, name); err != nil {
 			return err
 		}
 	}

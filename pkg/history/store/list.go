@@ -22,13 +22,13 @@ const (
 // filters, so a selective filter requires at most one scan of that index.
 var sortOrders = map[history.SortKey]struct {
 	column string
-	// growing lists the states in which the value increases over time without a database update.
-	growing string
+	// activeStates lists the states in which the value increases over time without a database update.
+	activeStates string
 }{
 	history.SortByCreated:   {column: "created"},
 	history.SortByGPUs:      {column: "gpus"},
-	history.SortByQueueTime: {column: "queue_seconds", growing: "('Pending', 'Suspended')"},
-	history.SortByRunTime:   {column: "run_seconds", growing: "('Running', 'Stalled')"},
+	history.SortByQueueTime: {column: "queue_seconds", activeStates: "('Pending', 'Suspended')"},
+	history.SortByRunTime:   {column: "run_seconds", activeStates: "('Running', 'Stalled')"},
 }
 
 // List returns one page of the TrainJobs that match q. It returns history.ErrInvalidCursor if q.Cursor is malformed.
@@ -62,13 +62,13 @@ func (s *Store) List(ctx context.Context, q history.Query) (history.Page, error)
 			all = append(all, fmt.Sprintf("(%s, id) %s (%d, %d)", value, after, key, id))
 		}
 		return fmt.Sprintf("SELECT * FROM (SELECT %s, id, %s AS sort_key FROM %s WHERE %s ORDER BY sort_key %s, id %[5]s LIMIT %d) AS page",
-			columns, value, s.jobsTableWithIndex(index), strings.Join(all, " AND "), direction, limit+1)
+			summaryColumns, value, s.jobsTableWithIndex(index), strings.Join(all, " AND "), direction, limit+1)
 	}
 	query := selectPage(order.column, index, "TRUE")
-	if order.growing != "" {
+	if order.activeStates != "" {
 		current := fmt.Sprintf("%s + %d - counted_until / 1000000", order.column, q.Now.Unix())
-		query = selectPage(order.column, index, "state NOT IN "+order.growing) + " UNION ALL " +
-			selectPage(current, "state", "state IN "+order.growing)
+		query = selectPage(order.column, index, "state NOT IN "+order.activeStates) + " UNION ALL " +
+			selectPage(current, "state", "state IN "+order.activeStates)
 	}
 	rows, err := s.reader.QueryContext(ctx, fmt.Sprintf("%s ORDER BY sort_key %s, id %[2]s", query, direction), where.args...)
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 // makeQueries returns all combinations of a set of filters.
 func makeQueries() []history.Query {
 	all := []history.Query{{}}
-	for _, with := range []func(*history.Query){
+	for _, applyFilter := range []func(*history.Query){
 		func(q *history.Query) { q.Namespaces = []string{"a"} },
 		func(q *history.Query) { q.Namespaces = []string{"c", "a", "a", "none"} },
 		func(q *history.Query) { q.Namespaces = []string{} },
@@ -32,15 +32,15 @@ func makeQueries() []history.Query {
 		func(q *history.Query) { q.After, q.Before = builders.Time(40), builders.Time(200) },
 	} {
 		for _, q := range slices.Clone(all) {
-			with(&q)
+			applyFilter(&q)
 			all = append(all, q)
 		}
 	}
 	return all
 }
 
-// matches is the reference implementation of the query filters.
-func matches(q *history.Query, s *history.Summary) bool {
+// matchesQuery is the reference implementation of the query filters.
+func matchesQuery(q *history.Query, s *history.Summary) bool {
 	return (q.Namespaces == nil || slices.Contains(q.Namespaces, s.Namespace)) &&
 		(q.State == "" || q.State == s.State) && (q.Runtime == "" || q.Runtime == s.Runtime) &&
 		strings.Contains(s.Name, q.Text) &&
@@ -56,7 +56,7 @@ func randomChanges(n int) []history.Change {
 			c.Summary.Namespace, c.Summary.Runtime = pick("a", "b", "c"), pick("torch", "jax")
 			c.Summary.State = trainer.TrainJobState(pick("Complete", "Failed", "Running", "Stalled", "Pending"))
 			c.Summary.GPUs, c.Summary.QueueSeconds, c.Summary.RunSeconds = r.Int64N(4), r.Int64N(2000), r.Int64N(2000)
-			c.Summary.CountedUntil = builders.Time(r.IntN(n))
+			c.Summary.LastUpdateTime = builders.Time(r.IntN(n))
 			c.Summary.Created = builders.Time(r.IntN(n)) // includes duplicate timestamps
 		}))
 	}
@@ -67,11 +67,11 @@ func TestList(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		s := openStore(t, database)
 		jobs := randomChanges(300)
-		write(t, s, jobs...)
+		mustWrite(t, s, jobs...)
 		for _, q := range makeQueries() {
 			want := 0
 			for _, job := range jobs {
-				if matches(&q, &job.Summary) {
+				if matchesQuery(&q, &job.Summary) {
 					want++
 				}
 			}
@@ -85,7 +85,7 @@ func TestList(t *testing.T) {
 				}
 				for i := range page.Jobs {
 					job := &page.Jobs[i]
-					if !matches(&q, job) || got.Has(job.UID) || (!newest.IsZero() && job.Created.After(newest)) {
+					if !matchesQuery(&q, job) || got.Has(job.UID) || (!newest.IsZero() && job.Created.After(newest)) {
 						t.Fatalf("query %+v returned a non-matching, duplicate or out-of-order TrainJob: %+v", q, job)
 					}
 					got.Insert(job.UID)
@@ -120,7 +120,7 @@ func TestNamespacesAndRuntimes(t *testing.T) {
 		if none, err := s.Namespaces(t.Context()); len(none) > 0 || err != nil {
 			t.Errorf("Namespaces() = %v, %v; want none", none, err)
 		}
-		write(t, s, randomChanges(50)...)
+		mustWrite(t, s, randomChanges(50)...)
 		namespaces, err := s.Namespaces(t.Context())
 		if !slices.Equal(namespaces, []string{"a", "b", "c"}) || err != nil {
 			t.Errorf("Namespaces() = %v, %v; want [a b c]", namespaces, err)
@@ -137,7 +137,7 @@ func TestListOrder(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		s := openStore(t, database)
 		jobs := randomChanges(100)
-		write(t, s, jobs...)
+		mustWrite(t, s, jobs...)
 		for key, value := range map[history.SortKey]func(history.Summary) int64{
 			history.SortByCreated:   func(s history.Summary) int64 { return s.Created.Unix() },
 			history.SortByGPUs:      func(s history.Summary) int64 { return s.GPUs },
@@ -148,7 +148,7 @@ func TestListOrder(t *testing.T) {
 				q := history.Query{Runtime: "jax", Sort: key, Ascending: ascending, Now: now, Limit: 7}
 				var got, want []int64
 				for _, job := range jobs {
-					if job.Summary.AdvanceTo(now); matches(&q, &job.Summary) {
+					if job.Summary.AdvanceTo(now); matchesQuery(&q, &job.Summary) {
 						want = append(want, value(job.Summary))
 					}
 				}

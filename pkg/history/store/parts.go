@@ -13,46 +13,46 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
-// kind is the type of a part. The values are stored in the database and must not change.
+// kind is the type of a stored object. The values are stored in the database and must not change.
 type kind int
 
 const (
-	kindJob        kind = 1
-	kindJobSet     kind = 2
-	kindChild      kind = 3
-	kindPod        kind = 4
-	kindEvent      kind = 5
-	kindTransition kind = 6
-	kindLog        kind = 7
-	kindPoint      kind = 8
-	kindSnapshot   kind = 9
+	kindTrainJob      kind = 1
+	kindJobSet        kind = 2
+	kindBatchJob      kind = 3
+	kindPod           kind = 4
+	kindEvent         kind = 5
+	kindTransition    kind = 6
+	kindLog           kind = 7
+	kindProgressPoint kind = 8
+	kindSnapshot      kind = 9
 )
 
-// part is a row of the parts table: one object that belongs to a TrainJob.
-type part struct {
+// objectRow is a row in the parts table. It holds one JSON-encoded object that belongs to a TrainJob.
+type objectRow struct {
 	kind kind
 	// name is a stable key that is unique within the TrainJob and kind.
 	name string
-	// version orders writes to the same part. If the versions are equal, the last write wins.
+	// version determines the order of writes to the same row. If the versions are equal, the last write wins.
 	version int64
 	time    int64
 	data    []byte
 }
 
-// partsFromChange encodes a change as parts.
-func partsFromChange(c *history.Change) ([]part, error) {
-	var all []part
+// encodeChange serializes each object in a change into a database row.
+func encodeChange(c *history.Change) ([]objectRow, error) {
+	var all []objectRow
 	var firstErr error
 	add := func(k kind, name string, version int64, at time.Time, v any) {
 		data, err := json.Marshal(v)
 		if err != nil && firstErr == nil {
 			firstErr = fmt.Errorf("failed to encode %q for TrainJob %s: %w", name, c.UID, err)
 		}
-		all = append(all, part{kind: k, name: sanitize(name), version: version, time: timeToMicros(at), data: data})
+		all = append(all, objectRow{kind: k, name: sanitize(name), version: version, time: timeToMicros(at), data: data})
 	}
 	object := func(k kind, o metav1.Object, at time.Time) { add(k, o.GetName(), parseResourceVersion(o), at, o) }
 	if c.Job != nil {
-		object(kindJob, c.Job, c.Job.CreationTimestamp.Time)
+		object(kindTrainJob, c.Job, c.Job.CreationTimestamp.Time)
 	}
 	if c.JobSet != nil {
 		add(kindJobSet, "", parseResourceVersion(c.JobSet), c.JobSet.CreationTimestamp.Time, c.JobSet)
@@ -63,7 +63,7 @@ func partsFromChange(c *history.Change) ([]part, error) {
 	for i := range c.Jobs {
 		// JobSet recreates Jobs with the same name on restart, so include the UID in the key.
 		j := &c.Jobs[i]
-		add(kindChild, j.Name+"/"+string(j.UID), parseResourceVersion(j), j.CreationTimestamp.Time, j)
+		add(kindBatchJob, j.Name+"/"+string(j.UID), parseResourceVersion(j), j.CreationTimestamp.Time, j)
 	}
 	for i := range c.Pods {
 		object(kindPod, &c.Pods[i], c.Pods[i].CreationTimestamp.Time)
@@ -83,38 +83,38 @@ func partsFromChange(c *history.Change) ([]part, error) {
 		add(kindLog, fmt.Sprintf("%s/%s/%d", l.Pod, l.Container, l.RestartCount), 0, l.Time, l)
 	}
 	for _, p := range c.ProgressHistory {
-		add(kindPoint, strconv.FormatInt(timeToMicros(p.Time), 10), 0, p.Time, p)
+		add(kindProgressPoint, strconv.FormatInt(timeToMicros(p.Time), 10), 0, p.Time, p)
 	}
 	return all, firstErr
 }
 
-// decodeInto decodes the part into the corresponding field of a record.
-func (p *part) decodeInto(record *history.Record) error {
+// decodeInto unmarshals the row's data into the field of record that matches its kind.
+func (p *objectRow) decodeInto(record *history.Record) error {
 	switch p.kind {
-	case kindJob:
+	case kindTrainJob:
 		return json.Unmarshal(p.data, &record.Job)
 	case kindJobSet:
 		return json.Unmarshal(p.data, &record.JobSet)
 	case kindSnapshot:
 		record.Digest = p.name
 		return json.Unmarshal(p.data, &record.Snapshot)
-	case kindChild:
-		return appendTo(&record.Jobs, p.data)
+	case kindBatchJob:
+		return unmarshalAndAppend(&record.Jobs, p.data)
 	case kindPod:
-		return appendTo(&record.Pods, p.data)
+		return unmarshalAndAppend(&record.Pods, p.data)
 	case kindEvent:
-		return appendTo(&record.Events, p.data)
+		return unmarshalAndAppend(&record.Events, p.data)
 	case kindTransition:
-		return appendTo(&record.Transitions, p.data)
+		return unmarshalAndAppend(&record.Transitions, p.data)
 	case kindLog:
-		return appendTo(&record.Logs, p.data)
-	case kindPoint:
-		return appendTo(&record.ProgressHistory, p.data)
+		return unmarshalAndAppend(&record.Logs, p.data)
+	case kindProgressPoint:
+		return unmarshalAndAppend(&record.ProgressHistory, p.data)
 	}
 	return nil // ignore kinds that were written by a newer release
 }
 
-func appendTo[T any](list *[]T, data []byte) error {
+func unmarshalAndAppend[T any](list *[]T, data []byte) error {
 	var v T
 	err := json.Unmarshal(data, &v)
 	*list = append(*list, v)
@@ -130,8 +130,8 @@ func parseResourceVersion(o metav1.Object) int64 {
 	return n
 }
 
-// maxTime is the latest time that can be marshaled to JSON. One timestamp after maxTime would make it impossible to
-// encode an entire list response.
+// maxTime is the latest time that can be marshaled to JSON. A single later timestamp would cause an entire list
+// response to fail to encode.
 var maxTime = time.Date(9999, time.December, 31, 0, 0, 0, 0, time.UTC)
 
 // timeToMicros converts t to Unix microseconds for storage. Times before 1970, including the zero time, map to 0.

@@ -11,18 +11,18 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 )
 
-// columns lists the summary columns in the order that scanSummary expects.
-const columns = `uid, namespace_uid, namespace, name, runtime, state, reason, nodes, restarts, progress,
+// summaryColumns lists the summary columns in the order that scanSummary expects.
+const summaryColumns = `uid, namespace_uid, namespace, name, runtime, state, reason, nodes, restarts, progress,
   created, started, finished, deleted, deletion_reason, gpus, queue_seconds, run_seconds, counted_until`
 
-// scanSummary scans a row into a Summary. Any additional columns are scanned into more.
-func scanSummary(scan func(...any) error, more ...any) (s history.Summary, err error) {
-	var created, started, finished, deleted, countedUntil int64
+// scanSummary scans a row into a Summary. Any additional columns are scanned into extra.
+func scanSummary(scan func(...any) error, extra ...any) (s history.Summary, err error) {
+	var created, started, finished, deleted, lastUpdateTime int64
 	err = scan(append([]any{&s.UID, &s.NamespaceUID, &s.Namespace, &s.Name, &s.Runtime, &s.State, &s.Reason,
 		&s.Nodes, &s.Restarts, &s.Progress, &created, &started, &finished, &deleted, &s.DeletionReason,
-		&s.GPUs, &s.QueueSeconds, &s.RunSeconds, &countedUntil}, more...)...)
+		&s.GPUs, &s.QueueSeconds, &s.RunSeconds, &lastUpdateTime}, extra...)...)
 	s.Created, s.Started, s.Finished = timeFromMicros(created), timeFromMicros(started), timeFromMicros(finished)
-	s.Deleted, s.CountedUntil = timeFromMicros(deleted), timeFromMicros(countedUntil)
+	s.Deleted, s.LastUpdateTime = timeFromMicros(deleted), timeFromMicros(lastUpdateTime)
 	return s, wrapReadError(err)
 }
 
@@ -37,7 +37,7 @@ func (s *Store) Latest(ctx context.Context, namespace, name string) (history.Sum
 }
 
 func (s *Store) querySummary(ctx context.Context, where string, args ...any) (history.Summary, error) {
-	return scanSummary(s.reader.QueryRowContext(ctx, "SELECT "+columns+" FROM jobs "+where, args...).Scan)
+	return scanSummary(s.reader.QueryRowContext(ctx, "SELECT "+summaryColumns+" FROM jobs "+where, args...).Scan)
 }
 
 func wrapReadError(err error) error {
@@ -64,7 +64,7 @@ func (s *Store) Record(ctx context.Context, uid types.UID) (*history.Record, err
 	defer rows.Close()
 	record := &history.Record{Summary: summary}
 	for rows.Next() {
-		var p part
+		var p objectRow
 		if err := rows.Scan(&p.kind, &p.name, &p.data); err != nil {
 			return nil, wrapReadError(err)
 		}
@@ -73,7 +73,7 @@ func (s *Store) Record(ctx context.Context, uid types.UID) (*history.Record, err
 		}
 	}
 	if rows.Err() == nil && record.Job == nil {
-		return nil, history.ErrNotFound // purged after the first query
+		return nil, history.ErrNotFound // The record was purged between the two queries.
 	}
 	return record, wrapReadError(rows.Err())
 }

@@ -28,8 +28,8 @@ type Retention struct {
 	Bytes int64
 }
 
-// usage is the total size in bytes of the records in a namespace. A recreated namespace is tracked separately.
-type usage struct {
+// namespaceUsage is the total size in bytes of the records in a namespace. A recreated namespace is tracked separately.
+type namespaceUsage struct {
 	namespace, namespaceUID string
 	bytes                   int64
 }
@@ -40,10 +40,10 @@ const batchSize = 200
 // Purge enforces the retention limits and returns the number of deleted records. If a namespace exceeds its limit, the
 // records of deleted TrainJobs are removed in order of deletion time. If it still exceeds the limit, the largest remaining
 // records are pruned so that only the TrainJob object remains, starting with finished TrainJobs.
-func (s *Store) Purge(ctx context.Context, keep Retention, now time.Time) (deleted int, err error) {
-	if keep.Age > 0 {
+func (s *Store) Purge(ctx context.Context, retention Retention, now time.Time) (deleted int, err error) {
+	if retention.Age > 0 {
 		deleted, _, err = s.purgeRecords(ctx, "age",
-			"SELECT id FROM jobs WHERE deletion_reason <> '' AND deleted < $1", timeToMicros(now.Add(-keep.Age)))
+			"SELECT id FROM jobs WHERE deletion_reason <> '' AND deleted < $1", timeToMicros(now.Add(-retention.Age)))
 		if err != nil {
 			return deleted, err
 		}
@@ -52,22 +52,22 @@ func (s *Store) Purge(ctx context.Context, keep Retention, now time.Time) (delet
 	if err != nil {
 		return deleted, err
 	}
-	limit, shrunk := keep.limitPerNamespace(usages), false
+	limit, shrunk := retention.limitPerNamespace(usages), false
 	for _, u := range usages {
 		if u.bytes <= limit {
 			continue
 		}
-		n, reduced, err := s.purgeRecords(ctx, "size", `SELECT id FROM (
+		n, pruned, err := s.purgeRecords(ctx, "size", `SELECT id FROM (
 		  SELECT id, deleted,
 		    SUM(size) OVER (ORDER BY deleted > 0, deleted DESC, finished > 0, CASE deleted WHEN 0 THEN size END, id DESC) AS bytes
 		  FROM jobs WHERE namespace = $1 AND namespace_uid = $2
 		) AS totals WHERE bytes > $3 AND (deleted > 0 OR EXISTS (SELECT 1 FROM parts WHERE job = totals.id AND kind <> $4))`,
-			u.namespace, u.namespaceUID, limit, kindJob)
+			u.namespace, u.namespaceUID, limit, kindTrainJob)
 		if deleted, shrunk = deleted+n, true; err != nil {
 			return deleted, err
 		}
-		if reduced > 0 {
-			metrics.Dropped.WithLabelValues(u.namespace, metrics.ReasonStorageLimit).Add(float64(reduced))
+		if pruned > 0 {
+			metrics.Dropped.WithLabelValues(u.namespace, metrics.ReasonStorageLimit).Add(float64(pruned))
 		}
 	}
 	if shrunk {
@@ -90,7 +90,7 @@ func (s *Store) Purge(ctx context.Context, keep Retention, now time.Time) (delet
 // limitPerNamespace returns the largest per-namespace limit, up to r.NamespaceBytes, that keeps the total size of all
 // records within r.Bytes. Each namespace is therefore guaranteed an equal share of r.Bytes, regardless of how much
 // other namespaces use.
-func (r Retention) limitPerNamespace(usages []usage) int64 {
+func (r Retention) limitPerNamespace(usages []namespaceUsage) int64 {
 	limit := cmp.Or(r.NamespaceBytes, r.Bytes, math.MaxInt64)
 	if r.Bytes == 0 {
 		return limit
@@ -104,15 +104,15 @@ func (r Retention) limitPerNamespace(usages []usage) int64 {
 	}))
 }
 
-func (s *Store) queryUsage(ctx context.Context) ([]usage, error) {
+func (s *Store) queryUsage(ctx context.Context) ([]namespaceUsage, error) {
 	rows, err := s.reader.QueryContext(ctx, "SELECT namespace, namespace_uid, SUM(size) FROM jobs GROUP BY namespace, namespace_uid")
 	if err != nil {
 		return nil, wrapReadError(err)
 	}
 	defer rows.Close()
-	var all []usage
+	var all []namespaceUsage
 	for rows.Next() {
-		var u usage
+		var u namespaceUsage
 		if err := rows.Scan(&u.namespace, &u.namespaceUID, &u.bytes); err != nil {
 			return nil, wrapReadError(err)
 		}
@@ -129,32 +129,32 @@ func (s *Store) Size(ctx context.Context) (n int64, err error) {
 
 // purgeRecords deletes the records whose IDs are returned by query. If a TrainJob still exists, its record is pruned
 // instead, keeping only the TrainJob object. limit is the name of the exceeded limit, which is reported in metrics.
-func (s *Store) purgeRecords(ctx context.Context, limit, query string, args ...any) (deleted, reduced int, err error) {
+func (s *Store) purgeRecords(ctx context.Context, limit, query string, args ...any) (deleted, pruned int, err error) {
 	all, err := scanStrings(s.reader.QueryContext(ctx, query, args...))
 	if err != nil {
 		return 0, 0, wrapReadError(err)
 	}
 	for ids := range slices.Chunk(all, batchSize) {
 		in := " IN (" + strings.Join(ids, ", ") + ")"
-		var gone, kept []string
+		var deletedIDs, prunedIDs []string
 		err := s.inTx(ctx, func(tx *sql.Tx) (err error) {
-			if gone, err = scanStrings(tx.QueryContext(ctx, "DELETE FROM jobs WHERE deleted > 0 AND id"+in+" RETURNING id")); err != nil {
+			if deletedIDs, err = scanStrings(tx.QueryContext(ctx, "DELETE FROM jobs WHERE deleted > 0 AND id"+in+" RETURNING id")); err != nil {
 				return err
 			}
 			_, err = tx.ExecContext(ctx,
-				"DELETE FROM parts WHERE job"+in+" AND (kind <> $1 OR NOT EXISTS (SELECT 1 FROM jobs WHERE id = parts.job))", kindJob)
+				"DELETE FROM parts WHERE job"+in+" AND (kind <> $1 OR NOT EXISTS (SELECT 1 FROM jobs WHERE id = parts.job))", kindTrainJob)
 			if err == nil {
-				kept, err = scanStrings(tx.QueryContext(ctx, updateSize+" WHERE id"+in+" RETURNING id"))
+				prunedIDs, err = scanStrings(tx.QueryContext(ctx, updateSizeSQL+" WHERE id"+in+" RETURNING id"))
 			}
 			return err
 		})
 		if err != nil {
-			return deleted, reduced, fmt.Errorf("failed to delete records: %w", err)
+			return deleted, pruned, fmt.Errorf("failed to delete records: %w", err)
 		}
-		deleted, reduced = deleted+len(gone), reduced+len(kept)
-		metrics.Purged.WithLabelValues(limit).Add(float64(len(gone)))
+		deleted, pruned = deleted+len(deletedIDs), pruned+len(prunedIDs)
+		metrics.Purged.WithLabelValues(limit).Add(float64(len(deletedIDs)))
 	}
-	return deleted, reduced, nil
+	return deleted, pruned, nil
 }
 
 // scanStrings returns the values of a single-column result set and closes it.

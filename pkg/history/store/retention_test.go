@@ -40,7 +40,7 @@ func TestPurgeByAge(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		s := openStore(t, database)
 		const day = 24 * time.Hour
-		write(t, s, newChange("running", 1), newChange("old", 1, withDeletion(history.DeletionReasonTTLExpired, 60), withSnapshot("x")),
+		mustWrite(t, s, newChange("running", 1), newChange("old", 1, withDeletion(history.DeletionReasonTTLExpired, 60), withSnapshot("x")),
 			newChange("recent", 1, withDeletion(history.DeletionReasonRequested, 20*24*3600), withSnapshot("y")), newChange("new", 1, withCreationTime(30*day)))
 		purge := func(now time.Time, want ...string) {
 			t.Helper()
@@ -57,7 +57,7 @@ func TestPurgeByAge(t *testing.T) {
 		purge(builders.Epoch.Add(41*day), "running", "new")
 		orphans, err := scanStrings(s.reader.QueryContext(t.Context(), "SELECT name FROM parts WHERE job NOT IN (SELECT id FROM jobs)"))
 		if len(orphans) > 0 || err != nil {
-			t.Errorf("got orphaned parts %q (error: %v), want none", orphans, err)
+			t.Errorf("got orphaned rows %q (error: %v), want none", orphans, err)
 		}
 	})
 }
@@ -71,7 +71,7 @@ func TestPurgeBySize(t *testing.T) {
 				c.Events = []corev1.Event{{ObjectMeta: metav1.ObjectMeta{Name: "e"}, Message: fmt.Sprintf("%x", i*7919)}}
 			}))
 		}
-		write(t, s, changes...)
+		mustWrite(t, s, changes...)
 		before, err := s.Size(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -99,22 +99,22 @@ func TestPurgeBySize(t *testing.T) {
 func TestMarkMissing(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		s := openStore(t, database)
-		write(t, s, newChange("existing", 1), newChange("missing", 1), newChange("deleted", 1, withDeletion(history.DeletionReasonTTLExpired, 60)))
+		mustWrite(t, s, newChange("existing", 1), newChange("missing", 1), newChange("deleted", 1, withDeletion(history.DeletionReasonTTLExpired, 60)))
 		// Even if the clock moved backward, the deletion time must not precede the creation time.
 		n, err := s.MarkMissing(t.Context(), sets.New[types.UID]("existing-uid"), builders.Time(-5000))
 		if n != 1 || err != nil {
 			t.Fatalf("MarkMissing() = %d, %v; want 1", n, err)
 		}
 		for uid, want := range map[types.UID]history.DeletionReason{
-			"existing-uid": history.NotDeleted, "missing-uid": history.DeletionReasonUnknown, "deleted-uid": history.DeletionReasonTTLExpired,
+			"existing-uid": history.DeletionReasonNone, "missing-uid": history.DeletionReasonUnknown, "deleted-uid": history.DeletionReasonTTLExpired,
 		} {
-			if got := read(t, s, uid); got.DeletionReason != want || (want != "" && got.Deleted.Before(got.Created)) {
+			if got := mustGetRecord(t, s, uid); got.DeletionReason != want || (want != "" && got.Deleted.Before(got.Created)) {
 				t.Errorf("%s: got deletion reason %q at %v, want %q", uid, got.DeletionReason, got.Deleted, want)
 			}
 		}
-		write(t, s, newChange("missing", 1))
-		if got := read(t, s, "missing-uid"); got.DeletionReason != "" || !got.Deleted.IsZero() {
-			t.Errorf("the TrainJob is still marked as deleted after a write: %+v", got.Summary)
+		mustWrite(t, s, newChange("missing", 1))
+		if got := mustGetRecord(t, s, "missing-uid"); got.DeletionReason != "" || !got.Deleted.IsZero() {
+			t.Errorf("got summary %+v, want the write to clear the deletion", got.Summary)
 		}
 		if _, err := s.Summary(t.Context(), "existing-uid"); errors.Is(err, history.ErrNotFound) {
 			t.Error(err)

@@ -87,14 +87,14 @@ func openStore(t *testing.T, database string) *Store {
 	return s
 }
 
-func write(t *testing.T, s *Store, changes ...history.Change) {
+func mustWrite(t *testing.T, s *Store, changes ...history.Change) {
 	t.Helper()
 	if err := s.Write(t.Context(), changes); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func read(t *testing.T, s *Store, uid types.UID) *history.Record {
+func mustGetRecord(t *testing.T, s *Store, uid types.UID) *history.Record {
 	t.Helper()
 	record, err := s.Record(t.Context(), uid)
 	if err != nil {
@@ -104,14 +104,14 @@ func read(t *testing.T, s *Store, uid types.UID) *history.Record {
 }
 
 // newChange returns a change for a running TrainJob at the given resourceVersion.
-func newChange(name string, version int, more ...func(*history.Change)) history.Change {
+func newChange(name string, version int, opts ...func(*history.Change)) history.Change {
 	job := builders.TrainJob(name)
 	job.ResourceVersion = fmt.Sprint(version)
 	c := history.Change{UID: job.UID, Job: job, Summary: history.Summary{
 		UID: job.UID, Namespace: job.Namespace, Name: name, Runtime: "torch", State: trainer.TrainJobRunning, Reason: "PodsReady",
 		Nodes: 2, Progress: ptr.To[int32](40), Created: builders.Epoch, Started: builders.Time(3),
 	}}
-	for _, m := range more {
+	for _, m := range opts {
 		m(&c)
 	}
 	return c
@@ -122,19 +122,19 @@ func withDeletion(reason history.DeletionReason, after int) func(*history.Change
 	return func(c *history.Change) { c.Summary.DeletionReason, c.Summary.Deleted = reason, builders.Time(after) }
 }
 
-func at(seconds int) metav1.Time { return metav1.NewTime(builders.Time(seconds)) }
+func timeAt(seconds int) metav1.Time { return metav1.NewTime(builders.Time(seconds)) }
 
 func TestRecordRoundTrip(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		c := newChange("llama", 7, func(c *history.Change) {
 			c.Snapshot, c.Digest = "kind: ClusterTrainingRuntime\n", "sha256:1"
 			c.JobSet = builders.JobSet(c.Job)
-			c.Jobs = []batchv1.Job{{ObjectMeta: metav1.ObjectMeta{Name: "llama-node-0", UID: "1", CreationTimestamp: at(2)}}}
+			c.Jobs = []batchv1.Job{{ObjectMeta: metav1.ObjectMeta{Name: "llama-node-0", UID: "1", CreationTimestamp: timeAt(2)}}}
 			c.Pods = []corev1.Pod{
-				{ObjectMeta: metav1.ObjectMeta{Name: "late", CreationTimestamp: at(9)}},
-				{ObjectMeta: metav1.ObjectMeta{Name: "early", CreationTimestamp: at(4)}},
+				{ObjectMeta: metav1.ObjectMeta{Name: "late", CreationTimestamp: timeAt(9)}},
+				{ObjectMeta: metav1.ObjectMeta{Name: "early", CreationTimestamp: timeAt(4)}},
 			}
-			c.Events = []corev1.Event{{ObjectMeta: metav1.ObjectMeta{Name: "e"}, Message: "a\x00b <b>", LastTimestamp: at(5)}}
+			c.Events = []corev1.Event{{ObjectMeta: metav1.ObjectMeta{Name: "e"}, Message: "a\x00b <b>", LastTimestamp: timeAt(5)}}
 			c.Transitions = []history.Transition{
 				{Time: builders.Time(1), State: trainer.TrainJobPending, Reason: "a\x00b"},
 				{Time: builders.Time(3), State: trainer.TrainJobRunning},
@@ -143,13 +143,13 @@ func TestRecordRoundTrip(t *testing.T) {
 			c.ProgressHistory = []history.ProgressPoint{{Time: builders.Time(6), Percentage: ptr.To[int32](40), Metrics: map[string]string{"loss": "0.1"}}}
 		})
 		s := openStore(t, database)
-		write(t, s, c)
-		write(t, s, c) // writes are idempotent
+		mustWrite(t, s, c)
+		mustWrite(t, s, c) // writes are idempotent
 		want := &history.Record{
 			Summary: c.Summary, Job: c.Job, Snapshot: c.Snapshot, Digest: c.Digest, Transitions: c.Transitions, JobSet: c.JobSet,
 			Jobs: c.Jobs, Pods: []corev1.Pod{c.Pods[1], c.Pods[0]}, Events: c.Events, Logs: c.Logs, ProgressHistory: c.ProgressHistory,
 		}
-		if diff := cmp.Diff(want, read(t, s, c.UID)); diff != "" {
+		if diff := cmp.Diff(want, mustGetRecord(t, s, c.UID)); diff != "" {
 			t.Errorf("unexpected record (-want +got):\n%s", diff)
 		}
 		latest, err := s.Latest(t.Context(), c.Summary.Namespace, "llama")
@@ -177,11 +177,11 @@ func TestWriteStaleVersions(t *testing.T) {
 				c.Pods = []corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Name: "p", ResourceVersion: version}, Spec: corev1.PodSpec{NodeName: node}}}
 			}
 		}
-		write(t, s, newChange("a", 9, withDeletion(history.DeletionReasonTTLExpired, 60), pod("8", "new")))
-		write(t, s, newChange("a", 5, pod("3", "old")))
-		record := read(t, s, "a-uid")
+		mustWrite(t, s, newChange("a", 9, withDeletion(history.DeletionReasonTTLExpired, 60), pod("8", "new")))
+		mustWrite(t, s, newChange("a", 5, pod("3", "old")))
+		record := mustGetRecord(t, s, "a-uid")
 		if record.DeletionReason != history.DeletionReasonTTLExpired || record.Job.ResourceVersion != "9" || record.Pods[0].Spec.NodeName != "new" {
-			t.Errorf("an older version overwrote the record: %+v", record)
+			t.Errorf("got record %+v, want the older version to be ignored", record)
 		}
 	})
 }
@@ -191,10 +191,10 @@ func TestSubsecondTransitionOrder(t *testing.T) {
 		s := openStore(t, database)
 		want := []trainer.TrainJobState{trainer.TrainJobSuspended, trainer.TrainJobPending, trainer.TrainJobFailed}
 		for i, state := range want {
-			write(t, s, newChange("a", i+9, func(c *history.Change) { c.Transitions = []history.Transition{{Time: builders.Time(1), State: state}} }))
+			mustWrite(t, s, newChange("a", i+9, func(c *history.Change) { c.Transitions = []history.Transition{{Time: builders.Time(1), State: state}} }))
 		}
 		var got []trainer.TrainJobState
-		for _, transition := range read(t, s, "a-uid").Transitions {
+		for _, transition := range mustGetRecord(t, s, "a-uid").Transitions {
 			got = append(got, transition.State)
 		}
 		if !slices.Equal(got, want) {
@@ -206,11 +206,11 @@ func TestSubsecondTransitionOrder(t *testing.T) {
 func TestWriteUnknownTrainJob(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		s := openStore(t, database)
-		write(t, s, history.Change{UID: "unknown", Pods: []corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Name: "p"}}}}, newChange("a", 1))
+		mustWrite(t, s, history.Change{UID: "unknown", Pods: []corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Name: "p"}}}}, newChange("a", 1))
 		if _, err := s.Summary(t.Context(), "unknown"); !errors.Is(err, history.ErrNotFound) {
 			t.Error(err)
 		}
-		read(t, s, "a-uid")
+		mustGetRecord(t, s, "a-uid")
 	})
 }
 
@@ -249,11 +249,11 @@ func TestPerTrainJobLimits(t *testing.T) {
 		s := openStore(t, database)
 		c := newChange("a", 1)
 		for i := range history.MaxObjects + 10 {
-			c.Events = append(c.Events, corev1.Event{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint(i)}, LastTimestamp: at(i)})
+			c.Events = append(c.Events, corev1.Event{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint(i)}, LastTimestamp: timeAt(i)})
 			c.ProgressHistory = append(c.ProgressHistory, history.ProgressPoint{Time: builders.Time(i), Metrics: map[string]string{"loss": fmt.Sprint(i % 1001)}})
 		}
-		write(t, s, c)
-		record := read(t, s, c.UID)
+		mustWrite(t, s, c)
+		record := mustGetRecord(t, s, c.UID)
 		if n := len(record.Events); n != history.MaxObjects || record.Events[0].Name != "10" {
 			t.Errorf("got %d events starting with %s, want the newest %d", n, record.Events[0].Name, history.MaxObjects)
 		}
@@ -262,7 +262,7 @@ func TestPerTrainJobLimits(t *testing.T) {
 			t.Errorf("got %d points from %v to %v, want a downsampled series with the same endpoints", n, points[0].Time, points[n-1].Time)
 		}
 		if !strings.Contains(fmt.Sprint(points), "loss:1000") {
-			t.Error("downsampling dropped the maximum value")
+			t.Error("expected downsampling to preserve the maximum value")
 		}
 	})
 }

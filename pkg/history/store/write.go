@@ -18,12 +18,12 @@ func (s *Store) Write(ctx context.Context, changes []history.Change) error {
 	rejected := history.RejectedError{}
 	rows := make([]encodedChange, 0, len(changes))
 	for i := range changes {
-		parts, err := partsFromChange(&changes[i])
+		objectRows, err := encodeChange(&changes[i])
 		if err != nil {
 			rejected[changes[i].UID] = err
 			continue
 		}
-		rows = append(rows, encodedChange{Change: &changes[i], parts: parts})
+		rows = append(rows, encodedChange{Change: &changes[i], objectRows: objectRows})
 	}
 	// Lock rows in a consistent order to avoid deadlocks between concurrent writers.
 	slices.SortStableFunc(rows, func(a, b encodedChange) int { return cmp.Compare(a.UID, b.UID) })
@@ -39,7 +39,7 @@ func (s *Store) Write(ctx context.Context, changes []history.Change) error {
 // encodedChange holds a change and its objects, which are serialized before the transaction starts.
 type encodedChange struct {
 	*history.Change
-	parts []part
+	objectRows []objectRow
 }
 
 // writeRows writes rows in one transaction. If the database rejects the data, it bisects the batch to find the invalid rows.
@@ -48,10 +48,10 @@ func (s *Store) writeRows(ctx context.Context, rows []encodedChange, rejected hi
 		w := &rowWriter{tx: tx}
 		var err error
 		// The prepared statements are closed when the transaction ends.
-		if w.job, err = tx.PrepareContext(ctx, upsertJob); err != nil {
+		if w.jobStmt, err = tx.PrepareContext(ctx, upsertJobSQL); err != nil {
 			return err
 		}
-		if w.part, err = tx.PrepareContext(ctx, upsertPart); err != nil {
+		if w.objectStmt, err = tx.PrepareContext(ctx, upsertObjectSQL); err != nil {
 			return err
 		}
 		for i := range rows {
@@ -76,12 +76,12 @@ func (s *Store) writeRows(ctx context.Context, rows []encodedChange, rejected hi
 
 // rowWriter holds the prepared statements of a transaction.
 type rowWriter struct {
-	tx        *sql.Tx
-	job, part *sql.Stmt
+	tx                  *sql.Tx
+	jobStmt, objectStmt *sql.Stmt
 }
 
-// upsertJob updates the row even if the version is unchanged, to clear a deletion recorded by MarkMissing.
-const upsertJob = `
+// upsertJobSQL updates the row even if the version is unchanged, to clear a deletion recorded by MarkMissing.
+const upsertJobSQL = `
 INSERT INTO jobs (uid, namespace_uid, version, namespace, name, runtime, state, reason, nodes, restarts, progress,
   created, started, finished, deleted, deletion_reason, gpus, queue_seconds, run_seconds, counted_until)
 VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20)
@@ -92,7 +92,7 @@ ON CONFLICT (uid) DO UPDATE SET version = excluded.version, state = excluded.sta
   gpus = excluded.gpus, queue_seconds = excluded.queue_seconds, run_seconds = excluded.run_seconds, counted_until = excluded.counted_until
 WHERE excluded.version >= jobs.version`
 
-const upsertPart = `
+const upsertObjectSQL = `
 INSERT INTO parts (job, kind, name, version, time, data) VALUES ($1, $2, $3, $4, $5, $6)
 ON CONFLICT (job, kind, name) DO UPDATE SET version = excluded.version, time = excluded.time, data = excluded.data
 WHERE excluded.version > parts.version OR (excluded.version = parts.version AND excluded.data <> parts.data)`
@@ -119,11 +119,11 @@ func (w *rowWriter) write(ctx context.Context, r *encodedChange) error {
 	} else if err != nil {
 		return err
 	}
-	for _, p := range r.parts {
+	for _, p := range r.objectRows {
 		if p.kind == kindSnapshot && digest.Valid && p.name != digest.String {
 			continue // the snapshot is immutable once the TrainJob starts
 		}
-		if _, err := w.part.ExecContext(ctx, id, p.kind, p.name, p.version, p.time, p.data); err != nil {
+		if _, err := w.objectStmt.ExecContext(ctx, id, p.kind, p.name, p.version, p.time, p.data); err != nil {
 			return err
 		}
 	}
@@ -136,9 +136,9 @@ func (w *rowWriter) writeSummary(ctx context.Context, r *encodedChange) error {
 	if deleted != 0 { // the deletion time comes from the local clock, which may be skewed
 		deleted = max(deleted, timeToMicros(s.Created), timeToMicros(s.Finished))
 	}
-	_, err := w.job.ExecContext(ctx, string(r.UID), string(s.NamespaceUID), parseResourceVersion(r.Job), s.Namespace, s.Name,
+	_, err := w.jobStmt.ExecContext(ctx, string(r.UID), string(s.NamespaceUID), parseResourceVersion(r.Job), s.Namespace, s.Name,
 		sanitize(s.Runtime), sanitize(string(s.State)), sanitize(s.Reason),
 		s.Nodes, s.Restarts, s.Progress, timeToMicros(s.Created), timeToMicros(s.Started), timeToMicros(s.Finished), deleted, string(s.DeletionReason),
-		s.GPUs, s.QueueSeconds, s.RunSeconds, timeToMicros(s.CountedUntil))
+		s.GPUs, s.QueueSeconds, s.RunSeconds, timeToMicros(s.LastUpdateTime))
 	return err
 }

@@ -115,10 +115,10 @@ func valueTicks(low, high float64) []float64 {
 	} else if high-low < size/1000 { // Widen the range to avoid duplicate labels.
 		low, high = low-size/10, high+size/10
 	}
-	least := (high - low) / 5
-	step := math.Pow(10, math.Floor(math.Log10(least)))
+	minStep := (high - low) / 5
+	step := math.Pow(10, math.Floor(math.Log10(minStep)))
 	for _, factor := range []float64{1, 2, 5, 10} {
-		if step*factor >= least*0.999 {
+		if step*factor >= minStep*0.999 {
 			step *= factor
 			break
 		}

@@ -70,16 +70,16 @@ func renderDiff(records []*history.Record) ([]byte, error) {
 	for _, name := range sets.List(sets.KeySet(metricsA).Union(sets.KeySet(metricsB))) {
 		add(name, metricsA[name], metricsB[name])
 	}
-	orError := func(yaml string, err error) string {
+	yamlOrError := func(yaml string, err error) string {
 		if err != nil {
 			return "# " + err.Error()
 		}
 		return yaml
 	}
 	v.Documents = []documentDiff{
-		diffDocuments("TrainJob", orError(specYAML(a)), orError(specYAML(b))),
+		diffDocuments("TrainJob", yamlOrError(specYAML(a)), yamlOrError(specYAML(b))),
 		diffDocuments("Runtime", a.Snapshot, b.Snapshot),
-		diffDocuments("JobSet", orError(renderJobSet(a)), orError(renderJobSet(b))),
+		diffDocuments("JobSet", yamlOrError(renderJobSet(a)), yamlOrError(renderJobSet(b))),
 	}
 	return renderPage("diff.html", a.Name+" and "+b.Name, v)
 }

@@ -45,7 +45,7 @@ func heapMiB() int {
 	return int(stats.HeapAlloc >> 20)
 }
 
-func TestUnreadResponses(t *testing.T) {
+func TestSlowClientMemoryLimit(t *testing.T) {
 	const connections, budgetMiB = 10, 20
 	large, text := makePopulatedChange(t, "large", "x"), strings.Repeat("x", history.MaxBytesPerKind-1000)
 	large.Logs, large.Events = []history.Log{{Text: text}}, []corev1.Event{{ObjectMeta: metav1.ObjectMeta{Name: "e"}, Message: text}}
@@ -83,7 +83,7 @@ func TestUnreadResponses(t *testing.T) {
 	})
 	t.Logf("%d unread 8 MiB responses use %d MiB of heap memory", connections, growth)
 	if err != nil {
-		t.Errorf("the heap grew by %d MiB, want at most %d", growth, 2*budgetMiB)
+		t.Errorf("got heap growth of %d MiB, want at most %d MiB", growth, 2*budgetMiB)
 	}
 	if store.overlapped.Load() {
 		t.Error("expected a single user's records to be loaded sequentially, got concurrent calls to Record")
@@ -148,13 +148,13 @@ func TestListLimits(t *testing.T) {
 	expectLists("other", 10*time.Millisecond, http.StatusServiceUnavailable, 0)
 }
 
-// logReader can get TrainJobs in all namespaces, and pod logs in the given namespace.
-type logReader struct {
+// podLogAuthorizer allows access to TrainJobs in all namespaces, and to pod logs in the given namespace.
+type podLogAuthorizer struct {
 	auth.Loopback
 	namespace string
 }
 
-func (a logReader) CanGet(_ context.Context, _ *auth.User, resource auth.Resource, namespace string) (bool, error) {
+func (a podLogAuthorizer) CanGet(_ context.Context, _ *auth.User, resource auth.Resource, namespace string) (bool, error) {
 	return resource == auth.TrainJobs || namespace == a.namespace, nil
 }
 
@@ -177,7 +177,7 @@ func TestLogPermissions(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			handler, err := (&Server{
-				Store: s.store, Authorizer: logReader{namespace: tc.namespace}, Clock: clock.RealClock{},
+				Store: s.store, Authorizer: podLogAuthorizer{namespace: tc.namespace}, Clock: clock.RealClock{},
 				NamespaceUID: func(string) types.UID { return tc.namespaceUID },
 			}).Handler()
 			if err != nil {
@@ -194,7 +194,7 @@ func TestLogPermissions(t *testing.T) {
 						path, logs, hidden, tc.wantLogs, !tc.wantLogs)
 				}
 				if !strings.Contains(body, "in the status") {
-					t.Errorf("%s does not contain the message from the TrainJob status", path)
+					t.Errorf("expected %s to contain the message from the TrainJob status", path)
 				}
 			}
 		})

@@ -20,7 +20,7 @@ import (
 
 var sortKeys = []history.SortKey{history.SortByCreated, history.SortByGPUs, history.SortByQueueTime, history.SortByRunTime}
 
-// listView is the template data of the list page.
+// listView is the template data for the list page.
 type listView struct {
 	history.Page
 	// Namespaces and Runtimes are the options for the namespace and runtime filters.
@@ -47,12 +47,12 @@ func (v listView) URL(pairs ...any) string {
 // Filtered reports whether any filter is set.
 func (v listView) Filtered() bool { return v.URL("sort", "", "order", "", "limit", "") != "/" }
 
-// column is the template data of a sortable column header. Order is the aria-sort value of the active sort column.
-type column struct{ Label, URL, Order string }
+// columnHeader is the template data for a sortable column header. Order is the aria-sort value of the active sort column.
+type columnHeader struct{ Label, URL, Order string }
 
 // Column returns the header for a sort key. Its link reverses the order if the list is already sorted by that key.
-func (v listView) Column(label string, key history.SortKey) column {
-	c := column{Label: label, URL: v.URL("sort", key, "order", "")}
+func (v listView) Column(label string, key history.SortKey) columnHeader {
+	c := columnHeader{Label: label, URL: v.URL("sort", key, "order", "")}
 	if v.Query.Sort == key && v.Query.Ascending {
 		c.Order = "ascending"
 	} else if v.Query.Sort == key {
@@ -76,7 +76,7 @@ func (s *Server) withListSlot(ctx context.Context, user *auth.User, read func() 
 func hasNamespaces(q *history.Query) bool { return q.Namespaces == nil || len(q.Namespaces) > 0 }
 
 func (s *Server) listJSON(w http.ResponseWriter, r *http.Request, user *auth.User) error {
-	query, err := s.query(r, user)
+	query, err := s.parseQuery(r, user)
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (s *Server) listJSON(w http.ResponseWriter, r *http.Request, user *auth.Use
 
 func (s *Server) listPage(w http.ResponseWriter, r *http.Request, user *auth.User) error {
 	ctx := r.Context()
-	query, err := s.query(r, user)
+	query, err := s.parseQuery(r, user)
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (s *Server) listPage(w http.ResponseWriter, r *http.Request, user *auth.Use
 	for _, n := range v.Counts {
 		v.Total += n
 	}
-	if v.Namespaces, v.Runtimes, err = s.filters(ctx, user); err != nil {
+	if v.Namespaces, v.Runtimes, err = s.getFilterOptions(ctx, user); err != nil {
 		return err
 	}
 	body, err := renderPage("list.html", "TrainJobs", v)
@@ -149,8 +149,8 @@ func (s *Server) listAndCount(ctx context.Context, q *history.Query) (page histo
 	return page, counts, nil
 }
 
-// query parses the list parameters of a request and restricts the query to the namespaces that user can read.
-func (s *Server) query(r *http.Request, user *auth.User) (*history.Query, error) {
+// parseQuery parses the list parameters of a request and restricts the query to the namespaces that user can read.
+func (s *Server) parseQuery(r *http.Request, user *auth.User) (*history.Query, error) {
 	params := r.URL.Query()
 	q := &history.Query{
 		State:     trainer.TrainJobState(params.Get("state")),
@@ -204,9 +204,9 @@ func parseTime(params url.Values, name string, dateOffset time.Duration) (time.T
 	return t, nil
 }
 
-// filters returns the filter options that user is authorized to view. Listing runtimes requires cluster-wide access,
+// getFilterOptions returns the filter options that user is authorized to view. Listing runtimes requires cluster-wide access,
 // because the list is not scoped to a namespace.
-func (s *Server) filters(ctx context.Context, user *auth.User) (namespaces, runtimes []string, err error) {
+func (s *Server) getFilterOptions(ctx context.Context, user *auth.User) (namespaces, runtimes []string, err error) {
 	var visible history.Query
 	if err := s.restrictQuery(ctx, user, &visible); err != nil || visible.Namespaces != nil {
 		return visible.Namespaces, nil, err

@@ -191,8 +191,8 @@ var defects = []defect{{
 	name: "progress server downtime counts toward the progress deadline",
 	edits: []edit{{
 		file: stallFile,
-		old:  `if counted := trainjob.LatestTime(silent, server.AvailableSince)`,
-		new:  `if DEFECT { server.AvailableSince = silent }; OLD`,
+		old:  `if deadlineStart := trainjob.LatestTime(lastActivity, server.AvailableSince)`,
+		new:  `if DEFECT { server.AvailableSince = lastActivity }; OLD`,
 	}},
 	violation: "healthy",
 }, {
@@ -207,8 +207,8 @@ var defects = []defect{{
 	name: "the progress deadline is measured from a previous attempt's report",
 	edits: []edit{{
 		file: stallFile,
-		old:  `silent := trainjob.LatestTime(status.LastProgressTime.Time, attempt.ReadyTime.Time)`,
-		new:  `OLD; if DEFECT { silent = status.LastProgressTime.Time }`,
+		old:  `lastActivity := trainjob.LatestTime(status.LastProgressTime.Time, attempt.ReadyTime.Time)`,
+		new:  `OLD; if DEFECT { lastActivity = status.LastProgressTime.Time }`,
 	}},
 	violation: "healthy",
 }, {

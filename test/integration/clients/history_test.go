@@ -171,7 +171,7 @@ func TestHistoryDeletionDuringDowntime(t *testing.T) {
 	env.DeleteTrainJob(t, namespace, "deleted")
 	env.WaitForDeleted(t, namespace, "deleted")
 	second := startHistoryServer(t, dir)
-	for name, want := range map[string]history.DeletionReason{"deleted": history.DeletionReasonUnknown, "kept": history.NotDeleted} {
+	for name, want := range map[string]history.DeletionReason{"deleted": history.DeletionReasonUnknown, "kept": history.DeletionReasonNone} {
 		second.waitForRecord(t, user, namespace, name, func(l *history.Record) string {
 			if l.DeletionReason != want {
 				return fmt.Sprintf("TrainJob %s: got deletion reason %q, want %q", name, l.DeletionReason, want)

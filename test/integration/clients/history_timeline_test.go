@@ -26,7 +26,7 @@ func TestHistoryDurations(t *testing.T) {
 	unschedulable.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.NodeSelector = map[string]string{"example.com/missing": "true"}
 	env.NewNamedRuntime(t, namespace, "unschedulable", unschedulable)
 	phases := func(r *history.Record) (all []inspect.Phase) {
-		for _, span := range inspect.NewTimeline(r.Objects(time.Now()), r.ObservedUntil(time.Now())).TrainJob.Spans {
+		for _, span := range inspect.NewTimeline(r.Objects(time.Now()), r.EndTime(time.Now())).TrainJob.Spans {
 			all = append(all, span.Phase)
 		}
 		return all
@@ -38,7 +38,7 @@ func TestHistoryDurations(t *testing.T) {
 			job.Spec.RuntimeRef = trainer.RuntimeRef{Kind: new(trainer.TrainingRuntimeKind), Name: "unschedulable"}
 		}, builders.Deadline(3))
 		r := server.waitForRecord(t, user, namespace, "unscheduled", func(r *history.Record) string {
-			if r.DeletionReason == history.NotDeleted {
+			if r.DeletionReason == history.DeletionReasonNone {
 				return "the TrainJob is not deleted"
 			}
 			return ""

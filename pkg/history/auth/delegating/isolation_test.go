@@ -34,7 +34,7 @@ func TestServiceAccountsShareReviewSlots(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := a.accessReviews.Len(); n != auth.MaxConcurrentReviews {
-			t.Errorf("the ServiceAccounts of one namespace hold %d slots, want %d", n, auth.MaxConcurrentReviews)
+			t.Errorf("got %d concurrent reviews for the ServiceAccounts in one namespace, want %d", n, auth.MaxConcurrentReviews)
 		}
 		victim := &auth.User{Name: "system:serviceaccount:victim:sa"}
 		if allowed, err := a.CanGet(t.Context(), victim, auth.TrainJobs, "victim"); !allowed || err != nil {
