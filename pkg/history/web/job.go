@@ -133,7 +133,7 @@ func (s *Server) latestJSON(w http.ResponseWriter, r *http.Request, user *auth.U
 }
 
 func newJobView(record *history.Record, now time.Time) (*jobView, error) {
-	o, until := record.Objects(now), record.ObservedUntil(now)
+	o, until := record.Objects(now), record.EndTime(now)
 	v := &jobView{
 		Record:   record,
 		Status:   inspect.NewStatus(o, trainjob.DeadlineFromCreation, until),
