@@ -50,7 +50,10 @@ func (env *environment) measureRetainedHeap(ctx context.Context, recorder *recor
 	if err != nil {
 		return err
 	}
-	during, _ := p.liveHeap(ctx)
+	during, ok := p.liveHeap(ctx)
+	if !ok {
+		return fmt.Errorf("failed to get the live heap metric of %s", p.name)
+	}
 	recorder.add("live heap with large runtimes and their snapshots", "MB", during/1e6)
 	if err := env.deleteLargeRuntimes(ctx, jobs); err != nil {
 		return err

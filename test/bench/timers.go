@@ -96,9 +96,9 @@ func (env *environment) forEachCachedTrainJob(
 ) error {
 	live := make([]*trainer.TrainJob, len(jobs))
 	for i, job := range jobs {
-		object, found, err := env.observer.jobs.GetStore().GetByKey(cache.MetaObjectToName(job).String())
-		if err != nil || !found {
-			return fmt.Errorf("TrainJob %s is not in the cache: %w", job.Name, err)
+		object, found, _ := env.observer.jobs.GetStore().GetByKey(cache.MetaObjectToName(job).String()) // never returns an error
+		if !found {
+			return fmt.Errorf("TrainJob %s is not in the cache", job.Name)
 		}
 		live[i] = object.(*trainer.TrainJob)
 	}

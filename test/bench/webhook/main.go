@@ -192,6 +192,7 @@ func (b *bench) send(ctx context.Context, rate int, duration time.Duration) []ti
 		due := start.Add(time.Duration(float64(i) / float64(rate) * float64(time.Second)))
 		select {
 		case <-ctx.Done():
+			wg.Wait()
 			return latencies
 		case <-time.After(time.Until(due)):
 		}
