@@ -40,7 +40,7 @@ func ValidateUpdate(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtim
 	}
 
 	if slices.EqualFunc(old.Spec.RuntimePatches, job.Spec.RuntimePatches, patchesEqual) {
-		return review
+		return review.truncate()
 	}
 	review.warnAboutConflicts(job.Spec.RuntimePatches)
 	if snapshot != nil {
