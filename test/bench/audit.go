@@ -26,7 +26,7 @@ func (env *environment) newAuditLog(ctx context.Context, user string) (*auditLog
 
 // read collects and returns the requests made since the previous call.
 func (c *auditLog) read(ctx context.Context) ([]cluster.AuditEvent, error) {
-	fresh, next, err := c.environment.cluster.AuditRead(ctx, c.next, cluster.AuditFilter{User: c.user})
+	fresh, next, err := c.environment.cluster.ReadAuditEvents(ctx, c.next, cluster.AuditFilter{User: c.user})
 	if err != nil {
 		return nil, err
 	}

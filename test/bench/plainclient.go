@@ -66,7 +66,7 @@ type renderedObjects struct {
 // the status of each TrainJob and delete the finished TrainJob when ttl expires.
 func (env *environment) startBaselineClient(ctx context.Context, ttl time.Duration) (*baselineClient, error) {
 	o := env.bench.options
-	config, err := env.cluster.RESTConfigFor(baselineUser, "system:masters")
+	config, err := env.cluster.RESTConfigForUser(baselineUser, "system:masters")
 	if err != nil {
 		return nil, err
 	}

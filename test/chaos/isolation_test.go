@@ -86,7 +86,7 @@ func newTenantClient(t *testing.T) (string, dynamic.Interface) {
 		Subjects:   []rbacv1.Subject{{Kind: rbacv1.UserKind, Name: namespace}},
 	}, metav1.CreateOptions{})
 	must(t, err)
-	config, err := env.Cluster.RESTConfigFor(namespace)
+	config, err := env.Cluster.RESTConfigForUser(namespace)
 	must(t, err)
 	client := dynamic.NewForConfigOrDie(config)
 	eventually(t, func() string {

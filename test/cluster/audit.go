@@ -95,7 +95,7 @@ func (f AuditFilter) excludes(line []byte) bool {
 // AuditPosition is a byte offset between two events in the audit log. Zero is the start of the log.
 type AuditPosition int64
 
-// AuditPosition returns the log position that follows all completed requests. It requires Options.AuditLog.
+// AuditPosition returns the audit log offset after the last completed request. It requires Options.AuditLog.
 func (c *Cluster) AuditPosition(ctx context.Context) (AuditPosition, error) {
 	if !c.opts.AuditLog {
 		return 0, errors.New("audit logging is disabled: set Options.AuditLog")
@@ -106,12 +106,12 @@ func (c *Cluster) AuditPosition(ctx context.Context) (AuditPosition, error) {
 // AuditEvents returns the events after a position that match the filter, in order of completion.
 // It includes all requests that completed before the call.
 func (c *Cluster) AuditEvents(ctx context.Context, after AuditPosition, filter AuditFilter) ([]AuditEvent, error) {
-	events, _, err := c.AuditRead(ctx, after, filter)
+	events, _, err := c.ReadAuditEvents(ctx, after, filter)
 	return events, err
 }
 
-// AuditRead is like AuditEvents but also returns the position from which to continue reading.
-func (c *Cluster) AuditRead(ctx context.Context, after AuditPosition, filter AuditFilter) ([]AuditEvent, AuditPosition, error) {
+// ReadAuditEvents is like AuditEvents but also returns the position from which to continue reading.
+func (c *Cluster) ReadAuditEvents(ctx context.Context, after AuditPosition, filter AuditFilter) ([]AuditEvent, AuditPosition, error) {
 	end, err := c.AuditPosition(ctx)
 	if err != nil {
 		return nil, after, err
@@ -125,7 +125,7 @@ func (c *Cluster) AuditRead(ctx context.Context, after AuditPosition, filter Aud
 	return events, end, err
 }
 
-// auditBarrier sends a unique request, waits for it to appear in the log, and returns the position after that entry.
+// auditBarrier sends a marker request, waits for it to appear in the log, and returns the position after that entry.
 // This is needed because a response can reach the client before its audit event is written.
 func (c *Cluster) auditBarrier(ctx context.Context) (AuditPosition, error) {
 	before, err := os.Stat(c.auditFile())
@@ -138,14 +138,14 @@ func (c *Cluster) auditBarrier(ctx context.Context) (AuditPosition, error) {
 		return 0, err
 	}
 	if _, err := fetch(c.probe, request); err != nil {
-		return 0, fmt.Errorf("failed to send the audit barrier request: %w", err)
+		return 0, fmt.Errorf("failed to send the audit log marker request: %w", err)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, 30*time.Second,
-		errors.New("timed out waiting for the barrier request to appear in the audit log"))
+		errors.New("timed out waiting for the marker request to appear in the audit log"))
 	defer cancel()
 	var end AuditPosition
 	err = poll(ctx, 5*time.Millisecond, func(context.Context) (bool, error) {
-		data, err := readFrom(c.auditFile(), before.Size())
+		data, err := readFileFromOffset(c.auditFile(), before.Size())
 		if err != nil {
 			return false, err
 		}
@@ -160,7 +160,7 @@ func (c *Cluster) auditBarrier(ctx context.Context) (AuditPosition, error) {
 	return end, err
 }
 
-func readFrom(path string, offset int64) ([]byte, error) {
+func readFileFromOffset(path string, offset int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err

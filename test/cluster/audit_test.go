@@ -46,7 +46,7 @@ func TestAuditFilter(t *testing.T) {
 		filter AuditFilter
 		want   []string
 	}{
-		"all except barriers":   {AuditFilter{}, []string{"create jobsets", "update jobsets/status", "watch pods", "get"}},
+		"empty filter":          {AuditFilter{}, []string{"create jobsets", "update jobsets/status", "watch pods", "get"}},
 		"by user":               {AuditFilter{User: "bob"}, []string{"update jobsets/status"}},
 		"by user agent prefix":  {AuditFilter{UserAgentPrefix: "controller/"}, []string{"create jobsets", "watch pods", "get"}},
 		"by verbs":              {AuditFilter{Verbs: []string{"watch", "update"}}, []string{"update jobsets/status", "watch pods"}},

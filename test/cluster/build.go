@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// Binaries that can be built but are not cluster components.
+// Names of additional binaries that Build supports.
 const (
 	kubectl = "kubectl"
 	// Kubelet, KubeProxy and CoreDNS are needed for real nodes; see test/nodes.
@@ -45,9 +45,9 @@ var targets = []target{
 	{CoreDNS, "coredns", ".", "30 seconds"},
 }
 
-// notInlined lists, by module, the packages to compile without inlining, which makes compilation about a third faster.
+// noInlinePackages lists, by module, the packages to compile without inlining, which makes compilation about a third faster.
 // Omit large packages that the main module uses at the same version, or they would be compiled twice.
-var notInlined = map[string][]string{
+var noInlinePackages = map[string][]string{
 	"kubernetes": {"k8s.io/kubernetes/..."},
 	"kueue":      {"k8s.io/...", "sigs.k8s.io/...", "github.com/kubeflow/...", "github.com/ray-project/..."},
 }
@@ -67,7 +67,7 @@ const kubernetesVersion = "v1.37.2"
 // Build builds the named binaries from source unless they are cached, and returns the cache directory. It writes
 // progress to out. Concurrent calls, including from other processes, build each binary once.
 func Build(ctx context.Context, out io.Writer, sourceDir string, binaries ...string) (string, error) {
-	root, err := findSource(sourceDir)
+	root, err := findSourceRoot(sourceDir)
 	if err != nil {
 		return "", err
 	}
@@ -151,7 +151,7 @@ func (b builder) compile(ctx context.Context, t target) error {
 	partial := filepath.Join(b.dir, t.binary+".partial")
 	defer os.Remove(partial)
 	args := []string{"build"}
-	for _, pattern := range notInlined[t.module] {
+	for _, pattern := range noInlinePackages[t.module] {
 		args = append(args, "-gcflags="+pattern+"=-l")
 	}
 	args = append(args, "-ldflags", b.ldflags, "-o", partial, t.pkg)
@@ -170,7 +170,7 @@ func (b builder) copyManifests(ctx context.Context, module string) error {
 		if err != nil {
 			return fmt.Errorf("failed to find the source directory of %s: %w", c.path, err)
 		}
-		data, err := readConcatenated(filepath.Join(dir, c.from))
+		data, err := concatManifests(filepath.Join(dir, c.from))
 		if err != nil {
 			return fmt.Errorf("failed to copy manifest from %s: %w", c.path, err)
 		}
@@ -181,8 +181,8 @@ func (b builder) copyManifests(ctx context.Context, module string) error {
 	return nil
 }
 
-// readConcatenated returns the contents of a file, or the concatenated YAML files of a directory.
-func readConcatenated(path string) ([]byte, error) {
+// concatManifests returns the contents of a file, or the concatenated YAML files of a directory.
+func concatManifests(path string) ([]byte, error) {
 	files, err := manifestFiles(path)
 	if err != nil {
 		return nil, err
@@ -206,7 +206,7 @@ func (b builder) goCommand(ctx context.Context, module string, args ...string) (
 		return "", fmt.Errorf("building the local control plane requires the go command on PATH: %w", err)
 	}
 	cmd := exec.CommandContext(ctx, tool, args...)
-	cmd.Dir = filepath.Join(b.root, nestedModules, module)
+	cmd.Dir = filepath.Join(b.root, nestedModulesDir, module)
 	// A high GOGC speeds up the compiler at the cost of memory.
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off", "GOGC=400",
 		"GOOS="+runtime.GOOS, "GOARCH="+runtime.GOARCH)
@@ -221,11 +221,11 @@ func (b builder) goCommand(ctx context.Context, module string, args ...string) (
 	return strings.TrimSpace(stdout.String()), nil
 }
 
-// nestedModules is the directory that contains the Go modules that pin the components' versions.
-var nestedModules = filepath.Join("hack", "cluster")
+// nestedModulesDir is the directory that contains the Go modules that pin the components' versions.
+var nestedModulesDir = filepath.Join("hack", "cluster")
 
-// findSource returns the root of this module's source tree.
-func findSource(dir string) (string, error) {
+// findSourceRoot returns the root of this module's source tree.
+func findSourceRoot(dir string) (string, error) {
 	if dir == "" {
 		wd, err := os.Getwd()
 		if err != nil {
@@ -234,11 +234,12 @@ func findSource(dir string) (string, error) {
 		dir = wd
 	}
 	for at := filepath.Clean(dir); ; at = filepath.Dir(at) {
-		if _, err := os.Stat(filepath.Join(at, nestedModules, "kubernetes", "go.mod")); err == nil {
+		if _, err := os.Stat(filepath.Join(at, nestedModulesDir, "kubernetes", "go.mod")); err == nil {
 			return filepath.Abs(at)
 		}
 		if at == filepath.Dir(at) {
-			return "", fmt.Errorf("%s not found in %s or its parents: run inside the source tree or set Options.SourceDir", nestedModules, dir)
+			return "", fmt.Errorf("%s not found in %s or its parents: run inside the source tree or set Options.SourceDir",
+				nestedModulesDir, dir)
 		}
 	}
 }
@@ -246,7 +247,7 @@ func findSource(dir string) (string, error) {
 // ModuleDir downloads a module that is pinned by a nested module under hack/cluster, and returns its source
 // directory. Tests use it to find third-party CRDs.
 func ModuleDir(ctx context.Context, sourceDir, nested, module string) (string, error) {
-	root, err := findSource(sourceDir)
+	root, err := findSourceRoot(sourceDir)
 	if err != nil {
 		return "", err
 	}

@@ -20,7 +20,7 @@ import (
 func TestCacheKey(t *testing.T) {
 	parts := []string{"go1.26.8", "linux", "amd64", "-s"}
 	base := fakeSource(t)
-	want, err := cacheKey(base, pinned, parts...)
+	want, err := cacheKey(base, pinnedModules, parts...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,39 +29,39 @@ func TestCacheKey(t *testing.T) {
 		parts []string
 		same  bool
 	}{
-		"same inputs":               {"", parts, true},
-		"unrelated file changed":    {"kubernetes/README", parts, true},
-		"go.mod changed":            {"kubernetes/go.mod", parts, false},
-		"go.sum changed":            {"kwok/go.sum", parts, false},
-		"local source changed":      {"coredns/main.go", parts, false},
-		"different toolchain":       {"", []string{"go1.27.0", "linux", "amd64", "-s"}, false},
-		"different platform":        {"", []string{"go1.26.8", "linux", "arm64", "-s"}, false},
-		"different flags":           {"", []string{"go1.26.8", "linux", "amd64", "-w"}, false},
-		"different part boundaries": {"", []string{"go1.26.8", "linuxa", "md64", "-s"}, false},
+		"same inputs":              {"", parts, true},
+		"unrelated file changed":   {"kubernetes/README", parts, true},
+		"go.mod changed":           {"kubernetes/go.mod", parts, false},
+		"go.sum changed":           {"kwok/go.sum", parts, false},
+		"local source changed":     {"coredns/main.go", parts, false},
+		"different toolchain":      {"", []string{"go1.27.0", "linux", "amd64", "-s"}, false},
+		"different platform":       {"", []string{"go1.26.8", "linux", "arm64", "-s"}, false},
+		"different flags":          {"", []string{"go1.26.8", "linux", "amd64", "-w"}, false},
+		"same concatenated inputs": {"", []string{"go1.26.8", "linuxa", "md64", "-s"}, false},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			root := fakeSource(t)
 			if test.file != "" {
-				writeTestFile(t, filepath.Join(root, nestedModules, test.file), "changed")
+				writeTestFile(t, filepath.Join(root, nestedModulesDir, test.file), "changed")
 			}
-			got, err := cacheKey(root, pinned, test.parts...)
+			got, err := cacheKey(root, pinnedModules, test.parts...)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if (got == want) != test.same {
-				t.Errorf("key %s equals base key %s: got %t, want %t", got, want, got == want, test.same)
+				t.Errorf("cacheKey() = %s, base key = %s, want equal = %t", got, want, test.same)
 			}
 		})
 	}
 }
 
 func TestGoModKubernetesVersion(t *testing.T) {
-	root, err := findSource("")
+	root, err := findSourceRoot("")
 	if err != nil {
 		t.Fatal(err)
 	}
-	data, err := os.ReadFile(filepath.Join(root, nestedModules, "kubernetes", "go.mod"))
+	data, err := os.ReadFile(filepath.Join(root, nestedModulesDir, "kubernetes", "go.mod"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func TestGoModKubernetesVersion(t *testing.T) {
 // Modules share build cache entries for a package only if they use the same versions of all its imports.
 // A single mismatch makes a cold build compile client-go twice.
 func TestSharedDependencyVersions(t *testing.T) {
-	root, err := findSource("")
+	root, err := findSourceRoot("")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +144,7 @@ cluster: built kwok (2 of 2) in 0s
 	out.Reset()
 	again, err := Build(testContext(t), &out, root, "etcd", "kwok")
 	if err != nil || again != dir || out.Len() != 0 {
-		t.Errorf("second build: got %s, error %v, output %q; want %s and no output", again, err, out.String(), dir)
+		t.Errorf("second Build() = %s, %v with output %q, want %s and no output", again, err, out.String(), dir)
 	}
 }
 
@@ -180,7 +180,7 @@ func TestLockFile(t *testing.T) {
 	<-waiting
 	select {
 	case err := <-got:
-		t.Fatalf("second lockFile returned while the lock was held: %v", err)
+		t.Fatalf("expected lockFile() to block while the lock is held, but it returned %v", err)
 	default:
 	}
 	unlock()
@@ -203,9 +203,9 @@ func TestLockFile(t *testing.T) {
 func fakeSource(t *testing.T) string {
 	t.Helper()
 	root := t.TempDir()
-	for _, module := range pinned {
-		for _, file := range append([]string{"go.mod", "go.sum"}, sources[module]...) {
-			writeTestFile(t, filepath.Join(root, nestedModules, module, file), module+file)
+	for _, module := range pinnedModules {
+		for _, file := range append([]string{"go.mod", "go.sum"}, moduleSources[module]...) {
+			writeTestFile(t, filepath.Join(root, nestedModulesDir, module, file), module+file)
 		}
 	}
 	return root

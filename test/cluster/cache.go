@@ -46,10 +46,10 @@ func cacheDir(root string, overrides versionOverrides, flags string) (string, er
 	return dir, nil
 }
 
-// pinned lists the nested modules that binaries are built from. sources lists their local source files.
+// pinnedModules lists the nested modules that binaries are built from. moduleSources lists their local source files.
 var (
-	pinned  = []string{"kubernetes", "jobset", "kueue", "kwok", "coredns"}
-	sources = map[string][]string{"coredns": {"main.go"}}
+	pinnedModules = []string{"kubernetes", "jobset", "kueue", "kwok", "coredns"}
+	moduleSources = map[string][]string{"coredns": {"main.go"}}
 )
 
 // cacheKey hashes all build inputs. Each input is prefixed with its name and length to keep the encoding
@@ -58,8 +58,8 @@ func cacheKey(root string, modules []string, parts ...string) (string, error) {
 	hash := sha256.New()
 	add := func(name string, data []byte) { fmt.Fprintf(hash, "%s %d\n%s\n", name, len(data), data) }
 	for _, module := range modules {
-		for _, file := range append([]string{"go.mod", "go.sum"}, sources[module]...) {
-			name := filepath.Join(nestedModules, module, file)
+		for _, file := range append([]string{"go.mod", "go.sum"}, moduleSources[module]...) {
+			name := filepath.Join(nestedModulesDir, module, file)
 			data, err := os.ReadFile(filepath.Join(root, name))
 			if err != nil {
 				return "", fmt.Errorf("failed to compute the cache key: %w", err)

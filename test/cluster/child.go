@@ -7,6 +7,6 @@ import "os/exec"
 func StartChild(cmd *exec.Cmd) error {
 	cmd.SysProcAttr = sysProcAttr(false)
 	started := make(chan error)
-	startThread() <- func() { started <- cmd.Start() }
+	launcherThread() <- func() { started <- cmd.Start() }
 	return <-started
 }

@@ -20,7 +20,7 @@ const startTimeout = 3 * time.Minute
 type Cluster struct {
 	opts      Options
 	dir       string
-	temporary bool // Stop removes dir
+	temporary bool // whether Stop removes dir
 	bin       Binaries
 	ca        *certificateAuthority
 	admin     *rest.Config
@@ -29,7 +29,7 @@ type Cluster struct {
 	kueueCRDPort int
 
 	mu        sync.Mutex
-	complete  bool // the initial startup finished
+	complete  bool // whether the initial startup has finished
 	ports     map[string]int
 	processes map[Component]*process
 }
@@ -89,12 +89,12 @@ func (c *Cluster) start(ctx context.Context) error {
 		return err
 	}
 	c.admin = restConfig("", c.ca.pem, credentials)
-	if c.probe, err = newProbe(c.ca, c.admin); err != nil {
+	if c.probe, err = newProbeClient(c.ca, c.admin); err != nil {
 		return err
 	}
 	names := c.opts.components()
 	for _, name := range names[:2] {
-		if err := c.startTimed(ctx, name); err != nil {
+		if err := c.startAndLogDuration(ctx, name); err != nil {
 			return err
 		}
 	}
@@ -106,7 +106,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := writeFile(c.Kubeconfig(), data, 0o600); err != nil {
 		return err
 	}
-	if err := c.installOptionCRDs(ctx); err != nil {
+	if err := c.installConfiguredCRDs(ctx); err != nil {
 		return err
 	}
 	if c.opts.Kwok {
@@ -125,7 +125,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.complete = true
-	return c.save()
+	return c.saveLocked()
 }
 
 func (c *Cluster) startParallel(ctx context.Context, names []Component) error {
@@ -133,7 +133,7 @@ func (c *Cluster) startParallel(ctx context.Context, names []Component) error {
 	defer cancel()
 	errs := make(chan error)
 	for _, name := range names {
-		go func() { errs <- c.startTimed(ctx, name) }()
+		go func() { errs <- c.startAndLogDuration(ctx, name) }()
 	}
 	var first error
 	for range names {
@@ -146,7 +146,7 @@ func (c *Cluster) startParallel(ctx context.Context, names []Component) error {
 	return first
 }
 
-func (c *Cluster) startTimed(ctx context.Context, name Component) error {
+func (c *Cluster) startAndLogDuration(ctx context.Context, name Component) error {
 	begin := time.Now()
 	if err := c.StartComponent(ctx, name); err != nil {
 		return err
@@ -182,7 +182,7 @@ func (c *Cluster) startWithRetry(ctx context.Context, name Component, def defini
 			}
 		}
 		err := c.launch(ctx, name, def)
-		if errors.Is(err, errPortTaken) {
+		if errors.Is(err, errPortInUse) {
 			return false, nil
 		}
 		return err == nil, err
@@ -205,11 +205,11 @@ func (c *Cluster) launch(ctx context.Context, name Component, def definition) er
 	if err != nil {
 		return err
 	}
-	if err := c.record(name, p); err != nil {
+	if err := c.recordProcess(name, p); err != nil {
 		return errors.Join(err, p.kill())
 	}
 	if err := c.waitForReady(ctx, name, def, p); err != nil {
-		return errors.Join(err, p.kill(), c.record(name, nil))
+		return errors.Join(err, p.kill(), c.recordProcess(name, nil))
 	}
 	return nil
 }
@@ -220,12 +220,12 @@ func (c *Cluster) waitForReady(ctx context.Context, name Component, def definiti
 	err := poll(ctx, 50*time.Millisecond, func(ctx context.Context) (bool, error) {
 		readyErr = def.ready(ctx, c)
 		switch {
-		case errors.Is(readyErr, errPortTaken):
+		case errors.Is(readyErr, errPortInUse):
 			return false, readyErr
 		case !p.isAlive():
 			log := tail(c.LogFile(name), p.logStart)
 			if isPortConflict(log) {
-				return false, errPortTaken
+				return false, errPortInUse
 			}
 			return false, fmt.Errorf("%s exited during startup; log tail:\n%s", name, log)
 		}
@@ -238,9 +238,9 @@ func (c *Cluster) waitForReady(ctx context.Context, name Component, def definiti
 	return err
 }
 
-// SetGates replaces Options.FeatureGates and Options.RuntimeConfig, and restarts kube-apiserver,
+// SetFeatureGates replaces Options.FeatureGates and Options.RuntimeConfig, and restarts kube-apiserver,
 // kube-controller-manager and kube-scheduler if they are running. It returns when they are ready.
-func (c *Cluster) SetGates(ctx context.Context, gates, runtimeConfig map[string]bool) error {
+func (c *Cluster) SetFeatureGates(ctx context.Context, gates, runtimeConfig map[string]bool) error {
 	restarted := []Component{APIServer, ControllerManager, Scheduler}
 	restarted = slices.DeleteFunc(restarted, func(name Component) bool { return !c.isComponentRunning(name) })
 	for _, name := range slices.Backward(restarted) {
@@ -269,7 +269,7 @@ func (c *Cluster) StopComponent(name Component) error {
 	if err := p.kill(); err != nil {
 		return err
 	}
-	return c.record(name, nil)
+	return c.recordProcess(name, nil)
 }
 
 // Stop kills all components in reverse startup order, because the API server hangs without etcd. It removes
@@ -331,9 +331,9 @@ func (c *Cluster) choosePorts(names []string) error {
 	return nil
 }
 
-// record sets a component's process, or clears it if p is nil. It saves the state so that the cluster can
+// recordProcess sets a component's process, or clears it if p is nil. It saves the state so that the cluster can
 // be cleaned up even if this process is killed during startup.
-func (c *Cluster) record(name Component, p *process) error {
+func (c *Cluster) recordProcess(name Component, p *process) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if p == nil {
@@ -341,11 +341,11 @@ func (c *Cluster) record(name Component, p *process) error {
 	} else {
 		c.processes[name] = p
 	}
-	return c.save()
+	return c.saveLocked()
 }
 
-// save writes the state file. The caller must hold c.mu.
-func (c *Cluster) save() error {
+// saveLocked writes the state file. The caller must hold c.mu.
+func (c *Cluster) saveLocked() error {
 	return saveState(c.path(stateFile), state{
 		Options: c.opts, Binaries: c.bin, Ports: c.ports, Processes: recordsFromProcesses(c.processes), Complete: c.complete,
 	})

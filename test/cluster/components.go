@@ -139,7 +139,7 @@ func etcdReady(ctx context.Context, c *Cluster) error {
 		return fmt.Errorf("failed to decode the etcd member list: %w", err)
 	}
 	if len(list.Members) != 1 || list.Members[0].Name != c.etcdName() {
-		return fmt.Errorf("another etcd is listening on port %d: %w", c.port(etcdPort), errPortTaken)
+		return fmt.Errorf("another etcd is listening on port %d: %w", c.port(etcdPort), errPortInUse)
 	}
 	return c.get(ctx, c.url("http", etcdPort)+"/health")
 }
@@ -314,9 +314,9 @@ func (c *Cluster) get(ctx context.Context, url string) error {
 	return err
 }
 
-// newProbe returns the HTTP client for readiness checks. It trusts only the cluster's CA and authenticates
+// newProbeClient returns the HTTP client for readiness checks. It trusts only the cluster's CA and authenticates
 // as the administrator.
-func newProbe(ca *certificateAuthority, admin *rest.Config) (*http.Client, error) {
+func newProbeClient(ca *certificateAuthority, admin *rest.Config) (*http.Client, error) {
 	pool := x509.NewCertPool()
 	pool.AddCert(ca.cert)
 	certificate, err := tls.X509KeyPair(admin.CertData, admin.KeyData)
@@ -326,7 +326,7 @@ func newProbe(ca *certificateAuthority, admin *rest.Config) (*http.Client, error
 	return &http.Client{
 		Timeout: 5 * time.Second,
 		Transport: &http.Transport{
-			MaxIdleConnsPerHost: 32, // avoid a TLS handshake for each concurrent audit barrier
+			MaxIdleConnsPerHost: 32, // avoid a TLS handshake for each concurrent auditBarrier call
 			IdleConnTimeout:     10 * time.Second,
 			TLSClientConfig:     &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{certificate}},
 		},

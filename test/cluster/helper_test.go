@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 		}
 		defer l.Close()
 		fmt.Println("listening")
-		time.Sleep(time.Hour) // until killed; without cgo, select {} triggers the deadlock detector
+		time.Sleep(time.Hour) // block until killed; without cgo, select {} triggers the deadlock detector
 	case "fail":
 		fmt.Println("no such flag: --frobnicate")
 		os.Exit(2)
@@ -37,7 +37,7 @@ func TestMain(m *testing.M) {
 			os.Exit(1)
 		}
 		fmt.Println(p.pid)
-		time.Sleep(time.Hour) // until killed
+		time.Sleep(time.Hour) // block until killed
 	}
 }
 

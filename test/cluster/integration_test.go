@@ -41,10 +41,10 @@ func TestFullStack(t *testing.T) {
 	if len(pids) != 6 {
 		t.Fatalf("got processes %v, want 6 components", pids)
 	}
-	t.Run("objects", func(t *testing.T) {
+	t.Run("parallel", func(t *testing.T) {
 		// The enclosing t.Run does not return until these parallel subtests have finished.
 		t.Run("JobSet completes", func(t *testing.T) { t.Parallel(); s.testCompletion(t) })
-		t.Run("held pod runs until released", func(t *testing.T) { t.Parallel(); s.testHold(t) })
+		t.Run("pod runs until the hold annotation is removed", func(t *testing.T) { t.Parallel(); s.testHoldAnnotation(t) })
 		t.Run("pod fails once and succeeds after restart", func(t *testing.T) { t.Parallel(); s.testFailingAttempt(t) })
 		t.Run("init container exit code fails the Job", func(t *testing.T) { t.Parallel(); s.testInitExitCode(t) })
 		t.Run("deleting a JobSet deletes its pods", func(t *testing.T) { t.Parallel(); s.testDeletion(t) })
@@ -173,7 +173,7 @@ func TestEnforceOwnerReferences(t *testing.T) {
 	if err := c.Apply(ctx, filepath.Join("testdata", "rbac.yaml")); err != nil {
 		t.Fatal(err)
 	}
-	config, err := c.RESTConfigFor("ann", "widget-makers")
+	config, err := c.RESTConfigForUser("ann", "widget-makers")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -216,7 +216,7 @@ func (s *stack) testCompletion(t *testing.T) {
 	}
 }
 
-func (s *stack) testHold(t *testing.T) {
+func (s *stack) testHoldAnnotation(t *testing.T) {
 	ctx := testContext(t)
 	s.create(t, jobSet("held", map[string]string{HoldAnnotation: HoldRunning}))
 	pods := s.waitForPods(t, "held", func(p corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
@@ -226,7 +226,7 @@ func (s *stack) testHold(t *testing.T) {
 		return err == nil && js.Status.TerminalState != "", nil
 	})
 	if err == nil {
-		t.Error("JobSet finished while its pods had the hold annotation")
+		t.Error("expected the JobSet to keep running while its pods have the hold annotation")
 	}
 	for _, pod := range pods {
 		patch := fmt.Appendf(nil, `{"metadata":{"annotations":{%q:null}}}`, HoldAnnotation)
@@ -310,7 +310,7 @@ func (s *stack) testCustomOwner(t *testing.T) {
 
 func (s *stack) testRBAC(t *testing.T) {
 	ctx := testContext(t)
-	config, err := s.RESTConfigFor("unprivileged")
+	config, err := s.RESTConfigForUser("unprivileged")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -376,7 +376,7 @@ func stop(t *testing.T, c *Cluster) {
 func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("starts a control plane")
+		t.Skip("skipping integration test in short mode")
 	}
 }
 

@@ -25,8 +25,8 @@ const (
 
 var jobSetResource = schema.GroupVersionResource{Group: "jobset.x-k8s.io", Version: "v1alpha2", Resource: "jobsets"}
 
-// installOptionCRDs installs the CRDs that must exist before kube-controller-manager starts.
-func (c *Cluster) installOptionCRDs(ctx context.Context) error {
+// installConfiguredCRDs installs the CRDs that must exist before kube-controller-manager starts.
+func (c *Cluster) installConfiguredCRDs(ctx context.Context) error {
 	if c.opts.JobSetCRD {
 		crds, err := c.componentCRDs(jobSetCRDFile)
 		if err != nil {
@@ -137,12 +137,14 @@ func (c *Cluster) SetJobSetWebhooks(ctx context.Context, registered bool) error 
 
 // jobSetWebhooks returns JobSet's webhook configurations, modified to call the local controller.
 func (c *Cluster) jobSetWebhooks() ([]*unstructured.Unstructured, error) {
-	return c.webhooksByURL(jobSetWebhookFile, "jobset-", jobSetWebhookPort, c.ca.pem, func(map[string]any) bool { return true })
+	return c.loadLocalWebhooks(jobSetWebhookFile, "jobset-", jobSetWebhookPort, c.ca.pem, func(map[string]any) bool { return true })
 }
 
-// webhooksByURL reads a component's webhook configurations and adds prefix to their names. It keeps only the webhooks
+// loadLocalWebhooks reads a component's webhook configurations and adds prefix to their names. It keeps only the webhooks
 // for which wanted returns true and points them at the component's local port, with ca as the CA bundle.
-func (c *Cluster) webhooksByURL(file, prefix, port string, ca []byte, wanted func(hook map[string]any) bool) ([]*unstructured.Unstructured, error) {
+func (c *Cluster) loadLocalWebhooks(
+	file, prefix, port string, ca []byte, wanted func(hook map[string]any) bool,
+) ([]*unstructured.Unstructured, error) {
 	configurations, err := readManifests(filepath.Join(c.bin.Built, file))
 	if err != nil {
 		return nil, err

@@ -48,8 +48,8 @@ func (c *Cluster) WriteKubeconfig(path, user string, groups ...string) error {
 // RESTConfig returns a new client configuration for the administrator, without client-side rate limiting.
 func (c *Cluster) RESTConfig() *rest.Config { return rest.CopyConfig(c.admin) }
 
-// RESTConfigFor is like RESTConfig but authenticates as the given user and groups.
-func (c *Cluster) RESTConfigFor(user string, groups ...string) (*rest.Config, error) {
+// RESTConfigForUser is like RESTConfig but authenticates as the given user and groups.
+func (c *Cluster) RESTConfigForUser(user string, groups ...string) (*rest.Config, error) {
 	credentials, err := c.ca.client(user, groups...)
 	if err != nil {
 		return nil, err

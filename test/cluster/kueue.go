@@ -74,7 +74,8 @@ integrations:
 func prepareKueue(ctx context.Context, c *Cluster) error {
 	var config bytes.Buffer
 	err := kueueConfig.Execute(&config, map[string]any{
-		"WebhookPort": c.port(kueueWebhookPort), "HealthPort": c.port(kueueHealthPort), "Keys": c.path("kueue"), "PodsReady": c.opts.KueuePodsReady,
+		"WebhookPort": c.port(kueueWebhookPort), "HealthPort": c.port(kueueHealthPort),
+		"Keys": c.path("kueue"), "PodsReady": c.opts.KueuePodsReadyTimeout,
 	})
 	if err != nil {
 		return fmt.Errorf("failed to render the Kueue configuration: %w", err)
@@ -106,7 +107,7 @@ func prepareKueue(ctx context.Context, c *Cluster) error {
 
 // kueueWebhooks returns a dynamic client and Kueue's webhook configurations.
 func (c *Cluster) kueueWebhooks(caCert []byte) (dynamic.Interface, []*unstructured.Unstructured, error) {
-	configurations, err := c.webhooksByURL(kueueWebhookFile, "kueue-", kueueWebhookPort, caCert, isEnabledKueueWebhook)
+	configurations, err := c.loadLocalWebhooks(kueueWebhookFile, "kueue-", kueueWebhookPort, caCert, isEnabledKueueWebhook)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -259,13 +260,13 @@ func (c *Cluster) storeKueueKeys(ctx context.Context, keys map[string][]byte) er
 	return nil
 }
 
-// SetKueuePodsReady restarts Kueue with a new Options.KueuePodsReady. During the restart, its webhooks block
+// SetKueuePodsReadyTimeout restarts Kueue with a new Options.KueuePodsReadyTimeout. During the restart, its webhooks block
 // the creation of TrainJobs, JobSets and Jobs.
-func (c *Cluster) SetKueuePodsReady(ctx context.Context, timeout time.Duration) error {
+func (c *Cluster) SetKueuePodsReadyTimeout(ctx context.Context, timeout time.Duration) error {
 	if err := c.StopComponent(Kueue); err != nil {
 		return err
 	}
-	c.opts.KueuePodsReady = timeout
+	c.opts.KueuePodsReadyTimeout = timeout
 	return c.StartComponent(ctx, Kueue)
 }
 

@@ -52,7 +52,7 @@ func TestKueueKeys(t *testing.T) {
 	}
 }
 
-func TestKueueWebhookEnabled(t *testing.T) {
+func TestIsEnabledKueueWebhook(t *testing.T) {
 	rule := func(groups ...any) any { return map[string]any{"apiGroups": groups} }
 	for name, tc := range map[string]struct {
 		rules []any
@@ -68,7 +68,7 @@ func TestKueueWebhookEnabled(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := isEnabledKueueWebhook(map[string]any{"rules": tc.rules}); got != tc.want {
-				t.Errorf("got %t, want %t", got, tc.want)
+				t.Errorf("isEnabledKueueWebhook() = %t, want %t", got, tc.want)
 			}
 		})
 	}

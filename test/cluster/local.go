@@ -15,7 +15,7 @@ import (
 // Local returns the options for the cluster that "make demo" and "make local-up" start in dir. It is a persistent
 // FullStack cluster with the project's CRDs, ServiceAccount admission and pod logs.
 func Local(dir string, out io.Writer) (Options, error) {
-	root, err := findSource("")
+	root, err := findSourceRoot("")
 	options := FullStack()
 	options.Dir, options.Persistent, options.Out = dir, true, out
 	options.EnforceOwnerReferences, options.ServiceAccountAdmission, options.PodLogs = true, true, true

@@ -63,15 +63,15 @@ func (c *Cluster) installCRDs(ctx context.Context, objects []*unstructured.Unstr
 	ctx, cancel := context.WithTimeoutCause(ctx, time.Minute, errors.New("timed out after one minute"))
 	defer cancel()
 	for _, crd := range objects {
-		if err := c.waitForServed(ctx, crd); err != nil {
+		if err := c.waitForCRDServed(ctx, crd); err != nil {
 			return fmt.Errorf("failed waiting for CRD %s to be served: %w", crd.GetName(), err)
 		}
 	}
 	return nil
 }
 
-// waitForServed waits until a CRD's resource appears in discovery, which happens after it is established.
-func (c *Cluster) waitForServed(ctx context.Context, crd *unstructured.Unstructured) error {
+// waitForCRDServed waits until a CRD's resource appears in discovery, which happens after it is established.
+func (c *Cluster) waitForCRDServed(ctx context.Context, crd *unstructured.Unstructured) error {
 	group, _, _ := unstructured.NestedString(crd.Object, "spec", "group")
 	plural, _, _ := unstructured.NestedString(crd.Object, "spec", "names", "plural")
 	versions, _, _ := unstructured.NestedSlice(crd.Object, "spec", "versions")
@@ -117,7 +117,7 @@ func dropDescriptions(value any) {
 			dropDescriptions(item)
 		}
 	case map[string]any:
-		if _, text := value["description"].(string); text { // otherwise it is a property named "description"
+		if _, text := value["description"].(string); text { // keep schema properties that are named "description"
 			delete(value, "description")
 		}
 		for _, field := range value {

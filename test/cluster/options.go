@@ -31,7 +31,7 @@ type Options struct {
 	// a temporary directory and Stop removes it.
 	Dir string
 
-	// Pinned builds the pinned versions of etcd and Kubernetes from source even if prebuilt binaries are available. Set
+	// Pinned forces etcd and Kubernetes to be built from source at the versions in hack/cluster. Set
 	// it to use features that the prebuilt binaries do not support. It is implied if Kueue or Address is set.
 	Pinned bool
 
@@ -49,9 +49,9 @@ type Options struct {
 	// Kueue runs Kueue with its CRDs, its webhooks, and the TrainJob, JobSet and Job integrations.
 	// CRDDirs must include the TrainJob CRDs.
 	Kueue bool
-	// KueuePodsReady is Kueue's waitForPodsReady timeout, after which it evicts an admitted workload whose
+	// KueuePodsReadyTimeout is Kueue's waitForPodsReady timeout, after which it evicts an admitted workload whose
 	// pods are not ready. Zero disables waitForPodsReady.
-	KueuePodsReady time.Duration
+	KueuePodsReadyTimeout time.Duration
 
 	// CRDDirs lists directories or files with CRDs. They are installed before kube-controller-manager starts,
 	// so that the garbage collector discovers them immediately.
@@ -161,7 +161,7 @@ func (o Options) complete() (Options, error) {
 	if o.Out == nil {
 		o.Out = io.Discard
 	}
-	o.Out = &lineWriter{out: o.Out}
+	o.Out = &syncWriter{out: o.Out}
 	if o.JobSetController {
 		o.JobSetCRD = true
 	}
@@ -192,13 +192,13 @@ func (o Options) complete() (Options, error) {
 	return o, nil
 }
 
-// lineWriter makes a writer safe for concurrent use.
-type lineWriter struct {
+// syncWriter makes a writer safe for concurrent use.
+type syncWriter struct {
 	mu  sync.Mutex
 	out io.Writer
 }
 
-func (w *lineWriter) Write(line []byte) (int, error) {
+func (w *syncWriter) Write(line []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.out.Write(line)

@@ -44,7 +44,7 @@ func TestCertificateVerification(t *testing.T) {
 			roots.AddCert(test.ca.cert)
 			_, err := parseCert(t, test.keyPair).Verify(x509.VerifyOptions{Roots: roots, DNSName: test.name, KeyUsages: []x509.ExtKeyUsage{test.usage}})
 			if (err == nil) != test.valid {
-				t.Errorf("got verification error %v, want success = %t", err, test.valid)
+				t.Errorf("Verify() error = %v, wantErr %t", err, !test.valid)
 			}
 		})
 	}

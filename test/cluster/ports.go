@@ -44,8 +44,8 @@ func FreePorts(n int) ([]int, error) {
 	return ports, nil
 }
 
-// errPortTaken indicates that a component exited because another process bound its port first.
-var errPortTaken = errors.New("port is in use by another process")
+// errPortInUse indicates that a component exited because another process bound its port first.
+var errPortInUse = errors.New("port is in use by another process")
 
 // isPortConflict reports whether a component's log shows EADDRINUSE. The message is the same on all Unix systems.
 func isPortConflict(log string) bool {

@@ -43,7 +43,7 @@ func Prepare(ctx context.Context, opts Options) (Binaries, error) {
 	}
 	var b Binaries
 	if !opts.Pinned && os.Getenv(KubernetesEnv) == "" {
-		if b.Prebuilt, err = findPrebuilt(ctx, opts.Out); err != nil {
+		if b.Prebuilt, err = findPrebuiltDir(ctx, opts.Out); err != nil {
 			return Binaries{}, err
 		}
 	}
@@ -99,8 +99,8 @@ func (b Binaries) FindKubectl(ctx context.Context, out io.Writer, sourceDir stri
 	return b.Kubectl(ctx, out, sourceDir)
 }
 
-// findPrebuilt returns the directory with the prebuilt components, or "" if they must be built from source.
-func findPrebuilt(ctx context.Context, out io.Writer) (string, error) {
+// findPrebuiltDir returns the directory with the prebuilt components, or "" if they must be built from source.
+func findPrebuiltDir(ctx context.Context, out io.Writer) (string, error) {
 	dir := os.Getenv(BinariesEnv)
 	if dir == "" {
 		return installFromConda(ctx, out)

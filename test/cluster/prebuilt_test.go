@@ -26,12 +26,12 @@ func TestPrepare(t *testing.T) {
 		wantOutput string
 		wantErr    string
 	}{
-		"no conda client":    {wantBuilt: fromSource},
-		"conda":              {conda: workingConda, wantBuilt: []string{"etcd", "kwok"}, wantOutput: "from conda-forge"},
-		"conda fails":        {conda: failingConda, wantBuilt: fromSource, wantOutput: "nothing provides kubernetes-server"},
-		"pinned by variable": {conda: workingConda, version: "pinned", wantBuilt: fromSource},
-		"pinned by option":   {conda: workingConda, options: Options{Pinned: true}, wantBuilt: fromSource},
-		"real nodes":         {conda: workingConda, options: Options{Address: "192.0.2.1"}, wantBuilt: fromSource},
+		"no conda client":           {wantBuilt: fromSource},
+		"conda is available":        {conda: workingConda, wantBuilt: []string{"etcd", "kwok"}, wantOutput: "from conda-forge"},
+		"conda fails":               {conda: failingConda, wantBuilt: fromSource, wantOutput: "nothing provides kubernetes-server"},
+		"version pinned by env var": {conda: workingConda, version: "pinned", wantBuilt: fromSource},
+		"version pinned by option":  {conda: workingConda, options: Options{Pinned: true}, wantBuilt: fromSource},
+		"real nodes":                {conda: workingConda, options: Options{Address: "192.0.2.1"}, wantBuilt: fromSource},
 		"directory takes precedence over conda": {
 			conda:     failingConda,
 			directory: []string{"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"},
@@ -84,7 +84,7 @@ func TestPrepare(t *testing.T) {
 			}
 			out.Reset()
 			if again, err := Prepare(testContext(t), options); err != nil || again != got || out.Len() > 0 {
-				t.Errorf("second call: got %+v, error %v, output %q; want %+v and no output", again, err, out.String(), got)
+				t.Errorf("second Prepare() = %+v, %v with output %q, want %+v and no output", again, err, out.String(), got)
 			}
 		})
 	}

@@ -23,9 +23,9 @@ type process struct {
 	logStart int64
 }
 
-// startThread runs functions on a dedicated OS thread that never exits. Children must be started on this thread
+// launcherThread runs functions on a dedicated OS thread that never exits. Children must be started on this thread
 // because Pdeathsig fires when the forking thread exits, and Go may terminate other threads at any time.
-var startThread = sync.OnceValue(func() chan<- func() {
+var launcherThread = sync.OnceValue(func() chan<- func() {
 	work := make(chan func())
 	go func() {
 		runtime.LockOSThread()
@@ -52,7 +52,7 @@ func startProcess(binary string, args, env []string, dir, logFile string, persis
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, env, log, log
 	cmd.SysProcAttr = sysProcAttr(persistent)
 	started := make(chan error)
-	startThread() <- func() { started <- cmd.Start() }
+	launcherThread() <- func() { started <- cmd.Start() }
 	if err := <-started; err != nil {
 		return nil, fmt.Errorf("failed to start %s: %w", binary, err)
 	}

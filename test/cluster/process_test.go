@@ -127,11 +127,11 @@ func TestChildCleanupOnParentExit(t *testing.T) {
 	}
 }
 
-func TestRemoveReusedPID(t *testing.T) {
+func TestRemoveIgnoresReusedPID(t *testing.T) {
 	dir := t.TempDir()
 	// Simulate PID reuse by recording this test's PID as etcd's.
 	err := saveState(filepath.Join(dir, stateFile), state{
-		Processes: map[Component]record{Etcd: {PID: os.Getpid(), Binary: "/nowhere/etcd"}},
+		Processes: map[Component]processRecord{Etcd: {PID: os.Getpid(), Binary: "/nowhere/etcd"}},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -19,23 +19,23 @@ const stateFile = "cluster.json"
 var ErrNotRunning = errors.New("no running cluster")
 
 type state struct {
-	Options   Options              `json:"options"`
-	Binaries  Binaries             `json:"binaries"`
-	Ports     map[string]int       `json:"ports"`
-	Processes map[Component]record `json:"processes"`
+	Options   Options                     `json:"options"`
+	Binaries  Binaries                    `json:"binaries"`
+	Ports     map[string]int              `json:"ports"`
+	Processes map[Component]processRecord `json:"processes"`
 	// Complete is true if the initial startup finished. Otherwise the cluster cannot be resumed.
 	Complete bool `json:"complete"`
 }
 
-type record struct {
+type processRecord struct {
 	PID    int    `json:"pid"`
 	Binary string `json:"binary"`
 }
 
-func recordsFromProcesses(processes map[Component]*process) map[Component]record {
-	records := map[Component]record{}
+func recordsFromProcesses(processes map[Component]*process) map[Component]processRecord {
+	records := map[Component]processRecord{}
 	for name, p := range processes {
-		records[name] = record{PID: p.pid, Binary: p.binary}
+		records[name] = processRecord{PID: p.pid, Binary: p.binary}
 	}
 	return records
 }
@@ -71,13 +71,13 @@ func Resume(ctx context.Context, dir string, out io.Writer) (*Cluster, error) {
 		return nil, err
 	}
 	if out != nil {
-		c.opts.Out = &lineWriter{out: out}
+		c.opts.Out = &syncWriter{out: out}
 	}
 	for _, name := range c.opts.components() {
 		if c.isComponentRunning(name) {
 			continue
 		}
-		if err := c.startTimed(ctx, name); err != nil {
+		if err := c.startAndLogDuration(ctx, name); err != nil {
 			return nil, fmt.Errorf("failed to resume the cluster in %s (remove it to start a new one): %w", c.dir, err)
 		}
 	}
@@ -100,7 +100,7 @@ func openInitialized(dir string) (*Cluster, error) {
 	if c.ca, err = loadCA(c.path("pki")); err != nil {
 		return nil, err
 	}
-	if c.probe, err = newProbe(c.ca, c.admin); err != nil {
+	if c.probe, err = newProbeClient(c.ca, c.admin); err != nil {
 		return nil, err
 	}
 	return c, nil

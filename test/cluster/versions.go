@@ -34,18 +34,18 @@ func versionOverridesFromEnv() versionOverrides {
 	return o
 }
 
-// module returns the module directory under hack/cluster to build pkg from. If no override applies, it returns the pinned argument.
-func (o versionOverrides) module(pinned, pkg string) string {
+// module returns the module directory under hack/cluster to build pkg from. If no override applies, it returns defaultModule.
+func (o versionOverrides) module(defaultModule, pkg string) string {
 	switch {
 	// Node components, kubectl and etcd always use the pinned version.
-	case o.kubernetes != "" && pinned == "kubernetes" && isControlPlane(pkg):
+	case o.kubernetes != "" && defaultModule == "kubernetes" && isControlPlane(pkg):
 		return "compat/kubernetes-" + o.kubernetes
-	case o.jobset != "" && pinned == "jobset":
+	case o.jobset != "" && defaultModule == "jobset":
 		return "compat/jobset-" + o.jobset
-	case o.kueue != "" && pinned == "kueue":
+	case o.kueue != "" && defaultModule == "kueue":
 		return "compat/kueue-" + o.kueue
 	}
-	return pinned
+	return defaultModule
 }
 
 func isControlPlane(pkg string) bool {
@@ -58,7 +58,7 @@ func isControlPlane(pkg string) bool {
 
 // modules returns the directories that binaries are built from.
 func (o versionOverrides) modules() []string {
-	all := slices.Clone(pinned)
+	all := slices.Clone(pinnedModules)
 	for _, override := range [][2]string{{"kubernetes", o.kubernetes}, {"jobset", o.jobset}, {"kueue", o.kueue}} {
 		if name, version := override[0], override[1]; version != "" {
 			all = append(all, "compat/"+name+"-"+version)
@@ -74,7 +74,7 @@ func (o versionOverrides) version(root string) (string, error) {
 	if o.kubernetes == "" {
 		return kubernetesVersion, nil
 	}
-	file := filepath.Join(root, nestedModules, "compat", "kubernetes-"+o.kubernetes, "go.mod")
+	file := filepath.Join(root, nestedModulesDir, "compat", "kubernetes-"+o.kubernetes, "go.mod")
 	data, err := os.ReadFile(file)
 	if err != nil {
 		return "", fmt.Errorf("%s=%s: must be %q or a version in hack/cluster/compat: %w", KubernetesEnv, o.kubernetes, pinnedVersion, err)

@@ -29,8 +29,8 @@ func TestVersionOverrideModules(t *testing.T) {
 			t.Errorf("%+v: module(%q, %q) = %s, want %s", tc.overrides, tc.pinned, tc.pkg, got, tc.want)
 		}
 	}
-	if !slices.Equal(versionOverrides{}.modules(), pinned) || slices.Contains(pinned, "compat/kubernetes-1.35") {
-		t.Errorf("got default modules %v, want the pinned modules %v without compat modules", versionOverrides{}.modules(), pinned)
+	if !slices.Equal(versionOverrides{}.modules(), pinnedModules) || slices.Contains(pinnedModules, "compat/kubernetes-1.35") {
+		t.Errorf("modules() = %v, want %v with no compat modules", versionOverrides{}.modules(), pinnedModules)
 	}
 	if got := older.modules(); !slices.Contains(got, "compat/kubernetes-1.35") || !slices.Contains(got, "compat/jobset-0.11") {
 		t.Errorf("got modules %v, want them to include the compat modules", got)
@@ -39,11 +39,11 @@ func TestVersionOverrideModules(t *testing.T) {
 
 // Every Kubernetes module in hack/cluster/compat must pin the minor version that matches its directory name.
 func TestCompatKubernetesVersions(t *testing.T) {
-	root, err := findSource("")
+	root, err := findSourceRoot("")
 	if err != nil {
 		t.Fatal(err)
 	}
-	dirs, err := filepath.Glob(filepath.Join(root, nestedModules, "compat", "kubernetes-*"))
+	dirs, err := filepath.Glob(filepath.Join(root, nestedModulesDir, "compat", "kubernetes-*"))
 	if err != nil || len(dirs) == 0 {
 		t.Fatalf("no compat modules found: %v", err)
 	}
@@ -63,6 +63,6 @@ func TestLDFlags(t *testing.T) {
 	want := "-s -w -X k8s.io/component-base/version.gitVersion=v1.35.4 -X k8s.io/component-base/version.gitMajor=1" +
 		" -X k8s.io/component-base/version.gitMinor=35 -X k8s.io/component-base/version.gitTreeState=clean"
 	if got := ldflags("v1.35.4"); got != want {
-		t.Errorf("got %s, want %s", got, want)
+		t.Errorf("ldflags() = %s, want %s", got, want)
 	}
 }

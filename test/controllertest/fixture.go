@@ -170,7 +170,7 @@ func (f *Fixture) Step(d time.Duration) {
 func (f *Fixture) SetLive(objects ...Object) {
 	f.T.Helper()
 	for _, obj := range objects {
-		tracker, resource := f.trackerFor(obj)
+		tracker, resource := f.getTracker(obj)
 		obj = obj.DeepCopyObject().(Object)
 		obj.SetResourceVersion("")
 		if old, err := tracker.Get(resource, obj.GetNamespace(), obj.GetName()); err == nil {
@@ -195,7 +195,7 @@ func (f *Fixture) Set(objects ...Object) {
 func (f *Fixture) DeleteLive(objects ...Object) {
 	f.T.Helper()
 	for _, obj := range objects {
-		tracker, resource := f.trackerFor(obj)
+		tracker, resource := f.getTracker(obj)
 		f.Must(tracker.Delete(resource, obj.GetNamespace(), obj.GetName()))
 	}
 }
@@ -209,7 +209,7 @@ func (f *Fixture) Delete(objects ...Object) {
 
 // Live returns the API server's version of an object, or nil if it does not exist.
 func Live[T Object](f *Fixture, obj T) T {
-	tracker, resource := f.trackerFor(obj)
+	tracker, resource := f.getTracker(obj)
 	live, _ := tracker.Get(resource, obj.GetNamespace(), obj.GetName())
 	typed, _ := live.(T)
 	return typed
@@ -241,7 +241,7 @@ func (f *Fixture) SyncCaches() {
 
 // populateInformer replaces an informer's cache. It omits the objects for which transform returns nil.
 func populateInformer[In, Out any](f *Fixture, informer cache.SharedIndexInformer, transform func(*In) *Out) {
-	tracker, resource := f.trackerFor(any(new(In)).(Object))
+	tracker, resource := f.getTracker(any(new(In)).(Object))
 	list, err := tracker.List(resource, resource.GroupVersion().WithKind(reflect.TypeFor[In]().Name()), "")
 	f.Must(err)
 	var items []any
@@ -254,7 +254,7 @@ func populateInformer[In, Out any](f *Fixture, informer cache.SharedIndexInforme
 	f.Must(informer.GetStore().Replace(items, ""))
 }
 
-func (f *Fixture) trackerFor(obj Object) (clienttesting.ObjectTracker, schema.GroupVersionResource) {
+func (f *Fixture) getTracker(obj Object) (clienttesting.ObjectTracker, schema.GroupVersionResource) {
 	tracker, kind := f.kube, corev1.SchemeGroupVersion.WithKind(reflect.TypeOf(obj).Elem().Name())
 	switch obj := obj.(type) {
 	case *trainer.TrainJob, *trainer.TrainingRuntime, *trainer.ClusterTrainingRuntime:
@@ -290,7 +290,7 @@ func (f *Fixture) Requests() []string {
 	return requests
 }
 
-// Last returns the last request of the given type.
+// Last returns the most recent request of the given type.
 func (f *Fixture) Last(request string) clienttesting.Action {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -412,7 +412,7 @@ func (t versionedTracker) Update(resource schema.GroupVersionResource, object ru
 // Patch modifies its argument in place, because the fake clientset returns that object as the response.
 func (t versionedTracker) Patch(resource schema.GroupVersionResource, patched runtime.Object, ns string, _ ...metav1.PatchOptions) error {
 	obj := patched.(Object)
-	old, err := t.check(resource, ns, obj.GetName(), obj.GetUID(), obj.GetResourceVersion())
+	old, err := t.checkPreconditions(resource, ns, obj.GetName(), obj.GetUID(), obj.GetResourceVersion())
 	if err != nil {
 		return err
 	}
@@ -432,14 +432,16 @@ func (t versionedTracker) Delete(resource schema.GroupVersionResource, ns, name 
 	if len(options) > 0 && options[0].Preconditions != nil {
 		uid, version = ptr.Deref(options[0].Preconditions.UID, ""), ptr.Deref(options[0].Preconditions.ResourceVersion, "")
 	}
-	if _, err := t.check(resource, ns, name, uid, version); err != nil {
+	if _, err := t.checkPreconditions(resource, ns, name, uid, version); err != nil {
 		return err
 	}
 	return t.ObjectTracker.Delete(resource, ns, name)
 }
 
-// check returns the stored object if it has the given UID and resourceVersion. Empty values are not checked.
-func (t versionedTracker) check(resource schema.GroupVersionResource, ns, name string, uid types.UID, version string) (Object, error) {
+// checkPreconditions returns the stored object if it has the given UID and resourceVersion. Empty values are ignored.
+func (t versionedTracker) checkPreconditions(
+	resource schema.GroupVersionResource, ns, name string, uid types.UID, version string,
+) (Object, error) {
 	stored, err := t.Get(resource, ns, name)
 	if err != nil {
 		return nil, err

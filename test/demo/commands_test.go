@@ -31,7 +31,7 @@ func shell(t *testing.T, line string) *exec.Cmd {
 func expectOutput(t *testing.T, line, want string) {
 	t.Helper()
 	if out, err := shell(t, line).CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
-		t.Fatalf("%s: got error %v, want success and %q in the output:\n%s", line, err, want, out)
+		t.Fatalf("%s: got error %v, want no error and output containing %q:\n%s", line, err, want, out)
 	}
 }
 

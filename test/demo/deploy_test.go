@@ -60,7 +60,7 @@ func TestBuildAndDeploy(t *testing.T) {
 	expectFailure := func(command, want string) {
 		t.Helper()
 		if out, err := admin.Try(t, command); err == nil || !strings.Contains(out, want) {
-			t.Fatalf("%s: got error %v, want a failure and %q in the output:\n%s", command, err, want, out)
+			t.Fatalf("%s: got error %v, want an error and output containing %q:\n%s", command, err, want, out)
 		}
 	}
 	expectFailure(prefix+"make deploy", `invalid IMAGE "trainjob-controller"`)

@@ -57,7 +57,7 @@ func newFollower(config *rest.Config, example string) (*follower, error) {
 func (f *follower) deletePrevious(ctx context.Context) error {
 	err := f.jobs.TrainerV1alpha1().TrainJobs(f.namespace).Delete(ctx, f.name,
 		metav1.DeleteOptions{PropagationPolicy: ptr.To(metav1.DeletePropagationForeground)})
-	for ; err == nil; err = f.pause(ctx) {
+	for ; err == nil; err = f.waitPollInterval(ctx) {
 		if _, err := f.jobs.TrainerV1alpha1().TrainJobs(f.namespace).Get(ctx, f.name, metav1.GetOptions{}); err != nil {
 			return ignoreNotFound(err)
 		}
@@ -82,13 +82,13 @@ func (f *follower) follow(ctx context.Context, timeout time.Duration) error {
 		case job.Status.State == trainer.TrainJobFailed:
 			return errors.New("the TrainJob failed")
 		}
-		if err := f.pause(ctx); err != nil {
+		if err := f.waitPollInterval(ctx); err != nil {
 			return context.Cause(ctx)
 		}
 	}
 }
 
-func (f *follower) pause(ctx context.Context) error {
+func (f *follower) waitPollInterval(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return ctx.Err()

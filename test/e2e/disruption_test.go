@@ -142,7 +142,7 @@ func TestLeaderNodeFailure(t *testing.T) {
 			})
 		}).
 		then("the JobSet restarts and completes on the remaining node", func(s *scenario) { s.waitForState(trainer.TrainJobComplete, 2*defaultTimeout) }).
-		then("the second run resumed from the checkpoint", expectTrained(2, 4, 150))
+		then("the second run resumed from the checkpoint", expectTrainingRuns(2, 4, 150))
 }
 
 // restoreOnCleanup calls restore when the test ends, then waits until the controller has a

@@ -34,7 +34,7 @@ const (
 	trainingTimeout = 10 * time.Minute
 )
 
-// TestRealFrameworks trains the bundled examples on the default runtimes. The subtests run in
+// TestRealFrameworks runs the example TrainJobs with the default runtimes. The subtests run in
 // parallel with each other, but not with the timing-sensitive tests, because they use a lot of CPU.
 func TestRealFrameworks(t *testing.T) {
 	if os.Getenv(testbed.FrameworksEnv) == "" {
@@ -48,7 +48,7 @@ func TestRealFrameworks(t *testing.T) {
 		{name: "Elastic", run: testElastic, short: true},
 		{name: "Crash", run: testCrash, short: true},
 		{name: "DDP", run: testDDP, short: true},
-		{name: "FewerNodes", run: testFewerNodes},
+		{name: "PartialQuota", run: testPartialQuota},
 		{name: "SuspendResume", run: testSuspendResume},
 		{name: "SlowCheckpoint", run: testSlowCheckpoint},
 		{name: "JAX", run: func(t *testing.T) { newTraining(t, "jax").submit().expectComplete(2) }},
@@ -143,32 +143,32 @@ func testElastic(t *testing.T) {
 			env.Kubectl(t, "-n", tr.namespace, "scale", "trainjob", tr.job, "--replicas", strconv.Itoa(nodes))
 		}
 	}
-	lose := func(index int) func() {
+	deletePod := func(index int) func() {
 		return func() { env.Kubectl(t, "-n", tr.namespace, "delete", "pod", tr.pod(index).Name, "--wait=false") }
 	}
 	for _, step := range []struct {
-		name      string
-		do        func()
-		nodes     int
-		survivors []int // Completion indexes of the pods whose containers must keep running.
+		name           string
+		do             func()
+		nodes          int
+		unaffectedPods []int // Completion indexes of the pods whose containers must keep running.
 	}{
-		{name: "scale from 2 to 3", do: scale(3), nodes: 3, survivors: []int{0, 1}},
-		{name: "scale from 3 to 4", do: scale(4), nodes: 4, survivors: []int{0, 1, 2}},
-		{name: "scale from 4 to 2", do: scale(2), nodes: 2, survivors: []int{0, 1}},
-		{name: "delete pod 1", do: lose(1), nodes: 2, survivors: []int{0}},
-		{name: "delete pod 0", do: lose(0), nodes: 2},
+		{name: "scale from 2 to 3", do: scale(3), nodes: 3, unaffectedPods: []int{0, 1}},
+		{name: "scale from 3 to 4", do: scale(4), nodes: 4, unaffectedPods: []int{0, 1, 2}},
+		{name: "scale from 4 to 2", do: scale(2), nodes: 2, unaffectedPods: []int{0, 1}},
+		{name: "delete pod 1", do: deletePod(1), nodes: 2, unaffectedPods: []int{0}},
+		{name: "delete pod 0", do: deletePod(0), nodes: 2},
 	} {
 		before, begin := tr.runningContainers(), time.Now()
 		step.do()
 		tr.waitForRun(step.nodes, begin)
 		after := tr.runningContainers()
-		for _, index := range step.survivors {
+		for _, index := range step.unaffectedPods {
 			if id := after[index]; id == "" || id != before[index] {
 				t.Fatalf("%s: unexpected container restart in pod %d", step.name, index)
 			}
 		}
 		maps.DeleteFunc(after, func(index int, id string) bool { return before[index] == "" || before[index] == id })
-		t.Logf("%s: took %s, longest pause in training %s, replaced indexes %v", step.name,
+		t.Logf("%s: took %s, training paused for up to %s, pods with indexes %v were replaced", step.name,
 			time.Since(begin).Round(time.Second), tr.longestPause(begin).Round(time.Second), slices.Sorted(maps.Keys(after)))
 	}
 	expectRunning(tr.scenario)
@@ -177,9 +177,9 @@ func testElastic(t *testing.T) {
 	tr.checkResult(2)
 }
 
-// testFewerNodes verifies that an elastic TrainJob completes when a quota allows only two of its three pods. The third
+// testPartialQuota verifies that an elastic TrainJob completes when a quota allows only two of its three pods. The third
 // pod can start only after the other pods have finished and the rendezvous no longer exists.
-func testFewerNodes(t *testing.T) {
+func testPartialQuota(t *testing.T) {
 	tr := newTraining(t, "torch-elastic")
 	tr.trainer.NumNodes = ptr.To[int32](3)
 	tr.setEpochs(60)
@@ -215,7 +215,7 @@ func testSlowCheckpoint(t *testing.T) {
 	}
 }
 
-// training is a scenario that runs a bundled example. Tests may modify the trainer field before they call submit.
+// training is a scenario that runs an example TrainJob. Tests may modify the trainer field before they call submit.
 type training struct {
 	*scenario
 	trainer *trainer.Trainer
@@ -228,11 +228,11 @@ func newTraining(t *testing.T, example string, changes ...func(*corev1.PodSpec))
 	for _, change := range changes {
 		change(&spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec)
 	}
-	return newTrainingWith(t, "the example "+example+".yaml", job.Spec.Trainer, spec)
+	return newTrainingWithSpec(t, "the example TrainJob in "+example+".yaml", job.Spec.Trainer, spec)
 }
 
-// newTrainingWith is like newTraining, but accepts the TrainJob's spec.trainer and the runtime spec.
-func newTrainingWith(t *testing.T, description string, settings *trainer.Trainer, spec trainer.TrainingRuntimeSpec) *training {
+// newTrainingWithSpec is like newTraining, but accepts the TrainJob's spec.trainer and the runtime spec.
+func newTrainingWithSpec(t *testing.T, description string, settings *trainer.Trainer, spec trainer.TrainingRuntimeSpec) *training {
 	t.Helper()
 	s := newScenario(t, description, spec)
 	tr := &training{scenario: s, trainer: settings, logs: testbed.FollowLogs(t.Context(), env.Core.CoreV1().Pods(s.namespace))}
@@ -286,7 +286,7 @@ type epoch struct {
 	end      time.Time
 }
 
-// runs parses the logs. It omits runs that have not finished an epoch.
+// runs parses the pod logs and returns the training runs that have finished at least one epoch.
 func (tr *training) runs() []run {
 	lines := slices.SortedStableFunc(slices.Values(tr.logs.Lines()), func(a, b testbed.LogLine) int { return a.Time.Compare(b.Time) })
 	var runs []run
@@ -305,7 +305,7 @@ func (tr *training) runs() []run {
 	return slices.DeleteFunc(runs, func(r run) bool { return len(r.epochs) == 0 })
 }
 
-// waitForRun waits for a run that uses the given number of processes, started after the given time, and has finished three epochs.
+// waitForRun waits until a training run with the given number of processes starts after since and finishes three epochs.
 func (tr *training) waitForRun(processes int, since time.Time) {
 	tr.t.Helper()
 	tr.waitFor(fmt.Sprintf("a run with %d processes", processes), func() bool {
@@ -357,7 +357,7 @@ func (tr *training) checkResult(processes int) {
 	harness.Eventually(tr.t, time.Minute, func() string { // The logs may lag behind the status.
 		runs := tr.runs()
 		if len(runs) == 0 {
-			return "no epoch has finished"
+			return "expected at least one finished epoch in the logs"
 		}
 		last := runs[len(runs)-1]
 		e := last.epochs[len(last.epochs)-1]
@@ -375,7 +375,7 @@ func (tr *training) checkResumed() {
 	tr.t.Helper()
 	runs := tr.runs()
 	if len(runs) < 2 {
-		tr.t.Errorf("training started %d times, want at least 2", len(runs))
+		tr.t.Errorf("got %d training runs, want at least 2", len(runs))
 	}
 	for i := 1; i < len(runs); i++ {
 		// The script saves a checkpoint before it logs the epoch.
@@ -389,7 +389,7 @@ func (tr *training) checkResumed() {
 func (tr *training) checkRestarts(want int32) {
 	tr.t.Helper()
 	if got := env.JobSetOf(tr.t, tr.namespace, tr.job).Status.Restarts; got != want {
-		tr.t.Errorf("the JobSet restarted %d times, want %d", got, want)
+		tr.t.Errorf("got %d JobSet restarts, want %d", got, want)
 	}
 }
 

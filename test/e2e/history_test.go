@@ -66,14 +66,14 @@ func TestHistoryServer(t *testing.T) {
 		then("the history API returns the TrainJob and its pods through a port-forward", func(*scenario) {
 			admin.Start(t, harness.Commands(t, "admin/history.md", "kubectl -n trainjob-system port-forward"))
 			harness.Eventually(t, defaultTimeout, func() string {
-				var life history.Record
+				var record history.Record
 				body, err := harness.Get(t.Context(), "http://127.0.0.1:8090/api/v1/jobs/"+string(uid))
-				if err = errors.Join(err, json.Unmarshal([]byte(body), &life)); err != nil {
+				if err = errors.Join(err, json.Unmarshal([]byte(body), &record)); err != nil {
 					return err.Error()
 				}
-				if life.State != trainer.TrainJobComplete || life.Deleted.IsZero() || len(life.Pods) < 2 {
+				if record.State != trainer.TrainJobComplete || record.Deleted.IsZero() || len(record.Pods) < 2 {
 					return fmt.Sprintf("got record %+v with %d pods, want a completed and deleted TrainJob with at least 2 pods",
-						life.Summary, len(life.Pods))
+						record.Summary, len(record.Pods))
 				}
 				return ""
 			})

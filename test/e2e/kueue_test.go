@@ -87,8 +87,8 @@ func addSecondNodeQuota(s *scenario) {
 		`[{"op": "replace", "path": "/spec/resourceGroups/0/flavors/1/resources/0/nominalQuota", "value": "20m"}]`)
 }
 
-// givenQueued is like given, but submits a TrainJob that uses the torch runtime to the ClusterQueue.
-func givenQueued(t *testing.T, description, priority string, opts ...builders.TrainJobOption) *scenario {
+// givenQueuedTrainJob is like given, but submits a TrainJob that uses the torch runtime to the ClusterQueue.
+func givenQueuedTrainJob(t *testing.T, description, priority string, opts ...builders.TrainJobOption) *scenario {
 	t.Helper()
 	s := newScenario(t, description, torchRuntime())
 	env.CreateKueue(t, "localqueues", s.namespace, `{kind: LocalQueue, metadata: {name: `+harness.KueueQueue+`}, spec: {clusterQueue: `+clusterQueue+`}}`)
@@ -100,13 +100,13 @@ func TestKueuePreemption(t *testing.T) {
 	setUpKueue(t)
 	createClusterQueue(t)
 	// The TrainJob hangs on its first run, so that it cannot finish before it is preempted.
-	first := givenQueued(t, "a low-priority TrainJob in a queue with quota for one TrainJob", low,
+	first := givenQueuedTrainJob(t, "a low-priority TrainJob in a queue with quota for one TrainJob", low,
 		withTwoProcs("-steps=40", "-fault=hang:0:22:once")).
 		when("it is running", expectRunning).
 		then("its pods are on the node selected by its ResourceFlavor", expectPodsOnNode(nodes.Names[0])).
 		when("it has written a checkpoint", waitForCheckpoint).
 		when("it hangs", waitForFault)
-	second := givenQueued(t, "a high-priority TrainJob", high, withTwoProcs("-steps=1000000")).
+	second := givenQueuedTrainJob(t, "a high-priority TrainJob", high, withTwoProcs("-steps=1000000")).
 		then("it is running", expectRunning).
 		then("its pods are on the first node", expectPodsOnNode(nodes.Names[0]))
 	first.then("the first TrainJob is suspended", func(s *scenario) { s.waitForState(trainer.TrainJobSuspended, defaultTimeout) }).
@@ -114,6 +114,6 @@ func TestKueuePreemption(t *testing.T) {
 		when("quota is added for the second node", addSecondNodeQuota).
 		then("the first TrainJob completes", expectComplete).
 		then("its pods are on the second node", expectPodsOnNode(nodes.Names[1])).
-		then("it resumed from its checkpoint", expectTrained(2, 4, 40))
+		then("training resumed from the checkpoint", expectTrainingRuns(2, 4, 40))
 	second.then("the second TrainJob was never interrupted", expectUninterrupted)
 }

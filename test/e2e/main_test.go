@@ -160,6 +160,6 @@ func controllerLogs(ctx context.Context, lines int64) string {
 func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("skipped with -short")
+		t.Skip("skipping slow test in short mode")
 	}
 }

@@ -40,7 +40,7 @@ func withPreflight(variables ...string) trainer.TrainingRuntimeSpec {
 	return withPreflightEnv(withFakeTrainer(preflightRuntime), variables...)
 }
 
-// withPreflightEnv adds environment variables (NAME=VALUE) to the preflight container. Every rank writes its full report to /shared.
+// withPreflightEnv adds environment variables (NAME=VALUE) to the preflight container. Every rank writes its report to /shared.
 func withPreflightEnv(spec trainer.TrainingRuntimeSpec, variables ...string) trainer.TrainingRuntimeSpec {
 	check := &firstPod(&spec).InitContainers[1]
 	for _, variable := range append(variables, "PREFLIGHT_REPORT_FILE=/shared/report-$(INDEX)") {
@@ -76,7 +76,7 @@ func withNodes(n int32, args ...string) builders.TrainJobOption {
 	}
 }
 
-// reports returns the latest full reports of the first n ranks.
+// reports returns the latest preflight reports of the first n ranks.
 func (s *scenario) reports(n int) []report.Report {
 	s.t.Helper()
 	all := make([]report.Report, n)
@@ -119,7 +119,7 @@ func (s *scenario) checkStartedRanks(want ...string) {
 	}
 	slices.Sort(got)
 	if !slices.Equal(want, got) {
-		s.t.Errorf("ranks that started training: got %v, want %v", got, want)
+		s.t.Errorf("got started ranks %v, want %v", got, want)
 	}
 }
 
@@ -138,8 +138,8 @@ func (s *scenario) waitForEvent(texts ...string) {
 	})
 }
 
-// expectChecks checks which checks passed and which were skipped on each of the first n ranks.
-func expectChecks(n int, passed, skipped string) func(*scenario) {
+// expectCheckResults verifies which preflight checks passed and which were skipped on each of the first n ranks.
+func expectCheckResults(n int, passed, skipped string) func(*scenario) {
 	return func(s *scenario) {
 		s.t.Helper()
 		for rank, r := range s.reports(n) {
@@ -164,9 +164,9 @@ func (s *scenario) preflightLog(rank int) string {
 	return log
 }
 
-// expectStop waits until the TrainJob fails because a preflight check exited with code 30. It verifies the number of
+// expectPreflightFailure waits until the TrainJob fails because a preflight check exited with code 30. It verifies the number of
 // restarts and that no rank has started training.
-func expectStop(reason string, restarts int32) func(*scenario) {
+func expectPreflightFailure(reason string, restarts int32) func(*scenario) {
 	return func(s *scenario) {
 		s.t.Helper()
 		s.waitForState(trainer.TrainJobFailed, trainingTimeout)
@@ -197,7 +197,7 @@ func TestPreflightPass(t *testing.T) {
 				s.t.Errorf("unexpected message %q", found.Message)
 			}
 		}).
-		then("the checks that do not require a GPU or PyTorch passed", expectChecks(4, "storage api dns", "gpu cuda nccl torchrun")).
+		then("the checks that do not require a GPU or PyTorch passed", expectCheckResults(4, "storage api dns", "gpu cuda nccl torchrun")).
 		then("each report has the correct rank and node", func(s *scenario) {
 			for rank, r := range s.reports(4) {
 				if node := s.pod(rank).Spec.NodeName; ptr.Deref(r.Rank, -1) != rank || r.NumNodes != 4 || r.Node != node {
@@ -210,7 +210,7 @@ func TestPreflightPass(t *testing.T) {
 				s.t.Error("expected the preflight log to contain PASS")
 			}
 		}).
-		then("it ran all steps", expectTrained(1, 4, 10)).
+		then("it completed all training steps", expectTrainingRuns(1, 4, 10)).
 		then("all four ranks started training", func(s *scenario) { s.checkStartedRanks("0", "1", "2", "3") })
 }
 
@@ -227,9 +227,9 @@ case "$1" in
 esac
 `
 
-// givenGPUs starts a scenario with a TrainJob that requests eight GPUs per node and overrides the image and CUDA
+// givenGPUTrainJob starts a scenario with a TrainJob that requests eight GPUs per node and overrides the image and CUDA
 // version. The GPUs are simulated with an extended resource, and the first node is the faulty node.
-func givenGPUs(t *testing.T, cudaVersion string, args ...string) *scenario {
+func givenGPUTrainJob(t *testing.T, cudaVersion string, args ...string) *scenario {
 	t.Helper()
 	for _, node := range nodes.Names {
 		env.Kubectl(t, "patch", "node", node, "--subresource=status", "--type=merge", "-p", `{"status":{"capacity":{"nvidia.com/gpu":"800"}}}`)
@@ -260,9 +260,9 @@ func TestPreflightNodeQuarantine(t *testing.T) {
 			t.Errorf("failed to remove the quarantine label: %v\n%s", err, out)
 		}
 	})
-	givenGPUs(t, "12.2", "-steps=10", "-fault=crash:0:7:once").
+	givenGPUTrainJob(t, "12.2", "-steps=10", "-fault=crash:0:7:once").
 		when("a GPU is lost during training", waitForFault).
-		then("preflight reschedules the rank after the restart", func(s *scenario) {
+		then("the pod fails preflight after the restart and is rescheduled", func(s *scenario) {
 			s.waitForEvent("GPULost", fmt.Sprintf("on node %q", bad), "exit code 21, Reschedule")
 		}).
 		then("the TrainJob completes", expectComplete).
@@ -272,7 +272,7 @@ func TestPreflightNodeQuarantine(t *testing.T) {
 		}).
 		then("it restarted once after the crash and once for rescheduling", func(s *scenario) {
 			if n := s.getJob().Status.Restarts; n != 2 {
-				s.t.Errorf("the TrainJob restarted %d times, want 2", n)
+				s.t.Errorf("got %d restarts, want 2", n)
 			}
 		})
 }
@@ -293,7 +293,7 @@ func TestPreflightElasticReschedule(t *testing.T) {
 		NumNodes: new(int32(2)),
 		Command:  []string{"sh", "-c", "trap exit TERM; touch /shared/started-$JOB_COMPLETION_INDEX; sleep 3600 & wait"},
 	}))
-	s.then("preflight reschedules one rank", func(s *scenario) {
+	s.then("one pod fails preflight and is rescheduled", func(s *scenario) {
 		s.waitForEvent("GPUAccessLost", fmt.Sprintf("on node %q", bad), "exit code 21, Reschedule")
 	}).
 		then("both ranks start training", func(s *scenario) { s.waitForFile("started-0"); s.waitForFile("started-1") }).
@@ -303,10 +303,10 @@ func TestPreflightElasticReschedule(t *testing.T) {
 				got[pod.Spec.NodeName]++
 			}
 			if diff := cmp.Diff(map[string]int{bad: 1, good: 2}, got); diff != "" {
-				s.t.Errorf("pods per node (-want +got):\n%s", diff)
+				s.t.Errorf("unexpected number of pods per node (-want +got):\n%s", diff)
 			}
 		}).
-		then("the count is reset, and the TrainJob has not restarted", func(s *scenario) {
+		then("the reschedule count is reset, and the TrainJob has not restarted", func(s *scenario) {
 			if p, restarts := s.waitForPreflight(report.Pass, "Passed"), s.getJob().Status.Restarts; p.Reschedules != 0 || restarts != 0 {
 				s.t.Errorf("got %d reschedules and %d restarts, want none", p.Reschedules, restarts)
 			}
@@ -318,8 +318,8 @@ func TestPreflightElasticReschedule(t *testing.T) {
 func TestPreflightDriverTooOld(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	givenGPUs(t, "13.0", "-steps=10").
-		then("it fails without a restart", expectStop("CUDADriverTooOld", 0)).
+	givenGPUTrainJob(t, "13.0", "-steps=10").
+		then("it fails without a restart", expectPreflightFailure("CUDADriverTooOld", 0)).
 		then("no node is quarantined", expectNoQuarantine)
 }
 
@@ -333,7 +333,7 @@ func expectNoQuarantine(s *scenario) {
 // expectOneReschedule checks that a TrainJob fails a check on the first node, is rescheduled to the second node, and fails again.
 func expectOneReschedule(s *scenario, reason string) {
 	s.t.Helper()
-	s.then("it fails after being rescheduled once", expectStop(reason, 1)).
+	s.then("it fails after being rescheduled once", expectPreflightFailure(reason, 1)).
 		then("it was rescheduled from the first node", func(s *scenario) {
 			s.waitForEvent(reason, fmt.Sprintf("on node %q", nodes.Names[0]), "exit code 21, Reschedule")
 		}).
@@ -352,18 +352,19 @@ func TestPreflightWithPyTorch(t *testing.T) {
 		t.Run(example, func(t *testing.T) {
 			job, spec := testbed.Example(example)
 			job.Spec.Trainer.NumNodes = new(int32(2))
-			s := given(t, "the example "+example+".yaml", withPreflightEnv(spec, slowImports), builders.Trainer(*job.Spec.Trainer))
+			s := given(t, "the example TrainJob in "+example+".yaml",
+				withPreflightEnv(spec, slowImports), builders.Trainer(*job.Spec.Trainer))
 			s.waitForState(trainer.TrainJobComplete, trainingTimeout)
-			s.then("all checks that do not require a GPU passed", expectChecks(2, "storage api dns nccl torchrun", "gpu cuda")).
-				then("the all-reduce crossed both nodes", func(s *scenario) {
+			s.then("all checks that do not require a GPU passed", expectCheckResults(2, "storage api dns nccl torchrun", "gpu cuda")).
+				then("the all-reduce ran across both nodes", func(s *scenario) {
 					reports := s.reports(2)
 					for _, r := range reports {
 						if !slices.ContainsFunc(r.Checks, func(c report.Check) bool { return c.Name == "nccl" && strings.Contains(c.Message, "in 2 pods") }) {
-							s.t.Errorf("want an all-reduce in 2 pods, got:\n%s", r.Text())
+							s.t.Errorf("expected an all-reduce across 2 pods, got:\n%s", r.Text())
 						}
 					}
 					if reports[0].Node == reports[1].Node {
-						s.t.Errorf("both ranks ran on node %s", reports[0].Node)
+						s.t.Errorf("expected the ranks to run on different nodes, got both on node %s", reports[0].Node)
 					}
 				}).
 				preflightLog(0)
@@ -397,7 +398,7 @@ func TestPreflightRetryInPlace(t *testing.T) {
 		spec := withPreflight("KUBERNETES_SERVICE_HOST=127.0.0.1", "KUBERNETES_SERVICE_PORT=1",
 			"PREFLIGHT_TIMEOUT=15s", "PREFLIGHT_SKIP=storage")
 		given(t, "a TrainJob that cannot reach the API server", spec, withNodes(1, "-steps=10")).
-			then("it fails without a restart", expectStop("APIUnreachable", 0)).
+			then("it fails without a restart", expectPreflightFailure("APIUnreachable", 0)).
 			then("the check was attempted five times", func(s *scenario) { s.waitForEvent("APIUnreachable", "failed 5 times") })
 	})
 	t.Run("transient failure", func(t *testing.T) {
@@ -408,7 +409,7 @@ func TestPreflightRetryInPlace(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer proxy.Close()
-		go forwardAfterFirst(proxy, strings.TrimPrefix(env.Config.Host, "https://"))
+		go runFlakyProxy(proxy, strings.TrimPrefix(env.Config.Host, "https://"))
 		host, port, _ := net.SplitHostPort(proxy.Addr().String())
 		given(t, "a TrainJob whose first connection to the API server is reset",
 			withPreflight("KUBERNETES_SERVICE_HOST="+host, "KUBERNETES_SERVICE_PORT="+port), withNodes(1, "-steps=10")).
@@ -417,8 +418,8 @@ func TestPreflightRetryInPlace(t *testing.T) {
 	})
 }
 
-// forwardAfterFirst closes the first accepted connection and proxies subsequent connections to target.
-func forwardAfterFirst(listener net.Listener, target string) {
+// runFlakyProxy closes the first accepted connection and proxies subsequent connections to target.
+func runFlakyProxy(listener net.Listener, target string) {
 	for first := true; ; first = false {
 		client, err := listener.Accept()
 		if err != nil {
@@ -449,7 +450,7 @@ func TestPreflightFatalFailure(t *testing.T) {
 		}
 	}
 	s.when("a TrainJob with four ranks starts and the directory for rank 2 is missing", resume).
-		then("it fails without a restart", expectStop("StorageMissing", 0)).
+		then("it fails without a restart", expectPreflightFailure("StorageMissing", 0)).
 		then("an event reports the rank and the path", func(s *scenario) {
 			s.waitForEvent("Preflight checks for rank 2 on node", "/shared/rank-2")
 		}).
@@ -464,26 +465,27 @@ func TestPreflightFatalFailure(t *testing.T) {
 // TestPreflightWarning covers the storage check in KEP-3416 for an optional path.
 func TestPreflightWarning(t *testing.T) {
 	t.Parallel()
-	given(t, "a TrainJob without its optional cache", withPreflight("PREFLIGHT_STORAGE_PATHS=/cache:optional"), withNodes(2, "-steps=10")).
+	given(t, "a TrainJob whose optional cache directory is missing",
+		withPreflight("PREFLIGHT_STORAGE_PATHS=/cache:optional"), withNodes(2, "-steps=10")).
 		then("it completes", expectComplete).
-		then("its status has the warning for both nodes", func(s *scenario) {
+		then("its status reports a warning for both nodes", func(s *scenario) {
 			harness.Eventually(s.t, defaultTimeout, func() string {
 				return cmp.Diff(nodes.Names, s.waitForPreflight(report.Warning, "StorageMissing").Nodes)
 			})
 		}).
-		then("it ran all steps", expectTrained(1, 2, 10))
+		then("it completed all training steps", expectTrainingRuns(1, 2, 10))
 }
 
 func TestPreflightStorageTimeout(t *testing.T) {
 	t.Parallel()
 	spec := withPreflight("PREFLIGHT_STORAGE_PATHS=/shared/fifo:ro", "PREFLIGHT_TIMEOUT=2s", "PREFLIGHT_SKIP=api,dns")
-	s := given(t, "a volume", spec, builders.Suspend(true), withNodes(1, "-steps=10"))
+	s := given(t, "a suspended TrainJob with a volume", spec, builders.Suspend(true), withNodes(1, "-steps=10"))
 	// Opening a FIFO blocks indefinitely because it has no writer.
 	if err := syscall.Mkfifo(filepath.Join(s.dir(), "fifo"), 0o666); err != nil {
 		t.Fatal(err)
 	}
-	s.when("a TrainJob starts while reads from its volume block", resume).
-		then("it fails when the check times out", expectStop("StorageTimeout", 0))
+	s.when("it is resumed and reads from the volume hang", resume).
+		then("it fails when the check times out", expectPreflightFailure("StorageTimeout", 0))
 }
 
 // TestPreflightDNS covers the dns check in KEP-3416.
@@ -499,7 +501,7 @@ func TestPreflightDNS(t *testing.T) {
 	t.Run("without a fallback", func(t *testing.T) {
 		t.Parallel()
 		given(t, "a runtime that does not publish DNS records for unready pods", unpublished(), withNodes(2, "-steps=10")).
-			then("it fails without a restart", expectStop("DNSNameNotFound", 0))
+			then("it fails without a restart", expectPreflightFailure("DNSNameNotFound", 0))
 	})
 	t.Run("with a fallback", func(t *testing.T) {
 		t.Parallel()

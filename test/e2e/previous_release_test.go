@@ -14,8 +14,10 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// previousDir returns the directory with the previous release's source and the kustomization that deploys it.
-func previousDir() string { return filepath.Join(harness.SourceDir(), ".local", "e2e", "earlier") }
+// previousReleaseDir returns the directory with the previous release's source and the kustomization that deploys it.
+func previousReleaseDir() string {
+	return filepath.Join(harness.SourceDir(), ".local", "e2e", "earlier")
+}
 
 // previousSource unpacks the last release, writes a kustomization that deploys it, and returns its
 // source directory. If there is no release, it returns the current source tree.
@@ -24,18 +26,18 @@ func previousSource() (string, error) {
 	if commit == "" {
 		fmt.Fprintln(os.Stderr, "e2e: no release tag found: the upgrade test starts from the current source")
 	} else {
-		source = filepath.Join(previousDir(), commit)
+		source = filepath.Join(previousReleaseDir(), commit)
 		if err := unpack(commit, source); err != nil {
 			return "", err
 		}
 	}
-	base, err := filepath.Rel(previousDir(), filepath.Join(source, "test", "e2e", "deploy"))
+	base, err := filepath.Rel(previousReleaseDir(), filepath.Join(source, "test", "e2e", "deploy"))
 	if err != nil {
 		return "", err
 	}
 	content := fmt.Sprintf("resources: [%s]\nimages: [{name: %s, newTag: %s}]\n", base, deployment, previousVersion)
-	kustomization := filepath.Join(previousDir(), "kustomization.yaml")
-	return source, errors.Join(os.MkdirAll(previousDir(), 0o755), os.WriteFile(kustomization, []byte(content), 0o644))
+	kustomization := filepath.Join(previousReleaseDir(), "kustomization.yaml")
+	return source, errors.Join(os.MkdirAll(previousReleaseDir(), 0o755), os.WriteFile(kustomization, []byte(content), 0o644))
 }
 
 // previousTag returns the tag of the last release, or "" if no release exists.
@@ -60,7 +62,7 @@ func unpack(commit, dir string) error {
 		return err
 	}
 	partial := dir + ".partial"
-	if err := errors.Join(os.RemoveAll(previousDir()), os.MkdirAll(partial, 0o755)); err != nil {
+	if err := errors.Join(os.RemoveAll(previousReleaseDir()), os.MkdirAll(partial, 0o755)); err != nil {
 		return err
 	}
 	archive := partial + ".tar"

@@ -35,13 +35,13 @@ const (
 	// restart, when the TrainJob sends no progress reports.
 	progressDeadline = 60 * time.Second
 	gracePeriod      = 10 * time.Second
-	// recoveryTimeout is the maximum time from a fault until the attempt ends and the status reports the cause.
+	// recoveryTimeout is the maximum time from a fault until the TrainJob restarts or fails and reports the cause.
 	recoveryTimeout = progressDeadline + gracePeriod + time.Minute
 )
 
 // TestRecovery injects faults into PyTorch DDP with two nodes, and logs how long each recovery takes.
 func TestRecovery(t *testing.T) {
-	skipUnlessRecovery(t)
+	skipIfRecoveryTestsDisabled(t)
 	setUpKueue(t)
 	// The slowest subtests come first.
 	for _, tc := range []struct {
@@ -66,7 +66,7 @@ func TestRecovery(t *testing.T) {
 	}
 }
 
-func skipUnlessRecovery(t *testing.T) {
+func skipIfRecoveryTestsDisabled(t *testing.T) {
 	t.Helper()
 	skipIfShort(t)
 	if os.Getenv(testbed.FrameworksEnv) == "" {
@@ -82,7 +82,7 @@ const (
 func testException(t *testing.T) {
 	r := newRecovery(t, "torch-distributed", withMaxRestarts(1))
 	r.submitWithFault(raiseException)
-	r.waitForCause(trainer.FailureError)
+	r.waitForFailureReason(trainer.FailureError)
 	r.expectFailure("ReachedMaxRestarts", "rank 1", "exit code 1", exceptionLine)
 	r.checkLastFailure(r.pod(1), trainer.FailureError, new(int32(1)), `File "/tmp/train.py"`, exceptionLine)
 	r.checkRestarts(1)
@@ -94,10 +94,10 @@ func testException(t *testing.T) {
 // depends on where PyTorch is installed, so this test runs torchrun from /usr/local, as the runtime's image does.
 func testExceptionWithoutRecord(t *testing.T) {
 	r := newRecovery(t, "torch-distributed", withMaxRestarts(0))
-	r.edit("@record", "")
-	r.edit("exec torchrun", "exec python /usr/local/bin/torchrun")
+	r.replaceInScript("@record", "")
+	r.replaceInScript("exec torchrun", "exec python /usr/local/bin/torchrun")
 	r.submitWithFault(raiseException)
-	r.waitForCause(trainer.FailureError)
+	r.waitForFailureReason(trainer.FailureError)
 	r.expectFailure("ReachedMaxRestarts", "rank 1", exceptionLine)
 }
 
@@ -106,7 +106,7 @@ func testOutOfMemory(t *testing.T) {
 		firstPod(spec).Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("1Gi")}
 	})
 	r.submitWithFault("torch.ones(2**31, dtype=torch.uint8)")
-	r.waitForCause(trainer.FailureOOMKilled)
+	r.waitForFailureReason(trainer.FailureOOMKilled)
 	r.expectFailure("ReachedMaxRestarts", "rank 1", "OOMKilled", "memory limit is 1Gi")
 }
 
@@ -116,7 +116,7 @@ func testKilledRank(t *testing.T) {
 	r := newRecovery(t, "torch-distributed")
 	r.start()
 	pod := r.signal(1, syscall.SIGKILL)
-	r.waitForCause(trainer.FailureError)
+	r.waitForFailureReason(trainer.FailureError)
 	r.expectRecovery("rank 1", "Signal 9 (SIGKILL)")
 	r.checkLastFailure(pod, trainer.FailureError, new(int32(1)), "Signal 9 (SIGKILL)")
 }
@@ -139,7 +139,7 @@ func testStoppedRankWithKueue(t *testing.T) {
 	}
 	r.expectRecoveryFromStoppedRank()
 	if after := admission(); after != before {
-		t.Errorf("the Workload's UID and admission time changed from %q to %q", before, after)
+		t.Errorf("got Workload UID and admission time %q, want %q", after, before)
 	}
 }
 
@@ -157,7 +157,7 @@ func (r *recovery) expectRecoveryFromStoppedRank() {
 	r.t.Helper()
 	r.waitFor("a progress report", func() bool { return r.getJob().Status.LastProgressTime != nil })
 	r.signal(1, syscall.SIGSTOP)
-	r.waitForCause(string(trainer.StallNoProgress))
+	r.waitForFailureReason(string(trainer.StallNoProgress))
 	r.expectRecovery("has not reported progress")
 	r.waitForEvent("Stalled", "has not reported progress")
 }
@@ -180,13 +180,13 @@ func testStoppedMPIRank(t *testing.T) {
 		}
 	})
 	r.trainer.NumProcPerNode = nil
-	r.edit(endOfEpoch, `open("/tmp/heartbeat", "w").close(); `+endOfEpoch)
-	r.edit("exec torchrun /tmp/train.py", `cp /tmp/train.py /shared
+	r.replaceInScript(endOfEpoch, `open("/tmp/heartbeat", "w").close(); `+endOfEpoch)
+	r.replaceInScript("exec torchrun /tmp/train.py", `cp /tmp/train.py /shared
 exec mpirun.openmpi --allow-run-as-root --bind-to none -x EPOCHS -x OMP_NUM_THREADS -x MASTER_ADDR=job-node-0-0.job -x MASTER_PORT=29500 sh -c \
   'cp /shared/train.py /tmp && RANK=$OMPI_COMM_WORLD_RANK WORLD_SIZE=$OMPI_COMM_WORLD_SIZE exec /usr/local/bin/python -u /tmp/train.py'`)
 	r.start()
 	r.signal(1, syscall.SIGSTOP)
-	r.waitForCause(string(trainer.StallPodsNotReady))
+	r.waitForFailureReason(string(trainer.StallPodsNotReady))
 	r.expectRecovery("job-node-0-", "not ready")
 }
 
@@ -202,7 +202,7 @@ func testPodDoesNotTerminate(t *testing.T) {
 		}
 	})
 	r.signal(1, syscall.SIGKILL)
-	r.waitForCause(trainer.FailureError)
+	r.waitForFailureReason(trainer.FailureError)
 	r.expectFailure(trainer.ReasonProgressDeadlineExceeded, stuck, "stuck terminating", "Cause: rank 1")
 	expectNoRunningPods(r.scenario)
 }
@@ -211,7 +211,7 @@ func testPodDoesNotTerminate(t *testing.T) {
 // keeps running, like a rank that waits for its peer in an NCCL collective.
 func newEvictionScenario(t *testing.T) *recovery {
 	r := newRecovery(t, preflightRuntime)
-	r.edit("exec torchrun /tmp/train.py", "trap 'exit 0' TERM\ntorchrun /tmp/train.py &\nwait $! || { sleep infinity & wait; }")
+	r.replaceInScript("exec torchrun /tmp/train.py", "trap 'exit 0' TERM\ntorchrun /tmp/train.py &\nwait $! || { sleep infinity & wait; }")
 	r.start()
 	return r
 }
@@ -220,17 +220,17 @@ func testOnePodEvicted(t *testing.T) {
 	r := newEvictionScenario(t)
 	pod := r.pod(1)
 	r.evict(*pod)
-	r.waitForCause(trainer.FailureEvicted)
+	r.waitForFailureReason(trainer.FailureEvicted)
 	r.expectRecovery("rank 1", "Evicted")
 	r.checkLastFailure(pod, trainer.FailureEvicted, new(int32(0)))
 }
 
-// The Job may complete before the controller can end the attempt. The TrainJob must not be marked Complete in that case.
+// The Job may complete before the controller reacts to the eviction. The TrainJob must not be marked Complete in that case.
 func testAllPodsEvicted(t *testing.T) {
 	r := newEvictionScenario(t)
 	r.evict(r.pods()...)
-	r.waitForCause(trainer.FailureEvicted)
-	if r.waitForEndOfAttempt().State == trainer.TrainJobFailed {
+	r.waitForFailureReason(trainer.FailureEvicted)
+	if r.waitForRestartOrFailure().State == trainer.TrainJobFailed {
 		r.expectFailure(trainer.ReasonPodDisrupted, "Evicted", "exit code 0")
 	} else {
 		r.expectRecovery("Evicted")
@@ -239,12 +239,12 @@ func testAllPodsEvicted(t *testing.T) {
 
 // The subtests run serially because they disconnect a node.
 func TestRecoveryFromNodeLoss(t *testing.T) {
-	skipUnlessRecovery(t)
+	skipIfRecoveryTestsDisabled(t)
 	t.Run("fails and terminates the healthy pod by default", func(t *testing.T) {
 		r := newRecovery(t, preflightRuntime)
 		r.start()
 		lost := r.disconnectNode()
-		r.waitForCause(trainer.FailureNodeLost)
+		r.waitForFailureReason(trainer.FailureNodeLost)
 		r.expectFailure(trainer.ReasonProgressDeadlineExceeded, lost.Name, strconv.Quote(lost.Spec.NodeName), "the node stopped responding")
 		r.checkLastFailure(lost, trainer.FailureNodeLost, nil)
 		harness.Eventually(t, recoveryTimeout-time.Since(r.injected), func() string {
@@ -268,14 +268,14 @@ func TestRecoveryFromNodeLoss(t *testing.T) {
 			t.Errorf("expected the admission policy to deny the controller's deletion of a running pod, got %q (error: %v)", out, err)
 		}
 		lost := r.disconnectNode()
-		r.waitForCause(trainer.FailureNodeLost)
+		r.waitForFailureReason(trainer.FailureNodeLost)
 		r.expectRecovery(lost.Name, "NodeLost")
 		r.checkLastFailure(lost, trainer.FailureNodeLost, nil)
 		r.waitForEvent("PodForceDeleted", lost.Name)
 	})
 }
 
-// recovery is a training scenario with one fault. It runs a modified version of the torch example
+// recovery is a training scenario that injects a single fault. It runs a modified version of the torch example
 // that trains indefinitely unless it has resumed from a checkpoint.
 type recovery struct {
 	*training
@@ -294,11 +294,11 @@ func newRecovery(t *testing.T, runtimeName string, changes ...func(*trainer.Trai
 		change(&spec)
 	}
 	spec.RunPolicy = &trainer.RunPolicy{ProgressDeadlineSeconds: new(int32(progressDeadline.Seconds()))}
-	r := &recovery{training: newTrainingWith(t, "the example torch.yaml", job.Spec.Trainer, spec)}
+	r := &recovery{training: newTrainingWithSpec(t, "the example TrainJob in torch.yaml", job.Spec.Trainer, spec)}
 	r.trainer.NumProcPerNode, r.trainer.ResourcesPerNode = new(int32(1)), nil
 	r.setEpochs(1_000_000)
-	r.edit("range(first_epoch, EPOCHS + 1)", "range(first_epoch, first_epoch + 10 if state[0] else EPOCHS)")
-	r.edit("PIP_BREAK_SYSTEM_PACKAGES=1 pip install", "# pip install") // pip is slow even if all packages are already installed.
+	r.replaceInScript("range(first_epoch, EPOCHS + 1)", "range(first_epoch, first_epoch + 10 if state[0] else EPOCHS)")
+	r.replaceInScript("PIP_BREAK_SYSTEM_PACKAGES=1 pip install", "# pip install") // pip is slow even if all packages are already installed.
 	return r
 }
 
@@ -311,12 +311,12 @@ func withMaxRestarts(n int32) func(*trainer.TrainingRuntimeSpec) {
 	return func(spec *trainer.TrainingRuntimeSpec) { spec.Template.Spec.FailurePolicy.MaxRestarts = n }
 }
 
-// edit replaces text in the example's shell command, which contains the script.
-func (r *recovery) edit(old, replacement string) {
+// replaceInScript replaces text in the example's shell command, which contains the script.
+func (r *recovery) replaceInScript(old, replacement string) {
 	r.t.Helper()
 	command := &r.trainer.Command[len(r.trainer.Command)-1]
 	if strings.Count(*command, old) != 1 {
-		r.t.Fatalf("the example must contain %q exactly once", old)
+		r.t.Fatalf("expected the example script to contain %q exactly once", old)
 	}
 	*command = strings.Replace(*command, old, replacement, 1)
 }
@@ -346,8 +346,9 @@ func (r *recovery) start(opts ...builders.TrainJobOption) {
 func (r *recovery) submitWithFault(statement string) {
 	r.t.Helper()
 	const marker = "injecting the fault"
-	r.edit(endOfEpoch, fmt.Sprintf("%s\n        if rank == 1 and epoch == first_epoch + 2:\n            print(%q)\n            %s",
-		endOfEpoch, marker, statement))
+	r.replaceInScript(endOfEpoch,
+		fmt.Sprintf("%s\n        if rank == 1 and epoch == first_epoch + 2:\n            print(%q)\n            %s",
+			endOfEpoch, marker, statement))
 	r.create()
 	r.waitForLine(marker)
 	lines := r.logs.Lines()
@@ -409,22 +410,23 @@ func (r *recovery) waitForStatus(what string, done func(*trainer.TrainJobStatus)
 	return status
 }
 
-func (r *recovery) waitForCause(reason string) {
+func (r *recovery) waitForFailureReason(reason string) {
 	r.t.Helper()
 	r.waitForStatus("a failure with reason "+reason, func(s *trainer.TrainJobStatus) bool { return s.LastFailure != nil && s.LastFailure.Reason == reason })
 	r.detected = time.Now()
 }
 
-func (r *recovery) waitForEndOfAttempt() *trainer.TrainJobStatus {
+func (r *recovery) waitForRestartOrFailure() *trainer.TrainJobStatus {
 	r.t.Helper()
-	return r.waitForStatus("the attempt to end", func(s *trainer.TrainJobStatus) bool { return s.Restarts > 0 || s.State == trainer.TrainJobFailed })
+	return r.waitForStatus("the TrainJob to restart or fail",
+		func(s *trainer.TrainJobStatus) bool { return s.Restarts > 0 || s.State == trainer.TrainJobFailed })
 }
 
 // expectRecovery checks that the TrainJob restarts once, with an event that contains the given strings,
 // and that it resumes from its checkpoint and reaches the required accuracy.
 func (r *recovery) expectRecovery(texts ...string) {
 	r.t.Helper()
-	r.waitForEndOfAttempt()
+	r.waitForRestartOrFailure()
 	r.waitForRun(2, r.injected)
 	r.expectComplete(2)
 	r.checkRestarts(1)
@@ -433,25 +435,25 @@ func (r *recovery) expectRecovery(texts ...string) {
 	message := env.Kubectl(r.t, "-n", r.namespace, "get", "events", "--field-selector=involvedObject.kind=TrainJob,reason=Restarted",
 		"-o", "jsonpath={.items[*].message}")
 	runs := r.runs()
-	r.report("resumed training", runs[len(runs)-1].epochs[0].end, message)
+	r.logTimings("resumed training", runs[len(runs)-1].epochs[0].end, message)
 }
 
 // expectFailure checks that the TrainJob fails with a message that contains the given strings.
 func (r *recovery) expectFailure(reason string, texts ...string) {
 	r.t.Helper()
-	r.waitForEndOfAttempt()
+	r.waitForRestartOrFailure()
 	status := r.waitForFailure(reason).Status
 	for _, text := range texts {
 		if !strings.Contains(status.Message, text) {
 			r.t.Errorf("got message %q, want it to contain %q", status.Message, text)
 		}
 	}
-	r.report("failed", time.Now(), status.Message)
+	r.logTimings("failed", time.Now(), status.Message)
 }
 
-func (r *recovery) report(outcome string, at time.Time, message string) {
+func (r *recovery) logTimings(outcome string, at time.Time, message string) {
 	r.t.Helper()
-	r.t.Logf("%s: detected after %s, %s after %s: %s",
+	r.t.Logf("%s: the fault was detected after %s, and the TrainJob %s after %s: %s",
 		r.t.Name(), r.detected.Sub(r.injected).Round(time.Second), outcome, at.Sub(r.injected).Round(time.Second), message)
 }
 

@@ -78,7 +78,7 @@ func (s *scenario) then(description string, verify func(*scenario)) *scenario {
 // dir returns the host directory that the TrainJob's pods mount at /shared on every node.
 func (s *scenario) dir() string { return filepath.Join(sharedDir, s.namespace) }
 
-// journal returns the lines of the journal file in the trainer's checkpoint directory.
+// journal returns the lines of the file in which the fake trainer records when training starts and finishes.
 func (s *scenario) journal() []string {
 	data, _ := os.ReadFile(filepath.Join(s.dir(), "journal")) // The file may not exist yet.
 	return strings.Split(strings.TrimSpace(string(data)), "\n")
@@ -156,7 +156,7 @@ func (s *scenario) waitForFailure(reason string) *trainer.TrainJob {
 		s.t.Error(violation)
 	}
 	if job.Status.Reason != reason {
-		s.t.Fatalf("the TrainJob failed with reason %s (%s), want %s", job.Status.Reason, job.Status.Message, reason)
+		s.t.Fatalf("got failure reason %s (%s), want %s", job.Status.Reason, job.Status.Message, reason)
 	}
 	return job
 }
@@ -266,9 +266,9 @@ func expectNoRunningPods(s *scenario) {
 	})
 }
 
-// expectTrained checks that training started at least the given number of times with the given world size, that every run except
+// expectTrainingRuns checks that training started at least the given number of times with the given world size, that every run except
 // the first resumed from a checkpoint, and that the last run finished all steps.
-func expectTrained(runs int, size int, steps int) func(*scenario) {
+func expectTrainingRuns(runs int, size int, steps int) func(*scenario) {
 	return func(s *scenario) {
 		s.t.Helper()
 		lines := s.journal()
@@ -278,8 +278,8 @@ func expectTrained(runs int, size int, steps int) func(*scenario) {
 		for i, line := range lines[:len(lines)-1] {
 			var processes, step int
 			if _, err := fmt.Sscanf(line, "%d processes start at step %d", &processes, &step); err != nil || processes != size || (step > 0) != (i > 0) {
-				s.t.Errorf("got journal %q, want run %d to have %d processes and to resume from a checkpoint unless it is the first run",
-					lines, i+1, size)
+				s.t.Errorf("got journal %q, want run %d to have %d processes (resumed from a checkpoint: %t)",
+					lines, i+1, size, i > 0)
 			}
 		}
 		if last, want := lines[len(lines)-1], fmt.Sprintf("done at step %d", steps); last != want {
@@ -306,7 +306,7 @@ func expectPodsOnNode(node string) func(*scenario) {
 		s.t.Helper()
 		all := s.pods()
 		if len(all) == 0 {
-			s.t.Error("found no pods")
+			s.t.Error("expected at least one pod, got none")
 		}
 		for _, pod := range all {
 			if pod.Spec.NodeName != node {

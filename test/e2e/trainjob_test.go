@@ -25,14 +25,14 @@ func TestJAXCompletion(t *testing.T) {
 	t.Parallel()
 	given(t, "a JAX TrainJob with two nodes", withFakeTrainer("jax-distributed"), withArgs("-steps=10")).
 		then("it completes", expectComplete).
-		then("two processes ran all steps", expectTrained(1, 2, 10))
+		then("two processes ran all steps", expectTrainingRuns(1, 2, 10))
 }
 
 func TestXGBoostCompletion(t *testing.T) {
 	t.Parallel()
 	given(t, "an XGBoost TrainJob with three nodes", withFakeTrainer("xgboost-distributed"), withNodes(3, "-steps=10")).
 		then("it completes", expectComplete).
-		then("three processes ran all steps", expectTrained(1, 3, 10))
+		then("three processes ran all steps", expectTrainingRuns(1, 3, 10))
 }
 
 // Completion indexes start at 0 in each Job, so a shell expression computes each pod's rank. Training fails on duplicate ranks.
@@ -48,7 +48,7 @@ func TestTrainerReplicas(t *testing.T) {
 	node.Image, node.Command = testbed.DebianImage, []string{"/mpi"} // The image's entrypoint is the fake trainer.
 	given(t, "a JAX TrainJob with four nodes in two replicas", spec, withNodes(4, "-steps=10")).
 		then("it completes", expectComplete).
-		then("four processes ran all steps", expectTrained(1, 4, 10))
+		then("four processes ran all steps", expectTrainingRuns(1, 4, 10))
 }
 
 func TestDeadlineWithIgnoredSIGTERM(t *testing.T) {
@@ -126,7 +126,7 @@ func TestTTLAfterFinished(t *testing.T) {
 	given(t, "a TrainJob with a TTL of five seconds", torchRuntime(), withTwoProcs("-steps=10"), builders.TTL(5)).
 		when("it has written a checkpoint", waitForCheckpoint).
 		then("it is deleted with all its dependents", expectDeleted).
-		then("it ran all steps", expectTrained(1, 4, 10))
+		then("it ran all steps", expectTrainingRuns(1, 4, 10))
 }
 
 func TestRuntimeSnapshotOnResume(t *testing.T) {
@@ -153,7 +153,7 @@ func TestRuntimeSnapshotOnResume(t *testing.T) {
 		}).
 		when("it is resumed", resume).
 		then("it completes", expectComplete).
-		then("it used the original runtime", expectTrained(2, 4, 40))
+		then("it used the original runtime", expectTrainingRuns(2, 4, 40))
 }
 
 func TestMaxRestarts(t *testing.T) {
@@ -217,7 +217,7 @@ func TestInitializers(t *testing.T) {
 			}
 		}).
 		then("the trainer finds the initializers' files and completes", expectComplete).
-		then("four processes ran all steps", expectTrained(1, 4, 10))
+		then("four processes ran all steps", expectTrainingRuns(1, 4, 10))
 }
 
 // mpiRuntimeYAML is a runtime whose workers run sshd. The launcher connects to them using the hostfile and the keys

@@ -29,7 +29,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	rollOut(previousDir())
+	rollOut(previousReleaseDir())
 	var before []string
 	var generation int64
 	waiting := given(t, "a suspended TrainJob created under the previous release", torchRuntime(), withTwoProcs("-steps=10"), builders.Suspend(true))
@@ -37,7 +37,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 		when("it is running", expectRunning).
 		when("the controller is upgraded, rolled back, and upgraded again", func(s *scenario) {
 			before, generation = s.uids(), env.JobSetOf(s.t, s.namespace, s.job).Generation
-			for _, dir := range []string{testbed.DeployDir(), previousDir(), testbed.DeployDir()} {
+			for _, dir := range []string{testbed.DeployDir(), previousReleaseDir(), testbed.DeployDir()} {
 				rollOut(dir)
 			}
 		}).
@@ -55,7 +55,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 	waiting.
 		when("the suspended TrainJob is resumed", resume).
 		then("it completes", expectComplete).
-		then("it ran all steps", expectTrained(1, 4, 10))
+		then("it ran all steps", expectTrainingRuns(1, 4, 10))
 }
 
 // useFakeTrainer modifies a recorded object so that its pods run the fake trainer indefinitely.

@@ -7,7 +7,7 @@ import (
 )
 
 // These types mirror the SDK's models. A field without omitempty is required, and unknown fields are ignored.
-// See decode.
+// The decode function enforces these rules.
 
 type list[T any] struct {
 	Items []T `json:"items"`

@@ -22,7 +22,7 @@ func TestDecode(t *testing.T) {
 		},
 		"unknown fields":         {text: head + `{"state":"Running","nodes":2,"jobsStatus":[]}}`},
 		"optional field is null": {text: head + `{"conditions":null}}`},
-		"missing counter": {
+		"missing job count": {
 			text: head + `{"jobsStatus":[{"name":"node","ready":1,"succeeded":0,"failed":0,"active":1}]}}`,
 			want: ".status.jobsStatus[0].suspended is required",
 		},
@@ -30,7 +30,7 @@ func TestDecode(t *testing.T) {
 			text: head + `{"jobsStatus":[{"name":null,"ready":1,"succeeded":0,"failed":0,"active":1,"suspended":0}]}}`,
 			want: ".name is required",
 		},
-		"counter as a string": {
+		"job count is a string": {
 			text: head + `{"jobsStatus":[{"name":"node","ready":"1","succeeded":0,"failed":0,"active":1,"suspended":0}]}}`,
 			want: "cannot unmarshal string",
 		},
@@ -78,19 +78,19 @@ func TestStatus(t *testing.T) {
 		steps      []Step
 		want       string
 	}{
-		"no pods":                           {nil, nil, Created},
-		"one pod is pending":                {nil, []Step{running, pending}, Created},
-		"all pods are running or succeeded": {nil, []Step{running, succeeded}, Running},
-		"initializers are ignored":          {nil, []Step{running, {Name: "model-initializer", Status: "Running"}}, Created},
-		"False condition hides Running":     {condition("Suspended", metav1.ConditionFalse), []Step{running, succeeded}, Created},
-		"unknown condition hides Running":   {condition("Pending", metav1.ConditionTrue), []Step{running, succeeded}, Created},
-		"Complete is True":                  {condition(Complete, metav1.ConditionTrue), nil, Complete},
-		"Complete is Unknown":               {condition(Complete, metav1.ConditionUnknown), nil, Created},
-		"Failed":                            {condition(Failed, metav1.ConditionTrue), []Step{running, succeeded}, Failed},
+		"no pods":                               {nil, nil, Created},
+		"one pod is pending":                    {nil, []Step{running, pending}, Created},
+		"all pods are running or succeeded":     {nil, []Step{running, succeeded}, Running},
+		"initializers are ignored":              {nil, []Step{running, {Name: "model-initializer", Status: "Running"}}, Created},
+		"not Running with a False condition":    {condition("Suspended", metav1.ConditionFalse), []Step{running, succeeded}, Created},
+		"not Running with an unknown condition": {condition("Pending", metav1.ConditionTrue), []Step{running, succeeded}, Created},
+		"Complete is True":                      {condition(Complete, metav1.ConditionTrue), nil, Complete},
+		"Complete is Unknown":                   {condition(Complete, metav1.ConditionUnknown), nil, Created},
+		"Failed":                                {condition(Failed, metav1.ConditionTrue), []Step{running, succeeded}, Failed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := getJobStatus(tc.conditions, tc.steps, 2); got != tc.want {
-				t.Errorf("got %s, want %s", got, tc.want)
+				t.Errorf("getJobStatus() = %s, want %s", got, tc.want)
 			}
 		})
 	}
@@ -118,11 +118,11 @@ func TestReadRuntime(t *testing.T) {
 		},
 		"limits without a device": {
 			text: head + job(step, `{name: node, image: x, resources: {limits: {memory: 1Gi}}}`) + tail,
-			err:  "no device",
+			err:  "do not include a device",
 		},
-		"missing ancestor label": {text: head + job("", `{name: node, image: x}`) + tail, err: "no container"},
-		"wrong container name":   {text: head + job(step, `{name: main, image: x}`) + tail, err: "no container"},
-		"missing image":          {text: head + job(step, `{name: node}`) + tail, err: "no container"},
+		"missing ancestor label": {text: head + job("", `{name: node, image: x}`) + tail, err: "container with an image"},
+		"wrong container name":   {text: head + job(step, `{name: main, image: x}`) + tail, err: "container with an image"},
+		"missing image":          {text: head + job(step, `{name: node}`) + tail, err: "container with an image"},
 		"missing framework label": {
 			text: `{metadata: {name: r}, spec: {mlPolicy: {}, template: {spec: {replicatedJobs: [` + job(step, `{name: node, image: x}`) + tail,
 			err:  "the label",
@@ -179,12 +179,12 @@ func TestMPISteps(t *testing.T) {
 	}
 }
 
-func TestTrainingObject(t *testing.T) {
+func TestBuildTrainJob(t *testing.T) {
 	training := Training{
 		Name: "a", NumNodes: 2, ResourcesPerNode: map[string]any{"cpu": 2, "memory": "1Gi"},
 		Patches: []JobPatch{{ReplicatedJob: node, PodAnnotations: map[string]string{"k": "v"}}},
 	}
-	got, err := json.Marshal(training.object(Runtime{Name: "torch", Entrypoint: "torchrun"}))
+	got, err := json.Marshal(training.buildTrainJob(Runtime{Name: "torch", Entrypoint: "torchrun"}))
 	if err != nil {
 		t.Fatal(err)
 	}

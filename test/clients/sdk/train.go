@@ -34,13 +34,13 @@ type Training struct {
 	Patches []JobPatch
 }
 
-// JobPatch changes the pods of one replicated job.
+// JobPatch is a patch for the pod template of a replicated job.
 type JobPatch struct {
 	ReplicatedJob  string
 	PodAnnotations map[string]string
 }
 
-// Train emulates train. It creates the TrainJob and returns its name.
+// Train emulates the SDK's train(). It creates the TrainJob and returns its name.
 func (c *Client) Train(ctx context.Context, training Training) (string, error) {
 	runtime, err := c.GetRuntime(ctx, training.Runtime)
 	if err != nil {
@@ -49,13 +49,13 @@ func (c *Client) Train(ctx context.Context, training Training) (string, error) {
 	if training.Name == "" {
 		training.Name = fmt.Sprintf("%c%011x", 'a'+rand.N(26), rand.Int64N(1<<44))
 	}
-	body := training.object(runtime)
+	body := training.buildTrainJob(runtime)
 	_, err = c.send(ctx, http.MethodPost, c.namespacedPath("trainjobs", ""), body)
 	return training.Name, err
 }
 
-// object returns the TrainJob manifest, omitting unset fields.
-func (t Training) object(runtime Runtime) map[string]any {
+// buildTrainJob returns the TrainJob manifest, omitting unset fields.
+func (t Training) buildTrainJob(runtime Runtime) map[string]any {
 	spec := map[string]any{"runtimeRef": map[string]any{"name": runtime.Name}}
 	setIfNotEmpty(spec, "trainer", t.trainer(runtime))
 	setIfNotEmpty(spec, "initializer", t.initializer())

@@ -115,12 +115,12 @@ func Start(ctx context.Context, w nodes.Environment, images []Image) (*nodes.Clu
 	for _, image := range images {
 		options.Images = append(options.Images, image.archive())
 	}
-	lab, err := w.Start(ctx, options)
+	testCluster, err := w.Start(ctx, options)
 	if err != nil {
 		return nil, nil, err
 	}
-	env, err := harness.Connect(lab.Cluster)
-	return lab, env, err
+	env, err := harness.Connect(testCluster.Cluster)
+	return testCluster, env, err
 }
 
 // DeployDir returns the kustomization that deploys the controller.

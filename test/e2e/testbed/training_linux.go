@@ -52,7 +52,7 @@ func Runtime(name string) trainer.TrainingRuntimeSpec {
 	return mustLoad[trainer.ClusterTrainingRuntime]("runtimes", name).Spec
 }
 
-// Example returns a bundled example and its runtime, adapted to the test nodes. The pods run
+// Example returns an example TrainJob and its runtime, adapted to the test nodes. The pods run
 // DebianImage with a conda environment mounted read-only, request minimal CPU, and store their
 // checkpoints in the volume that MountShared adds.
 func Example(name string) (*trainer.TrainJob, trainer.TrainingRuntimeSpec) {

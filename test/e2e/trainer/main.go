@@ -24,8 +24,8 @@ type options struct {
 	fault       fault
 }
 
-// exitCode is the exit code of an injected crash.
-const exitCode = 7
+// crashExitCode is the exit code of an injected crash.
+const crashExitCode = 7
 
 func main() {
 	if err := run(os.Args[1:]); err != nil {

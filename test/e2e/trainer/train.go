@@ -278,7 +278,7 @@ func (f fault) inject(o options, w world, step int) error {
 	}
 	switch f.kind {
 	case "crash":
-		return fmt.Errorf("rank %d crashed at step %d: %w", w.rank, step, exitError(exitCode))
+		return fmt.Errorf("rank %d crashed at step %d: %w", w.rank, step, exitError(crashExitCode))
 	case "hang":
 		fmt.Printf("rank %d is simulating a hang at step %d\n", w.rank, step)
 		select {}

@@ -93,8 +93,8 @@ func TestResumeAfterCrash(t *testing.T) {
 	o := options{steps: 12, every: 5, checkpoints: filepath.Join(t.TempDir(), "job"), fault: fault{kind: "crash", rank: 2, step: 8, once: true}}
 	failures := trainAll(t, o, 3)
 	var code exitError
-	if !errors.As(failures[2], &code) || code != exitCode {
-		t.Errorf("rank 2 returned %v, want exit code %d", failures[2], exitCode)
+	if !errors.As(failures[2], &code) || code != crashExitCode {
+		t.Errorf("rank 2 returned %v, want exit code %d", failures[2], crashExitCode)
 	}
 	if failures[0] == nil || failures[1] == nil {
 		t.Errorf("ranks 0 and 1 returned %v and %v, want errors after losing a peer", failures[0], failures[1])

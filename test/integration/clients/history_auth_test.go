@@ -65,7 +65,7 @@ func expectListed(t *testing.T, server *historyServer, token, name string) {
 func testKubeconfigs(t *testing.T, server *historyServer, namespace, viewer string) {
 	grantView(t, namespace, "researchers")
 	certificate := func(user string, groups ...string) *clientcmdapi.AuthInfo {
-		config, err := env.Cluster.RESTConfigFor(user, groups...)
+		config, err := env.Cluster.RESTConfigForUser(user, groups...)
 		if err != nil {
 			t.Fatal(err)
 		}

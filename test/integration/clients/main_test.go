@@ -46,7 +46,7 @@ func newSDKClient(t *testing.T) (namespace string, client *sdk.Client) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	config, err := env.Cluster.RESTConfigFor(name)
+	config, err := env.Cluster.RESTConfigForUser(name)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -336,7 +336,7 @@ func TestEditRolePermissions(t *testing.T) {
 	if _, err := client.ListRuntimes(t.Context()); err != nil {
 		t.Error(err)
 	}
-	config, err := env.Cluster.RESTConfigFor("user-of-" + namespace)
+	config, err := env.Cluster.RESTConfigForUser("user-of-" + namespace)
 	if err != nil {
 		t.Fatal(err)
 	}

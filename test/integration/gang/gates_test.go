@@ -21,7 +21,7 @@ func TestEnableFeatureGatesWhilePending(t *testing.T) {
 	on := false
 	enableGates := func(ctx context.Context) {
 		t.Helper()
-		if err := env.Cluster.SetGates(ctx, gates.FeatureGates, gates.RuntimeConfig); err != nil {
+		if err := env.Cluster.SetFeatureGates(ctx, gates.FeatureGates, gates.RuntimeConfig); err != nil {
 			t.Fatal(err)
 		}
 		on = true
@@ -36,7 +36,7 @@ func TestEnableFeatureGatesWhilePending(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	if err := env.Cluster.SetGates(t.Context(), nil, nil); err != nil {
+	if err := env.Cluster.SetFeatureGates(t.Context(), nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	job := env.NewTrainJob(t, ns, "a")
@@ -48,7 +48,7 @@ func TestEnableFeatureGatesWhilePending(t *testing.T) {
 	}
 
 	// If only the topology feature gate is disabled, the API server accepts the PodGroup and drops the constraint.
-	if err := env.Cluster.SetGates(t.Context(), map[string]bool{"GenericWorkload": true}, gates.RuntimeConfig); err != nil {
+	if err := env.Cluster.SetFeatureGates(t.Context(), map[string]bool{"GenericWorkload": true}, gates.RuntimeConfig); err != nil {
 		t.Fatal(err)
 	}
 	harness.Eventually(t, timeout, func() string {

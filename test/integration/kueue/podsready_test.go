@@ -26,11 +26,11 @@ const podsReadyTimeout = 15 * time.Second
 // Kueue 0.19 enables waitForPodsReady by default, with equal timeouts for startup and recovery. The test uses that
 // configuration with a shorter timeout. It is not parallel because it reconfigures Kueue.
 func TestWaitForPodsReady(t *testing.T) {
-	if err := env.Cluster.SetKueuePodsReady(t.Context(), podsReadyTimeout); err != nil {
+	if err := env.Cluster.SetKueuePodsReadyTimeout(t.Context(), podsReadyTimeout); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := env.Cluster.SetKueuePodsReady(context.Background(), 0); err != nil {
+		if err := env.Cluster.SetKueuePodsReadyTimeout(context.Background(), 0); err != nil {
 			t.Error(err)
 		}
 	})
