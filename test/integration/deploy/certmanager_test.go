@@ -69,7 +69,7 @@ func TestCertManagerCALifetime(t *testing.T) {
 		return certificate{}
 	}
 	var mounted string
-	for _, v := range deployment(t, path).Spec.Template.Spec.Volumes {
+	for _, v := range renderDeployment(t, path).Spec.Template.Spec.Volumes {
 		if v.Secret != nil {
 			mounted = v.Secret.SecretName
 		}

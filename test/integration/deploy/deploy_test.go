@@ -29,7 +29,7 @@ func TestInstall(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	args := append(containerArgs(t, deployment(t, artifactPath("deploy"))),
+	args := append(containerArgs(t, renderDeployment(t, artifactPath("deploy"))),
 		"--webhook-bind-address="+address, "--webhook-extra-sans=127.0.0.1", "--webhook-namespace="+harness.SystemNamespace)
 	c, err := harness.LaunchController(env.Binary, kubeconfig, filepath.Join(t.TempDir(), "controller.log"), args...)
 	if err != nil {
@@ -98,7 +98,7 @@ func expectIdempotentApply(t *testing.T, flag, path string) {
 func TestOverlays(t *testing.T) {
 	installCertManagerCRDs(t)
 	ensureCRDs(t)
-	for _, path := range append(overlays(t), artifactPath("deploy", "base")) {
+	for _, path := range append(listOverlays(t), artifactPath("deploy", "base")) {
 		t.Run(filepath.Base(path), func(t *testing.T) {
 			want := int32(2)
 			if name := filepath.Base(path); name == "single" || name == "base" {
@@ -108,7 +108,7 @@ func TestOverlays(t *testing.T) {
 			// Pod Security admission rejects pods rather than Deployments, so wait for the pods.
 			waitForReplicas(t, want)
 			nodes := map[string]bool{}
-			for _, pod := range pods(t) {
+			for _, pod := range listControllerPods(t) {
 				if pod.DeletionTimestamp.IsZero() {
 					nodes[pod.Spec.NodeName] = true
 				}
@@ -270,7 +270,7 @@ func checkNoDefaultNamespace(t *testing.T, dir string) {
 			t.Errorf("Certificate %s has DNS names %v, want %v", name, c.DNSNames, want)
 		}
 	}
-	for _, arg := range containerArgs(t, deployment(t, dir)) {
+	for _, arg := range containerArgs(t, renderDeployment(t, dir)) {
 		if strings.Contains(arg, "namespace") && !strings.HasSuffix(arg, "=elsewhere") {
 			t.Errorf("argument %s does not use the new namespace", arg)
 		}
@@ -278,8 +278,8 @@ func checkNoDefaultNamespace(t *testing.T, dir string) {
 }
 
 func TestPodHardening(t *testing.T) {
-	for _, path := range overlays(t) {
-		d := deployment(t, path)
+	for _, path := range listOverlays(t) {
+		d := renderDeployment(t, path)
 		spec := d.Spec.Template.Spec
 		container := spec.Containers[0]
 		for problem, found := range map[string]bool{
@@ -307,7 +307,7 @@ func TestDocumentedResources(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	container := deployment(t, artifactPath("deploy")).Spec.Template.Spec.Containers[0]
+	container := renderDeployment(t, artifactPath("deploy")).Spec.Template.Spec.Containers[0]
 	requests, limits := container.Resources.Requests, container.Resources.Limits
 	want := fmt.Sprintf("requests %s CPU and %s of memory, and is limited to %s CPUs and %s",
 		requests.Cpu(), requests.Memory(), limits.Cpu(), limits.Memory())

@@ -37,7 +37,7 @@ func TestClusterQuickstart(t *testing.T) {
 			}
 			harness.ExpectOutput(t, printed, shown)
 			if t.Failed() {
-				t.Fatalf("section %q failed", section.Heading)
+				t.Fatalf("failed to run guide section %q", section.Heading)
 			}
 			if strings.Contains(block, "rollout status") {
 				startLocalController(t)
@@ -59,7 +59,7 @@ func startLocalController(t *testing.T) {
 		t.Fatal(err)
 	}
 	kubeconfig, _ := env.NewIdentity(t)
-	args := append(containerArgs(t, deployment(t, artifactPath("deploy"))),
+	args := append(containerArgs(t, renderDeployment(t, artifactPath("deploy"))),
 		"--webhook-bind-address="+address, "--webhook-extra-sans=127.0.0.1", "--webhook-namespace="+harness.SystemNamespace)
 	c, err := harness.LaunchController(env.Binary, kubeconfig, filepath.Join(t.TempDir(), "controller.log"), args...)
 	if err != nil {
@@ -76,7 +76,7 @@ func startLocalController(t *testing.T) {
 	}
 }
 
-var inlineCommand = regexp.MustCompile("`(kubectl(?: [^ `]+){3,})`")
+var inlineCommandRegexp = regexp.MustCompile("`(kubectl(?: [^ `]+){3,})`")
 
 // runInlineCommands runs the kubectl commands that appear as inline code in the docs against a cluster with
 // one TrainJob. Destructive commands run in dry-run mode.
@@ -85,13 +85,13 @@ func runInlineCommands(t *testing.T, job string) {
 	if err := env.ServeLogs(t.Context(), func(string, string) string { return "a line\n" }); err != nil {
 		t.Fatal(err)
 	}
-	shell, pod := env.NewShell(t), pods(t)[0]
+	shell, pod := env.NewShell(t), listControllerPods(t)[0]
 	fill := strings.NewReplacer("NAME", job, "POD", pod.Name, "NODE", pod.Spec.NodeName,
 		"delete -k", "delete --dry-run=server -k", "delete deployment", "delete --dry-run=server deployment")
 	var commands []string
 	for _, page := range []string{"admin/deployment.md", "admin/preflight.md", "admin/security.md", "admin/webhook.md", "troubleshooting/alerts.md"} {
 		text, err := os.ReadFile(filepath.Join(harness.SourceDir(), "docs", page))
-		found := inlineCommand.FindAllStringSubmatch(string(text), -1)
+		found := inlineCommandRegexp.FindAllStringSubmatch(string(text), -1)
 		if len(found) == 0 {
 			t.Fatalf("found no inline commands in %s (error: %v)", page, err)
 		}

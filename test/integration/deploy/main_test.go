@@ -31,8 +31,8 @@ func artifactPath(elem ...string) string {
 	return filepath.Join(append([]string{harness.SourceDir(), "artifacts"}, elem...)...)
 }
 
-// overlays returns the kustomizations that can be applied directly.
-func overlays(t *testing.T) []string {
+// listOverlays returns the kustomizations that can be applied directly.
+func listOverlays(t *testing.T) []string {
 	t.Helper()
 	found, err := filepath.Glob(artifactPath("deploy", "overlays", "*"))
 	if err != nil || len(found) < 4 {
@@ -70,8 +70,8 @@ func render(t *testing.T, path string) []document {
 	return all
 }
 
-// deployment returns the Deployment of a kustomization.
-func deployment(t *testing.T, path string) *appsv1.Deployment {
+// renderDeployment returns the Deployment of a kustomization.
+func renderDeployment(t *testing.T, path string) *appsv1.Deployment {
 	t.Helper()
 	for _, d := range render(t, path) {
 		if d.Kind == "Deployment" {
@@ -125,7 +125,7 @@ func waitForReplicas(t *testing.T, want int32) {
 	})
 }
 
-func pods(t *testing.T) []corev1.Pod {
+func listControllerPods(t *testing.T) []corev1.Pod {
 	t.Helper()
 	list, err := env.Core.CoreV1().Pods(harness.SystemNamespace).List(t.Context(), metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=trainjob-controller"})
 	if err != nil {

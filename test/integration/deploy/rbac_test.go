@@ -107,7 +107,7 @@ func TestNoPrivilegeEscalation(t *testing.T) {
 			t.Fatal(err)
 		}
 		if response.Status.Allowed {
-			t.Errorf("%+v is allowed, want denied", want)
+			t.Errorf("expected access to be denied for %+v", want)
 		}
 	}
 }
@@ -141,7 +141,7 @@ func TestAggregatedRoles(t *testing.T) {
 			out, _ := env.TryKubectl(t.Context(), args...) // kubectl exits nonzero for "no"
 			lines := strings.Split(strings.TrimSpace(out), "\n")
 			if got := lines[len(lines)-1]; got != want && !strings.HasPrefix(got, want+" ") {
-				return fmt.Sprintf("can-i %s: got %s, want %s", query, out, want)
+				return fmt.Sprintf("kubectl auth can-i %s: got %q, want %q", query, out, want)
 			}
 			return ""
 		})

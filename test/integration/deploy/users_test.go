@@ -46,9 +46,9 @@ func newUser(t *testing.T, name, role string) user {
 	return user{namespace, trainerClient, coreClient}
 }
 
-// sdkRequests sends the requests that the Kubeflow SDK makes for a TrainJob, in the same order. It returns
+// sendSDKRequests sends the requests that the Kubeflow SDK makes for a TrainJob, in the same order. It returns
 // the errors keyed by SDK method.
-func (u user) sdkRequests(t *testing.T) map[string]error {
+func (u user) sendSDKRequests(t *testing.T) map[string]error {
 	ctx, client := t.Context(), u.trainer.TrainerV1alpha1()
 	jobs, pods := client.TrainJobs(u.namespace), u.core.CoreV1().Pods(u.namespace)
 	selector := metav1.ListOptions{LabelSelector: "jobset.sigs.k8s.io/jobset-name=sdk"}
@@ -101,7 +101,7 @@ func TestSDKWithNamespacedEditRole(t *testing.T) {
 			// kube-controller-manager aggregates the roles asynchronously.
 			harness.Eventually(t, harness.Timeout, func() string {
 				var denied []string
-				for call, err := range u.sdkRequests(t) {
+				for call, err := range u.sendSDKRequests(t) {
 					if err != nil && !apierrors.IsNotFound(err) {
 						denied = append(denied, fmt.Sprintf("%s: %v", call, err))
 					}
@@ -111,21 +111,21 @@ func TestSDKWithNamespacedEditRole(t *testing.T) {
 			runtimes := u.trainer.TrainerV1alpha1().ClusterTrainingRuntimes()
 			runtime := builders.ClusterTrainingRuntime("theirs", builders.TorchSpec())
 			if _, err := runtimes.Create(t.Context(), runtime, metav1.CreateOptions{}); !apierrors.IsForbidden(err) {
-				t.Errorf("create ClusterTrainingRuntime: got error %v, want Forbidden", err)
+				t.Errorf("expected a Forbidden error when creating a ClusterTrainingRuntime, got %v", err)
 			}
 			if err := runtimes.Delete(t.Context(), "torch-distributed", metav1.DeleteOptions{}); !apierrors.IsForbidden(err) {
-				t.Errorf("delete ClusterTrainingRuntime: got error %v, want Forbidden", err)
+				t.Errorf("expected a Forbidden error when deleting a ClusterTrainingRuntime, got %v", err)
 			}
 			other := env.Namespace(t)
 			if _, err := u.trainer.TrainerV1alpha1().TrainJobs(other).List(t.Context(), metav1.ListOptions{}); !apierrors.IsForbidden(err) {
-				t.Errorf("list TrainJobs in another namespace: got error %v, want Forbidden", err)
+				t.Errorf("expected a Forbidden error when listing TrainJobs in another namespace, got %v", err)
 			}
 		})
 	}
 }
 
 // Each without-* component removes only the corresponding objects, and the components can be combined.
-func TestWithoutRolesComponents(t *testing.T) {
+func TestRoleRemovalComponents(t *testing.T) {
 	all := objectNames(t, artifactPath("deploy"))
 	clusterRole := func(role string) []string { return []string{"ClusterRole/trainjob-controller-" + role} }
 	without := map[string][]string{
@@ -138,7 +138,7 @@ func TestWithoutRolesComponents(t *testing.T) {
 		everything = append(everything, removed...)
 		expectRemoved(t, component, all, objectNames(t, writeOverlay(t, component)), removed)
 	}
-	expectRemoved(t, "all three", all,
+	expectRemoved(t, "all components", all,
 		objectNames(t, writeOverlay(t, "without-kubernetes-roles", "without-kubeflow-roles", "without-public-runtimes")), everything)
 }
 
@@ -162,7 +162,7 @@ func TestSDKVersionConfigMap(t *testing.T) {
 		return ""
 	})
 	if _, err := u.core.CoreV1().ConfigMaps("kubeflow-system").List(t.Context(), metav1.ListOptions{}); !apierrors.IsForbidden(err) {
-		t.Errorf("list ConfigMaps: got error %v, want Forbidden", err)
+		t.Errorf("expected a Forbidden error when listing ConfigMaps, got %v", err)
 	}
 }
 

@@ -27,7 +27,7 @@ import (
 // metricName is the external metric that serveExternalMetric exposes.
 const metricName = "waiting-tokens"
 
-var apiServices = schema.GroupVersionResource{Group: "apiregistration.k8s.io", Version: "v1", Resource: "apiservices"}
+var apiServiceGVR = schema.GroupVersionResource{Group: "apiregistration.k8s.io", Version: "v1", Resource: "apiservices"}
 
 // serveExternalMetric registers an external metrics API with one metric, simulating a metrics adapter. The
 // test sets the metric through the returned value.
@@ -62,7 +62,7 @@ func serveExternalMetric(t *testing.T, ns string) *atomic.Int64 {
 		t.Fatal(err)
 	}
 	const name = "v1beta1.external.metrics.k8s.io"
-	_, err = env.Dynamic.Resource(apiServices).Create(t.Context(), &unstructured.Unstructured{Object: map[string]any{
+	_, err = env.Dynamic.Resource(apiServiceGVR).Create(t.Context(), &unstructured.Unstructured{Object: map[string]any{
 		"apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService", "metadata": map[string]any{"name": name},
 		"spec": map[string]any{
 			"group": "external.metrics.k8s.io", "version": "v1beta1", "groupPriorityMinimum": int64(100), "versionPriority": int64(100),
@@ -73,7 +73,7 @@ func serveExternalMetric(t *testing.T, ns string) *atomic.Int64 {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := env.Dynamic.Resource(apiServices).Delete(context.Background(), name, metav1.DeleteOptions{}); err != nil {
+		if err := env.Dynamic.Resource(apiServiceGVR).Delete(context.Background(), name, metav1.DeleteOptions{}); err != nil {
 			t.Error(err)
 		}
 	})
@@ -109,7 +109,7 @@ func TestHorizontalPodAutoscaler(t *testing.T) {
 	waiting.Store(300)
 	three := waitForNodes(t, ns, "a", 3)
 	if three["0"] != first["0"] {
-		t.Error("the rank 0 pod was replaced")
+		t.Error("expected the rank 0 pod not to be replaced")
 	}
 
 	waiting.Store(800)
@@ -127,6 +127,6 @@ func TestHorizontalPodAutoscaler(t *testing.T) {
 		return fmt.Sprintf("the HPA does not report that scaling to 8 nodes was rejected: %+v", hpa.Status.Conditions)
 	})
 	if again := waitForNodes(t, ns, "a", 3); again["0"] != first["0"] {
-		t.Error("the rank 0 pod was replaced")
+		t.Error("expected the rank 0 pod not to be replaced")
 	}
 }

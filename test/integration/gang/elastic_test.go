@@ -38,7 +38,7 @@ func waitForNodes(t *testing.T, ns, job string, n int) map[string]types.UID {
 	harness.Eventually(t, timeout, func() string {
 		status := env.TrainJob(t, ns, job).Status
 		if ptr.Deref(status.Nodes, 0) != int32(n) || status.State != trainer.TrainJobRunning {
-			return fmt.Sprintf("the status reports %d training nodes and state %s: %s",
+			return fmt.Sprintf("unexpected status: nodes=%d, state=%s, message=%q",
 				ptr.Deref(status.Nodes, 0), status.State, status.Message)
 		}
 		return ""
@@ -50,7 +50,7 @@ func waitForNodes(t *testing.T, ns, job string, n int) map[string]types.UID {
 	return uids
 }
 
-func scale(t *testing.T, ns, job string, n int) {
+func scaleTrainJob(t *testing.T, ns, job string, n int) {
 	t.Helper()
 	env.Kubectl(t, "-n", ns, "scale", "trainjobs.trainer.kubeflow.org/"+job, fmt.Sprintf("--replicas=%d", n))
 }
@@ -61,11 +61,11 @@ func TestElasticScaling(t *testing.T) {
 	env.NewRuntime(t, ns, elasticRuntime(ns))
 	job := env.NewTrainJob(t, ns, "a", withNumNodes(2), builders.Deadline(3600), builders.TTL(10))
 	first := waitForNodes(t, ns, "a", 2)
-	_, group := gangObjects(t, job)
+	_, group := getGangObjects(t, job)
 
-	scale(t, ns, "a", 4)
+	scaleTrainJob(t, ns, "a", 4)
 	four := waitForNodes(t, ns, "a", 4)
-	scale(t, ns, "a", 3)
+	scaleTrainJob(t, ns, "a", 3)
 	harness.Eventually(t, timeout, func() string {
 		if pods := env.LivePods(t, ns, "a", "node"); len(pods) != 3 {
 			return fmt.Sprintf("got %d pods, want 3", len(pods))
@@ -82,22 +82,22 @@ func TestElasticScaling(t *testing.T) {
 	if three["2"] != four["2"] || three["3"] != "" {
 		t.Errorf("got pods %v before and %v after scaling down, want only the highest rank removed", four, three)
 	}
-	if n := parallelism(t, ns, "a"); n != 3 {
-		t.Errorf("the JobSet has %d training nodes, want 3", n)
+	if n := getParallelism(t, ns, "a"); n != 3 {
+		t.Errorf("got JobSet parallelism %d, want 3", n)
 	}
 	if js := env.JobSetOf(t, ns, "a"); js.Status.Restarts != 0 {
-		t.Errorf("the JobSet restarted %d times, want 0", js.Status.Restarts)
+		t.Errorf("got %d JobSet restarts, want 0", js.Status.Restarts)
 	}
 	// The gang's minCount stays at minNodes.
-	_, after := gangObjects(t, job)
-	if before, now := minCount(group), minCount(after); before != 2 || now != 2 {
+	_, after := getGangObjects(t, job)
+	if before, now := getMinCount(group), getMinCount(after); before != 2 || now != 2 {
 		t.Errorf("got minCount %d before and %d after scaling, want 2", before, now)
 	}
 	checkElasticEnv(t, ns, job)
 
 	limits := env.TrainJob(t, ns, "a").Status.Lifecycle
 	if ptr.Deref(limits.ActiveDeadlineSeconds, 0) != 3600 || ptr.Deref(limits.TTLSecondsAfterFinished, 0) != 10 {
-		t.Errorf("status.lifecycle changed to %v", limits)
+		t.Errorf("unexpected status.lifecycle after scaling: %v", limits)
 	}
 	env.ReleasePods(t, ns, "a", "node")
 	env.WaitForState(t, ns, "a", trainer.TrainJobComplete, "", timeout)
@@ -111,11 +111,11 @@ func TestDeadlineAfterScaling(t *testing.T) {
 	const deadline = 50 // Long enough for scaling to complete on a loaded machine.
 	job := env.NewTrainJob(t, ns, "a", withNumNodes(2), builders.Deadline(deadline))
 	waitForNodes(t, ns, "a", 2)
-	scale(t, ns, "a", 3)
+	scaleTrainJob(t, ns, "a", 3)
 	waitForNodes(t, ns, "a", 3)
 	failed := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, deadline*time.Second+timeout)
 	if took := failed.Status.CompletionTime.Sub(job.CreationTimestamp.Time); took < deadline*time.Second {
-		t.Errorf("the TrainJob failed after %v, before its deadline of %d s", took, deadline)
+		t.Errorf("the TrainJob failed after %v, want at least %ds", took, deadline)
 	}
 	harness.Eventually(t, timeout, func() string {
 		if pods := env.LivePods(t, ns, "a", "node"); len(pods) > 0 {
@@ -125,7 +125,7 @@ func TestDeadlineAfterScaling(t *testing.T) {
 	})
 }
 
-func minCount(group *unstructured.Unstructured) int64 {
+func getMinCount(group *unstructured.Unstructured) int64 {
 	count, _, _ := nestedInt(group, "spec", "schedulingPolicy", "gang", "minCount")
 	return count
 }
@@ -144,7 +144,7 @@ func checkElasticEnv(t *testing.T, ns string, job *trainer.TrainJob) {
 		}
 		for name, value := range want {
 			if got[name] != value {
-				t.Errorf("%s of pod %s is %q, want %q", name, pod.Name, got[name], value)
+				t.Errorf("environment variable %s of pod %s = %q, want %q", name, pod.Name, got[name], value)
 			}
 		}
 		for _, name := range []string{"PET_NODE_RANK", "PET_MASTER_ADDR", "PET_MASTER_PORT"} {
@@ -178,7 +178,7 @@ func TestScaleSubresource(t *testing.T) {
 	}
 }
 
-func patchNodes(t *testing.T, ns, job string, n int) error {
+func patchNumNodes(t *testing.T, ns, job string, n int) error {
 	t.Helper()
 	_, err := env.Trainer.TrainerV1alpha1().TrainJobs(ns).Patch(t.Context(), job, types.MergePatchType,
 		fmt.Appendf(nil, `{"spec":{"trainer":{"numNodes":%d}}}`, n), metav1.PatchOptions{})
@@ -192,7 +192,8 @@ func TestOutOfBoundsScaling(t *testing.T) {
 	env.NewTrainJob(t, ns, "a", withNumNodes(2))
 	waitForNodes(t, ns, "a", 2)
 	for _, n := range []int{1, 5} {
-		if err := patchNodes(t, ns, "a", n); !apierrors.IsInvalid(err) || !strings.Contains(err.Error(), "must be between minNodes and maxNodes of status.elastic") {
+		if err := patchNumNodes(t, ns, "a", n); !apierrors.IsInvalid(err) ||
+			!strings.Contains(err.Error(), "must be between minNodes and maxNodes of status.elastic") {
 			t.Errorf("scaling to %d nodes: got error %v, want an out-of-range error", n, err)
 		}
 	}
@@ -208,7 +209,8 @@ func TestOutOfBoundsScaling(t *testing.T) {
 	}
 	env.NewTrainJob(t, ns, "fixed", withNumNodes(2), builders.Runtime(trainer.TrainingRuntimeKind, "fixed"))
 	env.WaitForState(t, ns, "fixed", trainer.TrainJobPending, trainer.ReasonWaitingForPods, timeout)
-	if err := patchNodes(t, ns, "fixed", 3); !apierrors.IsInvalid(err) || !strings.Contains(err.Error(), "spec.trainer.numNodes is immutable") {
+	if err := patchNumNodes(t, ns, "fixed", 3); !apierrors.IsInvalid(err) ||
+		!strings.Contains(err.Error(), "spec.trainer.numNodes is immutable") {
 		t.Errorf("scaling a non-elastic TrainJob: got error %v, want an immutability error", err)
 	}
 }
@@ -220,7 +222,7 @@ func TestScalingBeyondCapacity(t *testing.T) {
 	env.NewRuntime(t, ns, elasticRuntime(ns))
 	env.NewTrainJob(t, ns, "a", withNumNodes(2))
 	first := waitForNodes(t, ns, "a", 2)
-	scale(t, ns, "a", 4)
+	scaleTrainJob(t, ns, "a", 4)
 	harness.Eventually(t, timeout, func() string {
 		if pods := env.LivePods(t, ns, "a", "node"); len(pods) != 4 {
 			return fmt.Sprintf("got %d pods, want 4", len(pods))
@@ -230,13 +232,13 @@ func TestScalingBeyondCapacity(t *testing.T) {
 	harness.Eventually(t, timeout, func() string {
 		if status := env.TrainJob(t, ns, "a").Status; status.State != trainer.TrainJobRunning ||
 			!strings.HasPrefix(status.Message, "At least 2 training nodes are ready") {
-			return fmt.Sprintf("the TrainJob is %s: %s", status.State, status.Message)
+			return fmt.Sprintf("unexpected TrainJob state %s with message %q", status.State, status.Message)
 		}
 		return ""
 	})
 	for _, pod := range listBoundPods(t, ns, "a") {
 		if rank := pod.Labels["batch.kubernetes.io/job-completion-index"]; pod.UID != first[rank] {
-			t.Errorf("the rank %s pod was replaced", rank)
+			t.Errorf("expected the rank %s pod not to be replaced", rank)
 		}
 	}
 }
@@ -254,13 +256,13 @@ func TestDeferredScaling(t *testing.T) {
 	env.PatchTrainJob(t, ns, "a", harness.Resume)
 	first := waitForNodes(t, ns, "a", 2)
 
-	if err := patchNodes(t, ns, "a", 3); err != nil {
+	if err := patchNumNodes(t, ns, "a", 3); err != nil {
 		t.Fatal(err) // the webhook would reject this, but it is not running
 	}
 	env.WaitForEvent(t, ns, "a", "Warning/ScalingRejected")
 	harness.Consistently(t, 3*time.Second, func() string {
-		if n := parallelism(t, ns, "a"); n != 2 {
-			return fmt.Sprintf("the admitted TrainJob was scaled to %d training nodes", n)
+		if n := getParallelism(t, ns, "a"); n != 2 {
+			return fmt.Sprintf("got parallelism %d for the admitted TrainJob, want 2", n)
 		}
 		return ""
 	})
@@ -270,7 +272,7 @@ func TestDeferredScaling(t *testing.T) {
 		t.Errorf("unexpected status.elastic: %+v", status.Elastic)
 	}
 	if again := waitForNodes(t, ns, "a", 2); again["0"] != first["0"] {
-		t.Error("the rank 0 pod was replaced")
+		t.Error("expected the rank 0 pod not to be replaced")
 	}
 
 	env.PatchTrainJob(t, ns, "a", harness.Suspend)

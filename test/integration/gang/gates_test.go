@@ -43,7 +43,7 @@ func TestEnableFeatureGatesWhilePending(t *testing.T) {
 	waiting := env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonCreationFailed, timeout)
 	for _, part := range []string{"Kubernetes 1.37", "--feature-gates=GenericWorkload=true", "--runtime-config=scheduling.k8s.io/v1beta1=true"} {
 		if !strings.Contains(waiting.Status.Message, part) {
-			t.Errorf("the message does not contain %q: %s", part, waiting.Status.Message)
+			t.Errorf("expected the status message to contain %q, got %q", part, waiting.Status.Message)
 		}
 	}
 
@@ -53,7 +53,7 @@ func TestEnableFeatureGatesWhilePending(t *testing.T) {
 	}
 	harness.Eventually(t, timeout, func() string {
 		if message := env.TrainJob(t, ns, "a").Status.Message; !strings.Contains(message, "TopologyAwareWorkloadScheduling") {
-			return "the message does not name the topology gate: " + message
+			return "expected the message to mention the topology feature gate, got: " + message
 		}
 		return ""
 	})
@@ -63,7 +63,7 @@ func TestEnableFeatureGatesWhilePending(t *testing.T) {
 
 	enableGates(t.Context())
 	waitForRunningPods(t, ns, "a", 3)
-	if workload, group := gangObjects(t, job); workload == nil || group == nil {
+	if workload, group := getGangObjects(t, job); workload == nil || group == nil {
 		t.Errorf("expected a Workload and a PodGroup, got Workload=%v, PodGroup=%v", workload != nil, group != nil)
 	}
 	env.ReleasePods(t, ns, "a", "node")

@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 )
 
-func priorityClass(name string, value int32) *schedulingv1.PriorityClass {
+func newPriorityClass(name string, value int32) *schedulingv1.PriorityClass {
 	return &schedulingv1.PriorityClass{ObjectMeta: metav1.ObjectMeta{Name: name}, Value: value}
 }
 
@@ -19,8 +19,8 @@ func nestedInt(object *unstructured.Unstructured, path ...string) (int64, bool, 
 	return unstructured.NestedInt64(object.Object, path...)
 }
 
-// eventMessage returns the message of a TrainJob's last event with the given reason.
-func eventMessage(t *testing.T, ns, job, reason string) string {
+// getEventMessage returns the message of a TrainJob's last event with the given reason.
+func getEventMessage(t *testing.T, ns, job, reason string) string {
 	t.Helper()
 	list, err := env.Core.CoreV1().Events(ns).List(t.Context(), metav1.ListOptions{FieldSelector: "involvedObject.name=" + job + ",reason=" + reason})
 	if err != nil {

@@ -46,8 +46,8 @@ func expectBoundPods(t *testing.T, ns string, want map[string]int) {
 	harness.Consistently(t, 2*time.Second, check)
 }
 
-// waitForSchedulerReport waits until the status message of TrainJob "a" includes the scheduler's message.
-func waitForSchedulerReport(t *testing.T, ns string) {
+// waitForSchedulerStatusMessage waits until the status message of TrainJob "a" includes the scheduler's message.
+func waitForSchedulerStatusMessage(t *testing.T, ns string) {
 	t.Helper()
 	harness.Eventually(t, timeout, func() string {
 		if message := env.TrainJob(t, ns, "a").Status.Message; !strings.Contains(message, "The scheduler reports: ") {
@@ -88,11 +88,13 @@ func TestSchedulingLevels(t *testing.T) {
 		scheduling   string
 		node, server int
 	}{
-		"TrainJob gang":        {scheduling: `{}`},
-		"TrainJob basic":       {scheduling: `{schedulingPolicy: {basic: {}}}`, node: 1, server: 2},
-		"shared entry":         {scheduling: `{replicatedJobs: [{targetReplicatedJobs: [server, node]}]}`},
-		"replicated job gangs": {scheduling: `{replicatedJobs: [{targetReplicatedJobs: [server]}, {targetReplicatedJobs: [node]}]}`, server: 2},
-		"Job gang":             {scheduling: `{replicatedJobs: [{targetReplicatedJobs: [node], job: {}}]}`, server: 2},
+		"gang policy at the TrainJob level":  {scheduling: `{}`},
+		"basic policy at the TrainJob level": {scheduling: `{schedulingPolicy: {basic: {}}}`, node: 1, server: 2},
+		"one gang for both replicated jobs":  {scheduling: `{replicatedJobs: [{targetReplicatedJobs: [server, node]}]}`},
+		"one gang per replicated job": {
+			scheduling: `{replicatedJobs: [{targetReplicatedJobs: [server]}, {targetReplicatedJobs: [node]}]}`, server: 2,
+		},
+		"one gang per Job": {scheduling: `{replicatedJobs: [{targetReplicatedJobs: [node], job: {}}]}`, server: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -104,7 +106,7 @@ func TestSchedulingLevels(t *testing.T) {
 			env.NewRuntime(t, ns, spec)
 			env.NewTrainJob(t, ns, "a")
 			if tc.node == 0 {
-				waitForSchedulerReport(t, ns)
+				waitForSchedulerStatusMessage(t, ns)
 			}
 			expectBoundPods(t, ns, map[string]int{"node": tc.node, "server": tc.server})
 
@@ -177,7 +179,7 @@ func TestGangWithReplicas(t *testing.T) {
 			spec.Template.Spec.ReplicatedJobs[0].Replicas = 2
 			env.NewRuntime(t, ns, spec)
 			env.NewTrainJob(t, ns, "a", builders.Trainer(trainer.Trainer{Command: []string{"torchrun", "train.py"}}))
-			waitForSchedulerReport(t, ns)
+			waitForSchedulerStatusMessage(t, ns)
 			expectBoundPods(t, ns, map[string]int{"node": 0})
 
 			env.Kubectl(t, "uncordon", ns+"-0")

@@ -135,8 +135,8 @@ func waitForRunningPods(t *testing.T, ns, job string, n int) []corev1.Pod {
 	return pods
 }
 
-// gangObjects returns a TrainJob's Workload and PodGroup. Each is nil if it does not exist.
-func gangObjects(t *testing.T, job *trainer.TrainJob) (workload, group *unstructured.Unstructured) {
+// getGangObjects returns a TrainJob's Workload and PodGroup. Each is nil if it does not exist.
+func getGangObjects(t *testing.T, job *trainer.TrainJob) (workload, group *unstructured.Unstructured) {
 	t.Helper()
 	read := func(resource string) *unstructured.Unstructured {
 		object, err := env.Dynamic.Resource(schema.GroupVersionResource{Group: "scheduling.k8s.io", Version: "v1beta1", Resource: resource}).
@@ -160,7 +160,7 @@ func deleteAndWait(t *testing.T, job *trainer.TrainJob) {
 		if pods := env.PodsOf(t, job.Namespace, job.Name, ""); len(pods) > 0 {
 			return fmt.Sprintf("%d pods of TrainJob %s still exist", len(pods), job.Name)
 		}
-		if workload, group := gangObjects(t, job); workload != nil || group != nil {
+		if workload, group := getGangObjects(t, job); workload != nil || group != nil {
 			return fmt.Sprintf("the Workload or PodGroup of TrainJob %s still exists", job.Name)
 		}
 		return ""
@@ -170,15 +170,15 @@ func deleteAndWait(t *testing.T, job *trainer.TrainJob) {
 // createPriorityClass creates a PriorityClass and returns its name.
 func createPriorityClass(t *testing.T, name string, value int32) string {
 	t.Helper()
-	class := priorityClass(name, value)
+	class := newPriorityClass(name, value)
 	if _, err := env.Core.SchedulingV1().PriorityClasses().Create(t.Context(), class, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	return name
 }
 
-// parallelism returns the number of training nodes in a TrainJob's JobSet.
-func parallelism(t *testing.T, ns, job string) int32 {
+// getParallelism returns the number of training nodes in a TrainJob's JobSet.
+func getParallelism(t *testing.T, ns, job string) int32 {
 	t.Helper()
 	js := env.JobSetOf(t, ns, job)
 	if js == nil {

@@ -16,8 +16,8 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// setHold sets the annotation that keeps a simulated pod in the given phase. Pass the JSON value null to remove the annotation.
-func setHold(t *testing.T, pod *corev1.Pod, phase string) {
+// setHoldAnnotation sets the annotation that keeps a simulated pod in the given phase. Pass the JSON value null to remove the annotation.
+func setHoldAnnotation(t *testing.T, pod *corev1.Pod, phase string) {
 	t.Helper()
 	patch := fmt.Appendf(nil, `{"metadata":{"annotations":{%q:%s}}}`, cluster.HoldAnnotation, phase)
 	if _, err := env.Core.CoreV1().Pods(pod.Namespace).Patch(t.Context(), pod.Name, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
@@ -34,7 +34,7 @@ func setUpGangWithSucceededRank(t *testing.T) corev1.Pod {
 	waitForNodes(t, ns, "a", 2)
 	for _, pod := range listBoundPods(t, ns, "a") {
 		if pod.Annotations[batchv1.JobCompletionIndexAnnotation] == "0" {
-			setHold(t, &pod, "null")
+			setHoldAnnotation(t, &pod, "null")
 		}
 	}
 	harness.Eventually(t, timeout, func() string {
@@ -92,7 +92,7 @@ func TestResumeWithTerminatingPods(t *testing.T) {
 		return ""
 	})
 	for i := range old {
-		setHold(t, &old[i], "null")
+		setHoldAnnotation(t, &old[i], "null")
 	}
 	waitForNodes(t, ns, "a", 2)
 	env.ReleasePods(t, ns, "a", "node")
@@ -110,7 +110,7 @@ func TestGangWithStaggeredPodExit(t *testing.T) {
 	}
 	defer watcher.Stop()
 	for i, pod := range listBoundPods(t, ns, "a") {
-		setHold(t, &pod, "null")
+		setHoldAnnotation(t, &pod, "null")
 		waitForRunningPods(t, ns, "a", 2-i)
 	}
 	env.WaitForState(t, ns, "a", trainer.TrainJobComplete, "", timeout)
@@ -132,21 +132,21 @@ func TestRapidScaling(t *testing.T) {
 	env.NewRuntime(t, ns, elasticRuntime(ns))
 	env.NewTrainJob(t, ns, "a", withNumNodes(4))
 	waitForNodes(t, ns, "a", 4)
-	if err := patchNodes(t, ns, "a", 2); err != nil {
+	if err := patchNumNodes(t, ns, "a", 2); err != nil {
 		t.Fatal(err)
 	}
 	// Scale back up as soon as the JobSet is scaled down, before the status reflects the change.
-	for deadline := time.Now().Add(timeout); parallelism(t, ns, "a") != 2; {
+	for deadline := time.Now().Add(timeout); getParallelism(t, ns, "a") != 2; {
 		if time.Now().After(deadline) {
 			t.Fatal("the JobSet was not scaled down")
 		}
 	}
-	if err := patchNodes(t, ns, "a", 4); err != nil {
+	if err := patchNumNodes(t, ns, "a", 4); err != nil {
 		t.Fatal(err)
 	}
 	harness.Eventually(t, timeout, func() string {
-		if n := parallelism(t, ns, "a"); n != 4 {
-			return fmt.Sprintf("the JobSet has %d training nodes, want 4", n)
+		if n := getParallelism(t, ns, "a"); n != 4 {
+			return fmt.Sprintf("got JobSet parallelism %d, want 4", n)
 		}
 		return ""
 	})

@@ -20,8 +20,8 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// rounds returns the number of iterations for TestCompetingGangs. The GANG_ROUNDS environment variable overrides the default.
-func rounds(t *testing.T) int {
+// getIterationCount returns the number of iterations for TestCompetingGangs. The GANG_ROUNDS environment variable overrides the default.
+func getIterationCount(t *testing.T) int {
 	t.Helper()
 	text := os.Getenv("GANG_ROUNDS")
 	if text == "" {
@@ -106,7 +106,7 @@ func (b *bindingTracker) check(t *testing.T) {
 func TestCompetingGangs(t *testing.T) {
 	t.Parallel()
 	const shards = 4
-	n := rounds(t)
+	n := getIterationCount(t)
 	for shard := range shards {
 		t.Run(fmt.Sprint("shard ", shard), func(t *testing.T) {
 			t.Parallel()
@@ -152,7 +152,7 @@ func runCompetingGangs(t *testing.T, ns string, round int, pods *bindingTracker)
 				return ""
 			}
 		}
-		return "no gang is fully bound"
+		return "neither TrainJob has all of its pods bound"
 	})
 	for name := range jobs {
 		if name != winner {
@@ -222,7 +222,7 @@ func TestGangPreemption(t *testing.T) {
 		return ""
 	})
 	env.WaitForEvent(t, ns, "low", "Warning/Preempted")
-	message := eventMessage(t, ns, "low", "Preempted")
+	message := getEventMessage(t, ns, "low", "Preempted")
 	if !strings.Contains(message, "Pods were preempted") || !strings.Contains(message, "higher priority") {
 		t.Errorf("unexpected event message: %s", message)
 	}
@@ -271,7 +271,7 @@ func TestGangLifecycle(t *testing.T) {
 	})
 	again := env.NewTrainJob(t, ns, "a")
 	waitForRunningPods(t, ns, "a", 3)
-	if _, group := gangObjects(t, again); group == nil || !metav1.IsControlledBy(group, again) || again.UID == a.UID {
+	if _, group := getGangObjects(t, again); group == nil || !metav1.IsControlledBy(group, again) || again.UID == a.UID {
 		t.Errorf("got PodGroup %v, want one owned by the new TrainJob", group)
 	}
 	pods.check(t)
@@ -289,14 +289,14 @@ func TestGangWithInitializers(t *testing.T) {
 			t.Errorf("pod %s of replicated job %s: got schedulingGroup present=%t, want %t", pod.Name, rjob, member, !member)
 		}
 	}
-	_, group := gangObjects(t, job)
+	_, group := getGangObjects(t, job)
 	if count, _, _ := nestedInt(group, "spec", "schedulingPolicy", "gang", "minCount"); count != 2 {
 		t.Errorf("got minCount %d, want 2", count)
 	}
 	env.ReleasePods(t, ns, "a", "node")
 	env.WaitForState(t, ns, "a", trainer.TrainJobComplete, "", timeout)
 	harness.Eventually(t, timeout, func() string {
-		if workload, group := gangObjects(t, job); workload != nil || group != nil {
+		if workload, group := getGangObjects(t, job); workload != nil || group != nil {
 			return "the Workload or PodGroup of the completed TrainJob still exists"
 		}
 		return ""

@@ -27,7 +27,7 @@ func TestGangWriteCount(t *testing.T) {
 	env.ReleasePods(t, ns, "a", "node")
 	env.WaitForState(t, ns, "a", trainer.TrainJobComplete, "", timeout)
 	harness.Eventually(t, timeout, func() string {
-		if workload, group := gangObjects(t, job); workload != nil || group != nil {
+		if workload, group := getGangObjects(t, job); workload != nil || group != nil {
 			return "the Workload or PodGroup still exists"
 		}
 		return ""
@@ -61,9 +61,9 @@ func TestGangWriteCount(t *testing.T) {
 		"delete podgroups": 1, "delete workloads": 1,
 	}
 	if diff := cmp.Diff(want, writes); diff != "" {
-		t.Errorf("writes (-want +got):\n%s", diff)
+		t.Errorf("unexpected API writes (-want +got):\n%s", diff)
 	}
 	if rejected := harness.RejectedRequests(env.Writes(t, start, ns)); rejected != "" {
-		t.Errorf("rejected requests: %s", rejected)
+		t.Errorf("unexpected rejected requests: %s", rejected)
 	}
 }

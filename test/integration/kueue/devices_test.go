@@ -35,7 +35,7 @@ func TestFieldsUnknownToKueue(t *testing.T) {
 	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Command = []string{"train"}
 	env.NewRuntime(t, namespace, spec)
 
-	submit(t, namespace, "a", builders.Trainer(trainer.Trainer{NumNodes: ptr.To[int32](4)}),
+	createQueuedTrainJob(t, namespace, "a", builders.Trainer(trainer.Trainer{NumNodes: ptr.To[int32](4)}),
 		withPodPatch(trainer.PodSpecPatch{SchedulerName: ptr.To(corev1.DefaultSchedulerName), TerminationGracePeriodSeconds: ptr.To[int64](7)}))
 	waitForRunningInPool(t, namespace, "a", "spot", 4)
 	if pod := env.LivePods(t, namespace, "a", "node")[0]; *pod.Spec.TerminationGracePeriodSeconds != 7 {

@@ -14,7 +14,7 @@ func TestKueueGuide(t *testing.T) {
 	shell := env.NewShell(t)
 	sections := harness.Guide(t, "admin/kueue.md")
 	if len(sections) != 2 {
-		t.Fatalf("the guide has %d sections with commands, want 2", len(sections))
+		t.Fatalf("got %d guide sections with commands, want 2", len(sections))
 	}
 	var output string
 	for _, section := range sections {
@@ -25,7 +25,7 @@ func TestKueueGuide(t *testing.T) {
 	env.WaitForState(t, namespace, job, trainer.TrainJobComplete, "AllJobsCompleted", harness.Timeout)
 	waitForWorkload(t, namespace, job, "Finished")
 	if !strings.Contains(output, "trainjob-"+job) {
-		t.Errorf("the guide's output has no Workload for the TrainJob:\n%s", output)
+		t.Errorf("expected the output to list the TrainJob's Workload, got:\n%s", output)
 	}
 	used := map[string]bool{}
 	for _, pod := range env.PodsOf(t, namespace, job, "node") {

@@ -33,7 +33,7 @@ func TestPluginRerun(t *testing.T) {
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot")
 	env.NewRuntime(t, namespace, withCPU(harness.WithHeldPods(builders.TorchSpec()), "1"))
-	submit(t, namespace, "a", func(job *trainer.TrainJob) {
+	createQueuedTrainJob(t, namespace, "a", func(job *trainer.TrainJob) {
 		metav1.SetMetaDataLabel(&job.ObjectMeta, "kueue.x-k8s.io/prebuilt-workload-name", "deleted")
 	})
 	expectPluginOutput(t, namespace, "copy them): kueue.x-k8s.io/prebuilt-workload-name", "rerun", "a")
@@ -56,13 +56,13 @@ func TestPluginRestore(t *testing.T) {
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot")
 	env.NewRuntime(t, namespace, withCPU(harness.WithHeldPods(builders.TorchSpec()), "1"))
-	submit(t, namespace, "worker")
+	createQueuedTrainJob(t, namespace, "worker")
 	completeTrainJob(t, namespace, "worker")
-	submit(t, namespace, "running")
+	createQueuedTrainJob(t, namespace, "running")
 	waitForRunningInPool(t, namespace, "running", "spot", 2)
 
 	// MultiKueue copies the status from the TrainJob in the worker cluster.
-	submit(t, namespace, "a", builders.ManagedBy(trainer.ManagedByMultiKueue))
+	createQueuedTrainJob(t, namespace, "a", builders.ManagedBy(trainer.ManagedByMultiKueue))
 	saved := env.TrainJob(t, namespace, "worker").Status
 	harness.Eventually(t, harness.Timeout, func() string {
 		job := env.TrainJob(t, namespace, "a")
@@ -83,7 +83,7 @@ func TestPluginRestore(t *testing.T) {
 	waitForRunningInPool(t, namespace, "running", "spot", 2)
 	harness.Consistently(t, 2*time.Second, func() string {
 		if status := env.TrainJob(t, namespace, "a").Status; status.State != trainer.TrainJobComplete || !status.CompletionTime.Equal(saved.CompletionTime) {
-			return "want Complete with the saved completionTime, got state " + string(status.State)
+			return "expected state Complete with the saved completionTime, got state " + string(status.State)
 		}
 		if env.SnapshotOf(t, namespace, "a") != nil {
 			return "the placeholder ConfigMap was not deleted"

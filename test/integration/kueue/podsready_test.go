@@ -18,7 +18,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-func quantity(n int64) *resource.Quantity { return resource.NewQuantity(n, resource.DecimalSI) }
+func newQuantity(n int64) *resource.Quantity { return resource.NewQuantity(n, resource.DecimalSI) }
 
 // podsReadyTimeout exceeds the time needed for pods to become ready on a busy machine.
 const podsReadyTimeout = 15 * time.Second
@@ -45,20 +45,20 @@ func testPodsReadyEviction(t *testing.T) {
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot")
 	env.NewRuntime(t, namespace, withCPU(harness.WithPodAnnotation(builders.TorchSpec(), "node", cluster.HoldAnnotation, cluster.HoldPending), "1"))
-	submit(t, namespace, "a")
+	createQueuedTrainJob(t, namespace, "a")
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 	var first []string
 	harness.Eventually(t, harness.Timeout, func() string {
-		first = uids(env.LivePods(t, namespace, "a", ""))
+		first = podUIDs(env.LivePods(t, namespace, "a", ""))
 		if len(first) != 2 {
-			return fmt.Sprintf("the TrainJob has %d pods, want 2", len(first))
+			return fmt.Sprintf("got %d pods, want 2", len(first))
 		}
 		return ""
 	})
 	waitForPodsReadyTimeout(t, namespace, "WaitForStart")
 	// Wait for the pods of the second attempt, then let them start.
 	harness.Eventually(t, 2*harness.Timeout, func() string {
-		now := uids(env.LivePods(t, namespace, "a", ""))
+		now := podUIDs(env.LivePods(t, namespace, "a", ""))
 		if len(now) != 2 || now[0] == first[0] || now[0] == first[1] {
 			return fmt.Sprintf("got pods %v, want 2 pods other than %v", now, first)
 		}
@@ -88,7 +88,7 @@ func testSlowInitializer(t *testing.T) {
 	createQueues(t, namespace, "spot")
 	spec := harness.WithPodAnnotation(builders.InitializerSpec(), trainer.StepDatasetInitializer, cluster.HoldAnnotation, cluster.HoldRunning)
 	env.NewRuntime(t, namespace, withCPU(spec, "100m"))
-	submit(t, namespace, "a")
+	createQueuedTrainJob(t, namespace, "a")
 	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "", 2*harness.Timeout)
 	waitForPodsReadyTimeout(t, namespace, "WaitForStart")
 }
@@ -98,7 +98,7 @@ func testRecoveryTimeout(t *testing.T) {
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot")
 	env.NewRuntime(t, namespace, withCPU(harness.WithHeldPods(builders.TorchSpec()), "100m"))
-	submit(t, namespace, "a")
+	createQueuedTrainJob(t, namespace, "a")
 	waitForWorkload(t, namespace, "a", "PodsReady")
 
 	// The ResourceQuota prevents the Job from replacing the pod.
@@ -111,7 +111,7 @@ func testRecoveryTimeout(t *testing.T) {
 	completeTrainJob(t, namespace, "a")
 }
 
-func uids(pods []corev1.Pod) []string {
+func podUIDs(pods []corev1.Pod) []string {
 	var all []string
 	for _, pod := range pods {
 		all = append(all, string(pod.UID))
@@ -128,7 +128,7 @@ func testSingleNodeMPI(t *testing.T) {
 	job := builders.TrainJob("a", builders.Runtime(trainer.ClusterTrainingRuntimeKind, "deepspeed-distributed"), harness.Queued,
 		builders.Trainer(trainer.Trainer{
 			NumNodes:         ptr.To[int32](1),
-			ResourcesPerNode: &corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": *quantity(1)}},
+			ResourcesPerNode: &corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": *newQuantity(1)}},
 		}),
 		builders.Patches(trainer.RuntimePatch{Manager: "example.com/test", TrainingRuntimeSpec: holdLauncherPatch()}))
 	job.Namespace = namespace
@@ -154,12 +154,12 @@ func holdLauncherPatch() *trainer.TrainingRuntimeSpecPatch {
 	var patch trainer.TrainingRuntimeSpecPatch
 	patch.Template = &trainer.JobSetTemplatePatch{Spec: &trainer.JobSetSpecPatch{ReplicatedJobs: []trainer.ReplicatedJobPatch{{
 		Name: "launcher", Template: &trainer.JobTemplatePatch{Spec: &trainer.JobSpecPatch{Template: &trainer.PodTemplatePatch{
-			Metadata: metadata(cluster.HoldAnnotation, cluster.HoldRunning),
+			Metadata: objectMetaWithAnnotation(cluster.HoldAnnotation, cluster.HoldRunning),
 		}}},
 	}}}}
 	return &patch
 }
 
-func metadata(key, value string) *metav1.ObjectMeta {
+func objectMetaWithAnnotation(key, value string) *metav1.ObjectMeta {
 	return &metav1.ObjectMeta{Annotations: map[string]string{key: value}}
 }

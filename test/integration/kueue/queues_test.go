@@ -45,8 +45,8 @@ func withCPU(spec trainer.TrainingRuntimeSpec, quantity string) trainer.Training
 	return spec
 }
 
-// submit creates a Kueue-managed TrainJob that uses the namespace's runtime.
-func submit(t *testing.T, namespace, name string, opts ...builders.TrainJobOption) {
+// createQueuedTrainJob creates a Kueue-managed TrainJob that uses the namespace's runtime.
+func createQueuedTrainJob(t *testing.T, namespace, name string, opts ...builders.TrainJobOption) {
 	t.Helper()
 	env.SubmitQueued(t, namespace, name, opts...)
 }
@@ -144,8 +144,8 @@ func waitForWorkload(t *testing.T, namespace, job, condition string) *workload {
 	return w
 }
 
-// setActive sets spec.active on a TrainJob's Workload, which makes Kueue evict or requeue it.
-func setActive(t *testing.T, namespace, job string, active bool) {
+// setWorkloadActive sets spec.active on a TrainJob's Workload, which makes Kueue evict or requeue it.
+func setWorkloadActive(t *testing.T, namespace, job string, active bool) {
 	t.Helper()
 	patch := fmt.Appendf(nil, `{"spec":{"active":%t}}`, active)
 	_, err := env.Dynamic.Resource(harness.KueueResource("workloads")).Namespace(namespace).
@@ -186,7 +186,7 @@ func completeTrainJob(t *testing.T, namespace, job string) {
 		env.ReleasePods(t, namespace, job, "") // repeated because evicted pods may still be recreated
 		current := env.TrainJob(t, namespace, job)
 		if current.Status.State != trainer.TrainJobComplete {
-			return "the TrainJob is " + string(current.Status.State)
+			return "expected state Complete, got " + string(current.Status.State)
 		}
 		return harness.StatusViolation(current)
 	})

@@ -22,16 +22,16 @@ func TestQuotaExhausted(t *testing.T) {
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot")
 	env.NewRuntime(t, namespace, withCPU(harness.WithHeldPods(builders.TorchSpec()), "1"))
-	submit(t, namespace, "a")
+	createQueuedTrainJob(t, namespace, "a")
 	waitForRunningInPool(t, namespace, "a", "spot", 2)
-	submit(t, namespace, "b")
+	createQueuedTrainJob(t, namespace, "b")
 	waitForSuspended(t, namespace, "b")
 	harness.Consistently(t, 3*time.Second, func() string {
 		switch {
 		case env.JobSetOf(t, namespace, "b") != nil:
-			return "the TrainJob that is waiting for quota has a JobSet"
+			return "unexpected JobSet for a TrainJob that is waiting for quota"
 		case getWorkload(t, namespace, "b").isConditionTrue("Admitted"):
-			return "both TrainJobs are admitted"
+			return "the second TrainJob was unexpectedly admitted"
 		}
 		return ""
 	})
@@ -48,14 +48,14 @@ func TestPreemptionToAnotherFlavor(t *testing.T) {
 	env.CreateKueue(t, "workloadpriorityclasses", "", `{kind: WorkloadPriorityClass, metadata: {name: `+low+`}, value: 1}`)
 	env.CreateKueue(t, "workloadpriorityclasses", "", `{kind: WorkloadPriorityClass, metadata: {name: `+high+`}, value: 2}`)
 	env.NewRuntime(t, namespace, withCPU(harness.WithHeldPods(builders.TorchSpec()), "1"))
-	submit(t, namespace, "first", harness.KueuePriority(low))
+	createQueuedTrainJob(t, namespace, "first", harness.KueuePriority(low))
 	waitForRunningInPool(t, namespace, "first", "spot", 2)
 	before := map[string]bool{}
 	for _, pod := range env.PodsOf(t, namespace, "first", "") {
 		before[string(pod.UID)] = true
 	}
 
-	submit(t, namespace, "second", harness.KueuePriority(high))
+	createQueuedTrainJob(t, namespace, "second", harness.KueuePriority(high))
 	waitForRunningInPool(t, namespace, "second", "spot", 2)
 	harness.Eventually(t, 2*harness.Timeout, func() string {
 		for _, pod := range env.PodsOf(t, namespace, "first", "") {
@@ -79,17 +79,17 @@ func TestPreemptionToAnotherFlavor(t *testing.T) {
 
 // Kueue's types do not include ttlSecondsAfterFinished, and Kueue updates the whole TrainJob on every admission and
 // eviction.
-func TestLimitsAfterKueueUpdates(t *testing.T) {
+func TestKueueUpdatesPreserveTTLAndDeadline(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot")
 	env.NewRuntime(t, namespace, withCPU(harness.WithHeldPods(builders.TorchSpec()), "1"))
-	submit(t, namespace, "a", builders.TTL(5), builders.Deadline(600))
+	createQueuedTrainJob(t, namespace, "a", builders.TTL(5), builders.Deadline(600))
 	for range 2 {
 		waitForRunningInPool(t, namespace, "a", "spot", 2)
-		setActive(t, namespace, "a", false)
+		setWorkloadActive(t, namespace, "a", false)
 		waitForSuspended(t, namespace, "a")
-		setActive(t, namespace, "a", true)
+		setWorkloadActive(t, namespace, "a", true)
 	}
 	waitForRunningInPool(t, namespace, "a", "spot", 2)
 	job := env.TrainJob(t, namespace, "a")
@@ -109,17 +109,17 @@ func TestQuotaReleaseOnDeadline(t *testing.T) {
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot")
 	env.NewRuntime(t, namespace, withCPU(harness.WithHeldPods(builders.TorchSpec()), "1"))
-	submit(t, namespace, "running", builders.Deadline(40))
+	createQueuedTrainJob(t, namespace, "running", builders.Deadline(40))
 	waitForRunningInPool(t, namespace, "running", "spot", 2)
-	submit(t, namespace, "waiting", builders.Deadline(8))
-	submit(t, namespace, "next")
+	createQueuedTrainJob(t, namespace, "waiting", builders.Deadline(8))
+	createQueuedTrainJob(t, namespace, "next")
 
 	env.WaitForState(t, namespace, "waiting", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 2*harness.Timeout)
 	if w := waitForWorkload(t, namespace, "waiting", "Finished"); w.Status.Admission != nil {
-		t.Errorf("the TrainJob that failed while queued holds quota: %+v", w.Status.Admission)
+		t.Errorf("expected no admission for a TrainJob that failed while queued, got %+v", w.Status.Admission)
 	}
 	if env.JobSetOf(t, namespace, "waiting") != nil {
-		t.Error("the TrainJob that failed while queued has a JobSet")
+		t.Error("unexpected JobSet for a TrainJob that failed while queued")
 	}
 	env.WaitForState(t, namespace, "running", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 3*harness.Timeout)
 	waitForWorkload(t, namespace, "running", "Finished")
@@ -133,7 +133,7 @@ func TestMultiKueueTrainJob(t *testing.T) {
 	createQueues(t, namespace, "spot")
 	env.NewRuntime(t, namespace, withCPU(builders.TorchSpec(), "1"))
 	start := env.AuditPosition(t)
-	submit(t, namespace, "a", builders.ManagedBy(trainer.ManagedByMultiKueue), builders.Deadline(3), builders.TTL(0))
+	createQueuedTrainJob(t, namespace, "a", builders.ManagedBy(trainer.ManagedByMultiKueue), builders.Deadline(3), builders.TTL(0))
 	waitForWorkload(t, namespace, "a", "Admitted")
 	harness.Consistently(t, 8*time.Second, func() string {
 		if status := env.TrainJob(t, namespace, "a").Status; status.State != "" || len(status.Conditions) > 0 {
@@ -154,7 +154,7 @@ func TestTorchtuneAdmission(t *testing.T) {
 	createQueues(t, namespace, "spot")
 	job := builders.TrainJob("a", builders.Runtime(trainer.ClusterTrainingRuntimeKind, "torchtune-llama3.2-1b"), harness.Queued, builders.Trainer(trainer.Trainer{
 		Command: []string{"tune", "run"}, Args: []string{"epochs=1"},
-		ResourcesPerNode: &corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": *quantity(2)}},
+		ResourcesPerNode: &corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": *newQuantity(2)}},
 	}))
 	job.Namespace = namespace
 	env.Create(t, job)
@@ -173,7 +173,7 @@ func TestReadmissionOnRuntimeEdit(t *testing.T) {
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot")
 	runtime := env.NewRuntime(t, namespace, withCPU(harness.WithHeldPods(builders.TorchSpec()), "1"))
-	submit(t, namespace, "a")
+	createQueuedTrainJob(t, namespace, "a")
 	waitForRunningInPool(t, namespace, "a", "spot", 2)
 	first := getWorkload(t, namespace, "a").UID
 
@@ -205,7 +205,7 @@ func TestQuotaAfterRuntimeDeletion(t *testing.T) {
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot")
 	env.NewRuntime(t, namespace, withCPU(harness.WithHeldPods(builders.TorchSpec()), "1"))
-	submit(t, namespace, "a")
+	createQueuedTrainJob(t, namespace, "a")
 	waitForRunningInPool(t, namespace, "a", "spot", 2)
 	if err := env.Trainer.TrainerV1alpha1().TrainingRuntimes(namespace).Delete(t.Context(), harness.RuntimeName, metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
@@ -237,13 +237,13 @@ func TestPreflightQuota(t *testing.T) {
 	spec.Template.Annotations = map[string]string{trainer.AnnotationPreflightInherit: "true"}
 	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.InitContainers = []corev1.Container{{Name: trainer.ContainerPreflight}}
 	env.NewRuntime(t, namespace, spec)
-	submit(t, namespace, "a", builders.Trainer(trainer.Trainer{
+	createQueuedTrainJob(t, namespace, "a", builders.Trainer(trainer.Trainer{
 		NumNodes:         new(int32(2)),
-		ResourcesPerNode: &corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": *quantity(1)}},
+		ResourcesPerNode: &corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": *newQuantity(1)}},
 	}))
 	waitForRunningInPool(t, namespace, "a", "spot", 2)
 	if gpus := env.LivePods(t, namespace, "a", "node")[0].Spec.InitContainers[0].Resources.Limits["nvidia.com/gpu"]; gpus.Value() != 1 {
-		t.Errorf("the preflight container has %d GPUs, want 1", gpus.Value())
+		t.Errorf("got GPU limit %d for the preflight container, want 1", gpus.Value())
 	}
 	completeTrainJob(t, namespace, "a")
 }

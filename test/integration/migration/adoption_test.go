@@ -20,11 +20,11 @@ import (
 
 // Names of TrainJobs from releases before v2.3, which had no snapshots, and of TrainJobs without a JobSet.
 const (
-	preV23Running = "earlier-running"
-	preV23Paused  = "earlier-paused"
-	bareRunning   = "bare-running"
-	bareQueued    = "bare-queued"
-	noStatusJob   = "no-status"
+	preV23Running        = "earlier-running"
+	preV23Suspended      = "earlier-paused"
+	runningWithoutJobSet = "bare-running"
+	queuedWithoutJobSet  = "bare-queued"
+	noStatusJob          = "no-status"
 )
 
 // fixture holds a test namespace with objects created by an older controller.
@@ -48,14 +48,14 @@ func setUpLegacyJobs(t *testing.T) fixture {
 	}
 	withoutSnapshot, withoutChildren := []string{"ConfigMap"}, []string{"ConfigMap", "JobSet"}
 	createLegacyJob(t, namespace, trainerv23.Running, trainerv23.Options{Name: preV23Running, Without: withoutSnapshot})
-	createLegacyJob(t, namespace, trainerv23.Paused, trainerv23.Options{Name: preV23Paused, Without: withoutSnapshot})
-	createLegacyJob(t, namespace, trainerv23.Running, trainerv23.Options{Name: bareRunning, Without: withoutChildren})
-	createLegacyJob(t, namespace, trainerv23.Queued, trainerv23.Options{Name: bareQueued, Without: withoutChildren})
+	createLegacyJob(t, namespace, trainerv23.Paused, trainerv23.Options{Name: preV23Suspended, Without: withoutSnapshot})
+	createLegacyJob(t, namespace, trainerv23.Running, trainerv23.Options{Name: runningWithoutJobSet, Without: withoutChildren})
+	createLegacyJob(t, namespace, trainerv23.Queued, trainerv23.Options{Name: queuedWithoutJobSet, Without: withoutChildren})
 
 	for job, n := range map[string]int{trainerv23.Running: 2, trainerv23.MPIRunning: 3, preV23Running: 2} {
-		f.pods[job] = uids(waitForPods(t, namespace, job, n))
+		f.pods[job] = podUIDs(waitForPods(t, namespace, job, n))
 	}
-	for _, job := range []string{trainerv23.Queued, trainerv23.Paused, trainerv23.MPIQueued, preV23Paused} {
+	for _, job := range []string{trainerv23.Queued, trainerv23.Paused, trainerv23.MPIQueued, preV23Suspended} {
 		waitForJobSetSuspended(t, namespace, job)
 	}
 	f.uids = f.currentUIDs(t)
@@ -112,7 +112,7 @@ func (f fixture) expectSnapshot(t *testing.T, job string, adopted bool) *corev1.
 		return ""
 	})
 	if before, was := f.uids["ConfigMap "+cm.Name]; was != adopted || (adopted && before != cm.UID) {
-		t.Errorf("the snapshot of %s has UID %s, previously %q; want adopted=%v", job, cm.UID, before, adopted)
+		t.Errorf("unexpected snapshot UID for TrainJob %s: got %s (previous UID %q), want adopted=%v", job, cm.UID, before, adopted)
 	}
 	return cm
 }
@@ -127,7 +127,7 @@ func (f fixture) expectJobSetAndPodsUnchanged(t *testing.T, job string) {
 			t.Errorf("unexpected %s of running JobSet %s", e.Verb, job)
 		}
 	}
-	if diff := cmp.Diff(f.pods[job], uids(pods(t, f.namespace, job))); diff != "" {
+	if diff := cmp.Diff(f.pods[job], podUIDs(getPodsByName(t, f.namespace, job))); diff != "" {
 		t.Errorf("the pods of %s changed (-before +after):\n%s", job, diff)
 	}
 	if got := env.JobSetOf(t, f.namespace, job).UID; got != f.uids["JobSet "+job] {
@@ -135,13 +135,14 @@ func (f fixture) expectJobSetAndPodsUnchanged(t *testing.T, job string) {
 	}
 }
 
-// expectPatchesHash waits until a suspended TrainJob's existing JobSet has the patches hash annotation.
+// expectPatchesHash waits until a suspended TrainJob's existing JobSet has the trainer.AnnotationPatchesHash annotation.
 func (f fixture) expectPatchesHash(t *testing.T, job string) {
 	t.Helper()
 	env.WaitForState(t, f.namespace, job, trainer.TrainJobSuspended, "", harness.Timeout)
 	harness.Eventually(t, harness.Timeout, func() string {
 		if js := env.JobSetOf(t, f.namespace, job); js.Annotations[trainer.AnnotationPatchesHash] == "" || js.UID != f.uids["JobSet "+job] {
-			return fmt.Sprintf("the JobSet of %s was recreated or has no patches hash: %v", job, js.Annotations)
+			return fmt.Sprintf("expected the original JobSet %s with annotation %s, got UID %s and annotations %v",
+				job, trainer.AnnotationPatchesHash, js.UID, js.Annotations)
 		}
 		return ""
 	})
@@ -185,7 +186,7 @@ func TestAdoptUnfinishedTrainJobs(t *testing.T) {
 	labelNodes(t)
 	f := setUpLegacyJobs(t)
 	steps := map[string]func(t *testing.T){
-		"running": func(t *testing.T) {
+		"running TrainJob": func(t *testing.T) {
 			if cm := f.expectSnapshot(t, trainerv23.Running, true); cm.Immutable != nil {
 				t.Error("expected adoption to only add a label, but the snapshot is now immutable")
 			}
@@ -200,12 +201,12 @@ func TestAdoptUnfinishedTrainJobs(t *testing.T) {
 			f.expectSnapshot(t, trainerv23.MPIRunning, true)
 			f.expectJobSetAndPodsUnchanged(t, trainerv23.MPIRunning)
 		},
-		"never started, with a JobSet and a Kueue patch": func(t *testing.T) {
+		"queued TrainJob with a JobSet and a Kueue runtime patch": func(t *testing.T) {
 			f.expectSnapshot(t, trainerv23.Queued, true)
 			f.expectPatchesHash(t, trainerv23.Queued)
 			f.resumeWithNodeSelector(t, trainerv23.Queued, 2)
 		},
-		"suspended after running": func(t *testing.T) {
+		"TrainJob suspended after it started": func(t *testing.T) {
 			f.expectSnapshot(t, trainerv23.Paused, true)
 			f.expectPatchesHash(t, trainerv23.Paused)
 			env.PatchTrainJob(t, f.namespace, trainerv23.Paused, harness.Resume)
@@ -217,31 +218,31 @@ func TestAdoptUnfinishedTrainJobs(t *testing.T) {
 			f.expectPatchesHash(t, trainerv23.MPIQueued)
 			env.PatchTrainJob(t, f.namespace, trainerv23.MPIQueued, harness.Resume)
 			for _, pod := range waitForPods(t, f.namespace, trainerv23.MPIQueued, 3) {
-				f.expectMounted(t, pod)
+				f.expectVolumeSourcesExist(t, pod)
 			}
 			env.WaitForState(t, f.namespace, trainerv23.MPIQueued, trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
 		},
-		"running, from a release without snapshots": func(t *testing.T) {
+		"running TrainJob created before v2.3": func(t *testing.T) {
 			f.expectSnapshot(t, preV23Running, false)
 			f.expectJobSetAndPodsUnchanged(t, preV23Running)
 		},
-		"suspended, from a release without snapshots": func(t *testing.T) {
-			f.expectSnapshot(t, preV23Paused, false)
-			f.expectPatchesHash(t, preV23Paused)
-			f.resumeWithNodeSelector(t, preV23Paused, 2)
+		"suspended TrainJob created before v2.3": func(t *testing.T) {
+			f.expectSnapshot(t, preV23Suspended, false)
+			f.expectPatchesHash(t, preV23Suspended)
+			f.resumeWithNodeSelector(t, preV23Suspended, 2)
 		},
-		"unsuspended, without a snapshot or JobSet": func(t *testing.T) {
-			f.expectSnapshot(t, bareRunning, false)
-			waitForPods(t, f.namespace, bareRunning, 2)
-			env.WaitForState(t, f.namespace, bareRunning, trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
+		"unsuspended TrainJob without a snapshot or JobSet": func(t *testing.T) {
+			f.expectSnapshot(t, runningWithoutJobSet, false)
+			waitForPods(t, f.namespace, runningWithoutJobSet, 2)
+			env.WaitForState(t, f.namespace, runningWithoutJobSet, trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
 		},
-		"suspended, without a snapshot or JobSet": func(t *testing.T) {
-			f.expectSnapshot(t, bareQueued, false)
-			env.WaitForState(t, f.namespace, bareQueued, trainer.TrainJobSuspended, "", harness.Timeout)
-			if js := env.JobSetOf(t, f.namespace, bareQueued); js != nil {
+		"suspended TrainJob without a snapshot or JobSet": func(t *testing.T) {
+			f.expectSnapshot(t, queuedWithoutJobSet, false)
+			env.WaitForState(t, f.namespace, queuedWithoutJobSet, trainer.TrainJobSuspended, "", harness.Timeout)
+			if js := env.JobSetOf(t, f.namespace, queuedWithoutJobSet); js != nil {
 				t.Error("a JobSet was created for the suspended TrainJob")
 			}
-			f.resumeWithNodeSelector(t, bareQueued, 2)
+			f.resumeWithNodeSelector(t, queuedWithoutJobSet, 2)
 		},
 	}
 	t.Run("scenarios", func(t *testing.T) {
@@ -252,8 +253,8 @@ func TestAdoptUnfinishedTrainJobs(t *testing.T) {
 	f.expectAdoptionWithoutErrors(t)
 }
 
-// expectMounted checks that the Secrets and ConfigMaps that a pod mounts exist.
-func (f fixture) expectMounted(t *testing.T, pod corev1.Pod) {
+// expectVolumeSourcesExist checks that the Secrets and ConfigMaps that a pod mounts exist.
+func (f fixture) expectVolumeSourcesExist(t *testing.T, pod corev1.Pod) {
 	t.Helper()
 	for _, volume := range pod.Spec.Volumes {
 		var err error
@@ -264,7 +265,7 @@ func (f fixture) expectMounted(t *testing.T, pod corev1.Pod) {
 			err = fmt.Errorf("ConfigMap %s did not exist before the migration", volume.ConfigMap.Name)
 		}
 		if err != nil {
-			t.Errorf("volume %s of pod %s: %v", volume.Name, pod.Name, err)
+			t.Errorf("failed to verify volume %s of pod %s: %v", volume.Name, pod.Name, err)
 		}
 	}
 }
@@ -307,7 +308,7 @@ func waitForNoWrites(t *testing.T, namespace string) {
 			position, last = env.AuditPosition(t), time.Now()
 		}
 		if time.Since(last) < 2*time.Second {
-			return "the controller is still writing"
+			return "the controller is still sending write requests"
 		}
 		return ""
 	})
@@ -405,7 +406,8 @@ func TestAdoptSnapshotWithoutRuntime(t *testing.T) {
 	}
 	createLegacyJob(t, f.namespace, trainerv23.Running, trainerv23.Options{Change: missingRuntime})
 	createLegacyJob(t, f.namespace, trainerv23.Queued, trainerv23.Options{Change: missingRuntime})
-	createLegacyJob(t, f.namespace, trainerv23.Queued, trainerv23.Options{Name: bareQueued, Change: missingRuntime, Without: []string{"JobSet"}})
+	createLegacyJob(t, f.namespace, trainerv23.Queued,
+		trainerv23.Options{Name: queuedWithoutJobSet, Change: missingRuntime, Without: []string{"JobSet"}})
 	// Simulate a TrainJob that has a snapshot but no status, because a ResourceQuota prevented Trainer from creating its JobSet.
 	createLegacyJob(t, f.namespace, trainerv23.Running,
 		trainerv23.Options{Name: noStatusJob, Without: []string{"JobSet"}, Change: func(object *unstructured.Unstructured) {
@@ -417,7 +419,7 @@ func TestAdoptSnapshotWithoutRuntime(t *testing.T) {
 	if status := env.TrainJob(t, f.namespace, noStatusJob).Status; len(status.Conditions) > 0 || len(status.JobsStatus) > 0 {
 		t.Fatalf("invalid test setup: the TrainJob has status %+v, want none", status)
 	}
-	f.pods = map[string][]string{trainerv23.Running: uids(waitForPods(t, f.namespace, trainerv23.Running, 2))}
+	f.pods = map[string][]string{trainerv23.Running: podUIDs(waitForPods(t, f.namespace, trainerv23.Running, 2))}
 	waitForJobSetSuspended(t, f.namespace, trainerv23.Queued)
 	f.uids, f.since = f.currentUIDs(t), env.AuditPosition(t)
 	f.env.WithController(t)
@@ -426,7 +428,7 @@ func TestAdoptSnapshotWithoutRuntime(t *testing.T) {
 	env.WaitForState(t, f.namespace, noStatusJob, trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
 	f.expectSnapshot(t, trainerv23.Running, true)
 	f.expectJobSetAndPodsUnchanged(t, trainerv23.Running)
-	for _, job := range []string{trainerv23.Queued, bareQueued} {
+	for _, job := range []string{trainerv23.Queued, queuedWithoutJobSet} {
 		f.expectSnapshot(t, job, true)
 		f.resumeWithNodeSelector(t, job, 2)
 	}
@@ -434,7 +436,7 @@ func TestAdoptSnapshotWithoutRuntime(t *testing.T) {
 }
 
 // The controller must enforce a deadline that was set while an older controller was running.
-func TestAdoptedDeadline(t *testing.T) {
+func TestAdoptTrainJobWithDeadline(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	namespace := f.namespace
@@ -450,6 +452,6 @@ func TestAdoptedDeadline(t *testing.T) {
 		t.Errorf("the TrainJob failed %v after its creation, want at least 20s", took)
 	}
 	if got := ptr.Deref(job.Status.Lifecycle.ActiveDeadlineSeconds, 0); got != 20 {
-		t.Errorf("got recorded deadline %d, want 20", got)
+		t.Errorf("status.lifecycle.activeDeadlineSeconds = %d, want 20", got)
 	}
 }

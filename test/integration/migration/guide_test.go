@@ -105,7 +105,7 @@ webhooks:
 	return all.String()
 }
 
-var crds = schema.GroupVersionResource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"}
+var crdGVR = schema.GroupVersionResource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"}
 
 // TrainJob fields that do not exist in Trainer v2.3.
 var (
@@ -113,10 +113,10 @@ var (
 	newStatusFields = []string{"state", "startTime", "completionTime", "nodes", "runtimeSnapshot", "lifecycle"}
 )
 
-// changeCRD modifies the first version of a Trainer CRD and its schema.
-func changeCRD(t *testing.T, resource string, change func(version, schema map[string]any)) {
+// updateCRD modifies the first version of a Trainer CRD and its schema.
+func updateCRD(t *testing.T, resource string, change func(version, schema map[string]any)) {
 	t.Helper()
-	client := env.Dynamic.Resource(crds)
+	client := env.Dynamic.Resource(crdGVR)
 	crd, err := client.Get(t.Context(), resource+"."+trainer.GroupName, metav1.GetOptions{})
 	if err != nil {
 		t.Fatal(err)
@@ -140,16 +140,16 @@ func changeCRD(t *testing.T, resource string, change func(version, schema map[st
 // TrainJob fields, which the API server then prunes.
 func downgradeCRDs(t *testing.T) {
 	t.Helper()
-	changeCRD(t, "trainingruntimes", func(_, schema map[string]any) {
+	updateCRD(t, "trainingruntimes", func(_, schema map[string]any) {
 		delete(schema["properties"].(map[string]any)["spec"].(map[string]any), "x-kubernetes-validations")
 	})
-	changeCRD(t, "trainjobs", func(version, schema map[string]any) {
+	updateCRD(t, "trainjobs", func(version, schema map[string]any) {
 		delete(version, "additionalPrinterColumns")
 		for part, fields := range map[string][]string{"spec": newSpecFields, "status": newStatusFields} {
 			properties := schema["properties"].(map[string]any)[part].(map[string]any)
 			for _, field := range fields {
 				if properties["properties"].(map[string]any)[field] == nil {
-					t.Fatalf("the CRD has no %s.%s", part, field)
+					t.Fatalf("field %s.%s not found in the CRD", part, field)
 				}
 				delete(properties["properties"].(map[string]any), field)
 			}
@@ -175,7 +175,7 @@ func dropRules(schema map[string]any, fields []string) {
 // hasCurrentCRD reports whether the installed TrainJob CRD has this project's status fields.
 func hasCurrentCRD(t *testing.T) bool {
 	t.Helper()
-	crd, err := env.Dynamic.Resource(crds).Get(t.Context(), "trainjobs.trainer.kubeflow.org", metav1.GetOptions{})
+	crd, err := env.Dynamic.Resource(crdGVR).Get(t.Context(), "trainjobs.trainer.kubeflow.org", metav1.GetOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -212,7 +212,7 @@ func setUpTrainerV23(t *testing.T, shell harness.Shell) fixture {
 		f.setFinalizers(t, name, finalizers...)
 	}
 	f.createInvalidRuntime(t)
-	f.pods = map[string][]string{trainerv23.Running: uids(waitForPods(t, f.namespace, trainerv23.Running, 2))}
+	f.pods = map[string][]string{trainerv23.Running: podUIDs(waitForPods(t, f.namespace, trainerv23.Running, 2))}
 	waitForJobSetSuspended(t, f.namespace, trainerv23.Queued)
 	shell.Run(t, "kubectl apply -f - <<EOF\n"+failClosedWebhooks()+trainerDeployment()+"EOF\n")
 	shell.Run(t, "kubectl -n kubeflow-system rollout status deployment kubeflow-trainer-controller-manager --timeout=60s")
@@ -220,8 +220,8 @@ func setUpTrainerV23(t *testing.T, shell harness.Shell) fixture {
 	return f
 }
 
-// writesRejected reports whether the API server currently rejects TrainJob updates.
-func (f fixture) writesRejected(t *testing.T) bool {
+// areUpdatesRejected reports whether the API server currently rejects TrainJob updates.
+func (f fixture) areUpdatesRejected(t *testing.T) bool {
 	t.Helper()
 	_, err := env.Trainer.TrainerV1alpha1().TrainJobs(f.namespace).Patch(t.Context(), trainerv23.Queued, types.MergePatchType,
 		[]byte(`{"metadata":{"labels":{"try":"yes"}}}`), metav1.PatchOptions{DryRun: []string{metav1.DryRunAll}})
@@ -232,7 +232,7 @@ func TestMigrationGuide(t *testing.T) {
 	shell := env.NewShell(t)
 	f := setUpTrainerV23(t, shell)
 	before := env.TrainJob(t, f.namespace, trainerv23.Finished)
-	if !f.writesRejected(t) {
+	if !f.areUpdatesRejected(t) {
 		t.Fatal("invalid test setup: the webhooks do not fail closed")
 	}
 	after := map[string]func(output string){
@@ -240,13 +240,13 @@ func TestMigrationGuide(t *testing.T) {
 			expectInOutput(t, output, f.namespace+"/"+trainerv23.Queued+" created", "deadline 36000s")
 		},
 		"2. Stop Trainer": func(string) {
-			if !f.writesRejected(t) {
+			if !f.areUpdatesRejected(t) {
 				t.Error("invalid test setup: the webhooks do not block writes after Trainer's controller is stopped")
 			}
 		},
 		"3. Remove Trainer's webhooks and finalizers": func(string) {
 			harness.Eventually(t, harness.Timeout, func() string {
-				if f.writesRejected(t) {
+				if f.areUpdatesRejected(t) {
 					return "TrainJob updates are still rejected"
 				}
 				return ""
@@ -257,7 +257,7 @@ func TestMigrationGuide(t *testing.T) {
 		},
 		"4. Replace the CRDs": func(string) {
 			if !hasCurrentCRD(t) {
-				t.Error("the TrainJob CRD has no status.state")
+				t.Error("expected the TrainJob CRD to define status.runtimeSnapshot")
 			}
 			f.expectInvalidRuntimeUpdatable(t)
 		},
@@ -287,11 +287,11 @@ func TestMigrationGuide(t *testing.T) {
 		delete(after, s.Heading)
 		check(runSection(t, shell, s))
 		if t.Failed() {
-			t.Fatalf("section %q failed", s.Heading)
+			t.Fatalf("failed to run guide section %q", s.Heading)
 		}
 	}
 	for heading := range after {
-		t.Errorf("the guide has no section %q", heading)
+		t.Errorf("section %q not found in the guide", heading)
 	}
 }
 
@@ -299,7 +299,7 @@ func expectInOutput(t *testing.T, output string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
 		if !strings.Contains(output, part) {
-			t.Errorf("the commands did not print %q:\n%s", part, output)
+			t.Errorf("expected the output to contain %q, got:\n%s", part, output)
 		}
 	}
 }
@@ -314,8 +314,8 @@ var runtimeFinalizers = map[string][]string{
 
 const resourceInUseFinalizer, clusterRuntimeName = "trainer.kubeflow.org/resource-in-use", "held"
 
-// runtimes returns a client for the kind of the named runtime.
-func (f fixture) runtimes(name string) dynamic.ResourceInterface {
+// runtimeClient returns a client for the kind of the named runtime.
+func (f fixture) runtimeClient(name string) dynamic.ResourceInterface {
 	if name == clusterRuntimeName {
 		return env.Dynamic.Resource(trainer.SchemeGroupVersion.WithResource("clustertrainingruntimes"))
 	}
@@ -329,7 +329,7 @@ func (f fixture) setFinalizers(t *testing.T, name string, finalizers ...string) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.runtimes(name).Patch(t.Context(), name, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
+	if _, err := f.runtimeClient(name).Patch(t.Context(), name, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -338,7 +338,7 @@ func (f fixture) setFinalizers(t *testing.T, name string, finalizers ...string) 
 // deleted once the other finalizers are removed.
 func (f fixture) expectDeletable(t *testing.T, name string) {
 	t.Helper()
-	runtime, err := f.runtimes(name).Get(t.Context(), name, metav1.GetOptions{})
+	runtime, err := f.runtimeClient(name).Get(t.Context(), name, metav1.GetOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -347,10 +347,10 @@ func (f fixture) expectDeletable(t *testing.T, name string) {
 		t.Errorf("unexpected finalizers on %s (-want +got):\n%s", name, diff)
 	}
 	f.setFinalizers(t, name)
-	if err := f.runtimes(name).Delete(t.Context(), name, metav1.DeleteOptions{}); err != nil {
+	if err := f.runtimeClient(name).Delete(t.Context(), name, metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.runtimes(name).Get(t.Context(), name, metav1.GetOptions{}); !apierrors.IsNotFound(err) {
+	if _, err := f.runtimeClient(name).Get(t.Context(), name, metav1.GetOptions{}); !apierrors.IsNotFound(err) {
 		t.Errorf("runtime %s still exists after deletion: %v", name, err)
 	}
 }
@@ -366,22 +366,22 @@ func (f fixture) protectSnapshots(t *testing.T) {
 		}
 		// The API server briefly continues to enforce a deleted policy, which would affect the next test.
 		err := wait.PollUntilContextTimeout(context.Background(), 100*time.Millisecond, harness.Timeout, true, func(context.Context) (bool, error) {
-			return !strings.Contains(fmt.Sprint(f.writeSnapshot(t)), "ValidatingAdmissionPolicy"), nil
+			return !strings.Contains(fmt.Sprint(f.dryRunCreateSnapshot(t)), "ValidatingAdmissionPolicy"), nil
 		})
 		if err != nil {
 			t.Errorf("the policy is still enforced: %v", err)
 		}
 	})
 	harness.Eventually(t, harness.Timeout, func() string {
-		if err := f.writeSnapshot(t); err == nil {
+		if err := f.dryRunCreateSnapshot(t); err == nil {
 			return "the policy is not enforced yet"
 		}
 		return ""
 	})
 }
 
-// writeSnapshot sends a dry-run request to create an unlabeled snapshot like the ones that Trainer creates.
-func (f fixture) writeSnapshot(t *testing.T) error {
+// dryRunCreateSnapshot sends a dry-run request to create an unlabeled snapshot like the ones that Trainer creates.
+func (f fixture) dryRunCreateSnapshot(t *testing.T) error {
 	t.Helper()
 	snapshot := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "another-runtime-snapshot", OwnerReferences: []metav1.OwnerReference{
 		{APIVersion: trainer.SchemeGroupVersion.String(), Kind: trainer.TrainJobKind, Name: "another", UID: "another"}}}}
@@ -458,7 +458,7 @@ func (f fixture) runAndSuspend(t *testing.T, name string) {
 // Trainer's webhooks must exist, and this controller's status fields must not.
 func (f fixture) expectRolledBack(t *testing.T) {
 	t.Helper()
-	if diff := cmp.Diff(f.pods[trainerv23.Running], uids(pods(t, f.namespace, trainerv23.Running))); diff != "" {
+	if diff := cmp.Diff(f.pods[trainerv23.Running], podUIDs(getPodsByName(t, f.namespace, trainerv23.Running))); diff != "" {
 		t.Errorf("the pods changed (-before +after):\n%s", diff)
 	}
 	now := f.currentUIDs(t)
@@ -477,8 +477,8 @@ func (f fixture) expectRolledBack(t *testing.T) {
 		return ""
 	})
 	harness.Eventually(t, harness.Timeout, func() string {
-		if err := f.writeSnapshot(t); err != nil {
-			return fmt.Sprintf("Trainer cannot write snapshots: %v", err)
+		if err := f.dryRunCreateSnapshot(t); err != nil {
+			return fmt.Sprintf("failed to create a snapshot in Trainer's format: %v", err)
 		}
 		return ""
 	})
@@ -490,9 +490,9 @@ func (f fixture) expectRolledBack(t *testing.T) {
 			return fmt.Sprintf("fields unknown to Trainer are still served: %s %v", job.Status.State, job.Status.RuntimeSnapshot)
 		}
 		if job := env.TrainJob(t, f.namespace, "ours"); job.Spec.RuntimeRef.Name != "torch" {
-			return "the TrainJob created after migration lost its runtimeRef"
+			return "unexpected runtimeRef for the TrainJob created after migration"
 		}
-		if !f.writesRejected(t) {
+		if !f.areUpdatesRejected(t) {
 			return "Trainer's webhooks are not restored"
 		}
 		return ""

@@ -45,8 +45,8 @@ func createLegacyJob(t *testing.T, namespace, job string, options trainerv23.Opt
 	}
 }
 
-// pods returns a TrainJob's pods by name, excluding terminating and failed pods.
-func pods(t *testing.T, namespace, job string) map[string]corev1.Pod {
+// getPodsByName returns a TrainJob's pods by name, excluding terminating and failed pods.
+func getPodsByName(t *testing.T, namespace, job string) map[string]corev1.Pod {
 	t.Helper()
 	list, err := env.Core.CoreV1().Pods(namespace).List(t.Context(), metav1.ListOptions{LabelSelector: jobset.JobSetNameKey + "=" + job})
 	if err != nil {
@@ -66,7 +66,7 @@ func waitForPods(t *testing.T, namespace, job string, n int) map[string]corev1.P
 	t.Helper()
 	var found map[string]corev1.Pod
 	harness.Eventually(t, 2*harness.Timeout, func() string {
-		if found = pods(t, namespace, job); len(found) != n {
+		if found = getPodsByName(t, namespace, job); len(found) != n {
 			return fmt.Sprintf("TrainJob %s has %d pods, want %d", job, len(found), n)
 		}
 		for _, pod := range found {
@@ -79,8 +79,8 @@ func waitForPods(t *testing.T, namespace, job string, n int) map[string]corev1.P
 	return found
 }
 
-// uids returns the name and UID of each pod, sorted by name.
-func uids(pods map[string]corev1.Pod) []string {
+// podUIDs returns the name and UID of each pod, sorted by name.
+func podUIDs(pods map[string]corev1.Pod) []string {
 	var all []string
 	for name, pod := range pods {
 		all = append(all, name+" "+string(pod.UID))
@@ -93,7 +93,7 @@ func uids(pods map[string]corev1.Pod) []string {
 func releasePods(t *testing.T, namespace, job string) {
 	t.Helper()
 	patch := fmt.Appendf(nil, `{"metadata":{"annotations":{%q:null}}}`, cluster.HoldAnnotation)
-	for name := range pods(t, namespace, job) {
+	for name := range getPodsByName(t, namespace, job) {
 		if _, err := env.Core.CoreV1().Pods(namespace).Patch(t.Context(), name, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
 			t.Fatal(err)
 		}

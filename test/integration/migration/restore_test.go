@@ -26,15 +26,15 @@ import (
 
 // Names of the TrainJobs in the backup.
 const (
-	finishedJob = "finished" // Complete
-	expiredJob  = "expired"  // Failed before it had a snapshot
-	runningJob  = "running"
-	pausedJob   = "paused"  // suspended after running
-	queuedJob   = "queued"  // never started
-	deletedJob  = "deleted" // running, with a deletion timestamp
+	finishedJob  = "finished" // Complete
+	expiredJob   = "expired"  // failed before its snapshot was created
+	runningJob   = "running"
+	suspendedJob = "paused"  // suspended after running
+	queuedJob    = "queued"  // never started
+	deletedJob   = "deleted" // running, with a deletion timestamp
 )
 
-var resources = map[string]schema.GroupVersionResource{
+var gvrByKind = map[string]schema.GroupVersionResource{
 	"ConfigMap": {Version: "v1", Resource: "configmaps"},
 	"JobSet":    {Group: "jobset.x-k8s.io", Version: "v1alpha2", Resource: "jobsets"},
 	"TrainJob":  trainer.SchemeGroupVersion.WithResource("trainjobs"),
@@ -54,21 +54,21 @@ func createBackup(t *testing.T) (namespace, backup string) {
 	env.NewRuntime(t, namespace, harness.WithHeldPods(builders.TorchSpec()))
 	env.NewTrainJob(t, namespace, expiredJob, builders.Runtime(trainer.TrainingRuntimeKind, "missing"), builders.Deadline(1))
 	env.NewTrainJob(t, namespace, queuedJob, builders.Suspend(true), builders.TTL(3600))
-	for _, job := range []string{finishedJob, runningJob, pausedJob, deletedJob} {
+	for _, job := range []string{finishedJob, runningJob, suspendedJob, deletedJob} {
 		env.NewTrainJob(t, namespace, job, builders.TTL(3600))
 	}
-	for _, job := range []string{finishedJob, runningJob, pausedJob, deletedJob} {
+	for _, job := range []string{finishedJob, runningJob, suspendedJob, deletedJob} {
 		waitForPods(t, namespace, job, 2)
 		env.WaitForState(t, namespace, job, trainer.TrainJobRunning, "", harness.Timeout)
 	}
 	releasePods(t, namespace, finishedJob)
-	env.PatchTrainJob(t, namespace, pausedJob, harness.Suspend)
+	env.PatchTrainJob(t, namespace, suspendedJob, harness.Suspend)
 	env.WaitForState(t, namespace, finishedJob, trainer.TrainJobComplete, "", harness.Timeout)
 	env.WaitForState(t, namespace, expiredJob, trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, harness.Timeout)
-	env.WaitForState(t, namespace, pausedJob, trainer.TrainJobSuspended, "", harness.Timeout)
+	env.WaitForState(t, namespace, suspendedJob, trainer.TrainJobSuspended, "", harness.Timeout)
 	harness.Eventually(t, harness.Timeout, func() string {
 		if env.TrainJob(t, namespace, queuedJob).Status.RuntimeSnapshot == nil {
-			return "the snapshot of the queued TrainJob is not recorded"
+			return "status.runtimeSnapshot of the queued TrainJob is not set"
 		}
 		return ""
 	})
@@ -141,7 +141,7 @@ func restoreObjects(t *testing.T, file string, kind string) {
 		object.Object["metadata"] = meta
 		object.SetLabels(saved.GetLabels())
 		object.SetAnnotations(saved.GetAnnotations())
-		_, err := env.Dynamic.Resource(resources[kind]).Namespace(saved.GetNamespace()).Create(t.Context(), object, metav1.CreateOptions{})
+		_, err := env.Dynamic.Resource(gvrByKind[kind]).Namespace(saved.GetNamespace()).Create(t.Context(), object, metav1.CreateOptions{})
 		if err != nil && !apierrors.IsAlreadyExists(err) {
 			t.Fatal(err)
 		}
@@ -155,9 +155,9 @@ func TestRestoreFromBackup(t *testing.T) {
 		kinds        []string // kinds that a backup tool restores first
 		noController bool     // whether the controller is stopped
 	}{
-		"from files only": {},
-		"after a tool restored TrainJobs and ConfigMaps": {kinds: []string{"ConfigMap", "TrainJob"}},
-		"after a tool also restored JobSets with the controller stopped": {
+		"restore into an empty namespace":                       {},
+		"after a backup tool restored TrainJobs and ConfigMaps": {kinds: []string{"ConfigMap", "TrainJob"}},
+		"after a backup tool also restored JobSets with the controller stopped": {
 			kinds: []string{"ConfigMap", "JobSet", "TrainJob"}, noController: true},
 	}
 	for name, c := range cases {
@@ -211,7 +211,7 @@ func expectBlocked(t *testing.T, namespace string) {
 func resourceVersions(t *testing.T, namespace string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
-	for kind, resource := range resources {
+	for kind, resource := range gvrByKind {
 		list, err := env.Dynamic.Resource(resource).Namespace(namespace).List(t.Context(), metav1.ListOptions{})
 		if err != nil {
 			t.Fatal(err)
@@ -231,7 +231,7 @@ func expectRestored(t *testing.T, from, namespace string) {
 	t.Helper()
 	for job, state := range map[string]trainer.TrainJobState{
 		finishedJob: trainer.TrainJobComplete, runningJob: trainer.TrainJobRunning,
-		pausedJob: trainer.TrainJobSuspended, queuedJob: trainer.TrainJobSuspended,
+		suspendedJob: trainer.TrainJobSuspended, queuedJob: trainer.TrainJobSuspended,
 	} {
 		saved := env.TrainJob(t, from, job).Status
 		restored := env.WaitForState(t, namespace, job, state, "", 2*harness.Timeout)
@@ -260,7 +260,7 @@ func expectRestored(t *testing.T, from, namespace string) {
 	}
 	env.WaitForJobSet(t, env.TrainJob(t, namespace, runningJob), false)
 	harness.Consistently(t, 2*time.Second, func() string {
-		for _, job := range []string{finishedJob, expiredJob, pausedJob, queuedJob} {
+		for _, job := range []string{finishedJob, expiredJob, suspendedJob, queuedJob} {
 			if js := env.JobSetOf(t, namespace, job); js != nil && !ptr.Deref(js.Spec.Suspend, false) {
 				return "the JobSet of TrainJob " + job + " is not suspended"
 			}

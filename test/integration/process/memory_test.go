@@ -27,7 +27,7 @@ const (
 
 func TestMemoryWithUnrelatedObjects(t *testing.T) {
 	if runtime.GOOS != "linux" {
-		t.Skip("reads /proc")
+		t.Skip("this test requires /proc, which is only available on Linux")
 	}
 	count := harness.ShortOrLong(200, 1000) // 200 objects amount to 40 MB of ConfigMaps and 16 MB of Secrets
 	stopSharedController(t)
@@ -57,7 +57,7 @@ func TestMemoryWithUnrelatedObjects(t *testing.T) {
 		megabytes(empty), count, configMapSize/1000, count, secretSize/1000, megabytes(after), megabytes(restarted))
 	for when, now := range map[string]int{"while running": after, "after a restart": restarted} {
 		if now-empty > maxGrowth {
-			t.Errorf("%s: unrelated objects added %.1f MB, want at most %d MB", when, megabytes(now-empty), maxGrowth>>20)
+			t.Errorf("%s: RSS increased by %.1f MB, want at most %d MB", when, megabytes(now-empty), maxGrowth>>20)
 		}
 	}
 }

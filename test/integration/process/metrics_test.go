@@ -20,8 +20,8 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// scrape returns the series at a controller's /metrics endpoint, keyed by metric name.
-func scrape(t *testing.T, c *harness.Controller) testutil.Metrics {
+// scrapeMetrics returns the series at a controller's /metrics endpoint, keyed by metric name.
+func scrapeMetrics(t *testing.T, c *harness.Controller) testutil.Metrics {
 	t.Helper()
 	body, err := c.Get(t.Context(), "/metrics")
 	if err != nil {
@@ -55,8 +55,8 @@ func metricValue(all testutil.Metrics, name string, labels map[string]string) fl
 func waitForMetric(t *testing.T, want float64, name string, labels map[string]string) {
 	t.Helper()
 	harness.Eventually(t, 30*time.Second, func() string {
-		if got := metricValue(scrape(t, env.Controller), name, labels); got != want {
-			return fmt.Sprintf("%s%v is %v, want %v", name, labels, got, want)
+		if got := metricValue(scrapeMetrics(t, env.Controller), name, labels); got != want {
+			return fmt.Sprintf("metric %s%v = %v, want %v", name, labels, got, want)
 		}
 		return ""
 	})
@@ -106,7 +106,7 @@ func TestLatencyMetricsAcrossRestarts(t *testing.T) {
 	)
 	notQueued := map[string]string{"queued": "false"}
 	counts := func() []float64 {
-		all := scrape(t, env.Controller)
+		all := scrapeMetrics(t, env.Controller)
 		return []float64{metricValue(all, started, notQueued), metricValue(all, running, notQueued), metricValue(all, finished, nil)}
 	}
 
@@ -136,12 +136,12 @@ func TestAPIWriteMetrics(t *testing.T) {
 	createRuntime(t, namespace)
 	env.WithoutController(t)
 	env.WithController(t) // a restart ensures that the runtime is cached before the TrainJob exists
-	before := scrape(t, env.Controller)
+	before := scrapeMetrics(t, env.Controller)
 	env.Create(t, newJob(namespace, "job"))
 	env.WaitForState(t, namespace, "job", trainer.TrainJobPending, trainer.ReasonWaitingForPods, 30*time.Second)
 	patched := map[string]string{"verb": "patch", "resource": "trainjobs/status", "code": "200"}
 	waitForMetric(t, metricValue(before, "trainjob_controller_api_writes_total", patched)+1, "trainjob_controller_api_writes_total", patched)
-	after := scrape(t, env.Controller)
+	after := scrapeMetrics(t, env.Controller)
 	for _, labels := range []map[string]string{
 		{"verb": "create", "resource": "configmaps", "code": "201"},
 		{"verb": "create", "resource": "jobsets", "code": "201"},
@@ -158,14 +158,14 @@ func TestLeaderOnlyMetrics(t *testing.T) {
 	stopSharedController(t)
 	namespace := env.Namespace(t)
 	createRuntime(t, namespace)
-	flags := electionFlags(t)
+	flags := setUpLeaderElection(t)
 	first := startReplica(t, "first", flags...)
 	waitForLeader(t)
 	second := startReplica(t, "second", flags...)
 	env.Create(t, newJob(namespace, "job"))
 	env.WaitForState(t, namespace, "job", trainer.TrainJobPending, trainer.ReasonWaitingForPods, 30*time.Second)
 	leaderMetrics := func(c *harness.Controller) []float64 {
-		all := scrape(t, c)
+		all := scrapeMetrics(t, c)
 		return []float64{metricValue(all, "trainjob_controller_leader", nil), metricValue(all, "leader_election_master_status", nil),
 			min(1, metricValue(all, "trainjob_controller_trainjobs", nil))}
 	}
@@ -195,7 +195,7 @@ func TestDocumentedMetrics(t *testing.T) {
 		}
 	}
 	checked := 0
-	for name, all := range scrape(t, env.Controller) {
+	for name, all := range scrapeMetrics(t, env.Controller) {
 		if !strings.HasPrefix(name, "trainjob_") && !strings.HasPrefix(name, "workqueue_") {
 			continue
 		}
@@ -213,7 +213,7 @@ func TestDocumentedMetrics(t *testing.T) {
 			}
 		}
 		if diff := cmp.Diff(documented[name], slices.Sorted(maps.Keys(labels))); diff != "" || documented[name] == nil && len(labels) > 0 {
-			t.Errorf("%s: labels (-documented +served):\n%s", name, diff)
+			t.Errorf("unexpected labels for metric %s (-want +got):\n%s", name, diff)
 		}
 		if _, found := documented[name]; !found {
 			t.Errorf("%s is missing from docs/reference/metrics.md", name)
@@ -250,7 +250,7 @@ func TestVModuleFlag(t *testing.T) {
 	var log []byte
 	harness.Eventually(t, 30*time.Second, func() string {
 		if log, err = os.ReadFile(logFile); err != nil || !strings.Contains(string(log), `"Starting workers" queue=`) {
-			return fmt.Sprintf("the log has no V(2) line from queue.go (error: %v):\n%s", err, log)
+			return fmt.Sprintf("expected a V(2) log line from queue.go (error: %v), got:\n%s", err, log)
 		}
 		return ""
 	})

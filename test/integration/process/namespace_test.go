@@ -23,7 +23,7 @@ func TestWatchNamespace(t *testing.T) {
 	startReplica(t, "scoped", "--watch-namespace="+watched)
 	env.WaitForState(t, watched, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 	if state := env.TrainJob(t, unwatched, "a").Status.State; state != "" {
-		t.Errorf("the TrainJob in the unwatched namespace is %s, want no state", state)
+		t.Errorf("got state %s for the TrainJob in the unwatched namespace, want none", state)
 	}
 	watches, err := env.Cluster.AuditEvents(t.Context(), since, cluster.AuditFilter{
 		UserAgentPrefix: "trainjob-controller", Match: func(e cluster.AuditEvent) bool { return e.Stage == "ResponseStarted" },

@@ -23,9 +23,9 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// electionFlags returns flags that enable leader election. It also deletes any existing Lease. All tests use the
+// setUpLeaderElection deletes any existing Lease and returns flags that enable leader election. All tests use the
 // same Lease because RBAC allows the ServiceAccount to update only the Lease with that name.
-func electionFlags(t *testing.T) []string {
+func setUpLeaderElection(t *testing.T) []string {
 	t.Helper()
 	err := env.Core.CoordinationV1().Leases(harness.SystemNamespace).Delete(t.Context(), leaseName, metav1.DeleteOptions{})
 	if err != nil && !apierrors.IsNotFound(err) {
@@ -119,7 +119,7 @@ func TestFailoverAfterShutdown(t *testing.T) {
 	stopSharedController(t)
 	namespace := env.Namespace(t)
 	createRuntime(t, namespace)
-	flags := electionFlags(t)
+	flags := setUpLeaderElection(t)
 	first := startReplica(t, "first", flags...)
 	waitForLeader(t)
 	leader := getLeaseHolder(t)
@@ -145,7 +145,7 @@ func TestFailoverAfterKill(t *testing.T) {
 	stopSharedController(t)
 	namespace := env.Namespace(t)
 	createRuntime(t, namespace)
-	flags := electionFlags(t)
+	flags := setUpLeaderElection(t)
 	first := startReplica(t, "first", append(flags, shortLeaseFlags...)...)
 	waitForLeader(t)
 	second := startReplica(t, "second", flags...)
@@ -161,7 +161,7 @@ func TestFailoverAfterKill(t *testing.T) {
 
 func TestExitOnLostLease(t *testing.T) {
 	stopSharedController(t)
-	c := startReplica(t, "leader", append(electionFlags(t), shortLeaseFlags...)...)
+	c := startReplica(t, "leader", append(setUpLeaderElection(t), shortLeaseFlags...)...)
 	waitForLeader(t)
 	// Pause the process until its lease expires.
 	if err := syscall.Kill(c.Pid(), syscall.SIGSTOP); err != nil {

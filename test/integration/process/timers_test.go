@@ -40,7 +40,7 @@ func TestActiveTimersMetric(t *testing.T) {
 	stopSharedController(t)
 	namespace := env.Namespace(t)
 	createRuntime(t, namespace)
-	flags := electionFlags(t)
+	flags := setUpLeaderElection(t)
 	first := startReplica(t, "first", flags...)
 	waitForLeader(t)
 	second := startReplica(t, "second", flags...)

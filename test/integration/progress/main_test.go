@@ -97,8 +97,8 @@ func newFixture(t *testing.T, now clock.WithTicker) *fixture {
 	return f
 }
 
-// create creates a TrainJob and its JobSet, and waits until both are in the server's caches.
-func (f *fixture) create(t *testing.T, name string) (*trainer.TrainJob, *jobset.JobSet) {
+// createTrainJob creates a TrainJob and its JobSet, and waits until both are in the server's caches.
+func (f *fixture) createTrainJob(t *testing.T, name string) (*trainer.TrainJob, *jobset.JobSet) {
 	t.Helper()
 	job := builders.TrainJob(name)
 	job.Namespace = f.namespace
@@ -137,8 +137,8 @@ func podSpec() corev1.PodSpec {
 	}
 }
 
-// pod creates a pod that belongs to the JobSet, or a standalone pod if js is nil.
-func (f *fixture) pod(t *testing.T, name string, js *jobset.JobSet) *corev1.Pod {
+// createPod creates a pod that belongs to the JobSet, or a standalone pod if js is nil.
+func (f *fixture) createPod(t *testing.T, name string, js *jobset.JobSet) *corev1.Pod {
 	t.Helper()
 	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: f.namespace, Name: name}, Spec: podSpec()}
 	if js != nil {
@@ -154,8 +154,8 @@ func (f *fixture) pod(t *testing.T, name string, js *jobset.JobSet) *corev1.Pod 
 	return pod
 }
 
-// token requests a service account token. It is bound to the pod unless pod is nil.
-func (f *fixture) token(t *testing.T, pod *corev1.Pod, audience string) string {
+// createToken requests a service account token. It is bound to the pod unless pod is nil.
+func (f *fixture) createToken(t *testing.T, pod *corev1.Pod, audience string) string {
 	t.Helper()
 	request := &authenticationv1.TokenRequest{
 		Spec: authenticationv1.TokenRequestSpec{Audiences: []string{audience}, ExpirationSeconds: ptr.To[int64](3600)},

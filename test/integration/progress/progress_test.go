@@ -23,38 +23,38 @@ func reportBody(percent int, at string) string {
 func TestTokenAuthentication(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, clock.RealClock{})
-	_, js := f.create(t, "a")
-	_, other := f.create(t, "b")
+	_, js := f.createTrainJob(t, "a")
+	_, other := f.createTrainJob(t, "b")
 	audience := trainjob.ProgressAudience(f.namespace, "a")
-	pod := f.pod(t, "a-node-0-0", js)
-	validToken := f.token(t, pod, audience)
-	deleted := f.pod(t, "a-node-0-1", js)
-	deletedPodToken := f.token(t, deleted, audience)
+	pod := f.createPod(t, "a-node-0-0", js)
+	validToken := f.createToken(t, pod, audience)
+	deleted := f.createPod(t, "a-node-0-1", js)
+	deletedPodToken := f.createToken(t, deleted, audience)
 	now := int64(0)
 	if err := env.Core.CoreV1().Pods(f.namespace).Delete(t.Context(), deleted.Name, metav1.DeleteOptions{GracePeriodSeconds: &now}); err != nil {
 		t.Fatal(err)
 	}
 	tampered := validToken[:len(validToken)-8] + strings.Repeat("A", 8)
 	for name, token := range map[string]string{
-		"unrelated pod":                f.token(t, f.pod(t, "unrelated", nil), audience),
-		"pod of another TrainJob":      f.token(t, f.pod(t, "b-node-0-0", other), audience),
+		"unrelated pod":                f.createToken(t, f.createPod(t, "unrelated", nil), audience),
+		"pod of another TrainJob":      f.createToken(t, f.createPod(t, "b-node-0-0", other), audience),
 		"deleted pod":                  deletedPodToken,
-		"not bound to a pod":           f.token(t, nil, audience),
-		"audience of another TrainJob": f.token(t, pod, trainjob.ProgressAudience(f.namespace, "b")),
-		"audience of the API server":   f.token(t, pod, "https://kubernetes.default.svc"),
+		"not bound to a pod":           f.createToken(t, nil, audience),
+		"audience of another TrainJob": f.createToken(t, pod, trainjob.ProgressAudience(f.namespace, "b")),
+		"audience of the API server":   f.createToken(t, pod, "https://kubernetes.default.svc"),
 		"invalid signature":            tampered,
 		"no token":                     "",
 	} {
 		code, respBody := f.post(t, "a", token, reportBody(1, "2026-01-01T00:00:00Z"))
 		if code != http.StatusForbidden || !strings.Contains(respBody, `"kind":"Status"`) {
-			t.Errorf("%s: got %d %s, want 403", name, code, respBody)
+			t.Errorf("%s: got status code %d with body %s, want 403", name, code, respBody)
 		}
 	}
 	if code, respBody := f.post(t, "b", validToken, reportBody(1, "2026-01-01T00:00:00Z")); code != http.StatusForbidden {
-		t.Errorf("report to the URL of another TrainJob: got %d %s, want 403", code, respBody)
+		t.Errorf("POST to another TrainJob's URL: got status code %d with body %s, want 403", code, respBody)
 	}
 	if code, respBody := f.post(t, "a", validToken, reportBody(2, "2026-01-01T00:00:00Z")); code != http.StatusOK {
-		t.Fatalf("valid token: got %d %s, want 200", code, respBody)
+		t.Fatalf("valid token: got status code %d with body %s, want 200", code, respBody)
 	}
 	f.waitForProgress(t, "a", 2)
 	if status := env.TrainJob(t, f.namespace, "b").Status.TrainerStatus; status != nil {
@@ -66,10 +66,10 @@ func TestRecreatedTrainJobToken(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, clock.RealClock{})
 	audience := trainjob.ProgressAudience(f.namespace, "a")
-	first, js := f.create(t, "a")
-	cached, uncached := f.token(t, f.pod(t, "known", js), audience), f.token(t, f.pod(t, "unknown", js), audience)
+	first, js := f.createTrainJob(t, "a")
+	cached, uncached := f.createToken(t, f.createPod(t, "known", js), audience), f.createToken(t, f.createPod(t, "unknown", js), audience)
 	if code, respBody := f.post(t, "a", cached, reportBody(60, "2026-01-01T00:00:00Z")); code != http.StatusOK {
-		t.Fatalf("got %d %s, want 200", code, respBody)
+		t.Fatalf("got status code %d with body %s, want 200", code, respBody)
 	}
 	f.waitForProgress(t, "a", 60)
 	// The pods outlive the TrainJob, as they would on an unreachable node.
@@ -81,18 +81,19 @@ func TestRecreatedTrainJobToken(t *testing.T) {
 	}
 	harness.Eventually(t, 30*time.Second, func() string {
 		if code, _ := f.post(t, "a", cached, reportBody(61, "2026-01-01T00:01:00Z")); code != http.StatusNotFound {
-			return fmt.Sprintf("after deletion: got %d, want 404", code)
+			return fmt.Sprintf("got status code %d after deleting the TrainJob, want 404", code)
 		}
 		return ""
 	})
-	_, next := f.create(t, "a")
+	_, next := f.createTrainJob(t, "a")
 	for name, token := range map[string]string{"cached": cached, "uncached": uncached} {
 		if code, respBody := f.post(t, "a", token, reportBody(70, "2026-01-01T00:02:00Z")); code != http.StatusForbidden {
-			t.Errorf("%s token of the deleted TrainJob: got %d %s, want 403", name, code, respBody)
+			t.Errorf("%s token of the deleted TrainJob: got status code %d with body %s, want 403", name, code, respBody)
 		}
 	}
-	if code, respBody := f.post(t, "a", f.token(t, f.pod(t, "own", next), audience), reportBody(5, "2026-01-01T00:00:30Z")); code != http.StatusOK {
-		t.Fatalf("token of the new TrainJob: got %d %s, want 200", code, respBody)
+	newToken := f.createToken(t, f.createPod(t, "own", next), audience)
+	if code, respBody := f.post(t, "a", newToken, reportBody(5, "2026-01-01T00:00:30Z")); code != http.StatusOK {
+		t.Fatalf("token of the new TrainJob: got status code %d with body %s, want 200", code, respBody)
 	}
 	f.waitForProgress(t, "a", 5)
 }
@@ -101,19 +102,19 @@ func TestExpiredToken(t *testing.T) {
 	t.Parallel()
 	// The minimum token lifetime is ten minutes, so set the server's clock ahead instead of waiting.
 	f := newFixture(t, clocktesting.NewFakeClock(time.Now().Add(2*time.Hour)))
-	_, js := f.create(t, "a")
-	token := f.token(t, f.pod(t, "a-node-0-0", js), trainjob.ProgressAudience(f.namespace, "a"))
+	_, js := f.createTrainJob(t, "a")
+	token := f.createToken(t, f.createPod(t, "a-node-0-0", js), trainjob.ProgressAudience(f.namespace, "a"))
 	code, respBody := f.post(t, "a", token, reportBody(1, "2026-01-01T00:00:00Z"))
 	if code != http.StatusForbidden || !strings.Contains(respBody, "expired") {
-		t.Errorf("got %d %s, want 403", code, respBody)
+		t.Errorf("got status code %d with body %s, want 403", code, respBody)
 	}
 }
 
 func TestTrainerStatusReplacement(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, clock.RealClock{})
-	_, js := f.create(t, "a")
-	token := f.token(t, f.pod(t, "a-node-0-0", js), trainjob.ProgressAudience(f.namespace, "a"))
+	_, js := f.createTrainJob(t, "a")
+	token := f.createToken(t, f.createPod(t, "a-node-0-0", js), trainjob.ProgressAudience(f.namespace, "a"))
 	state := []byte(`{"status":{"state":"Running","reason":"PodsReady","message":"It runs."}}`)
 	jobs := env.Trainer.TrainerV1alpha1().TrainJobs(f.namespace)
 	if _, err := jobs.Patch(t.Context(), "a", types.MergePatchType, state, metav1.PatchOptions{}, "status"); err != nil {
@@ -125,7 +126,7 @@ func TestTrainerStatusReplacement(t *testing.T) {
 		reportBody(2, "2026-01-01T00:00:10Z"),
 	} {
 		if code, respBody := f.post(t, "a", token, report); code != http.StatusOK {
-			t.Fatalf("got %d %s, want 200", code, respBody)
+			t.Fatalf("got status code %d with body %s, want 200", code, respBody)
 		}
 	}
 	status := f.waitForProgress(t, "a", 2)
@@ -141,9 +142,9 @@ func TestTrainerStatusReplacement(t *testing.T) {
 func TestCRDValidationParity(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, clock.RealClock{})
-	_, js := f.create(t, "a")
-	f.create(t, "empty") // CRD validation depends on the existing status
-	token := f.token(t, f.pod(t, "a-node-0-0", js), trainjob.ProgressAudience(f.namespace, "a"))
+	_, js := f.createTrainJob(t, "a")
+	f.createTrainJob(t, "empty") // CRD validation depends on the existing status
+	token := f.createToken(t, f.createPod(t, "a-node-0-0", js), trainjob.ProgressAudience(f.namespace, "a"))
 	long := strings.Repeat("ü", 64)
 	metric := func(name, value string) string {
 		return fmt.Sprintf(`{"metrics":[{"name":%q,"value":%q}],"lastUpdatedTime":"2026-01-01T00:00:00Z"}`, name, value)
@@ -177,10 +178,10 @@ func TestCRDValidationParity(t *testing.T) {
 		code, respBody := f.post(t, "a", token, `{"trainerStatus":`+status+`}`)
 		if strings.Contains(status, `"metrics"`) {
 			if kept := strings.Contains(respBody, `"metrics"`); code != http.StatusOK || kept != valid {
-				t.Errorf("report %s: got %d %s, want 200 with metrics present=%t", status, code, respBody, valid)
+				t.Errorf("POST %s: got status code %d with body %s, want 200 with metrics present=%t", status, code, respBody, valid)
 			}
 		} else if want := map[bool]int{true: http.StatusOK, false: http.StatusUnprocessableEntity}[valid]; code != want {
-			t.Errorf("report %s: got %d %s, want %d", status, code, respBody, want)
+			t.Errorf("POST %s: got status code %d with body %s, want %d", status, code, respBody, want)
 		}
 	}
 }

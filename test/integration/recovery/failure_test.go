@@ -25,7 +25,9 @@ const (
 func TestLastFailure(t *testing.T) {
 	t.Parallel()
 	runtime := torchRuntime(t, 1)
-	trainingPods(runtime)[0].Spec.Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("2Gi")}
+	trainingPodTemplates(runtime)[0].Spec.Containers[0].Resources.Limits = corev1.ResourceList{
+		corev1.ResourceMemory: resource.MustParse("2Gi"),
+	}
 	f := newFixture(t, runtime)
 	_, pods := f.waitForRunning(0)
 
@@ -63,7 +65,7 @@ func TestLastFailure(t *testing.T) {
 	status = f.waitForFinished(trainer.TrainJobFailed, "ReachedMaxRestarts", describePod(restarted[1]), "OOMKilled", "memory limit is 2Gi")
 	expectFailure(t, status, trainer.FailureOOMKilled, restarted[1])
 	if status.LastFailure.Attempt != 1 {
-		t.Errorf("got a failure in attempt %d, want 1", status.LastFailure.Attempt)
+		t.Errorf("lastFailure.attempt = %d, want 1", status.LastFailure.Attempt)
 	}
 }
 
@@ -72,14 +74,14 @@ func TestCrashLoop(t *testing.T) {
 	t.Run("the JobSet restarts all pods", func(t *testing.T) {
 		t.Parallel()
 		runtime := torchRuntime(t, 2)
-		trainingPods(runtime)[0].Annotations = map[string]string{cluster.ExitCodeAnnotation: "7", cluster.RunForAnnotation: "1ms"}
+		trainingPodTemplates(runtime)[0].Annotations = map[string]string{cluster.ExitCodeAnnotation: "7", cluster.RunForAnnotation: "1ms"}
 		f := newFixture(t, runtime)
 		f.waitFor("a status message that includes the exit code", func(s *trainer.TrainJobStatus) bool {
 			return s.State == trainer.TrainJobPending && strings.Contains(s.Message, "exit code 7")
 		})
 		status := f.waitForFinished(trainer.TrainJobFailed, "ReachedMaxRestarts", "Cause: rank ", "exit code 7")
 		if status.LastFailure.Attempt != 2 {
-			t.Errorf("got lastFailure %+v, want one in attempt 2", status.LastFailure)
+			t.Errorf("got lastFailure %+v, want attempt 2", status.LastFailure)
 		}
 		f.waitForWarning(controller.EventRestarted, "Restarting after a failure", "exit code 7")
 		f.waitForWarning(controller.EventRestarted, "Restarting after 2 failures", "exit code 7")
@@ -88,7 +90,7 @@ func TestCrashLoop(t *testing.T) {
 		t.Parallel()
 		runtime := torchRuntime(t, 0)
 		runtime.Spec.Template.Spec.ReplicatedJobs[0].Template.Spec.BackoffLimit = new(int32(6))
-		trainingPods(runtime)[0].Spec.RestartPolicy = corev1.RestartPolicyOnFailure
+		trainingPodTemplates(runtime)[0].Spec.RestartPolicy = corev1.RestartPolicyOnFailure
 		f := newFixture(t, runtime)
 		_, pods := f.waitForRunning(0)
 		f.setNotReady(pods[1], func(status *corev1.PodStatus) {

@@ -33,9 +33,9 @@ import (
 var env harness.Env
 
 const (
-	// jobName is the name of each test's TrainJob, and ranks is its number of training nodes.
-	jobName = "a"
-	ranks   = 3
+	// jobName is the name of each test's TrainJob, and numRanks is its number of training nodes.
+	jobName  = "a"
+	numRanks = 3
 	// deadline is the shortest valid progress deadline.
 	deadline = 30 * time.Second
 	// nodeGracePeriod is how long a node can miss heartbeats before it is marked unreachable. kwok sends a heartbeat every 10s.
@@ -95,7 +95,7 @@ func defaultRuntime(t *testing.T, name string) *trainer.ClusterTrainingRuntime {
 	must(t, err)
 	runtime := &trainer.ClusterTrainingRuntime{}
 	must(t, yaml.UnmarshalStrict(data, runtime))
-	for _, pod := range trainingPods(runtime) {
+	for _, pod := range trainingPodTemplates(runtime) {
 		metav1.SetMetaDataAnnotation(&pod.ObjectMeta, cluster.RunForAnnotation, "1h")
 		pod.Spec.ServiceAccountName = "default"
 	}
@@ -110,8 +110,8 @@ func torchRuntime(t *testing.T, maxRestarts int32) *trainer.ClusterTrainingRunti
 	return runtime
 }
 
-// trainingPods returns the pod templates of a runtime, excluding initializer templates.
-func trainingPods(runtime *trainer.ClusterTrainingRuntime) []*corev1.PodTemplateSpec {
+// trainingPodTemplates returns the pod templates of a runtime, excluding initializer templates.
+func trainingPodTemplates(runtime *trainer.ClusterTrainingRuntime) []*corev1.PodTemplateSpec {
 	var pods []*corev1.PodTemplateSpec
 	for i, rjob := range runtime.Spec.Template.Spec.ReplicatedJobs {
 		if !strings.HasSuffix(rjob.Name, "-initializer") {
@@ -137,7 +137,7 @@ func newFixture(t *testing.T, runtime *trainer.ClusterTrainingRuntime, opts ...b
 	env.NewNamedRuntime(t, f.namespace, runtime.Name, runtime.Spec)
 	env.NewTrainJob(t, f.namespace, jobName, append(opts,
 		builders.Runtime(trainer.TrainingRuntimeKind, runtime.Name),
-		builders.Trainer(trainer.Trainer{NumNodes: new(int32(ranks)), Command: []string{"python", "train.py"}}))...)
+		builders.Trainer(trainer.Trainer{NumNodes: new(int32(numRanks)), Command: []string{"python", "train.py"}}))...)
 	return f
 }
 
@@ -172,7 +172,7 @@ func (f fixture) waitForRunning(restarts int32) (*trainer.TrainJobStatus, []core
 	if status.Stall != nil || status.Restarts != restarts {
 		f.t.Errorf("got stall %+v and %d restarts, want no stall and %d restarts", status.Stall, status.Restarts, restarts)
 	}
-	return status, f.waitForPods(ranks)
+	return status, f.waitForPods(numRanks)
 }
 
 // waitForPods waits until exactly n pods are running and not terminating, and returns them sorted by name.
@@ -208,7 +208,7 @@ func (f fixture) waitForFinished(state trainer.TrainJobState, reason string, mes
 func expectSeconds(t *testing.T, what string, got int64, want time.Duration) {
 	t.Helper()
 	if (time.Duration(got)*time.Second - want).Abs() > 2*time.Second {
-		t.Errorf("%s is %ds, want %v", what, got, want)
+		t.Errorf("%s = %ds, want %v", what, got, want)
 	}
 }
 

@@ -45,7 +45,7 @@ func createDedicatedNode(t *testing.T, runtime *trainer.ClusterTrainingRuntime, 
 		}
 		return ""
 	})
-	for _, pod := range trainingPods(runtime) {
+	for _, pod := range trainingPodTemplates(runtime) {
 		pod.Spec.TerminationGracePeriodSeconds = new(int64(1))
 		pod.Spec.Tolerations = []corev1.Toleration{
 			{Key: dedicated, Value: name},
@@ -84,7 +84,7 @@ func splitByNode(t *testing.T, pods []corev1.Pod, node string) (corev1.Pod, []co
 	t.Helper()
 	i := slices.IndexFunc(pods, func(pod corev1.Pod) bool { return pod.Spec.NodeName == node })
 	if i < 0 {
-		t.Fatalf("no pod runs on node %s", node)
+		t.Fatalf("no pod found on node %s", node)
 	}
 	return pods[i], slices.Concat(pods[:i], pods[i+1:])
 }
@@ -120,7 +120,7 @@ func TestLostNode(t *testing.T) {
 
 			if status.Elastic != nil {
 				t.Log("The other ranks continue, and the pod is replaced")
-				f.waitForPods(ranks)
+				f.waitForPods(numRanks)
 				status, _ = f.waitForRunning(0)
 				expectFailure(t, status, trainer.FailureNodeLost, lost)
 				if !f.podExists(healthy[0]) || !f.podExists(healthy[1]) {
@@ -149,7 +149,7 @@ func TestForceDeletion(t *testing.T) {
 	runtime := defaultRuntime(t, preflightRuntime)
 	node := createDedicatedNode(t, runtime, 0)
 	slowRuntime := torchRuntime(t, 1)
-	trainingPods(slowRuntime)[0].Spec.TerminationGracePeriodSeconds = new(int64(1))
+	trainingPodTemplates(slowRuntime)[0].Spec.TerminationGracePeriodSeconds = new(int64(1))
 	f, slow := newFixture(t, runtime), newFixture(t, slowRuntime)
 	_, pods := f.waitForRunning(0)
 	lost, _ := splitByNode(t, pods, node)

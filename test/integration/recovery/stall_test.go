@@ -139,7 +139,7 @@ func TestRestartWithFinalizer(t *testing.T) {
 func TestTimeSpent(t *testing.T) {
 	t.Parallel()
 	runtime := torchRuntime(t, 0)
-	template := trainingPods(runtime)[0]
+	template := trainingPodTemplates(runtime)[0]
 	template.Annotations[cluster.HoldAnnotation] = cluster.HoldPending
 	template.Spec.Containers[0].Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("2")}
 	f := newFixture(t, runtime, builders.Suspend(true))
@@ -155,14 +155,14 @@ func TestTimeSpent(t *testing.T) {
 	env.PatchTrainJob(t, f.namespace, jobName, harness.Resume)
 	pending := holdState(trainer.TrainJobPending, 10*time.Second)
 	harness.Eventually(t, harness.Timeout, func() string {
-		if n := len(env.PodsOf(t, f.namespace, jobName, "")); n != ranks {
-			return fmt.Sprintf("got %d pods, want %d", n, ranks)
+		if n := len(env.PodsOf(t, f.namespace, jobName, "")); n != numRanks {
+			return fmt.Sprintf("got %d pods, want %d", n, numRanks)
 		}
 		return ""
 	})
 	env.ReleasePods(t, f.namespace, jobName, "")
 	running := holdState(trainer.TrainJobRunning, 15*time.Second)
-	for _, pod := range f.waitForPods(ranks) {
+	for _, pod := range f.waitForPods(numRanks) {
 		f.terminatePod(pod, 0, "Completed", "")
 	}
 
@@ -171,16 +171,16 @@ func TestTimeSpent(t *testing.T) {
 	expectSeconds(t, "suspendedSeconds", spent.SuspendedSeconds, pending.Sub(created))
 	expectSeconds(t, "pendingSeconds", spent.PendingSeconds, running.Sub(pending))
 	expectSeconds(t, "runningSeconds", spent.RunningSeconds, status.CompletionTime.Sub(running))
-	if spent.StalledSeconds != 0 || spent.GPUSeconds != spent.RunningSeconds*ranks*2 || status.LastFailure != nil {
+	if spent.StalledSeconds != 0 || spent.GPUSeconds != spent.RunningSeconds*numRanks*2 || status.LastFailure != nil {
 		t.Errorf("got timeSpent %+v and lastFailure %+v, want gpuSeconds = runningSeconds * %d, no stalled time and no failure",
-			spent, status.LastFailure, ranks*2)
+			spent, status.LastFailure, numRanks*2)
 	}
 }
 
 // A progress deadline must not fail a healthy TrainJob or cause extra API requests.
 func TestProgressDeadlineIgnoresHealthyTrainJob(t *testing.T) {
 	t.Parallel()
-	for name, reports := range map[string]bool{"reports progress": true, "never reports": false} {
+	for name, reports := range map[string]bool{"reports progress": true, "does not report progress": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := newFixture(t, torchRuntime(t, 0), withProgressDeadline(deadline))

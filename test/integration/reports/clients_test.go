@@ -134,6 +134,6 @@ func TestExampleClient(t *testing.T) {
 		report(map[string]string{"KUBEFLOW_TRAINER_SERVER_URL": url, "KUBEFLOW_TRAINER_SERVER_CA_CERT": ca})
 	}
 	if got := requests.Load(); got != 1 {
-		t.Errorf("got %d requests over plain HTTP, want only the redirected one", got)
+		t.Errorf("got %d requests over plain HTTP, want 1 (the redirected request)", got)
 	}
 }

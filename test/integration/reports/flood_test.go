@@ -24,7 +24,7 @@ func TestHandshakeFlood(t *testing.T) {
 	t.Run("progress port", func(t *testing.T) {
 		env.Controller.FloodHandshakes(t, flagValue("--progress-bind-address"), func() {
 			if code, body := newReporter(t, &pods["bert"][0]).post(t, reportBody(45)); code != http.StatusOK {
-				t.Errorf("got %d %s, want 200", code, body)
+				t.Errorf("got status code %d with body %s, want 200", code, body)
 			}
 		})
 		waitForProgress(t, namespace, "bert", "45")

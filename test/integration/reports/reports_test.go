@@ -50,7 +50,7 @@ func TestKubectlProgress(t *testing.T) {
 	for i, percent := range []int{45, 46} { // Any rank may report.
 		code, body := newReporter(t, &pods[i]).post(t, reportBody(percent))
 		if code != http.StatusOK || !strings.Contains(body, `"loss"`) {
-			t.Fatalf("%s: got %d %s, want 200 and the reported metrics", pods[i].Name, code, body)
+			t.Fatalf("%s: got status code %d with body %s, want 200 and the reported metrics", pods[i].Name, code, body)
 		}
 		waitForProgress(t, namespace, "bert", fmt.Sprint(percent))
 	}
@@ -76,19 +76,19 @@ func TestProgressAuthorization(t *testing.T) {
 		unauthorized := authorized
 		unauthorized.Token = env.PodToken(t, pod, audience, nil)
 		if code, body := unauthorized.post(t, reportBody(99)); code != http.StatusForbidden {
-			t.Errorf("%s: got %d %s, want 403", name, code, body)
+			t.Errorf("%s: got status code %d with body %s, want 403", name, code, body)
 		}
 		unauthorized.Token = newReporter(t, pod).Token // The token that is mounted in the pod.
 		if code, body := unauthorized.post(t, reportBody(99)); code != http.StatusForbidden {
-			t.Errorf("%s with its own token: got %d %s, want 403", name, code, body)
+			t.Errorf("%s with its own token: got status code %d with body %s, want 403", name, code, body)
 		}
 	}
 	if code, body := authorized.post(t, reportBody(7)); code != http.StatusOK {
-		t.Fatalf("got %d %s, want 200", code, body)
+		t.Fatalf("got status code %d with body %s, want 200", code, body)
 	}
 	waitForProgress(t, namespace, "bert", "7")
 	if p := env.TrainJob(t, namespace, "gpt").Status.TrainerStatus; p != nil {
-		t.Errorf("the other TrainJob has progress %+v, want none", p)
+		t.Errorf("got trainerStatus %+v for the other TrainJob, want nil", p)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestStandbyReplicaReports(t *testing.T) {
 	at := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "--progress-url=") })
 	client.URL = strings.TrimPrefix(args[at], "--progress-url=") + trainjob.ProgressPath(namespace, "bert")
 	if status, body := client.post(t, reportBody(30)); status != http.StatusOK {
-		t.Fatalf("got %d %s, want 200", status, body)
+		t.Fatalf("got status code %d with body %s, want 200", status, body)
 	}
 	waitForProgress(t, namespace, "bert", "30")
 	if metrics, err := standby.Get(t.Context(), "/metrics"); err != nil || !strings.Contains(metrics, "\ntrainjob_controller_leader 0\n") ||

@@ -86,7 +86,7 @@ func TestBurstCreationDoesNotRetry(t *testing.T) {
 	t.Logf("writes: %v", summary)
 	want := map[string]int{"create configmaps": len(jobs), "create jobsets": len(jobs), "patch trainjobs/status": len(jobs)}
 	if diff := cmp.Diff(want, summary); diff != "" {
-		t.Errorf("writes (-want +got):\n%s", diff)
+		t.Errorf("unexpected API writes (-want +got):\n%s", diff)
 	}
 }
 
@@ -150,7 +150,7 @@ func TestConcurrentRuntimeEdits(t *testing.T) {
 	n, took := stopEditing()
 	t.Logf("the runtime was edited %d times in %v", n, took)
 	if minEdits := harness.ShortOrLong[int64](5, 50); n < minEdits {
-		t.Errorf("inconclusive run: the runtime was edited %d times while %d TrainJobs were synced, want at least %d", n, count, minEdits)
+		t.Errorf("got %d runtime updates while %d TrainJobs were synced, want at least %d", n, count, minEdits)
 	}
 
 	images := map[string]bool{}
@@ -163,7 +163,7 @@ func TestConcurrentRuntimeEdits(t *testing.T) {
 	}
 	t.Logf("the TrainJobs use %d runtime versions", len(images))
 	if len(images) < 2 {
-		t.Errorf("inconclusive run: all TrainJobs use the same runtime version: %v", images)
+		t.Errorf("expected the TrainJobs to use at least 2 runtime versions, got %v", images)
 	}
 	perJob := map[string]int{}
 	for _, write := range env.Audit(t, start,

@@ -49,11 +49,13 @@ func TestNameReuse(t *testing.T) {
 func TestForeignConfigMapConflict(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*corev1.ConfigMap){
-		"no owner":          func(*corev1.ConfigMap) {},
-		"no owner, labeled": func(cm *corev1.ConfigMap) { cm.Labels = map[string]string{trainer.LabelTrainJobName: "a"} },
+		"no owner": func(*corev1.ConfigMap) {},
+		"no owner with the TrainJob name label": func(cm *corev1.ConfigMap) {
+			cm.Labels = map[string]string{trainer.LabelTrainJobName: "a"}
+		},
 		"owner of another kind": func(cm *corev1.ConfigMap) {
 			cm.OwnerReferences = []metav1.OwnerReference{{APIVersion: "v1", Kind: "Namespace", Name: "default",
-				UID: defaultNamespace(t).UID, Controller: ptr.To(true)}}
+				UID: getDefaultNamespace(t).UID, Controller: ptr.To(true)}}
 		},
 		"owner with the same name in another API group": func(cm *corev1.ConfigMap) {
 			cm.OwnerReferences = []metav1.OwnerReference{{APIVersion: "example.com/v1", Kind: "TrainJob", Name: "a", UID: "1", Controller: ptr.To(true)}}
@@ -78,10 +80,10 @@ func TestForeignConfigMapConflict(t *testing.T) {
 			env.WaitForEvent(t, namespace, "a", "Warning/SnapshotConflict")
 			harness.Consistently(t, 3*time.Second, func() string {
 				if now := env.SnapshotOf(t, namespace, "a"); now == nil || now.ResourceVersion != foreign.ResourceVersion {
-					return "the foreign ConfigMap was modified"
+					return "the conflicting ConfigMap was unexpectedly modified"
 				}
 				if env.JobSetOf(t, namespace, "a") != nil {
-					return "the TrainJob has a JobSet without a snapshot"
+					return "unexpected JobSet for a TrainJob without a snapshot"
 				}
 				return ""
 			})
@@ -94,7 +96,7 @@ func TestForeignConfigMapConflict(t *testing.T) {
 	}
 }
 
-func defaultNamespace(t *testing.T) *corev1.Namespace {
+func getDefaultNamespace(t *testing.T) *corev1.Namespace {
 	t.Helper()
 	ns, err := env.Core.CoreV1().Namespaces().Get(context.Background(), "default", metav1.GetOptions{})
 	if err != nil {
@@ -120,10 +122,10 @@ func TestForeignJobSetConflict(t *testing.T) {
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonJobSetConflict, harness.Timeout)
 	harness.Consistently(t, 2*time.Second, func() string {
 		if now := env.JobSetOf(t, namespace, "a"); now == nil || now.ResourceVersion != foreign.ResourceVersion {
-			return "the foreign JobSet was modified"
+			return "the conflicting JobSet was unexpectedly modified"
 		}
 		if state := env.TrainJob(t, namespace, "a").Status.State; state != trainer.TrainJobPending {
-			return fmt.Sprintf("the TrainJob is %s while a foreign JobSet exists, want Pending", state)
+			return fmt.Sprintf("got state %s while a conflicting JobSet exists, want Pending", state)
 		}
 		return ""
 	})
@@ -133,7 +135,7 @@ func TestForeignJobSetConflict(t *testing.T) {
 	env.WaitForJobSet(t, job, false)
 }
 
-func TestPreviousJobSetStatus(t *testing.T) {
+func TestRecreatedTrainJobIgnoresOldJobSetStatus(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())

@@ -24,7 +24,7 @@ func TestExternalRuntimeLifecycle(t *testing.T) {
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, harness.Timeout)
 
 	// The controller detects a runtime that is created after the TrainJob, even though it does not watch that kind.
-	created := createFromYAML(t, runtimes("slurmruntimes", namespace), slurmRuntime)
+	created := createFromYAML(t, runtimeClient("slurmruntimes", namespace), slurmRuntime)
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, "BatchQueued", pollTimeout)
 	env.WaitForSnapshot(t, job)
 	status := env.TrainJob(t, namespace, "a").Status
@@ -34,10 +34,11 @@ func TestExternalRuntimeLifecycle(t *testing.T) {
 
 	// Changes to the runtime no longer affect the TrainJob.
 	edit := []byte(`{"spec":{"image":"slurm:2","nodes":5}}`)
-	if _, err := runtimes("slurmruntimes", namespace).Patch(t.Context(), "big", types.MergePatchType, edit, metav1.PatchOptions{}); err != nil {
+	if _, err := runtimeClient("slurmruntimes", namespace).Patch(t.Context(), "big", types.MergePatchType,
+		edit, metav1.PatchOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	if err := runtimes("slurmruntimes", namespace).Delete(t.Context(), "big", metav1.DeleteOptions{}); err != nil {
+	if err := runtimeClient("slurmruntimes", namespace).Delete(t.Context(), "big", metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	setPodPhase(t, namespace, "a", corev1.PodRunning, 2)
@@ -48,7 +49,7 @@ func TestExternalRuntimeLifecycle(t *testing.T) {
 	env.PatchTrainJob(t, namespace, "a", harness.Resume)
 	setPodPhase(t, namespace, "a", corev1.PodRunning, 2)
 	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "BatchRunning", harness.Timeout)
-	if image := batchJob(t, namespace, "a").Spec.Template.Spec.Containers[0].Image; image != "slurm:1" {
+	if image := getBatchJob(t, namespace, "a").Spec.Template.Spec.Containers[0].Image; image != "slurm:1" {
 		t.Errorf("the external controller's Job has image %s, want the original image of runtime %s", image, created.GetName())
 	}
 	setPodPhase(t, namespace, "a", corev1.PodSucceeded, 2)
@@ -79,7 +80,7 @@ func expectDeletedAfter(t *testing.T, writes []cluster.AuditEvent, job *trainer.
 func TestExternalRuntimeDeadline(t *testing.T) {
 	t.Parallel()
 	namespace := setUpSlurmNamespace(t)
-	createFromYAML(t, runtimes("slurmruntimes", namespace), slurmRuntime)
+	createFromYAML(t, runtimeClient("slurmruntimes", namespace), slurmRuntime)
 	start := env.AuditPosition(t)
 	env.Create(t, newJob(namespace, "a", "SlurmRuntime", builders.Deadline(15), builders.TTL(5)))
 	setPodPhase(t, namespace, "a", corev1.PodRunning, 2)
@@ -104,9 +105,9 @@ func TestMissingExternalRuntimeDeadline(t *testing.T) {
 	start := env.AuditPosition(t)
 	env.Create(t, newJob(namespace, "a", "SlurmRuntime", builders.Deadline(3)))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, pollTimeout)
-	createFromYAML(t, runtimes("slurmruntimes", namespace), slurmRuntime)
+	createFromYAML(t, runtimeClient("slurmruntimes", namespace), slurmRuntime)
 	harness.Consistently(t, 8*time.Second, func() string {
-		if env.SnapshotOf(t, namespace, "a") != nil || batchJob(t, namespace, "a") != nil {
+		if env.SnapshotOf(t, namespace, "a") != nil || getBatchJob(t, namespace, "a") != nil {
 			return "a snapshot or Job was created for the failed TrainJob"
 		}
 		return ""
@@ -122,20 +123,20 @@ func TestMissingExternalRuntimeDeadline(t *testing.T) {
 func TestExternalRuntimeHandoffOnResume(t *testing.T) {
 	t.Parallel()
 	namespace := setUpSlurmNamespace(t)
-	createFromYAML(t, runtimes("slurmruntimes", namespace), slurmRuntime)
+	createFromYAML(t, runtimeClient("slurmruntimes", namespace), slurmRuntime)
 	job := env.Create(t, newJob(namespace, "a", "SlurmRuntime", builders.Suspend(true)))
 	env.WaitForSnapshot(t, job)
 	harness.Eventually(t, harness.Timeout, func() string {
 		if env.TrainJob(t, namespace, "a").Status.RuntimeSnapshot == nil {
-			return "the snapshot is not recorded"
+			return "status.runtimeSnapshot is not set"
 		}
 		return ""
 	})
 	suspended := env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, trainer.ReasonSuspended, harness.Timeout)
-	if suspended.Status.StartTime != nil || batchJob(t, namespace, "a") != nil {
+	if suspended.Status.StartTime != nil || getBatchJob(t, namespace, "a") != nil {
 		t.Errorf("the TrainJob started while suspended: %+v", suspended.Status)
 	}
-	if err := runtimes("slurmruntimes", namespace).Delete(t.Context(), "big", metav1.DeleteOptions{}); err != nil {
+	if err := runtimeClient("slurmruntimes", namespace).Delete(t.Context(), "big", metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	env.PatchTrainJob(t, namespace, "a", harness.Resume)
@@ -148,7 +149,7 @@ func TestExternalRuntimeWithoutController(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	name := "of-" + namespace
-	createFromYAML(t, runtimes("clusterslurmruntimes", ""),
+	createFromYAML(t, runtimeClient("clusterslurmruntimes", ""),
 		fmt.Sprintf("{apiVersion: slurm.example.com/v1, kind: ClusterSlurmRuntime, metadata: {name: %s}}", name))
 	deleteOnCleanup(t, name)
 	env.Create(t, newJob(namespace, "a", "ClusterSlurmRuntime", func(job *trainer.TrainJob) { job.Spec.RuntimeRef.Name = name }))

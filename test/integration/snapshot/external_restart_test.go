@@ -19,7 +19,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-var lateRuntimes = schema.GroupVersionResource{Group: "late.example.com", Version: "v1", Resource: "lateruntimes"}
+var lateRuntimeGVR = schema.GroupVersionResource{Group: "late.example.com", Version: "v1", Resource: "lateruntimes"}
 
 // Most tests in this file are not parallel because they stop the shared controller or count cluster-scoped
 // requests.
@@ -28,9 +28,9 @@ var lateRuntimes = schema.GroupVersionResource{Group: "late.example.com", Versio
 func setUpExternalJobs(t *testing.T) (namespace string) {
 	t.Helper()
 	namespace = setUpSlurmNamespace(t)
-	createFromYAML(t, runtimes("slurmruntimes", namespace), slurmRuntime)
+	createFromYAML(t, runtimeClient("slurmruntimes", namespace), slurmRuntime)
 	name := "of-" + namespace
-	createFromYAML(t, runtimes("clusterslurmruntimes", ""),
+	createFromYAML(t, runtimeClient("clusterslurmruntimes", ""),
 		fmt.Sprintf("{apiVersion: slurm.example.com/v1, kind: ClusterSlurmRuntime, metadata: {name: %s}}", name))
 	deleteOnCleanup(t, name)
 	for job, opts := range map[string][]builders.TrainJobOption{
@@ -48,7 +48,7 @@ func setUpExternalJobs(t *testing.T) (namespace string) {
 	env.WaitForState(t, namespace, "held", trainer.TrainJobSuspended, trainer.ReasonSuspended, harness.Timeout)
 	harness.Eventually(t, harness.Timeout, func() string {
 		if env.TrainJob(t, namespace, "held").Status.RuntimeSnapshot == nil {
-			return "the snapshot of the suspended TrainJob is not recorded"
+			return "status.runtimeSnapshot of the suspended TrainJob is not set"
 		}
 		return ""
 	})
@@ -109,7 +109,7 @@ func TestExternalRuntimeKindRemoval(t *testing.T) {
 	}
 	harness.Consistently(t, 3*time.Second, func() string {
 		if state := env.TrainJob(t, namespace, "queued").Status.State; state != trainer.TrainJobPending {
-			return fmt.Sprintf("the queued TrainJob is %s, want Pending", state)
+			return fmt.Sprintf("got state %s for the queued TrainJob, want Pending", state)
 		}
 		return ""
 	})
@@ -118,7 +118,7 @@ func TestExternalRuntimeKindRemoval(t *testing.T) {
 func TestUnlistedExternalRuntimeKind(t *testing.T) {
 	t.Parallel()
 	namespace := setUpSlurmNamespace(t)
-	createFromYAML(t, runtimes("slurmruntimes", namespace), slurmRuntime)
+	createFromYAML(t, runtimeClient("slurmruntimes", namespace), slurmRuntime)
 	before := env.AuditPosition(t)
 	job := newJob(namespace, "ray", "RayCluster")
 	env.Create(t, job)
@@ -200,7 +200,7 @@ func expectBackoff(t *testing.T, jobs int, filter cluster.AuditFilter) {
 // The controller has only the permissions from artifacts/rbac in this test.
 func TestExternalRuntimeMissingPermission(t *testing.T) {
 	namespace := env.Namespace(t)
-	createFromYAML(t, runtimes("slurmruntimes", namespace), slurmRuntime)
+	createFromYAML(t, runtimeClient("slurmruntimes", namespace), slurmRuntime)
 	readers := filepath.Join("testdata", "readers.yaml")
 	if err := env.Core.RbacV1().ClusterRoleBindings().Delete(t.Context(), "readers-of-external-runtimes", metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
@@ -240,13 +240,13 @@ func TestExternalRuntimeMissingPermission(t *testing.T) {
 	}
 	harness.Eventually(t, pollTimeout, func() string {
 		if env.TrainJob(t, namespace, "a").Status.RuntimeSnapshot == nil {
-			return "the runtime has not been read since the permission was granted"
+			return "status.runtimeSnapshot is not set after the permission was granted"
 		}
 		return ""
 	})
 }
 
-func TestLateExternalRuntimeCRDInstall(t *testing.T) {
+func TestRuntimeCRDInstalledAfterTrainJob(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	late := func(job *trainer.TrainJob) { *job.Spec.RuntimeRef.APIGroup = "late.example.com" }
@@ -255,7 +255,7 @@ func TestLateExternalRuntimeCRDInstall(t *testing.T) {
 	if err := env.Cluster.InstallCRDs(t.Context(), filepath.Join("testdata", "late.yaml")); err != nil {
 		t.Fatal(err)
 	}
-	client := env.Dynamic.Resource(lateRuntimes).Namespace(namespace)
+	client := env.Dynamic.Resource(lateRuntimeGVR).Namespace(namespace)
 	createFromYAML(t, client, "{apiVersion: late.example.com/v1, kind: LateRuntime, metadata: {name: big}, anything: [goes]}")
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonExternalRuntime, pollTimeout)
 }

@@ -38,7 +38,8 @@ const edgeCaseSpec = `
 func deleteOnCleanup(t *testing.T, clusterRuntime string) {
 	t.Helper()
 	t.Cleanup(func() {
-		if err := runtimes("clusterslurmruntimes", "").Delete(context.Background(), clusterRuntime, metav1.DeleteOptions{}); err != nil {
+		err := runtimeClient("clusterslurmruntimes", "").Delete(context.Background(), clusterRuntime, metav1.DeleteOptions{})
+		if err != nil {
 			t.Error(err)
 		}
 	})
@@ -72,7 +73,7 @@ func TestExternalRuntimeSnapshotRoundTrip(t *testing.T) {
 			if kind == "ClusterSlurmRuntime" {
 				in = ""
 			}
-			client := runtimes(resource, in)
+			client := runtimeClient(resource, in)
 			createFromYAML(t, client, fmt.Sprintf(`
 apiVersion: slurm.example.com/v1
 kind: %s
@@ -98,7 +99,7 @@ spec:%s`, kind, name, edgeCaseSpec))
 				func(job *trainer.TrainJob) { job.Spec.RuntimeRef.Name = name }))
 			cm := env.WaitForSnapshot(t, job)
 			if diff := cmp.Diff(expectedSnapshotContent(live), parseYAML(t, cm.Data["runtime"]).Object); diff != "" {
-				t.Errorf("the snapshot differs from the runtime (-runtime +snapshot):\n%s\n%s", diff, cm.Data["runtime"])
+				t.Errorf("unexpected snapshot content (-want +got):\n%s\n%s", diff, cm.Data["runtime"])
 			}
 			if cm.Immutable == nil || !*cm.Immutable || cm.Labels[trainer.LabelTrainJobName] != job.Name || len(cm.Data) != 1 {
 				t.Errorf("got ConfigMap %+v, want an immutable ConfigMap with the TrainJob name label and one key", cm)
@@ -112,7 +113,7 @@ spec:%s`, kind, name, edgeCaseSpec))
 
 func forceDelete(t *testing.T, resource, namespace, name string) {
 	t.Helper()
-	client := runtimes(resource, namespace)
+	client := runtimeClient(resource, namespace)
 	_, err := client.Patch(context.Background(), name, types.MergePatchType, []byte(`{"metadata":{"finalizers":null}}`), metav1.PatchOptions{})
 	if err == nil {
 		err = client.Delete(context.Background(), name, metav1.DeleteOptions{})
@@ -127,14 +128,15 @@ func TestExternalRuntimeTooLarge(t *testing.T) {
 	namespace := env.Namespace(t)
 	runtime := parseYAML(t, slurmRuntime)
 	runtime.Object["spec"].(map[string]any)["script"] = strings.Repeat("x", 1<<20)
-	if _, err := runtimes("slurmruntimes", namespace).Create(t.Context(), runtime, metav1.CreateOptions{}); err != nil {
+	if _, err := runtimeClient("slurmruntimes", namespace).Create(t.Context(), runtime, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	job := env.Create(t, newJob(namespace, "a", "SlurmRuntime"))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonSnapshotTooLarge, harness.Timeout)
 	env.PatchTrainJob(t, namespace, "a", harness.Suspend) // so that no external controller acts on it
 	smaller := []byte(`{"spec":{"script":"srun"}}`)
-	if _, err := runtimes("slurmruntimes", namespace).Patch(t.Context(), "big", types.MergePatchType, smaller, metav1.PatchOptions{}); err != nil {
+	if _, err := runtimeClient("slurmruntimes", namespace).Patch(t.Context(), "big", types.MergePatchType,
+		smaller, metav1.PatchOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	harness.Eventually(t, pollTimeout, func() string {
@@ -149,7 +151,7 @@ func TestExternalRuntimeTooLarge(t *testing.T) {
 func TestExternalRuntimeSnapshotRecreation(t *testing.T) {
 	t.Parallel()
 	namespace := setUpSlurmNamespace(t)
-	createFromYAML(t, runtimes("slurmruntimes", namespace), slurmRuntime)
+	createFromYAML(t, runtimeClient("slurmruntimes", namespace), slurmRuntime)
 	job := env.Create(t, newJob(namespace, "a", "SlurmRuntime"))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, "BatchQueued", harness.Timeout)
 	before := env.WaitForSnapshot(t, job)

@@ -55,8 +55,8 @@ func setUpSlurmNamespace(t *testing.T) string {
 	return env.Namespace(t)
 }
 
-// runtimes returns a client for an external runtime resource. An empty namespace means cluster scope.
-func runtimes(resource, namespace string) dynamic.ResourceInterface {
+// runtimeClient returns a client for an external runtime resource. An empty namespace means cluster scope.
+func runtimeClient(resource, namespace string) dynamic.ResourceInterface {
 	client := env.Dynamic.Resource(schema.GroupVersionResource{Group: group, Version: "v1", Resource: resource})
 	if namespace == "" {
 		return client
@@ -79,7 +79,7 @@ func parseYAML(t *testing.T, document string) *unstructured.Unstructured {
 	t.Helper()
 	raw, err := yaml.YAMLToJSONStrict([]byte(document))
 	if err != nil {
-		t.Fatalf("%v\n%s", err, document)
+		t.Fatalf("failed to parse YAML: %v\n%s", err, document)
 	}
 	object := map[string]any{}
 	if err := utiljson.Unmarshal(raw, &object); err != nil {
@@ -101,8 +101,8 @@ metadata: {name: big}
 spec: {image: "slurm:1", command: [srun, train], nodes: 2}
 `
 
-// batchJob returns the Job that the SlurmRuntime controller created for a TrainJob, or nil.
-func batchJob(t *testing.T, namespace, name string) *batchv1.Job {
+// getBatchJob returns the Job that the SlurmRuntime controller created for a TrainJob, or nil.
+func getBatchJob(t *testing.T, namespace, name string) *batchv1.Job {
 	t.Helper()
 	job, err := env.Core.BatchV1().Jobs(namespace).Get(t.Context(), name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
@@ -151,7 +151,7 @@ func waitForCleanup(t *testing.T, namespace, name string) {
 	t.Helper()
 	env.WaitForDeleted(t, namespace, name)
 	harness.Eventually(t, pollTimeout, func() string {
-		if batchJob(t, namespace, name) != nil {
+		if getBatchJob(t, namespace, name) != nil {
 			return "the external controller's Job still exists"
 		}
 		return ""

@@ -42,7 +42,7 @@ func TestMPISecretCreation(t *testing.T) {
 	got := harness.Summary(env.Writes(t, start, namespace))
 	delete(got, "patch trainjobs/status (409)") // the JobSet update may arrive before the label update
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("writes (-want +got):\n%s", diff)
+		t.Errorf("unexpected API writes (-want +got):\n%s", diff)
 	}
 	all := env.Audit(t, 0, cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Resource: "secrets"})
 	for _, request := range all {
@@ -78,7 +78,7 @@ func checkSecrets(t *testing.T, namespace string, jobs []*trainer.TrainJob) {
 	slices.Sort(names)
 	slices.Sort(want)
 	if diff := cmp.Diff(want, names); diff != "" {
-		t.Errorf("Secrets (-want +got):\n%s", diff)
+		t.Errorf("unexpected Secrets (-want +got):\n%s", diff)
 	}
 	if len(keys) != len(jobs) {
 		t.Errorf("got %d distinct SSH keys, want %d", len(keys), len(jobs))
@@ -109,7 +109,7 @@ func TestForeignHostfileConflict(t *testing.T) {
 	job := env.NewTrainJob(t, namespace, "a")
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonJobSetConflict, harness.Timeout)
 	if cm, err := configMaps.Get(t.Context(), "a-mpi-hostfile", metav1.GetOptions{}); err != nil || cm.Data["mine"] != "yes" {
-		t.Errorf("the foreign ConfigMap was modified: %v, error: %v", cm, err)
+		t.Errorf("expected the conflicting ConfigMap to be unchanged, got %v (error: %v)", cm, err)
 	}
 	if env.JobSetOf(t, namespace, "a") != nil {
 		t.Error("the JobSet was created without its hostfile")

@@ -43,7 +43,7 @@ func getPodGroup(t *testing.T, group, version, namespace, name string) *unstruct
 }
 
 // A gang scheduler can be installed after the TrainJobs that need it have been created.
-func TestLateGangSchedulerInstall(t *testing.T) {
+func TestGangSchedulerInstalledAfterTrainJob(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, gangRuntime(trainer.PodGroupPolicySource{Coscheduling: &trainer.CoschedulingPodGroupPolicySource{}}))
 	pid := env.Controller.Pid()
@@ -68,7 +68,7 @@ func TestLateGangSchedulerInstall(t *testing.T) {
 	}
 	group := getPodGroup(t, "scheduling.x-k8s.io", "v1alpha1", namespace, "a-0")
 	if group == nil {
-		t.Fatal("the TrainJob has a JobSet but no PodGroup")
+		t.Fatal("expected a PodGroup for the TrainJob, got none")
 	}
 	want := map[string]any{"minMember": int64(2), "scheduleTimeoutSeconds": int64(60)}
 	if diff := cmp.Diff(want, group.Object["spec"]); diff != "" || !metav1.IsControlledBy(group, env.TrainJob(t, namespace, "a-0")) {
@@ -103,14 +103,14 @@ func TestVolcanoPodGroupOnResume(t *testing.T) {
 	job := env.NewTrainJob(t, namespace, "a", builders.Suspend(true))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, "", harness.Timeout)
 	if getPodGroup(t, "scheduling.volcano.sh", "v1beta1", namespace, "a") != nil {
-		t.Error("a TrainJob that was created suspended has a PodGroup")
+		t.Error("unexpected PodGroup for a TrainJob that was created suspended")
 	}
 	env.PatchTrainJob(t, namespace, "a", harness.Resume)
 	env.WaitForJobSet(t, job, false)
 	group := getPodGroup(t, "scheduling.volcano.sh", "v1beta1", namespace, "a")
 	want := map[string]any{"minMember": int64(2), "queue": "gold", "networkTopology": map[string]any{"mode": "hard", "highestTierAllowed": int64(1)}}
 	if diff := cmp.Diff(want, group.Object["spec"]); diff != "" {
-		t.Errorf("PodGroup (-want +got):\n%s", diff)
+		t.Errorf("unexpected PodGroup spec (-want +got):\n%s", diff)
 	}
 
 	env.PatchTrainJob(t, namespace, "a", harness.Suspend)

@@ -35,7 +35,7 @@ func TestAuxiliaryObjectsWithNewSnapshot(t *testing.T) {
 			job := env.NewTrainJob(t, namespace, "a")
 			env.WaitForJobSet(t, job, false)
 			first := env.WaitForSnapshot(t, job)
-			members := minMember(t, getPodGroup(t, scheduler.group, scheduler.version, namespace, "a"))
+			members := getMinMember(t, getPodGroup(t, scheduler.group, scheduler.version, namespace, "a"))
 			hosts := countHostfileLines(t, namespace, "a")
 
 			grow := []byte(`[{"op":"replace","path":"/spec/mlPolicy/numNodes","value":3}]`)
@@ -62,7 +62,7 @@ func TestAuxiliaryObjectsWithNewSnapshot(t *testing.T) {
 				}
 				return ""
 			})
-			if got := minMember(t, getPodGroup(t, scheduler.group, scheduler.version, namespace, "a")); got != members+1 {
+			if got := getMinMember(t, getPodGroup(t, scheduler.group, scheduler.version, namespace, "a")); got != members+1 {
 				t.Errorf("got minMember %d, want %d", got, members+1)
 			}
 			if got := countHostfileLines(t, namespace, "a"); got != hosts+1 {
@@ -81,7 +81,7 @@ func TestAuxiliaryObjectsWithNewSnapshot(t *testing.T) {
 	}
 }
 
-func minMember(t *testing.T, group *unstructured.Unstructured) int64 {
+func getMinMember(t *testing.T, group *unstructured.Unstructured) int64 {
 	t.Helper()
 	if group == nil {
 		t.Fatal("the PodGroup does not exist")

@@ -52,11 +52,11 @@ func TestRuntimeChangesAfterSnapshot(t *testing.T) {
 			js := env.WaitForJobSet(t, job, false)
 			env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 			if image := jobSetImage(js.Spec); image != "node:test" {
-				t.Errorf("the JobSet has image %s after the runtime was %s", image, name)
+				t.Errorf("unexpected JobSet image %s after the runtime was %s", image, name)
 			}
 			env.PatchTrainJob(t, namespace, "queued", harness.Resume)
 			if image := jobSetImage(env.WaitForJobSet(t, queued, false).Spec); image != "node:test" {
-				t.Errorf("the JobSet of the queued TrainJob has image %s after the runtime was %s", image, name)
+				t.Errorf("unexpected JobSet image %s for the queued TrainJob after the runtime was %s", image, name)
 			}
 			for job, old := range map[string]types.UID{"a": before.UID, "queued": queuedBefore.UID} {
 				if now := env.SnapshotOf(t, namespace, job); now == nil || now.UID != old {
@@ -93,13 +93,13 @@ func TestSnapshotFormat(t *testing.T) {
 		cm := env.WaitForSnapshot(t, job)
 		data := cm.Data["runtime"]
 		if head := "apiVersion: trainer.kubeflow.org/v1alpha1\nkind: " + kind + "\n"; !strings.HasPrefix(data, head) {
-			t.Errorf("the snapshot of a %s does not begin with its kind:\n%s", kind, data)
+			t.Errorf("expected the %s snapshot to start with apiVersion and kind, got:\n%s", kind, data)
 		}
 		if strings.Contains(data, "last-applied") {
 			t.Errorf("the snapshot of a %s contains the last-applied-configuration annotation:\n%s", kind, data)
 		}
 		if cm.Immutable == nil || !*cm.Immutable || cm.Labels[trainer.LabelTrainJobName] != job.Name {
-			t.Errorf("the snapshot of a %s is mutable or lacks the TrainJob name label: %v", kind, cm.ObjectMeta)
+			t.Errorf("expected the %s snapshot to be immutable and have the TrainJob name label, got %v", kind, cm.ObjectMeta)
 		}
 		if owner := metav1.GetControllerOf(cm); owner.BlockOwnerDeletion == nil || !*owner.BlockOwnerDeletion {
 			t.Errorf("the snapshot of a %s has owner reference %v, want blockOwnerDeletion=true", kind, owner)
@@ -208,7 +208,7 @@ func TestRuntimePatchUpdateWaitsForSnapshot(t *testing.T) {
 	env.NewRuntime(t, namespace, builders.TorchSpec())
 	js := env.WaitForJobSet(t, job, false)
 	if zone := js.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.NodeSelector["zone"]; zone != "b" {
-		t.Errorf("the resumed JobSet has zone node selector %q, want b", zone)
+		t.Errorf("nodeSelector[zone] of the resumed JobSet = %q, want b", zone)
 	}
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 }

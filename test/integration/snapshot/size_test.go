@@ -61,7 +61,7 @@ func TestLargeAnnotations(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(snapshotted.Metadata.Annotations) != 1 || snapshotted.Metadata.Annotations["example.com/queue"] != "gpu" {
-		t.Errorf("the snapshot has %d annotations, want only example.com/queue", len(snapshotted.Metadata.Annotations))
+		t.Errorf("got %d annotations in the snapshot, want only example.com/queue", len(snapshotted.Metadata.Annotations))
 	}
 	if snapshotted.Metadata.Labels["team"] != "vision" {
 		t.Errorf("the snapshot is missing labels: %v", snapshotted.Metadata.Labels)

@@ -22,7 +22,7 @@ func TestWorkloadAPIDisabled(t *testing.T) {
 	for _, part := range []string{"does not serve Workload in scheduling.k8s.io/v1beta1", "Kubernetes 1.37 or later",
 		"--feature-gates=GenericWorkload=true", "--runtime-config=scheduling.k8s.io/v1beta1=true"} {
 		if !strings.Contains(job.Status.Message, part) {
-			t.Errorf("the message does not contain %q: %s", part, job.Status.Message)
+			t.Errorf("expected the status message to contain %q, got %q", part, job.Status.Message)
 		}
 	}
 	if js := env.JobSetOf(t, namespace, "a"); js != nil {

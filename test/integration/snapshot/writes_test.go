@@ -47,7 +47,7 @@ func TestNoWritesWhenIdle(t *testing.T) {
 	isEventList := func(e cluster.AuditEvent) bool { return e.Verb == "list" && e.Resource == "events" }
 	others := slices.DeleteFunc(slices.Clone(requests), isEventList)
 	if len(others) > 0 {
-		t.Errorf("the idle controller sent requests: %v; first: %+v", harness.Summary(others), others[0])
+		t.Errorf("unexpected requests from the idle controller: %v (first request: %+v)", harness.Summary(others), others[0])
 	}
 	if n := len(requests) - len(others); n > 6 {
 		t.Errorf("got %d list requests for events, want at most 6", n)
@@ -71,7 +71,7 @@ func waitForNoWrites(t *testing.T, period time.Duration) {
 			position, since = now, time.Now()
 		}
 		if time.Since(since) < period {
-			return "the controller is still writing"
+			return "the controller is still sending write requests"
 		}
 		return ""
 	})
@@ -101,7 +101,7 @@ func TestWriteCount(t *testing.T) {
 	got := harness.Summary(env.Writes(t, start, namespace))
 	want := map[string]int{"create configmaps": 1, "create jobsets": 1, "patch trainjobs/status": 4}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("writes (-want +got):\n%s", diff)
+		t.Errorf("unexpected API writes (-want +got):\n%s", diff)
 	}
 	if done.Status.StartTime == nil || done.Status.CompletionTime == nil || done.Status.Nodes == nil || *done.Status.Nodes != 2 {
 		t.Errorf("got status %+v, want startTime, completionTime and 2 training nodes", done.Status)

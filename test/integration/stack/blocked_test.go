@@ -31,11 +31,11 @@ func TestChildCreationFailures(t *testing.T) {
 		wantParts []string
 	}{
 		"pod quota": {
-			forbid: zeroQuota(corev1.ResourcePods), allow: deleteQuota, kind: trainer.BlockerKindJob,
+			forbid: createZeroQuota(corev1.ResourcePods), allow: deleteQuota, kind: trainer.BlockerKindJob,
 			wantParts: []string{`Job "a-node-0" cannot create pods`, `pods "a-node-0-*" is forbidden: exceeded quota: few`},
 		},
 		"Job quota": {
-			forbid: zeroQuota("count/jobs.batch"), allow: deleteQuota, kind: trainer.BlockerKindJobSet,
+			forbid: createZeroQuota("count/jobs.batch"), allow: deleteQuota, kind: trainer.BlockerKindJobSet,
 			wantParts: []string{`JobSet "a" cannot create resources (JobCreationFailed)`, `jobs.batch "a-node-0" is forbidden: exceeded quota: few`},
 		},
 		"PodSecurity": {
@@ -145,7 +145,7 @@ func expireEvents(t *testing.T, namespace string) {
 	}
 }
 
-func zeroQuota(name corev1.ResourceName) func(t *testing.T, namespace string) {
+func createZeroQuota(name corev1.ResourceName) func(t *testing.T, namespace string) {
 	return func(t *testing.T, namespace string) {
 		t.Helper()
 		must(t, func() error {
@@ -198,7 +198,7 @@ func TestSuspendedTrainJobQuotaStatus(t *testing.T) {
 	env.PatchTrainJob(t, namespace, "a", `{"spec":{"suspend":false,"runtimePatches":[{"manager":"example.com/m","trainingRuntimeSpec":{"template":{"spec":{
 		"replicatedJobs":[{"name":"node","template":{"spec":{"template":{"metadata":{"labels":{"removed":"later"}}}}}}]}}}}]}}`)
 	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "", harness.Timeout)
-	zeroQuota("count/jobs.batch")(t, namespace)
+	createZeroQuota("count/jobs.batch")(t, namespace)
 
 	// Removing the label makes the controller delete the Job, which JobSet cannot recreate.
 	env.PatchTrainJob(t, namespace, "a", `{"spec":{"suspend":true,"runtimePatches":null}}`)

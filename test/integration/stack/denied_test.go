@@ -58,7 +58,7 @@ func TestWebhookDenial(t *testing.T) {
 				t.Errorf("got message %q, want it to contain %q", job.Status.Message, message)
 			}
 			harness.Eventually(t, time.Minute, func() string { return checkAggregatedEvent(t, namespace, "a") })
-			if lines := errorLines(t, namespace); len(lines) > 0 {
+			if lines := getErrorLogLines(t, namespace); len(lines) > 0 {
 				t.Errorf("unexpected errors in the log after %d denials:\n%s", denial.Denied()-probeDenials, strings.Join(lines, "\n"))
 			}
 			denial.Allow(t)
@@ -76,15 +76,15 @@ func TestJobSetTooLarge(t *testing.T) {
 	job := env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonCreationFailed, harness.Timeout)
 	for _, want := range []string{"JobSet", "too large"} {
 		if !strings.Contains(job.Status.Message, want) {
-			t.Errorf("the message does not contain %q: %.300s", want, job.Status.Message)
+			t.Errorf("expected the status message to contain %q, got %.300q", want, job.Status.Message)
 		}
 	}
 	if len(job.Status.Message) > 2000 {
-		t.Errorf("the message has %d bytes, want at most 2000", len(job.Status.Message))
+		t.Errorf("len(status.message) = %d, want at most 2000", len(job.Status.Message))
 	}
 	t.Logf("status message: %s", job.Status.Message)
 	env.WaitForEvent(t, namespace, "a", "Warning/CreationFailed")
-	if lines := errorLines(t, namespace); len(lines) > 1 {
+	if lines := getErrorLogLines(t, namespace); len(lines) > 1 {
 		t.Errorf("got more than one error in the log:\n%.2000s", strings.Join(lines, "\n"))
 	}
 }
@@ -116,8 +116,8 @@ func checkAggregatedEvent(t *testing.T, namespace, job string) string {
 	return ""
 }
 
-// errorLines returns the error lines in the controller's log that mention a namespace.
-func errorLines(t *testing.T, namespace string) []string {
+// getErrorLogLines returns the error lines in the controller's log that mention a namespace.
+func getErrorLogLines(t *testing.T, namespace string) []string {
 	t.Helper()
 	log, err := os.ReadFile(env.LogFile())
 	if err != nil {
