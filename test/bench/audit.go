@@ -79,7 +79,7 @@ func (c *auditLog) waitForNoRequests(ctx context.Context, match func(cluster.Aud
 			break
 		}
 		if time.Since(start) > settleTimeout {
-			return time.Time{}, fmt.Errorf("%s is still sending requests after %v: %v", c.user, settleTimeout, harness.Summary(fresh))
+			return time.Time{}, fmt.Errorf("%s is still sending requests after %v: %v", c.user, settleTimeout, harness.CountRequests(fresh))
 		}
 		if err := sleep(ctx, c.environment.bench.options.quiet); err != nil {
 			return time.Time{}, err

@@ -59,7 +59,7 @@ func (env *environment) measureBurst(ctx context.Context, s *subject, n int) err
 		return err
 	}
 	recorder.add("resident memory", "MB", rss/1e6)
-	requests := harness.Summary(done.auditLog.all)
+	requests := harness.CountRequests(done.auditLog.all)
 	for _, what := range sortedKeys(requests) {
 		recorder.add("requests: "+what, "per TrainJob", float64(requests[what])/float64(n))
 	}

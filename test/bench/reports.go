@@ -204,7 +204,7 @@ func (env *environment) verifyStatusWrites(ctx context.Context, recorder *record
 		return e.Received.Before(start) || e.Received.After(start.Add(elapsed))
 	}))
 	recorder.add("status writes", "1/s", float64(inWindow)/elapsed.Seconds())
-	recorder.add("TokenReviews", "", float64(harness.Summary(burst.auditLog.all)["create tokenreviews"]))
+	recorder.add("TokenReviews", "", float64(harness.CountRequests(burst.auditLog.all)["create tokenreviews"]))
 	return nil
 }
 

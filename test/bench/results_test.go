@@ -126,7 +126,7 @@ func TestRequestCounts(t *testing.T) {
 		"create configmaps": 1, "create jobsets": 1, "create jobsets (409)": 1, "create events": 1, "update leases": 1,
 		"get trainjobs": 1, "patch trainjobs/status": 3, "patch trainjobs/status (409)": 1,
 	}
-	if diff := cmp.Diff(want, harness.Summary(events)); diff != "" {
+	if diff := cmp.Diff(want, harness.CountRequests(events)); diff != "" {
 		t.Errorf("unexpected counts (-want +got):\n%s", diff)
 	}
 }

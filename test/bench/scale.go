@@ -213,7 +213,7 @@ func measureIdle(ctx context.Context, recorder *recorder, p *process, auditLog *
 	recorder.add("idle: writes excluding the Lease", "", float64(countRequests(requests, isNonLeaseWrite)))
 	requests = slices.DeleteFunc(requests, func(e cluster.AuditEvent) bool { return !isNotWatchOrLease(e) })
 	recorder.add(idleRequests, "", float64(len(requests)))
-	byKind := harness.Summary(requests)
+	byKind := harness.CountRequests(requests)
 	for _, what := range sortedKeys(byKind) {
 		recorder.add("idle: "+what, "", float64(byKind[what]))
 	}

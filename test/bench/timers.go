@@ -205,7 +205,7 @@ func (env *environment) measureDeadlines(
 	if _, err := auditLog.read(ctx); err != nil {
 		return err
 	}
-	requests := harness.Summary(slices.DeleteFunc(auditLog.all, func(e cluster.AuditEvent) bool { return e.Namespace != namespace }))
+	requests := harness.CountRequests(slices.DeleteFunc(auditLog.all, func(e cluster.AuditEvent) bool { return e.Namespace != namespace }))
 	for _, what := range sortedKeys(requests) {
 		recorder.add(metric+": "+what, "per TrainJob", float64(requests[what])/float64(n))
 	}

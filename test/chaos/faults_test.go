@@ -92,7 +92,7 @@ func successfulWrites(t *testing.T, since cluster.AuditPosition) map[string]map[
 	}
 	counts := map[string]map[string]int{}
 	for namespace, events := range byNamespace {
-		counts[namespace] = harness.Summary(events)
+		counts[namespace] = harness.CountRequests(events)
 	}
 	return counts
 }

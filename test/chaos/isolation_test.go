@@ -108,7 +108,7 @@ func generateLoad(t *testing.T, jobs dynamic.ResourceInterface, prefix string, q
 		var err error
 		if n >= quota {
 			err = jobs.Delete(t.Context(), fmt.Sprint(prefix, n-quota), metav1.DeleteOptions{})
-			for _, patch := range []string{harness.Suspend, harness.Resume} {
+			for _, patch := range []string{harness.SuspendPatch, harness.ResumePatch} {
 				_, failed := jobs.Patch(t.Context(), fmt.Sprint(prefix, n-quota/2), types.MergePatchType, []byte(patch), metav1.PatchOptions{})
 				err = errors.Join(err, failed)
 			}

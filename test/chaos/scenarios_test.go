@@ -46,7 +46,7 @@ var scenarios = map[string][]step{
 			env.NewTrainJob(t, ns, name)
 		}, waitForStart},
 		{markReady, waitForState(trainer.TrainJobRunning, trainer.ReasonPodsReady)},
-		{func(t *testing.T, ns string) { env.PatchTrainJob(t, ns, name, harness.Suspend) }, waitForJobSetSuspended(true)},
+		{func(t *testing.T, ns string) { env.PatchTrainJob(t, ns, name, harness.SuspendPatch) }, waitForJobSetSuspended(true)},
 		{func(t *testing.T, ns string) { env.SetJobSetSuspendedCondition(t, ns, name, true) }, waitForState(trainer.TrainJobSuspended, "")},
 		{func(t *testing.T, ns string) { env.PatchTrainJob(t, ns, name, resumePatch) }, waitForJobSetSuspended(false)},
 		{func(t *testing.T, ns string) {
@@ -70,7 +70,7 @@ var scenarios = map[string][]step{
 	},
 	"elastic gang-scheduled TrainJob fails after scaling": {
 		{createGangScheduledJob, waitForStart},
-		{func(t *testing.T, ns string) { env.PatchTrainJob(t, ns, name, harness.Suspend) }, waitForJobSetSuspended(true)},
+		{func(t *testing.T, ns string) { env.PatchTrainJob(t, ns, name, harness.SuspendPatch) }, waitForJobSetSuspended(true)},
 		{func(t *testing.T, ns string) {
 			env.CreateChildJobs(t, ns, name)
 			env.SetJobSetSuspendedCondition(t, ns, name, true)
@@ -162,7 +162,7 @@ func waitForState(state trainer.TrainJobState, reason string) func(*testing.T, s
 func waitForStart(t *testing.T, namespace string) {
 	t.Helper()
 	waitForStatus(func(s trainer.TrainJobStatus) bool { return s.StartTime != nil && s.RuntimeSnapshot != nil })(t, namespace)
-	js, cm, job := env.JobSetOf(t, namespace, name), env.SnapshotOf(t, namespace, name), env.TrainJob(t, namespace, name)
+	js, cm, job := env.GetJobSet(t, namespace, name), env.GetSnapshot(t, namespace, name), env.TrainJob(t, namespace, name)
 	if cm == nil || js == nil || !metav1.IsControlledBy(cm, job) || !metav1.IsControlledBy(js, job) {
 		t.Fatal("expected the started TrainJob to own a snapshot and a JobSet")
 	}
@@ -186,7 +186,7 @@ func waitForJobSetSuspended(suspended bool) func(*testing.T, string) {
 	return func(t *testing.T, namespace string) {
 		t.Helper()
 		eventually(t, func() string {
-			if js := env.JobSetOf(t, namespace, name); js == nil || (js.Spec.Suspend != nil && *js.Spec.Suspend) != suspended {
+			if js := env.GetJobSet(t, namespace, name); js == nil || (js.Spec.Suspend != nil && *js.Spec.Suspend) != suspended {
 				return fmt.Sprintf("expected a JobSet with spec.suspend=%v", suspended)
 			}
 			return ""
@@ -211,7 +211,7 @@ func waitForDeletion(t *testing.T, namespace string) {
 		t.Errorf("TrainJob was deleted before its TTL expired; its JobSet completed at %v", at)
 	}
 	eventually(t, func() string {
-		if env.SnapshotOf(t, namespace, name) != nil || env.JobSetOf(t, namespace, name) != nil {
+		if env.GetSnapshot(t, namespace, name) != nil || env.GetJobSet(t, namespace, name) != nil {
 			return "the snapshot or the JobSet still exists"
 		}
 		return ""

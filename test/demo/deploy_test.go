@@ -46,7 +46,7 @@ func startRegistry(t *testing.T) string {
 // The nodes are simulated, so the test acts as the kubelet: it pulls the Deployment's image and runs the binary.
 func TestBuildAndDeploy(t *testing.T) {
 	prefix, registry := cloneRepository(t), startRegistry(t)
-	env, err := harness.StartBare(t.Context(), cluster.FullStack())
+	env, err := harness.StartWithoutCRDs(t.Context(), cluster.FullStack())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -388,7 +388,7 @@ func (tr *training) checkResumed() {
 // checkRestarts checks how many times the JobSet has restarted all pods.
 func (tr *training) checkRestarts(want int32) {
 	tr.t.Helper()
-	if got := env.JobSetOf(tr.t, tr.namespace, tr.job).Status.Restarts; got != want {
+	if got := env.GetJobSet(tr.t, tr.namespace, tr.job).Status.Restarts; got != want {
 		tr.t.Errorf("got %d JobSet restarts, want %d", got, want)
 	}
 }

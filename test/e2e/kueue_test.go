@@ -68,14 +68,14 @@ const (
 func createClusterQueue(t *testing.T) {
 	t.Helper()
 	for i, class := range []string{low, high} {
-		env.CreateKueue(t, "workloadpriorityclasses", "", fmt.Sprintf(`{kind: WorkloadPriorityClass, metadata: {name: %s}, value: %d}`, class, i))
+		env.CreateKueueObject(t, "workloadpriorityclasses", "", fmt.Sprintf(`{kind: WorkloadPriorityClass, metadata: {name: %s}, value: %d}`, class, i))
 	}
 	for _, node := range nodes.Names {
-		env.CreateKueue(t, "resourceflavors", "",
+		env.CreateKueueObject(t, "resourceflavors", "",
 			fmt.Sprintf(`{kind: ResourceFlavor, metadata: {name: %[1]s}, spec: {nodeLabels: {kubernetes.io/hostname: %[1]s}}}`, node))
 	}
 	const flavor = `{name: %s, resources: [{name: cpu, nominalQuota: %s}, {name: memory, nominalQuota: 1Gi}]}`
-	env.CreateKueue(t, "clusterqueues", "", fmt.Sprintf(`{kind: ClusterQueue, metadata: {name: `+clusterQueue+`}, spec: {
+	env.CreateKueueObject(t, "clusterqueues", "", fmt.Sprintf(`{kind: ClusterQueue, metadata: {name: `+clusterQueue+`}, spec: {
 		namespaceSelector: {}, preemption: {withinClusterQueue: LowerPriority},
 		resourceGroups: [{coveredResources: [cpu, memory], flavors: [`+flavor+`, `+flavor+`]}]}}`, nodes.Names[0], "20m", nodes.Names[1], "0"))
 }
@@ -91,8 +91,8 @@ func addSecondNodeQuota(s *scenario) {
 func givenQueuedTrainJob(t *testing.T, description, priority string, opts ...builders.TrainJobOption) *scenario {
 	t.Helper()
 	s := newScenario(t, description, torchRuntime())
-	env.CreateKueue(t, "localqueues", s.namespace, `{kind: LocalQueue, metadata: {name: `+harness.KueueQueue+`}, spec: {clusterQueue: `+clusterQueue+`}}`)
-	env.SubmitQueued(t, s.namespace, s.job, append(opts, harness.KueuePriority(priority))...)
+	env.CreateKueueObject(t, "localqueues", s.namespace, `{kind: LocalQueue, metadata: {name: `+harness.KueueQueue+`}, spec: {clusterQueue: `+clusterQueue+`}}`)
+	env.CreateQueuedTrainJob(t, s.namespace, s.job, append(opts, harness.KueuePriority(priority))...)
 	return s
 }
 

@@ -123,12 +123,12 @@ func testKilledRank(t *testing.T) {
 
 func testStoppedRankWithKueue(t *testing.T) {
 	r := newRecovery(t, "torch-distributed")
-	env.CreateKueue(t, "resourceflavors", "", `{kind: ResourceFlavor, metadata: {name: any}}`)
-	env.CreateKueue(t, "clusterqueues", "", `{kind: ClusterQueue, metadata: {name: recovery}, spec: {namespaceSelector: {}, resourceGroups: [{
+	env.CreateKueueObject(t, "resourceflavors", "", `{kind: ResourceFlavor, metadata: {name: any}}`)
+	env.CreateKueueObject(t, "clusterqueues", "", `{kind: ClusterQueue, metadata: {name: recovery}, spec: {namespaceSelector: {}, resourceGroups: [{
 		coveredResources: [cpu, memory],
 		flavors: [{name: any, resources: [{name: cpu, nominalQuota: 100m}, {name: memory, nominalQuota: 2Gi}]}]}]}}`)
-	env.CreateKueue(t, "localqueues", r.namespace, `{kind: LocalQueue, metadata: {name: `+harness.KueueQueue+`}, spec: {clusterQueue: recovery}}`)
-	r.start(harness.Queued)
+	env.CreateKueueObject(t, "localqueues", r.namespace, `{kind: LocalQueue, metadata: {name: `+harness.KueueQueue+`}, spec: {clusterQueue: recovery}}`)
+	r.start(harness.WithQueueName)
 	admission := func() string {
 		return env.Kubectl(t, "-n", r.namespace, "get", "workloads", "-o",
 			`jsonpath={.items[*].metadata.uid} {.items[*].status.conditions[?(@.type=="Admitted")].lastTransitionTime}`)

@@ -170,8 +170,8 @@ func expectComplete(s *scenario) {
 	s.waitForState(trainer.TrainJobComplete, defaultTimeout)
 }
 
-func suspend(s *scenario) { env.PatchTrainJob(s.t, s.namespace, s.job, harness.Suspend) }
-func resume(s *scenario)  { env.PatchTrainJob(s.t, s.namespace, s.job, harness.Resume) }
+func suspend(s *scenario) { env.PatchTrainJob(s.t, s.namespace, s.job, harness.SuspendPatch) }
+func resume(s *scenario)  { env.PatchTrainJob(s.t, s.namespace, s.job, harness.ResumePatch) }
 
 // pods returns the pods in the scenario's namespace.
 func (s *scenario) pods() []corev1.Pod {

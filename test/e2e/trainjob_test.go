@@ -75,7 +75,7 @@ func TestDeadlineWithIgnoredSIGTERM(t *testing.T) {
 			}
 		}).
 		then("its pods are deleted", expectNoPods).
-		then("no process remains", func(s *scenario) {
+		then("all of its processes have exited", func(s *scenario) {
 			for _, uid := range pods {
 				if got := listPodProcesses(s.t, uid); got != "" {
 					s.t.Errorf("pod %s still has processes: %s", uid, got)
@@ -85,7 +85,7 @@ func TestDeadlineWithIgnoredSIGTERM(t *testing.T) {
 		then("the process that ignored SIGTERM ran for the whole grace period", func(s *scenario) { s.checkSurvivedSIGTERM(grace) }).
 		then("the JobSet is deleted and the TrainJob remains", func(s *scenario) {
 			harness.Eventually(s.t, defaultTimeout, func() string {
-				if env.JobSetOf(s.t, s.namespace, s.job) != nil {
+				if env.GetJobSet(s.t, s.namespace, s.job) != nil {
 					return "the JobSet still exists"
 				}
 				return ""
@@ -153,7 +153,7 @@ func TestRuntimeSnapshotOnResume(t *testing.T) {
 		}).
 		when("it is resumed", resume).
 		then("it completes", expectComplete).
-		then("it used the original runtime", expectTrainingRuns(2, 4, 40))
+		then("it ran with the original runtime", expectTrainingRuns(2, 4, 40))
 }
 
 func TestMaxRestarts(t *testing.T) {
@@ -161,7 +161,7 @@ func TestMaxRestarts(t *testing.T) {
 	given(t, "a TrainJob whose only process always crashes", torchRuntime(), withNodes(1, "-steps=40", "-fault=crash:0:3")).
 		then("it fails after the runtime's three restarts", func(s *scenario) {
 			s.waitForFailure("ReachedMaxRestarts")
-			if restarts := env.JobSetOf(s.t, s.namespace, s.job).Status.Restarts; restarts != 3 {
+			if restarts := env.GetJobSet(s.t, s.namespace, s.job).Status.Restarts; restarts != 3 {
 				s.t.Errorf("the JobSet restarted %d times, want 3", restarts)
 			}
 		}).

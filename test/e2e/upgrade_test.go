@@ -36,7 +36,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 	given(t, "a long-running TrainJob", torchRuntime(), withTwoProcs("-steps=1000000")).
 		when("it is running", expectRunning).
 		when("the controller is upgraded, rolled back, and upgraded again", func(s *scenario) {
-			before, generation = s.uids(), env.JobSetOf(s.t, s.namespace, s.job).Generation
+			before, generation = s.uids(), env.GetJobSet(s.t, s.namespace, s.job).Generation
 			for _, dir := range []string{testbed.DeployDir(), previousReleaseDir(), testbed.DeployDir()} {
 				rollOut(dir)
 			}
@@ -45,7 +45,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 			if diff := cmp.Diff(before, s.uids()); diff != "" {
 				s.t.Errorf("unexpected change in pods (-before +after):\n%s", diff)
 			}
-			if now := env.JobSetOf(s.t, s.namespace, s.job).Generation; now != generation {
+			if now := env.GetJobSet(s.t, s.namespace, s.job).Generation; now != generation {
 				s.t.Errorf("JobSet generation is %d, want %d", now, generation)
 			}
 		}).
@@ -73,7 +73,7 @@ func useFakeTrainer(object *unstructured.Unstructured) {
 
 // TestMigrationFromTrainer verifies that the controller adopts TrainJobs from Kubeflow Trainer v2.3 without restarting their pods.
 func TestMigrationFromTrainer(t *testing.T) {
-	s := &scenario{t: t, namespace: env.Namespace(t), job: trainerv23.Running}
+	s := &scenario{t: t, namespace: env.Namespace(t), job: trainerv23.RunningJobName}
 	t.Cleanup(s.dumpOnFailure)
 	env.Kubectl(t, "-n", harness.SystemNamespace, "scale", "deployment/"+deployment, "--replicas=0")
 	env.Kubectl(t, "delete", "-k", filepath.Join(harness.SourceDir(), "artifacts", "webhook"))
@@ -88,8 +88,8 @@ func TestMigrationFromTrainer(t *testing.T) {
 	if err := trainerv23.CreateRuntimes(t.Context(), env.Dynamic, s.namespace); err != nil {
 		t.Fatal(err)
 	}
-	for _, job := range []string{trainerv23.Running, trainerv23.Queued} {
-		if err := trainerv23.Create(t.Context(), env.Dynamic, s.namespace, job, trainerv23.Options{Change: useFakeTrainer}); err != nil {
+	for _, job := range []string{trainerv23.RunningJobName, trainerv23.QueuedJobName} {
+		if err := trainerv23.Create(t.Context(), env.Dynamic, s.namespace, job, trainerv23.Options{MutateFunc: useFakeTrainer}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -122,16 +122,16 @@ func TestMigrationFromTrainer(t *testing.T) {
 		}
 	}
 	t.Log("then the suspended TrainJob can be resumed, and deleting both TrainJobs deletes their pods")
-	queued := &scenario{t: t, namespace: s.namespace, job: trainerv23.Queued}
+	queued := &scenario{t: t, namespace: s.namespace, job: trainerv23.QueuedJobName}
 	resume(queued)
 	harness.Eventually(t, defaultTimeout, func() string {
-		js := env.JobSetOf(t, s.namespace, trainerv23.Queued)
+		js := env.GetJobSet(t, s.namespace, trainerv23.QueuedJobName)
 		if js == nil || js.Spec.Suspend == nil || *js.Spec.Suspend {
 			return "the JobSet is suspended"
 		}
 		return ""
 	})
-	for _, job := range []string{trainerv23.Running, trainerv23.Queued} {
+	for _, job := range []string{trainerv23.RunningJobName, trainerv23.QueuedJobName} {
 		if err := env.Trainer.TrainerV1alpha1().TrainJobs(s.namespace).Delete(t.Context(), job, metav1.DeleteOptions{}); err != nil {
 			t.Fatal(err)
 		}

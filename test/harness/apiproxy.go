@@ -37,7 +37,7 @@ func NewAPIProxy(t *testing.T, api *rest.Config, wrap func(http.RoundTripper) ht
 	p := &APIProxy{server: httptest.NewUnstartedServer(&httputil.ReverseProxy{
 		Rewrite:       func(r *httputil.ProxyRequest) { r.SetURL(target) },
 		Transport:     wrap(transport),
-		FlushInterval: -1, // flush immediately, for watches
+		FlushInterval: -1, // flush immediately so that watch events are not delayed
 		ErrorHandler:  func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) },
 		ErrorLog:      log.New(io.Discard, "", 0), // ignore client disconnects
 	})}

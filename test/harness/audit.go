@@ -42,8 +42,8 @@ func (e *Env) Writes(t *testing.T, after cluster.AuditPosition, namespace string
 	})
 }
 
-// Summary counts requests by verb, resource and error code, for example "create configmaps": 1.
-func Summary(events []cluster.AuditEvent) map[string]int {
+// CountRequests counts requests by verb, resource and error code, for example "create configmaps": 1.
+func CountRequests(events []cluster.AuditEvent) map[string]int {
 	counts := map[string]int{}
 	for _, event := range events {
 		what := event.Verb + " " + event.Resource

@@ -44,7 +44,7 @@ type Env struct {
 
 	dir     string           // empty for an existing cluster; see Connect
 	kubelet *httptest.Server // set by ServeLogs
-	scope   string           // the only namespace that the controller watches; see Scoped
+	scope   string           // the only namespace that the controller watches; see NewScopedEnv
 }
 
 // SourceDir returns the root of the source tree.
@@ -57,7 +57,7 @@ func SourceDir() string {
 // RBAC manifests. It builds the controller but does not start it.
 func Start(ctx context.Context, options cluster.Options) (*Env, error) {
 	options.CRDDirs = append(options.CRDDirs, filepath.Join(SourceDir(), "artifacts", "crds"))
-	e, err := StartBare(ctx, options)
+	e, err := StartWithoutCRDs(ctx, options)
 	if err != nil {
 		return nil, err
 	}
@@ -67,8 +67,8 @@ func Start(ctx context.Context, options cluster.Options) (*Env, error) {
 	return e, nil
 }
 
-// StartBare is like Start but does not install the project's CRDs or RBAC manifests.
-func StartBare(ctx context.Context, options cluster.Options) (*Env, error) {
+// StartWithoutCRDs is like Start but does not install the project's CRDs or RBAC manifests.
+func StartWithoutCRDs(ctx context.Context, options cluster.Options) (*Env, error) {
 	options.SourceDir = SourceDir()
 	options.AuditLog, options.EnforceOwnerReferences = true, true
 	if options.Out == nil {
@@ -79,7 +79,7 @@ func StartBare(ctx context.Context, options cluster.Options) (*Env, error) {
 		return nil, err
 	}
 	e := &Env{dir: dir}
-	if e.Binary, err = BuildBinary(ctx, "./cmd/trainjob-controller", Race); err != nil {
+	if e.Binary, err = BuildBinary(ctx, "./cmd/trainjob-controller", RaceEnabled); err != nil {
 		return nil, errors.Join(err, e.Stop())
 	}
 	if e.Cluster, err = cluster.Start(ctx, options); err != nil {
@@ -212,7 +212,7 @@ func (e *Env) TrainJob(t *testing.T, namespace, name string) *trainer.TrainJob {
 }
 
 // WaitForState waits until a TrainJob has the given state and reason. An empty reason matches any reason.
-// It fails the test if it observes a StatusViolation.
+// It fails the test if the conditions are inconsistent with status.state.
 func (e *Env) WaitForState(t *testing.T, namespace, name string, state trainer.TrainJobState, reason string, timeout time.Duration) *trainer.TrainJob {
 	t.Helper()
 	var job *trainer.TrainJob
@@ -263,20 +263,20 @@ func formatConditions(conditions []metav1.Condition) string {
 	return strings.Join(all, "; ")
 }
 
-// WithoutController stops the controller. Unless the Env is scoped to this test, the controller is
+// StopControllerForTest stops the controller. Unless the Env is scoped to this test, the controller is
 // restarted when the test ends.
-func (e *Env) WithoutController(t *testing.T) {
+func (e *Env) StopControllerForTest(t *testing.T) {
 	t.Helper()
 	if err := e.StopController(); err != nil {
 		t.Fatal(err)
 	}
 	if e.scope == "" {
-		t.Cleanup(func() { e.WithController(t) })
+		t.Cleanup(func() { e.EnsureController(t) })
 	}
 }
 
-// WithController starts the controller if it is not running.
-func (e *Env) WithController(t *testing.T) {
+// EnsureController starts the controller if it is not running.
+func (e *Env) EnsureController(t *testing.T) {
 	t.Helper()
 	if e.Controller != nil {
 		return
@@ -293,10 +293,10 @@ func Connect(c *cluster.Cluster) (*Env, error) {
 	return e, e.connect()
 }
 
-// Scoped creates a namespace and returns it with an Env whose controller watches only that namespace, so
+// NewScopedEnv creates a namespace and returns it with an Env whose controller watches only that namespace, so
 // that parallel tests can stop and start their own controllers. The cluster-wide controller must be stopped.
 // The caller starts the controller, which is stopped when the test ends.
-func (e *Env) Scoped(t *testing.T, flags ...string) (*Env, string) {
+func (e *Env) NewScopedEnv(t *testing.T, flags ...string) (*Env, string) {
 	t.Helper()
 	if e.Controller != nil {
 		t.Fatal("cannot create a scoped Env while the cluster-wide controller is running")

@@ -44,7 +44,7 @@ func (c *Controller) FloodHandshakes(t *testing.T, address string, expectServed 
 	}
 	after := c.peakMemory(t)
 	t.Logf("Peak RSS: %d MiB before and %d MiB after %d unfinished handshakes", before>>20, after>>20, connections)
-	if limit := map[bool]int{false: 160 << 20, true: 800 << 20}[Race]; after-before > limit {
+	if limit := map[bool]int{false: 160 << 20, true: 800 << 20}[RaceEnabled]; after-before > limit {
 		t.Errorf("peak RSS grew by %d MiB, want at most %d MiB", (after-before)>>20, limit>>20)
 	}
 }

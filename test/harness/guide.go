@@ -82,13 +82,13 @@ func Manifests(t *testing.T, page string) []string {
 		t.Fatal(err)
 	}
 	var all []string
-	for _, found := range manifest.FindAllStringSubmatch(string(text), -1) {
+	for _, found := range manifestRegexp.FindAllStringSubmatch(string(text), -1) {
 		all = append(all, found[1])
 	}
 	return all
 }
 
-var manifest = regexp.MustCompile("(?sm)^```yaml\n(.*?)^```$")
+var manifestRegexp = regexp.MustCompile("(?sm)^```yaml\n(.*?)^```$")
 
 // Shell runs commands from the documentation in a temporary directory that links to artifacts/.
 type Shell struct {

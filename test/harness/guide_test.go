@@ -10,7 +10,7 @@ func TestGuide(t *testing.T) {
 	shown := 0
 	for _, s := range sections {
 		if len(s.Output) != len(s.Blocks) {
-			t.Errorf("section %q has %d blocks but %d outputs", s.Heading, len(s.Blocks), len(s.Output))
+			t.Errorf("section %q has %d outputs, want %d (one per code block)", s.Heading, len(s.Output), len(s.Blocks))
 		}
 		for _, text := range s.Output {
 			if text != "" {
@@ -36,7 +36,7 @@ func TestExpectOutput(t *testing.T) {
 		var fakeT testing.T
 		ExpectOutput(&fakeT, output, shown)
 		if fakeT.Failed() == want {
-			t.Errorf("%q: got match %v, want %v", shown, !fakeT.Failed(), want)
+			t.Errorf("ExpectOutput(%q) passed = %v, want %v", shown, !fakeT.Failed(), want)
 		}
 	}
 }

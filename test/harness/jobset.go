@@ -34,7 +34,7 @@ func (e *Env) SetJobSetSuspendedCondition(t *testing.T, namespace, name string, 
 // CreateChildJobs creates the Jobs of a suspended JobSet, as the JobSet controller does.
 func (e *Env) CreateChildJobs(t *testing.T, namespace, name string) {
 	t.Helper()
-	js := e.JobSetOf(t, namespace, name)
+	js := e.GetJobSet(t, namespace, name)
 	for i := range js.Spec.ReplicatedJobs {
 		rjob := &js.Spec.ReplicatedJobs[i]
 		job := &batchv1.Job{

@@ -13,9 +13,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// ServeLogs starts a fake kubelet that serves container logs for the simulated nodes. logOf returns the
+// ServeLogs starts a fake kubelet that serves container logs for the simulated nodes. getLog returns the
 // log of a container.
-func (e *Env) ServeLogs(ctx context.Context, logOf func(pod, container string) string) error {
+func (e *Env) ServeLogs(ctx context.Context, getLog func(pod, container string) string) error {
 	e.kubelet = httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// The kubelet's path is /containerLogs/NAMESPACE/POD/CONTAINER.
 		parts := strings.Split(strings.Trim(r.URL.Path, "/"), "/")
@@ -23,7 +23,7 @@ func (e *Env) ServeLogs(ctx context.Context, logOf func(pod, container string) s
 			http.NotFound(w, r)
 			return
 		}
-		_, _ = io.WriteString(w, logOf(parts[2], parts[3])) // the client may have disconnected
+		_, _ = io.WriteString(w, getLog(parts[2], parts[3])) // the client may have disconnected
 	}))
 	port := e.kubelet.Listener.Addr().(*net.TCPAddr).Port
 	patch := fmt.Appendf(nil,

@@ -28,8 +28,8 @@ func KueueResource(plural string) schema.GroupVersionResource {
 	return schema.GroupVersionResource{Group: "kueue.x-k8s.io", Version: "v1beta2", Resource: plural}
 }
 
-// CreateKueue creates a Kueue object from YAML and deletes it when the test ends.
-func (e *Env) CreateKueue(t *testing.T, plural, namespace, text string) {
+// CreateKueueObject creates a Kueue object from YAML and deletes it when the test ends.
+func (e *Env) CreateKueueObject(t *testing.T, plural, namespace, text string) {
 	t.Helper()
 	var object unstructured.Unstructured
 	if err := yaml.Unmarshal([]byte(text), &object.Object); err != nil {
@@ -47,8 +47,8 @@ func (e *Env) CreateKueue(t *testing.T, plural, namespace, text string) {
 	})
 }
 
-// Queued sets a TrainJob's queue-name label to KueueQueue.
-func Queued(job *trainer.TrainJob) {
+// WithQueueName sets a TrainJob's queue-name label to KueueQueue.
+func WithQueueName(job *trainer.TrainJob) {
 	metav1.SetMetaDataLabel(&job.ObjectMeta, "kueue.x-k8s.io/queue-name", KueueQueue)
 }
 
@@ -59,11 +59,11 @@ func KueuePriority(class string) builders.TrainJobOption {
 	}
 }
 
-// SubmitQueued creates a Kueue-managed TrainJob that references RuntimeName. It retries because Kueue's webhook
+// CreateQueuedTrainJob creates a Kueue-managed TrainJob that references RuntimeName. It retries because Kueue's webhook
 // rejects the TrainJob until Kueue has observed the runtime.
-func (e *Env) SubmitQueued(t *testing.T, namespace, name string, opts ...builders.TrainJobOption) {
+func (e *Env) CreateQueuedTrainJob(t *testing.T, namespace, name string, opts ...builders.TrainJobOption) {
 	t.Helper()
-	opts = append([]builders.TrainJobOption{builders.Runtime(trainer.TrainingRuntimeKind, RuntimeName), Queued}, opts...)
+	opts = append([]builders.TrainJobOption{builders.Runtime(trainer.TrainingRuntimeKind, RuntimeName), WithQueueName}, opts...)
 	job := builders.TrainJob(name, opts...)
 	job.Namespace = namespace
 	Eventually(t, Timeout, func() string {

@@ -24,7 +24,7 @@ func Main(m *testing.M, options cluster.Options, env *Env, flags ...string) int 
 	})
 }
 
-// MainScoped is like Main for packages whose tests start their own controllers. See Env.Scoped.
+// MainScoped is like Main for packages whose tests start their own controllers. See Env.NewScopedEnv.
 func MainScoped(m *testing.M, options cluster.Options, env *Env, flags ...string) int {
 	return MainWithSetup(m, options, env, func(context.Context) error {
 		env.Flags = flags
@@ -59,19 +59,19 @@ func MainWithSetup(m *testing.M, options cluster.Options, env *Env, setup func(c
 	})
 }
 
-// MainWithoutController is like Main for packages that need only a control plane. start is Start or StartBare.
+// MainWithoutController is like Main for packages that need only a control plane. start is Start or StartWithoutCRDs.
 func MainWithoutController(m *testing.M, options cluster.Options, env *Env, start startFunc) int {
 	return withControlPlane(context.Background(), options, env, start, m.Run)
 }
 
 type startFunc func(context.Context, cluster.Options) (*Env, error)
 
-// defaultParallel is the number of tests in a package that run in parallel. The tests are mostly idle, so the
+// defaultParallelism is the number of tests in a package that run in parallel. The tests are mostly idle, so the
 // go test default of GOMAXPROCS is too low.
-const defaultParallel = 4
+const defaultParallelism = 4
 
-// Parallel sets -test.parallel to n, unless the command line or an earlier call has set it.
-func Parallel(n int) {
+// SetParallelism sets -test.parallel to n, unless the command line or an earlier call has set it.
+func SetParallelism(n int) {
 	flag.Parse()
 	set := false
 	flag.Visit(func(f *flag.Flag) { set = set || f.Name == "test.parallel" })
@@ -86,7 +86,7 @@ const goGCEnv, goMaxProcsEnv = "GOGC=300", "GOMAXPROCS=1"
 
 // withControlPlane starts a control plane, calls run, and stops the control plane.
 func withControlPlane(ctx context.Context, options cluster.Options, env *Env, start startFunc, run func() int) int {
-	Parallel(defaultParallel)
+	SetParallelism(defaultParallelism)
 	options.Environment = append(options.Environment, goGCEnv, goMaxProcsEnv)
 	debug.SetGCPercent(300)
 	started, err := start(ctx, options)

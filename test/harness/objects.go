@@ -27,8 +27,8 @@ const RuntimeName = "torch"
 
 // JSON merge patches for spec.suspend.
 const (
-	Suspend = `{"spec":{"suspend":true}}`
-	Resume  = `{"spec":{"suspend":false}}`
+	SuspendPatch = `{"spec":{"suspend":true}}`
+	ResumePatch  = `{"spec":{"suspend":false}}`
 )
 
 // NewRuntime creates a TrainingRuntime named RuntimeName.
@@ -102,15 +102,15 @@ func (e *Env) DeleteTrainJob(t *testing.T, namespace, name string) {
 	}
 }
 
-// SnapshotOf returns a TrainJob's runtime snapshot ConfigMap, or nil if it does not exist.
-func (e *Env) SnapshotOf(t *testing.T, namespace, job string) *corev1.ConfigMap {
+// GetSnapshot returns a TrainJob's runtime snapshot ConfigMap, or nil if it does not exist.
+func (e *Env) GetSnapshot(t *testing.T, namespace, job string) *corev1.ConfigMap {
 	t.Helper()
 	cm, err := e.Core.CoreV1().ConfigMaps(namespace).Get(t.Context(), job+"-runtime-snapshot", metav1.GetOptions{})
 	return objectOrNil(t, cm, err)
 }
 
-// JobSetOf returns the JobSet that has the same name as the TrainJob, or nil if it does not exist.
-func (e *Env) JobSetOf(t *testing.T, namespace, job string) *jobset.JobSet {
+// GetJobSet returns the JobSet that has the same name as the TrainJob, or nil if it does not exist.
+func (e *Env) GetJobSet(t *testing.T, namespace, job string) *jobset.JobSet {
 	t.Helper()
 	js, err := e.JobSet.JobsetV1alpha2().JobSets(namespace).Get(t.Context(), job, metav1.GetOptions{})
 	return objectOrNil(t, js, err)
@@ -132,7 +132,7 @@ func (e *Env) WaitForSnapshot(t *testing.T, job *trainer.TrainJob) *corev1.Confi
 	t.Helper()
 	var cm *corev1.ConfigMap
 	Eventually(t, Timeout, func() string {
-		if cm = e.SnapshotOf(t, job.Namespace, job.Name); cm == nil {
+		if cm = e.GetSnapshot(t, job.Namespace, job.Name); cm == nil {
 			return "TrainJob " + job.Name + " has no snapshot"
 		}
 		return checkOwnedBy(cm, job)
@@ -145,7 +145,7 @@ func (e *Env) WaitForJobSet(t *testing.T, job *trainer.TrainJob, suspended bool)
 	t.Helper()
 	var js *jobset.JobSet
 	Eventually(t, Timeout, func() string {
-		if js = e.JobSetOf(t, job.Namespace, job.Name); js == nil {
+		if js = e.GetJobSet(t, job.Namespace, job.Name); js == nil {
 			return "TrainJob " + job.Name + " has no JobSet"
 		}
 		if got := ptr.Deref(js.Spec.Suspend, false); got != suspended {
@@ -171,9 +171,9 @@ func (e *Env) WaitForDeleted(t *testing.T, namespace, name string) {
 		switch {
 		case !apierrors.IsNotFound(err):
 			return "the TrainJob still exists"
-		case e.SnapshotOf(t, namespace, name) != nil:
+		case e.GetSnapshot(t, namespace, name) != nil:
 			return "the snapshot still exists"
-		case e.JobSetOf(t, namespace, name) != nil:
+		case e.GetJobSet(t, namespace, name) != nil:
 			return "the JobSet still exists"
 		}
 		return ""
@@ -220,7 +220,7 @@ func (e *Env) WaitForEvent(t *testing.T, namespace, job, event string) {
 }
 
 // WaitForCaches waits until the controller has observed all previous changes to TrainingRuntimes, TrainJobs
-// and snapshots. Watch events are ordered, so it is enough to wait for a new probe TrainJob to be synced.
+// and snapshots. Watch events are ordered, so it is enough to wait for a newly created TrainJob to be synced.
 func (e *Env) WaitForCaches(t *testing.T) {
 	t.Helper()
 	namespace, name := e.scope, "probe-"+rand.String(5)

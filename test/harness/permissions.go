@@ -64,7 +64,7 @@ func ParsePermissions(from io.Reader) ([]Permission, error) {
 	for lines.Scan() {
 		fields := strings.Split(lines.Text(), "\t")
 		if len(fields) != 5 {
-			return nil, fmt.Errorf("%q has %d fields, want 5", lines.Text(), len(fields))
+			return nil, fmt.Errorf("invalid permission %q: expected 5 fields, got %d", lines.Text(), len(fields))
 		}
 		permissions = append(permissions, Permission{Verb: fields[0], Group: fields[1], Resource: fields[2], Namespace: fields[3], Name: fields[4]})
 	}
@@ -75,7 +75,7 @@ func ParsePermissions(from io.Reader) ([]Permission, error) {
 func credentialID(token string) (string, error) {
 	parts := strings.Split(token, ".")
 	if len(parts) != 3 {
-		return "", fmt.Errorf("token has %d parts, want 3", len(parts))
+		return "", fmt.Errorf("invalid JWT: expected 3 segments, got %d", len(parts))
 	}
 	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
 	if err != nil {

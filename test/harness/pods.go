@@ -27,13 +27,13 @@ func WithPodAnnotation(spec trainer.TrainingRuntimeSpec, replicatedJob, key, val
 	return spec
 }
 
-// WithHeldPods makes the runtime's training pods run until ReleasePods is called.
+// WithHeldPods keeps the runtime's training pods running until ReleasePods is called.
 func WithHeldPods(spec trainer.TrainingRuntimeSpec) trainer.TrainingRuntimeSpec {
 	return WithPodAnnotation(spec, "node", cluster.HoldAnnotation, cluster.HoldRunning)
 }
 
-// PodsOf returns the pods of a TrainJob's replicated job, or all of its pods if replicatedJob is empty.
-func (e *Env) PodsOf(t *testing.T, namespace, job, replicatedJob string) []corev1.Pod {
+// ListPods returns the pods of a TrainJob's replicated job, or all of its pods if replicatedJob is empty.
+func (e *Env) ListPods(t *testing.T, namespace, job, replicatedJob string) []corev1.Pod {
 	t.Helper()
 	selector := jobset.JobSetNameKey + "=" + job
 	if replicatedJob != "" {
@@ -46,11 +46,11 @@ func (e *Env) PodsOf(t *testing.T, namespace, job, replicatedJob string) []corev
 	return list.Items
 }
 
-// LivePods is like PodsOf but omits terminating and failed pods.
-func (e *Env) LivePods(t *testing.T, namespace, job, replicatedJob string) []corev1.Pod {
+// ListActivePods is like ListPods but omits terminating and failed pods.
+func (e *Env) ListActivePods(t *testing.T, namespace, job, replicatedJob string) []corev1.Pod {
 	t.Helper()
 	var live []corev1.Pod
-	for _, pod := range e.PodsOf(t, namespace, job, replicatedJob) {
+	for _, pod := range e.ListPods(t, namespace, job, replicatedJob) {
 		if pod.DeletionTimestamp.IsZero() && pod.Status.Phase != corev1.PodFailed {
 			live = append(live, pod)
 		}
@@ -63,7 +63,7 @@ func (e *Env) WaitForPods(t *testing.T, namespace, job string, n int) []corev1.P
 	t.Helper()
 	var pods []corev1.Pod
 	Eventually(t, Timeout, func() string {
-		if pods = e.LivePods(t, namespace, job, "node"); len(pods) != n {
+		if pods = e.ListActivePods(t, namespace, job, "node"); len(pods) != n {
 			return fmt.Sprintf("TrainJob %s has %d training pods, want %d", job, len(pods), n)
 		}
 		for _, pod := range pods {
@@ -76,11 +76,11 @@ func (e *Env) WaitForPods(t *testing.T, namespace, job string, n int) []corev1.P
 	return pods
 }
 
-// ReleasePods removes cluster.HoldAnnotation from the pods that PodsOf returns.
+// ReleasePods removes cluster.HoldAnnotation from the pods that ListPods returns.
 func (e *Env) ReleasePods(t *testing.T, namespace, job, replicatedJob string) {
 	t.Helper()
 	patch := fmt.Appendf(nil, `{"metadata":{"annotations":{%q:null}}}`, cluster.HoldAnnotation)
-	for _, pod := range e.PodsOf(t, namespace, job, replicatedJob) {
+	for _, pod := range e.ListPods(t, namespace, job, replicatedJob) {
 		_, err := e.Core.CoreV1().Pods(namespace).Patch(t.Context(), pod.Name, types.MergePatchType, patch, metav1.PatchOptions{})
 		if err != nil && !apierrors.IsNotFound(err) {
 			t.Fatal(err)
@@ -104,7 +104,7 @@ func (e *Env) ProvisionVolumes(t *testing.T) {
 			if !ok || claim.Spec.VolumeName != "" || !claim.DeletionTimestamp.IsZero() {
 				continue
 			}
-			_, err := e.Core.CoreV1().PersistentVolumes().Create(t.Context(), volumeFor(claim), metav1.CreateOptions{})
+			_, err := e.Core.CoreV1().PersistentVolumes().Create(t.Context(), newVolumeForClaim(claim), metav1.CreateOptions{})
 			if err != nil && !strings.Contains(err.Error(), "already exists") && t.Context().Err() == nil {
 				t.Errorf("failed to create PersistentVolume: %v", err)
 			}
@@ -113,7 +113,7 @@ func (e *Env) ProvisionVolumes(t *testing.T) {
 	t.Cleanup(func() { claims.Stop(); <-done })
 }
 
-func volumeFor(claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolume {
+func newVolumeForClaim(claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolume {
 	return &corev1.PersistentVolume{
 		ObjectMeta: metav1.ObjectMeta{Name: "for-" + string(claim.UID)},
 		Spec: corev1.PersistentVolumeSpec{

@@ -96,7 +96,7 @@ func (p *Proxy) forward(client net.Conn) {
 	defer p.drop(server)
 	var back sync.WaitGroup
 	back.Go(func() {
-		_, _ = io.Copy(client, server) // an error only closes the connection
+		_, _ = io.Copy(client, server) // the connection is closed regardless of the error
 		_ = client.Close()
 	})
 	_, _ = io.Copy(server, client)
@@ -104,7 +104,7 @@ func (p *Proxy) forward(client net.Conn) {
 	back.Wait()
 }
 
-var errNoBackend = errors.New("no backend")
+var errNoBackend = errors.New("no backend is available")
 
 // dial connects to the next reachable backend.
 func (p *Proxy) dial() (net.Conn, error) {

@@ -2,5 +2,5 @@
 
 package harness
 
-// Race reports whether the race detector is enabled. If so, the controller is also built with it.
-const Race = true
+// RaceEnabled reports whether the race detector is enabled. If so, the controller is also built with it.
+const RaceEnabled = true

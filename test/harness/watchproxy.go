@@ -18,7 +18,7 @@ type WatchProxy struct {
 	*APIProxy
 
 	mu   sync.Mutex
-	held map[string]chan struct{} // by resource, closed on release
+	held map[string]chan struct{} // keyed by resource; Release closes the channel
 }
 
 // NewWatchProxy starts a proxy on a free loopback port and stops it when the test ends.
@@ -126,7 +126,7 @@ var jobSetsNotSyncedRegexp = regexp.MustCompile(`(?m)have not synced: jobsets$`)
 
 func (e *Env) launchWithProxy(t *testing.T, proxy *WatchProxy) *Controller {
 	t.Helper()
-	e.WithoutController(t)
+	e.StopControllerForTest(t)
 	c, err := LaunchController(e.Binary, proxy.Kubeconfig(t, e.ControllerKubeconfig()), e.LogFile(), withDefaultFlags(e.Flags)...)
 	if err != nil {
 		t.Fatal(err)

@@ -70,7 +70,7 @@ func (e *Env) RedirectWebhooks(ctx context.Context, address string) error {
 		}
 	}
 	mutatingErr := retry.RetryOnConflict(retry.DefaultBackoff, func() error {
-		all, err := api.MutatingWebhookConfigurations().Get(ctx, webhookConfiguration, metav1.GetOptions{})
+		all, err := api.MutatingWebhookConfigurations().Get(ctx, webhookConfigurationName, metav1.GetOptions{})
 		if err != nil {
 			return err
 		}
@@ -81,7 +81,7 @@ func (e *Env) RedirectWebhooks(ctx context.Context, address string) error {
 		return err
 	})
 	validatingErr := retry.RetryOnConflict(retry.DefaultBackoff, func() error {
-		all, err := api.ValidatingWebhookConfigurations().Get(ctx, webhookConfiguration, metav1.GetOptions{})
+		all, err := api.ValidatingWebhookConfigurations().Get(ctx, webhookConfigurationName, metav1.GetOptions{})
 		if err != nil {
 			return err
 		}
@@ -94,8 +94,8 @@ func (e *Env) RedirectWebhooks(ctx context.Context, address string) error {
 	return errors.Join(mutatingErr, validatingErr)
 }
 
-// webhookConfiguration is the name of both configurations in artifacts/webhook.
-const webhookConfiguration = "trainjob-controller"
+// webhookConfigurationName is the name of both configurations in artifacts/webhook.
+const webhookConfigurationName = "trainjob-controller"
 
 func withURL(config admissionregistrationv1.WebhookClientConfig, address string) admissionregistrationv1.WebhookClientConfig {
 	return admissionregistrationv1.WebhookClientConfig{URL: ptr.To("https://" + address + *config.Service.Path)}
@@ -115,13 +115,13 @@ func unmarshalFileStrict(file string, into any) error {
 // WaitForWebhooks waits until the API server calls the webhooks and trusts their certificate. Changes to the
 // configurations do not take effect immediately.
 func (e *Env) WaitForWebhooks(ctx context.Context) error {
-	var last error
+	var lastErr error
 	err := wait.PollUntilContextTimeout(ctx, 50*time.Millisecond, Timeout, true, func(context.Context) (bool, error) {
-		last = e.probeWebhooks(ctx) // use the outer context so that last is not a timeout error
-		return last == nil, nil
+		lastErr = e.probeWebhooks(ctx) // use the outer context so that lastErr is not a timeout error
+		return lastErr == nil, nil
 	})
 	if err != nil {
-		return fmt.Errorf("webhooks are not active: %w: %w", err, last)
+		return fmt.Errorf("webhooks are not active: %w: %w", err, lastErr)
 	}
 	return nil
 }
@@ -145,8 +145,8 @@ func (e *Env) probeWebhooks(ctx context.Context) error {
 	return nil
 }
 
-// StartAsDeployed starts the controller with webhooks enabled and applies the default runtimes.
-func (e *Env) StartAsDeployed(ctx context.Context) error {
+// StartWithWebhooks starts the controller with webhooks enabled and applies the default runtimes.
+func (e *Env) StartWithWebhooks(ctx context.Context) error {
 	address, err := FreeAddress()
 	if err != nil {
 		return err

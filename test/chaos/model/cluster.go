@@ -94,7 +94,7 @@ func (s *simulation) syncJob(js *jobset.JobSet) *object {
 		return nil
 	case isSuspended(job) == *js.Spec.Suspend:
 	case *js.Spec.Suspend:
-		s.patch(actorJobSet, k, harness.Suspend)
+		s.patch(actorJobSet, k, harness.SuspendPatch)
 	default:
 		// Like JobSet, add node selector entries but never remove them.
 		selector := toJSON(labels.Merge(nil, rjob.Template.Spec.Template.Spec.NodeSelector))

@@ -122,13 +122,13 @@ var actions = []action{
 }
 
 func (s *simulation) suspend(random *rand.Rand, t target) {
-	s.patch(actorUser, t.job, harness.Suspend)
+	s.patch(actorUser, t.job, harness.SuspendPatch)
 	if oneIn(random, 2) {
-		s.afterFunc(randomDuration(random, 5*time.Second), func() { s.patch(actorUser, t.job, harness.Resume) })
+		s.afterFunc(randomDuration(random, 5*time.Second), func() { s.patch(actorUser, t.job, harness.ResumePatch) })
 	}
 }
 
-func (s *simulation) resume(_ *rand.Rand, t target) { s.patch(actorUser, t.job, harness.Resume) }
+func (s *simulation) resume(_ *rand.Rand, t target) { s.patch(actorUser, t.job, harness.ResumePatch) }
 
 // evict suspends a running TrainJob and its JobSet as Kueue does, and usually readmits the TrainJob later
 // with a node selector. In between, the user can scale the TrainJob or delete its PodGroup.
@@ -136,7 +136,7 @@ func (s *simulation) evict(random *rand.Rand, t target) {
 	const admit = `{"spec":{"suspend":false,"runtimePatches":[{"manager":"kueue.x-k8s.io/manager","trainingRuntimeSpec":{"template":{"spec":{
 		"replicatedJobs":[{"name":"node","template":{"spec":{"template":{"spec":{"nodeSelector":{"zone":"z%d"}}}}}}]}}}}]}}`
 	s.patch(actorKueue, t.job, `{"spec":{"suspend":true,"runtimePatches":null}}`)
-	s.patch(actorKueue, t.jobSet, harness.Suspend)
+	s.patch(actorKueue, t.jobSet, harness.SuspendPatch)
 	if oneIn(random, 2) {
 		s.scale(random, t)
 	}

@@ -61,8 +61,8 @@ func TestWorldFromEnv(t *testing.T) {
 	}
 }
 
-// trainAll runs size ranks as goroutines and returns their errors.
-func trainAll(t *testing.T, o options, size int) []error {
+// runAllRanks runs size ranks as goroutines and returns their errors.
+func runAllRanks(t *testing.T, o options, size int) []error {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -80,7 +80,7 @@ func trainAll(t *testing.T, o options, size int) []error {
 	return failures
 }
 
-func journal(t *testing.T, o options) []string {
+func readJournal(t *testing.T, o options) []string {
 	t.Helper()
 	data, err := os.ReadFile(o.file("journal"))
 	if err != nil {
@@ -91,7 +91,7 @@ func journal(t *testing.T, o options) []string {
 
 func TestResumeAfterCrash(t *testing.T) {
 	o := options{steps: 12, every: 5, checkpoints: filepath.Join(t.TempDir(), "job"), fault: fault{kind: "crash", rank: 2, step: 8, once: true}}
-	failures := trainAll(t, o, 3)
+	failures := runAllRanks(t, o, 3)
 	var code exitError
 	if !errors.As(failures[2], &code) || code != crashExitCode {
 		t.Errorf("rank 2 returned %v, want exit code %d", failures[2], crashExitCode)
@@ -99,16 +99,16 @@ func TestResumeAfterCrash(t *testing.T) {
 	if failures[0] == nil || failures[1] == nil {
 		t.Errorf("ranks 0 and 1 returned %v and %v, want errors after losing a peer", failures[0], failures[1])
 	}
-	if err := errors.Join(trainAll(t, o, 2)...); err != nil {
+	if err := errors.Join(runAllRanks(t, o, 2)...); err != nil {
 		t.Fatalf("second run failed: %v", err)
 	}
 	want := []string{"3 processes start at step 0", "2 processes start at step 5", "done at step 12"}
-	if diff := cmp.Diff(want, journal(t, o)); diff != "" {
+	if diff := cmp.Diff(want, readJournal(t, o)); diff != "" {
 		t.Errorf("unexpected journal (-want +got):\n%s", diff)
 	}
 }
 
-func TestStepWrongSum(t *testing.T) {
+func TestAllReduceSumMismatch(t *testing.T) {
 	ours, theirs := net.Pipe()
 	defer ours.Close()
 	go func() {

@@ -23,7 +23,7 @@ type world struct {
 // worldFromEnv reads the process group configuration from the environment variables of the configured framework.
 func worldFromEnv(env func(string) string) (world, error) {
 	switch {
-	case env("RANK") != "": // A worker started by torchrun or by launch.
+	case env("RANK") != "": // This is a worker process that was started by torchrun or launch().
 		return parseWorld(env, "RANK", "WORLD_SIZE", net.JoinHostPort(env("MASTER_ADDR"), env("MASTER_PORT")))
 	case env("PET_NNODES") != "":
 		w, err := parseWorld(env, "PET_NODE_RANK", "PET_NNODES", net.JoinHostPort(env("PET_MASTER_ADDR"), env("PET_MASTER_PORT")))

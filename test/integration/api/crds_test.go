@@ -39,7 +39,7 @@ func TestCRDClientSideApply(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Logf("%s: %d bytes of %d", filepath.Base(file), len(compact), maxAnnotationBytes)
+		t.Logf("%s is %d bytes (limit: %d)", filepath.Base(file), len(compact), maxAnnotationBytes)
 		if len(compact) > maxAnnotationBytes {
 			t.Errorf("%s is %d bytes as compact JSON, which exceeds the annotation limit of %d", file, len(compact), maxAnnotationBytes)
 		}

@@ -286,22 +286,22 @@ var runtimeRules = map[string]rule{
 		`spec: {scheduling: {schedulingPolicy: {basic: {}}, disruptionMode: {single: {}}}}`,
 		`spec: {scheduling: {schedulingPolicy: {basic: {}}, disruptionMode: {all: {}}}}`, "spec.scheduling.disruptionMode"},
 	"replicated job basic policy does not allow disruptionMode all": {
-		withNodeGroup(`schedulingPolicy: {basic: {}}`), withNodeGroup(`schedulingPolicy: {basic: {}}, disruptionMode: {all: {}}`), "requires a gang"},
+		withNodeScheduling(`schedulingPolicy: {basic: {}}`), withNodeScheduling(`schedulingPolicy: {basic: {}}, disruptionMode: {all: {}}`), "requires a gang"},
 	"Job basic policy does not allow disruptionMode all": {
-		withNodeGroup(`job: {disruptionMode: {all: {}}}`),
-		withNodeGroup(`job: {schedulingPolicy: {basic: {}}, disruptionMode: {all: {}}}`), "replicatedJobs[0].job.disruptionMode"},
+		withNodeScheduling(`job: {disruptionMode: {all: {}}}`),
+		withNodeScheduling(`job: {schedulingPolicy: {basic: {}}, disruptionMode: {all: {}}}`), "replicatedJobs[0].job.disruptionMode"},
 	"at most one topology constraint": {
-		withNodeGroup(`schedulingConstraints: {topology: [{key: a}]}`), withNodeGroup(`schedulingConstraints: {topology: [{key: a}, {key: b}]}`), "topology"},
+		withNodeScheduling(`schedulingConstraints: {topology: [{key: a}]}`), withNodeScheduling(`schedulingConstraints: {topology: [{key: a}, {key: b}]}`), "topology"},
 	"topology key must be a label key": {
-		withNodeGroup(`schedulingConstraints: {topology: [{key: a.b/c}]}`),
-		withNodeGroup(`schedulingConstraints: {topology: [{key: a/b/c}]}`), "topology[0].key"},
+		withNodeScheduling(`schedulingConstraints: {topology: [{key: a.b/c}]}`),
+		withNodeScheduling(`schedulingConstraints: {topology: [{key: a/b/c}]}`), "topology[0].key"},
 	"job field and replicated job scheduling fields are mutually exclusive": {
-		withNodeGroup(`job: {}`), withNodeGroup(`job: {}, schedulingPolicy: {gang: {}}`), "move these fields into job"},
+		withNodeScheduling(`job: {}`), withNodeScheduling(`job: {}, schedulingPolicy: {gang: {}}`), "move these fields into job"},
 	"job field requires exactly one target": {
 		`spec: {scheduling: {replicatedJobs: [{targetReplicatedJobs: [a, b]}]}}`,
 		`spec: {scheduling: {replicatedJobs: [{targetReplicatedJobs: [a, b], job: {}}]}}`, "exactly one target"},
 	"shared resource claim requires exactly one source": {
-		withNodeGroup(`job: {resourceClaims: [{name: a, resourceClaimName: b}]}`), withNodeGroup(`job: {resourceClaims: [{name: a}]}`),
+		withNodeScheduling(`job: {resourceClaims: [{name: a, resourceClaimName: b}]}`), withNodeScheduling(`job: {resourceClaims: [{name: a}]}`),
 		"either resourceClaimName or resourceClaimTemplateName"},
 	"scheduling entries item limit": {
 		`spec: {scheduling: {replicatedJobs: ` + repeatYAMLList(8, "{targetReplicatedJobs: [j%d]}") + `}}`,
@@ -350,7 +350,7 @@ var runtimeRules = map[string]rule{
 		withEnvInjection(`[{jobName: a, containerNames: ` + repeatYAMLList(65, "c%d") + `}]`), "containerNames"},
 }
 
-func withNodeGroup(settings string) string {
+func withNodeScheduling(settings string) string {
 	return `spec: {scheduling: {replicatedJobs: [{targetReplicatedJobs: [node], ` + settings + `}]}}`
 }
 

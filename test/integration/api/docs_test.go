@@ -19,21 +19,21 @@ import (
 // yamlBlockRegexp matches the fenced YAML blocks of a page, including those indented in a list.
 var yamlBlockRegexp = regexp.MustCompile("(?s)\n *```yaml\n(.*?)\n *```")
 
-// acceptedJob checks that the API server accepts a YAML block that contains a complete or partial TrainJob.
-var acceptedJob = expectAcceptedWithBase(trainJobs, baseJob)
+// expectTrainJobAccepted checks that the API server accepts a YAML block that contains a complete or partial TrainJob.
+var expectTrainJobAccepted = expectAcceptedWithBase(trainJobs, baseJob)
 
-// pageBlocks lists the check for each YAML block of a page, in order.
-var pageBlocks = map[string][]func(t *testing.T, block string){
-	"../README.md": {acceptedJob},
+// yamlChecksByPage lists the check for each YAML block of a page, in order.
+var yamlChecksByPage = map[string][]func(t *testing.T, block string){
+	"../README.md": {expectTrainJobAccepted},
 
-	"tasks/checkpoints.md": {acceptedJob},
-	"tasks/data.md":        {acceptedJob, acceptedJob},
-	"tasks/deadlines.md":   {acceptedJob, expectAcceptedWithBase(clusterRuntimes, baseRuntime)},
-	"tasks/devices.md":     {nil, nil, nil, nil},                                      // see test/integration/stack
-	"tasks/frameworks.md":  slices.Repeat([]func(*testing.T, string){acceptedJob}, 7), // test/integration/clients runs them
-	"tasks/patches.md":     {acceptedJob},
+	"tasks/checkpoints.md": {expectTrainJobAccepted},
+	"tasks/data.md":        {expectTrainJobAccepted, expectTrainJobAccepted},
+	"tasks/deadlines.md":   {expectTrainJobAccepted, expectAcceptedWithBase(clusterRuntimes, baseRuntime)},
+	"tasks/devices.md":     {nil, nil, nil, nil},                                                 // see test/integration/stack
+	"tasks/frameworks.md":  slices.Repeat([]func(*testing.T, string){expectTrainJobAccepted}, 7), // also run by test/integration/clients
+	"tasks/patches.md":     {expectTrainJobAccepted},
 	"tasks/progress.md":    {expectKustomizationApplies(baseKustomization, "--progress-server")},
-	"tasks/recovery.md":    {acceptedJob},
+	"tasks/recovery.md":    {expectTrainJobAccepted},
 
 	"admin/deployment.md": {
 		expectKustomizationApplies("", "REGISTRY/trainjob-controller:"),
@@ -69,7 +69,7 @@ func expectKustomizationApplies(prefix, wantSubstring string) func(*testing.T, s
 		built := strings.Split(shell.Run(t, "ln -s . trainjob-controller; kubectl kustomize"), "\n---\n")
 		changed := slices.DeleteFunc(built, func(object string) bool { return !strings.Contains(object, wantSubstring) })
 		if len(changed) == 0 {
-			t.Fatalf("no object contains %q", wantSubstring)
+			t.Fatalf("expected a rendered object that contains %q, got none", wantSubstring)
 		}
 		shell.Write(t, "changed.yaml", strings.Join(changed, "\n---\n"))
 		shell.Run(t, "kubectl apply --server-side --force-conflicts --dry-run=server -f changed.yaml")
@@ -141,9 +141,9 @@ func TestDocumentedYAML(t *testing.T) {
 			t.Fatal(err)
 		}
 		blocks := yamlBlockRegexp.FindAllStringSubmatch(string(text), -1)
-		checks := pageBlocks[page]
+		checks := yamlChecksByPage[page]
 		if len(blocks) != len(checks) {
-			t.Errorf("%s has %d YAML blocks, want %d: update pageBlocks", page, len(blocks), len(checks))
+			t.Errorf("%s has %d YAML blocks, want %d: update yamlChecksByPage", page, len(blocks), len(checks))
 			continue
 		}
 		for i, block := range blocks {

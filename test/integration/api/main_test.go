@@ -50,8 +50,8 @@ func client(resource schema.GroupVersionResource) dynamic.ResourceInterface {
 	return env.Dynamic.Resource(resource).Namespace(namespace)
 }
 
-// object builds an object from YAML layers. Each layer is applied like a JSON merge patch, so lists are
-// replaced.
+// object builds an object by merging YAML fragments in order. Each fragment is applied like a JSON merge patch, so
+// lists are replaced.
 func object(t *testing.T, resource schema.GroupVersionResource, layers ...string) *unstructured.Unstructured {
 	t.Helper()
 	all := map[string]any{"apiVersion": trainer.SchemeGroupVersion.String(), "kind": kinds[resource]}

@@ -26,8 +26,8 @@ const (
 	adminUser      = "an-admin"
 )
 
-// configMapsAs returns a ConfigMap client that impersonates user as a member of system:masters.
-func configMapsAs(t *testing.T, user, namespace string) typedcore.ConfigMapInterface {
+// newConfigMapClient returns a ConfigMap client that impersonates user as a member of system:masters.
+func newConfigMapClient(t *testing.T, user, namespace string) typedcore.ConfigMapInterface {
 	t.Helper()
 	config := rest.CopyConfig(env.Config)
 	config.Impersonate = rest.ImpersonationConfig{UserName: user, Groups: []string{"system:masters"}}
@@ -69,7 +69,7 @@ func installPolicy(t *testing.T, namespace string) {
 		}
 	})
 	harness.Eventually(t, time.Minute, func() string {
-		_, err := configMapsAs(t, adminUser, namespace).Create(t.Context(), newOwnedSnapshot("probe-runtime-snapshot"),
+		_, err := newConfigMapClient(t, adminUser, namespace).Create(t.Context(), newOwnedSnapshot("probe-runtime-snapshot"),
 			metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 		if err == nil {
 			return "the policy is not enforced yet"
@@ -125,17 +125,18 @@ func TestSnapshotPolicyWrites(t *testing.T) {
 		for operation, try := range operations {
 			t.Run(user+": "+operation, func(t *testing.T) {
 				name := strings.ReplaceAll(strings.ReplaceAll(user+"-"+operation, ":", "-"), " ", "-") + "-runtime-snapshot"
-				if _, err := configMapsAs(t, controllerUser, namespace).Create(t.Context(), newOwnedSnapshot(name), metav1.CreateOptions{}); err != nil {
+				controllerClient := newConfigMapClient(t, controllerUser, namespace)
+				if _, err := controllerClient.Create(t.Context(), newOwnedSnapshot(name), metav1.CreateOptions{}); err != nil {
 					t.Fatal(err)
 				}
-				err := try(t.Context(), configMapsAs(t, user, namespace), name)
+				err := try(t.Context(), newConfigMapClient(t, user, namespace), name)
 				switch {
 				case allowed && err != nil:
 					t.Error(err)
 				case !allowed && !apierrors.IsForbidden(err):
 					t.Errorf("got error %v, want Forbidden", err)
 				case !allowed && !strings.Contains(err.Error(), user+" may not write or delete it"):
-					t.Errorf("error does not name the denied user: %v", err)
+					t.Errorf("expected the error to contain the username, got: %v", err)
 				}
 			})
 		}
@@ -229,7 +230,7 @@ func TestSnapshotPolicyScope(t *testing.T) {
 	}
 	t.Run("TrainJob owner reference cannot be removed", func(t *testing.T) {
 		cm := withControllerRef(snapshot("d-runtime-snapshot", nil), trainer.SchemeGroupVersion.String(), trainer.TrainJobKind)
-		if _, err := configMapsAs(t, controllerUser, namespace).Create(t.Context(), cm, metav1.CreateOptions{}); err != nil {
+		if _, err := newConfigMapClient(t, controllerUser, namespace).Create(t.Context(), cm, metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		_, err := admin.Patch(t.Context(), cm.Name, types.MergePatchType, []byte(`{"metadata":{"ownerReferences":null}}`), metav1.PatchOptions{})
@@ -238,7 +239,8 @@ func TestSnapshotPolicyScope(t *testing.T) {
 		}
 	})
 	t.Run("no-op update is allowed", func(t *testing.T) {
-		cm, err := configMapsAs(t, controllerUser, namespace).Create(t.Context(), newOwnedSnapshot("c-runtime-snapshot"), metav1.CreateOptions{})
+		controllerClient := newConfigMapClient(t, controllerUser, namespace)
+		cm, err := controllerClient.Create(t.Context(), newOwnedSnapshot("c-runtime-snapshot"), metav1.CreateOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}

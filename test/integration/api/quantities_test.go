@@ -14,7 +14,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// placeholder marks the position of a quantity in a YAML layer. The quantity is substituted verbatim, because YAML
+// placeholder marks the position of a quantity in a YAML fragment. The quantity is substituted verbatim, because YAML
 // and Go would convert 2.0 to 2.
 const placeholder = "QUANTITY"
 

@@ -30,8 +30,8 @@ func TestRunPolicyProgressDeadline(t *testing.T) {
 	}
 }
 
-// clientAs returns a client that impersonates user. RBAC allows all of its requests, so only admission can deny a request.
-func clientAs(t *testing.T, user string) kubernetes.Interface {
+// newImpersonatingClient returns a client that impersonates user. RBAC allows all of its requests, so only admission can deny a request.
+func newImpersonatingClient(t *testing.T, user string) kubernetes.Interface {
 	t.Helper()
 	config := rest.CopyConfig(env.Config)
 	config.Impersonate = rest.ImpersonationConfig{UserName: user, Groups: []string{"system:masters"}}
@@ -68,8 +68,8 @@ func expectDenied(t *testing.T, err error, message string) {
 	}
 }
 
-// movedControllerUser is the controller's username when it is installed in a non-default namespace with kustomize.
-const movedControllerUser = "system:serviceaccount:elsewhere:trainjob-controller"
+// customNamespaceUser is the controller's username when it is installed in a non-default namespace with kustomize.
+const customNamespaceUser = "system:serviceaccount:elsewhere:trainjob-controller"
 
 var minimalPodSpec = corev1.PodSpec{
 	RestartPolicy: corev1.RestartPolicyNever,
@@ -103,7 +103,7 @@ func TestJobDeadlinePolicy(t *testing.T) {
 		}
 	}
 	try := func(user, job, patch string) error {
-		_, err := clientAs(t, user).BatchV1().Jobs(namespace).Patch(t.Context(), job, types.MergePatchType, toJSON(t, patch),
+		_, err := newImpersonatingClient(t, user).BatchV1().Jobs(namespace).Patch(t.Context(), job, types.MergePatchType, toJSON(t, patch),
 			metav1.PatchOptions{DryRun: []string{metav1.DryRunAll}})
 		return err
 	}
@@ -118,27 +118,27 @@ func TestJobDeadlinePolicy(t *testing.T) {
 	withMetadata := func(fields string) string { return `{metadata: {` + fields + `}, ` + deadline + `}` }
 	const jobSetOwner = `ownerReferences: [{apiVersion: jobset.x-k8s.io/v1alpha2, kind: JobSet, name: b, uid: v, controller: true}]`
 	for name, tc := range map[string]struct{ job, patch, want string }{
-		"set the deadline":          {"jobset", deadline, ""},
-		"Job without an owner":      {"unowned", deadline, wrongJob},
-		"Job owned by a CronJob":    {"cronjob", deadline, wrongJob},
-		"owner from another group":  {"lookalike", deadline, wrongJob},
-		"adopt a Job":               {"unowned", withMetadata(jobSetOwner), wrongJob},
-		"set another deadline":      {"jobset", `spec: {activeDeadlineSeconds: 2}`, wrongField},
-		"change only another field": {"jobset", `spec: {parallelism: 5}`, wrongField},
-		"also change a field":       {"jobset", withSpec(`parallelism: 5`), wrongField},
-		"also resume":               {"jobset", withSpec(`suspend: false`), wrongField},
-		"also remove a field":       {"jobset", withSpec(`ttlSecondsAfterFinished: null`), wrongField},
-		"also add a field":          {"no-ttl", withSpec(`ttlSecondsAfterFinished: 0`), wrongField},
-		"also change the template":  {"jobset", withSpec(`template: {spec: {nodeSelector: {a: b}}}`), wrongField},
-		"also change a label":       {"jobset", withMetadata(`labels: {a: c}`), wrongField},
-		"also add an annotation":    {"jobset", withMetadata(`annotations: {a: b}`), wrongField},
-		"also add a finalizer":      {"jobset", withMetadata(`finalizers: [example.com/hold]`), wrongField},
-		"also replace the owner":    {"jobset", withMetadata(jobSetOwner), wrongField},
-		"also remove the owner":     {"jobset", withMetadata(`ownerReferences: null`), wrongField},
+		"set the deadline":                          {"jobset", deadline, ""},
+		"Job without an owner":                      {"unowned", deadline, wrongJob},
+		"Job owned by a CronJob":                    {"cronjob", deadline, wrongJob},
+		"owner from another group":                  {"lookalike", deadline, wrongJob},
+		"adopt a Job":                               {"unowned", withMetadata(jobSetOwner), wrongJob},
+		"set a deadline other than 1":               {"jobset", `spec: {activeDeadlineSeconds: 2}`, wrongField},
+		"change only another field":                 {"jobset", `spec: {parallelism: 5}`, wrongField},
+		"set the deadline and change another field": {"jobset", withSpec(`parallelism: 5`), wrongField},
+		"set the deadline and resume":               {"jobset", withSpec(`suspend: false`), wrongField},
+		"set the deadline and remove a field":       {"jobset", withSpec(`ttlSecondsAfterFinished: null`), wrongField},
+		"set the deadline and add a field":          {"no-ttl", withSpec(`ttlSecondsAfterFinished: 0`), wrongField},
+		"set the deadline and change the template":  {"jobset", withSpec(`template: {spec: {nodeSelector: {a: b}}}`), wrongField},
+		"set the deadline and change a label":       {"jobset", withMetadata(`labels: {a: c}`), wrongField},
+		"set the deadline and add an annotation":    {"jobset", withMetadata(`annotations: {a: b}`), wrongField},
+		"set the deadline and add a finalizer":      {"jobset", withMetadata(`finalizers: [example.com/hold]`), wrongField},
+		"set the deadline and replace the owner":    {"jobset", withMetadata(jobSetOwner), wrongField},
+		"set the deadline and remove the owner":     {"jobset", withMetadata(`ownerReferences: null`), wrongField},
 	} {
 		t.Run(name, func(t *testing.T) {
 			expectDenied(t, try(controllerUser, tc.job, tc.patch), tc.want)
-			expectDenied(t, try(movedControllerUser, tc.job, tc.patch), tc.want)
+			expectDenied(t, try(customNamespaceUser, tc.job, tc.patch), tc.want)
 			expectDenied(t, try(adminUser, tc.job, tc.patch), "")
 		})
 	}
@@ -146,15 +146,15 @@ func TestJobDeadlinePolicy(t *testing.T) {
 
 func TestForceDeletePolicy(t *testing.T) {
 	namespace := env.Namespace(t)
-	pods, ofJobSet := env.Core.CoreV1().Pods(namespace), map[string]string{jobset.JobSetNameKey: "a"}
+	pods, jobSetLabels := env.Core.CoreV1().Pods(namespace), map[string]string{jobset.JobSetNameKey: "a"}
 	const denied = "may delete only the terminating pods of a JobSet"
 	cases := map[string]struct {
 		labels      map[string]string
 		terminating bool
 		want        string
 	}{
-		"terminating-jobset-pod":    {labels: ofJobSet, terminating: true},
-		"running-jobset-pod":        {labels: ofJobSet, want: denied},
+		"terminating-jobset-pod":    {labels: jobSetLabels, terminating: true},
+		"running-jobset-pod":        {labels: jobSetLabels, want: denied},
 		"terminating-other-pod":     {labels: map[string]string{"a": "b"}, terminating: true, want: denied},
 		"terminating-unlabeled-pod": {terminating: true, want: denied},
 		"running-unlabeled-pod":     {want: denied},
@@ -173,14 +173,14 @@ func TestForceDeletePolicy(t *testing.T) {
 	}
 	try := func(user, pod string) error {
 		options := metav1.DeleteOptions{GracePeriodSeconds: new(int64(0)), DryRun: []string{metav1.DryRunAll}}
-		return clientAs(t, user).CoreV1().Pods(namespace).Delete(t.Context(), pod, options)
+		return newImpersonatingClient(t, user).CoreV1().Pods(namespace).Delete(t.Context(), pod, options)
 	}
 	enforcePolicy(t, "rbac/force-delete-pods/policy.yaml", func() error { return try(controllerUser, "running-unlabeled-pod") })
 
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			expectDenied(t, try(controllerUser, name), tc.want)
-			expectDenied(t, try(movedControllerUser, name), tc.want)
+			expectDenied(t, try(customNamespaceUser, name), tc.want)
 			expectDenied(t, try(adminUser, name), "")
 		})
 	}

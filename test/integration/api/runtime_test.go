@@ -194,7 +194,7 @@ func TestDefaults(t *testing.T) {
 				t.Fatal(err)
 			}
 			if diff := cmp.Diff(c.want, got); diff != "" {
-				t.Errorf("%v (-want +got):\n%s", c.path, diff)
+				t.Errorf("unexpected value at %v (-want +got):\n%s", c.path, diff)
 			}
 		})
 	}
@@ -216,7 +216,7 @@ func TestBundledRuntimeReapply(t *testing.T) {
 	}
 	for _, line := range lines {
 		if !strings.HasSuffix(line, " unchanged") {
-			t.Errorf("second apply changed an object: %s", line)
+			t.Errorf("expected the second apply to be a no-op, got: %s", line)
 		}
 	}
 }

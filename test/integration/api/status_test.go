@@ -28,7 +28,7 @@ var statusRules = map[string]rule{
 		"status.conditions[1]"},
 	"conditions item limit": {
 		`status: {conditions: ` + repeatYAMLList(32, condition) + `}`, `status: {conditions: ` + repeatYAMLList(33, condition) + `}`, "status.conditions"},
-	"zero counts are required": {
+	"jobsStatus counts are required even when zero": {
 		`status: {jobsStatus: ` + repeatYAMLList(1, jobCounts) + `}`, `status: {jobsStatus: [{name: a, ready: 0, succeeded: 0, failed: 0, active: 0}]}`,
 		"status.jobsStatus[0].suspended"},
 	"jobsStatus names must be unique": {
@@ -93,14 +93,14 @@ func TestUnrelatedUpdatesAreAllowed(t *testing.T) {
 		layers []string
 		status []string
 	}{
-		"minimal":                                 {},
-		"with every field":                        {layers: []string{fullJob, podPatch(fullPodPatch)}},
-		"with every field, suspended":             {layers: []string{fullJob, podPatch(fullPodPatch), `spec: {suspend: true}`}},
-		"with every field, finished":              {layers: []string{fullJob, podPatch(fullPodPatch)}, status: []string{finishedStatus}},
-		"with an empty patch":                     {layers: []string{`spec: {runtimePatches: [{manager: example.com/m}]}`}},
-		"with limits that differ from the status": {layers: []string{fullJob}, status: []string{lifecycleStatus, finishedStatus}},
-		"with limits only in the status":          {status: []string{lifecycleStatus}},
-		"managed by another controller":           {layers: []string{`spec: {managedBy: kueue.x-k8s.io/multikueue}`}},
+		"minimal":                     {},
+		"with every field":            {layers: []string{fullJob, podPatch(fullPodPatch)}},
+		"with every field, suspended": {layers: []string{fullJob, podPatch(fullPodPatch), `spec: {suspend: true}`}},
+		"with every field, finished":  {layers: []string{fullJob, podPatch(fullPodPatch)}, status: []string{finishedStatus}},
+		"with an empty patch":         {layers: []string{`spec: {runtimePatches: [{manager: example.com/m}]}`}},
+		"with a TTL and deadline that differ from the status": {layers: []string{fullJob}, status: []string{lifecycleStatus, finishedStatus}},
+		"with a TTL and deadline only in the status":          {status: []string{lifecycleStatus}},
+		"managed by another controller":                       {layers: []string{`spec: {managedBy: kueue.x-k8s.io/multikueue}`}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

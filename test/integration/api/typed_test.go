@@ -66,11 +66,11 @@ func TestTypedClientRoundTrip(t *testing.T) {
 		before string
 		change func(*trainer.TrainJob)
 	}{
-		"with a label while running":     {`spec: {suspend: false}`, func(job *trainer.TrainJob) { job.Labels = map[string]string{"a": "b"} }},
-		"with a finalizer while running": {`spec: {suspend: false}`, func(job *trainer.TrainJob) { job.Finalizers = []string{} }},
-		"suspended":                      {`spec: {suspend: false}`, func(job *trainer.TrainJob) { job.Spec.Suspend = new(true) }},
-		"resumed":                        {`spec: {suspend: true}`, func(job *trainer.TrainJob) { job.Spec.Suspend = new(false) }},
-		"with another patch while suspended": {`spec: {suspend: true}`, func(job *trainer.TrainJob) {
+		"add a label while running":      {`spec: {suspend: false}`, func(job *trainer.TrainJob) { job.Labels = map[string]string{"a": "b"} }},
+		"clear finalizers while running": {`spec: {suspend: false}`, func(job *trainer.TrainJob) { job.Finalizers = []string{} }},
+		"suspend":                        {`spec: {suspend: false}`, func(job *trainer.TrainJob) { job.Spec.Suspend = new(true) }},
+		"resume":                         {`spec: {suspend: true}`, func(job *trainer.TrainJob) { job.Spec.Suspend = new(false) }},
+		"add a runtime patch while suspended": {`spec: {suspend: true}`, func(job *trainer.TrainJob) {
 			job.Spec.RuntimePatches = append(job.Spec.RuntimePatches, trainer.RuntimePatch{Manager: "kueue.x-k8s.io/manager"})
 		}},
 	} {

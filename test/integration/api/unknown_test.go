@@ -46,8 +46,8 @@ func TestNewerJobSetFields(t *testing.T) {
 		t.Fatal(err)
 	}
 	for field, fix := range map[string]string{
-		"activeDeadlineSeconds": "strip it in render.newJobSet and warn about it, as for Jobs",
-		"scheduling":            "reject it in gang.validateScheduling, as for Jobs",
+		"activeDeadlineSeconds": "remove it in render.newJobSet and return a warning, as is done for the Job field",
+		"scheduling":            "reject it in gang.validateScheduling, as is done for the Job field",
 	} {
 		_, stored, _ := unstructured.NestedFieldNoCopy(created.Object, "spec", "template", "spec", field)
 		if all := strings.Join(received.messages, "\n"); stored || !strings.Contains(all, `unknown field "spec.template.spec.`+field+`"`) {
@@ -70,7 +70,7 @@ func TestRemovedFields(t *testing.T) {
 				t.Fatal(err)
 			}
 			if all := strings.Join(received.messages, "\n"); !strings.Contains(all, `unknown field "spec.`+field+`"`) {
-				t.Errorf("warnings do not mention the field: %q", all)
+				t.Errorf("expected an unknown field warning, got %q", all)
 			}
 			_, err := jobs.Create(t.Context(), job, metav1.CreateOptions{DryRun: dryRun, FieldValidation: metav1.FieldValidationStrict})
 			if err == nil || !strings.Contains(err.Error(), `unknown field "spec.`+field+`"`) {

@@ -8,8 +8,8 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 )
 
-// immutableField is a test case for an immutable TrainJob field.
-type immutableField struct {
+// immutableFieldTest is a test case for an immutable TrainJob field.
+type immutableFieldTest struct {
 	// job is merged over baseJob to create the TrainJob.
 	job string
 	// status, if set, is written after creation.
@@ -19,7 +19,7 @@ type immutableField struct {
 	wantErr  string
 }
 
-var immutableFields = map[string]immutableField{
+var immutableFieldTests = map[string]immutableFieldTest{
 	"runtimeRef": {
 		job:      ``,
 		allowed:  []string{`spec: {runtimeRef: {name: torch, kind: ClusterTrainingRuntime, apiGroup: trainer.kubeflow.org}}`},
@@ -161,7 +161,7 @@ func init() {
 
 		"terminationGracePeriodSeconds": {"terminationGracePeriodSeconds: 30", "terminationGracePeriodSeconds: 31"},
 	} {
-		immutableFields["patch of "+field] = immutableField{
+		immutableFieldTests["runtime patch "+field] = immutableFieldTest{
 			job: "spec: {suspend: true}\n---\n" + podPatch(fullPodPatch),
 			allowed: []string{
 				podPatch(fullPodPatch), podPatchWithReplacement("a: b", "c: d"), podPatchWithReplacement("key: t", "key: u"), `spec: {runtimePatches: []}`,
@@ -171,11 +171,11 @@ func init() {
 		}
 	}
 	for desc, change := range map[string][2]string{
-		"an added env var": {`{name: A, value: "1"}`, `{name: A, value: "1"}, {name: B}`},
-		"removed env vars": {`env: [{name: A, value: "1"}]`, `env: []`},
-		"a volume mount":   {`{name: c, `, `{name: c, volumeMounts: [{name: v, mountPath: /v}], `},
+		"an added environment variable": {`{name: A, value: "1"}`, `{name: A, value: "1"}, {name: B}`},
+		"removed environment variables": {`env: [{name: A, value: "1"}]`, `env: []`},
+		"an added volume mount":         {`{name: c, `, `{name: c, volumeMounts: [{name: v, mountPath: /v}], `},
 	} {
-		immutableFields["patch of "+desc] = immutableField{
+		immutableFieldTests["runtime patch with "+desc] = immutableFieldTest{
 			job:      "spec: {suspend: true}\n---\n" + podPatch(fullPodPatch),
 			rejected: []string{podPatchWithReplacement(change[0], change[1])},
 			wantErr:  "template.spec.containers",
@@ -186,7 +186,7 @@ func init() {
 func TestImmutableFields(t *testing.T) {
 	t.Parallel()
 	number := 0
-	for name, field := range immutableFields {
+	for name, field := range immutableFieldTests {
 		number++
 		job := fmt.Sprintf("fixed-%d", number)
 		t.Run(name, func(t *testing.T) {
@@ -228,13 +228,14 @@ func TestRuntimePatchMutability(t *testing.T) {
 		"equivalent representation while running": {before: []string{running,
 			podPatch(`{volumes: [{name: v, emptyDir: {sizeLimit: 0.5Gi}}], containers: [{name: c, env: [{name: A, value: ""}]}]}`)},
 			change: []string{podPatch(`{volumes: [{name: v, emptyDir: {sizeLimit: 512Mi}}], containers: [{name: c, env: [{name: A}]}]}`)}},
-		"no patches as an empty list": {before: []string{running}, change: []string{`spec: {runtimePatches: []}`}},
-		"another manager while running": {before: []string{running, selector("a")},
+		"set to an empty list while running with no patches": {before: []string{running}, change: []string{`spec: {runtimePatches: []}`}},
+		"manager changed while running": {before: []string{running, selector("a")},
 			change: []string{strings.Replace(selector("a"), "manager: example.com/m", "manager: example.com/n", 1)}, rejected: true},
 		"added while running":   {before: []string{running}, change: []string{selector("b")}, rejected: true},
 		"removed while running": {before: []string{running, selector("a")}, change: []string{none}, rejected: true},
-		"emptied while running": {before: []string{running, selector("a")}, change: []string{`spec: {runtimePatches: []}`}, rejected: true},
-		"second manager added while running": {before: []string{running},
+		"set to an empty list while running": {before: []string{running, selector("a")},
+			change: []string{`spec: {runtimePatches: []}`}, rejected: true},
+		"empty patch added while running": {before: []string{running},
 			change: []string{`spec: {runtimePatches: [{manager: example.com/m}]}`}, rejected: true},
 		"added while suspend is unset": {before: []string{`spec: {suspend: null}`}, change: []string{selector("b")}, rejected: true},
 	} {

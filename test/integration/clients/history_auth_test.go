@@ -49,13 +49,13 @@ func TestHistoryClients(t *testing.T) {
 	t.Run("handshake flood", func(t *testing.T) {
 		server.FloodHandshakes(t, server.address, func() {
 			server.client.CloseIdleConnections()
-			expectListed(t, server, viewer, "bert")
+			expectTrainJobListed(t, server, viewer, "bert")
 		})
 	})
 	t.Run("token flood", func(t *testing.T) { testTokenFlood(t, server, namespace, viewer) })
 }
 
-func expectListed(t *testing.T, server *historyServer, token, name string) {
+func expectTrainJobListed(t *testing.T, server *historyServer, token, name string) {
 	t.Helper()
 	if code, body, err := server.get(t.Context(), token, "/api/v1/jobs"); code != http.StatusOK || !bytes.Contains(body, []byte(name)) {
 		t.Errorf("got %d %s (error %v), want a list with %s", code, body, err, name)
@@ -139,10 +139,10 @@ func testTokenFlood(t *testing.T, server *historyServer, namespace, viewer strin
 			}
 		})
 	}
-	expectListed(t, server, token(t, namespace, "reader"), "bert") // a new token from another address
+	expectTrainJobListed(t, server, token(t, namespace, "reader"), "bert") // a new token from another address
 	senders.Wait()
-	expectListed(t, attacker, viewer, "bert") // a previously authenticated token from the same address
-	t.Logf("%d of 500 invalid tokens were reviewed", reviewed.Load())
+	expectTrainJobListed(t, attacker, viewer, "bert") // a previously authenticated token from the same address
+	t.Logf("%d of 500 invalid tokens resulted in a TokenReview", reviewed.Load())
 	// The rate limiter refills at one TokenReview every five seconds, so leave a margin for slow machines.
 	if got, want := reviewed.Load(), int32(3*httpserver.FailureBurst); got > want {
 		t.Errorf("got %d TokenReviews for invalid tokens, want at most %d", got, want)

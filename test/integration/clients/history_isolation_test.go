@@ -36,8 +36,10 @@ func newTenant(t *testing.T, namespace string) tenant {
 	return tenant{namespace: namespace, token: viewerToken(t, namespace)}
 }
 
-// record creates a suspended TrainJob and waits until the server has stored it with its runtime snapshot.
-func (server *historyServer) record(t *testing.T, owner tenant, name string, options ...builders.TrainJobOption) *history.Record {
+// createAndWaitForRecord creates a suspended TrainJob and waits until the server has stored it with its runtime snapshot.
+func (server *historyServer) createAndWaitForRecord(
+	t *testing.T, owner tenant, name string, options ...builders.TrainJobOption,
+) *history.Record {
 	t.Helper()
 	env.NewTrainJob(t, owner.namespace, name, append(options, builders.Suspend(true))...)
 	return server.waitUntil(t, owner, name, "a runtime snapshot", func(r *history.Record) bool { return r.Snapshot != "" })
@@ -49,7 +51,7 @@ func (server *historyServer) waitUntil(t *testing.T, owner tenant, name, want st
 		if done(r) {
 			return ""
 		}
-		return fmt.Sprintf("TrainJob %s: want %s", name, want)
+		return fmt.Sprintf("expected the record of TrainJob %s to have %s", name, want)
 	})
 }
 
@@ -110,13 +112,13 @@ func TestHistoryForgedSnapshots(t *testing.T) {
 	database := startPostgres(t)
 	server := startHistoryServer(t, t.TempDir(), "--database="+database)
 	attacker, victim := newTenant(t, env.Namespace(t)), newTenant(t, env.Namespace(t))
-	own := server.record(t, attacker, "own")
+	own := server.createAndWaitForRecord(t, attacker, "own")
 
 	t.Run("a snapshot with another tenant's owner or digest is ignored", func(t *testing.T) {
-		target := server.record(t, victim, "target")
+		target := server.createAndWaitForRecord(t, victim, "target")
 		forgeSnapshot(t, attacker.namespace, target.Job, "target", "sha256:forged", "image: forged")
 		forgeSnapshot(t, attacker.namespace, own.Job, "digest", target.Digest, "image: forged")
-		server.record(t, victim, "barrier") // its snapshot is observed after the forged snapshots
+		server.createAndWaitForRecord(t, victim, "barrier") // its snapshot is observed after the forged snapshots
 		got := server.waitUntil(t, victim, "target", "", func(*history.Record) bool { return true })
 		if got.Snapshot != target.Snapshot || got.Digest != runtimesnapshot.Digest(got.Snapshot) {
 			t.Errorf("got snapshot %q with digest %s, want the original", got.Snapshot, got.Digest)
@@ -124,7 +126,7 @@ func TestHistoryForgedSnapshots(t *testing.T) {
 	})
 	t.Run("a NUL byte in an annotation does not block database writes", func(t *testing.T) {
 		forgeSnapshot(t, attacker.namespace, own.Job, "nul", "\x00", "image: forged")
-		server.record(t, victim, "later")
+		server.createAndWaitForRecord(t, victim, "later")
 	})
 	t.Run("readiness fails while writes fail", func(t *testing.T) {
 		db, err := sql.Open("pgx", database)
@@ -163,11 +165,11 @@ func TestHistoryLargeObjects(t *testing.T) {
 	dir := t.TempDir()
 	server := startHistoryServer(t, dir)
 	attacker, victim := newTenant(t, env.Namespace(t)), newTenant(t, env.Namespace(t))
-	server.record(t, victim, "old")
+	server.createAndWaitForRecord(t, victim, "old")
 	env.DeleteTrainJob(t, victim.namespace, "old")
 	server.waitUntil(t, victim, "old", "a deletion time", func(r *history.Record) bool { return !r.Deleted.IsZero() })
 
-	job := server.record(t, attacker, "a").Job
+	job := server.createAndWaitForRecord(t, attacker, "a").Job
 	forgeSnapshot(t, attacker.namespace, job, "large", "", "a: "+rand.String(1_000_000))
 	server.waitForMetric(t, fmt.Sprintf(`trainjob_history_dropped_updates_total{namespace=%q,reason="too_large"}`, attacker.namespace))
 	const events = 4
@@ -220,7 +222,7 @@ func TestHistoryLargeList(t *testing.T) {
 	}
 	env.NewTrainJob(t, owner.namespace, "listed", builders.Suspend(true)) // its snapshot is on the last page
 	harness.Eventually(t, harness.Timeout, func() string {
-		if env.SnapshotOf(t, owner.namespace, "listed") == nil {
+		if env.GetSnapshot(t, owner.namespace, "listed") == nil {
 			return "the TrainJob has no runtime snapshot"
 		}
 		return ""
@@ -228,12 +230,12 @@ func TestHistoryLargeList(t *testing.T) {
 
 	server := startHistoryServer(t, t.TempDir())
 	server.waitUntil(t, owner, "listed", "a runtime snapshot", func(r *history.Record) bool { return r.Snapshot != "" })
-	server.record(t, owner, "watched")
+	server.createAndWaitForRecord(t, owner, "watched")
 	all, err := server.Get(t.Context(), "/metrics")
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The Go runtime does not unmap heap memory, so this metric is the largest size that the heap has had.
+	// The Go runtime does not unmap heap memory, so this metric reports the peak heap size.
 	var peak float64
 	_, value, _ := strings.Cut(all, "\ngo_memstats_heap_sys_bytes ")
 	if _, err := fmt.Sscan(value, &peak); err != nil {
@@ -241,7 +243,7 @@ func TestHistoryLargeList(t *testing.T) {
 	}
 	t.Logf("the heap grew to %.0f MB", peak/1e6)
 	if peak >= count*size {
-		t.Errorf("want the heap to stay smaller than the ConfigMaps, which total %d MB", count*size/1_000_000)
+		t.Errorf("peak heap size = %.0f MB, want less than %d MB (the total size of the ConfigMaps)", peak/1e6, count*size/1_000_000)
 	}
 }
 
@@ -250,11 +252,11 @@ func TestHistoryRecreatedNamespace(t *testing.T) {
 	server := startHistoryServer(t, t.TempDir())
 	const namespace = "recreated"
 	env.Kubectl(t, "create", "namespace", namespace)
-	old := server.record(t, newTenant(t, namespace), "first-team")
+	old := server.createAndWaitForRecord(t, newTenant(t, namespace), "first-team")
 	env.DeleteNamespace(t, namespace)
 	env.Kubectl(t, "create", "namespace", namespace)
 	successor := newTenant(t, namespace)
-	current := server.record(t, successor, "second-team")
+	current := server.createAndWaitForRecord(t, successor, "second-team")
 
 	adminNamespace := env.Namespace(t)
 	env.Kubectl(t, "create", "clusterrolebinding", "history-admin", "--clusterrole=view", "--serviceaccount="+adminNamespace+":reader")
@@ -283,7 +285,7 @@ func TestHistoryOmitCommands(t *testing.T) {
 	t.Parallel()
 	server := startHistoryServer(t, t.TempDir(), "--omit-commands")
 	owner := newTenant(t, env.Namespace(t))
-	record := server.record(t, owner, "a", builders.Trainer(trainer.Trainer{
+	record := server.createAndWaitForRecord(t, owner, "a", builders.Trainer(trainer.Trainer{
 		Command: []string{"confidential"}, Args: []string{"confidential"}, Env: []corev1.EnvVar{{Name: "EPOCHS", Value: "confidential"}},
 	}))
 	for _, path := range []string{"/jobs/", "/api/v1/jobs/"} {
@@ -321,6 +323,6 @@ func testLogPermissions(t *testing.T, server *historyServer, viewer tenant, job 
 	waitForAccess(t, namespace, "--as=system:serviceaccount:"+namespace+":limited")
 	limited := tenant{namespace: namespace, token: token(t, namespace, "limited")}
 	if hasOutput(server.waitUntil(t, limited, name, "a pod", func(r *history.Record) bool { return len(r.Pods) > 0 })) {
-		t.Error("a user who cannot get pods/log can read the termination message")
+		t.Error("expected the termination message to be hidden from a user without access to pods/log")
 	}
 }

@@ -62,7 +62,7 @@ func installHistory(t *testing.T) (args []string) {
 // startHistoryServer runs the history server with the container arguments from its Deployment. dir may contain existing data.
 func startHistoryServer(t *testing.T, dir string, extraArgs ...string) *historyServer {
 	t.Helper()
-	binary, err := harness.BuildBinary(t.Context(), "./cmd/trainjob-history", harness.Race)
+	binary, err := harness.BuildBinary(t.Context(), "./cmd/trainjob-history", harness.RaceEnabled)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -57,8 +57,8 @@ func waitForAccess(t *testing.T, namespace string, flags ...string) {
 	})
 }
 
-// failingSpec returns a two-node runtime whose pods exit with code 7.
-func failingSpec() trainer.TrainingRuntimeSpec {
+// failingRuntimeSpec returns a two-node runtime whose pods exit with code 7.
+func failingRuntimeSpec() trainer.TrainingRuntimeSpec {
 	spec := harness.WithPodAnnotation(builders.TorchSpec(), "node", cluster.ExitCodeAnnotation, "7")
 	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.BackoffLimit = ptr.To[int32](0)
 	return spec
@@ -69,7 +69,7 @@ func TestDeletedTrainJobHistory(t *testing.T) {
 	server := startHistoryServer(t, t.TempDir())
 	namespace := env.Namespace(t)
 	user := viewerToken(t, namespace)
-	env.NewRuntime(t, namespace, failingSpec())
+	env.NewRuntime(t, namespace, failingRuntimeSpec())
 	job := env.NewTrainJob(t, namespace, "llama", builders.TTL(0), builders.Trainer(trainer.Trainer{
 		Env: []corev1.EnvVar{{Name: "HF_TOKEN", Value: "hunter2"}, {Name: "EPOCHS", Value: "3"}},
 	}))
@@ -151,7 +151,7 @@ func TestHistoryAuthorization(t *testing.T) {
 			t.Errorf("GET /api/v1/jobs%s: got %d TrainJobs, want %d (status %d, error %v)", query, len(page.Jobs), want, code, err)
 		}
 	}
-	t.Run("logs", func(t *testing.T) {
+	t.Run("log permissions", func(t *testing.T) {
 		testLogPermissions(t, server, tenant{namespace: allowed, token: allowedToken}, jobs[allowed])
 	})
 }

@@ -18,7 +18,7 @@ import (
 var env harness.Env
 
 func TestMain(m *testing.M) {
-	harness.Parallel(8)
+	harness.SetParallelism(8)
 	options := cluster.FullStack()
 	if oauth2Proxy != "" {
 		var err error
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 			log.Fatal(err)
 		}
 	}
-	code := harness.MainWithSetup(m, options, &env, env.StartAsDeployed)
+	code := harness.MainWithSetup(m, options, &env, env.StartWithWebhooks)
 	if issuer != nil {
 		os.Remove(issuer.caFile)
 	}

@@ -20,8 +20,8 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// holdPodsPatches returns patches that keep the pods of the replicated jobs running until the test releases them.
-func holdPodsPatches(jobs ...string) []sdk.JobPatch {
+// keepRunningPatches returns patches that keep the pods of the replicated jobs running until the test releases them.
+func keepRunningPatches(jobs ...string) []sdk.JobPatch {
 	var patches []sdk.JobPatch
 	for _, name := range jobs {
 		patches = append(patches, sdk.JobPatch{ReplicatedJob: name, PodAnnotations: map[string]string{cluster.HoldAnnotation: cluster.HoldRunning}})
@@ -33,48 +33,48 @@ const trainFunctionSource = "def train(rate):\n    print(rate)\n\ntrain(**{'rate
 
 // trainArgsByRuntime contains the train() arguments for each default runtime.
 var trainArgsByRuntime = map[string]sdk.Training{
-	"plain": {Function: trainFunctionSource, Patches: holdPodsPatches("node")},
+	"plain": {Function: trainFunctionSource, Patches: keepRunningPatches("node")},
 	"torch-distributed": {
 		Function:         trainFunctionSource,
 		NumNodes:         2,
 		ResourcesPerNode: map[string]any{"cpu": 2, "memory": "4Gi"},
 		Env:              map[string]string{"RATE": "0.1"},
-		Patches:          holdPodsPatches("node"),
+		Patches:          keepRunningPatches("node"),
 	},
-	"torch-distributed-preflight": {Function: trainFunctionSource, NumNodes: 2, Patches: holdPodsPatches("node")},
-	"torch-elastic-preflight":     {Function: trainFunctionSource, NumNodes: 2, Patches: holdPodsPatches("node")},
-	"torch-elastic":               {Function: trainFunctionSource, NumNodes: 2, Patches: holdPodsPatches("node")},
+	"torch-distributed-preflight": {Function: trainFunctionSource, NumNodes: 2, Patches: keepRunningPatches("node")},
+	"torch-elastic-preflight":     {Function: trainFunctionSource, NumNodes: 2, Patches: keepRunningPatches("node")},
+	"torch-elastic":               {Function: trainFunctionSource, NumNodes: 2, Patches: keepRunningPatches("node")},
 	"jax-distributed": {
 		Function:         trainFunctionSource,
 		NumNodes:         2,
 		ResourcesPerNode: map[string]any{"cpu": 1, "nvidia.com/gpu": 1},
-		Patches:          holdPodsPatches("node"),
+		Patches:          keepRunningPatches("node"),
 	},
-	"xgboost-distributed": {Function: trainFunctionSource, NumNodes: 2, Patches: holdPodsPatches("node")},
+	"xgboost-distributed": {Function: trainFunctionSource, NumNodes: 2, Patches: keepRunningPatches("node")},
 	"deepspeed-distributed": {
 		Function:         trainFunctionSource,
 		NumNodes:         2,
 		ResourcesPerNode: map[string]any{"nvidia.com/gpu": 2},
-		Patches:          holdPodsPatches("node", "launcher"),
+		Patches:          keepRunningPatches("node", "launcher"),
 	},
-	"mlx-distributed":  {Function: trainFunctionSource, NumNodes: 2, Patches: holdPodsPatches("node", "launcher")},
-	"flux-distributed": {Function: trainFunctionSource, NumNodes: 2, Patches: holdPodsPatches("node")},
+	"mlx-distributed":  {Function: trainFunctionSource, NumNodes: 2, Patches: keepRunningPatches("node", "launcher")},
+	"flux-distributed": {Function: trainFunctionSource, NumNodes: 2, Patches: keepRunningPatches("node")},
 	"torchtune-llama3.2-1b": {
 		TuneArgs: []string{"dtype=bf16", "batch_size=4", "epochs=1", "loss=torchtune.modules.loss.CEWithChunkedOutputLoss"},
 		Dataset:  "hf://tatsu-lab/alpaca/data",
-		Patches:  holdPodsPatches("node"),
+		Patches:  keepRunningPatches("node"),
 	},
 	"torchtune-llama3.2-3b": {
 		TuneArgs: []string{"epochs=1"},
 		Model:    "hf://meta-llama/Llama-3.2-3B-Instruct",
-		Patches:  holdPodsPatches("node"),
+		Patches:  keepRunningPatches("node"),
 	},
 	"torchtune-qwen2.5-1.5b": {
 		TuneArgs:         []string{"epochs=1", "model.lora_rank=8"},
 		Dataset:          "hf://tatsu-lab/alpaca",
 		Model:            "hf://Qwen/Qwen2.5-1.5B-Instruct",
 		ResourcesPerNode: map[string]any{"nvidia.com/gpu": 2},
-		Patches:          holdPodsPatches("node"),
+		Patches:          keepRunningPatches("node"),
 	},
 }
 
@@ -127,7 +127,7 @@ func runSDKLifecycle(t *testing.T, training sdk.Training) {
 	if job, err := client.GetJob(ctx, name); err != nil || job.Status != sdk.Created && job.Status != sdk.Running {
 		t.Fatalf("got status %q (error %v) after train(), want Created or Running", job.Status, err)
 	}
-	running := waitFor(t, client, name, sdk.Running)
+	running := waitForJobStatus(t, client, name, sdk.Running)
 	if want := max(1, training.NumNodes); running.NumNodes != want {
 		t.Errorf("got %d training nodes, want %d", running.NumNodes, want)
 	}
@@ -138,7 +138,7 @@ func runSDKLifecycle(t *testing.T, training sdk.Training) {
 	checkLogs(t, namespace, client, running)
 
 	env.ReleasePods(t, namespace, name, "")
-	waitFor(t, client, name, sdk.Complete)
+	waitForJobStatus(t, client, name, sdk.Complete)
 	checkEvents(t, namespace, client, name)
 	if err := client.DeleteJob(ctx, name); err != nil {
 		t.Fatal(err)
@@ -150,7 +150,7 @@ func runSDKLifecycle(t *testing.T, training sdk.Training) {
 	}
 }
 
-func waitFor(t *testing.T, client *sdk.Client, name, status string) sdk.Job {
+func waitForJobStatus(t *testing.T, client *sdk.Client, name, status string) sdk.Job {
 	t.Helper()
 	job, err := client.WaitForJobStatus(t.Context(), name, 3*harness.Timeout, status)
 	if err != nil {
@@ -165,7 +165,7 @@ func checkLogs(t *testing.T, namespace string, client *sdk.Client, job sdk.Job) 
 	t.Helper()
 	pod, _, ok := job.GetLogSource("node-0")
 	if !ok {
-		t.Fatalf("no log for node-0 in steps %+v", job.Steps)
+		t.Fatalf("failed to find a log source for step node-0 in %+v", job.Steps)
 	}
 	first, err := env.Core.CoreV1().Pods(namespace).Get(t.Context(), pod, metav1.GetOptions{})
 	if err != nil {
@@ -220,7 +220,7 @@ func TestSDKFailedTrainJob(t *testing.T) {
 	if _, err := client.WaitForJobStatus(t.Context(), name, 3*harness.Timeout, sdk.Complete); !errors.Is(err, sdk.ErrFailed) {
 		t.Errorf("got error %v while waiting for Complete, want ErrFailed", err)
 	}
-	waitFor(t, client, name, sdk.Failed)
+	waitForJobStatus(t, client, name, sdk.Failed)
 }
 
 // createClusterRuntime creates a ClusterTrainingRuntime with the framework label and returns its name.
@@ -242,27 +242,27 @@ func TestSDKSuspendAndResume(t *testing.T) {
 	t.Parallel()
 	namespace, client := newSDKClient(t)
 	name, err := client.Train(t.Context(), sdk.Training{
-		Runtime: "torch-distributed", Function: trainFunctionSource, NumNodes: 2, Patches: holdPodsPatches("node"),
+		Runtime: "torch-distributed", Function: trainFunctionSource, NumNodes: 2, Patches: keepRunningPatches("node"),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, client, name, sdk.Running)
+	waitForJobStatus(t, client, name, sdk.Running)
 	for range 2 {
-		env.PatchTrainJob(t, namespace, name, harness.Suspend)
-		waitFor(t, client, name, sdk.Created)
+		env.PatchTrainJob(t, namespace, name, harness.SuspendPatch)
+		waitForJobStatus(t, client, name, sdk.Created)
 		harness.Eventually(t, harness.Timeout, func() string { // otherwise the SDK counts the old pods as running
-			if pods := env.PodsOf(t, namespace, name, ""); len(pods) > 0 {
+			if pods := env.ListPods(t, namespace, name, ""); len(pods) > 0 {
 				return fmt.Sprintf("%d pods still exist", len(pods))
 			}
 			return ""
 		})
-		env.PatchTrainJob(t, namespace, name, harness.Resume)
-		waitFor(t, client, name, sdk.Running)
+		env.PatchTrainJob(t, namespace, name, harness.ResumePatch)
+		waitForJobStatus(t, client, name, sdk.Running)
 	}
-	waitFor(t, client, name, sdk.Running)
+	waitForJobStatus(t, client, name, sdk.Running)
 	env.ReleasePods(t, namespace, name, "")
-	waitFor(t, client, name, sdk.Complete)
+	waitForJobStatus(t, client, name, sdk.Complete)
 }
 
 // The SDK only reports Running if the TrainJob has no conditions, so no condition may be set before the TrainJob finishes.
@@ -274,7 +274,7 @@ func TestNoConditionsBeforeCompletion(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer watch.Stop()
-	if _, err := client.Train(t.Context(), sdk.Training{Runtime: "plain", Function: trainFunctionSource, Patches: holdPodsPatches("node")}); err != nil {
+	if _, err := client.Train(t.Context(), sdk.Training{Runtime: "plain", Function: trainFunctionSource, Patches: keepRunningPatches("node")}); err != nil {
 		t.Fatal(err)
 	}
 	var states []trainer.TrainJobState
@@ -310,7 +310,7 @@ func TestNoConditionsBeforeCompletion(t *testing.T) {
 func TestKubectlWait(t *testing.T) {
 	t.Parallel()
 	namespace, client := newSDKClient(t)
-	name, err := client.Train(t.Context(), sdk.Training{Runtime: "plain", Function: trainFunctionSource, Patches: holdPodsPatches("node")})
+	name, err := client.Train(t.Context(), sdk.Training{Runtime: "plain", Function: trainFunctionSource, Patches: keepRunningPatches("node")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -319,15 +319,15 @@ func TestKubectlWait(t *testing.T) {
 		env.Kubectl(t, "-n", namespace, "wait", "trainjob/"+name, "--timeout=60s", "--for="+condition)
 	}
 	wait("jsonpath={.status.state}=Running")
-	waitFor(t, client, name, sdk.Running)
+	waitForJobStatus(t, client, name, sdk.Running)
 	env.ReleasePods(t, namespace, name, "")
 	wait("condition=Complete")
-	for _, patch := range []string{harness.Suspend, harness.Resume} {
+	for _, patch := range []string{harness.SuspendPatch, harness.ResumePatch} {
 		env.PatchTrainJob(t, namespace, name, patch)
 		wait("condition=Complete")
 		wait("jsonpath={.status.state}=Complete")
 	}
-	waitFor(t, client, name, sdk.Complete)
+	waitForJobStatus(t, client, name, sdk.Complete)
 }
 
 func TestEditRolePermissions(t *testing.T) {

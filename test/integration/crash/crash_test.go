@@ -11,7 +11,7 @@ import (
 // crashTimeout is the timeout for any step while the controller is being killed repeatedly.
 const crashTimeout = 2 * time.Minute
 
-var rounds = harness.ShortOrLong(1, 2)
+var scenarioRounds = harness.ShortOrLong(1, 2)
 
 // scenario is a sequence of TrainJob operations to run while the controller crashes.
 type scenario struct {
@@ -41,25 +41,25 @@ func (s scenario) rounds() int {
 	if s.once {
 		return 1
 	}
-	return rounds
+	return scenarioRounds
 }
 
 var scenarios = map[string]scenario{
-	"JobSet deletion is temporarily denied":          deniedDeletionScenario,
-	"deadlines that overflow a Duration":             deadlineOverflowScenario,
-	"deadlines expire while the controller is down":  expiredAtStartupScenario,
-	"runtime is edited and deleted":                  runtimeDeletionScenario,
-	"TrainJob name is reused":                        nameReuseScenario,
-	"unrelated ConfigMap has the snapshot name":      foreignConfigMapScenario,
-	"runtime is edited while TrainJobs are created":  runtimeFloodScenario,
-	"snapshots of both runtime kinds":                bothRuntimeKindsScenario,
-	"snapshot without defaults":                      snapshotWithoutDefaultsScenario,
-	"TrainJob managed by another controller":         otherManagerScenario,
-	"foreground deletion with a finalizer":           foregroundDeletionScenario,
-	"old JobSet with the same name exists":           previousJobSetScenario,
-	"TrainJobs from Trainer v2.3 are adopted":        v23AdoptionScenario,
-	"finished TrainJobs are deleted after their TTL": ttlExpiryScenario,
-	"suspend and resume with different patches":      suspendResumeScenario,
+	"JobSet deletion is temporarily denied":                      deniedDeletionScenario,
+	"deadlines that overflow a Duration":                         deadlineOverflowScenario,
+	"deadlines expire while the controller is down":              expiredAtStartupScenario,
+	"runtime is edited and deleted":                              runtimeDeletionScenario,
+	"TrainJob name is reused":                                    nameReuseScenario,
+	"unrelated ConfigMap has the snapshot name":                  unrelatedConfigMapScenario,
+	"runtime is edited while TrainJobs are created":              concurrentRuntimeEditScenario,
+	"TrainingRuntime and ClusterTrainingRuntime are snapshotted": bothRuntimeKindsScenario,
+	"snapshot without defaults":                                  snapshotWithoutDefaultsScenario,
+	"TrainJob managed by another controller":                     otherManagerScenario,
+	"foreground deletion with a finalizer":                       foregroundDeletionScenario,
+	"old JobSet with the same name exists":                       previousJobSetScenario,
+	"TrainJobs from Trainer v2.3 are adopted":                    v23AdoptionScenario,
+	"finished TrainJobs are deleted after their TTL":             ttlExpiryScenario,
+	"suspend and resume with different patches":                  suspendResumeScenario,
 }
 
 func TestCrashRecovery(t *testing.T) {
@@ -88,10 +88,10 @@ func TestCrashRecovery(t *testing.T) {
 			})
 		}
 	})
-	kills, midFlight := k.end(t)
-	t.Logf("the controller was killed %d times, %d of them after a write", kills, midFlight)
-	if kills < 15 || midFlight < 10 {
-		t.Errorf("got %d controller kills (%d after a write), want at least 15 (10 after a write)", kills, midFlight)
+	kills, killsAfterWrite := k.shutDown(t)
+	t.Logf("the controller was killed %d times, %d of them after a write", kills, killsAfterWrite)
+	if kills < 15 || killsAfterWrite < 10 {
+		t.Errorf("got %d controller kills (%d after a write), want at least 15 (10 after a write)", kills, killsAfterWrite)
 	}
 	t.Run("after crashes", func(t *testing.T) {
 		for name, sc := range scenarios {

@@ -27,7 +27,7 @@ const (
 )
 
 var (
-	timers = harness.ShortOrLong(25, 100)
+	deadlineJobCount = harness.ShortOrLong(25, 100)
 	// timePerFailover is the time allotted to each failover. The TrainJob deadlines are spread across all failovers.
 	timePerFailover = harness.ShortOrLong(12*time.Second, 20*time.Second)
 )
@@ -40,8 +40,8 @@ type failoverTest struct {
 	logFile   string
 	replicas  []*replica
 
-	outages  []outage
-	inFlight int // writes from old leaders that arrived late and were rejected
+	outages     []outage
+	staleWrites int // writes from old leaders that arrived late and were rejected
 }
 
 // outage is a period without a leader.
@@ -58,7 +58,7 @@ func TestDeadlinesAcrossFailover(t *testing.T) {
 			t.Fatalf("%s=%q: want a positive integer", failoversEnv, value)
 		}
 	}
-	env.WithoutController(t)
+	env.StopControllerForTest(t)
 	f := &failoverTest{t: t, namespace: env.Namespace(t), start: env.AuditPosition(t), logFile: filepath.Join(t.TempDir(), "replicas.log")}
 	env.NewRuntime(t, f.namespace, builders.PlainSpec())
 	for range 2 {
@@ -67,38 +67,38 @@ func TestDeadlinesAcrossFailover(t *testing.T) {
 	jobs := f.createJobs(timePerFailover, time.Duration(failovers)*timePerFailover)
 	kinds := []struct {
 		name string
-		fail func(leader *replica) (failed time.Time, takenOverAt time.Time)
-	}{{"kill -9", f.kill}, {"paused and resumed", f.stop}, {"lease forbidden", f.revoke}}
+		fail func(leader *replica) (failed time.Time, takeoverTime time.Time)
+	}{{"SIGKILL", f.kill}, {"paused and resumed", f.stop}, {"lease access revoked", f.revoke}}
 	for i := range failovers {
 		kind := kinds[i%len(kinds)]
 		leader, standby := findLeader(t, f.replicas)
-		failed, takenOverAt := kind.fail(leader)
-		f.outages = append(f.outages, outage{kind.name, failed, takenOverAt})
-		t.Logf("failover %d, %s: %.1f s without a leader", i+1, kind.name, takenOverAt.Sub(failed).Seconds())
-		if kind.name != "kill -9" {
+		failed, takeoverTime := kind.fail(leader)
+		f.outages = append(f.outages, outage{kind.name, failed, takeoverTime})
+		t.Logf("failover %d, %s: %.1f s without a leader", i+1, kind.name, takeoverTime.Sub(failed).Seconds())
+		if kind.name != "SIGKILL" {
 			f.expectErrorExit(leader)
 		}
 		f.replicas = []*replica{standby, startReplica(t, f.logFile)}
 	}
-	f.waitForAll(jobs)
+	f.waitForDeadlineFailures(jobs)
 	f.verify(jobs)
 }
 
 // createJobs creates TrainJobs with deadlines spread evenly over the interval [first, first+over].
 func (f *failoverTest) createJobs(first, over time.Duration) []*trainer.TrainJob {
 	var jobs []*trainer.TrainJob
-	for i := range timers {
-		after := first + over*time.Duration(i)/time.Duration(timers)
+	for i := range deadlineJobCount {
+		after := first + over*time.Duration(i)/time.Duration(deadlineJobCount)
 		jobs = append(jobs, env.NewTrainJob(f.t, f.namespace, fmt.Sprintf("timer-%d", i), builders.Deadline(int64(after/time.Second))))
 	}
 	return jobs
 }
 
-func deadlineFor(job *trainer.TrainJob) time.Time {
+func getDeadline(job *trainer.TrainJob) time.Time {
 	return job.CreationTimestamp.Add(time.Duration(*job.Spec.ActiveDeadlineSeconds) * time.Second)
 }
 
-func (f *failoverTest) kill(leader *replica) (failed, takenOverAt time.Time) {
+func (f *failoverTest) kill(leader *replica) (failed, takeoverTime time.Time) {
 	position := env.AuditPosition(f.t)
 	failed = time.Now()
 	if err := leader.Kill(); err != nil {
@@ -109,7 +109,7 @@ func (f *failoverTest) kill(leader *replica) (failed, takenOverAt time.Time) {
 
 // stop pauses the leader's outgoing requests and sends it SIGSTOP. It resumes the requests and the process once a new leader has
 // completed all pending work.
-func (f *failoverTest) stop(leader *replica) (failed, takenOverAt time.Time) {
+func (f *failoverTest) stop(leader *replica) (failed, takeoverTime time.Time) {
 	t := f.t
 	name := func(key string) string { return fmt.Sprintf("%s-%d", key, len(f.outages)) }
 	held := env.NewTrainJob(t, f.namespace, name("held"))
@@ -120,13 +120,13 @@ func (f *failoverTest) stop(leader *replica) (failed, takenOverAt time.Time) {
 	// Trigger three writes from the leader: creating a snapshot, patching a TrainJob's status and patching a JobSet.
 	fresh := env.NewTrainJob(t, f.namespace, name("fresh"))
 	waiting := env.NewTrainJob(t, f.namespace, name("waiting"), builders.Runtime(trainer.TrainingRuntimeKind, "missing"))
-	env.PatchTrainJob(t, f.namespace, held.Name, harness.Suspend)
+	env.PatchTrainJob(t, f.namespace, held.Name, harness.SuspendPatch)
 	// Give the leader time to send the requests. The delay must be short enough that it does not lose the lease.
 	<-time.After(3 * time.Second)
 	if err := syscall.Kill(leader.Pid(), syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	takenOverAt = waitForTakeover(t, leader, position)
+	takeoverTime = waitForTakeover(t, leader, position)
 	env.WaitForJobSet(t, fresh, false)
 	env.WaitForJobSet(t, held, true)
 	env.WaitForState(t, f.namespace, waiting.Name, trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, time.Minute)
@@ -138,7 +138,7 @@ func (f *failoverTest) stop(leader *replica) (failed, takenOverAt time.Time) {
 		}
 		for i := range list.Items {
 			j := &list.Items[i]
-			if j.Spec.ActiveDeadlineSeconds != nil && deadlineFor(j).Before(takenOverAt) && j.Status.State != trainer.TrainJobFailed {
+			if j.Spec.ActiveDeadlineSeconds != nil && getDeadline(j).Before(takeoverTime) && j.Status.State != trainer.TrainJobFailed {
 				return "TrainJob " + j.Name + " has exceeded its deadline but has not failed"
 			}
 		}
@@ -146,7 +146,7 @@ func (f *failoverTest) stop(leader *replica) (failed, takenOverAt time.Time) {
 	})
 	leader.proxy.setPaused(false)
 	harness.Eventually(t, harness.Timeout, func() string {
-		if len(f.lateWrites(leader, position, takenOverAt)) == 0 {
+		if len(f.listStaleWrites(leader, position, takeoverTime)) == 0 {
 			return "none of the delayed writes has arrived"
 		}
 		return ""
@@ -155,30 +155,30 @@ func (f *failoverTest) stop(leader *replica) (failed, takenOverAt time.Time) {
 		t.Fatal(err)
 	}
 	f.waitForExit(leader)
-	for _, e := range f.lateWrites(leader, position, takenOverAt) {
+	for _, e := range f.listStaleWrites(leader, position, takeoverTime) {
 		// Deleting an object that the new leader already deleted returns NotFound.
 		if e.Code != http.StatusConflict && !(e.Verb == "delete" && e.Code == http.StatusNotFound) {
 			t.Errorf("write from the old leader %s after the failover (%s %s/%s %s): got status code %d, want %d",
-				e.Received.Sub(takenOverAt), e.Verb, e.Resource, e.Subresource, e.Name, e.Code, http.StatusConflict)
+				e.Received.Sub(takeoverTime), e.Verb, e.Resource, e.Subresource, e.Name, e.Code, http.StatusConflict)
 		}
-		f.inFlight++
+		f.staleWrites++
 	}
-	return failed, takenOverAt
+	return failed, takeoverTime
 }
 
-// lateWrites returns the writes from an old leader that arrived after the failover, excluding lease renewals
+// listStaleWrites returns the writes from an old leader that arrived after the failover, excluding lease renewals
 // and events.
-func (f *failoverTest) lateWrites(leader *replica, position cluster.AuditPosition, takenOverAt time.Time) []cluster.AuditEvent {
+func (f *failoverTest) listStaleWrites(leader *replica, position cluster.AuditPosition, takeoverTime time.Time) []cluster.AuditEvent {
 	f.t.Helper()
 	return env.Audit(f.t, position, cluster.AuditFilter{User: harness.ControllerUser, Writes: true, Match: func(e cluster.AuditEvent) bool {
-		return e.Credential == leader.credential && e.Received.After(takenOverAt) && e.Resource != "events" && e.Resource != "leases"
+		return e.Credential == leader.credential && e.Received.After(takeoverTime) && e.Resource != "events" && e.Resource != "leases"
 	}})
 }
 
 // revoke denies all replicas access to the lease. No replica can acquire the lease until access is restored, so checking
 // that the old leader exits before a new one is elected would prove nothing. Instead, revoke checks that the old leader
 // stops before its lease expires, which is when a healthy replica would become the leader.
-func (f *failoverTest) revoke(leader *replica) (failed, takenOverAt time.Time) {
+func (f *failoverTest) revoke(leader *replica) (failed, takeoverTime time.Time) {
 	t := f.t
 	restore := revokeLeaseAccess(t)
 	f.waitForExit(leader)
@@ -191,13 +191,13 @@ func (f *failoverTest) revoke(leader *replica) (failed, takenOverAt time.Time) {
 			return e.Credential == leader.credential && e.Resource != "events" && e.Resource != "leases"
 		}}))
 	if renewed.IsZero() || wrote.IsZero() {
-		t.Fatalf("inconclusive run: last lease renewal at %v, last write at %v", renewed, wrote)
+		t.Fatalf("expected the leader to renew its lease and write an object, got last renewal at %v and last write at %v", renewed, wrote)
 	}
 	t.Logf("relative to its last lease renewal, the leader's last write was at %.1f s and its exit at %.1f s",
 		wrote.Sub(renewed).Seconds(), failed.Sub(renewed).Seconds())
-	for key, at := range map[string]time.Time{"exited": failed, "wrote": wrote} {
+	for key, at := range map[string]time.Time{"leader exit": failed, "last write": wrote} {
 		if past := at.Sub(renewed); past >= lease {
-			t.Errorf("the leader %s %s after its last lease renewal, want less than the lease duration of %s", key, past, lease)
+			t.Errorf("%s was %s after the last lease renewal, want less than the lease duration (%s)", key, past, lease)
 		}
 	}
 	position := env.AuditPosition(t)
@@ -232,9 +232,9 @@ func (f *failoverTest) expectErrorExit(leader *replica) {
 	}
 }
 
-// waitForAll waits until every TrainJob with a deadline has failed.
-func (f *failoverTest) waitForAll(jobs []*trainer.TrainJob) {
-	last := deadlineFor(jobs[len(jobs)-1])
+// waitForDeadlineFailures waits until every TrainJob with a deadline has failed.
+func (f *failoverTest) waitForDeadlineFailures(jobs []*trainer.TrainJob) {
+	last := getDeadline(jobs[len(jobs)-1])
 	harness.Eventually(f.t, max(0, time.Until(last))+2*time.Minute, func() string {
 		list, err := env.Trainer.TrainerV1alpha1().TrainJobs(f.namespace).List(f.t.Context(), metav1.ListOptions{})
 		if err != nil {
@@ -259,18 +259,18 @@ func (f *failoverTest) verify(jobs []*trainer.TrainJob) {
 	during := 0
 	for _, job := range jobs {
 		at := slices.IndexFunc(writes, func(e cluster.AuditEvent) bool {
-			return e.Resource == "trainjobs" && e.Subresource == "status" && e.Name == job.Name && !e.Received.Before(deadlineFor(job))
+			return e.Resource == "trainjobs" && e.Subresource == "status" && e.Name == job.Name && !e.Received.Before(getDeadline(job))
 		})
 		if at < 0 {
 			t.Errorf("found no status write that marks TrainJob %s as Failed", job.Name)
 			continue
 		}
-		lateness := writes[at].Received.Sub(deadlineFor(job))
+		lateness := writes[at].Received.Sub(getDeadline(job))
 		if lateness > maxDeadlineDelay {
 			t.Errorf("TrainJob %s failed %.1f s after its deadline, want at most %s", job.Name, lateness.Seconds(), maxDeadlineDelay)
 		}
 		late = append(late, lateness)
-		if slices.ContainsFunc(f.outages, func(o outage) bool { return deadlineFor(job).After(o.from) && deadlineFor(job).Before(o.to) }) {
+		if slices.ContainsFunc(f.outages, func(o outage) bool { return getDeadline(job).After(o.from) && getDeadline(job).Before(o.to) }) {
 			during++
 		}
 	}
@@ -282,15 +282,15 @@ func (f *failoverTest) verify(jobs []*trainer.TrainJob) {
 	}
 	for key, times := range creates {
 		if times > 1 {
-			t.Errorf("%s was created %d times", key, times)
+			t.Errorf("%s was created %d times, want 1", key, times)
 		}
 	}
 	stopped := slices.ContainsFunc(f.outages, func(o outage) bool { return o.kind == "paused and resumed" })
-	if stopped && f.inFlight == 0 {
-		t.Error("inconclusive run: no write was in flight when a leader was stopped")
+	if stopped && f.staleWrites == 0 {
+		t.Error("expected at least one write to be in flight when the leader was paused")
 	}
 	if during == 0 {
-		t.Error("inconclusive run: no deadline expired during an outage")
+		t.Error("expected at least one deadline to expire during an outage")
 	}
 	crashes, err := harness.LogCrashes(f.logFile)
 	if err != nil || len(crashes) > 0 {
@@ -298,9 +298,10 @@ func (f *failoverTest) verify(jobs []*trainer.TrainJob) {
 	}
 	slices.Sort(late)
 	longest := slices.MaxFunc(f.outages, func(a, b outage) int { return int(a.to.Sub(a.from) - b.to.Sub(b.from)) })
-	t.Logf("%d failovers, longest %.1f s (%s); %d deadlines, %d during an outage; lateness max %.1f s, median %.1f s; %d stale writes rejected",
+	t.Logf("%d failovers, longest %.1f s (%s); %d deadlines, %d during an outage; "+
+		"max delay %.1f s, median delay %.1f s; %d stale writes rejected",
 		len(f.outages), longest.to.Sub(longest.from).Seconds(), longest.kind, len(late), during,
-		late[len(late)-1].Seconds(), late[len(late)/2].Seconds(), f.inFlight)
+		late[len(late)-1].Seconds(), late[len(late)/2].Seconds(), f.staleWrites)
 }
 
 func readFile(t *testing.T, path string) []byte {

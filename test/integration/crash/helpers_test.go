@@ -27,7 +27,7 @@ func waitForSnapshot(t *testing.T, s *scenarioRun, name string) *corev1.ConfigMa
 	var cm *corev1.ConfigMap
 	harness.Eventually(t, crashTimeout, func() string {
 		job := env.TrainJob(t, s.namespace, name)
-		cm = env.SnapshotOf(t, s.namespace, name)
+		cm = env.GetSnapshot(t, s.namespace, name)
 		if cm == nil || !metav1.IsControlledBy(cm, job) {
 			return "TrainJob " + name + " does not own a snapshot"
 		}
@@ -44,7 +44,7 @@ func waitForJobSet(t *testing.T, s *scenarioRun, name string) *jobset.JobSet {
 	t.Helper()
 	var js *jobset.JobSet
 	harness.Eventually(t, crashTimeout, func() string {
-		js = env.JobSetOf(t, s.namespace, name)
+		js = env.GetJobSet(t, s.namespace, name)
 		if js == nil || !metav1.IsControlledBy(js, env.TrainJob(t, s.namespace, name)) {
 			return "TrainJob " + name + " does not own a JobSet"
 		}
@@ -70,8 +70,8 @@ func setFinalizers(t *testing.T, s *scenarioRun, name, list string) {
 
 const testFinalizersJSON = `["example.com/held-by-test"]`
 
-// waitFor waits until a TrainJob has the given state and reason.
-func waitFor(t *testing.T, s *scenarioRun, name string, state trainer.TrainJobState, reason string) *trainer.TrainJob {
+// waitForState waits until a TrainJob has the given state and reason.
+func waitForState(t *testing.T, s *scenarioRun, name string, state trainer.TrainJobState, reason string) *trainer.TrainJob {
 	t.Helper()
 	return env.WaitForState(t, s.namespace, name, state, reason, crashTimeout)
 }

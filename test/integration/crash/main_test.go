@@ -23,7 +23,7 @@ import (
 var env harness.Env
 
 func TestMain(m *testing.M) {
-	harness.Parallel(len(scenarios))
+	harness.SetParallelism(len(scenarios))
 	os.Exit(harness.Main(m, cluster.WithoutJobSetController(), &env))
 }
 
@@ -33,9 +33,9 @@ type killer struct {
 	done  sync.WaitGroup
 	mu    sync.Mutex
 	kills int
-	// midFlight counts the kills that occurred immediately after a write.
-	midFlight int
-	err       error
+	// killsAfterWrite counts the kills that occurred immediately after a write.
+	killsAfterWrite int
+	err             error
 }
 
 // writesPerRun lists how many writes each successive controller process may attempt before it is killed.
@@ -54,7 +54,7 @@ func startKiller() *killer {
 				k.fail(err)
 				return
 			}
-			wrote, stopped := k.watch(writesPerRun[run%len(writesPerRun)])
+			wrote, stopped := k.waitForWrites(writesPerRun[run%len(writesPerRun)])
 			if stopped {
 				return
 			}
@@ -67,7 +67,7 @@ func startKiller() *killer {
 			k.mu.Lock()
 			k.kills++
 			if wrote {
-				k.midFlight++
+				k.killsAfterWrite++
 			}
 			k.mu.Unlock()
 		}
@@ -75,8 +75,8 @@ func startKiller() *killer {
 	return k
 }
 
-// watch waits until the controller has attempted n writes or maxUptime has passed.
-func (k *killer) watch(n int) (wrote, stopped bool) {
+// waitForWrites waits until the controller has attempted n writes or maxUptime has passed.
+func (k *killer) waitForWrites(n int) (wrote, stopped bool) {
 	ctx := context.Background()
 	since, err := env.Cluster.AuditPosition(ctx)
 	if err != nil {
@@ -113,15 +113,15 @@ func (k *killer) fail(err error) {
 	k.err = err
 }
 
-// end stops the kill loop, leaves the controller running and returns the kill counts.
-func (k *killer) end(t *testing.T) (kills, midFlight int) {
+// shutDown stops the kill loop, leaves the controller running and returns the kill counts.
+func (k *killer) shutDown(t *testing.T) (kills, killsAfterWrite int) {
 	t.Helper()
 	close(k.stop)
 	k.done.Wait()
 	if k.err != nil {
 		t.Fatalf("failed to kill and restart the controller: %v", k.err)
 	}
-	return k.kills, k.midFlight
+	return k.kills, k.killsAfterWrite
 }
 
 // successfulWrites counts the controller's successful writes in a namespace, keyed by verb and resource, such as "create

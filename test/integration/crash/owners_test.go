@@ -24,7 +24,7 @@ var otherManagerScenario = scenario{
 	during: func(t *testing.T, s *scenarioRun) {
 		harness.Consistently(t, 10*time.Second, func() string {
 			if status := env.TrainJob(t, s.namespace, "a").Status; status.State != "" {
-				return "a TrainJob managed by another controller has a state"
+				return "expected no status.state on a TrainJob that is managed by another controller"
 			}
 			return ""
 		})
@@ -50,7 +50,7 @@ var foregroundDeletionScenario = scenario{
 		if err := jobs.Delete(t.Context(), "a", metav1.DeleteOptions{PropagationPolicy: &propagation}); err != nil {
 			t.Fatal(err)
 		}
-		// The garbage collector may have deleted it already.
+		// The garbage collector may have already deleted the snapshot.
 		err := env.Core.CoreV1().ConfigMaps(s.namespace).Delete(t.Context(), "a-runtime-snapshot", metav1.DeleteOptions{})
 		if err != nil && !apierrors.IsNotFound(err) {
 			t.Fatal(err)
@@ -67,7 +67,7 @@ var foregroundDeletionScenario = scenario{
 	after: func(t *testing.T, s *scenarioRun) {
 		// Create requests that were in flight before the deletion are not counted.
 		if n := attemptedWrites(t, s.mark, s.namespace, "create", ""); n > 0 {
-			t.Errorf("%d objects were created for a TrainJob that was being deleted", n)
+			t.Errorf("got %d create requests for a TrainJob that is being deleted, want 0", n)
 		}
 	},
 }
@@ -79,16 +79,16 @@ var previousJobSetScenario = scenario{
 		old := waitForJobSet(t, s, "a")
 		setFinalizers(t, s, "a", testFinalizersJSON)
 		env.UpdateJobSetStatus(t, s.namespace, "a", completedJobSetOptions()...)
-		waitFor(t, s, "a", trainer.TrainJobComplete, "AllJobsCompleted")
+		waitForState(t, s, "a", trainer.TrainJobComplete, "AllJobsCompleted")
 		env.DeleteTrainJob(t, s.namespace, "a")
 		harness.Eventually(t, crashTimeout, func() string {
-			if env.JobSetOf(t, s.namespace, "a").DeletionTimestamp.IsZero() {
+			if env.GetJobSet(t, s.namespace, "a").DeletionTimestamp.IsZero() {
 				return "the old JobSet is not being deleted"
 			}
 			return ""
 		})
 		env.NewTrainJob(t, s.namespace, "a")
-		waitFor(t, s, "a", trainer.TrainJobPending, trainer.ReasonJobSetConflict)
+		waitForState(t, s, "a", trainer.TrainJobPending, trainer.ReasonJobSetConflict)
 		harness.Consistently(t, 4*time.Second, func() string {
 			if state := env.TrainJob(t, s.namespace, "a").Status.State; state != trainer.TrainJobPending {
 				return fmt.Sprintf("the new TrainJob is %s while the old JobSet exists, want Pending", state)
@@ -101,7 +101,7 @@ var previousJobSetScenario = scenario{
 		}
 	},
 	after: func(t *testing.T, s *scenarioRun) {
-		waitFor(t, s, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods)
+		waitForState(t, s, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods)
 		expectAtMost(t, successfulWrites(t, s.since, s.namespace), map[string]int{"create configmaps": 2, "create jobsets": 2, "delete jobsets": 0})
 	},
 }
@@ -117,7 +117,7 @@ func resumeInZonePatch(value string) string {
 func waitForRunningInZone(t *testing.T, s *scenarioRun, name, value string) {
 	t.Helper()
 	waitForSuspended(t, s, name, false)
-	got := env.JobSetOf(t, s.namespace, name).Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.NodeSelector
+	got := env.GetJobSet(t, s.namespace, name).Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.NodeSelector
 	if diff := cmp.Diff(map[string]string{"zone": value}, got); diff != "" {
 		t.Errorf("unexpected node selector in JobSet %s (-want +got):\n%s", name, diff)
 	}
@@ -129,7 +129,7 @@ var suspendResumeScenario = scenario{
 		env.NewTrainJob(t, s.namespace, "a")
 		first := waitForJobSet(t, s, "a")
 		for _, zone := range []string{"x", "y"} {
-			env.PatchTrainJob(t, s.namespace, "a", harness.Suspend)
+			env.PatchTrainJob(t, s.namespace, "a", harness.SuspendPatch)
 			waitForSuspended(t, s, "a", true)
 			env.SetJobSetSuspendedCondition(t, s.namespace, "a", true)
 			env.PatchTrainJob(t, s.namespace, "a", resumeInZonePatch(zone))
@@ -151,39 +151,39 @@ var v23AdoptionScenario = scenario{
 		if err := trainerv23.CreateRuntimes(t.Context(), env.Dynamic, s.namespace); err != nil {
 			t.Fatal(err)
 		}
-		for _, job := range []string{trainerv23.Running, trainerv23.Queued, trainerv23.Finished} {
+		for _, job := range []string{trainerv23.RunningJobName, trainerv23.QueuedJobName, trainerv23.FinishedJobName} {
 			if err := trainerv23.Create(t.Context(), env.Dynamic, s.namespace, job, trainerv23.Options{JobSetStatus: true}); err != nil {
 				t.Fatal(err)
 			}
-			s.saved[job] = string(env.SnapshotOf(t, s.namespace, job).UID)
+			s.saved[job] = string(env.GetSnapshot(t, s.namespace, job).UID)
 		}
-		s.saved["finished version"] = env.TrainJob(t, s.namespace, trainerv23.Finished).ResourceVersion
+		s.saved["finished version"] = env.TrainJob(t, s.namespace, trainerv23.FinishedJobName).ResourceVersion
 	},
 	during: func(t *testing.T, s *scenarioRun) {
-		for job, state := range map[string]trainer.TrainJobState{trainerv23.Running: trainer.TrainJobRunning, trainerv23.Queued: trainer.TrainJobSuspended} {
+		for job, state := range map[string]trainer.TrainJobState{trainerv23.RunningJobName: trainer.TrainJobRunning, trainerv23.QueuedJobName: trainer.TrainJobSuspended} {
 			if cm := waitForSnapshot(t, s, job); string(cm.UID) != s.saved[job] || cm.Labels[trainer.LabelTrainJobName] != job {
 				t.Errorf("the snapshot for TrainJob %s was not adopted: got UID %s and labels %v", job, cm.UID, cm.Labels)
 			}
-			waitFor(t, s, job, state, "")
+			waitForState(t, s, job, state, "")
 		}
-		env.PatchTrainJob(t, s.namespace, trainerv23.Queued, resumeInZonePatch("x"))
+		env.PatchTrainJob(t, s.namespace, trainerv23.QueuedJobName, resumeInZonePatch("x"))
 		harness.Eventually(t, crashTimeout, func() string {
-			if env.JobSetOf(t, s.namespace, trainerv23.Queued).Spec.ReplicatedJobs[0].Template.Spec.Template.Annotations[trainer.AnnotationTemplateGeneration] == "" {
-				return "the Jobs with Kueue's old patch are not marked as outdated"
+			if env.GetJobSet(t, s.namespace, trainerv23.QueuedJobName).Spec.ReplicatedJobs[0].Template.Spec.Template.Annotations[trainer.AnnotationTemplateGeneration] == "" {
+				return "the JobSet pod template does not have the template generation annotation"
 			}
 			return ""
 		})
-		env.CreateChildJobs(t, s.namespace, trainerv23.Queued)
-		waitForRunningInZone(t, s, trainerv23.Queued, "x")
+		env.CreateChildJobs(t, s.namespace, trainerv23.QueuedJobName)
+		waitForRunningInZone(t, s, trainerv23.QueuedJobName, "x")
 	},
 	after: func(t *testing.T, s *scenarioRun) {
-		if now := env.TrainJob(t, s.namespace, trainerv23.Finished).ResourceVersion; now != s.saved["finished version"] {
+		if now := env.TrainJob(t, s.namespace, trainerv23.FinishedJobName).ResourceVersion; now != s.saved["finished version"] {
 			t.Error("the finished TrainJob was modified")
 		}
 		// The suspended JobSet is updated three times: on adoption (only its annotation changes), for the new patch,
 		// and on resume. The new patch removes a key, so the Jobs are marked for recreation. A controller with a
 		// stale cache may clear the recreation marker twice.
-		if generation := env.JobSetOf(t, s.namespace, trainerv23.Queued).Generation; generation != 3 {
+		if generation := env.GetJobSet(t, s.namespace, trainerv23.QueuedJobName).Generation; generation != 3 {
 			t.Errorf("got JobSet generation %d, want 3 after creation, patch and resume", generation)
 		}
 		expectAtMost(t, successfulWrites(t, s.since, s.namespace), map[string]int{

@@ -47,7 +47,7 @@ func startReplica(t *testing.T, logFile string) *replica {
 	if err := clientcmd.WriteToFile(*config, kubeconfig); err != nil {
 		t.Fatal(err)
 	}
-	r.Controller, err = harness.LaunchController(env.Binary, kubeconfig, logFile, deployedFlags(t)...)
+	r.Controller, err = harness.LaunchController(env.Binary, kubeconfig, logFile, leaderElectionFlags(t)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,8 +58,8 @@ func startReplica(t *testing.T, logFile string) *replica {
 	return r
 }
 
-// deployedFlags returns the Deployment's leader election flags.
-func deployedFlags(t *testing.T) []string {
+// leaderElectionFlags returns the Deployment's leader election flags.
+func leaderElectionFlags(t *testing.T) []string {
 	t.Helper()
 	data := readFile(t, filepath.Join(harness.SourceDir(), "artifacts", "deploy", "base", "deployment.yaml"))
 	var d appsv1.Deployment
@@ -78,7 +78,7 @@ func deployedFlags(t *testing.T) []string {
 // leaseDuration returns the lease duration that the Deployment configures.
 func leaseDuration(t *testing.T) time.Duration {
 	t.Helper()
-	for _, flag := range deployedFlags(t) {
+	for _, flag := range leaderElectionFlags(t) {
 		if value, found := strings.CutPrefix(flag, "--leader-elect-lease-duration="); found {
 			lease, err := time.ParseDuration(value)
 			if err != nil {
@@ -188,7 +188,7 @@ func (p *proxy) accept() {
 	for {
 		client, err := p.listener.Accept()
 		if err != nil {
-			return // closed
+			return // the listener is closed
 		}
 		server, err := net.Dial("tcp", p.target)
 		if err != nil {

@@ -24,7 +24,7 @@ var runtimeDeletionScenario = scenario{
 		if err := env.Trainer.TrainerV1alpha1().TrainingRuntimes(s.namespace).Delete(t.Context(), harness.RuntimeName, metav1.DeleteOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		env.PatchTrainJob(t, s.namespace, "a", harness.Suspend)
+		env.PatchTrainJob(t, s.namespace, "a", harness.SuspendPatch)
 		waitForSuspended(t, s, "a", true)
 		env.SetJobSetSuspendedCondition(t, s.namespace, "a", true)
 		env.PatchTrainJob(t, s.namespace, "a", `{"metadata":{"labels":{"edited":"yes"}},"spec":{"suspend":false}}`)
@@ -33,12 +33,12 @@ var runtimeDeletionScenario = scenario{
 			t.Fatal(err)
 		}
 		harness.Eventually(t, crashTimeout, func() string {
-			if js := env.JobSetOf(t, s.namespace, "a"); js == nil || js.UID == first.UID {
+			if js := env.GetJobSet(t, s.namespace, "a"); js == nil || js.UID == first.UID {
 				return "the JobSet has not been recreated"
 			}
 			return ""
 		})
-		if got := jobSetImage(env.JobSetOf(t, s.namespace, "a").Spec); got != jobSetImage(first.Spec) {
+		if got := jobSetImage(env.GetJobSet(t, s.namespace, "a").Spec); got != jobSetImage(first.Spec) {
 			t.Errorf("the recreated JobSet has image %s, want %s", got, jobSetImage(first.Spec))
 		}
 		if now := waitForSnapshot(t, s, job.Name); now.UID != snapshot.UID {
@@ -55,7 +55,7 @@ var runtimeDeletionScenario = scenario{
 func waitForSuspended(t *testing.T, s *scenarioRun, name string, suspended bool) {
 	t.Helper()
 	harness.Eventually(t, crashTimeout, func() string {
-		js := env.JobSetOf(t, s.namespace, name)
+		js := env.GetJobSet(t, s.namespace, name)
 		if js == nil || (js.Spec.Suspend != nil && *js.Spec.Suspend) != suspended {
 			return fmt.Sprintf("JobSet %s does not have spec.suspend=%v", name, suspended)
 		}
@@ -83,13 +83,13 @@ var nameReuseScenario = scenario{
 		waitForSnapshot(t, s, "a")
 	},
 	after: func(t *testing.T, s *scenarioRun) {
-		waitFor(t, s, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods)
+		waitForState(t, s, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods)
 		expectAtMost(t, successfulWrites(t, s.since, s.namespace),
 			map[string]int{"create configmaps": nameReuseCount + 1, "create jobsets": nameReuseCount + 1})
 	},
 }
 
-var foreignConfigMapScenario = scenario{
+var unrelatedConfigMapScenario = scenario{
 	before: func(t *testing.T, s *scenarioRun) {
 		createTorchRuntime(t, s)
 		cm := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "a-runtime-snapshot"}, Data: map[string]string{"mine": "yes"}}
@@ -101,9 +101,9 @@ var foreignConfigMapScenario = scenario{
 		env.NewTrainJob(t, s.namespace, "a")
 	},
 	during: func(t *testing.T, s *scenarioRun) {
-		waitFor(t, s, "a", trainer.TrainJobPending, trainer.ReasonSnapshotConflict)
+		waitForState(t, s, "a", trainer.TrainJobPending, trainer.ReasonSnapshotConflict)
 		harness.Consistently(t, 4*time.Second, func() string {
-			if env.SnapshotOf(t, s.namespace, "a").ResourceVersion != s.saved["version"] {
+			if env.GetSnapshot(t, s.namespace, "a").ResourceVersion != s.saved["version"] {
 				return "the unrelated ConfigMap was modified"
 			}
 			return ""
@@ -118,9 +118,9 @@ var foreignConfigMapScenario = scenario{
 	},
 }
 
-var floodJobs = harness.ShortOrLong(6, 15)
+var concurrentEditJobCount = harness.ShortOrLong(6, 15)
 
-var runtimeFloodScenario = scenario{
+var concurrentRuntimeEditScenario = scenario{
 	before: createTorchRuntime,
 	during: func(t *testing.T, s *scenarioRun) {
 		stop, stopped := make(chan struct{}), make(chan struct{})
@@ -143,10 +143,10 @@ var runtimeFloodScenario = scenario{
 				}
 			}
 		}()
-		for i := range floodJobs {
+		for i := range concurrentEditJobCount {
 			env.NewTrainJob(t, s.namespace, jobName(i))
 		}
-		for i := range floodJobs {
+		for i := range concurrentEditJobCount {
 			js, cm := waitForJobSet(t, s, jobName(i)), waitForSnapshot(t, s, jobName(i))
 			if built, snapshotted := jobSetImage(js.Spec), snapshotImage(t, cm); built != snapshotted {
 				t.Errorf("JobSet %s has image %s, want %s from the snapshot", jobName(i), built, snapshotted)
@@ -155,13 +155,13 @@ var runtimeFloodScenario = scenario{
 		}
 	},
 	after: func(t *testing.T, s *scenarioRun) {
-		for i := range floodJobs {
-			if now := env.SnapshotOf(t, s.namespace, jobName(i)).ResourceVersion; now != s.saved[jobName(i)] {
+		for i := range concurrentEditJobCount {
+			if now := env.GetSnapshot(t, s.namespace, jobName(i)).ResourceVersion; now != s.saved[jobName(i)] {
 				t.Errorf("the snapshot for TrainJob %s was modified", jobName(i))
 			}
 		}
 		expectAtMost(t, successfulWrites(t, s.since, s.namespace), map[string]int{
-			"create configmaps": floodJobs, "patch configmaps": 0, "update configmaps": 0, "create jobsets": floodJobs, "update jobsets": 0, "patch jobsets": 0,
+			"create configmaps": concurrentEditJobCount, "patch configmaps": 0, "update configmaps": 0, "create jobsets": concurrentEditJobCount, "update jobsets": 0, "patch jobsets": 0,
 		})
 	},
 }
@@ -218,7 +218,7 @@ var snapshotWithoutDefaultsScenario = scenario{
 	},
 	during: func(t *testing.T, s *scenarioRun) {
 		waitForJobSet(t, s, "a")
-		waitFor(t, s, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods)
+		waitForState(t, s, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods)
 	},
 	after: func(t *testing.T, s *scenarioRun) {
 		// The MPI hostfile and SSH key are each created once.

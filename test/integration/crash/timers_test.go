@@ -85,14 +85,14 @@ var deniedDeletionScenario = scenario{
 		const deadline = 30
 		// Shorten the deadline once the JobSet exists, because controller restarts can delay its creation.
 		env.NewTrainJob(t, s.namespace, "a", builders.Deadline(3600))
-		waitFor(t, s, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods)
+		waitForState(t, s, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods)
 		env.UpdateJobSetStatus(t, s.namespace, "a", builders.Jobs(builders.ReadyStatus("node")))
 		patch := fmt.Appendf(nil, `{"status":{"lifecycle":{"activeDeadlineSeconds":%d}}}`, deadline)
 		jobs := env.Trainer.TrainerV1alpha1().TrainJobs(s.namespace)
 		if _, err := jobs.Patch(t.Context(), "a", types.MergePatchType, patch, metav1.PatchOptions{}, "status"); err != nil {
 			t.Fatal(err)
 		}
-		job := waitFor(t, s, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded)
+		job := waitForState(t, s, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded)
 		if at := job.Status.CompletionTime.Time; at.Before(job.CreationTimestamp.Add(deadline * time.Second)) {
 			t.Errorf("the TrainJob failed at %v, before its deadline", at)
 		}
@@ -104,7 +104,7 @@ var deniedDeletionScenario = scenario{
 		})
 		allowDeletion(t, s)
 		harness.Eventually(t, crashTimeout, func() string {
-			if env.JobSetOf(t, s.namespace, "a") != nil {
+			if env.GetJobSet(t, s.namespace, "a") != nil {
 				return "the JobSet still exists"
 			}
 			return ""
@@ -128,7 +128,7 @@ var deadlineOverflowScenario = scenario{
 		}
 		for i := range far {
 			waitForJobSet(t, s, jobName(i))
-			waitFor(t, s, jobName(i), trainer.TrainJobPending, trainer.ReasonWaitingForPods)
+			waitForState(t, s, jobName(i), trainer.TrainJobPending, trainer.ReasonWaitingForPods)
 		}
 	},
 	after: func(t *testing.T, s *scenarioRun) {
@@ -156,19 +156,19 @@ var expiredAtStartupScenario = scenario{
 	},
 	during: func(t *testing.T, s *scenarioRun) {
 		for i := range 20 {
-			waitFor(t, s, jobName(i), trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded)
+			waitForState(t, s, jobName(i), trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded)
 		}
 	},
 	after: func(t *testing.T, s *scenarioRun) {
 		if n := attemptedWrites(t, s.since, s.namespace, "create", ""); n > 0 {
-			t.Errorf("%d objects were created for TrainJobs past their deadline", n)
+			t.Errorf("got %d create requests for TrainJobs past their deadline, want 0", n)
 		}
 		// A status write that was applied just before the controller was killed must not be repeated.
 		expectAtMost(t, successfulWrites(t, s.since, s.namespace), map[string]int{"patch trainjobs/status": 20})
 	},
 }
 
-const ttlJobs = 5
+const ttlJobCount = 5
 
 // ttlExpiryScenario uses a watch because the TrainJobs may be deleted before polling observes that they finished.
 var ttlExpiryScenario = scenario{
@@ -179,15 +179,15 @@ var ttlExpiryScenario = scenario{
 			t.Fatal(err)
 		}
 		defer events.Stop()
-		for i := range ttlJobs {
+		for i := range ttlJobCount {
 			env.NewTrainJob(t, s.namespace, jobName(i), builders.TTL(3))
 		}
-		for i := range ttlJobs {
+		for i := range ttlJobCount {
 			waitForJobSet(t, s, jobName(i))
 			env.UpdateJobSetStatus(t, s.namespace, jobName(i), completedJobSetOptions()...)
 		}
 		deleted, limit := map[string]*trainer.TrainJob{}, time.After(crashTimeout)
-		for len(deleted) < ttlJobs {
+		for len(deleted) < ttlJobCount {
 			select {
 			case event, open := <-events.ResultChan():
 				if !open {
@@ -198,7 +198,7 @@ var ttlExpiryScenario = scenario{
 					deleted[job.Name] = job
 				}
 			case <-limit:
-				t.Fatalf("got %d deleted TrainJobs, want %d", len(deleted), ttlJobs)
+				t.Fatalf("got %d deleted TrainJobs, want %d", len(deleted), ttlJobCount)
 			}
 		}
 		for name, job := range deleted {
@@ -210,7 +210,7 @@ var ttlExpiryScenario = scenario{
 	},
 	after: func(t *testing.T, s *scenarioRun) {
 		expectAtMost(t, successfulWrites(t, s.since, s.namespace), map[string]int{
-			"create configmaps": ttlJobs, "create jobsets": ttlJobs, "delete trainjobs": ttlJobs, "delete jobsets": 0,
+			"create configmaps": ttlJobCount, "create jobsets": ttlJobCount, "delete trainjobs": ttlJobCount, "delete jobsets": 0,
 		})
 	},
 }

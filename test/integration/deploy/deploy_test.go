@@ -89,7 +89,7 @@ func expectIdempotentApply(t *testing.T, flag, path string) {
 	for line := range strings.Lines(env.Kubectl(t, "apply", "--validate=strict", flag, path)) {
 		// kubectl always replaces the selector of a PodDisruptionBudget.
 		if !strings.HasSuffix(strings.TrimSpace(line), " unchanged") && !strings.HasPrefix(line, "poddisruptionbudget") {
-			t.Errorf("second apply of %s changed an object: %s", path, line)
+			t.Errorf("expected the second apply of %s to be a no-op, got: %s", path, line)
 		}
 	}
 }
@@ -121,7 +121,7 @@ func TestOverlays(t *testing.T) {
 	out := env.Kubectl(t, "delete", "-k", artifactPath("deploy"), "--wait=true", "--timeout=120s")
 	for _, kind := range []string{"namespace", "customresourcedefinition", "clusterrole", "deployment"} {
 		if !strings.Contains(out, kind) {
-			t.Errorf("no %s was deleted:\n%s", kind, out)
+			t.Errorf("expected kubectl to delete a %s, got:\n%s", kind, out)
 		}
 	}
 }

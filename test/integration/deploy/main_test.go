@@ -23,7 +23,7 @@ import (
 var env harness.Env
 
 func TestMain(m *testing.M) {
-	os.Exit(harness.MainWithoutController(m, cluster.FullStack(), &env, harness.StartBare))
+	os.Exit(harness.MainWithoutController(m, cluster.FullStack(), &env, harness.StartWithoutCRDs))
 }
 
 // artifactPath returns a path under the artifacts directory.

@@ -67,7 +67,7 @@ func TestElasticScaling(t *testing.T) {
 	four := waitForNodes(t, ns, "a", 4)
 	scaleTrainJob(t, ns, "a", 3)
 	harness.Eventually(t, timeout, func() string {
-		if pods := env.LivePods(t, ns, "a", "node"); len(pods) != 3 {
+		if pods := env.ListActivePods(t, ns, "a", "node"); len(pods) != 3 {
 			return fmt.Sprintf("got %d pods, want 3", len(pods))
 		}
 		return ""
@@ -85,7 +85,7 @@ func TestElasticScaling(t *testing.T) {
 	if n := getParallelism(t, ns, "a"); n != 3 {
 		t.Errorf("got JobSet parallelism %d, want 3", n)
 	}
-	if js := env.JobSetOf(t, ns, "a"); js.Status.Restarts != 0 {
+	if js := env.GetJobSet(t, ns, "a"); js.Status.Restarts != 0 {
 		t.Errorf("got %d JobSet restarts, want 0", js.Status.Restarts)
 	}
 	// The gang's minCount stays at minNodes.
@@ -118,7 +118,7 @@ func TestDeadlineAfterScaling(t *testing.T) {
 		t.Errorf("the TrainJob failed after %v, want at least %ds", took, deadline)
 	}
 	harness.Eventually(t, timeout, func() string {
-		if pods := env.LivePods(t, ns, "a", "node"); len(pods) > 0 {
+		if pods := env.ListActivePods(t, ns, "a", "node"); len(pods) > 0 {
 			return fmt.Sprintf("%d pods still exist", len(pods))
 		}
 		return ""
@@ -137,7 +137,7 @@ func checkElasticEnv(t *testing.T, ns string, job *trainer.TrainJob) {
 		"PET_NNODES": "2:4", "PET_RDZV_BACKEND": "c10d", "PET_RDZV_ID": string(job.UID), "PET_MAX_RESTARTS": "10",
 		"PET_RDZV_ENDPOINT": "a-node-0-0.a." + ns + ".svc.cluster.local:29500",
 	}
-	for _, pod := range env.LivePods(t, ns, "a", "node") {
+	for _, pod := range env.ListActivePods(t, ns, "a", "node") {
 		got := map[string]string{}
 		for _, variable := range pod.Spec.Containers[0].Env {
 			got[variable.Name] = variable.Value
@@ -224,7 +224,7 @@ func TestScalingBeyondCapacity(t *testing.T) {
 	first := waitForNodes(t, ns, "a", 2)
 	scaleTrainJob(t, ns, "a", 4)
 	harness.Eventually(t, timeout, func() string {
-		if pods := env.LivePods(t, ns, "a", "node"); len(pods) != 4 {
+		if pods := env.ListActivePods(t, ns, "a", "node"); len(pods) != 4 {
 			return fmt.Sprintf("got %d pods, want 4", len(pods))
 		}
 		return ""
@@ -253,7 +253,7 @@ func TestDeferredScaling(t *testing.T) {
 		job.Labels = map[string]string{"kueue.x-k8s.io/queue-name": "q"}
 	})
 	env.WaitForState(t, ns, "a", trainer.TrainJobSuspended, "", timeout)
-	env.PatchTrainJob(t, ns, "a", harness.Resume)
+	env.PatchTrainJob(t, ns, "a", harness.ResumePatch)
 	first := waitForNodes(t, ns, "a", 2)
 
 	if err := patchNumNodes(t, ns, "a", 3); err != nil {
@@ -275,9 +275,9 @@ func TestDeferredScaling(t *testing.T) {
 		t.Error("expected the rank 0 pod not to be replaced")
 	}
 
-	env.PatchTrainJob(t, ns, "a", harness.Suspend)
+	env.PatchTrainJob(t, ns, "a", harness.SuspendPatch)
 	env.WaitForState(t, ns, "a", trainer.TrainJobSuspended, "", timeout)
-	env.PatchTrainJob(t, ns, "a", harness.Resume)
+	env.PatchTrainJob(t, ns, "a", harness.ResumePatch)
 	waitForNodes(t, ns, "a", 3)
 	if status := env.TrainJob(t, ns, "a").Status; status.Elastic.Message != "" {
 		t.Errorf("status.elastic.message was not cleared: %s", status.Elastic.Message)

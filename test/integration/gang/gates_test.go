@@ -57,7 +57,7 @@ func TestEnableFeatureGatesWhilePending(t *testing.T) {
 		}
 		return ""
 	})
-	if summary := harness.Summary(env.Writes(t, 0, ns)); summary["delete podgroups"] > 0 {
+	if summary := harness.CountRequests(env.Writes(t, 0, ns)); summary["delete podgroups"] > 0 {
 		t.Errorf("expected no PodGroup deletions, got writes %v", summary)
 	}
 

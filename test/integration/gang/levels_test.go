@@ -30,7 +30,7 @@ func expectBoundPods(t *testing.T, ns string, want map[string]int) {
 	t.Helper()
 	check := func() string {
 		for rjob, count := range want {
-			pods, got := env.LivePods(t, ns, "a", rjob), 0
+			pods, got := env.ListActivePods(t, ns, "a", rjob), 0
 			for _, pod := range pods {
 				if pod.Spec.NodeName != "" {
 					got++

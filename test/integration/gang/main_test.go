@@ -33,7 +33,7 @@ const dedicatedLabel = "trainjob.test/dedicated"
 const timeout = 90 * time.Second
 
 func TestMain(m *testing.M) {
-	harness.Parallel(16)
+	harness.SetParallelism(16)
 	options := cluster.WithGangScheduling()
 	options.ControllerManagerFlags = append(options.ControllerManagerFlags, "--horizontal-pod-autoscaler-sync-period=1s")
 	os.Exit(harness.Main(m, options, &env))
@@ -102,12 +102,12 @@ func gangRuntime(ns string, spec trainer.TrainingRuntimeSpec, nodes int32, sched
 // TrainJob with the same name.
 func listBoundPods(t *testing.T, ns, job string) []corev1.Pod {
 	t.Helper()
-	js := env.JobSetOf(t, ns, job)
+	js := env.GetJobSet(t, ns, job)
 	if js == nil || !metav1.IsControlledBy(js, env.TrainJob(t, ns, job)) {
 		return nil
 	}
 	var all []corev1.Pod
-	for _, pod := range env.LivePods(t, ns, job, "node") {
+	for _, pod := range env.ListActivePods(t, ns, job, "node") {
 		if pod.Spec.NodeName != "" && pod.Labels[jobset.JobSetUIDKey] == string(js.UID) {
 			all = append(all, pod)
 		}
@@ -157,7 +157,7 @@ func deleteAndWait(t *testing.T, job *trainer.TrainJob) {
 	t.Helper()
 	env.DeleteTrainJob(t, job.Namespace, job.Name)
 	harness.Eventually(t, timeout, func() string {
-		if pods := env.PodsOf(t, job.Namespace, job.Name, ""); len(pods) > 0 {
+		if pods := env.ListPods(t, job.Namespace, job.Name, ""); len(pods) > 0 {
 			return fmt.Sprintf("%d pods of TrainJob %s still exist", len(pods), job.Name)
 		}
 		if workload, group := getGangObjects(t, job); workload != nil || group != nil {
@@ -180,7 +180,7 @@ func createPriorityClass(t *testing.T, name string, value int32) string {
 // getParallelism returns the number of training nodes in a TrainJob's JobSet.
 func getParallelism(t *testing.T, ns, job string) int32 {
 	t.Helper()
-	js := env.JobSetOf(t, ns, job)
+	js := env.GetJobSet(t, ns, job)
 	if js == nil {
 		t.Fatalf("TrainJob %s has no JobSet", job)
 	}

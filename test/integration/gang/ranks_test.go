@@ -64,9 +64,9 @@ func TestGangWithSucceededRanks(t *testing.T) {
 func TestResumeWithSucceededRanks(t *testing.T) {
 	t.Parallel()
 	ns := setUpGangWithSucceededRank(t).Namespace
-	env.PatchTrainJob(t, ns, "a", harness.Suspend)
+	env.PatchTrainJob(t, ns, "a", harness.SuspendPatch)
 	waitForRunningPods(t, ns, "a", 0)
-	env.PatchTrainJob(t, ns, "a", harness.Resume)
+	env.PatchTrainJob(t, ns, "a", harness.ResumePatch)
 	waitForNodes(t, ns, "a", 2)
 }
 
@@ -81,12 +81,12 @@ func TestResumeWithTerminatingPods(t *testing.T) {
 	env.NewTrainJob(t, ns, "a")
 	old := waitForRunningPods(t, ns, "a", 2)
 
-	env.PatchTrainJob(t, ns, "a", harness.Suspend)
+	env.PatchTrainJob(t, ns, "a", harness.SuspendPatch)
 	waitForRunningPods(t, ns, "a", 0)
-	env.PatchTrainJob(t, ns, "a", harness.Resume)
+	env.PatchTrainJob(t, ns, "a", harness.ResumePatch)
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, timeout)
 	harness.Consistently(t, 3*time.Second, func() string {
-		if pods := env.PodsOf(t, ns, "a", "node"); len(pods) != len(old) {
+		if pods := env.ListPods(t, ns, "a", "node"); len(pods) != len(old) {
 			return fmt.Sprintf("got %d pods, want only the %d terminating ones", len(pods), len(old))
 		}
 		return ""
@@ -170,7 +170,7 @@ func TestUnschedulableGangIsNotPolled(t *testing.T) {
 	reads := cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Namespace: ns, Verbs: []string{"get", "list"}}
 	harness.Consistently(t, 10*time.Second, func() string {
 		if requests := env.Audit(t, waiting, reads); len(requests) > 0 {
-			return fmt.Sprintf("unexpected read requests from the controller: %v", harness.Summary(requests))
+			return fmt.Sprintf("unexpected read requests from the controller: %v", harness.CountRequests(requests))
 		}
 		return ""
 	})

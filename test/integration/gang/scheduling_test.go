@@ -164,7 +164,7 @@ func runCompetingGangs(t *testing.T, ns string, round int, pods *bindingTracker)
 		waitForSchedulerMessage(t, ns, loser)
 	} else {
 		harness.Eventually(t, timeout, func() string {
-			if env.TrainJob(t, ns, loser).Status.Reason != trainer.ReasonWaitingForPods || len(env.LivePods(t, ns, loser, "node")) != 3 {
+			if env.TrainJob(t, ns, loser).Status.Reason != trainer.ReasonWaitingForPods || len(env.ListActivePods(t, ns, loser, "node")) != 3 {
 				return "TrainJob " + loser + " is not WaitingForPods with 3 pods"
 			}
 			return ""
@@ -211,7 +211,7 @@ func TestGangPreemption(t *testing.T) {
 	waitForRunningPods(t, ns, "high", 3)
 	harness.Eventually(t, timeout, func() string {
 		left := sets.New[string]()
-		for _, pod := range env.LivePods(t, ns, "low", "") {
+		for _, pod := range env.ListActivePods(t, ns, "low", "") {
 			left.Insert(string(pod.UID))
 		}
 		for _, pod := range first {
@@ -244,13 +244,13 @@ func TestGangLifecycle(t *testing.T) {
 	env.NewRuntime(t, ns, gangRuntime(ns, builders.TorchSpec(), 3, `{}`))
 	a := env.NewTrainJob(t, ns, "a")
 	waitForRunningPods(t, ns, "a", 3)
-	env.PatchTrainJob(t, ns, "a", harness.Suspend)
+	env.PatchTrainJob(t, ns, "a", harness.SuspendPatch)
 	env.WaitForState(t, ns, "a", trainer.TrainJobSuspended, "", timeout)
 	b := env.NewTrainJob(t, ns, "b")
 	waitForRunningPods(t, ns, "b", 3)
 
 	pods := watchPods(t, ns)
-	env.PatchTrainJob(t, ns, "a", harness.Resume)
+	env.PatchTrainJob(t, ns, "a", harness.ResumePatch)
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, timeout)
 	harness.Consistently(t, 3*time.Second, func() string {
 		if count := pods.bound("a"); count > 0 {
@@ -283,7 +283,7 @@ func TestGangWithInitializers(t *testing.T) {
 	env.NewRuntime(t, ns, gangRuntime(ns, builders.InitializerSpec(), 2, `{}`))
 	job := env.NewTrainJob(t, ns, "a")
 	waitForRunningPods(t, ns, "a", 2)
-	for _, pod := range env.PodsOf(t, ns, "a", "") {
+	for _, pod := range env.ListPods(t, ns, "a", "") {
 		member := pod.Spec.SchedulingGroup != nil
 		if rjob := pod.Labels[jobset.ReplicatedJobNameKey]; member != (rjob == "node") {
 			t.Errorf("pod %s of replicated job %s: got schedulingGroup present=%t, want %t", pod.Name, rjob, member, !member)

@@ -38,7 +38,7 @@ func TestFieldsUnknownToKueue(t *testing.T) {
 	createQueuedTrainJob(t, namespace, "a", builders.Trainer(trainer.Trainer{NumNodes: ptr.To[int32](4)}),
 		withPodPatch(trainer.PodSpecPatch{SchedulerName: ptr.To(corev1.DefaultSchedulerName), TerminationGracePeriodSeconds: ptr.To[int64](7)}))
 	waitForRunningInPool(t, namespace, "a", "spot", 4)
-	if pod := env.LivePods(t, namespace, "a", "node")[0]; *pod.Spec.TerminationGracePeriodSeconds != 7 {
+	if pod := env.ListActivePods(t, namespace, "a", "node")[0]; *pod.Spec.TerminationGracePeriodSeconds != 7 {
 		t.Errorf("got a grace period of %d seconds, want 7 from the patch", *pod.Spec.TerminationGracePeriodSeconds)
 	}
 	if podSets := getWorkload(t, namespace, "a").Spec.PodSets; len(podSets) != 1 || podSets[0].Count != 4 {
@@ -61,7 +61,7 @@ func TestFieldsUnknownToKueue(t *testing.T) {
 		if _, err := client.Create(t.Context(), job, dryRun); err != nil {
 			t.Errorf("failed to create a TrainJob with %s and no queue label: %v", field, err)
 		}
-		harness.Queued(job)
+		harness.WithQueueName(job)
 		if _, err := client.Create(t.Context(), job, dryRun); err == nil || !strings.Contains(err.Error(), field+": Forbidden: may not be set when Kueue") {
 			t.Errorf("got error %v, want %s to be rejected", err, field)
 		}
@@ -94,7 +94,7 @@ func TestMPIQuota(t *testing.T) {
 			env.NewNamedRuntime(t, namespace, "mpi", spec)
 			job := builders.TrainJob("a", builders.Runtime(trainer.TrainingRuntimeKind, "mpi"), builders.Trainer(tc.trainer))
 			job.ObjectMeta = metav1.ObjectMeta{Name: "a"}
-			harness.Queued(job)
+			harness.WithQueueName(job)
 			// Kueue's webhook rejects the TrainJob until it has cached the runtime.
 			harness.Eventually(t, harness.Timeout, func() string {
 				_, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Create(t.Context(), job, metav1.CreateOptions{})

@@ -28,7 +28,7 @@ func TestKueueGuide(t *testing.T) {
 		t.Errorf("expected the output to list the TrainJob's Workload, got:\n%s", output)
 	}
 	used := map[string]bool{}
-	for _, pod := range env.PodsOf(t, namespace, job, "node") {
+	for _, pod := range env.ListPods(t, namespace, job, "node") {
 		used[pod.Spec.NodeSelector[poolLabel]] = true
 	}
 	if len(used) != 1 || !used["reserved"] {

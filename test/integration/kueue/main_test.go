@@ -18,7 +18,7 @@ import (
 var env harness.Env
 
 func TestMain(m *testing.M) {
-	harness.Parallel(8)
+	harness.SetParallelism(8)
 	options := cluster.FullStack()
 	options.Kueue = true
 	os.Exit(harness.MainWithSetup(m, options, &env, setUp))
@@ -38,5 +38,5 @@ func setUp(ctx context.Context) error {
 			return err
 		}
 	}
-	return env.StartAsDeployed(ctx)
+	return env.StartWithWebhooks(ctx)
 }

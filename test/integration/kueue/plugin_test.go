@@ -85,7 +85,7 @@ func TestPluginRestore(t *testing.T) {
 		if status := env.TrainJob(t, namespace, "a").Status; status.State != trainer.TrainJobComplete || !status.CompletionTime.Equal(saved.CompletionTime) {
 			return "expected state Complete with the saved completionTime, got state " + string(status.State)
 		}
-		if env.SnapshotOf(t, namespace, "a") != nil {
+		if env.GetSnapshot(t, namespace, "a") != nil {
 			return "the placeholder ConfigMap was not deleted"
 		}
 		return ""

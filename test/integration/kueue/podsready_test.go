@@ -49,7 +49,7 @@ func testPodsReadyEviction(t *testing.T) {
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 	var first []string
 	harness.Eventually(t, harness.Timeout, func() string {
-		first = podUIDs(env.LivePods(t, namespace, "a", ""))
+		first = podUIDs(env.ListActivePods(t, namespace, "a", ""))
 		if len(first) != 2 {
 			return fmt.Sprintf("got %d pods, want 2", len(first))
 		}
@@ -58,7 +58,7 @@ func testPodsReadyEviction(t *testing.T) {
 	waitForPodsReadyTimeout(t, namespace, "WaitForStart")
 	// Wait for the pods of the second attempt, then let them start.
 	harness.Eventually(t, 2*harness.Timeout, func() string {
-		now := podUIDs(env.LivePods(t, namespace, "a", ""))
+		now := podUIDs(env.ListActivePods(t, namespace, "a", ""))
 		if len(now) != 2 || now[0] == first[0] || now[0] == first[1] {
 			return fmt.Sprintf("got pods %v, want 2 pods other than %v", now, first)
 		}
@@ -125,7 +125,7 @@ func testSingleNodeMPI(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot")
-	job := builders.TrainJob("a", builders.Runtime(trainer.ClusterTrainingRuntimeKind, "deepspeed-distributed"), harness.Queued,
+	job := builders.TrainJob("a", builders.Runtime(trainer.ClusterTrainingRuntimeKind, "deepspeed-distributed"), harness.WithQueueName,
 		builders.Trainer(trainer.Trainer{
 			NumNodes:         ptr.To[int32](1),
 			ResourcesPerNode: &corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": *newQuantity(1)}},

@@ -26,14 +26,14 @@ func createQueues(t *testing.T, namespace string, pools ...string) {
 	var flavors []string
 	for _, pool := range pools {
 		flavor := namespace + "-" + pool
-		env.CreateKueue(t, "resourceflavors", "", fmt.Sprintf(`{kind: ResourceFlavor, metadata: {name: %s}, spec: {nodeLabels: {%s: %s}}}`, flavor, poolLabel, pool))
+		env.CreateKueueObject(t, "resourceflavors", "", fmt.Sprintf(`{kind: ResourceFlavor, metadata: {name: %s}, spec: {nodeLabels: {%s: %s}}}`, flavor, poolLabel, pool))
 		flavors = append(flavors, fmt.Sprintf(`{name: %s, resources: [{name: cpu, nominalQuota: 2}, {name: nvidia.com/gpu, nominalQuota: 2}]}`, flavor))
 	}
-	env.CreateKueue(t, "clusterqueues", "", fmt.Sprintf(`{kind: ClusterQueue, metadata: {name: %[1]s}, spec: {
+	env.CreateKueueObject(t, "clusterqueues", "", fmt.Sprintf(`{kind: ClusterQueue, metadata: {name: %[1]s}, spec: {
 		namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: %[1]s}},
 		preemption: {withinClusterQueue: LowerPriority}, flavorFungibility: {whenCanPreempt: MayStopSearch},
 		resourceGroups: [{coveredResources: [cpu, nvidia.com/gpu], flavors: [%[2]s]}]}}`, namespace, strings.Join(flavors, ", ")))
-	env.CreateKueue(t, "localqueues", namespace, fmt.Sprintf(`{kind: LocalQueue, metadata: {name: %s}, spec: {clusterQueue: %s}}`, harness.KueueQueue, namespace))
+	env.CreateKueueObject(t, "localqueues", namespace, fmt.Sprintf(`{kind: LocalQueue, metadata: {name: %s}, spec: {clusterQueue: %s}}`, harness.KueueQueue, namespace))
 }
 
 // withCPU sets the CPU request of the first container of each replicated job.
@@ -48,7 +48,7 @@ func withCPU(spec trainer.TrainingRuntimeSpec, quantity string) trainer.Training
 // createQueuedTrainJob creates a Kueue-managed TrainJob that uses the namespace's runtime.
 func createQueuedTrainJob(t *testing.T, namespace, name string, opts ...builders.TrainJobOption) {
 	t.Helper()
-	env.SubmitQueued(t, namespace, name, opts...)
+	env.CreateQueuedTrainJob(t, namespace, name, opts...)
 }
 
 // triggerReconcile changes a label so that Kueue reconciles the TrainJob again.
@@ -172,7 +172,7 @@ func waitForSuspended(t *testing.T, namespace, job string) {
 	t.Helper()
 	env.WaitForState(t, namespace, job, trainer.TrainJobSuspended, trainer.ReasonSuspended, 2*harness.Timeout)
 	harness.Eventually(t, harness.Timeout, func() string {
-		if pods := env.LivePods(t, namespace, job, ""); len(pods) > 0 {
+		if pods := env.ListActivePods(t, namespace, job, ""); len(pods) > 0 {
 			return fmt.Sprintf("TrainJob %s is suspended but has %d pods", job, len(pods))
 		}
 		return ""

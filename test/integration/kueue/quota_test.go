@@ -28,7 +28,7 @@ func TestQuotaExhausted(t *testing.T) {
 	waitForSuspended(t, namespace, "b")
 	harness.Consistently(t, 3*time.Second, func() string {
 		switch {
-		case env.JobSetOf(t, namespace, "b") != nil:
+		case env.GetJobSet(t, namespace, "b") != nil:
 			return "unexpected JobSet for a TrainJob that is waiting for quota"
 		case getWorkload(t, namespace, "b").isConditionTrue("Admitted"):
 			return "the second TrainJob was unexpectedly admitted"
@@ -45,20 +45,20 @@ func TestPreemptionToAnotherFlavor(t *testing.T) {
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot", "reserved")
 	low, high := namespace+"-low", namespace+"-high"
-	env.CreateKueue(t, "workloadpriorityclasses", "", `{kind: WorkloadPriorityClass, metadata: {name: `+low+`}, value: 1}`)
-	env.CreateKueue(t, "workloadpriorityclasses", "", `{kind: WorkloadPriorityClass, metadata: {name: `+high+`}, value: 2}`)
+	env.CreateKueueObject(t, "workloadpriorityclasses", "", `{kind: WorkloadPriorityClass, metadata: {name: `+low+`}, value: 1}`)
+	env.CreateKueueObject(t, "workloadpriorityclasses", "", `{kind: WorkloadPriorityClass, metadata: {name: `+high+`}, value: 2}`)
 	env.NewRuntime(t, namespace, withCPU(harness.WithHeldPods(builders.TorchSpec()), "1"))
 	createQueuedTrainJob(t, namespace, "first", harness.KueuePriority(low))
 	waitForRunningInPool(t, namespace, "first", "spot", 2)
 	before := map[string]bool{}
-	for _, pod := range env.PodsOf(t, namespace, "first", "") {
+	for _, pod := range env.ListPods(t, namespace, "first", "") {
 		before[string(pod.UID)] = true
 	}
 
 	createQueuedTrainJob(t, namespace, "second", harness.KueuePriority(high))
 	waitForRunningInPool(t, namespace, "second", "spot", 2)
 	harness.Eventually(t, 2*harness.Timeout, func() string {
-		for _, pod := range env.PodsOf(t, namespace, "first", "") {
+		for _, pod := range env.ListPods(t, namespace, "first", "") {
 			if before[string(pod.UID)] {
 				return "pod " + pod.Name + " of the preempted TrainJob still exists"
 			}
@@ -118,7 +118,7 @@ func TestQuotaReleaseOnDeadline(t *testing.T) {
 	if w := waitForWorkload(t, namespace, "waiting", "Finished"); w.Status.Admission != nil {
 		t.Errorf("expected no admission for a TrainJob that failed while queued, got %+v", w.Status.Admission)
 	}
-	if env.JobSetOf(t, namespace, "waiting") != nil {
+	if env.GetJobSet(t, namespace, "waiting") != nil {
 		t.Error("unexpected JobSet for a TrainJob that failed while queued")
 	}
 	env.WaitForState(t, namespace, "running", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 3*harness.Timeout)
@@ -142,7 +142,7 @@ func TestMultiKueueTrainJob(t *testing.T) {
 		return ""
 	})
 	if writes := env.Audit(t, start, cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Writes: true, Namespace: namespace}); len(writes) > 0 {
-		t.Errorf("unexpected writes by the controller: %v", harness.Summary(writes))
+		t.Errorf("unexpected writes by the controller: %v", harness.CountRequests(writes))
 	}
 }
 
@@ -152,7 +152,7 @@ func TestTorchtuneAdmission(t *testing.T) {
 	env.ProvisionVolumes(t)
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot")
-	job := builders.TrainJob("a", builders.Runtime(trainer.ClusterTrainingRuntimeKind, "torchtune-llama3.2-1b"), harness.Queued, builders.Trainer(trainer.Trainer{
+	job := builders.TrainJob("a", builders.Runtime(trainer.ClusterTrainingRuntimeKind, "torchtune-llama3.2-1b"), harness.WithQueueName, builders.Trainer(trainer.Trainer{
 		Command: []string{"tune", "run"}, Args: []string{"epochs=1"},
 		ResourcesPerNode: &corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": *newQuantity(2)}},
 	}))
@@ -160,7 +160,7 @@ func TestTorchtuneAdmission(t *testing.T) {
 	env.Create(t, job)
 	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", 3*harness.Timeout)
 	waitForWorkload(t, namespace, "a", "Finished")
-	for _, pod := range env.PodsOf(t, namespace, "a", "node") {
+	for _, pod := range env.ListPods(t, namespace, "a", "node") {
 		if pod.Spec.NodeSelector[poolLabel] != "spot" {
 			t.Errorf("pod %s has node selector %v, want the spot pool", pod.Name, pod.Spec.NodeSelector)
 		}
@@ -192,7 +192,7 @@ func TestReadmissionOnRuntimeEdit(t *testing.T) {
 		return ""
 	})
 	waitForRunningInPool(t, namespace, "a", "spot", 2)
-	for _, pod := range env.LivePods(t, namespace, "a", "node") {
+	for _, pod := range env.ListActivePods(t, namespace, "a", "node") {
 		if cpu := pod.Spec.Containers[0].Resources.Requests.Cpu().String(); cpu != "1" {
 			t.Errorf("pod %s requests %s CPU, want 1 from the snapshot", pod.Name, cpu)
 		}
@@ -218,7 +218,7 @@ func TestQuotaAfterRuntimeDeletion(t *testing.T) {
 		}
 		return ""
 	})
-	_, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Patch(t.Context(), "a", types.MergePatchType, []byte(harness.Suspend), metav1.PatchOptions{})
+	_, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Patch(t.Context(), "a", types.MergePatchType, []byte(harness.SuspendPatch), metav1.PatchOptions{})
 	if err == nil || !strings.Contains(err.Error(), "vtrainjob.kb.io") {
 		t.Errorf("patching a TrainJob with a deleted runtime: got error %v, want a denial from Kueue's webhook", err)
 	}
@@ -242,7 +242,7 @@ func TestPreflightQuota(t *testing.T) {
 		ResourcesPerNode: &corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": *newQuantity(1)}},
 	}))
 	waitForRunningInPool(t, namespace, "a", "spot", 2)
-	if gpus := env.LivePods(t, namespace, "a", "node")[0].Spec.InitContainers[0].Resources.Limits["nvidia.com/gpu"]; gpus.Value() != 1 {
+	if gpus := env.ListActivePods(t, namespace, "a", "node")[0].Spec.InitContainers[0].Resources.Limits["nvidia.com/gpu"]; gpus.Value() != 1 {
 		t.Errorf("got GPU limit %d for the preflight container, want 1", gpus.Value())
 	}
 	completeTrainJob(t, namespace, "a")

@@ -43,24 +43,24 @@ func setUpLegacyJobs(t *testing.T) fixture {
 	t.Helper()
 	f := newFixture(t)
 	namespace := f.namespace
-	for _, job := range []string{trainerv23.Running, trainerv23.Queued, trainerv23.Paused, trainerv23.MPIRunning, trainerv23.MPIQueued} {
+	for _, job := range []string{trainerv23.RunningJobName, trainerv23.QueuedJobName, trainerv23.SuspendedJobName, trainerv23.RunningMPIJobName, trainerv23.QueuedMPIJobName} {
 		createLegacyJob(t, namespace, job, trainerv23.Options{})
 	}
 	withoutSnapshot, withoutChildren := []string{"ConfigMap"}, []string{"ConfigMap", "JobSet"}
-	createLegacyJob(t, namespace, trainerv23.Running, trainerv23.Options{Name: preV23Running, Without: withoutSnapshot})
-	createLegacyJob(t, namespace, trainerv23.Paused, trainerv23.Options{Name: preV23Suspended, Without: withoutSnapshot})
-	createLegacyJob(t, namespace, trainerv23.Running, trainerv23.Options{Name: runningWithoutJobSet, Without: withoutChildren})
-	createLegacyJob(t, namespace, trainerv23.Queued, trainerv23.Options{Name: queuedWithoutJobSet, Without: withoutChildren})
+	createLegacyJob(t, namespace, trainerv23.RunningJobName, trainerv23.Options{Name: preV23Running, ExcludedKinds: withoutSnapshot})
+	createLegacyJob(t, namespace, trainerv23.SuspendedJobName, trainerv23.Options{Name: preV23Suspended, ExcludedKinds: withoutSnapshot})
+	createLegacyJob(t, namespace, trainerv23.RunningJobName, trainerv23.Options{Name: runningWithoutJobSet, ExcludedKinds: withoutChildren})
+	createLegacyJob(t, namespace, trainerv23.QueuedJobName, trainerv23.Options{Name: queuedWithoutJobSet, ExcludedKinds: withoutChildren})
 
-	for job, n := range map[string]int{trainerv23.Running: 2, trainerv23.MPIRunning: 3, preV23Running: 2} {
+	for job, n := range map[string]int{trainerv23.RunningJobName: 2, trainerv23.RunningMPIJobName: 3, preV23Running: 2} {
 		f.pods[job] = podUIDs(waitForPods(t, namespace, job, n))
 	}
-	for _, job := range []string{trainerv23.Queued, trainerv23.Paused, trainerv23.MPIQueued, preV23Suspended} {
+	for _, job := range []string{trainerv23.QueuedJobName, trainerv23.SuspendedJobName, trainerv23.QueuedMPIJobName, preV23Suspended} {
 		waitForJobSetSuspended(t, namespace, job)
 	}
 	f.uids = f.currentUIDs(t)
 	f.since = env.AuditPosition(t)
-	f.env.WithController(t)
+	f.env.EnsureController(t)
 	return f
 }
 
@@ -68,7 +68,7 @@ func setUpLegacyJobs(t *testing.T) fixture {
 func waitForJobSetSuspended(t *testing.T, namespace, job string) {
 	t.Helper()
 	harness.Eventually(t, 2*harness.Timeout, func() string {
-		for _, c := range env.JobSetOf(t, namespace, job).Status.Conditions {
+		for _, c := range env.GetJobSet(t, namespace, job).Status.Conditions {
 			if c.Type == "Suspended" && c.Status == metav1.ConditionTrue {
 				return ""
 			}
@@ -105,7 +105,7 @@ func (f fixture) expectSnapshot(t *testing.T, job string, adopted bool) *corev1.
 	var cm *corev1.ConfigMap
 	harness.Eventually(t, harness.Timeout, func() string {
 		recorded := env.TrainJob(t, f.namespace, job).Status.RuntimeSnapshot
-		cm = env.SnapshotOf(t, f.namespace, job)
+		cm = env.GetSnapshot(t, f.namespace, job)
 		if cm == nil || cm.Labels[trainer.LabelTrainJobName] != job || recorded == nil || recorded.UID != cm.UID {
 			return fmt.Sprintf("the snapshot of TrainJob %s is missing, unlabeled or not recorded in the status: %v", job, recorded)
 		}
@@ -130,7 +130,7 @@ func (f fixture) expectJobSetAndPodsUnchanged(t *testing.T, job string) {
 	if diff := cmp.Diff(f.pods[job], podUIDs(getPodsByName(t, f.namespace, job))); diff != "" {
 		t.Errorf("the pods of %s changed (-before +after):\n%s", job, diff)
 	}
-	if got := env.JobSetOf(t, f.namespace, job).UID; got != f.uids["JobSet "+job] {
+	if got := env.GetJobSet(t, f.namespace, job).UID; got != f.uids["JobSet "+job] {
 		t.Errorf("the JobSet of %s was recreated", job)
 	}
 }
@@ -140,7 +140,7 @@ func (f fixture) expectPatchesHash(t *testing.T, job string) {
 	t.Helper()
 	env.WaitForState(t, f.namespace, job, trainer.TrainJobSuspended, "", harness.Timeout)
 	harness.Eventually(t, harness.Timeout, func() string {
-		if js := env.JobSetOf(t, f.namespace, job); js.Annotations[trainer.AnnotationPatchesHash] == "" || js.UID != f.uids["JobSet "+job] {
+		if js := env.GetJobSet(t, f.namespace, job); js.Annotations[trainer.AnnotationPatchesHash] == "" || js.UID != f.uids["JobSet "+job] {
 			return fmt.Sprintf("expected the original JobSet %s with annotation %s, got UID %s and annotations %v",
 				job, trainer.AnnotationPatchesHash, js.UID, js.Annotations)
 		}
@@ -187,40 +187,40 @@ func TestAdoptUnfinishedTrainJobs(t *testing.T) {
 	f := setUpLegacyJobs(t)
 	steps := map[string]func(t *testing.T){
 		"running TrainJob": func(t *testing.T) {
-			if cm := f.expectSnapshot(t, trainerv23.Running, true); cm.Immutable != nil {
+			if cm := f.expectSnapshot(t, trainerv23.RunningJobName, true); cm.Immutable != nil {
 				t.Error("expected adoption to only add a label, but the snapshot is now immutable")
 			}
-			f.expectJobSetAndPodsUnchanged(t, trainerv23.Running)
-			env.PatchTrainJob(t, f.namespace, trainerv23.Running, harness.Suspend)
-			waitForPods(t, f.namespace, trainerv23.Running, 0)
-			f.resumeWithNodeSelector(t, trainerv23.Running, 2)
-			releasePods(t, f.namespace, trainerv23.Running)
-			env.WaitForState(t, f.namespace, trainerv23.Running, trainer.TrainJobComplete, "AllJobsCompleted", harness.Timeout)
+			f.expectJobSetAndPodsUnchanged(t, trainerv23.RunningJobName)
+			env.PatchTrainJob(t, f.namespace, trainerv23.RunningJobName, harness.SuspendPatch)
+			waitForPods(t, f.namespace, trainerv23.RunningJobName, 0)
+			f.resumeWithNodeSelector(t, trainerv23.RunningJobName, 2)
+			releasePods(t, f.namespace, trainerv23.RunningJobName)
+			env.WaitForState(t, f.namespace, trainerv23.RunningJobName, trainer.TrainJobComplete, "AllJobsCompleted", harness.Timeout)
 		},
 		"running MPI TrainJob": func(t *testing.T) {
-			f.expectSnapshot(t, trainerv23.MPIRunning, true)
-			f.expectJobSetAndPodsUnchanged(t, trainerv23.MPIRunning)
+			f.expectSnapshot(t, trainerv23.RunningMPIJobName, true)
+			f.expectJobSetAndPodsUnchanged(t, trainerv23.RunningMPIJobName)
 		},
 		"queued TrainJob with a JobSet and a Kueue runtime patch": func(t *testing.T) {
-			f.expectSnapshot(t, trainerv23.Queued, true)
-			f.expectPatchesHash(t, trainerv23.Queued)
-			f.resumeWithNodeSelector(t, trainerv23.Queued, 2)
+			f.expectSnapshot(t, trainerv23.QueuedJobName, true)
+			f.expectPatchesHash(t, trainerv23.QueuedJobName)
+			f.resumeWithNodeSelector(t, trainerv23.QueuedJobName, 2)
 		},
 		"TrainJob suspended after it started": func(t *testing.T) {
-			f.expectSnapshot(t, trainerv23.Paused, true)
-			f.expectPatchesHash(t, trainerv23.Paused)
-			env.PatchTrainJob(t, f.namespace, trainerv23.Paused, harness.Resume)
-			waitForPods(t, f.namespace, trainerv23.Paused, 2)
-			env.WaitForState(t, f.namespace, trainerv23.Paused, trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
+			f.expectSnapshot(t, trainerv23.SuspendedJobName, true)
+			f.expectPatchesHash(t, trainerv23.SuspendedJobName)
+			env.PatchTrainJob(t, f.namespace, trainerv23.SuspendedJobName, harness.ResumePatch)
+			waitForPods(t, f.namespace, trainerv23.SuspendedJobName, 2)
+			env.WaitForState(t, f.namespace, trainerv23.SuspendedJobName, trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
 		},
 		"suspended MPI TrainJob reuses its SSH key and hostfile": func(t *testing.T) {
-			f.expectSnapshot(t, trainerv23.MPIQueued, true)
-			f.expectPatchesHash(t, trainerv23.MPIQueued)
-			env.PatchTrainJob(t, f.namespace, trainerv23.MPIQueued, harness.Resume)
-			for _, pod := range waitForPods(t, f.namespace, trainerv23.MPIQueued, 3) {
+			f.expectSnapshot(t, trainerv23.QueuedMPIJobName, true)
+			f.expectPatchesHash(t, trainerv23.QueuedMPIJobName)
+			env.PatchTrainJob(t, f.namespace, trainerv23.QueuedMPIJobName, harness.ResumePatch)
+			for _, pod := range waitForPods(t, f.namespace, trainerv23.QueuedMPIJobName, 3) {
 				f.expectVolumeSourcesExist(t, pod)
 			}
-			env.WaitForState(t, f.namespace, trainerv23.MPIQueued, trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
+			env.WaitForState(t, f.namespace, trainerv23.QueuedMPIJobName, trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
 		},
 		"running TrainJob created before v2.3": func(t *testing.T) {
 			f.expectSnapshot(t, preV23Running, false)
@@ -239,7 +239,7 @@ func TestAdoptUnfinishedTrainJobs(t *testing.T) {
 		"suspended TrainJob without a snapshot or JobSet": func(t *testing.T) {
 			f.expectSnapshot(t, queuedWithoutJobSet, false)
 			env.WaitForState(t, f.namespace, queuedWithoutJobSet, trainer.TrainJobSuspended, "", harness.Timeout)
-			if js := env.JobSetOf(t, f.namespace, queuedWithoutJobSet); js != nil {
+			if js := env.GetJobSet(t, f.namespace, queuedWithoutJobSet); js != nil {
 				t.Error("a JobSet was created for the suspended TrainJob")
 			}
 			f.resumeWithNodeSelector(t, queuedWithoutJobSet, 2)
@@ -288,11 +288,11 @@ func (f fixture) expectAdoptionWithoutErrors(t *testing.T) {
 		t.Errorf("unexpected warning event for %s: %s %s", e.InvolvedObject.Name, e.Reason, e.Message)
 	}
 	waitForNoWrites(t, f.namespace)
-	f.env.WithoutController(t)
+	f.env.StopControllerForTest(t)
 	before := env.AuditPosition(t)
-	f.env.WithController(t)
+	f.env.EnsureController(t)
 	harness.Consistently(t, 3*time.Second, func() string {
-		if writes := harness.Summary(env.Writes(t, before, f.namespace)); len(writes) > 0 {
+		if writes := harness.CountRequests(env.Writes(t, before, f.namespace)); len(writes) > 0 {
 			return fmt.Sprintf("unexpected writes after a restart: %v", writes)
 		}
 		return ""
@@ -318,32 +318,32 @@ func TestAdoptFinishedTrainJobs(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	namespace := f.namespace
-	createLegacyJob(t, namespace, trainerv23.Finished, trainerv23.Options{})
-	createLegacyJob(t, namespace, trainerv23.Finished, trainerv23.Options{Name: "without-children", Without: []string{"ConfigMap", "JobSet"}})
-	createLegacyJob(t, namespace, trainerv23.Finished,
-		trainerv23.Options{Name: "failed", Without: []string{"JobSet"}, Change: withCondition("Failed", "FailedJobs")})
-	createLegacyJob(t, namespace, trainerv23.Finished,
-		trainerv23.Options{Name: "unsupported", Without: []string{"ConfigMap", "JobSet"}, Change: withCondition("Failed", "TrainingRuntimeNotSupported")})
+	createLegacyJob(t, namespace, trainerv23.FinishedJobName, trainerv23.Options{})
+	createLegacyJob(t, namespace, trainerv23.FinishedJobName, trainerv23.Options{Name: "without-children", ExcludedKinds: []string{"ConfigMap", "JobSet"}})
+	createLegacyJob(t, namespace, trainerv23.FinishedJobName,
+		trainerv23.Options{Name: "failed", ExcludedKinds: []string{"JobSet"}, MutateFunc: withCondition("Failed", "FailedJobs")})
+	createLegacyJob(t, namespace, trainerv23.FinishedJobName,
+		trainerv23.Options{Name: "unsupported", ExcludedKinds: []string{"ConfigMap", "JobSet"}, MutateFunc: withCondition("Failed", "TrainingRuntimeNotSupported")})
 	before := map[string]*trainer.TrainJob{}
-	for _, name := range []string{trainerv23.Finished, "without-children", "failed", "unsupported"} {
+	for _, name := range []string{trainerv23.FinishedJobName, "without-children", "failed", "unsupported"} {
 		before[name] = env.TrainJob(t, namespace, name)
 	}
 	since := env.AuditPosition(t)
-	f.env.WithController(t)
+	f.env.EnsureController(t)
 	// The test recreated the first TrainJob's JobSet, so the JobSet runs and completes again. The controller
 	// must ignore the JobSet's status updates.
 	harness.Eventually(t, 2*harness.Timeout, func() string {
-		if js := env.JobSetOf(t, namespace, trainerv23.Finished); js.Status.TerminalState == "" {
+		if js := env.GetJobSet(t, namespace, trainerv23.FinishedJobName); js.Status.TerminalState == "" {
 			return "the JobSet has not completed"
 		}
 		return ""
 	})
 	for name := range before {
-		env.PatchTrainJob(t, namespace, name, harness.Suspend)
-		env.PatchTrainJob(t, namespace, name, harness.Resume)
+		env.PatchTrainJob(t, namespace, name, harness.SuspendPatch)
+		env.PatchTrainJob(t, namespace, name, harness.ResumePatch)
 	}
 	harness.Consistently(t, 3*time.Second, func() string {
-		if writes := harness.Summary(env.Writes(t, since, namespace)); len(writes) > 0 {
+		if writes := harness.CountRequests(env.Writes(t, since, namespace)); len(writes) > 0 {
 			return fmt.Sprintf("unexpected writes for finished TrainJobs: %v", writes)
 		}
 		return ""
@@ -374,7 +374,7 @@ func TestLeftoverJobSetCleanup(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	namespace := f.namespace
-	createLegacyJob(t, namespace, trainerv23.Finished, trainerv23.Options{Change: func(object *unstructured.Unstructured) {
+	createLegacyJob(t, namespace, trainerv23.FinishedJobName, trainerv23.Options{MutateFunc: func(object *unstructured.Unstructured) {
 		withCondition("Failed", trainer.ReasonDeadlineExceeded)(object)
 		// Keep the JobSet running, because a finished JobSet is not deleted.
 		if jobs, found, _ := unstructured.NestedFieldNoCopy(object.Object, "spec", "replicatedJobs"); found {
@@ -382,15 +382,15 @@ func TestLeftoverJobSetCleanup(t *testing.T) {
 				"annotations", cluster.HoldAnnotation)
 		}
 	}})
-	before := env.TrainJob(t, namespace, trainerv23.Finished)
-	f.env.WithController(t)
+	before := env.TrainJob(t, namespace, trainerv23.FinishedJobName)
+	f.env.EnsureController(t)
 	harness.Eventually(t, harness.Timeout, func() string {
-		if env.JobSetOf(t, namespace, trainerv23.Finished) != nil {
+		if env.GetJobSet(t, namespace, trainerv23.FinishedJobName) != nil {
 			return "the JobSet still exists"
 		}
 		return ""
 	})
-	if diff := cmp.Diff(before.Status, env.TrainJob(t, namespace, trainerv23.Finished).Status); diff != "" {
+	if diff := cmp.Diff(before.Status, env.TrainJob(t, namespace, trainerv23.FinishedJobName).Status); diff != "" {
 		t.Errorf("the status changed (-before +after):\n%s", diff)
 	}
 }
@@ -404,13 +404,13 @@ func TestAdoptSnapshotWithoutRuntime(t *testing.T) {
 			_ = unstructured.SetNestedField(object.Object, "gone", "spec", "runtimeRef", "name")
 		}
 	}
-	createLegacyJob(t, f.namespace, trainerv23.Running, trainerv23.Options{Change: missingRuntime})
-	createLegacyJob(t, f.namespace, trainerv23.Queued, trainerv23.Options{Change: missingRuntime})
-	createLegacyJob(t, f.namespace, trainerv23.Queued,
-		trainerv23.Options{Name: queuedWithoutJobSet, Change: missingRuntime, Without: []string{"JobSet"}})
+	createLegacyJob(t, f.namespace, trainerv23.RunningJobName, trainerv23.Options{MutateFunc: missingRuntime})
+	createLegacyJob(t, f.namespace, trainerv23.QueuedJobName, trainerv23.Options{MutateFunc: missingRuntime})
+	createLegacyJob(t, f.namespace, trainerv23.QueuedJobName,
+		trainerv23.Options{Name: queuedWithoutJobSet, MutateFunc: missingRuntime, ExcludedKinds: []string{"JobSet"}})
 	// Simulate a TrainJob that has a snapshot but no status, because a ResourceQuota prevented Trainer from creating its JobSet.
-	createLegacyJob(t, f.namespace, trainerv23.Running,
-		trainerv23.Options{Name: noStatusJob, Without: []string{"JobSet"}, Change: func(object *unstructured.Unstructured) {
+	createLegacyJob(t, f.namespace, trainerv23.RunningJobName,
+		trainerv23.Options{Name: noStatusJob, ExcludedKinds: []string{"JobSet"}, MutateFunc: func(object *unstructured.Unstructured) {
 			missingRuntime(object)
 			if object.GetKind() == "TrainJob" {
 				unstructured.RemoveNestedField(object.Object, "status")
@@ -419,16 +419,16 @@ func TestAdoptSnapshotWithoutRuntime(t *testing.T) {
 	if status := env.TrainJob(t, f.namespace, noStatusJob).Status; len(status.Conditions) > 0 || len(status.JobsStatus) > 0 {
 		t.Fatalf("invalid test setup: the TrainJob has status %+v, want none", status)
 	}
-	f.pods = map[string][]string{trainerv23.Running: podUIDs(waitForPods(t, f.namespace, trainerv23.Running, 2))}
-	waitForJobSetSuspended(t, f.namespace, trainerv23.Queued)
+	f.pods = map[string][]string{trainerv23.RunningJobName: podUIDs(waitForPods(t, f.namespace, trainerv23.RunningJobName, 2))}
+	waitForJobSetSuspended(t, f.namespace, trainerv23.QueuedJobName)
 	f.uids, f.since = f.currentUIDs(t), env.AuditPosition(t)
-	f.env.WithController(t)
+	f.env.EnsureController(t)
 	f.expectSnapshot(t, noStatusJob, true)
 	waitForPods(t, f.namespace, noStatusJob, 2)
 	env.WaitForState(t, f.namespace, noStatusJob, trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
-	f.expectSnapshot(t, trainerv23.Running, true)
-	f.expectJobSetAndPodsUnchanged(t, trainerv23.Running)
-	for _, job := range []string{trainerv23.Queued, queuedWithoutJobSet} {
+	f.expectSnapshot(t, trainerv23.RunningJobName, true)
+	f.expectJobSetAndPodsUnchanged(t, trainerv23.RunningJobName)
+	for _, job := range []string{trainerv23.QueuedJobName, queuedWithoutJobSet} {
 		f.expectSnapshot(t, job, true)
 		f.resumeWithNodeSelector(t, job, 2)
 	}
@@ -440,14 +440,14 @@ func TestAdoptTrainJobWithDeadline(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	namespace := f.namespace
-	createLegacyJob(t, namespace, trainerv23.Running, trainerv23.Options{Change: func(object *unstructured.Unstructured) {
+	createLegacyJob(t, namespace, trainerv23.RunningJobName, trainerv23.Options{MutateFunc: func(object *unstructured.Unstructured) {
 		if object.GetKind() == "TrainJob" {
 			_ = unstructured.SetNestedField(object.Object, int64(20), "spec", "activeDeadlineSeconds")
 		}
 	}})
-	waitForPods(t, namespace, trainerv23.Running, 2)
-	f.env.WithController(t)
-	job := env.WaitForState(t, namespace, trainerv23.Running, trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 2*harness.Timeout)
+	waitForPods(t, namespace, trainerv23.RunningJobName, 2)
+	f.env.EnsureController(t)
+	job := env.WaitForState(t, namespace, trainerv23.RunningJobName, trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 2*harness.Timeout)
 	if took := job.Status.CompletionTime.Sub(job.CreationTimestamp.Time); took < 20*time.Second {
 		t.Errorf("the TrainJob failed %v after its creation, want at least 20s", took)
 	}

@@ -197,9 +197,9 @@ func setUpTrainerV23(t *testing.T, shell harness.Shell) fixture {
 			t.Error(err)
 		}
 	})
-	for _, job := range []string{trainerv23.Running, trainerv23.Queued, trainerv23.Finished} {
-		createLegacyJob(t, f.namespace, job, trainerv23.Options{Change: func(object *unstructured.Unstructured) {
-			if object.GetKind() == "TrainJob" && job == trainerv23.Queued {
+	for _, job := range []string{trainerv23.RunningJobName, trainerv23.QueuedJobName, trainerv23.FinishedJobName} {
+		createLegacyJob(t, f.namespace, job, trainerv23.Options{MutateFunc: func(object *unstructured.Unstructured) {
+			if object.GetKind() == "TrainJob" && job == trainerv23.QueuedJobName {
 				_ = unstructured.SetNestedField(object.Object, int64(36000), "spec", "activeDeadlineSeconds")
 			}
 		}})
@@ -212,8 +212,8 @@ func setUpTrainerV23(t *testing.T, shell harness.Shell) fixture {
 		f.setFinalizers(t, name, finalizers...)
 	}
 	f.createInvalidRuntime(t)
-	f.pods = map[string][]string{trainerv23.Running: podUIDs(waitForPods(t, f.namespace, trainerv23.Running, 2))}
-	waitForJobSetSuspended(t, f.namespace, trainerv23.Queued)
+	f.pods = map[string][]string{trainerv23.RunningJobName: podUIDs(waitForPods(t, f.namespace, trainerv23.RunningJobName, 2))}
+	waitForJobSetSuspended(t, f.namespace, trainerv23.QueuedJobName)
 	shell.Run(t, "kubectl apply -f - <<EOF\n"+failClosedWebhooks()+trainerDeployment()+"EOF\n")
 	shell.Run(t, "kubectl -n kubeflow-system rollout status deployment kubeflow-trainer-controller-manager --timeout=60s")
 	f.uids, f.since = f.currentUIDs(t), env.AuditPosition(t)
@@ -223,7 +223,7 @@ func setUpTrainerV23(t *testing.T, shell harness.Shell) fixture {
 // areUpdatesRejected reports whether the API server currently rejects TrainJob updates.
 func (f fixture) areUpdatesRejected(t *testing.T) bool {
 	t.Helper()
-	_, err := env.Trainer.TrainerV1alpha1().TrainJobs(f.namespace).Patch(t.Context(), trainerv23.Queued, types.MergePatchType,
+	_, err := env.Trainer.TrainerV1alpha1().TrainJobs(f.namespace).Patch(t.Context(), trainerv23.QueuedJobName, types.MergePatchType,
 		[]byte(`{"metadata":{"labels":{"try":"yes"}}}`), metav1.PatchOptions{DryRun: []string{metav1.DryRunAll}})
 	return err != nil
 }
@@ -231,13 +231,13 @@ func (f fixture) areUpdatesRejected(t *testing.T) bool {
 func TestMigrationGuide(t *testing.T) {
 	shell := env.NewShell(t)
 	f := setUpTrainerV23(t, shell)
-	before := env.TrainJob(t, f.namespace, trainerv23.Finished)
+	before := env.TrainJob(t, f.namespace, trainerv23.FinishedJobName)
 	if !f.areUpdatesRejected(t) {
 		t.Fatal("invalid test setup: the webhooks do not fail closed")
 	}
 	after := map[string]func(output string){
 		"1. Back up Trainer": func(output string) {
-			expectInOutput(t, output, f.namespace+"/"+trainerv23.Queued+" created", "deadline 36000s")
+			expectInOutput(t, output, f.namespace+"/"+trainerv23.QueuedJobName+" created", "deadline 36000s")
 		},
 		"2. Stop Trainer": func(string) {
 			if !f.areUpdatesRejected(t) {
@@ -262,14 +262,14 @@ func TestMigrationGuide(t *testing.T) {
 			f.expectInvalidRuntimeUpdatable(t)
 		},
 		"5. Start the controller": func(string) {
-			f.expectSnapshot(t, trainerv23.Running, true)
-			f.expectSnapshot(t, trainerv23.Queued, true)
-			f.expectJobSetAndPodsUnchanged(t, trainerv23.Running)
-			f.expectPatchesHash(t, trainerv23.Queued)
+			f.expectSnapshot(t, trainerv23.RunningJobName, true)
+			f.expectSnapshot(t, trainerv23.QueuedJobName, true)
+			f.expectJobSetAndPodsUnchanged(t, trainerv23.RunningJobName)
+			f.expectPatchesHash(t, trainerv23.QueuedJobName)
 		},
 		"6. Verify the migration": func(output string) {
 			expectInOutput(t, output, "running-runtime-snapshot", "queued-runtime-snapshot", "Suspended")
-			if diff := cmp.Diff(before.Status, env.TrainJob(t, f.namespace, trainerv23.Finished).Status); diff != "" {
+			if diff := cmp.Diff(before.Status, env.TrainJob(t, f.namespace, trainerv23.FinishedJobName).Status); diff != "" {
 				t.Errorf("the status of the finished TrainJob changed (-before +after):\n%s", diff)
 			}
 			f.protectSnapshots(t)
@@ -449,7 +449,7 @@ func (f fixture) runAndSuspend(t *testing.T, name string) {
 	job.Namespace = f.namespace
 	env.Create(t, job)
 	waitForPods(t, f.namespace, name, 2)
-	env.PatchTrainJob(t, f.namespace, name, harness.Suspend)
+	env.PatchTrainJob(t, f.namespace, name, harness.SuspendPatch)
 	waitForPods(t, f.namespace, name, 0)
 	waitForJobSetSuspended(t, f.namespace, name)
 }
@@ -458,7 +458,7 @@ func (f fixture) runAndSuspend(t *testing.T, name string) {
 // Trainer's webhooks must exist, and this controller's status fields must not.
 func (f fixture) expectRolledBack(t *testing.T) {
 	t.Helper()
-	if diff := cmp.Diff(f.pods[trainerv23.Running], podUIDs(getPodsByName(t, f.namespace, trainerv23.Running))); diff != "" {
+	if diff := cmp.Diff(f.pods[trainerv23.RunningJobName], podUIDs(getPodsByName(t, f.namespace, trainerv23.RunningJobName))); diff != "" {
 		t.Errorf("the pods changed (-before +after):\n%s", diff)
 	}
 	now := f.currentUIDs(t)
@@ -471,7 +471,7 @@ func (f fixture) expectRolledBack(t *testing.T) {
 		t.Error("the snapshot of the TrainJob created after migration was deleted")
 	}
 	harness.Eventually(t, harness.Timeout, func() string {
-		if env.JobSetOf(t, f.namespace, "ours") != nil {
+		if env.GetJobSet(t, f.namespace, "ours") != nil {
 			return "the suspended JobSet created by this controller still exists"
 		}
 		return ""
@@ -486,7 +486,7 @@ func (f fixture) expectRolledBack(t *testing.T) {
 		t.Error("the CRD was not rolled back: it has status.runtimeSnapshot")
 	}
 	harness.Eventually(t, harness.Timeout, func() string {
-		if job := env.TrainJob(t, f.namespace, trainerv23.Running); job.Status.State != "" || job.Status.RuntimeSnapshot != nil {
+		if job := env.TrainJob(t, f.namespace, trainerv23.RunningJobName); job.Status.State != "" || job.Status.RuntimeSnapshot != nil {
 			return fmt.Sprintf("fields unknown to Trainer are still served: %s %v", job.Status.State, job.Status.RuntimeSnapshot)
 		}
 		if job := env.TrainJob(t, f.namespace, "ours"); job.Spec.RuntimeRef.Name != "torch" {
@@ -497,7 +497,7 @@ func (f fixture) expectRolledBack(t *testing.T) {
 		}
 		return ""
 	})
-	if conditions := env.TrainJob(t, f.namespace, trainerv23.Running).Status.Conditions; len(conditions) > 0 {
+	if conditions := env.TrainJob(t, f.namespace, trainerv23.RunningJobName).Status.Conditions; len(conditions) > 0 {
 		t.Errorf("the running TrainJob has conditions %v, want none", conditions)
 	}
 }

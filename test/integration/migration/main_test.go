@@ -23,7 +23,7 @@ import (
 var env harness.Env
 
 func TestMain(m *testing.M) {
-	harness.Parallel(8)
+	harness.SetParallelism(8)
 	os.Exit(harness.MainScoped(m, cluster.FullStack(), &env))
 }
 
@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 // a controller for the namespace.
 func newFixture(t *testing.T) fixture {
 	t.Helper()
-	scoped, namespace := env.Scoped(t)
+	scoped, namespace := env.NewScopedEnv(t)
 	if err := trainerv23.CreateRuntimes(t.Context(), env.Dynamic, namespace); err != nil {
 		t.Fatal(err)
 	}

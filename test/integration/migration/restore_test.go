@@ -44,7 +44,7 @@ var gvrByKind = map[string]schema.GroupVersionResource{
 // its objects, exported with kubectl.
 func createBackup(t *testing.T) (namespace, backup string) {
 	t.Helper()
-	env.WithController(t)
+	env.EnsureController(t)
 	t.Cleanup(func() {
 		if err := env.StopController(); err != nil {
 			t.Error(err)
@@ -62,7 +62,7 @@ func createBackup(t *testing.T) (namespace, backup string) {
 		env.WaitForState(t, namespace, job, trainer.TrainJobRunning, "", harness.Timeout)
 	}
 	releasePods(t, namespace, finishedJob)
-	env.PatchTrainJob(t, namespace, suspendedJob, harness.Suspend)
+	env.PatchTrainJob(t, namespace, suspendedJob, harness.SuspendPatch)
 	env.WaitForState(t, namespace, finishedJob, trainer.TrainJobComplete, "", harness.Timeout)
 	env.WaitForState(t, namespace, expiredJob, trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, harness.Timeout)
 	env.WaitForState(t, namespace, suspendedJob, trainer.TrainJobSuspended, "", harness.Timeout)
@@ -164,7 +164,7 @@ func TestRestoreFromBackup(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			namespace, file := prepareRestoreNamespace(t, backup)
 			if c.noController {
-				env.WithoutController(t)
+				env.StopControllerForTest(t)
 			}
 			for _, kind := range c.kinds {
 				restoreObjects(t, file, kind)
@@ -187,7 +187,7 @@ func TestRestoreFromBackup(t *testing.T) {
 					t.Errorf("%s was restored, although its TrainJob was being deleted", object)
 				}
 			}
-			env.WithController(t)
+			env.EnsureController(t)
 			expectRestored(t, from, namespace)
 			if again := runRestore(t, "-f", file, "--write"); !strings.Contains(again, "Nothing to restore") {
 				t.Errorf("unexpected output of the second restore:\n%s", again)
@@ -255,13 +255,13 @@ func expectRestored(t *testing.T, from, namespace string) {
 		}
 	}
 	waitForPods(t, namespace, runningJob, 2)
-	if image := env.JobSetOf(t, namespace, runningJob).Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Image; image == "newer" {
+	if image := env.GetJobSet(t, namespace, runningJob).Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Image; image == "newer" {
 		t.Error("the running TrainJob was built from the current runtime instead of its snapshot")
 	}
 	env.WaitForJobSet(t, env.TrainJob(t, namespace, runningJob), false)
 	harness.Consistently(t, 2*time.Second, func() string {
 		for _, job := range []string{finishedJob, expiredJob, suspendedJob, queuedJob} {
-			if js := env.JobSetOf(t, namespace, job); js != nil && !ptr.Deref(js.Spec.Suspend, false) {
+			if js := env.GetJobSet(t, namespace, job); js != nil && !ptr.Deref(js.Spec.Suspend, false) {
 				return "the JobSet of TrainJob " + job + " is not suspended"
 			}
 		}
@@ -271,7 +271,7 @@ func expectRestored(t *testing.T, from, namespace string) {
 	if violation := harness.StatusViolation(expired); violation != "" || expired.Status.Reason != trainer.ReasonDeadlineExceeded {
 		t.Errorf("the expired TrainJob is %s with reason %s, want a valid DeadlineExceeded status: %s", expired.Status.State, expired.Status.Reason, violation)
 	}
-	if cm := env.SnapshotOf(t, namespace, expiredJob); cm != nil {
+	if cm := env.GetSnapshot(t, namespace, expiredJob); cm != nil {
 		t.Errorf("unexpected snapshot for the expired TrainJob: %v", cm.ObjectMeta)
 	}
 }

@@ -134,8 +134,8 @@ func TestLatencyMetricsAcrossRestarts(t *testing.T) {
 func TestAPIWriteMetrics(t *testing.T) {
 	namespace := env.Namespace(t)
 	createRuntime(t, namespace)
-	env.WithoutController(t)
-	env.WithController(t) // a restart ensures that the runtime is cached before the TrainJob exists
+	env.StopControllerForTest(t)
+	env.EnsureController(t) // a restart ensures that the runtime is cached before the TrainJob exists
 	before := scrapeMetrics(t, env.Controller)
 	env.Create(t, newJob(namespace, "job"))
 	env.WaitForState(t, namespace, "job", trainer.TrainJobPending, trainer.ReasonWaitingForPods, 30*time.Second)

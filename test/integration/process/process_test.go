@@ -231,7 +231,7 @@ func TestWatchListDisabled(t *testing.T) {
 	start := env.AuditPosition(t)
 	t.Setenv("KUBE_FEATURE_WatchListClient", "false")
 	startReplica(t, "lists", "--leader-elect=false")
-	lists := harness.Summary(env.Audit(t, start, cluster.AuditFilter{User: harness.ControllerUser, Verbs: []string{"list"}}))
+	lists := harness.CountRequests(env.Audit(t, start, cluster.AuditFilter{User: harness.ControllerUser, Verbs: []string{"list"}}))
 	for _, resource := range []string{"trainjobs", "trainingruntimes", "clustertrainingruntimes", "jobsets", "configmaps", "jobs", "pods", "events"} {
 		if lists["list "+resource] == 0 {
 			t.Errorf("expected a list request for %s, got %v", resource, lists)

@@ -183,18 +183,18 @@ func TestEvictionWithExitCodeZero(t *testing.T) {
 func TestJobSetCompletionOnEviction(t *testing.T) {
 	f := newFixture(t, defaultRuntime(t, preflightRuntime))
 	_, pods := f.waitForRunning(0)
-	env.WithoutController(t)
+	env.StopControllerForTest(t)
 	for _, pod := range pods {
 		f.evict(pod)
 		f.terminatePod(pod, 0, "Completed", "")
 	}
 	harness.Eventually(t, harness.Timeout, func() string {
-		if env.JobSetOf(t, f.namespace, jobName).Status.TerminalState != "Completed" {
+		if env.GetJobSet(t, f.namespace, jobName).Status.TerminalState != "Completed" {
 			return "the JobSet has not completed"
 		}
 		return ""
 	})
-	env.WithController(t)
+	env.EnsureController(t)
 	status := f.waitForFinished(trainer.TrainJobFailed, trainer.ReasonPodDisrupted, describePod(pods[0]), "Evicted", "exit code 0")
 	expectFailure(t, status, trainer.FailureEvicted, pods[0])
 }

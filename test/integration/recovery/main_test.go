@@ -45,7 +45,7 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	harness.Parallel(64) // Nearly all tests wait for a timer.
+	harness.SetParallelism(64) // Nearly all tests wait for a timer.
 	options := cluster.FullStack()
 	options.ControllerManagerFlags = []string{
 		"--node-monitor-grace-period=" + nodeGracePeriod.String(),
@@ -180,7 +180,7 @@ func (f fixture) waitForPods(n int) []corev1.Pod {
 	f.t.Helper()
 	var pods []corev1.Pod
 	harness.Eventually(f.t, timeout, func() string {
-		pods = slices.DeleteFunc(env.LivePods(f.t, f.namespace, jobName, ""), func(pod corev1.Pod) bool { return pod.Status.Phase != corev1.PodRunning })
+		pods = slices.DeleteFunc(env.ListActivePods(f.t, f.namespace, jobName, ""), func(pod corev1.Pod) bool { return pod.Status.Phase != corev1.PodRunning })
 		if len(pods) != n {
 			return fmt.Sprintf("got %d running pods, want %d", len(pods), n)
 		}

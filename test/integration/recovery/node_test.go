@@ -140,7 +140,7 @@ func TestLostNode(t *testing.T) {
 // The test is not parallel because it restarts the controller with a different flag.
 func TestForceDeletion(t *testing.T) {
 	must(t, env.Cluster.Apply(t.Context(), artifactPath("rbac/force-delete-pods")))
-	env.WithoutController(t)
+	env.StopControllerForTest(t)
 	must(t, env.StartController(t.Context(), "--force-delete-pods-on-unreachable-nodes"))
 	t.Cleanup(func() { must(t, env.StopController()) })
 	must(t, env.WaitForWebhooks(t.Context()))

@@ -121,7 +121,7 @@ func TestRestartWithFinalizer(t *testing.T) {
 		status := f.waitForFinished(trainer.TrainJobFailed, trainer.ReasonProgressDeadlineExceeded, "could not restart", describePod(stuck), exception)
 		expectFailure(t, status, trainer.FailureError, crashed)
 		harness.Eventually(t, harness.Timeout, func() string {
-			if js := env.JobSetOf(t, f.namespace, jobName); js != nil && js.DeletionTimestamp == nil {
+			if js := env.GetJobSet(t, f.namespace, jobName); js != nil && js.DeletionTimestamp == nil {
 				return "the JobSet is not being deleted"
 			}
 			return ""
@@ -152,10 +152,10 @@ func TestTimeSpent(t *testing.T) {
 		return began
 	}
 	holdState(trainer.TrainJobSuspended, 5*time.Second)
-	env.PatchTrainJob(t, f.namespace, jobName, harness.Resume)
+	env.PatchTrainJob(t, f.namespace, jobName, harness.ResumePatch)
 	pending := holdState(trainer.TrainJobPending, 10*time.Second)
 	harness.Eventually(t, harness.Timeout, func() string {
-		if n := len(env.PodsOf(t, f.namespace, jobName, "")); n != numRanks {
+		if n := len(env.ListPods(t, f.namespace, jobName, "")); n != numRanks {
 			return fmt.Sprintf("got %d pods, want %d", n, numRanks)
 		}
 		return ""
@@ -200,7 +200,7 @@ func TestProgressDeadlineIgnoresHealthyTrainJob(t *testing.T) {
 			requests := env.Audit(t, since, cluster.AuditFilter{User: harness.ControllerUser, Namespace: f.namespace})
 			// Startup events may still be queued.
 			requests = slices.DeleteFunc(requests, func(e cluster.AuditEvent) bool { return e.Resource == "events" })
-			allowed, summary := 0, harness.Summary(requests)
+			allowed, summary := 0, harness.CountRequests(requests)
 			if reports {
 				allowed = int(time.Since(began)/interval) + 1
 			}

@@ -68,7 +68,7 @@ func startJobs(t *testing.T, names ...string) (namespace string, pods map[string
 		js := env.WaitForJobSet(t, env.NewTrainJob(t, namespace, name), false)
 		createChildJob(t, js)
 		harness.Eventually(t, harness.Timeout, func() string {
-			if pods[name] = env.PodsOf(t, namespace, name, ""); len(pods[name]) != 2 {
+			if pods[name] = env.ListPods(t, namespace, name, ""); len(pods[name]) != 2 {
 				return fmt.Sprintf("TrainJob %s has %d pods, want 2", name, len(pods[name]))
 			}
 			return ""

@@ -82,7 +82,7 @@ func TestBurstCreationDoesNotRetry(t *testing.T) {
 		t.Errorf("unexpected error or warning in the log: %s", line)
 	}
 	writes := env.Writes(t, start, namespace)
-	summary := harness.Summary(writes)
+	summary := harness.CountRequests(writes)
 	t.Logf("writes: %v", summary)
 	want := map[string]int{"create configmaps": len(jobs), "create jobsets": len(jobs), "patch trainjobs/status": len(jobs)}
 	if diff := cmp.Diff(want, summary); diff != "" {
@@ -155,7 +155,7 @@ func TestConcurrentRuntimeEdits(t *testing.T) {
 
 	images := map[string]bool{}
 	for _, job := range jobs {
-		snapshotted, built := snapshotImage(t, env.SnapshotOf(t, namespace, job.Name)), jobSetImage(env.JobSetOf(t, namespace, job.Name).Spec)
+		snapshotted, built := snapshotImage(t, env.GetSnapshot(t, namespace, job.Name)), jobSetImage(env.GetJobSet(t, namespace, job.Name).Spec)
 		if snapshotted != built {
 			t.Errorf("TrainJob %s: the snapshot has image %s, but the JobSet has %s", job.Name, snapshotted, built)
 		}

@@ -79,10 +79,10 @@ func TestForeignConfigMapConflict(t *testing.T) {
 			}
 			env.WaitForEvent(t, namespace, "a", "Warning/SnapshotConflict")
 			harness.Consistently(t, 3*time.Second, func() string {
-				if now := env.SnapshotOf(t, namespace, "a"); now == nil || now.ResourceVersion != foreign.ResourceVersion {
+				if now := env.GetSnapshot(t, namespace, "a"); now == nil || now.ResourceVersion != foreign.ResourceVersion {
 					return "the conflicting ConfigMap was unexpectedly modified"
 				}
-				if env.JobSetOf(t, namespace, "a") != nil {
+				if env.GetJobSet(t, namespace, "a") != nil {
 					return "unexpected JobSet for a TrainJob without a snapshot"
 				}
 				return ""
@@ -117,11 +117,11 @@ func TestForeignJobSetConflict(t *testing.T) {
 		t.Fatal(err)
 	}
 	setJobSetStatus(t, namespace, "a", markCompleted)
-	foreign = env.JobSetOf(t, namespace, "a")
+	foreign = env.GetJobSet(t, namespace, "a")
 	job := env.NewTrainJob(t, namespace, "a")
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonJobSetConflict, harness.Timeout)
 	harness.Consistently(t, 2*time.Second, func() string {
-		if now := env.JobSetOf(t, namespace, "a"); now == nil || now.ResourceVersion != foreign.ResourceVersion {
+		if now := env.GetJobSet(t, namespace, "a"); now == nil || now.ResourceVersion != foreign.ResourceVersion {
 			return "the conflicting JobSet was unexpectedly modified"
 		}
 		if state := env.TrainJob(t, namespace, "a").Status.State; state != trainer.TrainJobPending {
@@ -154,7 +154,7 @@ func TestRecreatedTrainJobIgnoresOldJobSetStatus(t *testing.T) {
 	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", harness.Timeout)
 	env.DeleteTrainJob(t, namespace, "a")
 	harness.Eventually(t, harness.Timeout, func() string {
-		if env.JobSetOf(t, namespace, "a").DeletionTimestamp.IsZero() {
+		if env.GetJobSet(t, namespace, "a").DeletionTimestamp.IsZero() {
 			return "the JobSet of the deleted TrainJob is not being deleted"
 		}
 		return ""

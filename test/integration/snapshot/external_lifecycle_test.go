@@ -43,10 +43,10 @@ func TestExternalRuntimeLifecycle(t *testing.T) {
 	}
 	setPodPhase(t, namespace, "a", corev1.PodRunning, 2)
 	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "BatchRunning", harness.Timeout)
-	env.PatchTrainJob(t, namespace, "a", harness.Suspend)
+	env.PatchTrainJob(t, namespace, "a", harness.SuspendPatch)
 	env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, "Suspended", harness.Timeout)
 	setPodPhase(t, namespace, "a", corev1.PodRunning, 0) // wait until the old pods are deleted
-	env.PatchTrainJob(t, namespace, "a", harness.Resume)
+	env.PatchTrainJob(t, namespace, "a", harness.ResumePatch)
 	setPodPhase(t, namespace, "a", corev1.PodRunning, 2)
 	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "BatchRunning", harness.Timeout)
 	if image := getBatchJob(t, namespace, "a").Spec.Template.Spec.Containers[0].Image; image != "slurm:1" {
@@ -58,7 +58,7 @@ func TestExternalRuntimeLifecycle(t *testing.T) {
 
 	writes := env.Writes(t, start, namespace)
 	want := map[string]int{"create configmaps": 1, "patch trainjobs/status": 2, "delete trainjobs": 1}
-	if diff := cmp.Diff(want, harness.Summary(writes)); diff != "" {
+	if diff := cmp.Diff(want, harness.CountRequests(writes)); diff != "" {
 		t.Errorf("unexpected controller writes (-want +got):\n%s", diff)
 	}
 	expectDeletedAfter(t, writes, done, 7*time.Second)
@@ -93,7 +93,7 @@ func TestExternalRuntimeDeadline(t *testing.T) {
 	waitForCleanup(t, namespace, "a")
 	writes := env.Writes(t, start, namespace)
 	want := map[string]int{"create configmaps": 1, "patch trainjobs/status": 2, "delete trainjobs": 1}
-	if diff := cmp.Diff(want, harness.Summary(writes)); diff != "" {
+	if diff := cmp.Diff(want, harness.CountRequests(writes)); diff != "" {
 		t.Errorf("unexpected controller writes (-want +got):\n%s", diff)
 	}
 	expectDeletedAfter(t, writes, failed, 5*time.Second)
@@ -107,13 +107,13 @@ func TestMissingExternalRuntimeDeadline(t *testing.T) {
 	env.WaitForState(t, namespace, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, pollTimeout)
 	createFromYAML(t, runtimeClient("slurmruntimes", namespace), slurmRuntime)
 	harness.Consistently(t, 8*time.Second, func() string {
-		if env.SnapshotOf(t, namespace, "a") != nil || getBatchJob(t, namespace, "a") != nil {
+		if env.GetSnapshot(t, namespace, "a") != nil || getBatchJob(t, namespace, "a") != nil {
 			return "a snapshot or Job was created for the failed TrainJob"
 		}
 		return ""
 	})
 	// On a busy machine, the deadline can expire before or while the controller reports the missing runtime.
-	writes := harness.Summary(env.Writes(t, start, namespace))
+	writes := harness.CountRequests(env.Writes(t, start, namespace))
 	delete(writes, "patch trainjobs/status (409)")
 	if n := writes["patch trainjobs/status"]; n < 1 || n > 2 || len(writes) != 1 {
 		t.Errorf("got writes %v, want only one or two status patches", writes)
@@ -139,7 +139,7 @@ func TestExternalRuntimeHandoffOnResume(t *testing.T) {
 	if err := runtimeClient("slurmruntimes", namespace).Delete(t.Context(), "big", metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	env.PatchTrainJob(t, namespace, "a", harness.Resume)
+	env.PatchTrainJob(t, namespace, "a", harness.ResumePatch)
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, "BatchQueued", harness.Timeout)
 	setPodPhase(t, namespace, "a", corev1.PodRunning, 2)
 	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "BatchRunning", harness.Timeout)
@@ -159,7 +159,7 @@ func TestExternalRuntimeWithoutController(t *testing.T) {
 	if pending.Status.Message != want {
 		t.Errorf("got message %q, want %q", pending.Status.Message, want)
 	}
-	if env.JobSetOf(t, namespace, "a") != nil {
+	if env.GetJobSet(t, namespace, "a") != nil {
 		t.Error("a JobSet was created for a TrainJob with an external runtime")
 	}
 }

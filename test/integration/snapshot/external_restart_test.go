@@ -73,7 +73,7 @@ func TestExternalRuntimeNoWritesAfterRestart(t *testing.T) {
 	})
 	harness.Consistently(t, 3*time.Second, func() string { return "" })
 	if writes := env.Writes(t, before, namespace); len(writes) > 0 {
-		t.Errorf("unexpected writes after the restart: %v", harness.Summary(writes))
+		t.Errorf("unexpected writes after the restart: %v", harness.CountRequests(writes))
 	}
 	for _, read := range env.Audit(t, before, cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Group: group, Namespace: namespace}) {
 		if read.Name != "missing" {
@@ -93,14 +93,14 @@ func TestExternalRuntimeKindRemoval(t *testing.T) {
 	env.Create(t, newJob(namespace, "new", "SlurmRuntime"))
 	env.WaitForState(t, namespace, "new", trainer.TrainJobFailed, trainer.ReasonTrainingRuntimeNotSupported, harness.Timeout)
 	// TrainJobs with a snapshot keep running, and are still delegated to the external controller on resume.
-	env.PatchTrainJob(t, namespace, "held", harness.Resume)
+	env.PatchTrainJob(t, namespace, "held", harness.ResumePatch)
 	env.WaitForState(t, namespace, "held", trainer.TrainJobPending, "BatchQueued", harness.Timeout)
 	setPodPhase(t, namespace, "running", corev1.PodSucceeded, 2)
 	env.WaitForState(t, namespace, "running", trainer.TrainJobComplete, "BatchCompleted", harness.Timeout)
 	for _, name := range []string{"queued", "unbuilt", "done"} {
 		if writes := env.Audit(t, before,
 			cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Writes: true, Namespace: namespace, Name: name}); len(writes) > 0 {
-			t.Errorf("TrainJob %s was modified: %v", name, harness.Summary(writes))
+			t.Errorf("TrainJob %s was modified: %v", name, harness.CountRequests(writes))
 		}
 	}
 	// A deleted snapshot cannot be recreated, but the TrainJob does not fail.
@@ -169,9 +169,9 @@ func TestDiscoveryRateLimit(t *testing.T) {
 		t.Errorf("got %d discovery requests in %v, want 1 to %d", len(requests), time.Since(began), limit)
 	}
 	if reads := env.Audit(t, start, cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Group: "gone.example.com"}); len(reads) > 0 {
-		t.Errorf("unexpected requests for a kind that does not exist: %v", harness.Summary(reads))
+		t.Errorf("unexpected requests for a kind that does not exist: %v", harness.CountRequests(reads))
 	}
-	if got := harness.Summary(env.Writes(t, start, namespace))["patch trainjobs/status"]; got != jobs {
+	if got := harness.CountRequests(env.Writes(t, start, namespace))["patch trainjobs/status"]; got != jobs {
 		t.Errorf("got %d status writes for %d TrainJobs, want one each", got, jobs)
 	}
 }

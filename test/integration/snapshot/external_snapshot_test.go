@@ -133,14 +133,14 @@ func TestExternalRuntimeTooLarge(t *testing.T) {
 	}
 	job := env.Create(t, newJob(namespace, "a", "SlurmRuntime"))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonSnapshotTooLarge, harness.Timeout)
-	env.PatchTrainJob(t, namespace, "a", harness.Suspend) // so that no external controller acts on it
+	env.PatchTrainJob(t, namespace, "a", harness.SuspendPatch) // so that no external controller acts on it
 	smaller := []byte(`{"spec":{"script":"srun"}}`)
 	if _, err := runtimeClient("slurmruntimes", namespace).Patch(t.Context(), "big", types.MergePatchType,
 		smaller, metav1.PatchOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	harness.Eventually(t, pollTimeout, func() string {
-		if env.SnapshotOf(t, namespace, "a") == nil {
+		if env.GetSnapshot(t, namespace, "a") == nil {
 			return "no snapshot was created after the runtime size was reduced"
 		}
 		return ""

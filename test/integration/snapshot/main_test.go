@@ -32,7 +32,7 @@ import (
 var env harness.Env
 
 func TestMain(m *testing.M) {
-	harness.Parallel(10)
+	harness.SetParallelism(10)
 	options := cluster.WithoutJobSetController()
 	options.CRDDirs = []string{filepath.Join(harness.SourceDir(), "test", "slurm", "crds")}
 	os.Exit(harness.MainWithSetup(m, options, &env, func(ctx context.Context) error {
@@ -62,7 +62,7 @@ func imagePatch(image string) []byte {
 func setJobSetStatus(t *testing.T, namespace, name string, change func(*jobset.JobSetStatus)) {
 	t.Helper()
 	harness.Eventually(t, harness.Timeout, func() string {
-		js := env.JobSetOf(t, namespace, name)
+		js := env.GetJobSet(t, namespace, name)
 		change(&js.Status)
 		_, err := env.JobSet.JobsetV1alpha2().JobSets(namespace).UpdateStatus(t.Context(), js, metav1.UpdateOptions{})
 		if apierrors.IsConflict(err) {

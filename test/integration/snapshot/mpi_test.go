@@ -39,7 +39,7 @@ func TestMPISecretCreation(t *testing.T) {
 	env.WaitForState(t, namespace, jobs[0].Name, trainer.TrainJobComplete, "", harness.Timeout)
 
 	want := map[string]int{"create configmaps": 2 * count, "create secrets": count, "create jobsets": count, "patch trainjobs/status": count + 1}
-	got := harness.Summary(env.Writes(t, start, namespace))
+	got := harness.CountRequests(env.Writes(t, start, namespace))
 	delete(got, "patch trainjobs/status (409)") // the JobSet update may arrive before the label update
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("unexpected API writes (-want +got):\n%s", diff)
@@ -111,7 +111,7 @@ func TestForeignHostfileConflict(t *testing.T) {
 	if cm, err := configMaps.Get(t.Context(), "a-mpi-hostfile", metav1.GetOptions{}); err != nil || cm.Data["mine"] != "yes" {
 		t.Errorf("expected the conflicting ConfigMap to be unchanged, got %v (error: %v)", cm, err)
 	}
-	if env.JobSetOf(t, namespace, "a") != nil {
+	if env.GetJobSet(t, namespace, "a") != nil {
 		t.Error("the JobSet was created without its hostfile")
 	}
 	if err := configMaps.Delete(t.Context(), "a-mpi-hostfile", metav1.DeleteOptions{}); err != nil {

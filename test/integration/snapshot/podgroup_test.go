@@ -74,7 +74,7 @@ func TestGangSchedulerInstalledAfterTrainJob(t *testing.T) {
 	if diff := cmp.Diff(want, group.Object["spec"]); diff != "" || !metav1.IsControlledBy(group, env.TrainJob(t, namespace, "a-0")) {
 		t.Errorf("unexpected PodGroup spec or owner references %v (-want +got):\n%s", group.GetOwnerReferences(), diff)
 	}
-	for _, rjob := range env.JobSetOf(t, namespace, "a-0").Spec.ReplicatedJobs {
+	for _, rjob := range env.GetJobSet(t, namespace, "a-0").Spec.ReplicatedJobs {
 		if member := rjob.Template.Spec.Template.Labels["scheduling.x-k8s.io/pod-group"] == "a-0"; member != (rjob.Name == "node") {
 			t.Errorf("replicated job %s: got PodGroup membership=%t, want %t", rjob.Name, member, !member)
 		}
@@ -105,7 +105,7 @@ func TestVolcanoPodGroupOnResume(t *testing.T) {
 	if getPodGroup(t, "scheduling.volcano.sh", "v1beta1", namespace, "a") != nil {
 		t.Error("unexpected PodGroup for a TrainJob that was created suspended")
 	}
-	env.PatchTrainJob(t, namespace, "a", harness.Resume)
+	env.PatchTrainJob(t, namespace, "a", harness.ResumePatch)
 	env.WaitForJobSet(t, job, false)
 	group := getPodGroup(t, "scheduling.volcano.sh", "v1beta1", namespace, "a")
 	want := map[string]any{"minMember": int64(2), "queue": "gold", "networkTopology": map[string]any{"mode": "hard", "highestTierAllowed": int64(1)}}
@@ -113,11 +113,11 @@ func TestVolcanoPodGroupOnResume(t *testing.T) {
 		t.Errorf("unexpected PodGroup spec (-want +got):\n%s", diff)
 	}
 
-	env.PatchTrainJob(t, namespace, "a", harness.Suspend)
+	env.PatchTrainJob(t, namespace, "a", harness.SuspendPatch)
 	env.WaitForJobSet(t, job, true)
 	env.Kubectl(t, "-n", namespace, "delete", "podgroups.scheduling.volcano.sh", "a")
 	env.SetJobSetSuspendedCondition(t, namespace, "a", true)
-	env.PatchTrainJob(t, namespace, "a", harness.Resume)
+	env.PatchTrainJob(t, namespace, "a", harness.ResumePatch)
 	env.WaitForJobSet(t, job, false)
 	if getPodGroup(t, "scheduling.volcano.sh", "v1beta1", namespace, "a") == nil {
 		t.Error("the TrainJob was resumed without its PodGroup")
@@ -168,9 +168,9 @@ func TestNoRequestsForFinishedTrainJobs(t *testing.T) {
 		}
 		return ""
 	})
-	env.WithoutController(t)
+	env.StopControllerForTest(t)
 	before := env.AuditPosition(t)
-	env.WithController(t)
+	env.EnsureController(t)
 	harness.Consistently(t, 3*time.Second, func() string { return "" })
 	if after := calls(before); len(after) > 0 {
 		t.Errorf("unexpected requests for finished TrainJobs: %v", after)

@@ -57,7 +57,7 @@ func TestAuxiliaryObjectsWithNewSnapshot(t *testing.T) {
 				t.Fatal(err)
 			}
 			harness.Eventually(t, 3*harness.Timeout, func() string {
-				if js := env.JobSetOf(t, namespace, "a"); js == nil || js.DeletionTimestamp != nil {
+				if js := env.GetJobSet(t, namespace, "a"); js == nil || js.DeletionTimestamp != nil {
 					return "the JobSet has not been recreated"
 				}
 				return ""

@@ -44,22 +44,22 @@ func TestRuntimeChangesAfterSnapshot(t *testing.T) {
 			env.WaitForJobSet(t, job, false)
 			change(t, namespace)
 
-			env.PatchTrainJob(t, namespace, "a", harness.Suspend)
+			env.PatchTrainJob(t, namespace, "a", harness.SuspendPatch)
 			env.WaitForJobSet(t, job, true)
 			env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, trainer.ReasonSuspended, harness.Timeout)
 			env.SetJobSetSuspendedCondition(t, namespace, "a", true)
-			env.PatchTrainJob(t, namespace, "a", harness.Resume)
+			env.PatchTrainJob(t, namespace, "a", harness.ResumePatch)
 			js := env.WaitForJobSet(t, job, false)
 			env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 			if image := jobSetImage(js.Spec); image != "node:test" {
 				t.Errorf("unexpected JobSet image %s after the runtime was %s", image, name)
 			}
-			env.PatchTrainJob(t, namespace, "queued", harness.Resume)
+			env.PatchTrainJob(t, namespace, "queued", harness.ResumePatch)
 			if image := jobSetImage(env.WaitForJobSet(t, queued, false).Spec); image != "node:test" {
 				t.Errorf("unexpected JobSet image %s for the queued TrainJob after the runtime was %s", image, name)
 			}
 			for job, old := range map[string]types.UID{"a": before.UID, "queued": queuedBefore.UID} {
-				if now := env.SnapshotOf(t, namespace, job); now == nil || now.UID != old {
+				if now := env.GetSnapshot(t, namespace, job); now == nil || now.UID != old {
 					t.Errorf("the snapshot of %s was replaced", job)
 				}
 			}
@@ -146,10 +146,10 @@ func TestDeletedSnapshotRecreation(t *testing.T) {
 		})
 		env.WaitForEvent(t, namespace, name, "Warning/RuntimeSnapshotReplaced")
 	}
-	if now := env.JobSetOf(t, namespace, "a"); now.Generation != js.Generation || now.UID != js.UID {
+	if now := env.GetJobSet(t, namespace, "a"); now.Generation != js.Generation || now.UID != js.UID {
 		t.Error("the JobSet was modified after the snapshot was replaced")
 	}
-	env.PatchTrainJob(t, namespace, "queued", harness.Resume)
+	env.PatchTrainJob(t, namespace, "queued", harness.ResumePatch)
 	if image := jobSetImage(env.WaitForJobSet(t, queued, false).Spec); image != "new:1" {
 		t.Errorf("the queued TrainJob has image %s, want the image from its new snapshot", image)
 	}
@@ -167,9 +167,9 @@ func TestRuntimeAndSnapshotDeletion(t *testing.T) {
 	if err := env.Core.CoreV1().ConfigMaps(namespace).Delete(t.Context(), "a-runtime-snapshot", metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	env.PatchTrainJob(t, namespace, "a", harness.Suspend)
+	env.PatchTrainJob(t, namespace, "a", harness.SuspendPatch)
 	env.WaitForJobSet(t, job, true)
-	env.PatchTrainJob(t, namespace, "a", harness.Resume)
+	env.PatchTrainJob(t, namespace, "a", harness.ResumePatch)
 	env.SetJobSetSuspendedCondition(t, namespace, "a", true)
 	env.WaitForJobSet(t, job, false)
 	setJobSetStatus(t, namespace, "a", withJobCounts(builders.ReadyStatus("node")))
@@ -186,7 +186,7 @@ func TestRuntimePatchUpdateWaitsForSnapshot(t *testing.T) {
 	env.NewRuntime(t, namespace, builders.TorchSpec())
 	job := env.NewTrainJob(t, namespace, "a")
 	env.WaitForJobSet(t, job, false)
-	env.PatchTrainJob(t, namespace, "a", harness.Suspend)
+	env.PatchTrainJob(t, namespace, "a", harness.SuspendPatch)
 	env.WaitForJobSet(t, job, true)
 	env.SetJobSetSuspendedCondition(t, namespace, "a", true)
 	runtimeChanges["deleted"](t, namespace)

@@ -30,7 +30,7 @@ func TestRuntimeTooLarge(t *testing.T) {
 		t.Errorf("got message %q, want it to contain the runtime name and the size limit", message)
 	}
 	env.WaitForEvent(t, namespace, "a", "Warning/SnapshotTooLarge")
-	if env.SnapshotOf(t, namespace, "a") != nil || env.JobSetOf(t, namespace, "a") != nil {
+	if env.GetSnapshot(t, namespace, "a") != nil || env.GetJobSet(t, namespace, "a") != nil {
 		t.Error("a snapshot or JobSet was created from the oversized runtime")
 	}
 	runtime.Spec = builders.TorchSpec()

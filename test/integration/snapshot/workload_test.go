@@ -25,7 +25,7 @@ func TestWorkloadAPIDisabled(t *testing.T) {
 			t.Errorf("expected the status message to contain %q, got %q", part, job.Status.Message)
 		}
 	}
-	if js := env.JobSetOf(t, namespace, "a"); js != nil {
+	if js := env.GetJobSet(t, namespace, "a"); js != nil {
 		t.Error("a JobSet was created even though its pods cannot be gang scheduled")
 	}
 	expectBackoff(t, 1, cluster.AuditFilter{Group: "scheduling.k8s.io", Namespace: namespace})

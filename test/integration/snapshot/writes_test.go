@@ -26,7 +26,7 @@ func TestNoWritesWhenIdle(t *testing.T) {
 	env.WaitForJobSet(t, env.NewTrainJob(t, namespace, "running"), false)
 	env.WaitForJobSet(t, env.NewTrainJob(t, namespace, "done", builders.TTL(3600)), false)
 	env.WaitForJobSet(t, env.TrainJob(t, namespace, "suspended"), false)
-	env.PatchTrainJob(t, namespace, "suspended", harness.Suspend)
+	env.PatchTrainJob(t, namespace, "suspended", harness.SuspendPatch)
 	setJobSetStatus(t, namespace, "running", withJobCounts(builders.ReadyStatus("node")))
 	setJobSetStatus(t, namespace, "done", markCompleted)
 	for name, state := range map[string]trainer.TrainJobState{
@@ -47,7 +47,7 @@ func TestNoWritesWhenIdle(t *testing.T) {
 	isEventList := func(e cluster.AuditEvent) bool { return e.Verb == "list" && e.Resource == "events" }
 	others := slices.DeleteFunc(slices.Clone(requests), isEventList)
 	if len(others) > 0 {
-		t.Errorf("unexpected requests from the idle controller: %v (first request: %+v)", harness.Summary(others), others[0])
+		t.Errorf("unexpected requests from the idle controller: %v (first request: %+v)", harness.CountRequests(others), others[0])
 	}
 	if n := len(requests) - len(others); n > 6 {
 		t.Errorf("got %d list requests for events, want at most 6", n)
@@ -55,7 +55,7 @@ func TestNoWritesWhenIdle(t *testing.T) {
 	if after := env.TrainJob(t, namespace, "running").ResourceVersion; after != before {
 		t.Error("the running TrainJob was modified")
 	}
-	if job := env.TrainJob(t, namespace, "foreign"); job.Status.State != "" || env.SnapshotOf(t, namespace, "foreign") != nil {
+	if job := env.TrainJob(t, namespace, "foreign"); job.Status.State != "" || env.GetSnapshot(t, namespace, "foreign") != nil {
 		t.Errorf("expected no state and no snapshot for the TrainJob managed by another controller, got state %q", job.Status.State)
 	}
 }
@@ -98,7 +98,7 @@ func TestWriteCount(t *testing.T) {
 	done := env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", harness.Timeout)
 	waitForNoWrites(t, 2*time.Second)
 
-	got := harness.Summary(env.Writes(t, start, namespace))
+	got := harness.CountRequests(env.Writes(t, start, namespace))
 	want := map[string]int{"create configmaps": 1, "create jobsets": 1, "patch trainjobs/status": 4}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("unexpected API writes (-want +got):\n%s", diff)

@@ -208,7 +208,7 @@ func TestSuspendedTrainJobQuotaStatus(t *testing.T) {
 	since := env.AuditPosition(t)
 	harness.Consistently(t, 5*time.Second, func() string {
 		if requests := env.Audit(t, since, reads); len(requests) > 0 {
-			return fmt.Sprintf("unexpected read requests while the TrainJob is suspended: %v", harness.Summary(requests))
+			return fmt.Sprintf("unexpected read requests while the TrainJob is suspended: %v", harness.CountRequests(requests))
 		}
 		return ""
 	})

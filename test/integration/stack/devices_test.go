@@ -79,16 +79,16 @@ func TestResourceClaims(t *testing.T) {
 	t.Parallel()
 	namespace, blocks := env.Namespace(t), harness.Manifests(t, "tasks/devices.md")
 	publishGPUs(t)
-	shipped, err := os.ReadFile(filepath.Join(harness.SourceDir(), "artifacts", "runtimes", "deepspeed-distributed.yaml"))
+	runtimeManifest, err := os.ReadFile(filepath.Join(harness.SourceDir(), "artifacts", "runtimes", "deepspeed-distributed.yaml"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	spec := withPodAnnotation(withHeldPods(runtimeSpecFromManifest(t, string(shipped))), "launcher", cluster.HoldAnnotation, cluster.HoldRunning)
+	spec := withPodAnnotation(withHeldPods(runtimeSpecFromManifest(t, string(runtimeManifest))), "launcher", cluster.HoldAnnotation, cluster.HoldRunning)
 	env.NewNamedRuntime(t, namespace, "deepspeed-distributed", spec)
 
 	applyManifest(t, namespace, strings.Replace(blocks[claimTrainJobBlock], "runtimeRef:\n", "runtimeRef:\n    kind: TrainingRuntime\n", 1))
 	job := env.WaitForState(t, namespace, "mistral", trainer.TrainJobPending, trainer.ReasonWaitingForClaimTemplate, harness.Timeout)
-	if !strings.Contains(job.Status.Message, `"four-gpus"`) || env.JobSetOf(t, namespace, "mistral") != nil {
+	if !strings.Contains(job.Status.Message, `"four-gpus"`) || env.GetJobSet(t, namespace, "mistral") != nil {
 		t.Errorf("expected no JobSet and a message that names the ResourceClaimTemplate, got message %q", job.Status.Message)
 	}
 
@@ -97,7 +97,7 @@ func TestResourceClaims(t *testing.T) {
 	harness.Eventually(t, 3*harness.Timeout, func() string {
 		pods = listActivePods(t, namespace, "mistral", "")
 		if len(pods) != 2 || slices.ContainsFunc(pods, func(pod corev1.Pod) bool { return pod.Status.Phase != corev1.PodRunning }) {
-			return "the launcher and the worker are not running: " + env.TrainJob(t, namespace, "mistral").Status.Message
+			return "expected the launcher and worker pods to be running, got status message: " + env.TrainJob(t, namespace, "mistral").Status.Message
 		}
 		return ""
 	})
@@ -110,7 +110,7 @@ func TestResourceClaims(t *testing.T) {
 		claim, err := env.Core.ResourceV1().ResourceClaims(namespace).
 			Get(t.Context(), *pod.Status.ResourceClaimStatuses[0].ResourceClaimName, metav1.GetOptions{})
 		if err != nil || claim.Status.Allocation == nil {
-			t.Fatalf("the claim of pod %s is not allocated: %v", pod.Name, err)
+			t.Fatalf("expected the ResourceClaim of pod %s to be allocated (error: %v)", pod.Name, err)
 		}
 		for _, result := range claim.Status.Allocation.Devices.Results {
 			if result.Pool == pod.Spec.NodeName {
@@ -135,7 +135,7 @@ func TestResourceClaims(t *testing.T) {
 	harness.Eventually(t, 3*harness.Timeout, func() string {
 		env.ReleasePods(t, namespace, "mistral", "launcher")
 		if job = env.TrainJob(t, namespace, "mistral"); job.Status.State != trainer.TrainJobComplete {
-			return fmt.Sprintf("the TrainJob is %s: %s", job.Status.State, job.Status.Message)
+			return fmt.Sprintf("got state %s, want Complete: %s", job.Status.State, job.Status.Message)
 		}
 		return ""
 	})
@@ -151,7 +151,7 @@ func findPod(t *testing.T, pods []corev1.Pod, replica, index int) *corev1.Pod {
 		return pod.Labels[jobset.JobIndexKey] == fmt.Sprint(replica) && pod.Annotations[batchv1.JobCompletionIndexAnnotation] == fmt.Sprint(index)
 	})
 	if i < 0 {
-		t.Fatalf("found no pod with index %d in replica %d", index, replica)
+		t.Fatalf("failed to find a pod with index %d in replica %d", index, replica)
 	}
 	return &pods[i]
 }
@@ -182,7 +182,7 @@ func TestTrainerReplicas(t *testing.T) {
 		node.Command = append(node.Command[:slices.Index(node.Command, "python")], "printenv", "JAX_PROCESS_ID", "JAX_NUM_PROCESSES", "JAX_COORDINATOR_ADDRESS")
 		first := findPod(t, pods, 0, 0).Spec
 		if got, want := container.Run(t, &node, pod.Annotations), fmt.Sprintf("%d\n4\n%s.%s:29500\n", rank, first.Hostname, first.Subdomain); got != want {
-			t.Errorf("pod %s printed %q, want %q", pod.Name, got, want)
+			t.Errorf("output of pod %s = %q, want %q", pod.Name, got, want)
 		}
 		if !hasLineWith(status, fmt.Sprint(rank), pod.Name) {
 			t.Errorf("plugin output does not list pod %s with rank %d:\n%s", pod.Name, rank, status)
@@ -213,9 +213,9 @@ func TestTrainerReplicas(t *testing.T) {
 		}
 		return ""
 	})
-	update(t, namespace, "gemma", builders.Suspend(true))
+	updateTrainJob(t, namespace, "gemma", builders.Suspend(true))
 	env.WaitForJobSet(t, job, true)
-	update(t, namespace, "gemma", builders.Suspend(false))
+	updateTrainJob(t, namespace, "gemma", builders.Suspend(false))
 	waitForPods(t, namespace, "gemma", 4)
 
 	releasePods(t, namespace, "gemma")

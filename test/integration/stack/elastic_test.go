@@ -13,7 +13,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// JobSet's ElasticJobSet feature gate is disabled here, which is the default.
+// JobSet rejects scaling because its ElasticJobSet feature gate is disabled by default.
 func TestJobSetScalingRejection(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
@@ -43,7 +43,7 @@ func TestJobSetScalingRejection(t *testing.T) {
 	after := waitForPods(t, namespace, "a", 2)
 	for i := range before {
 		if before[i].UID != after[i].UID {
-			t.Errorf("pod %s was replaced", after[i].Name)
+			t.Errorf("pod %s was unexpectedly recreated", after[i].Name)
 		}
 	}
 	env.PatchTrainJob(t, namespace, "a", `{"spec":{"trainer":{"numNodes":2}}}`)
@@ -69,13 +69,13 @@ func TestResumeAfterScaleDown(t *testing.T) {
 	env.PatchTrainJob(t, namespace, "a", `{"spec":{"suspend":true,"trainer":{"numNodes":2}}}`)
 	env.WaitForJobSet(t, job, true)
 
-	env.PatchTrainJob(t, namespace, "a", harness.Resume)
+	env.PatchTrainJob(t, namespace, "a", harness.ResumePatch)
 	blocked := env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonCreationFailed, harness.Timeout)
 	if !strings.Contains(blocked.Status.Message, "ElasticJobSet") {
 		t.Errorf("got message %q, want it to mention the ElasticJobSet feature gate", blocked.Status.Message)
 	}
-	if js := env.JobSetOf(t, namespace, "a"); !*js.Spec.Suspend {
-		t.Error("the JobSet was resumed with 4 training nodes")
+	if js := env.GetJobSet(t, namespace, "a"); !*js.Spec.Suspend {
+		t.Error("expected the JobSet to stay suspended until it is scaled down")
 	}
 	env.PatchTrainJob(t, namespace, "a", `{"spec":{"trainer":{"numNodes":4}}}`)
 	waitForPods(t, namespace, "a", 4)

@@ -20,21 +20,21 @@ import (
 
 // exampleChecks verify the behavior that each example's comments describe, keyed by file name.
 var exampleChecks = map[string]func(t *testing.T, namespace string){
-	"plain.yaml": func(t *testing.T, namespace string) { waitForComplete(t, namespace, "plain", 1) },
+	"plain.yaml": func(t *testing.T, namespace string) { waitForCompletion(t, namespace, "plain", 1) },
 	"deadline.yaml": func(t *testing.T, namespace string) {
-		job := waitForComplete(t, namespace, "deadline", 1)
+		job := waitForCompletion(t, namespace, "deadline", 1)
 		if limit := job.Status.Lifecycle.ActiveDeadlineSeconds; ptr.Deref(limit, 0) != 3600 {
 			t.Errorf("got activeDeadlineSeconds %v, want 3600", limit)
 		}
 	},
 	"ttl.yaml": func(t *testing.T, namespace string) {
-		job := waitForComplete(t, namespace, "ttl", 1)
+		job := waitForCompletion(t, namespace, "ttl", 1)
 		if limit := job.Status.Lifecycle.TTLSecondsAfterFinished; ptr.Deref(limit, 0) != 600 {
 			t.Errorf("got ttlSecondsAfterFinished %v, want 600", limit)
 		}
 	},
 	"torch.yaml": func(t *testing.T, namespace string) {
-		waitForComplete(t, namespace, "torch", 2)
+		waitForCompletion(t, namespace, "torch", 2)
 		expectEnv(t, namespace, "torch", map[string]string{"PET_NNODES": "2", "PET_NPROC_PER_NODE": "2"})
 	},
 	"torch-elastic.yaml": func(t *testing.T, namespace string) {
@@ -43,7 +43,7 @@ var exampleChecks = map[string]func(t *testing.T, namespace string){
 		expectEnv(t, namespace, "torch-elastic", map[string]string{"PET_NNODES": "1:16"})
 	},
 	"deepspeed.yaml": func(t *testing.T, namespace string) {
-		waitForComplete(t, namespace, "deepspeed", 1)
+		waitForCompletion(t, namespace, "deepspeed", 1)
 		for _, name := range []string{"launcher", "node"} {
 			for _, pod := range listPods(t, namespace, "deepspeed", name) {
 				node := pod.Spec.Containers[0]
@@ -60,21 +60,21 @@ var exampleChecks = map[string]func(t *testing.T, namespace string){
 			t.Fatal(err)
 		}
 		if want := "deepspeed-launcher-0-0.deepspeed slots=4\ndeepspeed-node-0-0.deepspeed slots=4\n"; hosts.Data["hostfile"] != want {
-			t.Errorf("the hostfile is %q, want %q", hosts.Data["hostfile"], want)
+			t.Errorf("hostfile = %q, want %q", hosts.Data["hostfile"], want)
 		}
 	},
 	"mlx.yaml": func(t *testing.T, namespace string) {
-		waitForComplete(t, namespace, "mlx", 1)
+		waitForCompletion(t, namespace, "mlx", 1)
 		hosts, err := env.Core.CoreV1().ConfigMaps(namespace).Get(t.Context(), "mlx-mpi-hostfile", metav1.GetOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if want := "mlx-launcher-0-0.mlx slots=1\nmlx-node-0-0.mlx slots=1\n"; hosts.Data["hostfile"] != want {
-			t.Errorf("the hostfile is %q, want %q", hosts.Data["hostfile"], want)
+			t.Errorf("hostfile = %q, want %q", hosts.Data["hostfile"], want)
 		}
 	},
 	"flux.yaml": func(t *testing.T, namespace string) {
-		waitForComplete(t, namespace, "flux", 2)
+		waitForCompletion(t, namespace, "flux", 2)
 		for _, pod := range listPods(t, namespace, "flux", "node") {
 			want := `/bin/bash /etc/flux-config/entrypoint.sh bash -c echo $FLUX_TASK_RANK of $FLUX_JOB_SIZE`
 			if command := strings.Join(pod.Spec.Containers[0].Command, " "); command != want {
@@ -91,12 +91,12 @@ var exampleChecks = map[string]func(t *testing.T, namespace string){
 	},
 	"suspended.yaml": func(t *testing.T, namespace string) {
 		env.WaitForState(t, namespace, "suspended", trainer.TrainJobSuspended, trainer.ReasonSuspended, harness.Timeout)
-		if env.JobSetOf(t, namespace, "suspended") != nil {
+		if env.GetJobSet(t, namespace, "suspended") != nil {
 			t.Error("expected no JobSet for a TrainJob that was never resumed")
 		}
 		// Run the command from the example's comment.
 		env.Kubectl(t, "-n", namespace, "patch", "trainjob", "suspended", "--type", "merge", "-p", `{"spec":{"suspend":false}}`)
-		waitForComplete(t, namespace, "suspended", 1)
+		waitForCompletion(t, namespace, "suspended", 1)
 		for _, pod := range listPods(t, namespace, "suspended", "node") {
 			if pod.Spec.NodeSelector["kubernetes.io/os"] != "linux" {
 				t.Errorf("pod %s has unexpected node selector %v", pod.Name, pod.Spec.NodeSelector)
@@ -108,11 +108,11 @@ var exampleChecks = map[string]func(t *testing.T, namespace string){
 // frameworkExampleChecks are the checks for the JAX, XGBoost, preflight and torchtune examples.
 var frameworkExampleChecks = map[string]func(t *testing.T, namespace string){
 	"jax.yaml": func(t *testing.T, namespace string) {
-		waitForComplete(t, namespace, "jax", 2)
+		waitForCompletion(t, namespace, "jax", 2)
 		expectEnv(t, namespace, "jax", map[string]string{"JAX_NUM_PROCESSES": "2", "JAX_COORDINATOR_ADDRESS": "jax-node-0-0.jax:29500"})
 	},
 	"xgboost.yaml": func(t *testing.T, namespace string) {
-		waitForComplete(t, namespace, "xgboost", 2)
+		waitForCompletion(t, namespace, "xgboost", 2)
 		expectEnv(t, namespace, "xgboost", map[string]string{"DMLC_NUM_WORKER": "2", "DMLC_TRACKER_URI": "xgboost-node-0-0.xgboost", "DMLC_TRACKER_PORT": "29500"})
 	},
 	"torch-distributed-preflight.yaml": func(t *testing.T, namespace string) { checkPreflightExample(t, namespace, "torch-preflight", 4) },
@@ -137,7 +137,7 @@ var frameworkExampleChecks = map[string]func(t *testing.T, namespace string){
 // the training container, and that the pods have the preflight label.
 func checkPreflightExample(t *testing.T, namespace, job string, nodes int) {
 	t.Helper()
-	waitForComplete(t, namespace, job, nodes)
+	waitForCompletion(t, namespace, job, nodes)
 	for _, pod := range listPods(t, namespace, job, "node") {
 		training, check := torchrunEnv(pod.Spec.Containers[0].Env), torchrunEnv(pod.Spec.InitContainers[1].Env)
 		if diff := cmp.Diff(training, check); diff != "" || len(training) != 5 {
@@ -174,10 +174,10 @@ func expectEnv(t *testing.T, namespace, job string, want map[string]string) {
 func checkTorchtuneExample(t *testing.T, namespace, job, command string) {
 	t.Helper()
 	pending := env.WaitForState(t, namespace, job, trainer.TrainJobPending, trainer.ReasonWaitingForPods, 2*harness.Timeout)
-	jobs := env.JobSetOf(t, namespace, pending.Name).Spec.ReplicatedJobs
+	jobs := env.GetJobSet(t, namespace, pending.Name).Spec.ReplicatedJobs
 	node := jobs[len(jobs)-1].Template.Spec.Template.Spec.Containers[0]
 	if got := strings.Join(node.Command, " "); !strings.HasPrefix(got, command) {
-		t.Errorf("the training container runs %q, want prefix %q", got, command)
+		t.Errorf("training container command = %q, want prefix %q", got, command)
 	}
 	harness.Eventually(t, harness.Timeout, func() string {
 		claims, err := env.Core.CoreV1().PersistentVolumeClaims(namespace).List(t.Context(), metav1.ListOptions{})
@@ -188,11 +188,11 @@ func checkTorchtuneExample(t *testing.T, namespace, job, command string) {
 	})
 }
 
-func waitForComplete(t *testing.T, namespace, name string, nodes int) *trainer.TrainJob {
+func waitForCompletion(t *testing.T, namespace, name string, nodes int) *trainer.TrainJob {
 	t.Helper()
 	job := env.WaitForState(t, namespace, name, trainer.TrainJobComplete, "AllJobsCompleted", 2*harness.Timeout)
 	if pods := listPods(t, namespace, name, "node"); len(pods) != nodes {
-		t.Errorf("TrainJob %s ran %d pods, want %d", name, len(pods), nodes)
+		t.Errorf("got %d pods for TrainJob %s, want %d", len(pods), name, nodes)
 	}
 	return job
 }
@@ -203,7 +203,7 @@ func TestExamples(t *testing.T) {
 	env.Kubectl(t, "apply", "--server-side", "-k", filepath.Join(artifacts, "runtimes"))
 	files, err := filepath.Glob(filepath.Join(artifacts, "examples", "*.yaml"))
 	if err != nil || len(files) == 0 {
-		t.Fatalf("found no examples: %v", err)
+		t.Fatalf("failed to find example manifests: %v", err)
 	}
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
@@ -213,7 +213,7 @@ func TestExamples(t *testing.T) {
 				verify, ok = frameworkExampleChecks[filepath.Base(file)]
 			}
 			if !ok {
-				t.Fatal("this example has no check: add one to exampleChecks")
+				t.Fatal("missing entry in exampleChecks for this example")
 			}
 			namespace := env.Namespace(t)
 			env.Kubectl(t, "apply", "-f", copyExampleToNamespace(t, file, namespace))

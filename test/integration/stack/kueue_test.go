@@ -27,7 +27,7 @@ func TestKueueAdmitAndEvict(t *testing.T) {
 	job := env.NewTrainJob(t, namespace, "a", builders.Suspend(true), builders.TTL(7), builders.Deadline(300),
 		builders.Patches(trainer.RuntimePatch{Manager: harness.KueueManager}))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, trainer.ReasonSuspended, harness.Timeout)
-	if env.JobSetOf(t, namespace, "a") != nil {
+	if env.GetJobSet(t, namespace, "a") != nil {
 		t.Error("expected no JobSet before Kueue admits the TrainJob")
 	}
 
@@ -35,7 +35,7 @@ func TestKueueAdmitAndEvict(t *testing.T) {
 		env.UpdateAsKueue(t, namespace, "a", func(spec map[string]any) { spec["runtimePatches"] = harness.KueueAssignment() })
 		env.UpdateAsKueue(t, namespace, "a", func(spec map[string]any) { spec["suspend"] = false })
 		for _, pod := range waitForPods(t, namespace, "a", 2) {
-			checkAssigned(t, pod)
+			checkKueueAssignment(t, pod)
 		}
 		env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
 
@@ -45,7 +45,7 @@ func TestKueueAdmitAndEvict(t *testing.T) {
 		harness.Eventually(t, harness.Timeout, func() string {
 			for _, counts := range env.TrainJob(t, namespace, "a").Status.JobsStatus {
 				if counts.Active > 0 {
-					return "the status still reports an active Job"
+					return "expected no active Jobs in status.jobsStatus"
 				}
 			}
 			return ""
@@ -53,7 +53,7 @@ func TestKueueAdmitAndEvict(t *testing.T) {
 		env.UpdateAsKueue(t, namespace, "a", func(spec map[string]any) {
 			spec["runtimePatches"] = []any{map[string]any{"manager": harness.KueueManager}}
 		})
-		waitForUnassigned(t, namespace)
+		waitForKueueAssignmentRemoved(t, namespace)
 	}
 
 	env.UpdateAsKueue(t, namespace, "a", func(spec map[string]any) { spec["suspend"] = false })
@@ -64,11 +64,11 @@ func TestKueueAdmitAndEvict(t *testing.T) {
 	}
 	releasePods(t, namespace, "a")
 	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", harness.Timeout)
-	env.WaitForDeleted(t, namespace, "a") // the TTL applies although Kueue's types dropped it
+	env.WaitForDeleted(t, namespace, "a") // The TTL is enforced even though Kueue's updates omit the field.
 	expectNoRejectedWrites(t, start, namespace)
 }
 
-func checkAssigned(t *testing.T, pod corev1.Pod) {
+func checkKueueAssignment(t *testing.T, pod corev1.Pod) {
 	t.Helper()
 	if pod.Spec.NodeSelector[corev1.LabelOSStable] != "linux" {
 		t.Errorf("pod %s has unexpected node selector %v", pod.Name, pod.Spec.NodeSelector)
@@ -86,10 +86,10 @@ func checkAssigned(t *testing.T, pod corev1.Pod) {
 	}
 }
 
-func waitForUnassigned(t *testing.T, namespace string) {
+func waitForKueueAssignmentRemoved(t *testing.T, namespace string) {
 	t.Helper()
 	harness.Eventually(t, harness.Timeout, func() string {
-		pod := env.JobSetOf(t, namespace, "a").Spec.ReplicatedJobs[0].Template.Spec.Template
+		pod := env.GetJobSet(t, namespace, "a").Spec.ReplicatedJobs[0].Template.Spec.Template
 		if len(pod.Spec.NodeSelector) > 0 || pod.Labels["kueue.x-k8s.io/podset"] != "" {
 			return fmt.Sprintf("the JobSet still has fields from the removed Kueue patch: %v", pod.Spec.NodeSelector)
 		}
@@ -107,9 +107,9 @@ func TestEvictionWithStaleCache(t *testing.T) {
 	waitForPods(t, namespace, "a", 2)
 	for range 15 {
 		// Every spec change increments the JobSet's generation, so even a brief resume is detected.
-		evicted := evict(t, namespace, "a")
-		harness.Consistently(t, 300*time.Millisecond, func() string { return checkGeneration(env.JobSetOf(t, namespace, "a"), evicted) })
-		env.PatchTrainJob(t, namespace, "a", harness.Resume)
+		evicted := evictTrainJob(t, namespace, "a")
+		harness.Consistently(t, 300*time.Millisecond, func() string { return checkGeneration(env.GetJobSet(t, namespace, "a"), evicted) })
+		env.PatchTrainJob(t, namespace, "a", harness.ResumePatch)
 		if mismatch := checkGeneration(env.WaitForJobSet(t, job, false), evicted+1); mismatch != "" {
 			t.Fatal(mismatch)
 		}
@@ -126,14 +126,14 @@ func checkGeneration(js *jobset.JobSet, want int64) string {
 		js.Generation, want, ptr.Deref(js.Spec.Suspend, false))
 }
 
-// evict suspends a TrainJob and its JobSet while the controller is paused, and returns the JobSet's
+// evictTrainJob suspends a TrainJob and its JobSet while the controller is paused, and returns the JobSet's
 // generation.
-func evict(t *testing.T, namespace, name string) int64 {
+func evictTrainJob(t *testing.T, namespace, name string) int64 {
 	t.Helper()
 	signalController(t, syscall.SIGSTOP)
 	defer signalController(t, syscall.SIGCONT)
-	env.PatchTrainJob(t, namespace, name, harness.Suspend)
-	js, err := env.JobSet.JobsetV1alpha2().JobSets(namespace).Patch(t.Context(), name, types.MergePatchType, []byte(harness.Suspend), metav1.PatchOptions{})
+	env.PatchTrainJob(t, namespace, name, harness.SuspendPatch)
+	js, err := env.JobSet.JobsetV1alpha2().JobSets(namespace).Patch(t.Context(), name, types.MergePatchType, []byte(harness.SuspendPatch), metav1.PatchOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -156,19 +156,19 @@ func TestJobSetSuspendPropagation(t *testing.T) {
 	start := env.AuditPosition(t)
 	job := env.NewTrainJob(t, namespace, "a")
 	waitForPods(t, namespace, "a", 2)
-	if _, err := env.JobSet.JobsetV1alpha2().JobSets(namespace).Patch(t.Context(), "a", types.MergePatchType, []byte(harness.Suspend),
+	if _, err := env.JobSet.JobsetV1alpha2().JobSets(namespace).Patch(t.Context(), "a", types.MergePatchType, []byte(harness.SuspendPatch),
 		metav1.PatchOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	harness.Eventually(t, harness.Timeout, func() string {
-		if js := env.JobSetOf(t, namespace, "a"); js.Generation < 3 {
+		if js := env.GetJobSet(t, namespace, "a"); js.Generation < 3 {
 			return "the JobSet has not been resumed"
 		}
 		return ""
 	})
 	env.WaitForJobSet(t, job, false)
 	waitForPods(t, namespace, "a", 2)
-	env.PatchTrainJob(t, namespace, "a", harness.Suspend)
+	env.PatchTrainJob(t, namespace, "a", harness.SuspendPatch)
 	env.WaitForJobSet(t, job, true)
 	expectNoRejectedWrites(t, start, namespace)
 }

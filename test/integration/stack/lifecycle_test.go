@@ -46,7 +46,7 @@ func TestTorchLifecycle(t *testing.T) {
 	}
 	harness.Consistently(t, 2*time.Second, func() string { return "" }) // wait for the final jobsStatus update
 
-	summary := harness.Summary(env.Writes(t, start, namespace))
+	summary := harness.CountRequests(env.Writes(t, start, namespace))
 	t.Logf("writes: %v", summary)
 	delete(summary, "patch trainjobs/status (409)") // These requests were based on a stale cache and had no effect.
 	if summary["create configmaps"] != 1 || summary["create jobsets"] != 1 || summary["patch trainjobs/status"] > 7 || len(summary) != 3 {
@@ -76,21 +76,21 @@ func checkTorchEnv(t *testing.T, pod corev1.Pod) {
 		"RDZV":          "$(PET_MASTER_ADDR):$(PET_MASTER_PORT)",
 	} {
 		if values[name] != want {
-			t.Errorf("%s of pod %s is %q, want %q", name, pod.Name, values[name], want)
+			t.Errorf("env var %s of pod %s = %q, want %q", name, pod.Name, values[name], want)
 		}
 	}
 	if slices.Index(order, "RDZV") < slices.Index(order, "PET_MASTER_PORT") {
 		t.Errorf("got environment variables %v, want RDZV after the variables it references", order)
 	}
 	if _, ok := pod.Annotations["batch.kubernetes.io/job-completion-index"]; !ok {
-		t.Errorf("pod %s has no completion index", pod.Name)
+		t.Errorf("pod %s is missing the completion index annotation", pod.Name)
 	}
 	if pod.Spec.Subdomain != "a" || !strings.HasPrefix(pod.Spec.Hostname, "a-node-0-") {
 		t.Errorf("pod %s has DNS name %s.%s, want a-node-0-<index>.a", pod.Name, pod.Spec.Hostname, pod.Spec.Subdomain)
 	}
 }
 
-// Job and pod names are the TrainJob's name plus a suffix. With ten training nodes, the name can have at most
+// Job and pod names are the TrainJob's name plus a suffix. With ten training nodes, the TrainJob name is limited to
 // 48 characters.
 func TestLongName(t *testing.T) {
 	for _, length := range []int{47, 48} {
@@ -113,7 +113,7 @@ func testLongName(t *testing.T, name string) {
 	}
 	for i := range 10 {
 		if want := fmt.Sprintf("%s-node-0-%d.%s", name, i, name); !hosts[want] {
-			t.Errorf("no pod has DNS name %s, got %v", want, hosts)
+			t.Errorf("expected a pod with DNS name %s, got %v", want, hosts)
 		}
 	}
 	env.WaitForState(t, namespace, name, trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
@@ -130,7 +130,7 @@ func TestPodFailure(t *testing.T) {
 	env.NewRuntime(t, namespace, spec)
 	env.NewTrainJob(t, namespace, "a")
 	failed := env.WaitForState(t, namespace, "a", trainer.TrainJobFailed, "FailedJobs", harness.Timeout)
-	js := env.JobSetOf(t, namespace, "a")
+	js := env.GetJobSet(t, namespace, "a")
 	end := meta.FindStatusCondition(js.Status.Conditions, string(jobset.JobSetFailed))
 	condition := meta.FindStatusCondition(failed.Status.Conditions, string(trainer.TrainJobFailed))
 	if end == nil || condition.Reason != end.Reason || !strings.HasPrefix(condition.Message, end.Message+". Cause: rank ") {
@@ -150,7 +150,7 @@ func TestCompleteAfterJobSetRestart(t *testing.T) {
 	env.NewRuntime(t, namespace, spec)
 	env.NewTrainJob(t, namespace, "a")
 	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", 2*harness.Timeout)
-	if js := env.JobSetOf(t, namespace, "a"); js.Status.Restarts != 1 {
+	if js := env.GetJobSet(t, namespace, "a"); js.Status.Restarts != 1 {
 		t.Errorf("got %d JobSet restarts, want 1", js.Status.Restarts)
 	}
 }
@@ -199,7 +199,7 @@ func waitForWarning(t *testing.T, namespace, reason, text string) {
 			messages = append(messages, event.Message)
 		}
 		if !strings.Contains(strings.Join(messages, "\n"), text) {
-			return fmt.Sprintf("no %s event contains %q, got %q", reason, text, messages)
+			return fmt.Sprintf("expected an event with reason %s that contains %q, got %q", reason, text, messages)
 		}
 		return ""
 	})
@@ -263,7 +263,7 @@ func TestDeadlinePodCleanup(t *testing.T) {
 		t.Errorf("the TrainJob failed %v after its creation, want %v", after, deadline)
 	}
 	harness.Eventually(t, harness.Timeout, func() string {
-		if env.JobSetOf(t, namespace, "a") != nil {
+		if env.GetJobSet(t, namespace, "a") != nil {
 			return "the JobSet still exists"
 		}
 		return ""
@@ -300,9 +300,9 @@ func TestPendingAfterInitializers(t *testing.T) {
 		job := env.TrainJob(t, namespace, "a")
 		switch {
 		case job.Status.State != trainer.TrainJobPending || job.Status.Reason != trainer.ReasonWaitingForPods:
-			return fmt.Sprintf("the TrainJob is %s, want Pending with reason WaitingForPods", job.Status.State)
+			return fmt.Sprintf("got state %s, want Pending with reason WaitingForPods", job.Status.State)
 		case !strings.Contains(job.Status.Message, `"node"`):
-			return "the message does not name the trainer's replicated job: " + job.Status.Message
+			return "expected the status message to mention the trainer's replicated job, got: " + job.Status.Message
 		}
 		return ""
 	}
@@ -310,8 +310,8 @@ func TestPendingAfterInitializers(t *testing.T) {
 	harness.Consistently(t, 3*time.Second, checkPending)
 }
 
-// The JobSet webhook performs the final validation of a runtime. It rejects every JobSet built from the same snapshot,
-// so the retries must back off.
+// Some invalid runtimes are only detected by the JobSet webhook. It rejects every JobSet built from the same snapshot,
+// so the controller must retry with backoff.
 func TestJobSetRejectionBackoff(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
@@ -324,11 +324,11 @@ func TestJobSetRejectionBackoff(t *testing.T) {
 	message := pending.Status.Message
 	for _, name := range []string{"a-runtime-snapshot", "no-such-job"} {
 		if !strings.Contains(message, name) {
-			t.Errorf("the message does not contain %q: %s", name, message)
+			t.Errorf("expected the status message to contain %q, got: %s", name, message)
 		}
 	}
 	if len(message) > 1000 {
-		t.Errorf("the message has %d bytes, want at most 1000: %s", len(message), message)
+		t.Errorf("got a status message of length %d, want at most 1000: %s", len(message), message)
 	}
 	env.WaitForEvent(t, namespace, "a", "Warning/CreationFailed")
 	harness.Consistently(t, 10*time.Second, func() string { return "" })
@@ -350,11 +350,11 @@ func TestActiveJobsDuringPodDeletion(t *testing.T) {
 	env.WaitForState(t, namespace, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, harness.Timeout)
 	wantActive := func(want int32) func() string {
 		return func() string {
-			if env.JobSetOf(t, namespace, "a") != nil {
+			if env.GetJobSet(t, namespace, "a") != nil {
 				return "the JobSet still exists"
 			}
 			if got := env.TrainJob(t, namespace, "a").Status.JobsStatus; len(got) != 1 || got[0] != (trainer.JobStatus{Name: "node", Active: want}) {
-				return fmt.Sprintf("jobsStatus is %+v, want %d active", got, want)
+				return fmt.Sprintf("jobsStatus = %+v, want %d active Jobs", got, want)
 			}
 			return ""
 		}

@@ -23,14 +23,14 @@ import (
 var env harness.Env
 
 func TestMain(m *testing.M) {
-	harness.Parallel(8)
+	harness.SetParallelism(8)
 	os.Exit(harness.MainWithSetup(m, cluster.FullStack(), &env, func(ctx context.Context) error {
 		env.Flags = []string{"--preflight-quarantine=1h"}
 		return errors.Join(env.ServeLogs(ctx, fakeLog), env.StartController(ctx))
 	}))
 }
 
-// fakeLog returns the log that a simulated container serves.
+// fakeLog returns the log output of a simulated container.
 func fakeLog(pod, _ string) string {
 	if strings.HasPrefix(pod, "hostile-") {
 		return controlSequenceText
@@ -49,12 +49,12 @@ func withHeldPods(spec trainer.TrainingRuntimeSpec) trainer.TrainingRuntimeSpec 
 
 func listPods(t *testing.T, namespace, job, replicatedJob string) []corev1.Pod {
 	t.Helper()
-	return env.PodsOf(t, namespace, job, replicatedJob)
+	return env.ListPods(t, namespace, job, replicatedJob)
 }
 
 func listActivePods(t *testing.T, namespace, job, replicatedJob string) []corev1.Pod {
 	t.Helper()
-	return env.LivePods(t, namespace, job, replicatedJob)
+	return env.ListActivePods(t, namespace, job, replicatedJob)
 }
 
 func waitForPods(t *testing.T, namespace, job string, n int) []corev1.Pod {
@@ -86,7 +86,7 @@ func childJobs(t *testing.T, namespace, job string) map[string]batchv1.Job {
 func expectNoRejectedWrites(t *testing.T, since cluster.AuditPosition, namespace string) {
 	t.Helper()
 	if rejected := harness.RejectedRequests(env.Writes(t, since, namespace)); rejected != "" {
-		t.Errorf("rejected writes: %s", rejected)
+		t.Errorf("unexpected rejected write requests: %s", rejected)
 	}
 }
 
@@ -101,8 +101,8 @@ func nodeSelectorPatch(manager string, selector map[string]string) trainer.Runti
 	}}
 }
 
-// update modifies a TrainJob with a full update, as typed Go clients do.
-func update(t *testing.T, namespace, name string, change func(*trainer.TrainJob)) {
+// updateTrainJob modifies a TrainJob with a full update, as typed Go clients do.
+func updateTrainJob(t *testing.T, namespace, name string, change func(*trainer.TrainJob)) {
 	t.Helper()
 	var err error
 	for range 20 {

@@ -18,7 +18,7 @@ func TestRuntimeEditWhileSuspended(t *testing.T) {
 	runtime := env.NewRuntime(t, namespace, withHeldPods(builders.TorchSpec()))
 	job := env.NewTrainJob(t, namespace, "a")
 	image := waitForPods(t, namespace, "a", 2)[0].Spec.Containers[0].Image
-	env.PatchTrainJob(t, namespace, "a", harness.Suspend)
+	env.PatchTrainJob(t, namespace, "a", harness.SuspendPatch)
 	env.WaitForJobSet(t, job, true)
 	waitForPods(t, namespace, "a", 0)
 
@@ -35,7 +35,7 @@ func TestRuntimeEditWhileSuspended(t *testing.T) {
 	if err := runtimes.Delete(t.Context(), runtime.Name, metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	env.PatchTrainJob(t, namespace, "a", harness.Resume)
+	env.PatchTrainJob(t, namespace, "a", harness.ResumePatch)
 	for _, pod := range waitForPods(t, namespace, "a", 2) {
 		if got := pod.Spec.Containers[0].Image; got != image {
 			t.Errorf("pod %s has image %s, want the original image %s", pod.Name, got, image)

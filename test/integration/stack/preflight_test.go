@@ -51,16 +51,16 @@ func waitForBoundPods(t *testing.T, namespace, job string, ranks int) map[string
 			}
 		}
 		if len(byRank) != ranks {
-			return fmt.Sprintf("%d pods of TrainJob %s are bound, want %d", len(byRank), job, ranks)
+			return fmt.Sprintf("got %d scheduled pods for TrainJob %s, want %d", len(byRank), job, ranks)
 		}
 		return ""
 	})
 	return byRank
 }
 
-// exitPreflight simulates the kubelet by marking a pod's preflight container as terminated, with a report from the GPU check.
+// terminatePreflight simulates the kubelet by marking a pod's preflight container as terminated, with a report from the GPU check.
 // The report is omitted for exit code 143.
-func exitPreflight(t *testing.T, pod corev1.Pod, exitCode int32, outcome report.Outcome, reason string) {
+func terminatePreflight(t *testing.T, pod corev1.Pod, exitCode int32, outcome report.Outcome, reason string) {
 	t.Helper()
 	exited := &corev1.Pod{Status: corev1.PodStatus{Phase: corev1.PodFailed}}
 	builders.Preflight(exitCode, string(outcome), reason, time.Now())(exited)
@@ -83,10 +83,10 @@ func TestPreflightFatalFailure(t *testing.T) {
 			env.NewRuntime(t, namespace, preflightRuntime(t, runtime))
 			env.NewTrainJob(t, namespace, "a", builders.Trainer(trainer.Trainer{NumNodes: new(int32(3))}))
 			bad := waitForBoundPods(t, namespace, "a", 3)["2"]
-			exitPreflight(t, bad, 30, report.Fatal, "CUDADriverTooOld")
+			terminatePreflight(t, bad, 30, report.Fatal, "CUDADriverTooOld")
 			job := env.WaitForState(t, namespace, "a", trainer.TrainJobFailed, "CUDADriverTooOld", harness.Timeout)
 			if want := "Preflight failed on node " + bad.Spec.NodeName + ": check result"; job.Status.Message != want {
-				t.Errorf("the message is %q, want %q", job.Status.Message, want)
+				t.Errorf("status.message = %q, want %q", job.Status.Message, want)
 			}
 			if p := job.Status.Preflight; p == nil || p.Outcome != "Fatal" || len(p.Nodes) != 1 || p.Nodes[0] != bad.Spec.NodeName {
 				t.Errorf("unexpected status.preflight: %+v", p)
@@ -94,9 +94,9 @@ func TestPreflightFatalFailure(t *testing.T) {
 			harness.Eventually(t, harness.Timeout, func() string {
 				events := env.Kubectl(t, "-n", namespace, "get", "events", "-o", "custom-columns=R:.reason,M:.message", "--no-headers")
 				if !strings.Contains(events, "rank 2 on node") {
-					return "no event mentions rank 2:\n" + events
+					return "expected an event that mentions rank 2, got:\n" + events
 				}
-				if js := env.JobSetOf(t, namespace, "a"); js != nil && trainjob.JobSetActive(js) {
+				if js := env.GetJobSet(t, namespace, "a"); js != nil && trainjob.JobSetActive(js) {
 					return "the JobSet is still active"
 				}
 				return ""
@@ -105,8 +105,8 @@ func TestPreflightFatalFailure(t *testing.T) {
 	}
 }
 
-// waitForReplacement waits until a single-node TrainJob has a bound pod other than old.
-func waitForReplacement(t *testing.T, old corev1.Pod) corev1.Pod {
+// waitForReplacementPod waits until a single-node TrainJob has a bound pod other than old.
+func waitForReplacementPod(t *testing.T, old corev1.Pod) corev1.Pod {
 	t.Helper()
 	var replacement corev1.Pod
 	harness.Eventually(t, harness.Timeout, func() string {
@@ -130,8 +130,8 @@ func TestPreflightNodeQuarantine(t *testing.T) {
 
 	// Termination by a signal is not a check failure. It counts toward maxRestarts, but not toward the reschedule limit.
 	first := waitForBoundPods(t, namespace, "a", 1)["0"]
-	exitPreflight(t, first, 143, "", "")
-	bad := waitForReplacement(t, first)
+	terminatePreflight(t, first, 143, "", "")
+	bad := waitForReplacementPod(t, first)
 	if p := env.TrainJob(t, namespace, "a").Status.Preflight; p != nil {
 		t.Errorf("got status.preflight %+v after the container was terminated by a signal, want none", p)
 	}
@@ -142,7 +142,7 @@ func TestPreflightNodeQuarantine(t *testing.T) {
 			t.Errorf("failed to remove the quarantine label: %v\n%s", err, out)
 		}
 	})
-	exitPreflight(t, bad, 21, report.Reschedule, "GPULost")
+	terminatePreflight(t, bad, 21, report.Reschedule, "GPULost")
 	harness.Eventually(t, harness.Timeout, func() string {
 		node, err := env.Core.CoreV1().Nodes().Get(t.Context(), bad.Spec.NodeName, metav1.GetOptions{})
 		if err != nil {
@@ -153,7 +153,7 @@ func TestPreflightNodeQuarantine(t *testing.T) {
 		}
 		return ""
 	})
-	if moved := waitForReplacement(t, bad); moved.Spec.NodeName == bad.Spec.NodeName {
+	if moved := waitForReplacementPod(t, bad); moved.Spec.NodeName == bad.Spec.NodeName {
 		t.Errorf("the replacement pod was scheduled on quarantined node %s", bad.Spec.NodeName)
 	}
 	harness.Eventually(t, harness.Timeout, func() string {

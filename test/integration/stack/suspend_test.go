@@ -37,11 +37,11 @@ func TestSuspendResumeLatency(t *testing.T) {
 		t.Helper()
 		env.PatchTrainJob(t, namespace, "a", fmt.Sprintf(`{"spec":{"suspend":%v}}`, suspended))
 		harness.Eventually(t, suspendLatency, func() string {
-			if got := ptr.Deref(env.JobSetOf(t, namespace, "a").Spec.Suspend, false); got != suspended {
+			if got := ptr.Deref(env.GetJobSet(t, namespace, "a").Spec.Suspend, false); got != suspended {
 				return fmt.Sprintf("JobSet spec.suspend = %t, want %t", got, suspended)
 			}
 			if got := env.TrainJob(t, namespace, "a").Status.State == trainer.TrainJobSuspended; got != suspended {
-				return "the state does not match spec.suspend yet"
+				return "status.state does not reflect spec.suspend yet"
 			}
 			return ""
 		})
@@ -54,19 +54,19 @@ func TestSuspendResumeLatency(t *testing.T) {
 	}
 	setSuspend(true)
 	expectNoRejectedWrites(t, start, namespace)
-	patches := harness.Summary(env.Writes(t, start, namespace))
+	patches := harness.CountRequests(env.Writes(t, start, namespace))
 	if patches["patch jobsets"] != 5 || patches["create jobsets"] != 1 || patches["update jobsets"] != 0 {
 		t.Errorf("got writes %v, want 1 JobSet create and 5 JobSet patches", patches)
 	}
 }
 
-// jobSetWatch records every version of the JobSets in a namespace.
-type jobSetWatch struct {
+// jobSetRecorder records every version of the JobSets in a namespace.
+type jobSetRecorder struct {
 	mu   sync.Mutex
 	seen []jobset.JobSet
 }
 
-func watchJobSets(t *testing.T, namespace string) *jobSetWatch {
+func watchJobSets(t *testing.T, namespace string) *jobSetRecorder {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	events, err := env.JobSet.JobsetV1alpha2().JobSets(namespace).Watch(ctx, metav1.ListOptions{})
@@ -74,7 +74,7 @@ func watchJobSets(t *testing.T, namespace string) *jobSetWatch {
 		cancel()
 		t.Fatal(err)
 	}
-	w := &jobSetWatch{}
+	w := &jobSetRecorder{}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -91,7 +91,7 @@ func watchJobSets(t *testing.T, namespace string) *jobSetWatch {
 }
 
 // unsuspendedNodeSelectors returns the node selector of every recorded JobSet version that was not suspended.
-func (w *jobSetWatch) unsuspendedNodeSelectors() []map[string]string {
+func (w *jobSetRecorder) unsuspendedNodeSelectors() []map[string]string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var selectors []map[string]string
@@ -108,7 +108,7 @@ func (w *jobSetWatch) unsuspendedNodeSelectors() []map[string]string {
 	return selectors
 }
 
-func (w *jobSetWatch) reset() {
+func (w *jobSetRecorder) reset() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.seen = nil
@@ -147,7 +147,7 @@ func TestPatchBeforeResume(t *testing.T) {
 		"JobSet is suspended after running": func(namespace string) {
 			job := env.NewTrainJob(t, namespace, "a")
 			waitForPods(t, namespace, "a", 2)
-			env.PatchTrainJob(t, namespace, "a", harness.Suspend)
+			env.PatchTrainJob(t, namespace, "a", harness.SuspendPatch)
 			env.WaitForJobSet(t, job, true)
 			waitForPods(t, namespace, "a", 0)
 		},
@@ -159,7 +159,7 @@ func TestPatchBeforeResume(t *testing.T) {
 			setUp(namespace)
 			states := watchJobSets(t, namespace)
 			states.reset()
-			update(t, namespace, "a", func(job *trainer.TrainJob) {
+			updateTrainJob(t, namespace, "a", func(job *trainer.TrainJob) {
 				job.Spec.RuntimePatches = []trainer.RuntimePatch{nodeSelectorPatch("example.com/m", osSelector)}
 				job.Spec.Suspend = ptr.To(false)
 			})
@@ -170,7 +170,7 @@ func TestPatchBeforeResume(t *testing.T) {
 			}
 			for _, selector := range states.unsuspendedNodeSelectors() {
 				if diff := cmp.Diff(osSelector, selector); diff != "" {
-					t.Fatalf("the JobSet was unsuspended with the wrong node selector (-want +got):\n%s", diff)
+					t.Fatalf("unexpected node selector in the resumed JobSet (-want +got):\n%s", diff)
 				}
 			}
 		})
@@ -213,7 +213,7 @@ func runtimeWithClaim(t *testing.T, namespace, job string) trainer.TrainingRunti
 
 // The JobSet controller merges the pod template into existing Jobs, so a removed key would remain in the pods unless the
 // controller recreates the Job.
-func TestReplacedPatchPropagation(t *testing.T) {
+func TestRuntimePatchUpdatePropagatesToPods(t *testing.T) {
 	t.Parallel()
 	labelNodes(t, archSelector)
 	namespace := env.Namespace(t)
@@ -221,18 +221,18 @@ func TestReplacedPatchPropagation(t *testing.T) {
 	start := env.AuditPosition(t)
 	job := env.NewTrainJob(t, namespace, "a", builders.Patches(nodeSelectorPatch("example.com/m", osSelector)))
 	waitForPods(t, namespace, "a", 2)
-	kept := preservedUIDs(t, namespace)
+	objectUIDs := preservedUIDs(t, namespace)
 
 	for _, round := range []struct {
 		waitForPods bool
 		selector    map[string]string
 	}{{true, archSelector}, {false, osSelector}} {
-		env.PatchTrainJob(t, namespace, "a", harness.Suspend)
+		env.PatchTrainJob(t, namespace, "a", harness.SuspendPatch)
 		env.WaitForJobSet(t, job, true)
 		if round.waitForPods {
 			waitForPods(t, namespace, "a", 0)
 		}
-		update(t, namespace, "a", func(job *trainer.TrainJob) {
+		updateTrainJob(t, namespace, "a", func(job *trainer.TrainJob) {
 			job.Spec.RuntimePatches = []trainer.RuntimePatch{nodeSelectorPatch("example.com/m", round.selector)}
 			job.Spec.Suspend = ptr.To(false)
 		})
@@ -242,7 +242,7 @@ func TestReplacedPatchPropagation(t *testing.T) {
 				t.Errorf("unexpected node selector for pod %s (-want +got):\n%s", pod.Name, diff)
 			}
 		}
-		if diff := cmp.Diff(kept, preservedUIDs(t, namespace)); diff != "" {
+		if diff := cmp.Diff(objectUIDs, preservedUIDs(t, namespace)); diff != "" {
 			t.Errorf("objects were recreated (-before +after):\n%s", diff)
 		}
 	}
@@ -255,21 +255,21 @@ func TestReplacedPatchPropagation(t *testing.T) {
 // and the finished initializer Jobs and their pods.
 func preservedUIDs(t *testing.T, namespace string) map[string]types.UID {
 	t.Helper()
-	kept := map[string]types.UID{"JobSet": env.JobSetOf(t, namespace, "a").UID}
+	objectUIDs := map[string]types.UID{"JobSet": env.GetJobSet(t, namespace, "a").UID}
 	claims, err := env.Core.CoreV1().PersistentVolumeClaims(namespace).List(t.Context(), metav1.ListOptions{})
 	if err != nil || len(claims.Items) != 1 {
 		t.Fatalf("got PersistentVolumeClaims %v (error: %v), want one", claims, err)
 	}
-	kept["claim "+claims.Items[0].Name] = claims.Items[0].UID
+	objectUIDs["claim "+claims.Items[0].Name] = claims.Items[0].UID
 	jobs := childJobs(t, namespace, "a")
 	for _, step := range []string{trainer.StepDatasetInitializer, trainer.StepModelInitializer} {
 		if jobs[step].Status.Succeeded != 1 {
 			t.Errorf("Job %s has not finished: %+v", step, jobs[step].Status)
 		}
-		kept["Job "+step] = jobs[step].UID
+		objectUIDs["Job "+step] = jobs[step].UID
 		for _, pod := range listPods(t, namespace, "a", step) {
-			kept["pod of "+step] = pod.UID
+			objectUIDs["pod of "+step] = pod.UID
 		}
 	}
-	return kept
+	return objectUIDs
 }

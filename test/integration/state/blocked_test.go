@@ -29,14 +29,14 @@ func TestDescribeBlockedPod(t *testing.T) {
 				Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable, Message: "0/3 nodes are available: 3 Insufficient cpu."}}},
 			wantMessage: "0/3 nodes are available: 3 Insufficient cpu. Free up or add matching nodes",
 		},
-		"image": {
+		"image-pull-failure": {
 			bound: true,
 			status: corev1.PodStatus{Phase: corev1.PodPending,
 				ContainerStatuses: []corev1.ContainerStatus{{Name: "node", Image: "nowhere:1", State: corev1.ContainerState{
 					Waiting: &corev1.ContainerStateWaiting{Reason: "ImagePullBackOff", Message: `Back-off pulling image "nowhere:1": ErrImagePull: no such host`}}}}},
 			wantMessage: "container node cannot pull image nowhere:1: no such host. Verify that the image exists",
 		},
-		"volume": {
+		"volume-mount-failure": {
 			bound: true, status: corev1.PodStatus{Phase: corev1.PodPending},
 			event:       `MountVolume.SetUp failed for volume "token" : secret "token" not found`,
 			wantMessage: `secret "token" not found. Create the missing object`,
@@ -45,7 +45,7 @@ func TestDescribeBlockedPod(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ns := setUp(t)
-			env.Create(t, newJob(ns, name))
+			env.Create(t, newTrainJob(ns, name))
 			waitForJobSet(t, ns, name, "", defaultTimeout)
 			pod := createPod(t, ns, name, tc.bound, tc.status)
 			if tc.event != "" {
@@ -84,7 +84,7 @@ func createPod(t *testing.T, ns, jobSet string, bound bool, status corev1.PodSta
 	}
 	labels := map[string]string{
 		jobset.JobSetNameKey:        jobSet,
-		jobset.JobSetUIDKey:         string(env.JobSetOf(t, ns, jobSet).UID),
+		jobset.JobSetUIDKey:         string(env.GetJobSet(t, ns, jobSet).UID),
 		jobset.ReplicatedJobNameKey: "node",
 	}
 	var pod *corev1.Pod

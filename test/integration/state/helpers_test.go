@@ -31,14 +31,14 @@ const (
 	finalizer = "example.com/held-by-test"
 )
 
-// timerSlack is the maximum delay in enforcing a deadline or TTL. It is larger in short mode to tolerate CPU contention.
-var timerSlack = harness.ShortOrLong(6*time.Second, 2*time.Second)
+// timerTolerance is the maximum delay in enforcing a deadline or TTL. It is larger in short mode to tolerate CPU contention.
+var timerTolerance = harness.ShortOrLong(6*time.Second, 2*time.Second)
 
 // watchEventTimeout is the time within which the controller must react to a watch event. In long mode it is short, so
 // that a retry cannot mask a missed event.
 var watchEventTimeout = harness.ShortOrLong(20*time.Second, 4*time.Second)
 
-// setUp creates a namespace with the runtime that newJob references, and starts its controller.
+// setUp creates a namespace with the runtime that newTrainJob references, and starts its controller.
 func setUp(t *testing.T) string {
 	t.Helper()
 	_, ns := setUpEnv(t)
@@ -48,16 +48,16 @@ func setUp(t *testing.T) string {
 // setUpEnv is like setUp but also returns the Env, for tests that stop or pause the controller.
 func setUpEnv(t *testing.T, flags ...string) (*harness.Env, string) {
 	t.Helper()
-	env, ns := env.Scoped(t, flags...)
+	env, ns := env.NewScopedEnv(t, flags...)
 	env.NewRuntime(t, ns, builders.TorchSpec())
-	env.WithController(t)
+	env.EnsureController(t)
 	return env, ns
 }
 
 // setUpWithWatchProxy is like setUpEnv but runs the controller behind a proxy that can delay watch events.
 func setUpWithWatchProxy(t *testing.T) (*harness.Env, string, *harness.WatchProxy) {
 	t.Helper()
-	env, ns := env.Scoped(t)
+	env, ns := env.NewScopedEnv(t)
 	env.NewRuntime(t, ns, builders.TorchSpec())
 	return env, ns, env.StartBehindWatchProxy(t)
 }
@@ -65,8 +65,8 @@ func setUpWithWatchProxy(t *testing.T) (*harness.Env, string, *harness.WatchProx
 // setUpWithoutRuntime is like setUpEnv but does not create a runtime.
 func setUpWithoutRuntime(t *testing.T) (*harness.Env, string) {
 	t.Helper()
-	env, ns := env.Scoped(t)
-	env.WithController(t)
+	env, ns := env.NewScopedEnv(t)
+	env.EnsureController(t)
 	return env, ns
 }
 
@@ -88,8 +88,8 @@ func editRuntime(t *testing.T, ns, name string, edit func(*trainer.TrainingRunti
 	}
 }
 
-// newJob returns a TrainJob that references the namespace's runtime. The TrainJob is not created in the cluster.
-func newJob(ns, name string, opts ...builders.TrainJobOption) *trainer.TrainJob {
+// newTrainJob returns a TrainJob that references the namespace's runtime. The TrainJob is not created in the cluster.
+func newTrainJob(ns, name string, opts ...builders.TrainJobOption) *trainer.TrainJob {
 	opts = append([]builders.TrainJobOption{
 		builders.Runtime(trainer.TrainingRuntimeKind, "torch"),
 		func(job *trainer.TrainJob) { job.Namespace = ns },
@@ -119,9 +119,9 @@ func patchJobSet(t *testing.T, ns, name, patch string) {
 }
 
 const (
-	addFinalizer     = `{"metadata":{"finalizers":["` + finalizer + `"]}}`
-	removeFinalizers = `{"metadata":{"finalizers":null}}`
-	labelEdit        = `{"metadata":{"labels":{"edited":"yes"}}}`
+	addFinalizerPatch     = `{"metadata":{"finalizers":["` + finalizer + `"]}}`
+	removeFinalizersPatch = `{"metadata":{"finalizers":null}}`
+	addLabelPatch         = `{"metadata":{"labels":{"edited":"yes"}}}`
 )
 
 // deleteJobSet deletes a JobSet as a user would.
@@ -132,8 +132,8 @@ func deleteJobSet(t *testing.T, ns, name string) {
 	}
 }
 
-// deleteJob deletes a TrainJob with the given propagation policy.
-func deleteJob(t *testing.T, ns, name string, propagation metav1.DeletionPropagation) {
+// deleteTrainJob deletes a TrainJob with the given propagation policy.
+func deleteTrainJob(t *testing.T, ns, name string, propagation metav1.DeletionPropagation) {
 	t.Helper()
 	if err := trainJobs(ns).Delete(t.Context(), name, metav1.DeleteOptions{PropagationPolicy: &propagation}); err != nil {
 		t.Fatalf("failed to delete TrainJob %s: %v", name, err)
@@ -160,8 +160,8 @@ func waitForJobSet(t *testing.T, ns, name string, oldUID types.UID, timeout time
 	return found
 }
 
-// waitForNoJobSet waits until the JobSet no longer exists.
-func waitForNoJobSet(t *testing.T, ns, name string, timeout time.Duration) {
+// waitForJobSetDeletion waits until the JobSet no longer exists.
+func waitForJobSetDeletion(t *testing.T, ns, name string, timeout time.Duration) {
 	t.Helper()
 	harness.Eventually(t, timeout, func() string {
 		if _, err := jobSets(ns).Get(t.Context(), name, metav1.GetOptions{}); !apierrors.IsNotFound(err) {
@@ -171,8 +171,8 @@ func waitForNoJobSet(t *testing.T, ns, name string, timeout time.Duration) {
 	})
 }
 
-// waitForNoJob waits until the TrainJob no longer exists.
-func waitForNoJob(t *testing.T, ns, name string, timeout time.Duration) {
+// waitForTrainJobDeletion waits until the TrainJob no longer exists.
+func waitForTrainJobDeletion(t *testing.T, ns, name string, timeout time.Duration) {
 	t.Helper()
 	harness.Eventually(t, timeout, func() string {
 		if _, err := trainJobs(ns).Get(t.Context(), name, metav1.GetOptions{}); !apierrors.IsNotFound(err) {
@@ -211,35 +211,35 @@ func markJobSetCompleted(t *testing.T, ns, name string) {
 		builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "jobset completed successfully"))
 }
 
-// createRunning creates a TrainJob and drives it to Running.
-func createRunning(t *testing.T, ns, name string, opts ...builders.TrainJobOption) *trainer.TrainJob {
+// createRunningTrainJob creates a TrainJob and drives it to Running.
+func createRunningTrainJob(t *testing.T, ns, name string, opts ...builders.TrainJobOption) *trainer.TrainJob {
 	t.Helper()
-	env.Create(t, newJob(ns, name, opts...))
+	env.Create(t, newTrainJob(ns, name, opts...))
 	waitForJobSet(t, ns, name, "", defaultTimeout)
 	markJobSetReady(t, ns, name)
 	return env.WaitForState(t, ns, name, trainer.TrainJobRunning, trainer.ReasonPodsReady, defaultTimeout)
 }
 
-// createCompleted creates a TrainJob and drives it to Complete.
-func createCompleted(t *testing.T, ns, name string, opts ...builders.TrainJobOption) *trainer.TrainJob {
+// createCompletedTrainJob creates a TrainJob and drives it to Complete.
+func createCompletedTrainJob(t *testing.T, ns, name string, opts ...builders.TrainJobOption) *trainer.TrainJob {
 	t.Helper()
-	createRunning(t, ns, name, opts...)
+	createRunningTrainJob(t, ns, name, opts...)
 	markJobSetCompleted(t, ns, name)
 	return env.WaitForState(t, ns, name, trainer.TrainJobComplete, "AllJobsCompleted", defaultTimeout)
 }
 
-// requests returns the controller's matching requests in a namespace since an audit log position.
-func requests(t *testing.T, since cluster.AuditPosition, ns string, filter cluster.AuditFilter) []cluster.AuditEvent {
+// listRequests returns the controller's matching requests in a namespace since an audit log position.
+func listRequests(t *testing.T, since cluster.AuditPosition, ns string, filter cluster.AuditFilter) []cluster.AuditEvent {
 	t.Helper()
 	filter.UserAgentPrefix, filter.Namespace = harness.ControllerAgent, ns
 	return env.Audit(t, since, filter)
 }
 
-// expectNoCreates fails the test if the controller has tried to create anything but
+// expectNoCreates fails the test if the controller has tried to create any objects other than
 // events in the namespace.
 func expectNoCreates(t *testing.T, since cluster.AuditPosition, ns string) {
 	t.Helper()
-	creates := requests(t, since, ns, cluster.AuditFilter{Verbs: []string{"create"}, Match: excludeEvents})
+	creates := listRequests(t, since, ns, cluster.AuditFilter{Verbs: []string{"create"}, Match: excludeEvents})
 	if len(creates) > 0 {
 		t.Errorf("unexpected create requests:\n%s", formatRequests(creates))
 	}
@@ -265,8 +265,8 @@ func terminalConditions(job *trainer.TrainJob) []string {
 	return found
 }
 
-// condition returns a TrainJob's condition of the given type and fails the test if it is missing.
-func condition(t *testing.T, job *trainer.TrainJob, state trainer.TrainJobState) metav1.Condition {
+// getCondition returns a TrainJob's condition of the given type and fails the test if it is missing.
+func getCondition(t *testing.T, job *trainer.TrainJob, state trainer.TrainJobState) metav1.Condition {
 	t.Helper()
 	for _, c := range job.Status.Conditions {
 		if c.Type == string(state) {
@@ -285,13 +285,13 @@ func createRequestFilter(resource string) cluster.AuditFilter {
 // excludeEvents filters out requests for events, which are sent asynchronously and can arrive late.
 func excludeEvents(e cluster.AuditEvent) bool { return e.Resource != "events" }
 
-// waitForNoRequests waits until the controller has sent no requests for a namespace, other than events, for one
+// waitForControllerIdle waits until the controller has sent no requests for a namespace, other than events, for one
 // second.
-func waitForNoRequests(t *testing.T, ns string) {
+func waitForControllerIdle(t *testing.T, ns string) {
 	t.Helper()
 	position, last := env.AuditPosition(t), time.Now()
 	harness.Eventually(t, defaultTimeout, func() string {
-		if len(requests(t, position, ns, cluster.AuditFilter{Match: excludeEvents})) > 0 {
+		if len(listRequests(t, position, ns, cluster.AuditFilter{Match: excludeEvents})) > 0 {
 			position, last = env.AuditPosition(t), time.Now()
 		}
 		if time.Since(last) < time.Second {
@@ -301,8 +301,8 @@ func waitForNoRequests(t *testing.T, ns string) {
 	})
 }
 
-// repeatFor calls do at the given interval for the given duration.
-func repeatFor(t *testing.T, interval, duration time.Duration, do func(i int)) {
+// runPeriodically calls fn at the given interval for the given duration.
+func runPeriodically(t *testing.T, interval, duration time.Duration, fn func(i int)) {
 	t.Helper()
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
@@ -310,7 +310,7 @@ func repeatFor(t *testing.T, interval, duration time.Duration, do func(i int)) {
 	for i := 0; ; i++ {
 		select {
 		case <-ticker.C:
-			do(i)
+			fn(i)
 		case <-end:
 			return
 		}

@@ -18,6 +18,6 @@ func TestMain(m *testing.M) {
 		fmt.Println("skipped: these tests start a control plane")
 		return
 	}
-	harness.Parallel(12)
+	harness.SetParallelism(12)
 	os.Exit(harness.MainScoped(m, cluster.WithoutJobSetController(), &env))
 }

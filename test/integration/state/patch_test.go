@@ -48,7 +48,7 @@ func TestWritableVolumePatch(t *testing.T) {
 	if _, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Update(t.Context(), job, metav1.UpdateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	env.PatchTrainJob(t, namespace, "a", harness.Resume)
+	env.PatchTrainJob(t, namespace, "a", harness.ResumePatch)
 	built := env.WaitForJobSet(t, env.TrainJob(t, namespace, "a"), false).Spec.ReplicatedJobs[0].Template.Spec.Template.Spec
 	if built.Volumes[0].PersistentVolumeClaim.ReadOnly || built.Containers[0].VolumeMounts[0].ReadOnly {
 		t.Errorf("volumes %v and mounts %v are still read-only", built.Volumes, built.Containers[0].VolumeMounts)

@@ -44,21 +44,21 @@ func sleepUntil(t *testing.T, deadline time.Time) {
 	}
 }
 
-func TestDeadlineWhileControllerDown(t *testing.T) {
+func TestDeadlineExceededDuringControllerDowntime(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)
-	completedWhileDown := createRunning(t, ns, "completed", builders.Deadline(15))
-	env.WithoutController(t)
+	completedJob := createRunningTrainJob(t, ns, "completed", builders.Deadline(15))
+	env.StopControllerForTest(t)
 	jobs := harness.ShortOrLong(8, 20)
 	for i := range jobs {
-		env.Create(t, newJob(ns, fmt.Sprintf("late-%d", i), builders.Deadline(5), builders.Suspend(i%2 == 0)))
+		env.Create(t, newTrainJob(ns, fmt.Sprintf("late-%d", i), builders.Deadline(5), builders.Suspend(i%2 == 0)))
 	}
 	markJobSetCompleted(t, ns, "completed")
-	sleepUntil(t, completedWhileDown.CreationTimestamp.Add(15*time.Second))
+	sleepUntil(t, completedJob.CreationTimestamp.Add(15*time.Second))
 	sleepUntil(t, time.Now().Add(6*time.Second))
 
 	before := env.AuditPosition(t)
-	env.WithController(t)
+	env.EnsureController(t)
 	for i := range jobs {
 		env.WaitForState(t, ns, fmt.Sprintf("late-%d", i), trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, defaultTimeout)
 	}
@@ -70,24 +70,24 @@ func TestDeadlineWhileControllerDown(t *testing.T) {
 func TestTTLAcrossRestart(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)
-	createRunning(t, ns, "overdue", builders.TTL(7))
-	job := createCompleted(t, ns, "waiting", builders.TTL(20))
+	createRunningTrainJob(t, ns, "overdue", builders.TTL(7))
+	job := createCompletedTrainJob(t, ns, "waiting", builders.TTL(20))
 	markJobSetCompleted(t, ns, "overdue")
 	env.WaitForState(t, ns, "overdue", trainer.TrainJobComplete, "", defaultTimeout)
-	env.WithoutController(t)
-	finished := condition(t, job, trainer.TrainJobComplete).LastTransitionTime.Time
-	sleepUntil(t, time.Now().Add(timerSlack+time.Second)) // long enough to detect whether the TTL timer was reset
+	env.StopControllerForTest(t)
+	finished := getCondition(t, job, trainer.TrainJobComplete).LastTransitionTime.Time
+	sleepUntil(t, time.Now().Add(timerTolerance+time.Second)) // long enough to detect whether the TTL timer was reset
 	before := env.AuditPosition(t)
-	env.WithController(t)
-	waitForNoJob(t, ns, "overdue", defaultTimeout)
-	waitForNoJob(t, ns, "waiting", defaultTimeout)
-	waitForNoRequests(t, ns)
-	deletes := deleteRequestsFor(t, before, ns, "waiting")
+	env.EnsureController(t)
+	waitForTrainJobDeletion(t, ns, "overdue", defaultTimeout)
+	waitForTrainJobDeletion(t, ns, "waiting", defaultTimeout)
+	waitForControllerIdle(t, ns)
+	deletes := listDeleteRequests(t, before, ns, "waiting")
 	if len(deletes) != 1 {
 		t.Fatalf("expected one delete request, got:\n%s", formatRequests(deletes))
 	}
-	if took := deletes[0].Received.Sub(finished); took < 20*time.Second || took > 20*time.Second+timerSlack {
-		t.Errorf("the TrainJob was deleted %v after it finished, want 20s", took)
+	if elapsed := deletes[0].Received.Sub(finished); elapsed < 20*time.Second || elapsed > 20*time.Second+timerTolerance {
+		t.Errorf("the TrainJob was deleted %v after it finished, want 20s", elapsed)
 	}
 }
 
@@ -95,12 +95,12 @@ func TestJobSetDeletionRetryAfterRestart(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)
 	allow := forbidJobSets(t, ns, admission.Delete)
-	createRunning(t, ns, "a", builders.Deadline(15))
+	createRunningTrainJob(t, ns, "a", builders.Deadline(15))
 	job := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, defaultTimeout)
 	expectFailedAt(t, job, 15)
 	checkRetried := func(since cluster.AuditPosition) func() string {
 		return func() string {
-			attempts := requests(t, since, ns, cluster.AuditFilter{Verbs: []string{"delete"}, Resource: "jobsets", Name: "a"})
+			attempts := listRequests(t, since, ns, cluster.AuditFilter{Verbs: []string{"delete"}, Resource: "jobsets", Name: "a"})
 			if len(attempts) < 2 {
 				return fmt.Sprintf("got %d attempts to delete the JobSet, want at least 2", len(attempts))
 			}
@@ -108,28 +108,28 @@ func TestJobSetDeletionRetryAfterRestart(t *testing.T) {
 		}
 	}
 	harness.Eventually(t, defaultTimeout, checkRetried(0))
-	env.WithoutController(t)
-	between := env.AuditPosition(t)
-	env.WithController(t)
-	harness.Eventually(t, defaultTimeout, checkRetried(between))
+	env.StopControllerForTest(t)
+	restartPosition := env.AuditPosition(t)
+	env.EnsureController(t)
+	harness.Eventually(t, defaultTimeout, checkRetried(restartPosition))
 	allow()
 	// Nothing updates the TrainJob or the JobSet, so only the backoff can trigger the next attempt.
-	waitForNoJobSet(t, ns, "a", time.Minute)
+	waitForJobSetDeletion(t, ns, "a", time.Minute)
 	if got := terminalConditions(env.TrainJob(t, ns, "a")); len(got) != 1 || got[0] != string(trainer.TrainJobFailed) {
 		t.Errorf("got terminal conditions %v, want only Failed", got)
 	}
 }
 
-func TestKillDuringCreation(t *testing.T) {
+func TestControllerCrashDuringCreation(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)
 	before := env.AuditPosition(t)
 	const jobs = 12
 	for i := range jobs {
-		env.Create(t, newJob(ns, fmt.Sprintf("a%d", i)))
+		env.Create(t, newTrainJob(ns, fmt.Sprintf("a%d", i)))
 		if i%4 == 3 {
 			killController(t, env)
-			env.WithController(t)
+			env.EnsureController(t)
 		}
 	}
 	for i := range jobs {
@@ -141,11 +141,11 @@ func TestKillDuringCreation(t *testing.T) {
 	// If the controller is killed during a request, the request may be applied without being logged as
 	// successful, so the test checks only an upper bound.
 	for _, resource := range []string{"configmaps", "jobsets"} {
-		creates := requests(t, before, ns, cluster.AuditFilter{
+		creates := listRequests(t, before, ns, cluster.AuditFilter{
 			Verbs: []string{"create"}, Resource: resource, Match: func(e cluster.AuditEvent) bool { return e.Code == 201 },
 		})
 		if len(creates) > jobs {
-			t.Errorf("%d %s were created for %d TrainJobs:\n%s", len(creates), resource, jobs, formatRequests(creates))
+			t.Errorf("got %d successful create requests for %s, want at most %d:\n%s", len(creates), resource, jobs, formatRequests(creates))
 		}
 	}
 }
@@ -153,7 +153,7 @@ func TestKillDuringCreation(t *testing.T) {
 // The test is not parallel because it restarts the API server.
 func TestDeletionDuringWatchOutage(t *testing.T) {
 	env, ns := setUpEnv(t)
-	createRunning(t, ns, "a")
+	createRunningTrainJob(t, ns, "a")
 	old := waitForJobSet(t, ns, "a", "", defaultTimeout)
 	snapshot := waitForSnapshot(t, ns, "a", "", defaultTimeout)
 
@@ -184,9 +184,9 @@ func TestCascadingDeletionWhileControllerPaused(t *testing.T) {
 	env, ns := setUpEnv(t)
 	jobs := harness.ShortOrLong(10, 30)
 	for i := range jobs {
-		createRunning(t, ns, fmt.Sprintf("a%d", i))
+		createRunningTrainJob(t, ns, fmt.Sprintf("a%d", i))
 	}
-	waitForNoRequests(t, ns)
+	waitForControllerIdle(t, ns)
 	before := env.AuditPosition(t)
 	// After the pause, the deletions of TrainJobs and their children arrive in arbitrary order.
 	resume := pauseController(t, env)
@@ -195,7 +195,7 @@ func TestCascadingDeletionWhileControllerPaused(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range jobs {
-		waitForNoJobSet(t, ns, fmt.Sprintf("a%d", i), time.Minute)
+		waitForJobSetDeletion(t, ns, fmt.Sprintf("a%d", i), time.Minute)
 	}
 	resume()
 	harness.Eventually(t, defaultTimeout, func() string {
@@ -208,34 +208,34 @@ func TestCascadingDeletionWhileControllerPaused(t *testing.T) {
 		}
 		return ""
 	})
-	waitForNoRequests(t, ns)
+	waitForControllerIdle(t, ns)
 	expectNoCreates(t, before, ns)
 }
 
 func TestNoWritesOnRestart(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)
-	createRunning(t, ns, "running", builders.Deadline(3600))
-	createCompleted(t, ns, "completed", builders.TTL(3600))
-	env.Create(t, newJob(ns, "held", builders.Suspend(true)))
-	env.Create(t, newJob(ns, "lost", builders.Runtime(trainer.TrainingRuntimeKind, "missing")))
+	createRunningTrainJob(t, ns, "running", builders.Deadline(3600))
+	createCompletedTrainJob(t, ns, "completed", builders.TTL(3600))
+	env.Create(t, newTrainJob(ns, "held", builders.Suspend(true)))
+	env.Create(t, newTrainJob(ns, "lost", builders.Runtime(trainer.TrainingRuntimeKind, "missing")))
 	env.WaitForState(t, ns, "held", trainer.TrainJobSuspended, "", defaultTimeout)
 	env.WaitForState(t, ns, "lost", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, defaultTimeout)
 	harness.Eventually(t, defaultTimeout, func() string {
 		if env.TrainJob(t, ns, "held").Status.RuntimeSnapshot == nil {
-			return "the snapshot of the suspended TrainJob is not recorded"
+			return "status.runtimeSnapshot of the suspended TrainJob is not set"
 		}
 		return ""
 	})
-	waitForNoRequests(t, ns)
-	env.WithoutController(t)
+	waitForControllerIdle(t, ns)
+	env.StopControllerForTest(t)
 	before := env.AuditPosition(t)
-	env.WithController(t)
+	env.EnsureController(t)
 	harness.Consistently(t, 3*time.Second, func() string {
 		env.TrainJob(t, ns, "running")
 		return ""
 	})
-	if writes := requests(t, before, ns, cluster.AuditFilter{Writes: true}); len(writes) > 0 {
+	if writes := listRequests(t, before, ns, cluster.AuditFilter{Writes: true}); len(writes) > 0 {
 		t.Errorf("unexpected writes after the restart:\n%s", formatRequests(writes))
 	}
 }

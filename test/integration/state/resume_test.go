@@ -29,9 +29,9 @@ func waitForResumeTime(t *testing.T, ns, name string) time.Time {
 // expectFailedAfter checks that a TrainJob failed once the expected duration had elapsed since start.
 func expectFailedAfter(t *testing.T, job *trainer.TrainJob, start time.Time, want time.Duration) {
 	t.Helper()
-	took := condition(t, job, trainer.TrainJobFailed).LastTransitionTime.Sub(start)
-	if took < want || took > want+3*time.Second {
-		t.Errorf("TrainJob %s failed after %v (measured from %v), want %v", job.Name, took, start, want)
+	elapsed := getCondition(t, job, trainer.TrainJobFailed).LastTransitionTime.Sub(start)
+	if elapsed < want || elapsed > want+3*time.Second {
+		t.Errorf("TrainJob %s failed after %v (measured from %v), want %v", job.Name, elapsed, start, want)
 	}
 }
 
@@ -39,9 +39,9 @@ func TestDeadlineFromResume(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t, deadlineFromResumeFlag)
 	const limit = 12 * time.Second
-	never := env.Create(t, newJob(ns, "never-suspended", builders.Deadline(12)))
-	env.Create(t, newJob(ns, "held", builders.Suspend(true), builders.Deadline(12)))
-	env.Create(t, newJob(ns, "again", builders.Deadline(12)))
+	unsuspendedJob := env.Create(t, newTrainJob(ns, "never-suspended", builders.Deadline(12)))
+	env.Create(t, newTrainJob(ns, "held", builders.Suspend(true), builders.Deadline(12)))
+	env.Create(t, newTrainJob(ns, "again", builders.Deadline(12)))
 	waitForJobSet(t, ns, "again", "", defaultTimeout)
 	markJobSetReady(t, ns, "again")
 	env.WaitForState(t, ns, "again", trainer.TrainJobRunning, "", defaultTimeout)
@@ -50,8 +50,8 @@ func TestDeadlineFromResume(t *testing.T) {
 	env.SetJobSetSuspendedCondition(t, ns, "again", true)
 
 	job := env.WaitForState(t, ns, "never-suspended", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, time.Minute)
-	expectFailedAfter(t, job, never.CreationTimestamp.Time, limit)
-	waitForNoJobSet(t, ns, "never-suspended", defaultTimeout)
+	expectFailedAfter(t, job, unsuspendedJob.CreationTimestamp.Time, limit)
+	waitForJobSetDeletion(t, ns, "never-suspended", defaultTimeout)
 
 	// The other two TrainJobs were created at the same time but were suspended.
 	for _, name := range []string{"held", "again"} {
@@ -61,42 +61,42 @@ func TestDeadlineFromResume(t *testing.T) {
 	resumeTimes := map[string]time.Time{"held": waitForResumeTime(t, ns, "held"), "again": waitForResumeTime(t, ns, "again")}
 	env.WaitForState(t, ns, "held", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
 	killController(t, env)
-	env.WithController(t) // must recover the resume time from the status
+	env.EnsureController(t) // The restarted controller must read the resume time from the status.
 	for name, resumed := range resumeTimes {
 		job := env.WaitForState(t, ns, name, trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, time.Minute)
 		expectFailedAfter(t, job, resumed, limit)
-		waitForNoJobSet(t, ns, name, defaultTimeout)
+		waitForJobSetDeletion(t, ns, name, defaultTimeout)
 	}
 }
 
-func TestDeadlineFromResumeWhileControllerDown(t *testing.T) {
+func TestResumeDuringControllerDowntime(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t, deadlineFromResumeFlag)
 	const seconds, limit = 12, 12 * time.Second
-	env.Create(t, newJob(ns, "recorded", builders.Suspend(true), builders.Deadline(seconds)))
+	env.Create(t, newTrainJob(ns, "recorded", builders.Suspend(true), builders.Deadline(seconds)))
 	env.WaitForState(t, ns, "recorded", trainer.TrainJobSuspended, "", defaultTimeout)
-	env.Create(t, newJob(ns, "suspended-unrecorded", builders.Deadline(seconds)))
+	env.Create(t, newTrainJob(ns, "suspended-unrecorded", builders.Deadline(seconds)))
 	waitForJobSet(t, ns, "suspended-unrecorded", "", defaultTimeout)
 	env.WaitForState(t, ns, "suspended-unrecorded", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
 	killController(t, env)
 
 	setSuspend(t, ns, "recorded", false)
 	setSuspend(t, ns, "suspended-unrecorded", true)
-	env.Create(t, newJob(ns, "unseen", builders.Suspend(true), builders.Deadline(seconds)))
+	env.Create(t, newTrainJob(ns, "unseen", builders.Suspend(true), builders.Deadline(seconds)))
 	setSuspend(t, ns, "unseen", false)
-	last := env.Create(t, newJob(ns, "overdue", builders.Deadline(seconds)))
-	sleepUntil(t, last.CreationTimestamp.Add(limit+2*time.Second)) // exceeds every deadline if measured from creation
+	last := env.Create(t, newTrainJob(ns, "overdue", builders.Deadline(seconds)))
+	sleepUntil(t, last.CreationTimestamp.Add(limit+2*time.Second)) // Every deadline would now be exceeded if measured from creation.
 
-	env.WithController(t)
+	env.EnsureController(t)
 	env.WaitForState(t, ns, "overdue", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, defaultTimeout)
 	env.WaitForState(t, ns, "suspended-unrecorded", trainer.TrainJobSuspended, "", defaultTimeout)
 	resumeTimes := map[string]time.Time{}
 	for _, name := range []string{"recorded", "unseen"} {
 		resumeTimes[name] = waitForResumeTime(t, ns, name)
 		if resumeTimes[name].Before(last.CreationTimestamp.Time) {
-			t.Errorf("%s has resumeTime %v, which is before the controller restarted", name, resumeTimes[name])
+			t.Errorf("resumeTime of TrainJob %s = %v, want a time after the controller restarted", name, resumeTimes[name])
 		}
-		waitForSnapshotRecorded(t, ns, name, waitForSnapshot(t, ns, name, "", defaultTimeout)) // the TrainJob makes progress
+		waitForSnapshotRecorded(t, ns, name, waitForSnapshot(t, ns, name, "", defaultTimeout))
 	}
 	for name, resumed := range resumeTimes {
 		job := env.WaitForState(t, ns, name, trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, time.Minute)
@@ -105,7 +105,7 @@ func TestDeadlineFromResumeWhileControllerDown(t *testing.T) {
 	if state := env.TrainJob(t, ns, "suspended-unrecorded").Status.State; state != trainer.TrainJobSuspended {
 		t.Errorf("got state %s, want Suspended", state)
 	}
-	if env.SnapshotOf(t, ns, "overdue") != nil || env.JobSetOf(t, ns, "overdue") != nil {
+	if env.GetSnapshot(t, ns, "overdue") != nil || env.GetJobSet(t, ns, "overdue") != nil {
 		t.Error("a snapshot or JobSet was created for a TrainJob past its deadline")
 	}
 }

@@ -21,7 +21,7 @@ import (
 func expectCompleteWithJobSet(t *testing.T, ns, name string) {
 	t.Helper()
 	env.WaitForState(t, ns, name, trainer.TrainJobComplete, "AllJobsCompleted", defaultTimeout)
-	if js := env.JobSetOf(t, ns, name); js == nil || js.DeletionTimestamp != nil {
+	if js := env.GetJobSet(t, ns, name); js == nil || js.DeletionTimestamp != nil {
 		t.Error("the completed JobSet was deleted")
 	}
 }
@@ -29,7 +29,7 @@ func expectCompleteWithJobSet(t *testing.T, ns, name string) {
 func TestCompletionBeforeDeadlineWithStaleCache(t *testing.T) {
 	t.Parallel()
 	env, ns, proxy := setUpWithWatchProxy(t)
-	job := createRunning(t, ns, "a", builders.Deadline(18))
+	job := createRunningTrainJob(t, ns, "a", builders.Deadline(18))
 	proxy.Hold("jobsets")
 	markJobSetCompleted(t, ns, "a")
 	sleepUntil(t, job.CreationTimestamp.Add(22*time.Second)) // the deadline passes while the cached JobSet is still running
@@ -43,7 +43,7 @@ func TestCompletionBeforeDeadlineWithStaleCache(t *testing.T) {
 func TestDeadlineWithFinishedJobSet(t *testing.T) {
 	t.Parallel()
 	env, ns, proxy := setUpWithWatchProxy(t)
-	job := createRunning(t, ns, "a", builders.Deadline(18))
+	job := createRunningTrainJob(t, ns, "a", builders.Deadline(18))
 	env.WaitForCaches(t)
 	proxy.Hold("trainjobs") // the controller does not observe its own Failed status
 	env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 30*time.Second)
@@ -51,7 +51,7 @@ func TestDeadlineWithFinishedJobSet(t *testing.T) {
 	markJobSetCompleted(t, ns, "a")
 	proxy.Release("trainjobs")
 	harness.Consistently(t, 3*time.Second, func() string {
-		if js := env.JobSetOf(t, ns, "a"); js == nil || js.DeletionTimestamp != nil {
+		if js := env.GetJobSet(t, ns, "a"); js == nil || js.DeletionTimestamp != nil {
 			return "the completed JobSet was deleted"
 		}
 		return ""
@@ -65,7 +65,7 @@ func TestDeadlineWithFinishedJobSet(t *testing.T) {
 func TestCompletionWhileControllerPaused(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)
-	job := createRunning(t, ns, "a", builders.Deadline(15))
+	job := createRunningTrainJob(t, ns, "a", builders.Deadline(15))
 	resume := pauseController(t, env)
 	markJobSetCompleted(t, ns, "a")
 	sleepUntil(t, job.CreationTimestamp.Add(17*time.Second))
@@ -76,13 +76,13 @@ func TestCompletionWhileControllerPaused(t *testing.T) {
 func TestStaleTTLDoesNotDeleteRecreatedTrainJob(t *testing.T) {
 	t.Parallel()
 	env, ns, proxy := setUpWithWatchProxy(t)
-	createCompleted(t, ns, "a", builders.TTL(15))
-	waitForNoRequests(t, ns)
+	createCompletedTrainJob(t, ns, "a", builders.TTL(15))
+	waitForControllerIdle(t, ns)
 	proxy.Hold("trainjobs")
 	since := env.AuditPosition(t)
-	deleteJob(t, ns, "a", metav1.DeletePropagationBackground)
-	waitForNoJob(t, ns, "a", defaultTimeout)
-	newer := env.Create(t, newJob(ns, "a", builders.Suspend(true)))
+	deleteTrainJob(t, ns, "a", metav1.DeletePropagationBackground)
+	waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
+	newer := env.Create(t, newTrainJob(ns, "a", builders.Suspend(true)))
 	env.WaitForRequest(t, since, ns, "delete", "trainjobs", 409)
 	if now := env.TrainJob(t, ns, "a"); now.UID != newer.UID || now.DeletionTimestamp != nil {
 		t.Error("the recreated TrainJob was deleted")
@@ -94,15 +94,15 @@ func TestStaleTTLDoesNotDeleteRecreatedTrainJob(t *testing.T) {
 func TestStaleCacheSuspendedJobSet(t *testing.T) {
 	t.Parallel()
 	env, ns, proxy := setUpWithWatchProxy(t)
-	createRunning(t, ns, "a")
-	waitForNoRequests(t, ns)
+	createRunningTrainJob(t, ns, "a")
+	waitForControllerIdle(t, ns)
 	proxy.Hold("trainjobs")
 	setSuspend(t, ns, "a", true)
 	since := env.AuditPosition(t)
 	deleteJobSet(t, ns, "a")
 	env.WaitForRequest(t, since, ns, "get", "trainjobs", 200)
 	harness.Consistently(t, 2*time.Second, func() string {
-		if creates := requests(t, since, ns, createRequestFilter("jobsets")); len(creates) > 0 {
+		if creates := listRequests(t, since, ns, createRequestFilter("jobsets")); len(creates) > 0 {
 			return "a JobSet was created for a suspended TrainJob: " + formatRequests(creates)
 		}
 		return ""
@@ -114,15 +114,15 @@ func TestStaleCacheSuspendedJobSet(t *testing.T) {
 func TestStaleCacheCompletedJobSet(t *testing.T) {
 	t.Parallel()
 	env, ns, proxy := setUpWithWatchProxy(t)
-	createRunning(t, ns, "a")
-	waitForNoRequests(t, ns)
+	createRunningTrainJob(t, ns, "a")
+	waitForControllerIdle(t, ns)
 	proxy.Hold("jobsets")
 	markJobSetCompleted(t, ns, "a")
 	since := env.AuditPosition(t)
 	setSuspend(t, ns, "a", true)
 	env.WaitForRequest(t, since, ns, "patch", "jobsets", 409)
-	if js := env.JobSetOf(t, ns, "a"); js.Spec.Suspend != nil && *js.Spec.Suspend {
-		t.Error("the JobSet was suspended")
+	if js := env.GetJobSet(t, ns, "a"); js.Spec.Suspend != nil && *js.Spec.Suspend {
+		t.Error("expected the completed JobSet not to be suspended")
 	}
 	proxy.Release("jobsets")
 	expectCompleteWithJobSet(t, ns, "a")
@@ -142,12 +142,12 @@ func zonePatch(zone string) string {
 func TestStaleCacheRunningJobs(t *testing.T) {
 	t.Parallel()
 	env, ns, proxy := setUpWithWatchProxy(t)
-	job := createRunning(t, ns, "a")
+	job := createRunningTrainJob(t, ns, "a")
 	setSuspend(t, ns, "a", true)
 	env.WaitForJobSet(t, job, true)
 	env.SetJobSetSuspendedCondition(t, ns, "a", true)
 	env.PatchTrainJob(t, ns, "a", zonePatch("x"))
-	waitForZone(t, ns, "x")
+	waitForZoneSelector(t, ns, "x")
 	env.CreateChildJobs(t, ns, "a")
 	jobs := env.Core.BatchV1().Jobs(ns)
 	patchChild := func(patch string) types.UID {
@@ -158,14 +158,14 @@ func TestStaleCacheRunningJobs(t *testing.T) {
 		}
 		return child.UID
 	}
-	patchChild(harness.Resume) // the controller only recreates suspended Jobs
+	patchChild(harness.ResumePatch) // the controller only recreates suspended Jobs
 	env.PatchTrainJob(t, ns, "a", zonePatch(""))
-	waitForZone(t, ns, "")
-	waitForNoRequests(t, ns)
+	waitForZoneSelector(t, ns, "")
+	waitForControllerIdle(t, ns)
 	proxy.Hold("jobsets")
-	patchJobSet(t, ns, "a", harness.Resume)
+	patchJobSet(t, ns, "a", harness.ResumePatch)
 	since := env.AuditPosition(t)
-	uid := patchChild(harness.Suspend)
+	uid := patchChild(harness.SuspendPatch)
 	env.WaitForRequest(t, since, ns, "get", "jobsets", 200)
 	harness.Consistently(t, 3*time.Second, func() string {
 		if child, err := jobs.Get(t.Context(), "a-node-0", metav1.GetOptions{}); err != nil || child.DeletionTimestamp != nil {
@@ -182,11 +182,11 @@ func TestStaleCacheRunningJobs(t *testing.T) {
 	})
 }
 
-// waitForZone waits until the JobSet's zone node selector has the given value.
-func waitForZone(t *testing.T, ns, zone string) {
+// waitForZoneSelector waits until the JobSet's zone node selector has the given value.
+func waitForZoneSelector(t *testing.T, ns, zone string) {
 	t.Helper()
 	harness.Eventually(t, defaultTimeout, func() string {
-		if got := env.JobSetOf(t, ns, "a").Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.NodeSelector["zone"]; got != zone {
+		if got := env.GetJobSet(t, ns, "a").Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.NodeSelector["zone"]; got != zone {
 			return fmt.Sprintf("the JobSet has zone node selector %q, want %q", got, zone)
 		}
 		return ""
@@ -194,12 +194,12 @@ func waitForZone(t *testing.T, ns, zone string) {
 }
 
 // The runtime kind was supported when the snapshot was created, so the TrainJob must not fail.
-func TestUnlistedKindWithUncachedSnapshot(t *testing.T) {
+func TestUnsupportedRuntimeKindWithStaleSnapshotCache(t *testing.T) {
 	t.Parallel()
 	env, ns, proxy := setUpWithWatchProxy(t)
 	proxy.Hold("trainjobs")
 	proxy.Hold("configmaps")
-	job := env.Create(t, newJob(ns, "a", builders.ExternalRuntime("example.com", "Unlisted", "big")))
+	job := env.Create(t, newTrainJob(ns, "a", builders.ExternalRuntime("example.com", "Unlisted", "big")))
 	_, err := env.Core.CoreV1().ConfigMaps(ns).Create(t.Context(), &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{
 			Name: runtimesnapshot.Name("a"), Labels: map[string]string{trainer.LabelTrainJobName: "a"},
@@ -212,21 +212,21 @@ func TestUnlistedKindWithUncachedSnapshot(t *testing.T) {
 	}
 	proxy.Release("trainjobs")
 	env.WaitForRequest(t, 0, ns, "get", "configmaps", 200)
-	waitForNoRequests(t, ns)
+	waitForControllerIdle(t, ns)
 	proxy.Release("configmaps")
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonExternalRuntime, defaultTimeout)
 }
 
 // expectJobSetUnchanged starts a controller whose cache misses an update to TrainJob "a". It waits for a live
 // read of the TrainJob and checks that the JobSet is unchanged.
-func expectJobSetUnchanged(t *testing.T, env *harness.Env, ns, missed string) {
+func expectJobSetUnchanged(t *testing.T, env *harness.Env, ns, missedPatch string) {
 	t.Helper()
-	since, generation := env.AuditPosition(t), env.JobSetOf(t, ns, "a").Generation
-	env.WithStaleTrainJobs(t, func() { env.PatchTrainJob(t, ns, "a", missed) })
+	since, generation := env.AuditPosition(t), env.GetJobSet(t, ns, "a").Generation
+	env.WithStaleTrainJobs(t, func() { env.PatchTrainJob(t, ns, "a", missedPatch) })
 	env.WaitForRequest(t, since, ns, "get", "trainjobs", 200)
 	harness.Consistently(t, 2*time.Second, func() string {
-		if js := env.JobSetOf(t, ns, "a"); js.Generation != generation {
-			return fmt.Sprintf("the JobSet was changed to %+v", js.Spec)
+		if js := env.GetJobSet(t, ns, "a"); js.Generation != generation {
+			return fmt.Sprintf("unexpected change to the JobSet spec: %+v", js.Spec)
 		}
 		return ""
 	})
@@ -238,8 +238,8 @@ func TestStaleCacheScaleDown(t *testing.T) {
 	spec := builders.TorchSpec()
 	spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: 2, MaxNodes: 4}
 	env.NewRuntime(t, ns, spec)
-	createRunning(t, ns, "a", builders.Trainer(trainer.Trainer{NumNodes: new(int32(4))}))
-	env.WithoutController(t)
+	createRunningTrainJob(t, ns, "a", builders.Trainer(trainer.Trainer{NumNodes: new(int32(4))}))
+	env.StopControllerForTest(t)
 	env.PatchTrainJob(t, ns, "a", `{"spec":{"trainer":{"numNodes":2}}}`)
 
 	expectJobSetUnchanged(t, env, ns, `{"spec":{"trainer":{"numNodes":4}}}`)
@@ -248,25 +248,25 @@ func TestStaleCacheScaleDown(t *testing.T) {
 func TestStaleCacheResume(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)
-	job := createRunning(t, ns, "a")
+	job := createRunningTrainJob(t, ns, "a")
 	setSuspend(t, ns, "a", true)
 	env.WaitForJobSet(t, job, true)
 	env.SetJobSetSuspendedCondition(t, ns, "a", true)
-	env.WithoutController(t)
+	env.StopControllerForTest(t)
 	setSuspend(t, ns, "a", false)
 
-	expectJobSetUnchanged(t, env, ns, harness.Suspend)
+	expectJobSetUnchanged(t, env, ns, harness.SuspendPatch)
 }
 
-func TestStalePreviousJobSet(t *testing.T) {
+func TestRecreatedTrainJobWithStaleJobSetCache(t *testing.T) {
 	t.Parallel()
 	env, ns, proxy := setUpWithWatchProxy(t)
-	createCompleted(t, ns, "a")
+	createCompletedTrainJob(t, ns, "a")
 	proxy.Hold("jobsets")
-	deleteJob(t, ns, "a", metav1.DeletePropagationBackground)
+	deleteTrainJob(t, ns, "a", metav1.DeletePropagationBackground)
 	env.WaitForDeleted(t, ns, "a")
 
-	env.WaitForSnapshot(t, env.Create(t, newJob(ns, "a")))
+	env.WaitForSnapshot(t, env.Create(t, newTrainJob(ns, "a")))
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonJobSetConflict, defaultTimeout)
 
 	proxy.Release("jobsets")
@@ -277,27 +277,27 @@ func TestStalePreviousJobSet(t *testing.T) {
 // but the controller observes the deletion of a child object.
 func TestStaleCacheChildRecreation(t *testing.T) {
 	t.Parallel()
-	env, ns := env.Scoped(t)
+	env, ns := env.NewScopedEnv(t)
 	proxy := env.StartBehindWatchProxy(t)
-	env.Create(t, newJob(ns, "a"))
+	env.Create(t, newTrainJob(ns, "a"))
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, defaultTimeout)
 	proxy.Hold("trainjobs")
 	env.NewRuntime(t, ns, builders.TorchSpec())
 	env.WaitForRequest(t, 0, ns, "create", "jobsets", 201)
-	waitForNoRequests(t, ns)
+	waitForControllerIdle(t, ns)
 
 	proxy.Hold("configmaps") // keep the snapshot cached so that a JobSet can be built
 	since := env.AuditPosition(t)
-	deleteJob(t, ns, "a", metav1.DeletePropagationBackground)
+	deleteTrainJob(t, ns, "a", metav1.DeletePropagationBackground)
 	harness.Eventually(t, defaultTimeout, func() string {
-		if len(requests(t, since, ns, cluster.AuditFilter{Verbs: []string{"get", "create"}, Match: excludeEvents})) == 0 {
+		if len(listRequests(t, since, ns, cluster.AuditFilter{Verbs: []string{"get", "create"}, Match: excludeEvents})) == 0 {
 			return "the controller has not observed the JobSet deletion"
 		}
 		return ""
 	})
 	proxy.Release("configmaps")
 	harness.Consistently(t, 2*time.Second, func() string {
-		if creates := requests(t, since, ns, cluster.AuditFilter{Verbs: []string{"create"}, Match: excludeEvents}); len(creates) > 0 {
+		if creates := listRequests(t, since, ns, cluster.AuditFilter{Verbs: []string{"create"}, Match: excludeEvents}); len(creates) > 0 {
 			return "a child object was created for a deleted TrainJob: " + formatRequests(creates)
 		}
 		return ""

@@ -43,7 +43,7 @@ func TestNonSpecChangesDuringOutage(t *testing.T) {
 		out, err := env.TryKubectl(t.Context(), "patch", "tj", name, "-n", namespace, "--type=merge",
 			"-p", `{"spec":{"suspend":true,"runtimePatches":[{"manager":"a.example/b"}]}}`)
 		if err == nil || !strings.Contains(out, "trainjob.trainer.kubeflow.org") || !strings.Contains(out, "failed calling webhook") {
-			t.Errorf("spec change: got error %v and output %s, want an error that mentions the webhook", err, out)
+			t.Errorf("got error %v and output %s for a spec update, want an error that mentions the webhook", err, out)
 		}
 		env.DeleteTrainJob(t, namespace, name)
 		env.PatchTrainJob(t, namespace, name, `{"metadata":{"finalizers":null}}`)
@@ -70,7 +70,7 @@ func TestNamespaceDeletionDuringOutage(t *testing.T) {
 	for _, name := range []string{"running", "deleting", "suspended"} {
 		env.WaitForState(t, namespace, name, trainer.TrainJobRunning, "", harness.Timeout)
 	}
-	env.PatchTrainJob(t, namespace, "suspended", harness.Suspend)
+	env.PatchTrainJob(t, namespace, "suspended", harness.SuspendPatch)
 	for _, name := range []string{"queued", "suspended"} {
 		env.WaitForState(t, namespace, name, trainer.TrainJobSuspended, "", harness.Timeout)
 	}
@@ -103,8 +103,8 @@ func TestUpdatesAfterRuntimeChange(t *testing.T) {
 			t.Parallel()
 			namespace := env.Namespace(t)
 			env.NewRuntime(t, namespace, runtimeWithHeldPods())
-			runs, queued := env.NewTrainJob(t, namespace, "running"), env.NewTrainJob(t, namespace, "queued", builders.Suspend(true))
-			env.WaitForSnapshot(t, runs)
+			runningJob, queued := env.NewTrainJob(t, namespace, "running"), env.NewTrainJob(t, namespace, "queued", builders.Suspend(true))
+			env.WaitForSnapshot(t, runningJob)
 			env.WaitForSnapshot(t, queued)
 			env.WaitForState(t, namespace, "running", trainer.TrainJobRunning, "", harness.Timeout)
 			runtimes := env.Trainer.TrainerV1alpha1().TrainingRuntimes(namespace)
@@ -118,15 +118,15 @@ func TestUpdatesAfterRuntimeChange(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			env.PatchTrainJob(t, namespace, "running", harness.Suspend)
+			env.PatchTrainJob(t, namespace, "running", harness.SuspendPatch)
 			env.WaitForState(t, namespace, "running", trainer.TrainJobSuspended, trainer.ReasonSuspended, harness.Timeout)
-			update(t, namespace, "running", func(job *trainer.TrainJob) { // The patch is valid for the snapshot.
+			updateTrainJob(t, namespace, "running", func(job *trainer.TrainJob) { // The patch is validated against the snapshot.
 				job.Spec.RuntimePatches = []trainer.RuntimePatch{zonePatch("one", "x")}
 			})
-			update(t, namespace, "running", func(job *trainer.TrainJob) { job.Spec.RuntimePatches = nil })
-			env.PatchTrainJob(t, namespace, "running", harness.Resume)
+			updateTrainJob(t, namespace, "running", func(job *trainer.TrainJob) { job.Spec.RuntimePatches = nil })
+			env.PatchTrainJob(t, namespace, "running", harness.ResumePatch)
 			env.WaitForState(t, namespace, "running", trainer.TrainJobRunning, "", harness.Timeout)
-			env.PatchTrainJob(t, namespace, "queued", harness.Resume)
+			env.PatchTrainJob(t, namespace, "queued", harness.ResumePatch)
 			env.WaitForJobSet(t, queued, false)
 			for _, name := range []string{"running", "queued"} {
 				env.PatchTrainJob(t, namespace, name, `{"metadata":{"labels":{"team":"vision"},"finalizers":["example.com/hold"]}}`)
@@ -146,7 +146,7 @@ func TestRevokeCA(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Run("delete the Secret", func(t *testing.T) {
-		stopWebhookServer(t) // until the end of the subtest
+		stopWebhookServer(t) // The server restarts when the subtest ends.
 		secrets := env.Core.CoreV1().Secrets(harness.SystemNamespace)
 		if err := secrets.Delete(t.Context(), "trainjob-controller-webhook-cert", metav1.DeleteOptions{}); err != nil {
 			t.Fatal(err)
