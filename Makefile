@@ -126,7 +126,7 @@ test: ## Run the unit and integration tests, or the suites in SUITE (see hack/te
 	@hack/test.sh $(or $(SUITE),unit integration)
 ifeq ($(SUITE),)
 	@echo "The tests passed. make test-all adds the tests that need Kueue or the pinned Kubernetes version"
-	@echo "(native gang scheduling), and the tests of the chart, alerts, benchmark and documentation."
+	@echo "(native gang scheduling), and the tests of the manifests, chart, alerts, benchmark and documentation."
 endif
 
 .PHONY: test-unit
@@ -135,11 +135,11 @@ test-unit: ## Run only the unit tests.
 
 .PHONY: test-all
 test-all: ## Run make test, the gang scheduling and Kueue tests, and the tests of the tooling.
-	@hack/test.sh $(filter-out $(SKIP),unit integration pinned rbac tools bench helm)
+	@hack/test.sh $(filter-out $(SKIP),unit integration deploy guides pinned rbac harness tools bench helm)
 
 .PHONY: test-long
 test-long: ## Run the integration tests with hundreds of TrainJobs instead of dozens.
-	@TRAINJOB_CLUSTER_KUBERNETES=$(or $(K8S),pinned) TRAINJOB_LONG=1 P=1 hack/test.sh integration pinned rbac bench helm
+	@TRAINJOB_CLUSTER_KUBERNETES=$(or $(K8S),pinned) TRAINJOB_LONG=1 P=1 hack/test.sh integration deploy guides pinned rbac bench helm
 
 # Regular expression that selects the tests, and the number of times to run them.
 RUN ?= .

@@ -7,12 +7,17 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-# These packages need the pinned Kubernetes version or Kueue, so they are in a separate suite.
+# The slowest packages come first, to reduce the total run time.
+integration_packages=(
+  ./test/integration/{recovery,snapshot,stack,crash,webhook,state} ./test/chaos/stall ./test/chaos
+  ./test/integration/{migration,clients,process,reports,progress,api}
+)
+# These packages need the pinned Kubernetes version or Kueue.
 pinned_packages=(./test/integration/{gang,kueue})
-# Start the slowest packages first, to reduce the total run time.
-slow_packages=(./test/integration/{gang,recovery,snapshot,stack,migration,crash,webhook,state,kueue} ./test/chaos/stall ./test/chaos)
-# These packages are not timing-sensitive, so they can run concurrently with the others.
-timing_insensitive_packages=(./test/integration/{deploy,api} ./test/cluster)
+# This package tests the manifests.
+deploy_package=./test/integration/deploy
+# These integration tests run the commands and examples in the documentation.
+guide_tests='Guide$|^TestDocumented|^TestQuickstart$|^TestPluginDocs$'
 
 # Disable cgo, like all other builds, so that they share the build cache.
 export CGO_ENABLED=0
@@ -52,52 +57,48 @@ use_pinned_kubernetes() {
   build_cluster
 }
 
-# exclude_packages and select_packages filter the packages on standard input, one per line.
-exclude_packages() { grep -vxF "$(printf '%s\n' "$@")" || true; }
-select_packages() { grep -xF "$(printf '%s\n' "$@")" || true; }
-
-integration_packages() {
-  printf '%s\n' "${slow_packages[@]}" ./test/cluster
-  go list ./test/integration/... | sed "s|^$(go list -m)|.|" | exclude_packages "${slow_packages[@]}"
-}
-
-# integration_test runs the packages that are listed on standard input.
 integration_test() {
-  local packages timing_sensitive others status=0
-  packages=$(cat)
   # Some tests build these binaries. Compile them now, so that the compiler does not slow down other tests.
   go list -export -deps ./cmd/... ./test/slurm >/dev/null
-  timing_sensitive=$(exclude_packages "${timing_insensitive_packages[@]}" <<<"$packages")
-  others=$(select_packages "${timing_insensitive_packages[@]}" <<<"$packages")
-  if [[ ${P:-} == 1 || -z $timing_sensitive || -z $others ]]; then
-    race_test -p "${P:-2}" -count 1 -timeout 30m $packages
-    return
-  fi
-  # Unlike a background job, a process substitution is interrupted by Ctrl-C.
-  exec 3< <(race_test -p 1 -count 1 -timeout 30m $others >&2 && echo passed)
-  race_test -p "${P:-2}" -count 1 -timeout 30m $timing_sensitive || status=$?
-  [[ $(cat <&3) == passed && $status == 0 ]]
+  race_test -p "${P:-2}" -count 1 -timeout 30m "$@"
 }
 
 # Each suite is a function named suite_NAME, which runs in a subshell.
 
-suite_unit() {
-  race_test ./apis/... ./cmd/... ./pkg/... ./test/{builders,clients,e2e/trainer,chaos/model,harness,rbac,slurm,trainerv23}/...
-}
+suite_unit() { race_test ./apis/... ./cmd/... ./pkg/... ./test/chaos/model; }
 
 suite_integration() {
   rm -rf "$TRAINJOB_RBAC_USAGE_DIR"
   build_cluster
-  integration_packages | exclude_packages "${pinned_packages[@]}" | integration_test
+  integration_test -skip "$guide_tests" "${integration_packages[@]}"
+}
+
+suite_deploy() {
+  build_cluster
+  integration_test "$deploy_package"
+}
+
+suite_guides() {
+  build_cluster
+  local dir packages=()
+  for dir in "${integration_packages[@]}"; do
+    if sed -n 's/^func \(Test[[:alnum:]]*\).*/\1/p' "$dir"/*_test.go | grep -E "$guide_tests" >/dev/null; then packages+=("$dir"); fi
+  done
+  integration_test -run "$guide_tests" "${packages[@]}"
+}
+
+suite_harness() {
+  build_cluster
+  integration_test ./test/{builders,clients,cluster,e2e/trainer,harness,rbac,slurm,trainerv23}/...
 }
 
 suite_pinned() {
   use_pinned_kubernetes
   build_cluster kueue
-  integration_packages | select_packages "${pinned_packages[@]}" | integration_test
+  integration_test "${pinned_packages[@]}"
 }
 
-# rbac verifies that the integration and pinned suites, which must run first, used every RBAC rule.
+# rbac verifies that the integration, deploy, guides and pinned suites, which must run first, used every RBAC rule.
 suite_rbac() { go run ./test/rbac; }
 
 # -count 1 is needed because Go's test cache ignores files outside the module, such as docs and manifests.
@@ -189,6 +190,13 @@ suite_screenshots() {
   for file in docs/images/history-*.png; do cp "$dir/${file##*/}" "$file"; done
 }
 
+# Fail if a package was added without being assigned to a suite.
+for dir in ./test/integration/*; do
+  if [[ " ${integration_packages[*]} ${pinned_packages[*]} $deploy_package " != *" $dir "* ]]; then
+    echo "$dir is not in any test suite: add it to integration_packages in hack/test.sh" >&2
+    exit 2
+  fi
+done
 for suite in "${@:-}"; do
   if ! declare -F "suite_$suite" >/dev/null; then
     echo "Unknown test suite \"$suite\". Available suites: $(declare -F | sed -n 's/.* suite_//p' | paste -sd ' ' -)" >&2

@@ -110,6 +110,6 @@ func (e *Env) RecordPermissions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.MkdirAll(dir, 0o755),
-		os.WriteFile(filepath.Join(dir, filepath.Base(here)+".tsv"), FormatPermissions(UsedPermissions(events)), 0o644))
+	name := fmt.Sprintf("%s-%d.tsv", filepath.Base(here), os.Getpid()) // A package can run in more than one suite.
+	return errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, name), FormatPermissions(UsedPermissions(events)), 0o644))
 }

@@ -46,19 +46,19 @@ func run(roles, used string) error {
 	if err != nil {
 		return err
 	}
-	permissions, err := readUsed(files)
+	permissions, err := readUsedPermissions(files)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(compare(granted, permissions, exceptions)...); err != nil {
+	if err := errors.Join(comparePermissions(granted, permissions, exceptions)...); err != nil {
 		return err
 	}
-	fmt.Printf("rbac: all %d permissions in %s are used (%d exceptions, %d test packages)\n",
+	fmt.Printf("rbac: all %d permissions in %s are used (%d exceptions, %d usage records)\n",
 		len(granted), filepath.Base(roles), len(exceptions), len(files))
 	return nil
 }
 
-func readUsed(files []string) ([]harness.Permission, error) {
+func readUsedPermissions(files []string) ([]harness.Permission, error) {
 	var all []harness.Permission
 	for _, file := range files {
 		f, err := os.Open(file)
@@ -75,19 +75,19 @@ func readUsed(files []string) ([]harness.Permission, error) {
 	return all, nil
 }
 
-// compare returns an error for each unused permission and each stale exception.
-func compare(granted []grant, used []harness.Permission, exceptions []exception) []error {
+// comparePermissions returns an error for each unused permission and each stale exception.
+func comparePermissions(granted []grant, used []harness.Permission, exceptions []exception) []error {
 	var errs []error
 	matched := map[exception]bool{}
 	for _, g := range granted {
 		isUsed := slices.ContainsFunc(used, g.covers)
-		at := slices.IndexFunc(exceptions, func(e exception) bool {
+		index := slices.IndexFunc(exceptions, func(e exception) bool {
 			return e.verb == g.verb && e.group == g.group && e.resource == g.resource
 		})
-		if at >= 0 && !isUsed {
-			matched[exceptions[at]] = true
+		if index >= 0 && !isUsed {
+			matched[exceptions[index]] = true
 		}
-		if at < 0 && !isUsed {
+		if index < 0 && !isUsed {
 			errs = append(errs, fmt.Errorf("%s is never used: remove it, or add an exception with a reason in test/rbac", g))
 		}
 	}
