@@ -86,7 +86,7 @@ func (e Environment) Start(ctx context.Context, o Options) (*Cluster, error) {
 		if err := c.prepareNode(i, name, o); err != nil {
 			return nil, err
 		}
-		if err := c.launch(name); err != nil {
+		if err := c.launchNode(name); err != nil {
 			return nil, err
 		}
 	}
@@ -124,8 +124,8 @@ func nodeAddress(i int) string { return fmt.Sprintf("10.250.0.%d", 11+i) }
 
 func podCIDR(i int) string { return fmt.Sprintf("10.244.%d.0/24", 1+i) }
 
-// launch starts a node and connects it to the bridge.
-func (c *Cluster) launch(name string) error {
+// launchNode starts a node and connects it to the bridge.
+func (c *Cluster) launchNode(name string) error {
 	dir := filepath.Join(c.dir, name)
 	cmd, err := reexec(stageNode, dir, &syscall.SysProcAttr{Cloneflags: namespaceCloneFlags, Setsid: true})
 	if err != nil {
@@ -142,7 +142,7 @@ func (c *Cluster) launch(name string) error {
 	}
 	c.nodes[name] = cmd
 	i := nodeIndex(name)
-	return runAll(
+	return runCommands(
 		fmt.Sprintf("ip link add name %s type veth peer name eth0 netns %d", name, cmd.Process.Pid),
 		fmt.Sprintf("ip link set %s master %s up", name, bridge),
 		fmt.Sprintf("ip route replace %s via %s", podCIDR(i), nodeAddress(i)),
@@ -163,7 +163,7 @@ func (c *Cluster) WaitForNode(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, NodeReadyTimeout, fmt.Errorf("node %s is not ready after %s", name, NodeReadyTimeout))
 	defer cancel()
 	begin := time.Now()
-	err := waitFor(ctx, func() error {
+	err := pollUntilSuccess(ctx, func() error {
 		node, err := c.core.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})
 		if err != nil {
 			return err
@@ -176,7 +176,7 @@ func (c *Cluster) WaitForNode(ctx context.Context, name string) error {
 				return errors.New(condition.Message)
 			}
 		}
-		return errors.New("no Ready condition yet")
+		return errors.New("node has no Ready condition")
 	})
 	if err == nil {
 		fmt.Fprintf(c.out, "nodes: %s ready in %.1fs\n", name, time.Since(begin).Seconds())
@@ -201,7 +201,7 @@ func (c *Cluster) StartNode(ctx context.Context, name string) error {
 	if c.nodes[name].ProcessState == nil {
 		return nil
 	}
-	if err := c.launch(name); err != nil {
+	if err := c.launchNode(name); err != nil {
 		return err
 	}
 	return c.WaitForNode(ctx, name)
@@ -227,7 +227,7 @@ func (c *Cluster) HostPath(node, path string) string {
 // The control plane is not a node, so this instance uses the first node's name. The Service network needs an explicit
 // route, because there is no default route and the kernel performs a route lookup before it applies DNAT.
 func (c *Cluster) startProxy() error {
-	if err := runAll("ip route add " + serviceNetwork + " dev " + bridge); err != nil {
+	if err := runCommands("ip route add " + serviceNetwork + " dev " + bridge); err != nil {
 		return err
 	}
 	kubeconfig := filepath.Join(c.dir, Names[0], "proxy.kubeconfig")
@@ -289,7 +289,7 @@ func (c *Cluster) startDNS(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	return waitFor(ctx, func() error {
+	return pollUntilSuccess(ctx, func() error {
 		response, err := http.Get("http://127.0.0.1:8181/ready")
 		if err != nil {
 			return err

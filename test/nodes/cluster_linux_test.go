@@ -121,7 +121,7 @@ func (c *Cluster) runPodOnEachNode(ctx context.Context, name string) error {
 		}
 	}
 	for _, node := range Names {
-		err := waitFor(ctx, func() error {
+		err := pollUntilSuccess(ctx, func() error {
 			pod, err := c.core.CoreV1().Pods(metav1.NamespaceDefault).Get(ctx, name+"-"+node, metav1.GetOptions{})
 			if err != nil {
 				return err
@@ -140,7 +140,7 @@ func (c *Cluster) runPodOnEachNode(ctx context.Context, name string) error {
 
 // waitForReady waits until a node's Ready condition has the given status.
 func (c *Cluster) waitForReady(ctx context.Context, name string, want corev1.ConditionStatus) error {
-	return waitFor(ctx, func() error {
+	return pollUntilSuccess(ctx, func() error {
 		node, err := c.core.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})
 		if err != nil {
 			return err

@@ -88,7 +88,7 @@ func runEnvironment() (code int, err error) {
 	if err != nil {
 		return 1, err
 	}
-	done, alive, err := os.Pipe()
+	done, pipeWriter, err := os.Pipe()
 	if err != nil {
 		return 1, err
 	}
@@ -105,9 +105,9 @@ func runEnvironment() (code int, err error) {
 	if err != nil {
 		return 1, err
 	}
-	initCmd.ExtraFiles = []*os.File{alive}
+	initCmd.ExtraFiles = []*os.File{pipeWriter}
 	err = initCmd.Start()
-	alive.Close() // Only init holds the write end now, if it started.
+	pipeWriter.Close() // From now on, only the init process holds the write end of the pipe.
 	if err == nil {
 		stop := killOnSignal(initCmd.Process)
 		err = initCmd.Wait()
@@ -145,7 +145,7 @@ func killOnSignal(process *os.Process) (stop func()) {
 					continue
 				}
 			}
-			_ = process.Kill() // It may already have exited.
+			_ = process.Kill() // The process may have already exited.
 		}
 	}()
 	return func() { signal.Stop(signals); ticker.Stop(); close(done) }
@@ -192,7 +192,7 @@ func runInit() (code int) {
 	err := errors.Join(
 		syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""),
 		syscall.Mount("proc", "/proc", "proc", 0, ""),
-		runAll("ip link set lo up", "ip link add "+bridge+" type bridge", "ip addr add "+Gateway+"/24 dev "+bridge, "ip link set "+bridge+" up"),
+		runCommands("ip link set lo up", "ip link add "+bridge+" type bridge", "ip addr add "+Gateway+"/24 dev "+bridge, "ip link set "+bridge+" up"),
 		os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o644),
 	)
 	if err != nil {
@@ -205,12 +205,12 @@ func runInit() (code int) {
 	if err := cmd.Start(); err != nil {
 		return reportError(err)
 	}
-	_, status := reapUntil(cmd.Process.Pid)
+	_, status := reapChildren(cmd.Process.Pid)
 	return status.ExitStatus()
 }
 
-// reapUntil reaps child processes until one of pids exits, and returns its PID and status.
-func reapUntil(pids ...int) (int, syscall.WaitStatus) {
+// reapChildren reaps child processes until one of pids exits, and returns its PID and status.
+func reapChildren(pids ...int) (int, syscall.WaitStatus) {
 	for {
 		var status syscall.WaitStatus
 		pid, err := syscall.Wait4(-1, &status, 0, nil)

@@ -22,14 +22,14 @@ const Gateway = "10.250.0.1"
 
 // Network settings. serviceNetwork must match the API server's Service IP range.
 const (
-	bridge         = "nodes"
-	podNetwork     = "10.244.0.0/16"
-	serviceNetwork = "10.0.0.0/24"
-	proxyMetrics   = "127.0.0.1:10249"
+	bridge              = "nodes"
+	podNetwork          = "10.244.0.0/16"
+	serviceNetwork      = "10.0.0.0/24"
+	proxyMetricsAddress = "127.0.0.1:10249"
 )
 
-// packages maps each required command to the Debian package that provides it.
-var packages = map[string]string{
+// requiredPackages maps each required command to the Debian package that provides it.
+var requiredPackages = map[string]string{
 	"containerd": "containerd",
 	"runc":       "runc",
 	"nft":        "nftables",
@@ -47,7 +47,7 @@ func checkPrerequisites() error {
 		return errors.New("real nodes require root privileges: rerun with sudo")
 	}
 	var missing []string
-	for command, pkg := range packages {
+	for command, pkg := range requiredPackages {
 		if _, err := exec.LookPath(command); err != nil {
 			missing = append(missing, pkg)
 		}
@@ -76,8 +76,8 @@ func run(name string, args ...string) error {
 	return nil
 }
 
-// runAll runs commands in order and stops at the first failure. Arguments are split on whitespace.
-func runAll(commands ...string) error {
+// runCommands runs commands in order and stops at the first failure. Arguments are split on whitespace.
+func runCommands(commands ...string) error {
 	for _, command := range commands {
 		words := strings.Fields(command)
 		if err := run(words[0], words[1:]...); err != nil {

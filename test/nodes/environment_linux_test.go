@@ -114,7 +114,7 @@ func TestCleanupAfterExit(t *testing.T) {
 	cmd, dir := startEnvironment(t, "exit")
 	err := cmd.Wait()
 	if cmd.ProcessState.ExitCode() != 3 {
-		t.Errorf("got %v, want exit code 3 from the callback", err)
+		t.Errorf("got error %v, want exit code 3", err)
 	}
 	if remaining := findLeakedResources(t, dir); remaining != "" {
 		t.Errorf("leaked resources after exit: %s", remaining)

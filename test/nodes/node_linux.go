@@ -71,7 +71,7 @@ func runNode(dir string) error {
 	if err != nil {
 		return err
 	}
-	pid, status := reapUntil(containerd, kubelet, proxy)
+	pid, status := reapChildren(containerd, kubelet, proxy)
 	names := map[int]string{containerd: "containerd", kubelet: "kubelet", proxy: "kube-proxy"}
 	return fmt.Errorf("node %s: %s exited (%v): see its log in %s", n.Name, names[pid], status, n.Dir)
 }
@@ -80,7 +80,7 @@ func runNode(dir string) error {
 func proxyArgs(kubeconfig, node, address string) []string {
 	return []string{
 		"--kubeconfig=" + kubeconfig, "--proxy-mode=nftables", "--hostname-override=" + node, "--bind-address=" + address,
-		"--cluster-cidr=" + podNetwork, "--metrics-bind-address=" + proxyMetrics,
+		"--cluster-cidr=" + podNetwork, "--metrics-bind-address=" + proxyMetricsAddress,
 		"--conntrack-max-per-core=0", "--conntrack-tcp-timeout-established=0", "--conntrack-tcp-timeout-close-wait=0",
 	}
 }
@@ -155,7 +155,7 @@ func (n nodeConfig) writeConfigs() error {
 func (n nodeConfig) connect() error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	err := waitFor(ctx, func() error { _, err := os.Stat("/proc/sys/net/ipv4/conf/eth0"); return err })
+	err := pollUntilSuccess(ctx, func() error { _, err := os.Stat("/proc/sys/net/ipv4/conf/eth0"); return err })
 	if err != nil {
 		return err
 	}
@@ -163,7 +163,7 @@ func (n nodeConfig) connect() error {
 	for network, via := range n.Routes {
 		commands = append(commands, "ip route add "+network+" via "+via)
 	}
-	if err := runAll(commands...); err != nil {
+	if err := runCommands(commands...); err != nil {
 		return err
 	}
 	return os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o644)
@@ -173,7 +173,7 @@ func (n nodeConfig) connect() error {
 func (n nodeConfig) importImages() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
-	if err := waitFor(ctx, func() error { return run("ctr", "version") }); err != nil {
+	if err := pollUntilSuccess(ctx, func() error { return run("ctr", "version") }); err != nil {
 		return err
 	}
 	for _, image := range n.Images {
@@ -219,8 +219,8 @@ func (n nodeConfig) start(name, binary string, args ...string) (int, error) {
 	return p.Pid, nil
 }
 
-// waitFor calls the given function until it succeeds. If ctx is done first, it returns the cause and the last error.
-func waitFor(ctx context.Context, try func() error) error {
+// pollUntilSuccess calls the given function until it succeeds. If ctx is done first, it returns the cause and the last error.
+func pollUntilSuccess(ctx context.Context, try func() error) error {
 	ticker := time.NewTicker(50 * time.Millisecond)
 	defer ticker.Stop()
 	for {

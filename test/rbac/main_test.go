@@ -38,7 +38,7 @@ func TestSecretPermissions(t *testing.T) {
 func TestCompare(t *testing.T) {
 	read := grant{verb: "get", resource: "configmaps", role: "ClusterRole c"}
 	lease := grant{verb: "update", group: "coordination.k8s.io", resource: "leases", name: "one", namespace: "system", role: "Role system/r"}
-	gone := exception{verb: "get", resource: "configmaps", reason: "because"}
+	readException := exception{verb: "get", resource: "configmaps", reason: "because"}
 	for name, test := range map[string]struct {
 		granted    []grant
 		used       []harness.Permission
@@ -52,12 +52,12 @@ func TestCompare(t *testing.T) {
 			granted: []grant{read}, used: []harness.Permission{{Verb: "list", Resource: "configmaps"}},
 			want: []string{`ClusterRole c: get configmaps in API group "" is never used`},
 		},
-		"watch counts as list": {
+		"watch request marks the list permission as used": {
 			granted: []grant{{verb: "list", resource: "pods"}}, used: []harness.Permission{{Verb: "watch", Resource: "pods"}},
 		},
-		"unused permission with an exception": {granted: []grant{read}, exceptions: []exception{gone}},
+		"unused permission with an exception": {granted: []grant{read}, exceptions: []exception{readException}},
 		"stale exception": {
-			granted: []grant{read}, used: []harness.Permission{{Verb: "get", Resource: "configmaps"}}, exceptions: []exception{gone},
+			granted: []grant{read}, used: []harness.Permission{{Verb: "get", Resource: "configmaps"}}, exceptions: []exception{readException},
 			want: []string{`stale exception in test/rbac: get configmaps in API group "" is used`},
 		},
 		"different name or namespace": {
@@ -75,7 +75,7 @@ func TestCompare(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got []string
-			for _, err := range compare(test.granted, test.used, test.exceptions) {
+			for _, err := range comparePermissions(test.granted, test.used, test.exceptions) {
 				got = append(got, err.Error())
 			}
 			if len(got) != len(test.want) {

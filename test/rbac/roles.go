@@ -76,7 +76,7 @@ func readRoles(dir string) ([]grant, error) {
 			return nil, fmt.Errorf("%s is bound to the controller but not defined in %s", key, dir)
 		}
 		for _, rule := range rules {
-			more, err := expand(key, rule)
+			more, err := expandRule(key, rule)
 			if err != nil {
 				return nil, err
 			}
@@ -130,8 +130,8 @@ func roleKey(kind, namespace, name string) string {
 	return kind + " " + namespace + "/" + name
 }
 
-// expand splits a rule into grants. It returns an error for wildcards and non-resource URLs.
-func expand(role string, rule rbacv1.PolicyRule) ([]grant, error) {
+// expandRule splits a rule into grants. It returns an error for wildcards and non-resource URLs.
+func expandRule(role string, rule rbacv1.PolicyRule) ([]grant, error) {
 	if len(rule.NonResourceURLs) > 0 || strings.Contains(fmt.Sprint(rule.Verbs, rule.APIGroups, rule.Resources), "*") {
 		return nil, fmt.Errorf("%s: wildcards and non-resource URLs are not allowed: %v", role, rule)
 	}

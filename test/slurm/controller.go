@@ -48,9 +48,9 @@ func (c *controller) sync(ctx context.Context, key cache.ObjectName) error {
 		job = nil
 	}
 	if isFinished(trainJob) {
-		return c.stop(ctx, job)
+		return c.deleteActiveJob(ctx, job)
 	}
-	if _, handedOver, _ := unstructured.NestedString(trainJob.Object, "status", "startTime"); !handedOver {
+	if _, delegated, _ := unstructured.NestedString(trainJob.Object, "status", "startTime"); !delegated {
 		return nil // the TrainJob controller has not delegated the TrainJob to this controller yet
 	}
 	suspended, _, _ := unstructured.NestedBool(trainJob.Object, "spec", "suspend")
@@ -59,7 +59,7 @@ func (c *controller) sync(ctx context.Context, key cache.ObjectName) error {
 	case job == nil:
 		return c.createJob(ctx, trainJob)
 	case ptr.Deref(job.Spec.Suspend, false) != suspended:
-		return c.suspend(ctx, job, suspended)
+		return c.setJobSuspend(ctx, job, suspended)
 	}
 	return c.updateStatus(ctx, trainJob, job, suspended)
 }
@@ -125,14 +125,14 @@ func (c *controller) createJob(ctx context.Context, trainJob *unstructured.Unstr
 	return err
 }
 
-func (c *controller) suspend(ctx context.Context, job *batchv1.Job, suspended bool) error {
+func (c *controller) setJobSuspend(ctx context.Context, job *batchv1.Job, suspended bool) error {
 	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q},"spec":{"suspend":%t}}`, job.UID, suspended)
 	_, err := c.core.BatchV1().Jobs(job.Namespace).Patch(ctx, job.Name, types.MergePatchType, patch, metav1.PatchOptions{})
 	return err
 }
 
-// stop deletes the Job if it is still active, for example after the TrainJob exceeded its deadline.
-func (c *controller) stop(ctx context.Context, job *batchv1.Job) error {
+// deleteActiveJob deletes the Job if it is still active, for example after the TrainJob exceeded its deadline.
+func (c *controller) deleteActiveJob(ctx context.Context, job *batchv1.Job) error {
 	if job == nil || job.DeletionTimestamp != nil || hasJobCondition(job, batchv1.JobComplete) || hasJobCondition(job, batchv1.JobFailed) {
 		return nil
 	}

@@ -61,12 +61,12 @@ func TestSync(t *testing.T) {
 		job      *batchv1.Job
 		want     []string
 	}{
-		"not delegated":          {waiting, nil, nil},
+		"TrainJob not delegated": {waiting, nil, nil},
 		"no change":              {running, newJob(running, 2), nil},
 		"pods ready":             {trainJob("Pending", "BatchQueued", false), newJob(running, 2), []string{"patch trainjobs"}},
-		"delegated":              {trainJob("Pending", "ExternalRuntime", false), newJob(running, 0), []string{"patch trainjobs"}},
+		"TrainJob is delegated":  {trainJob("Pending", "ExternalRuntime", false), newJob(running, 0), []string{"patch trainjobs"}},
 		"Job completed":          {running, completed(newJob(running, 0)), []string{"patch trainjobs"}},
-		"suspends the Job first": {trainJob("Running", "BatchRunning", true), newJob(running, 2), []string{"patch jobs"}},
+		"Job is suspended first": {trainJob("Running", "BatchRunning", true), newJob(running, 2), []string{"patch jobs"}},
 		"deadline exceeded":      {trainJob("Failed", "DeadlineExceeded", false), newJob(running, 2), []string{"delete jobs"}},
 		"already finished":       {trainJob("Complete", "BatchCompleted", false), completed(newJob(running, 0)), nil},
 		"finished without a Job": {trainJob("Failed", "DeadlineExceeded", false), nil, nil},

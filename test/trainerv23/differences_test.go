@@ -150,7 +150,7 @@ func TestSchemaDifferences(t *testing.T) {
 		t.Fatalf("got %d fields in Trainer's schema and %d in ours, want at least 2000 in Trainer's and at least as many in ours",
 			len(theirs), len(ours))
 	}
-	found, missing := compare(theirs, ours)
+	found, missing := compareSchemas(theirs, ours)
 	for _, path := range missing {
 		t.Errorf("field %s from Trainer's schema is missing", path)
 	}
@@ -158,7 +158,7 @@ func TestSchemaDifferences(t *testing.T) {
 	for _, d := range found {
 		i := slices.IndexFunc(differences, func(i intendedDifference) bool { return i.covers(d) })
 		if i < 0 {
-			t.Errorf("%s: %s is %q, but %q in Trainer's schema: change the schema to match, or add an entry to the differences list",
+			t.Errorf("%s: %s = %q, want %q as in Trainer's schema; update the schema or add an entry to the differences list",
 				d.path, d.constraint, d.ours, d.theirs)
 			continue
 		}
@@ -166,14 +166,14 @@ func TestSchemaDifferences(t *testing.T) {
 	}
 	for i, row := range rows {
 		for _, path := range differences[i].paths {
-			if !slices.ContainsFunc(row, func(d difference) bool { return matches(path, d.path) }) {
+			if !slices.ContainsFunc(row, func(d difference) bool { return matchPath(path, d.path) }) {
 				t.Errorf("stale entry for path %s and constraints %q: remove it from the differences list",
 					path, differences[i].constraints)
 			}
 		}
 	}
 	if !t.Failed() {
-		checkPage(t, rows)
+		checkDocsTable(t, rows)
 	}
 }
 
@@ -181,7 +181,7 @@ func TestSchemaDifferences(t *testing.T) {
 func TestRuntimeSchemaParity(t *testing.T) {
 	one, other := loadCRDSchemas(t, "trainingruntimes", "Runtime"), loadCRDSchemas(t, "clustertrainingruntimes", "Runtime")
 	if diff := cmp.Diff(one, other); diff != "" {
-		t.Error(diff)
+		t.Errorf("schemas differ (-TrainingRuntime +ClusterTrainingRuntime):\n%s", diff)
 	}
 }
 
@@ -199,7 +199,7 @@ func TestCompare(t *testing.T) {
 		{"A", "required", "", `["same"]`}, {"A.list", "keys", `["name"]`, `["path"]`}, {"A.list[].more", "new", "", "object"},
 		{"A.same", "default", "", `""`}, {"A.same", "maxLength", "5", "4"},
 	}
-	found, missing := compare(theirs, ours)
+	found, missing := compareSchemas(theirs, ours)
 	if diff := cmp.Diff(want, found, cmp.AllowUnexported(difference{})); diff != "" {
 		t.Errorf("unexpected differences (-want +got):\n%s", diff)
 	}
@@ -210,18 +210,18 @@ func TestCompare(t *testing.T) {
 
 func (i intendedDifference) covers(d difference) bool {
 	return slices.Contains(strings.Fields(i.constraints), d.constraint) &&
-		slices.ContainsFunc(i.paths, func(pattern string) bool { return matches(pattern, d.path) })
+		slices.ContainsFunc(i.paths, func(pattern string) bool { return matchPath(pattern, d.path) })
 }
 
-// matches reports whether path matches pattern, in which * matches any text.
-func matches(pattern, path string) bool {
+// matchPath reports whether path matches pattern, in which * matches any text.
+func matchPath(pattern, path string) bool {
 	first, rest, hasWildcard := strings.Cut(pattern, "*")
 	if !hasWildcard {
 		return pattern == path
 	}
 	path, ok := strings.CutPrefix(path, first)
 	for ; ok; path = path[1:] {
-		if matches(rest, path) {
+		if matchPath(rest, path) {
 			return true
 		}
 		if path == "" {
@@ -231,8 +231,8 @@ func matches(pattern, path string) bool {
 	return false
 }
 
-// checkPage checks that the table in the documentation is up to date.
-func checkPage(t *testing.T, rows [][]difference) {
+// checkDocsTable checks that the table in the documentation is up to date.
+func checkDocsTable(t *testing.T, rows [][]difference) {
 	t.Helper()
 	want := renderTable(rows)
 	golden.Section(t, docPath, beginMarker, endMarker, want)
@@ -259,12 +259,12 @@ func renderTable(rows [][]difference) string {
 }
 
 // formatValues returns the distinct values of a constraint in a row, formatted as Markdown.
-func formatValues(row []difference, constraint string, of func(difference) string) string {
+func formatValues(row []difference, constraint string, getValue func(difference) string) string {
 	var all []string
 	for _, d := range row {
 		// Omit the types of new fields. The CRD documents them.
 		value := "–"
-		if text := of(d); text != "" && constraint != "new" {
+		if text := getValue(d); text != "" && constraint != "new" {
 			value = "`" + strings.ReplaceAll(strings.ReplaceAll(text, `\u0020`, " "), "|", `\|`) + "`"
 		}
 		if d.constraint == constraint && !slices.Contains(all, value) {

@@ -18,20 +18,20 @@ import (
 //go:embed testdata/*.yaml
 var files embed.FS
 
-// Names of the recorded TrainJobs. All except Finished and the MPI TrainJobs reference the ClusterTrainingRuntime
+// Names of the recorded TrainJobs. All except the finished and MPI TrainJobs reference the ClusterTrainingRuntime
 // "torch", whose training pods run until the hold annotation is removed.
 const (
-	// Running is a running TrainJob with two pods.
-	Running = "running"
-	// Queued is a TrainJob that was created suspended with a Kueue runtime patch and has never run.
-	Queued = "queued"
-	// Paused is a TrainJob that was suspended while running.
-	Paused = "paused"
-	// Finished is a TrainJob that completed successfully.
-	Finished = "finished"
-	// MPIRunning and MPIQueued are OpenMPI TrainJobs.
-	MPIRunning = "mpi-running"
-	MPIQueued  = "mpi-queued"
+	// RunningJobName is the name of a running TrainJob with two pods.
+	RunningJobName = "running"
+	// QueuedJobName is the name of a TrainJob that was created suspended with a Kueue runtime patch and has never run.
+	QueuedJobName = "queued"
+	// SuspendedJobName is the name of a TrainJob that was suspended while running.
+	SuspendedJobName = "paused"
+	// FinishedJobName is the name of a TrainJob that completed successfully.
+	FinishedJobName = "finished"
+	// RunningMPIJobName and QueuedMPIJobName are the names of OpenMPI TrainJobs.
+	RunningMPIJobName = "mpi-running"
+	QueuedMPIJobName  = "mpi-queued"
 )
 
 // resources maps the recorded kinds to their API resources.
@@ -48,17 +48,17 @@ var resources = map[string]schema.GroupVersionResource{
 type Options struct {
 	// Name overrides the recorded name of the TrainJob.
 	Name string
-	// Without lists kinds to omit. For example, releases before v2.3 did not create a ConfigMap.
-	Without []string
+	// ExcludedKinds lists kinds to omit. For example, releases before v2.3 did not create a ConfigMap.
+	ExcludedKinds []string
 	// JobSetStatus makes Create also write the recorded JobSet status, for clusters without a JobSet controller.
 	JobSetStatus bool
-	// Change is applied to each object before it is created.
-	Change func(*unstructured.Unstructured)
+	// MutateFunc is applied to each object before it is created.
+	MutateFunc func(*unstructured.Unstructured)
 }
 
 // CreateRuntimes creates the runtimes of all recorded TrainJobs. It is not an error if a ClusterTrainingRuntime already exists.
 func CreateRuntimes(ctx context.Context, client dynamic.Interface, namespace string) error {
-	objects, err := load("runtimes")
+	objects, err := loadObjects("runtimes")
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func CreateRuntimes(ctx context.Context, client dynamic.Interface, namespace str
 		if object.GetKind() == "TrainingRuntime" {
 			object.SetNamespace(namespace)
 		}
-		_, err := resourceClientFor(client, object).Create(ctx, object, metav1.CreateOptions{})
+		_, err := getResourceClient(client, object).Create(ctx, object, metav1.CreateOptions{})
 		if err != nil && !(apierrors.IsAlreadyExists(err) && object.GetNamespace() == "") {
 			return fmt.Errorf("failed to create %s %s: %w", object.GetKind(), object.GetName(), err)
 		}
@@ -76,27 +76,27 @@ func CreateRuntimes(ctx context.Context, client dynamic.Interface, namespace str
 
 // Create creates a recorded TrainJob in a namespace, with its status and its dependents.
 func Create(ctx context.Context, client dynamic.Interface, namespace, job string, options Options) error {
-	objects, err := load(job)
+	objects, err := loadObjects(job)
 	if err != nil {
 		return err
 	}
 	var uid types.UID
 	for _, object := range objects {
-		if slices.Contains(options.Without, object.GetKind()) {
+		if slices.Contains(options.ExcludedKinds, object.GetKind()) {
 			continue
 		}
 		object.SetNamespace(namespace)
 		if options.Name != "" {
-			rename(object, job, options.Name)
+			renameObject(object, job, options.Name)
 		}
 		if owners := object.GetOwnerReferences(); len(owners) > 0 {
 			owners[0].UID = uid
 			object.SetOwnerReferences(owners)
 		}
-		if options.Change != nil {
-			options.Change(object)
+		if options.MutateFunc != nil {
+			options.MutateFunc(object)
 		}
-		created, err := create(ctx, client, object, object.GetKind() == "TrainJob" || options.JobSetStatus)
+		created, err := createObject(ctx, client, object, object.GetKind() == "TrainJob" || options.JobSetStatus)
 		if err != nil {
 			return err
 		}
@@ -107,11 +107,13 @@ func Create(ctx context.Context, client dynamic.Interface, namespace, job string
 	return nil
 }
 
-// create creates an object. If withStatus is true, it also writes the recorded status.
-func create(ctx context.Context, client dynamic.Interface, object *unstructured.Unstructured, withStatus bool) (*unstructured.Unstructured, error) {
+// createObject creates an object. If withStatus is true, it also writes the recorded status.
+func createObject(
+	ctx context.Context, client dynamic.Interface, object *unstructured.Unstructured, withStatus bool,
+) (*unstructured.Unstructured, error) {
 	status, found := object.Object["status"]
 	delete(object.Object, "status")
-	created, err := resourceClientFor(client, object).Create(ctx, object, metav1.CreateOptions{FieldManager: "trainer"})
+	created, err := getResourceClient(client, object).Create(ctx, object, metav1.CreateOptions{FieldManager: "trainer"})
 	if err != nil {
 		return nil, fmt.Errorf("failed to create %s %s: %w", object.GetKind(), object.GetName(), err)
 	}
@@ -119,13 +121,13 @@ func create(ctx context.Context, client dynamic.Interface, object *unstructured.
 		return created, nil
 	}
 	created.Object["status"] = status
-	if created, err = resourceClientFor(client, object).UpdateStatus(ctx, created, metav1.UpdateOptions{}); err != nil {
+	if created, err = getResourceClient(client, object).UpdateStatus(ctx, created, metav1.UpdateOptions{}); err != nil {
 		return nil, fmt.Errorf("failed to update status of %s %s: %w", object.GetKind(), object.GetName(), err)
 	}
 	return created, nil
 }
 
-func resourceClientFor(client dynamic.Interface, object *unstructured.Unstructured) dynamic.ResourceInterface {
+func getResourceClient(client dynamic.Interface, object *unstructured.Unstructured) dynamic.ResourceInterface {
 	resource := client.Resource(resources[object.GetKind()])
 	if object.GetNamespace() == "" {
 		return resource
@@ -133,8 +135,8 @@ func resourceClientFor(client dynamic.Interface, object *unstructured.Unstructur
 	return resource.Namespace(object.GetNamespace())
 }
 
-// rename updates the name and owner references of an object for a renamed TrainJob.
-func rename(object *unstructured.Unstructured, from, to string) {
+// renameObject updates the name and owner references of an object for a renamed TrainJob.
+func renameObject(object *unstructured.Unstructured, from, to string) {
 	object.SetName(to + object.GetName()[len(from):])
 	owners := object.GetOwnerReferences()
 	for i := range owners {
@@ -143,8 +145,8 @@ func rename(object *unstructured.Unstructured, from, to string) {
 	object.SetOwnerReferences(owners)
 }
 
-// load reads a YAML list of objects from testdata.
-func load(name string) ([]*unstructured.Unstructured, error) {
+// loadObjects reads a YAML list of objects from testdata.
+func loadObjects(name string) ([]*unstructured.Unstructured, error) {
 	data, err := files.ReadFile("testdata/" + name + ".yaml")
 	if err != nil {
 		return nil, fmt.Errorf("failed to read recorded objects for %q: %w", name, err)

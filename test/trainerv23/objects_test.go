@@ -6,9 +6,9 @@ import (
 )
 
 func TestRecordedObjects(t *testing.T) {
-	for _, job := range []string{Running, Queued, Paused, Finished, MPIRunning, MPIQueued} {
+	for _, job := range []string{RunningJobName, QueuedJobName, SuspendedJobName, FinishedJobName, RunningMPIJobName, QueuedMPIJobName} {
 		t.Run(job, func(t *testing.T) {
-			objects, err := load(job)
+			objects, err := loadObjects(job)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -18,7 +18,7 @@ func TestRecordedObjects(t *testing.T) {
 				owners := object.GetOwnerReferences()
 				if i == 0 {
 					if object.GetKind() != "TrainJob" || object.Object["status"] == nil {
-						t.Errorf("the first object is a %s, want the TrainJob with its status", object.GetKind())
+						t.Errorf("got first object of kind %s, want the TrainJob with its status", object.GetKind())
 					}
 					continue
 				}
@@ -37,12 +37,12 @@ func TestRecordedObjects(t *testing.T) {
 }
 
 func TestRename(t *testing.T) {
-	objects, err := load(MPIQueued)
+	objects, err := loadObjects(QueuedMPIJobName)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, object := range objects {
-		rename(object, MPIQueued, "b")
+		renameObject(object, QueuedMPIJobName, "b")
 		if name := object.GetName(); name != "b" && !strings.HasPrefix(name, "b-") {
 			t.Errorf("got %s name %q, want b or a name that starts with b-", object.GetKind(), name)
 		}

@@ -174,9 +174,9 @@ type difference struct {
 	theirs, ours     string
 }
 
-// compare returns the differences and the fields that are missing from this project's schema. For an added field,
+// compareSchemas returns the differences and the fields that are missing from this project's schema. For an added field,
 // it reports only the top-level path and omits nested fields.
-func compare(theirs, ours schemas) (differences []difference, missing []string) {
+func compareSchemas(theirs, ours schemas) (differences []difference, missing []string) {
 	for path, want := range theirs {
 		got, found := ours[path]
 		if !found {

@@ -160,7 +160,10 @@ var v23AdoptionScenario = scenario{
 		s.saved["finished version"] = env.TrainJob(t, s.namespace, trainerv23.FinishedJobName).ResourceVersion
 	},
 	during: func(t *testing.T, s *scenarioRun) {
-		for job, state := range map[string]trainer.TrainJobState{trainerv23.RunningJobName: trainer.TrainJobRunning, trainerv23.QueuedJobName: trainer.TrainJobSuspended} {
+		for job, state := range map[string]trainer.TrainJobState{
+			trainerv23.RunningJobName: trainer.TrainJobRunning,
+			trainerv23.QueuedJobName:  trainer.TrainJobSuspended,
+		} {
 			if cm := waitForSnapshot(t, s, job); string(cm.UID) != s.saved[job] || cm.Labels[trainer.LabelTrainJobName] != job {
 				t.Errorf("the snapshot for TrainJob %s was not adopted: got UID %s and labels %v", job, cm.UID, cm.Labels)
 			}

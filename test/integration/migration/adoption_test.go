@@ -43,7 +43,10 @@ func setUpLegacyJobs(t *testing.T) fixture {
 	t.Helper()
 	f := newFixture(t)
 	namespace := f.namespace
-	for _, job := range []string{trainerv23.RunningJobName, trainerv23.QueuedJobName, trainerv23.SuspendedJobName, trainerv23.RunningMPIJobName, trainerv23.QueuedMPIJobName} {
+	for _, job := range []string{
+		trainerv23.RunningJobName, trainerv23.QueuedJobName, trainerv23.SuspendedJobName,
+		trainerv23.RunningMPIJobName, trainerv23.QueuedMPIJobName,
+	} {
 		createLegacyJob(t, namespace, job, trainerv23.Options{})
 	}
 	withoutSnapshot, withoutChildren := []string{"ConfigMap"}, []string{"ConfigMap", "JobSet"}
@@ -319,11 +322,13 @@ func TestAdoptFinishedTrainJobs(t *testing.T) {
 	f := newFixture(t)
 	namespace := f.namespace
 	createLegacyJob(t, namespace, trainerv23.FinishedJobName, trainerv23.Options{})
-	createLegacyJob(t, namespace, trainerv23.FinishedJobName, trainerv23.Options{Name: "without-children", ExcludedKinds: []string{"ConfigMap", "JobSet"}})
+	createLegacyJob(t, namespace, trainerv23.FinishedJobName,
+		trainerv23.Options{Name: "without-children", ExcludedKinds: []string{"ConfigMap", "JobSet"}})
 	createLegacyJob(t, namespace, trainerv23.FinishedJobName,
 		trainerv23.Options{Name: "failed", ExcludedKinds: []string{"JobSet"}, MutateFunc: withCondition("Failed", "FailedJobs")})
 	createLegacyJob(t, namespace, trainerv23.FinishedJobName,
-		trainerv23.Options{Name: "unsupported", ExcludedKinds: []string{"ConfigMap", "JobSet"}, MutateFunc: withCondition("Failed", "TrainingRuntimeNotSupported")})
+		trainerv23.Options{Name: "unsupported", ExcludedKinds: []string{"ConfigMap", "JobSet"},
+			MutateFunc: withCondition("Failed", "TrainingRuntimeNotSupported")})
 	before := map[string]*trainer.TrainJob{}
 	for _, name := range []string{trainerv23.FinishedJobName, "without-children", "failed", "unsupported"} {
 		before[name] = env.TrainJob(t, namespace, name)
@@ -447,7 +452,8 @@ func TestAdoptTrainJobWithDeadline(t *testing.T) {
 	}})
 	waitForPods(t, namespace, trainerv23.RunningJobName, 2)
 	f.env.EnsureController(t)
-	job := env.WaitForState(t, namespace, trainerv23.RunningJobName, trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 2*harness.Timeout)
+	job := env.WaitForState(t, namespace, trainerv23.RunningJobName,
+		trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 2*harness.Timeout)
 	if took := job.Status.CompletionTime.Sub(job.CreationTimestamp.Time); took < 20*time.Second {
 		t.Errorf("the TrainJob failed %v after its creation, want at least 20s", took)
 	}

@@ -83,7 +83,8 @@ func TestResourceClaims(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	spec := withPodAnnotation(withHeldPods(runtimeSpecFromManifest(t, string(runtimeManifest))), "launcher", cluster.HoldAnnotation, cluster.HoldRunning)
+	spec := withPodAnnotation(withHeldPods(runtimeSpecFromManifest(t, string(runtimeManifest))),
+		"launcher", cluster.HoldAnnotation, cluster.HoldRunning)
 	env.NewNamedRuntime(t, namespace, "deepspeed-distributed", spec)
 
 	applyManifest(t, namespace, strings.Replace(blocks[claimTrainJobBlock], "runtimeRef:\n", "runtimeRef:\n    kind: TrainingRuntime\n", 1))
@@ -97,7 +98,8 @@ func TestResourceClaims(t *testing.T) {
 	harness.Eventually(t, 3*harness.Timeout, func() string {
 		pods = listActivePods(t, namespace, "mistral", "")
 		if len(pods) != 2 || slices.ContainsFunc(pods, func(pod corev1.Pod) bool { return pod.Status.Phase != corev1.PodRunning }) {
-			return "expected the launcher and worker pods to be running, got status message: " + env.TrainJob(t, namespace, "mistral").Status.Message
+			return "expected the launcher and worker pods to be running, got status message: " +
+				env.TrainJob(t, namespace, "mistral").Status.Message
 		}
 		return ""
 	})

@@ -26,8 +26,8 @@ var updateDocs = flag.Bool("update", false, "update the example output and the i
 // The namespace and objects used in the docs: a running TrainJob, an unschedulable TrainJob, and a TrainJob with a
 // dataset initializer.
 const (
-	team        = "team-a"
-	pageObjects = `
+	docsNamespace = "team-a"
+	docsManifests = `
 apiVersion: trainer.kubeflow.org/v1alpha1
 kind: TrainingRuntime
 metadata: {name: torch, namespace: team-a}
@@ -110,44 +110,44 @@ func TestPluginDocs(t *testing.T) {
 		t.Skip("use -update to regenerate the documented output, or set TRAINJOB_SCREENS=1 to compare it")
 	}
 	t.Parallel()
-	createTeamNamespace(t)
+	createDocsNamespace(t)
 	file := filepath.Join(t.TempDir(), "objects.yaml")
-	if err := os.WriteFile(file, []byte(pageObjects), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(docsManifests), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	env.Kubectl(t, "apply", "-f", file)
-	env.WaitForState(t, team, "bert", trainer.TrainJobRunning, "", harness.Timeout)
-	env.WaitForState(t, team, "llama", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
+	env.WaitForState(t, docsNamespace, "bert", trainer.TrainJobRunning, "", harness.Timeout)
+	env.WaitForState(t, docsNamespace, "llama", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 
-	p := openPage(t)
+	p := loadDocsPage(t)
 	p.checkCommand(t, "status llama", "Waiting for the pods", "FailedScheduling")
 	p.checkCommand(t, "where bert -c node", "HTTPS_PROXY")
 	p.checkCommand(t, "logs bert", "loss")
-	runtimes := env.Trainer.TrainerV1alpha1().TrainingRuntimes(team)
+	runtimes := env.Trainer.TrainerV1alpha1().TrainingRuntimes(docsNamespace)
 	if _, err := runtimes.Patch(t.Context(), "torch", "application/json-patch+json",
 		[]byte(`[{"op":"replace","path":"/spec/template/spec/replicatedJobs/0/template/spec/template/spec/containers/0/image","value":"ghcr.io/example/train:4"}]`),
 		metav1.PatchOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	p.checkCommand(t, "render bert --diff", "train:4")
-	setProgress(t, team, "bert", trainer.TrainerStatus{ProgressPercentage: new(int32(45))})
+	setProgress(t, docsNamespace, "bert", trainer.TrainerStatus{ProgressPercentage: new(int32(45))})
 	p.checkCommand(t, "list -l project=nlp", "45%", "Unschedulable")
-	screen, _ := watchOnTerminal(t, 100, 8, "-l", "project=nlp", "-n", team)
+	screen, _ := watchOnTerminal(t, 100, 8, "-l", "project=nlp", "-n", docsNamespace)
 	p.checkOutput(t, "watch -l project=nlp", func() string { return trimScreen(screen.String()) }, "45%", "llama")
 	p.checkCommand(t, "suspend bert", "suspended")
 	p.checkCommand(t, "rerun bert", "bert-2")
 
-	env.WaitForState(t, team, "vit", trainer.TrainJobComplete, "", 3*harness.Timeout)
-	p.checkImage(t, "timeline.svg", expectOutput(t, team, []string{"<svg"}, "timeline", "vit", "-o", "svg"))
+	env.WaitForState(t, docsNamespace, "vit", trainer.TrainJobComplete, "", 3*harness.Timeout)
+	p.checkImage(t, "timeline.svg", expectOutput(t, docsNamespace, []string{"<svg"}, "timeline", "vit", "-o", "svg"))
 	p.close(t)
 }
 
-// createTeamNamespace creates the namespace used in the docs and deletes it when the test ends.
-func createTeamNamespace(t *testing.T) {
+// createDocsNamespace creates the namespace used in the docs and deletes it when the test ends.
+func createDocsNamespace(t *testing.T) {
 	t.Helper()
 	namespaces := env.Core.CoreV1().Namespaces()
 	harness.Eventually(t, 3*harness.Timeout, func() string { // the namespace from a previous run may still be terminating
-		_, err := namespaces.Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: team}}, metav1.CreateOptions{})
+		_, err := namespaces.Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: docsNamespace}}, metav1.CreateOptions{})
 		if apierrors.IsAlreadyExists(err) {
 			return err.Error()
 		}
@@ -157,7 +157,7 @@ func createTeamNamespace(t *testing.T) {
 		return ""
 	})
 	t.Cleanup(func() {
-		if err := namespaces.Delete(context.Background(), team, metav1.DeleteOptions{}); err != nil {
+		if err := namespaces.Delete(context.Background(), docsNamespace, metav1.DeleteOptions{}); err != nil {
 			t.Error(err)
 		}
 	})
@@ -177,17 +177,17 @@ func setProgress(t *testing.T, namespace, name string, progress trainer.TrainerS
 	})
 }
 
-// page represents docs/tasks/kubectl-plugin.md. Each console block contains one command and its output.
-type page struct {
-	file, text string
-	compared   map[string]bool
+// docsPage represents docs/tasks/kubectl-plugin.md. Each console block contains one command and its output.
+type docsPage struct {
+	file, text      string
+	checkedCommands map[string]bool
 }
 
 var consoleBlockRegexp = regexp.MustCompile("(?s)```console\n\\$ kubectl trainjob ([^\n]*)\n(.*?)```\n")
 
-func openPage(t *testing.T) *page {
+func loadDocsPage(t *testing.T) *docsPage {
 	t.Helper()
-	p := &page{file: filepath.Join(harness.SourceDir(), "docs", "tasks", "kubectl-plugin.md"), compared: map[string]bool{}}
+	p := &docsPage{file: filepath.Join(harness.SourceDir(), "docs", "tasks", "kubectl-plugin.md"), checkedCommands: map[string]bool{}}
 	text, err := os.ReadFile(p.file)
 	if err != nil {
 		t.Fatal(err)
@@ -196,16 +196,16 @@ func openPage(t *testing.T) *page {
 	return p
 }
 
-// checkCommand checks that a command's output matches the page. It waits until the output contains all of the
+// checkCommand checks that a command's output matches the docs. It waits until the output contains all of the
 // given substrings.
-func (p *page) checkCommand(t *testing.T, command string, words ...string) {
+func (p *docsPage) checkCommand(t *testing.T, command string, words ...string) {
 	t.Helper()
-	p.checkOutput(t, command, func() string { return expectOutput(t, team, nil, strings.Fields(command)...) }, words...)
+	p.checkOutput(t, command, func() string { return expectOutput(t, docsNamespace, nil, strings.Fields(command)...) }, words...)
 }
 
-func (p *page) checkOutput(t *testing.T, command string, printed func() string, words ...string) {
+func (p *docsPage) checkOutput(t *testing.T, command string, printed func() string, words ...string) {
 	t.Helper()
-	p.compared[command] = true
+	p.checkedCommands[command] = true
 	for _, found := range consoleBlockRegexp.FindAllStringSubmatchIndex(p.text, -1) {
 		if p.text[found[2]:found[3]] != command {
 			continue
@@ -217,7 +217,7 @@ func (p *page) checkOutput(t *testing.T, command string, printed func() string, 
 				got = printed()
 			}
 			missing := slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(got, word) })
-			diff := cmp.Diff(normalize(shown), normalize(got))
+			diff := cmp.Diff(normalizeOutput(shown), normalizeOutput(got))
 			switch {
 			case diff == "" && !missing:
 				return ""
@@ -230,11 +230,11 @@ func (p *page) checkOutput(t *testing.T, command string, printed func() string, 
 		})
 		return
 	}
-	t.Errorf("the page has no console block for kubectl trainjob %s", command)
+	t.Errorf("failed to find a console block for kubectl trainjob %s in the docs", command)
 }
 
-// checkImage checks that an image on the page matches a newly rendered image, ignoring numbers.
-func (p *page) checkImage(t *testing.T, name, rendered string) {
+// checkImage checks that an image in the docs matches a newly rendered image, ignoring numbers.
+func (p *docsPage) checkImage(t *testing.T, name, rendered string) {
 	t.Helper()
 	file := filepath.Join(filepath.Dir(p.file), "..", "images", name)
 	documented, err := os.ReadFile(file)
@@ -255,11 +255,11 @@ func (p *page) checkImage(t *testing.T, name, rendered string) {
 }
 
 // close reports documented commands that the test did not run, and writes the page if -update is set.
-func (p *page) close(t *testing.T) {
+func (p *docsPage) close(t *testing.T) {
 	t.Helper()
 	for _, found := range consoleBlockRegexp.FindAllStringSubmatch(p.text, -1) {
-		if !p.compared[found[1]] {
-			t.Errorf("the page documents kubectl trainjob %s, but this test does not run it", found[1])
+		if !p.checkedCommands[found[1]] {
+			t.Errorf("documented command kubectl trainjob %s is not covered by this test", found[1])
 		}
 	}
 	if *updateDocs && !t.Failed() {
@@ -282,9 +282,9 @@ var volatilePatterns = []struct {
 	{regexp.MustCompile(` \(\d+ times\)`), ""},
 }
 
-// normalize masks timestamps, ages and generated names in the output, and sorts its lines because the order
+// normalizeOutput masks timestamps, ages and generated names in the output, and sorts its lines because the order
 // of events within one second varies.
-func normalize(screen string) []string {
+func normalizeOutput(screen string) []string {
 	for _, p := range volatilePatterns {
 		screen = p.pattern.ReplaceAllString(screen, p.replacement)
 	}

@@ -128,7 +128,7 @@ func TestPluginCommands(t *testing.T) {
 		t.Errorf("invalid SVG: %v:\n%s", err, svg)
 	}
 	if _, errs, code := runPlugin(t, namespace, "resume", "a"); code != 1 || !strings.Contains(errs, "kubectl trainjob rerun") {
-		t.Errorf("resuming a finished TrainJob: got exit code %d, want 1 and an error that suggests the rerun command: %s", code, errs)
+		t.Errorf("got exit code %d for resuming a finished TrainJob, want 1 and an error that suggests rerun: %s", code, errs)
 	}
 	expectOutput(t, namespace, []string{"trainjob.trainer.kubeflow.org/a-2 created"}, "rerun", "a")
 	expectOutput(t, namespace, []string{"trainjob.trainer.kubeflow.org/a-3 created"}, "rerun", "a")
@@ -299,15 +299,15 @@ func TestPluginLogs(t *testing.T) {
 // returns the screen and a channel that receives the exit code.
 func watchOnTerminal(t *testing.T, columns, rows int, args ...string) (fmt.Stringer, <-chan int) {
 	t.Helper()
-	controlling, terminal, err := pty.Open()
+	ptmx, terminal, err := pty.Open()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := pty.Setsize(controlling, &pty.Winsize{Cols: uint16(columns), Rows: uint16(rows)}); err != nil {
+	if err := pty.Setsize(ptmx, &pty.Winsize{Cols: uint16(columns), Rows: uint16(rows)}); err != nil {
 		t.Fatal(err)
 	}
 	screen := vt10x.New(vt10x.WithSize(columns, rows))
-	go func() { _, _ = io.Copy(screen, controlling) }() // returns when the terminal is closed
+	go func() { _, _ = io.Copy(screen, ptmx) }() // returns when the terminal is closed
 	exitCode, done := make(chan int, 1), make(chan struct{})
 	go func() {
 		defer close(done)
@@ -315,7 +315,7 @@ func watchOnTerminal(t *testing.T, columns, rows int, args ...string) (fmt.Strin
 			genericiooptions.IOStreams{In: os.Stdin, Out: terminal, ErrOut: terminal})
 	}()
 	t.Cleanup(func() {
-		_ = controlling.Close() // causes a running watch to exit with a write error
+		_ = ptmx.Close() // causes a running watch to exit with a write error
 		<-done
 		_ = terminal.Close()
 	})
@@ -329,14 +329,14 @@ func waitForScreen(t *testing.T, screen fmt.Stringer, texts ...string) {
 		shown := screen.String()
 		for _, text := range texts {
 			if !strings.Contains(strings.Join(strings.Fields(shown), " "), text) {
-				return fmt.Sprintf("the screen does not show %q:\n%s", text, shown)
+				return fmt.Sprintf("expected the terminal output to contain %q, got:\n%s", text, shown)
 			}
 		}
 		return ""
 	})
 }
 
-// The test reads the screen of a 100x30 terminal while a TrainJob runs and completes.
+// The test checks the output on a 100x30 terminal while a TrainJob runs and completes.
 func TestPluginWatchTerminal(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
@@ -511,7 +511,7 @@ func expectRanks(t *testing.T, namespace string, hosts ...string) {
 	}
 	ranked := slices.DeleteFunc(status.Pods, func(p inspect.Pod) bool { return p.Rank == "-" })
 	if len(ranked) != len(hosts) {
-		t.Fatalf("got ranked pods %+v, want %v", ranked, hosts)
+		t.Fatalf("got pods with a rank %+v, want one for each of hosts %v", ranked, hosts)
 	}
 	for i, host := range hosts {
 		rank := strconv.Itoa(i)
@@ -542,7 +542,7 @@ func TestPluginControlCharacters(t *testing.T) {
 	if _, err := env.Core.CoreV1().Events(namespace).Create(t.Context(), event, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	expectClean := func(args ...string) {
+	expectSanitized := func(args ...string) {
 		t.Helper()
 		out, errs, _ := runPlugin(t, namespace, args...)
 		if !strings.Contains(out+errs, "after") {
@@ -556,9 +556,9 @@ func TestPluginControlCharacters(t *testing.T) {
 		"status hostile", "status hostile -o json", "status hostile -o yaml", "status hostile -o jsonpath={.progress.metrics[0].value}",
 		"list -o json", "logs hostile", "where hostile", "timeline hostile", "render hostile -o json", "rerun hostile --dry-run",
 	} {
-		expectClean(strings.Fields(command)...)
+		expectSanitized(strings.Fields(command)...)
 	}
-	expectClean("restore", "-f", controlSequenceText) // an error message
+	expectSanitized("restore", "-f", controlSequenceText) // an error message
 
 	for _, format := range []string{"json", "yaml"} {
 		var copied trainer.TrainJob
@@ -568,5 +568,5 @@ func TestPluginControlCharacters(t *testing.T) {
 		}
 	}
 	releasePods(t, namespace, job.Name)
-	expectClean("watch", job.Name)
+	expectSanitized("watch", job.Name)
 }

@@ -39,6 +39,6 @@ func TestPreflightGuide(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, withPodAnnotation(runtime.Spec, "node", cluster.HoldAnnotation, cluster.HoldPending))
 	env.NewTrainJob(t, namespace, "a")
-	exitPreflight(t, waitForBoundPods(t, namespace, "a", 2)["1"], 30, report.Fatal, "CUDADriverTooOld")
+	terminatePreflight(t, waitForBoundPods(t, namespace, "a", 2)["1"], 30, report.Fatal, "CUDADriverTooOld")
 	env.WaitForState(t, namespace, "a", trainer.TrainJobFailed, "CUDADriverTooOld", harness.Timeout)
 }

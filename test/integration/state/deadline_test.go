@@ -17,18 +17,18 @@ import (
 // have a resolution of one second.
 func expectFailedAt(t *testing.T, job *trainer.TrainJob, seconds int) {
 	t.Helper()
-	took := condition(t, job, trainer.TrainJobFailed).LastTransitionTime.Sub(job.CreationTimestamp.Time)
+	elapsed := getCondition(t, job, trainer.TrainJobFailed).LastTransitionTime.Sub(job.CreationTimestamp.Time)
 	want := time.Duration(seconds) * time.Second
-	if took < want || took > want+timerSlack {
-		t.Errorf("the TrainJob failed %v after its creation, want %v", took, want)
+	if elapsed < want || elapsed > want+timerTolerance {
+		t.Errorf("the TrainJob failed %v after its creation, want %v", elapsed, want)
 	}
 }
 
 func TestDeadlineWithEarlySyncs(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	createRunning(t, ns, "a", builders.Deadline(30))
-	repeatFor(t, 200*time.Millisecond, 8*time.Second, func(i int) {
+	createRunningTrainJob(t, ns, "a", builders.Deadline(30))
+	runPeriodically(t, 200*time.Millisecond, 8*time.Second, func(i int) {
 		if i%2 == 0 {
 			env.UpdateJobSetStatus(t, ns, "a", builders.Jobs(builders.ActiveStatus("node")))
 		} else {
@@ -37,7 +37,7 @@ func TestDeadlineWithEarlySyncs(t *testing.T) {
 	})
 	job := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 40*time.Second)
 	expectFailedAt(t, job, 30)
-	waitForNoJobSet(t, ns, "a", defaultTimeout)
+	waitForJobSetDeletion(t, ns, "a", defaultTimeout)
 }
 
 func TestDeadlineOverflow(t *testing.T) {
@@ -48,12 +48,12 @@ func TestDeadlineOverflow(t *testing.T) {
 		"wraps-to-zero": 18446744074, "largest": math.MaxInt64,
 	}
 	for name, seconds := range names {
-		createRunning(t, ns, name, builders.Deadline(seconds))
+		createRunningTrainJob(t, ns, name, builders.Deadline(seconds))
 	}
 	harness.Consistently(t, 5*time.Second, func() string {
 		for name := range names {
 			if job := env.TrainJob(t, ns, name); job.Status.State != trainer.TrainJobRunning {
-				return "TrainJob " + name + " is " + string(job.Status.State) + ", want Running"
+				return "got state " + string(job.Status.State) + " for TrainJob " + name + ", want Running"
 			}
 		}
 		return ""
@@ -64,28 +64,28 @@ func TestDeadlineWhileSuspended(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
 	before := env.AuditPosition(t)
-	env.Create(t, newJob(ns, "a", builders.Suspend(true), builders.Deadline(10)))
+	env.Create(t, newTrainJob(ns, "a", builders.Suspend(true), builders.Deadline(10)))
 	env.WaitForState(t, ns, "a", trainer.TrainJobSuspended, "", defaultTimeout)
 	job := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, defaultTimeout)
 	expectFailedAt(t, job, 10)
 	setSuspend(t, ns, "a", false)
 	harness.Consistently(t, quietPeriod, func() string {
 		if state := env.TrainJob(t, ns, "a").Status.State; state != trainer.TrainJobFailed {
-			return "the failed TrainJob became " + string(state)
+			return "got state " + string(state) + ", want Failed"
 		}
 		return ""
 	})
-	for _, e := range requests(t, before, ns, createRequestFilter("jobsets")) {
-		t.Errorf("a JobSet was created for a TrainJob that never ran: %v", e)
+	for _, e := range listRequests(t, before, ns, createRequestFilter("jobsets")) {
+		t.Errorf("unexpected JobSet create request for a TrainJob that never ran: %v", e)
 	}
 }
 
 func TestCompletionAfterDeadline(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	env.Create(t, newJob(ns, "a", builders.Deadline(10)))
+	env.Create(t, newTrainJob(ns, "a", builders.Deadline(10)))
 	waitForJobSet(t, ns, "a", "", defaultTimeout)
-	patchJobSet(t, ns, "a", addFinalizer)
+	patchJobSet(t, ns, "a", addFinalizerPatch)
 	markJobSetReady(t, ns, "a")
 	failed := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, defaultTimeout)
 	harness.Eventually(t, defaultTimeout, func() string {
@@ -110,16 +110,16 @@ func TestCompletionAfterDeadline(t *testing.T) {
 	if got := terminalConditions(job); len(got) != 1 || got[0] != string(trainer.TrainJobFailed) {
 		t.Errorf("got terminal conditions %v, want only Failed", got)
 	}
-	before, after := condition(t, failed, trainer.TrainJobFailed), condition(t, job, trainer.TrainJobFailed)
+	before, after := getCondition(t, failed, trainer.TrainJobFailed), getCondition(t, job, trainer.TrainJobFailed)
 	if before != after {
 		t.Errorf("the Failed condition changed from %v to %v", before, after)
 	}
 
-	patchJobSet(t, ns, "a", removeFinalizers)
-	waitForNoJobSet(t, ns, "a", defaultTimeout)
+	patchJobSet(t, ns, "a", removeFinalizersPatch)
+	waitForJobSetDeletion(t, ns, "a", defaultTimeout)
 	harness.Eventually(t, defaultTimeout, func() string {
 		if jobs := env.TrainJob(t, ns, "a").Status.JobsStatus; len(jobs) != 1 || jobs[0] != (trainer.JobStatus{Name: "node"}) {
-			return "jobsStatus was not zeroed after the JobSet was deleted"
+			return "jobsStatus counts were not reset after the JobSet was deleted"
 		}
 		return ""
 	})
@@ -128,13 +128,13 @@ func TestCompletionAfterDeadline(t *testing.T) {
 func TestDeadlineAfterNameReuse(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	createRunning(t, ns, "a", builders.Deadline(12))
-	deleteJob(t, ns, "a", metav1.DeletePropagationBackground)
-	waitForNoJob(t, ns, "a", defaultTimeout)
-	created := env.Create(t, newJob(ns, "a", builders.Deadline(20)))
+	createRunningTrainJob(t, ns, "a", builders.Deadline(12))
+	deleteTrainJob(t, ns, "a", metav1.DeletePropagationBackground)
+	waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
+	created := env.Create(t, newTrainJob(ns, "a", builders.Deadline(20)))
 	job := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 40*time.Second)
 	if job.UID != created.UID {
-		t.Fatal("got the old TrainJob, want the new one")
+		t.Fatal("expected the recreated TrainJob, got the UID of the deleted TrainJob")
 	}
 	expectFailedAt(t, job, 20)
 }

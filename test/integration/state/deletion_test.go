@@ -15,12 +15,12 @@ import (
 func TestForegroundDeletion(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	createRunning(t, ns, "a")
-	patchJobSet(t, ns, "a", addFinalizer)
+	createRunningTrainJob(t, ns, "a")
+	patchJobSet(t, ns, "a", addFinalizerPatch)
 	cm := waitForSnapshot(t, ns, "a", "", defaultTimeout)
 	before := env.AuditPosition(t)
-	deleteJob(t, ns, "a", metav1.DeletePropagationForeground)
-	// The garbage collector may have deleted it already.
+	deleteTrainJob(t, ns, "a", metav1.DeletePropagationForeground)
+	// The garbage collector may have already deleted the ConfigMap.
 	_ = env.Core.CoreV1().ConfigMaps(ns).Delete(t.Context(), cm.Name, metav1.DeleteOptions{})
 	setSuspend(t, ns, "a", true)
 	setSuspend(t, ns, "a", false)
@@ -31,12 +31,12 @@ func TestForegroundDeletion(t *testing.T) {
 		return ""
 	})
 	expectNoCreates(t, before, ns)
-	if writes := requests(t, before, ns, cluster.AuditFilter{Resource: "jobsets", Writes: true}); len(writes) > 0 {
+	if writes := listRequests(t, before, ns, cluster.AuditFilter{Resource: "jobsets", Writes: true}); len(writes) > 0 {
 		t.Errorf("unexpected writes to the JobSet of a TrainJob that is being deleted:\n%s", formatRequests(writes))
 	}
-	patchJobSet(t, ns, "a", removeFinalizers)
-	waitForNoJob(t, ns, "a", defaultTimeout)
-	waitForNoJobSet(t, ns, "a", defaultTimeout)
+	patchJobSet(t, ns, "a", removeFinalizersPatch)
+	waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
+	waitForJobSetDeletion(t, ns, "a", defaultTimeout)
 	expectNoCreates(t, before, ns)
 }
 
@@ -48,16 +48,16 @@ func TestCascadingDeletion(t *testing.T) {
 			ns := setUp(t)
 			jobs := harness.ShortOrLong(5, 15)
 			for i := range jobs {
-				createRunning(t, ns, fmt.Sprintf("a%d", i))
+				createRunningTrainJob(t, ns, fmt.Sprintf("a%d", i))
 			}
 			before := env.AuditPosition(t)
 			for i := range jobs {
-				deleteJob(t, ns, fmt.Sprintf("a%d", i), propagation)
+				deleteTrainJob(t, ns, fmt.Sprintf("a%d", i), propagation)
 			}
 			for i := range jobs {
 				name := fmt.Sprintf("a%d", i)
-				waitForNoJob(t, ns, name, time.Minute)
-				waitForNoJobSet(t, ns, name, time.Minute)
+				waitForTrainJobDeletion(t, ns, name, time.Minute)
+				waitForJobSetDeletion(t, ns, name, time.Minute)
 			}
 			harness.Eventually(t, time.Minute, func() string {
 				list, err := env.Core.CoreV1().ConfigMaps(ns).List(t.Context(), metav1.ListOptions{})

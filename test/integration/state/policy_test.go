@@ -84,7 +84,7 @@ func forbidJobSets(t *testing.T, ns string, operation admission.OperationType) (
 // newProbe returns a function that attempts an operation on a JobSet in a dry run.
 func newProbe(t *testing.T, ns string, operation admission.OperationType) func() error {
 	t.Helper()
-	js := builders.JobSet(newJob(ns, "probe"))
+	js := builders.JobSet(newTrainJob(ns, "probe"))
 	js.OwnerReferences, js.Spec = nil, builders.TorchSpec().Template.Spec
 	dry := []string{metav1.DryRunAll}
 	switch operation {
@@ -101,7 +101,7 @@ func newProbe(t *testing.T, ns string, operation admission.OperationType) func()
 			return jobSets(ns).Delete(t.Context(), js.Name, metav1.DeleteOptions{DryRun: dry})
 		}
 	}
-	t.Fatalf("no probe for %s", operation)
+	t.Fatalf("unsupported operation %s", operation)
 	return nil
 }
 
@@ -110,19 +110,19 @@ func TestDeniedJobSetCreationBackoff(t *testing.T) {
 	ns := setUp(t)
 	allow := forbidJobSets(t, ns, admission.Create)
 	before := env.AuditPosition(t)
-	env.Create(t, newJob(ns, "a"))
+	env.Create(t, newTrainJob(ns, "a"))
 	job := env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonCreationFailed, defaultTimeout)
 	expectMessage(t, job, "JobSets are denied by policy")
 	harness.Consistently(t, 20*time.Second, func() string {
 		if state := env.TrainJob(t, ns, "a").Status.State; state != trainer.TrainJobPending {
-			return "the TrainJob is " + string(state) + ", want Pending"
+			return "got state " + string(state) + ", want Pending"
 		}
 		return ""
 	})
-	if attempts := requests(t, before, ns, createRequestFilter("jobsets")); len(attempts) > 18 {
+	if attempts := listRequests(t, before, ns, createRequestFilter("jobsets")); len(attempts) > 18 {
 		t.Errorf("got %d create attempts in 20 seconds, want at most 18:\n%s", len(attempts), formatRequests(attempts))
 	}
-	if writes := requests(t, before, ns, cluster.AuditFilter{Resource: "trainjobs/status", Writes: true}); len(writes) > 3 {
+	if writes := listRequests(t, before, ns, cluster.AuditFilter{Resource: "trainjobs/status", Writes: true}); len(writes) > 3 {
 		t.Errorf("got %d status writes, want at most 3:\n%s", len(writes), formatRequests(writes))
 	}
 	allow()
@@ -153,7 +153,7 @@ func TestJobSetQuota(t *testing.T) {
 		}
 		return ""
 	})
-	env.Create(t, newJob(ns, "a"))
+	env.Create(t, newTrainJob(ns, "a"))
 	job := env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonCreationFailed, defaultTimeout)
 	expectMessage(t, job, "exceeded quota: none", jobSetCount+"=1")
 	waitForEvent(t, ns, "a", trainer.ReasonCreationFailed)
@@ -164,6 +164,6 @@ func TestJobSetQuota(t *testing.T) {
 	waitForJobSet(t, ns, "a", "", time.Minute)
 	job = env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
 	if job.Status.Message == "" {
-		t.Error("the status message is empty")
+		t.Error("expected a non-empty status message")
 	}
 }

@@ -145,7 +145,8 @@ func TestControllerCrashDuringCreation(t *testing.T) {
 			Verbs: []string{"create"}, Resource: resource, Match: func(e cluster.AuditEvent) bool { return e.Code == 201 },
 		})
 		if len(creates) > jobs {
-			t.Errorf("got %d successful create requests for %s, want at most %d:\n%s", len(creates), resource, jobs, formatRequests(creates))
+			t.Errorf("got %d successful create requests for %s, want at most %d:\n%s",
+				len(creates), resource, jobs, formatRequests(creates))
 		}
 	}
 }

@@ -32,7 +32,7 @@ func waitForLimits(t *testing.T, ns, name string, deadline int64, ttl int32) {
 	harness.Eventually(t, defaultTimeout, func() string {
 		status := env.TrainJob(t, ns, name).Status
 		if status.RuntimeSnapshot == nil {
-			return "no snapshot is recorded"
+			return "status.runtimeSnapshot is not set"
 		}
 		gotDeadline, gotTTL := ptr.Deref(status.Lifecycle.ActiveDeadlineSeconds, 0), ptr.Deref(status.Lifecycle.TTLSecondsAfterFinished, 0)
 		if gotDeadline != deadline || gotTTL != ttl {
@@ -46,18 +46,18 @@ func TestRunPolicyDefaults(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpWithoutRuntime(t)
 	env.NewRuntime(t, ns, runtimeWithLimits(6, 7))
-	created := env.Create(t, newJob(ns, "a")).CreationTimestamp.Time
-	env.Create(t, newJob(ns, "own", builders.Deadline(300), builders.TTL(200)))
-	env.Create(t, newJob(ns, "queued", builders.Suspend(true)))
+	created := env.Create(t, newTrainJob(ns, "a")).CreationTimestamp.Time
+	env.Create(t, newTrainJob(ns, "own", builders.Deadline(300), builders.TTL(200)))
+	env.Create(t, newTrainJob(ns, "queued", builders.Suspend(true)))
 	waitForLimits(t, ns, "a", 6, 7)
 	waitForLimits(t, ns, "own", 300, 200)
 	waitForLimits(t, ns, "queued", 6, 7)
 	failed := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, defaultTimeout)
-	if took := failed.Status.CompletionTime.Sub(created); took < 6*time.Second || took > 6*time.Second+timerSlack {
-		t.Errorf("the TrainJob failed %v after its creation, want 6s", took)
+	if elapsed := failed.Status.CompletionTime.Sub(created); elapsed < 6*time.Second || elapsed > 6*time.Second+timerTolerance {
+		t.Errorf("the TrainJob failed %v after its creation, want 6s", elapsed)
 	}
-	waitForNoJob(t, ns, "a", defaultTimeout)
-	waitForNoJob(t, ns, "queued", defaultTimeout)
+	waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
+	waitForTrainJobDeletion(t, ns, "queued", defaultTimeout)
 	if status := env.TrainJob(t, ns, "own").Status; status.State == trainer.TrainJobFailed {
 		t.Errorf("the TrainJob that overrides the limits failed: %s", status.Message)
 	}
@@ -69,8 +69,8 @@ func TestRunPolicyEdit(t *testing.T) {
 	env, ns := setUpWithoutRuntime(t)
 	env.NewRuntime(t, ns, runtimeWithLimits(0, 0))
 	env.NewNamedRuntime(t, ns, "limited", runtimeWithLimits(3600, 1800))
-	env.Create(t, newJob(ns, "free"))
-	env.Create(t, newJob(ns, "limited", builders.Runtime(trainer.TrainingRuntimeKind, "limited")))
+	env.Create(t, newTrainJob(ns, "free"))
+	env.Create(t, newTrainJob(ns, "limited", builders.Runtime(trainer.TrainingRuntimeKind, "limited")))
 	waitForLimits(t, ns, "free", 0, 0)
 	waitForLimits(t, ns, "limited", 3600, 1800)
 	for _, name := range []string{"torch", "limited"} {
@@ -94,17 +94,17 @@ func TestRunPolicyExpiredDeadline(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpWithoutRuntime(t)
 	before := env.AuditPosition(t)
-	job := env.Create(t, newJob(ns, "a"))
+	job := env.Create(t, newTrainJob(ns, "a"))
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, defaultTimeout)
 	harness.Eventually(t, defaultTimeout, func() string {
 		if time.Since(job.CreationTimestamp.Time) < 3*time.Second {
-			return "the TrainJob is less than 3s old"
+			return "waiting until the TrainJob is 3s old"
 		}
 		return ""
 	})
 	env.NewRuntime(t, ns, runtimeWithLimits(2, 0))
 	env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, defaultTimeout)
-	if created := requests(t, before, ns, cluster.AuditFilter{Verbs: []string{"create"}, Resource: "jobsets"}); len(created) > 0 {
-		t.Errorf("a JobSet was created:\n%s", formatRequests(created))
+	if created := listRequests(t, before, ns, cluster.AuditFilter{Verbs: []string{"create"}, Resource: "jobsets"}); len(created) > 0 {
+		t.Errorf("unexpected JobSet create requests:\n%s", formatRequests(created))
 	}
 }

@@ -41,7 +41,7 @@ func maxWatchLatency(t *testing.T) time.Duration {
 func TestWaitForRuntime(t *testing.T) {
 	limit := maxWatchLatency(t)
 	env, ns := setUpWithoutRuntime(t)
-	env.Create(t, newJob(ns, "a"))
+	env.Create(t, newTrainJob(ns, "a"))
 	job := env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, defaultTimeout)
 	expectMessage(t, job, `TrainingRuntime "torch"`, ns)
 	env.NewRuntime(t, ns, builders.TorchSpec())
@@ -53,7 +53,7 @@ func TestWaitForClusterRuntime(t *testing.T) {
 	limit := maxWatchLatency(t)
 	env, ns := setUpWithoutRuntime(t)
 	name := "of-" + ns
-	env.Create(t, newJob(ns, "a", builders.Runtime(trainer.ClusterTrainingRuntimeKind, name)))
+	env.Create(t, newTrainJob(ns, "a", builders.Runtime(trainer.ClusterTrainingRuntimeKind, name)))
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, defaultTimeout)
 	client := env.Trainer.TrainerV1alpha1().ClusterTrainingRuntimes()
 	if _, err := client.Create(t.Context(), builders.ClusterTrainingRuntime(name, builders.TorchSpec()), metav1.CreateOptions{}); err != nil {
@@ -62,7 +62,7 @@ func TestWaitForClusterRuntime(t *testing.T) {
 	waitForJobSet(t, ns, "a", "", limit)
 	data := waitForSnapshot(t, ns, "a", "", defaultTimeout).Data[runtimesnapshot.DataKey]
 	if want := "apiVersion: trainer.kubeflow.org/v1alpha1\nkind: ClusterTrainingRuntime\n"; !strings.HasPrefix(data, want) {
-		t.Errorf("the snapshot begins with %.100q, want %q", data, want)
+		t.Errorf("snapshot data = %.100q, want prefix %q", data, want)
 	}
 	if err := client.Delete(t.Context(), name, metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
@@ -101,7 +101,7 @@ func TestInvalidRuntime(t *testing.T) {
 			test.mutate(&spec)
 			env.NewRuntime(t, ns, spec)
 			before := env.AuditPosition(t)
-			env.Create(t, newJob(ns, "a"))
+			env.Create(t, newTrainJob(ns, "a"))
 			job := env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonRuntimeInvalid, defaultTimeout)
 			expectMessage(t, job, test.words...)
 			expectNoCreates(t, before, ns)
@@ -118,7 +118,7 @@ func TestInvalidRuntimeMessageUpdate(t *testing.T) {
 	spec := builders.TorchSpec()
 	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Name = "main"
 	env.NewRuntime(t, ns, spec)
-	env.Create(t, newJob(ns, "a"))
+	env.Create(t, newTrainJob(ns, "a"))
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonRuntimeInvalid, defaultTimeout)
 	editRuntime(t, ns, "torch", func(spec *trainer.TrainingRuntimeSpec) {
 		spec.Template.Spec.Network = &jobset.Network{EnableDNSHostnames: ptr.To(false)}
@@ -133,8 +133,8 @@ func TestInvalidRuntimeMessageUpdate(t *testing.T) {
 	})
 }
 
-// createForeignConfigMap creates an unowned ConfigMap with the name of a TrainJob's snapshot.
-func createForeignConfigMap(t *testing.T, ns, job string, labels map[string]string) *corev1.ConfigMap {
+// createUnownedConfigMap creates an unowned ConfigMap with the name of a TrainJob's snapshot.
+func createUnownedConfigMap(t *testing.T, ns, job string, labels map[string]string) *corev1.ConfigMap {
 	t.Helper()
 	cm := &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{Name: runtimesnapshot.Name(job), Labels: labels},
@@ -163,20 +163,20 @@ func TestSnapshotConflict(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ns := setUp(t)
-			foreign := createForeignConfigMap(t, ns, "a", labels)
-			env.Create(t, newJob(ns, "a"))
+			unowned := createUnownedConfigMap(t, ns, "a", labels)
+			env.Create(t, newTrainJob(ns, "a"))
 			job := env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonSnapshotConflict, defaultTimeout)
-			expectMessage(t, job, foreign.Name)
-			current, err := env.Core.CoreV1().ConfigMaps(ns).Get(t.Context(), foreign.Name, metav1.GetOptions{})
-			if err != nil || current.ResourceVersion != foreign.ResourceVersion {
+			expectMessage(t, job, unowned.Name)
+			current, err := env.Core.CoreV1().ConfigMaps(ns).Get(t.Context(), unowned.Name, metav1.GetOptions{})
+			if err != nil || current.ResourceVersion != unowned.ResourceVersion {
 				t.Errorf("the unowned ConfigMap was modified (error: %v)", err)
 			}
 			before := env.AuditPosition(t)
 			harness.Consistently(t, 4*time.Second, func() string { return checkSnapshotConflict(t, ns) })
-			if writes := requests(t, before, ns, cluster.AuditFilter{Writes: true, Match: excludeEvents}); len(writes) > 3 {
-				t.Errorf("got %d writes while blocked, want at most 3:\n%s", len(writes), formatRequests(writes))
+			if writes := listRequests(t, before, ns, cluster.AuditFilter{Writes: true, Match: excludeEvents}); len(writes) > 3 {
+				t.Errorf("got %d write requests during the snapshot conflict, want at most 3:\n%s", len(writes), formatRequests(writes))
 			}
-			deleteConfigMap(t, ns, foreign.Name)
+			deleteConfigMap(t, ns, unowned.Name)
 			waitForJobSet(t, ns, "a", "", time.Minute)
 		})
 	}
@@ -195,7 +195,7 @@ func checkSnapshotConflict(t *testing.T, ns string) string {
 func TestCorruptSnapshot(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)
-	env.Create(t, newJob(ns, "a", builders.Suspend(true)))
+	env.Create(t, newTrainJob(ns, "a", builders.Suspend(true)))
 	cm := replaceSnapshot(t, env, ns, "a", "{corrupt")
 	waitForSnapshotRecorded(t, ns, "a", cm)
 	setSuspend(t, ns, "a", false)
@@ -209,7 +209,7 @@ func TestModifiedSnapshot(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)
 	// Only mutable snapshots, such as those that Kubeflow Trainer creates, can be edited.
-	job := env.Create(t, newJob(ns, "a", builders.Suspend(true)))
+	job := env.Create(t, newTrainJob(ns, "a", builders.Suspend(true)))
 	cm := replaceSnapshot(t, env, ns, "a", waitForSnapshot(t, ns, "a", "", defaultTimeout).Data[runtimesnapshot.DataKey])
 	waitForSnapshotRecorded(t, ns, "a", cm)
 	cm.Data[runtimesnapshot.DataKey] += "# an edit\n"
@@ -253,7 +253,7 @@ func replaceSnapshot(t *testing.T, env *harness.Env, ns, name, data string) *cor
 func TestModifiedSnapshotWhileRunning(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)
-	createRunning(t, ns, "a")
+	createRunningTrainJob(t, ns, "a")
 	cm := replaceSnapshot(t, env, ns, "a", waitForSnapshot(t, ns, "a", "", defaultTimeout).Data[runtimesnapshot.DataKey])
 	waitForSnapshotRecorded(t, ns, "a", cm)
 	cm.Data[runtimesnapshot.DataKey] += "# an edit\n"
@@ -262,7 +262,7 @@ func TestModifiedSnapshotWhileRunning(t *testing.T) {
 	}
 	waitForEvent(t, ns, "a", trainer.ReasonSnapshotInvalid)
 	if state := env.TrainJob(t, ns, "a").Status.State; state != trainer.TrainJobRunning {
-		t.Errorf("the TrainJob is %s, want Running because a running JobSet does not need the snapshot", state)
+		t.Errorf("got state %s, want Running because a running JobSet does not need the snapshot", state)
 	}
 }
 

@@ -23,11 +23,11 @@ var trainJobResource = trainer.SchemeGroupVersion.WithResource("trainjobs")
 func TestJobSetFailure(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	createRunning(t, ns, "a")
+	createRunningTrainJob(t, ns, "a")
 	env.UpdateJobSetStatus(t, ns, "a", builders.Jobs(jobset.ReplicatedJobStatus{Name: "node", Failed: 1}),
 		builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "jobset failed due to one or more job failures"))
 	job := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, "FailedJobs", defaultTimeout)
-	if got := condition(t, job, trainer.TrainJobFailed).Message; got != "jobset failed due to one or more job failures" {
+	if got := getCondition(t, job, trainer.TrainJobFailed).Message; got != "jobset failed due to one or more job failures" {
 		t.Errorf("got message %q, want the JobSet's message", got)
 	}
 	if job.Status.CompletionTime == nil || job.Status.JobsStatus[0].Failed != 1 {
@@ -38,22 +38,22 @@ func TestJobSetFailure(t *testing.T) {
 func TestNoRestartAfterFailure(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	createRunning(t, ns, "a")
+	createRunningTrainJob(t, ns, "a")
 	env.UpdateJobSetStatus(t, ns, "a", builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "it failed"))
 	failed := env.WaitForState(t, ns, "a", trainer.TrainJobFailed, "FailedJobs", defaultTimeout)
 	before := env.AuditPosition(t)
 	deleteJobSet(t, ns, "a")
 	harness.Eventually(t, defaultTimeout, func() string {
 		if env.TrainJob(t, ns, "a").Status.JobsStatus[0].Active != 0 {
-			return "jobsStatus was not zeroed after the JobSet was deleted"
+			return "jobsStatus counts were not reset after the JobSet was deleted"
 		}
 		return ""
 	})
-	env.PatchTrainJob(t, ns, "a", labelEdit)
+	env.PatchTrainJob(t, ns, "a", addLabelPatch)
 	setSuspend(t, ns, "a", true)
 	setSuspend(t, ns, "a", false)
 	harness.Consistently(t, 3*time.Second, func() string {
-		if got := condition(t, env.TrainJob(t, ns, "a"), trainer.TrainJobFailed); got != condition(t, failed, trainer.TrainJobFailed) {
+		if got := getCondition(t, env.TrainJob(t, ns, "a"), trainer.TrainJobFailed); got != getCondition(t, failed, trainer.TrainJobFailed) {
 			return fmt.Sprintf("the Failed condition unexpectedly changed to %v", got)
 		}
 		return ""
@@ -65,7 +65,7 @@ func TestStateTransitions(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
 	checkStatusInvariants(t, ns)
-	env.Create(t, newJob(ns, "a", builders.Suspend(true)))
+	env.Create(t, newTrainJob(ns, "a", builders.Suspend(true)))
 	env.WaitForState(t, ns, "a", trainer.TrainJobSuspended, trainer.ReasonSuspended, defaultTimeout)
 	setSuspend(t, ns, "a", false)
 	resumed := env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
@@ -76,8 +76,8 @@ func TestStateTransitions(t *testing.T) {
 	env.WaitForState(t, ns, "a", trainer.TrainJobRunning, "", defaultTimeout)
 	env.Kubectl(t, "wait", "-n", ns, "--for=jsonpath={.status.state}=Running", "trainjob/a", "--timeout=1m")
 	setSuspend(t, ns, "a", true)
-	again := env.WaitForState(t, ns, "a", trainer.TrainJobSuspended, "", defaultTimeout)
-	if since := condition(t, again, trainer.TrainJobSuspended).LastTransitionTime; since.Before(resumed.Status.ResumeTime) {
+	suspendedJob := env.WaitForState(t, ns, "a", trainer.TrainJobSuspended, "", defaultTimeout)
+	if since := getCondition(t, suspendedJob, trainer.TrainJobSuspended).LastTransitionTime; since.Before(resumed.Status.ResumeTime) {
 		t.Errorf("got suspension time %v, want it after resumeTime %v", since, resumed.Status.ResumeTime)
 	}
 	waitForSuspend(t, ns, "a", true, defaultTimeout)
@@ -90,7 +90,7 @@ func TestStateTransitions(t *testing.T) {
 	setSuspend(t, ns, "a", true)
 	harness.Consistently(t, 3*time.Second, func() string {
 		if state := env.TrainJob(t, ns, "a").Status.State; state != trainer.TrainJobComplete {
-			return "suspending a Complete TrainJob changed its state to " + string(state)
+			return "got state " + string(state) + " after suspending a finished TrainJob, want Complete"
 		}
 		return ""
 	})
@@ -114,7 +114,7 @@ func checkStatusInvariants(t *testing.T, ns string) {
 		for event := range events.ResultChan() {
 			if job, ok := event.Object.(*trainer.TrainJob); ok {
 				if violation := harness.StatusViolation(job); violation != "" {
-					t.Errorf("version %s: %s", job.ResourceVersion, violation)
+					t.Errorf("invalid status at resourceVersion %s: %s", job.ResourceVersion, violation)
 				}
 			}
 		}
@@ -142,25 +142,25 @@ func waitForSuspend(t *testing.T, ns, name string, want bool, timeout time.Durat
 func TestExternalJobSetSuspend(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	createRunning(t, ns, "a")
+	createRunningTrainJob(t, ns, "a")
 	patchJobSet(t, ns, "a", `{"spec":{"suspend":true}}`)
 	env.SetJobSetSuspendedCondition(t, ns, "a", true)
 	waitForSuspend(t, ns, "a", false, watchEventTimeout)
 	if state := env.TrainJob(t, ns, "a").Status.State; state == trainer.TrainJobSuspended {
-		t.Errorf("the TrainJob is %s, but spec.suspend is false", state)
+		t.Errorf("unexpected state %s for a TrainJob with spec.suspend=false", state)
 	}
 }
 
 func TestLifecycleEvents(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	env.Create(t, newJob(ns, "a", builders.Suspend(true), builders.TTL(1)))
+	env.Create(t, newTrainJob(ns, "a", builders.Suspend(true), builders.TTL(1)))
 	env.WaitForState(t, ns, "a", trainer.TrainJobSuspended, "", defaultTimeout)
 	setSuspend(t, ns, "a", false)
 	waitForJobSet(t, ns, "a", "", defaultTimeout)
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
 	markJobSetCompleted(t, ns, "a")
-	env.Create(t, newJob(ns, "late", builders.Deadline(2)))
+	env.Create(t, newTrainJob(ns, "late", builders.Deadline(2)))
 	for _, reason := range []string{"SnapshotCreated", "Suspended", "Resumed", "JobSetCreated", "Completed", "TTLExpired"} {
 		waitForEvent(t, ns, "a", reason)
 	}
@@ -171,9 +171,9 @@ func TestInitialStatusWrites(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
 	before := env.AuditPosition(t)
-	env.Create(t, newJob(ns, "a"))
-	env.Create(t, newJob(ns, "held", builders.Suspend(true)))
-	env.Create(t, newJob(ns, "lost", builders.Runtime(trainer.TrainingRuntimeKind, "missing")))
+	env.Create(t, newTrainJob(ns, "a"))
+	env.Create(t, newTrainJob(ns, "held", builders.Suspend(true)))
+	env.Create(t, newTrainJob(ns, "lost", builders.Runtime(trainer.TrainingRuntimeKind, "missing")))
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
 	env.WaitForState(t, ns, "held", trainer.TrainJobSuspended, "", defaultTimeout)
 	env.WaitForState(t, ns, "lost", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, defaultTimeout)
@@ -185,11 +185,11 @@ func TestInitialStatusWrites(t *testing.T) {
 		}
 		status, _ := json.Marshal(raw.Object["status"].(map[string]any)["jobsStatus"])
 		if want := `[{"active":0,"failed":0,"name":"node","ready":0,"succeeded":0,"suspended":0}]`; string(status) != want {
-			return fmt.Sprintf("jobsStatus is %s, want %s", status, want)
+			return fmt.Sprintf("jobsStatus = %s, want %s", status, want)
 		}
 		return ""
 	})
-	for _, e := range requests(t, before, ns, cluster.AuditFilter{Resource: "trainjobs/status"}) {
+	for _, e := range listRequests(t, before, ns, cluster.AuditFilter{Resource: "trainjobs/status"}) {
 		if e.Code != 200 && e.Code != 409 {
 			t.Errorf("a status write was rejected:\n%s", formatRequests([]cluster.AuditEvent{e}))
 		}
@@ -199,7 +199,7 @@ func TestInitialStatusWrites(t *testing.T) {
 func TestConcurrentStatusWriters(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	createRunning(t, ns, "a")
+	createRunningTrainJob(t, ns, "a")
 	before := env.AuditPosition(t)
 	writeAsOtherClient := func(i int) {
 		env.PatchTrainJob(t, ns, "a", fmt.Sprintf(`{"metadata":{"labels":{"round":"%d"}}}`, i))
@@ -211,7 +211,7 @@ func TestConcurrentStatusWriters(t *testing.T) {
 		_, _ = trainJobs(ns).UpdateStatus(t.Context(), job, metav1.UpdateOptions{})
 	}
 	writeAsOtherClient(0) // the first write has no contention
-	repeatFor(t, 50*time.Millisecond, harness.ShortOrLong(4*time.Second, 10*time.Second), func(i int) {
+	runPeriodically(t, 50*time.Millisecond, harness.ShortOrLong(4*time.Second, 10*time.Second), func(i int) {
 		counters := builders.ReadyStatus("node")
 		if i%2 == 0 {
 			counters = builders.ActiveStatus("node")
@@ -226,7 +226,7 @@ func TestConcurrentStatusWriters(t *testing.T) {
 	if !meta.IsStatusConditionTrue(job.Status.Conditions, "example.com/Checked") || job.Labels["round"] == "" {
 		t.Errorf("the other client's updates were lost: labels %v, conditions %v", job.Labels, job.Status.Conditions)
 	}
-	for _, e := range requests(t, before, ns, cluster.AuditFilter{Resource: "trainjobs", Writes: true}) {
+	for _, e := range listRequests(t, before, ns, cluster.AuditFilter{Resource: "trainjobs", Writes: true}) {
 		if e.Subresource != "status" {
 			t.Errorf("unexpected write outside the status subresource:\n%s", formatRequests([]cluster.AuditEvent{e}))
 		}
@@ -236,15 +236,15 @@ func TestConcurrentStatusWriters(t *testing.T) {
 func TestJobsStatusWriteRateLimit(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	createRunning(t, ns, "a")
-	waitForNoRequests(t, ns)
+	createRunningTrainJob(t, ns, "a")
+	waitForControllerIdle(t, ns)
 	before := env.AuditPosition(t)
 	start := time.Now()
-	repeatFor(t, 100*time.Millisecond, 5*time.Second, func(i int) {
+	runPeriodically(t, 100*time.Millisecond, 5*time.Second, func(i int) {
 		env.UpdateJobSetStatus(t, ns, "a", builders.Jobs(builders.ReadyStatus("node"), jobset.ReplicatedJobStatus{Name: "other", Succeeded: int32(i)}))
 	})
 	limit := int(time.Since(start)/time.Second) + 2
-	writes := requests(t, before, ns, cluster.AuditFilter{Writes: true, Match: excludeEvents})
+	writes := listRequests(t, before, ns, cluster.AuditFilter{Writes: true, Match: excludeEvents})
 	if len(writes) > limit {
 		t.Errorf("got %d writes in %v, want at most %d:\n%s", len(writes), time.Since(start), limit, formatRequests(writes))
 	}
@@ -265,16 +265,16 @@ func TestUnsupportedRuntimeKind(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
 	before := env.AuditPosition(t)
-	env.Create(t, newJob(ns, "unknown-kind", builders.Runtime("Foo", "torch")))
-	env.Create(t, newJob(ns, "unknown-group", func(job *trainer.TrainJob) {
+	env.Create(t, newTrainJob(ns, "unknown-kind", builders.Runtime("Foo", "torch")))
+	env.Create(t, newTrainJob(ns, "unknown-group", func(job *trainer.TrainJob) {
 		group := "example.com"
 		job.Spec.RuntimeRef.APIGroup = &group
 	}))
 	env.WaitForState(t, ns, "unknown-kind", trainer.TrainJobFailed, trainer.ReasonTrainingRuntimeNotSupported, defaultTimeout)
 	env.WaitForState(t, ns, "unknown-group", trainer.TrainJobFailed, trainer.ReasonTrainingRuntimeNotSupported, defaultTimeout)
-	createRunning(t, ns, "a")
+	createRunningTrainJob(t, ns, "a")
 	for _, name := range []string{"unknown-kind", "unknown-group"} {
-		writes := requests(t, before, ns, cluster.AuditFilter{Resource: "trainjobs", Name: name, Writes: true})
+		writes := listRequests(t, before, ns, cluster.AuditFilter{Resource: "trainjobs", Name: name, Writes: true})
 		if len(writes) != 1 {
 			t.Errorf("expected one write to TrainJob %s, got:\n%s", name, formatRequests(writes))
 		}
@@ -286,7 +286,7 @@ func TestManagedByOtherController(t *testing.T) {
 	ns := setUp(t)
 	before := env.AuditPosition(t)
 	for _, name := range []string{"a", "ended"} {
-		env.Create(t, newJob(ns, name, builders.ManagedBy(trainer.ManagedByMultiKueue), builders.Deadline(5), builders.TTL(1)))
+		env.Create(t, newTrainJob(ns, name, builders.ManagedBy(trainer.ManagedByMultiKueue), builders.Deadline(5), builders.TTL(1)))
 	}
 	// The other controller marks one TrainJob Complete. This controller must not enforce its TTL either.
 	status, err := json.Marshal(map[string]any{"status": trainer.TrainJobStatus{
@@ -308,7 +308,7 @@ func TestManagedByOtherController(t *testing.T) {
 		}
 		return checkNoStatus(t, ns)
 	})
-	if writes := requests(t, before, ns, cluster.AuditFilter{Writes: true}); len(writes) > 0 {
+	if writes := listRequests(t, before, ns, cluster.AuditFilter{Writes: true}); len(writes) > 0 {
 		t.Errorf("unexpected writes by the controller:\n%s", formatRequests(writes))
 	}
 }

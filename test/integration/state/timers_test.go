@@ -167,7 +167,8 @@ func TestNamespaceDeletion(t *testing.T) {
 		return fmt.Sprintf("the namespace still exists: %+v", current.Status)
 	})
 
-	rejected := listRequests(t, before, ns, cluster.AuditFilter{Match: func(e cluster.AuditEvent) bool { return e.Code >= 400 && excludeEvents(e) }})
+	rejected := listRequests(t, before, ns,
+		cluster.AuditFilter{Match: func(e cluster.AuditEvent) bool { return e.Code >= 400 && excludeEvents(e) }})
 	// Allow a few failed requests for each of the eight TrainJobs, including reads of deleted objects.
 	// Continuous retries would exceed this limit even with backoff.
 	if len(rejected) > 8*5 {

@@ -15,44 +15,44 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// deleteRequestsFor returns the controller's delete requests for a TrainJob.
-func deleteRequestsFor(t *testing.T, since cluster.AuditPosition, ns, name string) []cluster.AuditEvent {
+// listDeleteRequests returns the controller's delete requests for a TrainJob.
+func listDeleteRequests(t *testing.T, since cluster.AuditPosition, ns, name string) []cluster.AuditEvent {
 	t.Helper()
-	return requests(t, since, ns, cluster.AuditFilter{Verbs: []string{"delete"}, Resource: "trainjobs", Name: name})
+	return listRequests(t, since, ns, cluster.AuditFilter{Verbs: []string{"delete"}, Resource: "trainjobs", Name: name})
 }
 
 func TestTTLAfterCompletion(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
 	before := env.AuditPosition(t)
-	job := createCompleted(t, ns, "a", builders.TTL(15))
-	finished := condition(t, job, trainer.TrainJobComplete).LastTransitionTime.Time
-	waitForNoJob(t, ns, "a", 30*time.Second)
+	job := createCompletedTrainJob(t, ns, "a", builders.TTL(15))
+	finished := getCondition(t, job, trainer.TrainJobComplete).LastTransitionTime.Time
+	waitForTrainJobDeletion(t, ns, "a", 30*time.Second)
 	env.WaitForRequest(t, before, ns, "delete", "trainjobs", 200)
-	deletes := deleteRequestsFor(t, before, ns, "a")
+	deletes := listDeleteRequests(t, before, ns, "a")
 	if len(deletes) != 1 {
 		t.Fatalf("expected one delete request, got:\n%s", formatRequests(deletes))
 	}
-	if took := deletes[0].Received.Sub(finished); took < 15*time.Second || took > 15*time.Second+timerSlack {
-		t.Errorf("the TrainJob was deleted %v after it finished, want 15s", took)
+	if elapsed := deletes[0].Received.Sub(finished); elapsed < 15*time.Second || elapsed > 15*time.Second+timerTolerance {
+		t.Errorf("the TrainJob was deleted %v after it finished, want 15s", elapsed)
 	}
-	waitForNoJobSet(t, ns, "a", defaultTimeout)
+	waitForJobSetDeletion(t, ns, "a", defaultTimeout)
 }
 
 func TestTTLAfterFailure(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	env.Create(t, newJob(ns, "a", builders.TTL(7), builders.Deadline(3)))
+	env.Create(t, newTrainJob(ns, "a", builders.TTL(7), builders.Deadline(3)))
 	env.WaitForState(t, ns, "a", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, defaultTimeout)
-	waitForNoJob(t, ns, "a", defaultTimeout)
-	waitForNoJobSet(t, ns, "a", defaultTimeout)
+	waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
+	waitForJobSetDeletion(t, ns, "a", defaultTimeout)
 }
 
 func TestTTLWithFinalizer(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
 	before := env.AuditPosition(t)
-	env.Create(t, newJob(ns, "a", builders.TTL(3), func(job *trainer.TrainJob) { job.Finalizers = []string{finalizer} }))
+	env.Create(t, newTrainJob(ns, "a", builders.TTL(3), func(job *trainer.TrainJob) { job.Finalizers = []string{finalizer} }))
 	waitForJobSet(t, ns, "a", "", defaultTimeout)
 	markJobSetCompleted(t, ns, "a")
 	env.WaitForState(t, ns, "a", trainer.TrainJobComplete, "", defaultTimeout)
@@ -65,19 +65,19 @@ func TestTTLWithFinalizer(t *testing.T) {
 
 	afterDeletion := env.AuditPosition(t)
 	deleteJobSet(t, ns, "a")
-	env.PatchTrainJob(t, ns, "a", labelEdit)
+	env.PatchTrainJob(t, ns, "a", addLabelPatch)
 	harness.Consistently(t, 5*time.Second, func() string {
 		if env.TrainJob(t, ns, "a").Status.State != trainer.TrainJobComplete {
-			return "the TrainJob is no longer Complete"
+			return "expected the TrainJob to stay Complete"
 		}
 		return ""
 	})
-	if deletes := deleteRequestsFor(t, before, ns, "a"); len(deletes) != 1 {
+	if deletes := listDeleteRequests(t, before, ns, "a"); len(deletes) != 1 {
 		t.Errorf("expected one delete request, got:\n%s", formatRequests(deletes))
 	}
 	expectNoCreates(t, afterDeletion, ns)
-	env.PatchTrainJob(t, ns, "a", removeFinalizers)
-	waitForNoJob(t, ns, "a", defaultTimeout)
+	env.PatchTrainJob(t, ns, "a", removeFinalizersPatch)
+	waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
 }
 
 func TestZeroTTL(t *testing.T) {
@@ -90,7 +90,7 @@ func TestZeroTTL(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer events.Stop()
-	env.Create(t, newJob(ns, "a", builders.TTL(0)))
+	env.Create(t, newTrainJob(ns, "a", builders.TTL(0)))
 	waitForJobSet(t, ns, "a", "", defaultTimeout)
 	markJobSetCompleted(t, ns, "a")
 	seen := false
@@ -113,16 +113,16 @@ func TestZeroTTL(t *testing.T) {
 func TestMaxTTL(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	createCompleted(t, ns, "a", builders.TTL(math.MaxInt32))
-	waitForNoRequests(t, ns)
+	createCompletedTrainJob(t, ns, "a", builders.TTL(math.MaxInt32))
+	waitForControllerIdle(t, ns)
 	before := env.AuditPosition(t)
 	harness.Consistently(t, 5*time.Second, func() string {
 		if !env.TrainJob(t, ns, "a").DeletionTimestamp.IsZero() {
-			return "the TrainJob is being deleted"
+			return "unexpected deletionTimestamp on the TrainJob"
 		}
 		return ""
 	})
-	if all := requests(t, before, ns, cluster.AuditFilter{Match: excludeEvents}); len(all) > 0 {
+	if all := listRequests(t, before, ns, cluster.AuditFilter{Match: excludeEvents}); len(all) > 0 {
 		t.Errorf("unexpected requests:\n%s", formatRequests(all))
 	}
 }

@@ -14,12 +14,12 @@ import (
 func TestSyncOnJobSetStatus(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	env.Create(t, newJob(ns, "a"))
+	env.Create(t, newTrainJob(ns, "a"))
 	waitForJobSet(t, ns, "a", "", defaultTimeout)
-	waitForNoRequests(t, ns)
+	waitForControllerIdle(t, ns)
 	markJobSetReady(t, ns, "a")
 	env.WaitForState(t, ns, "a", trainer.TrainJobRunning, "", watchEventTimeout)
-	waitForNoRequests(t, ns)
+	waitForControllerIdle(t, ns)
 	env.UpdateJobSetStatus(t, ns, "a", builders.Jobs(builders.ActiveStatus("node")))
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, watchEventTimeout)
 }
@@ -27,9 +27,9 @@ func TestSyncOnJobSetStatus(t *testing.T) {
 func TestJobSetRecreation(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	createRunning(t, ns, "a")
+	createRunningTrainJob(t, ns, "a")
 	old := waitForJobSet(t, ns, "a", "", defaultTimeout)
-	waitForNoRequests(t, ns)
+	waitForControllerIdle(t, ns)
 	deleteJobSet(t, ns, "a")
 	waitForJobSet(t, ns, "a", old.UID, watchEventTimeout)
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, watchEventTimeout)
@@ -39,19 +39,19 @@ func TestJobSetRecreation(t *testing.T) {
 func TestSnapshotRecreation(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)
-	createRunning(t, ns, "a")
+	createRunningTrainJob(t, ns, "a")
 	old := waitForSnapshot(t, ns, "a", "", defaultTimeout)
 	editRuntime(t, ns, "torch", func(spec *trainer.TrainingRuntimeSpec) {
 		spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Image = "node:newer"
 	})
 	env.WaitForCaches(t)
-	waitForNoRequests(t, ns)
+	waitForControllerIdle(t, ns)
 	deleteConfigMap(t, ns, old.Name)
 	cm := waitForSnapshot(t, ns, "a", old.UID, watchEventTimeout)
 	harness.Eventually(t, watchEventTimeout, func() string {
 		job := env.TrainJob(t, ns, "a")
 		if job.Status.State != trainer.TrainJobRunning {
-			t.Fatalf("the TrainJob is %s, want Running because a running JobSet does not need the snapshot", job.Status.State)
+			t.Fatalf("got state %s, want Running because a running JobSet does not need the snapshot", job.Status.State)
 		}
 		if job.Status.RuntimeSnapshot.UID != cm.UID {
 			return "the status does not refer to the new snapshot"
@@ -64,30 +64,30 @@ func TestSnapshotRecreation(t *testing.T) {
 func TestWaitForPreviousJobSet(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	createRunning(t, ns, "a")
-	patchJobSet(t, ns, "a", addFinalizer)
+	createRunningTrainJob(t, ns, "a")
+	patchJobSet(t, ns, "a", addFinalizerPatch)
 	markJobSetCompleted(t, ns, "a")
 	old := env.WaitForState(t, ns, "a", trainer.TrainJobComplete, "", defaultTimeout)
 	oldSet, err := jobSets(ns).Get(t.Context(), "a", metav1.GetOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	deleteJob(t, ns, "a", metav1.DeletePropagationBackground)
-	waitForNoJob(t, ns, "a", defaultTimeout)
+	deleteTrainJob(t, ns, "a", metav1.DeletePropagationBackground)
+	waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
 
-	job := env.Create(t, newJob(ns, "a"))
+	job := env.Create(t, newTrainJob(ns, "a"))
 	if job.UID == old.UID {
-		t.Fatal("got the old TrainJob, want the new one")
+		t.Fatal("expected the recreated TrainJob, got the UID of the deleted TrainJob")
 	}
 	job = env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonJobSetConflict, defaultTimeout)
 	expectMessage(t, job, "deleted TrainJob")
 	harness.Consistently(t, quietPeriod, func() string {
 		if state := env.TrainJob(t, ns, "a").Status.State; state != trainer.TrainJobPending {
-			return "the new TrainJob is " + string(state) + " while the old JobSet exists, want Pending"
+			return "got state " + string(state) + " while the old JobSet exists, want Pending"
 		}
 		return ""
 	})
-	patchJobSet(t, ns, "a", removeFinalizers)
+	patchJobSet(t, ns, "a", removeFinalizersPatch)
 	waitForJobSet(t, ns, "a", oldSet.UID, watchEventTimeout)
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, watchEventTimeout)
 }
@@ -95,16 +95,16 @@ func TestWaitForPreviousJobSet(t *testing.T) {
 func TestWaitForPreviousSnapshot(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	env.Create(t, newJob(ns, "a", builders.Suspend(true)))
+	env.Create(t, newTrainJob(ns, "a", builders.Suspend(true)))
 	cm := waitForSnapshot(t, ns, "a", "", defaultTimeout)
 	cm.Finalizers = []string{finalizer}
 	cm, err := env.Core.CoreV1().ConfigMaps(ns).Update(t.Context(), cm, metav1.UpdateOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	deleteJob(t, ns, "a", metav1.DeletePropagationBackground)
-	waitForNoJob(t, ns, "a", defaultTimeout)
-	env.Create(t, newJob(ns, "a"))
+	deleteTrainJob(t, ns, "a", metav1.DeletePropagationBackground)
+	waitForTrainJobDeletion(t, ns, "a", defaultTimeout)
+	env.Create(t, newTrainJob(ns, "a"))
 	job := env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonSnapshotConflict, defaultTimeout)
 	expectMessage(t, job, "deleted TrainJob")
 	harness.Eventually(t, defaultTimeout, func() string {
@@ -127,14 +127,14 @@ func TestWaitForPreviousSnapshot(t *testing.T) {
 func TestJobSetConflict(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
-	foreign := builders.JobSet(newJob(ns, "a"))
-	foreign.OwnerReferences, foreign.Spec = nil, builders.TorchSpec().Template.Spec
-	foreign, err := jobSets(ns).Create(t.Context(), foreign, metav1.CreateOptions{})
+	unowned := builders.JobSet(newTrainJob(ns, "a"))
+	unowned.OwnerReferences, unowned.Spec = nil, builders.TorchSpec().Template.Spec
+	unowned, err := jobSets(ns).Create(t.Context(), unowned, metav1.CreateOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	markJobSetCompleted(t, ns, "a")
-	env.Create(t, newJob(ns, "a"))
+	env.Create(t, newTrainJob(ns, "a"))
 	job := env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonJobSetConflict, defaultTimeout)
 	expectMessage(t, job, `JobSet "a"`)
 	if len(job.Status.JobsStatus) > 0 {
@@ -145,11 +145,11 @@ func TestJobSetConflict(t *testing.T) {
 	setSuspend(t, ns, "a", false)
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonJobSetConflict, defaultTimeout)
 	current, err := jobSets(ns).Get(t.Context(), "a", metav1.GetOptions{})
-	if err != nil || current.Generation != foreign.Generation || !current.DeletionTimestamp.IsZero() {
+	if err != nil || current.Generation != unowned.Generation || !current.DeletionTimestamp.IsZero() {
 		t.Errorf("a JobSet that the TrainJob does not own was modified: %v (error: %v)", current, err)
 	}
 	deleteJobSet(t, ns, "a")
-	waitForJobSet(t, ns, "a", foreign.UID, time.Minute)
+	waitForJobSet(t, ns, "a", unowned.UID, time.Minute)
 	env.WaitForState(t, ns, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, defaultTimeout)
 }
 
@@ -173,7 +173,7 @@ func waitForEvent(t *testing.T, ns, name, reason string) {
 func TestRuntimeSnapshotAndJobSetDeletion(t *testing.T) {
 	t.Parallel()
 	env, ns := setUpEnv(t)
-	createRunning(t, ns, "a")
+	createRunningTrainJob(t, ns, "a")
 	if err := env.Trainer.TrainerV1alpha1().TrainingRuntimes(ns).Delete(t.Context(), "torch", metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ spec:
 %s`, name, namespace, spec)
 }
 
-const longName = "a-name-of-forty-seven-characters-which-is-a-lot" // 47 characters
+const longName = "a-name-of-forty-seven-characters-which-is-a-lot"
 
 func TestKubectlErrors(t *testing.T) {
 	t.Parallel()
@@ -194,7 +194,7 @@ func TestPatchTimeDefaulting(t *testing.T) {
 		}
 		return ""
 	})
-	update(t, namespace, "a", func(job *trainer.TrainJob) {
+	updateTrainJob(t, namespace, "a", func(job *trainer.TrainJob) {
 		job.Spec.RuntimePatches[1] = zonePatch("two", "y")
 		job.Spec.RuntimePatches[0].Time = nil // Older clients drop this field.
 	})
@@ -211,7 +211,7 @@ func TestDroppedTTLIsRestored(t *testing.T) {
 	env.NewTrainJob(t, namespace, "a", builders.Suspend(true), builders.TTL(300), builders.Deadline(600))
 	out := env.Kubectl(t, "patch", "tj", "a", "-n", namespace, "--type=json", "-p", `[{"op":"remove","path":"/spec/ttlSecondsAfterFinished"}]`)
 	if !strings.Contains(out, "Warning: spec.ttlSecondsAfterFinished: restored to 300") {
-		t.Errorf("output has no warning about the restored TTL: %s", out)
+		t.Errorf("expected a warning about the restored TTL, got: %s", out)
 	}
 	job := env.TrainJob(t, namespace, "a")
 	if ptr.Deref(job.Spec.TTLSecondsAfterFinished, -1) != 300 || ptr.Deref(job.Spec.ActiveDeadlineSeconds, -1) != 600 {
@@ -243,8 +243,8 @@ func zonePatch(manager, value string) trainer.RuntimePatch {
 	}}
 }
 
-// update modifies a TrainJob with a full update, retrying on conflicts.
-func update(t *testing.T, namespace, name string, change func(*trainer.TrainJob)) {
+// updateTrainJob modifies a TrainJob with a full update, retrying on conflicts.
+func updateTrainJob(t *testing.T, namespace, name string, change func(*trainer.TrainJob)) {
 	t.Helper()
 	var err error
 	for range 20 {

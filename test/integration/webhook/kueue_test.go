@@ -23,7 +23,8 @@ func updateAsKueue(t *testing.T, namespace string, change func(spec map[string]a
 	env.UpdateAsKueue(t, namespace, "a", change)
 	job := env.TrainJob(t, namespace, "a")
 	if ptr.Deref(job.Spec.TTLSecondsAfterFinished, -1) != 2 || ptr.Deref(job.Spec.ActiveDeadlineSeconds, -1) != 300 {
-		t.Errorf("got TTL %v and deadline %v after Kueue's update, want them restored", job.Spec.TTLSecondsAfterFinished, job.Spec.ActiveDeadlineSeconds)
+		t.Errorf("got TTL %v and deadline %v after Kueue's update, want 2 and 300",
+			job.Spec.TTLSecondsAfterFinished, job.Spec.ActiveDeadlineSeconds)
 	}
 }
 
@@ -37,7 +38,7 @@ func trainingPods(t *testing.T, namespace string) []corev1.Pod {
 }
 
 // waitForPods waits for two running training pods, with or without the scheduling directives that Kueue injects.
-func waitForPods(t *testing.T, namespace string, placed bool) {
+func waitForPods(t *testing.T, namespace string, wantAdmitted bool) {
 	t.Helper()
 	harness.Eventually(t, harness.Timeout, func() string {
 		running := 0
@@ -46,12 +47,12 @@ func waitForPods(t *testing.T, namespace string, placed bool) {
 				continue
 			}
 			running++
-			if got := pod.Labels["kueue.x-k8s.io/podset"] == "node" && pod.Spec.NodeSelector[corev1.LabelOSStable] == "linux"; got != placed {
+			if got := pod.Labels["kueue.x-k8s.io/podset"] == "node" && pod.Spec.NodeSelector[corev1.LabelOSStable] == "linux"; got != wantAdmitted {
 				return fmt.Sprintf("pod %s has unexpected labels %v or node selector %v", pod.Name, pod.Labels, pod.Spec.NodeSelector)
 			}
 		}
 		if running != 2 {
-			return fmt.Sprintf("%d pods are running, want 2", running)
+			return fmt.Sprintf("got %d running pods, want 2", running)
 		}
 		return ""
 	})
@@ -74,7 +75,7 @@ func TestKueueAdmissionAndEviction(t *testing.T) {
 		harness.Eventually(t, harness.Timeout, func() string {
 			for _, counts := range env.TrainJob(t, namespace, "a").Status.JobsStatus {
 				if counts.Active > 0 {
-					return "the status still reports an active Job"
+					return "expected no active Jobs in status.jobsStatus"
 				}
 			}
 			return ""

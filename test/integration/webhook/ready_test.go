@@ -30,7 +30,7 @@ func selfSignedCert(t *testing.T) (cert, key, ca []byte) {
 	}
 	_, ca, found := bytes.Cut(cert, []byte("-----END CERTIFICATE-----\n"))
 	if !found || len(ca) == 0 {
-		t.Fatalf("no CA certificate in:\n%s", cert)
+		t.Fatalf("failed to find a CA certificate in:\n%s", cert)
 	}
 	return cert, key, ca
 }
@@ -59,7 +59,7 @@ func setCABundle(t *testing.T, caBundle []byte) {
 	}
 }
 
-func waitForReady(t *testing.T, c *harness.Controller, ready bool, why string) {
+func waitForReady(t *testing.T, c *harness.Controller, ready bool, wantReason string) {
 	t.Helper()
 	harness.Eventually(t, syncTimeout, func() string {
 		body, err := c.Get(t.Context(), "/readyz")
@@ -67,23 +67,23 @@ func waitForReady(t *testing.T, c *harness.Controller, ready bool, why string) {
 		case ready && err != nil:
 			return err.Error()
 		case !ready && err == nil:
-			return "still ready: " + body
-		case !ready && !strings.Contains(err.Error(), why):
-			return "not ready for an unexpected reason: " + err.Error()
+			return "expected the readiness check to fail, got: " + body
+		case !ready && !strings.Contains(err.Error(), wantReason):
+			return "unexpected readiness check error: " + err.Error()
 		}
 		return ""
 	})
 }
 
 func TestCABundleRepair(t *testing.T) {
-	_, _, foreignCA := selfSignedCert(t)
-	setCABundle(t, foreignCA)
+	_, _, unrelatedCA := selfSignedCert(t)
+	setCABundle(t, unrelatedCA)
 	waitForReady(t, env.Controller, true, "")
-	if now, err := getCABundle(t.Context()); err == nil && bytes.Equal(now, foreignCA) {
+	if now, err := getCABundle(t.Context()); err == nil && bytes.Equal(now, unrelatedCA) {
 		// The controller has not synced yet.
 		harness.Eventually(t, syncTimeout, func() string {
-			if now, err := getCABundle(t.Context()); err != nil || bytes.Equal(now, foreignCA) {
-				return "the configuration still has the foreign CA"
+			if now, err := getCABundle(t.Context()); err != nil || bytes.Equal(now, unrelatedCA) {
+				return "the caBundle of the webhook configuration has not been restored"
 			}
 			return ""
 		})
@@ -127,7 +127,7 @@ func TestSecretRecreation(t *testing.T) {
 	job := 0
 	harness.Eventually(t, syncTimeout, func() string {
 		job++
-		env.NewTrainJob(t, namespace, "job-"+string(rune('a'+job%26))+string(rune('a'+job/26)), builders.Suspend(true)) // Fails the test if denied.
+		env.NewTrainJob(t, namespace, "job-"+string(rune('a'+job%26))+string(rune('a'+job/26)), builders.Suspend(true)) // Must be admitted.
 		after, err := secrets.Get(t.Context(), secret, metav1.GetOptions{})
 		if err != nil {
 			return err.Error()
@@ -137,14 +137,14 @@ func TestSecretRecreation(t *testing.T) {
 		}
 		known, err := getCABundle(t.Context())
 		if err != nil || !bytes.Equal(known, after.Data["ca.crt"]) {
-			return "the new CA is not in the configuration"
+			return "the webhook configuration does not contain the new CA"
 		}
 		return ""
 	})
 }
 
-// writeMount updates files as the kubelet does: it writes a new directory and then swaps a symlink.
-func writeMount(t *testing.T, dir, version string, files map[string][]byte) {
+// writeSecretVolume updates files as the kubelet does: it writes a new directory and then swaps a symlink.
+func writeSecretVolume(t *testing.T, dir, version string, files map[string][]byte) {
 	t.Helper()
 	if err := os.Mkdir(filepath.Join(dir, version), 0o755); err != nil {
 		t.Fatal(err)
@@ -172,37 +172,37 @@ func TestCertificateFileReload(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
 	stopWebhookServer(t)
-	own := proxy.Backends()
-	t.Cleanup(func() { setBackends(t, own...) })
+	originalBackends := proxy.Backends()
+	t.Cleanup(func() { setBackends(t, originalBackends...) })
 	cert, key, ca := selfSignedCert(t)
 	nextCert, nextKey, nextCA := selfSignedCert(t)
-	both := append(bytes.Clone(ca), nextCA...)
-	setCABundle(t, both)
+	combinedCA := append(bytes.Clone(ca), nextCA...)
+	setCABundle(t, combinedCA)
 	dir := t.TempDir()
-	writeMount(t, dir, "..one", map[string][]byte{"tls.crt": cert, "tls.key": key, "ca.crt": ca})
+	writeSecretVolume(t, dir, "..one", map[string][]byte{"tls.crt": cert, "tls.key": key, "ca.crt": ca})
 	c, address := startReplica(t, "files", "--webhook-cert-dir="+dir)
 	setBackends(t, address)
 	if err := env.WaitForWebhooks(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	first, err := handshake(t.Context(), address, ca)
+	first, err := getCertificateSerial(t.Context(), address, ca)
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeMount(t, dir, "..two", map[string][]byte{"tls.crt": nextCert, "tls.key": nextKey, "ca.crt": nextCA})
+	writeSecretVolume(t, dir, "..two", map[string][]byte{"tls.crt": nextCert, "tls.key": nextKey, "ca.crt": nextCA})
 	harness.Eventually(t, syncTimeout, func() string {
-		if serial, err := handshake(t.Context(), address, both); err != nil || serial == first {
-			return "the first certificate is still served"
+		if serial, err := getCertificateSerial(t.Context(), address, combinedCA); err != nil || serial == first {
+			return "the webhook server still serves the old certificate"
 		}
 		return ""
 	})
 	env.NewTrainJob(t, namespace, "a", builders.Suspend(true))
-	if now, err := getCABundle(t.Context()); err != nil || !bytes.Equal(now, both) {
+	if now, err := getCABundle(t.Context()); err != nil || !bytes.Equal(now, combinedCA) {
 		t.Errorf("the controller changed the caBundle (error: %v)", err)
 	}
 	// The controller is not ready while the API server does not trust its certificate.
 	setCABundle(t, ca)
 	waitForReady(t, c, false, "certificate signed by unknown authority")
-	setCABundle(t, both)
+	setCABundle(t, combinedCA)
 	waitForReady(t, c, true, "")
 }

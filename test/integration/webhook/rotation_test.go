@@ -18,27 +18,27 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// paceEnv is the environment variable that sets the interval between creates in the rotation test. The
+// createIntervalEnv is the environment variable that sets the interval between creates in the rotation test. The
 // certificate lifetime scales with it, so the number of rotations stays the same.
-const paceEnv = "TRAINJOB_ROTATION_PACE"
+const createIntervalEnv = "TRAINJOB_ROTATION_PACE"
 
 var (
-	creates     = harness.ShortOrLong(64, 200)
-	perLifetime = creates * 5 / 8
-	defaultPace = 20 * time.Second / time.Duration(perLifetime)
+	numCreates             = harness.ShortOrLong(64, 200)
+	createsPerCertLifetime = numCreates * 5 / 8
+	defaultCreateInterval  = 20 * time.Second / time.Duration(createsPerCertLifetime)
 )
 
 func getCreateInterval(t *testing.T) time.Duration {
 	t.Helper()
-	given := os.Getenv(paceEnv)
-	if given == "" {
-		return defaultPace
+	envValue := os.Getenv(createIntervalEnv)
+	if envValue == "" {
+		return defaultCreateInterval
 	}
-	pace, err := time.ParseDuration(given)
-	if err != nil || pace < defaultPace {
-		t.Fatalf("%s=%s: must be a duration of at least %v, such as 1s", paceEnv, given, defaultPace)
+	interval, err := time.ParseDuration(envValue)
+	if err != nil || interval < defaultCreateInterval {
+		t.Fatalf("%s=%s: must be a duration of at least %v, such as 1s", createIntervalEnv, envValue, defaultCreateInterval)
 	}
-	return pace
+	return interval
 }
 
 // startReplica starts an additional controller with webhooks and returns it with its webhook address.
@@ -79,8 +79,8 @@ func getCABundle(ctx context.Context) ([]byte, error) {
 	return found.Webhooks[0].ClientConfig.CABundle, nil
 }
 
-// handshake verifies the certificate at address against bundle and returns its serial number.
-func handshake(ctx context.Context, address string, bundle []byte) (string, error) {
+// getCertificateSerial verifies the certificate at address against bundle and returns its serial number.
+func getCertificateSerial(ctx context.Context, address string, bundle []byte) (string, error) {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(bundle)
 	dialer := tls.Dialer{Config: &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots, ServerName: "127.0.0.1"}}
@@ -92,8 +92,8 @@ func handshake(ctx context.Context, address string, bundle []byte) (string, erro
 	return connection.(*tls.Conn).ConnectionState().PeerCertificates[0].SerialNumber.String(), nil
 }
 
-// watcher repeatedly connects to servers, like a client that never reloads its CA bundle.
-type watcher struct {
+// certProber repeatedly connects to servers, like a client that never reloads its CA bundle.
+type certProber struct {
 	// trusted is the CA bundle from before the first rotation.
 	trusted []byte
 
@@ -102,10 +102,10 @@ type watcher struct {
 	errs    []error
 }
 
-func (w *watcher) run(ctx context.Context, addresses []string) {
+func (w *certProber) run(ctx context.Context, addresses []string) {
 	for ctx.Err() == nil {
 		for _, address := range addresses {
-			serial, err := handshake(ctx, address, w.trusted)
+			serial, err := getCertificateSerial(ctx, address, w.trusted)
 			w.mu.Lock()
 			switch {
 			case err == nil:
@@ -134,11 +134,11 @@ func TestCertificateRotation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pace := getCreateInterval(t)
-	lifetime := time.Duration(perLifetime) * pace
+	interval := getCreateInterval(t)
+	lifetime := time.Duration(createsPerCertLifetime) * interval
 	flags := []string{"--webhook-cert-lifetime=" + lifetime.String(), "--leader-elect=true"}
-	own := proxy.Backends()
-	t.Cleanup(func() { setBackends(t, own...) })
+	originalBackends := proxy.Backends()
+	t.Cleanup(func() { setBackends(t, originalBackends...) })
 	_, first := startReplica(t, "first", flags...)
 	_, second := startReplica(t, "second", flags...)
 	setBackends(t, first, second)
@@ -146,11 +146,11 @@ func TestCertificateRotation(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	watching, stop := context.WithCancel(t.Context())
-	seen := &watcher{trusted: before, serials: map[string]map[string]bool{}}
+	probeCtx, stop := context.WithCancel(t.Context())
+	prober := &certProber{trusted: before, serials: map[string]map[string]bool{}}
 	var running sync.WaitGroup
-	running.Go(func() { seen.run(watching, []string{first, second}) })
-	for i := range creates {
+	running.Go(func() { prober.run(probeCtx, []string{first, second}) })
+	for i := range numCreates {
 		job := builders.TrainJob(fmt.Sprintf("job-%d", i), builders.Runtime(trainer.TrainingRuntimeKind, harness.RuntimeName), builders.Suspend(true))
 		job.Namespace = namespace
 		if _, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Create(t.Context(), job, metav1.CreateOptions{}); err != nil {
@@ -158,21 +158,21 @@ func TestCertificateRotation(t *testing.T) {
 		}
 		// Make the API server reconnect, so that it verifies the current certificate.
 		proxy.CloseConnections()
-		<-time.After(pace)
+		<-time.After(interval)
 	}
 	stop()
 	running.Wait()
-	for _, err := range seen.errs {
+	for _, err := range prober.errs {
 		t.Error(err)
 	}
 	for _, address := range []string{first, second} {
-		if n := len(seen.serials[address]); n < 3 {
-			t.Errorf("%s served %d certificates, want at least 3", address, n)
+		if n := len(prober.serials[address]); n < 3 {
+			t.Errorf("got %d distinct certificates from %s, want at least 3", n, address)
 		}
 	}
 	served := proxy.Served()
 	if served[first] == 0 || served[second] == 0 {
 		t.Errorf("got connection counts %v, want at least one per replica", served)
 	}
-	t.Logf("certificates by replica: %d, %d; connections: %v", len(seen.serials[first]), len(seen.serials[second]), served)
+	t.Logf("certificates by replica: %d, %d; connections: %v", len(prober.serials[first]), len(prober.serials[second]), served)
 }

@@ -33,14 +33,14 @@ func TestScaleAsNamespaceUser(t *testing.T) {
 	for _, role := range []string{"view", "edit"} {
 		env.Kubectl(t, "create", "rolebinding", role, "--clusterrole="+role, "--user="+role, "-n", namespace)
 	}
-	as := func(user string, args ...string) (string, error) {
+	kubectlAs := func(user string, args ...string) (string, error) {
 		return env.TryKubectl(t.Context(), append(args, "--as="+user, "-n", namespace)...)
 	}
 	wantReplicas := func(want string) {
 		t.Helper()
 		for _, user := range []string{"view", "edit"} {
 			harness.Eventually(t, harness.Timeout, func() string { // Role aggregation is asynchronous.
-				if out, err := as(user, "get", "trainjob", "a", "--subresource=scale", "-o", "jsonpath={.spec.replicas}"); out != want {
+				if out, err := kubectlAs(user, "get", "trainjob", "a", "--subresource=scale", "-o", "jsonpath={.spec.replicas}"); out != want {
 					return fmt.Sprintf("user %s: got replicas %q (error: %v), want %s", user, out, err, want)
 				}
 				return ""
@@ -49,19 +49,19 @@ func TestScaleAsNamespaceUser(t *testing.T) {
 	}
 
 	wantReplicas("3") // The runtime's numNodes.
-	if out, err := as("edit", "scale", "trainjob", "a", "--replicas=2"); err != nil {
+	if out, err := kubectlAs("edit", "scale", "trainjob", "a", "--replicas=2"); err != nil {
 		t.Fatalf("failed to scale: %v: %s", err, out)
 	}
 	wantReplicas("2")
 	// With a precondition, kubectl updates the subresource instead of patching it.
-	if out, err := as("edit", "scale", "trainjob", "a", "--current-replicas=2", "--replicas=4"); err != nil {
+	if out, err := kubectlAs("edit", "scale", "trainjob", "a", "--current-replicas=2", "--replicas=4"); err != nil {
 		t.Fatalf("failed to scale with a precondition: %v: %s", err, out)
 	}
-	if out, err := as("edit", "scale", "trainjob", "a", "--replicas=5"); err == nil || !strings.Contains(out, "maxNodes") {
-		t.Errorf("scale above maxNodes: got error %v and output %s, want a rejection", err, out)
+	if out, err := kubectlAs("edit", "scale", "trainjob", "a", "--replicas=5"); err == nil || !strings.Contains(out, "maxNodes") {
+		t.Errorf("expected scaling above maxNodes to be rejected, got error %v and output %s", err, out)
 	}
-	if out, err := as("view", "scale", "trainjob", "a", "--replicas=3"); err == nil || !strings.Contains(out, "forbidden") {
-		t.Errorf("scale with the view role: got error %v and output %s, want Forbidden", err, out)
+	if out, err := kubectlAs("view", "scale", "trainjob", "a", "--replicas=3"); err == nil || !strings.Contains(out, "forbidden") {
+		t.Errorf("expected scaling with the view role to be forbidden, got error %v and output %s", err, out)
 	}
 	wantReplicas("4")
 }
