@@ -68,8 +68,10 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	fs := sections.FlagSet("connection")
 	fs.StringVar(&o.Kubeconfig, "kubeconfig", o.Kubeconfig,
 		"Path to a kubeconfig file. Defaults to $KUBECONFIG, ~/.kube/config, and then the in-cluster configuration.")
-	fs.Float32Var(&o.KubeAPIQPS, "kube-api-qps", o.KubeAPIQPS, "Maximum sustained queries per second to the API server.")
-	fs.IntVar(&o.KubeAPIBurst, "kube-api-burst", o.KubeAPIBurst, "Maximum burst of requests to the API server.")
+	fs.Float32Var(&o.KubeAPIQPS, "kube-api-qps", o.KubeAPIQPS,
+		"Maximum requests per second to the API server from each of the log, authentication and authorization clients. "+
+			"Lists and watches are not rate limited.")
+	fs.IntVar(&o.KubeAPIBurst, "kube-api-burst", o.KubeAPIBurst, "Maximum burst of the requests that --kube-api-qps limits.")
 
 	fs = sections.FlagSet("storage")
 	o.addDatabaseFlag(fs)

@@ -82,6 +82,12 @@ func restConfig(o *Options) (*rest.Config, error) {
 }
 
 func newCollector(config *rest.Config, db *store.Store, o *Options) (*collector.Collector, error) {
+	logs, err := kubernetes.NewForConfig(config)
+	if err != nil {
+		return nil, err
+	}
+	config = rest.CopyConfig(config)
+	config.QPS = -1 // see collector.Config
 	core, err := kubernetes.NewForConfig(config)
 	if err != nil {
 		return nil, err
@@ -96,7 +102,7 @@ func newCollector(config *rest.Config, db *store.Store, o *Options) (*collector.
 	}
 	return collector.New(collector.Config{
 		Core: core, Trainer: trainer, JobSet: jobSet, Store: db, Clock: clock.RealClock{}, Interval: o.WriteInterval, LogLines: o.LogLines,
-		OmitCommands: o.OmitCommands,
+		Logs: logs, OmitCommands: o.OmitCommands,
 	})
 }
 

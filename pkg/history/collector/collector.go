@@ -36,6 +36,8 @@ type Store interface {
 
 // Config holds the dependencies and settings of a Collector.
 type Config struct {
+	// Core, Trainer and JobSet are used to list and watch. They must not be rate limited, because a list takes many
+	// sequential requests and starts over if its resourceVersion expires.
 	Core    kubernetes.Interface
 	Trainer versioned.Interface
 	JobSet  jobsetversioned.Interface
@@ -43,6 +45,8 @@ type Config struct {
 	Clock   clock.WithTicker
 	// Interval is the time between writes. Updates to an object within one interval are coalesced.
 	Interval time.Duration
+	// Logs is used to read container logs. It is required if LogLines is positive.
+	Logs kubernetes.Interface
 	// LogLines is the number of log lines to store per failed container. Zero disables log collection.
 	LogLines int64
 	// OmitCommands masks all commands, arguments and environment variable values.
@@ -85,7 +89,7 @@ func New(config Config) (*Collector, error) {
 		events: config.Core.CoreV1().Events(metav1.NamespaceAll), unwrittenEvents: make(chan struct{}, maxUnwrittenEvents),
 	}
 	if config.LogLines > 0 {
-		c.logs = newLogReader(config.Core, config.LogLines, c.onLog)
+		c.logs = newLogReader(config.Logs, config.LogLines, c.onLog)
 	}
 	return c, c.setupInformers(&config)
 }
