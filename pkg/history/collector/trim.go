@@ -33,9 +33,9 @@ func (c *Collector) trim(obj any) (any, error) {
 	case *corev1.Namespace:
 		return &corev1.Namespace{ObjectMeta: identityMeta(&o.ObjectMeta)}, nil
 	case *trainer.TrainJob:
-		// Check the size before masking, which is slow for large objects.
+		// Check the size before masking, which is slow for large objects, and again afterward, because masking can increase it.
 		if size := jsonSize(informers.Strip(o)); c.budget.admit(o, size) {
-			if masked, err := c.maskTrainJob(o, size); err == nil {
+			if masked, err := c.maskTrainJob(o, size); err == nil && c.budget.admit(masked, jsonSize(masked)) {
 				return masked, nil
 			}
 		}
@@ -47,7 +47,7 @@ func (c *Collector) trim(obj any) (any, error) {
 			if !c.budget.allowMasking(js, size, c.clock.Now()) {
 				js.ObjectMeta = trimMeta(&js.ObjectMeta) // keep the status, which tenants cannot write
 			}
-			if masked, err := maskObject(c.masker, js); err == nil {
+			if masked, err := maskObject(c.masker, js); err == nil && c.budget.admit(masked, jsonSize(masked)) {
 				return masked, nil
 			}
 		}

@@ -61,6 +61,31 @@ func TestUnownedSnapshotLimit(t *testing.T) {
 	}
 }
 
+func TestSizeLimitAfterMasking(t *testing.T) {
+	job := builders.TrainJob("a")
+	for name, object := range map[string]metav1.Object{"TrainJob": job, "JobSet": builders.JobSet(job)} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			// trimmedSize transforms the object once, as a watch does. Masking increases its size by one byte.
+			trimmedSize := func(padding int) int {
+				object.SetAnnotations(map[string]string{"a": "HF_TOKEN=hunter2", "b": strings.Repeat(".", padding)})
+				trimmed, err := f.trim(object)
+				if err != nil {
+					t.Fatal(err)
+				}
+				return jsonSize(trimmed)
+			}
+			padding := maxObjectBytes - trimmedSize(0)
+			if got := trimmedSize(padding); got != maxObjectBytes {
+				t.Errorf("got %d bytes for an object at the limit, want %d", got, maxObjectBytes)
+			}
+			if got := trimmedSize(padding + 1); got > exemptBytesPerObject {
+				t.Errorf("got %d bytes for an object that exceeds the limit after masking, want at most %d", got, exemptBytesPerObject)
+			}
+		})
+	}
+}
+
 func TestMaskingRateLimit(t *testing.T) {
 	f := newFixture(t)
 	large := strings.Repeat("x", 2*exemptBytesPerObject)
