@@ -34,6 +34,18 @@ func TestInvalidFlags(t *testing.T) {
 	}
 }
 
+func TestValidateKubeAPIQPS(t *testing.T) {
+	for value, want := range map[string]bool{"0.5": true, "0": false, "NaN": false, "+Inf": false} {
+		o := NewOptions()
+		if err := o.Flags().FlagSets["connection"].Set("kube-api-qps", value); err != nil {
+			t.Fatal(err)
+		}
+		if err := o.Validate(); (err == nil) != want {
+			t.Errorf("%s: Validate() = %v, want valid = %t", value, err, want)
+		}
+	}
+}
+
 func TestValidateWebBindAddressWithoutTLS(t *testing.T) {
 	for address, want := range map[string]bool{
 		"127.0.0.1:0": true, "[::1]:8090": true, "localhost:8090": true,

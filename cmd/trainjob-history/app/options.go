@@ -3,6 +3,7 @@ package app
 import (
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -131,7 +132,7 @@ func (o *Options) Validate() error {
 			errs = append(errs, fmt.Errorf("invalid --%s %q: %s", flag, fmt.Sprint(value), want))
 		}
 	}
-	check(o.KubeAPIQPS > 0, "kube-api-qps", o.KubeAPIQPS, "must be a positive number")
+	check(o.KubeAPIQPS > 0 && o.KubeAPIQPS <= math.MaxFloat32, "kube-api-qps", o.KubeAPIQPS, "must be a positive number")
 	check(o.KubeAPIBurst > 0, "kube-api-burst", o.KubeAPIBurst, "must be at least 1")
 	check(o.Database != "", "database", o.Database, "must be a file path such as /data/history.db or a URL such as postgres://user@host/name")
 	check(o.RetentionPeriod >= 0, "retention-period", o.RetentionPeriod, "must be a duration such as 720h, or 0")
