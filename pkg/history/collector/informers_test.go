@@ -50,7 +50,8 @@ func (c *expiringClient) Watch(_ context.Context, options metav1.ListOptions) (w
 }
 
 func TestInformerRestartsExpiredList(t *testing.T) {
-	informer := newInformer[*corev1.PodList](&expiringClient{t: t}, &corev1.Pod{}, "selector", func(obj any) (any, error) { return obj, nil })
+	identity := func(obj any) (any, error) { return obj, nil }
+	informer := newInformer[*corev1.PodList](&expiringClient{t: t}, &corev1.Pod{}, "selector", identity)
 	ctx, cancel := context.WithTimeout(t.Context(), wait.ForeverTestTimeout)
 	defer cancel()
 	go informer.RunWithContext(ctx)
