@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -161,8 +162,10 @@ func TestNamespaceDeletion(t *testing.T) {
 	}
 	harness.Eventually(t, 2*time.Minute, func() string {
 		current, err := env.Core.CoreV1().Namespaces().Get(t.Context(), ns, metav1.GetOptions{})
-		if err != nil {
+		if apierrors.IsNotFound(err) {
 			return ""
+		} else if err != nil {
+			return err.Error()
 		}
 		return fmt.Sprintf("the namespace still exists: %+v", current.Status)
 	})
