@@ -40,7 +40,7 @@ var differences = []intendedDifference{
 	{[]string{"TrainJob"}, "required",
 		"A TrainJob without a spec has no runtime and could never run."},
 	{[]string{"TrainJob"}, "rules",
-		"Four additional rules. The TTL and deadline are immutable but may be omitted, because clients with older types drop them. " +
+		"The TTL and deadline are immutable but may be omitted, because clients with older types drop them. " +
 			"Only an elastic TrainJob can change its number of nodes, and only within its bounds."},
 	{[]string{"TrainJob.spec"}, "rules",
 		"As in Trainer's webhook, runtime patches can be added or removed only while suspended, " +
