@@ -121,16 +121,20 @@ func (c *Controller) handlePod(pod *podinfo.Pod) {
 				return p.Node == pod.Node && p.Attempt == pod.Attempt || p.Attempt < pod.Attempt-trainjob.MaxReschedules
 			}), pod)
 		}
-		failures := map[int32]int{} // number of failures per attempt
+		failures := map[int32][]time.Time{} // failure times by attempt
 		for _, faultyPod := range *pods {
-			failures[faultyPod.Attempt]++
+			failures[faultyPod.Attempt] = append(failures[faultyPod.Attempt], faultyPod.NodeFault.Time)
 		}
 		*pods = slices.DeleteFunc(*pods, func(faultyPod *podinfo.Pod) bool {
 			// If several nodes fail in the same attempt, the cause may be a transient outage. In that case, a successful
-			// check in a later attempt does not confirm that the nodes are faulty.
+			// check in a later attempt does not confirm that the nodes are faulty. An elastic TrainJob replaces pods within
+			// an attempt, so the same applies to its pods that were created after the first failure.
+			times := failures[faultyPod.Attempt]
 			passed := func(peer *podinfo.Pod) bool {
+				concurrent := peer.Attempt == faultyPod.Attempt &&
+					(job.Status.Elastic == nil || slices.MinFunc(times, time.Time.Compare).After(peer.CreationTimestamp.Time))
 				return peer.Node != faultyPod.Node && slices.Contains(peer.PassedChecks, faultyPod.NodeFault.Check) &&
-					(peer.Attempt == faultyPod.Attempt || failures[faultyPod.Attempt] == 1)
+					(concurrent || len(times) == 1)
 			}
 			confirmed := ptr.Deref(job.Status.Nodes, 0) == 1 || passed(pod) || faultyPod == pod && slices.ContainsFunc(peers, passed)
 			if confirmed {

@@ -159,6 +159,31 @@ func TestNodeFaultConfirmation(t *testing.T) {
 	}
 }
 
+func TestElasticNodeFaultConfirmation(t *testing.T) {
+	elastic := newJob("elastic", 3)
+	elastic.Status.Elastic = &trainer.ElasticStatus{}
+	at := func(second time.Duration) time.Time { return builders.Epoch.Add(second * time.Second) }
+	for name, tc := range map[string]struct {
+		peerCreated time.Time
+		quarantined []int
+	}{
+		"a pod that started with the failed pods passes":    {peerCreated: at(0), quarantined: []int{0, 1}},
+		"a replacement created at the first failure passes": {peerCreated: at(10)},
+		"a replacement created after all failures passes":   {peerCreated: at(13)},
+	} {
+		ct.Run(t, name, func(t *testing.T, f *ct.Fixture) {
+			startController(f, append(healthyNodes(200), elastic, builders.JobSet(elastic))...)
+			f.Step(20 * time.Second)
+			f.Set(failedPod(elastic, "0", builders.Preflight(21, "Reschedule", "BadGPU", at(10))))
+			f.Set(failedPod(elastic, "1", builders.Preflight(21, "Reschedule", "BadGPU", at(12))))
+			peer := failedPod(elastic, "2", builders.Preflight(0, "Pass", "Passed", at(20)))
+			peer.CreationTimestamp = metav1.NewTime(tc.peerCreated)
+			f.Set(peer)
+			ct.Expect(t, "quarantined nodes", tc.quarantined, labeledNodes(f, 3, trainer.LabelQuarantined))
+		})
+	}
+}
+
 func TestRun(t *testing.T) {
 	ct.Run(t, "labels a faulty node and removes the labels when they expire", func(t *testing.T, f *ct.Fixture) {
 		startController(f, append(healthyNodes(20), nodeForPod("later", expiryLabelValue(5000)))...)
