@@ -21,12 +21,12 @@ const (
 	nodesKey                 = "nodes"
 )
 
-// PreflightConfigMap returns the ConfigMap that passes status.preflight.reschedules and status.nodes to a TrainJob's
-// new pods. The counts cannot be stored in the pod template, because the template is immutable.
-func PreflightConfigMap(job *trainer.TrainJob) *corev1.ConfigMap {
+// PreflightConfigMap returns the ConfigMap that passes status.preflight.reschedules and an elastic TrainJob's number
+// of nodes to new pods. The counts cannot be stored in the pod template, because the template is immutable.
+func PreflightConfigMap(job *trainer.TrainJob, nodes int32) *corev1.ConfigMap {
 	return newConfigMap(job, job.Name+preflightConfigMapSuffix, map[string]string{
 		reschedulesKey: fmt.Sprint(ptr.Deref(job.Status.Preflight, trainer.PreflightStatus{}).Reschedules),
-		nodesKey:       fmt.Sprint(ptr.Deref(job.Status.Nodes, 0)),
+		nodesKey:       fmt.Sprint(nodes),
 	})
 }
 

@@ -66,6 +66,12 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 	if err := c.ensureCABundle(ctx, job, objects.JobSet); err != nil {
 		return err
 	}
+	// Without the node count, rank 0 of an elastic TrainJob waits for maxNodes pods. That only delays the checks, so an
+	// error does not block the JobSet. syncSupportingObjects retries the write and reports the error.
+	nodes, _ := nodeCounts(&observation{job: job, jobSet: objects.JobSet})
+	if nodes > 0 && objects.JobSet.Labels[trainer.LabelPreflight] != "" {
+		_ = c.ensureConfigMap(ctx, job, render.PreflightConfigMap(job, nodes), true)
+	}
 
 	js, err := c.JobSetClient.JobsetV1alpha2().JobSets(job.Namespace).Create(ctx, objects.JobSet, metav1.CreateOptions{})
 	if apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsRequestEntityTooLargeError(err) || controller.DeniedByWebhook(err) {

@@ -112,7 +112,8 @@ func (c *Controller) syncSupportingObjects(ctx context.Context, o *observation) 
 	if status := &o.job.Status; status.Preflight != nil || o.jobSet.Labels[trainer.LabelPreflight] != "" {
 		// Only elastic or rescheduled TrainJobs need the ConfigMap.
 		needed := status.Elastic != nil || status.Preflight != nil && status.Preflight.Reschedules > 0
-		if cm := render.PreflightConfigMap(o.job); needed || c.Informers.ConfigMap(cm.Namespace, cm.Name) != nil {
+		nodes, _ := nodeCounts(o)
+		if cm := render.PreflightConfigMap(o.job, nodes); needed || c.Informers.ConfigMap(cm.Namespace, cm.Name) != nil {
 			preflightErr = c.ensureConfigMap(ctx, o.job, cm, true)
 		}
 	}

@@ -195,14 +195,22 @@ func TestSyncHandlerReschedules(t *testing.T) {
 }
 
 func TestSyncHandlerPreflightNodes(t *testing.T) {
-	runWithFixture(t, "writes the elastic node count to the preflight ConfigMap", func(t *testing.T, f *fixture) {
-		spec := elasticSpec()
-		spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.InitContainers = []corev1.Container{{Name: trainer.ContainerPreflight}}
-		f.setupPending(spec, withNumNodes(4))
+	spec := elasticSpec()
+	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.InitContainers = []corev1.Container{{Name: trainer.ContainerPreflight}}
+
+	runWithFixture(t, "creates the JobSet even if the preflight ConfigMap is rejected", func(t *testing.T, f *fixture) {
+		f.createTrainJob(spec, withNumNodes(4))
+		f.Fail("create configmaps", ct.ErrQuota)
+		f.sync("create configmaps", createJobSet, writeStatus)
+		f.expectSyncError("create configmaps")
+	})
+
+	runWithFixture(t, "writes the elastic node count before creating the JobSet and after scaling", func(t *testing.T, f *fixture) {
+		f.createTrainJob(spec, withNumNodes(4))
+		f.sync("create configmaps", createJobSet, writeStatus)
 		ct.Expect(t, "data", map[string]string{"nodes": "4", "reschedules": "0"}, f.configMap("a-preflight").Data)
 		f.editJob(withNumNodes(3))
 		f.syncAndReset()
-		f.sync("patch configmaps")
 		ct.Expect(t, "nodes", "3", f.configMap("a-preflight").Data["nodes"])
 	})
 }
