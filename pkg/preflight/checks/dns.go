@@ -28,18 +28,20 @@ func (c *checker) dns(ctx context.Context) report.Result {
 		return skip(reasonNoAddress, messageNoAddress)
 	}
 	var err error
-	deadline, successes, resolved, waiting := time.Now().Add(c.Timeout), 0, false, false
+	var lastResolved time.Time
+	deadline, successes, waiting := time.Now().Add(c.Timeout), 0, false
 	for delay := pollInterval; ctx.Err() == nil; sleep(ctx, delay) {
 		if err = c.lookup(ctx, c.job.host); err == nil {
 			if successes++; successes == dnsSuccessThreshold {
 				return pass(fmt.Sprintf("%s resolved %d consecutive times", c.job.host, successes))
 			}
-			resolved, delay = true, pollInterval
+			lastResolved, delay = time.Now(), pollInterval
 			continue
 		}
 		successes, delay = 0, min(delay+pollInterval, maxPollInterval)
 		// Rank 0 has no DNS record until it is scheduled. If this pod's own name resolves, cluster DNS is working.
-		if !resolved && c.job.rank != 0 && isNotFound(err) && c.hasOwnRecord(ctx) {
+		// A record that was seen recently is intermittent. A record that stays absent means that rank 0 is being replaced.
+		if time.Since(lastResolved) > c.Timeout/2 && c.job.rank != 0 && isNotFound(err) && c.hasOwnRecord(ctx) {
 			if time.Now().After(c.peerDeadline) {
 				return c.peerTimeoutResult()
 			}

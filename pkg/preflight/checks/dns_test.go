@@ -151,6 +151,16 @@ func TestDNS(t *testing.T) {
 		config.Timeout = 5 * time.Second
 		expectResult(t, runCheck(t, "dns", config), report.Pass, "", "Passed")
 	})
+	t.Run("waits beyond the timeout for rank 0 to be replaced", func(t *testing.T) {
+		t.Parallel()
+		var queries atomic.Int64
+		replaced := time.Now().Add(8 * time.Second)
+		config := newDNSConfig(t, startDNSServer(t, func(host string) dnsmessage.RCode {
+			return responseCode(host == "bert-node-0-1" || queries.Add(1) == 1 || time.Now().After(replaced))
+		}))
+		config.Timeout = 5 * time.Second
+		expectResult(t, runCheck(t, "dns", config), report.Pass, "", "Passed")
+	})
 	t.Run("warns after the peer timeout with hostNetwork", func(t *testing.T) {
 		t.Parallel()
 		config := newDNSConfig(t, startDNSServer(t, func(host string) dnsmessage.RCode { return responseCode(host == "bert-node-0-1") }))
