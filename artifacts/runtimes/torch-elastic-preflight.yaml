@@ -57,6 +57,11 @@ spec:
                   env:
                   - name: PREFLIGHT_NODE
                     valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+                  # Lets each rank be rescheduled once, even if other ranks already were.
+                  - name: JOB_INDEX_FAILURE_COUNT
+                    valueFrom:
+                      fieldRef:
+                        fieldPath: metadata.annotations['batch.kubernetes.io/job-index-failure-count']
                   # Otherwise the container runtime rejects an image that needs a newer driver
                   # before preflight can report the mismatch.
                   - {name: NVIDIA_DISABLE_REQUIRE, value: "1"}

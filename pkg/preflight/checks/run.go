@@ -153,7 +153,9 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 	if res.Scope == report.ScopeNode {
 		limit = maxNodeFaultReschedules
 	}
-	if res.Outcome == report.Reschedule && c.Reschedules >= limit {
+	// An elastic TrainJob replaces pods individually, so the first pod of a rank may see the reschedules of other ranks.
+	firstPod := c.Getenv("JOB_INDEX_FAILURE_COUNT") == "0"
+	if res.Outcome == report.Reschedule && c.Reschedules >= limit && !firstPod {
 		res.Outcome = report.Fatal
 		res.Message += " (reschedule limit reached)"
 	}

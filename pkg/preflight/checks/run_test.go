@@ -63,6 +63,13 @@ func TestFailureHandling(t *testing.T) {
 		config.GPUCount, config.Reschedules = 1, 1
 		expectResult(t, runCheck(t, "gpu", config), report.Fatal, report.ScopeUnknown, "DriverNotLoaded")
 	})
+	t.Run("the first pod of an elastic rank ignores the reschedules of other ranks", func(t *testing.T) {
+		for failures, want := range map[string]report.Outcome{"0": report.Reschedule, "1": report.Fatal} {
+			config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, "recorded-not-loaded")}, "JOB_INDEX_FAILURE_COUNT="+failures)
+			config.GPUCount, config.Reschedules = 1, 1
+			expectResult(t, runCheck(t, "gpu", config), want, report.ScopeUnknown, "DriverNotLoaded")
+		}
+	})
 	t.Run("fails after three reschedules for a node fault", func(t *testing.T) {
 		config := newLostGPUConfig(t)
 		config.Reschedules = 2
