@@ -16,7 +16,6 @@ import (
 const (
 	dcgmExitKilled         = 203
 	dcgmExitIsolate        = 205
-	dcgmExitBadLaunch      = 215
 	dcgmExitAlreadyRunning = 217
 	dcgmExitTestFailed     = 226
 )
@@ -49,7 +48,7 @@ func (c *checker) dcgm(ctx context.Context) report.Result {
 			"use an image with datacenter-gpu-manager, or unset --dcgm-level")
 	case result.timedOut:
 		return errorResult("DCGMTimeout", result.err.Error(), "increase --timeout, or lower --dcgm-level")
-	case code == dcgmExitAlreadyRunning || code == dcgmExitBadLaunch || code == dcgmExitKilled:
+	case code == dcgmExitAlreadyRunning || code == dcgmExitKilled:
 		return fail(report.Retryable, report.ScopeUnknown, "DCGMBusy", exitMessage, "wait for other DCGM diagnostics on the node to finish")
 	case code == dcgmExitIsolate || summary.faultyGPU:
 		return fail(report.Reschedule, report.ScopeNode, "DCGMFailed", failureMessage, hintCordon)

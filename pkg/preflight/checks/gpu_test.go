@@ -174,6 +174,7 @@ func TestDCGM(t *testing.T) {
 		{"skipped-4.json", 0, report.Warning, report.ScopeJob, "DCGMNotRun", "no test ran"},
 		{"", 217, report.Reschedule, report.ScopeUnknown, "DCGMBusy", "failed 2 times"},
 		{"", 204, report.Warning, report.ScopeJob, "DCGMNotRun", "code 204"},
+		{"", 215, report.Warning, report.ScopeJob, "DCGMNotRun", "code 215"},
 	} {
 		t.Run(fmt.Sprintf("%s exit code %d", tc.file, tc.exitCode), func(t *testing.T) {
 			script := `[ "$*" = "diag -r 2 --json --host dcgm:5555" ] || exit 99; echo Starting` + "\n"
