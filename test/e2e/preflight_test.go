@@ -19,6 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
@@ -559,6 +560,13 @@ func TestPreflightInterruptions(t *testing.T) {
 		then("rank 1 is still waiting for rank 0", expectWaiting).
 		when("its pod is deleted", func(s *scenario) { env.Kubectl(t, "-n", s.namespace, "delete", "pod", s.pod(1).Name) }).
 		then("the TrainJob restarts", startRank1).
+		when("its pod is evicted", func(s *scenario) {
+			eviction := &policyv1.Eviction{ObjectMeta: metav1.ObjectMeta{Name: s.pod(1).Name}}
+			if err := env.Core.CoreV1().Pods(s.namespace).EvictV1(t.Context(), eviction); err != nil {
+				t.Fatal(err)
+			}
+		}).
+		then("the TrainJob restarts again without a preflight result", startRank1).
 		when("it is suspended", suspend).
 		then("its pods are deleted", expectNoPods).
 		when("it is resumed", resume).
