@@ -18,10 +18,10 @@
 // The environment has only a loopback interface and the bridge that connects the nodes, with no
 // external network. Download and build everything in prepare, which runs on the host.
 //
-// When the binary exits for any reason, the kernel kills every process in the environment. A cleanup process (janitor)
+// When the binary exits for any reason, the kernel kills every process in the environment. A cleanup process
 // on the host then removes the cgroups and the working directory.
 //
-//	host   Enter ── janitor (waits for init to exit, then cleans up)
+//	host   Enter ── cleanup (waits for init to exit, then cleans up)
 //	          └── init (PID 1 of the environment)
 //	                 └── work callback: etcd, kube-apiserver, ..., CoreDNS
 //	                        ├── n1 (PID 1 of a node): containerd, kubelet, kube-proxy

@@ -18,7 +18,7 @@ const (
 	stageEnv = "TRAINJOB_NODES_STAGE"
 	dirEnv   = "TRAINJOB_NODES_DIR"
 
-	stageJanitor = "janitor"
+	stageCleanup = "cleanup"
 	stageInit    = "init"
 	stageInside  = "inside"
 	stageNode    = "node"
@@ -32,13 +32,13 @@ const DirEnv = "TRAINJOB_NODES_TMP"
 const namespaceCloneFlags = syscall.CLONE_NEWNET | syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWUTS | syscall.CLONE_NEWIPC
 
 // Enter calls prepare on the host, then re-executes the binary in a new Environment and calls work
-// there. It returns the exit code of work, or 1 if setup fails. In the janitor, init and node
+// there. It returns the exit code of work, or 1 if setup fails. In the cleanup, init and node
 // processes, it does not return.
 func Enter(prepare func() error, work func(Environment) int) int {
 	dir := os.Getenv(dirEnv)
 	switch os.Getenv(stageEnv) {
-	case stageJanitor:
-		os.Exit(reportError(runJanitor(dir)))
+	case stageCleanup:
+		os.Exit(reportError(runCleanup(dir)))
 	case stageInit:
 		os.Exit(runInit())
 	case stageNode:
@@ -80,7 +80,7 @@ func reexec(stage, dir string, attributes *syscall.SysProcAttr) (*exec.Cmd, erro
 	return cmd, nil
 }
 
-// runEnvironment starts the janitor and the init process, and waits for both to exit.
+// runEnvironment starts the cleanup and init processes, and waits for both to exit.
 func runEnvironment() (code int, err error) {
 	// Pdeathsig is sent when the parent thread exits, not the parent process.
 	runtime.LockOSThread()
@@ -93,12 +93,12 @@ func runEnvironment() (code int, err error) {
 		return 1, err
 	}
 	defer done.Close()
-	janitor, err := reexec(stageJanitor, dir, &syscall.SysProcAttr{Setsid: true})
+	cleanup, err := reexec(stageCleanup, dir, &syscall.SysProcAttr{Setsid: true})
 	if err != nil {
 		return 1, err
 	}
-	janitor.Stdin = done
-	if err := janitor.Start(); err != nil {
+	cleanup.Stdin = done
+	if err := cleanup.Start(); err != nil {
 		return 1, err
 	}
 	initCmd, err := reexec(stageInit, dir, &syscall.SysProcAttr{Cloneflags: namespaceCloneFlags, Pdeathsig: syscall.SIGKILL, Setsid: true})
@@ -113,7 +113,7 @@ func runEnvironment() (code int, err error) {
 		err = initCmd.Wait()
 		stop()
 	}
-	err = errors.Join(ignoreExitCode(err), ignoreExitCode(janitor.Wait()))
+	err = errors.Join(ignoreExitCode(err), ignoreExitCode(cleanup.Wait()))
 	return initCmd.ProcessState.ExitCode(), err
 }
 
@@ -170,8 +170,8 @@ func createDir() (string, error) {
 	return dir, nil
 }
 
-// runJanitor waits until init has exited, then removes the cgroups and the working directory.
-func runJanitor(dir string) error {
+// runCleanup waits until init has exited, then removes the cgroups and the working directory.
+func runCleanup(dir string) error {
 	signal.Ignore(os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	if _, err := io.Copy(io.Discard, os.Stdin); err != nil {
 		return err

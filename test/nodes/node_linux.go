@@ -181,11 +181,11 @@ func (n nodeConfig) importImages() error {
 			return err
 		}
 	}
-	return qualifyImages()
+	return normalizeImageNames()
 }
 
-// qualifyImages tags images that have no registry with the fully qualified names that the kubelet requests.
-func qualifyImages() error {
+// normalizeImageNames tags images that have no registry with the fully qualified names that the kubelet requests.
+func normalizeImageNames() error {
 	out, err := exec.Command("ctr", "-n", "k8s.io", "images", "list", "-q").Output()
 	if err != nil {
 		return fmt.Errorf("failed to list images: %w", err)

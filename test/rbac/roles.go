@@ -35,7 +35,7 @@ func (g grant) String() string {
 	return text
 }
 
-// covers reports whether the grant authorizes the used permission.
+// covers reports whether the grant includes the given permission.
 func (g grant) covers(used harness.Permission) bool {
 	// An informer falls back to a list if the API server cannot stream the initial objects.
 	sameVerb := g.verb == used.Verb || (g.verb == "list" && used.Verb == "watch")

@@ -178,7 +178,7 @@ func TestSchemaDifferences(t *testing.T) {
 }
 
 // Both runtime kinds must have the same schema, because TestSchemaDifferences checks only one of them.
-func TestRuntimeSchemaParity(t *testing.T) {
+func TestRuntimeSchemasMatch(t *testing.T) {
 	one, other := loadCRDSchemas(t, "trainingruntimes", "Runtime"), loadCRDSchemas(t, "clustertrainingruntimes", "Runtime")
 	if diff := cmp.Diff(one, other); diff != "" {
 		t.Errorf("schemas differ (-TrainingRuntime +ClusterTrainingRuntime):\n%s", diff)

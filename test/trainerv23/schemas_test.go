@@ -126,7 +126,7 @@ func constraintsFromSchema(t *testing.T, schema map[string]any) constraints {
 	t.Helper()
 	found := constraints{"type": getSchemaType(schema)}
 	for keyword, name := range keywords {
-		// For quantities, the type implies every constraint except the minimum.
+		// For quantities, record only the minimum. The other constraints follow from the type.
 		if value, ok := schema[keyword]; ok && (found["type"] != "quantity" || keyword == "minimum") && !isInt32Bound(value) {
 			text, err := json.Marshal(value)
 			if err != nil {

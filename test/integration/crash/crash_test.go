@@ -103,11 +103,11 @@ func TestCrashRecovery(t *testing.T) {
 			})
 		}
 	})
-	waitForQuiescence(t)
+	waitForNoWrites(t)
 }
 
-// waitForQuiescence waits until the controller stops writing.
-func waitForQuiescence(t *testing.T) {
+// waitForNoWrites waits until the controller stops writing.
+func waitForNoWrites(t *testing.T) {
 	t.Helper()
 	since, last := env.AuditPosition(t), time.Now()
 	harness.Eventually(t, crashTimeout, func() string {

@@ -22,14 +22,14 @@ import (
 const (
 	// failoversEnv is the environment variable that overrides the number of failovers for longer runs.
 	failoversEnv = "TRAINJOB_FAILOVERS"
-	// maxDeadlineDelay is the guaranteed upper bound on the delay in enforcing a deadline during a failover.
+	// maxDeadlineDelay is how late the controller may enforce a deadline during a failover.
 	maxDeadlineDelay = 15 * time.Second
 )
 
 var (
 	deadlineJobCount = harness.ShortOrLong(25, 100)
-	// timePerFailover is the time allotted to each failover. The TrainJob deadlines are spread across all failovers.
-	timePerFailover = harness.ShortOrLong(12*time.Second, 20*time.Second)
+	// failoverInterval is the time between failovers. The TrainJob deadlines are spread across all failovers.
+	failoverInterval = harness.ShortOrLong(12*time.Second, 20*time.Second)
 )
 
 // failoverTest is the state of TestDeadlinesAcrossFailover.
@@ -64,7 +64,7 @@ func TestDeadlinesAcrossFailover(t *testing.T) {
 	for range 2 {
 		f.replicas = append(f.replicas, startReplica(t, f.logFile))
 	}
-	jobs := f.createJobs(timePerFailover, time.Duration(failovers)*timePerFailover)
+	jobs := f.createJobs(failoverInterval, time.Duration(failovers)*failoverInterval)
 	kinds := []struct {
 		name string
 		fail func(leader *replica) (failed time.Time, takeoverTime time.Time)
@@ -104,7 +104,7 @@ func (f *failoverTest) kill(leader *replica) (failed, takeoverTime time.Time) {
 	if err := leader.Kill(); err != nil {
 		f.t.Fatal(err)
 	}
-	return failed, waitForTakeover(f.t, leader, position)
+	return failed, waitForNewLeader(f.t, leader, position)
 }
 
 // stop pauses the leader's outgoing requests and sends it SIGSTOP. It resumes the requests and the process once a new leader has
@@ -126,7 +126,7 @@ func (f *failoverTest) stop(leader *replica) (failed, takeoverTime time.Time) {
 	if err := syscall.Kill(leader.Pid(), syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	takeoverTime = waitForTakeover(t, leader, position)
+	takeoverTime = waitForNewLeader(t, leader, position)
 	env.WaitForJobSet(t, fresh, false)
 	env.WaitForJobSet(t, held, true)
 	env.WaitForState(t, f.namespace, waiting.Name, trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, time.Minute)
@@ -176,7 +176,7 @@ func (f *failoverTest) listStaleWrites(leader *replica, position cluster.AuditPo
 }
 
 // revoke denies all replicas access to the lease. No replica can acquire the lease until access is restored, so checking
-// that the old leader exits before a new one is elected would prove nothing. Instead, revoke checks that the old leader
+// that the old leader exits before a new one is elected would always pass. Instead, revoke checks that the old leader
 // stops before its lease expires, which is when a healthy replica would become the leader.
 func (f *failoverTest) revoke(leader *replica) (failed, takeoverTime time.Time) {
 	t := f.t
@@ -193,16 +193,16 @@ func (f *failoverTest) revoke(leader *replica) (failed, takeoverTime time.Time) 
 	if renewed.IsZero() || wrote.IsZero() {
 		t.Fatalf("expected the leader to renew its lease and write an object, got last renewal at %v and last write at %v", renewed, wrote)
 	}
-	t.Logf("relative to its last lease renewal, the leader's last write was at %.1f s and its exit at %.1f s",
+	t.Logf("time since the last lease renewal: last write %.1f s, exit %.1f s",
 		wrote.Sub(renewed).Seconds(), failed.Sub(renewed).Seconds())
 	for key, at := range map[string]time.Time{"leader exit": failed, "last write": wrote} {
 		if past := at.Sub(renewed); past >= lease {
-			t.Errorf("%s was %s after the last lease renewal, want less than the lease duration (%s)", key, past, lease)
+			t.Errorf("%s occurred %s after the last lease renewal, want less than the lease duration (%s)", key, past, lease)
 		}
 	}
 	position := env.AuditPosition(t)
 	restore()
-	return failed, waitForTakeover(t, leader, position)
+	return failed, waitForNewLeader(t, leader, position)
 }
 
 // lastRequestTime returns the time of the latest request.

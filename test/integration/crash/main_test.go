@@ -38,7 +38,7 @@ type killer struct {
 	err             error
 }
 
-// writesPerRun lists how many writes each successive controller process may attempt before it is killed.
+// writesPerRun lists how many writes to wait for before each kill.
 // Every run is allowed at least one write to guarantee progress. Some runs are allowed many writes to speed up the test.
 var writesPerRun = []int{1, 2, 1, 3, 2, 5, 1, 8, 3, 20}
 

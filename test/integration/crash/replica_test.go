@@ -91,8 +91,8 @@ func leaseDuration(t *testing.T) time.Duration {
 	return 0
 }
 
-// waitForTakeover waits until a replica other than old writes the lease, and returns the time of that write.
-func waitForTakeover(t *testing.T, old *replica, after cluster.AuditPosition) time.Time {
+// waitForNewLeader waits until a replica other than old writes the lease, and returns the time of that write.
+func waitForNewLeader(t *testing.T, old *replica, after cluster.AuditPosition) time.Time {
 	t.Helper()
 	var at time.Time
 	harness.Eventually(t, time.Minute, func() string {

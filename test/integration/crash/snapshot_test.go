@@ -204,7 +204,7 @@ spec:
       - {name: node, template: {spec: {template: {spec: {containers: [{name: node, image: "mpi:test"}]}}}}}
 `
 
-// snapshotWithoutDefaultsScenario uses a snapshot that predates runtime defaulting and whose runtime has been deleted.
+// snapshotWithoutDefaultsScenario uses an old snapshot that has no defaults set. Its runtime has been deleted.
 var snapshotWithoutDefaultsScenario = scenario{
 	before: func(t *testing.T, s *scenarioRun) {
 		job := env.NewTrainJob(t, s.namespace, "a", builders.Runtime(trainer.TrainingRuntimeKind, "gone"))

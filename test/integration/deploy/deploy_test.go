@@ -223,7 +223,7 @@ func TestCustomNamespace(t *testing.T) {
 		"cert-manager":    {base: artifactPath("deploy", "overlays", "cert-manager"), transformer: artifactPath("deploy", "transformers", "cert-manager-namespace")},
 	} {
 		t.Run(name, func(t *testing.T) {
-			// The temporary directory may be behind a symlink, which would break the relative paths.
+			// The temporary directory path may contain a symlink, which would break the relative paths.
 			dir, err := filepath.EvalSymlinks(t.TempDir())
 			if err != nil {
 				t.Fatal(err)

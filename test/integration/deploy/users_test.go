@@ -125,7 +125,7 @@ func TestSDKWithNamespacedEditRole(t *testing.T) {
 }
 
 // Each without-* component removes only the corresponding objects, and the components can be combined.
-func TestRoleRemovalComponents(t *testing.T) {
+func TestComponentsRemoveRoles(t *testing.T) {
 	all := objectNames(t, artifactPath("deploy"))
 	clusterRole := func(role string) []string { return []string{"ClusterRole/trainjob-controller-" + role} }
 	without := map[string][]string{

@@ -29,7 +29,7 @@ var env harness.Env
 // dedicatedLabel is a node label that reserves the node for one test. Its value is the test's namespace.
 const dedicatedLabel = "trainjob.test/dedicated"
 
-// timeout allows for scheduler backoff on a busy machine.
+// timeout is long enough to cover scheduler backoff on a busy machine.
 const timeout = 90 * time.Second
 
 func TestMain(m *testing.M) {

@@ -98,7 +98,7 @@ func TestResumeWithTerminatingPods(t *testing.T) {
 	env.ReleasePods(t, ns, "a", "node")
 }
 
-func TestGangWithStaggeredPodExit(t *testing.T) {
+func TestGangPodsFinishAtDifferentTimes(t *testing.T) {
 	t.Parallel()
 	ns := createNamespaceWithNodes(t, emptyNodeLabels(3)...)
 	env.NewRuntime(t, ns, gangRuntime(ns, builders.TorchSpec(), 3, `{}`))
@@ -120,7 +120,7 @@ func TestGangWithStaggeredPodExit(t *testing.T) {
 			return
 		case trainer.TrainJobRunning:
 		default:
-			t.Fatalf("the TrainJob became %s between Running and Complete: %s", status.State, status.Message)
+			t.Fatalf("unexpected state %s between Running and Complete: %s", status.State, status.Message)
 		}
 	}
 	t.Fatal("the watch ended before the TrainJob was Complete")

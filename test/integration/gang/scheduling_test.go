@@ -286,7 +286,7 @@ func TestGangWithInitializers(t *testing.T) {
 	for _, pod := range env.ListPods(t, ns, "a", "") {
 		member := pod.Spec.SchedulingGroup != nil
 		if rjob := pod.Labels[jobset.ReplicatedJobNameKey]; member != (rjob == "node") {
-			t.Errorf("pod %s of replicated job %s: got schedulingGroup present=%t, want %t", pod.Name, rjob, member, !member)
+			t.Errorf("pod %s of replicated job %s: has schedulingGroup = %t, want %t", pod.Name, rjob, member, !member)
 		}
 	}
 	_, group := getGangObjects(t, job)

@@ -60,7 +60,7 @@ func testPodsReadyEviction(t *testing.T) {
 	harness.Eventually(t, 2*harness.Timeout, func() string {
 		now := podUIDs(env.ListActivePods(t, namespace, "a", ""))
 		if len(now) != 2 || now[0] == first[0] || now[0] == first[1] {
-			return fmt.Sprintf("got pods %v, want 2 pods other than %v", now, first)
+			return fmt.Sprintf("got pods %v, want 2 new pods (old pods: %v)", now, first)
 		}
 		return ""
 	})

@@ -40,7 +40,7 @@ func TestQuotaExhausted(t *testing.T) {
 	completeTrainJob(t, namespace, "b")
 }
 
-func TestPreemptionToAnotherFlavor(t *testing.T) {
+func TestReadmissionAfterPreemption(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot", "reserved")
@@ -104,7 +104,7 @@ func TestKueueUpdatesPreserveTTLAndDeadline(t *testing.T) {
 	env.WaitForDeleted(t, namespace, "a")
 }
 
-func TestQuotaReleaseOnDeadline(t *testing.T) {
+func TestDeadlineExceededReleasesQuota(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot")
@@ -116,7 +116,7 @@ func TestQuotaReleaseOnDeadline(t *testing.T) {
 
 	env.WaitForState(t, namespace, "waiting", trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, 2*harness.Timeout)
 	if w := waitForWorkload(t, namespace, "waiting", "Finished"); w.Status.Admission != nil {
-		t.Errorf("expected no admission for a TrainJob that failed while queued, got %+v", w.Status.Admission)
+		t.Errorf("the TrainJob failed while queued but has status.admission %+v, want nil", w.Status.Admission)
 	}
 	if env.GetJobSet(t, namespace, "waiting") != nil {
 		t.Error("unexpected JobSet for a TrainJob that failed while queued")
@@ -168,7 +168,7 @@ func TestTorchtuneAdmission(t *testing.T) {
 }
 
 // Kueue computes pod sets from the live runtime, while the controller uses the snapshot. See docs/admin/kueue.md for details.
-func TestReadmissionOnRuntimeEdit(t *testing.T) {
+func TestReadmissionAfterRuntimeUpdate(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot")

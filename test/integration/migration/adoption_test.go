@@ -253,7 +253,7 @@ func TestAdoptUnfinishedTrainJobs(t *testing.T) {
 			t.Run(name, func(t *testing.T) { t.Parallel(); step(t) })
 		}
 	})
-	f.expectAdoptionWithoutErrors(t)
+	f.expectSuccessfulAdoption(t)
 }
 
 // expectVolumeSourcesExist checks that the Secrets and ConfigMaps that a pod mounts exist.
@@ -273,9 +273,9 @@ func (f fixture) expectVolumeSourcesExist(t *testing.T, pod corev1.Pod) {
 	}
 }
 
-// expectAdoptionWithoutErrors checks that there are no warning events and that a restarted controller makes no writes. It also
+// expectSuccessfulAdoption checks that there are no warning events and that a restarted controller makes no writes. It also
 // checks that no write failed, except with a conflict or because the object was already deleted.
-func (f fixture) expectAdoptionWithoutErrors(t *testing.T) {
+func (f fixture) expectSuccessfulAdoption(t *testing.T) {
 	t.Helper()
 	for _, e := range env.Writes(t, f.since, f.namespace) {
 		alreadyDeleted := e.Verb == "delete" && e.Code == 404
@@ -437,7 +437,7 @@ func TestAdoptSnapshotWithoutRuntime(t *testing.T) {
 		f.expectSnapshot(t, job, true)
 		f.resumeWithNodeSelector(t, job, 2)
 	}
-	f.expectAdoptionWithoutErrors(t)
+	f.expectSuccessfulAdoption(t)
 }
 
 // The controller must enforce a deadline that was set while an older controller was running.

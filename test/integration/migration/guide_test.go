@@ -220,8 +220,8 @@ func setUpTrainerV23(t *testing.T, shell harness.Shell) fixture {
 	return f
 }
 
-// areUpdatesRejected reports whether the API server currently rejects TrainJob updates.
-func (f fixture) areUpdatesRejected(t *testing.T) bool {
+// updatesRejected reports whether the API server currently rejects TrainJob updates.
+func (f fixture) updatesRejected(t *testing.T) bool {
 	t.Helper()
 	_, err := env.Trainer.TrainerV1alpha1().TrainJobs(f.namespace).Patch(t.Context(), trainerv23.QueuedJobName, types.MergePatchType,
 		[]byte(`{"metadata":{"labels":{"try":"yes"}}}`), metav1.PatchOptions{DryRun: []string{metav1.DryRunAll}})
@@ -232,7 +232,7 @@ func TestMigrationGuide(t *testing.T) {
 	shell := env.NewShell(t)
 	f := setUpTrainerV23(t, shell)
 	before := env.TrainJob(t, f.namespace, trainerv23.FinishedJobName)
-	if !f.areUpdatesRejected(t) {
+	if !f.updatesRejected(t) {
 		t.Fatal("invalid test setup: the webhooks do not fail closed")
 	}
 	after := map[string]func(output string){
@@ -240,13 +240,13 @@ func TestMigrationGuide(t *testing.T) {
 			expectInOutput(t, output, f.namespace+"/"+trainerv23.QueuedJobName+" created", "deadline 36000s")
 		},
 		"2. Stop Trainer": func(string) {
-			if !f.areUpdatesRejected(t) {
+			if !f.updatesRejected(t) {
 				t.Error("invalid test setup: the webhooks do not block writes after Trainer's controller is stopped")
 			}
 		},
 		"3. Remove Trainer's webhooks and finalizers": func(string) {
 			harness.Eventually(t, harness.Timeout, func() string {
-				if f.areUpdatesRejected(t) {
+				if f.updatesRejected(t) {
 					return "TrainJob updates are still rejected"
 				}
 				return ""
@@ -259,7 +259,7 @@ func TestMigrationGuide(t *testing.T) {
 			if !hasCurrentCRD(t) {
 				t.Error("expected the TrainJob CRD to define status.runtimeSnapshot")
 			}
-			f.expectInvalidRuntimeUpdatable(t)
+			f.expectValidationRatcheting(t)
 		},
 		"5. Start the controller": func(string) {
 			f.expectSnapshot(t, trainerv23.RunningJobName, true)
@@ -304,7 +304,7 @@ func expectInOutput(t *testing.T, output string, parts ...string) {
 	}
 }
 
-// runtimeFinalizers lists the finalizers of each runtime, with Trainer's finalizer first, last or in the middle.
+// runtimeFinalizers lists the finalizers of each runtime. The position of Trainer's finalizer varies.
 // The ClusterTrainingRuntime is created only for this check.
 var runtimeFinalizers = map[string][]string{
 	"quick":            {resourceInUseFinalizer, "example.com/other"},
@@ -411,9 +411,9 @@ func (f fixture) createInvalidRuntime(t *testing.T) {
 	})
 }
 
-// expectInvalidRuntimeUpdatable checks that new invalid runtimes are rejected, and that the existing invalid runtime can
+// expectValidationRatcheting checks that new invalid runtimes are rejected, and that the existing invalid runtime can
 // still be labeled, fixed and deleted.
-func (f fixture) expectInvalidRuntimeUpdatable(t *testing.T) {
+func (f fixture) expectValidationRatcheting(t *testing.T) {
 	t.Helper()
 	runtimes := env.Trainer.TrainerV1alpha1().TrainingRuntimes(f.namespace)
 	harness.Eventually(t, harness.Timeout, func() string {
@@ -492,7 +492,7 @@ func (f fixture) expectRolledBack(t *testing.T) {
 		if job := env.TrainJob(t, f.namespace, "ours"); job.Spec.RuntimeRef.Name != "torch" {
 			return "unexpected runtimeRef for the TrainJob created after migration"
 		}
-		if !f.areUpdatesRejected(t) {
+		if !f.updatesRejected(t) {
 			return "Trainer's webhooks are not restored"
 		}
 		return ""

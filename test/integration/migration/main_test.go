@@ -100,8 +100,8 @@ func releasePods(t *testing.T, namespace, job string) {
 	}
 }
 
-// writesForTrainJob returns the controller's writes to objects named after a TrainJob, either exactly or with a
-// "<name>-" prefix. Creates have no name in the audit log, so all creates in the namespace are included.
+// writesForTrainJob returns the controller's writes to objects whose name is job or starts with "<job>-".
+// The audit log has no object name for create requests, so all create requests in the namespace are included.
 func writesForTrainJob(t *testing.T, since cluster.AuditPosition, namespace, job string) []cluster.AuditEvent {
 	t.Helper()
 	return slices.DeleteFunc(env.Writes(t, since, namespace), func(e cluster.AuditEvent) bool {

@@ -139,7 +139,7 @@ func TestTrainerStatusReplacement(t *testing.T) {
 }
 
 // The server validates a report before it writes it, so its rules must match the CRD's validation rules.
-func TestCRDValidationParity(t *testing.T) {
+func TestValidationMatchesCRD(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, clock.RealClock{})
 	_, js := f.createTrainJob(t, "a")

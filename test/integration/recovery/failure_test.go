@@ -180,7 +180,7 @@ func TestEvictionWithExitCodeZero(t *testing.T) {
 }
 
 // The test is not parallel because it stops the controller.
-func TestJobSetCompletionOnEviction(t *testing.T) {
+func TestEvictedPodsFailTrainJob(t *testing.T) {
 	f := newFixture(t, defaultRuntime(t, preflightRuntime))
 	_, pods := f.waitForRunning(0)
 	env.StopControllerForTest(t)

@@ -96,7 +96,7 @@ func (f fixture) forceDelete(pod corev1.Pod) {
 }
 
 // The TrainJobs in this test do not have a progress deadline.
-func TestLostNode(t *testing.T) {
+func TestUnreachableNode(t *testing.T) {
 	t.Parallel()
 	env.ProvisionVolumes(t)
 	files, err := filepath.Glob(artifactPath("runtimes/*.yaml"))
@@ -124,7 +124,7 @@ func TestLostNode(t *testing.T) {
 				status, _ = f.waitForRunning(0)
 				expectFailure(t, status, trainer.FailureNodeLost, lost)
 				if !f.podExists(healthy[0]) || !f.podExists(healthy[1]) {
-					t.Error("the pod of a healthy rank was deleted")
+					t.Error("a healthy pod was deleted")
 				}
 				return
 			}

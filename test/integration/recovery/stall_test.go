@@ -21,7 +21,7 @@ func (f fixture) waitForStall(reason trainer.StallReason) *trainer.Stall {
 	f.t.Helper()
 	stall := f.waitFor("a stall", func(s *trainer.TrainJobStatus) bool { return s.Stall != nil }).Stall
 	if stall.Reason != reason || stall.DeadlineExceeded || time.Since(stall.Since.Time) < deadline/2 {
-		f.t.Errorf("got stall %+v, want reason %s once half of the deadline has elapsed", stall, reason)
+		f.t.Errorf("got status.stall %+v, want reason %s halfway to the deadline", stall, reason)
 	}
 	return stall
 }
@@ -39,7 +39,7 @@ func TestProgressDeadline(t *testing.T) {
 	for _, reason := range []trainer.StallReason{trainer.StallPodsNotReady, trainer.StallNoProgress, trainer.StallNodeLost} {
 		for _, source := range []string{"runtime", "TrainJob"} {
 			for maxRestarts, outcome := range []string{"fails", "restarts"} {
-				t.Run(fmt.Sprintf("%s stall %s the TrainJob when the %s sets the deadline", reason, outcome, source), func(t *testing.T) {
+				t.Run(fmt.Sprintf("%s %s the TrainJob (deadline set in the %s)", reason, outcome, source), func(t *testing.T) {
 					t.Parallel()
 					runtime := torchRuntime(t, int32(maxRestarts))
 					runtime.Spec.RunPolicy = &trainer.RunPolicy{ProgressDeadlineSeconds: new(int32(deadline.Seconds()))}
@@ -79,10 +79,10 @@ func testStall(t *testing.T, reason trainer.StallReason, runtime *trainer.Cluste
 	}
 	since := f.waitForStall(reason).Since.Time
 	f.waitForWarning(controller.EventStalled, cause)
-	f.waitFor("the end of the attempt", func(s *trainer.TrainJobStatus) bool { return s.LastFailure != nil })
+	f.waitFor("status.lastFailure to be set", func(s *trainer.TrainJobStatus) bool { return s.LastFailure != nil })
 	stalled := time.Since(since)
-	if t.Logf("The attempt ended after %v", stalled); stalled < deadline || stalled > deadline+time.Minute {
-		t.Errorf("the attempt ended after %v, want between %v and %v", stalled, deadline, deadline+time.Minute)
+	if t.Logf("the attempt failed after %v", stalled); stalled < deadline || stalled > deadline+time.Minute {
+		t.Errorf("the attempt failed after %v, want between %v and %v", stalled, deadline, deadline+time.Minute)
 	}
 	f.waitForWarning(trainer.ReasonProgressDeadlineExceeded, cause)
 
@@ -145,15 +145,15 @@ func TestTimeSpent(t *testing.T) {
 	f := newFixture(t, runtime, builders.Suspend(true))
 	created := env.TrainJob(t, f.namespace, jobName).CreationTimestamp.Time
 
-	// holdState waits for a state, sleeps for d and returns the transition time. d must exceed the tolerance of expectSeconds.
-	holdState := func(state trainer.TrainJobState, d time.Duration) time.Time {
+	// waitAndSleep waits for a state, sleeps for d and returns the transition time. d must exceed the tolerance of expectSeconds.
+	waitAndSleep := func(state trainer.TrainJobState, d time.Duration) time.Time {
 		began := f.waitFor(string(state), func(s *trainer.TrainJobStatus) bool { return s.State == state }).LastTransitionTime.Time
 		time.Sleep(d)
 		return began
 	}
-	holdState(trainer.TrainJobSuspended, 5*time.Second)
+	waitAndSleep(trainer.TrainJobSuspended, 5*time.Second)
 	env.PatchTrainJob(t, f.namespace, jobName, harness.ResumePatch)
-	pending := holdState(trainer.TrainJobPending, 10*time.Second)
+	pending := waitAndSleep(trainer.TrainJobPending, 10*time.Second)
 	harness.Eventually(t, harness.Timeout, func() string {
 		if n := len(env.ListPods(t, f.namespace, jobName, "")); n != numRanks {
 			return fmt.Sprintf("got %d pods, want %d", n, numRanks)
@@ -161,7 +161,7 @@ func TestTimeSpent(t *testing.T) {
 		return ""
 	})
 	env.ReleasePods(t, f.namespace, jobName, "")
-	running := holdState(trainer.TrainJobRunning, 15*time.Second)
+	running := waitAndSleep(trainer.TrainJobRunning, 15*time.Second)
 	for _, pod := range f.waitForPods(numRanks) {
 		f.terminatePod(pod, 0, "Completed", "")
 	}
@@ -193,7 +193,7 @@ func TestProgressDeadlineIgnoresHealthyTrainJob(t *testing.T) {
 			since, began := env.AuditPosition(t), time.Now()
 			harness.Consistently(t, deadline+progress.MaxWriteDelay+interval, func() string {
 				if s := env.TrainJob(t, f.namespace, jobName).Status; s.State != trainer.TrainJobRunning || s.Stall != nil {
-					return fmt.Sprintf("got state %s and stall %+v, want Running and no stall", s.State, s.Stall)
+					return fmt.Sprintf("got state %s and status.stall %+v, want Running and nil", s.State, s.Stall)
 				}
 				return ""
 			})

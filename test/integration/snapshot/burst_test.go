@@ -52,7 +52,7 @@ func syncCounts(t *testing.T) map[string]int {
 
 // The informer cache lags behind the controller's own writes. A controller that relied only on the cache would create
 // duplicates, get errors and back off.
-func TestBurstCreationDoesNotRetry(t *testing.T) {
+func TestBulkCreateWithoutRetries(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
 	env.WaitForCaches(t)

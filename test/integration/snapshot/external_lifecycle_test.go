@@ -120,7 +120,7 @@ func TestMissingExternalRuntimeDeadline(t *testing.T) {
 	}
 }
 
-func TestExternalRuntimeHandoffOnResume(t *testing.T) {
+func TestExternalRuntimeResume(t *testing.T) {
 	t.Parallel()
 	namespace := setUpSlurmNamespace(t)
 	createFromYAML(t, runtimeClient("slurmruntimes", namespace), slurmRuntime)

@@ -115,7 +115,7 @@ func TestExternalRuntimeKindRemoval(t *testing.T) {
 	})
 }
 
-func TestUnlistedExternalRuntimeKind(t *testing.T) {
+func TestUnsupportedExternalRuntimeKind(t *testing.T) {
 	t.Parallel()
 	namespace := setUpSlurmNamespace(t)
 	createFromYAML(t, runtimeClient("slurmruntimes", namespace), slurmRuntime)

@@ -27,7 +27,7 @@ import (
 
 const (
 	group = "slurm.example.com"
-	// pollTimeout covers the maximum retry interval of one minute plus slack for a busy machine.
+	// pollTimeout exceeds the maximum retry interval of one minute, with a margin for busy machines.
 	pollTimeout = 2 * time.Minute
 )
 

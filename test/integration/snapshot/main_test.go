@@ -2,7 +2,7 @@
 // or in conflict with other objects. The JobSet controller does not run; the tests update JobSet status
 // themselves.
 //
-// The package also tests the auxiliary objects built from a snapshot: MPI hostfiles and SSH keys, and
+// The package also tests the additional objects built from a snapshot: MPI hostfiles and SSH keys, and
 // PodGroups for gang schedulers.
 //
 // The external_* files test external runtimes. The controller for SlurmRuntime is in test/slurm; the other

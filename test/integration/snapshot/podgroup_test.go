@@ -76,7 +76,7 @@ func TestGangSchedulerInstalledAfterTrainJob(t *testing.T) {
 	}
 	for _, rjob := range env.GetJobSet(t, namespace, "a-0").Spec.ReplicatedJobs {
 		if member := rjob.Template.Spec.Template.Labels["scheduling.x-k8s.io/pod-group"] == "a-0"; member != (rjob.Name == "node") {
-			t.Errorf("replicated job %s: got PodGroup membership=%t, want %t", rjob.Name, member, !member)
+			t.Errorf("replicated job %s: belongs to the PodGroup = %t, want %t", rjob.Name, member, !member)
 		}
 	}
 
@@ -178,7 +178,7 @@ func TestNoRequestsForFinishedTrainJobs(t *testing.T) {
 }
 
 // The cache still contains a finished TrainJob, but a new TrainJob with the same name now owns the PodGroup.
-func TestStaleTrainJobWithNewerPodGroup(t *testing.T) {
+func TestStaleCacheDoesNotDeletePodGroup(t *testing.T) {
 	installCRD(t, "coscheduling.yaml")
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, gangRuntime(trainer.PodGroupPolicySource{Coscheduling: &trainer.CoschedulingPodGroupPolicySource{}}))

@@ -15,7 +15,7 @@ import (
 
 // If a user deletes a TrainJob's snapshot and JobSet, both are recreated from the current runtime. The
 // existing hostfile and PodGroup must be updated to match.
-func TestAuxiliaryObjectsWithNewSnapshot(t *testing.T) {
+func TestHostfileAndPodGroupUpdate(t *testing.T) {
 	t.Parallel()
 	for name, scheduler := range map[string]struct {
 		group, version, crd string

@@ -84,7 +84,7 @@ func TestChildCreationFailures(t *testing.T) {
 
 			harness.Consistently(t, 5*time.Second, func() string {
 				expireEvents(t, namespace)
-				return checkBlocker(env.TrainJob(t, namespace, "a"), tc.kind, tc.wantParts)
+				return checkBlockedBy(env.TrainJob(t, namespace, "a"), tc.kind, tc.wantParts)
 			})
 			if tc.allow == nil {
 				return
@@ -117,12 +117,12 @@ func TestSharedSubdomainConflict(t *testing.T) {
 
 func waitForBlocker(t *testing.T, namespace, name, kind string, wantParts ...string) {
 	t.Helper()
-	harness.Eventually(t, time.Minute, func() string { return checkBlocker(env.TrainJob(t, namespace, name), kind, wantParts) })
+	harness.Eventually(t, time.Minute, func() string { return checkBlockedBy(env.TrainJob(t, namespace, name), kind, wantParts) })
 }
 
-// checkBlocker checks that status.blockedBy has the given kind and that the status message contains all of
+// checkBlockedBy checks that status.blockedBy has the given kind and that the status message contains all of
 // wantParts. It returns a description of the mismatch, or "" if there is none.
-func checkBlocker(job *trainer.TrainJob, kind string, wantParts []string) string {
+func checkBlockedBy(job *trainer.TrainJob, kind string, wantParts []string) string {
 	for _, part := range wantParts {
 		if !strings.Contains(job.Status.Message, part) {
 			return fmt.Sprintf("message %q does not contain %q", job.Status.Message, part)
@@ -190,7 +190,7 @@ func must(t *testing.T, do func() error) {
 	}
 }
 
-func TestSuspendedTrainJobQuotaStatus(t *testing.T) {
+func TestQuotaExceededWhileSuspended(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, withHeldPods(builders.TorchSpec()))

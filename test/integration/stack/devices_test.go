@@ -186,7 +186,7 @@ func TestTrainerReplicas(t *testing.T) {
 		if got, want := container.Run(t, &node, pod.Annotations), fmt.Sprintf("%d\n4\n%s.%s:29500\n", rank, first.Hostname, first.Subdomain); got != want {
 			t.Errorf("output of pod %s = %q, want %q", pod.Name, got, want)
 		}
-		if !hasLineWith(status, fmt.Sprint(rank), pod.Name) {
+		if !containsRow(status, fmt.Sprint(rank), pod.Name) {
 			t.Errorf("plugin output does not list pod %s with rank %d:\n%s", pod.Name, rank, status)
 		}
 	}

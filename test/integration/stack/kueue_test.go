@@ -17,7 +17,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-func TestKueueAdmitAndEvict(t *testing.T) {
+func TestKueueSuspendAndResume(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	spec := withHeldPods(builders.TorchSpec())
@@ -32,7 +32,7 @@ func TestKueueAdmitAndEvict(t *testing.T) {
 	}
 
 	for range 2 {
-		env.UpdateAsKueue(t, namespace, "a", func(spec map[string]any) { spec["runtimePatches"] = harness.KueueAssignment() })
+		env.UpdateAsKueue(t, namespace, "a", func(spec map[string]any) { spec["runtimePatches"] = harness.KueueAdmissionPatches() })
 		env.UpdateAsKueue(t, namespace, "a", func(spec map[string]any) { spec["suspend"] = false })
 		for _, pod := range waitForPods(t, namespace, "a", 2) {
 			checkKueueAssignment(t, pod)

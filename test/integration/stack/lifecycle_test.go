@@ -205,7 +205,7 @@ func waitForWarning(t *testing.T, namespace, reason, text string) {
 	})
 }
 
-func TestTTLChildCleanup(t *testing.T) {
+func TestTTLDeletesDependents(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
@@ -250,7 +250,7 @@ func shortenDeadline(t *testing.T, job *trainer.TrainJob) time.Duration {
 	return deadline
 }
 
-func TestDeadlinePodCleanup(t *testing.T) {
+func TestDeadlineDeletesPods(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, withHeldPods(builders.TorchSpec()))

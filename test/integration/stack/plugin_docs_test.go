@@ -132,7 +132,7 @@ func TestPluginDocs(t *testing.T) {
 	p.checkCommand(t, "render bert --diff", "train:4")
 	setProgress(t, docsNamespace, "bert", trainer.TrainerStatus{ProgressPercentage: new(int32(45))})
 	p.checkCommand(t, "list -l project=nlp", "45%", "Unschedulable")
-	screen, _ := watchOnTerminal(t, 100, 8, "-l", "project=nlp", "-n", docsNamespace)
+	screen, _ := startWatchInTerminal(t, 100, 8, "-l", "project=nlp", "-n", docsNamespace)
 	p.checkOutput(t, "watch -l project=nlp", func() string { return trimScreen(screen.String()) }, "45%", "llama")
 	p.checkCommand(t, "suspend bert", "suspended")
 	p.checkCommand(t, "rerun bert", "bert-2")
@@ -269,8 +269,8 @@ func (p *docsPage) close(t *testing.T) {
 	}
 }
 
-// volatilePatterns matches the parts of the output that vary between runs.
-var volatilePatterns = []struct {
+// outputNormalizers matches the parts of the output that vary between runs.
+var outputNormalizers = []struct {
 	pattern     *regexp.Regexp
 	replacement string
 }{
@@ -285,7 +285,7 @@ var volatilePatterns = []struct {
 // normalizeOutput masks timestamps, ages and generated names in the output, and sorts its lines because the order
 // of events within one second varies.
 func normalizeOutput(screen string) []string {
-	for _, p := range volatilePatterns {
+	for _, p := range outputNormalizers {
 		screen = p.pattern.ReplaceAllString(screen, p.replacement)
 	}
 	var lines []string

@@ -69,7 +69,7 @@ func TestPluginCommands(t *testing.T) {
 	}))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "", harness.Timeout)
 
-	if list := expectOutput(t, namespace, nil, "list"); !hasLineWith(list, "a", "Running", "PodsReady", "2/2") {
+	if list := expectOutput(t, namespace, nil, "list"); !containsRow(list, "a", "Running", "PodsReady", "2/2") {
 		t.Errorf("list output does not show two ready pods:\n%s", list)
 	}
 	expectOutput(t, namespace, []string{"TrainJob " + namespace + "/a", "Running (PodsReady)", "unchanged since the snapshot",
@@ -84,8 +84,8 @@ func TestPluginCommands(t *testing.T) {
 
 	where := expectOutput(t, namespace, nil, "where", "a", "-c", "node", "--type", "env")
 	for name, from := range map[string]string{"MINE": "TrainJob", "PET_NNODES": "framework"} {
-		if !hasLineWith(where, name, from) {
-			t.Errorf("environment variable %s is not attributed to the %s:\n%s", name, from, where)
+		if !containsRow(where, name, from) {
+			t.Errorf("expected the source of environment variable %s to be the %s:\n%s", name, from, where)
 		}
 	}
 	expectOutput(t, namespace, []string{"kind: JobSet", "PET_NNODES"}, "render", "a")
@@ -135,8 +135,8 @@ func TestPluginCommands(t *testing.T) {
 	env.WaitForState(t, namespace, "a-3", trainer.TrainJobRunning, "", harness.Timeout)
 }
 
-// hasLineWith reports whether any line contains all of the given words as columns.
-func hasLineWith(text string, words ...string) bool {
+// containsRow reports whether any line contains all of the given words as columns.
+func containsRow(text string, words ...string) bool {
 	for line := range strings.Lines(text) {
 		fields, found := strings.Fields(line), 0
 		for _, word := range words {
@@ -184,7 +184,7 @@ func TestPluginStatusPending(t *testing.T) {
 		"list -o jsonpath={.items[*].name}": {"a", "b"},
 	} {
 		harness.Eventually(t, harness.Timeout, func() string { // the status can lag behind the pods
-			if out := expectOutput(t, namespace, nil, strings.Fields(command)...); !hasLineWith(out, want...) {
+			if out := expectOutput(t, namespace, nil, strings.Fields(command)...); !containsRow(out, want...) {
 				return fmt.Sprintf("output of %q has no line containing %q:\n%s", command, want, out)
 			}
 			return ""
@@ -199,7 +199,7 @@ func TestPluginStatusPending(t *testing.T) {
 	// On a narrow terminal, the scheduler's message is wrapped rather than truncated.
 	cause := expectOutput(t, namespace, []string{"node affinity/selector"}, "status", "a", "-o", "jsonpath={.pendingReasons[0].message}")
 	for _, args := range [][]string{{"a", "-n", namespace}, {"-n", namespace}} {
-		screen, _ := watchOnTerminal(t, 44, 60, args...)
+		screen, _ := startWatchInTerminal(t, 44, 60, args...)
 		waitForScreen(t, screen, ": "+cause)
 	}
 
@@ -295,9 +295,9 @@ func TestPluginLogs(t *testing.T) {
 	}
 }
 
-// watchOnTerminal runs "kubectl trainjob watch" on a pseudo-terminal that is closed when the test ends. It
+// startWatchInTerminal runs "kubectl trainjob watch" on a pseudo-terminal that is closed when the test ends. It
 // returns the screen and a channel that receives the exit code.
-func watchOnTerminal(t *testing.T, columns, rows int, args ...string) (fmt.Stringer, <-chan int) {
+func startWatchInTerminal(t *testing.T, columns, rows int, args ...string) (fmt.Stringer, <-chan int) {
 	t.Helper()
 	ptmx, terminal, err := pty.Open()
 	if err != nil {
@@ -356,7 +356,8 @@ func TestPluginWatchTerminal(t *testing.T) {
 			return admin.RoundTrip(r)
 		})
 	})
-	screen, exitCode := watchOnTerminal(t, 100, 30, "a", "-n", namespace, "--kubeconfig", proxy.Kubeconfig(t, env.Cluster.Kubeconfig()))
+	screen, exitCode := startWatchInTerminal(t, 100, 30, "a", "-n", namespace,
+		"--kubeconfig", proxy.Kubeconfig(t, env.Cluster.Kubeconfig()))
 	waitForScreen(t, screen, "Running (PodsReady)", "a-node-0-0", "a-node-0-1")
 
 	before := requests.Load()
@@ -392,7 +393,7 @@ func TestPluginWatchTerminal(t *testing.T) {
 
 // The watch command must report completion even if the TrainJob is deleted immediately. The plugin writes to a pipe,
 // which blocks it between two API reads until the test consumes the output.
-func TestPluginWatchImmediateDeletion(t *testing.T) {
+func TestPluginWatchDeletedTrainJob(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, withHeldPods(builders.TorchSpec()))
@@ -426,7 +427,7 @@ func TestPluginWatchExitCode(t *testing.T) {
 		t.Errorf("watching a failing TrainJob: got exit code %d, want 1 and reason DeadlineExceeded: %s%s", code, out, errs)
 	}
 	env.NewTrainJob(t, namespace, "deleted", missing)
-	screen, _ := watchOnTerminal(t, 100, 30, "deleted", "-n", namespace)
+	screen, _ := startWatchInTerminal(t, 100, 30, "deleted", "-n", namespace)
 	waitForScreen(t, screen, "WaitingForRuntime")
 	env.DeleteTrainJob(t, namespace, "deleted")
 	waitForScreen(t, screen, "deleted while being watched")
@@ -511,7 +512,7 @@ func expectRanks(t *testing.T, namespace string, hosts ...string) {
 	}
 	ranked := slices.DeleteFunc(status.Pods, func(p inspect.Pod) bool { return p.Rank == "-" })
 	if len(ranked) != len(hosts) {
-		t.Fatalf("got pods with a rank %+v, want one for each of hosts %v", ranked, hosts)
+		t.Fatalf("got pods %+v with ranks, want one per host in %v", ranked, hosts)
 	}
 	for i, host := range hosts {
 		rank := strconv.Itoa(i)

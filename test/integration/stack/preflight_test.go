@@ -162,7 +162,7 @@ func TestPreflightNodeQuarantine(t *testing.T) {
 		}
 		cm, err := env.Core.CoreV1().ConfigMaps(namespace).Get(t.Context(), "a-preflight", metav1.GetOptions{})
 		if err != nil || cm.Data["reschedules"] != "1" {
-			return fmt.Sprintf("got ConfigMap %v (error: %v), want it to record one reschedule", cm, err)
+			return fmt.Sprintf("got ConfigMap %v (error: %v), want a reschedule count of 1", cm, err)
 		}
 		return ""
 	})

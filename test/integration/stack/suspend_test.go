@@ -21,7 +21,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// suspendLatency is the time within which a change to spec.suspend must take effect.
+// suspendLatency is the maximum time for a change to spec.suspend to take effect.
 // The limit is relaxed in short mode.
 var suspendLatency = harness.ShortOrLong(20*time.Second, 2*time.Second)
 

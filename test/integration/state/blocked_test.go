@@ -16,7 +16,7 @@ import (
 
 // "kubectl describe" must explain why a TrainJob's pods are not running. The test writes the pod status to
 // simulate the scheduler and the kubelet.
-func TestDescribeBlockedPod(t *testing.T) {
+func TestDescribePendingPod(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		bound       bool // whether the pod is bound to a node

@@ -24,7 +24,7 @@ func expectFailedAt(t *testing.T, job *trainer.TrainJob, seconds int) {
 	}
 }
 
-func TestDeadlineWithEarlySyncs(t *testing.T) {
+func TestDeadlineWithFrequentUpdates(t *testing.T) {
 	t.Parallel()
 	ns := setUp(t)
 	createRunningTrainJob(t, ns, "a", builders.Deadline(30))

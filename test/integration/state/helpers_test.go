@@ -25,7 +25,7 @@ import (
 const (
 	// defaultTimeout is the timeout for actions that the controller performs immediately. It is long enough for a heavily loaded machine.
 	defaultTimeout = harness.Timeout
-	// quietPeriod is how long a test checks that the controller does not react to a change.
+	// quietPeriod is how long to wait to verify that the controller ignores a change.
 	quietPeriod = 4 * time.Second
 	// finalizer blocks the deletion of an object until the test removes it.
 	finalizer = "example.com/held-by-test"
@@ -34,7 +34,7 @@ const (
 // timerTolerance is the maximum delay in enforcing a deadline or TTL. It is larger in short mode to tolerate CPU contention.
 var timerTolerance = harness.ShortOrLong(6*time.Second, 2*time.Second)
 
-// watchEventTimeout is the time within which the controller must react to a watch event. In long mode it is short, so
+// watchEventTimeout is how long to wait for the controller to handle a watch event. In long mode it is short, so
 // that a retry cannot mask a missed event.
 var watchEventTimeout = harness.ShortOrLong(20*time.Second, 4*time.Second)
 

@@ -28,8 +28,8 @@ func expectMessage(t *testing.T, job *trainer.TrainJob, words ...string) {
 	}
 }
 
-// maxWatchLatency returns the time within which the controller must react to a watch event. In long mode the
-// test runs serially with a tight limit. In short mode, maxWatchLatency calls t.Parallel.
+// maxWatchLatency returns how long to wait for the controller to handle a watch event. In long mode the
+// test runs serially with a short timeout. In short mode, maxWatchLatency calls t.Parallel.
 func maxWatchLatency(t *testing.T) time.Duration {
 	if serial := harness.ShortOrLong(false, true); serial {
 		return watchEventTimeout

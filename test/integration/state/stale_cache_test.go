@@ -17,8 +17,8 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// expectCompleteWithJobSet checks that a TrainJob is Complete and that its JobSet still exists.
-func expectCompleteWithJobSet(t *testing.T, ns, name string) {
+// expectCompleteAndJobSetExists checks that a TrainJob is Complete and that its JobSet still exists.
+func expectCompleteAndJobSetExists(t *testing.T, ns, name string) {
 	t.Helper()
 	env.WaitForState(t, ns, name, trainer.TrainJobComplete, "AllJobsCompleted", defaultTimeout)
 	if js := env.GetJobSet(t, ns, name); js == nil || js.DeletionTimestamp != nil {
@@ -33,7 +33,7 @@ func TestCompletionBeforeDeadlineWithStaleCache(t *testing.T) {
 	proxy.Hold("jobsets")
 	markJobSetCompleted(t, ns, "a")
 	sleepUntil(t, job.CreationTimestamp.Add(22*time.Second)) // the deadline passes while the cached JobSet is still running
-	expectCompleteWithJobSet(t, ns, "a")
+	expectCompleteAndJobSetExists(t, ns, "a")
 	proxy.Release("jobsets")
 	env.WaitForState(t, ns, "a", trainer.TrainJobComplete, "AllJobsCompleted", defaultTimeout)
 }
@@ -70,7 +70,7 @@ func TestCompletionWhileControllerPaused(t *testing.T) {
 	markJobSetCompleted(t, ns, "a")
 	sleepUntil(t, job.CreationTimestamp.Add(17*time.Second))
 	resume()
-	expectCompleteWithJobSet(t, ns, "a")
+	expectCompleteAndJobSetExists(t, ns, "a")
 }
 
 func TestStaleTTLDoesNotDeleteRecreatedTrainJob(t *testing.T) {
@@ -125,7 +125,7 @@ func TestStaleCacheCompletedJobSet(t *testing.T) {
 		t.Error("expected the completed JobSet not to be suspended")
 	}
 	proxy.Release("jobsets")
-	expectCompleteWithJobSet(t, ns, "a")
+	expectCompleteAndJobSetExists(t, ns, "a")
 }
 
 // zonePatch returns a patch that sets a zone node selector, or removes all runtime patches if zone is empty.
@@ -194,7 +194,7 @@ func waitForZoneSelector(t *testing.T, ns, zone string) {
 }
 
 // The runtime kind was supported when the snapshot was created, so the TrainJob must not fail.
-func TestUnsupportedRuntimeKindWithStaleSnapshotCache(t *testing.T) {
+func TestStaleCacheUnsupportedRuntimeKind(t *testing.T) {
 	t.Parallel()
 	env, ns, proxy := setUpWithWatchProxy(t)
 	proxy.Hold("trainjobs")

@@ -142,7 +142,7 @@ func TestKubectlWarnings(t *testing.T) {
 }
 
 // A stale cache must not cause the webhook to reject a TrainJob when it and its runtime are applied from the same file.
-func TestCombinedRuntimeAndTrainJobApply(t *testing.T) {
+func TestApplyRuntimeAndTrainJobTogether(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	runtimes := env.Trainer.TrainerV1alpha1().TrainingRuntimes(namespace)
@@ -154,7 +154,7 @@ func TestCombinedRuntimeAndTrainJobApply(t *testing.T) {
 			t.Fatal(err)
 		}
 		env.NewTrainJob(t, namespace, name, builders.Runtime(trainer.TrainingRuntimeKind, name), builders.Suspend(true))
-		// A runtime update that the next TrainJob depends on must also take effect immediately.
+		// The webhook must also see a runtime update immediately. The next TrainJob depends on it.
 		_, err := runtimes.Patch(t.Context(), name, types.JSONPatchType,
 			[]byte(`[{"op":"replace","path":"/spec/template/spec/replicatedJobs/0/name","value":"worker"}]`), metav1.PatchOptions{})
 		if err != nil {

@@ -17,8 +17,8 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// updateAsKueue updates the whole TrainJob as Kueue does, and checks that the time limits are preserved.
-func updateAsKueue(t *testing.T, namespace string, change func(spec map[string]any)) {
+// simulateKueueUpdate updates the whole TrainJob as Kueue does, and checks that the time limits are preserved.
+func simulateKueueUpdate(t *testing.T, namespace string, change func(spec map[string]any)) {
 	t.Helper()
 	env.UpdateAsKueue(t, namespace, "a", change)
 	job := env.TrainJob(t, namespace, "a")
@@ -66,11 +66,11 @@ func TestKueueAdmissionAndEviction(t *testing.T) {
 		builders.Patches(trainer.RuntimePatch{Manager: harness.KueueManager}))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, trainer.ReasonSuspended, harness.Timeout)
 	for range 2 {
-		updateAsKueue(t, namespace, func(spec map[string]any) { spec["runtimePatches"] = harness.KueueAssignment() })
-		updateAsKueue(t, namespace, func(spec map[string]any) { spec["suspend"] = false })
+		simulateKueueUpdate(t, namespace, func(spec map[string]any) { spec["runtimePatches"] = harness.KueueAdmissionPatches() })
+		simulateKueueUpdate(t, namespace, func(spec map[string]any) { spec["suspend"] = false })
 		waitForPods(t, namespace, true)
 		env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
-		updateAsKueue(t, namespace, func(spec map[string]any) { spec["suspend"] = true })
+		simulateKueueUpdate(t, namespace, func(spec map[string]any) { spec["suspend"] = true })
 		env.WaitForJobSet(t, job, true)
 		harness.Eventually(t, harness.Timeout, func() string {
 			for _, counts := range env.TrainJob(t, namespace, "a").Status.JobsStatus {
@@ -80,11 +80,11 @@ func TestKueueAdmissionAndEviction(t *testing.T) {
 			}
 			return ""
 		})
-		updateAsKueue(t, namespace, func(spec map[string]any) {
+		simulateKueueUpdate(t, namespace, func(spec map[string]any) {
 			spec["runtimePatches"] = []any{map[string]any{"manager": harness.KueueManager}}
 		})
 	}
-	updateAsKueue(t, namespace, func(spec map[string]any) { spec["suspend"] = false })
+	simulateKueueUpdate(t, namespace, func(spec map[string]any) { spec["suspend"] = false })
 	waitForPods(t, namespace, false)
 	release := fmt.Appendf(nil, `{"metadata":{"annotations":{%q:null}}}`, cluster.HoldAnnotation)
 	for _, pod := range trainingPods(t, namespace) {

@@ -24,7 +24,7 @@ func runtimeWithHeldPods() trainer.TrainingRuntimeSpec {
 }
 
 // Tests that stop the webhook server cannot run in parallel.
-func TestNonSpecChangesDuringOutage(t *testing.T) {
+func TestWebhookUnavailable(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, runtimeWithHeldPods())
 	env.NewTrainJob(t, namespace, "running")
