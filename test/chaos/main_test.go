@@ -147,7 +147,7 @@ var (
 	slurmRuntimes = schema.GroupVersionResource{Group: "slurm.example.com", Version: "v1", Resource: "slurmruntimes"}
 )
 
-// startController runs a controller without an injector until the test ends. The controller treats SlurmRuntime as an
+// startController runs a controller without fault injection until the test ends. The controller treats SlurmRuntime as an
 // external runtime and can read SlurmRuntimes in all namespaces.
 func startController(t *testing.T, flags ...string) {
 	t.Helper()
@@ -159,7 +159,7 @@ func startController(t *testing.T, flags ...string) {
 	})
 }
 
-// proxiedController is a controller that connects through an injector and is restarted when it is killed.
+// proxiedController is a controller that connects through a fault-injecting proxy and restarts automatically when killed.
 type proxiedController struct {
 	*injector
 	proxy      *harness.APIProxy

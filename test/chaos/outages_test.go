@@ -98,8 +98,8 @@ func TestControlPlaneOutages(t *testing.T) {
 	}
 }
 
-// runInterruptions runs each scenario up to the step to interrupt, and then starts the outage while the controller's
-// API calls are blocked.
+// runInterruptions runs each scenario up to its interruption point, and then starts the outage while the controller's API
+// calls are blocked.
 func runInterruptions(t *testing.T, jobs []interruption, run outage) {
 	s, base, since := startProxiedController(t), getBaselines(t), env.AuditPosition(t)
 	runParallel(t, jobs, len(jobs), func(t *testing.T, job interruption) { runSteps(t, scenarios[job.scenario][:job.step], job.namespace) })

@@ -27,7 +27,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// step is an action by a user or the JobSet controller, followed by a wait for the controller to reconcile it.
+// step performs an action as a user or the JobSet controller, and then waits for the controller to reconcile the change.
 type step struct {
 	act     func(t *testing.T, namespace string)
 	waitFor func(t *testing.T, namespace string)

@@ -39,7 +39,7 @@ func Page(root *cobra.Command) string {
 	return b.String()
 }
 
-// writeHelp writes the description and the examples as preformatted text, because they are laid out for a terminal.
+// writeHelp writes the description and the examples as preformatted text, because they are formatted for a terminal.
 func writeHelp(b *strings.Builder, cmd *cobra.Command) {
 	help := cmp.Or(cmd.Long, cmd.Short)
 	if cmd.HasExample() {

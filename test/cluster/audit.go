@@ -92,7 +92,7 @@ func (f AuditFilter) excludes(line []byte) bool {
 	})
 }
 
-// AuditPosition is a byte offset between two events in the audit log. Zero is the start of the log.
+// AuditPosition is a byte offset in the audit log, at an event boundary. Zero is the start of the log.
 type AuditPosition int64
 
 // AuditPosition returns the audit log offset after the last completed request. It requires Options.AuditLog.

@@ -45,8 +45,8 @@ var targets = []target{
 	{CoreDNS, "coredns", ".", "30 seconds"},
 }
 
-// noInlinePackages lists, by module, the packages to compile without inlining, which makes compilation about a third faster.
-// Omit large packages that the main module uses at the same version, or they would be compiled twice.
+// noInlinePackages maps each module to the packages that are compiled without inlining. This speeds up compilation by about
+// a third. Omit large packages that the main module uses at the same version, or they would be compiled twice.
 var noInlinePackages = map[string][]string{
 	"kubernetes": {"k8s.io/kubernetes/..."},
 	"kueue":      {"k8s.io/...", "sigs.k8s.io/...", "github.com/kubeflow/...", "github.com/ray-project/..."},

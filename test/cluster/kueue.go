@@ -86,11 +86,11 @@ func prepareKueue(ctx context.Context, c *Cluster) error {
 	if err := c.installKueueCRDs(ctx); err != nil {
 		return err
 	}
-	keys, err := c.kueueKeys()
+	keys, err := c.kueueSecretData()
 	if err != nil {
 		return err
 	}
-	if err := c.storeKueueKeys(ctx, keys); err != nil {
+	if err := c.applyKueueSecret(ctx, keys); err != nil {
 		return err
 	}
 	client, configurations, err := c.kueueWebhooks(keys["ca.crt"])
@@ -150,7 +150,7 @@ func (c *Cluster) installKueueCRDs(ctx context.Context) error {
 	if c.kueueCRDPort == c.port(kueueWebhookPort) {
 		return nil
 	}
-	keys, err := c.kueueKeys()
+	keys, err := c.kueueSecretData()
 	if err != nil {
 		return err
 	}
@@ -182,10 +182,9 @@ func (c *Cluster) installKueueCRDs(ctx context.Context) error {
 	return nil
 }
 
-// kueueKeys returns Kueue's webhook certificates and keys in the format of the data in Kueue's Secret. The
-// certificates that Kueue generates are not valid for 127.0.0.1. Kueue reuses the provided certificates because the CA
-// has the expected name and key type.
-func (c *Cluster) kueueKeys() (map[string][]byte, error) {
+// kueueSecretData returns the data for Kueue's webhook certificate Secret. The certificates that Kueue generates are not valid for
+// 127.0.0.1. Kueue reuses the provided certificates because the CA has the expected name and key type.
+func (c *Cluster) kueueSecretData() (map[string][]byte, error) {
 	keys := map[string][]byte{}
 	for _, name := range []string{"ca.crt", "ca.key", "tls.crt", "tls.key"} {
 		data, err := os.ReadFile(c.path("kueue", name))
@@ -243,8 +242,8 @@ func (c *Cluster) createKueueKeys() (map[string][]byte, error) {
 	return keys, nil
 }
 
-// storeKueueKeys writes the certificates and keys to Kueue's Secret.
-func (c *Cluster) storeKueueKeys(ctx context.Context, keys map[string][]byte) error {
+// applyKueueSecret creates or updates Kueue's webhook certificate Secret.
+func (c *Cluster) applyKueueSecret(ctx context.Context, keys map[string][]byte) error {
 	client, err := kubernetes.NewForConfig(c.RESTConfig())
 	if err != nil {
 		return err

@@ -9,10 +9,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestKueueKeys repeats the checks that Kueue runs before it reuses existing certificates.
-func TestKueueKeys(t *testing.T) {
+// TestKueueSecretData repeats the checks that Kueue runs before it reuses existing certificates.
+func TestKueueSecretData(t *testing.T) {
 	c := &Cluster{dir: t.TempDir()}
-	keys, err := c.kueueKeys()
+	keys, err := c.kueueSecretData()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,12 +43,12 @@ func TestKueueKeys(t *testing.T) {
 			t.Errorf("certificate is not valid for %s: %v", name, err)
 		}
 	}
-	again, err := c.kueueKeys()
+	again, err := c.kueueSecretData()
 	if err != nil {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(keys, again); diff != "" {
-		t.Error("expected kueueKeys() to return the same keys on the second call")
+		t.Error("expected kueueSecretData() to return the same keys on the second call")
 	}
 }
 

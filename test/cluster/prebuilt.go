@@ -33,9 +33,9 @@ type Binaries struct {
 
 // Prepare installs or builds the binaries required by opts, unless they are cached.
 //
-// It uses prebuilt Kubernetes binaries from the directory in BinariesEnv or, if a conda client is on
-// PATH, from conda-forge. It builds them from source if neither is available, if KubernetesEnv is set, or if the
-// options require the pinned version.
+// It uses prebuilt Kubernetes binaries from the BinariesEnv directory, and falls back to conda-forge if a conda client is on
+// PATH. It builds them from source if neither is available, if KubernetesEnv is set, or if the options require the pinned
+// version.
 func Prepare(ctx context.Context, opts Options) (Binaries, error) {
 	opts, err := opts.complete()
 	if err != nil {

@@ -34,7 +34,8 @@ func versionOverridesFromEnv() versionOverrides {
 	return o
 }
 
-// module returns the module directory under hack/cluster to build pkg from. If no override applies, it returns defaultModule.
+// module returns the module that provides pkg, as a directory under hack/cluster. If no override applies, it returns
+// defaultModule.
 func (o versionOverrides) module(defaultModule, pkg string) string {
 	switch {
 	// Node components, kubectl and etcd always use the pinned version.

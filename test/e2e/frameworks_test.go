@@ -34,9 +34,9 @@ const (
 	trainingTimeout = 10 * time.Minute
 )
 
-// TestRealFrameworks runs the example TrainJobs with the default runtimes. The subtests run in
+// TestFrameworkExamples runs the example TrainJobs with the default runtimes. The subtests run in
 // parallel with each other, but not with the timing-sensitive tests, because they use a lot of CPU.
-func TestRealFrameworks(t *testing.T) {
+func TestFrameworkExamples(t *testing.T) {
 	if os.Getenv(testbed.FrameworksEnv) == "" {
 		t.Skip("the ML frameworks are not installed: put micromamba, mamba or conda on PATH and run make e2e")
 	}
@@ -71,7 +71,7 @@ func testDDP(t *testing.T) {
 	tr.expectComplete(4)
 	expectPodsOnBothNodes(tr.scenario)
 	tr.checkRestarts(0)
-	tr.waitForFullProgress("loss")
+	tr.waitForProgressComplete("loss")
 }
 
 // testCrash verifies that a TrainJob with six training nodes recovers from a worker crash. With restartPolicy OnFailure,
@@ -193,7 +193,7 @@ func testTransformers(t *testing.T) {
 	tr := newTraining(t, "torch")
 	tr.runScript("transformers_trainer.py", 2)
 	tr.submit().expectComplete(2)
-	tr.waitForFullProgress("eval_accuracy")
+	tr.waitForProgressComplete("eval_accuracy")
 }
 
 func testSharedMemory(t *testing.T) {
@@ -330,8 +330,8 @@ func (tr *training) waitFor(what string, done func() bool) {
 	}
 }
 
-// waitForFullProgress waits until the TrainJob's status reports 100% progress and the given metric.
-func (tr *training) waitForFullProgress(metric string) {
+// waitForProgressComplete waits until the TrainJob's status reports 100% progress and the given metric.
+func (tr *training) waitForProgressComplete(metric string) {
 	tr.t.Helper()
 	harness.Eventually(tr.t, defaultTimeout, func() string {
 		status := tr.getJob().Status.TrainerStatus
@@ -393,7 +393,7 @@ func (tr *training) checkRestarts(want int32) {
 	}
 }
 
-// longestPause returns the longest gap between consecutive epochs, considering only gaps that ended after the given time.
+// longestPause returns the longest gap between consecutive epochs. It ignores gaps that ended before since.
 func (tr *training) longestPause(since time.Time) time.Duration {
 	var longest time.Duration
 	var previous time.Time

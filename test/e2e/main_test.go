@@ -28,7 +28,7 @@ const e2eEnv = "TRAINJOB_E2E"
 const (
 	trainerImage = "trainer:v1.0.0"
 	deployment   = "trainjob-controller"
-	// previousVersion is the image tag of the build that the upgrade test starts from.
+	// previousVersion is the image tag of the old version in the upgrade test.
 	previousVersion = "v0.0.9"
 )
 

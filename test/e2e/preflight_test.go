@@ -284,7 +284,7 @@ func TestPreflightElasticReschedule(t *testing.T) {
 	bad, good := nodes.Names[0], nodes.Names[1]
 	spec := withPreflightEnv(withFakeTrainer("torch-elastic-preflight"), "PREFLIGHT_GPU_COUNT=1", "PATH=/shared:/usr/bin:/bin")
 	s := newScenario(t, "an elastic TrainJob with two ranks, and a node on which nvidia-smi fails", spec)
-	// This error does not cause a quarantine, which would affect the other tests.
+	// Use an error that does not quarantine the node, to avoid affecting other tests.
 	script := fakeNvidiaSMI + `[ "$PREFLIGHT_NODE" != ` + bad + ` ] || { echo "Failed to initialize NVML: Unknown Error"; exit 255; }`
 	if err := os.WriteFile(filepath.Join(s.dir(), "nvidia-smi"), []byte(script), 0o755); err != nil {
 		t.Fatal(err)

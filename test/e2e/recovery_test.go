@@ -376,8 +376,8 @@ func (r *recovery) evict(pods ...corev1.Pod) {
 	}
 }
 
-// disconnectNode disconnects the node that is not running the leader until the test ends, and returns the training pod on that
-// node. This simulates a power failure. Killing the node's processes is not equivalent, because it closes their connections.
+// disconnectNode disconnects the non-leader node for the rest of the test and returns its training pod. This simulates a
+// power failure. Killing the node's processes is not equivalent, because it closes their connections.
 func (r *recovery) disconnectNode() *corev1.Pod {
 	r.t.Helper()
 	expectPodsOnBothNodes(r.scenario)

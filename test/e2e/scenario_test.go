@@ -78,9 +78,9 @@ func (s *scenario) then(description string, verify func(*scenario)) *scenario {
 // dir returns the host directory that the TrainJob's pods mount at /shared on every node.
 func (s *scenario) dir() string { return filepath.Join(sharedDir, s.namespace) }
 
-// journal returns the lines of the file in which the fake trainer records when training starts and finishes.
-func (s *scenario) journal() []string {
-	data, _ := os.ReadFile(filepath.Join(s.dir(), "journal")) // The file may not exist yet.
+// trainingLog returns the lines of the fake trainer's log, which records when training starts and finishes.
+func (s *scenario) trainingLog() []string {
+	data, _ := os.ReadFile(filepath.Join(s.dir(), "training.log")) // The file may not exist yet.
 	return strings.Split(strings.TrimSpace(string(data)), "\n")
 }
 
@@ -237,8 +237,8 @@ func expectUninterrupted(s *scenario) {
 		}
 		return ""
 	})
-	if lines := s.journal(); len(lines) != 1 {
-		s.t.Errorf("got journal %q, want one line", lines)
+	if lines := s.trainingLog(); len(lines) != 1 {
+		s.t.Errorf("got training log %q, want one line", lines)
 	}
 }
 
@@ -271,19 +271,19 @@ func expectNoRunningPods(s *scenario) {
 func expectTrainingRuns(runs int, size int, steps int) func(*scenario) {
 	return func(s *scenario) {
 		s.t.Helper()
-		lines := s.journal()
+		lines := s.trainingLog()
 		if got := len(lines) - 1; got < runs {
-			s.t.Fatalf("got journal %q, want at least %d runs", lines, runs)
+			s.t.Fatalf("got training log %q, want at least %d runs", lines, runs)
 		}
 		for i, line := range lines[:len(lines)-1] {
 			var processes, step int
 			if _, err := fmt.Sscanf(line, "%d processes start at step %d", &processes, &step); err != nil || processes != size || (step > 0) != (i > 0) {
-				s.t.Errorf("got journal %q, want run %d to have %d processes (resumed from a checkpoint: %t)",
+				s.t.Errorf("got training log %q, want run %d to have %d processes (resumed from a checkpoint: %t)",
 					lines, i+1, size, i > 0)
 			}
 		}
 		if last, want := lines[len(lines)-1], fmt.Sprintf("done at step %d", steps); last != want {
-			s.t.Errorf("got journal %q, want last line %q", lines, want)
+			s.t.Errorf("got training log %q, want last line %q", lines, want)
 		}
 	}
 }
@@ -361,7 +361,7 @@ func (s *scenario) dumpOnFailure() {
 		text, err := env.TryKubectl(ctx, append([]string{"-n", s.namespace}, args...)...)
 		fmt.Fprintf(&out, "--- kubectl %s (%v)\n%s\n", strings.Join(args, " "), err, text)
 	}
-	fmt.Fprintf(&out, "--- journal\n%s\n", strings.Join(s.journal(), "\n"))
+	fmt.Fprintf(&out, "--- training log\n%s\n", strings.Join(s.trainingLog(), "\n"))
 	pods, err := env.Core.CoreV1().Pods(s.namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		fmt.Fprintln(&out, "--- pods:", err)

@@ -82,7 +82,7 @@ func TestDeadlineWithIgnoredSIGTERM(t *testing.T) {
 				}
 			}
 		}).
-		then("the process that ignored SIGTERM ran for the whole grace period", func(s *scenario) { s.checkSurvivedSIGTERM(grace) }).
+		then("the process that ignored SIGTERM ran for the whole grace period", func(s *scenario) { s.checkGracePeriodHonored(grace) }).
 		then("the JobSet is deleted and the TrainJob remains", func(s *scenario) {
 			harness.Eventually(s.t, defaultTimeout, func() string {
 				if env.GetJobSet(s.t, s.namespace, s.job) != nil {
@@ -104,9 +104,9 @@ func listPodProcesses(t *testing.T, podUID string) string {
 	return strings.Join(slices.Sorted(maps.Values(all)), ", ")
 }
 
-// checkSurvivedSIGTERM checks that a process that ignores SIGTERM kept running for the grace period.
+// checkGracePeriodHonored checks that a process that ignores SIGTERM kept running for the grace period.
 // The process records the elapsed time periodically, so the last value is slightly less than the actual duration.
-func (s *scenario) checkSurvivedSIGTERM(grace time.Duration) {
+func (s *scenario) checkGracePeriodHonored(grace time.Duration) {
 	s.t.Helper()
 	data, err := os.ReadFile(filepath.Join(s.dir(), "survived-sigterm"))
 	if err != nil {
@@ -253,7 +253,7 @@ template:
         spec: {backoffLimit: 0, template: {spec: {restartPolicy: Never, containers: [{name: node, image: "` + testbed.DebianImage + `"}]}}}
 `
 
-// mpiProgram verifies an MPI all-reduce in every step. Rank 0 writes the result to the journal.
+// mpiProgram verifies an MPI all-reduce in every step. Rank 0 writes the result to the training log.
 const mpiProgram = `
 from mpi4py import MPI
 world = MPI.COMM_WORLD
@@ -263,8 +263,8 @@ for step in range(1, 21):
     assert got == want, (step, got, want)
 hosts = world.gather(MPI.Get_processor_name())
 if world.rank == 0:
-    with open("/shared/journal", "a") as journal:
-        journal.write("%d processes on %d hosts\n" % (world.size, len(set(hosts))))
+    with open("/shared/training.log", "a") as log:
+        log.write("%d processes on %d hosts\n" % (world.size, len(set(hosts))))
 `
 
 func TestOpenMPIOverSSH(t *testing.T) {
@@ -278,8 +278,8 @@ func TestOpenMPIOverSSH(t *testing.T) {
 	})).
 		then("it completes", expectComplete).
 		then("four processes on two hosts ran the all-reduce", func(s *scenario) {
-			if got := strings.Join(s.journal(), "\n"); got != "4 processes on 2 hosts" {
-				s.t.Errorf("got journal %q, want 4 processes on 2 hosts", got)
+			if got := strings.Join(s.trainingLog(), "\n"); got != "4 processes on 2 hosts" {
+				s.t.Errorf("got training log %q, want 4 processes on 2 hosts", got)
 			}
 		}).
 		then("its workers are stopped", expectNoRunningPods)

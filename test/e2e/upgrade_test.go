@@ -58,7 +58,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 		then("it ran all steps", expectTrainingRuns(1, 4, 10))
 }
 
-// useFakeTrainer modifies a recorded object so that its pods run the fake trainer indefinitely.
+// useFakeTrainer modifies a test fixture so that its pods run the fake trainer indefinitely.
 func useFakeTrainer(object *unstructured.Unstructured) {
 	data, err := json.Marshal(object)
 	if err != nil {

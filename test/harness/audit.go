@@ -58,8 +58,8 @@ func CountRequests(events []cluster.AuditEvent) map[string]int {
 	return counts
 }
 
-// RejectedRequests describes the requests that the API server rejected, except for rejections caused by a stale
-// cache: conflicts, and status writes or repeated deletions for an object that the controller already deleted.
+// RejectedRequests returns a summary of the requests that the API server rejected. It ignores errors caused by a stale
+// cache: conflicts, and attempts to delete or update the status of an object that the controller already deleted.
 func RejectedRequests(events []cluster.AuditEvent) string {
 	var all []string
 	deleted := map[string]bool{}

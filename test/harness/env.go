@@ -230,8 +230,8 @@ func (e *Env) WaitForState(t *testing.T, namespace, name string, state trainer.T
 	return job
 }
 
-// StatusViolation describes any mismatch between a TrainJob's conditions and status.state, or returns "" if they
-// are consistent. A Pending or Running TrainJob must have no condition whose type is a state name. Any other
+// StatusViolation describes any mismatch between a TrainJob's conditions and status.state, or returns "" if they are
+// consistent. A Pending or Running TrainJob must not have a state condition (a condition named after a state). Any other
 // TrainJob must have exactly one such condition, which must be True and match the state, reason and message.
 func StatusViolation(job *trainer.TrainJob) string {
 	status := &job.Status

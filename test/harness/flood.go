@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// AttackerDialer returns a dialer whose source address is not used by other loopback clients. It skips the
-// test on platforms other than Linux, because only Linux routes all of 127.0.0.0/8 to the loopback interface.
+// AttackerDialer returns a dialer with a dedicated loopback source address. It skips the test on platforms other than Linux,
+// because only Linux routes all of 127.0.0.0/8 to the loopback interface.
 func AttackerDialer(t *testing.T) *net.Dialer {
 	t.Helper()
 	if runtime.GOOS != "linux" {

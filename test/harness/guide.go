@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// Section holds a level-2 heading of a page in docs/ and the shell code blocks under it.
+// Section holds the heading and shell code blocks of a level-2 documentation section.
 type Section struct {
 	Heading string
 	Blocks  []string
@@ -20,7 +20,7 @@ type Section struct {
 	Output []string
 }
 
-// Guide returns the sections of a page in docs/ that contain shell code blocks.
+// Guide parses a page in docs/ and returns the sections that contain shell code blocks.
 func Guide(t *testing.T, page string) []Section {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(SourceDir(), "docs", page))
@@ -54,8 +54,8 @@ func Guide(t *testing.T, page string) []Section {
 	return slices.DeleteFunc(sections, func(s Section) bool { return len(s.Blocks) == 0 })
 }
 
-// Commands returns the commands on a page in docs/ that follow a "$ " prompt and start with prefix.
-// It fails the test if no commands match.
+// Commands parses a page in docs/ and returns the shell commands ("$ " lines) that start with prefix. It fails the test if
+// no commands match.
 func Commands(t *testing.T, page, prefix string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(SourceDir(), "docs", page))

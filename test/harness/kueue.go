@@ -128,8 +128,8 @@ func (e *Env) UpdateAsKueue(t *testing.T, namespace, name string, change func(sp
 	}
 }
 
-// KueueAssignment returns the spec.runtimePatches that Kueue sets when it admits a TrainJob.
-func KueueAssignment() []any {
+// KueueAdmissionPatches returns the spec.runtimePatches that Kueue sets when it admits a TrainJob.
+func KueueAdmissionPatches() []any {
 	pod := map[string]any{
 		"metadata": map[string]any{
 			"labels":      map[string]any{"kueue.x-k8s.io/podset": "node"},

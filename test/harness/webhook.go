@@ -58,8 +58,8 @@ func (e *Env) RegisterWebhooks(ctx context.Context, address string) error {
 	return errors.Join(mutatingErr, validatingErr)
 }
 
-// RedirectWebhooks points the existing webhook configurations at address, because the test cluster has no
-// Service network.
+// RedirectWebhooks points the existing webhook configurations at address, because the test cluster cannot route traffic to
+// Services.
 func (e *Env) RedirectWebhooks(ctx context.Context, address string) error {
 	api := e.Core.AdmissionregistrationV1()
 	redirect := func(config *admissionregistrationv1.WebhookClientConfig) {

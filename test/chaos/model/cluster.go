@@ -58,8 +58,8 @@ func (s *simulation) admit(k key, before, after *object) error {
 	}}
 }
 
-// runJobSetController creates one Job per JobSet, named after the JobSet, and updates the JobSet's status.
-// A JobSet that is still running after faultPeriod may run forever.
+// runJobSetController creates one Job per JobSet, named after the JobSet, and updates the JobSet's status. JobSets that are
+// still running after faultPeriod might never finish.
 func (s *simulation) runJobSetController(ctx context.Context, random *rand.Rand) {
 	s.runLoop(ctx, random, 1500*time.Millisecond, func() bool {
 		objects, _ := s.server.list(jobSets)

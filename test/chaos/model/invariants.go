@@ -36,7 +36,7 @@ var revisionPattern = regexp.MustCompile(`revision-\d+`)
 // checker checks the invariants. The server's mutex guards its fields.
 type checker struct {
 	server *server
-	// count records that the run has covered a test case.
+	// count increments the coverage counter for a case.
 	count      func(string)
 	start      time.Time
 	violations []string
@@ -63,14 +63,14 @@ type history struct {
 	writes int
 	// suspendedAt is when the TrainJob was suspended, or zero. scaledAt is when its node count last changed.
 	suspendedAt, scaledAt time.Time
-	// seenDoneAt is when the current controller process observed that the TrainJob was finished or deleted, or zero.
-	seenDoneAt time.Time
+	// observedFinishedAt is when the current controller process observed that the TrainJob was finished or deleted, or zero.
+	observedFinishedAt time.Time
 	// snapshots maps each snapshot's UID to its runtime revision.
 	snapshots map[types.UID]string
-	// lostSnapshots is the number of snapshots deleted or orphaned by another client.
-	lostSnapshots int
-	// podGroupLostAt is when another client last deleted or orphaned the TrainJob's PodGroup.
-	podGroupLostAt time.Time
+	// removedSnapshots is the number of snapshots deleted or orphaned by another client.
+	removedSnapshots int
+	// podGroupRemovedAt is when another client last deleted or orphaned the TrainJob's PodGroup.
+	podGroupRemovedAt time.Time
 	// podGroupCreatedByProcess is true if the current controller process created the TrainJob's PodGroup.
 	podGroupCreatedByProcess bool
 	// jobSetReasons holds the terminal reasons of the TrainJob's JobSets.
@@ -97,8 +97,9 @@ func (c *checker) addViolationf(format string, args ...any) {
 	c.violations = append(c.violations, fmt.Sprintf("at %.3f: ", time.Since(c.start).Seconds())+fmt.Sprintf(format, args...))
 }
 
-// isOlderThanMaxSync reports whether t is nonzero and earlier than the start of any in-flight sync.
-func isOlderThanMaxSync(t time.Time) bool { return !t.IsZero() && time.Since(t) > maxSyncDuration }
+// isPastSyncWindow reports whether t is set and more than maxSyncDuration ago, so that all in-flight syncs started after
+// t.
+func isPastSyncWindow(t time.Time) bool { return !t.IsZero() && time.Since(t) > maxSyncDuration }
 
 // Write receives the controller's error log, because recovered panics are reported only in that log.
 func (c *checker) Write(line []byte) (int, error) {
@@ -129,8 +130,8 @@ func (c *checker) onWatchEvent(resource string, eventType watch.EventType, o *ob
 		c.seenPods[o.GetUID()] = time.Now()
 	case resource == trainJobs:
 		job, h := c.server.trainJob(o), c.histories[o.GetUID()]
-		if h.seenDoneAt.IsZero() && (eventType == watch.Deleted || job.DeletionTimestamp != nil || getOutcome(job) != "") {
-			h.seenDoneAt = time.Now()
+		if h.observedFinishedAt.IsZero() && (eventType == watch.Deleted || job.DeletionTimestamp != nil || getOutcome(job) != "") {
+			h.observedFinishedAt = time.Now()
 		}
 	}
 }
@@ -141,7 +142,7 @@ func (c *checker) onCrash() {
 	defer c.server.mu.Unlock()
 	clear(c.seenPods)
 	for _, h := range c.histories {
-		h.seenDoneAt, h.podGroupCreatedByProcess = time.Time{}, false
+		h.observedFinishedAt, h.podGroupCreatedByProcess = time.Time{}, false
 	}
 }
 
@@ -185,12 +186,12 @@ func (c *checker) record(write change) {
 		c.lastPods[getOwnerUID(o)] = o.GetUID()
 	case h == nil:
 	case write.resource == configMaps && lost:
-		h.lostSnapshots++
+		h.removedSnapshots++
 	case write.resource == configMaps:
 		data, _, _ := unstructured.NestedString(o.Object, "data", "runtime")
 		h.snapshots[o.GetUID()] = revisionPattern.FindString(data)
 	case write.resource == podGroups && lost:
-		h.podGroupLostAt = time.Now()
+		h.podGroupRemovedAt = time.Now()
 	case write.resource == podGroups && write.before == nil:
 		h.podGroupCreatedByProcess = true
 	case write.resource == jobSets && write.actor == actorJobSet:
@@ -235,7 +236,7 @@ func (c *checker) checkWrite(write change) {
 	if isManagedExternally(h.job) {
 		c.addViolationf("unexpected %s %s: the TrainJob is managed by another controller", write.verb, write.key)
 	}
-	if write.before == nil && isOlderThanMaxSync(h.seenDoneAt) {
+	if write.before == nil && isPastSyncWindow(h.observedFinishedAt) {
 		c.addViolationf("%s was created for a finished or deleted TrainJob", write.key)
 	}
 
@@ -247,7 +248,7 @@ func (c *checker) checkWrite(write change) {
 			c.checkStatus(h, c.server.trainJob(write.after))
 		}
 	case configMaps:
-		if write.before == nil && len(h.snapshots) > h.lostSnapshots {
+		if write.before == nil && len(h.snapshots) > h.removedSnapshots {
 			c.addViolationf("%s was created for a TrainJob that already has a snapshot", write.key)
 		}
 		if write.before != nil && (write.after == nil || !reflect.DeepEqual(write.before.Object["data"], write.after.Object["data"])) {
@@ -325,7 +326,8 @@ func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 		}
 		if js := c.getChild(jobSets, after); js != nil {
 			// The condition's timestamp is rounded down to a second.
-			if terminal := terminalCondition(c.server.jobSet(js)); terminal != nil && isOlderThanMaxSync(terminal.LastTransitionTime.Add(time.Second)) {
+			if terminal := terminalCondition(c.server.jobSet(js)); terminal != nil &&
+				isPastSyncWindow(terminal.LastTransitionTime.Add(time.Second)) {
 				c.addViolationf("TrainJob %s failed with DeadlineExceeded after its JobSet had finished", after.Name)
 			}
 		}
@@ -363,10 +365,10 @@ func (c *checker) checkJobSet(h *history, write change) {
 	switch {
 	case before == nil:
 		limits := specLimits(h.job, nil)
-		if h.lostSnapshots == 0 {
+		if h.removedSnapshots == 0 {
 			limits = specLimits(h.job, c.runPolicies[template.Labels[labelRevision]])
 		}
-		if isOlderThanMaxSync(getDeadline(h.job, limits)) {
+		if isPastSyncWindow(getDeadline(h.job, limits)) {
 			c.addViolationf("%s was created after the deadline", write.key)
 		}
 		c.checkPodGroup(h, after)
@@ -382,22 +384,22 @@ func (c *checker) checkJobSet(h *history, write change) {
 // checkResume checks that a JobSet may be unsuspended.
 func (c *checker) checkResume(h *history, js *jobset.JobSet) {
 	c.count("resumed")
-	if isOlderThanMaxSync(h.suspendedAt) {
+	if isPastSyncWindow(h.suspendedAt) {
 		c.addViolationf("JobSet %s was resumed while its TrainJob is suspended", js.Name)
 	}
-	if getParallelism(js) > getNumNodes(h.job) && isOlderThanMaxSync(h.scaledAt) {
+	if getParallelism(js) > getNumNodes(h.job) && isPastSyncWindow(h.scaledAt) {
 		c.addViolationf("JobSet %s was resumed with %d nodes, want at most %d", js.Name, getParallelism(js), getNumNodes(h.job))
 	}
 	for _, pod := range c.server.listLocked(pods) {
 		deletion := pod.GetDeletionTimestamp()
-		if pod.GetLabels()[jobset.JobSetUIDKey] == string(js.UID) && isOlderThanMaxSync(c.seenPods[pod.GetUID()]) &&
+		if pod.GetLabels()[jobset.JobSetUIDKey] == string(js.UID) && isPastSyncWindow(c.seenPods[pod.GetUID()]) &&
 			c.faults[pod.GetUID()].kind != podCrashed &&
 			(deletion == nil || time.Now().Before(deletion.Time)) {
 			c.addViolationf("JobSet %s was resumed while pod %s still exists", js.Name, pod.GetName())
 		}
 	}
 	// Without the snapshot that the JobSet was built from, the controller cannot recreate the PodGroup.
-	if h.lostSnapshots == 0 {
+	if h.removedSnapshots == 0 {
 		c.checkPodGroup(h, js)
 	}
 }
@@ -407,8 +409,8 @@ func (c *checker) checkPodGroup(h *history, js *jobset.JobSet) {
 	if getPodTemplate(&js.Spec).Labels[labelPodGroup] == "" {
 		return
 	}
-	justLost := !h.podGroupLostAt.IsZero() && !isOlderThanMaxSync(h.podGroupLostAt)
-	if c.getChild(podGroups, h.job) == nil && !justLost && getOutcome(h.job) == "" {
+	recentlyRemoved := !h.podGroupRemovedAt.IsZero() && !isPastSyncWindow(h.podGroupRemovedAt)
+	if c.getChild(podGroups, h.job) == nil && !recentlyRemoved && getOutcome(h.job) == "" {
 		c.addViolationf("JobSet %s is running without a PodGroup owned by its TrainJob", js.Name)
 	}
 }

@@ -57,15 +57,14 @@ func (c *checker) checkFinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	if isDeadlineExceeded(job) && js != nil && terminalCondition(js) == nil {
 		c.addViolationf("TrainJob %s exceeded a deadline, but its JobSet was not deleted", job.Name)
 	}
-	// After a restart, the controller can determine the kind of the gang scheduling resource only from the snapshot.
-	// If the snapshot was deleted, the PodGroup may remain until the TrainJob is deleted.
-	if h := c.histories[job.UID]; c.getChild(podGroups, job) != nil && (h.lostSnapshots == 0 || h.podGroupCreatedByProcess) {
+	// After a restart, the controller needs the snapshot to know which gang scheduling API was used. If the snapshot was
+	// deleted, the PodGroup may remain until the TrainJob is deleted.
+	if h := c.histories[job.UID]; c.getChild(podGroups, job) != nil && (h.removedSnapshots == 0 || h.podGroupCreatedByProcess) {
 		c.addViolationf("the PodGroup of finished TrainJob %s was not deleted", job.Name)
 	}
 }
 
-// checkUnfinishedJob checks that a TrainJob has progressed as far as possible, and that its status
-// reports the reason if it is blocked.
+// checkUnfinishedJob checks that a TrainJob is not stuck. If the TrainJob is blocked, its status must report the reason.
 func (c *checker) checkUnfinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	status := &job.Status
 	if getEffectiveLimits(job).ActiveDeadlineSeconds != nil {

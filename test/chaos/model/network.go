@@ -44,8 +44,8 @@ var requestFaults = []string{
 const (
 	// requestFaultPercent is the percentage of requests that fail while faults are injected.
 	requestFaultPercent = 12
-	// delayInterval is the minimum time between faults that delay a request by up to a second.
-	// As a result, at most one such fault affects each sync, and no sync exceeds maxSyncDuration.
+	// delayInterval is the minimum time between injected request delays, which last up to a second. This ensures that each
+	// sync is delayed at most once and does not exceed maxSyncDuration.
 	delayInterval = 3 * time.Second
 )
 
@@ -63,8 +63,8 @@ type network struct {
 	lastDelay time.Time
 }
 
-// random returns a random number generator derived from the seed, the given purpose string and the number of earlier
-// calls with the same purpose. The result does not depend on the order of unrelated calls.
+// random returns a random number generator derived from the seed, purpose and a per-purpose call counter, so the result does
+// not depend on the order of unrelated calls.
 func (n *network) random(purpose string) *rand.Rand {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -67,7 +67,7 @@ type simulation struct {
 
 	mu    sync.Mutex
 	trace []string
-	// counts tracks how many times each fault was injected and each test case was covered in the run.
+	// counts holds the run's fault injection and coverage counters.
 	counts map[string]int
 }
 
@@ -103,8 +103,8 @@ func simulate(ctx context.Context, seed uint64) *simulation {
 	actors := []func(context.Context, *rand.Rand){
 		s.runProcesses, s.runJobSetController, s.runJobController, s.runGarbageCollector, s.newUserActor("job-0"),
 	}
-	// If pods report progress, usually omit the second user, because a TrainJob that two users edit is rarely left
-	// unmodified long enough to stall.
+	// Most runs with progress reporting have only one user. With two users, a TrainJob is usually modified before it can
+	// stall.
 	if !s.reporting || oneIn(random, 3) {
 		actors = append(actors, s.newUserActor("job-0"))
 	}

@@ -168,8 +168,8 @@ func (s *simulation) injectFault(pod *object, fault podFault) bool {
 	return true
 }
 
-// waitForStop checks that a hung pod is stopped within stallDetectionTimeout after the progress deadline. The timeout
-// starts after the injected faults that can prevent hang detection have ended.
+// waitForStop checks that a hung pod is stopped within stallDetectionTimeout after the progress deadline. Injected faults
+// can prevent hang detection, so the timeout starts after they end.
 func (s *simulation) waitForStop(ctx context.Context, k key) {
 	faultsEnd := max(faultPeriod+backoffGracePeriod, s.outage.End)
 	if s.outage.Kind != outageUnreachable {
@@ -212,8 +212,8 @@ func (c *checker) getOwningTrainJob(o *object) *trainer.TrainJob {
 	return job
 }
 
-// checkJobUpdate validates a Job update. The only allowed update is stopping the Job, and only if its pod has
-// made no progress for the duration of the progress deadline.
+// checkJobUpdate validates a Job update. The only allowed update is stopping the Job, and only if its pod has made no
+// progress within the progress deadline.
 func (c *checker) checkJobUpdate(write change) {
 	want := write.before.DeepCopy()
 	must(unstructured.SetNestedField(want.Object, int64(1), "spec", "activeDeadlineSeconds"))

@@ -196,8 +196,8 @@ func (r *testRun) waitForReports() {
 	})
 }
 
-// killRepeatedly kills the API server in one out of 25 iterations, and the controller in the others. One in five
-// controller processes runs until it is ready; the others are killed during startup, as in a crash loop.
+// killRepeatedly kills the controller in a loop. Every 25th iteration kills the API server instead. One in five controller
+// processes runs until it is ready; the others are killed during startup, as in a crash loop.
 func (r *testRun) killRepeatedly(kills int) {
 	for i := range kills {
 		if i%25 == 1 {

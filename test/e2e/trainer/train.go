@@ -29,7 +29,7 @@ func train(o options, w world) error {
 	}
 	defer g.close()
 	if w.rank == 0 {
-		if err := o.appendJournal("%d processes start at step %d", w.size, g.start); err != nil {
+		if err := o.appendTrainingLog("%d processes start at step %d", w.size, g.start); err != nil {
 			return err
 		}
 	}
@@ -51,7 +51,7 @@ func train(o options, w world) error {
 	}
 	fmt.Printf("rank %d of %d finished step %d\n", w.rank, w.size, o.steps)
 	if w.rank == 0 {
-		return o.appendJournal("done at step %d", o.steps)
+		return o.appendTrainingLog("done at step %d", o.steps)
 	}
 	return nil
 }
@@ -81,15 +81,15 @@ func (o options) loadCheckpoint(w world) (int, error) {
 	return strconv.Atoi(string(data))
 }
 
-// appendJournal adds a line to the journal in the checkpoint directory, which persists after the pods are deleted.
-func (o options) appendJournal(format string, args ...any) error {
+// appendTrainingLog adds a line to the training log. The log is stored in the checkpoint directory, so it outlives the pods.
+func (o options) appendTrainingLog(format string, args ...any) error {
 	if o.checkpoints == "" {
 		return nil
 	}
 	if err := os.MkdirAll(o.checkpoints, 0o755); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(o.file("journal"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+	f, err := os.OpenFile(o.file("training.log"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
 	}

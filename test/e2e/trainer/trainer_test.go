@@ -80,9 +80,9 @@ func runAllRanks(t *testing.T, o options, size int) []error {
 	return failures
 }
 
-func readJournal(t *testing.T, o options) []string {
+func readTrainingLog(t *testing.T, o options) []string {
 	t.Helper()
-	data, err := os.ReadFile(o.file("journal"))
+	data, err := os.ReadFile(o.file("training.log"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,8 +103,8 @@ func TestResumeAfterCrash(t *testing.T) {
 		t.Fatalf("second run failed: %v", err)
 	}
 	want := []string{"3 processes start at step 0", "2 processes start at step 5", "done at step 12"}
-	if diff := cmp.Diff(want, readJournal(t, o)); diff != "" {
-		t.Errorf("unexpected journal (-want +got):\n%s", diff)
+	if diff := cmp.Diff(want, readTrainingLog(t, o)); diff != "" {
+		t.Errorf("unexpected training log (-want +got):\n%s", diff)
 	}
 }
 

@@ -89,7 +89,8 @@ func expectWebhooksAnnotated(t *testing.T, block string) {
 	}
 }
 
-// expectAcceptedWithBase returns a check that merges a partial object into base and creates the result in a dry run.
+// expectAcceptedWithBase returns a check that merges a partial object into base and validates the result with a dry-run
+// create request.
 func expectAcceptedWithBase(resource schema.GroupVersionResource, base string) func(*testing.T, string) {
 	return func(t *testing.T, block string) {
 		t.Helper()

@@ -95,14 +95,14 @@ func create(t *testing.T, resource schema.GroupVersionResource, layers ...string
 	return created
 }
 
-// dryRunCreate creates an object in a dry run and returns the error.
+// dryRunCreate sends a dry-run create request and returns the error.
 func dryRunCreate(t *testing.T, resource schema.GroupVersionResource, layers ...string) error {
 	t.Helper()
 	_, err := client(resource).Create(t.Context(), object(t, resource, layers...), metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 	return err
 }
 
-// dryRunPatch applies a YAML merge patch to an object or subresource in a dry run and returns the error.
+// dryRunPatch sends a YAML merge patch for an object or subresource as a dry-run request and returns the error.
 func dryRunPatch(t *testing.T, resource schema.GroupVersionResource, name, patch string, subresources ...string) error {
 	t.Helper()
 	_, err := client(resource).Patch(t.Context(), name, types.MergePatchType, toJSON(t, patch),
@@ -152,7 +152,7 @@ func repeatYAMLList(n int, item string) string {
 	return "[" + strings.Join(items, ", ") + "]"
 }
 
-// podPatch returns a runtime patch from manager example.com/m for the pod spec of replicated job "node".
+// podPatch returns a runtime patch that modifies the pod spec of the "node" replicated job. Its manager is example.com/m.
 func podPatch(pod string) string {
 	return `spec: {runtimePatches: [{manager: example.com/m, trainingRuntimeSpec: {template: {spec: {replicatedJobs: [
 		{name: node, template: {spec: {template: {spec: ` + pod + `}}}}]}}}}]}`

@@ -114,7 +114,7 @@ func TestTypedClientImmutableFields(t *testing.T) {
 	}
 }
 
-// Updating a large TrainJob that was accepted on creation must not exceed the CEL runtime cost limit.
+// If a large TrainJob can be created, updates to it must stay within the CEL runtime cost limit.
 func TestUpdateLargeTrainJob(t *testing.T) {
 	t.Parallel()
 	value := strings.Repeat("v", 3000)

@@ -148,9 +148,9 @@ func podPatchWithReplacement(from, to string) string {
 }
 
 func init() {
-	// Fields that JobSet cannot update once it has started are immutable even while the TrainJob is suspended.
-	// In list items, CRD validation compares only the fields whose serialization is always canonical. The webhook
-	// compares the remaining fields.
+	// If a field is immutable in a started JobSet, it is also immutable in a suspended TrainJob. In list items, CRD
+	// validation compares only the fields whose serialization is always canonical. The webhook compares the remaining
+	// fields.
 	for field, change := range map[string][2]string{
 		"serviceAccountName": {"serviceAccountName: a", "serviceAccountName: b"},
 		"volumes":            {"name: v", "name: w"},

@@ -66,7 +66,7 @@ func (server *historyServer) waitForMetric(t *testing.T, text string) {
 	})
 }
 
-// forgeSnapshot creates a ConfigMap in namespace that imitates the runtime snapshot of job.
+// forgeSnapshot creates a ConfigMap in namespace that spoofs the TrainJob's runtime snapshot.
 func forgeSnapshot(t *testing.T, namespace string, job *trainer.TrainJob, name, digest, text string) {
 	t.Helper()
 	owner := metav1.NewControllerRef(job, trainer.SchemeGroupVersion.WithKind(trainer.TrainJobKind))

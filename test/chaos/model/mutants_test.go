@@ -13,11 +13,11 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// envDefect is the environment variable that selects which injected defect is active.
-const envDefect = "TRAINJOB_CHAOS_DEFECT"
+// envMutant is the environment variable that selects the active mutant.
+const envMutant = "TRAINJOB_CHAOS_MUTANT"
 
-// defect is a plausible bug in the controller that the model must detect.
-type defect struct {
+// mutant is a bug that is injected into the controller for mutation testing. The model must detect it.
+type mutant struct {
 	name  string
 	edits []edit
 	// violation is a regular expression for the violation that the model must report.
@@ -25,8 +25,8 @@ type defect struct {
 }
 
 // edit is a text replacement in a file under pkg. The old text must occur exactly once. In the new text, the
-// placeholder OLD expands to the old text, and DEFECT expands to a condition that is true if the defect is active.
-// This allows all defects to be compiled into one binary.
+// placeholder OLD expands to the old text, and MUTANT expands to a condition that is true if the mutant is active.
+// This allows all mutants to be compiled into one binary.
 type edit struct{ file, old, new string }
 
 const (
@@ -41,24 +41,24 @@ const (
 	trainJobFile  = "trainjob/trainjob.go"
 )
 
-var defects = []defect{{
+var mutants = []mutant{{
 	name: "JobSet is built from a previous TrainJob's snapshot",
 	edits: []edit{{
 		file: syncFile,
 		old:  `trainjob.GetOwnership(job, cm) == trainjob.Owned`,
-		new:  `(OLD || DEFECT && trainjob.GetOwnership(job, cm) == trainjob.OwnedByPredecessor)`,
+		new:  `(OLD || MUTANT && trainjob.GetOwnership(job, cm) == trainjob.OwnedByPredecessor)`,
 	}},
 	violation: "not in any snapshot owned by the TrainJob",
 }, {
 	name:      "dependents of a previous TrainJob with the same name are adopted",
-	edits:     []edit{{file: trainJobFile, old: `owner.UID == job.UID`, new: `OLD || DEFECT`}},
+	edits:     []edit{{file: trainJobFile, old: `owner.UID == job.UID`, new: `OLD || MUTANT`}},
 	violation: "does not own|no owned JobSet",
 }, {
 	name: "an unrelated ConfigMap is adopted as the snapshot",
 	edits: []edit{{
 		file: "controller/snapshot/controller.go",
 		old:  `err != nil || cm.Labels[trainer.LabelTrainJobName] == job.Name`,
-		new:  `!DEFECT && OLD`,
+		new:  `!MUTANT && OLD`,
 	}},
 	violation: "not owned by any TrainJob",
 }, {
@@ -66,7 +66,7 @@ var defects = []defect{{
 	edits: []edit{{
 		file: "trainjob/patch.go",
 		old:  `return json.Marshal(map[string]any{`,
-		new:  `if DEFECT { return json.Marshal(map[string]any{"status": mergePatch(before, after)}) }; OLD`,
+		new:  `if MUTANT { return json.Marshal(map[string]any{"status": mergePatch(before, after)}) }; OLD`,
 	}},
 	violation: "inconsistent status|terminal condition|managed by another controller|does not own|status.lifecycle",
 }, {
@@ -74,190 +74,198 @@ var defects = []defect{{
 	edits: []edit{{
 		file: "trainjob/status.go",
 		old:  `meta.RemoveStatusCondition(&status.Conditions, string(state))`,
-		new:  `if !DEFECT { OLD }`,
+		new:  `if !MUTANT { OLD }`,
 	}},
 	violation: "inconsistent status",
 }, {
 	name:      "spec.managedBy is ignored",
-	edits:     []edit{{file: trainJobFile, old: `by == trainer.ManagedByTrainJobController`, new: `OLD || DEFECT`}},
+	edits:     []edit{{file: trainJobFile, old: `by == trainer.ManagedByTrainJobController`, new: `OLD || MUTANT`}},
 	violation: "managed by another controller",
 }, {
 	name: "TTL is measured from the creation timestamp",
 	edits: []edit{{
 		file: trainJobFile,
 		old:  `return c.LastTransitionTime.Time, true`,
-		new:  `if DEFECT { return job.CreationTimestamp.Time, true }; OLD`,
+		new:  `if MUTANT { return job.CreationTimestamp.Time, true }; OLD`,
 	}},
 	violation: "deleted before its TTL",
 }, {
 	name:      "the lifecycle controller deletes without preconditions",
-	edits:     []edit{{file: lifecycleFile, old: `return metav1.DeleteOptions{`, new: `if DEFECT { return metav1.DeleteOptions{} }; OLD`}},
+	edits:     []edit{{file: lifecycleFile, old: `return metav1.DeleteOptions{`, new: `if MUTANT { return metav1.DeleteOptions{} }; OLD`}},
 	violation: "deleted before its TTL|unexpected deletion",
 }, {
 	name:      "no requeue at the active deadline",
-	edits:     []edit{{file: lifecycleFile, old: `return deadline.Sub(now), nil`, new: `if DEFECT { return 0, nil }; OLD`}},
+	edits:     []edit{{file: lifecycleFile, old: `return deadline.Sub(now), nil`, new: `if MUTANT { return 0, nil }; OLD`}},
 	violation: "past its deadline",
 }, {
 	name:      "no requeue after a pod's grace period",
-	edits:     []edit{{file: syncFile, old: `action, requeueAfter := decide(o)`, new: `OLD; if DEFECT { requeueAfter = 0 }`}},
+	edits:     []edit{{file: syncFile, old: `action, requeueAfter := decide(o)`, new: `OLD; if MUTANT { requeueAfter = 0 }`}},
 	violation: "has no running JobSet",
 }, {
 	name: "no requeue for a deferred status update",
 	edits: []edit{{
 		file: syncFile,
 		old:  `statusAfter, statusErr := c.updateStatus(ctx, o, err)`,
-		new:  `OLD; if DEFECT { statusAfter = 0 }`,
+		new:  `OLD; if MUTANT { statusAfter = 0 }`,
 	}},
 	violation: "with blocker|has jobsStatus",
 }, {
 	name:      "snapshot controller errors do not enqueue the TrainJob",
-	edits:     []edit{{file: "controller/store.go", old: `s.OnChange(key)`, new: `if !DEFECT { OLD }`}},
+	edits:     []edit{{file: "controller/store.go", old: `s.OnChange(key)`, new: `if !MUTANT { OLD }`}},
 	violation: "has no running JobSet|suspended TrainJob",
 }, {
 	name: "the status is not updated after both the snapshot and the JobSet are deleted",
 	edits: []edit{{
 		file: syncFile,
 		old:  `o.snapshotErr == nil &&`,
-		new:  `(DEFECT && job.Status.StartTime != nil || o.snapshotErr == nil) &&`,
+		new:  `(MUTANT && job.Status.StartTime != nil || o.snapshotErr == nil) &&`,
 	}},
 	violation: "is Running/PodsReady, want Pending",
 }, {
 	name:      "Events do not enqueue the TrainJob",
-	edits:     []edit{{file: handlersFile, old: `informers.OnChange(ctx, events, c.handleEvent)`, new: `if !DEFECT { OLD }`}},
+	edits:     []edit{{file: handlersFile, old: `informers.OnChange(ctx, events, c.handleEvent)`, new: `if !MUTANT { OLD }`}},
 	violation: "with blocker",
 }, {
 	name: "blocked TrainJobs are polled",
 	edits: []edit{{
 		file: syncFile,
 		old:  `c.warnIgnoredChanges(o)`,
-		new:  `OLD; if DEFECT && job.Status.BlockedBy != nil { _ = c.ConfirmTrainJob(ctx, job); requeueAfter = 30 * time.Second }`,
+		new:  `OLD; if MUTANT && job.Status.BlockedBy != nil { _ = c.ConfirmTrainJob(ctx, job); requeueAfter = 30 * time.Second }`,
 	}},
 	violation: "request in steady state",
 }, {
 	name:      "the JobSet is resumed without a live read of the TrainJob",
-	edits:     []edit{{file: "controller/config.go", old: `live, err := c.TrainerClient`, new: `if DEFECT { return nil }; OLD`}},
+	edits:     []edit{{file: "controller/config.go", old: `live, err := c.TrainerClient`, new: `if MUTANT { return nil }; OLD`}},
 	violation: "while its TrainJob is suspended",
 }, {
 	name:      "the JobSet is resumed while its old pods are terminating",
-	edits:     []edit{{file: decideFile, old: `remaining > 0`, new: `OLD && !DEFECT`}},
+	edits:     []edit{{file: decideFile, old: `remaining > 0`, new: `OLD && !MUTANT`}},
 	violation: "resumed while pod",
 }, {
 	name: "a JobSet is created for a TrainJob that is being deleted",
 	edits: []edit{
-		{file: decideFile, old: `trainjob.IsBeingDeleted(job)`, new: `OLD && !DEFECT`},
-		{file: "controller/config.go", old: `trainjob.IsBeingDeleted(live)`, new: `OLD && !DEFECT`},
+		{file: decideFile, old: `trainjob.IsBeingDeleted(job)`, new: `OLD && !MUTANT`},
+		{file: "controller/config.go", old: `trainjob.IsBeingDeleted(live)`, new: `OLD && !MUTANT`},
 	},
 	violation: "finished or deleted TrainJob",
 }, {
 	name: "current node count is read from the status instead of the JobSet",
 	edits: []edit{
-		{file: decideFile, old: `if !trainjob.JobSetSuspended(js) {`, new: `OLD if DEFECT && desired > 0 && job.Status.Nodes != nil { current = *job.Status.Nodes }`},
-		{file: decideFile, old: `return &current, elastic`, new: `if DEFECT && blocked == nil { current = desired }; OLD`},
+		{
+			file: decideFile,
+			old:  `if !trainjob.JobSetSuspended(js) {`,
+			new:  `OLD if MUTANT && desired > 0 && job.Status.Nodes != nil { current = *job.Status.Nodes }`,
+		},
+		{file: decideFile, old: `return &current, elastic`, new: `if MUTANT && blocked == nil { current = desired }; OLD`},
 	},
 	violation: "nodes, but its JobSet has",
 }, {
 	name:      "scaling is skipped if status.elastic is not set",
-	edits:     []edit{{file: decideFile, old: `!elastic {`, new: `DEFECT && o.job.Status.Elastic == nil || OLD`}},
+	edits:     []edit{{file: decideFile, old: `!elastic {`, new: `MUTANT && o.job.Status.Elastic == nil || OLD`}},
 	violation: "nodes, want at most",
 }, {
 	name:      "the JobSet is resumed after a denied scale-down",
-	edits:     []edit{{file: actionsFile, old: `desired < current`, new: `OLD && !DEFECT`}},
+	edits:     []edit{{file: actionsFile, old: `desired < current`, new: `OLD && !MUTANT`}},
 	violation: "nodes, want at most",
 }, {
 	name: "the PodGroup is not deleted",
 	edits: []edit{{
 		file: syncFile,
 		old:  `return requeueAfter, cmp.Or(c.deleteGangResources(ctx, o), err)`,
-		new:  `if DEFECT { return requeueAfter, err }; OLD`,
+		new:  `if MUTANT { return requeueAfter, err }; OLD`,
 	}},
 	violation: "PodGroup of finished TrainJob",
 }, {
 	name:      "the PodGroup is not deleted if the snapshot is missing",
-	edits:     []edit{{file: gangFile, old: `var objects []*Object`, new: `if DEFECT && len(kinds) == 0 { return nil }; OLD`}},
+	edits:     []edit{{file: gangFile, old: `var objects []*Object`, new: `if MUTANT && len(kinds) == 0 { return nil }; OLD`}},
 	violation: "PodGroup of finished TrainJob",
 }, {
 	name:      "another TrainJob's PodGroup is used",
-	edits:     []edit{{file: gangFile, old: `actual, trainer.ReasonJobSetConflict); err != nil {`, new: `OLD if DEFECT { return nil }`}},
+	edits:     []edit{{file: gangFile, old: `actual, trainer.ReasonJobSetConflict); err != nil {`, new: `OLD if MUTANT { return nil }`}},
 	violation: "running without a PodGroup",
 }, {
 	name:      "the PodGroup is not recreated before resuming",
-	edits:     []edit{{file: actionsFile, old: `objects, err := o.render(); err == nil`, new: `OLD && !DEFECT`}},
+	edits:     []edit{{file: actionsFile, old: `objects, err := o.render(); err == nil`, new: `OLD && !MUTANT`}},
 	violation: "running without a PodGroup",
 }, {
 	name:      "runPolicy is reapplied from a replaced snapshot",
-	edits:     []edit{{file: "trainjob/timers.go", old: `job.Status.RuntimeSnapshot != nil`, new: `OLD && !DEFECT`}},
+	edits:     []edit{{file: "trainjob/timers.go", old: `job.Status.RuntimeSnapshot != nil`, new: `OLD && !MUTANT`}},
 	violation: "status.lifecycle",
 }, {
 	name: "progress server downtime counts toward the progress deadline",
 	edits: []edit{{
 		file: stallFile,
 		old:  `if deadlineStart := trainjob.LatestTime(lastActivity, server.AvailableSince)`,
-		new:  `if DEFECT { server.AvailableSince = lastActivity }; OLD`,
+		new:  `if MUTANT { server.AvailableSince = lastActivity }; OLD`,
 	}},
 	violation: "healthy",
 }, {
 	name:      "failure to persist a progress report is not treated as an outage",
-	edits:     []edit{{file: "progress/writer.go", old: `controller.Classify(err) == controller.Retryable`, new: `OLD && !DEFECT`}},
+	edits:     []edit{{file: "progress/writer.go", old: `controller.Classify(err) == controller.Retryable`, new: `OLD && !MUTANT`}},
 	violation: "healthy",
 }, {
 	name:      "the progress deadline is enforced while status updates are rejected",
-	edits:     []edit{{file: recoveryFile, old: `controller.Classify(err) == controller.Permanent`, new: `OLD && !DEFECT`}},
+	edits:     []edit{{file: recoveryFile, old: `controller.Classify(err) == controller.Permanent`, new: `OLD && !MUTANT`}},
 	violation: "healthy",
 }, {
 	name: "the progress deadline is measured from a previous attempt's report",
 	edits: []edit{{
 		file: stallFile,
 		old:  `lastActivity := trainjob.LatestTime(status.LastProgressTime.Time, attempt.ReadyTime.Time)`,
-		new:  `OLD; if DEFECT { lastActivity = status.LastProgressTime.Time }`,
+		new:  `OLD; if MUTANT { lastActivity = status.LastProgressTime.Time }`,
 	}},
 	violation: "healthy",
 }, {
 	name:      "the attempt is not reset after an unobserved suspension",
-	edits:     []edit{{file: "trainjob/podinfo/summary.go", old: `child.StartedAt.After(summary.Start)`, new: `OLD && !DEFECT`}},
+	edits:     []edit{{file: "trainjob/podinfo/summary.go", old: `child.StartedAt.After(summary.Start)`, new: `OLD && !MUTANT`}},
 	violation: "healthy",
 }, {
 	name:      "no requeue at the progress deadline",
-	edits:     []edit{{file: recoveryFile, old: `stallAfter, stallErr := c.syncStall(ctx, in)`, new: `OLD; if DEFECT { stallAfter = 0 }`}},
+	edits:     []edit{{file: recoveryFile, old: `stallAfter, stallErr := c.syncStall(ctx, in)`, new: `OLD; if MUTANT { stallAfter = 0 }`}},
 	violation: "was not stopped",
 }, {
-	name:      "the progress monitor does not recover from an outage",
-	edits:     []edit{{file: "progress/monitor.go", old: `m.probes++; err != nil`, new: `OLD || (DEFECT && m.probes > 1 && m.last.IsZero())`}},
+	name: "the progress monitor does not recover from an outage",
+	edits: []edit{{
+		file: "progress/monitor.go",
+		old:  `m.probes++; err != nil`,
+		new:  `OLD || (MUTANT && m.probes > 1 && m.last.IsZero())`,
+	}},
 	violation: "was not stopped",
 }}
 
-// injectDefects returns the contents of the files changed or added by the defects, keyed by path.
-func injectDefects(t *testing.T) map[string]string {
+// injectMutants applies all mutants and returns the contents of the changed and new files, keyed by path.
+func injectMutants(t *testing.T) map[string]string {
 	t.Helper()
 	files := map[string]string{}
-	for _, d := range defects {
-		for _, e := range d.edits {
+	for _, m := range mutants {
+		for _, e := range m.edits {
 			path := filepath.Join(harness.SourceDir(), "pkg", e.file)
 			if _, read := files[path]; !read {
 				source, err := os.ReadFile(path)
 				if err != nil {
-					t.Fatalf("Failed to read the source file for defect %q: %v", d.name, err)
+					t.Fatalf("Failed to read the source file for mutant %q: %v", m.name, err)
 				}
 				files[path] = string(source)
 			}
 			if n := strings.Count(files[path], e.old); n != 1 {
-				t.Errorf("Defect %q is out of date: pkg/%s has %d occurrences of %q, want 1", d.name, e.file, n, e.old)
+				t.Errorf("Mutant %q is out of date: pkg/%s has %d occurrences of %q, want 1", m.name, e.file, n, e.old)
 			}
-			replacement := strings.NewReplacer("OLD", e.old, "DEFECT", fmt.Sprintf("(activeDefect == %q)", d.name)).Replace(e.new)
+			replacement := strings.NewReplacer("OLD", e.old, "MUTANT", fmt.Sprintf("(activeMutant == %q)", m.name)).Replace(e.new)
 			files[path] = strings.Replace(files[path], e.old, replacement, 1)
 
 			dir := filepath.Dir(path)
-			files[filepath.Join(dir, "active_defect.go")] = fmt.Sprintf(
-				"package %s\nimport \"os\"\nvar activeDefect = os.Getenv(%q)\n", filepath.Base(dir), envDefect)
+			files[filepath.Join(dir, "active_mutant.go")] = fmt.Sprintf(
+				"package %s\nimport \"os\"\nvar activeMutant = os.Getenv(%q)\n", filepath.Base(dir), envMutant)
 		}
 	}
 	return files
 }
 
-// buildWithDefects compiles these tests with the defects injected. It uses an overlay to avoid modifying the source tree.
-func buildWithDefects(t *testing.T) (binary string) {
+// buildWithMutants compiles these tests with the mutants injected. It uses an overlay to avoid modifying the source tree.
+func buildWithMutants(t *testing.T) (binary string) {
 	t.Helper()
 	dir, replace := t.TempDir(), map[string]string{}
-	for path, content := range injectDefects(t) {
+	for path, content := range injectMutants(t) {
 		replace[path] = filepath.Join(dir, fmt.Sprintf("%d.go", len(replace)))
 		must(os.WriteFile(replace[path], []byte(content), 0o600))
 	}
@@ -271,21 +279,21 @@ func buildWithDefects(t *testing.T) (binary string) {
 	return binary
 }
 
-func TestDefectsAreUpToDate(t *testing.T) {
-	injectDefects(t)
+func TestMutantsAreUpToDate(t *testing.T) {
+	injectMutants(t)
 }
 
 // failedSeedPattern matches the seed and the violations in the output of a failed TestInvariants.
 var failedSeedPattern = regexp.MustCompile(`(?s)` + envSeed + `=(\d+): (.*?)trace:`)
 
-// findFailingSeed runs the seeds from first to last with the defect active. It returns the first seed that causes
+// findFailingSeed runs the seeds from first to last with the mutant active. It returns the first seed that causes
 // the expected violation, along with the violation. The violation is "" if no seed causes it.
-func (d defect) findFailingSeed(t *testing.T, binary string, first, last int) (seed int, violation string) {
+func (m mutant) findFailingSeed(t *testing.T, binary string, first, last int) (seed int, violation string) {
 	t.Helper()
-	expected := regexp.MustCompile(`.*(` + d.violation + `).*`)
+	expected := regexp.MustCompile(`.*(` + m.violation + `).*`)
 	for seed = first; seed <= last; seed++ {
 		model := exec.CommandContext(t.Context(), binary, "-test.run=^TestInvariants$")
-		model.Env = append(os.Environ(), envDefect+"="+d.name, fmt.Sprint(envSeed, "=", seed), fmt.Sprint(envRuns, "=", last-seed+1))
+		model.Env = append(os.Environ(), envMutant+"="+m.name, fmt.Sprint(envSeed, "=", seed), fmt.Sprint(envRuns, "=", last-seed+1))
 		output, err := model.CombinedOutput()
 		if err == nil {
 			break
@@ -303,7 +311,7 @@ func (d defect) findFailingSeed(t *testing.T, binary string, first, last int) (s
 	return 0, ""
 }
 
-func TestDefectDetection(t *testing.T) {
+func TestMutantDetection(t *testing.T) {
 	if !isLongRun() {
 		t.Skip("Skipping because this test recompiles the controllers; run it with make test SUITE=chaos")
 	}
@@ -312,17 +320,17 @@ func TestDefectDetection(t *testing.T) {
 		// replayAttempts is greater than one because goroutine scheduling is nondeterministic. See the package comment.
 		replayAttempts = 3
 	)
-	binary := buildWithDefects(t)
-	for _, d := range defects {
-		t.Run(d.name, func(t *testing.T) {
+	binary := buildWithMutants(t)
+	for _, m := range mutants {
+		t.Run(m.name, func(t *testing.T) {
 			t.Parallel()
-			seed, violation := d.findFailingSeed(t, binary, 1, maxSeeds)
+			seed, violation := m.findFailingSeed(t, binary, 1, maxSeeds)
 			if violation == "" {
-				t.Fatalf("Expected a violation matching %q within %d seeds", d.violation, maxSeeds)
+				t.Fatalf("Expected a violation matching %q within %d seeds", m.violation, maxSeeds)
 			}
 			t.Logf("Found with seed %d: %s", seed, violation)
 			for range replayAttempts {
-				if _, violation := d.findFailingSeed(t, binary, seed, seed); violation != "" {
+				if _, violation := m.findFailingSeed(t, binary, seed, seed); violation != "" {
 					return
 				}
 			}
