@@ -67,7 +67,7 @@ type TrainJobStatus struct {
 	// +optional
 	TimeSpent *TimeSpent `json:"timeSpent,omitempty"`
 
-	// preflight is the most severe result from the most recent run of the preflight checks.
+	// preflight is the highest-severity result of the latest preflight checks.
 	// +optional
 	Preflight *PreflightStatus `json:"preflight,omitempty"`
 
@@ -77,12 +77,12 @@ type TrainJobStatus struct {
 	// +optional
 	BlockedBy *Blocker `json:"blockedBy,omitempty"`
 
-	// startTime is when the JobSet was first observed unsuspended. With an external runtime, it is when the
-	// TrainJob was first delegated to the runtime's controller.
+	// startTime is when the controller first observed that the JobSet was not suspended. With an external runtime, it
+	// is when the TrainJob was first delegated to the runtime's controller.
 	// +optional
 	StartTime *metav1.Time `json:"startTime,omitempty"`
 
-	// firstRunningTime is when the TrainJob was first observed Running.
+	// firstRunningTime is when the controller first observed the TrainJob in the Running state.
 	// +optional
 	FirstRunningTime *metav1.Time `json:"firstRunningTime,omitempty"`
 
@@ -125,7 +125,7 @@ type TrainJobStatus struct {
 	// +optional
 	RuntimeSnapshot *RuntimeSnapshotReference `json:"runtimeSnapshot,omitempty"`
 
-	// lifecycle holds the enforced time limits (KEP-2899). They are copied from the spec when the TrainJob is
+	// lifecycle holds the effective time limits (KEP-2899). They are copied from the spec when the TrainJob is
 	// first reconciled, and default to the runtime's runPolicy. Later updates to the spec do not affect them.
 	// +optional
 	Lifecycle *LifecycleLimits `json:"lifecycle,omitempty"`
@@ -203,8 +203,8 @@ type PreflightStatus struct {
 	// +optional
 	Attempt int32 `json:"attempt,omitempty"`
 
-	// reschedules is the number of times that a failed preflight check has caused a pod to be rescheduled since
-	// the checks last passed on all nodes. It does not include other restarts.
+	// reschedules is the number of times that a pod was rescheduled because of a failed preflight check. It is reset
+	// when the checks pass on all nodes. It does not include other restarts.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	Reschedules int32 `json:"reschedules,omitempty"`
@@ -262,17 +262,18 @@ type RuntimeSnapshotReference struct {
 	Digest string `json:"digest"`
 }
 
-// LifecycleLimits holds the enforced time limits of a TrainJob.
+// LifecycleLimits holds the effective time limits of a TrainJob.
 type LifecycleLimits struct {
-	// ttlSecondsAfterFinished is the enforced TTL. If unset, the TrainJob is not deleted automatically.
+	// ttlSecondsAfterFinished is the effective TTL. If unset, the TrainJob is not deleted automatically.
 	// +optional
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
 
-	// activeDeadlineSeconds is the enforced deadline. If unset, there is no deadline.
+	// activeDeadlineSeconds is the effective deadline. If unset, there is no deadline.
 	// +optional
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
 
-	// progressDeadlineSeconds is the enforced progress deadline. If unset, stalls are reported but do not stop the TrainJob.
+	// progressDeadlineSeconds is the effective progress deadline. If unset, stalls are reported but do not stop the
+	// TrainJob.
 	// +optional
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
 }
