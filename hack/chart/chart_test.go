@@ -39,7 +39,7 @@ var overlayValues = map[string]string{
 }
 
 // componentValues maps each component in artifacts/deploy/components to the equivalent Helm values, except for the
-// components that the overlays are built from.
+// components used by the overlays.
 var componentValues = map[string]string{
 	"force-delete-pods":        "forceDeletePods: {enabled: true}",
 	"preflight":                "preflight: {quarantineDuration: 24h}",

@@ -62,7 +62,7 @@ func startCluster(t *testing.T) *cluster {
 	return c
 }
 
-// useChart replaces the chart that the documented commands refer to.
+// useChart sets the chart used by the commands from the documentation.
 func (c *cluster) useChart(t *testing.T, ch *chart.Chart) {
 	t.Helper()
 	dir := filepath.Join(c.workDir, "artifacts")
@@ -312,7 +312,7 @@ func TestHelmMigrationFromTrainer(t *testing.T) {
 	if err := chartutil.SaveDir(trainer, c.workDir); err != nil {
 		t.Fatal(err)
 	}
-	// The Kubeflow Trainer controller does not run in this cluster, so create the objects before its webhooks are enforced.
+	// The Kubeflow Trainer controller does not run in this cluster, so create the objects before its webhooks take effect.
 	c.run(t, "helm install kubeflow-trainer ./kubeflow-trainer --namespace kubeflow-system --create-namespace --set webhook.failurePolicy=Ignore")
 	c.run(t, "kubectl wait --for=condition=Established crd --all")
 	c.deleteServices(t, "kubeflow-system")

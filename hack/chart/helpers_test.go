@@ -90,8 +90,7 @@ func buildKustomization(t *testing.T, kustomization string) objects {
 	return parseManifest(t, string(manifest))
 }
 
-// patchController returns the patches field of a kustomization that applies JSON patch operations to the
-// controller Deployment.
+// patchController returns a kustomization patches field that applies a JSON patch to the controller Deployment.
 func patchController(operations ...string) string {
 	return "patches:\n- target: {kind: Deployment, name: trainjob-controller}\n  patch: |-\n    - " + strings.Join(operations, "\n    - ") + "\n"
 }

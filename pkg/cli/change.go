@@ -131,13 +131,13 @@ prefixed keys, use --keep.`,
 	return cmd
 }
 
-// kueueKeyPrefixes lists the user-configurable Kueue label and annotation keys and key prefixes.
+// kueueKeyPrefixes lists the prefixes of the Kueue labels and annotations that users can set.
 var kueueKeyPrefixes = []string{
 	trainer.LabelKueueQueueName, "kueue.x-k8s.io/priority-class", "kueue.x-k8s.io/max-exec-time-seconds", "provreq.kueue.x-k8s.io/",
 }
 
 // copyForRerun returns a new TrainJob with the user-specified fields of an existing TrainJob. It also returns the omitted
-// label and annotation keys. Keys added by controllers are always prefixed, and the prefixes cannot be enumerated, so a
+// label and annotation keys. Keys added by controllers are always prefixed, and the prefixes are not known in advance, so a
 // prefixed key is copied only if it is listed in keep or kueueKeyPrefixes.
 func copyForRerun(old *trainer.TrainJob, keep []string) (*trainer.TrainJob, []string) {
 	job := &trainer.TrainJob{Spec: *old.Spec.DeepCopy()}

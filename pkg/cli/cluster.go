@@ -187,7 +187,7 @@ func removeStaleObjects(o *inspect.Objects) {
 	slices.SortFunc(o.Jobs, func(a, b batchv1.Job) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// maxPodsWithEvents is the maximum number of unready pods whose Events are listed. The other pods usually have similar Events.
+// maxPodsWithEvents limits the number of unready pods for which Events are fetched. The other pods usually have similar Events.
 const maxPodsWithEvents = 5
 
 // readEvents reads the Events of the TrainJob, its JobSet and Jobs, and some of its pods.

@@ -113,7 +113,7 @@ func (o *historyOptions) show(ctx context.Context, c *historyClient, name string
 	return printAs(o.Out, o.output, record, func(out io.Writer) error { return printHistory(out, record, time.Now()) })
 }
 
-// printHistory prints the timeline, pods and saved logs of a past TrainJob.
+// printHistory prints the timeline, pods and stored logs of a TrainJob from the history server.
 func printHistory(out io.Writer, record *history.Record, now time.Time) error {
 	w := &writer{out: out}
 	if record.DeletionReason != "" {

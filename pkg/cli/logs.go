@@ -36,7 +36,7 @@ type logOptions struct {
 	tail      int64
 	since     time.Duration
 
-	// incomplete is set if any log stream fails. fatal is set if the error affects all streams.
+	// incomplete is true if any log stream failed. fatal is true if the error affects all streams.
 	incomplete, fatal atomic.Bool
 }
 

@@ -43,9 +43,9 @@ type watchCache struct {
 	err error
 }
 
-// follow calls the step function about once per second, and whenever an object that it reads changes. It stops when step is done
-// or fails, or when ctx is canceled. While follow is running, get and list requests are served from watch caches.
-// On a connection error, it prints a warning and retries.
+// follow calls step about once per second, and whenever a watched object changes. It stops when step returns true or an
+// error, or when ctx is canceled. While follow is running, get and list requests are served from watch caches. On a
+// connection error, it prints a warning and retries.
 func (c *cluster) follow(ctx context.Context, warnings io.Writer, step func(context.Context) (done bool, err error)) error {
 	ctx, stopWatches := context.WithCancel(ctx)
 	defer stopWatches()

@@ -46,8 +46,8 @@ func (c *Config) Eventf(job *trainer.TrainJob, eventType, reason, format string,
 	c.Recorder.Event(job, eventType, reason, trainjob.Truncate(fmt.Sprintf(format, args...), maxEventMessageBytes))
 }
 
-// ConfirmTrainJob checks a cached TrainJob against the API server before an irreversible write. It
-// returns ErrStale if the TrainJob has been deleted, replaced or edited, or has finished.
+// ConfirmTrainJob verifies with a live read that a cached TrainJob is up to date. Call it before an irreversible write. It
+// returns ErrStale if the TrainJob has been deleted, recreated or modified, or has finished.
 func (c *Config) ConfirmTrainJob(ctx context.Context, cached *trainer.TrainJob) error {
 	live, err := c.TrainerClient.TrainerV1alpha1().TrainJobs(cached.Namespace).Get(ctx, cached.Name, metav1.GetOptions{})
 	if err != nil {

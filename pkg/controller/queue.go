@@ -32,8 +32,8 @@ const (
 // happen earlier, so a handler must recompute and return the delay on every call.
 type SyncHandler func(ctx context.Context, key cache.ObjectName) (requeueAfter time.Duration, err error)
 
-// Queue is a rate-limited work queue with its worker loop. It serves namespaces round-robin, and
-// does not let one namespace occupy all workers.
+// Queue is a rate-limited work queue with its worker loop. It serves namespaces round-robin, and prevents a single
+// namespace from using all workers.
 type Queue struct {
 	name        metrics.Queue
 	config      *Config

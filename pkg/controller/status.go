@@ -91,7 +91,7 @@ func (c *Config) recordEvents(job *trainer.TrainJob, next *trainer.TrainJobStatu
 	case stall == nil && old.Stall != nil && !old.Stall.DeadlineExceeded && next.State == trainer.TrainJobRunning:
 		c.Eventf(job, corev1.EventTypeNormal, EventStallCleared, "Training is no longer stalled")
 	}
-	// Pod names change with every restart, so a different pod name does not count as a new blocker.
+	// Pod names change with every restart, so ignore the pod name when comparing status.blockedBy.
 	if o, was := next.BlockedBy, old.BlockedBy; o != nil && (was == nil || was.Kind != o.Kind || (was.Name != o.Name && o.Kind != trainer.BlockerKindPod)) {
 		c.Eventf(job, corev1.EventTypeWarning, blockerEvents[o.Kind], "%s", o.Message)
 	}

@@ -11,7 +11,8 @@ import (
 )
 
 // Store holds in-memory state for each TrainJob. State is tied to the UID, so a recreated TrainJob starts with the zero
-// value. The state is lost on restart, so only store data whose loss causes at most a redundant request or a duplicate event.
+// value. The state is lost on restart, so callers must tolerate losing it. At worst, the loss should cause a
+// redundant request or a duplicate event.
 //
 // The zero value is ready for use. A Store is safe for concurrent use.
 type Store[T any] struct {

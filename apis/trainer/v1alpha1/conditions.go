@@ -35,7 +35,7 @@ const (
 	ReasonSnapshotInvalid = "SnapshotInvalid"
 	// ReasonJobSetConflict means that a JobSet with the same name exists but is not owned by the TrainJob.
 	ReasonJobSetConflict = "JobSetConflict"
-	// ReasonCreationFailed means that the API server rejected an object that the TrainJob needs.
+	// ReasonCreationFailed means that the API server rejected an object required by the TrainJob.
 	ReasonCreationFailed = "CreationFailed"
 	// ReasonWaitingForClaimTemplate means that a ResourceClaimTemplate used by the training container was not found.
 	ReasonWaitingForClaimTemplate = "WaitingForClaimTemplate"
@@ -58,7 +58,7 @@ const (
 	// progressDeadlineSeconds and could not be restarted.
 	ReasonProgressDeadlineExceeded = "ProgressDeadlineExceeded"
 	// ReasonPodDisrupted means that the TrainJob failed because a pod exited with code 0 while it was being
-	// evicted or preempted. In this case, the JobSet itself is reported as completed.
+	// evicted or preempted. In this case, the JobSet has the Completed condition.
 	ReasonPodDisrupted = "PodDisrupted"
 	// ReasonTrainingRuntimeNotSupported means that the TrainJob failed because its runtime kind is not supported.
 	ReasonTrainingRuntimeNotSupported = "TrainingRuntimeNotSupported"

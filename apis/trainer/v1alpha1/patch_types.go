@@ -97,8 +97,8 @@ type PodTemplatePatch struct {
 }
 
 // PodSpecPatch holds the pod spec fields that can be patched. Once the JobSet exists, only
-// nodeSelector, tolerations and schedulingGates can change. To correct an immutable field before the
-// TrainJob first starts, suspend the TrainJob, then remove and re-add the patch.
+// nodeSelector, tolerations and schedulingGates can change. To change an immutable field of a TrainJob that has never
+// started, suspend the TrainJob, remove the patch and add it again.
 type PodSpecPatch struct {
 	// serviceAccountName overrides the pod's service account name.
 	// +kubebuilder:validation:MaxLength=253

@@ -90,7 +90,7 @@ const (
 type StallReason string
 
 const (
-	// StallPodsNotReady means that the training pods became unready after being ready in this attempt, or
+	// StallPodsNotReady means that the training pods are no longer ready in the current attempt, or
 	// that a pod is stuck terminating.
 	StallPodsNotReady StallReason = "PodsNotReady"
 	// StallNoProgress means that the training code has stopped reporting progress.
@@ -139,7 +139,7 @@ type TimeSpent struct {
 	// +optional
 	StalledSeconds int64 `json:"stalledSeconds,omitempty"`
 
-	// gpuSeconds is the time spent Running or stalled, multiplied by the number of GPUs requested during that time.
+	// gpuSeconds is the GPU time, in GPU-seconds, requested while the TrainJob was Running or stalled.
 	// +optional
 	GPUSeconds int64 `json:"gpuSeconds,omitempty"`
 

@@ -182,7 +182,7 @@ type TorchMLPolicySource struct {
 	ElasticPolicy *ElasticPolicy `json:"elasticPolicy,omitempty"`
 }
 
-// ElasticPolicy defines the bounds within which a running TrainJob can be scaled.
+// ElasticPolicy defines the scaling limits of a running TrainJob.
 // +kubebuilder:validation:XValidation:rule="self.minNodes <= self.maxNodes",message="minNodes must not be greater than maxNodes"
 type ElasticPolicy struct {
 	// minNodes is the minimum number of training nodes.
@@ -313,7 +313,7 @@ type CoschedulingPodGroupPolicySource struct {
 
 // VolcanoPodGroupPolicySource configures Volcano.
 type VolcanoPodGroupPolicySource struct {
-	// networkTopology constrains the network distance between the Kubernetes nodes that run the pods.
+	// networkTopology specifies the network topology constraints for scheduling the pods.
 	// +optional
 	NetworkTopology *VolcanoNetworkTopology `json:"networkTopology,omitempty"`
 }

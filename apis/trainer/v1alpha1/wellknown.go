@@ -10,8 +10,7 @@ const (
 
 // Labels and annotations on runtimes and on the objects created from them.
 const (
-	// LabelAncestorStep is the label on a replicated job's Job template that specifies which step of the
-	// TrainJob it runs.
+	// LabelAncestorStep is the Job template label that specifies which TrainJob step a replicated job runs.
 	LabelAncestorStep = "trainer.kubeflow.org/trainjob-ancestor-step"
 
 	// LabelTrainJobName holds the TrainJob's name on every object that the controller creates. The ConfigMap
@@ -64,7 +63,7 @@ const (
 
 	// LabelQuarantined marks a faulty Kubernetes node. Its value is the expiration time, in Unix seconds.
 	LabelQuarantined = "preflight.trainer.kubeflow.org/quarantined"
-	// LabelQuarantinedBy is the label on a quarantined node that holds the namespace of the pod that reported the fault.
+	// LabelQuarantinedBy is set on a quarantined node. Its value is the namespace of the pod that reported the fault.
 	LabelQuarantinedBy = "preflight.trainer.kubeflow.org/quarantined-by"
 	// LabelExcludedFormat is the key format of the node label that prevents a TrainJob's pods from being scheduled to
 	// the node. The format argument is the TrainJob's UID. The label's value is the expiration time, in Unix seconds.

@@ -28,7 +28,7 @@ func Main(args, environ []string, stdout, stderr io.Writer) int {
 		SilenceUsage:      true,
 		SilenceErrors:     true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
-		// Fail if no subcommand is given, so that a misconfigured container does not appear to pass.
+		// Fail if no subcommand is given, so that a misconfigured container does not exit successfully.
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return errors.Join(cmd.Help(), errors.New("a subcommand is required"))
 		},

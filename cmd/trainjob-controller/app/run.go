@@ -34,7 +34,7 @@ func Run(ctx context.Context, o *Options) error {
 	defer background.Wait()
 	backgroundCtx, stopBackground := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopBackground()
-	goBackground := func(run func(context.Context)) { background.Go(func() { run(backgroundCtx) }) }
+	runInBackground := func(run func(context.Context)) { background.Go(func() { run(backgroundCtx) }) }
 
 	config, err := restConfig(o)
 	if err != nil {
@@ -43,7 +43,7 @@ func Run(ctx context.Context, o *Options) error {
 	m := metrics.New()
 	config.Wrap(m.CountWrites)
 	elector := leader.New(o.LeaderElection)
-	// Write fencing does not block reads, so a standby replica can use these clients for its informers.
+	// These clients block only writes while the Lease is not held, so a standby replica can use them for its informers.
 	c, err := newClients(elector.Fence(config), config.QPS, config.Burst)
 	if err != nil {
 		return err
@@ -80,7 +80,7 @@ func Run(ctx context.Context, o *Options) error {
 		}
 		return nil
 	}}
-	s := &servers{Options: o, config: config, informers: shared, goBackground: goBackground}
+	s := &servers{Options: o, config: config, informers: shared, runInBackground: runInBackground}
 	defer s.stop(ctx)
 	if o.Webhook.Enabled {
 		if err := s.startWebhook(ctx); err != nil {
@@ -96,7 +96,7 @@ func Run(ctx context.Context, o *Options) error {
 		return err
 	}
 
-	goBackground(shared.Run)
+	runInBackground(shared.Run)
 	if !cache.WaitForCacheSync(ctx.Done(), shared.HasSynced) {
 		return nil // canceled during startup
 	}

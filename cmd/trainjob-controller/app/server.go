@@ -39,8 +39,8 @@ type servers struct {
 	*Options
 	config    *rest.Config
 	informers *informers.Informers
-	// goBackground runs a function in a goroutine. Its context is canceled after all servers have stopped.
-	goBackground func(func(context.Context))
+	// runInBackground runs a function in a goroutine. Its context is canceled after all servers have stopped.
+	runInBackground func(func(context.Context))
 
 	certs    *cert.Manager
 	health   *httpserver.Server
@@ -91,7 +91,7 @@ func (s *servers) startWebhook(ctx context.Context) error {
 		return fmt.Errorf("--webhook-bind-address: %w", err)
 	}
 	s.certs = certs
-	s.goBackground(certs.Run)
+	s.runInBackground(certs.Run)
 	if s.Progress.Enabled {
 		return s.startProgress(ctx)
 	}
@@ -122,7 +122,7 @@ func (s *servers) startProgress(ctx context.Context) error {
 	if s.progress, err = server.Listen(ctx, s.Progress.BindAddress, s.certs.GetCertificate); err != nil {
 		return fmt.Errorf("--progress-bind-address: %w", err)
 	}
-	s.goBackground(func(ctx context.Context) { server.Run(ctx, progressWorkers) })
+	s.runInBackground(func(ctx context.Context) { server.Run(ctx, progressWorkers) })
 	s.progressEndpoint = &jobset.ProgressServer{URL: s.progressURL().String(), CABundle: s.certs.CABundle, Changed: s.certs.CABundleChanged()}
 	return nil
 }

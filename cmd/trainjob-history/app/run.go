@@ -62,7 +62,9 @@ func Run(ctx context.Context, o *Options) (err error) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() {
-		runPurger(ctx, db, store.Retention{Age: o.RetentionPeriod, Bytes: o.RetentionSize.Value(), NamespaceBytes: o.NamespaceSize.Value()})
+		runPurgeLoop(ctx, db, store.Retention{
+			Age: o.RetentionPeriod, Bytes: o.RetentionSize.Value(), NamespaceBytes: o.NamespaceSize.Value(),
+		})
 	})
 	c.Run(ctx)
 	return nil
@@ -116,8 +118,8 @@ func newWebHandler(ctx context.Context, config *rest.Config, db *store.Store, c 
 	return server.Handler()
 }
 
-// runPurger enforces the retention limits every purgeInterval until ctx is canceled.
-func runPurger(ctx context.Context, db *store.Store, retention store.Retention) {
+// runPurgeLoop enforces the retention limits every purgeInterval until ctx is canceled.
+func runPurgeLoop(ctx context.Context, db *store.Store, retention store.Retention) {
 	ticker := time.NewTicker(purgeInterval)
 	defer ticker.Stop()
 	for {

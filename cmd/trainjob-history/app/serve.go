@@ -33,8 +33,8 @@ func serveHealth(ctx context.Context, address string, ready func() error) (stop 
 	return serve(ctx, "bind-address", &http.Server{Addr: address, Handler: mux}, 0)
 }
 
-// webConnectionMemory is the memory limit in bytes for web connections. It is enough for about 400
-// connections that each send a session cookie and a token, or for three maximum-size responses.
+// webConnectionMemory is the memory limit in bytes for web connections. It allows about 400 connections with a session
+// cookie and a token, or three responses of the maximum size.
 const webConnectionMemory = 96 << 20
 
 func serveWeb(ctx context.Context, o *Options, handler http.Handler) (stop func(), err error) {

@@ -39,7 +39,7 @@ func buildCharts(r *results) map[string]chart {
 	}
 }
 
-// latencyLines returns the latency distribution of each burst. The baseline is drawn as a dashed line.
+// latencyLines returns the latency distribution of each burst benchmark. The baseline is drawn as a dashed line.
 func latencyLines(r *results) []line {
 	var lines []line
 	for _, s := range r.Series {
@@ -50,7 +50,7 @@ func latencyLines(r *results) []line {
 	return lines
 }
 
-// scalingLines returns one line per metric and benchmark subject, plotted against the number of TrainJobs.
+// scalingLines returns one line per metric and implementation, plotted against the number of TrainJobs.
 func scalingLines(r *results, scenario string, metrics map[string]string) []line {
 	found := map[string]*line{}
 	for _, f := range r.Measurements {

@@ -35,7 +35,8 @@ var rows = []struct{ scenario, metric, title string }{
 	{"pods", "idle: requests other than watches and the Lease", "%d TrainJobs with 8 pods each: requests in steady state"},
 }
 
-// summaryTable returns a Markdown table with the largest run of each scenario. Rows and columns without data are omitted.
+// summaryTable returns a Markdown table with the results of each scenario at its largest scale. Rows and columns
+// without data are omitted.
 func summaryTable(r *results) string {
 	var titles []string
 	cells := map[subject]map[string]string{}

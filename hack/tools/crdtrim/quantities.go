@@ -21,7 +21,7 @@ func allowNumericQuantities(node any) {
 		delete(m, "x-kubernetes-int-or-string")
 		m["x-kubernetes-preserve-unknown-fields"] = true
 		m["not"] = map[string]any{"enum": []any{true, false}}
-		// These contradictory bounds reject all arrays and objects.
+		// These unsatisfiable constraints reject all arrays and objects.
 		m["minItems"], m["maxItems"] = 1, 0
 		m["minProperties"], m["maxProperties"] = 1, 0
 	})

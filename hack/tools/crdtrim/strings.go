@@ -22,7 +22,7 @@ func addStringConstraints(node any) {
 		}
 		if m["format"] == "date-time" {
 			m["pattern"] = rfc3339Pattern
-			// The API server accepts an array for a string field that has a format. These contradictory bounds reject all arrays.
+			// The API server accepts an array for a string field that has a format. These unsatisfiable constraints reject all arrays.
 			m["minItems"], m["maxItems"] = 1, 0
 		}
 	})

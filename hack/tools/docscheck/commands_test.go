@@ -22,7 +22,7 @@ var guides = map[string]string{
 // ciRunnerPrefix marks a command that is run by .ci/run rather than by a test.
 const ciRunnerPrefix = "by CI: "
 
-// commands maps the prefix of each command outside the tutorials to the test that runs it.
+// commands maps command prefixes to the tests that run them. It does not include the tutorials.
 var commands = map[string]string{
 	"make demo":       "test/demo.TestLocalControlPlaneCommands",
 	"make test":       ciRunnerPrefix + "make test",

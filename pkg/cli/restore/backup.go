@@ -35,7 +35,7 @@ type savedObject struct {
 }
 
 // Add reads one YAML or JSON document, which can be a list. It ignores unknown fields, and all objects except
-// TrainJobs and snapshots. Identical duplicates, which Velero archives contain, are allowed.
+// TrainJobs and snapshots. Duplicate objects are allowed if they are identical, because Velero archives contain duplicates.
 func (b Backup) Add(source string, document []byte) error {
 	var header struct {
 		metav1.PartialObjectMetadata `json:",inline"`

@@ -20,9 +20,9 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// annotationRestoreGuard marks a placeholder ConfigMap that prevents the controller from starting a
+// annotationPlaceholder marks a placeholder ConfigMap that prevents the controller from starting a
 // TrainJob until its status is restored.
-const annotationRestoreGuard = "trainer.kubeflow.org/restore-guard"
+const annotationPlaceholder = "trainer.kubeflow.org/restore-guard"
 
 const noStatusMessage = "cannot determine whether the TrainJob has finished, because the backup has a runtime snapshot but no status"
 
@@ -135,7 +135,8 @@ func nextCreateStep(saved BackupEntry, observed ClusterState, now time.Time) Ste
 		return Step{Action: ActionCreateSnapshot, Object: copyWithoutOwners(saved.Snapshot)}
 	case trainjob.IsFinished(saved.Job) || saved.Job.Status.Lifecycle != nil:
 		return Step{Action: ActionCreateSnapshot, Object: copyWithoutOwners(&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{
-			Name: runtimesnapshot.Name(saved.Job.Name), Namespace: saved.Job.Namespace, Annotations: map[string]string{annotationRestoreGuard: ""},
+			Name: runtimesnapshot.Name(saved.Job.Name), Namespace: saved.Job.Namespace,
+			Annotations: map[string]string{annotationPlaceholder: ""},
 		}})}
 	}
 	// Kueue's webhook adds its runtime patch to every new TrainJob, and the API server rejects a duplicate.
@@ -217,7 +218,7 @@ func desiredStatus(saved *trainer.TrainJob, observed ClusterState) *trainer.Trai
 		return next
 	}
 	if js := observed.JobSet; !trainjob.IsFinished(saved) && (js == nil || (next.Attempt != nil && next.Attempt.ReadyTime.Before(&js.CreationTimestamp))) {
-		endAttempt(next, job.CreationTimestamp)
+		clearAttempt(next, job.CreationTimestamp)
 	}
 	if !trainjob.IsFinished(saved) && equality.Semantic.DeepEqual(preservedStatusFields(next), preservedStatusFields(&job.Status)) {
 		return nil
@@ -225,9 +226,9 @@ func desiredStatus(saved *trainer.TrainJob, observed ClusterState) *trainer.Trai
 	return next
 }
 
-// endAttempt clears status.attempt and status.stall, so that a stall detected before the backup cannot fail the
-// restored pods. The time between the last progress report and the restore is not counted as training time.
-func endAttempt(status *trainer.TrainJobStatus, restored metav1.Time) {
+// clearAttempt clears status.attempt and status.stall, so that a stall detected before the backup cannot fail the
+// restored pods. Training time excludes the period from the last progress report to the restore.
+func clearAttempt(status *trainer.TrainJobStatus, restored metav1.Time) {
 	status.TimeSpent = trainjob.TimeSpent(status, ptr.Deref(status.LastProgressTime, metav1.Time{}).Time)
 	if spent := status.TimeSpent; spent != nil && spent.LastUpdateTime.Before(&restored) {
 		spent.LastUpdateTime = restored
@@ -272,7 +273,7 @@ func nextAdoptStep(observed ClusterState) Step {
 
 // isOrphan reports whether an object has no controller reference, or is owned by an earlier TrainJob with the same name.
 func isOrphan(job *trainer.TrainJob, object metav1.Object) bool {
-	return metav1.GetControllerOfNoCopy(object) == nil || trainjob.GetOwnership(job, object) == trainjob.OwnedByPredecessor
+	return metav1.GetControllerOfNoCopy(object) == nil || trainjob.GetOwnership(job, object) == trainjob.OwnedByDeletedTrainJob
 }
 
 // copyWithoutOwners returns a saved snapshot without owner references, so that the controller does
@@ -288,7 +289,7 @@ func copyWithoutOwners(cm *corev1.ConfigMap) *corev1.ConfigMap {
 }
 
 func isPlaceholder(cm *corev1.ConfigMap) bool {
-	return metav1.HasAnnotation(cm.ObjectMeta, annotationRestoreGuard)
+	return metav1.HasAnnotation(cm.ObjectMeta, annotationPlaceholder)
 }
 
 // Simulate applies a step returned by NextStep to the objects in o, for a dry run. A created object is assigned the given UID.

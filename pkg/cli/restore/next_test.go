@@ -271,7 +271,7 @@ func simulateRestore(t *testing.T, saved BackupEntry, observed ClusterState) (ac
 			t.Errorf("after step %q: expected a snapshot or a terminal status that prevents the TrainJob from running again", step.Action)
 		}
 	}
-	t.Fatal("the restore did not converge")
+	t.Fatal("the restore did not complete")
 	return nil, "", observed
 }
 

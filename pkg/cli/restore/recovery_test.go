@@ -54,7 +54,7 @@ func TestRestoreElapsedTime(t *testing.T) {
 		LastProgressTime: new(metav1.NewTime(builders.Time(100))),
 		TimeSpent:        &trainer.TimeSpent{LastUpdateTime: metav1.NewTime(builders.Time(20))},
 	}
-	endAttempt(status, metav1.NewTime(builders.Time(5000)))
+	clearAttempt(status, metav1.NewTime(builders.Time(5000)))
 	if got := status.TimeSpent.RunningSeconds; got != 80 {
 		t.Errorf("got %d running seconds, want 80", got)
 	}

@@ -37,7 +37,7 @@ import (
 // annotationSucceededPods records the number of succeeded pods subtracted from a PodGroup's minCount.
 const annotationSucceededPods = "trainer.kubeflow.org/succeeded-pods"
 
-// Object is the cached form of a PodGroup or Workload.
+// Object is the cached representation of a PodGroup or Workload.
 type Object struct {
 	metav1.ObjectMeta
 
@@ -204,7 +204,7 @@ func (m *Manager) Ensure(ctx context.Context, job *trainer.TrainJob, desired *un
 		}
 		return controller.ErrStale
 	}
-	// DeepDerivative ignores the fields that admission has defaulted.
+	// DeepDerivative ignores the fields defaulted during admission.
 	if created || !update || equality.Semantic.DeepDerivative(desired.Object["spec"], actual.Object["spec"]) {
 		return nil
 	}

@@ -38,7 +38,7 @@ func Strip[T metav1.Object](obj T) T {
 
 // TrimJobSet returns a JobSet without its pod templates. It keeps the metadata and the status. For an unfinished
 // JobSet, it also keeps the name, size, dependencies, step label and template generation of each replicated job. If the
-// JobSet is not controlled by a TrainJob, only its identifying metadata and network settings are kept.
+// JobSet is not controlled by a TrainJob, only its basic metadata and network settings are kept.
 func TrimJobSet(js *jobset.JobSet) *jobset.JobSet {
 	trimmed := &jobset.JobSet{ObjectMeta: identityMetadata(&js.ObjectMeta), Spec: jobset.JobSetSpec{Network: js.Spec.Network}}
 	if trainjob.GetTrainJobOwner(js) == nil {
@@ -68,7 +68,7 @@ func TrimJobSet(js *jobset.JobSet) *jobset.JobSet {
 var trainerStepLabels = map[string]string{trainer.LabelAncestorStep: trainer.StepTrainer}
 
 // trimConfigMap deduplicates identical snapshots in memory. If the ConfigMap is not controlled by a
-// TrainJob, only its identifying metadata is kept, because any tenant can set the label that the informer selects on.
+// TrainJob, only its basic metadata is kept, because any tenant can set the label that the informer selects on.
 func trimConfigMap(cm *corev1.ConfigMap) *corev1.ConfigMap {
 	if trainjob.GetTrainJobOwner(cm) == nil {
 		return &corev1.ConfigMap{ObjectMeta: identityMetadata(&cm.ObjectMeta)}

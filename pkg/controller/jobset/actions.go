@@ -48,7 +48,7 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 	if err != nil {
 		return err
 	}
-	if len(objects.UncountedTemplates) > 0 {
+	if len(objects.UnresolvedTemplates) > 0 {
 		return c.resolveClaimTemplateGPUs(ctx, o, objects)
 	}
 	// Unless the TrainJob is new, use a live read to verify that it has not been suspended or deleted.
@@ -199,8 +199,7 @@ func (c *Controller) deleteOutdatedJobs(ctx context.Context, o *observation) err
 	return nil
 }
 
-// getLiveJobSet returns the complete, live version of a cached JobSet, or a Stale error if it
-// has changed.
+// getLiveJobSet gets the full JobSet from the API server. It returns a Stale error if the cached JobSet is out of date.
 func (c *Controller) getLiveJobSet(ctx context.Context, cached *jobset.JobSet) (*jobset.JobSet, error) {
 	live, err := c.JobSetClient.JobsetV1alpha2().JobSets(cached.Namespace).Get(ctx, cached.Name, metav1.GetOptions{})
 	if err != nil {

@@ -33,11 +33,11 @@ type Controller struct {
 // jobState is the controller's in-memory state for a TrainJob.
 type jobState struct {
 	jobSet controller.Expectation
-	// lastWrite is the time of the last status write, and preWriteVersion is the resourceVersion before that write.
-	lastWrite       time.Time
-	preWriteVersion string
-	// holdUntil is the deadline for the pod cache to catch up before the status is updated. It is zero if the cache is up to date.
-	holdUntil time.Time
+	// lastWrite is the time of the last status write, and staleResourceVersion is the resourceVersion before that write.
+	lastWrite            time.Time
+	staleResourceVersion string
+	// podCacheDeadline is when the status update stops waiting for the pod cache to catch up. It is zero if the cache is up to date.
+	podCacheDeadline time.Time
 	// deletedPods holds failed pods that were deleted before their failure was recorded in the status.
 	deletedPods []*podinfo.Pod
 	// checkedSnapshot and checkedGeneration are the snapshot resourceVersion and TrainJob generation last checked by
@@ -182,7 +182,7 @@ func (c *Controller) retainFailedPod(pod *podinfo.Pod) {
 		pod.Failure != nil && pod.Failure.Reason != trainer.FailureDeleted
 	if job := c.Informers.TrainJobForPod(pod); job != nil && (failed || pod.Failure != nil) {
 		c.state.Update(job, func(s *jobState) {
-			// Among pods that were deleted rather than failed, retain only the first, because later deletions are not the root cause.
+			// If pods were deleted without failing, keep only the first one, because later deletions are not the root cause.
 			if len(s.deletedPods) == 0 || (failed && len(s.deletedPods) < podinfo.MaxPreflightNodes) {
 				s.deletedPods = append(s.deletedPods, pod)
 			}

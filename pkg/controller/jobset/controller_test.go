@@ -49,7 +49,7 @@ func TestRun(t *testing.T) {
 
 	// set updates an object after the minimum interval between status writes has elapsed.
 	set := func(f *fixture, obj ct.Object) {
-		f.Step(minorWriteInterval)
+		f.Step(statusUpdateInterval)
 		f.Set(obj)
 	}
 
@@ -63,7 +63,7 @@ func TestRun(t *testing.T) {
 		ct.Expect(t, "status.blockedBy", nil, f.job().Status.BlockedBy)
 		set(f, builders.Event("Pod", pod, "FailedMount", "secret not found", f.Clock.Now()))
 		f.expectState("Pending/WaitingForPods", "secret not found")
-		f.Step(minorWriteInterval)
+		f.Step(statusUpdateInterval)
 		f.Delete(pod)
 		ct.Expect(t, "status.blockedBy", nil, f.job().Status.BlockedBy)
 	})
@@ -92,7 +92,7 @@ func TestRun(t *testing.T) {
 		f.Set(older)
 		f.editJobSet(shared)
 		f.expectState("Pending/WaitingForPods", `Service "shared" belongs to JobSet "0"`)
-		f.Step(minorWriteInterval)
+		f.Step(statusUpdateInterval)
 		f.Delete(older)
 		ct.Expect(t, "status.blockedBy", nil, f.job().Status.BlockedBy)
 	})

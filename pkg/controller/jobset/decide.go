@@ -186,7 +186,8 @@ func nodeStatus(o *observation, blocked *trainjob.ReasonError) (*int32, *trainer
 			elastic.Message = ""
 		case trainjob.JobSetSuspended(o.jobSet):
 		case trainjob.IsQueued(job):
-			elastic.Message = fmt.Sprintf(format, desired, current, "Kueue admitted the TrainJob at its current size. The change will apply when it is readmitted.")
+			elastic.Message = fmt.Sprintf(format, desired, current,
+				"Kueue admitted the TrainJob at its current size. The change will apply when it is readmitted.")
 		case blocked != nil:
 			elastic.Message = fmt.Sprintf(format, desired, current, blocked.Message)
 		}

@@ -16,8 +16,8 @@ import (
 	ct "github.com/trainjob/controller/test/controllertest"
 )
 
-func TestDeletedPodLastFailure(t *testing.T) {
-	// remove delivers the events for a pod that terminates at t=5s and is deleted at t=6s.
+func TestLastFailureAfterPodDeletion(t *testing.T) {
+	// remove simulates the informer events for a pod that terminates at t=5s and is deleted at t=6s.
 	remove := func(f *fixture, pod *corev1.Pod) {
 		pod.Spec.RestartPolicy = corev1.RestartPolicyNever
 		pod.Status = corev1.PodStatus{Phase: corev1.PodFailed, ContainerStatuses: []corev1.ContainerStatus{{
@@ -74,7 +74,7 @@ func TestStalePodCache(t *testing.T) {
 		starting := func(pod *corev1.Pod) { pod.Status = corev1.PodStatus{Phase: corev1.PodPending} }
 		f.Set(builders.Job(f.jobSet(), "node"), builders.Pod(f.jobSet(), "p0", starting), builders.Pod(f.jobSet(), "p1", starting))
 		f.editJobSet(builders.Jobs(builders.ReadyStatus("node")))
-		f.syncAndWait(podWatchTimeout)
+		f.syncAndExpectRequeue(podWatchTimeout)
 	}
 
 	runWithFixture(t, "sets the state and the attempt in a single status update", func(t *testing.T, f *fixture) {
@@ -89,7 +89,7 @@ func TestStalePodCache(t *testing.T) {
 	runWithFixture(t, "updates the status after the pod cache timeout", func(t *testing.T, f *fixture) {
 		setupStalePodCache(f)
 		f.Step(time.Second)
-		f.syncAndWait(podWatchTimeout - time.Second)
+		f.syncAndExpectRequeue(podWatchTimeout - time.Second)
 		f.Step(podWatchTimeout - time.Second)
 		f.sync(writeStatus)
 		f.expectState("Running/PodsReady")

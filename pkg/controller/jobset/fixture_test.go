@@ -115,7 +115,7 @@ func (f *fixture) syncAndReset() {
 		_, err := f.c.syncHandler(f.T.Context(), key)
 		f.Must(err)
 		f.SyncCaches()
-		f.Step(minorWriteInterval)
+		f.Step(statusUpdateInterval)
 	}
 	f.Requests()
 	f.Events()
@@ -130,8 +130,8 @@ func (f *fixture) trySync(requests ...string) (time.Duration, error) {
 	return requeueAfter, err
 }
 
-// syncAndWait runs a sync and verifies that it succeeds and requeues after the given delay.
-func (f *fixture) syncAndWait(want time.Duration, requests ...string) {
+// syncAndExpectRequeue runs a sync and verifies that it succeeds and requeues after the given delay.
+func (f *fixture) syncAndExpectRequeue(want time.Duration, requests ...string) {
 	f.T.Helper()
 	got, err := f.trySync(requests...)
 	f.Must(err)
@@ -141,7 +141,7 @@ func (f *fixture) syncAndWait(want time.Duration, requests ...string) {
 // sync runs a sync and verifies that it succeeds without requeuing.
 func (f *fixture) sync(requests ...string) {
 	f.T.Helper()
-	f.syncAndWait(0, requests...)
+	f.syncAndExpectRequeue(0, requests...)
 }
 
 // expectSyncError runs a sync and verifies that it returns a non-Stale error.

@@ -110,7 +110,7 @@ func (c *Controller) syncSupportingObjects(ctx context.Context, o *observation) 
 	}
 	var preflightErr error
 	if status := &o.job.Status; status.Preflight != nil || o.jobSet.Labels[trainer.LabelPreflight] != "" {
-		// Only elastic or rescheduled TrainJobs need the ConfigMap.
+		// The ConfigMap is needed only if the TrainJob is elastic or a pod has been rescheduled.
 		needed := status.Elastic != nil || status.Preflight != nil && status.Preflight.Reschedules > 0
 		nodes, _ := nodeCounts(o)
 		if cm := render.PreflightConfigMap(o.job, nodes); needed || c.Informers.ConfigMap(cm.Namespace, cm.Name) != nil {

@@ -27,20 +27,19 @@ import (
 )
 
 const (
-	// minorWriteInterval is the minimum time between status writes that change only counters or
+	// statusUpdateInterval is the minimum time between status writes that change only counters or
 	// messages.
-	minorWriteInterval = time.Second
-	// errorWriteInterval is used instead of minorWriteInterval for messages that include an API error. Every write triggers a
+	statusUpdateInterval = time.Second
+	// errorStatusUpdateInterval is used instead of statusUpdateInterval for messages that include an API error. Every write triggers a
 	// sync, so an error message that changes on every retry would otherwise bypass the backoff.
-	errorWriteInterval = 30 * time.Second
-	// retryableErrorGracePeriod is how long a TrainJob must have been in its current state before the
-	// status reports a Retryable error.
+	errorStatusUpdateInterval = 30 * time.Second
+	// retryableErrorGracePeriod is how long to wait after a state transition before reporting a Retryable error in the status.
 	retryableErrorGracePeriod = 30 * time.Second
 	// podWatchTimeout is how long a status write waits for the pod watch to catch up with the JobSet watch.
 	podWatchTimeout = 5 * time.Second
 )
 
-// observation holds the state of a TrainJob as observed by one sync. The objects are shared with the informer caches.
+// observation holds the observed state of a TrainJob during a sync. The objects are shared with the informer caches.
 type observation struct {
 	now   time.Time
 	job   *trainer.TrainJob
@@ -223,33 +222,33 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, actionErr
 	var requeueAfter time.Duration
 	observed.Pods, requeueAfter = podinfo.Summarize(job, o.jobSet, o.children, o.now)
 	next := trainjob.Next(job, observed, o.now)
-	var holdUntil time.Time
+	var podCacheDeadline time.Time
 	if trainjob.PodCacheIsStale(job, next, observed) {
-		holdUntil = cmp.Or(o.state.holdUntil, o.now.Add(podWatchTimeout))
+		podCacheDeadline = cmp.Or(o.state.podCacheDeadline, o.now.Add(podWatchTimeout))
 	}
-	if !holdUntil.Equal(o.state.holdUntil) {
-		c.state.Update(job, func(s *jobState) { s.holdUntil = holdUntil })
+	if !podCacheDeadline.Equal(o.state.podCacheDeadline) {
+		c.state.Update(job, func(s *jobState) { s.podCacheDeadline = podCacheDeadline })
 	}
-	if holdUntil.After(o.now) {
-		return holdUntil.Sub(o.now), nil
+	if podCacheDeadline.After(o.now) {
+		return podCacheDeadline.Sub(o.now), nil
 	}
 	switch {
 	case equality.Semantic.DeepEqual(&job.Status, next):
 		if next.Reason == trainer.ReasonCreationFailed && observed.Blocked != nil {
 			c.Eventf(job, corev1.EventTypeWarning, next.Reason, "%s", observed.Blocked.Message) // Record an event on every retry.
 		}
-	case o.state.preWriteVersion == job.ResourceVersion:
+	case o.state.staleResourceVersion == job.ResourceVersion:
 		return 0, nil // The cache does not reflect the last write yet. The watch event will enqueue the TrainJob.
 	default:
 		if wait := o.state.lastWrite.Add(writeInterval(&job.Status, next)).Sub(o.now); wait > 0 {
-			return controller.MinDelay(requeueAfter, min(wait, errorWriteInterval)), nil
+			return controller.MinDelay(requeueAfter, min(wait, errorStatusUpdateInterval)), nil
 		}
 		changed, err := c.WriteStatus(ctx, job, next, observed)
 		if err != nil {
 			return 0, err
 		}
 		if changed {
-			c.state.Update(job, func(s *jobState) { s.lastWrite, s.preWriteVersion = o.now, job.ResourceVersion })
+			c.state.Update(job, func(s *jobState) { s.lastWrite, s.staleResourceVersion = o.now, job.ResourceVersion })
 		}
 	}
 	if n := len(o.state.deletedPods); n > 0 {
@@ -280,9 +279,9 @@ func writeInterval(current, next *trainer.TrainJobStatus) time.Duration {
 	case slices.ContainsFunc(current.JobsStatus, active) && !slices.ContainsFunc(next.JobsStatus, active):
 		return 0 // Kueue does not release quota until no Jobs are active.
 	case next.Reason == trainer.ReasonCreationFailed, scalingBlocked && *current.Elastic != *next.Elastic:
-		return errorWriteInterval
+		return errorStatusUpdateInterval
 	}
-	return minorWriteInterval
+	return statusUpdateInterval
 }
 
 // warnIgnoredChanges records a Warning event for each change that is not propagated to an existing JobSet.

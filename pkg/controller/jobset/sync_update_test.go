@@ -78,9 +78,9 @@ func TestSyncHandlerSuspend(t *testing.T) {
 
 		first := builders.Pod(js, "p0", builders.MarkTerminating(now.Add(10*time.Second)))
 		f.Set(first, builders.Pod(js, "p1", builders.MarkTerminating(now.Add(30*time.Second))))
-		f.syncAndWait(10 * time.Second)
+		f.syncAndExpectRequeue(10 * time.Second)
 		f.Delete(first)
-		f.syncAndWait(30 * time.Second)
+		f.syncAndExpectRequeue(30 * time.Second)
 		f.Step(30 * time.Second)
 		f.sync(getJob, patchJobSet)
 		expectSuspended(f, false)

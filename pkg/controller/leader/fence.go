@@ -31,7 +31,7 @@ func (f *fence) allowsWrites() bool {
 	return expiry != nil && now.Before(*expiry) && now.Round(0).Before(expiry.Round(0))
 }
 
-// recordRenewal computes the expiry from the time that the successful renewal request was sent. No other replica
+// recordRenewal computes the Lease expiration time, starting from when the renewal request was sent. No other replica
 // can have observed the renewal before that time. The duration is truncated to match leaseDurationSeconds.
 func (f *fence) recordRenewal(sent time.Time) {
 	f.expiry.Store(new(sent.Add(f.lease.Truncate(time.Second))))

@@ -114,7 +114,7 @@ func TestTimeAfterSuspend(t *testing.T) {
 	}
 }
 
-func TestStopOnTakeover(t *testing.T) {
+func TestStopOnLeaderChange(t *testing.T) {
 	w := &fakeWorker{started: make(chan struct{})}
 	lock := &fakeLock{busy: w.isBusy}
 	slow := fastConfig
@@ -131,11 +131,11 @@ func TestStopOnTakeover(t *testing.T) {
 			t.Errorf("got error %v, want %v", err, ErrLeadershipLost)
 		}
 	case <-time.After(30 * time.Second):
-		t.Fatal("the previous leader did not stop after the takeover")
+		t.Fatal("the previous leader did not stop after losing the lease")
 	}
 }
 
-// simulateTakeover simulates a takeover by another replica. Later updates fail with a conflict.
+// simulateTakeover simulates another replica acquiring the Lease. Later updates fail with a conflict.
 func (l *fakeLock) simulateTakeover(holder string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -28,7 +28,7 @@ import (
 var ErrLeadershipLost = errors.New("leadership lost: failed to renew the Lease before the deadline")
 
 const (
-	// healthTolerance is how long a former leader may keep running after its Lease expires before it is reported unhealthy.
+	// healthTolerance is how long the health check continues to pass after the Lease expires.
 	healthTolerance = 20 * time.Second
 	// defaultDrainTimeout is used when leader election is disabled.
 	defaultDrainTimeout = 4 * time.Second

@@ -103,7 +103,7 @@ func (w *fakeWorker) isBusy() bool {
 	return w.busy
 }
 
-func TestReleaseAfterStop(t *testing.T) {
+func TestReleaseLeaseOnShutdown(t *testing.T) {
 	w := &fakeWorker{started: make(chan struct{})}
 	lock := &fakeLock{busy: w.isBusy}
 	ctx, stop := context.WithCancel(t.Context())
@@ -117,7 +117,8 @@ func TestReleaseAfterStop(t *testing.T) {
 		t.Errorf("got error %v on graceful shutdown, want nil", err)
 	}
 	if len(lock.busyOnRelease) != 1 || lock.busyOnRelease[0] {
-		t.Errorf("expected the lease to be released once, after the worker stopped (worker busy at each release: %v)", lock.busyOnRelease)
+		t.Errorf("expected the lease to be released once, after the worker stopped (worker running at each release: %v)",
+			lock.busyOnRelease)
 	}
 }
 

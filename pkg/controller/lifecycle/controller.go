@@ -44,7 +44,7 @@ func NewController(config controller.Config, recovery RecoveryOptions) *Controll
 	return c
 }
 
-// wallClock is a clock that strips the monotonic clock reading, which does not advance while a machine is paused. The
+// wallClock is a clock that strips the monotonic clock reading, which does not advance while the machine is suspended. The
 // work queue checks the time every ten seconds, so timers still fire promptly after the wall clock jumps.
 type wallClock struct{ clock.WithTicker }
 

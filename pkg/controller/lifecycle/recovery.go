@@ -21,7 +21,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
-// nodeRecheckInterval is the interval for polling a reachable node that has a pod stuck terminating.
+// nodeRecheckInterval is how often to poll a reachable node while one of its pods is stuck in Terminating.
 const nodeRecheckInterval = 30 * time.Second
 
 // RecoveryOptions configures how the controller recovers stalled TrainJobs.
@@ -63,7 +63,7 @@ func (c *Controller) syncRecovery(ctx context.Context, key cache.ObjectName) (ti
 	return controller.MinDelay(requeueAfter, stallAfter), cmp.Or(stallErr, err)
 }
 
-// syncStall fails the Jobs if the current attempt must end, and then updates status.stall. The decision is based on the
+// syncStall fails the Jobs if the current attempt must be terminated, and then updates status.stall. The decision is based on the
 // persisted status, so the cause is always recorded before the Jobs are failed.
 func (c *Controller) syncStall(ctx context.Context, in stallInput) (_ time.Duration, err error) {
 	job := in.job

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// defaultStallWarning is the delay before a stall is reported if the TrainJob has no progress deadline.
-	defaultStallWarning = 5 * time.Minute
-	// failureStallWindow is the period after a pod failure during which a new stall is attributed to that failure.
-	failureStallWindow = time.Minute
+	// defaultStallThreshold is the delay before a stall is reported if the TrainJob has no progress deadline.
+	defaultStallThreshold = 5 * time.Minute
+	// recentFailureWindow is how long after a pod failure a new stall is assumed to be caused by that failure.
+	recentFailureWindow = time.Minute
 )
 
 // ProgressServerState describes the availability of the progress server. It is used to distinguish a hung TrainJob from
@@ -35,7 +35,7 @@ type ProgressServerState struct {
 	MaxReportDelay time.Duration
 }
 
-// stallInput is the state of a TrainJob and its descendants at a point in time.
+// stallInput holds the observed state of a TrainJob and its dependents.
 type stallInput struct {
 	trainjob.Observed
 	job      *trainer.TrainJob
@@ -56,14 +56,14 @@ type stallResult struct {
 	cause *trainer.Failure
 	// blocked identifies a pod that prevents the TrainJob from restarting. If it is set, the TrainJob must fail.
 	blocked *trainer.Failure
-	// irreversible is true if the result ends the attempt or fails the TrainJob.
+	// irreversible is true if the result terminates the attempt or fails the TrainJob.
 	irreversible bool
 	// requeueAfter is the delay until the stall must be evaluated again. Zero means do not requeue.
 	requeueAfter time.Duration
 }
 
-// evaluateStall applies the stall rules and has no side effects. A stall is reported once half of the progress deadline
-// has elapsed. A stall that has exceeded the deadline persists until the next attempt starts.
+// evaluateStall determines whether the TrainJob is stalled. It has no side effects. A stall is reported once half of
+// the progress deadline has elapsed. A stall that has exceeded the deadline persists until the next attempt starts.
 func evaluateStall(in stallInput, server ProgressServerState) (result stallResult) {
 	status, deadline := &in.job.Status, trainjob.ProgressDeadline(in.job)
 	elapsed := func(since time.Time, d time.Duration) bool {
@@ -93,7 +93,7 @@ func evaluateStall(in stallInput, server ProgressServerState) (result stallResul
 		}
 		start = since
 	}
-	// Treat missing progress reports as a stall only if the training code has sent a report before and is still able to.
+	// Treat missing progress reports as a stall only if the training code has reported before and can still send reports.
 	if attempt := status.Attempt; attempt != nil && deadline > 0 && status.LastProgressTime != nil &&
 		!server.AvailableSince.IsZero() && !attempt.ReadyTime.Time.Before(server.CACreationTime) {
 		lastActivity := trainjob.LatestTime(status.LastProgressTime.Time, attempt.ReadyTime.Time)
@@ -112,7 +112,8 @@ func evaluateStall(in stallInput, server ProgressServerState) (result stallResul
 	}
 	// A progress server outage postpones the deadline, but does not clear a stall that is already in the status.
 	reported := current != nil && current.Since.Time.Equal(since)
-	if cause == nil || trainjob.TrainingFinished(status, in.Observed) || (!reported && !elapsed(start, cmp.Or(deadline/2, defaultStallWarning))) {
+	if cause == nil || trainjob.TrainingFinished(status, in.Observed) ||
+		(!reported && !elapsed(start, cmp.Or(deadline/2, defaultStallThreshold))) {
 		return result
 	}
 	result.stall = &trainer.Stall{
@@ -131,7 +132,8 @@ func evaluateStall(in stallInput, server ProgressServerState) (result stallResul
 		// Keep the recorded failure if it caused the stall, or if a terminating pod is blocking the restart.
 		f := trainjob.CurrentFailure(status, in.JobSet)
 		if f == nil || (blocking == nil &&
-			(cause.Reason == trainer.FailureNodeLost || f.Reason == trainer.FailurePeerFailed || since.Sub(f.Time.Time) >= failureStallWindow)) {
+			(cause.Reason == trainer.FailureNodeLost || f.Reason == trainer.FailurePeerFailed ||
+				since.Sub(f.Time.Time) >= recentFailureWindow)) {
 			cause.Attempt, cause.Time = in.JobSet.Status.Restarts, result.stall.Since
 			result.cause = cause
 		}
@@ -173,8 +175,7 @@ func newRestartBlockedError(job *trainer.TrainJob, pod *trainer.Failure) *trainj
 		trainjob.ProgressDeadline(job).Seconds(), detail)}
 }
 
-// getJobsToFail returns the Jobs that must be failed to end the current attempt, in cases that the
-// Job controller does not handle itself.
+// getJobsToFail returns the Jobs to fail in order to terminate the current attempt when the Job controller would not fail them.
 func getJobsToFail(in stallInput) (jobs []*podinfo.Job) {
 	status, targets := &in.job.Status, trainjob.TrainingJobs(in.JobSet)
 	shouldFail := status.Stall != nil && status.Stall.DeadlineExceeded
@@ -192,7 +193,7 @@ func getJobsToFail(in stallInput) (jobs []*podinfo.Job) {
 			// policies, Jobs delete their pods but never reach the Failed condition, so JobSet does not stop the
 			// remaining Jobs. Elastic TrainJobs tolerate the lost pod.
 			shouldFail = shouldFail || (status.Elastic == nil && lost[job.Member] && (job.WaitsForTermination || !job.FailedAt.IsZero()))
-			if !job.Finished && job.FailedAt.IsZero() && !job.HasDeadline && !job.Suspended && job.DeletionTimestamp.IsZero() {
+			if !job.Finished && job.FailedAt.IsZero() && !job.FailureRequested && !job.Suspended && job.DeletionTimestamp.IsZero() {
 				jobs = append(jobs, job)
 			}
 		}

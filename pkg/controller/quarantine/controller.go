@@ -43,7 +43,7 @@ const (
 	maxClusterPercent   = 10
 	maxNamespacePercent = 2
 	// annotationLastFault records the time of the latest fault reported for a quarantined node, in Unix seconds. It is not
-	// removed with the label, which prevents an old report from quarantining a node that an administrator has released.
+	// removed with the label, which prevents an old report from quarantining a node again after the label is manually removed.
 	annotationLastFault = "preflight.trainer.kubeflow.org/last-fault"
 )
 
@@ -100,7 +100,7 @@ func (c *Controller) Run(ctx context.Context) {
 	c.queue.Run(ctx, 1)
 }
 
-// handlePod marks a rescheduled pod's node for exclusion. If the check reported a node fault, the node is also
+// handlePod excludes the node of a pod that must be rescheduled. If the check reported a node fault, the node is also
 // quarantined. For a multi-node TrainJob, the quarantine is deferred until another node passes the same check.
 func (c *Controller) handlePod(pod *podinfo.Pod) {
 	job, r := c.Informers.TrainJobForPod(pod), ptr.Deref(pod.Preflight, podinfo.Report{})
@@ -194,7 +194,7 @@ func (c *Controller) syncHandler(ctx context.Context, _ cache.ObjectName) (time.
 		}
 		if _, released := expired[trainer.LabelQuarantined]; released {
 			expired[trainer.LabelQuarantinedBy] = nil
-			logger.Info("Releasing node from quarantine", "node", node.Name)
+			logger.Info("Removing quarantine label from node", "node", node.Name)
 		} else if node.Labels[trainer.LabelQuarantined] != "" {
 			quarantined[node.Name] = node.Labels[trainer.LabelQuarantinedBy]
 		}

@@ -177,8 +177,8 @@ func (c *Controller) ensureSnapshot(ctx context.Context, job *trainer.TrainJob, 
 	return nil
 }
 
-// newSnapshot reads and encodes the TrainJob's runtime. A built-in runtime is snapshotted only if it
-// renders successfully for the TrainJob, so that errors can still be fixed by editing the runtime.
+// newSnapshot reads and encodes the TrainJob's runtime. For a built-in runtime, the snapshot is created only if
+// rendering succeeds, so that errors can still be fixed by editing the runtime.
 func (c *Controller) newSnapshot(ctx context.Context, job *trainer.TrainJob) (*corev1.ConfigMap, error) {
 	if trainjob.UsesExternalRuntime(job) {
 		runtime, err := c.external.get(ctx, job)
@@ -189,7 +189,7 @@ func (c *Controller) newSnapshot(ctx context.Context, job *trainer.TrainJob) (*c
 		return snapshot, wrapInvalidRuntimeError(err)
 	}
 	runtime := c.cachedRuntime(job)
-	if other := trainjob.WithOtherRuntimeKind(job); runtime == nil && c.cachedRuntime(other) != nil {
+	if other := trainjob.WithAlternateRuntimeKind(job); runtime == nil && c.cachedRuntime(other) != nil {
 		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime, "%s not found. To use %s, recreate the TrainJob with spec.runtimeRef.kind set to %s.",
 			describeRuntime(job), describeRuntime(other), *other.Spec.RuntimeRef.Kind)
 	}

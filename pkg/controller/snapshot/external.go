@@ -25,8 +25,7 @@ import (
 const (
 	// labelAggregate is the label that aggregates a ClusterRole into this controller's ClusterRole.
 	labelAggregate = "trainer.kubeflow.org/aggregate-to-trainjob-controller"
-	// rediscoveryInterval is the minimum time between discovery requests for a missing kind,
-	// regardless of how many TrainJobs are waiting for it.
+	// rediscoveryInterval is the minimum interval between discovery requests for a missing kind. It is shared by all TrainJobs.
 	rediscoveryInterval = 10 * time.Second
 	// readTimeout limits how long an unresponsive aggregated API server can block a worker.
 	readTimeout = 10 * time.Second

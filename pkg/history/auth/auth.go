@@ -13,7 +13,7 @@ import (
 var (
 	// ErrUnauthenticated is returned for a request without valid credentials.
 	ErrUnauthenticated = errors.New("authentication required; sign in, or provide a valid bearer token or client certificate")
-	// ErrTooManyRequests is returned for a request that was not authenticated or authorized because of a rate limit.
+	// ErrTooManyRequests is returned when authentication or authorization is rate limited.
 	ErrTooManyRequests = errors.New("too many requests, please try again later")
 )
 
@@ -41,9 +41,9 @@ const MaxConcurrentReviews = 16
 type Resource struct{ Group, Name, Subresource string }
 
 var (
-	// TrainJobs is the resource that is checked to authorize access to history records.
+	// TrainJobs is the resource that a user must be able to get in order to read history records.
 	TrainJobs = Resource{Group: trainer.GroupName, Name: "trainjobs"}
-	// PodLogs is the resource that is checked to authorize access to the container logs in history records.
+	// PodLogs is the resource that a user must be able to get in order to read stored container logs.
 	PodLogs = Resource{Name: "pods", Subresource: "log"}
 )
 

@@ -68,8 +68,8 @@ type Collector struct {
 	events     typedcorev1.EventInterface
 	// unownedBudget is used instead of budget for snapshots whose owner is not in the cache.
 	unownedBudget *memoryBudget
-	// unwrittenEvents is a semaphore that limits the number of events that are waiting to be written.
-	unwrittenEvents chan struct{}
+	// pendingEvents is a semaphore that limits the number of events that are waiting to be written.
+	pendingEvents chan struct{}
 
 	mu      sync.Mutex
 	owners  *ownerIndex
@@ -86,7 +86,7 @@ func New(config Config) (*Collector, error) {
 		masker: masker{omitCommands: config.OmitCommands},
 		budget: newMemoryBudget(exemptBytesPerObject, maxNamespaceBytes), unownedBudget: newMemoryBudget(0, maxUnownedBytes),
 		owners: newOwnerIndex(), pending: map[types.UID]*pendingChange{},
-		events: config.Core.CoreV1().Events(metav1.NamespaceAll), unwrittenEvents: make(chan struct{}, maxUnwrittenEvents),
+		events: config.Core.CoreV1().Events(metav1.NamespaceAll), pendingEvents: make(chan struct{}, maxPendingEvents),
 	}
 	if config.LogLines > 0 {
 		c.logs = newLogReader(config.Logs, config.LogLines, c.onLog)
@@ -186,7 +186,7 @@ func (c *Collector) onLog(pod *corev1.Pod, log history.Log) {
 	})
 }
 
-// onChild resolves parent to a TrainJob and records the change to the child object in that TrainJob's history.
+// onChild looks up the TrainJob for parent and adds the child object's change to its history.
 func (c *Collector) onChild(object metav1.Object, parent types.UID, deleted bool, change *history.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -130,7 +130,7 @@ func childObjects(job *trainer.TrainJob) (*jobset.JobSet, *batchv1.Job, *corev1.
 	return js, childJob, pod, event
 }
 
-func TestChildEventsBeforeOwner(t *testing.T) {
+func TestChildObservedBeforeOwner(t *testing.T) {
 	f := newFixture(t)
 	job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, "PodsReady", builders.Time(9)))
 	js, childJob, pod, event := childObjects(job)

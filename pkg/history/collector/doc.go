@@ -7,6 +7,6 @@
 // All watched objects are treated as untrusted because tenants can modify them. References are resolved only within a
 // namespace, and cache and buffer sizes are limited per namespace. Events are not cached.
 //
-// If a write fails, the changes are buffered in memory and retried. TrainJobs that were deleted while the
-// collector was down are detected by their absence from the initial list.
+// If a write fails, the changes are buffered in memory and retried. The initial list is used to detect TrainJobs that
+// were deleted while the collector was down.
 package collector

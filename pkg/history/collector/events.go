@@ -16,8 +16,8 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 )
 
-// maxUnwrittenEvents is the maximum number of buffered events. When it is reached, the watches block until a write succeeds.
-const maxUnwrittenEvents = 5000
+// maxPendingEvents is the maximum number of buffered events. When it is reached, the watches block until a write succeeds.
+const maxPendingEvents = 5000
 
 // eventSelectors select all events for TrainJobs and JobSets, and only warnings for Jobs and pods.
 var eventSelectors = []fields.Set{
@@ -48,7 +48,7 @@ func (c *Collector) receiveEvents(ctx context.Context, w watch.Interface) {
 		if e, ok := change.Object.(*corev1.Event); ok && change.Type != watch.Deleted {
 			c.onEvent(trimEvent(e))
 			select {
-			case c.unwrittenEvents <- struct{}{}:
+			case c.pendingEvents <- struct{}{}:
 			case <-ctx.Done():
 				return
 			}

@@ -127,7 +127,7 @@ func TestDeferredLookupIsolation(t *testing.T) {
 func TestEventBufferLimit(t *testing.T) {
 	const limit, sent = 10, 35
 	f := newFixture(t)
-	f.unwrittenEvents = make(chan struct{}, limit)
+	f.pendingEvents = make(chan struct{}, limit)
 	job := builders.TrainJob("a")
 	f.onTrainJob(job, false)
 	w := watch.NewFakeWithChanSize(sent, false)
@@ -148,7 +148,7 @@ func TestEventBufferLimit(t *testing.T) {
 	}
 
 	f.store.writeErr = errors.New("disk full")
-	waitFor("the watch to pause", func() bool { return len(f.unwrittenEvents) == limit })
+	waitFor("the watch to pause", func() bool { return len(f.pendingEvents) == limit })
 	if err := f.flush(t.Context()); !errors.Is(err, f.store.writeErr) {
 		t.Fatal(err)
 	}

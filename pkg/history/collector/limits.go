@@ -29,8 +29,8 @@ const (
 	maskBurstBytes     = 4 << 20
 )
 
-// memoryBudget limits the memory used by large objects in each namespace, and the rate at which their updates are
-// masked. It is safe for concurrent use.
+// memoryBudget limits the memory used by large objects in each namespace, and rate limits secret masking for their
+// updates. It is safe for concurrent use.
 type memoryBudget struct {
 	exempt int // bytes per object
 	limit  int // bytes per namespace

@@ -135,7 +135,7 @@ func (r *logReader) fetch(ctx context.Context, f logRequest) {
 	if err != nil && len(text) == 0 {
 		return
 	}
-	// Mask first, because truncation could separate a secret from its name. Normalize line endings because progress bars use \r.
+	// Mask first, because truncation could remove the key that identifies a secret. Normalize line endings because progress bars use \r.
 	tail := untrusted.Sanitize(lineEndings.Replace(string(text[max(0, len(text)-2*maxLogBytes):])))
 	f.log.Text = strings.ToValidUTF8(tail[max(0, len(tail)-maxLogBytes):], "")
 	r.notify(f.pod, f.log)

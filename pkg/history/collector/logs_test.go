@@ -69,7 +69,7 @@ func TestLogReader(t *testing.T) {
 	}
 }
 
-func TestLogIsFetchedForEachFailure(t *testing.T) {
+func TestFetchLogsOnRestart(t *testing.T) {
 	f := newFixture(t)
 	job := builders.TrainJob("a")
 	js, _, pod, _ := childObjects(job)

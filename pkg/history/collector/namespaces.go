@@ -12,9 +12,9 @@ import (
 const (
 	// namespaceWaitTimeout is how long to delay writing a TrainJob's changes while its namespace is not in the cache.
 	namespaceWaitTimeout = 10 * time.Second
-	// apiServerSkew is the maximum tolerated clock skew between API servers. It is less than the five seconds that
+	// maxClockSkew is the maximum tolerated clock skew between API servers. It is less than the five seconds that
 	// the namespace controller waits before it deletes a namespace.
-	apiServerSkew = 2 * time.Second
+	maxClockSkew = 2 * time.Second
 )
 
 // NamespaceUID returns the UID of the namespace that currently has the given name. It returns "" if there is no
@@ -34,10 +34,10 @@ func (c *Collector) getNamespace(name string) *corev1.Namespace {
 // TrainJob and namespace informers are independent, so the cache may hold an older or newer namespace with the same name.
 func (c *Collector) namespaceUIDForJob(job *trainer.TrainJob) types.UID {
 	namespace, created := c.getNamespace(job.Namespace), job.CreationTimestamp.Time
-	if namespace == nil || created.Add(apiServerSkew).Before(namespace.CreationTimestamp.Time) {
+	if namespace == nil || created.Add(maxClockSkew).Before(namespace.CreationTimestamp.Time) {
 		return ""
 	}
-	if deleted := namespace.DeletionTimestamp; deleted != nil && created.After(deleted.Add(apiServerSkew)) {
+	if deleted := namespace.DeletionTimestamp; deleted != nil && created.After(deleted.Add(maxClockSkew)) {
 		return ""
 	}
 	return namespace.UID

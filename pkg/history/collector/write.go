@@ -93,7 +93,7 @@ func (c *Collector) hasSynced() bool {
 	return !slices.ContainsFunc(c.informers, func(i informerWithHandler) bool { return !i.HasSynced() })
 }
 
-// markMissing marks the stored TrainJobs that are absent from the informer cache as deleted.
+// markMissing marks stored TrainJobs as deleted if they are no longer in the informer cache.
 func (c *Collector) markMissing(ctx context.Context) error {
 	existing := sets.New[types.UID]()
 	for _, obj := range c.trainJobs.GetStore().List() {
@@ -108,7 +108,7 @@ func (c *Collector) markMissing(ctx context.Context) error {
 
 // flush writes the pending changes in batches. If a write fails, the remaining changes are requeued.
 func (c *Collector) flush(ctx context.Context) error {
-	now, events := c.clock.Now(), len(c.unwrittenEvents)
+	now, events := c.clock.Now(), len(c.pendingEvents)
 	waiting := map[types.UID]*pendingChange{}
 	c.mu.Lock()
 	c.owners.expire(now)
@@ -136,7 +136,7 @@ func (c *Collector) flush(ctx context.Context) error {
 	c.budget.release(now)
 	c.unownedBudget.release(now)
 	for range events {
-		<-c.unwrittenEvents
+		<-c.pendingEvents
 	}
 	if needResync {
 		c.resync()
@@ -184,7 +184,7 @@ func (c *Collector) requeue(waiting map[types.UID]*pendingChange) {
 	for _, p := range c.pending {
 		sizes[p.namespace] += p.size()
 	}
-	// Drop the changes for deleted TrainJobs last, because they cannot be recovered from the informer caches.
+	// Drop changes for deleted TrainJobs only as a last resort, because they cannot be recovered from the informer caches.
 	for _, dropDeleted := range []bool{false, true} {
 		for uid, p := range c.pending {
 			if sizes[p.namespace] > maxPending && (dropDeleted || p.Summary.DeletionReason == history.DeletionReasonNone) {

@@ -51,14 +51,14 @@ type Authorizer struct {
 	authorizer    authorizer.Authorizer
 	reviews       *httpserver.ReviewLimiter
 	accessReviews *httpserver.Semaphore
-	// known holds the hashes of previously authenticated credentials. These credentials bypass the rate limiter, so that
-	// a flood of requests does not affect known users, even if they connect through the same proxy.
+	// known holds the hashes of previously authenticated credentials. These credentials bypass the rate limiter, so
+	// that a burst of requests does not affect authenticated users, even if they connect through the same proxy.
 	known *lru.Cache
 }
 
 // New returns an Authorizer for the cluster in config. It reloads the CA bundles until ctx is canceled.
 func New(ctx context.Context, config *rest.Config, proxy FrontProxy) (*Authorizer, error) {
-	// Use two clients with independent rate limits, so that a flood of TokenReviews cannot delay SubjectAccessReviews.
+	// Use two clients with independent rate limits, so that a burst of TokenReviews cannot delay SubjectAccessReviews.
 	tokens, tokensErr := kubernetes.NewForConfig(config)
 	client, err := kubernetes.NewForConfig(config)
 	if err := errors.Join(tokensErr, err); err != nil {

@@ -13,12 +13,12 @@ import (
 	"github.com/trainjob/controller/pkg/history/auth"
 )
 
-func TestServiceAccountsShareReviewSlots(t *testing.T) {
+func TestConcurrencyLimitPerNamespace(t *testing.T) {
 	a, err := New(t.Context(), &rest.Config{Host: "127.0.0.1:1"}, FrontProxy{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The attacker's reviews block, so they never release their concurrency slots.
+	// The attacker's SubjectAccessReviews block, so they keep counting against the concurrency limit.
 	a.authorizer = authorizer.AuthorizerFunc(func(ctx context.Context, attributes authorizer.Attributes) (authorizer.Decision, string, error) {
 		if strings.Contains(attributes.GetUser().GetName(), "attacker") {
 			<-ctx.Done()
