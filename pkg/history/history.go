@@ -119,9 +119,9 @@ type Record struct {
 const (
 	// MaxObjects is the maximum number of objects of each kind that are stored per TrainJob. The newest objects are kept.
 	MaxObjects = 2000
-	// MaxBytesPerKind is the maximum total JSON size in bytes that is stored per TrainJob for each kind of object.
+	// MaxBytesPerKind limits the total serialized size of a TrainJob's objects of each kind.
 	MaxBytesPerKind = 4 << 20
-	// MaxProgressPoints is the number of points to which a long progress history is downsampled.
+	// MaxProgressPoints is the maximum number of progress points after downsampling.
 	MaxProgressPoints = 500
 )
 
@@ -147,7 +147,7 @@ type Change struct {
 	ProgressHistory []ProgressPoint
 }
 
-// SortKey is a field by which a list can be sorted.
+// SortKey specifies the field to sort by.
 type SortKey string
 
 // Values of SortKey.
@@ -178,7 +178,7 @@ type Query struct {
 	Now time.Time
 	// Limit is the maximum number of TrainJobs to return. Zero selects the default.
 	Limit int
-	// Cursor is the Next value of the previous page, or empty for the first page.
+	// Cursor is the pagination token from Page.Next. It is empty for the first page.
 	Cursor string
 }
 

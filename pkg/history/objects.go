@@ -19,7 +19,7 @@ func HasMPIVolume(pod *corev1.Pod) bool {
 	return slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == MPIVolume })
 }
 
-// EndTime returns the end of the period that the record covers: the TrainJob's deletion time, or now if it still exists.
+// EndTime returns the TrainJob's deletion time, or now if the TrainJob still exists.
 func (r *Record) EndTime(now time.Time) time.Time {
 	switch r.DeletionReason {
 	case DeletionReasonNone:
@@ -56,7 +56,7 @@ func (r *Record) Objects(now time.Time) *inspect.Objects {
 	return o
 }
 
-// maxStopDelay is the maximum time by which a TrainJob's recorded suspension or deletion can lag behind the termination of its pods.
+// maxStopDelay is the maximum delay between pod termination and the recorded suspension or deletion time.
 const maxStopDelay = 10 * time.Second
 
 // stoppedBeforePodExit reports whether the TrainJob was suspended, or deleted while still active, before the given pod terminated.

@@ -26,7 +26,7 @@ type Origin struct {
 	// for types that have a single value.
 	Name  string `json:"name,omitempty"`
 	Value string `json:"value"`
-	// Source identifies what last changed the value, such as the runtime, a runtime patch or the TrainJob.
+	// Source is the configuration layer that last set the value, such as the runtime, a runtime patch or the TrainJob.
 	Source string `json:"source"`
 }
 

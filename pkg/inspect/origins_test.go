@@ -71,7 +71,7 @@ func TestOrigins(t *testing.T) {
 	}
 }
 
-func TestOriginsReplacedSettings(t *testing.T) {
+func TestOriginsWithOverrides(t *testing.T) {
 	spec := builders.PlainSpec()
 	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Args = []string{"a", "b", "c"}
 	all, err := Origins(builders.TrainJob("bert", builders.Trainer(trainer.Trainer{Args: []string{"only"}})), render.Runtime{Name: "plain", Spec: spec})

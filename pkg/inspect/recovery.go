@@ -11,7 +11,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// TimeSpent extends status.timeSpent with the GPU time converted to hours.
+// TimeSpent holds status.timeSpent and the GPU usage in GPU-hours.
 type TimeSpent struct {
 	trainer.TimeSpent `json:",inline"`
 	GPUHours          float64 `json:"gpuHours,omitempty"`

@@ -35,7 +35,7 @@ const (
 // Phases lists all phases in the order in which they appear in the chart legend.
 var Phases = []Phase{PhaseQueued, PhaseStarting, PhaseRunning, PhaseSuspended, PhaseStalled}
 
-// Span is an interval spent in one phase.
+// Span is a time interval with a single phase.
 type Span struct {
 	Phase Phase       `json:"phase"`
 	Start metav1.Time `json:"startTime"`
@@ -73,7 +73,8 @@ func (r *Row) add(phase Phase, start, end time.Time) {
 	}
 }
 
-// podTimes holds the times at which a pod entered each phase. Phases that the pod never reached use the end time.
+// podTimes holds the times at which a pod entered each phase. If the pod never reached a phase, the timestamp defaults to
+// the end time.
 type podTimes struct{ created, scheduled, started, end time.Time }
 
 // getPodTimes returns a pod's phase timestamps. They are clamped so that clock skew on the node cannot put them out of order.
@@ -96,7 +97,7 @@ func getPodTimes(pod *corev1.Pod, now time.Time) podTimes {
 	return t
 }
 
-// getTransitions returns a TrainJob's state transitions. Transitions before the first recorded one are reconstructed from
+// getTransitions returns a TrainJob's state transitions. Any earlier transitions that were not recorded are inferred from
 // the status, which retains only the latest restart and the total time of all suspensions.
 func getTransitions(o *Objects) []Transition {
 	job, status := o.Job, &o.Job.Status

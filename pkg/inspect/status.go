@@ -56,7 +56,7 @@ type Status struct {
 	ReadErrors []string `json:"readErrors,omitempty"`
 }
 
-// Limit is an active deadline or a TTL.
+// Limit describes a time limit, either the active deadline or the TTL.
 type Limit struct {
 	Seconds int64 `json:"seconds"`
 	// ExpirationTime is nil while the timer is not running.
@@ -65,7 +65,7 @@ type Limit struct {
 	RemainingSeconds *int64 `json:"remainingSeconds,omitempty"`
 }
 
-// RuntimeState identifies the runtime of a TrainJob and compares it with the snapshot.
+// RuntimeState describes a TrainJob's runtime and whether it has drifted from the snapshot.
 type RuntimeState struct {
 	Kind     string `json:"kind"`
 	Name     string `json:"name"`
@@ -92,7 +92,7 @@ type Pod struct {
 	// Rank is the node rank, or "-" if the pod is not a training node. See Ranks.
 	Rank     string `json:"rank"`
 	NodeName string `json:"nodeName,omitempty"`
-	// Attempt is the number of the pod's restart attempt, starting at 1.
+	// Attempt is the pod's attempt number, starting at 1.
 	Attempt int `json:"attempt"`
 	// State is the pod phase, or the reason why the pod is not running.
 	State    string `json:"state"`

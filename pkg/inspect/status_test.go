@@ -168,7 +168,7 @@ func TestRuntimeDrift(t *testing.T) {
 	}
 }
 
-func TestStatusReplacedPods(t *testing.T) {
+func TestStatusOmitsReplacedPods(t *testing.T) {
 	first, second, other := podFromYAML(t, "old", "0", "{}"), podFromYAML(t, "new", "0", "{}"), podFromYAML(t, "other", "1", "{}")
 	second.CreationTimestamp = metav1.NewTime(builders.Time(20))
 	s := NewStatus(&Objects{Job: builders.TrainJob("bert"), Pods: []corev1.Pod{second, other, first}}, trainjob.DeadlineFromCreation, builders.Time(30))

@@ -17,7 +17,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
-// Timeline is the lifecycle of a TrainJob and its pods.
+// Timeline describes the lifecycle of a TrainJob and its pods.
 type Timeline struct {
 	Namespace string      `json:"namespace"`
 	Name      string      `json:"name"`

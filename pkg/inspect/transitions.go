@@ -43,7 +43,7 @@ func CurrentTransition(job *trainer.TrainJob) Transition {
 		if stall := status.Stall; stall != nil {
 			t = Transition{Time: stall.Since.Time, State: StateStalled, Reason: string(stall.Reason), Message: stall.Message}
 		}
-		// A stall can end without a state change. The end time is recorded only in timeSpent.
+		// A stalled TrainJob can recover without changing state. Only timeSpent records when it recovered.
 		if spent := status.TimeSpent; spent != nil {
 			t.Time = maxTime(t.Time, spent.LastUpdateTime.Time)
 		}
@@ -64,13 +64,14 @@ func lastFailure(job *trainer.TrainJob) *trainer.Failure {
 	return f
 }
 
-// LastActivity returns the last time the TrainJob is known to have existed, based on its status.
+// LastActivity returns the time of the TrainJob's last known activity, based on its status.
 func LastActivity(job *trainer.TrainJob) time.Time {
 	return maxTime(maxTime(job.CreationTimestamp.Time, CurrentTransition(job).Time), timeOrZero(job.Status.LastProgressTime))
 }
 
-// Durations returns the queue time and run time of a TrainJob, as of its finish time or, if it has not finished, now.
-// Queue time is the time spent in the Suspended or Pending state. Run time is the time spent in the Running state, including stalls.
+// Durations returns the queue time and run time of a TrainJob. For an unfinished TrainJob, they are measured up to now.
+// Queue time is the time spent in the Suspended or Pending state. Run time is the time spent in the Running state,
+// including stalls.
 func Durations(job *trainer.TrainJob, now time.Time) (queue, run time.Duration) {
 	if finished, ok := trainjob.FinishTime(job); ok {
 		now = finished

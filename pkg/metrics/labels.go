@@ -37,7 +37,7 @@ type Result string
 const (
 	// ResultSuccess means that the sync returned no error.
 	ResultSuccess Result = "success"
-	// ResultConflict means that the sync acted on a stale cache.
+	// ResultConflict means that the sync failed because the informer cache was stale.
 	ResultConflict Result = "conflict"
 	// ResultBlocked means that the TrainJob cannot proceed, and its status reports the reason.
 	ResultBlocked Result = "blocked"

@@ -50,7 +50,7 @@ func recordAllMetrics(m *Metrics) {
 	}
 }
 
-// resourcePath returns the path of an object's resource or subresource, relative to its namespace.
+// resourcePath returns the namespace-relative URL path for a resource or subresource.
 func resourcePath(resource string) string {
 	name, subresource, _ := strings.Cut(resource, "/")
 	return strings.TrimSuffix(name+"/my-job-1/"+subresource, "/")

@@ -20,9 +20,9 @@ func Timers() []Timer {
 	return []Timer{TimerDeadline, TimerTTL}
 }
 
-// newDelayHistogram returns a histogram of the delay between a timer's expiry and its enforcement. The delay
-// is normally under 2s, or under 10s if 1,000 timers expire simultaneously, so the buckets are narrow in that range.
-// The large buckets capture controller outages.
+// newDelayHistogram returns a histogram of how long the controller takes to act on an expired timer. The delay is
+// normally under 2s, or under 10s if 1,000 timers expire simultaneously, so the buckets are narrow in that range. The
+// large buckets capture controller outages.
 func newDelayHistogram(name, help string) *metrics.Histogram {
 	return metrics.NewHistogram(&metrics.HistogramOpts{
 		Namespace: namespace, Subsystem: subsystem, Name: name, Help: help,
@@ -38,7 +38,7 @@ func (m *Metrics) DeadlineEnforced(delay time.Duration) {
 	m.deadlineDelay.Observe(nonNegativeSeconds(delay))
 }
 
-// TTLEnforced records the time from the expiry of a TrainJob's TTL until it was deleted.
+// TTLEnforced records the delay between TTL expiration and TrainJob deletion.
 func (m *Metrics) TTLEnforced(delay time.Duration) { m.ttlDelay.Observe(nonNegativeSeconds(delay)) }
 
 // nonNegativeSeconds returns d in seconds, or zero if d is negative. Clock skew and the one-second resolution

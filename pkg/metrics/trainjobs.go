@@ -40,7 +40,7 @@ var pendingReasons = []string{
 
 var stallReasons = []trainer.StallReason{trainer.StallPodsNotReady, trainer.StallNoProgress, trainer.StallNodeLost}
 
-// TrainJobSource holds the inputs of the TrainJob collector.
+// TrainJobSource holds the dependencies of the TrainJob metrics collector.
 type TrainJobSource struct {
 	TrainJobs               trainerlisters.TrainJobLister
 	TrainingRuntimes        trainerlisters.TrainingRuntimeLister
@@ -119,7 +119,7 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 		if !trainjob.IsManaged(job) {
 			continue
 		}
-		// TrainJobs that finished while managed by Kubeflow Trainer have a terminal condition but no status.state.
+		// TrainJobs that finished under the Kubeflow Trainer controller have a terminal condition but no status.state.
 		state := cmp.Or(job.Status.State, trainjob.TerminalState(job))
 		if !slices.Contains(states, state) {
 			state = stateUnknown

@@ -42,13 +42,12 @@ const (
 	// maxCacheTTL matches the lifetime of the projected service account tokens.
 	maxCacheTTL = time.Hour
 
-	// minTokenInterval is the minimum expected interval between new tokens for the same pod. The kubelet rotates
-	// tokens after 48 minutes.
+	// minTokenInterval is the shortest expected token rotation interval for a pod. The kubelet rotates tokens after 48 minutes.
 	minTokenInterval = 10 * time.Minute
-	// surgeRate and surgeBurst configure the token bucket for new pods. A surge is detected when the bucket is half empty.
-	// Below surgeRate, requests from new pods cannot fill the TokenReview queue, even if every TokenReview times out.
-	surgeRate  = httpserver.MaxReviews * rate.Limit(time.Second) / rate.Limit(httpserver.ReviewTimeout)
-	surgeBurst = 100
+	// newPodQPS and newPodBurst configure the token bucket for new pods. A half-empty bucket indicates a request spike.
+	// Below newPodQPS, requests from new pods cannot fill the TokenReview queue, even if every TokenReview times out.
+	newPodQPS   = httpserver.MaxReviews * rate.Limit(time.Second) / rate.Limit(httpserver.ReviewTimeout)
+	newPodBurst = 100
 )
 
 var podsResource = corev1.SchemeGroupVersion.WithResource("pods")
@@ -62,25 +61,25 @@ var errUnavailable = &apierrors.StatusError{ErrStatus: metav1.Status{
 	Details: &metav1.StatusDetails{RetryAfterSeconds: 5},
 }}
 
-// authenticator determines which TrainJob the sender of a report belongs to.
+// authenticator verifies bearer tokens and maps them to TrainJobs.
 type authenticator struct {
 	Config
 	// cache maps a hash of the audience and the token to the UID of a TrainJob.
 	cache   *utilcache.LRUExpireCache
 	reviews *httpserver.ReviewLimiter
-	// podTokens is a rate limiter, keyed by pod UID, that detects pods that present new tokens too often.
-	podTokens *httpserver.RateLimiter
-	// newPods is a rate limiter that detects a surge of requests from new pods.
-	newPods *rate.Limiter
+	// perPodLimiter limits how often each pod can use a new token. It is keyed by pod UID.
+	perPodLimiter *httpserver.RateLimiter
+	// newPodLimiter detects request spikes from new pods.
+	newPodLimiter *rate.Limiter
 }
 
 func newAuthenticator(cfg Config) *authenticator {
 	return &authenticator{
-		Config:    cfg,
-		cache:     utilcache.NewLRUExpireCacheWithClock(maxCachedTokens, cfg.Clock),
-		reviews:   httpserver.NewReviewLimiter(),
-		podTokens: httpserver.NewRateLimiter(rate.Every(minTokenInterval), 1),
-		newPods:   rate.NewLimiter(surgeRate, surgeBurst),
+		Config:        cfg,
+		cache:         utilcache.NewLRUExpireCacheWithClock(maxCachedTokens, cfg.Clock),
+		reviews:       httpserver.NewReviewLimiter(),
+		perPodLimiter: httpserver.NewRateLimiter(rate.Every(minTokenInterval), 1),
+		newPodLimiter: rate.NewLimiter(newPodQPS, newPodBurst),
 	}
 }
 
@@ -116,15 +115,15 @@ func (a *authenticator) authenticate(r *http.Request, namespace, name string) (t
 		}
 		a.cache.Add(key, uid, ttl)
 		// A tenant can request any number of valid tokens for a pod, so additional tokens count against the rate limit.
-		if a.podTokens.Reserve(string(podUID), a.Clock.Now(), 1) > 0 {
+		if a.perPodLimiter.Reserve(string(podUID), a.Clock.Now(), 1) > 0 {
 			return true
 		}
-		a.newPods.AllowN(a.Clock.Now(), 1)
+		a.newPodLimiter.AllowN(a.Clock.Now(), 1)
 		return false
 	})
 	// Treat overload as an outage only if it is caused by legitimate pods, for example after a restart. Otherwise,
 	// any client could extend the progress deadline of every TrainJob by flooding the server with tokens.
-	if errors.Is(limitErr, httpserver.ErrOverloaded) && a.newPods.TokensAt(a.Clock.Now()) > surgeBurst/2 {
+	if errors.Is(limitErr, httpserver.ErrOverloaded) && a.newPodLimiter.TokensAt(a.Clock.Now()) > newPodBurst/2 {
 		return "", errUnavailable
 	}
 	return uid, cmp.Or(limitErr, err)

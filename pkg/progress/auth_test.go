@@ -224,7 +224,7 @@ func TestInvalidTokenRateLimit(t *testing.T) {
 	}, job)
 }
 
-func TestRetryableReviewFailure(t *testing.T) {
+func TestTransientTokenReviewError(t *testing.T) {
 	job := builders.TrainJob("a")
 	withFixture(t, func(t *testing.T, f *fixture) {
 		c := f.addJobPod(job, "a-0")

@@ -46,7 +46,7 @@ type claims struct {
 	PodUID    string   `json:"podUID,omitempty"`
 	// Forged makes a well-formed token fail its TokenReview.
 	Forged bool `json:"forged,omitempty"`
-	// Serial distinguishes tokens that are otherwise equal.
+	// Serial is a serial number that makes the token unique.
 	Serial int `json:"serial,omitempty"`
 }
 

@@ -22,12 +22,12 @@ const (
 	// unhealthyPeriod is how long a replica stays unhealthy after a report is lost or delayed. It spans
 	// several probe intervals, because each probe is routed to a random replica.
 	unhealthyPeriod = 15 * time.Second
-	// startupFailureThreshold is the number of failed probes at startup after which an error is logged. Earlier failures
-	// are expected, because the Service initially has no endpoints.
+	// startupFailureThreshold is how many probes must fail at startup before an error is logged. Earlier failures are
+	// expected, because the Service initially has no endpoints.
 	startupFailureThreshold = 10
 )
 
-// healthTracker tracks whether this replica has recently failed to review a token or to write a report.
+// healthTracker tracks whether this replica has recently failed to verify a token or write a report.
 type healthTracker struct {
 	clock       clock.PassiveClock
 	lastFailure atomic.Pointer[time.Time]
@@ -55,8 +55,8 @@ type Monitor struct {
 	OnProbe func(success bool)
 
 	mu sync.Mutex
-	// first and last are the start and end times of the current series of consecutive successful probes.
-	// last is zero if the latest probe failed.
+	// first and last are the timestamps of the first and latest successful probes since the last failure. last is zero if
+	// the latest probe failed.
 	first, last time.Time
 	probes      int
 }

@@ -33,8 +33,8 @@ const (
 	// maxBacklog is the number of queued reports that can be written within writeTimeout.
 	maxBacklog = 3000
 
-	// MaxWriteDelay is the maximum delay between a report's scheduled write time and the status update. If a
-	// write takes longer, the Monitor reports an outage.
+	// MaxWriteDelay is the maximum time to write a report after it becomes due. If a write takes longer, the Monitor
+	// reports an outage.
 	MaxWriteDelay = writeTimeout + 5*time.Second
 )
 
@@ -53,7 +53,7 @@ type writer struct {
 	flushing bool
 }
 
-// jobState holds the state of a TrainJob for which this replica has received a report.
+// jobState tracks the reports that this replica has received for a TrainJob.
 type jobState struct {
 	uid types.UID
 	// pending is the report to write, or nil. The report must not be modified in place.
@@ -187,7 +187,7 @@ func (w *writer) processNextWorkItem(ctx context.Context) bool {
 	return true
 }
 
-// sync writes the pending report of a TrainJob if its scheduled write time has been reached.
+// sync writes a TrainJob's pending report if it is due.
 func (w *writer) sync(ctx context.Context, key cache.ObjectName) error {
 	state, pending, changes := w.nextReport(key)
 	if pending == nil {

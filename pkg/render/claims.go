@@ -57,7 +57,7 @@ func countGPUs(objects *Objects, recorded []trainer.ClaimTemplateStatus) (map[st
 			if source == nil || ptr.Deref(source.ResourceClaimTemplateName, "") == "" {
 				continue // An existing ResourceClaim is shared by all pods, so it is excluded from the per-node GPU count.
 			}
-			template, list := trainer.ClaimTemplateStatus{Name: *source.ResourceClaimTemplateName, Request: claim.Request}, &objects.UncountedTemplates
+			template, list := trainer.ClaimTemplateStatus{Name: *source.ResourceClaimTemplateName, Request: claim.Request}, &objects.UnresolvedTemplates
 			if i := slices.IndexFunc(recorded, func(r trainer.ClaimTemplateStatus) bool {
 				return r.Name == template.Name && r.Request == template.Request
 			}); i >= 0 {
@@ -73,7 +73,7 @@ func countGPUs(objects *Objects, recorded []trainer.ClaimTemplateStatus) (map[st
 	return claimed, nil
 }
 
-// ClaimedGPUs returns the number of GPUs that a claim provides to a container (KEP-2782). If request is not
+// ClaimedGPUs returns the number of GPUs that a container requests through a resource claim (KEP-2782). If request is not
 // empty, the container uses only that device request.
 //
 // A request is counted if its name or device class contains "gpu", or if it requests MIG partitions. Requests

@@ -59,12 +59,12 @@ func TestClaimAndResourceMergeOrder(t *testing.T) {
 	if diff := cmp.Diff(&want, trainerPod(t, objects)); diff != "" {
 		t.Errorf("unexpected pod spec (-want +got):\n%s", diff)
 	}
-	if diff := cmp.Diff([]trainer.ClaimTemplateStatus{{Name: "patched", Request: "rdma"}}, objects.UncountedTemplates); diff != "" {
-		t.Errorf("unexpected UncountedTemplates (-want +got):\n%s", diff)
+	if diff := cmp.Diff([]trainer.ClaimTemplateStatus{{Name: "patched", Request: "rdma"}}, objects.UnresolvedTemplates); diff != "" {
+		t.Errorf("unexpected UnresolvedTemplates (-want +got):\n%s", diff)
 	}
 }
 
-func TestClaimedGPUsInFrameworks(t *testing.T) {
+func TestFrameworksWithResourceClaims(t *testing.T) {
 	xgboost := withFramework(trainer.MLPolicySource{XGBoost: &trainer.XGBoostMLPolicySource{}})
 	torchtune := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
 		spec.MLPolicy.NumNodes, trainerContainer(spec).Command = nil, []string{"tune", "run"}
@@ -90,11 +90,11 @@ func TestClaimedGPUsInFrameworks(t *testing.T) {
 			job.Status.ClaimTemplates[0].GPUs = tc.claimed
 			objects := mustRender(t, job, tc.runtime)
 			if got := toJSON(t, objects); !strings.Contains(got, tc.want) {
-				t.Errorf("expected the objects to contain %s, got:\n%s", tc.want, got)
+				t.Errorf("expected the rendered objects to contain %s, got:\n%s", tc.want, got)
 			}
-			if objects.GPUsPerNode != tc.gpus || len(objects.ClaimTemplates) != 1 || len(objects.UncountedTemplates) != 0 {
-				t.Errorf("got GPUsPerNode=%d, ClaimTemplates=%v, UncountedTemplates=%v, want %d GPUs and a single entry in ClaimTemplates",
-					objects.GPUsPerNode, objects.ClaimTemplates, objects.UncountedTemplates, tc.gpus)
+			if objects.GPUsPerNode != tc.gpus || len(objects.ClaimTemplates) != 1 || len(objects.UnresolvedTemplates) != 0 {
+				t.Errorf("got GPUsPerNode=%d, ClaimTemplates=%v, UnresolvedTemplates=%v, want %d GPUs and a single entry in ClaimTemplates",
+					objects.GPUsPerNode, objects.ClaimTemplates, objects.UnresolvedTemplates, tc.gpus)
 			}
 		})
 	}

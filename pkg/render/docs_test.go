@@ -56,7 +56,7 @@ func TestFrameworkTableInDocs(t *testing.T) {
 			rjob := &objects.JobSet.Spec.ReplicatedJobs[i]
 			for _, container := range allContainers(getPodSpec(rjob)) {
 				have := findContainer(getPodSpec(&runtime.Spec.Template.Spec.ReplicatedJobs[i]), container.Name)
-				if cells := describeAdditions(have, &container); cells != noAdditions || container.Name == trainer.ContainerNode {
+				if cells := formatContainerDiff(have, &container); cells != noAdditions || container.Name == trainer.ContainerNode {
 					table += fmt.Sprintf("| %s | %s/%s | %s |\n", row.name, rjob.Name, container.Name, cells)
 				}
 			}
@@ -82,8 +82,8 @@ func findContainer(pod *corev1.PodSpec, name string) *corev1.Container {
 
 const noAdditions = "– | – | – | –"
 
-// describeAdditions formats the differences between two containers as table cells.
-func describeAdditions(before, after *corev1.Container) string {
+// formatContainerDiff formats the differences between two containers as table cells.
+func formatContainerDiff(before, after *corev1.Container) string {
 	var env, ports, mounts []string
 	for _, e := range after.Env {
 		switch {

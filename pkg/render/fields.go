@@ -35,8 +35,8 @@ func IgnoredChanges(patches []trainer.RuntimePatch, live, desired *jobset.JobSet
 	return sets.List(names)
 }
 
-// PatchedFields returns the values set by patch that a later patch could overwrite. They are keyed by
-// field name, in the same format as the result of IgnoredChanges.
+// PatchedFields returns the values in patch that a later patch could overwrite, keyed by field name. See IgnoredChanges
+// for the name format.
 func PatchedFields(patch *trainer.RuntimePatch) map[string]any {
 	fields := map[string]any{}
 	walkPatch("", patchToUnstructuredMap(patch), nil, nil, func(name string, value, _, _ any) {
@@ -54,19 +54,19 @@ var mergeKeys = map[string]string{
 	"resourceClaims": "name", "claims": "name",
 }
 
-// pathShortener shortens a JSON path by removing the nested template segments.
-var pathShortener = strings.NewReplacer(
+// pathReplacer shortens a JSON path by removing the nested template segments.
+var pathReplacer = strings.NewReplacer(
 	".spec.replicatedJobs", "replicatedJobs",
 	"].template.spec.template.spec.", "].",
 	"].template.spec.template.metadata", "].podMetadata",
 	"].template.metadata", "].metadata",
 )
 
-// walkPatch calls visit for each atomic value set by a patch, along with the corresponding values
-// in the JobSets a and b. It assumes that a patch has the same structure as a JobSet.
+// walkPatch calls visit for each leaf value in a patch, along with the corresponding values in the JobSets a and b. It
+// assumes that a patch has the same structure as a JobSet.
 func walkPatch(path string, patch, a, b map[string]any, visit func(name string, patch, a, b any)) {
 	leaf := func(path string, patch, a, b any) {
-		visit(strings.TrimPrefix(pathShortener.Replace(path), "."), patch, a, b)
+		visit(strings.TrimPrefix(pathReplacer.Replace(path), "."), patch, a, b)
 	}
 	for name, value := range patch {
 		switch value := value.(type) {

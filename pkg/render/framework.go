@@ -14,28 +14,28 @@ import (
 	"github.com/trainjob/controller/pkg/render/framework"
 )
 
-// applyFramework applies a framework's output to the JobSet and adds the objects mounted by the pods.
+// applyFramework applies the framework configuration to the JobSet and adds the required ConfigMaps and Secret.
 func applyFramework(objects *Objects, job *trainer.TrainJob, added framework.Output) {
 	spec := &objects.JobSet.Spec
-	for _, addition := range added.Pods {
-		rjob := framework.FindReplicatedJob(spec, addition.ReplicatedJob)
-		if addition.Count != nil {
-			rjob.Replicas = max(addition.Replicas, 1)
-			setPodCount(rjob, *addition.Count)
+	for _, mutation := range added.Pods {
+		rjob := framework.FindReplicatedJob(spec, mutation.ReplicatedJob)
+		if mutation.Count != nil {
+			rjob.Replicas = max(mutation.Replicas, 1)
+			setPodCount(rjob, *mutation.Count)
 		}
 		pod := &rjob.Template.Spec.Template.Spec
-		pod.Volumes = upsert(pod.Volumes, addition.Volumes, volumeName)
-		pod.InitContainers = append(pod.InitContainers, addition.InitContainers...)
+		pod.Volumes = upsert(pod.Volumes, mutation.Volumes, volumeName)
+		pod.InitContainers = append(pod.InitContainers, mutation.InitContainers...)
 	}
 
 	objects.Injected = added.Containers
 	containers := framework.ContainerIndex{}
-	for _, addition := range added.Containers {
-		container := containers.Find(framework.FindReplicatedJob(spec, addition.ReplicatedJob), addition.Container)
-		container.Env = injectEnv(container.Env, addition.Env)
-		container.Ports = appendMissing(container.Ports, addition.Ports, portKey)
-		container.Command = slices.Concat(addition.Wrapper, container.Command, addition.Command)
-		container.VolumeMounts = upsert(container.VolumeMounts, addition.Mounts, mountPath)
+	for _, mutation := range added.Containers {
+		container := containers.Find(framework.FindReplicatedJob(spec, mutation.ReplicatedJob), mutation.Container)
+		container.Env = injectEnv(container.Env, mutation.Env)
+		container.Ports = appendMissing(container.Ports, mutation.Ports, portKey)
+		container.Command = slices.Concat(mutation.Wrapper, container.Command, mutation.Command)
+		container.VolumeMounts = upsert(container.VolumeMounts, mutation.Mounts, mountPath)
 	}
 
 	for _, name := range added.Removed {

@@ -12,9 +12,9 @@ import (
 	"github.com/trainjob/controller/pkg/render/framework"
 )
 
-// labelMPILauncher labels the `launcher` replicated job as the trainer job if an MPI runtime has no trainer label or the label is
-// on the workers. This matches Kubeflow Trainer, which looks up the launcher and workers by name. The labeled argument is the
-// replicated job that currently has the label, if any. The function returns the launcher, or nil if nothing changed.
+// labelMPILauncher labels the `launcher` replicated job as the trainer job if an MPI runtime has no trainer label or the
+// label is on the workers. This matches Kubeflow Trainer, which looks up the launcher and workers by name. labeled is the
+// replicated job that currently has the label, or nil. The function returns the launcher, or nil if nothing changed.
 func labelMPILauncher(spec *jobset.JobSetSpec, policy *trainer.MLPolicy, labeled *jobset.ReplicatedJob) *jobset.ReplicatedJob {
 	launcher := framework.FindReplicatedJob(spec, framework.MPILauncher)
 	if framework.Name(policy) != "mpi" || launcher == nil || labeled != nil && labeled.Name != framework.MPIWorkers {

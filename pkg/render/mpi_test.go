@@ -165,7 +165,7 @@ func TestMPILauncherLookupByName(t *testing.T) {
 	for name, labeled := range map[string]string{"no label": "", "label on the workers": "node"} {
 		t.Run(name, func(t *testing.T) {
 			if diff := cmp.Diff(toJSON(t, want), toJSON(t, mustRender(t, job, mpiRuntime(withMPITrainerLabel(labeled))))); diff != "" {
-				t.Errorf("objects differ from those of a runtime with a labeled launcher (-want +got):\n%s", diff)
+				t.Errorf("unexpected objects (-want +got):\n%s", diff)
 			}
 		})
 	}

@@ -108,7 +108,7 @@ func TestPreflightInherit(t *testing.T) {
 	for _, sum := range []func(*corev1.Pod, resourcehelper.PodResourcesOptions) corev1.ResourceList{resourcehelper.PodRequests, resourcehelper.PodLimits} {
 		var options resourcehelper.PodResourcesOptions
 		if diff := cmp.Diff(sum(&corev1.Pod{Spec: *uninherited}, options), sum(&corev1.Pod{Spec: *pod}, options)); diff != "" {
-			t.Errorf("inheritance changed the pod's effective resources (-before +after):\n%s", diff)
+			t.Errorf("the pod's effective resources changed (-before +after):\n%s", diff)
 		}
 	}
 }

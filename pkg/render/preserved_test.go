@@ -47,7 +47,7 @@ func getEnvValue(container *corev1.Container, name string) string {
 	return "not set"
 }
 
-// allEnvSources returns one environment variable with random content for each field of EnvVarSource.
+// allEnvSources returns a randomly populated environment variable for each EnvVarSource field.
 func allEnvSources(t *testing.T, prefix string) []corev1.EnvVar {
 	t.Helper()
 	filler := randfill.NewWithSeed(1).NilChance(0)
@@ -175,7 +175,7 @@ func TestNodeCountBoundaryValues(t *testing.T) {
 	}
 }
 
-func TestEmptyTrainerPerFramework(t *testing.T) {
+func TestFrameworksWithEmptyTrainer(t *testing.T) {
 	for name, fw := range frameworks {
 		t.Run(name, func(t *testing.T) {
 			without := mustRender(t, trainJob(), frameworkRuntime(fw.policy))

@@ -115,7 +115,7 @@ func TestProgressReportingPrecedence(t *testing.T) {
 		}
 	}
 	if found[EnvProgressURL] != 1 || found["KEPT"] != 1 {
-		t.Errorf("got environment variable counts %v, want the URL variable and KEPT exactly once each", found)
+		t.Errorf("got environment variable counts %v, want no missing or duplicate variables", found)
 	}
 	if mounts := pod.Containers[0].VolumeMounts; len(mounts) != 1 || mounts[0].Name != ProgressVolume {
 		t.Errorf("got mounts %v, want only the progress mount", mounts)

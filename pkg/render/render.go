@@ -44,10 +44,10 @@ type Objects struct {
 	// GPUsPerNode is the number of GPUs that the training container requests.
 	GPUsPerNode int32 `json:"-"`
 	// ClaimTemplates lists the training containers' ResourceClaimTemplates with their GPU counts from
-	// status.claimTemplates. Templates that are not recorded there are listed in UncountedTemplates
+	// status.claimTemplates. Templates that are not recorded there are listed in UnresolvedTemplates
 	// instead, and were rendered with a GPU count of zero.
-	ClaimTemplates     []trainer.ClaimTemplateStatus `json:"-"`
-	UncountedTemplates []trainer.ClaimTemplateStatus `json:"-"`
+	ClaimTemplates      []trainer.ClaimTemplateStatus `json:"-"`
+	UnresolvedTemplates []trainer.ClaimTemplateStatus `json:"-"`
 	// TrainerJob is the name of the trainer's replicated job, or "" if the runtime has none.
 	TrainerJob string
 	// Elastic holds the minimum and maximum number of training nodes, or is nil if the TrainJob is not elastic.
@@ -59,7 +59,7 @@ type Objects struct {
 	// Gang holds the gang scheduler's objects in creation order.
 	Gang []*unstructured.Unstructured `json:",omitempty"`
 	// Injected holds the settings that the ML framework injects into each container. They override existing values.
-	Injected []framework.ContainerAddition `json:"-"`
+	Injected []framework.ContainerMutation `json:"-"`
 	// NodeJobs lists the replicated jobs whose `node` container is configured by spec.trainer.
 	NodeJobs []string `json:"-"`
 }
@@ -214,8 +214,8 @@ func newJobSet(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec) *job
 	return js
 }
 
-// setControllerMetadata sets the labels and annotations that the controller relies on. It runs
-// after the patches, so that neither patches nor the template can override or remove this metadata.
+// setControllerMetadata sets the labels and annotations that the controller relies on. It runs after the patches are
+// applied, so that neither patches nor the template can override or remove this metadata.
 func setControllerMetadata(js *jobset.JobSet, job *trainer.TrainJob) {
 	js.Labels[trainer.LabelTrainJobName] = job.Name
 	metav1.SetMetaDataAnnotation(&js.ObjectMeta, trainer.AnnotationPatchesHash, PatchesHash(job.Spec.RuntimePatches))

@@ -20,7 +20,7 @@ import (
 func generateKeySecret(desired *render.KeySecret) (*corev1.Secret, error) {
 	secret := desired.Secret.DeepCopy()
 	switch desired.Kind {
-	case framework.KeysSSH:
+	case framework.KeyKindSSH:
 		private, public, err := newSSHKey()
 		if err != nil {
 			return nil, fmt.Errorf("failed to generate an SSH key: %w", err)
@@ -28,7 +28,7 @@ func generateKeySecret(desired *render.KeySecret) (*corev1.Secret, error) {
 		secret.Type = corev1.SecretTypeSSHAuth
 		secret.Data = map[string][]byte{framework.SSHPrivateKey: private, framework.SSHPublicKey: public}
 		return secret, nil
-	case framework.KeysCurve:
+	case framework.KeyKindCurve:
 		certificate, err := newCurveCertificate(desired.Secret.Name)
 		if err != nil {
 			return nil, fmt.Errorf("failed to generate a CURVE certificate: %w", err)

@@ -28,7 +28,7 @@ func TestGenerateKeySecret(t *testing.T) {
 	}
 
 	t.Run("SSH", func(t *testing.T) {
-		secret := generate(t, framework.KeysSSH)
+		secret := generate(t, framework.KeyKindSSH)
 		signer, err := ssh.ParsePrivateKey(secret.Data[framework.SSHPrivateKey])
 		if err != nil {
 			t.Fatal(err)
@@ -39,7 +39,7 @@ func TestGenerateKeySecret(t *testing.T) {
 
 	t.Run("CURVE", func(t *testing.T) {
 		format := regexp.MustCompile(`^metadata\n    name = "a"\ncurve\n    public-key = "[^"]{40}"\n    secret-key = "[^"]{40}"\n$`)
-		if certificate := generate(t, framework.KeysCurve).Data[framework.CurveCertificate]; !format.Match(certificate) {
+		if certificate := generate(t, framework.KeyKindCurve).Data[framework.CurveCertificate]; !format.Match(certificate) {
 			t.Errorf("Unexpected certificate:\n%s", certificate)
 		}
 	})

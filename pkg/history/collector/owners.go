@@ -9,8 +9,8 @@ import (
 	"github.com/trainjob/controller/pkg/history/metrics"
 )
 
-// objectKey identifies an object. A tenant can put any UID in a label, an owner reference or an event, so a
-// reference is resolved only within the namespace of the object that contains it.
+// objectKey identifies an object. UIDs in labels, owner references and events are user-controlled, so references are
+// never resolved across namespaces.
 type objectKey struct {
 	namespace string
 	uid       types.UID
@@ -30,7 +30,7 @@ type ownerIndex struct {
 	counts  map[lookupGroup]int // number of deferred lookups
 }
 
-// requester identifies the object or container log whose owner is being looked up.
+// requester identifies the object or container log that triggered an owner lookup.
 type requester struct {
 	id    string
 	event bool

@@ -14,7 +14,7 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 )
 
-// pendingChange accumulates the unwritten changes of one TrainJob. It holds the latest version of each object.
+// pendingChange buffers the pending changes for one TrainJob. It holds the latest version of each object.
 type pendingChange struct {
 	history.Change
 	namespace string

@@ -26,8 +26,8 @@ const (
 // annotationTruncated marks a TrainJob that is stored only as a summary.
 const annotationTruncated = "history.trainer.kubeflow.org/truncated"
 
-// trim is an informer transform that drops unused fields, masks secrets and enforces the memory budget. An object
-// that exceeds the budget is replaced with a stub. trim must be idempotent, because informers can transform an object twice.
+// trim is an informer transform that drops unused fields, masks secrets and enforces the memory limit. An object that
+// exceeds the limit is replaced with a stub. trim must be idempotent, because informers can transform an object twice.
 func (c *Collector) trim(obj any) (any, error) {
 	switch o := obj.(type) {
 	case *corev1.Namespace:
@@ -68,8 +68,9 @@ func (c *Collector) trim(obj any) (any, error) {
 	return obj, nil
 }
 
-// maskTrainJob masks a TrainJob of the given size in bytes. If the namespace exceeds the rate limit, maskTrainJob reuses the cached
-// metadata and spec. The status, which tenants cannot write, is always masked and updated so that no state change is missed.
+// maskTrainJob masks a TrainJob of the given size in bytes. If the namespace exceeds the rate limit, maskTrainJob reuses
+// the cached metadata and spec. Status updates bypass the rate limit so that no state change is missed. Tenants cannot
+// write the status.
 func (c *Collector) maskTrainJob(job *trainer.TrainJob, size int) (*trainer.TrainJob, error) {
 	cached := getCached[trainer.TrainJob](c.trainJobs, job.Namespace, job.Name)
 	if cached == nil || cached.UID != job.UID || c.budget.allowMasking(job, size, c.clock.Now()) {
@@ -237,7 +238,7 @@ var retainedLabels = []string{
 	batchv1.JobCompletionIndexAnnotation, trainer.LabelAncestorStep, trainer.AnnotationFirstRank, trainer.AnnotationNodesPerReplica,
 }
 
-// identityMeta returns the fields of meta that identify an object.
+// identityMeta returns a copy of meta with only the identifying fields set.
 func identityMeta(meta *metav1.ObjectMeta) metav1.ObjectMeta {
 	return metav1.ObjectMeta{
 		Namespace: meta.Namespace, Name: meta.Name, UID: meta.UID, ResourceVersion: meta.ResourceVersion,

@@ -89,7 +89,7 @@ func TestSizeLimitAfterMasking(t *testing.T) {
 func TestMaskingRateLimit(t *testing.T) {
 	f := newFixture(t)
 	large := strings.Repeat("x", 2*exemptBytesPerObject)
-	// allow reports whether the rate limiter allows masking the given version of a large object.
+	// allow reports whether an update to a large object passes the rate limiter.
 	allow := func(namespace string, version int) bool {
 		meta := &metav1.ObjectMeta{Namespace: namespace, UID: types.UID(namespace), ResourceVersion: fmt.Sprint(version)}
 		return f.budget.admit(meta, len(large)) && f.budget.allowMasking(meta, len(large), f.clock.Now())

@@ -17,9 +17,9 @@ const (
 	ReasonTooLarge = "too_large"
 	// ReasonMemoryLimit means that a namespace has reached its limit for a cache, buffer or queue.
 	ReasonMemoryLimit = "memory_limit"
-	// ReasonRateLimit means that updates to large objects in a namespace exceeded the masking rate limit.
+	// ReasonRateLimit means that a namespace exceeded the rate limit for masking large objects.
 	ReasonRateLimit = "rate_limit"
-	// ReasonStorageLimit means that the related objects of an existing TrainJob were purged to enforce a storage limit.
+	// ReasonStorageLimit means that a live TrainJob's record was pruned to enforce a storage limit.
 	ReasonStorageLimit = "storage_limit"
 	// ReasonInvalid means that an update cannot be encoded or that the database rejected its content.
 	ReasonInvalid = "invalid"

@@ -42,7 +42,7 @@ var (
 	}
 )
 
-// isDataError reports whether the database rejected the content of a row, as opposed to failing for another reason.
+// isDataError reports whether an error was caused by invalid row data.
 func isDataError(err error) bool {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		// The SQLSTATE classes are data exception, integrity constraint violation and program limit exceeded.

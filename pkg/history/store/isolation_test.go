@@ -125,7 +125,7 @@ func TestPurgePerNamespace(t *testing.T) {
 	}
 }
 
-func TestPurgeWithLargeExistingTrainJobs(t *testing.T) {
+func TestPurgeLargeLiveRecords(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, database string) {
 		s := openStore(t, database)
 		retention := Retention{NamespaceBytes: 250_000, Bytes: 1_000_000}

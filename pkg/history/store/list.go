@@ -14,15 +14,15 @@ import (
 const (
 	defaultLimit = 50
 	maxLimit     = 500
-	// maxSortedRows is the number of matching rows below which sorting them is faster than scanning an index in order.
-	maxSortedRows = 1000
+	// sortThreshold is the row count threshold for choosing a query plan. Below it, sorting is faster than an ordered index scan.
+	sortThreshold = 1000
 )
 
 // sortOrders maps each history.SortKey to a column. Each column has an index named jobs_by_COLUMN that also covers the
 // filters, so a selective filter requires at most one scan of that index.
 var sortOrders = map[history.SortKey]struct {
 	column string
-	// activeStates lists the states in which the value increases over time without a database update.
+	// activeStates lists the states in which this duration keeps increasing between database updates.
 	activeStates string
 }{
 	history.SortByCreated:   {column: "created"},
@@ -48,11 +48,11 @@ func (s *Store) List(ctx context.Context, q history.Query) (history.Page, error)
 	if q.State != "" {
 		var n int
 		err := s.reader.QueryRowContext(ctx, "SELECT COUNT(*) FROM (SELECT 1 FROM jobs WHERE state = $1 LIMIT $2) AS matches",
-			sanitize(string(q.State)), maxSortedRows).Scan(&n)
+			sanitize(string(q.State)), sortThreshold).Scan(&n)
 		if err != nil {
 			return history.Page{}, wrapReadError(err)
 		}
-		if n < maxSortedRows {
+		if n < sortThreshold {
 			index = "state"
 		}
 	}

@@ -127,8 +127,9 @@ func (s *Store) Size(ctx context.Context) (n int64, err error) {
 	return n, wrapReadError(err)
 }
 
-// purgeRecords deletes the records whose IDs are returned by query. If a TrainJob still exists, its record is pruned
-// instead, keeping only the TrainJob object. limit is the name of the exceeded limit, which is reported in metrics.
+// purgeRecords deletes the records selected by query, which must return their IDs. If a TrainJob still exists, its record
+// is pruned instead, keeping only the TrainJob object. limit is the name of the exceeded limit, which is reported in
+// metrics.
 func (s *Store) purgeRecords(ctx context.Context, limit, query string, args ...any) (deleted, pruned int, err error) {
 	all, err := scanStrings(s.reader.QueryContext(ctx, query, args...))
 	if err != nil {

@@ -114,7 +114,7 @@ func TestMarkMissing(t *testing.T) {
 		}
 		mustWrite(t, s, newChange("missing", 1))
 		if got := mustGetRecord(t, s, "missing-uid"); got.DeletionReason != "" || !got.Deleted.IsZero() {
-			t.Errorf("got summary %+v, want the write to clear the deletion", got.Summary)
+			t.Errorf("got summary %+v, want the deletion time to be cleared", got.Summary)
 		}
 		if _, err := s.Summary(t.Context(), "existing-uid"); errors.Is(err, history.ErrNotFound) {
 			t.Error(err)

@@ -41,7 +41,7 @@ func (s *Server) restrictQuery(ctx context.Context, user *auth.User, q *history.
 	}
 	names := q.Namespaces
 	if names == nil {
-		err = s.withListSlot(ctx, user, func() (err error) {
+		err = s.withListLimit(ctx, user, func() (err error) {
 			names, err = s.Store.Namespaces(ctx)
 			return err
 		})

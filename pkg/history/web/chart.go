@@ -27,7 +27,7 @@ type chart struct {
 	Failures []float64
 }
 
-// tick is a labeled position on an axis, in percent.
+// tick is an axis tick mark. Its position is a percentage of the axis length.
 type tick struct {
 	Position float64
 	Label    string

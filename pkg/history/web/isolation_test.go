@@ -23,14 +23,14 @@ import (
 	"github.com/trainjob/controller/pkg/util/httpserver"
 )
 
-// overlapDetector detects concurrent calls to Record.
-type overlapDetector struct {
+// concurrencyDetector detects concurrent calls to Record.
+type concurrencyDetector struct {
 	history.Reader
 	active     atomic.Int32
 	overlapped atomic.Bool
 }
 
-func (d *overlapDetector) Record(ctx context.Context, uid types.UID) (*history.Record, error) {
+func (d *concurrencyDetector) Record(ctx context.Context, uid types.UID) (*history.Record, error) {
 	if d.active.Add(1) > 1 {
 		d.overlapped.Store(true)
 	}
@@ -50,7 +50,7 @@ func TestSlowClientMemoryLimit(t *testing.T) {
 	large, text := makePopulatedChange(t, "large", "x"), strings.Repeat("x", history.MaxBytesPerKind-1000)
 	large.Logs, large.Events = []history.Log{{Text: text}}, []corev1.Event{{ObjectMeta: metav1.ObjectMeta{Name: "e"}, Message: text}}
 	s := newTestServer(t, large, makePopulatedChange(t, "small", "x"))
-	store := &overlapDetector{Reader: s.store}
+	store := &concurrencyDetector{Reader: s.store}
 	handler, err := (&Server{Store: store, Authorizer: auth.Loopback{}, Clock: clock.RealClock{}}).Handler()
 	if err != nil {
 		t.Fatal(err)
@@ -81,12 +81,12 @@ func TestSlowClientMemoryLimit(t *testing.T) {
 		growth = heapMiB() - before
 		return growth <= 2*budgetMiB, nil
 	})
-	t.Logf("%d unread 8 MiB responses use %d MiB of heap memory", connections, growth)
+	t.Logf("%d pending 8 MiB responses use %d MiB of heap memory", connections, growth)
 	if err != nil {
 		t.Errorf("got heap growth of %d MiB, want at most %d MiB", growth, 2*budgetMiB)
 	}
 	if store.overlapped.Load() {
-		t.Error("expected a single user's records to be loaded sequentially, got concurrent calls to Record")
+		t.Error("got concurrent Record calls for the same user, want sequential calls")
 	}
 	s.URL = "http://" + server.Address()
 	s.get(t, "/jobs/small-uid", http.StatusOK)
@@ -142,7 +142,7 @@ func TestListLimits(t *testing.T) {
 	}
 	expectLists("busy", 10*time.Millisecond, http.StatusServiceUnavailable, 0)
 	expectLists("other", time.Minute, http.StatusOK, 1)
-	for i := range maxLists - maxListsPerTenant {
+	for i := range maxConcurrentLists - maxListsPerTenant {
 		server.lists.Acquire(t.Context(), fmt.Sprint(i))
 	}
 	expectLists("other", 10*time.Millisecond, http.StatusServiceUnavailable, 0)

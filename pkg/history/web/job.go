@@ -55,25 +55,27 @@ type attemptView struct {
 	MoreRows int
 }
 
-// timelineTrack is the template data for one row of the timeline.
-type timelineTrack struct {
+// timelineRowView is the template data for one row of the timeline.
+type timelineRowView struct {
 	inspect.Row
 	Timeline *inspect.Timeline
 	Axis     []tick
 }
 
 // Track returns the template data for a row.
-func (v *jobView) Track(row inspect.Row) timelineTrack { return timelineTrack{row, v.Timeline, v.Axis} }
+func (v *jobView) Track(row inspect.Row) timelineRowView {
+	return timelineRowView{row, v.Timeline, v.Axis}
+}
 
 // Width returns the width of a span as a percentage of the timeline. Short spans are widened so that they remain visible.
-func (t timelineTrack) Width(span inspect.Span) float64 {
+func (t timelineRowView) Width(span inspect.Span) float64 {
 	return max(round(t.Timeline.Position(span.End.Time)-t.Timeline.Position(span.Start.Time)), 0.15)
 }
 
 // Active reports whether the record can still change.
 func (v *jobView) Active() bool { return v.Finished.IsZero() && v.Deleted.IsZero() }
 
-// LastPendingMessage returns the last Pending message of a TrainJob that failed or was deleted while Pending, and "" otherwise.
+// LastPendingMessage explains why a TrainJob was Pending if it failed or was deleted in that state. Otherwise, it returns "".
 func (v *jobView) LastPendingMessage() string {
 	for _, t := range slices.Backward(v.Transitions) {
 		if t.State == trainer.TrainJobPending && !v.Active() {

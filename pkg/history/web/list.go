@@ -47,7 +47,8 @@ func (v listView) URL(pairs ...any) string {
 // Filtered reports whether any filter is set.
 func (v listView) Filtered() bool { return v.URL("sort", "", "order", "", "limit", "") != "/" }
 
-// columnHeader is the template data for a sortable column header. Order is the aria-sort value of the active sort column.
+// columnHeader is the template data for a sortable column header. Order is the aria-sort attribute, which is set if the
+// list is sorted by this column.
 type columnHeader struct{ Label, URL, Order string }
 
 // Column returns the header for a sort key. Its link reverses the order if the list is already sorted by that key.
@@ -61,9 +62,9 @@ func (v listView) Column(label string, key history.SortKey) columnHeader {
 	return c
 }
 
-// withListSlot acquires the list semaphore for user, calls read, and releases the semaphore. The read function must
+// withListLimit acquires the list semaphore for user, calls read, and releases the semaphore. The read function must
 // not block on calls to the API server or on writes to the HTTP client.
-func (s *Server) withListSlot(ctx context.Context, user *auth.User, read func() error) error {
+func (s *Server) withListLimit(ctx context.Context, user *auth.User, read func() error) error {
 	release, ok := s.lists.Acquire(ctx, user.Tenant())
 	if !ok {
 		return cmp.Or(ctx.Err(), auth.ErrTooManyRequests)
@@ -82,7 +83,7 @@ func (s *Server) listJSON(w http.ResponseWriter, r *http.Request, user *auth.Use
 	}
 	page := history.Page{Jobs: []history.Summary{}}
 	if hasNamespaces(query) {
-		err = s.withListSlot(r.Context(), user, func() (err error) {
+		err = s.withListLimit(r.Context(), user, func() (err error) {
 			page, err = s.Store.List(r.Context(), *query)
 			return err
 		})
@@ -105,7 +106,7 @@ func (s *Server) listPage(w http.ResponseWriter, r *http.Request, user *auth.Use
 	}
 	v := listView{Query: query, Params: r.URL.Query(), States: history.States}
 	if hasNamespaces(query) {
-		err = s.withListSlot(ctx, user, func() (err error) {
+		err = s.withListLimit(ctx, user, func() (err error) {
 			v.Page, v.Counts, err = s.listAndCount(ctx, query)
 			return err
 		})
@@ -211,7 +212,7 @@ func (s *Server) getFilterOptions(ctx context.Context, user *auth.User) (namespa
 	if err := s.restrictQuery(ctx, user, &visible); err != nil || visible.Namespaces != nil {
 		return visible.Namespaces, nil, err
 	}
-	err = s.withListSlot(ctx, user, func() (err error) {
+	err = s.withListLimit(ctx, user, func() (err error) {
 		if namespaces, err = s.Store.Namespaces(ctx); err == nil {
 			runtimes, err = s.Store.Runtimes(ctx)
 		}

@@ -38,23 +38,23 @@ type Server struct {
 	NamespaceUID func(name string) types.UID
 	Clock        clock.PassiveClock
 
-	loads *httpserver.Semaphore
+	reads *httpserver.Semaphore
 	lists *httpserver.Semaphore
 }
 
 const (
 	// requestTimeout is the deadline for handling a request.
 	requestTimeout = 30 * time.Second
-	// maxLoads is the maximum number of requests that can load records concurrently. Each request uses up to about
+	// maxConcurrentReads is the maximum number of requests that can load records concurrently. Each request uses up to about
 	// 100 MiB while encoding its response. Each tenant (see auth.User.Tenant) is limited to one such request at a
-	// time, and requests from up to maxQueuedLoads tenants can be queued.
-	maxLoads       = 2
-	maxQueuedLoads = 256
-	// maxLists is the maximum number of list queries that can run concurrently. A list query can scan a whole index, so
+	// time, and requests from up to maxQueuedReads tenants can be queued.
+	maxConcurrentReads = 2
+	maxQueuedReads     = 256
+	// maxConcurrentLists is the maximum number of list queries that can run concurrently. A list query can scan a whole index, so
 	// this limit keeps some database connections available for other requests.
-	maxLists          = 4
-	maxListsPerTenant = 2
-	maxQueuedLists    = 256
+	maxConcurrentLists = 4
+	maxListsPerTenant  = 2
+	maxQueuedLists     = 256
 )
 
 //go:embed static openapi.json
@@ -79,8 +79,8 @@ func (s *Server) routes() map[string]handlerFunc {
 
 // Handler returns the HTTP handler for all routes and static assets.
 func (s *Server) Handler() (http.Handler, error) {
-	s.loads = httpserver.NewSemaphore(maxLoads, 1, maxQueuedLoads)
-	s.lists = httpserver.NewSemaphore(maxLists, maxListsPerTenant, maxQueuedLists)
+	s.reads = httpserver.NewSemaphore(maxConcurrentReads, 1, maxQueuedReads)
+	s.lists = httpserver.NewSemaphore(maxConcurrentLists, maxListsPerTenant, maxQueuedLists)
 	mux := http.NewServeMux()
 	for pattern, handler := range s.routes() {
 		mux.HandleFunc(pattern, s.withAuth(handler))
@@ -98,7 +98,7 @@ func (s *Server) Handler() (http.Handler, error) {
 	}), nil
 }
 
-// setSecurityHeaders restricts the browser to scripts, styles, images and form targets from this server.
+// setSecurityHeaders allows only same-origin scripts, styles, images and form actions.
 func setSecurityHeaders(h http.Header) {
 	h.Set("Content-Security-Policy",
 		"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "+
@@ -195,7 +195,7 @@ func (s *Server) serveRecords(w http.ResponseWriter, r *http.Request, user *auth
 	}
 	// Release the semaphore before sending the response, because a slow client can block the write.
 	body, err := func() (_ []byte, err error) {
-		release, ok := s.loads.Acquire(ctx, user.Tenant())
+		release, ok := s.reads.Acquire(ctx, user.Tenant())
 		if !ok {
 			return nil, cmp.Or(ctx.Err(), auth.ErrTooManyRequests)
 		}

@@ -52,7 +52,7 @@ var templateFuncs = template.FuncMap{
 
 func formatSeconds(n int64) string { return inspect.FormatDuration(time.Duration(n) * time.Second) }
 
-// wordBoundary matches the places in an identifier where a line can break, other than after a hyphen.
+// wordBoundary matches the word boundaries in an identifier, excluding hyphens.
 var wordBoundary = regexp.MustCompile(`([a-z])([A-Z])|([_./])`)
 
 // insertWordBreaks escapes an identifier such as ProgressDeadlineExceeded or eval/train_loss, and allows line breaks at word boundaries.

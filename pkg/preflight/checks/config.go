@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Config is the configuration for the preflight checks. The fields from Skip to Reschedules correspond to command-line flags.
+// Config is the configuration for the preflight checks. Skip through Reschedules are set by command-line flags.
 type Config struct {
 	Skip            []string
 	Require         []string
@@ -31,7 +31,7 @@ type Config struct {
 	NumNodes        int
 	Reschedules     int
 
-	// Environ holds the container's environment variables, in the format of os.Environ.
+	// Environ holds the container's environment variables as "key=value" strings.
 	Environ []string
 	// Root is the directory that contains /dev, /proc, /usr and /var.
 	Root string

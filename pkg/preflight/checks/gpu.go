@@ -21,7 +21,8 @@ const (
 	reasonNoGPU    = "NoGPU"
 	gpuDeviceFiles = "/dev/nvidia[0-9]*"
 
-	// minHangTimeout is how long nvidia-smi must hang before a node fault is reported. The command can be slow on a healthy node.
+	// minHangTimeout is the minimum time to wait for nvidia-smi before reporting a node fault. The command can be slow on
+	// a healthy node.
 	minHangTimeout = time.Minute
 )
 

@@ -141,7 +141,7 @@ func TestGPUAllocation(t *testing.T) {
 	}
 }
 
-func TestGPUToolTimeout(t *testing.T) {
+func TestNvidiaSMITimeout(t *testing.T) {
 	t.Parallel()
 	config := newConfig(t, map[string]string{"nvidia-smi": "exec sleep 600"})
 	config.GPUCount, config.Timeout = 1, 100*time.Millisecond

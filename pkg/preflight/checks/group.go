@@ -36,7 +36,7 @@ const (
 type group struct {
 	// rank is this pod's rank within the group. In an elastic TrainJob, it can be lower than the pod's index.
 	rank, size int
-	// incomplete is reported instead of a passing result if the expected peers did not join.
+	// incomplete is the result to report if the checks pass but some peers did not join.
 	incomplete *report.Result
 	// peers holds the open connections. Rank 0 is connected to every other pod; other ranks are connected only to rank 0.
 	peers  []net.Conn
@@ -136,7 +136,7 @@ func (c *checker) joinGroup(ctx context.Context) (err error) {
 }
 
 func (c *checker) peerTimeoutResult() report.Result {
-	return warn(report.ScopePeer, "PeersMissing", fmt.Sprintf("stopped waiting for the other pods after %s", c.PeerTimeout),
+	return warn(report.ScopePeer, "PeersMissing", fmt.Sprintf("timed out waiting for the other pods after %s", c.PeerTimeout),
 		"check whether the other pods are unschedulable or cannot pull their image")
 }
 
@@ -230,9 +230,9 @@ func (c *checker) connectToGroup(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// runOnGroup runs a check on every pod in the group. If the check fails on any pod, all pods return the result that is the
-// most likely root cause. The scope is set to Peer on all pods except the pod that reported the result. If a pod
-// disconnects, the reason is reasonPeerLost.
+// runOnGroup runs a check on every pod in the group. If the check fails on any pod, all pods return the result that is
+// the most likely root cause. The reporting pod keeps its scope, and the other pods use ScopePeer. If a pod disconnects,
+// the reason is reasonPeerLost.
 func (c *checker) runOnGroup(ctx context.Context, check func(context.Context) report.Result) report.Result {
 	g := c.group
 	checkCtx, abort := context.WithCancel(ctx)

@@ -10,8 +10,9 @@ import (
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
-// maxNodeFaultReschedules is the reschedule limit for node faults. The limit for other results is 1. Reschedules are
-// counted per TrainJob, so the higher limit prevents a few unrelated node faults from failing the TrainJob.
+// maxNodeFaultReschedules is the maximum number of times to reschedule after a node fault. Other failures are rescheduled
+// only once. Reschedules are counted per TrainJob, so the higher limit prevents a few unrelated node faults from failing
+// the TrainJob.
 const maxNodeFaultReschedules = 3
 
 // check defines a preflight check and its retry policy, as specified in KEP-3416.
@@ -196,7 +197,7 @@ func fail(outcome report.Outcome, scope report.Scope, reason, message, hint stri
 	return report.Result{Status: report.StatusFail, Outcome: outcome, Scope: scope, Reason: reason, Message: message, Hint: hint}
 }
 
-// errorResult returns the result for an applicable check that could not be run.
+// errorResult returns the result for a check that failed to run.
 func errorResult(reason, message, hint string) report.Result {
 	res := warn(report.ScopeJob, reason, message, hint)
 	res.Status = report.StatusError

@@ -181,7 +181,8 @@ func TestGroup(t *testing.T) {
 		for rank, commands := range []string{hang, crash, "echo 'RuntimeError: Connection reset by peer' >&2; exit 1", ""} {
 			pods = append(pods, startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "4", rank), commands)))
 		}
-		// The failure of rank 2 may abort rank 1 before rank 1 fails. In either case, exactly one pod must be reported as the cause.
+		// Rank 1 either fails or is aborted because rank 2 failed first. In both cases, exactly one pod must be reported
+		// as the cause.
 		causes := 0
 		for _, wait := range pods {
 			r := wait()
@@ -329,7 +330,7 @@ func TestGroup(t *testing.T) {
 		second := startChecks(t.Context(), t, newConfig(t, nil, jobEnv(port, "2", 1)...))
 		for _, r := range []report.Report{startChecks(t.Context(), t, config)(), second()} {
 			if want := "passed: dns; skipped: gpu, cuda, storage, api, nccl, torchrun"; r.Message != want || !joinLogged.Load() {
-				t.Errorf("got message %q (peer join logged: %t), want %q and a log entry", r.Message, joinLogged.Load(), want)
+				t.Errorf("got message %q (logged: %t), want %q and a log entry", r.Message, joinLogged.Load(), want)
 			}
 		}
 	})

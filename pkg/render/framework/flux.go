@@ -11,8 +11,8 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// KeysCurve is the CURVE certificate used for authentication between a TrainJob's Flux brokers.
-const KeysCurve KeyKind = "curve"
+// KeyKindCurve is the CURVE certificate used for authentication between a TrainJob's Flux brokers.
+const KeyKindCurve KeyKind = "curve"
 
 // CurveCertificate is the Secret data key for the CURVE certificate.
 const CurveCertificate = "curve.cert"
@@ -56,7 +56,7 @@ func buildFlux(in Input) (Output, field.ErrorList) {
 	if errs := validateFlux(in); len(errs) > 0 {
 		return Output{}, errs
 	}
-	keys := &Keys{Name: uniqueSecretName(in, "flux-curve"), Kind: KeysCurve}
+	keys := &Keys{Name: uniqueSecretName(in, "flux-curve"), Kind: KeyKindCurve}
 	configMapName := in.TrainJobName + "-flux-entrypoint"
 	mounts := []corev1.VolumeMount{
 		{Name: fluxInstallVolume, MountPath: fluxInstallDir},
@@ -79,12 +79,12 @@ func buildFlux(in Input) (Output, field.ErrorList) {
 	}
 	return Output{
 		DNSHostnames: true,
-		Pods: []PodAddition{{ReplicatedJob: in.TrainerJob.Name, Volumes: volumes, InitContainers: []corev1.Container{{
+		Pods: []PodMutation{{ReplicatedJob: in.TrainerJob.Name, Volumes: volumes, InitContainers: []corev1.Container{{
 			Name: fluxInstaller, Image: fluxEnvOrDefault(in, fluxViewImage), Command: []string{"/bin/bash", fluxConfigDir + "/init.sh"},
 			VolumeMounts: []corev1.VolumeMount{
 				{Name: fluxInstallVolume, MountPath: fluxInstallDir}, {Name: fluxConfigVolume, MountPath: fluxConfigDir, ReadOnly: true}},
 		}}}},
-		Containers: []ContainerAddition{{
+		Containers: []ContainerMutation{{
 			ReplicatedJob: in.TrainerJob.Name, Container: in.Node.Name,
 			Wrapper: []string{"/bin/bash", fluxConfigDir + "/entrypoint.sh"}, Mounts: mounts,
 		}},

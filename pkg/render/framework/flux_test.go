@@ -77,7 +77,7 @@ func TestFluxSettings(t *testing.T) {
 		t.Fatal(errs)
 	}
 	if image := out.Pods[0].InitContainers[0].Image; image != "mine" {
-		t.Errorf("installer image = %q, want mine", image)
+		t.Errorf("installer image = %q, want \"mine\"", image)
 	}
 	for _, line := range []string{
 		`default_bind = "tcp://ib0:%p"`, `default_connect = "tcp://%h.net:%p"`, `hosts = [{ host = "bert-node-0-[0-1]" }]`,
@@ -92,7 +92,7 @@ func TestFluxSettings(t *testing.T) {
 			t.Error("expected the existing /dev/shm mount to be preserved")
 		}
 	}
-	if diff := cmp.Diff(&Keys{Name: "bert-flux-curve-12345678", Kind: KeysCurve}, out.Keys); diff != "" {
+	if diff := cmp.Diff(&Keys{Name: "bert-flux-curve-12345678", Kind: KeyKindCurve}, out.Keys); diff != "" {
 		t.Errorf("unexpected keys (-want +got):\n%s", diff)
 	}
 }

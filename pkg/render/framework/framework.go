@@ -12,7 +12,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// Input is the read-only input of a framework.
+// Input holds the parameters for Build. Build does not modify them.
 type Input struct {
 	// TrainJobName, Namespace and UID identify the TrainJob. The JobSet has the same name.
 	TrainJobName string
@@ -38,11 +38,11 @@ type Input struct {
 	RuntimeCommand []string
 }
 
-// Output describes the changes that a framework makes to the JobSet, and the objects that it needs.
+// Output is the result of Build. It lists the JobSet changes and the additional objects to create.
 type Output struct {
 	// Containers and Pods list the changes to containers and pod templates. They are applied in order.
-	Containers []ContainerAddition
-	Pods       []PodAddition
+	Containers []ContainerMutation
+	Pods       []PodMutation
 	// Removed lists the replicated jobs to omit, together with all references to them.
 	Removed []string
 	// DNSHostnames reports whether the pods require DNS hostnames to reach each other.
@@ -50,7 +50,7 @@ type Output struct {
 	// ConfigMaps and Keys are the objects that the pods mount. Keys may be nil.
 	ConfigMaps []ConfigMap
 	Keys       *Keys
-	// Gang names the replicated job to gang-schedule instead of the trainer job, if any.
+	// Gang, if set, is the name of the replicated job to gang-schedule. It defaults to the trainer job.
 	Gang string
 }
 
@@ -60,23 +60,23 @@ type ConfigMap struct {
 	Data map[string]string
 }
 
-// Keys describes a Secret whose key material is randomly generated at creation time.
+// Keys describes a Secret that holds generated keys.
 type Keys struct {
 	Name string
-	// Alias, if set, is another name that volumes in the template can use for the Secret.
+	// Alias, if set, is an alternative Secret name that the template's volumes can reference.
 	Alias string
 	Kind  KeyKind
 }
 
-// KeyKind specifies which keys a Secret holds.
+// KeyKind is the type of key to generate.
 type KeyKind string
 
-// PodAddition describes the changes to the pod template of one replicated job.
-type PodAddition struct {
+// PodMutation describes the changes to the pod template of one replicated job.
+type PodMutation struct {
 	ReplicatedJob string
 	// Count is the total number of pods, or nil to leave it unchanged.
 	Count *int32
-	// Replicas is the number of Jobs across which Count is distributed. Defaults to 1.
+	// Replicas is the number of Jobs that the pods are divided among. Defaults to 1.
 	Replicas int32
 	// Volumes replace existing volumes with the same name.
 	Volumes []corev1.Volume
@@ -84,8 +84,8 @@ type PodAddition struct {
 	InitContainers []corev1.Container
 }
 
-// ContainerAddition describes the changes to one container or init container. Additions must not share slices or pointers.
-type ContainerAddition struct {
+// ContainerMutation describes the changes to one container or init container. Instances must not share slices or pointers.
+type ContainerMutation struct {
 	ReplicatedJob string
 	Container     string
 	// Env is prepended to the container's environment variables, replacing any that have the same name.
@@ -116,8 +116,8 @@ func Name(policy *trainer.MLPolicy) string {
 	return ""
 }
 
-// Build returns the output of the framework selected by the policy, or validation errors if the input is invalid
-// for that framework. The CRD allows at most one framework.
+// Build returns the configuration for the framework that the ML policy selects, or validation errors if the input is
+// invalid. The CRD allows at most one framework.
 func Build(in Input) (Output, field.ErrorList) {
 	if errs := validateReplicas(in); len(errs) > 0 {
 		return Output{}, errs
@@ -142,8 +142,7 @@ func build(in Input) (Output, field.ErrorList) {
 	return Output{}, nil
 }
 
-// NodeJobs returns the replicated jobs whose `node` container receives the image, environment and
-// resources from spec.trainer.
+// NodeJobs returns the replicated jobs that use the image, environment and resources from spec.trainer in their `node` container.
 func NodeJobs(policy *trainer.MLPolicy, trainerJob string) []string {
 	if Name(policy) == "mpi" && trainerJob != MPIWorkers {
 		return []string{trainerJob, MPIWorkers}

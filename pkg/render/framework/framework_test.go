@@ -13,7 +13,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// newInput returns the Input of a two-node torch TrainJob with a second replicated job, `eval`.
+// newInput returns an Input for a two-node torch TrainJob with a second replicated job, `eval`.
 func newInput(change ...func(*Input)) Input {
 	job := func(name string, containers ...string) jobset.ReplicatedJob {
 		rjob := jobset.ReplicatedJob{Name: name}
@@ -100,7 +100,7 @@ func TestBuildTorch(t *testing.T) {
 			if len(errs) > 0 {
 				t.Fatal(errs)
 			}
-			want := Output{DNSHostnames: true, Containers: []ContainerAddition{{
+			want := Output{DNSHostnames: true, Containers: []ContainerMutation{{
 				ReplicatedJob: "node", Container: "node", Env: petEnv(tc.processes, tc.host),
 				Ports: []corev1.ContainerPort{{ContainerPort: 29500, Protocol: corev1.ProtocolTCP}},
 			}}}
@@ -145,15 +145,15 @@ func TestEnvInjection(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			out, errs := Build(newInput(withTargets(tc.targets...)))
 			var got, messages []string
-			for _, addition := range out.Containers[1:] {
-				got = append(got, addition.ReplicatedJob+"/"+addition.Container)
-				if diff := cmp.Diff(petEnv("1", "bert-node-0-0.bert"), addition.Env); diff != "" {
+			for _, mutation := range out.Containers[1:] {
+				got = append(got, mutation.ReplicatedJob+"/"+mutation.Container)
+				if diff := cmp.Diff(petEnv("1", "bert-node-0-0.bert"), mutation.Env); diff != "" {
 					t.Errorf("unexpected env (-want +got):\n%s", diff)
 				}
-				if len(addition.Ports) > 0 {
-					t.Errorf("container %s: got ports %v, want none", addition.Container, addition.Ports)
+				if len(mutation.Ports) > 0 {
+					t.Errorf("container %s: got ports %v, want none", mutation.Container, mutation.Ports)
 				}
-				if addition.Env[2].ValueFrom == out.Containers[0].Env[2].ValueFrom {
+				if mutation.Env[2].ValueFrom == out.Containers[0].Env[2].ValueFrom {
 					t.Error("expected the containers not to share a ValueFrom pointer")
 				}
 			}
@@ -179,7 +179,7 @@ func TestBuildWithoutFramework(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, errs := Build(newInput(withPolicy(policy)))
 			if diff := cmp.Diff(Output{}, got); diff != "" || len(errs) > 0 {
-				t.Errorf("unexpected errors %v or output (-want +got):\n%s", errs, diff)
+				t.Errorf("unexpected output (errors: %v) (-want +got):\n%s", errs, diff)
 			}
 		})
 	}
@@ -314,7 +314,7 @@ func expectErrors(t *testing.T, in Input, want []string) {
 	}
 }
 
-func TestNameAndNodeJobs(t *testing.T) {
+func TestFrameworkNameAndNodeJobs(t *testing.T) {
 	type result struct {
 		Name         string
 		NodeJobNames []string

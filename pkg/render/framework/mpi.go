@@ -16,8 +16,8 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// KeysSSH is the key pair used for SSH between a TrainJob's pods.
-const KeysSSH KeyKind = "ssh"
+// KeyKindSSH is the key pair used for SSH between a TrainJob's pods.
+const KeyKindSSH KeyKind = "ssh"
 
 // Data keys of the SSH Secret.
 const (
@@ -45,7 +45,7 @@ type mpiJob struct {
 	Input
 	// workers is the number of worker pods.
 	workers int32
-	// replicas is the number of Jobs across which the worker pods are distributed.
+	// replicas is the number of worker Jobs.
 	replicas int32
 	// launcherIsNode reports whether the launcher is the first training node.
 	launcherIsNode bool
@@ -66,17 +66,17 @@ func buildMPI(in Input) (Output, field.ErrorList) {
 		return Output{}, errs
 	}
 	hostfile := ConfigMap{Name: in.TrainJobName + "-mpi-hostfile", Data: map[string]string{mpiHostfileName: m.hostfile()}}
-	keys := &Keys{Name: uniqueSecretName(in, "mpi-ssh"), Alias: in.TrainJobName + TrainerSSHSecretSuffix, Kind: KeysSSH}
+	keys := &Keys{Name: uniqueSecretName(in, "mpi-ssh"), Alias: in.TrainJobName + TrainerSSHSecretSuffix, Kind: KeyKindSSH}
 	sshMount := corev1.VolumeMount{Name: mpiSSHVolume, MountPath: cmp.Or(ptr.Deref(in.Policy.MPI.SSHAuthMountPath, ""), mpiDefaultSSHDir)}
 
 	out := Output{DNSHostnames: true, ConfigMaps: []ConfigMap{hostfile}, Keys: keys}
-	out.Pods = append(out.Pods, PodAddition{
+	out.Pods = append(out.Pods, PodMutation{
 		ReplicatedJob: in.TrainerJob.Name,
 		Count:         ptr.To[int32](1),
 		Volumes:       []corev1.Volume{sshVolume(keys.Name), hostfileVolume(hostfile.Name)},
 	})
 	if in.Node.Name != "" {
-		out.Containers = append(out.Containers, ContainerAddition{
+		out.Containers = append(out.Containers, ContainerMutation{
 			ReplicatedJob: in.TrainerJob.Name,
 			Container:     in.Node.Name,
 			Env:           m.env(),
@@ -88,7 +88,7 @@ func buildMPI(in Input) (Output, field.ErrorList) {
 		return out, nil
 	}
 
-	out.Pods = append(out.Pods, PodAddition{
+	out.Pods = append(out.Pods, PodMutation{
 		ReplicatedJob: MPIWorkers,
 		Count:         &m.workers,
 		Replicas:      m.replicas,
@@ -96,7 +96,7 @@ func buildMPI(in Input) (Output, field.ErrorList) {
 	})
 	if worker := FindNodeContainer(in.Spec, MPIWorkers); worker != nil {
 		out.Containers = append(out.Containers,
-			ContainerAddition{ReplicatedJob: MPIWorkers, Container: worker.Name, Mounts: []corev1.VolumeMount{sshMount}})
+			ContainerMutation{ReplicatedJob: MPIWorkers, Container: worker.Name, Mounts: []corev1.VolumeMount{sshMount}})
 	}
 	// If the launcher starts after the workers, it cannot be gang-scheduled with them.
 	inOrder := in.Spec.StartupPolicy != nil && in.Spec.StartupPolicy.StartupPolicyOrder == jobset.InOrder
@@ -191,7 +191,7 @@ func (m mpiJob) hostfile() string {
 	return b.String()
 }
 
-// hostfileLine returns the hostfile line of a replicated job's nth pod, counted across its replicas.
+// hostfileLine returns the hostfile entry for the nth pod in a replicated job. n counts the pods in all replicas.
 func (m mpiJob) hostfileLine(rjob string, n int32, slots int64) string {
 	perReplica := max(m.workers/m.replicas, 1)
 	return fmt.Sprintf("%s slots=%d\n", podDNSName(m.Input, rjob, n/perReplica, n%perReplica), slots)

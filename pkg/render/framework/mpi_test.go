@@ -69,7 +69,7 @@ func TestHostfile(t *testing.T) {
 			if diff := cmp.Diff([]ConfigMap{{Name: "bert-mpi-hostfile", Data: map[string]string{"hostfile": tc.want}}}, out.ConfigMaps); diff != "" {
 				t.Errorf("unexpected hostfile (-want +got):\n%s", diff)
 			}
-			if diff := cmp.Diff(&Keys{Name: "bert-mpi-ssh-12345678", Alias: "bert-mpi-ssh-auth", Kind: KeysSSH}, out.Keys); diff != "" {
+			if diff := cmp.Diff(&Keys{Name: "bert-mpi-ssh-12345678", Alias: "bert-mpi-ssh-auth", Kind: KeyKindSSH}, out.Keys); diff != "" {
 				t.Errorf("unexpected keys (-want +got):\n%s", diff)
 			}
 			env := []corev1.EnvVar{
@@ -125,7 +125,7 @@ func TestMPIReplicatedJobs(t *testing.T) {
 				t.Errorf("unexpected pods (-want +got):\n%s", diff)
 			}
 			if diff := cmp.Diff(tc.removed, out.Removed); diff != "" {
-				t.Errorf("unexpected removed replicated jobs (-want +got):\n%s", diff)
+				t.Errorf("unexpected Output.Removed (-want +got):\n%s", diff)
 			}
 			if out.Gang != tc.gang {
 				t.Errorf("Gang = %q, want %q", out.Gang, tc.gang)

@@ -63,13 +63,12 @@ func validatePodHostnames(in Input) field.ErrorList {
 	return errs
 }
 
-// buildRendezvous builds the output of a framework that needs only environment variables and the
-// rendezvous port in the training container.
+// buildRendezvous returns an Output that only adds environment variables and the rendezvous port to the training container.
 func buildRendezvous(in Input, env ...corev1.EnvVar) (Output, field.ErrorList) {
 	if errs := validatePodHostnames(in); len(errs) > 0 {
 		return Output{}, errs
 	}
-	return Output{DNSHostnames: true, Containers: []ContainerAddition{{
+	return Output{DNSHostnames: true, Containers: []ContainerMutation{{
 		ReplicatedJob: in.TrainerJob.Name,
 		Container:     in.Node.Name,
 		Env:           env,

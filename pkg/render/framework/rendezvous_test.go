@@ -23,9 +23,9 @@ func xgboostInput(change ...func(*Input)) Input {
 	return newInput(append([]func(*Input){withPolicy(policy)}, change...)...)
 }
 
-// rendezvousOutput returns the Output of a framework that adds only environment variables and the rendezvous port.
+// rendezvousOutput returns an Output that only adds environment variables and the rendezvous port.
 func rendezvousOutput(env ...corev1.EnvVar) Output {
-	return Output{DNSHostnames: true, Containers: []ContainerAddition{{
+	return Output{DNSHostnames: true, Containers: []ContainerMutation{{
 		ReplicatedJob: "node", Container: "node", Env: env,
 		Ports: []corev1.ContainerPort{{ContainerPort: 29500, Protocol: corev1.ProtocolTCP}},
 	}}}
@@ -70,7 +70,7 @@ func TestBuildJAX(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, errs := Build(tc.in)
 			if diff := cmp.Diff(rendezvousOutput(tc.want...), got); diff != "" || len(errs) > 0 {
-				t.Errorf("unexpected errors %v or output (-want +got):\n%s", errs, diff)
+				t.Errorf("unexpected output (errors: %v) (-want +got):\n%s", errs, diff)
 			}
 		})
 	}
@@ -100,7 +100,7 @@ func TestBuildXGBoost(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, errs := Build(tc.in)
 			if diff := cmp.Diff(rendezvousOutput(tc.want...), got); diff != "" || len(errs) > 0 {
-				t.Errorf("unexpected errors %v or output (-want +got):\n%s", errs, diff)
+				t.Errorf("unexpected output (errors: %v) (-want +got):\n%s", errs, diff)
 			}
 		})
 	}

@@ -49,27 +49,27 @@ func trainerJobPath(in Input) *field.Path {
 // setRanksAcrossReplicas makes the ranks unique if the trainer job has multiple replicas, because completion indexes
 // start at 0 in each Job. The downward API does not support arithmetic, so the rank variable is set to an expression,
 // which a shell wrapper evaluates before it execs the container command.
-func setRanksAcrossReplicas(in Input, additions []ContainerAddition) field.ErrorList {
+func setRanksAcrossReplicas(in Input, mutations []ContainerMutation) field.ErrorList {
 	if in.TrainerJob.Replicas <= 1 {
 		return nil
 	}
 	var errs field.ErrorList
 	containers := ContainerIndex{}
-	for i := range additions {
-		addition := &additions[i]
-		at := slices.IndexFunc(addition.Env, func(env corev1.EnvVar) bool { return reflect.DeepEqual(env.ValueFrom, completionIndex()) })
-		if at < 0 || addition.ReplicatedJob != in.TrainerJob.Name {
+	for i := range mutations {
+		mutation := &mutations[i]
+		at := slices.IndexFunc(mutation.Env, func(env corev1.EnvVar) bool { return reflect.DeepEqual(env.ValueFrom, completionIndex()) })
+		if at < 0 || mutation.ReplicatedJob != in.TrainerJob.Name {
 			continue
 		}
-		rank := addition.Env[at].Name
-		addition.Env = slices.Replace(addition.Env, at, at+1,
+		rank := mutation.Env[at].Name
+		mutation.Env = slices.Replace(mutation.Env, at, at+1,
 			corev1.EnvVar{Name: envReplicaIndex, ValueFrom: annotationSource(jobset.JobIndexKey)},
 			corev1.EnvVar{Name: envPodIndex, ValueFrom: completionIndex()},
 			corev1.EnvVar{Name: rank, Value: fmt.Sprintf("$(%s)*%d+$(%s)", envReplicaIndex, in.Nodes/in.TrainerJob.Replicas, envPodIndex)})
 		// The kubelet unescapes "$$" to "$".
-		addition.Wrapper = []string{"/bin/sh", "-c", fmt.Sprintf(`export %s=$$(($%[1]s)); exec "$@"`, rank), "sh"}
+		mutation.Wrapper = []string{"/bin/sh", "-c", fmt.Sprintf(`export %s=$$(($%[1]s)); exec "$@"`, rank), "sh"}
 
-		container := containers.Find(in.TrainerJob, addition.Container)
+		container := containers.Find(in.TrainerJob, mutation.Container)
 		path := field.NewPath("spec", "trainer")
 		if container != in.Node {
 			path = trainerJobPath(in).Child("template", "spec", "template", "spec", "containers").Key(container.Name)

@@ -53,7 +53,7 @@ const defaultMaxRestarts = 10
 // envInjection targets. torchtune starts torchrun itself, and receives the rendezvous endpoint on its
 // command line.
 func buildTorch(in Input) (Output, field.ErrorList) {
-	node := ContainerAddition{
+	node := ContainerMutation{
 		ReplicatedJob: in.TrainerJob.Name,
 		Container:     in.Node.Name,
 		Env:           torchEnv(in),
@@ -72,7 +72,7 @@ func buildTorch(in Input) (Output, field.ErrorList) {
 	}
 	node.Env = append(node.Env, shutdownEnv(in)...)
 	targets, errs := buildEnvInjectionTargets(in)
-	return Output{DNSHostnames: true, Containers: append([]ContainerAddition{node}, targets...)}, errs
+	return Output{DNSHostnames: true, Containers: append([]ContainerMutation{node}, targets...)}, errs
 }
 
 // shutdownEnv extends torchrun's shutdown timeout to the pod's grace period, so that the workers can save a
@@ -172,14 +172,14 @@ func torchProcsPerNode(in Input) string {
 	}
 }
 
-// buildEnvInjectionTargets returns a ContainerAddition for each envInjection target. It skips duplicate targets and
+// buildEnvInjectionTargets returns a ContainerMutation for each envInjection target. It skips duplicate targets and
 // the training container, which always receives the environment variables.
-func buildEnvInjectionTargets(in Input) ([]ContainerAddition, field.ErrorList) {
+func buildEnvInjectionTargets(in Input) ([]ContainerMutation, field.ErrorList) {
 	injection := in.Policy.Torch.EnvInjection
 	if injection == nil {
 		return nil, nil
 	}
-	var additions []ContainerAddition
+	var mutations []ContainerMutation
 	var errs field.ErrorList
 	type containerRef struct{ rjob, container string }
 	seen, containers := map[containerRef]bool{}, ContainerIndex{}
@@ -202,11 +202,11 @@ func buildEnvInjectionTargets(in Input) ([]ContainerAddition, field.ErrorList) {
 					rjob.Name, ContainerNames(pod.InitContainers, pod.Containers))))
 			default:
 				seen[ref] = true
-				additions = append(additions, ContainerAddition{ReplicatedJob: rjob.Name, Container: name, Env: torchEnv(in)})
+				mutations = append(mutations, ContainerMutation{ReplicatedJob: rjob.Name, Container: name, Env: torchEnv(in)})
 			}
 		}
 	}
-	return additions, errs
+	return mutations, errs
 }
 
 func newNotFoundError(path *field.Path, name, detail string) *field.Error {

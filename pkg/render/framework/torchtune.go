@@ -45,7 +45,7 @@ const (
 	overrideUseDoRA      = "model.use_dora"
 )
 
-// runtimeOnlyOverrides are the overrides that only the runtime can set, because they depend on its volumes.
+// runtimeOnlyOverrides lists the config options that only the runtime can set, because they depend on its volumes.
 var runtimeOnlyOverrides = []string{"output_dir", "tokenizer.path", "tokenizer.merges_file", "checkpointer.checkpoint_dir"}
 
 // fineTuningConfig combines a fine-tuning method with a topology.
@@ -157,7 +157,7 @@ func overrideEnabled(in Input, name string) bool {
 	})
 }
 
-// validateFineTuningConfig rejects a combination of method and topology for which torchtune provides no config.
+// validateFineTuningConfig returns an error if torchtune has no config for the given method and topology.
 func validateFineTuningConfig(in Input, model string, selected fineTuningConfig) field.ErrorList {
 	configs := torchtuneConfigs[model]
 	has := func(method, topology string) bool { return slices.Contains(configs, method+topology) }
@@ -203,7 +203,7 @@ func devicesPerNodeField(in Input) (*field.Path, string) {
 	return trainerPath.Child("resourcesPerNode"), fmt.Sprintf("%d GPUs", nodeGPUs(in))
 }
 
-// validateOverrides rejects arguments that override runtimeOnlyOverrides.
+// validateOverrides rejects arguments that set an option listed in runtimeOnlyOverrides.
 func validateOverrides(in Input) field.ErrorList {
 	if in.Trainer == nil {
 		return nil

@@ -14,8 +14,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// torchtuneInput returns the Input of a single-node TrainJob that replaces the runtime's entire command with
-// `tune run`.
+// torchtuneInput returns an Input for a single-node TrainJob that replaces the runtime's entire command with `tune run`.
 func torchtuneInput(runtime string, change ...func(*Input)) Input {
 	return newInput(append([]func(*Input){func(in *Input) {
 		in.Nodes = 1
@@ -162,9 +161,9 @@ func TestTorchtuneEnv(t *testing.T) {
 				t.Fatal(errs)
 			}
 			got := map[string][]string{}
-			for _, addition := range out.Containers {
-				for _, env := range addition.Env {
-					got[addition.Container] = append(got[addition.Container], env.Name)
+			for _, mutation := range out.Containers {
+				for _, env := range mutation.Env {
+					got[mutation.Container] = append(got[mutation.Container], env.Name)
 				}
 			}
 			if diff := cmp.Diff(map[string][]string{"node": tc.want, "wait": all}, got); diff != "" {
@@ -185,7 +184,7 @@ func TestTorchtuneRuntimeOverrides(t *testing.T) {
 	out, errs := Build(in)
 	if diff := cmp.Diff([]string{"full_finetune_single_device", "--config", "llama3_2/1B_full_single_device"},
 		out.Containers[0].Command); diff != "" || len(errs) > 0 {
-		t.Errorf("unexpected errors %v or command (-want +got):\n%s", errs, diff)
+		t.Errorf("unexpected command (errors: %v) (-want +got):\n%s", errs, diff)
 	}
 }
 

@@ -59,7 +59,7 @@ func schedulerForKind(kind schema.GroupVersionKind) *scheduler {
 	return nil
 }
 
-// Kinds returns the kinds of gang scheduling resources created for TrainJobs that use the runtime.
+// Kinds returns the gang scheduling resource kinds that the runtime requires.
 func Kinds(runtime *trainer.TrainingRuntimeSpec) []schema.GroupVersionKind {
 	var kinds []schema.GroupVersionKind
 	for _, s := range schedulers {
@@ -78,8 +78,8 @@ func InstallHint(kind schema.GroupVersionKind) string {
 	return "install its CRD"
 }
 
-// DroppedFields returns the fields that are set in desired but were dropped from stored by the API server, along
-// with the feature gate that each field requires.
+// DroppedFields compares desired with stored and returns the fields that the API server dropped, along with the feature
+// gate that each field requires.
 func DroppedFields(desired, stored *unstructured.Unstructured) []string {
 	s := schedulerForKind(desired.GroupVersionKind())
 	if s == nil {
@@ -112,7 +112,7 @@ func Build(in Input) ([]*unstructured.Unstructured, field.ErrorList) {
 	}
 }
 
-// policyPath is the path of the third-party schedulers' settings in a runtime.
+// policyPath is the field path of a runtime's spec.podGroupPolicy.
 var policyPath = field.NewPath("spec", "podGroupPolicy")
 
 // getPodGroupPolicy returns a runtime's spec.podGroupPolicy, or its zero value.

@@ -53,7 +53,7 @@ func newInput(policy *trainer.PodGroupPolicy, jobs ...jobset.ReplicatedJob) Inpu
 	}
 }
 
-// mustBuildOne builds a gang that consists of a single object.
+// mustBuildOne calls Build and expects exactly one object.
 func mustBuildOne(t *testing.T, in Input) *unstructured.Unstructured {
 	t.Helper()
 	objects, errs := Build(in)

@@ -238,7 +238,7 @@ func validatePriorityClasses(members []*jobset.ReplicatedJob) field.ErrorList {
 	return errs
 }
 
-// jobPath returns the path of a replicated job's Job spec in a runtime.
+// jobPath returns the field path of a replicated job's JobSpec.
 func jobPath(name string) *field.Path {
 	return field.NewPath("spec", "template", "spec", "replicatedJobs").Key(name).Child("template", "spec")
 }
@@ -270,8 +270,8 @@ func removeNullFields(value any) {
 	}
 }
 
-// UnschedulableReason returns kube-scheduler's reason for not scheduling a PodGroup, or "" if there is
-// none or the object belongs to another scheduler.
+// UnschedulableReason returns the reason why kube-scheduler cannot schedule a PodGroup, or "" if there is none or the
+// object belongs to another scheduler.
 func UnschedulableReason(group *unstructured.Unstructured) string {
 	var podGroup schedulingv1beta1.PodGroup
 	if group.GroupVersionKind() != podGroupKind || runtime.DefaultUnstructuredConverter.FromUnstructured(group.Object, &podGroup) != nil {

@@ -230,7 +230,7 @@ func TestKinds(t *testing.T) {
 				}
 			}
 			if diff := cmp.Diff(built, Kinds(in.Runtime)); diff != "" {
-				t.Errorf("Kinds() does not match the built objects (-built +got):\n%s", diff)
+				t.Errorf("unexpected Kinds() result (-want +got):\n%s", diff)
 			}
 		})
 	}
