@@ -57,7 +57,8 @@ func countGPUs(objects *Objects, recorded []trainer.ClaimTemplateStatus) (map[st
 			if source == nil || ptr.Deref(source.ResourceClaimTemplateName, "") == "" {
 				continue // An existing ResourceClaim is shared by all pods, so it is excluded from the per-node GPU count.
 			}
-			template, list := trainer.ClaimTemplateStatus{Name: *source.ResourceClaimTemplateName, Request: claim.Request}, &objects.UnresolvedTemplates
+			template := trainer.ClaimTemplateStatus{Name: *source.ResourceClaimTemplateName, Request: claim.Request}
+			list := &objects.UnresolvedTemplates
 			if i := slices.IndexFunc(recorded, func(r trainer.ClaimTemplateStatus) bool {
 				return r.Name == template.Name && r.Request == template.Request
 			}); i >= 0 {

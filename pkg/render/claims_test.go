@@ -93,7 +93,7 @@ func TestFrameworksWithResourceClaims(t *testing.T) {
 				t.Errorf("expected the rendered objects to contain %s, got:\n%s", tc.want, got)
 			}
 			if objects.GPUsPerNode != tc.gpus || len(objects.ClaimTemplates) != 1 || len(objects.UnresolvedTemplates) != 0 {
-				t.Errorf("got GPUsPerNode=%d, ClaimTemplates=%v, UnresolvedTemplates=%v, want %d GPUs and a single entry in ClaimTemplates",
+				t.Errorf("got GPUsPerNode=%d, ClaimTemplates=%v, UnresolvedTemplates=%v, want %d GPUs and one entry in ClaimTemplates",
 					objects.GPUsPerNode, objects.ClaimTemplates, objects.UnresolvedTemplates, tc.gpus)
 			}
 		})

@@ -390,7 +390,7 @@ func checkMPI(t *testing.T, seed uint64, objects *Objects, policy trainer.MPIMLP
 		t.Fatalf("seed %d: expected %d worker pods", seed, workers)
 	}
 	if workers == 0 && strings.Contains(toJSON(t, objects.JobSet.Spec.SuccessPolicy), `"node"`) {
-		t.Fatalf("seed %d: expected the success policy not to target the removed workers", seed)
+		t.Fatalf("seed %d: expected the success policy not to reference the omitted worker job", seed)
 	}
 }
 

@@ -135,7 +135,7 @@ func TestStepReplicas(t *testing.T) {
 	}
 }
 
-func TestHostNames(t *testing.T) {
+func TestDNSHostnames(t *testing.T) {
 	cases := map[string]struct {
 		network *jobset.Network
 		policy  bool

@@ -19,7 +19,7 @@ func withTwoReplicas(spec *trainer.TrainingRuntimeSpec) {
 	framework.FindReplicatedJob(&spec.Template.Spec, "node").Replicas = 2
 }
 
-func TestRanksAcrossReplicas(t *testing.T) {
+func TestMultiReplicaRanks(t *testing.T) {
 	for variable, source := range map[string]trainer.MLPolicySource{
 		"JAX_PROCESS_ID": {JAX: &trainer.JAXMLPolicySource{}},
 		"DMLC_TASK_ID":   {XGBoost: &trainer.XGBoostMLPolicySource{}},
@@ -53,7 +53,7 @@ func TestRanksAcrossReplicas(t *testing.T) {
 	}
 }
 
-func TestAddressesAcrossReplicas(t *testing.T) {
+func TestMultiReplicaAddresses(t *testing.T) {
 	for name, tc := range map[string]struct {
 		runtime  Runtime
 		nodes    int32

@@ -114,7 +114,7 @@ func TestRuntimeKustomization(t *testing.T) {
 	}
 }
 
-// projectImage is the prefix of the image that is built from this repository. It has no registry because administrators choose one.
+// projectImage is the name prefix of this project's image. It omits the registry, which administrators configure.
 const projectImage = "preflight:"
 
 // An image without a registry or a pinned tag can resolve differently between clusters and over time.

@@ -118,7 +118,7 @@ func setPodCount(rjob *jobset.ReplicatedJob, count int32) {
 	rjob.Template.Spec.Completions = ptr.To(count)
 }
 
-// annotateRanks sets the annotations used to compute a pod's node rank. Annotations with default values are omitted.
+// annotateRanks sets the annotations that are used to compute a pod's node rank. Annotations with default values are omitted.
 func annotateRanks(spec *jobset.JobSetSpec, policy *trainer.MLPolicy, trainerJob string) {
 	for name, first := range framework.FirstRanks(policy, trainerJob) {
 		rjob := framework.FindReplicatedJob(spec, name)

@@ -213,7 +213,7 @@ func TestResourcesPerNode(t *testing.T) {
 	}
 }
 
-func TestProcessCountAfterMerge(t *testing.T) {
+func TestNumProcPerNodeUsesMergedResources(t *testing.T) {
 	runtime := torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
 		trainerContainer(spec).Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("4")}
 	})

@@ -91,8 +91,7 @@ func TestUpdateSuspended(t *testing.T) {
 	}
 }
 
-// The annotation distinguishes Jobs created before an entry was removed from Jobs created afterward. It changes
-// only when another entry is removed.
+// The annotation identifies Jobs that were created from an outdated pod template. It changes only when an entry is removed.
 func TestTemplateGenerationAnnotation(t *testing.T) {
 	jobWithSelector := func(keys ...string) *trainer.TrainJob {
 		selector := map[string]string{}

@@ -54,7 +54,7 @@ func encode(job *trainer.TrainJob, runtime *Runtime, convert func([]byte) ([]byt
 // toYAML converts the JSON of a typed runtime to YAML.
 func toYAML(data []byte) ([]byte, error) {
 	if bytes.ContainsFunc(data, isUnprintable) {
-		return toVerifiedYAML(data)
+		return toLosslessYAML(data)
 	}
 	return yaml.JSONToYAML(data) // The conversion is lossless here, and verifying it would double the cost.
 }
@@ -69,7 +69,7 @@ func EncodeExternal(job *trainer.TrainJob, runtime *unstructured.Unstructured) (
 		if err != nil {
 			return nil, err
 		}
-		return toVerifiedYAML(data)
+		return toLosslessYAML(data)
 	})
 }
 
@@ -112,9 +112,9 @@ func dropLargestAnnotations(annotations map[string]string, excess int) map[strin
 	return kept
 }
 
-// toVerifiedYAML converts JSON to block-style YAML if the result decodes to the same value. Otherwise,
+// toLosslessYAML converts JSON to block-style YAML if the result decodes to the same value. Otherwise,
 // and for deeply nested values, it returns the JSON, which is also valid YAML.
-func toVerifiedYAML(data []byte) ([]byte, error) {
+func toLosslessYAML(data []byte) ([]byte, error) {
 	var want any
 	if err := utiljson.Unmarshal(data, &want); err != nil {
 		return nil, err

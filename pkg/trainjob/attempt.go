@@ -10,9 +10,9 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// IsSameAttempt reports whether the observed JobSet is still in the attempt described by the status, even if that attempt
-// is not ready yet. It returns false if the pods were replaced because of a restart, a suspension, or a recreated Job
-// or JobSet.
+// IsSameAttempt reports whether the observed JobSet is still running the attempt that is recorded in the status, even
+// if that attempt is not ready yet. It returns false if the pods were replaced because of a restart, a suspension, or a
+// recreated Job or JobSet.
 func IsSameAttempt(status *trainer.TrainJobStatus, observed Observed) bool {
 	js := observed.JobSet
 	if js == nil || JobSetSuspended(js) {

@@ -21,9 +21,9 @@ func RuntimeKind(job *trainer.TrainJob) schema.GroupKind {
 	}
 }
 
-// WithOtherRuntimeKind returns a shallow copy of a TrainJob that refers to a TrainingRuntime instead of a
+// WithAlternateRuntimeKind returns a shallow copy of a TrainJob that refers to a TrainingRuntime instead of a
 // ClusterTrainingRuntime, or the reverse. It is used to detect a wrong or omitted spec.runtimeRef.kind.
-func WithOtherRuntimeKind(job *trainer.TrainJob) *trainer.TrainJob {
+func WithAlternateRuntimeKind(job *trainer.TrainJob) *trainer.TrainJob {
 	other := *job
 	other.Spec.RuntimeRef.Kind = new(trainer.TrainingRuntimeKind)
 	if RuntimeKind(job).Kind == trainer.TrainingRuntimeKind {
@@ -32,7 +32,7 @@ func WithOtherRuntimeKind(job *trainer.TrainJob) *trainer.TrainJob {
 	return &other
 }
 
-// DescribeRuntime formats the TrainJob's runtime kind and the given name for a message.
+// DescribeRuntime formats the TrainJob's runtime kind and the given name for use in messages.
 func DescribeRuntime(job *trainer.TrainJob, name string) string {
 	kind := RuntimeKind(job)
 	switch {

@@ -25,8 +25,8 @@ func PodCacheIsStale(job *trainer.TrainJob, next *trainer.TrainJobStatus, observ
 		(isPreflightReportPending(js, next.Preflight) || (CurrentFailure(next, js) == nil && observed.Pods.Active.Len() > 0))
 }
 
-// CurrentFailure returns status.lastFailure if it occurred in the JobSet's current attempt and
-// since the last resume. It returns nil otherwise, or if the JobSet is nil.
+// CurrentFailure returns status.lastFailure if it occurred during the JobSet's current attempt and after the JobSet was
+// last resumed. It returns nil otherwise, or if the JobSet is nil.
 func CurrentFailure(status *trainer.TrainJobStatus, js *jobset.JobSet) *trainer.Failure {
 	if f := status.LastFailure; f != nil && js != nil && f.Attempt == js.Status.Restarts && !isFailureOutdated(f, status, js) {
 		return f
@@ -63,8 +63,8 @@ func failurePrecedence(f *trainer.Failure) int {
 	return 3
 }
 
-// rootCause returns the new status.lastFailure. It selects the most likely root cause in the latest attempt
-// from the recorded failure and the pod failures. On a tie, it prefers the recorded failure, then the first pod failure.
+// rootCause returns the new status.lastFailure. It compares the recorded failure with the pod failures and selects the
+// most likely root cause of the latest attempt. On a tie, it prefers the recorded failure, then the first pod failure.
 func rootCause(status *trainer.TrainJobStatus, js *jobset.JobSet, failures []*trainer.Failure) *trainer.Failure {
 	cause := status.LastFailure
 	for _, f := range failures {

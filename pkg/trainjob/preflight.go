@@ -10,7 +10,7 @@ import (
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
-// Reasons that a JobSet's Failed condition can have after a preflight check fails. These constants are not exported
+// Possible reasons for the JobSet's Failed condition after a preflight failure. These constants are not exported
 // by the JobSet API package.
 const (
 	jobSetReasonFailurePolicy = "FailJobSetFailurePolicyAction"
@@ -26,12 +26,13 @@ const MaxReschedules = 5
 // failure policy does not handle.
 func StoppedByPreflight(job *trainer.TrainJob) bool {
 	status := &job.Status
-	return (exceedsRescheduleLimit(status.Preflight) || hasFatalElasticPreflight(status)) && FailedWithReason(job, status.Preflight.Reason)
+	return (exceedsRescheduleLimit(status.Preflight) || isElasticWithFatalPreflightResult(status)) &&
+		FailedWithReason(job, status.Preflight.Reason)
 }
 
-// hasFatalElasticPreflight reports whether an elastic TrainJob has a fatal preflight result. The controller must fail
+// isElasticWithFatalPreflightResult reports whether an elastic TrainJob has a fatal preflight result. The controller must fail
 // such a TrainJob, because its Job would keep replacing the failed pod.
-func hasFatalElasticPreflight(status *trainer.TrainJobStatus) bool {
+func isElasticWithFatalPreflightResult(status *trainer.TrainJobStatus) bool {
 	return status.Elastic != nil && status.Preflight != nil && status.Preflight.Outcome == string(report.Fatal)
 }
 
@@ -39,8 +40,8 @@ func exceedsRescheduleLimit(result *trainer.PreflightStatus) bool {
 	return result != nil && result.Reschedules > MaxReschedules
 }
 
-// isPreflightReportPending reports whether the JobSet may have failed because of a preflight check whose report
-// has not been observed yet.
+// isPreflightReportPending reports whether the JobSet may have failed because of a preflight check, but the report has
+// not been observed yet.
 func isPreflightReportPending(js *jobset.JobSet, result *trainer.PreflightStatus) bool {
 	if !preflightMayHaveFailed(js) || isPreflightFailure(js, result) {
 		return false

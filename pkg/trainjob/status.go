@@ -19,7 +19,7 @@ import (
 // maxStatusMessage is the API's limit for status.message and condition messages, in bytes.
 const maxStatusMessage = 32768
 
-// Observed is the input from which Next computes a status. The zero value means that the
+// Observed holds the observed state that Next uses to compute the status. The zero value means that the
 // TrainJob has no JobSet, no pods and no errors.
 type Observed struct {
 	// JobSet is the JobSet that the TrainJob controls, or nil.
@@ -149,7 +149,7 @@ func nextState(job *trainer.TrainJob, observed Observed, next *trainer.TrainJobS
 			"before it could be restarted. To trigger a restart, the training code must exit with a non-zero code on SIGTERM", failure)
 	case end != nil && end.Type == string(jobset.JobSetCompleted):
 		return trainer.TrainJobComplete, end.Reason, end.Message
-	case isPreflightFailure(observed.JobSet, next.Preflight), hasFatalElasticPreflight(next):
+	case isPreflightFailure(observed.JobSet, next.Preflight), isElasticWithFatalPreflightResult(next):
 		return trainer.TrainJobFailed, next.Preflight.Reason, preflightMessage(next.Preflight)
 	case end != nil && next.Stall != nil && next.Stall.DeadlineExceeded:
 		return trainer.TrainJobFailed, trainer.ReasonProgressDeadlineExceeded, appendCause(fmt.Sprintf(
@@ -210,8 +210,9 @@ func runningMessage(observed Observed, next *trainer.TrainJobStatus) (message st
 			message = fmt.Sprintf("At least %d training nodes are ready", elastic.MinNodes)
 		case (succeeded > 0 || next.State == trainer.TrainJobRunning || next.Attempt != nil) &&
 			ready+succeeded >= rjob.Replicas*ptr.Deref(rjob.Template.Spec.Parallelism, 1):
-			// A Job briefly counts an exiting pod as neither ready nor succeeded, so only the pod counts determine when the
-			// TrainJob stops being Running. They are also used to clear a stall, even if the JobSet status is stale.
+			// A Job briefly counts an exiting pod as neither ready nor succeeded, so only the pod counts determine when
+			// the TrainJob leaves the Running state. They are also used to detect recovery from a stall, even if the
+			// JobSet status is stale.
 		default:
 			allReady = false
 		}

@@ -103,8 +103,9 @@ func TTLExpired(job *trainer.TrainJob, now time.Time) bool {
 	return ok && !now.Before(expiry)
 }
 
-// DeadlineStart returns the time from which the deadline is measured, and whether it is a resume time. A resume that
-// is not yet recorded in the status is treated as happening now, so that the TrainJob does not fail prematurely.
+// DeadlineStart returns the time from which the deadline is measured, and whether it is a resume time. If the TrainJob
+// was resumed but the status does not reflect that yet, the current time is used, so that the TrainJob does not fail
+// prematurely.
 func DeadlineStart(job *trainer.TrainJob, from DeadlineFrom, now time.Time) (start time.Time, resumed bool) {
 	created := job.CreationTimestamp.Time
 	if from != DeadlineFromResume {
@@ -123,7 +124,7 @@ func resumeTime(job *trainer.TrainJob, now metav1.Time) *metav1.Time {
 	condition := meta.FindStatusCondition(job.Status.Conditions, string(trainer.TrainJobSuspended))
 	wasSuspended := job.Status.State == trainer.TrainJobSuspended || (condition != nil && condition.Status != metav1.ConditionFalse)
 	switch {
-	case !IsSuspended(job) && (wasSuspended || wasEditedBeforeFirstSync(job)):
+	case !IsSuspended(job) && (wasSuspended || specChangedBeforeFirstSync(job)):
 		return &now
 	case condition != nil && condition.Status == metav1.ConditionFalse:
 		return condition.LastTransitionTime.DeepCopy() // Kubeflow Trainer records a resume this way.
@@ -131,9 +132,9 @@ func resumeTime(job *trainer.TrainJob, now metav1.Time) *metav1.Time {
 	return job.Status.ResumeTime.DeepCopy()
 }
 
-// wasEditedBeforeFirstSync reports whether the spec changed before any controller wrote a status.
+// specChangedBeforeFirstSync reports whether the spec changed before any controller wrote a status.
 // Until then the spec can change only when the TrainJob is being suspended or is already suspended.
-func wasEditedBeforeFirstSync(job *trainer.TrainJob) bool {
+func specChangedBeforeFirstSync(job *trainer.TrainJob) bool {
 	if job.Status.State != "" || meta.FindStatusCondition(job.Status.Conditions, string(trainer.TrainJobSuspended)) != nil {
 		return false
 	}

@@ -120,9 +120,9 @@ const (
 	NotOwned Ownership = iota
 	// Owned means that this TrainJob controls the object.
 	Owned
-	// OwnedByPredecessor means that a deleted TrainJob with the same name controls the object, so the
+	// OwnedByDeletedTrainJob means that a deleted TrainJob with the same name controls the object, so the
 	// garbage collector will delete it.
-	OwnedByPredecessor
+	OwnedByDeletedTrainJob
 )
 
 // GetOwnership classifies an object by its controller reference.
@@ -134,7 +134,7 @@ func GetOwnership(job *trainer.TrainJob, object metav1.Object) Ownership {
 	case owner.UID == job.UID:
 		return Owned
 	}
-	return OwnedByPredecessor
+	return OwnedByDeletedTrainJob
 }
 
 // GetTrainJobOwner returns the object's controller reference if it refers to a TrainJob, or nil.
@@ -152,7 +152,7 @@ func CheckOwner(job *trainer.TrainJob, kind string, object metav1.Object, reason
 	switch GetOwnership(job, object) {
 	case Owned:
 		return nil
-	case OwnedByPredecessor:
+	case OwnedByDeletedTrainJob:
 		return Errorf(reason, "%s %q belongs to a deleted TrainJob with the same name. "+
 			"This TrainJob will start once the object is garbage collected. If it is not deleted, check its finalizers.", kind, object.GetName())
 	}

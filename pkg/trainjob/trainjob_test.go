@@ -93,10 +93,11 @@ func TestOwnership(t *testing.T) {
 	}{
 		"this TrainJob":       {func(*metav1.OwnerReference) {}, Owned, ""},
 		"another API version": {func(r *metav1.OwnerReference) { r.APIVersion = "trainer.kubeflow.org/v1" }, Owned, ""},
-		"an older TrainJob":   {func(r *metav1.OwnerReference) { r.UID = "older" }, OwnedByPredecessor, "belongs to a deleted TrainJob"},
-		"another TrainJob":    {func(r *metav1.OwnerReference) { r.Name, r.UID = "b", "b" }, NotOwned, "already exists"},
-		"another group":       {func(r *metav1.OwnerReference) { r.APIVersion = "example.com/v1" }, NotOwned, "already exists"},
-		"not the controller":  {func(r *metav1.OwnerReference) { r.Controller = nil }, NotOwned, "already exists"},
+		"an older TrainJob": {func(r *metav1.OwnerReference) { r.UID = "older" }, OwnedByDeletedTrainJob,
+			"belongs to a deleted TrainJob"},
+		"another TrainJob":   {func(r *metav1.OwnerReference) { r.Name, r.UID = "b", "b" }, NotOwned, "already exists"},
+		"another group":      {func(r *metav1.OwnerReference) { r.APIVersion = "example.com/v1" }, NotOwned, "already exists"},
+		"not the controller": {func(r *metav1.OwnerReference) { r.Controller = nil }, NotOwned, "already exists"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			object := &metav1.ObjectMeta{Name: "x", OwnerReferences: []metav1.OwnerReference{OwnerReference(newJob())}}

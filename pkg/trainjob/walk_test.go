@@ -25,11 +25,11 @@ var allStates = []trainer.TrainJobState{
 	trainer.TrainJobPending, trainer.TrainJobRunning, trainer.TrainJobSuspended, trainer.TrainJobComplete, trainer.TrainJobFailed,
 }
 
-// TestNextRandomWalk checks the invariants of Next over random sequences of observations, using fixed seeds.
-func TestNextRandomWalk(t *testing.T) {
+// TestNextRandomized checks the invariants of Next over random sequences of observations, using fixed seeds.
+func TestNextRandomized(t *testing.T) {
 	transitions := sets.New[[2]trainer.TrainJobState]()
 	for seed := range int64(150) {
-		w := newRandomWalk(t, rand.NewSource(seed))
+		w := newStatusSimulator(t, rand.NewSource(seed))
 		for range 40 {
 			from := w.job.Status.State
 			w.sync(w.randomObservation())
@@ -58,7 +58,7 @@ func FuzzStatus(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, path []byte, text string, repeat uint16) {
 		source := &byteSource{remaining: path[:min(len(path), 1000)]}
-		w := newRandomWalk(t, source)
+		w := newStatusSimulator(t, source)
 		for len(source.remaining) > 0 {
 			w.sync(w.randomObservation())
 			w.simulateExternalWrites()
@@ -84,24 +84,24 @@ func (s *byteSource) Int63() int64 {
 	return int64(next) << 32 // Intn uses the upper half.
 }
 
-// randomWalk simulates a TrainJob whose status is computed from random observations while other clients edit it.
-type randomWalk struct {
+// statusSimulator simulates a TrainJob whose status is computed from random observations while other clients edit it.
+type statusSimulator struct {
 	t      *testing.T
 	random *rand.Rand
 	job    *trainer.TrainJob
 	now    time.Time
 }
 
-func newRandomWalk(t *testing.T, source rand.Source) *randomWalk {
-	w := &randomWalk{t: t, random: rand.New(source), now: builders.Epoch}
+func newStatusSimulator(t *testing.T, source rand.Source) *statusSimulator {
+	w := &statusSimulator{t: t, random: rand.New(source), now: builders.Epoch}
 	w.job = newJob(builders.TTL(60), builders.Deadline(600), builders.Suspend(w.oneIn(2)))
 	return w
 }
 
-func (w *randomWalk) oneIn(n int) bool { return w.random.Intn(n) == 0 }
+func (w *statusSimulator) oneIn(n int) bool { return w.random.Intn(n) == 0 }
 
 // randomObservation returns a random Observed. Terminal states are rare, so that each test runs for many steps.
-func (w *randomWalk) randomObservation() Observed {
+func (w *statusSimulator) randomObservation() Observed {
 	var observed Observed
 	if !w.oneIn(4) {
 		var statuses []jobset.ReplicatedJobStatus
@@ -131,7 +131,7 @@ func (w *randomWalk) randomObservation() Observed {
 	return observed
 }
 
-func (w *randomWalk) simulateExternalWrites() {
+func (w *statusSimulator) simulateExternalWrites() {
 	status, now := &w.job.Status, metav1.NewTime(w.now).Rfc3339Copy()
 	setCondition := func(conditionType string, value metav1.ConditionStatus) {
 		meta.SetStatusCondition(&status.Conditions, metav1.Condition{Type: conditionType, Status: value, Reason: "Theirs", LastTransitionTime: now})
@@ -159,7 +159,7 @@ func (w *randomWalk) simulateExternalWrites() {
 }
 
 // sync computes the next status, checks it and stores it.
-func (w *randomWalk) sync(observed Observed) {
+func (w *statusSimulator) sync(observed Observed) {
 	t := w.t
 	w.now = w.now.Add(time.Duration(w.random.Intn(5000)) * time.Millisecond)
 	job, js := w.job.DeepCopy(), observed.JobSet.DeepCopy()
@@ -188,7 +188,7 @@ func (w *randomWalk) sync(observed Observed) {
 	expectEqual(t, "status for the same observation an hour later", next, Next(w.job, observed, w.now))
 }
 
-func (w *randomWalk) checkUnfinished(old, next *trainer.TrainJobStatus) {
+func (w *statusSimulator) checkUnfinished(old, next *trainer.TrainJobStatus) {
 	t, now := w.t, metav1.NewTime(w.now).Rfc3339Copy()
 	if !slices.Contains(allStates, next.State) || next.Reason == "" {
 		t.Errorf("Invalid state %q", formatState(next))
@@ -224,7 +224,7 @@ func (w *randomWalk) checkUnfinished(old, next *trainer.TrainJobStatus) {
 }
 
 // checkPatch applies StatusPatch with the API server's merge patch library.
-func (w *randomWalk) checkPatch(next *trainer.TrainJobStatus) {
+func (w *statusSimulator) checkPatch(next *trainer.TrainJobStatus) {
 	patch, err := StatusPatch(w.job, next)
 	if err != nil {
 		w.t.Fatal(err)

@@ -26,7 +26,8 @@ import (
 )
 
 const (
-	// maxBodyBytes is the request size limit. It allows for an update with two objects of up to 3 MiB each, and the user info.
+	// maxBodyBytes is the request size limit. It is large enough for the old and new objects (up to 3 MiB each) and the
+	// user info.
 	maxBodyBytes = 2*(3<<20) + 256<<10
 	// maxSmallBodyBytes is the largest body that is read without acquiring a semaphore. It is large enough for most
 	// requests, and is comparable to the per-connection memory overhead.

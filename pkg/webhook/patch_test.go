@@ -26,9 +26,9 @@ func marshalPatch(sent, defaulted *trainer.TrainJob) ([]byte, error) {
 	return json.Marshal(operations)
 }
 
-// getVerifiedPatch applies defaults to an update of a Kueue-managed TrainJob and returns the patch. It checks
+// computeAndVerifyPatch applies defaults to an update of a Kueue-managed TrainJob and returns the patch. It checks
 // that applying the patch to the submitted JSON produces the defaulted TrainJob.
-func getVerifiedPatch(t *testing.T, oldSpec, sentSpec string) string {
+func computeAndVerifyPatch(t *testing.T, oldSpec, sentSpec string) string {
 	t.Helper()
 	raw := func(spec string) []byte {
 		return fmt.Appendf(nil, `{"metadata":{"labels":{%q:"q"}},"spec":%s}`, trainer.LabelKueueQueueName, spec)
@@ -78,7 +78,7 @@ func TestDefaultingPatch(t *testing.T) {
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			if diff := cmp.Diff(tc.want, getVerifiedPatch(t, tc.old, tc.sent)); diff != "" {
+			if diff := cmp.Diff(tc.want, computeAndVerifyPatch(t, tc.old, tc.sent)); diff != "" {
 				t.Errorf("unexpected patch (-want +got):\n%s", diff)
 			}
 		})
@@ -108,6 +108,6 @@ func FuzzDefaultingPatch(f *testing.F) {
 			}
 			return string(data)
 		}
-		getVerifiedPatch(t, random(), random())
+		computeAndVerifyPatch(t, random(), random())
 	})
 }

@@ -69,7 +69,7 @@ func (w *trainJobWebhook) validate(ctx context.Context, request *admissionv1.Adm
 		review = validation.ValidateUnsupported(old, job, w.ExternalKinds)
 	case old == nil:
 		review, err = w.validateCreate(ctx, job)
-		if other := trainjob.WithOtherRuntimeKind(job); len(review.Errors) > 0 && w.getCachedRuntime(other) != nil {
+		if other := trainjob.WithAlternateRuntimeKind(job); len(review.Errors) > 0 && w.getCachedRuntime(other) != nil {
 			review.SuggestRuntime(job, other)
 		}
 	default:

@@ -18,7 +18,7 @@ type auditLog struct {
 	all         []cluster.AuditEvent
 }
 
-// newAuditLog returns an auditLog that collects the requests that user makes from now on.
+// newAuditLog returns an auditLog that collects all subsequent requests from user.
 func (env *environment) newAuditLog(ctx context.Context, user string) (*auditLog, error) {
 	now, err := env.cluster.AuditPosition(ctx)
 	return &auditLog{environment: env, user: user, next: now}, err

@@ -66,7 +66,7 @@ func (env *environment) measureBurst(ctx context.Context, s *subject, n int) err
 	return env.runToCompletion(ctx, recorder, s, done)
 }
 
-// runToCompletion drives up to 250 TrainJobs of a burst to completion and counts the resulting writes.
+// runToCompletion completes up to 250 of the burst's TrainJobs and counts the resulting writes.
 func (env *environment) runToCompletion(ctx context.Context, recorder *recorder, s *subject, done *burstResult) error {
 	jobs := done.jobs[:min(len(done.jobs), 250)]
 	for _, step := range []struct {

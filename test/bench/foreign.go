@@ -17,12 +17,12 @@ import (
 	"github.com/trainjob/controller/test/cluster"
 )
 
-// runForeignScenario measures the controller's overhead from changes to unrelated objects.
+// runForeignScenario measures the controller's overhead when unrelated objects change.
 func (b *bench) runForeignScenario(ctx context.Context) error {
 	n := b.options.foreign
 	return b.forEachController(ctx, cluster.APIServerOnly(), nil, func(ctx context.Context, env *environment, c command) error {
 		b.logf("measuring %s with %d TrainJobs while unrelated objects change", c.name, n)
-		seeder, err := env.newSeederForPhases(ctx, c)
+		seeder, err := env.newMixedPhaseSeeder(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -90,7 +90,7 @@ func (env *environment) measureChurn(ctx context.Context, recorder *recorder, s 
 		return err
 	}
 	recorder.add("requests other than watches and the Lease", "", float64(countRequests(auditLog.all, isNotWatchOrLease)))
-	return env.recordProbe(ctx, recorder, "new TrainJob afterward, create to JobSet")
+	return env.recordProbeLatency(ctx, recorder, "new TrainJob afterward, create to JobSet")
 }
 
 func unrelatedObjectName(i int) string { return fmt.Sprintf("unrelated-%d", i) }

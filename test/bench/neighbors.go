@@ -15,7 +15,7 @@ import (
 	"github.com/trainjob/controller/test/cluster"
 )
 
-// Latency metrics for a new TrainJob while the controller is under load from another namespace.
+// Names of the latency metrics for the noisy neighbor scenario.
 const (
 	latencyDuringBurst     = "new TrainJob during the burst, create to JobSet"
 	latencyDuringLargeJobs = "new TrainJob alongside oversized TrainJobs, create to JobSet"

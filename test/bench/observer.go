@@ -29,7 +29,7 @@ type observer struct {
 	errs         []error
 }
 
-// observation holds the timestamps of one TrainJob. A zero time means that the event has not been observed.
+// observation holds the timestamps observed for one TrainJob. A zero time means that the event has not been observed.
 type observation struct {
 	created  time.Time
 	jobSet   time.Time

@@ -115,7 +115,7 @@ func (env *environment) measureReports(ctx context.Context, recorder *recorder, 
 		return err
 	}
 	burst.auditLog.all, burst.start = nil, time.Now()
-	if err := reportWithNewTokens(ctx, recorder, client, serverURL, all); err != nil {
+	if err := sendInitialReports(ctx, recorder, client, serverURL, all); err != nil {
 		return err
 	}
 	env.bench.logf("all %d tokens were accepted after %v", len(all), time.Since(burst.start).Round(time.Second))
@@ -142,11 +142,11 @@ func (env *environment) measureReports(ctx context.Context, recorder *recorder, 
 	return env.verifyStatusWrites(ctx, recorder, burst, start, elapsed)
 }
 
-var errUnavailable = errors.New("report failed with status 503: the token could not be reviewed")
+var errUnavailable = errors.New("report failed with status 503: token review unavailable")
 
-// reportWithNewTokens sends reports from each rank until its token is accepted. The concurrency deliberately exceeds
+// sendInitialReports sends reports from each rank until its token is accepted. The concurrency deliberately exceeds
 // the controller's limit on pending token reviews.
-func reportWithNewTokens(ctx context.Context, recorder *recorder, client *http.Client, serverURL string, all []rank) error {
+func sendInitialReports(ctx context.Context, recorder *recorder, client *http.Client, serverURL string, all []rank) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var unavailable atomic.Int64
@@ -188,8 +188,8 @@ func (env *environment) sendReports(ctx context.Context, client *http.Client, se
 	return latencies, err
 }
 
-// verifyStatusWrites records the status write rate. It returns an error if any TrainJob had more than one write
-// per reportInterval, not counting the writes for its first and last report.
+// verifyStatusWrites records the status write rate. It returns an error if any TrainJob exceeded one write per
+// reportInterval, excluding its first and last reports.
 func (env *environment) verifyStatusWrites(ctx context.Context, recorder *recorder, burst *burstResult, start time.Time, elapsed time.Duration) error {
 	if _, err := burst.auditLog.waitForNoObjectWrites(ctx); err != nil {
 		return err

@@ -17,7 +17,7 @@ import (
 // runScaleScenario measures the startup time and memory usage of a controller with many TrainJobs and no pods.
 func (b *bench) runScaleScenario(ctx context.Context) error {
 	return b.forEachController(ctx, cluster.APIServerOnly(), nil, func(ctx context.Context, env *environment, c command) error {
-		seeder, err := env.newSeederForPhases(ctx, c)
+		seeder, err := env.newMixedPhaseSeeder(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -56,9 +56,9 @@ var phaseDistribution = []jobSetPhase{
 	phaseCompleted, phaseReady, phaseSuspended, phaseCompleted, phaseCompleted,
 }
 
-// newSeederForPhases runs the controller until there is one TrainJob for each entry of phaseDistribution. It then
+// newMixedPhaseSeeder runs the controller until there is one TrainJob for each entry of phaseDistribution. It then
 // stops the controller and returns a seeder that copies those TrainJobs.
-func (env *environment) newSeederForPhases(ctx context.Context, c command) (*seeder, error) {
+func (env *environment) newMixedPhaseSeeder(ctx context.Context, c command) (*seeder, error) {
 	namespace, err := env.newNamespace(ctx)
 	if err != nil {
 		return nil, err
@@ -88,7 +88,7 @@ func (env *environment) createJobsInPhases(ctx context.Context, s *subject, jobs
 			continue
 		}
 		started = append(started, job)
-		// Each TrainJob passes through all earlier phases.
+		// Each TrainJob transitions through the preceding phases first.
 		steps[phaseActive] = append(steps[phaseActive], job)
 		if phaseDistribution[i] != phaseActive {
 			steps[phaseReady] = append(steps[phaseReady], job)

@@ -168,7 +168,7 @@ func (s *seeder) waitForCaches(ctx context.Context) error {
 	return nil
 }
 
-// countCachedObjects returns the number of objects in the seeded namespace in the API server's watch cache. A list with a
+// countCachedObjects returns how many of the seeded namespace's objects are in the API server's watch cache. A list with a
 // minimum resourceVersion is always served from that cache.
 func (s *seeder) countCachedObjects(ctx context.Context, resource seededResource, resourceVersion string) (int64, error) {
 	body, err := s.environment.core.CoreV1().RESTClient().Get().

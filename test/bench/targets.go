@@ -13,7 +13,7 @@ type target struct {
 	bound            float64
 	// atLeast is true if bound is a minimum instead of a maximum.
 	atLeast bool
-	// relative applies bound to the ratio of this build's result to the previous build's result in the same run.
+	// relative is true if bound is relative to the previous build's result from the same run.
 	relative bool
 }
 
@@ -29,7 +29,7 @@ var targets = []target{
 	{scenario: "pods", metric: residentMemory, bound: 500},
 }
 
-// checkTargets prints a line for each target that the run has measured, and returns an error if any target is missed.
+// checkTargets prints a line for each measured target, and returns an error if any target is missed.
 func (r *results) checkTargets(out io.Writer) error {
 	fmt.Fprintln(out)
 	missed := 0

@@ -18,7 +18,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// Metric names for deadlines that expire in the same second.
+// Names of the metrics for simultaneous deadline expiry.
 const (
 	simultaneousDeadlines = "simultaneous deadlines"
 	statusWriteSuffix     = ": to status write"
@@ -195,7 +195,7 @@ func (env *environment) measureDeadlines(
 	if err := sleep(ctx, time.Until(expiry)); err != nil {
 		return err
 	}
-	if err := env.recordProbe(ctx, recorder, metric+": concurrent new TrainJob, create to JobSet"); err != nil {
+	if err := env.recordProbeLatency(ctx, recorder, metric+": concurrent new TrainJob, create to JobSet"); err != nil {
 		return err
 	}
 	deadline := func(job *trainer.TrainJob, _ observation) time.Time { return due[job.Name] }
@@ -212,8 +212,8 @@ func (env *environment) measureDeadlines(
 	return env.verifyJobsFailed(ctx, namespace, n, trainer.ReasonDeadlineExceeded)
 }
 
-// waitForExpiry waits until every TrainJob has failed and its JobSet has been deleted, and records how long
-// after the TrainJob's deadline each of these events occurred.
+// waitForExpiry waits until every TrainJob has failed and its JobSet has been deleted, and records the latency of both
+// events relative to the deadline.
 func (env *environment) waitForExpiry(
 	ctx context.Context,
 	recorder *recorder,
@@ -280,8 +280,8 @@ func (env *environment) waitForSetup(ctx context.Context, s *subject, jobs []*tr
 	return nil
 }
 
-// recordProbe creates a TrainJob and records its JobSet creation latency under the given metric name.
-func (env *environment) recordProbe(ctx context.Context, recorder *recorder, metric string) error {
+// recordProbeLatency creates a TrainJob and records its JobSet creation latency under the given metric name.
+func (env *environment) recordProbeLatency(ctx context.Context, recorder *recorder, metric string) error {
 	elapsed, err := env.probeLatency(ctx)
 	if err == nil {
 		recorder.recordDuration(metric, elapsed)
@@ -326,7 +326,7 @@ func (env *environment) measureTTLs(ctx context.Context, recorder *recorder, c c
 		if err := sleep(ctx, time.Until(expiry)); err != nil {
 			return err
 		}
-		if err := env.recordProbe(ctx, recorder, "simultaneous TTLs: concurrent new TrainJob, create to JobSet"); err != nil {
+		if err := env.recordProbeLatency(ctx, recorder, "simultaneous TTLs: concurrent new TrainJob, create to JobSet"); err != nil {
 			return err
 		}
 		if err := env.observer.waitForAll(ctx, "deletions", jobs, deletedAt); err != nil {

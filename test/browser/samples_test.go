@@ -156,7 +156,7 @@ func (s *sample) createPods() {
 	s.addEvent(corev1.EventTypeWarning, "FailedScheduling", "Pod", s.pods()[0].Name, unschedulable)
 }
 
-// start simulates pod startup: it creates the pods, schedules them after the queued duration, and adds an image pull delay.
+// start simulates pod startup: it creates the pods, schedules them after the given queue time, and adds an image pull delay.
 func (s *sample) start(queued time.Duration) {
 	s.createPods()
 	s.wait(queued)

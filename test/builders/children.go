@@ -10,7 +10,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 )
 
-// Job returns the Job that JobSet creates for a replicated job in the JobSet's current restart attempt.
+// Job returns the Job that JobSet creates for a replicated job. It has the JobSet's current restart count.
 func Job(js *jobset.JobSet, replicatedJob string, opts ...func(*batchv1.Job)) *batchv1.Job {
 	job := &batchv1.Job{ObjectMeta: childObjectMeta(js, replicatedJob, js.Name+"-"+replicatedJob+"-0")}
 	job.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(js, jobset.GroupVersion.WithKind("JobSet"))}
@@ -26,8 +26,8 @@ func Job(js *jobset.JobSet, replicatedJob string, opts ...func(*batchv1.Job)) *b
 // PodOption modifies a pod.
 type PodOption = func(*corev1.Pod)
 
-// Pod returns a ready pod of the replicated job "node" in the JobSet's current restart attempt. The pod is bound to
-// the Kubernetes node "node-<name>".
+// Pod returns a ready pod that belongs to the replicated job "node" and has the JobSet's current restart count. The pod
+// is bound to the Kubernetes node "node-<name>".
 func Pod(js *jobset.JobSet, name string, opts ...PodOption) *corev1.Pod {
 	return applyOptions(&corev1.Pod{
 		ObjectMeta: childObjectMeta(js, "node", name),

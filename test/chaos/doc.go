@@ -4,8 +4,8 @@
 // controller before and after each write, and restart or freeze the API server and etcd. The resulting
 // objects must equal those of a baseline run without faults, except for timestamps and generated values.
 //
-// The fuzz and isolation tests check that every malformed TrainJob is either rejected or has an
-// accurate status, and that one tenant cannot starve another or access another tenant's objects.
+// The fuzz and isolation tests check that every malformed TrainJob is either rejected or gets the expected status, and
+// that one tenant cannot starve another or access another tenant's objects.
 //
 // The tests treat the controller as a black box. They act as the user and the JobSet controller, and
 // discover the controller's API calls from the audit log of the baseline run.

@@ -38,13 +38,14 @@ func getBaselines(t *testing.T) map[string]baseline {
 		return cachedBaselines
 	}
 	since := env.AuditPosition(t)
-	var trials []trial
+	var cases []testCase
 	for _, scenario := range scenarioNames {
-		trials = append(trials, trial{scenario: scenario, namespace: newNamespace(t)}, trial{scenario: scenario, namespace: newNamespace(t)})
+		cases = append(cases, testCase{scenario: scenario, namespace: newNamespace(t)},
+			testCase{scenario: scenario, namespace: newNamespace(t)})
 	}
-	runParallel(t, trials, len(trials), func(t *testing.T, tr trial) { runSteps(t, scenarios[tr.scenario], tr.namespace) })
+	runParallel(t, cases, len(cases), func(t *testing.T, tc testCase) { runSteps(t, scenarios[tc.scenario], tc.namespace) })
 	writes, all := successfulWrites(t, since), map[string]baseline{}
-	for pair := range slices.Chunk(trials, 2) {
+	for pair := range slices.Chunk(cases, 2) {
 		a, b := pair[0].namespace, pair[1].namespace
 		objects, err := dumpObjects(t.Context(), a)
 		must(t, err)
@@ -116,24 +117,24 @@ func sumCounts(writes map[string]int) int {
 	return n
 }
 
-// trial is one run of a scenario with one injected fault.
-type trial struct {
+// testCase is one run of a scenario with one injected fault.
+type testCase struct {
 	scenario  string
 	plan      faultPlan
 	namespace string
 }
 
-func (tr trial) String() string {
-	if tr.plan.nth == 0 {
-		return tr.scenario
+func (tc testCase) String() string {
+	if tc.plan.nth == 0 {
+		return tc.scenario
 	}
-	return tr.scenario + ", " + tr.plan.String()
+	return tc.scenario + ", " + tc.plan.String()
 }
 
-// generateTrials returns every combination of scenario, call and fault. Trials that target Event requests come last,
-// because one delayed Event blocks the Events of all other trials.
-func generateTrials(base map[string]baseline, kinds []fault) []trial {
-	var events, others []trial
+// generateTestCases returns every combination of scenario, call and fault. Test cases that target Event requests come last,
+// because one delayed Event blocks the Events of all other test cases.
+func generateTestCases(base map[string]baseline, kinds []fault) []testCase {
+	var events, others []testCase
 	for _, kind := range kinds {
 		for _, scenario := range scenarioNames {
 			calls := slices.SortedFunc(maps.Keys(base[scenario].calls), func(a, b call) int { return strings.Compare(a.String(), b.String()) })
@@ -143,7 +144,7 @@ func generateTrials(base map[string]baseline, kinds []fault) []trial {
 					list = &events
 				}
 				for nth := 1; nth <= base[scenario].calls[c] && (c.isWrite() || kind.appliesToReads); nth++ {
-					*list = append(*list, trial{scenario: scenario, plan: faultPlan{c, nth, kind}})
+					*list = append(*list, testCase{scenario: scenario, plan: faultPlan{c, nth, kind}})
 				}
 			}
 		}
@@ -151,49 +152,49 @@ func generateTrials(base map[string]baseline, kinds []fault) []trial {
 	return append(others, events...)
 }
 
-// isDeterministic reports whether the API call that a trial targets is made regardless of timing. The number of reads, status
+// isDeterministic reports whether the targeted API call is always made, regardless of timing. The number of reads, status
 // updates and delivered Events varies between runs.
-func (tr trial) isDeterministic(base map[string]baseline) bool {
-	c, minSuccesses := tr.plan.call, base[tr.scenario].minSuccesses[tr.plan.call]
+func (tc testCase) isDeterministic(base map[string]baseline) bool {
+	c, minSuccesses := tc.plan.call, base[tc.scenario].minSuccesses[tc.plan.call]
 	if strings.HasSuffix(c.resource, "/status") {
 		minSuccesses = 2 // the first and the terminal status update
 	}
-	return c.isWrite() && c.resource != "events" && tr.plan.nth <= minSuccesses
+	return c.isWrite() && c.resource != "events" && tc.plan.nth <= minSuccesses
 }
 
-// regressions lists trials that have exposed bugs in the past. Short runs always include them.
+// regressions lists the regression test cases. Short runs always include them.
 var regressions = []string{
 	"elastic gang-scheduled TrainJob fails after scaling, patch jobsets #4: 500", // scaling was delayed by five minutes
 }
 
-// selectTrials returns all trials in a long run. In a short run, it returns the regressions and one
-// deterministic trial per fault.
-func selectTrials(rng *rand.Rand, base map[string]baseline, kinds []fault) []trial {
-	all := generateTrials(base, kinds)
+// selectTestCases returns all test cases in a long run. In a short run, it returns the regressions and one
+// deterministic test case per fault.
+func selectTestCases(rng *rand.Rand, base map[string]baseline, kinds []fault) []testCase {
+	all := generateTestCases(base, kinds)
 	if isLongRun() {
 		return all
 	}
-	all = slices.DeleteFunc(all, func(tr trial) bool { return !tr.isDeterministic(base) })
+	all = slices.DeleteFunc(all, func(tc testCase) bool { return !tc.isDeterministic(base) })
 	rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	taken := map[string]int{}
-	return slices.DeleteFunc(all, func(tr trial) bool {
-		if slices.Contains(regressions, tr.String()) {
+	return slices.DeleteFunc(all, func(tc testCase) bool {
+		if slices.Contains(regressions, tc.String()) {
 			return false
 		}
-		taken[tr.plan.fault.name]++
-		return taken[tr.plan.fault.name] > 1
+		taken[tc.plan.fault.name]++
+		return taken[tc.plan.fault.name] > 1
 	})
 }
 
-// maxExtraWrites is the maximum number of additional writes allowed in a trial compared with its baseline.
+// maxExtraWrites is the maximum number of additional writes allowed in a test case compared with its baseline.
 const maxExtraWrites = 6
 
-// runTrials runs the trials for the given faults in parallel. If the targeted API call was never made, the
-// trial is retried once with lower parallelism.
-func runTrials(t *testing.T, kinds []fault, parallelism int) {
+// runTestCases runs the test cases for the given faults in parallel. If the targeted API call was never made, the
+// test case is retried once with lower parallelism.
+func runTestCases(t *testing.T, kinds []fault, parallelism int) {
 	t.Helper()
 	s, base := startProxiedController(t), getBaselines(t)
-	all, injected := selectTrials(newRand(t), base, kinds), map[string]int{}
+	all, injected := selectTestCases(newRand(t), base, kinds), map[string]int{}
 	missed := all
 	for _, parallelism := range []int{parallelism, parallelism / 3} {
 		todo := missed
@@ -205,8 +206,8 @@ func runTrials(t *testing.T, kinds []fault, parallelism int) {
 			missed = append(missed, runBatch(t, s, batch, parallelism, injected)...)
 		}
 	}
-	for _, tr := range missed {
-		if t.Logf("fault was not injected because the call was not made: %v", tr); tr.isDeterministic(base) {
+	for _, tc := range missed {
+		if t.Logf("fault was not injected because the call was not made: %v", tc); tc.isDeterministic(base) {
 			t.Fail()
 		}
 	}
@@ -216,36 +217,36 @@ func runTrials(t *testing.T, kinds []fault, parallelism int) {
 	}
 }
 
-// runBatch runs each trial once and compares its objects and writes with the baseline. It counts the
-// injected faults and returns the trials whose fault was not injected.
-func runBatch(t *testing.T, s *proxiedController, all []trial, parallelism int, injected map[string]int) (missed []trial) {
+// runBatch runs each test case once and compares its objects and writes with the baseline. It counts the
+// injected faults and returns the test cases whose fault was not injected.
+func runBatch(t *testing.T, s *proxiedController, all []testCase, parallelism int, injected map[string]int) (missed []testCase) {
 	t.Helper()
 	base, since := getBaselines(t), env.AuditPosition(t)
 	for i := range all {
 		all[i].namespace = newNamespace(t)
 		s.scheduleFault(all[i].namespace, all[i].plan)
 	}
-	runParallel(t, all, parallelism, func(t *testing.T, tr trial) {
-		runSteps(t, scenarios[tr.scenario], tr.namespace)
-		waitForObjects(t, tr.namespace, base[tr.scenario].objects)
-		clearNamespace(t, tr.namespace)
+	runParallel(t, all, parallelism, func(t *testing.T, tc testCase) {
+		runSteps(t, scenarios[tc.scenario], tc.namespace)
+		waitForObjects(t, tc.namespace, base[tc.scenario].objects)
+		clearNamespace(t, tc.namespace)
 	})
 	for s.hasPendingEventFault() {
 		time.Sleep(100 * time.Millisecond)
 	}
 	writes := successfulWrites(t, since)
-	for _, tr := range all {
-		checkWrites(t, tr.String(), base[tr.scenario].writes, writes[tr.namespace])
-		if s.cancelFault(tr.namespace) {
-			injected[tr.plan.fault.name]++
+	for _, tc := range all {
+		checkWrites(t, tc.String(), base[tc.scenario].writes, writes[tc.namespace])
+		if s.cancelFault(tc.namespace) {
+			injected[tc.plan.fault.name]++
 		} else {
-			missed = append(missed, tr)
+			missed = append(missed, tc)
 		}
 	}
 	return missed
 }
 
-// checkWrites checks that a trial made the same creates and deletes as its baseline, and at most
+// checkWrites checks that a test case made the same creates and deletes as its baseline, and at most
 // maxExtraWrites more writes in total.
 func checkWrites(t *testing.T, scenario string, want, got map[string]int) {
 	t.Helper()
@@ -269,10 +270,10 @@ func waitForObjects(t *testing.T, namespace, want string) {
 	})
 }
 
-func TestAPICallFaults(t *testing.T) { runTrials(t, faults, 18) }
+func TestAPICallFaults(t *testing.T) { runTestCases(t, faults, 18) }
 
-// The trials share one controller, so each trial is also affected by crashes that other trials trigger.
-func TestCrashAtEveryWrite(t *testing.T) { runTrials(t, crashFaults, 5) }
+// The test cases share one controller, so a crash in one test case also affects the others.
+func TestCrashOnEachWrite(t *testing.T) { runTestCases(t, crashFaults, 5) }
 
 // crashLooper repeatedly kills the controller. It unblocks one scenario step per restart, so that the controller
 // always has work in progress.

@@ -53,7 +53,7 @@ func checkAcceptedOrRejected(t *testing.T, err error) {
 	t.Errorf("got error %v, want no error or a 4xx rejection", err)
 }
 
-// describeStatusMismatch describes what is wrong with a TrainJob's status, or returns "" if it is accurate.
+// describeStatusMismatch describes how a TrainJob's status differs from the expected status, or returns "" if they match.
 func describeStatusMismatch(job *trainer.TrainJob, hasJobSet bool) string {
 	status := job.Status
 	switch {
@@ -78,8 +78,8 @@ func describeStatusMismatch(job *trainer.TrainJob, hasJobSet bool) string {
 	return ""
 }
 
-// waitForAccurateStatuses waits until every TrainJob has an accurate status, and counts them by state and reason.
-func waitForAccurateStatuses(t *testing.T, namespace string, accepted int) map[string]int {
+// waitForExpectedStatuses waits until every TrainJob has the expected status, and counts them by state and reason.
+func waitForExpectedStatuses(t *testing.T, namespace string, accepted int) map[string]int {
 	t.Helper()
 	var reasons map[string]int
 	eventually(t, func() string {
@@ -129,7 +129,7 @@ func waitForIdle(t *testing.T, jobs int) {
 	})
 }
 
-// TestMalformedInput checks that each fuzzed TrainJob is rejected or has an accurate status, that the
+// TestMalformedInput checks that each fuzzed TrainJob is rejected or gets the expected status, that the
 // controller neither crashes nor hot-loops, and that valid TrainJobs still start.
 func TestMalformedInput(t *testing.T) {
 	for stream, mode := range []string{"without webhooks", "with webhooks"} {
@@ -156,7 +156,7 @@ func runFuzzedBatches(t *testing.T, m mutator, batches, n int) {
 		if accepted < n/20 || accepted == n {
 			t.Errorf("%d of %d inputs were accepted: the generator must produce both valid and invalid inputs", accepted, n)
 		}
-		for reason, jobs := range waitForAccurateStatuses(t, namespace, accepted) {
+		for reason, jobs := range waitForExpectedStatuses(t, namespace, accepted) {
 			reasons[reason] += jobs
 		}
 		waitForIdle(t, accepted)
@@ -167,7 +167,7 @@ func runFuzzedBatches(t *testing.T, m mutator, batches, n int) {
 		}
 	}
 	t.Logf("submitted %d TrainJobs and runtimes, %d accepted: %v", submitted, sumCounts(reasons), reasons)
-	t.Logf("time to JobSet for a valid TrainJob: idle: %v; with malformed input: %v", idle, loaded)
+	t.Logf("JobSet creation latency for a valid TrainJob: idle: %v; with malformed input: %v", idle, loaded)
 }
 
 // A single object that the Go types cannot decode would break list and watch for its kind in all namespaces,

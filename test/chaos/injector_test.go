@@ -157,7 +157,7 @@ func (p faultPlan) String() string {
 type injector struct {
 	// kill kills and restarts the controller.
 	kill func()
-	// gate is a lock that blocks all API calls while it is held for writing.
+	// gate blocks all API calls while it is write-locked.
 	gate sync.RWMutex
 
 	mu sync.Mutex
@@ -224,7 +224,7 @@ func (s *stream) Close() error {
 }
 
 // closeWatch closes the watch for a call's resource, falling back to the TrainJob watch, and returns true on success.
-// It skips watches opened less than about a second ago, because closing them would make client-go back off for up to a minute.
+// It skips watches that are less than about a second old, because closing them would make client-go back off for up to a minute.
 func (i *injector) closeWatch(c call) bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -171,7 +171,7 @@ func TestNoisyNeighbor(t *testing.T) {
 const confidentialContent = "confidential-content"
 
 // createProtectedObjects creates the objects that the tenant tries to read or overwrite: runtimes in another
-// namespace, and a Secret and ConfigMaps in the tenant's namespace that the tenant has no permission to access.
+// namespace, and a Secret and ConfigMaps in the tenant's namespace that the tenant is not authorized to access.
 func createProtectedObjects(t *testing.T, own, other string) {
 	t.Helper()
 	spec := builders.TorchSpec()

@@ -19,7 +19,7 @@ import (
 // rendered from persisted counts. Templates are not watched; if a template is missing, the sync is retried with backoff.
 func (c *Controller) resolveClaimTemplateGPUs(ctx context.Context, o *observation, objects *render.Objects) error {
 	counted := objects.ClaimTemplates
-	for _, entry := range objects.UncountedTemplates {
+	for _, entry := range objects.UnresolvedTemplates {
 		template, err := c.KubeClient.ResourceV1().ResourceClaimTemplates(o.job.Namespace).Get(ctx, entry.Name, metav1.GetOptions{})
 		switch {
 		case controller.KindNotServed(err):

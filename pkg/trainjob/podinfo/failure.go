@@ -27,7 +27,7 @@ var peerDisconnectRegexp = regexp.MustCompile(`Connection closed by peer|gloo.*C
 // getPodFailure returns the failure of a failed or terminating pod, or nil. It sets only the reason,
 // message, container, exit code and time.
 func getPodFailure(pod *corev1.Pod, preflight *Report) *trainer.Failure {
-	container, exit := lastExit(pod)
+	container, exit := findTerminatedContainer(pod)
 	failure := getDisruptionFailure(pod)
 	switch {
 	case failure == nil, exit == nil, exit.FinishedAt.IsZero(), !exit.FinishedAt.Before(&failure.Time):
@@ -44,7 +44,7 @@ func getPodFailure(pod *corev1.Pod, preflight *Report) *trainer.Failure {
 		if exit == nil || exit.ExitCode == 0 {
 			return nil
 		}
-		failure = exitFailure(pod, container, exit)
+		failure = newContainerFailure(pod, container, exit)
 		if container == trainer.ContainerPreflight && preflight != nil {
 			failure.Reason, failure.Message = preflight.Reason, preflight.Message
 			if preflight.PeerFailed {
@@ -58,9 +58,9 @@ func getPodFailure(pod *corev1.Pod, preflight *Report) *trainer.Failure {
 	return failure
 }
 
-// lastExit returns the first container that failed or, if all succeeded, the last container to exit. It returns nil
+// findTerminatedContainer returns the first container that failed or, if all succeeded, the last container to exit. It returns nil
 // if there is no such container. Sidecars are ignored, because the kubelet kills them when the pod finishes.
-func lastExit(pod *corev1.Pod) (container string, exit *corev1.ContainerStateTerminated) {
+func findTerminatedContainer(pod *corev1.Pod) (container string, exit *corev1.ContainerStateTerminated) {
 	for i, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 		t := cmp.Or(s.State.Terminated, s.LastTerminationState.Terminated)
 		// An init container that is being retried in place has not failed yet.
@@ -75,8 +75,8 @@ func lastExit(pod *corev1.Pod) (container string, exit *corev1.ContainerStateTer
 	return container, exit
 }
 
-// exitFailure describes a container that exited with a non-zero code.
-func exitFailure(pod *corev1.Pod, container string, exit *corev1.ContainerStateTerminated) *trainer.Failure {
+// newContainerFailure describes a container that exited with a non-zero code.
+func newContainerFailure(pod *corev1.Pod, container string, exit *corev1.ContainerStateTerminated) *trainer.Failure {
 	message := strings.TrimSpace(exit.Message)
 	failure := &trainer.Failure{
 		Reason:  failureReason(exit.Reason),
@@ -136,7 +136,7 @@ func failureReason(reason string) string {
 	return cmp.Or(validReasonRegexp.FindString(reason), trainer.FailureError)
 }
 
-// StallCause returns the failure to report when this pod causes a stall by being unready or stuck terminating.
+// StallCause returns the failure to report if training stalls because this pod is not ready or is stuck terminating.
 func (p *Pod) StallCause() *trainer.Failure {
 	cause := trainer.Failure{Reason: string(trainer.StallPodsNotReady), Message: "the pod is not ready"}
 	switch {

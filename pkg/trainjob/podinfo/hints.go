@@ -8,7 +8,7 @@ type hint struct {
 	text  string
 }
 
-// schedulingHints is sorted in the reverse of the order in which the scheduler runs its filter plugins. If nodes were rejected for
+// schedulingHints follows the order of the scheduler's filter plugins, in reverse. If nodes were rejected for
 // different reasons, the last filter is the most relevant, because the nodes it rejected passed all earlier filters.
 var schedulingHints = []hint{
 	{regexp.MustCompile(`persistentvolumeclaim "[^"]*" not found`), "Create the PersistentVolumeClaim, or fix its name and recreate the TrainJob."},

@@ -44,7 +44,7 @@ type Report struct {
 	PeerFailed bool
 }
 
-// NodeFault is a failed preflight check that attributes the failure to the Kubernetes node itself.
+// NodeFault describes a preflight check that failed because of a problem with the Kubernetes node.
 type NodeFault struct {
 	Check  string
 	Reason string
@@ -138,8 +138,9 @@ func outcomeForExitCode(exitCode int32) report.Outcome {
 	return report.Retryable
 }
 
-// mostSeverePreflightStatus returns the most severe result from the latest attempt that has results, or nil. It
-// reports success only after the checks have passed on all training nodes, or on minNodes nodes if the TrainJob is elastic.
+// mostSeverePreflightStatus returns the most severe result of the latest attempt, or nil. Attempts without results are
+// skipped. It reports success only after the checks have passed on all training nodes, or on minNodes nodes if the
+// TrainJob is elastic.
 func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *trainer.PreflightStatus {
 	pods = slices.DeleteFunc(slices.Clone(pods), func(pod *Pod) bool { return pod.Preflight == nil })
 	if len(pods) == 0 {

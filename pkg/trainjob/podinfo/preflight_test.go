@@ -89,7 +89,7 @@ func TestNodeFault(t *testing.T) {
 	}
 }
 
-func TestPreflightKilledWithPod(t *testing.T) {
+func TestPreflightDuringPodTermination(t *testing.T) {
 	for name, stop := range map[string]builders.PodOption{
 		"deleted": builders.MarkTerminating(builders.Epoch),
 		"disrupted": func(pod *corev1.Pod) {

@@ -106,7 +106,8 @@ func jobSetBlocker(js *jobset.JobSet, children Children, current *trainer.Blocke
 	}
 	var blocker *trainer.Blocker
 	if event := children.Events[js.UID]; event != nil {
-		// The JobSet controller joins the per-Job errors in random order. Use the first in sorted order to keep the message stable.
+		// The JobSet controller joins the per-Job errors in random order. Sort them and use the first one to keep the
+		// message stable.
 		firstError := slices.Min(strings.Split(strings.TrimSpace(event.Message), "\n"))
 		blocker = &trainer.Blocker{
 			Kind: trainer.BlockerKindJobSet,

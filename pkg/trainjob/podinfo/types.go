@@ -48,7 +48,7 @@ type Member struct {
 	Attempt int32
 }
 
-// Pod is the cached form of a pod.
+// Pod holds the fields of a pod that the controller caches.
 type Pod struct {
 	Identity
 	Member
@@ -83,7 +83,7 @@ type Pod struct {
 	Failure *trainer.Failure
 }
 
-// FromPod converts a pod to its cached form.
+// FromPod extracts the fields to cache from a pod.
 func FromPod(pod *corev1.Pod) *Pod {
 	_, ready := ConditionTrueSince(pod, corev1.PodReady)
 	info := &Pod{
@@ -123,7 +123,7 @@ func isPodSucceeded(pod *corev1.Pod) bool {
 	})
 }
 
-// Job is the cached form of a batch Job.
+// Job holds the fields of a batch Job that the controller caches.
 type Job struct {
 	Identity
 	Member
@@ -131,8 +131,8 @@ type Job struct {
 	Suspended bool
 	// Finished is true if the Job is Complete or Failed.
 	Finished bool
-	// HasDeadline is true if spec.activeDeadlineSeconds is 1. The controller sets this value to force the Job to fail.
-	HasDeadline bool
+	// FailureRequested is true if spec.activeDeadlineSeconds is 1. The controller sets this value to force the Job to fail.
+	FailureRequested bool
 	// WaitsForTermination is true if the Job counts a deleted pod as failed only once it has terminated.
 	WaitsForTermination bool
 	// StartedAt is when the Job was created or last resumed.
@@ -149,14 +149,14 @@ type Job struct {
 	TemplateGeneration string
 }
 
-// FromJob converts a Job to its cached form.
+// FromJob extracts the fields to cache from a Job.
 func FromJob(job *batchv1.Job) *Job {
 	info := &Job{
 		Identity:            identityFromMeta(&job.ObjectMeta),
 		Member:              memberFromLabels(job.Labels),
 		Suspended:           ptr.Deref(job.Spec.Suspend, false),
 		Finished:            JobFinishedCondition(job) != nil,
-		HasDeadline:         ptr.Deref(job.Spec.ActiveDeadlineSeconds, 0) == 1,
+		FailureRequested:    ptr.Deref(job.Spec.ActiveDeadlineSeconds, 0) == 1,
 		WaitsForTermination: ptr.Deref(job.Spec.PodReplacementPolicy, "") == batchv1.Failed,
 		StartedAt:           ptr.Deref(job.Status.StartTime, job.CreationTimestamp).Time,
 		Succeeded:           job.Status.Succeeded,
@@ -185,7 +185,7 @@ func FromJob(job *batchv1.Job) *Job {
 	return info
 }
 
-// Event is the cached form of an Event.
+// Event holds the fields of an Event that the controller caches.
 type Event struct {
 	Identity
 
@@ -199,7 +199,7 @@ type Event struct {
 	Time time.Time
 }
 
-// FromEvent converts an Event to its cached form.
+// FromEvent extracts the fields to cache from an Event.
 func FromEvent(event *corev1.Event) *Event {
 	const maxName = 253
 	return &Event{

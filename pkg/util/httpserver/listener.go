@@ -13,7 +13,7 @@ import (
 const (
 	// baseCost covers the goroutine and the buffers of an open connection.
 	baseCost = 32 << 10
-	// headerMemoryFactor is the memory used per request byte when a request consists of very short headers.
+	// headerMemoryFactor is the worst-case memory usage per request byte, which occurs with very short headers.
 	headerMemoryFactor = 20
 	// extraHeaderBytes is the number of bytes that net/http reads beyond MaxHeaderBytes.
 	extraHeaderBytes = 4 << 10
@@ -21,8 +21,9 @@ const (
 	maxBufferedBytes = 256 << 10
 )
 
-// minClientBytes is the amount of memory that a client can use without having its connections evicted. If the server is
-// overloaded by many clients below this threshold, it rejects new requests so that in-flight requests can finish.
+// minClientBytes is the amount of memory that a client can use before the server may close its existing connections. If
+// the server is overloaded by many clients below this threshold, it rejects new requests so that in-flight requests can
+// finish.
 const minClientBytes = 256 << 10
 
 // listener bounds the estimated memory usage of its connections. When the limit is exceeded, it closes connections from
@@ -97,16 +98,16 @@ func (l *listener) grow(c *conn, n int) {
 	c.client.used += n
 	l.used += n
 	for l.used > l.limit {
-		victim := l.selectConnToEvict(c)
+		victim := l.selectConnToClose(c)
 		l.release(victim)
 		go victim.Conn.Close() // Close waits for the connection's reader, which may not be scheduled for a while.
 	}
 }
 
-// selectConnToEvict selects a connection to close when the limit is exceeded. It finds the client with the highest
-// memory usage and returns its connection with the largest product of memory usage and age. If no client exceeds
-// minClientBytes, it returns grown, the connection that caused the limit to be exceeded.
-func (l *listener) selectConnToEvict(grown *conn) *conn {
+// selectConnToClose selects a connection to close when the limit is exceeded. It finds the client with the highest
+// memory usage, scores its connections by memory usage multiplied by age, and returns the one with the highest score.
+// If no client exceeds minClientBytes, it returns current, the connection that caused the limit to be exceeded.
+func (l *listener) selectConnToClose(current *conn) *conn {
 	largest := &client{}
 	for _, candidate := range l.clients {
 		if candidate.used > largest.used {
@@ -114,7 +115,7 @@ func (l *listener) selectConnToEvict(grown *conn) *conn {
 		}
 	}
 	if largest.used <= minClientBytes {
-		return grown
+		return current
 	}
 	now := time.Now()
 	var victim *conn

@@ -135,7 +135,7 @@ func TestConnectionFlood(t *testing.T) {
 }
 
 // Behind a proxy or NAT, legitimate clients can share an IP address with a client that floods the server.
-func TestFloodFromSameAddress(t *testing.T) {
+func TestConnectionFloodSharedIP(t *testing.T) {
 	server := startTLS(t)
 	for range 2 * testMemoryLimit / baseCost {
 		dialFrom(t, "127.0.0.1", server)

@@ -8,7 +8,7 @@ import (
 	"k8s.io/utils/lru"
 )
 
-// maxLimiterKeys bounds the memory usage of a RateLimiter. An evicted key is reset to a full bucket.
+// maxLimiterKeys bounds the memory usage of a RateLimiter. Evicting a key resets its token bucket.
 const maxLimiterKeys = 20_000
 
 // RateLimiter keeps a token bucket for each recently used key. It is safe for concurrent use.

@@ -46,8 +46,8 @@ func NewReviewLimiter() *ReviewLimiter {
 	}
 }
 
-// Do calls review if the limits allow it. The callback reports whether to count a failure against the client that
-// sent r. The callback's context is not canceled when the client disconnects, so that the result can be cached.
+// Do calls review if the limits allow it. The callback reports whether the review counts toward the client's failure
+// limit. The callback's context is not canceled when the client disconnects, so that the result can be cached.
 //
 // Do returns a TooManyRequests status error if the client has exceeded its failure limit, and ErrOverloaded if the queue is
 // full or the request has waited for two seconds.

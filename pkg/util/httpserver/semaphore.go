@@ -18,7 +18,7 @@ type Semaphore struct {
 
 type clientSlots struct {
 	slots chan struct{}
-	// users counts the requests that hold or wait for one of the slots.
+	// users is the number of requests that are holding or waiting for a slot.
 	users int
 }
 

@@ -132,7 +132,8 @@ func MaskSecrets(text string) string {
 	return masked.String() + text[copied:]
 }
 
-// findSecret returns the position of the secret that is assigned to name at the start of text, or an empty range.
+// findSecret returns the position of a secret value in text, or an empty range if there is none. text is the input
+// that follows the setting's name.
 func findSecret(name, text string) (start, end int) {
 	if len(name) < len("key") || !secretNameRegexp.MatchString(name) {
 		return 0, 0

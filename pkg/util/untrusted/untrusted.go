@@ -18,7 +18,8 @@ const maxDigits, maxExponentDigits = 64, 3
 // field of T, because parsing it would compute a power of ten with that many digits. Such values are allowed
 // in other fields.
 func CheckQuantities[T any](document []byte) error {
-	// Append a letter to each oversized number. String fields still decode, but quantity fields fail without being evaluated.
+	// Append a letter to each oversized number. String fields can still be decoded, but quantity fields fail to parse
+	// before the value is computed.
 	var marked []byte
 	copied, digits := 0, 0
 	for i, c := range document {

@@ -77,7 +77,8 @@ type Manager struct {
 	bundle  []byte
 	// caCreated is the creation time of the newest CA in bundle.
 	caCreated time.Time
-	// configs is the result of the last successful sync. readinessErr is the readiness error until the first sync completes.
+	// configs holds the webhook configurations from the last successful sync. readinessErr is the readiness error until
+	// the first sync completes.
 	configs      []configuration
 	readinessErr error
 }

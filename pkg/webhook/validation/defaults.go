@@ -25,9 +25,9 @@ func DefaultTrainJob(old, job *trainer.TrainJob, now time.Time) []string {
 		if trainjob.IsQueued(job) {
 			review.revertKueueChanges(old, job)
 		}
-		restoreLimit(&review, "ttlSecondsAfterFinished", old.Spec.TTLSecondsAfterFinished, &job.Spec.TTLSecondsAfterFinished)
-		restoreLimit(&review, "activeDeadlineSeconds", old.Spec.ActiveDeadlineSeconds, &job.Spec.ActiveDeadlineSeconds)
-		restoreLimit(&review, "progressDeadlineSeconds", old.Spec.ProgressDeadlineSeconds, &job.Spec.ProgressDeadlineSeconds)
+		restoreTimeLimit(&review, "ttlSecondsAfterFinished", old.Spec.TTLSecondsAfterFinished, &job.Spec.TTLSecondsAfterFinished)
+		restoreTimeLimit(&review, "activeDeadlineSeconds", old.Spec.ActiveDeadlineSeconds, &job.Spec.ActiveDeadlineSeconds)
+		restoreTimeLimit(&review, "progressDeadlineSeconds", old.Spec.ProgressDeadlineSeconds, &job.Spec.ProgressDeadlineSeconds)
 	}
 	for i := range job.Spec.RuntimePatches {
 		patch := &job.Spec.RuntimePatches[i]
@@ -41,8 +41,8 @@ func DefaultTrainJob(old, job *trainer.TrainJob, now time.Time) []string {
 	return review.Warnings
 }
 
-// restoreLimit restores a TTL or deadline field that was dropped by a client with older API types.
-func restoreLimit[T int32 | int64](review *Review, name string, oldValue *T, newValue **T) {
+// restoreTimeLimit restores a TTL or deadline field that was dropped by a client with older API types.
+func restoreTimeLimit[T int32 | int64](review *Review, name string, oldValue *T, newValue **T) {
 	if oldValue != nil && *newValue == nil {
 		*newValue = ptr.To(*oldValue)
 		review.warn(specPath.Child(name), "restored to %d, because the field is immutable", *oldValue)

@@ -35,8 +35,8 @@ func validatePodClaim(claim corev1.PodResourceClaim, path *field.Path) field.Err
 	return nil
 }
 
-// warnAboutSharedClaims warns if the number of processes per training node would be derived from a pre-existing
-// ResourceClaim. Kubeflow Trainer counts the devices of such a claim, but this controller reads only ResourceClaimTemplates.
+// warnAboutSharedClaims warns if numProcPerNode would depend on the device count of an existing ResourceClaim. Kubeflow
+// Trainer counts the devices of such a claim, but this controller reads only ResourceClaimTemplates.
 func (r *Review) warnAboutSharedClaims(policy *trainer.MLPolicy, objects *render.Objects) {
 	if name := framework.Name(policy); name != "mpi" && name != "xgboost" && name != "flux" {
 		return

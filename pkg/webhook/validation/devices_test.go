@@ -111,7 +111,7 @@ func reviewFluxReplicas(replicas int32) Review {
 	})
 }
 
-func TestQueuedMPIWithUnlabeledLauncher(t *testing.T) {
+func TestKueueMPIQuotaUnlabeledLauncher(t *testing.T) {
 	runtime := makeRuntime(builders.MPISpec(), withLauncherAsNode, func(spec *trainer.TrainingRuntimeSpec) {
 		getReplicatedJob(spec, "launcher").Template.Labels = nil
 	})
@@ -124,7 +124,7 @@ func TestQueuedMPIWithUnlabeledLauncher(t *testing.T) {
 	}
 }
 
-func TestQueuedMPINodesWithLauncherAsNode(t *testing.T) {
+func TestKueueMPIQuotaRunLauncherAsNode(t *testing.T) {
 	for name, tc := range map[string]struct {
 		labeled         bool
 		templateWorkers int32

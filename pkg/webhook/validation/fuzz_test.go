@@ -87,7 +87,7 @@ func checkInput(t *testing.T, in *input) (reported int) {
 	first, second := reviews(), reviews()
 	for i := range first {
 		if diff := cmp.Diff(messages(first[i]), messages(second[i])); diff != "" {
-			t.Errorf("review %d is not deterministic:\n%s", i, diff)
+			t.Errorf("validation result %d is not deterministic:\n%s", i, diff)
 		}
 		reported += len(first[i].Errors) + len(first[i].Warnings)
 	}

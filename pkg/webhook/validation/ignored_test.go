@@ -25,7 +25,7 @@ func withTrainerEnv(name string) specChange {
 	}
 }
 
-func TestVolcanoQueueInUpdate(t *testing.T) {
+func TestVolcanoQueueUpdateWarning(t *testing.T) {
 	const suspended = `spec: {suspend: true}`
 	old, job := makeTrainJob(suspended), makeTrainJob(suspended, volcanoQueuePatch)
 	if review := ValidateUpdate(old, job, torch(withVolcano)); len(review.Errors) > 0 || len(review.Warnings) != 1 {

@@ -67,7 +67,7 @@ func flattenPatches(job *trainer.TrainJob) flattenedPatches {
 	return parts
 }
 
-// validatePatches runs the checks on spec.runtimePatches that are too expensive to implement in CEL.
+// validatePatches validates spec.runtimePatches. These checks are too expensive to implement in CEL.
 func validatePatches(job *trainer.TrainJob) field.ErrorList {
 	var errs field.ErrorList
 	parts := flattenPatches(job)

@@ -22,8 +22,7 @@ import (
 const maxIndexedPods = 100_000
 
 // validateJobs checks the rendered Job and pod templates for common errors that the API server would
-// only report when JobSet creates them. Each error refers to the field in which the value was set: in
-// spec.trainer, in a patch or in the runtime.
+// only report when JobSet creates them. Each error points to the source of the value: spec.trainer, a patch or the runtime.
 func validateJobs(job *trainer.TrainJob, objects *render.Objects) field.ErrorList {
 	patchedMounts := map[containerItemKey]*field.Path{}
 	patchedResources := map[containerItemKey][]resourceOverride{}

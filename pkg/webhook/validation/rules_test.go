@@ -21,7 +21,7 @@ import (
 type ruleCase struct {
 	// rule describes the rule in one sentence.
 	rule string
-	// crd and controller describe how the CRD and the controller handle a violation without the webhook.
+	// crd and controller describe how the CRD and the controller handle a violation if the webhook is disabled.
 	crd, controller  string
 	valid, violation Review
 }

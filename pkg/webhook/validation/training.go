@@ -22,8 +22,8 @@ import (
 // networkDeviceRegexp matches common extended resources that are not accelerators.
 var networkDeviceRegexp = regexp.MustCompile(`(?i)rdma|roce|hca|sriov|infiniband|mlnx|/efa$|/pod-eni$|^networking\.|fuse$`)
 
-// warnAboutTraining warns about settings that allow the pods to start but prevent training from running as intended.
-func (r *Review) warnAboutTraining(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime, objects *render.Objects) {
+// warnAboutTrainingConfig warns about settings that allow the pods to start but prevent training from running as intended.
+func (r *Review) warnAboutTrainingConfig(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime, objects *render.Objects) {
 	policy, spec := runtime.Spec.MLPolicy, &objects.JobSet.Spec
 	if objects.Nodes == 0 {
 		r.warn(trainerPath.Child("numNodes"), "the TrainJob has no training nodes and will complete without training; set it to at least 1")

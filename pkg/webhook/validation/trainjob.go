@@ -118,7 +118,7 @@ func renderAndValidate(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) 
 	return objects, slices.Concat(validateReservedEnv(job, objects), validateJobSet(objects.JobSet), validateJobs(job, objects))
 }
 
-// toTrainJobErrors converts errors in the runtime to errors on the TrainJob's spec.runtimeRef. It also removes
+// toTrainJobErrors maps the runtime's validation errors to the TrainJob's spec.runtimeRef field. It also removes
 // duplicate errors, which occur when spec.trainer applies to several containers.
 func toTrainJobErrors(errs field.ErrorList, job *trainer.TrainJob) field.ErrorList {
 	var attributed field.ErrorList

@@ -65,7 +65,7 @@ func validatePatchUpdate(old, job *trainer.TrainJob, snapshot *runtimesnapshot.R
 	after, newErrs := renderAndValidate(job, snapshot)
 	newErrs = findNewErrors(oldErrs, old, newErrs, job)
 	if before == nil {
-		// The old TrainJob could not be fully validated, so only errors in the patches are known to be new.
+		// The old TrainJob could not be fully validated, so only errors in the patches can be attributed to this update.
 		newErrs = slices.DeleteFunc(newErrs, func(err *field.Error) bool { return !strings.HasPrefix(err.Field, patchesPath.String()) })
 	}
 	errs = append(errs, toTrainJobErrors(newErrs, job)...)

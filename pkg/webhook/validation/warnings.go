@@ -76,7 +76,7 @@ func (r *Review) warnAboutRenderedObjects(job *trainer.TrainJob, runtime *runtim
 		r.warn(runtimeNamePath, "%s "+msgNoTrainerJob, describeRuntime(job))
 		return
 	}
-	r.warnAboutTraining(job, runtime, objects)
+	r.warnAboutTrainingConfig(job, runtime, objects)
 	r.warnAboutSharedClaims(runtime.Spec.MLPolicy, objects)
 	r.warnAboutSchedulerName(job, &runtime.Spec, objects)
 	if framework.Name(runtime.Spec.MLPolicy) == "mpi" {

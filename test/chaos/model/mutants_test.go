@@ -46,7 +46,7 @@ var mutants = []mutant{{
 	edits: []edit{{
 		file: syncFile,
 		old:  `trainjob.GetOwnership(job, cm) == trainjob.Owned`,
-		new:  `(OLD || MUTANT && trainjob.GetOwnership(job, cm) == trainjob.OwnedByPredecessor)`,
+		new:  `(OLD || MUTANT && trainjob.GetOwnership(job, cm) == trainjob.OwnedByDeletedTrainJob)`,
 	}},
 	violation: "not in any snapshot owned by the TrainJob",
 }, {
