@@ -82,9 +82,9 @@ spec:
               activeDeadlineSeconds:
                 description: |-
                   activeDeadlineSeconds is the number of seconds after which an unfinished TrainJob fails with reason
-                  DeadlineExceeded. It counts from creation, including time spent suspended, unless the controller is
-                  configured to count from the last resume. Defaults to the runtime's runPolicy; if neither is set,
-                  there is no deadline. The field is immutable.
+                  DeadlineExceeded. The duration is relative to the creation time and includes time spent suspended, unless
+                  the controller is configured to reset the timer when the TrainJob is resumed. Defaults to the value in the
+                  runtime's runPolicy; if neither is set, there is no deadline. The field is immutable.
                 format: int64
                 minimum: 1
                 type: integer
@@ -94,13 +94,13 @@ spec:
                 properties:
                   dataset:
                     description: |-
-                      dataset configures the `dataset-initializer` container of the replicated job that is labeled with
-                      that step.
+                      dataset configures the `dataset-initializer` container of the replicated job labeled
+                      trainer.kubeflow.org/trainjob-ancestor-step=dataset-initializer.
                     properties:
                       env:
                         description: |-
-                          env is merged into the container's environment variables by name, and takes precedence over the
-                          runtime's. Variables that the controller sets cannot be overridden.
+                          env is merged into the container's environment variables by name, and takes precedence over values defined
+                          in the runtime. Environment variables set by the controller cannot be overridden.
                         items:
                           description: EnvVar represents an environment variable present
                             in a Container.
@@ -329,13 +329,13 @@ spec:
                         !has(self.env) || !self.env.exists(e, e.name == ''STORAGE_URI'')'
                   model:
                     description: |-
-                      model configures the `model-initializer` container of the replicated job that is labeled with that
-                      step.
+                      model configures the `model-initializer` container of the replicated job labeled
+                      trainer.kubeflow.org/trainjob-ancestor-step=model-initializer.
                     properties:
                       env:
                         description: |-
-                          env is merged into the container's environment variables by name, and takes precedence over the
-                          runtime's. Variables that the controller sets cannot be overridden.
+                          env is merged into the container's environment variables by name, and takes precedence over values defined
+                          in the runtime. Environment variables set by the controller cannot be overridden.
                         items:
                           description: EnvVar represents an environment variable present
                             in a Container.
@@ -576,24 +576,24 @@ spec:
                 default: trainer.kubeflow.org/trainjob-controller
                 description: |-
                   managedBy specifies the controller that manages the TrainJob. This controller ignores TrainJobs that
-                  name another one. The field is immutable.
+                  are managed by another controller. The field is immutable.
                 maxLength: 253
                 type: string
                 x-kubernetes-validations:
-                - message: 'spec.managedBy must be trainer.kubeflow.org/trainjob-controller
-                    or kueue.x-k8s.io/multikueue: use one of them'
+                - message: spec.managedBy must be trainer.kubeflow.org/trainjob-controller
+                    or kueue.x-k8s.io/multikueue
                   messageExpression: '''spec.managedBy must be trainer.kubeflow.org/trainjob-controller
-                    or kueue.x-k8s.io/multikueue, not '' + self + '': use one of them'''
+                    or kueue.x-k8s.io/multikueue, not '' + self'
                   rule: self in ['trainer.kubeflow.org/trainjob-controller', 'kueue.x-k8s.io/multikueue']
                 - message: 'spec.managedBy is immutable: recreate the TrainJob to
                     change it'
                   rule: self == oldSelf
               progressDeadlineSeconds:
                 description: |-
-                  progressDeadlineSeconds is how long training may be stalled before the controller ends the attempt.
+                  progressDeadlineSeconds is how long training may be stalled before the controller terminates the current attempt.
                   The runtime's failure policy then restarts or fails the TrainJob. Training is stalled if its pods are
-                  no longer ready, or if it has stopped reporting progress. Defaults to the runtime's runPolicy; if
-                  neither is set, a stalled TrainJob is not stopped. The field is immutable.
+                  no longer ready, or if it has stopped reporting progress. Defaults to the value in the runtime's runPolicy;
+                  if neither is set, a stalled TrainJob is not stopped. The field is immutable.
                 format: int32
                 maximum: 2147483647
                 minimum: 30
@@ -603,8 +603,8 @@ spec:
                   runtimePatches customize the runtime's template, with one entry per manager, applied in list order.
                   They can be changed while the TrainJob is suspended, or in the update that suspends or resumes it.
                 items:
-                  description: RuntimePatch holds one manager's changes to the runtime's
-                    template.
+                  description: RuntimePatch is a patch to the runtime's template,
+                    owned by a single manager.
                   properties:
                     manager:
                       description: |-
@@ -617,23 +617,23 @@ spec:
                       - message: 'manager must be a domain-prefixed path: use a name
                           such as example.com/me'
                         rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/[A-Za-z0-9/._~%!$&\'()*+,;=:-]+$')
-                      - message: 'manager is immutable: remove the entry while the
-                          TrainJob is suspended and add it again'
+                      - message: 'manager is immutable: suspend the TrainJob, then
+                          remove and re-add the patch'
                         rule: self == oldSelf
                     time:
                       description: time is when the entry last changed. It is set
-                        by the webhook and is only informational.
+                        by the webhook and is for informational purposes only.
                       format: date-time
                       maxItems: 0
                       minItems: 1
                       pattern: ^[-0-9]{10}T[:0-9]{8}(\.[0-9]+)?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                     trainingRuntimeSpec:
-                      description: trainingRuntimeSpec holds the changes. Its structure
-                        mirrors the runtime's spec.
+                      description: trainingRuntimeSpec is the patch to apply. Its
+                        structure mirrors the runtime's spec.
                       properties:
                         template:
-                          description: template changes the JobSet template.
+                          description: template patches the JobSet template.
                           properties:
                             metadata:
                               description: metadata adds labels and annotations to
@@ -668,13 +668,13 @@ spec:
                                   type: string
                               type: object
                             spec:
-                              description: spec changes the JobSet's spec.
+                              description: spec patches the JobSet's spec.
                               properties:
                                 replicatedJobs:
-                                  description: replicatedJobs changes the runtime's
+                                  description: replicatedJobs patches the runtime's
                                     replicated jobs by name.
                                   items:
-                                    description: ReplicatedJobPatch changes one replicated
+                                    description: ReplicatedJobPatch patches one replicated
                                       job.
                                     properties:
                                       name:
@@ -685,7 +685,7 @@ spec:
                                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                                         type: string
                                       template:
-                                        description: template changes the Job template.
+                                        description: template patches the Job template.
                                         properties:
                                           metadata:
                                             description: metadata adds labels and
@@ -726,10 +726,10 @@ spec:
                                                 type: string
                                             type: object
                                           spec:
-                                            description: spec changes the Job's spec.
+                                            description: spec patches the Job's spec.
                                             properties:
                                               template:
-                                                description: template changes the
+                                                description: template patches the
                                                   pod template.
                                                 properties:
                                                   metadata:
@@ -772,7 +772,7 @@ spec:
                                                         type: string
                                                     type: object
                                                   spec:
-                                                    description: spec changes the
+                                                    description: spec patches the
                                                       pod's spec.
                                                     properties:
                                                       affinity:
@@ -1238,7 +1238,7 @@ spec:
                                                             type: object
                                                         type: object
                                                       containers:
-                                                        description: containers changes
+                                                        description: containers patches
                                                           containers by name.
                                                         items:
                                                           properties:
@@ -1352,7 +1352,7 @@ spec:
                                                             resources:
                                                               description: |-
                                                                 resources is merged into the container's resources, by resource name and claim name. In the training
-                                                                container, spec.trainer takes precedence. It cannot be set on a TrainJob that Kueue manages.
+                                                                container, spec.trainer takes precedence. This field cannot be set on a TrainJob managed by Kueue.
                                                               properties:
                                                                 claims:
                                                                   items:
@@ -1475,10 +1475,11 @@ spec:
                                                               type: object
                                                             volumeMounts:
                                                               description: volumeMounts
-                                                                adds mounts. A mount
-                                                                replaces the runtime's
-                                                                mount with the same
-                                                                mountPath.
+                                                                lists mounts to add
+                                                                to the container.
+                                                                If the runtime defines
+                                                                a mount with the same
+                                                                mountPath, it is replaced.
                                                               items:
                                                                 properties:
                                                                   bindMountOptions:
@@ -1518,18 +1519,16 @@ spec:
                                                         - name
                                                         x-kubernetes-list-type: map
                                                         x-kubernetes-validations:
-                                                        - message: 'containers of
-                                                            a patch are immutable:
-                                                            remove the entry while
-                                                            the TrainJob is suspended
-                                                            and add it again'
+                                                        - message: 'containers is
+                                                            immutable: suspend the
+                                                            TrainJob, then remove
+                                                            and re-add the patch'
                                                           rule: self.map(c, c.name)
                                                             == oldSelf.map(c, c.name)
-                                                        - message: 'containers of
-                                                            a patch are immutable:
-                                                            remove the entry while
-                                                            the TrainJob is suspended
-                                                            and add it again'
+                                                        - message: 'containers is
+                                                            immutable: suspend the
+                                                            TrainJob, then remove
+                                                            and re-add the patch'
                                                           rule: 'self.map(c, [size(has(c.env)
                                                             ? c.env : []), size(has(c.volumeMounts)
                                                             ? c.volumeMounts : [])])
@@ -1538,8 +1537,8 @@ spec:
                                                             ? c.volumeMounts : [])])'
                                                       imagePullSecrets:
                                                         description: imagePullSecrets
-                                                          adds image pull secrets
-                                                          by name.
+                                                          is merged into the pod's
+                                                          image pull secrets by name.
                                                         items:
                                                           properties:
                                                             name:
@@ -1560,14 +1559,13 @@ spec:
                                                         x-kubernetes-list-type: map
                                                         x-kubernetes-validations:
                                                         - message: 'imagePullSecrets
-                                                            of a patch are immutable:
-                                                            remove the entry while
-                                                            the TrainJob is suspended
-                                                            and add it again'
+                                                            is immutable: suspend
+                                                            the TrainJob, then remove
+                                                            and re-add the patch'
                                                           rule: self == oldSelf
                                                       initContainers:
                                                         description: initContainers
-                                                          changes init containers
+                                                          patches init containers
                                                           by name.
                                                         items:
                                                           properties:
@@ -1681,7 +1679,7 @@ spec:
                                                             resources:
                                                               description: |-
                                                                 resources is merged into the container's resources, by resource name and claim name. In the training
-                                                                container, spec.trainer takes precedence. It cannot be set on a TrainJob that Kueue manages.
+                                                                container, spec.trainer takes precedence. This field cannot be set on a TrainJob managed by Kueue.
                                                               properties:
                                                                 claims:
                                                                   items:
@@ -1804,10 +1802,11 @@ spec:
                                                               type: object
                                                             volumeMounts:
                                                               description: volumeMounts
-                                                                adds mounts. A mount
-                                                                replaces the runtime's
-                                                                mount with the same
-                                                                mountPath.
+                                                                lists mounts to add
+                                                                to the container.
+                                                                If the runtime defines
+                                                                a mount with the same
+                                                                mountPath, it is replaced.
                                                               items:
                                                                 properties:
                                                                   bindMountOptions:
@@ -1848,17 +1847,15 @@ spec:
                                                         x-kubernetes-list-type: map
                                                         x-kubernetes-validations:
                                                         - message: 'initContainers
-                                                            of a patch are immutable:
-                                                            remove the entry while
-                                                            the TrainJob is suspended
-                                                            and add it again'
+                                                            is immutable: suspend
+                                                            the TrainJob, then remove
+                                                            and re-add the patch'
                                                           rule: self.map(c, c.name)
                                                             == oldSelf.map(c, c.name)
                                                         - message: 'initContainers
-                                                            of a patch are immutable:
-                                                            remove the entry while
-                                                            the TrainJob is suspended
-                                                            and add it again'
+                                                            is immutable: suspend
+                                                            the TrainJob, then remove
+                                                            and re-add the patch'
                                                           rule: 'self.map(c, [size(has(c.env)
                                                             ? c.env : []), size(has(c.volumeMounts)
                                                             ? c.volumeMounts : [])])
@@ -1869,13 +1866,13 @@ spec:
                                                         additionalProperties:
                                                           type: string
                                                         description: nodeSelector
-                                                          is merged, key by key, into
-                                                          the pod's node selector.
+                                                          is merged into the pod's
+                                                          node selector by key.
                                                         type: object
                                                       resourceClaims:
                                                         description: |-
-                                                          resourceClaims adds resource claims, which containers can then list in resources.claims. A claim
-                                                          replaces the runtime's claim with the same name. It cannot be set on a TrainJob that Kueue manages.
+                                                          resourceClaims lists claims to add to the pod, which containers can reference in resources.claims. If the runtime
+                                                          defines a claim with the same name, it is replaced. This field cannot be set on a TrainJob managed by Kueue.
                                                         items:
                                                           properties:
                                                             name:
@@ -1929,7 +1926,8 @@ spec:
                                                         x-kubernetes-list-type: map
                                                       schedulerName:
                                                         description: schedulerName
-                                                          replaces the pod's scheduler.
+                                                          overrides the pod's scheduler
+                                                          name.
                                                         maxLength: 253
                                                         type: string
                                                       schedulingGates:
@@ -2135,10 +2133,9 @@ spec:
                                                         type: object
                                                         x-kubernetes-validations:
                                                         - message: 'securityContext
-                                                            of a patch is immutable:
-                                                            remove the entry while
-                                                            the TrainJob is suspended
-                                                            and add it again'
+                                                            is immutable: suspend
+                                                            the TrainJob, then remove
+                                                            and re-add the patch'
                                                           rule: self.?runAsUser.orValue(-1)
                                                             == oldSelf.?runAsUser.orValue(-1)
                                                             && self.?runAsGroup.orValue(-1)
@@ -2149,15 +2146,15 @@ spec:
                                                             == oldSelf.?runAsNonRoot.orValue(false)
                                                       serviceAccountName:
                                                         description: serviceAccountName
-                                                          replaces the service account.
+                                                          overrides the pod's service
+                                                          account name.
                                                         maxLength: 253
                                                         type: string
                                                         x-kubernetes-validations:
                                                         - message: 'serviceAccountName
-                                                            of a patch is immutable:
-                                                            remove the entry while
-                                                            the TrainJob is suspended
-                                                            and add it again'
+                                                            is immutable: suspend
+                                                            the TrainJob, then remove
+                                                            and re-add the patch'
                                                           rule: self == oldSelf
                                                       terminationGracePeriodSeconds:
                                                         description: terminationGracePeriodSeconds
@@ -2168,10 +2165,9 @@ spec:
                                                         type: integer
                                                         x-kubernetes-validations:
                                                         - message: 'terminationGracePeriodSeconds
-                                                            of a patch is immutable:
-                                                            remove the entry while
-                                                            the TrainJob is suspended
-                                                            and add it again'
+                                                            is immutable: suspend
+                                                            the TrainJob, then remove
+                                                            and re-add the patch'
                                                           rule: self == oldSelf
                                                       tolerations:
                                                         description: tolerations are
@@ -2234,10 +2230,11 @@ spec:
                                                             && has(t.value) && size(t.value)
                                                             > 0))
                                                       volumes:
-                                                        description: volumes adds
-                                                          volumes. A volume replaces
-                                                          the runtime's volume with
-                                                          the same name.
+                                                        description: volumes lists
+                                                          volumes to add to the pod.
+                                                          If the runtime defines a
+                                                          volume with the same name,
+                                                          it is replaced.
                                                         items:
                                                           properties:
                                                             awsElasticBlockStore:
@@ -3326,11 +3323,10 @@ spec:
                                                         - name
                                                         x-kubernetes-list-type: map
                                                         x-kubernetes-validations:
-                                                        - message: 'volumes of a patch
-                                                            are immutable: remove
-                                                            the entry while the TrainJob
-                                                            is suspended and add it
-                                                            again'
+                                                        - message: 'volumes is immutable:
+                                                            suspend the TrainJob,
+                                                            then remove and re-add
+                                                            the patch'
                                                           rule: self.map(v, v.name)
                                                             == oldSelf.map(v, v.name)
                                                     type: object
@@ -3423,8 +3419,8 @@ spec:
                     x-kubernetes-list-type: atomic
                   env:
                     description: |-
-                      env is merged into the container's environment variables by name, and takes precedence over the
-                      runtime's. Variables that the controller sets cannot be overridden.
+                      env is merged into the container's environment variables by name, and takes precedence over values defined
+                      in the runtime. Environment variables set by the controller cannot be overridden.
                     items:
                       description: EnvVar represents an environment variable present
                         in a Container.
@@ -3608,17 +3604,17 @@ spec:
                     type: string
                   numNodes:
                     description: |-
-                      numNodes is the number of training nodes, with one pod per node. It is the total across the replicas
-                      of the trainer job, and must be divisible by their number. For an elastic TrainJob it can be
-                      changed within the bounds in status.elastic, and the webhook defaults it from the runtime.
+                      numNodes is the number of training nodes, each of which is a pod. It is the total across the replicas
+                      of the trainer job, and must be divisible by the replica count. For an elastic TrainJob it can be
+                      changed within the bounds in status.elastic, and the webhook defaults it to the runtime's value.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
                     type: integer
                   numProcPerNode:
                     description: |-
-                      numProcPerNode is the number of processes per node. The default depends on the framework; for torch
-                      it is `auto` with GPUs, and otherwise the number of CPUs.
+                      numProcPerNode is the number of processes per training node. The default depends on the framework. For
+                      PyTorch, it is `auto` if GPUs are requested, and the number of CPUs otherwise.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
@@ -3626,11 +3622,11 @@ spec:
                   resourceClaimsPerNode:
                     description: |-
                       resourceClaimsPerNode requests devices for each training node through dynamic resource allocation
-                      (KEP-2782). Each claim is added to the pod and to the container, and replaces a claim with the same
-                      name. It cannot be set on a TrainJob that Kueue manages.
+                      (KEP-2782). Each claim is added to the pod and to the container, and replaces any existing claim with the
+                      same name. This field cannot be set on a TrainJob managed by Kueue.
                     items:
-                      description: TrainerResourceClaim gives each training pod its
-                        own ResourceClaim.
+                      description: TrainerResourceClaim requests a separate ResourceClaim
+                        for each training pod.
                       properties:
                         name:
                           description: name identifies the claim within the pod. It
@@ -3658,8 +3654,8 @@ spec:
                     x-kubernetes-list-type: map
                   resourcesPerNode:
                     description: |-
-                      resourcesPerNode is merged into the container's resources, resource by resource. Quantities can be
-                      strings or numbers, and must not be negative.
+                      resourcesPerNode is merged into the container's resources by resource name. Quantities can be strings or
+                      numbers, and must not be negative.
                     properties:
                       claims:
                         description: |-
@@ -3779,8 +3775,8 @@ spec:
               ttlSecondsAfterFinished:
                 description: |-
                   ttlSecondsAfterFinished is the number of seconds after which a finished TrainJob and all objects
-                  that it owns are deleted. Zero deletes it immediately. Defaults to the runtime's runPolicy; if
-                  neither is set, the TrainJob is kept. The field is immutable.
+                  that it owns are deleted. If set to zero, the TrainJob is deleted as soon as it finishes. Defaults to the value in
+                  the runtime's runPolicy; if neither is set, the TrainJob is not deleted automatically. The field is immutable.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
@@ -3798,9 +3794,8 @@ spec:
                 remove it'
               rule: has(self.trainer) == has(oldSelf.trainer)
             - fieldPath: .runtimePatches
-              message: 'spec.runtimePatches can be changed only while spec.suspend
-                is true before or after the update: suspend the TrainJob first, or
-                in the same update'
+              message: spec.runtimePatches may only be changed while the TrainJob
+                is suspended, or in an update that suspends it
               rule: '(has(self.suspend) && self.suspend) || (has(oldSelf.suspend)
                 && oldSelf.suspend) || (has(self.runtimePatches) ? self.runtimePatches
                 : []).map(p, p.manager) == (has(oldSelf.runtimePatches) ? oldSelf.runtimePatches
@@ -3810,8 +3805,8 @@ spec:
             properties:
               attempt:
                 description: |-
-                  attempt is set from when the training pods are first ready until they finish, are restarted or are
-                  suspended.
+                  attempt describes the current attempt. It is set when the training pods first become ready, and cleared
+                  when they finish, are restarted or are suspended.
                 properties:
                   readyTime:
                     description: readyTime is when the training pods first became
@@ -3831,9 +3826,9 @@ spec:
                 type: object
               blockedBy:
                 description: |-
-                  blockedBy identifies the object that keeps the pods from starting or from reaching each other. Unlike
-                  an event, it does not expire: it is cleared once the problem is resolved. A failed TrainJob keeps the
-                  last value.
+                  blockedBy identifies the object that prevents the pods from starting or from communicating with each other.
+                  Unlike an Event, it does not expire. It is cleared once the problem is resolved. If the TrainJob fails, the
+                  last value is retained.
                 properties:
                   kind:
                     description: |-
@@ -3869,12 +3864,12 @@ spec:
                   claimTemplates holds the GPU counts of the training container's ResourceClaimTemplates. Each count
                   is recorded once, before the JobSet is created, so replacing a template does not change it.
                 items:
-                  description: ClaimTemplateStatus is the number of GPUs that a container
-                    gets from a ResourceClaimTemplate.
+                  description: ClaimTemplateStatus records the number of GPUs that
+                    a ResourceClaimTemplate provides to a container.
                   properties:
                     gpus:
-                      description: gpus is the number of GPUs. It excludes other devices,
-                        and requests without a fixed count.
+                      description: gpus is the number of GPUs. It excludes other device
+                        types, and requests that do not specify an exact count.
                       format: int32
                       maximum: 2147483647
                       minimum: 0
@@ -3886,7 +3881,7 @@ spec:
                       type: string
                     request:
                       description: request is the device request that the container
-                        uses. If unset, it uses all requests.
+                        uses. If unset, the container uses all requests in the claim.
                       maxLength: 253
                       type: string
                   required:
@@ -3903,9 +3898,9 @@ spec:
                 type: string
               conditions:
                 description: |-
-                  conditions holds the Suspended, Complete and Failed conditions, and any that other controllers add.
-                  The controller sets none while the TrainJob is Pending or Running, because the Kubeflow SDK reports
-                  Running only if the list is empty.
+                  conditions holds the Suspended, Complete and Failed conditions, and any conditions added by other
+                  controllers. This controller sets no conditions while the TrainJob is Pending or Running, because the
+                  Kubeflow SDK reports Running only if the list is empty.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -3997,8 +3992,8 @@ spec:
                 - minNodes
                 type: object
               firstRunningTime:
-                description: firstRunningTime is when the TrainJob was first observed
-                  Running.
+                description: firstRunningTime is when the controller first observed
+                  the TrainJob in the Running state.
                 format: date-time
                 type: string
               gpusPerNode:
@@ -4011,11 +4006,11 @@ spec:
                 type: integer
               jobsStatus:
                 description: |-
-                  jobsStatus counts the child Jobs of each replicated job, even after the TrainJob finishes. The list
-                  has no size limit, so that it never blocks a status update.
+                  jobsStatus tracks the child Jobs of each replicated job, and is retained after the TrainJob finishes.
+                  The list has no maximum length, so that its size never causes a status update to fail validation.
                 items:
-                  description: JobStatus counts the child Jobs of one replicated job.
-                    Counts are serialized even if they are zero.
+                  description: JobStatus holds the number of child Jobs of a replicated
+                    job in each state. Counts are serialized even if they are zero.
                   properties:
                     active:
                       description: active is the number of Jobs with at least one
@@ -4068,7 +4063,7 @@ spec:
                 x-kubernetes-list-type: map
               lastFailure:
                 description: lastFailure is the root cause of the most recent failed
-                  attempt. It outlives the pods.
+                  attempt. It is retained after the pods are deleted.
                 properties:
                   attempt:
                     description: attempt is the JobSet's restart count when the pod
@@ -4089,8 +4084,8 @@ spec:
                     minimum: -2147483648
                     type: integer
                   message:
-                    description: message has the details, such as the end of the container's
-                      termination message.
+                    description: message is a human-readable description of the failure,
+                      such as the tail of the container's termination message.
                     maxLength: 4096
                     type: string
                   node:
@@ -4100,7 +4095,7 @@ spec:
                     type: string
                   pod:
                     description: pod is the name of the pod, which may no longer exist.
-                      It is unset if no single pod is responsible.
+                      It is unset if the failure was not caused by a specific pod.
                     maxLength: 253
                     type: string
                   rank:
@@ -4112,9 +4107,9 @@ spec:
                     type: integer
                   reason:
                     description: |-
-                      reason is a CamelCase cause: Error, OOMKilled or another reason from the kubelet; Evicted, Preempted,
-                      Deleted or NodeLost; PeerFailed if the pod only lost its connection to another rank; or the reason
-                      of a stall that exceeded the progress deadline.
+                      reason is a brief CamelCase reason for the failure. It is a reason reported by the kubelet (such as Error or
+                      OOMKilled), a pod disruption reason (Evicted, Preempted, Deleted or NodeLost), or PeerFailed if the pod failed only
+                      because it lost its connection to another rank. If the progress deadline was exceeded, it is the stall reason.
                     maxLength: 128
                     type: string
                   replicatedJob:
@@ -4133,7 +4128,7 @@ spec:
                 type: object
               lastProgressTime:
                 description: lastProgressTime is when the progress server last received
-                  a report, by the server's clock.
+                  a report, according to the server's clock.
                 format: date-time
                 type: string
               lastTransitionTime:
@@ -4143,24 +4138,25 @@ spec:
                 type: string
               lifecycle:
                 description: |-
-                  lifecycle holds the enforced time limits (KEP-2899). They are recorded at the first sync from the
-                  spec or, by default, the runtime's runPolicy. Later updates of the spec do not affect them.
+                  lifecycle holds the effective time limits (KEP-2899). They are copied from the spec when the TrainJob is
+                  first reconciled, and default to the runtime's runPolicy. Later updates to the spec do not affect them.
                 properties:
                   activeDeadlineSeconds:
-                    description: activeDeadlineSeconds is the enforced deadline. If
-                      unset, there is no deadline.
+                    description: activeDeadlineSeconds is the effective deadline.
+                      If unset, there is no deadline.
                     format: int64
                     type: integer
                   progressDeadlineSeconds:
-                    description: progressDeadlineSeconds is the enforced progress
-                      deadline. If unset, stalls are only reported.
+                    description: |-
+                      progressDeadlineSeconds is the effective progress deadline. If unset, stalls are reported but do not stop the
+                      TrainJob.
                     format: int32
                     maximum: 2147483647
                     minimum: -2147483648
                     type: integer
                   ttlSecondsAfterFinished:
-                    description: ttlSecondsAfterFinished is the enforced TTL. If unset,
-                      the finished TrainJob is kept.
+                    description: ttlSecondsAfterFinished is the effective TTL. If
+                      unset, the TrainJob is not deleted automatically.
                     format: int32
                     maximum: 2147483647
                     minimum: -2147483648
@@ -4178,12 +4174,12 @@ spec:
                 minimum: -2147483648
                 type: integer
               preflight:
-                description: preflight is the most severe result of the latest preflight
-                  run.
+                description: preflight is the highest-severity result of the latest
+                  preflight checks.
                 properties:
                   attempt:
-                    description: attempt is the number of JobSet restarts before this
-                      run.
+                    description: attempt is the JobSet's restart count when the checks
+                      ran.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -4203,8 +4199,9 @@ spec:
                     x-kubernetes-list-type: atomic
                   outcome:
                     description: |-
-                      outcome is the most severe outcome of any node. With Skipped, Pass or Warning, training starts.
-                      Retryable repeats the checks, Reschedule moves the rank to another node, and Fatal fails the TrainJob.
+                      outcome is the most severe outcome reported by any training node. Skipped, Pass and Warning allow training to
+                      start. Retryable causes the checks to be rerun, Reschedule causes the pod to be recreated on another Kubernetes
+                      node, and Fatal causes the TrainJob to fail.
                     enum:
                     - Skipped
                     - Pass
@@ -4220,8 +4217,8 @@ spec:
                     type: string
                   reschedules:
                     description: |-
-                      reschedules is the number of times that preflight has rescheduled a rank since all nodes last
-                      passed. It does not include other restarts.
+                      reschedules is the number of times that a pod was rescheduled because of a failed preflight check. It is reset
+                      when the checks pass on all nodes. It does not include other restarts.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -4245,8 +4242,9 @@ spec:
                 minimum: 0
                 type: integer
               resumeTime:
-                description: resumeTime is when the TrainJob was last observed resuming.
-                  It is unset if it was never resumed.
+                description: |-
+                  resumeTime is when the controller last observed that the TrainJob was resumed.
+                  It is unset if the TrainJob has never been resumed.
                 format: date-time
                 type: string
               runtimeSnapshot:
@@ -4272,27 +4270,27 @@ spec:
                 type: object
               stall:
                 description: |-
-                  stall is set once training has been stalled for half of progressDeadlineSeconds. Without that
-                  deadline, it is set once the pods have not been ready for five minutes.
+                  stall describes why training is stalled. It is set once the stall has lasted for half of progressDeadlineSeconds
+                  or, if there is no progress deadline, once the pods have been unready for five minutes.
                 properties:
                   deadlineExceeded:
                     description: |-
                       deadlineExceeded is true once the stall has lasted for progressDeadlineSeconds. The controller then
-                      ends the attempt, and the runtime's failure policy restarts or fails the TrainJob.
+                      terminates the current attempt, and the runtime's failure policy restarts or fails the TrainJob.
                     type: boolean
                   message:
-                    description: message is a human-readable explanation.
+                    description: message is a human-readable description of the stall.
                     maxLength: 4096
                     type: string
                   reason:
-                    description: reason is the rule by which the TrainJob is stalled.
+                    description: reason indicates why the TrainJob is considered stalled.
                     enum:
                     - PodsNotReady
                     - NoProgress
                     - NodeLost
                     type: string
                   since:
-                    description: since is when the stall began.
+                    description: since is the time at which the stall began.
                     format: date-time
                     type: string
                 required:
@@ -4302,8 +4300,8 @@ spec:
                 type: object
               startTime:
                 description: |-
-                  startTime is when the JobSet was first observed unsuspended. With an external runtime, it is when the
-                  TrainJob was first handed over to the runtime's controller.
+                  startTime is when the controller first observed that the JobSet was not suspended. With an external runtime, it
+                  is when the TrainJob was first delegated to the runtime's controller.
                 format: date-time
                 type: string
               state:
@@ -4321,28 +4319,28 @@ spec:
                   each state, as of the last state change.
                 properties:
                   gpuSeconds:
-                    description: gpuSeconds is the running and stalled time, multiplied
-                      by the number of GPUs at that time.
+                    description: gpuSeconds is the GPU time, in GPU-seconds, requested
+                      while the TrainJob was Running or stalled.
                     format: int64
                     type: integer
                   lastUpdateTime:
-                    description: lastUpdateTime is the time up to which the other
-                      fields count.
+                    description: lastUpdateTime is the last time the durations were
+                      updated.
                     format: date-time
                     type: string
                   pendingSeconds:
-                    description: pendingSeconds is the time spent Pending, unless
-                      stalled.
+                    description: pendingSeconds is the time spent Pending, excluding
+                      stalls.
                     format: int64
                     type: integer
                   runningSeconds:
-                    description: runningSeconds is the time spent Running, unless
-                      stalled.
+                    description: runningSeconds is the time spent Running, excluding
+                      stalls.
                     format: int64
                     type: integer
                   stalledSeconds:
-                    description: stalledSeconds is the time spent in stalls that status.stall
-                      reported.
+                    description: stalledSeconds is the time spent stalled, as reported
+                      in status.stall.
                     format: int64
                     type: integer
                   suspendedSeconds:
@@ -4355,7 +4353,7 @@ spec:
                 type: object
               trainerStatus:
                 description: trainerStatus is the progress reported by the training
-                  code. Reconciliation never modifies it.
+                  code. It is not modified during reconciliation.
                 properties:
                   estimatedRemainingSeconds:
                     description: estimatedRemainingSeconds is the estimated number
@@ -4372,7 +4370,8 @@ spec:
                     description: metrics lists the model's metrics, as reported by
                       the training code.
                     items:
-                      description: Metric is one value reported by the training code.
+                      description: Metric is a named value reported by the training
+                        code.
                       properties:
                         name:
                           description: name is the name of the metric, such as "loss".
@@ -4436,8 +4435,8 @@ spec:
             : -1) == (has(oldSelf.spec.trainer) && has(oldSelf.spec.trainer.numNodes)
             ? oldSelf.spec.trainer.numNodes : -1) || (has(oldSelf.status) && has(oldSelf.status.elastic))'
         - fieldPath: .spec.trainer.numNodes
-          message: 'spec.trainer.numNodes of an elastic TrainJob must be between minNodes
-            and maxNodes of status.elastic: use a number between them'
+          message: spec.trainer.numNodes of an elastic TrainJob must be between minNodes
+            and maxNodes of status.elastic
           rule: self.spec.?trainer.numNodes.orValue(-1) == oldSelf.spec.?trainer.numNodes.orValue(-1)
             || !oldSelf.?status.elastic.hasValue() || [self.spec.?trainer.numNodes.orValue(-1)].all(n,
             oldSelf.status.elastic.minNodes <= n && n <= oldSelf.status.elastic.maxNodes)

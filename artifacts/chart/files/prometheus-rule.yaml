@@ -38,7 +38,7 @@ spec:
         severity: critical
       annotations:
         summary: 'The TrainJob controller has no leader'
-        description: 'No replica holds the Lease, or the caches of the replica that holds it have not synced.'
+        description: 'No replica holds the Lease, or the caches of the Lease holder have not synced.'
         runbook_url: https://github.com/trainjob/controller/blob/main/docs/troubleshooting/alerts.md#trainjobcontrollernoleader
     - alert: TrainJobControllerMultipleLeaders
       expr: |-
@@ -89,7 +89,7 @@ spec:
         severity: warning
       annotations:
         summary: 'Work queue {{ $labels.name }} has a backlog'
-        description: 'At least {{ $value }} TrainJobs have been queued for 15 minutes.'
+        description: 'The queue depth has been at least {{ $value }} for 10 minutes.'
         runbook_url: https://github.com/trainjob/controller/blob/main/docs/troubleshooting/alerts.md#trainjobqueuebacklog
     - alert: TrainJobQueueLatencyHigh
       expr: |-
@@ -99,7 +99,7 @@ spec:
         severity: warning
       annotations:
         summary: 'Latency is high in work queue {{ $labels.name }}'
-        description: 'The 90th percentile of the time that a TrainJob waits for a worker is {{ $value | humanizeDuration }}.'
+        description: 'The 90th percentile queue latency is {{ $value | humanizeDuration }}.'
         runbook_url: https://github.com/trainjob/controller/blob/main/docs/troubleshooting/alerts.md#trainjobqueuelatencyhigh
     - alert: TrainJobWorkerStuck
       expr: |-
@@ -137,7 +137,7 @@ spec:
         severity: warning
       annotations:
         summary: 'API writes are rejected for {{ $labels.resource }} with {{ $labels.code }}'
-        description: 'These writes are not subject to user quotas. The controller lacks an RBAC permission, or has a bug.'
+        description: 'The API server is rejecting writes from the controller. Check its RBAC permissions, its credentials and the installed CRDs.'
         runbook_url: https://github.com/trainjob/controller/blob/main/docs/troubleshooting/alerts.md#trainjobapiwritesrejected
   - name: trainjob-controller.timers
     rules:
@@ -200,7 +200,7 @@ spec:
         summary: 'JobSet creation for new TrainJobs is slow'
         description: 'The median time from TrainJob creation to JobSet creation is {{ $value | humanizeDuration }}, excluding TrainJobs that were suspended.'
         runbook_url: https://github.com/trainjob/controller/blob/main/docs/troubleshooting/alerts.md#trainjobstartlatencyhigh
-    # A progress deadline clears a stall after half of its length, so this mostly fires for TrainJobs without one.
+    # A progress deadline ends a stalled attempt, so this alert mostly fires for TrainJobs that have none.
     - alert: TrainJobsStalled
       expr: |-
         sum by (reason) (trainjob_controller_trainjobs_stalled{job="trainjob-controller"}) > 0
@@ -220,7 +220,7 @@ spec:
         severity: warning
       annotations:
         summary: 'Hung TrainJobs are not detected'
-        description: 'Probes of the progress server keep failing, so TrainJobs that stop reporting progress are not stopped.'
+        description: 'The progress server is failing its probes, so progress deadlines are not enforced for TrainJobs that stop reporting.'
         runbook_url: https://github.com/trainjob/controller/blob/main/docs/troubleshooting/alerts.md#trainjobhangdetectionunavailable
   - name: trainjob-controller.webhook
     rules:

@@ -49,8 +49,8 @@ spec:
           metadata:
             type: object
           spec:
-            description: spec defines the runtime. It can be changed at any time;
-              existing TrainJobs keep their snapshot.
+            description: spec defines the runtime. Updates do not affect existing
+              TrainJobs, which use a snapshot of the runtime.
             minProperties: 1
             properties:
               mlPolicy:
@@ -62,7 +62,7 @@ spec:
                       numProcPerNode:
                         default: 1
                         description: numProcPerNode is the number of processes per
-                          node.
+                          training node.
                         format: int32
                         maximum: 2147483647
                         minimum: 1
@@ -85,7 +85,7 @@ spec:
                         type: string
                       numProcPerNode:
                         default: 1
-                        description: numProcPerNode is the number of slots of each
+                        description: numProcPerNode is the number of slots per training
                           node in the hostfile.
                         format: int32
                         maximum: 2147483647
@@ -93,8 +93,8 @@ spec:
                         type: integer
                       runLauncherAsNode:
                         default: false
-                        description: runLauncherAsNode makes the launcher the first
-                          training node.
+                        description: runLauncherAsNode specifies whether the launcher
+                          also acts as the first training node.
                         type: boolean
                       sshAuthMountPath:
                         default: /root/.ssh
@@ -115,11 +115,12 @@ spec:
                     properties:
                       elasticPolicy:
                         description: |-
-                          elasticPolicy makes a TrainJob's spec.trainer.numNodes mutable. The nodes use torchrun's c10d
+                          elasticPolicy makes a TrainJob's spec.trainer.numNodes mutable. The training nodes use torchrun's c10d
                           rendezvous.
                         properties:
                           maxNodes:
-                            description: maxNodes is the maximum number of nodes.
+                            description: maxNodes is the maximum number of training
+                              nodes.
                             format: int32
                             maximum: 100000
                             minimum: 1
@@ -127,15 +128,15 @@ spec:
                           maxRestarts:
                             default: 10
                             description: |-
-                              maxRestarts is how many times torchrun restarts a node's processes after a failure. Each scale-down
-                              counts as one failure.
+                              maxRestarts is the maximum number of times that torchrun restarts a training node's processes after a
+                              failure. Each scale-down counts as one failure.
                             format: int32
                             maximum: 2147483647
                             minimum: 0
                             type: integer
                           minNodes:
-                            description: minNodes is the minimum number of nodes that
-                              training needs.
+                            description: minNodes is the minimum number of training
+                              nodes.
                             format: int32
                             maximum: 2147483647
                             minimum: 1
@@ -145,8 +146,7 @@ spec:
                         - minNodes
                         type: object
                         x-kubernetes-validations:
-                        - message: 'minNodes must not be greater than maxNodes: lower
-                            it, or raise maxNodes'
+                        - message: minNodes must not be greater than maxNodes
                           rule: self.minNodes <= self.maxNodes
                       envInjection:
                         description: |-
@@ -154,16 +154,17 @@ spec:
                           such as an init container that checks the network (KEP-3416).
                         properties:
                           targets:
-                            description: targets lists the containers, with one entry
-                              per replicated job.
+                            description: targets lists the containers to inject the
+                              environment variables into, with one entry per replicated
+                              job.
                             items:
-                              description: EnvInjectionTarget lists containers of
-                                one replicated job.
+                              description: EnvInjectionTarget selects containers in
+                                a replicated job.
                               properties:
                                 containerNames:
                                   description: |-
                                     containerNames lists init containers, native sidecars or containers of the replicated job. It must not
-                                    include `node`, which always gets the environment variables.
+                                    include `node`, because the environment variables are always injected into that container.
                                   items:
                                     maxLength: 63
                                     minLength: 1
@@ -174,8 +175,9 @@ spec:
                                   type: array
                                   x-kubernetes-list-type: set
                                   x-kubernetes-validations:
-                                  - message: 'the container node always has these
-                                      environment variables: remove it from containerNames'
+                                  - message: containerNames must not include node,
+                                      because the environment variables are always
+                                      injected into that container
                                     rule: '!self.exists(c, c == ''node'')'
                                 jobName:
                                   description: jobName is the name of a replicated
@@ -205,14 +207,13 @@ spec:
                   rule: '[has(self.torch), has(self.mpi), has(self.jax), has(self.xgboost),
                     has(self.flux)].filter(x, x).size() <= 1'
                 - fieldPath: .numNodes
-                  message: 'numNodes must be between minNodes and maxNodes of torch.elasticPolicy:
-                    change it or the bounds'
+                  message: numNodes must be between minNodes and maxNodes of torch.elasticPolicy
                   rule: '!has(self.numNodes) || !has(self.torch) || !has(self.torch.elasticPolicy)
                     || (self.torch.elasticPolicy.minNodes <= self.numNodes && self.numNodes
                     <= self.torch.elasticPolicy.maxNodes)'
               podGroupPolicy:
                 description: podGroupPolicy enables gang scheduling with a third-party
-                  scheduler. It cannot be combined with scheduling.
+                  scheduler. It is mutually exclusive with the scheduling field.
                 properties:
                   coscheduling:
                     description: coscheduling uses the coscheduling plugin of the
@@ -220,8 +221,8 @@ spec:
                     properties:
                       scheduleTimeoutSeconds:
                         default: 60
-                        description: scheduleTimeoutSeconds is how long the scheduler
-                          tries to place all pods.
+                        description: scheduleTimeoutSeconds is the maximum time to
+                          wait for all pods in the PodGroup to be scheduled.
                         format: int32
                         maximum: 2147483647
                         minimum: 0
@@ -231,8 +232,8 @@ spec:
                     description: volcano uses the Volcano scheduler.
                     properties:
                       networkTopology:
-                        description: networkTopology constrains the network distance
-                          between the nodes.
+                        description: networkTopology specifies the network topology
+                          constraints for scheduling the pods.
                         properties:
                           highestTierAllowed:
                             default: 1
@@ -246,7 +247,8 @@ spec:
                             type: string
                           mode:
                             default: hard
-                            description: mode is hard (required) or soft (preferred).
+                            description: mode specifies whether the constraint is
+                              required (hard) or preferred (soft).
                             enum:
                             - hard
                             - soft
@@ -261,7 +263,7 @@ spec:
               runPolicy:
                 description: |-
                   runPolicy provides default time limits for TrainJobs. They are copied to a TrainJob's
-                  status.lifecycle with its first snapshot, so later changes do not affect existing TrainJobs.
+                  status.lifecycle when its runtime snapshot is first created, so later changes do not affect existing TrainJobs.
                 properties:
                   activeDeadlineSeconds:
                     description: activeDeadlineSeconds is the default for a TrainJob's
@@ -286,21 +288,20 @@ spec:
                 type: object
               scheduling:
                 description: |-
-                  scheduling enables gang scheduling with kube-scheduler. An empty value makes one gang of the pods that
-                  start together with the trainer job. It requires Kubernetes 1.37 or later with the GenericWorkload
-                  feature gate, and cannot be combined with podGroupPolicy.
+                  scheduling enables gang scheduling with kube-scheduler. If it is an empty object, all pods that start
+                  together with the trainer job form a single gang. It requires Kubernetes 1.37 or later with the
+                  GenericWorkload feature gate, and cannot be combined with podGroupPolicy.
                 properties:
                   disruptionMode:
                     description: disruptionMode specifies whether preemption evicts
                       the pods together or individually. Defaults to single.
                     properties:
                       all:
-                        description: all disrupts the pods together. It requires the
-                          gang policy.
+                        description: all specifies that the pods can only be disrupted
+                          together. It requires the gang policy.
                         type: object
                       single:
-                        description: single allows each pod to be disrupted on its
-                          own.
+                        description: single allows each pod to be disrupted independently.
                         type: object
                     type: object
                     x-kubernetes-validations:
@@ -308,8 +309,8 @@ spec:
                       rule: has(self.all) != has(self.single)
                   replicatedJobs:
                     description: |-
-                      replicatedJobs defines one PodGroup per entry, instead of one for the TrainJob. The pods of a
-                      replicated job that no entry targets are scheduled individually.
+                      replicatedJobs defines one PodGroup per entry, instead of one for the TrainJob. If a replicated job is not
+                      targeted by any entry, its pods are scheduled individually.
                     items:
                       description: ReplicatedJobScheduling defines the PodGroup of
                         one or more replicated jobs.
@@ -320,12 +321,12 @@ spec:
                             single.
                           properties:
                             all:
-                              description: all disrupts the pods together. It requires
-                                the gang policy.
+                              description: all specifies that the pods can only be
+                                disrupted together. It requires the gang policy.
                               type: object
                             single:
                               description: single allows each pod to be disrupted
-                                on its own.
+                                independently.
                               type: object
                           type: object
                           x-kubernetes-validations:
@@ -333,8 +334,9 @@ spec:
                               or single'
                             rule: has(self.all) != has(self.single)
                         job:
-                          description: job defines a PodGroup for the Job of a single
-                            target. The target must have one replica.
+                          description: |-
+                            job defines a PodGroup for a single Job. If set, targetReplicatedJobs must list exactly one replicated job,
+                            which must have one replica.
                           properties:
                             disruptionMode:
                               description: disruptionMode specifies whether preemption
@@ -342,12 +344,12 @@ spec:
                                 to single.
                               properties:
                                 all:
-                                  description: all disrupts the pods together. It
-                                    requires the gang policy.
+                                  description: all specifies that the pods can only
+                                    be disrupted together. It requires the gang policy.
                                   type: object
                                 single:
                                   description: single allows each pod to be disrupted
-                                    on its own.
+                                    independently.
                                   type: object
                               type: object
                               x-kubernetes-validations:
@@ -356,8 +358,8 @@ spec:
                                 rule: has(self.all) != has(self.single)
                             resourceClaims:
                               description: |-
-                                resourceClaims lists the resource claims that all pods of the Job share. Each must also be in the pod
-                                template's resourceClaims. It requires the DRAWorkloadResourceClaims feature gate.
+                                resourceClaims lists the resource claims that all pods of the Job share. Each claim must also be listed in
+                                the pod template's resourceClaims. This field requires the DRAWorkloadResourceClaims feature gate.
                               items:
                                 description: |-
                                   PodResourceClaim references exactly one ResourceClaim, either directly
@@ -425,8 +427,8 @@ spec:
                               - name
                               x-kubernetes-list-type: map
                               x-kubernetes-validations:
-                              - message: 'each claim needs exactly one source: set
-                                  either resourceClaimName or resourceClaimTemplateName'
+                              - message: each claim must set either resourceClaimName
+                                  or resourceClaimTemplateName, but not both
                                 rule: self.all(c, has(c.resourceClaimName) != has(c.resourceClaimTemplateName))
                             schedulingConstraints:
                               description: schedulingConstraints restricts where the
@@ -434,16 +436,16 @@ spec:
                               properties:
                                 topology:
                                   description: |-
-                                    topology keeps all pods in one topology domain, such as a rack. Kubernetes supports one constraint. It
-                                    requires the TopologyAwareWorkloadScheduling feature gate.
+                                    topology places all pods in one topology domain, such as a rack. Kubernetes supports only one constraint.
+                                    This field requires the TopologyAwareWorkloadScheduling feature gate.
                                   items:
                                     description: TopologyConstraint selects a level
                                       of the cluster's topology.
                                     properties:
                                       key:
                                         description: |-
-                                          key is a node label key, such as topology.kubernetes.io/zone. All pods are scheduled to nodes that
-                                          have the same value for it.
+                                          key is a node label key, such as topology.kubernetes.io/zone. All pods are scheduled to nodes that have the
+                                          same value for this label.
                                         maxLength: 317
                                         pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                         type: string
@@ -460,12 +462,13 @@ spec:
                                 to gang.
                               properties:
                                 basic:
-                                  description: basic schedules each pod as soon as
-                                    it fits.
+                                  description: basic specifies that the pods are scheduled
+                                    independently of each other.
                                   type: object
                                 gang:
-                                  description: gang schedules all of the pods or none.
-                                    The controller computes the gang size.
+                                  description: gang specifies that the pods are scheduled
+                                    with all-or-nothing semantics. The controller
+                                    computes the gang size.
                                   type: object
                               type: object
                               x-kubernetes-validations:
@@ -484,16 +487,16 @@ spec:
                           properties:
                             topology:
                               description: |-
-                                topology keeps all pods in one topology domain, such as a rack. Kubernetes supports one constraint. It
-                                requires the TopologyAwareWorkloadScheduling feature gate.
+                                topology places all pods in one topology domain, such as a rack. Kubernetes supports only one constraint.
+                                This field requires the TopologyAwareWorkloadScheduling feature gate.
                               items:
                                 description: TopologyConstraint selects a level of
                                   the cluster's topology.
                                 properties:
                                   key:
                                     description: |-
-                                      key is a node label key, such as topology.kubernetes.io/zone. All pods are scheduled to nodes that
-                                      have the same value for it.
+                                      key is a node label key, such as topology.kubernetes.io/zone. All pods are scheduled to nodes that have the
+                                      same value for this label.
                                     maxLength: 317
                                     pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                                     type: string
@@ -509,12 +512,13 @@ spec:
                             are scheduled together or individually. Defaults to gang.
                           properties:
                             basic:
-                              description: basic schedules each pod as soon as it
-                                fits.
+                              description: basic specifies that the pods are scheduled
+                                independently of each other.
                               type: object
                             gang:
-                              description: gang schedules all of the pods or none.
-                                The controller computes the gang size.
+                              description: gang specifies that the pods are scheduled
+                                with all-or-nothing semantics. The controller computes
+                                the gang size.
                               type: object
                           type: object
                           x-kubernetes-validations:
@@ -523,8 +527,8 @@ spec:
                             rule: has(self.gang) != has(self.basic)
                         targetReplicatedJobs:
                           description: |-
-                            targetReplicatedJobs lists the replicated jobs whose pods share the PodGroup. A replicated job can be
-                            the target of only one entry. A target that waits for another target does not count toward the gang size.
+                            targetReplicatedJobs lists the replicated jobs whose pods share the PodGroup. A replicated job can be the target of
+                            only one entry. If a replicated job depends on another one in this list, its pods do not count toward the gang size.
                           items:
                             maxLength: 253
                             type: string
@@ -543,8 +547,8 @@ spec:
                         rule: '!has(self.job) || !(has(self.schedulingPolicy) || has(self.schedulingConstraints)
                           || has(self.disruptionMode))'
                       - fieldPath: .targetReplicatedJobs
-                        message: 'an entry with job must have exactly one target:
-                          add an entry for each replicated job'
+                        message: 'targetReplicatedJobs must have exactly one target
+                          when job is set: add an entry for each replicated job'
                         rule: '!has(self.job) || self.targetReplicatedJobs.size()
                           == 1'
                       - fieldPath: .disruptionMode
@@ -560,16 +564,16 @@ spec:
                     properties:
                       topology:
                         description: |-
-                          topology keeps all pods in one topology domain, such as a rack. Kubernetes supports one constraint. It
-                          requires the TopologyAwareWorkloadScheduling feature gate.
+                          topology places all pods in one topology domain, such as a rack. Kubernetes supports only one constraint.
+                          This field requires the TopologyAwareWorkloadScheduling feature gate.
                         items:
                           description: TopologyConstraint selects a level of the cluster's
                             topology.
                           properties:
                             key:
                               description: |-
-                                key is a node label key, such as topology.kubernetes.io/zone. All pods are scheduled to nodes that
-                                have the same value for it.
+                                key is a node label key, such as topology.kubernetes.io/zone. All pods are scheduled to nodes that have the
+                                same value for this label.
                               maxLength: 317
                               pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                               type: string
@@ -585,11 +589,13 @@ spec:
                       together or individually. Defaults to gang.
                     properties:
                       basic:
-                        description: basic schedules each pod as soon as it fits.
+                        description: basic specifies that the pods are scheduled independently
+                          of each other.
                         type: object
                       gang:
-                        description: gang schedules all of the pods or none. The controller
-                          computes the gang size.
+                        description: gang specifies that the pods are scheduled with
+                          all-or-nothing semantics. The controller computes the gang
+                          size.
                         type: object
                     type: object
                     x-kubernetes-validations:
@@ -611,9 +617,9 @@ spec:
                   rule: '!(self.?schedulingPolicy.basic.hasValue() && self.?disruptionMode.all.hasValue())'
               template:
                 description: |-
-                  template is the template of the JobSet. The replicated job with the label
-                  trainer.kubeflow.org/trainjob-ancestor-step: trainer is the trainer job, and its `node` container is
-                  the training container.
+                  template describes the JobSet that is created for each TrainJob. The replicated job with the label
+                  trainer.kubeflow.org/trainjob-ancestor-step=trainer is the trainer job, and its `node` container is the
+                  training container.
                 minProperties: 1
                 properties:
                   metadata:
@@ -647,7 +653,8 @@ spec:
                         type: string
                     type: object
                   spec:
-                    description: spec is the JobSet's spec.
+                    description: spec is the specification of the desired behavior
+                      of the JobSet.
                     properties:
                       coordinator:
                         description: |-
@@ -7587,25 +7594,25 @@ spec:
                 j.replicas == 1 || !(j.template.?metadata.labels[''trainer.kubeflow.org/trainjob-ancestor-step''].orValue("")
                 in [''dataset-initializer'', ''model-initializer'']))'
             - fieldPath: .template.spec.replicatedJobs
-              message: 'only one replicatedJob can have the label trainer.kubeflow.org/trainjob-ancestor-step:
-                trainer: remove it from the others'
+              message: 'only one replicatedJob can have the label trainer.kubeflow.org/trainjob-ancestor-step=trainer:
+                remove it from the others'
               rule: '!self.?template.spec.replicatedJobs.hasValue() || self.template.spec.replicatedJobs.filter(j,
                 j.template.?metadata.labels[''trainer.kubeflow.org/trainjob-ancestor-step''].orValue("")
                 == ''trainer'').size() <= 1'
             - fieldPath: .template.spec.replicatedJobs
-              message: 'only one replicatedJob can have the label trainer.kubeflow.org/trainjob-ancestor-step:
-                dataset-initializer: remove it from the others'
+              message: 'only one replicatedJob can have the label trainer.kubeflow.org/trainjob-ancestor-step=dataset-initializer:
+                remove it from the others'
               rule: '!self.?template.spec.replicatedJobs.hasValue() || self.template.spec.replicatedJobs.filter(j,
                 j.template.?metadata.labels[''trainer.kubeflow.org/trainjob-ancestor-step''].orValue("")
                 == ''dataset-initializer'').size() <= 1'
             - fieldPath: .template.spec.replicatedJobs
-              message: 'only one replicatedJob can have the label trainer.kubeflow.org/trainjob-ancestor-step:
-                model-initializer: remove it from the others'
+              message: 'only one replicatedJob can have the label trainer.kubeflow.org/trainjob-ancestor-step=model-initializer:
+                remove it from the others'
               rule: '!self.?template.spec.replicatedJobs.hasValue() || self.template.spec.replicatedJobs.filter(j,
                 j.template.?metadata.labels[''trainer.kubeflow.org/trainjob-ancestor-step''].orValue("")
                 == ''model-initializer'').size() <= 1'
             - fieldPath: .template.spec.replicatedJobs
-              message: 'the template has no replicated jobs: add the trainer job'
+              message: the template must have at least one replicated job
               rule: has(self.template) && has(self.template.spec) && has(self.template.spec.replicatedJobs)
                 && self.template.spec.replicatedJobs.size() > 0
             - fieldPath: .template.spec.network.subdomain
@@ -7615,8 +7622,8 @@ spec:
                 || !has(self.template.spec.network.subdomain) || self.template.spec.network.subdomain.size()
                 == 0 || self.template.spec.network.subdomain.matches(''^[a-z]([-a-z0-9]{0,61}[a-z0-9])?$'')'
             - fieldPath: .scheduling
-              message: 'scheduling and podGroupPolicy select different schedulers:
-                remove one of them'
+              message: 'scheduling and podGroupPolicy are mutually exclusive: remove
+                one of them'
               rule: '!has(self.scheduling) || !has(self.podGroupPolicy)'
         type: object
     served: true

@@ -1,7 +1,7 @@
 # DeepSpeed with Open MPI. The launcher is the first training node and reaches the others over
 # SSH. The controller creates the hostfile and the SSH keys.
 #
-# The image is Kubeflow Trainer's DeepSpeed runtime. Any other image needs Open MPI and a user
+# The image is Kubeflow Trainer's DeepSpeed runtime. A custom image needs Open MPI and a user
 # with UID 1000 whose sshd listens on port 2222. Turn StrictModes off, because the directory of
 # a mounted Secret is world-writable.
 apiVersion: trainer.kubeflow.org/v1alpha1
@@ -25,7 +25,7 @@ spec:
       successPolicy:
         operator: All
         targetReplicatedJobs: [launcher]
-      # When a pod fails, all pods restart together. The pod that failed last keeps its logs.
+      # When a pod fails, all pods restart together. The failed pod of the last attempt is kept for its logs.
       failurePolicy:
         maxRestarts: 3
         restartStrategy: BlockingRecreate

@@ -1,8 +1,8 @@
 # MLX with Open MPI, one process per node. The launcher is the first training node and reaches
 # the others over SSH. The controller creates the hostfile and the SSH keys.
 #
-# The image is Kubeflow Trainer's MLX runtime. See deepspeed-distributed.yaml for what any other
-# image needs.
+# The image is Kubeflow Trainer's MLX runtime. See deepspeed-distributed.yaml for the requirements
+# of a custom image.
 apiVersion: trainer.kubeflow.org/v1alpha1
 kind: ClusterTrainingRuntime
 metadata:
@@ -24,7 +24,7 @@ spec:
       successPolicy:
         operator: All
         targetReplicatedJobs: [launcher]
-      # When a pod fails, all pods restart together. The pod that failed last keeps its logs.
+      # When a pod fails, all pods restart together. The failed pod of the last attempt is kept for its logs.
       failurePolicy:
         maxRestarts: 3
         restartStrategy: BlockingRecreate

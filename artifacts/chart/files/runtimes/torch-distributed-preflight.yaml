@@ -19,7 +19,7 @@ spec:
       network:
         # The checks run before any pod is ready.
         publishNotReadyAddresses: true
-      # When a pod fails, all pods restart together. The pod that failed last keeps its logs.
+      # When a pod fails, all pods restart together. The failed pod of the last attempt is kept for its logs.
       failurePolicy:
         maxRestarts: 3
         restartStrategy: BlockingRecreate
@@ -28,7 +28,7 @@ spec:
           action: FailJobSet
           onJobFailureReasons: [PodFailurePolicy]
           onJobFailureMessagePatterns: ['^Container preflight for pod \S+ failed with exit code 30 ']
-        # Preflight limits its own reschedules, and disruptions are not the TrainJob's fault.
+        # Reschedules have their own limit, and disruptions do not count toward maxRestarts.
         - name: rescheduleOrDisruption
           action: RestartJobSetAndIgnoreMaxRestarts
           onJobFailureReasons: [PodFailurePolicy]
@@ -74,7 +74,7 @@ spec:
                   # Otherwise the container runtime rejects an image that needs a newer driver
                   # before preflight can report the mismatch.
                   - {name: NVIDIA_DISABLE_REQUIRE, value: "1"}
-                  # Only Kueue sees these requests. They keep it from applying a LimitRange's defaults.
+                  # Only Kueue uses these requests. Without them, it would apply LimitRange defaults.
                   resources:
                     requests: {cpu: 100m, memory: 64Mi}
                   volumeMounts:

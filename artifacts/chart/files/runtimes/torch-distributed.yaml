@@ -12,7 +12,7 @@ spec:
     torch: {}
   template:
     spec:
-      # When a pod fails, all pods restart together. The pod that failed last keeps its logs.
+      # When a pod fails, all pods restart together. The failed pod of the last attempt is kept for its logs.
       failurePolicy:
         maxRestarts: 3
         restartStrategy: BlockingRecreate

@@ -1,5 +1,5 @@
-# torch-elastic with preflight checks. A pod that fails the checks is replaced, unless they exit with
-# code 30, in which case the controller fails the TrainJob. There is no podFailurePolicy, because it would
+# torch-elastic with preflight checks. A pod that fails the checks is replaced, unless the exit
+# code is 30, in which case the controller fails the TrainJob. There is no podFailurePolicy, because it would
 # prevent the replacement of a pod on an unreachable node. See docs/admin/preflight.md.
 apiVersion: trainer.kubeflow.org/v1alpha1
 kind: ClusterTrainingRuntime
@@ -20,7 +20,7 @@ spec:
       network:
         # The checks run before any pod is ready.
         publishNotReadyAddresses: true
-      # All pods restart together only when one index has used up backoffLimitPerIndex.
+      # All pods restart together only when one index exceeds backoffLimitPerIndex.
       failurePolicy:
         maxRestarts: 1
         restartStrategy: BlockingRecreate
@@ -57,10 +57,15 @@ spec:
                   env:
                   - name: PREFLIGHT_NODE
                     valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+                  # Lets each rank be rescheduled once, even if other ranks already were.
+                  - name: JOB_INDEX_FAILURE_COUNT
+                    valueFrom:
+                      fieldRef:
+                        fieldPath: metadata.annotations['batch.kubernetes.io/job-index-failure-count']
                   # Otherwise the container runtime rejects an image that needs a newer driver
                   # before preflight can report the mismatch.
                   - {name: NVIDIA_DISABLE_REQUIRE, value: "1"}
-                  # Only Kueue sees these requests. They keep it from applying a LimitRange's defaults.
+                  # Only Kueue uses these requests. Without them, it would apply LimitRange defaults.
                   resources:
                     requests: {cpu: 100m, memory: 64Mi}
                   volumeMounts:
@@ -70,7 +75,7 @@ spec:
                   image: docker.io/pytorch/pytorch:2.15.0-cuda13.4-cudnn9-runtime
                   terminationMessagePolicy: FallbackToLogsOnError
                   env:
-                  # How many seconds torchrun waits for more nodes once it has minNodes. Training
+                  # Seconds that torchrun waits for more nodes after minNodes have joined. Training
                   # pauses for this long whenever nodes join or leave. The default is 30.
                   - {name: PET_RDZV_CONF, value: last_call_timeout=10}
                   resources:

@@ -14,7 +14,7 @@ spec:
       elasticPolicy: {minNodes: 1, maxNodes: 16, maxRestarts: 10}
   template:
     spec:
-      # All pods restart together only when one index has used up backoffLimitPerIndex.
+      # All pods restart together only when one index exceeds backoffLimitPerIndex.
       failurePolicy:
         maxRestarts: 1
         restartStrategy: BlockingRecreate
@@ -38,7 +38,7 @@ spec:
                   image: docker.io/pytorch/pytorch:2.15.0-cuda13.4-cudnn9-runtime
                   terminationMessagePolicy: FallbackToLogsOnError
                   env:
-                  # How many seconds torchrun waits for more nodes once it has minNodes. Training
+                  # Seconds that torchrun waits for more nodes after minNodes have joined. Training
                   # pauses for this long whenever nodes join or leave. The default is 30.
                   - {name: PET_RDZV_CONF, value: last_call_timeout=10}
                   resources:

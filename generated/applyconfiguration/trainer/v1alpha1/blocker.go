@@ -11,7 +11,7 @@ import (
 // BlockerApplyConfiguration represents a declarative configuration of the Blocker type for use
 // with apply.
 //
-// Blocker identifies an object that blocks a TrainJob's pods.
+// Blocker identifies an object that prevents a TrainJob's pods from starting or communicating.
 type BlockerApplyConfiguration struct {
 	// kind is the kind of the object: a JobSet that cannot create its Jobs, a Job that cannot create its
 	// pods, a Pod that cannot become ready, or a Service that belongs to another JobSet.

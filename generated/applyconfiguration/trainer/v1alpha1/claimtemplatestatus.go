@@ -7,13 +7,13 @@ package v1alpha1
 // ClaimTemplateStatusApplyConfiguration represents a declarative configuration of the ClaimTemplateStatus type for use
 // with apply.
 //
-// ClaimTemplateStatus is the number of GPUs that a container gets from a ResourceClaimTemplate.
+// ClaimTemplateStatus records the number of GPUs that a ResourceClaimTemplate provides to a container.
 type ClaimTemplateStatusApplyConfiguration struct {
 	// name is the name of the ResourceClaimTemplate, which is in the TrainJob's namespace.
 	Name *string `json:"name,omitempty"`
-	// request is the device request that the container uses. If unset, it uses all requests.
+	// request is the device request that the container uses. If unset, the container uses all requests in the claim.
 	Request *string `json:"request,omitempty"`
-	// gpus is the number of GPUs. It excludes other devices, and requests without a fixed count.
+	// gpus is the number of GPUs. It excludes other device types, and requests that do not specify an exact count.
 	GPUs *int32 `json:"gpus,omitempty"`
 }
 

@@ -11,17 +11,17 @@ import (
 // ContainerPatchApplyConfiguration represents a declarative configuration of the ContainerPatch type for use
 // with apply.
 //
-// ContainerPatch changes one container.
+// ContainerPatch patches one container.
 type ContainerPatchApplyConfiguration struct {
 	// name is the name of a container in the runtime.
 	Name *string `json:"name,omitempty"`
 	// env is merged into the container's environment variables by name. In the main containers (node,
 	// dataset-initializer and model-initializer), spec.trainer and spec.initializer take precedence.
 	Env []v1.EnvVar `json:"env,omitempty"`
-	// volumeMounts adds mounts. A mount replaces the runtime's mount with the same mountPath.
+	// volumeMounts lists mounts to add to the container. If the runtime defines a mount with the same mountPath, it is replaced.
 	VolumeMounts []v1.VolumeMount `json:"volumeMounts,omitempty"`
 	// resources is merged into the container's resources, by resource name and claim name. In the training
-	// container, spec.trainer takes precedence. It cannot be set on a TrainJob that Kueue manages.
+	// container, spec.trainer takes precedence. This field cannot be set on a TrainJob managed by Kueue.
 	Resources *v1.ResourceRequirements `json:"resources,omitempty"`
 	// securityContext is merged into the container's security context.
 	SecurityContext *v1.SecurityContext `json:"securityContext,omitempty"`

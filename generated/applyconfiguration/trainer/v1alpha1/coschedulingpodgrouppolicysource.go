@@ -9,7 +9,7 @@ package v1alpha1
 //
 // CoschedulingPodGroupPolicySource configures coscheduling.
 type CoschedulingPodGroupPolicySourceApplyConfiguration struct {
-	// scheduleTimeoutSeconds is how long the scheduler tries to place all pods.
+	// scheduleTimeoutSeconds is the maximum time to wait for all pods in the PodGroup to be scheduled.
 	ScheduleTimeoutSeconds *int32 `json:"scheduleTimeoutSeconds,omitempty"`
 }
 

@@ -14,13 +14,13 @@ import (
 // DatasetInitializer specifies the source of the dataset.
 //
 // It is immutable. The CRD treats empty and absent values as equal, because Go clients drop empty
-// values; the webhook compares the fields that the CRD cannot.
+// values; the webhook enforces immutability for the fields that CEL rules cannot compare.
 type DatasetInitializerApplyConfiguration struct {
 	// storageUri is the URI to download, such as s3://bucket/path or hf://org/name. It is passed to the
 	// container as STORAGE_URI.
 	StorageURI *string `json:"storageUri,omitempty"`
-	// env is merged into the container's environment variables by name, and takes precedence over the
-	// runtime's. Variables that the controller sets cannot be overridden.
+	// env is merged into the container's environment variables by name, and takes precedence over values defined
+	// in the runtime. Environment variables set by the controller cannot be overridden.
 	Env []v1.EnvVar `json:"env,omitempty"`
 	// secretRef refers to a Secret in the TrainJob's namespace whose keys become environment variables.
 	SecretRef *v1.LocalObjectReference `json:"secretRef,omitempty"`

@@ -13,9 +13,9 @@ import (
 //
 // DisruptionMode selects how a disruption, such as preemption, affects a PodGroup.
 type DisruptionModeApplyConfiguration struct {
-	// all disrupts the pods together. It requires the gang policy.
+	// all specifies that the pods can only be disrupted together. It requires the gang policy.
 	All *trainerv1alpha1.AllDisruptionMode `json:"all,omitempty"`
-	// single allows each pod to be disrupted on its own.
+	// single allows each pod to be disrupted independently.
 	Single *trainerv1alpha1.SingleDisruptionMode `json:"single,omitempty"`
 }
 

@@ -7,14 +7,14 @@ package v1alpha1
 // ElasticPolicyApplyConfiguration represents a declarative configuration of the ElasticPolicy type for use
 // with apply.
 //
-// ElasticPolicy defines the bounds within which a running TrainJob can be scaled.
+// ElasticPolicy defines the scaling limits of a running TrainJob.
 type ElasticPolicyApplyConfiguration struct {
-	// minNodes is the minimum number of nodes that training needs.
+	// minNodes is the minimum number of training nodes.
 	MinNodes *int32 `json:"minNodes,omitempty"`
-	// maxNodes is the maximum number of nodes.
+	// maxNodes is the maximum number of training nodes.
 	MaxNodes *int32 `json:"maxNodes,omitempty"`
-	// maxRestarts is how many times torchrun restarts a node's processes after a failure. Each scale-down
-	// counts as one failure.
+	// maxRestarts is the maximum number of times that torchrun restarts a training node's processes after a
+	// failure. Each scale-down counts as one failure.
 	MaxRestarts *int32 `json:"maxRestarts,omitempty"`
 }
 

@@ -7,7 +7,7 @@ package v1alpha1
 // ElasticStatusApplyConfiguration represents a declarative configuration of the ElasticStatus type for use
 // with apply.
 //
-// ElasticStatus describes how an elastic TrainJob can be scaled.
+// ElasticStatus describes the scaling bounds and status of an elastic TrainJob.
 type ElasticStatusApplyConfiguration struct {
 	// minNodes is the minimum value of spec.trainer.numNodes.
 	MinNodes *int32 `json:"minNodes,omitempty"`

@@ -7,9 +7,9 @@ package v1alpha1
 // EnvInjectionApplyConfiguration represents a declarative configuration of the EnvInjection type for use
 // with apply.
 //
-// EnvInjection lists the containers that get the rendezvous environment variables.
+// EnvInjection lists the containers that receive the rendezvous environment variables.
 type EnvInjectionApplyConfiguration struct {
-	// targets lists the containers, with one entry per replicated job.
+	// targets lists the containers to inject the environment variables into, with one entry per replicated job.
 	Targets []EnvInjectionTargetApplyConfiguration `json:"targets,omitempty"`
 }
 

@@ -7,12 +7,12 @@ package v1alpha1
 // EnvInjectionTargetApplyConfiguration represents a declarative configuration of the EnvInjectionTarget type for use
 // with apply.
 //
-// EnvInjectionTarget lists containers of one replicated job.
+// EnvInjectionTarget selects containers in a replicated job.
 type EnvInjectionTargetApplyConfiguration struct {
 	// jobName is the name of a replicated job in the template.
 	JobName *string `json:"jobName,omitempty"`
 	// containerNames lists init containers, native sidecars or containers of the replicated job. It must not
-	// include `node`, which always gets the environment variables.
+	// include `node`, because the environment variables are always injected into that container.
 	ContainerNames []string `json:"containerNames,omitempty"`
 }
 

@@ -13,17 +13,17 @@ import (
 //
 // Failure describes what caused an attempt to fail.
 type FailureApplyConfiguration struct {
-	// reason is a CamelCase cause: Error, OOMKilled or another reason from the kubelet; Evicted, Preempted,
-	// Deleted or NodeLost; PeerFailed if the pod only lost its connection to another rank; or the reason
-	// of a stall that exceeded the progress deadline.
+	// reason is a brief CamelCase reason for the failure. It is a reason reported by the kubelet (such as Error or
+	// OOMKilled), a pod disruption reason (Evicted, Preempted, Deleted or NodeLost), or PeerFailed if the pod failed only
+	// because it lost its connection to another rank. If the progress deadline was exceeded, it is the stall reason.
 	Reason *string `json:"reason,omitempty"`
-	// message has the details, such as the end of the container's termination message.
+	// message is a human-readable description of the failure, such as the tail of the container's termination message.
 	Message *string `json:"message,omitempty"`
 	// replicatedJob is the name of the pod's replicated job.
 	ReplicatedJob *string `json:"replicatedJob,omitempty"`
 	// rank is the pod's node rank, or its position in the MPI hostfile. It is set only for training nodes.
 	Rank *int32 `json:"rank,omitempty"`
-	// pod is the name of the pod, which may no longer exist. It is unset if no single pod is responsible.
+	// pod is the name of the pod, which may no longer exist. It is unset if the failure was not caused by a specific pod.
 	Pod *string `json:"pod,omitempty"`
 	// node is the name of the Kubernetes node that the pod was scheduled to.
 	Node *string `json:"node,omitempty"`

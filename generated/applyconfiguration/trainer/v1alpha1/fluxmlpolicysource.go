@@ -9,7 +9,7 @@ package v1alpha1
 //
 // FluxMLPolicySource configures Flux.
 type FluxMLPolicySourceApplyConfiguration struct {
-	// numProcPerNode is the number of processes per node.
+	// numProcPerNode is the number of processes per training node.
 	NumProcPerNode *int32 `json:"numProcPerNode,omitempty"`
 }
 

@@ -9,11 +9,11 @@ package v1alpha1
 //
 // Initializer configures the steps that run before training.
 type InitializerApplyConfiguration struct {
-	// dataset configures the `dataset-initializer` container of the replicated job that is labeled with
-	// that step.
+	// dataset configures the `dataset-initializer` container of the replicated job labeled
+	// trainer.kubeflow.org/trainjob-ancestor-step=dataset-initializer.
 	Dataset *DatasetInitializerApplyConfiguration `json:"dataset,omitempty"`
-	// model configures the `model-initializer` container of the replicated job that is labeled with that
-	// step.
+	// model configures the `model-initializer` container of the replicated job labeled
+	// trainer.kubeflow.org/trainjob-ancestor-step=model-initializer.
 	Model *ModelInitializerApplyConfiguration `json:"model,omitempty"`
 }
 

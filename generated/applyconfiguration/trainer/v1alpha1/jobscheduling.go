@@ -14,8 +14,8 @@ import (
 // JobScheduling defines the PodGroup of a Job.
 type JobSchedulingApplyConfiguration struct {
 	PodGroupSchedulingApplyConfiguration `json:""`
-	// resourceClaims lists the resource claims that all pods of the Job share. Each must also be in the pod
-	// template's resourceClaims. It requires the DRAWorkloadResourceClaims feature gate.
+	// resourceClaims lists the resource claims that all pods of the Job share. Each claim must also be listed in
+	// the pod template's resourceClaims. This field requires the DRAWorkloadResourceClaims feature gate.
 	ResourceClaims []v1.PodResourceClaim `json:"resourceClaims,omitempty"`
 }
 

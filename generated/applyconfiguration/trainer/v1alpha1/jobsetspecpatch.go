@@ -9,7 +9,7 @@ package v1alpha1
 //
 // JobSetSpecPatch mirrors JobSetSpec.
 type JobSetSpecPatchApplyConfiguration struct {
-	// replicatedJobs changes the runtime's replicated jobs by name.
+	// replicatedJobs patches the runtime's replicated jobs by name.
 	ReplicatedJobs []ReplicatedJobPatchApplyConfiguration `json:"replicatedJobs,omitempty"`
 }
 

@@ -15,7 +15,7 @@ import (
 type JobSetTemplatePatchApplyConfiguration struct {
 	// metadata adds labels and annotations to the JobSet. Its other fields are ignored.
 	Metadata *v1.ObjectMetaApplyConfiguration `json:"metadata,omitempty"`
-	// spec changes the JobSet's spec.
+	// spec patches the JobSet's spec.
 	Spec *JobSetSpecPatchApplyConfiguration `json:"spec,omitempty"`
 }
 

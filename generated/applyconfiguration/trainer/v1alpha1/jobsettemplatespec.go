@@ -14,11 +14,11 @@ import (
 // JobSetTemplateSpecApplyConfiguration represents a declarative configuration of the JobSetTemplateSpec type for use
 // with apply.
 //
-// JobSetTemplateSpec is the template of a JobSet. The JobSet gets the TrainJob's name and namespace.
+// JobSetTemplateSpec describes the JobSet to create. The JobSet has the same name and namespace as the TrainJob.
 type JobSetTemplateSpecApplyConfiguration struct {
 	// metadata holds the JobSet's labels and annotations.
 	*v1.ObjectMetaApplyConfiguration `json:"metadata,omitempty"`
-	// spec is the JobSet's spec.
+	// spec is the specification of the desired behavior of the JobSet.
 	Spec *v1alpha2.JobSetSpecApplyConfiguration `json:"spec,omitempty"`
 }
 

@@ -9,7 +9,7 @@ package v1alpha1
 //
 // JobSpecPatch mirrors a Job's spec.
 type JobSpecPatchApplyConfiguration struct {
-	// template changes the pod template.
+	// template patches the pod template.
 	Template *PodTemplatePatchApplyConfiguration `json:"template,omitempty"`
 }
 

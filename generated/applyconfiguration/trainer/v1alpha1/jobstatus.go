@@ -7,7 +7,7 @@ package v1alpha1
 // JobStatusApplyConfiguration represents a declarative configuration of the JobStatus type for use
 // with apply.
 //
-// JobStatus counts the child Jobs of one replicated job. Counts are serialized even if they are zero.
+// JobStatus holds the number of child Jobs of a replicated job in each state. Counts are serialized even if they are zero.
 type JobStatusApplyConfiguration struct {
 	// name is the name of the replicated job.
 	Name *string `json:"name,omitempty"`

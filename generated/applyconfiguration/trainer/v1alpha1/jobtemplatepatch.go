@@ -15,7 +15,7 @@ import (
 type JobTemplatePatchApplyConfiguration struct {
 	// metadata adds labels and annotations to the Jobs. Its other fields are ignored.
 	Metadata *v1.ObjectMetaApplyConfiguration `json:"metadata,omitempty"`
-	// spec changes the Job's spec.
+	// spec patches the Job's spec.
 	Spec *JobSpecPatchApplyConfiguration `json:"spec,omitempty"`
 }
 

@@ -7,13 +7,14 @@ package v1alpha1
 // LifecycleLimitsApplyConfiguration represents a declarative configuration of the LifecycleLimits type for use
 // with apply.
 //
-// LifecycleLimits holds the enforced time limits of a TrainJob.
+// LifecycleLimits holds the effective time limits of a TrainJob.
 type LifecycleLimitsApplyConfiguration struct {
-	// ttlSecondsAfterFinished is the enforced TTL. If unset, the finished TrainJob is kept.
+	// ttlSecondsAfterFinished is the effective TTL. If unset, the TrainJob is not deleted automatically.
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
-	// activeDeadlineSeconds is the enforced deadline. If unset, there is no deadline.
+	// activeDeadlineSeconds is the effective deadline. If unset, there is no deadline.
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
-	// progressDeadlineSeconds is the enforced progress deadline. If unset, stalls are only reported.
+	// progressDeadlineSeconds is the effective progress deadline. If unset, stalls are reported but do not stop the
+	// TrainJob.
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
 }
 

@@ -7,7 +7,7 @@ package v1alpha1
 // MetricApplyConfiguration represents a declarative configuration of the Metric type for use
 // with apply.
 //
-// Metric is one value reported by the training code.
+// Metric is a named value reported by the training code.
 type MetricApplyConfiguration struct {
 	// name is the name of the metric, such as "loss".
 	Name *string `json:"name,omitempty"`

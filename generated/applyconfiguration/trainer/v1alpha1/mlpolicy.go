@@ -11,7 +11,7 @@ import (
 // MLPolicyApplyConfiguration represents a declarative configuration of the MLPolicy type for use
 // with apply.
 //
-// MLPolicy configures at most one machine learning framework. Without one, only numNodes applies.
+// MLPolicy configures at most one machine learning framework. If no framework is set, only numNodes applies.
 type MLPolicyApplyConfiguration struct {
 	// numNodes is the default number of training nodes.
 	NumNodes                         *int32 `json:"numNodes,omitempty"`

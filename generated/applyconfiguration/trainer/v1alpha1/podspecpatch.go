@@ -11,23 +11,23 @@ import (
 // PodSpecPatchApplyConfiguration represents a declarative configuration of the PodSpecPatch type for use
 // with apply.
 //
-// PodSpecPatch holds the pod fields that a manager can change. Once the JobSet exists, only
-// nodeSelector, tolerations and schedulingGates can change. To correct an immutable field before the
-// TrainJob first starts, remove the manager's entry while the TrainJob is suspended and add it again.
+// PodSpecPatch holds the pod spec fields that can be patched. Once the JobSet exists, only
+// nodeSelector, tolerations and schedulingGates can change. To change an immutable field of a TrainJob that has never
+// started, suspend the TrainJob, remove the patch and add it again.
 type PodSpecPatchApplyConfiguration struct {
-	// serviceAccountName replaces the service account.
+	// serviceAccountName overrides the pod's service account name.
 	ServiceAccountName *string `json:"serviceAccountName,omitempty"`
-	// volumes adds volumes. A volume replaces the runtime's volume with the same name.
+	// volumes lists volumes to add to the pod. If the runtime defines a volume with the same name, it is replaced.
 	Volumes []v1.Volume `json:"volumes,omitempty"`
-	// initContainers changes init containers by name.
+	// initContainers patches init containers by name.
 	InitContainers []ContainerPatchApplyConfiguration `json:"initContainers,omitempty"`
-	// containers changes containers by name.
+	// containers patches containers by name.
 	Containers []ContainerPatchApplyConfiguration `json:"containers,omitempty"`
-	// imagePullSecrets adds image pull secrets by name.
+	// imagePullSecrets is merged into the pod's image pull secrets by name.
 	ImagePullSecrets []v1.LocalObjectReference `json:"imagePullSecrets,omitempty"`
 	// securityContext is merged into the pod's security context.
 	SecurityContext *v1.PodSecurityContext `json:"securityContext,omitempty"`
-	// nodeSelector is merged, key by key, into the pod's node selector.
+	// nodeSelector is merged into the pod's node selector by key.
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
 	// affinity is merged into the pod's affinity.
 	Affinity *v1.Affinity `json:"affinity,omitempty"`
@@ -35,10 +35,10 @@ type PodSpecPatchApplyConfiguration struct {
 	Tolerations []v1.Toleration `json:"tolerations,omitempty"`
 	// schedulingGates are appended to the pod's scheduling gates, without duplicates.
 	SchedulingGates []v1.PodSchedulingGate `json:"schedulingGates,omitempty"`
-	// schedulerName replaces the pod's scheduler.
+	// schedulerName overrides the pod's scheduler name.
 	SchedulerName *string `json:"schedulerName,omitempty"`
-	// resourceClaims adds resource claims, which containers can then list in resources.claims. A claim
-	// replaces the runtime's claim with the same name. It cannot be set on a TrainJob that Kueue manages.
+	// resourceClaims lists claims to add to the pod, which containers can reference in resources.claims. If the runtime
+	// defines a claim with the same name, it is replaced. This field cannot be set on a TrainJob managed by Kueue.
 	ResourceClaims []v1.PodResourceClaim `json:"resourceClaims,omitempty"`
 	// terminationGracePeriodSeconds replaces the pod's termination grace period.
 	TerminationGracePeriodSeconds *int64 `json:"terminationGracePeriodSeconds,omitempty"`

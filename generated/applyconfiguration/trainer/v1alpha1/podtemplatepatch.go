@@ -15,7 +15,7 @@ import (
 type PodTemplatePatchApplyConfiguration struct {
 	// metadata adds labels and annotations to the pods. Its other fields are ignored.
 	Metadata *v1.ObjectMetaApplyConfiguration `json:"metadata,omitempty"`
-	// spec changes the pod's spec.
+	// spec patches the pod's spec.
 	Spec *PodSpecPatchApplyConfiguration `json:"spec,omitempty"`
 }
 

@@ -13,8 +13,9 @@ import (
 //
 // PreflightStatus is the result of the preflight checks on a TrainJob's nodes.
 type PreflightStatusApplyConfiguration struct {
-	// outcome is the most severe outcome of any node. With Skipped, Pass or Warning, training starts.
-	// Retryable repeats the checks, Reschedule moves the rank to another node, and Fatal fails the TrainJob.
+	// outcome is the most severe outcome reported by any training node. Skipped, Pass and Warning allow training to
+	// start. Retryable causes the checks to be rerun, Reschedule causes the pod to be recreated on another Kubernetes
+	// node, and Fatal causes the TrainJob to fail.
 	Outcome *string `json:"outcome,omitempty"`
 	// reason is the CamelCase reason of the first report with this outcome.
 	Reason *string `json:"reason,omitempty"`
@@ -22,10 +23,10 @@ type PreflightStatusApplyConfiguration struct {
 	Message *string `json:"message,omitempty"`
 	// nodes lists up to 20 Kubernetes nodes that reported this outcome. It is empty for Skipped and Pass.
 	Nodes []string `json:"nodes,omitempty"`
-	// attempt is the number of JobSet restarts before this run.
+	// attempt is the JobSet's restart count when the checks ran.
 	Attempt *int32 `json:"attempt,omitempty"`
-	// reschedules is the number of times that preflight has rescheduled a rank since all nodes last
-	// passed. It does not include other restarts.
+	// reschedules is the number of times that a pod was rescheduled because of a failed preflight check. It is reset
+	// when the checks pass on all nodes. It does not include other restarts.
 	Reschedules *int32 `json:"reschedules,omitempty"`
 	// time is when the report was created.
 	Time *v1.Time `json:"time,omitempty"`

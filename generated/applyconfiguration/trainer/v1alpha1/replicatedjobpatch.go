@@ -7,11 +7,11 @@ package v1alpha1
 // ReplicatedJobPatchApplyConfiguration represents a declarative configuration of the ReplicatedJobPatch type for use
 // with apply.
 //
-// ReplicatedJobPatch changes one replicated job.
+// ReplicatedJobPatch patches one replicated job.
 type ReplicatedJobPatchApplyConfiguration struct {
 	// name is the name of a replicated job in the runtime.
 	Name *string `json:"name,omitempty"`
-	// template changes the Job template.
+	// template patches the Job template.
 	Template *JobTemplatePatchApplyConfiguration `json:"template,omitempty"`
 }
 

@@ -9,11 +9,12 @@ package v1alpha1
 //
 // ReplicatedJobScheduling defines the PodGroup of one or more replicated jobs.
 type ReplicatedJobSchedulingApplyConfiguration struct {
-	// targetReplicatedJobs lists the replicated jobs whose pods share the PodGroup. A replicated job can be
-	// the target of only one entry. A target that waits for another target does not count toward the gang size.
+	// targetReplicatedJobs lists the replicated jobs whose pods share the PodGroup. A replicated job can be the target of
+	// only one entry. If a replicated job depends on another one in this list, its pods do not count toward the gang size.
 	TargetReplicatedJobs                 []string `json:"targetReplicatedJobs,omitempty"`
 	PodGroupSchedulingApplyConfiguration `json:""`
-	// job defines a PodGroup for the Job of a single target. The target must have one replica.
+	// job defines a PodGroup for a single Job. If set, targetReplicatedJobs must list exactly one replicated job,
+	// which must have one replica.
 	Job *JobSchedulingApplyConfiguration `json:"job,omitempty"`
 }
 

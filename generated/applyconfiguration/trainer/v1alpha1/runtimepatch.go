@@ -11,14 +11,14 @@ import (
 // RuntimePatchApplyConfiguration represents a declarative configuration of the RuntimePatch type for use
 // with apply.
 //
-// RuntimePatch holds one manager's changes to the runtime's template.
+// RuntimePatch is a patch to the runtime's template, owned by a single manager.
 type RuntimePatchApplyConfiguration struct {
 	// manager identifies the owner of this entry. It is a domain-prefixed path, such as
 	// "kueue.x-k8s.io/manager".
 	Manager *string `json:"manager,omitempty"`
-	// time is when the entry last changed. It is set by the webhook and is only informational.
+	// time is when the entry last changed. It is set by the webhook and is for informational purposes only.
 	Time *v1.Time `json:"time,omitempty"`
-	// trainingRuntimeSpec holds the changes. Its structure mirrors the runtime's spec.
+	// trainingRuntimeSpec is the patch to apply. Its structure mirrors the runtime's spec.
 	TrainingRuntimeSpec *TrainingRuntimeSpecPatchApplyConfiguration `json:"trainingRuntimeSpec,omitempty"`
 }
 

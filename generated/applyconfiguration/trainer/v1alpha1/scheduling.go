@@ -7,12 +7,12 @@ package v1alpha1
 // SchedulingApplyConfiguration represents a declarative configuration of the Scheduling type for use
 // with apply.
 //
-// Scheduling assigns a TrainJob's pods to kube-scheduler PodGroups (Kubeflow Trainer KEP-3015). Without
-// replicatedJobs, the TrainJob has one PodGroup.
+// Scheduling assigns a TrainJob's pods to kube-scheduler PodGroups (Kubeflow Trainer KEP-3015). If
+// replicatedJobs is unset, a single PodGroup is created for the TrainJob.
 type SchedulingApplyConfiguration struct {
 	PodGroupSchedulingApplyConfiguration `json:""`
-	// replicatedJobs defines one PodGroup per entry, instead of one for the TrainJob. The pods of a
-	// replicated job that no entry targets are scheduled individually.
+	// replicatedJobs defines one PodGroup per entry, instead of one for the TrainJob. If a replicated job is not
+	// targeted by any entry, its pods are scheduled individually.
 	ReplicatedJobs []ReplicatedJobSchedulingApplyConfiguration `json:"replicatedJobs,omitempty"`
 }
 

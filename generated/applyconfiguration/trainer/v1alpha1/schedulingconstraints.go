@@ -9,8 +9,8 @@ package v1alpha1
 //
 // SchedulingConstraints restricts the placement of a PodGroup.
 type SchedulingConstraintsApplyConfiguration struct {
-	// topology keeps all pods in one topology domain, such as a rack. Kubernetes supports one constraint. It
-	// requires the TopologyAwareWorkloadScheduling feature gate.
+	// topology places all pods in one topology domain, such as a rack. Kubernetes supports only one constraint.
+	// This field requires the TopologyAwareWorkloadScheduling feature gate.
 	Topology []TopologyConstraintApplyConfiguration `json:"topology,omitempty"`
 }
 

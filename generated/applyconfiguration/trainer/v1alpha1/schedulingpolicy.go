@@ -13,9 +13,9 @@ import (
 //
 // SchedulingPolicy selects how the pods of a PodGroup are scheduled.
 type SchedulingPolicyApplyConfiguration struct {
-	// gang schedules all of the pods or none. The controller computes the gang size.
+	// gang specifies that the pods are scheduled with all-or-nothing semantics. The controller computes the gang size.
 	Gang *trainerv1alpha1.GangSchedulingPolicy `json:"gang,omitempty"`
-	// basic schedules each pod as soon as it fits.
+	// basic specifies that the pods are scheduled independently of each other.
 	Basic *trainerv1alpha1.BasicSchedulingPolicy `json:"basic,omitempty"`
 }
 

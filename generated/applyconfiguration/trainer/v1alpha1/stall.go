@@ -12,16 +12,16 @@ import (
 // StallApplyConfiguration represents a declarative configuration of the Stall type for use
 // with apply.
 //
-// Stall describes why a TrainJob holds its resources without training.
+// Stall describes a TrainJob that is consuming resources but not making progress.
 type StallApplyConfiguration struct {
-	// reason is the rule by which the TrainJob is stalled.
+	// reason indicates why the TrainJob is considered stalled.
 	Reason *trainerv1alpha1.StallReason `json:"reason,omitempty"`
-	// message is a human-readable explanation.
+	// message is a human-readable description of the stall.
 	Message *string `json:"message,omitempty"`
-	// since is when the stall began.
+	// since is the time at which the stall began.
 	Since *v1.Time `json:"since,omitempty"`
 	// deadlineExceeded is true once the stall has lasted for progressDeadlineSeconds. The controller then
-	// ends the attempt, and the runtime's failure policy restarts or fails the TrainJob.
+	// terminates the current attempt, and the runtime's failure policy restarts or fails the TrainJob.
 	DeadlineExceeded *bool `json:"deadlineExceeded,omitempty"`
 }
 

@@ -11,20 +11,20 @@ import (
 // TimeSpentApplyConfiguration represents a declarative configuration of the TimeSpent type for use
 // with apply.
 //
-// TimeSpent divides a TrainJob's age by state. The four durations add up to the time from its creation
-// to lastUpdateTime. The time since then belongs to the current state.
+// TimeSpent records how long a TrainJob has spent in each state. The four durations add up to the time from
+// its creation to lastUpdateTime. Time spent in the current state since lastUpdateTime is not included.
 type TimeSpentApplyConfiguration struct {
-	// pendingSeconds is the time spent Pending, unless stalled.
+	// pendingSeconds is the time spent Pending, excluding stalls.
 	PendingSeconds *int64 `json:"pendingSeconds,omitempty"`
 	// suspendedSeconds is the time spent Suspended, which includes waiting for admission by Kueue.
 	SuspendedSeconds *int64 `json:"suspendedSeconds,omitempty"`
-	// runningSeconds is the time spent Running, unless stalled.
+	// runningSeconds is the time spent Running, excluding stalls.
 	RunningSeconds *int64 `json:"runningSeconds,omitempty"`
-	// stalledSeconds is the time spent in stalls that status.stall reported.
+	// stalledSeconds is the time spent stalled, as reported in status.stall.
 	StalledSeconds *int64 `json:"stalledSeconds,omitempty"`
-	// gpuSeconds is the running and stalled time, multiplied by the number of GPUs at that time.
+	// gpuSeconds is the GPU time, in GPU-seconds, requested while the TrainJob was Running or stalled.
 	GPUSeconds *int64 `json:"gpuSeconds,omitempty"`
-	// lastUpdateTime is the time up to which the other fields count.
+	// lastUpdateTime is the last time the durations were updated.
 	LastUpdateTime *v1.Time `json:"lastUpdateTime,omitempty"`
 }
 

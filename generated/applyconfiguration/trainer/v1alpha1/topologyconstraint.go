@@ -9,8 +9,8 @@ package v1alpha1
 //
 // TopologyConstraint selects a level of the cluster's topology.
 type TopologyConstraintApplyConfiguration struct {
-	// key is a node label key, such as topology.kubernetes.io/zone. All pods are scheduled to nodes that
-	// have the same value for it.
+	// key is a node label key, such as topology.kubernetes.io/zone. All pods are scheduled to nodes that have the
+	// same value for this label.
 	Key *string `json:"key,omitempty"`
 }
 

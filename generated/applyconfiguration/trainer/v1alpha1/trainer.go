@@ -14,7 +14,7 @@ import (
 // Trainer configures the `node` container of the trainer job.
 //
 // It is immutable. The CRD treats empty and absent values as equal, because Go clients drop empty
-// values; the webhook compares the fields that the CRD cannot.
+// values; the webhook enforces immutability for the fields that CEL rules cannot compare.
 type TrainerApplyConfiguration struct {
 	// image replaces the container's image.
 	Image *string `json:"image,omitempty"`
@@ -22,22 +22,22 @@ type TrainerApplyConfiguration struct {
 	Command []string `json:"command,omitempty"`
 	// args replaces the container's arguments.
 	Args []string `json:"args,omitempty"`
-	// env is merged into the container's environment variables by name, and takes precedence over the
-	// runtime's. Variables that the controller sets cannot be overridden.
+	// env is merged into the container's environment variables by name, and takes precedence over values defined
+	// in the runtime. Environment variables set by the controller cannot be overridden.
 	Env []v1.EnvVar `json:"env,omitempty"`
-	// numNodes is the number of training nodes, with one pod per node. It is the total across the replicas
-	// of the trainer job, and must be divisible by their number. For an elastic TrainJob it can be
-	// changed within the bounds in status.elastic, and the webhook defaults it from the runtime.
+	// numNodes is the number of training nodes, each of which is a pod. It is the total across the replicas
+	// of the trainer job, and must be divisible by the replica count. For an elastic TrainJob it can be
+	// changed within the bounds in status.elastic, and the webhook defaults it to the runtime's value.
 	NumNodes *int32 `json:"numNodes,omitempty"`
-	// resourcesPerNode is merged into the container's resources, resource by resource. Quantities can be
-	// strings or numbers, and must not be negative.
+	// resourcesPerNode is merged into the container's resources by resource name. Quantities can be strings or
+	// numbers, and must not be negative.
 	ResourcesPerNode *v1.ResourceRequirements `json:"resourcesPerNode,omitempty"`
 	// resourceClaimsPerNode requests devices for each training node through dynamic resource allocation
-	// (KEP-2782). Each claim is added to the pod and to the container, and replaces a claim with the same
-	// name. It cannot be set on a TrainJob that Kueue manages.
+	// (KEP-2782). Each claim is added to the pod and to the container, and replaces any existing claim with the
+	// same name. This field cannot be set on a TrainJob managed by Kueue.
 	ResourceClaimsPerNode []TrainerResourceClaimApplyConfiguration `json:"resourceClaimsPerNode,omitempty"`
-	// numProcPerNode is the number of processes per node. The default depends on the framework; for torch
-	// it is `auto` with GPUs, and otherwise the number of CPUs.
+	// numProcPerNode is the number of processes per training node. The default depends on the framework. For
+	// PyTorch, it is `auto` if GPUs are requested, and the number of CPUs otherwise.
 	NumProcPerNode *int32 `json:"numProcPerNode,omitempty"`
 }
 

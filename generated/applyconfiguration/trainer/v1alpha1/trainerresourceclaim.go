@@ -7,7 +7,7 @@ package v1alpha1
 // TrainerResourceClaimApplyConfiguration represents a declarative configuration of the TrainerResourceClaim type for use
 // with apply.
 //
-// TrainerResourceClaim gives each training pod its own ResourceClaim.
+// TrainerResourceClaim requests a separate ResourceClaim for each training pod.
 type TrainerResourceClaimApplyConfiguration struct {
 	// name identifies the claim within the pod. It must be a DNS label.
 	Name *string `json:"name,omitempty"`

@@ -11,7 +11,7 @@ import (
 // TrainerStatusApplyConfiguration represents a declarative configuration of the TrainerStatus type for use
 // with apply.
 //
-// TrainerStatus is progress reported by the training code.
+// TrainerStatus describes the progress reported by the training code.
 type TrainerStatusApplyConfiguration struct {
 	// progressPercentage is the estimated progress, from 0 to 100.
 	ProgressPercentage *int32 `json:"progressPercentage,omitempty"`

@@ -17,7 +17,7 @@ import (
 type TrainingRuntimeApplyConfiguration struct {
 	v1.TypeMetaApplyConfiguration    `json:""`
 	*v1.ObjectMetaApplyConfiguration `json:"metadata,omitempty"`
-	// spec defines the runtime. It can be changed at any time; existing TrainJobs keep their snapshot.
+	// spec defines the runtime. Updates do not affect existing TrainJobs, which use a snapshot of the runtime.
 	Spec *TrainingRuntimeSpecApplyConfiguration `json:"spec,omitempty"`
 }
 

@@ -7,22 +7,22 @@ package v1alpha1
 // TrainingRuntimeSpecApplyConfiguration represents a declarative configuration of the TrainingRuntimeSpec type for use
 // with apply.
 //
-// TrainingRuntimeSpec is the spec of both runtime kinds.
+// TrainingRuntimeSpec is the specification of a TrainingRuntime or ClusterTrainingRuntime.
 type TrainingRuntimeSpecApplyConfiguration struct {
 	// mlPolicy configures the machine learning framework.
 	MLPolicy *MLPolicyApplyConfiguration `json:"mlPolicy,omitempty"`
-	// podGroupPolicy enables gang scheduling with a third-party scheduler. It cannot be combined with scheduling.
+	// podGroupPolicy enables gang scheduling with a third-party scheduler. It is mutually exclusive with the scheduling field.
 	PodGroupPolicy *PodGroupPolicyApplyConfiguration `json:"podGroupPolicy,omitempty"`
-	// scheduling enables gang scheduling with kube-scheduler. An empty value makes one gang of the pods that
-	// start together with the trainer job. It requires Kubernetes 1.37 or later with the GenericWorkload
-	// feature gate, and cannot be combined with podGroupPolicy.
+	// scheduling enables gang scheduling with kube-scheduler. If it is an empty object, all pods that start
+	// together with the trainer job form a single gang. It requires Kubernetes 1.37 or later with the
+	// GenericWorkload feature gate, and cannot be combined with podGroupPolicy.
 	Scheduling *SchedulingApplyConfiguration `json:"scheduling,omitempty"`
 	// runPolicy provides default time limits for TrainJobs. They are copied to a TrainJob's
-	// status.lifecycle with its first snapshot, so later changes do not affect existing TrainJobs.
+	// status.lifecycle when its runtime snapshot is first created, so later changes do not affect existing TrainJobs.
 	RunPolicy *RunPolicyApplyConfiguration `json:"runPolicy,omitempty"`
-	// template is the template of the JobSet. The replicated job with the label
-	// trainer.kubeflow.org/trainjob-ancestor-step: trainer is the trainer job, and its `node` container is
-	// the training container.
+	// template describes the JobSet that is created for each TrainJob. The replicated job with the label
+	// trainer.kubeflow.org/trainjob-ancestor-step=trainer is the trainer job, and its `node` container is the
+	// training container.
 	Template *JobSetTemplateSpecApplyConfiguration `json:"template,omitempty"`
 }
 

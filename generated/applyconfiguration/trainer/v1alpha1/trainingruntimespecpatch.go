@@ -9,7 +9,7 @@ package v1alpha1
 //
 // TrainingRuntimeSpecPatch mirrors TrainingRuntimeSpec.
 type TrainingRuntimeSpecPatchApplyConfiguration struct {
-	// template changes the JobSet template.
+	// template patches the JobSet template.
 	Template *JobSetTemplatePatchApplyConfiguration `json:"template,omitempty"`
 }
 

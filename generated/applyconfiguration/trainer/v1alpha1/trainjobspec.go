@@ -24,21 +24,21 @@ type TrainJobSpecApplyConfiguration struct {
 	// Defaults to false.
 	Suspend *bool `json:"suspend,omitempty"`
 	// managedBy specifies the controller that manages the TrainJob. This controller ignores TrainJobs that
-	// name another one. The field is immutable.
+	// are managed by another controller. The field is immutable.
 	ManagedBy *string `json:"managedBy,omitempty"`
 	// ttlSecondsAfterFinished is the number of seconds after which a finished TrainJob and all objects
-	// that it owns are deleted. Zero deletes it immediately. Defaults to the runtime's runPolicy; if
-	// neither is set, the TrainJob is kept. The field is immutable.
+	// that it owns are deleted. If set to zero, the TrainJob is deleted as soon as it finishes. Defaults to the value in
+	// the runtime's runPolicy; if neither is set, the TrainJob is not deleted automatically. The field is immutable.
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
 	// activeDeadlineSeconds is the number of seconds after which an unfinished TrainJob fails with reason
-	// DeadlineExceeded. It counts from creation, including time spent suspended, unless the controller is
-	// configured to count from the last resume. Defaults to the runtime's runPolicy; if neither is set,
-	// there is no deadline. The field is immutable.
+	// DeadlineExceeded. The duration is relative to the creation time and includes time spent suspended, unless
+	// the controller is configured to reset the timer when the TrainJob is resumed. Defaults to the value in the
+	// runtime's runPolicy; if neither is set, there is no deadline. The field is immutable.
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
-	// progressDeadlineSeconds is how long training may be stalled before the controller ends the attempt.
+	// progressDeadlineSeconds is how long training may be stalled before the controller terminates the current attempt.
 	// The runtime's failure policy then restarts or fails the TrainJob. Training is stalled if its pods are
-	// no longer ready, or if it has stopped reporting progress. Defaults to the runtime's runPolicy; if
-	// neither is set, a stalled TrainJob is not stopped. The field is immutable.
+	// no longer ready, or if it has stopped reporting progress. Defaults to the value in the runtime's runPolicy;
+	// if neither is set, a stalled TrainJob is not stopped. The field is immutable.
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
 }
 

@@ -23,39 +23,40 @@ type TrainJobStatusApplyConfiguration struct {
 	Message *string `json:"message,omitempty"`
 	// lastTransitionTime is the last time the TrainJob transitioned from one state to another.
 	LastTransitionTime *v1.Time `json:"lastTransitionTime,omitempty"`
-	// conditions holds the Suspended, Complete and Failed conditions, and any that other controllers add.
-	// The controller sets none while the TrainJob is Pending or Running, because the Kubeflow SDK reports
-	// Running only if the list is empty.
+	// conditions holds the Suspended, Complete and Failed conditions, and any conditions added by other
+	// controllers. This controller sets no conditions while the TrainJob is Pending or Running, because the
+	// Kubeflow SDK reports Running only if the list is empty.
 	Conditions []metav1.ConditionApplyConfiguration `json:"conditions,omitempty"`
-	// jobsStatus counts the child Jobs of each replicated job, even after the TrainJob finishes. The list
-	// has no size limit, so that it never blocks a status update.
+	// jobsStatus tracks the child Jobs of each replicated job, and is retained after the TrainJob finishes.
+	// The list has no maximum length, so that its size never causes a status update to fail validation.
 	JobsStatus []JobStatusApplyConfiguration `json:"jobsStatus,omitempty"`
-	// trainerStatus is the progress reported by the training code. Reconciliation never modifies it.
+	// trainerStatus is the progress reported by the training code. It is not modified during reconciliation.
 	TrainerStatus *TrainerStatusApplyConfiguration `json:"trainerStatus,omitempty"`
-	// lastProgressTime is when the progress server last received a report, by the server's clock.
+	// lastProgressTime is when the progress server last received a report, according to the server's clock.
 	LastProgressTime *v1.Time `json:"lastProgressTime,omitempty"`
-	// attempt is set from when the training pods are first ready until they finish, are restarted or are
-	// suspended.
+	// attempt describes the current attempt. It is set when the training pods first become ready, and cleared
+	// when they finish, are restarted or are suspended.
 	Attempt *AttemptApplyConfiguration `json:"attempt,omitempty"`
-	// lastFailure is the root cause of the most recent failed attempt. It outlives the pods.
+	// lastFailure is the root cause of the most recent failed attempt. It is retained after the pods are deleted.
 	LastFailure *FailureApplyConfiguration `json:"lastFailure,omitempty"`
-	// stall is set once training has been stalled for half of progressDeadlineSeconds. Without that
-	// deadline, it is set once the pods have not been ready for five minutes.
+	// stall describes why training is stalled. It is set once the stall has lasted for half of progressDeadlineSeconds
+	// or, if there is no progress deadline, once the pods have been unready for five minutes.
 	Stall *StallApplyConfiguration `json:"stall,omitempty"`
 	// timeSpent is the time that the TrainJob has spent in each state, as of the last state change.
 	TimeSpent *TimeSpentApplyConfiguration `json:"timeSpent,omitempty"`
-	// preflight is the most severe result of the latest preflight run.
+	// preflight is the highest-severity result of the latest preflight checks.
 	Preflight *PreflightStatusApplyConfiguration `json:"preflight,omitempty"`
-	// blockedBy identifies the object that keeps the pods from starting or from reaching each other. Unlike
-	// an event, it does not expire: it is cleared once the problem is resolved. A failed TrainJob keeps the
-	// last value.
+	// blockedBy identifies the object that prevents the pods from starting or from communicating with each other.
+	// Unlike an Event, it does not expire. It is cleared once the problem is resolved. If the TrainJob fails, the
+	// last value is retained.
 	BlockedBy *BlockerApplyConfiguration `json:"blockedBy,omitempty"`
-	// startTime is when the JobSet was first observed unsuspended. With an external runtime, it is when the
-	// TrainJob was first handed over to the runtime's controller.
+	// startTime is when the controller first observed that the JobSet was not suspended. With an external runtime, it
+	// is when the TrainJob was first delegated to the runtime's controller.
 	StartTime *v1.Time `json:"startTime,omitempty"`
-	// firstRunningTime is when the TrainJob was first observed Running.
+	// firstRunningTime is when the controller first observed the TrainJob in the Running state.
 	FirstRunningTime *v1.Time `json:"firstRunningTime,omitempty"`
-	// resumeTime is when the TrainJob was last observed resuming. It is unset if it was never resumed.
+	// resumeTime is when the controller last observed that the TrainJob was resumed.
+	// It is unset if the TrainJob has never been resumed.
 	ResumeTime *v1.Time `json:"resumeTime,omitempty"`
 	// restarts is the number of times that the JobSet has restarted after a failure.
 	Restarts *int32 `json:"restarts,omitempty"`
@@ -73,8 +74,8 @@ type TrainJobStatusApplyConfiguration struct {
 	Elastic *ElasticStatusApplyConfiguration `json:"elastic,omitempty"`
 	// runtimeSnapshot refers to the snapshot of the runtime that the TrainJob uses (KEP-2599).
 	RuntimeSnapshot *RuntimeSnapshotReferenceApplyConfiguration `json:"runtimeSnapshot,omitempty"`
-	// lifecycle holds the enforced time limits (KEP-2899). They are recorded at the first sync from the
-	// spec or, by default, the runtime's runPolicy. Later updates of the spec do not affect them.
+	// lifecycle holds the effective time limits (KEP-2899). They are copied from the spec when the TrainJob is
+	// first reconciled, and default to the runtime's runPolicy. Later updates to the spec do not affect them.
 	Lifecycle *LifecycleLimitsApplyConfiguration `json:"lifecycle,omitempty"`
 }
 

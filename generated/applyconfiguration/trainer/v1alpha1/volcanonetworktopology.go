@@ -7,9 +7,9 @@ package v1alpha1
 // VolcanoNetworkTopologyApplyConfiguration represents a declarative configuration of the VolcanoNetworkTopology type for use
 // with apply.
 //
-// VolcanoNetworkTopology mirrors networkTopology of Volcano's PodGroup.
+// VolcanoNetworkTopology mirrors the networkTopology field of a Volcano PodGroup.
 type VolcanoNetworkTopologyApplyConfiguration struct {
-	// mode is hard (required) or soft (preferred).
+	// mode specifies whether the constraint is required (hard) or preferred (soft).
 	Mode *string `json:"mode,omitempty"`
 	// highestTierAllowed is the highest network tier that the TrainJob may span.
 	HighestTierAllowed *int `json:"highestTierAllowed,omitempty"`

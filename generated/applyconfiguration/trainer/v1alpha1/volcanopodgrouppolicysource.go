@@ -9,7 +9,7 @@ package v1alpha1
 //
 // VolcanoPodGroupPolicySource configures Volcano.
 type VolcanoPodGroupPolicySourceApplyConfiguration struct {
-	// networkTopology constrains the network distance between the nodes.
+	// networkTopology specifies the network topology constraints for scheduling the pods.
 	NetworkTopology *VolcanoNetworkTopologyApplyConfiguration `json:"networkTopology,omitempty"`
 }
 

@@ -172,6 +172,10 @@ JobSet:
                   valueFrom:
                     fieldRef:
                       fieldPath: spec.nodeName
+                - name: JOB_INDEX_FAILURE_COUNT
+                  valueFrom:
+                    fieldRef:
+                      fieldPath: metadata.annotations['batch.kubernetes.io/job-index-failure-count']
                 - name: NVIDIA_DISABLE_REQUIRE
                   value: "1"
                 image: registry.example.com/bert:7

@@ -156,6 +156,10 @@ JobSet:
                   valueFrom:
                     fieldRef:
                       fieldPath: spec.nodeName
+                - name: JOB_INDEX_FAILURE_COUNT
+                  valueFrom:
+                    fieldRef:
+                      fieldPath: metadata.annotations['batch.kubernetes.io/job-index-failure-count']
                 - name: NVIDIA_DISABLE_REQUIRE
                   value: "1"
                 image: docker.io/pytorch/pytorch:2.15.0-cuda13.4-cudnn9-runtime
