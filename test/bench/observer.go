@@ -210,7 +210,9 @@ func (o *observer) waitForAll(ctx context.Context, what string, jobs []*trainer.
 }
 
 // delays returns the time elapsed between the from and to timestamps for each TrainJob, in ascending order.
-func (o *observer) delays(jobs []*trainer.TrainJob, from func(*trainer.TrainJob, observation) time.Time, to func(observation) time.Time) []time.Duration {
+func (o *observer) delays(
+	jobs []*trainer.TrainJob, from func(*trainer.TrainJob, observation) time.Time, to func(observation) time.Time,
+) []time.Duration {
 	delays := make([]time.Duration, len(jobs))
 	for i, job := range jobs {
 		n := o.get(job)

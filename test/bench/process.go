@@ -31,8 +31,8 @@ type command struct {
 	name, line string
 	// snapshots is true if the controller creates runtime snapshots in this project's format.
 	snapshots bool
-	// reports is true if the controller has a progress server.
-	reports bool
+	// hasProgressServer is true if the controller has a progress server.
+	hasProgressServer bool
 }
 
 // user returns the controller's user name in the audit log.
@@ -77,7 +77,7 @@ func binaryCommand(ctx context.Context, name, binary, flags string) (command, er
 			line += " " + flag + "=" + value
 		}
 	}
-	return command{name: name, line: line + " " + flags, snapshots: true, reports: has("--progress-server")}, nil
+	return command{name: name, line: line + " " + flags, snapshots: true, hasProgressServer: has("--progress-server")}, nil
 }
 
 // process is a running controller.

@@ -46,7 +46,7 @@ const (
 func (b *bench) runReportsScenario(ctx context.Context) error {
 	n := b.options.reports
 	return b.forEachController(ctx, cluster.APIServerOnly(), nil, func(ctx context.Context, env *environment, c command) error {
-		if !c.reports {
+		if !c.hasProgressServer {
 			return nil // the controller has no progress server
 		}
 		b.logf("measuring progress reporting for %s with %d TrainJobs and %d ranks each", c.name, n, ranksPerJob)
@@ -190,7 +190,9 @@ func (env *environment) sendReports(ctx context.Context, client *http.Client, se
 
 // verifyStatusWrites records the status write rate. It returns an error if any TrainJob exceeded one write per
 // reportInterval, excluding its first and last reports.
-func (env *environment) verifyStatusWrites(ctx context.Context, recorder *recorder, burst *burstResult, start time.Time, elapsed time.Duration) error {
+func (env *environment) verifyStatusWrites(
+	ctx context.Context, recorder *recorder, burst *burstResult, start time.Time, elapsed time.Duration,
+) error {
 	if _, err := burst.auditLog.waitForNoObjectWrites(ctx); err != nil {
 		return err
 	}
@@ -250,10 +252,11 @@ func (env *environment) createPodAndToken(ctx context.Context, js *jobset.JobSet
 	if err != nil {
 		return "", err
 	}
-	resp, err := core.ServiceAccounts(js.Namespace).CreateToken(ctx, trainerServiceAccount, &authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{
+	request := &authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{
 		Audiences:      []string{progressAudience(js.Namespace, js.Name)},
 		BoundObjectRef: &authenticationv1.BoundObjectReference{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID},
-	}}, metav1.CreateOptions{})
+	}}
+	resp, err := core.ServiceAccounts(js.Namespace).CreateToken(ctx, trainerServiceAccount, request, metav1.CreateOptions{})
 	if err != nil {
 		return "", err
 	}

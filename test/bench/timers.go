@@ -338,7 +338,9 @@ func (env *environment) measureTTLs(ctx context.Context, recorder *recorder, c c
 }
 
 // createFinishedJobs creates n TrainJobs that completed at the given time and have no dependents.
-func (env *environment) createFinishedJobs(ctx context.Context, n int, finish time.Time, ttl int32) (namespace string, jobs []*trainer.TrainJob, err error) {
+func (env *environment) createFinishedJobs(
+	ctx context.Context, n int, finish time.Time, ttl int32,
+) (namespace string, jobs []*trainer.TrainJob, err error) {
 	if namespace, err = env.newNamespace(ctx); err != nil {
 		return "", nil, err
 	}

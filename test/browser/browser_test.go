@@ -177,7 +177,8 @@ func TestListSortAndRefresh(t *testing.T) {
 }
 
 // focusedElementScript is a JavaScript expression for the name of the focused element.
-const focusedElementScript = `(() => { const e = document.activeElement; return e.getAttribute("aria-label") || (e.labels?.[0] ?? e).textContent.trim() })()`
+const focusedElementScript = `(() => { const e = document.activeElement; ` +
+	`return e.getAttribute("aria-label") || (e.labels?.[0] ?? e).textContent.trim() })()`
 
 func TestKeyboardNavigation(t *testing.T) {
 	ctx := newTab(t)

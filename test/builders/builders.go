@@ -126,7 +126,9 @@ func Condition(conditionType, reason string, since time.Time) TrainJobOption {
 }
 
 // ClusterTrainingRuntime returns a ClusterTrainingRuntime with the given spec.
-func ClusterTrainingRuntime(name string, spec trainer.TrainingRuntimeSpec, opts ...func(*trainer.ClusterTrainingRuntime)) *trainer.ClusterTrainingRuntime {
+func ClusterTrainingRuntime(
+	name string, spec trainer.TrainingRuntimeSpec, opts ...func(*trainer.ClusterTrainingRuntime),
+) *trainer.ClusterTrainingRuntime {
 	return applyOptions(&trainer.ClusterTrainingRuntime{
 		TypeMeta: typeMeta(trainer.ClusterTrainingRuntimeKind), ObjectMeta: objectMeta("", name), Spec: spec,
 	}, opts)

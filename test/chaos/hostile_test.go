@@ -47,7 +47,8 @@ func createFuzzedInputs(t *testing.T, m mutator, namespace string, n int, callba
 // a server error.
 func checkAcceptedOrRejected(t *testing.T, err error) {
 	t.Helper()
-	if err == nil || apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsForbidden(err) || apierrors.IsRequestEntityTooLargeError(err) {
+	if err == nil || apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) ||
+		apierrors.IsForbidden(err) || apierrors.IsRequestEntityTooLargeError(err) {
 		return
 	}
 	t.Errorf("got error %v, want no error or a 4xx rejection", err)
@@ -174,7 +175,10 @@ func runFuzzedBatches(t *testing.T, m mutator, batches, n int) {
 // so the schema must reject it even without webhooks.
 func TestSchemaRejectsUndecodableValues(t *testing.T) {
 	const pod = `template: {spec: {replicatedJobs: [{name: node, template: {spec: {template: {spec: {containers: [{name: node, %s}]}}}}}]}}`
-	quantities := []string{`"1e3"`, `"1e1.5"`, `"1e.5"`, `"1e99999999999999999999"`, `"1e-999999999"`, `"` + strings.Repeat("9", 1000) + `"`, `{}`, `true`}
+	quantities := []string{
+		`"1e3"`, `"1e1.5"`, `"1e.5"`, `"1e99999999999999999999"`, `"1e-999999999"`,
+		`"` + strings.Repeat("9", 1000) + `"`, `{}`, `true`,
+	}
 	timestamps := []string{
 		`"2026-01-01T00:00:00.5+01:00"`, `"2026-01-01t00:00:00z"`, `"2026-01-01T00:00:00+99:99"`,
 		`"2026-01-01T00:00:00x5Z"`, `"2026-01-01T00:00:00ZT"`, `[]`, `[1]`,

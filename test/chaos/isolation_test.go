@@ -47,7 +47,8 @@ func (p *testTenant) start(t *testing.T) time.Duration {
 	job := fmt.Sprint("good-", p.jobs)
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	w, err := env.Dynamic.Resource(jobSets).Namespace(p.namespace).Watch(ctx, metav1.ListOptions{FieldSelector: "metadata.name=" + job, ResourceVersion: "0"})
+	opts := metav1.ListOptions{FieldSelector: "metadata.name=" + job, ResourceVersion: "0"}
+	w, err := env.Dynamic.Resource(jobSets).Namespace(p.namespace).Watch(ctx, opts)
 	must(t, err)
 	defer w.Stop()
 	start := time.Now()

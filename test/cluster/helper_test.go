@@ -53,7 +53,7 @@ func newTestCluster(t *testing.T) *Cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := create(opts, Binaries{Built: t.TempDir()})
+	c, err := create(opts, Binaries{BuildDir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -85,7 +85,8 @@ func TestParallelClusters(t *testing.T) {
 			t.Cleanup(func() { stop(t, c) })
 			// This would fail with AlreadyExists if the clusters shared storage.
 			client := kubernetes.NewForConfigOrDie(c.RESTConfig())
-			_, err = client.CoreV1().Namespaces().Create(testContext(t), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "mine"}}, metav1.CreateOptions{})
+			namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "mine"}}
+			_, err = client.CoreV1().Namespaces().Create(testContext(t), namespace, metav1.CreateOptions{})
 			if err != nil {
 				t.Error(err)
 			}

@@ -145,7 +145,7 @@ func (c *Cluster) jobSetWebhooks() ([]*unstructured.Unstructured, error) {
 func (c *Cluster) loadLocalWebhooks(
 	file, prefix, port string, ca []byte, wanted func(hook map[string]any) bool,
 ) ([]*unstructured.Unstructured, error) {
-	configurations, err := readManifests(filepath.Join(c.bin.Built, file))
+	configurations, err := readManifests(filepath.Join(c.bin.BuildDir, file))
 	if err != nil {
 		return nil, err
 	}

@@ -103,7 +103,7 @@ func (c *Cluster) waitForCRDServed(ctx context.Context, crd *unstructured.Unstru
 // componentCRDs reads a component's CRDs and strips their descriptions. Descriptions account for most of a CRD's size,
 // and the API server decodes each CRD many times.
 func (c *Cluster) componentCRDs(file string) ([]*unstructured.Unstructured, error) {
-	crds, err := readManifests(filepath.Join(c.bin.Built, file))
+	crds, err := readManifests(filepath.Join(c.bin.BuildDir, file))
 	for _, crd := range crds {
 		dropDescriptions(crd.Object)
 	}

@@ -25,8 +25,8 @@ var condaPackages = []string{"kubernetes-server=1.34.3", "kubernetes-client=1.34
 
 // Binaries holds the directories that contain a cluster's binaries.
 type Binaries struct {
-	// Built is the cache directory with the binaries that are built from source, and their manifests.
-	Built string `json:"built"`
+	// BuildDir is the cache directory with the binaries that are built from source, and their manifests.
+	BuildDir string `json:"built"`
 	// Prebuilt is the directory with prebuilt binaries, or empty if all binaries are built from source.
 	Prebuilt string `json:"prebuilt,omitempty"`
 }
@@ -53,7 +53,7 @@ func Prepare(ctx context.Context, opts Options) (Binaries, error) {
 			names = append(names, string(name))
 		}
 	}
-	b.Built, err = Build(ctx, opts.Out, opts.SourceDir, names...)
+	b.BuildDir, err = Build(ctx, opts.Out, opts.SourceDir, names...)
 	return b, err
 }
 
@@ -68,12 +68,12 @@ func (b Binaries) path(name Component) string {
 	if b.isPrebuilt(name) {
 		return filepath.Join(b.Prebuilt, string(name))
 	}
-	return filepath.Join(b.Built, string(name))
+	return filepath.Join(b.BuildDir, string(name))
 }
 
 // existingKubectl returns the path of the prebuilt or cached kubectl, or "" if there is none.
 func (b Binaries) existingKubectl() string {
-	for _, dir := range []string{b.Prebuilt, b.Built} {
+	for _, dir := range []string{b.Prebuilt, b.BuildDir} {
 		if path := filepath.Join(dir, kubectl); dir != "" && isExecutable(path) {
 			return path
 		}

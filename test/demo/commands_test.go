@@ -72,7 +72,8 @@ func TestLocalControlPlaneCommands(t *testing.T) {
 	expectOutput(t, setUp+"kubectl logs -l jobset.sigs.k8s.io/jobset-name=held", "This pod is simulated")
 
 	t.Setenv("PPROF_TMPDIR", t.TempDir())
-	profile := strings.NewReplacer("127.0.0.1:8080", address, "seconds=30", "seconds=1").Replace(harness.Commands(t, "admin/monitoring.md", "go tool pprof"))
+	replacer := strings.NewReplacer("127.0.0.1:8080", address, "seconds=30", "seconds=1")
+	profile := replacer.Replace(harness.Commands(t, "admin/monitoring.md", "go tool pprof"))
 	expectOutput(t, profile, "Type: cpu")
 }
 

@@ -112,7 +112,8 @@ func TestBuildAndDeploy(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = controller.Kill() }) // it may have exited already
-	if err := errors.Join(env.RedirectWebhooks(t.Context(), address), controller.WaitForReady(t.Context()), env.WaitForWebhooks(t.Context())); err != nil {
+	if err := errors.Join(env.RedirectWebhooks(t.Context(), address), controller.WaitForReady(t.Context()),
+		env.WaitForWebhooks(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	env.Kubectl(t, "taint", "nodes", "--all", "example.com/hold-")

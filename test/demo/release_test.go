@@ -53,5 +53,6 @@ func TestReproducibleRelease(t *testing.T) {
 }
 
 func TestBuildBenchmarkDocs(t *testing.T) {
-	expectOutput(t, cloneRepository(t)+"make bench SCENARIOS=burst N=20; make bench-docs; git diff docs/reference/performance.md", "+| **burst, 20 TrainJobs**")
+	expectOutput(t, cloneRepository(t)+"make bench SCENARIOS=burst N=20; make bench-docs; git diff docs/reference/performance.md",
+		"+| **burst, 20 TrainJobs**")
 }

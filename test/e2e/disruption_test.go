@@ -90,7 +90,8 @@ func TestControlPlaneRestart(t *testing.T) {
 		when("it is suspended", func(s *scenario) {
 			// If the leader lost its lease during the outage, it exits but briefly remains in the webhook Service's endpoints.
 			harness.Eventually(s.t, defaultTimeout, func() string {
-				if out, err := env.TryKubectl(s.t.Context(), "-n", s.namespace, "patch", "trainjob", s.job, "--type=merge", "-p", harness.SuspendPatch); err != nil {
+				out, err := env.TryKubectl(s.t.Context(), "-n", s.namespace, "patch", "trainjob", s.job, "--type=merge", "-p", harness.SuspendPatch)
+				if err != nil {
 					return fmt.Sprint(err, out)
 				}
 				return ""

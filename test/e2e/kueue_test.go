@@ -91,7 +91,8 @@ func addSecondNodeQuota(s *scenario) {
 func givenQueuedTrainJob(t *testing.T, description, priority string, opts ...builders.TrainJobOption) *scenario {
 	t.Helper()
 	s := newScenario(t, description, torchRuntime())
-	env.CreateKueueObject(t, "localqueues", s.namespace, `{kind: LocalQueue, metadata: {name: `+harness.KueueQueue+`}, spec: {clusterQueue: `+clusterQueue+`}}`)
+	env.CreateKueueObject(t, "localqueues", s.namespace,
+		`{kind: LocalQueue, metadata: {name: `+harness.KueueQueue+`}, spec: {clusterQueue: `+clusterQueue+`}}`)
 	env.CreateQueuedTrainJob(t, s.namespace, s.job, append(opts, harness.KueuePriority(priority))...)
 	return s
 }

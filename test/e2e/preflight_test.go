@@ -533,7 +533,8 @@ func TestPreflightInterruptions(t *testing.T) {
 		var gated string
 		harness.Eventually(t, defaultTimeout, func() string {
 			for _, pod := range s.pods() {
-				if pod.Annotations[batchv1.JobCompletionIndexAnnotation] == fmt.Sprint(rank) && len(pod.Spec.SchedulingGates) > 0 && pod.DeletionTimestamp == nil {
+				if pod.Annotations[batchv1.JobCompletionIndexAnnotation] == fmt.Sprint(rank) &&
+					len(pod.Spec.SchedulingGates) > 0 && pod.DeletionTimestamp == nil {
 					gated = pod.Name
 					return ""
 				}

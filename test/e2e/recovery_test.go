@@ -370,7 +370,8 @@ func (r *recovery) evict(pods ...corev1.Pod) {
 	r.t.Helper()
 	r.injected = time.Now()
 	for _, pod := range pods {
-		if err := env.Core.CoreV1().Pods(r.namespace).EvictV1(r.t.Context(), &policyv1.Eviction{ObjectMeta: metav1.ObjectMeta{Name: pod.Name}}); err != nil {
+		eviction := &policyv1.Eviction{ObjectMeta: metav1.ObjectMeta{Name: pod.Name}}
+		if err := env.Core.CoreV1().Pods(r.namespace).EvictV1(r.t.Context(), eviction); err != nil {
 			r.t.Fatal(err)
 		}
 	}
@@ -412,7 +413,9 @@ func (r *recovery) waitForStatus(what string, done func(*trainer.TrainJobStatus)
 
 func (r *recovery) waitForFailureReason(reason string) {
 	r.t.Helper()
-	r.waitForStatus("a failure with reason "+reason, func(s *trainer.TrainJobStatus) bool { return s.LastFailure != nil && s.LastFailure.Reason == reason })
+	r.waitForStatus("a failure with reason "+reason, func(s *trainer.TrainJobStatus) bool {
+		return s.LastFailure != nil && s.LastFailure.Reason == reason
+	})
 	r.detected = time.Now()
 }
 

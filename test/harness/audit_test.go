@@ -18,9 +18,11 @@ func TestRejectedRequests(t *testing.T) {
 	}{
 		"status patch after delete":  {[]cluster.AuditEvent{deleted, status}, ""},
 		"status patch before delete": {[]cluster.AuditEvent{status, deleted}, missing},
-		"other TrainJob deleted":     {[]cluster.AuditEvent{{Verb: "delete", Resource: "trainjobs", Namespace: "ns", Name: "b", Code: 200}, status}, missing},
-		"patch conflict":             {[]cluster.AuditEvent{conflict}, ""},
-		"create conflict":            {[]cluster.AuditEvent{twice, status}, exists + "; " + missing},
+		"other TrainJob deleted": {
+			[]cluster.AuditEvent{{Verb: "delete", Resource: "trainjobs", Namespace: "ns", Name: "b", Code: 200}, status}, missing,
+		},
+		"patch conflict":  {[]cluster.AuditEvent{conflict}, ""},
+		"create conflict": {[]cluster.AuditEvent{twice, status}, exists + "; " + missing},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := RejectedRequests(tc.events); got != tc.want {

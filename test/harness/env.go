@@ -213,7 +213,9 @@ func (e *Env) TrainJob(t *testing.T, namespace, name string) *trainer.TrainJob {
 
 // WaitForState waits until a TrainJob has the given state and reason. An empty reason matches any reason.
 // It fails the test if the conditions are inconsistent with status.state.
-func (e *Env) WaitForState(t *testing.T, namespace, name string, state trainer.TrainJobState, reason string, timeout time.Duration) *trainer.TrainJob {
+func (e *Env) WaitForState(
+	t *testing.T, namespace, name string, state trainer.TrainJobState, reason string, timeout time.Duration,
+) *trainer.TrainJob {
 	t.Helper()
 	var job *trainer.TrainJob
 	Eventually(t, timeout, func() string {

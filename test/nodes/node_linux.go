@@ -159,7 +159,12 @@ func (n nodeConfig) connect() error {
 	if err != nil {
 		return err
 	}
-	commands := []string{"ip link set lo up", "ip addr add " + n.Address + "/24 dev eth0", "ip link set eth0 up", "ip route add default via " + n.Gateway}
+	commands := []string{
+		"ip link set lo up",
+		"ip addr add " + n.Address + "/24 dev eth0",
+		"ip link set eth0 up",
+		"ip route add default via " + n.Gateway,
+	}
 	for network, via := range n.Routes {
 		commands = append(commands, "ip route add "+network+" via "+via)
 	}

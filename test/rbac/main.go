@@ -26,7 +26,8 @@ type exception struct{ verb, group, resource, reason string }
 
 func main() {
 	roles := flag.String("roles", filepath.Join(harness.SourceDir(), "artifacts", "rbac"), "`directory` that contains the roles")
-	used := flag.String("used", os.Getenv(harness.RBACUsageDirEnv), "`directory` with the usage records that the tests wrote to $"+harness.RBACUsageDirEnv)
+	used := flag.String("used", os.Getenv(harness.RBACUsageDirEnv),
+		"`directory` with the usage records that the tests wrote to $"+harness.RBACUsageDirEnv)
 	flag.Parse()
 	if err := run(*roles, *used); err != nil {
 		fmt.Fprintln(os.Stderr, "rbac:", err)

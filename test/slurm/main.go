@@ -55,7 +55,8 @@ func run(ctx context.Context, kubeconfig string) error {
 		informers.WithTweakListOptions(func(o *metav1.ListOptions) { o.LabelSelector = labelTrainJob }))
 	c.trainJobs, c.jobs = trainJobInformers.ForResource(trainJobsResource).Lister(), jobInformers.Batch().V1().Jobs().Lister()
 
-	queue := workqueue.NewTypedRateLimitingQueue(workqueue.NewTypedItemExponentialFailureRateLimiter[cache.ObjectName](50*time.Millisecond, 10*time.Second))
+	rateLimiter := workqueue.NewTypedItemExponentialFailureRateLimiter[cache.ObjectName](50*time.Millisecond, 10*time.Second)
+	queue := workqueue.NewTypedRateLimitingQueue(rateLimiter)
 	// A Job has the same name as its TrainJob, so both map to the same key.
 	add := func(object any) {
 		if key, err := cache.DeletionHandlingObjectToName(object); err == nil {

@@ -41,9 +41,11 @@ func TestConditionsForState(t *testing.T) {
 		state  string
 		want   []metav1.Condition
 	}{
-		"running":                            {nil, "Running", nil},
-		"suspended":                          {nil, "Suspended", []metav1.Condition{condition("Suspended", "True", "R", now)}},
-		"still suspended":                    {[]metav1.Condition{suspended}, "Suspended", []metav1.Condition{condition("Suspended", "True", "R", pastTime)}},
+		"running":   {nil, "Running", nil},
+		"suspended": {nil, "Suspended", []metav1.Condition{condition("Suspended", "True", "R", now)}},
+		"still suspended": {
+			[]metav1.Condition{suspended}, "Suspended", []metav1.Condition{condition("Suspended", "True", "R", pastTime)},
+		},
 		"resumed":                            {[]metav1.Condition{suspended}, "Pending", []metav1.Condition{}},
 		"complete":                           {[]metav1.Condition{suspended}, "Complete", []metav1.Condition{condition("Complete", "True", "R", now)}},
 		"other conditions kept when running": {[]metav1.Condition{healthy}, "Running", []metav1.Condition{healthy}},

@@ -209,7 +209,9 @@ func (s *simulation) failJob(job, pod *object) bool {
 }
 
 func (s *simulation) hasCondition(job *object, conditionType batchv1.JobConditionType) bool {
-	return slices.ContainsFunc(decode[batchv1.Job](s.server, job).Status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == conditionType })
+	return slices.ContainsFunc(decode[batchv1.Job](s.server, job).Status.Conditions, func(c batchv1.JobCondition) bool {
+		return c.Type == conditionType
+	})
 }
 
 func isReady(pod *corev1.Pod) bool {

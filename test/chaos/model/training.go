@@ -38,7 +38,7 @@ const (
 	backoffGracePeriod = 30 * time.Second
 )
 
-// Types of pod faults.
+// Types of injected pod failures.
 const (
 	podStoppedReporting = "pod stops reporting"
 	podUnready          = "pod becomes unready"

@@ -169,7 +169,8 @@ func (r *testRun) waitFor(condition func(*trainer.TrainJob) bool) {
 			s := &job.Status
 			switch {
 			case !r.hung[job.Name] && (s.State != trainer.TrainJobRunning || s.Stall != nil || s.TimeSpent.StalledSeconds > 0 || s.LastFailure != nil),
-				s.State == trainer.TrainJobFailed && (s.Reason != trainer.ReasonProgressDeadlineExceeded || s.LastFailure.Reason != string(trainer.StallNoProgress)):
+				s.State == trainer.TrainJobFailed &&
+					(s.Reason != trainer.ReasonProgressDeadlineExceeded || s.LastFailure.Reason != string(trainer.StallNoProgress)):
 				wrong = append(wrong, fmt.Sprintf("%s: state %s, reason %s, message %q, stall %+v, timeSpent %+v",
 					job.Name, s.State, s.Reason, s.Message, s.Stall, s.TimeSpent))
 			case !condition(&job):

@@ -74,7 +74,7 @@ func run(ctx context.Context) (err error) {
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, *timeout, fmt.Errorf("the TrainJobs did not finish within %v", *timeout))
 	defer cancel()
-	return (&follower{env: env, start: time.Now(), last: map[string]string{}}).follow(ctx)
+	return (&statusPrinter{env: env, start: time.Now(), last: map[string]string{}}).follow(ctx)
 }
 
 // submit creates the runtime and both TrainJobs.
@@ -105,17 +105,17 @@ func submit(ctx context.Context, env *harness.Env) error {
 	return nil
 }
 
-// follower prints the state of both TrainJobs as it changes.
-type follower struct {
+// statusPrinter prints the state of both TrainJobs as it changes.
+type statusPrinter struct {
 	env   *harness.Env
 	start time.Time
 	last  map[string]string
 }
 
-func (f *follower) follow(ctx context.Context) error {
+func (p *statusPrinter) follow(ctx context.Context) error {
 	sawUnschedulable := false
 	for {
-		finished, unschedulable, err := f.poll(ctx)
+		finished, unschedulable, err := p.poll(ctx)
 		if err != nil {
 			return err
 		}
@@ -135,15 +135,15 @@ func (f *follower) follow(ctx context.Context) error {
 }
 
 // poll prints state changes for both TrainJobs. It returns an error if both have scheduled pods at the same time.
-func (f *follower) poll(ctx context.Context) (finished, unschedulable bool, err error) {
+func (p *statusPrinter) poll(ctx context.Context) (finished, unschedulable bool, err error) {
 	finished = true
 	var scheduledJobs []string
 	for _, name := range jobs {
-		job, err := f.env.Trainer.TrainerV1alpha1().TrainJobs(builders.Namespace).Get(ctx, name, metav1.GetOptions{})
+		job, err := p.env.Trainer.TrainerV1alpha1().TrainJobs(builders.Namespace).Get(ctx, name, metav1.GetOptions{})
 		if err != nil {
 			return false, false, err
 		}
-		pods, err := f.env.Core.CoreV1().Pods(builders.Namespace).List(ctx, metav1.ListOptions{LabelSelector: jobset.JobSetNameKey + "=" + name})
+		pods, err := p.env.Core.CoreV1().Pods(builders.Namespace).List(ctx, metav1.ListOptions{LabelSelector: jobset.JobSetNameKey + "=" + name})
 		if err != nil {
 			return false, false, err
 		}
@@ -157,7 +157,7 @@ func (f *follower) poll(ctx context.Context) (finished, unschedulable bool, err 
 			scheduledJobs = append(scheduledJobs, name)
 		}
 		if job.Status.State != "" {
-			f.printIfChanged(name, fmt.Sprintf("%d of %d pods scheduled; %s: %s", scheduled, len(pods.Items), job.Status.State, job.Status.Message))
+			p.printIfChanged(name, fmt.Sprintf("%d of %d pods scheduled; %s: %s", scheduled, len(pods.Items), job.Status.State, job.Status.Message))
 		}
 		finished = finished && job.Status.State == trainer.TrainJobComplete
 		unschedulable = unschedulable || strings.Contains(job.Status.Message, "The scheduler reports: Unschedulable")
@@ -169,12 +169,12 @@ func (f *follower) poll(ctx context.Context) (finished, unschedulable bool, err 
 }
 
 // printIfChanged prints the state of a TrainJob if it has changed since it was last printed.
-func (f *follower) printIfChanged(job, line string) {
-	if f.last[job] == line {
+func (p *statusPrinter) printIfChanged(job, line string) {
+	if p.last[job] == line {
 		return
 	}
-	f.last[job] = line
-	fmt.Printf("%7.2fs  %-7s %s\n", time.Since(f.start).Seconds(), job, line)
+	p.last[job] = line
+	fmt.Printf("%7.2fs  %-7s %s\n", time.Since(p.start).Seconds(), job, line)
 }
 
 func printStep(format string, args ...any) { fmt.Printf("== "+format+"\n", args...) }

@@ -31,7 +31,8 @@ var trainJobRules = map[string]rule{
 	"runtimeRef is required": {
 		``, `spec: {runtimeRef: null, suspend: true}`, "spec.runtimeRef"},
 	"runtime name length limit": {
-		`spec: {runtimeRef: {name: ` + strings.Repeat("a", 253) + `}}`, `spec: {runtimeRef: {name: ` + strings.Repeat("a", 254) + `}}`, "spec.runtimeRef.name"},
+		`spec: {runtimeRef: {name: ` + strings.Repeat("a", 253) + `}}`,
+		`spec: {runtimeRef: {name: ` + strings.Repeat("a", 254) + `}}`, "spec.runtimeRef.name"},
 	"runtime name must be a DNS subdomain": {
 		`spec: {runtimeRef: {name: a-1.b}}`, `spec: {runtimeRef: {name: A_1}}`, "invalid runtime name A_1: use"},
 	"runtime name must not end with a dot": {
@@ -43,13 +44,15 @@ var trainJobRules = map[string]rule{
 	"env name must be ASCII": {
 		`spec: {initializer: {model: {env: [{name: " "}]}}}`, `spec: {initializer: {model: {env: [{name: "Ä"}]}}}`, "spec.initializer.model.env[0].name"},
 	"env name must not contain tabs": {
-		`spec: {initializer: {dataset: {env: [{name: "a b"}]}}}`, `spec: {initializer: {dataset: {env: [{name: "a\tb"}]}}}`, "spec.initializer.dataset.env[0].name"},
+		`spec: {initializer: {dataset: {env: [{name: "a b"}]}}}`,
+		`spec: {initializer: {dataset: {env: [{name: "a\tb"}]}}}`, "spec.initializer.dataset.env[0].name"},
 	"valueFrom requires a source": {
 		`spec: {trainer: {env: [{name: A, valueFrom: {configMapKeyRef: {name: c, key: k}}}]}}`,
 		`spec: {trainer: {env: [{name: A, valueFrom: {}}]}}`, "spec.trainer.env[0].valueFrom"},
 	"valueFrom allows only one source": {
 		`spec: {trainer: {env: [{name: A, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]}}`,
-		`spec: {trainer: {env: [{name: A, valueFrom: {fieldRef: {fieldPath: metadata.name}, secretKeyRef: {name: s, key: k}}}]}}`, "spec.trainer.env[0].valueFrom"},
+		`spec: {trainer: {env: [{name: A, valueFrom: {fieldRef: {fieldPath: metadata.name}, secretKeyRef: {name: s, key: k}}}]}}`,
+		"spec.trainer.env[0].valueFrom"},
 	"limits must not be negative": {
 		`spec: {trainer: {resourcesPerNode: {limits: {memory: 0, cpu: "-0"}}}}`,
 		`spec: {trainer: {resourcesPerNode: {limits: {memory: -1Gi}}}}`, `spec.trainer.resourcesPerNode.limits.memory: Invalid value: "-1Gi"`},
@@ -59,7 +62,8 @@ var trainJobRules = map[string]rule{
 	"dataset secretRef requires a name": {
 		`spec: {initializer: {dataset: {secretRef: {name: s}}}}`, `spec: {initializer: {dataset: {secretRef: {}}}}`, "spec.initializer.dataset.secretRef"},
 	"model secretRef requires a name": {
-		`spec: {initializer: {model: {secretRef: {name: s}}}}`, `spec: {initializer: {model: {secretRef: {name: ""}}}}`, "spec.initializer.model.secretRef"},
+		`spec: {initializer: {model: {secretRef: {name: s}}}}`,
+		`spec: {initializer: {model: {secretRef: {name: ""}}}}`, "spec.initializer.model.secretRef"},
 	"value and valueFrom are mutually exclusive": {
 		`spec: {trainer: {env: [{name: A, value: "", valueFrom: {fieldRef: {fieldPath: metadata.name}}}]}}`,
 		`spec: {trainer: {env: [{name: A, value: "1", valueFrom: {fieldRef: {fieldPath: metadata.name}}}]}}`, "remove one of them"},
@@ -95,7 +99,8 @@ var trainJobRules = map[string]rule{
 	"args item limit": {
 		`spec: {trainer: {args: ` + repeatYAMLList(128, "x") + `}}`, `spec: {trainer: {args: ` + repeatYAMLList(129, "x") + `}}`, "spec.trainer.args"},
 	"argument length limit": {
-		`spec: {trainer: {args: [` + strings.Repeat("a", 1<<20) + `]}}`, `spec: {trainer: {args: [` + strings.Repeat("a", 1<<20+1) + `]}}`, "spec.trainer.args[0]"},
+		`spec: {trainer: {args: [` + strings.Repeat("a", 1<<20) + `]}}`,
+		`spec: {trainer: {args: [` + strings.Repeat("a", 1<<20+1) + `]}}`, "spec.trainer.args[0]"},
 	"env names must be unique": {
 		`spec: {trainer: {env: [{name: A, value: "1"}, {name: B}]}}`,
 		`spec: {trainer: {env: [{name: A, value: "1"}, {name: A, value: "2"}]}}`, "spec.trainer.env[1]"},
@@ -108,7 +113,8 @@ var trainJobRules = map[string]rule{
 	"dataset storageUri may be empty": {
 		`spec: {initializer: {dataset: {storageUri: ""}}}`, `spec: {initializer: {dataset: {storageUri: /data}}}`, "spec.initializer.dataset.storageUri"},
 	"model storageUri requires a scheme": {
-		`spec: {initializer: {model: {storageUri: "hf://org/name"}}}`, `spec: {initializer: {model: {storageUri: org/name}}}`, "spec.initializer.model.storageUri"},
+		`spec: {initializer: {model: {storageUri: "hf://org/name"}}}`,
+		`spec: {initializer: {model: {storageUri: org/name}}}`, "spec.initializer.model.storageUri"},
 	"model storageUri may be empty": {
 		`spec: {initializer: {model: {storageUri: ""}}}`, `spec: {initializer: {model: {storageUri: "hf://"}}}`, "spec.initializer.model.storageUri"},
 	"dataset storageUri length limit": {
@@ -118,7 +124,8 @@ var trainJobRules = map[string]rule{
 		`spec: {initializer: {model: {storageUri: "s3://` + strings.Repeat("m", 2043) + `"}}}`,
 		`spec: {initializer: {model: {storageUri: "s3://` + strings.Repeat("m", 2044) + `"}}}`, "spec.initializer.model.storageUri"},
 	"dataset env names must be unique": {
-		`spec: {initializer: {dataset: {env: [{name: A}]}}}`, `spec: {initializer: {dataset: {env: [{name: A}, {name: A}]}}}`, "spec.initializer.dataset.env[1]"},
+		`spec: {initializer: {dataset: {env: [{name: A}]}}}`,
+		`spec: {initializer: {dataset: {env: [{name: A}, {name: A}]}}}`, "spec.initializer.dataset.env[1]"},
 	"model env names must be unique": {
 		`spec: {initializer: {model: {env: [{name: A}]}}}`, `spec: {initializer: {model: {env: [{name: A}, {name: A}]}}}`, "spec.initializer.model.env[1]"},
 }
@@ -214,7 +221,8 @@ spec:
 func templateWithJobs(jobs ...[3]string) string {
 	var all []string
 	for _, job := range jobs {
-		all = append(all, `{name: `+job[0]+`, replicas: `+job[2]+`, template: {metadata: {labels: {trainer.kubeflow.org/trainjob-ancestor-step: `+job[1]+`}},
+		all = append(all, `{name: `+job[0]+`, replicas: `+job[2]+`, `+
+			`template: {metadata: {labels: {trainer.kubeflow.org/trainjob-ancestor-step: `+job[1]+`}},
 			spec: {template: {spec: {containers: [{name: c, image: "c:1"}]}}}}}`)
 	}
 	return `spec: {template: {spec: {replicatedJobs: [` + strings.Join(all, ", ") + `]}}}`
@@ -286,12 +294,14 @@ var runtimeRules = map[string]rule{
 		`spec: {scheduling: {schedulingPolicy: {basic: {}}, disruptionMode: {single: {}}}}`,
 		`spec: {scheduling: {schedulingPolicy: {basic: {}}, disruptionMode: {all: {}}}}`, "spec.scheduling.disruptionMode"},
 	"replicated job basic policy does not allow disruptionMode all": {
-		withNodeScheduling(`schedulingPolicy: {basic: {}}`), withNodeScheduling(`schedulingPolicy: {basic: {}}, disruptionMode: {all: {}}`), "requires a gang"},
+		withNodeScheduling(`schedulingPolicy: {basic: {}}`),
+		withNodeScheduling(`schedulingPolicy: {basic: {}}, disruptionMode: {all: {}}`), "requires a gang"},
 	"Job basic policy does not allow disruptionMode all": {
 		withNodeScheduling(`job: {disruptionMode: {all: {}}}`),
 		withNodeScheduling(`job: {schedulingPolicy: {basic: {}}, disruptionMode: {all: {}}}`), "replicatedJobs[0].job.disruptionMode"},
 	"at most one topology constraint": {
-		withNodeScheduling(`schedulingConstraints: {topology: [{key: a}]}`), withNodeScheduling(`schedulingConstraints: {topology: [{key: a}, {key: b}]}`), "topology"},
+		withNodeScheduling(`schedulingConstraints: {topology: [{key: a}]}`),
+		withNodeScheduling(`schedulingConstraints: {topology: [{key: a}, {key: b}]}`), "topology"},
 	"topology key must be a label key": {
 		withNodeScheduling(`schedulingConstraints: {topology: [{key: a.b/c}]}`),
 		withNodeScheduling(`schedulingConstraints: {topology: [{key: a/b/c}]}`), "topology[0].key"},
@@ -315,7 +325,8 @@ var runtimeRules = map[string]rule{
 	"mpi numProcPerNode must be positive": {
 		`spec: {mlPolicy: {mpi: {numProcPerNode: 1}}}`, `spec: {mlPolicy: {mpi: {numProcPerNode: 0}}}`, "spec.mlPolicy.mpi.numProcPerNode"},
 	"mpiImplementation must be OpenMPI": {
-		`spec: {mlPolicy: {mpi: {mpiImplementation: OpenMPI}}}`, `spec: {mlPolicy: {mpi: {mpiImplementation: MPICH}}}`, "spec.mlPolicy.mpi.mpiImplementation"},
+		`spec: {mlPolicy: {mpi: {mpiImplementation: OpenMPI}}}`,
+		`spec: {mlPolicy: {mpi: {mpiImplementation: MPICH}}}`, "spec.mlPolicy.mpi.mpiImplementation"},
 	"sshAuthMountPath length limit": {
 		`spec: {mlPolicy: {mpi: {sshAuthMountPath: /` + strings.Repeat("s", 4095) + `}}}`,
 		`spec: {mlPolicy: {mpi: {sshAuthMountPath: /` + strings.Repeat("s", 4096) + `}}}`, "spec.mlPolicy.mpi.sshAuthMountPath"},

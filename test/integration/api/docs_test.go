@@ -49,7 +49,8 @@ var yamlChecksByPage = map[string][]func(t *testing.T, block string){
 	"admin/preflight.md":      {expectKustomizationApplies("", "--preflight-quarantine")},
 	"admin/scheduling.md":     slices.Repeat([]func(*testing.T, string){expectAcceptedWithBase(clusterRuntimes, baseRuntime)}, 3),
 	"admin/history-access.md": {expectKustomizationApplies("", "oauth2-proxy")},
-	"admin/external-runtimes.md": {expectAccepted(schema.GroupVersionResource{Group: "rbac.authorization.k8s.io", Version: "v1", Resource: "clusterroles"}),
+	"admin/external-runtimes.md": {
+		expectAccepted(schema.GroupVersionResource{Group: "rbac.authorization.k8s.io", Version: "v1", Resource: "clusterroles"}),
 		expectAcceptedWithBase(trainJobs, baseJob)},
 }
 

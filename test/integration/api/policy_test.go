@@ -204,7 +204,8 @@ func TestSnapshotPolicyScope(t *testing.T) {
 			if _, err := client.Create(t.Context(), cm, metav1.CreateOptions{}); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := client.Patch(t.Context(), cm.Name, types.MergePatchType, []byte(`{"metadata":{"labels":{"x":"y"}}}`), metav1.PatchOptions{}); err != nil {
+			patch := []byte(`{"metadata":{"labels":{"x":"y"}}}`)
+			if _, err := client.Patch(t.Context(), cm.Name, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
 				t.Error(err)
 			}
 			if err := client.Delete(t.Context(), cm.Name, metav1.DeleteOptions{}); err != nil {

@@ -28,9 +28,11 @@ var quantityFields = map[string]struct {
 	"env divisor":         {trainJobs, `spec: {trainer: {env: [{name: A, valueFrom: {resourceFieldRef: {resource: limits.cpu, divisor: QUANTITY}}}]}}`},
 	"patch volume":        {trainJobs, podPatch(`{volumes: [{name: v, emptyDir: {sizeLimit: QUANTITY}}]}`)},
 	"container resources": {runtimes, templateWithPodSpec(`containers: [{name: node, image: "node:1", resources: {limits: {cpu: QUANTITY}}}]`)},
-	"pod resources":       {clusterRuntimes, templateWithPodSpec(`resources: {limits: {memory: QUANTITY}}, containers: [{name: node, image: "node:1"}]`)},
-	"pod overhead":        {clusterRuntimes, templateWithPodSpec(`overhead: {cpu: QUANTITY}, containers: [{name: node, image: "node:1"}]`)},
-	"volume claim": {runtimes, templateWithPodSpec(`containers: [{name: node, image: "node:1"}], volumes: [{name: v, ephemeral: {volumeClaimTemplate: {spec: {
+	"pod resources": {clusterRuntimes,
+		templateWithPodSpec(`resources: {limits: {memory: QUANTITY}}, containers: [{name: node, image: "node:1"}]`)},
+	"pod overhead": {clusterRuntimes, templateWithPodSpec(`overhead: {cpu: QUANTITY}, containers: [{name: node, image: "node:1"}]`)},
+	"volume claim": {runtimes, templateWithPodSpec(`containers: [{name: node, image: "node:1"}], ` +
+		`volumes: [{name: v, ephemeral: {volumeClaimTemplate: {spec: {
 		accessModes: [ReadWriteOnce], resources: {requests: {storage: QUANTITY}}}}}}]`)},
 }
 
@@ -103,7 +105,8 @@ func TestFloatQuantityRoundTrip(t *testing.T) {
 	t.Parallel()
 	jobs := env.Trainer.TrainerV1alpha1().TrainJobs(namespace)
 	created := &trainer.TrainJob{}
-	if err := post(trainJobs, withQuantity(t, trainJobs, `{"cpu": 2.0, "nvidia.com/gpu": 1.0, "memory": 1.5e3, "example.com/a": 0.25, "example.com/b": null}`,
+	if err := post(trainJobs, withQuantity(t, trainJobs,
+		`{"cpu": 2.0, "nvidia.com/gpu": 1.0, "memory": 1.5e3, "example.com/a": 0.25, "example.com/b": null}`,
 		baseJob, `metadata: {name: null, generateName: decimals-}`, `spec: {suspend: true, trainer: {resourcesPerNode: {limits: QUANTITY}}}`)).
 		Do(t.Context()).Into(created); err != nil {
 		t.Fatal(err)

@@ -58,7 +58,8 @@ func TestMutableRuntimeFields(t *testing.T) {
 		"successPolicy": {template(`successPolicy: {operator: Any, targetReplicatedJobs: [first]}`), template(`successPolicy: null`)},
 		"startupPolicy": {template(`startupPolicy: {startupPolicyOrder: AnyOrder}`), template(`startupPolicy: null`)},
 		"volumeClaimPolicies": {
-			template(`volumeClaimPolicies: [{templates: [{metadata: {name: other}, spec: {accessModes: [ReadWriteMany], resources: {requests: {storage: 2Gi}}}}],
+			template(`volumeClaimPolicies: [{templates: [{metadata: {name: other}, ` +
+				`spec: {accessModes: [ReadWriteMany], resources: {requests: {storage: 2Gi}}}}],
 				retentionPolicy: {whenDeleted: Retain}}]`),
 			template(`volumeClaimPolicies: null`)},
 		"dependsOn": {jobs(`dependsOn: [{name: first, status: Ready}],`), jobs(``)},

@@ -101,7 +101,8 @@ func TestTypedClientImmutableFields(t *testing.T) {
 	for field, change := range map[string]func(*trainer.TrainJob){
 		"spec.trainer.env": func(job *trainer.TrainJob) { job.Spec.Trainer.Env[0].Value = "no longer empty" },
 		"securityContext": func(job *trainer.TrainJob) {
-			job.Spec.RuntimePatches[0].TrainingRuntimeSpec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.SecurityContext.RunAsUser = new(int64(1))
+			pod := job.Spec.RuntimePatches[0].TrainingRuntimeSpec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec
+			pod.SecurityContext.RunAsUser = new(int64(1))
 		},
 	} {
 		job, err := jobs.Get(t.Context(), created.GetName(), metav1.GetOptions{})

@@ -21,10 +21,14 @@ type immutableFieldTest struct {
 
 var immutableFieldTests = map[string]immutableFieldTest{
 	"runtimeRef": {
-		job:      ``,
-		allowed:  []string{`spec: {runtimeRef: {name: torch, kind: ClusterTrainingRuntime, apiGroup: trainer.kubeflow.org}}`},
-		rejected: []string{`spec: {runtimeRef: {name: other}}`, `spec: {runtimeRef: {kind: TrainingRuntime}}`, `spec: {runtimeRef: {apiGroup: example.com}}`},
-		wantErr:  "spec.runtimeRef"},
+		job:     ``,
+		allowed: []string{`spec: {runtimeRef: {name: torch, kind: ClusterTrainingRuntime, apiGroup: trainer.kubeflow.org}}`},
+		rejected: []string{
+			`spec: {runtimeRef: {name: other}}`,
+			`spec: {runtimeRef: {kind: TrainingRuntime}}`,
+			`spec: {runtimeRef: {apiGroup: example.com}}`,
+		},
+		wantErr: "spec.runtimeRef"},
 	"trainer": {
 		job: `spec: {trainer: {numNodes: 2, env: [{name: A, value: "1"}, {name: B, valueFrom: {secretKeyRef: {name: s, key: k}}}],
 			resourcesPerNode: {limits: {cpu: "0.5", memory: 1Gi}, requests: {cpu: "0.5"}}}}`,

@@ -274,7 +274,8 @@ func TestNoConditionsBeforeCompletion(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer watch.Stop()
-	if _, err := client.Train(t.Context(), sdk.Training{Runtime: "plain", Function: trainFunctionSource, Patches: keepRunningPatches("node")}); err != nil {
+	training := sdk.Training{Runtime: "plain", Function: trainFunctionSource, Patches: keepRunningPatches("node")}
+	if _, err := client.Train(t.Context(), training); err != nil {
 		t.Fatal(err)
 	}
 	var states []trainer.TrainJobState

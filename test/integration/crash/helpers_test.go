@@ -63,7 +63,8 @@ func completedJobSetOptions() []builders.JobSetOption {
 func setFinalizers(t *testing.T, s *scenarioRun, name, list string) {
 	t.Helper()
 	patch := fmt.Appendf(nil, `{"metadata":{"finalizers":%s}}`, list)
-	if _, err := env.JobSet.JobsetV1alpha2().JobSets(s.namespace).Patch(t.Context(), name, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
+	if _, err := env.JobSet.JobsetV1alpha2().JobSets(s.namespace).Patch(t.Context(), name, types.MergePatchType,
+		patch, metav1.PatchOptions{}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -96,7 +97,8 @@ func snapshotImage(t *testing.T, cm *corev1.ConfigMap) string {
 // setImage changes the image in the runtime.
 func setImage(t *testing.T, s *scenarioRun, image string) {
 	t.Helper()
-	patch := fmt.Appendf(nil, `[{"op":"replace","path":"/spec/template/spec/replicatedJobs/0/template/spec/template/spec/containers/0/image","value":%q}]`, image)
+	patch := fmt.Appendf(nil,
+		`[{"op":"replace","path":"/spec/template/spec/replicatedJobs/0/template/spec/template/spec/containers/0/image","value":%q}]`, image)
 	if _, err := env.Trainer.TrainerV1alpha1().TrainingRuntimes(s.namespace).Patch(t.Context(), harness.RuntimeName, types.JSONPatchType,
 		patch, metav1.PatchOptions{}); err != nil {
 		t.Fatal(err)

@@ -171,7 +171,8 @@ var v23AdoptionScenario = scenario{
 		}
 		env.PatchTrainJob(t, s.namespace, trainerv23.QueuedJobName, resumeInZonePatch("x"))
 		harness.Eventually(t, crashTimeout, func() string {
-			if env.GetJobSet(t, s.namespace, trainerv23.QueuedJobName).Spec.ReplicatedJobs[0].Template.Spec.Template.Annotations[trainer.AnnotationTemplateGeneration] == "" {
+			js := env.GetJobSet(t, s.namespace, trainerv23.QueuedJobName)
+			if js.Spec.ReplicatedJobs[0].Template.Spec.Template.Annotations[trainer.AnnotationTemplateGeneration] == "" {
 				return "the JobSet pod template does not have the template generation annotation"
 			}
 			return ""

@@ -161,7 +161,8 @@ var concurrentRuntimeEditScenario = scenario{
 			}
 		}
 		expectAtMost(t, successfulWrites(t, s.since, s.namespace), map[string]int{
-			"create configmaps": concurrentEditJobCount, "patch configmaps": 0, "update configmaps": 0, "create jobsets": concurrentEditJobCount, "update jobsets": 0, "patch jobsets": 0,
+			"create configmaps": concurrentEditJobCount, "patch configmaps": 0, "update configmaps": 0,
+			"create jobsets": concurrentEditJobCount, "update jobsets": 0, "patch jobsets": 0,
 		})
 	},
 }

@@ -83,7 +83,8 @@ func TestCertManagerCALifetime(t *testing.T) {
 	if !ca.IsCA || ca.PrivateKey.RotationPolicy != "Never" {
 		t.Errorf("got CA %+v, want isCA=true and rotationPolicy=Never", ca)
 	}
-	if serving.IsCA || serving.Duration.Duration <= 0 || ca.Duration.Duration < 10*serving.Duration.Duration || ca.Duration.Duration < 5*365*24*time.Hour {
+	if serving.IsCA || serving.Duration.Duration <= 0 ||
+		ca.Duration.Duration < 10*serving.Duration.Duration || ca.Duration.Duration < 5*365*24*time.Hour {
 		t.Errorf("got CA duration %s and serving certificate duration %s, want a much longer CA duration",
 			ca.Duration.Duration, serving.Duration.Duration)
 	}

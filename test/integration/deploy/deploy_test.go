@@ -157,7 +157,8 @@ func ensureCRDs(t *testing.T) {
 
 func installCertManagerCRDs(t *testing.T) {
 	t.Helper()
-	installModuleCRDs(t, "github.com/cert-manager/cert-manager", "deploy/crds/cert-manager.io_issuers.yaml", "deploy/crds/cert-manager.io_certificates.yaml")
+	installModuleCRDs(t, "github.com/cert-manager/cert-manager",
+		"deploy/crds/cert-manager.io_issuers.yaml", "deploy/crds/cert-manager.io_certificates.yaml")
 }
 
 // installModuleCRDs installs CRDs from a Go module whose version is pinned in hack/cluster/crds.
@@ -220,7 +221,10 @@ func TestCustomNamespace(t *testing.T) {
 	for name, c := range map[string]struct{ base, extraResource, transformer string }{
 		"default":         {base: artifactPath("deploy")},
 		"with monitoring": {base: artifactPath("deploy"), extraResource: artifactPath("monitoring")},
-		"cert-manager":    {base: artifactPath("deploy", "overlays", "cert-manager"), transformer: artifactPath("deploy", "transformers", "cert-manager-namespace")},
+		"cert-manager": {
+			base:        artifactPath("deploy", "overlays", "cert-manager"),
+			transformer: artifactPath("deploy", "transformers", "cert-manager-namespace"),
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			// The temporary directory path may contain a symlink, which would break the relative paths.
@@ -266,7 +270,8 @@ func checkNoDefaultNamespace(t *testing.T, dir string) {
 		}
 	}
 	for name, c := range specsByName[certificate](t, documents, "Certificate") {
-		if want := []string{"trainjob-controller-webhook.elsewhere.svc", "trainjob-controller-progress.elsewhere.svc"}; !c.IsCA && !slices.Equal(c.DNSNames, want) {
+		want := []string{"trainjob-controller-webhook.elsewhere.svc", "trainjob-controller-progress.elsewhere.svc"}
+		if !c.IsCA && !slices.Equal(c.DNSNames, want) {
 			t.Errorf("Certificate %s has DNS names %v, want %v", name, c.DNSNames, want)
 		}
 	}

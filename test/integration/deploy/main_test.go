@@ -127,7 +127,8 @@ func waitForReplicas(t *testing.T, want int32) {
 
 func listControllerPods(t *testing.T) []corev1.Pod {
 	t.Helper()
-	list, err := env.Core.CoreV1().Pods(harness.SystemNamespace).List(t.Context(), metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=trainjob-controller"})
+	opts := metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=trainjob-controller"}
+	list, err := env.Core.CoreV1().Pods(harness.SystemNamespace).List(t.Context(), opts)
 	if err != nil {
 		t.Fatal(err)
 	}

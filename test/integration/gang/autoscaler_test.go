@@ -42,7 +42,8 @@ func serveExternalMetric(t *testing.T, ns string) *atomic.Int64 {
 				`"resources":[{"name":%q,"namespaced":true,"kind":"ExternalMetricValueList","verbs":["get"]}]}`, groupVersion, metricName)
 			return
 		}
-		fmt.Fprintf(w, `{"kind":"ExternalMetricValueList","apiVersion":%q,"metadata":{},"items":[{"metricName":%q,"metricLabels":{},"timestamp":%q,"value":"%d"}]}`,
+		fmt.Fprintf(w, `{"kind":"ExternalMetricValueList","apiVersion":%q,"metadata":{},`+
+			`"items":[{"metricName":%q,"metricLabels":{},"timestamp":%q,"value":"%d"}]}`,
 			groupVersion, metricName, time.Now().UTC().Format(time.RFC3339), value.Load())
 	}))
 	t.Cleanup(server.Close)

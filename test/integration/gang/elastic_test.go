@@ -161,7 +161,8 @@ func TestScaleSubresource(t *testing.T) {
 	env.NewRuntime(t, ns, elasticRuntime(ns))
 	env.NewTrainJob(t, ns, "a", withNumNodes(2))
 	waitForNodes(t, ns, "a", 2)
-	raw, err := env.Dynamic.Resource(trainer.SchemeGroupVersion.WithResource("trainjobs")).Namespace(ns).Get(t.Context(), "a", metav1.GetOptions{}, "scale")
+	raw, err := env.Dynamic.Resource(trainer.SchemeGroupVersion.WithResource("trainjobs")).Namespace(ns).
+		Get(t.Context(), "a", metav1.GetOptions{}, "scale")
 	if err != nil {
 		t.Fatal(err)
 	}

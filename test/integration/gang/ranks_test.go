@@ -104,7 +104,8 @@ func TestGangPodsFinishAtDifferentTimes(t *testing.T) {
 	env.NewRuntime(t, ns, gangRuntime(ns, builders.TorchSpec(), 3, `{}`))
 	env.NewTrainJob(t, ns, "a")
 	waitForNodes(t, ns, "a", 3)
-	watcher, err := env.Trainer.TrainerV1alpha1().TrainJobs(ns).Watch(t.Context(), metav1.ListOptions{ResourceVersion: env.TrainJob(t, ns, "a").ResourceVersion})
+	opts := metav1.ListOptions{ResourceVersion: env.TrainJob(t, ns, "a").ResourceVersion}
+	watcher, err := env.Trainer.TrainerV1alpha1().TrainJobs(ns).Watch(t.Context(), opts)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -308,7 +308,9 @@ func TestGangWithInitializers(t *testing.T) {
 func TestGangTopologyConstraint(t *testing.T) {
 	t.Parallel()
 	const rack = "trainjob.test/rack"
-	ns := createNamespaceWithNodes(t, map[string]string{rack: "1"}, map[string]string{rack: "1"}, map[string]string{rack: "2"}, map[string]string{rack: "2"})
+	ns := createNamespaceWithNodes(t,
+		map[string]string{rack: "1"}, map[string]string{rack: "1"},
+		map[string]string{rack: "2"}, map[string]string{rack: "2"})
 	env.NewRuntime(t, ns, gangRuntime(ns, builders.TorchSpec(), 2, `{schedulingConstraints: {topology: [{key: `+rack+`}]}}`))
 	specs := map[string]trainer.TrainingRuntimeSpec{"anywhere": gangRuntime(ns, builders.TorchSpec(), 2, `{}`)}
 	for _, name := range []string{"1", "2"} {

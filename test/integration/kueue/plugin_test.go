@@ -82,7 +82,8 @@ func TestPluginRestore(t *testing.T) {
 	waitForWorkload(t, namespace, "running", "Admitted")
 	waitForRunningInPool(t, namespace, "running", "spot", 2)
 	harness.Consistently(t, 2*time.Second, func() string {
-		if status := env.TrainJob(t, namespace, "a").Status; status.State != trainer.TrainJobComplete || !status.CompletionTime.Equal(saved.CompletionTime) {
+		status := env.TrainJob(t, namespace, "a").Status
+		if status.State != trainer.TrainJobComplete || !status.CompletionTime.Equal(saved.CompletionTime) {
 			return "expected state Complete with the saved completionTime, got state " + string(status.State)
 		}
 		if env.GetSnapshot(t, namespace, "a") != nil {

@@ -26,14 +26,16 @@ func createQueues(t *testing.T, namespace string, pools ...string) {
 	var flavors []string
 	for _, pool := range pools {
 		flavor := namespace + "-" + pool
-		env.CreateKueueObject(t, "resourceflavors", "", fmt.Sprintf(`{kind: ResourceFlavor, metadata: {name: %s}, spec: {nodeLabels: {%s: %s}}}`, flavor, poolLabel, pool))
+		env.CreateKueueObject(t, "resourceflavors", "",
+			fmt.Sprintf(`{kind: ResourceFlavor, metadata: {name: %s}, spec: {nodeLabels: {%s: %s}}}`, flavor, poolLabel, pool))
 		flavors = append(flavors, fmt.Sprintf(`{name: %s, resources: [{name: cpu, nominalQuota: 2}, {name: nvidia.com/gpu, nominalQuota: 2}]}`, flavor))
 	}
 	env.CreateKueueObject(t, "clusterqueues", "", fmt.Sprintf(`{kind: ClusterQueue, metadata: {name: %[1]s}, spec: {
 		namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: %[1]s}},
 		preemption: {withinClusterQueue: LowerPriority}, flavorFungibility: {whenCanPreempt: MayStopSearch},
 		resourceGroups: [{coveredResources: [cpu, nvidia.com/gpu], flavors: [%[2]s]}]}}`, namespace, strings.Join(flavors, ", ")))
-	env.CreateKueueObject(t, "localqueues", namespace, fmt.Sprintf(`{kind: LocalQueue, metadata: {name: %s}, spec: {clusterQueue: %s}}`, harness.KueueQueue, namespace))
+	env.CreateKueueObject(t, "localqueues", namespace,
+		fmt.Sprintf(`{kind: LocalQueue, metadata: {name: %s}, spec: {clusterQueue: %s}}`, harness.KueueQueue, namespace))
 }
 
 // withCPU sets the CPU request of the first container of each replicated job.
@@ -179,7 +181,7 @@ func waitForSuspended(t *testing.T, namespace, job string) {
 	})
 }
 
-// completeTrainJob releases a TrainJob's pods and waits until it is Complete and its Workload is Finished.
+// completeTrainJob lets a TrainJob's pods run to completion and waits until it is Complete and its Workload is Finished.
 func completeTrainJob(t *testing.T, namespace, job string) {
 	t.Helper()
 	harness.Eventually(t, 2*harness.Timeout, func() string {

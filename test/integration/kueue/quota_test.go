@@ -141,7 +141,8 @@ func TestMultiKueueTrainJob(t *testing.T) {
 		}
 		return ""
 	})
-	if writes := env.Audit(t, start, cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Writes: true, Namespace: namespace}); len(writes) > 0 {
+	filter := cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Writes: true, Namespace: namespace}
+	if writes := env.Audit(t, start, filter); len(writes) > 0 {
 		t.Errorf("unexpected writes by the controller: %v", harness.CountRequests(writes))
 	}
 }
@@ -152,7 +153,8 @@ func TestTorchtuneAdmission(t *testing.T) {
 	env.ProvisionVolumes(t)
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot")
-	job := builders.TrainJob("a", builders.Runtime(trainer.ClusterTrainingRuntimeKind, "torchtune-llama3.2-1b"), harness.WithQueueName, builders.Trainer(trainer.Trainer{
+	runtimeRef := builders.Runtime(trainer.ClusterTrainingRuntimeKind, "torchtune-llama3.2-1b")
+	job := builders.TrainJob("a", runtimeRef, harness.WithQueueName, builders.Trainer(trainer.Trainer{
 		Command: []string{"tune", "run"}, Args: []string{"epochs=1"},
 		ResourcesPerNode: &corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": *newQuantity(2)}},
 	}))
@@ -218,7 +220,8 @@ func TestQuotaAfterRuntimeDeletion(t *testing.T) {
 		}
 		return ""
 	})
-	_, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Patch(t.Context(), "a", types.MergePatchType, []byte(harness.SuspendPatch), metav1.PatchOptions{})
+	_, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Patch(t.Context(), "a", types.MergePatchType,
+		[]byte(harness.SuspendPatch), metav1.PatchOptions{})
 	if err == nil || !strings.Contains(err.Error(), "vtrainjob.kb.io") {
 		t.Errorf("patching a TrainJob with a deleted runtime: got error %v, want a denial from Kueue's webhook", err)
 	}

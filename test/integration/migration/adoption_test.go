@@ -283,7 +283,8 @@ func (f fixture) expectSuccessfulAdoption(t *testing.T) {
 			t.Errorf("%s %s %s failed with code %d", e.Verb, e.Resource, e.Name, e.Code)
 		}
 	}
-	events, err := env.Core.CoreV1().Events(f.namespace).List(t.Context(), metav1.ListOptions{FieldSelector: "involvedObject.kind=TrainJob,type=Warning"})
+	opts := metav1.ListOptions{FieldSelector: "involvedObject.kind=TrainJob,type=Warning"}
+	events, err := env.Core.CoreV1().Events(f.namespace).List(t.Context(), opts)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -417,7 +417,8 @@ func (f fixture) expectValidationRatcheting(t *testing.T) {
 	t.Helper()
 	runtimes := env.Trainer.TrainerV1alpha1().TrainingRuntimes(f.namespace)
 	harness.Eventually(t, harness.Timeout, func() string {
-		if _, err := runtimes.Create(t.Context(), f.invalidRuntime("another"), metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}}); !apierrors.IsInvalid(err) {
+		dryRun := metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}}
+		if _, err := runtimes.Create(t.Context(), f.invalidRuntime("another"), dryRun); !apierrors.IsInvalid(err) {
 			return fmt.Sprintf("got error %v for a runtime with two trainer replicated jobs, want Invalid", err)
 		}
 		return ""

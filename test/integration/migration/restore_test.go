@@ -269,7 +269,8 @@ func expectRestored(t *testing.T, from, namespace string) {
 	})
 	expired := env.TrainJob(t, namespace, expiredJob)
 	if violation := harness.StatusViolation(expired); violation != "" || expired.Status.Reason != trainer.ReasonDeadlineExceeded {
-		t.Errorf("the expired TrainJob is %s with reason %s, want a valid DeadlineExceeded status: %s", expired.Status.State, expired.Status.Reason, violation)
+		t.Errorf("the expired TrainJob is %s with reason %s, want a valid DeadlineExceeded status: %s",
+			expired.Status.State, expired.Status.Reason, violation)
 	}
 	if cm := env.GetSnapshot(t, namespace, expiredJob); cm != nil {
 		t.Errorf("unexpected snapshot for the expired TrainJob: %v", cm.ObjectMeta)

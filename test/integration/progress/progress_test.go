@@ -130,7 +130,8 @@ func TestTrainerStatusReplacement(t *testing.T) {
 		}
 	}
 	status := f.waitForProgress(t, "a", 2)
-	if status.EstimatedRemainingSeconds != nil || len(status.Metrics) != 0 || status.LastUpdatedTime.UTC().Format(time.RFC3339) != "2026-01-01T00:00:10Z" {
+	if status.EstimatedRemainingSeconds != nil || len(status.Metrics) != 0 ||
+		status.LastUpdatedTime.UTC().Format(time.RFC3339) != "2026-01-01T00:00:10Z" {
 		t.Errorf("got trainerStatus %+v, want only the fields of the last report", status)
 	}
 	if job := env.TrainJob(t, f.namespace, "a"); job.Status.State != "Running" || job.Status.Message != "It runs." {

@@ -180,7 +180,9 @@ func (f fixture) waitForPods(n int) []corev1.Pod {
 	f.t.Helper()
 	var pods []corev1.Pod
 	harness.Eventually(f.t, timeout, func() string {
-		pods = slices.DeleteFunc(env.ListActivePods(f.t, f.namespace, jobName, ""), func(pod corev1.Pod) bool { return pod.Status.Phase != corev1.PodRunning })
+		pods = slices.DeleteFunc(env.ListActivePods(f.t, f.namespace, jobName, ""), func(pod corev1.Pod) bool {
+			return pod.Status.Phase != corev1.PodRunning
+		})
 		if len(pods) != n {
 			return fmt.Sprintf("got %d running pods, want %d", len(pods), n)
 		}

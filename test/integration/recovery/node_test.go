@@ -49,7 +49,12 @@ func createDedicatedNode(t *testing.T, runtime *trainer.ClusterTrainingRuntime, 
 		pod.Spec.TerminationGracePeriodSeconds = new(int64(1))
 		pod.Spec.Tolerations = []corev1.Toleration{
 			{Key: dedicated, Value: name},
-			{Key: corev1.TaintNodeUnreachable, Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoExecute, TolerationSeconds: &tolerationSeconds},
+			{
+				Key:               corev1.TaintNodeUnreachable,
+				Operator:          corev1.TolerationOpExists,
+				Effect:            corev1.TaintEffectNoExecute,
+				TolerationSeconds: &tolerationSeconds,
+			},
 		}
 		// There are as many ranks as eligible nodes, so spreading the pods places exactly one on each node.
 		pod.Spec.TopologySpreadConstraints = []corev1.TopologySpreadConstraint{{

@@ -82,10 +82,15 @@ func createChildJob(t *testing.T, js *jobset.JobSet) {
 	t.Helper()
 	rjob := js.Spec.ReplicatedJobs[0]
 	job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{
-		Name: js.Name + "-" + rjob.Name + "-0", OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(js, jobset.GroupVersion.WithKind("JobSet"))},
+		Name:            js.Name + "-" + rjob.Name + "-0",
+		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(js, jobset.GroupVersion.WithKind("JobSet"))},
 	}, Spec: rjob.Template.Spec}
 	job.Spec.CompletionMode = ptr.To(batchv1.IndexedCompletion)
-	job.Spec.Template.Labels = map[string]string{jobset.JobSetNameKey: js.Name, jobset.JobSetUIDKey: string(js.UID), jobset.ReplicatedJobNameKey: rjob.Name}
+	job.Spec.Template.Labels = map[string]string{
+		jobset.JobSetNameKey:        js.Name,
+		jobset.JobSetUIDKey:         string(js.UID),
+		jobset.ReplicatedJobNameKey: rjob.Name,
+	}
 	job.Spec.Template.Spec.RestartPolicy = corev1.RestartPolicyNever
 	if _, err := env.Core.BatchV1().Jobs(js.Namespace).Create(t.Context(), job, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)

@@ -162,7 +162,8 @@ func TestCABundleConfigMapRepair(t *testing.T) {
 			return cmp.Diff(original.Data, now.Data)
 		})
 	}
-	if _, err := configMaps.Patch(t.Context(), original.Name, types.MergePatchType, []byte(`{"data":{"ca.crt":"invalid"}}`), metav1.PatchOptions{}); err != nil {
+	patch := []byte(`{"data":{"ca.crt":"invalid"}}`)
+	if _, err := configMaps.Patch(t.Context(), original.Name, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	restored()

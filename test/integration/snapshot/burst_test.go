@@ -116,7 +116,8 @@ func startRuntimeEdits(t *testing.T, namespace string) (stop func() (versions in
 				case <-tick.C:
 				}
 				patch := imagePatch(fmt.Sprintf("image:%d", numbers.Add(1)))
-				if _, err := runtimes.Patch(t.Context(), harness.RuntimeName, types.JSONPatchType, patch, metav1.PatchOptions{}); err != nil && !apierrors.IsConflict(err) {
+				_, err := runtimes.Patch(t.Context(), harness.RuntimeName, types.JSONPatchType, patch, metav1.PatchOptions{})
+				if err != nil && !apierrors.IsConflict(err) {
 					t.Errorf("failed to patch the runtime: %v", err)
 					return
 				}

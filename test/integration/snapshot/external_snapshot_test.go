@@ -86,7 +86,8 @@ accounts: [{name: a, limits: {}, quota: 9007199254740993}, {name: b, tags: [[x],
 spec:%s`, kind, name, edgeCaseSpec))
 			t.Cleanup(func() { forceDelete(t, resource, in, name) })
 			if kind == "SlurmRuntime" {
-				if _, err := client.Patch(t.Context(), name, types.MergePatchType, []byte(`{"status":{"ready":true}}`), metav1.PatchOptions{}, "status"); err != nil {
+				patch := []byte(`{"status":{"ready":true}}`)
+				if _, err := client.Patch(t.Context(), name, types.MergePatchType, patch, metav1.PatchOptions{}, "status"); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -55,7 +55,8 @@ func setImage(t *testing.T, namespace, image string) {
 }
 
 func imagePatch(image string) []byte {
-	return fmt.Appendf(nil, `[{"op":"replace","path":"/spec/template/spec/replicatedJobs/0/template/spec/template/spec/containers/0/image","value":%q}]`, image)
+	return fmt.Appendf(nil,
+		`[{"op":"replace","path":"/spec/template/spec/replicatedJobs/0/template/spec/template/spec/containers/0/image","value":%q}]`, image)
 }
 
 // setJobSetStatus updates a JobSet's status to simulate the JobSet controller.

@@ -201,7 +201,8 @@ func TestStaleCacheDoesNotDeletePodGroup(t *testing.T) {
 	})
 
 	harness.Eventually(t, harness.Timeout, func() string {
-		if len(env.Audit(t, since, cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Resource: "podgroups", Verbs: []string{"list", "watch"}})) == 0 {
+		filter := cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Resource: "podgroups", Verbs: []string{"list", "watch"}}
+		if len(env.Audit(t, since, filter)) == 0 {
 			return "the controller does not watch PodGroups yet"
 		}
 		return ""

@@ -64,7 +64,8 @@ func TestChildCreationFailures(t *testing.T) {
 			spec: func(pod *corev1.PodSpec) {
 				pod.Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "nowhere", MountPath: "/data"}}
 			},
-			kind: trainer.BlockerKindJobSet, wantParts: []string{`JobSet "a" cannot create resources (JobCreationFailed)`, `volumeMounts[0].name: Not found: "nowhere"`},
+			kind:      trainer.BlockerKindJobSet,
+			wantParts: []string{`JobSet "a" cannot create resources (JobCreationFailed)`, `volumeMounts[0].name: Not found: "nowhere"`},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -195,7 +196,8 @@ func TestQuotaExceededWhileSuspended(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, withHeldPods(builders.TorchSpec()))
 	job := env.NewTrainJob(t, namespace, "a", builders.Suspend(true))
-	env.PatchTrainJob(t, namespace, "a", `{"spec":{"suspend":false,"runtimePatches":[{"manager":"example.com/m","trainingRuntimeSpec":{"template":{"spec":{
+	env.PatchTrainJob(t, namespace, "a",
+		`{"spec":{"suspend":false,"runtimePatches":[{"manager":"example.com/m","trainingRuntimeSpec":{"template":{"spec":{
 		"replicatedJobs":[{"name":"node","template":{"spec":{"template":{"metadata":{"labels":{"removed":"later"}}}}}}]}}}}]}}`)
 	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "", harness.Timeout)
 	createZeroQuota("count/jobs.batch")(t, namespace)

@@ -181,7 +181,8 @@ func TestTrainerReplicas(t *testing.T) {
 	for rank := range 4 {
 		pod := findPod(t, pods, rank/2, rank%2)
 		node := pod.Spec.Containers[0]
-		node.Command = append(node.Command[:slices.Index(node.Command, "python")], "printenv", "JAX_PROCESS_ID", "JAX_NUM_PROCESSES", "JAX_COORDINATOR_ADDRESS")
+		node.Command = append(node.Command[:slices.Index(node.Command, "python")],
+			"printenv", "JAX_PROCESS_ID", "JAX_NUM_PROCESSES", "JAX_COORDINATOR_ADDRESS")
 		first := findPod(t, pods, 0, 0).Spec
 		if got, want := container.Run(t, &node, pod.Annotations), fmt.Sprintf("%d\n4\n%s.%s:29500\n", rank, first.Hostname, first.Subdomain); got != want {
 			t.Errorf("output of pod %s = %q, want %q", pod.Name, got, want)

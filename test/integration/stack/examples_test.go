@@ -113,14 +113,19 @@ var frameworkExampleChecks = map[string]func(t *testing.T, namespace string){
 	},
 	"xgboost.yaml": func(t *testing.T, namespace string) {
 		waitForCompletion(t, namespace, "xgboost", 2)
-		expectEnv(t, namespace, "xgboost", map[string]string{"DMLC_NUM_WORKER": "2", "DMLC_TRACKER_URI": "xgboost-node-0-0.xgboost", "DMLC_TRACKER_PORT": "29500"})
+		expectEnv(t, namespace, "xgboost", map[string]string{
+			"DMLC_NUM_WORKER":   "2",
+			"DMLC_TRACKER_URI":  "xgboost-node-0-0.xgboost",
+			"DMLC_TRACKER_PORT": "29500",
+		})
 	},
 	"torch-distributed-preflight.yaml": func(t *testing.T, namespace string) { checkPreflightExample(t, namespace, "torch-preflight", 4) },
 	"torch-elastic-preflight.yaml": func(t *testing.T, namespace string) {
 		env.WaitForState(t, namespace, "torch-elastic-preflight", trainer.TrainJobComplete, "AllJobsCompleted", 2*harness.Timeout)
 	},
 	"torchtune-llama3.2-1b.yaml": func(t *testing.T, namespace string) {
-		checkTorchtuneExample(t, namespace, "torchtune-llama3-2-1b", "tune run lora_finetune_single_device --config llama3_2/1B_qlora_single_device output_dir=")
+		checkTorchtuneExample(t, namespace, "torchtune-llama3-2-1b",
+			"tune run lora_finetune_single_device --config llama3_2/1B_qlora_single_device output_dir=")
 	},
 	"torchtune-llama3.2-3b.yaml": func(t *testing.T, namespace string) {
 		const job = "torchtune-llama3-2-3b"

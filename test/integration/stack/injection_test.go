@@ -16,7 +16,9 @@ func TestEnvInjection(t *testing.T) {
 	spec := withHeldPods(builders.TorchSpec())
 	pod := &spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec
 	pod.InitContainers = []corev1.Container{{Name: "preflight", Image: "check:test"}, {Name: "other", Image: "check:test"}}
-	spec.MLPolicy.Torch.EnvInjection = &trainer.EnvInjection{Targets: []trainer.EnvInjectionTarget{{JobName: "node", ContainerNames: []string{"preflight"}}}}
+	spec.MLPolicy.Torch.EnvInjection = &trainer.EnvInjection{
+		Targets: []trainer.EnvInjectionTarget{{JobName: "node", ContainerNames: []string{"preflight"}}},
+	}
 	env.NewRuntime(t, namespace, spec)
 	env.NewTrainJob(t, namespace, "a")
 	for _, pod := range waitForPods(t, namespace, "a", 2) {

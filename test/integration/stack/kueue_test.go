@@ -21,7 +21,9 @@ func TestKueueSuspendAndResume(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	spec := withHeldPods(builders.TorchSpec())
-	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Tolerations = []corev1.Toleration{{Key: "spot", Operator: corev1.TolerationOpExists}}
+	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Tolerations = []corev1.Toleration{
+		{Key: "spot", Operator: corev1.TolerationOpExists},
+	}
 	env.NewRuntime(t, namespace, spec)
 	start := env.AuditPosition(t)
 	job := env.NewTrainJob(t, namespace, "a", builders.Suspend(true), builders.TTL(7), builders.Deadline(300),
@@ -133,7 +135,8 @@ func evictTrainJob(t *testing.T, namespace, name string) int64 {
 	signalController(t, syscall.SIGSTOP)
 	defer signalController(t, syscall.SIGCONT)
 	env.PatchTrainJob(t, namespace, name, harness.SuspendPatch)
-	js, err := env.JobSet.JobsetV1alpha2().JobSets(namespace).Patch(t.Context(), name, types.MergePatchType, []byte(harness.SuspendPatch), metav1.PatchOptions{})
+	js, err := env.JobSet.JobsetV1alpha2().JobSets(namespace).Patch(t.Context(), name, types.MergePatchType,
+		[]byte(harness.SuspendPatch), metav1.PatchOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

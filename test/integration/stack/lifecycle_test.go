@@ -190,7 +190,8 @@ func TestJobSetRestartStatus(t *testing.T) {
 func waitForWarning(t *testing.T, namespace, reason, text string) {
 	t.Helper()
 	harness.Eventually(t, harness.Timeout, func() string {
-		list, err := env.Core.CoreV1().Events(namespace).List(t.Context(), metav1.ListOptions{FieldSelector: "involvedObject.name=a,type=Warning,reason=" + reason})
+		opts := metav1.ListOptions{FieldSelector: "involvedObject.name=a,type=Warning,reason=" + reason}
+		list, err := env.Core.CoreV1().Events(namespace).List(t.Context(), opts)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -332,7 +333,9 @@ func TestJobSetRejectionBackoff(t *testing.T) {
 	}
 	env.WaitForEvent(t, namespace, "a", "Warning/CreationFailed")
 	harness.Consistently(t, 10*time.Second, func() string { return "" })
-	attempts := env.Audit(t, start, cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Namespace: namespace, Resource: "jobsets", Writes: true})
+	attempts := env.Audit(t, start, cluster.AuditFilter{
+		UserAgentPrefix: harness.ControllerAgent, Namespace: namespace, Resource: "jobsets", Writes: true,
+	})
 	// The backoff starts at 100 ms and doubles.
 	if len(attempts) > 7 && attempts[7].Received.Sub(attempts[0].Received) < 10*time.Second {
 		t.Errorf("got more than 7 JobSet create attempts in 10s: %v", attempts)

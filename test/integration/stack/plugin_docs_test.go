@@ -125,7 +125,8 @@ func TestPluginDocs(t *testing.T) {
 	p.checkCommand(t, "logs bert", "loss")
 	runtimes := env.Trainer.TrainerV1alpha1().TrainingRuntimes(docsNamespace)
 	if _, err := runtimes.Patch(t.Context(), "torch", "application/json-patch+json",
-		[]byte(`[{"op":"replace","path":"/spec/template/spec/replicatedJobs/0/template/spec/template/spec/containers/0/image","value":"ghcr.io/example/train:4"}]`),
+		[]byte(`[{"op":"replace","path":"/spec/template/spec/replicatedJobs/0/template/spec/template/spec/containers/0/image",`+
+			`"value":"ghcr.io/example/train:4"}]`),
 		metav1.PatchOptions{}); err != nil {
 		t.Fatal(err)
 	}

@@ -122,7 +122,8 @@ func TestPluginCommands(t *testing.T) {
 	releasePods(t, namespace, "a")
 	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "", harness.Timeout)
 
-	expectOutput(t, namespace, []string{"created", "runtime snapshot created", "running for the first time", "Complete (AllJobsCompleted)"}, "timeline", "a")
+	expectOutput(t, namespace, []string{"created", "runtime snapshot created", "running for the first time", "Complete (AllJobsCompleted)"},
+		"timeline", "a")
 	svg := expectOutput(t, namespace, []string{"<svg"}, "timeline", "a", "-o", "svg")
 	if err := xml.Unmarshal([]byte(svg), new(struct{})); err != nil {
 		t.Errorf("invalid SVG: %v:\n%s", err, svg)
@@ -232,7 +233,9 @@ func TestPluginMissingPermissions(t *testing.T) {
 		if code != 0 {
 			return errs
 		}
-		for _, want := range []string{"Running (PodsReady)", "cannot read pods: permission denied", `cannot list resource "pods"`, "cannot read runtime snapshot"} {
+		for _, want := range []string{
+			"Running (PodsReady)", "cannot read pods: permission denied", `cannot list resource "pods"`, "cannot read runtime snapshot",
+		} {
 			if !strings.Contains(out, want) {
 				t.Fatalf("status output does not contain %q:\n%s", want, out)
 			}

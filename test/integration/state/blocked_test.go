@@ -26,14 +26,19 @@ func TestDescribePendingPod(t *testing.T) {
 	}{
 		"unschedulable": {
 			status: corev1.PodStatus{Phase: corev1.PodPending, Conditions: []corev1.PodCondition{{
-				Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable, Message: "0/3 nodes are available: 3 Insufficient cpu."}}},
+				Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable,
+				Message: "0/3 nodes are available: 3 Insufficient cpu.",
+			}}},
 			wantMessage: "0/3 nodes are available: 3 Insufficient cpu. Free up or add matching nodes",
 		},
 		"image-pull-failure": {
 			bound: true,
 			status: corev1.PodStatus{Phase: corev1.PodPending,
 				ContainerStatuses: []corev1.ContainerStatus{{Name: "node", Image: "nowhere:1", State: corev1.ContainerState{
-					Waiting: &corev1.ContainerStateWaiting{Reason: "ImagePullBackOff", Message: `Back-off pulling image "nowhere:1": ErrImagePull: no such host`}}}}},
+					Waiting: &corev1.ContainerStateWaiting{
+						Reason:  "ImagePullBackOff",
+						Message: `Back-off pulling image "nowhere:1": ErrImagePull: no such host`,
+					}}}}},
 			wantMessage: "container node cannot pull image nowhere:1: no such host. Verify that the image exists",
 		},
 		"volume-mount-failure": {
@@ -73,7 +78,8 @@ func createPod(t *testing.T, ns, jobSet string, bound bool, status corev1.PodSta
 	node := ""
 	if bound { // the pod garbage collector deletes pods whose node does not exist
 		node = ns
-		if _, err := env.Core.CoreV1().Nodes().Create(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}}, metav1.CreateOptions{}); err != nil {
+		object := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}}
+		if _, err := env.Core.CoreV1().Nodes().Create(t.Context(), object, metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() {

@@ -28,7 +28,8 @@ func TestWritableVolumePatch(t *testing.T) {
 	env.WaitForCaches(t)
 
 	var raw map[string]any
-	text := fmt.Sprintf(`{"apiVersion":%q,"kind":"TrainJob","metadata":{"name":"a"},"spec":{"suspend":true,"runtimeRef":{"kind":"TrainingRuntime","name":%q},
+	text := fmt.Sprintf(`{"apiVersion":%q,"kind":"TrainJob","metadata":{"name":"a"},`+
+		`"spec":{"suspend":true,"runtimeRef":{"kind":"TrainingRuntime","name":%q},
 		"runtimePatches":[{"manager":"example.com/me","trainingRuntimeSpec":{"template":{"spec":{"replicatedJobs":[
 			{"name":"node","template":{"spec":{"template":{"spec":{
 			"volumes":[{"name":"data","persistentVolumeClaim":{"claimName":"data","readOnly":false}}],

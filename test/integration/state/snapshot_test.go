@@ -77,7 +77,9 @@ func TestInvalidRuntime(t *testing.T) {
 	}{
 		"envInjection targets an unknown replicated job": {
 			func(spec *trainer.TrainingRuntimeSpec) {
-				spec.MLPolicy.Torch.EnvInjection = &trainer.EnvInjection{Targets: []trainer.EnvInjectionTarget{{JobName: "worker", ContainerNames: []string{"check"}}}}
+				spec.MLPolicy.Torch.EnvInjection = &trainer.EnvInjection{
+					Targets: []trainer.EnvInjectionTarget{{JobName: "worker", ContainerNames: []string{"check"}}},
+				}
 			},
 			[]string{"TrainingRuntime torch", "targets[0].jobName", `"worker"`},
 		},

@@ -136,7 +136,8 @@ func TestKubectlWarnings(t *testing.T) {
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
 	out, err := apply(t, jobYAML(namespace, "a", "  suspend: true\n  ttlSecondsAfterFinished: 5\n"))
-	if err != nil || !strings.Contains(out, "Warning: spec.ttlSecondsAfterFinished") || !strings.Contains(out, "trainjob.trainer.kubeflow.org/a created") {
+	if err != nil || !strings.Contains(out, "Warning: spec.ttlSecondsAfterFinished") ||
+		!strings.Contains(out, "trainjob.trainer.kubeflow.org/a created") {
 		t.Errorf("expected the TrainJob to be created with a TTL warning, got error %v and output: %s", err, out)
 	}
 }
