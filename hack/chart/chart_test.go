@@ -227,7 +227,9 @@ func TestValues(t *testing.T) {
 		{"topologySpreadConstraints: [{maxSkew: 2}]", controllerKey, "{..maxSkew}", "2"},
 		{"serviceAccount: {annotations: {a: b}}", "ServiceAccount" + name, "{.metadata.annotations.a}", "b"},
 		{"podDisruptionBudget: {minAvailable: 50%}", "PodDisruptionBudget" + name, "{.spec.minAvailable}{.spec.maxUnavailable}", "50%"},
-		{"networkPolicy: {egress: [{ports: [{port: 6443}]}]}", "NetworkPolicy" + name, "{.spec.policyTypes[*]} {.spec.egress..port}", "Ingress Egress 6443"},
+		{
+			"networkPolicy: {egress: [{ports: [{port: 6443}]}]}", "NetworkPolicy" + name, "{.spec.policyTypes[*]} {.spec.egress..port}", "Ingress Egress 6443",
+		},
 		{"networkPolicy: {metricsFrom: []}", "NetworkPolicy" + name, "{.spec.ingress..port}", "webhook"},
 		{"webhook: {failurePolicy: Ignore}", "ValidatingWebhookConfiguration trainjob-controller", "{..failurePolicy}", "Ignore Ignore"},
 		{"monitoring: {serviceMonitor: {enabled: true, labels: {team: ml}}}", "ServiceMonitor" + name, team, "ml"},

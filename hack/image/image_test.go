@@ -343,7 +343,9 @@ func TestRootLayer(t *testing.T) {
 		}
 		got = append(got, strings.TrimSpace(header.FileInfo().Mode().String()+" "+header.Name+" "+header.Linkname))
 	}
-	want := []string{"Lrwxrwxrwx bin usr/bin", "drwxr-xr-x etc/", "-rw------- etc/shadow", "drwxr-xr-x usr/", "drwxr-xr-x usr/bin/", "-rwxr-xr-x usr/bin/sh"}
+	want := []string{
+		"Lrwxrwxrwx bin usr/bin", "drwxr-xr-x etc/", "-rw------- etc/shadow", "drwxr-xr-x usr/", "drwxr-xr-x usr/bin/", "-rwxr-xr-x usr/bin/sh",
+	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got entries:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}

@@ -213,8 +213,10 @@ func TestRenderErrors(t *testing.T) {
 				"a": strings.ReplaceAll(jobYAML, "{name: jax}", "{name: jax}, trainer: {env: [{name: JAX_PROCESS_ID, value: x}, {name: JAX_NUM_PROCESSES}]}"),
 				"b": runtimeYAML,
 			}, []string{"a", "b"},
-			[]string{`a: TrainJob research/bert: spec.trainer.env[0].name: Forbidden: JAX_PROCESS_ID is reserved for the runtime's framework and may not be set`,
-				`a: TrainJob research/bert: spec.trainer.env[1].name: Forbidden: JAX_NUM_PROCESSES is reserved for the runtime's framework and may not be set`}},
+			[]string{
+				`a: TrainJob research/bert: spec.trainer.env[0].name: Forbidden: JAX_PROCESS_ID is reserved for the runtime's framework and may not be set`,
+				`a: TrainJob research/bert: spec.trainer.env[1].name: Forbidden: JAX_NUM_PROCESSES is reserved for the runtime's framework and may not be set`,
+			}},
 		"runtime too large for a snapshot": {
 			map[string]string{"a": jobYAML, "b": strings.ReplaceAll(runtimeYAML, "{name: jax}", "{name: jax, labels: {a: "+strings.Repeat("x", 2<<20)+"}}")},
 			[]string{"a", "b"},
@@ -243,7 +245,8 @@ func TestRenderWarnings(t *testing.T) {
 	if err != nil || !strings.Contains(out, "kind: JobSet") {
 		t.Errorf("expected a JobSet, got error %v and output:\n%s", err, out)
 	}
-	if want := "Warning: a: TrainJob research/bert: spec.ttlSecondsAfterFinished: "; !strings.HasPrefix(warnings, want) || strings.Count(warnings, "\n") != 1 {
+	want := "Warning: a: TrainJob research/bert: spec.ttlSecondsAfterFinished: "
+	if !strings.HasPrefix(warnings, want) || strings.Count(warnings, "\n") != 1 {
 		t.Errorf("got warnings:\n%s\nwant one line that begins with %q", warnings, want)
 	}
 }

@@ -92,7 +92,8 @@ func (c *Config) recordEvents(job *trainer.TrainJob, next *trainer.TrainJobStatu
 		c.Eventf(job, corev1.EventTypeNormal, EventStallCleared, "Training is no longer stalled")
 	}
 	// Pod names change with every restart, so ignore the pod name when comparing status.blockedBy.
-	if o, was := next.BlockedBy, old.BlockedBy; o != nil && (was == nil || was.Kind != o.Kind || (was.Name != o.Name && o.Kind != trainer.BlockerKindPod)) {
+	if o, was := next.BlockedBy, old.BlockedBy; o != nil &&
+		(was == nil || was.Kind != o.Kind || (was.Name != o.Name && o.Kind != trainer.BlockerKindPod)) {
 		c.Eventf(job, corev1.EventTypeWarning, blockerEvents[o.Kind], "%s", o.Message)
 	}
 	if e := next.Elastic; e != nil && e.Message != "" && (old.Elastic == nil || old.Elastic.Message != e.Message) {

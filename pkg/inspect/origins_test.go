@@ -28,7 +28,9 @@ func TestOrigins(t *testing.T) {
 	node.Image, node.Args = "runtime:1", []string{"--epochs=1", "--verbose"}
 	node.Env = []corev1.EnvVar{{Name: "KEPT", Value: "1"}, {Name: "SHARED", Value: "runtime"}, {Name: "PET_NNODES", Value: "7"},
 		{Name: "TOKEN", ValueFrom: &corev1.EnvVarSource{SecretKeyRef: &corev1.SecretKeySelector{Key: "token"}}}}
-	spec.PodGroupPolicy = &trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{Coscheduling: &trainer.CoschedulingPodGroupPolicySource{}}}
+	spec.PodGroupPolicy = &trainer.PodGroupPolicy{
+		PodGroupPolicySource: trainer.PodGroupPolicySource{Coscheduling: &trainer.CoschedulingPodGroupPolicySource{}},
+	}
 	job := builders.TrainJob("bert", builders.Trainer(trainer.Trainer{
 		Image: ptr.To("job:1"), NumNodes: ptr.To[int32](3), Env: []corev1.EnvVar{{Name: "MINE", Value: "x"}},
 	}))

@@ -83,7 +83,8 @@ func TestPendingReasons(t *testing.T) {
 			builders.TrainJob("bert", builders.Suspend(true)), nil, nil, &Queue{Name: "gpus", Message: "insufficient quota"},
 			[]string{"Queued=0"}, "queue \"gpus\": insufficient quota"},
 		"finished TrainJob": {
-			builders.TrainJob("bert", builders.State(trainer.TrainJobFailed, "TestFailure", builders.Time(2))), []string{unschedulablePodYAML}, nil, nil, nil, ""},
+			builders.TrainJob("bert", builders.State(trainer.TrainJobFailed, "TestFailure", builders.Time(2))),
+			[]string{unschedulablePodYAML}, nil, nil, nil, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := &Objects{Job: test.job, Events: test.events, Queue: test.queue}
@@ -181,7 +182,8 @@ func TestFailedContainers(t *testing.T) {
 	pod := podFromYAML(t, "bert-node-0-0", "0", `{spec: {nodeName: a}, status: {phase: Failed, containerStatuses: [
 		{name: node, restartCount: 2, state: {terminated: {exitCode: 137, reason: OOMKilled}}}]}}`)
 	s := NewStatus(&Objects{Job: builders.TrainJob("bert"), Pods: []corev1.Pod{pod}}, trainjob.DeadlineFromCreation, builders.Time(30))
-	if p := s.Pods[0]; len(p.FailedContainers) != 1 || p.FailedContainers[0].ExitCode != 137 || p.FailedContainers[0].Reason != "OOMKilled" || p.Restarts != 2 {
+	if p := s.Pods[0]; len(p.FailedContainers) != 1 || p.FailedContainers[0].ExitCode != 137 ||
+		p.FailedContainers[0].Reason != "OOMKilled" || p.Restarts != 2 {
 		t.Errorf("got pod %+v, want exit code 137, OOMKilled and 2 restarts", p)
 	}
 }

@@ -194,7 +194,8 @@ var labelDocs = []struct {
 	},
 	{
 		label: "resource",
-		text: "`trainjobs`, `trainjobs/status`, `jobsets`, `jobs`, `configmaps`, `secrets`, `podgroups`, `workloads`, `pods`, `nodes`, `events`, `leases`, " +
+		text: "`trainjobs`, `trainjobs/status`, `jobsets`, `jobs`, `configmaps`, `secrets`, `podgroups`, `workloads`, `pods`, " +
+			"`nodes`, `events`, `leases`, " +
 			"`validatingwebhookconfigurations`, `mutatingwebhookconfigurations`, or `tokenreviews` (which are not persisted).",
 		values: writtenResources,
 	},
@@ -219,9 +220,8 @@ func hasAnyPrefix(prefixes ...string) func(string) bool {
 	}
 }
 
-const footnotes = `
-API timestamps have a resolution of one second, which limits the precision of the delay and time-to histograms. Delays include any controller downtime.
-`
+const footnotes = "\nAPI timestamps have a resolution of one second, which limits the precision of the delay and time-to histograms. " +
+	"Delays include any controller downtime.\n"
 
 func TestMetricDocs(t *testing.T) {
 	recordAllMetrics(globalMetrics(t))
@@ -242,7 +242,8 @@ func TestMetricDocs(t *testing.T) {
 		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n| Metric | Type | Labels | Description |\n|---|---|---|---|\n", section.heading, section.text)
 		for _, family := range families {
 			if section.includes(family.GetName()) {
-				fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", family.GetName(), strings.ToLower(family.GetType().String()), formatLabelNames(family), helpText(family))
+				fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n",
+					family.GetName(), strings.ToLower(family.GetType().String()), formatLabelNames(family), helpText(family))
 			}
 		}
 	}

@@ -28,7 +28,8 @@ type lifecycleMetrics struct {
 func newLifecycleMetrics() lifecycleMetrics {
 	return lifecycleMetrics{
 		timeToStart: newLifecycleHistogram("trainjob_time_to_start_seconds",
-			"Time in seconds from TrainJob creation until its JobSet was first unsuspended. The queued label is true if the TrainJob was ever suspended.", "queued"),
+			"Time in seconds from TrainJob creation until its JobSet was first unsuspended. The queued label is true if the TrainJob was ever suspended.",
+			"queued"),
 		timeToRunning: newLifecycleHistogram("trainjob_time_to_running_seconds",
 			"Time in seconds from TrainJob creation until it was first Running. The queued label is true if the TrainJob was ever suspended.", "queued"),
 		timeToFinish: newLifecycleHistogram("trainjob_time_to_finish_seconds",

@@ -14,15 +14,19 @@ import (
 func TestParseWrite(t *testing.T) {
 	const jobs = "/apis/trainer.kubeflow.org/v1alpha1/namespaces/team/trainjobs"
 	cases := map[string]struct{ method, path, want string }{
-		"read":                       {"GET", jobs, " "},
-		"create":                     {"POST", "/apis/jobset.x-k8s.io/v1alpha2/namespaces/team/jobsets", "create jobsets"},
-		"create in the core group":   {"POST", "/api/v1/namespaces/team/configmaps", "create configmaps"},
-		"update":                     {"PUT", "/apis/coordination.k8s.io/v1/namespaces/system/leases/x", "update leases"},
-		"patch TrainJob status":      {"PATCH", jobs + "/bert/status", "patch trainjobs/status"},
-		"patch unknown subresource":  {"PATCH", "/apis/jobset.x-k8s.io/v1alpha2/namespaces/team/jobsets/bert/status", "patch other"},
-		"delete":                     {"DELETE", jobs + "/bert", "delete trainjobs"},
-		"delete collection":          {"DELETE", jobs, "deletecollection trainjobs"},
-		"cluster-scoped object":      {"PATCH", "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/x", "patch validatingwebhookconfigurations"},
+		"read":                      {"GET", jobs, " "},
+		"create":                    {"POST", "/apis/jobset.x-k8s.io/v1alpha2/namespaces/team/jobsets", "create jobsets"},
+		"create in the core group":  {"POST", "/api/v1/namespaces/team/configmaps", "create configmaps"},
+		"update":                    {"PUT", "/apis/coordination.k8s.io/v1/namespaces/system/leases/x", "update leases"},
+		"patch TrainJob status":     {"PATCH", jobs + "/bert/status", "patch trainjobs/status"},
+		"patch unknown subresource": {"PATCH", "/apis/jobset.x-k8s.io/v1alpha2/namespaces/team/jobsets/bert/status", "patch other"},
+		"delete":                    {"DELETE", jobs + "/bert", "delete trainjobs"},
+		"delete collection":         {"DELETE", jobs, "deletecollection trainjobs"},
+		"cluster-scoped object": {
+			"PATCH",
+			"/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/x",
+			"patch validatingwebhookconfigurations",
+		},
 		"namespace":                  {"DELETE", "/api/v1/namespaces/team", "delete other"},
 		"proxy prefix":               {"POST", "/k8s/clusters/c-1/api/v1/namespaces/team/events", "create events"},
 		"unknown resource":           {"POST", "/apis/example.com/v1/namespaces/team/widgets", "create other"},

@@ -237,7 +237,8 @@ func TestTransientTokenReviewError(t *testing.T) {
 			return false, nil, nil
 		})
 		got := f.post(job, c.token(), testReportBody)
-		if got.Code != http.StatusServiceUnavailable || got.Header().Get("Retry-After") == "" || strings.Contains(got.Body.String(), errConnectionRefused.Error()) {
+		if got.Code != http.StatusServiceUnavailable || got.Header().Get("Retry-After") == "" ||
+			strings.Contains(got.Body.String(), errConnectionRefused.Error()) {
 			t.Errorf("got %d %v %s, want 503 with a Retry-After header and no internal error details", got.Code, got.Header(), got.Body)
 		}
 		unavailable = false

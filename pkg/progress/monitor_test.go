@@ -127,7 +127,9 @@ func TestHealth(t *testing.T) {
 			f.post(job, c.token(), "{}")
 		}},
 		"token cannot be reviewed": {outage: true, send: func(f *fixture, c claims) {
-			f.core.PrependReactor("create", "tokenreviews", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, errConnectionRefused })
+			f.core.PrependReactor("create", "tokenreviews", func(clienttesting.Action) (bool, runtime.Object, error) {
+				return true, nil, errConnectionRefused
+			})
 			f.post(job, c.token(), "{}")
 		}},
 	} {

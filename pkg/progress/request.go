@@ -41,7 +41,8 @@ type updateRequest struct {
 func decodeRequest(w http.ResponseWriter, r *http.Request, name string) (*updateRequest, error) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return nil, apierrors.NewRequestEntityTooLargeError(fmt.Sprintf("request body exceeds the limit of %d bytes; reduce the number of metrics", maxBodyBytes))
+		return nil, apierrors.NewRequestEntityTooLargeError(
+			fmt.Sprintf("request body exceeds the limit of %d bytes; reduce the number of metrics", maxBodyBytes))
 	}
 	if err != nil {
 		return nil, apierrors.NewBadRequest(fmt.Sprintf("failed to read request body: %v", err))

@@ -202,7 +202,8 @@ func TestPatch(t *testing.T) {
 	job := builders.TrainJob("a", builders.UID("a-uid"), builders.State(trainer.TrainJobRunning, "PodsReady", builders.Time(0)))
 	withFixture(t, func(t *testing.T, f *fixture) {
 		token := f.addJobPod(job, "a-0").token()
-		f.post(job, token, `{"trainerStatus":{"estimatedRemainingSeconds":5,"metrics":[{"name":"loss","value":"1"}],"lastUpdatedTime":"1999-01-01T00:00:00Z"}}`)
+		f.post(job, token,
+			`{"trainerStatus":{"estimatedRemainingSeconds":5,"metrics":[{"name":"loss","value":"1"}],"lastUpdatedTime":"1999-01-01T00:00:00Z"}}`)
 		f.advance(time.Minute)
 		f.post(job, token, `{"trainerStatus":{"progressPercentage":3,"lastUpdatedTime":"1999-01-01T00:00:01Z"}}`)
 		f.advance(time.Minute)

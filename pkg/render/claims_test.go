@@ -41,7 +41,8 @@ func TestClaimAndResourceMergeOrder(t *testing.T) {
 		*getPodSpec(&spec.Template.Spec.ReplicatedJobs[0]) = mustParseYAML[corev1.PodSpec](t, `{schedulerName: runtime,
 			resourceClaims: [{name: gpus, resourceClaimName: shared}, {name: nic, resourceClaimName: shared}],
 			initContainers: [{name: check}],
-			containers: [{name: node, resources: {limits: {cpu: 1, memory: 1Gi, ephemeral-storage: 1Gi}, claims: [{name: gpus, request: a}]}}, {name: proxy}]}`)
+			containers: [{name: node, resources: {limits: {cpu: 1, memory: 1Gi, ephemeral-storage: 1Gi}, `+
+			`claims: [{name: gpus, request: a}]}}, {name: proxy}]}`)
 	})
 	job := jobWithClaimTemplate()
 	job.Spec.Trainer.ResourcesPerNode = &corev1.ResourceRequirements{Limits: corev1.ResourceList{"cpu": resource.MustParse("3")}}

@@ -19,7 +19,11 @@ func preflightRuntime(targets ...trainer.EnvInjectionTarget) Runtime {
 		for i := range *jobs {
 			pod := getPodSpec(&(*jobs)[i])
 			pod.InitContainers = []corev1.Container{
-				{Name: "z-check", Env: []corev1.EnvVar{{Name: "PET_NNODES", Value: "7"}, {Name: "WAIT", Value: "$(PET_MASTER_ADDR)"}, {Name: "PET_NNODES", Value: "8"}}},
+				{Name: "z-check", Env: []corev1.EnvVar{
+					{Name: "PET_NNODES", Value: "7"},
+					{Name: "WAIT", Value: "$(PET_MASTER_ADDR)"},
+					{Name: "PET_NNODES", Value: "8"},
+				}},
 				{Name: "agent", RestartPolicy: ptr.To(corev1.ContainerRestartPolicyAlways)},
 				{Name: "a-check"},
 			}

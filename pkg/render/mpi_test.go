@@ -55,7 +55,8 @@ func TestMPITrainerOverrides(t *testing.T) {
 	objects := mustRender(t, trainJob(withTrainer(trainer.Trainer{
 		Image: ptr.To("mine"), Command: []string{"mpirun"}, Args: []string{"train"}, ResourcesPerNode: &memory, Env: []corev1.EnvVar{user},
 	})), mpiRuntime())
-	launcher, workers := getPodSpec(&objects.JobSet.Spec.ReplicatedJobs[0]).Containers[0], getPodSpec(&objects.JobSet.Spec.ReplicatedJobs[1]).Containers[0]
+	launcher := getPodSpec(&objects.JobSet.Spec.ReplicatedJobs[0]).Containers[0]
+	workers := getPodSpec(&objects.JobSet.Spec.ReplicatedJobs[1]).Containers[0]
 
 	type invocation struct{ Command, Args []string }
 	want := []invocation{{[]string{"mpirun"}, []string{"train"}}, {[]string{"sshd"}, nil}}
@@ -87,7 +88,10 @@ func TestMPIWithoutWorkers(t *testing.T) {
 		js.Coordinator = &jobset.Coordinator{ReplicatedJob: "node"}
 		js.ReplicatedJobs = append(js.ReplicatedJobs, replicatedJob("eval", "", "eval"))
 		js.ReplicatedJobs[0].DependsOn = []jobset.DependsOn{{Name: "node", Status: jobset.DependencyReady}}
-		js.ReplicatedJobs[2].DependsOn = []jobset.DependsOn{{Name: "launcher", Status: jobset.DependencyComplete}, {Name: "node", Status: jobset.DependencyReady}}
+		js.ReplicatedJobs[2].DependsOn = []jobset.DependsOn{
+			{Name: "launcher", Status: jobset.DependencyComplete},
+			{Name: "node", Status: jobset.DependencyReady},
+		}
 	}))
 	spec := objects.JobSet.Spec
 	if spec.Coordinator != nil || len(spec.SuccessPolicy.TargetReplicatedJobs) > 0 || len(spec.ReplicatedJobs) != 2 {

@@ -67,9 +67,16 @@ func TestPodSpecPatch(t *testing.T) {
 			trainer.PodSpecPatch{},
 			corev1.PodSpec{TerminationGracePeriodSeconds: ptr.To[int64](30)}},
 		"a security context is merged by field": {
-			corev1.PodSpec{SecurityContext: &corev1.PodSecurityContext{RunAsUser: ptr.To[int64](1), SELinuxOptions: &corev1.SELinuxOptions{User: "u", Role: "r"}}},
+			corev1.PodSpec{SecurityContext: &corev1.PodSecurityContext{
+				RunAsUser:      ptr.To[int64](1),
+				SELinuxOptions: &corev1.SELinuxOptions{User: "u", Role: "r"},
+			}},
 			trainer.PodSpecPatch{
-				SecurityContext: &corev1.PodSecurityContext{RunAsNonRoot: ptr.To(true), SELinuxOptions: &corev1.SELinuxOptions{Role: "s"}, SupplementalGroups: []int64{}},
+				SecurityContext: &corev1.PodSecurityContext{
+					RunAsNonRoot:       ptr.To(true),
+					SELinuxOptions:     &corev1.SELinuxOptions{Role: "s"},
+					SupplementalGroups: []int64{},
+				},
 			},
 			corev1.PodSpec{
 				SecurityContext: &corev1.PodSecurityContext{
@@ -84,8 +91,12 @@ func TestPodSpecPatch(t *testing.T) {
 					SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeLocalhost, LocalhostProfile: ptr.To("p")},
 				},
 			},
-			trainer.PodSpecPatch{SecurityContext: &corev1.PodSecurityContext{SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault}}},
-			corev1.PodSpec{SecurityContext: &corev1.PodSecurityContext{SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault}}}},
+			trainer.PodSpecPatch{SecurityContext: &corev1.PodSecurityContext{
+				SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
+			}},
+			corev1.PodSpec{SecurityContext: &corev1.PodSecurityContext{
+				SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
+			}}},
 		"a security context is added": {
 			corev1.PodSpec{},
 			trainer.PodSpecPatch{SecurityContext: &corev1.PodSecurityContext{RunAsNonRoot: ptr.To(true)}},
@@ -106,7 +117,10 @@ func TestPodSpecPatch(t *testing.T) {
 				PodAntiAffinity: &corev1.PodAntiAffinity{RequiredDuringSchedulingIgnoredDuringExecution: []corev1.PodAffinityTerm{{TopologyKey: "host"}}}}}},
 		"volumes are replaced by name or appended": {
 			corev1.PodSpec{Volumes: []corev1.Volume{{Name: "data", VolumeSource: claim("old", true)}, {Name: "other"}}},
-			trainer.PodSpecPatch{Volumes: []corev1.Volume{{Name: "new", VolumeSource: claim("new", false)}, {Name: "data", VolumeSource: claim("mine", false)}}},
+			trainer.PodSpecPatch{Volumes: []corev1.Volume{
+				{Name: "new", VolumeSource: claim("new", false)},
+				{Name: "data", VolumeSource: claim("mine", false)},
+			}},
 			corev1.PodSpec{
 				Volumes: []corev1.Volume{{Name: "data", VolumeSource: claim("mine", false)}, {Name: "other"}, {Name: "new", VolumeSource: claim("new", false)}},
 			}},
@@ -128,7 +142,10 @@ func TestPodSpecPatch(t *testing.T) {
 			container(corev1.Container{Env: []corev1.EnvVar{{Name: "A", Value: "2"}, {Name: "B", Value: "1"}, {Name: "C", Value: "2"}}})},
 		"mounts are merged by path": {
 			container(corev1.Container{VolumeMounts: []corev1.VolumeMount{{Name: "data", MountPath: "/a", SubPath: "x"}}}),
-			patch(trainer.ContainerPatch{VolumeMounts: []corev1.VolumeMount{{Name: "data", MountPath: "/b"}, {Name: "data", MountPath: "/a", ReadOnly: true}}}),
+			patch(trainer.ContainerPatch{VolumeMounts: []corev1.VolumeMount{
+				{Name: "data", MountPath: "/b"},
+				{Name: "data", MountPath: "/a", ReadOnly: true},
+			}}),
 			container(corev1.Container{VolumeMounts: []corev1.VolumeMount{{Name: "data", MountPath: "/a", ReadOnly: true}, {Name: "data", MountPath: "/b"}}})},
 		"another volume at the same path replaces the mount": {
 			container(corev1.Container{VolumeMounts: []corev1.VolumeMount{{Name: "data", MountPath: "/a", SubPath: "x"}}}),

@@ -105,7 +105,9 @@ func TestPreflightInherit(t *testing.T) {
 	// resources must not change the pod's effective resources.
 	uninherited := pod.DeepCopy()
 	uninherited.InitContainers[1].Resources = install.Resources
-	for _, sum := range []func(*corev1.Pod, resourcehelper.PodResourcesOptions) corev1.ResourceList{resourcehelper.PodRequests, resourcehelper.PodLimits} {
+	for _, sum := range []func(*corev1.Pod, resourcehelper.PodResourcesOptions) corev1.ResourceList{
+		resourcehelper.PodRequests, resourcehelper.PodLimits,
+	} {
 		var options resourcehelper.PodResourcesOptions
 		if diff := cmp.Diff(sum(&corev1.Pod{Spec: *uninherited}, options), sum(&corev1.Pod{Spec: *pod}, options)); diff != "" {
 			t.Errorf("the pod's effective resources changed (-before +after):\n%s", diff)
@@ -123,7 +125,9 @@ func TestPreflightGPUCount(t *testing.T) {
 			t.Errorf("%s: PREFLIGHT_GPU_COUNT = %q, want %q", name, got, want)
 		}
 	}
-	pod := renderPreflight(t, withTrainer(trainer.Trainer{ResourceClaimsPerNode: []trainer.TrainerResourceClaim{{Name: "a", ResourceClaimTemplateName: "a"}}}))
+	pod := renderPreflight(t, withTrainer(trainer.Trainer{
+		ResourceClaimsPerNode: []trainer.TrainerResourceClaim{{Name: "a", ResourceClaimTemplateName: "a"}},
+	}))
 	if got, found := envValues(pod.InitContainers[1])["PREFLIGHT_GPU_COUNT"]; found {
 		t.Errorf("PREFLIGHT_GPU_COUNT = %q, want it unset for a container with a resource claim", got)
 	}

@@ -86,7 +86,10 @@ func TestUserFieldPreservation(t *testing.T) {
 	always := corev1.ContainerRestartPolicyAlways
 	volumes := []corev1.Volume{{Name: "data"}, {Name: "scratch"}}
 	mounts := []corev1.VolumeMount{{Name: "data", MountPath: "/b", SubPath: "x"}, {Name: "data", MountPath: "/a"}, {Name: "scratch", MountPath: "/c"}}
-	ports := []corev1.ContainerPort{{Name: "metrics", ContainerPort: 29500, Protocol: corev1.ProtocolUDP}, {Name: "http", ContainerPort: 80, HostPort: 80}}
+	ports := []corev1.ContainerPort{
+		{Name: "metrics", ContainerPort: 29500, Protocol: corev1.ProtocolUDP},
+		{Name: "http", ContainerPort: 80, HostPort: 80},
+	}
 	inits := []corev1.Container{{Name: "z"}, {Name: "sidecar", RestartPolicy: &always}, {Name: "a"}}
 	for name, fw := range frameworks {
 		t.Run(name, func(t *testing.T) {
@@ -152,7 +155,8 @@ func TestInjectedEnvReferences(t *testing.T) {
 				}
 				defined[env.Name] = true
 			}
-			if diff := cmp.Diff([]string{fw.endpoint, fw.endpoint}, []string{getEnvValue(container, "FROM_RUNTIME"), getEnvValue(container, "RDZV")}); diff != "" {
+			endpoints := []string{getEnvValue(container, "FROM_RUNTIME"), getEnvValue(container, "RDZV")}
+			if diff := cmp.Diff([]string{fw.endpoint, fw.endpoint}, endpoints); diff != "" {
 				t.Errorf("unexpected values (-want +got):\n%s", diff)
 			}
 		})

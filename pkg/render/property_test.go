@@ -148,7 +148,8 @@ func (r randomGenerator) replicatedJob(name string) jobset.ReplicatedJob {
 }
 
 func (r randomGenerator) runtime() Runtime {
-	runtime := Runtime{Kind: "TrainingRuntime", Name: "torchtune-llama3.3-70b", Spec: trainer.TrainingRuntimeSpec{MLPolicy: randomPtr(r, func() trainer.MLPolicy {
+	runtime := Runtime{Kind: "TrainingRuntime", Name: "torchtune-llama3.3-70b"}
+	runtime.Spec = trainer.TrainingRuntimeSpec{MLPolicy: randomPtr(r, func() trainer.MLPolicy {
 		policy := trainer.MLPolicy{NumNodes: randomPtr(r, func() int32 { return r.Int32N(20) })}
 		policy.Torch = randomPtr(r, func() trainer.TorchMLPolicySource {
 			return trainer.TorchMLPolicySource{EnvInjection: randomPtr(r, func() trainer.EnvInjection {
@@ -168,11 +169,14 @@ func (r randomGenerator) runtime() Runtime {
 			policy.MLPolicySource = trainer.MLPolicySource{Flux: &trainer.FluxMLPolicySource{}}
 		}
 		if r.randomBool(30) {
-			policy.MLPolicySource = trainer.MLPolicySource{MPI: ptr.To(trainer.MPIMLPolicySource{RunLauncherAsNode: randomPtr(r, func() bool { return r.randomBool(70) }),
-				NumProcPerNode: randomPtr(r, func() int32 { return r.Int32N(4) }), SSHAuthMountPath: randomPtr(r, r.randomString)})}
+			policy.MLPolicySource = trainer.MLPolicySource{MPI: ptr.To(trainer.MPIMLPolicySource{
+				RunLauncherAsNode: randomPtr(r, func() bool { return r.randomBool(70) }),
+				NumProcPerNode:    randomPtr(r, func() int32 { return r.Int32N(4) }),
+				SSHAuthMountPath:  randomPtr(r, r.randomString),
+			})}
 		}
 		return policy
-	}), PodGroupPolicy: randomPtr(r, r.podGroupPolicy)}}
+	}), PodGroupPolicy: randomPtr(r, r.podGroupPolicy)}
 	if runtime.Spec.PodGroupPolicy != nil && r.randomBool(33) {
 		runtime.Spec.PodGroupPolicy, runtime.Spec.Scheduling = nil, &trainer.Scheduling{}
 		runtime.Spec.Scheduling.SchedulingConstraints = &trainer.SchedulingConstraints{

@@ -350,7 +350,10 @@ func TestErrorLimit(t *testing.T) {
 
 func TestObjectsYAML(t *testing.T) {
 	job := builders.TrainJob("a")
-	objects := &Objects{ConfigMaps: []*corev1.ConfigMap{CABundleConfigMap(job, "PEM")}, JobSet: builders.JobSet(job, builders.Jobs(builders.ReadyStatus("node")))}
+	objects := &Objects{
+		ConfigMaps: []*corev1.ConfigMap{CABundleConfigMap(job, "PEM")},
+		JobSet:     builders.JobSet(job, builders.Jobs(builders.ReadyStatus("node"))),
+	}
 	text, err := objects.YAML()
 	documents := strings.Split(string(text), "---\n")[1:]
 	if err != nil || len(documents) != 2 || !strings.Contains(documents[0], "kind: ConfigMap") || strings.Contains(documents[1], "status:") {

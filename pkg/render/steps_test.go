@@ -32,7 +32,10 @@ func TestTrainerOverrides(t *testing.T) {
 			&trainer.Trainer{Args: []string{"mine"}},
 			corev1.Container{Name: "node", Image: "runtime", Command: []string{"run"}, Args: []string{"mine"}},
 		},
-		"empty list clears args": {&trainer.Trainer{Args: []string{}}, corev1.Container{Name: "node", Image: "runtime", Command: []string{"run"}, Args: []string{}}},
+		"empty list clears args": {
+			&trainer.Trainer{Args: []string{}},
+			corev1.Container{Name: "node", Image: "runtime", Command: []string{"run"}, Args: []string{}},
+		},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -122,7 +125,10 @@ func TestInitializers(t *testing.T) {
 		"nil initializer":   {nil, dataset.Env, dataset.EnvFrom},
 		"empty initializer": {&trainer.DatasetInitializer{}, dataset.Env, dataset.EnvFrom},
 		"storageUri comes first and overrides env": {
-			&trainer.DatasetInitializer{StorageURI: ptr.To("hf://a/b"), Env: []corev1.EnvVar{{Name: "STORAGE_URI", Value: "x"}, {Name: "NEW", Value: "$(STORAGE_URI)"}}},
+			&trainer.DatasetInitializer{
+				StorageURI: ptr.To("hf://a/b"),
+				Env:        []corev1.EnvVar{{Name: "STORAGE_URI", Value: "x"}, {Name: "NEW", Value: "$(STORAGE_URI)"}},
+			},
 			[]corev1.EnvVar{{Name: "STORAGE_URI", Value: "hf://a/b"}, {Name: "CACHE", Value: "1"}, {Name: "NEW", Value: "$(STORAGE_URI)"}}, dataset.EnvFrom},
 		"STORAGE_URI in env without storageUri": {
 			&trainer.DatasetInitializer{Env: []corev1.EnvVar{{Name: "STORAGE_URI", Value: "x"}}},

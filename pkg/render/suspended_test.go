@@ -111,7 +111,8 @@ func TestTemplateGenerationAnnotation(t *testing.T) {
 		live.Generation = int64(i + 1)
 		updated := UpdateSuspended(live, mustRender(t, jobWithSelector(step.keys...), runtimeWithInitializers()).JobSet)
 		at := slices.IndexFunc(updated.Spec.ReplicatedJobs, func(r jobset.ReplicatedJob) bool { return r.Name == "node" })
-		if generation := updated.Spec.ReplicatedJobs[at].Template.Spec.Template.Annotations[trainer.AnnotationTemplateGeneration]; generation != step.generation {
+		generation := updated.Spec.ReplicatedJobs[at].Template.Spec.Template.Annotations[trainer.AnnotationTemplateGeneration]
+		if generation != step.generation {
 			t.Errorf("generation %d with keys %v: got annotation %q, want %q", live.Generation, step.keys, generation, step.generation)
 		}
 		live = updated
@@ -147,12 +148,16 @@ func TestIgnoredChanges(t *testing.T) {
 			Tolerations:        []corev1.Toleration{{Key: suffix}},
 			SchedulingGates:    []corev1.PodSchedulingGate{{Name: suffix}},
 			Affinity: &corev1.Affinity{
-				NodeAffinity: &corev1.NodeAffinity{PreferredDuringSchedulingIgnoredDuringExecution: []corev1.PreferredSchedulingTerm{{Weight: int32(len(suffix))}}},
+				NodeAffinity: &corev1.NodeAffinity{
+					PreferredDuringSchedulingIgnoredDuringExecution: []corev1.PreferredSchedulingTerm{{Weight: int32(len(suffix))}},
+				},
 			},
 			Volumes: []corev1.Volume{
 				{
-					Name:         "v",
-					VolumeSource: corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: "c" + suffix}}},
+					Name: "v",
+					VolumeSource: corev1.VolumeSource{
+						ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: "c" + suffix}},
+					},
 				},
 			},
 			InitContainers: []trainer.ContainerPatch{{Name: "wait", Env: []corev1.EnvVar{{Name: "A", Value: "a" + suffix}}}},

@@ -17,7 +17,9 @@ func TestRuntimeWithoutTrainerJob(t *testing.T) {
 		first.DependsOn = nil
 		spec.Template.Spec.ReplicatedJobs = []jobset.ReplicatedJob{
 			replicatedJob("data", trainer.StepDatasetInitializer, trainer.StepDatasetInitializer), first, more}
-		spec.PodGroupPolicy = &trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{Coscheduling: &trainer.CoschedulingPodGroupPolicySource{}}}
+		spec.PodGroupPolicy = &trainer.PodGroupPolicy{
+			PodGroupPolicySource: trainer.PodGroupPolicySource{Coscheduling: &trainer.CoschedulingPodGroupPolicySource{}},
+		}
 	})
 	job := trainJob(withTrainer(trainer.Trainer{NumNodes: ptr.To[int32](8)}), func(spec *trainer.TrainJobSpec) {
 		spec.Initializer = &trainer.Initializer{Dataset: &trainer.DatasetInitializer{StorageURI: ptr.To("hf://a/b")}}

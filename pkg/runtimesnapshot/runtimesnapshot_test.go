@@ -149,7 +149,7 @@ func TestAnnotations(t *testing.T) {
 	}
 }
 
-// makeRuntimeWithSize returns a runtime whose spec has about the given size.
+// makeRuntimeWithSize returns a runtime whose spec is approximately the given size.
 func makeRuntimeWithSize(bytes int, annotations map[string]string) *Runtime {
 	spec := builders.PlainSpec()
 	spec.Template.Spec.ReplicatedJobs[0].Template.Annotations = map[string]string{"fill": strings.Repeat("x", bytes)}
@@ -164,7 +164,10 @@ func TestEncodeTooLarge(t *testing.T) {
 	fits := mustEncode(t, job, makeRuntimeWithSize(MaxBytes-overhead, nil))
 	expectEqual(t, "size of the largest snapshot", MaxBytes, len(fits.Data[DataKey]))
 
-	for name, annotations := range map[string]map[string]string{"without annotations": nil, "with annotations": {"a": "b", "c": strings.Repeat("d", 5000)}} {
+	for name, annotations := range map[string]map[string]string{
+		"without annotations": nil,
+		"with annotations":    {"a": "b", "c": strings.Repeat("d", 5000)},
+	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := Encode(job, makeRuntimeWithSize(MaxBytes-overhead+1, annotations))
 			var tooLarge *TooLargeError

@@ -59,7 +59,8 @@ func TestRoundTripUnicode(t *testing.T) {
 
 func TestPrintableCharacters(t *testing.T) {
 	plain := makeRuntimeWithArgs([]string{"caf\u00e9 \u4e16\u754c \U0001f600"}, nil)
-	if data := mustEncode(t, builders.TrainJob("a"), FromClusterTrainingRuntime(plain)).Data[DataKey]; !strings.Contains(data, "caf\u00e9 \u4e16\u754c") {
+	data := mustEncode(t, builders.TrainJob("a"), FromClusterTrainingRuntime(plain)).Data[DataKey]
+	if !strings.Contains(data, "caf\u00e9 \u4e16\u754c") {
 		t.Errorf("expected printable characters not to be escaped, got:\n%s", data)
 	}
 }

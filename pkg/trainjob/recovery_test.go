@@ -98,19 +98,20 @@ func TestNextRecovery(t *testing.T) {
 	const crashText = `pod "p" failed with reason Error and exit code 1 in container "node"`
 	var (
 		ready, waiting = makeJobSet(builders.ReadyStatus("train")), makeJobSet(builders.ActiveStatus("train"))
-		completed      = copyJobSet(makeJobSet(builders.SucceededStatus("train")), builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "Done"))
-		failed         = copyJobSet(waiting, builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "A Job failed."))
-		allReady       = PodSummary{Ready: map[string]int32{"train": 4}}
-		crash          = podFailure("p", trainer.FailureError, 50, withExitCode(1))
-		crashed        = PodSummary{Failures: []*trainer.Failure{crash}}
-		interrupted    = PodSummary{Failures: []*trainer.Failure{podFailure("p", trainer.FailureEvicted, 50, withExitCode(0))}}
-		hang           = &trainer.Failure{Reason: "NoProgress", Message: "no reports", Time: *timeAt(20)}
-		first          = &trainer.Attempt{ReadyTime: *timeAt(10)}
-		stall          = &trainer.Stall{Reason: trainer.StallNoProgress, Since: *timeAt(20)}
-		exceeded       = &trainer.Stall{Reason: trainer.StallNoProgress, Since: *timeAt(20), DeadlineExceeded: true}
-		training       = trainer.TrainJobStatus{State: trainer.TrainJobRunning, Attempt: first}
-		stalled        = trainer.TrainJobStatus{State: trainer.TrainJobPending, Attempt: first, Stall: stall}
-		stopped        = trainer.TrainJobStatus{State: trainer.TrainJobPending, Attempt: first, Stall: exceeded, LastFailure: hang}
+		completed      = copyJobSet(makeJobSet(builders.SucceededStatus("train")),
+			builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "Done"))
+		failed      = copyJobSet(waiting, builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "A Job failed."))
+		allReady    = PodSummary{Ready: map[string]int32{"train": 4}}
+		crash       = podFailure("p", trainer.FailureError, 50, withExitCode(1))
+		crashed     = PodSummary{Failures: []*trainer.Failure{crash}}
+		interrupted = PodSummary{Failures: []*trainer.Failure{podFailure("p", trainer.FailureEvicted, 50, withExitCode(0))}}
+		hang        = &trainer.Failure{Reason: "NoProgress", Message: "no reports", Time: *timeAt(20)}
+		first       = &trainer.Attempt{ReadyTime: *timeAt(10)}
+		stall       = &trainer.Stall{Reason: trainer.StallNoProgress, Since: *timeAt(20)}
+		exceeded    = &trainer.Stall{Reason: trainer.StallNoProgress, Since: *timeAt(20), DeadlineExceeded: true}
+		training    = trainer.TrainJobStatus{State: trainer.TrainJobRunning, Attempt: first}
+		stalled     = trainer.TrainJobStatus{State: trainer.TrainJobPending, Attempt: first, Stall: stall}
+		stopped     = trainer.TrainJobStatus{State: trainer.TrainJobPending, Attempt: first, Stall: exceeded, LastFailure: hang}
 	)
 	const pending, running = "Pending/WaitingForPods", "Running/PodsReady"
 	for name, tc := range map[string]struct {
@@ -132,8 +133,11 @@ func TestNextRecovery(t *testing.T) {
 		},
 		"an outdated JobSet status does not start an attempt": {observed: Observed{JobSet: ready}, want: running},
 		"an initializer does not start an attempt": {
-			observed: Observed{JobSet: makeJobSet(builders.ReadyStatus("init"), builders.EmptyStatus("train")), Pods: PodSummary{Ready: map[string]int32{"init": 4}}},
-			want:     running,
+			observed: Observed{
+				JobSet: makeJobSet(builders.ReadyStatus("init"), builders.EmptyStatus("train")),
+				Pods:   PodSummary{Ready: map[string]int32{"init": 4}},
+			},
+			want: running,
 		},
 		"unready pods do not end the attempt": {status: stalled, observed: Observed{JobSet: waiting}, want: pending, attempt: first, stall: stall},
 		"pods are ready again before the JobSet reports it": {
@@ -142,7 +146,11 @@ func TestNextRecovery(t *testing.T) {
 		"a suspension ends the attempt":       {status: stopped, suspend: true, observed: Observed{JobSet: waiting}, want: "Suspended/Suspended"},
 		"a suspended JobSet ends the attempt": {status: stopped, observed: Observed{JobSet: copyJobSet(waiting, builders.RequestSuspend())}, want: pending},
 		"a deleted JobSet ends the attempt":   {status: stopped, want: pending},
-		"a resumed Job ends the attempt":      {status: stopped, observed: Observed{JobSet: waiting, Pods: PodSummary{Start: builders.Time(11)}}, want: pending},
+		"a resumed Job ends the attempt": {
+			status:   stopped,
+			observed: Observed{JobSet: waiting, Pods: PodSummary{Start: builders.Time(11)}},
+			want:     pending,
+		},
 		"a completed trainer job ends the attempt": {
 			status: stopped, observed: Observed{JobSet: makeJobSet(builders.SucceededStatus("train"), builders.ActiveStatus("export"))}, want: running,
 		},
@@ -220,12 +228,16 @@ func TestPodCacheIsStale(t *testing.T) {
 		"JobSet ready, cached pods not ready": {observed: Observed{JobSet: ready, Pods: active}, want: true},
 		"a restart is reported immediately":   {observed: Observed{JobSet: copyJobSet(ready, withRestarts(1)), Pods: active}},
 		"the pods are starting":               {observed: Observed{JobSet: makeJobSet(builders.ActiveStatus("train")), Pods: active}},
-		"the pods are ready":                  {observed: Observed{JobSet: ready, Pods: PodSummary{Active: active.Active, Ready: map[string]int32{"train": 4}}}},
-		"JobSet failed, cached pods active":   {observed: Observed{JobSet: failed, Pods: active}, want: true},
-		"cause is from an earlier attempt":    {observed: Observed{JobSet: copyJobSet(failed, withRestarts(1)), Pods: crashed}, want: true},
-		"the cause is known":                  {observed: Observed{JobSet: failed, Pods: crashed}},
-		"JobSet failed, no active pods":       {observed: Observed{JobSet: failed}},
-		"the JobSet has completed":            {observed: Observed{JobSet: copyJobSet(makeJobSet(), builders.MarkFinished(jobset.JobSetCompleted, "Done", "")), Pods: active}},
+		"the pods are ready": {
+			observed: Observed{JobSet: ready, Pods: PodSummary{Active: active.Active, Ready: map[string]int32{"train": 4}}},
+		},
+		"JobSet failed, cached pods active": {observed: Observed{JobSet: failed, Pods: active}, want: true},
+		"cause is from an earlier attempt":  {observed: Observed{JobSet: copyJobSet(failed, withRestarts(1)), Pods: crashed}, want: true},
+		"the cause is known":                {observed: Observed{JobSet: failed, Pods: crashed}},
+		"JobSet failed, no active pods":     {observed: Observed{JobSet: failed}},
+		"the JobSet has completed": {
+			observed: Observed{JobSet: copyJobSet(makeJobSet(), builders.MarkFinished(jobset.JobSetCompleted, "Done", "")), Pods: active},
+		},
 	} {
 		expectEqual(t, name, tc.want, PodCacheIsStale(newJob(), Next(newJob(), tc.observed, builders.Time(2)), tc.observed))
 	}
@@ -248,7 +260,8 @@ func TestTimeSpent(t *testing.T) {
 	}{
 		"pending": {trainer.TrainJobStatus{State: trainer.TrainJobPending}, 15, trainer.TimeSpent{PendingSeconds: 15, LastUpdateTime: *timeAt(15)}},
 		"suspended": {
-			trainer.TrainJobStatus{State: trainer.TrainJobSuspended}, 15, trainer.TimeSpent{PendingSeconds: 10, SuspendedSeconds: 5, LastUpdateTime: *timeAt(15)},
+			trainer.TrainJobStatus{State: trainer.TrainJobSuspended}, 15,
+			trainer.TimeSpent{PendingSeconds: 10, SuspendedSeconds: 5, LastUpdateTime: *timeAt(15)},
 		},
 		"running": {
 			trainer.TrainJobStatus{State: trainer.TrainJobRunning}, 15,
@@ -259,7 +272,8 @@ func TestTimeSpent(t *testing.T) {
 			trainer.TimeSpent{PendingSeconds: 10, StalledSeconds: 5, GPUSeconds: 80, LastUpdateTime: *timeAt(15)},
 		},
 		"finished": {
-			trainer.TrainJobStatus{State: trainer.TrainJobComplete, CompletionTime: timeAt(10)}, 15, trainer.TimeSpent{PendingSeconds: 10, LastUpdateTime: *timeAt(10)},
+			trainer.TrainJobStatus{State: trainer.TrainJobComplete, CompletionTime: timeAt(10)}, 15,
+			trainer.TimeSpent{PendingSeconds: 10, LastUpdateTime: *timeAt(10)},
 		},
 		"clock is behind": {trainer.TrainJobStatus{State: trainer.TrainJobRunning}, 5, trainer.TimeSpent{PendingSeconds: 10, LastUpdateTime: *timeAt(10)}},
 	} {

@@ -178,7 +178,8 @@ func nextState(job *trainer.TrainJob, observed Observed, next *trainer.TrainJobS
 		return trainer.TrainJobPending, observed.Blocked.Reason, observed.Blocked.Message
 	case UsesExternalRuntime(job):
 		return trainer.TrainJobPending, trainer.ReasonExternalRuntime,
-			fmt.Sprintf("Waiting for the external controller for %s to update the status. If this persists, check that the controller is running.", RuntimeKind(job))
+			fmt.Sprintf("Waiting for the external controller for %s to update the status. If this persists, check that the controller is running.",
+				RuntimeKind(job))
 	}
 	return trainer.TrainJobPending, trainer.ReasonWaitingForPods, waitingMessage(observed, next)
 }

@@ -94,8 +94,10 @@ func TestNextState(t *testing.T) {
 			want:     podsReady, message: `replicated job "init" are ready`,
 		},
 		"initializer finished": {
-			observed: Observed{JobSet: makeJobSet(builders.SucceededStatus("init"), jobset.ReplicatedJobStatus{Name: "x", Failed: 1}, builders.EmptyStatus("train"))},
-			want:     waitingForPods, message: `replicated job "train" to start`,
+			observed: Observed{JobSet: makeJobSet(
+				builders.SucceededStatus("init"), jobset.ReplicatedJobStatus{Name: "x", Failed: 1}, builders.EmptyStatus("train"),
+			)},
+			want: waitingForPods, message: `replicated job "train" to start`,
 		},
 		"no Jobs have started": {observed: Observed{JobSet: makeJobSet(builders.EmptyStatus("train"))}, want: waitingForPods, message: `"train" to start`},
 		"only an auxiliary Job ready": {
@@ -119,14 +121,26 @@ func TestNextState(t *testing.T) {
 		},
 		"ready despite an error":    {observed: Observed{JobSet: ready, Blocked: errQuota}, want: podsReady},
 		"one of two replicas ready": {observed: Observed{JobSet: copyJobSet(ready, twoReplicas)}, want: waitingForPods},
-		"MPI launcher not ready":    {observed: Observed{JobSet: makeJobSet(builders.ActiveStatus("launcher"), builders.ReadyStatus("node"))}, want: waitingForPods},
-		"MPI workers not ready":     {observed: Observed{JobSet: makeJobSet(builders.ReadyStatus("launcher"), builders.ActiveStatus("node"))}, want: waitingForPods},
+		"MPI launcher not ready": {
+			observed: Observed{JobSet: makeJobSet(builders.ActiveStatus("launcher"), builders.ReadyStatus("node"))},
+			want:     waitingForPods,
+		},
+		"MPI workers not ready": {
+			observed: Observed{JobSet: makeJobSet(builders.ReadyStatus("launcher"), builders.ActiveStatus("node"))},
+			want:     waitingForPods,
+		},
 
 		"a rank has exited":                            {observed: Observed{JobSet: waiting, Pods: pods(3, 1)}, want: podsReady},
 		"one rank has exited and another is not ready": {observed: Observed{JobSet: waiting, Pods: pods(2, 1)}, want: waitingForPods},
-		"one of two replicas exits":                    {observed: Observed{JobSet: copyJobSet(waiting, twoReplicas), Pods: pods(3, 1)}, want: waitingForPods},
-		"all ranks have exited":                        {observed: Observed{JobSet: makeJobSet(builders.EmptyStatus("train")), Pods: pods(0, 4)}, want: podsReady},
-		"the Job has succeeded":                        {observed: Observed{JobSet: makeJobSet(builders.SucceededStatus("train"))}, want: podsReady},
+		"one of two replicas exits": {
+			observed: Observed{JobSet: copyJobSet(waiting, twoReplicas), Pods: pods(3, 1)},
+			want:     waitingForPods,
+		},
+		"all ranks have exited": {
+			observed: Observed{JobSet: makeJobSet(builders.EmptyStatus("train")), Pods: pods(0, 4)},
+			want:     podsReady,
+		},
+		"the Job has succeeded": {observed: Observed{JobSet: makeJobSet(builders.SucceededStatus("train"))}, want: podsReady},
 		"the pod cache has not observed a pod exit": {
 			job:      func(job *trainer.TrainJob) { job.Status.State = trainer.TrainJobRunning },
 			observed: Observed{JobSet: waiting, Pods: pods(4, 0)},
@@ -317,7 +331,8 @@ func TestJobSetHelpers(t *testing.T) {
 	expectEqual(t, "active", true, JobSetActive(copyJobSet(js, notFailed, builders.JobSetSuspended(true))))
 	expectEqual(t, "JobSetActive() for a nil JobSet", false, JobSetActive(nil))
 	expectEqual(t, "JobSetActive() for a finished JobSet", false, JobSetActive(preflightFailure("FailedJobs")))
-	expectEqual(t, "JobSetActive() for a terminating JobSet", false, JobSetActive(copyJobSet(js, func(js *jobset.JobSet) { js.DeletionTimestamp = timeAt(1) })))
+	expectEqual(t, "JobSetActive() for a terminating JobSet", false,
+		JobSetActive(copyJobSet(js, func(js *jobset.JobSet) { js.DeletionTimestamp = timeAt(1) })))
 	expectEqual(t, "restart message without a cause", "Restarting after a failure (attempt 2)", RestartMessage(preflightFailure("FailedJobs"), nil))
 	expectEqual(t, "restart message without a JobSet", "", RestartMessage(nil, nil))
 }

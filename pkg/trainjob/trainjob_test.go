@@ -70,11 +70,13 @@ func TestTerminalState(t *testing.T) {
 		job  *trainer.TrainJob
 		want trainer.TrainJobState
 	}{
-		"no conditions":                        {newJob(), ""},
-		"a False condition":                    {newJob(withCondition("Failed", "False", 1)), ""},
-		"complete":                             {newJob(withCondition("Complete", "True", 1)), trainer.TrainJobComplete},
-		"Failed before Complete":               {newJob(withCondition("Complete", "True", 2), withCondition("Failed", "True", 1)), trainer.TrainJobFailed},
-		"Complete and Failed at the same time": {newJob(withCondition("Failed", "True", 1), withCondition("Complete", "True", 1)), trainer.TrainJobComplete},
+		"no conditions":          {newJob(), ""},
+		"a False condition":      {newJob(withCondition("Failed", "False", 1)), ""},
+		"complete":               {newJob(withCondition("Complete", "True", 1)), trainer.TrainJobComplete},
+		"Failed before Complete": {newJob(withCondition("Complete", "True", 2), withCondition("Failed", "True", 1)), trainer.TrainJobFailed},
+		"Complete and Failed at the same time": {
+			newJob(withCondition("Failed", "True", 1), withCondition("Complete", "True", 1)), trainer.TrainJobComplete,
+		},
 	} {
 		expectEqual(t, name, tc.want, TerminalState(tc.job))
 	}

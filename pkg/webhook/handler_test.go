@@ -119,10 +119,16 @@ func TestMalformedRequests(t *testing.T) {
 			`{"APIVersion":"admission.k8s.io/v1","Kind":"AdmissionReview","request":{"uid":"a"}}`,
 			400, `apiVersion ""`,
 		},
-		"no request":            {"POST", "application/json", `{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview"}`, 400, "missing request"},
-		"no UID":                {"POST", "application/json", `{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview","request":{}}`, 400, "uid"},
-		"UID of the wrong type": {"POST", "application/json", `{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview","request":{"uid":7}}`, 400, "uid"},
-		"body too large":        {"POST", "application/json", large, 413, "exceeds the limit"},
+		"no request": {"POST", "application/json", `{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview"}`, 400, "missing request"},
+		"no UID":     {"POST", "application/json", `{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview","request":{}}`, 400, "uid"},
+		"UID of the wrong type": {
+			"POST",
+			"application/json",
+			`{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview","request":{"uid":7}}`,
+			400,
+			"uid",
+		},
+		"body too large": {"POST", "application/json", large, 413, "exceeds the limit"},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -241,12 +247,15 @@ func TestLargeReview(t *testing.T) {
 func TestTruncateWarnings(t *testing.T) {
 	long := strings.Repeat("ä", 300)
 	cases := map[string]struct{ warnings, want []string }{
-		"none":                  {nil, nil},
-		"short warnings":        {[]string{"one", "two"}, []string{"one", "two"}},
-		"multiple lines":        {[]string{"one\n two\r\n\tthree"}, []string{"one two three"}},
-		"long warning":          {[]string{long}, []string{strings.Repeat("ä", 255) + "…"}},
-		"total length exceeded": {slices.Repeat([]string{long}, 20), append(slices.Repeat([]string{strings.Repeat("ä", 255) + "…"}, 15), "and 5 more warnings")},
-		"many short warnings":   {slices.Repeat([]string{"x"}, 100), slices.Repeat([]string{"x"}, 100)},
+		"none":           {nil, nil},
+		"short warnings": {[]string{"one", "two"}, []string{"one", "two"}},
+		"multiple lines": {[]string{"one\n two\r\n\tthree"}, []string{"one two three"}},
+		"long warning":   {[]string{long}, []string{strings.Repeat("ä", 255) + "…"}},
+		"total length exceeded": {
+			slices.Repeat([]string{long}, 20),
+			append(slices.Repeat([]string{strings.Repeat("ä", 255) + "…"}, 15), "and 5 more warnings"),
+		},
+		"many short warnings": {slices.Repeat([]string{"x"}, 100), slices.Repeat([]string{"x"}, 100)},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {

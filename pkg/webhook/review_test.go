@@ -102,7 +102,9 @@ func (w clusterState) start(t testing.TB) fixture {
 func (f fixture) requestCount() int { return len(f.trainer.Actions()) + len(f.core.Actions()) }
 
 // review sends an AdmissionReview for a create request, or for an update request if old is not nil.
-func (f fixture) review(t testing.TB, path string, old, object runtime.Object, opts ...func(*admissionv1.AdmissionRequest)) *admissionv1.AdmissionResponse {
+func (f fixture) review(
+	t testing.TB, path string, old, object runtime.Object, opts ...func(*admissionv1.AdmissionRequest),
+) *admissionv1.AdmissionResponse {
 	t.Helper()
 	raw := func(object runtime.Object) runtime.RawExtension {
 		data, err := json.Marshal(object)
@@ -181,7 +183,8 @@ func TestValidateCreate(t *testing.T) {
 			clusterState{cached: []runtime.Object{namespaced}}, builders.TrainJob("a", func(job *trainer.TrainJob) { job.Spec.RuntimeRef.Kind = nil }),
 			`does not exist: to use TrainingRuntime "torch" in namespace "default", set spec.runtimeRef.kind to TrainingRuntime`, 1},
 		"runtime exists only as a ClusterTrainingRuntime": {
-			clusterState{cached: []runtime.Object{runtimeWithVersion("1", "node")}}, builders.TrainJob("a", builders.Runtime(trainer.TrainingRuntimeKind, "torch")),
+			clusterState{cached: []runtime.Object{runtimeWithVersion("1", "node")}},
+			builders.TrainJob("a", builders.Runtime(trainer.TrainingRuntimeKind, "torch")),
 			"set spec.runtimeRef.kind to ClusterTrainingRuntime", 1},
 		"stale cache falls back to the API server": {
 			clusterState{cached: []runtime.Object{runtimeWithVersion("1", "node")}, live: []runtime.Object{runtimeWithVersion("2", "worker")}},
@@ -248,7 +251,9 @@ func TestValidateUpdate(t *testing.T) {
 			"worker",
 			"",
 		},
-		"corrupt snapshot does not block updates":           {clusterState{cached: []runtime.Object{unreadable}, live: []runtime.Object{unreadable}}, "anything", ""},
+		"corrupt snapshot does not block updates": {
+			clusterState{cached: []runtime.Object{unreadable}, live: []runtime.Object{unreadable}}, "anything", "",
+		},
 		"missing snapshot and runtime do not block updates": {clusterState{}, "anything", ""},
 		"unavailable API server does not block updates":     {clusterState{unavailable: true}, "anything", ""},
 		"cached snapshot with an unavailable API server":    {clusterState{cached: []runtime.Object{snapshot}, unavailable: true}, "node", ""},
@@ -328,7 +333,8 @@ func TestUndecodableObjects(t *testing.T) {
 		if response := f.review(t, PathMutateTrainJob, nil, builders.TrainJob("a"), change); !response.Allowed || response.Patch != nil {
 			t.Errorf("expected the mutating webhook to allow %s without a patch, got %+v", raw, response)
 		}
-		if response := f.review(t, PathValidateTrainJob, nil, builders.TrainJob("a"), change); response.Allowed || response.Result.Code != http.StatusBadRequest {
+		response := f.review(t, PathValidateTrainJob, nil, builders.TrainJob("a"), change)
+		if response.Allowed || response.Result.Code != http.StatusBadRequest {
 			t.Errorf("expected the validating webhook to deny %s with code 400, got %+v", raw, response)
 		}
 	}

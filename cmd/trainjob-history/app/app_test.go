@@ -27,7 +27,9 @@ func runCommand(t *testing.T, args ...string) (string, error) {
 func TestInvalidFlags(t *testing.T) {
 	_, err := runCommand(t, "--web-bind-address=:8090", "--write-interval=0s", "--log-lines=-1", "--retention-period=-1h",
 		"--requestheader-client-ca-file=x", "--bind-address=here")
-	for _, flag := range []string{"web-bind-address", "write-interval", "log-lines", "retention-period", "requestheader-client-ca-file", "bind-address"} {
+	for _, flag := range []string{
+		"web-bind-address", "write-interval", "log-lines", "retention-period", "requestheader-client-ca-file", "bind-address",
+	} {
 		if err == nil || !strings.Contains(err.Error(), "invalid --"+flag+" ") {
 			t.Errorf("got error %v, want it to mention --%s", err, flag)
 		}

@@ -44,7 +44,11 @@ func latencyLines(r *results) []line {
 	var lines []line
 	for _, s := range r.Series {
 		if s.Scenario == "burst" && s.Metric == "create to JobSet" {
-			lines = append(lines, line{name: fmt.Sprintf("%s, %d TrainJobs", subjectTitle(s.Subject), s.N), points: toXYs(s.X, s.Y), dashed: s.Subject == "limit"})
+			lines = append(lines, line{
+				name:   fmt.Sprintf("%s, %d TrainJobs", subjectTitle(s.Subject), s.N),
+				points: toXYs(s.X, s.Y),
+				dashed: s.Subject == "limit",
+			})
 		}
 	}
 	return lines

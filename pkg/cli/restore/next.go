@@ -110,7 +110,8 @@ func NextStep(saved BackupEntry, observed ClusterState, now time.Time) Step {
 		return Step{Action: ActionDone, Message: "skipped: the TrainJob has already started in this cluster"}
 	}
 	finished := trainjob.IsFinished(saved.Job) || trainjob.IsFinished(job)
-	if js := observed.JobSet; finished && js != nil && isOrphan(job, js) && trainjob.JobSetFinishedCondition(js) == nil && !trainjob.JobSetSuspended(js) {
+	if js := observed.JobSet; finished && js != nil && isOrphan(job, js) &&
+		trainjob.JobSetFinishedCondition(js) == nil && !trainjob.JobSetSuspended(js) {
 		return Step{Action: ActionSuspendJobSet, Object: js, Resource: jobSetsResource}
 	}
 	if observed.Snapshot == nil && saved.Snapshot != nil && !trainjob.IsFinished(job) {
@@ -217,7 +218,8 @@ func desiredStatus(saved *trainer.TrainJob, observed ClusterState) *trainer.Trai
 		}
 		return next
 	}
-	if js := observed.JobSet; !trainjob.IsFinished(saved) && (js == nil || (next.Attempt != nil && next.Attempt.ReadyTime.Before(&js.CreationTimestamp))) {
+	if js := observed.JobSet; !trainjob.IsFinished(saved) &&
+		(js == nil || (next.Attempt != nil && next.Attempt.ReadyTime.Before(&js.CreationTimestamp))) {
 		clearAttempt(next, job.CreationTimestamp)
 	}
 	if !trainjob.IsFinished(saved) && equality.Semantic.DeepEqual(preservedStatusFields(next), preservedStatusFields(&job.Status)) {

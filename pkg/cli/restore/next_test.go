@@ -83,7 +83,9 @@ func TestNextStep(t *testing.T) {
 	multiKueue := builders.ManagedBy(trainer.ManagedByMultiKueue)
 	other := makeSnapshot("snapshot")
 	other.Data = map[string]string{runtimesnapshot.DataKey: "kind: Other"}
-	supporting := SupportingObject{Object: &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: "a-mpi-hostfile", Namespace: builders.Namespace}}}
+	supporting := SupportingObject{
+		Object: &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: "a-mpi-hostfile", Namespace: builders.Namespace}},
+	}
 	cases := map[string]struct {
 		saved    BackupEntry
 		observed ClusterState
@@ -267,7 +269,8 @@ func simulateRestore(t *testing.T, saved BackupEntry, observed ClusterState) (ac
 			uid = newUID
 		}
 		observed.Simulate(step, uid)
-		if observed.Job != nil && trainjob.IsManaged(observed.Job) && trainjob.IsFinished(saved.Job) && !trainjob.IsFinished(observed.Job) && observed.Snapshot == nil {
+		if observed.Job != nil && trainjob.IsManaged(observed.Job) && trainjob.IsFinished(saved.Job) &&
+			!trainjob.IsFinished(observed.Job) && observed.Snapshot == nil {
 			t.Errorf("after step %q: expected a snapshot or a terminal status that prevents the TrainJob from running again", step.Action)
 		}
 	}

@@ -67,7 +67,12 @@ const (
 )
 
 // New creates the informers for a namespace, or for all namespaces if it is empty.
-func New(kube kubernetes.Interface, trainerClient trainerclientset.Interface, jobSetClient jobsetclientset.Interface, namespace string) (*Informers, error) {
+func New(
+	kube kubernetes.Interface,
+	trainerClient trainerclientset.Interface,
+	jobSetClient jobsetclientset.Interface,
+	namespace string,
+) (*Informers, error) {
 	withLabel := func(key string) func(*metav1.ListOptions) {
 		return func(options *metav1.ListOptions) { options.LabelSelector = key }
 	}

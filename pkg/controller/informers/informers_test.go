@@ -122,7 +122,10 @@ func TestTrimJobSet(t *testing.T) {
 	}
 	withAllFields := func(js *jobset.JobSet) {
 		js.ManagedFields = []metav1.ManagedFieldsEntry{{Manager: "kubectl"}}
-		js.Spec.ReplicatedJobs = []jobset.ReplicatedJob{builders.ReplicatedJob("init", "other", "c"), builders.ReplicatedJob("node", trainer.StepTrainer, "c")}
+		js.Spec.ReplicatedJobs = []jobset.ReplicatedJob{
+			builders.ReplicatedJob("init", "other", "c"),
+			builders.ReplicatedJob("node", trainer.StepTrainer, "c"),
+		}
 		node := &js.Spec.ReplicatedJobs[1]
 		node.DependsOn, node.Template.Spec.Parallelism, node.Template.Spec.Template.Annotations = dependsOn, new(int32(4)), generation
 	}
@@ -195,7 +198,12 @@ func TestChildren(t *testing.T) {
 				js.Spec.Network, js.CreationTimestamp.Time = &jobset.Network{Subdomain: subdomain}, builders.Time(created)
 			})
 		}
-		owners := map[*jobset.JobSet]string{jobSet("a", "shared", 2): "b", jobSet("b", "shared", 1): "", jobSet("c", "shared", 1): "b", jobSet("d", "d", 3): ""}
+		owners := map[*jobset.JobSet]string{
+			jobSet("a", "shared", 2): "b",
+			jobSet("b", "shared", 1): "",
+			jobSet("c", "shared", 1): "b",
+			jobSet("d", "d", 3):      "",
+		}
 		for js := range owners {
 			f.Set(js)
 		}

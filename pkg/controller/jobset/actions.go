@@ -98,7 +98,8 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 
 func (c *Controller) setSuspend(ctx context.Context, js *jobset.JobSet, suspend bool) error {
 	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"resourceVersion":%q},"spec":{"suspend":%t}}`, js.UID, js.ResourceVersion, suspend)
-	if _, err := c.JobSetClient.JobsetV1alpha2().JobSets(js.Namespace).Patch(ctx, js.Name, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
+	_, err := c.JobSetClient.JobsetV1alpha2().JobSets(js.Namespace).Patch(ctx, js.Name, types.MergePatchType, patch, metav1.PatchOptions{})
+	if err != nil {
 		return fmt.Errorf("failed to set spec.suspend of JobSet %q to %t: %w", js.Name, suspend, err)
 	}
 	return nil

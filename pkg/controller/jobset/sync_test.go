@@ -126,7 +126,8 @@ func TestSyncHandler(t *testing.T) {
 	})
 
 	runWithFixture(t, "delegates a TrainJob with an external runtime and ignores its JobSet", func(t *testing.T, f *fixture) {
-		f.createTrainJob(builders.TorchSpec(), builders.ExternalRuntime("example.com", "Slurm", "big"), builders.Condition("Healthy", "Fine", builders.Epoch))
+		f.createTrainJob(builders.TorchSpec(), builders.ExternalRuntime("example.com", "Slurm", "big"),
+			builders.Condition("Healthy", "Fine", builders.Epoch))
 		f.Set(builders.JobSet(f.job(), builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "")))
 		f.sync(writeStatus)
 		f.expectState("Pending/ExternalRuntime")

@@ -94,7 +94,8 @@ func (c *Controller) enqueueTrainJob(job *trainer.TrainJob) {
 // shouldDeleteJobSet reports whether the JobSet is still active after the TrainJob failed because of a deadline or a
 // preflight check. A finished JobSet is not deleted, because users may need its pod logs.
 func shouldDeleteJobSet(job *trainer.TrainJob, js *jobset.JobSet) bool {
-	expired := trainjob.FailedWithReason(job, trainer.ReasonDeadlineExceeded) || trainjob.FailedWithReason(job, trainer.ReasonProgressDeadlineExceeded) ||
+	expired := trainjob.FailedWithReason(job, trainer.ReasonDeadlineExceeded) ||
+		trainjob.FailedWithReason(job, trainer.ReasonProgressDeadlineExceeded) ||
 		trainjob.StoppedByPreflight(job)
 	return expired && !trainjob.UsesExternalRuntime(job) && trainjob.JobSetActive(js) && trainjob.GetOwnership(job, js) == trainjob.Owned
 }

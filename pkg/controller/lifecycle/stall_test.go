@@ -134,14 +134,22 @@ func TestEvaluateStall(t *testing.T) {
 		"no progress without a deadline":              {now: 9999, opts: options{noProgress, noDeadline}},
 		"no progress before pods are ready":           {now: 9999, opts: options{noProgress, pending, noAttempt}},
 		"progress server disabled":                    {now: 9999, opts: options{noProgress, func(in *testInput) { in.server = ProgressServerState{} }}},
-		"attempt started before CA rotation":          {now: 9999, opts: options{noProgress, func(in *testInput) { in.server.CACreationTime = builders.Time(11) }}},
+		"attempt started before CA rotation": {
+			now:  9999,
+			opts: options{noProgress, func(in *testInput) { in.server.CACreationTime = builders.Time(11) }},
+		},
 		"no progress for half the deadline": {
 			now: 155, opts: options{noProgress}, stall: "NoProgress since 100", requeueSeconds: 30,
 			message: "Training is stalled: the training code has not reported progress since 2026-03-01T12:01:40Z",
 		},
-		"no progress for the full deadline":     {now: 185, opts: options{noProgress}, stall: "NoProgress since 100!", cause: "NoProgress "},
-		"no progress since the attempt started": {now: 65, opts: options{withTrainJob(withLastProgressTime(1))}, stall: "NoProgress since 10", requeueSeconds: 30},
-		"no progress during an outage":          {now: 185, opts: options{noProgress, outage}, requeueSeconds: 50},
+		"no progress for the full deadline": {now: 185, opts: options{noProgress}, stall: "NoProgress since 100!", cause: "NoProgress "},
+		"no progress since the attempt started": {
+			now:            65,
+			opts:           options{withTrainJob(withLastProgressTime(1))},
+			stall:          "NoProgress since 10",
+			requeueSeconds: 30,
+		},
+		"no progress during an outage": {now: 185, opts: options{noProgress, outage}, requeueSeconds: 50},
 		"an outage postpones a reported stall": {
 			now: 185, opts: options{noProgress, outage, withStall(trainer.Stall{Reason: trainer.StallNoProgress, Since: timeAt(100)})},
 			stall: "NoProgress since 100", requeueSeconds: 80,
@@ -185,8 +193,12 @@ func TestEvaluateStall(t *testing.T) {
 			stall: "NodeLost since 100!", cause: "NodeLost p1",
 		},
 		"message is stable when the pod changes": {
-			now:   140,
-			opts:  options{pending, withPod("p0", withPodNotReady), withStall(trainer.Stall{Reason: trainer.StallPodsNotReady, Since: timeAt(100), Message: "p1"})},
+			now: 140,
+			opts: options{
+				pending,
+				withPod("p0", withPodNotReady),
+				withStall(trainer.Stall{Reason: trainer.StallPodsNotReady, Since: timeAt(100), Message: "p1"}),
+			},
 			stall: "PodsNotReady since 100", message: "p1", requeueSeconds: 20,
 		},
 
@@ -210,7 +222,8 @@ func TestEvaluateStall(t *testing.T) {
 			now: 190, opts: options{pending, noAttempt, stuck, withRestart}, stall: "PodsNotReady since 130", blocked: "PodsNotReady p1",
 		},
 		"a terminating pod blocks Job failure": {
-			now: 190, opts: options{pending, stuck, withJob(withJobFailure), failed("Error", 20)}, stall: "PodsNotReady since 100!", blocked: "PodsNotReady p1",
+			now: 190, opts: options{pending, stuck, withJob(withJobFailure), failed("Error", 20)},
+			stall: "PodsNotReady since 100!", blocked: "PodsNotReady p1",
 		},
 		"terminating pod of a deleted Job": {now: 9999, opts: options{pending, noAttempt, stuck, withRestart, withJob()}},
 		"terminating pod of a healthy Job": {now: 9999, opts: options{pending, noAttempt, stuck}},
@@ -282,7 +295,9 @@ func TestGetJobsToFail(t *testing.T) {
 		"the Job replaces a lost pod":          {opts: options{lost}},
 		"lost pod within its grace period":     {opts: options{waitsForPods, withPod("p", withLostNode, builders.MarkTerminating(builders.Time(201)))}},
 		"deleted pod exceeds its grace period": {opts: options{waitsForPods, withPod("p", builders.MarkTerminating(builders.Time(200)))}},
-		"lost pod of an elastic TrainJob":      {opts: options{waitsForPods, lost, func(in *testInput) { in.job.Status.Elastic = &trainer.ElasticStatus{} }}},
+		"lost pod of an elastic TrainJob": {
+			opts: options{waitsForPods, lost, func(in *testInput) { in.job.Status.Elastic = &trainer.ElasticStatus{} }},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got []string

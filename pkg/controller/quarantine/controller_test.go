@@ -42,7 +42,8 @@ func nodeForPod(pod, label string) *corev1.Node {
 func expiryLabelValue(second int) string { return strconv.FormatInt(builders.Time(second).Unix(), 10) }
 
 func failedPod(job *trainer.TrainJob, name string, opts ...builders.PodOption) *corev1.Pod {
-	return builders.Pod(builders.JobSet(job), name, append([]builders.PodOption{builders.Preflight(21, "Reschedule", "BadGPU", builders.Epoch)}, opts...)...)
+	return builders.Pod(builders.JobSet(job), name,
+		append([]builders.PodOption{builders.Preflight(21, "Reschedule", "BadGPU", builders.Epoch)}, opts...)...)
 }
 
 func passedPod(name string, opts ...builders.PodOption) *corev1.Pod {

@@ -194,7 +194,8 @@ func (c *Controller) newSnapshot(ctx context.Context, job *trainer.TrainJob) (*c
 			describeRuntime(job), describeRuntime(other), *other.Spec.RuntimeRef.Kind)
 	}
 	if runtime == nil {
-		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime, "%s not found. The TrainJob will start once the runtime is created.", describeRuntime(job))
+		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime,
+			"%s not found. The TrainJob will start once the runtime is created.", describeRuntime(job))
 	}
 	if _, err := render.Render(job, render.FromSnapshot(runtime)); err != nil {
 		return nil, wrapInvalidRuntimeError(err)

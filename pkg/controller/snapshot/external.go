@@ -89,7 +89,8 @@ func (r *externalRuntimes) get(ctx context.Context, job *trainer.TrainJob) (*uns
 			"Cannot get %s because the API server does not serve the kind. "+
 				"The TrainJob will start within a minute after the CRD is installed.", describeRuntime(job))
 	case apierrors.IsNotFound(err):
-		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime, "%s not found. The TrainJob will start within a minute after the runtime is created.", name)
+		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime,
+			"%s not found. The TrainJob will start within a minute after the runtime is created.", name)
 	case apierrors.IsForbidden(err):
 		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime,
 			`The controller does not have permission to get %s: %v. Add the permission to a ClusterRole labeled %s: "true".`,

@@ -134,7 +134,8 @@ func TestChildObservedBeforeOwner(t *testing.T) {
 	f := newFixture(t)
 	job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, "PodsReady", builders.Time(9)))
 	js, childJob, pod, event := childObjects(job)
-	snapshot, err := runtimesnapshot.Encode(job, runtimesnapshot.FromClusterTrainingRuntime(builders.ClusterTrainingRuntime("torch", builders.TorchSpec())))
+	snapshot, err := runtimesnapshot.Encode(job,
+		runtimesnapshot.FromClusterTrainingRuntime(builders.ClusterTrainingRuntime("torch", builders.TorchSpec())))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -185,9 +186,17 @@ func TestDeletionReason(t *testing.T) {
 		deleteEvent func(*trainer.TrainJob) any
 		want        history.DeletionReason
 	}{
-		"TTL expired":     {builders.TrainJob("a", complete, builders.TTL(50)), func(j *trainer.TrainJob) any { return j }, history.DeletionReasonTTLExpired},
-		"TTL not expired": {builders.TrainJob("a", complete, builders.TTL(90)), func(j *trainer.TrainJob) any { return j }, history.DeletionReasonRequested},
-		"no TTL":          {builders.TrainJob("a", complete), func(j *trainer.TrainJob) any { return j }, history.DeletionReasonRequested},
+		"TTL expired": {
+			builders.TrainJob("a", complete, builders.TTL(50)),
+			func(j *trainer.TrainJob) any { return j },
+			history.DeletionReasonTTLExpired,
+		},
+		"TTL not expired": {
+			builders.TrainJob("a", complete, builders.TTL(90)),
+			func(j *trainer.TrainJob) any { return j },
+			history.DeletionReasonRequested,
+		},
+		"no TTL": {builders.TrainJob("a", complete), func(j *trainer.TrainJob) any { return j }, history.DeletionReasonRequested},
 		"tombstone": {builders.TrainJob("a", complete, builders.TTL(50)),
 			func(j *trainer.TrainJob) any { return cache.DeletedFinalStateUnknown{Obj: j} }, history.DeletionReasonUnknown},
 	} {

@@ -163,7 +163,8 @@ func TestEventBufferLimit(t *testing.T) {
 
 func TestCachedObjectSize(t *testing.T) {
 	huge := strings.Repeat("x", 1<<20)
-	job := builders.TrainJob("a", builders.Trainer(trainer.Trainer{Args: []string{huge}}), builders.State(trainer.TrainJobFailed, "Oops", builders.Time(9)))
+	job := builders.TrainJob("a", builders.Trainer(trainer.Trainer{Args: []string{huge}}),
+		builders.State(trainer.TrainJobFailed, "Oops", builders.Time(9)))
 	js := builders.JobSet(job)
 	js.Annotations = map[string]string{"a": huge}
 	meta := metav1.ObjectMeta{

@@ -108,7 +108,8 @@ func TestPurgePerNamespace(t *testing.T) {
 			forEachDatabase(t, func(t *testing.T, database string) {
 				s := openStore(t, database)
 				add := func(name, namespace string, deleted int) {
-					mustWrite(t, s, newChange(name, 1, withNamespace(namespace, "1"), withEvents(1, 100_000), withDeletion(history.DeletionReasonRequested, deleted)))
+					mustWrite(t, s, newChange(name, 1, withNamespace(namespace, "1"), withEvents(1, 100_000),
+						withDeletion(history.DeletionReasonRequested, deleted)))
 				}
 				add("oldest", "victim", 1)
 				for i := range 10 {

@@ -41,7 +41,8 @@ func TestPurgeByAge(t *testing.T) {
 		s := openStore(t, database)
 		const day = 24 * time.Hour
 		mustWrite(t, s, newChange("running", 1), newChange("old", 1, withDeletion(history.DeletionReasonTTLExpired, 60), withSnapshot("x")),
-			newChange("recent", 1, withDeletion(history.DeletionReasonRequested, 20*24*3600), withSnapshot("y")), newChange("new", 1, withCreationTime(30*day)))
+			newChange("recent", 1, withDeletion(history.DeletionReasonRequested, 20*24*3600), withSnapshot("y")),
+			newChange("new", 1, withCreationTime(30*day)))
 		purge := func(now time.Time, want ...string) {
 			t.Helper()
 			if _, err := s.Purge(t.Context(), Retention{Age: 20 * day}, now); err != nil {

@@ -250,7 +250,10 @@ func TestPerTrainJobLimits(t *testing.T) {
 		c := newChange("a", 1)
 		for i := range history.MaxObjects + 10 {
 			c.Events = append(c.Events, corev1.Event{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint(i)}, LastTimestamp: timeAt(i)})
-			c.ProgressHistory = append(c.ProgressHistory, history.ProgressPoint{Time: builders.Time(i), Metrics: map[string]string{"loss": fmt.Sprint(i % 1001)}})
+			c.ProgressHistory = append(c.ProgressHistory, history.ProgressPoint{
+				Time:    builders.Time(i),
+				Metrics: map[string]string{"loss": fmt.Sprint(i % 1001)},
+			})
 		}
 		mustWrite(t, s, c)
 		record := mustGetRecord(t, s, c.UID)
@@ -258,7 +261,8 @@ func TestPerTrainJobLimits(t *testing.T) {
 			t.Errorf("got %d events starting with %s, want the newest %d", n, record.Events[0].Name, history.MaxObjects)
 		}
 		points := record.ProgressHistory
-		if n := len(points); n > history.MaxProgressPoints || !points[0].Time.Equal(builders.Time(0)) || !points[n-1].Time.Equal(builders.Time(history.MaxObjects+9)) {
+		if n := len(points); n > history.MaxProgressPoints || !points[0].Time.Equal(builders.Time(0)) ||
+			!points[n-1].Time.Equal(builders.Time(history.MaxObjects+9)) {
 			t.Errorf("got %d points from %v to %v, want a downsampled series with the same endpoints", n, points[0].Time, points[n-1].Time)
 		}
 		if !strings.Contains(fmt.Sprint(points), "loss:1000") {

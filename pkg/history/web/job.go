@@ -62,8 +62,8 @@ type timelineRowView struct {
 	Axis     []tick
 }
 
-// Track returns the template data for a row.
-func (v *jobView) Track(row inspect.Row) timelineRowView {
+// TimelineRow returns the template data for one row of the timeline.
+func (v *jobView) TimelineRow(row inspect.Row) timelineRowView {
 	return timelineRowView{row, v.Timeline, v.Axis}
 }
 

@@ -78,7 +78,8 @@ func makePopulatedChange(t testing.TB, name, text string) history.Change {
 		builders.Trainer(trainer.Trainer{NumNodes: ptr.To[int32](2), Args: []string{text}}))
 	job.Status.Message = text
 	job.Status.LastFailure, job.Status.Stall = &trainer.Failure{Reason: text, Message: text}, &trainer.Stall{Message: text}
-	snapshot, err := runtimesnapshot.Encode(job, runtimesnapshot.FromClusterTrainingRuntime(builders.ClusterTrainingRuntime("torch", builders.TorchSpec())))
+	snapshot, err := runtimesnapshot.Encode(job,
+		runtimesnapshot.FromClusterTrainingRuntime(builders.ClusterTrainingRuntime("torch", builders.TorchSpec())))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,15 +103,19 @@ func makePopulatedChange(t testing.TB, name, text string) history.Change {
 			LastTimestamp: metav1.NewTime(builders.Time(50)),
 		}},
 		Logs: []history.Log{{Pod: pod.Name, Container: "node", Text: text}},
-		ProgressHistory: []history.ProgressPoint{{Time: builders.Time(20), Percentage: ptr.To[int32](10), Metrics: map[string]string{"loss": "3", text: "1"}},
-			{Time: builders.Time(70), Percentage: ptr.To[int32](80), Metrics: map[string]string{"loss": "0.5", text: "2"}}},
+		ProgressHistory: []history.ProgressPoint{
+			{Time: builders.Time(20), Percentage: ptr.To[int32](10), Metrics: map[string]string{"loss": "3", text: "1"}},
+			{Time: builders.Time(70), Percentage: ptr.To[int32](80), Metrics: map[string]string{"loss": "0.5", text: "2"}},
+		},
 	}
 }
 
 func TestJobPage(t *testing.T) {
 	s := newTestServer(t, makePopulatedChange(t, "llama", "out of memory"))
 	page := s.get(t, "/jobs/llama-uid", http.StatusOK)
-	for _, text := range []string{"llama", "gpu-1", "exit code 137", "OOMKilled", "out of memory", "Deleted after its TTL expired", "PET_NNODES", "loss", "<svg"} {
+	for _, text := range []string{
+		"llama", "gpu-1", "exit code 137", "OOMKilled", "out of memory", "Deleted after its TTL expired", "PET_NNODES", "loss", "<svg",
+	} {
 		if !strings.Contains(page, text) {
 			t.Errorf("the page does not contain %q", text)
 		}
@@ -206,7 +211,10 @@ func FuzzHTMLEscaping(f *testing.F) {
 		}
 		s := newTestServer(t, makePopulatedChange(t, "with", text), makePopulatedChange(t, "without", "harmless"),
 			makePopulatedChange(t, "other", "also harmless"))
-		for _, paths := range [][2]string{{"/jobs/with-uid", "/jobs/without-uid"}, {"/diff?job=with-uid&job=other-uid", "/diff?job=without-uid&job=other-uid"}} {
+		for _, paths := range [][2]string{
+			{"/jobs/with-uid", "/jobs/without-uid"},
+			{"/diff?job=with-uid&job=other-uid", "/diff?job=without-uid&job=other-uid"},
+		} {
 			with, without := countMarkup(t, s.get(t, paths[0], http.StatusOK)), countMarkup(t, s.get(t, paths[1], http.StatusOK))
 			for name, n := range with {
 				if without[name] == 0 && name != "wbr" {
@@ -229,7 +237,8 @@ func TestContentSecurityPolicy(t *testing.T) {
 		}
 		response.Body.Close()
 		policy := response.Header.Get("Content-Security-Policy")
-		if !strings.Contains(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") || response.Header.Get("X-Content-Type-Options") != "nosniff" {
+		if !strings.Contains(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") ||
+			response.Header.Get("X-Content-Type-Options") != "nosniff" {
 			t.Errorf("%s: got headers %v, want a strict Content-Security-Policy and nosniff", path, response.Header)
 		}
 	}

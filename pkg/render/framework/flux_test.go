@@ -46,7 +46,8 @@ func TestFluxCommand(t *testing.T) {
 		"one process gets all GPUs":            {fluxInput(gpus), "--cores=0 --gpus=0-3", "-N 2 -n 2 -g 4"},
 		"numProcPerNode from the runtime":      {fluxInput(gpus, withFluxProcesses(2)), "--cores=0-1 --gpus=0-3", "-N 2 -n 4 -g 2"},
 		"more processes than GPUs":             {fluxInput(gpus, withFluxProcesses(8)), "--cores=0-7 --gpus=0-3", "-N 2 -n 16"},
-		"numProcPerNode from the TrainJob": {fluxInput(withFluxProcesses(2), func(in *Input) { in.Trainer = &trainer.Trainer{NumProcPerNode: ptr.To[int32](3)} }),
+		"numProcPerNode from the TrainJob": {fluxInput(withFluxProcesses(2),
+			func(in *Input) { in.Trainer = &trainer.Trainer{NumProcPerNode: ptr.To[int32](3)} }),
 			"--cores=0-2", "-N 2 -n 6"},
 	}
 	for name, tc := range cases {

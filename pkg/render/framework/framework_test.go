@@ -118,9 +118,13 @@ func TestEnvInjection(t *testing.T) {
 		want    []string // Injected containers other than the training container.
 		errs    []string
 	}{
-		"init container and native sidecar": {[]target{{JobName: "node", ContainerNames: []string{"agent", "wait"}}}, []string{"node/agent", "node/wait"}, nil},
-		"regular sidecar":                   {[]target{{JobName: "node", ContainerNames: []string{"proxy"}}}, []string{"node/proxy"}, nil},
-		"another replicated job":            {[]target{{JobName: "eval", ContainerNames: []string{"main", "wait"}}}, []string{"eval/main", "eval/wait"}, nil},
+		"init container and native sidecar": {
+			[]target{{JobName: "node", ContainerNames: []string{"agent", "wait"}}}, []string{"node/agent", "node/wait"}, nil,
+		},
+		"regular sidecar": {[]target{{JobName: "node", ContainerNames: []string{"proxy"}}}, []string{"node/proxy"}, nil},
+		"another replicated job": {
+			[]target{{JobName: "eval", ContainerNames: []string{"main", "wait"}}}, []string{"eval/main", "eval/wait"}, nil,
+		},
 		"duplicate targets": {
 			[]target{{JobName: "node", ContainerNames: []string{"wait", "wait"}}, {JobName: "node", ContainerNames: []string{"wait"}}},
 			[]string{"node/wait"},
@@ -191,7 +195,8 @@ func TestBuildErrors(t *testing.T) {
 		want string
 	}{
 		"DNS hostnames disabled": {newInput(func(in *Input) { in.Spec.Network = &jobset.Network{EnableDNSHostnames: ptr.To(false)} }),
-			`spec.template.spec.network.enableDNSHostnames: Invalid value: false: must be true or unset, because the 2 training nodes resolve each other by host name`},
+			`spec.template.spec.network.enableDNSHostnames: Invalid value: false: ` +
+				`must be true or unset, because the 2 training nodes resolve each other by host name`},
 		"NonIndexed completion mode": {newInput(func(in *Input) { in.TrainerJob.Template.Spec.CompletionMode = ptr.To(batchv1.NonIndexedCompletion) }),
 			`spec.template.spec.replicatedJobs[node].template.spec.completionMode: Invalid value: "NonIndexed": ` +
 				`must be Indexed or unset, because the completion index is the node rank`},
@@ -236,7 +241,10 @@ func TestGPUsAndCPUs(t *testing.T) {
 		"CPU request takes precedence":         {req{Limits: list("cpu", "8"), Requests: list("cpu", "2")}, 0, 2},
 		"Intel GPUs":                           {req{Limits: list("gpu.intel.com/i915", "2", "gpu.intel.com/xe", "1")}, 3, 1},
 		"fractional Intel GPU resources are ignored": {
-			req{Limits: list("gpu.intel.com/tiles", "2", "gpu.intel.com/millicores", "500", "gpu.intel.com/i915_monitoring", "1", "gpu.intel.com/memory.max", "8")},
+			req{Limits: list(
+				"gpu.intel.com/tiles", "2", "gpu.intel.com/millicores", "500",
+				"gpu.intel.com/i915_monitoring", "1", "gpu.intel.com/memory.max", "8",
+			)},
 			0,
 			1,
 		},

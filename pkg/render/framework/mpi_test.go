@@ -156,7 +156,8 @@ func TestMPIErrors(t *testing.T) {
 			in.Spec.ReplicatedJobs[0].Template.Spec.CompletionMode, in.Spec.ReplicatedJobs[1].Template.Spec.CompletionMode = nonIndexed, nonIndexed
 		}), []string{
 			jobs + `[eval].template.spec.completionMode: Invalid value: "NonIndexed": must be Indexed or unset, because host names require a completion index`,
-			jobs + `[node].template.spec.completionMode: Invalid value: "NonIndexed": must be Indexed or unset, because host names require a completion index`}},
+			jobs + `[node].template.spec.completionMode: Invalid value: "NonIndexed": ` +
+				`must be Indexed or unset, because host names require a completion index`}},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) { expectErrors(t, tc.in, tc.want) })

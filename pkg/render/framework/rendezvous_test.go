@@ -64,7 +64,9 @@ func TestBuildJAX(t *testing.T) {
 		"custom subdomain":                     {jaxInput(withSubdomain), env("2", "bert-node-0-0.net:29500")},
 		"zero nodes":                           {jaxInput(withNodes(0)), env("0", "bert-node-0-0.bert:29500")},
 		"GPUs do not change the process count": {jaxInput(withNodes(5000), withGPUs("8")), env("5000", "bert-node-0-0.bert:29500")},
-		"numProcPerNode is ignored":            {jaxInput(withTrainer(trainer.Trainer{NumProcPerNode: ptr.To[int32](4)})), env("2", "bert-node-0-0.bert:29500")},
+		"numProcPerNode is ignored": {
+			jaxInput(withTrainer(trainer.Trainer{NumProcPerNode: ptr.To[int32](4)})), env("2", "bert-node-0-0.bert:29500"),
+		},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -94,7 +96,9 @@ func TestBuildXGBoost(t *testing.T) {
 		"custom subdomain":                     {xgboostInput(withSubdomain), env("2", "bert-node-0-0.net")},
 		"zero nodes":                           {xgboostInput(withNodes(0), withGPUs("4")), env("0", "bert-node-0-0.bert")},
 		"worker count exceeds int32":           {xgboostInput(withNodes(2147483647), withGPUs("8")), env("17179869176", "bert-node-0-0.bert")},
-		"numProcPerNode is ignored":            {xgboostInput(withTrainer(trainer.Trainer{NumProcPerNode: ptr.To[int32](4)})), env("2", "bert-node-0-0.bert")},
+		"numProcPerNode is ignored": {
+			xgboostInput(withTrainer(trainer.Trainer{NumProcPerNode: ptr.To[int32](4)})), env("2", "bert-node-0-0.bert"),
+		},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {

@@ -48,7 +48,8 @@ const (
 // runtimeOnlyOverrides lists the config options that only the runtime can set, because they depend on its volumes.
 var runtimeOnlyOverrides = []string{"output_dir", "tokenizer.path", "tokenizer.merges_file", "checkpointer.checkpoint_dir"}
 
-// fineTuningConfig combines a fine-tuning method with a topology.
+// fineTuningConfig identifies a torchtune config by its fine-tuning method and by whether it is single-device,
+// multi-device (on one node) or multi-node.
 type fineTuningConfig struct{ method, topology string }
 
 func (t fineTuningConfig) String() string { return t.method + t.topology }

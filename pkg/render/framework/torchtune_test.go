@@ -217,7 +217,8 @@ func TestTorchtuneErrors(t *testing.T) {
 			`spec.trainer.resourcesPerNode: Invalid value: "1 GPUs": torchtune has no single-device full config for llama3_3/70B: ` +
 				`request more GPUs and omit numProcPerNode`}},
 		"large model with one process": {torchtuneInput(large, withGPUs("8"), withProcesses(1)), []string{
-			`spec.trainer.numProcPerNode: Invalid value: "1": torchtune has no single-device full config for llama3_3/70B: request more GPUs and omit numProcPerNode`}},
+			`spec.trainer.numProcPerNode: Invalid value: "1": torchtune has no single-device full config for llama3_3/70B: ` +
+				`request more GPUs and omit numProcPerNode`}},
 		"QLoRA on two GPUs": {torchtuneInput(small, withGPUs("2"), withArgs(qloraArgument)), []string{
 			`spec.trainer.resourcesPerNode: Invalid value: "2 GPUs": torchtune has only a single-device qlora config for llama3_2/1B: ` +
 				`request one GPU, or set numProcPerNode to 1`}},
@@ -228,7 +229,8 @@ func TestTorchtuneErrors(t *testing.T) {
 				`remove the argument, or use another runtime`,
 			`spec.trainer.args[2]: Invalid value: "~tokenizer.path": tokenizer.path is set by the runtime and may not be overridden: ` +
 				`remove the argument, or use another runtime`}},
-		"localhost endpoint on two nodes": {torchtuneInput("x", nodes(2), withCommand("tune", "run", "--rdzv_endpoint=localhost:29500", "recipe")), []string{
+		"localhost endpoint on two nodes": {torchtuneInput("x", nodes(2),
+			withCommand("tune", "run", "--rdzv_endpoint=localhost:29500", "recipe")), []string{
 			`spec.trainer.numNodes: Invalid value: 2: the command of container node sets the rendezvous endpoint to localhost, which other ` +
 				`nodes cannot reach: set numNodes to 1, or set spec.trainer.command to [tune, run] to use the default endpoint`}},
 		"loopback endpoint as a separate argument": {torchtuneInput("x", withNodes(2),
@@ -237,7 +239,8 @@ func TestTorchtuneErrors(t *testing.T) {
 				`other nodes cannot reach: set numNodes to 1, or set spec.trainer.command to [tune, run] to use the default endpoint`}},
 		"remote endpoint on two nodes": {torchtuneInput("x", withNodes(2), withCommand("tune", "run", "--rdzv_endpoint=elsewhere:1", "recipe")), nil},
 		"localhost endpoint on one node": {
-			torchtuneInput("x", withCommand("tune", "run", "--rdzv_endpoint=localhost:29500", "recipe"), withTrainer(trainer.Trainer{NumNodes: ptr.To[int32](1)})),
+			torchtuneInput("x", withCommand("tune", "run", "--rdzv_endpoint=localhost:29500", "recipe"),
+				withTrainer(trainer.Trainer{NumNodes: ptr.To[int32](1)})),
 			nil,
 		},
 	}

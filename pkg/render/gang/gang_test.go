@@ -26,7 +26,9 @@ func resourceList(pairs ...string) corev1.ResourceList {
 func newJob(name string, pods int32, dependsOn ...string) jobset.ReplicatedJob {
 	rjob := jobset.ReplicatedJob{Name: name}
 	rjob.Template.Spec.Parallelism, rjob.Template.Spec.Completions = &pods, ptr.To(pods)
-	rjob.Template.Spec.Template.Spec.Containers = []corev1.Container{{Name: "c", Resources: corev1.ResourceRequirements{Requests: resourceList("cpu", "1")}}}
+	rjob.Template.Spec.Template.Spec.Containers = []corev1.Container{
+		{Name: "c", Resources: corev1.ResourceRequirements{Requests: resourceList("cpu", "1")}},
+	}
 	for _, name := range dependsOn {
 		rjob.DependsOn = append(rjob.DependsOn, jobset.DependsOn{Name: name, Status: jobset.DependencyComplete})
 	}
@@ -38,7 +40,9 @@ func coschedulingPolicy() *trainer.PodGroupPolicy {
 }
 
 func volcanoPolicy(topology *trainer.VolcanoNetworkTopology) *trainer.PodGroupPolicy {
-	return &trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{Volcano: &trainer.VolcanoPodGroupPolicySource{NetworkTopology: topology}}}
+	return &trainer.PodGroupPolicy{
+		PodGroupPolicySource: trainer.PodGroupPolicySource{Volcano: &trainer.VolcanoPodGroupPolicySource{NetworkTopology: topology}},
+	}
 }
 
 func newInput(policy *trainer.PodGroupPolicy, jobs ...jobset.ReplicatedJob) Input {
@@ -71,7 +75,9 @@ func TestCoscheduling(t *testing.T) {
 		"apiVersion": "scheduling.x-k8s.io/v1alpha1", "kind": "PodGroup",
 		"metadata": map[string]any{
 			"name": "bert", "namespace": "research", "labels": map[string]any{"trainer.kubeflow.org/trainjob-name": "bert"},
-			"ownerReferences": []any{map[string]any{"apiVersion": "trainer.kubeflow.org/v1alpha1", "kind": "TrainJob", "name": "bert", "uid": "u1", "controller": true}},
+			"ownerReferences": []any{map[string]any{
+				"apiVersion": "trainer.kubeflow.org/v1alpha1", "kind": "TrainJob", "name": "bert", "uid": "u1", "controller": true,
+			}},
 		},
 		"spec": map[string]any{"minMember": int64(2), "minResources": map[string]any{"cpu": "2"}, "scheduleTimeoutSeconds": int64(30)},
 	}
@@ -136,8 +142,13 @@ func TestGangMembers(t *testing.T) {
 		count   int64
 		members []string
 	}{
-		"single replicated job":      {[]jobset.ReplicatedJob{newJob("node", 2)}, nil, 2, []string{"node"}},
-		"initializers are excluded":  {[]jobset.ReplicatedJob{newJob("dataset", 1), newJob("model", 1), newJob("node", 2, "dataset", "model")}, nil, 2, []string{"node"}},
+		"single replicated job": {[]jobset.ReplicatedJob{newJob("node", 2)}, nil, 2, []string{"node"}},
+		"initializers are excluded": {
+			[]jobset.ReplicatedJob{newJob("dataset", 1), newJob("model", 1), newJob("node", 2, "dataset", "model")},
+			nil,
+			2,
+			[]string{"node"},
+		},
 		"dependents are excluded":    {[]jobset.ReplicatedJob{newJob("node", 2), newJob("eval", 1, "node")}, nil, 2, []string{"node"}},
 		"concurrent job is included": {[]jobset.ReplicatedJob{newJob("node", 2), newJob("server", 3)}, nil, 5, []string{"node", "server"}},
 		"same dependencies": {
@@ -213,7 +224,10 @@ func TestPodRequests(t *testing.T) {
 		container.RestartPolicy = always
 		return container
 	}
-	limited := corev1.Container{Resources: corev1.ResourceRequirements{Limits: resourceList("cpu", "4", "nvidia.com/gpu", "8"), Requests: resourceList("cpu", "2")}}
+	limited := corev1.Container{Resources: corev1.ResourceRequirements{
+		Limits:   resourceList("cpu", "4", "nvidia.com/gpu", "8"),
+		Requests: resourceList("cpu", "2"),
+	}}
 	cases := map[string]struct {
 		pod  corev1.PodSpec
 		want corev1.ResourceList
@@ -255,11 +269,17 @@ func TestPodRequests(t *testing.T) {
 			resourceList("cpu", "3", "memory", "1Gi"),
 		},
 		"pod-level GPUs are ignored": {
-			corev1.PodSpec{Resources: &corev1.ResourceRequirements{Requests: resourceList("nvidia.com/gpu", "3"), Limits: resourceList("nvidia.com/gpu", "3")}},
+			corev1.PodSpec{Resources: &corev1.ResourceRequirements{
+				Requests: resourceList("nvidia.com/gpu", "3"),
+				Limits:   resourceList("nvidia.com/gpu", "3"),
+			}},
 			resourceList(),
 		},
 		"pod-level limits without requests": {
-			corev1.PodSpec{Containers: []corev1.Container{c("cpu", "1")}, Resources: &corev1.ResourceRequirements{Limits: resourceList("cpu", "4", "hugepages-2Mi", "2Mi")}},
+			corev1.PodSpec{
+				Containers: []corev1.Container{c("cpu", "1")},
+				Resources:  &corev1.ResourceRequirements{Limits: resourceList("cpu", "4", "hugepages-2Mi", "2Mi")},
+			},
 			resourceList("cpu", "1", "hugepages-2Mi", "2Mi"),
 		},
 	}

@@ -94,7 +94,11 @@ func TestPodGroups(t *testing.T) {
 		change     func(*Input)
 		want       []string // The name suffix, minCount and members of each PodGroup. A basic PodGroup has minCount 0.
 	}{
-		"defaults to one gang":                      {scheduling: `{}`, jobs: jobs{newJob("node", 2), newJob("server", 1)}, want: []string{" 3 [node server]"}},
+		"defaults to one gang": {
+			scheduling: `{}`,
+			jobs:       jobs{newJob("node", 2), newJob("server", 1)},
+			want:       []string{" 3 [node server]"},
+		},
 		"empty replicatedJobs defaults to one gang": {scheduling: `{replicatedJobs: []}`, jobs: jobs{newJob("node", 2)}, want: []string{" 2 [node]"}},
 		"top-level gang includes only pods that start with the trainer job": {
 			scheduling: `{schedulingPolicy: {gang: {}}}`,
@@ -201,7 +205,8 @@ func TestDroppedFields(t *testing.T) {
 		t.Errorf("got dropped fields %v for identical objects, want none", missing)
 	}
 	unstructured.RemoveNestedField(stored.Object, "spec", "schedulingConstraints")
-	if diff := cmp.Diff([]string{"spec.schedulingConstraints (feature gate TopologyAwareWorkloadScheduling)"}, DroppedFields(objects[1], stored)); diff != "" {
+	wantDropped := []string{"spec.schedulingConstraints (feature gate TopologyAwareWorkloadScheduling)"}
+	if diff := cmp.Diff(wantDropped, DroppedFields(objects[1], stored)); diff != "" {
 		t.Errorf("unexpected dropped fields (-want +got):\n%s", diff)
 	}
 	if missing := DroppedFields(stored, stored); len(missing) > 0 {

@@ -94,13 +94,20 @@ func TestGetPodFailure(t *testing.T) {
 		},
 
 		"DisruptionTarget set without deletion": {status: disrupted("EvictionByEvictionAPI", "")},
-		"evicted and terminating":               {metadata: deletedAt10, status: disrupted("EvictionByEvictionAPI", ""), want: failure("Evicted", "why", 10)},
+		"evicted and terminating": {
+			metadata: deletedAt10,
+			status:   disrupted("EvictionByEvictionAPI", ""),
+			want:     failure("Evicted", "why", 10),
+		},
 		"evicted and exited with code 0": {
 			metadata: removedAt13,
 			status:   `phase: Succeeded, ` + disrupted("EvictionByEvictionAPI", "") + `, ` + exited(0, 12, ""),
 			want:     exit("node", 0, failure("Evicted", "why", 10)),
 		},
-		"evicted after it succeeded": {metadata: deletedAt10, status: `phase: Succeeded, ` + disrupted("EvictionByEvictionAPI", "") + `, ` + exited(0, 9, "")},
+		"evicted after it succeeded": {
+			metadata: deletedAt10,
+			status:   `phase: Succeeded, ` + disrupted("EvictionByEvictionAPI", "") + `, ` + exited(0, 9, ""),
+		},
 		"evicted after it crashed": {
 			metadata: removedAt13,
 			spec:     never,

@@ -68,10 +68,12 @@ func TestFromJob(t *testing.T) {
 			`{spec: {parallelism: 3, completions: 3}, status: {active: 1, succeeded: 1, uncountedTerminatedPods: {succeeded: [x]}}}`,
 			Job{Succeeded: 2},
 		},
-		"suspended":            {`{spec: {suspend: true}}`, Job{Suspended: true}},
-		"complete":             {`{status: {conditions: [{type: Complete, status: "True"}]}}`, Job{Finished: true}},
-		"failed":               {`{status: {conditions: [{type: Failed, status: "True"}]}}`, Job{Finished: true}},
-		"failing":              {`{status: {conditions: [{type: FailureTarget, status: "True"}, {type: Failed, status: "False"}]}}`, Job{MissingPods: true}},
+		"suspended": {`{spec: {suspend: true}}`, Job{Suspended: true}},
+		"complete":  {`{status: {conditions: [{type: Complete, status: "True"}]}}`, Job{Finished: true}},
+		"failed":    {`{status: {conditions: [{type: Failed, status: "True"}]}}`, Job{Finished: true}},
+		"failing": {
+			`{status: {conditions: [{type: FailureTarget, status: "True"}, {type: Failed, status: "False"}]}}`, Job{MissingPods: true},
+		},
 		"member of a PodGroup": {`{spec: {template: {spec: {schedulingGroup: {podGroupName: g}}}}, status: {active: 1}}`, Job{PodGroup: "g"}},
 		"owned": {
 			`{metadata: {ownerReferences: [{uid: owner, controller: true}]}, status: {active: 1}}`, Job{Member: Member{JobSetUID: "owner"}},

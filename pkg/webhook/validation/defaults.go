@@ -69,7 +69,8 @@ func (r *Review) revertKueueChanges(old, job *trainer.TrainJob) {
 		at := indexOfManager(old.Spec.RuntimePatches, patch.Manager)
 		if at >= 0 && patchesEqual(known.Spec.RuntimePatches[at], patch) && !patchesEqual(old.Spec.RuntimePatches[at], patch) {
 			job.Spec.RuntimePatches[i] = *old.Spec.RuntimePatches[at].DeepCopy()
-			r.warn(patchesPath.Index(i), "fields omitted from the update were preserved for compatibility with Kueue; to unset them, remove and re-add the entry")
+			r.warn(patchesPath.Index(i),
+				"fields omitted from the update were preserved for compatibility with Kueue; to unset them, remove and re-add the entry")
 		}
 	}
 

@@ -101,8 +101,9 @@ func TestDefaults(t *testing.T) {
 			old: queued + `, spec: {managedBy: trainer.kubeflow.org/trainjob-controller, initializer: {model: {storageUri: /a}}}}`,
 			job: queued + `, spec: {runtimeRef: {name: other}, managedBy: kueue.x-k8s.io/multikueue, trainer: {}, initializer: {model: ` +
 				`{storageUri: /b}, dataset: {}}}}`,
-			want:     queued + `, spec: {managedBy: trainer.kubeflow.org/trainjob-controller, initializer: {model: {storageUri: /a}}}}`,
-			warnings: revertWarnings("spec.runtimeRef.name", "spec.trainer", "spec.initializer.dataset", "spec.initializer.model.storageUri", "spec.managedBy")},
+			want: queued + `, spec: {managedBy: trainer.kubeflow.org/trainjob-controller, initializer: {model: {storageUri: /a}}}}`,
+			warnings: revertWarnings("spec.runtimeRef.name", "spec.trainer", "spec.initializer.dataset",
+				"spec.initializer.model.storageUri", "spec.managedBy")},
 		"semantically equal values are unchanged": {
 			old:  queued + `, spec: {trainer: {args: []}}}`,
 			job:  queued + `, spec: {suspend: true, trainer: {}}}`,
@@ -126,7 +127,8 @@ func TestDefaults(t *testing.T) {
 		"Kueue's entry is not restored without the queue label": {
 			old: queued + `, ` + patches(patch("kueue.x-k8s.io/manager", "b", early)) + `}`, job: `spec: {}`, want: `spec: {}`},
 		"TrainJob being deleted is unchanged": {
-			old: `spec: {ttlSecondsAfterFinished: 5}`, job: `metadata: {deletionTimestamp: ` + early + `}`, want: `metadata: {deletionTimestamp: ` + early + `}`},
+			old: `spec: {ttlSecondsAfterFinished: 5}`, job: `metadata: {deletionTimestamp: ` + early + `}`,
+			want: `metadata: {deletionTimestamp: ` + early + `}`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var old *trainer.TrainJob

@@ -96,7 +96,9 @@ func withInitContainer(name string) specChange {
 
 func withEnvInjection(rjob, container string) specChange {
 	return func(spec *trainer.TrainingRuntimeSpec) {
-		spec.MLPolicy.Torch.EnvInjection = &trainer.EnvInjection{Targets: []trainer.EnvInjectionTarget{{JobName: rjob, ContainerNames: []string{container}}}}
+		spec.MLPolicy.Torch.EnvInjection = &trainer.EnvInjection{
+			Targets: []trainer.EnvInjectionTarget{{JobName: rjob, ContainerNames: []string{container}}},
+		}
 	}
 }
 

@@ -60,7 +60,8 @@ func createRules() []ruleCase {
 			on(torch()), on(torch(withoutTrainerLabel), `spec: {trainer: {image: "x:1"}}`)},
 		{"pod names fit in 63 characters", noCRDCheck, statusInvalid, long("10"), long("1000")},
 		{"a TrainJob has at most 100,000 nodes", noCRDCheck, podRejection,
-			on(torch(), `metadata: {name: a}`, `spec: {trainer: {numNodes: 100000}}`), on(torch(), `metadata: {name: a}`, `spec: {trainer: {numNodes: 100001}}`)},
+			on(torch(), `metadata: {name: a}`, `spec: {trainer: {numNodes: 100000}}`),
+			on(torch(), `metadata: {name: a}`, `spec: {trainer: {numNodes: 100001}}`)},
 		{"resourcesPerNode uses only the runtime's resource claims", noCRDCheck, podRejection,
 			on(torch(withResourceClaim("gpus", "gpus")), `spec: {trainer: {resourcesPerNode: {claims: [{name: gpus}]}}}`),
 			on(torch(), `spec: {trainer: {resourcesPerNode: {claims: [{name: nope}]}}}`)},
@@ -103,16 +104,19 @@ func createRules() []ruleCase {
 		{"a toleration key is valid", noCRDCheck, podRejection,
 			on(torch(), podPatchYAML("node", `{tolerations: [{key: nvidia.com/gpu}]}`)), on(torch(), podPatchYAML("node", `{tolerations: [{key: "n v"}]}`))},
 		{"a node selector key is valid", noCRDCheck, podRejection,
-			on(torch(), podPatchYAML("node", `{nodeSelector: {topology.kubernetes.io/zone: a}}`)), on(torch(), podPatchYAML("node", `{nodeSelector: {"/zone": a}}`))},
+			on(torch(), podPatchYAML("node", `{nodeSelector: {topology.kubernetes.io/zone: a}}`)),
+			on(torch(), podPatchYAML("node", `{nodeSelector: {"/zone": a}}`))},
 		{"an annotation key is valid", noCRDCheck, podRejection,
-			on(torch(), `spec: {runtimePatches: [{manager: example.com/m, trainingRuntimeSpec: {template: {metadata: {annotations: {example.com/a: "b c"}}}}}]}`),
+			on(torch(), `spec: {runtimePatches: [{manager: example.com/m, `+
+				`trainingRuntimeSpec: {template: {metadata: {annotations: {example.com/a: "b c"}}}}}]}`),
 			on(torch(), `spec: {runtimePatches: [{manager: example.com/m, trainingRuntimeSpec: {template: {metadata: {annotations: {"a b": c}}}}}]}`)},
 		{"a label is valid", noCRDCheck, podRejection,
 			on(torch(), `spec: {runtimePatches: [{manager: example.com/m, trainingRuntimeSpec: {template: {metadata: {labels: {a: b}}}}}]}`),
 			on(torch(), `spec: {runtimePatches: [{manager: example.com/m, trainingRuntimeSpec: {template: {metadata: {labels: {a: "b c"}}}}}]}`)},
 		{"an environment variable has either value or valueFrom", "rejects, except in patches", podRejection,
 			on(torch(), podPatchYAML("node", `{containers: [{name: node, env: [{name: A, value: "", valueFrom: {fieldRef: {fieldPath: metadata.name}}}]}]}`)),
-			on(torch(), podPatchYAML("node", `{containers: [{name: node, env: [{name: A, value: "1", valueFrom: {fieldRef: {fieldPath: metadata.name}}}]}]}`))},
+			on(torch(), podPatchYAML("node",
+				`{containers: [{name: node, env: [{name: A, value: "1", valueFrom: {fieldRef: {fieldPath: metadata.name}}}]}]}`))},
 		{"a request is within its limit", noCRDCheck, podRejection,
 			on(torch(), `spec: {trainer: {resourcesPerNode: {limits: {cpu: 2}, requests: {cpu: 1500m}}}}`),
 			on(torch(), `spec: {trainer: {resourcesPerNode: {limits: {cpu: 2}, requests: {cpu: 3}}}}`)},
@@ -129,7 +133,8 @@ func createRules() []ruleCase {
 			on(torch(), `spec: {trainer: {resourcesPerNode: {requests: {nvidia.com/gpu: 2}}}}`),
 			on(torch(), `spec: {trainer: {resourcesPerNode: {limits: {nvidia.com/gpu: 2}, requests: {nvidia.com/gpu: 1}}}}`)},
 		{"a kubernetes.io resource is within its limit, if it has one", noCRDCheck, podRejection,
-			on(torch(), `spec: {trainer: {resourcesPerNode: {limits: {example.kubernetes.io/a: 2}, requests: {example.kubernetes.io/a: "1.5", kubernetes.io/b: 1}}}}`),
+			on(torch(), `spec: {trainer: {resourcesPerNode: {limits: {example.kubernetes.io/a: 2}, `+
+				`requests: {example.kubernetes.io/a: "1.5", kubernetes.io/b: 1}}}}`),
 			on(torch(), `spec: {trainer: {resourcesPerNode: {limits: {example.kubernetes.io/a: 2}, requests: {example.kubernetes.io/a: 3}}}}`)},
 		{"the training container has an image", noCRDCheck, podRejection,
 			on(torch(func(spec *trainer.TrainingRuntimeSpec) { getPodSpec(spec, "node").Containers[0].Image = "" }), `spec: {trainer: {image: mine}}`),
@@ -228,7 +233,11 @@ func trainJobWarningRules() []ruleCase {
 // updateRules returns the rules for TrainJob updates.
 func updateRules() []ruleCase {
 	change := func(before, after string, layers ...string) Review {
-		return ValidateUpdate(makeTrainJob(append([]string{before}, layers...)...), makeTrainJob(append([]string{after}, layers...)...), torch(withVolume("data")))
+		return ValidateUpdate(
+			makeTrainJob(append([]string{before}, layers...)...),
+			makeTrainJob(append([]string{after}, layers...)...),
+			torch(withVolume("data")),
+		)
 	}
 	const suspended, elastic = `spec: {suspend: true}`, `status: {elastic: {minNodes: 2, maxNodes: 4}}`
 	const queued = `metadata: {labels: {kueue.x-k8s.io/queue-name: q}}`
@@ -255,7 +264,8 @@ func updateRules() []ruleCase {
 			change(`spec: {initializer: {model: {storageUri: "hf://a", env: []}}}`, `spec: {initializer: {model: {storageUri: "hf://a"}}}`),
 			change(`spec: {initializer: {model: {storageUri: "hf://a"}}}`, `spec: {initializer: {model: {storageUri: "hf://b"}}}`)},
 		{"managedBy is immutable", crdRejection, "stops managing the TrainJob",
-			change(`spec: {managedBy: trainer.kubeflow.org/trainjob-controller}`, suspended), change(`spec: {}`, `spec: {managedBy: kueue.x-k8s.io/multikueue}`)},
+			change(`spec: {managedBy: trainer.kubeflow.org/trainjob-controller}`, suspended),
+			change(`spec: {}`, `spec: {managedBy: kueue.x-k8s.io/multikueue}`)},
 		{"patches change only while suspended", "rejects added or removed entries", "event `PatchNotApplied`",
 			change(selector("a"), selector("b"), suspended), change(selector("a"), selector("b"))},
 		{"only mutable fields change once the JobSet exists", "rejects most changes", "event `PatchNotApplied`",
@@ -263,7 +273,9 @@ func updateRules() []ruleCase {
 		{"immutable fields are not removed once the JobSet exists", noCRDCheck, "event `PatchNotApplied`",
 			change(affinity("a"), selector("a"), suspended), change(affinity("a"), selector("a"), suspended, startedStatus)},
 		{"an update does not introduce new errors", noCRDCheck, "`Pending/RuntimeInvalid`",
-			change(selector("a"), `spec: {runtimePatches: [`+patchEntry("m", "node", `{nodeSelector: {zone: a}}`)+`, `+patchEntry("n", "node", `{}`)+`]}`, suspended),
+			change(selector("a"),
+				`spec: {runtimePatches: [`+patchEntry("m", "node", `{nodeSelector: {zone: a}}`)+`, `+patchEntry("n", "node", `{}`)+`]}`,
+				suspended),
 			change(selector("a"),
 				`spec: {runtimePatches: [`+patchEntry("m", "node", `{nodeSelector: {zone: a}}`)+`, `+patchEntry("n", "worker", `{}`)+`]}`, suspended)},
 	}
@@ -482,7 +494,9 @@ func withoutTrainerLabel(spec *trainer.TrainingRuntimeSpec) {
 
 // withDataClaim adds a volume claim template named `data`.
 func withDataClaim(spec *trainer.TrainingRuntimeSpec) {
-	spec.Template.Spec.VolumeClaimPolicies = []jobset.VolumeClaimPolicy{{Templates: []corev1.PersistentVolumeClaim{{ObjectMeta: metav1.ObjectMeta{Name: "data"}}}}}
+	spec.Template.Spec.VolumeClaimPolicies = []jobset.VolumeClaimPolicy{
+		{Templates: []corev1.PersistentVolumeClaim{{ObjectMeta: metav1.ObjectMeta{Name: "data"}}}},
+	}
 }
 
 // runtimeWarningRules returns the rules that only cause a warning for a runtime.

@@ -26,7 +26,8 @@ func ValidateUpdate(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtim
 		return review
 	}
 	review.Errors = restoreImmutableFields(old, job.DeepCopy())
-	if old.Status.Elastic != nil && !ptr.Equal(getTrainer(old).NumNodes, getTrainer(job).NumNodes) && trainjob.IsQueued(job) && !trainjob.IsSuspended(job) {
+	if old.Status.Elastic != nil && !ptr.Equal(getTrainer(old).NumNodes, getTrainer(job).NumNodes) &&
+		trainjob.IsQueued(job) && !trainjob.IsSuspended(job) {
 		review.Errors = append(review.Errors, field.Forbidden(trainerPath.Child("numNodes"),
 			"may not be changed while the TrainJob is admitted by Kueue; suspend the TrainJob first"))
 	}

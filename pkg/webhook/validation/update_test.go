@@ -29,7 +29,8 @@ spec:
   initializer: {model: {storageUri: "hf://m"}}
   runtimePatches:
   - manager: m
-    trainingRuntimeSpec: {template: {spec: {replicatedJobs: [{name: nowhere}, {name: node, template: {spec: {template: {spec: {nodeSelector: {"a b": c}}}}}}]}}}
+    trainingRuntimeSpec: {template: {spec: {replicatedJobs: [{name: nowhere}, ` +
+	`{name: node, template: {spec: {template: {spec: {nodeSelector: {"a b": c}}}}}}]}}}
 `
 
 func TestUpdateWithExistingErrors(t *testing.T) {
@@ -90,7 +91,8 @@ func TestUpdateWithNewErrors(t *testing.T) {
 		want          []string
 	}{
 		"existing error at a new index": {
-			patches(patchEntry("a", "node", `{}`), patchEntry("b", "nowhere", `{}`)), patches(patchEntry("b", "nowhere", `{}`)), []string{suspended}, torch(), nil},
+			patches(patchEntry("a", "node", `{}`), patchEntry("b", "nowhere", `{}`)), patches(patchEntry("b", "nowhere", `{}`)),
+			[]string{suspended}, torch(), nil},
 		"different error in the same entry": {
 			patches(patchEntry("b", "nowhere", `{}`)), patches(patchEntry("b", "elsewhere", `{}`)), []string{suspended}, torch(),
 			[]string{"runtimePatches[0]", `"elsewhere"`}},

@@ -59,7 +59,9 @@ func TestConflictWarnings(t *testing.T) {
 			[]string{"affinity.podAffinity.preferredDuringSchedulingIgnoredDuringExecution"},
 		},
 		"different security context fields": {`{securityContext: {runAsUser: 1}}`, `{securityContext: {runAsGroup: 2}}`, nil},
-		"same security context field":       {`{securityContext: {runAsUser: 1}}`, `{securityContext: {runAsUser: 2}}`, []string{"securityContext.runAsUser"}},
+		"same security context field": {
+			`{securityContext: {runAsUser: 1}}`, `{securityContext: {runAsUser: 2}}`, []string{"securityContext.runAsUser"},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var review Review
