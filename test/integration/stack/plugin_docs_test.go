@@ -45,7 +45,7 @@ spec:
               spec:
                 containers:
                 - name: node
-                  image: ghcr.io/example/train:3
+                  image: example.com/train:3
                   env: [{name: NCCL_DEBUG, value: WARN}]
 ---
 apiVersion: trainer.kubeflow.org/v1alpha1
@@ -85,7 +85,7 @@ spec:
           spec:
             template:
               metadata: {annotations: {trainjob.test/run-for: 6s}}
-              spec: {containers: [{name: dataset-initializer, image: ghcr.io/example/fetch:1}]}
+              spec: {containers: [{name: dataset-initializer, image: example.com/fetch:1}]}
       - name: node
         dependsOn: [{name: dataset-initializer, status: Complete}]
         template:
@@ -93,7 +93,7 @@ spec:
           spec:
             template:
               metadata: {annotations: {trainjob.test/run-for: 12s}}
-              spec: {containers: [{name: node, image: "ghcr.io/example/train:3"}]}
+              spec: {containers: [{name: node, image: "example.com/train:3"}]}
 ---
 apiVersion: trainer.kubeflow.org/v1alpha1
 kind: TrainJob
@@ -126,7 +126,7 @@ func TestPluginDocs(t *testing.T) {
 	runtimes := env.Trainer.TrainerV1alpha1().TrainingRuntimes(docsNamespace)
 	if _, err := runtimes.Patch(t.Context(), "torch", "application/json-patch+json",
 		[]byte(`[{"op":"replace","path":"/spec/template/spec/replicatedJobs/0/template/spec/template/spec/containers/0/image",`+
-			`"value":"ghcr.io/example/train:4"}]`),
+			`"value":"example.com/train:4"}]`),
 		metav1.PatchOptions{}); err != nil {
 		t.Fatal(err)
 	}
