@@ -226,6 +226,10 @@ func TestValues(t *testing.T) {
 		{"deploymentAnnotations: {a: b}", controllerKey, "{.metadata.annotations.a}", "b"},
 		{"topologySpreadConstraints: [{maxSkew: 2}]", controllerKey, "{..maxSkew}", "2"},
 		{"serviceAccount: {annotations: {a: b}}", "ServiceAccount" + name, "{.metadata.annotations.a}", "b"},
+		{
+			"{serviceAccount: {name: ml.ops}, admissionPolicy: {enabled: true}}", "ValidatingAdmissionPolicy trainjob-controller-job-deadlines",
+			"{.spec.matchConditions[0].expression}", "request.userInfo.username.matches('^system:serviceaccount:[^:]+:ml[.]ops$')",
+		},
 		{"podDisruptionBudget: {minAvailable: 50%}", "PodDisruptionBudget" + name, "{.spec.minAvailable}{.spec.maxUnavailable}", "50%"},
 		{
 			"networkPolicy: {egress: [{ports: [{port: 6443}]}]}", "NetworkPolicy" + name, "{.spec.policyTypes[*]} {.spec.egress..port}", "Ingress Egress 6443",

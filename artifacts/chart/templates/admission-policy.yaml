@@ -1,4 +1,5 @@
 {{- $user := printf "system:serviceaccount:%s:%s" .Release.Namespace .Values.serviceAccount.name }}
+{{- $pattern := printf "[^:]+:%s$" (replace "." "[.]" .Values.serviceAccount.name) }}
 {{- $paths := list }}
 {{- if .Values.admissionPolicy.enabled }}
 {{- range $path, $_ := .Files.Glob "files/admission-policy/*.yaml" }}
@@ -9,7 +10,8 @@
 {{- $paths = append $paths "files/force-delete-pods-policy.yaml" }}
 {{- end }}
 {{- range $paths }}
-{{- range $.Files.Get . | replace "system:serviceaccount:trainjob-system:trainjob-controller" $user | splitList "\n---\n" }}
+{{- $text := $.Files.Get . | replace "system:serviceaccount:trainjob-system:trainjob-controller" $user | replace "[^:]+:trainjob-controller$" $pattern }}
+{{- range splitList "\n---\n" $text }}
 {{- with fromYaml . }}
 ---
 {{ include "trainjob-controller.manifest" (dict "root" $ "object" .) }}
