@@ -17,21 +17,25 @@ spec:
   # Match any namespace, because kustomize does not rewrite the expression when it moves the controller.
   - name: is-the-controller
     expression: request.userInfo.username.matches('^system:serviceaccount:[^:]+:trainjob-controller$')
+  variables:
+  - name: otherSpecFieldsUnchanged
+    expression: >-
+      dyn(object.spec).all(f, f == 'activeDeadlineSeconds' ||
+      (f in dyn(oldObject.spec) && dyn(object.spec)[f] == dyn(oldObject.spec)[f])) &&
+      dyn(oldObject.spec).all(f, f in dyn(object.spec))
+  - name: metadataUnchanged
+    expression: >-
+      object.metadata.?labels == oldObject.metadata.?labels &&
+      object.metadata.?annotations == oldObject.metadata.?annotations &&
+      object.metadata.?finalizers == oldObject.metadata.?finalizers &&
+      object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
   validations:
   - expression: >-
       oldObject.metadata.?ownerReferences.orValue([]).exists(r,
       r.kind == 'JobSet' && r.apiVersion.startsWith('jobset.x-k8s.io/'))
     message: the TrainJob controller may update only the Jobs of a JobSet
     reason: Forbidden
-  - expression: >-
-      object.spec.?activeDeadlineSeconds.orValue(0) == 1 &&
-      dyn(object.spec).all(f, f == 'activeDeadlineSeconds' ||
-      (f in dyn(oldObject.spec) && dyn(object.spec)[f] == dyn(oldObject.spec)[f])) &&
-      dyn(oldObject.spec).all(f, f in dyn(object.spec)) &&
-      object.metadata.?labels == oldObject.metadata.?labels &&
-      object.metadata.?annotations == oldObject.metadata.?annotations &&
-      object.metadata.?finalizers == oldObject.metadata.?finalizers &&
-      object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
+  - expression: object.spec.?activeDeadlineSeconds.orValue(0) == 1 && variables.otherSpecFieldsUnchanged && variables.metadataUnchanged
     message: the TrainJob controller may change only spec.activeDeadlineSeconds of a Job, and only to 1
     reason: Forbidden
 ---

@@ -37,22 +37,27 @@ spec:
         'system:serviceaccount:kube-system:generic-garbage-collector',
         'system:serviceaccount:kube-system:namespace-controller',
         'system:kube-controller-manager'])
-  validations:
-    # Allow no-op updates, which storage version migration uses to rewrite objects.
-    # Also allow restoring from a backup, which creates a snapshot without an owner and sets the owner
-    # later. That requires the custom verb restore on trainjobs/status. No request uses that verb, so only
-    # cluster-admin has it by default.
-    - expression: >-
+  variables:
+    # A restore from a backup creates a snapshot without an owner and sets the owner later. That requires the
+    # custom verb restore on trainjobs/status. No request uses that verb, so only cluster-admin has it by default.
+    - name: isRestore
+      expression: >-
         size((oldObject == null ? object : oldObject).metadata.?ownerReferences.orValue([])) == 0 &&
         authorizer.group('trainer.kubeflow.org').resource('trainjobs').subresource('status')
-        .namespace(request.namespace).check('restore').allowed() ||
-        request.operation == 'UPDATE' &&
+        .namespace(request.namespace).check('restore').allowed()
+    - name: dataUnchanged
+      expression: >-
         object.?data == oldObject.?data && object.?binaryData == oldObject.?binaryData &&
-        object.?immutable == oldObject.?immutable &&
+        object.?immutable == oldObject.?immutable
+    - name: metadataUnchanged
+      expression: >-
         object.metadata.?labels == oldObject.metadata.?labels &&
         object.metadata.?annotations == oldObject.metadata.?annotations &&
         object.metadata.?finalizers == oldObject.metadata.?finalizers &&
         object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
+  validations:
+    # Allow restores, and the no-op updates that storage version migration uses to rewrite objects.
+    - expression: variables.isRestore || request.operation == 'UPDATE' && variables.dataUnchanged && variables.metadataUnchanged
       reason: Forbidden
       messageExpression: >-
         'ConfigMap ' + (request.operation == 'DELETE' ? oldObject : object).metadata.name +
