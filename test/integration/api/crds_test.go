@@ -107,7 +107,7 @@ func TestKubectlExplain(t *testing.T) {
 		"trainjob.spec.suspend":                               "boolean",
 		"trainjob.spec.ttlSecondsAfterFinished":               "integer",
 		"trainingruntime.spec.mlPolicy":                       "numNodes",
-		"trainingruntime.spec.scheduling.disruptionMode":      "disrupts the pods together",
+		"trainingruntime.spec.scheduling.disruptionMode":      "evicts the pods together",
 		rjob + ".dependsOn":                                   "preceding",
 		rjob + ".template.spec.backoffLimit":                  "retries",
 		rjob + ".template.spec.template.spec.containers.args": "entrypoint",

@@ -249,11 +249,11 @@ var runtimeRules = map[string]rule{
 	"at most one dataset initializer": {
 		templateWithJobs([3]string{"t", "trainer", "1"}, [3]string{"a", "dataset-initializer", "1"}, [3]string{"b", "model-initializer", "1"}),
 		templateWithJobs([3]string{"t", "trainer", "1"}, [3]string{"a", "dataset-initializer", "1"}, [3]string{"b", "dataset-initializer", "1"}),
-		"trainjob-ancestor-step: dataset-initializer"},
+		"trainjob-ancestor-step=dataset-initializer"},
 	"at most one model initializer": {
 		templateWithJobs([3]string{"t", "trainer", "1"}, [3]string{"a", "dataset-initializer", "1"}, [3]string{"b", "model-initializer", "1"}),
 		templateWithJobs([3]string{"t", "trainer", "1"}, [3]string{"a", "model-initializer", "1"}, [3]string{"b", "model-initializer", "1"}),
-		"trainjob-ancestor-step: model-initializer"},
+		"trainjob-ancestor-step=model-initializer"},
 	"replicatedJobs must not be empty": {
 		``, `spec: {template: {spec: {replicatedJobs: []}}}`, "spec.template.spec.replicatedJobs: Invalid value"},
 	"mlPolicy without a template is invalid": {
