@@ -200,7 +200,10 @@ func TestHistoryLargeObjects(t *testing.T) {
 
 // This test is not parallel because it sets an environment variable.
 func TestHistoryLargeList(t *testing.T) {
-	const count, size = 200, 1_000_000
+	if harness.ShortOrLong(true, false) {
+		t.Skip("Skipping because this test creates 400 MB of ConfigMaps; run it with make test-long")
+	}
+	const count, size = 400, 1_000_000
 	t.Setenv("KUBE_FEATURE_WatchListClient", "false")
 	owner := newTenant(t, env.Namespace(t))
 	configMaps := env.Core.CoreV1().ConfigMaps(owner.namespace)
