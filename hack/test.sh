@@ -60,7 +60,7 @@ use_pinned_kubernetes() {
 integration_test() {
   # Some tests build these binaries. Compile them now, so that the compiler does not slow down other tests.
   go list -export -deps ./cmd/... ./test/slurm >/dev/null
-  race_test -p "${P:-2}" -count 1 -timeout 30m "$@"
+  race_test -p "${P:-3}" -count 1 -timeout 30m "$@"
 }
 
 # Each suite is a function named suite_NAME, which runs in a subshell.
