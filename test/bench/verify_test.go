@@ -54,7 +54,7 @@ func TestVerifySnapshot(t *testing.T) {
 		"valid":       {func(**corev1.ConfigMap) {}, ""},
 		"missing":     {func(cm **corev1.ConfigMap) { *cm = nil }, "has no snapshot"},
 		"wrong owner": {func(cm **corev1.ConfigMap) { (*cm).OwnerReferences[0].UID = "other" }, "is not owned"},
-		"no data":     {func(cm **corev1.ConfigMap) { (*cm).Data = nil }, "has no key"},
+		"no data":     {func(cm **corev1.ConfigMap) { (*cm).Data = nil }, "is missing data.runtime"},
 		"wrong runtime": {func(cm **corev1.ConfigMap) {
 			(*cm).Data[runtimesnapshot.DataKey] = strings.ReplaceAll((*cm).Data[runtimesnapshot.DataKey], "bench-", "other-")
 		}, "unexpected runtime other-"},
