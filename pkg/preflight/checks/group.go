@@ -153,7 +153,7 @@ func (c *checker) serveGroup(ctx context.Context) error {
 			go g.watch(conn)
 		}
 	}()
-	c.Logf("waiting for at least %d other pods to join", c.job.minPods-1)
+	c.Logf("waiting for the other pods to join")
 	joined := map[int]net.Conn{}
 	var lastCall <-chan time.Time
 	for expired := false; !expired && len(joined)+1 < c.job.requestedPods; {
