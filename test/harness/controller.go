@@ -200,7 +200,7 @@ func LogErrors(logFile string) ([]string, error) {
 	var found []string
 	for line := range strings.Lines(string(log)) {
 		errorLine := len(line) > 5 && line[0] == 'E' && line[1] >= '0' && line[1] <= '9'
-		if errorLine && namespaceNotFoundRegexp.MatchString(line) {
+		if errorLine && (namespaceNotFoundRegexp.MatchString(line) || leaseCanceledRegexp.MatchString(line)) {
 			continue
 		}
 		if errorLine || strings.Contains(line, "DATA RACE") || strings.Contains(line, "panic") {
@@ -211,6 +211,9 @@ func LogErrors(logFile string) ([]string, error) {
 }
 
 var namespaceNotFoundRegexp = regexp.MustCompile(`"Server rejected event \(will not retry!\)" err="namespaces \\"[^"]+\\" not found"`)
+
+// leaseCanceledRegexp matches the error that client-go logs if the controller stops during a Lease request.
+var leaseCanceledRegexp = regexp.MustCompile(`leaderelection\.go:.*context canceled`)
 
 func (c *Controller) tail() string {
 	log, err := os.ReadFile(c.LogFile)
