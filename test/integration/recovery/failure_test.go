@@ -3,6 +3,7 @@ package recovery
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -34,7 +35,8 @@ func TestLastFailure(t *testing.T) {
 	t.Log("Rank 2 raises an exception, but the resulting connection error of rank 0 is reported first")
 	f.setHoldAnnotation(pods[2], cluster.HoldTerminating)
 	f.setNotReady(pods[2], nil)
-	crashed := metav1.Now()
+	// Timestamps have a resolution of one second. An exit in the second of the pod's deletion is attributed to the deletion.
+	crashed := metav1.NewTime(time.Now().Add(-time.Second))
 	f.terminatePod(pods[0], 1, "Error", "RuntimeError: Connection closed by peer")
 	f.setNotReady(pods[2], func(status *corev1.PodStatus) {
 		status.Phase = corev1.PodFailed
