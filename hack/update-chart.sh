@@ -16,6 +16,5 @@ for dir in admission-policy crds runtimes; do
   rm "$chart/files/$dir/kustomization.yaml"
 done
 cp artifacts/monitoring/{dashboard.json,prometheus-rule.yaml} "$chart/files"
-cp artifacts/rbac/force-delete-pods/policy.yaml "$chart/files/force-delete-pods-policy.yaml"
 
 CGO_ENABLED=0 GOFLAGS='' go run $HELM_DOCS --chart-search-root "$chart" --sort-values-order file --log-level warning

@@ -2,4 +2,3 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
 - runtime-snapshots.yaml
-- job-deadlines.yaml

@@ -146,16 +146,6 @@ progress:
   # -- Run the progress server, which records training progress in the TrainJob status. Requires the webhook.
   enabled: false
 
-forceDeletePods:
-  # -- Force delete a TrainJob's terminating pods on unreachable nodes, so that it can restart. A pod on a
-  # partitioned node may keep running. Grants permission to read nodes and to delete such pods.
-  enabled: false
-
-preflight:
-  # -- How long to quarantine a node that fails preflight checks, such as `24h` (minimum `1m`). Grants
-  # permission to patch nodes. By default, nodes are not quarantined, and a rescheduled rank can return to the same node.
-  quarantineDuration: ""
-
 runtimes:
   # -- Install the bundled ClusterTrainingRuntimes. Requires `--wait` on the first `helm install`.
   enabled: false
@@ -175,8 +165,7 @@ userRoles:
   publicRuntimes: true
 
 admissionPolicy:
-  # -- Install ValidatingAdmissionPolicies that allow only the controller to modify runtime snapshots, and
-  # that restrict its updates of Jobs to their deadline.
+  # -- Install a ValidatingAdmissionPolicy that allows only the controller to modify runtime snapshots.
   enabled: false
 
 sdkVersion:

@@ -21,8 +21,6 @@ import (
 const allComponentsValues = `
 runtimes: {enabled: true}
 progress: {enabled: true}
-preflight: {quarantineDuration: 24h}
-forceDeletePods: {enabled: true}
 admissionPolicy: {enabled: true}
 sdkVersion: {enabled: true}
 history: {enabled: true, logLines: 100, tlsSecretName: trainjob-history-tls}
@@ -41,8 +39,6 @@ var overlayValues = map[string]string{
 // componentValues maps each component in artifacts/deploy/components to the equivalent Helm values, except for the
 // components used by the overlays.
 var componentValues = map[string]string{
-	"force-delete-pods":        "forceDeletePods: {enabled: true}",
-	"preflight":                "preflight: {quarantineDuration: 24h}",
 	"progress":                 "progress: {enabled: true}\n",
 	"sdk-version":              "sdkVersion: {enabled: true}\n",
 	"without-kubeflow-roles":   "userRoles: {kubeflow: false}\n",
@@ -226,10 +222,6 @@ func TestValues(t *testing.T) {
 		{"deploymentAnnotations: {a: b}", controllerKey, "{.metadata.annotations.a}", "b"},
 		{"topologySpreadConstraints: [{maxSkew: 2}]", controllerKey, "{..maxSkew}", "2"},
 		{"serviceAccount: {annotations: {a: b}}", "ServiceAccount" + name, "{.metadata.annotations.a}", "b"},
-		{
-			"{serviceAccount: {name: ml.ops}, admissionPolicy: {enabled: true}}", "ValidatingAdmissionPolicy trainjob-controller-job-deadlines",
-			"{.spec.matchConditions[0].expression}", "request.userInfo.username.matches('^system:serviceaccount:trainjob-system:ml[.]ops$')",
-		},
 		{"podDisruptionBudget: {minAvailable: 50%}", "PodDisruptionBudget" + name, "{.spec.minAvailable}{.spec.maxUnavailable}", "50%"},
 		{
 			"networkPolicy: {egress: [{ports: [{port: 6443}]}]}", "NetworkPolicy" + name, "{.spec.policyTypes[*]} {.spec.egress..port}", "Ingress Egress 6443",
@@ -262,6 +254,15 @@ func TestValues(t *testing.T) {
 				t.Errorf("%s: %s = %q, want %q", tc.key, tc.path, got, tc.want)
 			}
 		})
+	}
+}
+
+func TestAdmissionPolicyExemptsCustomServiceAccount(t *testing.T) {
+	all := template{values: "{serviceAccount: {name: ml.ops}, admissionPolicy: {enabled: true}}", namespace: "ml"}.objects(t)
+	const exemptions = `{.spec.matchConditions[?(@.name=="exclude-controllers")].expression}`
+	got := getField(t, all, "ValidatingAdmissionPolicy trainjob-runtime-snapshots", exemptions)
+	if want := "'system:serviceaccount:ml:ml.ops'"; !strings.Contains(got, want) {
+		t.Errorf("got expression %q, want it to contain %s", got, want)
 	}
 }
 
@@ -381,12 +382,10 @@ func TestInvalidValues(t *testing.T) {
 		"image: {tag: 'a b'}":                                    {"/image/tag", "a b"},
 		"image: {digest: 'sha256:12'}":                           {"/image/digest", "sha256:12"},
 		"imagePullSecrets: [registry]":                           {"/imagePullSecrets/0", "string", "object"},
-		"preflight: {quarantineDuration: a day}":                 {"/preflight/quarantineDuration", "a day"},
 		"runtimes: {preflightImage: 'A b'}":                      {"/runtimes/preflightImage", "A b"},
 		"runtimes: {enabled: true, names: [tf]}":                 {"runtimes.names", `"tf"`, "torch-distributed"},
 		"extraArgs: [v=4]":                                       {"/extraArgs/0", "v=4"},
 		"extraArgs: [--v=4, --webhook=false]":                    {"extraArgs[1]", "--webhook=false", "webhook.enabled"},
-		"extraArgs: [--preflight-quarantine=1h]":                 {"extraArgs[0]", "preflight.quarantineDuration"},
 		"extraArgs: [--leader-elect-resource-name=a]":            {"extraArgs[0]", "managed by the chart"},
 		"extraArgs: [--progress-server]":                         {"extraArgs[0]", "progress.enabled"},
 		"{webhook: {enabled: false}, progress: {enabled: true}}": {"progress.enabled requires webhook.enabled"},

@@ -32,7 +32,7 @@ func ApplyRBAC(ctx context.Context, c *cluster.Cluster) error {
 	rbac := filepath.Join(artifacts, "rbac")
 	for _, path := range []string{
 		filepath.Join(artifacts, "deploy", "base", "namespace.yaml"),
-		rbac, filepath.Join(rbac, "users"), filepath.Join(rbac, "webhook"), filepath.Join(rbac, "preflight-quarantine"), filepath.Join(rbac, "progress"),
+		rbac, filepath.Join(rbac, "users"), filepath.Join(rbac, "webhook"), filepath.Join(rbac, "progress"),
 	} {
 		if err := c.Apply(ctx, path); err != nil {
 			return fmt.Errorf("failed to apply RBAC manifests: %w", err)

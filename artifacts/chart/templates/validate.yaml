@@ -8,8 +8,6 @@
 {{- $reserved := dict
   "--webhook" "use webhook.enabled"
   "--webhook-cert-dir" "use webhook.certManager.enabled"
-  "--preflight-quarantine" "use preflight.quarantineDuration"
-  "--force-delete-pods-on-unreachable-nodes" "use forceDeletePods.enabled"
   "--progress-server" "use progress.enabled"
   "--bind-address" "remove it"
   "--webhook-bind-address" "remove it"

@@ -48,12 +48,6 @@ spec:
         {{- if .Values.progress.enabled }}
         - --progress-server
         {{- end }}
-        {{- if .Values.forceDeletePods.enabled }}
-        - --force-delete-pods-on-unreachable-nodes
-        {{- end }}
-        {{- with .Values.preflight.quarantineDuration }}
-        - --preflight-quarantine={{ . }}
-        {{- end }}
         {{- with .Values.watchNamespace }}
         - --watch-namespace={{ . }}
         {{- end }}

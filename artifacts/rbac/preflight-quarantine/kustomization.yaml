@@ -1,5 +1,0 @@
-# Additional permissions that --preflight-quarantine requires.
-apiVersion: kustomize.config.k8s.io/v1beta1
-kind: Kustomization
-resources:
-- roles.yaml
