@@ -73,7 +73,8 @@ func TestRun(t *testing.T) {
 		"unknown check":    {args: []string{"--skip=tcp"}, exitCode: 30, reason: "InvalidConfig", log: `--skip "tcp": must be one of gpu,`},
 		"unknown backend":  {env: []string{"PREFLIGHT_BACKEND=ncll"}, exitCode: 30, reason: "InvalidConfig", log: "must be auto, gloo or nccl"},
 		"invalid path":     {args: []string{"--storage-paths=/a:rw"}, exitCode: 30, reason: "InvalidConfig", log: "PATH[:ro][:optional]"},
-		"invalid nnodes":   {env: []string{"PET_NNODES=4:2"}, exitCode: 30, reason: "InvalidConfig", log: `PET_NNODES "4:2"`},
+		"invalid nnodes":   {env: []string{"PET_NNODES=0"}, exitCode: 30, reason: "InvalidConfig", log: `PET_NNODES "0"`},
+		"elastic":          {env: []string{"PET_NNODES=2:4"}, exitCode: 30, reason: "InvalidConfig", log: "elastic TrainJobs are not supported"},
 		"missing rank":     {env: []string{"PET_NNODES=2"}, exitCode: 30, reason: "InvalidConfig", log: "PET_NODE_RANK"},
 	} {
 		t.Run(name, func(t *testing.T) {

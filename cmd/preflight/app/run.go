@@ -47,8 +47,6 @@ func (o *options) addFlags(flags *pflag.FlagSet) {
 			"It also limits how long the api check retries.")
 	flags.DurationVar(&o.PeerTimeout, "peer-timeout", time.Hour,
 		"The maximum time to wait for the other pods. If the timeout expires, preflight reports a warning and continues.")
-	flags.DurationVar(&o.LastCallTimeout, "last-call-timeout", 2*time.Minute,
-		"The maximum time that an elastic TrainJob waits for its remaining pods after minNodes pods are ready for the all-reduce.")
 	flags.StringSliceVar(&o.StoragePaths, "storage-paths", nil,
 		"Comma-separated list of additional paths to check, in the format PATH[:ro][:optional]. "+
 			"Takes precedence over --mounts for the same path.")
@@ -71,10 +69,6 @@ func (o *options) addFlags(flags *pflag.FlagSet) {
 		"Comma-separated list of the training container's volume mount paths, in the format PATH[:ro]. Set by the controller.")
 	flags.StringVar(&o.TrainJobUID, "trainjob-uid", "",
 		"The UID of the TrainJob. Rank 0 accepts connections only from pods that send the same value. Set by the controller.")
-	flags.IntVar(&o.NumNodes, "num-nodes", 0,
-		"The current number of nodes of an elastic TrainJob. If 0, maxNodes is used. Set by the controller.")
-	flags.IntVar(&o.Reschedules, "reschedules", 0,
-		"The number of times the TrainJob has been rescheduled because of a failed preflight check. Set by the controller.")
 }
 
 // envVar returns the name of the environment variable for a flag.

@@ -11,14 +11,13 @@ import (
 	"time"
 )
 
-// Config is the configuration for the preflight checks. Skip through Reschedules are set by command-line flags.
+// Config is the configuration for the preflight checks. Skip through TrainJobUID are set by command-line flags.
 type Config struct {
 	Skip            []string
 	Require         []string
 	WarnOnly        []string
 	Timeout         time.Duration
 	PeerTimeout     time.Duration
-	LastCallTimeout time.Duration
 	StoragePaths    []string
 	DNSFallbackAddr string
 	Backend         string
@@ -28,8 +27,6 @@ type Config struct {
 	GPUCount        int
 	Mounts          []string
 	TrainJobUID     string
-	NumNodes        int
-	Reschedules     int
 
 	// Environ holds the container's environment variables as "key=value" strings.
 	Environ []string
@@ -85,10 +82,8 @@ func (c *Config) validate() error {
 type topology struct {
 	// rank is this pod's node rank.
 	rank int
-	// minPods and maxPods are the minimum and maximum number of pods. They are equal unless the TrainJob is elastic.
-	minPods, maxPods int
-	// requestedPods is the TrainJob's current size, or maxPods if it is unknown.
-	requestedPods int
+	// pods is the number of training pods.
+	pods int
 	// host is the address of rank 0, or "" if it is unknown.
 	host string
 	// port is the port that rank 0 listens on during training.
@@ -109,31 +104,24 @@ func (t topology) address(portOffset int) string {
 func (c *Config) topology() (topology, error) {
 	t := topology{host: c.Getenv("PET_MASTER_ADDR")}
 	port := cmp.Or(c.Getenv("PET_MASTER_PORT"), "29500")
-	if endpoint := c.Getenv("PET_RDZV_ENDPOINT"); endpoint != "" {
-		var err error
-		if t.host, port, err = net.SplitHostPort(endpoint); err != nil {
-			t.host, port = endpoint, "29400" // The default port for torchrun's c10d rendezvous backend.
-		}
-	}
 	// Atoi returns 0 for invalid input, which the range checks reject.
 	if t.port, _ = strconv.Atoi(port); t.port < 1 || t.port+torchPortOffset > 65535 {
-		return t, fmt.Errorf("invalid port %q in PET_MASTER_PORT or PET_RDZV_ENDPOINT: must be between 1 and 65533", port)
+		return t, fmt.Errorf("invalid PET_MASTER_PORT %q: must be between 1 and 65533", port)
 	}
 	nodes := cmp.Or(c.Getenv("PET_NNODES"), "1")
-	low, high, _ := strings.Cut(nodes, ":")
-	t.minPods, _ = strconv.Atoi(low)
-	t.maxPods, _ = strconv.Atoi(cmp.Or(high, low))
-	if t.minPods < 1 || t.maxPods < t.minPods {
-		return t, fmt.Errorf("invalid PET_NNODES %q: must be a positive number or MIN:MAX", nodes)
+	if strings.Contains(nodes, ":") {
+		return t, fmt.Errorf("invalid PET_NNODES %q: elastic TrainJobs are not supported; remove the preflight container", nodes)
 	}
-	t.requestedPods = min(max(cmp.Or(c.NumNodes, t.maxPods), t.minPods), t.maxPods)
-	if t.maxPods == 1 {
+	if t.pods, _ = strconv.Atoi(nodes); t.pods < 1 {
+		return t, fmt.Errorf("invalid PET_NNODES %q: must be a positive number", nodes)
+	}
+	if t.pods == 1 {
 		return t, nil
 	}
-	rank := cmp.Or(c.Getenv("PET_NODE_RANK"), c.Getenv("JOB_COMPLETION_INDEX"))
+	rank := c.Getenv("PET_NODE_RANK")
 	var err error
-	if t.rank, err = parseRank(rank); err != nil || t.rank < 0 || t.rank >= t.maxPods {
-		return t, fmt.Errorf("invalid PET_NODE_RANK or JOB_COMPLETION_INDEX %q: must be between 0 and %d", rank, t.maxPods-1)
+	if t.rank, err = parseRank(rank); err != nil || t.rank < 0 || t.rank >= t.pods {
+		return t, fmt.Errorf("invalid PET_NODE_RANK %q: must be between 0 and %d", rank, t.pods-1)
 	}
 	return t, nil
 }

@@ -18,9 +18,7 @@ import (
 
 const (
 	reasonNoAddress  = "NoAddress"
-	messageNoAddress = "neither PET_MASTER_ADDR nor PET_RDZV_ENDPOINT is set"
-	// reasonNoPeers indicates that a pod in an elastic TrainJob ran the distributed checks without any peers.
-	reasonNoPeers = "NoPeers"
+	messageNoAddress = "PET_MASTER_ADDR is not set"
 	// reasonPeerLost causes Run to recreate the group. It is internal and is never included in a report.
 	reasonPeerLost = "PeerLost"
 
@@ -34,7 +32,7 @@ const (
 // the checks after all pods have joined and broadcasts the result. This ensures that all pods retry together, and that
 // no pod starts training before the checks have finished on its peers.
 type group struct {
-	// rank is this pod's rank within the group. In an elastic TrainJob, it can be lower than the pod's index.
+	// rank and size are those of the TrainJob, or 0 and 1 if the pod runs the checks without its peers.
 	rank, size int
 	// incomplete is the result to report if the checks pass but some peers did not join.
 	incomplete *report.Result
@@ -50,7 +48,7 @@ type messageKind string
 
 const (
 	msgHello    messageKind = "hello"    // Sent to rank 0 to join the group. Rank is the sender's pod index, and UID identifies its TrainJob.
-	msgStart    messageKind = "start"    // Sent by rank 0 with the receiver's assigned Rank and the group Size.
+	msgStart    messageKind = "start"    // Sent by rank 0 when all pods have joined.
 	msgResult   messageKind = "result"   // Sent to rank 0 with the sender's Result when its check finishes.
 	msgAbort    messageKind = "abort"    // Sent by rank 0 after a failure. Receivers cancel the check and send a result.
 	msgDecision messageKind = "decision" // Sent by rank 0 when all pods finish, with the Rank and Result of any failure.
@@ -61,7 +59,6 @@ type message struct {
 	Kind   messageKind   `json:"kind"`
 	UID    string        `json:"uid,omitempty"`
 	Rank   int           `json:"rank"`
-	Size   int           `json:"size"`
 	Result report.Result `json:"finding"`
 }
 
@@ -115,7 +112,7 @@ func (c *checker) joinGroup(ctx context.Context) (err error) {
 	waitCtx, cancel := context.WithDeadline(ctx, c.peerDeadline)
 	defer cancel()
 	switch {
-	case c.job.maxPods == 1:
+	case c.job.pods == 1:
 	case c.job.host == "":
 		c.group.incomplete = new(skip(reasonNoAddress, messageNoAddress))
 	case c.job.rank == 0:
@@ -140,7 +137,7 @@ func (c *checker) peerTimeoutResult() report.Result {
 		"check whether the other pods are unschedulable or cannot pull their image")
 }
 
-// serveGroup runs on rank 0. It accepts connections from the other pods and assigns their ranks.
+// serveGroup runs on rank 0. It waits until all other pods have connected.
 func (c *checker) serveGroup(ctx context.Context) error {
 	g := c.group
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", ":"+strconv.Itoa(c.job.port+groupPortOffset))
@@ -155,22 +152,13 @@ func (c *checker) serveGroup(ctx context.Context) error {
 	}()
 	c.Logf("waiting for the other pods to join")
 	joined := map[int]net.Conn{}
-	var lastCall <-chan time.Time
-	for expired := false; !expired && len(joined)+1 < c.job.requestedPods; {
-		if len(joined)+1 < c.job.minPods {
-			lastCall = nil
-		} else if lastCall == nil {
-			c.Logf("waiting up to %s for all %d requested pods", c.LastCallTimeout, c.job.requestedPods)
-			lastCall = time.After(c.LastCallTimeout)
-		}
+	for len(joined)+1 < c.job.pods {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-lastCall:
-			expired = true
 		case e := <-g.events:
 			maps.DeleteFunc(joined, func(_ int, conn net.Conn) bool { return conn == e.from })
-			if e.err != nil || e.Kind != msgHello || e.UID != c.TrainJobUID || e.Rank < 1 || e.Rank >= c.job.maxPods {
+			if e.err != nil || e.Kind != msgHello || e.UID != c.TrainJobUID || e.Rank < 1 || e.Rank >= c.job.pods {
 				e.from.Close()
 				continue
 			}
@@ -181,14 +169,11 @@ func (c *checker) serveGroup(ctx context.Context) error {
 			c.Logf("rank %d joined", e.Rank)
 		}
 	}
-	g.size = len(joined) + 1
-	for i, index := range slices.Sorted(maps.Keys(joined)) {
-		g.peers = append(g.peers, joined[index])
-		send(message{Kind: msgStart, Rank: i + 1, Size: g.size}, joined[index])
+	g.size = c.job.pods
+	for rank := 1; rank < g.size; rank++ {
+		g.peers = append(g.peers, joined[rank])
 	}
-	if g.size == 1 && c.job.requestedPods > 1 {
-		g.incomplete = new(skip(reasonNoPeers, "no other pod has started"))
-	}
+	send(message{Kind: msgStart}, g.peers...)
 	return nil
 }
 
@@ -211,13 +196,10 @@ func (c *checker) connectToGroup(ctx context.Context) error {
 				case e = <-g.events:
 				}
 				if e.err == nil && e.Kind == msgStart {
-					g.rank, g.size, g.peers = e.Rank, e.Size, []net.Conn{conn}
+					g.rank, g.size, g.peers = c.job.rank, c.job.pods, []net.Conn{conn}
 					return nil
 				}
 			}
-		case refused && c.probePort(ctx, c.job.address(0)) == nil:
-			g.incomplete = new(skip(reasonNoPeers, "the other pods are already training"))
-			return nil
 		case !refused && !isNotFound(err) && time.Now().After(deadline):
 			return err
 		}

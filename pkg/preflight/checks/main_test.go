@@ -33,15 +33,14 @@ func newConfig(t *testing.T, scripts map[string]string, environ ...string) Confi
 		writeFile(t, filepath.Join(root, "bin", name), "#!/bin/sh\nPATH=/usr/bin:/bin\n"+script)
 	}
 	return Config{
-		Timeout:         testTimeout,
-		PeerTimeout:     testTimeout,
-		LastCallTimeout: testTimeout,
-		Backend:         "auto",
-		GPUCount:        -1,
-		Environ:         append([]string{"PATH=" + filepath.Join(root, "bin")}, environ...),
-		Root:            root,
-		RetryDelay:      time.Millisecond,
-		Logf:            t.Logf,
+		Timeout:     testTimeout,
+		PeerTimeout: testTimeout,
+		Backend:     "auto",
+		GPUCount:    -1,
+		Environ:     append([]string{"PATH=" + filepath.Join(root, "bin")}, environ...),
+		Root:        root,
+		RetryDelay:  time.Millisecond,
+		Logf:        t.Logf,
 	}
 }
 
@@ -142,13 +141,12 @@ func freePorts(t *testing.T) int {
 	}
 }
 
-// jobEnv returns the environment variables for a pod on localhost. The TrainJob is elastic if nodes has the form MIN:MAX.
+// jobEnv returns the environment variables for a pod on localhost.
 func jobEnv(port int, nodes string, rank int) []string {
-	if strings.Contains(nodes, ":") {
-		return []string{
-			"PET_NNODES=" + nodes, "PET_RDZV_BACKEND=c10d", fmt.Sprintf("PET_RDZV_ENDPOINT=127.0.0.1:%d", port),
-			"TORCH_DISABLE_SHARE_RDZV_TCP_STORE=1", fmt.Sprintf("JOB_COMPLETION_INDEX=%d", rank),
-		}
+	return []string{
+		"PET_NNODES=" + nodes,
+		"PET_MASTER_ADDR=127.0.0.1",
+		fmt.Sprintf("PET_MASTER_PORT=%d", port),
+		fmt.Sprintf("PET_NODE_RANK=%d", rank),
 	}
-	return []string{"PET_NNODES=" + nodes, "PET_MASTER_ADDR=127.0.0.1", fmt.Sprintf("PET_MASTER_PORT=%d", port), fmt.Sprintf("PET_NODE_RANK=%d", rank)}
 }

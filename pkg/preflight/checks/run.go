@@ -10,11 +10,6 @@ import (
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
-// maxNodeFaultReschedules is the maximum number of times to reschedule after a node fault. Other failures are rescheduled
-// only once. Reschedules are counted per TrainJob, so the higher limit prevents a few unrelated node faults from failing
-// the TrainJob.
-const maxNodeFaultReschedules = 3
-
 // check defines a preflight check and its retry policy, as specified in KEP-3416.
 type check struct {
 	name string
@@ -87,7 +82,7 @@ func Run(ctx context.Context, config Config) (report.Report, error) {
 	for len(results) < len(allChecks) {
 		result := c.runCheck(ctx, allChecks[len(results)], report.New(results).Outcome.WorseThan(report.Warning))
 		if result.Reason == reasonPeerLost {
-			// The replacement pod reruns all checks, so every pod must repeat the distributed checks.
+			// Losing a peer is not a failed check. Wait until this pod is stopped too, or until the peer connects again.
 			c.Logf("%s: lost connection to a peer pod, waiting for it to reconnect", result.Name)
 			c.leaveGroup()
 			results = results[:slices.Index(Names(), "nccl")]
@@ -100,7 +95,7 @@ func Run(ctx context.Context, config Config) (report.Report, error) {
 		r.ExitCode, r.Outcome, r.Scope, r.Hint = report.ExitSignal, report.Skipped, "", ""
 		r.Reason, r.Message = report.ReasonTerminated, "preflight was terminated by a signal"
 	}
-	r.Rank, r.NumNodes = &c.job.rank, c.job.maxPods
+	r.Rank, r.NumNodes = &c.job.rank, c.job.pods
 	return r, nil
 }
 
@@ -132,7 +127,7 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 	}
 	entry.DurationMS = time.Since(start).Milliseconds()
 
-	notVerified := res.Status == report.StatusError || res.Status == report.StatusSkipped && res.Reason != reasonNoPeers
+	notVerified := res.Status == report.StatusError || res.Status == report.StatusSkipped
 	switch {
 	case ctx.Err() != nil:
 		res = skip(report.ReasonTerminated, "the check did not finish")
@@ -149,16 +144,6 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 		if entry.Attempts > 1 {
 			res.Message += fmt.Sprintf(" (failed %d times)", entry.Attempts)
 		}
-	}
-	limit := 1
-	if res.Scope == report.ScopeNode {
-		limit = maxNodeFaultReschedules
-	}
-	// An elastic TrainJob replaces pods individually, so the first pod of a rank may see the reschedules of other ranks.
-	firstPod := c.Getenv("JOB_INDEX_FAILURE_COUNT") == "0"
-	if res.Outcome == report.Reschedule && c.Reschedules >= limit && !firstPod {
-		res.Outcome = report.Fatal
-		res.Message += " (reschedule limit reached)"
 	}
 	if res.Outcome.WorseThan(report.Warning) && isListed(c.WarnOnly) {
 		res.Outcome = report.Warning

@@ -58,27 +58,6 @@ func TestFailureHandling(t *testing.T) {
 		expectExitCode(t, r, report.ExitReschedule, report.Reschedule)
 		expectResult(t, getCheck(r, "api"), report.Warning, report.ScopeCluster, "APIUnreachable")
 	})
-	t.Run("fails after one reschedule if the scope is Unknown", func(t *testing.T) {
-		config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, "recorded-not-loaded")})
-		config.GPUCount, config.Reschedules = 1, 1
-		expectResult(t, runCheck(t, "gpu", config), report.Fatal, report.ScopeUnknown, "DriverNotLoaded")
-	})
-	t.Run("the first pod of an elastic rank ignores the reschedules of other ranks", func(t *testing.T) {
-		for failures, want := range map[string]report.Outcome{"0": report.Reschedule, "1": report.Fatal} {
-			config := newConfig(t, map[string]string{"nvidia-smi": fakeSMI(t, "recorded-not-loaded")}, "JOB_INDEX_FAILURE_COUNT="+failures)
-			config.GPUCount, config.Reschedules = 1, 1
-			expectResult(t, runCheck(t, "gpu", config), want, report.ScopeUnknown, "DriverNotLoaded")
-		}
-	})
-	t.Run("fails after three reschedules for a node fault", func(t *testing.T) {
-		config := newLostGPUConfig(t)
-		config.Reschedules = 2
-		expectExitCode(t, startChecks(t.Context(), t, config)(), report.ExitReschedule, report.Reschedule)
-		config.Reschedules = 3
-		r := startChecks(t.Context(), t, config)()
-		expectExitCode(t, r, report.ExitStop, report.Fatal)
-		expectResult(t, getCheck(r, "gpu"), report.Fatal, report.ScopeNode, "GPULost")
-	})
 	t.Run("--warn-only turns a failure into a warning", func(t *testing.T) {
 		config := withChecks(newLostGPUConfig(t), "gpu")
 		config.WarnOnly = []string{"gpu"}
@@ -268,58 +247,19 @@ func TestGroup(t *testing.T) {
 		expectExitCode(t, startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "2", 1), ""))(), report.ExitPass, report.Pass)
 		expectExitCode(t, first(), report.ExitPass, report.Pass)
 	})
-	t.Run("an elastic TrainJob starts when all requested pods have joined", func(t *testing.T) {
+	t.Run("each pod runs the checks with its own rank", func(t *testing.T) {
 		t.Parallel()
 		port := freePorts(t)
-		var waiting atomic.Bool
-		config := newPodConfig(t, jobEnv(port, "1:4", 0), "")
-		config.NumNodes, config.LastCallTimeout = 2, 2*config.PeerTimeout
-		config.Logf = func(format string, _ ...any) {
-			waiting.CompareAndSwap(false, strings.Contains(format, "requested pods"))
+		var pods []func() report.Report
+		for rank := range 3 {
+			expectRank := fmt.Sprintf(`case "$*" in *"--pods 3 --pod %d" | *"--nnodes 3 --node_rank %[1]d "*) ;; *) exit 1 ;; esac`, rank)
+			pods = append(pods, startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "3", rank), expectRank)))
 		}
-		first := startChecks(t.Context(), t, config)
-		waitFor(t, "rank 0 is waiting for the requested pods", waiting.Load)
-		second := startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "1:4", 1), ""))
-		for _, r := range []report.Report{first(), second()} {
+		for _, wait := range pods {
+			r := wait()
 			expectExitCode(t, r, report.ExitPass, report.Pass)
-			expectMessage(t, getCheck(r, "nccl"), "in 2 pods")
+			expectMessage(t, getCheck(r, "torchrun"), "in 3 pods")
 		}
-	})
-	t.Run("a single elastic pod skips the all-reduce only if more pods were requested", func(t *testing.T) {
-		t.Parallel()
-		config := newPodConfig(t, jobEnv(freePorts(t), "1:4", 0), "")
-		config.NumNodes = 1
-		expectResult(t, runCheck(t, "nccl", config), report.Pass, "", "Passed")
-		config.NumNodes, config.LastCallTimeout = 2, time.Millisecond
-		expectResult(t, runCheck(t, "nccl", config), report.Skipped, "", reasonNoPeers)
-	})
-	t.Run("an elastic TrainJob starts with its minimum number of pods", func(t *testing.T) {
-		t.Parallel()
-		port := freePorts(t)
-		config := newPodConfig(t, jobEnv(port, "2:4", 0), "")
-		config.NumNodes, config.LastCallTimeout = 3, time.Millisecond
-		first := startChecks(t.Context(), t, config)
-		// The pod with index 2 must be assigned rank 1.
-		third := startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "2:4", 2),
-			`case "$*" in *"--pod 1" | *"--node_rank 1 "*) ;; *) exit 1 ;; esac`))
-		for _, r := range []report.Report{first(), third()} {
-			expectExitCode(t, r, report.ExitPass, report.Pass)
-			expectMessage(t, getCheck(r, "torchrun"), "in 2 pods")
-		}
-	})
-	t.Run("a pod that joins a running elastic TrainJob runs checks locally", func(t *testing.T) {
-		t.Parallel()
-		port := freePorts(t)
-		rendezvous, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer rendezvous.Close()
-		config := newPodConfig(t, jobEnv(port, "2:4", 3), "")
-		config.Require = []string{"nccl"}
-		expectResult(t, runCheck(t, "nccl", config), report.Skipped, "", reasonNoPeers)
-		expectResult(t, runCheck(t, "nccl", newPodConfig(t, jobEnv(port, "2:4", 3), crash)),
-			report.Reschedule, report.ScopeUnknown, "AllReduceFailed")
 	})
 	t.Run("pods wait for peers even if PyTorch is not installed", func(t *testing.T) {
 		t.Parallel()

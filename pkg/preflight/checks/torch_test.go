@@ -88,20 +88,17 @@ if any(arg.endswith("allreduce.py") for arg in sys.argv[:1]):
 		return "PYTHONPATH=" + dir
 	}
 
-	for _, nodes := range []string{"2", "1:3"} {
-		t.Run("passes with nnodes "+nodes, func(t *testing.T) {
-			port := freePorts(t)
-			config := pod(t, jobEnv(port, nodes, 0))
-			config.NumNodes = 2
-			first, second := startChecks(t.Context(), t, config), startChecks(t.Context(), t, pod(t, jobEnv(port, nodes, 1)))
-			for _, r := range []report.Report{first(), second()} {
-				expectExitCode(t, r, report.ExitPass, report.Pass)
-				expectMessage(t, getCheck(r, "nccl"), "over gloo with 2 processes in 2 pods")
-				expectMessage(t, getCheck(r, "torchrun"), "over gloo with 2 processes in 2 pods")
-				t.Log("\n" + r.Text())
-			}
-		})
-	}
+	t.Run("passes with two pods", func(t *testing.T) {
+		port := freePorts(t)
+		first := startChecks(t.Context(), t, pod(t, jobEnv(port, "2", 0)))
+		second := startChecks(t.Context(), t, pod(t, jobEnv(port, "2", 1)))
+		for _, r := range []report.Report{first(), second()} {
+			expectExitCode(t, r, report.ExitPass, report.Pass)
+			expectMessage(t, getCheck(r, "nccl"), "over gloo with 2 processes in 2 pods")
+			expectMessage(t, getCheck(r, "torchrun"), "over gloo with 2 processes in 2 pods")
+			t.Log("\n" + r.Text())
+		}
+	})
 	t.Run("measures the bandwidth within one pod", func(t *testing.T) {
 		config := pod(t, jobEnv(freePorts(t), "1", 0))
 		config.MinBusBandwidth = 0.001

@@ -8,7 +8,7 @@ const (
 	Kind       = "PreflightReport"
 )
 
-// Exit codes of the binary. They must never change, because the failure policies of running TrainJobs depend on them.
+// Exit codes of the binary. They must never change, because the controller and the failure policies of custom runtimes depend on them.
 const (
 	ExitPass       = 0
 	ExitRetry      = 20 // Reserved by KEP-3416. Unused, because retries are performed in-process.
@@ -79,7 +79,7 @@ func (o Outcome) Action() Action {
 type Scope string
 
 const (
-	// ScopeNode indicates a fault on the Kubernetes node. It is the only scope that can cause the node to be quarantined.
+	// ScopeNode indicates a fault on the Kubernetes node. It is the only scope that makes the controller exclude the node.
 	ScopeNode Scope = "Node"
 	// ScopeJob indicates that the TrainJob, its runtime or its image is misconfigured.
 	ScopeJob Scope = "Job"
@@ -141,7 +141,7 @@ type Report struct {
 	Version string `json:"version"`
 	Node    string `json:"node,omitempty"`
 	Rank    *int   `json:"rank,omitempty" jsonschema:"minimum=0"`
-	// NumNodes is the number of training nodes, or the maximum for an elastic TrainJob.
+	// NumNodes is the number of training nodes.
 	NumNodes int     `json:"numNodes,omitempty" jsonschema:"minimum=1"`
 	Checks   []Check `json:"checks,omitempty"`
 }
