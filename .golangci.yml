@@ -44,7 +44,7 @@ linters:
             - sigs.k8s.io/jobset/api/
         pure:
           files:
-            - "${config-path}/pkg/{cli/restore,inspect,preflight/report,render,runtimesnapshot,trainjob,util/untrusted,webhook/validation}/**"
+            - "${config-path}/pkg/{inspect,preflight/report,render,runtimesnapshot,trainjob,util/untrusted,webhook/validation}/**"
             - "!$test"
           allow:
             - $gostd
@@ -122,7 +122,7 @@ linters:
       - path: ^test/fakes/
         linters: [unparam]
       # Only the pure packages are forbidden to read the clock.
-      - path-except: ^pkg/(cli/restore|inspect|preflight/report|render|runtimesnapshot|trainjob|util/untrusted|webhook/validation)/
+      - path-except: ^pkg/(inspect|preflight/report|render|runtimesnapshot|trainjob|util/untrusted|webhook/validation)/
         linters: [forbidigo]
 formatters:
   enable:

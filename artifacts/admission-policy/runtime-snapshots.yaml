@@ -38,7 +38,7 @@ spec:
         'system:serviceaccount:kube-system:namespace-controller',
         'system:kube-controller-manager'])
   variables:
-    # A restore from a backup creates a snapshot without an owner and sets the owner later. That requires the
+    # A backup tool restores a snapshot without an owner, and an administrator deletes it later. Both require the
     # custom verb restore on trainjobs/status. No request uses that verb, so only cluster-admin has it by default.
     - name: isRestore
       expression: >-

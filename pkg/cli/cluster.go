@@ -20,7 +20,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
-	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/rest"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	jobsetclient "sigs.k8s.io/jobset/client-go/clientset/versioned/typed/jobset/v1alpha2"
@@ -40,7 +39,6 @@ type cluster struct {
 	core      kubernetes.Interface
 	jobSets   jobsetclient.JobsetV1alpha2Interface
 	dynamic   dynamic.Interface
-	metadata  metadata.Interface
 
 	// changed is signaled when a watched object changes. It is nil unless the command is watching for changes.
 	changed chan struct{}
@@ -56,13 +54,12 @@ func (o *options) connect() (*cluster, error) {
 	config.QPS, config.Burst = 100, 200
 	config.WarningHandler = rest.NewWarningWriter(o.ErrOut, rest.WarningWriterOptions{Deduplicate: true})
 	c := &cluster{}
-	var errs [6]error
+	var errs [5]error
 	c.namespace, _, errs[0] = o.config.ToRawKubeConfigLoader().Namespace()
 	c.trainer, errs[1] = trainerclient.NewForConfig(config)
 	c.core, errs[2] = kubernetes.NewForConfig(config)
 	c.jobSets, errs[3] = jobsetclient.NewForConfig(config)
 	c.dynamic, errs[4] = dynamic.NewForConfig(config)
-	c.metadata, errs[5] = metadata.NewForConfig(config)
 	return c, cmp.Or(errs[:]...)
 }
 

@@ -59,9 +59,8 @@ func NewCommand(streams genericiooptions.IOStreams) *cobra.Command {
 		Short: "Inspect and manage TrainJobs",
 		Long: `Inspect and manage Kubeflow TrainJobs.
 
-Find out why a TrainJob is pending, print its logs, see where its pod configuration comes
-from, and suspend, resume, rerun or restore it. The plugin uses your kubeconfig credentials
-and reports any permissions that you are missing.`,
+Find out why a TrainJob is pending, print its logs, and suspend, resume or rerun it.
+The plugin uses your kubeconfig credentials and reports any permissions that you are missing.`,
 		Example: `  # Show the status of the TrainJob bert
   kubectl trainjob status bert
 
@@ -81,9 +80,8 @@ and reports any permissions that you are missing.`,
 	o.config.AddFlags(cmd.PersistentFlags())
 	cmd.PersistentFlags().StringVar(&o.deadlineFrom, "active-deadline-from", string(trainjob.DeadlineFromCreation),
 		"Start time for activeDeadlineSeconds. One of: (creation, resume). Must match the value set on the controller.")
-	cmd.AddCommand(newListCommand(o), newStatusCommand(o), newWatchCommand(o), newRenderCommand(o), newWhereCommand(o), newLogsCommand(o),
-		newSuspendCommand(o), newResumeCommand(o), newRerunCommand(o), newTimelineCommand(o), newHistoryCommand(o),
-		newRestoreCommand(o), newVersionCommand(o))
+	cmd.AddCommand(newStatusCommand(o), newWatchCommand(o), newRenderCommand(o), newLogsCommand(o), newSuspendCommand(o),
+		newResumeCommand(o), newRerunCommand(o), newTimelineCommand(o), newHistoryCommand(o), newVersionCommand(o))
 	return cmd
 }
 

@@ -54,7 +54,7 @@ func newPrinter(format string) (printers.ResourcePrinter, error) {
 		}
 		return printer, err
 	}
-	return nil, errors.New("must be json, yaml, jsonpath=TEMPLATE, or another format listed in --help")
+	return nil, errors.New("must be json, yaml or jsonpath=TEMPLATE")
 }
 
 // formatSeconds formats a number of seconds as a human-readable duration.

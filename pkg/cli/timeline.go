@@ -17,27 +17,18 @@ func newTimelineCommand(o *options) *cobra.Command {
 		Short: "Show the timeline of a TrainJob",
 		Long: `Show the lifecycle of a TrainJob in chronological order.
 
-The timeline is built from the TrainJob, its JobSet, Jobs and pods, and their warning events.
-With -o svg, the command prints a chart with one row for the TrainJob and one for each pod.`,
+The timeline is built from the TrainJob, its JobSet, Jobs and pods, and their warning events.`,
 		Example: `  # Show the timeline of the TrainJob bert
-  kubectl trainjob timeline bert
-
-  # Save it as a chart
-  kubectl trainjob timeline bert -o svg > bert.svg`,
+  kubectl trainjob timeline bert`,
 	}, func(ctx context.Context, c *cluster, name string) error {
 		objects, err := c.getObjects(ctx, name)
 		if err != nil {
 			return err
 		}
 		timeline := inspect.NewTimeline(objects, time.Now())
-		if output != "svg" {
-			return printAs(o.Out, output, timeline, func(out io.Writer) error { return printTimeline(out, timeline) })
-		}
-		printReadErrors(o.ErrOut, timeline.ReadErrors)
-		_, err = io.WriteString(o.Out, timeline.SVG())
-		return err
+		return printAs(o.Out, output, timeline, func(out io.Writer) error { return printTimeline(out, timeline) })
 	})
-	cmd.Flags().StringVarP(&output, "output", "o", "", "Output format. One of: (text, svg, json, yaml, jsonpath=TEMPLATE).")
+	cmd.Flags().StringVarP(&output, "output", "o", "", outputUsage)
 	return cmd
 }
 

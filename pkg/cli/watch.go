@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,20 +9,34 @@ import (
 	"math"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
+// watchOptions specifies the TrainJobs that the watch command shows.
+type watchOptions struct {
+	*options
+	names         []string
+	selector      string
+	allNamespaces bool
+	from          trainjob.DeadlineFrom
+}
+
 func newWatchCommand(o *options) *cobra.Command {
-	s := &listOptions{options: o}
-	return s.setupCommand(&cobra.Command{
+	s := &watchOptions{options: o}
+	cmd := &cobra.Command{
 		Use:   "watch [NAME...]",
 		Short: "Watch TrainJobs for changes",
 		Long: `Watch TrainJobs for changes.
@@ -37,10 +52,29 @@ code is 1 if any of them failed.`,
   # Watch the TrainJobs with the label project=nlp in all namespaces
   kubectl trainjob watch -l project=nlp -A`,
 		ValidArgsFunction: o.completeJobNames,
-	}, s.watch)
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			for _, arg := range args {
+				s.names = append(s.names, parseJobName(arg))
+			}
+			if s.from, err = s.parseDeadlineFrom(); err != nil {
+				return err
+			}
+			c, err := s.connect()
+			if err != nil {
+				return err
+			}
+			if s.allNamespaces {
+				c.namespace = metav1.NamespaceAll
+			}
+			return s.watch(cmd.Context(), c)
+		},
+	}
+	cmd.Flags().StringVarP(&s.selector, "selector", "l", "", "Selector (label query) to filter on, such as key1=value1,key2=value2.")
+	cmd.Flags().BoolVarP(&s.allNamespaces, "all-namespaces", "A", false, "If true, watch TrainJobs across all namespaces.")
+	return cmd
 }
 
-func (s *listOptions) watch(ctx context.Context, c *cluster) error {
+func (s *watchOptions) watch(ctx context.Context, c *cluster) error {
 	if len(s.names) > 0 && (s.selector != "" || s.allNamespaces) {
 		return errors.New("TrainJob names cannot be used with --selector or --all-namespaces")
 	}
@@ -68,8 +102,45 @@ func (s *listOptions) watch(ctx context.Context, c *cluster) error {
 	})
 }
 
+// read fetches the selected TrainJobs and their pods, and returns the status of each TrainJob.
+func (s *watchOptions) read(ctx context.Context, c *cluster) (statuses []*inspect.Status, err error) {
+	var jobs []trainer.TrainJob
+	if len(s.names) == 0 {
+		jobs, err = list[trainer.TrainJob](ctx, c, "trainjobs", c.trainer.TrainJobs(c.namespace), metav1.ListOptions{LabelSelector: s.selector})
+		if err != nil {
+			return nil, err
+		}
+		slices.SortFunc(jobs, func(a, b trainer.TrainJob) int {
+			return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+		})
+	}
+	for _, name := range s.names {
+		job, err := c.get(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		jobs = append(jobs, *job)
+	}
+	pods, podsErr := c.listPods(ctx, s.names...)
+	podsByJobSet := map[[2]string][]corev1.Pod{}
+	for _, pod := range pods {
+		key := [2]string{pod.Namespace, pod.Labels[jobset.JobSetNameKey]}
+		podsByJobSet[key] = append(podsByJobSet[key], pod)
+	}
+	statuses = make([]*inspect.Status, len(jobs))
+	for i := range jobs {
+		o := &inspect.Objects{Job: &jobs[i], Pods: podsByJobSet[[2]string{jobs[i].Namespace, jobs[i].Name}]}
+		if podsErr != nil {
+			o.ReadErrors = []string{"pods: " + describeError(podsErr)}
+		}
+		removeStaleObjects(o)
+		statuses[i] = inspect.NewStatus(o, s.from, time.Now())
+	}
+	return statuses, nil
+}
+
 // allFinished reports whether all named TrainJobs have finished, and whether any has failed.
-func (s *listOptions) allFinished(statuses []*inspect.Status) (done, failed bool) {
+func (s *watchOptions) allFinished(statuses []*inspect.Status) (done, failed bool) {
 	done = len(s.names) > 0
 	for _, status := range statuses {
 		done = done && (status.State == trainer.TrainJobComplete || status.State == trainer.TrainJobFailed)
@@ -82,7 +153,7 @@ func (s *listOptions) allFinished(statuses []*inspect.Status) (done, failed bool
 type renderer func(ctx context.Context, statuses []*inspect.Status, final bool) error
 
 // lineRenderer prints a line whenever a TrainJob changes.
-func (s *listOptions) lineRenderer() renderer {
+func (s *watchOptions) lineRenderer() renderer {
 	var last map[string]string
 	return func(_ context.Context, statuses []*inspect.Status, _ bool) error {
 		w, now, current := &writer{out: s.Out}, time.Now().UTC().Format(time.RFC3339), map[string]string{}
@@ -118,7 +189,7 @@ const (
 )
 
 // screenRenderer redraws the whole terminal in place.
-func (s *listOptions) screenRenderer(c *cluster, terminal *os.File) renderer {
+func (s *watchOptions) screenRenderer(c *cluster, terminal *os.File) renderer {
 	return func(ctx context.Context, statuses []*inspect.Status, final bool) (err error) {
 		var page strings.Builder
 		if len(s.names) == 1 {
@@ -126,7 +197,7 @@ func (s *listOptions) screenRenderer(c *cluster, terminal *os.File) renderer {
 				statuses[0] = inspect.NewStatus(objects, s.from, time.Now())
 			}
 			err = printStatus(&page, statuses[0], time.Now())
-		} else if err = s.print(&page, statuses, false); len(statuses) > 0 {
+		} else if err = s.printTable(&page, statuses); len(statuses) > 0 {
 			page.WriteString("\n")
 			for _, status := range statuses {
 				if _, cause := getReasonAndMessage(status); cause != "" {
@@ -148,6 +219,64 @@ func (s *listOptions) screenRenderer(c *cluster, terminal *os.File) renderer {
 		_, err = io.WriteString(terminal, cursorHome+fitToTerminal(page.String(), columns, rows)+clearBelow)
 		return err
 	}
+}
+
+// printTable prints a table with one row for each TrainJob.
+func (s *watchOptions) printTable(out io.Writer, statuses []*inspect.Status) error {
+	rows := [][]string{{"NAMESPACE", "NAME", "STATE", "REASON", "PODS", "RESTARTS", "PROGRESS", "AGE"}}
+	for _, status := range statuses {
+		var progress string
+		if p := status.Progress; p != nil && p.ProgressPercentage != nil {
+			progress = progressBar(*p.ProgressPercentage, 10)
+		}
+		reason, _ := getReasonAndMessage(status)
+		rows = append(rows, []string{
+			status.Namespace, status.Name, string(status.State), reason, formatPodCounts(status), fmt.Sprint(status.Restarts),
+			progress, formatAge(status.CreationTime, time.Now()),
+		})
+	}
+	if !s.allNamespaces {
+		for i := range rows {
+			rows[i] = rows[i][1:]
+		}
+	}
+	return printTable(out, rows)
+}
+
+// getReasonAndMessage returns the most specific reason for a TrainJob's state, and a message if it is blocked, stalled or failed.
+func getReasonAndMessage(s *inspect.Status) (reason, message string) {
+	switch {
+	case s.State == trainer.TrainJobFailed:
+		return s.Reason, s.Message
+	case s.Stall != nil:
+		return string(s.Stall.Reason), s.Stall.Message
+	case len(s.PendingReasons) > 0:
+		return s.PendingReasons[0].Reason, textIf(s.State != trainer.TrainJobSuspended, s.PendingReasons[0].Message)
+	}
+	return s.Reason, ""
+}
+
+// formatPodCounts summarizes a TrainJob's current pods by state, for example "3/4 ready, 1 succeeded".
+func formatPodCounts(s *inspect.Status) string {
+	states, ready := map[string]int{}, 0
+	for _, pod := range s.Pods {
+		states[pod.State]++
+		if pod.Ready && pod.State != "Terminating" {
+			ready++
+		}
+	}
+	var parts []string
+	active := len(s.Pods)
+	for _, state := range []string{"Succeeded", "Failed", "Terminating"} {
+		if n := states[state]; n > 0 {
+			active -= n
+			parts = append(parts, fmt.Sprintf("%d %s", n, strings.ToLower(state)))
+		}
+	}
+	if active > 0 {
+		parts = slices.Insert(parts, 0, fmt.Sprintf("%d/%d ready", ready, active))
+	}
+	return strings.Join(parts, ", ")
 }
 
 // hangingIndentRegexp matches a line's leading label and whitespace, which determine the indentation of its continuation lines.

@@ -15,7 +15,7 @@ import (
 
 func TestWatchWithoutTerminal(t *testing.T) {
 	var out bytes.Buffer
-	show := (&listOptions{options: &options{IOStreams: genericiooptions.IOStreams{Out: &out}}}).lineRenderer()
+	show := (&watchOptions{options: &options{IOStreams: genericiooptions.IOStreams{Out: &out}}}).lineRenderer()
 	pending := &inspect.Status{Name: "bert", State: trainer.TrainJobPending}
 	blocked := &inspect.Status{Name: "bert", State: trainer.TrainJobPending, Pods: []inspect.Pod{{Ready: true}, {}},
 		PendingReasons: []inspect.PendingReason{{Reason: "Unschedulable", Message: "no\nnodes"}}}
@@ -41,16 +41,16 @@ func TestWatchWithoutTerminal(t *testing.T) {
 
 func TestWatchExitOnFinish(t *testing.T) {
 	complete, failed := &inspect.Status{State: trainer.TrainJobComplete}, &inspect.Status{State: trainer.TrainJobFailed}
-	named := &listOptions{names: []string{"a"}}
+	named := &watchOptions{names: []string{"a"}}
 	for _, test := range []struct {
-		s            *listOptions
+		s            *watchOptions
 		statuses     []*inspect.Status
 		done, failed bool
 	}{
 		{named, []*inspect.Status{complete}, true, false},
 		{named, []*inspect.Status{complete, failed}, true, true},
 		{named, []*inspect.Status{failed, {State: trainer.TrainJobRunning}}, false, true},
-		{&listOptions{}, []*inspect.Status{complete}, false, false},
+		{&watchOptions{}, []*inspect.Status{complete}, false, false},
 	} {
 		if done, failed := test.s.allFinished(test.statuses); done != test.done || failed != test.failed {
 			t.Errorf("allFinished(%d statuses) = %t, %t, want %t, %t", len(test.statuses), done, failed, test.done, test.failed)

@@ -1,5 +1,5 @@
 // Package inspect summarizes a TrainJob and its related objects for display: the status and pending reasons
-// (NewStatus), the lifecycle over time (NewTimeline), and the source of each pod setting (Origins).
+// (NewStatus), and the lifecycle over time (NewTimeline).
 //
 // Only the TrainJob is required. Any other object can be missing because it was deleted, has not been created
 // yet, or could not be read. The package makes no API calls and does not read the clock: callers pass in the

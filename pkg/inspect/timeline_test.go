@@ -1,10 +1,7 @@
 package inspect
 
 import (
-	"encoding/xml"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -158,35 +155,5 @@ func TestTimelineClockSkew(t *testing.T) {
 				t.Errorf("%s: spans are out of order: %+v", row.Name, row.Spans)
 			}
 		}
-	}
-}
-
-func TestSVGEscaping(t *testing.T) {
-	o := makeRestartedJobObjects()
-	o.Job.Name = `<script>alert("1")</script>&`
-	svg := NewTimeline(o, builders.Time(100)).SVG()
-	if strings.Contains(svg, "<script") {
-		t.Error("the TrainJob name is not escaped")
-	}
-	if tick := `<text x="677.4" y="44" dy="-4" text-anchor="middle" fill="#606060">1m</text>`; !strings.Contains(svg, tick) {
-		t.Errorf("expected the SVG to contain the axis label %s, got:\n%s", tick, svg)
-	}
-	bars := 0
-	decoder := xml.NewDecoder(strings.NewReader(svg))
-	for {
-		token, err := decoder.Token()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			t.Fatalf("failed to parse the SVG: %v\n%s", err, svg)
-		}
-		if start, ok := token.(xml.StartElement); ok && start.Name.Local == "rect" {
-			bars++
-		}
-	}
-	// Expect the background, the legend, and three spans per attempt for both the TrainJob and the pod.
-	if want := 1 + 5 + 12; bars != want {
-		t.Errorf("got %d rectangles, want %d", bars, want)
 	}
 }

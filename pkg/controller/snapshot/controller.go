@@ -238,7 +238,7 @@ func checkOwner(job *trainer.TrainJob, cm *corev1.ConfigMap) error {
 	err := trainjob.CheckOwner(job, "ConfigMap", cm, trainer.ReasonSnapshotConflict)
 	if err != nil && metav1.GetControllerOfNoCopy(cm) == nil {
 		return trainjob.Errorf(trainer.ReasonSnapshotConflict,
-			`%v If the ConfigMap and TrainJob were restored from a backup, run "kubectl trainjob restore".`, err)
+			"%v If the TrainJob was restored from a backup, deleting the ConfigMap runs it again, even if it had finished.", err)
 	}
 	return err
 }

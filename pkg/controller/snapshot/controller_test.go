@@ -223,7 +223,7 @@ func TestSyncHandler(t *testing.T) {
 		foreign := withoutLabels(newSnapshotConfigMap(builders.TrainJob("a")))
 		foreign.OwnerReferences = nil
 		f.Set(torch, builders.TrainJob("a"), foreign)
-		f.expectSyncError(trainer.ReasonSnapshotConflict, "kubectl trainjob restore", create, get)
+		f.expectSyncError(trainer.ReasonSnapshotConflict, "restored from a backup", create, get)
 		f.expectSyncError(trainer.ReasonSnapshotConflict, "does not belong to this TrainJob", get)
 		f.ExpectCount(1, "snapshot_failures_total", "conflict")
 	})

@@ -1,11 +1,8 @@
 package kueue
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
@@ -49,47 +46,4 @@ func TestPluginRerun(t *testing.T) {
 		return ""
 	})
 	expectPluginOutput(t, namespace, "insufficient unused quota", "status", "a-3")
-}
-
-func TestPluginRestore(t *testing.T) {
-	t.Parallel()
-	namespace := env.Namespace(t)
-	createQueues(t, namespace, "spot")
-	env.NewRuntime(t, namespace, withCPU(harness.WithHeldPods(builders.TorchSpec()), "1"))
-	createQueuedTrainJob(t, namespace, "worker")
-	completeTrainJob(t, namespace, "worker")
-	createQueuedTrainJob(t, namespace, "running")
-	waitForRunningInPool(t, namespace, "running", "spot", 2)
-
-	// MultiKueue copies the status from the TrainJob in the worker cluster.
-	createQueuedTrainJob(t, namespace, "a", builders.ManagedBy(trainer.ManagedByMultiKueue))
-	saved := env.TrainJob(t, namespace, "worker").Status
-	harness.Eventually(t, harness.Timeout, func() string {
-		job := env.TrainJob(t, namespace, "a")
-		job.Status = saved
-		if _, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).UpdateStatus(t.Context(), job, metav1.UpdateOptions{}); err != nil {
-			return err.Error()
-		}
-		return ""
-	})
-	backup := filepath.Join(t.TempDir(), "backup.yaml")
-	if err := os.WriteFile(backup, []byte(env.Kubectl(t, "get", "trainjobs,configmaps", "-n", namespace, "-o", "yaml")), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	env.Kubectl(t, "delete", "trainjobs", "a", "running", "-n", namespace, "--cascade=foreground")
-
-	expectPluginOutput(t, namespace, "/a: restore status (state Complete)", "restore", "-f", backup, "--write")
-	waitForWorkload(t, namespace, "running", "Admitted")
-	waitForRunningInPool(t, namespace, "running", "spot", 2)
-	harness.Consistently(t, 2*time.Second, func() string {
-		status := env.TrainJob(t, namespace, "a").Status
-		if status.State != trainer.TrainJobComplete || !status.CompletionTime.Equal(saved.CompletionTime) {
-			return "expected state Complete with the saved completionTime, got state " + string(status.State)
-		}
-		if env.GetSnapshot(t, namespace, "a") != nil {
-			return "the placeholder ConfigMap was not deleted"
-		}
-		return ""
-	})
-	expectPluginOutput(t, namespace, "Nothing to restore", "restore", "-f", backup, "--write")
 }

@@ -1,6 +1,5 @@
-// Package migration tests how the controller adopts objects created by Kubeflow Trainer v2.3 and earlier,
-// and how TrainJobs are restored from a backup. It runs the real JobSet controller, scheduler and
-// kube-controller-manager.
+// Package migration tests how the controller adopts objects created by Kubeflow Trainer v2.3 and earlier.
+// It runs the real JobSet controller, scheduler and kube-controller-manager.
 package migration
 
 import (

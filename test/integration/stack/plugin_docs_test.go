@@ -21,10 +21,9 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-var updateDocs = flag.Bool("update", false, "update the example output and the image in docs/tasks/kubectl-plugin.md")
+var updateDocs = flag.Bool("update", false, "update the example output in docs/tasks/kubectl-plugin.md")
 
-// The namespace and objects used in the docs: a running TrainJob, an unschedulable TrainJob, and a TrainJob with a
-// dataset initializer.
+// The namespace and objects used in the docs: a running TrainJob and an unschedulable TrainJob.
 const (
 	docsNamespace = "team-a"
 	docsManifests = `
@@ -70,36 +69,6 @@ spec:
   trainer:
     command: [torchrun, train.py]
     resourcesPerNode: {limits: {nvidia.com/gpu: "80"}}
----
-apiVersion: trainer.kubeflow.org/v1alpha1
-kind: TrainingRuntime
-metadata: {name: torch-with-data, namespace: team-a}
-spec:
-  mlPolicy: {numNodes: 4, torch: {}}
-  template:
-    spec:
-      replicatedJobs:
-      - name: dataset-initializer
-        template:
-          metadata: {labels: {trainer.kubeflow.org/trainjob-ancestor-step: dataset-initializer}}
-          spec:
-            template:
-              metadata: {annotations: {trainjob.test/run-for: 6s}}
-              spec: {containers: [{name: dataset-initializer, image: example.com/fetch:1}]}
-      - name: node
-        dependsOn: [{name: dataset-initializer, status: Complete}]
-        template:
-          metadata: {labels: {trainer.kubeflow.org/trainjob-ancestor-step: trainer}}
-          spec:
-            template:
-              metadata: {annotations: {trainjob.test/run-for: 12s}}
-              spec: {containers: [{name: node, image: "example.com/train:3"}]}
----
-apiVersion: trainer.kubeflow.org/v1alpha1
-kind: TrainJob
-metadata: {name: vit, namespace: team-a}
-spec:
-  runtimeRef: {kind: TrainingRuntime, name: torch-with-data}
 `
 )
 
@@ -121,7 +90,6 @@ func TestPluginDocs(t *testing.T) {
 
 	p := loadDocsPage(t)
 	p.checkCommand(t, "status llama", "Waiting for the pods", "FailedScheduling")
-	p.checkCommand(t, "where bert -c node", "HTTPS_PROXY")
 	p.checkCommand(t, "logs bert", "loss")
 	runtimes := env.Trainer.TrainerV1alpha1().TrainingRuntimes(docsNamespace)
 	if _, err := runtimes.Patch(t.Context(), "torch", "application/json-patch+json",
@@ -132,14 +100,10 @@ func TestPluginDocs(t *testing.T) {
 	}
 	p.checkCommand(t, "render bert --diff", "train:4")
 	setProgress(t, docsNamespace, "bert", trainer.TrainerStatus{ProgressPercentage: new(int32(45))})
-	p.checkCommand(t, "list -l project=nlp", "45%", "Unschedulable")
 	screen, _ := startWatchInTerminal(t, 100, 8, "-l", "project=nlp", "-n", docsNamespace)
 	p.checkOutput(t, "watch -l project=nlp", func() string { return trimScreen(screen.String()) }, "45%", "llama")
 	p.checkCommand(t, "suspend bert", "suspended")
 	p.checkCommand(t, "rerun bert", "bert-2")
-
-	env.WaitForState(t, docsNamespace, "vit", trainer.TrainJobComplete, "", 3*harness.Timeout)
-	p.checkImage(t, "timeline.svg", expectOutput(t, docsNamespace, []string{"<svg"}, "timeline", "vit", "-o", "svg"))
 	p.close(t)
 }
 
@@ -232,27 +196,6 @@ func (p *docsPage) checkOutput(t *testing.T, command string, printed func() stri
 		return
 	}
 	t.Errorf("failed to find a console block for kubectl trainjob %s in the docs", command)
-}
-
-// checkImage checks that an image in the docs matches a newly rendered image, ignoring numbers.
-func (p *docsPage) checkImage(t *testing.T, name, rendered string) {
-	t.Helper()
-	file := filepath.Join(filepath.Dir(p.file), "..", "images", name)
-	documented, err := os.ReadFile(file)
-	if err != nil && !*updateDocs {
-		t.Fatal(err)
-	}
-	maskNumbers := func(svg string) string { return regexp.MustCompile(`([0-9.:TZ-]+[ms]?)+`).ReplaceAllString(svg, "0") }
-	diff := cmp.Diff(maskNumbers(string(documented)), maskNumbers(rendered))
-	if diff != "" && *updateDocs {
-		diff = ""
-		if err := os.WriteFile(file, []byte(rendered), 0o644); err != nil {
-			t.Error(err)
-		}
-	}
-	if diff != "" {
-		t.Errorf("image %s is out of date; run with -update if the change is intended (-docs +got):\n%s", name, diff)
-	}
 }
 
 // close reports documented commands that the test did not run, and writes the page if -update is set.

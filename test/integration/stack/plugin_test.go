@@ -3,7 +3,6 @@ package stack
 import (
 	"bytes"
 	"encoding/json"
-	"encoding/xml"
 	"fmt"
 	"io"
 	"net/http"
@@ -64,14 +63,9 @@ func TestPluginCommands(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	runtime := env.NewRuntime(t, namespace, withHeldPods(builders.TorchSpec()))
-	env.NewTrainJob(t, namespace, "a", builders.Deadline(3600), builders.TTL(7200), builders.Trainer(trainer.Trainer{
-		Env: []corev1.EnvVar{{Name: "MINE", Value: "yes"}},
-	}))
+	env.NewTrainJob(t, namespace, "a", builders.Deadline(3600), builders.TTL(7200))
 	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "", harness.Timeout)
 
-	if list := expectOutput(t, namespace, nil, "list"); !containsRow(list, "a", "Running", "PodsReady", "2/2") {
-		t.Errorf("list output does not show two ready pods:\n%s", list)
-	}
 	expectOutput(t, namespace, []string{"TrainJob " + namespace + "/a", "Running (PodsReady)", "unchanged since the snapshot",
 		"Deadline:  expires in ", "TTL:       120m after the TrainJob finishes", "a-node-0-0", "a-node-0-1"}, "status", "a")
 	var status inspect.Status
@@ -82,12 +76,6 @@ func TestPluginCommands(t *testing.T) {
 		t.Errorf("got status %+v, want two ready pods and no read errors or pending reasons", status)
 	}
 
-	where := expectOutput(t, namespace, nil, "where", "a", "-c", "node", "--type", "env")
-	for name, from := range map[string]string{"MINE": "TrainJob", "PET_NNODES": "framework"} {
-		if !containsRow(where, name, from) {
-			t.Errorf("expected the source of environment variable %s to be the %s:\n%s", name, from, where)
-		}
-	}
 	expectOutput(t, namespace, []string{"kind: JobSet", "PET_NNODES"}, "render", "a")
 	expectOutput(t, namespace, []string{`"kind": "List"`, `"kind": "JobSet"`}, "render", "a", "-o", "json")
 	// The file does not define a runtime, so the runtime is read from the cluster.
@@ -124,10 +112,6 @@ func TestPluginCommands(t *testing.T) {
 
 	expectOutput(t, namespace, []string{"created", "runtime snapshot created", "running for the first time", "Complete (AllJobsCompleted)"},
 		"timeline", "a")
-	svg := expectOutput(t, namespace, []string{"<svg"}, "timeline", "a", "-o", "svg")
-	if err := xml.Unmarshal([]byte(svg), new(struct{})); err != nil {
-		t.Errorf("invalid SVG: %v:\n%s", err, svg)
-	}
 	if _, errs, code := runPlugin(t, namespace, "resume", "a"); code != 1 || !strings.Contains(errs, "kubectl trainjob rerun") {
 		t.Errorf("got exit code %d for resuming a finished TrainJob, want 1 and an error that suggests rerun: %s", code, errs)
 	}
@@ -177,25 +161,10 @@ func TestPluginStatusPending(t *testing.T) {
 	env.NewTrainJob(t, namespace, "b", builders.Runtime(trainer.TrainingRuntimeKind, "missing"))
 	env.WaitForState(t, namespace, "b", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, harness.Timeout)
 	expectOutput(t, namespace, []string{"Waiting:   WaitingForRuntime", "TrainingRuntime missing, no snapshot yet; runtime not found"}, "status", "b")
-	for command, want := range map[string][]string{
-		"list":                              {"a", "Pending", "Unschedulable", "0/2"},
-		"list -A":                           {namespace, "b", "WaitingForRuntime"},
-		"list -o wide":                      {"a", harness.RuntimeName, "available:"},
-		"list --state pending":              {"b", "Pending"},
-		"list -o jsonpath={.items[*].name}": {"a", "b"},
-	} {
-		harness.Eventually(t, harness.Timeout, func() string { // the status can lag behind the pods
-			if out := expectOutput(t, namespace, nil, strings.Fields(command)...); !containsRow(out, want...) {
-				return fmt.Sprintf("output of %q has no line containing %q:\n%s", command, want, out)
-			}
-			return ""
-		})
-	}
-	for _, filter := range []string{"--state=Failed", "--selector=no=such"} {
-		if out, errs, code := runPlugin(t, namespace, "list", filter); code != 0 || out != "" || errs != "No TrainJobs found.\n" {
-			t.Errorf("list %s: got exit code %d, want 0 and no TrainJobs: %s%s", filter, code, out, errs)
-		}
-	}
+	table, _ := startWatchInTerminal(t, 120, 30, "-n", namespace)
+	waitForScreen(t, table, "a Pending Unschedulable 0/2 ready", "b Pending WaitingForRuntime")
+	everything, _ := startWatchInTerminal(t, 200, 1000, "-A")
+	waitForScreen(t, everything, namespace+" b Pending WaitingForRuntime")
 
 	// On a narrow terminal, the scheduler's message is wrapped rather than truncated.
 	cause := expectOutput(t, namespace, []string{"node affinity/selector"}, "status", "a", "-o", "jsonpath={.pendingReasons[0].message}")
@@ -284,7 +253,7 @@ func TestPluginLogs(t *testing.T) {
 	}
 	expectOutput(t, namespace, []string{"Running"}, "status", "trainjob.trainer.kubeflow.org/a", "-o", "jsonpath={.state}")
 	for command, want := range map[string]string{
-		"logs a --rank 9": "no pod with rank 9", "logs a -c nod": "must be one of node", "where a -c nod": "must be one of node",
+		"logs a --rank 9": "no pod with rank 9", "logs a -c nod": "must be one of node",
 		"logs": "exactly one TrainJob name is required", "watch pod/a": "invalid resource name",
 	} {
 		if _, errs, code := runPlugin(t, namespace, strings.Fields(command)...); code != 1 || !strings.Contains(errs, want) {
@@ -497,8 +466,8 @@ func TestPluginReplicaRanks(t *testing.T) {
 	env.NewRuntime(t, namespace, withHeldPods(spec))
 	env.NewTrainJob(t, namespace, "a")
 	harness.Eventually(t, harness.Timeout, func() string {
-		if out, errs, _ := runPlugin(t, namespace, "list"); !strings.Contains(out, "4/4 ready") {
-			return "list does not show four ready pods: " + out + errs
+		if out, errs, _ := runPlugin(t, namespace, "status", "a", "-o", "jsonpath={.pods[*].ready}"); out != "true true true true" {
+			return "status does not show four ready pods: " + out + errs
 		}
 		return ""
 	})
@@ -558,11 +527,11 @@ func TestPluginControlCharacters(t *testing.T) {
 	}
 	for _, command := range []string{
 		"status hostile", "status hostile -o json", "status hostile -o yaml", "status hostile -o jsonpath={.progress.metrics[0].value}",
-		"list -o json", "logs hostile", "where hostile", "timeline hostile", "render hostile -o json", "rerun hostile --dry-run",
+		"logs hostile", "timeline hostile", "render hostile -o json", "rerun hostile --dry-run",
 	} {
 		expectSanitized(strings.Fields(command)...)
 	}
-	expectSanitized("restore", "-f", controlSequenceText) // an error message
+	expectSanitized("render", "-f", controlSequenceText) // an error message
 
 	for _, format := range []string{"json", "yaml"} {
 		var copied trainer.TrainJob
