@@ -29,8 +29,8 @@ const (
 	// InitExitCodeAnnotation specifies the exit code of the init containers. A nonzero value fails the pod before its
 	// containers start.
 	InitExitCodeAnnotation = "trainjob.test/init-exit-code"
-	// FailingAttemptsAnnotation limits both exit code annotations to the first N attempts of a JobSet. If it is "1",
-	// the pod fails once and succeeds after the JobSet restarts.
+	// FailingAttemptsAnnotation limits both exit code annotations to the first N attempts. If it is "1", the pod fails
+	// once, and succeeds after a restart by JobSet or by the TrainJob controller.
 	FailingAttemptsAnnotation = "trainjob.test/failing-attempts"
 )
 

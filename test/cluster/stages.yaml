@@ -109,8 +109,9 @@ spec:
     - key: >-
         (.metadata.annotations["trainjob.test/init-exit-code"] // "0") as $code
         | (.metadata.annotations["trainjob.test/failing-attempts"] // "1000000" | tonumber) as $failing
-        | (.metadata.labels["jobset.sigs.k8s.io/restart-attempt"] // "0" | tonumber) as $attempt
-        | if $attempt < $failing then $code else "0" end
+        | (.metadata.labels["jobset.sigs.k8s.io/restart-attempt"] // "0" | tonumber) as $restarts
+        | (.metadata.labels["trainer.kubeflow.org/attempt"] // "1" | tonumber) as $attempt
+        | if $attempt + $restarts <= $failing then $code else "0" end
       operator: NotIn
       values: ["0"]
   delay:
@@ -146,8 +147,9 @@ spec:
     - key: >-
         (.metadata.annotations["trainjob.test/init-exit-code"] // "0") as $code
         | (.metadata.annotations["trainjob.test/failing-attempts"] // "1000000" | tonumber) as $failing
-        | (.metadata.labels["jobset.sigs.k8s.io/restart-attempt"] // "0" | tonumber) as $attempt
-        | if $attempt < $failing then $code else "0" end
+        | (.metadata.labels["jobset.sigs.k8s.io/restart-attempt"] // "0" | tonumber) as $restarts
+        | (.metadata.labels["trainer.kubeflow.org/attempt"] // "1" | tonumber) as $attempt
+        | if $attempt + $restarts <= $failing then $code else "0" end
       operator: In
       values: ["0"]
     - key: (.spec.initContainers == null) or (.status.initContainerStatuses != null)
@@ -218,8 +220,9 @@ spec:
       {{ $labels := or .metadata.labels dict }}
       {{ $code := or (index $annotations "trainjob.test/exit-code") "0" }}
       {{ $failing := or (index $annotations "trainjob.test/failing-attempts") "1000000" }}
-      {{ $attempt := or (index $labels "jobset.sigs.k8s.io/restart-attempt") "0" }}
-      {{ if ge (atoi $attempt) (atoi $failing) }}{{ $code = "0" }}{{ end }}
+      {{ $restarts := or (index $labels "jobset.sigs.k8s.io/restart-attempt") "0" }}
+      {{ $attempt := or (index $labels "trainer.kubeflow.org/attempt") "1" }}
+      {{ if gt (add (atoi $attempt) (atoi $restarts)) (atoi $failing) }}{{ $code = "0" }}{{ end }}
       {{ $succeeded := eq $code "0" }}
       phase: {{ if $succeeded }}Succeeded{{ else }}Failed{{ end }}
       conditions:
