@@ -43,9 +43,7 @@ func (m masker) mask(field string, value any) (masked any, changed bool) {
 				continue
 			}
 			text, _ := element.(string)
-			isValue := key == "value" && text != "" && (m.omitCommands && field == "env" || untrusted.IsSecret(name, text))
-			isAnnotation := field == "annotations" && (key == corev1.LastAppliedConfigAnnotation || untrusted.IsSecret(path.Base(key), text))
-			v[key] = maskChild(key, element, isValue || isAnnotation)
+			v[key] = maskChild(key, element, m.isSecretEntry(field, name, key, text))
 		}
 	case []any:
 		if m.omitCommands && (field == "command" || field == "args") && len(v) > 0 {
@@ -54,11 +52,32 @@ func (m masker) mask(field string, value any) (masked any, changed bool) {
 		previous := ""
 		for i, element := range v {
 			text, _ := element.(string)
-			followsFlag := strings.HasPrefix(previous, "-") && !strings.ContainsAny(previous, "= ") && !strings.HasPrefix(text, "--")
-			v[i], previous = maskChild(field, element, followsFlag && untrusted.IsSecret(previous, text)), text
+			v[i] = maskChild(field, element, isSecretArgument(previous, text))
+			previous = text
 		}
 	}
 	return value, changed
+}
+
+// isSecretEntry reports whether the entry key: text of a JSON object must be masked entirely. field is the name of the field
+// that holds the object, and name is the object's "name" entry, such as the name of an environment variable.
+func (m masker) isSecretEntry(field, name, key, text string) bool {
+	if key == "value" && text != "" {
+		isOmitted := m.omitCommands && field == "env"
+		if isOmitted || untrusted.IsSecret(name, text) {
+			return true
+		}
+	}
+	if field == "annotations" {
+		return key == corev1.LastAppliedConfigAnnotation || untrusted.IsSecret(path.Base(key), text)
+	}
+	return false
+}
+
+// isSecretArgument reports whether a command-line argument is the value of a preceding flag such as --token.
+func isSecretArgument(previous, argument string) bool {
+	followsFlag := strings.HasPrefix(previous, "-") && !strings.ContainsAny(previous, "= ") && !strings.HasPrefix(argument, "--")
+	return followsFlag && untrusted.IsSecret(previous, argument)
 }
 
 // maskObject returns a copy of object with secrets masked, or object itself if it contains none.

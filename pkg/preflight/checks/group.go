@@ -279,7 +279,11 @@ func (c *checker) runOnGroup(ctx context.Context, check func(context.Context) re
 		decision.Kind = msgDecision
 		send(decision, g.peers...)
 	}
+	return g.resultForPod(decision, localResult)
+}
 
+// resultForPod returns the result that this pod reports, given the decision of rank 0 and the pod's own result.
+func (g *group) resultForPod(decision message, localResult report.Result) report.Result {
 	res := decision.Result
 	switch {
 	case rootCauseScore(res) == 0:

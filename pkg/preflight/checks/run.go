@@ -112,19 +112,12 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 		return entry
 	}
 
-	start := time.Now()
-	var res, previous report.Result
-	var waited time.Duration
-	for delay := c.RetryDelay; ctx.Err() == nil; delay *= 2 {
-		entry.Attempts++
-		previous, res = res, check.run(c, ctx)
-		if res.Outcome != report.Retryable || entry.Attempts > check.retries || waited >= c.Timeout || earlierFailure || ctx.Err() != nil {
-			break
-		}
-		c.Logf("%s: warning: attempt %d failed, retrying in %s: %s", check.name, entry.Attempts, delay, res.Message)
-		sleep(ctx, delay)
-		waited += delay
+	if earlierFailure {
+		check.retries = 0
 	}
+	start := time.Now()
+	res, previous, attempts := c.runWithRetries(ctx, check)
+	entry.Attempts = attempts
 	entry.DurationMS = time.Since(start).Milliseconds()
 
 	notVerified := res.Status == report.StatusError || res.Status == report.StatusSkipped
@@ -150,6 +143,23 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 	}
 	entry.Result = res
 	return entry
+}
+
+// runWithRetries runs a check with exponential backoff until its outcome is not Retryable, or its retries or the timeout
+// are used up. It returns the results of the last two attempts, and the number of attempts.
+func (c *checker) runWithRetries(ctx context.Context, check check) (last, previous report.Result, attempts int) {
+	var waited time.Duration
+	for delay := c.RetryDelay; ctx.Err() == nil; delay *= 2 {
+		attempts++
+		previous, last = last, check.run(c, ctx)
+		if last.Outcome != report.Retryable || attempts > check.retries || waited >= c.Timeout || ctx.Err() != nil {
+			break
+		}
+		c.Logf("%s: warning: attempt %d failed, retrying in %s: %s", check.name, attempts, delay, last.Message)
+		sleep(ctx, delay)
+		waited += delay
+	}
+	return last, previous, attempts
 }
 
 // sleep blocks until the duration elapses or ctx is done.

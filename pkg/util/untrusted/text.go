@@ -154,44 +154,69 @@ func findSecret(name, text string) (start, end int) {
 	}
 	scheme := authSchemeRegexp.FindString(peek())
 	start += len(scheme)
-	value, isFlag := peek(), strings.HasPrefix(name, "--")
-	switch {
-	case !IsSecret(name, value), strings.HasPrefix(value, MaskedValue),
-		syntax == flagArgument && !isFlag,
-		syntax == listElement && (quote == "" || !isFlag && name != strings.ToUpper(name)),
-		syntax >= listElement && strings.HasPrefix(value, "--"),
-		syntax == mapEntry && (name == "key" || name == "keys"), // as in tolerations and selectors
-		quote == "" && expressionRegexp.MatchString(value),
-		quote == `"` && strings.HasPrefix(value, "$") && expressionRegexp.MatchString(value):
+	if !isSecretAssignment(name, syntax, quote, peek()) {
 		return 0, 0
 	}
-
-	rest := text[start:]
 	if quote != "" {
-		for i := 0; i < len(rest); i++ {
-			if strings.HasPrefix(rest[i:], quote) {
-				return start, start + i
-			}
-			if rest[i] == '\\' {
-				i++
-			}
-		}
-		return start, len(text) // the text was truncated
+		return start, start + quotedValueLength(text[start:], quote)
 	}
+
 	delimiters := " \t\r\n;&|\"'"
 	if syntax == mapEntry && strings.HasSuffix(strings.ToLower(name), "cookie") {
 		delimiters = "\r\n\"'"
 	}
-	if i := strings.IndexAny(rest, delimiters); i >= 0 {
-		value, rest = rest[:i], rest[i:]
-	} else {
-		value, rest = rest, ""
+	value, rest := text[start:], ""
+	if i := strings.IndexAny(value, delimiters); i >= 0 {
+		value, rest = value[:i], value[i:]
 	}
-	// Leave messages such as "failed to fetch token: connection refused" unchanged.
-	if syntax == mapEntry && scheme == "" && strings.HasPrefix(rest, " ") && len(value) < 16 && strings.Trim(value, proseCharacters) == "" {
+	if syntax == mapEntry && scheme == "" && isProse(value, rest) {
 		return 0, 0
 	}
 	return start, start + len(strings.TrimRight(value, `,)}]\`))
+}
+
+// isSecretAssignment reports whether a secret is assigned to name. syntax is a submatch index of separatorRegexp, quote
+// is the value's opening quote, if any, and value is the text that follows it.
+func isSecretAssignment(name string, syntax int, quote, value string) bool {
+	if !IsSecret(name, value) || strings.HasPrefix(value, MaskedValue) || isExpression(quote, value) {
+		return false
+	}
+	isFlag := strings.HasPrefix(name, "--")
+	isNextFlag := strings.HasPrefix(value, "--")
+	switch syntax {
+	case flagArgument:
+		return isFlag && !isNextFlag
+	case listElement:
+		isFlagOrEnvName := isFlag || name == strings.ToUpper(name)
+		return isFlagOrEnvName && quote != "" && !isNextFlag
+	case mapEntry:
+		return name != "key" && name != "keys" // as in tolerations and selectors
+	}
+	return true
+}
+
+// isExpression reports whether a value refers to a secret instead of containing it, like os.environ["X"] or "$X".
+func isExpression(quote, value string) bool {
+	isShellExpansion := quote == `"` && strings.HasPrefix(value, "$")
+	return (quote == "" || isShellExpansion) && expressionRegexp.MatchString(value)
+}
+
+// quotedValueLength returns the index of the closing quote in text, or the length of text if it was truncated.
+func quotedValueLength(text, quote string) int {
+	for i := 0; i < len(text); i++ {
+		if strings.HasPrefix(text[i:], quote) {
+			return i
+		}
+		if text[i] == '\\' {
+			i++
+		}
+	}
+	return len(text)
+}
+
+// isProse reports whether word, followed by rest, continues a message such as "failed to fetch token: connection refused".
+func isProse(word, rest string) bool {
+	return strings.HasPrefix(rest, " ") && len(word) < 16 && strings.Trim(word, proseCharacters) == ""
 }
 
 const proseCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ:,."

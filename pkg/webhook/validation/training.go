@@ -30,20 +30,14 @@ func (r *Review) warnAboutTrainingConfig(job *trainer.TrainJob, runtime *runtime
 	}
 
 	node := framework.FindNodeContainer(spec, objects.TrainerJob)
-	// A runtime with the framework label is general-purpose, so its image contains no training code.
-	if runtime.Metadata.Labels[trainer.LabelFramework] != "" && getTrainer(job).Image == nil && node != nil && len(node.Command)+len(node.Args) == 0 {
+	if lacksTrainingCode(job, runtime, node) {
 		r.warn(trainerPath.Child("command"), "not set, so the default command of image %s runs and the TrainJob may complete without training; "+
 			"set command or image", node.Image)
 	}
-	if framework.Name(policy) == "torch" && getTrainer(job).NumProcPerNode == nil &&
-		framework.GPUs(&node.Resources) == 0 && len(node.Resources.Claims) == 0 {
-		for _, name := range sets.List(resourceNames(&node.Resources)) {
-			quantity := node.Resources.Limits[name]
-			if render.IsExtendedResource(name) && !quantity.IsZero() && !networkDeviceRegexp.MatchString(string(name)) {
-				r.warn(trainerPath.Child("numProcPerNode"),
-					"defaults to the number of CPUs, because %s is not counted as a GPU; set it to the number of accelerators per node", name)
-				break
-			}
+	if framework.Name(policy) == "torch" && getTrainer(job).NumProcPerNode == nil {
+		if name := findUncountedAccelerator(&node.Resources); name != "" {
+			r.warn(trainerPath.Child("numProcPerNode"),
+				"defaults to the number of CPUs, because %s is not counted as a GPU; set it to the number of accelerators per node", name)
 		}
 	}
 
@@ -60,6 +54,28 @@ func (r *Review) warnAboutTrainingConfig(job *trainer.TrainJob, runtime *runtime
 				"set dnsPolicy to ClusterFirstWithHostNet in the runtime", name)
 		}
 	}
+}
+
+// lacksTrainingCode reports whether the training container runs the default command of a general-purpose image. A runtime
+// with the framework label is general-purpose.
+func lacksTrainingCode(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime, node *corev1.Container) bool {
+	usesGeneralPurposeImage := runtime.Metadata.Labels[trainer.LabelFramework] != "" && getTrainer(job).Image == nil
+	return usesGeneralPurposeImage && node != nil && len(node.Command)+len(node.Args) == 0
+}
+
+// findUncountedAccelerator returns an extended resource that is probably an accelerator, if the container has no GPUs or
+// resource claims. Otherwise, it returns "".
+func findUncountedAccelerator(resources *corev1.ResourceRequirements) corev1.ResourceName {
+	if framework.GPUs(resources) != 0 || len(resources.Claims) > 0 {
+		return ""
+	}
+	for _, name := range sets.List(resourceNames(resources)) {
+		quantity := resources.Limits[name]
+		if render.IsExtendedResource(name) && !quantity.IsZero() && !networkDeviceRegexp.MatchString(string(name)) {
+			return name
+		}
+	}
+	return ""
 }
 
 // usesClusterDNS reports whether a pod can resolve Services. A custom DNS configuration is assumed to work.
