@@ -9,6 +9,7 @@ linters:
     - errorlint
     - forbidigo
     - gocritic
+    - gocyclo
     - lll
     - misspell
     - revive
@@ -20,6 +21,8 @@ linters:
       errorf: false # %v deliberately hides an error from callers.
     gocritic:
       disabled-checks: [exitAfterDefer]
+    gocyclo:
+      min-complexity: 20 # Only functions above this value are reported.
     staticcheck:
       checks: [all, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022, -QF1001, -QF1008] # revive covers the ST checks.
     lll:
@@ -121,6 +124,11 @@ linters:
       # Test helpers implement signatures that client-go dictates.
       - path: ^test/fakes/
         linters: [unparam]
+      # The complexity limit applies to non-test code in cmd and pkg.
+      - path-except: ^(cmd|pkg)/
+        linters: [gocyclo]
+      - path: _test\.go
+        linters: [gocyclo]
       # Only the pure packages are forbidden to read the clock.
       - path-except: ^pkg/(inspect|preflight/report|render|runtimesnapshot|trainjob|util/untrusted|webhook/validation)/
         linters: [forbidigo]
