@@ -41,19 +41,20 @@ rules:
   resources: [resourceclaimtemplates]
   verbs: [get]
 # Create and watch JobSets. Suspend, resume and scale them (patch), update the pod templates of
-# a suspended one (get, update), and delete one at its TrainJob's deadline (get, delete).
+# a suspended one (get, update), and delete one at a deadline or to restart it (get, delete).
 - apiGroups: [jobset.x-k8s.io]
   resources: [jobsets]
   verbs: [get, list, watch, create, update, patch, delete]
 # Watch the Jobs with JobSet's name label. Delete suspended Jobs that JobSet must recreate
 # before a resume, because a patch removed something from their pods or some ranks have exited.
+# Also delete a previous attempt's Job if its foreground deletion waits for a lost pod.
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [list, watch, delete]
-# End a stalled or interrupted attempt by setting activeDeadlineSeconds on its Jobs. The optional
-# policy in artifacts/admission-policy restricts the controller to that field.
-- apiGroups: [batch]
-  resources: [jobs]
+# After a restart, add the attempt to the selector of the JobSet's headless Service, so that
+# host names do not resolve to a pod on a lost node.
+- apiGroups: [""]
+  resources: [services]
   verbs: [patch]
 # Manage the gang of a TrainJob. A kind is watched once a TrainJob needs it. These rules have no
 # effect in a cluster without the corresponding scheduler.

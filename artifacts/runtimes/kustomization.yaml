@@ -10,7 +10,6 @@ resources:
 - plain.yaml
 - torch-distributed-preflight.yaml
 - torch-distributed.yaml
-- torch-elastic-preflight.yaml
 - torch-elastic.yaml
 - torchtune-llama3.2-1b.yaml
 - torchtune-llama3.2-3b.yaml

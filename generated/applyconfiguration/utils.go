@@ -42,6 +42,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &trainerv1alpha1.EnvInjectionApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("EnvInjectionTarget"):
 		return &trainerv1alpha1.EnvInjectionTargetApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("ExcludedNode"):
+		return &trainerv1alpha1.ExcludedNodeApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("Failure"):
 		return &trainerv1alpha1.FailureApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("FluxMLPolicySource"):
@@ -86,6 +88,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &trainerv1alpha1.PodTemplatePatchApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("PreflightStatus"):
 		return &trainerv1alpha1.PreflightStatusApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("RecoveryStatus"):
+		return &trainerv1alpha1.RecoveryStatusApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ReplicatedJobPatch"):
 		return &trainerv1alpha1.ReplicatedJobPatchApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ReplicatedJobScheduling"):

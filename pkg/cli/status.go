@@ -72,8 +72,7 @@ func printStatus(out io.Writer, s *inspect.Status, now time.Time) error {
 		printField(w, textIf(i == 0, "Waiting"), formatPendingReason(pending))
 	}
 	if stall := s.Stall; stall != nil {
-		printField(w, "Stalled", fmt.Sprintf("%s for %s%s",
-			stall.Reason, formatAge(stall.Since, now), textIf(stall.DeadlineExceeded, ", progress deadline exceeded")))
+		printField(w, "Stalled", fmt.Sprintf("%s for %s", stall.Reason, formatAge(stall.Since, now)))
 		printField(w, "", stall.Message)
 	}
 	if f := s.LastFailure; f != nil {

@@ -47,13 +47,14 @@ func (c *Config) Eventf(job *trainer.TrainJob, eventType, reason, format string,
 }
 
 // ConfirmTrainJob verifies with a live read that a cached TrainJob is up to date. Call it before an irreversible write. It
-// returns ErrStale if the TrainJob has been deleted, recreated or modified, or has finished.
+// returns ErrStale if the TrainJob has been deleted, recreated, modified or restarted, or has finished.
 func (c *Config) ConfirmTrainJob(ctx context.Context, cached *trainer.TrainJob) error {
 	live, err := c.TrainerClient.TrainerV1alpha1().TrainJobs(cached.Namespace).Get(ctx, cached.Name, metav1.GetOptions{})
 	if err != nil {
 		return fmt.Errorf("failed to get TrainJob: %w", err)
 	}
-	if live.UID != cached.UID || live.Generation != cached.Generation || trainjob.IsBeingDeleted(live) || trainjob.IsFinished(live) {
+	changed := live.UID != cached.UID || live.Generation != cached.Generation || live.Status.Restarts != cached.Status.Restarts
+	if changed || trainjob.IsBeingDeleted(live) || trainjob.IsFinished(live) {
 		return ErrStale
 	}
 	return nil

@@ -12,7 +12,6 @@
 //
 // The controllers do not import each other:
 //   - snapshot creates the runtime snapshot (KEP-2599).
-//   - jobset manages the JobSet and writes the status.
+//   - jobset manages the JobSet, restarts the TrainJob and writes the status.
 //   - lifecycle enforces the active deadline and the TTL (KEP-2899).
-//   - quarantine labels nodes that failed a preflight check (KEP-3416).
 package controller

@@ -1,13 +1,16 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/metrics"
@@ -20,9 +23,9 @@ const (
 	EventFailed                  = "Failed"
 	EventJobSetCreated           = "JobSetCreated"
 	EventJobSetRecreated         = "JobSetRecreated"
+	EventNodeExcluded            = "NodeExcluded"
 	EventPatchNotApplied         = "PatchNotApplied"
 	EventPodCreationFailed       = "PodCreationFailed"
-	EventPodForceDeleted         = "PodForceDeleted"
 	EventPodsBlocked             = "PodsBlocked"
 	EventPreempted               = "Preempted"
 	EventRestarted               = "Restarted"
@@ -34,6 +37,7 @@ const (
 	EventSnapshotCreated         = "SnapshotCreated"
 	EventStallCleared            = "StallCleared"
 	EventStalled                 = "Stalled"
+	EventTrainingBlocked         = "TrainingBlocked"
 	EventTTLExpired              = "TTLExpired"
 )
 
@@ -61,59 +65,90 @@ func (c *Config) WriteStatus(ctx context.Context, job *trainer.TrainJob, next *t
 		return false, fmt.Errorf("failed to update TrainJob status: %w", err)
 	}
 	if !trainjob.IsFinished(job) {
-		c.recordEvents(job, next, observed)
+		c.recordRecovery(job, next, observed)
+		c.recordWarnings(job, next, observed)
+		c.recordTransition(job, next, observed)
 		c.recordMetrics(job, next)
 	}
 	return updated.ResourceVersion != job.ResourceVersion, nil
 }
 
-func (c *Config) recordEvents(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed trainjob.Observed) {
+// recordRecovery records the events and metrics for stalls, node faults and restarts.
+func (c *Config) recordRecovery(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed trainjob.Observed) {
+	old, decision := &job.Status, observed.Decision
+	switch {
+	case decision.Stall != nil && decision.Action != trainjob.ActionNone:
+		c.Metrics.ProgressDeadlineExceeded(decision.Stall.Reason)
+		c.Eventf(job, corev1.EventTypeWarning, trainer.ReasonProgressDeadlineExceeded,
+			"Progress deadline of %.0f seconds exceeded, stopping the current attempt. %s",
+			trainjob.ProgressDeadline(job).Seconds(), decision.Stall.Message)
+	case next.Stall != nil && next.Stall.Reason != ptr.Deref(old.Stall, trainer.Stall{}).Reason:
+		c.Eventf(job, corev1.EventTypeWarning, EventStalled, "%s", next.Stall.Message)
+	case next.Stall == nil && old.Stall != nil && next.State == trainer.TrainJobRunning:
+		c.Eventf(job, corev1.EventTypeNormal, EventStallCleared, "Training is no longer stalled")
+	}
+
+	alreadyExcluded := ptr.Deref(old.Recovery, trainer.RecoveryStatus{}).ExcludedNodes
+	for _, node := range ptr.Deref(next.Recovery, trainer.RecoveryStatus{}).ExcludedNodes {
+		if !slices.Contains(alreadyExcluded, node) {
+			c.Metrics.NodeFault(node.Name)
+			c.Eventf(job, corev1.EventTypeWarning, EventNodeExcluded, "Node %q has a fault (%s), so this TrainJob avoids it", node.Name, node.Reason)
+		}
+	}
+
+	if next.Restarts > old.Restarts && !trainjob.HasForeignStatus(job) {
+		cause := trainer.CategoryError
+		if f := next.LastFailure; f != nil && f.Attempt == next.Restarts {
+			cause = f.Category
+		}
+		c.Metrics.TrainJobRestarted(cause, next.Restarts-old.Restarts)
+		c.Eventf(job, corev1.EventTypeWarning, EventRestarted, "%s", cmp.Or(trainjob.RestartMessage(next, observed.JobSet), "Restarted"))
+	}
+}
+
+// recordWarnings records an event for each new problem in the status.
+func (c *Config) recordWarnings(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed trainjob.Observed) {
 	old := &job.Status
 	if old.RuntimeSnapshot != nil && old.RuntimeSnapshot.Digest != next.RuntimeSnapshot.Digest {
 		c.Eventf(job, corev1.EventTypeWarning, EventRuntimeSnapshotReplaced,
 			"Recreated deleted snapshot ConfigMap %q. The runtime has changed since the original snapshot was taken.",
 			next.RuntimeSnapshot.Name)
 	}
-	if old.State == trainer.TrainJobSuspended && (next.State == trainer.TrainJobPending || next.State == trainer.TrainJobRunning) {
-		c.Eventf(job, corev1.EventTypeNormal, EventResumed, "Resumed the TrainJob")
+	was, warning := ptr.Deref(old.BlockedBy, trainer.Blocker{}), observed.Decision.Warning
+	warningInStatus := next.State == trainer.TrainJobComplete || next.BlockedBy == warning
+	switch blocker := next.BlockedBy; {
+	case warning != nil && warningInStatus:
+		if warning.Message != was.Message {
+			c.Eventf(job, corev1.EventTypeWarning, EventTrainingBlocked, "%s", warning.Message)
+		}
+	case blocker == nil:
+	case blocker.Kind != was.Kind, blocker.Name != was.Name && blocker.Kind != trainer.BlockerKindPod: // Pod names change with every restart.
+		c.Eventf(job, corev1.EventTypeWarning, blockerEvents[blocker.Kind], "%s", blocker.Message)
 	}
-	if next.Restarts > old.Restarts && !trainjob.HasForeignStatus(job) {
-		c.Eventf(job, corev1.EventTypeWarning, EventRestarted, "%s", trainjob.RestartMessage(observed.JobSet, next.LastFailure))
-	}
-	switch stall := next.Stall; {
-	case stall != nil && stall.DeadlineExceeded && (old.Stall == nil || !old.Stall.DeadlineExceeded):
-		c.Metrics.ProgressDeadlineExceeded(stall.Reason)
-		c.Eventf(job, corev1.EventTypeWarning, trainer.ReasonProgressDeadlineExceeded,
-			"Progress deadline of %.0f seconds exceeded, stopping the current attempt. %s",
-			trainjob.ProgressDeadline(job).Seconds(), stall.Message)
-	case stall != nil && (old.Stall == nil || old.Stall.Reason != stall.Reason):
-		c.Eventf(job, corev1.EventTypeWarning, EventStalled, "%s", stall.Message)
-	case stall == nil && old.Stall != nil && !old.Stall.DeadlineExceeded && next.State == trainer.TrainJobRunning:
-		c.Eventf(job, corev1.EventTypeNormal, EventStallCleared, "Training is no longer stalled")
-	}
-	// Pod names change with every restart, so ignore the pod name when comparing status.blockedBy.
-	if o, was := next.BlockedBy, old.BlockedBy; o != nil &&
-		(was == nil || was.Kind != o.Kind || (was.Name != o.Name && o.Kind != trainer.BlockerKindPod)) {
-		c.Eventf(job, corev1.EventTypeWarning, blockerEvents[o.Kind], "%s", o.Message)
-	}
-	if e := next.Elastic; e != nil && e.Message != "" && (old.Elastic == nil || old.Elastic.Message != e.Message) {
+	if e := next.Elastic; e != nil && e.Message != "" && e.Message != ptr.Deref(old.Elastic, trainer.ElasticStatus{}).Message {
 		c.Eventf(job, corev1.EventTypeWarning, EventScalingRejected, "%s", e.Message)
 	}
-	if old.State != next.State {
-		switch {
-		case next.State == trainer.TrainJobSuspended:
-			c.Eventf(job, corev1.EventTypeNormal, trainer.ReasonSuspended, "Suspended the TrainJob")
-		case next.State == trainer.TrainJobComplete:
-			c.Eventf(job, corev1.EventTypeNormal, EventCompleted, "%s", next.Message)
-		case next.State == trainer.TrainJobFailed && observed.Failure != nil && observed.Failure.Reason == next.Reason:
-			c.Eventf(job, corev1.EventTypeWarning, next.Reason, "%s", next.Message)
-		case next.State == trainer.TrainJobFailed:
-			c.Eventf(job, corev1.EventTypeWarning, EventFailed, "%s", next.Message)
-		}
+}
+
+// recordTransition records the events for a change of the state, or of the error that keeps the TrainJob in its state.
+func (c *Config) recordTransition(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed trainjob.Observed) {
+	old := &job.Status
+	switch {
+	case next.State == old.State:
+	case next.State == trainer.TrainJobSuspended:
+		c.Eventf(job, corev1.EventTypeNormal, trainer.ReasonSuspended, "Suspended the TrainJob")
+	case next.State == trainer.TrainJobComplete:
+		c.Eventf(job, corev1.EventTypeNormal, EventCompleted, "%s", next.Message)
+	case next.State == trainer.TrainJobFailed && observed.Failure != nil && observed.Failure.Reason == next.Reason:
+		c.Eventf(job, corev1.EventTypeWarning, next.Reason, "%s", next.Message)
+	case next.State == trainer.TrainJobFailed:
+		c.Eventf(job, corev1.EventTypeWarning, EventFailed, "%s", next.Message)
+	case old.State == trainer.TrainJobSuspended:
+		c.Eventf(job, corev1.EventTypeNormal, EventResumed, "Resumed the TrainJob")
 	}
 	// Also warn for a suspended TrainJob, so that the problem can be fixed before Kueue admits the TrainJob.
-	if blocked := observed.Blocked; blocked != nil && old.Message != next.Message && old.Message != blocked.Message &&
-		(next.State == trainer.TrainJobPending || next.State == trainer.TrainJobSuspended) {
+	waiting := next.State == trainer.TrainJobPending || next.State == trainer.TrainJobSuspended
+	if blocked := observed.Blocked; blocked != nil && waiting && old.Message != next.Message && old.Message != blocked.Message {
 		c.Eventf(job, corev1.EventTypeWarning, blocked.Reason, "%s", blocked.Message)
 	}
 }

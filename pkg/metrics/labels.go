@@ -18,17 +18,15 @@ type Queue string
 
 // The controllers' work queues.
 const (
-	QueueSnapshot   Queue = "snapshot"
-	QueueJobSet     Queue = "jobset"
-	QueueDeadline   Queue = "deadline"
-	QueueRecovery   Queue = "recovery"
-	QueueTTL        Queue = "ttl"
-	QueueQuarantine Queue = "quarantine"
+	QueueSnapshot Queue = "snapshot"
+	QueueJobSet   Queue = "jobset"
+	QueueDeadline Queue = "deadline"
+	QueueTTL      Queue = "ttl"
 )
 
 // Queues returns all queue names.
 func Queues() []Queue {
-	return []Queue{QueueSnapshot, QueueJobSet, QueueDeadline, QueueRecovery, QueueTTL, QueueQuarantine}
+	return []Queue{QueueSnapshot, QueueJobSet, QueueDeadline, QueueTTL}
 }
 
 // Result is the outcome of a sync.

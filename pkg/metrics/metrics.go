@@ -33,6 +33,8 @@ type Metrics struct {
 	deadlineDelay             *metrics.Histogram
 	ttlDelay                  *metrics.Histogram
 	progressDeadlinesExceeded *metrics.CounterVec
+	restarts                  *metrics.CounterVec
+	nodeFaults                *metrics.CounterVec
 	progressProbe             *metrics.GaugeVec // has no labels; a plain gauge would report 0 until it is set
 	buildInfo                 *metrics.GaugeVec
 	leader                    *metrics.Gauge
@@ -75,6 +77,16 @@ func New() *Metrics {
 			Help:           "Number of attempts that exceeded the progress deadline, by stall reason.",
 			StabilityLevel: metrics.ALPHA,
 		}, []string{labelReason}),
+		restarts: metrics.NewCounterVec(&metrics.CounterOpts{
+			Namespace: namespace, Subsystem: subsystem, Name: "restarts_total",
+			Help:           "Number of TrainJob restarts by the controller or by JobSet, by the category of the failure.",
+			StabilityLevel: metrics.ALPHA,
+		}, []string{"cause"}),
+		nodeFaults: metrics.NewCounterVec(&metrics.CounterOpts{
+			Namespace: namespace, Subsystem: subsystem, Name: "node_faults_total",
+			Help:           "Number of times that a TrainJob excluded a Kubernetes node because of a node fault, by node.",
+			StabilityLevel: metrics.ALPHA,
+		}, []string{"node"}),
 		progressProbe: metrics.NewGaugeVec(&metrics.GaugeOpts{
 			Namespace: namespace, Subsystem: subsystem, Name: "progress_probe_success",
 			Help:           "Whether the last probe of the progress server succeeded. Reported only by the leader, and only if progress reporting is enabled.",
@@ -105,6 +117,7 @@ func (m *Metrics) Register(register func(metrics.Registerable) error) error {
 	err := registerAll(register, append(m.lifecycle.collectors(),
 		m.syncDuration, m.syncPanics, m.snapshotsCreated, m.snapshotFailures, m.jobSetsCreated,
 		m.deadlineDelay, m.ttlDelay, m.progressDeadlinesExceeded, m.progressProbe, m.buildInfo, m.leader, m.apiWrites,
+		m.restarts, m.nodeFaults,
 	)...)
 	// Initialize these series to zero, so that increase() detects the first occurrence.
 	for _, queue := range Queues() {
@@ -115,6 +128,9 @@ func (m *Metrics) Register(register func(metrics.Registerable) error) error {
 	}
 	for _, reason := range stallReasons {
 		m.progressDeadlinesExceeded.WithLabelValues(string(reason))
+	}
+	for _, cause := range failureCategories {
+		m.restarts.WithLabelValues(string(cause))
 	}
 	info := version.Get()
 	m.buildInfo.WithLabelValues(info.GitVersion, info.GitCommit, buildDate(info.BuildDate), info.GoVersion, info.Platform).Set(1)
@@ -164,6 +180,15 @@ func (m *Metrics) SetLeader(leader bool) { m.leader.Set(boolValue(leader)) }
 func (m *Metrics) ProgressDeadlineExceeded(reason trainer.StallReason) {
 	m.progressDeadlinesExceeded.WithLabelValues(boundedLabelValue(stallReasons, reason)).Inc()
 }
+
+// TrainJobRestarted records that a TrainJob has restarted the given number of times, most recently because of cause.
+func (m *Metrics) TrainJobRestarted(cause trainer.FailureCategory, times int32) {
+	m.restarts.WithLabelValues(boundedLabelValue(failureCategories, cause)).Add(float64(times))
+}
+
+// NodeFault records that a TrainJob has excluded a node. Only a kubelet can report a fault, so the number of label
+// values is bounded by the number of nodes.
+func (m *Metrics) NodeFault(node string) { m.nodeFaults.WithLabelValues(node).Inc() }
 
 // SetProgressProbe records the result of a progress server probe.
 func (m *Metrics) SetProgressProbe(success bool) {

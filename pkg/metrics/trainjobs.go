@@ -35,10 +35,15 @@ var states = []trainer.TrainJobState{
 var pendingReasons = []string{
 	trainer.ReasonWaitingForRuntime, trainer.ReasonRuntimeInvalid, trainer.ReasonSnapshotConflict, trainer.ReasonSnapshotTooLarge,
 	trainer.ReasonSnapshotInvalid, trainer.ReasonJobSetConflict, trainer.ReasonCreationFailed, trainer.ReasonWaitingForPods,
-	trainer.ReasonExternalRuntime, trainer.ReasonWaitingForClaimTemplate,
+	trainer.ReasonExternalRuntime, trainer.ReasonWaitingForClaimTemplate, trainer.ReasonRestarting,
 }
 
-var stallReasons = []trainer.StallReason{trainer.StallPodsNotReady, trainer.StallNoProgress, trainer.StallNodeLost}
+var stallReasons = []trainer.StallReason{trainer.StallPodsNotReady, trainer.StallNoProgress}
+
+var failureCategories = []trainer.FailureCategory{
+	trainer.CategoryDisruption, trainer.CategoryNodeFault, trainer.CategoryPreflight, trainer.CategoryUnschedulable,
+	trainer.CategoryStall, trainer.CategoryError,
+}
 
 // TrainJobSource holds the dependencies of the TrainJob metrics collector.
 type TrainJobSource struct {

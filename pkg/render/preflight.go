@@ -1,7 +1,6 @@
 package render
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -14,21 +13,6 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
 )
-
-const (
-	preflightConfigMapSuffix = "-preflight"
-	reschedulesKey           = "reschedules"
-	nodesKey                 = "nodes"
-)
-
-// PreflightConfigMap returns the ConfigMap that passes status.preflight.reschedules and an elastic TrainJob's number
-// of nodes to new pods. The counts cannot be stored in the pod template, because the template is immutable.
-func PreflightConfigMap(job *trainer.TrainJob, nodes int32) *corev1.ConfigMap {
-	return newConfigMap(job, job.Name+preflightConfigMapSuffix, map[string]string{
-		reschedulesKey: fmt.Sprint(ptr.Deref(job.Status.Preflight, trainer.PreflightStatus{}).Reschedules),
-		nodesKey:       fmt.Sprint(nodes),
-	})
-}
 
 // applyPreflight implements trainer.AnnotationPreflightInherit for the trainer job. The pod's effective requests and
 // Kueue quota usage are unchanged, because init containers do not run concurrently with the training container.
@@ -45,7 +29,11 @@ func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *trainer.Tr
 	if value != "true" {
 		return field.ErrorList{field.NotSupported(path, value, []string{"true", "false"})}
 	}
-	if check == nil || node == nil || check.RestartPolicy != nil && *check.RestartPolicy == corev1.ContainerRestartPolicyAlways {
+	if objects.Elastic != nil {
+		return field.ErrorList{field.Invalid(path, value, "cannot be combined with mlPolicy.torch.elasticPolicy, because preflight "+
+			"checks all pods together and elastic pods start at different times: remove the annotation or the elasticPolicy")}
+	}
+	if check == nil || node == nil || ptr.Deref(check.RestartPolicy, "") == corev1.ContainerRestartPolicyAlways {
 		return field.ErrorList{field.Invalid(path, value, fmt.Sprintf(
 			"replicatedJob %s must have a container named %s and an init container named %s that is not a sidecar",
 			objects.TrainerJob, trainer.ContainerNode, trainer.ContainerPreflight))}
@@ -57,18 +45,6 @@ func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *trainer.Tr
 	inherited := slices.DeleteFunc(node.Env, func(env corev1.EnvVar) bool { return strings.HasPrefix(env.Name, "PREFLIGHT_") })
 	check.Env = upsert(append(inherited, preflightEnv(job, pod, node)...), check.Env, envName)
 	check.VolumeMounts = upsert(node.VolumeMounts, check.VolumeMounts, mountPath)
-
-	pod.Affinity = cmp.Or(pod.Affinity, &corev1.Affinity{})
-	affinity := cmp.Or(pod.Affinity.NodeAffinity, &corev1.NodeAffinity{})
-	required := cmp.Or(affinity.RequiredDuringSchedulingIgnoredDuringExecution,
-		&corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{{}}})
-	pod.Affinity.NodeAffinity, affinity.RequiredDuringSchedulingIgnoredDuringExecution = affinity, required
-	for i := range required.NodeSelectorTerms { // The terms are ORed, so add the requirements to every term.
-		term := &required.NodeSelectorTerms[i]
-		term.MatchExpressions = append(term.MatchExpressions,
-			corev1.NodeSelectorRequirement{Key: trainer.LabelQuarantined, Operator: corev1.NodeSelectorOpDoesNotExist},
-			corev1.NodeSelectorRequirement{Key: fmt.Sprintf(trainer.LabelExcludedFormat, job.UID), Operator: corev1.NodeSelectorOpDoesNotExist})
-	}
 	return nil
 }
 
@@ -91,18 +67,9 @@ func preflightEnv(job *trainer.TrainJob, pod *corev1.PodSpec, node *corev1.Conta
 			mounts = append(mounts, mount.MountPath)
 		}
 	}
-	fromConfigMap := func(key string) *corev1.EnvVarSource {
-		return &corev1.EnvVarSource{ConfigMapKeyRef: &corev1.ConfigMapKeySelector{
-			LocalObjectReference: corev1.LocalObjectReference{Name: job.Name + preflightConfigMapSuffix},
-			Key:                  key,
-			Optional:             new(true),
-		}}
-	}
 	env := []corev1.EnvVar{
 		{Name: "PREFLIGHT_MOUNTS", Value: strings.Join(mounts, ",")},
 		{Name: "PREFLIGHT_TRAINJOB_UID", Value: string(job.UID)},
-		{Name: "PREFLIGHT_RESCHEDULES", ValueFrom: fromConfigMap(reschedulesKey)},
-		{Name: "PREFLIGHT_NUM_NODES", ValueFrom: fromConfigMap(nodesKey)},
 	}
 
 	// The GPU count is unknown if the container uses resource claims or other devices. In that case, the checks detect the GPUs.

@@ -107,6 +107,9 @@ func (o *Objects) YAML() ([]byte, error) {
 // does not help unless the runtime or the TrainJob changes.
 func Render(job *trainer.TrainJob, runtime Runtime) (*Objects, error) {
 	objects, errs := render(job, runtime.Name, &runtime.Spec)
+	if len(errs) == 0 {
+		errs = applyAttempt(objects.JobSet, job, runtime.Spec.RunPolicy)
+	}
 	if len(errs) > 0 {
 		return nil, &Error{Runtime: runtime.Kind + " " + runtime.Name, Errs: errs}
 	}
@@ -219,6 +222,7 @@ func newJobSet(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec) *job
 func setControllerMetadata(js *jobset.JobSet, job *trainer.TrainJob) {
 	js.Labels[trainer.LabelTrainJobName] = job.Name
 	metav1.SetMetaDataAnnotation(&js.ObjectMeta, trainer.AnnotationPatchesHash, PatchesHash(job.Spec.RuntimePatches))
+	delete(js.Labels, trainer.LabelAttempt)
 	delete(js.Annotations, trainer.AnnotationOmittedJobs)
 	delete(js.Annotations, trainer.AnnotationProgress)
 	for i := range js.Spec.ReplicatedJobs {
@@ -226,10 +230,8 @@ func setControllerMetadata(js *jobset.JobSet, job *trainer.TrainJob) {
 		delete(pod.Annotations, trainer.AnnotationTemplateGeneration)
 		delete(pod.Annotations, trainer.AnnotationFirstRank)
 		delete(pod.Annotations, trainer.AnnotationNodesPerReplica)
-		if framework.FindContainer(pod.Spec.InitContainers, trainer.ContainerPreflight) != nil {
-			metav1.SetMetaDataLabel(&pod.ObjectMeta, trainer.LabelPreflight, trainer.ContainerPreflight)
-			js.Labels[trainer.LabelPreflight] = trainer.ContainerPreflight
-		}
+		delete(pod.Labels, trainer.LabelAttempt)
+		delete(js.Spec.ReplicatedJobs[i].Template.Labels, trainer.LabelAttempt)
 	}
 }
 

@@ -2,47 +2,97 @@ package trainjob
 
 import (
 	"slices"
+	"strconv"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
+// LabelRestartAttempt is set by JobSet on Jobs and pods. Its value is the JobSet's restart count.
+const LabelRestartAttempt = "jobset.sigs.k8s.io/restart-attempt"
+
+// AttemptFromLabels returns the number of the attempt that a Job or pod belongs to, starting at 1. It is the same
+// whether the controller or JobSet restarts the TrainJob.
+func AttemptFromLabels(labels map[string]string) int32 {
+	if attempt := parseCount(labels[trainer.LabelAttempt]); attempt > 0 {
+		return attempt
+	}
+	return parseCount(labels[LabelRestartAttempt]) + 1
+}
+
+// JobSetAttempt returns the number of the attempt that a JobSet is running, starting at 1.
+func JobSetAttempt(js *jobset.JobSet) int32 {
+	if attempt := parseCount(js.Labels[trainer.LabelAttempt]); attempt > 0 {
+		return attempt
+	}
+	return js.Status.Restarts + 1
+}
+
+// parseCount returns the non-negative integer in a label value, or 0. The result is small enough to be incremented.
+func parseCount(value string) int32 {
+	if value == "" {
+		return 0 // Avoid allocating an error for most objects.
+	}
+	n, err := strconv.ParseUint(value, 10, 30)
+	if err != nil {
+		return 0
+	}
+	return int32(n)
+}
+
+// IsSingleAttempt reports whether the JobSet was created for one attempt of a TrainJob with a backoffLimit. The
+// controller replaces such a JobSet to restart the TrainJob. js may be nil.
+func IsSingleAttempt(js *jobset.JobSet) bool {
+	return js != nil && parseCount(js.Labels[trainer.LabelAttempt]) > 0
+}
+
+// AttemptEnded reports whether the status already counts a restart for the JobSet, so that the JobSet only remains to be
+// deleted. js may be nil.
+func AttemptEnded(status *trainer.TrainJobStatus, js *jobset.JobSet) bool {
+	return IsSingleAttempt(js) && JobSetAttempt(js) <= status.Restarts
+}
+
+// NextAttemptTime returns status.recovery.nextAttemptTime, which is nil unless the TrainJob is between attempts.
+func NextAttemptTime(status *trainer.TrainJobStatus) *metav1.Time {
+	if status.Recovery == nil {
+		return nil
+	}
+	return status.Recovery.NextAttemptTime
+}
+
 // IsSameAttempt reports whether the observed JobSet is still running the attempt that is recorded in the status, even
 // if that attempt is not ready yet. It returns false if the pods were replaced because of a restart, a suspension, or a
 // recreated Job or JobSet.
-func IsSameAttempt(status *trainer.TrainJobStatus, observed Observed) bool {
-	js := observed.JobSet
-	if js == nil || JobSetSuspended(js) {
+func IsSameAttempt(status *trainer.TrainJobStatus, js *jobset.JobSet, pods PodSummary) bool {
+	if js == nil || JobSetSuspended(js) || AttemptEnded(status, js) {
 		return false
 	}
 	if attempt := status.Attempt; attempt != nil {
-		return attempt.Restarts == js.Status.Restarts && !attempt.ReadyTime.Time.Before(observed.Pods.Start)
+		return attempt.Number == JobSetAttempt(js) && !attempt.ReadyTime.Time.Before(pods.Start)
 	}
-	return js.Status.Restarts <= status.Restarts
+	return true
 }
 
 // nextAttempt returns the new status.attempt. The field is set when the trainer job becomes ready and cleared
 // when it completes, so that time spent in initializers or later Jobs does not count as a stall.
 func nextAttempt(observed Observed, next *trainer.TrainJobStatus, now metav1.Time) *trainer.Attempt {
-	switch rjob, s := trainerJob(observed.JobSet, next); {
-	case (next.State != trainer.TrainJobRunning && next.State != trainer.TrainJobPending) || s.Succeeded >= rjob.Replicas:
+	rjob, s := trainerJob(observed.JobSet, next)
+	switch {
+	case !isActiveState(next.State) || s.Succeeded >= rjob.Replicas:
 		return nil
 	case next.Attempt == nil && next.State == trainer.TrainJobRunning && observed.Pods.Ready[rjob.Name] > 0:
 		// The control plane's clock may be ahead of the local clock.
-		return &trainer.Attempt{Restarts: observed.JobSet.Status.Restarts, ReadyTime: metav1.NewTime(LatestTime(now.Time, observed.Pods.Start))}
+		readyTime := metav1.NewTime(LatestTime(now.Time, observed.Pods.Start))
+		return &trainer.Attempt{Number: JobSetAttempt(observed.JobSet), ReadyTime: readyTime}
 	}
 	return next.Attempt
 }
 
-// TrainingFinished reports whether the training pods of the current attempt have succeeded. Their Job may still be
-// waiting for another pod to terminate. Elastic training is complete once any rank succeeds.
-func TrainingFinished(status *trainer.TrainJobStatus, observed Observed) bool {
-	rjob, _ := trainerJob(observed.JobSet, status)
-	succeeded := observed.Pods.Succeeded[rjob.Name]
-	return succeeded > 0 && (status.Elastic != nil || succeeded >= rjob.Replicas*ptr.Deref(rjob.Template.Spec.Parallelism, 1))
+// isActiveState reports whether a TrainJob in the given state runs its pods or is trying to.
+func isActiveState(state trainer.TrainJobState) bool {
+	return state == trainer.TrainJobPending || state == trainer.TrainJobRunning
 }
 
 // trainerJob returns the replicated job with the trainer step label and its status, or zero values. js may be nil.

@@ -4,89 +4,70 @@ import (
 	"cmp"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
-	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // PodCacheIsStale reports whether the JobSet status contains a change that is not yet reflected in the pod cache.
-// Writing the status in that case would either require a second update to set status.attempt, or permanently omit the
-// cause from a failed TrainJob's message.
+// Writing the status in that case would either require a second update to set status.attempt, or conclude the attempt
+// without knowing how its pods exited.
 func PodCacheIsStale(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed Observed) bool {
-	js, end := observed.JobSet, JobSetFinishedCondition(observed.JobSet)
-	if end == nil && next.State == trainer.TrainJobRunning && next.Attempt == nil && next.Restarts == job.Status.Restarts {
+	js, active := observed.JobSet, observed.Pods.Active
+	switch {
+	case js == nil || IsFinished(job) || AttemptEnded(&job.Status, js):
+		return false
+	case JobSetFinishedCondition(js) == nil:
 		rjob, s := trainerJob(js, next)
-		return s.Ready > 0 && observed.Pods.Active.Has(rjob.Name)
+		becameReady := next.State == trainer.TrainJobRunning && next.Attempt == nil && next.Restarts == job.Status.Restarts
+		return becameReady && s.Ready > 0 && active.Has(rjob.Name)
+	case JobSetCompleted(js) && !IsSingleAttempt(js):
+		return false
+	case !JobSetCompleted(js) && CurrentFailure(next, js) == nil && active.Len() > 0:
+		return true
 	}
-	return end != nil && end.Type == string(jobset.JobSetFailed) && !IsFinished(job) && !isPreflightFailure(js, next.Preflight) &&
-		(isPreflightReportPending(js, next.Preflight) || (CurrentFailure(next, js) == nil && observed.Pods.Active.Len() > 0))
+	// A Job finishes only after its pods have terminated.
+	return slices.ContainsFunc(js.Status.ReplicatedJobsStatus, func(s jobset.ReplicatedJobStatus) bool {
+		return s.Active == 0 && s.Failed+s.Succeeded > 0 && active.Has(s.Name)
+	})
 }
 
-// CurrentFailure returns status.lastFailure if it occurred during the JobSet's current attempt and after the JobSet was
-// last resumed. It returns nil otherwise, or if the JobSet is nil.
+// CurrentFailure returns status.lastFailure if it still affects the JobSet's current attempt. It returns nil otherwise,
+// or if the JobSet is nil.
 func CurrentFailure(status *trainer.TrainJobStatus, js *jobset.JobSet) *trainer.Failure {
-	if f := status.LastFailure; f != nil && js != nil && f.Attempt == js.Status.Restarts && !isFailureOutdated(f, status, js) {
+	if f := status.LastFailure; f != nil && js != nil && f.Attempt == JobSetAttempt(js) && !IsFailureOutdated(f, status, js) {
 		return f
 	}
 	return nil
 }
 
-// isFailureOutdated reports whether a failure occurred before the JobSet was created or last resumed. Both
-// events start new pods without increasing the restart count.
-func isFailureOutdated(f *trainer.Failure, status *trainer.TrainJobStatus, js *jobset.JobSet) bool {
+// IsFailureOutdated reports whether the failed pod has been replaced without a restart: because the JobSet was recreated
+// or resumed, or by its Job.
+func IsFailureOutdated(f *trainer.Failure, status *trainer.TrainJobStatus, js *jobset.JobSet) bool {
+	if status.Recovery != nil && f.Time.Before(status.Recovery.PodReplacedTime) {
+		return true
+	}
 	return f.Time.Before(&js.CreationTimestamp) || f.Time.Before(status.ResumeTime)
 }
 
-// IsInterruption reports whether f describes an evicted or preempted pod that exited with code 0. The Job controller
-// counts such a pod as succeeded, even though training is incomplete. f may be nil.
-func IsInterruption(f *trainer.Failure) bool {
-	return f != nil && ptr.Deref(f.ExitCode, -1) == 0 && (f.Reason == trainer.FailureEvicted || f.Reason == trainer.FailurePreempted)
+// FailureMessage returns the message of a failed TrainJob: the cause, followed by a sentence that explains why there is
+// no restart. cause may be nil.
+func FailureMessage(cause *trainer.Failure, explanation string) string {
+	if cause == nil {
+		return explanation
+	}
+	return joinSentences(Capitalize(DescribeFailure(cause)), Capitalize(explanation))
 }
 
-// failurePrecedence ranks the failures within an attempt. A failure with a lower value is more likely to be the root cause. Failures
-// with precedence 0 or 1 end the attempt, so they must be recorded.
-func failurePrecedence(f *trainer.Failure) int {
-	if IsInterruption(f) {
-		return 0
+// IsPreflightResult reports whether a failure is the result of a preflight check. f may be nil.
+func IsPreflightResult(f *trainer.Failure) bool {
+	if f == nil || f.Container != trainer.ContainerPreflight {
+		return false
 	}
-	switch f.Reason {
-	case trainer.FailureNodeLost, string(trainer.StallNoProgress), string(trainer.StallPodsNotReady):
-		return 1
-	case trainer.FailureEvicted, trainer.FailurePreempted, trainer.FailureDeleted, trainer.FailureOOMKilled:
-		return 2
-	case trainer.FailurePeerFailed:
-		return 4
-	}
-	return 3
-}
-
-// rootCause returns the new status.lastFailure. It compares the recorded failure with the pod failures and selects the
-// most likely root cause of the latest attempt. On a tie, it prefers the recorded failure, then the first pod failure.
-func rootCause(status *trainer.TrainJobStatus, js *jobset.JobSet, failures []*trainer.Failure) *trainer.Failure {
-	cause := status.LastFailure
-	for _, f := range failures {
-		switch {
-		case isFailureOutdated(f, status, js):
-		case cause == nil || isFailureOutdated(cause, status, js):
-			cause = f
-		case cmp.Or(cmp.Compare(cause.Attempt, f.Attempt), failurePrecedence(f)-failurePrecedence(cause), f.Time.Compare(cause.Time.Time)) < 0:
-			cause = f
-		case f.Pod == cause.Pod && f.Reason == cause.Reason && cause.ExitCode == nil && f.ExitCode != nil:
-			cause = f // The pod was still terminating when its failure was recorded.
-		}
-	}
-	return cause
-}
-
-// appendCause appends the failure cause to a status message. f may be nil.
-func appendCause(message string, f *trainer.Failure) string {
-	if f == nil {
-		return message
-	}
-	return strings.TrimSuffix(message, ".") + ". Cause: " + DescribeFailure(f)
+	return f.Category == trainer.CategoryPreflight || f.Category == trainer.CategoryNodeFault
 }
 
 // DescribePod returns a description of the failed pod, such as `rank 1 (pod "a" on node "n")`.

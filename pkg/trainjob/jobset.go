@@ -4,16 +4,12 @@ import (
 	"fmt"
 	"slices"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
-
-// LabelRestartAttempt is set by JobSet on Jobs and pods. Its value is the JobSet's restart count.
-const LabelRestartAttempt = "jobset.sigs.k8s.io/restart-attempt"
 
 // JobSetSuspended reports whether the JobSet's spec.suspend is true.
 func JobSetSuspended(js *jobset.JobSet) bool {
@@ -39,6 +35,17 @@ func JobSetFinishedCondition(js *jobset.JobSet) *metav1.Condition {
 // An active JobSet may be suspended.
 func JobSetActive(js *jobset.JobSet) bool {
 	return js != nil && js.DeletionTimestamp.IsZero() && JobSetFinishedCondition(js) == nil
+}
+
+// JobSetCompleted reports whether the JobSet has the Completed condition. js may be nil.
+func JobSetCompleted(js *jobset.JobSet) bool {
+	end := JobSetFinishedCondition(js)
+	return end != nil && end.Type == string(jobset.JobSetCompleted)
+}
+
+// PodCount returns the number of pods that a replicated job runs at the same time.
+func PodCount(rjob *jobset.ReplicatedJob) int32 {
+	return rjob.Replicas * ptr.Deref(rjob.Template.Spec.Parallelism, 1)
 }
 
 // TrainerIndex returns the index of the replicated job with the trainer step label, or -1.
@@ -79,23 +86,4 @@ func TrainingJobs(js *jobset.JobSet) map[string]bool {
 		names[js.Spec.ReplicatedJobs[i].Name] = IsTrainingJob(&js.Spec.ReplicatedJobs[i])
 	}
 	return names
-}
-
-// RestartMessage describes the JobSet's latest restart, or returns "" if it has not restarted. The cause is taken from
-// f if it triggered the restart, and otherwise from the JobSet's Restarting condition. f may be nil.
-func RestartMessage(js *jobset.JobSet, f *trainer.Failure) string {
-	if js == nil || js.Status.Restarts == 0 {
-		return ""
-	}
-	message := fmt.Sprintf("Restarting after a failure (attempt %d)", js.Status.Restarts+1)
-	if js.Status.Restarts > 1 {
-		message = fmt.Sprintf("Restarting after %d failures (attempt %d)", js.Status.Restarts, js.Status.Restarts+1)
-	}
-	if f != nil && f.Attempt == js.Status.Restarts-1 {
-		return message + ": " + DescribeFailure(f)
-	}
-	if c := meta.FindStatusCondition(js.Status.Conditions, string(jobset.JobSetRestarting)); c != nil && c.Status == metav1.ConditionTrue {
-		return message + ": " + c.Message
-	}
-	return message
 }

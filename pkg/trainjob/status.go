@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -26,9 +25,11 @@ type Observed struct {
 	JobSet *jobset.JobSet
 	// Pods summarizes the JobSet's pods.
 	Pods PodSummary
+	// Decision is the evaluation of the current attempt.
+	Decision Decision
 	// Blocked is the error that prevents the TrainJob from running, or nil.
 	Blocked *ReasonError
-	// Failure marks the TrainJob as Failed, unless its JobSet has already finished.
+	// Failure marks the TrainJob as Failed, unless the JobSet or the Decision finishes it first.
 	Failure *ReasonError
 	// Snapshot is the new status.runtimeSnapshot. If nil, the field is unchanged.
 	Snapshot *trainer.RuntimeSnapshotReference
@@ -48,18 +49,18 @@ type Observed struct {
 type PodSummary struct {
 	// Ready counts the current attempt's ready pods by replicated job.
 	Ready map[string]int32
-	// Succeeded counts the current attempt's succeeded pods by replicated job.
+	// Succeeded counts the current attempt's pods whose main container has succeeded, by replicated job.
 	Succeeded map[string]int32
 	// Active contains the replicated jobs that have a non-terminated pod from any attempt.
 	Active sets.Set[string]
+	// PartiallyExited contains the replicated jobs that have a ready pod in which a container has exited with code 0.
+	PartiallyExited sets.Set[string]
 	// BlockedBy describes what prevents the pods from starting or from reaching each other, or nil.
 	BlockedBy *trainer.Blocker
 	// Unschedulable is the reason the scheduler cannot schedule the PodGroup, or "".
 	Unschedulable string
 	// Preflight is the most severe result of the latest preflight run. If nil, the field is unchanged.
 	Preflight *trainer.PreflightStatus
-	// Failures are the candidates for status.lastFailure.
-	Failures []*trainer.Failure
 	// Start is when the training Jobs were last created or resumed. Any pod created before this time has been replaced.
 	Start time.Time
 }
@@ -74,7 +75,7 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 	if UsesExternalRuntime(job) {
 		observed.JobSet = nil // Any JobSet, and jobsStatus, belong to the runtime's controller.
 	} else {
-		next.JobsStatus = jobsStatus(job.Status.JobsStatus, observed)
+		next.JobsStatus = jobsStatus(job, observed)
 	}
 	if terminal := terminalCondition(job); terminal != nil {
 		if next.State != trainer.TrainJobState(terminal.Type) {
@@ -85,6 +86,43 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 	}
 
 	timestamp := metav1.NewTime(now).Rfc3339Copy()
+	recordObservations(next, job, observed, timestamp)
+	if IsDelegated(job) && observed.Failure == nil {
+		return next
+	}
+	applyDecision(next, observed)
+
+	state, reason, message := terminalState(observed, next)
+	if state == "" {
+		state, reason, message = unfinishedState(job, observed, next, now)
+		next.ResumeTime = resumeTime(job, timestamp)
+	} else {
+		next.CompletionTime = &timestamp
+	}
+	if next.State != state || next.LastTransitionTime == nil {
+		next.LastTransitionTime = &timestamp
+	}
+	if state == trainer.TrainJobRunning && next.FirstRunningTime == nil {
+		next.FirstRunningTime = &timestamp
+	}
+	next.State, next.Reason, next.Message = state, reason, Truncate(message, maxStatusMessage)
+	setConditions(next, timestamp)
+
+	next.BlockedBy = nextBlockedBy(job, observed, next)
+	next.Attempt = nextAttempt(observed, next, timestamp)
+	if next.Attempt == nil {
+		next.Stall = nil
+	}
+	settleRecovery(next, observed.JobSet, timestamp)
+	next.TimeSpent = NextTimeSpent(job, next, now)
+	if next.CompletionTime == nil && mustKeepQuota(job, next) {
+		reportSucceededJobsAsReady(next, observed.JobSet)
+	}
+	return next
+}
+
+// recordObservations updates the fields that do not depend on the state.
+func recordObservations(next *trainer.TrainJobStatus, job *trainer.TrainJob, observed Observed, now metav1.Time) {
 	next.Lifecycle = new(Limits(WithRunPolicy(job, observed.RunPolicy)))
 	next.RuntimeSnapshot = cmp.Or(observed.Snapshot, next.RuntimeSnapshot)
 	next.Nodes = cmp.Or(observed.Nodes, next.Nodes)
@@ -92,43 +130,17 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 	if observed.ClaimTemplates != nil {
 		next.ClaimTemplates = observed.ClaimTemplates
 	}
-	next.Elastic = cmp.Or(observed.Elastic, next.Elastic)
+	next.Elastic = cmp.Or(observed.Elastic.DeepCopy(), next.Elastic)
+	if previous := job.Status.Elastic; previous != nil {
+		next.Elastic.LastScaleDownTime = previous.LastScaleDownTime
+		if ptr.Deref(next.Nodes, 0) < ptr.Deref(job.Status.Nodes, 0) {
+			next.Elastic.LastScaleDownTime = &now
+		}
+	}
 	next.Preflight = cmp.Or(observed.Pods.Preflight, next.Preflight)
 	if next.StartTime == nil && hasStarted(job, observed) {
-		next.StartTime = &timestamp
+		next.StartTime = &now
 	}
-	if IsDelegated(job) && observed.Failure == nil {
-		return next
-	}
-	if js := observed.JobSet; js != nil {
-		next.Restarts = max(next.Restarts, js.Status.Restarts)
-		next.LastFailure = rootCause(next, js, observed.Pods.Failures)
-	}
-	if !IsSameAttempt(&job.Status, observed) {
-		next.Attempt, next.Stall = nil, nil
-	}
-
-	state, reason, message := nextState(job, observed, next)
-	if next.State != state || next.LastTransitionTime == nil {
-		next.LastTransitionTime = &timestamp
-	}
-	next.State, next.Reason, next.Message = state, reason, Truncate(message, maxStatusMessage)
-	next.BlockedBy = nextBlockedBy(job, observed, next)
-	next.Attempt = nextAttempt(observed, next, timestamp)
-	if (state != trainer.TrainJobPending && state != trainer.TrainJobRunning) || (job.Status.Attempt != nil && next.Attempt == nil) {
-		next.Stall = nil
-	}
-	next.TimeSpent = NextTimeSpent(job, next, now)
-	setConditions(next, timestamp)
-	if state == trainer.TrainJobRunning && next.FirstRunningTime == nil {
-		next.FirstRunningTime = &timestamp
-	}
-	if state == trainer.TrainJobComplete || state == trainer.TrainJobFailed {
-		next.CompletionTime = &timestamp
-	} else {
-		next.ResumeTime = resumeTime(job, timestamp)
-	}
-	return next
 }
 
 // hasStarted reports whether the JobSet is unsuspended or, for an external runtime, whether its
@@ -140,48 +152,71 @@ func hasStarted(job *trainer.TrainJob, observed Observed) bool {
 	return observed.JobSet != nil && !JobSetSuspended(observed.JobSet)
 }
 
-// nextState selects the state of an unfinished TrainJob. The first matching rule applies.
-func nextState(job *trainer.TrainJob, observed Observed, next *trainer.TrainJobStatus) (_ trainer.TrainJobState, reason, message string) {
-	end, failure := JobSetFinishedCondition(observed.JobSet), CurrentFailure(next, observed.JobSet)
+// terminalState returns Complete or Failed if the TrainJob finishes in this sync, and "" otherwise. The first matching
+// rule applies.
+func terminalState(observed Observed, next *trainer.TrainJobStatus) (_ trainer.TrainJobState, reason, message string) {
+	js, decision := observed.JobSet, observed.Decision
+	end := JobSetFinishedCondition(js)
+	if decision.Action == ActionRestart || AttemptEnded(next, js) {
+		end = nil // The result of this JobSet is not the result of the TrainJob.
+	}
 	switch {
-	case end != nil && end.Type == string(jobset.JobSetCompleted) && IsInterruption(failure):
-		return trainer.TrainJobFailed, trainer.ReasonPodDisrupted, appendCause("Training was interrupted, but the JobSet completed "+
-			"before it could be restarted. To trigger a restart, the training code must exit with a non-zero code on SIGTERM", failure)
-	case end != nil && end.Type == string(jobset.JobSetCompleted):
-		return trainer.TrainJobComplete, end.Reason, end.Message
-	case isPreflightFailure(observed.JobSet, next.Preflight), isElasticWithFatalPreflightResult(next):
-		return trainer.TrainJobFailed, next.Preflight.Reason, preflightMessage(next.Preflight)
-	case end != nil && next.Stall != nil && next.Stall.DeadlineExceeded:
-		return trainer.TrainJobFailed, trainer.ReasonProgressDeadlineExceeded, appendCause(fmt.Sprintf(
-			"Training was stalled for more than %.0f seconds (progressDeadlineSeconds), and the runtime's failure policy does not allow more restarts",
-			ProgressDeadline(job).Seconds()), failure)
+	case decision.Action == ActionComplete:
+		return trainer.TrainJobComplete, decision.Reason, decision.Message
+	case decision.Action == ActionFail:
+		return trainer.TrainJobFailed, decision.Reason, decision.Message
+	case end != nil && JobSetCompleted(js):
+		return trainer.TrainJobComplete, end.Reason, joinSentences(end.Message, blockerMessage(decision.Warning))
 	case end != nil:
-		return trainer.TrainJobFailed, end.Reason, appendCause(end.Message, failure)
-	case observed.Failure != nil && observed.Failure.Reason == trainer.ReasonProgressDeadlineExceeded:
-		return trainer.TrainJobFailed, observed.Failure.Reason, appendCause(observed.Failure.Message, next.LastFailure)
+		cause := CurrentFailure(next, js)
+		if IsPreflightResult(cause) {
+			return trainer.TrainJobFailed, cause.Reason, FailureMessage(cause, end.Message)
+		}
+		return trainer.TrainJobFailed, end.Reason, FailureMessage(cause, end.Message)
 	case observed.Failure != nil:
 		return trainer.TrainJobFailed, observed.Failure.Reason, observed.Failure.Message
-	case exceedsRescheduleLimit(next.Preflight):
-		return trainer.TrainJobFailed, next.Preflight.Reason,
-			fmt.Sprintf("The TrainJob exceeded the limit of %d reschedules. %s", MaxReschedules, preflightMessage(next.Preflight))
-	case IsSuspended(job):
+	}
+	return "", "", ""
+}
+
+// unfinishedState selects the state of a TrainJob that does not finish in this sync. The first matching rule applies.
+func unfinishedState(
+	job *trainer.TrainJob, observed Observed, next *trainer.TrainJobStatus, now time.Time,
+) (_ trainer.TrainJobState, reason, message string) {
+	if IsSuspended(job) {
 		return trainer.TrainJobSuspended, trainer.ReasonSuspended, suspendedMessage(job, observed)
 	}
-	if message, running := runningMessage(observed, next); running {
-		if o := observed.Pods.BlockedBy; o != nil && o.Kind == trainer.BlockerKindService {
-			message += ". " + o.Message
-		}
-		return trainer.TrainJobRunning, trainer.ReasonPodsReady, message
+	ended := AttemptEnded(next, observed.JobSet)
+	if message, running := runningMessage(observed, next); running && !ended {
+		return trainer.TrainJobRunning, trainer.ReasonPodsReady, joinSentences(message, blockerMessage(runningBlocker(observed)))
 	}
+	awaitingNextJobSet := observed.JobSet == nil && NextAttemptTime(next) != nil
 	switch {
 	case observed.Blocked != nil:
 		return trainer.TrainJobPending, observed.Blocked.Reason, observed.Blocked.Message
+	case ended, awaitingNextJobSet:
+		return trainer.TrainJobPending, trainer.ReasonRestarting, restartingMessage(observed, next, now)
 	case UsesExternalRuntime(job):
 		return trainer.TrainJobPending, trainer.ReasonExternalRuntime,
 			fmt.Sprintf("Waiting for the external controller for %s to update the status. If this persists, check that the controller is running.",
 				RuntimeKind(job))
 	}
 	return trainer.TrainJobPending, trainer.ReasonWaitingForPods, waitingMessage(observed, next)
+}
+
+// runningBlocker returns the problem to report for a TrainJob whose pods are ready, or nil.
+func runningBlocker(observed Observed) *trainer.Blocker {
+	if blocker := observed.Pods.BlockedBy; blocker != nil && blocker.Kind == trainer.BlockerKindService {
+		return blocker
+	}
+	return observed.Decision.Warning
+}
+
+func blockerMessage(blocker *trainer.Blocker) string {
+	if blocker == nil {
+		return ""
+	}
+	return blocker.Message
 }
 
 // runningMessage returns the status message and whether the TrainJob is Running. Once training has started, all
@@ -204,13 +239,15 @@ func runningMessage(observed Observed, next *trainer.TrainJobStatus) (message st
 		s := statuses[rjob.Name]
 		ready, succeeded := observed.Pods.Ready[rjob.Name], observed.Pods.Succeeded[rjob.Name]
 		trainingStarted = trainingStarted || s.Active+s.Ready+s.Succeeded+s.Failed+succeeded > 0
+		wasRunning := succeeded > 0 || next.State == trainer.TrainJobRunning || next.Attempt != nil
+		// A Job does not count a pod as ready once one of its containers has exited.
+		partiallyExited := observed.Pods.PartiallyExited.Has(rjob.Name)
 		switch elastic := next.Elastic; {
 		case s.Ready+s.Succeeded >= max(rjob.Replicas, 1):
 		case elastic != nil && (ready >= elastic.MinNodes || succeeded > 0):
 			// Elastic training is complete once any rank succeeds, and the Job controller deletes the remaining pods.
 			message = fmt.Sprintf("At least %d training nodes are ready", elastic.MinNodes)
-		case (succeeded > 0 || next.State == trainer.TrainJobRunning || next.Attempt != nil) &&
-			ready+succeeded >= rjob.Replicas*ptr.Deref(rjob.Template.Spec.Parallelism, 1):
+		case (wasRunning || partiallyExited) && ready+succeeded >= PodCount(rjob):
 			// A Job briefly counts an exiting pod as neither ready nor succeeded, so only the pod counts determine when
 			// the TrainJob leaves the Running state. They are also used to detect recovery from a stall, even if the
 			// JobSet status is stale.
@@ -232,8 +269,11 @@ func runningMessage(observed Observed, next *trainer.TrainJobStatus) (message st
 // waitingMessage returns the WaitingForPods message. It includes the unready replicated job, the attempt and the cause.
 func waitingMessage(observed Observed, next *trainer.TrainJobStatus) string {
 	js, jobs := observed.JobSet, next.JobsStatus
+	notStarted := js == nil || JobSetSuspended(js)
 	switch {
-	case (js == nil || JobSetSuspended(js)) && observed.Pods.Active.Len() > 0:
+	case observed.Decision.Warning != nil:
+		return observed.Decision.Warning.Message
+	case notStarted && observed.Pods.Active.Len() > 0:
 		return "Waiting for the previous pods to terminate"
 	case js == nil:
 		return "Waiting for the JobSet to be created"
@@ -247,8 +287,8 @@ func waitingMessage(observed Observed, next *trainer.TrainJobStatus) string {
 		message = fmt.Sprintf("Waiting for replicated job %q to start", jobs[i].Name)
 	}
 	if f != nil {
-		message = fmt.Sprintf("Recovering from a failure in attempt %d: %s. %s", f.Attempt+1, DescribeFailure(f), message)
-	} else if restart := RestartMessage(js, next.LastFailure); restart != "" && next.Attempt == nil {
+		message = fmt.Sprintf("Recovering from a failure in attempt %d: %s. %s", f.Attempt, DescribeFailure(f), message)
+	} else if restart := RestartMessage(next, js); restart != "" && next.Attempt == nil {
 		message = restart + ". " + message
 	}
 	switch blocker := observed.Pods.BlockedBy; {
@@ -275,14 +315,15 @@ func suspendedMessage(job *trainer.TrainJob, observed Observed) string {
 
 // nextBlockedBy returns status.blockedBy. A failed TrainJob keeps its last value for troubleshooting.
 func nextBlockedBy(job *trainer.TrainJob, observed Observed, next *trainer.TrainJobStatus) *trainer.Blocker {
-	blocker := observed.Pods.BlockedBy
 	switch {
 	case next.State == trainer.TrainJobFailed:
 		return job.Status.BlockedBy.DeepCopy()
-	case next.State == trainer.TrainJobSuspended, next.Reason == trainer.ReasonWaitingForPods:
-		return blocker
-	case next.State == trainer.TrainJobRunning && blocker != nil && blocker.Kind == trainer.BlockerKindService:
-		return blocker
+	case next.State == trainer.TrainJobSuspended:
+		return observed.Pods.BlockedBy
+	case next.State == trainer.TrainJobRunning:
+		return runningBlocker(observed)
+	case next.Reason == trainer.ReasonWaitingForPods:
+		return cmp.Or(observed.Decision.Warning, observed.Pods.BlockedBy)
 	}
 	return nil
 }
@@ -309,45 +350,4 @@ func setConditions(status *trainer.TrainJobStatus, timestamp metav1.Time) {
 	if len(status.Conditions) == 0 {
 		status.Conditions = nil
 	}
-}
-
-// jobsStatus mirrors the JobSet's replicatedJobsStatus. After the JobSet is deleted, a replicated job is reported as active
-// until its pods have terminated, because Kueue interprets an active count of zero to mean that no pods are running.
-func jobsStatus(current []trainer.JobStatus, observed Observed) []trainer.JobStatus {
-	var next []trainer.JobStatus
-	js := observed.JobSet
-	if js == nil || len(js.Status.ReplicatedJobsStatus) == 0 {
-		for _, s := range current {
-			remaining := trainer.JobStatus{Name: s.Name}
-			if observed.Pods.Active.Has(s.Name) {
-				remaining.Active = max(s.Active, 1)
-			}
-			next = append(next, remaining)
-		}
-		return next
-	}
-	for _, s := range js.Status.ReplicatedJobsStatus {
-		next = append(next, trainer.JobStatus{
-			Name:      s.Name,
-			Ready:     s.Ready,
-			Succeeded: s.Succeeded,
-			Failed:    s.Failed,
-			Active:    s.Active,
-			Suspended: s.Suspended,
-		})
-	}
-	// Kueue expects a status for every replicated job in the runtime. Reporting an omitted replicated job as succeeded
-	// makes Kueue consider it ready and release its quota.
-	if omitted := js.Annotations[trainer.AnnotationOmittedJobs]; omitted != "" {
-		for name := range strings.SplitSeq(omitted, ",") {
-			next = append(next, trainer.JobStatus{Name: name, Succeeded: 1})
-		}
-	}
-	// JobSet reports the statuses in random order. Keep the current order, with new entries last.
-	position := make(map[string]int, len(current))
-	for i, s := range current {
-		position[s.Name] = i - len(current)
-	}
-	slices.SortStableFunc(next, func(a, b trainer.JobStatus) int { return position[a.Name] - position[b.Name] })
-	return next
 }

@@ -26,6 +26,22 @@ func FirstLine(text string) string {
 	return Truncate(line, 300)
 }
 
+// Capitalize converts the first letter of an ASCII sentence to uppercase.
+func Capitalize(text string) string {
+	if text == "" || text[0] < 'a' || text[0] > 'z' {
+		return text
+	}
+	return strings.ToUpper(text[:1]) + text[1:]
+}
+
+// joinSentences joins two sentences, either of which may be empty.
+func joinSentences(first, second string) string {
+	if first == "" || second == "" {
+		return first + second
+	}
+	return strings.TrimSuffix(first, ".") + ". " + second
+}
+
 // TruncateMiddle omits the middle of a message of more than 800 bytes. It keeps the end, because
 // validation errors quote the rejected value before the reason.
 func TruncateMiddle(message string) string {

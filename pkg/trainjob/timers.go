@@ -32,16 +32,22 @@ func DeadlineFromValues() []DeadlineFrom {
 // maxDeadlineSeconds caps deadlines at about 136 years to avoid overflowing time.Duration.
 const maxDeadlineSeconds = 1 << 32
 
-// Limits returns the enforced time limits from status.lifecycle, or from the spec before the first sync.
+// Limits returns the enforced limits from status.lifecycle, or from the spec before the first sync. If a backoff
+// limit is in effect, spec.backoffLimit changes it.
 func Limits(job *trainer.TrainJob) trainer.LifecycleLimits {
-	if job.Status.Lifecycle != nil {
-		return *job.Status.Lifecycle
+	if job.Status.Lifecycle == nil {
+		return trainer.LifecycleLimits{
+			TTLSecondsAfterFinished: job.Spec.TTLSecondsAfterFinished,
+			ActiveDeadlineSeconds:   job.Spec.ActiveDeadlineSeconds,
+			ProgressDeadlineSeconds: job.Spec.ProgressDeadlineSeconds,
+			BackoffLimit:            job.Spec.BackoffLimit,
+		}
 	}
-	return trainer.LifecycleLimits{
-		TTLSecondsAfterFinished: job.Spec.TTLSecondsAfterFinished,
-		ActiveDeadlineSeconds:   job.Spec.ActiveDeadlineSeconds,
-		ProgressDeadlineSeconds: job.Spec.ProgressDeadlineSeconds,
+	limits := *job.Status.Lifecycle
+	if limits.BackoffLimit != nil {
+		limits.BackoffLimit = cmp.Or(job.Spec.BackoffLimit, limits.BackoffLimit)
 	}
+	return limits
 }
 
 // WithRunPolicy returns the TrainJob with any unset limits defaulted from the runtime's runPolicy.
@@ -57,6 +63,7 @@ func WithRunPolicy(job *trainer.TrainJob, policy *trainer.RunPolicy) *trainer.Tr
 		TTLSecondsAfterFinished: cmp.Or(own.TTLSecondsAfterFinished, policy.TTLSecondsAfterFinished),
 		ActiveDeadlineSeconds:   cmp.Or(own.ActiveDeadlineSeconds, policy.ActiveDeadlineSeconds),
 		ProgressDeadlineSeconds: cmp.Or(own.ProgressDeadlineSeconds, policy.ProgressDeadlineSeconds),
+		BackoffLimit:            cmp.Or(own.BackoffLimit, policy.BackoffLimit),
 	}
 	return &defaulted
 }

@@ -41,6 +41,8 @@ const (
 	ReasonWaitingForClaimTemplate = "WaitingForClaimTemplate"
 	// ReasonWaitingForPods means that the JobSet exists, but its pods are not ready.
 	ReasonWaitingForPods = "WaitingForPods"
+	// ReasonRestarting means that an attempt has ended, and the JobSet for the next attempt does not exist yet.
+	ReasonRestarting = "Restarting"
 	// ReasonExternalRuntime means that the TrainJob is waiting for the external runtime's controller.
 	ReasonExternalRuntime = "ExternalRuntime"
 )
@@ -55,11 +57,10 @@ const (
 	// ReasonDeadlineExceeded means that the TrainJob failed because it exceeded activeDeadlineSeconds.
 	ReasonDeadlineExceeded = "DeadlineExceeded"
 	// ReasonProgressDeadlineExceeded means that the TrainJob failed because it was stalled for longer than
-	// progressDeadlineSeconds and could not be restarted.
+	// progressDeadlineSeconds and has no backoffLimit.
 	ReasonProgressDeadlineExceeded = "ProgressDeadlineExceeded"
-	// ReasonPodDisrupted means that the TrainJob failed because a pod exited with code 0 while it was being
-	// evicted or preempted. In this case, the JobSet has the Completed condition.
-	ReasonPodDisrupted = "PodDisrupted"
+	// ReasonBackoffLimitExceeded means that the TrainJob failed because it had more counted failures than backoffLimit.
+	ReasonBackoffLimitExceeded = "BackoffLimitExceeded"
 	// ReasonTrainingRuntimeNotSupported means that the TrainJob failed because its runtime kind is not supported.
 	ReasonTrainingRuntimeNotSupported = "TrainingRuntimeNotSupported"
 )

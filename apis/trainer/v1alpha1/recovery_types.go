@@ -4,21 +4,100 @@ import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 // Attempt identifies one run of a TrainJob's training pods.
 type Attempt struct {
-	// restarts is the JobSet's restart count when the pods were created.
-	// +kubebuilder:validation:Minimum=0
+	// number is the number of the attempt, starting at 1.
+	// +kubebuilder:validation:Minimum=1
 	// +required
-	Restarts int32 `json:"restarts"`
+	Number int32 `json:"number"`
 
 	// readyTime is when the training pods first became ready.
 	// +required
 	ReadyTime metav1.Time `json:"readyTime"`
 }
 
+// RecoveryStatus holds the history that determines how the controller handles the next failure.
+type RecoveryStatus struct {
+	// countedFailures is the number of failed attempts that count toward backoffLimit.
+	// +kubebuilder:validation:Minimum=0
+	// +optional
+	CountedFailures int32 `json:"countedFailures,omitempty"`
+
+	// nextAttemptTime is the earliest time at which the next attempt starts. It is set only between attempts.
+	// +optional
+	NextAttemptTime *metav1.Time `json:"nextAttemptTime,omitempty"`
+
+	// excludedNodes lists the Kubernetes nodes that the TrainJob's pods avoid because of a node fault, oldest first.
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=64
+	// +optional
+	ExcludedNodes []ExcludedNode `json:"excludedNodes,omitempty"`
+
+	// shortAttempts is the number of attempts that have failed since an attempt last ran for ten minutes, excluding
+	// disruptions. It determines the backoff.
+	// +kubebuilder:validation:Minimum=0
+	// +optional
+	ShortAttempts int32 `json:"shortAttempts,omitempty"`
+
+	// nodeFaults is the number of attempts that have failed with a node fault since an attempt last ran for ten minutes.
+	// After 16, node faults count toward backoffLimit.
+	// +kubebuilder:validation:Minimum=0
+	// +optional
+	NodeFaults int32 `json:"nodeFaults,omitempty"`
+
+	// preflightRescheduled is true if a preflight check has caused a restart since the training pods were last ready.
+	// +optional
+	PreflightRescheduled bool `json:"preflightRescheduled,omitempty"`
+
+	// podReplacedTime is when a Job last replaced a failed pod with a pod that became ready. Failures before this time
+	// are not considered the cause of later failures.
+	// +optional
+	PodReplacedTime *metav1.Time `json:"podReplacedTime,omitempty"`
+}
+
+// ExcludedNode identifies a Kubernetes node that a TrainJob avoids.
+type ExcludedNode struct {
+	// name is the name of the node.
+	// +kubebuilder:validation:MaxLength=253
+	// +required
+	Name string `json:"name"`
+
+	// reason is the CamelCase reason of the node fault, such as UnexpectedAdmissionError.
+	// +kubebuilder:validation:MaxLength=128
+	// +required
+	Reason string `json:"reason"`
+}
+
+// FailureCategory classifies a failure. For a TrainJob with a backoffLimit, it determines what the controller does next.
+// +kubebuilder:validation:Enum=Disruption;NodeFault;Preflight;Unschedulable;Stall;Error
+type FailureCategory string
+
+const (
+	// CategoryDisruption means that a pod was evicted, preempted or deleted, or that its node shut down or was lost.
+	// The failure is not counted, and the next attempt starts immediately.
+	CategoryDisruption FailureCategory = "Disruption"
+	// CategoryNodeFault means that a pod could not run on its node. The failure is not counted, and later attempts
+	// avoid the node.
+	CategoryNodeFault FailureCategory = "NodeFault"
+	// CategoryPreflight means that a preflight check failed without identifying a faulty node (KEP-3416).
+	CategoryPreflight FailureCategory = "Preflight"
+	// CategoryUnschedulable means that the pods could not be scheduled without the excluded nodes. The failure is not
+	// counted, and the next attempt can use all nodes.
+	CategoryUnschedulable FailureCategory = "Unschedulable"
+	// CategoryStall means that training was stalled for progressDeadlineSeconds. The failure is counted.
+	CategoryStall FailureCategory = "Stall"
+	// CategoryError covers all other failures, such as a nonzero exit code, an out-of-memory kill or a node-pressure
+	// eviction. The failure is counted.
+	CategoryError FailureCategory = "Error"
+)
+
 // Failure describes what caused an attempt to fail.
 type Failure struct {
+	// category classifies the failure. Error and Stall count toward backoffLimit.
+	// +required
+	Category FailureCategory `json:"category"`
+
 	// reason is a brief CamelCase reason for the failure. It is a reason reported by the kubelet (such as Error or
-	// OOMKilled), a pod disruption reason (Evicted, Preempted, Deleted or NodeLost), or PeerFailed if the pod failed only
-	// because it lost its connection to another rank. If the progress deadline was exceeded, it is the stall reason.
+	// OOMKilled) or by a preflight check, a disruption reason (such as Evicted or NodeLost), or PeerFailed if the pod failed
+	// only because it lost its connection to another rank. If the progress deadline was exceeded, it is the stall reason.
 	// +kubebuilder:validation:MaxLength=128
 	// +required
 	Reason string `json:"reason"`
@@ -57,8 +136,8 @@ type Failure struct {
 	// +optional
 	ExitCode *int32 `json:"exitCode,omitempty"`
 
-	// attempt is the JobSet's restart count when the pod was created. It is 0 for the first attempt.
-	// +kubebuilder:validation:Minimum=0
+	// attempt is the number of the attempt in which the failure occurred, starting at 1.
+	// +kubebuilder:validation:Minimum=1
 	// +required
 	Attempt int32 `json:"attempt"`
 
@@ -77,26 +156,27 @@ const (
 	FailureEvicted = "Evicted"
 	// FailurePreempted means that the scheduler preempted the pod.
 	FailurePreempted = "Preempted"
-	// FailureDeleted means that a user or another controller deleted the pod.
+	// FailureDeleted means that a user or another controller deleted the pod or marked it as failed.
 	FailureDeleted = "Deleted"
 	// FailureNodeLost means that the pod's node stopped responding or was removed.
 	FailureNodeLost = "NodeLost"
+	// FailureNodeShutdown means that the kubelet stopped or rejected the pod because its node was shutting down.
+	FailureNodeShutdown = "NodeShutdown"
+	// FailureScaledDown means that the remaining ranks of an elastic TrainJob exited after it was scaled down.
+	FailureScaledDown = "ScaledDown"
 	// FailurePeerFailed means that a container exited because it lost its connection to another rank.
 	FailurePeerFailed = "PeerFailed"
 )
 
 // StallReason describes why a TrainJob is considered stalled.
-// +kubebuilder:validation:Enum=PodsNotReady;NoProgress;NodeLost
+// +kubebuilder:validation:Enum=PodsNotReady;NoProgress
 type StallReason string
 
 const (
-	// StallPodsNotReady means that the training pods are no longer ready in the current attempt, or
-	// that a pod is stuck terminating.
+	// StallPodsNotReady means that the training pods are no longer ready in the current attempt.
 	StallPodsNotReady StallReason = "PodsNotReady"
 	// StallNoProgress means that the training code has stopped reporting progress.
 	StallNoProgress StallReason = "NoProgress"
-	// StallNodeLost means that the Kubernetes node running a training pod has stopped responding.
-	StallNodeLost StallReason = FailureNodeLost
 )
 
 // Stall describes a TrainJob that is consuming resources but not making progress.
@@ -113,11 +193,6 @@ type Stall struct {
 	// since is the time at which the stall began.
 	// +required
 	Since metav1.Time `json:"since"`
-
-	// deadlineExceeded is true once the stall has lasted for progressDeadlineSeconds. The controller then
-	// terminates the current attempt, and the runtime's failure policy restarts or fails the TrainJob.
-	// +optional
-	DeadlineExceeded bool `json:"deadlineExceeded,omitempty"`
 }
 
 // TimeSpent records how long a TrainJob has spent in each state. The four durations add up to the time from

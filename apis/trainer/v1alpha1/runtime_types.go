@@ -92,7 +92,7 @@ type TrainingRuntimeSpec struct {
 	// +optional
 	Scheduling *Scheduling `json:"scheduling,omitempty"`
 
-	// runPolicy provides default time limits for TrainJobs. They are copied to a TrainJob's
+	// runPolicy provides default limits for TrainJobs. They are copied to a TrainJob's
 	// status.lifecycle when its runtime snapshot is first created, so later changes do not affect existing TrainJobs.
 	// +optional
 	RunPolicy *RunPolicy `json:"runPolicy,omitempty"`
@@ -104,12 +104,18 @@ type TrainingRuntimeSpec struct {
 	Template JobSetTemplateSpec `json:"template,omitzero"`
 }
 
-// RunPolicy holds default time limits for TrainJobs.
+// RunPolicy holds default limits for TrainJobs.
 type RunPolicy struct {
 	// activeDeadlineSeconds is the default for a TrainJob's spec.activeDeadlineSeconds.
 	// +kubebuilder:validation:Minimum=1
 	// +optional
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
+
+	// backoffLimit is the default for a TrainJob's spec.backoffLimit. It cannot be combined with a failurePolicy or
+	// volumeClaimPolicies in the template.
+	// +kubebuilder:validation:Minimum=0
+	// +optional
+	BackoffLimit *int32 `json:"backoffLimit,omitempty"`
 
 	// progressDeadlineSeconds is the default for a TrainJob's spec.progressDeadlineSeconds.
 	// +kubebuilder:validation:Minimum=30

@@ -58,6 +58,11 @@ type TrainJobStatus struct {
 	// +optional
 	LastFailure *Failure `json:"lastFailure,omitempty"`
 
+	// recovery holds the number of counted failures, the time of the next attempt and the excluded nodes. It is unset
+	// until the TrainJob has recovered from a failure or has started to do so.
+	// +optional
+	Recovery *RecoveryStatus `json:"recovery,omitempty"`
+
 	// stall describes why training is stalled. It is set once the stall has lasted for half of progressDeadlineSeconds
 	// or, if there is no progress deadline, once the pods have been unready for five minutes.
 	// +optional
@@ -71,7 +76,7 @@ type TrainJobStatus struct {
 	// +optional
 	Preflight *PreflightStatus `json:"preflight,omitempty"`
 
-	// blockedBy identifies the object that prevents the pods from starting or from communicating with each other.
+	// blockedBy identifies the object that prevents the pods from starting, communicating or finishing.
 	// Unlike an Event, it does not expire. It is cleared once the problem is resolved. If the TrainJob fails, the
 	// last value is retained.
 	// +optional
@@ -91,7 +96,8 @@ type TrainJobStatus struct {
 	// +optional
 	ResumeTime *metav1.Time `json:"resumeTime,omitempty"`
 
-	// restarts is the number of times that the JobSet has restarted after a failure.
+	// restarts is the number of times that the controller or JobSet has restarted the TrainJob, for any cause. The
+	// number of the current or next attempt is restarts + 1.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	Restarts int32 `json:"restarts,omitempty"`
@@ -125,8 +131,8 @@ type TrainJobStatus struct {
 	// +optional
 	RuntimeSnapshot *RuntimeSnapshotReference `json:"runtimeSnapshot,omitempty"`
 
-	// lifecycle holds the effective time limits (KEP-2899). They are copied from the spec when the TrainJob is
-	// first reconciled, and default to the runtime's runPolicy. Later updates to the spec do not affect them.
+	// lifecycle holds the effective time limits (KEP-2899) and backoff limit. They are copied from the spec when the
+	// TrainJob is first reconciled, and default to the runtime's runPolicy. Only the backoff limit can change later.
 	// +optional
 	Lifecycle *LifecycleLimits `json:"lifecycle,omitempty"`
 }
@@ -166,6 +172,10 @@ type ElasticStatus struct {
 	// +optional
 	Selector string `json:"selector,omitempty"`
 
+	// lastScaleDownTime is when status.nodes last decreased.
+	// +optional
+	LastScaleDownTime *metav1.Time `json:"lastScaleDownTime,omitempty"`
+
 	// message explains why status.nodes differs from spec.trainer.numNodes. It is empty if they match, or
 	// while scaling is in progress.
 	// +kubebuilder:validation:MaxLength=4096
@@ -176,8 +186,8 @@ type ElasticStatus struct {
 // PreflightStatus is the result of the preflight checks on a TrainJob's nodes.
 type PreflightStatus struct {
 	// outcome is the most severe outcome reported by any training node. Skipped, Pass and Warning allow training to
-	// start. Retryable causes the checks to be rerun, Reschedule causes the pod to be recreated on another Kubernetes
-	// node, and Fatal causes the TrainJob to fail.
+	// start. With a backoffLimit, Retryable and Reschedule cause a restart, and Fatal causes the TrainJob to fail unless
+	// it has been Running before.
 	// +kubebuilder:validation:Enum=Skipped;Pass;Warning;Retryable;Reschedule;Fatal
 	// +required
 	Outcome string `json:"outcome"`
@@ -198,26 +208,20 @@ type PreflightStatus struct {
 	// +optional
 	Nodes []string `json:"nodes,omitempty"`
 
-	// attempt is the JobSet's restart count when the checks ran.
-	// +kubebuilder:validation:Minimum=0
+	// attempt is the number of the attempt in which the checks ran, starting at 1.
+	// +kubebuilder:validation:Minimum=1
 	// +optional
 	Attempt int32 `json:"attempt,omitempty"`
-
-	// reschedules is the number of times that a pod was rescheduled because of a failed preflight check. It is reset
-	// when the checks pass on all nodes. It does not include other restarts.
-	// +kubebuilder:validation:Minimum=0
-	// +optional
-	Reschedules int32 `json:"reschedules,omitempty"`
 
 	// time is when the report was created.
 	// +optional
 	Time metav1.Time `json:"time,omitzero"`
 }
 
-// Blocker identifies an object that prevents a TrainJob's pods from starting or communicating.
+// Blocker identifies an object that prevents a TrainJob's pods from starting, communicating or finishing.
 type Blocker struct {
 	// kind is the kind of the object: a JobSet that cannot create its Jobs, a Job that cannot create its
-	// pods, a Pod that cannot become ready, or a Service that belongs to another JobSet.
+	// pods, a Pod that cannot become ready or finish, or a Service that belongs to another JobSet.
 	// +kubebuilder:validation:Enum=JobSet;Job;Pod;Service
 	// +required
 	Kind string `json:"kind"`
@@ -262,7 +266,7 @@ type RuntimeSnapshotReference struct {
 	Digest string `json:"digest"`
 }
 
-// LifecycleLimits holds the effective time limits of a TrainJob.
+// LifecycleLimits holds the effective limits of a TrainJob.
 type LifecycleLimits struct {
 	// ttlSecondsAfterFinished is the effective TTL. If unset, the TrainJob is not deleted automatically.
 	// +optional
@@ -276,6 +280,10 @@ type LifecycleLimits struct {
 	// TrainJob.
 	// +optional
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
+
+	// backoffLimit is the effective backoff limit. If unset, the controller never restarts the TrainJob.
+	// +optional
+	BackoffLimit *int32 `json:"backoffLimit,omitempty"`
 }
 
 // JobStatus holds the number of child Jobs of a replicated job in each state. Counts are serialized even if they are zero.

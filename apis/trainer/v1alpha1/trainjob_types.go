@@ -27,6 +27,8 @@ import (
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.ttlSecondsAfterFinished) || self.spec.ttlSecondsAfterFinished == oldSelf.spec.?ttlSecondsAfterFinished.orValue(oldSelf.?status.lifecycle.ttlSecondsAfterFinished.orValue(-1))",message="spec.ttlSecondsAfterFinished is immutable: recreate the TrainJob to change it",fieldPath=".spec.ttlSecondsAfterFinished"
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.activeDeadlineSeconds) || self.spec.activeDeadlineSeconds == oldSelf.spec.?activeDeadlineSeconds.orValue(oldSelf.?status.lifecycle.activeDeadlineSeconds.orValue(-1))",message="spec.activeDeadlineSeconds is immutable: recreate the TrainJob to change it",fieldPath=".spec.activeDeadlineSeconds"
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.progressDeadlineSeconds) || self.spec.progressDeadlineSeconds == oldSelf.spec.?progressDeadlineSeconds.orValue(oldSelf.?status.lifecycle.progressDeadlineSeconds.orValue(-1))",message="spec.progressDeadlineSeconds is immutable: recreate the TrainJob to change it",fieldPath=".spec.progressDeadlineSeconds"
+// +kubebuilder:validation:XValidation:rule="!has(self.spec.backoffLimit) || has(oldSelf.spec.backoffLimit) || oldSelf.?status.lifecycle.backoffLimit.hasValue()",message="spec.backoffLimit cannot be added to a TrainJob that has no backoff limit: recreate the TrainJob to set it",fieldPath=".spec.backoffLimit"
+// +kubebuilder:validation:XValidation:rule="!has(self.spec.backoffLimit) || !oldSelf.?status.completionTime.hasValue() || self.spec.backoffLimit == oldSelf.spec.?backoffLimit.orValue(oldSelf.?status.lifecycle.backoffLimit.orValue(-1))",message="spec.backoffLimit cannot be changed after the TrainJob has finished: recreate the TrainJob to run it again",fieldPath=".spec.backoffLimit"
 // +kubebuilder:validation:XValidation:rule="(has(self.spec.trainer) && has(self.spec.trainer.numNodes) ? self.spec.trainer.numNodes : -1) == (has(oldSelf.spec.trainer) && has(oldSelf.spec.trainer.numNodes) ? oldSelf.spec.trainer.numNodes : -1) || (has(oldSelf.status) && has(oldSelf.status.elastic))",message="spec.trainer.numNodes is immutable, because the runtime has no elasticPolicy: recreate the TrainJob to change it",fieldPath=".spec.trainer.numNodes"
 // +kubebuilder:validation:XValidation:rule="self.spec.?trainer.numNodes.orValue(-1) == oldSelf.spec.?trainer.numNodes.orValue(-1) || !oldSelf.?status.elastic.hasValue() || [self.spec.?trainer.numNodes.orValue(-1)].all(n, oldSelf.status.elastic.minNodes <= n && n <= oldSelf.status.elastic.maxNodes)",message="spec.trainer.numNodes of an elastic TrainJob must be between minNodes and maxNodes of status.elastic",fieldPath=".spec.trainer.numNodes"
 
@@ -115,12 +117,21 @@ type TrainJobSpec struct {
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
 
 	// progressDeadlineSeconds is how long training may be stalled before the controller terminates the current attempt.
-	// The runtime's failure policy then restarts or fails the TrainJob. Training is stalled if its pods are
+	// With a backoffLimit, this is a counted failure; otherwise the TrainJob fails. Training is stalled if its pods are
 	// no longer ready, or if it has stopped reporting progress. Defaults to the value in the runtime's runPolicy;
 	// if neither is set, a stalled TrainJob is not stopped. The field is immutable.
 	// +kubebuilder:validation:Minimum=30
 	// +optional
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
+
+	// backoffLimit is the number of counted failures after which the controller restarts all pods. The next counted failure
+	// fails the TrainJob. Disruptions, such as evictions and lost nodes, cause a restart but are not counted. Defaults to
+	// the value in the runtime's runPolicy; if neither is set, only the runtime's Job and JobSet policies apply. If a limit
+	// is in effect, it can be changed until the TrainJob finishes, but it cannot be added or removed. It cannot be combined
+	// with a JobSet failurePolicy or volumeClaimPolicies.
+	// +kubebuilder:validation:Minimum=0
+	// +optional
+	BackoffLimit *int32 `json:"backoffLimit,omitempty"`
 }
 
 // RuntimeRef refers to a runtime.

@@ -17,8 +17,8 @@ const (
 	// informer uses it as a label selector.
 	LabelTrainJobName = "trainer.kubeflow.org/trainjob-name"
 
-	// LabelPreflight is set on pods that have the ContainerPreflight init container, and on their JobSet.
-	LabelPreflight = "trainer.kubeflow.org/preflight"
+	// LabelAttempt holds the attempt number, starting at 1, on the JobSet, Jobs and pods of a TrainJob with a backoffLimit.
+	LabelAttempt = "trainer.kubeflow.org/attempt"
 
 	// LabelFramework identifies a runtime's framework, such as "torch", for users and SDKs. The controller does
 	// not interpret it.
@@ -58,17 +58,12 @@ const (
 const (
 	// AnnotationPreflightInherit is an annotation in a runtime's spec.template.metadata. If it is "true", the
 	// ContainerPreflight init container inherits the training container's image, resources, environment, mounts and
-	// security context, and the pods are not scheduled to Kubernetes nodes that failed preflight.
+	// security context.
 	AnnotationPreflightInherit = "preflight.trainer.kubeflow.org/inherit"
-
-	// LabelQuarantined marks a faulty Kubernetes node. Its value is the expiration time, in Unix seconds.
-	LabelQuarantined = "preflight.trainer.kubeflow.org/quarantined"
-	// LabelQuarantinedBy is set on a quarantined node. Its value is the namespace of the pod that reported the fault.
-	LabelQuarantinedBy = "preflight.trainer.kubeflow.org/quarantined-by"
-	// LabelExcludedFormat is the key format of the node label that prevents a TrainJob's pods from being scheduled to
-	// the node. The format argument is the TrainJob's UID. The label's value is the expiration time, in Unix seconds.
-	LabelExcludedFormat = "preflight.trainer.kubeflow.org/trainjob-%s-excluded"
 )
+
+// EnvAttempt is the environment variable that holds the value of LabelAttempt in the training containers.
+const EnvAttempt = "TRAINJOB_ATTEMPT"
 
 // Names defined by Kueue.
 const (

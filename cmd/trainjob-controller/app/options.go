@@ -50,8 +50,6 @@ type Options struct {
 	WatchNamespace       string
 	ExternalRuntimeKinds []string
 	ActiveDeadlineFrom   string
-	ForceDeletePods      bool
-	PreflightQuarantine  time.Duration
 
 	BindAddress string
 	Profiling   bool
@@ -125,7 +123,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	fs.Int32Var(&o.SnapshotSyncs, "concurrent-snapshot-syncs", o.SnapshotSyncs, "Number of workers that create runtime snapshots.")
 	fs.Int32Var(&o.JobSetSyncs, "concurrent-jobset-syncs", o.JobSetSyncs, "Number of workers that sync JobSets and TrainJob status.")
 	fs.Int32Var(&o.LifecycleSyncs, "concurrent-lifecycle-syncs", o.LifecycleSyncs,
-		"Number of workers for each lifecycle queue (active deadline, progress deadline and TTL).")
+		"Number of workers for each lifecycle queue (active deadline and TTL).")
 	fs.StringVar(&o.WatchNamespace, "watch-namespace", o.WatchNamespace,
 		"If set, the controller watches only this namespace. Defaults to all namespaces. Must be the same on all replicas.")
 	fs.StringSliceVar(&o.ExternalRuntimeKinds, "external-runtime-kinds", o.ExternalRuntimeKinds,
@@ -134,14 +132,6 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	fs.StringVar(&o.ActiveDeadlineFrom, "active-deadline-from", o.ActiveDeadlineFrom,
 		"Start time for activeDeadlineSeconds. One of: creation (includes time spent suspended), resume (the timer is reset on "+
 			"each resume). Must be the same on all replicas.")
-	fs.BoolVar(&o.ForceDeletePods, "force-delete-pods-on-unreachable-nodes", o.ForceDeletePods,
-		"Force delete a TrainJob's terminating pods on unreachable nodes, so that the TrainJob can restart. A pod on a partitioned node "+
-			"may keep running and writing to storage. Requires the RBAC rules in artifacts/rbac/force-delete-pods. "+
-			"See docs/tasks/recovery.md.")
-	fs.DurationVar(&o.PreflightQuarantine, "preflight-quarantine", o.PreflightQuarantine,
-		"The duration, such as 24h, for which a node is quarantined after it fails a preflight check because of a node fault. "+
-			"If set, rescheduled pods also avoid the node that failed the check. Set to 0 to disable both behaviors. "+
-			"Requires permission to list and patch nodes. See docs/admin/preflight.md.")
 
 	fs = sections.FlagSet("serving")
 	fs.StringVar(&o.BindAddress, "bind-address", o.BindAddress,
@@ -214,8 +204,6 @@ func (o *Options) Validate() error {
 	}
 	check(slices.Contains(trainjob.DeadlineFromValues(), trainjob.DeadlineFrom(o.ActiveDeadlineFrom)),
 		"active-deadline-from", o.ActiveDeadlineFrom, "must be creation or resume")
-	check(o.PreflightQuarantine == 0 || o.PreflightQuarantine >= time.Minute,
-		"preflight-quarantine", o.PreflightQuarantine, "must be at least 1m, or 0 to disable quarantine")
 	check(o.BindAddress == "0" || httpserver.IsAddress(o.BindAddress), "bind-address", o.BindAddress, "must be host:port, such as :8080, or 0")
 	check(!o.Profiling || o.BindAddress != "0", "profiling", o.Profiling, "requires a --bind-address")
 

@@ -91,7 +91,7 @@ func Run(ctx context.Context, o *Options) error {
 	if err := s.startHealth(ctx, healthChecks{"leader-election": elector.Check}, readiness); err != nil {
 		return err
 	}
-	runControllers, err := newControllers(controllerConfig, c.metadata, o, s)
+	runControllers, err := newControllers(controllerConfig, o, s)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@
 package informers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -170,51 +171,67 @@ func (i *Informers) TrainJobForPod(pod *podinfo.Pod) *trainer.TrainJob {
 }
 
 // Children returns the Jobs, pods and Events of the TrainJob's JobSet. If js is nil, it returns
-// only the remaining pods of a deleted JobSet with the same name as the TrainJob.
+// only the remaining Jobs and pods of a deleted JobSet with the same name as the TrainJob.
 func (i *Informers) Children(job *trainer.TrainJob, js *jobset.JobSet) podinfo.Children {
 	children := podinfo.Children{Events: map[types.UID]*podinfo.Event{}}
 	addEvent := func(kind string, uid types.UID) {
-		for _, event := range byIndex[podinfo.Event](i.Events[kind], byObjectUID, job.Namespace, string(uid)) {
-			if kind == "JobSet" && !strings.HasSuffix(event.Reason, "CreationFailed") {
-				continue // A field selector cannot exclude JobSet's other warnings, such as restarts.
-			}
-			if latest := children.Events[uid]; latest == nil || event.Time.After(latest.Time) ||
-				(event.Time.Equal(latest.Time) && event.Name > latest.Name) {
-				children.Events[uid] = event
-			}
+		if event := i.latestEvent(kind, job.Namespace, uid); event != nil {
+			children.Events[uid] = event
 		}
 	}
 	var foreignUID types.UID
 	if other := i.JobSet(cache.MetaObjectToName(job)); other != nil && trainjob.GetOwnership(job, other) != trainjob.Owned {
 		foreignUID = other.UID
 	}
-	for _, pod := range byIndex[podinfo.Pod](i.Pods, byJobSet, job.Namespace, job.Name) {
-		if (js == nil && pod.JobSetUID != foreignUID) || (js != nil && pod.JobSetUID == js.UID) {
-			children.Pods = append(children.Pods, pod)
-			if pod.Mounting {
-				addEvent("Pod", pod.UID)
-			}
-		}
-	}
+	pods := byIndex[podinfo.Pod](i.Pods, byJobSet, job.Namespace, job.Name)
+	jobs := byIndex[podinfo.Job](i.Jobs, byJobSet, job.Namespace, job.Name)
 	if js == nil {
+		children.Pods = slices.DeleteFunc(pods, func(pod *podinfo.Pod) bool { return pod.JobSetUID == foreignUID })
+		children.OldJobs = slices.DeleteFunc(jobs, func(job *podinfo.Job) bool { return job.JobSetUID == foreignUID || job.JobSetUID == "" })
 		return children
 	}
-	for _, child := range byIndex[podinfo.Job](i.Jobs, byJobSet, job.Namespace, job.Name) {
+	for _, pod := range pods {
+		if pod.JobSetUID != js.UID {
+			children.HasOldPods = children.HasOldPods || !pod.Terminated
+			continue
+		}
+		children.Pods = append(children.Pods, pod)
+		if pod.Mounting {
+			addEvent("Pod", pod.UID)
+		}
+	}
+	for _, child := range jobs {
 		if child.JobSetUID == js.UID {
 			children.Jobs = append(children.Jobs, child)
 			addEvent("Job", child.UID)
 		}
 	}
 	addEvent("JobSet", js.UID)
-
-	oldest := js
-	for _, other := range i.JobSetsWithSameSubdomain(js) {
-		if other.CreationTimestamp.Before(&oldest.CreationTimestamp) ||
-			(other.CreationTimestamp.Equal(&oldest.CreationTimestamp) && other.Name < oldest.Name) {
-			oldest, children.ServiceOwner = other, other
-		}
-	}
+	children.ServiceOwner = i.serviceOwner(js)
 	return children
+}
+
+// latestEvent returns the latest creation or mount failure of an object, or nil.
+func (i *Informers) latestEvent(kind, namespace string, uid types.UID) *podinfo.Event {
+	events := slices.DeleteFunc(byIndex[podinfo.Event](i.Events[kind], byObjectUID, namespace, string(uid)), func(event *podinfo.Event) bool {
+		// A field selector cannot exclude JobSet's other warnings, such as restarts.
+		return kind == "JobSet" && !strings.HasSuffix(event.Reason, "CreationFailed")
+	})
+	if len(events) == 0 {
+		return nil
+	}
+	return slices.MaxFunc(events, func(a, b *podinfo.Event) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Name, b.Name)) })
+}
+
+// serviceOwner returns the oldest other JobSet that uses the same subdomain, or nil if js is the oldest.
+func (i *Informers) serviceOwner(js *jobset.JobSet) *jobset.JobSet {
+	oldest := slices.MinFunc(append(i.JobSetsWithSameSubdomain(js), js), func(a, b *jobset.JobSet) int {
+		return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
+	})
+	if oldest.Name == js.Name {
+		return nil
+	}
+	return oldest
 }
 
 // JobSetsWithSameSubdomain returns the JobSets in the same namespace that explicitly set the same network.subdomain as js.

@@ -36,7 +36,7 @@ func Strip[T metav1.Object](obj T) T {
 	return obj
 }
 
-// TrimJobSet returns a JobSet without its pod templates. It keeps the metadata and the status. For an unfinished
+// TrimJobSet returns a JobSet without its pod templates. It keeps the metadata, success policy and status. For an unfinished
 // JobSet, it also keeps the name, size, dependencies, step label and template generation of each replicated job. If the
 // JobSet is not controlled by a TrainJob, only its basic metadata and network settings are kept.
 func TrimJobSet(js *jobset.JobSet) *jobset.JobSet {
@@ -46,6 +46,7 @@ func TrimJobSet(js *jobset.JobSet) *jobset.JobSet {
 	}
 	trimmed.ObjectMeta, trimmed.Status = Strip(js).ObjectMeta, js.Status
 	trimmed.Spec.Suspend, trimmed.Spec.ManagedBy = js.Spec.Suspend, js.Spec.ManagedBy
+	trimmed.Spec.SuccessPolicy = js.Spec.SuccessPolicy
 	if trainjob.JobSetFinishedCondition(js) != nil {
 		return trimmed
 	}

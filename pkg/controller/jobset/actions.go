@@ -37,6 +37,10 @@ func (c *Controller) executeAction(ctx context.Context, o *observation, action a
 		return err
 	case actionResume:
 		return c.resume(ctx, o)
+	case actionDeleteJobSet:
+		return c.deleteEndedJobSet(ctx, o.jobSet)
+	case actionDeleteOldJobs:
+		return c.deleteJobs(ctx, o.children.OldJobs)
 	}
 	return nil
 }
@@ -66,12 +70,6 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 	if err := c.ensureCABundle(ctx, job, objects.JobSet); err != nil {
 		return err
 	}
-	// Without the node count, rank 0 of an elastic TrainJob waits for maxNodes pods. That only delays the checks, so an
-	// error does not block the JobSet. syncSupportingObjects retries the write and reports the error.
-	nodes, _ := nodeCounts(&observation{job: job, jobSet: objects.JobSet})
-	if nodes > 0 && objects.JobSet.Labels[trainer.LabelPreflight] != "" {
-		_ = c.ensureConfigMap(ctx, job, render.PreflightConfigMap(job, nodes), true)
-	}
 
 	js, err := c.JobSetClient.JobsetV1alpha2().JobSets(job.Namespace).Create(ctx, objects.JobSet, metav1.CreateOptions{})
 	if apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsRequestEntityTooLargeError(err) || controller.DeniedByWebhook(err) {
@@ -87,7 +85,7 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 	o.children = c.Informers.Children(job, js)
 	c.state.Update(job, func(s *jobState) { s.jobSet = controller.Expectation{CreatedAt: c.Clock.Now(), Existed: true} })
 	c.Metrics.JobSetCreated()
-	if job.Status.StartTime != nil {
+	if job.Status.StartTime != nil && trainjob.NextAttemptTime(&job.Status) == nil {
 		c.Eventf(job, corev1.EventTypeWarning, controller.EventJobSetRecreated,
 			"Recreated deleted JobSet %q. To stop the TrainJob, suspend or delete it.", js.Name)
 	} else {
@@ -183,21 +181,12 @@ func (c *Controller) applyPatches(ctx context.Context, o *observation) error {
 }
 
 // deleteOutdatedJobs deletes suspended Jobs so that JobSet recreates them. The JobSet itself is
-// never recreated, because that would delete its volume claims.
+// not recreated, because that would delete its volume claims.
 func (c *Controller) deleteOutdatedJobs(ctx context.Context, o *observation) error {
 	if _, err := c.getLiveJobSet(ctx, o.jobSet); err != nil {
 		return err
 	}
-	for _, child := range outdatedJobs(o) {
-		err := c.KubeClient.BatchV1().Jobs(child.Namespace).Delete(ctx, child.Name, metav1.DeleteOptions{
-			Preconditions:     metav1.NewUIDPreconditions(string(child.UID)),
-			PropagationPolicy: new(metav1.DeletePropagationBackground),
-		})
-		if err != nil && !apierrors.IsNotFound(err) {
-			return fmt.Errorf("failed to delete Job %q: %w", child.Name, err)
-		}
-	}
-	return nil
+	return c.deleteJobs(ctx, outdatedJobs(o))
 }
 
 // getLiveJobSet gets the full JobSet from the API server. It returns a Stale error if the cached JobSet is out of date.

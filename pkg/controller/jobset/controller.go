@@ -7,6 +7,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/cache"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/trainjob/controller/pkg/preflight/report"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
 )
 
 // Controller manages the JobSets and the status of TrainJobs.
@@ -38,8 +40,13 @@ type jobState struct {
 	staleResourceVersion string
 	// podCacheDeadline is when the status update stops waiting for the pod cache to catch up. It is zero if the cache is up to date.
 	podCacheDeadline time.Time
-	// deletedPods holds failed pods that were deleted before their failure was recorded in the status.
-	deletedPods []*podinfo.Pod
+	// statusRejected is when the API server last rejected a status write. It probably rejects progress reports too, which
+	// the progress server does not report as an outage, so this postpones the progress deadline.
+	statusRejected time.Time
+	// failedPods holds the versions of pods that had a failure, until a status write has taken them into account.
+	failedPods []*podinfo.Pod
+	// serviceRestrictedFor is the last JobSet for which hideOldPodsFromDNS has succeeded.
+	serviceRestrictedFor types.UID
 	// checkedSnapshot and checkedGeneration are the snapshot resourceVersion and TrainJob generation last checked by
 	// warnIgnoredChanges.
 	checkedSnapshot   string
@@ -54,6 +61,8 @@ type ProgressServer struct {
 	CABundle func() string
 	// Changed signals that the CA bundle has changed.
 	Changed <-chan struct{}
+	// State returns the availability of the server. If it is nil, missing progress reports are never treated as a stall.
+	State func() recovery.ProgressServerState
 }
 
 // NewController returns a JobSet controller. If progress is nil, pods are not configured to
@@ -134,20 +143,17 @@ func (c *Controller) handleEvent(event *podinfo.Event) {
 
 func (c *Controller) addPod(pod *podinfo.Pod, isInInitialList bool) {
 	if isInInitialList {
+		c.retainFailedPod(pod)
 		c.enqueueTrainJob(pod.Namespace, pod.JobSetName) // The previous leader already recorded the events for this pod.
 		return
 	}
 	c.updatePod(&podinfo.Pod{}, pod)
 }
 
-// updatePod records preflight failures and preemptions immediately, because the pod may be deleted
-// before the next sync.
+// updatePod records failures and preemptions immediately, because the pod may be deleted before the next sync.
 func (c *Controller) updatePod(old, pod *podinfo.Pod) {
-	if pod.ForceDeleted && !old.ForceDeleted && old.Failure != nil {
-		// Force deletion resets the deletion timestamp, so retain the old pod's failure. deletePod retains the preflight report.
-		last := *old
-		last.Preflight = nil
-		c.retainFailedPod(&last)
+	if !reflect.DeepEqual(old.Failure, pod.Failure) {
+		c.retainFailedPod(pod)
 	}
 	c.enqueueTrainJob(pod.Namespace, pod.JobSetName)
 	newReport := pod.Preflight != nil && pod.Preflight.Outcome.WorseThan(report.Pass) && !pod.Preflight.PeerFailed &&
@@ -169,7 +175,7 @@ func (c *Controller) updatePod(old, pod *podinfo.Pod) {
 	}
 }
 
-// deletePod retains a failed pod for the next sync, because JobSet deletes the pod as soon as it restarts the Jobs.
+// deletePod retains the final state of a pod, which is new if the watch was interrupted.
 func (c *Controller) deletePod(deleted cache.DeletedObject[*podinfo.Pod]) {
 	if pod := deleted.OptionalObj; pod != nil {
 		c.retainFailedPod(pod)
@@ -177,17 +183,34 @@ func (c *Controller) deletePod(deleted cache.DeletedObject[*podinfo.Pod]) {
 	}
 }
 
+// maxFailedPodsPerKind limits jobState.failedPods. The limit applies to each kind of failure, so that the errors of
+// thousands of ranks cannot displace the disruption that caused them.
+const maxFailedPodsPerKind = 20
+
+// retainFailedPod keeps a pod for the next sync if it has a failure.
 func (c *Controller) retainFailedPod(pod *podinfo.Pod) {
-	failed := pod.Preflight != nil && pod.Preflight.Outcome.WorseThan(report.Warning) ||
-		pod.Failure != nil && pod.Failure.Reason != trainer.FailureDeleted
-	if job := c.Informers.TrainJobForPod(pod); job != nil && (failed || pod.Failure != nil) {
-		c.state.Update(job, func(s *jobState) {
-			// If pods were deleted without failing, keep only the first one, because later deletions are not the root cause.
-			if len(s.deletedPods) == 0 || (failed && len(s.deletedPods) < podinfo.MaxPreflightNodes) {
-				s.deletedPods = append(s.deletedPods, pod)
-			}
-		})
+	if pod.Failure == nil {
+		return
 	}
+	job := c.Informers.TrainJobForPod(pod)
+	if job == nil || trainjob.IsFinished(job) {
+		return
+	}
+	// Most deletions and all peer errors are the consequence of another failure.
+	isConsequence := func(f *trainer.Failure) bool {
+		return f.Reason == trainer.FailureDeleted || f.Reason == trainer.FailurePeerFailed
+	}
+	c.state.Update(job, func(s *jobState) {
+		similar := 0
+		for _, other := range s.failedPods {
+			if other.Failure.Category == pod.Failure.Category && isConsequence(other.Failure) == isConsequence(pod.Failure) {
+				similar++
+			}
+		}
+		if similar < maxFailedPodsPerKind {
+			s.failedPods = append(s.failedPods, pod)
+		}
+	})
 }
 
 // watchCABundle enqueues the TrainJobs that report progress whenever the CA bundle changes.

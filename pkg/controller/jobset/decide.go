@@ -20,13 +20,15 @@ import (
 type action string
 
 const (
-	actionNone         action = "none"
-	actionCreate       action = "create"
-	actionSuspend      action = "suspend"
-	actionApplyPatches action = "apply patches"
-	actionRecreateJobs action = "recreate Jobs"
-	actionScale        action = "scale"
-	actionResume       action = "resume"
+	actionNone          action = "none"
+	actionCreate        action = "create"
+	actionSuspend       action = "suspend"
+	actionApplyPatches  action = "apply patches"
+	actionRecreateJobs  action = "recreate Jobs"
+	actionScale         action = "scale"
+	actionResume        action = "resume"
+	actionDeleteJobSet  action = "delete JobSet"
+	actionDeleteOldJobs action = "delete old Jobs"
 )
 
 // decide selects the next action for an unfinished TrainJob. It has no side effects. A positive delay means that the
@@ -37,11 +39,54 @@ func decide(o *observation) (action, time.Duration) {
 	case trainjob.UsesExternalRuntime(job) || trainjob.IsBeingDeleted(job) || o.conflict != nil:
 		return actionNone, 0
 	case js == nil && o.snapshot != nil && !trainjob.IsSuspended(job):
-		return delayUntilOldPodsExit(o, actionCreate)
+		return decideCreate(o)
+	case trainjob.AttemptEnded(&job.Status, js):
+		return decideDelete(o)
 	case !trainjob.JobSetActive(js):
 		return actionNone, 0
 	}
+	return decideUpdate(o)
+}
 
+// decideDelete selects the action for a JobSet whose attempt has ended. A finished JobSet stays during the backoff, so that
+// the logs of its pods remain available.
+func decideDelete(o *observation) (action, time.Duration) {
+	if !o.jobSet.DeletionTimestamp.IsZero() {
+		return actionNone, 0
+	}
+	if wait := remainingBackoff(o); wait > 0 && trainjob.JobSetFinishedCondition(o.jobSet) != nil {
+		return actionNone, wait
+	}
+	return actionDeleteJobSet, 0
+}
+
+// decideCreate selects the action for a TrainJob that should have a JobSet, but does not.
+func decideCreate(o *observation) (action, time.Duration) {
+	if wait := remainingBackoff(o); wait > 0 {
+		return actionNone, wait
+	}
+	next, wait := delayUntilOldPodsExit(o, actionCreate)
+	if next != actionCreate || len(o.children.OldJobs) == 0 || trainjob.NextAttemptTime(&o.job.Status) == nil {
+		return next, wait
+	}
+	// The old Jobs could still create pods, and the new Jobs need their names. The garbage collector removes them, unless
+	// JobSet has started a foreground deletion that waits for a lost pod.
+	if slices.ContainsFunc(o.children.OldJobs, func(job *podinfo.Job) bool { return job.DeletionTimestamp.IsZero() }) {
+		return actionNone, 0
+	}
+	return actionDeleteOldJobs, 0
+}
+
+func remainingBackoff(o *observation) time.Duration {
+	if at := trainjob.NextAttemptTime(&o.job.Status); at != nil {
+		return max(at.Sub(o.now), 0)
+	}
+	return 0
+}
+
+// decideUpdate selects the action for an active JobSet.
+func decideUpdate(o *observation) (action, time.Duration) {
+	job, js := o.job, o.jobSet
 	current, desired := nodeCounts(o)
 	if !trainjob.JobSetSuspended(js) {
 		switch {
@@ -65,16 +110,15 @@ func decide(o *observation) (action, time.Duration) {
 }
 
 // delayUntilOldPodsExit postpones a create or resume action until the old pods have terminated, because the new pods
-// reuse their hostnames. Pods that have exceeded their grace period, for example on an unreachable node, are ignored.
+// reuse their hostnames. It does not wait for lost pods, such as those on an unreachable node.
 func delayUntilOldPodsExit(o *observation, start action) (action, time.Duration) {
 	var remaining time.Duration
 	for _, pod := range o.children.Pods {
-		switch {
-		case pod.Terminated:
-		case pod.DeletionTimestamp.IsZero():
+		if isRunning(pod) {
 			return actionNone, 0
-		default:
-			remaining = controller.MinDelay(remaining, pod.DeletionTimestamp.Sub(o.now))
+		}
+		if lostTime, terminating := pod.LostTime(); terminating {
+			remaining = controller.MinDelay(remaining, lostTime.Sub(o.now))
 		}
 	}
 	if remaining > 0 {
@@ -113,8 +157,10 @@ func outdatedJobs(o *observation) []*podinfo.Job {
 			continue
 		}
 		hasSucceededRanks := child.Succeeded > 0 && trainjob.IsTrainingJob(rjob) && !trainjob.IsSuspended(o.job)
-		if child.Finished && hasSucceededRanks && child.FailedAt.IsZero() && suspended[rjob.Name] ||
-			!child.Finished && child.Suspended && (hasSucceededRanks || child.TemplateGeneration != templateGeneration(rjob)) {
+		finishedReplica := child.Finished && child.FailedAt.IsZero() && suspended[rjob.Name]
+		suspendedJob := child.Suspended && !child.Finished
+		switch {
+		case hasSucceededRanks && (finishedReplica || suspendedJob), suspendedJob && child.TemplateGeneration != templateGeneration(rjob):
 			outdated = append(outdated, child)
 		}
 	}

@@ -1,9 +1,9 @@
 package jobset
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -102,34 +102,26 @@ func (c *Controller) ensureCABundle(ctx context.Context, job *trainer.TrainJob, 
 	return c.ensureConfigMap(ctx, job, render.CABundleConfigMap(job, c.progress.CABundle()), true)
 }
 
-// syncSupportingObjects keeps the gang size, the preflight ConfigMap and the CA bundle of an existing JobSet up to date.
+// syncSupportingObjects keeps the gang size, the Service and the CA bundle of an existing JobSet up to date.
 // An error causes the sync to be retried, but does not change the TrainJob's state.
 func (c *Controller) syncSupportingObjects(ctx context.Context, o *observation) error {
-	if o.created || !trainjob.JobSetActive(o.jobSet) || trainjob.IsBeingDeleted(o.job) {
+	if o.created || !trainjob.JobSetActive(o.jobSet) || trainjob.IsBeingDeleted(o.job) || trainjob.AttemptEnded(&o.job.Status, o.jobSet) {
 		return nil
 	}
-	var preflightErr error
-	if status := &o.job.Status; status.Preflight != nil || o.jobSet.Labels[trainer.LabelPreflight] != "" {
-		// The ConfigMap is needed only if the TrainJob is elastic or a pod has been rescheduled.
-		needed := status.Elastic != nil || status.Preflight != nil && status.Preflight.Reschedules > 0
-		nodes, _ := nodeCounts(o)
-		if cm := render.PreflightConfigMap(o.job, nodes); needed || c.Informers.ConfigMap(cm.Namespace, cm.Name) != nil {
-			preflightErr = c.ensureConfigMap(ctx, o.job, cm, true)
-		}
-	}
+	serviceErr := c.hideOldPodsFromDNS(ctx, o)
 	succeeded := map[string]int64{} // by PodGroup name
 	for _, child := range o.children.Jobs {
-		if child.Attempt == o.jobSet.Status.Restarts && child.DeletionTimestamp.IsZero() {
+		if child.Attempt == trainjob.JobSetAttempt(o.jobSet) && child.DeletionTimestamp.IsZero() {
 			succeeded[child.PodGroup] += int64(child.Succeeded)
 		}
 	}
 	unscheduled := slices.ContainsFunc(o.children.Pods, func(pod *podinfo.Pod) bool { return pod.Node == "" && !pod.Terminated })
 	for _, obj := range o.gang {
 		if err := c.gangs.ExcludeSucceeded(ctx, obj, succeeded[obj.Name], unscheduled); err != nil {
-			return errors.Join(preflightErr, err)
+			return cmp.Or(err, serviceErr)
 		}
 	}
-	return errors.Join(preflightErr, c.ensureCABundle(ctx, o.job, o.jobSet))
+	return cmp.Or(c.ensureCABundle(ctx, o.job, o.jobSet), serviceErr)
 }
 
 // deleteGangResources deletes a finished TrainJob's gang scheduling resources, so that the scheduler releases its reservation.

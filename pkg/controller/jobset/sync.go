@@ -74,7 +74,7 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 	switch {
 	case trainjob.IsFinished(job):
 		requeueAfter, err := c.updateStatus(ctx, o, nil)
-		return requeueAfter, cmp.Or(c.deleteGangResources(ctx, o), err)
+		return requeueAfter, cmp.Or(c.deleteGangResources(ctx, o), c.stopRemainingPods(ctx, o), err)
 	case trainjob.DeadlineExceeded(job, c.DeadlineFrom, o.now):
 		return 0, nil // The lifecycle controller will mark the TrainJob as failed.
 	case o.jobSet == nil && o.state.jobSet.Pending(o.now) > 0:
@@ -120,7 +120,7 @@ func (c *Controller) observe(ctx context.Context, job *trainer.TrainJob) *observ
 		c.state.Update(job, func(s *jobState) { s.jobSet = fulfilled })
 	}
 	o.children = c.Informers.Children(job, o.jobSet)
-	o.children.DeletedPods = o.state.deletedPods
+	o.children.FailedPods = o.state.failedPods
 	// If the snapshot is missing or cannot be decoded, assume no defaults and no gang scheduling. render reports the error.
 	spec := &trainer.TrainingRuntimeSpec{}
 	if o.snapshot != nil {
@@ -165,7 +165,9 @@ func (c *Controller) render(o *observation) (*render.Objects, error) {
 		job = job.DeepCopy()
 		job.Status.ClaimTemplates = o.claimTemplates
 	}
-	objects, err := render.Render(job, render.FromSnapshot(runtime))
+	effective := render.FromSnapshot(runtime)
+	effective.Spec.RunPolicy = o.runPolicy
+	objects, err := render.Render(job, effective)
 	if err != nil {
 		return nil, trainjob.Errorf(trainer.ReasonRuntimeInvalid,
 			"%v. Fix spec.runtimePatches, or fix the runtime and delete ConfigMap %q to take a new snapshot.", err, name)
@@ -193,49 +195,21 @@ func (c *Controller) confirmNoExistingJobSet(ctx context.Context, o *observation
 // returns a requeue delay if the status must be recomputed later.
 func (c *Controller) updateStatus(ctx context.Context, o *observation, actionErr error) (time.Duration, error) {
 	job := o.job
-	observed := trainjob.Observed{JobSet: o.jobSet, RunPolicy: o.runPolicy, ClaimTemplates: o.claimTemplates}
-	if o.snapshot != nil && !trainjob.SnapshotRecorded(job, o.snapshot) {
-		observed.Snapshot = runtimesnapshot.Reference(o.snapshot)
+	blocked, transient := blockingError(o, actionErr)
+	if transient && o.jobSet == nil {
+		return 0, nil // Retry without reporting the error until the grace period expires.
 	}
-
-	err := cmp.Or(actionErr, o.conflict)
-	if o.jobSet == nil {
-		err = cmp.Or(err, o.snapshotErr)
-	}
-	if err != nil && !errors.As(err, &observed.Blocked) && !trainjob.IsFinished(job) {
-		if trainjob.TimeInState(job, o.now) >= retryableErrorGracePeriod {
-			observed.Blocked = controller.CreationFailed(err)
-		} else if o.jobSet == nil {
-			return 0, nil // Retry without reporting the error until the grace period expires.
-		}
-	}
-	if observed.Blocked != nil && observed.Blocked.Reason == trainer.ReasonTrainingRuntimeNotSupported {
-		observed.Failure = observed.Blocked
-	}
-	observed.Nodes, observed.Elastic = nodeStatus(o, observed.Blocked)
-	if o.claimTemplates != nil || observed.Nodes != nil && (job.Status.Nodes == nil || o.created) {
-		if objects, err := o.render(); err == nil {
-			observed.GPUsPerNode = &objects.GPUsPerNode
-		}
-	}
-
-	var requeueAfter time.Duration
-	observed.Pods, requeueAfter = podinfo.Summarize(job, o.jobSet, o.children, o.now)
+	observed := observeSpec(o, blocked)
+	requeueAfter := c.observeAttempt(o, o.jobSet, o.children, &observed)
 	next := trainjob.Next(job, observed, o.now)
-	var podCacheDeadline time.Time
-	if trainjob.PodCacheIsStale(job, next, observed) {
-		podCacheDeadline = cmp.Or(o.state.podCacheDeadline, o.now.Add(podWatchTimeout))
+	if wait := c.waitForPodCache(o, trainjob.PodCacheIsStale(job, next, observed)); wait > 0 {
+		return wait, nil
 	}
-	if !podCacheDeadline.Equal(o.state.podCacheDeadline) {
-		c.state.Update(job, func(s *jobState) { s.podCacheDeadline = podCacheDeadline })
-	}
-	if podCacheDeadline.After(o.now) {
-		return podCacheDeadline.Sub(o.now), nil
-	}
+
 	switch {
 	case equality.Semantic.DeepEqual(&job.Status, next):
-		if next.Reason == trainer.ReasonCreationFailed && observed.Blocked != nil {
-			c.Eventf(job, corev1.EventTypeWarning, next.Reason, "%s", observed.Blocked.Message) // Record an event on every retry.
+		if next.Reason == trainer.ReasonCreationFailed && blocked != nil {
+			c.Eventf(job, corev1.EventTypeWarning, next.Reason, "%s", blocked.Message) // Record an event on every retry.
 		}
 	case o.state.staleResourceVersion == job.ResourceVersion:
 		return 0, nil // The cache does not reflect the last write yet. The watch event will enqueue the TrainJob.
@@ -243,23 +217,79 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, actionErr
 		if wait := o.state.lastWrite.Add(writeInterval(&job.Status, next)).Sub(o.now); wait > 0 {
 			return controller.MinDelay(requeueAfter, min(wait, errorStatusUpdateInterval)), nil
 		}
-		changed, err := c.WriteStatus(ctx, job, next, observed)
-		if err != nil {
+		if needsConfirmation(job, next, observed) {
+			if err := c.confirmAttempt(ctx, o, &observed); err != nil {
+				return requeueAfter, err
+			}
+			next = trainjob.Next(job, observed, o.now)
+		}
+		if err := c.writeStatus(ctx, o, next, observed); err != nil {
 			return 0, err
 		}
-		if changed {
-			c.state.Update(job, func(s *jobState) { s.lastWrite, s.staleResourceVersion = o.now, job.ResourceVersion })
-		}
 	}
-	if n := len(o.state.deletedPods); n > 0 {
-		// A pod deletion is recorded only after the Job fails. Until then, the Job tracking finalizer blocks removal of the pod.
-		waiting := slices.DeleteFunc(slices.Clone(o.state.deletedPods), func(pod *podinfo.Pod) bool {
-			return pod.Failure == nil || pod.Failure.Reason != trainer.FailureDeleted ||
-				!slices.ContainsFunc(o.children.Pods, func(cached *podinfo.Pod) bool { return cached.UID == pod.UID })
-		})
-		c.state.Update(job, func(s *jobState) { s.deletedPods = append(waiting, s.deletedPods[min(n, len(s.deletedPods)):]...) })
+	if n := len(o.state.failedPods); n > 0 {
+		c.state.Update(job, func(s *jobState) { s.failedPods = slices.Clone(s.failedPods[min(n, len(s.failedPods)):]) })
 	}
 	return requeueAfter, nil
+}
+
+// blockingError returns the error to report in the status, or nil. transient is true if there is an error that is too recent
+// to be reported.
+func blockingError(o *observation, actionErr error) (blocked *trainjob.ReasonError, transient bool) {
+	err := cmp.Or(actionErr, o.conflict)
+	if o.jobSet == nil {
+		err = cmp.Or(err, o.snapshotErr)
+	}
+	switch {
+	case err == nil, errors.As(err, &blocked), trainjob.IsFinished(o.job):
+		return blocked, false
+	case trainjob.TimeInState(o.job, o.now) >= retryableErrorGracePeriod:
+		return controller.CreationFailed(err), false
+	}
+	return nil, true
+}
+
+// observeSpec returns the inputs of the status that follow from the spec and the snapshot. blocked may be nil.
+func observeSpec(o *observation, blocked *trainjob.ReasonError) trainjob.Observed {
+	observed := trainjob.Observed{RunPolicy: o.runPolicy, ClaimTemplates: o.claimTemplates, Blocked: blocked}
+	if o.snapshot != nil && !trainjob.SnapshotRecorded(o.job, o.snapshot) {
+		observed.Snapshot = runtimesnapshot.Reference(o.snapshot)
+	}
+	if blocked != nil && blocked.Reason == trainer.ReasonTrainingRuntimeNotSupported {
+		observed.Failure = blocked
+	}
+	observed.Nodes, observed.Elastic = nodeStatus(o, blocked)
+	sizeIsNew := o.job.Status.Nodes == nil || o.created
+	if o.claimTemplates != nil || (observed.Nodes != nil && sizeIsNew) {
+		if objects, err := o.render(); err == nil {
+			observed.GPUsPerNode = &objects.GPUsPerNode
+		}
+	}
+	return observed
+}
+
+// waitForPodCache returns how much longer the status write waits for a stale pod cache, or zero.
+func (c *Controller) waitForPodCache(o *observation, stale bool) time.Duration {
+	var deadline time.Time
+	if stale {
+		deadline = cmp.Or(o.state.podCacheDeadline, o.now.Add(podWatchTimeout))
+	}
+	if !deadline.Equal(o.state.podCacheDeadline) {
+		c.state.Update(o.job, func(s *jobState) { s.podCacheDeadline = deadline })
+	}
+	return max(deadline.Sub(o.now), 0)
+}
+
+// writeStatus writes the status and remembers the result for the next sync.
+func (c *Controller) writeStatus(ctx context.Context, o *observation, next *trainer.TrainJobStatus, observed trainjob.Observed) error {
+	changed, err := c.WriteStatus(ctx, o.job, next, observed)
+	switch {
+	case changed:
+		c.state.Update(o.job, func(s *jobState) { s.lastWrite, s.staleResourceVersion = o.now, o.job.ResourceVersion })
+	case err != nil && controller.Classify(err) == controller.Permanent:
+		c.state.Update(o.job, func(s *jobState) { s.statusRejected = o.now })
+	}
+	return err
 }
 
 // writeInterval returns the minimum time between the last status write and this one. Updates that change only counters

@@ -21,25 +21,21 @@ import (
 	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
 )
 
-// Controller enforces active deadlines, progress deadlines and TTLs.
+// Controller enforces active deadlines and TTLs.
 type Controller struct {
 	controller.Config
-	recovery      RecoveryOptions
 	deadlineQueue *controller.Queue
-	recoveryQueue *controller.Queue
 	ttlQueue      *controller.Queue
-	// statusRejected records, for each TrainJob, when the API server last rejected a stall status update.
-	statusRejected controller.Store[time.Time]
 }
 
 // NewController returns a lifecycle controller.
-func NewController(config controller.Config, recovery RecoveryOptions) *Controller {
+func NewController(config controller.Config) *Controller {
 	config.Clock = wallClock{config.Clock}
-	c := &Controller{Config: config, recovery: recovery}
+	c := &Controller{Config: config}
 	c.deadlineQueue = controller.NewQueue(metrics.QueueDeadline, &c.Config, c.syncDeadline)
-	c.recoveryQueue = controller.NewQueue(metrics.QueueRecovery, &c.Config, c.syncRecovery)
 	c.ttlQueue = controller.NewQueue(metrics.QueueTTL, &c.Config, c.syncTTL)
 	return c
 }
@@ -58,20 +54,8 @@ func (c *Controller) Run(ctx context.Context, workers int) {
 			c.deadlineQueue.Add(cache.MetaObjectToName(job))
 		}
 	})
-	informers.OnChange(ctx, c.Informers.Pods, func(pod *podinfo.Pod) {
-		if pod.DeletionTimestamp != nil {
-			c.recoveryQueue.Add(cache.NewObjectName(pod.Namespace, pod.JobSetName))
-		}
-	})
-	informers.OnChange(ctx, c.Informers.Jobs, func(child *podinfo.Job) {
-		key := cache.NewObjectName(child.Namespace, child.JobSetName)
-		if job := c.Informers.TrainJob(key); job != nil && mayNeedRecovery(job) {
-			c.recoveryQueue.Add(key)
-		}
-	})
 	var wg sync.WaitGroup
 	wg.Go(func() { c.deadlineQueue.Run(ctx, workers) })
-	wg.Go(func() { c.recoveryQueue.Run(ctx, workers) })
 	wg.Go(func() { c.ttlQueue.Run(ctx, workers) })
 	wg.Wait()
 }
@@ -81,23 +65,18 @@ func (c *Controller) enqueueTrainJob(job *trainer.TrainJob) {
 	if _, ok := trainjob.Deadline(job, c.DeadlineFrom, c.Clock.Now()); ok || shouldDeleteJobSet(job, c.Informers.JobSet(key)) {
 		c.deadlineQueue.Add(key)
 	}
-	if mayNeedRecovery(job) {
-		c.recoveryQueue.Add(key)
-	} else {
-		c.statusRejected.Delete(key)
-	}
 	if _, ok := trainjob.TTLExpiry(job); ok {
 		c.ttlQueue.Add(key)
 	}
 }
 
-// shouldDeleteJobSet reports whether the JobSet is still active after the TrainJob failed because of a deadline or a
-// preflight check. A finished JobSet is not deleted, because users may need its pod logs.
+// shouldDeleteJobSet reports whether the JobSet is still active after the controller has failed the TrainJob. A finished
+// JobSet is not deleted, because users may need its pod logs.
 func shouldDeleteJobSet(job *trainer.TrainJob, js *jobset.JobSet) bool {
-	expired := trainjob.FailedWithReason(job, trainer.ReasonDeadlineExceeded) ||
-		trainjob.FailedWithReason(job, trainer.ReasonProgressDeadlineExceeded) ||
-		trainjob.StoppedByPreflight(job)
-	return expired && !trainjob.UsesExternalRuntime(job) && trainjob.JobSetActive(js) && trainjob.GetOwnership(job, js) == trainjob.Owned
+	failedLastAttempt := trainjob.TerminalState(job) == trainer.TrainJobFailed && trainjob.IsSingleAttempt(js)
+	stopped := failedLastAttempt || trainjob.FailedWithReason(job, trainer.ReasonDeadlineExceeded) ||
+		trainjob.FailedWithReason(job, trainer.ReasonProgressDeadlineExceeded)
+	return stopped && !trainjob.UsesExternalRuntime(job) && trainjob.JobSetActive(js) && trainjob.GetOwnership(job, js) == trainjob.Owned
 }
 
 // syncDeadline marks a TrainJob as failed when its deadline expires. The status update triggers another sync, which
@@ -136,7 +115,9 @@ func (c *Controller) syncDeadline(ctx context.Context, key cache.ObjectName) (ti
 		if err == nil && trainjob.GetOwnership(job, js) == trainjob.Owned {
 			observed.JobSet = js
 		}
-		observed.Pods, _ = podinfo.Summarize(job, observed.JobSet, c.Informers.Children(job, observed.JobSet), now)
+		children := c.Informers.Children(job, observed.JobSet)
+		observed.Pods, _ = podinfo.Summarize(job, observed.JobSet, children, now)
+		observed.Decision = recovery.Decide(recovery.Input{Job: job, JobSet: observed.JobSet, Children: children, Now: now})
 	}
 	observed.Failure = &trainjob.ReasonError{Reason: trainer.ReasonDeadlineExceeded, Message: c.deadlineMessage(job, observed.JobSet, now)}
 	next := trainjob.Next(job, observed, now)

@@ -1,8 +1,7 @@
 // Package lifecycle enforces the time limits of KEP-2899. When the active deadline expires, the TrainJob
 // is marked as failed and its JobSet is deleted. When its TTL expires, a finished TrainJob is deleted.
 //
-// The package also enforces the progress deadline. When training is stalled for longer than this deadline, the
-// controller fails the training Jobs, and the JobSet then restarts or fails according to its failure policy.
+// The JobSet controller enforces the progress deadline, which is one of the ways in which an attempt ends.
 //
 // Timers are implemented as delayed enqueues. Each sync recomputes the expiry from timestamps in the TrainJob,
 // so it is not affected by an early sync, a controller restart or a leader change. Each kind of timer has its own

@@ -13,116 +13,208 @@ import (
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/preflight/report"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // maxFailureMessage is the maximum number of bytes that the kubelet reads from a container's log.
 const maxFailureMessage = 2048
 
+// MessageNodeLost is the message of a failure with reason NodeLost.
+const MessageNodeLost = "the node stopped responding"
+
 // peerDisconnectRegexp matches the errors that Gloo, NCCL and the torchrun store report when another rank has exited.
 // Ranks often exit within the same second, so exit times alone do not identify the rank that failed first.
 var peerDisconnectRegexp = regexp.MustCompile(`Connection closed by peer|gloo.*Connection reset by peer|ncclRemoteError|remote process exited|` +
 	`DistNetworkError|RendezvousConnectionError`)
 
-// getPodFailure returns the failure of a failed or terminating pod, or nil. It sets only the reason,
-// message, container, exit code and time.
+// stop describes how something other than a pod's own containers ended the pod.
+type stop struct {
+	failure *trainer.Failure
+	// signalTime is the earliest time at which the containers can have been signaled.
+	signalTime time.Time
+}
+
+// getPodFailure returns the failure of a failed or terminating pod, or nil. It does not set the fields that identify the
+// pod. Every deletion is reported as a disruption, because only the other objects show whether it was expected.
 func getPodFailure(pod *corev1.Pod, preflight *Report) *trainer.Failure {
-	container, exit := findTerminatedContainer(pod)
-	failure := getDisruptionFailure(pod)
+	container, exit := findExit(pod)
+	stopped := cmp.Or(stoppedByKubelet(pod, exit), stoppedByDeletion(pod), markedAsFailed(pod, exit))
+
+	var failure *trainer.Failure
 	switch {
-	case failure == nil, exit == nil, exit.FinishedAt.IsZero(), !exit.FinishedAt.Before(&failure.Time):
-	case exit.ExitCode == 0:
-		return nil // The pod succeeded before the disruption.
-	case failure.Reason == trainer.FailureDeleted && ptr.Deref(pod.DeletionGracePeriodSeconds, 1) == 0:
-		exit = nil // Deleting with a zero grace period resets deletionTimestamp, so it is unknown whether the container exited first.
-	case pod.Spec.RestartPolicy == corev1.RestartPolicyNever:
-		failure = nil // The pod failed before the disruption.
-	default:
-		exit = nil // The container was restarted after this exit.
-	}
-	if failure == nil {
-		if exit == nil || exit.ExitCode == 0 {
-			return nil
-		}
-		failure = newContainerFailure(pod, container, exit)
-		if container == trainer.ContainerPreflight && preflight != nil {
-			failure.Reason, failure.Message = preflight.Reason, preflight.Message
-			if preflight.PeerFailed {
-				failure.Reason = trainer.FailurePeerFailed
-			}
-		}
-	}
-	if exit != nil {
+	case exit == nil && stopped == nil:
+		return nil
+	case exit == nil:
+		failure = stopped.failure
+	case stopped != nil && !exitedBeforeStop(pod, exit, stopped):
+		failure = stopped.failure
 		failure.Container, failure.ExitCode = container, new(exit.ExitCode)
+	case exit.ExitCode == 0:
+		return nil
+	default:
+		failure = newContainerFailure(pod, container, exit, preflight)
+	}
+	if failure.Time.Before(&pod.CreationTimestamp) {
+		failure.Time = pod.CreationTimestamp // The time is unknown, or the node's clock is behind.
 	}
 	return failure
 }
 
-// findTerminatedContainer returns the first container that failed or, if all succeeded, the last container to exit. It returns nil
-// if there is no such container. Sidecars are ignored, because the kubelet kills them when the pod finishes.
-func findTerminatedContainer(pod *corev1.Pod) (container string, exit *corev1.ContainerStateTerminated) {
-	for i, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
-		t := cmp.Or(s.State.Terminated, s.LastTerminationState.Terminated)
-		// An init container that is being retried in place has not failed yet.
-		stoppedRetrying := pod.Status.Phase == corev1.PodFailed || (s.State.Waiting != nil && s.State.Waiting.Reason == reasonCrashLoop)
-		switch {
-		case t == nil, i < len(pod.Status.InitContainerStatuses) && (!stoppedRetrying || isSidecar(pod, s.Name)):
-		case t.ExitCode != 0 && (exit == nil || t.FinishedAt.Before(&exit.FinishedAt)),
-			isPodSucceeded(pod) && (exit == nil || exit.FinishedAt.Before(&t.FinishedAt)):
-			container, exit = s.Name, t
-		}
+// exitedBeforeStop reports whether a container's exit, rather than the stop, determined the result of the pod.
+func exitedBeforeStop(pod *corev1.Pod, exit *corev1.ContainerStateTerminated, stopped *stop) bool {
+	if exit.FinishedAt.IsZero() {
+		return false
 	}
-	return container, exit
+	// A pod that has terminated is deleted without a grace period. The kubelet also does this to confirm a graceful
+	// deletion, which resets the deletion timestamp. The controller has seen the previous version in that case.
+	immediate := ptr.Deref(pod.DeletionGracePeriodSeconds, 1) == 0
+	earlier := exit.FinishedAt.Time.Before(stopped.signalTime)
+	switch {
+	case exit.ExitCode == 0 && immediate:
+		return !exit.FinishedAt.After(stopped.signalTime)
+	case exit.ExitCode == 0:
+		return earlier
+	case stopped.failure.Reason == trainer.FailureDeleted:
+		return earlier && !immediate
+	}
+	return earlier && pod.Spec.RestartPolicy == corev1.RestartPolicyNever // Otherwise the container was restarted.
 }
 
-// newContainerFailure describes a container that exited with a non-zero code.
-func newContainerFailure(pod *corev1.Pod, container string, exit *corev1.ContainerStateTerminated) *trainer.Failure {
+// stoppedByKubelet returns a stop if the kubelet rejected, evicted or shut down the pod. exit may be nil.
+func stoppedByKubelet(pod *corev1.Pod, exit *corev1.ContainerStateTerminated) *stop {
+	c := getPodCondition(pod, corev1.DisruptionTarget)
+	hasCondition := c.Status == corev1.ConditionTrue && c.Reason == corev1.PodReasonTerminationByKubelet
+	hasReason := pod.Status.Phase == corev1.PodFailed && pod.Status.Reason != ""
+	if !hasCondition && !hasReason {
+		return nil
+	}
+	stopped := &stop{failure: &trainer.Failure{Message: trainjob.FirstLine(pod.Status.Message)}}
+	if hasCondition {
+		// The kubelet adds the condition after the containers have stopped.
+		grace := time.Duration(ptr.Deref(pod.Spec.TerminationGracePeriodSeconds, corev1.DefaultTerminationGracePeriodSeconds)) * time.Second
+		stopped.signalTime = c.LastTransitionTime.Add(-grace - lostAfter)
+		stopped.failure.Message = trainjob.FirstLine(c.Message)
+		stopped.failure.Time = c.LastTransitionTime
+	}
+	if exit != nil && !exit.FinishedAt.IsZero() {
+		stopped.failure.Time = exit.FinishedAt
+	}
+	stopped.failure.Category, stopped.failure.Reason = classifyKubeletStop(pod.Status.Reason, stopped.failure.Message)
+	return stopped
+}
+
+// classifyKubeletStop returns the category and reason for a pod's status.reason and the kubelet's message. The message is
+// needed because status.reason is empty if the containers exited with code 0, and because it is Evicted for both an
+// eviction and a rejection under node pressure.
+func classifyKubeletStop(reason, message string) (trainer.FailureCategory, string) {
+	switch {
+	case reason == "NodeShutdown", reason == "Terminated", strings.Contains(message, "imminent node shutdown"):
+		return trainer.CategoryDisruption, trainer.FailureNodeShutdown
+	case reason == "Preempting", strings.Contains(message, "preempted by Kubelet"):
+		return trainer.CategoryDisruption, trainer.FailurePreempted
+	case strings.HasPrefix(message, "Pod was rejected"):
+		return trainer.CategoryNodeFault, failureReason(reason)
+	case reason == "", reason == trainer.FailureEvicted:
+		return trainer.CategoryError, trainer.FailureEvicted // The pod itself may have exhausted the node's resources.
+	case reason == "DeadlineExceeded":
+		return trainer.CategoryError, reason
+	}
+	return trainer.CategoryNodeFault, failureReason(reason)
+}
+
+// stoppedByDeletion returns a stop if the pod is being deleted.
+func stoppedByDeletion(pod *corev1.Pod) *stop {
+	if pod.DeletionTimestamp == nil {
+		return nil // A DisruptionTarget condition alone does not guarantee that the pod will be deleted.
+	}
+	grace := time.Duration(ptr.Deref(pod.DeletionGracePeriodSeconds, 0)) * time.Second
+	failure := &trainer.Failure{
+		Category: trainer.CategoryDisruption,
+		Reason:   trainer.FailureDeleted,
+		Time:     metav1.NewTime(pod.DeletionTimestamp.Add(-grace)),
+	}
+	c := getPodCondition(pod, corev1.DisruptionTarget)
+	if c.Status == corev1.ConditionTrue {
+		failure.Reason = trainer.FailureEvicted
+		failure.Message = trainjob.FirstLine(c.Message)
+		failure.Time = c.LastTransitionTime
+	}
+	switch {
+	case c.Status == corev1.ConditionTrue && c.Reason == corev1.PodReasonPreemptionByScheduler:
+		failure.Reason = trainer.FailurePreempted
+	case c.Reason == "DeletionByPodGC", isNodeNotReady(pod):
+		// If the other ranks fail first, the Job deletes a pod on an unreachable node before it is evicted.
+		failure.Reason = trainer.FailureNodeLost
+		failure.Message = MessageNodeLost
+	}
+	return &stop{failure: failure, signalTime: failure.Time.Time}
+}
+
+// markedAsFailed returns a stop if another controller, such as Kueue or the pod garbage collector, set the phase to
+// Failed although no container has failed. exit may be nil.
+func markedAsFailed(pod *corev1.Pod, exit *corev1.ContainerStateTerminated) *stop {
+	if pod.Status.Phase != corev1.PodFailed || exit != nil {
+		return nil
+	}
+	failure := &trainer.Failure{
+		Category: trainer.CategoryDisruption,
+		Reason:   trainer.FailureDeleted,
+		Message:  "another controller marked the pod as failed",
+	}
+	for _, c := range pod.Status.Conditions {
+		failure.Time.Time = trainjob.LatestTime(failure.Time.Time, c.LastTransitionTime.Time)
+	}
+	return &stop{failure: failure}
+}
+
+// newContainerFailure describes a container that exited with a non-zero code. preflight may be nil.
+func newContainerFailure(pod *corev1.Pod, container string, exit *corev1.ContainerStateTerminated, preflight *Report) *trainer.Failure {
 	message := strings.TrimSpace(exit.Message)
 	failure := &trainer.Failure{
-		Reason:  failureReason(exit.Reason),
-		Message: strings.ToValidUTF8(strings.Clone(message[max(0, len(message)-maxFailureMessage):]), ""),
-		Time:    cmp.Or(exit.FinishedAt, pod.CreationTimestamp),
+		Category:  trainer.CategoryError,
+		Reason:    failureReason(exit.Reason),
+		Message:   strings.ToValidUTF8(strings.Clone(message[max(0, len(message)-maxFailureMessage):]), ""),
+		Container: container,
+		ExitCode:  new(exit.ExitCode),
+		Time:      exit.FinishedAt,
 	}
-	if failure.Reason == trainer.FailureOOMKilled {
-		cause := "the node or the pod ran out of memory"
-		for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
-			if limit, ok := c.Resources.Limits[corev1.ResourceMemory]; ok && c.Name == container {
-				cause = fmt.Sprintf("the container's memory limit is %s", &limit)
-			}
+	switch {
+	case container == trainer.ContainerPreflight && preflight != nil:
+		failure.Category, failure.Reason, failure.Message = preflight.category(), preflight.Reason, preflight.Message
+		if preflight.PeerFailed {
+			failure.Reason = trainer.FailurePeerFailed
 		}
-		failure.Message = strings.TrimSpace(failure.Message + "\n" + cause)
-	} else if peerDisconnectRegexp.MatchString(cmp.Or(trainjob.LastError(failure.Message), failure.Message)) {
+	case exit.Reason == reasonUnknown, exit.Reason == reasonStatusUnknown:
+		failure.Category, failure.Reason = trainer.CategoryDisruption, trainer.FailureNodeLost
+		failure.Message = "the container disappeared, probably because the node restarted"
+	case exit.Reason == trainer.FailureOOMKilled:
+		failure.Message = strings.TrimSpace(failure.Message + "\n" + describeMemoryLimit(pod, container))
+	case peerDisconnectRegexp.MatchString(cmp.Or(trainjob.LastError(failure.Message), failure.Message)):
 		failure.Reason = trainer.FailurePeerFailed
 	}
 	return failure
 }
 
-// getDisruptionFailure returns a failure that describes why the pod was disrupted, or nil.
-func getDisruptionFailure(pod *corev1.Pod) (failure *trainer.Failure) {
-	deleted, c := pod.DeletionTimestamp != nil, getPodCondition(pod, corev1.DisruptionTarget)
+// category returns the failure category for a preflight container that exited with a non-zero code.
+func (r *Report) category() trainer.FailureCategory {
 	switch {
-	// DisruptionTarget does not guarantee that the pod will be terminated, unless the kubelet set the condition.
-	case c.Status == corev1.ConditionTrue && (deleted || c.Reason == corev1.PodReasonTerminationByKubelet):
-		failure = &trainer.Failure{Reason: trainer.FailureEvicted, Message: trainjob.FirstLine(c.Message), Time: c.LastTransitionTime}
-	case pod.Status.Phase == corev1.PodFailed && pod.Status.Reason != "": // The kubelet rejected the pod.
-		started := ptr.Deref(pod.Status.StartTime, pod.CreationTimestamp)
-		return &trainer.Failure{Reason: failureReason(pod.Status.Reason), Message: trainjob.FirstLine(pod.Status.Message), Time: started}
-	case deleted:
-		grace := time.Duration(ptr.Deref(pod.DeletionGracePeriodSeconds, 0)) * time.Second
-		failure = &trainer.Failure{Reason: trainer.FailureDeleted, Time: metav1.NewTime(pod.DeletionTimestamp.Add(-grace))}
-	default:
-		return nil
+	case r.NodeFault:
+		return trainer.CategoryNodeFault
+	case r.Outcome == report.Reschedule, r.Outcome == report.Fatal:
+		return trainer.CategoryPreflight
 	}
-	// The Job controller usually deletes a pod on an unreachable node before the pod is evicted, because the other ranks fail first.
-	if c.Status == corev1.ConditionTrue && c.Reason == corev1.PodReasonPreemptionByScheduler {
-		failure.Reason = trainer.FailurePreempted
-	} else if c.Reason == "DeletionByPodGC" || isNodeNotReady(pod) {
-		failure.Reason, failure.Message = trainer.FailureNodeLost, messageNodeLost
-	}
-	return failure
+	return trainer.CategoryError
 }
 
-const messageNodeLost = "the node stopped responding"
+func describeMemoryLimit(pod *corev1.Pod, container string) string {
+	for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
+		if limit, ok := c.Resources.Limits[corev1.ResourceMemory]; ok && c.Name == container {
+			return fmt.Sprintf("the container's memory limit is %s", &limit)
+		}
+	}
+	return "the node or the pod ran out of memory"
+}
 
 // isNodeNotReady reports whether the node lifecycle controller has marked the pod as not ready.
 // Unlike the kubelet, that controller sets no reason and leaves ContainersReady true.
@@ -134,42 +226,4 @@ func isNodeNotReady(pod *corev1.Pod) bool {
 // failureReason returns the kubelet's reason if it is a valid status reason, and trainer.FailureError otherwise.
 func failureReason(reason string) string {
 	return cmp.Or(validReasonRegexp.FindString(reason), trainer.FailureError)
-}
-
-// StallCause returns the failure to report if training stalls because this pod is not ready or is stuck terminating.
-func (p *Pod) StallCause() *trainer.Failure {
-	cause := trainer.Failure{Reason: string(trainer.StallPodsNotReady), Message: "the pod is not ready"}
-	switch {
-	case p.NodeNotReady:
-		cause.Reason, cause.Message = trainer.FailureNodeLost, messageNodeLost
-	case p.DeletionTimestamp != nil:
-		cause.Message = "the pod is stuck terminating; check its node and its finalizers"
-	case p.Problem != nil:
-		cause.Message = p.Problem.Message
-	}
-	return p.withPodIdentity(cause)
-}
-
-// withPodIdentity returns a copy of a failure with the pod's identifying fields set.
-func (p *Pod) withPodIdentity(failure trainer.Failure) *trainer.Failure {
-	failure.ReplicatedJob, failure.Pod, failure.Node, failure.Attempt = p.ReplicatedJob, p.Name, p.Node, p.Attempt
-	if p.Rank >= 0 {
-		failure.Rank = new(p.Rank)
-	}
-	return &failure
-}
-
-// getPodFailures returns the failures of a JobSet's pods, sorted by pod name.
-func getPodFailures(children Children) []*trainer.Failure {
-	var all []*trainer.Failure
-	for _, pod := range slices.Concat(children.Pods, children.DeletedPods) {
-		// Pods are also deleted on suspension, scale-down and cleanup. A deletion counts as a failure only if it
-		// caused the Job to fail.
-		failedAfterward := func(job *Job) bool { return job.Member == pod.Member && pod.Failure.Time.Time.Before(job.FailedAt) }
-		if f := pod.Failure; f != nil && (f.Reason != trainer.FailureDeleted || slices.ContainsFunc(children.Jobs, failedAfterward)) {
-			all = append(all, pod.withPodIdentity(*f))
-		}
-	}
-	slices.SortStableFunc(all, func(a, b *trainer.Failure) int { return cmp.Compare(a.Pod, b.Pod) })
-	return all
 }

@@ -42,30 +42,23 @@ type Report struct {
 	Message  string
 	// PeerFailed is true if the failure was propagated from another rank.
 	PeerFailed bool
+	// NodeFault is true if a check failed because of a problem with the Kubernetes node.
+	NodeFault bool
 }
 
-// NodeFault describes a preflight check that failed because of a problem with the Kubernetes node.
-type NodeFault struct {
-	Check  string
-	Reason string
-	// Time is when the preflight container terminated.
-	Time time.Time
-}
-
-// preflightReport parses the preflight container's termination message. It returns the report, the checks that passed
-// and the first node fault. The report is nil if the container has not terminated or was stopped during pod
-// termination, but the other results may still be set.
-func preflightReport(pod *corev1.Pod) (r *Report, passed []string, fault *NodeFault) {
+// preflightReport parses the preflight container's termination message. It returns nil if the container has not
+// terminated or was stopped during pod termination.
+func preflightReport(pod *corev1.Pod) *Report {
 	var terminated *corev1.ContainerStateTerminated
 	for _, status := range pod.Status.InitContainerStatuses {
 		if status.Name == trainer.ContainerPreflight {
 			terminated = cmp.Or(status.State.Terminated, status.LastTerminationState.Terminated)
 		}
 	}
-	if terminated == nil {
-		return nil, nil, nil
+	if terminated == nil || terminated.ExitCode == report.ExitSignal {
+		return nil
 	}
-	r = &Report{
+	r := &Report{
 		Node:     pod.Spec.NodeName,
 		Time:     terminated.FinishedAt.Time,
 		ExitCode: terminated.ExitCode,
@@ -75,39 +68,40 @@ func preflightReport(pod *corev1.Pod) (r *Report, passed []string, fault *NodeFa
 		r.Rank = fmt.Sprint(rank)
 	}
 	parsed, err := report.Parse([]byte(terminated.Message))
-	for _, check := range parsed.Checks {
-		if check.Status == report.StatusPass {
-			passed = append(passed, intern(check.Name))
-		} else if fault == nil && r.Outcome.WorseThan(report.Warning) &&
-			check.Outcome.WorseThan(report.Warning) && check.Scope == report.ScopeNode {
-			fault = &NodeFault{Check: check.Name, Reason: check.Reason, Time: r.Time}
-		}
-	}
-	switch valid := err == nil && validReasonRegexp.MatchString(parsed.Reason); {
-	case terminated.ExitCode == report.ExitSignal:
-		return nil, passed, fault
-	case valid:
-		r.Reason, r.Message, r.PeerFailed = parsed.Reason, parsed.Message, parsed.Scope == report.ScopePeer && r.Outcome != report.Pass
-		if parsed.Hint != "" {
-			r.Message += "; " + parsed.Hint
-		}
-		if r.Outcome == report.Pass && parsed.Outcome.WorseThan(report.Pass) {
-			r.Outcome = report.Warning // A check failed, but training continues.
-		} else if r.Outcome == report.Pass && parsed.Outcome == report.Skipped {
-			r.Outcome = report.Skipped
-		}
+	podStopped := pod.DeletionTimestamp != nil || getPodCondition(pod, corev1.DisruptionTarget).Status == corev1.ConditionTrue
+	switch {
+	case err == nil && validReasonRegexp.MatchString(parsed.Reason):
+		r.copyResult(&parsed)
 	case r.Outcome == report.Pass:
 		r.Reason = report.ReasonPassed
-	case pod.DeletionTimestamp != nil || getPodCondition(pod, corev1.DisruptionTarget).Status == corev1.ConditionTrue,
-		terminated.Reason == "ContainerStatusUnknown":
-		return nil, nil, nil // The container was killed with its pod, or never started.
+	case podStopped, terminated.Reason == reasonStatusUnknown:
+		return nil // The container was killed with its pod, or never started.
 	default:
 		r.Reason = reasonPreflightCrashed
 		r.Message = strings.TrimSpace(fmt.Sprintf("container exited without a report: exit code %d (%s) %s",
 			terminated.ExitCode, terminated.Reason, terminated.Message))
+		r.NodeFault = terminated.Reason == reasonStartError // A broken driver prevents the container from starting.
 	}
 	r.Message = trainjob.Truncate(strings.ToValidUTF8(r.Message, "?"), maxReportMessage)
-	return r, passed, fault
+	return r
+}
+
+// copyResult completes r, whose outcome is based on the exit code, with the details from a valid termination message.
+func (r *Report) copyResult(parsed *report.Report) {
+	r.Reason = parsed.Reason
+	r.Message = parsed.Message
+	if parsed.Hint != "" {
+		r.Message += "; " + parsed.Hint
+	}
+	switch {
+	case r.Outcome != report.Pass:
+		r.PeerFailed = parsed.Scope == report.ScopePeer
+		r.NodeFault = r.Outcome == report.Reschedule && parsed.Scope == report.ScopeNode
+	case parsed.Outcome.WorseThan(report.Pass):
+		r.Outcome = report.Warning // A check failed, but training continues.
+	case parsed.Outcome == report.Skipped:
+		r.Outcome = report.Skipped
+	}
 }
 
 // DescribePreflight returns an event message for the pod's preflight report. The report must not be nil.
@@ -148,51 +142,32 @@ func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *tr
 	}
 	attempt := slices.MaxFunc(pods, func(a, b *Pod) int { return cmp.Compare(a.Attempt, b.Attempt) }).Attempt
 	pods = slices.DeleteFunc(pods, func(pod *Pod) bool { return pod.Attempt != attempt })
-	// In an elastic TrainJob, a failed pod is replaced within the same attempt and is not deleted.
-	if current.Elastic != nil {
-		slices.SortFunc(pods, func(a, b *Pod) int {
-			return cmp.Or(cmp.Compare(a.Rank, b.Rank), b.CreationTimestamp.Compare(a.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
-		})
-		pods = slices.CompactFunc(pods, func(a, b *Pod) bool { return a.Rank == b.Rank })
-	}
-
-	// Break ties by choosing the earliest failure that was not propagated from a peer, so that the message is stable.
-	worst := slices.MinFunc(pods, func(a, b *Pod) int {
-		switch x, y := a.Preflight, b.Preflight; {
-		case x.Outcome.WorseThan(y.Outcome), x.Outcome == y.Outcome && !x.PeerFailed && y.PeerFailed:
-			return -1
-		case y.Outcome.WorseThan(x.Outcome), x.PeerFailed && !y.PeerFailed:
-			return 1
-		}
-		return cmp.Or(a.Preflight.Time.Compare(b.Preflight.Time), cmp.Compare(a.Name, b.Name))
+	// A Job can replace a failed pod within an attempt. Keep only the newest pod of each rank.
+	slices.SortFunc(pods, func(a, b *Pod) int {
+		return cmp.Or(cmp.Compare(a.Rank, b.Rank), b.CreationTimestamp.Compare(a.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
 	})
-	r, previous := worst.Preflight, ptr.Deref(current.Preflight, trainer.PreflightStatus{})
-	status := &trainer.PreflightStatus{
-		Outcome:     string(r.Outcome),
-		Reason:      r.Reason,
-		Message:     r.Message,
-		Attempt:     attempt,
-		Reschedules: previous.Reschedules,
-		Time:        metav1.NewTime(r.Time).Rfc3339Copy(),
-	}
-	// Multiple failures count as a single reschedule until the pods are replaced.
-	counted := previous.Outcome == string(report.Reschedule) && previous.Attempt == attempt &&
-		(current.Elastic == nil || !worst.CreationTimestamp.After(previous.Time.Time) || !status.Time.After(previous.Time.Time))
-	complete := len(pods) >= int(ptr.Deref(current.Nodes, 1))
+	pods = slices.CompactFunc(pods, func(a, b *Pod) bool {
+		sameRank := a.Rank >= 0 && a.Rank == b.Rank
+		return sameRank || a.Name == b.Name
+	})
+
+	worst := slices.MinFunc(pods, compareSeverity).Preflight
+	required := ptr.Deref(current.Nodes, 1)
 	if current.Elastic != nil {
-		complete = len(pods) >= int(current.Elastic.MinNodes) // The remaining pods may never be scheduled.
+		required = current.Elastic.MinNodes // The remaining pods may never be scheduled.
 	}
-	switch {
-	case r.Outcome == report.Reschedule && !counted:
-		status.Reschedules++
-	case r.Outcome.WorseThan(report.Warning):
-	case complete:
-		status.Reschedules = 0
-	case r.Outcome != report.Warning:
+	if !worst.Outcome.WorseThan(report.Pass) && len(pods) < int(required) {
 		return nil
 	}
+	status := &trainer.PreflightStatus{
+		Outcome: string(worst.Outcome),
+		Reason:  worst.Reason,
+		Message: worst.Message,
+		Attempt: attempt,
+		Time:    metav1.NewTime(worst.Time).Rfc3339Copy(),
+	}
 	for _, pod := range pods {
-		if p := pod.Preflight; p.Outcome == r.Outcome && p.Outcome.WorseThan(report.Pass) && !p.PeerFailed && p.Node != "" {
+		if p := pod.Preflight; p.Outcome == worst.Outcome && p.Outcome.WorseThan(report.Pass) && !p.PeerFailed && p.Node != "" {
 			status.Nodes = append(status.Nodes, p.Node)
 		}
 	}
@@ -200,4 +175,18 @@ func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *tr
 	status.Nodes = slices.Compact(status.Nodes)
 	status.Nodes = status.Nodes[:min(len(status.Nodes), MaxPreflightNodes)]
 	return status
+}
+
+// compareSeverity orders pods by their preflight result, most severe first. It breaks ties by choosing the earliest
+// failure that was not propagated from a peer, so that the message is stable.
+func compareSeverity(a, b *Pod) int {
+	switch x, y := a.Preflight, b.Preflight; {
+	case x.Outcome.WorseThan(y.Outcome):
+		return -1
+	case y.Outcome.WorseThan(x.Outcome), x.PeerFailed && !y.PeerFailed:
+		return 1
+	case y.PeerFailed && !x.PeerFailed:
+		return -1
+	}
+	return cmp.Or(a.Preflight.Time.Compare(b.Preflight.Time), cmp.Compare(a.Name, b.Name))
 }

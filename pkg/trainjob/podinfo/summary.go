@@ -27,8 +27,12 @@ type Children struct {
 	Jobs []*Job
 	// Pods are the JobSet's pods or, if the TrainJob has no JobSet, the pods of a deleted JobSet.
 	Pods []*Pod
-	// DeletedPods are pods that were deleted before their failure was recorded.
-	DeletedPods []*Pod
+	// FailedPods are earlier versions of pods, from when they failed or were stopped. The pods may be gone by now.
+	FailedPods []*Pod
+	// OldJobs are the Jobs of deleted JobSets that the garbage collector has not removed yet.
+	OldJobs []*Job
+	// HasOldPods is true if the TrainJob has a JobSet, and a pod of a deleted JobSet has not terminated.
+	HasOldPods bool
 	// Events holds the latest creation or mount failure for the JobSet and each Job and pod, keyed by UID.
 	Events map[types.UID]*Event
 	// ServiceOwner is an older JobSet with the same network.subdomain, or nil.
@@ -40,35 +44,11 @@ type Children struct {
 // Summarize aggregates a JobSet's Jobs, pods and Events into the PodSummary used by trainjob.Next. js may be nil.
 // If a blocker is within its grace period, it also returns the time remaining until the blocker is reported.
 func Summarize(job *trainer.TrainJob, js *jobset.JobSet, children Children, now time.Time) (trainjob.PodSummary, time.Duration) {
-	summary := trainjob.PodSummary{
-		Ready:         map[string]int32{},
-		Succeeded:     map[string]int32{},
-		Active:        sets.New[string](),
-		Unschedulable: children.Unschedulable,
-	}
-	for _, pod := range children.Pods {
-		if !pod.Terminated {
-			summary.Active.Insert(pod.ReplicatedJob)
-		}
-		switch {
-		case js == nil || pod.Attempt != js.Status.Restarts || !pod.DeletionTimestamp.IsZero():
-		case pod.Succeeded:
-			summary.Succeeded[pod.ReplicatedJob]++
-		case pod.Ready:
-			summary.Ready[pod.ReplicatedJob]++
-		}
-	}
+	summary := CountPods(js, children)
 	if js == nil {
 		return summary, 0
 	}
-	summary.Preflight = mostSeverePreflightStatus(slices.Concat(children.Pods, children.DeletedPods), &job.Status)
-	summary.Failures, summary.Start = getPodFailures(children), js.CreationTimestamp.Time
-	training := trainjob.TrainingJobs(js)
-	for _, child := range children.Jobs {
-		if child.Attempt == js.Status.Restarts && training[child.ReplicatedJob] && child.StartedAt.After(summary.Start) {
-			summary.Start = child.StartedAt
-		}
-	}
+	summary.Preflight = mostSeverePreflightStatus(slices.Concat(children.Pods, children.FailedPods), &job.Status)
 	if !trainjob.JobSetActive(js) {
 		return summary, 0
 	}
@@ -90,6 +70,46 @@ func Summarize(job *trainer.TrainJob, js *jobset.JobSet, children Children, now 
 		summary.BlockedBy = blocker
 	}
 	return summary, 0
+}
+
+// CountPods returns the part of the PodSummary that does not depend on the TrainJob. js may be nil.
+func CountPods(js *jobset.JobSet, children Children) trainjob.PodSummary {
+	summary := trainjob.PodSummary{
+		Ready:           map[string]int32{},
+		Succeeded:       map[string]int32{},
+		Active:          sets.New[string](),
+		PartiallyExited: sets.New[string](),
+		Unschedulable:   children.Unschedulable,
+	}
+	for _, pod := range children.Pods {
+		if !pod.Terminated {
+			summary.Active.Insert(pod.ReplicatedJob)
+		}
+	}
+	if js == nil {
+		return summary
+	}
+	attempt := trainjob.JobSetAttempt(js)
+	for _, pod := range children.Pods {
+		switch {
+		case pod.Attempt != attempt || !pod.DeletionTimestamp.IsZero():
+		case pod.Succeeded:
+			summary.Succeeded[pod.ReplicatedJob]++
+		case pod.Ready:
+			summary.Ready[pod.ReplicatedJob]++
+			if pod.PartiallyExited {
+				summary.PartiallyExited.Insert(pod.ReplicatedJob)
+			}
+		}
+	}
+	summary.Start = js.CreationTimestamp.Time
+	training := trainjob.TrainingJobs(js)
+	for _, child := range children.Jobs {
+		if child.Attempt == attempt && training[child.ReplicatedJob] && child.StartedAt.After(summary.Start) {
+			summary.Start = child.StartedAt
+		}
+	}
+	return summary
 }
 
 const rejectionHint = "Creation will be retried. If the error is caused by the runtime, fix the runtime and recreate the TrainJob."
@@ -162,7 +182,7 @@ func podBlocker(js *jobset.JobSet, children Children, current *trainer.Blocker) 
 			cause := trainjob.FirstLine(event.Message)
 			waiting = &Waiting{Message: cause, Hint: findHint(cause, referenceHints, describePodHint(pod.Name))}
 		}
-		if waiting == nil || pod.Attempt != js.Status.Restarts || !pod.DeletionTimestamp.IsZero() {
+		if waiting == nil || pod.Attempt != trainjob.JobSetAttempt(js) || !pod.DeletionTimestamp.IsZero() {
 			continue
 		}
 		if current != nil && current.Name == pod.Name {

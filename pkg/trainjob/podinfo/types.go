@@ -44,9 +44,15 @@ type Member struct {
 	JobSetName    string
 	JobSetUID     types.UID
 	ReplicatedJob string
-	// Attempt is the JobSet's restart count when the object was created.
+	// JobIndex is the index of the Job within its replicated job.
+	JobIndex int32
+	// Attempt is the number of the attempt, starting at 1.
 	Attempt int32
 }
+
+// lostAfter is how long after the end of its grace period a pod that has not terminated is considered lost. A kubelet
+// needs a few seconds to report a pod that it has killed.
+const lostAfter = 30 * time.Second
 
 // Pod holds the fields of a pod that the controller caches.
 type Pod struct {
@@ -59,11 +65,12 @@ type Pod struct {
 	Rank int32
 	// NodeNotReady is true if the pod is not ready only because its node has stopped responding.
 	NodeNotReady bool
-	// ForceDeleted is true if the pod has been deleted without a grace period.
-	ForceDeleted bool
-	// Ready mirrors the Ready condition.
+	// Ready is true if the pod has the Ready condition, or is PartiallyExited.
 	Ready bool
-	// Succeeded is true once all containers have exited with code 0. This can happen before the phase changes.
+	// PartiallyExited is true if some containers have exited with code 0, and the others are ready.
+	PartiallyExited bool
+	// Succeeded is true once the main container has exited with code 0, unless the pod has a Failure. This can happen
+	// before the phase changes.
 	Succeeded bool
 	// Terminated is true if the pod's phase is Succeeded or Failed.
 	Terminated bool
@@ -75,30 +82,38 @@ type Pod struct {
 	Problem *Waiting
 	// Preflight is the result of the pod's preflight container, or nil if there is no result yet.
 	Preflight *Report
-	// PassedChecks lists the preflight checks that passed, even if the container was stopped before it finished.
-	PassedChecks []string
-	// NodeFault is the node fault detected by preflight, or nil. It is set even if the container was terminated early.
-	NodeFault *NodeFault
+	// Lingering is set if the pod is still running after its main container has exited for good.
+	Lingering *Lingering
 	// Failure is set if the pod has failed or is terminating. The fields that identify the pod are left empty.
 	Failure *trainer.Failure
 }
 
+// Lingering describes a container that keeps a pod running after its main container has exited.
+type Lingering struct {
+	// Container is the name of the container that is still running.
+	Container string
+	// ExitCode and ExitTime describe the exit of the main container.
+	ExitCode int32
+	ExitTime time.Time
+}
+
 // FromPod extracts the fields to cache from a pod.
 func FromPod(pod *corev1.Pod) *Pod {
-	_, ready := ConditionTrueSince(pod, corev1.PodReady)
 	info := &Pod{
 		Identity:     identityFromMeta(&pod.ObjectMeta),
 		Member:       memberFromLabels(pod.Labels),
 		Node:         intern(pod.Spec.NodeName),
 		Rank:         Rank(pod),
 		NodeNotReady: isNodeNotReady(pod),
-		ForceDeleted: ptr.Deref(pod.DeletionGracePeriodSeconds, 1) == 0,
-		Ready:        ready,
-		Succeeded:    isPodSucceeded(pod),
 		Terminated:   pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed,
+		Preflight:    preflightReport(pod),
+		Lingering:    findLingeringContainer(pod),
 	}
-	info.Preflight, info.PassedChecks, info.NodeFault = preflightReport(pod)
+	_, ready := ConditionTrueSince(pod, corev1.PodReady)
+	info.PartiallyExited = isPartiallyExited(pod)
+	info.Ready = ready || info.PartiallyExited
 	info.Failure = getPodFailure(pod, info.Preflight)
+	info.Succeeded = info.Failure == nil && mainContainerSucceeded(pod)
 	if waiting := GetWaitingState(pod); waiting != nil {
 		_, mounted := ConditionTrueSince(pod, corev1.PodReadyToStartContainers)
 		info.Mounting = waiting.Reason == reasonCreating && !mounted
@@ -113,14 +128,24 @@ func FromPod(pod *corev1.Pod) *Pod {
 	return info
 }
 
-func isPodSucceeded(pod *corev1.Pod) bool {
-	if pod.Status.Phase != corev1.PodRunning {
-		return pod.Status.Phase == corev1.PodSucceeded
+// LostTime returns when the pod is considered lost unless it terminates first. It returns false if the pod is not terminating.
+func (p *Pod) LostTime() (time.Time, bool) {
+	if p.Terminated || p.DeletionTimestamp == nil {
+		return time.Time{}, false
 	}
-	statuses := pod.Status.ContainerStatuses
-	return len(statuses) > 0 && !slices.ContainsFunc(statuses, func(s corev1.ContainerStatus) bool {
-		return s.State.Terminated == nil || s.State.Terminated.ExitCode != 0
-	})
+	return p.DeletionTimestamp.Add(lostAfter), true
+}
+
+// Identify returns a copy of a failure with the fields that identify the pod set.
+func (p *Pod) Identify(failure trainer.Failure) *trainer.Failure {
+	failure.ReplicatedJob = p.ReplicatedJob
+	failure.Pod = p.Name
+	failure.Node = p.Node
+	failure.Attempt = p.Attempt
+	if p.Rank >= 0 {
+		failure.Rank = new(p.Rank)
+	}
+	return &failure
 }
 
 // Job holds the fields of a batch Job that the controller caches.
@@ -131,10 +156,14 @@ type Job struct {
 	Suspended bool
 	// Finished is true if the Job is Complete or Failed.
 	Finished bool
-	// FailureRequested is true if spec.activeDeadlineSeconds is 1. The controller sets this value to force the Job to fail.
-	FailureRequested bool
-	// WaitsForTermination is true if the Job counts a deleted pod as failed only once it has terminated.
-	WaitsForTermination bool
+	// SuccessCriteriaMet is true once the Job controller has determined that the Job succeeded. The Job's pods may still
+	// be terminating.
+	SuccessCriteriaMet bool
+	// HasSuccessPolicy is true if the Job can succeed without all of its pods succeeding.
+	HasSuccessPolicy bool
+	// KeepsFailedPods is true if a pod that fails by itself remains after the Job fails. With restartPolicy OnFailure, the
+	// Job deletes such a pod.
+	KeepsFailedPods bool
 	// StartedAt is when the Job was created or last resumed.
 	StartedAt time.Time
 	// FailedAt is when the Job controller determined that the Job failed, or zero. The Job's pods may still be terminating.
@@ -152,15 +181,15 @@ type Job struct {
 // FromJob extracts the fields to cache from a Job.
 func FromJob(job *batchv1.Job) *Job {
 	info := &Job{
-		Identity:            identityFromMeta(&job.ObjectMeta),
-		Member:              memberFromLabels(job.Labels),
-		Suspended:           ptr.Deref(job.Spec.Suspend, false),
-		Finished:            JobFinishedCondition(job) != nil,
-		FailureRequested:    ptr.Deref(job.Spec.ActiveDeadlineSeconds, 0) == 1,
-		WaitsForTermination: ptr.Deref(job.Spec.PodReplacementPolicy, "") == batchv1.Failed,
-		StartedAt:           ptr.Deref(job.Status.StartTime, job.CreationTimestamp).Time,
-		Succeeded:           job.Status.Succeeded,
-		TemplateGeneration:  trainjob.Truncate(job.Spec.Template.Annotations[trainer.AnnotationTemplateGeneration], 32),
+		Identity:           identityFromMeta(&job.ObjectMeta),
+		Member:             memberFromLabels(job.Labels),
+		Suspended:          ptr.Deref(job.Spec.Suspend, false),
+		Finished:           JobFinishedCondition(job) != nil,
+		HasSuccessPolicy:   job.Spec.SuccessPolicy != nil,
+		KeepsFailedPods:    job.Spec.Template.Spec.RestartPolicy == corev1.RestartPolicyNever,
+		StartedAt:          ptr.Deref(job.Status.StartTime, job.CreationTimestamp).Time,
+		Succeeded:          job.Status.Succeeded,
+		TemplateGeneration: trainjob.Truncate(job.Spec.Template.Annotations[trainer.AnnotationTemplateGeneration], 32),
 	}
 	if group := job.Spec.Template.Spec.SchedulingGroup; group != nil {
 		info.PodGroup = ptr.Deref(group.PodGroupName, "")
@@ -170,8 +199,15 @@ func FromJob(job *batchv1.Job) *Job {
 		info.JobSetUID = owner.UID
 	}
 	for _, c := range slices.Backward(job.Status.Conditions) {
-		if c.Status == corev1.ConditionTrue && (c.Type == batchv1.JobFailureTarget || c.Type == batchv1.JobFailed) {
+		if c.Status != corev1.ConditionTrue {
+			continue
+		}
+		switch c.Type {
+		case batchv1.JobFailureTarget, batchv1.JobFailed:
 			info.FailedAt = c.LastTransitionTime.Time
+		case batchv1.JobSuccessCriteriaMet, batchv1.JobComplete:
+			info.SuccessCriteriaMet = true
+		default:
 		}
 	}
 	if uncounted := job.Status.UncountedTerminatedPods; uncounted != nil {
@@ -232,9 +268,10 @@ func memberFromLabels(labels map[string]string) Member {
 		JobSetName:    intern(labels[jobset.JobSetNameKey]),
 		JobSetUID:     types.UID(intern(labels[jobset.JobSetUIDKey])),
 		ReplicatedJob: intern(labels[jobset.ReplicatedJobNameKey]),
+		Attempt:       trainjob.AttemptFromLabels(labels),
 	}
-	if attempt, err := strconv.ParseInt(labels[trainjob.LabelRestartAttempt], 10, 32); err == nil && attempt > 0 {
-		member.Attempt = int32(attempt)
+	if index, err := strconv.ParseInt(labels[jobset.JobIndexKey], 10, 32); err == nil {
+		member.JobIndex = int32(index)
 	}
 	return member
 }

@@ -32,6 +32,14 @@ const (
 	reasonInitializing = "PodInitializing"
 )
 
+// Reasons that the kubelet reports for a terminated container.
+const (
+	reasonStartError = "StartError"
+	// reasonUnknown and reasonStatusUnknown mean that the container was gone when the kubelet looked for it.
+	reasonUnknown       = "Unknown"
+	reasonStatusUnknown = "ContainerStatusUnknown"
+)
+
 // imageReasons are the waiting reasons of a container whose image is unavailable.
 var imageReasons = []string{
 	reasonImagePull, "ImagePullBackOff", reasonInvalidImage, "ErrImageNeverPull",

@@ -13,8 +13,8 @@ import (
 //
 // Attempt identifies one run of a TrainJob's training pods.
 type AttemptApplyConfiguration struct {
-	// restarts is the JobSet's restart count when the pods were created.
-	Restarts *int32 `json:"restarts,omitempty"`
+	// number is the number of the attempt, starting at 1.
+	Number *int32 `json:"number,omitempty"`
 	// readyTime is when the training pods first became ready.
 	ReadyTime *v1.Time `json:"readyTime,omitempty"`
 }
@@ -25,11 +25,11 @@ func Attempt() *AttemptApplyConfiguration {
 	return &AttemptApplyConfiguration{}
 }
 
-// WithRestarts sets the Restarts field in the declarative configuration to the given value
+// WithNumber sets the Number field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Restarts field is set to the value of the last call.
-func (b *AttemptApplyConfiguration) WithRestarts(value int32) *AttemptApplyConfiguration {
-	b.Restarts = &value
+// If called multiple times, the Number field is set to the value of the last call.
+func (b *AttemptApplyConfiguration) WithNumber(value int32) *AttemptApplyConfiguration {
+	b.Number = &value
 	return b
 }
 

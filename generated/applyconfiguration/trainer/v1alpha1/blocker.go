@@ -11,10 +11,10 @@ import (
 // BlockerApplyConfiguration represents a declarative configuration of the Blocker type for use
 // with apply.
 //
-// Blocker identifies an object that prevents a TrainJob's pods from starting or communicating.
+// Blocker identifies an object that prevents a TrainJob's pods from starting, communicating or finishing.
 type BlockerApplyConfiguration struct {
 	// kind is the kind of the object: a JobSet that cannot create its Jobs, a Job that cannot create its
-	// pods, a Pod that cannot become ready, or a Service that belongs to another JobSet.
+	// pods, a Pod that cannot become ready or finish, or a Service that belongs to another JobSet.
 	Kind *string `json:"kind,omitempty"`
 	// name is the name of the object, which is in the TrainJob's namespace.
 	Name *string `json:"name,omitempty"`

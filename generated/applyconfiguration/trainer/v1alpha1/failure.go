@@ -5,6 +5,7 @@
 package v1alpha1
 
 import (
+	trainerv1alpha1 "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
@@ -13,9 +14,11 @@ import (
 //
 // Failure describes what caused an attempt to fail.
 type FailureApplyConfiguration struct {
+	// category classifies the failure. Error and Stall count toward backoffLimit.
+	Category *trainerv1alpha1.FailureCategory `json:"category,omitempty"`
 	// reason is a brief CamelCase reason for the failure. It is a reason reported by the kubelet (such as Error or
-	// OOMKilled), a pod disruption reason (Evicted, Preempted, Deleted or NodeLost), or PeerFailed if the pod failed only
-	// because it lost its connection to another rank. If the progress deadline was exceeded, it is the stall reason.
+	// OOMKilled) or by a preflight check, a disruption reason (such as Evicted or NodeLost), or PeerFailed if the pod failed
+	// only because it lost its connection to another rank. If the progress deadline was exceeded, it is the stall reason.
 	Reason *string `json:"reason,omitempty"`
 	// message is a human-readable description of the failure, such as the tail of the container's termination message.
 	Message *string `json:"message,omitempty"`
@@ -31,7 +34,7 @@ type FailureApplyConfiguration struct {
 	Container *string `json:"container,omitempty"`
 	// exitCode is the container's exit code. It is unset if the container has not exited.
 	ExitCode *int32 `json:"exitCode,omitempty"`
-	// attempt is the JobSet's restart count when the pod was created. It is 0 for the first attempt.
+	// attempt is the number of the attempt in which the failure occurred, starting at 1.
 	Attempt *int32 `json:"attempt,omitempty"`
 	// time is when the failure occurred.
 	Time *v1.Time `json:"time,omitempty"`
@@ -41,6 +44,14 @@ type FailureApplyConfiguration struct {
 // apply.
 func Failure() *FailureApplyConfiguration {
 	return &FailureApplyConfiguration{}
+}
+
+// WithCategory sets the Category field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Category field is set to the value of the last call.
+func (b *FailureApplyConfiguration) WithCategory(value trainerv1alpha1.FailureCategory) *FailureApplyConfiguration {
+	b.Category = &value
+	return b
 }
 
 // WithReason sets the Reason field in the declarative configuration to the given value

@@ -7,7 +7,7 @@ package v1alpha1
 // LifecycleLimitsApplyConfiguration represents a declarative configuration of the LifecycleLimits type for use
 // with apply.
 //
-// LifecycleLimits holds the effective time limits of a TrainJob.
+// LifecycleLimits holds the effective limits of a TrainJob.
 type LifecycleLimitsApplyConfiguration struct {
 	// ttlSecondsAfterFinished is the effective TTL. If unset, the TrainJob is not deleted automatically.
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
@@ -16,6 +16,8 @@ type LifecycleLimitsApplyConfiguration struct {
 	// progressDeadlineSeconds is the effective progress deadline. If unset, stalls are reported but do not stop the
 	// TrainJob.
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
+	// backoffLimit is the effective backoff limit. If unset, the controller never restarts the TrainJob.
+	BackoffLimit *int32 `json:"backoffLimit,omitempty"`
 }
 
 // LifecycleLimitsApplyConfiguration constructs a declarative configuration of the LifecycleLimits type for use with
@@ -45,5 +47,13 @@ func (b *LifecycleLimitsApplyConfiguration) WithActiveDeadlineSeconds(value int6
 // If called multiple times, the ProgressDeadlineSeconds field is set to the value of the last call.
 func (b *LifecycleLimitsApplyConfiguration) WithProgressDeadlineSeconds(value int32) *LifecycleLimitsApplyConfiguration {
 	b.ProgressDeadlineSeconds = &value
+	return b
+}
+
+// WithBackoffLimit sets the BackoffLimit field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the BackoffLimit field is set to the value of the last call.
+func (b *LifecycleLimitsApplyConfiguration) WithBackoffLimit(value int32) *LifecycleLimitsApplyConfiguration {
+	b.BackoffLimit = &value
 	return b
 }

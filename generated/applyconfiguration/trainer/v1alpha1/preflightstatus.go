@@ -14,8 +14,8 @@ import (
 // PreflightStatus is the result of the preflight checks on a TrainJob's nodes.
 type PreflightStatusApplyConfiguration struct {
 	// outcome is the most severe outcome reported by any training node. Skipped, Pass and Warning allow training to
-	// start. Retryable causes the checks to be rerun, Reschedule causes the pod to be recreated on another Kubernetes
-	// node, and Fatal causes the TrainJob to fail.
+	// start. With a backoffLimit, Retryable and Reschedule cause a restart, and Fatal causes the TrainJob to fail unless
+	// it has been Running before.
 	Outcome *string `json:"outcome,omitempty"`
 	// reason is the CamelCase reason of the first report with this outcome.
 	Reason *string `json:"reason,omitempty"`
@@ -23,11 +23,8 @@ type PreflightStatusApplyConfiguration struct {
 	Message *string `json:"message,omitempty"`
 	// nodes lists up to 20 Kubernetes nodes that reported this outcome. It is empty for Skipped and Pass.
 	Nodes []string `json:"nodes,omitempty"`
-	// attempt is the JobSet's restart count when the checks ran.
+	// attempt is the number of the attempt in which the checks ran, starting at 1.
 	Attempt *int32 `json:"attempt,omitempty"`
-	// reschedules is the number of times that a pod was rescheduled because of a failed preflight check. It is reset
-	// when the checks pass on all nodes. It does not include other restarts.
-	Reschedules *int32 `json:"reschedules,omitempty"`
 	// time is when the report was created.
 	Time *v1.Time `json:"time,omitempty"`
 }
@@ -77,14 +74,6 @@ func (b *PreflightStatusApplyConfiguration) WithNodes(values ...string) *Preflig
 // If called multiple times, the Attempt field is set to the value of the last call.
 func (b *PreflightStatusApplyConfiguration) WithAttempt(value int32) *PreflightStatusApplyConfiguration {
 	b.Attempt = &value
-	return b
-}
-
-// WithReschedules sets the Reschedules field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Reschedules field is set to the value of the last call.
-func (b *PreflightStatusApplyConfiguration) WithReschedules(value int32) *PreflightStatusApplyConfiguration {
-	b.Reschedules = &value
 	return b
 }
 

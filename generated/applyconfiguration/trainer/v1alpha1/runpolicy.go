@@ -7,10 +7,13 @@ package v1alpha1
 // RunPolicyApplyConfiguration represents a declarative configuration of the RunPolicy type for use
 // with apply.
 //
-// RunPolicy holds default time limits for TrainJobs.
+// RunPolicy holds default limits for TrainJobs.
 type RunPolicyApplyConfiguration struct {
 	// activeDeadlineSeconds is the default for a TrainJob's spec.activeDeadlineSeconds.
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
+	// backoffLimit is the default for a TrainJob's spec.backoffLimit. It cannot be combined with a failurePolicy or
+	// volumeClaimPolicies in the template.
+	BackoffLimit *int32 `json:"backoffLimit,omitempty"`
 	// progressDeadlineSeconds is the default for a TrainJob's spec.progressDeadlineSeconds.
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
 	// ttlSecondsAfterFinished is the default for a TrainJob's spec.ttlSecondsAfterFinished.
@@ -28,6 +31,14 @@ func RunPolicy() *RunPolicyApplyConfiguration {
 // If called multiple times, the ActiveDeadlineSeconds field is set to the value of the last call.
 func (b *RunPolicyApplyConfiguration) WithActiveDeadlineSeconds(value int64) *RunPolicyApplyConfiguration {
 	b.ActiveDeadlineSeconds = &value
+	return b
+}
+
+// WithBackoffLimit sets the BackoffLimit field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the BackoffLimit field is set to the value of the last call.
+func (b *RunPolicyApplyConfiguration) WithBackoffLimit(value int32) *RunPolicyApplyConfiguration {
+	b.BackoffLimit = &value
 	return b
 }
 

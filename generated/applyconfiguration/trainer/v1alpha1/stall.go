@@ -20,9 +20,6 @@ type StallApplyConfiguration struct {
 	Message *string `json:"message,omitempty"`
 	// since is the time at which the stall began.
 	Since *v1.Time `json:"since,omitempty"`
-	// deadlineExceeded is true once the stall has lasted for progressDeadlineSeconds. The controller then
-	// terminates the current attempt, and the runtime's failure policy restarts or fails the TrainJob.
-	DeadlineExceeded *bool `json:"deadlineExceeded,omitempty"`
 }
 
 // StallApplyConfiguration constructs a declarative configuration of the Stall type for use with
@@ -52,13 +49,5 @@ func (b *StallApplyConfiguration) WithMessage(value string) *StallApplyConfigura
 // If called multiple times, the Since field is set to the value of the last call.
 func (b *StallApplyConfiguration) WithSince(value v1.Time) *StallApplyConfiguration {
 	b.Since = &value
-	return b
-}
-
-// WithDeadlineExceeded sets the DeadlineExceeded field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the DeadlineExceeded field is set to the value of the last call.
-func (b *StallApplyConfiguration) WithDeadlineExceeded(value bool) *StallApplyConfiguration {
-	b.DeadlineExceeded = &value
 	return b
 }

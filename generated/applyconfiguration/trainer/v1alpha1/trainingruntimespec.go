@@ -17,7 +17,7 @@ type TrainingRuntimeSpecApplyConfiguration struct {
 	// together with the trainer job form a single gang. It requires Kubernetes 1.37 or later with the
 	// GenericWorkload feature gate, and cannot be combined with podGroupPolicy.
 	Scheduling *SchedulingApplyConfiguration `json:"scheduling,omitempty"`
-	// runPolicy provides default time limits for TrainJobs. They are copied to a TrainJob's
+	// runPolicy provides default limits for TrainJobs. They are copied to a TrainJob's
 	// status.lifecycle when its runtime snapshot is first created, so later changes do not affect existing TrainJobs.
 	RunPolicy *RunPolicyApplyConfiguration `json:"runPolicy,omitempty"`
 	// template describes the JobSet that is created for each TrainJob. The replicated job with the label

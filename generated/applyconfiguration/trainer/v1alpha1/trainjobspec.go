@@ -36,10 +36,16 @@ type TrainJobSpecApplyConfiguration struct {
 	// runtime's runPolicy; if neither is set, there is no deadline. The field is immutable.
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
 	// progressDeadlineSeconds is how long training may be stalled before the controller terminates the current attempt.
-	// The runtime's failure policy then restarts or fails the TrainJob. Training is stalled if its pods are
+	// With a backoffLimit, this is a counted failure; otherwise the TrainJob fails. Training is stalled if its pods are
 	// no longer ready, or if it has stopped reporting progress. Defaults to the value in the runtime's runPolicy;
 	// if neither is set, a stalled TrainJob is not stopped. The field is immutable.
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
+	// backoffLimit is the number of counted failures after which the controller restarts all pods. The next counted failure
+	// fails the TrainJob. Disruptions, such as evictions and lost nodes, cause a restart but are not counted. Defaults to
+	// the value in the runtime's runPolicy; if neither is set, only the runtime's Job and JobSet policies apply. If a limit
+	// is in effect, it can be changed until the TrainJob finishes, but it cannot be added or removed. It cannot be combined
+	// with a JobSet failurePolicy or volumeClaimPolicies.
+	BackoffLimit *int32 `json:"backoffLimit,omitempty"`
 }
 
 // TrainJobSpecApplyConfiguration constructs a declarative configuration of the TrainJobSpec type for use with
@@ -122,5 +128,13 @@ func (b *TrainJobSpecApplyConfiguration) WithActiveDeadlineSeconds(value int64) 
 // If called multiple times, the ProgressDeadlineSeconds field is set to the value of the last call.
 func (b *TrainJobSpecApplyConfiguration) WithProgressDeadlineSeconds(value int32) *TrainJobSpecApplyConfiguration {
 	b.ProgressDeadlineSeconds = &value
+	return b
+}
+
+// WithBackoffLimit sets the BackoffLimit field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the BackoffLimit field is set to the value of the last call.
+func (b *TrainJobSpecApplyConfiguration) WithBackoffLimit(value int32) *TrainJobSpecApplyConfiguration {
+	b.BackoffLimit = &value
 	return b
 }

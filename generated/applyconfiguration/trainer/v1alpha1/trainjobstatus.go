@@ -39,6 +39,9 @@ type TrainJobStatusApplyConfiguration struct {
 	Attempt *AttemptApplyConfiguration `json:"attempt,omitempty"`
 	// lastFailure is the root cause of the most recent failed attempt. It is retained after the pods are deleted.
 	LastFailure *FailureApplyConfiguration `json:"lastFailure,omitempty"`
+	// recovery holds the number of counted failures, the time of the next attempt and the excluded nodes. It is unset
+	// until the TrainJob has recovered from a failure or has started to do so.
+	Recovery *RecoveryStatusApplyConfiguration `json:"recovery,omitempty"`
 	// stall describes why training is stalled. It is set once the stall has lasted for half of progressDeadlineSeconds
 	// or, if there is no progress deadline, once the pods have been unready for five minutes.
 	Stall *StallApplyConfiguration `json:"stall,omitempty"`
@@ -46,7 +49,7 @@ type TrainJobStatusApplyConfiguration struct {
 	TimeSpent *TimeSpentApplyConfiguration `json:"timeSpent,omitempty"`
 	// preflight is the highest-severity result of the latest preflight checks.
 	Preflight *PreflightStatusApplyConfiguration `json:"preflight,omitempty"`
-	// blockedBy identifies the object that prevents the pods from starting or from communicating with each other.
+	// blockedBy identifies the object that prevents the pods from starting, communicating or finishing.
 	// Unlike an Event, it does not expire. It is cleared once the problem is resolved. If the TrainJob fails, the
 	// last value is retained.
 	BlockedBy *BlockerApplyConfiguration `json:"blockedBy,omitempty"`
@@ -58,7 +61,8 @@ type TrainJobStatusApplyConfiguration struct {
 	// resumeTime is when the controller last observed that the TrainJob was resumed.
 	// It is unset if the TrainJob has never been resumed.
 	ResumeTime *v1.Time `json:"resumeTime,omitempty"`
-	// restarts is the number of times that the JobSet has restarted after a failure.
+	// restarts is the number of times that the controller or JobSet has restarted the TrainJob, for any cause. The
+	// number of the current or next attempt is restarts + 1.
 	Restarts *int32 `json:"restarts,omitempty"`
 	// completionTime is when the TrainJob became Complete or Failed.
 	CompletionTime *v1.Time `json:"completionTime,omitempty"`
@@ -74,8 +78,8 @@ type TrainJobStatusApplyConfiguration struct {
 	Elastic *ElasticStatusApplyConfiguration `json:"elastic,omitempty"`
 	// runtimeSnapshot refers to the snapshot of the runtime that the TrainJob uses (KEP-2599).
 	RuntimeSnapshot *RuntimeSnapshotReferenceApplyConfiguration `json:"runtimeSnapshot,omitempty"`
-	// lifecycle holds the effective time limits (KEP-2899). They are copied from the spec when the TrainJob is
-	// first reconciled, and default to the runtime's runPolicy. Later updates to the spec do not affect them.
+	// lifecycle holds the effective time limits (KEP-2899) and backoff limit. They are copied from the spec when the
+	// TrainJob is first reconciled, and default to the runtime's runPolicy. Only the backoff limit can change later.
 	Lifecycle *LifecycleLimitsApplyConfiguration `json:"lifecycle,omitempty"`
 }
 
@@ -172,6 +176,14 @@ func (b *TrainJobStatusApplyConfiguration) WithAttempt(value *AttemptApplyConfig
 // If called multiple times, the LastFailure field is set to the value of the last call.
 func (b *TrainJobStatusApplyConfiguration) WithLastFailure(value *FailureApplyConfiguration) *TrainJobStatusApplyConfiguration {
 	b.LastFailure = value
+	return b
+}
+
+// WithRecovery sets the Recovery field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Recovery field is set to the value of the last call.
+func (b *TrainJobStatusApplyConfiguration) WithRecovery(value *RecoveryStatusApplyConfiguration) *TrainJobStatusApplyConfiguration {
+	b.Recovery = value
 	return b
 }
 

@@ -1,0 +1,159 @@
+package jobset
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/controller"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
+)
+
+// A restart takes three syncs, each of which starts from what the previous one persisted:
+//  1. updateStatus records the decision, which increments status.restarts.
+//  2. decide selects actionDeleteJobSet, because the JobSet's attempt has ended.
+//  3. decide selects actionCreate after the backoff, once the old Jobs and pods no longer run.
+
+// observeAttempt sets the parts of observed that depend on the JobSet and its children. It returns the delay after which they
+// must be recomputed, or zero.
+func (c *Controller) observeAttempt(o *observation, js *jobset.JobSet, children podinfo.Children, observed *trainjob.Observed) time.Duration {
+	in := recovery.Input{Job: trainjob.WithRunPolicy(o.job, o.runPolicy), JobSet: js, Children: children, Now: o.now}
+	if c.progress != nil && c.progress.State != nil {
+		in.ProgressServer = c.progress.State()
+		in.ProgressServer.AvailableSince = trainjob.LatestTime(in.ProgressServer.AvailableSince, o.state.statusRejected)
+	}
+	var blockerDelay time.Duration
+	observed.JobSet = js
+	observed.Pods, blockerDelay = podinfo.Summarize(o.job, js, children, o.now)
+	observed.Decision = recovery.Decide(in)
+	return controller.MinDelay(blockerDelay, observed.Decision.RequeueAfter)
+}
+
+// needsConfirmation reports whether a status must not be written on the basis of cached objects, because it ends the attempt,
+// or completes a TrainJob whose training may have been interrupted.
+func needsConfirmation(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed trainjob.Observed) bool {
+	if observed.Decision.Action != trainjob.ActionNone {
+		return true
+	}
+	if trainjob.IsFinished(job) || next.State != trainer.TrainJobComplete || !trainjob.IsSingleAttempt(observed.JobSet) {
+		return false
+	}
+	return trainjob.CurrentFailure(next, observed.JobSet) != nil || trainjob.PodCacheIsStale(job, next, observed)
+}
+
+// confirmAttempt repeats observeAttempt with objects from the API server, because the status write would not conflict if the
+// cached ones were stale. It returns a Stale error if the attempt has not ended after all.
+func (c *Controller) confirmAttempt(ctx context.Context, o *observation, observed *trainjob.Observed) error {
+	namespace, name := o.jobSet.Namespace, o.jobSet.Name
+	options := metav1.ListOptions{LabelSelector: jobset.JobSetNameKey + "=" + name}
+	js, err := c.JobSetClient.JobsetV1alpha2().JobSets(namespace).Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return fmt.Errorf("failed to get JobSet %q: %w", name, err)
+	}
+	if js.UID != o.jobSet.UID {
+		return controller.ErrStale
+	}
+	// Read the owners first, so that the pods show everything that the owners have concluded from.
+	jobs, err := c.KubeClient.BatchV1().Jobs(namespace).List(ctx, options)
+	if err != nil {
+		return fmt.Errorf("failed to list Jobs: %w", err)
+	}
+	pods, err := c.KubeClient.CoreV1().Pods(namespace).List(ctx, options)
+	if err != nil {
+		return fmt.Errorf("failed to list pods: %w", err)
+	}
+
+	// The cached pods may have been deleted since, so their failures remain evidence.
+	live := podinfo.Children{FailedPods: slices.Concat(o.children.Pods, c.state.Get(o.job).failedPods)}
+	for i := range pods.Items {
+		if pod := podinfo.FromPod(&pods.Items[i]); pod.JobSetUID == js.UID {
+			live.Pods = append(live.Pods, pod)
+		}
+	}
+	for i := range jobs.Items {
+		if job := podinfo.FromJob(&jobs.Items[i]); job.JobSetUID == js.UID {
+			live.Jobs = append(live.Jobs, job)
+		}
+	}
+	c.observeAttempt(o, js, live, observed)
+	if observed.Decision.Action == trainjob.ActionNone && trainjob.JobSetFinishedCondition(js) == nil {
+		return controller.ErrStale
+	}
+	return nil
+}
+
+// deleteEndedJobSet deletes the JobSet of an attempt that the status has counted.
+func (c *Controller) deleteEndedJobSet(ctx context.Context, js *jobset.JobSet) error {
+	err := c.JobSetClient.JobsetV1alpha2().JobSets(js.Namespace).Delete(ctx, js.Name, backgroundDeletion(js.UID))
+	if err != nil && !apierrors.IsNotFound(err) {
+		return fmt.Errorf("failed to delete JobSet %q: %w", js.Name, err)
+	}
+	return nil
+}
+
+// deleteJobs deletes Jobs without waiting for their pods. This also ends a foreground deletion that is in progress.
+func (c *Controller) deleteJobs(ctx context.Context, jobs []*podinfo.Job) error {
+	for _, job := range jobs {
+		err := c.KubeClient.BatchV1().Jobs(job.Namespace).Delete(ctx, job.Name, backgroundDeletion(job.UID))
+		if err != nil && !apierrors.IsNotFound(err) {
+			return fmt.Errorf("failed to delete Job %q: %w", job.Name, err)
+		}
+	}
+	return nil
+}
+
+func backgroundDeletion(uid types.UID) metav1.DeleteOptions {
+	return metav1.DeleteOptions{
+		Preconditions:     metav1.NewUIDPreconditions(string(uid)),
+		PropagationPolicy: new(metav1.DeletePropagationBackground),
+	}
+}
+
+// hideOldPodsFromDNS restricts the JobSet's headless Service to the current attempt if a lost pod remains. JobSet selects
+// pods by its name, so a host name would otherwise also resolve to the lost pod, and connections to it would time out.
+func (c *Controller) hideOldPodsFromDNS(ctx context.Context, o *observation) error {
+	js := o.jobSet
+	network := ptr.Deref(js.Spec.Network, jobset.Network{})
+	hasService := trainjob.IsSingleAttempt(js) && ptr.Deref(network.EnableDNSHostnames, false)
+	starting := o.job.Status.Attempt == nil && !trainjob.JobSetSuspended(js)
+	if !hasService || !starting || !o.children.HasOldPods || o.state.serviceRestrictedFor == js.UID {
+		return nil
+	}
+	name := cmp.Or(network.Subdomain, js.Name)
+	patch := fmt.Appendf(nil, `[{"op":"test","path":"/metadata/ownerReferences/0/uid","value":%q},
+		{"op":"replace","path":"/spec/selector","value":{%q:%q,%q:%q}}]`,
+		js.UID, jobset.JobSetNameKey, js.Name, trainer.LabelAttempt, js.Labels[trainer.LabelAttempt])
+	_, err := c.KubeClient.CoreV1().Services(js.Namespace).Patch(ctx, name, types.JSONPatchType, patch, metav1.PatchOptions{})
+	if apierrors.IsInvalid(err) {
+		return controller.ErrStale // The Service does not belong to this JobSet yet.
+	}
+	if err != nil {
+		return fmt.Errorf("failed to update the selector of Service %q: %w", name, err)
+	}
+	c.state.Update(o.job, func(s *jobState) { s.serviceRestrictedFor = js.UID })
+	return nil
+}
+
+// stopRemainingPods suspends the JobSet of a TrainJob that has completed without it, if other Jobs still run pods. JobSet
+// stops them only when it completes, which a lost pod prevents.
+func (c *Controller) stopRemainingPods(ctx context.Context, o *observation) error {
+	completedEarly := trainjob.TerminalState(o.job) == trainer.TrainJobComplete && trainjob.JobSetActive(o.jobSet)
+	if !completedEarly || trainjob.JobSetSuspended(o.jobSet) || !slices.ContainsFunc(o.children.Pods, isRunning) {
+		return nil
+	}
+	return c.setSuspend(ctx, o.jobSet, true)
+}
+
+// isRunning reports whether a pod has neither terminated nor been deleted.
+func isRunning(pod *podinfo.Pod) bool { return !pod.Terminated && pod.DeletionTimestamp.IsZero() }

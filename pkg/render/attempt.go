@@ -1,0 +1,91 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/render/framework"
+	"github.com/trainjob/controller/pkg/trainjob"
+)
+
+// ValidateBackoffLimit returns an error for each part of a runtime's template that cannot be combined with a backoff limit.
+// path and limit identify the field that sets the limit.
+func ValidateBackoffLimit(path *field.Path, limit int32, template *jobset.JobSetSpec) field.ErrorList {
+	var errs field.ErrorList
+	conflict := func(name, why string) {
+		errs = append(errs, field.Invalid(path, limit, fmt.Sprintf(
+			"cannot be combined with the runtime's spec.template.spec.%s, because %s: remove %s or %[1]s", name, why, path)))
+	}
+	if template.FailurePolicy != nil {
+		conflict("failurePolicy", "both the controller and JobSet would restart the TrainJob")
+	}
+	if len(template.VolumeClaimPolicies) > 0 {
+		conflict("volumeClaimPolicies", "a restart deletes the JobSet and its claims")
+	}
+	return errs
+}
+
+// applyAttempt prepares the JobSet to run one attempt, if the TrainJob has a backoff limit. It reads the number of the attempt
+// and the excluded nodes from the status.
+func applyAttempt(js *jobset.JobSet, job *trainer.TrainJob, policy *trainer.RunPolicy) field.ErrorList {
+	limit := trainjob.Limits(trainjob.WithRunPolicy(job, policy)).BackoffLimit
+	if limit == nil {
+		return nil
+	}
+	path := field.NewPath("spec", "backoffLimit")
+	if job.Spec.BackoffLimit == nil {
+		path = field.NewPath("spec", "runPolicy", "backoffLimit")
+	}
+	if errs := ValidateBackoffLimit(path, *limit, &js.Spec); len(errs) > 0 {
+		return errs
+	}
+
+	attempt := strconv.Itoa(int(job.Status.Restarts) + 1)
+	excluded := ptr.Deref(job.Status.Recovery, trainer.RecoveryStatus{}).ExcludedNodes
+	js.Labels[trainer.LabelAttempt] = attempt
+	for i := range js.Spec.ReplicatedJobs {
+		rjob := &js.Spec.ReplicatedJobs[i]
+		pod := &rjob.Template.Spec.Template
+		metav1.SetMetaDataLabel(&rjob.Template.ObjectMeta, trainer.LabelAttempt, attempt)
+		metav1.SetMetaDataLabel(&pod.ObjectMeta, trainer.LabelAttempt, attempt)
+		if node := framework.FindContainer(pod.Spec.Containers, trainer.ContainerNode); node != nil {
+			node.Env = injectEnv(node.Env, []corev1.EnvVar{{Name: trainer.EnvAttempt, Value: attempt}})
+		}
+		avoidNodes(&pod.Spec, excluded)
+	}
+	return nil
+}
+
+// avoidNodes adds a required node affinity that excludes the given nodes, unless the pod is assigned to a node.
+func avoidNodes(pod *corev1.PodSpec, nodes []trainer.ExcludedNode) {
+	if len(nodes) == 0 || pod.NodeName != "" {
+		return
+	}
+	pod.Affinity = cmp.Or(pod.Affinity, &corev1.Affinity{})
+	pod.Affinity.NodeAffinity = cmp.Or(pod.Affinity.NodeAffinity, &corev1.NodeAffinity{})
+	affinity := pod.Affinity.NodeAffinity
+	required := cmp.Or(affinity.RequiredDuringSchedulingIgnoredDuringExecution, &corev1.NodeSelector{})
+	affinity.RequiredDuringSchedulingIgnoredDuringExecution = required
+	if len(required.NodeSelectorTerms) == 0 {
+		required.NodeSelectorTerms = []corev1.NodeSelectorTerm{{}}
+	}
+	// The terms are ORed, and a field requirement takes a single value.
+	for i := range required.NodeSelectorTerms {
+		term := &required.NodeSelectorTerms[i]
+		for _, node := range nodes {
+			term.MatchFields = append(term.MatchFields, corev1.NodeSelectorRequirement{
+				Key:      metav1.ObjectNameField,
+				Operator: corev1.NodeSelectorOpNotIn,
+				Values:   []string{node.Name},
+			})
+		}
+	}
+}

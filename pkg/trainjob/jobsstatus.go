@@ -1,0 +1,79 @@
+package trainjob
+
+import (
+	"slices"
+	"strings"
+
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+)
+
+// jobsStatus mirrors the JobSet's replicatedJobsStatus. After the JobSet is deleted, a replicated job is reported as active
+// until its pods have terminated, because Kueue interprets an active count of zero to mean that no pods are running.
+func jobsStatus(job *trainer.TrainJob, observed Observed) []trainer.JobStatus {
+	var next []trainer.JobStatus
+	current, js := job.Status.JobsStatus, observed.JobSet
+	if js == nil || len(js.Status.ReplicatedJobsStatus) == 0 {
+		for _, s := range current {
+			remaining := trainer.JobStatus{Name: s.Name}
+			if observed.Pods.Active.Has(s.Name) {
+				remaining.Active = max(s.Active, 1)
+			}
+			if mustKeepQuota(job, &job.Status) && !IsFinished(job) {
+				remaining.Succeeded = s.Succeeded // Only an omitted job is reported as succeeded, and Kueue rejects a decrease.
+			}
+			next = append(next, remaining)
+		}
+		return next
+	}
+	for _, s := range js.Status.ReplicatedJobsStatus {
+		next = append(next, trainer.JobStatus{
+			Name:      s.Name,
+			Ready:     s.Ready,
+			Succeeded: s.Succeeded,
+			Failed:    s.Failed,
+			Active:    s.Active,
+			Suspended: s.Suspended,
+		})
+	}
+	// Kueue expects a status for every replicated job in the runtime. Reporting an omitted replicated job as succeeded
+	// makes Kueue consider it ready and release its quota.
+	for _, name := range omittedJobs(js) {
+		next = append(next, trainer.JobStatus{Name: name, Succeeded: 1})
+	}
+	// JobSet reports the statuses in random order. Keep the current order, with new entries last.
+	position := make(map[string]int, len(current))
+	for i, s := range current {
+		position[s.Name] = i - len(current)
+	}
+	slices.SortStableFunc(next, func(a, b trainer.JobStatus) int { return position[a.Name] - position[b.Name] })
+	return next
+}
+
+// omittedJobs returns the replicated jobs of the runtime that are not part of the JobSet.
+func omittedJobs(js *jobset.JobSet) []string {
+	if omitted := js.Annotations[trainer.AnnotationOmittedJobs]; omitted != "" {
+		return strings.Split(omitted, ",")
+	}
+	return nil
+}
+
+// mustKeepQuota reports whether a TrainJob may need the Kueue quota of its succeeded Jobs again after a restart.
+func mustKeepQuota(job *trainer.TrainJob, status *trainer.TrainJobStatus) bool {
+	return IsQueued(job) && status.Lifecycle != nil && status.Lifecycle.BackoffLimit != nil
+}
+
+// reportSucceededJobsAsReady hides succeeded Jobs from Kueue, which would release their quota and cannot take it back.
+func reportSucceededJobsAsReady(status *trainer.TrainJobStatus, js *jobset.JobSet) {
+	if js == nil {
+		return
+	}
+	omitted := omittedJobs(js)
+	for i := range status.JobsStatus {
+		if s := &status.JobsStatus[i]; !slices.Contains(omitted, s.Name) {
+			s.Ready += s.Succeeded
+			s.Succeeded = 0
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package podinfo
+
+import (
+	"cmp"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+)
+
+// mainContainer returns the name of the container that does the pod's work: the training container, the container that is
+// named after an initializer's replicated job, or else the first container.
+func mainContainer(pod *corev1.Pod) string {
+	for _, name := range []string{trainer.ContainerNode, pod.Labels[jobset.ReplicatedJobNameKey]} {
+		if slices.ContainsFunc(pod.Spec.Containers, func(c corev1.Container) bool { return c.Name == name }) {
+			return name
+		}
+	}
+	if len(pod.Spec.Containers) == 0 {
+		return trainer.ContainerNode
+	}
+	return pod.Spec.Containers[0].Name
+}
+
+// mainContainerExit returns the state of the main container if it has exited, or nil.
+func mainContainerExit(pod *corev1.Pod) *corev1.ContainerStateTerminated {
+	name := mainContainer(pod)
+	for _, s := range pod.Status.ContainerStatuses {
+		if s.Name == name {
+			return s.State.Terminated
+		}
+	}
+	return nil
+}
+
+func mainContainerSucceeded(pod *corev1.Pod) bool {
+	if exit := mainContainerExit(pod); exit != nil {
+		return exit.ExitCode == 0
+	}
+	return pod.Status.Phase == corev1.PodSucceeded
+}
+
+// isPartiallyExited reports whether some containers of a running pod have exited with code 0, and the others are ready.
+// The kubelet never reports such a pod as ready again.
+func isPartiallyExited(pod *corev1.Pod) bool {
+	var exited, ready int
+	for _, s := range pod.Status.ContainerStatuses {
+		if t := s.State.Terminated; t != nil && t.ExitCode == 0 {
+			exited++
+		} else if s.Ready {
+			ready++
+		}
+	}
+	return pod.Status.Phase == corev1.PodRunning && exited > 0 && ready > 0 && exited+ready == len(pod.Status.ContainerStatuses)
+}
+
+// findLingeringContainer returns a container that is running although the main container has exited and will not be
+// restarted, or nil.
+func findLingeringContainer(pod *corev1.Pod) *Lingering {
+	exit := mainContainerExit(pod)
+	if exit == nil || pod.Status.Phase != corev1.PodRunning {
+		return nil
+	}
+	if exit.ExitCode != 0 && pod.Spec.RestartPolicy != corev1.RestartPolicyNever {
+		return nil
+	}
+	for _, s := range pod.Status.ContainerStatuses {
+		if s.State.Terminated == nil {
+			return &Lingering{Container: intern(s.Name), ExitCode: exit.ExitCode, ExitTime: exit.FinishedAt.Time}
+		}
+	}
+	return nil
+}
+
+// findExit returns the first container that failed or, if none did, the main container if it has exited. It returns nil
+// otherwise. Sidecars are ignored, because the kubelet kills them when the pod finishes.
+func findExit(pod *corev1.Pod) (container string, exit *corev1.ContainerStateTerminated) {
+	consider := func(s corev1.ContainerStatus) {
+		t := cmp.Or(s.State.Terminated, s.LastTerminationState.Terminated)
+		if t == nil || t.ExitCode == 0 {
+			return
+		}
+		// A container that never ran has no finish time.
+		if exit == nil || !t.FinishedAt.IsZero() && t.FinishedAt.Before(&exit.FinishedAt) {
+			container, exit = s.Name, t
+		}
+	}
+	for _, s := range pod.Status.InitContainerStatuses {
+		// An init container that is being retried in place has not failed yet.
+		crashLooping := s.State.Waiting != nil && s.State.Waiting.Reason == reasonCrashLoop
+		stoppedRetrying := pod.Status.Phase == corev1.PodFailed || crashLooping
+		if stoppedRetrying && !isSidecar(pod, s.Name) {
+			consider(s)
+		}
+	}
+	for _, s := range pod.Status.ContainerStatuses {
+		consider(s)
+	}
+	if exit == nil {
+		return mainContainer(pod), mainContainerExit(pod)
+	}
+	return container, exit
+}

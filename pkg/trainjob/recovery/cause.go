@@ -1,0 +1,300 @@
+package recovery
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/preflight/report"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+)
+
+// scaleDownWindow is how long after a scale-down the errors of an elastic TrainJob are attributed to it. torchrun counts
+// each scale-down against its maxRestarts, and exits if none are left.
+const scaleDownWindow = 2 * time.Minute
+
+// collectFailures sets a.failures from the recorded failure and the pods.
+func (a *attempt) collectFailures() {
+	var failures []*trainer.Failure
+	if f := a.status.LastFailure; f != nil {
+		failures = append(failures, f)
+	}
+	expected := a.expectedDeletions()
+	for _, pod := range slices.Concat(a.Children.Pods, a.Children.FailedPods) {
+		if pod.Failure != nil && pod.JobSetUID == a.JobSet.UID && !expected(pod) {
+			failures = append(failures, pod.Identify(*pod.Failure))
+		}
+	}
+	failures = filter(failures, a.stillAffectsTrainJob)
+	a.recordReplacements(failures)
+	a.failures = a.withoutDeletionsAfterFailure(filter(failures, a.stillAffectsTrainJob))
+	slices.SortStableFunc(a.failures, a.compareFailures)
+}
+
+func (a *attempt) stillAffectsTrainJob(f *trainer.Failure) bool {
+	return f.Attempt <= a.number && !trainjob.IsFailureOutdated(f, a.status, a.JobSet)
+}
+
+// expectedDeletions returns a function that reports whether a pod was deleted because of a restart, a suspension, a
+// scale-down or the end of training.
+func (a *attempt) expectedDeletions() func(*podinfo.Pod) bool {
+	jobs := map[podinfo.Member]*podinfo.Job{}
+	for _, job := range a.jobs {
+		jobs[job.Member] = job
+	}
+	stopping, finished := a.stopping(), a.trainingFinished()
+	return func(pod *podinfo.Pod) bool {
+		if !isDeletion(pod.Failure) {
+			return false
+		}
+		job := jobs[pod.Member]
+		deletedBySuspension := job != nil && (job.Suspended || pod.Failure.Time.Time.Before(job.StartedAt))
+		deletedAfterTraining := finished && a.training[pod.ReplicatedJob]
+		return pod.Attempt != a.number || stopping || deletedBySuspension || deletedAfterTraining || a.removedByScaleDown(pod)
+	}
+}
+
+// isDeletion reports whether a pod was deleted without any indication of who deleted it.
+func isDeletion(f *trainer.Failure) bool {
+	return f.Category == trainer.CategoryDisruption && f.Reason == trainer.FailureDeleted
+}
+
+func (a *attempt) removedByScaleDown(pod *podinfo.Pod) bool {
+	i := trainjob.TrainerIndex(a.JobSet)
+	if a.status.Elastic == nil || i < 0 {
+		return false
+	}
+	nodes := trainjob.PodCount(&a.JobSet.Spec.ReplicatedJobs[i])
+	if t := a.Job.Spec.Trainer; t != nil && t.NumNodes != nil {
+		nodes = min(nodes, *t.NumNodes) // The cached JobSet may not reflect the scale-down yet.
+	}
+	return pod.Rank >= nodes
+}
+
+// recordReplacements advances status.recovery.podReplacedTime past the failures whose pods have a working replacement.
+func (a *attempt) recordReplacements(failures []*trainer.Failure) {
+	if len(failures) == 0 {
+		return
+	}
+	type position struct {
+		replicatedJob string
+		rank          int32
+	}
+	newest := map[position]*podinfo.Pod{}
+	for _, pod := range a.pods {
+		key := position{pod.ReplicatedJob, pod.Rank}
+		works := pod.Failure == nil && (pod.Ready || pod.Succeeded)
+		if other := newest[key]; works && (other == nil || other.CreationTimestamp.Before(&pod.CreationTimestamp)) {
+			newest[key] = pod
+		}
+	}
+	var replaced time.Time
+	for _, f := range failures {
+		pod := newest[position{f.ReplicatedJob, ptr.Deref(f.Rank, -1)}]
+		if pod == nil || pod.Name == f.Pod || f.Attempt != a.number {
+			continue
+		}
+		// Pods without a rank share a position, so only the creation time distinguishes a replacement from a sibling.
+		if f.Rank != nil || pod.CreationTimestamp.After(f.Time.Time) {
+			replaced = trainjob.LatestTime(replaced, f.Time.Add(time.Second))
+		}
+	}
+	if !replaced.IsZero() {
+		a.status.Recovery = a.recoveryStatus()
+		a.status.Recovery.PodReplacedTime = new(metav1.NewTime(replaced))
+	}
+}
+
+// withoutDeletionsAfterFailure removes the deletions that are the result of a failure, since a Job deletes its remaining pods
+// when it fails. Timestamps have a resolution of one second and come from different clocks, so if another pod has failed,
+// a deletion must precede both that failure and the failure of the Job.
+func (a *attempt) withoutDeletionsAfterFailure(failures []*trainer.Failure) []*trainer.Failure {
+	var podFailed, jobFailed []time.Time
+	for _, f := range failures {
+		if f.Attempt == a.number && !isDeletion(f) {
+			podFailed = append(podFailed, f.Time.Time)
+		}
+	}
+	for _, job := range a.failedJobs() {
+		jobFailed = append(jobFailed, job.FailedAt)
+	}
+	firstPod, anyPod := earliest(podFailed)
+	firstJob, anyJob := earliest(jobFailed)
+	return filter(failures, func(f *trainer.Failure) bool {
+		deleted := f.Time.Time
+		switch {
+		case !isDeletion(f) || f.Attempt != a.number:
+			return true
+		case anyPod && deleted.After(firstPod):
+			return false
+		case anyPod && anyJob:
+			return deleted.Before(firstJob)
+		}
+		return !anyJob || !deleted.After(firstJob)
+	})
+}
+
+func earliest(times []time.Time) (time.Time, bool) {
+	if len(times) == 0 {
+		return time.Time{}, false
+	}
+	return slices.MinFunc(times, time.Time.Compare), true
+}
+
+// precedence ranks the failures of an attempt. A failure with a lower value explains those with a higher value, even if they
+// were reported first.
+func (a *attempt) precedence(f *trainer.Failure) int {
+	switch {
+	case f.Category == trainer.CategoryDisruption && a.isNeeded(f):
+		return 0
+	case f.Category == trainer.CategoryDisruption:
+		return 1
+	case f.Category == trainer.CategoryNodeFault:
+		return 2
+	case f.Reason == trainer.FailurePeerFailed:
+		return 7
+	case f.Category == trainer.CategoryPreflight && ptr.Deref(f.ExitCode, 0) == report.ExitStop:
+		return 3
+	case f.Category == trainer.CategoryPreflight:
+		return 4
+	case f.Reason == trainer.FailureEvicted, f.Reason == trainer.FailureOOMKilled:
+		return 5
+	}
+	return 6
+}
+
+// compareFailures orders failures by how likely they are to be the root cause of the latest attempt.
+func (a *attempt) compareFailures(x, y *trainer.Failure) int {
+	recorded := ptr.Deref(a.status.LastFailure, trainer.Failure{}).Pod
+	return cmp.Or(
+		cmp.Compare(y.Attempt, x.Attempt),
+		cmp.Compare(a.precedence(x), a.precedence(y)),
+		x.Time.Compare(y.Time.Time),
+		trueFirst(x.Pod == recorded, y.Pod == recorded),
+		cmp.Compare(x.Pod, y.Pod),
+		trueFirst(x.ExitCode != nil, y.ExitCode != nil), // The pod was still terminating when it was first seen.
+	)
+}
+
+func trueFirst(x, y bool) int {
+	switch {
+	case x == y:
+		return 0
+	case x:
+		return -1
+	}
+	return 1
+}
+
+// rootCause returns the most likely root cause of the latest attempt that had a failure, or nil.
+func (a *attempt) rootCause() *trainer.Failure {
+	if len(a.failures) == 0 {
+		return nil
+	}
+	return a.failures[0]
+}
+
+func (a *attempt) currentFailures() []*trainer.Failure {
+	return filter(a.failures, func(f *trainer.Failure) bool { return f.Attempt == a.number })
+}
+
+// causeOfEnding returns the failure that ended the attempt. fallback is the cause if no pod explains it, and may be nil.
+func (a *attempt) causeOfEnding(fallback *trainer.Failure) *trainer.Failure {
+	var cause *trainer.Failure
+	if failures := a.currentFailures(); len(failures) > 0 {
+		cause = failures[0].DeepCopy()
+	}
+	if cause != nil && cause.Category == trainer.CategoryDisruption {
+		return cause
+	}
+	if lost := a.lostPodFailure(); lost != nil {
+		return lost
+	}
+	switch {
+	case cause == nil:
+		return cmp.Or(fallback, a.unobservedFailure())
+	case cause.Category == trainer.CategoryNodeFault && a.allNodesShare(cause):
+		cause.Category = trainer.CategoryError
+		if ptr.Deref(cause.ExitCode, 0) == report.ExitReschedule {
+			cause.Category = trainer.CategoryPreflight
+		}
+	case cause.Reason == trainer.FailurePeerFailed && a.followsScaleDown(cause):
+		cause.Category = trainer.CategoryDisruption
+		cause.Reason = trainer.FailureScaledDown
+	}
+	return cause
+}
+
+// lostPodFailure returns a failure for a pod that is lost or on an unreachable node, or nil.
+func (a *attempt) lostPodFailure() *trainer.Failure {
+	for _, pod := range a.pods {
+		f := pod.Identify(trainer.Failure{
+			Category: trainer.CategoryDisruption,
+			Reason:   trainer.FailureNodeLost,
+			Message:  podinfo.MessageNodeLost,
+			Time:     a.timestamp(),
+		})
+		switch {
+		case pod.Terminated || a.removedByScaleDown(pod):
+		case pod.DeletionTimestamp == nil && pod.NodeNotReady:
+			return f
+		case a.isLost(pod) && pod.Failure != nil && a.stillAffectsTrainJob(pod.Identify(*pod.Failure)):
+			f.Message = "the pod did not terminate after its grace period"
+			return f
+		}
+	}
+	return nil
+}
+
+// unobservedFailure infers the cause of a failure from the Job, if no pod shows one.
+func (a *attempt) unobservedFailure() *trainer.Failure {
+	f := &trainer.Failure{
+		Category: trainer.CategoryError,
+		Reason:   trainer.FailureError,
+		Message:  "the JobSet failed for an unknown reason",
+		Attempt:  a.number,
+		Time:     a.timestamp(),
+	}
+	failed := a.failedJobs()
+	if len(failed) == 0 {
+		return f
+	}
+	job := slices.MinFunc(failed, func(x, y *podinfo.Job) int {
+		return cmp.Or(x.FailedAt.Compare(y.FailedAt), cmp.Compare(x.Name, y.Name))
+	})
+	f.ReplicatedJob = job.ReplicatedJob
+	f.Message = fmt.Sprintf("the pods of Job %q failed for an unknown reason", job.Name)
+	failedByItself := func(pod *podinfo.Pod) bool {
+		return pod.Member == job.Member && pod.Failure != nil && pod.Failure.Category != trainer.CategoryDisruption
+	}
+	if job.KeepsFailedPods && !slices.ContainsFunc(a.pods, failedByItself) {
+		f.Category = trainer.CategoryDisruption
+		f.Reason = trainer.FailureDeleted
+		f.Message = fmt.Sprintf("a pod of Job %q was deleted", job.Name)
+	}
+	return f
+}
+
+// allNodesShare reports whether every training pod has the same fault on several nodes, which points to the TrainJob instead.
+func (a *attempt) allNodesShare(fault *trainer.Failure) bool {
+	pods, nodes := sets.New[string](), sets.New[string]()
+	for _, f := range a.currentFailures() {
+		if f.Category == trainer.CategoryNodeFault && f.Reason == fault.Reason {
+			pods.Insert(f.Pod)
+			nodes.Insert(f.Node)
+		}
+	}
+	return nodes.Len() > 1 && pods.Len() >= int(ptr.Deref(a.status.Nodes, 0))
+}
+
+func (a *attempt) followsScaleDown(f *trainer.Failure) bool {
+	scaled := ptr.Deref(a.status.Elastic, trainer.ElasticStatus{}).LastScaleDownTime
+	return scaled != nil && !scaled.Before(&a.JobSet.CreationTimestamp) && f.Time.Sub(scaled.Time) < scaleDownWindow
+}

@@ -1,0 +1,161 @@
+package recovery
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+)
+
+// Input is the observed state of a TrainJob.
+type Input struct {
+	Job *trainer.TrainJob
+	// JobSet is the JobSet that the TrainJob controls, or nil.
+	JobSet   *jobset.JobSet
+	Children podinfo.Children
+	// ProgressServer is the zero value if missing progress reports must not be treated as a stall.
+	ProgressServer ProgressServerState
+	Now            time.Time
+}
+
+// Decide evaluates the current attempt. The result is only as fresh as the input, so the caller must confirm any action other
+// than trainjob.ActionNone by calling Decide again with live objects.
+func Decide(in Input) trainjob.Decision {
+	if in.JobSet == nil || trainjob.IsFinished(in.Job) || trainjob.AttemptEnded(&in.Job.Status, in.JobSet) {
+		return trainjob.Decision{}
+	}
+	a := newAttempt(in)
+	decision := a.decide()
+	decision.RequeueAfter = a.requeueAfter
+	return decision
+}
+
+func (a *attempt) decide() trainjob.Decision {
+	interrupted := a.interruptedPodCountedAsSucceeded()
+	if interrupted == nil && a.successCriteriaMet() {
+		return a.complete()
+	}
+
+	decision := trainjob.Decision{LastFailure: a.rootCause(), Recovery: a.status.Recovery}
+	end := cmp.Or(interrupted, a.findEnding())
+	if end != nil && a.restartable {
+		return a.restartOrFail(end)
+	}
+	if a.stopping() && interrupted == nil {
+		return decision
+	}
+
+	stall := a.findStall()
+	if stall != nil && stall.deadlineExceeded {
+		return a.enforceProgressDeadline(stall)
+	}
+	if stall != nil {
+		decision.Stall = stall.status
+	}
+	if end = cmp.Or(end, a.unreachableNode(), a.finishedPodKeptRunning()); end != nil {
+		decision.Warning = a.warning(end)
+	}
+	return decision
+}
+
+// attempt holds the objects of the current attempt during one decision.
+type attempt struct {
+	Input
+	// status is the TrainJob's status, with recovery.podReplacedTime brought up to date.
+	status *trainer.TrainJobStatus
+	number int32
+	// restartable is true if the controller, rather than the runtime's policies, handles failures.
+	restartable bool
+	// jobs and pods belong to this attempt. The pods are sorted by name.
+	jobs   []*podinfo.Job
+	pods   []*podinfo.Pod
+	counts trainjob.PodSummary
+	// training contains the replicated jobs that run training pods.
+	training map[string]bool
+	// needed contains the replicated jobs whose pods must all succeed.
+	needed map[string]bool
+	// failures are the failures that still affect the TrainJob, with the most likely root cause first.
+	failures []*trainer.Failure
+	// requeueAfter is the time until the next timer that reached was called with.
+	requeueAfter time.Duration
+}
+
+func newAttempt(in Input) *attempt {
+	a := &attempt{
+		Input:    in,
+		status:   new(in.Job.Status),
+		number:   trainjob.JobSetAttempt(in.JobSet),
+		counts:   podinfo.CountPods(in.JobSet, in.Children),
+		training: trainjob.TrainingJobs(in.JobSet),
+	}
+	hasLimit := trainjob.Limits(in.Job).BackoffLimit != nil
+	a.restartable = hasLimit && trainjob.IsSingleAttempt(in.JobSet) && !trainjob.IsBeingDeleted(in.Job)
+	a.jobs = filter(in.Children.Jobs, func(job *podinfo.Job) bool { return job.Attempt == a.number })
+	a.pods = filter(in.Children.Pods, func(pod *podinfo.Pod) bool { return pod.Attempt == a.number })
+	slices.SortFunc(a.pods, func(x, y *podinfo.Pod) int { return cmp.Compare(x.Name, y.Name) })
+	a.needed = a.neededJobs()
+	a.collectFailures()
+	return a
+}
+
+// reached reports whether a time has passed. If not, it requests another decision at that time.
+func (a *attempt) reached(t time.Time) bool {
+	remaining := t.Sub(a.Now)
+	if remaining <= 0 {
+		return true
+	}
+	if a.requeueAfter == 0 || remaining < a.requeueAfter {
+		a.requeueAfter = remaining
+	}
+	return false
+}
+
+// isLost reports whether a pod should have terminated by now, but has not.
+func (a *attempt) isLost(pod *podinfo.Pod) bool {
+	lostTime, terminating := pod.LostTime()
+	return terminating && a.reached(lostTime)
+}
+
+// stopping reports whether the pods are being stopped on request, because of a suspension or a deletion.
+func (a *attempt) stopping() bool {
+	suspended := trainjob.IsSuspended(a.Job) || trainjob.JobSetSuspended(a.JobSet)
+	return suspended || trainjob.IsBeingDeleted(a.Job) || !a.JobSet.DeletionTimestamp.IsZero()
+}
+
+// timestamp returns the current time with the resolution of the API.
+func (a *attempt) timestamp() metav1.Time { return metav1.NewTime(a.Now).Rfc3339Copy() }
+
+// recoveryStatus returns a copy of status.recovery to modify.
+func (a *attempt) recoveryStatus() *trainer.RecoveryStatus {
+	return cmp.Or(a.status.Recovery.DeepCopy(), &trainer.RecoveryStatus{})
+}
+
+// warning returns the status.blockedBy for a situation that the controller does not act on.
+func (a *attempt) warning(end *ending) *trainer.Blocker {
+	if end.pod == "" {
+		return nil
+	}
+	message := trainjob.Capitalize(end.warning)
+	if current := ptr.Deref(a.status.BlockedBy, trainer.Blocker{}); current.Name == end.pod && current.Message == message {
+		return &current
+	}
+	return &trainer.Blocker{Kind: trainer.BlockerKindPod, Name: end.pod, Message: message, Time: a.timestamp()}
+}
+
+// filter returns the items that satisfy keep, in a new slice.
+func filter[T any](items []T, keep func(T) bool) []T {
+	var kept []T
+	for _, item := range items {
+		if keep(item) {
+			kept = append(kept, item)
+		}
+	}
+	return kept
+}

@@ -1,0 +1,13 @@
+// Package recovery decides whether a TrainJob's current attempt has ended, why, and what happens next.
+//
+// [Decide] is the only entry point. It has two modes:
+//   - Without a backoffLimit, the runtime's Job and JobSet policies restart or fail the TrainJob. The decision only explains
+//     failures, enforces the progress deadline, and completes a TrainJob whose JobSet waits for a lost pod.
+//   - With a backoffLimit, each attempt is one JobSet. The decision ends the attempt once Kubernetes has concluded that it
+//     failed, or cannot conclude. The controller then deletes the JobSet and creates the next one.
+//
+// The files follow the questions in order: ending.go (has the attempt ended?), stall.go (is it stalled?), cause.go (why?) and
+// policy.go (what next?).
+//
+// Functions in this package do not modify their arguments, call the API server or read the clock.
+package recovery

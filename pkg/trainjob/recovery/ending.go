@@ -1,0 +1,222 @@
+package recovery
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+)
+
+const (
+	// lingerTimeout is how long the other containers of a pod have to exit after its main container.
+	lingerTimeout = 30 * time.Second
+	// exclusionTimeout is how long pods can stay unschedulable before the excluded nodes are allowed again.
+	exclusionTimeout = 10 * time.Minute
+)
+
+// ending describes a situation in which an attempt cannot succeed.
+type ending struct {
+	// cause is set if the situation is its own cause. Otherwise the cause is found among the pods' failures.
+	cause *trainer.Failure
+	// pod and warning describe what the TrainJob is waiting for if the controller does not restart it. They are empty if
+	// Kubernetes handles the situation.
+	pod     string
+	warning string
+}
+
+// findEnding returns the first rule that ends the attempt, or nil.
+func (a *attempt) findEnding() *ending {
+	if trainjob.JobSetFinishedCondition(a.JobSet) != nil {
+		return &ending{}
+	}
+	if a.stopping() {
+		return nil
+	}
+	if end := a.failingJobWaitsOnlyForLostPods(); end != nil || a.trainingFinished() {
+		return end
+	}
+	return cmp.Or(a.failedPodKeptRunning(), a.rendezvousHostStopped(), a.unschedulableWithoutExcludedNodes())
+}
+
+// interruptedPod returns the failure of a needed pod that was stopped and may have exited with code 0, or nil.
+func (a *attempt) interruptedPod() *trainer.Failure {
+	for _, f := range a.currentFailures() {
+		if a.isInterruption(f) {
+			return f
+		}
+	}
+	return nil
+}
+
+func (a *attempt) isInterruption(f *trainer.Failure) bool {
+	if f.ExitCode != nil {
+		return *f.ExitCode == 0 && a.isNeeded(f)
+	}
+	return f.Category == trainer.CategoryDisruption && a.isNeeded(f)
+}
+
+// interruptedPodCountedAsSucceeded matches if a Job counts more succeeded pods than there are, because a pod exited with code
+// 0 after it was told to stop. Training is incomplete in that case, even if the JobSet completes.
+func (a *attempt) interruptedPodCountedAsSucceeded() *ending {
+	interruptions := filter(a.currentFailures(), a.isInterruption)
+	if len(interruptions) == 0 {
+		return nil
+	}
+	interrupted := sets.New[string]()
+	for _, f := range interruptions {
+		interrupted.Insert(f.Pod)
+	}
+	excess := map[string]int32{} // by replicated job
+	for _, job := range a.jobs {
+		if job.DeletionTimestamp.IsZero() {
+			excess[job.ReplicatedJob] += job.Succeeded
+		}
+	}
+	for _, pod := range a.pods {
+		if pod.Succeeded && pod.Terminated && !interrupted.Has(pod.Name) {
+			excess[pod.ReplicatedJob]--
+		}
+	}
+	for _, f := range interruptions {
+		if excess[f.ReplicatedJob] > 0 {
+			return &ending{pod: f.Pod, warning: fmt.Sprintf("%s was stopped (%s), but its Job counts it as succeeded, so training is "+
+				"incomplete. Set backoffLimit to restart automatically, or exit with a non-zero code on SIGTERM.", trainjob.DescribePod(f), f.Reason)}
+		}
+	}
+	return nil
+}
+
+// failingJobWaitsOnlyForLostPods matches if a Job cannot reach its Failed condition, because pods that will never terminate
+// are all that it waits for.
+func (a *attempt) failingJobWaitsOnlyForLostPods() *ending {
+	lost := a.lostPodIfNothingElseRuns(a.failedJobs())
+	if lost == nil {
+		return nil
+	}
+	return &ending{pod: lost.Name, warning: fmt.Sprintf("a Job has failed, and is waiting for %s to terminate. If the node is "+
+		"powered off, an administrator can taint it with node.kubernetes.io/out-of-service. A TrainJob with a backoffLimit does not wait.",
+		describePod(lost))}
+}
+
+// failedJobs returns the Jobs that have failed or are about to.
+func (a *attempt) failedJobs() []*podinfo.Job {
+	return filter(a.jobs, func(job *podinfo.Job) bool { return !job.FailedAt.IsZero() })
+}
+
+// lostPodIfNothingElseRuns returns a lost pod of the given Jobs if all of their other pods are lost or have terminated.
+func (a *attempt) lostPodIfNothingElseRuns(jobs []*podinfo.Job) *podinfo.Pod {
+	members := sets.New[podinfo.Member]()
+	for _, job := range jobs {
+		members.Insert(job.Member)
+	}
+	remaining := filter(a.pods, func(pod *podinfo.Pod) bool { return !pod.Terminated && members.Has(pod.Member) })
+	if len(remaining) == 0 || len(filter(remaining, a.isLost)) < len(remaining) {
+		return nil
+	}
+	return remaining[0]
+}
+
+// failedPodKeptRunning matches if another container hides the failure of a training container from the Job. An elastic
+// TrainJob continues without any pod but index 0.
+func (a *attempt) failedPodKeptRunning() *ending {
+	pod := a.findLingeringPod(func(pod *podinfo.Pod) bool {
+		dispensable := a.status.Elastic != nil && pod.Rank != 0
+		return pod.Lingering.ExitCode != 0 && !dispensable
+	})
+	if pod == nil {
+		return nil
+	}
+	return &ending{pod: pod.Name, warning: lingeringWarning(pod)}
+}
+
+// finishedPodKeptRunning matches if another container hides the success of training from the Job. This does not end the attempt.
+func (a *attempt) finishedPodKeptRunning() *ending {
+	pod := a.findLingeringPod(func(pod *podinfo.Pod) bool { return pod.Lingering.ExitCode == 0 })
+	if pod == nil {
+		return nil
+	}
+	return &ending{pod: pod.Name, warning: lingeringWarning(pod)}
+}
+
+func (a *attempt) findLingeringPod(matches func(*podinfo.Pod) bool) *podinfo.Pod {
+	for _, pod := range a.pods {
+		if pod.Lingering == nil || pod.DeletionTimestamp != nil || !a.training[pod.ReplicatedJob] {
+			continue
+		}
+		if matches(pod) && a.reached(pod.Lingering.ExitTime.Add(lingerTimeout)) {
+			return pod
+		}
+	}
+	return nil
+}
+
+func lingeringWarning(pod *podinfo.Pod) string {
+	return fmt.Sprintf("the training container of %s exited with code %d, and the TrainJob is waiting for container %q to exit. "+
+		"To stop that container automatically, make it an init container with restartPolicy: Always.",
+		describePod(pod), pod.Lingering.ExitCode, pod.Lingering.Container)
+}
+
+// rendezvousHostStopped matches if index 0 of an elastic TrainJob has failed or is being deleted. The other ranks cannot
+// continue without it.
+func (a *attempt) rendezvousHostStopped() *ending {
+	for _, f := range filter(a.currentFailures(), a.isRendezvousHost) {
+		stillRuns := func(pod *podinfo.Pod) bool {
+			return pod.Name == f.Pod && !pod.Terminated && pod.DeletionTimestamp == nil
+		}
+		if !slices.ContainsFunc(a.pods, stillRuns) {
+			return &ending{}
+		}
+	}
+	return nil
+}
+
+// unschedulableWithoutExcludedNodes matches if training cannot start, possibly because only the excluded nodes have capacity.
+func (a *attempt) unschedulableWithoutExcludedNodes() *ending {
+	excluded := ptr.Deref(a.status.Recovery, trainer.RecoveryStatus{}).ExcludedNodes
+	if len(excluded) == 0 || a.status.Attempt != nil {
+		return nil
+	}
+	waitedTooLong := func(pod *podinfo.Pod) bool {
+		unscheduled := pod.Node == "" && !pod.Terminated && pod.DeletionTimestamp == nil
+		return unscheduled && a.reached(pod.CreationTimestamp.Add(exclusionTimeout))
+	}
+	if !slices.ContainsFunc(a.pods, waitedTooLong) {
+		return nil
+	}
+	var names []string
+	for _, node := range excluded {
+		names = append(names, node.Name)
+	}
+	return &ending{cause: &trainer.Failure{
+		Category: trainer.CategoryUnschedulable,
+		Reason:   string(trainer.CategoryUnschedulable),
+		Message: trainjob.FirstLine(fmt.Sprintf("the pods were unschedulable for %.0f minutes, so these nodes are no longer excluded: %s",
+			exclusionTimeout.Minutes(), strings.Join(names, ", "))),
+		Attempt: a.number,
+		Time:    a.timestamp(),
+	}}
+}
+
+// unreachableNode matches if a pod is on a node that has stopped responding. This does not end the attempt, because the node
+// may recover before Kubernetes evicts the pod.
+func (a *attempt) unreachableNode() *ending {
+	for _, pod := range a.pods {
+		if pod.NodeNotReady && !pod.Terminated && pod.DeletionTimestamp == nil {
+			return &ending{pod: pod.Name, warning: fmt.Sprintf("the node of %s has stopped responding. Unless the node recovers, "+
+				"Kubernetes evicts the pod when its toleration expires.", describePod(pod))}
+		}
+	}
+	return nil
+}
+
+func describePod(pod *podinfo.Pod) string {
+	return trainjob.DescribePod(pod.Identify(trainer.Failure{}))
+}

@@ -1,0 +1,112 @@
+package recovery
+
+import (
+	"fmt"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+)
+
+// reasonAllJobsCompleted is the reason of JobSet's Completed condition. JobSet does not export it from its API package.
+const reasonAllJobsCompleted = "AllJobsCompleted"
+
+// successTargets returns a function that reports whether the JobSet's success policy applies to a replicated job.
+func (a *attempt) successTargets() func(replicatedJob string) bool {
+	targets := sets.New(ptr.Deref(a.JobSet.Spec.SuccessPolicy, jobset.SuccessPolicy{}).TargetReplicatedJobs...)
+	return func(name string) bool { return targets.Len() == 0 || targets.Has(name) }
+}
+
+// neededJobs returns the replicated jobs that the success policy targets or that another job waits for. It omits those
+// that can succeed without all of their pods.
+func (a *attempt) neededJobs() map[string]bool {
+	isTarget, awaited := a.successTargets(), sets.New[string]()
+	for i := range a.JobSet.Spec.ReplicatedJobs {
+		for _, dependency := range a.JobSet.Spec.ReplicatedJobs[i].DependsOn {
+			if dependency.Status == jobset.DependencyComplete {
+				awaited.Insert(dependency.Name)
+			}
+		}
+	}
+	needed := map[string]bool{}
+	for _, job := range a.jobs {
+		required := isTarget(job.ReplicatedJob) || awaited.Has(job.ReplicatedJob)
+		needed[job.ReplicatedJob] = required && !job.HasSuccessPolicy
+	}
+	return needed
+}
+
+// isNeeded reports whether the TrainJob needs the failed pod to succeed.
+func (a *attempt) isNeeded(f *trainer.Failure) bool {
+	return a.needed[f.ReplicatedJob] || a.isRendezvousHost(f)
+}
+
+// isRendezvousHost reports whether the failed pod is index 0 of an elastic TrainJob.
+func (a *attempt) isRendezvousHost(f *trainer.Failure) bool {
+	return a.status.Elastic != nil && ptr.Deref(f.Rank, -1) == 0
+}
+
+// succeededJobs returns the Jobs that have met their success criteria and count toward the JobSet's success policy.
+func (a *attempt) succeededJobs() []*podinfo.Job {
+	isTarget := a.successTargets()
+	return filter(a.jobs, func(job *podinfo.Job) bool {
+		return job.SuccessCriteriaMet && job.DeletionTimestamp.IsZero() && isTarget(job.ReplicatedJob)
+	})
+}
+
+// successCriteriaMet reports whether the Jobs that the JobSet's success policy requires have met their success criteria.
+func (a *attempt) successCriteriaMet() bool {
+	if trainjob.JobSetCompleted(a.JobSet) {
+		return true
+	}
+	isTarget, required := a.successTargets(), 0
+	for i := range a.JobSet.Spec.ReplicatedJobs {
+		if rjob := &a.JobSet.Spec.ReplicatedJobs[i]; isTarget(rjob.Name) {
+			required += int(rjob.Replicas)
+		}
+	}
+	if policy := a.JobSet.Spec.SuccessPolicy; policy != nil && policy.Operator == jobset.OperatorAny {
+		required = min(required, 1)
+	}
+	return required > 0 && len(a.succeededJobs()) >= required
+}
+
+// trainingFinished reports whether the main containers that decide success have exited with code 0. Their Job may still be
+// waiting for other containers or pods.
+func (a *attempt) trainingFinished() bool {
+	i := trainjob.TrainerIndex(a.JobSet)
+	if i < 0 {
+		return false
+	}
+	if a.status.Elastic != nil {
+		return slices.ContainsFunc(a.pods, func(pod *podinfo.Pod) bool { return pod.Rank == 0 && pod.Succeeded })
+	}
+	rjob := &a.JobSet.Spec.ReplicatedJobs[i]
+	return a.counts.Succeeded[rjob.Name] >= max(trainjob.PodCount(rjob), 1)
+}
+
+// complete returns the decision for an attempt that has met its success criteria. The TrainJob normally completes with its
+// JobSet, so there is an action only if the JobSet cannot complete.
+func (a *attempt) complete() trainjob.Decision {
+	decision := trainjob.Decision{Action: trainjob.ActionComplete, Reason: reasonAllJobsCompleted}
+	switch {
+	case trainjob.JobSetCompleted(a.JobSet):
+		// Keep an interruption in the status even if its Job has not counted it yet, so that the caller reads the Jobs live.
+		return trainjob.Decision{LastFailure: a.interruptedPod()}
+	case trainjob.JobSetFinishedCondition(a.JobSet) != nil && a.restartable:
+		decision.Message = "The required Jobs succeeded. Another Job failed, which does not affect the result"
+		return decision
+	case trainjob.JobSetFinishedCondition(a.JobSet) != nil:
+		return trainjob.Decision{LastFailure: a.rootCause()}
+	}
+	if lost := a.lostPodIfNothingElseRuns(a.succeededJobs()); lost != nil {
+		decision.Message = fmt.Sprintf("The required Jobs succeeded. Pod %q on node %q is still terminating", lost.Name, lost.Node)
+		return decision
+	}
+	return trainjob.Decision{}
+}
