@@ -171,13 +171,21 @@ func (c *cluster) readJobSet(ctx context.Context, o *inspect.Objects) error {
 	return err
 }
 
-// removeStaleObjects removes the Jobs and pods of an earlier TrainJob with the same name, which may still be terminating.
+// removeStaleObjects removes the Jobs and pods of earlier JobSets, which may still be terminating. They belong to an earlier
+// attempt, or to an earlier TrainJob with the same name.
 func removeStaleObjects(o *inspect.Objects) {
+	predatesTrainJob := func(m *metav1.ObjectMeta) bool { return m.CreationTimestamp.Before(&o.Job.CreationTimestamp) }
+	var latestAttempt int32
+	for i := range o.Pods {
+		if pod := &o.Pods[i]; !predatesTrainJob(&pod.ObjectMeta) {
+			latestAttempt = max(latestAttempt, trainjob.AttemptFromLabels(pod.Labels))
+		}
+	}
 	stale := func(m *metav1.ObjectMeta) bool {
 		if uid := m.Labels[jobset.JobSetUIDKey]; uid != "" && o.JobSet != nil {
 			return uid != string(o.JobSet.UID)
 		}
-		return m.CreationTimestamp.Before(&o.Job.CreationTimestamp)
+		return predatesTrainJob(m) || trainjob.AttemptFromLabels(m.Labels) < latestAttempt
 	}
 	o.Pods = slices.DeleteFunc(o.Pods, func(p corev1.Pod) bool { return stale(&p.ObjectMeta) })
 	o.Jobs = slices.DeleteFunc(o.Jobs, func(j batchv1.Job) bool { return stale(&j.ObjectMeta) })

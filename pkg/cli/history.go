@@ -15,6 +15,7 @@ import (
 
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/inspect"
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // historyEnv is the environment variable that specifies the history server URL.
@@ -36,7 +37,8 @@ func newHistoryCommand(parent *options) *cobra.Command {
 		Short: "List past TrainJobs",
 		Long: `List the TrainJobs that the history server has recorded, including deleted ones.
 
-With NAME, show the timeline, pods and saved logs of the most recent TrainJob with that name.
+With NAME, show the timeline, pods and saved logs of all attempts of the most recent TrainJob
+with that name.
 
 Set the URL of the history server with --history-url or the ` + historyEnv + ` environment
 variable. Over HTTPS, the plugin authenticates with the token, client certificate or credential
@@ -120,6 +122,7 @@ func printHistory(out io.Writer, record *history.Record, now time.Time) error {
 		w.printf("Deleted at: %s (%s)\n", record.Deleted.UTC().Format(time.RFC3339), record.DeletionReason)
 	}
 	o := record.Objects(now)
+	printRecovery(w, inspect.NewStatus(o, trainjob.DeadlineFromCreation, record.EndTime(now)), now)
 	if w.err == nil {
 		w.err = printTimeline(out, inspect.NewTimeline(o, record.EndTime(now)))
 	}
@@ -130,7 +133,8 @@ func printHistory(out io.Writer, record *history.Record, now time.Time) error {
 		w.printf("\nTo see the saved logs, you need permission to get pods/log.\n")
 	}
 	for _, log := range record.Logs {
-		w.printf("\nLast log lines of pod %s, container %s:\n%s\n", log.Pod, log.Container, strings.TrimSuffix(log.Text, "\n"))
+		w.printf("\nLast log lines of pod %s, container %s, in attempt %d:\n%s\n",
+			log.Pod, log.Container, log.Attempt, strings.TrimSuffix(log.Text, "\n"))
 	}
 	return w.err
 }

@@ -48,8 +48,8 @@ func newLogsCommand(o *options) *cobra.Command {
 		Long: `Print the logs of a TrainJob's pods. Each line is prefixed with the replicated job and node rank.
 Control characters, including colors, are removed.
 
-By default, only the training pods are included. With --follow, the command also streams the
-logs of pods that are created after a restart, until the TrainJob finishes.`,
+By default, only the training pods of the current attempt are included. With --follow, the command
+also streams the logs of later attempts, until the TrainJob finishes.`,
 		Example: `  # Print the logs of all ranks
   kubectl trainjob logs bert
 
@@ -72,7 +72,8 @@ logs of pods that are created after a restart, until the TrainJob finishes.`,
 
 func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 	seen := sets.New[string]()
-	var streams sync.WaitGroup
+	streams := &logStreams{cancels: map[string][]context.CancelFunc{}}
+	var attempt int32
 	// printNew prints the logs of containers started since the last call. Log streams use ctx, which outlives readCtx.
 	printNew := func(readCtx context.Context) (done bool, err error) {
 		o := &inspect.Objects{}
@@ -85,6 +86,7 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 		_ = c.readJobSet(readCtx, o)  // Without the JobSet, stale pods are identified by their age.
 		_ = c.readRuntime(readCtx, o) // Only needed to compute ranks for MPI pods created by Kubeflow Trainer.
 		removeStaleObjects(o)
+		streams.closeAllExcept(o.Pods)
 		ranks := inspect.GetRanks(o)
 		pods := l.selectPods(o.Pods, ranks)
 		for _, pod := range pods {
@@ -95,12 +97,23 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 				continue
 			}
 			seen.Insert(run)
-			streams.Go(func() { l.print(ctx, c, pod.Name, container, "["+ranks.Label(pod)+"] ") })
+			if n := trainjob.AttemptFromLabels(pod.Labels); n > attempt {
+				if attempt > 0 {
+					fmt.Fprintf(l.ErrOut, "TrainJob %s restarted: attempt %d\n", name, n)
+				}
+				attempt = n
+			}
+			streams.start(ctx, pod.Name, func(ctx context.Context) { l.print(ctx, c, pod.Name, container, "["+ranks.Label(pod)+"] ") })
 			if !l.follow {
 				streams.Wait()
 			}
 		}
 		done = !l.follow || trainjob.IsFinished(o.Job)
+		if done {
+			streams.closeAllExcept(slices.DeleteFunc(slices.Clone(o.Pods), func(pod corev1.Pod) bool {
+				return pod.Status.Phase != corev1.PodSucceeded && pod.Status.Phase != corev1.PodFailed
+			}))
+		}
 		if done && seen.Len() == 0 {
 			return true, l.newNoLogsError(o.Job, pods)
 		}
@@ -117,6 +130,41 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 		return errAlreadyReported
 	}
 	return err
+}
+
+// logGracePeriod is how long a log stream can continue after its pod is gone or has outlived its attempt.
+const logGracePeriod = 30 * time.Second
+
+// logStreams tracks the open log streams. The stream of a pod on a lost node never ends by itself.
+type logStreams struct {
+	sync.WaitGroup
+	cancels map[string][]context.CancelFunc // by pod name
+}
+
+// start runs stream in a new goroutine.
+func (s *logStreams) start(ctx context.Context, pod string, stream func(context.Context)) {
+	ctx, cancel := context.WithCancel(ctx)
+	s.cancels[pod] = append(s.cancels[pod], cancel)
+	s.Go(func() {
+		defer cancel()
+		stream(ctx)
+	})
+}
+
+// closeAllExcept cancels the streams of all other pods after logGracePeriod.
+func (s *logStreams) closeAllExcept(pods []corev1.Pod) {
+	current := sets.New[string]()
+	for i := range pods {
+		current.Insert(pods[i].Name)
+	}
+	for pod, cancels := range s.cancels {
+		if !current.Has(pod) {
+			for _, cancel := range cancels {
+				time.AfterFunc(logGracePeriod, cancel)
+			}
+			delete(s.cancels, pod)
+		}
+	}
 }
 
 // newNoLogsError returns an error that describes why no logs are available.
@@ -193,6 +241,10 @@ func (l *logOptions) print(ctx context.Context, c *cluster, pod, container, pref
 	if err == nil {
 		defer stream.Close()
 		err = copyLines(l.Out, prefix, stream)
+	}
+	if l.follow && apierrors.IsNotFound(err) { // A restart can delete the pod before its log is requested.
+		fmt.Fprintf(l.ErrOut, "%s%s: the pod was deleted before its log could be read\n", prefix, pod)
+		return
 	}
 	if err != nil && ctx.Err() == nil {
 		l.incomplete.Store(true)

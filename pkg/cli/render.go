@@ -150,7 +150,7 @@ func (o *options) renderFiles(ctx context.Context, files []string, output string
 			continue
 		}
 		if output == "yaml" {
-			printTimeLimits(&out, job, snapshot.Spec.RunPolicy)
+			printLimits(&out, job, snapshot.Spec.RunPolicy)
 		}
 		if err := printRendered(&out, job, snapshot, output); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", prefix, err))
@@ -220,8 +220,8 @@ func printRendered(out io.Writer, job *trainer.TrainJob, snapshot *runtimesnapsh
 	return err
 }
 
-// printTimeLimits prints the effective deadlines and TTL as YAML comments, because no rendered object contains them.
-func printTimeLimits(out *bytes.Buffer, job *trainer.TrainJob, policy *trainer.RunPolicy) {
+// printLimits prints the effective deadlines, backoff limit and TTL as YAML comments, because no rendered object contains them.
+func printLimits(out *bytes.Buffer, job *trainer.TrainJob, policy *trainer.RunPolicy) {
 	source := map[bool]string{true: "the TrainJob", false: "the runtime's runPolicy"}
 	limits := trainjob.Limits(trainjob.WithRunPolicy(job, policy))
 	if deadline := limits.ActiveDeadlineSeconds; deadline != nil {
@@ -229,6 +229,9 @@ func printTimeLimits(out *bytes.Buffer, job *trainer.TrainJob, policy *trainer.R
 	}
 	if deadline := limits.ProgressDeadlineSeconds; deadline != nil {
 		fmt.Fprintf(out, "# %s: progressDeadlineSeconds %d, from %s\n", jobID(job), *deadline, source[job.Spec.ProgressDeadlineSeconds != nil])
+	}
+	if limit := limits.BackoffLimit; limit != nil {
+		fmt.Fprintf(out, "# %s: backoffLimit %d, from %s\n", jobID(job), *limit, source[job.Spec.BackoffLimit != nil])
 	}
 	if ttl := limits.TTLSecondsAfterFinished; ttl != nil {
 		fmt.Fprintf(out, "# %s: ttlSecondsAfterFinished %d, from %s\n", jobID(job), *ttl, source[job.Spec.TTLSecondsAfterFinished != nil])

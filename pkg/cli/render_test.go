@@ -127,7 +127,9 @@ func TestRenderTimeLimits(t *testing.T) {
 		jobTTL          = "# TrainJob research/bert: ttlSecondsAfterFinished 60, from the TrainJob\n"
 	)
 	own := strings.ReplaceAll(jobYAML, "spec: {", "spec: {ttlSecondsAfterFinished: 60, ")
+	retried := strings.ReplaceAll(runtimeYAML, "spec:\n  mlPolicy", "spec:\n  runPolicy: {backoffLimit: 3}\n  mlPolicy")
 	cases := map[string]struct{ job, runtime, want string }{
+		"backoff limit":                  {jobYAML, retried, "# TrainJob research/bert: backoffLimit 3, from the runtime's runPolicy\n"},
 		"no limits":                      {jobYAML, runtimeYAML, ""},
 		"set by the runtime":             {jobYAML, limited, runtimeDeadline + runtimeTTL},
 		"TrainJob overrides the runtime": {own, limited, runtimeDeadline + jobTTL},

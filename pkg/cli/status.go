@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
@@ -24,8 +25,9 @@ func newStatusCommand(o *options) *cobra.Command {
 		Long: `Show the status of a TrainJob.
 
 The output includes the state, the reasons why the TrainJob or its pods are pending, progress,
-restarts, the last failure, stall details, elapsed time and GPU-hours, the deadlines and TTL, whether
-the runtime has changed since the snapshot, the pod of each rank, and recent events.`,
+restarts and counted failures, the last failure, excluded nodes, stall details, elapsed time and
+GPU-hours, the deadlines and TTL, whether the runtime has changed since the snapshot, the pod of
+each rank in the current attempt, and recent events.`,
 		Example: `  # Show the status of the TrainJob bert
   kubectl trainjob status bert
 
@@ -69,26 +71,22 @@ func printStatus(out io.Writer, s *inspect.Status, now time.Time) error {
 	printField(w, "State", state)
 	printField(w, "", s.Message)
 	for i, pending := range s.PendingReasons {
+		if pending.Message == s.Message {
+			pending.Message = ""
+		}
 		printField(w, textIf(i == 0, "Waiting"), formatPendingReason(pending))
 	}
 	if stall := s.Stall; stall != nil {
 		printField(w, "Stalled", fmt.Sprintf("%s for %s", stall.Reason, formatAge(stall.Since, now)))
 		printField(w, "", stall.Message)
 	}
-	if f := s.LastFailure; f != nil {
-		printField(w, "Failure", fmt.Sprintf("%s, %s ago", s.FailureSummary(), formatAge(f.Time, now)))
-		// The prefix distinguishes container output from the rest of the status.
-		lines := slices.Collect(strings.Lines(f.Message))
-		for _, text := range lines[max(0, len(lines)-maxFailureLines):] {
-			w.printf("%11s%s\n", "", strings.TrimSpace("| "+text))
-		}
-	}
+	printRecovery(w, s, now)
 	printField(w, "Runtime", formatRuntime(s.Runtime))
 	if s.Queue != nil {
 		printField(w, "Queue", s.Queue.Name+textIf(s.Queue.Admitted, ", admitted"))
 	}
 	if s.Nodes != nil {
-		printField(w, "Nodes", fmt.Sprintf("%d%s", *s.Nodes, textIf(s.Restarts > 0, ", restarted "+pluralize(int(s.Restarts), "time"))))
+		printField(w, "Nodes", fmt.Sprint(*s.Nodes))
 	}
 	if s.TimeSpent != nil {
 		printField(w, "Time", s.TimeSpent.String())
@@ -116,6 +114,36 @@ func printStatus(out io.Writer, s *inspect.Status, now time.Time) error {
 	printEvents(w, s.Events, now)
 	printReadErrors(w, s.ReadErrors)
 	return w.err
+}
+
+// printRecovery prints the restarts, the last failure and the excluded nodes.
+func printRecovery(w *writer, s *inspect.Status, now time.Time) {
+	if s.Restarts > 0 || s.BackoffLimit != nil {
+		printField(w, "Restarts", formatRestarts(s, now))
+	}
+	if f := s.LastFailure; f != nil {
+		printField(w, "Failure", fmt.Sprintf("%s, %s ago", s.FailureSummary(), formatAge(f.Time, now)))
+		// The prefix distinguishes container output from the rest of the status.
+		lines := slices.Collect(strings.Lines(f.Message))
+		for _, text := range lines[max(0, len(lines)-maxFailureLines):] {
+			w.printf("%11s%s\n", "", strings.TrimSpace("| "+text))
+		}
+	}
+	for i, node := range s.Recovery.ExcludedNodes {
+		printField(w, textIf(i == 0, "Excluded"), fmt.Sprintf("node %s (%s)", node.Name, node.Reason))
+	}
+}
+
+// formatRestarts returns, for example, "2 (1 counted failure, backoff limit 3), attempt 3 starts in 20s".
+func formatRestarts(s *inspect.Status, now time.Time) string {
+	text := fmt.Sprint(s.Restarts)
+	if s.BackoffLimit != nil {
+		text += fmt.Sprintf(" (%s, backoff limit %d)", pluralize(int(s.Recovery.CountedFailures), "counted failure"), *s.BackoffLimit)
+	}
+	if next := s.NextAttemptTime(); next != nil && next.After(now) {
+		text += fmt.Sprintf(", attempt %d starts in %s", s.Restarts+1, duration.HumanDuration(next.Sub(now)))
+	}
+	return text
 }
 
 // maxPods is the maximum number of pods to print.
@@ -218,6 +246,12 @@ func printPods(out io.Writer, pods []inspect.Pod) error {
 			state += fmt.Sprintf(", %s exited %d", e.Container, e.ExitCode) + textIf(e.Reason != "" && e.Reason != "Error", " "+e.Reason)
 		}
 		rows = append(rows, []string{p.ReplicatedJob, p.Rank, p.Name, p.NodeName, state, fmt.Sprint(p.Ready), fmt.Sprint(p.Restarts)})
+	}
+	if slices.ContainsFunc(pods, func(p inspect.Pod) bool { return p.Attempt > 1 }) {
+		rows[0] = append(rows[0], "ATTEMPT")
+		for i, p := range pods {
+			rows[i+1] = append(rows[i+1], fmt.Sprint(p.Attempt))
+		}
 	}
 	fmt.Fprintln(out)
 	return printTable(out, rows)

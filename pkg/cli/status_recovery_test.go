@@ -1,12 +1,16 @@
 package cli
 
 import (
+	"context"
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
@@ -24,6 +28,7 @@ func TestStalledJobStatus(t *testing.T) {
 	job.Status.TimeSpent = &trainer.TimeSpent{PendingSeconds: 45, RunningSeconds: 7200, GPUSeconds: 86400, LastUpdateTime: job.Status.Stall.Since}
 	job.Status.LastFailure = &trainer.Failure{
 		Reason: "Error", Rank: new(int32(1)), Pod: "p", Node: "n", Container: "node", ExitCode: new(int32(1)), Time: metav1.NewTime(builders.Time(-30)),
+		Category: trainer.CategoryError, Attempt: 1,
 		Message: "first line\n" + strings.Repeat("  frame\n", maxFailureLines) + output,
 	}
 	status := inspect.NewStatus(&inspect.Objects{Job: job, Events: []corev1.Event{{Message: output}}}, trainjob.DeadlineFromCreation, builders.Epoch)
@@ -35,7 +40,7 @@ func TestStalledJobStatus(t *testing.T) {
 		"text": {
 			want: []string{
 				"Stalled:   PodsNotReady for 10m\n",
-				`Failure:   Attempt 1: rank 1 (pod "p" on node "n") failed with reason Error and exit code 1 in container "node", 30s ago` + "\n",
+				`Failure:   Attempt 1 (Error): rank 1 (pod "p" on node "n") failed with reason Error and exit code 1 in container "node", 30s ago` + "\n",
 				"|   frame\n           | ValueError: HF_TOKEN=(masked)\n",
 				"Time:      45s pending, 120m running, 10m stalled, 26.00 GPU-hours\n",
 				"Deadline:  20m without progress\n",
@@ -63,6 +68,85 @@ func TestStalledJobStatus(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRestartingJobStatus(t *testing.T) {
+	const restarts = "Restarts:  2 (1 counted failure, backoff limit 3)"
+	for name, tc := range map[string]struct {
+		state  trainer.TrainJobState
+		reason string
+		now    int
+		want   string
+	}{
+		"during the backoff":       {state: trainer.TrainJobPending, reason: trainer.ReasonRestarting, want: ", attempt 3 starts in 20s"},
+		"waiting for the old pods": {state: trainer.TrainJobPending, reason: trainer.ReasonRestarting, now: 25},
+		"suspended":                {state: trainer.TrainJobSuspended, reason: trainer.ReasonSuspended},
+		"failed":                   {state: trainer.TrainJobFailed, reason: trainer.ReasonDeadlineExceeded},
+	} {
+		t.Run(name, func(t *testing.T) {
+			job := builders.TrainJob("a", builders.State(tc.state, tc.reason, builders.Epoch))
+			job.Status.Message, job.Status.Restarts = "The controller's message", 2
+			job.Status.Lifecycle = &trainer.LifecycleLimits{BackoffLimit: new(int32(3))}
+			job.Status.LastFailure = &trainer.Failure{Category: trainer.CategoryNodeFault, Reason: "GPULost", Pod: "p", Attempt: 2}
+			job.Status.Recovery = &trainer.RecoveryStatus{
+				CountedFailures: 1,
+				NextAttemptTime: new(metav1.NewTime(builders.Time(20))),
+				ExcludedNodes:   []trainer.ExcludedNode{{Name: "gpu-1", Reason: "GPULost"}},
+			}
+			now := builders.Time(tc.now)
+			var out strings.Builder
+			if err := printStatus(&out, inspect.NewStatus(&inspect.Objects{Job: job}, trainjob.DeadlineFromCreation, now), now); err != nil {
+				t.Fatal(err)
+			}
+			for _, want := range []string{
+				restarts + tc.want + "\n", "Failure:   Attempt 2 (NodeFault): ", "Excluded:  node gpu-1 (GPULost)\n", job.Status.Message,
+			} {
+				if n := strings.Count(out.String(), want); n != 1 {
+					t.Errorf("output contains %q %d times, want once:\n%s", want, n, &out)
+				}
+			}
+		})
+	}
+}
+
+// A pod on a lost node remains after its attempt has ended.
+func TestPodsOfEarlierAttemptsAreOmitted(t *testing.T) {
+	job := builders.TrainJob("a")
+	js := builders.JobSet(job)
+	pod := func(name, attempt, jobSetUID string) corev1.Pod {
+		labels := map[string]string{trainer.LabelAttempt: attempt, jobset.JobSetUIDKey: jobSetUID}
+		return corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name, CreationTimestamp: job.CreationTimestamp, Labels: labels}}
+	}
+	for name, readable := range map[string]*jobset.JobSet{"with the JobSet": js, "without permission to get the JobSet": nil} {
+		t.Run(name, func(t *testing.T) {
+			o := &inspect.Objects{Job: job, JobSet: readable, Pods: []corev1.Pod{pod("lost", "9", "old"), pod("new", "10", string(js.UID))}}
+			if removeStaleObjects(o); len(o.Pods) != 1 || o.Pods[0].Name != "new" {
+				t.Errorf("got pods %v, want only the pod of attempt 10", o.Pods)
+			}
+		})
+	}
+}
+
+func TestLogStreamOfLostPodIsClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		streams := &logStreams{cancels: map[string][]context.CancelFunc{}}
+		closed := make(chan string, 2)
+		for _, pod := range []string{"lost", "current"} {
+			streams.start(t.Context(), pod, func(ctx context.Context) {
+				<-ctx.Done()
+				closed <- pod
+			})
+		}
+		start := time.Now()
+		streams.closeAllExcept([]corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Name: "current"}}})
+		if pod := <-closed; pod != "lost" || time.Since(start) != logGracePeriod {
+			t.Errorf("closed the stream of pod %q after %s, want pod lost after %s", pod, time.Since(start), logGracePeriod)
+		}
+		time.Sleep(time.Hour)
+		if len(closed) > 0 {
+			t.Error("closed the stream of the current pod")
+		}
+	})
 }
 
 func TestRerunProgressDeadline(t *testing.T) {

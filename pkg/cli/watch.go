@@ -164,6 +164,9 @@ func (s *watchOptions) lineRenderer() renderer {
 			key := status.Namespace + "/" + status.Name
 			reason, cause := getReasonAndMessage(status)
 			parts := []string{string(status.State), textIf(reason != string(status.State), reason), formatPodCounts(status)}
+			if status.Restarts > 0 {
+				parts = append(parts, fmt.Sprintf("(attempt %d)", status.Restarts+1))
+			}
 			if status.Progress != nil {
 				parts = append(parts, formatProgress(status.Progress))
 			}
@@ -252,6 +255,8 @@ func getReasonAndMessage(s *inspect.Status) (reason, message string) {
 		return string(s.Stall.Reason), s.Stall.Message
 	case len(s.PendingReasons) > 0:
 		return s.PendingReasons[0].Reason, textIf(s.State != trainer.TrainJobSuspended, s.PendingReasons[0].Message)
+	case s.BlockedBy != nil:
+		return s.Reason, s.Message
 	}
 	return s.Reason, ""
 }

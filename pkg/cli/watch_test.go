@@ -21,7 +21,9 @@ func TestWatchWithoutTerminal(t *testing.T) {
 		PendingReasons: []inspect.PendingReason{{Reason: "Unschedulable", Message: "no\nnodes"}}}
 	running := &inspect.Status{Name: "bert", State: trainer.TrainJobRunning, Reason: "PodsReady",
 		Pods: []inspect.Pod{{State: "Succeeded"}, {Ready: true}, {Ready: true}, {State: "Failed"}, {State: "Terminating", Ready: true}}}
-	for _, statuses := range [][]*inspect.Status{{pending}, {pending}, {blocked}, {running}, {}} {
+	restarted := &inspect.Status{Name: "bert", State: trainer.TrainJobRunning, Reason: "PodsReady", Restarts: 1,
+		Message: "A sidecar keeps the pod running", BlockedBy: &trainer.Blocker{Kind: "Pod"}}
+	for _, statuses := range [][]*inspect.Status{{pending}, {pending}, {blocked}, {running}, {restarted}, {}} {
 		if err := show(t.Context(), statuses, false); err != nil {
 			t.Fatal(err)
 		}
@@ -32,7 +34,8 @@ func TestWatchWithoutTerminal(t *testing.T) {
 		got = append(got, text)
 	}
 	want := []string{
-		"Pending", "Pending Unschedulable 1/2 ready: no nodes", "Running PodsReady 2/2 ready, 1 succeeded, 1 failed, 1 terminating", "deleted",
+		"Pending", "Pending Unschedulable 1/2 ready: no nodes", "Running PodsReady 2/2 ready, 1 succeeded, 1 failed, 1 terminating",
+		"Running PodsReady (attempt 2): A sidecar keeps the pod running", "deleted",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("unexpected lines (-want +got):\n%s", diff)

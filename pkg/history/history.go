@@ -76,7 +76,7 @@ type Summary struct {
 	DeletionReason DeletionReason `json:"deletionReason,omitempty"`
 }
 
-// Transition records a change of a TrainJob's state or reason.
+// Transition records a change of a TrainJob's state, reason or attempt.
 type Transition = inspect.Transition
 
 // ProgressPoint is a single training progress report.
@@ -90,6 +90,8 @@ type ProgressPoint struct {
 type Log struct {
 	Pod       string `json:"pod"`
 	Container string `json:"container"`
+	// Attempt is the number of the pod's attempt, starting at 1.
+	Attempt int32 `json:"attempt,omitempty"`
 	// RestartCount is the number of times that the container had restarted before this failure.
 	RestartCount int32 `json:"restartCount,omitempty"`
 	// Time is when the container exited.
@@ -98,6 +100,7 @@ type Log struct {
 }
 
 // Record is the stored history of one TrainJob. The collector trims the objects and masks secrets in them.
+// It holds the Jobs, pods, events and logs of all attempts, and the most recent JobSet.
 // For each kind of object, a Record holds at most MaxObjects objects and MaxBytesPerKind bytes.
 type Record struct {
 	Summary

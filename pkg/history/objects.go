@@ -67,7 +67,7 @@ func (r *Record) stoppedBeforePodExit(pod *corev1.Pod) bool {
 			exited = t.FinishedAt.Time
 		}
 	}
-	if f := r.Job.Status.LastFailure; f != nil && f.Pod == pod.Name {
+	if r.causedFailure(pod) {
 		return false
 	}
 	if pod.Status.Phase == corev1.PodFailed {
@@ -81,4 +81,10 @@ func (r *Record) stoppedBeforePodExit(pod *corev1.Pod) bool {
 	return slices.ContainsFunc(r.Transitions, func(t Transition) bool {
 		return t.State == trainer.TrainJobSuspended && whileRunning(t.Time)
 	})
+}
+
+// causedFailure reports whether the controller reported the pod as the cause of a failure in any attempt.
+func (r *Record) causedFailure(pod *corev1.Pod) bool {
+	isCause := func(f *trainer.Failure) bool { return f != nil && f.Pod == pod.Name }
+	return isCause(r.Job.Status.LastFailure) || slices.ContainsFunc(r.Transitions, func(t Transition) bool { return isCause(t.Failure) })
 }

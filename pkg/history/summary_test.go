@@ -57,24 +57,26 @@ func TestPodPhases(t *testing.T) {
 	for name, tc := range map[string]struct {
 		phase, want     corev1.PodPhase
 		created, exited int
+		name            string
 	}{
-		"last observed as running":              {phase: corev1.PodRunning, want: "Deleted"},
-		"failed while the TrainJob was running": {phase: corev1.PodFailed, exited: 20, want: corev1.PodFailed},
-		"succeeded":                             {phase: corev1.PodSucceeded, exited: 20, want: corev1.PodSucceeded},
-		"terminated on suspend":                 {phase: corev1.PodFailed, exited: 40, want: "Deleted"},
-		"terminated after resume":               {phase: corev1.PodFailed, exited: 65, want: "Deleted"},
-		"exit code 0 after deletion":            {phase: corev1.PodSucceeded, exited: 102, want: "Deleted"},
-		"failed after resume":                   {phase: corev1.PodFailed, created: 60, exited: 80, want: corev1.PodFailed},
+		"last observed as running":                  {phase: corev1.PodRunning, want: "Deleted"},
+		"failed while the TrainJob was running":     {phase: corev1.PodFailed, exited: 20, want: corev1.PodFailed},
+		"succeeded":                                 {phase: corev1.PodSucceeded, exited: 20, want: corev1.PodSucceeded},
+		"terminated on suspend":                     {phase: corev1.PodFailed, exited: 40, want: "Deleted"},
+		"caused a restart just before a suspension": {name: "cause", phase: corev1.PodFailed, exited: 35, want: corev1.PodFailed},
+		"terminated after resume":                   {phase: corev1.PodFailed, exited: 65, want: "Deleted"},
+		"exit code 0 after deletion":                {phase: corev1.PodSucceeded, exited: 102, want: "Deleted"},
+		"failed after resume":                       {phase: corev1.PodFailed, created: 60, exited: 80, want: corev1.PodFailed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			pod := corev1.Pod{ObjectMeta: metav1.ObjectMeta{CreationTimestamp: *timeAt(tc.created), DeletionTimestamp: timeAt(130)}}
-			pod.Status.Phase = tc.phase
+			pod.Name, pod.Status.Phase = tc.name, tc.phase
 			pod.Status.ContainerStatuses = []corev1.ContainerStatus{{
 				State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{FinishedAt: *timeAt(tc.exited)}},
 			}}
 			r := &Record{Job: builders.TrainJob("a"), Pods: []corev1.Pod{pod}, Transitions: []Transition{
 				{Time: builders.Time(10), State: trainer.TrainJobRunning},
-				{Time: builders.Time(40), State: trainer.TrainJobSuspended},
+				{Time: builders.Time(40), State: trainer.TrainJobSuspended, Failure: &trainer.Failure{Pod: "cause"}},
 				{Time: builders.Time(60), State: trainer.TrainJobRunning},
 			}}
 			r.MarkDeleted(builders.Time(100), DeletionReasonRequested)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -43,10 +44,23 @@ func (t *TimeSpent) String() string {
 
 // FailureSummary returns a one-line summary of LastFailure, excluding its message. LastFailure must not be nil.
 func (s *Status) FailureSummary() string {
-	f := *s.LastFailure
+	return fmt.Sprintf("Attempt %d (%s): %s", s.LastFailure.Attempt, s.LastFailure.Category, summarizeFailure(*s.LastFailure))
+}
+
+// summarizeFailure describes a failure without its message, which can have many lines.
+func summarizeFailure(f trainer.Failure) string {
 	if f.Pod == "" {
-		return fmt.Sprintf("Attempt %d failed with reason %s", f.Attempt+1, f.Reason)
+		return "failed with reason " + f.Reason
 	}
 	f.Message = ""
-	return fmt.Sprintf("Attempt %d: %s", f.Attempt+1, trainjob.DescribeFailure(&f))
+	return trainjob.DescribeFailure(&f)
+}
+
+// NextAttemptTime returns the earliest time at which the next attempt starts. It returns nil unless the TrainJob is
+// waiting for that attempt: one that was suspended or failed between two attempts is not.
+func (s *Status) NextAttemptTime() *metav1.Time {
+	if s.State != trainer.TrainJobPending {
+		return nil
+	}
+	return s.Recovery.NextAttemptTime
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -26,6 +25,8 @@ const (
 	PhaseStarting Phase = "Starting"
 	// PhaseRunning means that the TrainJob is Running, or that a pod's containers have started.
 	PhaseRunning Phase = "Running"
+	// PhaseRestarting means that an attempt has ended, and the pods of the next attempt do not exist yet.
+	PhaseRestarting Phase = "Restarting"
 	// PhaseSuspended means that the TrainJob is suspended and is not managed by Kueue.
 	PhaseSuspended Phase = "Suspended"
 	// PhaseStalled means that status.stall is set.
@@ -33,7 +34,7 @@ const (
 )
 
 // Phases lists all phases in the order in which they appear in the chart legend.
-var Phases = []Phase{PhaseQueued, PhaseStarting, PhaseRunning, PhaseSuspended, PhaseStalled}
+var Phases = []Phase{PhaseQueued, PhaseStarting, PhaseRunning, PhaseRestarting, PhaseSuspended, PhaseStalled}
 
 // Span is a time interval with a single phase.
 type Span struct {
@@ -53,10 +54,10 @@ type Row struct {
 	Failures []metav1.Time `json:"failureTimes,omitempty"`
 }
 
-// Attempt holds the pod timelines for one JobSet restart attempt.
+// Attempt holds the pod timelines for one attempt.
 type Attempt struct {
 	// Number is 1 for the first attempt.
-	Number int `json:"number"`
+	Number int32 `json:"number"`
 	// Failure is the root cause if the attempt failed.
 	Failure *trainer.Failure `json:"failure,omitempty"`
 	Rows    []Row            `json:"rows,omitempty"`
@@ -108,11 +109,7 @@ func getTransitions(o *Objects) []Transition {
 		recorded = []Transition{current}
 	}
 	var all []Transition
-	add := func(at time.Time, state trainer.TrainJobState) {
-		if !at.IsZero() && at.Before(recorded[0].Time) {
-			all = append(all, Transition{Time: at, State: state})
-		}
-	}
+	add := func(at time.Time, state trainer.TrainJobState) { all = append(all, Transition{Time: at, State: state}) }
 	created, started, resumed := job.CreationTimestamp.Time, timeOrZero(status.StartTime), timeOrZero(status.ResumeTime)
 	var suspended time.Duration
 	if status.TimeSpent != nil {
@@ -132,9 +129,9 @@ func getTransitions(o *Objects) []Transition {
 		add(maxTime(resumed.Add(-suspended), started), trainer.TrainJobSuspended)
 		add(resumed, trainer.TrainJobPending)
 	}
-	if f := status.LastFailure; f != nil && f.Attempt < status.Restarts {
+	if f := restartCause(job); f != nil {
 		interrupted = maxTime(interrupted, f.Time.Time)
-		add(f.Time.Time, trainer.TrainJobPending)
+		all = append(all, Transition{Time: f.Time.Time, State: trainer.TrainJobPending, Reason: trainer.ReasonRestarting})
 	}
 	if !interrupted.IsZero() {
 		var running time.Time
@@ -145,6 +142,7 @@ func getTransitions(o *Objects) []Transition {
 			add(running, trainer.TrainJobRunning)
 		}
 	}
+	all = slices.DeleteFunc(all, func(t Transition) bool { return t.Time.IsZero() || !t.Time.Before(recorded[0].Time) })
 	slices.SortStableFunc(all, func(a, b Transition) int { return a.Time.Compare(b.Time) })
 	return append(all, recorded...)
 }
@@ -155,7 +153,7 @@ func jobRow(o *Objects, transitions []Transition, end time.Time) Row {
 	for i := range o.Pods {
 		pods[i] = getPodTimes(&o.Pods[i], end)
 	}
-	transitions = slices.CompactFunc(slices.Clone(transitions), func(a, b Transition) bool { return a.State == b.State })
+	transitions = stateChangesAndRestarts(transitions)
 	row := Row{Name: "TrainJob"}
 	for i, t := range transitions {
 		next := Transition{Time: end}
@@ -172,43 +170,64 @@ func jobRow(o *Objects, transitions []Transition, end time.Time) Row {
 				row.add(PhaseSuspended, t.Time, next.Time)
 			}
 		case trainer.TrainJobPending:
-			// The TrainJob is queued until all of its pods are scheduled.
-			var scheduled time.Time
-			placed := false // true if a previously scheduled pod is still bound to a node
-			for _, pod := range pods {
-				placed = placed || pod.scheduled.Before(t.Time) && !pod.end.Before(next.Time)
-				if pod.created.Before(next.Time) && !pod.scheduled.Before(t.Time) {
-					scheduled = maxTime(scheduled, pod.scheduled)
-				}
-			}
-			if scheduled.IsZero() && (placed || next.State == trainer.TrainJobRunning) {
-				scheduled = t.Time
-			}
-			scheduled = minTime(scheduled, next.Time)
-			row.add(PhaseQueued, t.Time, scheduled)
-			row.add(PhaseStarting, scheduled, next.Time)
+			row.addPending(t, next, pods)
 		}
 	}
 	return row
 }
 
-// getPodAttempt returns the number of the attempt that a pod belongs to, starting at 1.
-func getPodAttempt(pod *corev1.Pod) int {
-	restarts, _ := strconv.Atoi(pod.Labels[trainjob.LabelRestartAttempt])
-	return restarts + 1
+// stateChangesAndRestarts omits the transitions that change only the reason, unless they begin a restart.
+func stateChangesAndRestarts(transitions []Transition) []Transition {
+	var kept []Transition
+	for i, t := range transitions {
+		if i == 0 || t.State != transitions[i-1].State || t.Reason == trainer.ReasonRestarting {
+			kept = append(kept, t)
+		}
+	}
+	return kept
+}
+
+// addPending divides the time from a Pending transition to the next transition into phases. After a restart, the TrainJob
+// is restarting until a pod is created. It is then queued until all of its pods are scheduled, and starting afterward.
+func (r *Row) addPending(pending, next Transition, pods []podTimes) {
+	var firstCreated, lastScheduled time.Time
+	placed := false // true if a previously scheduled pod is still bound to a node
+	for _, pod := range pods {
+		if pod.scheduled.Before(pending.Time) {
+			placed = placed || !pod.end.Before(next.Time)
+		} else if pod.created.Before(next.Time) {
+			lastScheduled = maxTime(lastScheduled, pod.scheduled)
+		}
+		if !pod.created.Before(pending.Time) {
+			firstCreated = minTime(firstCreated, pod.created)
+		}
+	}
+
+	start := pending.Time
+	if pending.Reason == trainer.ReasonRestarting {
+		start = minTime(firstCreated, next.Time)
+		r.add(PhaseRestarting, pending.Time, start)
+	}
+	if lastScheduled.IsZero() && (placed || next.State == trainer.TrainJobRunning) {
+		lastScheduled = start
+	}
+	lastScheduled = maxTime(start, minTime(lastScheduled, next.Time))
+	r.add(PhaseQueued, start, lastScheduled)
+	r.add(PhaseStarting, lastScheduled, next.Time)
 }
 
 // buildAttempts groups the pods and failures by attempt.
 func buildAttempts(o *Objects, transitions []Transition, end time.Time) []Attempt {
-	failures := map[int]*trainer.Failure{}
+	failures := map[int32]*trainer.Failure{}
 	for _, t := range append(slices.Clone(transitions), Transition{Failure: lastFailure(o.Job)}) {
 		if t.Failure != nil {
-			failures[int(t.Failure.Attempt)+1] = t.Failure // Keep the latest failure, because the root cause can change as pods exit.
+			failures[t.Failure.Attempt] = t.Failure // Keep the latest failure, because the root cause can change as pods exit.
 		}
 	}
-	pods := map[int][]*corev1.Pod{}
+	pods := map[int32][]*corev1.Pod{}
 	for _, pod := range SortPodsByRank(o.Pods) {
-		pods[getPodAttempt(pod)] = append(pods[getPodAttempt(pod)], pod)
+		n := trainjob.AttemptFromLabels(pod.Labels)
+		pods[n] = append(pods[n], pod)
 	}
 	numbers := slices.AppendSeq(slices.Collect(maps.Keys(pods)), maps.Keys(failures))
 	slices.Sort(numbers)
@@ -217,8 +236,8 @@ func buildAttempts(o *Objects, transitions []Transition, end time.Time) []Attemp
 	ranks := GetRanks(o)
 	for i, n := range numbers {
 		attempt := Attempt{Number: n, Failure: failures[n]}
-		// The upstream controller does not set status.state or report root causes.
-		if attempt.Failure == nil && (i+1 < len(numbers) || o.Job.Status.State == "" && GetState(o.Job) == trainer.TrainJobFailed) {
+		failed := i+1 < len(numbers) || GetState(o.Job) == trainer.TrainJobFailed
+		if failed && o.Job.Status.State == "" { // The upstream controller does not set status.state or report root causes.
 			attempt.Failure = firstContainerFailure(pods[n], ranks)
 		}
 		for _, pod := range pods[n] {
@@ -246,7 +265,7 @@ func firstContainerFailure(pods []*corev1.Pod, ranks Ranks) (first *trainer.Fail
 			if t := s.State.Terminated; t != nil && t.ExitCode != 0 && (first == nil || t.FinishedAt.Before(&first.Time)) {
 				first = &trainer.Failure{
 					Reason: cmp.Or(t.Reason, "Error"), Message: untrusted.Sanitize(t.Message), ExitCode: &t.ExitCode, Time: t.FinishedAt,
-					Pod: pod.Name, Node: pod.Spec.NodeName, Container: s.Name, Attempt: int32(getPodAttempt(pod) - 1),
+					Pod: pod.Name, Node: pod.Spec.NodeName, Container: s.Name, Attempt: trainjob.AttemptFromLabels(pod.Labels),
 				}
 				if rank, ok := ranks.Get(pod); ok {
 					first.Rank = new(int32(rank))

@@ -38,10 +38,15 @@ type Status struct {
 	Queue          *Queue          `json:"queue,omitempty"`
 	Nodes          *int32          `json:"nodes,omitempty"`
 	Restarts       int32           `json:"restarts"`
-	// LastFailure, Stall and TimeSpent are copied from the TrainJob status. TimeSpent includes the time in the current state.
-	LastFailure *trainer.Failure `json:"lastFailure,omitempty"`
-	Stall       *trainer.Stall   `json:"stall,omitempty"`
-	TimeSpent   *TimeSpent       `json:"timeSpent,omitempty"`
+	// BackoffLimit is the effective backoff limit, which may be inherited from the runtime.
+	BackoffLimit *int32 `json:"backoffLimit,omitempty"`
+	// Recovery, BlockedBy, LastFailure, Stall and TimeSpent are copied from the TrainJob status. TimeSpent includes the
+	// time in the current state.
+	Recovery    trainer.RecoveryStatus `json:"recovery,omitzero"`
+	BlockedBy   *trainer.Blocker       `json:"blockedBy,omitempty"`
+	LastFailure *trainer.Failure       `json:"lastFailure,omitempty"`
+	Stall       *trainer.Stall         `json:"stall,omitempty"`
+	TimeSpent   *TimeSpent             `json:"timeSpent,omitempty"`
 	// ProgressDeadlineSeconds is the effective progress deadline, which may be inherited from the runtime.
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
 	// Deadline is measured from the TrainJob's creation or, if --active-deadline-from=resume is set, from when it was last resumed.
@@ -93,7 +98,7 @@ type Pod struct {
 	Rank     string `json:"rank"`
 	NodeName string `json:"nodeName,omitempty"`
 	// Attempt is the pod's attempt number, starting at 1.
-	Attempt int `json:"attempt"`
+	Attempt int32 `json:"attempt"`
 	// State is the pod phase, or the reason why the pod is not running.
 	State    string `json:"state"`
 	Ready    bool   `json:"ready"`
@@ -157,8 +162,13 @@ func NewStatus(o *Objects, from trainjob.DeadlineFrom, now time.Time) *Status {
 			s.LastTransitionTime = &condition.LastTransitionTime
 		}
 	}
-	if o.JobSet != nil {
-		s.Restarts = max(s.Restarts, o.JobSet.Status.Restarts)
+	if o.JobSet != nil && job.Status.State == "" { // The upstream controller does not report restarts.
+		s.Restarts = o.JobSet.Status.Restarts
+	}
+	s.BackoffLimit = trainjob.Limits(job).BackoffLimit
+	s.Recovery = ptr.Deref(job.Status.Recovery, trainer.RecoveryStatus{})
+	if s.BlockedBy = job.Status.BlockedBy.DeepCopy(); s.BlockedBy != nil {
+		s.BlockedBy.Message = untrusted.Sanitize(s.BlockedBy.Message)
 	}
 	s.Message = untrusted.Sanitize(s.Message)
 	s.LastFailure = lastFailure(job)
@@ -244,7 +254,7 @@ func runtimeState(o *Objects) RuntimeState {
 
 func summarizePod(pod *corev1.Pod, ranks Ranks) Pod {
 	p := Pod{Name: pod.Name, ReplicatedJob: replicatedJobName(pod), Rank: "-", NodeName: pod.Spec.NodeName, State: getPodState(pod)}
-	p.Attempt = getPodAttempt(pod)
+	p.Attempt = trainjob.AttemptFromLabels(pod.Labels)
 	if rank, ok := ranks.Get(pod); ok {
 		p.Rank = strconv.Itoa(rank)
 	}

@@ -74,6 +74,12 @@ func TestPendingReasons(t *testing.T) {
 		"pod creation is forbidden": {
 			builders.TrainJob("bert", pending), nil, []corev1.Event{failedCreate, failedCreate}, nil,
 			[]string{"FailedCreate=0"}, "exceeded quota: few"},
+		"running TrainJob with an old warning": {
+			builders.TrainJob("bert", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(10))),
+			nil, []corev1.Event{failedCreate}, nil, nil, ""},
+		"pods and events of the attempt that ended are ignored": {
+			builders.TrainJob("bert", builders.State(trainer.TrainJobPending, trainer.ReasonRestarting, builders.Time(10))),
+			[]string{unschedulablePodYAML}, []corev1.Event{failedCreate}, nil, []string{"Restarting=0"}, ""},
 		"runtime not found": {
 			builders.TrainJob("bert", builders.State(trainer.TrainJobPending, "WaitingForRuntime", builders.Time(2))), nil, nil, nil,
 			[]string{"WaitingForRuntime=0"}, ""},

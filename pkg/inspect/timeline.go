@@ -60,8 +60,8 @@ func NewTimeline(o *Objects, now time.Time) *Timeline {
 		ReadErrors: o.ReadErrors,
 	}
 	for _, attempt := range t.Attempts {
-		if attempt.Failure != nil {
-			t.TrainJob.Failures = append(t.TrainJob.Failures, attempt.Failure.Time)
+		if f := attempt.Failure; f != nil {
+			t.TrainJob.Failures = append(t.TrainJob.Failures, f.Time)
 		}
 	}
 	// A TrainJob can also fail without a failed pod, for example by exceeding its deadline.
@@ -80,6 +80,11 @@ func NewTimeline(o *Objects, now time.Time) *Timeline {
 	}
 	for _, pod := range SortPodsByRank(o.Pods) {
 		t.addPodEntries(pod)
+	}
+	for _, attempt := range t.Attempts {
+		if f := attempt.Failure; f != nil {
+			t.add(f.Time, "trainjob/"+job.Name, fmt.Sprintf("attempt %d: %s", f.Attempt, summarizeFailure(*f)), true)
+		}
 	}
 	for _, e := range summarizeEvents(o.Events) {
 		if e.Type == corev1.EventTypeWarning {
@@ -112,7 +117,7 @@ func (t *Timeline) addTrainJobEntries(o *Objects) {
 		t.add(o.Snapshot.CreationTimestamp, "configmap/"+o.Snapshot.Name, "runtime snapshot created", false)
 	}
 	if o.JobSet != nil {
-		t.add(o.JobSet.CreationTimestamp, "jobset/"+o.JobSet.Name, "created", false)
+		t.add(o.JobSet.CreationTimestamp, "jobset/"+o.JobSet.Name, creationMessage(o.JobSet), false)
 	}
 	for _, entry := range []struct {
 		at      *metav1.Time
@@ -134,13 +139,17 @@ func (t *Timeline) addTrainJobEntries(o *Objects) {
 	}
 }
 
+// creationMessage describes the creation of a JobSet or Job.
+func creationMessage(object metav1.Object) string {
+	if attempt := trainjob.AttemptFromLabels(object.GetLabels()); attempt > 1 {
+		return fmt.Sprintf("created for attempt %d", attempt)
+	}
+	return "created"
+}
+
 // addJobEntries adds timeline entries for a Job's creation and its terminal condition.
 func (t *Timeline) addJobEntries(child *batchv1.Job) {
-	message := "created"
-	if attempt := child.Labels[trainjob.LabelRestartAttempt]; attempt != "" && attempt != "0" {
-		message = "recreated, restart " + attempt
-	}
-	t.add(child.CreationTimestamp, "job/"+child.Name, message, false)
+	t.add(child.CreationTimestamp, "job/"+child.Name, creationMessage(child), false)
 	if c := podinfo.JobFinishedCondition(child); c != nil {
 		t.add(c.LastTransitionTime, "job/"+child.Name, fmt.Sprintf("%s %s", c.Type, trainjob.FirstLine(c.Message)), c.Type == batchv1.JobFailed)
 	}

@@ -32,14 +32,14 @@ func makeRestartedJobObjects() *Objects {
 			StartedAt: timeAt(started), FinishedAt: timeAt(ended), ExitCode: code}}}}
 		return p
 	}
-	job.Status.Restarts, job.Status.LastFailure = 1, &trainer.Failure{Pod: "first", Time: timeAt(45)}
+	job.Status.Restarts, job.Status.LastFailure = 1, &trainer.Failure{Reason: "Error", Pod: "first", Attempt: 1, Time: timeAt(45)}
 	second := pod("second", 50, 51, 55, 88, 0)
-	second.Labels[trainjob.LabelRestartAttempt] = "1"
+	second.Labels[trainer.LabelAttempt] = "2"
 	return &Objects{
 		Job:  job,
 		Pods: []corev1.Pod{second, pod("first", 3, 5, 10, 45, 1)},
 		Jobs: []batchv1.Job{{ObjectMeta: metav1.ObjectMeta{
-			Name: "bert-node-0", CreationTimestamp: timeAt(49), Labels: map[string]string{trainjob.LabelRestartAttempt: "1"},
+			Name: "bert-node-0", CreationTimestamp: timeAt(49), Labels: map[string]string{trainer.LabelAttempt: "2"},
 		}}},
 		Events: []corev1.Event{
 			{Type: "Warning", Reason: "BackOff", Message: "<b>again</b>", LastTimestamp: timeAt(46),
@@ -61,7 +61,7 @@ func TestNewTimeline(t *testing.T) {
 	messages := strings.Join(reported, "; ")
 	from := 0
 	for _, part := range []string{"created", "started", "scheduled to node gpu-1", "running for the first time", "exited with code 1",
-		"BackOff", "recreated, restart 1", "exited with code 0", "Complete (Done)"} {
+		`attempt 1: pod "first" failed`, "BackOff", "created for attempt 2", "exited with code 0", "Complete (Done)"} {
 		i := strings.Index(messages[from:], part)
 		if i < 0 {
 			t.Fatalf("got messages %q, want %q after offset %d", messages, part, from)
@@ -75,7 +75,7 @@ func TestNewTimeline(t *testing.T) {
 		t.Errorf("got end time %v, want the TrainJob's completion time", timeline.End)
 	}
 	expectRows(t, timeline,
-		"TrainJob: Queued 0-5 Starting 5-10 Running 10-45 Queued 45-51 Starting 51-55 Running 55-90 failed 45",
+		"TrainJob: Queued 0-5 Starting 5-10 Running 10-45 Restarting 45-50 Queued 50-51 Starting 51-55 Running 55-90 failed 45",
 		"1 node 0: Queued 3-5 Starting 5-10 Running 10-45 failed 45",
 		"2 node 0: Queued 50-51 Starting 51-55 Running 55-88")
 }
@@ -136,12 +136,48 @@ func TestTimelinePhases(t *testing.T) {
 		observe(20, trainer.TrainJobRunning)
 		status.Stall = nil
 		observe(30, trainer.TrainJobRunning)
-		status.LastFailure = &trainer.Failure{Time: timeAt(40)}
+		status.LastFailure = &trainer.Failure{Attempt: 1, Time: timeAt(40)}
 		observe(40, trainer.TrainJobPending)
 		observe(50, trainer.TrainJobRunning)
-		status.LastFailure = &trainer.Failure{Attempt: 1, Time: timeAt(59)}
+		status.LastFailure = &trainer.Failure{Attempt: 2, Time: timeAt(59)}
 		expectRows(t, NewTimeline(o, builders.Time(60)),
 			"TrainJob: Queued 0-10 Running 10-20 Stalled 20-30 Running 30-40 Starting 40-50 Running 50-60 failed 40 failed 59")
+	})
+}
+
+func TestTimelineRestarts(t *testing.T) {
+	t.Run("restarts by JobSet are numbered from 1", func(t *testing.T) {
+		o := makeRestartedJobObjects()
+		delete(o.Pods[0].Labels, trainer.LabelAttempt)
+		o.Pods[0].Labels[trainjob.LabelRestartAttempt], o.Pods[1].Labels[trainjob.LabelRestartAttempt] = "1", "0"
+		expectRows(t, NewTimeline(o, builders.Time(1000)),
+			"TrainJob: Queued 0-5 Starting 5-10 Running 10-45 Restarting 45-50 Queued 50-51 Starting 51-55 Running 55-90 failed 45",
+			"1 node 0: Queued 3-5 Starting 5-10 Running 10-45 failed 45",
+			"2 node 0: Queued 50-51 Starting 51-55 Running 55-88")
+	})
+	t.Run("the backoff lasts until now", func(t *testing.T) {
+		o := makeRestartedJobObjects()
+		o.Pods = o.Pods[1:]
+		status := &o.Job.Status
+		status.Conditions, status.CompletionTime = nil, nil
+		status.State, status.Reason, status.LastTransitionTime = trainer.TrainJobPending, trainer.ReasonRestarting, new(timeAt(46))
+		expectRows(t, NewTimeline(o, builders.Time(70)),
+			"TrainJob: Queued 0-5 Starting 5-10 Running 10-45 Restarting 45-70 failed 45",
+			"1 node 0: Queued 3-5 Starting 5-10 Running 10-45 failed 45")
+	})
+	t.Run("an attempt fails before it is Running", func(t *testing.T) {
+		o := makeRestartedJobObjects()
+		o.Job = builders.TrainJob("a", builders.State(trainer.TrainJobPending, trainer.ReasonWaitingForPods, builders.Time(0)))
+		o.Transitions = append(o.Transitions, CurrentTransition(o.Job))
+		o.Job.Status.Restarts, o.Job.Status.LastFailure = 1, &trainer.Failure{Pod: "first", Attempt: 1, Time: timeAt(45)}
+		for _, reason := range []string{trainer.ReasonRestarting, trainer.ReasonWaitingForPods} {
+			o.Job.Status.Reason = reason
+			o.Transitions = append(o.Transitions, CurrentTransition(o.Job))
+		}
+		expectRows(t, NewTimeline(o, builders.Time(54)),
+			"TrainJob: Queued 0-5 Starting 5-45 Restarting 45-50 Queued 50-51 Starting 51-54 failed 45",
+			"1 node 0: Queued 3-5 Starting 5-10 Running 10-45 failed 45",
+			"2 node 0: Queued 50-51 Starting 51-54")
 	})
 }
 

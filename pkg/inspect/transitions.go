@@ -19,12 +19,14 @@ const (
 	StateDeleted trainer.TrainJobState = "Deleted"
 )
 
-// Transition records a change of a TrainJob's state or reason.
+// Transition records a change of a TrainJob's state, reason or attempt.
 type Transition struct {
 	Time    time.Time             `json:"time"`
 	State   trainer.TrainJobState `json:"state"`
 	Reason  string                `json:"reason,omitempty"`
 	Message string                `json:"message,omitempty"`
+	// Attempt is the number of the current or next attempt, starting at 1.
+	Attempt int32 `json:"attempt,omitempty"`
 	// Failure is a copy of status.lastFailure at the time of the transition. It is nil if the state is Running.
 	Failure *trainer.Failure `json:"failure,omitempty"`
 }
@@ -47,7 +49,12 @@ func CurrentTransition(job *trainer.TrainJob) Transition {
 		if spent := status.TimeSpent; spent != nil {
 			t.Time = maxTime(t.Time, spent.LastUpdateTime.Time)
 		}
+		// The state does not change if an attempt fails before it is Running.
+		if f := restartCause(job); f != nil && t.State == trainer.TrainJobPending {
+			t.Time = maxTime(t.Time, f.Time.Time)
+		}
 	}
+	t.Attempt = status.Restarts + 1
 	t.Message = untrusted.Sanitize(t.Message)
 	if t.State != trainer.TrainJobRunning {
 		t.Failure = lastFailure(job)
@@ -62,6 +69,14 @@ func lastFailure(job *trainer.TrainJob) *trainer.Failure {
 		f.Message = untrusted.Sanitize(f.Message)
 	}
 	return f
+}
+
+// restartCause returns status.lastFailure if the TrainJob was restarted after it, and nil otherwise.
+func restartCause(job *trainer.TrainJob) *trainer.Failure {
+	if f := job.Status.LastFailure; f != nil && f.Attempt <= job.Status.Restarts {
+		return f
+	}
+	return nil
 }
 
 // LastActivity returns the time of the TrainJob's last known activity, based on its status.

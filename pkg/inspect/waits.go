@@ -25,11 +25,17 @@ type PendingReason struct {
 
 // pendingReasons returns the pending reasons of an unfinished TrainJob.
 func pendingReasons(o *Objects, s *Status) []PendingReason {
-	var all []PendingReason
 	if trainjob.IsSuspended(o.Job) {
-		return append(all, suspendedReason(o))
+		return []PendingReason{suspendedReason(o)}
 	}
-	if s.State == trainer.TrainJobPending && s.Reason != "" && s.Reason != trainer.ReasonWaitingForPods {
+	if s.State != trainer.TrainJobPending {
+		return podReasons(o.Pods) // Events do not apply, because they outlast the problems that they report.
+	}
+	if s.Reason == trainer.ReasonRestarting { // Any remaining pods and events belong to the attempt that ended.
+		return []PendingReason{{Reason: s.Reason, Message: s.Message}}
+	}
+	var all []PendingReason
+	if s.Reason != "" && s.Reason != trainer.ReasonWaitingForPods {
 		all = append(all, PendingReason{Reason: s.Reason, Message: s.Message})
 	}
 	all = append(all, podReasons(o.Pods)...)

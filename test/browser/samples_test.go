@@ -40,6 +40,7 @@ func newSampleChanges(t *testing.T) []history.Change {
 	first.delete(history.DeletionReasonTTLExpired)
 
 	failed := newSample(t, "llm", "llama-tune-2", 5*time.Hour, 4, "--learning-rate=2e-5", "--batch-size=16")
+	failed.Job.Status.Lifecycle = &trainer.LifecycleLimits{BackoffLimit: new(int32(1))}
 	failed.start(14 * time.Minute)
 	failed.train(42*time.Minute, 24)
 	failed.fail(1, "OOMKilled", 137, "The container exceeded its memory limit of 640Gi")
@@ -52,7 +53,7 @@ func newSampleChanges(t *testing.T) []history.Change {
 	failed.setState(trainer.TrainJobRunning, trainer.ReasonPodsReady, "All training pods are ready")
 	failed.train(22*time.Minute, 73)
 	failed.fail(2, "Error", 1, traceback)
-	failed.setState(trainer.TrainJobFailed, "ReachedMaxRestarts", "jobset failed due to reaching max number of restarts")
+	failed.setState(trainer.TrainJobFailed, trainer.ReasonBackoffLimitExceeded, "Rank 2 failed, and no retries are left")
 
 	unscheduled := newSample(t, "vision", "stable-diffusion-xl-dreambooth-full-resolution", 4*time.Hour, 16)
 	unscheduled.createPods()
@@ -149,7 +150,7 @@ func (s *sample) createPods() {
 			Labels: map[string]string{
 				jobset.ReplicatedJobNameKey:          "node",
 				batchv1.JobCompletionIndexAnnotation: strconv.Itoa(rank),
-				trainjob.LabelRestartAttempt:         fmt.Sprint(s.Job.Status.Restarts),
+				trainer.LabelAttempt:                 fmt.Sprint(s.Job.Status.Restarts + 1),
 			},
 		}})
 	}
@@ -216,16 +217,22 @@ func (s *sample) fail(rank int32, reason string, code int32, message string) {
 	pod := &s.pods()[rank]
 	terminated := pod.Status.ContainerStatuses[0].State.Terminated
 	terminated.Reason, terminated.ExitCode = reason, code
+	attempt := s.Job.Status.Restarts + 1
+	s.Job.Status.Recovery = &trainer.RecoveryStatus{CountedFailures: attempt}
 	s.Job.Status.LastFailure = &trainer.Failure{
-		Reason: reason, Message: message, ReplicatedJob: "node", Rank: &rank, Pod: pod.Name, Node: pod.Spec.NodeName,
-		Container: "node", ExitCode: &code, Attempt: s.Job.Status.Restarts, Time: s.now,
+		Category: trainer.CategoryError, Reason: reason, Message: message, ReplicatedJob: "node", Rank: &rank, Pod: pod.Name, Node: pod.Spec.NodeName,
+		Container: "node", ExitCode: &code, Attempt: attempt, Time: s.now,
 	}
-	s.Logs = append(s.Logs, history.Log{Pod: pod.Name, Container: "node", Text: "step 1840 loss 0.913\nstep 1850 loss 0.907\n" + message})
+	s.Logs = append(s.Logs, history.Log{
+		Pod: pod.Name, Container: "node", Attempt: attempt, Text: "step 1840 loss 0.913\nstep 1850 loss 0.907\n" + message,
+	})
 	s.addEvent(corev1.EventTypeWarning, "BackoffLimitExceeded", "Job", s.Job.Name+"-node-0", "Job has reached the specified backoff limit")
 }
 
 func (s *sample) restart() {
 	s.Job.Status.Restarts++
+	s.setState(trainer.TrainJobPending, trainer.ReasonRestarting, "Restarting after a failure")
+	s.wait(2 * time.Minute) // The remaining pods use their termination grace period.
 	s.start(time.Minute)
 }
 

@@ -172,7 +172,14 @@ func (c *Collector) onPod(obj any, deleted bool) {
 	if !ok {
 		return
 	}
-	c.onChild(p, types.UID(p.Labels[jobset.JobSetUIDKey]), deleted, &history.Change{Pods: []corev1.Pod{*p}})
+	parent := types.UID(p.Labels[jobset.JobSetUIDKey])
+	c.mu.Lock()
+	// A pod can outlive the index entry of its JobSet, which a restart deletes without waiting for the pod to terminate.
+	if parent != "" && c.owners.jobs[keyForObject(p)] != nil {
+		parent = p.UID
+	}
+	c.mu.Unlock()
+	c.onChild(p, parent, deleted, &history.Change{Pods: []corev1.Pod{*p}})
 	if c.logs != nil && !deleted && p.Labels[jobset.JobSetUIDKey] != "" {
 		c.logs.enqueueFailures(p)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/metrics"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
@@ -84,7 +85,13 @@ func (r *logReader) enqueueFailures(pod *corev1.Pod) {
 		if _, known := r.seen.Get(key); known {
 			continue
 		}
-		f.log = history.Log{Pod: pod.Name, Container: s.Name, RestartCount: restarts, Time: terminated.FinishedAt.Time}
+		f.log = history.Log{
+			Pod:          pod.Name,
+			Container:    s.Name,
+			Attempt:      trainjob.AttemptFromLabels(pod.Labels),
+			RestartCount: restarts,
+			Time:         terminated.FinishedAt.Time,
+		}
 		r.mu.Lock()
 		if r.queued[pod.Namespace] < maxQueuedLogs && len(r.queue) < logQueueSize {
 			r.queued[pod.Namespace]++

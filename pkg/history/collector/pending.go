@@ -37,7 +37,7 @@ func (p *pendingChange) add(c *history.Change) {
 	}
 	for _, t := range c.Transitions {
 		same := func(o history.Transition) bool {
-			return o.Time.Equal(t.Time) && o.State == t.State && o.Reason == t.Reason
+			return o.Time.Equal(t.Time) && o.Attempt == t.Attempt && o.State == t.State && o.Reason == t.Reason
 		}
 		if i := slices.IndexFunc(p.Transitions, same); i >= 0 {
 			p.Transitions[i] = t // the message may have changed

@@ -2,12 +2,19 @@ package collector
 
 import (
 	"encoding/json"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/uuid"
+	"k8s.io/utils/ptr"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/test/builders"
 )
 
@@ -36,5 +43,70 @@ func TestTerminationMessageMasking(t *testing.T) {
 	stored, err := json.Marshal(record)
 	if err != nil || strings.Contains(string(stored), "hunter2") || record.Job.Status.LastFailure.Message != "ValueError: HF_TOKEN=(masked)" {
 		t.Errorf("got record %s and error %v, want the secret masked", stored, err)
+	}
+}
+
+// The attempts fail within the same second and are never Running, so that their transitions differ only in the attempt.
+func TestAllAttemptsAreRecorded(t *testing.T) {
+	for name, flushEachAttempt := range map[string]bool{"in one write": false, "in separate writes": true} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.logs = newLogReader(newLogClient(t), 100, f.onLog)
+			job := builders.TrainJob("a", builders.State(trainer.TrainJobPending, trainer.ReasonRestarting, builders.Epoch))
+			f.onTrainJob(job, false)
+			for _, attempt := range []int32{9, 10} {
+				js, childJob, pod, _ := childObjects(job)
+				js.UID, childJob.UID, pod.UID = uuid.NewUUID(), uuid.NewUUID(), uuid.NewUUID()
+				pod.Name = fmt.Sprint("pod-", attempt)
+				pod.Labels[jobset.JobSetUIDKey], pod.Labels[trainer.LabelAttempt] = string(js.UID), fmt.Sprint(attempt)
+				job = job.DeepCopy()
+				job.Status.Restarts, job.Status.LastFailure = attempt, &trainer.Failure{Pod: pod.Name, Attempt: attempt}
+				setVersion(job, int(attempt))
+				setVersion(js, int(attempt))
+				f.onJobSet(f.applyTransform(js), false)
+				f.onJob(f.applyTransform(childJob), false)
+				f.onPod(f.applyTransform(pod), false)
+				f.onTrainJob(f.applyTransform(job), false)
+				f.onJobSet(f.applyTransform(js), true)
+				if request := <-f.logs.queue; request.log.Attempt != attempt {
+					t.Errorf("got a log request for attempt %d, want %d", request.log.Attempt, attempt)
+				}
+				if flushEachAttempt {
+					f.flushAndGetRecord(job.UID)
+				}
+			}
+
+			record := f.flushAndGetRecord(job.UID)
+			if record.State != trainer.TrainJobPending || !record.Deleted.IsZero() || !record.Finished.IsZero() || len(record.Jobs) != 2 {
+				t.Errorf("got summary %+v and %d Jobs, want a Pending TrainJob with 2 Jobs", record.Summary, len(record.Jobs))
+			}
+			var got []string
+			for _, attempt := range inspect.NewTimeline(record.Objects(f.clock.Now()), f.clock.Now()).Attempts {
+				cause := ptr.Deref(attempt.Failure, trainer.Failure{}).Pod
+				got = append(got, fmt.Sprintf("attempt %d: %d row, cause %s", attempt.Number, len(attempt.Rows), cause))
+			}
+			if want := []string{"attempt 9: 1 row, cause pod-9", "attempt 10: 1 row, cause pod-10"}; !slices.Equal(got, want) {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		})
+	}
+}
+
+func TestPodExitsLongAfterItsJobSetWasDeleted(t *testing.T) {
+	f := newFixture(t)
+	job := builders.TrainJob("a")
+	js, _, pod, _ := childObjects(job)
+	f.onTrainJob(job, false)
+	f.onJobSet(js, false)
+	f.onPod(pod, false)
+	f.onJobSet(js, true)
+	f.clock.Step(2 * ownerGracePeriod)
+	f.flushAndGetRecord(job.UID)
+
+	pod = pod.DeepCopy()
+	pod.Status.Phase = corev1.PodFailed
+	f.onPod(pod, true)
+	if pods := f.flushAndGetRecord(job.UID).Pods; len(pods) != 1 || pods[0].Status.Phase != corev1.PodFailed {
+		t.Errorf("got pods %+v, want the final status of the pod", pods)
 	}
 }

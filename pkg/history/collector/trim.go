@@ -103,6 +103,9 @@ func summarizeTrainJob(job *trainer.TrainJob) *trainer.TrainJob {
 			Nodes: status.Nodes, GPUsPerNode: status.GPUsPerNode, Restarts: status.Restarts, RuntimeSnapshot: status.RuntimeSnapshot,
 		},
 	}
+	if r := status.Recovery; r != nil {
+		summary.Status.Recovery = &trainer.RecoveryStatus{CountedFailures: r.CountedFailures, NextAttemptTime: r.NextAttemptTime}
+	}
 	summary.Annotations = map[string]string{annotationTruncated: "The TrainJob exceeds the size limits of the history server."}
 	for _, c := range status.Conditions {
 		if c.Type == string(trainer.TrainJobComplete) || c.Type == string(trainer.TrainJobFailed) {
@@ -234,7 +237,7 @@ func trimEvent(e *corev1.Event) *corev1.Event {
 
 // retainedLabels are the label and annotation keys that identify a Job or pod within its JobSet.
 var retainedLabels = []string{
-	jobset.JobSetUIDKey, jobset.ReplicatedJobNameKey, jobset.JobIndexKey, trainjob.LabelRestartAttempt,
+	jobset.JobSetUIDKey, jobset.ReplicatedJobNameKey, jobset.JobIndexKey, trainer.LabelAttempt, trainjob.LabelRestartAttempt,
 	batchv1.JobCompletionIndexAnnotation, trainer.LabelAncestorStep, trainer.AnnotationFirstRank, trainer.AnnotationNodesPerReplica,
 }
 

@@ -61,7 +61,7 @@ func encodeChange(c *history.Change) ([]objectRow, error) {
 		add(kindSnapshot, c.Digest, 0, time.Time{}, c.Snapshot)
 	}
 	for i := range c.Jobs {
-		// JobSet recreates Jobs with the same name on restart, so include the UID in the key.
+		// The Jobs of all attempts have the same names, so include the UID in the key.
 		j := &c.Jobs[i]
 		add(kindBatchJob, j.Name+"/"+string(j.UID), parseResourceVersion(j), j.CreationTimestamp.Time, j)
 	}
@@ -77,7 +77,8 @@ func encodeChange(c *history.Change) ([]objectRow, error) {
 		jobVersion = parseResourceVersion(c.Job)
 	}
 	for _, t := range c.Transitions {
-		add(kindTransition, fmt.Sprintf("%d/%s/%s", timeToMicros(t.Time), t.State, t.Reason), jobVersion, t.Time, t)
+		// The name breaks any remaining ties, so pad the attempt to sort it numerically.
+		add(kindTransition, fmt.Sprintf("%d/%010d/%s/%s", timeToMicros(t.Time), t.Attempt, t.State, t.Reason), jobVersion, t.Time, t)
 	}
 	for _, l := range c.Logs {
 		add(kindLog, fmt.Sprintf("%s/%s/%d", l.Pod, l.Container, l.RestartCount), 0, l.Time, l)

@@ -161,7 +161,9 @@ func newJobView(record *history.Record, now time.Time) (*jobView, error) {
 		}
 		return podPriorities[corev1.PodPhase(p.State)]
 	}
-	slices.SortStableFunc(v.Pods, func(a, b inspect.Pod) int { return cmp.Or(b.Attempt-a.Attempt, priority(a)-priority(b)) })
+	slices.SortStableFunc(v.Pods, func(a, b inspect.Pod) int {
+		return cmp.Or(cmp.Compare(b.Attempt, a.Attempt), priority(a)-priority(b))
+	})
 	v.MorePods = max(len(v.Pods)-maxTableRows, 0)
 	v.Pods = v.Pods[:len(v.Pods)-v.MorePods]
 	v.Status.Events, v.Timeline.Entries = lastN(v.Status.Events, maxTableRows), lastN(v.Timeline.Entries, maxTableRows)

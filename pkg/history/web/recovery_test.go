@@ -41,3 +41,48 @@ func TestStalledJobPage(t *testing.T) {
 		})
 	}
 }
+
+func TestRestartedJobPage(t *testing.T) {
+	for name, tc := range map[string]struct {
+		state        trainer.TrainJobState
+		reason       string
+		restarts     int32
+		want, absent string
+	}{
+		"during the backoff": {
+			state: trainer.TrainJobPending, reason: trainer.ReasonRestarting, restarts: 2,
+			want: "The next attempt starts at", absent: "<h2>Failed",
+		},
+		"failed in the last attempt": {
+			state: trainer.TrainJobFailed, reason: trainer.ReasonBackoffLimitExceeded, restarts: 1,
+			want: "<h2>Failed: rank 3", absent: "The next attempt",
+		},
+		"the deadline was exceeded after a restart": {
+			state: trainer.TrainJobFailed, reason: trainer.ReasonDeadlineExceeded, restarts: 2,
+			want: "<h2>Failed: Deadline<wbr>Exceeded", absent: "The next attempt",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			job := builders.TrainJob("llama", builders.State(tc.state, tc.reason, builders.Time(90)))
+			job.Status.Restarts, job.Status.Lifecycle = tc.restarts, &trainer.LifecycleLimits{BackoffLimit: new(int32(5))}
+			job.Status.LastFailure = &trainer.Failure{Category: trainer.CategoryError, Reason: "Error", Pod: "p", Rank: new(int32(3)), Attempt: 2}
+			job.Status.Recovery = &trainer.RecoveryStatus{
+				CountedFailures: 1,
+				NextAttemptTime: new(metav1.NewTime(builders.Time(1010))),
+				ExcludedNodes:   []trainer.ExcludedNode{{Name: "gpu-7", Reason: "Overheated"}},
+			}
+			change := history.Change{UID: job.UID, Job: job, Summary: history.NewSummary(job)}
+			page := newTestServer(t, change).get(t, "/jobs/llama-uid", http.StatusOK)
+			for _, want := range []string{
+				tc.want, "<h3>Attempt 2</h3>", "Attempt</dt><dd>2<", "Category</dt><dd>Error<", "1 (limit 5)", "gpu-7 (Overheated)",
+			} {
+				if !strings.Contains(page, want) {
+					t.Errorf("the page does not contain %q", want)
+				}
+			}
+			if strings.Contains(page, tc.absent) {
+				t.Errorf("the page unexpectedly contains %q", tc.absent)
+			}
+		})
+	}
+}

@@ -45,7 +45,6 @@ var templateFuncs = template.FuncMap{
 	"duration":   inspect.FormatDuration,
 	"seconds":    formatSeconds,
 	"jobURL":     func(s history.Summary) string { return "/jobs/" + url.PathEscape(string(s.UID)) },
-	"inc":        func(n int32) int32 { return n + 1 },
 	"errorLine":  trainjob.LastError,
 	"wordBreaks": insertWordBreaks,
 }

@@ -3,6 +3,8 @@
 package clients
 
 import (
+	"context"
+	"errors"
 	"log"
 	"os"
 	"testing"
@@ -26,12 +28,17 @@ func TestMain(m *testing.M) {
 			log.Fatal(err)
 		}
 	}
-	code := harness.MainWithSetup(m, options, &env, env.StartWithWebhooks)
+	code := harness.MainWithSetup(m, options, &env, func(ctx context.Context) error {
+		return errors.Join(env.ServeLogs(ctx, fakeLog), env.StartWithWebhooks(ctx))
+	})
 	if issuer != nil {
 		os.Remove(issuer.caFile)
 	}
 	os.Exit(code)
 }
+
+// fakeLog returns the log output of a simulated container.
+func fakeLog(pod, _ string) string { return "output of " + pod + "\n" }
 
 // newSDKClient creates a namespace and an SDK client for a user who only has the edit role in it.
 func newSDKClient(t *testing.T) (namespace string, client *sdk.Client) {
