@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -10,193 +11,174 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
-	"github.com/trainjob/controller/test/cluster"
 	"github.com/trainjob/controller/test/harness"
-)
-
-const (
-	exception = "ZeroDivisionError: division by zero"
-	traceback = "Traceback (most recent call last):\n  File \"train.py\", line 7, in <module>\n" + exception
 )
 
 func TestLastFailure(t *testing.T) {
 	t.Parallel()
-	runtime := torchRuntime(t, 1)
+	runtime := bundledRuntime(t, torchRuntime)
 	trainingPodTemplates(runtime)[0].Spec.Containers[0].Resources.Limits = corev1.ResourceList{
 		corev1.ResourceMemory: resource.MustParse("2Gi"),
 	}
-	f := newFixture(t, runtime)
-	_, pods := f.waitForRunning(0)
+	f := newFixture(t, runtime, withBackoffLimit(1))
+	_, pods := f.waitForAttempt(1)
 
-	t.Log("Rank 2 raises an exception, but the resulting connection error of rank 0 is reported first")
-	f.setHoldAnnotation(pods[2], cluster.HoldTerminating)
-	f.setNotReady(pods[2], nil)
-	// Timestamps have a resolution of one second. An exit in the second of the pod's deletion is attributed to the deletion.
-	crashed := metav1.NewTime(time.Now().Add(-time.Second))
-	f.terminatePod(pods[0], 1, "Error", "RuntimeError: Connection closed by peer")
-	f.setNotReady(pods[2], func(status *corev1.PodStatus) {
-		status.Phase = corev1.PodFailed
-		status.ContainerStatuses[0].State = corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{
-			ExitCode: 1, Reason: "Error", Message: traceback, FinishedAt: crashed,
-		}}
-	})
-	f.setHoldAnnotation(pods[2], "")
-	f.waitForDeleted(pods...)
-	status, restarted := f.waitForRunning(1)
+	t.Log("Rank 1 raises an exception, but the resulting connection error of rank 0 is reported first")
+	go kubelet.exitContainer(pods[1], mainContainer, exit{code: 1, log: traceback, reportDelay: 3 * time.Second})
+	<-kubelet.worker(pods[1]).exited
+	kubelet.exitContainer(pods[0], mainContainer, connectionError)
+	status, restarted := f.waitForAttempt(2)
 	want := &trainer.Failure{
+		Category:      trainer.CategoryError,
 		Reason:        trainer.FailureError,
 		Message:       traceback,
 		ReplicatedJob: "node",
-		Rank:          new(int32(2)),
-		Pod:           pods[2].Name,
-		Node:          pods[2].Spec.NodeName,
-		Container:     "node",
+		Rank:          new(int32(1)),
+		Pod:           pods[1].Name,
+		Node:          pods[1].Spec.NodeName,
+		Container:     mainContainer,
 		ExitCode:      new(int32(1)),
+		Attempt:       1,
 	}
 	if diff := cmp.Diff(want, status.LastFailure, cmpopts.IgnoreFields(trainer.Failure{}, "Time")); diff != "" {
 		t.Errorf("unexpected lastFailure (-want +got):\n%s", diff)
 	}
-	f.waitForWarning(controller.EventRestarted, describePod(pods[2]), "exit code 1", exception)
+	f.waitForWarning(controller.EventRestarted, describePod(pods[1]), "exit code 1", exception)
 
-	t.Log("Rank 1 runs out of memory in the last attempt")
-	f.terminatePod(restarted[1], 137, "OOMKilled", "")
-	status = f.waitForFinished(trainer.TrainJobFailed, "ReachedMaxRestarts", describePod(restarted[1]), "OOMKilled", "memory limit is 2Gi")
-	expectFailure(t, status, trainer.FailureOOMKilled, restarted[1])
-	if status.LastFailure.Attempt != 1 {
-		t.Errorf("lastFailure.attempt = %d, want 1", status.LastFailure.Attempt)
+	t.Log("Rank 0 runs out of memory in the last attempt")
+	kubelet.exitContainer(restarted[0], mainContainer, outOfMemory)
+	status = f.waitForFinished(trainer.TrainJobFailed, trainer.ReasonBackoffLimitExceeded, "OOMKilled", "memory limit is 2Gi")
+	expectFailure(t, status, trainer.CategoryError, trainer.FailureOOMKilled, restarted[0])
+	if cause := "Rank 0 " + describePod(restarted[0]); !strings.HasPrefix(status.Message, cause) {
+		t.Errorf("got message %q, want prefix %q", status.Message, cause)
 	}
+	if status.LastFailure.Attempt != 2 {
+		t.Errorf("lastFailure.attempt = %d, want 2", status.LastFailure.Attempt)
+	}
+	harness.Consistently(t, 5*time.Second, func() string {
+		if current(restarted[0]) == nil {
+			return "the failed pod was deleted together with its logs"
+		}
+		return ""
+	})
 }
 
 func TestCrashLoop(t *testing.T) {
 	t.Parallel()
 	t.Run("the JobSet restarts all pods", func(t *testing.T) {
 		t.Parallel()
-		runtime := torchRuntime(t, 2)
-		trainingPodTemplates(runtime)[0].Annotations = map[string]string{cluster.ExitCodeAnnotation: "7", cluster.RunForAnnotation: "1ms"}
-		f := newFixture(t, runtime)
-		f.waitFor("a status message that includes the exit code", func(s *trainer.TrainJobStatus) bool {
-			return s.State == trainer.TrainJobPending && strings.Contains(s.Message, "exit code 7")
-		})
-		status := f.waitForFinished(trainer.TrainJobFailed, "ReachedMaxRestarts", "Cause: rank ", "exit code 7")
-		if status.LastFailure.Attempt != 2 {
-			t.Errorf("got lastFailure %+v, want attempt 2", status.LastFailure)
+		runtime := bundledRuntime(t, torchRuntime, withoutRunPolicy)
+		runtime.Spec.Template.Spec.FailurePolicy = &jobset.FailurePolicy{MaxRestarts: 2}
+		f := newEmptyFixture(t, behavior{failsAtStart: &exit{code: 7}})
+		f.createTrainJob(runtime)
+		status := f.waitForFinished(trainer.TrainJobFailed, "ReachedMaxRestarts", "exit code 7")
+		if status.LastFailure.Attempt != 3 || status.Restarts != 2 {
+			t.Errorf("got %d restarts and lastFailure %+v, want 2 restarts and attempt 3", status.Restarts, status.LastFailure)
 		}
-		f.waitForWarning(controller.EventRestarted, "Restarting after a failure", "exit code 7")
-		f.waitForWarning(controller.EventRestarted, "Restarting after 2 failures", "exit code 7")
+		f.waitForWarning(controller.EventRestarted, "attempt 3", "exit code 7")
 	})
 	t.Run("the kubelet restarts a container", func(t *testing.T) {
 		t.Parallel()
-		runtime := torchRuntime(t, 0)
-		runtime.Spec.Template.Spec.ReplicatedJobs[0].Template.Spec.BackoffLimit = new(int32(6))
-		trainingPodTemplates(runtime)[0].Spec.RestartPolicy = corev1.RestartPolicyOnFailure
-		f := newFixture(t, runtime)
-		_, pods := f.waitForRunning(0)
-		f.setNotReady(pods[1], func(status *corev1.PodStatus) {
-			container := &status.ContainerStatuses[0]
+		f := newFixture(t, bundledRuntime(t, torchRuntime, withTrainerDefaults))
+		_, pods := f.waitForAttempt(1)
+		kubelet.updateStatus(pods[1], func(pod *corev1.Pod) {
+			container := containerStatus(pod, mainContainer)
+			container.Ready = false
 			container.RestartCount = 2
 			container.State = corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}}
 			container.LastTerminationState.Terminated = &corev1.ContainerStateTerminated{
-				ExitCode: 1, Reason: "Error", Message: traceback, FinishedAt: metav1.Now(),
+				ExitCode:   1,
+				Reason:     "Error",
+				Message:    traceback,
+				FinishedAt: metav1.Now(),
 			}
+			setReadiness(pod)
 		})
 		status := f.waitFor("a status message that reports the crash loop", func(s *trainer.TrainJobStatus) bool {
 			return containsAll(s.Message, []string{"(" + exception + ") and is crash looping", describePod(pods[1])})
 		})
 		t.Log(status.Message)
-		expectFailure(t, status, trainer.FailureError, pods[1])
+		expectFailure(t, status, trainer.CategoryError, trainer.FailureError, pods[1])
+	})
+	// The retries of the Job and of the TrainJob must not multiply.
+	t.Run("the script of an elastic TrainJob does not exist", func(t *testing.T) {
+		t.Parallel()
+		const message = "python: can't open file '/workspace/trian.py': [Errno 2] No such file or directory"
+		f := newEmptyFixture(t, behavior{failsAtStart: &exit{code: 1, log: message}})
+		f.createTrainJob(bundledRuntime(t, elasticRuntime))
+		expectCounts(t, f.waitForFinished(trainer.TrainJobFailed, trainer.ReasonBackoffLimitExceeded, "trian.py"), 3, 4)
 	})
 }
 
-// preflightRuntime is the name of a default runtime that has a podFailurePolicy.
-const preflightRuntime = "torch-distributed-preflight"
-
-// A Job with a podFailurePolicy counts an evicted pod that exits with code 0 as succeeded.
-func TestEvictionWithExitCodeZero(t *testing.T) {
+// A pod that uses too much memory is evicted wherever it runs, so these evictions must count.
+func TestNodePressureInEveryAttempt(t *testing.T) {
 	t.Parallel()
-	wantRestart := func(f fixture, pods []corev1.Pod) *trainer.TrainJobStatus {
-		f.t.Helper()
-		f.waitForDeleted(pods...)
-		status, _ := f.waitForRunning(1)
-		if got := status.LastFailure; got == nil || got.Reason != trainer.FailureEvicted || ptr.Deref(got.ExitCode, -1) != 0 {
-			f.t.Fatalf("got lastFailure %+v, want an eviction with exit code 0", got)
-		}
-		return status
+	f := newFixture(t, bundledRuntime(t, preflightRuntime), withBackoffLimit(2))
+	var pods []*corev1.Pod
+	for attempt := int32(1); attempt <= 3; attempt++ {
+		_, pods = f.waitForAttempt(attempt)
+		kubelet.kill(pods[1], exit{code: 137}, &nodePressure)
 	}
-	t.Run("one pod is evicted", func(t *testing.T) {
-		t.Parallel()
-		f := newFixture(t, defaultRuntime(t, preflightRuntime))
-		_, pods := f.waitForRunning(0)
-		f.evict(pods[1])
-		f.terminatePod(pods[1], 0, "Completed", "")
-		f.setHoldAnnotation(pods[1], "")
-		expectFailure(t, wantRestart(f, pods), trainer.FailureEvicted, pods[1])
-		f.waitForWarning(controller.EventRestarted, describePod(pods[1]), "Evicted")
-	})
-	t.Run("all pods are evicted and rank 0 exits last", func(t *testing.T) {
-		t.Parallel()
-		f := newFixture(t, defaultRuntime(t, preflightRuntime))
-		_, pods := f.waitForRunning(0)
-		for _, pod := range pods {
-			f.evict(pod)
-		}
-		for _, pod := range pods[1:] {
-			f.terminatePod(pod, 0, "Completed", "")
-			f.setHoldAnnotation(pod, "")
-		}
-		harness.Eventually(t, harness.Timeout, func() string {
-			job, err := env.Core.BatchV1().Jobs(f.namespace).Get(t.Context(), jobName+"-node-0", metav1.GetOptions{})
-			if must(t, err); len(job.Status.Conditions) == 0 {
-				return "the Job has no failure condition yet"
-			}
-			return ""
-		})
-		f.terminatePod(pods[0], 0, "Completed", "")
-		f.setHoldAnnotation(pods[0], "")
-		wantRestart(f, pods)
-	})
-	t.Run("all pods are evicted and exit simultaneously", func(t *testing.T) {
-		t.Parallel()
-		f := newFixture(t, defaultRuntime(t, preflightRuntime))
-		_, pods := f.waitForRunning(0)
-		for _, pod := range pods {
-			f.evict(pod)
-		}
-		for _, pod := range pods {
-			f.terminatePod(pod, 0, "Completed", "")
-		}
-		for _, pod := range pods {
-			f.setHoldAnnotation(pod, "")
-		}
-		// The TrainJob controller races with the Job controller. Regardless of the order, the TrainJob must not be Complete.
-		status := f.waitFor("a restart or a failure", func(s *trainer.TrainJobStatus) bool { return s.Restarts > 0 || s.State == trainer.TrainJobFailed })
-		if status.Restarts > 0 {
-			wantRestart(f, pods)
-		} else {
-			f.waitForFinished(trainer.TrainJobFailed, trainer.ReasonPodDisrupted, "Evicted")
-		}
-	})
+	status := f.waitForFinished(trainer.TrainJobFailed, trainer.ReasonBackoffLimitExceeded, "The node was low on resource: memory")
+	expectFailure(t, status, trainer.CategoryError, trainer.FailureEvicted, pods[1])
+	expectCounts(t, status, 2, 3)
 }
 
-// The test is not parallel because it stops the controller.
-func TestEvictedPodsFailTrainJob(t *testing.T) {
-	f := newFixture(t, defaultRuntime(t, preflightRuntime))
-	_, pods := f.waitForRunning(0)
-	env.StopControllerForTest(t)
+// Training has finished, so neither the backoffLimit nor the progress deadline may repeat it.
+func TestContainerOutlivesTraining(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, bundledRuntime(t, torchRuntime, withSecondContainer), withProgressDeadline(deadline))
+	_, pods := f.waitForAttempt(1)
 	for _, pod := range pods {
-		f.evict(pod)
-		f.terminatePod(pod, 0, "Completed", "")
+		kubelet.exitContainer(pod, mainContainer, exit{})
 	}
-	harness.Eventually(t, harness.Timeout, func() string {
-		if env.GetJobSet(t, f.namespace, jobName).Status.TerminalState != "Completed" {
-			return "the JobSet has not completed"
+	f.waitFor("a message that names the container", func(s *trainer.TrainJobStatus) bool {
+		return s.BlockedBy != nil && strings.Contains(s.Message, helperContainer)
+	})
+	f.waitForWarning(controller.EventTrainingBlocked, helperContainer)
+	harness.Consistently(t, deadline/2, func() string {
+		if s := f.status(); s.Restarts != 0 || s.Stall != nil || s.CompletionTime != nil {
+			return fmt.Sprintf("got state %s, %d restarts and stall %+v, want the TrainJob to wait", s.State, s.Restarts, s.Stall)
 		}
 		return ""
 	})
-	env.EnsureController(t)
-	status := f.waitForFinished(trainer.TrainJobFailed, trainer.ReasonPodDisrupted, describePod(pods[0]), "Evicted", "exit code 0")
-	expectFailure(t, status, trainer.FailureEvicted, pods[0])
+
+	for _, pod := range pods {
+		kubelet.exitContainer(pod, helperContainer, exit{})
+	}
+	expectCounts(t, f.waitForFinished(trainer.TrainJobComplete, "AllJobsCompleted"), 0, 0)
+}
+
+// Once the Job has replaced an evicted pod, that eviction no longer explains later failures.
+func TestReplacedPodIsForgotten(t *testing.T) {
+	t.Parallel()
+	replaceRank1 := func(t *testing.T) (fixture, []*corev1.Pod) {
+		f := newFixture(t, bundledRuntime(t, elasticRuntime))
+		_, pods := f.waitForAttempt(1)
+		f.evict(pods[1], exit{code: 143})
+		f.waitForDeleted(pods[1])
+		f.waitForPods(numRanks)
+		time.Sleep(trainingTime)
+		return f, pods
+	}
+	t.Run("rank 0 is evicted", func(t *testing.T) {
+		t.Parallel()
+		f, pods := replaceRank1(t)
+		f.evict(pods[0], exit{code: 143})
+		status, _ := f.waitForAttempt(2)
+		expectFailure(t, status, trainer.CategoryDisruption, trainer.FailureEvicted, pods[0])
+		expectCounts(t, status, 1, 0)
+	})
+	t.Run("rank 0 crashes", func(t *testing.T) {
+		t.Parallel()
+		f, pods := replaceRank1(t)
+		kubelet.exitContainer(pods[0], mainContainer, crash)
+		status, _ := f.waitForAttempt(2)
+		expectFailure(t, status, trainer.CategoryError, trainer.FailureError, pods[0])
+		expectCounts(t, status, 1, 1)
+	})
 }

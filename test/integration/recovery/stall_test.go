@@ -17,132 +17,133 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-func (f fixture) waitForStall(reason trainer.StallReason) *trainer.Stall {
-	f.t.Helper()
-	stall := f.waitFor("a stall", func(s *trainer.TrainJobStatus) bool { return s.Stall != nil }).Stall
-	if stall.Reason != reason || stall.DeadlineExceeded || time.Since(stall.Since.Time) < deadline/2 {
-		f.t.Errorf("got status.stall %+v, want reason %s halfway to the deadline", stall, reason)
-	}
-	return stall
-}
-
 // startReporting reports progress from a pod until stop is called. It returns once the status reflects a report.
-func (f fixture) startReporting(pod corev1.Pod, interval time.Duration) (stop func()) {
+func (f fixture) startReporting(pod *corev1.Pod, interval time.Duration) (stop func()) {
 	f.t.Helper()
-	stop = env.NewReporter(f.t, &pod).Start(f.t, interval)
+	stop = env.NewReporter(f.t, pod).Start(f.t, interval)
 	f.waitFor("a progress report", func(s *trainer.TrainJobStatus) bool { return s.LastProgressTime != nil })
 	return stop
 }
 
+// stallCase is a way for training to stall.
+type stallCase struct {
+	name   string
+	reason trainer.StallReason
+	// start stalls the training. It returns the pod that causes the stall, if any, and a part of the expected messages.
+	start func(f fixture, pods []*corev1.Pod) (*corev1.Pod, string)
+	// losesNode is true if the pods need dedicated nodes.
+	losesNode bool
+}
+
+var stallCases = []stallCase{
+	{
+		name:   "a pod is not ready",
+		reason: trainer.StallPodsNotReady,
+		start: func(_ fixture, pods []*corev1.Pod) (*corev1.Pod, string) {
+			setNotReady(pods[1])
+			return pods[1], describePod(pods[1])
+		},
+	},
+	{
+		name:   "progress reports stop",
+		reason: trainer.StallNoProgress,
+		start: func(f fixture, pods []*corev1.Pod) (*corev1.Pod, string) {
+			f.startReporting(pods[0], time.Second)()
+			return nil, "has not reported progress"
+		},
+	},
+	{
+		name:   "a node is unreachable",
+		reason: trainer.StallPodsNotReady,
+		start: func(_ fixture, pods []*corev1.Pod) (*corev1.Pod, string) {
+			kubelet.disconnect(pods[1].Spec.NodeName)
+			return pods[1], describePod(pods[1])
+		},
+		losesNode: true,
+	},
+}
+
 func TestProgressDeadline(t *testing.T) {
 	t.Parallel()
-	for _, reason := range []trainer.StallReason{trainer.StallPodsNotReady, trainer.StallNoProgress, trainer.StallNodeLost} {
-		for _, source := range []string{"runtime", "TrainJob"} {
-			for maxRestarts, outcome := range []string{"fails", "restarts"} {
-				t.Run(fmt.Sprintf("%s %s the TrainJob (deadline set in the %s)", reason, outcome, source), func(t *testing.T) {
-					t.Parallel()
-					runtime := torchRuntime(t, int32(maxRestarts))
-					runtime.Spec.RunPolicy = &trainer.RunPolicy{ProgressDeadlineSeconds: new(int32(deadline.Seconds()))}
-					var opts []builders.TrainJobOption
-					if source == "TrainJob" {
-						runtime.Spec.RunPolicy.ProgressDeadlineSeconds = new(int32(3600))
-						opts = append(opts, withProgressDeadline(deadline))
-					}
-					testStall(t, reason, runtime, opts...)
-				})
-			}
-		}
-	}
-}
-
-func testStall(t *testing.T, reason trainer.StallReason, runtime *trainer.ClusterTrainingRuntime, opts ...builders.TrainJobOption) {
-	var node string
-	if reason == trainer.StallNodeLost {
-		node = createDedicatedNode(t, runtime, 3600) // The attempt ends only when the deadline expires.
-	}
-	f := newFixture(t, runtime, opts...)
-	_, pods := f.waitForRunning(0)
-
-	var stalledPod corev1.Pod
-	var cause string
-	switch reason {
-	case trainer.StallPodsNotReady:
-		stalledPod, cause = pods[1], describePod(pods[1])
-		f.setNotReady(stalledPod, nil)
-	case trainer.StallNoProgress:
-		cause = "has not reported progress"
-		f.startReporting(pods[0], time.Second)()
-	case trainer.StallNodeLost:
-		stalledPod, _ = splitByNode(t, pods, node)
-		cause = describePod(stalledPod)
-		stopKubelet(t, node)
-	}
-	since := f.waitForStall(reason).Since.Time
-	f.waitForWarning(controller.EventStalled, cause)
-	f.waitFor("status.lastFailure to be set", func(s *trainer.TrainJobStatus) bool { return s.LastFailure != nil })
-	stalled := time.Since(since)
-	if t.Logf("the attempt failed after %v", stalled); stalled < deadline || stalled > deadline+time.Minute {
-		t.Errorf("the attempt failed after %v, want between %v and %v", stalled, deadline, deadline+time.Minute)
-	}
-	f.waitForWarning(trainer.ReasonProgressDeadlineExceeded, cause)
-
-	var status *trainer.TrainJobStatus
-	if runtime.Spec.Template.Spec.FailurePolicy.MaxRestarts == 0 {
-		status = f.waitForFinished(trainer.TrainJobFailed, trainer.ReasonProgressDeadlineExceeded, cause)
-		expectSeconds(t, "stalledSeconds", status.TimeSpent.StalledSeconds, status.CompletionTime.Sub(since))
-		f.waitForPods(0)
-	} else {
-		if reason == trainer.StallNodeLost {
+	for _, tc := range stallCases {
+		t.Run(tc.name+" and the TrainJob fails without a backoffLimit", func(t *testing.T) {
+			t.Parallel()
+			runtime := bundledRuntime(t, torchRuntime)
+			runtime.Spec.RunPolicy = &trainer.RunPolicy{ProgressDeadlineSeconds: new(int32(deadline.Seconds()))}
+			f, since, pod, cause := stallUntilDeadline(t, tc, runtime)
+			status := f.waitForFinished(trainer.TrainJobFailed, trainer.ReasonProgressDeadlineExceeded, cause)
+			expectSeconds(t, "stalledSeconds", status.TimeSpent.StalledSeconds, status.CompletionTime.Sub(since))
+			expectStallFailure(t, status, tc, pod)
 			f.waitForPods(0)
-			f.forceDelete(stalledPod)
-		}
-		status, _ = f.waitForRunning(1)
-		f.waitForWarning(controller.EventRestarted, cause, string(reason))
+		})
+		t.Run(tc.name+" and the TrainJob restarts with a backoffLimit", func(t *testing.T) {
+			t.Parallel()
+			runtime := bundledRuntime(t, torchRuntime)
+			runtime.Spec.RunPolicy.ProgressDeadlineSeconds = new(int32(3600))
+			f, _, pod, cause := stallUntilDeadline(t, tc, runtime, withProgressDeadline(deadline))
+			status, _ := f.waitForAttempt(2)
+			f.waitForWarning(controller.EventRestarted, cause)
+			expectStallFailure(t, status, tc, pod)
+			if tc.losesNode {
+				expectCounts(t, f.complete(), 1, 0)
+			} else {
+				expectCounts(t, f.complete(), 1, 1)
+			}
+		})
 	}
-	expectFailure(t, status, string(reason), stalledPod)
+	t.Run("a stall exceeds the backoffLimit", func(t *testing.T) {
+		t.Parallel()
+		f, _, _, cause := stallUntilDeadline(t, stallCases[0], bundledRuntime(t, torchRuntime), withProgressDeadline(deadline), withBackoffLimit(0))
+		expectCounts(t, f.waitForFinished(trainer.TrainJobFailed, trainer.ReasonBackoffLimitExceeded, cause), 0, 1)
+		f.waitForPods(0)
+	})
 }
 
-func TestRestartWithFinalizer(t *testing.T) {
-	t.Parallel()
-	const finalizer = "example.com/hold"
-	block := func(t *testing.T) (f fixture, crashed, stuck corev1.Pod) {
-		f = newFixture(t, torchRuntime(t, 3), withProgressDeadline(deadline))
-		_, pods := f.waitForRunning(0)
-		crashed, stuck = pods[2], pods[1]
-		f.patchPod(stuck, fmt.Sprintf(`{"metadata":{"finalizers":[%q]}}`, finalizer))
-		f.terminatePod(crashed, 1, "Error", traceback)
-		f.waitForStall(trainer.StallPodsNotReady)
-		f.waitForWarning(controller.EventStalled, describePod(stuck), "finalizers")
-		return f, crashed, stuck
+// expectStallFailure checks status.lastFailure after a stall. A pod on an unreachable node is a disruption.
+func expectStallFailure(t *testing.T, status *trainer.TrainJobStatus, tc stallCase, pod *corev1.Pod) {
+	t.Helper()
+	if tc.losesNode {
+		expectFailure(t, status, trainer.CategoryDisruption, trainer.FailureNodeLost, pod)
+	} else {
+		expectFailure(t, status, trainer.CategoryStall, string(tc.reason), pod)
 	}
-	t.Run("the TrainJob fails at the deadline", func(t *testing.T) {
-		t.Parallel()
-		f, crashed, stuck := block(t)
-		status := f.waitForFinished(trainer.TrainJobFailed, trainer.ReasonProgressDeadlineExceeded, "could not restart", describePod(stuck), exception)
-		expectFailure(t, status, trainer.FailureError, crashed)
-		harness.Eventually(t, harness.Timeout, func() string {
-			if js := env.GetJobSet(t, f.namespace, jobName); js != nil && js.DeletionTimestamp == nil {
-				return "the JobSet is not being deleted"
-			}
-			return ""
-		})
-	})
-	t.Run("the TrainJob restarts once the finalizer is removed", func(t *testing.T) {
-		t.Parallel()
-		f, crashed, stuck := block(t)
-		f.patchPod(stuck, fmt.Sprintf(`{"metadata":{"$deleteFromPrimitiveList/finalizers":[%q]}}`, finalizer))
-		status, _ := f.waitForRunning(1)
-		expectFailure(t, status, trainer.FailureError, crashed)
-	})
+}
+
+// stallUntilDeadline creates a TrainJob, stalls it, and checks that it is warned at half of the deadline and that its
+// attempt ends at the deadline.
+func stallUntilDeadline(
+	t *testing.T, tc stallCase, runtime *trainer.ClusterTrainingRuntime, opts ...builders.TrainJobOption,
+) (f fixture, since time.Time, pod *corev1.Pod, cause string) {
+	t.Helper()
+	if tc.losesNode {
+		useDedicatedNodes(t, runtime, numRanks+1)
+		tolerateUnreachable(runtime, time.Hour) // The attempt ends only when the deadline expires.
+	}
+	f = newFixture(t, runtime, opts...)
+	_, pods := f.waitForAttempt(1)
+	pod, cause = tc.start(f, pods)
+
+	stall := f.waitFor("a stall", func(s *trainer.TrainJobStatus) bool { return s.Stall != nil }).Stall
+	since = stall.Since.Time
+	if stall.Reason != tc.reason || time.Since(since) < deadline/2 {
+		t.Errorf("got status.stall %+v, want reason %s halfway to the deadline", stall, tc.reason)
+	}
+	f.waitFor("the attempt to end", func(s *trainer.TrainJobStatus) bool { return s.Restarts > 0 || s.CompletionTime != nil })
+	stalled := time.Since(since)
+	if t.Logf("the attempt ended after %v", stalled); stalled < deadline || stalled > deadline+time.Minute {
+		t.Errorf("the attempt ended after %v, want between %v and %v", stalled, deadline, deadline+time.Minute)
+	}
+	f.waitForWarning(controller.EventStalled, cause)
+	return f, since, pod, cause
 }
 
 func TestTimeSpent(t *testing.T) {
 	t.Parallel()
-	runtime := torchRuntime(t, 0)
-	template := trainingPodTemplates(runtime)[0]
-	template.Annotations[cluster.HoldAnnotation] = cluster.HoldPending
-	template.Spec.Containers[0].Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("2")}
-	f := newFixture(t, runtime, builders.Suspend(true))
+	runtime := bundledRuntime(t, torchRuntime)
+	trainingPodTemplates(runtime)[0].Spec.Containers[0].Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("2")}
+	imagePulled := make(chan struct{})
+	f := newEmptyFixture(t, behavior{imagePulled: imagePulled})
+	f.createTrainJob(runtime, builders.Suspend(true))
 	created := env.TrainJob(t, f.namespace, jobName).CreationTimestamp.Time
 
 	// waitAndSleep waits for a state, sleeps for d and returns the transition time. d must exceed the tolerance of expectSeconds.
@@ -154,19 +155,10 @@ func TestTimeSpent(t *testing.T) {
 	waitAndSleep(trainer.TrainJobSuspended, 5*time.Second)
 	env.PatchTrainJob(t, f.namespace, jobName, harness.ResumePatch)
 	pending := waitAndSleep(trainer.TrainJobPending, 10*time.Second)
-	harness.Eventually(t, harness.Timeout, func() string {
-		if n := len(env.ListPods(t, f.namespace, jobName, "")); n != numRanks {
-			return fmt.Sprintf("got %d pods, want %d", n, numRanks)
-		}
-		return ""
-	})
-	env.ReleasePods(t, f.namespace, jobName, "")
+	close(imagePulled)
 	running := waitAndSleep(trainer.TrainJobRunning, 15*time.Second)
-	for _, pod := range f.waitForPods(numRanks) {
-		f.terminatePod(pod, 0, "Completed", "")
-	}
 
-	status := f.waitForFinished(trainer.TrainJobComplete, "AllJobsCompleted")
+	status := f.complete()
 	spent := status.TimeSpent
 	expectSeconds(t, "suspendedSeconds", spent.SuspendedSeconds, pending.Sub(created))
 	expectSeconds(t, "pendingSeconds", spent.PendingSeconds, running.Sub(pending))
@@ -177,35 +169,48 @@ func TestTimeSpent(t *testing.T) {
 	}
 }
 
-// A progress deadline must not fail a healthy TrainJob or cause extra API requests.
-func TestProgressDeadlineIgnoresHealthyTrainJob(t *testing.T) {
+// Neither a backoffLimit nor a progress deadline may fail a healthy TrainJob or cause extra API requests.
+func TestHealthyTrainJobRequests(t *testing.T) {
 	t.Parallel()
 	for name, reports := range map[string]bool{"reports progress": true, "does not report progress": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := newFixture(t, torchRuntime(t, 0), withProgressDeadline(deadline))
-			_, pods := f.waitForRunning(0)
+			created := env.AuditPosition(t)
+			f := newFixture(t, bundledRuntime(t, torchRuntime), withProgressDeadline(deadline))
+			requestsSince := func(position cluster.AuditPosition) []cluster.AuditEvent {
+				requests := env.Audit(t, position, cluster.AuditFilter{User: harness.ControllerUser, Namespace: f.namespace})
+				return slices.DeleteFunc(requests, func(e cluster.AuditEvent) bool { return e.Resource == "events" })
+			}
+			_, pods := f.waitForAttempt(1)
 			const interval = 5 * time.Second
 			if reports {
 				f.startReporting(pods[0], interval)
 			}
 			f.waitFor("a ready Job", func(s *trainer.TrainJobStatus) bool { return s.JobsStatus[0].Ready == 1 })
+
 			since, began := env.AuditPosition(t), time.Now()
 			harness.Consistently(t, deadline+progress.MaxWriteDelay+interval, func() string {
-				if s := env.TrainJob(t, f.namespace, jobName).Status; s.State != trainer.TrainJobRunning || s.Stall != nil {
+				if s := f.status(); s.State != trainer.TrainJobRunning || s.Stall != nil {
 					return fmt.Sprintf("got state %s and status.stall %+v, want Running and nil", s.State, s.Stall)
 				}
 				return ""
 			})
-			requests := env.Audit(t, since, cluster.AuditFilter{User: harness.ControllerUser, Namespace: f.namespace})
-			// Startup events may still be queued.
-			requests = slices.DeleteFunc(requests, func(e cluster.AuditEvent) bool { return e.Resource == "events" })
+			requests := requestsSince(since)
 			allowed, summary := 0, harness.CountRequests(requests)
 			if reports {
 				allowed = int(time.Since(began)/interval) + 1
 			}
 			if len(requests) > allowed || summary["patch trainjobs/status"] != len(requests) {
 				t.Errorf("got requests %v, want at most %d status patches and no other requests", summary, allowed)
+			}
+
+			f.complete()
+			summary = harness.CountRequests(requestsSince(created))
+			t.Logf("requests from creation to completion: %v", summary)
+			for _, request := range []string{"list pods", "list jobs", "patch services", "get services", "patch jobsets", "delete jobsets"} {
+				if summary[request] > 0 {
+					t.Errorf("got %d %q requests, which only recovery needs", summary[request], request)
+				}
 			}
 		})
 	}

@@ -1,0 +1,411 @@
+package recovery
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"text/tabwriter"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/controller"
+	"github.com/trainjob/controller/test/cluster"
+	"github.com/trainjob/controller/test/harness"
+)
+
+// trainingTime is how long all ranks must run together after the event for training to finish.
+const trainingTime = 3 * time.Second
+
+// TestFailureTable applies each event to each runtime shape, with and without a backoffLimit. Without one, the JobSet must
+// behave exactly like a copy that has no TrainJob. With one, the TrainJob must restart only if necessary, and complete.
+//
+// By default, it runs a subset that covers every shape and every event in both modes. TRAINJOB_LONG runs all cells.
+func TestFailureTable(t *testing.T) {
+	t.Parallel()
+	since := env.AuditPosition(t)
+	var observed sync.Map // the namespaces of the TrainJobs without a backoffLimit
+	var withoutLimit, withLimit matrix
+	t.Cleanup(func() {
+		t.Logf("Without backoffLimit (same as the JobSet alone):\n%s", &withoutLimit)
+		t.Logf("With backoffLimit:\n%s", &withLimit)
+	})
+
+	t.Run("cells", func(t *testing.T) {
+		for _, s := range shapes {
+			for _, e := range harness.ShortOrLong(s.alwaysWithoutLimit, events) {
+				t.Run(fmt.Sprintf("%s,%s,no limit", s.name, e.name), func(t *testing.T) {
+					t.Parallel()
+					c := newCell(t, s, e)
+					observed.Store(c.namespace, true)
+					defer withoutLimit.record(c)
+					c.testWithoutLimit()
+				})
+			}
+			if s.rejectsLimit {
+				continue
+			}
+			for _, e := range harness.ShortOrLong(s.alwaysWithLimit, events) {
+				t.Run(fmt.Sprintf("%s,%s,limit", s.name, e.name), func(t *testing.T) {
+					t.Parallel()
+					c := newCell(t, s, e)
+					defer withLimit.record(c)
+					c.testWithLimit()
+				})
+			}
+		}
+	})
+
+	interventions := env.Audit(t, since, cluster.AuditFilter{
+		User:   harness.ControllerUser,
+		Writes: true,
+		Match: func(e cluster.AuditEvent) bool {
+			_, withoutLimit := observed.Load(e.Namespace)
+			return withoutLimit && e.Verb != "create" && e.Resource != "trainjobs" && e.Resource != "events"
+		},
+	})
+	if len(interventions) > 0 {
+		t.Errorf("the controller changed the objects of TrainJobs without a backoffLimit: %v", harness.CountRequests(interventions))
+	}
+}
+
+// cell runs one event against one TrainJob or JobSet.
+type cell struct {
+	fixture
+	shape shape
+	event *event
+	// victim is the pod that the event affected.
+	victim atomic.Pointer[corev1.Pod]
+	// explained is true once the TrainJob has named a stuck pod.
+	explained bool
+	// result summarizes the outcome for the matrix.
+	result string
+}
+
+func newCell(t *testing.T, s shape, e *event) *cell {
+	c := &cell{shape: s, event: e}
+	var b behavior
+	if e == rejected {
+		b.rejects = func(pod *corev1.Pod) bool {
+			return strings.HasPrefix(pod.Name, s.victimPrefix) && c.victim.CompareAndSwap(nil, pod)
+		}
+	}
+	c.fixture = newEmptyFixture(t, b)
+	return c
+}
+
+// newRuntime returns the shape's runtime without a default backoffLimit. jobSets is the number of JobSets that use it.
+func (c *cell) newRuntime(jobSets int) *trainer.ClusterTrainingRuntime {
+	runtime := bundledRuntime(c.t, c.shape.runtime, append([]runtimeOption{withoutRunPolicy}, c.shape.options...)...)
+	if c.event == nodeLost {
+		useDedicatedNodes(c.t, runtime, jobSets*(numRanks+1))
+		// TestLostNodeWithDefaultTimeouts uses the runtimes' own tolerations.
+		tolerateUnreachable(runtime, 0)
+	}
+	return runtime
+}
+
+func (c *cell) testWithLimit() {
+	t := c.t
+	c.createTrainJob(c.newRuntime(1), withBackoffLimit(3))
+	if c.event != rejected {
+		c.waitForAttempt(1)
+	}
+	c.injectEvent()
+	waited := false
+	c.train(func() bool { return c.status().CompletionTime != nil }, func(stuck *corev1.Pod) {
+		if c.shape.waitsForLostPod {
+			c.waitForExplanation(stuck)
+			unblock(stuck)
+			waited = true
+		}
+	})
+
+	status := c.waitForFinished(trainer.TrainJobComplete, "AllJobsCompleted")
+	victim := c.victim.Load()
+	c.result = "no restart"
+	if waited {
+		c.result += ", waits"
+	}
+	if c.event == finishedEarly || slices.Contains(c.shape.handledByJob, c.event) {
+		expectCounts(t, status, 0, 0)
+		return
+	}
+
+	var counted int32
+	if c.event.category == trainer.CategoryError {
+		counted = 1
+	}
+	var excluded []trainer.ExcludedNode
+	if c.event.category == trainer.CategoryNodeFault {
+		excluded = []trainer.ExcludedNode{{Name: victim.Spec.NodeName, Reason: c.event.reason}}
+		c.expectNodeAvoided(victim.Spec.NodeName)
+	}
+	expectCounts(t, status, 1, counted)
+	expectFailure(t, status, c.event.category, c.event.reason, victim)
+	if got := recoveryStatus(status).ExcludedNodes; !slices.Equal(got, excluded) {
+		t.Errorf("got excluded nodes %v, want %v", got, excluded)
+	}
+	if !t.Failed() {
+		c.waitForWarning(controller.EventRestarted, "attempt 2", victim.Name, c.event.reason)
+	}
+	c.result = fmt.Sprintf("restart: %s", c.event.category)
+}
+
+// expectNodeAvoided checks that only pods of the first attempt were bound to a node.
+func (f fixture) expectNodeAvoided(node string) {
+	f.t.Helper()
+	pods, _ := history.list(f.namespace)
+	for _, pod := range pods {
+		if attemptLabel(pod) > 1 && pod.Spec.NodeName == node {
+			f.t.Errorf("pod %s of attempt %d ran on the excluded node %s", pod.Name, attemptLabel(pod), node)
+		}
+	}
+}
+
+// outcome is what happened to a JobSet.
+type outcome struct {
+	state  string
+	reason string
+	// pods is the number of training pods that were created.
+	pods int
+	// blocked is true if the JobSet could not finish until a stuck pod was stopped by hand.
+	blocked bool
+}
+
+func (c *cell) testWithoutLimit() {
+	t := c.t
+	c.createTrainJob(c.newRuntime(2))
+	c.waitUntil("a JobSet", func() bool { return c.jobSet() != nil })
+	rendered := c.jobSet()
+
+	var want outcome
+	var twins sync.WaitGroup
+	defer twins.Wait()
+	twins.Go(func() {
+		t.Run("twin", func(t *testing.T) {
+			twin := newCell(t, c.shape, c.event)
+			js := &jobset.JobSet{ObjectMeta: metav1.ObjectMeta{Name: rendered.Name}, Spec: rendered.Spec}
+			_, err := env.JobSet.JobsetV1alpha2().JobSets(twin.namespace).Create(t.Context(), js, metav1.CreateOptions{})
+			must(t, err)
+			want = twin.runJobSet(func(*corev1.Pod) {})
+		})
+	})
+	if c.event != rejected {
+		c.waitForAttempt(1)
+	}
+	got := c.runJobSet(c.waitForExplanation)
+	twins.Wait()
+	if got != want {
+		t.Fatalf("got outcome %+v, but the same JobSet without a TrainJob has %+v", got, want)
+	}
+
+	state := trainer.TrainJobComplete
+	if got.state == string(jobset.JobSetFailed) {
+		state = trainer.TrainJobFailed
+	}
+	status := c.waitForFinished(state, got.reason)
+	if state == trainer.TrainJobFailed {
+		expectFailure(t, status, c.event.category, c.event.reason, c.victim.Load())
+	}
+	// Training is incomplete in the same cases in which a backoffLimit overrides the Job.
+	if c.shape.handledByJob != nil && !slices.Contains(c.shape.handledByJob, c.event) {
+		c.waitForWarning(controller.EventTrainingBlocked, c.victim.Load().Name)
+	}
+	c.result = fmt.Sprintf("%s, %d pods", state, got.pods)
+	if got.blocked {
+		c.result += ", waits"
+	}
+}
+
+// runJobSet injects the event and runs the JobSet until it finishes. It calls onStuck before it stops a stuck pod by hand.
+func (c *cell) runJobSet(onStuck func(*corev1.Pod)) outcome {
+	var o outcome
+	c.injectEvent()
+	finished := func() bool {
+		js := c.jobSet()
+		return js != nil && js.Status.TerminalState != ""
+	}
+	c.train(finished, func(stuck *corev1.Pod) {
+		onStuck(stuck)
+		unblock(stuck)
+		o.blocked = true
+	})
+
+	js := c.jobSet()
+	o.state = js.Status.TerminalState
+	o.reason = meta.FindStatusCondition(js.Status.Conditions, o.state).Reason
+	pods, _ := history.list(c.namespace)
+	for _, pod := range pods {
+		if !isInitializer(pod.Labels[jobset.ReplicatedJobNameKey]) {
+			o.pods++
+		}
+	}
+	return o
+}
+
+// injectEvent applies the event to the victim. It returns once the other rank has reacted.
+func (c *cell) injectEvent() {
+	if c.event == rejected {
+		c.waitUntil("the kubelet to reject a pod", func() bool { return c.victim.Load() != nil })
+		return
+	}
+	pods := c.waitForPods(numRanks)
+	victim, peer := pods[c.shape.victim], pods[1-c.shape.victim]
+	c.victim.Store(victim)
+
+	peerFails := c.shape.peerError != nil && c.event != nodeLost && c.event != finishedEarly
+	var peers sync.WaitGroup
+	if peerFails {
+		peers.Go(func() {
+			select {
+			case <-kubelet.worker(victim).exited:
+				time.Sleep(200 * time.Millisecond)
+				kubelet.exitContainer(peer, mainContainer, *c.shape.peerError)
+			case <-c.t.Context().Done():
+			}
+		})
+	}
+	c.event.inject(c.fixture, victim, c.event.exit)
+	peers.Wait()
+}
+
+// train finishes training whenever all ranks have run together for trainingTime, until done returns true. It calls
+// onStuck for a pod that Kubernetes will not stop by itself.
+func (c *cell) train(done func() bool, onStuck func(*corev1.Pod)) {
+	c.t.Helper()
+	var together []*corev1.Pod
+	var since time.Time
+	c.waitUntil("training to finish", func() bool {
+		if done() {
+			return true
+		}
+		pods := c.completeWorld()
+		switch {
+		case !slices.EqualFunc(pods, together, func(a, b *corev1.Pod) bool { return a.UID == b.UID }):
+			together, since = pods, time.Now()
+		case time.Since(since) > trainingTime:
+			finishTraining(pods)
+		}
+		for _, pod := range c.pods(isStuck) {
+			onStuck(pod)
+		}
+		return false
+	})
+}
+
+// completeWorld returns the training pods if every rank is either running or counted as succeeded, and nil otherwise.
+func (c *cell) completeWorld() []*corev1.Pod {
+	jobs, err := jobLister.Jobs(c.namespace).List(labels.Everything())
+	must(c.t, err)
+	pods := c.pods(isTraining)
+	ranks := 0
+	for _, job := range jobs {
+		if isInitializer(job.Labels[jobset.ReplicatedJobNameKey]) {
+			continue
+		}
+		if job.DeletionTimestamp != nil || hasJobCondition(job, batchv1.JobFailureTarget) {
+			return nil
+		}
+		ranks += int(job.Status.Succeeded)
+		for _, pod := range pods {
+			if metav1.IsControlledBy(pod, job) {
+				ranks++
+			}
+		}
+	}
+	if ranks != numRanks {
+		return nil
+	}
+	return pods
+}
+
+// isStuck reports whether a pod is lost, or another container has kept it running for as long after its main container ended.
+func isStuck(pod *corev1.Pod) bool {
+	if kubelet.isDisconnected(pod.Spec.NodeName) {
+		return isLost(pod, time.Now())
+	}
+	main, helper := containerStatus(pod, mainContainer), containerStatus(pod, helperContainer)
+	if helper == nil || !isRunning(*helper) || pod.DeletionTimestamp != nil {
+		return false
+	}
+	return main.State.Terminated != nil && time.Since(main.State.Terminated.FinishedAt.Time) > lostAfter
+}
+
+// unblock does what an administrator would do about a stuck pod: it repairs the node or stops the remaining container.
+func unblock(pod *corev1.Pod) {
+	if kubelet.isDisconnected(pod.Spec.NodeName) {
+		kubelet.reconnect(pod.Spec.NodeName)
+	} else {
+		kubelet.exitContainer(pod, helperContainer, exit{})
+	}
+}
+
+// waitForExplanation waits until the TrainJob names a stuck pod. If training has finished, the TrainJob must instead
+// complete, even though its JobSet cannot.
+func (c *cell) waitForExplanation(stuck *corev1.Pod) {
+	c.t.Helper()
+	job, err := jobLister.Jobs(c.namespace).Get(stuck.Labels[batchv1.JobNameLabel])
+	if err == nil && hasJobCondition(job, batchv1.JobSuccessCriteriaMet) {
+		c.waitFor("Complete", func(s *trainer.TrainJobStatus) bool { return s.State == trainer.TrainJobComplete })
+		return
+	}
+	// The Job deletes the remaining pods as soon as one of them has been unblocked.
+	if c.explained {
+		return
+	}
+	status := c.waitFor("status.blockedBy to name a stuck pod", func(s *trainer.TrainJobStatus) bool {
+		return s.BlockedBy != nil && s.BlockedBy.Kind == "Pod" && strings.Contains(s.Message, s.BlockedBy.Name)
+	})
+	if !slices.ContainsFunc(c.pods(isBroken), func(pod *corev1.Pod) bool { return pod.Name == status.BlockedBy.Name }) {
+		c.t.Errorf("got status.blockedBy %+v, want a pod that is stuck", status.BlockedBy)
+	}
+	c.waitForWarning(controller.EventTrainingBlocked, status.BlockedBy.Name)
+	c.explained = true
+}
+
+func isBroken(pod *corev1.Pod) bool { return !isTerminal(pod) && !isTraining(pod) }
+
+// matrix collects the results of the cells. It is safe for concurrent use.
+type matrix struct {
+	results sync.Map
+}
+
+func (m *matrix) record(c *cell) {
+	if c.t.Failed() {
+		c.result = "FAILED"
+	}
+	m.results.Store([2]string{c.shape.name, c.event.name}, c.result)
+}
+
+// String formats the matrix as a Markdown table with a row for each event.
+func (m *matrix) String() string {
+	var out strings.Builder
+	w := tabwriter.NewWriter(&out, 0, 0, 1, ' ', 0)
+	writeRow := func(first string, cell func(shape) any) {
+		fmt.Fprintf(w, "| %s\t", first)
+		for _, s := range shapes {
+			fmt.Fprintf(w, "| %s\t", cell(s))
+		}
+		fmt.Fprintln(w, "|")
+	}
+	writeRow("Event", func(s shape) any { return s.name })
+	writeRow("---", func(shape) any { return "---" })
+	for _, e := range events {
+		writeRow(e.name, func(s shape) any {
+			result, _ := m.results.LoadOrStore([2]string{s.name, e.name}, "")
+			return result
+		})
+	}
+	_ = w.Flush() // strings.Builder does not return errors
+	return out.String()
+}
