@@ -88,6 +88,40 @@ func (e *Env) ReleasePods(t *testing.T, namespace, job, replicatedJob string) {
 	}
 }
 
+// ExitPod makes the containers of a held pod exit with the given code.
+func (e *Env) ExitPod(t *testing.T, pod corev1.Pod, code int) {
+	t.Helper()
+	patch := fmt.Appendf(nil, `{"metadata":{"annotations":{%q:null,%q:"%d"}}}`, cluster.HoldAnnotation, cluster.ExitCodeAnnotation, code)
+	if _, err := e.Core.CoreV1().Pods(pod.Namespace).Patch(t.Context(), pod.Name, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// WithBackoffLimit makes the controller restart the runtime's TrainJobs as it does for the bundled runtimes: it sets a
+// default backoffLimit and disables the Jobs' own retries.
+func WithBackoffLimit(spec trainer.TrainingRuntimeSpec, limit int32) trainer.TrainingRuntimeSpec {
+	spec.RunPolicy = &trainer.RunPolicy{BackoffLimit: &limit}
+	for i := range spec.Template.Spec.ReplicatedJobs {
+		spec.Template.Spec.ReplicatedJobs[i].Template.Spec.BackoffLimit = new(int32(0))
+	}
+	return spec
+}
+
+// WaitForAttempt waits until the training pods of the given attempt have become ready.
+func (e *Env) WaitForAttempt(t *testing.T, namespace, name string, number int32) *trainer.TrainJob {
+	t.Helper()
+	var job *trainer.TrainJob
+	Eventually(t, 3*Timeout, func() string {
+		job = e.TrainJob(t, namespace, name)
+		if s := job.Status; s.State != trainer.TrainJobRunning || s.Attempt == nil || s.Attempt.Number != number {
+			return fmt.Sprintf("TrainJob %s is %s/%s (%s) after %d restarts, want attempt %d to be Running",
+				name, s.State, s.Reason, s.Message, s.Restarts, number)
+		}
+		return ""
+	})
+	return job
+}
+
 // ProvisionVolumes creates a PersistentVolume for every unbound claim until the test ends. The test cluster
 // has no provisioner.
 func (e *Env) ProvisionVolumes(t *testing.T) {

@@ -37,7 +37,9 @@ func TestWaitForPodsReady(t *testing.T) {
 	t.Run("TrainJob with unready pods is evicted and readmitted", testPodsReadyEviction)
 	t.Run("initializers count toward the timeout", testSlowInitializer)
 	t.Run("TrainJob that does not recover from a lost pod is evicted", testRecoveryTimeout)
-	t.Run("single-node MPI TrainJob is not evicted and releases the worker quota", testSingleNodeMPI)
+	t.Run("TrainJob with initializers is ready again after a restart", testPodsReadyAfterRestart)
+	t.Run("TrainJob whose backoff exceeds the timeout is evicted and readmitted", testBackoffExceedsTimeout)
+	t.Run("single-node MPI TrainJob is not evicted and releases only the worker quota, also after a restart", testSingleNodeMPI)
 }
 
 func testPodsReadyEviction(t *testing.T) {
@@ -111,6 +113,51 @@ func testRecoveryTimeout(t *testing.T) {
 	completeTrainJob(t, namespace, "a")
 }
 
+func testPodsReadyAfterRestart(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	createQueues(t, namespace, "spot")
+	env.NewRuntime(t, namespace, withCPU(restartable(builders.InitializerSpec()), "100m"))
+	createQueuedTrainJob(t, namespace, "a")
+	crashAttempt(t, namespace, 1)
+	env.WaitForAttempt(t, namespace, "a", 2)
+	expectStaysReady(t, namespace)
+	completeAfterRestarts(t, namespace, 1)
+}
+
+// The backoff after the third failure is 20 seconds.
+func testBackoffExceedsTimeout(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	createQueues(t, namespace, "spot")
+	env.NewRuntime(t, namespace, withCPU(restartable(builders.TorchSpec()), "1"))
+	createQueuedTrainJob(t, namespace, "a")
+	for attempt := int32(1); attempt <= 3; attempt++ {
+		env.WaitForAttempt(t, namespace, "a", attempt)
+		waitForWorkload(t, namespace, "a", "PodsReady")
+		crashAttempt(t, namespace, attempt)
+	}
+	waitForPodsReadyTimeout(t, namespace, "WaitForRecovery")
+	env.WaitForAttempt(t, namespace, "a", 4)
+	waitForWorkload(t, namespace, "a", "Admitted")
+	waitForRunningInPool(t, namespace, "a", "spot", 2)
+	completeAfterRestarts(t, namespace, 3)
+}
+
+// expectStaysReady waits until the Workload of TrainJob "a" is PodsReady, and checks that it outlasts the timeout.
+func expectStaysReady(t *testing.T, namespace string) {
+	t.Helper()
+	admitted := waitForWorkload(t, namespace, "a", "PodsReady")
+	harness.Consistently(t, harness.ShortOrLong(podsReadyTimeout+3*time.Second, 2*podsReadyTimeout), func() string {
+		w := getWorkload(t, namespace, "a")
+		// A slow startup can cause an eviction before the pods are ready, so count only later evictions.
+		if len(w.evictionReasons()) > len(admitted.evictionReasons()) || w.UID != admitted.UID || !w.isConditionTrue("PodsReady") {
+			return fmt.Sprintf("the Workload was evicted or replaced, or PodsReady is no longer True: %+v", w.Status.Conditions)
+		}
+		return ""
+	})
+}
+
 func podUIDs(pods []corev1.Pod) []string {
 	var all []string
 	for _, pod := range pods {
@@ -134,15 +181,11 @@ func testSingleNodeMPI(t *testing.T) {
 	job.Namespace = namespace
 	env.Create(t, job)
 	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, trainer.ReasonPodsReady, 2*harness.Timeout)
-	admitted := waitForWorkload(t, namespace, "a", "PodsReady")
-	harness.Consistently(t, harness.ShortOrLong(podsReadyTimeout+3*time.Second, 2*podsReadyTimeout), func() string {
-		w := getWorkload(t, namespace, "a")
-		// A slow startup can cause an eviction before the pods are ready, so count only later evictions.
-		if len(w.evictionReasons()) > len(admitted.evictionReasons()) || w.UID != admitted.UID || !w.isConditionTrue("PodsReady") {
-			return fmt.Sprintf("the Workload was evicted or replaced, or PodsReady is no longer True: %+v", w.Status.Conditions)
-		}
-		return ""
-	})
+	expectStaysReady(t, namespace)
+
+	env.ExitPod(t, env.ListActivePods(t, namespace, "a", "launcher")[0], 1)
+	env.WaitForAttempt(t, namespace, "a", 2)
+	expectStaysReady(t, namespace)
 	reclaimable := getWorkload(t, namespace, "a").Status.ReclaimablePods
 	if len(reclaimable) != 1 || reclaimable[0].Name != "node" || reclaimable[0].Count != 1 {
 		t.Errorf("got reclaimable pods %+v, want one worker", reclaimable)
