@@ -120,9 +120,6 @@ var frameworkExampleChecks = map[string]func(t *testing.T, namespace string){
 		})
 	},
 	"torch-distributed-preflight.yaml": func(t *testing.T, namespace string) { checkPreflightExample(t, namespace, "torch-preflight", 4) },
-	"torch-elastic-preflight.yaml": func(t *testing.T, namespace string) {
-		env.WaitForState(t, namespace, "torch-elastic-preflight", trainer.TrainJobComplete, "AllJobsCompleted", 2*harness.Timeout)
-	},
 	"torchtune-llama3.2-1b.yaml": func(t *testing.T, namespace string) {
 		checkTorchtuneExample(t, namespace, "torchtune-llama3-2-1b",
 			"tune run lora_finetune_single_device --config llama3_2/1B_qlora_single_device output_dir=")

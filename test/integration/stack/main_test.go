@@ -25,7 +25,6 @@ var env harness.Env
 func TestMain(m *testing.M) {
 	harness.SetParallelism(8)
 	os.Exit(harness.MainWithSetup(m, cluster.FullStack(), &env, func(ctx context.Context) error {
-		env.Flags = []string{"--preflight-quarantine=1h"}
 		return errors.Join(env.ServeLogs(ctx, fakeLog), env.StartController(ctx))
 	}))
 }

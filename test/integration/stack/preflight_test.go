@@ -1,11 +1,11 @@
 package stack
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -64,7 +64,12 @@ func terminatePreflight(t *testing.T, pod corev1.Pod, exitCode int32, outcome re
 	t.Helper()
 	exited := &corev1.Pod{Status: corev1.PodStatus{Phase: corev1.PodFailed}}
 	builders.Preflight(exitCode, string(outcome), reason, time.Now())(exited)
-	patch, err := json.Marshal(map[string]any{"status": exited.Status})
+	patchPodStatus(t, pod, exited.Status)
+}
+
+func patchPodStatus(t *testing.T, pod corev1.Pod, status corev1.PodStatus) {
+	t.Helper()
+	patch, err := json.Marshal(map[string]any{"status": status})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,33 +81,31 @@ func terminatePreflight(t *testing.T, pod corev1.Pod, exitCode int32, outcome re
 
 func TestPreflightFatalFailure(t *testing.T) {
 	t.Parallel()
-	for _, runtime := range []string{"torch-distributed-preflight", "torch-elastic-preflight"} {
-		t.Run(runtime, func(t *testing.T) {
-			t.Parallel()
-			namespace := env.Namespace(t)
-			env.NewRuntime(t, namespace, preflightRuntime(t, runtime))
-			env.NewTrainJob(t, namespace, "a", builders.Trainer(trainer.Trainer{NumNodes: new(int32(3))}))
-			bad := waitForBoundPods(t, namespace, "a", 3)["2"]
-			terminatePreflight(t, bad, 30, report.Fatal, "CUDADriverTooOld")
-			job := env.WaitForState(t, namespace, "a", trainer.TrainJobFailed, "CUDADriverTooOld", harness.Timeout)
-			if want := "Preflight failed on node " + bad.Spec.NodeName + ": check result"; job.Status.Message != want {
-				t.Errorf("status.message = %q, want %q", job.Status.Message, want)
-			}
-			if p := job.Status.Preflight; p == nil || p.Outcome != "Fatal" || len(p.Nodes) != 1 || p.Nodes[0] != bad.Spec.NodeName {
-				t.Errorf("unexpected status.preflight: %+v", p)
-			}
-			harness.Eventually(t, harness.Timeout, func() string {
-				events := env.Kubectl(t, "-n", namespace, "get", "events", "-o", "custom-columns=R:.reason,M:.message", "--no-headers")
-				if !strings.Contains(events, "rank 2 on node") {
-					return "expected an event that mentions rank 2, got:\n" + events
-				}
-				if js := env.GetJobSet(t, namespace, "a"); js != nil && trainjob.JobSetActive(js) {
-					return "the JobSet is still active"
-				}
-				return ""
-			})
-		})
+	namespace := env.Namespace(t)
+	env.NewRuntime(t, namespace, preflightRuntime(t, "torch-distributed-preflight"))
+	env.NewTrainJob(t, namespace, "a", builders.Trainer(trainer.Trainer{NumNodes: new(int32(3))}))
+	bad := waitForBoundPods(t, namespace, "a", 3)["2"]
+	terminatePreflight(t, bad, 30, report.Fatal, "CUDADriverTooOld")
+	job := env.WaitForState(t, namespace, "a", trainer.TrainJobFailed, "CUDADriverTooOld", harness.Timeout)
+	if message := job.Status.Message; !strings.Contains(message, bad.Spec.NodeName) || !strings.Contains(message, "check result") {
+		t.Errorf("status.message = %q, want the node and the result of the check", message)
 	}
+	if p := job.Status.Preflight; p == nil || p.Outcome != "Fatal" || len(p.Nodes) != 1 || p.Nodes[0] != bad.Spec.NodeName {
+		t.Errorf("unexpected status.preflight: %+v", p)
+	}
+	if job.Status.Restarts != 0 {
+		t.Errorf("got %d restarts, want 0", job.Status.Restarts)
+	}
+	harness.Eventually(t, harness.Timeout, func() string {
+		events := env.Kubectl(t, "-n", namespace, "get", "events", "-o", "custom-columns=R:.reason,M:.message", "--no-headers")
+		if !strings.Contains(events, "rank 2 on node") {
+			return "expected an event that mentions rank 2, got:\n" + events
+		}
+		if js := env.GetJobSet(t, namespace, "a"); js != nil && trainjob.JobSetActive(js) {
+			return "the JobSet is still active"
+		}
+		return ""
+	})
 }
 
 // waitForReplacementPod waits until a single-node TrainJob has a bound pod other than old.
@@ -120,50 +123,47 @@ func waitForReplacementPod(t *testing.T, old corev1.Pod) corev1.Pod {
 	return replacement
 }
 
-// The test is not parallel because it quarantines a cluster node that other tests use.
-func TestPreflightNodeQuarantine(t *testing.T) {
-	namespace := env.Namespace(t)
-	spec := preflightRuntime(t, "torch-distributed-preflight")
-	spec.Template.Spec.FailurePolicy.MaxRestarts = 1
-	env.NewRuntime(t, namespace, spec)
-	env.NewTrainJob(t, namespace, "a")
+func TestPreflightNodeExclusion(t *testing.T) {
+	t.Parallel()
+	for reason, fail := range map[string]func(*testing.T, corev1.Pod){
+		"GPULost": func(t *testing.T, pod corev1.Pod) { terminatePreflight(t, pod, 21, report.Reschedule, "GPULost") },
+		// The container runtime cannot start any GPU container on a node with a broken driver.
+		"StartError": func(t *testing.T, pod corev1.Pod) {
+			patchPodStatus(t, pod, corev1.PodStatus{Phase: corev1.PodFailed, InitContainerStatuses: []corev1.ContainerStatus{{
+				Name: trainer.ContainerPreflight,
+				State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{
+					ExitCode:   128,
+					Reason:     "StartError",
+					Message:    "failed to create containerd task: nvidia-container-cli: initialization error: nvml error: driver not loaded",
+					FinishedAt: metav1.Now(),
+				}},
+			}}})
+		},
+	} {
+		t.Run(reason, func(t *testing.T) {
+			t.Parallel()
+			namespace := env.Namespace(t)
+			env.NewRuntime(t, namespace, preflightRuntime(t, "torch-distributed-preflight"))
+			env.NewTrainJob(t, namespace, "a")
 
-	// Termination by a signal is not a check failure. It counts toward maxRestarts, but not toward the reschedule limit.
-	first := waitForBoundPods(t, namespace, "a", 1)["0"]
-	terminatePreflight(t, first, 143, "", "")
-	bad := waitForReplacementPod(t, first)
-	if p := env.TrainJob(t, namespace, "a").Status.Preflight; p != nil {
-		t.Errorf("got status.preflight %+v after the container was terminated by a signal, want none", p)
-	}
+			// Termination by a signal is not the result of a check. It is a counted failure, and excludes no node.
+			first := waitForBoundPods(t, namespace, "a", 1)["0"]
+			terminatePreflight(t, first, 143, "", "")
+			bad := waitForReplacementPod(t, first)
+			if p := env.TrainJob(t, namespace, "a").Status.Preflight; p != nil {
+				t.Errorf("got status.preflight %+v after the container was terminated by a signal, want none", p)
+			}
 
-	t.Cleanup(func() { // t.Context() is canceled before cleanup runs
-		ctx := context.WithoutCancel(t.Context())
-		if out, err := env.TryKubectl(ctx, "label", "node", bad.Spec.NodeName, trainer.LabelQuarantined+"-"); err != nil {
-			t.Errorf("failed to remove the quarantine label: %v\n%s", err, out)
-		}
-	})
-	terminatePreflight(t, bad, 21, report.Reschedule, "GPULost")
-	harness.Eventually(t, harness.Timeout, func() string {
-		node, err := env.Core.CoreV1().Nodes().Get(t.Context(), bad.Spec.NodeName, metav1.GetOptions{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if node.Labels[trainer.LabelQuarantinedBy] != namespace {
-			return "the node is not quarantined"
-		}
-		return ""
-	})
-	if moved := waitForReplacementPod(t, bad); moved.Spec.NodeName == bad.Spec.NodeName {
-		t.Errorf("the replacement pod was scheduled on quarantined node %s", bad.Spec.NodeName)
+			fail(t, bad)
+			if moved := waitForReplacementPod(t, bad); moved.Spec.NodeName == bad.Spec.NodeName {
+				t.Errorf("the replacement pod was scheduled on the excluded node %s", bad.Spec.NodeName)
+			}
+			status := env.TrainJob(t, namespace, "a").Status
+			want := []trainer.ExcludedNode{{Name: bad.Spec.NodeName, Reason: reason}}
+			if r := status.Recovery; status.Restarts != 2 || r == nil || r.CountedFailures != 1 || !slices.Equal(r.ExcludedNodes, want) {
+				t.Errorf("got %d restarts and status.recovery %+v, want 2 restarts, 1 counted failure and excluded nodes %v", status.Restarts, r, want)
+			}
+			waitForWarning(t, namespace, "NodeExcluded", bad.Spec.NodeName)
+		})
 	}
-	harness.Eventually(t, harness.Timeout, func() string {
-		if s := env.TrainJob(t, namespace, "a").Status; s.Restarts != 2 || s.Preflight == nil || s.Preflight.Reason != "GPULost" {
-			return fmt.Sprintf("got %d restarts and preflight status %+v, want 2 restarts and reason GPULost", s.Restarts, s.Preflight)
-		}
-		cm, err := env.Core.CoreV1().ConfigMaps(namespace).Get(t.Context(), "a-preflight", metav1.GetOptions{})
-		if err != nil || cm.Data["reschedules"] != "1" {
-			return fmt.Sprintf("got ConfigMap %v (error: %v), want a reschedule count of 1", cm, err)
-		}
-		return ""
-	})
 }

@@ -31,7 +31,7 @@ func TestPreflightGuide(t *testing.T) {
 		}
 	}
 
-	// The documented failure policies must fail the TrainJob after a fatal check.
+	// The documented runtime must fail the TrainJob after a fatal check.
 	runtime, err := env.Trainer.TrainerV1alpha1().TrainingRuntimes("preflight-demo").Get(t.Context(), "team-preflight", metav1.GetOptions{})
 	if err != nil {
 		t.Fatal(err)
