@@ -133,8 +133,8 @@ func TestPodFailure(t *testing.T) {
 	js := env.GetJobSet(t, namespace, "a")
 	end := meta.FindStatusCondition(js.Status.Conditions, string(jobset.JobSetFailed))
 	condition := meta.FindStatusCondition(failed.Status.Conditions, string(trainer.TrainJobFailed))
-	if end == nil || condition.Reason != end.Reason || !strings.HasPrefix(condition.Message, end.Message+". Cause: rank ") {
-		t.Errorf("got TrainJob condition %+v, want the reason and message from JobSet condition %+v followed by the failure cause",
+	if end == nil || condition.Reason != end.Reason || !strings.HasPrefix(condition.Message, "Rank ") || !strings.Contains(condition.Message, end.Message) {
+		t.Errorf("got TrainJob condition %+v, want the cause followed by the message of JobSet condition %+v, and its reason",
 			condition, end)
 	}
 	env.WaitForEvent(t, namespace, "a", "Warning/Failed")
