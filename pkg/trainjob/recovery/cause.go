@@ -179,6 +179,7 @@ func (a *attempt) compareFailures(x, y *trainer.Failure) int {
 		x.Time.Compare(y.Time.Time),
 		trueFirst(x.Pod == recorded, y.Pod == recorded),
 		cmp.Compare(x.Pod, y.Pod),
+		trueFirst(x.Reason == trainer.FailureNodeLost, y.Reason == trainer.FailureNodeLost), // The node has recovered since.
 		trueFirst(x.ExitCode != nil, y.ExitCode != nil), // The pod was still terminating when it was first seen.
 	)
 }
