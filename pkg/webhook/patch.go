@@ -23,6 +23,7 @@ type operation struct {
 func defaultingPatch(sent, defaulted *trainer.TrainJobSpec) []operation {
 	return slices.Concat(
 		fieldOperations("/spec/activeDeadlineSeconds", sent.ActiveDeadlineSeconds, defaulted.ActiveDeadlineSeconds),
+		fieldOperations("/spec/backoffLimit", sent.BackoffLimit, defaulted.BackoffLimit),
 		fieldOperations("/spec/progressDeadlineSeconds", sent.ProgressDeadlineSeconds, defaulted.ProgressDeadlineSeconds),
 		fieldOperations("/spec/ttlSecondsAfterFinished", sent.TTLSecondsAfterFinished, defaulted.TTLSecondsAfterFinished),
 		fieldOperations("/spec/managedBy", sent.ManagedBy, defaulted.ManagedBy),

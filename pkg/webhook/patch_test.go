@@ -63,12 +63,14 @@ func computeAndVerifyPatch(t *testing.T, oldSpec, sentSpec string) string {
 
 func TestDefaultingPatch(t *testing.T) {
 	cases := map[string]struct{ old, sent, want string }{
-		"no change":           {`{"trainer":{"args":["a"]}}`, `{"trainer":{"args":["a"]}}`, ``},
-		"field added":         {`{"trainer":{"image":"a"}}`, `{}`, `[{"op":"add","path":"/spec/trainer","value":{"image":"a"}}]`},
-		"progress deadline":   {`{"progressDeadlineSeconds":600}`, `{}`, `[{"op":"add","path":"/spec/progressDeadlineSeconds","value":600}]`},
-		"zero value added":    {`{"ttlSecondsAfterFinished":0}`, `{}`, `[{"op":"add","path":"/spec/ttlSecondsAfterFinished","value":0}]`},
-		"null value replaced": {`{"managedBy":"a"}`, `{"managedBy":null}`, `[{"op":"add","path":"/spec/managedBy","value":"a"}]`},
-		"field removed":       {`{"trainer":{}}`, `{"trainer":{"image":"a"}}`, `[{"op":"remove","path":"/spec/trainer/image"}]`},
+		"no change":             {`{"trainer":{"args":["a"]}}`, `{"trainer":{"args":["a"]}}`, ``},
+		"field added":           {`{"trainer":{"image":"a"}}`, `{}`, `[{"op":"add","path":"/spec/trainer","value":{"image":"a"}}]`},
+		"zero backoff limit":    {`{"backoffLimit":0}`, `{}`, `[{"op":"add","path":"/spec/backoffLimit","value":0}]`},
+		"changed backoff limit": {`{"backoffLimit":3}`, `{"backoffLimit":5}`, ``},
+		"progress deadline":     {`{"progressDeadlineSeconds":600}`, `{}`, `[{"op":"add","path":"/spec/progressDeadlineSeconds","value":600}]`},
+		"zero value added":      {`{"ttlSecondsAfterFinished":0}`, `{}`, `[{"op":"add","path":"/spec/ttlSecondsAfterFinished","value":0}]`},
+		"null value replaced":   {`{"managedBy":"a"}`, `{"managedBy":null}`, `[{"op":"add","path":"/spec/managedBy","value":"a"}]`},
+		"field removed":         {`{"trainer":{}}`, `{"trainer":{"image":"a"}}`, `[{"op":"remove","path":"/spec/trainer/image"}]`},
 		"unknown sibling field is preserved": {`{"initializer":{"model":{"storageUri":"/a"}}}`, `{"initializer":{"model":{"storageUri":"/b","new":1}}}`,
 			`[{"op":"add","path":"/spec/initializer/model/storageUri","value":"/a"}]`},
 		"list length changed": {`{"trainer":{"command":["a"]}}`, `{"trainer":{"command":["a","b"]}}`,

@@ -28,6 +28,10 @@ func DefaultTrainJob(old, job *trainer.TrainJob, now time.Time) []string {
 		restoreTimeLimit(&review, "ttlSecondsAfterFinished", old.Spec.TTLSecondsAfterFinished, &job.Spec.TTLSecondsAfterFinished)
 		restoreTimeLimit(&review, "activeDeadlineSeconds", old.Spec.ActiveDeadlineSeconds, &job.Spec.ActiveDeadlineSeconds)
 		restoreTimeLimit(&review, "progressDeadlineSeconds", old.Spec.ProgressDeadlineSeconds, &job.Spec.ProgressDeadlineSeconds)
+		if old.Spec.BackoffLimit != nil && job.Spec.BackoffLimit == nil {
+			job.Spec.BackoffLimit = ptr.To(*old.Spec.BackoffLimit)
+			review.warn(specPath.Child("backoffLimit"), "restored to %d, because the field cannot be removed", *old.Spec.BackoffLimit)
+		}
 	}
 	for i := range job.Spec.RuntimePatches {
 		patch := &job.Spec.RuntimePatches[i]

@@ -83,6 +83,11 @@ func TestDefaults(t *testing.T) {
 		"dropped deadline is restored": {
 			old: `spec: {activeDeadlineSeconds: 9223372036854775807}`, job: `spec: {}`, want: `spec: {activeDeadlineSeconds: 9223372036854775807}`,
 			warnings: []string{"spec.activeDeadlineSeconds: restored to 9223372036854775807, because the field is immutable"}},
+		"dropped backoff limit is restored": {
+			old: `spec: {backoffLimit: 0}`, job: `spec: {}`, want: `spec: {backoffLimit: 0}`,
+			warnings: []string{"spec.backoffLimit: restored to 0, because the field cannot be removed"}},
+		"backoff limit of a Kueue TrainJob can change": {
+			old: queued + `, spec: {backoffLimit: 3}}`, job: queued + `, spec: {backoffLimit: 0}}`, want: queued + `, spec: {backoffLimit: 0}}`},
 		"TTL and deadline in the status are not copied to the spec": {
 			old: `status: {lifecycle: {ttlSecondsAfterFinished: 5, activeDeadlineSeconds: 6}}`, job: `spec: {suspend: true}`,
 			want: `spec: {suspend: true}`},

@@ -4,11 +4,15 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
+func isElastic(spec *trainer.TrainingRuntimeSpec) bool {
+	return spec.MLPolicy != nil && spec.MLPolicy.Torch != nil && spec.MLPolicy.Torch.ElasticPolicy != nil
+}
+
 // warnAboutElasticHostNetwork warns that the elastic rendezvous might never start. With hostNetwork, torchrun compares the
 // endpoint with the Kubernetes node's hostname instead of the pod's. All pods of a Job have the same environment variables, so
 // the controller cannot set torchrun's is_host only for the pod with index 0.
 func (r *Review) warnAboutElasticHostNetwork(spec *trainer.TrainingRuntimeSpec) {
-	if spec.MLPolicy == nil || spec.MLPolicy.Torch == nil || spec.MLPolicy.Torch.ElasticPolicy == nil {
+	if !isElastic(spec) {
 		return
 	}
 	if rjob := findStep(&spec.Template.Spec, trainer.StepTrainer); rjob != nil && rjob.Template.Spec.Template.Spec.HostNetwork {

@@ -1,6 +1,7 @@
 package validation
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -572,11 +573,11 @@ func ruleSections() []struct {
 		warnings bool
 		cases    []ruleCase
 	}{
-		{"Creating a TrainJob", false, append(createRules(), deviceRules()...)},
+		{"Creating a TrainJob", false, slices.Concat(createRules(), deviceRules(), recoveryRules())},
 		{"Updating a TrainJob", false, updateRules()},
-		{"TrainJob warnings", true, append(trainJobWarningRules(), deviceWarningRules()...)},
-		{"Creating or updating a runtime", false, append(runtimeRules(), replicaRuntimeRules()...)},
-		{"Runtime warnings", true, runtimeWarningRules()},
+		{"TrainJob warnings", true, slices.Concat(trainJobWarningRules(), deviceWarningRules(), recoveryWarningRules())},
+		{"Creating or updating a runtime", false, slices.Concat(runtimeRules(), replicaRuntimeRules(), recoveryRuntimeRules())},
+		{"Runtime warnings", true, slices.Concat(runtimeWarningRules(), recoveryRuntimeWarningRules())},
 	}
 }
 

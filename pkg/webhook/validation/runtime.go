@@ -44,6 +44,7 @@ func ValidateRuntime(metadata *metav1.ObjectMeta, spec *trainer.TrainingRuntimeS
 		review.warnAboutTTL(specPath.Child("runPolicy"), policy.TTLSecondsAfterFinished)
 		review.warnAboutProgressDeadline(specPath.Child("runPolicy"), policy.ProgressDeadlineSeconds)
 		review.warnAboutDeadline(specPath.Child("runPolicy"), policy.ActiveDeadlineSeconds, &spec.Template.Spec)
+		review.warnAboutJobRetries(specPath.Child("runPolicy"), policy.BackoffLimit, spec)
 	}
 	return review.truncate()
 }

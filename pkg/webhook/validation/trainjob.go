@@ -58,7 +58,12 @@ func ValidateExternal(old, job *trainer.TrainJob) Review {
 	if old != nil {
 		return ValidateUpdate(old, job, nil)
 	}
-	return reviewSpec(job).truncate()
+	review := reviewSpec(job)
+	if limit := job.Spec.BackoffLimit; limit != nil {
+		review.warn(specPath.Child("backoffLimit"),
+			"%d has no effect, because this controller does not restart the TrainJobs of an external runtime; remove it", *limit)
+	}
+	return review.truncate()
 }
 
 // ValidateUnsupported validates a TrainJob whose runtime kind is neither built in nor in externalKinds.

@@ -65,6 +65,7 @@ func (r *Review) warnAboutConflicts(patches []trainer.RuntimePatch) {
 func (r *Review) warnAboutRenderedObjects(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime, objects *render.Objects) {
 	r.warnAboutIgnoredFields(job, &runtime.Spec, objects)
 	r.warnAboutElasticHostNetwork(&runtime.Spec)
+	r.warnAboutJobRetries(specPath, job.Spec.BackoffLimit, &runtime.Spec)
 	if runtime.Metadata.Labels[trainer.LabelSupport] == trainer.SupportDeprecated {
 		r.warn(runtimeNamePath, "%s is deprecated and will be removed (label %s); use another runtime for new TrainJobs",
 			describeRuntime(job), trainer.LabelSupport)

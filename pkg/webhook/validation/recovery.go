@@ -1,0 +1,46 @@
+package validation
+
+import (
+	"fmt"
+
+	batchv1 "k8s.io/api/batch/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+)
+
+// defaultJobBackoffLimit is the API server's default for a Job's backoffLimit.
+const defaultJobBackoffLimit = 6
+
+// warnAboutJobRetries warns about Jobs that retry failed pods before the controller counts a failure. limit is the backoffLimit
+// field under parent, or nil if it is not set.
+func (r *Review) warnAboutJobRetries(parent *field.Path, limit *int32, spec *trainer.TrainingRuntimeSpec) {
+	if limit == nil {
+		return
+	}
+	for _, rjob := range spec.Template.Spec.ReplicatedJobs {
+		// An elastic TrainJob continues to train while its Job replaces a failed pod.
+		if isElastic(spec) && rjob.Template.Labels[trainer.LabelAncestorStep] == trainer.StepTrainer {
+			continue
+		}
+		if retries := describeJobRetries(&rjob.Template.Spec); retries != "" {
+			r.warn(parent.Child("backoffLimit"), "replicatedJob %s retries failed pods within each attempt (%s), so the retries multiply; "+
+				"set backoffLimit to 0 in the runtime's Job template", rjob.Name, retries)
+		}
+	}
+}
+
+// describeJobRetries returns the setting that makes a Job retry failed pods, or "" if it does not retry them.
+func describeJobRetries(job *batchv1.JobSpec) string {
+	switch {
+	case job.BackoffLimit != nil && *job.BackoffLimit == 0:
+		return ""
+	case job.BackoffLimitPerIndex != nil && *job.BackoffLimitPerIndex == 0:
+		return ""
+	case job.BackoffLimitPerIndex != nil:
+		return fmt.Sprintf("backoffLimitPerIndex is %d", *job.BackoffLimitPerIndex)
+	case job.BackoffLimit != nil:
+		return fmt.Sprintf("its backoffLimit is %d", *job.BackoffLimit)
+	}
+	return fmt.Sprintf("its backoffLimit defaults to %d", defaultJobBackoffLimit)
+}

@@ -1,0 +1,183 @@
+package validation
+
+import (
+	"strings"
+	"testing"
+
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/builders"
+)
+
+const (
+	backoffLimitYAML = `spec: {backoffLimit: 5}`
+	attemptEnvYAML   = `spec: {trainer: {env: [{name: TRAINJOB_ATTEMPT, value: "1"}]}}`
+)
+
+func withDefaultBackoffLimit(spec *trainer.TrainingRuntimeSpec) {
+	spec.RunPolicy = &trainer.RunPolicy{BackoffLimit: new(int32(3))}
+}
+
+// withJobRetries sets backoffLimit and backoffLimitPerIndex of the trainer job.
+func withJobRetries(limit, perIndex *int32) specChange {
+	return func(spec *trainer.TrainingRuntimeSpec) {
+		job := &getReplicatedJob(spec, "node").Template.Spec
+		job.BackoffLimit = limit
+		job.BackoffLimitPerIndex = perIndex
+	}
+}
+
+var withoutJobRetries = withJobRetries(new(int32(0)), nil)
+
+func withFailurePolicy(spec *trainer.TrainingRuntimeSpec) {
+	spec.Template.Spec.FailurePolicy = &jobset.FailurePolicy{MaxRestarts: 3}
+}
+
+func withInheritedPreflight(spec *trainer.TrainingRuntimeSpec) {
+	withInitContainer(trainer.ContainerPreflight)(spec)
+	spec.Template.Annotations = map[string]string{trainer.AnnotationPreflightInherit: "true"}
+}
+
+// reviewWithoutJobRetries validates a new TrainJob for a runtime whose Job does not retry pods.
+func reviewWithoutJobRetries(job *trainer.TrainJob, changes ...specChange) Review {
+	return ValidateCreate(job, torch(append(changes, withoutJobRetries)...))
+}
+
+// recoveryRules returns the rules for new TrainJobs with a backoffLimit.
+func recoveryRules() []ruleCase {
+	on, job := reviewWithoutJobRetries, makeTrainJob(backoffLimitYAML)
+	return []ruleCase{
+		{
+			rule:       "backoffLimit is not combined with a failurePolicy",
+			controller: statusInvalid,
+			valid:      on(job),
+			violation:  on(job, withFailurePolicy),
+		},
+		{
+			rule:       "backoffLimit is not combined with volumeClaimPolicies",
+			controller: statusInvalid,
+			valid:      on(makeTrainJob(), withDataMount, withDataClaim),
+			violation:  on(job, withDataMount, withDataClaim),
+		},
+		{
+			rule:       "`TRAINJOB_ATTEMPT` is not set with a backoff limit",
+			controller: "the controller's value takes precedence",
+			valid:      on(makeTrainJob(attemptEnvYAML)),
+			violation:  on(makeTrainJob(attemptEnvYAML), withDefaultBackoffLimit),
+		},
+	}
+}
+
+// recoveryWarningRules returns the warnings for TrainJobs with a backoffLimit.
+func recoveryWarningRules() []ruleCase {
+	const external = `spec: {runtimeRef: {apiGroup: example.com, kind: Recipe}}`
+	update := func(layer string) Review {
+		return Review{Warnings: DefaultTrainJob(makeTrainJob(backoffLimitYAML), makeTrainJob(layer), now)}
+	}
+	return []ruleCase{
+		{
+			rule:       "a backoff limit dropped by a client is restored",
+			crd:        "allows removal",
+			controller: "enforces `status.lifecycle`",
+			valid:      update(`spec: {backoffLimit: 0}`),
+			violation:  update(`spec: {}`),
+		},
+		{
+			rule:       "the Jobs do not retry pods if backoffLimit is set",
+			controller: "the retries multiply",
+			valid:      reviewWithoutJobRetries(makeTrainJob(backoffLimitYAML)),
+			violation:  ValidateCreate(makeTrainJob(backoffLimitYAML), torch(withJobRetries(nil, nil))),
+		},
+		{
+			rule:       "backoffLimit is not set with an external runtime",
+			controller: "ignored",
+			valid:      ValidateExternal(nil, makeTrainJob(external)),
+			violation:  ValidateExternal(nil, makeTrainJob(external, backoffLimitYAML)),
+		},
+	}
+}
+
+func reviewTorchRuntime(changes ...specChange) Review {
+	return reviewRuntime("torch", applyChanges(builders.TorchSpec(), withoutJobRetries), changes...)
+}
+
+// recoveryRuntimeRules returns the rules for runtimes with a backoffLimit or preflight checks.
+func recoveryRuntimeRules() []ruleCase {
+	on := reviewTorchRuntime
+	return []ruleCase{
+		{
+			rule:       "runPolicy.backoffLimit is not combined with a failurePolicy",
+			controller: statusInvalid,
+			valid:      on(withFailurePolicy),
+			violation:  on(withFailurePolicy, withDefaultBackoffLimit),
+		},
+		{
+			rule:       "runPolicy.backoffLimit is not combined with volumeClaimPolicies",
+			controller: statusInvalid,
+			valid:      on(withDefaultBackoffLimit),
+			violation:  on(withDataMount, withDataClaim, withDefaultBackoffLimit),
+		},
+		{
+			rule:       "a runtime with preflight checks is not elastic",
+			controller: statusInvalid,
+			valid:      on(withDefaultBackoffLimit, withInheritedPreflight),
+			violation:  on(withDefaultBackoffLimit, withInheritedPreflight, withElasticNodes(2, 4)),
+		},
+	}
+}
+
+// recoveryRuntimeWarningRules returns the warnings for runtimes with a backoffLimit or preflight checks.
+func recoveryRuntimeWarningRules() []ruleCase {
+	on := reviewTorchRuntime
+	return []ruleCase{
+		{
+			rule:       "the Jobs do not retry pods if runPolicy.backoffLimit is set",
+			controller: "the retries multiply",
+			valid:      on(withDefaultBackoffLimit),
+			violation:  on(withDefaultBackoffLimit, withJobRetries(new(int32(2)), nil)),
+		},
+	}
+}
+
+func TestJobRetriesWarning(t *testing.T) {
+	zero, two := new(int32(0)), new(int32(2))
+	for name, tc := range map[string]struct {
+		changes []specChange
+		want    string // Empty if no warning is expected.
+	}{
+		"default":                     {changes: []specChange{withJobRetries(nil, nil)}, want: "its backoffLimit defaults to 6"},
+		"retries":                     {changes: []specChange{withJobRetries(two, nil)}, want: "its backoffLimit is 2"},
+		"retries per index":           {changes: []specChange{withJobRetries(nil, two)}, want: "backoffLimitPerIndex is 2"},
+		"no retries":                  {changes: []specChange{withJobRetries(zero, nil)}},
+		"no retries per index":        {changes: []specChange{withJobRetries(nil, zero)}},
+		"the lower limit applies":     {changes: []specChange{withJobRetries(zero, two)}},
+		"elastic trainer job":         {changes: []specChange{withJobRetries(nil, two), withElasticNodes(2, 4)}},
+		"other Job of an elastic one": {changes: []specChange{withElasticNodes(2, 4), withConcurrentJob("")}, want: "replicatedJob server"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			review := reviewTorchRuntime(append(tc.changes, withDefaultBackoffLimit)...)
+			if tc.want == "" {
+				expectValid(t, "runtime", review)
+			} else if got := messages(review); len(got) != 1 || !strings.Contains(got[0], tc.want) {
+				t.Errorf("got %q, want one warning that contains %q", got, tc.want)
+			}
+		})
+	}
+}
+
+// A TrainJob that was created without the webhook can conflict with its runtime. It must still accept updates.
+func TestUpdateWithBackoffLimitConflict(t *testing.T) {
+	const suspended = `spec: {suspend: true}`
+	for name, change := range map[string]string{
+		"raise the limit": `spec: {backoffLimit: 9}`,
+		"resume":          `spec: {suspend: false}`,
+		"add a patch":     podPatchYAML("node", `{nodeSelector: {zone: a}}`),
+		"add to a queue":  `metadata: {labels: {kueue.x-k8s.io/queue-name: q}}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			old, job := makeTrainJob(backoffLimitYAML, suspended), makeTrainJob(backoffLimitYAML, suspended, change)
+			expectValid(t, "update", ValidateUpdate(old, job, torch(withFailurePolicy)))
+		})
+	}
+}
