@@ -41,6 +41,7 @@ var differences = []intendedDifference{
 		"A TrainJob without a spec has no runtime and could never run."},
 	{[]string{"TrainJob"}, "rules",
 		"The TTL and deadline are immutable but may be omitted, because clients with older types drop them. " +
+			"The backoff limit cannot be added later, or changed after the TrainJob finishes. " +
 			"Only an elastic TrainJob can change its number of nodes, and only within its bounds."},
 	{[]string{"TrainJob.spec"}, "rules",
 		"As in Trainer's webhook, runtime patches can be added or removed only while suspended, " +
@@ -49,6 +50,8 @@ var differences = []intendedDifference{
 		"The rule moved to the top level, where it can allow the field to be omitted."},
 	{[]string{"TrainJob.spec.runtimePatches[].time", "TrainingRuntime.spec.*Time"}, "maxItems minItems pattern",
 		"The date-time format alone accepts lists and timestamps that Go cannot parse. One such object breaks listing for its kind."},
+	{[]string{"TrainJob.spec.backoffLimit"}, "new",
+		"Lets the controller restart a TrainJob, without counting disruptions as failures."},
 	{[]string{"TrainJob.spec.progressDeadlineSeconds"}, "new",
 		"Restarts or fails TrainJobs whose training has stalled."},
 	{[]string{"TrainJob.spec.ttlSecondsAfterFinished"}, "new",
@@ -97,10 +100,10 @@ var differences = []intendedDifference{
 	{[]string{"TrainJob.status.jobsStatus"}, "maxItems",
 		"Exceeding the limit would block all status updates, including the terminal condition."},
 	{[]string{"TrainJob.status.*"}, "new",
-		"State, reason, message, timestamps, node count, runtime snapshot and enforced time limits."},
+		"State, reason, message, timestamps, node count, runtime snapshot, failures, restarts and enforced limits."},
 
 	{[]string{"TrainingRuntime.spec.runPolicy"}, "new",
-		"Default time limits for TrainJobs that do not set their own. Trainer is discussing this for a later version."},
+		"Default time limits and backoff limit for TrainJobs that do not set their own. Trainer is discussing this for a later version."},
 	{[]string{"TrainingRuntime.spec"}, "rules",
 		"Requires one trainer job, one replica per initializer, and a subdomain that is a valid Service name. Otherwise no TrainJob could run."},
 	{[]string{"TrainingRuntime.spec.mlPolicy.flux.numProcPerNode"}, "min rules",

@@ -85,6 +85,8 @@ var trainJobRules = map[string]rule{
 		`spec: {activeDeadlineSeconds: 9223372036854775807}`, `spec: {activeDeadlineSeconds: -5}`, "spec.activeDeadlineSeconds"},
 	"progress deadline must be at least 30 seconds": {
 		`spec: {progressDeadlineSeconds: 30}`, `spec: {progressDeadlineSeconds: 29}`, "spec.progressDeadlineSeconds"},
+	"backoffLimit must not be negative": {
+		`spec: {backoffLimit: 0}`, `spec: {backoffLimit: -1}`, "spec.backoffLimit"},
 	"progress deadline must fit in int32": {
 		`spec: {progressDeadlineSeconds: 2147483647}`, `spec: {progressDeadlineSeconds: 2147483648}`, "spec.progressDeadlineSeconds"},
 	"numProcPerNode must be positive": {

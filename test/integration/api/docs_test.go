@@ -33,7 +33,7 @@ var yamlChecksByPage = map[string][]func(t *testing.T, block string){
 	"tasks/frameworks.md":  slices.Repeat([]func(*testing.T, string){expectTrainJobAccepted}, 7), // also run by test/integration/clients
 	"tasks/patches.md":     {expectTrainJobAccepted},
 	"tasks/progress.md":    {expectKustomizationApplies(baseKustomization, "--progress-server")},
-	"tasks/recovery.md":    {expectTrainJobAccepted},
+	"tasks/recovery.md":    {expectTrainJobAccepted, expectTrainJobAccepted},
 
 	"admin/deployment.md": {
 		expectKustomizationApplies("", "REGISTRY/trainjob-controller:"),
@@ -46,7 +46,7 @@ var yamlChecksByPage = map[string][]func(t *testing.T, block string){
 	},
 	"admin/platforms.md":      {expectAcceptedWithBase(trainJobs, baseJob)},
 	"admin/webhook.md":        {expectWebhooksAnnotated},
-	"admin/preflight.md":      {expectKustomizationApplies("", "--preflight-quarantine")},
+	"admin/preflight.md":      {expectKustomizationApplies("", "REGISTRY/preflight:")},
 	"admin/scheduling.md":     slices.Repeat([]func(*testing.T, string){expectAcceptedWithBase(clusterRuntimes, baseRuntime)}, 3),
 	"admin/history-access.md": {expectKustomizationApplies("", "oauth2-proxy")},
 	"admin/external-runtimes.md": {

@@ -68,6 +68,7 @@ spec:
   ttlSecondsAfterFinished: 0
   activeDeadlineSeconds: 10
   progressDeadlineSeconds: 30
+  backoffLimit: 3
   initializer: {dataset: {storageUri: "hf://d", env: [{name: A, value: ""}], secretRef: {name: s}}, model: {storageUri: "hf://m"}}
   trainer:
     image: i

@@ -128,6 +128,32 @@ var immutableFieldTests = map[string]immutableFieldTest{
 		allowed:  []string{`spec: {progressDeadlineSeconds: 60}`, `spec: {progressDeadlineSeconds: null}`},
 		rejected: []string{`spec: {progressDeadlineSeconds: 61}`, `spec: {progressDeadlineSeconds: 30}`},
 		wantErr:  "spec.progressDeadlineSeconds"},
+	"backoffLimit": {
+		job:      `spec: {backoffLimit: 3}`,
+		allowed:  []string{`spec: {backoffLimit: 50}`, `spec: {backoffLimit: 0}`, `spec: {backoffLimit: null}`},
+		rejected: []string{`spec: {backoffLimit: -1}`},
+		wantErr:  "spec.backoffLimit"},
+	"absent backoffLimit before the first sync": {
+		rejected: []string{`spec: {backoffLimit: 3}`},
+		wantErr:  "spec.backoffLimit cannot be added"},
+	"absent backoffLimit": {
+		status:   `status: {lifecycle: {activeDeadlineSeconds: 60}}`,
+		rejected: []string{`spec: {backoffLimit: 3}`, `spec: {backoffLimit: 0}`},
+		wantErr:  "spec.backoffLimit cannot be added"},
+	"backoffLimit from the runtime": {
+		status:  `status: {lifecycle: {backoffLimit: 0}}`,
+		allowed: []string{`spec: {backoffLimit: 0}`, `spec: {backoffLimit: 50}`}},
+	"backoffLimit of a finished TrainJob": {
+		job:      `spec: {backoffLimit: 3}`,
+		status:   finishedStatus,
+		allowed:  []string{`spec: {backoffLimit: 3}`, `spec: {backoffLimit: null}`},
+		rejected: []string{`spec: {backoffLimit: 4}`, `spec: {backoffLimit: 0}`},
+		wantErr:  "spec.backoffLimit cannot be changed after the TrainJob has finished"},
+	"backoffLimit of a finished TrainJob, dropped by an old client": {
+		status:   `status: {completionTime: "2026-01-01T00:00:00Z", lifecycle: {backoffLimit: 3}}`,
+		allowed:  []string{`spec: {backoffLimit: 3}`},
+		rejected: []string{`spec: {backoffLimit: 4}`},
+		wantErr:  "spec.backoffLimit cannot be changed after the TrainJob has finished"},
 	"absent progressDeadlineSeconds": {
 		job:      ``,
 		allowed:  []string{`spec: {progressDeadlineSeconds: null}`},

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/builders"
@@ -32,6 +33,12 @@ func TestKubectlErrors(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, builders.TorchSpec())
+	restarting := builders.TorchSpec()
+	restarting.Template.Spec.FailurePolicy = &jobset.FailurePolicy{MaxRestarts: 3}
+	runtime := &trainer.TrainingRuntime{ObjectMeta: metav1.ObjectMeta{Name: "restarting"}, Spec: restarting}
+	if _, err := env.Trainer.TrainerV1alpha1().TrainingRuntimes(namespace).Create(t.Context(), runtime, metav1.CreateOptions{}); err != nil {
+		t.Fatal(err)
+	}
 	cases := map[string]struct {
 		yaml string
 		want []string // Substrings of kubectl's output.
@@ -56,6 +63,10 @@ func TestKubectlErrors(t *testing.T) {
 		"reserved environment variable": {
 			jobYAML(namespace, "a", "  trainer: {env: [{name: PET_NNODES, value: '7'}]}\n"),
 			[]string{`The TrainJob "a" is invalid`, "spec.trainer.env[0]", "PET_NNODES"},
+		},
+		"backoffLimit with a failurePolicy": {
+			strings.Replace(jobYAML(namespace, "a", "  backoffLimit: 7\n"), "name: torch", "name: restarting", 1),
+			[]string{`The TrainJob "a" is invalid`, "spec.backoffLimit", "7", "failurePolicy", "remove"},
 		},
 		"pod names too long": {
 			jobYAML(namespace, longName, "  trainer: {numNodes: 1000}\n"),

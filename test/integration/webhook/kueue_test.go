@@ -58,6 +58,30 @@ func waitForPods(t *testing.T, namespace string, wantAdmitted bool) {
 	})
 }
 
+func TestBackoffLimitSurvivesKueueUpdates(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	env.NewRuntime(t, namespace, runtimeWithHeldPods())
+	if out, err := apply(t, jobYAML(namespace, "a", "  backoffLimit: 3\n")); err != nil {
+		t.Fatalf("failed to create the TrainJob: %v\n%s", err, out)
+	}
+	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, trainer.ReasonPodsReady, harness.Timeout)
+
+	for _, limit := range []int32{50, 0} {
+		env.Kubectl(t, "patch", "trainjob", "a", "-n", namespace, "--type=merge", "-p", fmt.Sprintf(`{"spec":{"backoffLimit":%d}}`, limit))
+		env.UpdateAsKueue(t, namespace, "a", func(map[string]any) {})
+		if got := ptr.Deref(env.TrainJob(t, namespace, "a").Spec.BackoffLimit, -1); got != limit {
+			t.Errorf("got spec.backoffLimit %d after Kueue's update, want %d", got, limit)
+		}
+		harness.Eventually(t, harness.Timeout, func() string {
+			if got := ptr.Deref(env.TrainJob(t, namespace, "a").Status.Lifecycle.BackoffLimit, -1); got != limit {
+				return fmt.Sprintf("got status.lifecycle.backoffLimit %d, want %d", got, limit)
+			}
+			return ""
+		})
+	}
+}
+
 func TestKueueAdmissionAndEviction(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
