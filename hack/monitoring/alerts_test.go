@@ -136,14 +136,19 @@ var alertCases = map[string]struct {
 	"TrainJobsBlocked": {
 		notFiring: `Coldest_pending_trainjob_age_seconds{J,reason="WaitingForRuntime"} 0+60x25 0x35
 			Coldest_pending_trainjob_age_seconds{J,reason="WaitingForPods"} 0+60x60
+			Coldest_pending_trainjob_age_seconds{J,reason="Restarting"} 3600+60x60
 			Coldest_pending_trainjob_age_seconds{J,reason="CreationFailed"} 0x40 9000x3 0x16`,
 		firing:  `Coldest_pending_trainjob_age_seconds{J,reason="WaitingForRuntime"} 0+60x60`,
 		summary: "TrainJobs are blocked: WaitingForRuntime",
 	},
 	"TrainJobsWaitingForPods": {
-		notFiring: `Coldest_pending_trainjob_age_seconds{J,reason="WaitingForPods"} 0+60x60`,
-		firing:    `Coldest_pending_trainjob_age_seconds{J,reason="WaitingForPods"} 20000+60x60`,
-		summary:   "A TrainJob has been waiting for pods for more than 6 hours",
+		notFiring: `Coldest_pending_trainjob_age_seconds{J,reason="WaitingForPods"} 0+60x60
+			Coldest_pending_trainjob_age_seconds{J,reason="Restarting"} 0+60x60`,
+		extraFiring: map[string]string{
+			`Coldest_pending_trainjob_age_seconds{J,reason="Restarting"} 20000+60x60`: "A TrainJob has been waiting for pods for more than 6 hours",
+		},
+		firing:  `Coldest_pending_trainjob_age_seconds{J,reason="WaitingForPods"} 20000+60x60`,
+		summary: "A TrainJob has been waiting for pods for more than 6 hours",
 	},
 	"TrainJobStartLatencyHigh": {
 		notFiring: `Ctrainjob_time_to_start_seconds_bucket{J,queued="false",le="10"} 0+60x60
@@ -156,11 +161,29 @@ var alertCases = map[string]struct {
 			Ctrainjob_time_to_start_seconds_bucket{J,queued="false",le="+Inf"} 0+100x60`,
 		summary: "JobSet creation for new TrainJobs is slow",
 	},
+	"TrainJobNodeFaults": {
+		notFiring: `Cnode_faults_total{J,node="a"} 0x60`,
+		extraFiring: map[string]string{
+			`Cnode_faults_total{J,node="a"} 1x60
+			Cnode_faults_total{J,node="b"} 1x50 2x10`: "TrainJob pods cannot run on node b",
+		},
+		firing:  `Cnode_faults_total{J,node="a"} _x40 1x20`,
+		summary: "TrainJob pods cannot run on node a",
+	},
+	"TrainJobsFrequentlyDisrupted": {
+		notFiring: `Crestarts_total{J,cause="Disruption"} 0+1x60
+			Crestarts_total{J,cause="Error"} 0+100x60
+			Ctrainjobs{J,state="Running"} 100x60`,
+		firing: `Crestarts_total{J,cause="Disruption"} 0+1x60
+			Ctrainjobs{J,state="Running"} 5x60
+			Ctrainjobs{J,state="Complete"} 1000x60`,
+		summary: "Disruptions frequently restart TrainJobs",
+	},
 	"TrainJobsStalled": {
 		notFiring: `Ctrainjobs_stalled{J,reason="NoProgress"} 0x20 1x8 0x20 2x8
-			Ctrainjobs_stalled{J,reason="NodeLost"} 0x60`,
-		firing:  `Ctrainjobs_stalled{J,reason="NodeLost"} 0x20 1x40`,
-		summary: "TrainJobs are stalled: NodeLost",
+			Ctrainjobs_stalled{J,reason="PodsNotReady"} 0x60`,
+		firing:  `Ctrainjobs_stalled{J,reason="PodsNotReady"} 0x20 1x40`,
+		summary: "TrainJobs are stalled: PodsNotReady",
 	},
 	"TrainJobHangDetectionUnavailable": {
 		notFiring: `Cprogress_probe_success{J,instance="a"} 1x20 0x5 1x20 0x5 1x10`,
