@@ -14,6 +14,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render"
+	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // patchField is a value nested in spec.runtimePatches, together with its field path and the replicated job it applies to.
@@ -102,7 +103,7 @@ func validatePatches(job *trainer.TrainJob) field.ErrorList {
 // containerItemKey identifies an environment variable or a mount of a container.
 type containerItemKey struct{ rjob, container, key string }
 
-// validateReservedEnv rejects environment variables that the framework would override.
+// validateReservedEnv rejects environment variables that the framework or the controller would override.
 func validateReservedEnv(job *trainer.TrainJob, objects *render.Objects) field.ErrorList {
 	reserved := sets.New[containerItemKey]()
 	for _, addition := range objects.Injected {
@@ -110,12 +111,17 @@ func validateReservedEnv(job *trainer.TrainJob, objects *render.Objects) field.E
 			reserved.Insert(containerItemKey{rjob: addition.ReplicatedJob, container: addition.Container, key: env.Name})
 		}
 	}
+	setsAttempt := trainjob.IsSingleAttempt(objects.JobSet)
 	var errs field.ErrorList
 	check := func(rjob, container string, envs []corev1.EnvVar, path *field.Path) {
 		for i, env := range envs {
-			if reserved.Has(containerItemKey{rjob: rjob, container: container, key: env.Name}) {
-				errs = append(errs, field.Forbidden(path.Child("env").Index(i).Child("name"),
-					env.Name+" is reserved for the runtime's framework and may not be set"))
+			namePath := path.Child("env").Index(i).Child("name")
+			switch {
+			case reserved.Has(containerItemKey{rjob: rjob, container: container, key: env.Name}):
+				errs = append(errs, field.Forbidden(namePath, env.Name+" is reserved for the runtime's framework and may not be set"))
+			case setsAttempt && container == trainer.ContainerNode && env.Name == trainer.EnvAttempt:
+				errs = append(errs, field.Forbidden(namePath,
+					env.Name+" is set by the controller, because the TrainJob has a backoff limit: remove or rename it"))
 			}
 		}
 	}

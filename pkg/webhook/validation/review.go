@@ -2,6 +2,7 @@ package validation
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -76,6 +77,6 @@ func notFoundf(path *field.Path, value, format string, args ...any) *field.Error
 
 // isRuntimeError reports whether an error is about a field of the runtime rather than the TrainJob.
 func isRuntimeError(err *field.Error) bool {
-	return strings.HasPrefix(err.Field, "spec.template") || strings.HasPrefix(err.Field, "spec.mlPolicy") ||
-		strings.HasPrefix(err.Field, "spec.podGroupPolicy") || strings.HasPrefix(err.Field, "spec.scheduling")
+	fields := []string{"spec.template", "spec.mlPolicy", "spec.podGroupPolicy", "spec.scheduling", "spec.runPolicy"}
+	return slices.ContainsFunc(fields, func(prefix string) bool { return strings.HasPrefix(err.Field, prefix) })
 }
