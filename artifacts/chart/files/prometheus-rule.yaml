@@ -18,7 +18,7 @@ spec:
         severity: critical
       annotations:
         summary: 'The TrainJob controller is down'
-        description: 'No replica is reachable. Running TrainJobs continue, but new ones do not start, status is not updated, and deadlines are not enforced.'
+        description: 'No replica is reachable. Running TrainJobs continue, but new ones do not start, failed ones do not restart, status is not updated, and deadlines are not enforced.'
         runbook_url: https://github.com/trainjob/controller/blob/main/docs/troubleshooting/alerts.md#trainjobcontrollerdown
     - alert: TrainJobControllerReplicaDown
       expr: |-
@@ -173,7 +173,7 @@ spec:
     rules:
     - alert: TrainJobsBlocked
       expr: |-
-        max by (reason) (trainjob_controller_oldest_pending_trainjob_age_seconds{job="trainjob-controller",reason!~"WaitingForPods|ExternalRuntime"}) > 1800
+        max by (reason) (trainjob_controller_oldest_pending_trainjob_age_seconds{job="trainjob-controller",reason!~"WaitingForPods|Restarting|ExternalRuntime"}) > 1800
       for: 5m
       labels:
         severity: warning
@@ -183,7 +183,7 @@ spec:
         runbook_url: https://github.com/trainjob/controller/blob/main/docs/troubleshooting/alerts.md#trainjobsblocked
     - alert: TrainJobsWaitingForPods
       expr: |-
-        max by (reason) (trainjob_controller_oldest_pending_trainjob_age_seconds{job="trainjob-controller",reason="WaitingForPods"}) > 6 * 3600
+        max by (reason) (trainjob_controller_oldest_pending_trainjob_age_seconds{job="trainjob-controller",reason=~"WaitingForPods|Restarting"}) > 6 * 3600
       labels:
         severity: info
       annotations:
@@ -200,6 +200,31 @@ spec:
         summary: 'JobSet creation for new TrainJobs is slow'
         description: 'The median time from TrainJob creation to JobSet creation is {{ $value | humanizeDuration }}, excluding TrainJobs that were suspended.'
         runbook_url: https://github.com/trainjob/controller/blob/main/docs/troubleshooting/alerts.md#trainjobstartlatencyhigh
+    # The series of a node appears with its first fault, which increase() misses.
+    - alert: TrainJobNodeFaults
+      expr: |-
+        sum by (node) (
+          (trainjob_controller_node_faults_total{job="trainjob-controller"} unless trainjob_controller_node_faults_total{job="trainjob-controller"} offset 30m)
+            or increase(trainjob_controller_node_faults_total{job="trainjob-controller"}[30m])
+        ) > 0
+      labels:
+        severity: warning
+      annotations:
+        summary: 'TrainJob pods cannot run on node {{ $labels.node }}'
+        description: 'A TrainJob restarted in the last 30 minutes because of a fault on this node. That TrainJob avoids the node, but other pods can still be scheduled to it.'
+        runbook_url: https://github.com/trainjob/controller/blob/main/docs/troubleshooting/alerts.md#trainjobnodefaults
+    # Disruptions do not count toward backoffLimit, so they can restart a TrainJob indefinitely without failing it.
+    - alert: TrainJobsFrequentlyDisrupted
+      expr: |-
+        sum(increase(trainjob_controller_restarts_total{job="trainjob-controller",cause="Disruption"}[30m]))
+          / clamp_min(sum(avg_over_time(trainjob_controller_trainjobs{job="trainjob-controller",state=~"Pending|Running"}[30m])), 1) > 2
+      for: 15m
+      labels:
+        severity: warning
+      annotations:
+        summary: 'Disruptions frequently restart TrainJobs'
+        description: 'Evictions, preemptions or lost nodes caused {{ $value | humanize }} restarts per active TrainJob in the last 30 minutes.'
+        runbook_url: https://github.com/trainjob/controller/blob/main/docs/troubleshooting/alerts.md#trainjobsfrequentlydisrupted
     # A progress deadline ends a stalled attempt, so this alert mostly fires for TrainJobs that have none.
     - alert: TrainJobsStalled
       expr: |-

@@ -262,7 +262,7 @@ spec:
                   rule: '!has(self.coscheduling) || !has(self.volcano)'
               runPolicy:
                 description: |-
-                  runPolicy provides default time limits for TrainJobs. They are copied to a TrainJob's
+                  runPolicy provides default limits for TrainJobs. They are copied to a TrainJob's
                   status.lifecycle when its runtime snapshot is first created, so later changes do not affect existing TrainJobs.
                 properties:
                   activeDeadlineSeconds:
@@ -270,6 +270,14 @@ spec:
                       spec.activeDeadlineSeconds.
                     format: int64
                     minimum: 1
+                    type: integer
+                  backoffLimit:
+                    description: |-
+                      backoffLimit is the default for a TrainJob's spec.backoffLimit. It cannot be combined with a failurePolicy or
+                      volumeClaimPolicies in the template.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
                     type: integer
                   progressDeadlineSeconds:
                     description: progressDeadlineSeconds is the default for a TrainJob's

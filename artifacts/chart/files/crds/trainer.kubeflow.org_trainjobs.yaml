@@ -88,6 +88,17 @@ spec:
                 format: int64
                 minimum: 1
                 type: integer
+              backoffLimit:
+                description: |-
+                  backoffLimit is the number of counted failures after which the controller restarts all pods. The next counted failure
+                  fails the TrainJob. Disruptions, such as evictions and lost nodes, cause a restart but are not counted. Defaults to
+                  the value in the runtime's runPolicy; if neither is set, only the runtime's Job and JobSet policies apply. If a limit
+                  is in effect, it can be changed until the TrainJob finishes, but it cannot be added or removed. It cannot be combined
+                  with a JobSet failurePolicy or volumeClaimPolicies.
+                format: int32
+                maximum: 2147483647
+                minimum: 0
+                type: integer
               initializer:
                 description: initializer configures the steps that download the dataset
                   and the model. The field is immutable.
@@ -591,7 +602,7 @@ spec:
               progressDeadlineSeconds:
                 description: |-
                   progressDeadlineSeconds is how long training may be stalled before the controller terminates the current attempt.
-                  The runtime's failure policy then restarts or fails the TrainJob. Training is stalled if its pods are
+                  With a backoffLimit, this is a counted failure; otherwise the TrainJob fails. Training is stalled if its pods are
                   no longer ready, or if it has stopped reporting progress. Defaults to the value in the runtime's runPolicy;
                   if neither is set, a stalled TrainJob is not stopped. The field is immutable.
                 format: int32
@@ -3808,32 +3819,32 @@ spec:
                   attempt describes the current attempt. It is set when the training pods first become ready, and cleared
                   when they finish, are restarted or are suspended.
                 properties:
+                  number:
+                    description: number is the number of the attempt, starting at
+                      1.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 1
+                    type: integer
                   readyTime:
                     description: readyTime is when the training pods first became
                       ready.
                     format: date-time
                     type: string
-                  restarts:
-                    description: restarts is the JobSet's restart count when the pods
-                      were created.
-                    format: int32
-                    maximum: 2147483647
-                    minimum: 0
-                    type: integer
                 required:
+                - number
                 - readyTime
-                - restarts
                 type: object
               blockedBy:
                 description: |-
-                  blockedBy identifies the object that prevents the pods from starting or from communicating with each other.
+                  blockedBy identifies the object that prevents the pods from starting, communicating or finishing.
                   Unlike an Event, it does not expire. It is cleared once the problem is resolved. If the TrainJob fails, the
                   last value is retained.
                 properties:
                   kind:
                     description: |-
                       kind is the kind of the object: a JobSet that cannot create its Jobs, a Job that cannot create its
-                      pods, a Pod that cannot become ready, or a Service that belongs to another JobSet.
+                      pods, a Pod that cannot become ready or finish, or a Service that belongs to another JobSet.
                     enum:
                     - JobSet
                     - Job
@@ -3964,6 +3975,10 @@ spec:
                 description: elastic holds the scaling bounds and status. It is set
                   only for an elastic TrainJob.
                 properties:
+                  lastScaleDownTime:
+                    description: lastScaleDownTime is when status.nodes last decreased.
+                    format: date-time
+                    type: string
                   maxNodes:
                     description: maxNodes is the maximum value of spec.trainer.numNodes.
                     format: int32
@@ -4066,12 +4081,23 @@ spec:
                   attempt. It is retained after the pods are deleted.
                 properties:
                   attempt:
-                    description: attempt is the JobSet's restart count when the pod
-                      was created. It is 0 for the first attempt.
+                    description: attempt is the number of the attempt in which the
+                      failure occurred, starting at 1.
                     format: int32
                     maximum: 2147483647
-                    minimum: 0
+                    minimum: 1
                     type: integer
+                  category:
+                    description: category classifies the failure. Error and Stall
+                      count toward backoffLimit.
+                    enum:
+                    - Disruption
+                    - NodeFault
+                    - Preflight
+                    - Unschedulable
+                    - Stall
+                    - Error
+                    type: string
                   container:
                     description: container is the name of the container that exited.
                     maxLength: 63
@@ -4108,8 +4134,8 @@ spec:
                   reason:
                     description: |-
                       reason is a brief CamelCase reason for the failure. It is a reason reported by the kubelet (such as Error or
-                      OOMKilled), a pod disruption reason (Evicted, Preempted, Deleted or NodeLost), or PeerFailed if the pod failed only
-                      because it lost its connection to another rank. If the progress deadline was exceeded, it is the stall reason.
+                      OOMKilled) or by a preflight check, a disruption reason (such as Evicted or NodeLost), or PeerFailed if the pod failed
+                      only because it lost its connection to another rank. If the progress deadline was exceeded, it is the stall reason.
                     maxLength: 128
                     type: string
                   replicatedJob:
@@ -4123,6 +4149,7 @@ spec:
                     type: string
                 required:
                 - attempt
+                - category
                 - reason
                 - time
                 type: object
@@ -4138,13 +4165,20 @@ spec:
                 type: string
               lifecycle:
                 description: |-
-                  lifecycle holds the effective time limits (KEP-2899). They are copied from the spec when the TrainJob is
-                  first reconciled, and default to the runtime's runPolicy. Later updates to the spec do not affect them.
+                  lifecycle holds the effective time limits (KEP-2899) and backoff limit. They are copied from the spec when the
+                  TrainJob is first reconciled, and default to the runtime's runPolicy. Only the backoff limit can change later.
                 properties:
                   activeDeadlineSeconds:
                     description: activeDeadlineSeconds is the effective deadline.
                       If unset, there is no deadline.
                     format: int64
+                    type: integer
+                  backoffLimit:
+                    description: backoffLimit is the effective backoff limit. If unset,
+                      the controller never restarts the TrainJob.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: -2147483648
                     type: integer
                   progressDeadlineSeconds:
                     description: |-
@@ -4178,11 +4212,11 @@ spec:
                   preflight checks.
                 properties:
                   attempt:
-                    description: attempt is the JobSet's restart count when the checks
-                      ran.
+                    description: attempt is the number of the attempt in which the
+                      checks ran, starting at 1.
                     format: int32
                     maximum: 2147483647
-                    minimum: 0
+                    minimum: 1
                     type: integer
                   message:
                     description: message is the human-readable message of the first
@@ -4200,8 +4234,8 @@ spec:
                   outcome:
                     description: |-
                       outcome is the most severe outcome reported by any training node. Skipped, Pass and Warning allow training to
-                      start. Retryable causes the checks to be rerun, Reschedule causes the pod to be recreated on another Kubernetes
-                      node, and Fatal causes the TrainJob to fail.
+                      start. With a backoffLimit, Retryable and Reschedule cause a restart, and Fatal causes the TrainJob to fail unless
+                      it has been Running before.
                     enum:
                     - Skipped
                     - Pass
@@ -4215,14 +4249,6 @@ spec:
                       with this outcome.
                     maxLength: 128
                     type: string
-                  reschedules:
-                    description: |-
-                      reschedules is the number of times that a pod was rescheduled because of a failed preflight check. It is reset
-                      when the checks pass on all nodes. It does not include other restarts.
-                    format: int32
-                    maximum: 2147483647
-                    minimum: 0
-                    type: integer
                   time:
                     description: time is when the report was created.
                     format: date-time
@@ -4234,9 +4260,77 @@ spec:
                 description: reason is a brief CamelCase reason for the current state.
                 maxLength: 1024
                 type: string
+              recovery:
+                description: |-
+                  recovery holds the number of counted failures, the time of the next attempt and the excluded nodes. It is unset
+                  until the TrainJob has recovered from a failure or has started to do so.
+                properties:
+                  countedFailures:
+                    description: countedFailures is the number of failed attempts
+                      that count toward backoffLimit.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                  excludedNodes:
+                    description: excludedNodes lists the Kubernetes nodes that the
+                      TrainJob's pods avoid because of a node fault, oldest first.
+                    items:
+                      description: ExcludedNode identifies a Kubernetes node that
+                        a TrainJob avoids.
+                      properties:
+                        name:
+                          description: name is the name of the node.
+                          maxLength: 253
+                          type: string
+                        reason:
+                          description: reason is the CamelCase reason of the node
+                            fault, such as UnexpectedAdmissionError.
+                          maxLength: 128
+                          type: string
+                      required:
+                      - name
+                      - reason
+                      type: object
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  nextAttemptTime:
+                    description: nextAttemptTime is the earliest time at which the
+                      next attempt starts. It is set only between attempts.
+                    format: date-time
+                    type: string
+                  nodeFaults:
+                    description: |-
+                      nodeFaults is the number of attempts that have failed with a node fault since an attempt last ran for ten minutes.
+                      After 16, node faults count toward backoffLimit.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                  podReplacedTime:
+                    description: |-
+                      podReplacedTime is when a Job last replaced a failed pod with a pod that became ready. Failures before this time
+                      are not considered the cause of later failures.
+                    format: date-time
+                    type: string
+                  preflightRescheduled:
+                    description: preflightRescheduled is true if a preflight check
+                      has caused a restart since the training pods were last ready.
+                    type: boolean
+                  shortAttempts:
+                    description: |-
+                      shortAttempts is the number of attempts that have failed since an attempt last ran for ten minutes, excluding
+                      disruptions. It determines the backoff.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                type: object
               restarts:
-                description: restarts is the number of times that the JobSet has restarted
-                  after a failure.
+                description: |-
+                  restarts is the number of times that the controller or JobSet has restarted the TrainJob, for any cause. The
+                  number of the current or next attempt is restarts + 1.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
@@ -4273,11 +4367,6 @@ spec:
                   stall describes why training is stalled. It is set once the stall has lasted for half of progressDeadlineSeconds
                   or, if there is no progress deadline, once the pods have been unready for five minutes.
                 properties:
-                  deadlineExceeded:
-                    description: |-
-                      deadlineExceeded is true once the stall has lasted for progressDeadlineSeconds. The controller then
-                      terminates the current attempt, and the runtime's failure policy restarts or fails the TrainJob.
-                    type: boolean
                   message:
                     description: message is a human-readable description of the stall.
                     maxLength: 4096
@@ -4287,7 +4376,6 @@ spec:
                     enum:
                     - PodsNotReady
                     - NoProgress
-                    - NodeLost
                     type: string
                   since:
                     description: since is the time at which the stall began.
@@ -4428,6 +4516,16 @@ spec:
             to change it'
           rule: '!has(self.spec.progressDeadlineSeconds) || self.spec.progressDeadlineSeconds
             == oldSelf.spec.?progressDeadlineSeconds.orValue(oldSelf.?status.lifecycle.progressDeadlineSeconds.orValue(-1))'
+        - fieldPath: .spec.backoffLimit
+          message: 'spec.backoffLimit cannot be added to a TrainJob that has no backoff
+            limit: recreate the TrainJob to set it'
+          rule: '!has(self.spec.backoffLimit) || has(oldSelf.spec.backoffLimit) ||
+            oldSelf.?status.lifecycle.backoffLimit.hasValue()'
+        - fieldPath: .spec.backoffLimit
+          message: 'spec.backoffLimit cannot be changed after the TrainJob has finished:
+            recreate the TrainJob to run it again'
+          rule: '!has(self.spec.backoffLimit) || !oldSelf.?status.completionTime.hasValue()
+            || self.spec.backoffLimit == oldSelf.spec.?backoffLimit.orValue(oldSelf.?status.lifecycle.backoffLimit.orValue(-1))'
         - fieldPath: .spec.trainer.numNodes
           message: 'spec.trainer.numNodes is immutable, because the runtime has no
             elasticPolicy: recreate the TrainJob to change it'

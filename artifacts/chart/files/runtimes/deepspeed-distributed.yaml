@@ -18,6 +18,9 @@ spec:
       mpiImplementation: OpenMPI
       sshAuthMountPath: /home/mpiuser/.ssh
       runLauncherAsNode: true
+  # All pods restart together after a failure. Evictions and lost nodes are not counted.
+  runPolicy:
+    backoffLimit: 3
   template:
     spec:
       network:
@@ -25,10 +28,6 @@ spec:
       successPolicy:
         operator: All
         targetReplicatedJobs: [launcher]
-      # When a pod fails, all pods restart together. The failed pod of the last attempt is kept for its logs.
-      failurePolicy:
-        maxRestarts: 3
-        restartStrategy: BlockingRecreate
       replicatedJobs:
       - name: node
         groupName: default
@@ -39,6 +38,10 @@ spec:
             template:
               spec:
                 restartPolicy: Never
+                # Leave an unresponsive node after one minute instead of five.
+                tolerations:
+                - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 60}
+                - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 60}
                 securityContext:
                   fsGroup: 1000
                 containers:
@@ -74,6 +77,10 @@ spec:
             template:
               spec:
                 restartPolicy: Never
+                # Leave an unresponsive node after one minute instead of five.
+                tolerations:
+                - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 60}
+                - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 60}
                 securityContext:
                   fsGroup: 1000
                 containers:

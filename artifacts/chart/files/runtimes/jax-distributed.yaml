@@ -10,12 +10,11 @@ spec:
   mlPolicy:
     numNodes: 1
     jax: {}
+  # All pods restart together after a failure. Evictions and lost nodes are not counted.
+  runPolicy:
+    backoffLimit: 3
   template:
     spec:
-      # When a pod fails, all pods restart together. The failed pod of the last attempt is kept for its logs.
-      failurePolicy:
-        maxRestarts: 3
-        restartStrategy: BlockingRecreate
       replicatedJobs:
       - name: node
         groupName: default
@@ -29,6 +28,10 @@ spec:
             template:
               spec:
                 restartPolicy: Never
+                # Leave an unresponsive node after one minute instead of five.
+                tolerations:
+                - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 60}
+                - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 60}
                 containers:
                 - name: node
                   image: nvcr.io/nvidia/jax:25.10-py3

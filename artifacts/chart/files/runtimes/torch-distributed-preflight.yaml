@@ -1,6 +1,6 @@
 # torch-distributed with preflight checks. Before training starts, an init container checks each
-# node's GPUs, driver, volumes, API access, DNS, all-reduce and torchrun. Exit code 21 moves the rank
-# to another node, and 30 fails the TrainJob. See docs/admin/preflight.md.
+# node's GPUs, driver, volumes, API access, DNS, all-reduce and torchrun. The controller avoids a faulty
+# node, and stops a TrainJob that cannot work on any node. See docs/admin/preflight.md.
 apiVersion: trainer.kubeflow.org/v1alpha1
 kind: ClusterTrainingRuntime
 metadata:
@@ -11,6 +11,9 @@ spec:
   mlPolicy:
     numNodes: 1
     torch: {}
+  # All pods restart together after a failure. Evictions and lost nodes are not counted.
+  runPolicy:
+    backoffLimit: 3
   template:
     metadata:
       annotations:
@@ -19,19 +22,6 @@ spec:
       network:
         # The checks run before any pod is ready.
         publishNotReadyAddresses: true
-      # When a pod fails, all pods restart together. The failed pod of the last attempt is kept for its logs.
-      failurePolicy:
-        maxRestarts: 3
-        restartStrategy: BlockingRecreate
-        rules:
-        - name: preflightStop
-          action: FailJobSet
-          onJobFailureReasons: [PodFailurePolicy]
-          onJobFailureMessagePatterns: ['^Container preflight for pod \S+ failed with exit code 30 ']
-        # Reschedules have their own limit, and disruptions do not count toward maxRestarts.
-        - name: rescheduleOrDisruption
-          action: RestartJobSetAndIgnoreMaxRestarts
-          onJobFailureReasons: [PodFailurePolicy]
       replicatedJobs:
       - name: node
         groupName: default
@@ -42,17 +32,13 @@ spec:
               trainer.kubeflow.org/trainjob-ancestor-step: trainer
           spec:
             backoffLimit: 0
-            podReplacementPolicy: Failed
-            podFailurePolicy:
-              rules:
-              - action: FailJob
-                onPodConditions:
-                - {type: DisruptionTarget, status: "True"}
-              - action: FailJob
-                onExitCodes: {containerName: preflight, operator: In, values: [21, 30]}
             template:
               spec:
                 restartPolicy: Never
+                # Leave an unresponsive node after one minute instead of five.
+                tolerations:
+                - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 60}
+                - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 60}
                 initContainers:
                 # Copies the preflight binary to a volume, because the checks run in the training
                 # image. /preflight is the binary in this image, so the volume is mounted elsewhere.

@@ -10,12 +10,11 @@ spec:
   mlPolicy:
     numNodes: 1
     torch: {}
+  # All pods restart together after a failure. Evictions and lost nodes are not counted.
+  runPolicy:
+    backoffLimit: 3
   template:
     spec:
-      # When a pod fails, all pods restart together. The failed pod of the last attempt is kept for its logs.
-      failurePolicy:
-        maxRestarts: 3
-        restartStrategy: BlockingRecreate
       replicatedJobs:
       - name: node
         groupName: default
@@ -29,6 +28,10 @@ spec:
             template:
               spec:
                 restartPolicy: Never
+                # Leave an unresponsive node after one minute instead of five.
+                tolerations:
+                - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 60}
+                - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 60}
                 containers:
                 - name: node
                   image: docker.io/pytorch/pytorch:2.15.0-cuda13.4-cudnn9-runtime

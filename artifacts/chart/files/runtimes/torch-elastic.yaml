@@ -11,13 +11,13 @@ spec:
   mlPolicy:
     numNodes: 1
     torch:
-      elasticPolicy: {minNodes: 1, maxNodes: 16, maxRestarts: 10}
+      elasticPolicy: {minNodes: 1, maxNodes: 16, maxRestarts: 3}
+  # All pods restart together if index 0, which hosts the rendezvous, is lost or runs out of
+  # maxRestarts. Evictions and lost nodes are not counted.
+  runPolicy:
+    backoffLimit: 3
   template:
     spec:
-      # All pods restart together only when one index exceeds backoffLimitPerIndex.
-      failurePolicy:
-        maxRestarts: 1
-        restartStrategy: BlockingRecreate
       replicatedJobs:
       - name: node
         groupName: default
@@ -28,11 +28,15 @@ spec:
               trainer.kubeflow.org/trainjob-ancestor-step: trainer
           spec:
             # A pod that fails is replaced, and the other pods keep running.
-            backoffLimitPerIndex: 6
+            backoffLimitPerIndex: 3
             maxFailedIndexes: 0
             template:
               spec:
                 restartPolicy: Never
+                # Leave an unresponsive node after one minute instead of five.
+                tolerations:
+                - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 60}
+                - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 60}
                 containers:
                 - name: node
                   image: docker.io/pytorch/pytorch:2.15.0-cuda13.4-cudnn9-runtime

@@ -21,7 +21,8 @@ spec:
             accessModes: [ReadWriteOnce]
             resources:
               requests: {storage: 20Gi}
-      # When a pod fails, all pods restart together. The failed pod of the last attempt is kept for its logs.
+      # JobSet restarts all pods when one fails. runPolicy.backoffLimit cannot be used, because
+      # it replaces the JobSet, which would delete the volume claim.
       failurePolicy:
         maxRestarts: 3
         restartStrategy: BlockingRecreate
