@@ -50,11 +50,9 @@ func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *trainer.Tr
 
 // preflightEnv returns the environment variables that pass the training container's configuration to the preflight checks.
 func preflightEnv(job *trainer.TrainJob, pod *corev1.PodSpec, node *corev1.Container) []corev1.EnvVar {
-	// Run write checks only on data volumes. A hostPath volume may be a device or system directory.
 	writable := map[string]bool{}
-	for _, v := range pod.Volumes {
-		writable[v.Name] = v.HostPath == nil && v.ConfigMap == nil && v.Secret == nil && v.Projected == nil && v.DownwardAPI == nil &&
-			v.Image == nil && v.CSI == nil && (v.PersistentVolumeClaim == nil || !v.PersistentVolumeClaim.ReadOnly) && (v.NFS == nil || !v.NFS.ReadOnly)
+	for i := range pod.Volumes {
+		writable[pod.Volumes[i].Name] = isWritableDataVolume(&pod.Volumes[i])
 	}
 	var mounts []string
 	for _, mount := range node.VolumeMounts {
@@ -86,4 +84,20 @@ func preflightEnv(job *trainer.TrainJob, pod *corev1.PodSpec, node *corev1.Conta
 		env = append(env, corev1.EnvVar{Name: "PREFLIGHT_GPU_COUNT", Value: strconv.FormatInt(gpus, 10)})
 	}
 	return env
+}
+
+// isWritableDataVolume reports whether preflight may run write checks on a volume. A hostPath volume may be a device or
+// system directory.
+func isWritableDataVolume(v *corev1.Volume) bool {
+	switch {
+	case v.HostPath != nil, v.CSI != nil, v.Image != nil:
+		return false
+	case v.ConfigMap != nil, v.Secret != nil, v.Projected != nil, v.DownwardAPI != nil:
+		return false
+	case v.PersistentVolumeClaim != nil:
+		return !v.PersistentVolumeClaim.ReadOnly
+	case v.NFS != nil:
+		return !v.NFS.ReadOnly
+	}
+	return true
 }
