@@ -170,6 +170,10 @@ func jobRow(o *Objects, transitions []Transition, end time.Time) Row {
 				row.add(PhaseSuspended, t.Time, next.Time)
 			}
 		case trainer.TrainJobPending:
+			// A TrainJob becomes Pending when its pods start to fail, but the restart is reported once the attempt has ended.
+			if i > 0 && transitions[i-1].State == trainer.TrainJobRunning && next.Reason == trainer.ReasonRestarting {
+				t.Reason = trainer.ReasonRestarting
+			}
 			row.addPending(t, next, pods)
 		}
 	}

@@ -165,6 +165,18 @@ func TestTimelineRestarts(t *testing.T) {
 			"TrainJob: Queued 0-5 Starting 5-10 Running 10-45 Restarting 45-70 failed 45",
 			"1 node 0: Queued 3-5 Starting 5-10 Running 10-45 failed 45")
 	})
+	t.Run("the time until the restart is reported is not queue time", func(t *testing.T) {
+		o := makeRestartedJobObjects()
+		o.Job.Status.LastFailure = nil
+		o.Pods = o.Pods[1:]
+		o.Transitions = []Transition{
+			{Time: builders.Time(10), State: trainer.TrainJobRunning},
+			{Time: builders.Time(45), State: trainer.TrainJobPending, Reason: trainer.ReasonWaitingForPods},
+			{Time: builders.Time(60), State: trainer.TrainJobPending, Reason: trainer.ReasonRestarting},
+		}
+		expectRows(t, NewTimeline(o, builders.Time(90)),
+			"TrainJob: Queued 0-5 Starting 5-10 Running 10-45 Restarting 45-90", "1 node 0: Queued 3-5 Starting 5-10 Running 10-45")
+	})
 	t.Run("an attempt fails before it is Running", func(t *testing.T) {
 		o := makeRestartedJobObjects()
 		o.Job = builders.TrainJob("a", builders.State(trainer.TrainJobPending, trainer.ReasonWaitingForPods, builders.Time(0)))

@@ -157,5 +157,4 @@ func TestPluginAndHistoryShowAllAttempts(t *testing.T) {
 		"--history-url", "https://"+server.address, "--history-ca-file", filepath.Join(server.dir, "tls.crt")).wait(t)
 	expectContains(t, printed, allPods...)
 	expectContains(t, printed, "attempt 1: rank ", "attempt 2: rank ", "created for attempt 3", "in attempt 2:\noutput of a-node-0-")
-	t.Logf("status:\n%s\nwatch:\n%s\nhistory:\n%s", status, watch.output(), printed)
 }
