@@ -96,7 +96,10 @@ func (r *Report) copyResult(parsed *report.Report) {
 	switch {
 	case r.Outcome != report.Pass:
 		r.PeerFailed = parsed.Scope == report.ScopePeer
-		r.NodeFault = r.Outcome == report.Reschedule && parsed.Scope == report.ScopeNode
+		// A node fault can also make another check fail with a more severe outcome.
+		r.NodeFault = parsed.Scope == report.ScopeNode || slices.ContainsFunc(parsed.Checks, func(check report.Check) bool {
+			return check.Scope == report.ScopeNode && check.Outcome.WorseThan(report.Warning)
+		})
 	case parsed.Outcome.WorseThan(report.Pass):
 		r.Outcome = report.Warning // A check failed, but training continues.
 	case parsed.Outcome == report.Skipped:

@@ -110,7 +110,7 @@ func FromPod(pod *corev1.Pod) *Pod {
 		Lingering:    findLingeringContainer(pod),
 	}
 	_, ready := ConditionTrueSince(pod, corev1.PodReady)
-	info.PartiallyExited = isPartiallyExited(pod)
+	info.PartiallyExited = isPartiallyExited(pod) && !info.NodeNotReady
 	info.Ready = ready || info.PartiallyExited
 	info.Failure = getPodFailure(pod, info.Preflight)
 	info.Succeeded = info.Failure == nil && mainContainerSucceeded(pod)

@@ -223,7 +223,7 @@ func (a *attempt) causeOfEnding(fallback *trainer.Failure) *trainer.Failure {
 		return cmp.Or(fallback, a.unobservedFailure())
 	case cause.Category == trainer.CategoryNodeFault && a.allNodesShare(cause):
 		cause.Category = trainer.CategoryError
-		if ptr.Deref(cause.ExitCode, 0) == report.ExitReschedule {
+		if code := ptr.Deref(cause.ExitCode, 0); code == report.ExitReschedule || code == report.ExitStop {
 			cause.Category = trainer.CategoryPreflight
 		}
 	case cause.Reason == trainer.FailurePeerFailed && a.followsScaleDown(cause):

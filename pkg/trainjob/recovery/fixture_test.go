@@ -1,0 +1,329 @@
+package recovery
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/test/builders"
+)
+
+// reportDelay is the MaxReportDelay of the progress server.
+const reportDelay = 25 * time.Second
+
+func timeAt(second int) metav1.Time { return metav1.NewTime(builders.Time(second)) }
+
+// world holds the API objects of a TrainJob. A pod named "p1", or "p1b" for its replacement, has rank 1.
+type world struct {
+	job    *trainer.TrainJob
+	jobSet *jobset.JobSet
+	jobs   []*batchv1.Job
+	pods   []*corev1.Pod
+	// gone holds pods that the controller saw before they were removed.
+	gone   []*corev1.Pod
+	server ProgressServerState
+}
+
+type option = func(*world)
+
+// newWorld returns a TrainJob with a backoffLimit of 3 whose two pods have been ready since t=10s.
+func newWorld(opts ...option) *world {
+	w := &world{
+		job:    builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(10))),
+		server: ProgressServerState{AvailableSince: builders.Epoch, MaxReportDelay: reportDelay},
+	}
+	w.job.Status.Lifecycle = &trainer.LifecycleLimits{BackoffLimit: new(int32(3))}
+	w.job.Status.Attempt = &trainer.Attempt{Number: 1, ReadyTime: timeAt(10)}
+	w.job.Status.FirstRunningTime = new(timeAt(10))
+	w.job.Status.Nodes = new(int32(2))
+	w.jobSet = builders.JobSet(w.job)
+	w.jobSet.Labels[trainer.LabelAttempt] = "1"
+	withReplicatedJob("node", trainer.StepTrainer, 2)(w)
+	pod("p0")(w)
+	pod("p1")(w)
+	for _, opt := range opts {
+		opt(w)
+	}
+	return w
+}
+
+func (w *world) decide(now int) trainjob.Decision {
+	in := Input{Job: w.job, JobSet: w.jobSet, ProgressServer: w.server, Now: builders.Time(now)}
+	for _, job := range w.jobs {
+		in.Children.Jobs = append(in.Children.Jobs, podinfo.FromJob(job))
+	}
+	for _, pod := range w.pods {
+		in.Children.Pods = append(in.Children.Pods, podinfo.FromPod(pod))
+	}
+	for _, pod := range w.gone {
+		in.Children.FailedPods = append(in.Children.FailedPods, podinfo.FromPod(pod))
+	}
+	return Decide(in)
+}
+
+// describe formats a decision as "ACTION [REASON] [CATEGORY/REASON POD] [counted]", with "None" for no action.
+func describe(w *world, d trainjob.Decision) string {
+	parts := []string{string(d.Action), d.Reason}
+	if d.Action == trainjob.ActionNone {
+		parts[0] = "None"
+	}
+	if f := d.LastFailure; f != nil {
+		parts = append(parts, fmt.Sprintf("%s/%s", f.Category, f.Reason), f.Pod)
+	}
+	var before int32
+	if w.job.Status.Recovery != nil {
+		before = w.job.Status.Recovery.CountedFailures
+	}
+	if d.Recovery != nil && d.Recovery.CountedFailures > before {
+		parts = append(parts, "counted")
+	}
+	return strings.Join(strings.Fields(strings.Join(parts, " ")), " ")
+}
+
+// testCase is a decision at time now, in seconds.
+type testCase struct {
+	now  int
+	opts []option
+	// want is the result of describe.
+	want string
+	// warning is a substring of the warning, or "" if there must be none.
+	warning string
+	// requeue is the expected delay in seconds. It is checked only if it is set.
+	requeue int
+}
+
+func runCases(t *testing.T, cases map[string]testCase) {
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(tc.opts...)
+			before := w.job.DeepCopy()
+			d := w.decide(tc.now)
+			expect(t, "decision", tc.want, describe(w, d))
+			if got := d.Warning; (got == nil) != (tc.warning == "") || got != nil && !strings.Contains(got.Message, tc.warning) {
+				t.Errorf("Got warning %+v, want one that contains %q", got, tc.warning)
+			}
+			if tc.requeue > 0 {
+				expect(t, "requeue delay", time.Duration(tc.requeue)*time.Second, d.RequeueAfter)
+			}
+			expect(t, "TrainJob after the decision", before, w.job)
+
+			slices.Reverse(w.pods)
+			expect(t, "decision with the pods in another order", d, w.decide(tc.now))
+		})
+	}
+}
+
+func with(opts ...option) []option { return opts }
+
+func handsOff(w *world) {
+	w.job.Status.Lifecycle.BackoffLimit = nil
+	delete(w.jobSet.Labels, trainer.LabelAttempt)
+}
+
+func elastic(w *world) {
+	w.job.Status.Elastic = &trainer.ElasticStatus{MinNodes: 1, MaxNodes: 4}
+	w.jobs[0].Spec.SuccessPolicy = &batchv1.SuccessPolicy{}
+}
+
+// mpi turns the two pods into workers, and adds the launcher "l" that decides success.
+func mpi(w *world) {
+	w.jobSet.Spec.ReplicatedJobs[0].Template.Labels = nil
+	w.jobSet.Spec.SuccessPolicy = &jobset.SuccessPolicy{Operator: jobset.OperatorAll, TargetReplicatedJobs: []string{"launcher"}}
+	withReplicatedJob("launcher", trainer.StepTrainer, 1)(w)
+	pod("l")(w)
+}
+
+func withReplicatedJob(name, step string, pods int32) option {
+	return func(w *world) {
+		rjob := builders.ReplicatedJob(name, step)
+		rjob.Template.Spec.Parallelism = &pods
+		rjob.Template.Spec.Template.Spec.RestartPolicy = corev1.RestartPolicyNever
+		w.jobSet.Spec.ReplicatedJobs = append(w.jobSet.Spec.ReplicatedJobs, rjob)
+		w.jobs = append(w.jobs, builders.Job(w.jobSet, name))
+	}
+}
+
+func suspended(w *world) { w.job.Spec.Suspend = new(true) }
+
+func status(change func(*trainer.TrainJobStatus)) option {
+	return func(w *world) { change(&w.job.Status) }
+}
+
+func history(recovery trainer.RecoveryStatus) option {
+	return func(w *world) { w.job.Status.Recovery = &recovery }
+}
+
+func neverReady(w *world) {
+	w.job.Status.State = trainer.TrainJobPending
+	w.job.Status.Attempt = nil
+	w.job.Status.FirstRunningTime = nil
+}
+
+// recorded writes the result of a decision at the given time to the status.
+func recorded(now int) option {
+	return func(w *world) {
+		d := w.decide(now)
+		w.job.Status.LastFailure, w.job.Status.Recovery = d.LastFailure, d.Recovery
+		w.gone = nil
+	}
+}
+
+func editJob(replicatedJob string, change func(*batchv1.Job)) option {
+	return func(w *world) {
+		change(w.jobs[slices.IndexFunc(w.jobs, func(job *batchv1.Job) bool { return job.Labels[jobset.ReplicatedJobNameKey] == replicatedJob })])
+	}
+}
+
+func jobCondition(replicatedJob string, condition batchv1.JobConditionType, second int) option {
+	return editJob(replicatedJob, func(job *batchv1.Job) {
+		job.Status.Conditions = []batchv1.JobCondition{{Type: condition, Status: corev1.ConditionTrue, LastTransitionTime: timeAt(second)}}
+	})
+}
+
+func jobFailing(second int) option { return jobCondition("node", batchv1.JobFailureTarget, second) }
+
+func succeededPods(replicatedJob string, n int32) option {
+	return editJob(replicatedJob, func(job *batchv1.Job) { job.Status.Succeeded = n })
+}
+
+func jobSetFinished(condition jobset.JobSetConditionType) option {
+	return func(w *world) { builders.MarkFinished(condition, "Reason", "Message")(w.jobSet) }
+}
+
+// failedAt marks the Job "node" and the JobSet as failed.
+func failedAt(second int) option {
+	return func(w *world) {
+		jobFailing(second)(w)
+		jobSetFinished(jobset.JobSetFailed)(w)
+	}
+}
+
+// pod modifies a pod, or creates it as running and ready.
+func pod(name string, opts ...builders.PodOption) option {
+	return func(w *world) {
+		i := slices.IndexFunc(w.pods, func(pod *corev1.Pod) bool { return pod.Name == name })
+		if i < 0 {
+			p := builders.Pod(w.jobSet, name)
+			p.Spec.RestartPolicy = corev1.RestartPolicyNever
+			p.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: trainer.ContainerNode, Ready: true}}
+			if rank, err := strconv.Atoi(strings.Trim(name, "pb")); err == nil {
+				p.Annotations = map[string]string{batchv1.JobCompletionIndexAnnotation: strconv.Itoa(rank)}
+			} else {
+				p.Labels[jobset.ReplicatedJobNameKey] = w.jobSet.Spec.ReplicatedJobs[1].Name
+			}
+			i, w.pods = len(w.pods), append(w.pods, p)
+		}
+		for _, opt := range opts {
+			opt(w.pods[i])
+		}
+	}
+}
+
+// removed removes pods without the controller noticing their last state.
+func removed(names ...string) option {
+	return func(w *world) {
+		w.pods = slices.DeleteFunc(w.pods, func(pod *corev1.Pod) bool { return slices.Contains(names, pod.Name) })
+	}
+}
+
+// seenAndRemoved removes a pod whose last state the controller has retained.
+func seenAndRemoved(name string) option {
+	return func(w *world) {
+		w.gone = append(w.gone, w.pods[slices.IndexFunc(w.pods, func(pod *corev1.Pod) bool { return pod.Name == name })])
+		removed(name)(w)
+	}
+}
+
+func notReady(pod *corev1.Pod) {
+	pod.Status.Conditions = slices.DeleteFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady })
+	pod.Status.ContainerStatuses[0].Ready = false
+}
+
+// exitedWith terminates the main container and, unless the pod has another container, the pod.
+func exitedWith(state corev1.ContainerStateTerminated) builders.PodOption {
+	return func(pod *corev1.Pod) {
+		notReady(pod)
+		pod.Status.ContainerStatuses[0].State.Terminated = &state
+		switch {
+		case len(pod.Status.ContainerStatuses) > 1:
+		case state.ExitCode == 0:
+			pod.Status.Phase = corev1.PodSucceeded
+		default:
+			pod.Status.Phase = corev1.PodFailed
+		}
+	}
+}
+
+func exited(code int32, second int) builders.PodOption {
+	return exitedWith(corev1.ContainerStateTerminated{ExitCode: code, FinishedAt: timeAt(second)})
+}
+
+func lostPeer(second int) builders.PodOption {
+	return exitedWith(corev1.ContainerStateTerminated{ExitCode: 1, FinishedAt: timeAt(second), Message: "Connection closed by peer"})
+}
+
+func secondContainer(pod *corev1.Pod) {
+	pod.Status.ContainerStatuses = append(pod.Status.ContainerStatuses, corev1.ContainerStatus{Name: "logger", Ready: true})
+}
+
+// deleted deletes a pod with a grace period of 30 seconds.
+func deleted(second int) builders.PodOption {
+	return func(pod *corev1.Pod) {
+		pod.DeletionTimestamp, pod.DeletionGracePeriodSeconds = new(timeAt(second+30)), new(int64(30))
+	}
+}
+
+func disruptionTarget(reason, message string, second int) builders.PodOption {
+	return func(pod *corev1.Pod) {
+		pod.Status.Conditions = append(pod.Status.Conditions, corev1.PodCondition{
+			Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, Reason: reason, Message: message, LastTransitionTime: timeAt(second),
+		})
+	}
+}
+
+func evicted(second int) builders.PodOption {
+	return func(pod *corev1.Pod) {
+		disruptionTarget("EvictionByEvictionAPI", "Eviction API: evicting", second)(pod)
+		deleted(second)(pod)
+	}
+}
+
+func nodeShutdown(second int) builders.PodOption {
+	return disruptionTarget(corev1.PodReasonTerminationByKubelet, "Pod was terminated in response to imminent node shutdown.", second)
+}
+
+func nodePressure(second int) builders.PodOption {
+	return disruptionTarget(corev1.PodReasonTerminationByKubelet, "The node was low on resource: memory.", second)
+}
+
+func unreachable(pod *corev1.Pod) {
+	pod.Status.Conditions = []corev1.PodCondition{
+		{Type: corev1.PodReady, Status: corev1.ConditionFalse},
+		{Type: corev1.ContainersReady, Status: corev1.ConditionTrue},
+	}
+}
+
+func rejected(pod *corev1.Pod) {
+	pod.Status = corev1.PodStatus{Phase: corev1.PodFailed, Reason: "UnexpectedAdmissionError", Message: "Pod was rejected: no healthy devices"}
+}
+
+// preflightExit fails the preflight container with a report of the given scope.
+func preflightExit(code int32, scope string) builders.PodOption {
+	return func(pod *corev1.Pod) {
+		pod.Status = corev1.PodStatus{Phase: corev1.PodFailed}
+		builders.Preflight(code, "Reschedule", "CheckFailed", builders.Time(5))(pod)
+		state := pod.Status.InitContainerStatuses[0].State.Terminated
+		state.Message = strings.ReplaceAll(state.Message, `"Node"`, strconv.Quote(scope))
+	}
+}

@@ -1,0 +1,118 @@
+package recovery
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/builders"
+)
+
+func progressDeadline(w *world) { w.job.Status.Lifecycle.ProgressDeadlineSeconds = new(int32(60)) }
+
+func lastReport(second int) option {
+	return func(w *world) { w.job.Status.LastProgressTime = new(timeAt(second)) }
+}
+
+func pendingSince(second int) option {
+	return func(w *world) {
+		builders.State(trainer.TrainJobPending, trainer.ReasonWaitingForPods, builders.Time(second))(w.job)
+	}
+}
+
+func TestStall(t *testing.T) {
+	var (
+		silent     = lastReport(100)
+		pending    = pendingSince(100)
+		unready    = pod("p1", notReady)
+		noDeadline = func(w *world) { w.job.Status.Lifecycle.ProgressDeadlineSeconds = nil }
+		outage     = func(w *world) { w.server.AvailableSince = builders.Time(180) }
+		reported   = status(func(s *trainer.TrainJobStatus) {
+			s.Stall = &trainer.Stall{Reason: trainer.StallNoProgress, Since: timeAt(100)}
+		})
+	)
+	const hung, unreadyPod = "Restart Stall/NoProgress counted", "Restart Stall/PodsNotReady p1 counted"
+	for name, tc := range map[string]struct {
+		now  int
+		opts []option
+		// stall has the format "REASON since SECONDS". want is the result of describe, and defaults to "None".
+		stall, message, want string
+		requeue              int
+	}{
+		"progress was never reported":                 {now: 9999},
+		"no progress for less than half the deadline": {now: 154, opts: with(silent), requeue: 1},
+		"no progress without a deadline":              {now: 9999, opts: with(silent, noDeadline)},
+		"no progress before the pods are ready":       {now: 9999, opts: with(silent, neverReady)},
+		"no progress server":                          {now: 9999, opts: with(silent, func(w *world) { w.server = ProgressServerState{} })},
+		"the attempt started before a CA rotation":    {now: 9999, opts: with(silent, func(w *world) { w.server.CACreationTime = builders.Time(11) })},
+		"no progress for half the deadline": {
+			now: 155, opts: with(silent), stall: "NoProgress since 100", requeue: 30,
+			message: "Training is stalled: the training code has not reported progress since 2026-03-01T12:01:40Z",
+		},
+		"no progress for the full deadline": {now: 185, opts: with(silent), stall: "NoProgress since 100", want: hung},
+		"no progress and no backoffLimit": {
+			now: 185, opts: with(handsOff, silent), stall: "NoProgress since 100", want: "Fail ProgressDeadlineExceeded Stall/NoProgress",
+		},
+		"no progress since the attempt started": {now: 65, opts: with(lastReport(1)), stall: "NoProgress since 10", requeue: 30},
+		"no progress during an outage":          {now: 185, opts: with(silent, outage), requeue: 50},
+		"an outage postpones a reported stall":  {now: 185, opts: with(silent, outage, reported), stall: "NoProgress since 100", requeue: 80},
+		"a report clears the stall":             {now: 160, opts: with(lastReport(160), reported), requeue: 55},
+		"all ranks have succeeded":              {now: 185, opts: with(silent, pod("p0", exited(0, 100)), pod("p1", exited(0, 100)))},
+		"one rank has succeeded":                {now: 185, opts: with(silent, pod("p0", exited(0, 100))), stall: "NoProgress since 100", want: hung},
+		"the TrainJob is suspended":             {now: 185, opts: with(silent, suspended)},
+		"a Job is failing":                      {now: 185, opts: with(silent, jobFailing(180))},
+
+		"the pods are still starting":                    {now: 9999, opts: with(neverReady, unready)},
+		"the pods are ready again":                       {now: 9999, opts: with(pending)},
+		"pods not ready for less than half the deadline": {now: 129, opts: with(pending, unready), requeue: 1},
+		"missing pods": {
+			now: 130, opts: with(pending, removed("p1")), stall: "PodsNotReady since 100", requeue: 30,
+			message: "Training is stalled: some training pods are missing",
+		},
+		"pods not ready for the full deadline": {
+			now: 160, opts: with(pending, unready), stall: "PodsNotReady since 100", want: unreadyPod,
+			message: `Training is stalled because of rank 1 (pod "p1" on node "node-p1"): the pod is not ready`,
+		},
+		"pods not ready during an outage":       {now: 185, opts: with(pending, unready, silent, outage), stall: "PodsNotReady since 100", want: unreadyPod},
+		"pods not ready after progress stopped": {now: 185, opts: with(silent, pendingSince(180), unready), stall: "PodsNotReady since 100", want: unreadyPod},
+		"unready pods still report progress":    {now: 999, opts: with(pending, unready, lastReport(990)), requeue: 46},
+		"a container has exited with code 0": {
+			now: 999, opts: with(pending, pod("p1", secondContainer, exited(0, 990))), requeue: 21,
+		},
+		"an elastic TrainJob has minNodes":       {now: 9999, opts: with(elastic, pending, unready)},
+		"pods not ready without a deadline":      {now: 399, opts: with(pending, unready, noDeadline), requeue: 1},
+		"a stall is reported without a deadline": {now: 9999, opts: with(pending, unready, noDeadline), stall: "PodsNotReady since 100"},
+		"an unreachable node is a disruption": {
+			now: 160, opts: with(pending, pod("p0", notReady), pod("p1", unreachable)), stall: "PodsNotReady since 100", want: "Restart Disruption/NodeLost p1",
+			message: `Training is stalled because of rank 1 (pod "p1" on node "node-p1"): the node stopped responding`,
+		},
+		"a recent crash explains the stall": {
+			now: 160, opts: with(pending, pod("p0", exited(1, 98))), stall: "PodsNotReady since 100", want: "Restart Error/Error p0 counted",
+		},
+		"an old crash does not explain the stall": {
+			now: 160, opts: with(pending, pod("p0", exited(1, 20)), unready), stall: "PodsNotReady since 100", want: unreadyPod,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(append(with(progressDeadline), tc.opts...)...)
+			d := w.decide(tc.now)
+			var stall string
+			if d.Stall != nil {
+				stall = fmt.Sprintf("%s since %.0f", d.Stall.Reason, d.Stall.Since.Sub(builders.Epoch).Seconds())
+				if tc.message != "" {
+					expect(t, "message", tc.message, d.Stall.Message)
+				}
+			}
+			expect(t, "stall", tc.stall, stall)
+			if tc.want == "" {
+				tc.want = "None"
+			}
+			expect(t, "decision", tc.want, describe(w, d))
+			expect(t, "requeue delay", time.Duration(tc.requeue)*time.Second, d.RequeueAfter)
+
+			w.job.Status.Stall = d.Stall
+			expect(t, "stall in the next sync", d.Stall, w.decide(tc.now).Stall)
+		})
+	}
+}
