@@ -3,7 +3,7 @@
 # Open MPI test image, and prints its directory. Requires root and apt.
 set -euo pipefail
 
-node_packages=(containerd runc containernetworking-plugins iptables nftables conntrack iproute2)
+node_packages=(containerd runc containernetworking-plugins iptables nftables conntrack iproute2 dbus-daemon)
 image_packages=(openmpi-bin openssh-server openssh-client python3-mpi4py dash coreutils libc-bin)
 export DEBIAN_FRONTEND=noninteractive
 

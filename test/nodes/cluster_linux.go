@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -46,25 +47,23 @@ var Names = []string{"n1", "n2"}
 // Cluster is a cluster with real nodes.
 type Cluster struct {
 	*cluster.Cluster
-	dir   string
-	bin   string
-	out   io.Writer
-	core  kubernetes.Interface
-	nodes map[string]*exec.Cmd
+	dir     string
+	bin     string
+	out     io.Writer
+	core    kubernetes.Interface
+	nodes   map[string]*exec.Cmd
+	loginds map[string]*logind
 }
 
 // NodeReadyTimeout is how long to wait for a node to become ready. It is long enough for a heavily loaded machine.
 const NodeReadyTimeout = 3 * time.Minute
 
 // Start starts a control plane and its nodes, and returns when pods can run. The cluster runs
-// until the Environment exits.
+// until the Environment exits. It uses the default node timeouts of Kubernetes.
 func (e Environment) Start(ctx context.Context, o Options) (*Cluster, error) {
 	o.Cluster.Dir, o.Cluster.Address, o.Cluster.Kwok = filepath.Join(e.Dir, "cluster"), Gateway, false
-	// Evict the pods of an unreachable node within 30 seconds.
-	o.Cluster.ControllerManagerFlags = append([]string{"--node-monitor-grace-period=16s", "--node-monitor-period=2s"},
-		o.Cluster.ControllerManagerFlags...)
-	o.Cluster.APIServerFlags = append([]string{"--default-not-ready-toleration-seconds=5", "--default-unreachable-toleration-seconds=5"},
-		o.Cluster.APIServerFlags...)
+	// Package cluster extends this period for simulated nodes. Restore the default of Kubernetes.
+	o.Cluster.ControllerManagerFlags = append([]string{"--node-monitor-grace-period=50s"}, o.Cluster.ControllerManagerFlags...)
 	out := discardIfNil(o.Cluster.Out)
 	bin, err := cluster.Build(ctx, out, o.Cluster.SourceDir, Binaries...)
 	if err != nil {
@@ -78,13 +77,24 @@ func (e Environment) Start(ctx context.Context, o Options) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{Cluster: controlPlane, dir: e.Dir, bin: bin, out: out, core: core, nodes: map[string]*exec.Cmd{}}
+	c := &Cluster{
+		Cluster: controlPlane,
+		dir:     e.Dir,
+		bin:     bin,
+		out:     out,
+		core:    core,
+		nodes:   map[string]*exec.Cmd{},
+		loginds: map[string]*logind{},
+	}
 	if err := c.startDNS(ctx); err != nil {
 		return nil, fmt.Errorf("failed to start CoreDNS: %w", err)
 	}
 	for i, name := range Names {
 		if err := c.prepareNode(i, name, o); err != nil {
 			return nil, err
+		}
+		if c.loginds[name], err = startLogind(ctx, filepath.Join(c.dir, name)); err != nil {
+			return nil, fmt.Errorf("failed to start logind for node %s: %w", name, err)
 		}
 		if err := c.launchNode(name); err != nil {
 			return nil, err
@@ -122,6 +132,17 @@ func (c *Cluster) prepareNode(i int, name string, o Options) error {
 
 func nodeAddress(i int) string { return fmt.Sprintf("10.250.0.%d", 11+i) }
 
+// hardwareAddress returns the MAC address of the interface with the given IP address.
+func hardwareAddress(address string) string {
+	return append(net.HardwareAddr{0x02, 0x00}, net.ParseIP(address).To4()...).String()
+}
+
+// addNeighborCommand returns a command that adds a permanent ARP entry for a node. Without it, connections to a
+// disconnected node would fail quickly with "no route to host". In a routed network, they time out.
+func addNeighborCommand(address, device string) string {
+	return fmt.Sprintf("ip neighbor replace %s lladdr %s dev %s nud permanent", address, hardwareAddress(address), device)
+}
+
 func podCIDR(i int) string { return fmt.Sprintf("10.244.%d.0/24", 1+i) }
 
 // launchNode starts a node and connects it to the bridge.
@@ -146,6 +167,7 @@ func (c *Cluster) launchNode(name string) error {
 		fmt.Sprintf("ip link add name %s type veth peer name eth0 netns %d", name, cmd.Process.Pid),
 		fmt.Sprintf("ip link set %s master %s up", name, bridge),
 		fmt.Sprintf("ip route replace %s via %s", podCIDR(i), nodeAddress(i)),
+		addNeighborCommand(nodeAddress(i), bridge),
 	)
 }
 
@@ -207,7 +229,7 @@ func (c *Cluster) StartNode(ctx context.Context, name string) error {
 	return c.WaitForNode(ctx, name)
 }
 
-// Disconnect disables a node's network interface. Its pods keep running.
+// Disconnect disables a node's network interface. Its pods keep running, and packets to them are silently dropped.
 func (c *Cluster) Disconnect(name string) error { return run("ip", "link", "set", name, "down") }
 
 // Reconnect re-enables a node's network interface.

@@ -59,9 +59,10 @@ func pauseArchive() string {
 	return filepath.Join(dir, "pause.tar")
 }
 
-// runLifecycle starts a cluster, runs pods, disconnects and reconnects a node, and kills and restarts a node.
+// runLifecycle starts a cluster, runs pods, disconnects and reconnects a node, kills and restarts a node, and shuts down a node.
 func runLifecycle(e Environment) int {
 	options := cluster.Options{ControllerManager: true, Scheduler: true, Out: os.Stderr}
+	options.ControllerManagerFlags = []string{"--node-monitor-grace-period=20s", "--node-monitor-period=2s"}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
 	c, err := e.Start(ctx, Options{Cluster: options, Images: []string{pauseArchive()}, SandboxImage: "docker.io/library/pause:v1.0.0"})
@@ -96,6 +97,21 @@ func runLifecycle(e Environment) int {
 				return err
 			}
 			return c.runPodOnEachNode(ctx, "second")
+		}},
+		{"the kubelet terminates the pods of a node that shuts down", func(ctx context.Context, c *Cluster) error {
+			if err := c.ShutDownNode(Names[1]); err != nil {
+				return err
+			}
+			pod, err := c.core.CoreV1().Pods(metav1.NamespaceDefault).Get(ctx, "second-"+Names[1], metav1.GetOptions{})
+			if err != nil {
+				return err
+			}
+			for _, condition := range pod.Status.Conditions {
+				if condition.Type == corev1.DisruptionTarget && condition.Reason == corev1.PodReasonTerminationByKubelet {
+					return nil
+				}
+			}
+			return fmt.Errorf("got pod status %+v, want the condition DisruptionTarget", pod.Status)
 		}},
 	}
 	for _, step := range steps {

@@ -2,7 +2,7 @@
 // Each node runs a kubelet, containerd, runc and kube-proxy, and the cluster has a pod network and
 // DNS. Pods run as real containers, so tests can rely on DNS names, ports, signals and exit codes.
 //
-// The package can also kill, restart and disconnect nodes. Like package cluster, it must not
+// The package can also shut down, kill, restart and disconnect nodes. Like package cluster, it must not
 // depend on TrainJobs.
 //
 // # Isolation

@@ -192,7 +192,13 @@ func runInit() (code int) {
 	err := errors.Join(
 		syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""),
 		syscall.Mount("proc", "/proc", "proc", 0, ""),
-		runCommands("ip link set lo up", "ip link add "+bridge+" type bridge", "ip addr add "+Gateway+"/24 dev "+bridge, "ip link set "+bridge+" up"),
+		runCommands(
+			"ip link set lo up",
+			// By default, a bridge takes its address from a port. A change of address would remove its ARP entries.
+			"ip link add "+bridge+" address "+hardwareAddress(Gateway)+" type bridge",
+			"ip addr add "+Gateway+"/24 dev "+bridge,
+			"ip link set "+bridge+" up",
+		),
 		os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o644),
 	)
 	if err != nil {

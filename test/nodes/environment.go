@@ -30,12 +30,13 @@ const (
 
 // requiredPackages maps each required command to the Debian package that provides it.
 var requiredPackages = map[string]string{
-	"containerd": "containerd",
-	"runc":       "runc",
-	"nft":        "nftables",
-	"iptables":   "iptables",
-	"conntrack":  "conntrack",
-	"ip":         "iproute2",
+	"containerd":  "containerd",
+	"runc":        "runc",
+	"nft":         "nftables",
+	"iptables":    "iptables",
+	"conntrack":   "conntrack",
+	"dbus-daemon": "dbus-daemon",
+	"ip":          "iproute2",
 }
 
 // cniDir is the directory where the Debian package containernetworking-plugins installs the CNI plugins.

@@ -162,11 +162,11 @@ func (n nodeConfig) connect() error {
 	commands := []string{
 		"ip link set lo up",
 		"ip addr add " + n.Address + "/24 dev eth0",
-		"ip link set eth0 up",
+		"ip link set eth0 address " + hardwareAddress(n.Address) + " up",
 		"ip route add default via " + n.Gateway,
 	}
 	for network, via := range n.Routes {
-		commands = append(commands, "ip route add "+network+" via "+via)
+		commands = append(commands, "ip route add "+network+" via "+via, addNeighborCommand(via, "eth0"))
 	}
 	if err := runCommands(commands...); err != nil {
 		return err
@@ -217,7 +217,10 @@ func (n nodeConfig) start(name, binary string, args ...string) (int, error) {
 		return 0, err
 	}
 	defer log.Close()
-	p, err := os.StartProcess(path, append([]string{path}, args...), &os.ProcAttr{Env: os.Environ(), Files: []*os.File{nil, log, log}})
+	p, err := os.StartProcess(path, append([]string{path}, args...), &os.ProcAttr{
+		Env:   append(os.Environ(), "DBUS_SYSTEM_BUS_ADDRESS="+busAddress(n.Dir)),
+		Files: []*os.File{nil, log, log},
+	})
 	if err != nil {
 		return 0, fmt.Errorf("failed to start %s: %w", name, err)
 	}

@@ -9,10 +9,8 @@ clusterDomain: cluster.local
 resolvConf: {{.Dir}}/resolv.conf
 failSwapOn: false
 oomScoreAdj: 0
-# Detect a failed node within 30 seconds.
-nodeLeaseDurationSeconds: 12
-nodeStatusUpdateFrequency: 3s
-nodeStatusReportFrequency: 30s
+shutdownGracePeriod: 45s
+shutdownGracePeriodCriticalPods: 15s
 syncFrequency: 10s
 authentication:
   anonymous: {enabled: false}
