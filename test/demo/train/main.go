@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -26,6 +27,7 @@ import (
 
 const (
 	killAfterEpoch = 15
+	printEvery     = 5 // epochs
 	minAccuracy    = 0.9
 	timeout        = 15 * time.Minute
 )
@@ -66,12 +68,17 @@ func run(ctx context.Context, environment nodes.Environment) error {
 	if _, err := env.Trainer.TrainerV1alpha1().ClusterTrainingRuntimes().Create(ctx, runtime, metav1.CreateOptions{}); err != nil {
 		return err
 	}
-	if _, err := env.Trainer.TrainerV1alpha1().TrainJobs(job.Namespace).Create(ctx, job, metav1.CreateOptions{}); err != nil {
+	if job, err = env.Trainer.TrainerV1alpha1().TrainJobs(job.Namespace).Create(ctx, job, metav1.CreateOptions{}); err != nil {
 		return err
 	}
 
 	d := &demo{env: env, job: job, begin: time.Now(), logs: testbed.FollowLogs(ctx, env.Core.CoreV1().Pods(job.Namespace))}
+	stopWatching, err := testbed.WatchStatus(ctx, env, job, d.printState)
+	if err != nil {
+		return err
+	}
 	err = wait.PollUntilContextTimeout(ctx, 250*time.Millisecond, timeout, true, d.poll)
+	stopWatching()
 	if err != nil {
 		for _, line := range d.logs.Lines() {
 			fmt.Fprintln(os.Stderr, line.Pod, line.Text)
@@ -83,14 +90,10 @@ func run(ctx context.Context, environment nodes.Environment) error {
 	if err != nil {
 		return err
 	}
-	js, err := env.JobSet.JobsetV1alpha2().JobSets(job.Namespace).Get(ctx, job.Name, metav1.GetOptions{})
-	if err != nil {
-		return err
+	if restarts := d.status.Load().Restarts; restarts != 1 || d.accuracy < minAccuracy {
+		return fmt.Errorf("got %d restarts and accuracy %.3f, want 1 restart and at least %.2f", restarts, d.accuracy, minAccuracy)
 	}
-	if js.Status.Restarts != 1 || d.accuracy < minAccuracy {
-		return fmt.Errorf("got %d restarts and accuracy %.3f, want 1 restart and at least %.2f", js.Status.Restarts, d.accuracy, minAccuracy)
-	}
-	fmt.Printf("== The TrainJob recovered with one restart and reached an accuracy of %.3f\n", d.accuracy)
+	fmt.Printf("== The TrainJob recovered in %.1fs with one restart and reached an accuracy of %.3f\n", d.downtime.Seconds(), d.accuracy)
 	return nil
 }
 
@@ -101,45 +104,72 @@ type demo struct {
 	logs  *testbed.Logs
 	begin time.Time
 
+	// status is the last status that was printed.
+	status atomic.Pointer[trainer.TrainJobStatus]
+
 	linesRead int
-	status    string
 	accuracy  float64
-	killed    bool
+	killTime  time.Time
+	// resumed is true once the script has started again after the kill.
+	resumed bool
+	// downtime is the time from the kill until the end of the first epoch of the next attempt.
+	downtime time.Duration
 }
 
-// poll prints new training output and status changes, and reports whether the TrainJob is complete.
+// printState prints the status if its state or reason has changed.
+func (d *demo) printState(status *trainer.TrainJobStatus) {
+	if last := d.status.Load(); last != nil && last.State == status.State && last.Reason == status.Reason {
+		return
+	}
+	d.print("TrainJob", fmt.Sprintf("%s (%s): %s", status.State, status.Reason, status.Message))
+	d.status.Store(status)
+}
+
+// poll handles new training output, and reports whether the TrainJob is complete.
 func (d *demo) poll(ctx context.Context) (bool, error) {
 	for _, line := range d.logs.Lines()[d.linesRead:] {
 		d.linesRead++
-		var epoch int
-		_, err := fmt.Sscanf(line.Text, "epoch %d/%d loss %f accuracy %f", &epoch, new(int), new(float64), &d.accuracy)
-		if err == nil || strings.HasPrefix(line.Text, "PyTorch ") {
-			d.print("rank 0", line.Text)
-		}
-		if epoch >= killAfterEpoch && !d.killed {
-			d.killed = true
-			if err := d.killRank(ctx); err != nil {
-				return false, err
-			}
+		if err := d.handleLine(ctx, line); err != nil {
+			return false, err
 		}
 	}
 
-	job, err := d.env.Trainer.TrainerV1alpha1().TrainJobs(d.job.Namespace).Get(ctx, d.job.Name, metav1.GetOptions{})
-	if err != nil || job.Status.State == "" {
-		return false, err
+	status := d.status.Load()
+	if status == nil {
+		return false, nil
 	}
-	progress := "-"
-	if reported := job.Status.TrainerStatus; reported != nil && reported.ProgressPercentage != nil {
-		progress = fmt.Sprintf("%d%%", *reported.ProgressPercentage)
-	}
-	if status := fmt.Sprintf("STATE %s  PROGRESS %s  %s", job.Status.State, progress, job.Status.Message); status != d.status {
-		d.status = status
-		d.print("TrainJob", status)
-	}
-	if job.Status.State == trainer.TrainJobFailed {
+	if status.State == trainer.TrainJobFailed {
 		return false, errors.New("the TrainJob failed")
 	}
-	return job.Status.State == trainer.TrainJobComplete, nil
+	return status.State == trainer.TrainJobComplete, nil
+}
+
+// handleLine prints the output of rank 0, kills a rank after killAfterEpoch, and measures the time to recover.
+func (d *demo) handleLine(ctx context.Context, line testbed.LogLine) error {
+	killed := !d.killTime.IsZero()
+	if strings.HasPrefix(line.Text, "PyTorch ") {
+		d.print("rank 0", line.Text)
+		d.resumed = killed
+		return nil
+	}
+	var epoch int
+	if n, _ := fmt.Sscanf(line.Text, "epoch %d/%d loss %f accuracy %f", &epoch, new(int), new(float64), &d.accuracy); n < 4 {
+		return nil
+	}
+
+	recovered := d.resumed && d.downtime == 0
+	if recovered || epoch%printEvery == 0 {
+		d.print("rank 0", line.Text)
+	}
+	if recovered {
+		d.downtime = line.Time.Sub(d.killTime)
+		d.print("demo", fmt.Sprintf("Training continued %.1fs after the rank was killed", d.downtime.Seconds()))
+	}
+	if epoch >= killAfterEpoch && !killed {
+		d.killTime = time.Now()
+		return d.killRank(ctx)
+	}
+	return nil
 }
 
 // killRank kills one of the two ranks in the second pod.

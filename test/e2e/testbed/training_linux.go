@@ -123,11 +123,39 @@ func SignalWorker(pod *corev1.Pod, signal syscall.Signal) error {
 		return err
 	}
 	for pid, command := range processes {
-		if strings.HasSuffix(command, " -u /tmp/train.py") {
+		if strings.Contains(command, " -u /") && strings.HasSuffix(command, "/train.py") {
 			return syscall.Kill(pid, signal)
 		}
 	}
 	return fmt.Errorf("no worker process found in pod %s (processes: %v)", pod.Name, processes)
+}
+
+// WatchStatus calls changed, from another goroutine, for each change of a TrainJob's state, reason or message after the
+// given version. Unlike polling, it does not miss short states. The stop function waits for the last call to return.
+func WatchStatus(ctx context.Context, env *harness.Env, job *trainer.TrainJob, changed func(*trainer.TrainJobStatus)) (stop func(), err error) {
+	watcher, err := env.Trainer.TrainerV1alpha1().TrainJobs(job.Namespace).Watch(ctx, metav1.SingleObject(job.ObjectMeta))
+	if err != nil {
+		return nil, err
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		last := &job.Status
+		for event := range watcher.ResultChan() {
+			current, ok := event.Object.(*trainer.TrainJob)
+			if !ok {
+				continue
+			}
+			status := &current.Status
+			if status.State != last.State || status.Reason != last.Reason || status.Message != last.Message {
+				changed(status)
+			}
+			last = status
+		}
+	})
+	return func() {
+		watcher.Stop()
+		wg.Wait()
+	}, nil
 }
 
 // LogLine is a single line of a container log.
