@@ -142,7 +142,7 @@ func TestLeaderNodeFailure(t *testing.T) {
 				return ""
 			})
 		}).
-		then("the JobSet restarts and completes on the remaining node", func(s *scenario) { s.waitForState(trainer.TrainJobComplete, 2*defaultTimeout) }).
+		then("the TrainJob restarts and completes on the remaining node", func(s *scenario) { s.waitForState(trainer.TrainJobComplete, 2*defaultTimeout) }).
 		then("the second run resumed from the checkpoint", expectTrainingRuns(2, 4, 150))
 }
 

@@ -85,7 +85,7 @@ func testCrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	tr.expectComplete(6)
-	tr.checkLastFailure(killed, trainer.FailureError, ptr.To[int32](1), "Signal 9 (SIGKILL)")
+	tr.checkLastFailure(killed, "Signal 9 (SIGKILL)")
 	tr.waitForEvent("Restarted", "rank 3", "Signal 9 (SIGKILL)")
 	tr.checkRestarts(1)
 	tr.checkResumed()
@@ -172,7 +172,8 @@ func testElastic(t *testing.T) {
 			time.Since(begin).Round(time.Second), tr.longestPause(begin).Round(time.Second), slices.Sorted(maps.Keys(after)))
 	}
 	expectRunning(tr.scenario)
-	tr.checkRestarts(0)
+	tr.checkRestarts(1) // Only the loss of pod 0, which hosts the rendezvous, restarts all pods.
+	tr.checkCountedFailures(0)
 	tr.checkResumed()
 	tr.checkResult(2)
 }
@@ -382,14 +383,6 @@ func (tr *training) checkResumed() {
 		if logged := runs[i-1].epochs[len(runs[i-1].epochs)-1].number; runs[i].firstEpoch <= logged {
 			tr.t.Errorf("run %d started at epoch %d, want it to resume after epoch %d", i+1, runs[i].firstEpoch, logged)
 		}
-	}
-}
-
-// checkRestarts checks how many times the JobSet has restarted all pods.
-func (tr *training) checkRestarts(want int32) {
-	tr.t.Helper()
-	if got := env.GetJobSet(tr.t, tr.namespace, tr.job).Status.Restarts; got != want {
-		tr.t.Errorf("got %d JobSet restarts, want %d", got, want)
 	}
 }
 

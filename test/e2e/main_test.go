@@ -128,7 +128,7 @@ func checkNoPanics(ctx context.Context) error {
 	return err
 }
 
-// listControllerPods returns the controller pods that are not terminating.
+// listControllerPods returns the controller pods that are neither terminating nor terminated.
 func listControllerPods(ctx context.Context) ([]corev1.Pod, error) {
 	list, err := env.Core.CoreV1().Pods(harness.SystemNamespace).List(ctx, metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=" + deployment})
 	if err != nil {
@@ -136,7 +136,8 @@ func listControllerPods(ctx context.Context) ([]corev1.Pod, error) {
 	}
 	var alive []corev1.Pod
 	for _, pod := range list.Items {
-		if pod.DeletionTimestamp.IsZero() {
+		terminated := pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
+		if pod.DeletionTimestamp.IsZero() && !terminated {
 			alive = append(alive, pod)
 		}
 	}

@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -19,7 +18,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	policyv1 "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
@@ -51,21 +49,6 @@ func withPreflightEnv(spec trainer.TrainingRuntimeSpec, variables ...string) tra
 	check.Env = slices.Insert(check.Env, 0, corev1.EnvVar{Name: "INDEX", ValueFrom: &corev1.EnvVarSource{
 		FieldRef: &corev1.ObjectFieldSelector{FieldPath: "metadata.annotations['" + batchv1.JobCompletionIndexAnnotation + "']"},
 	}})
-	return spec
-}
-
-// preferFirstNode configures the pods to prefer the first node during scheduling.
-func preferFirstNode(spec trainer.TrainingRuntimeSpec) trainer.TrainingRuntimeSpec {
-	pod := firstPod(&spec)
-	pod.TopologySpreadConstraints = []corev1.TopologySpreadConstraint{}
-	pod.Affinity = &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{
-		PreferredDuringSchedulingIgnoredDuringExecution: []corev1.PreferredSchedulingTerm{{
-			Weight: 100,
-			Preference: corev1.NodeSelectorTerm{MatchExpressions: []corev1.NodeSelectorRequirement{
-				{Key: corev1.LabelHostname, Operator: corev1.NodeSelectorOpIn, Values: nodes.Names[:1]},
-			}},
-		}},
-	}}
 	return spec
 }
 
@@ -165,28 +148,22 @@ func (s *scenario) preflightLog(rank int) string {
 	return log
 }
 
-// expectPreflightFailure waits until the TrainJob fails because a preflight check exited with code 30. It verifies the number of
-// restarts and that no rank has started training.
+// expectPreflightFailure waits until the TrainJob fails because of a preflight check. It verifies the number of restarts,
+// that no node is excluded and that no rank has started training.
 func expectPreflightFailure(reason string, restarts int32) func(*scenario) {
 	return func(s *scenario) {
 		s.t.Helper()
 		s.waitForState(trainer.TrainJobFailed, trainingTimeout)
-		job := s.waitForFailure(reason)
-		s.t.Log(job.Status.Message)
-		if job.Status.Restarts != restarts || job.Status.Preflight.Reschedules != restarts {
-			s.t.Errorf("got %d restarts and %d reschedules, want %d of each",
-				job.Status.Restarts, job.Status.Preflight.Reschedules, restarts)
+		s.t.Log(s.waitForFailure(reason).Status.Message)
+		s.checkRestarts(restarts)
+		s.checkCountedFailures(0)
+		if excluded := s.recoveryStatus().ExcludedNodes; len(excluded) > 0 {
+			s.t.Errorf("got excluded nodes %v, want none", excluded)
 		}
-		s.waitForEvent(reason, "exit code 30, Stop")
+		s.waitForEvent(reason, "Preflight checks")
 		expectNoRunningPods(s)
 		s.checkStartedRanks()
 	}
-}
-
-// quarantinedNodes returns the nodes that were quarantined because of this scenario's pods.
-func (s *scenario) quarantinedNodes() string {
-	s.t.Helper()
-	return env.Kubectl(s.t, "get", "nodes", "-l", trainer.LabelQuarantinedBy+"="+s.namespace, "-o", "jsonpath={.items[*].metadata.name}")
 }
 
 func TestPreflightPass(t *testing.T) {
@@ -252,67 +229,44 @@ func givenGPUTrainJob(t *testing.T, cudaVersion string, args ...string) *scenari
 	return s
 }
 
-// TestPreflightNodeQuarantine covers the gpu check in KEP-3416. It does not run in parallel because the kubelet would
-// reject other tests' pods that were bound just before the quarantine.
-func TestPreflightNodeQuarantine(t *testing.T) {
+// TestPreflightNodeFault covers the gpu check in KEP-3416.
+func TestPreflightNodeFault(t *testing.T) {
+	t.Parallel()
 	bad, good := nodes.Names[0], nodes.Names[1]
-	t.Cleanup(func() {
-		if out, err := env.TryKubectl(context.WithoutCancel(t.Context()), "label", "node", bad, trainer.LabelQuarantined+"-"); err != nil {
-			t.Errorf("failed to remove the quarantine label: %v\n%s", err, out)
-		}
-	})
 	givenGPUTrainJob(t, "12.2", "-steps=10", "-fault=crash:0:7:once").
 		when("a GPU is lost during training", waitForFault).
-		then("the pod fails preflight after the restart and is rescheduled", func(s *scenario) {
-			s.waitForEvent("GPULost", fmt.Sprintf("on node %q", bad), "exit code 21, Reschedule")
+		then("preflight fails after the restart, and an event names the node", func(s *scenario) {
+			s.waitForEvent("NodeExcluded", "GPULost", bad)
 		}).
 		then("the TrainJob completes", expectComplete).
 		then("all its pods are on the healthy node", expectPodsOnNode(good)).
-		then("only the faulty node is quarantined", func(s *scenario) {
-			harness.Eventually(s.t, defaultTimeout, func() string { return cmp.Diff(bad, s.quarantinedNodes()) })
-		}).
-		then("it restarted once after the crash and once for rescheduling", func(s *scenario) {
-			if n := s.getJob().Status.Restarts; n != 2 {
-				s.t.Errorf("got %d restarts, want 2", n)
+		then("only the faulty node is excluded", func(s *scenario) {
+			want := []trainer.ExcludedNode{{Name: bad, Reason: "GPULost"}}
+			if diff := cmp.Diff(want, s.recoveryStatus().ExcludedNodes); diff != "" {
+				s.t.Errorf("unexpected excluded nodes (-want +got):\n%s", diff)
 			}
+		}).
+		then("it restarted twice, and only the crash was counted", func(s *scenario) {
+			s.checkRestarts(2)
+			s.checkCountedFailures(1)
 		})
+	given(t, "another TrainJob", torchRuntime(), withNodes(2, "-steps=10")).
+		then("it completes", expectComplete).
+		then("it also used the node that the first TrainJob excluded", expectPodsOnBothNodes)
 }
 
-func TestPreflightElasticReschedule(t *testing.T) {
-	skipIfShort(t)
+func TestPreflightRescheduleOnce(t *testing.T) {
 	t.Parallel()
-	bad, good := nodes.Names[0], nodes.Names[1]
-	spec := withPreflightEnv(withFakeTrainer("torch-elastic-preflight"), "PREFLIGHT_GPU_COUNT=1", "PATH=/shared:/usr/bin:/bin")
-	s := newScenario(t, "an elastic TrainJob with two ranks, and a node on which nvidia-smi fails", spec)
-	// Use an error that does not quarantine the node, to avoid affecting other tests.
-	script := fakeNvidiaSMI + `[ "$PREFLIGHT_NODE" != ` + bad + ` ] || { echo "Failed to initialize NVML: Unknown Error"; exit 255; }`
+	spec := withPreflight("PREFLIGHT_GPU_COUNT=1", "PATH=/shared:/usr/bin:/bin")
+	s := newScenario(t, "a TrainJob in which nvidia-smi fails with an error that does not identify a faulty node", spec)
+	const script = "#!/bin/sh\necho 'Failed to initialize NVML: Unknown Error'\nexit 255\n"
 	if err := os.WriteFile(filepath.Join(s.dir(), "nvidia-smi"), []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	env.NewTrainJob(t, s.namespace, s.job, builders.Trainer(trainer.Trainer{
-		Image:    new(testbed.DebianImage),
-		NumNodes: new(int32(2)),
-		Command:  []string{"sh", "-c", "trap exit TERM; touch /shared/started-$JOB_COMPLETION_INDEX; sleep 3600 & wait"},
-	}))
-	s.then("one pod fails preflight and is rescheduled", func(s *scenario) {
-		s.waitForEvent("GPUAccessLost", fmt.Sprintf("on node %q", bad), "exit code 21, Reschedule")
-	}).
-		then("both ranks start training", func(s *scenario) { s.waitForFile("started-0"); s.waitForFile("started-1") }).
-		then("only the failed pod was replaced, on the other node", func(s *scenario) {
-			got := map[string]int{}
-			for _, pod := range s.pods() {
-				got[pod.Spec.NodeName]++
-			}
-			if diff := cmp.Diff(map[string]int{bad: 1, good: 2}, got); diff != "" {
-				s.t.Errorf("unexpected number of pods per node (-want +got):\n%s", diff)
-			}
-		}).
-		then("the reschedule count is reset, and the TrainJob has not restarted", func(s *scenario) {
-			if p, restarts := s.waitForPreflight(report.Pass, "Passed"), s.getJob().Status.Restarts; p.Reschedules != 0 || restarts != 0 {
-				s.t.Errorf("got %d reschedules and %d restarts, want none", p.Reschedules, restarts)
-			}
-		}).
-		then("no node is quarantined", expectNoQuarantine)
+	env.NewTrainJob(t, s.namespace, s.job, withNodes(2, "-steps=10"), func(job *trainer.TrainJob) {
+		job.Spec.Trainer.Image = new(testbed.DebianImage)
+	})
+	expectOneReschedule(s, "GPUAccessLost")
 }
 
 // TestPreflightDriverTooOld covers the cuda check in KEP-3416.
@@ -320,26 +274,14 @@ func TestPreflightDriverTooOld(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	givenGPUTrainJob(t, "13.0", "-steps=10").
-		then("it fails without a restart", expectPreflightFailure("CUDADriverTooOld", 0)).
-		then("no node is quarantined", expectNoQuarantine)
+		then("it fails without a restart", expectPreflightFailure("CUDADriverTooOld", 0))
 }
 
-func expectNoQuarantine(s *scenario) {
-	s.t.Helper()
-	if found := s.quarantinedNodes(); found != "" {
-		s.t.Errorf("got quarantined nodes %s, want none", found)
-	}
-}
-
-// expectOneReschedule checks that a TrainJob fails a check on the first node, is rescheduled to the second node, and fails again.
+// expectOneReschedule checks that a TrainJob fails a check, restarts once, and stops when the check fails again.
 func expectOneReschedule(s *scenario, reason string) {
 	s.t.Helper()
 	s.then("it fails after being rescheduled once", expectPreflightFailure(reason, 1)).
-		then("it was rescheduled from the first node", func(s *scenario) {
-			s.waitForEvent(reason, fmt.Sprintf("on node %q", nodes.Names[0]), "exit code 21, Reschedule")
-		}).
-		then("it failed on the second node", expectPodsOnNode(nodes.Names[1])).
-		then("no node is quarantined", expectNoQuarantine)
+		then("an event reports the cause of the restart", func(s *scenario) { s.waitForEvent("Restarted", reason) })
 }
 
 // The subtests use real PyTorch. They run serially, so that the logged durations are accurate.
@@ -349,33 +291,31 @@ func TestPreflightWithPyTorch(t *testing.T) {
 		t.Skip("the ML frameworks are not installed: put micromamba, mamba or conda on PATH and run make e2e")
 	}
 	const slowImports = "PREFLIGHT_TIMEOUT=10m" // Importing PyTorch can take minutes on a loaded machine.
-	for _, example := range []string{preflightRuntime, "torch-elastic-preflight"} {
-		t.Run(example, func(t *testing.T) {
-			job, spec := testbed.Example(example)
-			job.Spec.Trainer.NumNodes = new(int32(2))
-			s := given(t, "the example TrainJob in "+example+".yaml",
-				withPreflightEnv(spec, slowImports), builders.Trainer(*job.Spec.Trainer))
-			s.waitForState(trainer.TrainJobComplete, trainingTimeout)
-			s.then("all checks that do not require a GPU passed", expectCheckResults(2, "storage api dns nccl torchrun", "gpu cuda")).
-				then("the all-reduce ran across both nodes", func(s *scenario) {
-					reports := s.reports(2)
-					for _, r := range reports {
-						if !slices.ContainsFunc(r.Checks, func(c report.Check) bool { return c.Name == "nccl" && strings.Contains(c.Message, "in 2 pods") }) {
-							s.t.Errorf("expected an all-reduce across 2 pods, got:\n%s", r.Text())
-						}
+	t.Run("all checks pass", func(t *testing.T) {
+		job, spec := testbed.Example(preflightRuntime)
+		job.Spec.Trainer.NumNodes = new(int32(2))
+		s := given(t, "the example TrainJob in "+preflightRuntime+".yaml",
+			withPreflightEnv(spec, slowImports), builders.Trainer(*job.Spec.Trainer))
+		s.waitForState(trainer.TrainJobComplete, trainingTimeout)
+		s.then("all checks that do not require a GPU passed", expectCheckResults(2, "storage api dns nccl torchrun", "gpu cuda")).
+			then("the all-reduce ran across both nodes", func(s *scenario) {
+				reports := s.reports(2)
+				for _, r := range reports {
+					if !slices.ContainsFunc(r.Checks, func(c report.Check) bool { return c.Name == "nccl" && strings.Contains(c.Message, "in 2 pods") }) {
+						s.t.Errorf("expected an all-reduce across 2 pods, got:\n%s", r.Text())
 					}
-					if reports[0].Node == reports[1].Node {
-						s.t.Errorf("expected the ranks to run on different nodes, got both on node %s", reports[0].Node)
-					}
-				}).
-				preflightLog(0)
-		})
-	}
+				}
+				if reports[0].Node == reports[1].Node {
+					s.t.Errorf("expected the ranks to run on different nodes, got both on node %s", reports[0].Node)
+				}
+			}).
+			preflightLog(0)
+	})
 	start := func(t *testing.T, ranks int32, variable corev1.EnvVar) *scenario {
 		job, spec := testbed.Example(preflightRuntime)
 		job.Spec.Trainer.NumNodes, job.Spec.Trainer.Env = &ranks, []corev1.EnvVar{variable}
 		return given(t, "a TrainJob with "+variable.Name+"="+variable.Value,
-			preferFirstNode(withPreflightEnv(spec, slowImports)), builders.Trainer(*job.Spec.Trainer))
+			withPreflightEnv(spec, slowImports), builders.Trainer(*job.Spec.Trainer))
 	}
 	t.Run("all-reduce fails", func(t *testing.T) { // Covers the nccl check in KEP-3416.
 		s := start(t, 2, corev1.EnvVar{Name: "GLOO_SOCKET_IFNAME", Value: "missing0"})
@@ -561,12 +501,7 @@ func TestPreflightInterruptions(t *testing.T) {
 		then("rank 1 is still waiting for rank 0", expectWaiting).
 		when("its pod is deleted", func(s *scenario) { env.Kubectl(t, "-n", s.namespace, "delete", "pod", s.pod(1).Name) }).
 		then("the TrainJob restarts", startRank1).
-		when("its pod is evicted", func(s *scenario) {
-			eviction := &policyv1.Eviction{ObjectMeta: metav1.ObjectMeta{Name: s.pod(1).Name}}
-			if err := env.Core.CoreV1().Pods(s.namespace).EvictV1(t.Context(), eviction); err != nil {
-				t.Fatal(err)
-			}
-		}).
+		when("its pod is evicted", func(s *scenario) { s.evictPod(s.pod(1)) }).
 		then("the TrainJob restarts again without a preflight result", startRank1).
 		when("it is suspended", suspend).
 		then("its pods are deleted", expectNoPods).

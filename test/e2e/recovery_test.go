@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,7 +18,6 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	policyv1 "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
@@ -51,7 +49,7 @@ func TestRecovery(t *testing.T) {
 		{name: "StoppedRankWithKueue", run: testStoppedRankWithKueue},
 		{name: "StoppedElasticRank", run: testStoppedElasticRank},
 		{name: "StoppedMPIRank", run: testStoppedMPIRank},
-		{name: "PodDoesNotTerminate", run: testPodDoesNotTerminate},
+		{name: "PodWithFinalizer", run: testPodWithFinalizer},
 		{name: "Exception", run: testException},
 		{name: "ExceptionWithoutRecord", run: testExceptionWithoutRecord},
 		{name: "KilledRank", run: testKilledRank},
@@ -80,11 +78,11 @@ const (
 )
 
 func testException(t *testing.T) {
-	r := newRecovery(t, "torch-distributed", withMaxRestarts(1))
+	r := newRecovery(t, "torch-distributed", withBackoffLimit(1))
 	r.submitWithFault(raiseException)
 	r.waitForFailureReason(trainer.FailureError)
-	r.expectFailure("ReachedMaxRestarts", "rank 1", "exit code 1", exceptionLine)
-	r.checkLastFailure(r.pod(1), trainer.FailureError, new(int32(1)), `File "/tmp/train.py"`, exceptionLine)
+	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "Rank 1", "exit code 1", exceptionLine)
+	r.checkLastFailure(r.pod(1), `File "/tmp/train.py"`, exceptionLine)
 	r.checkRestarts(1)
 	r.checkResumed()
 	r.waitForEvent("Restarted", "rank 1", exceptionLine)
@@ -93,21 +91,21 @@ func testException(t *testing.T) {
 // Without @record, torchrun logs its own traceback and error report after the exception. The length of that output
 // depends on where PyTorch is installed, so this test runs torchrun from /usr/local, as the runtime's image does.
 func testExceptionWithoutRecord(t *testing.T) {
-	r := newRecovery(t, "torch-distributed", withMaxRestarts(0))
+	r := newRecovery(t, "torch-distributed", withBackoffLimit(0))
 	r.replaceInScript("@record", "")
 	r.replaceInScript("exec torchrun", "exec python /usr/local/bin/torchrun")
 	r.submitWithFault(raiseException)
 	r.waitForFailureReason(trainer.FailureError)
-	r.expectFailure("ReachedMaxRestarts", "rank 1", exceptionLine)
+	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "Rank 1", exceptionLine)
 }
 
 func testOutOfMemory(t *testing.T) {
-	r := newRecovery(t, "torch-distributed", withMaxRestarts(0), func(spec *trainer.TrainingRuntimeSpec) {
+	r := newRecovery(t, "torch-distributed", withBackoffLimit(0), func(spec *trainer.TrainingRuntimeSpec) {
 		firstPod(spec).Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("1Gi")}
 	})
 	r.submitWithFault("torch.ones(2**31, dtype=torch.uint8)")
 	r.waitForFailureReason(trainer.FailureOOMKilled)
-	r.expectFailure("ReachedMaxRestarts", "rank 1", "OOMKilled", "memory limit is 1Gi")
+	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "Rank 1", "OOMKilled", "memory limit is 1Gi")
 }
 
 // testKilledRank verifies that the killed rank is reported as the cause of the failure. Rank 0 exits with the same code,
@@ -118,7 +116,7 @@ func testKilledRank(t *testing.T) {
 	pod := r.signal(1, syscall.SIGKILL)
 	r.waitForFailureReason(trainer.FailureError)
 	r.expectRecovery("rank 1", "Signal 9 (SIGKILL)")
-	r.checkLastFailure(pod, trainer.FailureError, new(int32(1)), "Signal 9 (SIGKILL)")
+	r.checkLastFailure(pod, "Signal 9 (SIGKILL)")
 }
 
 func testStoppedRankWithKueue(t *testing.T) {
@@ -165,9 +163,10 @@ func (r *recovery) expectRecoveryFromStoppedRank() {
 // MPI ranks run in the worker pods and do not report progress, so a readiness probe detects the hang instead.
 func testStoppedMPIRank(t *testing.T) {
 	r := newRecovery(t, "torch-distributed", func(spec *trainer.TrainingRuntimeSpec) {
-		torchPod, failurePolicy := firstPod(spec), spec.Template.Spec.FailurePolicy
+		torchPod, runPolicy := firstPod(spec), spec.RunPolicy
 		*spec = mustParseRuntime(mpiRuntimeYAML)
-		spec.MLPolicy.MPI.NumProcPerNode, spec.Template.Spec.FailurePolicy = new(int32(1)), failurePolicy
+		spec.MLPolicy.MPI.NumProcPerNode = new(int32(1))
+		spec.RunPolicy = runPolicy
 		worker := firstPod(spec)
 		worker.Volumes, worker.Containers[0].VolumeMounts = torchPod.Volumes, torchPod.Containers[0].VolumeMounts
 		worker.Containers[0].ReadinessProbe = &corev1.Probe{
@@ -190,7 +189,8 @@ exec mpirun.openmpi --allow-run-as-root --bind-to none -x EPOCHS -x OMP_NUM_THRE
 	r.expectRecovery("job-node-0-", "not ready")
 }
 
-func testPodDoesNotTerminate(t *testing.T) {
+// A finalizer keeps a terminated pod of the first attempt in the API, which must not block the next attempt.
+func testPodWithFinalizer(t *testing.T) {
 	r := newRecovery(t, "torch-distributed")
 	r.start()
 	stuck := r.pod(0).Name
@@ -203,14 +203,13 @@ func testPodDoesNotTerminate(t *testing.T) {
 	})
 	r.signal(1, syscall.SIGKILL)
 	r.waitForFailureReason(trainer.FailureError)
-	r.expectFailure(trainer.ReasonProgressDeadlineExceeded, stuck, "stuck terminating", "Cause: rank 1")
-	expectNoRunningPods(r.scenario)
+	r.expectRecovery("rank 1", "Signal 9 (SIGKILL)")
 }
 
 // newEvictionScenario returns a scenario whose main process exits with code 0 on SIGTERM. If training fails, the process
 // keeps running, like a rank that waits for its peer in an NCCL collective.
 func newEvictionScenario(t *testing.T) *recovery {
-	r := newRecovery(t, preflightRuntime)
+	r := newRecovery(t, "torch-distributed")
 	r.replaceInScript("exec torchrun /tmp/train.py", "trap 'exit 0' TERM\ntorchrun /tmp/train.py &\nwait $! || { sleep infinity & wait; }")
 	r.start()
 	return r
@@ -222,7 +221,8 @@ func testOnePodEvicted(t *testing.T) {
 	r.evict(*pod)
 	r.waitForFailureReason(trainer.FailureEvicted)
 	r.expectRecovery("rank 1", "Evicted")
-	r.checkLastFailure(pod, trainer.FailureEvicted, new(int32(0)))
+	r.checkDisruption(pod, trainer.FailureEvicted)
+	r.checkCountedFailures(0)
 }
 
 // The Job may complete before the controller reacts to the eviction. The TrainJob must not be marked Complete in that case.
@@ -230,55 +230,14 @@ func testAllPodsEvicted(t *testing.T) {
 	r := newEvictionScenario(t)
 	r.evict(r.pods()...)
 	r.waitForFailureReason(trainer.FailureEvicted)
-	if r.waitForRestartOrFailure().State == trainer.TrainJobFailed {
-		r.expectFailure(trainer.ReasonPodDisrupted, "Evicted", "exit code 0")
-	} else {
-		r.expectRecovery("Evicted")
-	}
+	r.expectRecovery("Evicted")
+	r.checkCountedFailures(0)
 }
 
-// The subtests run serially because they disconnect a node.
-func TestRecoveryFromNodeLoss(t *testing.T) {
-	skipIfRecoveryTestsDisabled(t)
-	t.Run("fails and terminates the healthy pod by default", func(t *testing.T) {
-		r := newRecovery(t, preflightRuntime)
-		r.start()
-		lost := r.disconnectNode()
-		r.waitForFailureReason(trainer.FailureNodeLost)
-		r.expectFailure(trainer.ReasonProgressDeadlineExceeded, lost.Name, strconv.Quote(lost.Spec.NodeName), "the node stopped responding")
-		r.checkLastFailure(lost, trainer.FailureNodeLost, nil)
-		harness.Eventually(t, recoveryTimeout-time.Since(r.injected), func() string {
-			return cmp.Diff([]string{string(lost.UID)}, r.uids())
-		})
-	})
-	t.Run("restarts with force deletion", func(t *testing.T) {
-		restoreOnCleanup(t, func(ctx context.Context) error {
-			err := testbed.Deploy(ctx, env, testbed.DeployDir())
-			_, deleteErr := env.TryKubectl(ctx, "delete", "-k", filepath.Join(harness.SourceDir(), "artifacts", "rbac", "force-delete-pods"))
-			return errors.Join(err, deleteErr)
-		})
-		if err := errors.Join(testbed.Deploy(t.Context(), env, filepath.Join("testdata", "force-delete-pods")), spreadReplicas(t.Context())); err != nil {
-			t.Fatal(err)
-		}
-		r := newRecovery(t, preflightRuntime)
-		r.start()
-		out, err := env.TryKubectl(t.Context(), "-n", r.namespace, "delete", "pod", r.pod(0).Name, "--dry-run=server",
-			"--as=system:serviceaccount:"+harness.SystemNamespace+":"+deployment)
-		if err == nil || !strings.Contains(out, "only the terminating pods") {
-			t.Errorf("expected the admission policy to deny the controller's deletion of a running pod, got %q (error: %v)", out, err)
-		}
-		lost := r.disconnectNode()
-		r.waitForFailureReason(trainer.FailureNodeLost)
-		r.expectRecovery(lost.Name, "NodeLost")
-		r.checkLastFailure(lost, trainer.FailureNodeLost, nil)
-		r.waitForEvent("PodForceDeleted", lost.Name)
-	})
-}
-
-// recovery is a training scenario that injects a single fault. It runs a modified version of the torch example
-// that trains indefinitely unless it has resumed from a checkpoint.
+// recovery is a training scenario that injects faults into a modified version of the torch example.
 type recovery struct {
 	*training
+	processes int
 	// injected is the time of the fault, and detected is the time at which the status first reported its cause.
 	injected, detected time.Time
 }
@@ -286,18 +245,30 @@ type recovery struct {
 // endOfEpoch is the last statement in the script's training loop.
 const endOfEpoch = "time.sleep(0.5)"
 
+// newRecovery returns a scenario with one process per node and short timeouts. The script trains indefinitely unless it
+// has resumed from a checkpoint.
 func newRecovery(t *testing.T, runtimeName string, changes ...func(*trainer.TrainingRuntimeSpec)) *recovery {
 	t.Helper()
+	shortenTimeouts := func(spec *trainer.TrainingRuntimeSpec) {
+		firstPod(spec).TerminationGracePeriodSeconds = new(int64(gracePeriod.Seconds()))
+		spec.RunPolicy.ProgressDeadlineSeconds = new(int32(progressDeadline.Seconds()))
+	}
+	return newEndlessTraining(t, runtimeName, 2, "state[0]", append(changes, shortenTimeouts)...)
+}
+
+// newEndlessTraining returns a scenario that runs the given number of processes on two nodes. If the Python expression
+// finish is true when the script starts, it trains for ten epochs. Otherwise, it trains indefinitely.
+func newEndlessTraining(t *testing.T, runtimeName string, processes int, finish string, changes ...func(*trainer.TrainingRuntimeSpec)) *recovery {
+	t.Helper()
 	job, spec := testbed.ExampleWithRuntime("torch", runtimeName)
-	firstPod(&spec).TerminationGracePeriodSeconds = new(int64(gracePeriod.Seconds()))
 	for _, change := range changes {
 		change(&spec)
 	}
-	spec.RunPolicy = &trainer.RunPolicy{ProgressDeadlineSeconds: new(int32(progressDeadline.Seconds()))}
-	r := &recovery{training: newTrainingWithSpec(t, "the example TrainJob in torch.yaml", job.Spec.Trainer, spec)}
-	r.trainer.NumProcPerNode, r.trainer.ResourcesPerNode = new(int32(1)), nil
+	r := &recovery{training: newTrainingWithSpec(t, "the example TrainJob in torch.yaml", job.Spec.Trainer, spec), processes: processes}
+	r.trainer.NumProcPerNode = new(int32(processes / 2))
+	r.trainer.ResourcesPerNode = nil
 	r.setEpochs(1_000_000)
-	r.replaceInScript("range(first_epoch, EPOCHS + 1)", "range(first_epoch, first_epoch + 10 if state[0] else EPOCHS)")
+	r.replaceInScript("range(first_epoch, EPOCHS + 1)", "range(first_epoch, first_epoch + 10 if "+finish+" else EPOCHS)")
 	r.replaceInScript("PIP_BREAK_SYSTEM_PACKAGES=1 pip install", "# pip install") // pip is slow even if all packages are already installed.
 	return r
 }
@@ -307,8 +278,8 @@ func firstPod(spec *trainer.TrainingRuntimeSpec) *corev1.PodSpec {
 	return &spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec
 }
 
-func withMaxRestarts(n int32) func(*trainer.TrainingRuntimeSpec) {
-	return func(spec *trainer.TrainingRuntimeSpec) { spec.Template.Spec.FailurePolicy.MaxRestarts = n }
+func withBackoffLimit(n int32) func(*trainer.TrainingRuntimeSpec) {
+	return func(spec *trainer.TrainingRuntimeSpec) { spec.RunPolicy.BackoffLimit = &n }
 }
 
 // replaceInScript replaces text in the example's shell command, which contains the script.
@@ -338,7 +309,7 @@ func (r *recovery) create(opts ...builders.TrainJobOption) {
 func (r *recovery) start(opts ...builders.TrainJobOption) {
 	r.t.Helper()
 	r.create(opts...)
-	r.waitForRun(2, time.Time{})
+	r.waitForRun(r.processes, time.Time{})
 }
 
 // submitWithFault makes rank 1 run a Python statement after the third epoch of every run, and waits for the
@@ -370,31 +341,8 @@ func (r *recovery) evict(pods ...corev1.Pod) {
 	r.t.Helper()
 	r.injected = time.Now()
 	for _, pod := range pods {
-		eviction := &policyv1.Eviction{ObjectMeta: metav1.ObjectMeta{Name: pod.Name}}
-		if err := env.Core.CoreV1().Pods(r.namespace).EvictV1(r.t.Context(), eviction); err != nil {
-			r.t.Fatal(err)
-		}
+		r.evictPod(&pod)
 	}
-}
-
-// disconnectNode disconnects the non-leader node for the rest of the test and returns its training pod. This simulates a
-// power failure. Killing the node's processes is not equivalent, because it closes their connections.
-func (r *recovery) disconnectNode() *corev1.Pod {
-	r.t.Helper()
-	expectPodsOnBothNodes(r.scenario)
-	pod := r.pod(1)
-	if pod.Spec.NodeName == getLeaderPod(r.t).Spec.NodeName {
-		pod = r.pod(0)
-	}
-	node := pod.Spec.NodeName
-	restoreOnCleanup(r.t, func(ctx context.Context) error {
-		return errors.Join(testCluster.Reconnect(node), testCluster.WaitForNode(ctx, node))
-	})
-	r.injected = time.Now()
-	if err := testCluster.Disconnect(node); err != nil {
-		r.t.Fatal(err)
-	}
-	return pod
 }
 
 // waitForStatus waits for a matching status, and fails the test if it is not reached within recoveryTimeout of the fault.
@@ -430,8 +378,8 @@ func (r *recovery) waitForRestartOrFailure() *trainer.TrainJobStatus {
 func (r *recovery) expectRecovery(texts ...string) {
 	r.t.Helper()
 	r.waitForRestartOrFailure()
-	r.waitForRun(2, r.injected)
-	r.expectComplete(2)
+	r.waitForRun(r.processes, r.injected)
+	r.expectComplete(r.processes)
 	r.checkRestarts(1)
 	r.checkResumed()
 	r.waitForEvent(append(texts, "Restarted")...)
@@ -460,25 +408,25 @@ func (r *recovery) logTimings(outcome string, at time.Time, message string) {
 		r.t.Name(), r.detected.Sub(r.injected).Round(time.Second), outcome, at.Sub(r.injected).Round(time.Second), message)
 }
 
-// checkLastFailure checks that status.lastFailure identifies a pod, and that its message contains the given strings.
-func (s *scenario) checkLastFailure(pod *corev1.Pod, reason string, exitCode *int32, texts ...string) {
+// checkLastFailure checks that status.lastFailure reports an error with exit code 1 in a pod, and that its message
+// contains the given strings.
+func (s *scenario) checkLastFailure(pod *corev1.Pod, texts ...string) {
 	s.t.Helper()
 	rank, rankErr := strconv.Atoi(pod.Annotations[batchv1.JobCompletionIndexAnnotation])
-	attempt, attemptErr := strconv.Atoi(pod.Labels["jobset.sigs.k8s.io/restart-attempt"])
+	attempt, attemptErr := strconv.Atoi(pod.Labels[trainer.LabelAttempt])
 	if err := errors.Join(rankErr, attemptErr); err != nil {
 		s.t.Fatal(err)
 	}
 	want := &trainer.Failure{
-		Reason:        reason,
+		Category:      trainer.CategoryError,
+		Reason:        trainer.FailureError,
 		ReplicatedJob: pod.Labels[jobset.ReplicatedJobNameKey],
 		Rank:          new(int32(rank)),
 		Pod:           pod.Name,
 		Node:          pod.Spec.NodeName,
-		ExitCode:      exitCode,
+		Container:     pod.Spec.Containers[0].Name,
+		ExitCode:      new(int32(1)),
 		Attempt:       int32(attempt),
-	}
-	if exitCode != nil {
-		want.Container = pod.Spec.Containers[0].Name
 	}
 	got := s.getJob().Status.LastFailure
 	if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(trainer.Failure{}, "Message", "Time")); diff != "" {

@@ -16,6 +16,7 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -193,6 +194,36 @@ func (s *scenario) pod(index int) *corev1.Pod {
 		s.t.Fatalf("no pod found with completion index %d", index)
 	}
 	return ptr.To(slices.MaxFunc(pods, func(a, b corev1.Pod) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) }))
+}
+
+// evictPod evicts a pod with the eviction API, as kubectl drain does.
+func (s *scenario) evictPod(pod *corev1.Pod) {
+	s.t.Helper()
+	eviction := &policyv1.Eviction{ObjectMeta: metav1.ObjectMeta{Name: pod.Name}}
+	if err := env.Core.CoreV1().Pods(s.namespace).EvictV1(s.t.Context(), eviction); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// checkRestarts checks how many times all pods have been restarted.
+func (s *scenario) checkRestarts(want int32) {
+	s.t.Helper()
+	if status := s.getJob().Status; status.Restarts != want {
+		s.t.Errorf("got %d restarts, want %d (last failure: %+v)", status.Restarts, want, status.LastFailure)
+	}
+}
+
+// recoveryStatus returns status.recovery, or the zero value if it is unset.
+func (s *scenario) recoveryStatus() trainer.RecoveryStatus {
+	return ptr.Deref(s.getJob().Status.Recovery, trainer.RecoveryStatus{})
+}
+
+// checkCountedFailures checks how many failures have counted toward backoffLimit.
+func (s *scenario) checkCountedFailures(want int32) {
+	s.t.Helper()
+	if got := s.recoveryStatus().CountedFailures; got != want {
+		s.t.Errorf("got %d counted failures, want %d", got, want)
+	}
 }
 
 // uids returns the sorted UIDs of the pods.

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -156,14 +157,32 @@ func TestRuntimeSnapshotOnResume(t *testing.T) {
 		then("it ran with the original runtime", expectTrainingRuns(2, 4, 40))
 }
 
-func TestMaxRestarts(t *testing.T) {
+func TestEvictionsAreNotCounted(t *testing.T) {
+	t.Parallel()
+	s := given(t, "a long-running TrainJob with a backoffLimit of 0", torchRuntime(), withTwoProcs("-steps=1000000"),
+		func(job *trainer.TrainJob) { job.Spec.BackoffLimit = new(int32(0)) }).
+		when("it has written a checkpoint", waitForCheckpoint)
+	for rank := range 2 {
+		pod, runs := s.pod(rank), len(s.trainingLog())
+		s.when("pod "+pod.Name+" is evicted", func(s *scenario) { s.evictPod(pod) }).
+			then("training starts again", func(s *scenario) {
+				harness.Eventually(t, defaultTimeout, func() string { return cmp.Diff(runs+1, len(s.trainingLog())) })
+			}).
+			then("the status reports the eviction", func(s *scenario) { s.checkDisruption(pod, trainer.FailureEvicted) })
+	}
+	s.checkRestarts(2)
+	s.checkCountedFailures(0)
+	s.when("it is suspended", suspend).
+		then("its pods are deleted", expectNoPods)
+}
+
+func TestBackoffLimit(t *testing.T) {
 	t.Parallel()
 	given(t, "a TrainJob whose only process always crashes", torchRuntime(), withNodes(1, "-steps=40", "-fault=crash:0:3")).
 		then("it fails after the runtime's three restarts", func(s *scenario) {
-			s.waitForFailure("ReachedMaxRestarts")
-			if restarts := env.GetJobSet(s.t, s.namespace, s.job).Status.Restarts; restarts != 3 {
-				s.t.Errorf("the JobSet restarted %d times, want 3", restarts)
-			}
+			s.waitForFailure(trainer.ReasonBackoffLimitExceeded)
+			s.checkRestarts(3)
+			s.checkCountedFailures(4)
 		}).
 		then("the last failed pod has the error in its log and termination message", func(s *scenario) {
 			const want = "rank 0 crashed at step 3"

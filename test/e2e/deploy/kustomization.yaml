@@ -1,10 +1,9 @@
-# artifacts/deploy with node quarantine, profiling and the progress server.
+# artifacts/deploy with profiling and the progress server.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
 - ../../../artifacts/deploy
 components:
-- ../../../artifacts/deploy/components/preflight
 - ../../../artifacts/deploy/components/progress
 patches:
 - target: {kind: Deployment, name: trainjob-controller}
