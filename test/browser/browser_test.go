@@ -136,12 +136,13 @@ func TestJobPage(t *testing.T) {
 	ctx := newTab(t)
 	runActions(t, ctx, chromedp.Navigate(baseURL+pages["job"]))
 	expectTexts(t, ctx, "#outcome h2", "Failed: rank 2 exited with code 1")
-	expectTexts(t, ctx, "#outcome dl div:nth-child(3)", "Nodeh100-pool-07")
+	expectTexts(t, ctx, "#outcome dl div:nth-child(-n+4)", "CategoryError", "ReasonError", "Rank2", "Nodeh100-pool-07")
 	expectTexts(t, ctx, "#outcome pre", strings.Join(strings.Fields(traceback), " "))
 	expectTexts(t, ctx, "#timeline h3, [id^=failure-] summary",
 		"Attempt 1", "Failed: rank 1 exited with code 137 (OOMKilled)", "Attempt 2", "Failed: rank 2 exited with code 1")
 	expectTexts(t, ctx, ".overall rect",
-		"Queued for 14m", "Starting for 3m", "Running for 42m", "Queued for 1m", "Starting for 3m", "Running for 35m", "Suspended for 25m",
+		"Queued for 14m", "Starting for 3m", "Running for 42m", "Restarting for 2m",
+		"Queued for 1m", "Starting for 3m", "Running for 35m", "Suspended for 25m",
 		"Queued for 4m", "Starting for 3m", "Running for 30m", "Stalled for 14m", "Running for 22m")
 
 	runActions(t, ctx, chromedp.Navigate(baseURL+pages["unscheduled"]))
