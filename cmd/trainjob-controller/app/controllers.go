@@ -2,36 +2,106 @@ package app
 
 import (
 	"context"
+	"fmt"
+	"net/http"
 	"sync"
+	"time"
+
+	"k8s.io/client-go/rest"
+	"k8s.io/utils/clock"
 
 	"github.com/trainjob/controller/pkg/controller"
+	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/controller/jobset"
+	"github.com/trainjob/controller/pkg/controller/leader"
 	"github.com/trainjob/controller/pkg/controller/lifecycle"
 	"github.com/trainjob/controller/pkg/controller/snapshot"
+	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/progress"
+	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
 )
 
-// newControllers creates the controllers. The returned function runs them until its context is
-// canceled and their work queues have drained.
-func newControllers(config controller.Config, o *Options, s *servers) (func(context.Context), error) {
+// NewControllerConfig creates the clients, the informers and the event recorder that the controllers share. The caller must
+// run the informers. The recorder uses eventConfig instead of config, and sends Events until ctx is canceled.
+func NewControllerConfig(ctx context.Context, o *Options, config, eventConfig *rest.Config, m *metrics.Metrics) (controller.Config, error) {
+	c, err := newClients(config, config.QPS, config.Burst)
+	if err != nil {
+		return controller.Config{}, err
+	}
+	events, err := newClients(eventConfig, eventQPS, eventBurst)
+	if err != nil {
+		return controller.Config{}, err
+	}
+	shared, err := informers.New(c.core, c.trainer, c.jobSet, o.WatchNamespace)
+	if err != nil {
+		return controller.Config{}, fmt.Errorf("failed to create informers: %w", err)
+	}
+	return controller.Config{
+		KubeClient:    c.core,
+		TrainerClient: c.trainer,
+		JobSetClient:  c.jobSet,
+		DynamicClient: c.dynamic,
+		Informers:     shared,
+		SnapshotCache: runtimesnapshot.NewCache(),
+		Recorder:      newRecorder(ctx, events.core),
+		Clock:         clock.RealClock{},
+		Metrics:       m,
+		DeadlineFrom:  trainjob.DeadlineFrom(o.ActiveDeadlineFrom),
+		DrainTimeout:  leader.DrainTimeout(o.LeaderElection),
+	}, nil
+}
+
+// ProgressEndpoint describes how training pods connect to the progress server.
+type ProgressEndpoint struct {
+	// URL is the server's base URL.
+	URL string
+	// CA provides the CA that pods must trust.
+	CA CA
+	// Transport is used to probe the URL. If it is nil, each probe opens a new connection and verifies it with the CA.
+	Transport http.RoundTripper
+}
+
+// CA provides the CA that has signed a server's certificate. It is implemented by *cert.Manager.
+type CA interface {
+	CABundle() string
+	CABundleChanged() <-chan struct{}
+	CACreationTime() time.Time
+}
+
+// NewControllers creates the controllers. endpoint is nil if the progress server is disabled. The returned function runs the
+// controllers until its context is canceled and their work queues have drained. Call it after the informers have synced.
+func NewControllers(config controller.Config, o *Options, endpoint *ProgressEndpoint) (func(context.Context), error) {
 	snapshotErrors := &controller.SnapshotErrors{}
 	snapshotController, err := snapshot.NewController(config, o.externalKinds(), snapshotErrors)
 	if err != nil {
 		return nil, err
 	}
 	var monitor *progress.Monitor
-	if p := s.progressEndpoint; p != nil {
-		monitor = &progress.Monitor{URL: p.URL, CABundle: p.CABundle, Clock: config.Clock, OnProbe: config.Metrics.SetProgressProbe}
-		p.State = func() recovery.ProgressServerState {
-			return recovery.ProgressServerState{
-				AvailableSince: monitor.AvailableSince(),
-				CACreationTime: s.certs.CACreationTime(),
-				MaxReportDelay: o.Progress.Interval + progress.MaxWriteDelay,
-			}
+	var progressServer *jobset.ProgressServer
+	if endpoint != nil {
+		monitor = &progress.Monitor{
+			URL:       endpoint.URL,
+			CABundle:  endpoint.CA.CABundle,
+			Clock:     config.Clock,
+			Transport: endpoint.Transport,
+			OnProbe:   config.Metrics.SetProgressProbe,
+		}
+		progressServer = &jobset.ProgressServer{
+			URL:      endpoint.URL,
+			CABundle: endpoint.CA.CABundle,
+			Changed:  endpoint.CA.CABundleChanged(),
+			State: func() recovery.ProgressServerState {
+				return recovery.ProgressServerState{
+					AvailableSince: monitor.AvailableSince(),
+					CACreationTime: endpoint.CA.CACreationTime(),
+					MaxReportDelay: o.Progress.Interval + progress.MaxWriteDelay,
+				}
+			},
 		}
 	}
-	jobSetController := jobset.NewController(config, snapshotErrors, s.progressEndpoint)
+	jobSetController := jobset.NewController(config, snapshotErrors, progressServer)
 	lifecycleController := lifecycle.NewController(config)
 	return func(ctx context.Context) {
 		var wg sync.WaitGroup

@@ -12,14 +12,10 @@ import (
 	"k8s.io/component-base/metrics/legacyregistry"
 	"k8s.io/component-base/version"
 	"k8s.io/klog/v2"
-	"k8s.io/utils/clock"
 
 	"github.com/trainjob/controller/pkg/controller"
-	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/controller/leader"
 	"github.com/trainjob/controller/pkg/metrics"
-	"github.com/trainjob/controller/pkg/runtimesnapshot"
-	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // Run runs the controller until ctx is canceled. It returns an error if the controller cannot
@@ -43,32 +39,12 @@ func Run(ctx context.Context, o *Options) error {
 	m := metrics.New()
 	config.Wrap(m.CountWrites)
 	elector := leader.New(o.LeaderElection)
-	// These clients block only writes while the Lease is not held, so a standby replica can use them for its informers.
-	c, err := newClients(elector.Fence(config), config.QPS, config.Burst)
+	// The fence blocks only writes while the Lease is not held, so a standby replica can use it for its informers.
+	controllerConfig, err := NewControllerConfig(backgroundCtx, o, elector.Fence(config), config, m)
 	if err != nil {
 		return err
 	}
-	events, err := newClients(config, eventQPS, eventBurst)
-	if err != nil {
-		return err
-	}
-	shared, err := informers.New(c.core, c.trainer, c.jobSet, o.WatchNamespace)
-	if err != nil {
-		return fmt.Errorf("failed to create informers: %w", err)
-	}
-	controllerConfig := controller.Config{
-		KubeClient:    c.core,
-		TrainerClient: c.trainer,
-		JobSetClient:  c.jobSet,
-		DynamicClient: c.dynamic,
-		Informers:     shared,
-		SnapshotCache: runtimesnapshot.NewCache(),
-		Recorder:      newRecorder(backgroundCtx, events.core),
-		Clock:         clock.RealClock{},
-		Metrics:       m,
-		DeadlineFrom:  trainjob.DeadlineFrom(o.ActiveDeadlineFrom),
-		DrainTimeout:  leader.DrainTimeout(o.LeaderElection),
-	}
+	shared := controllerConfig.Informers
 	var leading atomic.Bool
 	if err := registerMetrics(controllerConfig, leading.Load); err != nil {
 		return fmt.Errorf("failed to register metrics: %w", err)
@@ -91,7 +67,7 @@ func Run(ctx context.Context, o *Options) error {
 	if err := s.startHealth(ctx, healthChecks{"leader-election": elector.Check}, readiness); err != nil {
 		return err
 	}
-	runControllers, err := newControllers(controllerConfig, o, s)
+	runControllers, err := NewControllers(controllerConfig, o, s.progressEndpoint)
 	if err != nil {
 		return err
 	}

@@ -19,7 +19,6 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/trainjob/controller/pkg/controller/informers"
-	"github.com/trainjob/controller/pkg/controller/jobset"
 	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/progress"
 	"github.com/trainjob/controller/pkg/util/httpserver"
@@ -47,7 +46,7 @@ type servers struct {
 	webhook  *webhook.Server
 	progress *httpserver.Server
 	// progressEndpoint holds the settings that training pods use to connect to the progress server.
-	progressEndpoint *jobset.ProgressServer
+	progressEndpoint *ProgressEndpoint
 }
 
 // startWebhook starts the webhook server and, if it is enabled, the progress server.
@@ -98,24 +97,32 @@ func (s *servers) startWebhook(ctx context.Context) error {
 	return nil
 }
 
-func (s *servers) startProgress(ctx context.Context) error {
+// NewProgressServer creates the progress server and its clients. The caller must serve it and run its workers.
+func NewProgressServer(o *Options, config *rest.Config, shared *informers.Informers, m *metrics.ProgressServer) (*progress.Server, error) {
 	// Token reviews and status writes have separate rate limits, so that a burst of token reviews cannot delay status writes.
-	auth, authErr := newClients(s.config, 2*progressQPS, 4*progressQPS) // two requests per token
-	writes, err := newClients(s.config, progressQPS, 2*progressQPS)
-	m := metrics.NewProgressServer()
-	if err := errors.Join(authErr, err, m.Register(legacyregistry.Register)); err != nil {
-		return err
+	auth, authErr := newClients(config, 2*progressQPS, 4*progressQPS) // two requests per token
+	writes, err := newClients(config, progressQPS, 2*progressQPS)
+	if err := errors.Join(authErr, err); err != nil {
+		return nil, err
 	}
-	server, err := progress.New(progress.Config{
+	return progress.New(progress.Config{
 		TokenReviews: auth.core.AuthenticationV1().TokenReviews(),
 		Pods:         auth.metadata,
-		JobSets:      s.informers.JobSets.Lister(),
-		Jobs:         s.informers.TrainJobs,
+		JobSets:      shared.JobSets.Lister(),
+		Jobs:         shared.TrainJobs,
 		Client:       writes.trainer.TrainerV1alpha1(),
 		Clock:        clock.RealClock{},
 		Metrics:      m,
-		Interval:     s.Progress.Interval,
+		Interval:     o.Progress.Interval,
 	})
+}
+
+func (s *servers) startProgress(ctx context.Context) error {
+	m := metrics.NewProgressServer()
+	if err := m.Register(legacyregistry.Register); err != nil {
+		return err
+	}
+	server, err := NewProgressServer(s.Options, s.config, s.informers, m)
 	if err != nil {
 		return err
 	}
@@ -123,7 +130,7 @@ func (s *servers) startProgress(ctx context.Context) error {
 		return fmt.Errorf("--progress-bind-address: %w", err)
 	}
 	s.runInBackground(func(ctx context.Context) { server.Run(ctx, progressWorkers) })
-	s.progressEndpoint = &jobset.ProgressServer{URL: s.progressURL().String(), CABundle: s.certs.CABundle, Changed: s.certs.CABundleChanged()}
+	s.progressEndpoint = &ProgressEndpoint{URL: s.progressURL().String(), CA: s.certs}
 	return nil
 }
 
