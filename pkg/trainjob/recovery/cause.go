@@ -180,7 +180,7 @@ func (a *attempt) compareFailures(x, y *trainer.Failure) int {
 		trueFirst(x.Pod == recorded, y.Pod == recorded),
 		cmp.Compare(x.Pod, y.Pod),
 		trueFirst(x.Reason == trainer.FailureNodeLost, y.Reason == trainer.FailureNodeLost), // The node has recovered since.
-		trueFirst(x.ExitCode != nil, y.ExitCode != nil), // The pod was still terminating when it was first seen.
+		trueFirst(x.ExitCode != nil, y.ExitCode != nil),                                     // The pod was still terminating when it was first seen.
 	)
 }
 
@@ -283,16 +283,16 @@ func (a *attempt) unobservedFailure() *trainer.Failure {
 	return f
 }
 
-// allNodesShare reports whether every training pod has the same fault on several nodes, which points to the TrainJob instead.
+// allNodesShare reports whether every rank has the same fault on several nodes, which points to the TrainJob instead.
 func (a *attempt) allNodesShare(fault *trainer.Failure) bool {
-	pods, nodes := sets.New[string](), sets.New[string]()
+	ranks, nodes := sets.New[int32](), sets.New[string]()
 	for _, f := range a.currentFailures() {
 		if f.Category == trainer.CategoryNodeFault && f.Reason == fault.Reason {
-			pods.Insert(f.Pod)
+			ranks.Insert(ptr.Deref(f.Rank, -1))
 			nodes.Insert(f.Node)
 		}
 	}
-	return nodes.Len() > 1 && pods.Len() >= int(ptr.Deref(a.status.Nodes, 0))
+	return nodes.Len() > 1 && a.status.Nodes != nil && ranks.Len() >= int(*a.status.Nodes)
 }
 
 func (a *attempt) followsScaleDown(f *trainer.Failure) bool {

@@ -277,8 +277,11 @@ func TestPolicy(t *testing.T) {
 			now: 9, opts: failure(history(trainer.RecoveryStatus{CountedFailures: 9}), pod("p1", evicted(5))), want: "Restart Disruption/Evicted p1",
 		},
 
-		"the kubelet rejects a pod":        {now: 9, opts: failure(pod("p1", rejected)), want: "Restart NodeFault/UnexpectedAdmissionError p1"},
-		"all kubelets reject their pods":   {now: 9, opts: failure(pod("p0", rejected), pod("p1", rejected)), want: "Restart Error/UnexpectedAdmissionError p0 counted"},
+		"the kubelet rejects a pod":      {now: 9, opts: failure(pod("p1", rejected)), want: "Restart NodeFault/UnexpectedAdmissionError p1"},
+		"all kubelets reject their pods": {now: 9, opts: failure(pod("p0", rejected), pod("p1", rejected)), want: "Restart Error/UnexpectedAdmissionError p0 counted"},
+		"two kubelets reject the same rank": {
+			now: 9, opts: failure(pod("p1", rejected), pod("p1b", rejected)), want: "Restart NodeFault/UnexpectedAdmissionError p1",
+		},
 		"preflight cannot start":           {now: 9, opts: failure(pod("p1", startError)), want: "Restart NodeFault/PreflightCrashed p1"},
 		"preflight finds a node fault":     {now: 9, opts: failure(pod("p1", preflightExit(21, "Node")), pod("p0", preflightExit(21, "Peer"))), want: "Restart NodeFault/CheckFailed p1"},
 		"preflight finds it on every node": {now: 9, opts: failure(pod("p1", preflightExit(21, "Node")), pod("p0", preflightExit(21, "Node"))), want: "Restart Preflight/CheckFailed p0"},
