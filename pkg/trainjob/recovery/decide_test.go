@@ -68,6 +68,9 @@ func TestEnding(t *testing.T) {
 		"an evicted pod exits with code 0 and is counted as succeeded": {
 			now: 102, opts: with(pod("p1", evicted(100), exited(0, 100)), succeededPods("node", 1)), want: "Restart Disruption/Evicted p1",
 		},
+		"an evicted pod is still terminating when a succeeded pod is removed": {
+			now: 102, opts: with(pod("p1", evicted(100)), succeededPods("node", 1), removed("p0")), want: "None Disruption/Evicted p1",
+		},
 		"an evicted pod is counted as succeeded without a backoffLimit": {
 			now:  102,
 			opts: with(handsOff, pod("p1", evicted(100), exited(0, 100)), succeededPods("node", 1)),

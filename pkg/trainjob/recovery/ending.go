@@ -86,7 +86,9 @@ func (a *attempt) interruptedPodCountedAsSucceeded() *ending {
 		}
 	}
 	for _, f := range interruptions {
-		if excess[f.ReplicatedJob] > 0 {
+		// A Job also counts succeeded pods that have been removed since.
+		stillTerminating := func(pod *podinfo.Pod) bool { return pod.Name == f.Pod && !pod.Terminated }
+		if excess[f.ReplicatedJob] > 0 && !slices.ContainsFunc(a.pods, stillTerminating) {
 			return &ending{pod: f.Pod, warning: fmt.Sprintf("%s was stopped (%s), but its Job counts it as succeeded, so training is "+
 				"incomplete. Set backoffLimit to restart automatically, or exit with a non-zero code on SIGTERM.", trainjob.DescribePod(f), f.Reason)}
 		}
