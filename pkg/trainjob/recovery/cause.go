@@ -22,6 +22,14 @@ const scaleDownWindow = 2 * time.Minute
 
 // collectFailures sets a.failures from the recorded failure and the pods.
 func (a *attempt) collectFailures() {
+	// A resume does not replace the pods of a Job that is already failing, so their failures still explain it.
+	notResumed := func(job *podinfo.Job) bool {
+		return a.status.ResumeTime != nil && job.StartedAt.Before(a.status.ResumeTime.Time)
+	}
+	if slices.ContainsFunc(a.failedJobs(), notResumed) {
+		a.status.ResumeTime = nil
+	}
+
 	var failures []*trainer.Failure
 	if f := a.status.LastFailure; f != nil {
 		failures = append(failures, f)

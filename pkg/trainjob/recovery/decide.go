@@ -68,7 +68,7 @@ func (a *attempt) decide() trainjob.Decision {
 // attempt holds the objects of the current attempt during one decision.
 type attempt struct {
 	Input
-	// status is the TrainJob's status, with recovery.podReplacedTime brought up to date.
+	// status is the TrainJob's status, with the times before which failures are outdated brought up to date.
 	status *trainer.TrainJobStatus
 	number int32
 	// restartable is true if the controller, rather than the runtime's policies, handles failures.

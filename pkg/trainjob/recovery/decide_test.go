@@ -241,6 +241,12 @@ func TestCause(t *testing.T) {
 		"a failure before a resume is forgotten": {
 			now: 200, opts: with(pod("p1", evicted(50)), status(func(s *trainer.TrainJobStatus) { s.ResumeTime = new(timeAt(150)) })), want: "None",
 		},
+		"the Job was already failing before a resume": {
+			now: 200,
+			opts: with(pod("p0", lostPeer(49)), jobFailing(50), pod("p1", unreachable, deleted(50)),
+				status(func(s *trainer.TrainJobStatus) { s.ResumeTime = new(timeAt(150)) })),
+			want: "Restart Disruption/NodeLost p1",
+		},
 		"JobSet has restarted since the failure": {
 			now:  105,
 			opts: with(handsOff, pod("p1", exited(1, 100)), pod("p0", deleted(100)), func(w *world) { w.jobSet.Status.Restarts = 1 }),
