@@ -57,16 +57,35 @@ func (a *attempt) expectedDeletions() func(*podinfo.Pod) bool {
 	for _, job := range a.jobs {
 		jobs[job.Member] = job
 	}
-	stopping, finished := a.stopping(), a.trainingFinished()
+	finished := a.trainingFinished()
 	return func(pod *podinfo.Pod) bool {
 		if !isDeletion(pod.Failure) {
 			return false
 		}
 		job := jobs[pod.Member]
-		deletedBySuspension := job != nil && (job.Suspended || pod.Failure.Time.Time.Before(job.StartedAt))
-		deletedAfterTraining := finished && a.training[pod.ReplicatedJob]
-		return pod.Attempt != a.number || stopping || deletedBySuspension || deletedAfterTraining || a.removedByScaleDown(pod)
+		deletedAfterTraining := finished && a.training[pod.ReplicatedJob] && !a.isRendezvousHost(pod.Identify(*pod.Failure))
+		return pod.Attempt != a.number || a.stoppedOnRequest(pod, job) || deletedAfterTraining || a.removedByScaleDown(pod)
 	}
+}
+
+// stoppedOnRequest reports whether a deleted pod was stopped by a suspension, or by the deletion of the TrainJob or its JobSet.
+// job is the pod's Job, or nil.
+func (a *attempt) stoppedOnRequest(pod *podinfo.Pod, job *podinfo.Job) bool {
+	resumed := ptr.Deref(a.status.ResumeTime, metav1.Time{}).Time
+	if job != nil {
+		resumed = job.StartedAt
+	}
+	switch {
+	case pod.Failure.Time.Time.Before(resumed):
+		return true
+	case pod.Terminated && pod.CreationTimestamp.Time.Before(resumed):
+		return true // The kubelet resets the deletion timestamp when it confirms the deletion, which can follow a resume.
+	case job == nil:
+		return a.stopping()
+	case job.SuccessCriteriaMet || !job.FailedAt.IsZero():
+		return false // The deletion may be the reason for the Job's result.
+	}
+	return a.stopping() || job.Suspended
 }
 
 // isDeletion reports whether a pod was deleted without any indication of who deleted it.

@@ -142,6 +142,24 @@ func TestEnding(t *testing.T) {
 			opts: with(elastic, pod("p0", deleted(100)), editJob("node", func(job *batchv1.Job) { job.Status.StartTime = new(timeAt(170)) })),
 			want: "None",
 		},
+		"elastic: the kubelet confirms the deletion of index 0 after the Job was resumed": {
+			now: 171,
+			opts: with(elastic, pod("p0", exited(143, 169), deletionConfirmed(170)), seenAndRemoved("p0"),
+				editJob("node", func(job *batchv1.Job) { job.Status.StartTime = new(timeAt(170)) })),
+			want: "None",
+		},
+		"elastic: index 0 is deleted and exits with code 0 before the controller syncs": {
+			now: 103,
+			opts: with(elastic, pod("p0", deleted(100)), seenAndRemoved("p0"), pod("p0", exited(0, 101), deletionConfirmed(102)),
+				succeededPods("node", 1)),
+			want: "Restart Disruption/Deleted p0",
+		},
+		"a deleted pod completes the Job just before a suspension": {
+			now: 103,
+			opts: with(pod("p0", exited(0, 90)), pod("p1", deleted(100), exited(0, 101)), succeededPods("node", 2),
+				jobCondition("node", batchv1.JobSuccessCriteriaMet, 102), completed, suspended),
+			want: "Restart Disruption/Deleted p1",
+		},
 		"elastic: the remaining pods are deleted after index 0 succeeds": {
 			now: 101, opts: with(elastic, pod("p0", exited(0, 100)), pod("p1", deleted(101))), want: "None",
 		},

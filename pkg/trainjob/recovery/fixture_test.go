@@ -284,6 +284,13 @@ func deleted(second int) builders.PodOption {
 	}
 }
 
+// deletionConfirmed ends the grace period, as the kubelet does after the containers have exited.
+func deletionConfirmed(second int) builders.PodOption {
+	return func(pod *corev1.Pod) {
+		pod.DeletionTimestamp, pod.DeletionGracePeriodSeconds = new(timeAt(second)), new(int64(0))
+	}
+}
+
 func disruptionTarget(reason, message string, second int) builders.PodOption {
 	return func(pod *corev1.Pod) {
 		pod.Status.Conditions = append(pod.Status.Conditions, corev1.PodCondition{
