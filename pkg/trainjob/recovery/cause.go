@@ -159,6 +159,8 @@ func (a *attempt) withoutDeletionsAfterFailure(failures []*trainer.Failure) []*t
 		switch {
 		case !isDeletion(f) || f.Attempt != a.number:
 			return true
+		case !anyJob && (a.isRendezvousHost(f) || ptr.Deref(f.ExitCode, 1) == 0):
+			return true // The Job may tolerate the other failures, and then this deletion decides the result.
 		case anyPod && deleted.After(firstPod):
 			return false
 		case anyPod && anyJob:

@@ -160,6 +160,12 @@ func TestEnding(t *testing.T) {
 				jobCondition("node", batchv1.JobSuccessCriteriaMet, 102), completed, suspended),
 			want: "Restart Disruption/Deleted p1",
 		},
+		"elastic: the Job may have deleted index 0 because of another failure": {
+			now: 100, opts: with(elastic, pod("p1", exited(1, 100)), pod("p0", deleted(100))), want: "None Disruption/Deleted p0", requeue: 5,
+		},
+		"elastic: index 0 is deleted while another pod awaits its replacement": {
+			now: 105, opts: with(elastic, pod("p1", exited(1, 50)), pod("p0", deleted(100))), want: "Restart Disruption/Deleted p0",
+		},
 		"elastic: the remaining pods are deleted after index 0 succeeds": {
 			now: 101, opts: with(elastic, pod("p0", exited(0, 100)), pod("p1", deleted(101))), want: "None",
 		},

@@ -18,6 +18,8 @@ import (
 const (
 	// lingerTimeout is how long the other containers of a pod have to exit after its main container.
 	lingerTimeout = 30 * time.Second
+	// jobStatusDelay is how long the Job controller may take to update the status after it has deleted the pods of a failing Job.
+	jobStatusDelay = 5 * time.Second
 	// exclusionTimeout is how long pods can stay unschedulable before the excluded nodes are allowed again.
 	exclusionTimeout = 10 * time.Minute
 )
@@ -173,11 +175,22 @@ func (a *attempt) rendezvousHostStopped() *ending {
 		stillRuns := func(pod *podinfo.Pod) bool {
 			return pod.Name == f.Pod && !pod.Terminated && pod.DeletionTimestamp == nil
 		}
-		if !slices.ContainsFunc(a.pods, stillRuns) {
+		if !slices.ContainsFunc(a.pods, stillRuns) && !a.jobMayBeFailing() {
 			return &ending{}
 		}
 	}
 	return nil
+}
+
+// jobMayBeFailing reports whether a Job may have deleted a pod because another pod has failed, without showing that in its
+// status yet. Until it does, the deletion looks like a disruption.
+func (a *attempt) jobMayBeFailing() bool {
+	failures := a.currentFailures()
+	deletions := filter(failures, isDeletion)
+	if len(a.failedJobs()) > 0 || len(deletions) == len(failures) {
+		return false
+	}
+	return slices.ContainsFunc(deletions, func(f *trainer.Failure) bool { return !a.reached(f.Time.Add(jobStatusDelay)) })
 }
 
 // unschedulableWithoutExcludedNodes matches if training cannot start, possibly because only the excluded nodes have capacity.
