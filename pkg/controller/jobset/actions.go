@@ -61,6 +61,11 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 			return err
 		}
 	}
+	if trainjob.NextAttemptTime(&job.Status) != nil {
+		if err := c.confirmPreviousAttemptStopped(ctx, o); err != nil {
+			return err
+		}
+	}
 	if c.progress != nil {
 		objects.EnableProgressReporting(job, c.progress.URL)
 	}

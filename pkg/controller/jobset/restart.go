@@ -55,42 +55,67 @@ func needsConfirmation(job *trainer.TrainJob, next *trainer.TrainJobStatus, obse
 // confirmAttempt repeats observeAttempt with objects from the API server, because the status write would not conflict if the
 // cached ones were stale. It returns a Stale error if the attempt has not ended after all.
 func (c *Controller) confirmAttempt(ctx context.Context, o *observation, observed *trainjob.Observed) error {
-	namespace, name := o.jobSet.Namespace, o.jobSet.Name
-	options := metav1.ListOptions{LabelSelector: jobset.JobSetNameKey + "=" + name}
-	js, err := c.JobSetClient.JobsetV1alpha2().JobSets(namespace).Get(ctx, name, metav1.GetOptions{})
+	js, err := c.JobSetClient.JobsetV1alpha2().JobSets(o.jobSet.Namespace).Get(ctx, o.jobSet.Name, metav1.GetOptions{})
 	if err != nil {
-		return fmt.Errorf("failed to get JobSet %q: %w", name, err)
+		return fmt.Errorf("failed to get JobSet %q: %w", o.jobSet.Name, err)
 	}
 	if js.UID != o.jobSet.UID {
 		return controller.ErrStale
 	}
-	// Read the owners first, so that the pods show everything that the owners have concluded from.
-	jobs, err := c.KubeClient.BatchV1().Jobs(namespace).List(ctx, options)
+	jobs, pods, err := c.listJobsAndPods(ctx, o.job)
 	if err != nil {
-		return fmt.Errorf("failed to list Jobs: %w", err)
+		return err
 	}
-	pods, err := c.KubeClient.CoreV1().Pods(namespace).List(ctx, options)
-	if err != nil {
-		return fmt.Errorf("failed to list pods: %w", err)
-	}
-
-	// The cached pods may have been deleted since, so their failures remain evidence.
-	live := podinfo.Children{FailedPods: slices.Concat(o.children.Pods, c.state.Get(o.job).failedPods)}
-	for i := range pods.Items {
-		if pod := podinfo.FromPod(&pods.Items[i]); pod.JobSetUID == js.UID {
-			live.Pods = append(live.Pods, pod)
-		}
-	}
-	for i := range jobs.Items {
-		if job := podinfo.FromJob(&jobs.Items[i]); job.JobSetUID == js.UID {
-			live.Jobs = append(live.Jobs, job)
-		}
+	live := podinfo.Children{
+		Jobs: slices.DeleteFunc(jobs, func(job *podinfo.Job) bool { return job.JobSetUID != js.UID }),
+		Pods: slices.DeleteFunc(pods, func(pod *podinfo.Pod) bool { return pod.JobSetUID != js.UID }),
+		// The cached pods may have been deleted since, so their failures remain evidence.
+		FailedPods: slices.Concat(o.children.Pods, c.state.Get(o.job).failedPods),
 	}
 	c.observeAttempt(o, js, live, observed)
 	if observed.Decision.Action == trainjob.ActionNone && trainjob.JobSetFinishedCondition(js) == nil {
 		return controller.ErrStale
 	}
 	return nil
+}
+
+// confirmPreviousAttemptStopped returns a Stale error unless the API server shows that the previous attempt can neither run
+// nor create a pod. The cache may lack a pod that a Job created just before it was deleted.
+func (c *Controller) confirmPreviousAttemptStopped(ctx context.Context, o *observation) error {
+	jobs, pods, err := c.listJobsAndPods(ctx, o.job)
+	if err != nil {
+		return err
+	}
+	live := *o
+	live.children = podinfo.Children{
+		OldJobs: slices.DeleteFunc(jobs, func(job *podinfo.Job) bool { return job.JobSetUID == "" }),
+		Pods:    pods,
+	}
+	if next, _ := decideCreate(&live); next != actionCreate {
+		return controller.ErrStale
+	}
+	return nil
+}
+
+// listJobsAndPods reads the Jobs and pods of all JobSets that had the TrainJob's name from the API server. It reads the Jobs
+// first, so that the pods show everything that the Jobs have concluded from.
+func (c *Controller) listJobsAndPods(ctx context.Context, job *trainer.TrainJob) (jobs []*podinfo.Job, pods []*podinfo.Pod, _ error) {
+	options := metav1.ListOptions{LabelSelector: jobset.JobSetNameKey + "=" + job.Name}
+	jobList, err := c.KubeClient.BatchV1().Jobs(job.Namespace).List(ctx, options)
+	if err != nil {
+		return nil, nil, fmt.Errorf("failed to list Jobs: %w", err)
+	}
+	podList, err := c.KubeClient.CoreV1().Pods(job.Namespace).List(ctx, options)
+	if err != nil {
+		return nil, nil, fmt.Errorf("failed to list pods: %w", err)
+	}
+	for i := range jobList.Items {
+		jobs = append(jobs, podinfo.FromJob(&jobList.Items[i]))
+	}
+	for i := range podList.Items {
+		pods = append(pods, podinfo.FromPod(&podList.Items[i]))
+	}
+	return jobs, pods, nil
 }
 
 // deleteEndedJobSet deletes the JobSet of an attempt that the status has counted.
