@@ -154,6 +154,8 @@ type Job struct {
 	Member
 
 	Suspended bool
+	// Resuming is true if the Job is no longer suspended, but the Job controller has not updated StartedAt yet.
+	Resuming bool
 	// Finished is true if the Job is Complete or Failed.
 	Finished bool
 	// SuccessCriteriaMet is true once the Job controller has determined that the Job succeeded. The Job's pods may still
@@ -207,6 +209,8 @@ func FromJob(job *batchv1.Job) *Job {
 			info.FailedAt = c.LastTransitionTime.Time
 		case batchv1.JobSuccessCriteriaMet, batchv1.JobComplete:
 			info.SuccessCriteriaMet = true
+		case batchv1.JobSuspended:
+			info.Resuming = !info.Suspended
 		default:
 		}
 	}

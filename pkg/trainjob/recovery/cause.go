@@ -85,7 +85,7 @@ func (a *attempt) stoppedOnRequest(pod *podinfo.Pod, job *podinfo.Job) bool {
 	case job.SuccessCriteriaMet || !job.FailedAt.IsZero():
 		return false // The deletion may be the reason for the Job's result.
 	}
-	return a.stopping() || job.Suspended
+	return a.stopping() || job.Suspended || job.Resuming
 }
 
 // isDeletion reports whether a pod was deleted without any indication of who deleted it.

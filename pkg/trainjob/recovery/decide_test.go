@@ -142,6 +142,10 @@ func TestEnding(t *testing.T) {
 			opts: with(elastic, pod("p0", deleted(100)), editJob("node", func(job *batchv1.Job) { job.Status.StartTime = new(timeAt(170)) })),
 			want: "None",
 		},
+		"elastic: the Job controller has not noticed the resume yet": {
+			now: 171, opts: with(elastic, pod("p0", exited(143, 169), deletionConfirmed(170)), jobCondition("node", batchv1.JobSuspended, 150)),
+			want: "None",
+		},
 		"elastic: the kubelet confirms the deletion of index 0 after the Job was resumed": {
 			now: 171,
 			opts: with(elastic, pod("p0", exited(143, 169), deletionConfirmed(170)), seenAndRemoved("p0"),
