@@ -47,7 +47,14 @@ func (a *attempt) collectFailures() {
 }
 
 func (a *attempt) stillAffectsTrainJob(f *trainer.Failure) bool {
-	return f.Attempt <= a.number && !trainjob.IsFailureOutdated(f, a.status, a.JobSet)
+	return f.Attempt <= a.number && (!trainjob.IsFailureOutdated(f, a.status, a.JobSet) || a.cannotBeReplaced(f))
+}
+
+// cannotBeReplaced reports whether the kubelet stopped a pod that then succeeded. Its Job keeps such a pod until a resume,
+// even if it replaces pods that failed later.
+func (a *attempt) cannotBeReplaced(f *trainer.Failure) bool {
+	remains := func(pod *podinfo.Pod) bool { return pod.Name == f.Pod && pod.DeletionTimestamp == nil }
+	return ptr.Deref(f.ExitCode, 1) == 0 && !f.Time.Before(a.status.ResumeTime) && slices.ContainsFunc(a.pods, remains)
 }
 
 // expectedDeletions returns a function that reports whether a pod was deleted because of a restart, a suspension, a

@@ -68,6 +68,12 @@ func TestEnding(t *testing.T) {
 		"an evicted pod exits with code 0 and is counted as succeeded": {
 			now: 102, opts: with(pod("p1", evicted(100), exited(0, 100)), succeededPods("node", 1)), want: "Restart Disruption/Evicted p1",
 		},
+		"a node shutdown is reported after the Job has replaced a pod that failed later": {
+			now: 110,
+			opts: with(pod("p0", lostPeer(101)), pod("p0b"), recorded(105), pod("p1", exited(0, 100), nodeShutdown(109)),
+				succeededPods("node", 1)),
+			want: "Restart Disruption/NodeShutdown p1",
+		},
 		"an evicted pod is still terminating when a succeeded pod is removed": {
 			now: 102, opts: with(pod("p1", evicted(100)), succeededPods("node", 1), removed("p0")), want: "None Disruption/Evicted p1",
 		},
