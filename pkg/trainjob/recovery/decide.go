@@ -95,6 +95,9 @@ func newAttempt(in Input) *attempt {
 		counts:   podinfo.CountPods(in.JobSet, in.Children),
 		training: trainjob.TrainingJobs(in.JobSet),
 	}
+	if minNodes, maxNodes, elastic := trainjob.ElasticBounds(in.JobSet); elastic && a.status.Elastic == nil {
+		a.status.Elastic = &trainer.ElasticStatus{MinNodes: minNodes, MaxNodes: maxNodes} // The first status write is still pending.
+	}
 	hasLimit := trainjob.Limits(in.Job).BackoffLimit != nil
 	a.restartable = hasLimit && trainjob.IsSingleAttempt(in.JobSet) && !trainjob.IsBeingDeleted(in.Job)
 	a.jobs = filter(in.Children.Jobs, func(job *podinfo.Job) bool { return job.Attempt == a.number })

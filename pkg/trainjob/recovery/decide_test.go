@@ -11,6 +11,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/builders"
 )
 
@@ -175,6 +176,14 @@ func TestEnding(t *testing.T) {
 		},
 		"elastic: index 0 is deleted while another pod awaits its replacement": {
 			now: 105, opts: with(elastic, pod("p1", exited(1, 50)), pod("p0", deleted(100))), want: "Restart Disruption/Deleted p0",
+		},
+		"elastic: index 0 is interrupted before the first status write": {
+			now: 110,
+			opts: with(elastic, pod("p0", exited(0, 100), nodeShutdown(102)), succeededPods("node", 1), completed, func(w *world) {
+				w.job.Status.Elastic = nil
+				w.jobSet.Annotations = map[string]string{trainjob.AnnotationElasticNodes: "1:4"}
+			}),
+			want: "Restart Disruption/NodeShutdown p0",
 		},
 		"elastic: the remaining pods are deleted after index 0 succeeds": {
 			now: 101, opts: with(elastic, pod("p0", exited(0, 100)), pod("p1", deleted(101))), want: "None",
