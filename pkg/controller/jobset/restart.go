@@ -49,7 +49,8 @@ func needsConfirmation(job *trainer.TrainJob, next *trainer.TrainJobStatus, obse
 	if trainjob.IsFinished(job) || next.State != trainer.TrainJobComplete || !trainjob.IsSingleAttempt(observed.JobSet) {
 		return false
 	}
-	return trainjob.CurrentFailure(next, observed.JobSet) != nil || trainjob.PodCacheIsStale(job, next, observed)
+	podsUnknown := len(observed.Pods.Succeeded) == 0
+	return podsUnknown || trainjob.CurrentFailure(next, observed.JobSet) != nil || trainjob.PodCacheIsStale(job, next, observed)
 }
 
 // confirmAttempt repeats observeAttempt with objects from the API server, because the status write would not conflict if the
