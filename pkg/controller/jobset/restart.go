@@ -152,8 +152,7 @@ func (c *Controller) hideOldPodsFromDNS(ctx context.Context, o *observation) err
 	js := o.jobSet
 	network := ptr.Deref(js.Spec.Network, jobset.Network{})
 	hasService := trainjob.IsSingleAttempt(js) && ptr.Deref(network.EnableDNSHostnames, false)
-	starting := o.job.Status.Attempt == nil && !trainjob.JobSetSuspended(js)
-	if !hasService || !starting || !o.children.HasOldPods || o.state.serviceRestrictedFor == js.UID {
+	if !hasService || trainjob.JobSetSuspended(js) || !o.children.HasOldPods || o.state.serviceRestrictedFor == js.UID {
 		return nil
 	}
 	name := cmp.Or(network.Subdomain, js.Name)
