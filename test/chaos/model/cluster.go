@@ -18,22 +18,20 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	"github.com/trainjob/controller/test/builders"
 	"github.com/trainjob/controller/test/harness"
 )
 
-const (
-	// maxRestarts is the restart limit in every JobSet's failure policy.
-	maxRestarts = 2
-	// labelRestartAttempt is the Job and pod label that holds the JobSet's restart count.
-	labelRestartAttempt = "jobset.sigs.k8s.io/restart-attempt"
-)
+// labelRestartAttempt is the Job and pod label that holds the JobSet's restart count.
+const labelRestartAttempt = "jobset.sigs.k8s.io/restart-attempt"
 
 // runLoop calls sync after each change, with a delay of up to maxLag. If sync returns true, runLoop
 // calls it again even if nothing has changed.
 func (s *simulation) runLoop(ctx context.Context, random *rand.Rand, maxLag time.Duration, sync func() (again bool)) {
+	maxLag /= pick[time.Duration](random, 1, 1, 10) // Some races need a controller that reacts quickly.
 	for sleep(ctx, randomDuration(random, maxLag)) {
 		if changed := s.server.nextChange(""); !sync() {
 			select {
@@ -58,41 +56,63 @@ func (s *simulation) admit(k key, before, after *object) error {
 	}}
 }
 
-// runJobSetController creates one Job per JobSet, named after the JobSet, and updates the JobSet's status. JobSets that are
-// still running after faultPeriod might never finish.
+// runJobSetController simulates the JobSet controller for JobSets with one Job, which is named after the JobSet.
 func (s *simulation) runJobSetController(ctx context.Context, random *rand.Rand) {
 	s.runLoop(ctx, random, 1500*time.Millisecond, func() bool {
 		objects, _ := s.server.list(jobSets)
 		for _, o := range objects {
 			if js := s.server.jobSet(o); getOwnerUID(o) != "" && js.DeletionTimestamp == nil && terminalCondition(js) == nil {
-				s.updateJobSetStatus(random, js, s.syncJob(js))
+				s.createService(js)
+				if job := s.syncJob(js); job != nil {
+					s.updateJobSetStatus(js, job)
+				}
 			}
 		}
-		return s.inFaultPeriod()
+		return false
 	})
 }
 
-// syncJob creates, suspends or resumes a JobSet's Job. It returns the Job, or nil if there is none.
-func (s *simulation) syncJob(js *jobset.JobSet) *object {
+func controllerRefs(js *jobset.JobSet) []metav1.OwnerReference {
+	return []metav1.OwnerReference{*metav1.NewControllerRef(js, jobset.GroupVersion.WithKind("JobSet"))}
+}
+
+// createService creates a JobSet's headless Service, unless a Service with that name exists.
+func (s *simulation) createService(js *jobset.JobSet) {
+	if k := (key{resource: services, name: js.Name}); s.server.get(k) == nil {
+		s.create(actorJobSet, k, &corev1.Service{
+			ObjectMeta: metav1.ObjectMeta{OwnerReferences: controllerRefs(js)},
+			Spec:       corev1.ServiceSpec{Selector: map[string]string{jobset.JobSetNameKey: js.Name}},
+		})
+	}
+}
+
+// syncJob creates, suspends, resumes or scales a JobSet's Job. It returns the Job, or nil if there is none.
+func (s *simulation) syncJob(js *jobset.JobSet) *batchv1.Job {
 	k, rjob := key{resource: jobs, name: js.Name}, js.Spec.ReplicatedJobs[0]
-	switch job := s.server.get(k); {
+	switch job := s.server.job(s.server.get(k)); {
 	case job == nil:
-		job := &batchv1.Job{Spec: rjob.Template.Spec}
-		job.Labels = map[string]string{
+		member := labels.Set{
 			jobset.JobSetNameKey:        js.Name,
 			jobset.JobSetUIDKey:         string(js.UID),
 			jobset.ReplicatedJobNameKey: rjob.Name,
 			labelRestartAttempt:         fmt.Sprint(js.Status.Restarts),
 		}
-		job.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(js, jobset.GroupVersion.WithKind("JobSet"))}
+		job := &batchv1.Job{Spec: rjob.Template.Spec}
+		job.Labels = labels.Merge(rjob.Template.Labels, member)
+		job.OwnerReferences = controllerRefs(js)
+		job.Spec.Template.Labels = labels.Merge(job.Spec.Template.Labels, member)
+		job.Spec.CompletionMode = new(batchv1.IndexedCompletion)
 		job.Spec.Suspend = js.Spec.Suspend
 		s.create(actorJobSet, k, job)
-	case getOwnerUID(job) != js.UID:
+	case !metav1.IsControlledBy(job, js):
 		return nil
-	case job.GetLabels()[labelRestartAttempt] != fmt.Sprint(js.Status.Restarts):
-		s.delete(actorJobSet, k, deleteBackground)
+	case job.Labels[labelRestartAttempt] != fmt.Sprint(js.Status.Restarts):
+		s.delete(actorJobSet, k, deleteForeground)
 		return nil
-	case isSuspended(job) == *js.Spec.Suspend:
+	case hasCondition(job, batchv1.JobComplete, batchv1.JobFailed):
+	case *job.Spec.Parallelism != getParallelism(js):
+		s.patch(actorJobSet, k, fmt.Sprintf(`{"spec":{"parallelism":%d,"completions":%[1]d}}`, getParallelism(js)))
+	case *job.Spec.Suspend == *js.Spec.Suspend:
 	case *js.Spec.Suspend:
 		s.patch(actorJobSet, k, harness.SuspendPatch)
 	default:
@@ -100,171 +120,48 @@ func (s *simulation) syncJob(js *jobset.JobSet) *object {
 		selector := toJSON(labels.Merge(nil, rjob.Template.Spec.Template.Spec.NodeSelector))
 		s.patch(actorJobSet, k, fmt.Sprintf(`{"spec":{"suspend":false,"template":{"spec":{"nodeSelector":%s}}}}`, selector))
 	}
-	return s.server.get(k)
+	return s.server.job(s.server.get(k))
 }
 
-func (s *simulation) updateJobSetStatus(random *rand.Rand, js *jobset.JobSet, job *object) {
-	if job == nil {
-		return
+// updateJobSetStatus summarizes a Job and applies the failure policy. JobSet acts only on a Job's terminal conditions.
+func (s *simulation) updateJobSetStatus(js *jobset.JobSet, job *batchv1.Job) {
+	status := js.Status.DeepCopy()
+	counts := builders.EmptyStatus(js.Spec.ReplicatedJobs[0].Name)
+	finish := func(conditionType jobset.JobSetConditionType, reason string) {
+		status.TerminalState = string(conditionType)
+		meta.SetStatusCondition(&status.Conditions, metav1.Condition{
+			Type:    status.TerminalState,
+			Status:  metav1.ConditionTrue,
+			Reason:  reason,
+			Message: "The JobSet has finished",
+		})
 	}
-	status, counts := js.Status.DeepCopy(), builders.EmptyStatus(js.Spec.ReplicatedJobs[0].Name)
-	if isSuspended(job) {
+	switch failed, policy := hasCondition(job, batchv1.JobFailed), js.Spec.FailurePolicy; {
+	case failed && policy != nil && status.Restarts < policy.MaxRestarts:
+		s.count("restarted by JobSet")
+		status.Restarts++
+	case failed:
+		counts.Failed = 1
+		finish(jobset.JobSetFailed, "FailedJobs")
+	case hasCondition(job, batchv1.JobComplete):
+		counts.Succeeded = 1
+		finish(jobset.JobSetCompleted, "AllJobsCompleted")
+	case *job.Spec.Suspend:
 		counts.Suspended = 1
 		meta.SetStatusCondition(&status.Conditions, metav1.Condition{Type: string(jobset.JobSetSuspended), Status: metav1.ConditionTrue})
-	} else {
+	default:
 		meta.RemoveStatusCondition(&status.Conditions, string(jobset.JobSetSuspended))
-		if pod := decode[corev1.Pod](s.server, s.activePod(job)); pod != nil && isReady(pod) {
-			counts = builders.ReadyStatus(counts.Name)
-		} else if pod != nil {
-			counts = builders.ActiveStatus(counts.Name)
+		counts.Active = min(job.Status.Active, 1)
+		if job.Status.Succeeded+ptr.Deref(job.Status.Ready, 0) >= *job.Spec.Parallelism {
+			counts.Ready = 1
 		}
 	}
 	status.ReplicatedJobsStatus = []jobset.ReplicatedJobStatus{counts}
-	failed := s.hasCondition(job, batchv1.JobFailed)
-	finishes := counts.Ready > 0 && oneIn(random, 12) && (!s.reporting || (s.inFaultPeriod() && oneIn(random, 10)))
-	if failed && status.Restarts < maxRestarts {
-		s.count("restarted")
-		status.Restarts++
-	} else if failed || finishes {
-		terminal := metav1.Condition{Type: string(jobset.JobSetCompleted), Status: metav1.ConditionTrue, Reason: "AllJobsCompleted"}
-		if failed || oneIn(random, 4) {
-			terminal.Type, terminal.Reason = string(jobset.JobSetFailed), "FailedJobs"
-		}
-		terminal.Message = "The JobSet has finished"
-		meta.SetStatusCondition(&status.Conditions, terminal)
-		status.TerminalState = terminal.Type
-	}
 	if !reflect.DeepEqual(status, &js.Status) {
 		content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(status)
 		must(err)
 		s.update(actorJobSet, key{resource: jobSets, name: js.Name}, "status", func(o *object) { o.Object["status"] = content })
 	}
-}
-
-// runJobController simulates the Job controller, the scheduler and the kubelet. One pod represents all of a Job's pods.
-func (s *simulation) runJobController(ctx context.Context, random *rand.Rand) {
-	// overQuota tracks Jobs that can never create a pod. terminating tracks pods that are shutting down.
-	overQuota, terminating := map[types.UID]bool{}, map[types.UID]bool{}
-	s.runLoop(ctx, random, time.Second, func() bool {
-		objects, version := s.server.list(jobs)
-		for _, job := range objects {
-			switch pod := s.activePod(job); {
-			case s.failJob(job, pod):
-			case pod != nil && isSuspended(job):
-				s.delete(actorJob, key{resource: pods, name: pod.GetName()}, deleteBackground)
-			case pod != nil || isSuspended(job) || overQuota[job.GetUID()]:
-			case oneIn(random, 8):
-				s.startJob(job)
-				overQuota[job.GetUID()] = true
-				s.afterFunc(randomDuration(random, 10*time.Second), func() { s.recordFailedCreate(job) })
-			default:
-				s.startJob(job)
-				s.createPod(ctx, random, job, fmt.Sprintf("%s-%d", job.GetName(), version))
-			}
-		}
-		objects, _ = s.server.list(pods)
-		for _, pod := range objects {
-			if pod.GetDeletionTimestamp() == nil || terminating[pod.GetUID()] {
-				continue
-			}
-			terminating[pod.GetUID()] = true
-			// Leave some pods in Terminating indefinitely, to simulate an unreachable node.
-			if k := (key{resource: pods, name: pod.GetName()}); !oneIn(random, 3) {
-				s.afterFunc(randomDuration(random, podGracePeriod/2), func() { s.patch(actorKubelet, k, `{"metadata":{"finalizers":null}}`) })
-			}
-		}
-		return false
-	})
-}
-
-// startJob records that a Job has been created or resumed.
-func (s *simulation) startJob(job *object) {
-	s.patch(actorJob, key{resource: jobs, name: job.GetName()}, fmt.Sprintf(`{"status":{"startTime":%s}}`, toJSON(metav1.Now())))
-}
-
-// failJob fails a Job that exceeded its deadline or whose pod crashed, and reports whether the Job is failing. pod may be nil.
-// As in the real Job controller, the Job is marked as failed only after its other pods have terminated.
-func (s *simulation) failJob(job, pod *object) bool {
-	setCondition := func(conditionType batchv1.JobConditionType) {
-		conditions := append(slices.Clone(decode[batchv1.Job](s.server, job).Status.Conditions),
-			batchv1.JobCondition{Type: conditionType, Status: corev1.ConditionTrue, LastTransitionTime: metav1.Now()})
-		s.patch(actorJob, key{resource: jobs, name: job.GetName()}, fmt.Sprintf(`{"status":{"conditions":%s}}`, toJSON(conditions)))
-	}
-	crashed := func(pod *object) bool { return decode[corev1.Pod](s.server, pod).Status.Phase == corev1.PodFailed }
-	all, _ := s.server.list(pods)
-	switch {
-	case s.hasCondition(job, batchv1.JobFailed):
-	case !s.hasCondition(job, batchv1.JobFailureTarget):
-		expired := decode[batchv1.Job](s.server, job).Spec.ActiveDeadlineSeconds != nil && !isSuspended(job)
-		if !expired && (pod == nil || !crashed(pod)) {
-			return false
-		}
-		setCondition(batchv1.JobFailureTarget)
-	case pod != nil && !crashed(pod):
-		s.delete(actorJob, key{resource: pods, name: pod.GetName()}, deleteBackground)
-	case !slices.ContainsFunc(all, func(pod *object) bool { return getOwnerUID(pod) == job.GetUID() && !crashed(pod) }):
-		setCondition(batchv1.JobFailed)
-	}
-	return true
-}
-
-func (s *simulation) hasCondition(job *object, conditionType batchv1.JobConditionType) bool {
-	return slices.ContainsFunc(decode[batchv1.Job](s.server, job).Status.Conditions, func(c batchv1.JobCondition) bool {
-		return c.Type == conditionType
-	})
-}
-
-func isReady(pod *corev1.Pod) bool {
-	return slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
-		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
-	})
-}
-
-// createPod creates a pod that is either ready or unschedulable.
-func (s *simulation) createPod(ctx context.Context, random *rand.Rand, job *object, name string) {
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{
-		Labels:          job.GetLabels(),
-		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(job, job.GroupVersionKind())},
-		Finalizers:      []string{"example.com/kubelet"}, // Simulates graceful deletion.
-	}}
-	if oneIn(random, 6) {
-		pod.Status.Phase = corev1.PodPending
-		pod.Status.Conditions = []corev1.PodCondition{{
-			Type:    corev1.PodScheduled,
-			Status:  corev1.ConditionFalse,
-			Reason:  corev1.PodReasonUnschedulable,
-			Message: "0/1 nodes are available: 1 Insufficient cpu.",
-		}}
-	} else {
-		pod.Spec.NodeName, pod.Status.Phase = "node", corev1.PodRunning
-		pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}
-	}
-	k := key{resource: pods, name: name}
-	s.create(actorJob, k, pod)
-	if s.reporting && isReady(pod) {
-		own := forkRand(random)
-		s.wg.Go(func() { s.runTraining(ctx, own, k) })
-	}
-}
-
-func (s *simulation) recordFailedCreate(job *object) {
-	s.create(actorJob, key{resource: events, name: job.GetName() + "." + string(job.GetUID())}, &corev1.Event{
-		InvolvedObject: corev1.ObjectReference{Kind: "Job", Namespace: namespace, Name: job.GetName(), UID: job.GetUID()},
-		Type:           corev1.EventTypeWarning,
-		Reason:         "FailedCreate",
-		Message:        "Error creating: exceeded quota",
-	})
-}
-
-// activePod returns the Job's pod that is not terminating, or nil.
-func (s *simulation) activePod(job *object) *object {
-	objects, _ := s.server.list(pods)
-	for _, pod := range objects {
-		if getOwnerUID(pod) == job.GetUID() && pod.GetDeletionTimestamp() == nil {
-			return pod
-		}
-	}
-	return nil
 }
 
 // runGarbageCollector deletes objects whose owner no longer exists, and completes foreground and orphan

@@ -5,13 +5,16 @@
 // Safety invariants (invariants.go) are checked at every write. Liveness invariants (liveness.go)
 // are checked once the faults have stopped and the cluster has reached a steady state.
 //
+// Pods crash, are evicted or deleted, and lose their nodes (pods.go). The model records what really happened to each
+// attempt, and compares the controller's restarts with that record (attempts.go).
+//
 // In some runs, pods report to the real progress server and then hang or crash, and reports are lost
 // for longer than the progress deadline. See training.go for the implementation and the related invariants.
 //
 // The model implements the API server semantics that controllers rely on (resource versions,
 // preconditions, subresources, finalizers and watches). It also simulates users, Kueue, the JobSet and
-// Job controllers, the kubelet and the garbage collector. It imports the controller packages only to
-// construct the controllers, in the same way as the controller binary.
+// Job controllers, the kubelet and the garbage collector. It creates the clients, informers and
+// controllers with the functions that the controller binary uses.
 //
 // Every request, watch event and user action happens at a distinct virtual time that depends only on
 // the seed. Goroutines that run at the same virtual time are ordered by the Go scheduler, so reproducing

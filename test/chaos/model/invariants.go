@@ -22,7 +22,7 @@ import (
 
 const (
 	// maxWrites is the maximum number of writes that the controller may make for one TrainJob, even if requests fail.
-	maxWrites = 120
+	maxWrites = 150
 	// maxSyncDuration bounds how long an in-flight sync can keep writing after a change.
 	maxSyncDuration = 2 * time.Second
 
@@ -47,9 +47,9 @@ type checker struct {
 	runPolicies map[string]*trainer.RunPolicy
 	// seenPods records when the current controller process first observed each pod.
 	seenPods map[types.UID]time.Time
-	// lastPods records the most recent pod of each Job. faults records the fault injected into each pod.
-	lastPods map[types.UID]types.UID
-	faults   map[types.UID]podFault
+	// attempts has an entry for every JobSet that the controller has created. faults holds the first fault of each pod.
+	attempts map[types.UID]*attempt
+	faults   map[types.UID]*podFault
 	// expectIdle is true once the controller is expected to be idle. After that, requests are allowed only
 	// for the TrainJobs in the retrying set.
 	expectIdle bool
@@ -75,8 +75,13 @@ type history struct {
 	podGroupCreatedByProcess bool
 	// jobSetReasons holds the terminal reasons of the TrainJob's JobSets.
 	jobSetReasons []string
-	// faultyPods holds the names of the TrainJob's pods that have hung or crashed.
+	// faultyPods holds the names of the TrainJob's pods that have had a fault.
 	faultyPods []string
+	// allAttempts has an entry for each of the TrainJob's JobSets. attempts maps each attempt number to the latest one.
+	allAttempts []*attempt
+	attempts    map[int32]*attempt
+	// everSuspended is true if the TrainJob has ever been suspended.
+	everSuspended bool
 }
 
 func newChecker(s *server, count func(string)) *checker {
@@ -87,8 +92,8 @@ func newChecker(s *server, count func(string)) *checker {
 		histories:   map[types.UID]*history{},
 		runPolicies: map[string]*trainer.RunPolicy{},
 		seenPods:    map[types.UID]time.Time{},
-		lastPods:    map[types.UID]types.UID{},
-		faults:      map[types.UID]podFault{},
+		attempts:    map[types.UID]*attempt{},
+		faults:      map[types.UID]*podFault{},
 		retrying:    sets.New[string](),
 	}
 }
@@ -126,8 +131,13 @@ func (c *checker) onWatchEvent(resource string, eventType watch.EventType, o *ob
 	defer c.server.mu.Unlock()
 	switch {
 	case eventType == watch.Bookmark:
-	case resource == pods && c.seenPods[o.GetUID()].IsZero():
-		c.seenPods[o.GetUID()] = time.Now()
+	case resource == pods:
+		if c.seenPods[o.GetUID()].IsZero() {
+			c.seenPods[o.GetUID()] = time.Now()
+		}
+		if f := c.faults[o.GetUID()]; f != nil && f.seenAt.IsZero() && f.showsDisruption(c.server.pod(o)) {
+			f.seenAt = time.Now()
+		}
 	case resource == trainJobs:
 		job, h := c.server.trainJob(o), c.histories[o.GetUID()]
 		if h.observedFinishedAt.IsZero() && (eventType == watch.Deleted || job.DeletionTimestamp != nil || getOutcome(job) != "") {
@@ -141,6 +151,9 @@ func (c *checker) onCrash() {
 	c.server.mu.Lock()
 	defer c.server.mu.Unlock()
 	clear(c.seenPods)
+	for _, f := range c.faults {
+		f.seenAt = time.Time{}
+	}
 	for _, h := range c.histories {
 		h.observedFinishedAt, h.podGroupCreatedByProcess = time.Time{}, false
 	}
@@ -170,7 +183,7 @@ func (c *checker) record(write change) {
 	case write.resource == trainJobs:
 		job := c.server.trainJob(o)
 		if h = c.histories[job.UID]; h == nil {
-			h = &history{snapshots: map[types.UID]string{}}
+			h = &history{snapshots: map[types.UID]string{}, attempts: map[int32]*attempt{}}
 			c.histories[job.UID] = h
 		}
 		if h.job == nil || getNumNodes(h.job) != getNumNodes(job) {
@@ -179,12 +192,22 @@ func (c *checker) record(write change) {
 		if !isSuspended(o) {
 			h.suspendedAt = time.Time{}
 		} else if h.suspendedAt.IsZero() {
-			h.suspendedAt = time.Now()
+			h.suspendedAt, h.everSuspended = time.Now(), true
 		}
 		h.job = job
-	case write.resource == pods && write.before == nil:
-		c.lastPods[getOwnerUID(o)] = o.GetUID()
+	case write.resource == pods:
+		a := c.attempts[types.UID(o.GetLabels()[jobset.JobSetUIDKey])]
+		if write.before == nil && !a.ended {
+			c.checkNoOverlap(a.history, "pod "+write.name, a.jobSet)
+		}
+		c.recordPod(a, c.server.pod(o))
 	case h == nil:
+	case write.resource == jobSets && write.before == nil:
+		a := &attempt{history: h, jobSet: o.GetUID(), createdAt: time.Now()}
+		c.attempts[a.jobSet] = a
+		h.attempts[getAttemptNumber(c.server.jobSet(o))] = a
+		h.allAttempts = append(h.allAttempts, a)
+	case write.resource == configMaps && write.key != snapshotKey(h.job.Name):
 	case write.resource == configMaps && lost:
 		h.removedSnapshots++
 	case write.resource == configMaps:
@@ -207,12 +230,9 @@ func getPodTemplate(spec *jobset.JobSetSpec) *corev1.PodTemplateSpec {
 
 // checkWrite validates a controller write against the state before the write.
 func (c *checker) checkWrite(write change) {
-	if write.resource == jobs {
-		if write.before == nil || getOwnerUID(write.before) == "" {
-			c.addViolationf("unexpected %s %s: the controller may only delete or stop Jobs owned by a JobSet", write.verb, write.key)
-		} else if write.verb != "delete" {
-			c.checkJobUpdate(write)
-		}
+	switch write.resource {
+	case jobs, pods, services:
+		c.checkJobSetChild(write)
 		return
 	}
 	uid := getOwnerUID(write.after)
@@ -248,6 +268,9 @@ func (c *checker) checkWrite(write change) {
 			c.checkStatus(h, c.server.trainJob(write.after))
 		}
 	case configMaps:
+		if write.key != snapshotKey(h.job.Name) {
+			return // The ConfigMap holds the CA bundle.
+		}
 		if write.before == nil && len(h.snapshots) > h.removedSnapshots {
 			c.addViolationf("%s was created for a TrainJob that already has a snapshot", write.key)
 		}
@@ -264,6 +287,21 @@ func (c *checker) checkWrite(write change) {
 			}
 		}
 	}
+}
+
+// checkJobSetChild validates a write to a Job, a pod or a Service. The controller may delete a Job to apply changes during a
+// suspension or after its attempt has ended, and may update the Service of a restarted TrainJob.
+func (c *checker) checkJobSetChild(write change) {
+	a := c.attempts[getOwnerUID(write.before)]
+	switch {
+	case a == nil:
+	case write.resource == jobs && write.verb == "delete" && (a.ended || a.history.everSuspended):
+		return
+	case write.resource == services && write.verb == "update" && getEffectiveLimits(a.history.job).BackoffLimit != nil:
+		c.count("Service updated")
+		return
+	}
+	c.addViolationf("unexpected %s %s: the object is managed by the Job or JobSet controller", write.verb, write.key)
 }
 
 // checkTTL checks that a TrainJob is deleted only after its TTL has expired.
@@ -307,14 +345,26 @@ func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 		c.addViolationf("TrainJob %s has status.lifecycle %s, want %s", after.Name, toJSON(got), toJSON(wantLimits))
 	}
 
+	restartable := wantLimits.BackoffLimit != nil && after.DeletionTimestamp == nil
+	if wantLimits.BackoffLimit != nil {
+		c.checkAttemptStatus(h, after)
+	} else if getCountedFailures(after) > 0 || after.Status.Reason == trainer.ReasonRestarting {
+		c.addViolationf("TrainJob %s has no backoffLimit, but is %s with %s", after.Name, after.Status.Reason, toJSON(after.Status.Recovery))
+	}
+
 	switch outcome := getOutcome(after); {
 	case outcome == getOutcome(before):
 	case getOutcome(before) != "":
 		c.addViolationf("the terminal condition of TrainJob %s changed from %s to %q", after.Name, getOutcome(before), outcome)
-	case outcome == progressDeadlineExceeded:
+	case after.Status.State == trainer.TrainJobComplete:
+		c.checkComplete(h, after)
+	case outcome == backoffLimitExceeded && restartable:
+		c.count("backoffLimit exceeded")
+	case outcome == progressDeadlineExceeded && !restartable && len(h.allAttempts) > 0:
 		c.count("progress deadline exceeded")
+		c.checkStalled(h.allAttempts[len(h.allAttempts)-1], before)
 	case outcome != deadlineExceeded:
-		if !slices.Contains(h.jobSetReasons, after.Status.Reason) {
+		if restartable || !slices.Contains(h.jobSetReasons, after.Status.Reason) {
 			c.addViolationf("TrainJob %s is %s, but no owned JobSet finished with that reason", after.Name, outcome)
 		}
 	default:
@@ -324,7 +374,8 @@ func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 		if deadline := getDeadline(before, wantLimits); deadline.IsZero() || time.Now().Before(deadline) {
 			c.addViolationf("TrainJob %s failed before its deadline", after.Name)
 		}
-		if js := c.getChild(jobSets, after); js != nil {
+		// With a backoffLimit, a finished JobSet does not always finish the TrainJob.
+		if js := c.getChild(jobSets, after); js != nil && (!restartable || c.attempts[js.GetUID()].isTrained()) {
 			// The condition's timestamp is rounded down to a second.
 			if terminal := terminalCondition(c.server.jobSet(js)); terminal != nil &&
 				isPastSyncWindow(terminal.LastTransitionTime.Add(time.Second)) {
@@ -346,8 +397,9 @@ func (c *checker) getChild(resource string, job *trainer.TrainJob) *object {
 func (c *checker) checkJobSet(h *history, write change) {
 	before, after := c.server.jobSet(write.before), c.server.jobSet(write.after)
 	if write.verb == "delete" {
-		if !isDeadlineExceeded(h.job) || terminalCondition(before) != nil {
-			c.addViolationf("unexpected deletion of %s: it has finished, or its TrainJob has not exceeded a deadline", write.key)
+		restarted := c.attempts[before.UID].ended && getAttemptNumber(before) <= h.job.Status.Restarts
+		if !restarted && (!isLimitExceeded(h.job) || terminalCondition(before) != nil) {
+			c.addViolationf("unexpected deletion of %s: the TrainJob has neither restarted, nor exceeded a limit while it ran", write.key)
 		}
 		return
 	}
@@ -372,7 +424,11 @@ func (c *checker) checkJobSet(h *history, write change) {
 			c.addViolationf("%s was created after the deadline", write.key)
 		}
 		c.checkPodGroup(h, after)
+		c.checkNextAttempt(h, after)
 	case !*before.Spec.Suspend:
+		if *after.Spec.Suspend && !h.everSuspended && h.job.Status.State != trainer.TrainJobComplete {
+			c.addViolationf("%s was suspended, but its TrainJob is neither suspended nor Complete", write.key)
+		}
 		if !reflect.DeepEqual(getPodTemplate(&before.Spec), template) {
 			c.addViolationf("the pod template of %s changed while it was running", write.key)
 		}
@@ -393,7 +449,7 @@ func (c *checker) checkResume(h *history, js *jobset.JobSet) {
 	for _, pod := range c.server.listLocked(pods) {
 		deletion := pod.GetDeletionTimestamp()
 		if pod.GetLabels()[jobset.JobSetUIDKey] == string(js.UID) && isPastSyncWindow(c.seenPods[pod.GetUID()]) &&
-			c.faults[pod.GetUID()].kind != podCrashed &&
+			!isTerminal(c.server.pod(pod)) &&
 			(deletion == nil || time.Now().Before(deletion.Time)) {
 			c.addViolationf("JobSet %s was resumed while pod %s still exists", js.Name, pod.GetName())
 		}

@@ -3,6 +3,8 @@ package model
 import (
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -41,7 +43,7 @@ func (c *checker) checkJobsStatus(job *trainer.TrainJob, js *jobset.JobSet) {
 	hasPods := slices.ContainsFunc(c.server.listLocked(pods), func(pod *object) bool { return pod.GetLabels()[jobset.JobSetNameKey] == job.Name })
 	if js != nil && len(js.Status.ReplicatedJobsStatus) > 0 {
 		s := js.Status.ReplicatedJobsStatus[0]
-		want = trainer.JobStatus{Ready: s.Ready, Active: s.Active, Suspended: s.Suspended}
+		want = trainer.JobStatus{Ready: s.Ready, Active: s.Active, Suspended: s.Suspended, Succeeded: s.Succeeded, Failed: s.Failed}
 	} else if hasPods {
 		want.Active = got.Active
 	}
@@ -54,8 +56,8 @@ func (c *checker) checkFinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	if getEffectiveLimits(job).TTLSecondsAfterFinished != nil {
 		c.addViolationf("TrainJob %s was not deleted after its TTL expired", job.Name)
 	}
-	if isDeadlineExceeded(job) && js != nil && terminalCondition(js) == nil {
-		c.addViolationf("TrainJob %s exceeded a deadline, but its JobSet was not deleted", job.Name)
+	if isLimitExceeded(job) && js != nil && terminalCondition(js) == nil {
+		c.addViolationf("TrainJob %s exceeded a limit, but its JobSet was not deleted", job.Name)
 	}
 	// After a restart, the controller needs the snapshot to know which gang scheduling API was used. If the snapshot was
 	// deleted, the PodGroup may remain until the TrainJob is deleted.
@@ -121,11 +123,51 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 		c.addViolationf("TrainJob %s specifies %d nodes, but its JobSet has %d and status.nodes is %s",
 			job.Name, want, getParallelism(js), toJSON(status.Nodes))
 	}
+	a, restartable := c.attempts[js.UID], getEffectiveLimits(job).BackoffLimit != nil
+	var hasReadyPod, hasLostPod, hasOldPod bool
+	for _, o := range c.server.listLocked(pods) {
+		pod := c.server.pod(o)
+		switch other := c.attempts[types.UID(pod.Labels[jobset.JobSetUIDKey])]; {
+		case isTerminal(pod):
+		case other != a:
+			hasOldPod = hasOldPod || (other.ended && other.history == a.history)
+		case pod.DeletionTimestamp != nil:
+			hasLostPod = true
+		case isReady(pod):
+			hasReadyPod = true
+		}
+	}
+	if hasOldPod {
+		service := decode[corev1.Service](c.server, c.server.objects[key{resource: services, name: js.Name}])
+		if service.Spec.Selector[trainer.LabelAttempt] != js.Labels[trainer.LabelAttempt] {
+			c.addViolationf("the Service of TrainJob %s still selects a lost pod of an earlier attempt", job.Name)
+		}
+	}
+	switch blocker := ptr.Deref(status.BlockedBy, trainer.Blocker{}).Kind; {
+	case a.ended || (restartable && a.failing):
+		c.addViolationf("the failed attempt of TrainJob %s was not replaced", job.Name)
+		return
+	case !a.succeededAt.IsZero():
+		c.addViolationf("TrainJob %s is still %s after its Job met the success criteria", job.Name, status.State)
+		return
+	case a.failing && blocker != trainer.BlockerKindPod:
+		c.addViolationf("TrainJob %s has blocker %q while its Job waits for a lost pod", job.Name, blocker)
+		return
+	case slices.ContainsFunc(a.interruptions, c.isObservable) && (restartable || blocker != trainer.BlockerKindPod):
+		c.addViolationf("TrainJob %s was neither restarted nor reported as blocked after its training was interrupted", job.Name)
+		return
+	case len(a.interruptions) > 0:
+		return
+	case hasLostPod:
+		c.count("steady state: lost pod")
+		return
+	}
+
 	wantState, wantBlocker := trainer.TrainJobRunning, ""
 	switch counts := js.Status.ReplicatedJobsStatus[0]; {
 	case counts.Active == 0:
 		wantState, wantBlocker = trainer.TrainJobPending, trainer.BlockerKindJob
-	case counts.Ready == 0:
+	case counts.Ready == 0 && !hasReadyPod: // An elastic TrainJob keeps running if some of its pods are not ready.
 		wantState, wantBlocker = trainer.TrainJobPending, trainer.BlockerKindPod
 	}
 	c.count("steady state: " + string(wantState))

@@ -65,8 +65,10 @@ func runSeed(t *testing.T, seed uint64) (s *simulation) {
 var requiredCases = []string{
 	"watch delayed", "watch disconnected", "watch expired", "resumed", "scaled", "scaling denied", "PodGroup deleted", "TTL expired",
 	"runPolicy deadline exceeded", "runtime, snapshot and JobSet deleted", "steady state: Pending", "steady state: Running",
-	podStoppedReporting, podUnready, podCrashed, "stopped: " + podStoppedReporting, "stopped: " + podUnready,
-	"restarted", "progress deadline exceeded",
+	podCrashed, podRejected, podEvicted, podDeleted, nodeShutDown, nodeLost, "succeeded pod is evicted",
+	"stopped: " + podStoppedReporting, "stopped: " + podUnready, "restarted by JobSet", "progress deadline exceeded",
+	"attempt ended: Disruption", "attempt ended: NodeFault", "attempt ended: Error", "attempt ended: Stall",
+	"backoffLimit exceeded", "complete with backoffLimit", "restarted despite a lost pod", "node excluded", "Service updated",
 	"kept running during outage: " + outageUnreachable, "kept running during outage: " + outageUnavailable,
 	"kept running during outage: " + outageRejected,
 }
@@ -94,9 +96,9 @@ func TestInvariants(t *testing.T) {
 
 	var required []string
 	if runs >= 10 {
-		required = append(required, "controller write", "crash")
+		required = append(required, "controller write", "crash", "attempt ended: Disruption")
 	}
-	if runs >= 1000 {
+	if runs >= 2000 {
 		required = slices.Concat(required, requestFaults, requiredCases)
 	}
 	for _, what := range required {

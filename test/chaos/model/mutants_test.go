@@ -36,8 +36,12 @@ const (
 	syncFile      = "controller/jobset/sync.go"
 	gangFile      = "controller/gang/gang.go"
 	lifecycleFile = "controller/lifecycle/controller.go"
-	recoveryFile  = "controller/lifecycle/recovery.go"
-	stallFile     = "controller/lifecycle/stall.go"
+	configFile    = "controller/config.go"
+	restartFile   = "controller/jobset/restart.go"
+	causeFile     = "trainjob/recovery/cause.go"
+	endingFile    = "trainjob/recovery/ending.go"
+	recoveryFile  = "trainjob/recovery/decide.go"
+	stallFile     = "trainjob/recovery/stall.go"
 	trainJobFile  = "trainjob/trainjob.go"
 )
 
@@ -135,7 +139,7 @@ var mutants = []mutant{{
 	violation: "request in steady state",
 }, {
 	name:      "the JobSet is resumed without a live read of the TrainJob",
-	edits:     []edit{{file: "controller/config.go", old: `live, err := c.TrainerClient`, new: `if MUTANT { return nil }; OLD`}},
+	edits:     []edit{{file: configFile, old: `live, err := c.TrainerClient`, new: `if MUTANT { return nil }; OLD`}},
 	violation: "while its TrainJob is suspended",
 }, {
 	name:      "the JobSet is resumed while its old pods are terminating",
@@ -145,7 +149,7 @@ var mutants = []mutant{{
 	name: "a JobSet is created for a TrainJob that is being deleted",
 	edits: []edit{
 		{file: decideFile, old: `trainjob.IsBeingDeleted(job)`, new: `OLD && !MUTANT`},
-		{file: "controller/config.go", old: `trainjob.IsBeingDeleted(live)`, new: `OLD && !MUTANT`},
+		{file: configFile, old: `trainjob.IsBeingDeleted(live)`, new: `OLD && !MUTANT`},
 	},
 	violation: "finished or deleted TrainJob",
 }, {
@@ -171,7 +175,7 @@ var mutants = []mutant{{
 	name: "the PodGroup is not deleted",
 	edits: []edit{{
 		file: syncFile,
-		old:  `return requeueAfter, cmp.Or(c.deleteGangResources(ctx, o), err)`,
+		old:  `return requeueAfter, cmp.Or(c.deleteGangResources(ctx, o),`,
 		new:  `if MUTANT { return requeueAfter, err }; OLD`,
 	}},
 	violation: "PodGroup of finished TrainJob",
@@ -195,8 +199,8 @@ var mutants = []mutant{{
 	name: "progress server downtime counts toward the progress deadline",
 	edits: []edit{{
 		file: stallFile,
-		old:  `if deadlineStart := trainjob.LatestTime(lastActivity, server.AvailableSince)`,
-		new:  `if MUTANT { server.AvailableSince = lastActivity }; OLD`,
+		old:  `return trainjob.LatestTime(lastActivity, a.ProgressServer.AvailableSince)`,
+		new:  `if MUTANT { a.ProgressServer.AvailableSince = lastActivity }; OLD`,
 	}},
 	violation: "healthy",
 }, {
@@ -205,14 +209,14 @@ var mutants = []mutant{{
 	violation: "healthy",
 }, {
 	name:      "the progress deadline is enforced while status updates are rejected",
-	edits:     []edit{{file: recoveryFile, old: `controller.Classify(err) == controller.Permanent`, new: `OLD && !MUTANT`}},
+	edits:     []edit{{file: syncFile, old: `controller.Classify(err) == controller.Permanent`, new: `OLD && !MUTANT`}},
 	violation: "healthy",
 }, {
 	name: "the progress deadline is measured from a previous attempt's report",
 	edits: []edit{{
 		file: stallFile,
-		old:  `lastActivity := trainjob.LatestTime(status.LastProgressTime.Time, attempt.ReadyTime.Time)`,
-		new:  `OLD; if MUTANT { lastActivity = status.LastProgressTime.Time }`,
+		old:  `since := trainjob.LatestTime(a.status.LastProgressTime.Time, readyTime)`,
+		new:  `OLD; if MUTANT { since = a.status.LastProgressTime.Time }`,
 	}},
 	violation: "healthy",
 }, {
@@ -221,7 +225,7 @@ var mutants = []mutant{{
 	violation: "healthy",
 }, {
 	name:      "no requeue at the progress deadline",
-	edits:     []edit{{file: recoveryFile, old: `stallAfter, stallErr := c.syncStall(ctx, in)`, new: `OLD; if MUTANT { stallAfter = 0 }`}},
+	edits:     []edit{{file: recoveryFile, old: `decision.RequeueAfter = a.requeueAfter`, new: `if !MUTANT { OLD }`}},
 	violation: "was not stopped",
 }, {
 	name: "the progress monitor does not recover from an outage",
@@ -231,6 +235,74 @@ var mutants = []mutant{{
 		new:  `OLD || (MUTANT && m.probes > 1 && m.last.IsZero())`,
 	}},
 	violation: "was not stopped",
+}, {
+	name:      "an attempt is ended without live reads",
+	edits:     []edit{{file: syncFile, old: `needsConfirmation(job, next, observed)`, new: `OLD && !MUTANT`}},
+	violation: "healthy attempt|successful attempt|was counted|not counted|training was interrupted",
+}, {
+	name:      "the JobSet is created from a status that precedes a restart",
+	edits:     []edit{{file: configFile, old: `live.Status.Restarts != cached.Status.Restarts`, new: `OLD && !MUTANT`}},
+	violation: "was created for attempt",
+}, {
+	name:      "an attempt that has ended is evaluated again",
+	edits:     []edit{{file: recoveryFile, old: `trainjob.AttemptEnded(&in.Job.Status, in.JobSet)`, new: `OLD && !MUTANT`}},
+	violation: "not counted once",
+}, {
+	name: "the JobSet is deleted before the restart is recorded",
+	edits: []edit{{
+		file: syncFile,
+		old:  `if err := c.writeStatus(ctx, o, next, observed)`,
+		new:  `if MUTANT && observed.Decision.Action == trainjob.ActionRestart { _ = c.deleteEndedJobSet(ctx, o.jobSet) }; OLD`,
+	}},
+	violation: "unexpected deletion",
+}, {
+	name: "the next attempt does not wait for the old pods",
+	edits: []edit{{
+		file: decideFile,
+		old:  `next, wait := delayUntilOldPodsExit(o, actionCreate)`,
+		new:  `OLD; if MUTANT { next = actionCreate }`,
+	}},
+	violation: "attempts overlap",
+}, {
+	name:      "the next attempt relies on cached pods",
+	edits:     []edit{{file: restartFile, old: `next != actionCreate`, new: `OLD && !MUTANT`}},
+	violation: "attempts overlap",
+}, {
+	name:      "the backoff is skipped",
+	edits:     []edit{{file: decideFile, old: `at != nil {`, new: `!MUTANT && OLD`}},
+	violation: "before the end of the backoff",
+}, {
+	name:      "a failing Job waits for a lost pod",
+	edits:     []edit{{file: endingFile, old: `if lost == nil {`, new: `if MUTANT { return nil }; OLD`}},
+	violation: "was not replaced",
+}, {
+	name:      "exit code 0 after a disruption is a success",
+	edits:     []edit{{file: endingFile, old: `len(interruptions) == 0`, new: `OLD || MUTANT`}},
+	violation: "Complete, but its training was interrupted",
+}, {
+	name:      "removed pods are not considered as the cause",
+	edits:     []edit{{file: handlersFile, old: `similar < maxFailedPodsPerKind`, new: `OLD && !MUTANT`}},
+	violation: "was counted|training was interrupted",
+}, {
+	name:      "the deletions of a failing Job are disruptions",
+	edits:     []edit{{file: causeFile, old: `!isDeletion(f) || f.Attempt != a.number`, new: `MUTANT || OLD`}},
+	violation: "was not counted",
+}, {
+	name:      "the deletions of a suspension are disruptions",
+	edits:     []edit{{file: causeFile, old: `a.stoppedOnRequest(pod, job)`, new: `OLD && !MUTANT`}},
+	violation: "healthy attempt",
+}, {
+	name: "a TrainJob without a backoffLimit is failed because of a lost pod",
+	edits: []edit{{
+		file: recoveryFile,
+		old:  `if a.stopping() && interrupted == nil {`,
+		new:  `if MUTANT && end != nil && end.pod != "" { return fail(decision, trainer.FailureNodeLost, "Stopped") }; OLD`,
+	}},
+	violation: "no owned JobSet finished",
+}, {
+	name:      "lost pods stay in the Service",
+	edits:     []edit{{file: restartFile, old: `!o.children.HasOldPods`, new: `OLD || MUTANT`}},
+	violation: "still selects a lost pod",
 }}
 
 // injectMutants applies all mutants and returns the contents of the changed and new files, keyed by path.

@@ -14,14 +14,18 @@ import (
 	"sync"
 	"time"
 
+	authenticationv1 "k8s.io/api/authentication/v1"
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/kubernetes/scheme"
 )
 
 // Faults that can be injected into a request.
@@ -119,6 +123,11 @@ func (n *network) RoundTrip(request *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 	}
+	if request.Header.Get("Content-Type") == runtime.ContentTypeProtobuf && len(body) > 0 {
+		decoded, _, err := scheme.Codecs.UniversalDeserializer().Decode(body, nil, nil)
+		must(err)
+		body = toJSON(decoded)
+	}
 	ctx, query := request.Context(), request.URL.Query()
 	purpose := strings.Join([]string{request.UserAgent(), request.Method, request.URL.Path, query.Get("fieldSelector")}, " ")
 	random := n.random(purpose)
@@ -126,6 +135,11 @@ func (n *network) RoundTrip(request *http.Request) (*http.Response, error) {
 		return nil, errDisconnected
 	}
 
+	if strings.HasSuffix(request.URL.Path, "/tokenreviews") {
+		var review authenticationv1.TokenReview
+		must(json.Unmarshal(body, &review))
+		return respond(http.StatusCreated, reviewToken(&review)), nil
+	}
 	k, subresource := parsePath(request.URL.Path)
 	fault := n.pickFault(random, request.Method)
 	if subresource == "status" && n.sim.statusOutage && n.sim.inFaultPeriod() {
@@ -196,6 +210,12 @@ func (n *network) serve(request *http.Request, k key, subresource string, body [
 	if request.Method == http.MethodPost || request.Method == http.MethodPut {
 		must(json.Unmarshal(body, &sent.Object))
 		k.name = sent.GetName()
+	}
+	if k.resource == events && request.Method != http.MethodGet {
+		// The controller does not read its own Events, so they are not stored. An Event's name starts with that of its TrainJob.
+		k.name, _, _ = strings.Cut(k.name, ".")
+		n.sim.checker.onRequest(request.Method, k)
+		return respond(http.StatusOK, corev1.Event{})
 	}
 	actor := actorProgress
 	if request.UserAgent() != actorProgress {

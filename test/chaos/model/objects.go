@@ -3,7 +3,10 @@ package model
 import (
 	"cmp"
 	"slices"
+	"strconv"
 
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
@@ -24,6 +27,36 @@ func snapshotKey(jobName string) key {
 func (s *server) trainJob(o *object) *trainer.TrainJob { return decode[trainer.TrainJob](s, o) }
 
 func (s *server) jobSet(o *object) *jobset.JobSet { return decode[jobset.JobSet](s, o) }
+
+func (s *server) job(o *object) *batchv1.Job { return decode[batchv1.Job](s, o) }
+
+func (s *server) pod(o *object) *corev1.Pod { return decode[corev1.Pod](s, o) }
+
+func podKey(pod *corev1.Pod) key { return key{resource: pods, name: pod.Name} }
+
+// getIndex returns a pod's completion index.
+func getIndex(pod *corev1.Pod) int {
+	index, err := strconv.Atoi(pod.Annotations[batchv1.JobCompletionIndexAnnotation])
+	must(err)
+	return index
+}
+
+func isTerminal(pod *corev1.Pod) bool {
+	return pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
+}
+
+func isReady(pod *corev1.Pod) bool {
+	return hasPodCondition(pod, corev1.PodReady, corev1.ConditionTrue)
+}
+
+func hasPodCondition(pod *corev1.Pod, conditionType corev1.PodConditionType, status corev1.ConditionStatus) bool {
+	return slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == conditionType && c.Status == status })
+}
+
+// hasCondition reports whether a Job has one of the given conditions.
+func hasCondition(job *batchv1.Job, conditionTypes ...batchv1.JobConditionType) bool {
+	return slices.ContainsFunc(job.Status.Conditions, func(c batchv1.JobCondition) bool { return slices.Contains(conditionTypes, c.Type) })
+}
 
 // getOwnerUID returns the UID of an object's owner, or "" if the object is nil or has no owner.
 func getOwnerUID(o *object) types.UID {
@@ -63,22 +96,27 @@ func specLimits(job *trainer.TrainJob, policy *trainer.RunPolicy) trainer.Lifecy
 		ActiveDeadlineSeconds:   cmp.Or(job.Spec.ActiveDeadlineSeconds, defaults.ActiveDeadlineSeconds),
 		TTLSecondsAfterFinished: cmp.Or(job.Spec.TTLSecondsAfterFinished, defaults.TTLSecondsAfterFinished),
 		ProgressDeadlineSeconds: cmp.Or(job.Spec.ProgressDeadlineSeconds, defaults.ProgressDeadlineSeconds),
+		BackoffLimit:            cmp.Or(job.Spec.BackoffLimit, defaults.BackoffLimit),
 	}
 }
 
 // getEffectiveLimits returns the limits that the controller must enforce.
 func getEffectiveLimits(job *trainer.TrainJob) trainer.LifecycleLimits {
-	return ptr.Deref(job.Status.Lifecycle, specLimits(job, nil))
+	limits := ptr.Deref(job.Status.Lifecycle, specLimits(job, nil))
+	limits.BackoffLimit = cmp.Or(job.Spec.BackoffLimit, limits.BackoffLimit)
+	return limits
 }
 
-// Outcomes of a TrainJob that exceeded its active deadline or progress deadline.
+// Outcomes of a TrainJob that exceeded a limit.
 const (
+	backoffLimitExceeded     = "Failed/" + trainer.ReasonBackoffLimitExceeded
 	deadlineExceeded         = "Failed/" + trainer.ReasonDeadlineExceeded
 	progressDeadlineExceeded = "Failed/" + trainer.ReasonProgressDeadlineExceeded
 )
 
-func isDeadlineExceeded(job *trainer.TrainJob) bool {
-	return getOutcome(job) == deadlineExceeded || getOutcome(job) == progressDeadlineExceeded
+// isLimitExceeded reports whether the controller has failed a TrainJob because of a deadline or its backoffLimit.
+func isLimitExceeded(job *trainer.TrainJob) bool {
+	return slices.Contains([]string{backoffLimitExceeded, deadlineExceeded, progressDeadlineExceeded}, getOutcome(job))
 }
 
 // getOutcome returns the type and reason of a TrainJob's terminal condition, or "" if it has none.

@@ -31,6 +31,7 @@ const (
 	jobs            = "jobs"
 	pods            = "pods"
 	events          = "events"
+	services        = "services"
 )
 
 var kinds = map[string]metav1.TypeMeta{
@@ -43,6 +44,7 @@ var kinds = map[string]metav1.TypeMeta{
 	jobs:            {APIVersion: "batch/v1", Kind: "Job"},
 	pods:            {APIVersion: "v1", Kind: "Pod"},
 	events:          {APIVersion: "v1", Kind: "Event"},
+	services:        {APIVersion: "v1", Kind: "Service"},
 }
 
 // podGracePeriod is the termination grace period of every pod.
@@ -225,7 +227,7 @@ func (s *server) update(actor string, k key, subresource string, mutate func(*ob
 		return nil, err
 	}
 	c := change{key: k, actor: actor, verb: strings.TrimSpace("update " + subresource), before: before, after: after}
-	if after.GetDeletionTimestamp() != nil && len(after.GetFinalizers()) == 0 {
+	if isRemovable(after) {
 		c.after = nil
 	}
 	s.commit(c)
@@ -328,20 +330,35 @@ func (s *server) delete(actor string, k key, options metav1.DeleteOptions) error
 	if finalizer != "" && !slices.Contains(after.GetFinalizers(), finalizer) {
 		after.SetFinalizers(append(after.GetFinalizers(), finalizer))
 	}
-	if len(after.GetFinalizers()) == 0 {
-		after = nil
-	} else if after.GetDeletionTimestamp() == nil {
-		deletion := time.Now()
-		if k.resource == pods {
-			deletion = deletion.Add(podGracePeriod)
+	// Like the API server, reset deletionTimestamp if a later request ends the grace period.
+	grace := int64(0)
+	if k.resource == pods && options.GracePeriodSeconds == nil {
+		if pod := s.pod(before); pod.Spec.NodeName != "" && !isTerminal(pod) {
+			grace = int64(podGracePeriod.Seconds())
 		}
-		after.SetDeletionTimestamp(&metav1.Time{Time: deletion})
+	}
+	endsGracePeriod := options.GracePeriodSeconds != nil && ptr.Deref(before.GetDeletionGracePeriodSeconds(), 0) > 0
+	if before.GetDeletionTimestamp() == nil || endsGracePeriod {
+		after.SetDeletionTimestamp(&metav1.Time{Time: time.Now().Add(time.Duration(grace) * time.Second)})
+		after.SetDeletionGracePeriodSeconds(&grace)
 		after.SetGeneration(before.GetGeneration() + 1)
+	}
+	if endsGracePeriod {
+		s.commit(change{key: k, actor: actor, verb: "delete", before: before, after: after})
+		before = after
+	}
+	if isRemovable(after) {
+		after = nil
 	}
 	if !reflect.DeepEqual(before, after) {
 		s.commit(change{key: k, actor: actor, verb: "delete", before: before, after: after})
 	}
 	return nil
+}
+
+// isRemovable reports whether an object has been deleted, and neither a finalizer nor a grace period delays its removal.
+func isRemovable(o *object) bool {
+	return o.GetDeletionTimestamp() != nil && len(o.GetFinalizers()) == 0 && ptr.Deref(o.GetDeletionGracePeriodSeconds(), 0) == 0
 }
 
 func toJSON(value any) []byte {

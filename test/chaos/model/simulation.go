@@ -22,8 +22,8 @@ const (
 
 	// faultPeriod is the period during which user actions, request failures, watch delays and controller crashes occur.
 	faultPeriod = 40 * time.Second
-	// recoveryPeriod follows faultPeriod. It is longer than the sum of the maximum backoff, deadline and TTL.
-	recoveryPeriod = 2 * time.Minute
+	// recoveryPeriod follows faultPeriod. It is longer than the longest timer, which is exclusionTimeout.
+	recoveryPeriod = 13 * time.Minute
 	// idlePeriod is how long the controller must stay idle after recoveryPeriod. It exceeds the maximum backoff.
 	idlePeriod = time.Minute
 
@@ -41,6 +41,7 @@ const (
 	actorJobSet     = "jobset-controller"
 	actorJob        = "job-controller"
 	actorKubelet    = "kubelet"
+	actorNode       = "node-controller"
 	actorGC         = "garbage-collector"
 )
 
@@ -53,6 +54,18 @@ type simulation struct {
 
 	// elastic is true if the runtime has an elasticPolicy.
 	elastic bool
+	// restartedBy is the controller that restarts failed TrainJobs, or "". If it is actorController, most TrainJobs have a
+	// backoffLimit. If it is actorJobSet, the runtime has a failurePolicy.
+	restartedBy string
+	// podRetries is how often a Job replaces a failed pod. replacesFailedPods is true if its podReplacementPolicy is Failed.
+	podRetries         int32
+	replacesFailedPods bool
+	// handlesSIGTERM is true if the training code exits with code 0 when it is stopped.
+	handlesSIGTERM bool
+	// podFaults lists the faults that are injected into pods during podFaultPeriod.
+	podFaults []string
+	// passiveUser is true if the user rarely interferes with the TrainJob, so that it can have several attempts.
+	passiveUser bool
 	// scalingDenied is true if JobSet's webhook denies scaling during faultPeriod.
 	scalingDenied bool
 	// statusOutage is true if all status writes fail during faultPeriod. This detects controller logic
@@ -64,6 +77,8 @@ type simulation struct {
 	outage outage
 	// progressServer is the progress server of the current controller process, or nil if no process is running.
 	progressServer atomic.Pointer[progress.Server]
+	// ranks holds the process of each pod. The server's mutex guards it, and the state that ranks share.
+	ranks map[key]*rank
 
 	mu    sync.Mutex
 	trace []string
@@ -75,19 +90,32 @@ type simulation struct {
 func simulate(ctx context.Context, seed uint64) *simulation {
 	random := rand.New(rand.NewPCG(seed, 0))
 	s := &simulation{
-		server:        newServer(),
-		start:         time.Now(),
-		elastic:       !oneIn(random, 3),
-		scalingDenied: oneIn(random, 4),
-		statusOutage:  oneIn(random, 8),
-		reporting:     oneIn(random, 3),
-		counts:        map[string]int{},
+		server:             newServer(),
+		start:              time.Now(),
+		elastic:            oneIn(random, 2),
+		restartedBy:        pick(random, actorController, actorController, actorController, actorJobSet, ""),
+		podRetries:         pick[int32](random, 0, 0, 1),
+		replacesFailedPods: oneIn(random, 3),
+		handlesSIGTERM:     oneIn(random, 2),
+		passiveUser:        oneIn(random, 2),
+		ranks:              map[key]*rank{},
+		scalingDenied:      oneIn(random, 4),
+		statusOutage:       oneIn(random, 8),
+		reporting:          oneIn(random, 4),
+		counts:             map[string]int{},
+	}
+	// A run has few types of faults, because the invariants are strictest for attempts that have only one type.
+	if (s.passiveUser || oneIn(random, 2)) && (!s.reporting || oneIn(random, 3)) {
+		for range 1 + random.IntN(2) {
+			s.podFaults = append(s.podFaults, pick(random, append([]string{podCrashed, podCrashed, podRejected}, disruptions...)...))
+		}
 	}
 	recovery := recoveryPeriod
 	if s.reporting {
 		recovery, s.outage = reportingRecoveryPeriod, randomOutage(random)
 		s.tracef("progress reporting outage: %+v", s.outage)
 	}
+	s.tracef("elastic=%t podRetries=%d replacesFailedPods=%t restartedBy=%q", s.elastic, s.podRetries, s.replacesFailedPods, s.restartedBy)
 	s.checker = newChecker(s.server, s.count)
 	s.server.admit = s.admit
 	s.server.onChange = func(c change) {
@@ -95,6 +123,9 @@ func simulate(ctx context.Context, seed uint64) *simulation {
 			s.tracef("%s: %s %s %s", c.actor, c.verb, c.key, s.describe(c))
 		}
 		s.checker.onChange(c)
+		if r := s.ranks[c.key]; r != nil && c.verb == "delete" {
+			r.notify()
+		}
 	}
 	logger := textlogger.NewLogger(textlogger.NewConfig(textlogger.Verbosity(-1), textlogger.Output(s.checker)))
 	ctx, stop := context.WithCancel(klog.NewContext(ctx, logger))
@@ -105,7 +136,7 @@ func simulate(ctx context.Context, seed uint64) *simulation {
 	}
 	// Most runs with progress reporting have only one user. With two users, a TrainJob is usually modified before it can
 	// stall.
-	if !s.reporting || oneIn(random, 3) {
+	if !s.passiveUser && (!s.reporting || oneIn(random, 3)) {
 		actors = append(actors, s.newUserActor("job-0"))
 	}
 	if oneIn(random, 8) {
@@ -158,14 +189,26 @@ func (s *simulation) describe(c change) string {
 	switch c.resource {
 	case trainJobs:
 		job := s.server.trainJob(o)
-		return fmt.Sprintf("%s suspend=%t nodes=%d limits=%s %s/%s attempt=%s stall=%s", summary, isSuspended(o), getNumNodes(job),
-			toJSON(getEffectiveLimits(job)), job.Status.State, job.Status.Reason, toJSON(job.Status.Attempt), toJSON(job.Status.Stall))
+		status := &job.Status
+		summary += fmt.Sprintf(" suspend=%t nodes=%d limits=%s %s/%s restarts=%d attempt=%s stall=%s recovery=%s",
+			isSuspended(o), getNumNodes(job), toJSON(getEffectiveLimits(job)), status.State, status.Reason, status.Restarts,
+			toJSON(status.Attempt), toJSON(status.Stall), toJSON(status.Recovery))
+		if f := status.LastFailure; f != nil {
+			summary += fmt.Sprintf(" lastFailure=%d/%s/%s/%s", f.Attempt, f.Category, f.Reason, f.Pod)
+		}
 	case jobSets:
 		js := s.server.jobSet(o)
-		return fmt.Sprintf("%s suspend=%t nodes=%d %v %s",
-			summary, isSuspended(o), getParallelism(js), js.Status.ReplicatedJobsStatus, js.Status.TerminalState)
+		summary += fmt.Sprintf(" attempt=%d suspend=%t nodes=%d %v %s",
+			getAttemptNumber(js), isSuspended(o), getParallelism(js), js.Status.ReplicatedJobsStatus, js.Status.TerminalState)
 	case jobs:
-		return fmt.Sprintf("%s suspend=%t", summary, isSuspended(o))
+		status := &s.server.job(o).Status
+		summary += fmt.Sprintf(" suspend=%t active=%d succeeded=%d failed=%d", isSuspended(o), status.Active, status.Succeeded, status.Failed)
+		for _, condition := range status.Conditions {
+			summary += " " + string(condition.Type)
+		}
+	case pods:
+		pod := s.server.pod(o)
+		summary += fmt.Sprintf(" %s ready=%t tracked=%t", pod.Status.Phase, isReady(pod), len(pod.Finalizers) > 0)
 	}
 	return summary
 }
@@ -180,6 +223,18 @@ func (s *simulation) create(actor string, k key, typed runtime.Object) {
 
 func (s *simulation) update(actor string, k key, subresource string, mutate func(*object)) {
 	_, _ = s.server.update(actor, k, subresource, mutate)
+}
+
+// modify updates an object, including its status, through its typed form.
+func modify[T any](s *simulation, actor string, k key, mutate func(*T)) {
+	s.update(actor, k, "", func(o *object) {
+		typed := new(T)
+		must(runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, typed))
+		mutate(typed)
+		content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(typed)
+		must(err)
+		o.Object = content
+	})
 }
 
 func (s *simulation) patch(actor string, k key, mergePatch string) {

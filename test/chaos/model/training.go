@@ -8,14 +8,13 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -29,28 +28,15 @@ const (
 	// trainingFaultPeriod is the period during which pods can hang or crash and reports can be lost. It is
 	// longer than faultPeriod, so that an outage can exceed a progress deadline.
 	trainingFaultPeriod = 110 * time.Second
-	// reportingRecoveryPeriod extends recoveryPeriod by the time needed to stop and restart a TrainJob.
-	reportingRecoveryPeriod = 4*time.Minute + 20*time.Second
+	// reportingRecoveryPeriod replaces recoveryPeriod if pods report progress, because every report takes CPU time. It
+	// includes the time needed to stop and restart a TrainJob.
+	reportingRecoveryPeriod = 5*time.Minute + 20*time.Second
 
 	// stallDetectionTimeout is the maximum time allowed to stop a stalled TrainJob after its progress deadline.
 	stallDetectionTimeout = time.Minute
 	// backoffGracePeriod is the time allowed for users, informers and work queues to recover after API faults.
 	backoffGracePeriod = 30 * time.Second
 )
-
-// Types of injected pod failures.
-const (
-	podStoppedReporting = "pod stops reporting"
-	podUnready          = "pod becomes unready"
-	podCrashed          = "pod crashes"
-)
-
-// podFault describes a fault injected into a pod. The zero value means that the pod is healthy.
-type podFault struct {
-	kind string
-	// since is when the pod was last known to be healthy.
-	since time.Time
-}
 
 // Types of progress reporting outages.
 const (
@@ -90,106 +76,112 @@ func (p progressService) RoundTrip(request *http.Request) (*http.Response, error
 	return response.Result(), nil
 }
 
-// tokenReviewer accepts fake pod tokens, which contain the pod's name and UID in place of a signature.
-type tokenReviewer struct{}
-
-func (tokenReviewer) Create(_ context.Context, review *authenticationv1.TokenReview, _ metav1.CreateOptions) (*authenticationv1.TokenReview, error) {
+// reviewToken accepts fake pod tokens, which contain the pod's name and UID in place of a signature.
+func reviewToken(review *authenticationv1.TokenReview) *authenticationv1.TokenReview {
 	name, uid, _ := strings.Cut(strings.Split(review.Spec.Token, ".")[2], "/")
-	return &authenticationv1.TokenReview{Status: authenticationv1.TokenReviewStatus{
+	review.Status = authenticationv1.TokenReviewStatus{
 		Authenticated: true,
 		Audiences:     review.Spec.Audiences,
 		User: authenticationv1.UserInfo{
 			Username: "system:serviceaccount:" + namespace + ":default",
-			Extra:    map[string]authenticationv1.ExtraValue{"authentication.kubernetes.io/pod-name": {name}, "authentication.kubernetes.io/pod-uid": {uid}},
+			Extra: map[string]authenticationv1.ExtraValue{
+				"authentication.kubernetes.io/pod-name": {name},
+				"authentication.kubernetes.io/pod-uid":  {uid},
+			},
 		},
-	}}, nil
+	}
+	return review
 }
 
-// report sends one progress report from a pod with the given clock skew. Like real clients, it does not retry.
-func (s *simulation) report(ctx context.Context, pod *object, skew time.Duration) {
-	name := pod.GetLabels()[jobset.JobSetNameKey]
+// reporter sends the progress reports of a pod.
+type reporter struct {
+	rank *rank
+	// skew is the error of the pod's clock.
+	skew time.Duration
+	// started and next are the elapsed times at which the pod started and at which it reports next.
+	started, next time.Duration
+	// last is when the pod last reported, or when it started.
+	last time.Time
+}
+
+// newReporter returns a reporter for a pod that has just started. Only index 0 reports progress.
+func (r *rank) newReporter() *reporter {
+	p := &reporter{rank: r, skew: pick(r.random, 0, time.Hour, -time.Hour), started: r.elapsed(), next: never, last: time.Now()}
+	if r.reporting && getIndex(r.pod) == 0 {
+		p.schedule()
+	}
+	return p
+}
+
+func (p *reporter) schedule() {
+	p.next = p.rank.elapsed() + reportInterval - randomDuration(p.rank.random, reportInterval/2)
+}
+
+// report sends one progress report. Like real clients, it does not retry.
+func (p *reporter) report(ctx context.Context) {
+	s, pod := p.rank.simulation, p.rank.pod
+	if o := s.outage; p.started < o.Start && o.End < s.elapsed() && o.End-o.Start > time.Minute {
+		p.started = never
+		s.count("kept running during outage: " + o.Kind)
+	}
+	p.last = time.Now()
+	p.schedule()
+
+	name := pod.Labels[jobset.JobSetNameKey]
 	claims := toJSON(map[string]any{"aud": trainjob.ProgressAudience(namespace, name), "exp": s.start.Add(time.Hour).Unix()})
-	body := toJSON(map[string]any{"trainerStatus": trainer.TrainerStatus{LastUpdatedTime: metav1.NewTime(time.Now().Add(skew))}})
+	body := toJSON(map[string]any{"trainerStatus": trainer.TrainerStatus{LastUpdatedTime: metav1.NewTime(time.Now().Add(p.skew))}})
 	request := httptest.NewRequestWithContext(ctx, http.MethodPost, trainjob.ProgressPath(namespace, name), bytes.NewReader(body))
-	request.Header.Set("Authorization", fmt.Sprintf("Bearer e30.%s.%s/%s", base64.RawURLEncoding.EncodeToString(claims), pod.GetName(), pod.GetUID()))
-	if response, err := (progressService{sim: s}).RoundTrip(request); err == nil {
-		must(response.Body.Close())
-	}
+	request.Header.Set("Authorization", fmt.Sprintf("Bearer e30.%s.%s/%s", base64.RawURLEncoding.EncodeToString(claims), pod.Name, pod.UID))
+	s.wg.Go(func() {
+		if response, err := (progressService{sim: s}).RoundTrip(request); err == nil {
+			must(response.Body.Close())
+		}
+	})
 }
 
-// runTraining simulates a pod's training code. It sends progress reports until the pod is deleted, hangs or crashes.
-func (s *simulation) runTraining(ctx context.Context, random *rand.Rand, k key) {
-	fault := pick(random, "", "", "", podStoppedReporting, podStoppedReporting, podUnready, podUnready, podCrashed)
-	faultAt, skew := s.elapsed()+randomDuration(random, time.Minute), pick(random, 0, time.Hour, -time.Hour)
-	started, lastReport, survived := s.elapsed(), time.Now(), false
-	for sleep(ctx, reportInterval-randomDuration(random, reportInterval/2)) {
-		pod := s.server.get(k)
-		if pod == nil || pod.GetDeletionTimestamp() != nil {
-			return
-		}
-		if fault != "" && faultAt < s.elapsed() && s.elapsed() < trainingFaultPeriod && s.injectFault(pod, podFault{kind: fault, since: lastReport}) {
-			s.waitForStop(ctx, k)
-			return
-		}
-		lastReport = time.Now()
-		s.report(ctx, pod, skew)
-		if !survived && started < s.outage.Start && s.outage.End < s.elapsed() && s.outage.End-s.outage.Start > time.Minute {
-			survived = true
-			s.count("kept running during outage: " + s.outage.Kind)
-		}
-	}
-}
-
-// injectFault simulates a hang or crash in a pod. It returns true if the fault was injected.
-func (s *simulation) injectFault(pod *object, fault podFault) bool {
-	k := key{resource: pods, name: pod.GetName()}
-	s.server.mu.Lock()
-	job := s.checker.getOwningTrainJob(pod)
+// hang stops the training code without terminating the pod. It does nothing if the controller cannot detect the hang.
+func (r *rank) hang(ctx context.Context, kind string, reporter *reporter) {
+	r.server.mu.Lock()
+	job := r.checker.getOwningTrainJob(r.pod)
 	// The controller cannot distinguish a hung pod from a starting pod unless it has observed the pod as ready.
-	seenReady := job != nil && job.Status.Attempt != nil && job.Status.Attempt.ReadyTime.After(pod.GetCreationTimestamp().Time)
-	if job == nil || (fault.kind == podUnready && (s.inFaultPeriod() || !seenReady)) {
-		s.server.mu.Unlock()
-		return false
+	seenReady := job != nil && job.Status.Attempt != nil && job.Status.Attempt.ReadyTime.After(r.pod.CreationTimestamp.Time)
+	if job == nil || (kind == podUnready && (r.inFaultPeriod() || !seenReady)) {
+		r.server.mu.Unlock()
+		return
 	}
-	s.checker.faults[pod.GetUID()] = fault
-	s.checker.histories[job.UID].faultyPods = append(s.checker.histories[job.UID].faultyPods, k.name)
-	s.server.mu.Unlock()
+	r.training.finishAt = never
+	r.server.mu.Unlock()
 
-	s.count(fault.kind)
-	s.tracef("%s: %s", fault.kind, k)
-	const notReady = `"conditions":[{"type":"Ready","status":"False","reason":"ContainersNotReady"}]`
-	switch fault.kind {
-	case podUnready:
-		s.patch(actorKubelet, k, `{"status":{`+notReady+`}}`)
-	case podCrashed:
-		exited := fmt.Sprintf(`{"name":"node","state":{"terminated":{"exitCode":1,"finishedAt":%s}}}`, toJSON(metav1.Now()))
-		s.patch(actorKubelet, k, `{"status":{"phase":"Failed",`+notReady+`,"containerStatuses":[`+exited+`]}}`)
+	reporter.next = never
+	r.recordFault(kind, reporter.last)
+	if kind == podUnready {
+		r.updateStatus(func(pod *corev1.Pod) { setReadiness(pod, corev1.ConditionFalse, "ContainersNotReady") })
 	}
-	return true
+	r.wg.Go(func() { r.waitForStop(ctx, kind, getProgressDeadline(job)) })
 }
 
 // waitForStop checks that a hung pod is stopped within stallDetectionTimeout after the progress deadline. Injected faults
 // can prevent hang detection, so the timeout starts after they end.
-func (s *simulation) waitForStop(ctx context.Context, k key) {
-	faultsEnd := max(faultPeriod+backoffGracePeriod, s.outage.End)
-	if s.outage.Kind != outageUnreachable {
-		faultsEnd = max(faultsEnd, s.outage.End+backoffGracePeriod)
+func (r *rank) waitForStop(ctx context.Context, kind string, deadline time.Duration) {
+	hungAt := time.Now()
+	faultsEnd := max(faultPeriod+backoffGracePeriod, r.outage.End)
+	if r.outage.Kind != outageUnreachable {
+		faultsEnd = max(faultsEnd, r.outage.End+backoffGracePeriod)
 	}
-	job := s.server.trainJob(s.server.get(key{resource: trainJobs, name: s.server.get(k).GetLabels()[jobset.JobSetNameKey]}))
-	if !sleep(ctx, max(faultsEnd-s.elapsed(), 0)+getProgressDeadline(job)+stallDetectionTimeout) {
+	if !sleep(ctx, max(faultsEnd-r.elapsed(), 0)+deadline+stallDetectionTimeout) || r.isDeleted() {
 		return
 	}
-	s.server.mu.Lock()
-	defer s.server.mu.Unlock()
-	pod := s.server.objects[k]
-	if pod == nil || pod.GetDeletionTimestamp() != nil {
+	r.server.mu.Lock()
+	defer r.server.mu.Unlock()
+	job := r.checker.getOwningTrainJob(r.pod)
+	if job == nil || getOutcome(job) != "" || isTerminal(r.server.pod(r.server.objects[r.key])) {
 		return
 	}
-	job, fault := s.checker.getOwningTrainJob(pod), s.checker.faults[pod.GetUID()]
-	if job != nil && getOutcome(job) == "" &&
-		(fault.kind == podUnready || (fault.kind == podStoppedReporting && job.Status.LastProgressTime != nil)) {
-		s.checker.addViolationf("TrainJob %s was not stopped within %v of fault %q in %s",
-			job.Name, time.Since(fault.since).Round(time.Second), fault.kind, k)
+	// An elastic TrainJob needs only one ready pod.
+	tooFewReady := kind == podUnready && (!r.elastic || getNumNodes(job) == 1)
+	if tooFewReady || (job.Status.LastProgressTime != nil && job.Status.Attempt != nil) {
+		r.checker.addViolationf("TrainJob %s was not stopped within %v of fault %q in %s",
+			job.Name, time.Since(hungAt).Round(time.Second), kind, r.key)
 	}
 }
 
@@ -200,44 +192,41 @@ func getProgressDeadline(job *trainer.TrainJob) time.Duration {
 	return 0
 }
 
-// getOwningTrainJob returns the existing TrainJob that a pod or Job belongs to, or nil.
-func (c *checker) getOwningTrainJob(o *object) *trainer.TrainJob {
-	job := c.server.trainJob(c.server.objects[key{resource: trainJobs, name: o.GetLabels()[jobset.JobSetNameKey]}])
+// getOwningTrainJob returns the existing TrainJob that a pod belongs to, or nil.
+func (c *checker) getOwningTrainJob(pod *corev1.Pod) *trainer.TrainJob {
+	job := c.server.trainJob(c.server.objects[key{resource: trainJobs, name: pod.Labels[jobset.JobSetNameKey]}])
 	if job == nil {
 		return nil
 	}
-	if js := c.getChild(jobSets, job); js == nil || string(js.GetUID()) != o.GetLabels()[jobset.JobSetUIDKey] {
+	if js := c.getChild(jobSets, job); js == nil || string(js.GetUID()) != pod.Labels[jobset.JobSetUIDKey] {
 		return nil
 	}
 	return job
 }
 
-// checkJobUpdate validates a Job update. The only allowed update is stopping the Job, and only if its pod has made no
-// progress within the progress deadline.
-func (c *checker) checkJobUpdate(write change) {
-	want := write.before.DeepCopy()
-	must(unstructured.SetNestedField(want.Object, int64(1), "spec", "activeDeadlineSeconds"))
-	if !reflect.DeepEqual(want.Object["spec"], write.after.Object["spec"]) {
-		c.addViolationf("unexpected update to %s: only activeDeadlineSeconds may change", write.key)
+// checkStalled checks that an attempt has had a faulty pod for at least the progress deadline. Timestamps in the status are
+// rounded down to a second.
+func (c *checker) checkStalled(a *attempt, job *trainer.TrainJob) {
+	deadline := getProgressDeadline(job) - time.Second
+	i := slices.IndexFunc(a.faults, func(f *podFault) bool { return time.Since(f.healthyAt) >= deadline })
+	if deadline < 0 || i < 0 || time.Since(a.startedAt) < deadline {
+		c.addViolationf("a healthy attempt of TrainJob %s was ended: it has not failed, and has not been stalled for the progress deadline",
+			job.Name)
+		return
 	}
-	fault, job := c.faults[c.lastPods[write.before.GetUID()]], c.getOwningTrainJob(write.before)
-	switch {
-	case fault.kind == "":
-		c.addViolationf("%s was stopped although its pod is healthy", write.key)
-	// Timestamps in the status are rounded down to a second.
-	case job != nil && time.Since(fault.since) < getProgressDeadline(job)-time.Second:
-		c.addViolationf("%s was stopped before the progress deadline: last healthy %v ago", write.key, time.Since(fault.since))
-	}
-	c.count("stopped: " + fault.kind)
+	c.count("stopped: " + a.faults[i].kind)
 }
 
-// checkNoFalsePositive checks that a status update does not report a stall or failure for a healthy TrainJob or pod.
+// checkNoFalsePositive checks that a status update does not report a failure for a healthy TrainJob or pod.
 func (c *checker) checkNoFalsePositive(h *history, job *trainer.TrainJob) {
-	status := &job.Status
-	expired := getOutcome(job) == progressDeadlineExceeded || (status.Stall != nil && status.Stall.DeadlineExceeded)
-	if (expired || status.LastFailure != nil) && len(h.faultyPods) == 0 {
-		c.addViolationf("healthy TrainJob %s has stall %s and lastFailure %s", job.Name, toJSON(status.Stall), toJSON(status.LastFailure))
-	} else if f := status.LastFailure; f != nil && f.Reason == trainer.FailureError && !slices.Contains(h.faultyPods, f.Pod) {
+	switch f := job.Status.LastFailure; {
+	case f == nil:
+	case f.Reason == trainer.FailureDeleted:
+		// With stale caches, the controller cannot tell that a deletion was part of a suspension, a scale-down or the deletion
+		// of the JobSet. checkEnd verifies that this does not end the attempt.
+	case len(h.faultyPods) == 0:
+		c.addViolationf("healthy TrainJob %s has lastFailure %s", job.Name, toJSON(f))
+	case f.Reason == trainer.FailureError && f.Pod != "" && !slices.Contains(h.faultyPods, f.Pod):
 		c.addViolationf("TrainJob %s reports healthy pod %s in status.lastFailure", job.Name, f.Pod)
 	}
 }

@@ -6,8 +6,10 @@ import (
 	"math/rand/v2"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/builders"
@@ -16,7 +18,9 @@ import (
 
 const (
 	// maxNodes is the maximum numNodes of a TrainJob.
-	maxNodes = 4
+	maxNodes = 3
+	// maxBackoffLimit is the maximum backoffLimit of a TrainJob.
+	maxBackoffLimit = 3
 	// labelRevision is a pod template label that identifies each version of the runtime.
 	labelRevision = "revision"
 
@@ -29,18 +33,27 @@ const (
 // and the run policy are randomized for each revision.
 func (s *simulation) applyRuntime(random *rand.Rand) {
 	spec := builders.TorchSpec()
-	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Labels = map[string]string{
-		labelRevision: fmt.Sprintf("revision-%d", random.Uint32()),
-	}
+	job := &spec.Template.Spec.ReplicatedJobs[0].Template.Spec
+	job.Template.Labels = map[string]string{labelRevision: fmt.Sprintf("revision-%d", random.Uint32())}
 	if s.elastic {
 		spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: 1, MaxNodes: maxNodes}
+		job.BackoffLimitPerIndex, job.MaxFailedIndexes = new(s.podRetries), new(int32(0))
+	} else {
+		job.BackoffLimit = new(s.podRetries)
+	}
+	spec.Template.Spec.Network = &jobset.Network{EnableDNSHostnames: new(true)} // JobSet's webhook sets this default.
+	if s.replacesFailedPods {
+		job.PodReplacementPolicy = new(batchv1.Failed)
+	}
+	if s.restartedBy == actorJobSet {
+		spec.Template.Spec.FailurePolicy = &jobset.FailurePolicy{MaxRestarts: 2}
 	}
 	if oneIn(random, 2) {
 		spec.PodGroupPolicy = &trainer.PodGroupPolicy{}
 		spec.PodGroupPolicy.Coscheduling = &trainer.CoschedulingPodGroupPolicySource{ScheduleTimeoutSeconds: new(1 + random.Int32N(100))}
 	}
 	if oneIn(random, 2) {
-		spec.RunPolicy = new(randomLimits(random))
+		spec.RunPolicy = new(s.randomLimits(random))
 	}
 	if s.server.get(runtimeKey) == nil {
 		s.create(actorAdmin, runtimeKey, builders.TrainingRuntime(runtimeKey.name, spec))
@@ -51,9 +64,12 @@ func (s *simulation) applyRuntime(random *rand.Rand) {
 	s.update(actorAdmin, runtimeKey, "", func(o *object) { o.Object["spec"] = content })
 }
 
-func randomLimits(random *rand.Rand) trainer.RunPolicy {
+func (s *simulation) randomLimits(random *rand.Rand) trainer.RunPolicy {
 	var limits trainer.RunPolicy
-	if oneIn(random, 5) {
+	if s.restartedBy == actorController && !oneIn(random, 4) {
+		limits.BackoffLimit = new(random.Int32N(maxBackoffLimit + 1))
+	}
+	if !s.passiveUser && oneIn(random, 5) {
 		limits.ActiveDeadlineSeconds = new(1 + random.Int64N(40))
 	}
 	if oneIn(random, 3) {
@@ -74,10 +90,13 @@ func (s *simulation) newUserActor(name string) func(context.Context, *rand.Rand)
 		}
 		// Repeating a small subset of the actions covers rare states more often than choosing from all actions each time.
 		subset := []action{pick(random, actions...), pick(random, actions...), pick(random, actions...)}
+		if s.passiveUser {
+			s.createTrainJob(random, name)
+		}
 		for s.inFaultPeriod() && sleep(ctx, randomDuration(random, 10*time.Second)) {
 			if s.server.get(t.job) == nil {
 				s.createTrainJob(random, name)
-			} else {
+			} else if !s.passiveUser || oneIn(random, 8) {
 				pick(random, subset...)(s, random, t)
 			}
 		}
@@ -87,9 +106,10 @@ func (s *simulation) newUserActor(name string) func(context.Context, *rand.Rand)
 func (s *simulation) createTrainJob(random *rand.Rand, name string) {
 	job := builders.TrainJob(name,
 		builders.Runtime(trainer.TrainingRuntimeKind, runtimeKey.name),
-		builders.Suspend(oneIn(random, 4)),
+		builders.Suspend(!s.passiveUser && oneIn(random, 4)),
 		builders.Trainer(trainer.Trainer{NumNodes: new(1 + random.Int32N(maxNodes))}))
-	limits := randomLimits(random)
+	limits := s.randomLimits(random)
+	job.Spec.BackoffLimit = limits.BackoffLimit
 	job.Spec.ActiveDeadlineSeconds, job.Spec.TTLSecondsAfterFinished = limits.ActiveDeadlineSeconds, limits.TTLSecondsAfterFinished
 	if s.reporting {
 		job.Spec.ProgressDeadlineSeconds = new(10 + random.Int32N(10))
@@ -113,6 +133,7 @@ var actions = []action{
 	(*simulation).evict,
 	(*simulation).scale,
 	(*simulation).scale,
+	(*simulation).changeBackoffLimit,
 	(*simulation).deleteTrainJob,
 	(*simulation).replaceTrainJob,
 	(*simulation).deleteChild,
@@ -160,6 +181,13 @@ func (s *simulation) scale(random *rand.Rand, t target) {
 	if oneIn(random, 2) {
 		time.Sleep(randomDuration(random, 150*time.Millisecond))
 		s.patch(actorUser, t.job, fmt.Sprintf(patch, getNumNodes(job)))
+	}
+}
+
+// changeBackoffLimit raises or lowers the backoffLimit, if the API permits that.
+func (s *simulation) changeBackoffLimit(random *rand.Rand, t target) {
+	if job := s.server.trainJob(s.server.get(t.job)); getEffectiveLimits(job).BackoffLimit != nil && getOutcome(job) == "" {
+		s.patch(actorUser, t.job, fmt.Sprintf(`{"spec":{"backoffLimit":%d}}`, random.IntN(maxBackoffLimit+1)))
 	}
 }
 

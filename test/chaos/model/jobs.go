@@ -1,0 +1,262 @@
+package model
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+)
+
+// jobState holds what the simulated Job controller knows about one Job.
+type jobState struct {
+	// overQuota is true if the Job can never create a pod.
+	overQuota bool
+	// succeeded maps each succeeded index to its pod. failures counts the failed pods of each index.
+	succeeded map[int]*corev1.Pod
+	failures  map[int]int32
+	// training is shared by the pods that were created since the Job was last started or resumed.
+	training *training
+}
+
+// runJobController simulates the Job controller for Indexed Jobs with restartPolicy Never.
+func (s *simulation) runJobController(ctx context.Context, random *rand.Rand) {
+	states := map[types.UID]*jobState{}
+	s.runLoop(ctx, random, time.Second, func() bool {
+		podsByOwner := map[types.UID][]*corev1.Pod{}
+		allPods, _ := s.server.list(pods)
+		for _, o := range allPods {
+			owner := getOwnerUID(o)
+			podsByOwner[owner] = append(podsByOwner[owner], s.server.pod(o))
+		}
+		allJobs, _ := s.server.list(jobs)
+		for _, o := range allJobs {
+			job := s.server.job(o)
+			if job.DeletionTimestamp != nil || hasCondition(job, batchv1.JobComplete, batchv1.JobFailed) {
+				continue
+			}
+			if states[job.UID] == nil {
+				states[job.UID] = &jobState{
+					overQuota: s.inFaultPeriod() && oneIn(random, 12),
+					succeeded: map[int]*corev1.Pod{},
+					failures:  map[int]int32{},
+				}
+			}
+			s.syncPods(ctx, random, job, states[job.UID], podsByOwner[job.UID])
+			delete(podsByOwner, job.UID)
+		}
+		for _, owner := range slices.Sorted(maps.Keys(podsByOwner)) {
+			for _, pod := range podsByOwner[owner] {
+				s.untrack(pod)
+			}
+		}
+		return false
+	})
+}
+
+// syncPods counts a Job's finished pods, creates and deletes pods, and updates the Job's status.
+func (s *simulation) syncPods(ctx context.Context, random *rand.Rand, job *batchv1.Job, state *jobState, owned []*corev1.Pod) {
+	next := job.DeepCopy()
+	status := &next.Status
+	counted := state.countFinishedPods(next, owned)
+	switch {
+	case hasCondition(job, batchv1.JobFailureTarget, batchv1.JobSuccessCriteriaMet):
+	case state.exceedsBackoffLimit(next):
+		addCondition(next, batchv1.JobFailureTarget, batchv1.JobReasonBackoffLimitExceeded)
+	case state.meetsSuccessCriteria(next):
+		addCondition(next, batchv1.JobSuccessCriteriaMet, batchv1.JobReasonCompletionsReached)
+	}
+	finishing := hasCondition(next, batchv1.JobFailureTarget, batchv1.JobSuccessCriteriaMet)
+
+	occupied := map[int]bool{}
+	var active, ready, terminating int32
+	for _, pod := range owned {
+		index := getIndex(pod)
+		switch {
+		case isTerminal(pod):
+		case pod.DeletionTimestamp != nil:
+			terminating++
+			occupied[index] = occupied[index] || waitsForTermination(job)
+		case finishing:
+			terminating++
+			s.delete(actorJob, podKey(pod), deleteBackground)
+		case *job.Spec.Suspend || index >= int(*job.Spec.Completions):
+			// The Job does not count these pods, regardless of how they exit.
+			terminating++
+			s.untrack(pod)
+			s.delete(actorJob, podKey(pod), deleteBackground)
+		default:
+			active++
+			occupied[index] = true
+			if isReady(pod) {
+				ready++
+			}
+		}
+	}
+
+	switch {
+	case finishing && terminating > 0:
+	case hasCondition(job, batchv1.JobFailureTarget):
+		addCondition(next, batchv1.JobFailed, batchv1.JobReasonBackoffLimitExceeded)
+	case hasCondition(job, batchv1.JobSuccessCriteriaMet):
+		addCondition(next, batchv1.JobComplete, batchv1.JobReasonCompletionsReached)
+	case finishing:
+	case *job.Spec.Suspend:
+		if !hasCondition(job, batchv1.JobSuspended) {
+			addCondition(next, batchv1.JobSuspended, "JobSuspended")
+		}
+		state.training = nil
+	default:
+		if state.training == nil {
+			state.training = s.newTraining(random, job)
+			status.StartTime = new(metav1.Now().Rfc3339Copy())
+			status.Conditions = nil
+			if state.overQuota {
+				s.afterFunc(randomDuration(random, 10*time.Second), func() { s.recordFailedCreate(job) })
+			}
+		}
+		for index := range int(*job.Spec.Completions) {
+			if !state.overQuota && !occupied[index] && state.succeeded[index] == nil {
+				active++
+				s.createPod(ctx, random, job, index, state.training)
+			}
+		}
+	}
+
+	status.Active, status.Ready, status.Terminating = active, &ready, &terminating
+	if !equality.Semantic.DeepEqual(status, &job.Status) {
+		// The status shows why pods were deleted only after they have been.
+		sleep(ctx, randomDuration(random, 50*time.Millisecond))
+		modify(s, actorJob, key{resource: jobs, name: job.Name}, func(stored *batchv1.Job) {
+			if stored.UID == job.UID {
+				stored.Status = *status
+			}
+		})
+	}
+	s.checker.onJobSynced(next, state.succeeded)
+	for _, pod := range counted {
+		s.untrack(pod)
+	}
+}
+
+// countFinishedPods adds the pods that have finished since the last call to the Job's status, and returns them. By default,
+// a deleted pod counts as failed unless it has already succeeded.
+func (state *jobState) countFinishedPods(job *batchv1.Job, owned []*corev1.Pod) (counted []*corev1.Pod) {
+	for _, pod := range owned {
+		deleted := pod.DeletionTimestamp != nil && !waitsForTermination(job)
+		switch {
+		case !slices.Contains(pod.Finalizers, batchv1.JobTrackingFinalizer):
+			continue
+		case pod.Status.Phase == corev1.PodSucceeded:
+			state.succeeded[getIndex(pod)] = pod
+		case pod.Status.Phase == corev1.PodFailed || deleted:
+			state.failures[getIndex(pod)]++
+			job.Status.Failed++
+		default:
+			continue
+		}
+		counted = append(counted, pod)
+	}
+	maps.DeleteFunc(state.succeeded, func(index int, _ *corev1.Pod) bool { return index >= int(*job.Spec.Completions) })
+	var indexes []string
+	for _, index := range slices.Sorted(maps.Keys(state.succeeded)) {
+		indexes = append(indexes, strconv.Itoa(index))
+	}
+	job.Status.Succeeded = int32(len(indexes))
+	job.Status.CompletedIndexes = strings.Join(indexes, ",")
+	return counted
+}
+
+// exceedsBackoffLimit implements backoffLimit, and backoffLimitPerIndex with maxFailedIndexes 0.
+func (state *jobState) exceedsBackoffLimit(job *batchv1.Job) bool {
+	limit := job.Spec.BackoffLimitPerIndex
+	if limit == nil {
+		return job.Status.Failed > *job.Spec.BackoffLimit
+	}
+	return slices.ContainsFunc(slices.Collect(maps.Values(state.failures)), func(failures int32) bool { return failures > *limit })
+}
+
+func (state *jobState) meetsSuccessCriteria(job *batchv1.Job) bool {
+	for index := range int(*job.Spec.Completions) {
+		if isNeeded(job, index) && state.succeeded[index] == nil {
+			return false
+		}
+	}
+	return true
+}
+
+// isNeeded reports whether a Job needs an index to succeed. The only successPolicy in the model is that of elastic TrainJobs.
+func isNeeded(job *batchv1.Job, index int) bool { return job.Spec.SuccessPolicy == nil || index == 0 }
+
+// waitsForTermination reports whether a Job counts and replaces a deleted pod only after the pod has terminated.
+func waitsForTermination(job *batchv1.Job) bool {
+	return ptr.Deref(job.Spec.PodReplacementPolicy, "") == batchv1.Failed
+}
+
+func addCondition(job *batchv1.Job, conditionType batchv1.JobConditionType, reason string) {
+	job.Status.Conditions = append(job.Status.Conditions, batchv1.JobCondition{
+		Type:               conditionType,
+		Status:             corev1.ConditionTrue,
+		Reason:             reason,
+		LastTransitionTime: metav1.Now(),
+	})
+}
+
+// untrack removes the finalizer that keeps a pod until its Job has counted it.
+func (s *simulation) untrack(pod *corev1.Pod) {
+	if len(pod.Finalizers) > 0 {
+		s.patch(actorJob, podKey(pod), `{"metadata":{"finalizers":null}}`)
+	}
+}
+
+// createPod creates a pod that is either bound to a node or unschedulable.
+func (s *simulation) createPod(ctx context.Context, random *rand.Rand, job *batchv1.Job, index int, t *training) {
+	pod := &corev1.Pod{
+		ObjectMeta: metav1.ObjectMeta{
+			Name:            fmt.Sprintf("%s-%d-%08x", job.Name, index, random.Uint32()),
+			Labels:          labels.Merge(job.Spec.Template.Labels, labels.Set{batchv1.JobNameLabel: job.Name}),
+			Annotations:     labels.Merge(job.Spec.Template.Annotations, labels.Set{batchv1.JobCompletionIndexAnnotation: strconv.Itoa(index)}),
+			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(job, batchv1.SchemeGroupVersion.WithKind("Job"))},
+			Finalizers:      []string{batchv1.JobTrackingFinalizer},
+		},
+		Spec: corev1.PodSpec{
+			RestartPolicy:                 corev1.RestartPolicyNever,
+			TerminationGracePeriodSeconds: new(int64(podGracePeriod.Seconds())),
+			Containers:                    []corev1.Container{{Name: containerName}},
+		},
+		Status: corev1.PodStatus{Phase: corev1.PodPending},
+	}
+	if t.unschedulable {
+		setPodCondition(pod, corev1.PodCondition{
+			Type:    corev1.PodScheduled,
+			Status:  corev1.ConditionFalse,
+			Reason:  corev1.PodReasonUnschedulable,
+			Message: "0/1 nodes are available: 1 Insufficient cpu.",
+		})
+		s.create(actorJob, podKey(pod), pod)
+		return
+	}
+	pod.Spec.NodeName = "node-of-" + pod.Name
+	s.create(actorJob, podKey(pod), pod)
+	s.startPod(ctx, forkRand(random), podKey(pod), t)
+}
+
+func (s *simulation) recordFailedCreate(job *batchv1.Job) {
+	s.create(actorJob, key{resource: events, name: job.Name + "." + string(job.UID)}, &corev1.Event{
+		InvolvedObject: corev1.ObjectReference{Kind: "Job", Namespace: namespace, Name: job.Name, UID: job.UID},
+		Type:           corev1.EventTypeWarning,
+		Reason:         "FailedCreate",
+		Message:        "Error creating: exceeded quota",
+	})
+}

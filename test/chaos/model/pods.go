@@ -1,0 +1,386 @@
+package model
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+const (
+	// containerName is the name of each pod's only container.
+	containerName = "node"
+	// peerError is the error of a rank that has lost its connection to another rank.
+	peerError = "RuntimeError: Connection closed by peer"
+	// podFaultPeriod is the period during which pods crash or are disrupted. It is longer than faultPeriod, because the
+	// controller may not start a TrainJob until its own faults have stopped.
+	podFaultPeriod = time.Minute
+	// never is a time after the end of every simulation.
+	never = 24 * time.Hour
+)
+
+// Types of injected pod faults.
+const (
+	podCrashed          = "pod crashes"
+	podStoppedReporting = "pod stops reporting"
+	podUnready          = "pod becomes unready"
+	podRejected         = "kubelet rejects pod"
+	podEvicted          = "pod is evicted"
+	podDeleted          = "pod is deleted"
+	nodeShutDown        = "node shuts down"
+	nodeLost            = "node is lost"
+)
+
+// disruptions lists the faults that must not count toward backoffLimit.
+var disruptions = []string{podEvicted, podDeleted, nodeShutDown, nodeLost}
+
+// training is one run of the training code. It begins when a Job is started or resumed.
+type training struct {
+	attempt *attempt
+	// unschedulable is true if no node has capacity for the pods.
+	unschedulable bool
+	// fragile is true if the other ranks exit with an error when one rank is gone. Otherwise they wait for its replacement.
+	fragile bool
+	// finishAt is the elapsed time at which the ranks exit with code 0.
+	finishAt time.Duration
+	// ranks holds the process of every pod that has been bound to a node.
+	ranks []*rank
+}
+
+// newTraining decides how the pods of a Job that has been started or resumed behave.
+func (s *simulation) newTraining(random *rand.Rand, job *batchv1.Job) *training {
+	t := &training{
+		attempt:       s.checker.onJobStarted(job),
+		unschedulable: s.inFaultPeriod() && oneIn(random, 8),
+		fragile:       !s.elastic && oneIn(random, 2),
+		finishAt:      s.elapsed() + randomDuration(random, 30*time.Second),
+	}
+	// With progress reporting, most TrainJobs keep running so that they can stall.
+	if oneIn(random, 3) || (s.reporting && !oneIn(random, 10)) {
+		t.finishAt = never
+	}
+	return t
+}
+
+// rank simulates a pod's container and its kubelet. Its state is independent of what the pod's status reports.
+type rank struct {
+	*simulation
+	random   *rand.Rand
+	training *training
+	// pod is the pod as it was created.
+	pod *corev1.Pod
+	key key
+	// wake receives the deletion of the pod, and the loss of another rank.
+	wake chan struct{}
+	// peerGoneAt is the elapsed time at which the rank notices that another rank is gone.
+	peerGoneAt time.Duration
+}
+
+// startPod runs a pod that has been bound to a node.
+func (s *simulation) startPod(ctx context.Context, random *rand.Rand, k key, t *training) {
+	r := &rank{
+		simulation: s,
+		random:     random,
+		training:   t,
+		pod:        s.server.pod(s.server.get(k)),
+		key:        k,
+		wake:       make(chan struct{}, 1),
+		peerGoneAt: never,
+	}
+	s.server.mu.Lock()
+	t.ranks = append(t.ranks, r)
+	s.ranks[k] = r
+	s.server.mu.Unlock()
+	s.wg.Go(func() { r.run(ctx) })
+}
+
+// notify wakes up the rank without blocking.
+func (r *rank) notify() {
+	select {
+	case r.wake <- struct{}{}:
+	default:
+	}
+}
+
+// current returns the stored pod, or nil.
+func (r *rank) current() *corev1.Pod { return r.server.pod(r.server.get(r.key)) }
+
+func (r *rank) isDeleted() bool {
+	pod := r.current()
+	return pod == nil || pod.DeletionTimestamp != nil
+}
+
+// pickFault returns the fault to inject into the pod and its time, or never.
+func (r *rank) pickFault() (kind string, at time.Duration) {
+	if r.reporting && getIndex(r.pod) == 0 && oneIn(r.random, 2) {
+		kind = pick(r.random, podStoppedReporting, podStoppedReporting, podUnready, podUnready, podCrashed)
+		if at = r.elapsed() + randomDuration(r.random, time.Minute); at < trainingFaultPeriod {
+			return kind, at
+		}
+	} else if len(r.podFaults) > 0 && !oneIn(r.random, 3) {
+		kind = pick(r.random, r.podFaults...)
+		if at = r.elapsed() + randomDuration(r.random, 8*time.Second); at < podFaultPeriod {
+			return kind, at
+		}
+	}
+	return "", never
+}
+
+// run runs the pod until it has terminated or its node is lost. Only index 0 reports progress.
+func (r *rank) run(ctx context.Context) {
+	fault, faultAt := r.pickFault()
+	if !sleep(ctx, randomDuration(r.random, time.Second)) {
+		return
+	}
+	if fault == podRejected && !r.isDeleted() {
+		r.reject(ctx)
+		return
+	}
+	r.updateStatus(setRunning)
+
+	reporter := r.newReporter()
+	finishDelay := randomDuration(r.random, 3*time.Second)
+	for {
+		r.server.mu.Lock()
+		finishAt, peerGoneAt := r.training.finishAt+finishDelay, r.peerGoneAt
+		r.server.mu.Unlock()
+		switch now := r.elapsed(); {
+		case r.isDeleted():
+			r.terminate(ctx)
+			return
+		case now >= faultAt:
+			if !r.injectFault(ctx, fault, reporter) {
+				return
+			}
+			faultAt = never
+		case now >= peerGoneAt:
+			r.exit(ctx, 1, peerError)
+			return
+		case now >= finishAt:
+			r.exit(ctx, 0, "")
+			return
+		case now >= reporter.next:
+			reporter.report(ctx)
+		default:
+			select {
+			case <-ctx.Done():
+				return
+			case <-r.wake:
+				sleep(ctx, randomDuration(r.random, 100*time.Millisecond))
+			case <-time.After(min(faultAt, peerGoneAt, finishAt, reporter.next) - now):
+			}
+		}
+	}
+}
+
+// injectFault injects a fault into a running pod. It returns false if it has also simulated the rest of the pod's life.
+func (r *rank) injectFault(ctx context.Context, kind string, reporter *reporter) (running bool) {
+	if kind == podStoppedReporting || kind == podUnready {
+		r.hang(ctx, kind, reporter)
+		return true
+	}
+	r.recordFault(kind, reporter.last)
+	switch kind {
+	case podEvicted:
+		r.evict("EvictionByEvictionAPI", "Eviction API: evicting")
+		return true
+	case podDeleted:
+		r.delete(actorAdmin, r.key, deleteBackground)
+		return true
+	case podCrashed:
+		r.leave()
+		r.exit(ctx, 1, "ValueError: injected")
+	case nodeShutDown:
+		r.shutDown(ctx)
+	case nodeLost:
+		r.leave()
+		r.loseNode(ctx)
+	}
+	return false
+}
+
+// recordFault records a fault in a pod that was last known to be healthy at the given time.
+func (r *rank) recordFault(kind string, healthyAt time.Time) {
+	r.count(kind)
+	r.tracef("%s: %s", kind, r.key)
+	r.checker.onFault(r.training.attempt, &podFault{kind: kind, pod: r.pod, at: time.Now(), healthyAt: healthyAt})
+}
+
+// leave disconnects the rank from the other ranks.
+func (r *rank) leave() {
+	r.server.mu.Lock()
+	defer r.server.mu.Unlock()
+	for _, peer := range r.training.ranks {
+		if r.training.fragile && peer != r {
+			peer.peerGoneAt = min(peer.peerGoneAt, r.elapsed()+randomDuration(r.random, 2*time.Second))
+			peer.notify()
+		}
+	}
+}
+
+// exitCodeOnSIGTERM returns 0 if the training code saves a checkpoint and exits, and otherwise the code for SIGTERM.
+func (r *rank) exitCodeOnSIGTERM() int32 {
+	if r.handlesSIGTERM {
+		return 0
+	}
+	return 143
+}
+
+// terminate stops the container of a deleted pod.
+func (r *rank) terminate(ctx context.Context) {
+	delay, code := randomDuration(r.random, pick(r.random, time.Second, podGracePeriod/2)), r.exitCodeOnSIGTERM()
+	switch {
+	case r.elapsed() < trainingFaultPeriod && oneIn(r.random, 8):
+		r.recordFault(nodeLost, time.Now())
+		r.loseNode(ctx)
+		return
+	case oneIn(r.random, 8):
+		// The kubelet kills the container when the grace period expires, and reports this a few seconds later.
+		delay, code = podGracePeriod+randomDuration(r.random, 3*time.Second), 137
+	}
+	if sleep(ctx, delay) {
+		if r.checker.hasFault(r.pod) {
+			r.leave()
+		}
+		r.exit(ctx, code, "")
+	}
+}
+
+// exit reports that the container has exited.
+func (r *rank) exit(ctx context.Context, code int32, message string) {
+	r.updateStatus(func(pod *corev1.Pod) { setTerminated(pod, code, message, metav1.Now()) })
+	// A drain also evicts pods that have succeeded. API timestamps cannot order events within a second.
+	if code == 0 && !r.isDeleted() && len(r.podFaults) > 0 && oneIn(r.random, 4) {
+		if sleep(ctx, time.Second+randomDuration(r.random, time.Second)) && !r.isDeleted() {
+			r.count("succeeded pod is evicted")
+			r.evict("EvictionByEvictionAPI", "Eviction API: evicting")
+		}
+	}
+	r.confirmDeletion(ctx)
+}
+
+// confirmDeletion ends the grace period of a pod that was deleted before it terminated.
+func (r *rank) confirmDeletion(ctx context.Context) {
+	if r.isDeleted() && sleep(ctx, randomDuration(r.random, time.Second)) {
+		_ = r.server.delete(actorKubelet, r.key, metav1.DeleteOptions{GracePeriodSeconds: new(int64(0))})
+	}
+}
+
+// reject fails the pod before its container starts.
+func (r *rank) reject(ctx context.Context) {
+	r.recordFault(podRejected, time.Now())
+	r.updateStatus(func(pod *corev1.Pod) {
+		pod.Status = corev1.PodStatus{
+			Phase:     corev1.PodFailed,
+			Reason:    "UnexpectedAdmissionError",
+			Message:   "Pod was rejected: Allocate failed due to no healthy devices present",
+			StartTime: new(metav1.Now()),
+		}
+	})
+	r.confirmDeletion(ctx)
+}
+
+// evict marks the pod as disrupted and deletes it.
+func (r *rank) evict(reason, message string) {
+	modify(r.simulation, actorAdmin, r.key, func(pod *corev1.Pod) { setDisrupted(pod, reason, message) })
+	r.delete(actorAdmin, r.key, deleteBackground)
+}
+
+// shutDown simulates a graceful node shutdown. The kubelet marks the pod only after its container has exited, and does not
+// delete it.
+func (r *rank) shutDown(ctx context.Context) {
+	const message = "Pod was terminated in response to imminent node shutdown."
+	exitedAt, code := metav1.Now(), r.exitCodeOnSIGTERM()
+	r.leave()
+	if !sleep(ctx, randomDuration(r.random, 3*time.Second)) {
+		return
+	}
+	r.updateStatus(func(pod *corev1.Pod) {
+		setTerminated(pod, code, "", exitedAt)
+		setDisrupted(pod, corev1.PodReasonTerminationByKubelet, message)
+		if code != 0 {
+			pod.Status.Reason, pod.Status.Message = "Terminated", message
+		}
+	})
+	r.confirmDeletion(ctx)
+}
+
+// loseNode simulates the node lifecycle controller, with short timeouts. The pod stays in Terminating unless an
+// administrator deletes the node.
+func (r *rank) loseNode(ctx context.Context) {
+	if !sleep(ctx, randomDuration(r.random, 8*time.Second)) {
+		return
+	}
+	modify(r.simulation, actorNode, r.key, func(pod *corev1.Pod) {
+		setPodCondition(pod, corev1.PodCondition{Type: corev1.PodReady, Status: corev1.ConditionFalse})
+	})
+	if !sleep(ctx, randomDuration(r.random, 10*time.Second)) {
+		return
+	}
+	if !r.isDeleted() {
+		r.evict("DeletionByTaintManager", "Taint manager: deleting due to NoExecute taint")
+	}
+	if oneIn(r.random, 3) && sleep(ctx, randomDuration(r.random, 45*time.Second)) {
+		modify(r.simulation, actorNode, r.key, func(pod *corev1.Pod) {
+			pod.Status.Phase = corev1.PodFailed
+			setDisrupted(pod, "DeletionByPodGC", "PodGC: node no longer exists")
+		})
+		r.confirmDeletion(ctx)
+	}
+}
+
+func (r *rank) updateStatus(mutate func(*corev1.Pod)) {
+	modify(r.simulation, actorKubelet, r.key, mutate)
+}
+
+func setRunning(pod *corev1.Pod) {
+	pod.Status.Phase = corev1.PodRunning
+	pod.Status.StartTime = new(metav1.Now())
+	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{
+		Name:  containerName,
+		State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: metav1.Now()}},
+	}}
+	setReadiness(pod, corev1.ConditionTrue, "")
+}
+
+func setTerminated(pod *corev1.Pod, code int32, message string, at metav1.Time) {
+	exit := &corev1.ContainerStateTerminated{ExitCode: code, Reason: "Error", Message: message, FinishedAt: at}
+	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: containerName, State: corev1.ContainerState{Terminated: exit}}}
+	if code == 0 {
+		exit.Reason = "Completed"
+		pod.Status.Phase = corev1.PodSucceeded
+		setReadiness(pod, corev1.ConditionFalse, "PodCompleted")
+		return
+	}
+	pod.Status.Phase = corev1.PodFailed
+	setReadiness(pod, corev1.ConditionFalse, "PodFailed")
+}
+
+func setReadiness(pod *corev1.Pod, status corev1.ConditionStatus, reason string) {
+	setPodCondition(pod, corev1.PodCondition{Type: corev1.PodReady, Status: status, Reason: reason})
+	setPodCondition(pod, corev1.PodCondition{Type: corev1.ContainersReady, Status: status, Reason: reason})
+	for i := range pod.Status.ContainerStatuses {
+		pod.Status.ContainerStatuses[i].Ready = status == corev1.ConditionTrue
+	}
+}
+
+func setDisrupted(pod *corev1.Pod, reason, message string) {
+	setPodCondition(pod, corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, Reason: reason, Message: message})
+}
+
+func setPodCondition(pod *corev1.Pod, condition corev1.PodCondition) {
+	condition.LastTransitionTime = metav1.Now()
+	i := slices.IndexFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == condition.Type })
+	if i < 0 {
+		pod.Status.Conditions = append(pod.Status.Conditions, condition)
+		return
+	}
+	if old := pod.Status.Conditions[i]; old.Status == condition.Status {
+		condition.LastTransitionTime = old.LastTransitionTime
+	}
+	pod.Status.Conditions[i] = condition
+}
