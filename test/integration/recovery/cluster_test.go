@@ -100,13 +100,12 @@ func (k *simulatedKubelet) addNode(ctx context.Context, name, pool string, maxPo
 	if _, err := env.Core.CoreV1().Nodes().Create(ctx, node, metav1.CreateOptions{}); err != nil {
 		return err
 	}
-	// The node lifecycle controller retries the removal of the initial not-ready taint only when the kubelet updates the node.
-	untaint := []byte(`{"spec":{"taints":null}}`)
-	if _, err := env.Core.CoreV1().Nodes().Patch(ctx, name, types.MergePatchType, untaint, metav1.PatchOptions{}); err != nil {
-		return err
-	}
 	leases := env.Core.CoordinationV1().Leases(corev1.NamespaceNodeLease)
-	if _, err := leases.Create(ctx, &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Name: name}}, metav1.CreateOptions{}); err != nil {
+	lease := &coordinationv1.Lease{
+		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Spec:       coordinationv1.LeaseSpec{RenewTime: new(metav1.NowMicro())},
+	}
+	if _, err := leases.Create(ctx, lease, metav1.CreateOptions{}); err != nil {
 		return err
 	}
 	go wait.Until(func() {

@@ -35,7 +35,7 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	harness.SetParallelism(128) // Nearly all tests wait for a timer.
+	harness.SetParallelism(512) // Nearly all tests wait for a timer.
 	options := cluster.FullStack()
 	options.Kwok = false
 	options.JobSetFeatureGates = map[string]bool{"RestartJob": true}

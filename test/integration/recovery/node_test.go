@@ -41,11 +41,12 @@ func TestLostNodeWithDefaultTimeouts(t *testing.T) {
 			f.waitFor("a message that names the node", func(s *trainer.TrainJobStatus) bool {
 				return strings.Contains(s.Message, lost.Spec.NodeName)
 			})
-			status, pods := f.waitForAttempt(tc.attempt)
+			_, pods = f.waitForAttempt(tc.attempt)
 			elapsed := time.Since(disconnected).Round(time.Second)
 			if t.Logf("training continued after %v", elapsed); elapsed > 4*time.Minute {
 				t.Errorf("training continued after %v, want at most 4 minutes", elapsed)
 			}
+			status := f.waitFor("a failure", func(s *trainer.TrainJobStatus) bool { return s.LastFailure != nil })
 			expectFailure(t, status, trainer.CategoryDisruption, trainer.FailureNodeLost, lost)
 			if tc.attempt > 1 {
 				f.waitForEndpoints(pods)

@@ -40,11 +40,23 @@ func TestFailureTable(t *testing.T) {
 		t.Logf("With backoffLimit:\n%s", &withLimit)
 	})
 
+	// JobSet has one worker, so its delays grow with the number of active cells. Cells that lose a node are mostly idle.
+	activeCells, idleCells := make(chan struct{}, 16), make(chan struct{}, 12)
+	waitForTurn := func(t *testing.T, e *event) {
+		t.Parallel()
+		slots := activeCells
+		if e == nodeLost {
+			slots = idleCells
+		}
+		slots <- struct{}{}
+		t.Cleanup(func() { <-slots })
+	}
+
 	t.Run("cells", func(t *testing.T) {
 		for _, s := range shapes {
 			for _, e := range harness.ShortOrLong(s.alwaysWithoutLimit, events) {
 				t.Run(fmt.Sprintf("%s,%s,no limit", s.name, e.name), func(t *testing.T) {
-					t.Parallel()
+					waitForTurn(t, e)
 					c := newCell(t, s, e)
 					observed.Store(c.namespace, true)
 					defer withoutLimit.record(c)
@@ -56,7 +68,7 @@ func TestFailureTable(t *testing.T) {
 			}
 			for _, e := range harness.ShortOrLong(s.alwaysWithLimit, events) {
 				t.Run(fmt.Sprintf("%s,%s,limit", s.name, e.name), func(t *testing.T) {
-					t.Parallel()
+					waitForTurn(t, e)
 					c := newCell(t, s, e)
 					defer withLimit.record(c)
 					c.testWithLimit()
