@@ -108,8 +108,7 @@ var sections = []struct {
 	},
 	{
 		heading: "Work queues",
-		text: "These metrics come from client-go. `name` is the work queue: `snapshot`, `jobset`, `deadline`, `recovery`, `ttl`, " +
-			"`quarantine` or `progress`. " +
+		text: "These metrics come from client-go. `name` is the work queue: `snapshot`, `jobset`, `deadline`, `ttl` or `progress`. " +
 			"`workqueue_retries_total` counts every delayed requeue, including those for deadlines. " +
 			"To count failures, use the `result` label of `trainjob_controller_sync_duration_seconds`.",
 		includes: hasAnyPrefix("workqueue_"),
@@ -143,7 +142,7 @@ var labelDocs = []struct {
 }{
 	{
 		label:  labelQueue,
-		text:   "The work queue: `snapshot`, `jobset`, `deadline`, `recovery`, `ttl` or `quarantine`. It matches the `name` label of `workqueue_*`.",
+		text:   "The work queue: `snapshot`, `jobset`, `deadline` or `ttl`. It matches the `name` label of `workqueue_*`.",
 		values: toStrings(Queues()),
 	},
 	{
@@ -182,10 +181,19 @@ var labelDocs = []struct {
 	{
 		label: labelReason,
 		text: "For Pending TrainJobs: `status.reason`; see [Status reasons](../troubleshooting/status-reasons.md). " +
-			"For stalls: `PodsNotReady`, `NoProgress` or `NodeLost`; see [Recover from failures](../tasks/recovery.md). " +
+			"For stalls: `PodsNotReady` or `NoProgress`; see [Recover from failures](../tasks/recovery.md). " +
 			"For snapshot failures: `conflict` (another ConfigMap has the name), `too_large`, `invalid` (modified or corrupt), " +
 			"`runtime_invalid` (no JobSet can be rendered), `unsupported` (runtime kind) or `creation_failed` (rejected by the API server).",
 		values: slices.Concat(toStrings(SnapshotFailures()), toStrings(stallReasons)),
+	},
+	{
+		label:  "cause",
+		text:   "`status.lastFailure.category`: `Disruption`, `NodeFault`, `Preflight`, `Unschedulable`, `Stall` or `Error`.",
+		values: toStrings(failureCategories),
+	},
+	{
+		label: "node",
+		text:  "The name of the Kubernetes node. The fault can be reported by a tenant's pod, so verify it before you cordon the node.",
 	},
 	{
 		label:  labelTimer,
@@ -194,8 +202,8 @@ var labelDocs = []struct {
 	},
 	{
 		label: "resource",
-		text: "`trainjobs`, `trainjobs/status`, `jobsets`, `jobs`, `configmaps`, `secrets`, `podgroups`, `workloads`, `pods`, " +
-			"`nodes`, `events`, `leases`, " +
+		text: "`trainjobs`, `trainjobs/status`, `jobsets`, `jobs`, `configmaps`, `secrets`, `podgroups`, `workloads`, " +
+			"`services`, `events`, `leases`, " +
 			"`validatingwebhookconfigurations`, `mutatingwebhookconfigurations`, or `tokenreviews` (which are not persisted).",
 		values: writtenResources,
 	},

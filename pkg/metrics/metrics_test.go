@@ -36,6 +36,8 @@ func recordAllMetrics(m *Metrics) {
 	m.SetLeader(true)
 	m.SetProgressProbe(true)
 	m.ProgressDeadlineExceeded("unexpected")
+	m.TrainJobRestarted("unexpected", 1)
+	m.NodeFault("gpu-7")
 	for _, queued := range []bool{true, false} {
 		m.TrainJobStarted(queued, time.Second)
 		m.TrainJobRunning(queued, time.Second)
@@ -124,6 +126,8 @@ func TestRegisteredMetrics(t *testing.T) {
 		"trainjob_controller_trainjobs_time_spent_seconds":        {"trainjob_namespace": nil, "state": timeSpentStates[:]},
 		"trainjob_controller_trainjobs_gpu_seconds":               {"trainjob_namespace": nil},
 		"trainjob_controller_progress_deadline_exceeded_total":    {"reason": append(toStrings(stallReasons), labelValueOther)},
+		"trainjob_controller_restarts_total":                      {"cause": append(toStrings(failureCategories), labelValueOther)},
+		"trainjob_controller_node_faults_total":                   {"node": {"gpu-7"}},
 		"trainjob_controller_progress_probe_success":              {},
 		"trainjob_controller_build_info": {
 			"version": nil, "git_commit": nil, "build_date": nil, "go_version": nil, "platform": nil,

@@ -29,7 +29,7 @@ func TestStallAndTimeSpentMetrics(t *testing.T) {
 	running := builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(50))
 	complete := builders.State(trainer.TrainJobComplete, "Done", builders.Time(50))
 	finished := func(job *trainer.TrainJob) { job.Status.CompletionTime = job.Status.LastTransitionTime }
-	stalled := func(job *trainer.TrainJob) { job.Status.Stall = &trainer.Stall{Reason: trainer.StallNodeLost} }
+	stalled := func(job *trainer.TrainJob) { job.Status.Stall = &trainer.Stall{Reason: trainer.StallPodsNotReady} }
 	got := scrape(t, newCollector(true,
 		builders.TrainJob("a", running, withTimeSpent("x", trainer.TimeSpent{PendingSeconds: 5})),
 		builders.TrainJob("b", complete, finished, withTimeSpent("x", trainer.TimeSpent{SuspendedSeconds: 7, RunningSeconds: 20, GPUSeconds: 100})),
@@ -38,7 +38,7 @@ func TestStallAndTimeSpentMetrics(t *testing.T) {
 	))
 	maps.DeleteFunc(got, func(series string, value float64) bool { return value == 0 || !strings.HasPrefix(series, "trainjobs_") })
 	want := map[string]float64{
-		"trainjobs_stalled NodeLost":               1,
+		"trainjobs_stalled PodsNotReady":           1,
 		"trainjobs_time_spent_seconds Pending x":   5,
 		"trainjobs_time_spent_seconds Suspended x": 7,
 		"trainjobs_time_spent_seconds Running x":   30,

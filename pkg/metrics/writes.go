@@ -10,7 +10,7 @@ import (
 // writtenResources lists the resources and subresources that the controller writes. They are the values of
 // the "resource" label of api_writes_total.
 var writtenResources = []string{
-	"trainjobs", "trainjobs/status", "jobsets", "jobs", "configmaps", "secrets", "podgroups", "workloads", "pods", "nodes", "events", "leases",
+	"trainjobs", "trainjobs/status", "jobsets", "jobs", "configmaps", "secrets", "podgroups", "workloads", "services", "events", "leases",
 	"validatingwebhookconfigurations", "mutatingwebhookconfigurations", "tokenreviews",
 }
 

@@ -1,8 +1,6 @@
 package render
 
 import (
-	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -13,30 +11,6 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
-
-func TestPreflightLabel(t *testing.T) {
-	for name, checked := range map[string]bool{"preflight": true, "other": false} {
-		runtime := preflightRuntime()
-		for i := range runtime.Spec.Template.Spec.ReplicatedJobs {
-			pod := getPodSpec(&runtime.Spec.Template.Spec.ReplicatedJobs[i])
-			pod.InitContainers = nil
-			if i == 0 {
-				pod.InitContainers = []corev1.Container{{Name: name, Image: "check"}}
-			}
-		}
-		js := mustRender(t, trainJob(), runtime).JobSet
-		if got := js.Labels[trainer.LabelPreflight] == "preflight"; got != checked {
-			t.Errorf("%s: JobSet has preflight label = %t, want %t", name, got, checked)
-		}
-		first := runtime.Spec.Template.Spec.ReplicatedJobs[0].Name
-		for _, rjob := range js.Spec.ReplicatedJobs {
-			want := checked && rjob.Name == first
-			if got := rjob.Template.Spec.Template.Labels[trainer.LabelPreflight] == "preflight"; got != want {
-				t.Errorf("%s: pod template of %s has preflight label = %t, want %t", name, rjob.Name, got, want)
-			}
-		}
-	}
-}
 
 const defaultPreflightRuntime = "torch-distributed-preflight"
 
@@ -90,9 +64,10 @@ func TestPreflightInherit(t *testing.T) {
 	}
 	wantEnv := envValues(node)
 	delete(wantEnv, "PREFLIGHT_SKIP")
+	delete(wantEnv, trainer.EnvAttempt)
 	wantEnv = mergeMaps(wantEnv, map[string]string{
 		"NVIDIA_DISABLE_REQUIRE": "1", "PREFLIGHT_GPU_COUNT": "8", "PREFLIGHT_MOUNTS": "/dev/shm,/out,/in:ro,/token:ro",
-		"PREFLIGHT_NODE": "", "PREFLIGHT_NUM_NODES": "", "PREFLIGHT_RESCHEDULES": "", "PREFLIGHT_TRAINJOB_UID": "u1",
+		"PREFLIGHT_NODE": "", "PREFLIGHT_TRAINJOB_UID": "u1",
 	})
 	if diff := cmp.Diff(wantEnv, envValues(check)); diff != "" {
 		t.Errorf("unexpected preflight environment (-want +got):\n%s", diff)
@@ -133,20 +108,11 @@ func TestPreflightGPUCount(t *testing.T) {
 	}
 }
 
-func TestPreflightAffinityPatch(t *testing.T) {
-	term := func(key string) corev1.NodeSelectorTerm {
-		return corev1.NodeSelectorTerm{MatchExpressions: []corev1.NodeSelectorRequirement{{Key: key, Operator: corev1.NodeSelectorOpExists}}}
-	}
-	pod := renderPreflight(t, withPodSpecPatch(trainer.PodSpecPatch{Affinity: &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{
-		RequiredDuringSchedulingIgnoredDuringExecution: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{term("a"), term("b")}},
-	}}}))
-	var got []string
-	for _, term := range pod.Affinity.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms {
-		got = append(got, fmt.Sprint(term.MatchExpressions))
-	}
-	const avoid = "{preflight.trainer.kubeflow.org/quarantined DoesNotExist []} {preflight.trainer.kubeflow.org/trainjob-u1-excluded DoesNotExist []}]"
-	if want := []string{"[{a Exists []} " + avoid, "[{b Exists []} " + avoid}; !slices.Equal(got, want) {
-		t.Errorf("got terms %q, want %q", got, want)
+func TestPreflightRejectsElasticPolicy(t *testing.T) {
+	runtime := loadRuntime(t, trainJob(), defaultPreflightRuntime)
+	runtime.Spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: 1, MaxNodes: 2}
+	if _, err := Render(trainJob(), runtime); err == nil || !strings.Contains(err.Error(), "remove the annotation or the elasticPolicy") {
+		t.Errorf("got error %v, want one that explains the combination", err)
 	}
 }
 
@@ -163,7 +129,7 @@ func TestPreflightOptIn(t *testing.T) {
 		objects, err := Render(trainJob(), runtime)
 		if (err != nil) != (tc.wantErr != "") || err != nil && !strings.Contains(err.Error(), tc.wantErr) {
 			t.Errorf("%q: got error %v, want %q", tc.value, err, tc.wantErr)
-		} else if err == nil && (trainerPod(t, objects).InitContainers[1].Image != "" || trainerPod(t, objects).Affinity != nil) {
+		} else if err == nil && trainerPod(t, objects).InitContainers[1].Image != "" {
 			t.Errorf("%q: expected the pod to be unchanged when inheritance is disabled", tc.value)
 		}
 	}

@@ -12,73 +12,13 @@ import (
 	"github.com/trainjob/controller/test/builders"
 )
 
-func podFailure(pod, reason string, second int, opts ...func(*trainer.Failure)) *trainer.Failure {
-	f := &trainer.Failure{Pod: pod, Reason: reason, Time: *timeAt(second)}
-	for _, opt := range opts {
-		opt(f)
-	}
-	return f
-}
+// crash is a failure in the first attempt.
+var crash = &trainer.Failure{Pod: "p", Reason: trainer.FailureError, Container: "node", ExitCode: new(int32(1)), Attempt: 1, Time: *timeAt(50)}
 
-func withExitCode(code int32) func(*trainer.Failure) {
-	return func(f *trainer.Failure) { f.Container, f.ExitCode = "node", &code }
-}
-
-func withSecondAttempt(f *trainer.Failure) { f.Attempt = 1 }
+func singleAttempt(js *jobset.JobSet) { js.Labels[trainer.LabelAttempt] = "1" }
 
 func withRestarts(n int32) builders.JobSetOption {
 	return func(js *jobset.JobSet) { js.Status.Restarts = n }
-}
-
-func TestRootCause(t *testing.T) {
-	type failures = []*trainer.Failure
-	var (
-		crash       = podFailure("a", trainer.FailureError, 10, withExitCode(1))
-		sameSecond  = podFailure("b", trainer.FailureError, 10)
-		earlier     = podFailure("c", trainer.FailureError, 9)
-		peer        = podFailure("d", trainer.FailurePeerFailed, 8)
-		oom         = podFailure("e", trainer.FailureOOMKilled, 11)
-		lost        = podFailure("f", trainer.FailureNodeLost, 60)
-		evicted     = podFailure("g", trainer.FailureEvicted, 70)
-		killed      = podFailure("g", trainer.FailureEvicted, 70, withExitCode(137))
-		interrupted = podFailure("g", trainer.FailureEvicted, 70, withExitCode(0))
-		hang        = podFailure("", string(trainer.StallNoProgress), 20)
-		nextPeer    = podFailure("h", trainer.FailurePeerFailed, 90, withSecondAttempt)
-	)
-	for name, tc := range map[string]struct {
-		recorded         *trainer.Failure
-		pods             failures
-		created, resumed int
-		want             *trainer.Failure
-	}{
-		"no failure":                                     {},
-		"persists after the pods are deleted":            {recorded: crash, want: crash},
-		"the earliest failure wins":                      {pods: failures{crash, earlier}, want: earlier},
-		"a tie prefers the first pod":                    {pods: failures{crash, sameSecond}, want: crash},
-		"a tie prefers the recorded failure":             {recorded: sameSecond, pods: failures{crash, sameSecond}, want: sameSecond},
-		"a crash overrides a peer failure":               {recorded: peer, pods: failures{peer, crash}, want: crash},
-		"an OOM kill overrides a crash":                  {pods: failures{crash, oom}, want: oom},
-		"a lost node takes precedence over pod failures": {recorded: oom, pods: failures{peer, lost}, want: lost},
-		"a stall takes precedence over pod failures":     {recorded: hang, pods: failures{crash, evicted}, want: hang},
-		"an interruption overrides all others":           {recorded: lost, pods: failures{interrupted}, want: interrupted},
-		"the exit code is added later":                   {recorded: evicted, pods: failures{killed}, want: killed},
-		"the exit code is not removed":                   {recorded: killed, pods: failures{evicted}, want: killed},
-		"a later attempt wins":                           {recorded: lost, pods: failures{nextPeer}, want: nextPeer},
-		"a pod from an earlier attempt is ignored":       {recorded: nextPeer, pods: failures{lost}, want: nextPeer},
-		"a failure before resume is replaced":            {recorded: lost, pods: failures{killed}, resumed: 65, want: killed},
-		"a pod failure before resume is ignored":         {pods: failures{crash}, resumed: 65},
-		"a failure from a deleted JobSet is replaced": {
-			recorded: podFailure("i", trainer.FailureError, 1, withSecondAttempt), pods: failures{peer}, created: 5, want: peer,
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			js, status := makeJobSet(), &trainer.TrainJobStatus{LastFailure: tc.recorded, ResumeTime: timeAt(tc.resumed)}
-			js.CreationTimestamp = *timeAt(tc.created)
-			status.LastFailure = rootCause(status, js, tc.pods)
-			expectEqual(t, "cause", tc.want, status.LastFailure)
-			expectEqual(t, "cause in the next sync", tc.want, rootCause(status, js, tc.pods))
-		})
-	}
 }
 
 func TestDescribeFailure(t *testing.T) {
@@ -100,18 +40,18 @@ func TestNextRecovery(t *testing.T) {
 		ready, waiting = makeJobSet(builders.ReadyStatus("train")), makeJobSet(builders.ActiveStatus("train"))
 		completed      = copyJobSet(makeJobSet(builders.SucceededStatus("train")),
 			builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "Done"))
-		failed      = copyJobSet(waiting, builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "A Job failed."))
-		allReady    = PodSummary{Ready: map[string]int32{"train": 4}}
-		crash       = podFailure("p", trainer.FailureError, 50, withExitCode(1))
-		crashed     = PodSummary{Failures: []*trainer.Failure{crash}}
-		interrupted = PodSummary{Failures: []*trainer.Failure{podFailure("p", trainer.FailureEvicted, 50, withExitCode(0))}}
-		hang        = &trainer.Failure{Reason: "NoProgress", Message: "no reports", Time: *timeAt(20)}
-		first       = &trainer.Attempt{ReadyTime: *timeAt(10)}
-		stall       = &trainer.Stall{Reason: trainer.StallNoProgress, Since: *timeAt(20)}
-		exceeded    = &trainer.Stall{Reason: trainer.StallNoProgress, Since: *timeAt(20), DeadlineExceeded: true}
-		training    = trainer.TrainJobStatus{State: trainer.TrainJobRunning, Attempt: first}
-		stalled     = trainer.TrainJobStatus{State: trainer.TrainJobPending, Attempt: first, Stall: stall}
-		stopped     = trainer.TrainJobStatus{State: trainer.TrainJobPending, Attempt: first, Stall: exceeded, LastFailure: hang}
+		failed    = copyJobSet(waiting, builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "A Job failed."))
+		allReady  = PodSummary{Ready: map[string]int32{"train": 4}}
+		crashed   = Decision{LastFailure: crash}
+		hang      = &trainer.Failure{Reason: "NoProgress", Message: "no reports", Attempt: 1, Time: *timeAt(20)}
+		first     = &trainer.Attempt{Number: 1, ReadyTime: *timeAt(10)}
+		stall     = &trainer.Stall{Reason: trainer.StallNoProgress, Since: *timeAt(20)}
+		isStalled = Decision{Stall: stall}
+		training  = trainer.TrainJobStatus{State: trainer.TrainJobRunning, Attempt: first}
+		stalled   = trainer.TrainJobStatus{State: trainer.TrainJobPending, Attempt: first, Stall: stall}
+		stopped   = trainer.TrainJobStatus{State: trainer.TrainJobPending, Attempt: first, Stall: stall, LastFailure: hang}
+		warning   = Decision{Warning: &trainer.Blocker{Message: "Beware."}}
+		restart   = Decision{Action: ActionRestart, LastFailure: crash, Recovery: &trainer.RecoveryStatus{CountedFailures: 1, NextAttemptTime: timeAt(900)}}
 	)
 	const pending, running = "Pending/WaitingForPods", "Running/PodsReady"
 	for name, tc := range map[string]struct {
@@ -125,11 +65,11 @@ func TestNextRecovery(t *testing.T) {
 	}{
 		"ready pods start an attempt": {
 			observed: Observed{JobSet: copyJobSet(ready, withRestarts(2)), Pods: allReady},
-			want:     running, attempt: &trainer.Attempt{Restarts: 2, ReadyTime: *timeAt(100)},
+			want:     running, attempt: &trainer.Attempt{Number: 3, ReadyTime: *timeAt(100)},
 		},
 		"an attempt does not start before its Jobs": {
 			observed: Observed{JobSet: ready, Pods: PodSummary{Ready: allReady.Ready, Start: builders.Time(103)}},
-			want:     running, attempt: &trainer.Attempt{ReadyTime: *timeAt(103)},
+			want:     running, attempt: &trainer.Attempt{Number: 1, ReadyTime: *timeAt(103)},
 		},
 		"an outdated JobSet status does not start an attempt": {observed: Observed{JobSet: ready}, want: running},
 		"an initializer does not start an attempt": {
@@ -139,9 +79,11 @@ func TestNextRecovery(t *testing.T) {
 			},
 			want: running,
 		},
-		"unready pods do not end the attempt": {status: stalled, observed: Observed{JobSet: waiting}, want: pending, attempt: first, stall: stall},
+		"unready pods do not end the attempt": {
+			status: stalled, observed: Observed{JobSet: waiting, Decision: isStalled}, want: pending, attempt: first, stall: stall,
+		},
 		"pods are ready again before the JobSet reports it": {
-			status: stalled, observed: Observed{JobSet: waiting, Pods: allReady}, want: running, attempt: first, stall: stall,
+			status: stalled, observed: Observed{JobSet: waiting, Pods: allReady}, want: running, attempt: first,
 		},
 		"a suspension ends the attempt":       {status: stopped, suspend: true, observed: Observed{JobSet: waiting}, want: "Suspended/Suspended"},
 		"a suspended JobSet ends the attempt": {status: stopped, observed: Observed{JobSet: copyJobSet(waiting, builders.RequestSuspend())}, want: pending},
@@ -163,47 +105,43 @@ func TestNextRecovery(t *testing.T) {
 			want: pending, message: "Restarting after 2 failures (attempt 3). Waiting for the pods",
 		},
 		"a crash is reported before the restart": {
-			status: training, observed: Observed{JobSet: waiting, Pods: crashed},
+			status: training, observed: Observed{JobSet: waiting, Decision: crashed},
 			want: pending, message: "Recovering from a failure in attempt 1: " + crashText + ". Waiting for the pods", attempt: first,
 		},
 		"a Job without pods is reported as recovering": {
-			status: training, observed: Observed{JobSet: makeJobSet(builders.EmptyStatus("train")), Pods: crashed},
+			status: training, observed: Observed{JobSet: makeJobSet(builders.EmptyStatus("train")), Decision: crashed},
 			want: pending, message: "Recovering from a failure in attempt 1: " + crashText + ". Waiting for the pods to be replaced", attempt: first,
 		},
 		"a failed JobSet includes the cause": {
-			status: training, observed: Observed{JobSet: failed, Pods: crashed},
-			want: "Failed/FailedJobs", message: "A Job failed. Cause: " + crashText,
-		},
-		"a stall within the deadline does not change the reason": {status: stalled, observed: Observed{JobSet: failed}, want: "Failed/FailedJobs"},
-		"a stall fails the JobSet": {
-			status: stopped, observed: Observed{JobSet: failed},
-			want: "Failed/ProgressDeadlineExceeded",
-			message: "Training was stalled for more than 60 seconds (progressDeadlineSeconds), " +
-				"and the runtime's failure policy does not allow more restarts. Cause: no reports (NoProgress)",
-		},
-		"a stall in an earlier attempt does not change the reason": {
-			status: stopped, observed: Observed{JobSet: copyJobSet(failed, withRestarts(1))}, want: "Failed/FailedJobs",
-		},
-		"a blocked restart includes the previous failure": {
-			status: stopped,
-			observed: Observed{
-				JobSet:  copyJobSet(waiting, withRestarts(1)),
-				Failure: &ReasonError{Reason: trainer.ReasonProgressDeadlineExceeded, Message: "Blocked."},
-			},
-			want: "Failed/ProgressDeadlineExceeded", message: "Blocked. Cause: no reports (NoProgress)",
+			status: training, observed: Observed{JobSet: failed, Decision: crashed},
+			want: "Failed/FailedJobs", message: Capitalize(crashText) + ". A Job failed.",
 		},
 		"completion takes precedence over a stall": {status: stopped, observed: Observed{JobSet: completed}, want: "Complete/AllJobsCompleted"},
-		"an interrupted attempt fails the TrainJob": {
-			status: training, observed: Observed{JobSet: completed, Pods: interrupted},
-			want: "Failed/PodDisrupted", message: "Training was interrupted, but the JobSet completed",
+		"a warning does not prevent completion": {
+			status: training, observed: Observed{JobSet: completed, Decision: warning}, want: "Complete/AllJobsCompleted", message: "Done. Beware.",
 		},
-		"an interruption in an earlier attempt does not prevent completion": {
-			status: training, observed: Observed{JobSet: copyJobSet(completed, withRestarts(1)), Pods: interrupted}, want: "Complete/AllJobsCompleted",
+		"a warning explains what the TrainJob is waiting for": {
+			status: training, observed: Observed{JobSet: waiting, Decision: warning}, want: pending, message: "Beware.", attempt: first,
+		},
+		"a pod with an exited container is ready": {
+			observed: Observed{JobSet: waiting, Pods: PodSummary{Ready: allReady.Ready, PartiallyExited: sets.New("train")}},
+			want:     running, attempt: &trainer.Attempt{Number: 1, ReadyTime: *timeAt(100)},
+		},
+		"the controller restarts a failed JobSet": {
+			status: training, observed: Observed{JobSet: copyJobSet(failed, singleAttempt), Decision: restart},
+			want:    "Pending/Restarting",
+			message: "Restarting after a failure (attempt 2, 1 of 3 retries used): " + crashText + ". Backing off until 2026-03-01T12:15:00Z",
+		},
+		"the controller restarts a completed JobSet": {
+			status: training, observed: Observed{JobSet: copyJobSet(completed, singleAttempt), Decision: restart}, want: "Pending/Restarting",
+		},
+		"the controller restarts a ready JobSet": {
+			status: stalled, observed: Observed{JobSet: copyJobSet(ready, singleAttempt), Pods: allReady, Decision: restart}, want: "Pending/Restarting",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			job := newJob(builders.Suspend(tc.suspend))
-			job.Spec.ProgressDeadlineSeconds, job.Status = new(int32(60)), tc.status
+			job.Spec.BackoffLimit, job.Status = new(int32(3)), tc.status
 			next := Next(job, tc.observed, builders.Time(100))
 			expectEqual(t, "state", tc.want, formatState(next))
 			expectEqual(t, "attempt", tc.attempt, next.Attempt)
@@ -220,7 +158,8 @@ func TestNextRecovery(t *testing.T) {
 func TestPodCacheIsStale(t *testing.T) {
 	ready, failed := makeJobSet(builders.ReadyStatus("train")), copyJobSet(makeJobSet(), builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", ""))
 	active := PodSummary{Active: sets.New("train")}
-	crashed := PodSummary{Active: active.Active, Failures: []*trainer.Failure{podFailure("p", "Error", 1)}}
+	crashed := Decision{LastFailure: crash}
+	completed := copyJobSet(makeJobSet(builders.SucceededStatus("train")), builders.MarkFinished(jobset.JobSetCompleted, "Done", ""))
 	for name, tc := range map[string]struct {
 		observed Observed
 		want     bool
@@ -231,13 +170,12 @@ func TestPodCacheIsStale(t *testing.T) {
 		"the pods are ready": {
 			observed: Observed{JobSet: ready, Pods: PodSummary{Active: active.Active, Ready: map[string]int32{"train": 4}}},
 		},
-		"JobSet failed, cached pods active": {observed: Observed{JobSet: failed, Pods: active}, want: true},
-		"cause is from an earlier attempt":  {observed: Observed{JobSet: copyJobSet(failed, withRestarts(1)), Pods: crashed}, want: true},
-		"the cause is known":                {observed: Observed{JobSet: failed, Pods: crashed}},
-		"JobSet failed, no active pods":     {observed: Observed{JobSet: failed}},
-		"the JobSet has completed": {
-			observed: Observed{JobSet: copyJobSet(makeJobSet(), builders.MarkFinished(jobset.JobSetCompleted, "Done", "")), Pods: active},
-		},
+		"JobSet failed, cached pods active":      {observed: Observed{JobSet: failed, Pods: active}, want: true},
+		"cause is from an earlier attempt":       {observed: Observed{JobSet: copyJobSet(failed, withRestarts(1)), Pods: active, Decision: crashed}, want: true},
+		"the cause is known":                     {observed: Observed{JobSet: failed, Pods: active, Decision: crashed}},
+		"JobSet failed, no active pods":          {observed: Observed{JobSet: failed}},
+		"the JobSet has completed":               {observed: Observed{JobSet: completed, Pods: active}},
+		"the JobSet of an attempt has completed": {observed: Observed{JobSet: copyJobSet(completed, singleAttempt), Pods: active}, want: true},
 	} {
 		expectEqual(t, name, tc.want, PodCacheIsStale(newJob(), Next(newJob(), tc.observed, builders.Time(2)), tc.observed))
 	}
@@ -250,6 +188,18 @@ func TestProgressDeadline(t *testing.T) {
 	expectEqual(t, "no deadline", 0, ProgressDeadline(newJob()))
 	expectEqual(t, "the runtime's deadline", 15*time.Minute, ProgressDeadline(WithRunPolicy(newJob(), policy)))
 	expectEqual(t, "the TrainJob's deadline", time.Minute, ProgressDeadline(WithRunPolicy(own, policy)))
+}
+
+func TestBackoffLimit(t *testing.T) {
+	limit := func(spec, recorded *int32) *int32 {
+		job := newJob()
+		job.Spec.BackoffLimit, job.Status.Lifecycle = spec, &trainer.LifecycleLimits{BackoffLimit: recorded}
+		return Limits(job).BackoffLimit
+	}
+	three, five := new(int32(3)), new(int32(5))
+	expectEqual(t, "changed limit", five, limit(five, three))
+	expectEqual(t, "omitted limit", three, limit(nil, three))
+	expectEqual(t, "limit added later", nil, limit(five, nil))
 }
 
 func TestTimeSpent(t *testing.T) {

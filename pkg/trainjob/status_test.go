@@ -43,11 +43,9 @@ func copyJobSet(js *jobset.JobSet, opts ...builders.JobSetOption) *jobset.JobSet
 	return js
 }
 
-// preflightFailure returns a JobSet that has preflight checks enabled and failed in its second attempt.
-func preflightFailure(reason string) *jobset.JobSet {
-	return copyJobSet(makeJobSet(), builders.MarkFinished(jobset.JobSetFailed, reason, "from JobSet"), func(js *jobset.JobSet) {
-		js.Labels[trainer.LabelPreflight], js.Status.Restarts = "true", 1
-	})
+// failedJobSet returns a JobSet that failed in its second attempt.
+func failedJobSet(reason string) *jobset.JobSet {
+	return copyJobSet(makeJobSet(), builders.MarkFinished(jobset.JobSetFailed, reason, "from JobSet"), withRestarts(1))
 }
 
 func TestNextState(t *testing.T) {
@@ -68,8 +66,10 @@ func TestNextState(t *testing.T) {
 	pods := func(ready, succeeded int32) PodSummary {
 		return PodSummary{Ready: map[string]int32{"train": ready}, Succeeded: map[string]int32{"train": succeeded}}
 	}
-	preflight := func(outcome string, attempt int32, nodes ...string) PodSummary {
-		return PodSummary{Preflight: &trainer.PreflightStatus{Outcome: outcome, Reason: "BadGPU", Message: "ECC errors", Attempt: attempt, Nodes: nodes}}
+	preflight := func(attempt int32) Decision {
+		return Decision{LastFailure: &trainer.Failure{
+			Category: trainer.CategoryPreflight, Reason: "BadGPU", Message: "ECC errors", Container: "preflight", Attempt: attempt, Time: *timeAt(1),
+		}}
 	}
 	for name, tc := range map[string]struct {
 		job      builders.TrainJobOption
@@ -202,23 +202,15 @@ func TestNextState(t *testing.T) {
 			want: "Complete/Done", message: "done",
 		},
 		"JobSet failure takes precedence over the deadline": {
-			observed: Observed{JobSet: preflightFailure("FailedJobs"), Failure: errDeadline, Pods: preflight("Fatal", 1)},
+			observed: Observed{JobSet: failedJobSet("FailedJobs"), Failure: errDeadline},
 			want:     "Failed/FailedJobs",
 		},
 		"preflight failure": {
-			observed: Observed{JobSet: preflightFailure(jobSetReasonFailurePolicy), Pods: preflight("Fatal", 1, "n1", "n2")},
-			want:     "Failed/BadGPU", message: "Preflight failed on node n1, n2: ECC errors",
-		},
-		"preflight failure without nodes": {
-			observed: Observed{JobSet: preflightFailure(jobSetReasonMaxRestarts), Pods: preflight("Retryable", 1)},
-			want:     "Failed/BadGPU", message: "Preflight failed: ECC errors",
+			observed: Observed{JobSet: failedJobSet("FailedJobs"), Decision: preflight(2)},
+			want:     "Failed/BadGPU", message: "ECC errors (BadGPU). From JobSet",
 		},
 		"earlier preflight failure": {
-			observed: Observed{JobSet: preflightFailure(jobSetReasonMaxRestarts), Pods: preflight("Fatal", 0)},
-			want:     "Failed/ReachedMaxRestarts",
-		},
-		"preflight warning": {
-			observed: Observed{JobSet: preflightFailure(jobSetReasonMaxRestarts), Pods: preflight("Warning", 1)},
+			observed: Observed{JobSet: failedJobSet("ReachedMaxRestarts"), Decision: preflight(1)},
 			want:     "Failed/ReachedMaxRestarts",
 		},
 		"marked Complete by Kubeflow Trainer": {job: withCondition("Complete", "True", 1), observed: Observed{JobSet: ready}, want: "/"},
@@ -290,38 +282,33 @@ func TestNextSuspendedConditionMigration(t *testing.T) {
 
 func TestJobsStatus(t *testing.T) {
 	current := []trainer.JobStatus{{Name: "b", Active: 2, Ready: 1}, {Name: "a", Active: 1, Succeeded: 1}}
+	job := newJob()
+	job.Status.JobsStatus = current
 	js := makeJobSet(builders.EmptyStatus("new"), builders.ActiveStatus("a"),
 		jobset.ReplicatedJobStatus{Name: "b", Ready: 1, Succeeded: 2, Failed: 3, Active: 4, Suspended: 5})
 	js.Annotations = map[string]string{trainer.AnnotationOmittedJobs: "omitted"}
 	expectEqual(t, "mirrored statuses", []trainer.JobStatus{
 		{Name: "b", Ready: 1, Succeeded: 2, Failed: 3, Active: 4, Suspended: 5}, {Name: "a", Active: 1}, {Name: "new"}, {Name: "omitted", Succeeded: 1},
-	}, jobsStatus(slices.Clone(current), Observed{JobSet: js}))
+	}, jobsStatus(job, Observed{JobSet: js}))
 	for _, js := range []*jobset.JobSet{nil, makeJobSet()} {
 		expectEqual(t, "statuses without Jobs", []trainer.JobStatus{{Name: "b", Active: 2}, {Name: "a"}},
-			jobsStatus(current, Observed{JobSet: js, Pods: PodSummary{Active: sets.New("b")}}))
+			jobsStatus(job, Observed{JobSet: js, Pods: PodSummary{Active: sets.New("b")}}))
 	}
 }
 
-func TestPodCacheIsStaleForPreflight(t *testing.T) {
-	byPolicy, maxRestarts := preflightFailure(jobSetReasonFailurePolicy), preflightFailure(jobSetReasonMaxRestarts)
-	passed := &trainer.PreflightStatus{Outcome: "Pass", Attempt: 1}
-	for name, tc := range map[string]struct {
-		js     *jobset.JobSet
-		result *trainer.PreflightStatus
-		wait   bool
-	}{
-		"no JobSet":                             {},
-		"no preflight checks":                   {js: copyJobSet(byPolicy, func(js *jobset.JobSet) { js.Labels = nil })},
-		"unrelated failure":                     {js: preflightFailure("FailedJobs")},
-		"no report":                             {js: maxRestarts, wait: true},
-		"report from an earlier attempt":        {js: maxRestarts, result: &trainer.PreflightStatus{Outcome: "Fatal"}, wait: true},
-		"fatal report from the current attempt": {js: byPolicy, result: &trainer.PreflightStatus{Outcome: "Fatal", Attempt: 1}},
-		"maxRestarts reached after checks pass": {js: maxRestarts, result: passed},
-		"failed by policy after checks pass":    {js: byPolicy, result: passed, wait: true},
-	} {
-		next, observed := &trainer.TrainJobStatus{Preflight: tc.result}, Observed{JobSet: tc.js}
-		expectEqual(t, name, tc.wait, PodCacheIsStale(newJob(), next, observed))
+func TestJobsStatusKeepsQuota(t *testing.T) {
+	job := newJob(builders.Queue("q"))
+	job.Spec.BackoffLimit = new(int32(3))
+	js := makeJobSet(builders.SucceededStatus("init"), builders.ActiveStatus("train"))
+	js.Annotations = map[string]string{trainer.AnnotationOmittedJobs: "omitted"}
+	step := func(what string, observed Observed, init trainer.JobStatus) {
+		t.Helper()
+		job.Status = *Next(job, observed, builders.Epoch)
+		expectEqual(t, what, []trainer.JobStatus{init, {Name: "omitted", Succeeded: 1}}, slices.Delete(slices.Clone(job.Status.JobsStatus), 1, 2))
 	}
+	step("during an attempt", Observed{JobSet: js}, trainer.JobStatus{Name: "init", Ready: 1})
+	step("between attempts", Observed{}, trainer.JobStatus{Name: "init"})
+	step("when finished", Observed{JobSet: js, Failure: errDeadline}, trainer.JobStatus{Name: "init", Succeeded: 1})
 }
 
 func TestJobSetHelpers(t *testing.T) {
@@ -330,9 +317,10 @@ func TestJobSetHelpers(t *testing.T) {
 	expectEqual(t, "trainer index", 1, TrainerIndex(js))
 	expectEqual(t, "active", true, JobSetActive(copyJobSet(js, notFailed, builders.JobSetSuspended(true))))
 	expectEqual(t, "JobSetActive() for a nil JobSet", false, JobSetActive(nil))
-	expectEqual(t, "JobSetActive() for a finished JobSet", false, JobSetActive(preflightFailure("FailedJobs")))
+	expectEqual(t, "JobSetActive() for a finished JobSet", false, JobSetActive(failedJobSet("FailedJobs")))
 	expectEqual(t, "JobSetActive() for a terminating JobSet", false,
 		JobSetActive(copyJobSet(js, func(js *jobset.JobSet) { js.DeletionTimestamp = timeAt(1) })))
-	expectEqual(t, "restart message without a cause", "Restarting after a failure (attempt 2)", RestartMessage(preflightFailure("FailedJobs"), nil))
-	expectEqual(t, "restart message without a JobSet", "", RestartMessage(nil, nil))
+	expectEqual(t, "restart message without a cause", "Restarting after a failure (attempt 2)",
+		RestartMessage(&trainer.TrainJobStatus{}, failedJobSet("FailedJobs")))
+	expectEqual(t, "restart message without a JobSet", "", RestartMessage(&trainer.TrainJobStatus{}, nil))
 }

@@ -8,6 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // Job returns the Job that JobSet creates for a replicated job. It has the JobSet's current restart count.
@@ -101,6 +103,9 @@ func childObjectMeta(js *jobset.JobSet, replicatedJob, name string) metav1.Objec
 		jobset.JobSetUIDKey:                  string(js.UID),
 		jobset.ReplicatedJobNameKey:          replicatedJob,
 		"jobset.sigs.k8s.io/restart-attempt": strconv.Itoa(int(js.Status.Restarts)),
+	}
+	if attempt, found := js.Labels[trainer.LabelAttempt]; found {
+		meta.Labels[trainer.LabelAttempt] = attempt
 	}
 	return meta
 }

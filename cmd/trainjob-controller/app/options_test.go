@@ -29,7 +29,7 @@ func TestValidFlags(t *testing.T) {
 	for _, args := range []string{
 		"",
 		"--progress-server",
-		"--kube-api-qps=0.5 --active-deadline-from=resume --preflight-quarantine=1m --watch-namespace=a",
+		"--kube-api-qps=0.5 --active-deadline-from=resume --watch-namespace=a",
 		"--bind-address=0",
 		"--bind-address=[::1]:65535 --profiling",
 		"--webhook-extra-sans=127.0.0.1,*.example.com --webhook-cert-lifetime=10s --webhook-shutdown-delay=0",
@@ -57,7 +57,6 @@ func TestInvalidFlags(t *testing.T) {
 		"--concurrent-lifecycle-syncs=0",
 		"--watch-namespace=a,b",
 		"--active-deadline-from=Creation",
-		"--preflight-quarantine=59s",
 		"--bind-address=8080",
 		"--bind-address=:65536",
 		"--bind-address=0 --profiling=true",

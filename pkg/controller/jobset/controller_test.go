@@ -153,7 +153,9 @@ func TestDeletePod(t *testing.T) {
 	deletePod := func(f *fixture, name string, opts ...builders.PodOption) {
 		f.c.deletePod(cache.DeletedObject[*podinfo.Pod]{OptionalObj: podinfo.FromPod(builders.Pod(f.jobSet(), name, opts...))})
 	}
-	failure := builders.Preflight(21, "Reschedule", "BadGPU", builders.Epoch)
+	failure := func(pod *corev1.Pod) {
+		applyOptions(pod, builders.Phase(corev1.PodFailed), builders.Preflight(21, "Reschedule", "BadGPU", builders.Epoch))
+	}
 
 	runWithFixture(t, "retains a preflight failure until the status is updated", func(t *testing.T, f *fixture) {
 		f.setupPending(builders.TorchSpec())
@@ -163,8 +165,7 @@ func TestDeletePod(t *testing.T) {
 		f.Fail(writeStatus, nil)
 		f.sync(writeStatus)
 		ct.Expect(t, "nodes", []string{"node-p0"}, f.job().Status.Preflight.Nodes)
-		ct.Expect(t, "retained pods", 0, len(f.c.state.Get(f.job()).deletedPods))
-		f.sync("create configmaps")
+		ct.Expect(t, "retained pods", 0, len(f.c.state.Get(f.job()).failedPods))
 		f.sync()
 	})
 
@@ -177,6 +178,7 @@ func TestDeletePod(t *testing.T) {
 		removed.DeletionGracePeriodSeconds = new(int64(0))
 		f.Clock.SetTime(builders.Time(11))
 		f.Set(removed)
+		f.c.updatePod(&podinfo.Pod{}, podinfo.FromPod(deleted))
 		f.c.updatePod(podinfo.FromPod(deleted), podinfo.FromPod(removed))
 		f.syncAndReset()
 
@@ -191,7 +193,7 @@ func TestDeletePod(t *testing.T) {
 		if got := f.job().Status.LastFailure; got == nil || got.Reason != trainer.FailureDeleted || got.Pod != "p0" {
 			t.Errorf("got lastFailure %+v, want the deletion of pod p0", got)
 		}
-		ct.Expect(t, "retained pods", 0, len(f.c.state.Get(f.job()).deletedPods))
+		ct.Expect(t, "retained pods", 0, len(f.c.state.Get(f.job()).failedPods))
 	})
 
 	runWithFixture(t, "limits the number of retained failures", func(t *testing.T, f *fixture) {
@@ -199,10 +201,11 @@ func TestDeletePod(t *testing.T) {
 		f.c.deletePod(cache.DeletedObject[*podinfo.Pod]{})
 		deletePod(f, "ready")
 		deletePod(f, "warned", builders.Preflight(0, "Warning", "SlowDisk", builders.Epoch))
-		ct.Expect(t, "retained pods", 0, len(f.c.state.Get(f.job()).deletedPods))
-		for i := range 2 * podinfo.MaxPreflightNodes {
+		ct.Expect(t, "retained pods", 0, len(f.c.state.Get(f.job()).failedPods))
+		for i := range 2 * maxFailedPodsPerKind {
 			deletePod(f, fmt.Sprint("p", i), failure)
 		}
-		ct.Expect(t, "retained pods", podinfo.MaxPreflightNodes, len(f.c.state.Get(f.job()).deletedPods))
+		deletePod(f, "deleted", builders.MarkTerminating(builders.Epoch))
+		ct.Expect(t, "retained pods", maxFailedPodsPerKind+1, len(f.c.state.Get(f.job()).failedPods))
 	})
 }

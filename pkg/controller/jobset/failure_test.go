@@ -26,6 +26,7 @@ func TestLastFailureAfterPodDeletion(t *testing.T) {
 		}}}
 		exited := podinfo.FromPod(pod)
 		pod.DeletionTimestamp, pod.DeletionGracePeriodSeconds = new(metav1.NewTime(builders.Time(6))), new(int64(0))
+		f.c.updatePod(&podinfo.Pod{}, exited)
 		f.c.updatePod(exited, podinfo.FromPod(pod))
 		f.c.deletePod(cache.DeletedObject[*podinfo.Pod]{OptionalObj: podinfo.FromPod(pod)})
 	}
@@ -40,12 +41,13 @@ func TestLastFailureAfterPodDeletion(t *testing.T) {
 		f.sync()
 	})
 
-	runWithFixture(t, "a container exit caused by pod deletion is not a failure", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "a container exit caused by pod deletion is attributed to the deletion", func(t *testing.T, f *fixture) {
 		f.setupRunning(builders.TorchSpec())
 		remove(f, builders.Pod(f.jobSet(), "p0", builders.MarkTerminating(builders.Time(34)), func(pod *corev1.Pod) {
 			pod.DeletionGracePeriodSeconds = new(int64(30))
 		}))
-		f.sync()
+		f.sync(writeStatus)
+		ct.Expect(t, "reason", trainer.FailureDeleted, f.job().Status.LastFailure.Reason)
 	})
 }
 
@@ -58,7 +60,7 @@ func TestHealthyJobStatusUpdateCount(t *testing.T) {
 		f.sync()
 		f.editJobSet(builders.Jobs(builders.ReadyStatus("node")))
 		f.sync(writeStatus)
-		ct.Expect(t, "attempt", &trainer.Attempt{ReadyTime: metav1.NewTime(builders.Time(100))}, f.job().Status.Attempt)
+		ct.Expect(t, "attempt", &trainer.Attempt{Number: 1, ReadyTime: metav1.NewTime(builders.Time(100))}, f.job().Status.Attempt)
 		f.Clock.SetTime(builders.Time(200))
 		f.sync()
 		f.editJobSet(builders.Jobs(builders.SucceededStatus("node")), builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "Done"))

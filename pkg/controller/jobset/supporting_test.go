@@ -1,7 +1,6 @@
 package jobset
 
 import (
-	"fmt"
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -124,7 +123,7 @@ func TestSyncHandlerGang(t *testing.T) {
 			builders.Job(js, "node", withSucceededPods(1)),
 			builders.Job(js, "initializer", withSucceededPods(1)),
 			builders.Pod(js, "scheduled"),
-			builders.Pod(js, "failed", builders.MarkUnschedulable(""), builders.Phase(corev1.PodFailed)),
+			builders.Pod(js, "terminated", builders.MarkUnschedulable(""), builders.Phase(corev1.PodSucceeded)),
 		)
 		f.sync(writeStatus) // The ready pod sets status.attempt. minCount is unchanged, because no pod is unscheduled.
 
@@ -161,57 +160,6 @@ func TestSyncHandlerGang(t *testing.T) {
 		f.setupRunning(withGang(builders.TorchSpec()))
 		f.editJob(builders.State(trainer.TrainJobFailed, "FailedJobs", builders.Epoch), builders.MarkDeleted())
 		f.sync()
-	})
-}
-
-func TestSyncHandlerReschedules(t *testing.T) {
-	reschedule := func(f *fixture, attempt int32) {
-		f.editJobSet(func(js *jobset.JobSet) { js.Status.Restarts = attempt })
-		f.Set(builders.Pod(f.jobSet(), fmt.Sprint("p", attempt), builders.Preflight(21, "Reschedule", "GPULost", f.Clock.Now())))
-		f.syncAndReset()
-	}
-
-	runWithFixture(t, "fails a TrainJob that exceeds the reschedule limit", func(t *testing.T, f *fixture) {
-		f.setupPending(builders.TorchSpec())
-		for attempt := range int32(trainjob.MaxReschedules) {
-			reschedule(f, attempt)
-		}
-		f.expectState("Pending/WaitingForPods")
-		reschedule(f, trainjob.MaxReschedules)
-		f.expectState("Failed/GPULost", "exceeded the limit of 5 reschedules", "node-p5")
-		ct.Expect(t, "StoppedByPreflight()", true, trainjob.StoppedByPreflight(f.job()))
-	})
-
-	runWithFixture(t, "updates the CA bundle even if writing the reschedule count fails", func(t *testing.T, f *fixture) {
-		bundle := "old"
-		f.c.progress = &ProgressServer{CABundle: func() string { return bundle }}
-		f.setupPending(builders.TorchSpec())
-		reschedule(f, 0)
-		f.Delete(f.configMap("a-preflight"))
-		bundle = "new"
-		f.Fail("create configmaps", ct.ErrQuota)
-		f.expectSyncError("create configmaps", "patch configmaps")
-	})
-}
-
-func TestSyncHandlerPreflightNodes(t *testing.T) {
-	spec := elasticSpec()
-	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.InitContainers = []corev1.Container{{Name: trainer.ContainerPreflight}}
-
-	runWithFixture(t, "creates the JobSet even if the preflight ConfigMap is rejected", func(t *testing.T, f *fixture) {
-		f.createTrainJob(spec, withNumNodes(4))
-		f.Fail("create configmaps", ct.ErrQuota)
-		f.sync("create configmaps", createJobSet, writeStatus)
-		f.expectSyncError("create configmaps")
-	})
-
-	runWithFixture(t, "writes the elastic node count before creating the JobSet and after scaling", func(t *testing.T, f *fixture) {
-		f.createTrainJob(spec, withNumNodes(4))
-		f.sync("create configmaps", createJobSet, writeStatus)
-		ct.Expect(t, "data", map[string]string{"nodes": "4", "reschedules": "0"}, f.configMap("a-preflight").Data)
-		f.editJob(withNumNodes(3))
-		f.syncAndReset()
-		ct.Expect(t, "nodes", "3", f.configMap("a-preflight").Data["nodes"])
 	})
 }
 

@@ -469,25 +469,21 @@ func TestSyncHandlerStatusWrites(t *testing.T) {
 		f.sync()
 	})
 
-	failedByPolicy := func(f *fixture) builders.JobSetOption {
-		return func(js *jobset.JobSet) {
-			js.Labels[trainer.LabelPreflight] = "true"
-			builders.MarkFinished(jobset.JobSetFailed, "FailJobSetFailurePolicyAction", "")(js)
-			js.Status.Conditions[0].LastTransitionTime.Time = f.Clock.Now()
-		}
-	}
+	failedByPolicy := builders.MarkFinished(jobset.JobSetFailed, "FailJobSetFailurePolicyAction", "")
 	runWithFixture(t, "waits for the preflight report before reporting a failure", func(t *testing.T, f *fixture) {
 		f.setupPending(builders.TorchSpec())
-		f.editJobSet(failedByPolicy(f))
+		f.Set(builders.Pod(f.jobSet(), "p0", builders.Phase(corev1.PodPending)))
+		f.editJobSet(failedByPolicy)
 		f.syncAndExpectRequeue(5 * time.Second)
-		f.Set(builders.Pod(f.jobSet(), "p0", builders.Preflight(30, "Fatal", "NoGPU", f.Clock.Now())))
+		f.Set(builders.Pod(f.jobSet(), "p0", builders.Phase(corev1.PodFailed), builders.Preflight(30, "Fatal", "NoGPU", f.Clock.Now())))
 		f.sync(writeStatus)
 		f.expectState("Failed/NoGPU", "node-p0")
 	})
 
 	runWithFixture(t, "reports the JobSet's failure if no preflight report arrives", func(t *testing.T, f *fixture) {
 		f.setupPending(builders.TorchSpec())
-		f.editJobSet(failedByPolicy(f))
+		f.Set(builders.Pod(f.jobSet(), "p0", builders.Phase(corev1.PodPending)))
+		f.editJobSet(failedByPolicy)
 		f.syncAndExpectRequeue(5 * time.Second)
 		f.Step(5 * time.Second)
 		f.sync(writeStatus)

@@ -68,7 +68,7 @@ func TestSyncHandlerSuspend(t *testing.T) {
 		expectSuspended(f, true)
 	})
 
-	runWithFixture(t, "resumes after the old pods are deleted or exceed their grace period", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "resumes after the old pods are deleted or lost", func(t *testing.T, f *fixture) {
 		f.setupSuspended(builders.TorchSpec())
 		js, now := f.jobSet(), f.Clock.Now()
 		f.Set(builders.Pod(js, "p0"), builders.Pod(js, "done", builders.Phase(corev1.PodFailed)))
@@ -78,10 +78,10 @@ func TestSyncHandlerSuspend(t *testing.T) {
 
 		first := builders.Pod(js, "p0", builders.MarkTerminating(now.Add(10*time.Second)))
 		f.Set(first, builders.Pod(js, "p1", builders.MarkTerminating(now.Add(30*time.Second))))
-		f.syncAndExpectRequeue(10 * time.Second)
+		f.syncAndExpectRequeue(40 * time.Second)
 		f.Delete(first)
-		f.syncAndExpectRequeue(30 * time.Second)
-		f.Step(30 * time.Second)
+		f.syncAndExpectRequeue(time.Minute)
+		f.Step(time.Minute)
 		f.sync(getJob, patchJobSet)
 		expectSuspended(f, false)
 	})

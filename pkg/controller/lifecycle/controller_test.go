@@ -41,8 +41,8 @@ type fixture struct {
 
 func runWithFixture(t *testing.T, name string, test func(*testing.T, *fixture)) {
 	ct.Run(t, name, func(t *testing.T, f *ct.Fixture) {
-		c := NewController(f.Config, RecoveryOptions{})
-		f.ShutDownOnCleanup(c.deadlineQueue, c.recoveryQueue, c.ttlQueue)
+		c := NewController(f.Config)
+		f.ShutDownOnCleanup(c.deadlineQueue, c.ttlQueue)
 		test(t, &fixture{Fixture: f, c: c})
 	})
 }
@@ -87,15 +87,23 @@ func TestSyncDeadline(t *testing.T) {
 		return js
 	}
 
-	runWithFixture(t, "deletes the JobSet of a TrainJob that exceeded the reschedule limit", func(t *testing.T, f *fixture) {
-		job := builders.TrainJob("a", builders.State(trainer.TrainJobFailed, "GPULost", builders.Epoch))
-		job.Status.Preflight = &trainer.PreflightStatus{Outcome: "Reschedule", Reason: "GPULost", Reschedules: trainjob.MaxReschedules}
-		f.Set(job, builders.JobSet(job))
+	singleAttempt := func(js *jobset.JobSet) { js.Labels[trainer.LabelAttempt] = "1" }
+	failed := builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "")
+
+	runWithFixture(t, "deletes the JobSet of the last attempt, unless it has finished", func(t *testing.T, f *fixture) {
+		job := builders.TrainJob("a", builders.State(trainer.TrainJobFailed, trainer.ReasonBackoffLimitExceeded, builders.Epoch))
+		f.Set(job, builders.JobSet(job, singleAttempt, failed))
 		f.sync(f.c.syncDeadline, 0)
-		job = f.job()
-		job.Status.Preflight.Reschedules++
-		f.Set(job)
+		f.Set(builders.JobSet(job, singleAttempt))
 		f.sync(f.c.syncDeadline, 0, deleteJobSet)
+	})
+
+	runWithFixture(t, "does not count a restart for an attempt that fails at the deadline", func(t *testing.T, f *fixture) {
+		setupExpiredJob(f, func(job *trainer.TrainJob) { job.Spec.BackoffLimit = new(int32(3)) })
+		f.Set(builders.JobSet(f.job(), singleAttempt, failed))
+		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus)
+		ct.Expect(t, "reason", trainer.ReasonDeadlineExceeded, f.job().Status.Reason)
+		ct.Expect(t, "restarts", 0, f.job().Status.Restarts)
 	})
 
 	runWithFixture(t, "fails the TrainJob and then deletes the JobSet", func(t *testing.T, f *fixture) {
@@ -280,10 +288,9 @@ func TestSyncTTL(t *testing.T) {
 }
 
 func TestWallClockTimers(t *testing.T) {
-	c := NewController(controller.Config{Clock: clock.RealClock{}}, RecoveryOptions{})
+	c := NewController(controller.Config{Clock: clock.RealClock{}})
 	t.Cleanup(func() {
 		c.deadlineQueue.Run(t.Context(), 0)
-		c.recoveryQueue.Run(t.Context(), 0)
 		c.ttlQueue.Run(t.Context(), 0)
 	})
 	if now := c.Clock.Now().String(); strings.Contains(now, " m=") {

@@ -49,7 +49,9 @@ func getPodFailure(pod *corev1.Pod, preflight *Report) *trainer.Failure {
 		failure = stopped.failure
 	case stopped != nil && !exitedBeforeStop(pod, exit, stopped):
 		failure = stopped.failure
-		failure.Container, failure.ExitCode = container, new(exit.ExitCode)
+		if !exit.FinishedAt.Time.Before(stopped.signalTime) {
+			failure.Container, failure.ExitCode = container, new(exit.ExitCode)
+		}
 	case exit.ExitCode == 0:
 		return nil
 	default:

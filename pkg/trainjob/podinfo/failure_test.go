@@ -5,10 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/builders"
@@ -27,22 +25,33 @@ func TestGetPodFailure(t *testing.T) {
 		return fmt.Sprintf(format, reason, stamp(10), more)
 	}
 	failure := func(reason, message string, second int) *trainer.Failure {
-		return &trainer.Failure{Reason: reason, Message: message, Time: metav1.NewTime(builders.Time(second))}
+		return &trainer.Failure{Category: trainer.CategoryError, Reason: reason, Message: message, Time: metav1.NewTime(builders.Time(second))}
 	}
+	categorized := func(category trainer.FailureCategory) func(reason, message string, second int) *trainer.Failure {
+		return func(reason, message string, second int) *trainer.Failure {
+			f := failure(reason, message, second)
+			f.Category = category
+			return f
+		}
+	}
+	disruption, nodeFault := categorized(trainer.CategoryDisruption), categorized(trainer.CategoryNodeFault)
 	exit := func(container string, code int32, f *trainer.Failure) *trainer.Failure {
 		f.Container, f.ExitCode = container, &code
 		return f
 	}
 	const (
-		never    = `restartPolicy: Never`
-		nodeLost = `{type: Ready, status: "False"}, {type: ContainersReady, status: "True"}`
-		gated    = `{type: Ready, status: "False", reason: ReadinessGatesNotReady}, {type: ContainersReady, status: "True"}`
-		gloo     = "RuntimeError: [../third_party/gloo/gloo/transport/tcp/pair.cc:534] Connection closed by peer"
+		shutdownMessage = "Pod was terminated in response to imminent node shutdown."
+		never           = `restartPolicy: Never`
+		nodeLost        = `{type: Ready, status: "False"}, {type: ContainersReady, status: "True"}`
+		gated           = `{type: Ready, status: "False", reason: ReadinessGatesNotReady}, {type: ContainersReady, status: "True"}`
+		gloo            = "RuntimeError: [../third_party/gloo/gloo/transport/tcp/pair.cc:534] Connection closed by peer"
 	)
 	var (
 		deletedAt10 = `deletionTimestamp: ` + stamp(40) + `, deletionGracePeriodSeconds: 30`
 		removedAt13 = `deletionTimestamp: ` + stamp(13) + `, deletionGracePeriodSeconds: 0`
 		restarted   = `containerStatuses: [{name: node, state: {running: {}}, lastState: ` + terminated(1, 5, "") + `}]`
+		createdAt3  = `creationTimestamp: ` + stamp(3)
+		shutDown    = strings.Replace(disrupted("TerminationByKubelet", ""), "why", shutdownMessage, 1)
 		longLog     = strings.Repeat("€", 1000)
 	)
 	for name, tc := range map[string]struct {
@@ -84,8 +93,8 @@ func TestGetPodFailure(t *testing.T) {
 		},
 		"preflight check": {
 			status:    `phase: Failed, initContainerStatuses: [{name: preflight, state: ` + terminated(21, 5, "") + `}]`,
-			preflight: &Report{Reason: "BadGPU", Message: "ECC errors"},
-			want:      exit("preflight", 21, failure("BadGPU", "ECC errors", 5)),
+			preflight: &Report{Reason: "BadGPU", Message: "ECC errors", NodeFault: true},
+			want:      exit("preflight", 21, nodeFault("BadGPU", "ECC errors", 5)),
 		},
 		"killed sidecar": {
 			spec:   `initContainers: [{name: proxy, restartPolicy: Always}]`,
@@ -97,12 +106,12 @@ func TestGetPodFailure(t *testing.T) {
 		"evicted and terminating": {
 			metadata: deletedAt10,
 			status:   disrupted("EvictionByEvictionAPI", ""),
-			want:     failure("Evicted", "why", 10),
+			want:     disruption("Evicted", "why", 10),
 		},
 		"evicted and exited with code 0": {
 			metadata: removedAt13,
 			status:   `phase: Succeeded, ` + disrupted("EvictionByEvictionAPI", "") + `, ` + exited(0, 12, ""),
-			want:     exit("node", 0, failure("Evicted", "why", 10)),
+			want:     exit("node", 0, disruption("Evicted", "why", 10)),
 		},
 		"evicted after it succeeded": {
 			metadata: deletedAt10,
@@ -117,31 +126,60 @@ func TestGetPodFailure(t *testing.T) {
 		"evicted after a restart in place": {
 			metadata: deletedAt10,
 			status:   disrupted("EvictionByEvictionAPI", "") + `, ` + restarted,
-			want:     failure("Evicted", "why", 10),
+			want:     disruption("Evicted", "why", 10),
 		},
 		"evicted by the kubelet": {status: disrupted("TerminationByKubelet", ""), want: failure("Evicted", "why", 10)},
-		"preempted":              {metadata: deletedAt10, status: disrupted("PreemptionByScheduler", ""), want: failure("Preempted", "why", 10)},
+		"node shutdown with exit code 0": {
+			status: `phase: Succeeded, ` + shutDown + `, ` + exited(0, 8, ""),
+			want:   exit("node", 0, disruption("NodeShutdown", shutdownMessage, 8)),
+		},
+		"node shutdown with exit code 143": {
+			spec:   never,
+			status: `phase: Failed, reason: Terminated, ` + shutDown + `, ` + exited(143, 8, ""),
+			want:   exit("node", 143, disruption("NodeShutdown", shutdownMessage, 8)),
+		},
+		"node shutdown long after the main container succeeded": {status: shutDown + `, ` + exited(0, -100, "")},
+		"evicted for exceeding a storage limit": {
+			status: `phase: Failed, reason: Evicted, message: too much, ` + exited(137, 8, ""),
+			want:   exit("node", 137, failure("Evicted", "too much", 8)),
+		},
+		"rejected under node pressure": {
+			metadata: createdAt3,
+			status:   `phase: Failed, reason: Evicted, message: "Pod was rejected: DiskPressure"`,
+			want:     nodeFault("Evicted", "Pod was rejected: DiskPressure", 3),
+		},
+		"rejected during a node shutdown": {
+			metadata: createdAt3,
+			status:   `phase: Failed, reason: NodeShutdown, message: "Pod was rejected as the node is shutting down."`,
+			want:     disruption("NodeShutdown", "Pod was rejected as the node is shutting down.", 3),
+		},
+		"node rebooted": {
+			status: `phase: Failed, ` + exited(255, 8, "reason: Unknown"),
+			want:   exit("node", 255, disruption("NodeLost", "the container disappeared, probably because the node restarted", 8)),
+		},
+		"preempted": {metadata: deletedAt10, status: disrupted("PreemptionByScheduler", ""), want: disruption("Preempted", "why", 10)},
 		"rejected by the kubelet": {
-			status: `phase: Failed, reason: UnexpectedAdmissionError, message: no GPU, startTime: ` + stamp(3),
-			want:   failure("UnexpectedAdmissionError", "no GPU", 3),
+			metadata: createdAt3,
+			status:   `phase: Failed, reason: UnexpectedAdmissionError, message: no GPU`,
+			want:     nodeFault("UnexpectedAdmissionError", "no GPU", 3),
 		},
 
 		"node not ready, pod not deleted": {status: `conditions: [` + nodeLost + `]`},
 		"evicted from a lost node": {
-			metadata: deletedAt10, status: disrupted("DeletionByTaintManager", nodeLost), want: failure("NodeLost", messageNodeLost, 10),
+			metadata: deletedAt10, status: disrupted("DeletionByTaintManager", nodeLost), want: disruption("NodeLost", MessageNodeLost, 10),
 		},
-		"deleted on a lost node": {metadata: deletedAt10, status: `conditions: [` + nodeLost + `]`, want: failure("NodeLost", messageNodeLost, 10)},
-		"node removed":           {metadata: deletedAt10, status: disrupted("DeletionByPodGC", ""), want: failure("NodeLost", messageNodeLost, 10)},
+		"deleted on a lost node": {metadata: deletedAt10, status: `conditions: [` + nodeLost + `]`, want: disruption("NodeLost", MessageNodeLost, 10)},
+		"node removed":           {metadata: deletedAt10, status: disrupted("DeletionByPodGC", ""), want: disruption("NodeLost", MessageNodeLost, 10)},
 		"drained with a failing readiness gate": {
 			metadata: deletedAt10,
 			status:   disrupted("EvictionByEvictionAPI", gated),
-			want:     failure("Evicted", "why", 10),
+			want:     disruption("Evicted", "why", 10),
 		},
 
 		"deleted and exited on SIGTERM": {
-			metadata: deletedAt10, spec: never, status: exited(143, 12, ""), want: exit("node", 143, failure("Deleted", "", 10)),
+			metadata: deletedAt10, spec: never, status: exited(143, 12, ""), want: exit("node", 143, disruption("Deleted", "", 10)),
 		},
-		"deleted and removed afterwards": {metadata: removedAt13, spec: never, status: exited(143, 12, ""), want: failure("Deleted", "", 13)},
+		"deleted and removed afterwards": {metadata: removedAt13, spec: never, status: exited(143, 12, ""), want: disruption("Deleted", "", 13)},
 		"deleted after it crashed":       {metadata: deletedAt10, spec: never, status: exited(1, 9, ""), want: exit("node", 1, failure("Error", "", 9))},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -149,36 +187,4 @@ func TestGetPodFailure(t *testing.T) {
 			expectEqual(t, "failure", tc.want, got)
 		})
 	}
-}
-
-func TestSummarizeFailures(t *testing.T) {
-	job := builders.TrainJob("a")
-	js := builders.JobSet(job, func(js *jobset.JobSet) { js.Spec = builders.MPISpec().Template.Spec })
-	pod := func(name, replicatedJob, reason string, second int) *Pod {
-		p := FromPod(builders.Pod(js, name, func(pod *corev1.Pod) {
-			pod.Annotations = map[string]string{batchv1.JobCompletionIndexAnnotation: "3"}
-			pod.Labels[jobset.ReplicatedJobNameKey] = replicatedJob
-		}))
-		p.Failure = &trainer.Failure{Reason: reason, Time: metav1.NewTime(builders.Time(second))}
-		return p
-	}
-	launcher := FromJob(builders.Job(js, "launcher", func(job *batchv1.Job) {
-		job.Status.Conditions = []batchv1.JobCondition{
-			{Type: batchv1.JobFailureTarget, Status: corev1.ConditionTrue, LastTransitionTime: metav1.NewTime(builders.Time(10))},
-			{Type: batchv1.JobFailed, Status: corev1.ConditionTrue, LastTransitionTime: metav1.NewTime(builders.Time(20))},
-		}
-	}))
-	summary, _ := Summarize(job, js, Children{
-		Jobs: []*Job{launcher},
-		Pods: []*Pod{
-			pod("crashed", "node", trainer.FailureError, 30),
-			pod("deleted-by-its-job", "launcher", trainer.FailureDeleted, 10),
-			pod("deleted-without-effect", "node", trainer.FailureDeleted, 5),
-		},
-		DeletedPods: []*Pod{pod("by-a-user", "launcher", trainer.FailureDeleted, 9)},
-	}, builders.Time(60))
-	expectEqual(t, "failures", []*trainer.Failure{
-		{Reason: "Deleted", ReplicatedJob: "launcher", Pod: "by-a-user", Node: "node-by-a-user", Time: metav1.NewTime(builders.Time(9))},
-		{Reason: "Error", ReplicatedJob: "node", Rank: new(int32(3)), Pod: "crashed", Node: "node-crashed", Time: metav1.NewTime(builders.Time(30))},
-	}, summary.Failures)
 }

@@ -33,7 +33,11 @@ func TestPreflightReport(t *testing.T) {
 		},
 		"faulty node": {
 			21, message("Reschedule", "BadGPU", nodeFault),
-			&Report{Outcome: report.Reschedule, Reason: "BadGPU", Message: "text"},
+			&Report{Outcome: report.Reschedule, Reason: "BadGPU", Message: "text", NodeFault: true},
+		},
+		"node fault and a fatal check": {
+			30, message("Fatal", "OldDriver", nodeFault),
+			&Report{Outcome: report.Fatal, Reason: "OldDriver", Message: "text", NodeFault: true},
 		},
 		"faulty peer": {
 			21, message("Reschedule", "BadGPU", `,"scope":"Peer","checks":[{"name":"gpu","status":"Pass"},{"name":"cuda","status":"Skipped"}]`),
@@ -70,25 +74,6 @@ func TestPreflightReport(t *testing.T) {
 	}
 }
 
-func TestNodeFault(t *testing.T) {
-	fault := &NodeFault{Check: "gpu", Reason: "GPULost", Time: builders.Epoch}
-	for name, tc := range map[string]struct {
-		exitCode int32
-		outcome  string
-		want     *NodeFault
-	}{
-		"rescheduled":                  {21, "Reschedule", fault},
-		"reschedule limit exceeded":    {30, "Fatal", fault},
-		"another check is fatal":       {30, "Reschedule", fault},
-		"terminated after the failure": {143, "Reschedule", fault},
-		"failure not enforced":         {0, "Reschedule", nil},
-		"warning":                      {30, "Warning", nil},
-	} {
-		pod := builders.Pod(builders.JobSet(builders.TrainJob("a")), "p", builders.Preflight(tc.exitCode, tc.outcome, "GPULost", builders.Epoch))
-		expectEqual(t, name, tc.want, FromPod(pod).NodeFault)
-	}
-}
-
 func TestPreflightDuringPodTermination(t *testing.T) {
 	for name, stop := range map[string]builders.PodOption{
 		"deleted": builders.MarkTerminating(builders.Epoch),
@@ -119,6 +104,7 @@ func TestSummarizePreflight(t *testing.T) {
 		return &Pod{
 			Identity:  Identity{Name: name},
 			Member:    Member{Attempt: attempt},
+			Rank:      -1,
 			Preflight: &Report{Node: node, Outcome: outcome, Reason: name, Time: builders.Time(second)},
 		}
 	}
@@ -131,7 +117,7 @@ func TestSummarizePreflight(t *testing.T) {
 	var manyNodes []string
 	for i := range 2 * MaxPreflightNodes {
 		manyNodes = append(manyNodes, fmt.Sprintf("n%02d", i))
-		manyPods = append(manyPods, pod("A", manyNodes[i], 0, report.Fatal, 1))
+		manyPods = append(manyPods, pod(fmt.Sprintf("A%02d", i), manyNodes[i], 0, report.Fatal, 1))
 	}
 	for name, tc := range map[string]struct {
 		pods []*Pod
@@ -153,66 +139,15 @@ func TestSummarizePreflight(t *testing.T) {
 			pods: []*Pod{pod("A", "n1", 0, report.Fatal, 1), pod("B", "n2", 1, report.Warning, 2)},
 			want: status("B", 1, report.Warning, 2, "n2"),
 		},
-		"node list is truncated": {pods: manyPods, want: status("A", 0, report.Fatal, 1, manyNodes[:MaxPreflightNodes]...)},
+		"node list is truncated": {pods: manyPods, want: status("A00", 0, report.Fatal, 1, manyNodes[:MaxPreflightNodes]...)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			job := builders.TrainJob("a")
 			job.Status.Nodes = new(int32(2))
 			for range 2 {
-				summary, _ := Summarize(job, builders.JobSet(job), Children{Pods: tc.pods[1:], DeletedPods: tc.pods[:1]}, builders.Epoch)
+				summary, _ := Summarize(job, builders.JobSet(job), Children{Pods: tc.pods[1:], FailedPods: tc.pods[:1]}, builders.Epoch)
 				expectEqual(t, "result", tc.want, summary.Preflight)
 				slices.Reverse(tc.pods)
-			}
-		})
-	}
-}
-
-func TestCountReschedules(t *testing.T) {
-	// Each pod writes its report one second after its creation.
-	pod := func(index, attempt int32, created int, outcome report.Outcome) *Pod {
-		return &Pod{
-			Identity:  Identity{CreationTimestamp: metav1.NewTime(builders.Time(created))},
-			Member:    Member{Attempt: attempt},
-			Rank:      index,
-			Preflight: &Report{Node: fmt.Sprint("n", index), Outcome: outcome, Time: builders.Time(created + 1)},
-		}
-	}
-	peer := pod(0, 3, 0, report.Reschedule)
-	peer.Preflight.PeerFailed = true
-	failed, passed, failedAgain := pod(1, 0, 0, report.Reschedule), pod(0, 0, 0, report.Pass), pod(1, 0, 10, report.Reschedule)
-	type step struct {
-		pods []*Pod
-		want string
-	}
-	for name, tc := range map[string]struct {
-		elastic *trainer.ElasticStatus
-		steps   []step
-	}{
-		"restarts": {steps: []step{
-			{[]*Pod{peer}, "Reschedule [] 1"}, // Earlier restarts do not count.
-			{[]*Pod{peer, pod(1, 3, 5, report.Reschedule)}, "Reschedule [n1] 1"},
-			{[]*Pod{pod(0, 4, 10, report.Warning)}, "Warning [n0] 1"},
-			{[]*Pod{pod(0, 4, 10, report.Warning), pod(1, 4, 10, report.Reschedule)}, "Reschedule [n1] 2"},
-			{[]*Pod{pod(0, 5, 20, report.Pass), pod(1, 5, 20, report.Pass)}, "Pass [] 0"},
-		}},
-		"elastic TrainJob with replaced pods": {elastic: &trainer.ElasticStatus{}, steps: []step{
-			{[]*Pod{passed, failed}, "Reschedule [n1] 1"},
-			{[]*Pod{passed, failed, failedAgain}, "Reschedule [n1] 2"},
-			{[]*Pod{passed, failed, failedAgain, pod(1, 0, 20, report.Pass)}, "Pass [] 0"},
-		}},
-		"elastic TrainJob with fewer pods than requested": {elastic: &trainer.ElasticStatus{MinNodes: 1}, steps: []step{
-			{[]*Pod{failed}, "Reschedule [n1] 1"},
-			{[]*Pod{failed, pod(1, 0, 20, report.Pass)}, "Pass [] 0"},
-		}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			status := &trainer.TrainJobStatus{Nodes: new(int32(2)), Elastic: tc.elastic}
-			for i, step := range tc.steps {
-				for range 2 { // A repeated sync must not count again.
-					p := mostSeverePreflightStatus(step.pods, status)
-					expectEqual(t, fmt.Sprint("step ", i), step.want, fmt.Sprintf("%s %v %d", p.Outcome, p.Nodes, p.Reschedules))
-					status.Preflight = p
-				}
 			}
 		})
 	}

@@ -25,7 +25,7 @@ func TestSummarizeCounts(t *testing.T) {
 		FromPod(builders.Pod(js, "pending", builders.Phase(corev1.PodPending))),
 		FromPod(builders.Pod(js, "succeeded", builders.Phase(corev1.PodSucceeded))),
 		FromPod(builders.Pod(js, "terminating", builders.MarkTerminating(builders.Epoch))),
-		{Member: Member{ReplicatedJob: "other attempt", Attempt: 1}, Ready: true},
+		{Member: Member{ReplicatedJob: "other attempt", Attempt: 2}, Ready: true},
 		{Member: Member{ReplicatedJob: "terminated"}, Terminated: true},
 	}}
 	want := trainjob.PodSummary{

@@ -13,22 +13,27 @@ import (
 )
 
 func TestFromPod(t *testing.T) {
-	const exited, running = `{name: a, state: {terminated: {exitCode: 0}}}`, `{name: b, state: {running: {}}}`
+	const exited, running = `{name: node, state: {terminated: {exitCode: 0}}}`, `{name: b, ready: true, state: {running: {}}}`
 	for name, tc := range map[string]struct {
 		status string
 		want   Pod
 	}{
-		"ready":                   {`phase: Running, conditions: [{type: Ready, status: "True"}]`, Pod{Ready: true}},
-		"not ready":               {`phase: Running, conditions: [{type: Ready, status: "False"}]`, Pod{}},
-		"succeeded":               {`phase: Succeeded`, Pod{Succeeded: true, Terminated: true}},
-		"failed":                  {`phase: Failed`, Pod{Terminated: true}},
-		"all containers exited":   {`phase: Running, containerStatuses: [` + exited + `]`, Pod{Succeeded: true}},
-		"some containers exited":  {`phase: Running, containerStatuses: [` + exited + `,` + running + `]`, Pod{}},
+		"ready":     {`phase: Running, conditions: [{type: Ready, status: "True"}]`, Pod{Ready: true}},
+		"not ready": {`phase: Running, conditions: [{type: Ready, status: "False"}]`, Pod{}},
+		"succeeded": {`phase: Succeeded`, Pod{Succeeded: true, Terminated: true}},
+		"failed": {`phase: Failed`, Pod{Terminated: true, Failure: &trainer.Failure{
+			Category: trainer.CategoryDisruption, Reason: "Deleted", Message: "another controller marked the pod as failed",
+		}}},
+		"all containers exited": {`phase: Running, containerStatuses: [` + exited + `]`, Pod{Succeeded: true}},
+		"some containers exited": {
+			`phase: Running, containerStatuses: [` + exited + `,` + running + `]`,
+			Pod{Succeeded: true, Ready: true, PartiallyExited: true, Lingering: &Lingering{Container: "b"}},
+		},
 		"volumes not mounted yet": {`phase: Pending`, Pod{Mounting: true}},
 		"volumes mounted":         {`phase: Pending, conditions: [{type: PodReadyToStartContainers, status: "True"}]`, Pod{}},
 		"a container failed": {
 			`phase: Running, containerStatuses: [{name: a, state: {terminated: {exitCode: 1}}}]`,
-			Pod{Failure: &trainer.Failure{Reason: "Error", Container: "a", ExitCode: new(int32(1))}},
+			Pod{Failure: &trainer.Failure{Category: trainer.CategoryError, Reason: "Error", Container: "a", ExitCode: new(int32(1))}},
 		},
 		"preempted": {
 			`phase: Running, conditions: [{type: DisruptionTarget, status: "True", reason: PreemptionByScheduler, message: preempted}]`,
@@ -42,14 +47,14 @@ func TestFromPod(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			tc.want.Node, tc.want.Rank = "a", -1
+			tc.want.Node, tc.want.Rank, tc.want.Attempt = "a", -1, 1
 			expectEqual(t, "pod", &tc.want, FromPod(parse[corev1.Pod](t, `{spec: {nodeName: a}, status: {`+tc.status+`}}`)))
 		})
 	}
 
 	t.Run("metadata", func(t *testing.T) {
 		js := builders.JobSet(builders.TrainJob("a"))
-		for restarts, attempt := range map[int32]int32{2: 2, -1: 0} {
+		for restarts, attempt := range map[int32]int32{2: 3, -1: 1} {
 			js.Status.Restarts = restarts
 			pod := FromPod(builders.Pod(js, "p"))
 			expectEqual(t, "member", Member{JobSetName: "a", JobSetUID: js.UID, ReplicatedJob: "node", Attempt: attempt}, pod.Member)
@@ -69,7 +74,7 @@ func TestFromJob(t *testing.T) {
 			Job{Succeeded: 2},
 		},
 		"suspended": {`{spec: {suspend: true}}`, Job{Suspended: true}},
-		"complete":  {`{status: {conditions: [{type: Complete, status: "True"}]}}`, Job{Finished: true}},
+		"complete":  {`{status: {conditions: [{type: Complete, status: "True"}]}}`, Job{Finished: true, SuccessCriteriaMet: true}},
 		"failed":    {`{status: {conditions: [{type: Failed, status: "True"}]}}`, Job{Finished: true}},
 		"failing": {
 			`{status: {conditions: [{type: FailureTarget, status: "True"}, {type: Failed, status: "False"}]}}`, Job{MissingPods: true},
@@ -80,6 +85,7 @@ func TestFromJob(t *testing.T) {
 		},
 		"JobSet UID label without an owner reference": {`{metadata: {labels: {jobset.sigs.k8s.io/jobset-uid: forged}}, status: {active: 1}}`, Job{}},
 	} {
+		tc.want.Attempt = 1
 		t.Run(name, func(t *testing.T) { expectEqual(t, "Job", &tc.want, FromJob(parse[batchv1.Job](t, tc.job))) })
 	}
 }

@@ -30,6 +30,7 @@ JobSet:
     annotations:
       trainer.kubeflow.org/runtime-patches-hash: 4f53cda18c2baa0c0354bb5f9a3ecbe5ed12ab4d8e11ba873c2f11161202b945
     labels:
+      trainer.kubeflow.org/attempt: "1"
       trainer.kubeflow.org/trainjob-name: bert
     name: bert
     namespace: research
@@ -41,9 +42,6 @@ JobSet:
       name: bert
       uid: 11111111-2222-3333-4444-555555555555
   spec:
-    failurePolicy:
-      maxRestarts: 3
-      restartStrategy: BlockingRecreate
     network:
       enableDNSHostnames: true
       publishNotReadyAddresses: true
@@ -52,7 +50,9 @@ JobSet:
       name: node
       replicas: 1
       template:
-        metadata: {}
+        metadata:
+          labels:
+            trainer.kubeflow.org/attempt: "1"
         spec:
           backoffLimit: 0
           completions: 7
@@ -61,6 +61,8 @@ JobSet:
             metadata:
               annotations:
                 trainer.kubeflow.org/first-rank: "1"
+              labels:
+                trainer.kubeflow.org/attempt: "1"
             spec:
               containers:
               - args:
@@ -70,6 +72,8 @@ JobSet:
                 command:
                 - /usr/sbin/sshd
                 env:
+                - name: TRAINJOB_ATTEMPT
+                  value: "1"
                 - name: LOG_LEVEL
                   value: debug
                 - name: RDZV
@@ -104,6 +108,15 @@ JobSet:
               restartPolicy: Never
               securityContext:
                 fsGroup: 1000
+              tolerations:
+              - effect: NoExecute
+                key: node.kubernetes.io/unreachable
+                operator: Exists
+                tolerationSeconds: 60
+              - effect: NoExecute
+                key: node.kubernetes.io/not-ready
+                operator: Exists
+                tolerationSeconds: 60
               volumes:
               - emptyDir:
                   medium: Memory
@@ -131,6 +144,7 @@ JobSet:
       template:
         metadata:
           labels:
+            trainer.kubeflow.org/attempt: "1"
             trainer.kubeflow.org/trainjob-ancestor-step: trainer
         spec:
           backoffLimit: 0
@@ -140,6 +154,8 @@ JobSet:
             metadata:
               annotations:
                 trainer.kubeflow.org/first-rank: "0"
+              labels:
+                trainer.kubeflow.org/attempt: "1"
             spec:
               containers:
               - args:
@@ -149,6 +165,8 @@ JobSet:
                 command:
                 - torchrun
                 env:
+                - name: TRAINJOB_ATTEMPT
+                  value: "1"
                 - name: OMPI_MCA_orte_default_hostfile
                   value: /etc/mpi/hostfile
                 - name: OMPI_MCA_orte_keep_fqdn_hostnames
@@ -197,6 +215,15 @@ JobSet:
               restartPolicy: Never
               securityContext:
                 fsGroup: 1000
+              tolerations:
+              - effect: NoExecute
+                key: node.kubernetes.io/unreachable
+                operator: Exists
+                tolerationSeconds: 60
+              - effect: NoExecute
+                key: node.kubernetes.io/not-ready
+                operator: Exists
+                tolerationSeconds: 60
               volumes:
               - emptyDir:
                   medium: Memory

@@ -111,6 +111,7 @@ JobSet:
       trainer.kubeflow.org/runtime-patches-hash: 6d763a39a56c079199c4294baf842296087cb37440b613676bad64b6061a412b
     labels:
       team: translation
+      trainer.kubeflow.org/attempt: "1"
       trainer.kubeflow.org/trainjob-name: bert
     name: bert
     namespace: research
@@ -122,9 +123,6 @@ JobSet:
       name: bert
       uid: 11111111-2222-3333-4444-555555555555
   spec:
-    failurePolicy:
-      maxRestarts: 3
-      restartStrategy: BlockingRecreate
     network:
       enableDNSHostnames: true
     replicatedJobs:
@@ -134,6 +132,7 @@ JobSet:
       template:
         metadata:
           labels:
+            trainer.kubeflow.org/attempt: "1"
             trainer.kubeflow.org/trainjob-ancestor-step: trainer
         spec:
           backoffLimit: 0
@@ -143,12 +142,15 @@ JobSet:
             metadata:
               labels:
                 kueue.x-k8s.io/podset: node
+                trainer.kubeflow.org/attempt: "1"
             spec:
               containers:
               - command:
                 - /bin/bash
                 - /etc/flux-config/entrypoint.sh
                 env:
+                - name: TRAINJOB_ATTEMPT
+                  value: "1"
                 - name: LOG_LEVEL
                   value: debug
                 image: docker.io/library/ubuntu:22.04
@@ -189,6 +191,14 @@ JobSet:
                 cloud.example.com/accelerator: h200
               restartPolicy: Never
               tolerations:
+              - effect: NoExecute
+                key: node.kubernetes.io/unreachable
+                operator: Exists
+                tolerationSeconds: 60
+              - effect: NoExecute
+                key: node.kubernetes.io/not-ready
+                operator: Exists
+                tolerationSeconds: 60
               - key: nvidia.com/gpu
                 operator: Exists
               volumes:

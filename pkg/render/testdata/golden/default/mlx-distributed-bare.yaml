@@ -24,6 +24,7 @@ JobSet:
       trainer.kubeflow.org/omitted-jobs: node
       trainer.kubeflow.org/runtime-patches-hash: 4f53cda18c2baa0c0354bb5f9a3ecbe5ed12ab4d8e11ba873c2f11161202b945
     labels:
+      trainer.kubeflow.org/attempt: "1"
       trainer.kubeflow.org/trainjob-name: bert
     name: bert
     namespace: research
@@ -35,9 +36,6 @@ JobSet:
       name: bert
       uid: 11111111-2222-3333-4444-555555555555
   spec:
-    failurePolicy:
-      maxRestarts: 3
-      restartStrategy: BlockingRecreate
     network:
       enableDNSHostnames: true
       publishNotReadyAddresses: true
@@ -48,6 +46,7 @@ JobSet:
       template:
         metadata:
           labels:
+            trainer.kubeflow.org/attempt: "1"
             trainer.kubeflow.org/trainjob-ancestor-step: trainer
         spec:
           backoffLimit: 0
@@ -57,9 +56,13 @@ JobSet:
             metadata:
               annotations:
                 trainer.kubeflow.org/first-rank: "0"
+              labels:
+                trainer.kubeflow.org/attempt: "1"
             spec:
               containers:
               - env:
+                - name: TRAINJOB_ATTEMPT
+                  value: "1"
                 - name: OMPI_MCA_orte_default_hostfile
                   value: /etc/mpi/hostfile
                 - name: OMPI_MCA_orte_keep_fqdn_hostnames
@@ -93,6 +96,15 @@ JobSet:
               restartPolicy: Never
               securityContext:
                 fsGroup: 1000
+              tolerations:
+              - effect: NoExecute
+                key: node.kubernetes.io/unreachable
+                operator: Exists
+                tolerationSeconds: 60
+              - effect: NoExecute
+                key: node.kubernetes.io/not-ready
+                operator: Exists
+                tolerationSeconds: 60
               volumes:
               - emptyDir:
                   medium: Memory

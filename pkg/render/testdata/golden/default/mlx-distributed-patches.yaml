@@ -25,6 +25,7 @@ JobSet:
       trainer.kubeflow.org/runtime-patches-hash: 6d763a39a56c079199c4294baf842296087cb37440b613676bad64b6061a412b
     labels:
       team: translation
+      trainer.kubeflow.org/attempt: "1"
       trainer.kubeflow.org/trainjob-name: bert
     name: bert
     namespace: research
@@ -36,9 +37,6 @@ JobSet:
       name: bert
       uid: 11111111-2222-3333-4444-555555555555
   spec:
-    failurePolicy:
-      maxRestarts: 3
-      restartStrategy: BlockingRecreate
     network:
       enableDNSHostnames: true
       publishNotReadyAddresses: true
@@ -49,6 +47,7 @@ JobSet:
       template:
         metadata:
           labels:
+            trainer.kubeflow.org/attempt: "1"
             trainer.kubeflow.org/trainjob-ancestor-step: trainer
         spec:
           backoffLimit: 0
@@ -58,9 +57,13 @@ JobSet:
             metadata:
               annotations:
                 trainer.kubeflow.org/first-rank: "0"
+              labels:
+                trainer.kubeflow.org/attempt: "1"
             spec:
               containers:
               - env:
+                - name: TRAINJOB_ATTEMPT
+                  value: "1"
                 - name: OMPI_MCA_orte_default_hostfile
                   value: /etc/mpi/hostfile
                 - name: OMPI_MCA_orte_keep_fqdn_hostnames
@@ -94,6 +97,15 @@ JobSet:
               restartPolicy: Never
               securityContext:
                 fsGroup: 1000
+              tolerations:
+              - effect: NoExecute
+                key: node.kubernetes.io/unreachable
+                operator: Exists
+                tolerationSeconds: 60
+              - effect: NoExecute
+                key: node.kubernetes.io/not-ready
+                operator: Exists
+                tolerationSeconds: 60
               volumes:
               - emptyDir:
                   medium: Memory

@@ -6,7 +6,7 @@ JobSet:
       preflight.trainer.kubeflow.org/inherit: "true"
       trainer.kubeflow.org/runtime-patches-hash: 4f53cda18c2baa0c0354bb5f9a3ecbe5ed12ab4d8e11ba873c2f11161202b945
     labels:
-      trainer.kubeflow.org/preflight: preflight
+      trainer.kubeflow.org/attempt: "1"
       trainer.kubeflow.org/trainjob-name: bert
     name: bert
     namespace: research
@@ -18,20 +18,6 @@ JobSet:
       name: bert
       uid: 11111111-2222-3333-4444-555555555555
   spec:
-    failurePolicy:
-      maxRestarts: 3
-      restartStrategy: BlockingRecreate
-      rules:
-      - action: FailJobSet
-        name: preflightStop
-        onJobFailureMessagePatterns:
-        - '^Container preflight for pod \S+ failed with exit code 30 '
-        onJobFailureReasons:
-        - PodFailurePolicy
-      - action: RestartJobSetAndIgnoreMaxRestarts
-        name: rescheduleOrDisruption
-        onJobFailureReasons:
-        - PodFailurePolicy
     network:
       enableDNSHostnames: true
       publishNotReadyAddresses: true
@@ -42,41 +28,21 @@ JobSet:
       template:
         metadata:
           labels:
+            trainer.kubeflow.org/attempt: "1"
             trainer.kubeflow.org/trainjob-ancestor-step: trainer
         spec:
           backoffLimit: 0
           completions: 1
           parallelism: 1
-          podFailurePolicy:
-            rules:
-            - action: FailJob
-              onPodConditions:
-              - status: "True"
-                type: DisruptionTarget
-            - action: FailJob
-              onExitCodes:
-                containerName: preflight
-                operator: In
-                values:
-                - 21
-                - 30
-          podReplacementPolicy: Failed
           template:
             metadata:
               labels:
-                trainer.kubeflow.org/preflight: preflight
+                trainer.kubeflow.org/attempt: "1"
             spec:
-              affinity:
-                nodeAffinity:
-                  requiredDuringSchedulingIgnoredDuringExecution:
-                    nodeSelectorTerms:
-                    - matchExpressions:
-                      - key: preflight.trainer.kubeflow.org/quarantined
-                        operator: DoesNotExist
-                      - key: preflight.trainer.kubeflow.org/trainjob-11111111-2222-3333-4444-555555555555-excluded
-                        operator: DoesNotExist
               containers:
               - env:
+                - name: TRAINJOB_ATTEMPT
+                  value: "1"
                 - name: PET_NNODES
                   value: "1"
                 - name: PET_NPROC_PER_NODE
@@ -136,18 +102,6 @@ JobSet:
                   value: /dev/shm
                 - name: PREFLIGHT_TRAINJOB_UID
                   value: 11111111-2222-3333-4444-555555555555
-                - name: PREFLIGHT_RESCHEDULES
-                  valueFrom:
-                    configMapKeyRef:
-                      key: reschedules
-                      name: bert-preflight
-                      optional: true
-                - name: PREFLIGHT_NUM_NODES
-                  valueFrom:
-                    configMapKeyRef:
-                      key: nodes
-                      name: bert-preflight
-                      optional: true
                 - name: PREFLIGHT_GPU_COUNT
                   value: "0"
                 - name: PREFLIGHT_NODE
@@ -169,6 +123,15 @@ JobSet:
                 - mountPath: /preflight
                   name: preflight
               restartPolicy: Never
+              tolerations:
+              - effect: NoExecute
+                key: node.kubernetes.io/unreachable
+                operator: Exists
+                tolerationSeconds: 60
+              - effect: NoExecute
+                key: node.kubernetes.io/not-ready
+                operator: Exists
+                tolerationSeconds: 60
               volumes:
               - emptyDir:
                   sizeLimit: 64Mi

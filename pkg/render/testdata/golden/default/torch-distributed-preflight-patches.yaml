@@ -7,7 +7,7 @@ JobSet:
       trainer.kubeflow.org/runtime-patches-hash: 6d763a39a56c079199c4294baf842296087cb37440b613676bad64b6061a412b
     labels:
       team: translation
-      trainer.kubeflow.org/preflight: preflight
+      trainer.kubeflow.org/attempt: "1"
       trainer.kubeflow.org/trainjob-name: bert
     name: bert
     namespace: research
@@ -19,20 +19,6 @@ JobSet:
       name: bert
       uid: 11111111-2222-3333-4444-555555555555
   spec:
-    failurePolicy:
-      maxRestarts: 3
-      restartStrategy: BlockingRecreate
-      rules:
-      - action: FailJobSet
-        name: preflightStop
-        onJobFailureMessagePatterns:
-        - '^Container preflight for pod \S+ failed with exit code 30 '
-        onJobFailureReasons:
-        - PodFailurePolicy
-      - action: RestartJobSetAndIgnoreMaxRestarts
-        name: rescheduleOrDisruption
-        onJobFailureReasons:
-        - PodFailurePolicy
     network:
       enableDNSHostnames: true
       publishNotReadyAddresses: true
@@ -43,42 +29,22 @@ JobSet:
       template:
         metadata:
           labels:
+            trainer.kubeflow.org/attempt: "1"
             trainer.kubeflow.org/trainjob-ancestor-step: trainer
         spec:
           backoffLimit: 0
           completions: 1
           parallelism: 1
-          podFailurePolicy:
-            rules:
-            - action: FailJob
-              onPodConditions:
-              - status: "True"
-                type: DisruptionTarget
-            - action: FailJob
-              onExitCodes:
-                containerName: preflight
-                operator: In
-                values:
-                - 21
-                - 30
-          podReplacementPolicy: Failed
           template:
             metadata:
               labels:
                 kueue.x-k8s.io/podset: node
-                trainer.kubeflow.org/preflight: preflight
+                trainer.kubeflow.org/attempt: "1"
             spec:
-              affinity:
-                nodeAffinity:
-                  requiredDuringSchedulingIgnoredDuringExecution:
-                    nodeSelectorTerms:
-                    - matchExpressions:
-                      - key: preflight.trainer.kubeflow.org/quarantined
-                        operator: DoesNotExist
-                      - key: preflight.trainer.kubeflow.org/trainjob-11111111-2222-3333-4444-555555555555-excluded
-                        operator: DoesNotExist
               containers:
               - env:
+                - name: TRAINJOB_ATTEMPT
+                  value: "1"
                 - name: PET_NNODES
                   value: "1"
                 - name: PET_NPROC_PER_NODE
@@ -146,18 +112,6 @@ JobSet:
                   value: /dev/shm,/scratch
                 - name: PREFLIGHT_TRAINJOB_UID
                   value: 11111111-2222-3333-4444-555555555555
-                - name: PREFLIGHT_RESCHEDULES
-                  valueFrom:
-                    configMapKeyRef:
-                      key: reschedules
-                      name: bert-preflight
-                      optional: true
-                - name: PREFLIGHT_NUM_NODES
-                  valueFrom:
-                    configMapKeyRef:
-                      key: nodes
-                      name: bert-preflight
-                      optional: true
                 - name: PREFLIGHT_GPU_COUNT
                   value: "0"
                 - name: PREFLIGHT_NODE
@@ -186,6 +140,14 @@ JobSet:
                 cloud.example.com/accelerator: h200
               restartPolicy: Never
               tolerations:
+              - effect: NoExecute
+                key: node.kubernetes.io/unreachable
+                operator: Exists
+                tolerationSeconds: 60
+              - effect: NoExecute
+                key: node.kubernetes.io/not-ready
+                operator: Exists
+                tolerationSeconds: 60
               - key: nvidia.com/gpu
                 operator: Exists
               volumes:

@@ -1,6 +1,6 @@
 Elastic:
   maxNodes: 16
-  maxRestarts: 10
+  maxRestarts: 3
   minNodes: 1
 JobSet:
   apiVersion: jobset.x-k8s.io/v1alpha2
@@ -10,6 +10,7 @@ JobSet:
       trainer.kubeflow.org/elastic-nodes: "1:16"
       trainer.kubeflow.org/runtime-patches-hash: 4f53cda18c2baa0c0354bb5f9a3ecbe5ed12ab4d8e11ba873c2f11161202b945
     labels:
+      trainer.kubeflow.org/attempt: "1"
       trainer.kubeflow.org/trainjob-name: bert
     name: bert
     namespace: research
@@ -21,9 +22,6 @@ JobSet:
       name: bert
       uid: 11111111-2222-3333-4444-555555555555
   spec:
-    failurePolicy:
-      maxRestarts: 1
-      restartStrategy: BlockingRecreate
     network:
       enableDNSHostnames: true
     replicatedJobs:
@@ -33,9 +31,10 @@ JobSet:
       template:
         metadata:
           labels:
+            trainer.kubeflow.org/attempt: "1"
             trainer.kubeflow.org/trainjob-ancestor-step: trainer
         spec:
-          backoffLimitPerIndex: 6
+          backoffLimitPerIndex: 3
           completions: 1
           maxFailedIndexes: 0
           parallelism: 1
@@ -43,10 +42,14 @@ JobSet:
             rules:
             - succeededIndexes: "0"
           template:
-            metadata: {}
+            metadata:
+              labels:
+                trainer.kubeflow.org/attempt: "1"
             spec:
               containers:
               - env:
+                - name: TRAINJOB_ATTEMPT
+                  value: "1"
                 - name: PET_NNODES
                   value: "1:16"
                 - name: PET_NPROC_PER_NODE
@@ -58,7 +61,7 @@ JobSet:
                 - name: PET_RDZV_ID
                   value: 11111111-2222-3333-4444-555555555555
                 - name: PET_MAX_RESTARTS
-                  value: "10"
+                  value: "3"
                 - name: TORCH_DISABLE_SHARE_RDZV_TCP_STORE
                   value: "1"
                 - name: PET_RDZV_CONF
@@ -77,6 +80,15 @@ JobSet:
                 - mountPath: /dev/shm
                   name: dshm
               restartPolicy: Never
+              tolerations:
+              - effect: NoExecute
+                key: node.kubernetes.io/unreachable
+                operator: Exists
+                tolerationSeconds: 60
+              - effect: NoExecute
+                key: node.kubernetes.io/not-ready
+                operator: Exists
+                tolerationSeconds: 60
               volumes:
               - emptyDir:
                   medium: Memory

@@ -1,6 +1,6 @@
 Elastic:
   maxNodes: 16
-  maxRestarts: 10
+  maxRestarts: 3
   minNodes: 1
 JobSet:
   apiVersion: jobset.x-k8s.io/v1alpha2
@@ -11,6 +11,7 @@ JobSet:
       trainer.kubeflow.org/runtime-patches-hash: 6d763a39a56c079199c4294baf842296087cb37440b613676bad64b6061a412b
     labels:
       team: translation
+      trainer.kubeflow.org/attempt: "1"
       trainer.kubeflow.org/trainjob-name: bert
     name: bert
     namespace: research
@@ -22,9 +23,6 @@ JobSet:
       name: bert
       uid: 11111111-2222-3333-4444-555555555555
   spec:
-    failurePolicy:
-      maxRestarts: 1
-      restartStrategy: BlockingRecreate
     network:
       enableDNSHostnames: true
     replicatedJobs:
@@ -34,9 +32,10 @@ JobSet:
       template:
         metadata:
           labels:
+            trainer.kubeflow.org/attempt: "1"
             trainer.kubeflow.org/trainjob-ancestor-step: trainer
         spec:
-          backoffLimitPerIndex: 6
+          backoffLimitPerIndex: 3
           completions: 1
           maxFailedIndexes: 0
           parallelism: 1
@@ -47,9 +46,12 @@ JobSet:
             metadata:
               labels:
                 kueue.x-k8s.io/podset: node
+                trainer.kubeflow.org/attempt: "1"
             spec:
               containers:
               - env:
+                - name: TRAINJOB_ATTEMPT
+                  value: "1"
                 - name: PET_NNODES
                   value: "1:16"
                 - name: PET_NPROC_PER_NODE
@@ -61,7 +63,7 @@ JobSet:
                 - name: PET_RDZV_ID
                   value: 11111111-2222-3333-4444-555555555555
                 - name: PET_MAX_RESTARTS
-                  value: "10"
+                  value: "3"
                 - name: TORCH_DISABLE_SHARE_RDZV_TCP_STORE
                   value: "1"
                 - name: PET_RDZV_CONF
@@ -89,6 +91,14 @@ JobSet:
                 cloud.example.com/accelerator: h200
               restartPolicy: Never
               tolerations:
+              - effect: NoExecute
+                key: node.kubernetes.io/unreachable
+                operator: Exists
+                tolerationSeconds: 60
+              - effect: NoExecute
+                key: node.kubernetes.io/not-ready
+                operator: Exists
+                tolerationSeconds: 60
               - key: nvidia.com/gpu
                 operator: Exists
               volumes:

@@ -5,6 +5,7 @@ JobSet:
     annotations:
       trainer.kubeflow.org/runtime-patches-hash: 4f53cda18c2baa0c0354bb5f9a3ecbe5ed12ab4d8e11ba873c2f11161202b945
     labels:
+      trainer.kubeflow.org/attempt: "1"
       trainer.kubeflow.org/trainjob-name: bert
     name: bert
     namespace: research
@@ -16,9 +17,6 @@ JobSet:
       name: bert
       uid: 11111111-2222-3333-4444-555555555555
   spec:
-    failurePolicy:
-      maxRestarts: 3
-      restartStrategy: BlockingRecreate
     network:
       enableDNSHostnames: true
     replicatedJobs:
@@ -28,16 +26,21 @@ JobSet:
       template:
         metadata:
           labels:
+            trainer.kubeflow.org/attempt: "1"
             trainer.kubeflow.org/trainjob-ancestor-step: trainer
         spec:
           backoffLimit: 0
           completions: 1
           parallelism: 1
           template:
-            metadata: {}
+            metadata:
+              labels:
+                trainer.kubeflow.org/attempt: "1"
             spec:
               containers:
               - env:
+                - name: TRAINJOB_ATTEMPT
+                  value: "1"
                 - name: DMLC_TRACKER_URI
                   value: bert-node-0-0.bert
                 - name: DMLC_TRACKER_PORT
@@ -62,6 +65,15 @@ JobSet:
                 - mountPath: /dev/shm
                   name: dshm
               restartPolicy: Never
+              tolerations:
+              - effect: NoExecute
+                key: node.kubernetes.io/unreachable
+                operator: Exists
+                tolerationSeconds: 60
+              - effect: NoExecute
+                key: node.kubernetes.io/not-ready
+                operator: Exists
+                tolerationSeconds: 60
               volumes:
               - emptyDir:
                   medium: Memory

@@ -6,6 +6,7 @@ JobSet:
       trainer.kubeflow.org/runtime-patches-hash: 6d763a39a56c079199c4294baf842296087cb37440b613676bad64b6061a412b
     labels:
       team: translation
+      trainer.kubeflow.org/attempt: "1"
       trainer.kubeflow.org/trainjob-name: bert
     name: bert
     namespace: research
@@ -17,9 +18,6 @@ JobSet:
       name: bert
       uid: 11111111-2222-3333-4444-555555555555
   spec:
-    failurePolicy:
-      maxRestarts: 3
-      restartStrategy: BlockingRecreate
     network:
       enableDNSHostnames: true
     replicatedJobs:
@@ -29,6 +27,7 @@ JobSet:
       template:
         metadata:
           labels:
+            trainer.kubeflow.org/attempt: "1"
             trainer.kubeflow.org/trainjob-ancestor-step: trainer
         spec:
           backoffLimit: 0
@@ -38,9 +37,12 @@ JobSet:
             metadata:
               labels:
                 kueue.x-k8s.io/podset: node
+                trainer.kubeflow.org/attempt: "1"
             spec:
               containers:
               - env:
+                - name: TRAINJOB_ATTEMPT
+                  value: "1"
                 - name: DMLC_TRACKER_URI
                   value: bert-node-0-0.bert
                 - name: DMLC_TRACKER_PORT
@@ -74,6 +76,14 @@ JobSet:
                 cloud.example.com/accelerator: h200
               restartPolicy: Never
               tolerations:
+              - effect: NoExecute
+                key: node.kubernetes.io/unreachable
+                operator: Exists
+                tolerationSeconds: 60
+              - effect: NoExecute
+                key: node.kubernetes.io/not-ready
+                operator: Exists
+                tolerationSeconds: 60
               - key: nvidia.com/gpu
                 operator: Exists
               volumes:

@@ -1,0 +1,244 @@
+package jobset
+
+import (
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	clienttesting "k8s.io/client-go/testing"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
+	"github.com/trainjob/controller/test/builders"
+	ct "github.com/trainjob/controller/test/controllertest"
+)
+
+const deleteJobSet = "delete jobsets"
+
+// confirmedWrite lists the requests of a sync that ends an attempt.
+var confirmedWrite = []string{getJobSet, "list jobs", "list pods", writeStatus}
+
+func withBackoffLimit(job *trainer.TrainJob) { job.Spec.BackoffLimit = new(int32(1)) }
+
+// setupTraining transitions a new TrainJob to Running, with a Job and two ready pods.
+func (f *fixture) setupTraining(opts ...builders.TrainJobOption) {
+	f.setupPending(builders.TorchSpec(), append(opts, withNumNodes(2))...)
+	f.startPods()
+}
+
+func (f *fixture) startPods() {
+	js := f.jobSet()
+	f.Set(builders.Job(js, "node"), builders.Pod(js, "p0"), builders.Pod(js, "p1"))
+	f.editJobSet(builders.Jobs(builders.ReadyStatus("node")))
+	f.syncAndReset()
+}
+
+func (f *fixture) exited(code int32) builders.PodOption {
+	return func(pod *corev1.Pod) {
+		exit := &corev1.ContainerStateTerminated{ExitCode: code, FinishedAt: metav1.NewTime(f.Clock.Now())}
+		pod.Status = corev1.PodStatus{
+			Phase:             map[bool]corev1.PodPhase{true: corev1.PodSucceeded, false: corev1.PodFailed}[code == 0],
+			ContainerStatuses: []corev1.ContainerStatus{{Name: trainer.ContainerNode, State: corev1.ContainerState{Terminated: exit}}},
+		}
+	}
+}
+
+func (f *fixture) failingJob() *batchv1.Job {
+	return builders.Job(f.jobSet(), "node", func(job *batchv1.Job) {
+		job.Status.Conditions = []batchv1.JobCondition{
+			{Type: batchv1.JobFailureTarget, Status: corev1.ConditionTrue, LastTransitionTime: metav1.NewTime(f.Clock.Now())},
+		}
+	})
+}
+
+// failJobSet simulates a failure of pod p1 that fails the JobSet.
+func (f *fixture) failJobSet(failure builders.PodOption) {
+	js := f.jobSet()
+	f.Set(builders.Pod(js, "p1", failure), f.failingJob())
+	f.Delete(builders.Pod(js, "p0"))
+	f.editJobSet(builders.Jobs(jobset.ReplicatedJobStatus{Name: "node", Failed: 1}), builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", ""))
+}
+
+func TestRestart(t *testing.T) {
+	runWithFixture(t, "records, deletes and creates in separate syncs, and fails at the limit", func(t *testing.T, f *fixture) {
+		f.setupTraining(withBackoffLimit)
+		first := f.jobSet()
+		f.failJobSet(f.exited(1))
+		f.sync(confirmedWrite...)
+		f.expectState("Pending/Restarting", "attempt 2, 1 of 1 retries used", `pod "p1"`)
+		f.ExpectEvents("Warning Restarted Restarting after a failure")
+		f.ExpectCount(1, "restarts_total", "Error")
+
+		f.restart()
+		f.sync(deleteJobSet)
+		options := f.Last(deleteJobSet).(clienttesting.DeleteAction).GetDeleteOptions()
+		ct.Expect(t, "delete options", backgroundDeletion(first.UID), options)
+		f.sync(writeStatus) // The old Job still exists.
+		f.Delete(builders.Job(first, "node"), builders.Pod(first, "p1"))
+		f.sync(getJob, "list jobs", "list pods", createJobSet, writeStatus)
+		f.expectState("Pending/WaitingForPods", "Restarting after a failure")
+		f.ExpectEvents("Normal JobSetCreated")
+		ct.Expect(t, "attempt label", "2", f.jobSet().Labels[trainer.LabelAttempt])
+		ct.Expect(t, "next attempt time", nil, f.job().Status.Recovery.NextAttemptTime)
+
+		f.startPods()
+		f.failJobSet(f.exited(1))
+		f.sync(confirmedWrite...)
+		f.expectState("Failed/BackoffLimitExceeded", `Pod "p1" on node "node-p1" failed with reason Error`, "backoffLimit of 1")
+		ct.Expect(t, "restarts", 1, f.job().Status.Restarts)
+		f.sync()
+	})
+
+	runWithFixture(t, "keeps a failed JobSet during the backoff, unless the TrainJob is suspended", func(t *testing.T, f *fixture) {
+		f.setupTraining(withBackoffLimit)
+		f.editJob(func(job *trainer.TrainJob) { job.Status.Recovery = &trainer.RecoveryStatus{ShortAttempts: 2} })
+		f.failJobSet(f.exited(1))
+		f.sync(confirmedWrite...)
+		f.expectState("Pending/Restarting", "Backing off until")
+		f.syncAndExpectRequeue(20 * time.Second)
+
+		f.editJob(builders.Suspend(true))
+		f.syncAndExpectRequeue(20*time.Second, writeStatus)
+		f.expectState("Suspended/Suspended")
+		f.sync(deleteJobSet)
+	})
+
+	runWithFixture(t, "does not create a JobSet from a status that precedes the restart", func(t *testing.T, f *fixture) {
+		f.setupTraining(withBackoffLimit)
+		js := f.jobSet()
+		f.Delete(js, builders.Job(js, "node"), builders.Pod(js, "p0"), builders.Pod(js, "p1"))
+		f.SetLive(applyOptions(f.job(), func(job *trainer.TrainJob) { job.Status.Restarts = 1 }))
+		f.expectStaleSync(getJob)
+	})
+
+	runWithFixture(t, "does not wait for a lost pod or its Job", func(t *testing.T, f *fixture) {
+		f.setupTraining(withBackoffLimit)
+		js := f.jobSet()
+		f.Set(builders.Pod(js, "p1", builders.MarkTerminating(f.Clock.Now())), f.failingJob())
+		f.Delete(builders.Pod(js, "p0"))
+		f.syncAndExpectRequeue(30*time.Second, writeStatus)
+		f.Step(30 * time.Second)
+		f.sync(confirmedWrite...)
+		f.sync(deleteJobSet)
+		f.Set(builders.Job(js, "node", func(job *batchv1.Job) { job.DeletionTimestamp = new(metav1.NewTime(f.Clock.Now())) }))
+		f.Step(statusUpdateInterval)
+		f.sync("delete jobs", writeStatus)
+		f.sync(getJob, "list jobs", "list pods", createJobSet, writeStatus)
+	})
+
+	runWithFixture(t, "excludes a faulty node", func(t *testing.T, f *fixture) {
+		f.setupTraining(withBackoffLimit)
+		f.failJobSet(func(pod *corev1.Pod) {
+			pod.Status = corev1.PodStatus{Phase: corev1.PodFailed, Reason: "UnexpectedAdmissionError"}
+		})
+		f.sync(confirmedWrite...)
+		f.ExpectEvents(`Warning NodeExcluded Node "node-p1"`, "Warning Restarted Restarting after a node fault (attempt 2, 0 of 1 retries used)")
+		f.ExpectCount(1, "node_faults_total", "node-p1")
+		f.ExpectCount(1, "restarts_total", "NodeFault")
+	})
+
+	runWithFixture(t, "does not complete while the pod cache may hide an interruption", func(t *testing.T, f *fixture) {
+		f.setupTraining(withBackoffLimit)
+		js := f.jobSet()
+		f.editJobSet(builders.Jobs(builders.SucceededStatus("node")), builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", ""))
+		f.syncAndExpectRequeue(podWatchTimeout)
+		f.Step(podWatchTimeout)
+		shutDown := func(pod *corev1.Pod) {
+			pod.Status.Conditions = []corev1.PodCondition{{
+				Type:    corev1.DisruptionTarget,
+				Status:  corev1.ConditionTrue,
+				Reason:  corev1.PodReasonTerminationByKubelet,
+				Message: "Pod was terminated in response to imminent node shutdown.",
+			}}
+		}
+		f.SetLive(builders.Pod(js, "p0", f.exited(0)), builders.Pod(js, "p1", f.exited(0), shutDown), builders.Job(js, "node", withSucceededPods(2)))
+		f.sync(confirmedWrite...)
+		f.expectState("Pending/Restarting", "NodeShutdown")
+	})
+}
+
+func TestProgressDeadline(t *testing.T) {
+	withDeadline := func(job *trainer.TrainJob) { job.Spec.ProgressDeadlineSeconds = new(int32(60)) }
+
+	runWithFixture(t, "fails a TrainJob without a backoffLimit", func(t *testing.T, f *fixture) {
+		f.setupTraining(withDeadline)
+		f.Set(builders.Pod(f.jobSet(), "p1", builders.Phase(corev1.PodRunning)))
+		f.editJobSet(builders.Jobs(builders.ActiveStatus("node")))
+		f.sync(writeStatus)
+		f.syncAndExpectRequeue(30 * time.Second)
+		f.Step(30 * time.Second)
+		f.syncAndExpectRequeue(30*time.Second, writeStatus)
+		f.ExpectEvents("Warning Stalled")
+		f.Step(30 * time.Second)
+		f.sync(confirmedWrite...)
+		f.expectState("Failed/ProgressDeadlineExceeded", `Pod "p1"`, "60 seconds")
+		f.ExpectEvents("Warning ProgressDeadlineExceeded", "Warning Failed")
+		f.ExpectCount(1, "progress_deadline_exceeded_total", "PodsNotReady")
+	})
+
+	runWithFixture(t, "does not stop pods that are ready again", func(t *testing.T, f *fixture) {
+		f.setupTraining(withDeadline, withBackoffLimit)
+		f.Set(builders.Pod(f.jobSet(), "p1", builders.Phase(corev1.PodRunning)))
+		f.editJobSet(builders.Jobs(builders.ActiveStatus("node")))
+		f.sync(writeStatus)
+		f.Step(time.Minute)
+		f.SetLive(builders.Pod(f.jobSet(), "p1"))
+		f.expectStaleSync(confirmedWrite[:3]...)
+	})
+
+	// setupSilence creates a TrainJob whose last progress report has just been written.
+	setupSilence := func(f *fixture) {
+		state := func() recovery.ProgressServerState {
+			return recovery.ProgressServerState{AvailableSince: builders.Epoch}
+		}
+		f.c.progress = &ProgressServer{CABundle: func() string { return "" }, State: state}
+		f.setupTraining(withDeadline, withBackoffLimit)
+		f.editJob(func(job *trainer.TrainJob) { job.Status.LastProgressTime = new(metav1.NewTime(f.Clock.Now())) })
+	}
+
+	runWithFixture(t, "does not stop training whose last report is not cached", func(t *testing.T, f *fixture) {
+		setupSilence(f)
+		f.Step(time.Minute)
+		f.SetLive(applyOptions(f.job(), func(job *trainer.TrainJob) { job.Status.LastProgressTime = new(metav1.NewTime(f.Clock.Now())) }))
+		f.expectStaleSync(confirmedWrite...)
+		ct.Expect(t, "restarts", 0, f.job().Status.Restarts)
+	})
+
+	runWithFixture(t, "starts over if the API server rejects status writes", func(t *testing.T, f *fixture) {
+		setupSilence(f)
+		f.Step(30 * time.Second)
+		f.Fail(writeStatus, ct.ErrQuota)
+		f.expectSyncError(writeStatus)
+		f.Fail(writeStatus, nil)
+		f.Step(30 * time.Second)
+		f.syncAndExpectRequeue(30*time.Second, writeStatus)
+		f.expectState("Running/PodsReady")
+		f.Step(30 * time.Second)
+		f.sync(confirmedWrite...)
+		f.expectState("Pending/Restarting", "after a stall")
+	})
+}
+
+func TestCompletionWithLostPod(t *testing.T) {
+	runWithFixture(t, "suspends the JobSet to stop the other Jobs", func(t *testing.T, f *fixture) {
+		f.setupTraining()
+		js := f.jobSet()
+		server := builders.Pod(js, "server", func(pod *corev1.Pod) { pod.Labels[jobset.ReplicatedJobNameKey] = "server" })
+		job := builders.Job(js, "node", withSucceededPods(2), func(job *batchv1.Job) {
+			job.Status.Conditions = []batchv1.JobCondition{{Type: batchv1.JobSuccessCriteriaMet, Status: corev1.ConditionTrue}}
+		})
+		lost := builders.Pod(js, "lost", builders.MarkTerminating(f.Clock.Now()), func(pod *corev1.Pod) {
+			pod.Annotations = map[string]string{batchv1.JobCompletionIndexAnnotation: "1"}
+		})
+		replacement := builders.Pod(js, "p1", f.exited(0), func(pod *corev1.Pod) { pod.Annotations = lost.Annotations })
+		f.Set(job, server, lost, replacement, builders.Pod(js, "p0", f.exited(0)))
+		f.Step(30 * time.Second)
+		f.sync(confirmedWrite...)
+		f.expectState("Complete/AllJobsCompleted", `Pod "lost"`)
+		f.sync(patchJobSet)
+		f.sync()
+	})
+}

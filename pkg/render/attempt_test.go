@@ -1,0 +1,59 @@
+package render
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+)
+
+func TestAttempt(t *testing.T) {
+	term := func(key string) corev1.NodeSelectorTerm {
+		return corev1.NodeSelectorTerm{MatchExpressions: []corev1.NodeSelectorRequirement{{Key: key, Operator: corev1.NodeSelectorOpExists}}}
+	}
+	job := trainJob(withPodSpecPatch(trainer.PodSpecPatch{Affinity: &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{
+		RequiredDuringSchedulingIgnoredDuringExecution: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{term("a"), term("b")}},
+	}}}))
+	job.Status.Restarts = 2
+	job.Status.Recovery = &trainer.RecoveryStatus{ExcludedNodes: []trainer.ExcludedNode{{Name: "n1"}, {Name: "n2"}}}
+	objects := mustRender(t, job, loadRuntime(t, job, "torch-distributed"))
+
+	template, pod := objects.JobSet.Spec.ReplicatedJobs[0].Template, trainerPod(t, objects)
+	got := []string{
+		objects.JobSet.Labels[trainer.LabelAttempt], template.Labels[trainer.LabelAttempt], template.Spec.Template.Labels[trainer.LabelAttempt],
+		envValues(pod.Containers[0])[trainer.EnvAttempt],
+	}
+	for _, term := range pod.Affinity.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms {
+		got = append(got, fmt.Sprint(term.MatchExpressions, term.MatchFields))
+	}
+	const avoid = " [{metadata.name NotIn [n1]} {metadata.name NotIn [n2]}]"
+	if diff := cmp.Diff([]string{"3", "3", "3", "3", "[{a Exists []}]" + avoid, "[{b Exists []}]" + avoid}, got); diff != "" {
+		t.Errorf("unexpected attempt numbers and node selector terms (-want +got):\n%s", diff)
+	}
+}
+
+func TestAttemptLabelRequiresBackoffLimit(t *testing.T) {
+	runtime := loadRuntime(t, trainJob(), "torch-distributed")
+	runtime.Spec.RunPolicy = nil
+	forged := map[string]string{trainer.LabelAttempt: "7"}
+	runtime.Spec.Template.Labels = forged
+	runtime.Spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Labels = forged
+	manifest, err := mustRender(t, trainJob(), runtime).YAML()
+	if err != nil || strings.Contains(strings.ToLower(string(manifest)), "attempt") {
+		t.Errorf("got error %v and manifest:\n%s\nwant no attempt number", err, manifest)
+	}
+}
+
+func TestBackoffLimitConflicts(t *testing.T) {
+	job := trainJob(func(spec *trainer.TrainJobSpec) { spec.BackoffLimit = new(int32(5)) })
+	_, err := Render(job, loadRuntime(t, job, "torchtune-llama3.2-1b"))
+	for _, want := range []string{"spec.backoffLimit: Invalid value: 5", "remove spec.backoffLimit or failurePolicy", "or volumeClaimPolicies"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got error %v, want it to contain %q", err, want)
+		}
+	}
+}
