@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/dynamic"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/builders"
@@ -246,6 +248,45 @@ func TestPrivilegeEscalation(t *testing.T) {
 		if must(t, err); strings.Contains(fmt.Sprint(list.Items), confidentialContent) {
 			t.Errorf("unexpected confidential content in %s: %v", kind.Resource, list.Items)
 		}
+	}
+}
+
+// The controller can patch any Service, and a runtime chooses the name of the Service that it patches to hide a lost pod.
+func TestPrivilegeEscalationThroughSubdomain(t *testing.T) {
+	startController(t)
+	namespace, since := newNamespace(t), env.AuditPosition(t)
+	defer clearNamespace(t, namespace)
+	services := env.Core.CoreV1().Services(namespace)
+	protected, err := services.Create(t.Context(), &corev1.Service{
+		ObjectMeta: metav1.ObjectMeta{
+			Name:            "database",
+			OwnerReferences: []metav1.OwnerReference{{APIVersion: "example.com/v1", Kind: "Database", Name: "database", UID: "database"}},
+		},
+		Spec: corev1.ServiceSpec{ClusterIP: corev1.ClusterIPNone, Selector: map[string]string{"app": "database"}},
+	}, metav1.CreateOptions{})
+	must(t, err)
+
+	spec := builders.TorchSpec()
+	spec.RunPolicy = &trainer.RunPolicy{BackoffLimit: new(int32(1))}
+	spec.Template.Spec.Network = &jobset.Network{EnableDNSHostnames: new(true), Subdomain: protected.Name}
+	env.NewRuntime(t, namespace, spec)
+	env.WaitForJobSet(t, env.NewTrainJob(t, namespace, name), false)
+	oldPod := &corev1.Pod{
+		ObjectMeta: metav1.ObjectMeta{Name: "old", Labels: map[string]string{jobset.JobSetNameKey: name, jobset.JobSetUIDKey: "previous"}},
+		Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "node", Image: "node:test"}}},
+	}
+	eventually(t, func() string { // The namespace's ServiceAccount may not exist yet.
+		if _, err := env.Core.CoreV1().Pods(namespace).Create(t.Context(), oldPod, metav1.CreateOptions{}); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+
+	env.WaitForRequest(t, since, namespace, "patch", "services", http.StatusUnprocessableEntity)
+	got, err := services.Get(t.Context(), protected.Name, metav1.GetOptions{})
+	must(t, err)
+	if diff := cmp.Diff(protected, got); diff != "" {
+		t.Errorf("the controller modified a Service that does not belong to the JobSet (-want +got):\n%s", diff)
 	}
 }
 

@@ -68,6 +68,15 @@ var scenarios = map[string][]step{
 		{func(t *testing.T, ns string) { env.NewRuntime(t, ns, builders.TorchSpec()) }, waitForStart},
 		{shortenDeadline, waitForDeadline},
 	},
+	"restarted until backoffLimit": {
+		{func(t *testing.T, ns string) {
+			env.NewRuntime(t, ns, builders.TorchSpec())
+			env.NewTrainJob(t, ns, name, func(job *trainer.TrainJob) { job.Spec.BackoffLimit = new(int32(1)) })
+		}, waitForStart},
+		{markFailed, waitForSecondAttempt},
+		{markReady, waitForState(trainer.TrainJobRunning, trainer.ReasonPodsReady)},
+		{markFailed, waitForState(trainer.TrainJobFailed, trainer.ReasonBackoffLimitExceeded)},
+	},
 	"elastic gang-scheduled TrainJob fails after scaling": {
 		{createGangScheduledJob, waitForStart},
 		{func(t *testing.T, ns string) { env.PatchTrainJob(t, ns, name, harness.SuspendPatch) }, waitForJobSetSuspended(true)},
@@ -81,9 +90,7 @@ var scenarios = map[string][]step{
 			env.SetJobSetSuspendedCondition(t, ns, name, false)
 			env.PatchTrainJob(t, ns, name, `{"spec":{"trainer":{"numNodes":3}}}`)
 		}, waitForStatus(func(s trainer.TrainJobStatus) bool { return ptr.Deref(s.Nodes, 0) == 3 })},
-		{func(t *testing.T, ns string) {
-			env.UpdateJobSetStatus(t, ns, name, builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "a Job failed"))
-		}, waitForNoObjects(podGroups)},
+		{markFailed, waitForNoObjects(podGroups)},
 	},
 }
 
@@ -122,6 +129,10 @@ func markReady(t *testing.T, namespace string) {
 			js.Status.ReplicatedJobsStatus = append(js.Status.ReplicatedJobsStatus, builders.ReadyStatus(job.Name))
 		}
 	})
+}
+
+func markFailed(t *testing.T, namespace string) {
+	env.UpdateJobSetStatus(t, namespace, name, builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "a Job failed"))
 }
 
 // completionTimes records when the JobSet in each namespace was marked complete.
@@ -165,6 +176,20 @@ func waitForStart(t *testing.T, namespace string) {
 	js, cm, job := env.GetJobSet(t, namespace, name), env.GetSnapshot(t, namespace, name), env.TrainJob(t, namespace, name)
 	if cm == nil || js == nil || !metav1.IsControlledBy(cm, job) || !metav1.IsControlledBy(js, job) {
 		t.Fatal("expected the started TrainJob to own a snapshot and a JobSet")
+	}
+}
+
+// waitForSecondAttempt waits until the JobSet of the second attempt exists, and checks that the first was counted once.
+func waitForSecondAttempt(t *testing.T, namespace string) {
+	t.Helper()
+	eventually(t, func() string {
+		if js := env.GetJobSet(t, namespace, name); js == nil || js.Labels[trainer.LabelAttempt] != "2" {
+			return "expected a JobSet for attempt 2"
+		}
+		return ""
+	})
+	if status := env.TrainJob(t, namespace, name).Status; status.Restarts != 1 || status.Recovery.CountedFailures != 1 {
+		t.Fatalf("got %d restarts and %d counted failures, want 1 of each", status.Restarts, status.Recovery.CountedFailures)
 	}
 }
 

@@ -139,7 +139,7 @@ func (r *testRun) startController() {
 func (r *testRun) startJobs(n int) map[string]func() {
 	t := r.t
 	r.namespace = env.Namespace(t)
-	// The runtime has no failure policy, so stopping a TrainJob causes it to fail.
+	// The runtime has no backoffLimit, so a TrainJob that exceeds the progress deadline fails.
 	spec := harness.WithHeldPods(builders.PlainSpec())
 	spec.RunPolicy = &trainer.RunPolicy{ProgressDeadlineSeconds: new(int32(deadline.Seconds()))}
 	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.ServiceAccountName = "default"
