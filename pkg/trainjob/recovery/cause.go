@@ -132,7 +132,11 @@ func (a *attempt) recordReplacements(failures []*trainer.Failure) {
 	var replaced time.Time
 	for _, f := range failures {
 		pod := newest[position{f.ReplicatedJob, ptr.Deref(f.Rank, -1)}]
-		if pod == nil || pod.Name == f.Pod || f.Attempt != a.number {
+		hasReplacement := pod != nil && pod.Name != f.Pod
+		if f.Attempt == a.number && !hasReplacement && a.isInterruption(f) {
+			return // The Job may still count this pod as succeeded, so it must not be forgotten along with a later failure.
+		}
+		if f.Attempt != a.number || !hasReplacement {
 			continue
 		}
 		// Pods without a rank share a position, so only the creation time distinguishes a replacement from a sibling.

@@ -75,6 +75,12 @@ func TestEnding(t *testing.T) {
 				succeededPods("node", 1)),
 			want: "Restart Disruption/NodeShutdown p1",
 		},
+		"an evicted pod is counted as succeeded after the Job has replaced a pod that failed later": {
+			now: 115,
+			opts: with(pod("p1", evicted(80), exited(0, 100)), recorded(100), removed("p1"), pod("p0", lostPeer(101)), pod("p0b"),
+				recorded(112), succeededPods("node", 1)),
+			want: "Restart Disruption/Evicted p1",
+		},
 		"an evicted pod is still terminating when a succeeded pod is removed": {
 			now: 102, opts: with(pod("p1", evicted(100)), succeededPods("node", 1), removed("p0")), want: "None Disruption/Evicted p1",
 		},
