@@ -166,6 +166,8 @@ type Job struct {
 	// KeepsFailedPods is true if a pod that fails by itself remains after the Job fails. With restartPolicy OnFailure, the
 	// Job deletes such a pod.
 	KeepsFailedPods bool
+	// WaitsForTermination is true if the Job does not replace a pod until that pod has terminated.
+	WaitsForTermination bool
 	// StartedAt is when the Job was created or last resumed.
 	StartedAt time.Time
 	// FailedAt is when the Job controller determined that the Job failed, or zero. The Job's pods may still be terminating.
@@ -193,6 +195,7 @@ func FromJob(job *batchv1.Job) *Job {
 		Succeeded:          job.Status.Succeeded,
 		TemplateGeneration: trainjob.Truncate(job.Spec.Template.Annotations[trainer.AnnotationTemplateGeneration], 32),
 	}
+	info.WaitsForTermination = ptr.Deref(job.Spec.PodReplacementPolicy, "") == batchv1.Failed
 	if group := job.Spec.Template.Spec.SchedulingGroup; group != nil {
 		info.PodGroup = ptr.Deref(group.PodGroupName, "")
 	}

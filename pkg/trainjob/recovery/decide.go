@@ -59,7 +59,7 @@ func (a *attempt) decide() trainjob.Decision {
 	if stall != nil {
 		decision.Stall = stall.status
 	}
-	if end = cmp.Or(end, a.unreachableNode(), a.finishedPodKeptRunning()); end != nil {
+	if end = cmp.Or(end, a.unreachableNode(), a.lostPodNotReplaced(), a.finishedPodKeptRunning()); end != nil {
 		decision.Warning = a.warning(end)
 	}
 	return decision

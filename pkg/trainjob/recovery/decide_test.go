@@ -61,6 +61,12 @@ func TestEnding(t *testing.T) {
 			opts: with(handsOff, pod("p1", unreachable, evicted(100)), jobFailing(101), removed("p0")),
 			want: "None Disruption/NodeLost p1", warning: "out-of-service",
 		},
+		"a Job with podReplacementPolicy Failed waits for a lost pod": {
+			now: 999,
+			opts: with(pod("p1", unreachable, evicted(100)),
+				editJob("node", func(job *batchv1.Job) { job.Spec.PodReplacementPolicy = new(batchv1.Failed) })),
+			want: "None Disruption/NodeLost p1", warning: "out-of-service",
+		},
 		"a Job with retries replaces a lost pod": {now: 999, opts: with(pod("p1", unreachable, evicted(100))), want: "None Disruption/NodeLost p1"},
 
 		"an evicted pod exits with code 0 and is counted as failed": {

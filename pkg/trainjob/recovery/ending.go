@@ -232,6 +232,24 @@ func (a *attempt) unreachableNode() *ending {
 	return nil
 }
 
+// lostPodNotReplaced matches if a Job waits for a lost pod to terminate before it replaces that pod. This does not end the
+// attempt, because the runtime has asked to wait.
+func (a *attempt) lostPodNotReplaced() *ending {
+	waiting := sets.New[podinfo.Member]()
+	for _, job := range a.jobs {
+		if job.WaitsForTermination {
+			waiting.Insert(job.Member)
+		}
+	}
+	for _, pod := range a.pods {
+		if waiting.Has(pod.Member) && a.isLost(pod) {
+			return &ending{pod: pod.Name, warning: fmt.Sprintf("a Job with podReplacementPolicy: Failed is waiting for %s to terminate. "+
+				"If the node is powered off, an administrator can taint it with node.kubernetes.io/out-of-service.", describePod(pod))}
+		}
+	}
+	return nil
+}
+
 func describePod(pod *podinfo.Pod) string {
 	return trainjob.DescribePod(pod.Identify(trainer.Failure{}))
 }
