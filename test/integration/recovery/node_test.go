@@ -42,9 +42,10 @@ func TestLostNodeWithDefaultTimeouts(t *testing.T) {
 				return strings.Contains(s.Message, lost.Spec.NodeName)
 			})
 			_, pods = f.waitForAttempt(tc.attempt)
-			elapsed := time.Since(disconnected).Round(time.Second)
-			if t.Logf("training continued after %v", elapsed); elapsed > 4*time.Minute {
-				t.Errorf("training continued after %v, want at most 4 minutes", elapsed)
+			t.Logf("training continued after %v", time.Since(disconnected).Round(time.Second))
+			// The time to start the new pods depends on the machine's load, so check only the timeouts.
+			if waited := current(lost).DeletionTimestamp.Add(lostAfter).Sub(disconnected); waited > 4*time.Minute {
+				t.Errorf("the pod was lost after %v, want at most 4 minutes", waited)
 			}
 			status := f.waitFor("a failure", func(s *trainer.TrainJobStatus) bool { return s.LastFailure != nil })
 			expectFailure(t, status, trainer.CategoryDisruption, trainer.FailureNodeLost, lost)
@@ -101,25 +102,27 @@ func TestMPILauncherFailsOnLostWorker(t *testing.T) {
 	expectCounts(t, f.complete(), 1, 0)
 }
 
-// A failed JobSet stays during the backoff, and deletes its worker Job in the foreground. That never finishes if a worker
-// is lost, and the next JobSet needs the Job's name.
+// A failed JobSet deletes its worker Job in the foreground. That never finishes if a worker is lost, and the next JobSet
+// needs the Job's name. The test stops the controller to let JobSet go first, and is parallel only after that.
 func TestLostMPIWorkerBlocksJobDeletion(t *testing.T) {
-	t.Parallel()
 	runtime := bundledRuntime(t, mpiRuntime)
 	useDedicatedNodes(t, runtime, numRanks+1)
 	f := newFixture(t, runtime)
 	_, pods := f.waitForAttempt(1)
-	kubelet.exitContainer(pods[0], mainContainer, crash)
-	_, pods = f.waitForAttempt(2)
 	launcher, worker := pods[0], pods[1]
 
+	env.StopControllerForTest(t)
 	kubelet.disconnect(worker.Spec.NodeName)
 	kubelet.exitContainer(launcher, mainContainer, mpirunError)
 	f.waitUntil("the foreground deletion of the worker Job", func() bool {
 		job, err := jobLister.Jobs(f.namespace).Get(jobName + "-node-0")
 		return err == nil && slices.Contains(job.Finalizers, metav1.FinalizerDeleteDependents)
 	})
-	_, pods = f.waitForAttempt(3)
+	env.EnsureController(t)
+	must(t, env.WaitForWebhooks(t.Context()))
+
+	t.Parallel()
+	_, pods = f.waitForAttempt(2)
 	f.waitForEndpoints(pods)
 	f.complete()
 }

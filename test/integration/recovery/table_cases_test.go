@@ -267,7 +267,7 @@ var shapes = []shape{
 		// With a podFailurePolicy, the Job also counts an evicted pod as succeeded if it exits with code 0.
 		handledByJob:       allEventsExcept(evicted0, shutdown0, pressure0),
 		waitsForLostPod:    true,
-		alwaysWithLimit:    []*event{evicted0},
+		alwaysWithLimit:    []*event{evicted0, shutdown0, nodeLost},
 		alwaysWithoutLimit: []*event{evictedLate},
 	},
 	{

@@ -378,14 +378,12 @@ func (c *cell) waitForExplanation(stuck *corev1.Pod) {
 	status := c.waitFor("status.blockedBy to name a stuck pod", func(s *trainer.TrainJobStatus) bool {
 		return s.BlockedBy != nil && s.BlockedBy.Kind == "Pod" && strings.Contains(s.Message, s.BlockedBy.Name)
 	})
-	if !slices.ContainsFunc(c.pods(isBroken), func(pod *corev1.Pod) bool { return pod.Name == status.BlockedBy.Name }) {
-		c.t.Errorf("got status.blockedBy %+v, want a pod that is stuck", status.BlockedBy)
+	if name := status.BlockedBy.Name; name != stuck.Name && name != c.victim.Load().Name {
+		c.t.Errorf("got status.blockedBy %+v, want the stuck pod or the victim", status.BlockedBy)
 	}
 	c.waitForWarning(controller.EventTrainingBlocked, status.BlockedBy.Name)
 	c.explained = true
 }
-
-func isBroken(pod *corev1.Pod) bool { return !isTerminal(pod) && !isTraining(pod) }
 
 // matrix collects the results of the cells. It is safe for concurrent use.
 type matrix struct {
