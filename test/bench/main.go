@@ -74,6 +74,7 @@ func run(ctx context.Context, o *options, out *os.File) (_ *results, err error) 
 		"neighbors": b.runNeighborsScenario,
 		"memory":    b.runMemoryScenario,
 		"reports":   b.runReportsScenario,
+		"restart":   b.runRestartScenario,
 	}
 	var errs []error
 	for _, name := range o.scenarios {

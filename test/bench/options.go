@@ -12,7 +12,7 @@ import (
 )
 
 // scenarios lists all scenarios in their default order.
-var scenarios = []string{"burst", "timers", "scale", "pods", "foreign", "steady", "neighbors", "memory", "reports"}
+var scenarios = []string{"burst", "timers", "scale", "pods", "foreign", "steady", "neighbors", "memory", "reports", "restart"}
 
 // options holds the command-line options.
 type options struct {
@@ -25,6 +25,8 @@ type options struct {
 	// pods is the number of TrainJobs in the pods scenario, and podsDuration is how long that scenario counts requests.
 	pods         int
 	podsDuration time.Duration
+	// restarts is the number of restarts of each kind in the restart scenario.
+	restarts int
 	// limit enables the baseline measurement, which uses client-go clients directly instead of a controller.
 	limit bool
 	// reportsDuration is the duration of the reports scenario.
@@ -70,6 +72,7 @@ func parseOptions(args []string) (*options, error) {
 	fs.IntVar(&o.memory, "memory", 40, "memory: number of large runtimes to create and delete")
 	fs.IntVar(&o.reports, "reports", 2000, "reports: number of TrainJobs whose pods report progress")
 	fs.DurationVar(&o.reportsDuration, "reports-for", time.Minute, "reports: duration of the measurement")
+	fs.IntVar(&o.restarts, "restarts", 7, "restart: number of restarts by the controller, and by JobSet; -n does not override it")
 	fs.Float64Var(&o.foreignRate, "foreign-rate", 100, "foreign: number of updates per second to unrelated objects")
 	fs.DurationVar(&o.foreignDuration, "foreign-for", 30*time.Second, "foreign: duration of the measurement")
 	rates := fs.String("rate", "20,50",
@@ -141,7 +144,7 @@ func (o *options) validate() error {
 	var errs []error
 	for name, value := range map[string]float64{
 		"timers": float64(o.timers), "foreign": float64(o.foreign), "neighbors": float64(o.neighbors), "large-jobs": float64(o.largeJobs),
-		"pods": float64(o.pods), "pods-for": float64(o.podsDuration),
+		"pods": float64(o.pods), "pods-for": float64(o.podsDuration), "restarts": float64(o.restarts),
 		"memory": float64(o.memory), "reports": float64(o.reports), "reports-for": float64(o.reportsDuration), "foreign-rate": o.foreignRate,
 		"foreign-for": float64(o.foreignDuration), "steady": float64(o.steady), "run-for": float64(o.runDuration),
 		"ttl": float64(o.ttl), "idle": float64(o.idle), "quiet": float64(o.quiet),

@@ -27,6 +27,7 @@ var targets = []target{
 	{scenario: "neighbors", metric: latencyDuringLargeJobs + " max", bound: 5},
 	{scenario: "pods", metric: idleRequests, bound: 0},
 	{scenario: "pods", metric: residentMemory, bound: 500},
+	{scenario: "restart", metric: restartOverhead, bound: 2},
 }
 
 // checkTargets prints a line for each measured target, and returns an error if any target is missed.
