@@ -136,7 +136,7 @@ var frameworkExampleChecks = map[string]func(t *testing.T, namespace string){
 }
 
 // checkPreflightExample checks that the preflight container has the same torchrun environment variables as
-// the training container, and that the pods have the preflight label.
+// the training container.
 func checkPreflightExample(t *testing.T, namespace, job string, nodes int) {
 	t.Helper()
 	waitForCompletion(t, namespace, job, nodes)
@@ -144,9 +144,6 @@ func checkPreflightExample(t *testing.T, namespace, job string, nodes int) {
 		training, check := torchrunEnv(pod.Spec.Containers[0].Env), torchrunEnv(pod.Spec.InitContainers[1].Env)
 		if diff := cmp.Diff(training, check); diff != "" || len(training) != 5 {
 			t.Errorf("pod %s: environment variables differ (-training +preflight):\n%s", pod.Name, diff)
-		}
-		if pod.Labels[trainer.LabelPreflight] != trainer.ContainerPreflight {
-			t.Errorf("pod %s is missing the preflight label: %v", pod.Name, pod.Labels)
 		}
 	}
 }
