@@ -396,9 +396,10 @@ func TestPreflightFatalFailure(t *testing.T) {
 			s.waitForEvent("Preflight checks for rank 2 on node", "/shared/rank-2")
 		}).
 		then("its status reports only the node that runs rank 2", func(s *scenario) {
-			node := s.pod(2).Spec.NodeName
-			if message := s.getJob().Status.Message; !strings.Contains(message, "Preflight failed on node "+node+": storage: ") {
-				s.t.Errorf("unexpected message %q", message)
+			pod := s.pod(2)
+			want := fmt.Sprintf("Rank 2 (pod %q on node %q) failed with reason StorageMissing", pod.Name, pod.Spec.NodeName)
+			if message := s.getJob().Status.Message; !strings.HasPrefix(message, want) {
+				s.t.Errorf("got message %q, want it to start with %q", message, want)
 			}
 		})
 }
