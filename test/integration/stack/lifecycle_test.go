@@ -133,7 +133,8 @@ func TestPodFailure(t *testing.T) {
 	js := env.GetJobSet(t, namespace, "a")
 	end := meta.FindStatusCondition(js.Status.Conditions, string(jobset.JobSetFailed))
 	condition := meta.FindStatusCondition(failed.Status.Conditions, string(trainer.TrainJobFailed))
-	if end == nil || condition.Reason != end.Reason || !strings.HasPrefix(condition.Message, "Rank ") || !strings.Contains(condition.Message, end.Message) {
+	cause, rest, _ := strings.Cut(condition.Message, ". ")
+	if end == nil || condition.Reason != end.Reason || !strings.HasPrefix(cause, "Rank ") || !strings.EqualFold(rest, end.Message) {
 		t.Errorf("got TrainJob condition %+v, want the cause followed by the message of JobSet condition %+v, and its reason",
 			condition, end)
 	}

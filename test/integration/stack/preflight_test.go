@@ -64,6 +64,10 @@ func terminatePreflight(t *testing.T, pod corev1.Pod, exitCode int32, outcome re
 	t.Helper()
 	exited := &corev1.Pod{Status: corev1.PodStatus{Phase: corev1.PodFailed}}
 	builders.Preflight(exitCode, string(outcome), reason, time.Now())(exited)
+	if outcome == report.Fatal { // A fatal result is never a fault of the node.
+		state := exited.Status.InitContainerStatuses[0].State.Terminated
+		state.Message = strings.ReplaceAll(state.Message, `"scope":"Node"`, `"scope":"Job"`)
+	}
 	patchPodStatus(t, pod, exited.Status)
 }
 
@@ -128,7 +132,7 @@ func TestPreflightNodeExclusion(t *testing.T) {
 	for reason, fail := range map[string]func(*testing.T, corev1.Pod){
 		"GPULost": func(t *testing.T, pod corev1.Pod) { terminatePreflight(t, pod, 21, report.Reschedule, "GPULost") },
 		// The container runtime cannot start any GPU container on a node with a broken driver.
-		"StartError": func(t *testing.T, pod corev1.Pod) {
+		"PreflightCrashed": func(t *testing.T, pod corev1.Pod) {
 			patchPodStatus(t, pod, corev1.PodStatus{Phase: corev1.PodFailed, InitContainerStatuses: []corev1.ContainerStatus{{
 				Name: trainer.ContainerPreflight,
 				State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{
