@@ -155,6 +155,9 @@ func (s *seeder) waitForCaches(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if stored.Count == 0 {
+			continue // The cache of an unchanged resource does not advance, so the list would wait until it times out.
+		}
 		var served int64
 		var errList error
 		err = waitFor(ctx, "seeded "+resource.name+" in the watch cache", func() int {
