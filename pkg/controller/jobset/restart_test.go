@@ -114,6 +114,34 @@ func TestRestart(t *testing.T) {
 		f.expectStaleSync(getJob)
 	})
 
+	runWithFixture(t, "waits for an old pod that is not cached", func(t *testing.T, f *fixture) {
+		f.setupTraining(withBackoffLimit)
+		js := f.jobSet()
+		f.failJobSet(f.exited(1))
+		f.sync(confirmedWrite...)
+		f.sync(deleteJobSet)
+		f.Delete(builders.Job(js, "node"), builders.Pod(js, "p1"))
+		f.SetLive(builders.Pod(js, "replacement"))
+		f.expectStaleSync(getJob, "list jobs", "list pods")
+	})
+
+	runWithFixture(t, "hides a lost pod from DNS even if the new pods are ready", func(t *testing.T, f *fixture) {
+		f.setupTraining(withBackoffLimit)
+		f.editJobSet(func(js *jobset.JobSet) { js.Spec.Network = &jobset.Network{EnableDNSHostnames: new(true)} })
+		previous := f.jobSet().DeepCopy()
+		previous.UID = "previous"
+		f.Set(builders.Pod(previous, "lost", builders.MarkTerminating(f.Clock.Now())))
+		f.Fail("patch services", ct.ErrQuota)
+		f.expectSyncError("patch services")
+	})
+
+	runWithFixture(t, "does not complete without having seen a pod", func(t *testing.T, f *fixture) {
+		f.setupPending(builders.TorchSpec(), withBackoffLimit)
+		f.editJobSet(builders.Jobs(builders.SucceededStatus("node")), builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", ""))
+		f.sync(confirmedWrite...)
+		f.expectState("Complete/AllJobsCompleted")
+	})
+
 	runWithFixture(t, "does not wait for a lost pod or its Job", func(t *testing.T, f *fixture) {
 		f.setupTraining(withBackoffLimit)
 		js := f.jobSet()
