@@ -26,7 +26,7 @@ const MessageNodeLost = "the node stopped responding"
 // peerDisconnectRegexp matches the errors that Gloo, NCCL and the torchrun store report when another rank has exited.
 // Ranks often exit within the same second, so exit times alone do not identify the rank that failed first.
 var peerDisconnectRegexp = regexp.MustCompile(`Connection closed by peer|gloo.*Connection reset by peer|ncclRemoteError|remote process exited|` +
-	`DistNetworkError|RendezvousConnectionError`)
+	`DistNetworkError|RendezvousConnectionError|RendezvousClosedError`)
 
 // stop describes how something other than a pod's own containers ended the pod.
 type stop struct {

@@ -45,6 +45,7 @@ func TestGetPodFailure(t *testing.T) {
 		nodeLost        = `{type: Ready, status: "False"}, {type: ContainersReady, status: "True"}`
 		gated           = `{type: Ready, status: "False", reason: ReadinessGatesNotReady}, {type: ContainersReady, status: "True"}`
 		gloo            = "RuntimeError: [../third_party/gloo/gloo/transport/tcp/pair.cc:534] Connection closed by peer"
+		closed          = "torch.distributed.elastic.rendezvous.api.RendezvousClosedError"
 	)
 	var (
 		deletedAt10 = `deletionTimestamp: ` + stamp(40) + `, deletionGracePeriodSeconds: 30`
@@ -85,6 +86,10 @@ func TestGetPodFailure(t *testing.T) {
 			want:   exit("node", 137, failure("OOMKilled", "the node or the pod ran out of memory", 5)),
 		},
 		"peer disconnected": {status: exited(1, 5, `message: "`+gloo+`"`), want: exit("node", 1, failure("PeerFailed", gloo, 5))},
+		"rendezvous closed by a failed peer": {
+			status: exited(1, 5, "message: "+closed),
+			want:   exit("node", 1, failure("PeerFailed", closed, 5)),
+		},
 
 		"init container that is being retried": {status: `phase: Pending, initContainerStatuses: [{name: init, state: ` + terminated(1, 5, "") + `}]`},
 		"init container in a crash loop": {
