@@ -82,22 +82,36 @@ func DescribePod(f *trainer.Failure) string {
 	return pod
 }
 
-// fatalErrorRegexp matches a Python exception with a message, or the signal that killed one of torchrun's
-// workers. It skips torchrun's own ChildFailedError, whose first line has no message.
-var fatalErrorRegexp = regexp.MustCompile(`(?m)^(?:\[rank\d+\]:)? *([\w.]*(?:Error|Exception): \S.*)|traceback : (Signal \d+ .*)`)
+// fatalErrorRegexp matches a Python exception with a message, the signal that killed one of torchrun's workers, or Python's
+// error for a missing script. It skips torchrun's own ChildFailedError, whose first line has no message.
+var fatalErrorRegexp = regexp.MustCompile(
+	`(?m)^(?:\[rank\d+\]:)? *([\w.]*(?:Error|Exception): \S.*)|traceback : (Signal \d+ .*)|: (can't open file .*)`)
+
+// torchrunReportRegexp matches the script and the exit code of the first failed worker in torchrun's error report.
+var torchrunReportRegexp = regexp.MustCompile(`(?m)^(\S+) FAILED$(?s:.*)^Root Cause (?s:.*)^ +exitcode +: (\d+)`)
 
 // LastError returns the last Python exception or fatal signal in a termination message, or "".
 // Launchers such as torchrun and mpirun print their own report after the error.
 func LastError(message string) (line string) {
+	rootCause := strings.LastIndex(message, "Root Cause (first observed failure)")
 	for _, match := range fatalErrorRegexp.FindAllStringSubmatch(message, -1) {
-		line = match[1] + match[2]
+		// torchrun stops the other workers with a signal, and lists them before the root cause.
+		if signal := match[2]; signal != "" && strings.LastIndex(message, signal) < rootCause {
+			continue
+		}
+		line = match[1] + match[2] + match[3]
 	}
 	return line
 }
 
-// ErrorLine returns the last error in a termination message or, if there is no error, the last line that contains text.
+// ErrorLine returns the last error in a termination message. If there is none, it returns a summary of torchrun's error
+// report, or the last line that contains text.
 func ErrorLine(message string) string {
-	message = cmp.Or(LastError(message), strings.TrimRight(message, "=-. \t\r\n")) // torchrun's report ends with a horizontal rule.
+	line := LastError(message)
+	if report := torchrunReportRegexp.FindStringSubmatch(message); line == "" && report != nil {
+		line = fmt.Sprintf("%s exited with code %s; see the pod's log for the error", report[1], report[2])
+	}
+	message = cmp.Or(line, strings.TrimRight(message, "=-. \t\r\n")) // torchrun's report ends with a horizontal rule.
 	return FirstLine(strings.TrimSuffix(message[strings.LastIndexByte(message, '\n')+1:], "."))
 }
 

@@ -42,3 +42,30 @@ Root Cause (first observed failure):
 		})
 	}
 }
+
+func TestErrorLineForMissingScript(t *testing.T) {
+	const missing = "can't open file '/tmp/trian.py': [Errno 2] No such file or directory"
+	// An abridged error report from torchrun 2.13 with two workers.
+	const report = `/tmp/trian.py FAILED
+------------------------------------------------------------
+Failures:
+[1]:
+  rank      : 1 (local_rank: 1)
+  exitcode  : -15 (pid: 20)
+  traceback : Signal 15 (SIGTERM) received by PID 20
+------------------------------------------------------------
+Root Cause (first observed failure):
+[0]:
+  rank      : 0 (local_rank: 0)
+  exitcode  : 2 (pid: 19)
+  traceback : To enable traceback see: https://pytorch.org/docs/stable/elastic/errors.html
+============================================================`
+	for message, want := range map[string]string{
+		"/usr/local/bin/python: " + missing + "\n" + report: missing,
+		report: "/tmp/trian.py exited with code 2; see the pod's log for the error",
+	} {
+		if got := ErrorLine(message); got != want {
+			t.Errorf("ErrorLine() = %q, want %q", got, want)
+		}
+	}
+}
