@@ -30,6 +30,8 @@ const (
 type Decision struct {
 	// Action is irreversible unless it is ActionNone.
 	Action Action
+	// Deferred is true if the JobSet has failed, but the decision waits for its remaining pods. The TrainJob does not finish yet.
+	Deferred bool
 	// Reason and Message describe the terminal state for ActionFail and ActionComplete.
 	Reason  string
 	Message string

@@ -157,7 +157,7 @@ func hasStarted(job *trainer.TrainJob, observed Observed) bool {
 func terminalState(observed Observed, next *trainer.TrainJobStatus) (_ trainer.TrainJobState, reason, message string) {
 	js, decision := observed.JobSet, observed.Decision
 	end := JobSetFinishedCondition(js)
-	if decision.Action == ActionRestart || AttemptEnded(next, js) {
+	if decision.Action == ActionRestart || decision.Deferred || AttemptEnded(next, js) {
 		end = nil // The result of this JobSet is not the result of the TrainJob.
 	}
 	switch {

@@ -46,6 +46,10 @@ func (a *attempt) decide() trainjob.Decision {
 	decision := trainjob.Decision{LastFailure: a.rootCause(), Recovery: a.status.Recovery}
 	end := cmp.Or(interrupted, a.findEnding())
 	if end != nil && a.restartable {
+		if a.otherJobsMayExplainFailure() {
+			decision.Deferred = true
+			return decision
+		}
 		return a.restartOrFail(end)
 	}
 	if a.stopping() && interrupted == nil {

@@ -225,6 +225,30 @@ func TestCompletion(t *testing.T) {
 	})
 }
 
+func TestFailedJobSetWaitsForOtherJobs(t *testing.T) {
+	launcherFailed := func(opts ...option) []option {
+		failed := func(w *world) { trainjob.JobSetFinishedCondition(w.jobSet).LastTransitionTime = timeAt(101) }
+		return append(with(mpi, removed("p0"), pod("l", exited(1, 100)), jobCondition("launcher", batchv1.JobFailed, 101),
+			jobSetFinished(jobset.JobSetFailed), failed), opts...)
+	}
+	runCases(t, map[string]testCase{
+		"the worker has not been deleted yet": {now: 101, opts: launcherFailed(), want: "None Error/Error l", requeue: 30},
+		"the worker is never deleted":         {now: 131, opts: launcherFailed(), want: "Restart Error/Error l counted"},
+		"the worker is terminating":           {now: 140, opts: launcherFailed(pod("p1", deleted(102))), want: "None Error/Error l", requeue: 22},
+		"the worker has terminated": {
+			now: 104, opts: launcherFailed(pod("p1", deleted(102), exited(0, 103))), want: "Restart Error/Error l counted",
+		},
+		"the worker is lost": {now: 162, opts: launcherFailed(pod("p1", deleted(102))), want: "Restart Disruption/NodeLost p1"},
+		"the worker's node was shutting down": {
+			now: 105, opts: launcherFailed(pod("p1", deleted(102), exited(0, 99), nodeShutdown(104))), want: "Restart Disruption/NodeShutdown p1",
+		},
+	})
+
+	w := newWorld(launcherFailed()...)
+	next := trainjob.Next(w.job, trainjob.Observed{JobSet: w.jobSet, Decision: w.decide(101)}, builders.Time(101))
+	expect(t, "state while the decision is deferred", trainer.TrainJobPending, next.State)
+}
+
 func TestCause(t *testing.T) {
 	oom := exitedWith(corev1.ContainerStateTerminated{ExitCode: 137, Reason: "OOMKilled", FinishedAt: timeAt(101)})
 	onFailure := editJob("node", func(job *batchv1.Job) { job.Spec.Template.Spec.RestartPolicy = corev1.RestartPolicyOnFailure })

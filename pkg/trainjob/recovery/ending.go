@@ -20,6 +20,8 @@ const (
 	lingerTimeout = 30 * time.Second
 	// jobStatusDelay is how long the Job controller may take to update the status after it has deleted the pods of a failing Job.
 	jobStatusDelay = 5 * time.Second
+	// jobDeletionTimeout is how long a failed JobSet may take to delete the pods of its remaining Jobs.
+	jobDeletionTimeout = 30 * time.Second
 	// exclusionTimeout is how long pods can stay unschedulable before the excluded nodes are allowed again.
 	exclusionTimeout = 10 * time.Minute
 )
@@ -108,6 +110,29 @@ func (a *attempt) failingJobWaitsOnlyForLostPods() *ending {
 	return &ending{pod: lost.Name, warning: fmt.Sprintf("a Job has failed, and is waiting for %s to terminate. If the node is "+
 		"powered off, an administrator can taint it with node.kubernetes.io/out-of-service. A TrainJob with a backoffLimit does not wait.",
 		describePod(lost))}
+}
+
+// otherJobsMayExplainFailure reports whether a pod of a failed JobSet may still turn out to be disrupted. A Job fails only
+// after its pods have terminated, but a JobSet does not wait for the pods of its other Jobs. The next attempt has to wait for
+// those pods anyway.
+func (a *attempt) otherJobsMayExplainFailure() bool {
+	finished := trainjob.JobSetFinishedCondition(a.JobSet)
+	if finished == nil || trainjob.JobSetCompleted(a.JobSet) || a.causeOfEnding(nil).Category == trainer.CategoryDisruption {
+		return false
+	}
+	failed := sets.New[podinfo.Member]()
+	for _, job := range a.failedJobs() {
+		failed.Insert(job.Member)
+	}
+	return slices.ContainsFunc(a.pods, func(pod *podinfo.Pod) bool {
+		switch {
+		case pod.Terminated || failed.Has(pod.Member):
+			return false
+		case pod.DeletionTimestamp == nil:
+			return !a.reached(finished.LastTransitionTime.Add(jobDeletionTimeout))
+		}
+		return !a.isLost(pod)
+	})
 }
 
 // failedJobs returns the Jobs that have failed or are about to.
