@@ -50,11 +50,15 @@ func (a *attempt) stillAffectsTrainJob(f *trainer.Failure) bool {
 	return f.Attempt <= a.number && (!trainjob.IsFailureOutdated(f, a.status, a.JobSet) || a.cannotBeReplaced(f))
 }
 
-// cannotBeReplaced reports whether the kubelet stopped a pod that then succeeded. Its Job keeps such a pod until a resume,
-// even if it replaces pods that failed later.
+// cannotBeReplaced reports whether a Job does not see a pod's failure, because the pod succeeded after the kubelet stopped it,
+// or because another container keeps it running. The Job keeps such a pod until a resume, even if it replaces pods that
+// failed later.
 func (a *attempt) cannotBeReplaced(f *trainer.Failure) bool {
-	remains := func(pod *podinfo.Pod) bool { return pod.Name == f.Pod && pod.DeletionTimestamp == nil }
-	return ptr.Deref(f.ExitCode, 1) == 0 && !f.Time.Before(a.status.ResumeTime) && slices.ContainsFunc(a.pods, remains)
+	remains := func(pod *podinfo.Pod) bool {
+		hidden := ptr.Deref(f.ExitCode, 1) == 0 || pod.Lingering != nil
+		return pod.Name == f.Pod && pod.DeletionTimestamp == nil && hidden
+	}
+	return !f.Time.Before(a.status.ResumeTime) && slices.ContainsFunc(a.pods, remains)
 }
 
 // expectedDeletions returns a function that reports whether a pod was deleted because of a restart, a suspension, a

@@ -137,6 +137,11 @@ func TestEnding(t *testing.T) {
 			now: 129, opts: with(pod("p1", secondContainer, exited(137, 100))), want: "None Error/Error p1", requeue: 1,
 		},
 		"another container hides a crash": {now: 130, opts: with(pod("p1", secondContainer, exited(137, 100))), want: "Restart Error/Error p1 counted"},
+		"another container hides a crash while the Job replaces a pod that failed later": {
+			now:  130,
+			opts: with(elastic, pod("p0", secondContainer, exited(1, 100)), pod("p1", lostPeer(102)), pod("p1b"), recorded(115)),
+			want: "Restart Error/Error p0 counted",
+		},
 		"another container hides a crash without a backoffLimit": {
 			now: 130, opts: with(handsOff, pod("p1", secondContainer, exited(137, 100))), want: "None Error/Error p1", warning: `container "logger"`,
 		},
