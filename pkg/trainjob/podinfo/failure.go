@@ -77,6 +77,8 @@ func exitedBeforeStop(pod *corev1.Pod, exit *corev1.ContainerStateTerminated, st
 		return !exit.FinishedAt.After(stopped.signalTime)
 	case exit.ExitCode == 0:
 		return earlier
+	case stopped.failure.Reason == trainer.FailureDeleted && exit.Reason == reasonUnknown:
+		return true // The container disappeared with its node, and the finish time is only when the node came back.
 	case stopped.failure.Reason == trainer.FailureDeleted:
 		return earlier && !immediate
 	}

@@ -275,6 +275,12 @@ func TestCause(t *testing.T) {
 		"a pod that does not terminate explains an earlier error": {
 			now: 161, opts: with(pod("p0", lostPeer(100)), jobFailing(101), pod("p1", deleted(101))), want: "Restart Disruption/NodeLost p1",
 		},
+		"a node that has restarted explains an earlier error": {
+			now: 125,
+			opts: with(pod("p0", lostPeer(100)), failedAt(101),
+				pod("p1", deleted(101), exitedWith(corev1.ContainerStateTerminated{ExitCode: 255, Reason: "Unknown", FinishedAt: timeAt(120)}))),
+			want: "Restart Disruption/NodeLost p1",
+		},
 		"an unreachable worker explains the launcher's error": {
 			now:  105,
 			opts: with(mpi, pod("p1", unreachable), pod("l", exited(1, 100)), jobSetFinished(jobset.JobSetFailed)),
