@@ -156,7 +156,8 @@ func (a *attempt) recordReplacements(failures []*trainer.Failure) {
 
 // withoutDeletionsAfterFailure removes the deletions that are the result of a failure, since a Job deletes its remaining pods
 // when it fails. Timestamps have a resolution of one second and come from different clocks, so if another pod has failed,
-// a deletion must precede both that failure and the failure of the Job.
+// a deletion must precede both that failure and the failure of the Job. With restartPolicy OnFailure, container restarts can
+// fail a Job without any failed pod, so a deletion must always precede the failure of such a Job.
 func (a *attempt) withoutDeletionsAfterFailure(failures []*trainer.Failure) []*trainer.Failure {
 	var podFailed, jobFailed []time.Time
 	for _, f := range failures {
@@ -164,8 +165,10 @@ func (a *attempt) withoutDeletionsAfterFailure(failures []*trainer.Failure) []*t
 			podFailed = append(podFailed, f.Time.Time)
 		}
 	}
+	countsRestarts := false
 	for _, job := range a.failedJobs() {
 		jobFailed = append(jobFailed, job.FailedAt)
+		countsRestarts = countsRestarts || !job.KeepsFailedPods
 	}
 	firstPod, anyPod := earliest(podFailed)
 	firstJob, anyJob := earliest(jobFailed)
@@ -178,7 +181,7 @@ func (a *attempt) withoutDeletionsAfterFailure(failures []*trainer.Failure) []*t
 			return true // The Job may tolerate the other failures, and then this deletion decides the result.
 		case anyPod && deleted.After(firstPod):
 			return false
-		case anyPod && anyJob:
+		case anyPod && anyJob, countsRestarts:
 			return deleted.Before(firstJob)
 		}
 		return !anyJob || !deleted.After(firstJob)

@@ -312,6 +312,11 @@ func TestCause(t *testing.T) {
 		"no failed pod is left":                {now: 105, opts: with(removed("p0", "p1"), failedAt(101)), want: "Restart Disruption/Deleted"},
 		"no failed pod is left with OnFailure": {now: 105, opts: with(onFailure, removed("p0", "p1"), failedAt(101)), want: "Restart Error/Error counted"},
 
+		"the Job deletes its pods because a sidecar has restarted too often": {
+			now:  105,
+			opts: with(onFailure, pod("p0", deleted(101)), pod("p1", deleted(101)), seenAndRemoved("p0"), seenAndRemoved("p1"), failedAt(101)),
+			want: "Restart Error/Error counted",
+		},
 		"a disruption is forgotten once the replacement is ready": {
 			now: 205,
 			opts: with(pod("p1", exited(143, 50), nodeShutdown(52)), recorded(52), pod("p1b"), recorded(70),
