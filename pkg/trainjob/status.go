@@ -223,7 +223,7 @@ func blockerMessage(blocker *trainer.Blocker) string {
 // replicated jobs that run training pods must be ready. Before that, one ready Job is sufficient.
 func runningMessage(observed Observed, next *trainer.TrainJobStatus) (message string, running bool) {
 	js := observed.JobSet
-	if js == nil || JobSetSuspended(js) {
+	if js == nil || JobSetSuspended(js) || observed.Decision.Deferred {
 		return "", false
 	}
 	statuses := make(map[string]trainer.JobStatus, len(next.JobsStatus))

@@ -142,7 +142,10 @@ func TestTrimJobSet(t *testing.T) {
 		},
 	}}
 	ct.Expect(t, "active JobSet", want, informers.TrimJobSet(builders.JobSet(job, withCommonFields, withAllFields)))
-	ct.Expect(t, "finished JobSet", builders.JobSet(job, withCommonFields, withCompleted),
+	withFailed := builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "")
+	withFailed(want)
+	ct.Expect(t, "failed JobSet", want, informers.TrimJobSet(builders.JobSet(job, withCommonFields, withAllFields, withFailed)))
+	ct.Expect(t, "completed JobSet", builders.JobSet(job, withCommonFields, withCompleted),
 		informers.TrimJobSet(builders.JobSet(job, withCommonFields, withAllFields, withCompleted)))
 	ct.Expect(t, "unowned JobSet", &jobset.JobSet{
 		ObjectMeta: metav1.ObjectMeta{Namespace: js.Namespace, Name: js.Name, UID: js.UID, CreationTimestamp: js.CreationTimestamp},

@@ -36,8 +36,8 @@ func Strip[T metav1.Object](obj T) T {
 	return obj
 }
 
-// TrimJobSet returns a JobSet without its pod templates. It keeps the metadata, success policy and status. For an unfinished
-// JobSet, it also keeps the name, size, dependencies, step label and template generation of each replicated job. If the
+// TrimJobSet returns a JobSet without its pod templates. It keeps the metadata, success policy and status. Unless the JobSet
+// has completed, it also keeps the name, size, dependencies, step label and template generation of each replicated job. If the
 // JobSet is not controlled by a TrainJob, only its basic metadata and network settings are kept.
 func TrimJobSet(js *jobset.JobSet) *jobset.JobSet {
 	trimmed := &jobset.JobSet{ObjectMeta: identityMetadata(&js.ObjectMeta), Spec: jobset.JobSetSpec{Network: js.Spec.Network}}
@@ -47,8 +47,8 @@ func TrimJobSet(js *jobset.JobSet) *jobset.JobSet {
 	trimmed.ObjectMeta, trimmed.Status = Strip(js).ObjectMeta, js.Status
 	trimmed.Spec.Suspend, trimmed.Spec.ManagedBy = js.Spec.Suspend, js.Spec.ManagedBy
 	trimmed.Spec.SuccessPolicy = js.Spec.SuccessPolicy
-	if trainjob.JobSetFinishedCondition(js) != nil {
-		return trimmed
+	if trainjob.JobSetCompleted(js) {
+		return trimmed // The attempt of a failed JobSet can still be undecided.
 	}
 	trimmed.Spec.ReplicatedJobs = make([]jobset.ReplicatedJob, len(js.Spec.ReplicatedJobs))
 	for i := range js.Spec.ReplicatedJobs {
