@@ -47,6 +47,9 @@ func (a *attempt) collectFailures() {
 }
 
 func (a *attempt) stillAffectsTrainJob(f *trainer.Failure) bool {
+	if f.Category == trainer.CategoryDisruption && a.removedByScaleDown(ptr.Deref(f.Rank, -1)) {
+		return false // The pod will never have a replacement.
+	}
 	return f.Attempt <= a.number && (!trainjob.IsFailureOutdated(f, a.status, a.JobSet) || a.cannotBeReplaced(f))
 }
 
@@ -61,8 +64,8 @@ func (a *attempt) cannotBeReplaced(f *trainer.Failure) bool {
 	return !f.Time.Before(a.status.ResumeTime) && slices.ContainsFunc(a.pods, remains)
 }
 
-// expectedDeletions returns a function that reports whether a pod was deleted because of a restart, a suspension, a
-// scale-down or the end of training.
+// expectedDeletions returns a function that reports whether a pod was deleted because of a restart, a suspension or
+// the end of training.
 func (a *attempt) expectedDeletions() func(*podinfo.Pod) bool {
 	jobs := map[podinfo.Member]*podinfo.Job{}
 	for _, job := range a.jobs {
@@ -75,7 +78,7 @@ func (a *attempt) expectedDeletions() func(*podinfo.Pod) bool {
 		}
 		job := jobs[pod.Member]
 		deletedAfterTraining := finished && a.training[pod.ReplicatedJob] && !a.isRendezvousHost(pod.Identify(*pod.Failure))
-		return pod.Attempt != a.number || a.stoppedOnRequest(pod, job) || deletedAfterTraining || a.removedByScaleDown(pod)
+		return pod.Attempt != a.number || a.stoppedOnRequest(pod, job) || deletedAfterTraining
 	}
 }
 
@@ -104,7 +107,7 @@ func isDeletion(f *trainer.Failure) bool {
 	return f.Category == trainer.CategoryDisruption && f.Reason == trainer.FailureDeleted
 }
 
-func (a *attempt) removedByScaleDown(pod *podinfo.Pod) bool {
+func (a *attempt) removedByScaleDown(rank int32) bool {
 	i := trainjob.TrainerIndex(a.JobSet)
 	if a.status.Elastic == nil || i < 0 {
 		return false
@@ -113,7 +116,7 @@ func (a *attempt) removedByScaleDown(pod *podinfo.Pod) bool {
 	if t := a.Job.Spec.Trainer; t != nil && t.NumNodes != nil {
 		nodes = min(nodes, *t.NumNodes) // The cached JobSet may not reflect the scale-down yet.
 	}
-	return pod.Rank >= nodes
+	return rank >= nodes
 }
 
 // recordReplacements advances status.recovery.podReplacedTime past the failures whose pods have a working replacement.
@@ -290,7 +293,7 @@ func (a *attempt) lostPodFailure() *trainer.Failure {
 			Time:     a.timestamp(),
 		})
 		switch {
-		case pod.Terminated || a.removedByScaleDown(pod):
+		case pod.Terminated || a.removedByScaleDown(pod.Rank):
 		case pod.DeletionTimestamp == nil && pod.NodeNotReady:
 			return f
 		case a.isLost(pod) && pod.Failure != nil && a.stillAffectsTrainJob(pod.Identify(*pod.Failure)):

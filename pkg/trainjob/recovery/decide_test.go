@@ -328,6 +328,12 @@ func TestCause(t *testing.T) {
 			opts: with(elastic, pod("p1", unreachable, evicted(50)), pod("p1b"), recorded(70), pod("p0", exited(1, 200))),
 			want: "Restart Error/Error p0 counted",
 		},
+		"a disruption is forgotten once a scale-down removes its rank": {
+			now: 200,
+			opts: with(elastic, pod("p1", evicted(50)), recorded(50), removed("p1"), pod("p0", exited(1, 200)),
+				func(w *world) { w.jobSet.Spec.ReplicatedJobs[0].Template.Spec.Parallelism = new(int32(1)) }),
+			want: "Restart Error/Error p0 counted",
+		},
 		"the second eviction is reported": {
 			now:  200,
 			opts: with(handsOff, elastic, pod("p2", evicted(50)), recorded(50), removed("p2"), pod("p2b"), recorded(70), pod("p1", evicted(200))),
