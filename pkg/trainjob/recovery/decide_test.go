@@ -202,6 +202,17 @@ func TestEnding(t *testing.T) {
 			}),
 			want: "Restart Disruption/NodeShutdown p0",
 		},
+		"elastic: index 1 exits with code 0 at a node shutdown": {
+			now:  105,
+			opts: with(elastic, pod("p1", exited(0, 100), nodeShutdown(102)), succeededPods("node", 1)),
+			want: "None Disruption/NodeShutdown p1",
+		},
+		"elastic: index 1 exits with code 0 at a node shutdown, and minNodes is 2": {
+			now: 105,
+			opts: with(elastic, status(func(s *trainer.TrainJobStatus) { s.Elastic.MinNodes = 2 }),
+				pod("p1", exited(0, 100), nodeShutdown(102)), succeededPods("node", 1)),
+			want: "Restart Disruption/NodeShutdown p1",
+		},
 		"elastic: the remaining pods are deleted after index 0 succeeds": {
 			now: 101, opts: with(elastic, pod("p0", exited(0, 100)), pod("p1", deleted(101))), want: "None",
 		},

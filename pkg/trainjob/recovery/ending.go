@@ -61,10 +61,16 @@ func (a *attempt) interruptedPod() *trainer.Failure {
 }
 
 func (a *attempt) isInterruption(f *trainer.Failure) bool {
-	if f.ExitCode != nil {
-		return *f.ExitCode == 0 && a.isNeeded(f)
+	if f.ExitCode == nil {
+		return f.Category == trainer.CategoryDisruption && a.isNeeded(f)
 	}
-	return f.Category == trainer.CategoryDisruption && a.isNeeded(f)
+	return *f.ExitCode == 0 && (a.isNeeded(f) || a.belowMinNodes())
+}
+
+// belowMinNodes reports whether an elastic TrainJob has too few pods to continue. It then needs all of them, because a Job
+// does not replace a pod that has succeeded.
+func (a *attempt) belowMinNodes() bool {
+	return a.status.Elastic != nil && !a.trainingPodsReady() && !a.trainingFinished()
 }
 
 // interruptedPodCountedAsSucceeded matches if a Job counts more succeeded pods than there are, because a pod exited with code
