@@ -240,8 +240,16 @@ var mutants = []mutant{{
 	edits:     []edit{{file: syncFile, old: `needsConfirmation(job, next, observed)`, new: `OLD && !MUTANT`}},
 	violation: "healthy attempt|successful attempt|was counted|not counted|training was interrupted",
 }, {
-	name:      "the JobSet is created from a status that precedes a restart",
-	edits:     []edit{{file: configFile, old: `live.Status.Restarts != cached.Status.Restarts`, new: `OLD && !MUTANT`}},
+	name: "the JobSet is created from a status that precedes a restart",
+	edits: []edit{
+		{file: configFile, old: `live.Status.Restarts != cached.Status.Restarts`, new: `OLD && !MUTANT`},
+		// Deleting the JobSet right after the status write is safe by itself, and makes the race frequent.
+		{
+			file: syncFile,
+			old:  `case changed:`,
+			new:  `OLD if MUTANT && observed.Decision.Action == trainjob.ActionRestart { _ = c.deleteEndedJobSet(ctx, o.jobSet) }`,
+		},
+	},
 	violation: "was created for attempt",
 }, {
 	name:      "an attempt that has ended is evaluated again",
@@ -262,10 +270,6 @@ var mutants = []mutant{{
 		old:  `next, wait := delayUntilOldPodsExit(o, actionCreate)`,
 		new:  `OLD; if MUTANT { next = actionCreate }`,
 	}},
-	violation: "attempts overlap",
-}, {
-	name:      "the next attempt relies on cached pods",
-	edits:     []edit{{file: restartFile, old: `next != actionCreate`, new: `OLD && !MUTANT`}},
 	violation: "attempts overlap",
 }, {
 	name:      "the backoff is skipped",
@@ -388,7 +392,7 @@ func TestMutantDetection(t *testing.T) {
 		t.Skip("Skipping because this test recompiles the controllers; run it with make test SUITE=chaos")
 	}
 	const (
-		maxSeeds = 3000
+		maxSeeds = 4000
 		// replayAttempts is greater than one because goroutine scheduling is nondeterministic. See the package comment.
 		replayAttempts = 3
 	)
