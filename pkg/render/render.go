@@ -157,17 +157,18 @@ func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.Training
 		NodeJobs:   framework.NodeJobs(policy, trainerJob.Name),
 	}
 	in := framework.Input{
-		TrainJobName:   job.Name,
-		Namespace:      job.Namespace,
-		UID:            job.UID,
-		Trainer:        job.Spec.Trainer,
-		Policy:         policy,
-		Spec:           &js.Spec,
-		TrainerJob:     trainerJob,
-		Node:           node,
-		Nodes:          objects.Nodes,
-		RuntimeName:    runtimeName,
-		RuntimeCommand: slices.Concat(node.Command, node.Args),
+		TrainJobName:    job.Name,
+		Namespace:       job.Namespace,
+		UID:             job.UID,
+		Trainer:         job.Spec.Trainer,
+		Policy:          policy,
+		Spec:            &js.Spec,
+		TrainerJob:      trainerJob,
+		Node:            node,
+		Nodes:           objects.Nodes,
+		RuntimeName:     runtimeName,
+		HasBackoffLimit: backoffLimit(job, runtime.RunPolicy) != nil,
+		RuntimeCommand:  slices.Concat(node.Command, node.Args),
 	}
 	setPodCount(trainerJob, objects.Nodes)
 	applyTrainer(objects, job.Spec.Trainer)

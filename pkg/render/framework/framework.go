@@ -32,6 +32,8 @@ type Input struct {
 	Nodes int32
 	// ClaimedGPUs is the number of GPUs that the `node` container of each replicated job receives from resource claims.
 	ClaimedGPUs map[string]int64
+	// HasBackoffLimit is true if the controller restarts the TrainJob by replacing all of its pods.
+	HasBackoffLimit bool
 	// RuntimeName is the name of the runtime.
 	RuntimeName string
 	// RuntimeCommand is the `node` container's command and arguments before spec.trainer is applied.

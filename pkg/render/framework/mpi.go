@@ -182,7 +182,13 @@ func (m mpiJob) slots() int64 {
 func (m mpiJob) hostfile() string {
 	var b strings.Builder
 	slots := m.slots()
-	if m.launcherIsNode {
+	switch {
+	case m.launcherIsNode && m.HasBackoffLimit:
+		// mpirun usually starts before the launcher's DNS record exists, and then recognizes itself only by its host name.
+		// Kubeflow Trainer relies on restarting the container, but every attempt would have the same problem.
+		hostname, _, _ := strings.Cut(podDNSName(m.Input, m.TrainerJob.Name, 0, 0), ".")
+		fmt.Fprintf(&b, "%s slots=%d\n", hostname, slots)
+	case m.launcherIsNode:
 		b.WriteString(m.hostfileLine(m.TrainerJob.Name, 0, slots))
 	}
 	for i := range m.workers {

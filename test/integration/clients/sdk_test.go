@@ -42,7 +42,6 @@ var trainArgsByRuntime = map[string]sdk.Training{
 		Patches:          keepRunningPatches("node"),
 	},
 	"torch-distributed-preflight": {Function: trainFunctionSource, NumNodes: 2, Patches: keepRunningPatches("node")},
-	"torch-elastic-preflight":     {Function: trainFunctionSource, NumNodes: 2, Patches: keepRunningPatches("node")},
 	"torch-elastic":               {Function: trainFunctionSource, NumNodes: 2, Patches: keepRunningPatches("node")},
 	"jax-distributed": {
 		Function:         trainFunctionSource,

@@ -59,7 +59,7 @@ var exampleChecks = map[string]func(t *testing.T, namespace string){
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want := "deepspeed-launcher-0-0.deepspeed slots=4\ndeepspeed-node-0-0.deepspeed slots=4\n"; hosts.Data["hostfile"] != want {
+		if want := "deepspeed-launcher-0-0 slots=4\ndeepspeed-node-0-0.deepspeed slots=4\n"; hosts.Data["hostfile"] != want {
 			t.Errorf("hostfile = %q, want %q", hosts.Data["hostfile"], want)
 		}
 	},
@@ -69,7 +69,7 @@ var exampleChecks = map[string]func(t *testing.T, namespace string){
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want := "mlx-launcher-0-0.mlx slots=1\nmlx-node-0-0.mlx slots=1\n"; hosts.Data["hostfile"] != want {
+		if want := "mlx-launcher-0-0 slots=1\nmlx-node-0-0.mlx slots=1\n"; hosts.Data["hostfile"] != want {
 			t.Errorf("hostfile = %q, want %q", hosts.Data["hostfile"], want)
 		}
 	},

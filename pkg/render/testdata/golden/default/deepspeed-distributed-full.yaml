@@ -2,7 +2,7 @@ ConfigMaps:
 - apiVersion: v1
   data:
     hostfile: |
-      bert-launcher-0-0.bert slots=2
+      bert-launcher-0-0 slots=2
       bert-node-0-0.bert slots=2
       bert-node-0-1.bert slots=2
       bert-node-0-2.bert slots=2

@@ -2,7 +2,7 @@ ConfigMaps:
 - apiVersion: v1
   data:
     hostfile: |
-      bert-launcher-0-0.bert slots=1
+      bert-launcher-0-0 slots=1
   kind: ConfigMap
   metadata:
     labels:
