@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -224,14 +225,16 @@ func TestCompletion(t *testing.T) {
 	criteriaMet := with(elastic, pod("p1", unreachable, evicted(20)), pod("p1b", exited(0, 100)), pod("p0", exited(0, 100)),
 		succeededPods("node", 2), jobCondition("node", batchv1.JobSuccessCriteriaMet, 101))
 	launcherSucceeded := with(mpi, pod("l", exited(0, 100)), succeededPods("launcher", 1), jobCondition("launcher", batchv1.JobComplete, 101))
-	workerFailed := append(launcherSucceeded[:4:4], pod("p1", exited(1, 101)), failedAt(102))
+	workerFailed := slices.Concat(launcherSucceeded, with(pod("p1", exited(1, 101)), failedAt(102)))
 	runCases(t, map[string]testCase{
 		"the Job waits for a lost pod":                        {now: 101, opts: criteriaMet, want: "Complete AllJobsCompleted"},
 		"the Job waits for a lost pod without a backoffLimit": {now: 101, opts: append(with(handsOff), criteriaMet...), want: "Complete AllJobsCompleted"},
-		"the Job waits for a terminating pod":                 {now: 101, opts: append(criteriaMet[:6:6], pod("p2", deleted(101))), want: "None", requeue: 60},
-		"the JobSet is about to complete":                     {now: 101, opts: launcherSucceeded, want: "None"},
-		"a worker fails after the launcher has succeeded":     {now: 103, opts: workerFailed, want: "Complete AllJobsCompleted"},
-		"a worker fails the JobSet without a backoffLimit":    {now: 103, opts: append(with(handsOff), workerFailed...), want: "None Error/Error p1"},
+		"the Job waits for a terminating pod": {
+			now: 101, opts: append(criteriaMet[:6:6], pod("p2", deleted(101))), want: "None", requeue: 60,
+		},
+		"the JobSet is about to complete":                  {now: 101, opts: launcherSucceeded, want: "None"},
+		"a worker fails after the launcher has succeeded":  {now: 103, opts: workerFailed, want: "Complete AllJobsCompleted"},
+		"a worker fails the JobSet without a backoffLimit": {now: 103, opts: append(with(handsOff), workerFailed...), want: "None Error/Error p1"},
 		"only an initializer has succeeded": {
 			now: 103,
 			opts: with(withReplicatedJob("dataset", "", 1), jobCondition("dataset", batchv1.JobComplete, 5),
@@ -270,14 +273,18 @@ func TestCause(t *testing.T) {
 	onFailure := editJob("node", func(job *batchv1.Job) { job.Spec.Template.Spec.RestartPolicy = corev1.RestartPolicyOnFailure })
 	scaledDown := status(func(s *trainer.TrainJobStatus) { s.Elastic.LastScaleDownTime = new(timeAt(95)) })
 	runCases(t, map[string]testCase{
-		"the earliest crash": {now: 105, opts: with(pod("p0", exited(1, 101)), pod("p1", exited(1, 100)), failedAt(102)), want: "Restart Error/Error p1 counted"},
+		"the earliest crash": {
+			now: 105, opts: with(pod("p0", exited(1, 101)), pod("p1", exited(1, 100)), failedAt(102)), want: "Restart Error/Error p1 counted",
+		},
 		"a tie keeps the recorded crash": {
 			now: 105, opts: with(pod("p1", exited(1, 100)), recorded(100), pod("p0", exited(1, 100)), failedAt(102)), want: "Restart Error/Error p1 counted",
 		},
 		"a crash explains a peer's error": {
 			now: 105, opts: with(pod("p0", lostPeer(99)), pod("p1", exited(1, 100)), failedAt(102)), want: "Restart Error/Error p1 counted",
 		},
-		"an OOM kill explains a crash": {now: 105, opts: with(pod("p0", exited(1, 100)), pod("p1", oom), failedAt(102)), want: "Restart Error/OOMKilled p1 counted"},
+		"an OOM kill explains a crash": {
+			now: 105, opts: with(pod("p0", exited(1, 100)), pod("p1", oom), failedAt(102)), want: "Restart Error/OOMKilled p1 counted",
+		},
 		"a node shutdown explains an earlier error": {
 			now:  110,
 			opts: with(pod("p0", exited(1, 100)), recorded(100), pod("p1", deleted(101), exited(143, 103), nodeShutdown(105)), seenAndRemoved("p1"), failedAt(101)),
@@ -367,7 +374,9 @@ func TestCause(t *testing.T) {
 		"torchrun runs out of restarts after a scale-down": {
 			now: 100, opts: with(elastic, scaledDown, pod("p0", lostPeer(100))), want: "Restart Disruption/ScaledDown p0",
 		},
-		"an error long after a scale-down": {now: 300, opts: with(elastic, scaledDown, pod("p0", lostPeer(300))), want: "Restart Error/PeerFailed p0 counted"},
+		"an error long after a scale-down": {
+			now: 300, opts: with(elastic, scaledDown, pod("p0", lostPeer(300))), want: "Restart Error/PeerFailed p0 counted",
+		},
 	})
 }
 
@@ -398,14 +407,20 @@ func TestPolicy(t *testing.T) {
 			now: 9, opts: failure(history(trainer.RecoveryStatus{CountedFailures: 9}), pod("p1", evicted(5))), want: "Restart Disruption/Evicted p1",
 		},
 
-		"the kubelet rejects a pod":      {now: 9, opts: failure(pod("p1", rejected)), want: "Restart NodeFault/UnexpectedAdmissionError p1"},
-		"all kubelets reject their pods": {now: 9, opts: failure(pod("p0", rejected), pod("p1", rejected)), want: "Restart Error/UnexpectedAdmissionError p0 counted"},
+		"the kubelet rejects a pod": {now: 9, opts: failure(pod("p1", rejected)), want: "Restart NodeFault/UnexpectedAdmissionError p1"},
+		"all kubelets reject their pods": {
+			now: 9, opts: failure(pod("p0", rejected), pod("p1", rejected)), want: "Restart Error/UnexpectedAdmissionError p0 counted",
+		},
 		"two kubelets reject the same rank": {
 			now: 9, opts: failure(pod("p1", rejected), pod("p1b", rejected)), want: "Restart NodeFault/UnexpectedAdmissionError p1",
 		},
-		"preflight cannot start":           {now: 9, opts: failure(pod("p1", startError)), want: "Restart NodeFault/PreflightCrashed p1"},
-		"preflight finds a node fault":     {now: 9, opts: failure(pod("p1", preflightExit(21, "Node")), pod("p0", preflightExit(21, "Peer"))), want: "Restart NodeFault/CheckFailed p1"},
-		"preflight finds it on every node": {now: 9, opts: failure(pod("p1", preflightExit(21, "Node")), pod("p0", preflightExit(21, "Node"))), want: "Restart Preflight/CheckFailed p0"},
+		"preflight cannot start": {now: 9, opts: failure(pod("p1", startError)), want: "Restart NodeFault/PreflightCrashed p1"},
+		"preflight finds a node fault": {
+			now: 9, opts: failure(pod("p1", preflightExit(21, "Node")), pod("p0", preflightExit(21, "Peer"))), want: "Restart NodeFault/CheckFailed p1",
+		},
+		"preflight finds it on every node": {
+			now: 9, opts: failure(pod("p1", preflightExit(21, "Node")), pod("p0", preflightExit(21, "Node"))), want: "Restart Preflight/CheckFailed p0",
+		},
 		"the sixteenth node fault": {
 			now: 9, opts: failure(history(trainer.RecoveryStatus{NodeFaults: 15}), pod("p1", rejected)), want: "Restart NodeFault/UnexpectedAdmissionError p1",
 		},
@@ -413,7 +428,9 @@ func TestPolicy(t *testing.T) {
 			now: 9, opts: failure(history(trainer.RecoveryStatus{NodeFaults: 16}), pod("p1", rejected)), want: "Restart NodeFault/UnexpectedAdmissionError p1 counted",
 		},
 
-		"preflight reschedules once": {now: 9, opts: failure(neverReady, pod("p1", preflightExit(21, "Unknown"))), want: "Restart Preflight/CheckFailed p1"},
+		"preflight reschedules once": {
+			now: 9, opts: failure(neverReady, pod("p1", preflightExit(21, "Unknown"))), want: "Restart Preflight/CheckFailed p1",
+		},
 		"preflight does not reschedule twice": {
 			now: 9, opts: failure(neverReady, rescheduled, pod("p1", preflightExit(21, "Unknown"))), want: "Fail CheckFailed Preflight/CheckFailed p1",
 		},
@@ -422,8 +439,10 @@ func TestPolicy(t *testing.T) {
 			now: 9, opts: failure(pod("p1", preflightExit(30, "Cluster"))), want: "Restart Preflight/CheckFailed p1 counted",
 		},
 
-		"unschedulable for less than ten minutes":                   {now: 599, opts: with(neverReady, avoiding, unschedulable), want: "None", requeue: 1},
-		"unschedulable for ten minutes":                             {now: 600, opts: with(neverReady, avoiding, unschedulable), want: "Restart Unschedulable/Unschedulable"},
+		"unschedulable for less than ten minutes": {now: 599, opts: with(neverReady, avoiding, unschedulable), want: "None", requeue: 1},
+		"unschedulable for ten minutes": {
+			now: 600, opts: with(neverReady, avoiding, unschedulable), want: "Restart Unschedulable/Unschedulable",
+		},
 		"unschedulable without excluded nodes":                      {now: 9999, opts: with(neverReady, unschedulable), want: "None"},
 		"an elastic TrainJob trains without its unschedulable pods": {now: 9999, opts: with(elastic, avoiding, unschedulable), want: "None"},
 	})
