@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -125,23 +126,26 @@ func testPodsReadyAfterRestart(t *testing.T) {
 	completeAfterRestarts(t, namespace, 1)
 }
 
-// The backoff after the third failure is 20 seconds.
+// The TrainJob starts with a history of failures, so that its next backoff is five minutes and the eviction must cut it short.
 func testBackoffExceedsTimeout(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	createQueues(t, namespace, "spot")
 	env.NewRuntime(t, namespace, withCPU(restartable(builders.TorchSpec()), "1"))
 	createQueuedTrainJob(t, namespace, "a")
-	for attempt := int32(1); attempt <= 3; attempt++ {
-		env.WaitForAttempt(t, namespace, "a", attempt)
-		waitForWorkload(t, namespace, "a", "PodsReady")
-		crashAttempt(t, namespace, attempt)
+	env.WaitForAttempt(t, namespace, "a", 1)
+	waitForWorkload(t, namespace, "a", "PodsReady")
+	history := []byte(`{"status":{"recovery":{"shortAttempts":9}}}`)
+	_, err := env.Trainer.TrainerV1alpha1().TrainJobs(namespace).Patch(t.Context(), "a", types.MergePatchType, history, metav1.PatchOptions{}, "status")
+	if err != nil {
+		t.Fatal(err)
 	}
+	crashAttempt(t, namespace, 1)
 	waitForPodsReadyTimeout(t, namespace, "WaitForRecovery")
-	env.WaitForAttempt(t, namespace, "a", 4)
+	env.WaitForAttempt(t, namespace, "a", 2)
 	waitForWorkload(t, namespace, "a", "Admitted")
 	waitForRunningInPool(t, namespace, "a", "spot", 2)
-	completeAfterRestarts(t, namespace, 3)
+	completeAfterRestarts(t, namespace, 1)
 }
 
 // expectStaysReady waits until the Workload of TrainJob "a" is PodsReady, and checks that it outlasts the timeout.
