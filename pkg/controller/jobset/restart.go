@@ -171,10 +171,13 @@ func (c *Controller) hideOldPodsFromDNS(ctx context.Context, o *observation) err
 }
 
 // stopRemainingPods suspends the JobSet of a TrainJob that has completed without it, if other Jobs still run pods. JobSet
-// stops them only when it completes, which a lost pod prevents.
+// stops them only when it completes, which a lost pod prevents. Without such a pod, it leaves the JobSet alone.
 func (c *Controller) stopRemainingPods(ctx context.Context, o *observation) error {
 	completedEarly := trainjob.TerminalState(o.job) == trainer.TrainJobComplete && trainjob.JobSetActive(o.jobSet)
-	if !completedEarly || trainjob.JobSetSuspended(o.jobSet) || !slices.ContainsFunc(o.children.Pods, isRunning) {
+	if !completedEarly || trainjob.JobSetSuspended(o.jobSet) {
+		return nil
+	}
+	if !slices.ContainsFunc(o.children.Pods, isTerminating) || !slices.ContainsFunc(o.children.Pods, isRunning) {
 		return nil
 	}
 	return c.setSuspend(ctx, o.jobSet, true)
@@ -182,3 +185,6 @@ func (c *Controller) stopRemainingPods(ctx context.Context, o *observation) erro
 
 // isRunning reports whether a pod has neither terminated nor been deleted.
 func isRunning(pod *podinfo.Pod) bool { return !pod.Terminated && pod.DeletionTimestamp.IsZero() }
+
+// isTerminating reports whether a pod has been deleted, but has not terminated.
+func isTerminating(pod *podinfo.Pod) bool { return !pod.Terminated && !pod.DeletionTimestamp.IsZero() }

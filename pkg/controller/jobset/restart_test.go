@@ -269,4 +269,12 @@ func TestCompletionWithLostPod(t *testing.T) {
 		f.sync(patchJobSet)
 		f.sync()
 	})
+	runWithFixture(t, "does not modify the running JobSet of a complete TrainJob without a lost pod", func(t *testing.T, f *fixture) {
+		f.setupTraining()
+		f.editJob(func(job *trainer.TrainJob) {
+			job.Status.State = trainer.TrainJobComplete
+			job.Status.Conditions = []metav1.Condition{{Type: string(trainer.TrainJobComplete), Status: metav1.ConditionTrue}}
+		})
+		f.sync()
+	})
 }
