@@ -177,7 +177,8 @@ suite_login() {
 
 suite_preflight-torch() {
   frameworks=$(hack/cluster/frameworks.sh)
-  TRAINJOB_E2E_FRAMEWORKS=$frameworks go_test -count 1 -timeout 30m -v -run RealPyTorch ./pkg/preflight/checks
+  TRAINJOB_LONG=1 TRAINJOB_E2E_FRAMEWORKS=$frameworks go_test -p 1 -parallel 3 -count 1 -timeout 1h -v \
+    -run 'RealPyTorch|UnreachableRank' ./pkg/preflight/checks ./cmd/preflight/app
 }
 
 suite_release() { TRAINJOB_DEMO=release go_test -count 1 -timeout 1h -run 'Build|Release' ./test/demo; }

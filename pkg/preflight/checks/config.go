@@ -88,12 +88,26 @@ type topology struct {
 	host string
 	// port is the port that rank 0 listens on during training.
 	port int
+	// rankZeroName is the DNS name of rank 0. Unlike host, it is never replaced by the fallback address.
+	rankZeroName string
+	// podsPerJob is the number of pods in each replica of the replicated job.
+	podsPerJob int
 }
 
-// Offsets of the preflight listener ports on rank 0, relative to topology.port.
+// hostname returns the DNS name of a rank, or "" if it is unknown. JobSet names a pod PREFIX-REPLICA-INDEX.SUBDOMAIN.
+func (t topology) hostname(rank int) string {
+	prefix, subdomain, found := strings.Cut(t.rankZeroName, "-0-0.")
+	if !found || rank < 0 || rank >= t.pods {
+		return ""
+	}
+	return fmt.Sprintf("%s-%d-%d.%s", prefix, rank/t.podsPerJob, rank%t.podsPerJob, subdomain)
+}
+
+// Offsets of the preflight listener ports, relative to topology.port.
 const (
 	groupPortOffset = 1
 	torchPortOffset = 2
+	probePortOffset = 3
 )
 
 func (t topology) address(portOffset int) string {
@@ -102,11 +116,11 @@ func (t topology) address(portOffset int) string {
 
 // topology parses the torchrun environment variables. If they are not set, it assumes a single pod.
 func (c *Config) topology() (topology, error) {
-	t := topology{host: c.Getenv("PET_MASTER_ADDR")}
+	t := topology{host: c.Getenv("PET_MASTER_ADDR"), rankZeroName: c.Getenv("PET_MASTER_ADDR"), podsPerJob: 1}
 	port := cmp.Or(c.Getenv("PET_MASTER_PORT"), "29500")
 	// Atoi returns 0 for invalid input, which the range checks reject.
-	if t.port, _ = strconv.Atoi(port); t.port < 1 || t.port+torchPortOffset > 65535 {
-		return t, fmt.Errorf("invalid PET_MASTER_PORT %q: must be between 1 and 65533", port)
+	if t.port, _ = strconv.Atoi(port); t.port < 1 || t.port+probePortOffset > 65535 {
+		return t, fmt.Errorf("invalid PET_MASTER_PORT %q: must be between 1 and 65532", port)
 	}
 	nodes := cmp.Or(c.Getenv("PET_NNODES"), "1")
 	if strings.Contains(nodes, ":") {
@@ -120,20 +134,22 @@ func (c *Config) topology() (topology, error) {
 	}
 	rank := c.Getenv("PET_NODE_RANK")
 	var err error
-	if t.rank, err = parseRank(rank); err != nil || t.rank < 0 || t.rank >= t.pods {
+	if t.rank, t.podsPerJob, err = parseRank(rank, t.pods); err != nil || t.rank < 0 || t.rank >= t.pods {
 		return t, fmt.Errorf("invalid PET_NODE_RANK %q: must be between 0 and %d", rank, t.pods-1)
 	}
 	return t, nil
 }
 
-var rankExpression = regexp.MustCompile(`^\d{1,9}\*\d{1,9}\+\d{1,9}$`)
+var rankExpression = regexp.MustCompile(`^\d{1,9}\*[1-9]\d{0,8}\+\d{1,9}$`)
 
 // parseRank parses a number, or the expression REPLICA*PODS+INDEX that is used if the replicated job has multiple replicas.
-func parseRank(value string) (int, error) {
+// It also returns the number of pods in each replica.
+func parseRank(value string, pods int) (rank, podsPerJob int, err error) {
 	if !rankExpression.MatchString(value) {
-		return strconv.Atoi(value)
+		rank, err = strconv.Atoi(value)
+		return rank, pods, err
 	}
-	var replica, pods, index int
-	_, err := fmt.Sscanf(value, "%d*%d+%d", &replica, &pods, &index)
-	return replica*pods + index, err
+	var replica, index int
+	_, err = fmt.Sscanf(value, "%d*%d+%d", &replica, &podsPerJob, &index)
+	return replica*podsPerJob + index, podsPerJob, err
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -84,8 +83,7 @@ func (c *checker) hasOwnRecord(ctx context.Context) bool {
 		return false
 	}
 	// With hostNetwork, the pod uses the node's hostname, so also try a name derived from the rank 0 hostname.
-	derived := strings.TrimSuffix(labels[0], "0") + strconv.Itoa(c.job.rank)
-	return c.lookup(ctx, c.Hostname+"."+labels[1]) == nil || c.lookup(ctx, derived+"."+labels[1]) == nil
+	return c.lookup(ctx, c.Hostname+"."+labels[1]) == nil || c.lookup(ctx, c.job.hostname(c.job.rank)) == nil
 }
 
 func (c *checker) lookup(ctx context.Context, name string) error {

@@ -1,6 +1,7 @@
 package checks
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -37,8 +38,10 @@ type group struct {
 	// incomplete is the result to report if the checks pass but some peers did not join.
 	incomplete *report.Result
 	// peers holds the open connections. Rank 0 is connected to every other pod; other ranks are connected only to rank 0.
-	peers  []net.Conn
-	events chan event
+	peers []net.Conn
+	// addresses holds the IP address of each rank, except for rank 0.
+	addresses []string
+	events    chan event
 	// closed is a context that is canceled when the pod leaves the group. Canceling it closes all connections.
 	closed context.Context
 	close  context.CancelFunc
@@ -48,18 +51,20 @@ type messageKind string
 
 const (
 	msgHello    messageKind = "hello"    // Sent to rank 0 to join the group. Rank is the sender's pod index, and UID identifies its TrainJob.
-	msgStart    messageKind = "start"    // Sent by rank 0 when all pods have joined.
+	msgStart    messageKind = "start"    // Sent by rank 0 with the Addresses when all pods have joined.
 	msgResult   messageKind = "result"   // Sent to rank 0 with the sender's Result when its check finishes.
 	msgAbort    messageKind = "abort"    // Sent by rank 0 after a failure. Receivers cancel the check and send a result.
-	msgDecision messageKind = "decision" // Sent by rank 0 when all pods finish, with the Rank and Result of any failure.
+	msgDecision messageKind = "decision" // Sent by rank 0 when all pods finish, with the Failed ranks and the most specific Result.
 )
 
 // message is the wire format for communication between pods. It is encoded as newline-delimited JSON.
 type message struct {
-	Kind   messageKind   `json:"kind"`
-	UID    string        `json:"uid,omitempty"`
-	Rank   int           `json:"rank"`
-	Result report.Result `json:"finding"`
+	Kind      messageKind   `json:"kind"`
+	UID       string        `json:"uid,omitempty"`
+	Rank      int           `json:"rank"`
+	Result    report.Result `json:"finding"`
+	Failed    []int         `json:"failed,omitempty"`
+	Addresses []string      `json:"addresses,omitempty"`
 }
 
 // event represents a received message or, if err is not nil, a closed connection.
@@ -115,10 +120,8 @@ func (c *checker) joinGroup(ctx context.Context) (err error) {
 	case c.job.pods == 1:
 	case c.job.host == "":
 		c.group.incomplete = new(skip(reasonNoAddress, messageNoAddress))
-	case c.job.rank == 0:
-		err = c.serveGroup(waitCtx)
 	default:
-		err = c.connectToGroup(waitCtx)
+		err = c.waitForPeers(waitCtx)
 	}
 	if err != nil && waitCtx.Err() != nil && ctx.Err() == nil {
 		// Close the connections, so that the other pods do not wait for this pod.
@@ -130,6 +133,29 @@ func (c *checker) joinGroup(ctx context.Context) (err error) {
 		c.leaveGroup()
 	}
 	return err
+}
+
+// waitForPeers waits until all pods have joined. It returns an *unreachableError if that cannot happen because of one pod.
+func (c *checker) waitForPeers(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	unreachable := make(chan error)
+	go func() {
+		err := c.watchNextRank(ctx)
+		cancel()
+		unreachable <- err
+	}()
+
+	join := c.connectToGroup
+	if c.job.rank == 0 {
+		join = c.serveGroup
+	}
+	err := join(ctx)
+	cancel()
+	if watchErr := <-unreachable; err != nil {
+		return cmp.Or(watchErr, err)
+	}
+	c.nextUnreachableSince = time.Time{}
+	return nil
 }
 
 func (c *checker) peerTimeoutResult() report.Result {
@@ -170,10 +196,12 @@ func (c *checker) serveGroup(ctx context.Context) error {
 		}
 	}
 	g.size = c.job.pods
+	g.addresses = make([]string, g.size)
 	for rank := 1; rank < g.size; rank++ {
 		g.peers = append(g.peers, joined[rank])
+		g.addresses[rank], _, _ = net.SplitHostPort(joined[rank].RemoteAddr().String()) // A TCP address is always valid.
 	}
-	send(message{Kind: msgStart}, g.peers...)
+	send(message{Kind: msgStart, Addresses: g.addresses}, g.peers...)
 	return nil
 }
 
@@ -195,7 +223,8 @@ func (c *checker) connectToGroup(ctx context.Context) error {
 					return ctx.Err()
 				case e = <-g.events:
 				}
-				if e.err == nil && e.Kind == msgStart {
+				if e.Kind == msgStart && len(e.Addresses) == c.job.pods {
+					g.addresses = e.Addresses
 					g.rank, g.size, g.peers = c.job.rank, c.job.pods, []net.Conn{conn}
 					return nil
 				}
@@ -212,10 +241,13 @@ func (c *checker) connectToGroup(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// runOnGroup runs a check on every pod in the group. If the check fails on any pod, all pods return the result that is
-// the most likely root cause. The reporting pod keeps its scope, and the other pods use ScopePeer. If a pod disconnects,
-// the reason is reasonPeerLost.
-func (c *checker) runOnGroup(ctx context.Context, check func(context.Context) report.Result) report.Result {
+// errPeerLost indicates that a pod has disconnected, has not sent its result in time, or has violated the protocol.
+var errPeerLost = errors.New("lost connection to a peer pod")
+
+// runRound runs a check, and waits until all pods have finished it. It returns this pod's result and the decision of rank 0.
+// partners holds the partner of each rank, or is nil if all pods run the check together. When a pod fails, the check
+// is canceled on the pods that run it with that pod.
+func (c *checker) runRound(ctx context.Context, partners []int, check func(context.Context) report.Result) (report.Result, message, error) {
 	g := c.group
 	checkCtx, abort := context.WithCancel(ctx)
 	done := make(chan report.Result, 1)
@@ -226,74 +258,104 @@ func (c *checker) runOnGroup(ctx context.Context, check func(context.Context) re
 	// Wait for the check to release its ports and GPUs before returning.
 	defer func() { abort(); <-done }()
 
-	var localResult report.Result
-	var decision message
-	reported := map[net.Conn]bool{}
-	peerLost, running, timeout := skip(reasonPeerLost, ""), done, time.After(c.Timeout+resultGracePeriod)
-	for pending := g.size; pending > 0; {
-		var m message
+	var local report.Result
+	r := &round{group: g, partners: partners, abort: abort, reported: map[int]bool{}}
+	running := done
+	timeout := time.After(c.Timeout + resultGracePeriod)
+	for r.decision.Kind != msgDecision {
+		var err error
 		select {
-		case localResult = <-running:
-			if ctx.Err() != nil {
-				return localResult // Do not send a result on termination, because peers would treat it as a check failure.
+		case local = <-running:
+			running = nil
+			// Do not send a result on termination, because peers would treat it as a check failure.
+			if err = ctx.Err(); err == nil {
+				r.submit(local)
 			}
-			m, running = message{Kind: msgResult, Rank: g.rank, Result: localResult}, nil
 		case e := <-g.events:
-			if !slices.Contains(g.peers, e.from) {
-				e.from.Close() // The pod connected after the group was formed.
-				continue
-			}
-			if e.err != nil {
-				return peerLost
-			}
-			m = e.message
-			if g.rank == 0 {
-				// A peer may send only one result, and only for its own rank.
-				if m.Kind != msgResult || reported[e.from] {
-					return peerLost
-				}
-				m.Rank, reported[e.from] = slices.Index(g.peers, e.from)+1, true
-			}
+			err = r.handle(e)
 		case <-timeout:
-			return peerLost
+			err = errPeerLost
 		case <-ctx.Done():
-			return localResult
+			err = ctx.Err()
 		}
-		switch {
-		case m.Kind == msgAbort:
-			abort()
-		case m.Kind == msgDecision:
-			decision, pending = m, 0
-		case m.Kind == msgResult && g.rank != 0:
-			send(m, g.peers...)
-		case m.Kind == msgResult:
-			pending--
-			if rootCauseScore(m.Result) > rootCauseScore(decision.Result) {
-				decision = m
-				abort()
-				send(message{Kind: msgAbort}, g.peers...)
-			}
+		if err != nil {
+			return local, message{}, err
 		}
 	}
-	if g.rank == 0 {
-		decision.Kind = msgDecision
-		send(decision, g.peers...)
-	}
-	return g.resultForPod(decision, localResult)
+	return local, r.decision, nil
 }
 
-// resultForPod returns the result that this pod reports, given the decision of rank 0 and the pod's own result.
-func (g *group) resultForPod(decision message, localResult report.Result) report.Result {
-	res := decision.Result
-	switch {
-	case rootCauseScore(res) == 0:
-		return localResult
-	case decision.Rank != g.rank:
-		res.Scope, res.Message = report.ScopePeer, fmt.Sprintf("rank %d: %s", decision.Rank, res.Message)
-	case res.Scope == report.ScopePeer:
-		res.Scope = report.ScopeUnknown // No peer reported a more specific error.
+// round is the state of one call to runRound.
+type round struct {
+	*group
+	partners []int
+	// abort cancels the check in this pod.
+	abort context.CancelFunc
+	// reported holds the ranks whose results rank 0 has received.
+	reported map[int]bool
+	// decision has the kind msgDecision once all pods have finished.
+	decision message
+}
+
+// submit passes this pod's result to rank 0.
+func (r *round) submit(res report.Result) {
+	if r.rank == 0 {
+		r.collect(0, res)
+		return
 	}
-	return res
+	send(message{Kind: msgResult, Result: res}, r.peers...)
+}
+
+func (r *round) handle(e event) error {
+	// On rank 0, the connection identifies the sender, so that a pod can send a result only for its own rank.
+	sender := slices.Index(r.peers, e.from) + 1
+	switch {
+	case sender == 0:
+		e.from.Close() // The pod connected after the group was formed.
+	case e.err != nil:
+		return errPeerLost
+	case r.rank == 0 && e.Kind == msgResult && !r.reported[sender]:
+		r.collect(sender, e.Result)
+	case r.rank == 0:
+		return errPeerLost
+	case e.Kind == msgAbort:
+		r.abort()
+	case e.Kind == msgDecision:
+		r.decision = e.message
+	}
+	return nil
+}
+
+// collect runs on rank 0. It records the result of a rank, and broadcasts the decision after the last one.
+func (r *round) collect(rank int, res report.Result) {
+	r.reported[rank] = true
+	if rootCauseScore(res) > 0 {
+		r.abortTeamOf(rank)
+		r.decision.Failed = append(r.decision.Failed, rank)
+	}
+	if rootCauseScore(res) > rootCauseScore(r.decision.Result) {
+		r.decision.Rank = rank
+		r.decision.Result = res
+	}
+	if len(r.reported) == r.size {
+		r.decision.Kind = msgDecision
+		send(r.decision, r.peers...)
+	}
+}
+
+// abortTeamOf cancels the check on the pods that would otherwise wait for a failed rank.
+func (r *round) abortTeamOf(rank int) {
+	switch {
+	case r.partners == nil:
+		if len(r.decision.Failed) == 0 {
+			r.abort()
+			send(message{Kind: msgAbort}, r.peers...)
+		}
+	case r.partners[rank] == 0:
+		r.abort()
+	case r.partners[rank] != noPartner:
+		send(message{Kind: msgAbort}, r.peers[r.partners[rank]-1])
+	}
 }
 
 // rootCauseScore scores a result by how likely it is to be the root cause. It returns 0 for passed or skipped checks.

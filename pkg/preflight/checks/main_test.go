@@ -123,7 +123,7 @@ var (
 	usedPorts atomic.Int64
 )
 
-// freePorts returns the first of three consecutive free ports. The ports are below the ephemeral range to
+// freePorts returns the first of four consecutive free ports. The ports are below the ephemeral range to
 // avoid conflicts with outgoing connections.
 func freePorts(t *testing.T) int {
 	t.Helper()
@@ -135,7 +135,7 @@ func freePorts(t *testing.T) int {
 		return err == nil
 	}
 	for {
-		if port := firstPort + int(usedPorts.Add(3)); !slices.ContainsFunc([]int{port, port + 1, port + 2}, inUse) {
+		if port := firstPort + int(usedPorts.Add(4)); !slices.ContainsFunc([]int{port, port + 1, port + 2, port + 3}, inUse) {
 			return port
 		}
 	}

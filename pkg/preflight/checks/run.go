@@ -55,6 +55,10 @@ type checker struct {
 	torch *torchInstallation
 	// group is nil until the pod has joined the peer group.
 	group *group
+	// nextUnreachableSince is when the next rank stopped responding to probes, or zero if it responds.
+	nextUnreachableSince time.Time
+	// retrying is true if the current check has failed before.
+	retrying bool
 }
 
 func newChecker(config Config) (*checker, error) {
@@ -77,7 +81,11 @@ func Run(ctx context.Context, config Config) (report.Report, error) {
 	if err != nil {
 		return report.Report{}, err
 	}
-	defer c.leaveGroup()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if c.job.pods > minFailedPartners {
+		c.serveProbes(ctx)
+	}
 	var results []report.Check
 	for len(results) < len(allChecks) {
 		result := c.runCheck(ctx, allChecks[len(results)], report.New(results).Outcome.WorseThan(report.Warning))
@@ -94,6 +102,7 @@ func Run(ctx context.Context, config Config) (report.Report, error) {
 	if ctx.Err() != nil {
 		r.ExitCode, r.Outcome, r.Scope, r.Hint = report.ExitSignal, report.Skipped, "", ""
 		r.Reason, r.Message = report.ReasonTerminated, "preflight was terminated by a signal"
+		r.FaultyRanks = nil
 	}
 	r.Rank, r.NumNodes = &c.job.rank, c.job.pods
 	return r, nil
@@ -150,6 +159,7 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 func (c *checker) runWithRetries(ctx context.Context, check check) (last, previous report.Result, attempts int) {
 	var waited time.Duration
 	for delay := c.RetryDelay; ctx.Err() == nil; delay *= 2 {
+		c.retrying = attempts > 0
 		attempts++
 		previous, last = last, check.run(c, ctx)
 		if last.Outcome != report.Retryable || attempts > check.retries || waited >= c.Timeout || ctx.Err() != nil {

@@ -15,6 +15,12 @@ import (
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
+// These commands for fakePython simulate a failed all-reduce.
+const (
+	hang  = "exec sleep 600"
+	crash = "echo 'RuntimeError: boom' >&2; exit 1"
+)
+
 // fakePython returns a shell script that simulates a Python interpreter with PyTorch installed. cuda is a Python
 // expression for the CUDA version. When invoked for the all-reduce, the script runs the given commands and reports success.
 func fakePython(t *testing.T, cuda, commands string) string {
@@ -152,31 +158,6 @@ func TestUntrustedPeer(t *testing.T) {
 
 func TestGroup(t *testing.T) {
 	t.Parallel()
-	const hang, crash = "exec sleep 600", "echo 'RuntimeError: boom' >&2; exit 1"
-	t.Run("all pods retry once and one pod reports the root cause", func(t *testing.T) {
-		t.Parallel()
-		port := freePorts(t)
-		var pods []func() report.Report
-		for rank, commands := range []string{hang, crash, "echo 'RuntimeError: Connection reset by peer' >&2; exit 1", ""} {
-			pods = append(pods, startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "4", rank), commands)))
-		}
-		// Rank 1 either fails or is aborted because rank 2 failed first. In both cases, exactly one pod must be reported
-		// as the cause.
-		causes := 0
-		for _, wait := range pods {
-			r := wait()
-			expectExitCode(t, r, report.ExitReschedule, report.Reschedule)
-			if got := getCheck(r, "nccl"); got.Attempts != 2 || got.Reason != "AllReduceFailed" || got.Scope == report.ScopeNode {
-				t.Errorf("got %+v, want 2 failed attempts and a scope other than Node", got)
-			}
-			if r.Scope != report.ScopePeer {
-				causes++
-			}
-		}
-		if causes != 1 {
-			t.Errorf("got %d pods with a scope other than Peer, want 1", causes)
-		}
-	})
 	t.Run("a retry can succeed", func(t *testing.T) {
 		t.Parallel()
 		port, marker := freePorts(t), t.TempDir()+"/failed"
@@ -192,9 +173,9 @@ func TestGroup(t *testing.T) {
 		port := freePorts(t)
 		first := startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "2", 0), `[ "$1" != -m ] || `+hang))
 		second := startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "2", 1), `[ "$1" != -m ] || { `+crash+`; }`))
-		expectResult(t, getCheck(first(), "torchrun"), report.Reschedule, report.ScopePeer, "TorchrunFailed")
-		expectMessage(t, getCheck(first(), "torchrun"), "rank 1: RuntimeError: boom")
-		expectResult(t, getCheck(second(), "torchrun"), report.Reschedule, report.ScopeUnknown, "TorchrunFailed")
+		expectResult(t, getCheck(first(), "torchrun"), report.Reschedule, report.ScopeGroup, "TorchrunFailed")
+		expectMessage(t, getCheck(first(), "torchrun"), "RuntimeError: boom")
+		expectResult(t, getCheck(second(), "torchrun"), report.Reschedule, report.ScopeGroup, "TorchrunFailed")
 		if n := getCheck(second(), "torchrun").Attempts; n != 1 {
 			t.Errorf("got %d attempts, want 1", n)
 		}
@@ -228,7 +209,7 @@ func TestGroup(t *testing.T) {
 		t.Parallel()
 		config := newConfig(t, nil, append(jobEnv(freePorts(t), "2", 1), "PET_MASTER_ADDR="+unreachableHost)...)
 		config.Timeout = time.Millisecond
-		expectResult(t, runCheck(t, "nccl", config), report.Reschedule, report.ScopeUnknown, "PeerUnreachable")
+		expectResult(t, runCheck(t, "nccl", config), report.Reschedule, report.ScopeGroup, "PeerUnreachable")
 	})
 	t.Run("connections with invalid messages are ignored", func(t *testing.T) {
 		t.Parallel()

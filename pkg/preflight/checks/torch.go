@@ -57,14 +57,14 @@ func (c *checker) findTorch(ctx context.Context) torchInstallation {
 
 // nccl runs an all-reduce across all pods, with one process per GPU. It does not use torchrun, which is checked separately.
 func (c *checker) nccl(ctx context.Context) report.Result {
-	return c.runDistributed(ctx, func(ctx context.Context, host, port string) report.Result {
+	return c.runJointly(ctx, func(ctx context.Context, t team) report.Result {
 		size := defaultBufferBytes
 		if c.MinBusBandwidth > 0 {
 			size = bandwidthBufferBytes
 		}
-		result, res := c.allReduce(ctx, "AllReduce", []string{c.torch.python},
-			"--bytes", strconv.Itoa(size), "--host", host, "--port", port,
-			"--pods", strconv.Itoa(c.group.size), "--pod", strconv.Itoa(c.group.rank))
+		result, res := c.allReduce(ctx, t, "AllReduce", []string{c.torch.python},
+			"--bytes", strconv.Itoa(size), "--host", t.host, "--port", strconv.Itoa(c.job.port+torchPortOffset),
+			"--pods", strconv.Itoa(t.size), "--pod", strconv.Itoa(t.rank))
 		// No data is transferred if there is only one process.
 		if res.Status != report.StatusPass || c.MinBusBandwidth == 0 || result.Processes == 1 {
 			return res
@@ -87,7 +87,7 @@ func busBandwidth(bytes, processes int, seconds float64) float64 {
 
 // torchrun launches the configured number of processes in each pod and runs a small all-reduce.
 func (c *checker) torchrun(ctx context.Context) report.Result {
-	return c.runDistributed(ctx, func(ctx context.Context, host, port string) report.Result {
+	return c.runJointly(ctx, func(ctx context.Context, t team) report.Result {
 		command := []string{"torchrun"}
 		if c.lookPath("torchrun") == "" {
 			command = []string{c.torch.python, "-m", "torch.distributed.run"}
@@ -97,39 +97,11 @@ func (c *checker) torchrun(ctx context.Context) report.Result {
 			processes = strconv.Itoa(min(n, maxTorchrunProcesses))
 		}
 		// PyTorch 1 accepts these flags only with underscores.
-		command = append(command, "--nnodes", strconv.Itoa(c.group.size), "--node_rank", strconv.Itoa(c.group.rank),
-			"--nproc_per_node", processes, "--master_addr", host, "--master_port", port)
-		_, res := c.allReduce(ctx, "Torchrun", command, "--bytes", strconv.Itoa(defaultBufferBytes))
+		command = append(command, "--nnodes", strconv.Itoa(t.size), "--node_rank", strconv.Itoa(t.rank),
+			"--nproc_per_node", processes, "--master_addr", t.host, "--master_port", strconv.Itoa(c.job.port+torchPortOffset))
+		_, res := c.allReduce(ctx, t, "Torchrun", command, "--bytes", strconv.Itoa(defaultBufferBytes))
 		return res
 	})
-}
-
-// runDistributed waits for the peer pods and runs check in all of them. host and port are the PyTorch rendezvous endpoint.
-// It acts as a barrier even if PyTorch is not installed, so that training starts only after all pods pass their local checks.
-func (c *checker) runDistributed(ctx context.Context, check func(ctx context.Context, host, port string) report.Result) report.Result {
-	if err := c.joinGroup(ctx); err != nil {
-		return fail(report.Retryable, report.ScopeUnknown, "PeerUnreachable", "failed to rendezvous with peer pods through rank 0: "+err.Error(),
-			"check NetworkPolicies and the network connectivity to the rank 0 pod")
-	}
-	incomplete := c.group.incomplete
-	if c.findTorch(ctx).python == "" {
-		if incomplete != nil && incomplete.Status == report.StatusWarn {
-			return *incomplete
-		}
-		return skip("NoPyTorch", "the image does not contain PyTorch")
-	}
-	host := c.job.host
-	if c.group.size == 1 {
-		host = "127.0.0.1"
-	}
-	res := c.runOnGroup(ctx, func(ctx context.Context) report.Result {
-		return check(ctx, host, strconv.Itoa(c.job.port+torchPortOffset))
-	})
-	if res.Status == report.StatusPass && incomplete != nil {
-		res = *incomplete
-		res.Message += "; the check passed locally, without peer pods"
-	}
-	return res
 }
 
 // allReduceResult is the output of allreduce.py.
@@ -141,7 +113,9 @@ type allReduceResult struct {
 }
 
 // allReduce runs allreduce.py with the given launcher. reasonPrefix is prepended to the reason for unrecognized errors.
-func (c *checker) allReduce(ctx context.Context, reasonPrefix string, launcher []string, args ...string) (allReduceResult, report.Result) {
+func (c *checker) allReduce(
+	ctx context.Context, t team, reasonPrefix string, launcher []string, args ...string,
+) (allReduceResult, report.Result) {
 	var result allReduceResult
 	dir, err := os.MkdirTemp(c.Getenv("TMPDIR"), "preflight-")
 	if err != nil {
@@ -170,7 +144,7 @@ func (c *checker) allReduce(ctx context.Context, reasonPrefix string, launcher [
 	cmdResult := c.runTool(ctx, append(environ, "TMPDIR="+dir), launcher[0], args...)
 	if data, err := os.ReadFile(resultFile); cmdResult.exitCode == 0 && err == nil && json.Unmarshal(data, &result) == nil {
 		return result, pass(fmt.Sprintf("all-reduce over %s succeeded with %d processes in %d pods",
-			result.Backend, result.Processes, c.group.size))
+			result.Backend, result.Processes, t.size))
 	}
 	output := cmdResult.stdout + cmdResult.stderr
 	c.Logf("%s output:\n%s", launcher[0], output[max(len(output)-16<<10, 0):])

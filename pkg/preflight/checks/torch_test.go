@@ -104,12 +104,12 @@ if any(arg.endswith("allreduce.py") for arg in sys.argv[:1]):
 		config.MinBusBandwidth = 0.001
 		expectMessage(t, runCheck(t, "nccl", config), "2 processes in 1 pods, bus bandwidth")
 	})
-	t.Run("identifies the pod with an invalid network interface", func(t *testing.T) {
+	t.Run("reports an invalid network interface on both pods", func(t *testing.T) {
 		port := freePorts(t)
 		first := startChecks(t.Context(), t, pod(t, jobEnv(port, "2", 0)))
 		second := startChecks(t.Context(), t, pod(t, jobEnv(port, "2", 1), "GLOO_SOCKET_IFNAME=nope"))
-		expectResult(t, getCheck(first(), "nccl"), report.Reschedule, report.ScopePeer, "AllReduceFailed")
-		expectResult(t, getCheck(second(), "nccl"), report.Reschedule, report.ScopeUnknown, "AllReduceFailed")
+		expectResult(t, getCheck(first(), "nccl"), report.Reschedule, report.ScopeGroup, "AllReduceFailed")
+		expectResult(t, getCheck(second(), "nccl"), report.Reschedule, report.ScopeGroup, "AllReduceFailed")
 		expectMessage(t, getCheck(first(), "nccl"), "nope")
 		t.Log("\n" + first().Text())
 	})

@@ -79,12 +79,14 @@ func (o Outcome) Action() Action {
 type Scope string
 
 const (
-	// ScopeNode indicates a fault on the Kubernetes node. It is the only scope that makes the controller exclude the node.
+	// ScopeNode indicates a fault on the Kubernetes node, which the controller then excludes.
 	ScopeNode Scope = "Node"
 	// ScopeJob indicates that the TrainJob, its runtime or its image is misconfigured.
 	ScopeJob Scope = "Job"
 	// ScopePeer indicates that the problem was reported by another pod in the same TrainJob.
 	ScopePeer Scope = "Peer"
+	// ScopeGroup indicates that a check across several pods failed, and that no pod was identified as the cause.
+	ScopeGroup Scope = "Group"
 	// ScopeCluster indicates a failure in shared infrastructure, such as DNS or a file server.
 	ScopeCluster Scope = "Cluster"
 	// ScopeUnknown indicates that the check failed in this pod, but the node may be healthy.
@@ -101,17 +103,22 @@ const (
 	ReasonTerminated          = "Terminated"
 )
 
+// MaxFaultyRanks is the maximum length of FaultyRanks.
+const MaxFaultyRanks = 16
+
 // Result is the result of a check.
 type Result struct {
 	Status Status `json:"status" jsonschema:"enum=Pass,enum=Warn,enum=Fail,enum=Error,enum=Skipped"`
 	// Outcome describes how this check affects the TrainJob.
 	Outcome Outcome `json:"outcome" jsonschema:"enum=Skipped,enum=Pass,enum=Warning,enum=Reschedule,enum=Fatal"`
-	Scope   Scope   `json:"scope,omitempty" jsonschema:"enum=Node,enum=Job,enum=Peer,enum=Cluster,enum=Unknown"`
+	Scope   Scope   `json:"scope,omitempty" jsonschema:"enum=Node,enum=Job,enum=Peer,enum=Group,enum=Cluster,enum=Unknown"`
 	// Reason is a stable CamelCase identifier that is valid as a condition reason.
 	Reason  string `json:"reason" jsonschema:"pattern=^[A-Z][A-Za-z0-9]*$,maxLength=128"`
 	Message string `json:"message,omitempty"`
 	// Hint suggests how to fix the problem.
 	Hint string `json:"hint,omitempty"`
+	// FaultyRanks lists the ranks whose nodes the check showed to be faulty. Their own pods may be unable to report it.
+	FaultyRanks []int `json:"faultyRanks,omitempty" jsonschema:"maxItems=16"`
 }
 
 // Check holds the name, result and execution details of a preflight check.
@@ -128,12 +135,14 @@ type Report struct {
 	APIVersion string `json:"apiVersion" jsonschema:"enum=preflight.trainer.kubeflow.org/v1alpha1"`
 	Kind       string `json:"kind" jsonschema:"enum=PreflightReport"`
 	ExitCode   int    `json:"exitCode" jsonschema:"enum=0,enum=21,enum=30,enum=143"`
-	// Outcome is the most severe outcome across all checks. Scope, Reason, Message and Hint are copied from the same check.
+	// Outcome is the most severe outcome across all checks. The fields up to FaultyRanks are copied from the same check.
 	Outcome Outcome `json:"outcome" jsonschema:"enum=Skipped,enum=Pass,enum=Warning,enum=Reschedule,enum=Fatal"`
-	Scope   Scope   `json:"scope,omitempty" jsonschema:"enum=Node,enum=Job,enum=Peer,enum=Cluster,enum=Unknown"`
+	Scope   Scope   `json:"scope,omitempty" jsonschema:"enum=Node,enum=Job,enum=Peer,enum=Group,enum=Cluster,enum=Unknown"`
 	Reason  string  `json:"reason" jsonschema:"pattern=^[A-Z][A-Za-z0-9]*$,maxLength=128"`
 	Message string  `json:"message"`
 	Hint    string  `json:"hint,omitempty"`
+	// FaultyRanks lists the ranks whose nodes the controller excludes.
+	FaultyRanks []int `json:"faultyRanks,omitempty" jsonschema:"maxItems=16"`
 	// StartTime is when the run started, in RFC 3339 format and UTC.
 	StartTime  string `json:"startTime" jsonschema:"format=date-time"`
 	DurationMS int64  `json:"durationMs" jsonschema:"minimum=0"`

@@ -28,26 +28,28 @@ func New(checks []Check) Report {
 		message = append(message, "skipped: "+strings.Join(skipped, ", "))
 	}
 	return Report{
-		APIVersion: APIVersion,
-		Kind:       Kind,
-		ExitCode:   map[Outcome]int{Reschedule: ExitReschedule, Fatal: ExitStop}[worst.Outcome],
-		Outcome:    worst.Outcome,
-		Scope:      worst.Scope,
-		Reason:     worst.Reason,
-		Message:    strings.Join(message, "; "),
-		Hint:       worst.Hint,
-		Checks:     checks,
+		APIVersion:  APIVersion,
+		Kind:        Kind,
+		ExitCode:    map[Outcome]int{Reschedule: ExitReschedule, Fatal: ExitStop}[worst.Outcome],
+		Outcome:     worst.Outcome,
+		Scope:       worst.Scope,
+		Reason:      worst.Reason,
+		Message:     strings.Join(message, "; "),
+		Hint:        worst.Hint,
+		FaultyRanks: worst.FaultyRanks,
+		Checks:      checks,
 	}
 }
 
 // Compact encodes the report as JSON of at most limit bytes, for use as a termination message. It omits the
-// message, hint and duration of each check, and truncates the top-level message as needed. It returns
+// message, hint, faulty ranks and duration of each check, and truncates the top-level message as needed. It returns
 // an error if the result still exceeds the limit.
 func (r Report) Compact(limit int) ([]byte, error) {
 	r.Checks = slices.Clone(r.Checks)
 	for i := range r.Checks {
 		check := &r.Checks[i]
 		check.Message, check.Hint, check.DurationMS = "", "", 0
+		check.FaultyRanks = nil
 	}
 	for size := limit; size > len("..."); size = size * 3 / 4 {
 		r.Message = Truncate(r.Message, size, "...")

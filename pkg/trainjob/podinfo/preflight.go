@@ -44,6 +44,10 @@ type Report struct {
 	PeerFailed bool
 	// NodeFault is true if a check failed because of a problem with the Kubernetes node.
 	NodeFault bool
+	// GroupFailed is true if a check across several pods failed, and no pod was identified as the cause.
+	GroupFailed bool
+	// FaultyRanks lists the ranks of the same attempt whose nodes the checks showed to be faulty.
+	FaultyRanks []int
 }
 
 // preflightReport parses the preflight container's termination message. It returns nil if the container has not
@@ -96,6 +100,8 @@ func (r *Report) copyResult(parsed *report.Report) {
 	switch {
 	case r.Outcome != report.Pass:
 		r.PeerFailed = parsed.Scope == report.ScopePeer
+		r.GroupFailed = parsed.Scope == report.ScopeGroup
+		r.FaultyRanks = slices.Clone(parsed.FaultyRanks[:min(len(parsed.FaultyRanks), report.MaxFaultyRanks)])
 		// A node fault can also make another check fail with a more severe outcome.
 		r.NodeFault = parsed.Scope == report.ScopeNode || slices.ContainsFunc(parsed.Checks, func(check report.Check) bool {
 			return check.Scope == report.ScopeNode && check.Outcome.WorseThan(report.Warning)
@@ -170,7 +176,9 @@ func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *tr
 		Time:    metav1.NewTime(worst.Time).Rfc3339Copy(),
 	}
 	for _, pod := range pods {
-		if p := pod.Preflight; p.Outcome == worst.Outcome && p.Outcome.WorseThan(report.Pass) && !p.PeerFailed && p.Node != "" {
+		p := pod.Preflight
+		ownProblem := p.Outcome.WorseThan(report.Pass) && !p.PeerFailed && !p.GroupFailed
+		if ownProblem && p.Outcome == worst.Outcome && p.Node != "" {
 			status.Nodes = append(status.Nodes, p.Node)
 		}
 	}

@@ -38,12 +38,36 @@ func (a *attempt) collectFailures() {
 	for _, pod := range slices.Concat(a.Children.Pods, a.Children.FailedPods) {
 		if pod.Failure != nil && pod.JobSetUID == a.JobSet.UID && !expected(pod) {
 			failures = append(failures, pod.Identify(*pod.Failure))
+			failures = append(failures, a.faultsReportedBy(pod)...)
 		}
 	}
 	failures = filter(failures, a.stillAffectsTrainJob)
 	a.recordReplacements(failures)
 	a.failures = a.withoutDeletionsAfterFailure(filter(failures, a.stillAffectsTrainJob))
 	slices.SortStableFunc(a.failures, a.compareFailures)
+}
+
+// faultsReportedBy returns a node fault for each pod that the preflight checks of a failed pod showed to be faulty. Such a pod
+// may be unable to report the fault itself. The report only selects a rank, so it cannot name a node outside the TrainJob.
+func (a *attempt) faultsReportedBy(witness *podinfo.Pod) []*trainer.Failure {
+	r := witness.Preflight
+	if r == nil || len(r.FaultyRanks) == 0 || !r.PeerFailed {
+		return nil
+	}
+	var faults []*trainer.Failure
+	for _, pod := range a.pods {
+		isPeer := pod.ReplicatedJob == witness.ReplicatedJob && pod.Attempt == witness.Attempt
+		if isPeer && pod.Node != "" && slices.Contains(r.FaultyRanks, int(pod.Rank)) {
+			faults = append(faults, pod.Identify(trainer.Failure{
+				Category:  trainer.CategoryNodeFault,
+				Reason:    r.Reason,
+				Message:   r.Message,
+				Container: trainer.ContainerPreflight,
+				Time:      witness.Failure.Time,
+			}))
+		}
+	}
+	return faults
 }
 
 func (a *attempt) stillAffectsTrainJob(f *trainer.Failure) bool {

@@ -388,6 +388,13 @@ func TestPolicy(t *testing.T) {
 		state := pod.Status.InitContainerStatuses[0].State.Terminated
 		state.Reason, state.Message = "StartError", "nvidia-container-cli: initialization error"
 	}
+	blames := func(rank string) builders.PodOption {
+		return func(pod *corev1.Pod) {
+			preflightExit(21, "Peer")(pod)
+			state := pod.Status.InitContainerStatuses[0].State.Terminated
+			state.Message = `{"faultyRanks":[` + rank + `],` + state.Message[1:]
+		}
+	}
 	avoiding := history(trainer.RecoveryStatus{ExcludedNodes: []trainer.ExcludedNode{{Name: "n"}}})
 	unschedulable := pod("p1", builders.MarkUnschedulable("no nodes"))
 	runCases(t, map[string]testCase{
@@ -420,6 +427,10 @@ func TestPolicy(t *testing.T) {
 		},
 		"preflight finds it on every node": {
 			now: 9, opts: failure(pod("p1", preflightExit(21, "Node")), pod("p0", preflightExit(21, "Node"))), want: "Restart Preflight/CheckFailed p0",
+		},
+		"preflight blames another rank": {now: 9, opts: failure(pod("p0", blames("1")), pod("p1")), want: "Restart NodeFault/CheckFailed p1"},
+		"preflight blames a rank that does not exist": {
+			now: 9, opts: failure(neverReady, pod("p0", blames("7")), pod("p1")), want: "Restart Preflight/PeerFailed p0",
 		},
 		"the sixteenth node fault": {
 			now: 9, opts: failure(history(trainer.RecoveryStatus{NodeFaults: 15}), pod("p1", rejected)), want: "Restart NodeFault/UnexpectedAdmissionError p1",

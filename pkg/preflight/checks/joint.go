@@ -1,0 +1,156 @@
+package checks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/trainjob/controller/pkg/preflight/report"
+)
+
+const (
+	reasonPeerUnreachable = "PeerUnreachable"
+	hintFaultyPod         = "check the network adapters, GPUs and kernel log of that rank's node"
+)
+
+// team describes the pods that run a joint check together: the whole group, or a pair.
+type team struct {
+	// host is the address of the team's rank 0, which hosts the PyTorch rendezvous.
+	host string
+	// rank is the position of this pod in the team.
+	rank int
+	size int
+}
+
+// jointCheck runs this pod's part of a check.
+type jointCheck func(context.Context, team) report.Result
+
+// runJointly waits for the other pods and runs check in all of them. It acts as a barrier even if PyTorch is not
+// installed, so that training starts only after all pods pass their local checks.
+func (c *checker) runJointly(ctx context.Context, check jointCheck) report.Result {
+	err := c.joinGroup(ctx)
+	if unreachable, ok := errors.AsType[*unreachableError](err); ok {
+		return c.blame([]int{unreachable.rank}, reasonPeerUnreachable, err.Error())
+	}
+	if err != nil {
+		return fail(report.Retryable, report.ScopeGroup, reasonPeerUnreachable,
+			"failed to rendezvous with peer pods through rank 0: "+err.Error(),
+			"check NetworkPolicies and the network connectivity to the rank 0 pod")
+	}
+
+	incomplete := c.group.incomplete
+	if c.findTorch(ctx).python == "" {
+		if incomplete != nil && incomplete.Status == report.StatusWarn {
+			return *incomplete
+		}
+		return skip("NoPyTorch", "the image does not contain PyTorch")
+	}
+	if c.group.size > 1 {
+		return c.runOnGroup(ctx, check)
+	}
+
+	res := check(ctx, team{host: "127.0.0.1", size: 1})
+	if res.Scope == report.ScopePeer {
+		res.Scope = report.ScopeUnknown // The peer is another process in this pod.
+	}
+	if res.Status == report.StatusPass && incomplete != nil {
+		res = *incomplete
+		res.Message += "; the check passed locally, without peer pods"
+	}
+	return res
+}
+
+// runOnGroup runs a check on every pod in the group. If it fails on any pod, all pods return the same failure. The
+// pod that reports an error first is not necessarily its cause, so a pod is blamed only on evidence.
+func (c *checker) runOnGroup(ctx context.Context, check jointCheck) report.Result {
+	g := c.group
+	local, decision, err := c.runRound(ctx, nil, func(ctx context.Context) report.Result {
+		return check(ctx, team{host: c.job.host, rank: g.rank, size: g.size})
+	})
+	res := decision.Result
+	switch {
+	case err != nil:
+		return skip(reasonPeerLost, "")
+	case len(decision.Failed) == 0:
+		return local
+	case res.Scope == report.ScopeNode:
+		return c.blame([]int{decision.Rank}, res.Reason, fmt.Sprintf("rank %d: %s", decision.Rank, res.Message))
+	case res.Outcome != report.Retryable && decision.Rank == g.rank:
+		return res
+	case res.Outcome != report.Retryable:
+		res.Scope = report.ScopePeer
+		res.Message = fmt.Sprintf("rank %d: %s", decision.Rank, res.Message)
+		return res
+	}
+
+	faulty, err := c.findFaultyRanks(ctx, check)
+	switch {
+	case err != nil:
+		return skip(reasonPeerLost, "")
+	case len(faulty) == 1:
+		return c.blame(faulty, res.Reason, fmt.Sprintf("rank %d failed with partners that work with each other: %s", faulty[0], res.Message))
+	case len(faulty) > 1:
+		return c.blame(faulty, res.Reason, fmt.Sprintf("ranks %v failed with partners that work with each other: %s", faulty, res.Message))
+	}
+	res.Scope = report.ScopeGroup
+	res.Message = "no faulty node was identified: " + res.Message
+	return res
+}
+
+// blame returns the result for a fault in the nodes of the given ranks.
+func (c *checker) blame(ranks []int, reason, message string) report.Result {
+	res := fail(report.Reschedule, report.ScopePeer, reason, message, hintFaultyPod)
+	res.FaultyRanks = ranks
+	if slices.Contains(ranks, c.job.rank) {
+		res.Scope = report.ScopeNode
+	}
+	return res
+}
+
+// findFaultyRanks repeats a failed check in pairs, and returns the ranks that it shows to be faulty. It does nothing for a
+// retry, because each round can take as long as Timeout.
+func (c *checker) findFaultyRanks(ctx context.Context, check jointCheck) ([]int, error) {
+	g := c.group
+	if g.size <= minFailedPartners || c.retrying {
+		return nil, nil
+	}
+	search := newPairSearch(g.size)
+	for range maxPairRounds {
+		partners := search.nextRound()
+		if partners == nil {
+			break
+		}
+		_, decision, err := c.runRound(ctx, partners, func(ctx context.Context) report.Result {
+			return c.runInPair(ctx, partners[g.rank], check)
+		})
+		if err != nil {
+			return nil, err
+		}
+		search.record(partners, decision.Failed)
+	}
+	faulty := search.faultyRanks()
+	return faulty[:min(len(faulty), report.MaxFaultyRanks)], nil
+}
+
+// runInPair runs a check with one other rank.
+func (c *checker) runInPair(ctx context.Context, partner int, check jointCheck) report.Result {
+	if partner == noPartner {
+		return skip("NoPartner", "")
+	}
+	g := c.group
+	address := func(rank int) string { return cmp.Or(g.addresses[rank], c.job.host) }
+	pair := team{host: address(min(g.rank, partner)), size: 2}
+	if g.rank > partner {
+		pair.rank = 1
+	}
+
+	// PyTorch connects two processes in one direction only, which can hide a pod that accepts no connections.
+	res := fail(report.Retryable, report.ScopeGroup, reasonPeerUnreachable, "the partner does not respond", "")
+	if !c.isUnreachable(ctx, address(partner), partner) {
+		res = check(ctx, pair)
+	}
+	c.Logf("repeated the check with only rank %d: %s: %s", partner, res.Status, res.Message)
+	return res
+}

@@ -1,0 +1,104 @@
+package checks
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/trainjob/controller/pkg/preflight/report"
+)
+
+// searchPairs returns the faulty ranks and the number of rounds, given a function that reports whether a pair fails.
+func searchPairs(size int, fails func(a, b int) bool) (faulty []int, rounds int) {
+	search := newPairSearch(size)
+	for partners := search.nextRound(); partners != nil && rounds < maxPairRounds; partners = search.nextRound() {
+		var failed []int
+		for rank, partner := range partners {
+			if partner > rank && fails(rank, partner) {
+				failed = append(failed, rank)
+			}
+		}
+		search.record(partners, failed)
+		rounds++
+	}
+	return search.faultyRanks(), rounds
+}
+
+func TestPairSearch(t *testing.T) {
+	for size := 3; size <= 9; size++ {
+		for x := range size {
+			if got, rounds := searchPairs(size, func(a, b int) bool { return a == x || b == x }); !slices.Equal(got, []int{x}) {
+				t.Errorf("rank %d of %d is faulty: got %v after %d rounds", x, size, got, rounds)
+			}
+			for y := range x {
+				if got, _ := searchPairs(size, func(a, b int) bool { return a == y && b == x }); got != nil {
+					t.Errorf("the link between ranks %d and %d of %d is faulty: got %v, want none", y, x, size, got)
+				}
+				isFaulty := func(rank int) bool { return rank == x || rank == y }
+				got, _ := searchPairs(size, func(a, b int) bool { return isFaulty(a) || isFaulty(b) })
+				if slices.ContainsFunc(got, func(rank int) bool { return !isFaulty(rank) }) {
+					t.Errorf("ranks %d and %d of %d are faulty: got %v", y, x, size, got)
+				}
+			}
+		}
+		if got, _ := searchPairs(size, func(int, int) bool { return true }); got != nil {
+			t.Errorf("all %d ranks fail: got %v, want none", size, got)
+		}
+	}
+}
+
+func TestFaultyRank(t *testing.T) {
+	t.Parallel()
+	const (
+		// reset fails an all-reduce of four pods with the error that the peers of a faulty pod get.
+		reset = `case "$*" in *"--pods 4"*) echo 'RuntimeError: Connection reset by peer' >&2; exit 1 ;; esac`
+		ecc   = "echo 'RuntimeError: CUDA error: uncorrectable ECC error encountered' >&2; exit 1"
+		slow  = `while [ "$1" != --result ]; do shift; done; echo '{"processes": 2, "seconds": 100}' >"$2"; exit`
+	)
+	for name, tc := range map[string]struct {
+		commands []string
+		reason   string
+		faulty   []int
+	}{
+		"rank 0 fails":               {commands: []string{crash, reset, reset, reset}, reason: "AllReduceFailed", faulty: []int{0}},
+		"the last of three is slow":  {commands: []string{"", "", slow}, reason: "AllReduceSlow", faulty: []int{2}},
+		"a hardware error":           {commands: []string{hang, ecc}, reason: "GPUHardwareError", faulty: []int{1}},
+		"one of two fails":           {commands: []string{hang, crash}, reason: "AllReduceFailed"},
+		"all ranks have the error":   {commands: []string{crash, crash, crash, crash}, reason: "AllReduceFailed"},
+		"only the whole group fails": {commands: []string{reset, reset, reset, reset}, reason: "AllReduceFailed"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			port := freePorts(t)
+			var pods []func() report.Report
+			for rank, commands := range tc.commands {
+				config := newPodConfig(t, jobEnv(port, fmt.Sprint(len(tc.commands)), rank), commands)
+				config.MinBusBandwidth = 0.1
+				pods = append(pods, startChecks(t.Context(), t, config))
+			}
+			for rank, wait := range pods {
+				scope, attempts := report.ScopePeer, 1
+				if slices.Contains(tc.faulty, rank) {
+					scope = report.ScopeNode
+				} else if tc.faulty == nil {
+					scope, attempts = report.ScopeGroup, 2
+				}
+				r := wait()
+				got := getCheck(r, "nccl")
+				expectResult(t, got, report.Reschedule, scope, tc.reason)
+				if !slices.Equal(r.FaultyRanks, tc.faulty) || got.Attempts != attempts {
+					t.Errorf("rank %d: got faulty ranks %v after %d attempts, want %v after %d", rank, r.FaultyRanks, got.Attempts, tc.faulty, attempts)
+				}
+			}
+		})
+	}
+}
+
+func TestHostname(t *testing.T) {
+	for rank, want := range map[string]string{"1": "a-0-0-node-0-5.a-0-0", "0*2+1": "a-0-0-node-2-1.a-0-0"} {
+		config := Config{Environ: []string{"PET_NNODES=6", "PET_NODE_RANK=" + rank, "PET_MASTER_ADDR=a-0-0-node-0-0.a-0-0"}}
+		if job, err := config.topology(); err != nil || job.hostname(5) != want {
+			t.Errorf("%s: got hostname %q and error %v, want %q", rank, job.hostname(5), err, want)
+		}
+	}
+}

@@ -1,0 +1,153 @@
+package checks
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strconv"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// A pod that the others cannot reach cannot join the group, and cannot tell whether it or the network is at fault. So while
+// the pods wait for each other, each one probes the next rank, and asks other pods to confirm if that rank does not respond.
+
+// maxWitnesses is the number of pods that are asked to confirm that a rank is unreachable.
+const maxWitnesses = 8
+
+// probeRequest asks a pod whether it can reach a rank. A pod can always reach itself.
+type probeRequest struct {
+	UID  string `json:"uid"`
+	Rank int    `json:"rank"`
+}
+
+type probeResponse struct {
+	Unreachable bool `json:"unreachable"`
+}
+
+// unreachableError indicates that a majority of the pods cannot reach a rank.
+type unreachableError struct {
+	rank, witnesses int
+}
+
+func (e *unreachableError) Error() string {
+	return fmt.Sprintf("rank %d does not respond to %d other pods that can reach each other", e.rank, e.witnesses)
+}
+
+// serveProbes responds to the probes of other pods until ctx is done.
+func (c *checker) serveProbes(ctx context.Context) {
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", ":"+strconv.Itoa(c.job.port+probePortOffset))
+	if err != nil {
+		c.Logf("cannot respond to the probes of other pods: %v", err)
+		return
+	}
+	context.AfterFunc(ctx, func() { listener.Close() })
+	respond := func(conn net.Conn) {
+		defer conn.Close()
+		defer time.AfterFunc(2*requestTimeout, func() { conn.Close() }).Stop()
+		var request probeRequest
+		err := json.NewDecoder(io.LimitReader(conn, maxConnectionBytes)).Decode(&request)
+		if err != nil || request.UID != c.TrainJobUID {
+			return
+		}
+		unreachable := request.Rank != c.job.rank && c.isUnreachable(ctx, c.job.hostname(request.Rank), request.Rank)
+		if ctx.Err() == nil {
+			_ = json.NewEncoder(conn).Encode(probeResponse{Unreachable: unreachable}) // The client handles a missing response.
+		}
+	}
+	go func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			go respond(conn)
+		}
+	}()
+}
+
+// probe asks the pod at host whether it can reach a rank. The deadline of ctx limits the request.
+func (c *checker) probe(ctx context.Context, host string, rank int) (probeResponse, error) {
+	var response probeResponse
+	conn, err := c.dial(ctx, net.JoinHostPort(host, strconv.Itoa(c.job.port+probePortOffset)))
+	if err != nil {
+		return response, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	if err := json.NewEncoder(conn).Encode(probeRequest{UID: c.TrainJobUID, Rank: rank}); err != nil {
+		return response, err
+	}
+	err = json.NewDecoder(io.LimitReader(conn, maxConnectionBytes)).Decode(&response)
+	return response, err
+}
+
+// isUnreachable reports whether the pod with the given host and rank has an address but does not respond. A pod without
+// a DNS record is not scheduled yet, and one that rejects the connection has not started its checks yet.
+func (c *checker) isUnreachable(ctx context.Context, host string, rank int) bool {
+	if host == "" {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	_, err := c.probe(ctx, host, rank)
+	_, lookupFailed := errors.AsType[*net.DNSError](err)
+	rejected := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF)
+	return err != nil && !lookupFailed && !rejected
+}
+
+// watchNextRank returns an *unreachableError once the next rank has been unreachable for Timeout and other pods confirm it.
+// It returns nil when ctx is done.
+func (c *checker) watchNextRank(ctx context.Context) error {
+	next := (c.job.rank + 1) % c.job.pods
+	for ; ctx.Err() == nil; sleep(ctx, maxPollInterval) {
+		start := time.Now()
+		unreachable := c.isUnreachable(ctx, c.job.hostname(next), next)
+		switch {
+		case ctx.Err() != nil:
+		case !unreachable:
+			c.nextUnreachableSince = time.Time{}
+		case c.nextUnreachableSince.IsZero():
+			c.nextUnreachableSince = start
+		case time.Since(c.nextUnreachableSince) >= c.Timeout:
+			if err := c.confirmUnreachable(ctx, next); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// confirmUnreachable asks other pods to probe a rank. It returns an *unreachableError if none of them reaches the rank
+// and they form a majority with this pod. Without a majority, this pod may be the one that is cut off.
+func (c *checker) confirmUnreachable(ctx context.Context, rank int) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*requestTimeout)
+	defer cancel()
+	others := c.job.pods - 2
+	asked := min(others, maxWitnesses)
+	responses := make(chan probeResponse, asked)
+	var wg sync.WaitGroup
+	for i := range asked {
+		// Spread the witnesses, because adjacent ranks often share a switch.
+		witness := (rank + 1 + i*others/asked) % c.job.pods
+		wg.Go(func() {
+			if response, err := c.probe(ctx, c.job.hostname(witness), rank); err == nil {
+				responses <- response
+			}
+		})
+	}
+	wg.Wait()
+	close(responses)
+
+	witnesses := 1
+	for response := range responses {
+		if !response.Unreachable {
+			return nil
+		}
+		witnesses++
+	}
+	if involved := asked + 2; witnesses*2 <= involved {
+		return nil
+	}
+	return &unreachableError{rank: rank, witnesses: witnesses}
+}
