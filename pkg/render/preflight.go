@@ -43,25 +43,17 @@ func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *trainer.Tr
 	check.Resources, check.SecurityContext, check.VolumeDevices = node.Resources, node.SecurityContext, node.VolumeDevices
 	check.EnvFrom = append(node.EnvFrom, check.EnvFrom...)
 	inherited := slices.DeleteFunc(node.Env, func(env corev1.EnvVar) bool { return strings.HasPrefix(env.Name, "PREFLIGHT_") })
-	check.Env = upsert(append(inherited, preflightEnv(job, pod, node)...), check.Env, envName)
+	check.Env = upsert(append(inherited, preflightEnv(job, node)...), check.Env, envName)
 	check.VolumeMounts = upsert(node.VolumeMounts, check.VolumeMounts, mountPath)
 	return nil
 }
 
 // preflightEnv returns the environment variables that pass the training container's configuration to the preflight checks.
-func preflightEnv(job *trainer.TrainJob, pod *corev1.PodSpec, node *corev1.Container) []corev1.EnvVar {
-	writable := map[string]bool{}
-	for i := range pod.Volumes {
-		writable[pod.Volumes[i].Name] = isWritableDataVolume(&pod.Volumes[i])
-	}
+func preflightEnv(job *trainer.TrainJob, node *corev1.Container) []corev1.EnvVar {
 	var mounts []string
 	for _, mount := range node.VolumeMounts {
-		// If the volume is not in the pod spec, JobSet adds it later from volumeClaimPolicies.
-		switch canWrite, found := writable[mount.Name]; {
-		case strings.ContainsAny(mount.MountPath, ",:$"):
-		case mount.ReadOnly || found && !canWrite:
-			mounts = append(mounts, mount.MountPath+":ro")
-		default:
+		// These characters would be interpreted as a separator, a quote or a variable reference.
+		if !strings.ContainsAny(mount.MountPath, `,"$`) {
 			mounts = append(mounts, mount.MountPath)
 		}
 	}
@@ -84,20 +76,4 @@ func preflightEnv(job *trainer.TrainJob, pod *corev1.PodSpec, node *corev1.Conta
 		env = append(env, corev1.EnvVar{Name: "PREFLIGHT_GPU_COUNT", Value: strconv.FormatInt(gpus, 10)})
 	}
 	return env
-}
-
-// isWritableDataVolume reports whether preflight may run write checks on a volume. A hostPath volume may be a device or
-// system directory.
-func isWritableDataVolume(v *corev1.Volume) bool {
-	switch {
-	case v.HostPath != nil, v.CSI != nil, v.Image != nil:
-		return false
-	case v.ConfigMap != nil, v.Secret != nil, v.Projected != nil, v.DownwardAPI != nil:
-		return false
-	case v.PersistentVolumeClaim != nil:
-		return !v.PersistentVolumeClaim.ReadOnly
-	case v.NFS != nil:
-		return !v.NFS.ReadOnly
-	}
-	return true
 }

@@ -66,7 +66,7 @@ func TestPreflightInherit(t *testing.T) {
 	delete(wantEnv, "PREFLIGHT_SKIP")
 	delete(wantEnv, trainer.EnvAttempt)
 	wantEnv = mergeMaps(wantEnv, map[string]string{
-		"NVIDIA_DISABLE_REQUIRE": "1", "PREFLIGHT_GPU_COUNT": "8", "PREFLIGHT_MOUNTS": "/dev/shm,/out,/in:ro,/token:ro",
+		"NVIDIA_DISABLE_REQUIRE": "1", "PREFLIGHT_GPU_COUNT": "8", "PREFLIGHT_MOUNTS": "/dev/shm,/out,/in,/token",
 		"PREFLIGHT_NODE": "", "PREFLIGHT_TRAINJOB_UID": "u1",
 	})
 	if diff := cmp.Diff(wantEnv, envValues(check)); diff != "" {

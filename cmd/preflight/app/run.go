@@ -48,8 +48,8 @@ func (o *options) addFlags(flags *pflag.FlagSet) {
 	flags.DurationVar(&o.PeerTimeout, "peer-timeout", time.Hour,
 		"The maximum time to wait for the other pods. If the timeout expires, preflight reports a warning and continues.")
 	flags.StringSliceVar(&o.StoragePaths, "storage-paths", nil,
-		"Comma-separated list of additional paths to check, in the format PATH[:ro][:optional]. "+
-			"Takes precedence over --mounts for the same path.")
+		"Comma-separated list of paths that must be writable, in the format PATH[:ro][:optional]. "+
+			"With ro, the path must only be readable. With optional, a failure is a warning.")
 	flags.StringVar(&o.DNSFallbackAddr, "dns-fallback-addr", "",
 		"The fallback IP address or hostname of the rank 0 pod. Used by the checks if the pod's DNS name cannot be resolved.")
 	flags.StringVar(&o.Backend, "backend", "auto",
@@ -66,7 +66,7 @@ func (o *options) addFlags(flags *pflag.FlagSet) {
 	flags.IntVar(&o.GPUCount, "gpu-count", -1,
 		"The number of NVIDIA GPUs requested by the container, or -1 if unknown. Set by the controller.")
 	flags.StringSliceVar(&o.Mounts, "mounts", nil,
-		"Comma-separated list of the training container's volume mount paths, in the format PATH[:ro]. Set by the controller.")
+		"Comma-separated list of the training container's volume mount paths, which must be readable. Set by the controller.")
 	flags.StringVar(&o.TrainJobUID, "trainjob-uid", "",
 		"The UID of the TrainJob. Rank 0 accepts connections only from pods that send the same value. Set by the controller.")
 }

@@ -67,7 +67,7 @@ func newChecker(config Config) (*checker, error) {
 		return nil, err
 	}
 	c := &checker{Config: config, peerDeadline: time.Now().Add(config.PeerTimeout)}
-	if c.paths, err = parseStoragePaths(slices.Concat(config.Mounts, config.StoragePaths)); err != nil {
+	if c.paths, err = parseStoragePaths(config.Mounts, config.StoragePaths); err != nil {
 		return nil, err
 	}
 	c.job, err = config.topology()

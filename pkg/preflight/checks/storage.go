@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
@@ -25,9 +27,13 @@ type storagePath struct {
 	optional bool
 }
 
-// parseStoragePaths parses entries of the form PATH[:ro][:optional]. For duplicate paths, the last entry takes precedence.
-func parseStoragePaths(entries []string) ([]storagePath, error) {
+// parseStoragePaths returns the paths to check. Mounts are only read, because a writable mount does not mean that training
+// writes to it. entries have the form PATH[:ro][:optional], and take precedence.
+func parseStoragePaths(mounts, entries []string) ([]storagePath, error) {
 	var paths []storagePath
+	for _, mount := range mounts {
+		paths = append(paths, storagePath{path: filepath.Clean(mount), readOnly: true})
+	}
 	for _, entry := range entries {
 		parts := strings.Split(entry, ":")
 		p := storagePath{
@@ -36,7 +42,7 @@ func parseStoragePaths(entries []string) ([]storagePath, error) {
 			optional: slices.Contains(parts[1:], "optional"),
 		}
 		if parts[0] == "" || slices.ContainsFunc(parts[1:], func(option string) bool { return option != "ro" && option != "optional" }) {
-			return nil, fmt.Errorf("invalid entry %q in --storage-paths or --mounts: must be PATH[:ro][:optional]", entry)
+			return nil, fmt.Errorf("invalid entry %q in --storage-paths: must be PATH[:ro][:optional]", entry)
 		}
 		paths = append(slices.DeleteFunc(paths, func(earlier storagePath) bool { return earlier.path == p.path }), p)
 	}
@@ -90,7 +96,7 @@ func (p storagePath) probe() report.Result {
 	case p.readOnly || !info.IsDir():
 		verified, err = "is readable", probeRead(p.path, info.IsDir())
 	default:
-		verified, err = "is writable", probeWrite(p.path)
+		verified, err = probeWrite(p.path)
 	}
 	if err == nil {
 		return pass(p.path + " " + verified)
@@ -100,10 +106,10 @@ func (p storagePath) probe() report.Result {
 	case errors.Is(err, os.ErrNotExist):
 		res.Reason, res.Hint = "StorageMissing", "mount a volume at this path"
 	case errors.Is(err, syscall.EROFS):
-		res.Reason, res.Hint = "StorageReadOnly", "make the volume writable, or set readOnly on its mount"
+		res.Reason, res.Hint = "StorageReadOnly", "make the volume writable, or remove the path from PREFLIGHT_STORAGE_PATHS"
 	case errors.Is(err, os.ErrPermission):
 		res.Reason = "StoragePermissionDenied"
-		res.Hint = "set fsGroup or runAsUser, or set readOnly on the mount if write access is not needed"
+		res.Hint = "set fsGroup or runAsUser, or change the permissions of the path"
 	case errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT):
 		res.Reason, res.Hint = "StorageFull", "free up space, or increase the volume's size or quota"
 	default:
@@ -127,21 +133,46 @@ func probeRead(path string, isDir bool) error {
 	return nil
 }
 
-// probeWrite writes a small file with a unique name, reads it back and deletes it.
-func probeWrite(dir string) (err error) {
-	name, data := filepath.Join(dir, ".preflight-"+rand.Text()), bytes.Repeat([]byte(rand.Text()), 128)
-	f, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+// probeWrite writes a small file and reads it back, and returns what it has verified. The file has no name, so nothing
+// remains even if the volume forbids deletion or the pod is killed.
+func probeWrite(dir string) (string, error) {
+	f, err := createUnnamedFile(dir)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return "has write permission and free space", probeWriteAccess(dir)
+	}
 	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+
+	data := bytes.Repeat([]byte(rand.Text()), 128)
+	if _, err := f.Write(data); err != nil {
+		return "", err
+	}
+	if err := f.Sync(); err != nil {
+		return "", err
+	}
+	read := make([]byte, len(data))
+	if _, err := f.ReadAt(read, 0); err != nil {
+		return "", err
+	}
+	if !bytes.Equal(read, data) {
+		return "", errors.New("data read from the test file does not match the data written")
+	}
+	return "is writable", nil
+}
+
+// probeWriteAccess checks a directory without writing to it, for file systems such as NFS that have no unnamed files.
+func probeWriteAccess(dir string) error {
+	if err := unix.Access(dir, unix.W_OK|unix.X_OK); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.Remove(name)) }()
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+	var fs unix.Statfs_t
+	if err := unix.Statfs(dir, &fs); err != nil {
 		return err
 	}
-	read, err := os.ReadFile(name)
-	if err == nil && !bytes.Equal(read, data) {
-		return errors.New("data read from the test file does not match the data written")
+	if reportsSize := fs.Blocks > 0; reportsSize && fs.Bavail == 0 {
+		return syscall.ENOSPC
 	}
-	return err
+	return nil
 }
