@@ -14,6 +14,12 @@ import (
 	"github.com/trainjob/controller/pkg/render/framework"
 )
 
+const (
+	// preflightVolume holds the preflight binary. The preflight container mounts it at preflightDir.
+	preflightVolume = "preflight"
+	preflightDir    = "/preflight"
+)
+
 // applyPreflight implements trainer.AnnotationPreflightInherit for the trainer job. The pod's effective requests and
 // Kueue quota usage are unchanged, because init containers do not run concurrently with the training container.
 func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec) field.ErrorList {
@@ -45,7 +51,20 @@ func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *trainer.Tr
 	inherited := slices.DeleteFunc(node.Env, func(env corev1.EnvVar) bool { return strings.HasPrefix(env.Name, "PREFLIGHT_") })
 	check.Env = upsert(append(inherited, preflightEnv(job, node)...), check.Env, envName)
 	check.VolumeMounts = upsert(node.VolumeMounts, check.VolumeMounts, mountPath)
+	applyDNSFallback(check, framework.FindContainer(pod.Containers, trainer.ContainerNode))
 	return nil
+}
+
+// applyDNSFallback lets preflight write the training container's /etc/hosts, if it has a fallback address for rank 0.
+func applyDNSFallback(check, node *corev1.Container) {
+	const hostsPath, hostsFile = "/etc/hosts", "hosts"
+	hasFallback := slices.ContainsFunc(check.Env, func(env corev1.EnvVar) bool { return env.Name == "PREFLIGHT_DNS_FALLBACK_ADDR" })
+	hasOwnHosts := slices.ContainsFunc(node.VolumeMounts, func(mount corev1.VolumeMount) bool { return mount.MountPath == hostsPath })
+	if !hasFallback || hasOwnHosts {
+		return
+	}
+	check.Env = append(check.Env, corev1.EnvVar{Name: "PREFLIGHT_HOSTS_FILE", Value: preflightDir + "/" + hostsFile})
+	node.VolumeMounts = append(node.VolumeMounts, corev1.VolumeMount{Name: preflightVolume, MountPath: hostsPath, SubPath: hostsFile})
 }
 
 // preflightEnv returns the environment variables that pass the training container's configuration to the preflight checks.

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -132,5 +133,20 @@ func TestPreflightOptIn(t *testing.T) {
 		} else if err == nil && trainerPod(t, objects).InitContainers[1].Image != "" {
 			t.Errorf("%q: expected the pod to be unchanged when inheritance is disabled", tc.value)
 		}
+	}
+}
+
+func TestPreflightDNSFallback(t *testing.T) {
+	pod := renderPreflight(t, withPodSpecPatch(trainer.PodSpecPatch{InitContainers: []trainer.ContainerPatch{{
+		Name: "preflight",
+		Env:  []corev1.EnvVar{{Name: "PREFLIGHT_DNS_FALLBACK_ADDR", Value: "rank0"}},
+	}}}))
+	hosts := corev1.VolumeMount{Name: "preflight", MountPath: "/etc/hosts", SubPath: "hosts"}
+	check, node := pod.InitContainers[1], pod.Containers[0]
+	if !slices.Contains(node.VolumeMounts, hosts) || slices.Contains(check.VolumeMounts, hosts) {
+		t.Errorf("got training mounts %v and preflight mounts %v, want %v in only the former", node.VolumeMounts, check.VolumeMounts, hosts)
+	}
+	if got := envValues(check)["PREFLIGHT_HOSTS_FILE"]; got != "/preflight/hosts" {
+		t.Errorf("PREFLIGHT_HOSTS_FILE = %q, want /preflight/hosts", got)
 	}
 }

@@ -51,7 +51,8 @@ func (o *options) addFlags(flags *pflag.FlagSet) {
 		"Comma-separated list of paths that must be writable, in the format PATH[:ro][:optional]. "+
 			"With ro, the path must only be readable. With optional, a failure is a warning.")
 	flags.StringVar(&o.DNSFallbackAddr, "dns-fallback-addr", "",
-		"The fallback IP address or hostname of the rank 0 pod. Used by the checks if the pod's DNS name cannot be resolved.")
+		"The fallback IP address or hostname of the rank 0 pod. "+
+			"The checks and training use it if the pod's DNS name does not resolve reliably.")
 	flags.StringVar(&o.Backend, "backend", "auto",
 		"The PyTorch distributed backend. Valid values are auto, gloo and nccl. If set to auto, nccl is used when the pod has non-MIG GPUs.")
 	flags.Float64Var(&o.MinBusBandwidth, "min-bus-bandwidth", 0,
@@ -67,6 +68,8 @@ func (o *options) addFlags(flags *pflag.FlagSet) {
 		"The number of NVIDIA GPUs requested by the container, or -1 if unknown. Set by the controller.")
 	flags.StringSliceVar(&o.Mounts, "mounts", nil,
 		"Comma-separated list of the training container's volume mount paths, which must be readable. Set by the controller.")
+	flags.StringVar(&o.HostsFile, "hosts-file", "",
+		"If set, a copy of /etc/hosts is written to this file, with an entry for the fallback address if it is used. Set by the controller.")
 	flags.StringVar(&o.TrainJobUID, "trainjob-uid", "",
 		"The UID of the TrainJob. Rank 0 accepts connections only from pods that send the same value. Set by the controller.")
 }

@@ -26,6 +26,7 @@ type Config struct {
 	DCGMHost        string
 	GPUCount        int
 	Mounts          []string
+	HostsFile       string
 	TrainJobUID     string
 
 	// Environ holds the container's environment variables as "key=value" strings.

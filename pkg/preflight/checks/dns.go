@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
+	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -13,66 +16,166 @@ import (
 )
 
 const (
-	// dnsSuccessThreshold is the required number of consecutive successful lookups.
-	// A new record takes time to propagate to all DNS replicas.
-	dnsSuccessThreshold = 5
-	// pollInterval is the initial delay between lookups or connection attempts. The delay increases up to maxPollInterval.
+	// dnsLookups is the number of consecutive lookups that must succeed.
+	dnsLookups = 30
+	// dnsLookupsAfterFailure replaces dnsLookups once the name has resolved and then failed. That is normal while a new record
+	// propagates to all DNS replicas, but a name that fails intermittently must not pass by chance.
+	dnsLookupsAfterFailure = 100
+	// lookupInterval is the delay after a successful lookup.
+	lookupInterval = 15 * time.Millisecond
+	// pollInterval is the initial delay after a failed lookup or connection attempt. The delay increases up to maxPollInterval.
 	pollInterval    = 200 * time.Millisecond
 	maxPollInterval = 2 * time.Second
+
+	reasonDNSIntermittent = "DNSIntermittent"
+	hintClusterDNS        = "check the cluster DNS service"
+
+	systemHostsFile = "/etc/hosts"
 )
 
-// dns checks that the rank 0 hostname resolves consistently. If it does not, the remaining checks use the fallback address.
+// dns checks that the rank 0 hostname resolves consistently. If it does not, the remaining checks and training use the
+// fallback address.
 func (c *checker) dns(ctx context.Context) report.Result {
 	if c.job.host == "" {
 		return skip(reasonNoAddress, messageNoAddress)
 	}
-	var err error
-	var lastResolved time.Time
-	deadline, successes, waiting := time.Now().Add(c.Timeout), 0, false
-	for delay := pollInterval; ctx.Err() == nil; sleep(ctx, delay) {
-		if err = c.lookup(ctx, c.job.host); err == nil {
-			if successes++; successes == dnsSuccessThreshold {
-				return pass(fmt.Sprintf("%s resolved %d consecutive times", c.job.host, successes))
-			}
-			lastResolved, delay = time.Now(), pollInterval
+	res := c.resolveRepeatedly(ctx)
+	if res.Scope != report.ScopeCluster || c.DNSFallbackAddr == "" {
+		return res
+	}
+	if err := c.useFallback(ctx); err != nil {
+		res.Message += "; cannot use the fallback address: " + err.Error()
+		return res
+	}
+	return warn(res.Scope, res.Reason, res.Message+"; continuing with the fallback address "+c.DNSFallbackAddr, res.Hint)
+}
+
+// lookupHistory summarizes the lookups of a name.
+type lookupHistory struct {
+	// total and failed count the lookups since the name first resolved.
+	total, failed int
+	// consecutive is the number of successful lookups since the last failure.
+	consecutive int
+	// serverFailed is true if a counted lookup failed with an error that the propagation of a new record does not explain.
+	serverFailed bool
+	lastError    error
+	lastResolved time.Time
+}
+
+func (h *lookupHistory) add(err error) {
+	if err == nil {
+		h.total++
+		h.consecutive++
+		h.lastResolved = time.Now()
+		return
+	}
+	h.consecutive = 0
+	h.lastError = err
+	if h.total > 0 {
+		h.total++
+		h.failed++
+		h.serverFailed = h.serverFailed || !isNotFound(err)
+	}
+}
+
+func (h *lookupHistory) isStable() bool {
+	if h.failed > 0 {
+		return h.consecutive >= dnsLookupsAfterFailure
+	}
+	return h.consecutive >= dnsLookups
+}
+
+func (h *lookupHistory) result(host string) report.Result {
+	intermittent := fmt.Sprintf("%d of %d lookups of %s failed: %v", h.failed, h.total, host, h.lastError)
+	switch {
+	case h.isStable() && h.serverFailed:
+		return warn(report.ScopeCluster, reasonDNSIntermittent, intermittent, hintClusterDNS)
+	case h.isStable():
+		return pass(fmt.Sprintf("%s resolved %d consecutive times", host, h.consecutive))
+	case h.failed > 0:
+		return fail(report.Fatal, report.ScopeCluster, reasonDNSIntermittent, intermittent, hintClusterDNS)
+	}
+
+	res := fail(report.Fatal, report.ScopeCluster, "DNSFailed", fmt.Sprintf("failed to resolve %s: %v", host, h.lastError), hintClusterDNS)
+	if isNotFound(h.lastError) {
+		res.Reason = "DNSNameNotFound"
+		res.Hint = "check that the runtime does not disable network.publishNotReadyAddresses, and " + hintClusterDNS
+	} else if dnsErr, ok := errors.AsType[*net.DNSError](h.lastError); ok && dnsErr.IsTimeout {
+		res.Reason, res.Hint = "DNSTimeout", "check NetworkPolicies and the cluster DNS service"
+	}
+	return res
+}
+
+// resolveRepeatedly looks up the rank 0 hostname until it is stable, or until a lookup fails after Timeout.
+func (c *checker) resolveRepeatedly(ctx context.Context) report.Result {
+	var history lookupHistory
+	deadline := time.Now().Add(c.Timeout)
+	logWaiting := sync.OnceFunc(func() { c.Logf("dns: waiting for rank 0 (%s) to be scheduled", c.job.host) })
+	var delay time.Duration
+	for ; ctx.Err() == nil && !history.isStable(); sleep(ctx, delay) {
+		err := c.lookup(ctx, c.job.host)
+		history.add(err)
+		if err == nil {
+			delay = lookupInterval
 			continue
 		}
-		successes, delay = 0, min(delay+pollInterval, maxPollInterval)
+		delay = min(delay+pollInterval, maxPollInterval)
+
 		// Rank 0 has no DNS record until it is scheduled. If this pod's own name resolves, cluster DNS is working.
 		// A record that was seen recently is intermittent. A record that stays absent means that rank 0 is being replaced.
-		if time.Since(lastResolved) > c.Timeout/2 && c.job.rank != 0 && isNotFound(err) && c.hasOwnRecord(ctx) {
+		absent := isNotFound(err) && time.Since(history.lastResolved) > c.Timeout/2
+		if absent && c.job.rank != 0 && c.hasOwnRecord(ctx) {
 			if time.Now().After(c.peerDeadline) {
 				return c.peerTimeoutResult()
 			}
-			if !waiting {
-				c.Logf("dns: waiting for rank 0 (%s) to be scheduled", c.job.host)
-			}
-			deadline, waiting = time.Now().Add(c.Timeout), true
+			logWaiting()
+			history = lookupHistory{}
+			deadline = time.Now().Add(c.Timeout)
 		} else if time.Now().After(deadline) {
 			break
 		}
 	}
+	return history.result(c.job.host)
+}
 
-	res := fail(report.Fatal, report.ScopeCluster, "DNSFailed",
-		fmt.Sprintf("failed to resolve %s consistently (%d consecutive lookups) within %s: %v",
-			c.job.host, dnsSuccessThreshold, c.Timeout, err),
-		"check the cluster DNS service")
-	if isNotFound(err) {
-		res.Reason = "DNSNameNotFound"
-		res.Hint = "check that the runtime sets network.publishNotReadyAddresses, and check the cluster DNS service"
-	} else if dnsErr, ok := errors.AsType[*net.DNSError](err); ok && dnsErr.IsTimeout {
-		res.Reason, res.Hint = "DNSTimeout", "check NetworkPolicies and the cluster DNS service"
+// useFallback maps the rank 0 hostname to the fallback address, if that address is reachable.
+func (c *checker) useFallback(ctx context.Context) error {
+	// The fallback may be a name too, which the same unreliable DNS service resolves.
+	const attempts = 10
+	var addresses []string
+	var err error
+	for range attempts {
+		if addresses, err = c.Resolver.LookupHost(ctx, c.DNSFallbackAddr); err == nil {
+			break
+		}
+		sleep(ctx, pollInterval)
 	}
-	if c.DNSFallbackAddr == "" {
-		return res
+	if err != nil {
+		return err
 	}
-	c.job.host = c.DNSFallbackAddr
+
 	// Rank 0 is not listening yet, but a "connection refused" error indicates that the host is reachable.
-	if err := c.probePort(ctx, c.job.address(0)); err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
-		res.Message += "; the fallback address is also unreachable: " + err.Error()
-		return res
+	err = c.probePort(ctx, net.JoinHostPort(addresses[0], strconv.Itoa(c.job.port)))
+	if err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
+		return err
 	}
-	return warn(res.Scope, res.Reason, res.Message+"; continuing with the fallback address "+c.DNSFallbackAddr, res.Hint)
+	if err := c.writeHostsFile(addresses[0] + "\t" + c.job.rankZeroName + "\n"); err != nil {
+		return err
+	}
+	c.job.host = addresses[0]
+	return nil
+}
+
+// writeHostsFile writes the pod's /etc/hosts with additional entries to HostsFile, if that is set. An init container cannot
+// change the environment of the training container, and the kubelet overwrites /etc/hosts itself for each container.
+func (c *checker) writeHostsFile(entries string) error {
+	if c.HostsFile == "" {
+		return nil
+	}
+	if err := os.WriteFile(c.HostsFile, []byte(c.readFile(systemHostsFile)+"\n"+entries), 0o644); err != nil {
+		return err
+	}
+	return os.Chmod(c.HostsFile, 0o644) // Override the umask, because the training processes may run as any user.
 }
 
 // hasOwnRecord reports whether this pod has a DNS record in the same subdomain as rank 0. It looks up the short name,

@@ -3,6 +3,7 @@ package checks
 import (
 	"context"
 	"net"
+	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -76,14 +77,14 @@ func responseCode(exists bool) dnsmessage.RCode {
 func TestDNS(t *testing.T) {
 	t.Parallel()
 	notFound := func(string) dnsmessage.RCode { return dnsmessage.RCodeNameError }
-	t.Run("requires consecutive successful lookups", func(t *testing.T) {
+	t.Run("tolerates the propagation of a new record", func(t *testing.T) {
 		t.Parallel()
 		var queries atomic.Int64
 		config := newDNSConfig(t, startDNSServer(t, func(string) dnsmessage.RCode { return responseCode(queries.Add(1) != 3) }))
 		config.Timeout = testTimeout
 		expectResult(t, runCheck(t, "dns", config), report.Pass, "", "Passed")
-		if n := queries.Load(); n < 3+dnsSuccessThreshold {
-			t.Errorf("got %d queries, want at least %d", n, 3+dnsSuccessThreshold)
+		if n := queries.Load(); n < 3+dnsLookupsAfterFailure {
+			t.Errorf("got %d queries, want at least %d", n, 3+dnsLookupsAfterFailure)
 		}
 	})
 	// The remaining subtests also accept the reason DNSTimeout, because any lookup can time out on a slow machine.
@@ -101,11 +102,23 @@ func TestDNS(t *testing.T) {
 	})
 	t.Run("fails if the name resolves intermittently", func(t *testing.T) {
 		t.Parallel()
+		// 40% of the lookups fail, but the first 12 of every 20 succeed.
 		var queries atomic.Int64
-		flapping := func(host string) dnsmessage.RCode {
-			return responseCode(host != "bert-node-0-0" || queries.Add(1)%2 == 1)
-		}
-		expectFailure(t, newDNSConfig(t, startDNSServer(t, flapping)), report.Fatal, "DNSNameNotFound")
+		config := newDNSConfig(t, startDNSServer(t, func(string) dnsmessage.RCode { return responseCode((queries.Add(1)-1)%20 < 12) }))
+		config.Environ = append(config.Environ, "PET_NODE_RANK=0")
+		expectFailure(t, config, report.Fatal, "DNSIntermittent")
+	})
+	t.Run("warns if the server fails briefly", func(t *testing.T) {
+		t.Parallel()
+		var queries atomic.Int64
+		config := newDNSConfig(t, startDNSServer(t, func(string) dnsmessage.RCode {
+			if n := queries.Add(1); n > 2 && n < 20 { // The resolver retries each name server.
+				return dnsmessage.RCodeServerFailure
+			}
+			return dnsmessage.RCodeSuccess
+		}))
+		config.Timeout = testTimeout
+		expectFailure(t, config, report.Warning, "DNSIntermittent")
 	})
 	t.Run("fails if the server does not respond", func(t *testing.T) {
 		t.Parallel()
@@ -120,7 +133,12 @@ func TestDNS(t *testing.T) {
 		t.Parallel()
 		config := newDNSConfig(t, startDNSServer(t, notFound))
 		config.DNSFallbackAddr = "127.0.0.1"
+		config.HostsFile = t.TempDir() + "/hosts"
+		writeFile(t, config.Root+systemHostsFile, "10.0.0.1 self")
 		expectFailure(t, config, report.Warning, "DNSNameNotFound")
+		if got, err := os.ReadFile(config.HostsFile); string(got) != "10.0.0.1 self\n127.0.0.1\tbert-node-0-0.bert.\n" {
+			t.Errorf("got hosts file %q and error %v, want the pod's entries and the fallback address", got, err)
+		}
 	})
 	t.Run("uses the fallback address for the rendezvous", func(t *testing.T) {
 		t.Parallel()

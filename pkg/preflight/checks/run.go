@@ -70,8 +70,11 @@ func newChecker(config Config) (*checker, error) {
 	if c.paths, err = parseStoragePaths(config.Mounts, config.StoragePaths); err != nil {
 		return nil, err
 	}
-	c.job, err = config.topology()
-	return c, err
+	if c.job, err = config.topology(); err != nil {
+		return nil, err
+	}
+	// The training container mounts this file, so it must exist even if the dns check passes or is skipped.
+	return c, c.writeHostsFile("")
 }
 
 // Run runs the checks in order and returns a report with the result of each check. If ctx is canceled, the unfinished checks
