@@ -22,7 +22,7 @@ const (
 
 // applyPreflight implements trainer.AnnotationPreflightInherit for the trainer job. The pod's effective requests and
 // Kueue quota usage are unchanged, because init containers do not run concurrently with the training container.
-func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec) field.ErrorList {
+func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec, claimedGPUs int64) field.ErrorList {
 	// Read the annotation from the runtime, because a TrainJob can patch the JobSet's annotations.
 	value := runtime.Template.Annotations[trainer.AnnotationPreflightInherit]
 	if value == "" || value == "false" {
@@ -49,7 +49,7 @@ func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *trainer.Tr
 	check.Resources, check.SecurityContext, check.VolumeDevices = node.Resources, node.SecurityContext, node.VolumeDevices
 	check.EnvFrom = append(node.EnvFrom, check.EnvFrom...)
 	inherited := slices.DeleteFunc(node.Env, func(env corev1.EnvVar) bool { return strings.HasPrefix(env.Name, "PREFLIGHT_") })
-	check.Env = upsert(append(inherited, preflightEnv(job, node)...), check.Env, envName)
+	check.Env = upsert(append(inherited, preflightEnv(job, node, claimedGPUs)...), check.Env, envName)
 	check.VolumeMounts = upsert(node.VolumeMounts, check.VolumeMounts, mountPath)
 	applyDNSFallback(check, framework.FindContainer(pod.Containers, trainer.ContainerNode))
 	return nil
@@ -68,7 +68,7 @@ func applyDNSFallback(check, node *corev1.Container) {
 }
 
 // preflightEnv returns the environment variables that pass the training container's configuration to the preflight checks.
-func preflightEnv(job *trainer.TrainJob, node *corev1.Container) []corev1.EnvVar {
+func preflightEnv(job *trainer.TrainJob, node *corev1.Container, claimedGPUs int64) []corev1.EnvVar {
 	var mounts []string
 	for _, mount := range node.VolumeMounts {
 		// These characters would be interpreted as a separator, a quote or a variable reference.
@@ -81,7 +81,8 @@ func preflightEnv(job *trainer.TrainJob, node *corev1.Container) []corev1.EnvVar
 		{Name: "PREFLIGHT_TRAINJOB_UID", Value: string(job.UID)},
 	}
 
-	// The GPU count is unknown if the container uses resource claims or other devices. In that case, the checks detect the GPUs.
+	// The number of NVIDIA GPUs is unknown if the container uses resource claims or other devices.
+	// In that case, the checks detect the GPUs.
 	var gpus int64
 	otherDevices := false
 	for name, limit := range node.Resources.Limits {
@@ -93,6 +94,9 @@ func preflightEnv(job *trainer.TrainJob, node *corev1.Container) []corev1.EnvVar
 	}
 	if gpus > 0 || !otherDevices && len(node.Resources.Claims) == 0 {
 		env = append(env, corev1.EnvVar{Name: "PREFLIGHT_GPU_COUNT", Value: strconv.FormatInt(gpus, 10)})
+	}
+	if gpus == 0 && claimedGPUs > 0 {
+		env = append(env, corev1.EnvVar{Name: "PREFLIGHT_CLAIMED_GPUS", Value: strconv.FormatInt(claimedGPUs, 10)})
 	}
 	return env
 }

@@ -143,10 +143,22 @@ func TestPreflightDNSFallback(t *testing.T) {
 	}}}))
 	hosts := corev1.VolumeMount{Name: "preflight", MountPath: "/etc/hosts", SubPath: "hosts"}
 	check, node := pod.InitContainers[1], pod.Containers[0]
-	if !slices.Contains(node.VolumeMounts, hosts) || slices.Contains(check.VolumeMounts, hosts) {
+	isHosts := func(mount corev1.VolumeMount) bool { return cmp.Equal(mount, hosts) }
+	if !slices.ContainsFunc(node.VolumeMounts, isHosts) || slices.ContainsFunc(check.VolumeMounts, isHosts) {
 		t.Errorf("got training mounts %v and preflight mounts %v, want %v in only the former", node.VolumeMounts, check.VolumeMounts, hosts)
 	}
 	if got := envValues(check)["PREFLIGHT_HOSTS_FILE"]; got != "/preflight/hosts" {
 		t.Errorf("PREFLIGHT_HOSTS_FILE = %q, want /preflight/hosts", got)
+	}
+}
+
+func TestPreflightClaimedGPUs(t *testing.T) {
+	job := trainJob(withTrainer(trainer.Trainer{
+		ResourceClaimsPerNode: []trainer.TrainerResourceClaim{{Name: "gpus", ResourceClaimTemplateName: "eight"}},
+	}))
+	job.Status.ClaimTemplates = []trainer.ClaimTemplateStatus{{Name: "eight", GPUs: 8}}
+	pod := trainerPod(t, mustRender(t, job, loadRuntime(t, job, defaultPreflightRuntime)))
+	if got := envValues(pod.InitContainers[1])["PREFLIGHT_CLAIMED_GPUS"]; got != "8" {
+		t.Errorf("PREFLIGHT_CLAIMED_GPUS = %q, want 8", got)
 	}
 }

@@ -183,7 +183,8 @@ func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.Training
 	applyFramework(objects, job, added)
 	annotateRanks(&js.Spec, policy, objects.TrainerJob)
 	defaultElasticSuccessPolicy(objects)
-	if errs := append(applyPreflight(objects, job, runtime), validatePodNames(scaleToMaxNodes(js, objects))...); len(errs) > 0 {
+	errs = applyPreflight(objects, job, runtime, in.ClaimedGPUs[objects.TrainerJob])
+	if errs = append(errs, validatePodNames(scaleToMaxNodes(js, objects))...); len(errs) > 0 {
 		return nil, errs
 	}
 	objects.Gang, errs = gang.Build(gang.Input{

@@ -66,6 +66,8 @@ func (o *options) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.node, "node", "", "The Kubernetes node name to include in the report. Set by the training runtime.")
 	flags.IntVar(&o.GPUCount, "gpu-count", -1,
 		"The number of NVIDIA GPUs requested by the container, or -1 if unknown. Set by the controller.")
+	flags.IntVar(&o.ClaimedGPUs, "claimed-gpus", 0,
+		"The number of GPUs that the container requests through resource claims. Set by the controller.")
 	flags.StringSliceVar(&o.Mounts, "mounts", nil,
 		"Comma-separated list of the training container's volume mount paths, which must be readable. Set by the controller.")
 	flags.StringVar(&o.HostsFile, "hosts-file", "",

@@ -25,6 +25,7 @@ type Config struct {
 	DCGMLevel       int
 	DCGMHost        string
 	GPUCount        int
+	ClaimedGPUs     int
 	Mounts          []string
 	HostsFile       string
 	TrainJobUID     string

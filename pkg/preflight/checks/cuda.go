@@ -46,7 +46,7 @@ func (c *checker) cuda(ctx context.Context) report.Result {
 	header := c.runTool(ctx, append(slices.Clone(c.Environ), "LD_LIBRARY_PATH="+strings.Join(libraries, ":")), "nvidia-smi")
 	supported := firstMatch(smiCUDAVersionRE, header.stdout)
 	// The host's driver version is visible in /proc even if the container has no GPUs.
-	if expected, allocated := c.expectedGPUs(); supported == "" && expected == 0 && allocated == 0 {
+	if gpus := c.allocation(); supported == "" && gpus.expected == 0 && gpus.distinct == 0 {
 		return skip(reasonNoGPU, "the container has no NVIDIA GPUs")
 	}
 	driver := cmp.Or(firstMatch(smiDriverVersionRE, header.stdout),

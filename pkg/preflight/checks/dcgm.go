@@ -30,8 +30,8 @@ const (
 
 // dcgm runs NVIDIA DCGM diagnostics as part of the gpu check. A diagnostic can fail on a healthy node, because of the container
 // configuration or another pod that shares the GPU, so a node fault is reported only if DCGM recommends isolating or resetting a GPU.
-func (c *checker) dcgm(ctx context.Context) report.Result {
-	args := []string{"diag", "-r", strconv.Itoa(c.DCGMLevel), "--json"}
+func (c *checker) dcgm(ctx context.Context, selector []string) report.Result {
+	args := append([]string{"diag", "-r", strconv.Itoa(c.DCGMLevel), "--json"}, selector...)
 	if c.DCGMHost != "" {
 		args = append(args, "--host", c.DCGMHost)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/csv"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,8 +17,9 @@ const (
 	hintCordon             = "cordon the node and check its kernel log for Xid errors"
 	hintRuntime            = "check that the pod uses the NVIDIA container runtime (runtimeClassName), and that the node's driver is loaded"
 
-	reasonNoGPU    = "NoGPU"
-	gpuDeviceFiles = "/dev/nvidia[0-9]*"
+	reasonNoGPU      = "NoGPU"
+	gpuDeviceFiles   = "/dev/nvidia[0-9]*"
+	fieldVolatileECC = "ecc.errors.uncorrected.volatile.total"
 
 	// minHangTimeout is the minimum time to wait for nvidia-smi before reporting a node fault. The command can be slow on
 	// a healthy node.
@@ -31,42 +31,49 @@ func (c *checker) gpu(ctx context.Context) report.Result {
 	if c.GPUCount == 0 {
 		return skip(reasonNoGPU, "the container requests no GPUs")
 	}
-	expected, allocated := c.expectedGPUs()
+	gpus := c.allocation()
+	if gpus.isAmbiguous() {
+		return ambiguousResult()
+	}
 	list := c.runTool(ctx, c.Environ, "nvidia-smi", "-L")
+	// selector restricts nvidia-smi and dcgmi to the container's own GPUs.
+	var selector []string
+	if gpus.seesOtherGPUs {
+		lines, indexes := gpus.selectOwn(list.stdout)
+		selector = []string{"-i", strings.Join(indexes, ",")}
+		if len(indexes) > 0 {
+			list = toolResult{stdout: lines} // Errors may be about another pod's GPU. A missing GPU is detected by the count.
+		}
+	}
 	found := countGPUs(list.stdout)
 	c.mig = strings.Contains(list.stdout, "MIG-")
-	if found == 0 && expected == 0 && allocated == 0 {
-		// Some images contain nvidia-smi, which fails on a node without GPUs.
+
+	res, failed := c.classifySMIError(list)
+	// Some images contain nvidia-smi, which fails on a node without NVIDIA GPUs. A claim may be for another vendor's GPUs.
+	claimsNVIDIA := c.ClaimedGPUs > 0 && !failed
+	switch {
+	case found+gpus.expected+gpus.distinct == 0 && !claimsNVIDIA:
 		return skip(reasonNoGPU, "the container has no NVIDIA GPUs")
-	}
-	if res, failed := c.classifySMIError(list); failed {
-		if res.Status == report.StatusError && c.countFiles(gpuDeviceFiles) == 0 && expected > 0 {
-			return fail(report.Reschedule, report.ScopeUnknown, "GPUCountTooLow",
-				fmt.Sprintf("found no GPU device files, but expected %d GPUs; %s", expected, res.Message), hintRuntime)
-		}
+	case res.Status == report.StatusError && c.countFiles(gpuDeviceFiles) == 0 && gpus.expected > 0:
+		return fail(report.Reschedule, report.ScopeUnknown, "GPUCountTooLow",
+			fmt.Sprintf("found no GPU device files, but expected %d GPUs; %s", gpus.expected, res.Message), hintRuntime)
+	case failed:
 		return res
 	}
-	if found < max(expected, 1) {
-		message := fmt.Sprintf("found %d GPUs, but expected %d", found, max(expected, 1))
-		if found < allocated {
-			return fail(report.Reschedule, report.ScopeNode, "GPUCountTooLow", message, hintCordon)
-		}
-		// With CDI, two time-sliced replicas of the same GPU are indistinguishable from a missing GPU.
-		return fail(report.Reschedule, report.ScopeUnknown, "GPUCountTooLow", message,
-			"if the cluster uses time slicing, request one GPU per pod; otherwise check the node's device plugin")
-	}
-	if expected == 0 && found < allocated {
-		// With DRA, the allocation is inferred from the device files. A hostPath volume can expose extra devices,
-		// so the node may be healthy.
-		return fail(report.Reschedule, report.ScopeUnknown, "GPUCountTooLow",
-			fmt.Sprintf("found %d GPUs, but expected %d based on the GPU device files", found, allocated),
-			"check the node's kernel log for Xid errors, and verify that the pod does not mount the node's /dev")
-	}
 
-	res := c.gpuHealth(ctx, found)
+	if res, failed = gpus.checkCount(found, c.ClaimedGPUs); !failed {
+		res = c.diagnoseGPUs(ctx, found, selector)
+	}
+	res.Metrics.GPUs = found
+	return res
+}
+
+// diagnoseGPUs checks the health of the GPUs that were found.
+func (c *checker) diagnoseGPUs(ctx context.Context, found int, selector []string) report.Result {
+	res := c.gpuHealth(ctx, found, selector)
 	if res.Status == report.StatusPass && c.DCGMLevel > 0 {
 		health := res.Message
-		if res = c.dcgm(ctx); res.Status == report.StatusPass {
+		if res = c.dcgm(ctx, selector); res.Status == report.StatusPass {
 			res.Message = health + "; " + res.Message
 		}
 	}
@@ -76,30 +83,6 @@ func (c *checker) gpu(ctx context.Context) report.Result {
 	}
 	return res
 }
-
-// expectedGPUs returns the expected number of devices in the container, or 0 if unknown. It also
-// returns the number of distinct GPUs that are known to be allocated to the container.
-func (c *checker) expectedGPUs() (expected, allocated int) {
-	// The device plugin lists the allocated devices in this variable, one entry per time slice. With CDI or DRA, it is "void".
-	devices := strings.Split(c.Getenv("NVIDIA_VISIBLE_DEVICES"), ",")
-	devices = slices.DeleteFunc(devices, func(device string) bool { return !deviceIDRE.MatchString(device) })
-	slices.Sort(devices)
-	devices = slices.Compact(devices)
-	expected, allocated = max(c.GPUCount, 0), c.countFiles(gpuDeviceFiles)
-	if len(devices) > 0 && (c.GPUCount < 0 || len(devices) <= c.GPUCount) {
-		expected = len(devices)
-		// The variable can also be set in the image or by the user, but such values are unlikely to contain GPU UUIDs.
-		if strings.HasPrefix(devices[0], "GPU-") {
-			allocated = max(allocated, expected)
-		} else if c.GPUCount < 0 {
-			expected = 0
-		}
-	}
-	return expected, allocated
-}
-
-// deviceIDRE matches the UUID or index of a GPU or a MIG device.
-var deviceIDRE = regexp.MustCompile(`^(GPU-|MIG-|[0-9])`)
 
 // countGPUs counts the devices in the output of nvidia-smi -L. For a GPU that is partitioned with MIG,
 // each MIG device is counted separately.
@@ -121,10 +104,10 @@ func countGPUs(list string) int {
 
 // gpuFaults maps each nvidia-smi query field that indicates a fault to its reason and description.
 var gpuFaults = map[string]struct{ reason, problem string }{
-	"ecc.errors.uncorrected.volatile.total": {"GPUMemoryErrors", "has uncorrected ECC errors"},
-	"retired_pages.pending":                 {"GPUPageRetirementPending", "must be reset: page retirement is pending"},
-	"remapped_rows.failure":                 {"GPURowRemapFailed", "has a row remapping failure"},
-	"remapped_rows.pending":                 {"GPURowRemapPending", "must be reset: row remapping is pending"},
+	fieldVolatileECC:        {"GPUMemoryErrors", "has uncorrected ECC errors"},
+	"retired_pages.pending": {"GPUPageRetirementPending", "must be reset: page retirement is pending"},
+	"remapped_rows.failure": {"GPURowRemapFailed", "has a row remapping failure"},
+	"remapped_rows.pending": {"GPURowRemapPending", "must be reset: row remapping is pending"},
 }
 
 // gpuQueries lists the nvidia-smi queries that check GPU health. The first field of each query identifies the GPU. pstate is
@@ -137,20 +120,24 @@ var gpuQueries = []struct {
 }{
 	{
 		flag:   "--query-gpu",
-		fields: []string{"index", "name", "driver_version", "ecc.errors.uncorrected.volatile.total", "retired_pages.pending", "pstate"},
+		fields: []string{"index", "name", "driver_version", fieldVolatileECC, "retired_pages.pending", "pstate"},
 	},
 	{flag: "--query-remapped-rows", fields: []string{"gpu_uuid", "remapped_rows.pending", "remapped_rows.failure"}, optional: true},
 }
 
 // gpuHealth checks the GPUs for memory errors and pending resets.
-func (c *checker) gpuHealth(ctx context.Context, count int) report.Result {
-	model, infoROMCorrupted := "GPU", false
+func (c *checker) gpuHealth(ctx context.Context, count int, selector []string) report.Result {
+	model := "GPU"
+	var findings []report.Result
 	for _, query := range gpuQueries {
-		cmdResult := c.runTool(ctx, c.Environ, "nvidia-smi", query.flag+"="+strings.Join(query.fields, ","), "--format=csv,noheader,nounits")
+		args := append([]string{query.flag + "=" + strings.Join(query.fields, ","), "--format=csv,noheader,nounits"}, selector...)
+		cmdResult := c.runTool(ctx, c.Environ, "nvidia-smi", args...)
 		if res, failed := c.classifySMIError(cmdResult); failed && (res.Status == report.StatusFail || !query.optional) {
 			return res
 		}
-		infoROMCorrupted = infoROMCorrupted || strings.Contains(cmdResult.stdout+cmdResult.stderr, "infoROM is corrupted")
+		if strings.Contains(cmdResult.stdout+cmdResult.stderr, "infoROM is corrupted") {
+			findings = append(findings, warn(report.ScopeNode, "GPUInfoROMCorrupted", "the infoROM of a GPU is corrupted", "contact the GPU vendor"))
+		}
 		reader := csv.NewReader(strings.NewReader(cmdResult.stdout))
 		reader.TrimLeadingSpace, reader.LazyQuotes, reader.FieldsPerRecord = true, true, -1
 		rows, err := reader.ReadAll()
@@ -162,23 +149,37 @@ func (c *checker) gpuHealth(ctx context.Context, count int) report.Result {
 		}
 		for _, row := range rows {
 			for i, value := range row {
-				fault, known := gpuFaults[query.fields[i]]
-				number, _ := strconv.Atoi(value) // Unsupported fields are "[N/A]".
-				switch {
-				case value == "[GPU requires reset]":
-					return fail(report.Reschedule, report.ScopeNode, "GPUResetRequired", "GPU "+row[0]+" must be reset", hintCordon)
-				case known && (value == "Yes" || number > 0):
-					return fail(report.Reschedule, report.ScopeNode, fault.reason, "GPU "+row[0]+" "+fault.problem, hintCordon)
-				case query.fields[i] == "name":
+				if query.fields[i] == "name" {
 					model = value
 				}
+				findings = append(findings, evaluateGPUField(row[0], query.fields[i], value))
 			}
 		}
 	}
-	if infoROMCorrupted {
-		return warn(report.ScopeNode, "GPUInfoROMCorrupted", "the infoROM of a GPU is corrupted", "contact the GPU vendor")
+
+	worst := pass(fmt.Sprintf("%d × %s, no memory errors reported", count, model))
+	for _, res := range findings {
+		if res.Outcome.WorseThan(worst.Outcome) {
+			worst = res
+		}
 	}
-	return pass(fmt.Sprintf("%d × %s, no memory errors reported", count, model))
+	return worst
+}
+
+// evaluateGPUField returns the result for the value of one nvidia-smi query field.
+func evaluateGPUField(gpu, field, value string) report.Result {
+	fault, known := gpuFaults[field]
+	number, _ := strconv.Atoi(value) // Unsupported fields are "[N/A]".
+	switch {
+	case value == "[GPU requires reset]":
+		return fail(report.Reschedule, report.ScopeNode, "GPUResetRequired", "GPU "+gpu+" must be reset", hintCordon)
+	case field == fieldVolatileECC && number == 1:
+		// The driver contains a single error. If the GPU needs a reset, the other fields report that.
+		return warn(report.ScopeNode, fault.reason, "GPU "+gpu+" has had one uncorrected ECC error", "reset the GPU if the error recurs")
+	case known && (value == "Yes" || number > 0):
+		return fail(report.Reschedule, report.ScopeNode, fault.reason, "GPU "+gpu+" "+fault.problem, hintCordon)
+	}
+	return pass("")
 }
 
 // smiErrors lists known nvidia-smi errors. The scope is Unknown if the image or the pod spec can cause the error.

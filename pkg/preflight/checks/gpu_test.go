@@ -57,6 +57,7 @@ func TestGPUHealth(t *testing.T) {
 		"recorded-lost":               {report.Reschedule, report.ScopeNode, "GPULost"},
 		"lost-later":                  {report.Reschedule, report.ScopeNode, "GPULost"},
 		"ecc":                         {report.Reschedule, report.ScopeNode, "GPUMemoryErrors"},
+		"ecc-once":                    {report.Warning, report.ScopeNode, "GPUMemoryErrors"},
 		"retirement-pending":          {report.Reschedule, report.ScopeNode, "GPUPageRetirementPending"},
 		"remap-pending":               {report.Reschedule, report.ScopeNode, "GPURowRemapPending"},
 		"remap-failed":                {report.Reschedule, report.ScopeNode, "GPURowRemapFailed"},
@@ -85,6 +86,7 @@ func TestGPUAllocation(t *testing.T) {
 	for name, tc := range map[string]struct {
 		fixture            string
 		requested, files   int
+		claimed            int
 		visible, processes string
 		outcome            report.Outcome
 		scope              report.Scope
@@ -115,6 +117,19 @@ func TestGPUAllocation(t *testing.T) {
 			fixture: four, requested: -1, files: 5, visible: "void",
 			outcome: report.Reschedule, scope: report.ScopeUnknown, reason: "GPUCountTooLow",
 		},
+		"a claim": {fixture: four, requested: -1, claimed: 4, files: 4, visible: "void"},
+		"a claim with a missing GPU": {
+			fixture: four, requested: -1, claimed: 5, files: 4, visible: "void",
+			outcome: report.Reschedule, scope: report.ScopeNode, reason: "GPUCountTooLow",
+		},
+		"a claim whose only GPU is missing": {
+			fixture: "recorded-no-devices", requested: -1, claimed: 1, visible: "void",
+			outcome: report.Reschedule, scope: report.ScopeNode, reason: "GPUCountTooLow",
+		},
+		"a claim for another vendor's GPUs": {requested: -1, claimed: 8, outcome: report.Skipped, reason: "NoGPU"},
+		"privileged with CDI": {
+			fixture: "ecc", requested: 1, files: 2, visible: "void", outcome: report.Warning, scope: report.ScopeJob, reason: "GPUsNotIsolated",
+		},
 		"MIG with a missing device": {
 			fixture: mig, requested: 3, files: 1, visible: "void",
 			outcome: report.Reschedule, scope: report.ScopeUnknown, reason: "GPUCountTooLow",
@@ -135,9 +150,30 @@ func TestGPUAllocation(t *testing.T) {
 			}
 			config := newConfig(t, scripts, "NVIDIA_VISIBLE_DEVICES="+tc.visible, "PET_NPROC_PER_NODE="+tc.processes)
 			config.GPUCount = tc.requested
+			config.ClaimedGPUs = tc.claimed
 			addGPUDeviceFiles(t, config, tc.files)
 			expectResult(t, runCheck(t, "gpu", config), cmp.Or(tc.outcome, report.Pass), tc.scope, cmp.Or(tc.reason, "Passed"))
 		})
+	}
+}
+
+func TestPrivilegedContainer(t *testing.T) {
+	t.Parallel()
+	// GPU 0 is healthy, GPU 1 has memory errors, and GPU 2 is lost.
+	const smi = `case "$*" in
+-L) printf 'GPU 0: A100 (UUID: GPU-a)\nGPU 1: A100 (UUID: GPU-b)\nUnable to determine the device handle for GPU2\n'; exit 15 ;;
+--query-gpu*"-i 0") echo '0, A100, 535.104.05, 0, [N/A], P0' ;;
+--query-gpu*) echo '1, A100, 535.104.05, 17, [N/A], P0' ;;
+esac`
+	for own, want := range map[string]string{"GPU-a": "Passed", "0": "Passed", "GPU-b": "GPUMemoryErrors", "GPU-c": "GPULost"} {
+		python := fakePython(t, "'12.2'", `[ "$CUDA_VISIBLE_DEVICES" = `+own+` ] || exit 1`)
+		config := newConfig(t, map[string]string{"nvidia-smi": smi, "python3": python}, "NVIDIA_VISIBLE_DEVICES="+own)
+		config.GPUCount = 1
+		addGPUDeviceFiles(t, config, 3)
+		r := startChecks(t.Context(), t, withChecks(config, "gpu", "nccl"))()
+		if r.Reason != want || want == "Passed" && !strings.Contains(r.Message, "GPU count 1;") {
+			t.Errorf("%s: expected reason %s and one GPU, got:\n%s", own, want, r.Text())
+		}
 	}
 }
 

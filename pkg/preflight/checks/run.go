@@ -132,6 +132,7 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 	entry.Attempts = attempts
 	entry.DurationMS = time.Since(start).Milliseconds()
 
+	metrics := res.Metrics
 	notVerified := res.Status == report.StatusError || res.Status == report.StatusSkipped
 	switch {
 	case ctx.Err() != nil:
@@ -139,6 +140,7 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 	case res.Status == report.StatusPass && entry.Attempts > 1:
 		res = warn(report.ScopeUnknown, "PassedAfterRetry",
 			fmt.Sprintf("passed on attempt %d; previous error: %s", entry.Attempts, previous.Message), previous.Hint)
+		res.Metrics = metrics
 	case notVerified && isListed(c.Require):
 		res.Status, res.Outcome, res.Scope = report.StatusError, report.Fatal, report.ScopeJob
 		res.Message = "required check did not run (--require): " + res.Message

@@ -66,16 +66,18 @@ func (c *checker) nccl(ctx context.Context) report.Result {
 			"--bytes", strconv.Itoa(size), "--host", t.host, "--port", strconv.Itoa(c.job.port+torchPortOffset),
 			"--pods", strconv.Itoa(t.size), "--pod", strconv.Itoa(t.rank))
 		// No data is transferred if there is only one process.
-		if res.Status != report.StatusPass || c.MinBusBandwidth == 0 || result.Processes == 1 {
+		if res.Status != report.StatusPass || result.Processes == 1 {
 			return res
 		}
 		bandwidth := busBandwidth(size, result.Processes, result.Seconds)
+		metrics := report.Metrics{BusBandwidthGBps: bandwidth, AllReduceBytes: size}
+		res.Message += ", " + metrics.String()
 		if bandwidth < c.MinBusBandwidth {
-			return fail(report.Retryable, report.ScopeUnknown, "AllReduceSlow",
-				fmt.Sprintf("bus bandwidth %.2f GB/s is below the minimum of %g GB/s", bandwidth, c.MinBusBandwidth),
+			res = fail(report.Retryable, report.ScopeUnknown, "AllReduceSlow",
+				fmt.Sprintf("bus bandwidth %.3g GB/s is below the minimum of %g GB/s", bandwidth, c.MinBusBandwidth),
 				"set NCCL_DEBUG=INFO to see which transport NCCL uses, and check the NVLinks and network adapters")
 		}
-		res.Message += fmt.Sprintf(", bus bandwidth %.2f GB/s", bandwidth)
+		res.Metrics = metrics
 		return res
 	})
 }
@@ -133,13 +135,14 @@ func (c *checker) allReduce(
 	backend := c.Backend
 	switch {
 	case backend != "auto":
-	case c.GPUCount == 0 || c.mig: // NCCL does not support MIG.
+	case c.GPUCount == 0, c.allocation().isAmbiguous(), c.mig: // NCCL does not support MIG.
 		backend = "gloo"
 	case c.GPUCount > 0 && c.torch.cuda != "": // Do not fall back to gloo if PyTorch cannot use the requested GPUs.
 		backend = "nccl"
 	}
 	// Prevent torchrun from reading the training rendezvous settings from the PET_* environment variables.
 	environ := slices.DeleteFunc(slices.Clone(c.Environ), func(entry string) bool { return strings.HasPrefix(entry, "PET_") })
+	environ = append(environ, c.visibleDevicesEnv()...)
 	args = slices.Concat(launcher[1:], []string{script, "--backend", backend, "--result", resultFile}, args)
 	cmdResult := c.runTool(ctx, append(environ, "TMPDIR="+dir), launcher[0], args...)
 	if data, err := os.ReadFile(resultFile); cmdResult.exitCode == 0 && err == nil && json.Unmarshal(data, &result) == nil {

@@ -32,11 +32,19 @@ func TestBusBandwidthMatchesNCCLTests(t *testing.T) {
 	}
 }
 
+func TestBandwidthWithoutMinimum(t *testing.T) {
+	t.Parallel()
+	r := startChecks(t.Context(), t, newPodConfig(t, nil, ""))()
+	if want := "bus bandwidth 0.00105 GB/s for 1 MiB"; !strings.Contains(r.Message, want) {
+		t.Errorf("got message %q, want it to contain %q", r.Message, want)
+	}
+}
+
 func TestMinBusBandwidth(t *testing.T) {
 	t.Parallel()
 	config := newPodConfig(t, nil, "") // The fake all-reduce reports 256 MiB in one second.
 	config.MinBusBandwidth = 0.2
-	expectMessage(t, runCheck(t, "nccl", config), "bus bandwidth 0.27 GB/s")
+	expectMessage(t, runCheck(t, "nccl", config), "bus bandwidth 0.268 GB/s for 256 MiB")
 	config.MinBusBandwidth = 0.3
 	expectResult(t, runCheck(t, "nccl", config), report.Reschedule, report.ScopeUnknown, "AllReduceSlow")
 }

@@ -1,6 +1,9 @@
 package report
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+)
 
 // APIVersion and Kind identify a JSON document as a preflight report.
 const (
@@ -118,7 +121,29 @@ type Result struct {
 	// Hint suggests how to fix the problem.
 	Hint string `json:"hint,omitempty"`
 	// FaultyRanks lists the ranks whose nodes the check showed to be faulty. Their own pods may be unable to report it.
-	FaultyRanks []int `json:"faultyRanks,omitempty" jsonschema:"maxItems=16"`
+	FaultyRanks []int   `json:"faultyRanks,omitempty" jsonschema:"maxItems=16"`
+	Metrics     Metrics `json:"metrics,omitzero"`
+}
+
+// Metrics holds the values that a check has measured.
+type Metrics struct {
+	// GPUs is the number of the container's own GPUs that were found.
+	GPUs int `json:"gpus,omitempty"`
+	// BusBandwidthGBps is the bandwidth of the all-reduce in GB/s, as defined for the busbw column of nccl-tests.
+	BusBandwidthGBps float64 `json:"busBandwidthGBps,omitempty"`
+	// AllReduceBytes is the buffer size of the all-reduce. A small buffer does not reach the peak bandwidth.
+	AllReduceBytes int `json:"allReduceBytes,omitempty"`
+}
+
+// String describes the metrics of one check, or returns "" if there are none.
+func (m Metrics) String() string {
+	switch {
+	case m.AllReduceBytes > 0:
+		return fmt.Sprintf("bus bandwidth %.3g GB/s for %d MiB", m.BusBandwidthGBps, m.AllReduceBytes>>20)
+	case m.GPUs > 0:
+		return fmt.Sprintf("GPU count %d", m.GPUs)
+	}
+	return ""
 }
 
 // Check holds the name, result and execution details of a preflight check.

@@ -8,7 +8,7 @@ import (
 )
 
 // New builds a report from the given checks. The outcome and exit code are determined by the first check with the most
-// severe outcome. If there are no failures or warnings, the message lists the passed and skipped checks.
+// severe outcome. If no check failed, the message includes the metrics and the skipped checks.
 func New(checks []Check) Report {
 	worst := Check{Result: Result{Outcome: Skipped, Reason: ReasonAllSkipped}}
 	names := map[Status][]string{}
@@ -23,6 +23,11 @@ func New(checks []Check) Report {
 		message = append(message, worst.Name+": "+worst.Message)
 	} else if passed := names[StatusPass]; len(passed) > 0 {
 		message = append(message, "passed: "+strings.Join(passed, ", "))
+	}
+	for _, check := range checks {
+		if metrics := check.Metrics.String(); metrics != "" && !worst.Outcome.WorseThan(Warning) {
+			message = append(message, metrics)
+		}
 	}
 	if skipped := names[StatusSkipped]; len(skipped) > 0 && !worst.Outcome.WorseThan(Warning) {
 		message = append(message, "skipped: "+strings.Join(skipped, ", "))
