@@ -1,12 +1,14 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
@@ -18,10 +20,13 @@ const (
 	// preflightVolume holds the preflight binary. The preflight container mounts it at preflightDir.
 	preflightVolume = "preflight"
 	preflightDir    = "/preflight"
+	// preflightInstaller is the init container that copies the binary to preflightVolume.
+	preflightInstaller = "preflight-install"
 )
 
-// applyPreflight implements trainer.AnnotationPreflightInherit for the trainer job. The pod's effective requests and
-// Kueue quota usage are unchanged, because init containers do not run concurrently with the training container.
+// applyPreflight implements trainer.AnnotationPreflightInherit for the trainer job. It replaces the preflight container with
+// one that copies the binary out of its image, and one that runs the binary in the training container's environment. The pod's
+// effective requests and Kueue quota usage are unchanged, because init containers do not run concurrently.
 func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec, claimedGPUs int64) field.ErrorList {
 	// Read the annotation from the runtime, because a TrainJob can patch the JobSet's annotations.
 	value := runtime.Template.Annotations[trainer.AnnotationPreflightInherit]
@@ -30,7 +35,7 @@ func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *trainer.Tr
 	}
 	pod := &framework.FindReplicatedJob(&objects.JobSet.Spec, objects.TrainerJob).Template.Spec.Template.Spec
 	check := framework.FindContainer(pod.InitContainers, trainer.ContainerPreflight)
-	node := framework.FindContainer(pod.Containers, trainer.ContainerNode).DeepCopy()
+	node := framework.FindContainer(pod.Containers, trainer.ContainerNode)
 	path := field.NewPath("spec", "template", "metadata", "annotations").Key(trainer.AnnotationPreflightInherit)
 	if value != "true" {
 		return field.ErrorList{field.NotSupported(path, value, []string{"true", "false"})}
@@ -44,15 +49,56 @@ func applyPreflight(objects *Objects, job *trainer.TrainJob, runtime *trainer.Tr
 			"replicatedJob %s must have a container named %s and an init container named %s that is not a sidecar",
 			objects.TrainerJob, trainer.ContainerNode, trainer.ContainerPreflight))}
 	}
+	usesVolumeName := slices.ContainsFunc(pod.Volumes, func(v corev1.Volume) bool { return v.Name == preflightVolume })
+	if check.Image == "" || usesVolumeName || framework.FindContainer(pod.InitContainers, preflightInstaller) != nil {
+		return field.ErrorList{field.Invalid(path, value, fmt.Sprintf(
+			"init container %s must specify the preflight image, and the pod must not have the volume %s or the init container %s, "+
+				"which the controller adds", trainer.ContainerPreflight, preflightVolume, preflightInstaller))}
+	}
 
-	check.Image, check.ImagePullPolicy, check.WorkingDir = node.Image, node.ImagePullPolicy, node.WorkingDir
-	check.Resources, check.SecurityContext, check.VolumeDevices = node.Resources, node.SecurityContext, node.VolumeDevices
-	check.EnvFrom = append(node.EnvFrom, check.EnvFrom...)
-	inherited := slices.DeleteFunc(node.Env, func(env corev1.EnvVar) bool { return strings.HasPrefix(env.Name, "PREFLIGHT_") })
-	check.Env = upsert(append(inherited, preflightEnv(job, node, claimedGPUs)...), check.Env, envName)
-	check.VolumeMounts = upsert(node.VolumeMounts, check.VolumeMounts, mountPath)
-	applyDNSFallback(check, framework.FindContainer(pod.Containers, trainer.ContainerNode))
+	installer := newPreflightInstaller(check.DeepCopy(), node.DeepCopy())
+	inheritFromNode(check, node.DeepCopy(), preflightEnv(job, node, claimedGPUs))
+	applyDNSFallback(check, node)
+	i := slices.IndexFunc(pod.InitContainers, func(c corev1.Container) bool { return c.Name == trainer.ContainerPreflight })
+	pod.InitContainers = slices.Insert(pod.InitContainers, i, installer)
+	pod.Volumes = append(pod.Volumes, corev1.Volume{
+		Name:         preflightVolume,
+		VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{SizeLimit: new(resource.MustParse("64Mi"))}},
+	})
 	return nil
+}
+
+// newPreflightInstaller returns the container that copies the binary from the image of the declared preflight container.
+func newPreflightInstaller(declared, node *corev1.Container) corev1.Container {
+	const dir = "/install" // In the preflight image, preflightDir is the binary.
+	return corev1.Container{
+		Name:                     preflightInstaller,
+		Image:                    declared.Image,
+		ImagePullPolicy:          declared.ImagePullPolicy,
+		Args:                     []string{"install", "--dest=" + dir},
+		Resources:                declared.Resources,
+		SecurityContext:          cmp.Or(declared.SecurityContext, node.SecurityContext),
+		TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError,
+		VolumeMounts:             []corev1.VolumeMount{{Name: preflightVolume, MountPath: dir}},
+	}
+}
+
+// inheritFromNode makes check run the preflight binary in the environment of node. Its own variables and mounts take precedence.
+func inheritFromNode(check, node *corev1.Container, env []corev1.EnvVar) {
+	check.Command = []string{preflightDir + "/preflight", "run"}
+	check.TerminationMessagePolicy = corev1.TerminationMessageFallbackToLogsOnError
+	check.Image = node.Image
+	check.ImagePullPolicy = node.ImagePullPolicy
+	check.WorkingDir = node.WorkingDir
+	check.Resources = node.Resources
+	check.SecurityContext = node.SecurityContext
+	check.VolumeDevices = node.VolumeDevices
+	check.EnvFrom = append(node.EnvFrom, check.EnvFrom...)
+
+	inherited := slices.DeleteFunc(node.Env, func(env corev1.EnvVar) bool { return strings.HasPrefix(env.Name, "PREFLIGHT_") })
+	check.Env = upsert(upsert(inherited, env, envName), check.Env, envName)
+	binary := corev1.VolumeMount{Name: preflightVolume, MountPath: preflightDir}
+	check.VolumeMounts = upsert(node.VolumeMounts, append(check.VolumeMounts, binary), mountPath)
 }
 
 // applyDNSFallback lets preflight write the training container's /etc/hosts, if it has a fallback address for rank 0.
@@ -79,6 +125,9 @@ func preflightEnv(job *trainer.TrainJob, node *corev1.Container, claimedGPUs int
 	env := []corev1.EnvVar{
 		{Name: "PREFLIGHT_MOUNTS", Value: strings.Join(mounts, ",")},
 		{Name: "PREFLIGHT_TRAINJOB_UID", Value: string(job.UID)},
+		{Name: "PREFLIGHT_NODE", ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: "spec.nodeName"}}},
+		// Otherwise the container runtime rejects an image that needs a newer driver before preflight can report the mismatch.
+		{Name: "NVIDIA_DISABLE_REQUIRE", Value: "1"},
 	}
 
 	// The number of NVIDIA GPUs is unknown if the container uses resource claims or other devices.

@@ -73,8 +73,11 @@ func TestPreflightInherit(t *testing.T) {
 	if diff := cmp.Diff(wantEnv, envValues(check)); diff != "" {
 		t.Errorf("unexpected preflight environment (-want +got):\n%s", diff)
 	}
-	if diff := cmp.Diff(renderPreflight(t).InitContainers[0], install); diff != "" {
-		t.Errorf("unexpected change to another init container (-want +got):\n%s", diff)
+	// The installer needs the security context to be admitted under the same Pod Security Standard.
+	wantInstall := renderPreflight(t).InitContainers[0]
+	wantInstall.SecurityContext = node.SecurityContext
+	if diff := cmp.Diff(wantInstall, install); diff != "" {
+		t.Errorf("unexpected installer (-want +got):\n%s", diff)
 	}
 
 	// Kueue ignores the annotation when it computes quota usage, so inheriting the training container's
@@ -117,6 +120,13 @@ func TestPreflightRejectsElasticPolicy(t *testing.T) {
 	}
 }
 
+func TestPreflightReservedNames(t *testing.T) {
+	job := trainJob(withPodSpecPatch(trainer.PodSpecPatch{Volumes: []corev1.Volume{{Name: "preflight"}}}))
+	if _, err := Render(job, loadRuntime(t, job, defaultPreflightRuntime)); err == nil || !strings.Contains(err.Error(), "the controller adds") {
+		t.Errorf("got error %v, want one about the name of the volume", err)
+	}
+}
+
 func TestPreflightOptIn(t *testing.T) {
 	for _, tc := range []struct{ value, container, wantErr string }{
 		{value: "", container: "preflight"},
@@ -126,11 +136,11 @@ func TestPreflightOptIn(t *testing.T) {
 	} {
 		runtime := loadRuntime(t, trainJob(), defaultPreflightRuntime)
 		runtime.Spec.Template.Annotations[trainer.AnnotationPreflightInherit] = tc.value
-		getPodSpec(&runtime.Spec.Template.Spec.ReplicatedJobs[0]).InitContainers[1].Name = tc.container
+		getPodSpec(&runtime.Spec.Template.Spec.ReplicatedJobs[0]).InitContainers[0].Name = tc.container
 		objects, err := Render(trainJob(), runtime)
 		if (err != nil) != (tc.wantErr != "") || err != nil && !strings.Contains(err.Error(), tc.wantErr) {
 			t.Errorf("%q: got error %v, want %q", tc.value, err, tc.wantErr)
-		} else if err == nil && trainerPod(t, objects).InitContainers[1].Image != "" {
+		} else if err == nil && len(trainerPod(t, objects).InitContainers) != 1 {
 			t.Errorf("%q: expected the pod to be unchanged when inheritance is disabled", tc.value)
 		}
 	}

@@ -123,7 +123,7 @@ func TestDefaultRuntimeImages(t *testing.T) {
 		for _, rjob := range loadRuntime(t, trainJob(), name).Spec.Template.Spec.ReplicatedJobs {
 			pod := getPodSpec(&rjob)
 			for _, container := range append(append([]corev1.Container{}, pod.InitContainers...), pod.Containers...) {
-				if strings.HasPrefix(container.Image, projectImage) || container.Name == trainer.ContainerPreflight && container.Image == "" {
+				if strings.HasPrefix(container.Image, projectImage) {
 					continue
 				}
 				registry, rest, found := strings.Cut(container.Image, "/")

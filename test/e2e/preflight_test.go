@@ -41,7 +41,7 @@ func withPreflight(variables ...string) trainer.TrainingRuntimeSpec {
 
 // withPreflightEnv adds environment variables (NAME=VALUE) to the preflight container. Every rank writes its report to /shared.
 func withPreflightEnv(spec trainer.TrainingRuntimeSpec, variables ...string) trainer.TrainingRuntimeSpec {
-	check := &firstPod(&spec).InitContainers[1]
+	check := &firstPod(&spec).InitContainers[0]
 	for _, variable := range append(variables, "PREFLIGHT_REPORT_FILE=/shared/report-$(INDEX)") {
 		name, value, _ := strings.Cut(variable, "=")
 		check.Env = append(check.Env, corev1.EnvVar{Name: name, Value: value})

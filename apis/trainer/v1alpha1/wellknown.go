@@ -57,8 +57,8 @@ const (
 // Names used by preflight checks (KEP-3416).
 const (
 	// AnnotationPreflightInherit is an annotation in a runtime's spec.template.metadata. If it is "true", the
-	// ContainerPreflight init container inherits the training container's image, resources, environment, mounts and
-	// security context.
+	// binary in the image of the ContainerPreflight init container runs with the training container's image, resources,
+	// environment, mounts and security context.
 	AnnotationPreflightInherit = "preflight.trainer.kubeflow.org/inherit"
 )
 

@@ -63,7 +63,7 @@ func (o *options) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.reportFile, "report-file", "", "If set, the full JSON report is written to this file.")
 	flags.StringVar(&o.terminationLog, "termination-log", "/dev/termination-log",
 		"The path to the container's termination message file. If the file exists, the compact JSON report is written to it.")
-	flags.StringVar(&o.node, "node", "", "The Kubernetes node name to include in the report. Set by the training runtime.")
+	flags.StringVar(&o.node, "node", "", "The Kubernetes node name to include in the report. Set by the controller.")
 	flags.IntVar(&o.GPUCount, "gpu-count", -1,
 		"The number of NVIDIA GPUs requested by the container, or -1 if unknown. Set by the controller.")
 	flags.IntVar(&o.ClaimedGPUs, "claimed-gpus", 0,

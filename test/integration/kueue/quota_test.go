@@ -238,14 +238,16 @@ func TestPreflightQuota(t *testing.T) {
 	createQueues(t, namespace, "spot")
 	spec := harness.WithHeldPods(builders.TorchSpec())
 	spec.Template.Annotations = map[string]string{trainer.AnnotationPreflightInherit: "true"}
-	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.InitContainers = []corev1.Container{{Name: trainer.ContainerPreflight}}
+	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.InitContainers = []corev1.Container{
+		{Name: trainer.ContainerPreflight, Image: "preflight:test"},
+	}
 	env.NewRuntime(t, namespace, spec)
 	createQueuedTrainJob(t, namespace, "a", builders.Trainer(trainer.Trainer{
 		NumNodes:         new(int32(2)),
 		ResourcesPerNode: &corev1.ResourceRequirements{Limits: corev1.ResourceList{"nvidia.com/gpu": *newQuantity(1)}},
 	}))
 	waitForRunningInPool(t, namespace, "a", "spot", 2)
-	if gpus := env.ListActivePods(t, namespace, "a", "node")[0].Spec.InitContainers[0].Resources.Limits["nvidia.com/gpu"]; gpus.Value() != 1 {
+	if gpus := env.ListActivePods(t, namespace, "a", "node")[0].Spec.InitContainers[1].Resources.Limits["nvidia.com/gpu"]; gpus.Value() != 1 {
 		t.Errorf("got GPU limit %d for the preflight container, want 1", gpus.Value())
 	}
 	completeTrainJob(t, namespace, "a")

@@ -40,31 +40,13 @@ spec:
                 - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 60}
                 - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 60}
                 initContainers:
-                # Copies the preflight binary to a volume, because the checks run in the training
-                # image. /preflight is the binary in this image, so the volume is mounted elsewhere.
-                - name: preflight-install
-                  image: preflight:v0.1.0
-                  args: [install, --dest=/install]
-                  terminationMessagePolicy: FallbackToLogsOnError
-                  resources:
-                    requests: {cpu: 100m, memory: 64Mi}
-                  volumeMounts:
-                  - {name: preflight, mountPath: /install}
-                # Inherits the image, resources, environment, mounts and security context of `node`.
+                # The controller copies the binary out of this image, and runs it with the image,
+                # resources, environment, mounts and security context of `node`.
                 - name: preflight
-                  command: [/preflight/preflight, run]
+                  image: preflight:v0.1.0
                   terminationMessagePolicy: FallbackToLogsOnError
-                  env:
-                  - name: PREFLIGHT_NODE
-                    valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
-                  # Otherwise the container runtime rejects an image that needs a newer driver
-                  # before preflight can report the mismatch.
-                  - {name: NVIDIA_DISABLE_REQUIRE, value: "1"}
-                  # Only Kueue uses these requests. Without them, it would apply LimitRange defaults.
                   resources:
                     requests: {cpu: 100m, memory: 64Mi}
-                  volumeMounts:
-                  - {name: preflight, mountPath: /preflight}
                 containers:
                 - name: node
                   image: docker.io/pytorch/pytorch:2.15.0-cuda13.4-cudnn9-runtime
@@ -74,7 +56,5 @@ spec:
                   volumeMounts:
                   - {name: dshm, mountPath: /dev/shm}
                 volumes:
-                - name: preflight
-                  emptyDir: {sizeLimit: 64Mi}
                 - name: dshm
                   emptyDir: {medium: Memory}

@@ -102,14 +102,14 @@ JobSet:
                   value: /dev/shm
                 - name: PREFLIGHT_TRAINJOB_UID
                   value: 11111111-2222-3333-4444-555555555555
-                - name: PREFLIGHT_GPU_COUNT
-                  value: "0"
                 - name: PREFLIGHT_NODE
                   valueFrom:
                     fieldRef:
                       fieldPath: spec.nodeName
                 - name: NVIDIA_DISABLE_REQUIRE
                   value: "1"
+                - name: PREFLIGHT_GPU_COUNT
+                  value: "0"
                 image: docker.io/pytorch/pytorch:2.15.0-cuda13.4-cudnn9-runtime
                 name: preflight
                 resources:
@@ -134,11 +134,11 @@ JobSet:
                 tolerationSeconds: 60
               volumes:
               - emptyDir:
-                  sizeLimit: 64Mi
-                name: preflight
-              - emptyDir:
                   medium: Memory
                 name: dshm
+              - emptyDir:
+                  sizeLimit: 64Mi
+                name: preflight
     suspend: false
   status:
     restarts: 0

@@ -128,14 +128,14 @@ JobSet:
                   value: /dev/shm
                 - name: PREFLIGHT_TRAINJOB_UID
                   value: 11111111-2222-3333-4444-555555555555
-                - name: PREFLIGHT_GPU_COUNT
-                  value: "0"
                 - name: PREFLIGHT_NODE
                   valueFrom:
                     fieldRef:
                       fieldPath: spec.nodeName
                 - name: NVIDIA_DISABLE_REQUIRE
                   value: "1"
+                - name: PREFLIGHT_GPU_COUNT
+                  value: "0"
                 image: registry.example.com/bert:7
                 name: preflight
                 resources:
@@ -162,11 +162,11 @@ JobSet:
                 tolerationSeconds: 60
               volumes:
               - emptyDir:
-                  sizeLimit: 64Mi
-                name: preflight
-              - emptyDir:
                   medium: Memory
                 name: dshm
+              - emptyDir:
+                  sizeLimit: 64Mi
+                name: preflight
     suspend: true
   status:
     restarts: 0

@@ -86,6 +86,8 @@ JobSet:
                   requests:
                     cpu: 100m
                     memory: 64Mi
+                securityContext:
+                  runAsUser: 1000
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
                 - mountPath: /install
@@ -112,14 +114,14 @@ JobSet:
                   value: /dev/shm,/scratch
                 - name: PREFLIGHT_TRAINJOB_UID
                   value: 11111111-2222-3333-4444-555555555555
-                - name: PREFLIGHT_GPU_COUNT
-                  value: "0"
                 - name: PREFLIGHT_NODE
                   valueFrom:
                     fieldRef:
                       fieldPath: spec.nodeName
                 - name: NVIDIA_DISABLE_REQUIRE
                   value: "1"
+                - name: PREFLIGHT_GPU_COUNT
+                  value: "0"
                 image: docker.io/pytorch/pytorch:2.15.0-cuda13.4-cudnn9-runtime
                 name: preflight
                 resources:
@@ -152,13 +154,13 @@ JobSet:
                 operator: Exists
               volumes:
               - emptyDir:
-                  sizeLimit: 64Mi
-                name: preflight
-              - emptyDir:
                   medium: Memory
                 name: dshm
               - emptyDir: {}
                 name: scratch
+              - emptyDir:
+                  sizeLimit: 64Mi
+                name: preflight
     suspend: false
   status:
     restarts: 0
