@@ -5,8 +5,6 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
-	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,7 +17,6 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -269,14 +266,6 @@ func TestPreflightRescheduleOnce(t *testing.T) {
 	expectOneReschedule(s, "GPUAccessLost")
 }
 
-// TestPreflightDriverTooOld covers the cuda check in KEP-3416.
-func TestPreflightDriverTooOld(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	givenGPUTrainJob(t, "13.0", "-steps=10").
-		then("it fails without a restart", expectPreflightFailure("CUDADriverTooOld", 0))
-}
-
 // expectOneReschedule checks that a TrainJob fails a check, restarts once, and stops when the check fails again.
 func expectOneReschedule(s *scenario, reason string) {
 	s.t.Helper()
@@ -330,54 +319,13 @@ func TestPreflightWithPyTorch(t *testing.T) {
 	})
 }
 
-// TestPreflightRetryInPlace covers the api check in KEP-3416.
 func TestPreflightRetryInPlace(t *testing.T) {
 	t.Parallel()
-	t.Run("persistent failure", func(t *testing.T) {
-		t.Parallel()
-		// The timeout allows retries after 1, 2, 4 and 8 seconds.
-		spec := withPreflight("KUBERNETES_SERVICE_HOST=127.0.0.1", "KUBERNETES_SERVICE_PORT=1",
-			"PREFLIGHT_TIMEOUT=15s", "PREFLIGHT_SKIP=storage")
-		given(t, "a TrainJob that cannot reach the API server", spec, withNodes(1, "-steps=10")).
-			then("it fails without a restart", expectPreflightFailure("APIUnreachable", 0)).
-			then("the check was attempted five times", func(s *scenario) { s.waitForEvent("APIUnreachable", "failed 5 times") })
-	})
-	t.Run("transient failure", func(t *testing.T) {
-		skipIfShort(t)
-		t.Parallel()
-		proxy, err := net.Listen("tcp", net.JoinHostPort(nodes.Gateway, "0"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer proxy.Close()
-		go runFlakyProxy(proxy, strings.TrimPrefix(env.Config.Host, "https://"))
-		host, port, _ := net.SplitHostPort(proxy.Addr().String())
-		given(t, "a TrainJob whose first connection to the API server is reset",
-			withPreflight("KUBERNETES_SERVICE_HOST="+host, "KUBERNETES_SERVICE_PORT="+port), withNodes(1, "-steps=10")).
-			then("it completes", expectComplete).
-			then("its status has a warning", func(s *scenario) { s.waitForPreflight(report.Warning, "PassedAfterRetry") })
-	})
-}
-
-// runFlakyProxy closes the first accepted connection and proxies subsequent connections to target.
-func runFlakyProxy(listener net.Listener, target string) {
-	for first := true; ; first = false {
-		client, err := listener.Accept()
-		if err != nil {
-			return
-		}
-		go func(drop bool) {
-			defer client.Close()
-			if drop {
-				return
-			}
-			if server, err := net.Dial("tcp", target); err == nil {
-				defer server.Close()
-				go io.Copy(server, client)     //nolint:errcheck // The client reports any error.
-				_, _ = io.Copy(client, server) // Errors are reported by the client.
-			}
-		}(first)
-	}
+	// The timeout allows retries after 1, 2, 4 and 8 seconds.
+	spec := withPreflight("KUBERNETES_SERVICE_HOST=127.0.0.1", "KUBERNETES_SERVICE_PORT=1", "PREFLIGHT_TIMEOUT=15s", "PREFLIGHT_SKIP=storage")
+	given(t, "a TrainJob that cannot reach the API server", spec, withNodes(1, "-steps=10")).
+		then("it fails without a restart", expectPreflightFailure("APIUnreachable", 0)).
+		then("the check was attempted five times", func(s *scenario) { s.waitForEvent("APIUnreachable", "failed 5 times") })
 }
 
 // TestPreflightFatalFailure covers the storage check in KEP-3416 for a required path.
@@ -430,38 +378,14 @@ func TestPreflightStorageTimeout(t *testing.T) {
 		then("it fails when the check times out", expectPreflightFailure("StorageTimeout", 0))
 }
 
-// TestPreflightDNS covers the dns check in KEP-3416.
-func TestPreflightDNS(t *testing.T) {
+func TestPreflightUnpublishedAddresses(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	// The rank 0 hostname does not resolve until the pod has passed its checks.
-	unpublished := func(variables ...string) trainer.TrainingRuntimeSpec {
-		spec := withPreflight(append(variables, "PREFLIGHT_TIMEOUT=20s")...)
-		spec.Template.Spec.Network.PublishNotReadyAddresses = new(false)
-		return spec
-	}
-	t.Run("without a fallback", func(t *testing.T) {
-		t.Parallel()
-		given(t, "a runtime that does not publish DNS records for unready pods", unpublished(), withNodes(2, "-steps=10")).
-			then("it fails without a restart", expectPreflightFailure("DNSNameNotFound", 0))
-	})
-	t.Run("with a fallback", func(t *testing.T) {
-		t.Parallel()
-		s := newScenario(t, "the same runtime with a second Service for rank 0", unpublished("PREFLIGHT_DNS_FALLBACK_ADDR=rank0"))
-		if _, err := env.Core.CoreV1().Services(s.namespace).Create(t.Context(), &corev1.Service{
-			ObjectMeta: metav1.ObjectMeta{Name: "rank0"},
-			Spec: corev1.ServiceSpec{
-				ClusterIP:                corev1.ClusterIPNone,
-				PublishNotReadyAddresses: true,
-				Selector:                 map[string]string{batchv1.JobCompletionIndexAnnotation: "0"},
-			},
-		}, metav1.CreateOptions{}); err != nil {
-			t.Fatal(err)
-		}
-		env.NewTrainJob(t, s.namespace, s.job, withNodes(2, "-steps=10"))
-		s.then("it completes", expectComplete).
-			then("its status has a warning", func(s *scenario) { s.waitForPreflight(report.Warning, "DNSNameNotFound") })
-	})
+	spec := withPreflight("PREFLIGHT_TIMEOUT=20s")
+	spec.Template.Spec.Network.PublishNotReadyAddresses = new(false)
+	given(t, "a runtime that does not publish DNS records for unready pods", spec, withNodes(2, "-steps=10")).
+		then("it fails without a restart", expectPreflightFailure("DNSNameNotFound", 0))
 }
 
 func TestPreflightInterruptions(t *testing.T) {

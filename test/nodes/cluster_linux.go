@@ -10,9 +10,11 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"text/template"
@@ -144,6 +146,11 @@ func addNeighborCommand(address, device string) string {
 }
 
 func podCIDR(i int) string { return fmt.Sprintf("10.244.%d.0/24", 1+i) }
+
+// PodNetwork returns the address range of the pods on a node.
+func PodNetwork(name string) netip.Prefix {
+	return netip.MustParsePrefix(podCIDR(slices.Index(Names, name)))
+}
 
 // launchNode starts a node and connects it to the bridge.
 func (c *Cluster) launchNode(name string) error {
