@@ -70,6 +70,8 @@ def main():
     for name in ("bytes", "port", "pods", "pod"):
         parser.add_argument("--" + name, type=int)
     options = parser.parse_args()
+    # The time for importing PyTorch does not count toward the timeout of the all-reduce.
+    open(options.result + ".started", "w").close()
 
     gpus = 0 if options.backend == "gloo" else torch.cuda.device_count()
     if options.backend == "nccl" and gpus == 0:

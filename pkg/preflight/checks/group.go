@@ -59,12 +59,13 @@ const (
 
 // message is the wire format for communication between pods. It is encoded as newline-delimited JSON.
 type message struct {
-	Kind      messageKind   `json:"kind"`
-	UID       string        `json:"uid,omitempty"`
-	Rank      int           `json:"rank"`
-	Result    report.Result `json:"finding"`
-	Failed    []int         `json:"failed,omitempty"`
-	Addresses []string      `json:"addresses,omitempty"`
+	Kind       messageKind   `json:"kind"`
+	UID        string        `json:"uid,omitempty"`
+	Rank       int           `json:"rank"`
+	Result     report.Result `json:"finding"`
+	Failed     []int         `json:"failed,omitempty"`
+	NotStarted []int         `json:"notStarted,omitempty"`
+	Addresses  []string      `json:"addresses,omitempty"`
 }
 
 // event represents a received message or, if err is not nil, a closed connection.
@@ -261,7 +262,7 @@ func (c *checker) runRound(ctx context.Context, partners []int, check func(conte
 	var local report.Result
 	r := &round{group: g, partners: partners, abort: abort, reported: map[int]bool{}}
 	running := done
-	timeout := time.After(c.Timeout + resultGracePeriod)
+	timeout := time.After(2*c.Timeout + resultGracePeriod) // Loading PyTorch and the all-reduce have separate timeouts.
 	for r.decision.Kind != msgDecision {
 		var err error
 		select {
@@ -332,6 +333,9 @@ func (r *round) collect(rank int, res report.Result) {
 	if rootCauseScore(res) > 0 {
 		r.abortTeamOf(rank)
 		r.decision.Failed = append(r.decision.Failed, rank)
+	}
+	if res.Reason == reasonNotStarted {
+		r.decision.NotStarted = append(r.decision.NotStarted, rank)
 	}
 	if rootCauseScore(res) > rootCauseScore(r.decision.Result) {
 		r.decision.Rank = rank

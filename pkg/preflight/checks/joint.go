@@ -85,7 +85,11 @@ func (c *checker) runOnGroup(ctx context.Context, check jointCheck) report.Resul
 		return res
 	}
 
-	faulty, err := c.findFaultyRanks(ctx, check)
+	// A retry does not repeat the search, because each round can take as long as the check.
+	var faulty []int
+	if !c.retrying && len(decision.NotStarted) == 0 {
+		faulty, err = c.findFaultyRanks(ctx, check)
+	}
 	switch {
 	case err != nil:
 		return skip(reasonPeerLost, "")
@@ -109,11 +113,10 @@ func (c *checker) blame(ranks []int, reason, message string) report.Result {
 	return res
 }
 
-// findFaultyRanks repeats a failed check in pairs, and returns the ranks that it shows to be faulty. It does nothing for a
-// retry, because each round can take as long as Timeout.
+// findFaultyRanks repeats a failed check in pairs, and returns the ranks that it shows to be faulty.
 func (c *checker) findFaultyRanks(ctx context.Context, check jointCheck) ([]int, error) {
 	g := c.group
-	if g.size <= minFailedPartners || c.retrying {
+	if g.size <= minFailedPartners {
 		return nil, nil
 	}
 	search := newPairSearch(g.size)
@@ -128,7 +131,7 @@ func (c *checker) findFaultyRanks(ctx context.Context, check jointCheck) ([]int,
 		if err != nil {
 			return nil, err
 		}
-		search.record(partners, decision.Failed)
+		search.record(partners, decision.Failed, decision.NotStarted)
 	}
 	faulty := search.faultyRanks()
 	return faulty[:min(len(faulty), report.MaxFaultyRanks)], nil

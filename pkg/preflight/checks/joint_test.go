@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
@@ -18,7 +19,7 @@ func searchPairs(size int, fails func(a, b int) bool) (faulty []int, rounds int)
 				failed = append(failed, rank)
 			}
 		}
-		search.record(partners, failed)
+		search.record(partners, failed, nil)
 		rounds++
 	}
 	return search.faultyRanks(), rounds
@@ -90,6 +91,35 @@ func TestFaultyRank(t *testing.T) {
 					t.Errorf("rank %d: got faulty ranks %v after %d attempts, want %v after %d", rank, r.FaultyRanks, got.Attempts, tc.faulty, attempts)
 				}
 			}
+		})
+	}
+}
+
+func TestSlowStart(t *testing.T) {
+	t.Parallel()
+	const started = `for arg; do case $arg in */result.json) touch "$arg.started" ;; esac; done; `
+	for name, tc := range map[string]struct {
+		// inGroup and inPair run on rank 2, in the check with all pods and in the pairs.
+		inGroup, inPair string
+		faulty          []int
+	}{
+		"a hang in the all-reduce is evidence": {inGroup: started + hang, inPair: started + hang, faulty: []int{2}},
+		"a slow start is no evidence":          {inGroup: crash, inPair: hang},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			port := freePorts(t)
+			var pods []func() report.Report
+			for rank, commands := range []string{"", "", `case "$*" in *"--pods 2"*) ` + tc.inPair + ` ;; esac; ` + tc.inGroup} {
+				config := newPodConfig(t, jobEnv(port, "3", rank), commands)
+				config.Timeout = 4 * time.Second
+				pods = append(pods, startChecks(t.Context(), t, config))
+			}
+			if r := pods[0](); r.ExitCode != report.ExitReschedule || !slices.Equal(r.FaultyRanks, tc.faulty) {
+				t.Errorf("got faulty ranks %v, want a reschedule and %v:\n%s", r.FaultyRanks, tc.faulty, r.Text())
+			}
+			pods[1]()
+			pods[2]()
 		})
 	}
 }

@@ -57,11 +57,11 @@ func (s *pairSearch) nextRound() []int {
 	return partners
 }
 
-// record adds the result of a round. A pair has failed if either of its ranks has.
-func (s *pairSearch) record(partners, failed []int) {
+// record adds the result of a round. A pair has failed if either of its ranks has, unless one did not start the check.
+func (s *pairSearch) record(partners, failed, notStarted []int) {
 	for rank, partner := range partners {
 		switch {
-		case partner == noPartner:
+		case partner == noPartner, slices.Contains(notStarted, rank), slices.Contains(notStarted, partner):
 		case slices.Contains(failed, rank), slices.Contains(failed, partner):
 			s.failedWith[rank] = append(s.failedWith[rank], partner)
 		default:

@@ -59,6 +59,13 @@ func (c *checker) lookPath(commands ...string) string {
 // runTool runs a command until it exits, Timeout expires or ctx is done, and then kills its process group. It does
 // not wait for the killed processes, because a process that is blocked on a faulty device may never exit.
 func (c *checker) runTool(ctx context.Context, environ []string, command string, args ...string) toolResult {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	return c.runToolUntilDone(ctx, environ, command, args...)
+}
+
+// runToolUntilDone is like runTool, but the caller enforces Timeout by canceling ctx.
+func (c *checker) runToolUntilDone(ctx context.Context, environ []string, command string, args ...string) toolResult {
 	path := c.lookPath(command)
 	if path == "" {
 		return toolResult{exitCode: -1, err: &exec.Error{Name: command, Err: exec.ErrNotFound}}
@@ -77,8 +84,6 @@ func (c *checker) runTool(ctx context.Context, environ []string, command string,
 	exited := make(chan error, 1)
 	go func() { exited <- cmd.Wait() }()
 
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
 	result := toolResult{exitCode: -1}
 	select {
 	case result.err = <-exited:

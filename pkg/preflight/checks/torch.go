@@ -5,6 +5,7 @@ import (
 	"context"
 	_ "embed" // for allReduceScript
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
@@ -25,6 +27,9 @@ const (
 	defaultBufferBytes   = 1 << 20
 	// maxTorchrunProcesses is the maximum number of processes per pod for the torchrun check.
 	maxTorchrunProcesses = 8
+
+	// reasonNotStarted is no evidence against a node, because loading PyTorch can be slow on a healthy one.
+	reasonNotStarted = "PyTorchStartTimeout"
 
 	hintNetwork = "check the network between the nodes and the NCCL_* and GLOO_* environment variables; see the preflight log for details"
 )
@@ -144,14 +149,39 @@ func (c *checker) allReduce(
 	environ := slices.DeleteFunc(slices.Clone(c.Environ), func(entry string) bool { return strings.HasPrefix(entry, "PET_") })
 	environ = append(environ, c.visibleDevicesEnv()...)
 	args = slices.Concat(launcher[1:], []string{script, "--backend", backend, "--result", resultFile}, args)
-	cmdResult := c.runTool(ctx, append(environ, "TMPDIR="+dir), launcher[0], args...)
+	runCtx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() { cancel(c.waitForTimeout(runCtx, resultFile+".started")) }()
+	cmdResult := c.runToolUntilDone(runCtx, append(environ, "TMPDIR="+dir), launcher[0], args...)
 	if data, err := os.ReadFile(resultFile); cmdResult.exitCode == 0 && err == nil && json.Unmarshal(data, &result) == nil {
 		return result, pass(fmt.Sprintf("all-reduce over %s succeeded with %d processes in %d pods",
 			result.Backend, result.Processes, t.size))
 	}
 	output := cmdResult.stdout + cmdResult.stderr
 	c.Logf("%s output:\n%s", launcher[0], output[max(len(output)-16<<10, 0):])
+	if cmdResult.timedOut && errors.Is(context.Cause(runCtx), errNotStarted) {
+		return result, fail(report.Retryable, report.ScopeUnknown, reasonNotStarted,
+			fmt.Sprintf("%s did not start the all-reduce within %s", launcher[0], c.Timeout),
+			"increase --timeout if the node is overloaded or reads the image slowly, and check the network between the nodes")
+	}
 	return result, classifyTorchError(reasonPrefix, cmdResult, ctx.Err() != nil)
+}
+
+var errNotStarted = errors.New("the all-reduce has not started")
+
+// waitForTimeout waits up to Timeout for a file to exist, and returns errNotStarted if it does not. It then waits for
+// Timeout again. It returns early if ctx is done.
+func (c *checker) waitForTimeout(ctx context.Context, startedFile string) error {
+	for deadline := time.Now().Add(c.Timeout); ctx.Err() == nil; sleep(ctx, pollInterval) {
+		if _, err := os.Stat(startedFile); err == nil {
+			break
+		}
+		if time.Now().After(deadline) {
+			return errNotStarted
+		}
+	}
+	sleep(ctx, c.Timeout)
+	return context.DeadlineExceeded
 }
 
 // pythonExceptionRE matches the last line of a traceback. After init_process_group, PyTorch prefixes it with the rank.
