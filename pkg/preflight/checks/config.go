@@ -97,7 +97,7 @@ type topology struct {
 }
 
 // hostname returns the DNS name of a rank, or "" if it is unknown. JobSet names a pod PREFIX-REPLICA-INDEX.SUBDOMAIN.
-func (t topology) hostname(rank int) string {
+func (t *topology) hostname(rank int) string {
 	prefix, subdomain, found := strings.Cut(t.rankZeroName, "-0-0.")
 	if !found || rank < 0 || rank >= t.pods {
 		return ""
@@ -112,7 +112,7 @@ const (
 	probePortOffset = 3
 )
 
-func (t topology) address(portOffset int) string {
+func (t *topology) address(portOffset int) string {
 	return net.JoinHostPort(t.host, strconv.Itoa(t.port+portOffset))
 }
 
