@@ -24,6 +24,8 @@ const (
 	maxReportMessage = 1024
 	// reasonPreflightCrashed is the reason for a preflight container that failed without a report.
 	reasonPreflightCrashed = "PreflightCrashed"
+	// reasonPreflightStartError is the reason for a preflight container that the container runtime could not start.
+	reasonPreflightStartError = "PreflightStartError"
 )
 
 // validReasonRegexp matches reason strings that are safe to use in a condition.
@@ -80,11 +82,14 @@ func preflightReport(pod *corev1.Pod) *Report {
 		r.Reason = report.ReasonPassed
 	case podStopped, terminated.Reason == reasonStatusUnknown:
 		return nil // The container was killed with its pod, or never started.
+	case terminated.Reason == reasonStartError:
+		r.Reason = reasonPreflightStartError
+		r.Message = "the container runtime could not start the container: " + terminated.Message
+		r.NodeFault = true // A broken driver prevents the container from starting.
 	default:
 		r.Reason = reasonPreflightCrashed
 		r.Message = strings.TrimSpace(fmt.Sprintf("container exited without a report: exit code %d (%s) %s",
 			terminated.ExitCode, terminated.Reason, terminated.Message))
-		r.NodeFault = terminated.Reason == reasonStartError // A broken driver prevents the container from starting.
 	}
 	r.Message = trainjob.Truncate(strings.ToValidUTF8(r.Message, "?"), maxReportMessage)
 	return r

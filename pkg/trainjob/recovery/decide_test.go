@@ -421,7 +421,7 @@ func TestPolicy(t *testing.T) {
 		"two kubelets reject the same rank": {
 			now: 9, opts: failure(pod("p1", rejected), pod("p1b", rejected)), want: "Restart NodeFault/UnexpectedAdmissionError p1",
 		},
-		"preflight cannot start": {now: 9, opts: failure(pod("p1", startError)), want: "Restart NodeFault/PreflightCrashed p1"},
+		"preflight cannot start": {now: 9, opts: failure(pod("p1", startError)), want: "Restart NodeFault/PreflightStartError p1"},
 		"preflight finds a node fault": {
 			now: 9, opts: failure(pod("p1", preflightExit(21, "Node")), pod("p0", preflightExit(21, "Peer"))), want: "Restart NodeFault/CheckFailed p1",
 		},

@@ -132,7 +132,7 @@ func TestPreflightNodeExclusion(t *testing.T) {
 	for reason, fail := range map[string]func(*testing.T, corev1.Pod){
 		"GPULost": func(t *testing.T, pod corev1.Pod) { terminatePreflight(t, pod, 21, report.Reschedule, "GPULost") },
 		// The container runtime cannot start any GPU container on a node with a broken driver.
-		"PreflightCrashed": func(t *testing.T, pod corev1.Pod) {
+		"PreflightStartError": func(t *testing.T, pod corev1.Pod) {
 			patchPodStatus(t, pod, corev1.PodStatus{Phase: corev1.PodFailed, InitContainerStatuses: []corev1.ContainerStatus{{
 				Name: trainer.ContainerPreflight,
 				State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{
