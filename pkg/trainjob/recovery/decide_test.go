@@ -382,6 +382,7 @@ func TestCause(t *testing.T) {
 
 func TestPolicy(t *testing.T) {
 	failure := func(opts ...option) []option { return append(opts, failedAt(6)) }
+	noRetries := func(w *world) { w.job.Spec.BackoffLimit = new(int32(0)) }
 	rescheduled := history(trainer.RecoveryStatus{PreflightRescheduled: true})
 	startError := func(pod *corev1.Pod) {
 		preflightExit(128, "")(pod)
@@ -446,8 +447,11 @@ func TestPolicy(t *testing.T) {
 			now: 9, opts: failure(neverReady, rescheduled, pod("p1", preflightExit(21, "Unknown"))), want: "Fail CheckFailed Preflight/CheckFailed p1",
 		},
 		"preflight stops": {now: 9, opts: failure(neverReady, pod("p1", preflightExit(30, "Job"))), want: "Fail CheckFailed Preflight/CheckFailed p1"},
-		"a preflight stop is counted after the TrainJob has been Running": {
-			now: 9, opts: failure(pod("p1", preflightExit(30, "Cluster"))), want: "Restart Preflight/CheckFailed p1 counted",
+		"one preflight stop does not fail a TrainJob that has been Running, even without retries": {
+			now: 9, opts: failure(noRetries, pod("p1", preflightExit(30, "Cluster"))), want: "Restart Preflight/CheckFailed p1",
+		},
+		"further preflight stops are counted": {
+			now: 9, opts: failure(rescheduled, pod("p1", preflightExit(30, "Cluster"))), want: "Restart Preflight/CheckFailed p1 counted",
 		},
 
 		"unschedulable for less than ten minutes": {now: 599, opts: with(neverReady, avoiding, unschedulable), want: "None", requeue: 1},

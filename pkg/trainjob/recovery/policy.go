@@ -50,11 +50,14 @@ func (a *attempt) restartOrFail(end *ending) trainjob.Decision {
 		recovery.NodeFaults++
 		counted = recovery.NodeFaults > maxUncountedNodeFaults
 	case trainer.CategoryPreflight:
+		// If the checks have passed before, the problem may be temporary, and one result must not fail the TrainJob.
+		passedBefore := a.status.FirstRunningTime != nil
+		deservesRestart := passedBefore || ptr.Deref(cause.ExitCode, 0) == report.ExitReschedule
 		switch {
-		case ptr.Deref(cause.ExitCode, 0) == report.ExitReschedule && !recovery.PreflightRescheduled:
+		case deservesRestart && !recovery.PreflightRescheduled:
 			recovery.PreflightRescheduled = true
-		case a.status.FirstRunningTime != nil:
-			counted = true // The checks have passed before, so the problem may be temporary.
+		case passedBefore:
+			counted = true
 		default:
 			return fail(decision, cause.Reason, "The TrainJob was stopped by a preflight check")
 		}
