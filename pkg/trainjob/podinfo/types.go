@@ -97,8 +97,10 @@ type Lingering struct {
 	ExitTime time.Time
 }
 
-// FromPod extracts the fields to cache from a pod.
+// FromPod extracts the fields to cache from a pod. It masks the secrets in termination messages.
 func FromPod(pod *corev1.Pod) *Pod {
+	preflight := preflightReport(pod) // The report is masked after it is parsed, because masking can corrupt JSON.
+	pod = maskMessages(pod)
 	info := &Pod{
 		Identity:     identityFromMeta(&pod.ObjectMeta),
 		Member:       memberFromLabels(pod.Labels),
@@ -106,7 +108,7 @@ func FromPod(pod *corev1.Pod) *Pod {
 		Rank:         Rank(pod),
 		NodeNotReady: isNodeNotReady(pod),
 		Terminated:   pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed,
-		Preflight:    preflightReport(pod),
+		Preflight:    preflight,
 		Lingering:    findLingeringContainer(pod),
 	}
 	_, ready := ConditionTrueSince(pod, corev1.PodReady)

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -65,6 +66,27 @@ func TestLastFailure(t *testing.T) {
 		}
 		return ""
 	})
+}
+
+func TestSecretsInLogTail(t *testing.T) {
+	t.Parallel()
+	const key, signature = "wJalrXUtnFEMIK7MDENG", "fe5f80f77d5fa3beca03"
+	f := newFixture(t, bundledRuntime(t, torchRuntime), withBackoffLimit(0))
+	_, pods := f.waitForAttempt(1)
+	kubelet.exitContainer(pods[0], mainContainer, exit{code: 1, log: "AWS_SECRET_ACCESS_KEY=" + key + "\n" +
+		"OSError: cannot read https://bucket.example.com/data?X-Amz-Signature=" + signature})
+	const maskedURL = "https://bucket.example.com/data?X-Amz-Signature=(masked)"
+	status := f.waitForFinished(trainer.TrainJobFailed, trainer.ReasonBackoffLimitExceeded, maskedURL)
+	f.waitForWarning(controller.EventFailed, maskedURL)
+
+	events, err := env.Core.CoreV1().Events(pods[0].Namespace).List(t.Context(), metav1.ListOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	published, err := json.Marshal([]any{status, events})
+	if text := string(published); err != nil || strings.Contains(text, key) || strings.Contains(text, signature) {
+		t.Errorf("the status or an Event contains a secret (error %v): %s", err, text)
+	}
 }
 
 func TestCrashLoop(t *testing.T) {
