@@ -20,10 +20,12 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/preflight/report"
 	"github.com/trainjob/controller/test/e2e/testbed"
+	"github.com/trainjob/controller/test/harness"
 	"github.com/trainjob/controller/test/nodes"
 )
 
@@ -128,13 +130,19 @@ func isOnSuspectNode(addr net.Addr) bool {
 	return nodes.PodNetwork(suspectNode).Contains(netip.MustParseAddrPort(addr.String()).Addr().Unmap())
 }
 
-// run creates the TrainJob, waits until it reaches the given state, and logs what happened.
-func (s *story) run(want trainer.TrainJobState) trainer.TrainJobStatus {
+// start creates the runtime and the TrainJob.
+func (s *story) start() {
 	s.t.Helper()
 	testbed.MountShared(&s.spec, s.dir())
 	env.NewRuntime(s.t, s.namespace, s.spec)
-	start := time.Now()
 	env.NewTrainJob(s.t, s.namespace, s.job, func(job *trainer.TrainJob) { job.Spec.Trainer = &s.trainer })
+}
+
+// run creates the TrainJob, waits until it reaches the given state, and logs what happened.
+func (s *story) run(want trainer.TrainJobState) trainer.TrainJobStatus {
+	s.t.Helper()
+	s.start()
+	start := time.Now()
 	status := s.waitForState(want, storyTimeout).Status
 	message := status.Message
 	if want == trainer.TrainJobComplete && status.Preflight != nil {
@@ -188,11 +196,44 @@ func TestPreflightStories(t *testing.T) {
 		gpuStory(t, "ecc=1").expectTraining(report.Warning, "GPUMemoryErrors")
 	})
 
+	t.Run("1 driver prevents the container from starting", func(t *testing.T) {
+		// The container runtime cannot mount a file on a directory. On the spare node, the kubelet creates a directory.
+		s := newStory(t)
+		s.writeFile(suspectNode, "driver", "")
+		firstPod(&s.spec).InitContainers[0].VolumeMounts = []corev1.VolumeMount{
+			{Name: "shared", SubPathExpr: "$(PREFLIGHT_NODE)/driver", MountPath: "/tmp"},
+		}
+		s.expectReschedule("PreflightStartError")
+	})
+	t.Run("1 one of eight claimed GPUs is missing", func(t *testing.T) {
+		// The nodes have no DRA driver, so this sets the variables as the controller does for a resource claim.
+		s := gpuStory(t, "gpus=7")
+		s.writeFile(spareNode, "nvidia-smi", nvidiaSMI("gpus=8"))
+		s.setEnv("PREFLIGHT_GPU_COUNT=-1", "PREFLIGHT_CLAIMED_GPUS=8")
+		s.expectReschedule("GPUCountTooLow")
+	})
+
 	t.Run("2 driver too old", func(t *testing.T) { gpuStory(t, "driver=535.104.05 cuda=12.2").expectStop("CUDADriverTooOld") })
 	t.Run("2 driver just new enough", func(t *testing.T) { gpuStory(t, "driver=580.65.06 cuda=13.0").expectTraining(report.Pass, "Passed") })
 
 	t.Run("3 all-reduce hangs", func(t *testing.T) { allReduceStory(t, "3600").expectReschedule("AllReduceTimeout") })
 	t.Run("3 all-reduce starts late", func(t *testing.T) { allReduceStory(t, "5").expectTraining(report.Pass, "Passed") })
+	t.Run("3 all-reduce hangs on the last rank", testLastRankHangs)
+	t.Run("3 all-reduce fails on every rank", func(t *testing.T) {
+		s := newTorchStory(t)
+		s.trainer.Env = []corev1.EnvVar{{Name: "GLOO_SOCKET_IFNAME", Value: "missing0"}}
+		s.run(trainer.TrainJobFailed)
+		expectOneReschedule(s.scenario, "AllReduceFailed")
+		s.waitForEvent("no faulty node was identified", "failed 2 times", "exit code 21")
+	})
+	t.Run("3 pod freezes and cannot report", func(t *testing.T) {
+		s := gpuStory(t, "kill -STOP $PPID")
+		pod := firstPod(&s.spec)
+		pod.ShareProcessNamespace = new(true) // PID 1 would ignore the signal.
+		pod.TerminationGracePeriodSeconds = new(int64(5))
+		s.setEnv("PREFLIGHT_TIMEOUT=30s")
+		s.expectReschedule("PeerUnreachable")
+	})
 
 	t.Run("4 API server unreachable", func(t *testing.T) { apiStory(t, time.Hour, "").expectStop("APIUnreachable") })
 	t.Run("4 API server briefly unreachable", func(t *testing.T) {
@@ -204,6 +245,15 @@ func TestPreflightStories(t *testing.T) {
 		s.run(trainer.TrainJobComplete)
 		s.waitForPreflight(report.Warning, "PassedAfterRetry")
 		s.checkRestarts(1)
+		s.checkCountedFailures(1)
+	})
+	t.Run("4 API server outage outlasts the check with no retries left", func(t *testing.T) {
+		s := apiStory(t, 30*time.Second, "fault-injected")
+		s.setEnv("PREFLIGHT_TIMEOUT=15s")
+		s.spec.RunPolicy.BackoffLimit = new(int32(1))
+		s.trainer.Args = []string{"-checkpoints=/shared", "-steps=100", "-fault=crash:0:90:once"}
+		s.run(trainer.TrainJobComplete)
+		s.checkRestarts(2)
 		s.checkCountedFailures(1)
 	})
 
@@ -236,21 +286,24 @@ func TestPreflightStories(t *testing.T) {
 	t.Run("7 DNS fails and training uses the fallback", testDNSFallback)
 }
 
-// gpuStory simulates one GPU per pod. On suspectNode, nvidia-smi first runs the given commands.
-func gpuStory(t *testing.T, commands string) *story {
-	const defaults = "#!/bin/sh\ndriver=590.48.01 cuda=13.1 ecc=0\n"
-	const output = `
+// nvidiaSMI returns a stand-in for nvidia-smi that first runs the given commands.
+func nvidiaSMI(commands string) string {
+	return "#!/bin/sh\ndriver=590.48.01 cuda=13.1 ecc=0 gpus=1\n" + commands + `
 case "$1" in
 "") echo "| NVIDIA-SMI $driver   Driver Version: $driver   CUDA Version: $cuda |" ;;
--L) echo "GPU 0: NVIDIA H100 80GB HBM3 (UUID: GPU-0)" ;;
+-L) i=0; while [ $i -lt $gpus ]; do echo "GPU $i: NVIDIA H100 80GB HBM3 (UUID: GPU-$i)"; i=$((i+1)); done ;;
 --query-gpu=*) echo "0, NVIDIA H100 80GB HBM3, $driver, $ecc, [N/A], P0" ;;
 esac
 `
+}
+
+// gpuStory simulates one GPU per pod. On suspectNode, nvidia-smi first runs the given commands.
+func gpuStory(t *testing.T, commands string) *story {
 	s := newStory(t)
 	s.request("nvidia.com/gpu", "1", map[string]string{suspectNode: "800", spareNode: "800"})
 	s.setEnv("CUDA_VERSION=13.0")
-	s.writeFile(suspectNode, "nvidia-smi", defaults+commands+output)
-	s.writeFile(spareNode, "nvidia-smi", defaults+output)
+	s.writeFile(suspectNode, "nvidia-smi", nvidiaSMI(commands))
+	s.writeFile(spareNode, "nvidia-smi", nvidiaSMI(""))
 	return s
 }
 
@@ -258,17 +311,43 @@ esac
 func allReduceStory(t *testing.T, seconds string) *story {
 	s := newTorchStory(t)
 	s.setEnv("PREFLIGHT_SKIP=torchrun", "PREFLIGHT_TIMEOUT=1m")
-	s.writeFile(suspectNode, "sitecustomize.py", `import sys, time
+	s.writeFile(suspectNode, "sitecustomize.py", delayAllReduce(seconds))
+	return s
+}
+
+// delayAllReduce returns a sitecustomize module that delays the first all-reduce. seconds is a Python expression.
+func delayAllReduce(seconds string) string {
+	return `import os, sys, time
 if sys.argv[0].endswith("allreduce.py"):
     import torch.distributed as dist
     original = dist.all_reduce
     def delayed(*args):
-        time.sleep(`+seconds+`)
+        time.sleep(` + seconds + `)
         dist.all_reduce = original
         original(*args)
     dist.all_reduce = delayed
-`)
-	return s
+`
+}
+
+// testLastRankHangs makes rank 2 hang on any node. The other ranks started earlier, so they time out first.
+func testLastRankHangs(t *testing.T) {
+	s := allReduceStory(t, "0")
+	for _, node := range nodes.Names {
+		s.writeFile(node, "sitecustomize.py", delayAllReduce(`3600 if os.environ["JOB_COMPLETION_INDEX"] == "2" else 0`))
+	}
+	s.start()
+	harness.Eventually(t, storyTimeout, func() string {
+		if s.getJob().Status.Restarts == 0 {
+			return "the TrainJob has not restarted"
+		}
+		return ""
+	})
+	f := s.getJob().Status.LastFailure
+	excluded := s.recoveryStatus().ExcludedNodes
+	t.Logf("excluded nodes %v: pod %s on node %s: %s", excluded, f.Pod, f.Node, f.Message)
+	if ptr.Deref(f.Rank, -1) != 2 || !slices.Equal(excluded, []trainer.ExcludedNode{{Name: f.Node, Reason: "AllReduceTimeout"}}) {
+		t.Errorf("got last failure %+v and excluded nodes %v, want only the node of rank 2", f, excluded)
+	}
 }
 
 // torchrunStory runs the given commands before torchrun on suspectNode.

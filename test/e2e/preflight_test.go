@@ -300,20 +300,11 @@ func TestPreflightWithPyTorch(t *testing.T) {
 			}).
 			preflightLog(0)
 	})
-	start := func(t *testing.T, ranks int32, variable corev1.EnvVar) *scenario {
-		job, spec := testbed.Example(preflightRuntime)
-		job.Spec.Trainer.NumNodes, job.Spec.Trainer.Env = &ranks, []corev1.EnvVar{variable}
-		return given(t, "a TrainJob with "+variable.Name+"="+variable.Value,
-			withPreflightEnv(spec, slowImports), builders.Trainer(*job.Spec.Trainer))
-	}
-	t.Run("all-reduce fails", func(t *testing.T) { // Covers the nccl check in KEP-3416.
-		s := start(t, 2, corev1.EnvVar{Name: "GLOO_SOCKET_IFNAME", Value: "missing0"})
-		expectOneReschedule(s, "AllReduceFailed")
-		s.waitForEvent("failed 2 times", "exit code 21")
-		s.preflightLog(0)
-	})
 	t.Run("torchrun fails", func(t *testing.T) { // Covers the torchrun check in KEP-3416.
-		s := start(t, 1, corev1.EnvVar{Name: "TORCH_ELASTIC_SHUTDOWN_TIMEOUT", Value: "soon"})
+		job, spec := testbed.Example(preflightRuntime)
+		job.Spec.Trainer.NumNodes = new(int32(1))
+		job.Spec.Trainer.Env = []corev1.EnvVar{{Name: "TORCH_ELASTIC_SHUTDOWN_TIMEOUT", Value: "soon"}}
+		s := given(t, "a TrainJob with an invalid torchrun setting", withPreflightEnv(spec, slowImports), builders.Trainer(*job.Spec.Trainer))
 		expectOneReschedule(s, "TorchrunFailed")
 		s.preflightLog(0)
 	})
