@@ -151,7 +151,7 @@ func (c *checker) runInPair(ctx context.Context, partner int, check jointCheck) 
 
 	// PyTorch connects two processes in one direction only, which can hide a pod that accepts no connections.
 	res := fail(report.Retryable, report.ScopeGroup, reasonPeerUnreachable, "the partner does not respond", "")
-	if !c.isUnreachable(ctx, address(partner), partner) {
+	if !c.isUnreachable(ctx, address(partner)) {
 		res = check(ctx, pair)
 	}
 	c.Logf("repeated the check with only rank %d: %s: %s", partner, res.Status, res.Message)

@@ -3,8 +3,11 @@ package checks
 import (
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"golang.org/x/net/dns/dnsmessage"
 
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
@@ -121,6 +124,26 @@ func TestSlowStart(t *testing.T) {
 			pods[1]()
 			pods[2]()
 		})
+	}
+}
+
+// With hostNetwork, the names of two ranks can resolve to the same node, on which only one of them can listen.
+func TestProbeOfSharedAddress(t *testing.T) {
+	t.Parallel()
+	var lookups atomic.Int32
+	config := newConfig(t, nil, append(jobEnv(freePorts(t), "3", 1), "PET_MASTER_ADDR=bert-node-0-0.bert")...)
+	config.Resolver = startDNSServer(t, func(string) dnsmessage.RCode {
+		lookups.Add(1)
+		return dnsmessage.RCodeSuccess
+	})
+	c, err := newChecker(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.serveProbes(t.Context())
+	response, err := c.probe(t.Context(), "127.0.0.1", 2)
+	if err != nil || response.Unreachable || lookups.Load() > 3 {
+		t.Errorf("got response %+v and error %v after %d lookups, want a reachable rank without a loop", response, err, lookups.Load())
 	}
 }
 

@@ -19,7 +19,11 @@ import (
 // maxWitnesses is the number of pods that are asked to confirm that a rank is unreachable.
 const maxWitnesses = 8
 
-// probeRequest asks a pod whether it can reach a rank. A pod can always reach itself.
+// noRank is the rank in a probe that only tests whether the receiver responds. Such a probe is never forwarded, so it cannot
+// loop if the name of a rank resolves to another pod, as with hostNetwork or a stale DNS record.
+const noRank = -1
+
+// probeRequest asks a pod whether it can reach a rank.
 type probeRequest struct {
 	UID  string `json:"uid"`
 	Rank int    `json:"rank"`
@@ -54,7 +58,7 @@ func (c *checker) serveProbes(ctx context.Context) {
 		if err != nil || request.UID != c.TrainJobUID {
 			return
 		}
-		unreachable := request.Rank != c.job.rank && c.isUnreachable(ctx, c.job.hostname(request.Rank), request.Rank)
+		unreachable := c.isUnreachable(ctx, c.job.hostname(request.Rank))
 		if ctx.Err() == nil {
 			_ = json.NewEncoder(conn).Encode(probeResponse{Unreachable: unreachable}) // The client handles a missing response.
 		}
@@ -82,15 +86,15 @@ func (c *checker) probe(ctx context.Context, host string, rank int) (probeRespon
 	return response, err
 }
 
-// isUnreachable reports whether the pod with the given host and rank has an address but does not respond. A pod without
+// isUnreachable reports whether the pod at host has an address but does not respond. A pod without
 // a DNS record is not scheduled yet, and one that rejects the connection has not started its checks yet.
-func (c *checker) isUnreachable(ctx context.Context, host string, rank int) bool {
+func (c *checker) isUnreachable(ctx context.Context, host string) bool {
 	if host == "" {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_, err := c.probe(ctx, host, rank)
+	_, err := c.probe(ctx, host, noRank)
 	_, lookupFailed := errors.AsType[*net.DNSError](err)
 	rejected := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF)
 	return err != nil && !lookupFailed && !rejected
@@ -102,7 +106,7 @@ func (c *checker) watchNextRank(ctx context.Context) error {
 	next := (c.job.rank + 1) % c.job.pods
 	for ; ctx.Err() == nil; sleep(ctx, maxPollInterval) {
 		start := time.Now()
-		unreachable := c.isUnreachable(ctx, c.job.hostname(next), next)
+		unreachable := c.isUnreachable(ctx, c.job.hostname(next))
 		switch {
 		case ctx.Err() != nil:
 		case !unreachable:
