@@ -58,12 +58,6 @@ func (c *checker) allocation() allocation {
 // isAmbiguous reports whether the container cannot tell its own GPUs from those of other pods.
 func (a allocation) isAmbiguous() bool { return a.seesOtherGPUs && a.own == nil }
 
-// ambiguousResult is the result of the gpu check for an ambiguous allocation.
-func ambiguousResult() report.Result {
-	return errorResult("GPUsNotIsolated", "the GPUs were not tested, because the container also has access to the GPUs of other pods",
-		"do not run the container as privileged, or request all GPUs of the node")
-}
-
 // gpuLineRE matches a line of nvidia-smi -L, and captures the index and UUID.
 var gpuLineRE = regexp.MustCompile(`^GPU (\d+): .*\(UUID: (.*)\)`)
 

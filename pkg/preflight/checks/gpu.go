@@ -33,7 +33,8 @@ func (c *checker) gpu(ctx context.Context) report.Result {
 	}
 	gpus := c.allocation()
 	if gpus.isAmbiguous() {
-		return ambiguousResult()
+		return errorResult("GPUsNotIsolated", "the GPUs were not tested, because the container also has access to the GPUs of other pods",
+			"do not run the container as privileged, or request all GPUs of the node")
 	}
 	list := c.runTool(ctx, c.Environ, "nvidia-smi", "-L")
 	// selector restricts nvidia-smi and dcgmi to the container's own GPUs.
