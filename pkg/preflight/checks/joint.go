@@ -87,7 +87,8 @@ func (c *checker) runOnGroup(ctx context.Context, check jointCheck) report.Resul
 
 	// A retry does not repeat the search, because each round can take as long as the check.
 	var faulty []int
-	if !c.retrying && len(decision.NotStarted) == 0 {
+	if !c.searched && len(decision.NotStarted) == 0 {
+		c.searched = true
 		faulty, err = c.findFaultyRanks(ctx, check)
 	}
 	switch {

@@ -107,7 +107,10 @@ func TestSlowStart(t *testing.T) {
 		faulty          []int
 	}{
 		"a hang in the all-reduce is evidence": {inGroup: started + hang, inPair: started + hang, faulty: []int{2}},
-		"a slow start is no evidence":          {inGroup: crash, inPair: hang},
+		"a slow start does not prevent a search after the retry": {
+			inGroup: `[ -e "$0.ran" ] || { touch "$0.ran"; ` + hang + `; }; ` + crash, inPair: crash, faulty: []int{2},
+		},
+		"a slow start is no evidence": {inGroup: crash, inPair: hang},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

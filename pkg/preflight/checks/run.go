@@ -57,8 +57,8 @@ type checker struct {
 	group *group
 	// nextUnreachableSince is when the next rank stopped responding to probes, or zero if it responds.
 	nextUnreachableSince time.Time
-	// retrying is true if the current check has failed before.
-	retrying bool
+	// searched is true if the current check has already searched for a faulty pod.
+	searched bool
 }
 
 func newChecker(config Config) (*checker, error) {
@@ -127,6 +127,7 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 	if earlierFailure {
 		check.retries = 0
 	}
+	c.searched = false
 	start := time.Now()
 	res, previous, attempts := c.runWithRetries(ctx, check)
 	entry.Attempts = attempts
@@ -164,7 +165,6 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 func (c *checker) runWithRetries(ctx context.Context, check check) (last, previous report.Result, attempts int) {
 	var waited time.Duration
 	for delay := c.RetryDelay; ctx.Err() == nil; delay *= 2 {
-		c.retrying = attempts > 0
 		attempts++
 		previous, last = last, check.run(c, ctx)
 		if last.Outcome != report.Retryable || attempts > check.retries || waited >= c.Timeout || ctx.Err() != nil {
