@@ -51,13 +51,19 @@ func newStory(t *testing.T) *story {
 	return newStoryWithRuntime(t, spec)
 }
 
+// torchSlots limits the stories that use PyTorch at the same time. On a small machine, more of them make the imports time out.
+var torchSlots = make(chan struct{}, 2)
+
 // newTorchStory is like newStory, but the image also contains PyTorch.
 func newTorchStory(t *testing.T) *story {
 	if os.Getenv(testbed.FrameworksEnv) == "" {
 		t.Skip("the ML frameworks are not installed: put micromamba, mamba or conda on PATH and run make e2e")
 	}
 	_, spec := testbed.Example(preflightRuntime)
-	return newStoryWithRuntime(t, spec)
+	s := newStoryWithRuntime(t, spec)
+	torchSlots <- struct{}{}
+	t.Cleanup(func() { <-torchSlots })
+	return s
 }
 
 func newStoryWithRuntime(t *testing.T, spec trainer.TrainingRuntimeSpec) *story {
