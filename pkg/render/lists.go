@@ -72,14 +72,13 @@ func injectEnv(base, injected []corev1.EnvVar) []corev1.EnvVar {
 
 // The following functions return the merge key of a list item.
 
-func claimName(c *corev1.ResourceClaim) string         { return c.Name }
-func containerName(c *corev1.Container) string         { return c.Name }
-func envName(e *corev1.EnvVar) string                  { return e.Name }
-func gateName(g *corev1.PodSchedulingGate) string      { return g.Name }
-func mountPath(m *corev1.VolumeMount) string           { return m.MountPath }
-func podClaimName(c *corev1.PodResourceClaim) string   { return c.Name }
-func secretName(s *corev1.LocalObjectReference) string { return s.Name }
-func volumeName(v *corev1.Volume) string               { return v.Name }
+func claimName(c *corev1.ResourceClaim) string       { return c.Name }
+func containerName(c *corev1.Container) string       { return c.Name }
+func envName(e *corev1.EnvVar) string                { return e.Name }
+func gateName(g *corev1.PodSchedulingGate) string    { return g.Name }
+func mountPath(m *corev1.VolumeMount) string         { return m.MountPath }
+func podClaimName(c *corev1.PodResourceClaim) string { return c.Name }
+func volumeName(v *corev1.Volume) string             { return v.Name }
 
 // portKey identifies a container port by its number and protocol.
 func portKey(p *corev1.ContainerPort) corev1.ContainerPort {

@@ -2,6 +2,7 @@ package render
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -126,10 +127,23 @@ func newPatchedListFixture(n int, add func(*corev1.PodSpec, int), take func(*tra
 	return trainJob(withPodSpecPatch(patch)), runtime
 }
 
-// BenchmarkLists checks that Render, UpdateSuspended and IgnoredChanges scale linearly with list size.
+func TestMergedItemsLimit(t *testing.T) {
+	for _, name := range []string{"env", "mounts", "volumes", "scheduling gates"} {
+		t.Run(name, func(t *testing.T) {
+			job, runtime := listFixtureBuilders[name](maxMergedItems / 2)
+			mustRender(t, job, runtime)
+			_, err := Render(listFixtureBuilders[name](maxMergedItems/2 + 1))
+			if err == nil || !strings.Contains(err.Error(), "at most 2000 items") {
+				t.Errorf("got error %v, want the limit of 2000 items", err)
+			}
+		})
+	}
+}
+
+// BenchmarkLists measures Render, UpdateSuspended and IgnoredChanges with lists up to the largest size that can be merged.
 func BenchmarkLists(b *testing.B) {
 	for name, build := range listFixtureBuilders {
-		for _, size := range []int{100, 1000, 10000} {
+		for _, size := range []int{100, maxMergedItems / 2} {
 			b.Run(fmt.Sprintf("%s/%d", name, size), func(b *testing.B) {
 				job, runtime := build(size)
 				for b.Loop() {

@@ -1,16 +1,12 @@
 package render
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/util/strategicpatch"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -18,11 +14,11 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// applyPatches applies spec.runtimePatches to the JobSet in list order. Unlike a strategic merge of
-// the whole object, it keeps the order of replicated jobs and containers, appends tolerations, and
-// replaces environment variables, volumes and mounts atomically.
+// applyPatches applies spec.runtimePatches to the JobSet in list order. As in Kubeflow Trainer, pods and containers are
+// patched by strategic merge. Unlike Trainer, it keeps the order of containers and appends tolerations.
 func applyPatches(js *jobset.JobSet, patches []trainer.RuntimePatch) field.ErrorList {
 	var errs field.ErrorList
+	var m merger
 	for i := range patches {
 		if isEmptyPatch(&patches[i]) {
 			continue
@@ -34,7 +30,7 @@ func applyPatches(js *jobset.JobSet, patches []trainer.RuntimePatch) field.Error
 		}
 		path := field.NewPath("spec", "runtimePatches").Index(i).Child("trainingRuntimeSpec", "template", "spec", "replicatedJobs")
 		for k := range template.Spec.ReplicatedJobs {
-			errs = append(errs, applyJobPatch(&js.Spec, &template.Spec.ReplicatedJobs[k], path.Index(k))...)
+			errs = append(errs, m.applyJobPatch(&js.Spec, &template.Spec.ReplicatedJobs[k], path.Index(k))...)
 		}
 	}
 	return errs
@@ -51,7 +47,7 @@ func isEmptyPatch(patch *trainer.RuntimePatch) bool {
 		(spec == nil || len(spec.ReplicatedJobs) == 0)
 }
 
-func applyJobPatch(spec *jobset.JobSetSpec, patch *trainer.ReplicatedJobPatch, path *field.Path) field.ErrorList {
+func (m *merger) applyJobPatch(spec *jobset.JobSetSpec, patch *trainer.ReplicatedJobPatch, path *field.Path) field.ErrorList {
 	rjob := framework.FindReplicatedJob(spec, patch.Name)
 	if rjob == nil {
 		return field.ErrorList{newNotFoundError(path.Child("name"), patch.Name, fmt.Sprintf(
@@ -78,7 +74,7 @@ func applyJobPatch(spec *jobset.JobSetSpec, patch *trainer.ReplicatedJobPatch, p
 	if pod.Spec == nil {
 		return nil
 	}
-	return applyPodPatch(&template.Spec, pod.Spec, path.Child("spec", "template", "spec"))
+	return m.applyPodPatch(&template.Spec, pod.Spec, path.Child("spec", "template", "spec"))
 }
 
 func mergeMetadata(base, patch *metav1.ObjectMeta) {
@@ -88,31 +84,21 @@ func mergeMetadata(base, patch *metav1.ObjectMeta) {
 	}
 }
 
-func applyPodPatch(pod *corev1.PodSpec, patch *trainer.PodSpecPatch, path *field.Path) field.ErrorList {
-	if name := ptr.Deref(patch.ServiceAccountName, ""); name != "" {
-		pod.ServiceAccountName = name
+func (m *merger) applyPodPatch(pod *corev1.PodSpec, patch *trainer.PodSpecPatch, path *field.Path) field.ErrorList {
+	errs := slices.Concat(
+		m.applyContainerPatches(pod.InitContainers, patch.InitContainers, path, "initContainers"),
+		m.applyContainerPatches(pod.Containers, patch.Containers, path, "containers"),
+	)
+	pod.Tolerations = appendMissing(pod.Tolerations, patch.Tolerations, tolerationKey)
+	if patch.ServiceAccountName != nil {
 		pod.DeprecatedServiceAccount = ""
 	}
-	if patch.TerminationGracePeriodSeconds != nil {
-		pod.TerminationGracePeriodSeconds = patch.TerminationGracePeriodSeconds
-	}
-	pod.SchedulerName = cmp.Or(ptr.Deref(patch.SchedulerName, ""), pod.SchedulerName)
-	pod.ResourceClaims = upsert(pod.ResourceClaims, patch.ResourceClaims, podClaimName)
-	pod.Volumes = upsert(pod.Volumes, patch.Volumes, volumeName)
-	pod.ImagePullSecrets = upsert(pod.ImagePullSecrets, patch.ImagePullSecrets, secretName)
-	pod.NodeSelector = mergeMaps(pod.NodeSelector, patch.NodeSelector)
-	pod.Tolerations = appendMissing(pod.Tolerations, patch.Tolerations, tolerationKey)
-	pod.SchedulingGates = upsert(pod.SchedulingGates, patch.SchedulingGates, gateName)
-
-	return slices.Concat(
-		strategicMerge(&pod.Affinity, patch.Affinity, path.Child("affinity")),
-		strategicMerge(&pod.SecurityContext, patch.SecurityContext, path.Child("securityContext")),
-		applyContainerPatches(pod.InitContainers, patch.InitContainers, path, "initContainers"),
-		applyContainerPatches(pod.Containers, patch.Containers, path, "containers"),
-	)
+	remaining := *patch
+	remaining.InitContainers, remaining.Containers, remaining.Tolerations = nil, nil, nil
+	return append(errs, strategicMerge(m, pod, &remaining, path)...)
 }
 
-func applyContainerPatches(
+func (m *merger) applyContainerPatches(
 	containers []corev1.Container, patches []trainer.ContainerPatch, podPath *field.Path, fieldName string,
 ) field.ErrorList {
 	path := podPath.Child(fieldName)
@@ -126,31 +112,9 @@ func applyContainerPatches(
 					"then remove and re-add the patch", fieldName, framework.ContainerNames(containers))))
 			continue
 		}
-		container.Env = upsert(container.Env, patch.Env, envName)
-		container.VolumeMounts = upsert(container.VolumeMounts, patch.VolumeMounts, mountPath)
 		mergeResources(&container.Resources, patch.Resources)
-		errs = append(errs, strategicMerge(&container.SecurityContext, patch.SecurityContext, path.Index(i).Child("securityContext"))...)
+		patch.Resources = nil
+		errs = append(errs, strategicMerge(m, container, &patch, path.Index(i))...)
 	}
 	return errs
-}
-
-// strategicMerge applies patch to *target as a strategic merge patch.
-func strategicMerge[T any](target **T, patch *T, path *field.Path) field.ErrorList {
-	if *target == nil || patch == nil {
-		*target = cmp.Or(patch, *target)
-		return nil
-	}
-	original, originalErr := runtime.DefaultUnstructuredConverter.ToUnstructured(*target)
-	changes, changesErr := runtime.DefaultUnstructuredConverter.ToUnstructured(patch)
-	for _, union := range []string{"seccompProfile", "appArmorProfile"} {
-		if changes[union] != nil {
-			delete(original, union) // The union's type determines which other fields are valid.
-		}
-	}
-	*target = new(T)
-	merged, mergeErr := strategicpatch.StrategicMergeMapPatch(original, changes, *target)
-	if err := cmp.Or(originalErr, changesErr, mergeErr, runtime.DefaultUnstructuredConverter.FromUnstructured(merged, *target)); err != nil {
-		return field.ErrorList{field.InternalError(path, err)}
-	}
-	return nil
 }

@@ -25,6 +25,8 @@ func TestPodSpecPatch(t *testing.T) {
 		p.Name = "node"
 		return trainer.PodSpecPatch{Containers: []trainer.ContainerPatch{p}}
 	}
+	fromField := &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: "metadata.name"}}
+	fromKey := &corev1.EnvVarSource{SecretKeyRef: &corev1.SecretKeySelector{Key: "token"}}
 	gpu, spot := corev1.Toleration{Key: "gpu"}, corev1.Toleration{Key: "spot", TolerationSeconds: ptr.To[int64](5)}
 
 	cases := map[string]struct {
@@ -47,7 +49,7 @@ func TestPodSpecPatch(t *testing.T) {
 				ImagePullSecrets: []corev1.LocalObjectReference{{Name: "a"}, {Name: "b"}},
 			},
 			corev1.PodSpec{
-				SchedulingGates:  []corev1.PodSchedulingGate{{Name: "a"}, {Name: "b"}},
+				SchedulingGates:  []corev1.PodSchedulingGate{{Name: "b"}, {Name: "a"}},
 				ImagePullSecrets: []corev1.LocalObjectReference{{Name: "a"}, {Name: "b"}},
 			}},
 		"serviceAccountName clears the deprecated serviceAccount field": {
@@ -115,14 +117,14 @@ func TestPodSpecPatch(t *testing.T) {
 			corev1.PodSpec{Affinity: &corev1.Affinity{
 				PodAffinity:     &corev1.PodAffinity{RequiredDuringSchedulingIgnoredDuringExecution: []corev1.PodAffinityTerm{{TopologyKey: "zone"}}},
 				PodAntiAffinity: &corev1.PodAntiAffinity{RequiredDuringSchedulingIgnoredDuringExecution: []corev1.PodAffinityTerm{{TopologyKey: "host"}}}}}},
-		"volumes are replaced by name or appended": {
+		"a new claim name keeps readOnly": {
 			corev1.PodSpec{Volumes: []corev1.Volume{{Name: "data", VolumeSource: claim("old", true)}, {Name: "other"}}},
 			trainer.PodSpecPatch{Volumes: []corev1.Volume{
 				{Name: "new", VolumeSource: claim("new", false)},
 				{Name: "data", VolumeSource: claim("mine", false)},
 			}},
 			corev1.PodSpec{
-				Volumes: []corev1.Volume{{Name: "data", VolumeSource: claim("mine", false)}, {Name: "other"}, {Name: "new", VolumeSource: claim("new", false)}},
+				Volumes: []corev1.Volume{{Name: "new", VolumeSource: claim("new", false)}, {Name: "data", VolumeSource: claim("mine", true)}, {Name: "other"}},
 			}},
 		"a volume source is replaced": {
 			corev1.PodSpec{Volumes: []corev1.Volume{{Name: "data", VolumeSource: claim("old", true)}}},
@@ -136,21 +138,21 @@ func TestPodSpecPatch(t *testing.T) {
 					{Name: "data", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{SizeLimit: ptr.To(resource.MustParse("1Gi"))}}},
 				},
 			}},
-		"environment variables are merged by name": {
-			container(corev1.Container{Env: []corev1.EnvVar{{Name: "A", Value: "1"}, {Name: "B", Value: "1"}}}),
-			patch(trainer.ContainerPatch{Env: []corev1.EnvVar{{Name: "C", Value: "2"}, {Name: "A", Value: "2"}}}),
-			container(corev1.Container{Env: []corev1.EnvVar{{Name: "A", Value: "2"}, {Name: "B", Value: "1"}, {Name: "C", Value: "2"}}})},
-		"mounts are merged by path": {
-			container(corev1.Container{VolumeMounts: []corev1.VolumeMount{{Name: "data", MountPath: "/a", SubPath: "x"}}}),
-			patch(trainer.ContainerPatch{VolumeMounts: []corev1.VolumeMount{
+		"environment variables follow the patch's order, so that references expand": {
+			container(corev1.Container{Env: []corev1.EnvVar{{Name: "OUT", Value: "/tmp"}, {Name: "B", Value: "1"}}}),
+			patch(trainer.ContainerPatch{Env: []corev1.EnvVar{{Name: "RUN", Value: "7"}, {Name: "OUT", Value: "/data/$(RUN)"}}}),
+			container(corev1.Container{Env: []corev1.EnvVar{{Name: "RUN", Value: "7"}, {Name: "OUT", Value: "/data/$(RUN)"}, {Name: "B", Value: "1"}}})},
+		"the source of an environment variable is replaced": {
+			container(corev1.Container{Env: []corev1.EnvVar{{Name: "A", Value: "1"}, {Name: "B", ValueFrom: fromField}, {Name: "C", ValueFrom: fromField}}}),
+			patch(trainer.ContainerPatch{Env: []corev1.EnvVar{{Name: "A", ValueFrom: fromKey}, {Name: "B", Value: "2"}, {Name: "C", ValueFrom: fromKey}}}),
+			container(corev1.Container{Env: []corev1.EnvVar{{Name: "A", ValueFrom: fromKey}, {Name: "B", Value: "2"}, {Name: "C", ValueFrom: fromKey}}})},
+		"a repeated mount keeps readOnly and subPath": {
+			container(corev1.Container{VolumeMounts: []corev1.VolumeMount{{Name: "data", MountPath: "/a", SubPath: "x", ReadOnly: true}}}),
+			patch(trainer.ContainerPatch{VolumeMounts: []corev1.VolumeMount{{Name: "data", MountPath: "/a"}, {Name: "data", MountPath: "/b"}}}),
+			container(corev1.Container{VolumeMounts: []corev1.VolumeMount{
+				{Name: "data", MountPath: "/a", SubPath: "x", ReadOnly: true},
 				{Name: "data", MountPath: "/b"},
-				{Name: "data", MountPath: "/a", ReadOnly: true},
-			}}),
-			container(corev1.Container{VolumeMounts: []corev1.VolumeMount{{Name: "data", MountPath: "/a", ReadOnly: true}, {Name: "data", MountPath: "/b"}}})},
-		"another volume at the same path replaces the mount": {
-			container(corev1.Container{VolumeMounts: []corev1.VolumeMount{{Name: "data", MountPath: "/a", SubPath: "x"}}}),
-			patch(trainer.ContainerPatch{VolumeMounts: []corev1.VolumeMount{{Name: "mine", MountPath: "/a"}}}),
-			container(corev1.Container{VolumeMounts: []corev1.VolumeMount{{Name: "mine", MountPath: "/a"}}})},
+			}})},
 		"a container's security context is merged by field": {
 			container(corev1.Container{
 				SecurityContext: &corev1.SecurityContext{Capabilities: &corev1.Capabilities{Add: []corev1.Capability{"A"}, Drop: []corev1.Capability{"D"}}},

@@ -74,7 +74,7 @@ func TestEnvSourcePreservation(t *testing.T) {
 			job := trainJob(withTrainer(trainer.Trainer{Env: fromJob}),
 				withPodSpecPatch(trainer.PodSpecPatch{Containers: []trainer.ContainerPatch{{Name: "node", Env: fromPatch}}}))
 			got := getMainContainer(t, mustRender(t, job, runtime)).Env
-			want := slices.Concat(fromRuntime, fromPatch, fromJob)
+			want := slices.Concat(fromPatch, fromRuntime, fromJob)
 			if diff := cmp.Diff(want, got[len(got)-len(want):]); diff != "" {
 				t.Errorf("unexpected env (-want +got):\n%s", diff)
 			}

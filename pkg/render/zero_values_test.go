@@ -119,7 +119,7 @@ func valuesAt(tree any, path []string) []any {
 func isZero(value any) bool { return value == nil || value == false || value == 0.0 }
 
 // TestZeroValuePatches sets each boolean and numeric field that a patch supports, and resets it to zero with a
-// second patch.
+// second patch. As in Kubeflow Trainer, a zero value has no effect if the API type cannot distinguish it from an omitted field.
 func TestZeroValuePatches(t *testing.T) {
 	root := specSchema(t, "trainjobs").Properties["runtimePatches"].Items.Properties["trainingRuntimeSpec"]
 	tried := map[string]bool{}
@@ -148,8 +148,10 @@ func TestZeroValuePatches(t *testing.T) {
 			if len(had) == 0 || isZero(had[len(had)-1]) {
 				t.Fatalf("the first patch was not applied: got %v", had)
 			}
-			if len(has) == 0 || !isZero(has[len(has)-1]) {
-				t.Errorf("after patching with %v: got %v, want a zero value", off, has)
+			alone := valuesAt(patchedJobSet(t, root.document(path, off)), path[1:])
+			wantZero := alone[len(alone)-1] != nil
+			if len(has) == 0 || isZero(has[len(has)-1]) != wantZero {
+				t.Errorf("after patching with %v: got %v, want a zero value: %t", off, has, wantZero)
 			}
 		})
 	}

@@ -106,7 +106,7 @@ type PodSpecPatch struct {
 	// +optional
 	ServiceAccountName *string `json:"serviceAccountName,omitempty"`
 
-	// volumes lists volumes to add to the pod. If the runtime defines a volume with the same name, it is replaced.
+	// volumes is merged into the pod's volumes by name. A source of another type replaces the runtime's source.
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=128
@@ -204,7 +204,7 @@ type ContainerPatch struct {
 	// +optional
 	Env []corev1.EnvVar `json:"env,omitempty"`
 
-	// volumeMounts lists mounts to add to the container. If the runtime defines a mount with the same mountPath, it is replaced.
+	// volumeMounts is merged into the container's mounts by mountPath.
 	// +listType=map
 	// +listMapKey=mountPath
 	// +kubebuilder:validation:MaxItems=128

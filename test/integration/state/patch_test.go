@@ -14,16 +14,15 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// A patched volume or mount replaces the runtime's entry, so `readOnly: false` takes effect even
-// if a typed Go client omits the field on update.
-func TestWritableVolumePatch(t *testing.T) {
+// As in Kubeflow Trainer, a patch keeps the settings of a volume or mount that it omits.
+func TestVolumePatchKeepsOmittedSettings(t *testing.T) {
 	t.Parallel()
 	env, namespace := setUpWithoutRuntime(t)
 	spec := builders.TorchSpec()
 	pod := &spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec
 	pod.Volumes = []corev1.Volume{{Name: "data", VolumeSource: corev1.VolumeSource{
 		PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data", ReadOnly: true}}}}
-	pod.Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "data", MountPath: "/data", ReadOnly: true}}
+	pod.Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "data", MountPath: "/data", SubPath: "team", ReadOnly: true}}
 	env.NewRuntime(t, namespace, spec)
 	env.WaitForCaches(t)
 
@@ -32,8 +31,8 @@ func TestWritableVolumePatch(t *testing.T) {
 		`"spec":{"suspend":true,"runtimeRef":{"kind":"TrainingRuntime","name":%q},
 		"runtimePatches":[{"manager":"example.com/me","trainingRuntimeSpec":{"template":{"spec":{"replicatedJobs":[
 			{"name":"node","template":{"spec":{"template":{"spec":{
-			"volumes":[{"name":"data","persistentVolumeClaim":{"claimName":"data","readOnly":false}}],
-			"containers":[{"name":"node","volumeMounts":[{"name":"data","mountPath":"/data","readOnly":false}]}]}}}}}]}}}}]}}`,
+			"volumes":[{"name":"data","persistentVolumeClaim":{"claimName":"mine"}}],
+			"containers":[{"name":"node","volumeMounts":[{"name":"data","mountPath":"/data"}]}]}}}}}]}}}}]}}`,
 		trainer.SchemeGroupVersion, harness.RuntimeName)
 	if err := json.Unmarshal([]byte(text), &raw); err != nil {
 		t.Fatal(err)
@@ -51,8 +50,9 @@ func TestWritableVolumePatch(t *testing.T) {
 	}
 	env.PatchTrainJob(t, namespace, "a", harness.ResumePatch)
 	built := env.WaitForJobSet(t, env.TrainJob(t, namespace, "a"), false).Spec.ReplicatedJobs[0].Template.Spec.Template.Spec
-	if built.Volumes[0].PersistentVolumeClaim.ReadOnly || built.Containers[0].VolumeMounts[0].ReadOnly {
-		t.Errorf("volumes %v and mounts %v are still read-only", built.Volumes, built.Containers[0].VolumeMounts)
+	claim, mount := built.Volumes[0].PersistentVolumeClaim, built.Containers[0].VolumeMounts[0]
+	if claim.ClaimName != "mine" || !claim.ReadOnly || !mount.ReadOnly || mount.SubPath != "team" {
+		t.Errorf("got claim %+v and mount %+v, want the patch's claim name with the runtime's readOnly and subPath", claim, mount)
 	}
 	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
 }

@@ -134,10 +134,10 @@ JobSet:
                 securityContext:
                   runAsUser: 1000
                 volumeMounts:
-                - mountPath: /workspace
-                  name: initializer
                 - mountPath: /scratch
                   name: scratch
+                - mountPath: /workspace
+                  name: initializer
               imagePullSecrets:
               - name: registry
               initContainers:

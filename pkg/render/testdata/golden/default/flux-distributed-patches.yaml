@@ -160,10 +160,10 @@ JobSet:
                   runAsUser: 1000
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
-                - mountPath: /dev/shm
-                  name: dshm
                 - mountPath: /scratch
                   name: scratch
+                - mountPath: /dev/shm
+                  name: dshm
                 - mountPath: /mnt/flux
                   name: flux-install
                 - mountPath: /opt/software
@@ -202,11 +202,11 @@ JobSet:
               - key: nvidia.com/gpu
                 operator: Exists
               volumes:
+              - emptyDir: {}
+                name: scratch
               - emptyDir:
                   medium: Memory
                 name: dshm
-              - emptyDir: {}
-                name: scratch
               - emptyDir: {}
                 name: flux-install
               - emptyDir: {}

@@ -66,10 +66,10 @@ JobSet:
                   runAsUser: 1000
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
-                - mountPath: /dev/shm
-                  name: dshm
                 - mountPath: /scratch
                   name: scratch
+                - mountPath: /dev/shm
+                  name: dshm
               nodeSelector:
                 cloud.example.com/accelerator: h200
               restartPolicy: Never
@@ -85,11 +85,11 @@ JobSet:
               - key: nvidia.com/gpu
                 operator: Exists
               volumes:
+              - emptyDir: {}
+                name: scratch
               - emptyDir:
                   medium: Memory
                 name: dshm
-              - emptyDir: {}
-                name: scratch
     suspend: false
   status:
     restarts: 0

@@ -53,10 +53,10 @@ JobSet:
                   runAsUser: 1000
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
-                - mountPath: /dev/shm
-                  name: dshm
                 - mountPath: /scratch
                   name: scratch
+                - mountPath: /dev/shm
+                  name: dshm
               nodeSelector:
                 cloud.example.com/accelerator: h200
               restartPolicy: Never
@@ -72,11 +72,11 @@ JobSet:
               - key: nvidia.com/gpu
                 operator: Exists
               volumes:
+              - emptyDir: {}
+                name: scratch
               - emptyDir:
                   medium: Memory
                 name: dshm
-              - emptyDir: {}
-                name: scratch
     suspend: false
   status:
     restarts: 0

@@ -66,10 +66,10 @@ JobSet:
                   value: "3"
                 - name: TORCH_DISABLE_SHARE_RDZV_TCP_STORE
                   value: "1"
-                - name: PET_RDZV_CONF
-                  value: last_call_timeout=10
                 - name: LOG_LEVEL
                   value: debug
+                - name: PET_RDZV_CONF
+                  value: last_call_timeout=10
                 image: docker.io/pytorch/pytorch:2.15.0-cuda13.4-cudnn9-runtime
                 name: node
                 ports:
@@ -83,10 +83,10 @@ JobSet:
                   runAsUser: 1000
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
-                - mountPath: /dev/shm
-                  name: dshm
                 - mountPath: /scratch
                   name: scratch
+                - mountPath: /dev/shm
+                  name: dshm
               nodeSelector:
                 cloud.example.com/accelerator: h200
               restartPolicy: Never
@@ -102,11 +102,11 @@ JobSet:
               - key: nvidia.com/gpu
                 operator: Exists
               volumes:
+              - emptyDir: {}
+                name: scratch
               - emptyDir:
                   medium: Memory
                 name: dshm
-              - emptyDir: {}
-                name: scratch
     suspend: false
   status:
     restarts: 0

@@ -133,12 +133,12 @@ JobSet:
                   runAsUser: 1000
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
+                - mountPath: /scratch
+                  name: scratch
                 - mountPath: /workspace
                   name: initializer
                 - mountPath: /dev/shm
                   name: dshm
-                - mountPath: /scratch
-                  name: scratch
               nodeSelector:
                 cloud.example.com/accelerator: h200
               restartPolicy: Never
@@ -146,11 +146,11 @@ JobSet:
               - key: nvidia.com/gpu
                 operator: Exists
               volumes:
+              - emptyDir: {}
+                name: scratch
               - emptyDir:
                   medium: Memory
                 name: dshm
-              - emptyDir: {}
-                name: scratch
     suspend: false
     volumeClaimPolicies:
     - templates:
