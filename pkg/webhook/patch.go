@@ -26,20 +26,9 @@ func defaultingPatch(sent, defaulted *trainer.TrainJobSpec) []operation {
 		fieldOperations("/spec/backoffLimit", sent.BackoffLimit, defaulted.BackoffLimit),
 		fieldOperations("/spec/progressDeadlineSeconds", sent.ProgressDeadlineSeconds, defaulted.ProgressDeadlineSeconds),
 		fieldOperations("/spec/ttlSecondsAfterFinished", sent.TTLSecondsAfterFinished, defaulted.TTLSecondsAfterFinished),
-		fieldOperations("/spec/managedBy", sent.ManagedBy, defaulted.ManagedBy),
-		fieldOperations("/spec/runtimeRef", sent.RuntimeRef, defaulted.RuntimeRef),
 		structOperations("/spec/trainer", sent.Trainer, defaulted.Trainer),
-		initializerOperations(sent.Initializer, defaulted.Initializer),
 		runtimePatchOperations(sent.RuntimePatches, defaulted.RuntimePatches),
 	)
-}
-
-func initializerOperations(sent, defaulted *trainer.Initializer) []operation {
-	if sent == nil || defaulted == nil {
-		return fieldOperations("/spec/initializer", sent, defaulted)
-	}
-	return append(structOperations("/spec/initializer/dataset", sent.Dataset, defaulted.Dataset),
-		structOperations("/spec/initializer/model", sent.Model, defaulted.Model)...)
 }
 
 func runtimePatchOperations(sent, defaulted []trainer.RuntimePatch) (operations []operation) {

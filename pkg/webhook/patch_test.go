@@ -63,18 +63,18 @@ func computeAndVerifyPatch(t *testing.T, oldSpec, sentSpec string) string {
 
 func TestDefaultingPatch(t *testing.T) {
 	cases := map[string]struct{ old, sent, want string }{
-		"no change":             {`{"trainer":{"args":["a"]}}`, `{"trainer":{"args":["a"]}}`, ``},
-		"field added":           {`{"trainer":{"image":"a"}}`, `{}`, `[{"op":"add","path":"/spec/trainer","value":{"image":"a"}}]`},
-		"zero backoff limit":    {`{"backoffLimit":0}`, `{}`, `[{"op":"add","path":"/spec/backoffLimit","value":0}]`},
-		"changed backoff limit": {`{"backoffLimit":3}`, `{"backoffLimit":5}`, ``},
-		"progress deadline":     {`{"progressDeadlineSeconds":600}`, `{}`, `[{"op":"add","path":"/spec/progressDeadlineSeconds","value":600}]`},
-		"zero value added":      {`{"ttlSecondsAfterFinished":0}`, `{}`, `[{"op":"add","path":"/spec/ttlSecondsAfterFinished","value":0}]`},
-		"null value replaced":   {`{"managedBy":"a"}`, `{"managedBy":null}`, `[{"op":"add","path":"/spec/managedBy","value":"a"}]`},
-		"field removed":         {`{"trainer":{}}`, `{"trainer":{"image":"a"}}`, `[{"op":"remove","path":"/spec/trainer/image"}]`},
-		"unknown sibling field is preserved": {`{"initializer":{"model":{"storageUri":"/a"}}}`, `{"initializer":{"model":{"storageUri":"/b","new":1}}}`,
-			`[{"op":"add","path":"/spec/initializer/model/storageUri","value":"/a"}]`},
-		"list length changed": {`{"trainer":{"command":["a"]}}`, `{"trainer":{"command":["a","b"]}}`,
-			`[{"op":"add","path":"/spec/trainer/command","value":["a"]}]`},
+		"no change":                           {`{"trainer":{"args":["a"]}}`, `{"trainer":{"args":["a"]}}`, ``},
+		"zero backoff limit":                  {`{"backoffLimit":0}`, `{}`, `[{"op":"add","path":"/spec/backoffLimit","value":0}]`},
+		"changed backoff limit":               {`{"backoffLimit":3}`, `{"backoffLimit":5}`, ``},
+		"progress deadline":                   {`{"progressDeadlineSeconds":600}`, `{}`, `[{"op":"add","path":"/spec/progressDeadlineSeconds","value":600}]`},
+		"zero value added":                    {`{"ttlSecondsAfterFinished":0}`, `{}`, `[{"op":"add","path":"/spec/ttlSecondsAfterFinished","value":0}]`},
+		"null value replaced":                 {`{"backoffLimit":1}`, `{"backoffLimit":null}`, `[{"op":"add","path":"/spec/backoffLimit","value":1}]`},
+		"changed image is left to validation": {`{"trainer":{"image":"a"}}`, `{"trainer":{"image":"b"}}`, ``},
+		"field removed": {`{"trainer":{}}`, `{"trainer":{"command":["/bin/bash","/etc/flux-config/entrypoint.sh",""]}}`,
+			`[{"op":"remove","path":"/spec/trainer/command"}]`},
+		"unknown sibling field is preserved": {
+			`{"trainer":{"command":["tune","run"]}}`, `{"trainer":{"command":["tune","run","full","--config","a"],"new":1}}`,
+			`[{"op":"add","path":"/spec/trainer/command","value":["tune","run"]}]`},
 		"integer beyond float64 precision": {`{"activeDeadlineSeconds":9223372036854775807}`, `{}`,
 			`[{"op":"add","path":"/spec/activeDeadlineSeconds","value":9223372036854775807}]`},
 	}

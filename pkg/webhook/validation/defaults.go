@@ -56,8 +56,9 @@ func restoreTimeLimit[T int32 | int64](review *Review, name string, oldValue *T,
 func (r *Review) revertKueueChanges(old, job *trainer.TrainJob) {
 	// Kueue 0.17 rewrites the command of torchtune and Flux TrainJobs when it admits them. If the
 	// update were rejected, these TrainJobs would never start.
-	for _, err := range restoreImmutableFields(old, job) {
-		r.Warnings = append(r.Warnings, err.Field+": the change was reverted, because the field is immutable")
+	if isKueueRewrite(old.Spec.Trainer, job.Spec.Trainer) {
+		job.Spec.Trainer.Command, job.Spec.Trainer.Args = slices.Clone(old.Spec.Trainer.Command), slices.Clone(old.Spec.Trainer.Args)
+		r.warn(trainerPath.Child("command"), "the change was reverted, because the field is immutable")
 	}
 
 	// Kueue's API types lack some patch fields, so Kueue drops those fields from other managers' patches on update.
@@ -85,6 +86,20 @@ func (r *Review) revertKueueChanges(old, job *trainer.TrainJob) {
 		r.warn(patchesPath, "the entry for manager %s was preserved because it affects pod scheduling; "+
 			"use server-side apply to keep the entries of other managers", trainer.ManagerKueue)
 	}
+}
+
+// isKueueRewrite reports whether an update changes the command as Kueue does: it appends a recipe and its configuration to
+// `tune run`, or wraps the command and arguments in the Flux entrypoint.
+func isKueueRewrite(old, updated *trainer.Trainer) bool {
+	if old == nil || updated == nil || len(updated.Command) < 3 || slices.Equal(old.Command, updated.Command) {
+		return false
+	}
+	program, arguments := updated.Command[:2], updated.Command[2:]
+	if slices.Equal(program, []string{"/bin/bash", "/etc/flux-config/entrypoint.sh"}) {
+		return len(updated.Args) == 0
+	}
+	extendsTorchtune := slices.Equal(program, []string{"tune", "run"}) && slices.Equal(program, old.Command)
+	return extendsTorchtune && slices.Contains(arguments, "--config") && slices.Equal(old.Args, updated.Args)
 }
 
 func indexOfManager(patches []trainer.RuntimePatch, manager string) int {

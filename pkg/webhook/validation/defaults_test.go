@@ -9,13 +9,6 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-func revertWarnings(fields ...string) (warnings []string) {
-	for _, field := range fields {
-		warnings = append(warnings, field+": the change was reverted, because the field is immutable")
-	}
-	return warnings
-}
-
 func TestDefaults(t *testing.T) {
 	const (
 		stamp = `"2026-03-01T12:01:00Z"` // now, truncated to seconds.
@@ -98,17 +91,20 @@ func TestDefaults(t *testing.T) {
 			job:  queued + `, spec: {trainer: {numNodes: 3}}}`,
 			want: queued + `, spec: {trainer: {numNodes: 3}}}`},
 		"command rewritten by Kueue is restored": {
-			old:      queued + `, spec: {suspend: true, trainer: {command: [tune, run], resourcesPerNode: {limits: {cpu: "0.5"}}}}}`,
-			job:      queued + `, spec: {suspend: false, trainer: {command: [tune, run, full], resourcesPerNode: {limits: {cpu: 500m}}}}}`,
+			old: queued + `, spec: {suspend: true, trainer: {command: [tune, run], resourcesPerNode: {limits: {cpu: "0.5"}}}}}`,
+			job: queued + `, spec: {suspend: false, trainer: {command: [tune, run, full, --config, a], ` +
+				`resourcesPerNode: {limits: {cpu: 500m}}}}}`,
 			want:     queued + `, spec: {suspend: false, trainer: {command: [tune, run], resourcesPerNode: {limits: {cpu: 500m}}}}}`,
 			warnings: []string{"spec.trainer.command: the change was reverted, because the field is immutable"}},
-		"all immutable fields of a Kueue TrainJob are restored": {
-			old: queued + `, spec: {managedBy: trainer.kubeflow.org/trainjob-controller, initializer: {model: {storageUri: /a}}}}`,
-			job: queued + `, spec: {runtimeRef: {name: other}, managedBy: kueue.x-k8s.io/multikueue, trainer: {}, initializer: {model: ` +
-				`{storageUri: /b}, dataset: {}}}}`,
-			want: queued + `, spec: {managedBy: trainer.kubeflow.org/trainjob-controller, initializer: {model: {storageUri: /a}}}}`,
-			warnings: revertWarnings("spec.runtimeRef.name", "spec.trainer", "spec.initializer.dataset",
-				"spec.initializer.model.storageUri", "spec.managedBy")},
+		"Flux command rewritten by Kueue is restored": {
+			old:      queued + `, spec: {trainer: {command: [lmp], args: [-v]}}}`,
+			job:      queued + `, spec: {trainer: {command: [/bin/bash, /etc/flux-config/entrypoint.sh, lmp -v]}}}`,
+			want:     queued + `, spec: {trainer: {command: [lmp], args: [-v]}}}`,
+			warnings: []string{"spec.trainer.command: the change was reverted, because the field is immutable"}},
+		"other changes to a Kueue TrainJob are left for validation to reject": {
+			old:  queued + `, spec: {trainer: {image: a, command: [python, a.py]}}}`,
+			job:  queued + `, spec: {trainer: {image: b, command: [python, a.py, --config, b]}}}`,
+			want: queued + `, spec: {trainer: {image: b, command: [python, a.py, --config, b]}}}`},
 		"semantically equal values are unchanged": {
 			old:  queued + `, spec: {trainer: {args: []}}}`,
 			job:  queued + `, spec: {suspend: true, trainer: {}}}`,

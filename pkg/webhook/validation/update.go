@@ -25,7 +25,7 @@ func ValidateUpdate(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtim
 	if trainjob.IsBeingDeleted(job) {
 		return review
 	}
-	review.Errors = restoreImmutableFields(old, job.DeepCopy())
+	review.Errors = validateImmutableFields(old, job)
 	if old.Status.Elastic != nil && !ptr.Equal(getTrainer(old).NumNodes, getTrainer(job).NumNodes) &&
 		trainjob.IsQueued(job) && !trainjob.IsSuspended(job) {
 		review.Errors = append(review.Errors, field.Forbidden(trainerPath.Child("numNodes"),
@@ -107,40 +107,39 @@ func errorKey(err *field.Error, job *trainer.TrainJob) string {
 	return text
 }
 
-// restoreImmutableFields resets the immutable fields of job to their values in old, and returns an error
-// for each changed field. The comparison is semantic, because Go clients serialize "0.5" as "500m".
-func restoreImmutableFields(old, job *trainer.TrainJob) field.ErrorList {
+// validateImmutableFields returns an error for each immutable field that differs between old and job.
+// The comparison is semantic, because Go clients serialize "0.5" as "500m".
+func validateImmutableFields(old, job *trainer.TrainJob) field.ErrorList {
 	oldValue, newValue := old.Spec.DeepCopy(), &job.Spec
 	if old.Status.Elastic != nil && oldValue.Trainer != nil && newValue.Trainer != nil {
 		oldValue.Trainer.NumNodes = newValue.Trainer.NumNodes // The CRD checks the bounds.
 	}
 	return slices.Concat(
-		restoreImmutableValue(runtimeRefPath, reflect.ValueOf(&oldValue.RuntimeRef), reflect.ValueOf(&newValue.RuntimeRef)),
-		restoreImmutableValue(trainerPath, reflect.ValueOf(&oldValue.Trainer), reflect.ValueOf(&newValue.Trainer)),
-		restoreImmutableValue(specPath.Child("initializer"), reflect.ValueOf(&oldValue.Initializer), reflect.ValueOf(&newValue.Initializer)),
-		restoreImmutableValue(specPath.Child("managedBy"), reflect.ValueOf(&oldValue.ManagedBy), reflect.ValueOf(&newValue.ManagedBy)),
+		validateImmutableValue(runtimeRefPath, reflect.ValueOf(&oldValue.RuntimeRef), reflect.ValueOf(&newValue.RuntimeRef)),
+		validateImmutableValue(trainerPath, reflect.ValueOf(&oldValue.Trainer), reflect.ValueOf(&newValue.Trainer)),
+		validateImmutableValue(specPath.Child("initializer"), reflect.ValueOf(&oldValue.Initializer), reflect.ValueOf(&newValue.Initializer)),
+		validateImmutableValue(specPath.Child("managedBy"), reflect.ValueOf(&oldValue.ManagedBy), reflect.ValueOf(&newValue.ManagedBy)),
 	)
 }
 
-// restoreImmutableValue implements restoreImmutableFields for two pointers to the same type. It recurses into structs
+// validateImmutableValue implements validateImmutableFields for two pointers to the same type. It recurses into structs
 // that are set in both values, so that errors identify the field that changed.
-func restoreImmutableValue(path *field.Path, oldValue, newValue reflect.Value) field.ErrorList {
+func validateImmutableValue(path *field.Path, oldValue, newValue reflect.Value) field.ErrorList {
 	oldValue, newValue = oldValue.Elem(), newValue.Elem()
 	switch {
 	case equality.Semantic.DeepEqual(oldValue.Interface(), newValue.Interface()):
 		return nil
 	case oldValue.Kind() == reflect.Pointer && !oldValue.IsNil() && !newValue.IsNil():
-		return restoreImmutableValue(path, oldValue, newValue)
+		return validateImmutableValue(path, oldValue, newValue)
 	case oldValue.Kind() == reflect.Struct:
 		var errs field.ErrorList
 		for i := range oldValue.NumField() {
 			name, _, _ := strings.Cut(oldValue.Type().Field(i).Tag.Get("json"), ",")
-			errs = append(errs, restoreImmutableValue(path.Child(name), oldValue.Field(i).Addr(), newValue.Field(i).Addr())...)
+			errs = append(errs, validateImmutableValue(path.Child(name), oldValue.Field(i).Addr(), newValue.Field(i).Addr())...)
 		}
 		return errs
 	}
 	value, _ := json.Marshal(newValue.Interface()) // Cannot fail for API types.
-	newValue.Set(oldValue)
 	return field.ErrorList{field.Forbidden(path,
 		fmt.Sprintf("field is immutable and cannot be changed to %s: recreate the TrainJob to change it", truncateValue(string(value))))}
 }

@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -118,4 +119,15 @@ func TestKueueAdmissionAndEviction(t *testing.T) {
 		}
 	}
 	env.WaitForDeleted(t, namespace, "a") // The TrainJob completes and its TTL expires.
+}
+
+func TestImageChangeOfQueuedTrainJobIsRejected(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	env.NewRuntime(t, namespace, builders.TorchSpec())
+	env.NewTrainJob(t, namespace, "a", builders.Suspend(true), harness.WithQueueName, builders.Trainer(trainer.Trainer{Image: new("old")}))
+	out, err := env.TryKubectl(t.Context(), "-n", namespace, "patch", "trainjob", "a", "--type=merge", "-p", `{"spec":{"trainer":{"image":"new"}}}`)
+	if err == nil || !strings.Contains(out, "immutable") {
+		t.Errorf("got error %v and output %q, want the change to be rejected as immutable", err, out)
+	}
 }
