@@ -25,8 +25,6 @@ type options struct {
 	// rawOut is the unfiltered output stream, used to write terminal escape sequences.
 	rawOut io.Writer
 	config *genericclioptions.ConfigFlags
-	// deadlineFrom mirrors the controller's --active-deadline-from.
-	deadlineFrom string
 }
 
 // Run executes a command line and returns the exit code: 0 on success and 1 on error.
@@ -78,8 +76,6 @@ The plugin uses your kubeconfig credentials and reports any permissions that you
 	cmd.SetOut(streams.Out)
 	cmd.SetErr(streams.ErrOut)
 	o.config.AddFlags(cmd.PersistentFlags())
-	cmd.PersistentFlags().StringVar(&o.deadlineFrom, "active-deadline-from", string(trainjob.DeadlineFromCreation),
-		"Start time for activeDeadlineSeconds. One of: (creation, resume). Must match the value set on the controller.")
 	cmd.AddCommand(newStatusCommand(o), newWatchCommand(o), newRenderCommand(o), newLogsCommand(o), newSuspendCommand(o),
 		newResumeCommand(o), newRerunCommand(o), newTimelineCommand(o), newHistoryCommand(o), newVersionCommand(o))
 	return cmd
@@ -114,14 +110,4 @@ func parseJobName(arg string) string {
 		return name
 	}
 	return arg
-}
-
-// parseDeadlineFrom parses --active-deadline-from.
-func (o *options) parseDeadlineFrom() (trainjob.DeadlineFrom, error) {
-	for _, from := range trainjob.DeadlineFromValues() {
-		if o.deadlineFrom == string(from) {
-			return from, nil
-		}
-	}
-	return "", fmt.Errorf(`invalid --active-deadline-from value %q: must be "creation" or "resume"`, o.deadlineFrom)
 }

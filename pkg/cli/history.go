@@ -15,7 +15,6 @@ import (
 
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/inspect"
-	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // historyEnv is the environment variable that specifies the history server URL.
@@ -122,7 +121,7 @@ func printHistory(out io.Writer, record *history.Record, now time.Time) error {
 		w.printf("Deleted at: %s (%s)\n", record.Deleted.UTC().Format(time.RFC3339), record.DeletionReason)
 	}
 	o := record.Objects(now)
-	printRecovery(w, inspect.NewStatus(o, trainjob.DeadlineFromCreation, record.EndTime(now)), now)
+	printRecovery(w, inspect.NewStatus(o, record.EndTime(now)), now)
 	if w.err == nil {
 		w.err = printTimeline(out, inspect.NewTimeline(o, record.EndTime(now)))
 	}

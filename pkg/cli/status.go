@@ -34,15 +34,11 @@ each rank in the current attempt, and recent events.`,
   # Print only the reasons why it is pending
   kubectl trainjob status bert -o jsonpath='{.pendingReasons[*].reason}'`,
 	}, func(ctx context.Context, c *cluster, name string) error {
-		from, err := o.parseDeadlineFrom()
-		if err != nil {
-			return err
-		}
 		objects, err := c.getObjects(ctx, name)
 		if err != nil {
 			return err
 		}
-		status := inspect.NewStatus(objects, from, time.Now())
+		status := inspect.NewStatus(objects, time.Now())
 		return printAs(o.Out, output, status, func(out io.Writer) error { return printStatus(out, status, time.Now()) })
 	})
 	cmd.Flags().StringVarP(&output, "output", "o", "", outputUsage)

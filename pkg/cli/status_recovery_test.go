@@ -14,7 +14,6 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
-	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/builders"
 )
 
@@ -31,7 +30,7 @@ func TestStalledJobStatus(t *testing.T) {
 		Category: trainer.CategoryError, Attempt: 1,
 		Message: "first line\n" + strings.Repeat("  frame\n", maxFailureLines) + output,
 	}
-	status := inspect.NewStatus(&inspect.Objects{Job: job, Events: []corev1.Event{{Message: output}}}, trainjob.DeadlineFromCreation, builders.Epoch)
+	status := inspect.NewStatus(&inspect.Objects{Job: job, Events: []corev1.Event{{Message: output}}}, builders.Epoch)
 	if !strings.HasSuffix(job.Status.LastFailure.Message, output) || job.Status.Stall.Message != output {
 		t.Error("NewStatus modified the TrainJob")
 	}
@@ -95,7 +94,7 @@ func TestRestartingJobStatus(t *testing.T) {
 			}
 			now := builders.Time(tc.now)
 			var out strings.Builder
-			if err := printStatus(&out, inspect.NewStatus(&inspect.Objects{Job: job}, trainjob.DeadlineFromCreation, now), now); err != nil {
+			if err := printStatus(&out, inspect.NewStatus(&inspect.Objects{Job: job}, now), now); err != nil {
 				t.Fatal(err)
 			}
 			for _, want := range []string{

@@ -22,7 +22,6 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
-	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // watchOptions specifies the TrainJobs that the watch command shows.
@@ -31,7 +30,6 @@ type watchOptions struct {
 	names         []string
 	selector      string
 	allNamespaces bool
-	from          trainjob.DeadlineFrom
 }
 
 func newWatchCommand(o *options) *cobra.Command {
@@ -52,12 +50,9 @@ code is 1 if any of them failed.`,
   # Watch the TrainJobs with the label project=nlp in all namespaces
   kubectl trainjob watch -l project=nlp -A`,
 		ValidArgsFunction: o.completeJobNames,
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, arg := range args {
 				s.names = append(s.names, parseJobName(arg))
-			}
-			if s.from, err = s.parseDeadlineFrom(); err != nil {
-				return err
 			}
 			c, err := s.connect()
 			if err != nil {
@@ -134,7 +129,7 @@ func (s *watchOptions) read(ctx context.Context, c *cluster) (statuses []*inspec
 			o.ReadErrors = []string{"pods: " + describeError(podsErr)}
 		}
 		removeStaleObjects(o)
-		statuses[i] = inspect.NewStatus(o, s.from, time.Now())
+		statuses[i] = inspect.NewStatus(o, time.Now())
 	}
 	return statuses, nil
 }
@@ -197,7 +192,7 @@ func (s *watchOptions) screenRenderer(c *cluster, terminal *os.File) renderer {
 		var page strings.Builder
 		if len(s.names) == 1 {
 			if objects, err := c.getObjects(ctx, s.names[0]); err == nil {
-				statuses[0] = inspect.NewStatus(objects, s.from, time.Now())
+				statuses[0] = inspect.NewStatus(objects, time.Now())
 			}
 			err = printStatus(&page, statuses[0], time.Now())
 		} else if err = s.printTable(&page, statuses); len(statuses) > 0 {

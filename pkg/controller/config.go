@@ -35,8 +35,8 @@ type Config struct {
 	Recorder      record.EventRecorder
 	Clock         clock.WithTicker
 	Metrics       *metrics.Metrics
-	// DeadlineFrom specifies the start time for activeDeadlineSeconds.
-	DeadlineFrom trainjob.DeadlineFrom
+	// DeadlineFrom specifies when the activeDeadlineSeconds of new TrainJobs starts counting.
+	DeadlineFrom trainer.DeadlineFrom
 	// DrainTimeout is how long in-flight syncs may continue during shutdown.
 	DrainTimeout time.Duration
 }

@@ -49,7 +49,7 @@ type Status struct {
 	TimeSpent   *TimeSpent             `json:"timeSpent,omitempty"`
 	// ProgressDeadlineSeconds is the effective progress deadline, which may be inherited from the runtime.
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
-	// Deadline is measured from the TrainJob's creation or, if --active-deadline-from=resume is set, from when it was last resumed.
+	// Deadline is measured from the TrainJob's creation or from when it was last resumed, as status.lifecycle specifies.
 	Deadline  *Limit                   `json:"deadline,omitempty"`
 	TTL       *Limit                   `json:"ttl,omitempty"`
 	Preflight *trainer.PreflightStatus `json:"preflight,omitempty"`
@@ -146,7 +146,7 @@ func GetState(job *trainer.TrainJob) trainer.TrainJobState {
 }
 
 // NewStatus returns the status of a TrainJob at the given time. Messages that may contain container output are sanitized.
-func NewStatus(o *Objects, from trainjob.DeadlineFrom, now time.Time) *Status {
+func NewStatus(o *Objects, now time.Time) *Status {
 	job := o.Job
 	s := &Status{
 		Namespace: job.Namespace, Name: job.Name, CreationTime: job.CreationTimestamp,
@@ -177,7 +177,7 @@ func NewStatus(o *Objects, from trainjob.DeadlineFrom, now time.Time) *Status {
 	}
 	s.TimeSpent = GetTimeSpent(job, now)
 	s.ProgressDeadlineSeconds = trainjob.Limits(job).ProgressDeadlineSeconds
-	s.Deadline, s.TTL = getLimits(job, from, now)
+	s.Deadline, s.TTL = getLimits(job, now)
 	ranks := GetRanks(o)
 	for _, pod := range LatestPods(o.Pods) {
 		s.Pods = append(s.Pods, summarizePod(pod, ranks))
@@ -188,13 +188,13 @@ func NewStatus(o *Objects, from trainjob.DeadlineFrom, now time.Time) *Status {
 	return s
 }
 
-func getLimits(job *trainer.TrainJob, from trainjob.DeadlineFrom, now time.Time) (deadline, ttl *Limit) {
+func getLimits(job *trainer.TrainJob, now time.Time) (deadline, ttl *Limit) {
 	limits := trainjob.Limits(job)
 	finished, ended := trainjob.FinishTime(job)
 	if seconds := limits.ActiveDeadlineSeconds; seconds != nil {
 		deadline = &Limit{Seconds: *seconds}
-		if start, _ := trainjob.DeadlineStart(job, from, now); !ended && (from != trainjob.DeadlineFromResume || !trainjob.IsSuspended(job)) {
-			deadline.setExpiration(start.Add(secondsToDuration(*seconds)), now)
+		if at, running := trainjob.Deadline(job, "", now); running {
+			deadline.setExpiration(at, now)
 		}
 	}
 	if seconds := limits.TTLSecondsAfterFinished; seconds != nil {

@@ -51,7 +51,7 @@ type TrainJobSource struct {
 	TrainingRuntimes        trainerlisters.TrainingRuntimeLister
 	ClusterTrainingRuntimes trainerlisters.ClusterTrainingRuntimeLister
 	Clock                   clock.PassiveClock
-	DeadlineFrom            trainjob.DeadlineFrom
+	DeadlineFrom            trainer.DeadlineFrom
 	// IsLeader reports whether this replica is the leader. Only the leader counts TrainJobs, so
 	// that the series can be summed across replicas.
 	IsLeader func() bool

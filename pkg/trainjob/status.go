@@ -35,6 +35,8 @@ type Observed struct {
 	Snapshot *trainer.RuntimeSnapshotReference
 	// RunPolicy provides default limits when the first snapshot is recorded.
 	RunPolicy *trainer.RunPolicy
+	// DeadlineFrom is the controller's default for status.lifecycle.activeDeadlineFrom.
+	DeadlineFrom trainer.DeadlineFrom
 	// Nodes is the new status.nodes. If nil, the field is unchanged.
 	Nodes *int32
 	// GPUsPerNode is the new status.gpusPerNode. If nil, the field is unchanged.
@@ -124,6 +126,7 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 // recordObservations updates the fields that do not depend on the state.
 func recordObservations(next *trainer.TrainJobStatus, job *trainer.TrainJob, observed Observed, now metav1.Time) {
 	next.Lifecycle = new(Limits(WithRunPolicy(job, observed.RunPolicy)))
+	next.Lifecycle.ActiveDeadlineFrom = deadlineFrom(job, observed.DeadlineFrom)
 	next.RuntimeSnapshot = cmp.Or(observed.Snapshot, next.RuntimeSnapshot)
 	next.Nodes = cmp.Or(observed.Nodes, next.Nodes)
 	next.GPUsPerNode = ptr.Deref(observed.GPUsPerNode, next.GPUsPerNode)

@@ -265,7 +265,7 @@ func TestNextTimestamps(t *testing.T) {
 		LastTransitionTime: timeAt(8),
 		CompletionTime:     timeAt(8),
 		Restarts:           2,
-		Lifecycle:          &trainer.LifecycleLimits{},
+		Lifecycle:          &trainer.LifecycleLimits{ActiveDeadlineFrom: trainer.DeadlineFromCreation},
 		RuntimeSnapshot:    recorded.Snapshot,
 		Nodes:              recorded.Nodes,
 		Elastic:            recorded.Elastic,

@@ -12,23 +12,6 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// DeadlineFrom specifies the start time for activeDeadlineSeconds. The zero value means
-// DeadlineFromCreation. All controllers in a process must use the same value.
-type DeadlineFrom string
-
-const (
-	// DeadlineFromCreation measures the deadline from the TrainJob's creation, including time spent suspended.
-	DeadlineFromCreation DeadlineFrom = "creation"
-	// DeadlineFromResume measures the deadline from the last resume. As with a Job, the timer is stopped
-	// while the TrainJob is suspended.
-	DeadlineFromResume DeadlineFrom = "resume"
-)
-
-// DeadlineFromValues returns all valid values of DeadlineFrom.
-func DeadlineFromValues() []DeadlineFrom {
-	return []DeadlineFrom{DeadlineFromCreation, DeadlineFromResume}
-}
-
 // maxDeadlineSeconds caps deadlines at about 136 years to avoid overflowing time.Duration.
 const maxDeadlineSeconds = 1 << 32
 
@@ -36,12 +19,16 @@ const maxDeadlineSeconds = 1 << 32
 // limit is in effect, spec.backoffLimit changes it.
 func Limits(job *trainer.TrainJob) trainer.LifecycleLimits {
 	if job.Status.Lifecycle == nil {
-		return trainer.LifecycleLimits{
+		limits := trainer.LifecycleLimits{
 			TTLSecondsAfterFinished: job.Spec.TTLSecondsAfterFinished,
 			ActiveDeadlineSeconds:   job.Spec.ActiveDeadlineSeconds,
 			ProgressDeadlineSeconds: job.Spec.ProgressDeadlineSeconds,
 			BackoffLimit:            job.Spec.BackoffLimit,
 		}
+		if HasForeignStatus(job) {
+			limits.ActiveDeadlineFrom = trainer.DeadlineFromResume // Keep the deadline that Kubeflow Trainer enforced.
+		}
+		return limits
 	}
 	limits := *job.Status.Lifecycle
 	if limits.BackoffLimit != nil {
@@ -62,26 +49,34 @@ func WithRunPolicy(job *trainer.TrainJob, policy *trainer.RunPolicy) *trainer.Tr
 	defaulted.Status.Lifecycle = &trainer.LifecycleLimits{
 		TTLSecondsAfterFinished: cmp.Or(own.TTLSecondsAfterFinished, policy.TTLSecondsAfterFinished),
 		ActiveDeadlineSeconds:   cmp.Or(own.ActiveDeadlineSeconds, policy.ActiveDeadlineSeconds),
+		ActiveDeadlineFrom:      own.ActiveDeadlineFrom,
 		ProgressDeadlineSeconds: cmp.Or(own.ProgressDeadlineSeconds, policy.ProgressDeadlineSeconds),
 		BackoffLimit:            cmp.Or(own.BackoffLimit, policy.BackoffLimit),
 	}
 	return &defaulted
 }
 
+// deadlineFrom returns what the TrainJob's deadline counts from. defaultFrom is the controller's setting, which applies only
+// to a new TrainJob until the first sync records it. Clients pass "".
+func deadlineFrom(job *trainer.TrainJob, defaultFrom trainer.DeadlineFrom) trainer.DeadlineFrom {
+	return cmp.Or(Limits(job).ActiveDeadlineFrom, defaultFrom, trainer.DeadlineFromCreation)
+}
+
 // Deadline returns when the active deadline (KEP-2899) expires. It returns false if the
 // TrainJob has no deadline, has finished, or is suspended (DeadlineFromResume only).
-func Deadline(job *trainer.TrainJob, from DeadlineFrom, now time.Time) (time.Time, bool) {
+func Deadline(job *trainer.TrainJob, defaultFrom trainer.DeadlineFrom, now time.Time) (time.Time, bool) {
 	seconds := Limits(job).ActiveDeadlineSeconds
-	if seconds == nil || IsFinished(job) || (from == DeadlineFromResume && IsSuspended(job)) {
+	paused := IsSuspended(job) && deadlineFrom(job, defaultFrom) == trainer.DeadlineFromResume
+	if seconds == nil || IsFinished(job) || paused {
 		return time.Time{}, false
 	}
-	start, _ := DeadlineStart(job, from, now)
+	start, _ := DeadlineStart(job, defaultFrom, now)
 	return start.Add(time.Duration(min(max(*seconds, 0), maxDeadlineSeconds)) * time.Second), true
 }
 
 // DeadlineExceeded reports whether the TrainJob is unfinished and its deadline has expired.
-func DeadlineExceeded(job *trainer.TrainJob, from DeadlineFrom, now time.Time) bool {
-	deadline, ok := Deadline(job, from, now)
+func DeadlineExceeded(job *trainer.TrainJob, defaultFrom trainer.DeadlineFrom, now time.Time) bool {
+	deadline, ok := Deadline(job, defaultFrom, now)
 	return ok && !now.Before(deadline)
 }
 
@@ -113,9 +108,9 @@ func TTLExpired(job *trainer.TrainJob, now time.Time) bool {
 // DeadlineStart returns the time from which the deadline is measured, and whether it is a resume time. If the TrainJob
 // was resumed but the status does not reflect that yet, the current time is used, so that the TrainJob does not fail
 // prematurely.
-func DeadlineStart(job *trainer.TrainJob, from DeadlineFrom, now time.Time) (start time.Time, resumed bool) {
+func DeadlineStart(job *trainer.TrainJob, defaultFrom trainer.DeadlineFrom, now time.Time) (start time.Time, resumed bool) {
 	created := job.CreationTimestamp.Time
-	if from != DeadlineFromResume {
+	if deadlineFrom(job, defaultFrom) != trainer.DeadlineFromResume {
 		return created, false
 	}
 	at := resumeTime(job, metav1.NewTime(now))

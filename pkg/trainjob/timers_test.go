@@ -21,6 +21,11 @@ func TestDeadline(t *testing.T) {
 	recorded := func(job *trainer.TrainJob) {
 		job.Status.Lifecycle = &trainer.LifecycleLimits{ActiveDeadlineSeconds: new(int64(100))}
 	}
+	countsFrom := func(from trainer.DeadlineFrom) builders.TrainJobOption {
+		return func(job *trainer.TrainJob) {
+			job.Status.Lifecycle = &trainer.LifecycleLimits{ActiveDeadlineSeconds: new(int64(30)), ActiveDeadlineFrom: from}
+		}
+	}
 	createdInTheFuture := func(job *trainer.TrainJob) { job.CreationTimestamp = *timeAt(110) }
 	for name, tc := range map[string]struct {
 		opts                     opts
@@ -36,8 +41,11 @@ func TestDeadline(t *testing.T) {
 		"resume recorded":                     {opts{pending, resumed(80)}, 30, 110},
 		"resume not recorded yet":             {opts{withState(trainer.TrainJobSuspended, "Suspended", 50), resumed(20)}, 30, 130},
 		"Suspended state without condition":   {opts{func(job *trainer.TrainJob) { job.Status.State = trainer.TrainJobSuspended }}, 30, 130},
-		"suspended by Kubeflow Trainer":       {opts{withCondition("Suspended", "True", 5)}, 30, 130},
-		"resumed by Kubeflow Trainer":         {opts{withCondition("Suspended", "False", 20), builders.Generation(2)}, 30, 50},
+		"suspended by Kubeflow Trainer":       {opts{withCondition("Suspended", "True", 5)}, 130, 130},
+		"queued under Kubeflow Trainer":       {opts{withCondition("Suspended", "True", 5), builders.Suspend(true)}, none, none},
+		"recorded as counting from creation":  {opts{pending, resumed(80), countsFrom(trainer.DeadlineFromCreation)}, 30, 30},
+		"recorded as counting from resume":    {opts{pending, resumed(80), countsFrom(trainer.DeadlineFromResume)}, 110, 110},
+		"resumed by Kubeflow Trainer":         {opts{withCondition("Suspended", "False", 20), builders.Generation(2)}, 50, 50},
 		"resume time before creation":         {opts{pending, resumed(-50)}, 30, 30},
 		"resumed before the first sync":       {opts{builders.Generation(2)}, 30, 130},
 		"resumed with a skewed clock":         {opts{builders.Generation(2), createdInTheFuture}, 140, 130},
@@ -47,8 +55,8 @@ func TestDeadline(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			job, now := newJob(append(opts{builders.Deadline(30)}, tc.opts...)...), builders.Time(100)
-			for from, want := range map[DeadlineFrom]int{
-				"": tc.fromCreation, DeadlineFromCreation: tc.fromCreation, DeadlineFromResume: tc.fromResume,
+			for from, want := range map[trainer.DeadlineFrom]int{
+				"": tc.fromCreation, trainer.DeadlineFromCreation: tc.fromCreation, trainer.DeadlineFromResume: tc.fromResume,
 			} {
 				got := none
 				if deadline, ok := Deadline(job, from, now); ok {

@@ -166,7 +166,9 @@ func (w *statusSimulator) sync(observed Observed) {
 	next := Next(w.job, observed, w.now)
 	expectEqual(t, "TrainJob argument", job, w.job)
 	expectEqual(t, "JobSet argument", js, observed.JobSet)
-	expectEqual(t, "limits", Limits(newJob(builders.TTL(60), builders.Deadline(600))), *next.Lifecycle)
+	limits := Limits(newJob(builders.TTL(60), builders.Deadline(600)))
+	limits.ActiveDeadlineFrom = trainer.DeadlineFromCreation
+	expectEqual(t, "limits", limits, *next.Lifecycle)
 
 	if end := terminalCondition(job); end != nil {
 		want := job.Status.DeepCopy()

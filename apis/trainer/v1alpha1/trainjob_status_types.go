@@ -266,6 +266,17 @@ type RuntimeSnapshotReference struct {
 	Digest string `json:"digest"`
 }
 
+// DeadlineFrom specifies when activeDeadlineSeconds starts counting.
+type DeadlineFrom string
+
+const (
+	// DeadlineFromCreation measures the deadline from the TrainJob's creation, including time spent suspended.
+	DeadlineFromCreation DeadlineFrom = "Creation"
+	// DeadlineFromResume measures the deadline from the last resume. As with a Job, the timer is stopped
+	// while the TrainJob is suspended.
+	DeadlineFromResume DeadlineFrom = "Resume"
+)
+
 // LifecycleLimits holds the effective limits of a TrainJob.
 type LifecycleLimits struct {
 	// ttlSecondsAfterFinished is the effective TTL. If unset, the TrainJob is not deleted automatically.
@@ -275,6 +286,12 @@ type LifecycleLimits struct {
 	// activeDeadlineSeconds is the effective deadline. If unset, there is no deadline.
 	// +optional
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
+
+	// activeDeadlineFrom specifies when activeDeadlineSeconds starts counting: at Creation, or at the last Resume.
+	// It is always Resume for a TrainJob that was taken over from Kubeflow Trainer.
+	// +kubebuilder:validation:Enum=Creation;Resume
+	// +optional
+	ActiveDeadlineFrom DeadlineFrom `json:"activeDeadlineFrom,omitempty"`
 
 	// progressDeadlineSeconds is the effective progress deadline. If unset, stalls are reported but do not stop the
 	// TrainJob.

@@ -19,7 +19,6 @@ import (
 	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/progress"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
-	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
 )
 
@@ -48,7 +47,7 @@ func NewControllerConfig(ctx context.Context, o *Options, config, eventConfig *r
 		Recorder:      newRecorder(ctx, events.core),
 		Clock:         clock.RealClock{},
 		Metrics:       m,
-		DeadlineFrom:  trainjob.DeadlineFrom(o.ActiveDeadlineFrom),
+		DeadlineFrom:  deadlineFromValues[o.ActiveDeadlineFrom],
 		DrainTimeout:  leader.DrainTimeout(o.LeaderElection),
 	}, nil
 }

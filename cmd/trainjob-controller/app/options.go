@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/url"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -23,12 +22,16 @@ import (
 	"k8s.io/component-base/logs"
 	logsapi "k8s.io/component-base/logs/api/v1"
 
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller/leader"
 	"github.com/trainjob/controller/pkg/progress"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/httpserver"
 	"github.com/trainjob/controller/pkg/webhook/cert"
 )
+
+// deadlineFromValues maps the values of --active-deadline-from to their API values.
+var deadlineFromValues = map[string]trainer.DeadlineFrom{"creation": trainer.DeadlineFromCreation, "resume": trainer.DeadlineFromResume}
 
 // These names must match the manifests in artifacts/. The RBAC rules refer to some of them in resourceNames.
 const (
@@ -87,7 +90,7 @@ func NewOptions() *Options {
 		SnapshotSyncs:      10,
 		JobSetSyncs:        10,
 		LifecycleSyncs:     20,
-		ActiveDeadlineFrom: string(trainjob.DeadlineFromCreation),
+		ActiveDeadlineFrom: "creation",
 		BindAddress:        ":8080",
 		Webhook: WebhookOptions{
 			Enabled:       true,
@@ -131,7 +134,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 			"The controller snapshots these runtimes and delegates their TrainJobs to an external controller.")
 	fs.StringVar(&o.ActiveDeadlineFrom, "active-deadline-from", o.ActiveDeadlineFrom,
 		"Start time for activeDeadlineSeconds. One of: creation (includes time spent suspended), resume (the timer is reset on "+
-			"each resume). Must be the same on all replicas.")
+			"each resume). Applies only to new TrainJobs.")
 
 	fs = sections.FlagSet("serving")
 	fs.StringVar(&o.BindAddress, "bind-address", o.BindAddress,
@@ -202,8 +205,7 @@ func (o *Options) Validate() error {
 		check(isValidKind(kind), "external-runtime-kinds", entry, "must be in the format Kind.group, such as SlurmRuntime.slurm.example.com")
 		check(!trainjob.IsBuiltInRuntimeKind(kind) && kind != trainjob.Kind, "external-runtime-kinds", entry, "must not be a built-in runtime kind")
 	}
-	check(slices.Contains(trainjob.DeadlineFromValues(), trainjob.DeadlineFrom(o.ActiveDeadlineFrom)),
-		"active-deadline-from", o.ActiveDeadlineFrom, "must be creation or resume")
+	check(deadlineFromValues[o.ActiveDeadlineFrom] != "", "active-deadline-from", o.ActiveDeadlineFrom, "must be creation or resume")
 	check(o.BindAddress == "0" || httpserver.IsAddress(o.BindAddress), "bind-address", o.BindAddress, "must be host:port, such as :8080, or 0")
 	check(!o.Profiling || o.BindAddress != "0", "profiling", o.Profiling, "requires a --bind-address")
 

@@ -200,6 +200,7 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, actionErr
 		return 0, nil // Retry without reporting the error until the grace period expires.
 	}
 	observed := observeSpec(o, blocked)
+	observed.DeadlineFrom = c.DeadlineFrom
 	requeueAfter := c.observeAttempt(o, o.jobSet, o.children, &observed)
 	next := trainjob.Next(job, observed, o.now)
 	if wait := c.waitForPodCache(o, trainjob.PodCacheIsStale(job, next, observed)); wait > 0 {

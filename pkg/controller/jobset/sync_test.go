@@ -365,7 +365,7 @@ func TestSyncHandlerSnapshot(t *testing.T) {
 func TestSyncHandlerRunPolicy(t *testing.T) {
 	spec := builders.TorchSpec()
 	spec.RunPolicy = &trainer.RunPolicy{ActiveDeadlineSeconds: new(int64(60))}
-	limits := &trainer.LifecycleLimits{ActiveDeadlineSeconds: new(int64(60))}
+	limits := &trainer.LifecycleLimits{ActiveDeadlineSeconds: new(int64(60)), ActiveDeadlineFrom: trainer.DeadlineFromCreation}
 	fromTrainer := func(job *trainer.TrainJob) { job.Status.JobsStatus = []trainer.JobStatus{{Name: "node", Active: 1}} }
 	unlabeled := func(js *jobset.JobSet) { js.Labels = nil }
 
@@ -393,7 +393,7 @@ func TestSyncHandlerRunPolicy(t *testing.T) {
 		f.Set(f.newSnapshot(job, spec))
 		f.sync(writeStatus)
 		f.expectState("Running/PodsReady")
-		ct.Expect(t, "limits", &trainer.LifecycleLimits{}, f.job().Status.Lifecycle)
+		ct.Expect(t, "limits", &trainer.LifecycleLimits{ActiveDeadlineFrom: trainer.DeadlineFromResume}, f.job().Status.Lifecycle)
 		ct.Expect(t, "nodes", new(int32(2)), f.job().Status.Nodes)
 		f.ExpectEvents()
 	})

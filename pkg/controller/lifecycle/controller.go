@@ -106,7 +106,7 @@ func (c *Controller) syncDeadline(ctx context.Context, key cache.ObjectName) (ti
 
 	// Completion takes precedence over the deadline. Get the JobSet from the API server, because failing the TrainJob
 	// is irreversible and the status update would not conflict if the cached JobSet were stale.
-	var observed trainjob.Observed
+	observed := trainjob.Observed{DeadlineFrom: c.DeadlineFrom}
 	if !trainjob.UsesExternalRuntime(job) {
 		js, err := c.JobSetClient.JobsetV1alpha2().JobSets(job.Namespace).Get(ctx, job.Name, metav1.GetOptions{})
 		if err != nil && !apierrors.IsNotFound(err) {

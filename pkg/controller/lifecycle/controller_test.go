@@ -14,7 +14,6 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
-	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/builders"
 	ct "github.com/trainjob/controller/test/controllertest"
 )
@@ -156,7 +155,9 @@ func TestSyncDeadline(t *testing.T) {
 
 	runWithFixture(t, "reports active Jobs while the pods of a deleted JobSet are running", func(t *testing.T, f *fixture) {
 		active := []trainer.JobStatus{{Name: "node", Active: 1}}
-		js := setupExpiredJob(f, builders.Suspend(true), func(job *trainer.TrainJob) { job.Status.JobsStatus = active })
+		js := setupExpiredJob(f, builders.Suspend(true), func(job *trainer.TrainJob) {
+			job.Status.State, job.Status.JobsStatus = trainer.TrainJobSuspended, active
+		})
 		f.Delete(js)
 		f.Set(builders.Pod(js, "p0"))
 		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus)
@@ -235,7 +236,7 @@ func TestSyncDeadline(t *testing.T) {
 	}
 
 	runWithFixture(t, "measures the deadline from the last resume", func(t *testing.T, f *fixture) {
-		f.c.DeadlineFrom = trainjob.DeadlineFromResume
+		f.c.DeadlineFrom = trainer.DeadlineFromResume
 		setupExpiredJob(f, builders.Suspend(true))
 		f.sync(f.c.syncDeadline, 0)
 		f.Set(builders.TrainJob("a", builders.Deadline(60), builders.State(trainer.TrainJobRunning, "PodsReady", builders.Time(50)),

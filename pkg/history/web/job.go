@@ -138,7 +138,7 @@ func newJobView(record *history.Record, now time.Time) (*jobView, error) {
 	o, until := record.Objects(now), record.EndTime(now)
 	v := &jobView{
 		Record:   record,
-		Status:   inspect.NewStatus(o, trainjob.DeadlineFromCreation, until),
+		Status:   inspect.NewStatus(o, until),
 		Timeline: inspect.NewTimeline(o, until),
 		Phases:   inspect.Phases,
 		Pods:     inspect.AllPods(o),

@@ -94,6 +94,7 @@ func specLimits(job *trainer.TrainJob, policy *trainer.RunPolicy) trainer.Lifecy
 	defaults := ptr.Deref(policy, trainer.RunPolicy{})
 	return trainer.LifecycleLimits{
 		ActiveDeadlineSeconds:   cmp.Or(job.Spec.ActiveDeadlineSeconds, defaults.ActiveDeadlineSeconds),
+		ActiveDeadlineFrom:      trainer.DeadlineFromCreation,
 		TTLSecondsAfterFinished: cmp.Or(job.Spec.TTLSecondsAfterFinished, defaults.TTLSecondsAfterFinished),
 		ProgressDeadlineSeconds: cmp.Or(job.Spec.ProgressDeadlineSeconds, defaults.ProgressDeadlineSeconds),
 		BackoffLimit:            cmp.Or(job.Spec.BackoffLimit, defaults.BackoffLimit),

@@ -462,3 +462,40 @@ func TestAdoptTrainJobWithDeadline(t *testing.T) {
 		t.Errorf("status.lifecycle.activeDeadlineSeconds = %d, want 20", got)
 	}
 }
+
+// Kubeflow Trainer does not count time in the queue toward the deadline, so a takeover must not count it either.
+func TestAdoptTrainJobsThatWaitedPastTheirDeadline(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	const queued, resumed = trainerv23.QueuedJobName, trainerv23.RunningJobName
+	withDeadline := trainerv23.Options{MutateFunc: func(object *unstructured.Unstructured) {
+		if object.GetKind() == "TrainJob" {
+			_ = unstructured.SetNestedField(object.Object, int64(1), "spec", "activeDeadlineSeconds")
+		}
+	}}
+	createLegacyJob(t, f.namespace, queued, withDeadline)
+	createLegacyJob(t, f.namespace, resumed, withDeadline)
+	// A resume time in the future keeps the deadline from expiring, however slowly the test runs.
+	resumeTime := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
+	patch := fmt.Appendf(nil, `{"status":{"conditions":[
+		{"type":"Suspended","status":"False","reason":"Resumed","message":"TrainJob is resumed","lastTransitionTime":%q}]}}`, resumeTime)
+	jobs := env.Trainer.TrainerV1alpha1().TrainJobs(f.namespace)
+	job, err := jobs.Patch(t.Context(), resumed, types.MergePatchType, patch, metav1.PatchOptions{}, "status")
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.pods[resumed] = podUIDs(waitForPods(t, f.namespace, resumed, 2))
+	f.uids, f.since = f.currentUIDs(t), env.AuditPosition(t)
+	time.Sleep(time.Until(job.CreationTimestamp.Add(2 * time.Second)))
+
+	f.env.EnsureController(t)
+	f.expectJobSetAndPodsUnchanged(t, resumed)
+	f.expectPatchesHash(t, queued)
+	waitForNoWrites(t, f.namespace)
+	for name, want := range map[string]trainer.TrainJobState{queued: trainer.TrainJobSuspended, resumed: trainer.TrainJobRunning} {
+		status := env.TrainJob(t, f.namespace, name).Status
+		if status.State != want || status.Lifecycle.ActiveDeadlineFrom != trainer.DeadlineFromResume {
+			t.Errorf("TrainJob %s is %s with status.lifecycle %+v, want %s with a deadline from Resume", name, status.State, status.Lifecycle, want)
+		}
+	}
+}

@@ -4,6 +4,10 @@
 
 package v1alpha1
 
+import (
+	trainerv1alpha1 "github.com/trainjob/controller/apis/trainer/v1alpha1"
+)
+
 // LifecycleLimitsApplyConfiguration represents a declarative configuration of the LifecycleLimits type for use
 // with apply.
 //
@@ -13,6 +17,9 @@ type LifecycleLimitsApplyConfiguration struct {
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
 	// activeDeadlineSeconds is the effective deadline. If unset, there is no deadline.
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
+	// activeDeadlineFrom specifies when activeDeadlineSeconds starts counting: at Creation, or at the last Resume.
+	// It is always Resume for a TrainJob that was taken over from Kubeflow Trainer.
+	ActiveDeadlineFrom *trainerv1alpha1.DeadlineFrom `json:"activeDeadlineFrom,omitempty"`
 	// progressDeadlineSeconds is the effective progress deadline. If unset, stalls are reported but do not stop the
 	// TrainJob.
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
@@ -39,6 +46,14 @@ func (b *LifecycleLimitsApplyConfiguration) WithTTLSecondsAfterFinished(value in
 // If called multiple times, the ActiveDeadlineSeconds field is set to the value of the last call.
 func (b *LifecycleLimitsApplyConfiguration) WithActiveDeadlineSeconds(value int64) *LifecycleLimitsApplyConfiguration {
 	b.ActiveDeadlineSeconds = &value
+	return b
+}
+
+// WithActiveDeadlineFrom sets the ActiveDeadlineFrom field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the ActiveDeadlineFrom field is set to the value of the last call.
+func (b *LifecycleLimitsApplyConfiguration) WithActiveDeadlineFrom(value trainerv1alpha1.DeadlineFrom) *LifecycleLimitsApplyConfiguration {
+	b.ActiveDeadlineFrom = &value
 	return b
 }
 
