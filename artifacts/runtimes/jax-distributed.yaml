@@ -36,8 +36,6 @@ spec:
                 - name: node
                   image: nvcr.io/nvidia/jax:25.10-py3
                   terminationMessagePolicy: FallbackToLogsOnError
-                  resources:
-                    requests: {cpu: "1", memory: 1Gi}
                   volumeMounts:
                   - {name: dshm, mountPath: /dev/shm}
                 volumes:

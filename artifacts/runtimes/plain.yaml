@@ -37,8 +37,6 @@ spec:
                 - name: node
                   image: docker.io/library/busybox:1.37
                   terminationMessagePolicy: FallbackToLogsOnError
-                  resources:
-                    requests: {cpu: 100m, memory: 64Mi}
                   volumeMounts:
                   - {name: dshm, mountPath: /dev/shm}
                 volumes:

@@ -45,8 +45,6 @@ spec:
                   # Seconds that torchrun waits for more nodes after minNodes have joined. Training
                   # pauses for this long whenever nodes join or leave. The default is 30.
                   - {name: PET_RDZV_CONF, value: last_call_timeout=10}
-                  resources:
-                    requests: {cpu: "1", memory: 1Gi}
                   volumeMounts:
                   - {name: dshm, mountPath: /dev/shm}
                 volumes:

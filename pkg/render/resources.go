@@ -8,17 +8,10 @@ import (
 
 // mergeResources merges resourcesPerNode or a patch into a container's resources. If the override sets only the
 // request or only the limit for a resource, and the API server would reject the merged result, both the
-// request and the limit are set to the override's value. The same applies if the override sets only the limit
-// and the container has only a request, because Kubernetes and Kueue default a request to the limit.
+// request and the limit are set to the override's value.
 func mergeResources(base, overrides *corev1.ResourceRequirements) {
 	if overrides == nil {
 		return
-	}
-	for name := range base.Requests {
-		_, hasLimit := base.Limits[name]
-		if limit, setsLimit := overrides.Limits[name]; setsLimit && !hasLimit {
-			base.Requests[name] = limit.DeepCopy()
-		}
 	}
 	base.Limits = mergeMaps(base.Limits, overrides.Limits)
 	base.Requests = mergeMaps(base.Requests, overrides.Requests)

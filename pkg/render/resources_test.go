@@ -25,10 +25,10 @@ func TestMergeResources(t *testing.T) {
 		"huge pages request adds a limit": {
 			overrides: corev1.ResourceRequirements{Requests: resourceList("hugepages-2Mi", "4Mi")},
 			want:      corev1.ResourceRequirements{Requests: resourceList("hugepages-2Mi", "4Mi"), Limits: resourceList("hugepages-2Mi", "4Mi")}},
-		"new limit replaces the request": {
+		"new limit preserves the request": {
 			base:      corev1.ResourceRequirements{Requests: resourceList("cpu", "1")},
 			overrides: corev1.ResourceRequirements{Limits: resourceList("cpu", "8")},
-			want:      corev1.ResourceRequirements{Requests: resourceList("cpu", "8"), Limits: resourceList("cpu", "8")}},
+			want:      corev1.ResourceRequirements{Requests: resourceList("cpu", "1"), Limits: resourceList("cpu", "8")}},
 		"new limit with an explicit request": {
 			base:      corev1.ResourceRequirements{Requests: resourceList("cpu", "1")},
 			overrides: corev1.ResourceRequirements{Requests: resourceList("cpu", "2"), Limits: resourceList("cpu", "8")},

@@ -81,7 +81,7 @@ func adaptForTestbed(job *trainer.TrainJob, spec trainer.TrainingRuntimeSpec) (*
 		corev1.VolumeMount{Name: "conda", MountPath: "/usr/local", ReadOnly: true},
 		corev1.VolumeMount{Name: sharedVolume, MountPath: "/tmp/checkpoints"},
 	)
-	node.Resources.Requests[corev1.ResourceCPU] = resource.MustParse("50m")
+	node.Resources.Requests = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("50m")}
 	if resources := job.Spec.Trainer.ResourcesPerNode; resources != nil {
 		delete(resources.Requests, corev1.ResourceCPU)
 	}

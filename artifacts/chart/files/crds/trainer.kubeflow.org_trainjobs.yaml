@@ -4168,6 +4168,14 @@ spec:
                   lifecycle holds the effective time limits (KEP-2899) and backoff limit. They are copied from the spec when the
                   TrainJob is first reconciled, and default to the runtime's runPolicy. Only the backoff limit can change later.
                 properties:
+                  activeDeadlineFrom:
+                    description: |-
+                      activeDeadlineFrom specifies when activeDeadlineSeconds starts counting: at Creation, or at the last Resume.
+                      It is always Resume for a TrainJob that was taken over from Kubeflow Trainer.
+                    enum:
+                    - Creation
+                    - Resume
+                    type: string
                   activeDeadlineSeconds:
                     description: activeDeadlineSeconds is the effective deadline.
                       If unset, there is no deadline.

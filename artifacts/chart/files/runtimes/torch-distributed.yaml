@@ -36,8 +36,6 @@ spec:
                 - name: node
                   image: docker.io/pytorch/pytorch:2.15.0-cuda13.4-cudnn9-runtime
                   terminationMessagePolicy: FallbackToLogsOnError
-                  resources:
-                    requests: {cpu: "1", memory: 1Gi}
                   volumeMounts:
                   - {name: dshm, mountPath: /dev/shm}
                 volumes:

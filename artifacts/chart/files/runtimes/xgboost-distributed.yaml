@@ -36,8 +36,6 @@ spec:
                 - name: node
                   image: ghcr.io/kubeflow/trainer/xgboost-runtime:v2.4.0
                   terminationMessagePolicy: FallbackToLogsOnError
-                  resources:
-                    requests: {cpu: "1", memory: 1Gi}
                   volumeMounts:
                   - {name: dshm, mountPath: /dev/shm}
                 volumes:
