@@ -11,7 +11,7 @@ import (
 )
 
 // This file contains the warnings for settings that Kubeflow Trainer honors but this controller ignores.
-// These settings are listed in docs/admin/migration.md.
+// These settings are listed in docs/reference/differences.md.
 
 // labelSkipValidation exempts a runtime from Kubeflow Trainer's webhook when its value is "disabled".
 const labelSkipValidation = "trainer.kubeflow.org/webhook-validation"
