@@ -96,7 +96,7 @@ func (m *manifests) add(source string, document []byte) error {
 	}
 	object, _, err := strictDecoder.Decode(document, nil, nil)
 	if err != nil && !runtime.IsNotRegisteredError(err) {
-		return err
+		return withReplacementHints(err)
 	}
 	id := objectID{kind: typeMeta.Kind}
 	switch object := object.(type) {
@@ -124,6 +124,25 @@ func (m *manifests) add(source string, document []byte) error {
 	}
 	m.sources[id] = source
 	return nil
+}
+
+// removedFields lists the fields of earlier Kubeflow Trainer releases, and what replaces them.
+var removedFields = []struct{ path, replacement string }{
+	{path: "spec.podTemplateOverrides", replacement: "spec.runtimePatches"},
+	{path: "spec.podSpecOverrides", replacement: "spec.runtimePatches"},
+	{path: "spec.labels", replacement: "spec.runtimePatches[].trainingRuntimeSpec.template.metadata.labels"},
+	{path: "spec.annotations", replacement: "spec.runtimePatches[].trainingRuntimeSpec.template.metadata.annotations"},
+	{path: "spec.mlPolicy.torch.numProcPerNode", replacement: "the TrainJob's spec.trainer.numProcPerNode"},
+}
+
+// withReplacementHints adds the replacement of each removed field that a strict decoding error reports.
+func withReplacementHints(err error) error {
+	for _, removed := range removedFields {
+		if strings.Contains(err.Error(), fmt.Sprintf("unknown field %q", removed.path)) {
+			err = fmt.Errorf("%w; Kubeflow Trainer removed %s: use %s instead", err, removed.path, removed.replacement)
+		}
+	}
+	return err
 }
 
 // runtime returns the runtime with the given ID, or an error that lists the runtimes defined in the files.

@@ -175,6 +175,17 @@ func TestRenderErrors(t *testing.T) {
 			map[string]string{"a": strings.ReplaceAll(jobYAML, "spec: {",
 				"spec: {runtimePatches: [{manager: example.com/me, trainingRuntimeSpec: {template: {spec: {replicatedJob: []}}}}], ")}, []string{"a"},
 			[]string{`a: strict decoding error: unknown field "spec.runtimePatches[0].trainingRuntimeSpec.template.spec.replicatedJob"`}},
+		"fields of Kubeflow Trainer v2.1": {
+			map[string]string{
+				"a": strings.ReplaceAll(jobYAML, "spec: {", "spec: {podTemplateOverrides: [], "),
+				"b": strings.ReplaceAll(runtimeYAML, "jax: {}", "torch: {numProcPerNode: auto}"),
+			}, []string{"a", "b"},
+			[]string{
+				`a: strict decoding error: unknown field "spec.podTemplateOverrides"; ` +
+					`Kubeflow Trainer removed spec.podTemplateOverrides: use spec.runtimePatches instead`,
+				`b: strict decoding error: unknown field "spec.mlPolicy.torch.numProcPerNode"; ` +
+					`Kubeflow Trainer removed spec.mlPolicy.torch.numProcPerNode: use the TrainJob's spec.trainer.numProcPerNode instead`,
+			}},
 		"duplicate field": {map[string]string{"a": jobYAML + "kind: TrainJob\n"}, []string{"a"},
 			[]string{"a: strict decoding error: yaml: unmarshal errors:", `  line 5: key "kind" already set in map`}},
 		"wrong field type": {map[string]string{"a": strings.ReplaceAll(jobYAML, "spec: {", "spec: {suspend: perhaps, ")}, []string{"a"},
