@@ -208,7 +208,7 @@ func TestGPUCountAfterMerge(t *testing.T) {
 		"GPUs are added":                 {list("cpu", "8"), list("nvidia.com/gpu", "2"), "auto", "4"},
 		"GPUs are set to zero":           {list("nvidia.com/gpu", "4", "cpu", "6"), list("nvidia.com/gpu", "0"), "6", "2"},
 		"GPU memory is not counted":      {nil, list("nvidia.com/gpu", "1", "nvidia.com/gpumem", "8192"), "auto", "2"},
-		"GPU memory without a GPU":       {nil, list("nvidia.com/gpumem", "8192"), "1", "2"},
+		"GPU memory without a GPU":       {nil, list("nvidia.com/gpumem", "8192"), "auto", "2"},
 		"multiple vendors are summed":    {list("nvidia.com/gpu", "1"), list("amd.com/gpu", "1"), "auto", "4"},
 		"CPU override preserves GPUs":    {list("nvidia.com/gpu", "4"), list("cpu", "2"), "auto", "8"},
 	}

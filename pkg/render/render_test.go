@@ -234,9 +234,6 @@ func TestRenderErrors(t *testing.T) {
 			}),
 			jobs(replicatedJob("node", "trainer", "node"), replicatedJob("fetch", "model-initializer", "main")),
 			[]string{"spec.template.spec.replicatedJobs[1].template.spec.template.spec.containers model-initializer"}, "found: main"},
-		"MPI without a launcher": {trainJob(), set(func(s *trainer.TrainingRuntimeSpec) {
-			s.MLPolicy.Torch, s.MLPolicy.MPI = nil, &trainer.MPIMLPolicySource{}
-		}), []string{"spec.template.spec.replicatedJobs launcher"}, "must have a launcher"},
 		"two gang schedulers": {trainJob(), set(func(s *trainer.TrainingRuntimeSpec) {
 			s.PodGroupPolicy = &trainer.PodGroupPolicy{PodGroupPolicySource: trainer.PodGroupPolicySource{
 				Coscheduling: &trainer.CoschedulingPodGroupPolicySource{}, Volcano: &trainer.VolcanoPodGroupPolicySource{}}}

@@ -64,3 +64,34 @@ func TestSpoofedControllerAnnotations(t *testing.T) {
 		t.Errorf("unexpected pod annotations (-want +got):\n%s", diff)
 	}
 }
+
+// Kubeflow Trainer configures the replicated jobs named launcher and node, and leaves the others unchanged.
+func TestMPIRuntimeWithOtherJobNames(t *testing.T) {
+	mpiRuntime := func(jobs ...jobset.ReplicatedJob) Runtime {
+		return torchRuntime(func(spec *trainer.TrainingRuntimeSpec) {
+			spec.MLPolicy.Torch, spec.MLPolicy.MPI, spec.MLPolicy.NumNodes = nil, &trainer.MPIMLPolicySource{}, new(int32(2))
+			spec.Template.Spec.ReplicatedJobs = jobs
+		})
+	}
+	t.Run("launcher and worker", func(t *testing.T) {
+		worker := replicatedJob("worker", "", "node")
+		worker.Template.Spec.Parallelism = new(int32(3))
+		objects := mustRender(t, trainJob(), mpiRuntime(replicatedJob("launcher", "", "node"), worker))
+		jobs := objects.JobSet.Spec.ReplicatedJobs
+		if diff := cmp.Diff(worker, jobs[1]); diff != "" {
+			t.Errorf("unexpected change to the worker job (-want +got):\n%s", diff)
+		}
+		if volumes := getPodSpec(&jobs[0]).Volumes; len(volumes) != 2 {
+			t.Errorf("got launcher volumes %v, want the SSH keys and the hostfile", volumes)
+		}
+		if hostfile, omitted := objects.ConfigMaps[0].Data["hostfile"], objects.JobSet.Annotations[trainer.AnnotationOmittedJobs]; hostfile+omitted != "" {
+			t.Errorf("got hostfile %q and omitted jobs %q, want both to be empty", hostfile, omitted)
+		}
+	})
+	t.Run("only node", func(t *testing.T) {
+		job := mustRender(t, trainJob(), mpiRuntime(replicatedJob("node", trainer.StepTrainer, "node"))).JobSet.Spec.ReplicatedJobs[0]
+		if pods, volumes := *job.Template.Spec.Parallelism, getPodSpec(&job).Volumes; pods != 2 || len(volumes) != 1 || volumes[0].Secret == nil {
+			t.Errorf("got %d pods with volumes %v, want 2 pods with only the SSH keys", pods, volumes)
+		}
+	})
+}

@@ -6,7 +6,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -158,7 +157,7 @@ func FirstRanks(policy *trainer.MLPolicy, trainerJob string) map[string]int32 {
 	switch {
 	case Name(policy) != "mpi":
 		return map[string]int32{trainerJob: 0}
-	case ptr.Deref(policy.MPI.RunLauncherAsNode, false):
+	case launcherIsNode(policy, trainerJob):
 		return map[string]int32{trainerJob: 0, MPIWorkers: 1}
 	}
 	return map[string]int32{MPIWorkers: 0}

@@ -75,6 +75,9 @@ func TestBuildTorch(t *testing.T) {
 			in.Trainer = &trainer.Trainer{}
 			in.Node.Resources.Limits = corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("4"), "cpu": resource.MustParse("8")}
 		}), "auto", "bert-node-0-0.bert"},
+		"a share of a GPU": {newInput(func(in *Input) {
+			in.Node.Resources.Limits = corev1.ResourceList{"aliyun.com/gpu-mem": resource.MustParse("16"), "cpu": resource.MustParse("8")}
+		}), "auto", "bert-node-0-0.bert"},
 		"CPUs only": {newInput(func(in *Input) {
 			in.Node.Resources.Limits = corev1.ResourceList{"cpu": resource.MustParse("8")}
 		}), "8", "bert-node-0-0.bert"},
@@ -232,6 +235,7 @@ func TestGPUsAndCPUs(t *testing.T) {
 		"GPU request":                          {req{Requests: list("nvidia.com/gpu", "4")}, 4, 1},
 		"GPU request and limit count once":     {req{Limits: list("nvidia.com/gpu", "4"), Requests: list("nvidia.com/gpu", "4")}, 4, 1},
 		"multiple vendors":                     {req{Limits: list("nvidia.com/gpu", "4", "amd.com/gpu", "2")}, 6, 1},
+		"GPUs named after their model":         {req{Limits: list("example.com/A100-GPU", "2", "nvidia.com/pgpu", "1")}, 3, 1},
 		"shared GPUs":                          {req{Limits: list("nvidia.com/gpu.shared", "3")}, 3, 1},
 		"MIG partitions":                       {req{Limits: list("nvidia.com/mig-1g.5gb", "2", "nvidia.com/mig-3g.20gb", "1")}, 3, 1},
 		"fractional GPU resources are ignored": {req{Limits: list("nvidia.com/gpu", "1", "nvidia.com/gpumem", "8192", "nvidia.com/gpucores", "50")}, 1, 1},

@@ -52,15 +52,19 @@ type mpiJob struct {
 }
 
 // buildMPI adds a hostfile to the launcher, and an SSH key pair to both the launcher and the workers. As in
-// Kubeflow Trainer, a pod without a `node` container receives only the volumes, which it can mount by name.
+// Kubeflow Trainer, a pod without a `node` container receives only the volumes, which it can mount by name, and
+// the runtime may lack either the launcher or the workers.
 func buildMPI(in Input) (Output, field.ErrorList) {
-	m := mpiJob{Input: in, workers: in.Nodes, replicas: 1, launcherIsNode: ptr.Deref(in.Policy.MPI.RunLauncherAsNode, false)}
+	workers := FindReplicatedJob(in.Spec, MPIWorkers)
+	m := mpiJob{Input: in, workers: in.Nodes, replicas: 1, launcherIsNode: launcherIsNode(in.Policy, in.TrainerJob.Name)}
 	if m.launcherIsNode {
 		m.workers--
+	} else if workers == nil {
+		m.workers = 0
 	}
 	// Kubeflow Trainer v2.3 runtimes can have any number of worker replicas, so an uneven distribution is not an error.
-	if rjob := FindReplicatedJob(in.Spec, MPIWorkers); rjob != nil && rjob.Replicas > 1 && m.workers > 0 && m.workers%rjob.Replicas == 0 {
-		m.replicas = rjob.Replicas
+	if workers != nil && workers.Replicas > 1 && m.workers > 0 && m.workers%workers.Replicas == 0 {
+		m.replicas = workers.Replicas
 	}
 	if errs := m.validate(); len(errs) > 0 {
 		return Output{}, errs
@@ -70,18 +74,24 @@ func buildMPI(in Input) (Output, field.ErrorList) {
 	sshMount := corev1.VolumeMount{Name: mpiSSHVolume, MountPath: cmp.Or(ptr.Deref(in.Policy.MPI.SSHAuthMountPath, ""), mpiDefaultSSHDir)}
 
 	out := Output{DNSHostnames: true, ConfigMaps: []ConfigMap{hostfile}, Keys: keys}
-	out.Pods = append(out.Pods, PodMutation{
-		ReplicatedJob: in.TrainerJob.Name,
-		Count:         ptr.To[int32](1),
-		Volumes:       []corev1.Volume{sshVolume(keys.Name), hostfileVolume(hostfile.Name)},
-	})
-	if in.Node.Name != "" {
+	hasLauncher := in.TrainerJob.Name != MPIWorkers
+	if hasLauncher {
+		out.Pods = append(out.Pods, PodMutation{
+			ReplicatedJob: in.TrainerJob.Name,
+			Count:         ptr.To[int32](1),
+			Volumes:       []corev1.Volume{sshVolume(keys.Name), hostfileVolume(hostfile.Name)},
+		})
+	}
+	if hasLauncher && in.Node.Name != "" {
 		out.Containers = append(out.Containers, ContainerMutation{
 			ReplicatedJob: in.TrainerJob.Name,
 			Container:     in.Node.Name,
 			Env:           m.env(),
 			Mounts:        []corev1.VolumeMount{sshMount, {Name: mpiHostfileVolume, MountPath: mpiHostfileDir}},
 		})
+	}
+	if workers == nil {
+		return out, nil
 	}
 	if m.workers == 0 {
 		out.Removed = []string{MPIWorkers}
@@ -106,6 +116,11 @@ func buildMPI(in Input) (Output, field.ErrorList) {
 	return out, nil
 }
 
+// launcherIsNode reports whether an MPI runtime has a launcher that is also the first training node.
+func launcherIsNode(policy *trainer.MLPolicy, trainerJob string) bool {
+	return trainerJob != MPIWorkers && ptr.Deref(policy.MPI.RunLauncherAsNode, false)
+}
+
 func (m mpiJob) validate() field.ErrorList {
 	var errs field.ErrorList
 	jobsPath, numNodesPath := field.NewPath("spec", "template", "spec", "replicatedJobs"), field.NewPath("spec", "trainer", "numNodes")
@@ -123,10 +138,9 @@ func (m mpiJob) validate() field.ErrorList {
 	if m.Nodes < 1 {
 		errs = append(errs, field.Invalid(numNodesPath, m.Nodes, "must be at least 1 for MPI"))
 	}
-	if m.TrainerJob.Name == MPIWorkers {
-		return append(errs, newNotFoundError(jobsPath, MPILauncher, "an MPI runtime must have a launcher replicatedJob with this name"))
+	if m.TrainerJob.Name != MPIWorkers {
+		requireIndexed(m.TrainerJob)
 	}
-	requireIndexed(m.TrainerJob)
 	if size := int64(m.Nodes) * int64(len(m.hostfileLine(MPIWorkers, max(m.workers, 1)-1, m.slots()))); size > corev1.MaxSecretSize {
 		return append(errs, field.Invalid(numNodesPath, m.Nodes, fmt.Sprintf(
 			"hostfile size of %d bytes exceeds the limit of %d; reduce the number of training nodes", size, corev1.MaxSecretSize)))

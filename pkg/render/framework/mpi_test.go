@@ -105,7 +105,7 @@ func TestMPIReplicatedJobs(t *testing.T) {
 		"launcher is the only node": {mpiInput(withLauncherAsNode, func(in *Input) { in.Nodes = 1 }), map[string]int32{"eval": 1}, []string{"node"}, ""},
 		"template has no workers": {mpiInput(withLauncherAsNode, func(in *Input) {
 			in.Nodes, in.Spec.ReplicatedJobs = 1, in.Spec.ReplicatedJobs[:1]
-		}), map[string]int32{"eval": 1}, []string{"node"}, ""},
+		}), map[string]int32{"eval": 1}, nil, ""},
 		"launcher depends on the workers": {mpiInput(waits), map[string]int32{"eval": 1, "node": 2}, nil, "node"},
 		"InOrder startup policy":          {mpiInput(inOrder), map[string]int32{"eval": 1, "node": 2}, nil, "node"},
 		"launcher depends on removed workers": {mpiInput(withLauncherAsNode, waits, func(in *Input) { in.Nodes = 1 }),
@@ -147,7 +147,9 @@ func TestMPIErrors(t *testing.T) {
 		"hostfile too large": {mpiInput(func(in *Input) { in.Nodes = 2_000_000_000 }),
 			[]string{`spec.trainer.numNodes: Invalid value: 2000000000: hostfile size of 72000000000 bytes exceeds the limit ` +
 				`of 1048576; reduce the number of training nodes`}},
-		"no workers in the template": {mpiInput(func(in *Input) { in.Spec.ReplicatedJobs = in.Spec.ReplicatedJobs[:1] }),
+		"no workers in the template": {mpiInput(func(in *Input) {
+			in.Spec.ReplicatedJobs, in.Nodes, in.Policy.MPI.RunLauncherAsNode = in.Spec.ReplicatedJobs[:1], 3, new(true)
+		}),
 			[]string{jobs + `: Not found: "node": the runtime must define this replicatedJob to run sshd on the 2 MPI workers`}},
 		"DNS hostnames disabled": {mpiInput(func(in *Input) { in.Spec.Network = &jobset.Network{EnableDNSHostnames: ptr.To(false)} }),
 			[]string{`spec.template.spec.network.enableDNSHostnames: Invalid value: false: must be true or unset, because the launcher ` +

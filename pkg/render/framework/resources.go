@@ -24,15 +24,28 @@ func GPUs(resources *corev1.ResourceRequirements) int64 {
 	return sum
 }
 
+// HasGPUs reports whether a container probably has GPUs, even if their number is unknown. As in Kubeflow Trainer, any
+// resource whose name contains "gpu" qualifies.
+func HasGPUs(resources *corev1.ResourceRequirements) bool {
+	for _, list := range []corev1.ResourceList{resources.Requests, resources.Limits} {
+		for name, quantity := range list {
+			if strings.Contains(strings.ToLower(string(name)), "gpu") && !quantity.IsZero() {
+				return true
+			}
+		}
+	}
+	return GPUs(resources) > 0 || len(resources.Claims) > 0
+}
+
 // nodeGPUs returns the GPU count of the training container. Extended resources take precedence over claims.
 func nodeGPUs(in Input) int64 {
 	return cmp.Or(GPUs(&in.Node.Resources), in.ClaimedGPUs[in.TrainerJob.Name])
 }
 
-// gpuResourceNames are the GPU resource names used by device plugins, without the vendor domain. gpuPrefixes
-// are the resource name prefixes for NVIDIA and AMD GPU partitions.
+// gpuResourceNames are the GPU resource names used by device plugins, without the vendor domain, other than
+// those that end in "gpu". gpuPrefixes are the resource name prefixes for NVIDIA and AMD GPU partitions.
 var (
-	gpuResourceNames = map[string]bool{"gpu": true, "gpu.shared": true, "gpu-count": true, "gpu-number": true, "vgpu": true, "vgpu-number": true}
+	gpuResourceNames = map[string]bool{"gpu.shared": true, "gpu-count": true, "gpu-number": true, "vgpu-number": true}
 	gpuPrefixes      = []string{"mig-", "spx_", "dpx_", "tpx_", "qpx_", "cpx_"}
 )
 
@@ -40,11 +53,12 @@ var (
 const intelGPUDomain = "gpu.intel.com"
 
 func isGPU(name corev1.ResourceName) bool {
-	domain, kind, found := strings.Cut(string(name), "/")
+	domain, kind, found := strings.Cut(strings.ToLower(string(name)), "/")
 	if !found || domain == "" {
 		return false
 	}
-	if gpuResourceNames[kind] || domain == intelGPUDomain && (kind == "i915" || kind == "xe") {
+	isIntelGPU := domain == intelGPUDomain && (kind == "i915" || kind == "xe")
+	if strings.HasSuffix(kind, "gpu") || gpuResourceNames[kind] || isIntelGPU {
 		return true
 	}
 	for _, prefix := range gpuPrefixes {

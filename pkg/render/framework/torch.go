@@ -165,7 +165,7 @@ func torchProcsPerNode(in Input) string {
 	switch {
 	case in.Trainer != nil && in.Trainer.NumProcPerNode != nil:
 		return strconv.Itoa(int(*in.Trainer.NumProcPerNode))
-	case GPUs(&in.Node.Resources) > 0 || len(in.Node.Resources.Claims) > 0:
+	case HasGPUs(&in.Node.Resources):
 		return "auto"
 	default:
 		return strconv.FormatInt(nodeCPUs(in), 10)

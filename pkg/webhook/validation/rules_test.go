@@ -199,6 +199,12 @@ func trainJobWarningRules() []ruleCase {
 			on(torch(), `spec: {trainer: {numNodes: 1}}`), on(torch(), `spec: {trainer: {numNodes: 0}}`)},
 		{"the process count is set for accelerators other than GPUs", noCRDCheck, "one process per CPU",
 			on(torch(withLimits("google.com/tpu", "4")), `spec: {trainer: {numProcPerNode: 4}}`), on(torch(withLimits("google.com/tpu", "4")))},
+		{"a PyTorch script on several nodes is started with torchrun", noCRDCheck, "each node trains independently",
+			on(torch(), `spec: {trainer: {command: [torchrun, train.py]}}`), on(torch(), `spec: {trainer: {command: [python, train.py]}}`)},
+		{"MPI has workers", noCRDCheck, "runs the other replicated jobs unchanged",
+			on(makeRuntime(builders.MPISpec())), on(makeRuntime(builders.MPISpec(), withWorkersRenamed))},
+		{"MPI has a launcher", noCRDCheck, "runs only the workers", on(makeRuntime(builders.MPISpec())),
+			on(torch(func(spec *trainer.TrainingRuntimeSpec) { spec.MLPolicy = builders.MPISpec().MLPolicy }))},
 		{"the training pods use the cluster's DNS", noCRDCheck, "",
 			on(torch(withHostNetwork(corev1.DNSClusterFirstWithHostNet))), on(torch(withHostNetwork("")))},
 		{"the training pods have DNS names", noCRDCheck, "",
@@ -398,11 +404,6 @@ func runtimeRules() []ruleCase {
 			}),
 			on(torchSpec, func(spec *trainer.TrainingRuntimeSpec) {
 				spec.Template.Spec.Network = &jobset.Network{EnableDNSHostnames: ptr.To(false)}
-			})},
-		{"MPI has workers", noCRDCheck, statusInvalid, on(mpiSpec), on(mpiSpec, renamed("worker"))},
-		{"MPI has a launcher", noCRDCheck, statusInvalid,
-			on(mpiSpec, withUnlabeledLauncher), on(torchSpec, func(spec *trainer.TrainingRuntimeSpec) {
-				spec.MLPolicy = mpiSpec().MLPolicy
 			})},
 		{"the MPI implementation is OpenMPI", crdRejection, statusInvalid, on(mpiSpec), on(mpiSpec, func(spec *trainer.TrainingRuntimeSpec) {
 			spec.MLPolicy.MPI.MPIImplementation = ptr.To(trainer.MPIImplementation("MPICH"))

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"regexp"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -21,6 +22,12 @@ import (
 
 // networkDeviceRegexp matches common extended resources that are not accelerators.
 var networkDeviceRegexp = regexp.MustCompile(`(?i)rdma|roce|hca|sriov|infiniband|mlnx|/efa$|/pod-eni$|^networking\.|fuse$`)
+
+var (
+	pythonRegexp = regexp.MustCompile(`(^|/)python[0-9.]*$`)
+	// launcherRegexp matches an argument that names a distributed launcher or passes on its environment variables.
+	launcherRegexp = regexp.MustCompile(`torch\.distributed|torchrun|torchelastic|accelerate|deepspeed|PET_`)
+)
 
 // warnAboutTrainingConfig warns about settings that allow the pods to start but prevent training from running as intended.
 func (r *Review) warnAboutTrainingConfig(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime, objects *render.Objects) {
@@ -44,6 +51,10 @@ func (r *Review) warnAboutTrainingConfig(job *trainer.TrainJob, runtime *runtime
 	if objects.Nodes <= 1 && objects.Elastic == nil && framework.Name(policy) != "mpi" {
 		return
 	}
+	if framework.Name(policy) == "torch" && runsPythonWithoutLauncher(node) {
+		r.warn(trainerPath.Child("command"), "runs %s without torchrun, so RANK and WORLD_SIZE are not set and each node trains "+
+			"independently; start the script with torchrun", truncateValue(node.Command[0]))
+	}
 	if spec.Network != nil && !ptr.Deref(spec.Network.EnableDNSHostnames, true) {
 		r.warn(runtimeNamePath, "%s disables network.enableDNSHostnames, so the training pods cannot resolve each other's host names",
 			describeRuntime(job))
@@ -56,6 +67,15 @@ func (r *Review) warnAboutTrainingConfig(job *trainer.TrainJob, runtime *runtime
 	}
 }
 
+// runsPythonWithoutLauncher reports whether a container starts Python directly, with no sign that it sets up distributed training.
+func runsPythonWithoutLauncher(node *corev1.Container) bool {
+	if len(node.Command) == 0 || !pythonRegexp.MatchString(node.Command[0]) {
+		return false
+	}
+	setsRank := slices.ContainsFunc(node.Env, func(env corev1.EnvVar) bool { return env.Name == "RANK" || env.Name == "NODE_RANK" })
+	return !setsRank && !slices.ContainsFunc(slices.Concat(node.Command, node.Args), launcherRegexp.MatchString)
+}
+
 // lacksTrainingCode reports whether the training container runs the default command of a general-purpose image. A runtime
 // with the framework label is general-purpose.
 func lacksTrainingCode(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime, node *corev1.Container) bool {
@@ -66,7 +86,7 @@ func lacksTrainingCode(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime, 
 // findUncountedAccelerator returns an extended resource that is probably an accelerator, if the container has no GPUs or
 // resource claims. Otherwise, it returns "".
 func findUncountedAccelerator(resources *corev1.ResourceRequirements) corev1.ResourceName {
-	if framework.GPUs(resources) != 0 || len(resources.Claims) > 0 {
+	if framework.HasGPUs(resources) {
 		return ""
 	}
 	for _, name := range sets.List(resourceNames(resources)) {
@@ -88,6 +108,13 @@ func usesClusterDNS(pod *corev1.PodSpec) bool {
 // volumes are not mounted automatically.
 func (r *Review) warnAboutMPI(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec, objects *render.Objects) {
 	spec := &objects.JobSet.Spec
+	if objects.TrainerJob == framework.MPIWorkers {
+		r.warn(runtimeNamePath, "the MPI runtime has no replicatedJob named launcher, so no pod gets the hostfile; add one that runs mpirun")
+	}
+	if framework.FindReplicatedJob(&runtime.Template.Spec, framework.MPIWorkers) == nil {
+		r.warn(runtimeNamePath, "the MPI runtime has no replicatedJob named node, so the hostfile lists no workers and they get no SSH keys; "+
+			"rename the workers' replicatedJob to node")
+	}
 	for _, name := range objects.NodeJobs {
 		if framework.FindReplicatedJob(spec, name) != nil && framework.FindNodeContainer(spec, name) == nil {
 			r.warn(runtimeNamePath, "replicatedJob %s has no container named node, so spec.trainer does not apply to it; the runtime "+

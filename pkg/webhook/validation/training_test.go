@@ -16,6 +16,11 @@ func withUnlabeledLauncher(spec *trainer.TrainingRuntimeSpec) {
 	getReplicatedJob(spec, "launcher").Template.Labels = nil
 }
 
+func withWorkersRenamed(spec *trainer.TrainingRuntimeSpec) {
+	getReplicatedJob(spec, "node").Name = "worker"
+	getReplicatedJob(spec, "launcher").DependsOn = nil
+}
+
 func withoutHostnames(spec *trainer.TrainingRuntimeSpec) {
 	spec.Template.Spec.Network = &jobset.Network{EnableDNSHostnames: new(false)}
 }
@@ -47,7 +52,11 @@ func TestTrainingWarnings(t *testing.T) {
 		"image without a command":   {runtime: generalPurpose, job: `spec: {trainer: {image: "x:1"}}`},
 		"command is set":            {runtime: generalPurpose, job: `spec: {trainer: {command: [torchrun]}}`},
 		"GPUs are counted":          {runtime: torch(withLimits("nvidia.com/gpu", "4", "nvidia.com/gpumem", "8192"))},
-		"GPU memory is not counted": {runtime: torch(withLimits("nvidia.com/gpumem", "8192")), want: "nvidia.com/gpumem is not counted"},
+		"a share of a GPU":          {runtime: torch(withLimits("nvidia.com/gpumem", "8192"))},
+		"Python without torchrun":   {runtime: torch(), job: `spec: {trainer: {command: [python, train.py]}}`, want: "without torchrun"},
+		"Python on one node":        {runtime: torch(), job: `spec: {trainer: {numNodes: 1, command: [python, train.py]}}`},
+		"Python with a launcher":    {runtime: torch(), job: `spec: {trainer: {command: [python3, -m, torch.distributed.run, train.py]}}`},
+		"Python with a rank":        {runtime: torch(), job: `spec: {trainer: {command: [python], env: [{name: RANK, value: $(PET_NODE_RANK)}]}}`},
 		"accelerator from the TrainJob": {
 			runtime: torch(), job: `spec: {trainer: {resourcesPerNode: {requests: {habana.ai/gaudi: 8}}}}`, want: "habana.ai/gaudi",
 		},
@@ -61,6 +70,10 @@ func TestTrainingWarnings(t *testing.T) {
 		"default deadline from the runtime": {
 			runtime: torch(withDataMount, withDataClaim, withDefaultDeadline),
 			want:    "after 600 seconds, the runtime's volume claims (data)",
+		},
+		"MPI workers with another name": {
+			runtime: makeRuntime(builders.MPISpec(), withUnlabeledLauncher, withWorkersRenamed),
+			want:    "no replicatedJob named node",
 		},
 		"unlabeled MPI runtime": {runtime: makeRuntime(builders.MPISpec(), withUnlabeledLauncher)},
 		"launcher without a node container": {

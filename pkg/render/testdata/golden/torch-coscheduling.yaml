@@ -17,7 +17,7 @@ Gang:
     minMember: 8
     minResources:
       cpu: "64"
-      memory: 512Gi
+      memory: 128Gi
       nvidia.com/gpu: "32"
     scheduleTimeoutSeconds: 60
 JobSet:
@@ -162,7 +162,7 @@ JobSet:
                     nvidia.com/gpu: "4"
                   requests:
                     cpu: "8"
-                    memory: 64Gi
+                    memory: 16Gi
                 volumeMounts:
                 - mountPath: /workspace
                   name: initializer

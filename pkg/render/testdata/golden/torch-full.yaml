@@ -138,7 +138,7 @@ JobSet:
                     nvidia.com/gpu: "4"
                   requests:
                     cpu: "8"
-                    memory: 64Gi
+                    memory: 16Gi
                 volumeMounts:
                 - mountPath: /workspace
                   name: initializer

@@ -62,6 +62,9 @@ ConfigMaps:
         -Slog-stderr-mode=local
       )
       if [ "$(hostname)" = "$first" ]; then
+        # As in Kubeflow Trainer, the command can be a single string, such as "lmp -in in.reaxc".
+        # shellcheck disable=SC2048,SC2086 # split into words
+        case ${1-} in *[[:space:]]*) set -- $* ;; esac
         if [ $# -eq 0 ]; then exec flux broker "${options[@]}"; fi
         # shellcheck disable=SC2086 # a list of options
         exec flux broker "${options[@]}" flux run $flags "$@"

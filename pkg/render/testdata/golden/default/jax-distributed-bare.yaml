@@ -54,10 +54,7 @@ JobSet:
                 ports:
                 - containerPort: 29500
                   protocol: TCP
-                resources:
-                  requests:
-                    cpu: "1"
-                    memory: 1Gi
+                resources: {}
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
                 - mountPath: /dev/shm

@@ -41,10 +41,7 @@ JobSet:
                   value: "1"
                 image: docker.io/library/busybox:1.37
                 name: node
-                resources:
-                  requests:
-                    cpu: 100m
-                    memory: 64Mi
+                resources: {}
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
                 - mountPath: /dev/shm

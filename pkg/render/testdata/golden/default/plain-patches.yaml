@@ -45,10 +45,7 @@ JobSet:
                   value: debug
                 image: docker.io/library/busybox:1.37
                 name: node
-                resources:
-                  requests:
-                    cpu: 100m
-                    memory: 64Mi
+                resources: {}
                 securityContext:
                   runAsUser: 1000
                 terminationMessagePolicy: FallbackToLogsOnError

@@ -78,7 +78,6 @@ JobSet:
                     memory: 64Gi
                   requests:
                     cpu: "8"
-                    memory: 64Gi
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
                 - mountPath: /dev/shm

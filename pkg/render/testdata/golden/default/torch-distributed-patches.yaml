@@ -62,10 +62,7 @@ JobSet:
                 ports:
                 - containerPort: 29500
                   protocol: TCP
-                resources:
-                  requests:
-                    cpu: "1"
-                    memory: 1Gi
+                resources: {}
                 securityContext:
                   runAsUser: 1000
                 terminationMessagePolicy: FallbackToLogsOnError

@@ -60,10 +60,7 @@ JobSet:
                 ports:
                 - containerPort: 29500
                   protocol: TCP
-                resources:
-                  requests:
-                    cpu: "1"
-                    memory: 1Gi
+                resources: {}
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
                 - mountPath: /dev/shm
@@ -112,10 +109,7 @@ JobSet:
                   value: "0"
                 image: docker.io/pytorch/pytorch:2.15.0-cuda13.4-cudnn9-runtime
                 name: preflight
-                resources:
-                  requests:
-                    cpu: "1"
-                    memory: 1Gi
+                resources: {}
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
                 - mountPath: /dev/shm

@@ -80,7 +80,6 @@ JobSet:
                     memory: 64Gi
                   requests:
                     cpu: "8"
-                    memory: 64Gi
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
                 - mountPath: /dev/shm
@@ -143,7 +142,6 @@ JobSet:
                     memory: 64Gi
                   requests:
                     cpu: "8"
-                    memory: 64Gi
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
                 - mountPath: /dev/shm

@@ -64,10 +64,7 @@ JobSet:
                 ports:
                 - containerPort: 29500
                   protocol: TCP
-                resources:
-                  requests:
-                    cpu: "1"
-                    memory: 1Gi
+                resources: {}
                 securityContext:
                   runAsUser: 1000
                 terminationMessagePolicy: FallbackToLogsOnError
@@ -124,10 +121,7 @@ JobSet:
                   value: "0"
                 image: docker.io/pytorch/pytorch:2.15.0-cuda13.4-cudnn9-runtime
                 name: preflight
-                resources:
-                  requests:
-                    cpu: "1"
-                    memory: 1Gi
+                resources: {}
                 securityContext:
                   runAsUser: 1000
                 terminationMessagePolicy: FallbackToLogsOnError
