@@ -339,7 +339,7 @@ func checkJobSetInvariants(t *testing.T, seed uint64, objects *Objects, runtime 
 	}
 	training := jobs[slices.IndexFunc(jobs, func(j jobset.ReplicatedJob) bool { return j.Name == objects.TrainerJob })]
 	want := objects.Nodes
-	if policy := runtime.Spec.MLPolicy; policy != nil && policy.MPI != nil {
+	if policy := runtime.Spec.MLPolicy; policy != nil && policy.MPI != nil && objects.TrainerJob != "node" {
 		want = 1 // The trainer job is the MPI launcher, which has one pod.
 	}
 	if *training.Template.Spec.Parallelism*training.Replicas != want || *training.Template.Spec.Completions*training.Replicas != want {
@@ -383,7 +383,7 @@ func checkMPI(t *testing.T, seed uint64, objects *Objects, policy trainer.MPIMLP
 		t.Fatalf("seed %d: got %d hostfile lines, want %d", seed, lines, objects.Nodes)
 	}
 	workers := objects.Nodes
-	if ptr.Deref(policy.RunLauncherAsNode, false) {
+	if ptr.Deref(policy.RunLauncherAsNode, false) && objects.TrainerJob != "node" {
 		workers--
 	}
 	found := slices.IndexFunc(objects.JobSet.Spec.ReplicatedJobs, func(j jobset.ReplicatedJob) bool { return j.Name == "node" })

@@ -69,10 +69,10 @@ JobSet:
                   runAsUser: 1000
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
-                - mountPath: /dev/shm
-                  name: dshm
                 - mountPath: /scratch
                   name: scratch
+                - mountPath: /dev/shm
+                  name: dshm
               initContainers:
               - args:
                 - install
@@ -108,7 +108,7 @@ JobSet:
                 - name: LOG_LEVEL
                   value: debug
                 - name: PREFLIGHT_MOUNTS
-                  value: /dev/shm,/scratch
+                  value: /scratch,/dev/shm
                 - name: PREFLIGHT_TRAINJOB_UID
                   value: 11111111-2222-3333-4444-555555555555
                 - name: PREFLIGHT_NODE
@@ -126,10 +126,10 @@ JobSet:
                   runAsUser: 1000
                 terminationMessagePolicy: FallbackToLogsOnError
                 volumeMounts:
-                - mountPath: /dev/shm
-                  name: dshm
                 - mountPath: /scratch
                   name: scratch
+                - mountPath: /dev/shm
+                  name: dshm
                 - mountPath: /preflight
                   name: preflight
               nodeSelector:
@@ -147,11 +147,11 @@ JobSet:
               - key: nvidia.com/gpu
                 operator: Exists
               volumes:
+              - emptyDir: {}
+                name: scratch
               - emptyDir:
                   medium: Memory
                 name: dshm
-              - emptyDir: {}
-                name: scratch
               - emptyDir:
                   sizeLimit: 64Mi
                 name: preflight
