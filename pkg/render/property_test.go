@@ -309,7 +309,7 @@ func checkJobSetInvariants(t *testing.T, seed uint64, objects *Objects, runtime 
 	jobs := objects.JobSet.Spec.ReplicatedJobs
 	templates := slices.Clone(runtime.Spec.Template.Spec.ReplicatedJobs)
 	if policy := runtime.Spec.MLPolicy; policy != nil && policy.MPI != nil {
-		checkMPI(t, seed, objects, *policy.MPI)
+		checkMPI(t, seed, objects, &runtime.Spec)
 		if len(jobs) < len(templates) {
 			templates = slices.DeleteFunc(templates, func(j jobset.ReplicatedJob) bool { return j.Name == "node" })
 		}
@@ -377,13 +377,16 @@ func checkFrameworkInvariants(t *testing.T, seed uint64, policy *trainer.MLPolic
 }
 
 // checkMPI checks the invariants of an MPI TrainJob.
-func checkMPI(t *testing.T, seed uint64, objects *Objects, policy trainer.MPIMLPolicySource) {
+func checkMPI(t *testing.T, seed uint64, objects *Objects, runtime *trainer.TrainingRuntimeSpec) {
 	t.Helper()
+	if !slices.ContainsFunc(runtime.Template.Spec.ReplicatedJobs, func(j jobset.ReplicatedJob) bool { return j.Name == "node" }) {
+		return // See TestMPIRuntimeWithOtherJobNames.
+	}
 	if lines := strings.Count(objects.ConfigMaps[0].Data["hostfile"], "\n"); lines != int(objects.Nodes) {
 		t.Fatalf("seed %d: got %d hostfile lines, want %d", seed, lines, objects.Nodes)
 	}
 	workers := objects.Nodes
-	if ptr.Deref(policy.RunLauncherAsNode, false) && objects.TrainerJob != "node" {
+	if ptr.Deref(runtime.MLPolicy.MPI.RunLauncherAsNode, false) && objects.TrainerJob != "node" {
 		workers--
 	}
 	found := slices.IndexFunc(objects.JobSet.Spec.ReplicatedJobs, func(j jobset.ReplicatedJob) bool { return j.Name == "node" })
