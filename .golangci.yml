@@ -47,7 +47,7 @@ linters:
             - sigs.k8s.io/jobset/api/
         pure:
           files:
-            - "${config-path}/pkg/{inspect,preflight/report,render,runtimesnapshot,trainjob,util/untrusted,webhook/validation}/**"
+            - "${config-path}/pkg/{convert,inspect,preflight/report,render,runtimesnapshot,trainjob,util/untrusted,webhook/validation}/**"
             - "!$test"
           allow:
             - $gostd
@@ -57,6 +57,7 @@ linters:
             - github.com/trainjob/controller/pkg/runtimesnapshot
             - github.com/trainjob/controller/pkg/trainjob
             - github.com/trainjob/controller/pkg/util/untrusted
+            - github.com/trainjob/controller/pkg/webhook/validation
             - go.yaml.in/yaml/
             - k8s.io/api/
             - k8s.io/apimachinery/
@@ -64,6 +65,7 @@ linters:
             - k8s.io/utils/lru
             - k8s.io/utils/ptr
             - sigs.k8s.io/jobset/api/
+            - sigs.k8s.io/json
             - sigs.k8s.io/yaml
           deny:
             - {pkg: context, desc: &no-io pure packages do no I/O and do not wait}

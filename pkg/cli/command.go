@@ -77,7 +77,7 @@ The plugin uses your kubeconfig credentials and reports any permissions that you
 	cmd.SetErr(streams.ErrOut)
 	o.config.AddFlags(cmd.PersistentFlags())
 	cmd.AddCommand(newStatusCommand(o), newWatchCommand(o), newRenderCommand(o), newLogsCommand(o), newSuspendCommand(o),
-		newResumeCommand(o), newRerunCommand(o), newTimelineCommand(o), newHistoryCommand(o), newVersionCommand(o))
+		newResumeCommand(o), newRerunCommand(o), newTimelineCommand(o), newHistoryCommand(o), newConvertCommand(o), newVersionCommand(o))
 	return cmd
 }
 

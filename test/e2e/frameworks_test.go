@@ -55,6 +55,7 @@ func TestFrameworkExamples(t *testing.T) {
 		{name: "XGBoost", run: func(t *testing.T) { newTraining(t, "xgboost").submit().expectComplete(2) }},
 		{name: "Transformers", run: testTransformers},
 		{name: "SharedMemory", run: testSharedMemory},
+		{name: "PyTorchJob", run: testConvertedPyTorchJobs},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			if !tc.short {

@@ -16,6 +16,7 @@ var guides = map[string]string{
 	"admin/preflight.md":              "test/integration/stack.TestPreflightGuide",
 	"admin/runtimes.md":               "test/integration/stack.TestRuntimeGuide",
 	"admin/migration.md":              "test/integration/migration.TestMigrationGuide",
+	"tasks/pytorchjob.md":             "test/integration/stack.TestPyTorchJobGuide",
 	"tasks/progress.md":               "test/integration/reports.TestDocumentedCurlCommand",
 }
 

@@ -1,0 +1,154 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"sigs.k8s.io/yaml"
+
+	"github.com/trainjob/controller/pkg/convert"
+)
+
+func newConvertCommand(o *options) *cobra.Command {
+	var files []string
+	cmd := &cobra.Command{
+		Use:   "convert (NAME | -f FILE...)",
+		Short: "Convert a PyTorchJob to a TrainJob",
+		Long: `Convert a PyTorchJob of Kubeflow Training Operator v1 to a TrainJob and, if it needs one, a
+TrainingRuntime. The command prints YAML and changes nothing in the cluster.
+
+Changes in behavior are printed as warnings. If a setting cannot be converted, the command names
+it and prints no objects. Objects of other API groups in the files are printed unchanged.`,
+		Example: `  # Convert a manifest
+  kubectl trainjob convert -f pytorchjob.yaml > trainjob.yaml
+
+  # Convert the PyTorchJob bert in the cluster
+  kubectl trainjob convert bert`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if (len(files) == 0) == (len(args) == 0) {
+				return errors.New("specify either the name of a PyTorchJob or files with -f")
+			}
+			c := &conversion{options: o}
+			var errs []error
+			for _, name := range args {
+				errs = append(errs, c.addFromCluster(cmd.Context(), name))
+			}
+			for _, file := range files {
+				errs = append(errs, o.readDocuments(file, c.addDocument))
+			}
+			if err := errors.Join(errs...); err != nil {
+				return err
+			}
+			if !c.found {
+				return fmt.Errorf("no PyTorchJob found in %s", strings.Join(files, ", "))
+			}
+			_, err := c.out.WriteTo(o.Out)
+			return err
+		},
+	}
+	cmd.Flags().StringSliceVarP(&files, "filename", "f", nil, "File that contains PyTorchJobs, or - for standard input. Can be repeated.")
+	return cmd
+}
+
+// conversion collects the output of the convert command.
+type conversion struct {
+	*options
+	out bytes.Buffer
+	// found reports whether any PyTorchJob was converted.
+	found bool
+}
+
+// addFromCluster converts a PyTorchJob in the cluster. arg is NAME, or TYPE/NAME as printed by kubectl get -o name.
+func (c *conversion) addFromCluster(ctx context.Context, arg string) error {
+	name := arg
+	if kind, rest, hasKind := strings.Cut(arg, "/"); hasKind {
+		if !strings.HasPrefix(strings.ToLower(kind), "pytorchjob") {
+			return fmt.Errorf("cannot convert %s: only PyTorchJob is supported", kind)
+		}
+		name = rest
+	}
+	cluster, err := c.connect()
+	if err != nil {
+		return err
+	}
+	resource := schema.GroupVersionResource{Group: convert.Group, Version: convert.Version, Resource: "pytorchjobs"}
+	object, err := cluster.dynamic.Resource(resource).Namespace(cluster.namespace).Get(ctx, name, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return fmt.Errorf("PyTorchJob %q not found in namespace %s: select another namespace with -n, or pass a file with -f", name, cluster.namespace)
+	}
+	if err != nil {
+		return err
+	}
+	return c.addObject(convert.Kind+" "+name, object)
+}
+
+// addDocument converts a YAML document, which can be empty or a List.
+func (c *conversion) addDocument(source string, document []byte) error {
+	data, err := yaml.YAMLToJSONStrict(document)
+	if err != nil || string(data) == "null" {
+		return err
+	}
+	object := &unstructured.Unstructured{}
+	if err := object.UnmarshalJSON(data); err != nil {
+		return err
+	}
+	if !object.IsList() {
+		return c.addObject(source, object)
+	}
+	return object.EachListItem(func(item runtime.Object) error {
+		object := item.(*unstructured.Unstructured)
+		if err := c.addObject(source+": "+object.GetName(), object); err != nil {
+			return fmt.Errorf("%s: %w", object.GetName(), err)
+		}
+		return nil
+	})
+}
+
+func (c *conversion) addObject(source string, object *unstructured.Unstructured) error {
+	data, err := object.MarshalJSON()
+	if err != nil {
+		return err
+	}
+	if object.GroupVersionKind().Group != convert.Group {
+		if bytes.Contains(data, []byte(`"kind":"PyTorchJob"`)) {
+			fmt.Fprintf(c.ErrOut, "Warning: %s: the PyTorchJob in this %s is not converted\n", source, object.GetKind())
+		}
+		return c.print(object)
+	}
+	result, err := convert.PyTorchJob(data)
+	if err != nil {
+		return err
+	}
+	c.found = true
+	for _, warning := range result.Warnings {
+		fmt.Fprintf(c.ErrOut, "Warning: %s: %s\n", source, warning)
+	}
+	return c.print(result.Objects()...)
+}
+
+// print appends objects to the output as YAML documents, without their status.
+func (c *conversion) print(objects ...any) error {
+	for _, object := range objects {
+		content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(object)
+		if err != nil {
+			return err
+		}
+		delete(content, "status")
+		document, err := yaml.Marshal(content)
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(&c.out, "---\n%s", document)
+	}
+	return nil
+}

@@ -1,0 +1,160 @@
+package convert
+
+import (
+	"cmp"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/render/framework"
+)
+
+// Names and defaults of Training Operator.
+const (
+	master            = "master"
+	worker            = "worker"
+	mainContainer     = "pytorch"
+	masterPortName    = "pytorchjob-port"
+	defaultMasterPort = 23456
+)
+
+// maxReplicas is the largest number of nodes that a TrainJob can have.
+const maxReplicas = 100_000
+
+var replicasPath = field.NewPath("spec", "pytorchReplicaSpecs")
+
+// podGroup is a set of replicas that share a pod template, and becomes a replicated job.
+type podGroup struct {
+	// name is the name of the replicated job.
+	name string
+	// path is the path of the template in the PyTorchJob.
+	path     *field.Path
+	replicas int32
+	template corev1.PodTemplateSpec
+}
+
+// node returns the training container.
+func (g *podGroup) node() *corev1.Container {
+	return framework.FindContainer(g.template.Spec.Containers, trainer.ContainerNode)
+}
+
+// isUniform reports whether all replicas share a pod template.
+func (c *converter) isUniform() bool { return len(c.groups) == 1 }
+
+// readReplicas sets groups, nodes, hasMaster and masterPort.
+func (c *converter) readReplicas() {
+	specs := c.source.Spec.ReplicaSpecs
+	// Training Operator ignores the case of a replica type.
+	byName := func(a, b string) int { return cmp.Compare(strings.ToLower(a), strings.ToLower(b)) }
+	for _, key := range slices.SortedFunc(maps.Keys(specs), byName) {
+		path := replicasPath.Child(key)
+		group := &podGroup{
+			name:     strings.ToLower(key),
+			path:     path.Child("template"),
+			replicas: ptr.Deref(specs[key].Replicas, 1),
+			template: specs[key].Template,
+		}
+		isRepeated := slices.ContainsFunc(c.groups, func(other *podGroup) bool { return other.name == group.name })
+		switch {
+		case isRepeated, group.name != master && group.name != worker:
+			c.reject(path, key, "the replica types must be Master and Worker")
+		case group.name == master && group.replicas != 1:
+			c.reject(path.Child("replicas"), group.replicas, "must be 1")
+		case group.replicas < 0 || group.replicas > maxReplicas:
+			c.reject(path.Child("replicas"), group.replicas, "must be between 0 and %d", maxReplicas)
+		case len(group.template.Spec.Containers) == 0:
+			c.errs = append(c.errs, field.Required(group.path.Child("spec", "containers"), ""))
+		case group.replicas > 0:
+			c.normalizeTemplate(group)
+			c.groups = append(c.groups, group)
+			c.nodes += group.replicas
+			c.hasMaster = c.hasMaster || group.name == master
+		}
+	}
+	if len(c.errs) > 0 {
+		return
+	}
+	if c.nodes == 0 {
+		c.errs = append(c.errs, field.Required(replicasPath, "must have at least one replica"))
+		return
+	}
+	if c.hasMaster && c.nodes > 1 {
+		c.warn(replicasPath, "the TrainJob completes when all pods have succeeded, not only the Master; make sure that the Workers exit")
+	}
+	c.mergeGroups()
+}
+
+// normalizeTemplate renames the training container, and removes what Training Operator overrides or adds by default.
+func (c *converter) normalizeTemplate(group *podGroup) {
+	pod := &group.template.Spec
+	pod.RestartPolicy = ""
+	if name := cmp.Or(pod.Hostname, pod.Subdomain); name != "" {
+		c.reject(group.path.Child("spec"), name, "hostname and subdomain may not be set, because JobSet assigns them")
+	}
+	node := cmp.Or(framework.FindContainer(pod.Containers, mainContainer), &pod.Containers[0])
+	if other := framework.FindContainer(pod.Containers, trainer.ContainerNode); other != nil && other != node {
+		c.reject(group.path.Child("spec", "containers"), other.Name, "this name is reserved for the training container; rename the container")
+	}
+	node.Name = trainer.ContainerNode
+
+	port := int32(defaultMasterPort)
+	if i := slices.IndexFunc(node.Ports, func(p corev1.ContainerPort) bool { return p.Name == masterPortName }); i >= 0 {
+		port = node.Ports[i].ContainerPort
+		if port == defaultMasterPort && node.Ports[i].HostPort == 0 {
+			node.Ports = slices.Delete(node.Ports, i, i+1)
+		}
+	}
+	c.masterPort = cmp.Or(c.masterPort, port) // The Master comes first.
+}
+
+// mergeGroups replaces the groups with one, if they have the same pod template.
+func (c *converter) mergeGroups() {
+	first, last := c.groups[0], c.groups[len(c.groups)-1]
+	difference := firstDifference(toUnstructured(&first.template), toUnstructured(&last.template), last.path)
+	switch {
+	case difference == nil:
+		first.name, first.replicas = trainer.ContainerNode, c.nodes
+		c.groups = c.groups[:1]
+	case c.source.Spec.ElasticPolicy != nil:
+		c.errs = append(c.errs, field.Forbidden(difference, "may not differ from the Master in an elastic TrainJob; use one template for both"))
+	default:
+		c.warn(difference, "differs from the Master, so the runtime has two replicated jobs and holds all settings; "+
+			"use one template for both to get spec.trainer and ranks in the status")
+	}
+}
+
+// firstDifference returns the path of the first field that differs between two unstructured values, or nil.
+func firstDifference(a, b any, path *field.Path) *field.Path {
+	if reflect.DeepEqual(a, b) {
+		return nil
+	}
+	switch a := a.(type) {
+	case map[string]any:
+		b, _ := b.(map[string]any)
+		for _, key := range slices.Concat(slices.Sorted(maps.Keys(a)), slices.Sorted(maps.Keys(b))) {
+			if found := firstDifference(a[key], b[key], path.Child(key)); found != nil {
+				return found
+			}
+		}
+	case []any:
+		b, _ := b.([]any)
+		for i := range min(len(a), len(b)) {
+			if found := firstDifference(a[i], b[i], path.Index(i)); found != nil {
+				return found
+			}
+		}
+	}
+	return path
+}
+
+func toUnstructured(template *corev1.PodTemplateSpec) map[string]any {
+	content, _ := runtime.DefaultUnstructuredConverter.ToUnstructured(template) // Cannot fail for API types.
+	return content
+}
