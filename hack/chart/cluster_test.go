@@ -168,12 +168,13 @@ func (c *cluster) expectWebhookEnforced(t *testing.T, manifest string) {
 	}
 }
 
-// findDocumentedCommand returns the first command in docs/admin/helm.md that contains substring.
+// findDocumentedCommand returns the first command in the Helm or migration guide that contains substring.
 func findDocumentedCommand(t *testing.T, substring string) string {
 	t.Helper()
-	match := regexp.MustCompile(`(?m)^ *\$ (.*` + regexp.QuoteMeta(substring) + `.*)$`).FindSubmatch(readFile(t, "../../docs/admin/helm.md"))
+	pages := append(readFile(t, "../../docs/admin/helm.md"), readFile(t, "../../docs/admin/migration.md")...)
+	match := regexp.MustCompile(`(?m)^ *\$ (.*` + regexp.QuoteMeta(substring) + `.*)$`).FindSubmatch(pages)
 	if match == nil {
-		t.Fatalf("docs/admin/helm.md has no command that contains %q", substring)
+		t.Fatalf("the Helm and migration guides have no command that contains %q", substring)
 	}
 	return strings.ReplaceAll(string(match[1]), "REGISTRY", "registry.example.com")
 }

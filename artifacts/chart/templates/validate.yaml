@@ -22,5 +22,5 @@
 
 {{- /* lookup returns nothing under helm template. */}}
 {{- if and .Release.IsInstall (lookup "admissionregistration.k8s.io/v1" "ValidatingWebhookConfiguration" "" "validator.trainer.kubeflow.org") }}
-  {{- fail (printf "Kubeflow Trainer is installed: found ValidatingWebhookConfiguration validator.trainer.kubeflow.org. Stop Trainer and delete its webhooks first: see %s/blob/main/docs/admin/helm.md" .Chart.Home) }}
+  {{- fail (printf "Kubeflow Trainer is installed: found ValidatingWebhookConfiguration validator.trainer.kubeflow.org. Stop Trainer and delete its webhooks first: see %s/blob/main/docs/admin/migration.md" .Chart.Home) }}
 {{- end }}

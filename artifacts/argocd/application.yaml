@@ -1,0 +1,38 @@
+# Installs the Helm chart with Argo CD. Set repoURL and the image. See docs/admin/gitops.md.
+apiVersion: argoproj.io/v1alpha1
+kind: Application
+metadata:
+  name: trainjob-controller
+  namespace: argocd
+  # There is no resources finalizer, so deleting the Application leaves the controller and the CRDs.
+spec:
+  project: default
+  source:
+    repoURL: https://git.example.com/trainjob-controller.git
+    targetRevision: v0.1.0
+    path: artifacts/chart
+    helm:
+      releaseName: trainjob
+      valuesObject:
+        image:
+          repository: REGISTRY/trainjob-controller
+  destination:
+    server: https://kubernetes.default.svc
+    namespace: trainjob-system
+  syncPolicy:
+    automated:
+      selfHeal: true
+      # Pruning a CRD deletes every TrainJob. Protect the CRDs before you enable it.
+      prune: false
+    syncOptions:
+    - CreateNamespace=true
+    - ServerSideApply=true
+    - RespectIgnoreDifferences=true
+  ignoreDifferences:
+  # The controller or cert-manager writes the CA bundle.
+  - group: admissionregistration.k8s.io
+    kind: MutatingWebhookConfiguration
+    jqPathExpressions: [".webhooks[]?.clientConfig.caBundle"]
+  - group: admissionregistration.k8s.io
+    kind: ValidatingWebhookConfiguration
+    jqPathExpressions: [".webhooks[]?.clientConfig.caBundle"]
