@@ -1486,11 +1486,9 @@ spec:
                                                               type: object
                                                             volumeMounts:
                                                               description: volumeMounts
-                                                                lists mounts to add
-                                                                to the container.
-                                                                If the runtime defines
-                                                                a mount with the same
-                                                                mountPath, it is replaced.
+                                                                is merged into the
+                                                                container's mounts
+                                                                by mountPath.
                                                               items:
                                                                 properties:
                                                                   bindMountOptions:
@@ -1813,11 +1811,9 @@ spec:
                                                               type: object
                                                             volumeMounts:
                                                               description: volumeMounts
-                                                                lists mounts to add
-                                                                to the container.
-                                                                If the runtime defines
-                                                                a mount with the same
-                                                                mountPath, it is replaced.
+                                                                is merged into the
+                                                                container's mounts
+                                                                by mountPath.
                                                               items:
                                                                 properties:
                                                                   bindMountOptions:
@@ -2241,11 +2237,11 @@ spec:
                                                             && has(t.value) && size(t.value)
                                                             > 0))
                                                       volumes:
-                                                        description: volumes lists
-                                                          volumes to add to the pod.
-                                                          If the runtime defines a
-                                                          volume with the same name,
-                                                          it is replaced.
+                                                        description: volumes is merged
+                                                          into the pod's volumes by
+                                                          name. A source of another
+                                                          type replaces the runtime's
+                                                          source.
                                                         items:
                                                           properties:
                                                             awsElasticBlockStore:

@@ -18,7 +18,7 @@ type ContainerPatchApplyConfiguration struct {
 	// env is merged into the container's environment variables by name. In the main containers (node,
 	// dataset-initializer and model-initializer), spec.trainer and spec.initializer take precedence.
 	Env []v1.EnvVar `json:"env,omitempty"`
-	// volumeMounts lists mounts to add to the container. If the runtime defines a mount with the same mountPath, it is replaced.
+	// volumeMounts is merged into the container's mounts by mountPath.
 	VolumeMounts []v1.VolumeMount `json:"volumeMounts,omitempty"`
 	// resources is merged into the container's resources, by resource name and claim name. In the training
 	// container, spec.trainer takes precedence. This field cannot be set on a TrainJob managed by Kueue.

@@ -17,7 +17,7 @@ import (
 type PodSpecPatchApplyConfiguration struct {
 	// serviceAccountName overrides the pod's service account name.
 	ServiceAccountName *string `json:"serviceAccountName,omitempty"`
-	// volumes lists volumes to add to the pod. If the runtime defines a volume with the same name, it is replaced.
+	// volumes is merged into the pod's volumes by name. A source of another type replaces the runtime's source.
 	Volumes []v1.Volume `json:"volumes,omitempty"`
 	// initContainers patches init containers by name.
 	InitContainers []ContainerPatchApplyConfiguration `json:"initContainers,omitempty"`
