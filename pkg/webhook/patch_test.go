@@ -63,10 +63,11 @@ func computeAndVerifyPatch(t *testing.T, oldSpec, sentSpec string) string {
 
 func TestDefaultingPatch(t *testing.T) {
 	cases := map[string]struct{ old, sent, want string }{
-		"no change":                           {`{"trainer":{"args":["a"]}}`, `{"trainer":{"args":["a"]}}`, ``},
-		"zero backoff limit":                  {`{"backoffLimit":0}`, `{}`, `[{"op":"add","path":"/spec/backoffLimit","value":0}]`},
-		"changed backoff limit":               {`{"backoffLimit":3}`, `{"backoffLimit":5}`, ``},
-		"progress deadline":                   {`{"progressDeadlineSeconds":600}`, `{}`, `[{"op":"add","path":"/spec/progressDeadlineSeconds","value":600}]`},
+		"no change":             {`{"trainer":{"args":["a"]}}`, `{"trainer":{"args":["a"]}}`, ``},
+		"zero backoff limit":    {`{"backoffLimit":0}`, `{}`, `[{"op":"add","path":"/spec/backoffLimit","value":0}]`},
+		"changed backoff limit": {`{"backoffLimit":3}`, `{"backoffLimit":5}`, ``},
+		"progress deadline": {`{"progressDeadlineSeconds":600}`, `{}`,
+			`[{"op":"add","path":"/spec/progressDeadlineSeconds","value":600}]`},
 		"zero value added":                    {`{"ttlSecondsAfterFinished":0}`, `{}`, `[{"op":"add","path":"/spec/ttlSecondsAfterFinished","value":0}]`},
 		"null value replaced":                 {`{"backoffLimit":1}`, `{"backoffLimit":null}`, `[{"op":"add","path":"/spec/backoffLimit","value":1}]`},
 		"changed image is left to validation": {`{"trainer":{"image":"a"}}`, `{"trainer":{"image":"b"}}`, ``},

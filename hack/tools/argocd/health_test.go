@@ -48,7 +48,8 @@ func TestHealthCheck(t *testing.T) {
 
 		`status: {conditions: [{type: Complete, status: "True", message: a}]}`:                                  "Healthy: a",
 		`status: {conditions: [{type: Failed, status: "True", message: a}, {type: Suspended, status: "True"}]}`: "Degraded: a",
-		`status: {conditions: [{type: Suspended, status: "False"}]}`:                                            "Progressing: Waiting for the TrainJob's status",
+
+		`status: {conditions: [{type: Suspended, status: "False"}]}`: "Progressing: Waiting for the TrainJob's status",
 	} {
 		t.Run(job, func(t *testing.T) {
 			var object any
