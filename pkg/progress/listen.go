@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// connectionMemory is the memory budget for all connections. It allows about 1,500 connections with typical report sizes.
-	connectionMemory = 160 << 20
+	// maxConnections bounds the memory of all connections to about 128 MiB.
+	maxConnections = 512
 	// readTimeout is the timeout for completing the TLS handshake and reading the request.
 	readTimeout = 5 * time.Second
 	// idleTimeout exceeds the 5s reporting interval of known clients, so that they can reuse connections.
@@ -30,11 +30,10 @@ func (s *Server) Listen(ctx context.Context, address string, getCertificate http
 		Addr:    address,
 		Handler: s,
 		// Training images may use older TLS libraries.
-		TLSConfig:      &tls.Config{GetCertificate: getCertificate, MinVersion: tls.VersionTLS12},
-		ReadTimeout:    readTimeout,
-		WriteTimeout:   2 * httpserver.ReviewTimeout,
-		IdleTimeout:    idleTimeout,
-		MaxHeaderBytes: maxTokenBytes + 8<<10,
+		TLSConfig:    &tls.Config{GetCertificate: getCertificate, MinVersion: tls.VersionTLS12},
+		ReadTimeout:  readTimeout,
+		WriteTimeout: 2 * httpserver.ReviewTimeout,
+		IdleTimeout:  idleTimeout,
 		ConnState: func(_ net.Conn, state http.ConnState) {
 			switch state {
 			case http.StateNew:
@@ -43,7 +42,7 @@ func (s *Server) Listen(ctx context.Context, address string, getCertificate http
 				s.metrics.SetConnections(int(open.Add(-1)))
 			}
 		},
-	}, httpserver.Options{ShutdownTimeout: shutdownTimeout, ConnectionMemory: connectionMemory})
+	}, httpserver.Options{ShutdownTimeout: shutdownTimeout, MaxConnections: maxConnections})
 	if err != nil {
 		return nil, err
 	}

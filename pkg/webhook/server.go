@@ -21,9 +21,8 @@ const (
 	idleTimeout = 3 * time.Minute
 	// shutdownTimeout exceeds the timeout in the webhook configurations, so that in-flight requests can finish.
 	shutdownTimeout = 10 * time.Second
-	// maxConnectionMemory is the memory limit in bytes for all connections. It allows about 600 connections with typical
-	// admission requests.
-	maxConnectionMemory = 128 << 20
+	// maxConnections bounds the memory of all connections to about 128 MiB.
+	maxConnections = 512
 )
 
 // Certificates provides the serving certificate.
@@ -67,7 +66,7 @@ func Serve(ctx context.Context, address string, certificates Certificates, handl
 			}
 			handler.ServeHTTP(w, r)
 		}),
-	}, httpserver.Options{ShutdownTimeout: shutdownTimeout, ConnectionMemory: maxConnectionMemory})
+	}, httpserver.Options{ShutdownTimeout: shutdownTimeout, MaxConnections: maxConnections})
 	if err != nil {
 		return nil, err
 	}

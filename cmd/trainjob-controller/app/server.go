@@ -151,12 +151,11 @@ func (s *servers) startHealth(ctx context.Context, liveness, readiness healthChe
 		mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	}
 	s.health, err = httpserver.Start(ctx, &http.Server{
-		Addr:           s.BindAddress,
-		Handler:        mux,
-		ReadTimeout:    10 * time.Second,
-		WriteTimeout:   30 * time.Second, // pprof extends it for longer profiles
-		IdleTimeout:    time.Minute,
-		MaxHeaderBytes: 64 << 10,
+		Addr:         s.BindAddress,
+		Handler:      mux,
+		ReadTimeout:  10 * time.Second,
+		WriteTimeout: 30 * time.Second, // pprof extends it for longer profiles
+		IdleTimeout:  time.Minute,
 	}, httpserver.Options{ShutdownTimeout: 3 * time.Second})
 	if err != nil {
 		return fmt.Errorf("--bind-address: %w", err)

@@ -33,12 +33,14 @@ func serveHealth(ctx context.Context, address string, ready func() error) (stop 
 	return serve(ctx, "bind-address", &http.Server{Addr: address, Handler: mux}, 0)
 }
 
-// webConnectionMemory is the memory limit in bytes for web connections. It allows about 400 connections with a session
-// cookie and a token, or three responses of the maximum size.
-const webConnectionMemory = 96 << 20
+// These limits bound the memory of web connections to about 128 MiB. The headers can hold a session cookie and a token.
+const (
+	maxWebConnections = 160
+	maxWebHeaderBytes = 28 << 10
+)
 
 func serveWeb(ctx context.Context, o *Options, handler http.Handler) (stop func(), err error) {
-	server := &http.Server{Addr: o.WebBindAddress, Handler: handler}
+	server := &http.Server{Addr: o.WebBindAddress, Handler: handler, MaxHeaderBytes: maxWebHeaderBytes}
 	if o.WebCertDir != "" {
 		pair := &keyPair{dir: o.WebCertDir}
 		if _, err := pair.get(nil); err != nil {
@@ -47,13 +49,13 @@ func serveWeb(ctx context.Context, o *Options, handler http.Handler) (stop func(
 		// Client certificates are optional. They are verified later, by delegated authentication.
 		server.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: pair.get, ClientAuth: tls.RequestClientCert}
 	}
-	return serve(ctx, "web-bind-address", server, webConnectionMemory)
+	return serve(ctx, "web-bind-address", server, maxWebConnections)
 }
 
 // serve runs s until stop is called. flag is the name of the address flag and is used in error messages.
-func serve(ctx context.Context, flag string, s *http.Server, connectionMemory int) (stop func(), err error) {
-	s.ReadTimeout, s.WriteTimeout, s.IdleTimeout, s.MaxHeaderBytes = 10*time.Second, time.Minute, 2*time.Minute, 1<<16
-	server, err := httpserver.Start(ctx, s, httpserver.Options{ShutdownTimeout: 5 * time.Second, ConnectionMemory: connectionMemory})
+func serve(ctx context.Context, flag string, s *http.Server, maxConnections int) (stop func(), err error) {
+	s.ReadTimeout, s.WriteTimeout, s.IdleTimeout = 10*time.Second, time.Minute, 2*time.Minute
+	server, err := httpserver.Start(ctx, s, httpserver.Options{ShutdownTimeout: 5 * time.Second, MaxConnections: maxConnections})
 	if err != nil {
 		return nil, fmt.Errorf("failed to listen on --%s: %w", flag, err)
 	}

@@ -56,7 +56,7 @@ func TestSlowClientMemoryLimit(t *testing.T) {
 		t.Fatal(err)
 	}
 	server, err := httpserver.Start(t.Context(), &http.Server{Addr: "127.0.0.1:0", Handler: handler},
-		httpserver.Options{ConnectionMemory: budgetMiB << 20})
+		httpserver.Options{MaxConnections: 2 * budgetMiB})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,8 +4,8 @@
 // These servers may be reachable from any pod. Clients are identified by IP address, and all limits are enforced
 // fairly, so that a client that floods a server causes only its own requests to be delayed or dropped:
 //
-//   - [Start] bounds the memory of all connections and the rate of each client's TLS handshakes.
-//   - [WriteBody] counts unread responses toward the memory limit.
+//   - [Start] bounds the number of connections and the rate of each client's TLS handshakes.
+//   - [WriteBody] counts unread responses toward the connection limit.
 //   - [ReviewLimiter] bounds the requests that verify credentials with the API server.
 //   - [Semaphore] and [RateLimiter] bound other work in handlers.
 package httpserver

@@ -16,8 +16,10 @@ import (
 )
 
 const (
-	// defaultConnectionMemory is enough for probes and metrics scrapes.
-	defaultConnectionMemory = 16 << 20
+	// defaultMaxConnections is enough for probes and metrics scrapes.
+	defaultMaxConnections = 128
+	// defaultMaxHeaderBytes is enough for a ServiceAccount token. net/http allows another 4 KiB.
+	defaultMaxHeaderBytes = 4 << 10
 
 	// Per-client rate limit for TLS handshakes, in handshakes per second. It is high enough for an API server or a proxy
 	// that opens a connection for each request.
@@ -32,8 +34,9 @@ type GetCertificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
 type Options struct {
 	// ShutdownTimeout is how long Stop waits for in-flight requests.
 	ShutdownTimeout time.Duration
-	// ConnectionMemory limits the estimated worst-case memory usage of all connections, in bytes. Zero means 16 MiB.
-	ConnectionMemory int
+	// MaxConnections limits the number of open connections. Zero means 128. In the worst case, a connection uses
+	// 30 times the size of its request headers, which is about 250 KiB with the default http.Server.MaxHeaderBytes.
+	MaxConnections int
 }
 
 // Server is a running server.
@@ -47,8 +50,8 @@ type Server struct {
 // Start listens on server.Addr and serves until Stop is called. Requests inherit the values of
 // ctx, such as its logger, but not its cancellation.
 //
-// When connection memory usage reaches options.ConnectionMemory, the server closes connections from the client with
-// the highest usage and cancels their requests. Keep-alive is disabled when usage approaches the limit.
+// When the number of connections exceeds options.MaxConnections, the server closes a connection of the client that has
+// the most, and cancels its requests. Keep-alive is disabled near the limit. server.MaxHeaderBytes defaults to 4 KiB.
 //
 // If server.TLSConfig is set, Start serves HTTP/1.1 over TLS. HTTP/2 is disabled because its
 // streams would bypass the connection limit. Connection errors are logged at -v=2, because any
@@ -59,25 +62,15 @@ func Start(ctx context.Context, server *http.Server, options Options) (*Server, 
 	if err != nil {
 		return nil, err
 	}
-	l := &listener{
-		Listener:       socket,
-		limit:          cmp.Or(options.ConnectionMemory, defaultConnectionMemory),
-		maxHeaderBytes: cmp.Or(server.MaxHeaderBytes, http.DefaultMaxHeaderBytes),
-		clients:        map[string]*client{},
-	}
+	l := &listener{Listener: socket, limit: cmp.Or(options.MaxConnections, defaultMaxConnections), clients: map[string]*client{}}
 	s := &Server{http: server, options: options, address: l.Addr().String(), done: make(chan struct{})}
 	logger := klog.FromContext(ctx).WithValues("address", s.address)
 	server.BaseContext = func(net.Listener) context.Context { return ctx }
 	server.ConnContext = l.connContext
-	handler, connState := server.Handler, server.ConnState
-	server.ConnState = func(c net.Conn, state http.ConnState) {
-		l.connState(c, state)
-		if connState != nil {
-			connState(c, state)
-		}
-	}
+	server.MaxHeaderBytes = cmp.Or(server.MaxHeaderBytes, defaultMaxHeaderBytes)
+	handler := server.Handler
 	server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if l.isNearLimit() {
+		if keepAlive := l.startRequest(r); !keepAlive {
 			w.Header().Set("Connection", "close")
 		}
 		handler.ServeHTTP(w, r)

@@ -5,44 +5,29 @@ import (
 	"crypto/tls"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
-	"time"
 )
 
-// Parameters for estimating a connection's worst-case memory usage. The estimate for a progress report is about 100 KiB.
-const (
-	// baseCost covers the goroutine and the buffers of an open connection.
-	baseCost = 32 << 10
-	// headerMemoryFactor is the worst-case memory usage per request byte, which occurs with very short headers.
-	headerMemoryFactor = 20
-	// extraHeaderBytes is the number of bytes that net/http reads beyond MaxHeaderBytes.
-	extraHeaderBytes = 4 << 10
-	// maxBufferedBytes is the size of the largest TLS handshake message. Handlers must bound larger bodies themselves.
-	maxBufferedBytes = 256 << 10
-)
+// responseBytesPerSlot is the size of an unread response that counts as one more connection.
+const responseBytesPerSlot = 512 << 10
 
-// minClientBytes is the amount of memory that a client can use before the server may close its existing connections. If
-// the server is overloaded by many clients below this threshold, it rejects new requests so that in-flight requests can
-// finish.
-const minClientBytes = 256 << 10
-
-// listener bounds the estimated memory usage of its connections. When the limit is exceeded, it closes connections from
-// the client with the highest usage. Unlike a listener that stops accepting connections, it never blocks other clients.
+// listener limits the number of open connections. When the limit is exceeded, it closes the least recently used
+// connection of the client that has the most. Unlike netutil.LimitListener, it never blocks other clients.
 type listener struct {
 	net.Listener
-	limit          int
-	maxHeaderBytes int
+	limit int
 
 	mu      sync.Mutex
 	used    int
 	clients map[string]*client
 }
 
-// client holds the open connections from one IP address.
+// client holds the open connections from one IP address, least recently used first.
 type client struct {
 	address string
 	used    int
-	conns   map[*conn]struct{}
+	conns   []*conn
 }
 
 // conn is an accepted connection. The listener's mutex guards its mutable fields.
@@ -53,15 +38,11 @@ type conn struct {
 	client *client
 	// cancel cancels the connection's requests, so that handlers stop waiting when it is closed.
 	cancel context.CancelFunc
-	// since is the time at which the connection was accepted or last became idle. received is the number of bytes read after that.
-	since    time.Time
-	received int
-	// cost is the connection's estimated memory usage: the largest request received so far (buffers never shrink),
-	// plus the response that WriteBody is sending.
-	cost int
+	// slots is 1, unless WriteBody is sending a large response.
+	slots int
 }
 
-// Accept implements net.Listener. The returned connection may already have been closed to enforce the memory limit.
+// Accept implements net.Listener. The returned connection may already have been closed to enforce the limit.
 func (l *listener) Accept() (net.Conn, error) {
 	accepted, err := l.Listener.Accept()
 	if err != nil {
@@ -70,72 +51,48 @@ func (l *listener) Accept() (net.Conn, error) {
 	address := hostFromAddress(accepted.RemoteAddr().String())
 	l.mu.Lock()
 	if l.clients[address] == nil {
-		l.clients[address] = &client{address: address, conns: map[*conn]struct{}{}}
+		l.clients[address] = &client{address: address}
 	}
-	c := &conn{Conn: accepted, listener: l, client: l.clients[address], cancel: func() {}, since: time.Now()}
-	c.client.conns[c] = struct{}{}
+	c := &conn{Conn: accepted, listener: l, client: l.clients[address], cancel: func() {}}
+	c.client.conns = append(c.client.conns, c)
 	l.mu.Unlock()
-	l.charge(c, 0)
+	l.addSlots(c, 1)
 	return c, nil
 }
 
-// charge updates the estimated memory usage of c after it has received n bytes.
-func (l *listener) charge(c *conn, n int) {
+// addSlots adds n slots to c, and closes connections until the total is within the limit. If no client uses more slots
+// than the client of c, that client loses a connection, so a new client does not interrupt another's only request.
+func (l *listener) addSlots(c *conn, n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c.received = min(c.received+n, maxBufferedBytes)
-	cost := baseCost + headerMemoryFactor*min(c.received, l.maxHeaderBytes+extraHeaderBytes) + 2*c.received
-	l.grow(c, max(cost-c.cost, 0))
-}
-
-// grow adds n bytes to the memory usage of c, and closes connections until the total is within the limit. The caller
-// must hold the mutex.
-func (l *listener) grow(c *conn, n int) {
-	if c.client == nil {
+	own := c.client
+	if own == nil {
 		return
 	}
-	c.cost += n
-	c.client.used += n
+	c.slots += n
+	own.used += n
 	l.used += n
 	for l.used > l.limit {
-		victim := l.selectConnToClose(c)
+		largest := own
+		for _, candidate := range l.clients {
+			if candidate.used > largest.used {
+				largest = candidate
+			}
+		}
+		victim := largest.conns[0]
 		l.release(victim)
 		go victim.Conn.Close() // Close waits for the connection's reader, which may not be scheduled for a while.
 	}
 }
 
-// selectConnToClose selects a connection to close when the limit is exceeded. It finds the client with the highest
-// memory usage, scores its connections by memory usage multiplied by age, and returns the one with the highest score.
-// If no client exceeds minClientBytes, it returns current, the connection that caused the limit to be exceeded.
-func (l *listener) selectConnToClose(current *conn) *conn {
-	largest := &client{}
-	for _, candidate := range l.clients {
-		if candidate.used > largest.used {
-			largest = candidate
-		}
-	}
-	if largest.used <= minClientBytes {
-		return current
-	}
-	now := time.Now()
-	var victim *conn
-	var highest float64
-	for c := range largest.conns {
-		if score := float64(c.cost) * now.Sub(c.since).Seconds(); victim == nil || score > highest {
-			victim, highest = c, score
-		}
-	}
-	return victim
-}
-
-// release stops accounting for c and cancels its requests. The caller must hold the mutex.
+// release frees the slots of c and cancels its requests. The caller must hold the mutex.
 func (l *listener) release(c *conn) {
 	if c.client == nil {
 		return
 	}
-	l.used -= c.cost
-	c.client.used -= c.cost
-	delete(c.client.conns, c)
+	l.used -= c.slots
+	c.client.used -= c.slots
+	c.client.remove(c)
 	if len(c.client.conns) == 0 {
 		delete(l.clients, c.client.address)
 	}
@@ -143,60 +100,45 @@ func (l *listener) release(c *conn) {
 	c.cancel()
 }
 
-// isNearLimit reports whether memory usage is above 75% of the limit. The remainder is reserved for new connections.
-func (l *listener) isNearLimit() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.used > l.limit/4*3
+func (c *client) remove(target *conn) {
+	c.conns = slices.DeleteFunc(c.conns, func(other *conn) bool { return other == target })
 }
 
-// connContext implements http.Server.ConnContext.
-func (l *listener) connContext(ctx context.Context, c net.Conn) context.Context {
+// startRequest marks the connection of r as recently used. It reports whether the connection can be kept alive after the
+// response. The last quarter of the slots is reserved for new connections.
+func (l *listener) startRequest(r *http.Request) (keepAlive bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	ctx, unwrap(c).cancel = context.WithCancel(ctx)
-	return context.WithValue(ctx, connKey{}, unwrap(c))
+	if c := r.Context().Value(connKey{}).(*conn); c.client != nil {
+		c.client.remove(c)
+		c.client.conns = append(c.client.conns, c)
+	}
+	return l.used <= l.limit/4*3
 }
 
 type connKey struct{}
 
-// WriteBody writes the response body for request r. Until the client has read it, the body counts toward
-// Options.ConnectionMemory. Use it for responses that can be large.
+// connContext implements http.Server.ConnContext.
+func (l *listener) connContext(ctx context.Context, accepted net.Conn) context.Context {
+	if secure, ok := accepted.(*tls.Conn); ok {
+		accepted = secure.NetConn()
+	}
+	c := accepted.(*conn)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	ctx, c.cancel = context.WithCancel(ctx)
+	return context.WithValue(ctx, connKey{}, c)
+}
+
+// WriteBody writes the response body for request r. Until the client has read it, each 512 KiB of the body counts
+// toward Options.MaxConnections. Use it for responses that can be large.
 func WriteBody(w http.ResponseWriter, r *http.Request, body []byte) {
 	if c, ok := r.Context().Value(connKey{}).(*conn); ok {
-		grow := func(n int) {
-			c.listener.mu.Lock()
-			defer c.listener.mu.Unlock()
-			c.listener.grow(c, n)
-		}
-		grow(len(body))
-		defer grow(-len(body))
+		slots := len(body) / responseBytesPerSlot
+		c.listener.addSlots(c, slots)
+		defer c.listener.addSlots(c, -slots)
 	}
 	_, _ = w.Write(body) // fails only if the connection is closed
-}
-
-// connState implements http.Server.ConnState.
-func (l *listener) connState(c net.Conn, state http.ConnState) {
-	if state == http.StateIdle {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		idle := unwrap(c)
-		idle.since, idle.received = time.Now(), 0
-	}
-}
-
-func unwrap(c net.Conn) *conn {
-	if secure, ok := c.(*tls.Conn); ok {
-		c = secure.NetConn()
-	}
-	return c.(*conn)
-}
-
-// Read implements net.Conn.
-func (c *conn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	c.listener.charge(c, n)
-	return n, err
 }
 
 // Close implements net.Conn.

@@ -21,11 +21,12 @@ import (
 	certutil "k8s.io/client-go/util/cert"
 )
 
-const testMemoryLimit = 8 << 20
+// testMaxConnections must stay within testMemoryLimit with the default header limit.
+const testMaxConnections, testMemoryLimit = 24, 8 << 20
 
 var insecureTLSConfig = &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.X25519}}
 
-// startTLS starts a server without timeouts, so that only the memory limit closes connections. Requests for
+// startTLS starts a server without timeouts, so that only the connection limit closes connections. Requests for
 // /wait block until they are canceled.
 func startTLS(t *testing.T) *Server {
 	t.Helper()
@@ -39,16 +40,15 @@ func startTLS(t *testing.T) *Server {
 	}
 	pair := tls.Certificate{Certificate: [][]byte{cert.Raw}, PrivateKey: key}
 	server, err := Start(t.Context(), &http.Server{
-		Addr:           "127.0.0.1:0",
-		TLSConfig:      &tls.Config{Certificates: []tls.Certificate{pair}},
-		MaxHeaderBytes: 24 << 10,
+		Addr:      "127.0.0.1:0",
+		TLSConfig: &tls.Config{Certificates: []tls.Certificate{pair}},
 		Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/wait" {
 				<-r.Context().Done()
 				runtime.KeepAlive(r)
 			}
 		}),
-	}, Options{ConnectionMemory: testMemoryLimit})
+	}, Options{MaxConnections: testMaxConnections})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +92,7 @@ func TestConnectionFlood(t *testing.T) {
 	hello := bytes.Repeat(append([]byte{22, 3, 1, 0x3f, 0xf0}, make([]byte, 0x3ff0)...), 4)
 	copy(hello[5:], []byte{1, 0, 0xff, 0xff})
 	var headers strings.Builder
-	for i := int64(0); headers.Len() < 15_000; i++ {
+	for i := int64(0); headers.Len() < 8000; i++ {
 		headers.WriteString(strconv.FormatInt(i, 36) + ":\n")
 	}
 	send := func(request string) func(net.Conn) {
@@ -123,10 +123,10 @@ func TestConnectionFlood(t *testing.T) {
 				var used, open int
 				err := wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, 30*time.Second, false, func(context.Context) (bool, error) {
 					used, open = memoryInUse()-before, runtime.NumGoroutine()-goroutines
-					return used < testMemoryLimit && open <= testMemoryLimit/baseCost, nil
+					return used < testMemoryLimit && open <= 2*testMaxConnections, nil
 				})
 				if err != nil {
-					t.Errorf("got %d bytes and %d goroutines, want at most %d and %d", used, open, testMemoryLimit, testMemoryLimit/baseCost)
+					t.Errorf("got %d bytes and %d goroutines, want at most %d and %d", used, open, testMemoryLimit, 2*testMaxConnections)
 				}
 				t.Logf("memory usage: %d KiB, goroutines: %d", used>>10, open)
 			})
@@ -137,18 +137,17 @@ func TestConnectionFlood(t *testing.T) {
 // Behind a proxy or NAT, legitimate clients can share an IP address with a client that floods the server.
 func TestConnectionFloodSharedIP(t *testing.T) {
 	server := startTLS(t)
-	for range 2 * testMemoryLimit / baseCost {
+	for range 2 * testMaxConnections {
 		dialFrom(t, "127.0.0.1", server)
 	}
-	time.Sleep(time.Second) // The server prefers to close old connections.
 	expectResponse(t, dialFrom(t, "127.0.0.1", server))
 }
 
-// In-flight requests must still complete when the server is overloaded by many clients that each use little memory.
+// In-flight requests must still complete when the server is overloaded by many clients that each have one connection.
 func TestOverloadRejectsNewConnections(t *testing.T) {
 	server := startTLS(t)
 	var conns []net.Conn
-	for i := range testMemoryLimit/baseCost + 1 {
+	for i := range testMaxConnections + 1 {
 		conns = append(conns, dialFrom(t, fmt.Sprintf("127.1.%d.%d", i/200, 1+i%200), server))
 	}
 	last := conns[len(conns)-1]
