@@ -47,7 +47,7 @@ linters:
             - sigs.k8s.io/jobset/api/
         pure:
           files:
-            - "${config-path}/pkg/{convert,inspect,preflight/report,render,runtimesnapshot,trainjob,util/untrusted,webhook/validation}/**"
+            - "${config-path}/pkg/{convert,inspect,preflight/report,render,runtimesnapshot,trainjob,util/untrusted,webhook/validation,workerhook}/**"
             - "!$test"
           allow:
             - $gostd
@@ -57,6 +57,7 @@ linters:
             - github.com/trainjob/controller/pkg/runtimesnapshot
             - github.com/trainjob/controller/pkg/trainjob
             - github.com/trainjob/controller/pkg/util/untrusted
+            - github.com/trainjob/controller/pkg/workerhook
             - github.com/trainjob/controller/pkg/webhook/validation
             - go.yaml.in/yaml/
             - k8s.io/api/

@@ -52,7 +52,7 @@ demo-gang: ## Run two gang-scheduled TrainJobs that compete for nodes.
 	@CGO_ENABLED=0 go run ./test/demo/gang
 
 .PHONY: demo-train
-demo-train: ## Train the PyTorch example on real nodes and recover from a killed rank. Requires root on Linux.
+demo-train: ## Train the PyTorch example on real nodes and recover from a killed and a hung rank. Requires root on Linux.
 	@hack/cluster/check-prereqs.sh
 	@frameworks=$$(hack/cluster/frameworks.sh) && root=$$(hack/cluster/packages.sh) && \
 	  TRAINJOB_E2E_MPI_ROOT=$$root TRAINJOB_E2E_FRAMEWORKS=$$frameworks CGO_ENABLED=0 go run ./test/demo/train
@@ -89,9 +89,10 @@ verify: ## Verify generated files, dependencies and formatting.
 	hack/verify-chart.sh
 
 .PHONY: lint
-lint: ## Run golangci-lint and actionlint. The first run builds them, which takes a few minutes.
+lint: ## Run golangci-lint, actionlint and Ruff. The first run installs them, which takes a few minutes.
 	CGO_ENABLED=0 go run $(GOLANGCI_LINT) run ./...
 	CGO_ENABLED=0 go run $(ACTIONLINT)
+	hack/python-lint.sh
 
 .PHONY: vulncheck
 vulncheck: ## Check the binaries for known vulnerabilities. Requires access to vuln.go.dev.
@@ -173,6 +174,10 @@ bench: ## Benchmark the controller and check its performance targets (about 45 m
 	@CGO_ENABLED=0 go -C test/bench build -o '$(CURDIR)/.local/bench/bench' .
 	@CGO_ENABLED=0 .local/bench/bench $(if $(SCENARIOS),-scenarios $(SCENARIOS)) $(if $(N),-n $(N)) \
 	  $(if $(STEADY),-steady $(STEADY)) $(if $(FLAGS),-flags '$(FLAGS)') $(BENCHFLAGS)
+
+.PHONY: bench-hook
+bench-hook: ## Measure the startup time and CPU usage of the worker hook. Requires micromamba, mamba or conda.
+	@frameworks=$$(hack/cluster/frameworks.sh) && "$$frameworks/torch/bin/python" -B pkg/workerhook/tests/benchmark.py
 
 ##@ Documentation
 

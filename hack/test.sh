@@ -127,6 +127,14 @@ suite_browser() {
 
 suite_demo() { TRAINJOB_DEMO=1 go_test -count 1 -timeout 30m ./test/demo; }
 
+# hook tests the worker hook with real PyTorch. PYTHON selects an interpreter that has another version of PyTorch.
+suite_hook() {
+  local python=${PYTHON:-}
+  if [[ -z $python ]]; then python=$(hack/cluster/frameworks.sh)/torch/bin/python; fi
+  cd pkg/workerhook/tests
+  "$python" -B -m unittest -v ${RUN:+-k "$RUN"}
+}
+
 # The remaining suites run on demand.
 
 suite_compat() {

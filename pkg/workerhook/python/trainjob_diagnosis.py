@@ -1,0 +1,158 @@
+"""Finds the process that the others are waiting for, from a report by each process that can still run Python."""
+
+import collections
+import linecache
+import os
+import re
+import sys
+import threading
+import traceback
+
+# The state of one process:
+# - rank is its global rank, and pod_rank is the rank of its pod, or None.
+# - joined maps each of its process groups to the number of the last collective that it has joined.
+# - waiting is the [group, number, name] of the operation that it waits in, or None.
+# - communicating is true if it seems to be in a call that the flight recorder does not show, such as Gloo's recv.
+# - location is its line of code.
+Report = collections.namedtuple("Report", "rank pod_rank joined waiting communicating location")
+
+# rank and pod_rank identify the suspect, and are None if they are unknown. stop is true if the deadline has passed.
+Diagnosis = collections.namedtuple("Diagnosis", "rank pod_rank message stop")
+
+MAX_LISTED_RANKS = 8
+
+
+def main_stack():
+    """Returns the frames of the main thread with their line numbers, innermost first."""
+    return list(traceback.walk_stack(sys._current_frames()[threading.main_thread().ident]))
+
+
+def locate(stack):
+    """Describes the innermost line of the user's code. If all code is installed as packages, it skips only PyTorch."""
+
+    def distance_from_user(entry):
+        path = entry[0].f_code.co_filename
+        if re.search(r"/(site|dist)-packages/", path):
+            return 2 if "-packages/torch/" in path else 1
+        return 3 if path.startswith(("<frozen", os.path.dirname(os.__file__) + os.sep)) else 0
+
+    frame, line = min(stack, key=distance_from_user)
+    return f"{os.path.basename(frame.f_code.co_filename)}:{line} in {frame.f_code.co_name}"
+
+
+def is_communicating(stack):
+    """Reports whether the innermost frame is in torch.distributed's own calls, or waits for an asynchronous operation."""
+    frame, line = stack[0]
+    path = frame.f_code.co_filename
+    return path.endswith("/distributed_c10d.py") or ".wait()" in linecache.getline(path, line)
+
+
+def describe_ranks(ranks):
+    names = [str(rank) for rank in sorted(ranks)]
+    if len(names) == 1:
+        return f"process rank {names[0]}"
+    if len(names) > MAX_LISTED_RANKS:
+        names[MAX_LISTED_RANKS:] = [f"{len(names) - MAX_LISTED_RANKS} more"]
+    return f"process ranks {', '.join(names[:-1])} and {names[-1]}"
+
+
+class Snapshot:
+    """The reports of one round. Each rule returns the ranks that it suspects and a description, or None."""
+
+    def __init__(self, reports, world_size):
+        self.reports = sorted(reports, key=lambda report: report.rank)
+        self.silent = sorted(set(range(world_size)) - {report.rank for report in reports})
+        self.waiters = [report for report in self.reports if report.waiting]
+        self.busy = [report for report in self.reports if not report.waiting and not report.communicating]
+        self.awaited = {tuple(report.waiting) for report in self.waiters}
+
+    def missed_operation(self, report):
+        """Returns the name of an operation that other members of a group wait in and this process has not joined, or None."""
+        missed = [
+            (number or 0, name)
+            for group, number, name in self.awaited
+            if group in report.joined and (number is None or report.joined[group] < number)
+        ]
+        return min(missed)[1] if missed else None
+
+    def has_not_joined(self, candidates):
+        late = [report for report in candidates if self.missed_operation(report)]
+        if not late:
+            return None
+        ranks, operation = [report.rank for report in late], self.missed_operation(late[0])
+        if len(late) == 1:
+            return ranks, f"{describe_ranks(ranks)} has not joined {operation}; it is at {late[0].location}"
+        return ranks, f"{describe_ranks(ranks)} have not joined {operation}; rank {ranks[0]} is at {late[0].location}"
+
+    def busy_member(self):
+        return self.has_not_joined(self.busy)
+
+    def mismatched_collective(self):
+        calls = collections.defaultdict(lambda: collections.defaultdict(list))
+        for report in self.waiters:
+            group, number, name = report.waiting
+            if number is not None:
+                calls[group, number][name].append(report)
+        for by_name in calls.values():
+            if len(by_name) > 1:
+                return self.disagreement(by_name.values())
+        return None
+
+    def disagreement(self, parties):
+        """Suspects the smallest party, or all processes if there is a tie."""
+        few, *others = sorted(parties, key=len)
+        suspects = few if len(few) < len(others[0]) else few + others[0]
+        calls = [
+            f"{describe_ranks(report.rank for report in party)} called {party[0].waiting[2]} at {party[0].location}"
+            for party in (few, others[-1])
+        ]
+        return [report.rank for report in suspects], ", but ".join(calls)
+
+    def no_response(self):
+        if not self.silent:
+            return None
+        return self.silent, (
+            f"{describe_ranks(self.silent)} did not respond while process rank {self.waiters[0].rank} waited in "
+            f"{self.waiters[0].waiting[2]} (stopped, holding the GIL, unreachable, or busy in another process group)"
+        )
+
+    def busy_sender(self):
+        """Matches a pipeline in which the missing member waits to receive from a process outside the group."""
+        receivers = [report for report in self.reports if report.communicating and not report.waiting]
+        if len(self.busy) != 1 or not any(self.missed_operation(report) for report in receivers):
+            return None
+        sender = self.busy[0]
+        return [sender.rank], f"process rank {sender.rank} is the only one that is not communicating; it is at {sender.location}"
+
+    def communicating_member(self):
+        return self.has_not_joined([report for report in self.reports if not report.waiting])
+
+    def deadlock_between_groups(self):
+        by_operation = collections.defaultdict(list)
+        for report in self.waiters:
+            by_operation[tuple(report.waiting)].append(report)
+        if len(by_operation) < 2:
+            return None
+        ranks = [report.rank for report in self.waiters]
+        return ranks, self.disagreement(by_operation.values())[1] + " in another process group"
+
+    def everyone_waits(self):
+        waiter = self.waiters[0]
+        return [], f"all members of the process group are waiting in {waiter.waiting[2]}, at {waiter.location}"
+
+
+def diagnose(reports, world_size):
+    """Returns the rank of the only suspect, or None, and a sentence. At least one of the reports must be waiting."""
+    snapshot = Snapshot(reports, world_size)
+    ranks, message = (
+        snapshot.busy_member()
+        or snapshot.mismatched_collective()
+        or snapshot.no_response()
+        or snapshot.busy_sender()
+        or snapshot.communicating_member()
+        or snapshot.deadlock_between_groups()
+        or snapshot.everyone_waits()
+    )
+    if len(ranks) == 1:
+        return ranks[0], message
+    return None, f"no single process can be identified: {message}"

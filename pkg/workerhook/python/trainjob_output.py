@@ -1,0 +1,152 @@
+"""The hook's two outputs: the log and the container's termination message. See docs/reference/worker-hook.md."""
+
+import contextlib
+import fcntl
+import functools
+import json
+import os
+import threading
+
+# The kinds of result.
+EXCEPTION = "Exception"
+PEER_ERROR = "PeerError"
+HANG = "Hang"
+
+HEADER_PREFIX = "trainjob-hook/v1 "
+MAX_HEADER_BYTES = 256
+# The controller keeps 2048 bytes of the text that follows the header.
+MAX_SUMMARY_BYTES = 500
+MAX_DETAILS_BYTES = 1500
+
+
+def log(text):
+    with contextlib.suppress(OSError):
+        os.write(2, f"trainjob-hook: {text}\n".encode(errors="replace"))
+
+
+failed_parts = set()
+
+
+@contextlib.contextmanager
+def optional(part):
+    """Suppresses errors, and logs the first one of each part."""
+    try:
+        yield
+    except Exception as error:
+        if part not in failed_parts:
+            failed_parts.add(part)
+            log(f"{part} is off: {error!r:.300}")
+
+
+def exclusive(method):
+    """Runs a method of TerminationLog with the content locked. After an error, the methods do nothing and return None."""
+
+    @functools.wraps(method)
+    def wrapper(self, *args):
+        with self.thread_lock, optional("the termination message"):
+            if not self.usable:
+                return None
+            self.usable = False
+            if not os.path.samestat(self.file, os.fstat(self.fd)):
+                raise OSError("the script has closed the file")
+            fcntl.lockf(self.fd, fcntl.LOCK_EX, 1, 0)
+            try:
+                result = method(self, *args)
+            finally:
+                fcntl.lockf(self.fd, fcntl.LOCK_UN, 1, 0)
+            self.usable = True
+            return result
+
+    return wrapper
+
+
+class TerminationLog:
+    """The termination message, which all workers in the pod share.
+
+    The workers coordinate through POSIX locks on the file, which need no other writable path and end with their process.
+    Byte 0 guards the content. Each running worker holds the byte at 1 + its local rank.
+    """
+
+    def __init__(self, path, local_rank, local_size):
+        self.thread_lock = threading.Lock()
+        self.own_byte = 1 + local_rank
+        self.sibling_bytes = [1 + rank for rank in range(local_size) if rank != local_rank]
+        self.usable = False
+        with optional("the termination message"):
+            self.fd = os.open(path, os.O_RDWR)
+            self.file = os.fstat(self.fd)
+            self.usable = True
+
+    @exclusive
+    def join(self):
+        """Marks this worker as running. The first one removes the result of the workers that torchrun has replaced."""
+        fcntl.lockf(self.fd, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, self.own_byte)
+        if self._absent_siblings() == len(self.sibling_bytes) and self._header():
+            os.ftruncate(self.fd, 0)
+
+    @exclusive
+    def leave(self):
+        fcntl.lockf(self.fd, fcntl.LOCK_UN, 1, self.own_byte)
+
+    @exclusive
+    def record(self, header, summary, details):
+        """Writes a result, unless the file has a better one or a message from the script."""
+        current = self._header()
+        if not current and os.fstat(self.fd).st_size > 0:
+            return
+        if current and not replaces(header, current):
+            return
+        if header["kind"] == PEER_ERROR and self._absent_siblings() > 0:
+            return  # The peer was in this pod. If the file is empty, the kubelet uses torchrun's report, which names it.
+        lines = [
+            HEADER_PREFIX + json.dumps({key: value for key, value in header.items() if value is not None}),
+            summary.encode(errors="replace")[:MAX_SUMMARY_BYTES].decode(errors="ignore"),
+            last_lines(details, MAX_DETAILS_BYTES),
+        ]
+        data = "\n".join(lines).encode()
+        os.pwrite(self.fd, data, 0)
+        os.ftruncate(self.fd, len(data))
+
+    @exclusive
+    def withdraw(self):
+        """Removes a result that is not final."""
+        header = self._header()
+        if header and "time" not in header:
+            os.ftruncate(self.fd, 0)
+
+    @exclusive
+    def stop_recorded(self):
+        """Reports whether a worker in this pod has stopped because of the progress deadline."""
+        return self._header().get("stop")
+
+    def _header(self):
+        """Returns the header of the current result, or {} if the file is empty or the script has written to it."""
+        line = os.pread(self.fd, MAX_HEADER_BYTES, 0).decode(errors="replace").partition("\n")[0]
+        if not line.startswith(HEADER_PREFIX):
+            return {}
+        return json.loads(line[len(HEADER_PREFIX) :])
+
+    def _absent_siblings(self):
+        """Returns the number of other workers in the pod that have not started, are exiting or have exited."""
+        absent = 0
+        for byte in self.sibling_bytes:
+            with contextlib.suppress(BlockingIOError, PermissionError):
+                fcntl.lockf(self.fd, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, byte)
+                fcntl.lockf(self.fd, fcntl.LOCK_UN, 1, byte)
+                absent += 1
+        return absent
+
+
+def last_lines(text, max_bytes):
+    """Returns only whole lines, because the controller cannot mask a secret without the text that precedes it."""
+    data = text.encode(errors="replace")
+    if len(data) > max_bytes:
+        data = data[-max_bytes:].partition(b"\n")[2]
+    return data.decode()
+
+
+def replaces(new, current):
+    """Reports whether a new result explains the failure better than the current one. A result with a time is final."""
+    if new["kind"] == PEER_ERROR:
+        return False
+    return current["kind"] == PEER_ERROR or "time" not in current

@@ -1,0 +1,265 @@
+"""Detects that a worker is waiting in a collective, and agrees on a diagnosis with the other workers.
+
+The monitor thread reads the flight recorder's counters, which involves no other process. Only after they have stopped
+changing for the diagnosis delay does the exchange thread connect to torchrun's store. A waiting worker then opens a round,
+every idle worker appends its report, and the opener publishes the diagnosis. A store that does not respond blocks only the
+exchange thread, so the monitor can still enforce the deadline.
+"""
+
+import _thread
+import json
+import os
+import threading
+import time
+import traceback
+
+import trainjob_torch
+from trainjob_diagnosis import Diagnosis, Report, diagnose, is_communicating, locate, main_stack
+from trainjob_output import HANG, log, optional
+
+POLL_SECONDS = 1
+# A longer gap between two polls means that this process was not running, which does not count as waiting.
+MAX_POLL_GAP_SECONDS = 5
+# The diagnosis delay is half of the progress deadline or of the collective timeout, within these bounds.
+MIN_DELAY_SECONDS = 3
+MAX_DELAY_SECONDS = 300
+# A collective that times out looks like progress until its exception ends the script.
+WITHDRAW_AFTER_SECONDS = 5
+# The number of times per second that all idle workers together poll the store.
+MAX_STORE_POLLS_PER_SECOND = 200
+# How long a worker may take to report, in addition to the polling interval.
+REPORT_SECONDS = 5
+
+
+def find_pod_rank(env):
+    rank = env.get("PET_NODE_RANK") or env.get("JOB_COMPLETION_INDEX", "")
+    return int(rank) if rank.isdigit() else None
+
+
+class Watcher:
+    def __init__(self, env, output):
+        self.env = env
+        self.output = output
+        self.rank = int(env["RANK"])
+        self.world_size = int(env["WORLD_SIZE"])
+        self.deadline = float(env.get("TRAINJOB_PROGRESS_DEADLINE_SECONDS", "inf"))
+        self.store_poll_seconds = max(POLL_SECONDS / 2, self.world_size / MAX_STORE_POLLS_PER_SECOND)
+        self.round_seconds = REPORT_SECONDS + 2 * self.store_poll_seconds
+        self.closed = threading.Event()
+        self.running = {}  # A lock for each thread, held while it runs.
+
+        self.counters = None
+        self.idle_seconds = 0  # The time since a collective last started or finished in this process.
+        self.delay = MAX_DELAY_SECONDS
+        self.paused = False  # True once the process has been idle for the diagnosis delay.
+        self.waiting = None  # The operation that this process waits in during the pause.
+        self.diagnosis = None
+        self.withdraw_time = None
+
+    def start(self):
+        if self.world_size > 1:
+            self.start_thread("hang detection", self.monitor)
+
+    def start_thread(self, part, target):
+        lock = self.running.setdefault(part, threading.Lock())
+
+        def run():
+            with optional(part):
+                target()
+            lock.release()
+
+        if lock.acquire(blocking=False):
+            _thread.start_new_thread(run, ())  # A script that joins all of threading.enumerate() must not wait for it.
+
+    def close(self):
+        """Waits for the threads. The process aborts if one of them returns from PyTorch while the interpreter shuts down."""
+        self.closed.set()
+        for lock in list(self.running.values()):
+            lock.acquire(timeout=3 * trainjob_torch.STORE_TIMEOUT_SECONDS)
+
+    def monitor(self):
+        last_poll = time.monotonic()
+        try:
+            while not self.closed.wait(POLL_SECONDS):
+                now = time.monotonic()
+                if trainjob_torch.is_initialized():
+                    self.poll(min(now - last_poll, MAX_POLL_GAP_SECONDS))
+                else:
+                    self.note_progress(None)
+                if self.withdraw_time is not None and now >= self.withdraw_time:
+                    self.withdraw()
+                last_poll = now
+        finally:
+            self.closed.set()  # After an error, the exchange thread must not act on outdated state.
+
+    def poll(self, elapsed):
+        if self.output.stop_recorded():
+            self.exit()
+        counters = trainjob_torch.read_counters()
+        if counters != self.counters:
+            self.note_progress(counters)
+            return
+
+        self.idle_seconds += elapsed
+        if self.idle_seconds < MIN_DELAY_SECONDS:
+            return
+        if not self.paused:
+            self.delay = min(MAX_DELAY_SECONDS, self.deadline / 2, trainjob_torch.shortest_timeout() / 2)
+            if self.idle_seconds >= self.delay:
+                self.waiting = trainjob_torch.read_operations()[1]
+                self.paused = True
+                self.start_thread("hang diagnosis", self.exchange)
+        elif self.has_waited(self.deadline + 3 * self.round_seconds):
+            self.stop_alone()
+
+    def note_progress(self, counters):
+        self.waiting = None
+        self.paused = False
+        self.idle_seconds = 0
+        self.counters = counters
+        if self.diagnosis and self.withdraw_time is None:
+            self.withdraw_time = time.monotonic() + WITHDRAW_AFTER_SECONDS
+
+    def has_waited(self, seconds):
+        """Reports whether this process has been in one operation for that long, and still is."""
+        return bool(self.waiting) and self.idle_seconds >= seconds and trainjob_torch.read_counters() == self.counters
+
+    def withdraw(self):
+        if self.diagnosis.rank == self.rank:
+            log(f"process rank {self.rank} has continued")
+        self.diagnosis = None
+        self.withdraw_time = None
+        self.output.withdraw()
+
+    def accept(self, diagnosis):
+        self.withdraw_time = None
+        self.diagnosis = diagnosis
+        self.record(diagnosis, final=diagnosis.stop)
+        if diagnosis.rank == self.rank:
+            stack = traceback.StackSummary.extract(reversed(main_stack())).format()
+            log(f"the other processes are waiting for process rank {self.rank}, which is at:\n{''.join(stack).rstrip()}")
+
+    def confirm_hang(self):
+        """Makes the current diagnosis final, because it explains a peer error. It returns False if there is none."""
+        diagnosis = self.diagnosis
+        if diagnosis:
+            self.record(diagnosis, final=True)
+        return bool(diagnosis)
+
+    def record(self, diagnosis, final):
+        header = {
+            "kind": HANG,
+            "processRank": diagnosis.rank,
+            "podRank": diagnosis.pod_rank,
+            "time": int(time.time()) if final else None,
+            "stop": diagnosis.stop or None,
+        }
+        self.output.record(header, diagnosis.message, "")
+
+    def stop_alone(self):
+        """Enforces the deadline if no round has done so, which means that the store does not respond."""
+        message = (
+            f"no single process can be identified: process rank {self.rank} is waiting in {self.waiting.name} at "
+            f"{locate(main_stack())}, and could not compare its state with the other processes"
+        )
+        diagnosis = self.diagnosis or Diagnosis(None, None, message, True)
+        log(diagnosis.message)
+        self.record(diagnosis._replace(stop=True), final=True)
+        self.exit()
+
+    def exit(self):
+        log(f"stopping process rank {self.rank}: a collective has not finished in {self.deadline:.0f}s (progressDeadlineSeconds)")
+        os._exit(1)
+
+    def exchange(self):
+        Exchange(self, trainjob_torch.connect_to_store(self.env)).run()
+
+
+class Exchange:
+    """The rounds of one pause. The store's keys are "round", and ROUND/reports and ROUND/diagnosis for each round."""
+
+    def __init__(self, watcher, store):
+        self.watcher = watcher
+        self.store = store
+        self.round = None  # The latest round that this process has seen.
+        self.round_expiry = 0  # Until then, this process expects a diagnosis for that round.
+        self.next_round_after = 0  # The time in the collective after which this process opens another round.
+
+    def read(self, key):
+        return self.store.get(key).decode() if self.store.check([key]) is True else ""
+
+    def run(self):
+        watcher = self.watcher
+        while watcher.paused and not watcher.closed.is_set():
+            current = self.read("round")
+            if current != self.round:
+                self.join(current)
+            if time.monotonic() < self.round_expiry:
+                self.receive_diagnosis()
+            elif watcher.has_waited(self.next_round_after):
+                self.open_round()
+            watcher.closed.wait(watcher.store_poll_seconds)
+
+    def join(self, current):
+        """Reports to a round. It ignores a finished one, which may be from before torchrun restarted the workers."""
+        self.round = current
+        if not current or self.read(f"{current}/diagnosis"):
+            return
+        stack = main_stack()
+        joined, waiting = trainjob_torch.read_operations()
+        report = Report(self.watcher.rank, find_pod_rank(self.watcher.env), joined, waiting, is_communicating(stack), locate(stack))
+        self.store.append(f"{current}/reports", json.dumps(report) + "\n")
+        self.round_expiry = time.monotonic() + self.watcher.round_seconds + REPORT_SECONDS
+
+    def receive_diagnosis(self):
+        published = self.read(f"{self.round}/diagnosis")
+        if not published:
+            return
+        watcher = self.watcher
+        self.round_expiry = 0
+        self.next_round_after = min(watcher.idle_seconds + watcher.delay, watcher.deadline)
+        diagnosis = Diagnosis(*json.loads(published))
+        watcher.accept(diagnosis)
+        if diagnosis.stop:
+            # The store ends with the first pod, so give the other workers time to read the diagnosis.
+            time.sleep(POLL_SECONDS + 2 * watcher.store_poll_seconds)
+            watcher.exit()
+
+    def open_round(self):
+        watcher = self.watcher
+        name = os.urandom(8).hex()
+        if self.store.compare_set("round", self.round, name).decode() != name:
+            return  # Another process was first.
+        self.join(name)
+        reports = self.collect_reports()
+        if not watcher.has_waited(0):
+            return
+
+        rank, message = diagnose(reports.values(), watcher.world_size)
+        diagnosis = Diagnosis(rank, self.pod_rank_of(rank, reports), message, watcher.has_waited(watcher.deadline))
+        self.store.set(f"{name}/diagnosis", json.dumps(diagnosis))
+        self.store.delete_key(f"{name}/reports")
+        pod = "" if diagnosis.pod_rank is None else f" (in the pod with rank {diagnosis.pod_rank})"
+        log(f"after {watcher.idle_seconds:.0f}s in one collective: {message}{pod}")
+        self.receive_diagnosis()
+
+    def collect_reports(self):
+        """Returns the reports of the current round by rank, as soon as all have arrived or the round has ended."""
+        watcher = self.watcher
+        end = time.monotonic() + watcher.round_seconds
+        while True:
+            closed = watcher.closed.wait(watcher.store_poll_seconds)
+            reports = [Report(*json.loads(line)) for line in self.read(f"{self.round}/reports").splitlines()]
+            by_rank = {report.rank: report for report in reports}
+            if closed or len(by_rank) == watcher.world_size or time.monotonic() >= end:
+                return by_rank
+
+    def pod_rank_of(self, rank, reports):
+        """Returns the rank of the pod that runs a process, or None. torchrun numbers the processes pod by pod."""
+        if rank is None:
+            return None
+        local_size = int(self.watcher.env["LOCAL_WORLD_SIZE"])
+        for report in reports.values():
+            if report.rank // local_size == rank // local_size:
+                return report.pod_rank
+        return rank // local_size if "PET_NODE_RANK" in self.watcher.env else None

@@ -1,0 +1,60 @@
+package workerhook
+
+import (
+	"encoding/json"
+	"strings"
+
+	"k8s.io/utils/ptr"
+)
+
+const (
+	headerPrefix   = "trainjob-hook/v1 "
+	maxHeaderBytes = 256
+)
+
+// Kind is the type of a Result.
+type Kind string
+
+const (
+	// KindException is the first uncaught exception in the pod.
+	KindException Kind = "Exception"
+	// KindPeerError is an exception that only says that a process in another pod has gone away or did not respond.
+	KindPeerError Kind = "PeerError"
+	// KindHang describes the process that the others were waiting for, which may be in another pod.
+	KindHang Kind = "Hang"
+)
+
+// Result is what the hook has written to a termination message. The training code can write anything there, so a Result
+// must only affect its own TrainJob.
+type Result struct {
+	Kind Kind `json:"kind"`
+	// ProcessRank is the global rank of the process that raised the exception or hangs, or nil if it is unknown.
+	ProcessRank *int32 `json:"processRank"`
+	// PodRank is the rank of the pod that runs the hung process, or nil if it is unknown.
+	PodRank *int32 `json:"podRank"`
+	// Time is when the process failed, in seconds since the Unix epoch. It is 0 for a hang that had not ended training.
+	Time int64 `json:"time"`
+	// Message is a summary line, followed by the traceback if there is one. It is not validated or truncated.
+	Message string `json:"-"`
+}
+
+// ParseResult returns the result in a container's termination message, or nil if the message has no valid header.
+func ParseResult(message string) *Result {
+	rest, found := strings.CutPrefix(message, headerPrefix)
+	header, text, _ := strings.Cut(rest, "\n")
+	if !found || len(header) > maxHeaderBytes {
+		return nil
+	}
+	result := &Result{Message: strings.TrimSpace(text)}
+	if err := json.Unmarshal([]byte(header), result); err != nil {
+		return nil
+	}
+	if ptr.Deref(result.ProcessRank, 0) < 0 || ptr.Deref(result.PodRank, 0) < 0 {
+		return nil
+	}
+	switch result.Kind {
+	case KindException, KindPeerError, KindHang:
+		return result
+	}
+	return nil
+}

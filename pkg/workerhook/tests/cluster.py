@@ -1,0 +1,159 @@
+"""Runs real torchrun agents on the loopback interface, each with its own termination log, in place of pods."""
+
+import contextlib
+import json
+import os
+import pathlib
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import textwrap
+import time
+import unittest
+
+SOURCE = pathlib.Path(__file__).resolve().parent.parent / "python"
+TORCHRUN = [sys.executable, "-m", "torch.distributed.run"]
+TIMEOUT_SECONDS = 300
+
+on_demand = unittest.skipUnless(os.environ.get("TRAINJOB_LONG"), "set TRAINJOB_LONG=1")
+
+# Every script starts with these lines. It knows nothing about the hook.
+PROLOGUE = """\
+import ctypes, datetime, os, signal, sys, threading, time
+import torch, torch.distributed as dist
+timeout = datetime.timedelta(seconds=int(os.environ.get("COLLECTIVE_TIMEOUT", 1800)))
+dist.init_process_group("gloo", timeout=timeout)
+rank, tensor = dist.get_rank(), torch.ones(4)
+dist.all_reduce(tensor)
+print("started at", time.time())
+"""
+
+
+def has_gloo_flight_recorder():
+    check = "import torch; torch._C._distributed_c10d._dump_fr_trace"
+    return subprocess.run([sys.executable, "-c", check], stderr=subprocess.DEVNULL).returncode == 0
+
+
+def install_hook(directory):
+    """Copies the hook as the controller mounts it, and returns the value of PYTHON_EXEC."""
+    hook = shutil.copytree(SOURCE, directory / "hook", ignore=shutil.ignore_patterns("__pycache__"))
+    executable = hook / "python"
+    executable.write_text(f"#!/proc/self/exe {hook}/launch.py\n")
+    executable.chmod(0o755)
+    return str(executable)
+
+
+def free_port():
+    with socket.socket() as listener:
+        listener.bind(("127.0.0.1", 0))
+        return listener.getsockname()[1]
+
+
+class Pod:
+    def __init__(self, directory, command, env):
+        directory.mkdir()
+        self.termination_log = directory / "termination-log"
+        self.termination_log.touch()
+        self.log_file = directory / "log"
+        env = {"TRAINJOB_TERMINATION_LOG": str(self.termination_log), **env}
+        with self.log_file.open("w") as log:
+            self.process = subprocess.Popen(command, env=env, stdout=log, stderr=log, cwd=directory.parent)
+
+    @property
+    def log(self):
+        return self.log_file.read_text()
+
+    @property
+    def result(self):
+        """The header of the termination message with its summary and details, or None if the message is empty."""
+        message = self.termination_log.read_text()
+        if not message:
+            return None
+        header, summary, details = message.split("\n", 2)
+        prefix, _, fields = header.partition(" ")
+        assert prefix == "trainjob-hook/v1", message
+        return {**json.loads(fields), "summary": summary, "details": details}
+
+    def kill(self):
+        """Kills the agent and its workers, which are in their own sessions."""
+        if self.process.poll() is not None:
+            return
+        children = []
+        for stat in pathlib.Path("/proc").glob("[0-9]*/stat"):
+            with contextlib.suppress(OSError):
+                if int(stat.read_text().rpartition(")")[2].split()[1]) == self.process.pid:
+                    children.append(int(stat.parent.name))
+        self.process.kill()
+        for pid in children:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+        self.process.wait()
+
+
+class TrainingTestCase(unittest.TestCase):
+    def setUp(self):
+        self.directory = pathlib.Path(tempfile.mkdtemp(prefix="worker-hook-"))
+        self.addCleanup(shutil.rmtree, self.directory)
+        self.script = self.directory / "train.py"
+        self.pods = []
+
+    def start(self, script, pods=2, processes=2, deadline=None, env=None, command=TORCHRUN, elastic=False, prologue=PROLOGUE):
+        self.script.write_text(prologue + textwrap.dedent(script))
+        self.port = free_port()
+        common = {
+            "PATH": os.pathsep.join([os.path.dirname(sys.executable), os.defpath]),
+            "HOME": str(self.directory),
+            "OMP_NUM_THREADS": "1",
+            "GLOO_SOCKET_IFNAME": "lo",
+            "PYTHON_EXEC": install_hook(self.directory),
+            "PET_NNODES": str(pods),
+            "PET_NPROC_PER_NODE": str(processes),
+        }
+        if deadline:
+            common["TRAINJOB_PROGRESS_DEADLINE_SECONDS"] = str(deadline)
+        for index in range(pods):
+            rendezvous = {"PET_NODE_RANK": str(index), "PET_MASTER_ADDR": "127.0.0.1", "PET_MASTER_PORT": str(self.port)}
+            if elastic:
+                rendezvous = {
+                    "JOB_COMPLETION_INDEX": str(index),
+                    "PET_RDZV_BACKEND": "c10d",
+                    "PET_RDZV_ENDPOINT": f"127.0.0.1:{self.port}",
+                    "PET_RDZV_ID": "test",
+                    "PET_LOCAL_ADDR": "127.0.0.1",
+                    "TORCH_DISABLE_SHARE_RDZV_TCP_STORE": "1",
+                }
+            pod = Pod(self.directory / f"pod-{index}", [*command, str(self.script)], {**common, **rendezvous, **(env or {})})
+            self.addCleanup(pod.kill)
+            self.pods.append(pod)
+
+    def logs(self):
+        return "\n".join(f"--- pod {index}: {pod.termination_log.read_text()}\n{pod.log[-6000:]}" for index, pod in enumerate(self.pods))
+
+    def wait_for(self, what, condition):
+        end = time.monotonic() + TIMEOUT_SECONDS
+        while not condition():
+            if time.monotonic() > end:
+                self.fail(f"timed out waiting for {what}\n{self.logs()}")
+            time.sleep(0.1)
+
+    def exit_codes(self):
+        self.wait_for("torchrun to exit", lambda: all(pod.process.poll() is not None for pod in self.pods))
+        return [pod.process.returncode for pod in self.pods]
+
+    def expect_success(self):
+        self.assertEqual(self.exit_codes(), [0] * len(self.pods), self.logs())
+
+    def expect_failure(self):
+        self.assertNotIn(0, self.exit_codes(), self.logs())
+
+    def expect_result(self, pod, **fields):
+        result = self.pods[pod].result or {}
+        self.assertEqual({key: result.get(key) for key in fields}, fields, self.logs())
+
+    def line_of(self, text):
+        """Returns the position of the script's first line that contains the text."""
+        lines = self.script.read_text().splitlines()
+        return f"train.py:{next(number for number, line in enumerate(lines, 1) if text in line)}"

@@ -1,0 +1,132 @@
+import shutil
+import sys
+
+from cluster import TORCHRUN, TrainingTestCase, free_port, on_demand
+
+RAISE_ON = """
+    def load_batch():
+        if rank == {}:
+            raise ValueError("bad batch")
+    load_batch()
+    dist.all_reduce(tensor)
+"""
+
+
+class ExceptionTest(TrainingTestCase):
+    def test_real_cause_and_peer_error(self):
+        self.start(RAISE_ON.format(3))
+        self.expect_failure()
+        self.expect_result(1, kind="Exception", processRank=3, summary="ValueError: bad batch")
+        self.assertIn("in load_batch", self.pods[1].result["details"])
+        self.assertIn("ValueError: bad batch", self.pods[1].log)
+        self.expect_result(0, kind="PeerError")
+
+    @on_demand
+    def test_rank_zero(self):
+        self.start(RAISE_ON.format(0))
+        self.expect_failure()
+        self.expect_result(0, kind="Exception", processRank=0, summary="ValueError: bad batch")
+
+    def test_killed_sibling_is_left_to_torchrun(self):
+        self.start(
+            """
+            signal.signal(signal.SIGTERM, lambda *_: None)
+            if rank == 1:
+                os.kill(os.getpid(), signal.SIGKILL)
+            dist.all_reduce(tensor)
+            """,
+            pods=1,
+        )
+        self.expect_failure()
+        self.assertIn("[rank0]: RuntimeError", self.pods[0].log)
+        self.assertIsNone(self.pods[0].result)
+
+    @on_demand
+    def test_sibling_that_calls_exit_is_left_to_torchrun(self):
+        self.start("if rank == 1: sys.exit(3)\ndist.all_reduce(tensor)", pods=1)
+        self.expect_failure()
+        self.assertIsNone(self.pods[0].result)
+
+    @on_demand
+    def test_cause_replaces_an_earlier_peer_error(self):
+        self.start(
+            """
+            signal.signal(signal.SIGTERM, lambda *_: None)
+            if rank == 0:
+                raise RuntimeError("Connection closed by peer")
+            while not os.path.getsize(os.environ["TRAINJOB_TERMINATION_LOG"]):
+                time.sleep(0.1)
+            try:
+                assert rank == 0
+            finally:
+                dist.barrier()
+            """,
+            pods=1,
+        )
+        self.expect_failure()
+        self.expect_result(0, kind="Exception", processRank=1, summary="AssertionError")
+
+    @on_demand
+    def test_script_with_its_own_excepthook(self):
+        self.start("\n    sys.excepthook = lambda *_: print('own hook')" + RAISE_ON.format(1), pods=1)
+        self.expect_failure()
+        self.assertIn("own hook", self.pods[0].log)
+        self.expect_result(0, kind="Exception", processRank=1)
+
+    def test_restarted_workers_start_without_a_result(self):
+        script = "import os\nassert os.environ['TORCHELASTIC_RESTART_COUNT'] == '1'"
+        self.start(script, pods=1, prologue="", env={"PET_MAX_RESTARTS": "1"})
+        self.expect_success()
+        self.assertIn("AssertionError", self.pods[0].log)
+        self.assertIsNone(self.pods[0].result)
+
+    def test_child_processes_and_own_message(self):
+        self.start(
+            """
+            import os, subprocess, sys
+            path = os.environ["TRAINJOB_TERMINATION_LOG"]
+            if os.fork() == 0:
+                raise KeyError("forked")
+            os.wait()
+            subprocess.run([sys.executable, "-c", "raise KeyError('spawned')"])
+            assert os.path.getsize(path) == 0
+            open(path, "w").write("own message")
+            raise ValueError("last")
+            """,
+            pods=1,
+            processes=1,
+            prologue="",
+        )
+        self.expect_failure()
+        self.assertIn("ValueError: last", self.pods[0].log)
+        self.assertEqual(self.pods[0].termination_log.read_text(), "own message")
+
+    def test_long_message_fits(self):
+        self.start("raise ValueError('\\N{SNOWMAN}' * 9999 + '\\ud800')", pods=1, prologue="")
+        self.expect_failure()
+        self.assertTrue(self.pods[0].result["summary"].startswith("ValueError: \N{SNOWMAN}"))
+        self.assertLess(len(self.pods[0].termination_log.read_bytes().partition(b"\n")[2]), 2048)
+
+
+@on_demand
+class LauncherTest(TrainingTestCase):
+    def expect_exception(self, command):
+        self.start(RAISE_ON.format(1), pods=1, command=command)
+        self.expect_failure()
+        self.expect_result(0, kind="Exception", processRank=1, summary="ValueError: bad batch")
+
+    def require(self, name):
+        return shutil.which(name, path=f"{sys.prefix}/bin") or self.skipTest(f"{name} is not installed")
+
+    def test_shell_command(self):
+        self.expect_exception(["bash", "-c", 'torchrun "$0"; exit $?'])
+
+    def test_accelerate(self):
+        port = f"--main_process_port={free_port()}"
+        self.expect_exception([self.require("accelerate"), "launch", "--multi_gpu", "--num_processes=2", port])
+
+    def test_torchtune(self):
+        self.expect_exception([self.require("tune"), "run", "--nproc_per_node=2"])
+
+    def test_module(self):
+        self.expect_exception([*TORCHRUN, "-m", "train"])

@@ -1,0 +1,195 @@
+import os
+import re
+import signal
+import sys
+import time
+import unittest
+
+from cluster import TrainingTestCase, has_gloo_flight_recorder, on_demand
+
+DEADLINE = 16
+
+HANG_ON = """
+    def load_batch():
+        if rank == {rank}:
+            {fault}  # fault
+    load_batch()
+    dist.all_reduce(tensor)
+"""
+BLOCKED_LOCK = "lock = threading.Lock(); lock.acquire(); lock.acquire()"
+
+
+def setUpModule():
+    if not has_gloo_flight_recorder():
+        raise unittest.SkipTest("this version of PyTorch has no flight recorder for Gloo")
+
+
+class HangTest(TrainingTestCase):
+    def expect_stop(self, rank, pod_rank, text):
+        """Waits until every pod has the final diagnosis, and prints it."""
+        self.wait_for("the deadline", lambda: all((pod.result or {}).get("stop") for pod in self.pods))
+        for pod in range(len(self.pods)):
+            self.expect_result(pod, kind="Hang", processRank=rank, podRank=pod_rank)
+            self.assertIn(text, self.pods[pod].result["summary"])
+        started = float(re.search(r"started at (\d+)", self.pods[0].log)[1])
+        print(f"\n{time.time() - started:.0f}s: {self.pods[0].result['summary']}", file=sys.stderr)
+
+    def expect_line(self, rank, pod_rank):
+        self.expect_stop(rank, pod_rank, f"process rank {rank} has not joined all_reduce; it is at {self.line_of('# fault')} in load_batch")
+        self.expect_failure()
+
+    def test_blocked_lock_with_a_sigterm_handler(self):
+        # torchrun would wait for the hung process for longer than the test does.
+        script = "\n    signal.signal(signal.SIGTERM, lambda *_: None)" + HANG_ON.format(rank=3, fault=BLOCKED_LOCK)
+        self.start(script, deadline=DEADLINE, env={"TORCH_ELASTIC_SHUTDOWN_TIMEOUT": "3600"})
+        self.expect_line(3, 1)
+
+    @on_demand
+    def test_busy_loop(self):
+        self.start(HANG_ON.format(rank=0, fault="while True: pass"), deadline=DEADLINE)
+        self.expect_line(0, 0)
+
+    @on_demand
+    def test_only_process_of_its_pod(self):
+        script = "\n    signal.signal(signal.SIGTERM, lambda *_: None)" + HANG_ON.format(rank=1, fault=BLOCKED_LOCK)
+        self.start(script, processes=1, deadline=DEADLINE, env={"TORCH_ELASTIC_SHUTDOWN_TIMEOUT": "3600"})
+        self.expect_line(1, 1)
+
+    @on_demand
+    def test_held_gil(self):
+        self.start(HANG_ON.format(rank=2, fault="ctypes.PyDLL(None).sleep(3600)"), deadline=DEADLINE)
+        self.expect_stop(2, 1, "process rank 2 did not respond")
+        self.expect_failure()
+
+    @on_demand
+    def test_sigstop(self):
+        self.start(HANG_ON.format(rank=1, fault="os.kill(os.getpid(), signal.SIGSTOP)"), deadline=DEADLINE)
+        self.expect_stop(1, 0, "process rank 1 did not respond")
+
+    @on_demand
+    def test_sigstop_of_the_process_that_hosts_an_elastic_store(self):
+        fault = "print('stopping'); os.kill(os.getpid(), signal.SIGSTOP)"
+        self.start(HANG_ON.format(rank=0, fault=fault), deadline=DEADLINE, elastic=True)
+        self.wait_for("the fault", lambda: any("stopping" in pod.log for pod in self.pods))
+        self.expect_stop(0, 0 if "stopping" in self.pods[0].log else 1, "process rank 0 did not respond")
+
+    @on_demand
+    def test_mismatched_collective(self):
+        self.start("dist.broadcast(tensor, 0) if rank == 2 else dist.all_reduce(tensor)  # fault", deadline=DEADLINE)
+        self.expect_stop(2, 1, f"process rank 2 called broadcast at {self.line_of('# fault')} in <module>, but process ranks 0, 1 and 3")
+
+    def test_subgroups(self):
+        # Rank 3 has joined the most collectives, and rank 2 is missing from the group in which the most ranks wait.
+        self.start(
+            """
+            pair = [dist.new_group([0, 1]), dist.new_group([2, 3])][rank // 2]
+            for _ in range(1 + 10 * (rank // 2)):
+                dist.all_reduce(tensor, group=pair)
+            def load_batch():
+                if rank == 3:
+                    time.sleep(3600)  # fault
+            load_batch()
+            dist.all_reduce(tensor, group=pair)
+            dist.all_reduce(tensor)
+            """,
+            deadline=DEADLINE,
+        )
+        self.expect_line(3, 1)
+
+    @on_demand
+    def test_pipeline(self):
+        self.start(
+            """
+            def load_batch():
+                if rank == 1:
+                    time.sleep(3600)  # fault
+            load_batch()
+            dist.send(tensor, rank + 2) if rank < 2 else dist.recv(tensor, rank - 2)
+            dist.all_reduce(tensor)
+            """,
+            deadline=DEADLINE,
+        )
+        self.expect_line(1, 0)
+
+    @on_demand
+    def test_two_hung_processes(self):
+        self.start("if rank in (1, 2): time.sleep(3600)\ndist.all_reduce(tensor)", deadline=DEADLINE)
+        self.expect_stop(None, None, "no single process can be identified: process ranks 1 and 2 have not joined all_reduce")
+
+    @on_demand
+    def test_store_that_does_not_respond(self):
+        self.start(HANG_ON.format(rank=0, fault="os.kill(os.getppid(), signal.SIGSTOP); time.sleep(3600)"), deadline=DEADLINE)
+        self.expect_stop(None, None, "could not compare its state with the other processes")
+
+    def test_collective_timeout_without_a_deadline(self):
+        self.start(HANG_ON.format(rank=1, fault=BLOCKED_LOCK), env={"COLLECTIVE_TIMEOUT": "40"})
+        self.expect_failure()
+        for index, pod in enumerate(self.pods):
+            self.expect_result(index, kind="Hang", processRank=1, podRank=0, stop=None)
+            self.assertIn(self.line_of("# fault"), pod.result["summary"])
+
+
+class NeverStoppedTest(TrainingTestCase):
+    def test_pause_on_all_ranks(self):
+        self.start("time.sleep(35)\ndist.all_reduce(tensor)", pods=1, deadline=6)
+        self.expect_success()
+        self.assertNotIn("trainjob-hook", self.logs())
+
+    def test_pause_on_one_rank_is_withdrawn(self):
+        self.start(
+            """
+            def recorded():
+                return os.path.getsize(os.environ["TRAINJOB_TERMINATION_LOG"]) > 0
+            while rank == 0 and not recorded():
+                time.sleep(0.1)
+            dist.all_reduce(tensor)
+            while recorded():
+                time.sleep(0.1)
+            """,
+            pods=1,
+            deadline=30,
+        )
+        self.expect_success()
+        self.assertIn("process rank 0 has not joined all_reduce", self.pods[0].log)
+
+    @on_demand
+    def test_pause_on_one_rank_without_a_deadline(self):
+        self.start("if rank == 0: time.sleep(330)\ndist.all_reduce(tensor)", pods=1)
+        self.wait_for("training", lambda: "started" in self.pods[0].log)
+        time.sleep(100)
+        self.expect_success()
+        self.assertRegex(self.pods[0].log, r"after 30\ds in one collective: process rank 0 has not joined")
+
+    @on_demand
+    def test_single_process(self):
+        self.start("time.sleep(35)", pods=1, processes=1, deadline=6)
+        self.expect_success()
+
+    @on_demand
+    def test_frozen_job(self):
+        script = "print('pid', os.getpid())\nwhile rank == 0 and not os.path.exists('go'): time.sleep(0.1)\ndist.all_reduce(tensor)"
+        self.start(script, pods=1, deadline=30)
+        self.wait_for("training", lambda: self.pods[0].log.count("pid") == 2)
+        time.sleep(2)
+        pids = [int(pid) for pid in re.findall(r"pid\s*(\d+)", self.pods[0].log)]
+        for action, seconds in (signal.SIGSTOP, 60), (signal.SIGCONT, 4):
+            for pid in pids:
+                os.kill(pid, action)
+            time.sleep(seconds)
+        (self.directory / "go").touch()
+        self.expect_success()
+
+    @on_demand
+    def test_healthy_job_does_not_connect_to_the_store(self):
+        self.start(
+            """
+            dist.TCPStore = lambda *args, **kwargs: print("connected")
+            for _ in range(20):
+                time.sleep(1)
+                dist.all_reduce(tensor)
+            """,
+            pods=1,
+            deadline=DEADLINE,
+        )
+        self.expect_success()
+        self.assertNotIn("connected", self.pods[0].log)

@@ -1,0 +1,127 @@
+import os
+import subprocess
+import sys
+
+from cluster import TrainingTestCase, install_hook, on_demand
+
+# Breaks one API that the hook uses in each process. Rank 0 then pauses for long enough to cause a diagnosis.
+BREAK_API = """
+    import pickle, types
+
+    def broken(*args, **kwargs):
+        if MODE == "raising":
+            raise RuntimeError("broken")
+        return pickle.dumps({"pg_status": {"0": None}, "entries": 7}) if kwargs.get("includeCollectives") is not None else 7
+
+    def replace(owner, name):
+        delattr(owner, name) if MODE == "missing" else setattr(owner, name, broken)
+
+    def break_entries():
+        dump = torch._C._distributed_c10d._dump_fr_trace
+        torch._C._distributed_c10d._dump_fr_trace = lambda **kwargs: (broken if kwargs["includeCollectives"] else dump)(**kwargs)
+
+    def break_store(name):
+        def create(*args, real=dist.PrefixStore):
+            store = real(*args)
+            methods = {method: getattr(store, method) for method in ("check", "get", "set", "append", "compare_set", "delete_key")}
+            copy = types.SimpleNamespace(**methods)
+            replace(copy, name)
+            return copy
+        dist.PrefixStore = create
+
+    c10d = torch._C._distributed_c10d
+    eval(APIS[rank])
+    if rank == 0:
+        time.sleep(20)
+    dist.all_reduce(tensor)
+    assert tensor[0] == len(APIS) ** 2
+"""
+
+API_GROUPS = {
+    "recorder": [
+        "replace(dist, 'is_initialized')",
+        "replace(c10d, '_dump_fr_trace') if hasattr(c10d, '_dump_fr_trace') else None",
+        "setattr(c10d, '_dump_nccl_trace', broken)",
+        "break_entries() if hasattr(c10d, '_dump_fr_trace') else None",
+        "replace(dist, 'distributed_c10d')",
+        "replace(torch.version, 'hip')",
+    ],
+    "connection": [
+        "replace(dist, 'TCPStore')",
+        "replace(dist, 'PrefixStore')",
+        "replace(dist.ProcessGroup, '_get_backend')",
+        "break_store('check')",
+    ],
+    **{method: [f"break_store('{method}')"] * 2 for method in ("get", "set", "append", "compare_set", "delete_key")},
+}
+
+
+class BrokenPyTorchTest(TrainingTestCase):
+    pass
+
+
+def add_broken_api_test(group, mode):
+    def test(self):
+        apis = API_GROUPS[group]
+        self.start(f"\n    MODE, APIS = {mode!r}, {apis!r}" + BREAK_API, pods=1, processes=len(apis), deadline=30)
+        self.expect_success()
+        self.assertNotIn("Traceback", self.pods[0].log)
+        self.assertLessEqual(self.pods[0].log.count(" is off: "), len(apis), self.logs())
+
+    in_ci = group == "recorder" and mode == "nonsense"
+    setattr(BrokenPyTorchTest, f"test_{group}_{mode}", test if in_ci else on_demand(test))
+
+
+for group_name in API_GROUPS:
+    for mode_name in "missing", "raising", "nonsense":
+        add_broken_api_test(group_name, mode_name)
+
+
+class EnvironmentTest(TrainingTestCase):
+    def test_image_with_its_own_python_setup(self):
+        """The worker has the same interpreter, paths and arguments as without the hook."""
+        custom, venv = self.directory / "custom", self.directory / "venv"
+        custom.mkdir()
+        (custom / "sitecustomize.py").write_text("MARK = 'from the image'")
+        subprocess.run([sys.executable, "-m", "venv", "--system-site-packages", "--without-pip", venv], check=True)
+        self.start(
+            """
+            import os, sys, threading, sitecustomize
+            threads = len(threading.enumerate())
+            print("state", sitecustomize.MARK, sys.executable, sys.prefix, sys.path, sys.argv, sys.flags, os.environ["PYTHONPATH"], threads)
+            print("loaded", "trainjob_hook" in sys.modules, "torch" in sys.modules)
+            """,
+            pods=1,
+            processes=1,
+            prologue="",
+            env={"PYTHONPATH": f"{custom}:relative"},
+            command=["sh", "-ec", f'run="{venv}/bin/python -m torch.distributed.run $0"; $run; unset PYTHON_EXEC; $run'],
+        )
+        self.expect_success()
+        lines = [line for line in self.pods[0].log.splitlines() if line.startswith(("state", "loaded"))]
+        self.assertEqual(lines[1::2], ["loaded True False", "loaded False False"])
+        self.assertEqual(lines[0], lines[2])
+        self.assertIn(f"from the image {venv}/bin/python", lines[0])
+
+    def test_missing_termination_log(self):
+        self.start("", pods=1, env={"TRAINJOB_TERMINATION_LOG": "/nonexistent"})
+        self.expect_success()
+        self.assertEqual(self.pods[0].log.count("trainjob-hook: the termination message is off"), 2)
+
+    def test_script_that_reuses_the_file_descriptor(self):
+        script = "import os\nos.closerange(3, 100)\nfile = open('data', 'w')\nraise ValueError()"
+        self.start(script, pods=1, processes=1, prologue="")
+        self.expect_failure()
+        self.assertEqual((self.directory / "data").read_text(), "")
+
+    def test_other_callers_of_python_exec(self):
+        env = {"PYTHON_EXEC": install_hook(self.directory), "PATH": f"{os.path.dirname(sys.executable)}:{os.defpath}"}
+        arguments = ["-c", "import sys; print(sys.argv[1:])", "a b"]
+        for command in (
+            ["sh", "-c", 'sh -c \'"$PYTHON_EXEC" "$@"; :\' - "$@"; :', "-"],
+            ["env", env["PYTHON_EXEC"]],  # torchrun inserts numactl like this.
+            [env["PYTHON_EXEC"]],
+        ):
+            with self.subTest(command[0]):
+                run = subprocess.run([*command, *arguments], env=env, capture_output=True, text=True)
+                self.assertEqual((run.returncode, run.stdout), (0, "['a b']\n"), run.stderr)
