@@ -12,7 +12,27 @@ type Attempt struct {
 	// readyTime is when the training pods first became ready.
 	// +required
 	ReadyTime metav1.Time `json:"readyTime"`
+
+	// progressDeadlineDetects lists what progressDeadlineSeconds can detect in this attempt. Any other kind of hang does
+	// not stop the attempt. It is empty if the TrainJob has no progress deadline.
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=3
+	// +optional
+	ProgressDeadlineDetects []StallSignal `json:"progressDeadlineDetects,omitempty"`
 }
+
+// StallSignal is a sign of a stall that a progress deadline can act on.
+// +kubebuilder:validation:Enum=UnreadyPods;HungCollectives;MissingReports
+type StallSignal string
+
+const (
+	// SignalUnreadyPods means that the training pods are no longer ready. It is always detected.
+	SignalUnreadyPods StallSignal = "UnreadyPods"
+	// SignalHungCollectives means that a PyTorch worker is waiting in a collective. It requires the worker hook.
+	SignalHungCollectives StallSignal = "HungCollectives"
+	// SignalMissingReports means that the training code has stopped reporting progress. It requires a first report.
+	SignalMissingReports StallSignal = "MissingReports"
+)
 
 // RecoveryStatus holds the history that determines how the controller handles the next failure.
 type RecoveryStatus struct {
@@ -82,7 +102,8 @@ const (
 	// CategoryUnschedulable means that the pods could not be scheduled without the excluded nodes. The failure is not
 	// counted, and the next attempt can use all nodes.
 	CategoryUnschedulable FailureCategory = "Unschedulable"
-	// CategoryStall means that training was stalled for progressDeadlineSeconds. The failure is counted.
+	// CategoryStall means that training was stalled for progressDeadlineSeconds, or that it failed while the worker hook
+	// had diagnosed a hang. The failure is counted.
 	CategoryStall FailureCategory = "Stall"
 	// CategoryError covers all other failures, such as a nonzero exit code, an out-of-memory kill or a node-pressure
 	// eviction. The failure is counted.
@@ -97,12 +118,13 @@ type Failure struct {
 
 	// reason is a brief CamelCase reason for the failure. It is a reason reported by the kubelet (such as Error or
 	// OOMKilled) or by a preflight check, a disruption reason (such as Evicted or NodeLost), or PeerFailed if the pod failed
-	// only because it lost its connection to another rank. If the progress deadline was exceeded, it is the stall reason.
+	// only because it lost its connection to another rank. For a stall or a hang, it is the stall reason.
 	// +kubebuilder:validation:MaxLength=128
 	// +required
 	Reason string `json:"reason"`
 
 	// message is a human-readable description of the failure, such as the tail of the container's termination message.
+	// For a result of the worker hook, it is a summary line followed by the traceback.
 	// +kubebuilder:validation:MaxLength=4096
 	// +optional
 	Message string `json:"message,omitempty"`
@@ -116,6 +138,12 @@ type Failure struct {
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	Rank *int32 `json:"rank,omitempty"`
+
+	// processRank is the global rank of the process that failed or hung, as in PyTorch's RANK environment variable. A pod
+	// can run several processes. It is set only by the worker hook.
+	// +kubebuilder:validation:Minimum=0
+	// +optional
+	ProcessRank *int32 `json:"processRank,omitempty"`
 
 	// pod is the name of the pod, which may no longer exist. It is unset if the failure was not caused by a specific pod.
 	// +kubebuilder:validation:MaxLength=253
@@ -175,7 +203,7 @@ type StallReason string
 const (
 	// StallPodsNotReady means that the training pods are no longer ready in the current attempt.
 	StallPodsNotReady StallReason = "PodsNotReady"
-	// StallNoProgress means that the training code has stopped reporting progress.
+	// StallNoProgress means that the training code has stopped reporting progress, or that a collective has hung.
 	StallNoProgress StallReason = "NoProgress"
 )
 

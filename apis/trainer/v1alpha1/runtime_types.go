@@ -186,7 +186,24 @@ type TorchMLPolicySource struct {
 	// rendezvous.
 	// +optional
 	ElasticPolicy *ElasticPolicy `json:"elasticPolicy,omitempty"`
+
+	// workerHook loads a Python module into torchrun's workers that reports the first exception and the location of a
+	// hang in status.lastFailure, and stops hung workers after progressDeadlineSeconds. Defaults to Disabled. A TrainJob
+	// can turn it off by setting the environment variable TRAINJOB_WORKER_HOOK to Disabled.
+	// +optional
+	WorkerHook WorkerHookMode `json:"workerHook,omitempty"`
 }
+
+// WorkerHookMode specifies whether torchrun's workers load the worker hook.
+// +kubebuilder:validation:Enum=Enabled;Disabled
+type WorkerHookMode string
+
+const (
+	// WorkerHookEnabled loads the worker hook.
+	WorkerHookEnabled WorkerHookMode = "Enabled"
+	// WorkerHookDisabled leaves the workers unchanged.
+	WorkerHookDisabled WorkerHookMode = "Disabled"
+)
 
 // ElasticPolicy defines the scaling limits of a running TrainJob.
 // +kubebuilder:validation:XValidation:rule="self.minNodes <= self.maxNodes",message="minNodes must not be greater than maxNodes"

@@ -118,8 +118,9 @@ type TrainJobSpec struct {
 
 	// progressDeadlineSeconds is how long training may be stalled before the controller terminates the current attempt.
 	// With a backoffLimit, this is a counted failure; otherwise the TrainJob fails. Training is stalled if its pods are
-	// no longer ready, or if it has stopped reporting progress. Defaults to the value in the runtime's runPolicy;
-	// if neither is set, a stalled TrainJob is not stopped. The field is immutable.
+	// no longer ready, if it has stopped reporting progress, or if the worker hook finds a PyTorch worker waiting in one
+	// collective. Defaults to the value in the runtime's runPolicy; if neither is set, a stalled TrainJob is not stopped.
+	// The field is immutable.
 	// +kubebuilder:validation:Minimum=30
 	// +optional
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`

@@ -52,6 +52,9 @@ const (
 	// AnnotationProgress marks a JobSet whose pods report progress to the controller. The controller maintains a
 	// CA bundle ConfigMap for these pods.
 	AnnotationProgress = "trainer.kubeflow.org/reports-progress"
+
+	// AnnotationWorkerHook marks a JobSet whose training containers have the worker hook.
+	AnnotationWorkerHook = "trainer.kubeflow.org/worker-hook"
 )
 
 // Names used by preflight checks (KEP-3416).
@@ -64,6 +67,9 @@ const (
 
 // EnvAttempt is the environment variable that holds the value of LabelAttempt in the training containers.
 const EnvAttempt = "TRAINJOB_ATTEMPT"
+
+// EnvWorkerHook is the environment variable with which a TrainJob turns off the worker hook. Its value is a WorkerHookMode.
+const EnvWorkerHook = "TRAINJOB_WORKER_HOOK"
 
 // Names defined by Kueue.
 const (

@@ -33,6 +33,11 @@ func (in *AllDisruptionMode) DeepCopy() *AllDisruptionMode {
 func (in *Attempt) DeepCopyInto(out *Attempt) {
 	*out = *in
 	in.ReadyTime.DeepCopyInto(&out.ReadyTime)
+	if in.ProgressDeadlineDetects != nil {
+		in, out := &in.ProgressDeadlineDetects, &out.ProgressDeadlineDetects
+		*out = make([]StallSignal, len(*in))
+		copy(*out, *in)
+	}
 	return
 }
 
@@ -381,6 +386,11 @@ func (in *Failure) DeepCopyInto(out *Failure) {
 	*out = *in
 	if in.Rank != nil {
 		in, out := &in.Rank, &out.Rank
+		*out = new(int32)
+		**out = **in
+	}
+	if in.ProcessRank != nil {
+		in, out := &in.ProcessRank, &out.ProcessRank
 		*out = new(int32)
 		**out = **in
 	}

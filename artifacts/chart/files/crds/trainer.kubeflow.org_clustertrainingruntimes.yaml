@@ -196,6 +196,15 @@ spec:
                             - jobName
                             x-kubernetes-list-type: map
                         type: object
+                      workerHook:
+                        description: |-
+                          workerHook loads a Python module into torchrun's workers that reports the first exception and the location of a
+                          hang in status.lastFailure, and stops hung workers after progressDeadlineSeconds. Defaults to Disabled. A TrainJob
+                          can turn it off by setting the environment variable TRAINJOB_WORKER_HOOK to Disabled.
+                        enum:
+                        - Enabled
+                        - Disabled
+                        type: string
                     type: object
                   xgboost:
                     description: xgboost configures XGBoost's Rabit tracker.

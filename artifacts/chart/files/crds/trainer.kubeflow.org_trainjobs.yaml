@@ -603,8 +603,9 @@ spec:
                 description: |-
                   progressDeadlineSeconds is how long training may be stalled before the controller terminates the current attempt.
                   With a backoffLimit, this is a counted failure; otherwise the TrainJob fails. Training is stalled if its pods are
-                  no longer ready, or if it has stopped reporting progress. Defaults to the value in the runtime's runPolicy;
-                  if neither is set, a stalled TrainJob is not stopped. The field is immutable.
+                  no longer ready, if it has stopped reporting progress, or if the worker hook finds a PyTorch worker waiting in one
+                  collective. Defaults to the value in the runtime's runPolicy; if neither is set, a stalled TrainJob is not stopped.
+                  The field is immutable.
                 format: int32
                 maximum: 2147483647
                 minimum: 30
@@ -3822,6 +3823,21 @@ spec:
                     maximum: 2147483647
                     minimum: 1
                     type: integer
+                  progressDeadlineDetects:
+                    description: |-
+                      progressDeadlineDetects lists what progressDeadlineSeconds can detect in this attempt. Any other kind of hang does
+                      not stop the attempt. It is empty if the TrainJob has no progress deadline.
+                    items:
+                      description: StallSignal is a sign of a stall that a progress
+                        deadline can act on.
+                      enum:
+                      - UnreadyPods
+                      - HungCollectives
+                      - MissingReports
+                      type: string
+                    maxItems: 3
+                    type: array
+                    x-kubernetes-list-type: atomic
                   readyTime:
                     description: readyTime is when the training pods first became
                       ready.
@@ -4106,8 +4122,9 @@ spec:
                     minimum: -2147483648
                     type: integer
                   message:
-                    description: message is a human-readable description of the failure,
-                      such as the tail of the container's termination message.
+                    description: |-
+                      message is a human-readable description of the failure, such as the tail of the container's termination message.
+                      For a result of the worker hook, it is a summary line followed by the traceback.
                     maxLength: 4096
                     type: string
                   node:
@@ -4120,6 +4137,14 @@ spec:
                       It is unset if the failure was not caused by a specific pod.
                     maxLength: 253
                     type: string
+                  processRank:
+                    description: |-
+                      processRank is the global rank of the process that failed or hung, as in PyTorch's RANK environment variable. A pod
+                      can run several processes. It is set only by the worker hook.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
                   rank:
                     description: rank is the pod's node rank, or its position in the
                       MPI hostfile. It is set only for training nodes.
@@ -4131,7 +4156,7 @@ spec:
                     description: |-
                       reason is a brief CamelCase reason for the failure. It is a reason reported by the kubelet (such as Error or
                       OOMKilled) or by a preflight check, a disruption reason (such as Evicted or NodeLost), or PeerFailed if the pod failed
-                      only because it lost its connection to another rank. If the progress deadline was exceeded, it is the stall reason.
+                      only because it lost its connection to another rank. For a stall or a hang, it is the stall reason.
                     maxLength: 128
                     type: string
                   replicatedJob:

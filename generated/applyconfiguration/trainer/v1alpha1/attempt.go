@@ -5,6 +5,7 @@
 package v1alpha1
 
 import (
+	trainerv1alpha1 "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
@@ -17,6 +18,9 @@ type AttemptApplyConfiguration struct {
 	Number *int32 `json:"number,omitempty"`
 	// readyTime is when the training pods first became ready.
 	ReadyTime *v1.Time `json:"readyTime,omitempty"`
+	// progressDeadlineDetects lists what progressDeadlineSeconds can detect in this attempt. Any other kind of hang does
+	// not stop the attempt. It is empty if the TrainJob has no progress deadline.
+	ProgressDeadlineDetects []trainerv1alpha1.StallSignal `json:"progressDeadlineDetects,omitempty"`
 }
 
 // AttemptApplyConfiguration constructs a declarative configuration of the Attempt type for use with
@@ -38,5 +42,15 @@ func (b *AttemptApplyConfiguration) WithNumber(value int32) *AttemptApplyConfigu
 // If called multiple times, the ReadyTime field is set to the value of the last call.
 func (b *AttemptApplyConfiguration) WithReadyTime(value v1.Time) *AttemptApplyConfiguration {
 	b.ReadyTime = &value
+	return b
+}
+
+// WithProgressDeadlineDetects adds the given value to the ProgressDeadlineDetects field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the ProgressDeadlineDetects field.
+func (b *AttemptApplyConfiguration) WithProgressDeadlineDetects(values ...trainerv1alpha1.StallSignal) *AttemptApplyConfiguration {
+	for i := range values {
+		b.ProgressDeadlineDetects = append(b.ProgressDeadlineDetects, values[i])
+	}
 	return b
 }

@@ -18,14 +18,18 @@ type FailureApplyConfiguration struct {
 	Category *trainerv1alpha1.FailureCategory `json:"category,omitempty"`
 	// reason is a brief CamelCase reason for the failure. It is a reason reported by the kubelet (such as Error or
 	// OOMKilled) or by a preflight check, a disruption reason (such as Evicted or NodeLost), or PeerFailed if the pod failed
-	// only because it lost its connection to another rank. If the progress deadline was exceeded, it is the stall reason.
+	// only because it lost its connection to another rank. For a stall or a hang, it is the stall reason.
 	Reason *string `json:"reason,omitempty"`
 	// message is a human-readable description of the failure, such as the tail of the container's termination message.
+	// For a result of the worker hook, it is a summary line followed by the traceback.
 	Message *string `json:"message,omitempty"`
 	// replicatedJob is the name of the pod's replicated job.
 	ReplicatedJob *string `json:"replicatedJob,omitempty"`
 	// rank is the pod's node rank, or its position in the MPI hostfile. It is set only for training nodes.
 	Rank *int32 `json:"rank,omitempty"`
+	// processRank is the global rank of the process that failed or hung, as in PyTorch's RANK environment variable. A pod
+	// can run several processes. It is set only by the worker hook.
+	ProcessRank *int32 `json:"processRank,omitempty"`
 	// pod is the name of the pod, which may no longer exist. It is unset if the failure was not caused by a specific pod.
 	Pod *string `json:"pod,omitempty"`
 	// node is the name of the Kubernetes node that the pod was scheduled to.
@@ -83,6 +87,14 @@ func (b *FailureApplyConfiguration) WithReplicatedJob(value string) *FailureAppl
 // If called multiple times, the Rank field is set to the value of the last call.
 func (b *FailureApplyConfiguration) WithRank(value int32) *FailureApplyConfiguration {
 	b.Rank = &value
+	return b
+}
+
+// WithProcessRank sets the ProcessRank field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the ProcessRank field is set to the value of the last call.
+func (b *FailureApplyConfiguration) WithProcessRank(value int32) *FailureApplyConfiguration {
+	b.ProcessRank = &value
 	return b
 }
 

@@ -4,6 +4,10 @@
 
 package v1alpha1
 
+import (
+	trainerv1alpha1 "github.com/trainjob/controller/apis/trainer/v1alpha1"
+)
+
 // TorchMLPolicySourceApplyConfiguration represents a declarative configuration of the TorchMLPolicySource type for use
 // with apply.
 //
@@ -15,6 +19,10 @@ type TorchMLPolicySourceApplyConfiguration struct {
 	// elasticPolicy makes a TrainJob's spec.trainer.numNodes mutable. The training nodes use torchrun's c10d
 	// rendezvous.
 	ElasticPolicy *ElasticPolicyApplyConfiguration `json:"elasticPolicy,omitempty"`
+	// workerHook loads a Python module into torchrun's workers that reports the first exception and the location of a
+	// hang in status.lastFailure, and stops hung workers after progressDeadlineSeconds. Defaults to Disabled. A TrainJob
+	// can turn it off by setting the environment variable TRAINJOB_WORKER_HOOK to Disabled.
+	WorkerHook *trainerv1alpha1.WorkerHookMode `json:"workerHook,omitempty"`
 }
 
 // TorchMLPolicySourceApplyConfiguration constructs a declarative configuration of the TorchMLPolicySource type for use with
@@ -36,5 +44,13 @@ func (b *TorchMLPolicySourceApplyConfiguration) WithEnvInjection(value *EnvInjec
 // If called multiple times, the ElasticPolicy field is set to the value of the last call.
 func (b *TorchMLPolicySourceApplyConfiguration) WithElasticPolicy(value *ElasticPolicyApplyConfiguration) *TorchMLPolicySourceApplyConfiguration {
 	b.ElasticPolicy = value
+	return b
+}
+
+// WithWorkerHook sets the WorkerHook field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the WorkerHook field is set to the value of the last call.
+func (b *TorchMLPolicySourceApplyConfiguration) WithWorkerHook(value trainerv1alpha1.WorkerHookMode) *TorchMLPolicySourceApplyConfiguration {
+	b.WorkerHook = &value
 	return b
 }

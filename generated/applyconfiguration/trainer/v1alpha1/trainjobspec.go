@@ -37,8 +37,9 @@ type TrainJobSpecApplyConfiguration struct {
 	ActiveDeadlineSeconds *int64 `json:"activeDeadlineSeconds,omitempty"`
 	// progressDeadlineSeconds is how long training may be stalled before the controller terminates the current attempt.
 	// With a backoffLimit, this is a counted failure; otherwise the TrainJob fails. Training is stalled if its pods are
-	// no longer ready, or if it has stopped reporting progress. Defaults to the value in the runtime's runPolicy;
-	// if neither is set, a stalled TrainJob is not stopped. The field is immutable.
+	// no longer ready, if it has stopped reporting progress, or if the worker hook finds a PyTorch worker waiting in one
+	// collective. Defaults to the value in the runtime's runPolicy; if neither is set, a stalled TrainJob is not stopped.
+	// The field is immutable.
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
 	// backoffLimit is the number of counted failures after which the controller restarts all pods. The next counted failure
 	// fails the TrainJob. Disruptions, such as evictions and lost nodes, cause a restart but are not counted. Defaults to
