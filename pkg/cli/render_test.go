@@ -134,7 +134,8 @@ func TestRenderTimeLimits(t *testing.T) {
 		"set by the runtime":             {jobYAML, limited, runtimeDeadline + runtimeTTL},
 		"TrainJob overrides the runtime": {own, limited, runtimeDeadline + jobTTL},
 		"progress deadline": {
-			strings.ReplaceAll(jobYAML, "spec: {", "spec: {progressDeadlineSeconds: 900, "), limited,
+			strings.ReplaceAll(jobYAML, "spec: {", "spec: {progressDeadlineSeconds: 900, "),
+			strings.ReplaceAll(limited, "jax: {}", "torch: {workerHook: Enabled}"),
 			runtimeDeadline + "# TrainJob research/bert: progressDeadlineSeconds 900, from the TrainJob\n" + runtimeTTL,
 		},
 		"set by the TrainJob": {own, runtimeYAML, jobTTL},

@@ -23,6 +23,7 @@ func TestStalledJobStatus(t *testing.T) {
 	job.Status.Message = "Cause: " + output
 	job.Status.Nodes, job.Status.GPUsPerNode = new(int32(2)), 6
 	job.Status.Lifecycle = &trainer.LifecycleLimits{ProgressDeadlineSeconds: new(int32(1200))}
+	job.Status.Attempt = &trainer.Attempt{ProgressDeadlineDetects: []trainer.StallSignal{trainer.SignalUnreadyPods}}
 	job.Status.Stall = &trainer.Stall{Reason: trainer.StallPodsNotReady, Message: output, Since: metav1.NewTime(builders.Time(-600))}
 	job.Status.TimeSpent = &trainer.TimeSpent{PendingSeconds: 45, RunningSeconds: 7200, GPUSeconds: 86400, LastUpdateTime: job.Status.Stall.Since}
 	job.Status.LastFailure = &trainer.Failure{
@@ -42,7 +43,7 @@ func TestStalledJobStatus(t *testing.T) {
 				`Failure:   Attempt 1 (Error): rank 1 (pod "p" on node "n") failed with reason Error and exit code 1 in container "node", 30s ago` + "\n",
 				"|   frame\n           | ValueError: HF_TOKEN=(masked)\n",
 				"Time:      45s pending, 120m running, 10m stalled, 26.00 GPU-hours\n",
-				"Deadline:  20m without progress\n",
+				"Deadline:  20m stalled (detects only unready pods)\n",
 			},
 			absent: []string{"first line"},
 		},

@@ -13,6 +13,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/util/untrusted"
+	"github.com/trainjob/controller/pkg/workerhook"
 )
 
 // Phase is a stage in the lifecycle of a TrainJob or pod.
@@ -270,6 +271,9 @@ func firstContainerFailure(pods []*corev1.Pod, ranks Ranks) (first *trainer.Fail
 				first = &trainer.Failure{
 					Reason: cmp.Or(t.Reason, "Error"), Message: untrusted.Sanitize(t.Message), ExitCode: &t.ExitCode, Time: t.FinishedAt,
 					Pod: pod.Name, Node: pod.Spec.NodeName, Container: s.Name, Attempt: trainjob.AttemptFromLabels(pod.Labels),
+				}
+				if result := workerhook.ParseResult(t.Message); result != nil {
+					first.Message = untrusted.Sanitize(result.Message)
 				}
 				if rank, ok := ranks.Get(pod); ok {
 					first.Rank = new(int32(rank))

@@ -49,6 +49,8 @@ type Status struct {
 	TimeSpent   *TimeSpent             `json:"timeSpent,omitempty"`
 	// ProgressDeadlineSeconds is the effective progress deadline, which may be inherited from the runtime.
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
+	// ProgressDeadlineDetects is known only while the training pods run.
+	ProgressDeadlineDetects []trainer.StallSignal `json:"progressDeadlineDetects,omitempty"`
 	// Deadline is measured from the TrainJob's creation or from when it was last resumed, as status.lifecycle specifies.
 	Deadline  *Limit                   `json:"deadline,omitempty"`
 	TTL       *Limit                   `json:"ttl,omitempty"`
@@ -177,6 +179,9 @@ func NewStatus(o *Objects, now time.Time) *Status {
 	}
 	s.TimeSpent = GetTimeSpent(job, now)
 	s.ProgressDeadlineSeconds = trainjob.Limits(job).ProgressDeadlineSeconds
+	if attempt := job.Status.Attempt; attempt != nil {
+		s.ProgressDeadlineDetects = attempt.ProgressDeadlineDetects
+	}
 	s.Deadline, s.TTL = getLimits(job, now)
 	ranks := GetRanks(o)
 	for _, pod := range LatestPods(o.Pods) {

@@ -79,16 +79,35 @@ func IsSameAttempt(status *trainer.TrainJobStatus, js *jobset.JobSet, pods PodSu
 // when it completes, so that time spent in initializers or later Jobs does not count as a stall.
 func nextAttempt(observed Observed, next *trainer.TrainJobStatus, now metav1.Time) *trainer.Attempt {
 	rjob, s := trainerJob(observed.JobSet, next)
+	attempt := next.Attempt.DeepCopy()
 	switch {
 	case !isActiveState(next.State) || s.Succeeded >= rjob.Replicas:
 		return nil
-	case next.Attempt == nil && next.State == trainer.TrainJobRunning && observed.Pods.Ready[rjob.Name] > 0:
+	case attempt == nil && next.State == trainer.TrainJobRunning && observed.Pods.Ready[rjob.Name] > 0:
 		// The control plane's clock may be ahead of the local clock.
 		readyTime := metav1.NewTime(LatestTime(now.Time, observed.Pods.Start))
-		return &trainer.Attempt{Number: JobSetAttempt(observed.JobSet), ReadyTime: readyTime}
+		attempt = &trainer.Attempt{Number: JobSetAttempt(observed.JobSet), ReadyTime: readyTime}
 	}
-	return next.Attempt
+	if attempt != nil && next.Lifecycle != nil && next.Lifecycle.ProgressDeadlineSeconds != nil {
+		attempt.ProgressDeadlineDetects = stallSignals(observed.JobSet, next)
+	}
+	return attempt
 }
+
+// stallSignals returns what a progress deadline can currently detect in a JobSet.
+func stallSignals(js *jobset.JobSet, status *trainer.TrainJobStatus) []trainer.StallSignal {
+	signals := []trainer.StallSignal{trainer.SignalUnreadyPods}
+	if HasWorkerHook(js) {
+		signals = append(signals, trainer.SignalHungCollectives)
+	}
+	if status.LastProgressTime != nil {
+		signals = append(signals, trainer.SignalMissingReports)
+	}
+	return signals
+}
+
+// HasWorkerHook reports whether the training containers of a JobSet have the worker hook.
+func HasWorkerHook(js *jobset.JobSet) bool { return js.Annotations[trainer.AnnotationWorkerHook] != "" }
 
 // isActiveState reports whether a TrainJob in the given state runs its pods or is trying to.
 func isActiveState(state trainer.TrainJobState) bool {

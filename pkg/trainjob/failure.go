@@ -10,6 +10,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/workerhook"
 )
 
 // PodCacheIsStale reports whether the JobSet status contains a change that is not yet reflected in the pod cache.
@@ -70,16 +71,30 @@ func IsPreflightResult(f *trainer.Failure) bool {
 	return f.Category == trainer.CategoryPreflight || f.Category == trainer.CategoryNodeFault
 }
 
-// DescribePod returns a description of the failed pod, such as `rank 1 (pod "a" on node "n")`.
+// DescribePod returns a description of the failed pod, such as `rank 1 (pod "a" on node "n")`. If the process is known, it
+// is `process rank 5 (pod "a" with rank 1 on node "n")`.
 func DescribePod(f *trainer.Failure) string {
-	pod := fmt.Sprintf("pod %q", f.Pod)
-	if f.Node != "" {
-		pod += fmt.Sprintf(" on node %q", f.Node)
+	switch {
+	case f.ProcessRank != nil:
+		return fmt.Sprintf("process rank %d (%s)", *f.ProcessRank, describeProcessPod(f))
+	case f.Rank != nil:
+		return fmt.Sprintf("rank %d (pod %q%s)", *f.Rank, f.Pod, onNode(f))
 	}
-	if f.Rank != nil {
-		return fmt.Sprintf("rank %d (%s)", *f.Rank, pod)
+	return fmt.Sprintf("pod %q%s", f.Pod, onNode(f))
+}
+
+func describeProcessPod(f *trainer.Failure) string {
+	if f.Rank == nil {
+		return fmt.Sprintf("pod %q%s", f.Pod, onNode(f))
 	}
-	return pod
+	return fmt.Sprintf("pod %q with rank %d%s", f.Pod, *f.Rank, onNode(f))
+}
+
+func onNode(f *trainer.Failure) string {
+	if f.Node == "" {
+		return ""
+	}
+	return fmt.Sprintf(" on node %q", f.Node)
 }
 
 // fatalErrorRegexp matches a Python exception with a message, the signal that killed one of torchrun's workers, or Python's
@@ -87,47 +102,66 @@ func DescribePod(f *trainer.Failure) string {
 var fatalErrorRegexp = regexp.MustCompile(
 	`(?m)^(?:\[rank\d+\]:)? *([\w.]*(?:Error|Exception): \S.*)|traceback : (Signal \d+ .*)|: (can't open file .*)`)
 
-// torchrunReportRegexp matches the script and the exit code of the first failed worker in torchrun's error report.
-var torchrunReportRegexp = regexp.MustCompile(`(?m)^(\S+) FAILED$(?s:.*)^Root Cause (?s:.*)^ +exitcode +: (\d+)`)
+// torchrunExitCodeRegexp matches a worker that exited by itself in torchrun's error report.
+var torchrunExitCodeRegexp = regexp.MustCompile(`(?m)^ +exitcode +: (\d+)`)
 
-// LastError returns the last Python exception or fatal signal in a termination message, or "".
-// Launchers such as torchrun and mpirun print their own report after the error.
-func LastError(message string) (line string) {
-	rootCause := strings.LastIndex(message, "Root Cause (first observed failure)")
-	for _, match := range fatalErrorRegexp.FindAllStringSubmatch(message, -1) {
-		// torchrun stops the other workers with a signal, and lists them before the root cause.
-		if signal := match[2]; signal != "" && strings.LastIndex(message, signal) < rootCause {
-			continue
+// LastError returns the last Python exception or fatal signal in a log, or "". Launchers such as torchrun and mpirun print
+// their own report after the error.
+func LastError(log string) (line string) {
+	for _, match := range fatalErrorRegexp.FindAllStringSubmatch(log, -1) {
+		// torchrun stops the other workers with SIGTERM, and can list one of them as the root cause.
+		if !strings.Contains(match[2], "SIGTERM") {
+			line = match[1] + match[2] + match[3]
 		}
-		line = match[1] + match[2] + match[3]
 	}
 	return line
 }
 
-// ErrorLine returns the last error in a termination message. If there is none, it returns a summary of torchrun's error
-// report, or the last line that contains text.
+// ErrorLine summarizes a termination message. It returns the worker hook's summary, the last error, a summary of torchrun's
+// error report, or the last line that contains text.
 func ErrorLine(message string) string {
+	if result := workerhook.ParseResult(message); result != nil {
+		return FirstLine(result.Message)
+	}
 	line := LastError(message)
-	if report := torchrunReportRegexp.FindStringSubmatch(message); line == "" && report != nil {
-		line = fmt.Sprintf("%s exited with code %s; see the pod's log for the error", report[1], report[2])
+	if line == "" && strings.Contains(message, "Root Cause (first observed failure)") {
+		line = "a worker process exited; see the pod's log for the error"
+		if code := torchrunExitCodeRegexp.FindStringSubmatch(message); code != nil {
+			line = fmt.Sprintf("a worker process exited with code %s; see the pod's log for the error", code[1])
+		}
 	}
 	message = cmp.Or(line, strings.TrimRight(message, "=-. \t\r\n")) // torchrun's report ends with a horizontal rule.
 	return FirstLine(strings.TrimSuffix(message[strings.LastIndexByte(message, '\n')+1:], "."))
 }
 
+// FailureLine returns the most relevant line of a failure's message.
+func FailureLine(f *trainer.Failure) string {
+	switch {
+	case f.Reason == trainer.FailureOOMKilled: // The last line has the memory limit.
+		return FirstLine(f.Message[strings.LastIndexByte(f.Message, '\n')+1:])
+	case f.ProcessRank != nil, f.Category == trainer.CategoryStall:
+		return strings.TrimSuffix(FirstLine(f.Message), ".")
+	}
+	return ErrorLine(f.Message)
+}
+
 // DescribeFailure summarizes a failure in a single line that starts with a lowercase letter and has no trailing period.
 func DescribeFailure(f *trainer.Failure) string {
-	if f.Pod == "" {
-		return fmt.Sprintf("%s (%s)", f.Message, f.Reason)
+	line := FailureLine(f)
+	switch {
+	case f.Pod == "":
+		return fmt.Sprintf("%s (%s)", FirstLine(f.Message), f.Reason)
+	case f.Category == trainer.CategoryStall && f.ProcessRank != nil && line != "": // The line names the process.
+		return fmt.Sprintf("%s (%s in %s)", line, f.Reason, describeProcessPod(f))
 	}
-	text, message := fmt.Sprintf("%s failed with reason %s", DescribePod(f), f.Reason), f.Message
+	text := fmt.Sprintf("%s failed with reason %s", DescribePod(f), f.Reason)
+	if f.Reason == trainer.FailurePeerFailed {
+		text = "an unidentified rank exited or stopped responding, so " + text
+	}
 	if f.ExitCode != nil {
 		text += fmt.Sprintf(" and exit code %d in container %q", *f.ExitCode, f.Container)
 	}
-	if f.Reason == trainer.FailureOOMKilled { // Only the last line, with the memory limit, is relevant.
-		message = message[strings.LastIndexByte(message, '\n')+1:]
-	}
-	if line := ErrorLine(message); line != "" {
+	if line != "" {
 		text += ": " + line
 	}
 	return text

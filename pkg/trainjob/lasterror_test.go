@@ -1,6 +1,9 @@
 package trainjob
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestLastError(t *testing.T) {
 	// An abridged error report from torchrun 2.13, up to the traceback of the worker that failed first.
@@ -43,7 +46,8 @@ Root Cause (first observed failure):
 	}
 }
 
-func TestErrorLineForMissingScript(t *testing.T) {
+func TestErrorLine(t *testing.T) {
+	const rootCause = "Root Cause (first observed failure):"
 	const missing = "can't open file '/tmp/trian.py': [Errno 2] No such file or directory"
 	// An abridged error report from torchrun 2.13 with two workers.
 	const report = `/tmp/trian.py FAILED
@@ -62,7 +66,11 @@ Root Cause (first observed failure):
 ============================================================`
 	for message, want := range map[string]string{
 		"/usr/local/bin/python: " + missing + "\n" + report: missing,
-		report: "/tmp/trian.py exited with code 2; see the pod's log for the error",
+		report: "a worker process exited with code 2; see the pod's log for the error",
+		// torchrun compares whole seconds, so it can choose a worker that it has stopped itself.
+		strings.NewReplacer("Failures:", rootCause, rootCause, "Failures:").Replace(report): "a worker process exited with code 2; " +
+			"see the pod's log for the error",
+		`trainjob-hook/v1 {"kind": "Exception"}` + "\nAssertionError\nKeyError: handled": "AssertionError",
 	} {
 		if got := ErrorLine(message); got != want {
 			t.Errorf("ErrorLine() = %q, want %q", got, want)

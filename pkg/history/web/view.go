@@ -41,12 +41,12 @@ var templateFuncs = template.FuncMap{
 		}
 		return "Not deleted"
 	},
-	"timestamp":  formatTimestamp,
-	"duration":   inspect.FormatDuration,
-	"seconds":    formatSeconds,
-	"jobURL":     func(s history.Summary) string { return "/jobs/" + url.PathEscape(string(s.UID)) },
-	"errorLine":  trainjob.LastError,
-	"wordBreaks": insertWordBreaks,
+	"timestamp":   formatTimestamp,
+	"duration":    inspect.FormatDuration,
+	"seconds":     formatSeconds,
+	"jobURL":      func(s history.Summary) string { return "/jobs/" + url.PathEscape(string(s.UID)) },
+	"failureLine": trainjob.FailureLine,
+	"wordBreaks":  insertWordBreaks,
 }
 
 func formatSeconds(n int64) string { return inspect.FormatDuration(time.Duration(n) * time.Second) }

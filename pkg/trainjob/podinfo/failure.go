@@ -15,6 +15,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/preflight/report"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/workerhook"
 )
 
 // maxFailureMessage is the maximum number of bytes that the kubelet reads from a container's log.
@@ -23,10 +24,11 @@ const maxFailureMessage = 2048
 // MessageNodeLost is the message of a failure with reason NodeLost.
 const MessageNodeLost = "the node stopped responding"
 
-// peerDisconnectRegexp matches the errors that Gloo, NCCL and the torchrun store report when another rank has exited.
-// Ranks often exit within the same second, so exit times alone do not identify the rank that failed first.
-var peerDisconnectRegexp = regexp.MustCompile(`Connection closed by peer|gloo.*Connection reset by peer|ncclRemoteError|remote process exited|` +
-	`DistNetworkError|RendezvousConnectionError|RendezvousClosedError`)
+// peerErrorRegexp matches the errors that Gloo, NCCL and torchrun log when another rank has exited or does not respond. It
+// applies to containers without a result from the worker hook. Ranks often exit within the same second, so exit times alone
+// do not identify the rank that failed first.
+var peerErrorRegexp = regexp.MustCompile(`Connection closed by peer|gloo.*(Connection reset by peer|Timed out waiting)|` +
+	`ncclRemoteError|remote process exited|collective operation timeout|DistNetworkError|Rendezvous(Connection|Closed)Error`)
 
 // stop describes how something other than a pod's own containers ended the pod.
 type stop struct {
@@ -40,6 +42,9 @@ type stop struct {
 func getPodFailure(pod *corev1.Pod, preflight *Report) *trainer.Failure {
 	container, exit := findExit(pod)
 	stopped := cmp.Or(stoppedByKubelet(pod, exit), stoppedByDeletion(pod), markedAsFailed(pod, exit))
+	if stopped == nil || stopped.failure.Reason == trainer.FailureDeleted {
+		exit = backdateToHookResult(exit)
+	}
 
 	var failure *trainer.Failure
 	switch {
@@ -61,6 +66,24 @@ func getPodFailure(pod *corev1.Pod, preflight *Report) *trainer.Failure {
 		failure.Time = pod.CreationTimestamp // The time is unknown, or the node's clock is behind.
 	}
 	return failure
+}
+
+// backdateToHookResult returns an exit whose finish time is when the worker hook saw the process fail. torchrun can take so
+// long to stop that the Job deletes the pod first, because another pod has failed as a consequence. exit may be nil.
+func backdateToHookResult(exit *corev1.ContainerStateTerminated) *corev1.ContainerStateTerminated {
+	if exit == nil || exit.ExitCode == 0 {
+		return exit
+	}
+	result := workerhook.ParseResult(exit.Message)
+	if result == nil || result.Kind == workerhook.KindPeerError {
+		return exit
+	}
+	if result.Time < exit.StartedAt.Unix() || result.Time <= 0 || result.Time >= exit.FinishedAt.Unix() {
+		return exit
+	}
+	exit = exit.DeepCopy()
+	exit.FinishedAt = metav1.Unix(result.Time, 0)
+	return exit
 }
 
 // exitedBeforeStop reports whether a container's exit, rather than the stop, determined the result of the pod.
@@ -174,7 +197,10 @@ func markedAsFailed(pod *corev1.Pod, exit *corev1.ContainerStateTerminated) *sto
 
 // newContainerFailure describes a container that exited with a non-zero code. preflight may be nil.
 func newContainerFailure(pod *corev1.Pod, container string, exit *corev1.ContainerStateTerminated, preflight *Report) *trainer.Failure {
-	message := strings.TrimSpace(exit.Message)
+	message, result := strings.TrimSpace(exit.Message), workerhook.ParseResult(exit.Message)
+	if result != nil {
+		message = trainjob.Truncate(result.Message, maxFailureMessage)
+	}
 	failure := &trainer.Failure{
 		Category:  trainer.CategoryError,
 		Reason:    failureReason(exit.Reason),
@@ -194,10 +220,38 @@ func newContainerFailure(pod *corev1.Pod, container string, exit *corev1.Contain
 		failure.Message = "the container disappeared, probably because the node restarted"
 	case exit.Reason == trainer.FailureOOMKilled:
 		failure.Message = strings.TrimSpace(failure.Message + "\n" + describeMemoryLimit(pod, container))
-	case peerDisconnectRegexp.MatchString(cmp.Or(trainjob.LastError(failure.Message), failure.Message)):
+	case result != nil:
+		applyHookResult(failure, result)
+	case isPeerError(failure.Message):
 		failure.Reason = trainer.FailurePeerFailed
 	}
 	return failure
+}
+
+// applyHookResult refines a container's failure. A hang is not the failure of the container that reported it, so the
+// failure then has the rank of the suspect's pod, if that is known.
+func applyHookResult(failure *trainer.Failure, result *workerhook.Result) {
+	failure.ProcessRank = result.ProcessRank
+	switch result.Kind {
+	case workerhook.KindPeerError:
+		failure.Reason = trainer.FailurePeerFailed
+	case workerhook.KindHang:
+		failure.Category = trainer.CategoryStall
+		failure.Reason = string(trainer.StallNoProgress)
+		failure.Rank = result.PodRank
+		failure.Container = ""
+		failure.ExitCode = nil
+	case workerhook.KindException:
+	}
+}
+
+// isPeerError reports whether the end of a log shows only the consequence of another rank's failure.
+func isPeerError(log string) bool {
+	line := trainjob.LastError(log)
+	if line == "" || strings.Contains(line, "SIGABRT") { // NCCL's watchdog logs its error and aborts.
+		line = log
+	}
+	return peerErrorRegexp.MatchString(line)
 }
 
 // category returns the failure category for a preflight container that exited with a non-zero code.

@@ -39,7 +39,18 @@ func TestGetPodFailure(t *testing.T) {
 		f.Container, f.ExitCode = container, &code
 		return f
 	}
+	hookResult := func(header string, second int) string {
+		return fmt.Sprintf(`message: "trainjob-hook/v1 {%s, \"time\": %d}\ntext"`, strings.ReplaceAll(header, `"`, `\"`), builders.Time(second).Unix())
+	}
+	inProcess := func(rank int32, f *trainer.Failure) *trainer.Failure {
+		f.ProcessRank = &rank
+		return f
+	}
+	hang := inProcess(3, categorized(trainer.CategoryStall)("NoProgress", "text", 4))
+	hang.Rank = new(int32(1))
 	const (
+		exception       = `"kind": "Exception", "processRank": 5`
+		timedOut        = "RuntimeError: [gloo/transport/tcp/unbound_buffer.cc:78] Timed out waiting 60000ms for recv operation to complete"
 		shutdownMessage = "Pod was terminated in response to imminent node shutdown."
 		never           = `restartPolicy: Never`
 		nodeLost        = `{type: Ready, status: "False"}, {type: ContainersReady, status: "True"}`
@@ -85,7 +96,37 @@ func TestGetPodFailure(t *testing.T) {
 			status: exited(137, 5, `reason: OOMKilled`),
 			want:   exit("node", 137, failure("OOMKilled", "the node or the pod ran out of memory", 5)),
 		},
-		"peer disconnected": {status: exited(1, 5, `message: "`+gloo+`"`), want: exit("node", 1, failure("PeerFailed", gloo, 5))},
+		"peer disconnected":    {status: exited(1, 5, `message: "`+gloo+`"`), want: exit("node", 1, failure("PeerFailed", gloo, 5))},
+		"collective timed out": {status: exited(1, 5, `message: "`+timedOut+`"`), want: exit("node", 1, failure("PeerFailed", timedOut, 5))},
+		"exception from the worker hook": {
+			status: exited(1, 5, hookResult(exception, 4)),
+			want:   inProcess(5, exit("node", 1, failure("Error", "text", 4))),
+		},
+		"peer error from the worker hook": {
+			status: exited(1, 5, hookResult(`"kind": "PeerError", "processRank": 5`, 4)),
+			want:   inProcess(5, exit("node", 1, failure("PeerFailed", "text", 5))),
+		},
+		"hang from the worker hook":                               {status: exited(1, 5, hookResult(`"kind": "Hang", "processRank": 3, "podRank": 1`, 4)), want: hang},
+		"result of the worker hook in a container that succeeded": {status: exited(0, 5, hookResult(exception, 4))},
+		"result of the worker hook with a time after the exit": {
+			status: exited(1, 5, hookResult(exception, 9999)),
+			want:   inProcess(5, exit("node", 1, failure("Error", "text", 5))),
+		},
+		"exception before a deletion, and exit after it": {
+			metadata: deletedAt10,
+			status:   exited(1, 20, hookResult(exception, 4)),
+			want:     inProcess(5, exit("node", 1, failure("Error", "text", 4))),
+		},
+		"exception after a deletion": {
+			metadata: deletedAt10,
+			status:   exited(1, 20, hookResult(exception, 11)),
+			want:     exit("node", 1, disruption("Deleted", "", 10)),
+		},
+		"diagnosis that was not final when the pod was deleted": {
+			metadata: deletedAt10,
+			status:   exited(1, 20, `message: "trainjob-hook/v1 {\"kind\": \"Hang\"}"`),
+			want:     exit("node", 1, disruption("Deleted", "", 10)),
+		},
 		"rendezvous closed by a failed peer": {
 			status: exited(1, 5, "message: "+closed),
 			want:   exit("node", 1, failure("PeerFailed", closed, 5)),

@@ -84,7 +84,8 @@ type Pod struct {
 	Preflight *Report
 	// Lingering is set if the pod is still running after its main container has exited for good.
 	Lingering *Lingering
-	// Failure is set if the pod has failed or is terminating. The fields that identify the pod are left empty.
+	// Failure is set if the pod has failed or is terminating. The fields that identify the pod are left empty. If
+	// the pod reports a hang, the category is Stall and the rank is that of the pod with the hung process, or nil.
 	Failure *trainer.Failure
 }
 

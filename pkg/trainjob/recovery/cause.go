@@ -37,7 +37,7 @@ func (a *attempt) collectFailures() {
 	expected := a.expectedDeletions()
 	for _, pod := range slices.Concat(a.Children.Pods, a.Children.FailedPods) {
 		if pod.Failure != nil && pod.JobSetUID == a.JobSet.UID && !expected(pod) {
-			failures = append(failures, pod.Identify(*pod.Failure))
+			failures = append(failures, a.attribute(pod))
 			failures = append(failures, a.faultsReportedBy(pod)...)
 		}
 	}
@@ -68,6 +68,28 @@ func (a *attempt) faultsReportedBy(witness *podinfo.Pod) []*trainer.Failure {
 		}
 	}
 	return faults
+}
+
+// attribute returns a pod's failure with the fields that identify the pod at fault. All pods report the same hang, and the
+// pod with the hung process may be unable to.
+func (a *attempt) attribute(reporter *podinfo.Pod) *trainer.Failure {
+	f := *reporter.Failure
+	if f.Category != trainer.CategoryStall {
+		return reporter.Identify(f)
+	}
+	var suspect *podinfo.Pod
+	for _, pod := range slices.Concat(a.Children.Pods, a.Children.FailedPods) {
+		hasRank := f.Rank != nil && pod.Rank == *f.Rank && pod.Attempt == reporter.Attempt && !pod.CreationTimestamp.After(f.Time.Time)
+		if hasRank && (suspect == nil || suspect.CreationTimestamp.Before(&pod.CreationTimestamp)) {
+			suspect = pod
+		}
+	}
+	if suspect != nil {
+		return suspect.Identify(f)
+	}
+	f.ReplicatedJob = reporter.ReplicatedJob
+	f.Attempt = reporter.Attempt
+	return &f
 }
 
 func (a *attempt) stillAffectsTrainJob(f *trainer.Failure) bool {

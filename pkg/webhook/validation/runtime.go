@@ -42,7 +42,7 @@ func ValidateRuntime(metadata *metav1.ObjectMeta, spec *trainer.TrainingRuntimeS
 	review.warnAboutElasticHostNetwork(spec)
 	if policy := spec.RunPolicy; policy != nil {
 		review.warnAboutTTL(specPath.Child("runPolicy"), policy.TTLSecondsAfterFinished)
-		review.warnAboutProgressDeadline(specPath.Child("runPolicy"), policy.ProgressDeadlineSeconds)
+		review.warnAboutProgressDeadline(specPath.Child("runPolicy"), policy.ProgressDeadlineSeconds, objects)
 		review.warnAboutDeadline(specPath.Child("runPolicy"), policy.ActiveDeadlineSeconds, &spec.Template.Spec)
 		review.warnAboutJobRetries(specPath.Child("runPolicy"), policy.BackoffLimit, spec)
 	}

@@ -87,7 +87,6 @@ func ValidateUnsupported(old, job *trainer.TrainJob, externalKinds sets.Set[sche
 func reviewSpec(job *trainer.TrainJob) Review {
 	review := Review{Errors: append(validateInitializers(job), validatePatches(job)...)}
 	review.warnAboutTTL(specPath, job.Spec.TTLSecondsAfterFinished)
-	review.warnAboutProgressDeadline(specPath, job.Spec.ProgressDeadlineSeconds)
 	review.warnAboutConflicts(job.Spec.RuntimePatches)
 	return review
 }

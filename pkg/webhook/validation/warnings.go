@@ -35,11 +35,21 @@ func (r *Review) warnAboutTTL(parent *field.Path, ttl *int32) {
 // minRecommendedProgressDeadline is the shortest progress deadline, in seconds, that does not trigger a warning.
 const minRecommendedProgressDeadline = 300
 
-func (r *Review) warnAboutProgressDeadline(parent *field.Path, seconds *int32) {
-	if seconds != nil && *seconds < minRecommendedProgressDeadline {
-		r.warn(parent.Child("progressDeadlineSeconds"),
-			"training is stopped if it reports no progress for %d seconds, even while it loads data, evaluates or saves a checkpoint; "+
-				"set it to at least %d to allow time for these steps", *seconds, minRecommendedProgressDeadline)
+// warnAboutProgressDeadline states what a progress deadline detects, if it is short or cannot detect every hang. objects may be nil.
+func (r *Review) warnAboutProgressDeadline(parent *field.Path, seconds *int32, objects *render.Objects) {
+	if seconds == nil || objects == nil {
+		return
+	}
+	path, trigger := parent.Child("progressDeadlineSeconds"), "it stops reporting progress"
+	if trainjob.HasWorkerHook(objects.JobSet) {
+		trigger = "a torchrun worker waits in one collective, or it stops reporting progress,"
+	} else {
+		r.warn(path, "detects only pods that are not ready and training code that stops reporting progress, not a hang in code that has "+
+			"never reported; report progress or, for PyTorch, use a runtime with mlPolicy.torch.workerHook")
+	}
+	if *seconds < minRecommendedProgressDeadline {
+		r.warn(path, "training is stopped if %s for %d seconds, even while it loads data, evaluates or saves a checkpoint; "+
+			"set it to at least %d to allow time for these steps", trigger, *seconds, minRecommendedProgressDeadline)
 	}
 }
 
@@ -66,6 +76,7 @@ func (r *Review) warnAboutRenderedObjects(job *trainer.TrainJob, runtime *runtim
 	r.warnAboutIgnoredFields(job, &runtime.Spec, objects)
 	r.warnAboutElasticHostNetwork(&runtime.Spec)
 	r.warnAboutJobRetries(specPath, job.Spec.BackoffLimit, &runtime.Spec)
+	r.warnAboutProgressDeadline(specPath, job.Spec.ProgressDeadlineSeconds, objects)
 	if runtime.Metadata.Labels[trainer.LabelSupport] == trainer.SupportDeprecated {
 		r.warn(runtimeNamePath, "%s is deprecated and will be removed (label %s); use another runtime for new TrainJobs",
 			describeRuntime(job), trainer.LabelSupport)
