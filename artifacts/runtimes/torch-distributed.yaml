@@ -9,7 +9,8 @@ metadata:
 spec:
   mlPolicy:
     numNodes: 1
-    torch: {}
+    torch:
+      workerHook: Enabled
   # All pods restart together after a failure. Evictions and lost nodes are not counted.
   runPolicy:
     backoffLimit: 3

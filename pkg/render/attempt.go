@@ -33,15 +33,10 @@ func ValidateBackoffLimit(path *field.Path, limit int32, template *jobset.JobSet
 	return errs
 }
 
-// backoffLimit returns the TrainJob's effective backoff limit, or nil. policy may be nil.
-func backoffLimit(job *trainer.TrainJob, policy *trainer.RunPolicy) *int32 {
-	return trainjob.Limits(trainjob.WithRunPolicy(job, policy)).BackoffLimit
-}
-
 // applyAttempt prepares the JobSet to run one attempt, if the TrainJob has a backoff limit. It reads the number of the attempt
 // and the excluded nodes from the status.
 func applyAttempt(js *jobset.JobSet, job *trainer.TrainJob, policy *trainer.RunPolicy) field.ErrorList {
-	limit := backoffLimit(job, policy)
+	limit := trainjob.Limits(trainjob.WithRunPolicy(job, policy)).BackoffLimit
 	if limit == nil {
 		return nil
 	}

@@ -42,6 +42,9 @@ func applyFramework(objects *Objects, job *trainer.TrainJob, added framework.Out
 		removeJob(spec, name)
 		objects.JobSet.Annotations[trainer.AnnotationOmittedJobs] = strings.Join(added.Removed, ",")
 	}
+	if added.WorkerHook {
+		objects.JobSet.Annotations[trainer.AnnotationWorkerHook] = "true"
+	}
 	if added.DNSHostnames {
 		// The JobSet webhook applies the same default, but the webhook may not be installed.
 		spec.Network = cmp.Or(spec.Network, &jobset.Network{})

@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"sigs.k8s.io/yaml"
 
+	"github.com/trainjob/controller/pkg/render/framework"
 	"github.com/trainjob/controller/test/golden"
 )
 
@@ -34,6 +35,11 @@ func TestGoldenFiles(t *testing.T) {
 // checkGolden compares objects with the named golden file.
 func checkGolden(t *testing.T, name string, objects *Objects) {
 	t.Helper()
+	for _, cm := range objects.ConfigMaps {
+		if cm.Name == framework.WorkerHookConfigMapName(objects.JobSet.Name) {
+			cm.Data = nil
+		}
+	}
 	got, err := yaml.Marshal(objects)
 	if err != nil {
 		t.Fatal(err)

@@ -67,7 +67,7 @@ func TestPreflightInherit(t *testing.T) {
 	delete(wantEnv, "PREFLIGHT_SKIP")
 	delete(wantEnv, trainer.EnvAttempt)
 	wantEnv = mergeMaps(wantEnv, map[string]string{
-		"NVIDIA_DISABLE_REQUIRE": "1", "PREFLIGHT_GPU_COUNT": "8", "PREFLIGHT_MOUNTS": "/out,/in,/token,/dev/shm",
+		"NVIDIA_DISABLE_REQUIRE": "1", "PREFLIGHT_GPU_COUNT": "8", "PREFLIGHT_MOUNTS": "/out,/in,/token,/dev/shm,/var/run/trainjob-hook",
 		"PREFLIGHT_NODE": "", "PREFLIGHT_TRAINJOB_UID": "u1",
 	})
 	if diff := cmp.Diff(wantEnv, envValues(check)); diff != "" {

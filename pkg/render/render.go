@@ -85,7 +85,7 @@ func (o *Objects) All() []any {
 	return append(all, o.JobSet)
 }
 
-// YAML returns all objects as a YAML stream, without their status.
+// YAML returns all objects as a YAML stream, without their status and without the source code of the worker hook.
 func (o *Objects) YAML() ([]byte, error) {
 	var stream []byte
 	for _, object := range o.All() {
@@ -94,6 +94,9 @@ func (o *Objects) YAML() ([]byte, error) {
 			return nil, err
 		}
 		delete(content, "status")
+		if cm, ok := object.(*corev1.ConfigMap); ok && cm.Name == framework.WorkerHookConfigMapName(o.JobSet.Name) {
+			delete(content, "data")
+		}
 		document, err := yaml.Marshal(content)
 		if err != nil {
 			return nil, err
@@ -156,19 +159,21 @@ func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.Training
 		Elastic:    elasticPolicy(policy),
 		NodeJobs:   framework.NodeJobs(policy, trainerJob.Name),
 	}
+	limits := trainjob.Limits(trainjob.WithRunPolicy(job, runtime.RunPolicy))
 	in := framework.Input{
-		TrainJobName:    job.Name,
-		Namespace:       job.Namespace,
-		UID:             job.UID,
-		Trainer:         job.Spec.Trainer,
-		Policy:          policy,
-		Spec:            &js.Spec,
-		TrainerJob:      trainerJob,
-		Node:            node,
-		Nodes:           objects.Nodes,
-		RuntimeName:     runtimeName,
-		HasBackoffLimit: backoffLimit(job, runtime.RunPolicy) != nil,
-		RuntimeCommand:  slices.Concat(node.Command, node.Args),
+		TrainJobName:            job.Name,
+		Namespace:               job.Namespace,
+		UID:                     job.UID,
+		Trainer:                 job.Spec.Trainer,
+		Policy:                  policy,
+		Spec:                    &js.Spec,
+		TrainerJob:              trainerJob,
+		Node:                    node,
+		Nodes:                   objects.Nodes,
+		RuntimeName:             runtimeName,
+		HasBackoffLimit:         limits.BackoffLimit != nil,
+		ProgressDeadlineSeconds: limits.ProgressDeadlineSeconds,
+		RuntimeCommand:          slices.Concat(node.Command, node.Args),
 	}
 	setPodCount(trainerJob, objects.Nodes)
 	applyTrainer(objects, job.Spec.Trainer)
@@ -227,6 +232,7 @@ func setControllerMetadata(js *jobset.JobSet, job *trainer.TrainJob) {
 	delete(js.Labels, trainer.LabelAttempt)
 	delete(js.Annotations, trainer.AnnotationOmittedJobs)
 	delete(js.Annotations, trainer.AnnotationProgress)
+	delete(js.Annotations, trainer.AnnotationWorkerHook)
 	for i := range js.Spec.ReplicatedJobs {
 		pod := &js.Spec.ReplicatedJobs[i].Template.Spec.Template
 		delete(pod.Annotations, trainer.AnnotationTemplateGeneration)

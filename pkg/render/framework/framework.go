@@ -33,6 +33,8 @@ type Input struct {
 	ClaimedGPUs map[string]int64
 	// HasBackoffLimit is true if the controller restarts the TrainJob by replacing all of its pods.
 	HasBackoffLimit bool
+	// ProgressDeadlineSeconds is the effective progress deadline, or nil.
+	ProgressDeadlineSeconds *int32
 	// RuntimeName is the name of the runtime.
 	RuntimeName string
 	// RuntimeCommand is the `node` container's command and arguments before spec.trainer is applied.
@@ -51,6 +53,8 @@ type Output struct {
 	// ConfigMaps and Keys are the objects that the pods mount. Keys may be nil.
 	ConfigMaps []ConfigMap
 	Keys       *Keys
+	// WorkerHook reports whether the training container has the worker hook.
+	WorkerHook bool
 	// Gang, if set, is the name of the replicated job to gang-schedule. It defaults to the trainer job.
 	Gang string
 }

@@ -71,8 +71,15 @@ func buildTorch(in Input) (Output, field.ErrorList) {
 		return Output{}, errs
 	}
 	node.Env = append(node.Env, shutdownEnv(in)...)
-	targets, errs := buildEnvInjectionTargets(in)
-	return Output{DNSHostnames: true, Containers: append([]ContainerMutation{node}, targets...)}, errs
+
+	out := Output{DNSHostnames: true}
+	hasHook, errs := workerHookEnabled(in)
+	if hasHook {
+		addWorkerHook(in, &node, &out)
+	}
+	targets, invalid := buildEnvInjectionTargets(in)
+	out.Containers = append([]ContainerMutation{node}, targets...)
+	return out, append(errs, invalid...)
 }
 
 // shutdownEnv extends torchrun's shutdown timeout to the pod's grace period, so that the workers can save a

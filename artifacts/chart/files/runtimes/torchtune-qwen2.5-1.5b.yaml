@@ -10,7 +10,8 @@ metadata:
 spec:
   mlPolicy:
     numNodes: 1
-    torch: {}
+    torch:
+      workerHook: Enabled
   template:
     spec:
       volumeClaimPolicies:

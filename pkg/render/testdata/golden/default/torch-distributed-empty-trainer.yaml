@@ -1,9 +1,25 @@
+ConfigMaps:
+- apiVersion: v1
+  kind: ConfigMap
+  metadata:
+    labels:
+      trainer.kubeflow.org/trainjob-name: bert
+    name: bert-worker-hook
+    namespace: research
+    ownerReferences:
+    - apiVersion: trainer.kubeflow.org/v1alpha1
+      blockOwnerDeletion: true
+      controller: true
+      kind: TrainJob
+      name: bert
+      uid: 11111111-2222-3333-4444-555555555555
 JobSet:
   apiVersion: jobset.x-k8s.io/v1alpha2
   kind: JobSet
   metadata:
     annotations:
       trainer.kubeflow.org/runtime-patches-hash: 4f53cda18c2baa0c0354bb5f9a3ecbe5ed12ab4d8e11ba873c2f11161202b945
+      trainer.kubeflow.org/worker-hook: "true"
     labels:
       trainer.kubeflow.org/attempt: "1"
       trainer.kubeflow.org/trainjob-name: bert
@@ -53,6 +69,8 @@ JobSet:
                   value: bert-node-0-0.bert
                 - name: PET_MASTER_PORT
                   value: "29500"
+                - name: PYTHON_EXEC
+                  value: /var/run/trainjob-hook/python
                 image: docker.io/pytorch/pytorch:2.15.0-cuda13.4-cudnn9-runtime
                 name: node
                 ports:
@@ -63,6 +81,9 @@ JobSet:
                 volumeMounts:
                 - mountPath: /dev/shm
                   name: dshm
+                - mountPath: /var/run/trainjob-hook
+                  name: trainjob-hook
+                  readOnly: true
               restartPolicy: Never
               tolerations:
               - effect: NoExecute
@@ -77,6 +98,10 @@ JobSet:
               - emptyDir:
                   medium: Memory
                 name: dshm
+              - configMap:
+                  defaultMode: 365
+                  name: bert-worker-hook
+                name: trainjob-hook
     suspend: false
   status:
     restarts: 0

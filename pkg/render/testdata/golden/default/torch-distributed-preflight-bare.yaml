@@ -1,3 +1,18 @@
+ConfigMaps:
+- apiVersion: v1
+  kind: ConfigMap
+  metadata:
+    labels:
+      trainer.kubeflow.org/trainjob-name: bert
+    name: bert-worker-hook
+    namespace: research
+    ownerReferences:
+    - apiVersion: trainer.kubeflow.org/v1alpha1
+      blockOwnerDeletion: true
+      controller: true
+      kind: TrainJob
+      name: bert
+      uid: 11111111-2222-3333-4444-555555555555
 JobSet:
   apiVersion: jobset.x-k8s.io/v1alpha2
   kind: JobSet
@@ -5,6 +20,7 @@ JobSet:
     annotations:
       preflight.trainer.kubeflow.org/inherit: "true"
       trainer.kubeflow.org/runtime-patches-hash: 4f53cda18c2baa0c0354bb5f9a3ecbe5ed12ab4d8e11ba873c2f11161202b945
+      trainer.kubeflow.org/worker-hook: "true"
     labels:
       trainer.kubeflow.org/attempt: "1"
       trainer.kubeflow.org/trainjob-name: bert
@@ -55,6 +71,8 @@ JobSet:
                   value: bert-node-0-0.bert
                 - name: PET_MASTER_PORT
                   value: "29500"
+                - name: PYTHON_EXEC
+                  value: /var/run/trainjob-hook/python
                 image: docker.io/pytorch/pytorch:2.15.0-cuda13.4-cudnn9-runtime
                 name: node
                 ports:
@@ -65,6 +83,9 @@ JobSet:
                 volumeMounts:
                 - mountPath: /dev/shm
                   name: dshm
+                - mountPath: /var/run/trainjob-hook
+                  name: trainjob-hook
+                  readOnly: true
               initContainers:
               - args:
                 - install
@@ -95,8 +116,10 @@ JobSet:
                   value: bert-node-0-0.bert
                 - name: PET_MASTER_PORT
                   value: "29500"
+                - name: PYTHON_EXEC
+                  value: /var/run/trainjob-hook/python
                 - name: PREFLIGHT_MOUNTS
-                  value: /dev/shm
+                  value: /dev/shm,/var/run/trainjob-hook
                 - name: PREFLIGHT_TRAINJOB_UID
                   value: 11111111-2222-3333-4444-555555555555
                 - name: PREFLIGHT_NODE
@@ -114,6 +137,9 @@ JobSet:
                 volumeMounts:
                 - mountPath: /dev/shm
                   name: dshm
+                - mountPath: /var/run/trainjob-hook
+                  name: trainjob-hook
+                  readOnly: true
                 - mountPath: /preflight
                   name: preflight
               restartPolicy: Never
@@ -130,6 +156,10 @@ JobSet:
               - emptyDir:
                   medium: Memory
                 name: dshm
+              - configMap:
+                  defaultMode: 365
+                  name: bert-worker-hook
+                name: trainjob-hook
               - emptyDir:
                   sizeLimit: 64Mi
                 name: preflight

@@ -1,3 +1,18 @@
+ConfigMaps:
+- apiVersion: v1
+  kind: ConfigMap
+  metadata:
+    labels:
+      trainer.kubeflow.org/trainjob-name: bert
+    name: bert-worker-hook
+    namespace: research
+    ownerReferences:
+    - apiVersion: trainer.kubeflow.org/v1alpha1
+      blockOwnerDeletion: true
+      controller: true
+      kind: TrainJob
+      name: bert
+      uid: 11111111-2222-3333-4444-555555555555
 JobSet:
   apiVersion: jobset.x-k8s.io/v1alpha2
   kind: JobSet
@@ -5,6 +20,7 @@ JobSet:
     annotations:
       preflight.trainer.kubeflow.org/inherit: "true"
       trainer.kubeflow.org/runtime-patches-hash: 6d763a39a56c079199c4294baf842296087cb37440b613676bad64b6061a412b
+      trainer.kubeflow.org/worker-hook: "true"
     labels:
       team: translation
       trainer.kubeflow.org/attempt: "1"
@@ -57,6 +73,8 @@ JobSet:
                   value: bert-node-0-0.bert
                 - name: PET_MASTER_PORT
                   value: "29500"
+                - name: PYTHON_EXEC
+                  value: /var/run/trainjob-hook/python
                 - name: LOG_LEVEL
                   value: debug
                 image: docker.io/pytorch/pytorch:2.15.0-cuda13.4-cudnn9-runtime
@@ -73,6 +91,9 @@ JobSet:
                   name: scratch
                 - mountPath: /dev/shm
                   name: dshm
+                - mountPath: /var/run/trainjob-hook
+                  name: trainjob-hook
+                  readOnly: true
               initContainers:
               - args:
                 - install
@@ -105,10 +126,12 @@ JobSet:
                   value: bert-node-0-0.bert
                 - name: PET_MASTER_PORT
                   value: "29500"
+                - name: PYTHON_EXEC
+                  value: /var/run/trainjob-hook/python
                 - name: LOG_LEVEL
                   value: debug
                 - name: PREFLIGHT_MOUNTS
-                  value: /scratch,/dev/shm
+                  value: /scratch,/dev/shm,/var/run/trainjob-hook
                 - name: PREFLIGHT_TRAINJOB_UID
                   value: 11111111-2222-3333-4444-555555555555
                 - name: PREFLIGHT_NODE
@@ -130,6 +153,9 @@ JobSet:
                   name: scratch
                 - mountPath: /dev/shm
                   name: dshm
+                - mountPath: /var/run/trainjob-hook
+                  name: trainjob-hook
+                  readOnly: true
                 - mountPath: /preflight
                   name: preflight
               nodeSelector:
@@ -152,6 +178,10 @@ JobSet:
               - emptyDir:
                   medium: Memory
                 name: dshm
+              - configMap:
+                  defaultMode: 365
+                  name: bert-worker-hook
+                name: trainjob-hook
               - emptyDir:
                   sizeLimit: 64Mi
                 name: preflight

@@ -1,3 +1,18 @@
+ConfigMaps:
+- apiVersion: v1
+  kind: ConfigMap
+  metadata:
+    labels:
+      trainer.kubeflow.org/trainjob-name: bert
+    name: bert-worker-hook
+    namespace: research
+    ownerReferences:
+    - apiVersion: trainer.kubeflow.org/v1alpha1
+      blockOwnerDeletion: true
+      controller: true
+      kind: TrainJob
+      name: bert
+      uid: 11111111-2222-3333-4444-555555555555
 Elastic:
   maxNodes: 16
   maxRestarts: 3
@@ -9,6 +24,7 @@ JobSet:
     annotations:
       trainer.kubeflow.org/elastic-nodes: "1:16"
       trainer.kubeflow.org/runtime-patches-hash: 4f53cda18c2baa0c0354bb5f9a3ecbe5ed12ab4d8e11ba873c2f11161202b945
+      trainer.kubeflow.org/worker-hook: "true"
     labels:
       trainer.kubeflow.org/attempt: "1"
       trainer.kubeflow.org/trainjob-name: bert
@@ -64,6 +80,8 @@ JobSet:
                   value: "3"
                 - name: TORCH_DISABLE_SHARE_RDZV_TCP_STORE
                   value: "1"
+                - name: PYTHON_EXEC
+                  value: /var/run/trainjob-hook/python
                 - name: PET_RDZV_CONF
                   value: last_call_timeout=10
                 image: docker.io/pytorch/pytorch:2.15.0-cuda13.4-cudnn9-runtime
@@ -76,6 +94,9 @@ JobSet:
                 volumeMounts:
                 - mountPath: /dev/shm
                   name: dshm
+                - mountPath: /var/run/trainjob-hook
+                  name: trainjob-hook
+                  readOnly: true
               restartPolicy: Never
               tolerations:
               - effect: NoExecute
@@ -90,6 +111,10 @@ JobSet:
               - emptyDir:
                   medium: Memory
                 name: dshm
+              - configMap:
+                  defaultMode: 365
+                  name: bert-worker-hook
+                name: trainjob-hook
     suspend: false
   status:
     restarts: 0

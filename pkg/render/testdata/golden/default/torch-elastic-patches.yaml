@@ -1,3 +1,18 @@
+ConfigMaps:
+- apiVersion: v1
+  kind: ConfigMap
+  metadata:
+    labels:
+      trainer.kubeflow.org/trainjob-name: bert
+    name: bert-worker-hook
+    namespace: research
+    ownerReferences:
+    - apiVersion: trainer.kubeflow.org/v1alpha1
+      blockOwnerDeletion: true
+      controller: true
+      kind: TrainJob
+      name: bert
+      uid: 11111111-2222-3333-4444-555555555555
 Elastic:
   maxNodes: 16
   maxRestarts: 3
@@ -9,6 +24,7 @@ JobSet:
     annotations:
       trainer.kubeflow.org/elastic-nodes: "1:16"
       trainer.kubeflow.org/runtime-patches-hash: 6d763a39a56c079199c4294baf842296087cb37440b613676bad64b6061a412b
+      trainer.kubeflow.org/worker-hook: "true"
     labels:
       team: translation
       trainer.kubeflow.org/attempt: "1"
@@ -66,6 +82,8 @@ JobSet:
                   value: "3"
                 - name: TORCH_DISABLE_SHARE_RDZV_TCP_STORE
                   value: "1"
+                - name: PYTHON_EXEC
+                  value: /var/run/trainjob-hook/python
                 - name: LOG_LEVEL
                   value: debug
                 - name: PET_RDZV_CONF
@@ -84,6 +102,9 @@ JobSet:
                   name: scratch
                 - mountPath: /dev/shm
                   name: dshm
+                - mountPath: /var/run/trainjob-hook
+                  name: trainjob-hook
+                  readOnly: true
               nodeSelector:
                 cloud.example.com/accelerator: h200
               restartPolicy: Never
@@ -104,6 +125,10 @@ JobSet:
               - emptyDir:
                   medium: Memory
                 name: dshm
+              - configMap:
+                  defaultMode: 365
+                  name: bert-worker-hook
+                name: trainjob-hook
     suspend: false
   status:
     restarts: 0

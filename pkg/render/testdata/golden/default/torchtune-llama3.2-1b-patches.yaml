@@ -1,9 +1,25 @@
+ConfigMaps:
+- apiVersion: v1
+  kind: ConfigMap
+  metadata:
+    labels:
+      trainer.kubeflow.org/trainjob-name: bert
+    name: bert-worker-hook
+    namespace: research
+    ownerReferences:
+    - apiVersion: trainer.kubeflow.org/v1alpha1
+      blockOwnerDeletion: true
+      controller: true
+      kind: TrainJob
+      name: bert
+      uid: 11111111-2222-3333-4444-555555555555
 JobSet:
   apiVersion: jobset.x-k8s.io/v1alpha2
   kind: JobSet
   metadata:
     annotations:
       trainer.kubeflow.org/runtime-patches-hash: 6d763a39a56c079199c4294baf842296087cb37440b613676bad64b6061a412b
+      trainer.kubeflow.org/worker-hook: "true"
     labels:
       team: translation
       trainer.kubeflow.org/trainjob-name: bert
@@ -119,6 +135,8 @@ JobSet:
                   value: bert-node-0-0.bert
                 - name: PET_MASTER_PORT
                   value: "29500"
+                - name: PYTHON_EXEC
+                  value: /var/run/trainjob-hook/python
                 - name: LOG_LEVEL
                   value: debug
                 image: ghcr.io/kubeflow/trainer/torchtune-trainer:v2.4.0
@@ -139,6 +157,9 @@ JobSet:
                   name: initializer
                 - mountPath: /dev/shm
                   name: dshm
+                - mountPath: /var/run/trainjob-hook
+                  name: trainjob-hook
+                  readOnly: true
               nodeSelector:
                 cloud.example.com/accelerator: h200
               restartPolicy: Never
@@ -151,6 +172,10 @@ JobSet:
               - emptyDir:
                   medium: Memory
                 name: dshm
+              - configMap:
+                  defaultMode: 365
+                  name: bert-worker-hook
+                name: trainjob-hook
     suspend: false
     volumeClaimPolicies:
     - templates:

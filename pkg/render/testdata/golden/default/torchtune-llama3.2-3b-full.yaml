@@ -1,9 +1,25 @@
+ConfigMaps:
+- apiVersion: v1
+  kind: ConfigMap
+  metadata:
+    labels:
+      trainer.kubeflow.org/trainjob-name: tune
+    name: tune-worker-hook
+    namespace: research
+    ownerReferences:
+    - apiVersion: trainer.kubeflow.org/v1alpha1
+      blockOwnerDeletion: true
+      controller: true
+      kind: TrainJob
+      name: tune
+      uid: 11111111-2222-3333-4444-555555555555
 JobSet:
   apiVersion: jobset.x-k8s.io/v1alpha2
   kind: JobSet
   metadata:
     annotations:
       trainer.kubeflow.org/runtime-patches-hash: 4f53cda18c2baa0c0354bb5f9a3ecbe5ed12ab4d8e11ba873c2f11161202b945
+      trainer.kubeflow.org/worker-hook: "true"
     labels:
       trainer.kubeflow.org/trainjob-name: tune
     name: tune
@@ -115,6 +131,8 @@ JobSet:
                   valueFrom:
                     fieldRef:
                       fieldPath: metadata.annotations['batch.kubernetes.io/job-completion-index']
+                - name: PYTHON_EXEC
+                  value: /var/run/trainjob-hook/python
                 - name: LOG_LEVEL
                   value: debug
                 image: registry.example.com/torchtune:7
@@ -132,11 +150,18 @@ JobSet:
                   name: initializer
                 - mountPath: /dev/shm
                   name: dshm
+                - mountPath: /var/run/trainjob-hook
+                  name: trainjob-hook
+                  readOnly: true
               restartPolicy: Never
               volumes:
               - emptyDir:
                   medium: Memory
                 name: dshm
+              - configMap:
+                  defaultMode: 365
+                  name: tune-worker-hook
+                name: trainjob-hook
     suspend: false
     volumeClaimPolicies:
     - templates:
