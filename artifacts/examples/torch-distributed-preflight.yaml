@@ -18,10 +18,8 @@ spec:
       cat > /tmp/train.py <<'EOF'
       import torch
       import torch.distributed as dist
-      from torch.distributed.elastic.multiprocessing.errors import record
 
 
-      @record  # Makes torchrun print an exception last, so that the TrainJob's status shows it.
       def main():
           dist.init_process_group("gloo")
           torch.manual_seed(dist.get_rank())

@@ -31,13 +31,11 @@ spec:
       import torch
       import torch.distributed as dist
       from sklearn.datasets import load_digits
-      from torch.distributed.elastic.multiprocessing.errors import record
 
       EPOCHS = int(os.environ["EPOCHS"])
       CHECKPOINT = "/tmp/checkpoints/model.pt"
 
 
-      @record  # Makes torchrun print an exception last, so that the TrainJob's status shows it.
       def main():
           dist.init_process_group("gloo")
           rank, size = dist.get_rank(), dist.get_world_size()

@@ -25,42 +25,17 @@ spec:
     - |
       PIP_BREAK_SYSTEM_PACKAGES=1 pip install --quiet --disable-pip-version-check scikit-learn
       cat > /tmp/train.py <<'EOF'
-      import json
       import os
-      import ssl
       import time
-      import urllib.request
 
       import torch
       import torch.distributed as dist
       from sklearn.datasets import load_digits
-      from torch.distributed.elastic.multiprocessing.errors import record
 
       EPOCHS = int(os.environ["EPOCHS"])
       CHECKPOINT = "/tmp/checkpoints/model.pt"
 
 
-      def report_progress(epoch, loss):
-          """Fills the PROGRESS column, if the cluster runs the progress server."""
-          url = os.environ.get("KUBEFLOW_TRAINER_SERVER_URL", "")
-          if not url.startswith("https://"):
-              return
-          status = {
-              "progressPercentage": 100 * epoch // EPOCHS,
-              "metrics": [{"name": "loss", "value": f"{loss:.4f}"}],
-              "lastUpdatedTime": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
-          }
-          try:
-              request = urllib.request.Request(url, json.dumps({"trainerStatus": status}).encode(), {"Content-Type": "application/json"})
-              with open(os.environ["KUBEFLOW_TRAINER_SERVER_TOKEN"]) as token:
-                  request.add_unredirected_header("Authorization", "Bearer " + token.read())
-              context = ssl.create_default_context(cafile=os.environ["KUBEFLOW_TRAINER_SERVER_CA_CERT"])
-              urllib.request.urlopen(request, timeout=5, context=context).close()
-          except OSError as error:
-              print("progress was not reported:", repr(error))
-
-
-      @record  # Makes torchrun print an exception last, so that the TrainJob's status shows it.
       def main():
           dist.init_process_group("gloo")
           rank, size = dist.get_rank(), dist.get_world_size()
@@ -100,7 +75,6 @@ spec:
                       loss = torch.nn.functional.cross_entropy(model(images[train]), labels[train]).item()
                       accuracy = (model(images[test]).argmax(1) == labels[test]).float().mean().item()
                   print(f"epoch {epoch}/{EPOCHS} loss {loss:.4f} accuracy {accuracy:.3f}")
-                  report_progress(epoch, loss)
               time.sleep(0.5)  # Slow down training for the demo.
 
           dist.barrier()

@@ -37,9 +37,7 @@ const (
 // TestFrameworkExamples runs the example TrainJobs with the default runtimes. The subtests run in
 // parallel with each other, but not with the timing-sensitive tests, because they use a lot of CPU.
 func TestFrameworkExamples(t *testing.T) {
-	if os.Getenv(testbed.FrameworksEnv) == "" {
-		t.Skip("the ML frameworks are not installed: put micromamba, mamba or conda on PATH and run make e2e")
-	}
+	skipWithoutFrameworks(t)
 	for _, tc := range []struct {
 		name  string
 		run   func(*testing.T)
@@ -68,8 +66,9 @@ func TestFrameworkExamples(t *testing.T) {
 }
 
 func testDDP(t *testing.T) {
-	tr := newTraining(t, "torch").submit()
-	tr.expectComplete(4)
+	tr := newTraining(t, "torch")
+	tr.reportProgress()
+	tr.submit().expectComplete(4)
 	expectPodsOnBothNodes(tr.scenario)
 	tr.checkRestarts(0)
 	tr.waitForProgressComplete("loss")

@@ -51,7 +51,7 @@ func TestRecovery(t *testing.T) {
 		{name: "StoppedMPIRank", run: testStoppedMPIRank},
 		{name: "PodWithFinalizer", run: testPodWithFinalizer},
 		{name: "Exception", run: testException},
-		{name: "ExceptionWithoutRecord", run: testExceptionWithoutRecord},
+		{name: "ExceptionWithoutHook", run: testExceptionWithoutHook},
 		{name: "KilledRank", run: testKilledRank},
 		{name: "OutOfMemory", run: testOutOfMemory},
 		{name: "OnePodEvicted", run: testOnePodEvicted},
@@ -67,6 +67,11 @@ func TestRecovery(t *testing.T) {
 func skipIfRecoveryTestsDisabled(t *testing.T) {
 	t.Helper()
 	skipIfShort(t)
+	skipWithoutFrameworks(t)
+}
+
+func skipWithoutFrameworks(t *testing.T) {
+	t.Helper()
 	if os.Getenv(testbed.FrameworksEnv) == "" {
 		t.Skip("the ML frameworks are not installed: put micromamba, mamba or conda on PATH and run make e2e")
 	}
@@ -79,22 +84,22 @@ const (
 
 func testException(t *testing.T) {
 	r := newRecovery(t, "torch-distributed", withBackoffLimit(1))
-	r.submitWithFault(raiseException)
+	r.submitWithFault(1, raiseException)
 	r.waitForFailureReason(trainer.FailureError)
-	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "Rank 1", "exit code 1", exceptionLine)
+	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "Process rank 1", "exit code 1", exceptionLine)
 	r.checkLastFailure(r.pod(1), `File "/tmp/train.py"`, exceptionLine)
 	r.checkRestarts(1)
 	r.checkResumed()
 	r.waitForEvent("Restarted", "rank 1", exceptionLine)
 }
 
-// Without @record, torchrun logs its own traceback and error report after the exception. The length of that output
+// Without the worker hook, the message is the end of the log, where torchrun prints its own report. The length of that report
 // depends on where PyTorch is installed, so this test runs torchrun from /usr/local, as the runtime's image does.
-func testExceptionWithoutRecord(t *testing.T) {
+func testExceptionWithoutHook(t *testing.T) {
 	r := newRecovery(t, "torch-distributed", withBackoffLimit(0))
-	r.replaceInScript("@record", "")
+	r.disableHook()
 	r.replaceInScript("exec torchrun", "exec python /usr/local/bin/torchrun")
-	r.submitWithFault(raiseException)
+	r.submitWithFault(1, raiseException)
 	r.waitForFailureReason(trainer.FailureError)
 	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "Rank 1", exceptionLine)
 }
@@ -103,7 +108,7 @@ func testOutOfMemory(t *testing.T) {
 	r := newRecovery(t, "torch-distributed", withBackoffLimit(0), func(spec *trainer.TrainingRuntimeSpec) {
 		firstPod(spec).Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("1Gi")}
 	})
-	r.submitWithFault("torch.ones(2**31, dtype=torch.uint8)")
+	r.submitWithFault(1, "torch.ones(2**31, dtype=torch.uint8)")
 	r.waitForFailureReason(trainer.FailureOOMKilled)
 	r.expectFailure(trainer.ReasonBackoffLimitExceeded, "Rank 1", "OOMKilled", "memory limit is 1Gi")
 }
@@ -126,6 +131,8 @@ func testStoppedRankWithKueue(t *testing.T) {
 		coveredResources: [cpu, memory],
 		flavors: [{name: any, resources: [{name: cpu, nominalQuota: 100m}, {name: memory, nominalQuota: 2Gi}]}]}]}}`)
 	env.CreateKueueObject(t, "localqueues", r.namespace, `{kind: LocalQueue, metadata: {name: `+harness.KueueQueue+`}, spec: {clusterQueue: recovery}}`)
+	r.disableHook()
+	r.reportProgress()
 	r.start(harness.WithQueueName)
 	admission := func() string {
 		return env.Kubectl(t, "-n", r.namespace, "get", "workloads", "-o",
@@ -135,7 +142,10 @@ func testStoppedRankWithKueue(t *testing.T) {
 	if len(strings.Fields(before)) != 2 {
 		t.Fatalf("got Workloads %q, want one admitted Workload", before)
 	}
-	r.expectRecoveryFromStoppedRank()
+	// The rank's pod stays ready, so the hang is detected only from missing progress reports.
+	r.waitFor("a progress report", func() bool { return r.getJob().Status.LastProgressTime != nil })
+	r.expectRecoveryFromStoppedRank("has not reported progress")
+	r.waitForEvent("Stalled", "has not reported progress")
 	if after := admission(); after != before {
 		t.Errorf("got Workload UID and admission time %q, want %q", after, before)
 	}
@@ -146,18 +156,15 @@ func testStoppedElasticRank(t *testing.T) {
 		spec.MLPolicy.NumNodes, spec.MLPolicy.Torch.ElasticPolicy.MinNodes = new(int32(2)), 2
 	})
 	r.start()
-	r.expectRecoveryFromStoppedRank()
+	r.expectRecoveryFromStoppedRank("did not respond")
 }
 
-// expectRecoveryFromStoppedRank sends SIGSTOP to rank 1 and checks that the TrainJob recovers. The rank's pod stays
-// ready, so the hang is detected only from missing progress reports.
-func (r *recovery) expectRecoveryFromStoppedRank() {
+// expectRecoveryFromStoppedRank sends SIGSTOP to rank 1 and checks that the TrainJob recovers with the given message.
+func (r *recovery) expectRecoveryFromStoppedRank(message string) {
 	r.t.Helper()
-	r.waitFor("a progress report", func() bool { return r.getJob().Status.LastProgressTime != nil })
 	r.signal(1, syscall.SIGSTOP)
 	r.waitForFailureReason(string(trainer.StallNoProgress))
-	r.expectRecovery("has not reported progress")
-	r.waitForEvent("Stalled", "has not reported progress")
+	r.expectRecovery(message)
 }
 
 // MPI ranks run in the worker pods and do not report progress, so a readiness probe detects the hang instead.
@@ -283,13 +290,24 @@ func withBackoffLimit(n int32) func(*trainer.TrainingRuntimeSpec) {
 }
 
 // replaceInScript replaces text in the example's shell command, which contains the script.
-func (r *recovery) replaceInScript(old, replacement string) {
-	r.t.Helper()
-	command := &r.trainer.Command[len(r.trainer.Command)-1]
+func (tr *training) replaceInScript(old, replacement string) {
+	tr.t.Helper()
+	command := &tr.trainer.Command[len(tr.trainer.Command)-1]
 	if strings.Count(*command, old) != 1 {
-		r.t.Fatalf("expected the example script to contain %q exactly once", old)
+		tr.t.Fatalf("expected the example script to contain %q exactly once", old)
 	}
 	*command = strings.Replace(*command, old, replacement, 1)
+}
+
+// reportProgress makes rank 0 of the example report its progress after each epoch.
+func (tr *training) reportProgress() {
+	tr.t.Helper()
+	client, err := os.ReadFile("testdata/report_progress.py")
+	if err != nil {
+		tr.t.Fatal(err)
+	}
+	tr.replaceInScript("def main():", string(client)+"\ndef main():")
+	tr.replaceInScript(`print(f"epoch `, `report_progress(epoch, loss); print(f"epoch `)
 }
 
 // create creates the TrainJob. It retries because Kueue's webhook rejects a TrainJob until it has observed the runtime.
@@ -312,14 +330,14 @@ func (r *recovery) start(opts ...builders.TrainJobOption) {
 	r.waitForRun(r.processes, time.Time{})
 }
 
-// submitWithFault makes rank 1 run a Python statement after the third epoch of every run, and waits for the
+// submitWithFault makes a process run a Python statement after the third epoch of every run, and waits for the
 // first execution of the statement.
-func (r *recovery) submitWithFault(statement string) {
+func (r *recovery) submitWithFault(processRank int32, statement string) {
 	r.t.Helper()
 	const marker = "injecting the fault"
 	r.replaceInScript(endOfEpoch,
-		fmt.Sprintf("%s\n        if rank == 1 and epoch == first_epoch + 2:\n            print(%q)\n            %s",
-			endOfEpoch, marker, statement))
+		fmt.Sprintf("%s\n        if rank == %d and epoch == first_epoch + 2:\n            print(%q)\n            %s",
+			endOfEpoch, processRank, marker, statement))
 	r.create()
 	r.waitForLine(marker)
 	lines := r.logs.Lines()
@@ -429,7 +447,7 @@ func (s *scenario) checkLastFailure(pod *corev1.Pod, texts ...string) {
 		Attempt:       int32(attempt),
 	}
 	got := s.getJob().Status.LastFailure
-	if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(trainer.Failure{}, "Message", "Time")); diff != "" {
+	if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(trainer.Failure{}, "Message", "Time", "ProcessRank")); diff != "" {
 		s.t.Fatalf("unexpected status.lastFailure (-want +got):\n%s", diff)
 	}
 	for _, text := range texts {

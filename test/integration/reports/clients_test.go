@@ -1,17 +1,10 @@
 package reports
 
 import (
-	"encoding/json"
-	"encoding/pem"
-	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -98,42 +91,3 @@ func TestPythonClient(t *testing.T) {
 	waitForProgress(t, namespace, "bert", "61")
 }
 
-// The reporting code in the PyTorch example must not send its token after a redirect or over plain HTTP.
-func TestExampleClient(t *testing.T) {
-	t.Parallel()
-	example, err := os.ReadFile(filepath.Join(harness.SourceDir(), "artifacts", "examples", "torch.yaml"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	function := regexp.MustCompile(`(?s) +def report_progress.*?\n\n\n`).Find(example)
-	namespace, pods := startJobs(t, "bert")
-	report := func(overrides map[string]string) {
-		t.Helper()
-		envVars, _ := json.Marshal(overrides)
-		script := "import json, os, ssl, time, urllib.request\nos.environ.update(%s)\nEPOCHS = 4\nif True:\n%sreport_progress(1, 0.5)"
-		t.Log(runAsPod(t, &pods["bert"][0], "python3", "-c", fmt.Sprintf(script, envVars, function)))
-	}
-	report(map[string]string{})
-	waitForProgress(t, namespace, "bert", "25")
-
-	var requests atomic.Int32
-	plain := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		requests.Add(1)
-		if r.Header.Get("Authorization") != "" {
-			t.Errorf("the token was sent over plain HTTP to %s", r.URL)
-		}
-	}))
-	defer plain.Close()
-	redirect := httptest.NewTLSServer(http.RedirectHandler(plain.URL+"/redirected", http.StatusFound))
-	defer redirect.Close()
-	ca := filepath.Join(t.TempDir(), "ca.crt")
-	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: redirect.Certificate().Raw}), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for _, url := range []string{plain.URL, redirect.URL} {
-		report(map[string]string{"KUBEFLOW_TRAINER_SERVER_URL": url, "KUBEFLOW_TRAINER_SERVER_CA_CERT": ca})
-	}
-	if got := requests.Load(); got != 1 {
-		t.Errorf("got %d requests over plain HTTP, want 1 (the redirected request)", got)
-	}
-}
