@@ -1,8 +1,8 @@
 //go:build linux
 
-// Command train runs artifacts/examples/torch.yaml with real PyTorch on two real nodes, kills one
-// rank, and shows how the TrainJob recovers. It exits with status 0 only if the TrainJob restarts once and
-// reaches the target accuracy.
+// Command train runs artifacts/examples/torch.yaml with real PyTorch on two real nodes. It kills one
+// rank, later hangs another, and shows how the TrainJob recovers. It exits with status 0 only if the TrainJob
+// restarts twice, names the line of the hang and reaches the target accuracy.
 package main
 
 import (
@@ -26,10 +26,14 @@ import (
 )
 
 const (
-	killAfterEpoch = 15
-	printEvery     = 5 // epochs
-	minAccuracy    = 0.9
-	timeout        = 15 * time.Minute
+	killAfterEpoch = 10
+	// hang blocks the last process in the tenth epoch of the second attempt. It precedes endOfEpoch in the script.
+	hang                    = `if rank == 3 and epoch == first_epoch + 9 and os.environ["TRAINJOB_ATTEMPT"] == "2": time.sleep(86400)`
+	endOfEpoch              = "time.sleep(0.5)"
+	progressDeadlineSeconds = 30
+	printEvery              = 5 // epochs
+	minAccuracy             = 0.9
+	timeout                 = 15 * time.Minute
 )
 
 func main() {
@@ -57,8 +61,11 @@ func run(ctx context.Context, environment nodes.Environment) error {
 		return err
 	}
 
-	fmt.Println("== Submitting artifacts/examples/torch.yaml")
+	fmt.Printf("== Submitting artifacts/examples/torch.yaml with progressDeadlineSeconds: %d and one more line:\n", progressDeadlineSeconds)
 	job, spec := testbed.Example("torch")
+	job.Spec.ProgressDeadlineSeconds = new(int32(progressDeadlineSeconds))
+	location := addHang(job)
+	fmt.Printf("   %s: %s\n", location, hang)
 	checkpoints := filepath.Join(environment.Dir, "checkpoints")
 	if err := os.Mkdir(checkpoints, 0o755); err != nil {
 		return err
@@ -90,11 +97,24 @@ func run(ctx context.Context, environment nodes.Environment) error {
 	if err != nil {
 		return err
 	}
-	if restarts := d.status.Load().Restarts; restarts != 1 || d.accuracy < minAccuracy {
-		return fmt.Errorf("got %d restarts and accuracy %.3f, want 1 restart and at least %.2f", restarts, d.accuracy, minAccuracy)
+	status := d.status.Load()
+	if status.Restarts != 2 || d.accuracy < minAccuracy {
+		return fmt.Errorf("got %d restarts and accuracy %.3f, want 2 restarts and at least %.2f", status.Restarts, d.accuracy, minAccuracy)
 	}
-	fmt.Printf("== The TrainJob recovered in %.1fs with one restart and reached an accuracy of %.3f\n", d.downtime.Seconds(), d.accuracy)
+	if !strings.Contains(status.LastFailure.Message, location) {
+		return fmt.Errorf("got the failure %q, want a hang at %s", status.LastFailure.Message, location)
+	}
+	fmt.Printf("== The TrainJob recovered from a killed rank and from a hang at %s, and reached an accuracy of %.3f\n", location, d.accuracy)
 	return nil
+}
+
+// addHang inserts the hang into the example's script, and returns its position, such as "train.py:7".
+func addHang(job *trainer.TrainJob) string {
+	command := &job.Spec.Trainer.Command[len(job.Spec.Trainer.Command)-1]
+	*command = strings.Replace(*command, endOfEpoch, hang+"\n        "+endOfEpoch, 1)
+	_, script, _ := strings.Cut(*command, "<<'EOF'")
+	before, _, _ := strings.Cut(script, hang)
+	return fmt.Sprintf("train.py:%d", strings.Count(before, "\n"))
 }
 
 // demo tracks the progress of a TrainJob.
@@ -144,9 +164,12 @@ func (d *demo) poll(ctx context.Context) (bool, error) {
 	return status.State == trainer.TrainJobComplete, nil
 }
 
-// handleLine prints the output of rank 0, kills a rank after killAfterEpoch, and measures the time to recover.
+// handleLine prints the output of rank 0 and the worker hook, kills a rank after killAfterEpoch, and measures the time to recover.
 func (d *demo) handleLine(ctx context.Context, line testbed.LogLine) error {
 	killed := !d.killTime.IsZero()
+	if diagnosis, found := strings.CutPrefix(line.Text, "trainjob-hook: after "); found {
+		d.print("hook", "After "+diagnosis)
+	}
 	if strings.HasPrefix(line.Text, "PyTorch ") {
 		d.print("rank 0", line.Text)
 		d.resumed = killed
