@@ -108,6 +108,7 @@ func testStoppedProcess(t *testing.T) {
 func testExceptionWithFourProcesses(t *testing.T) {
 	r := newHookScenario(t, 8, withBackoffLimit(0), withRestrictedContainer)
 	r.replaceInScript(`"/tmp/checkpoints/model.pt"`, `"/tmp/model.pt"`)
+	r.replaceInScript("exec torchrun", "exec python /usr/local/bin/torchrun") // Its shebang has a path that only root can read.
 	r.expectException(5)
 }
 
