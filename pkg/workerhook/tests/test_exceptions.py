@@ -126,7 +126,7 @@ class LauncherTest(TrainingTestCase):
         self.expect_exception([self.require("accelerate"), "launch", "--multi_gpu", "--num_processes=2", port])
 
     def test_torchtune(self):
-        self.expect_exception([self.require("tune"), "run", "--nproc_per_node=2"])
+        self.expect_exception([self.require("tune"), "run", "--nproc_per_node=2", "train.py", "--config"])
 
     def test_module(self):
         self.expect_exception([*TORCHRUN, "-m", "train"])
