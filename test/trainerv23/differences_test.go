@@ -112,6 +112,8 @@ var differences = []intendedDifference{
 		"One additional rule: the number of nodes of an elastic runtime must be within its bounds."},
 	{[]string{"TrainingRuntime.spec.mlPolicy.torch.elasticPolicy"}, "new",
 		"Lets running TrainJobs scale up and down, as proposed in Trainer's KEP-2903."},
+	{[]string{"TrainingRuntime.spec.mlPolicy.torch.workerHook"}, "new",
+		"Reports the exception or the hung line of an unchanged PyTorch script."},
 	{[]string{"TrainingRuntime.spec.scheduling.replicatedJobs[]", "TrainingRuntime.spec.scheduling.replicatedJobs[].job"}, "rules",
 		"The `basic` policy excludes `disruptionMode.all`, as in Trainer's webhook. The two errors for `job` have separate messages."},
 	{[]string{"TrainingRuntime.spec.scheduling.*schedulingPolicy"}, "rules",

@@ -35,6 +35,8 @@ var yamlChecksByPage = map[string][]func(t *testing.T, block string){
 	"tasks/progress.md":    {expectKustomizationApplies(baseKustomization, "--progress-server")},
 	"tasks/recovery.md":    {expectTrainJobAccepted, expectTrainJobAccepted},
 
+	"reference/worker-hook.md": {expectAcceptedWithBase(clusterRuntimes, baseRuntime), expectTrainJobAccepted},
+
 	"admin/deployment.md": {
 		expectKustomizationApplies("", "REGISTRY/trainjob-controller:"),
 		expectKustomizationApplies(patchKustomization, "--watch-namespace="),
