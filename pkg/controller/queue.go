@@ -12,6 +12,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/klog/v2"
+	"k8s.io/utils/clock"
 
 	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -32,41 +33,54 @@ const (
 // happen earlier, so a handler must recompute and return the delay on every call.
 type SyncHandler func(ctx context.Context, key cache.ObjectName) (requeueAfter time.Duration, err error)
 
-// Queue is a rate-limited work queue with its worker loop. It serves namespaces round-robin, and prevents a single
-// namespace from using all workers.
-type Queue struct {
-	name        metrics.Queue
-	config      *Config
-	syncHandler SyncHandler
-	namespaces  *roundRobin
-	workqueue   workqueue.TypedRateLimitingInterface[cache.ObjectName]
+// FairQueue is a rate-limited work queue that serves namespaces round-robin, and prevents a single namespace from using
+// all workers.
+type FairQueue struct {
+	workqueue.TypedRateLimitingInterface[cache.ObjectName]
+	namespaces *roundRobin
 }
 
-// NewQueue returns a queue that, once started, calls syncHandler for each key.
-func NewQueue(name metrics.Queue, config *Config, syncHandler SyncHandler) *Queue {
+// NewFairQueue returns a queue that retries each key with exponential backoff, up to maxDelay. It returns no keys until
+// SetWorkers is called.
+func NewFairQueue(name string, clock clock.WithTicker, maxDelay time.Duration) *FairQueue {
 	namespaces := &roundRobin{keys: map[string][]cache.ObjectName{}, active: map[string]int{}}
 	keys := workqueue.NewTypedWithConfig(workqueue.TypedQueueConfig[cache.ObjectName]{
-		Name:  string(name),
-		Clock: config.Clock,
+		Name:  name,
+		Clock: clock,
 		Queue: namespaces,
 	})
 	delaying := workqueue.NewTypedDelayingQueueWithConfig(workqueue.TypedDelayingQueueConfig[cache.ObjectName]{
-		Name:  string(name),
-		Clock: config.Clock,
+		Name:  name,
+		Clock: clock,
 		Queue: keys,
 	})
 	// The default rate limiter adds a token bucket shared by all keys, so one tenant's
 	// failing TrainJobs would delay retries for all other tenants.
-	backoff := workqueue.NewTypedItemExponentialFailureRateLimiter[cache.ObjectName](minBackoff, maxBackoff)
-	return &Queue{
-		name:        name,
-		config:      config,
-		syncHandler: syncHandler,
-		namespaces:  namespaces,
-		workqueue: workqueue.NewTypedRateLimitingQueueWithConfig(backoff, workqueue.TypedRateLimitingQueueConfig[cache.ObjectName]{
-			DelayingQueue: delaying,
-		}),
-	}
+	backoff := workqueue.NewTypedItemExponentialFailureRateLimiter[cache.ObjectName](minBackoff, maxDelay)
+	config := workqueue.TypedRateLimitingQueueConfig[cache.ObjectName]{DelayingQueue: delaying}
+	return &FairQueue{TypedRateLimitingInterface: workqueue.NewTypedRateLimitingQueueWithConfig(backoff, config), namespaces: namespaces}
+}
+
+// SetWorkers specifies the number of workers. Call it before they start.
+func (q *FairQueue) SetWorkers(workers int) { q.namespaces.setLimit(max(1, workers-1)) }
+
+// Done marks a key as processed.
+func (q *FairQueue) Done(key cache.ObjectName) {
+	q.namespaces.done(key)
+	q.TypedRateLimitingInterface.Done(key)
+}
+
+// Queue is a FairQueue with its worker loop.
+type Queue struct {
+	name        metrics.Queue
+	config      *Config
+	syncHandler SyncHandler
+	workqueue   *FairQueue
+}
+
+// NewQueue returns a queue that, once started, calls syncHandler for each key.
+func NewQueue(name metrics.Queue, config *Config, syncHandler SyncHandler) *Queue {
+	return &Queue{name: name, config: config, syncHandler: syncHandler, workqueue: NewFairQueue(string(name), config.Clock, maxBackoff)}
 }
 
 // Add enqueues a key.
@@ -80,7 +94,7 @@ func (q *Queue) Run(ctx context.Context, workers int) {
 	defer cancelSyncs()
 
 	logger.V(2).Info("Starting workers", "count", workers)
-	q.namespaces.setLimit(max(1, workers-1))
+	q.workqueue.SetWorkers(workers)
 	var wg sync.WaitGroup
 	for range workers {
 		wg.Go(func() { q.runWorker(syncCtx) })
@@ -104,7 +118,6 @@ func (q *Queue) processNextWorkItem(ctx context.Context) bool {
 		return false
 	}
 	defer q.workqueue.Done(key)
-	defer q.namespaces.done(key)
 	if q.workqueue.ShuttingDown() {
 		return false
 	}

@@ -18,6 +18,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
@@ -37,17 +38,13 @@ const (
 const (
 	// maxTokenBytes is the maximum size of a bearer token. A typical service account token is 1 to 2 kB.
 	maxTokenBytes = 16 << 10
-	// maxCachedTokens is the maximum number of entries in the token cache. Each entry uses about 200 bytes.
+	// maxCachedTokens is the maximum number of entries in the token cache. Each entry uses about 350 bytes.
 	maxCachedTokens = 100_000
 	// maxCacheTTL matches the lifetime of the projected service account tokens.
 	maxCacheTTL = time.Hour
 
 	// minTokenInterval is the shortest expected token rotation interval for a pod. The kubelet rotates tokens after 48 minutes.
 	minTokenInterval = 10 * time.Minute
-	// newPodQPS and newPodBurst configure the token bucket for new pods. A half-empty bucket indicates a request spike.
-	// Below newPodQPS, requests from new pods cannot fill the TokenReview queue, even if every TokenReview times out.
-	newPodQPS   = httpserver.MaxReviews * rate.Limit(time.Second) / rate.Limit(httpserver.ReviewTimeout)
-	newPodBurst = 100
 )
 
 var podsResource = corev1.SchemeGroupVersion.WithResource("pods")
@@ -61,16 +58,21 @@ var errUnavailable = &apierrors.StatusError{ErrStatus: metav1.Status{
 	Details: &metav1.StatusDetails{RetryAfterSeconds: 5},
 }}
 
+// identity is the result of verifying a token.
+type identity struct {
+	trainJobUID types.UID
+	podName     string
+	podUID      types.UID
+}
+
 // authenticator verifies bearer tokens and maps them to TrainJobs.
 type authenticator struct {
 	Config
-	// cache maps a hash of the audience and the token to the UID of a TrainJob.
+	// cache maps a hash of the audience and the token to an identity.
 	cache   *utilcache.LRUExpireCache
 	reviews *httpserver.ReviewLimiter
 	// perPodLimiter limits how often each pod can use a new token. It is keyed by pod UID.
 	perPodLimiter *httpserver.RateLimiter
-	// newPodLimiter detects request spikes from new pods.
-	newPodLimiter *rate.Limiter
 }
 
 func newAuthenticator(cfg Config) *authenticator {
@@ -79,12 +81,11 @@ func newAuthenticator(cfg Config) *authenticator {
 		cache:         utilcache.NewLRUExpireCacheWithClock(maxCachedTokens, cfg.Clock),
 		reviews:       httpserver.NewReviewLimiter(),
 		perPodLimiter: httpserver.NewRateLimiter(rate.Every(minTokenInterval), 1),
-		newPodLimiter: rate.NewLimiter(newPodQPS, newPodBurst),
 	}
 }
 
 // authenticate returns the UID of the named TrainJob if the request's token is valid for it. If the error is a StatusError, the
-// caller should return it to the client unchanged. Any other error indicates an outage, during which valid reports may be lost.
+// caller should return it to the client unchanged. Any other error means that an API request failed, which is an outage.
 func (a *authenticator) authenticate(r *http.Request, namespace, name string) (types.UID, error) {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	token = strings.TrimSpace(token)
@@ -96,37 +97,37 @@ func (a *authenticator) authenticate(r *http.Request, namespace, name string) (t
 	}
 	audience := trainjob.ProgressAudience(namespace, name)
 	key := sha256.Sum256([]byte(audience + "\x00" + token))
-	if uid, found := a.cache.Get(key); found {
-		return uid.(types.UID), nil
+	if cached, found := a.cache.Get(key); found && a.podExists(namespace, cached.(identity)) {
+		return cached.(identity).trainJobUID, nil
 	}
 
 	ttl, err := validateUnverifiedClaims(token, audience, a.Clock.Now())
 	if err != nil {
 		return "", newForbiddenError(name, "%v", err)
 	}
-	var uid types.UID
+	var id identity
 	limitErr := a.reviews.Do(r, func(ctx context.Context) (failed bool) {
-		var podUID types.UID
-		if uid, podUID, err = a.review(ctx, token, namespace, name); err != nil {
+		if id, err = a.review(ctx, token, namespace, name); err != nil {
 			return apierrors.IsForbidden(err)
 		}
 		if _, found := a.cache.Get(key); found {
-			return false // Another rank in the pod sent the same token concurrently.
+			return false // Another rank in the pod sent the same token concurrently, or the pod cache is stale.
 		}
-		a.cache.Add(key, uid, ttl)
+		a.cache.Add(key, id, ttl)
 		// A tenant can request any number of valid tokens for a pod, so additional tokens count against the rate limit.
-		if a.perPodLimiter.Reserve(string(podUID), a.Clock.Now(), 1) > 0 {
-			return true
-		}
-		a.newPodLimiter.AllowN(a.Clock.Now(), 1)
-		return false
+		return a.perPodLimiter.Reserve(string(id.podUID), a.Clock.Now(), 1) > 0
 	})
-	// Treat overload as an outage only if it is caused by legitimate pods, for example after a restart. Otherwise,
-	// any client could extend the progress deadline of every TrainJob by flooding the server with tokens.
-	if errors.Is(limitErr, httpserver.ErrOverloaded) && a.newPodLimiter.TokensAt(a.Clock.Now()) > newPodBurst/2 {
-		return "", errUnavailable
+	if errors.Is(limitErr, httpserver.ErrOverloaded) {
+		return "", errUnavailable // Any client can cause an overload, so it must not pause the progress deadlines.
 	}
-	return uid, cmp.Or(limitErr, err)
+	return id.trainJobUID, cmp.Or(limitErr, err)
+}
+
+// podExists reports whether the pod that a token is bound to is in the informer cache.
+func (a *authenticator) podExists(namespace string, id identity) bool {
+	cached, _, _ := a.CachedPods.GetByKey(namespace + "/" + id.podName)
+	pod, err := meta.Accessor(cached)
+	return err == nil && pod.GetUID() == id.podUID
 }
 
 // validateUnverifiedClaims inspects the unverified claims of a JWT, so that clearly invalid tokens are rejected without
@@ -155,48 +156,48 @@ func validateUnverifiedClaims(token, audience string, now time.Time) (time.Durat
 	return time.Duration(min(remaining, maxCacheTTL.Seconds())) * time.Second, nil
 }
 
-// review verifies a token and returns the UIDs of its TrainJob and its pod. API errors are not wrapped,
+// review verifies a token and returns its TrainJob and its pod. API errors are not wrapped,
 // so that they are not returned to the client as StatusErrors.
-func (a *authenticator) review(ctx context.Context, token, namespace, name string) (types.UID, types.UID, error) {
+func (a *authenticator) review(ctx context.Context, token, namespace, name string) (identity, error) {
 	audience := trainjob.ProgressAudience(namespace, name)
 	review, err := a.TokenReviews.Create(ctx, &authenticationv1.TokenReview{
 		Spec: authenticationv1.TokenReviewSpec{Token: token, Audiences: []string{audience}},
 	}, metav1.CreateOptions{})
 	if err != nil {
-		return "", "", fmt.Errorf("failed to create TokenReview: %v", err)
+		return identity{}, fmt.Errorf("failed to create TokenReview: %v", err)
 	}
 	user := review.Status.User
 	podName, podUID := user.Extra[extraPodName], user.Extra[extraPodUID]
 	switch {
 	// An authenticator that does not support audiences accepts a token without returning any audiences.
 	case !review.Status.Authenticated || !slices.Contains(review.Status.Audiences, audience):
-		return "", "", newForbiddenError(name, "the token is not valid for the audience %s", audience)
+		return identity{}, newForbiddenError(name, "the token is not valid for the audience %s", audience)
 	case !strings.HasPrefix(user.Username, "system:serviceaccount:"+namespace+":"):
-		return "", "", newForbiddenError(name, "the token does not belong to a service account in namespace %s", namespace)
+		return identity{}, newForbiddenError(name, "the token does not belong to a service account in namespace %s", namespace)
 	case len(podName) != 1 || len(podUID) != 1 || podName[0] == "" || podUID[0] == "":
-		return "", "", newForbiddenError(name, "the token is not bound to a pod")
+		return identity{}, newForbiddenError(name, "the token is not bound to a pod")
 	}
 
 	pod, err := a.Pods.Resource(podsResource).Namespace(namespace).Get(ctx, podName[0], metav1.GetOptions{})
 	if apierrors.IsNotFound(err) || (err == nil && string(pod.UID) != podUID[0]) {
-		return "", "", newForbiddenError(name, "the token is bound to pod %q, which no longer exists", podName[0])
+		return identity{}, newForbiddenError(name, "the token is bound to pod %q, which no longer exists", podName[0])
 	}
 	if err != nil {
-		return "", "", fmt.Errorf("failed to get pod %q: %v", podName[0], err)
+		return identity{}, fmt.Errorf("failed to get pod %q: %v", podName[0], err)
 	}
 	errNotOwned := newForbiddenError(name, "pod %q does not belong to TrainJob %q", pod.Name, name)
 	if getControllerOfKind(pod, schema.GroupKind{Group: batchv1.GroupName, Kind: "Job"}) == nil {
-		return "", "", errNotOwned
+		return identity{}, errNotOwned
 	}
 	jobSet, err := a.JobSets.JobSets(namespace).Get(pod.Labels[jobset.JobSetNameKey])
 	if err != nil || string(jobSet.UID) != pod.Labels[jobset.JobSetUIDKey] {
-		return "", "", errNotOwned
+		return identity{}, errNotOwned
 	}
 	owner := getControllerOfKind(jobSet, trainjob.Kind)
 	if owner == nil || owner.Name != name {
-		return "", "", errNotOwned
+		return identity{}, errNotOwned
 	}
-	return owner.UID, pod.UID, nil
+	return identity{trainJobUID: owner.UID, podName: pod.Name, podUID: pod.UID}, nil
 }
 
 // getControllerOfKind returns the object's controller if it has the given kind, and nil otherwise.

@@ -184,6 +184,18 @@ func TestTokenCache(t *testing.T) {
 	}, job)
 }
 
+func TestCachedTokenOfReplacedPod(t *testing.T) {
+	job := builders.TrainJob("a")
+	withFixture(t, func(t *testing.T, f *fixture) {
+		c := f.addJobPod(job, "a-0")
+		f.report(job, c, 1)
+		f.updatePod(c.Pod, func(pod *metav1.PartialObjectMetadata) { pod.UID = "replacement" })
+		if got := f.post(job, c.token(), testReportBody); got.Code != http.StatusForbidden {
+			t.Errorf("got %d %s, want 403", got.Code, got.Body)
+		}
+	}, job)
+}
+
 func TestTokenCacheMaxTTL(t *testing.T) {
 	job := builders.TrainJob("a")
 	withFixture(t, func(t *testing.T, f *fixture) {

@@ -109,6 +109,7 @@ func newFixture(t *testing.T, existing ...*trainer.TrainJob) *fixture {
 	f.server, err = New(Config{
 		TokenReviews: f.core.AuthenticationV1().TokenReviews(), Pods: f.pods, JobSets: jobsetlisters.NewJobSetLister(f.jobSets),
 		Jobs: factory.Trainer().V1alpha1().TrainJobs(), Client: f.trainer.TrainerV1alpha1(), Clock: clock.RealClock{},
+		CachedPods: f,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -125,6 +126,13 @@ func newFixture(t *testing.T, existing ...*trainer.TrainJob) *fixture {
 		factory.Shutdown()
 	}()
 	return f
+}
+
+// GetByKey implements a pod cache that is never stale.
+func (f *fixture) GetByKey(key string) (pod any, exists bool, err error) {
+	namespace, name, _ := strings.Cut(key, "/")
+	pod, err = f.pods.Tracker().Get(podsResource, namespace, name)
+	return pod, err == nil, nil
 }
 
 // review is a reactor that implements TokenReview for fake tokens.

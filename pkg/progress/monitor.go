@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,18 +14,22 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
+
+	"github.com/trainjob/controller/pkg/trainjob/recovery"
 )
 
 const (
 	healthPath = "/healthz"
 	// probeInterval is the interval between probes. It is also the timeout for each probe.
 	probeInterval = 3 * time.Second
-	// unhealthyPeriod is how long a replica stays unhealthy after a report is lost or delayed. It spans
+	// unhealthyPeriod is how long a replica stays unhealthy after a report is lost. It spans
 	// several probe intervals, because each probe is routed to a random replica.
 	unhealthyPeriod = 15 * time.Second
 	// startupFailureThreshold is how many probes must fail at startup before an error is logged. Earlier failures are
 	// expected, because the Service initially has no endpoints.
 	startupFailureThreshold = 10
+	// maxOutages is the number of outages that a Monitor remembers.
+	maxOutages = 100
 )
 
 // healthTracker tracks whether this replica has recently failed to verify a token or write a report.
@@ -35,13 +40,18 @@ type healthTracker struct {
 
 func (h *healthTracker) recordFailure() { h.lastFailure.Store(new(h.clock.Now())) }
 
+func (h *healthTracker) isHealthy() bool {
+	last := h.lastFailure.Load()
+	return last == nil || h.clock.Since(*last) >= unhealthyPeriod
+}
+
 func (h *healthTracker) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
-	if last := h.lastFailure.Load(); last != nil && h.clock.Since(*last) < unhealthyPeriod {
+	if !h.isHealthy() {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
 }
 
-// Monitor tracks how long the progress server has been continuously available. It probes
+// Monitor records the outages of the progress server. It probes
 // the server at the URL that training pods use, so it also detects problems with the Service.
 type Monitor struct {
 	// URL is the server's base URL.
@@ -55,10 +65,12 @@ type Monitor struct {
 	OnProbe func(success bool)
 
 	mu sync.Mutex
-	// first and last are the timestamps of the first and latest successful probes since the last failure. last is zero if
-	// the latest probe failed.
-	first, last time.Time
-	probes      int
+	// outages holds every outage between since and lastSuccess. Both times are zero until a probe succeeds.
+	outages     []recovery.Outage
+	since       time.Time
+	lastSuccess time.Time
+	// failures is the number of consecutive failed probes.
+	failures int
 }
 
 // Run probes the server until ctx is canceled.
@@ -66,15 +78,25 @@ func (m *Monitor) Run(ctx context.Context) {
 	wait.UntilWithContext(ctx, m.update, probeInterval)
 }
 
-// AvailableSince returns the time when the server last became available, or the current time if the latest probe failed.
-func (m *Monitor) AvailableSince() time.Time {
+// Outages returns all outages after the time since, oldest first. Nothing is known about the server before that time.
+// An ongoing outage is assumed to last until the next probe.
+func (m *Monitor) Outages() (since time.Time, outages []recovery.Outage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	// A gap between probes means that this process, including the progress server, was paused.
-	if now := m.Clock.Now().Round(0); now.Sub(m.last) > 3*probeInterval {
-		return now
+	now := m.Clock.Now().Round(0)
+	switch {
+	case m.lastSuccess.IsZero():
+		return now, nil
+	case m.inOutage(now):
+		return m.since, append(slices.Clip(m.outages), recovery.Outage{Start: m.lastSuccess, End: now.Add(probeInterval)})
 	}
-	return m.first
+	return m.since, m.outages
+}
+
+// inOutage reports whether the last probe failed or is overdue. A gap between probes means that this process, including
+// the progress server, was paused.
+func (m *Monitor) inOutage(now time.Time) bool {
+	return m.failures > 0 || now.Sub(m.lastSuccess) > 3*probeInterval
 }
 
 func (m *Monitor) update(ctx context.Context) {
@@ -85,20 +107,32 @@ func (m *Monitor) update(ctx context.Context) {
 	if m.OnProbe != nil {
 		m.OnProbe(err == nil)
 	}
-	since, logger := m.AvailableSince(), klog.FromContext(ctx)
+	logger, now := klog.FromContext(ctx), m.Clock.Now().Round(0)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.probes++; err != nil {
-		if !m.last.IsZero() || (m.first.IsZero() && m.probes == startupFailureThreshold) {
+	if err != nil {
+		m.failures++
+		threshold := 1
+		if m.lastSuccess.IsZero() {
+			threshold = startupFailureThreshold
+		}
+		if m.failures == threshold {
 			logger.Error(err, "Progress server is unavailable, ignoring missing progress reports until it recovers", "url", m.URL)
 		}
-		m.last = time.Time{}
 		return
 	}
-	if m.last.IsZero() {
+	if m.lastSuccess.IsZero() || m.failures > 0 {
 		logger.Info("Progress server is available", "url", m.URL)
 	}
-	m.first, m.last = since, m.Clock.Now().Round(0)
+	if m.lastSuccess.IsZero() {
+		m.since = now
+	} else if m.inOutage(now) {
+		m.outages = append(m.outages, recovery.Outage{Start: m.lastSuccess, End: now})
+	}
+	if len(m.outages) > maxOutages {
+		m.since, m.outages = m.outages[0].End, m.outages[1:]
+	}
+	m.lastSuccess, m.failures = now, 0
 }
 
 func (m *Monitor) probe(ctx context.Context) error {

@@ -45,14 +45,16 @@ func TestMonitor(t *testing.T) {
 
 	bundle := trusted
 	monitor := &Monitor{URL: listener.URL, CABundle: func() string { return bundle }, Clock: clock}
-	var unavailable time.Time
-	expect := func(what string, want time.Time) {
+	expect := func(what, want string) {
 		t.Helper()
-		if want.IsZero() {
-			want = clock.Now()
+		second := func(at time.Time) float64 { return at.Sub(builders.Epoch).Seconds() }
+		since, outages := monitor.Outages()
+		got := fmt.Sprint("since ", second(since))
+		for _, outage := range outages {
+			got += fmt.Sprintf(" %v-%v", second(outage.Start), second(outage.End))
 		}
-		if got := monitor.AvailableSince(); !got.Equal(want) {
-			t.Errorf("%s: AvailableSince() = %v, want %v", what, got, want)
+		if got != want {
+			t.Errorf("%s: got outages %q, want %q", what, got, want)
 		}
 	}
 	probeAt := func(second int) {
@@ -60,33 +62,47 @@ func TestMonitor(t *testing.T) {
 		monitor.update(t.Context())
 	}
 
-	expect("before the first probe", unavailable)
+	expect("before the first probe", "since 0")
 	probeAt(3)
 	probeAt(6)
-	expect("after two probes", builders.Time(3))
+	expect("after two probes", "since 3")
 
 	server.writer.health.recordFailure()
 	probeAt(9)
 	clock.Step(time.Second)
-	expect("after a lost report", unavailable)
+	expect("after a lost report", "since 3 6-13")
 	probeAt(21)
-	expect("after the server has recovered", builders.Time(21))
+	expect("after the server has recovered", "since 3 6-21")
 
 	bundle = untrusted
 	probeAt(24)
-	expect("with an untrusted certificate", unavailable)
+	expect("with an untrusted certificate", "since 3 6-21 21-27")
 	bundle = trusted
 	probeAt(27)
-	expect("with a trusted certificate", builders.Time(27))
+	expect("with a trusted certificate", "since 3 6-21 21-27")
 
 	clock.SetTime(builders.Time(37))
-	expect("after the process was paused", unavailable)
+	expect("after the process was paused", "since 3 6-21 21-27 27-40")
 	probeAt(37)
-	expect("after the next probe", builders.Time(37))
+	expect("after the next probe", "since 3 6-21 21-27 27-37")
 
 	listener.Close()
 	probeAt(40)
-	expect("after the server has stopped", unavailable)
+	expect("after the server has stopped", "since 3 6-21 21-27 27-37 37-43")
+}
+
+func TestMonitorForgetsOldOutages(t *testing.T) {
+	listener := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer listener.Close()
+	clock := clocktesting.NewFakeClock(builders.Epoch)
+	monitor := &Monitor{URL: listener.URL, Clock: clock, Transport: listener.Client().Transport}
+	for minute := range maxOutages + 3 {
+		clock.SetTime(builders.Time(60 * minute))
+		monitor.update(t.Context())
+	}
+	if since, outages := monitor.Outages(); !since.Equal(builders.Time(120)) || len(outages) != maxOutages {
+		t.Errorf("got %d outages since %v, want %d since the end of the second outage", len(outages), since, maxOutages)
+	}
 }
 
 func TestMonitorLogsAtStartup(t *testing.T) {
@@ -144,6 +160,9 @@ func TestHealth(t *testing.T) {
 				f.advance(unhealthyPeriod - time.Second)
 				if got := healthy(); got == tc.outage {
 					t.Errorf("healthy = %t, want %t", got, !tc.outage)
+				}
+				if closed := f.post(job, "", "").Header().Get("Connection") == "close"; closed != tc.outage {
+					t.Errorf("connection closed = %t, want %t", closed, tc.outage)
 				}
 				f.advance(time.Second)
 				if !healthy() {

@@ -58,19 +58,18 @@ func TestTokenReviewOverload(t *testing.T) {
 		addresses              int
 		minReviews, maxReviews int32
 		// wantServed is true if a new token from another pod should be accepted while the server is overloaded.
-		wantServed, wantOutage bool
+		wantServed bool
 	}{
 		"forged tokens from one address":      {token: forged, addresses: 1, maxReviews: perClient, wantServed: true},
 		"forged tokens from five addresses":   {token: forged, addresses: 5, maxReviews: 5 * perClient, wantServed: true},
 		"forged tokens from many addresses":   {token: forged, addresses: requests, maxReviews: 8 * httpserver.MaxReviews},
 		"reissued tokens from one address":    {token: reissued, addresses: 1, maxReviews: perClient, wantServed: true},
 		"reissued tokens from many addresses": {token: reissued, addresses: requests, maxReviews: 8 * httpserver.MaxReviews},
-		"legitimate pods after a restart": {
+		"new pods": {
 			token:      func(f *fixture, _ claims, i int) claims { return f.addJobPod(job, fmt.Sprint("pod-", i)) },
 			addresses:  requests,
 			minReviews: 5 * httpserver.MaxReviews,
 			maxReviews: 8 * httpserver.MaxReviews,
-			wantOutage: true,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -111,8 +110,8 @@ func TestTokenReviewOverload(t *testing.T) {
 				}
 				health := httptest.NewRecorder()
 				f.server.ServeHTTP(health, httptest.NewRequest(http.MethodGet, healthPath, nil))
-				if got := health.Code != http.StatusOK; got != tc.wantOutage {
-					t.Errorf("health check failed = %t, want %t", got, tc.wantOutage)
+				if health.Code != http.StatusOK {
+					t.Errorf("got health status %d, but an overload must not pause the deadlines of other TrainJobs", health.Code)
 				}
 			}, job)
 		})

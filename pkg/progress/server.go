@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	authenticationclient "k8s.io/client-go/kubernetes/typed/authentication/v1"
 	"k8s.io/client-go/metadata"
+	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 	jobsetlisters "sigs.k8s.io/jobset/client-go/listers/jobset/v1alpha2"
@@ -46,11 +47,13 @@ var trainJobsResource = trainer.Resource("trainjobs")
 type Config struct {
 	TokenReviews authenticationclient.TokenReviewInterface
 	// Pods is the metadata client used to get the pod that a token is bound to.
-	Pods    metadata.Interface
-	JobSets jobsetlisters.JobSetLister
-	Jobs    trainerinformers.TrainJobInformer
-	Client  trainerclient.TrainJobsGetter
-	Clock   clock.WithTicker
+	Pods metadata.Interface
+	// CachedPods holds the pods of JobSets. A token is verified again if its pod is missing.
+	CachedPods cache.KeyGetter
+	JobSets    jobsetlisters.JobSetLister
+	Jobs       trainerinformers.TrainJobInformer
+	Client     trainerclient.TrainJobsGetter
+	Clock      clock.WithTicker
 	// Metrics is optional.
 	Metrics *metrics.ProgressServer
 	// Interval is the minimum time between progress updates for a TrainJob. Zero means DefaultInterval.
@@ -118,6 +121,9 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		status := statusErr.Status()
 		status.TypeMeta = metav1.TypeMeta{APIVersion: "v1", Kind: "Status"}
 		code, body = int(status.Code), status
+	}
+	if !s.writer.health.isHealthy() {
+		w.Header().Set("Connection", "close") // The next report may reach a healthy replica.
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)

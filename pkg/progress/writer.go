@@ -13,7 +13,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/cache"
-	"k8s.io/client-go/util/workqueue"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
@@ -30,10 +29,8 @@ const (
 	flushTimeout = 3 * time.Second
 	// writeTimeout is the timeout for a single write and the maximum backoff between retries.
 	writeTimeout = 10 * time.Second
-	// maxBacklog is the number of queued reports that can be written within writeTimeout.
-	maxBacklog = 3000
 
-	// MaxWriteDelay is the maximum time to write a report after it becomes due. If a write takes longer, the Monitor
+	// MaxWriteDelay is the time allowed for writing a report after it becomes due. If a write times out, the Monitor
 	// reports an outage.
 	MaxWriteDelay = writeTimeout + 5*time.Second
 )
@@ -45,7 +42,7 @@ type writer struct {
 	jobs     trainerlisters.TrainJobLister
 	clock    clock.PassiveClock
 	interval time.Duration
-	queue    workqueue.TypedRateLimitingInterface[cache.ObjectName]
+	queue    *controller.FairQueue
 	health   *healthTracker
 
 	mu       sync.Mutex
@@ -79,10 +76,7 @@ func newWriter(cfg Config) (*writer, error) {
 		interval: cmp.Or(cfg.Interval, DefaultInterval),
 		health:   &healthTracker{clock: cfg.Clock},
 		states:   map[cache.ObjectName]*jobState{},
-		queue: workqueue.NewTypedRateLimitingQueueWithConfig(
-			workqueue.NewTypedItemExponentialFailureRateLimiter[cache.ObjectName](100*time.Millisecond, writeTimeout),
-			workqueue.TypedRateLimitingQueueConfig[cache.ObjectName]{Name: "progress", Clock: cfg.Clock},
-		),
+		queue:    controller.NewFairQueue("progress", cfg.Clock, writeTimeout),
 	}
 	_, err := cfg.Jobs.Informer().AddEventHandler(cache.ResourceEventHandlerFuncs{
 		UpdateFunc: func(_, obj any) {
@@ -151,6 +145,7 @@ func (w *writer) add(job *trainer.TrainJob, status *trainer.TrainerStatus) {
 func (w *writer) run(ctx context.Context, workers int) {
 	writeCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
+	w.queue.SetWorkers(workers)
 	var wg sync.WaitGroup
 	for range workers {
 		wg.Go(func() {
@@ -262,9 +257,6 @@ func (w *writer) nextReport(key cache.ObjectName) (*jobState, *report, map[strin
 	if wait > 0 && !state.urgent && !w.flushing && !trainjob.IsFinished(job) {
 		w.queue.AddAfter(key, wait)
 		return nil, nil, nil
-	}
-	if w.queue.Len() > maxBacklog {
-		w.health.recordFailure()
 	}
 	return state, state.pending, changes
 }

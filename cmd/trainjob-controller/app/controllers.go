@@ -92,8 +92,10 @@ func NewControllers(config controller.Config, o *Options, endpoint *ProgressEndp
 			CABundle: endpoint.CA.CABundle,
 			Changed:  endpoint.CA.CABundleChanged(),
 			State: func() recovery.ProgressServerState {
+				since, outages := monitor.Outages()
 				return recovery.ProgressServerState{
-					AvailableSince: monitor.AvailableSince(),
+					AvailableSince: since,
+					Outages:        outages,
 					CACreationTime: endpoint.CA.CACreationTime(),
 					MaxReportDelay: o.Progress.Interval + progress.MaxWriteDelay,
 				}

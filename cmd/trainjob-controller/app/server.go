@@ -108,6 +108,7 @@ func NewProgressServer(o *Options, config *rest.Config, shared *informers.Inform
 	return progress.New(progress.Config{
 		TokenReviews: auth.core.AuthenticationV1().TokenReviews(),
 		Pods:         auth.metadata,
+		CachedPods:   shared.Pods.GetStore(),
 		JobSets:      shared.JobSets.Lister(),
 		Jobs:         shared.TrainJobs,
 		Client:       writes.trainer.TrainerV1alpha1(),

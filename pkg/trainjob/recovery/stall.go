@@ -22,14 +22,22 @@ const (
 // ProgressServerState describes the availability of the progress server. It is used to distinguish a hung TrainJob from
 // a server outage.
 type ProgressServerState struct {
-	// AvailableSince is when the progress server last became available. During an outage it is the current time, which
-	// resets the progress deadline of every TrainJob.
+	// AvailableSince is the time from which the server is known to have been available, except during Outages. No progress
+	// deadline starts earlier. It is zero if there is no progress server.
 	AvailableSince time.Time
+	// Outages pause the progress deadlines. They do not overlap.
+	Outages []Outage
 	// CACreationTime is when the CA was created. Training code that started earlier may still use
 	// the previous CA.
 	CACreationTime time.Time
 	// MaxReportDelay is the maximum delay between receiving a report and writing it to the status.
 	MaxReportDelay time.Duration
+}
+
+// Outage is a period in which progress reports may have been lost.
+type Outage struct {
+	Start time.Time
+	End   time.Time
 }
 
 // symptom is a sign that training may be stalled.
@@ -173,7 +181,13 @@ func (a *attempt) noProgress() *symptom {
 	return &symptom{cause: a.newStallCause(trainer.StallNoProgress, message, since), timerStart: a.silenceStart(since)}
 }
 
-// silenceStart returns the time from which the absence of reports is certain, given the time of the last activity.
+// silenceStart returns the time from which the absence of reports is measured, given the time of the last activity. Each
+// outage since then moves it forward by the outage's length.
 func (a *attempt) silenceStart(lastActivity time.Time) time.Time {
-	return trainjob.LatestTime(lastActivity, a.ProgressServer.AvailableSince).Add(a.ProgressServer.MaxReportDelay)
+	since := trainjob.LatestTime(lastActivity, a.ProgressServer.AvailableSince)
+	var paused time.Duration
+	for _, outage := range a.ProgressServer.Outages {
+		paused += max(0, outage.End.Sub(trainjob.LatestTime(outage.Start, since)))
+	}
+	return since.Add(paused + a.ProgressServer.MaxReportDelay)
 }

@@ -28,7 +28,12 @@ func TestStall(t *testing.T) {
 		unready    = pod("p1", notReady)
 		noDeadline = func(w *world) { w.job.Status.Lifecycle.ProgressDeadlineSeconds = nil }
 		outage     = func(w *world) { w.server.AvailableSince = builders.Time(180) }
-		reported   = status(func(s *trainer.TrainJobStatus) {
+		outages    = func(w *world) {
+			for _, start := range []int{50, 95, 150} {
+				w.server.Outages = append(w.server.Outages, Outage{Start: builders.Time(start), End: builders.Time(start + 10)})
+			}
+		}
+		reported = status(func(s *trainer.TrainJobStatus) {
 			s.Stall = &trainer.Stall{Reason: trainer.StallNoProgress, Since: timeAt(100)}
 		})
 	)
@@ -57,6 +62,8 @@ func TestStall(t *testing.T) {
 		"no progress since the attempt started": {now: 65, opts: with(lastReport(1)), stall: "NoProgress since 10", requeue: 30},
 		"no progress during an outage":          {now: 185, opts: with(silent, outage), requeue: 50},
 		"an outage postpones a reported stall":  {now: 185, opts: with(silent, outage, reported), stall: "NoProgress since 100", requeue: 80},
+		"outages pause the deadline":            {now: 199, opts: with(silent, outages), stall: "NoProgress since 100", requeue: 1},
+		"outages do not restart it":             {now: 200, opts: with(silent, outages), stall: "NoProgress since 100", want: hung},
 		"a report clears the stall":             {now: 160, opts: with(lastReport(160), reported), requeue: 55},
 		"all ranks have succeeded":              {now: 185, opts: with(silent, pod("p0", exited(0, 100)), pod("p1", exited(0, 100)))},
 		"one rank has succeeded":                {now: 185, opts: with(silent, pod("p0", exited(0, 100))), stall: "NoProgress since 100", want: hung},

@@ -199,8 +199,8 @@ var mutants = []mutant{{
 	name: "progress server downtime counts toward the progress deadline",
 	edits: []edit{{
 		file: stallFile,
-		old:  `return trainjob.LatestTime(lastActivity, a.ProgressServer.AvailableSince)`,
-		new:  `if MUTANT { a.ProgressServer.AvailableSince = lastActivity }; OLD`,
+		old:  `since := trainjob.LatestTime(lastActivity, a.ProgressServer.AvailableSince)`,
+		new:  `if MUTANT { a.ProgressServer.AvailableSince, a.ProgressServer.Outages = lastActivity, nil }; OLD`,
 	}},
 	violation: "healthy",
 }, {
@@ -231,8 +231,8 @@ var mutants = []mutant{{
 	name: "the progress monitor does not recover from an outage",
 	edits: []edit{{
 		file: "progress/monitor.go",
-		old:  `m.probes++; err != nil`,
-		new:  `OLD || (MUTANT && m.probes > 1 && m.last.IsZero())`,
+		old:  `m.lastSuccess, m.failures = now, 0`,
+		new:  `if !MUTANT || m.failures == 0 { OLD }`,
 	}},
 	violation: "was not stopped",
 }, {

@@ -17,6 +17,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	coreinformers "k8s.io/client-go/informers/core/v1"
 	"k8s.io/client-go/metadata"
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
@@ -72,15 +73,18 @@ func newFixture(t *testing.T, now clock.WithTicker) *fixture {
 	if err := jobSets.Informer().SetTransform(informers.Transform(informers.TrimJobSet)); err != nil {
 		t.Fatal(err)
 	}
+	cachedPods := coreinformers.NewPodInformer(env.Core, f.namespace, 0, nil)
 	server, err := progress.New(progress.Config{
 		TokenReviews: env.Core.AuthenticationV1().TokenReviews(), Pods: pods, JobSets: jobSets.Lister(),
 		Jobs: f.jobs.Trainer().V1alpha1().TrainJobs(), Client: env.Trainer.TrainerV1alpha1(), Clock: now, Interval: time.Second,
+		CachedPods: cachedPods.GetStore(),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	stopped := make(chan struct{})
+	go cachedPods.RunWithContext(ctx)
 	f.jobs.Start(ctx.Done())
 	f.jobSets.Start(ctx.Done())
 	f.jobs.WaitForCacheSync(ctx.Done())

@@ -1,14 +1,22 @@
 package reports
 
 import (
+	"context"
+	"fmt"
 	"net/http"
+	"net/http/httptrace"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/test/builders"
 	"github.com/trainjob/controller/test/harness"
 )
@@ -38,5 +46,64 @@ func TestHandshakeFlood(t *testing.T) {
 				t.Error(err)
 			}
 		})
+	})
+}
+
+// An overload must not fail the probe that the leader uses to detect outages, which pause every progress deadline.
+func TestOverloadIsNotAnOutage(t *testing.T) {
+	namespace, pods := startJobs(t, "bert")
+	pod := pods["bert"][0].DeepCopy()
+	reporter := newReporter(t, pod)
+	// The additional pods need an owner that does not delete them.
+	owner, err := env.Core.BatchV1().Jobs(namespace).Create(t.Context(), &batchv1.Job{
+		ObjectMeta: metav1.ObjectMeta{Name: "owner"},
+		Spec:       batchv1.JobSpec{ManagedBy: new("example.com/nobody"), Template: corev1.PodTemplateSpec{Spec: pod.Spec}},
+	}, metav1.CreateOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	owners := []metav1.OwnerReference{*metav1.NewControllerRef(owner, batchv1.SchemeGroupVersion.WithKind("Job"))}
+	var tokens []string
+	for i := range 100 {
+		pod.ObjectMeta = metav1.ObjectMeta{Name: fmt.Sprint("extra-", i), Labels: pod.Labels, OwnerReferences: owners}
+		created, err := env.Core.CoreV1().Pods(namespace).Create(t.Context(), pod, metav1.CreateOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		tokens = append(tokens, env.PodToken(t, created, trainjob.ProgressAudience(namespace, "bert"), nil))
+	}
+	send := func(ctx context.Context, token string) (int, error) {
+		sender := reporter.Reporter
+		sender.Token = token
+		code, _, err := sender.Post(ctx, reportBody(1))
+		return code, err
+	}
+	for _, token := range tokens[:75] {
+		if code, err := send(t.Context(), token); code != http.StatusOK {
+			t.Fatalf("got status code %d (error %v), want 200", code, err)
+		}
+	}
+	// A request that is aborted while it waits for a TokenReview looks like an overload to the server.
+	var senders sync.WaitGroup
+	for _, token := range tokens[75:] {
+		senders.Go(func() {
+			ctx, abort := context.WithCancel(t.Context())
+			defer abort()
+			_, _ = send(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteRequest: func(httptrace.WroteRequestInfo) {
+				time.AfterFunc(time.Millisecond, abort) // The request is flushed after this callback.
+			}}), token)
+		})
+	}
+	senders.Wait()
+	harness.Consistently(t, 2*time.Second, func() string {
+		response, err := reporter.Client.Get(flagValue("--progress-url") + "/healthz")
+		if err != nil {
+			return err.Error()
+		}
+		defer response.Body.Close()
+		if response.StatusCode != http.StatusOK {
+			return "the progress server reports an outage: " + response.Status
+		}
+		return ""
 	})
 }

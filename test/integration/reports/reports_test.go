@@ -92,6 +92,25 @@ func TestProgressAuthorization(t *testing.T) {
 	}
 }
 
+func TestTokenOfDeletedPod(t *testing.T) {
+	t.Parallel()
+	namespace, pods := startJobs(t, "bert")
+	pod := &pods["bert"][0]
+	reporter := newReporter(t, pod)
+	if code, body := reporter.post(t, reportBody(7)); code != http.StatusOK {
+		t.Fatalf("got status code %d with body %s, want 200", code, body)
+	}
+	if err := env.Core.CoreV1().Pods(namespace).Delete(t.Context(), pod.Name, *metav1.NewDeleteOptions(0)); err != nil {
+		t.Fatal(err)
+	}
+	harness.Eventually(t, harness.Timeout, func() string {
+		if code, body := reporter.post(t, reportBody(7)); code != http.StatusForbidden {
+			return fmt.Sprintf("got status code %d with body %s, want 403", code, body)
+		}
+		return ""
+	})
+}
+
 // A replica that is not the leader also accepts reports and writes them to the status.
 func TestStandbyReplicaReports(t *testing.T) {
 	t.Parallel()
