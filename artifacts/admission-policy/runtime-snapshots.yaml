@@ -1,5 +1,5 @@
-# Optional. Prevents everyone except the controller, including cluster administrators, from modifying
-# or deleting the runtime snapshot that a TrainJob owns. To repair one manually, see docs/admin/security.md.
+# The controller runs the runtime in the snapshot that a TrainJob owns. This policy prevents users who
+# can write ConfigMaps from forging or modifying one. See docs/admin/security.md.
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -11,58 +11,41 @@ spec:
   failurePolicy: Fail
   matchConstraints:
     resourceRules:
+      # Deletion is harmless, because the controller then takes a new snapshot from the runtime.
       - apiGroups: [""]
         apiVersions: ["v1"]
-        operations: ["CREATE", "UPDATE", "DELETE"]
+        operations: ["CREATE", "UPDATE"]
         resources: ["configmaps"]
         scope: Namespaced
   matchConditions:
     - name: has-snapshot-name
-      expression: "(request.operation == 'DELETE' ? oldObject : object).metadata.name.endsWith('-runtime-snapshot')"
+      expression: "object.metadata.name.endsWith('-runtime-snapshot')"
+    # The controller never uses a ConfigMap without this owner, such as one that a backup tool has restored.
     - name: belongs-to-trainjob
-      # Match the label or the owner, because the controller adopts an unlabeled ConfigMap that a
-      # TrainJob owns. Check the old object too, so that a user cannot remove them first. A ConfigMap
-      # that only has the name of a snapshot is not matched.
       expression: >-
-        [object, oldObject].exists(o, o != null && (
-        'trainer.kubeflow.org/trainjob-name' in o.metadata.?labels.orValue({}) ||
-        o.metadata.?ownerReferences.orValue([]).exists(r,
-        r.kind == 'TrainJob' && r.apiVersion.startsWith('trainer.kubeflow.org/'))))
-    - name: exclude-controllers
-      # Exempt the controller, the garbage collector and the namespace controller. The last two are
-      # system:kube-controller-manager unless it runs with --use-service-account-credentials.
-      expression: >-
-        !(request.userInfo.username in [
-        'system:serviceaccount:trainjob-system:trainjob-controller',
-        'system:serviceaccount:kube-system:generic-garbage-collector',
-        'system:serviceaccount:kube-system:namespace-controller',
-        'system:kube-controller-manager'])
+        object.metadata.?ownerReferences.orValue([]).exists(r,
+        r.kind == 'TrainJob' && r.apiVersion.startsWith('trainer.kubeflow.org/'))
   variables:
-    # A backup tool restores a snapshot without an owner, and an administrator deletes it later. Both require the
-    # custom verb restore on trainjobs/status. No request uses that verb, so only cluster-admin has it by default.
-    - name: isRestore
+    - name: unchanged
       expression: >-
-        size((oldObject == null ? object : oldObject).metadata.?ownerReferences.orValue([])) == 0 &&
+        oldObject != null && object.?data == oldObject.?data &&
+        object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
+    # Identify a controller by its permissions, so that it can have any name and run anywhere. This also
+    # matches Kubeflow Trainer and cluster-admin.
+    - name: isController
+      expression: >-
+        authorizer.group('trainer.kubeflow.org').resource('trainjobs').subresource('status').check('patch').allowed()
+    # No request uses this verb, so granting it has no other effect.
+    - name: mayRestore
+      expression: >-
         authorizer.group('trainer.kubeflow.org').resource('trainjobs').subresource('status')
         .namespace(request.namespace).check('restore').allowed()
-    - name: dataUnchanged
-      expression: >-
-        object.?data == oldObject.?data && object.?binaryData == oldObject.?binaryData &&
-        object.?immutable == oldObject.?immutable
-    - name: metadataUnchanged
-      expression: >-
-        object.metadata.?labels == oldObject.metadata.?labels &&
-        object.metadata.?annotations == oldObject.metadata.?annotations &&
-        object.metadata.?finalizers == oldObject.metadata.?finalizers &&
-        object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
   validations:
-    # Allow restores, and the no-op updates that storage version migration uses to rewrite objects.
-    - expression: variables.isRestore || request.operation == 'UPDATE' && variables.dataUnchanged && variables.metadataUnchanged
+    - expression: variables.unchanged || variables.isController || variables.mayRestore
       reason: Forbidden
       messageExpression: >-
-        'ConfigMap ' + (request.operation == 'DELETE' ? oldObject : object).metadata.name +
-        ' is the runtime snapshot of a TrainJob, and ' + request.userInfo.username +
-        ' may not write or delete it: to use another runtime, recreate the TrainJob; the snapshot is deleted with its TrainJob' +
+        'ConfigMap ' + object.metadata.name + ' is the runtime snapshot of a TrainJob, and ' + request.userInfo.username +
+        ' may not write it: to use another runtime, recreate the TrainJob' +
         '; restoring a backup requires the verb restore on trainjobs/status'
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -165,8 +165,8 @@ userRoles:
   publicRuntimes: true
 
 admissionPolicy:
-  # -- Install a ValidatingAdmissionPolicy that allows only the controller to modify runtime snapshots.
-  enabled: false
+  # -- Install a ValidatingAdmissionPolicy that prevents tenants from forging runtime snapshots.
+  enabled: true
 
 sdkVersion:
   # -- Publish the compatible Kubeflow Trainer version in `kubeflow-system`, where the Kubeflow SDK reads it.

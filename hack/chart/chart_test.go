@@ -21,7 +21,6 @@ import (
 const allComponentsValues = `
 runtimes: {enabled: true}
 progress: {enabled: true}
-admissionPolicy: {enabled: true}
 sdkVersion: {enabled: true}
 history: {enabled: true, logLines: 100, tlsSecretName: trainjob-history-tls}
 `
@@ -66,10 +65,6 @@ func TestChartKustomizeParity(t *testing.T) {
 	}
 	tests := map[string]testCase{
 		"defaults": {kustomization: "resources: [../deploy]"},
-		"admission policy": {
-			kustomization: "resources: [../deploy, ../admission-policy]",
-			values:        "admissionPolicy: {enabled: true}",
-		},
 		"history server": {
 			kustomization: "resources: [../deploy, ../history]",
 			values:        "history: {enabled: true}",
@@ -257,19 +252,12 @@ func TestValues(t *testing.T) {
 	}
 }
 
-func TestAdmissionPolicyExemptsCustomServiceAccount(t *testing.T) {
-	all := template{values: "{serviceAccount: {name: ml.ops}, admissionPolicy: {enabled: true}}", namespace: "ml"}.objects(t)
-	const exemptions = `{.spec.matchConditions[?(@.name=="exclude-controllers")].expression}`
-	got := getField(t, all, "ValidatingAdmissionPolicy trainjob-runtime-snapshots", exemptions)
-	if want := "'system:serviceaccount:ml:ml.ops'"; !strings.Contains(got, want) {
-		t.Errorf("got expression %q, want it to contain %s", got, want)
-	}
-}
-
 func TestDisabledResources(t *testing.T) {
-	values := "{crds: {enabled: false}, podDisruptionBudget: {enabled: false}, networkPolicy: {enabled: false}, progress: {enabled: true}}"
+	values := "{crds: {enabled: false}, podDisruptionBudget: {enabled: false}, networkPolicy: {enabled: false}, " +
+		"admissionPolicy: {enabled: false}, progress: {enabled: true}}"
+	disabled := []string{"CustomResourceDefinition", "PodDisruptionBudget", "NetworkPolicy", "PriorityClass", "ValidatingAdmissionPolicy"}
 	for key, o := range (template{values: values}).objects(t) {
-		if slices.Contains([]string{"CustomResourceDefinition", "PodDisruptionBudget", "NetworkPolicy", "PriorityClass"}, o.GetKind()) {
+		if slices.Contains(disabled, o.GetKind()) {
 			t.Errorf("unexpected object %s", key)
 		}
 	}

@@ -1,7 +1,5 @@
 {{- if .Values.admissionPolicy.enabled }}
-{{- $user := printf "system:serviceaccount:%s:%s" .Release.Namespace .Values.serviceAccount.name }}
-{{- $text := .Files.Get "files/admission-policy/runtime-snapshots.yaml" | replace "system:serviceaccount:trainjob-system:trainjob-controller" $user }}
-{{- range splitList "\n---\n" $text }}
+{{- range splitList "\n---\n" (.Files.Get "files/admission-policy/runtime-snapshots.yaml") }}
 {{- with fromYaml . }}
 ---
 {{ include "trainjob-controller.manifest" (dict "root" $ "object" .) }}

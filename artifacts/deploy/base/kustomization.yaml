@@ -5,6 +5,7 @@ resources:
 - namespace.yaml
 - ../../crds
 - ../../rbac
+- ../../admission-policy
 - deployment.yaml
 - metrics-service.yaml
 - disruption-budget.yaml

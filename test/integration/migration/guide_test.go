@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
@@ -18,8 +17,9 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/dynamic"
+	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/client-go/rest"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/builders"
@@ -272,7 +272,7 @@ func TestMigrationGuide(t *testing.T) {
 			if diff := cmp.Diff(before.Status, env.TrainJob(t, f.namespace, trainerv23.FinishedJobName).Status); diff != "" {
 				t.Errorf("the status of the finished TrainJob changed (-before +after):\n%s", diff)
 			}
-			f.protectSnapshots(t)
+			f.expectProtectedSnapshots(t)
 			f.runAndSuspend(t, "ours")
 		},
 		"Roll back": func(string) {
@@ -355,37 +355,35 @@ func (f fixture) expectDeletable(t *testing.T, name string) {
 	}
 }
 
-// protectSnapshots applies the optional admission policy and waits until it is enforced.
-func (f fixture) protectSnapshots(t *testing.T) {
+// expectProtectedSnapshots checks that the default installation rejects a tenant's snapshot, but not Trainer's.
+func (f fixture) expectProtectedSnapshots(t *testing.T) {
 	t.Helper()
-	dir := artifactPath("admission-policy")
-	env.Kubectl(t, "apply", "-k", dir)
-	t.Cleanup(func() {
-		if out, err := env.TryKubectl(context.Background(), "delete", "-k", dir, "--ignore-not-found"); err != nil {
-			t.Errorf("failed to delete the admission policy: %v: %s", err, out)
-		}
-		// The API server briefly continues to enforce a deleted policy, which would affect the next test.
-		err := wait.PollUntilContextTimeout(context.Background(), 100*time.Millisecond, harness.Timeout, true, func(context.Context) (bool, error) {
-			return !strings.Contains(fmt.Sprint(f.dryRunCreateSnapshot(t)), "ValidatingAdmissionPolicy"), nil
-		})
-		if err != nil {
-			t.Errorf("the policy is still enforced: %v", err)
-		}
-	})
+	env.Kubectl(t, "create", "role", "tenant", "--verb=create", "--resource=configmaps", "-n", f.namespace)
+	env.Kubectl(t, "create", "rolebinding", "tenant", "--role=tenant", "--user=tenant", "--user="+trainerUser, "-n", f.namespace)
+	env.Kubectl(t, "create", "clusterrole", "trainer", "--verb=get,update,patch", "--resource=trainjobs.trainer.kubeflow.org/status")
+	env.Kubectl(t, "create", "clusterrolebinding", "trainer", "--clusterrole=trainer", "--user="+trainerUser)
 	harness.Eventually(t, harness.Timeout, func() string {
-		if err := f.dryRunCreateSnapshot(t); err == nil {
-			return "the policy is not enforced yet"
+		if err := f.dryRunCreateSnapshot(t, "tenant"); !strings.Contains(fmt.Sprint(err), "ValidatingAdmissionPolicy") {
+			return fmt.Sprintf("got error %v for a tenant's snapshot, want the policy to deny it", err)
+		}
+		if err := f.dryRunCreateSnapshot(t, trainerUser); err != nil {
+			return fmt.Sprintf("Trainer cannot create a snapshot: %v", err)
 		}
 		return ""
 	})
 }
 
-// dryRunCreateSnapshot sends a dry-run request to create an unlabeled snapshot like the ones that Trainer creates.
-func (f fixture) dryRunCreateSnapshot(t *testing.T) error {
+const trainerUser = "system:serviceaccount:kubeflow-system:kubeflow-trainer-controller-manager"
+
+// dryRunCreateSnapshot sends a dry-run request as user to create an unlabeled snapshot like the ones that Trainer creates.
+func (f fixture) dryRunCreateSnapshot(t *testing.T, user string) error {
 	t.Helper()
 	snapshot := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "another-runtime-snapshot", OwnerReferences: []metav1.OwnerReference{
 		{APIVersion: trainer.SchemeGroupVersion.String(), Kind: trainer.TrainJobKind, Name: "another", UID: "another"}}}}
-	_, err := env.Core.CoreV1().ConfigMaps(f.namespace).Create(context.Background(), snapshot, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
+	config := rest.CopyConfig(env.Config)
+	config.Impersonate.UserName = user
+	client := corev1client.NewForConfigOrDie(config).ConfigMaps(f.namespace)
+	_, err := client.Create(t.Context(), snapshot, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 	return err
 }
 
@@ -478,7 +476,7 @@ func (f fixture) expectRolledBack(t *testing.T) {
 		return ""
 	})
 	harness.Eventually(t, harness.Timeout, func() string {
-		if err := f.dryRunCreateSnapshot(t); err != nil {
+		if err := f.dryRunCreateSnapshot(t, trainerUser); err != nil {
 			return fmt.Sprintf("failed to create a snapshot in Trainer's format: %v", err)
 		}
 		return ""
