@@ -129,6 +129,8 @@ networkPolicy:
   # -- Peers that can scrape the controller's metrics.
   metricsFrom:
   - namespaceSelector: {}
+  # -- Peers that can connect to the webhook, such as an `ipBlock` with the API server's addresses. By default, any client can.
+  webhookFrom: []
   # -- Egress rules for the controller, which must allow the API server and, if it is enabled, the progress
   # server. By default, egress is not restricted.
   egress: []

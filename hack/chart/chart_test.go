@@ -221,6 +221,7 @@ func TestValues(t *testing.T) {
 		{
 			"networkPolicy: {egress: [{ports: [{port: 6443}]}]}", "NetworkPolicy" + name, "{.spec.policyTypes[*]} {.spec.egress..port}", "Ingress Egress 6443",
 		},
+		{"networkPolicy: {webhookFrom: [{ipBlock: {cidr: 10.0.0.0/28}}]}", "NetworkPolicy" + name, "{.spec.ingress[1]..cidr}", "10.0.0.0/28"},
 		{"networkPolicy: {metricsFrom: []}", "NetworkPolicy" + name, "{.spec.ingress..port}", "webhook"},
 		{"webhook: {failurePolicy: Ignore}", "ValidatingWebhookConfiguration trainjob-controller", "{..failurePolicy}", "Ignore Ignore"},
 		{"monitoring: {serviceMonitor: {enabled: true, labels: {team: ml}}}", "ServiceMonitor" + name, team, "ml"},

@@ -46,6 +46,10 @@ func (w *trainJobWebhook) validateScale(ctx context.Context, request *admissionv
 	ctx, cancel := context.WithTimeout(ctx, liveReadTimeout)
 	defer cancel()
 	old, err := w.Trainer.TrainJobs(request.Namespace).Get(ctx, request.Name, metav1.GetOptions{})
+	// A client that does not know the UID must not learn whether the TrainJob exists.
+	if apierrors.IsNotFound(err) || (err == nil && old.UID != scale.UID) {
+		return admissionv1.AdmissionResponse{}, apierrors.NewNotFound(trainer.Resource("trainjobs"), request.Name)
+	}
 	if err != nil {
 		return admissionv1.AdmissionResponse{}, fmt.Errorf("failed to get the TrainJob for scale validation: %w", err)
 	}

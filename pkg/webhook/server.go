@@ -3,6 +3,7 @@ package webhook
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"net/http"
 	"sync"
@@ -44,17 +45,22 @@ type Server struct {
 
 // Serve serves handler on address until Stop is called. When ctx is canceled, the server starts
 // to drain: it fails its readiness check, and closes each connection after its next response so
-// that clients reconnect to another replica.
-func Serve(ctx context.Context, address string, certificates Certificates, handler http.Handler) (*Server, error) {
+// that clients reconnect to another replica. If clientCAs is not nil, each client must present a certificate
+// that one of them has signed.
+func Serve(ctx context.Context, address string, certificates Certificates, clientCAs *x509.CertPool, handler http.Handler) (*Server, error) {
 	s := &Server{certificates: certificates}
 	s.drain = sync.OnceValue(func() time.Time {
 		s.draining.Store(true)
 		return time.Now()
 	})
+	tlsConfig := &tls.Config{GetCertificate: certificates.GetCertificate, MinVersion: tls.VersionTLS13, ClientCAs: clientCAs}
+	if clientCAs != nil {
+		tlsConfig.ClientAuth = tls.RequireAndVerifyClientCert
+	}
 	var err error
 	s.Server, err = httpserver.Start(ctx, &http.Server{
 		Addr:           address,
-		TLSConfig:      &tls.Config{GetCertificate: certificates.GetCertificate, MinVersion: tls.VersionTLS13},
+		TLSConfig:      tlsConfig,
 		ReadTimeout:    readTimeout,
 		WriteTimeout:   maxReviewTimeout,
 		IdleTimeout:    idleTimeout,

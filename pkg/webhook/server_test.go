@@ -35,7 +35,7 @@ func startServer(t *testing.T, handler http.Handler) (*Server, *http.Client, *tl
 	if err != nil {
 		t.Fatal(err)
 	}
-	server, err := Serve(t.Context(), "127.0.0.1:0", staticCertificate{&pair}, handler)
+	server, err := Serve(t.Context(), "127.0.0.1:0", staticCertificate{&pair}, nil, handler)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +127,7 @@ func TestGracefulStop(t *testing.T) {
 
 func TestAddressInUse(t *testing.T) {
 	server, _, _ := startServer(t, http.HandlerFunc(helloHandler))
-	if _, err := Serve(t.Context(), server.Address(), staticCertificate{},
+	if _, err := Serve(t.Context(), server.Address(), staticCertificate{}, nil,
 		http.HandlerFunc(helloHandler)); err == nil || !strings.Contains(err.Error(), server.Address()) {
 		t.Errorf("got %v, want an error containing the address", err)
 	}

@@ -3,6 +3,7 @@ package webhook
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -21,6 +22,8 @@ import (
 
 // liveReadTimeout is the timeout for reads from the API server. It must be less than the webhook's five-second timeout.
 const liveReadTimeout = 3 * time.Second
+
+var errNoSnapshot = errors.New("the TrainJob has no snapshot")
 
 // trainJobWebhook defaults and validates TrainJobs.
 type trainJobWebhook struct {
@@ -95,11 +98,21 @@ func (w *trainJobWebhook) validateWithRuntime(old, job *trainer.TrainJob, runtim
 	return review
 }
 
+// validateWithCurrentRuntime is like validateWithRuntime, for a runtime that is not the TrainJob's snapshot. Only a client
+// that knows the TrainJob's UID can use its snapshot, but any client can name a TrainingRuntime in any namespace.
+func (w *trainJobWebhook) validateWithCurrentRuntime(old, job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) validation.Review {
+	review := w.validateWithRuntime(old, job, runtime)
+	if w.TrustClients || runtime == nil || runtime.Kind != trainer.TrainingRuntimeKind {
+		return review
+	}
+	return review.Conceal(w.validateWithRuntime(old, job, nil))
+}
+
 // validateCreate re-reads the runtime from the API server before denying a request, because the runtime may have been applied
 // just before the TrainJob.
 func (w *trainJobWebhook) validateCreate(ctx context.Context, job *trainer.TrainJob) (validation.Review, error) {
 	cached := w.getCachedRuntime(job)
-	review := w.validateWithRuntime(nil, job, cached)
+	review := w.validateWithCurrentRuntime(nil, job, cached)
 	if cached != nil && len(review.Errors) == 0 {
 		return review, nil
 	}
@@ -113,7 +126,7 @@ func (w *trainJobWebhook) validateCreate(ctx context.Context, job *trainer.Train
 	case equality.Semantic.DeepEqual(live, cached):
 		return review, nil
 	}
-	return w.validateWithRuntime(nil, job, live), nil
+	return w.validateWithCurrentRuntime(nil, job, live), nil
 }
 
 // validateUpdate validates against the TrainJob's snapshot, or against its runtime if there is no snapshot yet. If neither can
@@ -130,14 +143,19 @@ func (w *trainJobWebhook) validateUpdate(ctx context.Context, old, job *trainer.
 			}
 		}
 	}
+	validate := w.validateWithRuntime
 	live, err := w.getLiveSnapshot(ctx, job)
+	if errors.Is(err, errNoSnapshot) {
+		validate = w.validateWithCurrentRuntime
+		live, err = w.getLiveRuntime(ctx, job)
+	}
 	if ctx.Err() != nil {
 		return validation.Review{}, ctx.Err()
 	}
 	if err != nil {
 		klog.FromContext(ctx).Error(err, "Failed to get runtime snapshot, validating the update without it", "trainJob", klog.KObj(job))
 	}
-	return w.validateWithRuntime(old, job, live), nil
+	return validate(old, job, live), nil
 }
 
 // getCachedRuntime returns the TrainJob's runtime from the cache, or nil if it is not found.
@@ -175,7 +193,7 @@ func (w *trainJobWebhook) getLiveRuntime(ctx context.Context, job *trainer.Train
 	return runtimesnapshot.FromClusterTrainingRuntime(runtime), nil
 }
 
-// getLiveSnapshot reads the TrainJob's snapshot from the API server. It falls back to the runtime if there is no snapshot.
+// getLiveSnapshot reads the TrainJob's snapshot from the API server. It returns errNoSnapshot if there is none.
 func (w *trainJobWebhook) getLiveSnapshot(ctx context.Context, job *trainer.TrainJob) (*runtimesnapshot.Runtime, error) {
 	ctx, cancel := context.WithTimeout(ctx, liveReadTimeout)
 	defer cancel()
@@ -184,7 +202,7 @@ func (w *trainJobWebhook) getLiveSnapshot(ctx context.Context, job *trainer.Trai
 		return nil, err
 	}
 	if err != nil || trainjob.GetOwnership(job, cm) != trainjob.Owned {
-		return w.getLiveRuntime(ctx, job)
+		return nil, errNoSnapshot
 	}
 	snapshot, err := runtimesnapshot.Decode(cm)
 	if err != nil {

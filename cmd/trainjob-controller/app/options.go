@@ -68,6 +68,8 @@ type WebhookOptions struct {
 	Enabled       bool
 	BindAddress   string
 	CertDir       string
+	ClientCAFile  string
+	TrustClients  bool
 	Namespace     string
 	ExtraSANs     []string
 	CertLifetime  time.Duration
@@ -149,6 +151,11 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	fs.StringVar(&o.Webhook.CertDir, "webhook-cert-dir", o.Webhook.CertDir,
 		"Directory containing tls.crt, tls.key and optionally ca.crt, for example from cert-manager. "+
 			"The files are reloaded when they change. By default, the controller manages its own CA and certificates.")
+	fs.StringVar(&o.Webhook.ClientCAFile, "webhook-client-ca-file", o.Webhook.ClientCAFile,
+		"Path to a PEM-encoded CA bundle, which is read at startup. If set, the webhook server accepts only clients with "+
+			"a certificate from these CAs, and trusts them. The API server must be configured to present one.")
+	fs.BoolVar(&o.Webhook.TrustClients, "webhook-trust-clients", o.Webhook.TrustClients,
+		"Quote TrainingRuntimes in errors and warnings for any client. Set this only if the network lets only the API server connect.")
 	fs.StringVar(&o.Webhook.Namespace, "webhook-namespace", o.Webhook.Namespace,
 		"Namespace of the controller's Services and CA Secret. Defaults to the pod's namespace, or "+defaultNamespace+" outside a cluster.")
 	fs.StringSliceVar(&o.Webhook.ExtraSANs, "webhook-extra-sans", o.Webhook.ExtraSANs,

@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/rest"
+	certutil "k8s.io/client-go/util/cert"
 	"k8s.io/component-base/metrics/legacyregistry"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
@@ -75,12 +77,19 @@ func (s *servers) startWebhook(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("--webhook-cert-dir: %w", err)
 	}
-	s.webhook, err = webhook.Serve(ctx, s.Webhook.BindAddress, certs, webhook.NewHandler(webhook.Config{
+	var clientCAs *x509.CertPool
+	if s.Webhook.ClientCAFile != "" {
+		if clientCAs, err = certutil.NewPool(s.Webhook.ClientCAFile); err != nil {
+			return fmt.Errorf("--webhook-client-ca-file: %w", err)
+		}
+	}
+	s.webhook, err = webhook.Serve(ctx, s.Webhook.BindAddress, certs, clientCAs, webhook.NewHandler(webhook.Config{
 		ClusterRuntimes: s.informers.ClusterTrainingRuntimes.Lister(),
 		Runtimes:        s.informers.TrainingRuntimes.Lister(),
 		Snapshots:       corelisters.NewConfigMapLister(s.informers.ConfigMaps.GetIndexer()),
 		Trainer:         c.trainer.TrainerV1alpha1(),
 		ConfigMaps:      c.core.CoreV1(),
+		TrustClients:    s.Webhook.TrustClients || clientCAs != nil,
 		ExternalKinds:   s.externalKinds(),
 		Progress:        s.Progress.Enabled,
 		Clock:           clock.RealClock{},

@@ -20,7 +20,24 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	os.Exit(harness.MainWithSetup(m, cluster.FullStack(), &env, setUp))
+	os.Exit(run(m))
+}
+
+func run(m *testing.M) int {
+	dir, err := os.MkdirTemp("", "trainjob-admission-")
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	defer os.RemoveAll(dir)
+	config, err := writeAdmissionConfig(dir)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	options := cluster.FullStack()
+	options.APIServerFlags = append(options.APIServerFlags, "--admission-control-config-file="+config)
+	return harness.MainWithSetup(m, options, &env, setUp)
 }
 
 func setUp(ctx context.Context) error {

@@ -29,5 +29,9 @@ spec:
   - ports:
     - port: webhook
       protocol: TCP
+    {{- with .Values.networkPolicy.webhookFrom }}
+    from:
+      {{- toYaml . | nindent 6 }}
+    {{- end }}
   {{- end }}
 {{- end }}
