@@ -48,19 +48,21 @@ spec:
         - name: SQLITE_TMPDIR
           value: /data
         ports:
-        - name: metrics
+        - name: health
           containerPort: 8080
+        - name: metrics
+          containerPort: 8444
         livenessProbe:
           httpGet:
             path: /healthz
-            port: metrics
+            port: health
           periodSeconds: 10
           timeoutSeconds: 5
           failureThreshold: 3
         readinessProbe:
           httpGet:
             path: /readyz
-            port: metrics
+            port: health
           periodSeconds: 5
           timeoutSeconds: 5
           failureThreshold: 2

@@ -29,6 +29,13 @@ rules:
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [list, watch]
+# Authenticate and authorize requests. These reviews do not persist anything.
+- apiGroups: [authentication.k8s.io]
+  resources: [tokenreviews]
+  verbs: [create]
+- apiGroups: [authorization.k8s.io]
+  resources: [subjectaccessreviews]
+  verbs: [create]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

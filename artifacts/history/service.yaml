@@ -10,5 +10,5 @@ spec:
     app.kubernetes.io/name: trainjob-history
   ports:
   - name: metrics
-    port: 8080
+    port: 8444
     targetPort: metrics

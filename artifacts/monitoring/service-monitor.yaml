@@ -16,5 +16,10 @@ spec:
   endpoints:
   - port: metrics
     path: /metrics
+    scheme: https
+    bearerTokenFile: /var/run/secrets/kubernetes.io/serviceaccount/token
+    tlsConfig:
+      # The certificate is self-signed.
+      insecureSkipVerify: true
     interval: 30s
     scrapeTimeout: 10s

@@ -81,6 +81,13 @@ rules:
 - apiGroups: [""]
   resources: [events]
   verbs: [list, watch, create, patch]
+# Authenticate metrics requests and progress reports, and authorize metrics requests.
+- apiGroups: [authentication.k8s.io]
+  resources: [tokenreviews]
+  verbs: [create]
+- apiGroups: [authorization.k8s.io]
+  resources: [subjectaccessreviews]
+  verbs: [create]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

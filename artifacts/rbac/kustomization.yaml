@@ -7,4 +7,5 @@ resources:
 - controller.yaml
 - leader-election.yaml
 - external-runtimes.yaml
+- metrics-reader.yaml
 - users

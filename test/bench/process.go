@@ -70,8 +70,9 @@ func binaryCommand(ctx context.Context, name, binary, flags string) (command, er
 		})
 	}
 	for flag, value := range map[string]string{
-		"--profiling": "true",  // needed to force a garbage collection before measuring the heap
-		"--webhook":   "false", // admission has its own benchmark
+		"--profiling":      "true", // needed to force a garbage collection before measuring the heap
+		"--metrics-secure": "false",
+		"--webhook":        "false", // admission has its own benchmark
 	} {
 		if has(flag) {
 			line += " " + flag + "=" + value

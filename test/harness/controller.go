@@ -91,7 +91,7 @@ func withDefaultFlags(flags []string) []string {
 }
 
 // LaunchController starts the controller on a free address without waiting for it to become ready. It adds only
-// --kubeconfig and --bind-address to flags.
+// --kubeconfig and --bind-address to flags, and serves the metrics on that address unless flags set --metrics-secure.
 func LaunchController(binary, kubeconfig, logFile string, flags ...string) (*Controller, error) {
 	address, err := FreeAddress()
 	if err != nil {
@@ -102,7 +102,7 @@ func LaunchController(binary, kubeconfig, logFile string, flags ...string) (*Con
 		return nil, fmt.Errorf("failed to open controller log: %w", err)
 	}
 	defer log.Close()
-	args := append(slices.Clone(flags), "--kubeconfig", kubeconfig, "--bind-address", address)
+	args := slices.Concat([]string{"--metrics-secure=false"}, flags, []string{"--kubeconfig", kubeconfig, "--bind-address", address})
 	c := &Controller{Address: address, LogFile: logFile, cmd: exec.Command(binary, args...), exited: make(chan struct{})}
 	c.cmd.Stdout, c.cmd.Stderr = log, log
 	c.cmd.Env = os.Environ()

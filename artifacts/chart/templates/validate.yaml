@@ -10,6 +10,8 @@
   "--webhook-cert-dir" "use webhook.certManager.enabled"
   "--progress-server" "use progress.enabled"
   "--bind-address" "remove it"
+  "--metrics-secure" "remove it"
+  "--metrics-bind-address" "remove it"
   "--webhook-bind-address" "remove it"
   "--progress-bind-address" "remove it"
   "--leader-elect-resource-name" "remove it"

@@ -26,9 +26,9 @@ spec:
     spec:
       serviceAccountName: trainjob-controller
       automountServiceAccountToken: true
-      # Shutdown takes at most 23s: 4s to drain the workers and 6s to release the Lease (the webhook's
-      # 5s shutdown delay runs concurrently), 10s to finish admission requests, and 3s to stop the
-      # metrics server.
+      # Shutdown takes at most 24s: 4s to drain the workers and 6s to release the Lease (the webhook's
+      # 5s shutdown delay runs concurrently), 10s to finish admission requests, and 4s to stop the
+      # metrics and health servers.
       terminationGracePeriodSeconds: 30
       nodeSelector:
         kubernetes.io/os: linux
@@ -61,19 +61,21 @@ spec:
         - name: GOMEMLIMIT
           value: 460MiB
         ports:
-        - name: metrics
+        - name: health
           containerPort: 8080
+        - name: metrics
+          containerPort: 8443
         livenessProbe:
           httpGet:
             path: /healthz
-            port: metrics
+            port: health
           periodSeconds: 10
           timeoutSeconds: 5
           failureThreshold: 3
         readinessProbe:
           httpGet:
             path: /readyz
-            port: metrics
+            port: health
           periodSeconds: 5
           timeoutSeconds: 5
           failureThreshold: 2

@@ -13,5 +13,5 @@ spec:
     app.kubernetes.io/name: trainjob-controller
   ports:
   - name: metrics
-    port: 8080
+    port: 8443
     targetPort: metrics

@@ -13,7 +13,8 @@ spec:
       app.kubernetes.io/name: trainjob-controller
   policyTypes: [Ingress]
   ingress:
-  # Allow any pod to scrape metrics. The kubelet's probes are always allowed.
+  # Allow any pod to connect to the metrics port, which requires authorization.
+  # The kubelet's probes are always allowed.
   - ports:
     - port: metrics
       protocol: TCP

@@ -5,10 +5,6 @@ metadata:
   labels:
     app.kubernetes.io/name: trainjob-controller
 rules:
-# Authenticate the token of a progress report.
-- apiGroups: [authentication.k8s.io]
-  resources: [tokenreviews]
-  verbs: [create]
 # Read the metadata of the pod that a token is bound to, once per token, to find its TrainJob.
 - apiGroups: [""]
   resources: [pods]

@@ -27,6 +27,7 @@ import (
 	"github.com/trainjob/controller/pkg/progress"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/httpserver"
+	"github.com/trainjob/controller/pkg/util/metricsserver"
 	"github.com/trainjob/controller/pkg/webhook/cert"
 )
 
@@ -56,6 +57,7 @@ type Options struct {
 
 	BindAddress string
 	Profiling   bool
+	Metrics     metricsserver.Options
 
 	Webhook        WebhookOptions
 	Progress       ProgressOptions
@@ -94,6 +96,7 @@ func NewOptions() *Options {
 		LifecycleSyncs:     20,
 		ActiveDeadlineFrom: "creation",
 		BindAddress:        ":8080",
+		Metrics:            metricsserver.Options{Secure: true, BindAddress: ":8443"},
 		Webhook: WebhookOptions{
 			Enabled:       true,
 			BindAddress:   ":9443",
@@ -140,7 +143,8 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 
 	fs = sections.FlagSet("serving")
 	fs.StringVar(&o.BindAddress, "bind-address", o.BindAddress,
-		"Address (host:port) on which to serve /healthz, /readyz and /metrics. Set to 0 to disable these endpoints.")
+		"Address (host:port) on which to serve /healthz and /readyz. Set to 0 to disable these endpoints.")
+	o.Metrics.AddFlags(fs)
 	fs.BoolVar(&o.Profiling, "profiling", o.Profiling, "Serve /debug/pprof on --bind-address, without authentication.")
 
 	fs = sections.FlagSet("webhook")
@@ -193,7 +197,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 
 // Validate returns an error that lists every invalid flag.
 func (o *Options) Validate() error {
-	errs := leader.Validate(o.LeaderElection)
+	errs := append(leader.Validate(o.LeaderElection), o.Metrics.Validate())
 	check := func(valid bool, flag string, value any, message string) {
 		if !valid {
 			errs = append(errs, fmt.Errorf("invalid --%s %q: %s", flag, fmt.Sprint(value), message))

@@ -58,6 +58,7 @@ func TestInvalidFlags(t *testing.T) {
 		"--watch-namespace=a,b",
 		"--active-deadline-from=Creation",
 		"--bind-address=8080",
+		"--metrics-bind-address=8443",
 		"--bind-address=:65536",
 		"--bind-address=0 --profiling=true",
 		"--external-runtime-kinds=SlurmRuntime",

@@ -43,10 +43,11 @@ type servers struct {
 	// runInBackground runs a function in a goroutine. Its context is canceled after all servers have stopped.
 	runInBackground func(func(context.Context))
 
-	certs    *cert.Manager
-	health   *httpserver.Server
-	webhook  *webhook.Server
-	progress *httpserver.Server
+	certs       *cert.Manager
+	health      *httpserver.Server
+	webhook     *webhook.Server
+	progress    *httpserver.Server
+	stopMetrics func()
 	// progressEndpoint holds the settings that training pods use to connect to the progress server.
 	progressEndpoint *ProgressEndpoint
 }
@@ -146,13 +147,12 @@ func (s *servers) startProgress(ctx context.Context) error {
 
 // startHealth serves the health, metrics and, if enabled, pprof endpoints.
 func (s *servers) startHealth(ctx context.Context, liveness, readiness healthChecks) (err error) {
-	if s.BindAddress == "0" {
-		return nil
-	}
 	mux := http.NewServeMux()
+	if s.stopMetrics, err = s.Metrics.Start(ctx, s.config, mux); err != nil || s.BindAddress == "0" {
+		return err
+	}
 	mux.Handle("GET /healthz", liveness)
 	mux.Handle("GET /readyz", readiness)
-	mux.Handle("GET /metrics", metrics.Handler())
 	if s.Profiling {
 		mux.HandleFunc("/debug/pprof/", pprof.Index)
 		mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
@@ -170,7 +170,7 @@ func (s *servers) startHealth(ctx context.Context, liveness, readiness healthChe
 	if err != nil {
 		return fmt.Errorf("--bind-address: %w", err)
 	}
-	klog.FromContext(ctx).Info("Serving health checks and metrics", "address", s.health.Address())
+	klog.FromContext(ctx).Info("Serving health checks", "address", s.health.Address())
 	return nil
 }
 
@@ -182,6 +182,9 @@ func (s *servers) stop(ctx context.Context) {
 	}
 	if s.progress != nil {
 		s.progress.Stop(ctx)
+	}
+	if s.stopMetrics != nil {
+		s.stopMetrics()
 	}
 	if s.health != nil {
 		s.health.Stop(ctx)

@@ -16,6 +16,7 @@ import (
 	"github.com/trainjob/controller/pkg/history/auth"
 	"github.com/trainjob/controller/pkg/history/auth/delegating"
 	"github.com/trainjob/controller/pkg/util/httpserver"
+	"github.com/trainjob/controller/pkg/util/metricsserver"
 )
 
 // Options holds the command-line options of the history server.
@@ -35,8 +36,9 @@ type Options struct {
 	// OmitCommands masks all commands, arguments and environment variable values.
 	OmitCommands bool
 
-	// BindAddress is the address for /healthz, /readyz and /metrics. "0" disables these endpoints.
+	// BindAddress is the address for /healthz and /readyz. "0" disables these endpoints.
 	BindAddress string
+	Metrics     metricsserver.Options
 	// WebBindAddress is the address for the web UI and the API.
 	WebBindAddress string
 	// WebCertDir contains tls.crt and tls.key. If it is empty, only loopback clients are served.
@@ -57,6 +59,7 @@ func NewOptions() *Options {
 		NamespaceSize:   resource.QuantityValue{Quantity: resource.MustParse("512Mi")},
 		WriteInterval:   time.Second,
 		BindAddress:     ":8080",
+		Metrics:         metricsserver.Options{Secure: true, BindAddress: ":8444"},
 		WebBindAddress:  "127.0.0.1:8090",
 		Proxy:           delegating.FrontProxy{UserHeader: "X-Remote-User", GroupHeader: "X-Remote-Group"},
 		Logs:            logsapi.NewLoggingConfiguration(),
@@ -95,7 +98,8 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 
 	fs = sections.FlagSet("serving")
 	fs.StringVar(&o.BindAddress, "bind-address", o.BindAddress,
-		"Address (host:port) on which to serve /healthz, /readyz and /metrics. 0 disables these endpoints.")
+		"Address (host:port) on which to serve /healthz and /readyz. 0 disables these endpoints.")
+	o.Metrics.AddFlags(fs)
 	fs.StringVar(&o.WebBindAddress, "web-bind-address", o.WebBindAddress,
 		"Address (host:port) on which to serve the web UI and the API. Must be a loopback address unless --web-cert-dir is set.")
 	fs.StringVar(&o.WebCertDir, "web-cert-dir", o.WebCertDir,
@@ -126,7 +130,7 @@ func (o *Options) addDatabaseFlag(fs *pflag.FlagSet) {
 
 // Validate returns an error that lists all invalid options.
 func (o *Options) Validate() error {
-	var errs []error
+	errs := []error{o.Metrics.Validate()}
 	check := func(ok bool, flag string, value any, want string) {
 		if !ok {
 			errs = append(errs, fmt.Errorf("invalid --%s %q: %s", flag, fmt.Sprint(value), want))

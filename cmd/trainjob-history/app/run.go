@@ -48,8 +48,14 @@ func Run(ctx context.Context, o *Options) (err error) {
 	if err != nil {
 		return err
 	}
+	mux := http.NewServeMux()
+	stopMetrics, err := o.Metrics.Start(ctx, config, mux)
+	if err != nil {
+		return err
+	}
+	defer stopMetrics()
 	ready := func() error { return errors.Join(c.Ready(), db.Ping(ctx)) }
-	stopHealth, err := serveHealth(ctx, o.BindAddress, ready)
+	stopHealth, err := serveHealth(ctx, o.BindAddress, mux, ready)
 	if err != nil {
 		return err
 	}

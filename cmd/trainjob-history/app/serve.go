@@ -11,16 +11,14 @@ import (
 
 	"k8s.io/klog/v2"
 
-	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/util/httpserver"
 )
 
-// serveHealth serves the liveness, readiness and metrics endpoints.
-func serveHealth(ctx context.Context, address string, ready func() error) (stop func(), err error) {
+// serveHealth adds the liveness and readiness endpoints to mux, and serves it.
+func serveHealth(ctx context.Context, address string, mux *http.ServeMux, ready func() error) (stop func(), err error) {
 	if address == "0" {
 		return func() {}, nil
 	}
-	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if err := ready(); err != nil {
@@ -29,7 +27,6 @@ func serveHealth(ctx context.Context, address string, ready func() error) (stop 
 		}
 		fmt.Fprintln(w, "ok")
 	})
-	mux.Handle("GET /metrics", metrics.Handler())
 	return serve(ctx, "bind-address", &http.Server{Addr: address, Handler: mux}, 0)
 }
 

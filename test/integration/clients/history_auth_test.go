@@ -148,3 +148,9 @@ func testTokenFlood(t *testing.T, server *historyServer, namespace, viewer strin
 		t.Errorf("got %d TokenReviews for invalid tokens, want at most %d", got, want)
 	}
 }
+
+func TestHistorySecureMetrics(t *testing.T) {
+	flags, address := harness.SecureMetricsFlags(t)
+	server := startHistoryServer(t, t.TempDir(), flags...)
+	env.ExpectSecureMetrics(t, server.Controller, address, "trainjob_history_pending_trainjobs")
+}

@@ -115,6 +115,12 @@ func TestHTTPEndpoints(t *testing.T) {
 	}
 }
 
+func TestSecureMetrics(t *testing.T) {
+	stopSharedController(t)
+	flags, address := harness.SecureMetricsFlags(t)
+	env.ExpectSecureMetrics(t, startReplica(t, "secure", flags...), address, "trainjob_controller_leader")
+}
+
 func TestFailoverAfterShutdown(t *testing.T) {
 	stopSharedController(t)
 	namespace := env.Namespace(t)
@@ -218,7 +224,7 @@ func TestInvalidFlags(t *testing.T) {
 // ServiceAccount is not allowed to get namespaces.
 func TestMissingLeaseNamespace(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), env.Binary, "--kubeconfig", env.Cluster.Kubeconfig(), "--bind-address=0",
-		"--webhook=false", "--leader-elect-resource-namespace=missing")
+		"--metrics-secure=false", "--webhook=false", "--leader-elect-resource-namespace=missing")
 	out, err := cmd.CombinedOutput()
 	if err == nil || !bytes.Contains(out, []byte("--leader-elect=false")) {
 		t.Errorf("got exit status %v, want an error that suggests --leader-elect=false:\n%s", err, out)

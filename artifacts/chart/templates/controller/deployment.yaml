@@ -68,19 +68,21 @@ spec:
         - name: webhook
           containerPort: 9443
         {{- end }}
-        - name: metrics
+        - name: health
           containerPort: 8080
+        - name: metrics
+          containerPort: 8443
         livenessProbe:
           httpGet:
             path: /healthz
-            port: metrics
+            port: health
           periodSeconds: 10
           timeoutSeconds: 5
           failureThreshold: 3
         readinessProbe:
           httpGet:
             path: /readyz
-            port: metrics
+            port: health
           periodSeconds: 5
           timeoutSeconds: 5
           failureThreshold: 2

@@ -52,8 +52,10 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
         ports:
-        - name: metrics
+        - name: health
           containerPort: 8080
+        - name: metrics
+          containerPort: 8444
         {{- if .tlsSecretName }}
         - name: web
           containerPort: 8443
@@ -61,14 +63,14 @@ spec:
         livenessProbe:
           httpGet:
             path: /healthz
-            port: metrics
+            port: health
           periodSeconds: 10
           timeoutSeconds: 5
           failureThreshold: 3
         readinessProbe:
           httpGet:
             path: /readyz
-            port: metrics
+            port: health
           periodSeconds: 5
           timeoutSeconds: 5
           failureThreshold: 2

@@ -24,6 +24,12 @@ rules:
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [list, watch]
+- apiGroups: [authentication.k8s.io]
+  resources: [tokenreviews]
+  verbs: [create]
+- apiGroups: [authorization.k8s.io]
+  resources: [subjectaccessreviews]
+  verbs: [create]
 {{- if .Values.history.logLines }}
 - apiGroups: [""]
   resources: [pods/log]
@@ -39,12 +45,6 @@ metadata:
   name: trainjob-history-access
   {{- include "trainjob-controller.metadata" (dict "root" . "app" "trainjob-history") | nindent 2 }}
 rules:
-- apiGroups: [authentication.k8s.io]
-  resources: [tokenreviews]
-  verbs: [create]
-- apiGroups: [authorization.k8s.io]
-  resources: [subjectaccessreviews]
-  verbs: [create]
 - apiGroups: [""]
   resources: [configmaps]
   resourceNames: [extension-apiserver-authentication]

@@ -10,7 +10,7 @@ spec:
     app.kubernetes.io/name: trainjob-history
   ports:
   - name: metrics
-    port: 8080
+    port: 8444
     targetPort: metrics
   {{- if .Values.history.tlsSecretName }}
   - name: web

@@ -53,6 +53,12 @@ rules:
 - apiGroups: [""]
   resources: [events]
   verbs: [list, watch, create, patch]
+- apiGroups: [authentication.k8s.io]
+  resources: [tokenreviews]
+  verbs: [create]
+- apiGroups: [authorization.k8s.io]
+  resources: [subjectaccessreviews]
+  verbs: [create]
 ---
 {{ include "trainjob-controller.binding" (dict "root" . "kind" "ClusterRole" "name" "trainjob-controller") }}
 ---
@@ -84,3 +90,12 @@ aggregationRule:
       trainer.kubeflow.org/aggregate-to-trainjob-controller: "true"
 ---
 {{ include "trainjob-controller.binding" (dict "root" . "kind" "ClusterRole" "name" "trainjob-controller-external-runtimes") }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: trainjob-metrics-reader
+  {{- include "trainjob-controller.metadata" (dict "root" .) | nindent 2 }}
+rules:
+- nonResourceURLs: [/metrics]
+  verbs: [get]

@@ -6,9 +6,6 @@ metadata:
   name: trainjob-controller-progress
   {{- include "trainjob-controller.metadata" (dict "root" .) | nindent 2 }}
 rules:
-- apiGroups: [authentication.k8s.io]
-  resources: [tokenreviews]
-  verbs: [create]
 - apiGroups: [""]
   resources: [pods]
   verbs: [get]

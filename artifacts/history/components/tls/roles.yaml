@@ -1,4 +1,4 @@
-# Lets the history server authenticate and authorize requests. These reviews do not persist anything.
+# Lets the history server authenticate client certificates.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -6,12 +6,6 @@ metadata:
   labels:
     app.kubernetes.io/name: trainjob-history
 rules:
-- apiGroups: [authentication.k8s.io]
-  resources: [tokenreviews]
-  verbs: [create]
-- apiGroups: [authorization.k8s.io]
-  resources: [subjectaccessreviews]
-  verbs: [create]
 # The API server publishes the CA for client certificates in this ConfigMap in kube-system.
 - apiGroups: [""]
   resources: [configmaps]
