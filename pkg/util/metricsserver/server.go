@@ -72,13 +72,12 @@ func (o *Options) Start(ctx context.Context, config *rest.Config, insecure *http
 	mux := http.NewServeMux()
 	mux.Handle("GET "+path, withAuthorization(client, metrics.Handler()))
 	server, err := httpserver.Start(ctx, &http.Server{
-		Addr:           o.BindAddress,
-		Handler:        mux,
-		TLSConfig:      &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12},
-		ReadTimeout:    10 * time.Second,
-		WriteTimeout:   30 * time.Second,
-		IdleTimeout:    time.Minute,
-		MaxHeaderBytes: 16 << 10,
+		Addr:         o.BindAddress,
+		Handler:      mux,
+		TLSConfig:    &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12},
+		ReadTimeout:  10 * time.Second,
+		WriteTimeout: 30 * time.Second,
+		IdleTimeout:  time.Minute,
 	}, httpserver.Options{ShutdownTimeout: time.Second})
 	if err != nil {
 		return nil, fmt.Errorf("--metrics-bind-address: %w", err)
