@@ -78,6 +78,19 @@ openshift:
   # assigns them. Does not change the bundled runtimes.
   enabled: false
 
+# -- Run the controller in the node's network, for clusters whose API server cannot reach pod addresses. Each replica
+# then needs its own node, and NetworkPolicies usually do not apply. The namespace must allow privileged pods.
+hostNetwork: false
+ports:
+  # -- Port of the controller's health checks.
+  health: 8080
+  # -- Port of the controller's metrics.
+  metrics: 8443
+  # -- Port of the webhook server.
+  webhook: 9443
+  # -- Port of the progress server.
+  progress: 9444
+
 # -- Name of an existing PriorityClass for the controller pods.
 priorityClassName: ""
 # -- Node selector for the controller pods.

@@ -4,16 +4,20 @@
   {{- fail "progress.enabled requires webhook.enabled, because the progress server uses the webhook's certificate" }}
 {{- end }}
 
+{{- if ne (values .Values.ports | toStrings | uniq | len) 4 }}
+  {{- fail (printf "ports must be distinct, got %s" (toJson .Values.ports)) }}
+{{- end }}
+
 {{- /* Other resources in the chart depend on these flags. */}}
 {{- $reserved := dict
   "--webhook" "use webhook.enabled"
   "--webhook-cert-dir" "use webhook.certManager.enabled"
   "--progress-server" "use progress.enabled"
-  "--bind-address" "remove it"
   "--metrics-secure" "remove it"
-  "--metrics-bind-address" "remove it"
-  "--webhook-bind-address" "remove it"
-  "--progress-bind-address" "remove it"
+  "--bind-address" "use ports.health"
+  "--metrics-bind-address" "use ports.metrics"
+  "--webhook-bind-address" "use ports.webhook"
+  "--progress-bind-address" "use ports.progress"
   "--leader-elect-resource-name" "remove it"
   "--leader-elect-resource-namespace" "remove it" }}
 {{- range $i, $arg := .Values.extraArgs }}

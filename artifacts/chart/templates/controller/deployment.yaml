@@ -14,8 +14,14 @@ spec:
   strategy:
     type: RollingUpdate
     rollingUpdate:
+      {{- if .Values.hostNetwork }}
+      # A new pod might need the ports of the pod that it replaces.
+      maxSurge: 0
+      maxUnavailable: 1
+      {{- else }}
       maxSurge: 1
       maxUnavailable: 0
+      {{- end }}
   template:
     metadata:
       {{- $annotations := merge dict (.Values.podAnnotations | default dict) (dict "kubectl.kubernetes.io/default-container" "controller") }}
@@ -24,6 +30,10 @@ spec:
       serviceAccountName: {{ .Values.serviceAccount.name }}
       automountServiceAccountToken: true
       terminationGracePeriodSeconds: 30
+      {{- if .Values.hostNetwork }}
+      hostNetwork: true
+      dnsPolicy: ClusterFirstWithHostNet
+      {{- end }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets:
         {{- toYaml . | nindent 8 }}
@@ -48,6 +58,12 @@ spec:
         {{- if .Values.progress.enabled }}
         - --progress-server
         {{- end }}
+        {{- range $name, $default := dict "health" 8080 "metrics" 8443 "webhook" 9443 "progress" 9444 }}
+        {{- $port := get $.Values.ports $name | int }}
+        {{- if ne $port $default }}
+        - --{{ printf "%s-bind-address" $name | trimPrefix "health-" }}=:{{ $port }}
+        {{- end }}
+        {{- end }}
         {{- with .Values.watchNamespace }}
         - --watch-namespace={{ . }}
         {{- end }}
@@ -66,12 +82,12 @@ spec:
         ports:
         {{- if .Values.webhook.enabled }}
         - name: webhook
-          containerPort: 9443
+          containerPort: {{ .Values.ports.webhook }}
         {{- end }}
         - name: health
-          containerPort: 8080
+          containerPort: {{ .Values.ports.health }}
         - name: metrics
-          containerPort: 8443
+          containerPort: {{ .Values.ports.metrics }}
         livenessProbe:
           httpGet:
             path: /healthz

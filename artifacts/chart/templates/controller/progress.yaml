@@ -11,7 +11,7 @@ spec:
   ports:
   - name: progress
     port: 443
-    targetPort: 9444
+    targetPort: {{ .Values.ports.progress }}
 {{- if .Values.networkPolicy.enabled }}
 ---
 apiVersion: networking.k8s.io/v1
@@ -27,7 +27,7 @@ spec:
   policyTypes: [Ingress]
   ingress:
   - ports:
-    - port: 9444
+    - port: {{ .Values.ports.progress }}
       protocol: TCP
     from:
     - namespaceSelector: {}

@@ -10,5 +10,5 @@ spec:
     app.kubernetes.io/name: trainjob-controller
   ports:
   - name: metrics
-    port: 8443
+    port: {{ .Values.ports.metrics }}
     targetPort: metrics
