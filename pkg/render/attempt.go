@@ -51,6 +51,7 @@ func applyAttempt(js *jobset.JobSet, job *trainer.TrainJob, policy *trainer.RunP
 	attempt := strconv.Itoa(int(job.Status.Restarts) + 1)
 	excluded := ptr.Deref(job.Status.Recovery, trainer.RecoveryStatus{}).ExcludedNodes
 	js.Labels[trainer.LabelAttempt] = attempt
+	exclusions := 0
 	for i := range js.Spec.ReplicatedJobs {
 		rjob := &js.Spec.ReplicatedJobs[i]
 		pod := &rjob.Template.Spec.Template
@@ -59,9 +60,21 @@ func applyAttempt(js *jobset.JobSet, job *trainer.TrainJob, policy *trainer.RunP
 		if node := framework.FindContainer(pod.Spec.Containers, trainer.ContainerNode); node != nil {
 			node.Env = injectEnv(node.Env, []corev1.EnvVar{{Name: trainer.EnvAttempt, Value: attempt}})
 		}
+		if exclusions += countNodeSelectorTerms(&pod.Spec) * len(excluded); exclusions > maxExclusions {
+			return field.ErrorList{field.Forbidden(replicatedJobsPath.Index(i),
+				"has too many nodeSelectorTerms to add the excluded nodes to each: merge the terms")}
+		}
 		avoidNodes(&pod.Spec, excluded)
 	}
 	return nil
+}
+
+// maxExclusions limits the requirements that avoidNodes adds to a JobSet. More would not fit in etcd.
+const maxExclusions = 25_000
+
+func countNodeSelectorTerms(pod *corev1.PodSpec) int {
+	affinity := ptr.Deref(ptr.Deref(pod.Affinity, corev1.Affinity{}).NodeAffinity, corev1.NodeAffinity{})
+	return len(ptr.Deref(affinity.RequiredDuringSchedulingIgnoredDuringExecution, corev1.NodeSelector{}).NodeSelectorTerms)
 }
 
 // avoidNodes adds a required node affinity that excludes the given nodes, unless the pod is assigned to a node.

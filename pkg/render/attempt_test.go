@@ -57,3 +57,29 @@ func TestBackoffLimitConflicts(t *testing.T) {
 		}
 	}
 }
+
+// Rendering copies these values many times.
+func TestAmplification(t *testing.T) {
+	for want, edit := range map[string]func(*trainer.TrainJob, *corev1.PodSpec){
+		"too many nodeSelectorTerms": func(job *trainer.TrainJob, pod *corev1.PodSpec) {
+			job.Status.Recovery = &trainer.RecoveryStatus{ExcludedNodes: make([]trainer.ExcludedNode, 64)}
+			pod.Affinity = &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{
+				RequiredDuringSchedulingIgnoredDuringExecution: &corev1.NodeSelector{NodeSelectorTerms: make([]corev1.NodeSelectorTerm, 1000)},
+			}}
+		},
+		"containers[1].name": func(_ *trainer.TrainJob, pod *corev1.PodSpec) {
+			pod.Containers = append(pod.Containers, corev1.Container{Name: strings.Repeat("x", 1000)})
+		},
+		"the JobSet is too large": func(job *trainer.TrainJob, pod *corev1.PodSpec) {
+			job.Spec.Trainer = &trainer.Trainer{Args: []string{strings.Repeat("x", 1<<20)}}
+			pod.Volumes = make([]corev1.Volume, 9000)
+		},
+	} {
+		job := trainJob()
+		runtime := loadRuntime(t, job, "torch-distributed")
+		edit(job, &runtime.Spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec)
+		if _, err := Render(job, runtime); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got error %v, want it to contain %q", err, want)
+		}
+	}
+}

@@ -50,3 +50,11 @@ func newNotFoundError(path *field.Path, name, detail string) *field.Error {
 	err.Detail = detail
 	return err
 }
+
+// tooLarge converts an error about the size of an object, which can be nil, to a field error.
+func tooLarge(path *field.Path, object string, err error) field.ErrorList {
+	if err == nil {
+		return nil
+	}
+	return field.ErrorList{field.Forbidden(path, fmt.Sprintf("%s is too large: %v", object, err))}
+}

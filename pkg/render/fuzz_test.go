@@ -1,7 +1,6 @@
 package render
 
 import (
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -49,7 +48,7 @@ func FuzzRender(f *testing.F) {
 
 // decodeOrSkip decodes a fuzz input, and skips the test if the input could never reach Render.
 func decodeOrSkip[T any](t *testing.T, text string) (value T) {
-	if untrusted.CheckQuantities[T]([]byte(text)) != nil || json.Unmarshal([]byte(text), &value) != nil {
+	if untrusted.Unmarshal([]byte(text), &value) != nil {
 		t.Skip()
 	}
 	return value

@@ -2,8 +2,10 @@ package render
 
 import (
 	"fmt"
+	"slices"
 
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
@@ -11,6 +13,32 @@ import (
 
 	"github.com/trainjob/controller/pkg/trainjob"
 )
+
+// validateNameLengths rejects names that are far too long to be valid. It runs first, because rendering and validation
+// copy these names into an environment variable or an error for each entry of a list.
+func validateNameLengths(spec *jobset.JobSetSpec) field.ErrorList {
+	tooLong := func(name string) bool { return len(name) > validation.DNS1123SubdomainMaxLength }
+	invalid := func(path *field.Path, name string) field.ErrorList {
+		return field.ErrorList{field.Invalid(path, trainjob.TruncateValue(name, maxValueBytes), "must be no more than 63 characters")}
+	}
+	if network := spec.Network; network != nil && tooLong(network.Subdomain) {
+		return invalid(field.NewPath("spec", "template", "spec", "network", "subdomain"), network.Subdomain)
+	}
+	for i := range spec.ReplicatedJobs {
+		rjob, path := &spec.ReplicatedJobs[i], replicatedJobsPath.Index(i)
+		if tooLong(rjob.Name) {
+			return invalid(path.Child("name"), rjob.Name)
+		}
+		pod, path := &rjob.Template.Spec.Template.Spec, path.Child("template", "spec", "template", "spec")
+		if k := slices.IndexFunc(pod.InitContainers, func(c corev1.Container) bool { return tooLong(c.Name) }); k >= 0 {
+			return invalid(path.Child("initContainers").Index(k).Child("name"), pod.InitContainers[k].Name)
+		}
+		if k := slices.IndexFunc(pod.Containers, func(c corev1.Container) bool { return tooLong(c.Name) }); k >= 0 {
+			return invalid(path.Child("containers").Index(k).Child("name"), pod.Containers[k].Name)
+		}
+	}
+	return nil
+}
 
 // longestPodName returns the name of the pod with the highest indexes, with a placeholder for the
 // random suffix.

@@ -18,6 +18,7 @@ import (
 	"github.com/trainjob/controller/pkg/render/gang"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
 // replicatedJobsPath is the path of the replicated jobs in a runtime.
@@ -109,9 +110,20 @@ func (o *Objects) YAML() ([]byte, error) {
 // Render builds the JobSet and supporting objects for a TrainJob. Errors are of type *Error, and retrying
 // does not help unless the runtime or the TrainJob changes.
 func Render(job *trainer.TrainJob, runtime Runtime) (*Objects, error) {
-	objects, errs := render(job, runtime.Name, &runtime.Spec)
+	var objects *Objects
+	errs := slices.Concat(
+		tooLarge(field.NewPath("spec"), "the TrainJob", untrusted.PrunedError(job.Annotations)),
+		tooLarge(field.NewPath("spec", "template"), "the runtime", untrusted.PrunedError(runtime.Annotations)),
+	)
+	if len(errs) == 0 {
+		objects, errs = render(job, runtime.Name, &runtime.Spec)
+	}
 	if len(errs) == 0 {
 		errs = applyAttempt(objects.JobSet, job, runtime.Spec.RunPolicy)
+	}
+	if len(errs) == 0 {
+		// Rendering copies some values into many containers, so the JobSet can be much larger than its inputs.
+		errs = tooLarge(field.NewPath("spec"), "the JobSet", untrusted.CheckSize(objects.JobSet))
 	}
 	if len(errs) > 0 {
 		return nil, &Error{Runtime: runtime.Kind + " " + runtime.Name, Errs: errs}
@@ -127,6 +139,9 @@ func Render(job *trainer.TrainJob, runtime Runtime) (*Objects, error) {
 func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.TrainingRuntimeSpec) (*Objects, field.ErrorList) {
 	if len(runtime.Template.Spec.ReplicatedJobs) == 0 {
 		return nil, field.ErrorList{field.Required(replicatedJobsPath, "must have at least one replicated job")}
+	}
+	if errs := validateNameLengths(&runtime.Template.Spec); len(errs) > 0 {
+		return nil, errs
 	}
 	js := newJobSet(job, runtime)
 	if errs := append(applyPatches(js, job.Spec.RuntimePatches), validateKueueQuotaFields(job)...); len(errs) > 0 {

@@ -1,14 +1,13 @@
 package runtimesnapshot
 
 import (
-	"bytes"
-	"encoding/json"
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/lru"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
 // maxCacheBytes limits the estimated memory usage of a Cache.
@@ -63,15 +62,12 @@ func (c *Cache) Decode(cm *corev1.ConfigMap) (*Runtime, error) {
 	}
 	runtime, err := Decode(cm)
 	if err == nil {
-		c.add(text, runtime, len(text)+estimateSize(runtime))
+		c.add(text, runtime, len(text)+untrusted.Size(runtime))
 	}
 	return runtime, err
 }
 
 func (c *Cache) add(key, value any, size int) {
-	if size > maxCacheBytes/2 {
-		return // A single large snapshot must not evict all other entries.
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.cache.Remove(key) // Another worker may have added it concurrently.
@@ -79,12 +75,4 @@ func (c *Cache) add(key, value any, size int) {
 	for c.bytes += size; c.bytes > maxCacheBytes; {
 		c.cache.RemoveOldest()
 	}
-}
-
-// estimateSize estimates the heap usage of a decoded runtime from its JSON encoding. The JSON length alone
-// is an underestimate: an empty container is about twenty times larger in memory than in JSON.
-func estimateSize(runtime *Runtime) int {
-	const bytesPerObject, bytesPerElement = 256, 48
-	data, _ := json.Marshal(runtime) // Cannot fail for a value that was decoded from JSON.
-	return len(data) + bytesPerObject*bytes.Count(data, []byte("{")) + bytesPerElement*bytes.Count(data, []byte(","))
 }

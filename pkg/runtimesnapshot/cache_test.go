@@ -89,7 +89,4 @@ func TestCacheLimit(t *testing.T) {
 	if want := maxCacheBytes / (2 * size); entries != want {
 		t.Errorf("got %d cache entries, want %d", entries, want)
 	}
-	if decode(strings.Repeat("{", size)) || d.cache.Len() != entries {
-		t.Error("expected an oversized snapshot to leave the cache unchanged")
-	}
 }

@@ -54,13 +54,16 @@ func encode(job *trainer.TrainJob, runtime *Runtime, convert func([]byte) ([]byt
 // toYAML converts the JSON of a typed runtime to YAML.
 func toYAML(data []byte) ([]byte, error) {
 	if bytes.ContainsFunc(data, isUnprintable) {
-		return toLosslessYAML(data)
+		return untrusted.ToYAML(escapeUnprintable(data), toLosslessYAML)
 	}
-	return yaml.JSONToYAML(data) // The conversion is lossless here, and verifying it would double the cost.
+	return untrusted.ToYAML(data, yaml.JSONToYAML) // The conversion is lossless here, and verifying it would double the cost.
 }
 
 // EncodeExternal is like Encode, but for an external runtime. It preserves every top-level field except the status.
 func EncodeExternal(job *trainer.TrainJob, runtime *unstructured.Unstructured) (*corev1.ConfigMap, error) {
+	if err := untrusted.PrunedError(runtime.GetAnnotations()); err != nil {
+		return nil, fmt.Errorf("%s %q is too large: %w", runtime.GetKind(), runtime.GetName(), err)
+	}
 	document := maps.Clone(runtime.Object)
 	delete(document, "status")
 	return newSnapshot(job, runtime.GetKind(), metadataFromObject(runtime), func(metadata Metadata) ([]byte, error) {
@@ -69,7 +72,7 @@ func EncodeExternal(job *trainer.TrainJob, runtime *unstructured.Unstructured) (
 		if err != nil {
 			return nil, err
 		}
-		return toLosslessYAML(data)
+		return untrusted.ToYAML(escapeUnprintable(data), toLosslessYAML)
 	})
 }
 
@@ -119,7 +122,6 @@ func toLosslessYAML(data []byte) ([]byte, error) {
 	if err := utiljson.Unmarshal(data, &want); err != nil {
 		return nil, err
 	}
-	data = escapeUnprintable(data)
 	if !untrusted.IsTooDeep(want) {
 		if block, err := yaml.JSONToYAML(data); err == nil && (len(block) > MaxBytes || verify(block, want) == nil) {
 			return block, nil

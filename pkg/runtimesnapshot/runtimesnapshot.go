@@ -3,14 +3,12 @@ package runtimesnapshot
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/util/untrusted"
@@ -96,14 +94,14 @@ func VerifyDigest(cm *corev1.ConfigMap, recorded *trainer.RuntimeSnapshotReferen
 	return nil
 }
 
-// Decode parses a snapshot. CRD defaults are applied later, by package render.
+// Decode parses a snapshot, which is untrusted input. CRD defaults are applied later, by package render.
 func Decode(cm *corev1.ConfigMap) (*Runtime, error) {
 	data, found := cm.Data[DataKey]
 	if !found {
 		return nil, fmt.Errorf("ConfigMap %q is missing data.%s", cm.Name, DataKey)
 	}
-	runtime, err := parse(data)
-	if err != nil {
+	runtime := &Runtime{}
+	if err := untrusted.UnmarshalYAML(data, runtime); err != nil {
 		return nil, fmt.Errorf("failed to decode data.%s of ConfigMap %q: %w", DataKey, cm.Name, err)
 	}
 	if runtime.TypeMeta != typeMeta(trainer.ClusterTrainingRuntimeKind) && runtime.TypeMeta != typeMeta(trainer.TrainingRuntimeKind) {
@@ -112,25 +110,4 @@ func Decode(cm *corev1.ConfigMap) (*Runtime, error) {
 			trainer.SchemeGroupVersion, trainer.ClusterTrainingRuntimeKind, trainer.TrainingRuntimeKind)
 	}
 	return runtime, nil
-}
-
-// parse decodes snapshot data. The data is untrusted, because any user who can write ConfigMaps can tamper with it.
-func parse(data string) (*Runtime, error) {
-	if err := untrusted.CheckAliases(data); err != nil {
-		return nil, err
-	}
-	plain, err := yaml.YAMLToJSON([]byte(data))
-	if err != nil {
-		return nil, err
-	}
-	if err := untrusted.CheckQuantities[Runtime](plain); err != nil {
-		return nil, err
-	}
-	runtime := &Runtime{}
-	if json.Unmarshal(plain, runtime) == nil {
-		return runtime, nil
-	}
-	// The slower, type-aware decoder also accepts an unquoted number in a string field.
-	runtime = &Runtime{}
-	return runtime, yaml.Unmarshal([]byte(data), runtime)
 }

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
+	"github.com/trainjob/controller/pkg/util/untrusted"
 	"github.com/trainjob/controller/test/builders"
 )
 
@@ -37,11 +38,11 @@ func TestEstimateSize(t *testing.T) {
 			before := heapAllocBytes()
 			decoded := mustDecode(t, cm)
 			actual := heapAllocBytes() - before
-			estimate := estimateSize(decoded)
+			estimate := untrusted.Size(decoded)
 			runtime.KeepAlive(decoded)
 			// Overestimating is safe: it only reduces the cache's capacity.
 			if ratio := float64(estimate) / float64(actual); ratio < 0.6 || ratio > 6 {
-				t.Errorf("estimateSize() = %d, want close to the measured %d bytes", estimate, actual)
+				t.Errorf("Size() = %d, want close to the measured %d bytes", estimate, actual)
 			}
 		})
 	}

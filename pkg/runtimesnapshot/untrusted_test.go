@@ -40,3 +40,12 @@ func TestEncodeDeeplyNestedRuntime(t *testing.T) {
 		t.Errorf("snapshot size = %d bytes, want at most 12000", size)
 	}
 }
+
+// The limit for YAML counts the punctuation in strings too, so such a runtime is stored as JSON.
+func TestRoundTripWithEmbeddedData(t *testing.T) {
+	data := strings.Repeat("[1,2],", 170_000)
+	cm := mustEncode(t, builders.TrainJob("a"), FromClusterTrainingRuntime(makeRuntimeWithArgs([]string{data}, nil)))
+	if args := mustDecode(t, cm).Spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Args; len(args) != 1 || args[0] != data {
+		t.Errorf("got %d arguments, want the original one", len(args))
+	}
+}

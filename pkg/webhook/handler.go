@@ -17,12 +17,12 @@ import (
 	admissionv1 "k8s.io/api/admission/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/klog/v2"
 
 	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/httpserver"
+	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
 const (
@@ -32,14 +32,16 @@ const (
 	// maxSmallBodyBytes is the largest body that is read without acquiring a semaphore. It is large enough for most
 	// requests, and is comparable to the per-connection memory overhead.
 	maxSmallBodyBytes = 64 << 10
-	// maxConcurrentReviews limits the number of concurrent admission reviews, and maxLargeBodies limits the number of
-	// large request bodies held in memory. Together they limit the memory used by request bodies to 33 MiB.
-	maxConcurrentReviews = 128
-	maxLargeBodies       = 4
+	// maxConcurrentReviews limits the number of concurrent admission reviews. Each can hold several objects of up to
+	// untrusted.MaxDecodedBytes, even for a small request, so one namespace gets only maxReviewsPerNamespace of them.
+	maxConcurrentReviews   = 16
+	maxReviewsPerNamespace = 2
+	// maxLargeBodies limits the number of large request bodies held in memory.
+	maxLargeBodies = 4
 	// maxQueueLength limits the number of requests waiting on each semaphore. Requests blocked by the per-client limit
 	// are not counted.
 	maxQueueLength = 1024
-	// queueTimeout limits the time spent waiting on either semaphore. It matches the timeout in the webhook configurations.
+	// queueTimeout limits the time spent waiting on each semaphore. It matches the timeout in the webhook configurations.
 	queueTimeout = 5 * time.Second
 	// maxReviewTimeout is the longest timeout that the API server allows for a webhook.
 	maxReviewTimeout = 30 * time.Second
@@ -67,10 +69,10 @@ func newSemaphore(size int) *httpserver.Semaphore {
 }
 
 // acquire blocks until it acquires the semaphore. It returns false if queueTimeout elapses or ctx is canceled first.
-func acquire(ctx context.Context, s *httpserver.Semaphore, r *http.Request) (release func(), ok bool) {
+func acquire(ctx context.Context, s *httpserver.Semaphore, client string) (release func(), ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
-	return s.Acquire(ctx, httpserver.ClientIP(r))
+	return s.Acquire(ctx, client)
 }
 
 // handler serves one webhook. All handlers share the semaphores.
@@ -78,12 +80,28 @@ type handler struct {
 	path    string
 	admit   admitFunc
 	metrics *metrics.Webhook
+	limits
+}
+
+// limits holds the semaphores that bound the memory of concurrent requests.
+type limits struct {
+	// namespaceSem limits the reviews for each namespace. The requests of all tenants come from the same API servers, so
+	// without it one tenant could use all the slots of reviewSem.
+	namespaceSem *httpserver.Semaphore
 	// reviewSem limits the number of concurrent admission reviews. The handler reads the request body before acquiring
 	// the semaphore, so that slow clients cannot exhaust it.
 	reviewSem *httpserver.Semaphore
 	// largeBodySem limits concurrent requests larger than maxSmallBodyBytes. Several slow clients can
 	// exhaust it, but that does not affect smaller requests.
 	largeBodySem *httpserver.Semaphore
+}
+
+func newLimits(reviews, largeBodies int) limits {
+	return limits{
+		namespaceSem: httpserver.NewSemaphore(maxQueueLength, maxReviewsPerNamespace, 0),
+		reviewSem:    newSemaphore(reviews),
+		largeBodySem: newSemaphore(largeBodies),
+	}
 }
 
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -116,11 +134,12 @@ func (h *handler) serve(ctx context.Context, w http.ResponseWriter, r *http.Requ
 	if r.ContentLength > maxBodyBytes {
 		return metrics.ReviewMalformed, errTooLarge
 	}
+	client := httpserver.ClientIP(r)
 	var body bytes.Buffer
 	reader := http.MaxBytesReader(w, r.Body, maxBodyBytes)
 	_, err := body.ReadFrom(io.LimitReader(reader, maxSmallBodyBytes+1))
 	if err == nil && body.Len() > maxSmallBodyBytes {
-		release, ok := acquire(ctx, h.largeBodySem, r)
+		release, ok := acquire(ctx, h.largeBodySem, client)
 		if !ok {
 			return metrics.ReviewError, errTooManyRequests
 		}
@@ -136,7 +155,14 @@ func (h *handler) serve(ctx context.Context, w http.ResponseWriter, r *http.Requ
 		return metrics.ReviewMalformed, apierrors.NewBadRequest(fmt.Sprintf("failed to read request body: %v", err))
 	}
 
-	release, ok := acquire(ctx, h.reviewSem, r)
+	var peek struct{ Request struct{ Namespace string } }
+	_ = json.Unmarshal(body.Bytes(), &peek) // decodeReview reports errors.
+	releaseNamespace, ok := acquire(ctx, h.namespaceSem, client+"/"+peek.Request.Namespace)
+	if !ok {
+		return metrics.ReviewError, errTooManyRequests
+	}
+	defer releaseNamespace()
+	release, ok := acquire(ctx, h.reviewSem, client)
 	if !ok {
 		return metrics.ReviewError, errTooManyRequests
 	}
@@ -155,7 +181,7 @@ func (h *handler) serve(ctx context.Context, w http.ResponseWriter, r *http.Requ
 // decodeReview returns the request in an AdmissionReview.
 func decodeReview(body []byte) (*admissionv1.AdmissionRequest, error) {
 	var review admissionv1.AdmissionReview
-	if err := utiljson.Unmarshal(body, &review); err != nil {
+	if err := untrusted.Unmarshal(body, &review); err != nil {
 		return nil, fmt.Errorf("failed to decode AdmissionReview: %w", err)
 	}
 	if review.TypeMeta != reviewTypeMeta {

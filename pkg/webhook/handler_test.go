@@ -10,7 +10,9 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 	"unicode/utf8"
 
@@ -62,7 +64,7 @@ func decodeResponse(t testing.TB, recorder *httptest.ResponseRecorder, uid strin
 }
 
 func newTestHandler(admit admitFunc) *handler {
-	return &handler{path: "/x", admit: admit, metrics: metrics.NewWebhook("/x"), reviewSem: newSemaphore(1), largeBodySem: newSemaphore(1)}
+	return &handler{path: "/x", admit: admit, metrics: metrics.NewWebhook("/x"), limits: newLimits(1, 1)}
 }
 
 func allowAll(context.Context, *admissionv1.AdmissionRequest) (admissionv1.AdmissionResponse, error) {
@@ -308,4 +310,34 @@ func TestReviewTimeout(t *testing.T) {
 			t.Errorf("reviewTimeout(%s) = %v, want %v", address, got, want)
 		}
 	}
+}
+
+// All requests come from one API server.
+func TestBusyNamespaceDoesNotBlockOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var running atomic.Int32
+		unblock := make(chan struct{})
+		h := newTestHandler(func(_ context.Context, request *admissionv1.AdmissionRequest) (admissionv1.AdmissionResponse, error) {
+			if request.Namespace == "busy" {
+				running.Add(1)
+				<-unblock
+			}
+			return admissionv1.AdmissionResponse{}, nil
+		})
+		h.limits = newLimits(maxConcurrentReviews, maxLargeBodies)
+		review := func(namespace string) *httptest.ResponseRecorder {
+			return post(t, h, "/x", []byte(strings.Replace(minimalReview, `"uid"`, `"namespace":"`+namespace+`","uid"`, 1)))
+		}
+		defer close(unblock)
+		for range 2 * maxConcurrentReviews {
+			go review("busy")
+		}
+		synctest.Wait()
+		if got := running.Load(); got != maxReviewsPerNamespace {
+			t.Errorf("got %d concurrent reviews for one namespace, want %d", got, maxReviewsPerNamespace)
+		}
+		if !decodeResponse(t, review("other"), "a").Allowed {
+			t.Error("expected the request for another namespace to be allowed")
+		}
+	})
 }

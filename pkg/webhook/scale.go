@@ -8,11 +8,11 @@ import (
 	autoscalingv1 "k8s.io/api/autoscaling/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/untrusted"
 	"github.com/trainjob/controller/pkg/webhook/validation"
 )
 
@@ -40,7 +40,7 @@ func (w *trainJobWebhook) defaultNumNodes(ctx context.Context, job *trainer.Trai
 // update. It fetches the TrainJob from the API server, because the request contains only the Scale object.
 func (w *trainJobWebhook) validateScale(ctx context.Context, request *admissionv1.AdmissionRequest) (admissionv1.AdmissionResponse, error) {
 	var scale autoscalingv1.Scale
-	if err := utiljson.Unmarshal(request.Object.Raw, &scale); err != nil {
+	if err := untrusted.Unmarshal(request.Object.Raw, &scale); err != nil {
 		return admissionv1.AdmissionResponse{}, apierrors.NewBadRequest(fmt.Sprintf("failed to decode object: %v", err))
 	}
 	ctx, cancel := context.WithTimeout(ctx, liveReadTimeout)

@@ -17,6 +17,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/untrusted"
 	"github.com/trainjob/controller/pkg/webhook/validation"
 )
 
@@ -31,14 +32,14 @@ type trainJobWebhook struct {
 }
 
 // mutate applies defaults. It allows a TrainJob that it cannot decode, because schema validation
-// runs next and produces a better error.
+// runs next and produces a better error. It does not patch a pruned TrainJob, whose missing fields would look removed.
 func (w *trainJobWebhook) mutate(ctx context.Context, request *admissionv1.AdmissionRequest) (admissionv1.AdmissionResponse, error) {
 	var response admissionv1.AdmissionResponse
 	if err := checkResource(request, "trainjobs"); err != nil {
 		return response, err
 	}
 	old, job, err := decodeObjects[trainer.TrainJob](request, trainer.TrainJobKind)
-	if err != nil {
+	if err != nil || (old != nil && untrusted.PrunedError(old.Annotations) != nil) {
 		return response, nil
 	}
 	defaulted := job.DeepCopy()

@@ -3,6 +3,7 @@ package webhook
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 
@@ -11,7 +12,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apimachinery/pkg/util/sets"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	corelisters "k8s.io/client-go/listers/core/v1"
@@ -57,14 +57,14 @@ type Config struct {
 // NewHandler returns a handler that serves all webhooks.
 func NewHandler(config Config) http.Handler {
 	jobs := &trainJobWebhook{Config: config}
-	reviewSem, largeBodySem := newSemaphore(maxConcurrentReviews), newSemaphore(maxLargeBodies)
+	limits := newLimits(maxConcurrentReviews, maxLargeBodies)
 	mux := http.NewServeMux()
 	for path, admit := range map[string]admitFunc{
 		PathMutateTrainJob:   jobs.mutate,
 		PathValidateTrainJob: jobs.validate,
 		PathValidateRuntime:  validateRuntime,
 	} {
-		mux.Handle("POST "+path, &handler{path: path, admit: admit, metrics: config.Metrics, reviewSem: reviewSem, largeBodySem: largeBodySem})
+		mux.Handle("POST "+path, &handler{path: path, admit: admit, metrics: config.Metrics, limits: limits})
 	}
 	return mux
 }
@@ -102,12 +102,15 @@ type object[T any] interface {
 
 // decodeObjects decodes the objects in a request. old is nil on create. Unknown fields are
 // ignored, because the CRD can be newer than the controller.
+//
+// An oversized object is rejected, unless it was already oversized. In that case, both objects are pruned, so that the
+// object can still be suspended and its finalizers can be removed.
 func decodeObjects[T any, P object[T]](request *admissionv1.AdmissionRequest, kind string) (old, current P, err error) {
 	decode := func(field string, raw []byte) (P, error) {
 		obj := P(new(T))
-		err := untrusted.CheckQuantities[T](raw)
-		if err == nil {
-			err = utiljson.Unmarshal(raw, obj)
+		err := untrusted.Unmarshal(raw, (*T)(obj))
+		if _, ok := errors.AsType[*untrusted.TooLargeError](err); ok {
+			return nil, apierrors.NewRequestEntityTooLargeError(err.Error())
 		}
 		if got := obj.GetObjectKind().GroupVersionKind(); err == nil && got != trainer.SchemeGroupVersion.WithKind(kind) {
 			err = fmt.Errorf("unexpected kind %q, expected %s", got, kind)
@@ -118,9 +121,17 @@ func decodeObjects[T any, P object[T]](request *admissionv1.AdmissionRequest, ki
 		obj.SetNamespace(cmp.Or(obj.GetNamespace(), request.Namespace))
 		return obj, nil
 	}
-	if current, err = decode("object", request.Object.Raw); err == nil && request.Operation == admissionv1.Update {
-		old, err = decode("oldObject", request.OldObject.Raw)
+	raw := request.Object.Raw
+	if request.Operation == admissionv1.Update {
+		oldRaw := request.OldObject.Raw
+		if untrusted.CheckDocument[T](oldRaw) != nil {
+			oldRaw, raw = untrusted.Prune(oldRaw, new(T)), untrusted.Prune(raw, new(T))
+		}
+		if old, err = decode("oldObject", oldRaw); err != nil {
+			return nil, nil, err
+		}
 	}
+	current, err = decode("object", raw)
 	return old, current, err
 }
 

@@ -24,6 +24,7 @@ import (
 
 	"github.com/trainjob/controller/generated/clientset/versioned"
 	"github.com/trainjob/controller/generated/clientset/versioned/scheme"
+	"github.com/trainjob/controller/pkg/controller/informers"
 )
 
 // Client-side rate limit for the event recorder, in requests per second.
@@ -69,12 +70,12 @@ func newClients(config *rest.Config, qps float32, burst int) (*clients, error) {
 	protobuf.AcceptContentTypes = runtime.ContentTypeProtobuf + "," + runtime.ContentTypeJSON
 
 	var c clients
-	var errs [5]error
+	var errs [3]error
+	var custom informers.CustomResourceClients
 	c.core, errs[0] = kubernetes.NewForConfig(protobuf)
-	c.trainer, errs[1] = versioned.NewForConfig(config)
-	c.jobSet, errs[2] = jobsetversioned.NewForConfig(config)
-	c.dynamic, errs[3] = dynamic.NewForConfig(config)
-	c.metadata, errs[4] = metadata.NewForConfig(config)
+	c.metadata, errs[1] = metadata.NewForConfig(config)
+	custom, errs[2] = informers.NewCustomResourceClients(config)
+	c.trainer, c.jobSet, c.dynamic = custom.Trainer, custom.JobSet, custom.Dynamic
 	if err := cmp.Or(errs[:]...); err != nil {
 		return nil, fmt.Errorf("failed to create API clients: %w", err)
 	}

@@ -14,9 +14,8 @@ import (
 	"k8s.io/component-base/version"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
-	jobsetversioned "sigs.k8s.io/jobset/client-go/clientset/versioned"
 
-	"github.com/trainjob/controller/generated/clientset/versioned"
+	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/history/auth"
 	"github.com/trainjob/controller/pkg/history/auth/delegating"
 	"github.com/trainjob/controller/pkg/history/collector"
@@ -100,17 +99,13 @@ func newCollector(config *rest.Config, db *store.Store, o *Options) (*collector.
 	if err != nil {
 		return nil, err
 	}
-	trainer, err := versioned.NewForConfig(config)
-	if err != nil {
-		return nil, err
-	}
-	jobSet, err := jobsetversioned.NewForConfig(config)
+	custom, err := informers.NewCustomResourceClients(config)
 	if err != nil {
 		return nil, err
 	}
 	return collector.New(collector.Config{
-		Core: core, Trainer: trainer, JobSet: jobSet, Store: db, Clock: clock.RealClock{}, Interval: o.WriteInterval, LogLines: o.LogLines,
-		Logs: logs, OmitCommands: o.OmitCommands,
+		Core: core, Trainer: custom.Trainer, JobSet: custom.JobSet, Store: db, Clock: clock.RealClock{}, Interval: o.WriteInterval,
+		LogLines: o.LogLines, Logs: logs, OmitCommands: o.OmitCommands,
 	})
 }
 

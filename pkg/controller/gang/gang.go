@@ -149,7 +149,7 @@ func (m *Manager) startInformer(ctx context.Context, kind schema.GroupVersionKin
 		Indexers:          cache.TypedIndexersToIndexers(cache.TypedIndexers[*Object]{byTrainJob: indexByTrainJob}),
 	})
 	// These two calls fail only if the informer has already started.
-	_ = informer.SetTransform(informers.Transform(fromUnstructured))
+	_ = informer.SetTransform(func(obj any) (any, error) { return informers.Transform(fromUnstructured)(obj), nil })
 	_ = informer.SetWatchErrorHandlerWithContext(func(ctx context.Context, r *cache.Reflector, err error) {
 		// The reflector retries with backoff until the API is available. The missing API is reported in the TrainJob status.
 		if !apierrors.IsNotFound(err) {

@@ -11,22 +11,20 @@ import (
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
-	batchinformers "k8s.io/client-go/informers/batch/v1"
-	coreinformers "k8s.io/client-go/informers/core/v1"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	jobsetclientset "sigs.k8s.io/jobset/client-go/clientset/versioned"
-	jobsetfactory "sigs.k8s.io/jobset/client-go/informers/externalversions"
 	jobsetinformers "sigs.k8s.io/jobset/client-go/informers/externalversions/jobset/v1alpha2"
+	jobsetlisters "sigs.k8s.io/jobset/client-go/listers/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	trainerclientset "github.com/trainjob/controller/generated/clientset/versioned"
-	trainerfactory "github.com/trainjob/controller/generated/informers/externalversions"
 	trainerinformers "github.com/trainjob/controller/generated/informers/externalversions/trainer/v1alpha1"
+	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
@@ -74,48 +72,57 @@ func New(
 	jobSetClient jobsetclientset.Interface,
 	namespace string,
 ) (*Informers, error) {
-	withLabel := func(key string) func(*metav1.ListOptions) {
-		return func(options *metav1.ListOptions) { options.LabelSelector = key }
-	}
-	api := trainerfactory.NewSharedInformerFactoryWithOptions(trainerClient, 0, trainerfactory.WithNamespace(namespace)).Trainer().V1alpha1()
-	jobSets := jobsetfactory.NewSharedInformerFactoryWithOptions(jobSetClient, 0, jobsetfactory.WithNamespace(namespace))
-	i := &Informers{
-		Namespace:               namespace,
-		TrainJobs:               api.TrainJobs(),
-		TrainingRuntimes:        api.TrainingRuntimes(),
-		ClusterTrainingRuntimes: api.ClusterTrainingRuntimes(),
-		JobSets:                 jobSets.Jobset().V1alpha2().JobSets(),
-		ConfigMaps:              coreinformers.NewFilteredConfigMapInformer(kube, namespace, 0, cache.Indexers{}, withLabel(trainer.LabelTrainJobName)),
-		Jobs: batchinformers.NewFilteredJobInformer(kube, namespace, 0,
-			newIndexers(byJobSet, func(job *podinfo.Job) string { return job.JobSetName }), withLabel(jobset.JobSetNameKey)),
-		Pods: coreinformers.NewFilteredPodInformer(kube, namespace, 0,
-			newIndexers(byJobSet, func(pod *podinfo.Pod) string { return pod.JobSetName }), withLabel(jobset.JobSetNameKey)),
-		Events:     map[string]cache.SharedIndexInformer{},
-		byResource: map[string]cache.SharedIndexInformer{},
-	}
+	i := &Informers{Namespace: namespace, Events: map[string]cache.SharedIndexInformer{}, byResource: map[string]cache.SharedIndexInformer{}}
+	core, batch, api, sets := kube.CoreV1(), kube.BatchV1(), trainerClient.TrainerV1alpha1(), jobSetClient.JobsetV1alpha2()
+
+	i.TrainJobs = withLister(trainerlisters.NewTrainJobLister, add(i, api.TrainJobs(namespace), Strip[*trainer.TrainJob],
+		Source{Group: api, Resource: "trainjobs", Namespace: namespace}))
+	i.TrainingRuntimes = withLister(trainerlisters.NewTrainingRuntimeLister, add(i, api.TrainingRuntimes(namespace),
+		Strip[*trainer.TrainingRuntime], Source{Group: api, Resource: "trainingruntimes", Namespace: namespace}))
+	i.ClusterTrainingRuntimes = withLister(trainerlisters.NewClusterTrainingRuntimeLister,
+		add(i, api.ClusterTrainingRuntimes(), Strip[*trainer.ClusterTrainingRuntime], Source{Group: api, Resource: "clustertrainingruntimes"}))
+	i.JobSets = withLister(jobsetlisters.NewJobSetLister, add(i, sets.JobSets(namespace), TrimJobSet,
+		Source{Group: sets, Resource: "jobsets", Namespace: namespace}))
+	i.ConfigMaps = add(i, core.ConfigMaps(namespace), trimConfigMap,
+		Source{Group: core, Resource: "configmaps", Namespace: namespace, LabelSelector: trainer.LabelTrainJobName})
+	i.Jobs = add(i, batch.Jobs(namespace), podinfo.FromJob,
+		Source{Group: batch, Resource: "jobs", Namespace: namespace, LabelSelector: jobset.JobSetNameKey})
+	i.Pods = add(i, core.Pods(namespace), podinfo.FromPod,
+		Source{Group: core, Resource: "pods", Namespace: namespace, LabelSelector: jobset.JobSetNameKey})
 	errs := []error{
-		i.add("trainjobs", i.TrainJobs.Informer(), Transform(Strip[*trainer.TrainJob])),
-		i.add("trainingruntimes", i.TrainingRuntimes.Informer(), Transform(Strip[*trainer.TrainingRuntime])),
-		i.add("clustertrainingruntimes", i.ClusterTrainingRuntimes.Informer(), Transform(Strip[*trainer.ClusterTrainingRuntime])),
-		i.add("jobsets", i.JobSets.Informer(), Transform(TrimJobSet)),
-		i.add("configmaps", i.ConfigMaps, Transform(trimConfigMap)),
-		i.add("jobs", i.Jobs, Transform(podinfo.FromJob)),
-		i.add("pods", i.Pods, Transform(podinfo.FromPod)),
 		i.JobSets.Informer().AddIndexers(newIndexers(bySubdomain, sharedSubdomain)),
+		i.Jobs.AddIndexers(newIndexers(byJobSet, func(job *podinfo.Job) string { return job.JobSetName })),
+		i.Pods.AddIndexers(newIndexers(byJobSet, func(pod *podinfo.Pod) string { return pod.JobSetName })),
 	}
 	for kind, selector := range eventSelectors {
-		i.Events[kind] = coreinformers.NewFilteredEventInformer(kube, namespace, 0,
-			newIndexers(byObjectUID, func(event *podinfo.Event) string { return string(event.ObjectUID) }),
-			func(options *metav1.ListOptions) { options.FieldSelector = selector })
-		errs = append(errs, i.add(kind+" events", i.Events[kind], Transform(podinfo.FromEvent)))
+		events := NewInformer(core.Events(namespace), Source{
+			Group: core, Resource: "events", Example: &corev1.Event{}, Namespace: namespace, FieldSelector: selector,
+		}, Transform(podinfo.FromEvent))
+		i.Events[kind], i.byResource[kind+" events"] = events, events
+		errs = append(errs, events.AddIndexers(newIndexers(byObjectUID, func(event *podinfo.Event) string { return string(event.ObjectUID) })))
 	}
 	return i, errors.Join(errs...)
 }
 
-func (i *Informers) add(resource string, informer cache.SharedIndexInformer, transform cache.TransformFunc) error {
-	i.byResource[resource] = informer
-	return informer.SetTransform(transform)
+// add creates the informer for a resource of type T. It sets the source's Example.
+func add[L runtime.Object, T, Out any](i *Informers, client TypedClient[L], transform func(*T) Out, source Source) cache.SharedIndexInformer {
+	source.Example = any(new(T)).(runtime.Object)
+	i.byResource[source.Resource] = NewInformer(client, source, Transform(transform))
+	return i.byResource[source.Resource]
 }
+
+// typedInformer implements the generated interface, such as TrainJobInformer, that has the lister type L.
+type typedInformer[L any] struct {
+	informer cache.SharedIndexInformer
+	lister   L
+}
+
+func withLister[L any](newLister func(cache.Indexer) L, informer cache.SharedIndexInformer) typedInformer[L] {
+	return typedInformer[L]{informer: informer, lister: newLister(informer.GetIndexer())}
+}
+
+func (t typedInformer[L]) Informer() cache.SharedIndexInformer { return t.informer }
+func (t typedInformer[L]) Lister() L                           { return t.lister }
 
 // Run runs all informers until ctx is done.
 func (i *Informers) Run(ctx context.Context) {

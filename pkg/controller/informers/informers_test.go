@@ -106,9 +106,9 @@ func TestStripEmptyAnnotations(t *testing.T) {
 
 func TestTransformIsIdempotent(t *testing.T) {
 	transform := informers.Transform(podinfo.FromPod)
-	once, _ := transform(builders.Pod(js, "p"))
-	if twice, err := transform(once); err != nil || twice.(*podinfo.Pod) != once {
-		t.Errorf("transform(transformed) = %v, %v, want the input unchanged", twice, err)
+	once := transform(builders.Pod(js, "p"))
+	if twice := transform(once); twice.(*podinfo.Pod) != once {
+		t.Errorf("transform(transformed) = %v, want the input unchanged", twice)
 	}
 }
 

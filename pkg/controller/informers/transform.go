@@ -6,21 +6,21 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/tools/cache"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// Transform adapts a typed function to a cache.TransformFunc. Objects of other types are returned unchanged, because an
+// Transform adapts a typed function to any object. Objects of other types are returned unchanged, because an
 // informer can apply its transform to the same object twice.
-func Transform[In, Out any](transform func(In) Out) cache.TransformFunc {
-	return func(obj any) (any, error) {
+func Transform[In, Out any](transform func(In) Out) func(any) any {
+	return func(obj any) any {
 		if typed, ok := obj.(In); ok {
-			return transform(typed), nil
+			return transform(typed)
 		}
-		return obj, nil
+		return obj
 	}
 }
 
@@ -68,11 +68,19 @@ func TrimJobSet(js *jobset.JobSet) *jobset.JobSet {
 // trainerStepLabels is shared by all cached JobSets.
 var trainerStepLabels = map[string]string{trainer.LabelAncestorStep: trainer.StepTrainer}
 
-// trimConfigMap deduplicates identical snapshots in memory. If the ConfigMap is not controlled by a
-// TrainJob, only its basic metadata is kept, because any tenant can set the label that the informer selects on.
-func trimConfigMap(cm *corev1.ConfigMap) *corev1.ConfigMap {
+// maxConfigMapKeys exceeds the number of keys in each ConfigMap that the controller creates.
+const maxConfigMapKeys = 8
+
+// trimConfigMap keeps the fields that the controller reads, and deduplicates identical snapshots in memory. Any tenant can
+// set the label that the informer selects on, so the data is kept only if a TrainJob controls the ConfigMap.
+func trimConfigMap(full *corev1.ConfigMap) *corev1.ConfigMap {
+	cm := &corev1.ConfigMap{ObjectMeta: identityMetadata(&full.ObjectMeta)}
 	if trainjob.GetTrainJobOwner(cm) == nil {
-		return &corev1.ConfigMap{ObjectMeta: identityMetadata(&cm.ObjectMeta)}
+		return cm
+	}
+	cm.Labels, cm.Data = map[string]string{trainer.LabelTrainJobName: full.Labels[trainer.LabelTrainJobName]}, full.Data
+	if len(cm.Data) > maxConfigMapKeys {
+		cm.Data = map[string]string{runtimesnapshot.DataKey: cm.Data[runtimesnapshot.DataKey]}
 	}
 	for key, value := range cm.Data {
 		handle := unique.Make(value)
@@ -80,17 +88,21 @@ func trimConfigMap(cm *corev1.ConfigMap) *corev1.ConfigMap {
 		// A string stays interned only while a handle is reachable. Keep the handle alive as long as the ConfigMap.
 		runtime.AddCleanup(cm, func(unique.Handle[string]) {}, handle)
 	}
-	return Strip(cm)
+	return cm
 }
 
-// identityMetadata returns the metadata that identifies an object and its owners.
+// identityMetadata returns the metadata that identifies an object and its controller.
 func identityMetadata(meta *metav1.ObjectMeta) metav1.ObjectMeta {
+	var owners []metav1.OwnerReference
+	if owner := metav1.GetControllerOfNoCopy(meta); owner != nil {
+		owners = append(owners, *owner)
+	}
 	return metav1.ObjectMeta{
 		Name:              meta.Name,
 		Namespace:         meta.Namespace,
 		UID:               meta.UID,
 		ResourceVersion:   meta.ResourceVersion,
-		OwnerReferences:   meta.OwnerReferences,
+		OwnerReferences:   owners,
 		CreationTimestamp: meta.CreationTimestamp,
 		DeletionTimestamp: meta.DeletionTimestamp,
 	}

@@ -7,14 +7,18 @@ import (
 	"slices"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
+	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
@@ -101,20 +105,18 @@ func (c *Controller) confirmPreviousAttemptStopped(ctx context.Context, o *obser
 // listJobsAndPods reads the Jobs and pods of all JobSets that had the TrainJob's name from the API server. It reads the Jobs
 // first, so that the pods show everything that the Jobs have concluded from.
 func (c *Controller) listJobsAndPods(ctx context.Context, job *trainer.TrainJob) (jobs []*podinfo.Job, pods []*podinfo.Pod, _ error) {
-	options := metav1.ListOptions{LabelSelector: jobset.JobSetNameKey + "=" + job.Name}
-	jobList, err := c.KubeClient.BatchV1().Jobs(job.Namespace).List(ctx, options)
-	if err != nil {
+	batch, core, selector := c.KubeClient.BatchV1(), c.KubeClient.CoreV1(), jobset.JobSetNameKey+"="+job.Name
+	source := informers.Source{Group: batch, Resource: "jobs", Example: &batchv1.Job{}, Namespace: job.Namespace, LabelSelector: selector}
+	if _, err := informers.ListItems(ctx, batch.Jobs(job.Namespace), source, func(obj runtime.Object) {
+		jobs = append(jobs, podinfo.FromJob(obj.(*batchv1.Job)))
+	}); err != nil {
 		return nil, nil, fmt.Errorf("failed to list Jobs: %w", err)
 	}
-	podList, err := c.KubeClient.CoreV1().Pods(job.Namespace).List(ctx, options)
-	if err != nil {
+	source = informers.Source{Group: core, Resource: "pods", Example: &corev1.Pod{}, Namespace: job.Namespace, LabelSelector: selector}
+	if _, err := informers.ListItems(ctx, core.Pods(job.Namespace), source, func(obj runtime.Object) {
+		pods = append(pods, podinfo.FromPod(obj.(*corev1.Pod)))
+	}); err != nil {
 		return nil, nil, fmt.Errorf("failed to list pods: %w", err)
-	}
-	for i := range jobList.Items {
-		jobs = append(jobs, podinfo.FromJob(&jobList.Items[i]))
-	}
-	for i := range podList.Items {
-		pods = append(pods, podinfo.FromPod(&podList.Items[i]))
 	}
 	return jobs, pods, nil
 }

@@ -87,10 +87,7 @@ func (f *fixture) setNamespace(namespace *corev1.Namespace) {
 func (f *fixture) applyTransform(obj any) any {
 	f.Helper()
 	for range 2 {
-		var err error
-		if obj, err = f.trim(obj); err != nil {
-			f.Fatal(err)
-		}
+		obj = f.trim(obj)
 	}
 	return obj
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/metrics"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/util/untrusted"
 	"github.com/trainjob/controller/test/builders"
 )
 
@@ -184,7 +185,7 @@ func TestCachedObjectSize(t *testing.T) {
 			InvolvedObject: corev1.ObjectReference{Name: huge, UID: types.UID(huge)},
 		}),
 	} {
-		if size := jsonSize(f.applyTransform(object)); size > exemptBytesPerObject {
+		if size := untrusted.Size(f.applyTransform(object)); size > exemptBytesPerObject {
 			t.Errorf("%s: got %d bytes in the cache, want at most %d", name, size, exemptBytesPerObject)
 		}
 	}

@@ -1,7 +1,6 @@
 package collector
 
 import (
-	"encoding/json"
 	"sync"
 	"time"
 
@@ -13,7 +12,7 @@ import (
 )
 
 const (
-	// maxObjectBytes is the maximum size of a trimmed object.
+	// maxObjectBytes is the maximum untrusted.Size of a trimmed object.
 	maxObjectBytes = 256 << 10
 	// exemptBytesPerObject is the number of bytes per object that do not count against the namespace limit. Typical
 	// objects are smaller than this, so a namespace does not lose history just because it has many TrainJobs.
@@ -127,13 +126,4 @@ func (b *memoryBudget) release(now time.Time) {
 			delete(b.limiters, c.namespace)
 		}
 	}
-}
-
-// jsonSize returns the size in bytes of the JSON encoding of object.
-func jsonSize(object any) int {
-	text, err := json.Marshal(object)
-	if err != nil {
-		return maxObjectBytes + 1
-	}
-	return len(text)
 }

@@ -107,7 +107,7 @@ func maskObject[T any](m masker, object *T) (*T, error) {
 // to avoid storing unmasked secrets.
 func (m masker) maskYAML(document string) string {
 	var root map[string]any
-	if untrusted.CheckAliases(document) != nil || yaml.Unmarshal([]byte(document), &root) != nil {
+	if untrusted.UnmarshalYAML(document, &root) != nil {
 		return ""
 	}
 	if kind := root["kind"]; m.omitCommands && kind != trainer.TrainingRuntimeKind && kind != trainer.ClusterTrainingRuntimeKind {

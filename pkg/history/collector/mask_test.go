@@ -28,11 +28,7 @@ func jobWithSecrets() *trainer.TrainJob {
 
 func TestTrimSecretMasking(t *testing.T) {
 	f := newFixture(t)
-	trimmed, err := f.trim(jobWithSecrets())
-	if err != nil {
-		t.Fatal(err)
-	}
-	job := trimmed.(*trainer.TrainJob)
+	job := f.trim(jobWithSecrets()).(*trainer.TrainJob)
 	written, err := yaml.Marshal(job)
 	if err != nil {
 		t.Fatal(err)
@@ -44,9 +40,8 @@ func TestTrimSecretMasking(t *testing.T) {
 	if job.Spec.Trainer.Env[1].Value != "3" || job.Spec.Trainer.Env[2].ValueFrom.SecretKeyRef.Key != "password" || job.Spec.Trainer.Args[3] != "3" {
 		t.Errorf("expected non-secret values to be preserved, got:\n%s", text)
 	}
-	again, err := f.trim(job)
-	if err != nil || again != any(job) {
-		t.Errorf("expected trim() to be idempotent (error: %v)", err)
+	if f.trim(job) != any(job) {
+		t.Error("expected trim() to be idempotent")
 	}
 }
 

@@ -28,44 +28,44 @@ const annotationTruncated = "history.trainer.kubeflow.org/truncated"
 
 // trim is an informer transform that drops unused fields, masks secrets and enforces the memory limit. An object that
 // exceeds the limit is replaced with a stub. trim must be idempotent, because informers can transform an object twice.
-func (c *Collector) trim(obj any) (any, error) {
+func (c *Collector) trim(obj any) any {
 	switch o := obj.(type) {
 	case *corev1.Namespace:
-		return &corev1.Namespace{ObjectMeta: identityMeta(&o.ObjectMeta)}, nil
+		return &corev1.Namespace{ObjectMeta: identityMeta(&o.ObjectMeta)}
 	case *trainer.TrainJob:
 		// Check the size before masking, which is slow for large objects, and again afterward, because masking can increase it.
-		if size := jsonSize(informers.Strip(o)); c.budget.admit(o, size) {
-			if masked, err := c.maskTrainJob(o, size); err == nil && c.budget.admit(masked, jsonSize(masked)) {
-				return masked, nil
+		if size := untrusted.Size(informers.Strip(o)); untrusted.PrunedError(o.Annotations) == nil && c.budget.admit(o, size) {
+			if masked, err := c.maskTrainJob(o, size); err == nil && c.budget.admit(masked, untrusted.Size(masked)) {
+				return masked
 			}
 		}
-		return summarizeTrainJob(o), nil
+		return summarizeTrainJob(o)
 	case *jobset.JobSet:
 		js := informers.TrimJobSet(o)
 		js.Spec = jobset.JobSetSpec{Suspend: js.Spec.Suspend}
-		if size := jsonSize(js); ownerUID(js) != "" && c.budget.admit(js, size) {
+		if size := untrusted.Size(js); ownerUID(js) != "" && c.budget.admit(js, size) {
 			if !c.budget.allowMasking(js, size, c.clock.Now()) {
 				js.ObjectMeta = trimMeta(&js.ObjectMeta) // keep the status, which tenants cannot write
 			}
-			if masked, err := maskObject(c.masker, js); err == nil && c.budget.admit(masked, jsonSize(masked)) {
-				return masked, nil
+			if masked, err := maskObject(c.masker, js); err == nil && c.budget.admit(masked, untrusted.Size(masked)) {
+				return masked
 			}
 		}
-		return &jobset.JobSet{ObjectMeta: trimMeta(&js.ObjectMeta)}, nil
+		return &jobset.JobSet{ObjectMeta: trimMeta(&js.ObjectMeta)}
 	case *corev1.ConfigMap:
-		return c.trimSnapshot(o), nil
+		return c.trimSnapshot(o)
 	case *batchv1.Job:
-		if j := trimJob(o); c.budget.admit(j, jsonSize(j)) {
-			return j, nil
+		if j := trimJob(o); c.budget.admit(j, untrusted.Size(j)) {
+			return j
 		}
-		return &batchv1.Job{ObjectMeta: identityMeta(&o.ObjectMeta)}, nil
+		return &batchv1.Job{ObjectMeta: identityMeta(&o.ObjectMeta)}
 	case *corev1.Pod:
-		if p := trimPod(o); c.budget.admit(p, jsonSize(p)) {
-			return p, nil
+		if p := trimPod(o); c.budget.admit(p, untrusted.Size(p)) {
+			return p
 		}
-		return &corev1.Pod{ObjectMeta: identityMeta(&o.ObjectMeta)}, nil
+		return &corev1.Pod{ObjectMeta: identityMeta(&o.ObjectMeta)}
 	}
-	return obj, nil
+	return obj
 }
 
 // maskTrainJob masks a TrainJob of the given size in bytes. If the namespace exceeds the rate limit, maskTrainJob reuses
@@ -145,7 +145,7 @@ func (c *Collector) trimSnapshot(cm *corev1.ConfigMap) *snapshot {
 	// Snapshots are immutable, so it is safe to drop an update that exceeds the rate limit.
 	if isSnapshot && owner != nil && owner.Name == name && budget.admit(cm, len(text)) && budget.allowMasking(cm, len(text), c.clock.Now()) {
 		// Masking re-serializes the document, which can increase its size.
-		if masked := c.masker.maskYAML(text); budget.admit(cm, jsonSize(masked)) {
+		if masked := c.masker.maskYAML(text); budget.admit(cm, untrusted.Size(masked)) {
 			digest := runtimesnapshot.Digest(text)
 			return &snapshot{ObjectMeta: identityMeta(&cm.ObjectMeta), digest: digest, text: masked, owner: snapshotOwner(truncateName(owner.UID), digest)}
 		}

@@ -16,6 +16,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/util/untrusted"
 	"github.com/trainjob/controller/test/builders"
 )
 
@@ -48,7 +49,7 @@ func TestSnapshotFromCache(t *testing.T) {
 func TestUnownedSnapshotLimit(t *testing.T) {
 	const text = "image: train"
 	f := newFixture(t)
-	f.unownedBudget.limit = 3 * jsonSize(text)
+	f.unownedBudget.limit = 3 * untrusted.Size(text)
 	for i := range 10 {
 		missing, existing := builders.TrainJob(fmt.Sprint("missing-", i)), builders.TrainJob(fmt.Sprint("existing-", i))
 		if kept := f.trimSnapshot(makeSnapshot(missing, text)).text != ""; kept != (i < 3) {
@@ -69,11 +70,7 @@ func TestSizeLimitAfterMasking(t *testing.T) {
 			// trimmedSize transforms the object once, as a watch does. Masking increases its size by one byte.
 			trimmedSize := func(padding int) int {
 				object.SetAnnotations(map[string]string{"a": "HF_TOKEN=hunter2", "b": strings.Repeat(".", padding)})
-				trimmed, err := f.trim(object)
-				if err != nil {
-					t.Fatal(err)
-				}
-				return jsonSize(trimmed)
+				return untrusted.Size(f.trim(object))
 			}
 			padding := maxObjectBytes - trimmedSize(0)
 			if got := trimmedSize(padding); got != maxObjectBytes {

@@ -17,6 +17,9 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
+// maxName limits the names and references whose length the API server does not validate.
+const maxName = 253
+
 // Identity is the metadata of a cached object. It is less than half the size of a
 // metav1.ObjectMeta, which reduces memory usage significantly at 100,000 pods.
 type Identity struct {
@@ -204,7 +207,7 @@ func FromJob(job *batchv1.Job) *Job {
 	}
 	info.JobSetUID = ""
 	if owner := metav1.GetControllerOfNoCopy(job); owner != nil {
-		info.JobSetUID = owner.UID
+		info.JobSetUID = types.UID(trainjob.Truncate(string(owner.UID), maxName))
 	}
 	for _, c := range slices.Backward(job.Status.Conditions) {
 		if c.Status != corev1.ConditionTrue {
@@ -247,9 +250,12 @@ type Event struct {
 
 // FromEvent extracts the fields to cache from an Event.
 func FromEvent(event *corev1.Event) *Event {
-	const maxName = 253
+	identity := identityFromMeta(&event.ObjectMeta)
+	if len(identity.Name) > maxName { // The name is the cache key, so it must remain unique.
+		identity.Name = string(event.UID)
+	}
 	return &Event{
-		Identity:   identityFromMeta(&event.ObjectMeta),
+		Identity:   identity,
 		ObjectKind: event.InvolvedObject.Kind,
 		ObjectName: trainjob.Truncate(event.InvolvedObject.Name, maxName),
 		ObjectUID:  types.UID(trainjob.Truncate(string(event.InvolvedObject.UID), maxName)),

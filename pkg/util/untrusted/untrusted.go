@@ -5,19 +5,47 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
+	"sync"
 
 	yamlv3 "go.yaml.in/yaml/v3"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
+	"sigs.k8s.io/yaml"
 )
 
 // Maximum number of digits in a quantity and in its exponent. These match the limits in the CRDs.
 const maxDigits, maxExponentDigits = 64, 3
 
-// CheckQuantities returns an error if a JSON document contains a number such as 1e-999999999 in a quantity
+// Unmarshal decodes a JSON document like the API server does, unless that is too expensive. It returns a *TooLargeError if
+// the result would exceed MaxDecodedBytes.
+func Unmarshal[T any](document []byte, into *T) error {
+	if err := check[T](document); err != nil {
+		return err
+	}
+	return utiljson.Unmarshal(document, into)
+}
+
+func check[T any](document []byte) error {
+	if err := CheckDocument[T](document); err != nil {
+		return err
+	}
+	return checkQuantities[T](document)
+}
+
+// CheckDocument returns a *TooLargeError if decoding a JSON document into T would need more than MaxDecodedBytes.
+func CheckDocument[T any](document []byte) error {
+	if IsSmall(document) {
+		return nil
+	}
+	return checkDocument(document, reflect.TypeFor[T](), MaxDecodedBytes)
+}
+
+// checkQuantities returns an error if a JSON document contains a number such as 1e-999999999 in a quantity
 // field of T, because parsing it would compute a power of ten with that many digits. Such values are allowed
 // in other fields.
-func CheckQuantities[T any](document []byte) error {
+func checkQuantities[T any](document []byte) error {
 	// Append a letter to each oversized number. String fields can still be decoded, but quantity fields fail to parse
 	// before the value is computed.
 	var marked []byte
@@ -50,9 +78,83 @@ func isExponent(before []byte, after byte) bool {
 	return !continues && (bytes.HasSuffix(before, []byte("e")) || bytes.HasSuffix(before, []byte("E")))
 }
 
-// CheckAliases returns an error if a YAML document contains an alias. The parser limits the number of nodes
+// The YAML parser builds a tree of the whole document, which needs up to 600 bytes for each indicator. Documents with more than
+// smallYAMLIndicators are parsed one at a time.
+const maxYAMLIndicators, smallYAMLIndicators = 1 << 16, 1 << 11
+
+var largeYAML sync.Mutex
+
+// countIndicators returns the number of characters that can start an entry of a YAML list or map. It includes those in
+// strings, because only a parser can tell them apart.
+func countIndicators[T string | []byte](document T) (count int) {
+	for i := range len(document) {
+		switch document[i] {
+		case ',', ':', '?', '[', '{':
+			count++
+		case '-':
+			if i+1 == len(document) || document[i+1] <= ' ' || document[i+1] > '~' {
+				count++
+			}
+		}
+	}
+	return count
+}
+
+// withYAMLParser calls parse, which passes document to the YAML parser, unless the document has too many indicators.
+func withYAMLParser[T string | []byte](document T, parse func() error) error {
+	count := countIndicators(document)
+	if count > maxYAMLIndicators {
+		return fmt.Errorf("the YAML document has %d of the characters ,:?[{- but at most %d are allowed: write it as JSON, "+
+			"or remove entries from its longest lists and maps", count, maxYAMLIndicators)
+	}
+	if count > smallYAMLIndicators {
+		largeYAML.Lock()
+		defer largeYAML.Unlock()
+	}
+	return parse()
+}
+
+// UnmarshalYAML is like Unmarshal for a YAML document, which can also be JSON. It rejects aliases, and documents that are too
+// expensive to parse. Like sigs.k8s.io/yaml, it ignores the case of keys and accepts an unquoted number in a string field.
+func UnmarshalYAML[T any](document string, into *T) error {
+	data := []byte(document)
+	if json.Valid(data) {
+		if err := check[T](data); err != nil || json.Unmarshal(data, into) == nil {
+			return err
+		}
+	}
+	return withYAMLParser(document, func() error {
+		if err := checkAliases(document); err != nil {
+			return err
+		}
+		plain, err := yaml.YAMLToJSON(data)
+		if err != nil {
+			return err
+		}
+		if err := check[T](plain); err != nil || json.Unmarshal(plain, into) == nil {
+			return err
+		}
+		*into = *new(T)
+		return yaml.Unmarshal(data, into) // This decoder is slower, but converts values to the type of their field.
+	})
+}
+
+// ToYAML returns the result of convert, which converts a JSON document to YAML. If that conversion or UnmarshalYAML of
+// its result is too expensive, it returns the document, because JSON is also valid YAML.
+func ToYAML(document []byte, convert func([]byte) ([]byte, error)) (text []byte, err error) {
+	limitErr := withYAMLParser(document, func() error {
+		text, err = convert(document)
+		return nil
+	})
+	if limitErr != nil || countIndicators(text) > maxYAMLIndicators {
+		return document, nil
+	}
+	return text, err
+}
+
+// checkAliases returns an error if a YAML document contains an alias. The parser limits the number of nodes
 // that aliases expand to, but not their size, so a one-megabyte document can expand to gigabytes.
-func CheckAliases(document string) error {
+func checkAliases(document string) error {
 	if !strings.Contains(document, "&") || !strings.Contains(document, "*") {
 		return nil
 	}

@@ -24,7 +24,7 @@ func TestCheckQuantities(t *testing.T) {
 		`{"text":"\ue0001 \u001e2345"}`:    false,
 		`{"text":"1e9999","cpu":"1e9999"}`: true,
 	} {
-		if err := CheckQuantities[object]([]byte(document)); (err != nil) != wantErr {
+		if err := Unmarshal([]byte(document), new(object)); (err != nil) != wantErr {
 			t.Errorf("%s: got error %v, wantErr %t", document, err, wantErr)
 		}
 	}
@@ -38,7 +38,7 @@ func TestCheckAliases(t *testing.T) {
 		"run: make && ls *.pt":        false,
 		"text: |\n  a: &a x\n  b: *a": false,
 	} {
-		if err := CheckAliases(document); (err != nil) != wantErr {
+		if err := UnmarshalYAML(document, new(any)); (err != nil) != wantErr {
 			t.Errorf("%q: got error %v, wantErr %t", document, err, wantErr)
 		}
 	}

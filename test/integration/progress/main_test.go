@@ -70,7 +70,8 @@ func newFixture(t *testing.T, now clock.WithTicker) *fixture {
 	}
 	jobSets := f.jobSets.Jobset().V1alpha2().JobSets()
 	// Trim JobSets as the controller's informer does.
-	if err := jobSets.Informer().SetTransform(informers.Transform(informers.TrimJobSet)); err != nil {
+	trim := func(obj any) (any, error) { return informers.Transform(informers.TrimJobSet)(obj), nil }
+	if err := jobSets.Informer().SetTransform(trim); err != nil {
 		t.Fatal(err)
 	}
 	cachedPods := coreinformers.NewPodInformer(env.Core, f.namespace, 0, nil)
