@@ -60,7 +60,9 @@ use_pinned_kubernetes() {
 integration_test() {
   # Some tests build these binaries. Compile them now, so that the compiler does not slow down other tests.
   go list -export -deps ./cmd/... ./test/slurm >/dev/null
-  race_test -p "${P:-3}" -count 1 -timeout 30m "$@"
+  local timeout=30m
+  if [[ -n ${TRAINJOB_LONG:-} ]]; then timeout=12h; fi
+  race_test -p "${P:-3}" -count 1 -timeout "$timeout" "$@"
 }
 
 # Each suite is a function named suite_NAME, which runs in its own process.

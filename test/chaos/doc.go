@@ -5,7 +5,8 @@
 // objects must equal those of a baseline run without faults, except for timestamps and generated values.
 //
 // The fuzz and isolation tests check that every malformed TrainJob is either rejected or gets the expected status, and
-// that one tenant cannot starve another or access another tenant's objects.
+// that one tenant cannot starve another or access another tenant's objects. The worst-case tests check that the largest
+// objects do not exhaust the memory of the controller or the history server. They use a sample unless TRAINJOB_LONG is set.
 //
 // The tests treat the controller as a black box. They act as the user and the JobSet controller, and
 // discover the controller's API calls from the audit log of the baseline run.

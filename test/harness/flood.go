@@ -29,7 +29,7 @@ func (c *Controller) FloodHandshakes(t *testing.T, address string, expectServed 
 	dialer := AttackerDialer(t)
 	hello := bytes.Repeat(append([]byte{22, 3, 1, 0x3f, 0xf0}, make([]byte, 0x3ff0)...), 4)
 	copy(hello[5:], []byte{1, 0, 0xff, 0xff})
-	connections, before := ShortOrLong(2000, 4000), c.peakMemory(t)
+	connections, before := ShortOrLong(2000, 4000), c.PeakMemory(t)
 	for i := range connections {
 		conn, err := dialer.DialContext(t.Context(), "tcp", address)
 		if err != nil {
@@ -42,15 +42,15 @@ func (c *Controller) FloodHandshakes(t *testing.T, address string, expectServed 
 			expectServed()
 		}
 	}
-	after := c.peakMemory(t)
+	after := c.PeakMemory(t)
 	t.Logf("Peak RSS: %d MiB before and %d MiB after %d unfinished handshakes", before>>20, after>>20, connections)
 	if limit := map[bool]int{false: 160 << 20, true: 800 << 20}[RaceEnabled]; after-before > limit {
 		t.Errorf("peak RSS grew by %d MiB, want at most %d MiB", (after-before)>>20, limit>>20)
 	}
 }
 
-// peakMemory returns the peak resident set size of the process, in bytes.
-func (c *Controller) peakMemory(t *testing.T) int {
+// PeakMemory returns the peak resident set size of the process, in bytes.
+func (c *Controller) PeakMemory(t *testing.T) int {
 	t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.Pid()))
 	if err != nil {
