@@ -86,6 +86,18 @@ func backdateToHookResult(exit *corev1.ContainerStateTerminated) *corev1.Contain
 	return exit
 }
 
+// delayedExit returns when the container exited if its failure was backdated, and nil otherwise. failure may be nil.
+func delayedExit(pod *corev1.Pod, failure *trainer.Failure) *metav1.Time {
+	if failure == nil {
+		return nil
+	}
+	fromHook := failure.ProcessRank != nil || failure.Category == trainer.CategoryStall
+	if _, exit := findExit(pod); fromHook && failure.Time.Before(&exit.FinishedAt) {
+		return new(exit.FinishedAt)
+	}
+	return nil
+}
+
 // exitedBeforeStop reports whether a container's exit, rather than the stop, determined the result of the pod.
 func exitedBeforeStop(pod *corev1.Pod, exit *corev1.ContainerStateTerminated, stopped *stop) bool {
 	if exit.FinishedAt.IsZero() {

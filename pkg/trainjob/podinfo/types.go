@@ -90,6 +90,8 @@ type Pod struct {
 	// Failure is set if the pod has failed or is terminating. The fields that identify the pod are left empty. If
 	// the pod reports a hang, the category is Stall and the rank is that of the pod with the hung process, or nil.
 	Failure *trainer.Failure
+	// DelayedExit is when the container exited, if the time of Failure is an earlier one from the worker hook.
+	DelayedExit *metav1.Time
 }
 
 // Lingering describes a container that keeps a pod running after its main container has exited.
@@ -119,6 +121,7 @@ func FromPod(pod *corev1.Pod) *Pod {
 	info.PartiallyExited = isPartiallyExited(pod) && !info.NodeNotReady
 	info.Ready = ready || info.PartiallyExited
 	info.Failure = getPodFailure(pod, info.Preflight)
+	info.DelayedExit = delayedExit(pod, info.Failure)
 	info.Succeeded = info.Failure == nil && mainContainerSucceeded(pod)
 	if waiting := GetWaitingState(pod); waiting != nil {
 		_, mounted := ConditionTrueSince(pod, corev1.PodReadyToStartContainers)

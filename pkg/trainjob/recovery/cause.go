@@ -35,14 +35,20 @@ func (a *attempt) collectFailures() {
 		failures = append(failures, f)
 	}
 	expected := a.expectedDeletions()
-	for _, pod := range slices.Concat(a.Children.Pods, a.Children.FailedPods) {
-		if pod.Failure != nil && pod.JobSetUID == a.JobSet.UID && !expected(pod) {
-			failures = append(failures, a.attribute(pod))
-			failures = append(failures, a.faultsReportedBy(pod)...)
-		}
+	failed := filter(slices.Concat(a.Children.Pods, a.Children.FailedPods), func(pod *podinfo.Pod) bool {
+		return pod.Failure != nil && pod.JobSetUID == a.JobSet.UID && !expected(pod)
+	})
+	var exits []*trainer.Failure
+	for _, pod := range failed {
+		exits = append(exits, exitOf(pod))
+		failures = append(failures, a.faultsReportedBy(pod)...)
 	}
-	failures = filter(failures, a.stillAffectsTrainJob)
-	a.recordReplacements(failures)
+	a.recordReplacements(filter(slices.Concat(failures, exits), a.stillAffectsTrainJob))
+	a.exits = filter(exits, a.stillAffectsTrainJob)
+
+	for _, pod := range failed {
+		failures = append(failures, a.attribute(pod))
+	}
 	a.failures = a.withoutDeletionsAfterFailure(filter(failures, a.stillAffectsTrainJob))
 	slices.SortStableFunc(a.failures, a.compareFailures)
 }
@@ -70,10 +76,20 @@ func (a *attempt) faultsReportedBy(witness *podinfo.Pod) []*trainer.Failure {
 	return faults
 }
 
+// exitOf returns a pod's failure as its Job sees it, regardless of the pod and the time that the worker hook has reported.
+func exitOf(pod *podinfo.Pod) *trainer.Failure {
+	f := pod.Identify(*pod.Failure)
+	f.Time = ptr.Deref(pod.DelayedExit, f.Time)
+	return f
+}
+
 // attribute returns a pod's failure with the fields that identify the pod at fault. All pods report the same hang, and the
 // pod with the hung process may be unable to.
 func (a *attempt) attribute(reporter *podinfo.Pod) *trainer.Failure {
 	f := *reporter.Failure
+	if reporter.DelayedExit != nil && trainjob.IsFailureOutdated(&f, a.status, a.JobSet) {
+		f.Time = *reporter.DelayedExit // The Job has replaced another pod while this one was exiting.
+	}
 	if f.Category != trainer.CategoryStall {
 		return reporter.Identify(f)
 	}

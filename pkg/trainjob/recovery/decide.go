@@ -87,6 +87,8 @@ type attempt struct {
 	needed map[string]bool
 	// failures are the failures that still affect the TrainJob, with the most likely root cause first.
 	failures []*trainer.Failure
+	// exits are the pods' own failures that still affect the TrainJob. Unlike in failures, a hang names the pod that reported it.
+	exits []*trainer.Failure
 	// requeueAfter is the time until the next timer that reached was called with.
 	requeueAfter time.Duration
 }

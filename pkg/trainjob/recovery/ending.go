@@ -202,7 +202,9 @@ func lingeringWarning(pod *podinfo.Pod) string {
 // rendezvousHostStopped matches if index 0 of an elastic TrainJob has failed or is being deleted. The other ranks cannot
 // continue without it.
 func (a *attempt) rendezvousHostStopped() *ending {
-	for _, f := range filter(a.currentFailures(), a.isRendezvousHost) {
+	// Index 0 can exit because of a hang that is attributed to another pod.
+	hangs := filter(a.exits, func(f *trainer.Failure) bool { return f.Attempt == a.number && f.Category == trainer.CategoryStall })
+	for _, f := range filter(append(a.currentFailures(), hangs...), a.isRendezvousHost) {
 		stillRuns := func(pod *podinfo.Pod) bool {
 			return pod.Name == f.Pod && !pod.Terminated && pod.DeletionTimestamp == nil
 		}

@@ -37,6 +37,29 @@ func TestWorkerHookResults(t *testing.T) {
 			opts: with(failedAt(103), pod("p0", reported(`"kind": "Hang"`, 100, 102)), pod("p1", deleted(103), exited(137, 125))),
 			want: "Restart Stall/NoProgress counted",
 		},
+		"index 0 of an elastic TrainJob exits because of a hang in another pod": {
+			now:  103,
+			opts: with(elastic, pod("p0", reported(hangInPod1, 100, 102))),
+			want: "Restart Stall/NoProgress p1 counted",
+		},
+		"a hang does not hide a failure after the Job has replaced the pods": {
+			now: 510,
+			opts: with(pod("p0", reported(`"kind": "Hang"`, 100, 102)), pod("p1", reported(`"kind": "Hang"`, 100, 102)), recorded(103),
+				pod("p0b"), pod("p1b"), recorded(110), pod("p1b", reported(exception, 500, 502)), failedAt(503)),
+			want: "Restart Error/Error p1b counted",
+		},
+		"an exception in a pod that exits after the Job has replaced its peer": {
+			now: 130,
+			opts: with(pod("p0", reported(peerError, 100, 102)), pod("p0b"), recorded(110),
+				pod("p1", reported(exception, 100, 125)), failedAt(126)),
+			want: "Restart Error/Error p1 counted",
+		},
+		"an exception does not hide a failure after the Job has replaced its slow pod": {
+			now: 510,
+			opts: with(pod("p1", reported(exception, 100, 125)), recorded(126), pod("p1b"), recorded(130),
+				pod("p0", reported(exception, 500, 502)), failedAt(503)),
+			want: "Restart Error/Error p0 counted",
+		},
 		"an eviction explains a hang": {
 			now:  130,
 			opts: with(failedAt(103), pod("p0", reported(hangInPod1, 100, 102)), pod("p1", evicted(60), exited(137, 90))),
