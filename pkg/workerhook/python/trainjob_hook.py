@@ -7,6 +7,7 @@ imported it, and turns a part off when that part raises an error. It supports Py
 import atexit
 import os
 import re
+import signal
 import sys
 import time
 import traceback
@@ -17,15 +18,21 @@ from trainjob_watcher import Watcher
 # Matches an exception that only says that another process has gone away or did not respond in time.
 PEER_ERROR_PATTERN = (
     r"Connection closed by peer|gloo.*(Connection reset by peer|Broken pipe|Timed out waiting|Application timeout)"
-    r"|ncclRemoteError|remote process exited|collective operation timeout|NCCL communicator was aborted"
+    r"|ncclRemoteError|remote process exited|collective operation timeout|NCCL communicator was aborted|retrieving ncclUniqueId"
     r"|^DistNetworkError|^DistStoreError|is killed by signal: Terminated"
 )
 # A worker can close its connections shortly before it exits, so its peers notice first.
 SIBLING_EXIT_SECONDS = 0.5
 
 
+def raised_by_sigterm_handler(error):
+    """torchrun sends SIGTERM to the other workers after one has failed."""
+    handler = getattr(signal.getsignal(signal.SIGTERM), "__code__", None)
+    return any(frame.f_code is handler for frame, _ in traceback.walk_tb(error.__traceback__))
+
+
 def is_peer_error(error):
-    return bool(re.search(PEER_ERROR_PATTERN, f"{type(error).__name__}: {error}"))
+    return raised_by_sigterm_handler(error) or bool(re.search(PEER_ERROR_PATTERN, f"{type(error).__name__}: {error}"))
 
 
 def first_in_chain(error):

@@ -42,6 +42,24 @@ class ExceptionTest(TrainingTestCase):
         self.assertIsNone(self.pods[0].result)
 
     @on_demand
+    def test_sigterm_handler_that_raises_is_not_the_cause(self):
+        self.start(
+            """
+            def stop(*_):
+                raise RuntimeError("preempted")
+            signal.signal(signal.SIGTERM, stop)
+            dist.barrier()
+            if rank == 1:
+                os.kill(os.getpid(), signal.SIGKILL)
+            time.sleep(3600)
+            """,
+            pods=1,
+        )
+        self.expect_failure()
+        self.assertIn("RuntimeError: preempted", self.pods[0].log)
+        self.assertIsNone(self.pods[0].result)
+
+    @on_demand
     def test_sibling_that_calls_exit_is_left_to_torchrun(self):
         self.start("if rank == 1: sys.exit(3)\ndist.all_reduce(tensor)", pods=1)
         self.expect_failure()
