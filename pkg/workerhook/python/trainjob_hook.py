@@ -82,7 +82,8 @@ class Hook:
         with optional("the exception report"):
             header = {"kind": EXCEPTION, "processRank": self.rank, "time": int(time.time())}
             first = first_in_chain(error)
-            if is_peer_error(first):
+            # A process that was waiting for another one did not fail because of an exception that it was handling.
+            if is_peer_error(first) or (is_peer_error(error) and self.watcher.suspect() not in (None, self.rank)):
                 if self.watcher.confirm_hang():
                     return
                 header["kind"] = PEER_ERROR

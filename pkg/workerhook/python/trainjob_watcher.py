@@ -139,6 +139,11 @@ class Watcher:
             stack = traceback.StackSummary.extract(reversed(main_stack())).format()
             log(f"the other processes are waiting for process rank {self.rank}, which is at:\n{''.join(stack).rstrip()}")
 
+    def suspect(self):
+        """Returns the rank of the process that the current diagnosis names, or None."""
+        diagnosis = self.diagnosis
+        return diagnosis.rank if diagnosis else None
+
     def confirm_hang(self):
         """Makes the current diagnosis final, because it explains a peer error. It returns False if there is none."""
         diagnosis = self.diagnosis

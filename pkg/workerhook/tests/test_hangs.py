@@ -128,6 +128,18 @@ class HangTest(TrainingTestCase):
             self.expect_result(index, kind="Hang", processRank=1, podRank=0, stop=None)
             self.assertIn(self.line_of("# fault"), pod.result["summary"])
 
+    @on_demand
+    def test_collective_timeout_in_an_except_block(self):
+        script = """
+            try:
+                open("checkpoint")
+            except FileNotFoundError:
+                time.sleep(3600) if rank == 1 else dist.all_reduce(tensor)
+            """
+        self.start(script, pods=1, env={"COLLECTIVE_TIMEOUT": "30"})
+        self.expect_failure()
+        self.expect_result(0, kind="Hang", processRank=1)
+
 
 class NeverStoppedTest(TrainingTestCase):
     def test_pause_on_all_ranks(self):
