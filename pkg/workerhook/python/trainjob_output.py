@@ -114,10 +114,14 @@ class TerminationLog:
         if header and "time" not in header:
             os.ftruncate(self.fd, 0)
 
-    @exclusive
     def stop_recorded(self):
-        """Reports whether a worker in this pod has stopped because of the progress deadline."""
-        return self._header().get("stop")
+        """Reports whether a worker in this pod has stopped because of the progress deadline.
+
+        It is called every second, so it takes no lock: a worker that freezes with the lock would block all the others.
+        """
+        with contextlib.suppress(Exception):
+            return self.usable and self._header().get("stop")
+        return False
 
     def _header(self):
         """Returns the header of the current result, or {} if the file is empty or the script has written to it."""

@@ -62,6 +62,12 @@ class HangTest(TrainingTestCase):
         self.expect_failure()
 
     @on_demand
+    def test_process_that_freezes_while_it_polls_the_termination_message(self):
+        fault = "os.pread = lambda *_: ctypes.PyDLL(None).sleep(3600); time.sleep(3600)"
+        self.start(HANG_ON.format(rank=1, fault=fault), pods=1, deadline=DEADLINE)
+        self.expect_stop(1, 0, "process rank 1 did not respond")
+
+    @on_demand
     def test_sigstop(self):
         self.start(HANG_ON.format(rank=1, fault="os.kill(os.getpid(), signal.SIGSTOP)"), deadline=DEADLINE)
         self.expect_stop(1, 0, "process rank 1 did not respond")
