@@ -100,6 +100,7 @@ class Hook:
             self.record_exception(sys.last_value)
         self.output.leave()
         self.watcher.close()
+        self.output.withdraw(self.rank)  # This process does not hang, and the container may continue with another command.
 
 
 def install():

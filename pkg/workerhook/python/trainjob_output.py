@@ -108,10 +108,10 @@ class TerminationLog:
         os.ftruncate(self.fd, len(data))
 
     @exclusive
-    def withdraw(self):
-        """Removes a result that is not final."""
+    def withdraw(self, suspect=None):
+        """Removes a result that is not final. If suspect is a rank, it removes only a result that names that process."""
         header = self._header()
-        if header and "time" not in header:
+        if header and "time" not in header and suspect in (None, header.get("processRank")):
             os.ftruncate(self.fd, 0)
 
     def stop_recorded(self):

@@ -171,6 +171,13 @@ class NeverStoppedTest(TrainingTestCase):
         self.assertIn("process rank 0 has not joined all_reduce", self.pods[0].log)
 
     @on_demand
+    def test_pause_at_the_end_of_the_script_is_withdrawn(self):
+        script = "while rank == 0 and not os.path.getsize(os.environ['TRAINJOB_TERMINATION_LOG']): time.sleep(0.1)\ndist.barrier()"
+        self.start(script, pods=1, deadline=30)
+        self.expect_success()
+        self.assertIsNone(self.pods[0].result)
+
+    @on_demand
     def test_pause_on_one_rank_without_a_deadline(self):
         self.start("if rank == 0: time.sleep(330)\ndist.all_reduce(tensor)", pods=1)
         self.wait_for("training", lambda: "started" in self.pods[0].log)
