@@ -127,6 +127,17 @@ class Snapshot:
     def communicating_member(self):
         return self.has_not_joined([report for report in self.reports if not report.waiting])
 
+    def member_with_other_count(self):
+        """Matches if the count of a member is from a destroyed group with the same name, or from the group's other backend."""
+        members = [report for report in self.busy if any(group in report.joined for group, _, _ in self.awaited)]
+        if not members:
+            return None
+        waiter, member = self.waiters[0], members[0]
+        return [], (
+            f"process rank {waiter.rank} is waiting in {waiter.waiting[2]} at {waiter.location}, "
+            f"and process rank {member.rank} is at {member.location}"
+        )
+
     def deadlock_between_groups(self):
         by_operation = collections.defaultdict(list)
         for report in self.waiters:
@@ -134,7 +145,9 @@ class Snapshot:
         if len(by_operation) < 2:
             return None
         ranks = [report.rank for report in self.waiters]
-        return ranks, self.disagreement(by_operation.values())[1] + " in another process group"
+        same_group = len({group for group, _, _ in by_operation}) == 1
+        suffix = " as another collective of the same process group" if same_group else " in another process group"
+        return ranks, self.disagreement(by_operation.values())[1] + suffix
 
     def everyone_waits(self):
         waiter = self.waiters[0]
@@ -151,6 +164,7 @@ def diagnose(reports, world_size):
         or snapshot.busy_sender()
         or snapshot.communicating_member()
         or snapshot.deadlock_between_groups()
+        or snapshot.member_with_other_count()
         or snapshot.everyone_waits()
     )
     if len(ranks) == 1:

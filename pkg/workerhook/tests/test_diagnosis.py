@@ -49,5 +49,11 @@ class DiagnoseTest(unittest.TestCase):
     def test_network_failure(self):
         self.check([waiter(0), waiter(1)], 2, None, "no single process can be identified: all members")
 
+    def test_network_failure_after_some_processes_have_finished(self):
+        self.check([waiter(0), waiter(1, number=6)], 2, None, "as another collective of the same process group")
+
+    def test_count_from_a_destroyed_group(self):
+        self.check([waiter(0, number=1), report(1, {"world": 9})], 2, None, "and process rank 1 is at train.py:1")
+
     def test_many_silent_processes(self):
         self.check([waiter(0)], 4096, None, "process ranks 1, 2, 3, 4, 5, 6, 7, 8 and 4087 more did not respond")
