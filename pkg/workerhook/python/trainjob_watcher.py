@@ -9,6 +9,7 @@ exchange thread, so the monitor can still enforce the deadline.
 import _thread
 import json
 import os
+import signal
 import threading
 import time
 import traceback
@@ -69,7 +70,12 @@ class Watcher:
             lock.release()
 
         if lock.acquire(blocking=False):
-            _thread.start_new_thread(run, ())  # A script that joins all of threading.enumerate() must not wait for it.
+            # The thread inherits this mask. Otherwise, the kernel would deliver the signals that the script blocks to it.
+            mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+            try:
+                _thread.start_new_thread(run, ())  # A script that joins all of threading.enumerate() must not wait for it.
+            finally:
+                signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
     def close(self):
         """Waits for the threads. The process aborts if one of them returns from PyTorch while the interpreter shuts down."""

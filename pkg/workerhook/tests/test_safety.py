@@ -108,6 +108,17 @@ class EnvironmentTest(TrainingTestCase):
         self.expect_success()
         self.assertEqual(self.pods[0].log.count("trainjob-hook: the termination message is off"), 2)
 
+    def test_script_that_blocks_a_signal(self):
+        script = """
+            import os, signal, time
+            assert not signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+            os.kill(os.getpid(), signal.SIGTERM)
+            time.sleep(1)
+            signal.sigwait([signal.SIGTERM])
+            """
+        self.start(script, pods=1, prologue="")
+        self.expect_success()
+
     def test_script_that_reuses_the_file_descriptor(self):
         script = "import os\nos.closerange(3, 100)\nfile = open('data', 'w')\nraise ValueError()"
         self.start(script, pods=1, processes=1, prologue="")
