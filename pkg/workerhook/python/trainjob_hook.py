@@ -21,7 +21,7 @@ PEER_ERROR_PATTERN = (
     r"|ncclRemoteError|remote process exited|collective operation timeout|NCCL communicator was aborted|retrieving ncclUniqueId"
     r"|^DistNetworkError|^DistStoreError|is killed by signal: Terminated"
 )
-# A worker can close its connections shortly before it exits, so its peers notice first.
+# A worker can close its connections shortly before it records its exception or exits, so its peers notice first.
 SIBLING_EXIT_SECONDS = 0.5
 
 
@@ -84,10 +84,10 @@ class Hook:
             first = first_in_chain(error)
             # A process that was waiting for another one did not fail because of an exception that it was handling.
             if is_peer_error(first) or (is_peer_error(error) and self.watcher.suspect() not in (None, self.rank)):
+                time.sleep(SIBLING_EXIT_SECONDS)
                 if self.watcher.confirm_hang():
                     return
                 header["kind"] = PEER_ERROR
-                time.sleep(SIBLING_EXIT_SECONDS)
             elif is_peer_error(error):
                 error = first  # A collective in an except or finally block must not hide the cause.
             details = traceback.format_exception(type(error), error, error.__traceback__)

@@ -146,6 +146,22 @@ class HangTest(TrainingTestCase):
         self.expect_failure()
         self.expect_result(0, kind="Hang", processRank=1)
 
+    @on_demand
+    def test_exception_that_ends_a_pause(self):
+        script = """
+            try:
+                while rank == 1 and not os.path.getsize(os.environ["TRAINJOB_TERMINATION_LOG"]):
+                    time.sleep(0.1)
+                assert rank == 0, "download failed"
+                dist.barrier()
+            finally:
+                dist.destroy_process_group()
+                time.sleep(0.1 * rank)
+            """
+        self.start(script, pods=1, deadline=30)
+        self.expect_failure()
+        self.expect_result(0, kind="Exception", processRank=1, summary="AssertionError: download failed")
+
 
 class NeverStoppedTest(TrainingTestCase):
     def test_pause_on_all_ranks(self):
