@@ -154,6 +154,7 @@ func testStoppedRankWithKueue(t *testing.T) {
 func testStoppedElasticRank(t *testing.T) {
 	r := newRecovery(t, "torch-elastic", func(spec *trainer.TrainingRuntimeSpec) {
 		spec.MLPolicy.NumNodes, spec.MLPolicy.Torch.ElasticPolicy.MinNodes = new(int32(2)), 2
+		spec.MLPolicy.Torch.ElasticPolicy.MaxRestarts = new(int32(0)) // Until they are used up, torchrun recovers by itself.
 	})
 	r.start()
 	r.expectRecoveryFromStoppedRank("did not respond")
