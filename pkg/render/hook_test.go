@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -32,6 +33,17 @@ func TestWorkerHook(t *testing.T) {
 	}
 	if !trainjob.HasWorkerHook(objects.JobSet) || len(objects.ConfigMaps) != 1 || objects.ConfigMaps[0].Data["sitecustomize.py"] == "" {
 		t.Errorf("got annotations %v and %d ConfigMaps, want the worker hook", objects.JobSet.Annotations, len(objects.ConfigMaps))
+	}
+}
+
+func TestWorkerHookWithGPUs(t *testing.T) {
+	job := trainJob(func(spec *trainer.TrainJobSpec) {
+		gpus := corev1.ResourceList{"nvidia.com/gpu": resource.MustParse("8")}
+		spec.Trainer = &trainer.Trainer{ResourcesPerNode: &corev1.ResourceRequirements{Limits: gpus}}
+	})
+	pod := trainerPod(t, mustRender(t, job, loadRuntime(t, job, "torch-distributed")))
+	if got := envValues(pod.Containers[0])["PYTHON_EXEC"]; got != workerhook.ExecutableWithoutShell {
+		t.Errorf("got PYTHON_EXEC %q, want %q", got, workerhook.ExecutableWithoutShell)
 	}
 }
 

@@ -10,16 +10,21 @@ import (
 const (
 	// MountPath is the directory in the training container that holds the Files. They must be executable.
 	MountPath = "/var/run/trainjob-hook"
-	// Executable is the file that torchrun must start instead of Python.
+	// Executable is the file that torchrun must start instead of Python. It requires /bin/sh.
 	Executable = MountPath + "/python"
+	// ExecutableWithoutShell is like Executable, but is interpreted by the binary that runs torchrun. It fails if that binary
+	// is an emulator, as for an amd64 image on an Arm laptop.
+	ExecutableWithoutShell = MountPath + "/python-without-shell"
 )
 
 //go:embed python/*.py
 var source embed.FS
 
 var files = sync.OnceValue(func() map[string]string {
-	// /proc/self/exe is the interpreter that runs torchrun.
-	contents := map[string]string{path.Base(Executable): "#!/proc/self/exe " + MountPath + "/launch.py\n"}
+	contents := map[string]string{
+		path.Base(Executable):             "#!/bin/sh " + MountPath + "/launch.py\n",
+		path.Base(ExecutableWithoutShell): "#!/proc/self/exe " + MountPath + "/launch.py\n",
+	}
 	entries, _ := source.ReadDir("python") // Reading embedded files cannot fail.
 	for _, entry := range entries {
 		data, _ := source.ReadFile("python/" + entry.Name())

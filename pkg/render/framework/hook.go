@@ -43,7 +43,11 @@ func workerHookEnabled(in Input) (bool, field.ErrorList) {
 // addWorkerHook mounts the worker hook in the training container, and makes torchrun start its workers through it.
 func addWorkerHook(in Input, node *ContainerMutation, out *Output) {
 	node.Mounts = append(node.Mounts, corev1.VolumeMount{Name: hookVolume, MountPath: workerhook.MountPath, ReadOnly: true})
-	node.Env = append(node.Env, corev1.EnvVar{Name: envPythonExec, Value: workerhook.Executable})
+	executable := workerhook.Executable
+	if HasGPUs(&in.Node.Resources) {
+		executable = workerhook.ExecutableWithoutShell // Hardened images have no shell, and GPU nodes do not emulate the image.
+	}
+	node.Env = append(node.Env, corev1.EnvVar{Name: envPythonExec, Value: executable})
 	if deadline := in.ProgressDeadlineSeconds; deadline != nil {
 		node.Env = append(node.Env, corev1.EnvVar{Name: envProgressDeadline, Value: strconv.Itoa(int(*deadline))})
 	}

@@ -1,19 +1,21 @@
 #!/bin/sh
 """:"
-# This part is a shell script. It runs only if a program other than Python executes PYTHON_EXEC: either a wrapper that
-# torchrun has started, such as numactl, or a script that uses the environment variable for its own purposes.
+# This part is a shell script, which hands over to torchrun's interpreter. If the parent is not Python, it is an emulator
+# or a script that uses PYTHON_EXEC for its own purposes.
 case $(readlink "/proc/$PPID/exe") in
 */python*) exec "/proc/$PPID/exe" "$0" "$@" ;;
 esac
+echo "trainjob-hook: diagnostics are off: the parent process is not Python" >&2
 shift
 exec "$(command -v python3 || command -v python)" "$@"
 ":"""
 
-# Starts a torchrun worker with the hook on its PYTHONPATH.
+# Starts a torchrun worker with the hook on its PYTHONPATH. Setting PYTHONPATH in the pod instead would replace the value
+# that the image defines.
 #
-# torchrun executes the file in PYTHON_EXEC instead of Python. That file is the single line
-# "#!/proc/self/exe DIRECTORY/launch.py", which runs this script with torchrun's own binary, so the image needs no shell.
-# Setting PYTHONPATH in the pod instead would replace the value that the image defines.
+# torchrun executes the file in PYTHON_EXEC instead of Python. That file is the single line "#!INTERPRETER DIRECTORY/launch.py",
+# where the interpreter is /bin/sh or, for images without a shell, /proc/self/exe. The latter is torchrun's own binary, or a
+# wrapper such as numactl that executes this script.
 
 import os
 import sys
@@ -21,15 +23,18 @@ import sys
 THIS_BINARY = "/proc/self/exe"
 
 
+def read_parent(name):
+    """Returns the entries of the parent's cmdline or environ."""
+    try:
+        with open(f"/proc/{os.getppid()}/{name}", "rb") as file:
+            return os.fsdecode(file.read()).split("\0")
+    except OSError:
+        return []
+
+
 def find_interpreter():
     """Returns the path that started torchrun's interpreter. Unlike the binary, it identifies a virtual environment."""
-    names = ["python3", "python"]
-    try:
-        with open(f"/proc/{os.getppid()}/cmdline", "rb") as file:
-            names.insert(0, os.fsdecode(file.read().split(b"\0")[0]))
-    except OSError:
-        pass
-    for name in names:
+    for name in [*read_parent("cmdline")[:1], "python3", "python"]:
         for directory in [os.curdir] if os.sep in name else os.get_exec_path():
             path = os.path.abspath(os.path.join(directory, name))
             if os.path.exists(path) and os.path.samefile(path, THIS_BINARY):
@@ -38,6 +43,10 @@ def find_interpreter():
 
 
 def main():
+    for entry in read_parent("environ"):
+        name, _, value = entry.partition("=")
+        if name and not name.isidentifier():
+            os.environ.setdefault(name, value)  # Some shells drop names such as "app.mode".
     paths = [os.path.dirname(__file__), os.environ.get("PYTHONPATH")]
     os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, paths))
     interpreter = find_interpreter()

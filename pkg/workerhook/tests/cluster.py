@@ -37,11 +37,11 @@ def has_gloo_flight_recorder():
     return subprocess.run([sys.executable, "-c", check], stderr=subprocess.DEVNULL).returncode == 0
 
 
-def install_hook(directory):
+def install_hook(directory, interpreter="/bin/sh"):
     """Copies the hook as the controller mounts it, and returns the value of PYTHON_EXEC."""
     hook = shutil.copytree(SOURCE, directory / "hook", ignore=shutil.ignore_patterns("__pycache__"))
     executable = hook / "python"
-    executable.write_text(f"#!/proc/self/exe {hook}/launch.py\n")
+    executable.write_text(f"#!{interpreter} {hook}/launch.py\n")
     executable.chmod(0o755)
     return str(executable)
 
@@ -94,6 +94,8 @@ class Pod:
 
 
 class TrainingTestCase(unittest.TestCase):
+    interpreter = "/bin/sh"  # The interpreter of PYTHON_EXEC.
+
     def setUp(self):
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="worker-hook-"))
         self.addCleanup(shutil.rmtree, self.directory)
@@ -108,7 +110,7 @@ class TrainingTestCase(unittest.TestCase):
             "HOME": str(self.directory),
             "OMP_NUM_THREADS": "1",
             "GLOO_SOCKET_IFNAME": "lo",
-            "PYTHON_EXEC": install_hook(self.directory),
+            "PYTHON_EXEC": install_hook(self.directory, self.interpreter),
             "PET_NNODES": str(pods),
             "PET_NPROC_PER_NODE": str(processes),
         }

@@ -103,6 +103,10 @@ class EnvironmentTest(TrainingTestCase):
         self.assertEqual(lines[0], lines[2])
         self.assertIn(f"from the image {venv}/bin/python", lines[0])
 
+    def test_unusual_environment_variable(self):
+        self.start("import os\nassert os.environ['app.mode'] == 'a=b'", pods=1, processes=1, prologue="", env={"app.mode": "a=b"})
+        self.expect_success()
+
     def test_missing_termination_log(self):
         self.start("", pods=1, env={"TRAINJOB_TERMINATION_LOG": "/nonexistent"})
         self.expect_success()
@@ -126,7 +130,7 @@ class EnvironmentTest(TrainingTestCase):
         self.assertEqual((self.directory / "data").read_text(), "")
 
     def test_other_callers_of_python_exec(self):
-        env = {"PYTHON_EXEC": install_hook(self.directory), "PATH": f"{os.path.dirname(sys.executable)}:{os.defpath}"}
+        env = {"PYTHON_EXEC": install_hook(self.directory, self.interpreter), "PATH": f"{os.path.dirname(sys.executable)}:{os.defpath}"}
         arguments = ["-c", "import sys; print(sys.argv[1:])", "a b"]
         for command in (
             ["sh", "-c", 'sh -c \'"$PYTHON_EXEC" "$@"; :\' - "$@"; :', "-"],
@@ -136,3 +140,10 @@ class EnvironmentTest(TrainingTestCase):
             with self.subTest(command[0]):
                 run = subprocess.run([*command, *arguments], env=env, capture_output=True, text=True)
                 self.assertEqual((run.returncode, run.stdout), (0, "['a b']\n"), run.stderr)
+
+
+class WithoutShellTest(TrainingTestCase):
+    interpreter = "/proc/self/exe"
+
+    test_image_with_its_own_python_setup = EnvironmentTest.test_image_with_its_own_python_setup
+    test_other_callers_of_python_exec = EnvironmentTest.test_other_callers_of_python_exec

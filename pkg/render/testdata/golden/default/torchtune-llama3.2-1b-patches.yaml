@@ -136,7 +136,7 @@ JobSet:
                 - name: PET_MASTER_PORT
                   value: "29500"
                 - name: PYTHON_EXEC
-                  value: /var/run/trainjob-hook/python
+                  value: /var/run/trainjob-hook/python-without-shell
                 - name: LOG_LEVEL
                   value: debug
                 image: ghcr.io/kubeflow/trainer/torchtune-trainer:v2.4.0

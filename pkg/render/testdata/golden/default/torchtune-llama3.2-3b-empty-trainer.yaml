@@ -133,7 +133,7 @@ JobSet:
                 - name: PET_MASTER_PORT
                   value: "29500"
                 - name: PYTHON_EXEC
-                  value: /var/run/trainjob-hook/python
+                  value: /var/run/trainjob-hook/python-without-shell
                 image: ghcr.io/kubeflow/trainer/torchtune-trainer:v2.4.0
                 name: node
                 ports:

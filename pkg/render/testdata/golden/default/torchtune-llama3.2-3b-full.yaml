@@ -132,7 +132,7 @@ JobSet:
                     fieldRef:
                       fieldPath: metadata.annotations['batch.kubernetes.io/job-completion-index']
                 - name: PYTHON_EXEC
-                  value: /var/run/trainjob-hook/python
+                  value: /var/run/trainjob-hook/python-without-shell
                 - name: LOG_LEVEL
                   value: debug
                 image: registry.example.com/torchtune:7
