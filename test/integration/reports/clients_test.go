@@ -90,4 +90,3 @@ func TestPythonClient(t *testing.T) {
 	}
 	waitForProgress(t, namespace, "bert", "61")
 }
-
