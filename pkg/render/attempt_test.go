@@ -83,3 +83,13 @@ func TestAmplification(t *testing.T) {
 		}
 	}
 }
+
+func TestPatchedFieldsTruncatesNames(t *testing.T) {
+	job := trainJob(withPodSpecPatch(trainer.PodSpecPatch{NodeSelector: map[string]string{"zone": "a"}}))
+	patch := &job.Spec.RuntimePatches[0]
+	patch.TrainingRuntimeSpec.Template.Spec.ReplicatedJobs[0].Name = strings.Repeat("x", 200_000)
+	want := map[string]any{"replicatedJobs[" + strings.Repeat("x", 253) + "].nodeSelector.zone": "a"}
+	if got := PatchedFields(patch); !cmp.Equal(want, got) {
+		t.Errorf("got %.400s, want %v", fmt.Sprint(got), want)
+	}
+}

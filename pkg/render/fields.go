@@ -80,7 +80,7 @@ func walkPatch(path string, patch, a, b map[string]any, visit func(name string, 
 			}
 			itemsA, itemsB := itemsByKey(a[name], key), itemsByKey(b[name], key)
 			for id, item := range itemsByKey(value, key) {
-				itemPath := fmt.Sprintf("%s.%s[%v]", path, name, id)
+				itemPath := fmt.Sprintf("%s.%s[%.253v]", path, name, id) // The path is copied for each field, so limit its length.
 				if name == "replicatedJobs" || name == "containers" || name == "initContainers" {
 					delete(item, key)
 					walkPatch(itemPath, item, itemsA[id], itemsB[id], visit)
