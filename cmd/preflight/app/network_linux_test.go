@@ -160,6 +160,12 @@ func TestUnreachableRank(t *testing.T) {
 		"rank 2 is cut off":            {fault: isolate(2), want: []int{2}, fast: true},
 		"the network is split in half": {fault: isolate(2, 3)},
 		"one link is down":             {fault: func(n *podNetwork) { n.drop(0, "ip saddr "+podIP(3)) }},
+		"a node with three ranks is cut off": {fault: func(n *podNetwork) {
+			isolate(0, 1, 2)(n)
+			for rank := range 3 {
+				n.env[rank] = []string{"PREFLIGHT_NODE=a"}
+			}
+		}},
 		"a policy blocks all traffic": {fault: func(n *podNetwork) {
 			for rank := range ranks {
 				n.drop(rank, "")

@@ -28,7 +28,6 @@ const (
 // options holds the flags of "preflight run".
 type options struct {
 	checks.Config
-	node           string
 	reportFile     string
 	terminationLog string
 }
@@ -63,7 +62,7 @@ func (o *options) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.reportFile, "report-file", "", "If set, the full JSON report is written to this file.")
 	flags.StringVar(&o.terminationLog, "termination-log", "/dev/termination-log",
 		"The path to the container's termination message file. If the file exists, the compact JSON report is written to it.")
-	flags.StringVar(&o.node, "node", "", "The Kubernetes node name to include in the report. Set by the controller.")
+	flags.StringVar(&o.Node, "node", "", "The Kubernetes node name to include in the report. Set by the controller.")
 	flags.IntVar(&o.GPUCount, "gpu-count", -1,
 		"The number of NVIDIA GPUs requested by the container, or -1 if unknown. Set by the controller.")
 	flags.IntVar(&o.ClaimedGPUs, "claimed-gpus", 0,
@@ -144,7 +143,7 @@ Exit codes:
 			r.ExitCode, r.Outcome, r.Scope = report.ExitStop, report.Fatal, report.ScopeJob
 			r.Reason, r.Message = report.ReasonInvalidConfig, err.Error()
 		}
-		r.Version, r.Node = version, o.node
+		r.Version, r.Node = version, o.Node
 		r.StartTime, r.DurationMS = start.UTC().Format(time.RFC3339), time.Since(start).Milliseconds()
 		fmt.Fprint(cmd.ErrOrStderr(), r.Text())
 		if err := errors.Join(o.writeTerminationMessage(r), o.writeReportFile(r)); err != nil {

@@ -24,6 +24,7 @@ type Config struct {
 	MinBusBandwidth float64
 	DCGMLevel       int
 	DCGMHost        string
+	Node            string
 	GPUCount        int
 	ClaimedGPUs     int
 	Mounts          []string

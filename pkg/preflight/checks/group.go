@@ -41,7 +41,9 @@ type group struct {
 	peers []net.Conn
 	// addresses holds the IP address of each rank, except for rank 0.
 	addresses []string
-	events    chan event
+	// nodes holds the name of the Kubernetes node of each rank.
+	nodes  []string
+	events chan event
 	// closed is a context that is canceled when the pod leaves the group. Canceling it closes all connections.
 	closed context.Context
 	close  context.CancelFunc
@@ -51,7 +53,7 @@ type messageKind string
 
 const (
 	msgHello    messageKind = "hello"    // Sent to rank 0 to join the group. Rank is the sender's pod index, and UID identifies its TrainJob.
-	msgStart    messageKind = "start"    // Sent by rank 0 with the Addresses when all pods have joined.
+	msgStart    messageKind = "start"    // Sent by rank 0 with the Addresses and Nodes when all pods have joined.
 	msgResult   messageKind = "result"   // Sent to rank 0 with the sender's Result when its check finishes.
 	msgAbort    messageKind = "abort"    // Sent by rank 0 after a failure. Receivers cancel the check and send a result.
 	msgDecision messageKind = "decision" // Sent by rank 0 when all pods finish, with the Failed ranks and the most specific Result.
@@ -66,6 +68,8 @@ type message struct {
 	Failed     []int         `json:"failed,omitempty"`
 	NotStarted []int         `json:"notStarted,omitempty"`
 	Addresses  []string      `json:"addresses,omitempty"`
+	Node       string        `json:"node,omitempty"`
+	Nodes      []string      `json:"nodes,omitempty"`
 }
 
 // event represents a received message or, if err is not nil, a closed connection.
@@ -179,6 +183,8 @@ func (c *checker) serveGroup(ctx context.Context) error {
 	}()
 	c.Logf("waiting for the other pods to join")
 	joined := map[int]net.Conn{}
+	g.nodes = make([]string, c.job.pods)
+	g.nodes[0] = c.Node
 	for len(joined)+1 < c.job.pods {
 		select {
 		case <-ctx.Done():
@@ -193,6 +199,7 @@ func (c *checker) serveGroup(ctx context.Context) error {
 				replaced.Close()
 			}
 			joined[e.Rank] = e.from
+			g.nodes[e.Rank] = e.Node
 			c.Logf("rank %d joined", e.Rank)
 		}
 	}
@@ -202,7 +209,7 @@ func (c *checker) serveGroup(ctx context.Context) error {
 		g.peers = append(g.peers, joined[rank])
 		g.addresses[rank], _, _ = net.SplitHostPort(joined[rank].RemoteAddr().String()) // A TCP address is always valid.
 	}
-	send(message{Kind: msgStart, Addresses: g.addresses}, g.peers...)
+	send(message{Kind: msgStart, Addresses: g.addresses, Nodes: g.nodes}, g.peers...)
 	return nil
 }
 
@@ -217,15 +224,16 @@ func (c *checker) connectToGroup(ctx context.Context) error {
 		switch {
 		case err == nil:
 			go g.watch(conn)
-			send(message{Kind: msgHello, UID: c.TrainJobUID, Rank: c.job.rank}, conn)
+			send(message{Kind: msgHello, UID: c.TrainJobUID, Rank: c.job.rank, Node: c.Node}, conn)
 			for e := (event{}); e.err == nil; {
 				select {
 				case <-ctx.Done():
 					return ctx.Err()
 				case e = <-g.events:
 				}
-				if e.Kind == msgStart && len(e.Addresses) == c.job.pods {
+				if e.Kind == msgStart && len(e.Addresses) == c.job.pods && len(e.Nodes) == c.job.pods {
 					g.addresses = e.Addresses
+					g.nodes = e.Nodes
 					g.rank, g.size, g.peers = c.job.rank, c.job.pods, []net.Conn{conn}
 					return nil
 				}

@@ -134,8 +134,35 @@ func (c *checker) findFaultyRanks(ctx context.Context, check jointCheck) ([]int,
 		}
 		search.record(partners, decision.Failed, decision.NotStarted)
 	}
-	faulty := search.faultyRanks()
-	return faulty[:min(len(faulty), report.MaxFaultyRanks)], nil
+
+	var faulty, doubtful []int
+	for _, rank := range search.faultyRanks() {
+		if search.failedWithOneNode(rank, g.nodes) {
+			doubtful = append(doubtful, rank)
+		} else {
+			faulty = append(faulty, rank)
+		}
+	}
+	confirmed, err := c.findRanksFailingAlone(ctx, doubtful, check)
+	faulty = append(faulty, confirmed...)
+	return faulty[:min(len(faulty), report.MaxFaultyRanks)], err
+}
+
+// findRanksFailingAlone repeats a check on each of the given ranks without a partner, and returns those on which it fails.
+func (c *checker) findRanksFailingAlone(ctx context.Context, ranks []int, check jointCheck) ([]int, error) {
+	if len(ranks) == 0 {
+		return nil, nil
+	}
+	g := c.group
+	_, decision, err := c.runRound(ctx, slices.Repeat([]int{noPartner}, g.size), func(ctx context.Context) report.Result {
+		if !slices.Contains(ranks, g.rank) {
+			return skip("NoPartner", "")
+		}
+		return check(ctx, team{host: "127.0.0.1", size: 1})
+	})
+	return slices.DeleteFunc(ranks, func(rank int) bool {
+		return !slices.Contains(decision.Failed, rank) || slices.Contains(decision.NotStarted, rank)
+	}), err
 }
 
 // runInPair runs a check with one other rank.

@@ -57,12 +57,16 @@ func TestFaultyRank(t *testing.T) {
 		// reset fails an all-reduce of four pods with the error that the peers of a faulty pod get.
 		reset = `case "$*" in *"--pods 4"*) echo 'RuntimeError: Connection reset by peer' >&2; exit 1 ;; esac`
 		ecc   = "echo 'RuntimeError: CUDA error: uncorrectable ECC error encountered' >&2; exit 1"
-		slow  = `while [ "$1" != --result ]; do shift; done; echo '{"processes": 2, "seconds": 100}' >"$2"; exit`
+		// cutOff fails every all-reduce with another pod.
+		cutOff = `case "$*" in *"--pods 1"*) ;; *) echo 'RuntimeError: Connection reset by peer' >&2; exit 1 ;; esac`
+		slow   = `while [ "$1" != --result ]; do shift; done; echo '{"processes": 2, "seconds": 100}' >"$2"; exit`
 	)
 	for name, tc := range map[string]struct {
 		commands []string
-		reason   string
-		faulty   []int
+		// nodes holds the node of each rank, if some ranks share one.
+		nodes  []string
+		reason string
+		faulty []int
 	}{
 		"rank 0 fails":               {commands: []string{crash, reset, reset, reset}, reason: "AllReduceFailed", faulty: []int{0}},
 		"the last of three is slow":  {commands: []string{"", "", slow}, reason: "AllReduceSlow", faulty: []int{2}},
@@ -70,6 +74,15 @@ func TestFaultyRank(t *testing.T) {
 		"one of two fails":           {commands: []string{hang, crash}, reason: "AllReduceFailed"},
 		"all ranks have the error":   {commands: []string{crash, crash, crash, crash}, reason: "AllReduceFailed"},
 		"only the whole group fails": {commands: []string{reset, reset, reset, reset}, reason: "AllReduceFailed"},
+		"the partners share a node, which may be the one that is cut off": {
+			commands: []string{"", "", cutOff}, nodes: []string{"a", "a", "b"}, reason: "AllReduceFailed",
+		},
+		"the partners share a node, and the rank also fails alone": {
+			commands: []string{"", "", crash}, nodes: []string{"a", "a", "b"}, reason: "AllReduceFailed", faulty: []int{2},
+		},
+		"the partners are on different nodes": {
+			commands: []string{"", "", cutOff}, nodes: []string{"a", "b", "c"}, reason: "AllReduceFailed", faulty: []int{2},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -78,6 +91,9 @@ func TestFaultyRank(t *testing.T) {
 			for rank, commands := range tc.commands {
 				config := newPodConfig(t, jobEnv(port, fmt.Sprint(len(tc.commands)), rank), commands)
 				config.MinBusBandwidth = 0.1
+				if tc.nodes != nil {
+					config.Node = tc.nodes[rank]
+				}
 				pods = append(pods, startChecks(t.Context(), t, config))
 			}
 			for rank, wait := range pods {

@@ -70,6 +70,23 @@ func (s *pairSearch) record(partners, failed, notStarted []int) {
 	}
 }
 
+// failedWithOneNode reports whether all working partners with which a rank has failed share a node. Such partners pass with
+// each other even if their own node is cut off. nodes holds the node of each rank.
+func (s *pairSearch) failedWithOneNode(rank int, nodes []string) bool {
+	var partnerNodes []string
+	for _, partner := range s.failedWith[rank] {
+		if s.passed[partner] {
+			partnerNodes = append(partnerNodes, nodes[partner])
+		}
+	}
+	return isOneNode(partnerNodes)
+}
+
+// isOneNode reports whether all names are the same. An empty name means that the node is unknown.
+func isOneNode(names []string) bool {
+	return !slices.ContainsFunc(names, func(name string) bool { return name == "" || name != names[0] })
+}
+
 // faultyRanks returns the ranks that never passed, and that failed with several partners that passed with another rank.
 func (s *pairSearch) faultyRanks() []int {
 	var faulty []int

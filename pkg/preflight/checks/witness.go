@@ -31,6 +31,8 @@ type probeRequest struct {
 
 type probeResponse struct {
 	Unreachable bool `json:"unreachable"`
+	// Node is the Kubernetes node of the pod that responds.
+	Node string `json:"node,omitempty"`
 }
 
 // unreachableError indicates that a majority of the pods cannot reach a rank.
@@ -60,7 +62,7 @@ func (c *checker) serveProbes(ctx context.Context) {
 		}
 		unreachable := c.isUnreachable(ctx, c.job.hostname(request.Rank))
 		if ctx.Err() == nil {
-			_ = json.NewEncoder(conn).Encode(probeResponse{Unreachable: unreachable}) // The client handles a missing response.
+			_ = json.NewEncoder(conn).Encode(probeResponse{Unreachable: unreachable, Node: c.Node}) // The client handles a missing response.
 		}
 	}
 	go func() {
@@ -125,7 +127,7 @@ func (c *checker) watchNextRank(ctx context.Context) error {
 // confirmUnreachable asks other pods to probe a rank. It returns an *unreachableError if none of them reaches the rank
 // and they form a majority with this pod. Without a majority, this pod may be the one that is cut off.
 func (c *checker) confirmUnreachable(ctx context.Context, rank int) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*requestTimeout)
+	probeCtx, cancel := context.WithTimeout(ctx, 2*requestTimeout)
 	defer cancel()
 	others := c.job.pods - 2
 	asked := min(others, maxWitnesses)
@@ -135,7 +137,7 @@ func (c *checker) confirmUnreachable(ctx context.Context, rank int) error {
 		// Spread the witnesses, because adjacent ranks often share a switch.
 		witness := (rank + 1 + i*others/asked) % c.job.pods
 		wg.Go(func() {
-			if response, err := c.probe(ctx, c.job.hostname(witness), rank); err == nil {
+			if response, err := c.probe(probeCtx, c.job.hostname(witness), rank); err == nil {
 				responses <- response
 			}
 		})
@@ -143,14 +145,19 @@ func (c *checker) confirmUnreachable(ctx context.Context, rank int) error {
 	wg.Wait()
 	close(responses)
 
-	witnesses := 1
+	nodes := []string{c.Node}
 	for response := range responses {
 		if !response.Unreachable {
 			return nil
 		}
-		witnesses++
+		nodes = append(nodes, response.Node)
 	}
+	witnesses := len(nodes)
 	if involved := asked + 2; witnesses*2 <= involved {
+		return nil
+	}
+	// Pods on one node reach each other even if that node is cut off. It is not if the rank still accepts connections.
+	if isOneNode(nodes) && c.probePort(ctx, net.JoinHostPort(c.job.hostname(rank), strconv.Itoa(c.job.port+probePortOffset))) != nil {
 		return nil
 	}
 	return &unreachableError{rank: rank, witnesses: witnesses}
