@@ -35,13 +35,14 @@ func (a *attempt) collectFailures() {
 		failures = append(failures, f)
 	}
 	expected := a.expectedDeletions()
-	failed := filter(slices.Concat(a.Children.Pods, a.Children.FailedPods), func(pod *podinfo.Pod) bool {
+	pods := slices.Concat(a.Children.Pods, a.Children.FailedPods)
+	failed := filter(pods, func(pod *podinfo.Pod) bool {
 		return pod.Failure != nil && pod.JobSetUID == a.JobSet.UID && !expected(pod)
 	})
 	var exits []*trainer.Failure
 	for _, pod := range failed {
 		exits = append(exits, exitOf(pod))
-		failures = append(failures, a.faultsReportedBy(pod)...)
+		failures = append(failures, faultsReportedBy(pod, pods)...)
 	}
 	a.recordReplacements(filter(slices.Concat(failures, exits), a.stillAffectsTrainJob))
 	a.exits = filter(exits, a.stillAffectsTrainJob)
@@ -55,14 +56,15 @@ func (a *attempt) collectFailures() {
 
 // faultsReportedBy returns a node fault for each pod that the preflight checks of a failed pod showed to be faulty. Such a pod
 // may be unable to report the fault itself. The report only selects a rank, so it cannot name a node outside the TrainJob.
-func (a *attempt) faultsReportedBy(witness *podinfo.Pod) []*trainer.Failure {
+// pods must include the removed pods, because a Job deletes the faulty pod as soon as the witness fails.
+func faultsReportedBy(witness *podinfo.Pod, pods []*podinfo.Pod) []*trainer.Failure {
 	r := witness.Preflight
 	if r == nil || len(r.FaultyRanks) == 0 || !r.PeerFailed {
 		return nil
 	}
 	var faults []*trainer.Failure
-	for _, pod := range a.pods {
-		isPeer := pod.ReplicatedJob == witness.ReplicatedJob && pod.Attempt == witness.Attempt
+	for _, pod := range pods {
+		isPeer := pod.JobSetUID == witness.JobSetUID && pod.ReplicatedJob == witness.ReplicatedJob && pod.Attempt == witness.Attempt
 		if isPeer && pod.Node != "" && slices.Contains(r.FaultyRanks, int(pod.Rank)) {
 			faults = append(faults, pod.Identify(trainer.Failure{
 				Category:  trainer.CategoryNodeFault,

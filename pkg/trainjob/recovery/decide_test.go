@@ -430,6 +430,11 @@ func TestPolicy(t *testing.T) {
 			now: 9, opts: failure(pod("p1", preflightExit(21, "Node")), pod("p0", preflightExit(21, "Node"))), want: "Restart Preflight/CheckFailed p0",
 		},
 		"preflight blames another rank": {now: 9, opts: failure(pod("p0", blames("1")), pod("p1")), want: "Restart NodeFault/CheckFailed p1"},
+		"preflight blames a rank whose pod the Job has already removed": {
+			now:  9,
+			opts: failure(neverReady, pod("p0", blames("1")), pod("p1", deleted(6), exited(143, 7)), seenAndRemoved("p1")),
+			want: "Restart NodeFault/CheckFailed p1",
+		},
 		"preflight blames a rank that does not exist": {
 			now: 9, opts: failure(neverReady, pod("p0", blames("7")), pod("p1")), want: "Restart Preflight/PeerFailed p0",
 		},
