@@ -93,8 +93,10 @@ func (p storagePath) probe() report.Result {
 	case err != nil:
 	case info.Mode()&(os.ModeSocket|os.ModeDevice) != 0:
 		verified = "exists"
-	case p.readOnly || !info.IsDir():
+	case p.readOnly:
 		verified, err = "is readable", probeRead(p.path, info.IsDir())
+	case !info.IsDir():
+		verified, err = "has write permission", unix.Access(p.path, unix.W_OK)
 	default:
 		verified, err = probeWrite(p.path)
 	}
@@ -121,6 +123,11 @@ func (p storagePath) probe() report.Result {
 // probeRead opens a path. For a directory it also reads one entry, which forces a request to the file server.
 func probeRead(path string, isDir bool) error {
 	f, err := os.Open(path)
+	if isDir && errors.Is(err, os.ErrPermission) {
+		// A shared directory often cannot be listed, although its subdirectories are accessible.
+		_, err = os.Stat(path + "/.")
+		return err
+	}
 	if err != nil {
 		return err
 	}

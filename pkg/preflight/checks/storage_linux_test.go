@@ -1,8 +1,10 @@
 package checks
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"syscall"
 	"testing"
 
@@ -34,6 +36,35 @@ func TestStorageReadOnly(t *testing.T) {
 	config := newConfig(t, nil)
 	config.Mounts = []string{dir}
 	expectResult(t, runCheck(t, "storage", config), report.Pass, "", "Passed")
+}
+
+func TestStorageReadOnlyFile(t *testing.T) {
+	dir := mountTemp(t, "tmpfs", 0, "size=64k")
+	file := filepath.Join(dir, "file")
+	writeFile(t, file, "data")
+	if err := syscall.Mount("none", dir, "", syscall.MS_REMOUNT|syscall.MS_RDONLY, ""); err != nil {
+		t.Fatal(err)
+	}
+	expectResult(t, runStorage(t, file), report.Fatal, report.ScopeJob, "StorageReadOnly")
+	expectResult(t, runStorage(t, file+":ro"), report.Pass, "", "Passed")
+}
+
+func TestStorageUnlistableDirectory(t *testing.T) {
+	dir := mountTemp(t, "tmpfs", 0, "size=64k")
+	t.Chdir(dir)           // The parent directories may not be accessible to another user.
+	runtime.LockOSThread() // The user applies only to this thread, which exits with the test.
+	defer func() { _ = unix.Setfsuid(0) }()
+	for mode, want := range map[os.FileMode]report.Outcome{0o711: report.Pass, 0o700: report.Fatal} {
+		if err := errors.Join(unix.Setfsuid(0), os.Chmod(dir, mode), unix.Setfsuid(1000)); err != nil {
+			t.Fatal(err)
+		}
+		if uid, _ := unix.SetfsuidRetUid(-1); uid != 1000 {
+			t.Skip("cannot change the user")
+		}
+		if got := (storagePath{path: ".", readOnly: true}).probe(); got.Outcome != want {
+			t.Errorf("mode %o: got %+v, want outcome %s", mode, got, want)
+		}
+	}
 }
 
 func TestStorageWithoutDeletion(t *testing.T) {

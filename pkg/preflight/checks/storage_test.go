@@ -24,7 +24,7 @@ func TestStorage(t *testing.T) {
 	t.Run("reports each path and removes temporary files", func(t *testing.T) {
 		got := runStorage(t, dir, readOnly+":ro", file, os.DevNull)
 		expectResult(t, got, report.Pass, "", "Passed")
-		expectMessage(t, got, "; "+readOnly+" is readable; "+file+" is readable; /dev/null exists")
+		expectMessage(t, got, "; "+readOnly+" is readable; "+file+" has write permission; /dev/null exists")
 		if entries, err := os.ReadDir(dir); err != nil || len(entries) != 0 {
 			t.Errorf("got error %v and files %v, want an empty directory", err, entries)
 		}
@@ -50,7 +50,7 @@ func TestStorage(t *testing.T) {
 			t.Fatal(err)
 		}
 		config := newConfig(t, nil)
-		config.StoragePaths, config.Timeout = []string{fifo}, 100*time.Millisecond
+		config.StoragePaths, config.Timeout = []string{fifo + ":ro"}, 100*time.Millisecond
 		expectResult(t, runCheck(t, "storage", config), report.Fatal, report.ScopeCluster, "StorageTimeout")
 	})
 }
