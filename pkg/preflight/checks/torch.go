@@ -216,6 +216,8 @@ var torchErrors = []struct {
 
 var (
 	importErrorRE = regexp.MustCompile(`^(ImportError|ModuleNotFoundError):`)
+	// workerExitRE matches how torchrun reports a worker that exits without an exception, such as after a segmentation fault.
+	workerExitRE = regexp.MustCompile(`(failed \(exitcode: -?\d+\) local_rank: \d+)`)
 	// peerErrorRE matches errors that are caused by the failure of a peer process.
 	peerErrorRE = regexp.MustCompile(`(?i)connection (closed|reset)|broken pipe|remote process exited|failed to recv|SignalException`)
 )
@@ -225,7 +227,7 @@ var (
 func classifyTorchError(reasonPrefix string, cmdResult toolResult, aborted bool) report.Result {
 	// The first exception is the root cause. Subsequent exceptions are raised by the launcher.
 	exception := firstMatch(pythonExceptionRE, cmdResult.stderr)
-	message := report.Truncate(cmp.Or(exception, cmdResult.lastLine()), 1024, "...")
+	message := report.Truncate(cmp.Or(exception, firstMatch(workerExitRE, cmdResult.stderr), cmdResult.lastLine()), 1024, "...")
 	for _, known := range torchErrors {
 		// NCCL prints error details after the exception. Ignore earlier output, which may contain unrelated warnings.
 		if _, rest, _ := strings.Cut(cmdResult.stderr, exception); exception != "" && known.pattern.MatchString(exception+rest) {

@@ -72,6 +72,10 @@ func TestClassifyTorchError(t *testing.T) {
 	if got := classifyTorchError("Torchrun", toolResult{timedOut: true, err: errors.New("late")}, false); got.Reason != "TorchrunTimeout" {
 		t.Errorf("got %+v, want a timeout", got)
 	}
+	const exit = "failed (exitcode: -11) local_rank: 0"
+	if got := classifyTorchError("Torchrun", toolResult{stderr: "api.py:1002] " + exit + launcher + "===="}, false); got.Message != exit {
+		t.Errorf("got message %q, want %q", got.Message, exit)
+	}
 }
 
 // TestRealPyTorch requires PyTorch to be installed. Run it with "make test SUITE=preflight-torch".
