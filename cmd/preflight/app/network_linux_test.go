@@ -98,7 +98,7 @@ func (n *podNetwork) run(path string, timeout time.Duration) []report.Report {
 			`mount --bind "$1" /etc/hosts; export PATH=$2; shift 2; exec "$@"`, "sh", filepath.Join(n.dir, "hosts"), path,
 			os.Args[0], "run", "--gpu-count=0", "--timeout="+timeout.String(), "--termination-log="+files[rank])
 		cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
-		cmd.Env = append(n.env[rank], runAsBinaryEnv+"=1", "GLOO_SOCKET_IFNAME=eth0",
+		cmd.Env = append(slices.Clone(n.env[rank]), runAsBinaryEnv+"=1", "GLOO_SOCKET_IFNAME=eth0",
 			"PET_MASTER_ADDR=job-node-0-0.job", fmt.Sprint("PET_NNODES=", ranks), fmt.Sprint("PET_NODE_RANK=", rank))
 		cmd.Stderr = &n.logs[rank]
 		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }

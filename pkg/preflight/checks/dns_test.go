@@ -25,6 +25,7 @@ func startDNSServer(t *testing.T, respond func(host string) dnsmessage.RCode) *n
 	t.Cleanup(func() { conn.Close() })
 	go func() {
 		buffer := make([]byte, 1500)
+		failing := false
 		for {
 			n, from, err := conn.ReadFrom(buffer)
 			if err != nil {
@@ -46,6 +47,10 @@ func startDNSServer(t *testing.T, respond func(host string) dnsmessage.RCode) *n
 						Body:   &dnsmessage.AResource{A: [4]byte{127, 0, 0, 1}},
 					}}
 				}
+				failing = response.RCode == dnsmessage.RCodeServerFailure
+			} else if failing {
+				// The resolver reports the error of whichever query finishes last, so the AAAA query must fail too.
+				response.RCode = dnsmessage.RCodeServerFailure
 			}
 			if data, err := response.Pack(); err == nil {
 				conn.WriteTo(data, from)

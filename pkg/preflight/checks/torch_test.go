@@ -106,8 +106,8 @@ if any(arg.endswith("allreduce.py") for arg in sys.argv[:1]):
 		second := startChecks(t.Context(), t, pod(t, jobEnv(port, "2", 1)))
 		for _, r := range []report.Report{first(), second()} {
 			expectExitCode(t, r, report.ExitPass, report.Pass)
-			expectMessage(t, getCheck(r, "nccl"), "over gloo with 2 processes in 2 pods")
-			expectMessage(t, getCheck(r, "torchrun"), "over gloo with 2 processes in 2 pods")
+			expectMessage(t, getCheck(r, "nccl"), "over gloo succeeded with 2 processes in 2 pods")
+			expectMessage(t, getCheck(r, "torchrun"), "over gloo succeeded with 2 processes in 2 pods")
 			t.Log("\n" + r.Text())
 		}
 	})

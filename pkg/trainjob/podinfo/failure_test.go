@@ -106,7 +106,10 @@ func TestGetPodFailure(t *testing.T) {
 			status: exited(1, 5, hookResult(`"kind": "PeerError", "processRank": 5`, 4)),
 			want:   inProcess(5, exit("node", 1, failure("PeerFailed", "text", 5))),
 		},
-		"hang from the worker hook":                               {status: exited(1, 5, hookResult(`"kind": "Hang", "processRank": 3, "podRank": 1`, 4)), want: hang},
+		"hang from the worker hook": {
+			status: exited(1, 5, hookResult(`"kind": "Hang", "processRank": 3, "podRank": 1`, 4)),
+			want:   hang,
+		},
 		"result of the worker hook in a container that succeeded": {status: exited(0, 5, hookResult(exception, 4))},
 		"result of the worker hook with a time after the exit": {
 			status: exited(1, 5, hookResult(exception, 9999)),
