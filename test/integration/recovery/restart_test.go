@@ -143,7 +143,11 @@ func (f fixture) waitForBackoff(restarts int32) time.Time {
 		f.t.Fatalf("got state %s/%s, next attempt time %v and conditions %v, want Pending/Restarting with a time and no conditions",
 			status.State, status.Reason, next, status.Conditions)
 	}
-	expectSeconds(f.t, "the backoff", int64(next.Sub(status.LastTransitionTime.Time).Seconds()), 10*time.Second<<(restarts-2))
+	// The backoff starts with the decision to restart, which waits for the JobSet and can be long after the failure.
+	backoff := 10 * time.Second << (restarts - 2)
+	if start := next.Add(-backoff); start.Before(status.LastTransitionTime.Time) || start.After(time.Now()) {
+		f.t.Errorf("got next attempt time %v, want %v after a time between %v and now", next, backoff, status.LastTransitionTime)
+	}
 	return next.Time
 }
 
