@@ -47,6 +47,7 @@ var yamlChecksByPage = map[string][]func(t *testing.T, block string){
 		expectKustomizationApplies("resources: [trainjob-controller/artifacts/history]\n", "--log-lines"),
 	},
 	"admin/platforms.md":      {expectAcceptedWithBase(trainJobs, baseJob)},
+	"admin/security.md":       {expectAccepted(schema.GroupVersionResource{Version: "v1", Resource: "resourcequotas"})},
 	"admin/webhook.md":        {expectWebhooksAnnotated},
 	"admin/preflight.md":      {expectKustomizationApplies("", "REGISTRY/preflight:")},
 	"admin/scheduling.md":     slices.Repeat([]func(*testing.T, string){expectAcceptedWithBase(clusterRuntimes, baseRuntime)}, 3),
@@ -112,7 +113,11 @@ func expectAccepted(resource schema.GroupVersionResource) func(*testing.T, strin
 		if err := yaml.UnmarshalStrict([]byte(block), &content); err != nil {
 			t.Fatal(err)
 		}
-		dryRun(t, resource, &unstructured.Unstructured{Object: content})
+		obj := &unstructured.Unstructured{Object: content}
+		if obj.GetKind() == "ResourceQuota" {
+			obj.SetNamespace(namespace)
+		}
+		dryRun(t, resource, obj)
 	}
 }
 
