@@ -91,6 +91,10 @@ func LatestTime(times ...time.Time) time.Time { return slices.MaxFunc(times, tim
 // TTLExpiry returns when the TrainJob's ttlSecondsAfterFinished (KEP-2899) expires. It returns
 // false if the TrainJob has no TTL or has not finished.
 func TTLExpiry(job *trainer.TrainJob) (time.Time, bool) {
+	// MultiKueue deletes its copy after it has read the result. If the copy is deleted first, the original never finishes.
+	if job.Labels[trainer.LabelMultiKueueOrigin] != "" {
+		return time.Time{}, false
+	}
 	seconds := Limits(job).TTLSecondsAfterFinished
 	finishTime, finished := FinishTime(job)
 	if seconds == nil || !finished {

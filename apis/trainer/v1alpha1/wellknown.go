@@ -75,6 +75,8 @@ const EnvWorkerHook = "TRAINJOB_WORKER_HOOK"
 const (
 	// LabelKueueQueueName submits a TrainJob to a Kueue queue.
 	LabelKueueQueueName = "kueue.x-k8s.io/queue-name"
+	// LabelMultiKueueOrigin marks the copy of a TrainJob that MultiKueue created in a worker cluster.
+	LabelMultiKueueOrigin = "kueue.x-k8s.io/multikueue-origin"
 	// ManagerKueue is the manager of Kueue's entry in spec.runtimePatches.
 	ManagerKueue = "kueue.x-k8s.io/manager"
 )

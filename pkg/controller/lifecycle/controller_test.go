@@ -279,6 +279,9 @@ func TestSyncTTL(t *testing.T) {
 		"has not finished":         {builders.TTL(0)},
 		"is being deleted":         {builders.TTL(0), withComplete, builders.MarkDeleted()},
 		"is managed by MultiKueue": {builders.TTL(0), withComplete, managedByMultiKueue},
+		"is a MultiKueue copy": {builders.TTL(0), withComplete, func(job *trainer.TrainJob) {
+			job.Labels = map[string]string{"kueue.x-k8s.io/multikueue-origin": "multikueue"}
+		}},
 	} {
 		runWithFixture(t, "ignores a TrainJob that "+name, func(t *testing.T, f *fixture) {
 			f.Set(builders.TrainJob("a", opts...))
