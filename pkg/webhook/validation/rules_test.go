@@ -232,6 +232,9 @@ func trainJobWarningRules() []ruleCase {
 			on(noSharedVolume, `spec: {initializer: {dataset: {storageUri: "hf://d"}}}`)},
 		{"the runtime of an externally managed TrainJob exists in this cluster", noCRDCheck, "",
 			on(torch(), `spec: {managedBy: kueue.x-k8s.io/multikueue}`), on(nil, `spec: {managedBy: kueue.x-k8s.io/multikueue}`)},
+		{"MultiKueue copies the TrainJob's limits", noCRDCheck, "ignored",
+			on(torch(), `spec: {managedBy: kueue.x-k8s.io/multikueue, activeDeadlineSeconds: 600}`),
+			on(torch(), `spec: {managedBy: kueue.x-k8s.io/multikueue, ttlSecondsAfterFinished: 600}`)},
 		{"the runtime kind of an externally managed TrainJob is supported", noCRDCheck, "",
 			ValidateExternal(nil, makeTrainJob(foreign)), ValidateUnsupported(nil, makeTrainJob(foreign), nil)},
 	}

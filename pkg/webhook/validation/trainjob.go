@@ -86,7 +86,11 @@ func ValidateUnsupported(old, job *trainer.TrainJob, externalKinds sets.Set[sche
 // reviewSpec runs the checks that do not depend on the runtime.
 func reviewSpec(job *trainer.TrainJob) Review {
 	review := Review{Errors: append(validateInitializers(job), validatePatches(job)...)}
-	review.warnAboutTTL(specPath, job.Spec.TTLSecondsAfterFinished)
+	if trainjob.IsManaged(job) {
+		review.warnAboutTTL(specPath, job.Spec.TTLSecondsAfterFinished)
+	} else {
+		review.warnAboutMultiKueue(&job.Spec)
+	}
 	review.warnAboutConflicts(job.Spec.RuntimePatches)
 	return review
 }

@@ -32,6 +32,18 @@ func (r *Review) warnAboutTTL(parent *field.Path, ttl *int32) {
 	}
 }
 
+// warnAboutMultiKueue warns about the limits that Kueue's API types lack.
+func (r *Review) warnAboutMultiKueue(spec *trainer.TrainJobSpec) {
+	warn := func(name string, value *int32, fix string) {
+		if value != nil {
+			r.warn(specPath.Child(name), "%d has no effect, because MultiKueue does not copy it to the worker cluster; %s", *value, fix)
+		}
+	}
+	warn("ttlSecondsAfterFinished", spec.TTLSecondsAfterFinished, "delete the TrainJob after it finishes")
+	warn("progressDeadlineSeconds", spec.ProgressDeadlineSeconds, "set it in the runtime's runPolicy")
+	warn("backoffLimit", spec.BackoffLimit, "set it in the runtime's runPolicy")
+}
+
 // minRecommendedProgressDeadline is the shortest progress deadline, in seconds, that does not trigger a warning.
 const minRecommendedProgressDeadline = 300
 
