@@ -176,6 +176,8 @@ func (l *logOptions) newNoLogsError(job *trainer.TrainJob, pods []*corev1.Pod) e
 		}
 	}
 	switch {
+	case !trainjob.IsManaged(job):
+		return fmt.Errorf("TrainJob %s/%s is managed by MultiKueue: read its logs in the worker cluster while it runs", job.Namespace, job.Name)
 	case len(pods) == 0 && l.rank >= 0:
 		return fmt.Errorf(`TrainJob %s/%s has no pod with rank %d: run "kubectl trainjob status %[2]s" to list its ranks`,
 			job.Namespace, job.Name, l.rank)

@@ -9,9 +9,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/cli"
 	"github.com/trainjob/controller/test/builders"
 	"github.com/trainjob/controller/test/cluster"
 	"github.com/trainjob/controller/test/harness"
@@ -144,6 +146,11 @@ func TestMultiKueueTrainJob(t *testing.T) {
 	filter := cluster.AuditFilter{UserAgentPrefix: harness.ControllerAgent, Writes: true, Namespace: namespace}
 	if writes := env.Audit(t, start, filter); len(writes) > 0 {
 		t.Errorf("unexpected writes by the controller: %v", harness.CountRequests(writes))
+	}
+	streams, _, _, errs := genericiooptions.NewTestIOStreams()
+	cli.Run([]string{"logs", "a", "--kubeconfig", env.Cluster.Kubeconfig(), "-n", namespace}, streams)
+	if !strings.Contains(errs.String(), "in the worker cluster") {
+		t.Errorf("kubectl trainjob logs: got %q, want a reference to the worker cluster", errs)
 	}
 }
 
