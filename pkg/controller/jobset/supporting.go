@@ -17,6 +17,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/render"
+	rendergang "github.com/trainjob/controller/pkg/render/gang"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
@@ -102,7 +103,7 @@ func (c *Controller) ensureCABundle(ctx context.Context, job *trainer.TrainJob, 
 	return c.ensureConfigMap(ctx, job, render.CABundleConfigMap(job, c.progress.CABundle()), true)
 }
 
-// syncSupportingObjects keeps the gang size, the Service and the CA bundle of an existing JobSet up to date.
+// syncSupportingObjects keeps the PodGroups, the Service and the CA bundle of an existing JobSet up to date.
 // An error causes the sync to be retried, but does not change the TrainJob's state.
 func (c *Controller) syncSupportingObjects(ctx context.Context, o *observation) error {
 	if o.created || !trainjob.JobSetActive(o.jobSet) || trainjob.IsBeingDeleted(o.job) || trainjob.AttemptEnded(&o.job.Status, o.jobSet) {
@@ -116,8 +117,15 @@ func (c *Controller) syncSupportingObjects(ctx context.Context, o *observation) 
 		}
 	}
 	unscheduled := slices.ContainsFunc(o.children.Pods, func(pod *podinfo.Pod) bool { return pod.Node == "" && !pod.Terminated })
+	suspended := trainjob.IsSuspended(o.job) && trainjob.JobSetSuspended(o.jobSet)
 	for _, obj := range o.gang {
-		if err := c.gangs.ExcludeSucceeded(ctx, obj, succeeded[obj.Name], unscheduled); err != nil {
+		var err error
+		if suspended && rendergang.ReservesQuota(obj.Kind) {
+			err = c.gangs.Delete(ctx, obj) // resume recreates it.
+		} else {
+			err = c.gangs.ExcludeSucceeded(ctx, obj, succeeded[obj.Name], unscheduled)
+		}
+		if err != nil {
 			return cmp.Or(err, serviceErr)
 		}
 	}

@@ -43,6 +43,10 @@ var volcano = scheduler{
 	installHint: "install the Volcano CRDs",
 }
 
+// ReservesQuota reports whether objects of the given kind hold quota even if they have no pods. Volcano charges a
+// PodGroup's minResources to its queue for as long as the PodGroup exists.
+func ReservesQuota(kind schema.GroupVersionKind) bool { return kind == volcanoKind }
+
 func volcanoTopology(topology *trainer.VolcanoNetworkTopology) map[string]any {
 	desired := map[string]any{"mode": "hard"}
 	if topology.Mode != "" {

@@ -115,7 +115,12 @@ func TestVolcanoPodGroupOnResume(t *testing.T) {
 
 	env.PatchTrainJob(t, namespace, "a", harness.SuspendPatch)
 	env.WaitForJobSet(t, job, true)
-	env.Kubectl(t, "-n", namespace, "delete", "podgroups.scheduling.volcano.sh", "a")
+	harness.Eventually(t, harness.Timeout, func() string {
+		if getPodGroup(t, "scheduling.volcano.sh", "v1beta1", namespace, "a") != nil {
+			return "the PodGroup of the suspended TrainJob still exists, so it holds quota in its queue"
+		}
+		return ""
+	})
 	env.SetJobSetSuspendedCondition(t, namespace, "a", true)
 	env.PatchTrainJob(t, namespace, "a", harness.ResumePatch)
 	env.WaitForJobSet(t, job, false)
