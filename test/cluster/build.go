@@ -257,3 +257,14 @@ func ModuleDir(ctx context.Context, sourceDir, nested, module string) (string, e
 	}
 	return b.goCommand(ctx, nested, "list", "-m", "-f", "{{.Dir}}", module)
 }
+
+// BuildTool builds a command that is pinned by a nested module under hack/cluster, and writes it to binary. It disables
+// optimizations, because compiling the command takes much longer than the tests that run it.
+func BuildTool(ctx context.Context, sourceDir, nested, pkg, binary string) error {
+	root, err := findSourceRoot(sourceDir)
+	if err != nil {
+		return err
+	}
+	_, err = builder{root: root}.goCommand(ctx, nested, "build", "-gcflags=all=-N -l", "-ldflags=-s -w", "-o", binary, pkg)
+	return err
+}
