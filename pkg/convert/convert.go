@@ -206,5 +206,5 @@ func (c *converter) useSharedRuntimeIfPossible() {
 	c.Runtime = nil
 	c.Job.Spec.RuntimeRef = trainer.RuntimeRef{Name: sharedRuntime}
 	c.warn(c.groups[0].path, "the TrainJob uses ClusterTrainingRuntime %s, whose pod settings also apply; "+
-		"the bundled one enlarges /dev/shm and leaves an unreachable node after 60 seconds", sharedRuntime)
+		"the bundled one enlarges /dev/shm, enables the worker hook and leaves an unreachable node after 60 seconds", sharedRuntime)
 }

@@ -118,6 +118,7 @@ func TestHostnames(t *testing.T) {
 		"bert-worker-0,bert-worker-1.nlp.svc": "bert-node-0-1.bert,bert-node-0-2.bert.nlp.svc",
 		"${HOST:-bert-master-0}":              "${HOST:-bert-node-0-0.bert}",
 		"albert-master-0 my-bert-worker-0":    "albert-master-0 my-bert-worker-0",
+		"tcp://bert-master-0/bert-master-0":   "tcp://bert-node-0-0.bert/bert-master-0",
 		"bert-worker-$i":                      "bert-worker-$i",
 	} {
 		got := mustConvert(t, manifest(withContainer(fmt.Sprintf("args: [%q]", argument)))).Job.Spec.Trainer.Args[0]
@@ -137,11 +138,14 @@ func TestBackoffLimit(t *testing.T) {
 }
 
 func TestGenerateName(t *testing.T) {
-	text := strings.Replace(manifest(withContainer("workingDir: /src")), "name: bert", "generateName: bert-", 1)
+	text := strings.Replace(manifest(withContainer(`workingDir: /src, args: ["$(JOB)-worker-1"]`)), "name: bert", "generateName: bert-", 1)
 	result := mustConvert(t, text)
 	want := trainer.RuntimeRef{Name: "bert", Kind: new(trainer.TrainingRuntimeKind)}
 	if job := result.Job; job.GenerateName != "bert-" || result.Runtime.Name != "bert" || !cmp.Equal(want, job.Spec.RuntimeRef) {
 		t.Errorf("got TrainJob %+v and runtime %q, want the prefix bert- and the runtime bert", job, result.Runtime.Name)
+	}
+	if got := result.Job.Spec.Trainer.Args[0]; got != "$(JOB)-worker-1" {
+		t.Errorf("got argument %q, want it unchanged", got)
 	}
 }
 
@@ -151,6 +155,7 @@ func TestWarnings(t *testing.T) {
 	// Each key is the start of a warning.
 	for want, spec := range map[string]string{
 		container + ".args[0]: if bert-worker is part of a host name": withContainer(`args: [bert-worker-$i]`),
+		container + ".args[0]: if this computes a host name":          withContainer(`args: ["${JOB}-master-0"]`),
 		container + ".args[0]: reads the pod's name":                  withContainer(`args: ["${HOSTNAME##*-}"]`),
 		container + ".args[0]: overrides torchrun's rendezvous":       withContainer(`args: [--rdzv_backend=etcd]`),
 		container + ".env[0]: PET_NNODES is not copied":               withContainer(`env: [{name: PET_NNODES, value: "9"}]`),
@@ -158,6 +163,8 @@ func TestWarnings(t *testing.T) {
 		container + ".env[0].valueFrom.fieldRef.fieldPath: the pods no longer get the label training.kubeflow.org/replica-index": withContainer(
 			`env: [{name: A, valueFrom: {fieldRef: {fieldPath: "metadata.labels['training.kubeflow.org/replica-index']"}}}]`),
 		"spec.pytorchReplicaSpecs.Master.template: MASTER_PORT is still 1234": withContainer(`ports: [{name: pytorchjob-port, containerPort: 1234}]`),
+		"spec.pytorchReplicaSpecs: replicas with restartPolicy Never":         strings.Replace(plain, "Master: {", "Master: {restartPolicy: Never, ", 1),
+		"spec.elasticPolicy: minReplicas and maxReplicas now default to 3":    plain + `, elasticPolicy: {}`,
 		"spec.runPolicy.cleanPodPolicy: finished pods remain":                 plain + `, runPolicy: {cleanPodPolicy: All}`,
 		"spec.runPolicy.schedulingPolicy: the pods are not gang-scheduled":    plain + `, runPolicy: {schedulingPolicy: {minAvailable: 3}}`,
 		"spec.runPolicy.schedulingPolicy: uses coscheduling":                  plain + `, runPolicy: {schedulingPolicy: {scheduleTimeoutSeconds: 9}}`,

@@ -54,11 +54,12 @@ func (c *converter) convertRunPolicy() {
 
 // convertRestartPolicy sets the TrainJob's backoff limit.
 func (c *converter) convertRestartPolicy() {
-	retries := false
+	retries, never := false, false
 	for _, key := range slices.Sorted(maps.Keys(c.source.Spec.ReplicaSpecs)) {
 		path := replicasPath.Child(key, "restartPolicy")
 		switch policy := c.source.Spec.ReplicaSpecs[key].RestartPolicy; policy {
 		case "Never":
+			never = true
 		case "", "OnFailure":
 			retries = true
 		case "ExitCode":
@@ -67,6 +68,9 @@ func (c *converter) convertRestartPolicy() {
 		default:
 			c.reject(path, policy, "must be OnFailure, ExitCode or Never, because a TrainJob's pods run to completion")
 		}
+	}
+	if retries && never {
+		c.warn(replicasPath, "replicas with restartPolicy Never are now also retried, because all pods restart together")
 	}
 	limit, path := c.source.Spec.RunPolicy.BackoffLimit, runPolicyPath.Child("backoffLimit")
 	switch {
@@ -157,6 +161,9 @@ func (c *converter) convertElasticPolicy() {
 	c.warn(elasticPath, "the TrainJob completes when node 0 succeeds, and scaling requires JobSet's ElasticJobSet feature gate")
 	if policy.Standalone {
 		c.reject(elasticPath.Child("standalone"), true, "is not supported; remove elasticPolicy and pass --standalone to torchrun")
+	}
+	if c.hasMaster && policy.MinReplicas == nil && policy.MaxReplicas == nil {
+		c.warn(elasticPath, "minReplicas and maxReplicas now default to %d, which includes the Master, so the world size grows", c.nodes)
 	}
 	if policy.MaxRestarts == nil {
 		c.warn(elasticPath.Child("maxRestarts"), "defaults to 10 instead of 0")

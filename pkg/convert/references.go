@@ -19,6 +19,8 @@ var (
 	// operatorLabelRegexp matches the labels that Training Operator and its predecessor set on pods.
 	operatorLabelRegexp  = regexp.MustCompile(`training\.kubeflow\.org/[a-z-]+|pytorch[-_](job[-_]name|replica-(type|index))`)
 	rendezvousFlagRegexp = regexp.MustCompile(`--rdzv[-_](endpoint|backend)`)
+	// computedHostRegexp matches a replica's name that starts with a variable, as in ${JOB}-master-0.
+	computedHostRegexp = regexp.MustCompile(`([})]|\$\w+)-(master|worker)-`)
 	// ownNameRegexp matches the usual ways in which a pod reads its own name.
 	ownNameRegexp = regexp.MustCompile(`\$[{(]?HOSTNAME|\$\(hostname\b|^metadata\.name$`)
 )
@@ -37,14 +39,18 @@ func (c *converter) hostname(job string, rank int) string {
 // convertReferences updates the references to Training Operator's names in a group's template, and warns about
 // those that it cannot update.
 func (c *converter) convertReferences(group *podGroup) {
-	// The first group is the character before the name. The last is empty if the index is computed, as in job-worker-$i.
-	replicaRegexp := regexp.MustCompile(`(^|[^a-z0-9-]|:-)` + regexp.QuoteMeta(c.source.Name) + `-(master|worker)\b(?:-(\d+)\b)?`)
+	// The first group is the text before the name, and excludes a directory. The last is empty if the index is computed, as
+	// in job-worker-$i.
+	replicaRegexp := regexp.MustCompile(`(^|[^a-z0-9/-]|:-|//)` + regexp.QuoteMeta(c.source.Name) + `-(master|worker)\b(?:-(\d+)\b)?`)
 	content := rewriteStrings(toUnstructured(&group.template), "", group.path, func(key, value string, path *field.Path) string {
 		if label := operatorLabelRegexp.FindString(value); label != "" {
 			c.warn(path, "the pods no longer get the label %s; use JobSet's labels or the environment variable PET_NODE_RANK", label)
 		}
 		if ownNameRegexp.MatchString(value) {
 			c.warn(path, "reads the pod's name, which has another format now; use PET_NODE_RANK if you derive a rank from it")
+		}
+		if computedHostRegexp.MatchString(value) {
+			c.warn(path, "if this computes a host name, update it: rank 0 is now %s", c.hostname("NAME", 0))
 		}
 		if rendezvousFlagRegexp.MatchString(value) {
 			c.warn(path, "overrides torchrun's rendezvous, which the TrainJob configures and which might not find its host; "+
@@ -56,6 +62,9 @@ func (c *converter) convertReferences(group *podGroup) {
 				return trainer.ContainerNode
 			}
 		case "command", "args", "value", "host":
+			if c.source.Name == "" {
+				return value // A generated name cannot appear in the template.
+			}
 			return replicaRegexp.ReplaceAllStringFunc(value, func(match string) string {
 				return c.convertHostname(replicaRegexp.FindStringSubmatch(match), path)
 			})

@@ -34,5 +34,5 @@ Warnings:
 - 'spec.nprocPerNode: if the pods run torchrun, it starts one process per requested
   CPU instead of one per CPU of the machine'
 - 'spec.pytorchReplicaSpecs.Master.template: the TrainJob uses ClusterTrainingRuntime
-  torch-distributed, whose pod settings also apply; the bundled one enlarges /dev/shm
-  and leaves an unreachable node after 60 seconds'
+  torch-distributed, whose pod settings also apply; the bundled one enlarges /dev/shm,
+  enables the worker hook and leaves an unreachable node after 60 seconds'
