@@ -59,7 +59,10 @@ func buildMPI(in Input) (Output, field.ErrorList) {
 	m := mpiJob{Input: in, workers: in.Nodes, replicas: 1, launcherIsNode: launcherIsNode(in.Policy, in.TrainerJob.Name)}
 	if m.launcherIsNode {
 		m.workers--
-	} else if workers == nil {
+	}
+	// As in Kubeflow Trainer, missing workers are an error only if the TrainJob asks for nodes besides the launcher.
+	requiresWorkers := m.launcherIsNode && in.Trainer != nil && in.Trainer.NumNodes != nil
+	if workers == nil && !requiresWorkers {
 		m.workers = 0
 	}
 	// Kubeflow Trainer v2.3 runtimes can have any number of worker replicas, so an uneven distribution is not an error.

@@ -1,6 +1,7 @@
 package framework
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -134,6 +135,18 @@ func TestMPIReplicatedJobs(t *testing.T) {
 	}
 }
 
+func TestMPILauncherAsOnlyNode(t *testing.T) {
+	out, errs := Build(mpiInput(func(in *Input) {
+		in.Spec.ReplicatedJobs, in.Nodes, in.Policy.MPI.RunLauncherAsNode = in.Spec.ReplicatedJobs[:1], 3, new(true)
+	}))
+	if len(errs) > 0 {
+		t.Fatal(errs)
+	}
+	if hostfile := out.ConfigMaps[0].Data[mpiHostfileName]; strings.Count(hostfile, "\n") != 1 {
+		t.Errorf("got hostfile %q, want only the launcher", hostfile)
+	}
+}
+
 func TestMPIErrors(t *testing.T) {
 	nonIndexed := ptr.To(batchv1.NonIndexedCompletion)
 	const jobs = "spec.template.spec.replicatedJobs"
@@ -149,6 +162,7 @@ func TestMPIErrors(t *testing.T) {
 				`of 1048576; reduce the number of training nodes`}},
 		"no workers in the template": {mpiInput(func(in *Input) {
 			in.Spec.ReplicatedJobs, in.Nodes, in.Policy.MPI.RunLauncherAsNode = in.Spec.ReplicatedJobs[:1], 3, new(true)
+			in.Trainer = &trainer.Trainer{NumNodes: &in.Nodes}
 		}),
 			[]string{jobs + `: Not found: "node": the runtime must define this replicatedJob to run sshd on the 2 MPI workers`}},
 		"DNS hostnames disabled": {mpiInput(func(in *Input) { in.Spec.Network = &jobset.Network{EnableDNSHostnames: ptr.To(false)} }),
