@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -55,8 +56,9 @@ func restoreTimeLimit[T int32 | int64](review *Review, name string, oldValue *T,
 
 func (r *Review) revertKueueChanges(old, job *trainer.TrainJob) {
 	// Kueue 0.17 rewrites the command of torchtune and Flux TrainJobs when it admits them. If the
-	// update were rejected, these TrainJobs would never start.
-	if isKueueRewrite(old.Spec.Trainer, job.Spec.Trainer) {
+	// update were rejected, these TrainJobs would never start. Unlike kubectl apply, Kueue leaves the annotation as is.
+	isUserEdit := old.Annotations[corev1.LastAppliedConfigAnnotation] != job.Annotations[corev1.LastAppliedConfigAnnotation]
+	if !isUserEdit && isKueueRewrite(old.Spec.Trainer, job.Spec.Trainer) {
 		job.Spec.Trainer.Command, job.Spec.Trainer.Args = slices.Clone(old.Spec.Trainer.Command), slices.Clone(old.Spec.Trainer.Args)
 		r.warn(trainerPath.Child("command"), "the change was reverted, because the field is immutable")
 	}

@@ -15,6 +15,7 @@ func TestDefaults(t *testing.T) {
 		early = `"2026-03-01T11:00:00Z"`
 	)
 	const queued = `{metadata: {labels: {kueue.x-k8s.io/queue-name: q}}`
+	const applied = `{metadata: {labels: {kueue.x-k8s.io/queue-name: q}, annotations: {kubectl.kubernetes.io/last-applied-configuration: new}}`
 	kueueEntryRestored := []string{
 		"spec.runtimePatches: the entry for manager kueue.x-k8s.io/manager was preserved because it affects pod scheduling; use " +
 			"server-side apply to keep the entries of other managers",
@@ -105,6 +106,10 @@ func TestDefaults(t *testing.T) {
 			old:  queued + `, spec: {trainer: {image: a, command: [python, a.py]}}}`,
 			job:  queued + `, spec: {trainer: {image: b, command: [python, a.py, --config, b]}}}`,
 			want: queued + `, spec: {trainer: {image: b, command: [python, a.py, --config, b]}}}`},
+		"a recipe added with kubectl apply is left for validation to reject": {
+			old:  queued + `, spec: {trainer: {command: [tune, run]}}}`,
+			job:  applied + `, spec: {trainer: {command: [tune, run, full, --config, a]}}}`,
+			want: applied + `, spec: {trainer: {command: [tune, run, full, --config, a]}}}`},
 		"semantically equal values are unchanged": {
 			old:  queued + `, spec: {trainer: {args: []}}}`,
 			job:  queued + `, spec: {suspend: true, trainer: {}}}`,
