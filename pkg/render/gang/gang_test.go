@@ -114,7 +114,6 @@ func TestVolcano(t *testing.T) {
 			node.Template.Spec.Template.Spec.PriorityClassName = tc.class
 			in := newInput(volcanoPolicy(tc.topology), other, node)
 			in.Runtime.Template.Annotations = map[string]string{"scheduling.volcano.sh/queue-name": tc.queue}
-			in.JobSet.Annotations = map[string]string{"scheduling.volcano.sh/queue-name": "from-patch"}
 			got := mustBuildOne(t, in)
 			tc.want["minMember"], tc.want["minResources"] = int64(2), map[string]any{"cpu": "2"}
 			if diff := cmp.Diff(tc.want, got.Object["spec"]); diff != "" {
@@ -128,6 +127,17 @@ func TestVolcano(t *testing.T) {
 				t.Errorf("unexpected pod metadata (-want +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestVolcanoQueueFromPatch(t *testing.T) {
+	for inRuntime, want := range map[string]string{"": "from-patch", "gold": "gold"} {
+		in := newInput(volcanoPolicy(nil), newJob("node", 1))
+		in.Runtime.Template.Annotations = map[string]string{VolcanoQueueAnnotation: inRuntime}
+		in.JobSet.Annotations = map[string]string{VolcanoQueueAnnotation: "from-patch"}
+		if got := mustBuildOne(t, in).Object["spec"].(map[string]any)["queue"]; got != want {
+			t.Errorf("with queue %q in the runtime, got queue %v, want %s", inRuntime, got, want)
+		}
 	}
 }
 

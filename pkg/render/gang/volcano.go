@@ -1,6 +1,8 @@
 package gang
 
 import (
+	"cmp"
+
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -13,7 +15,7 @@ import (
 const (
 	// volcanoAnnotation assigns a pod to a PodGroup.
 	volcanoAnnotation = "scheduling.k8s.io/group-name"
-	// VolcanoQueueAnnotation is the annotation on the runtime's template that selects the queue.
+	// VolcanoQueueAnnotation is the JobSet annotation that selects the queue.
 	VolcanoQueueAnnotation = "scheduling.volcano.sh/queue-name"
 )
 
@@ -26,8 +28,8 @@ var volcano = scheduler{
 	kinds:    []schema.GroupVersionKind{volcanoKind},
 	build: func(in Input) ([]*unstructured.Unstructured, field.ErrorList) {
 		spec := map[string]any{}
-		// Read the queue from the runtime rather than the JobSet, so that a patch cannot select another tenant's queue.
-		if queue := in.Runtime.Template.Annotations[VolcanoQueueAnnotation]; queue != "" {
+		// The runtime takes precedence over patches, so that an administrator can enforce a queue.
+		if queue := cmp.Or(in.Runtime.Template.Annotations[VolcanoQueueAnnotation], in.JobSet.Annotations[VolcanoQueueAnnotation]); queue != "" {
 			spec["queue"] = queue
 		}
 		if class := priorityClass(in, in.TrainerJob); class != "" {

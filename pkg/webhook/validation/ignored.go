@@ -83,7 +83,8 @@ func (r *Review) warnAboutIgnoredFields(job *trainer.TrainJob, spec *trainer.Tra
 }
 
 func (r *Review) warnAboutIgnoredPatches(job *trainer.TrainJob, spec *trainer.TrainingRuntimeSpec) {
-	if !usesVolcano(spec) {
+	enforced := spec.Template.Annotations[gang.VolcanoQueueAnnotation]
+	if !usesVolcano(spec) || enforced == "" {
 		return
 	}
 	for i, patch := range job.Spec.RuntimePatches {
@@ -91,9 +92,9 @@ func (r *Review) warnAboutIgnoredPatches(job *trainer.TrainJob, spec *trainer.Tr
 			continue
 		}
 		queue, isSet := patch.TrainingRuntimeSpec.Template.Metadata.Annotations[gang.VolcanoQueueAnnotation]
-		if isSet && queue != spec.Template.Annotations[gang.VolcanoQueueAnnotation] {
+		if isSet && queue != enforced {
 			r.warn(patchesPath.Index(i).Child("trainingRuntimeSpec", "template", "metadata", "annotations").Key(gang.VolcanoQueueAnnotation),
-				"queue %q is ignored because only the runtime can select a Volcano queue; use a runtime that has this annotation", truncateValue(queue))
+				"queue %q is ignored because the runtime selects the Volcano queue; remove the annotation or use another runtime", truncateValue(queue))
 		}
 	}
 }

@@ -19,6 +19,13 @@ func withVolcano(spec *trainer.TrainingRuntimeSpec) {
 	spec.PodGroupPolicy.Volcano = &trainer.VolcanoPodGroupPolicySource{}
 }
 
+func withVolcanoQueue(queue string) specChange {
+	return func(spec *trainer.TrainingRuntimeSpec) {
+		withVolcano(spec)
+		spec.Template.Annotations = map[string]string{"scheduling.volcano.sh/queue-name": queue}
+	}
+}
+
 func withTrainerEnv(name string) specChange {
 	return func(spec *trainer.TrainingRuntimeSpec) {
 		getPodSpec(spec, "node").Containers[0].Env = []corev1.EnvVar{{Name: name, Value: "1"}}
@@ -28,12 +35,10 @@ func withTrainerEnv(name string) specChange {
 func TestVolcanoQueueUpdateWarning(t *testing.T) {
 	const suspended = `spec: {suspend: true}`
 	old, job := makeTrainJob(suspended), makeTrainJob(suspended, volcanoQueuePatch)
-	if review := ValidateUpdate(old, job, torch(withVolcano)); len(review.Errors) > 0 || len(review.Warnings) != 1 {
+	if review := ValidateUpdate(old, job, torch(withVolcanoQueue("silver"))); len(review.Errors) > 0 || len(review.Warnings) != 1 {
 		t.Errorf("got %q, want one warning", messages(review))
 	}
-	expectValid(t, "same queue as the runtime", ValidateUpdate(old, job, torch(withVolcano, func(spec *trainer.TrainingRuntimeSpec) {
-		spec.Template.Annotations = map[string]string{"scheduling.volcano.sh/queue-name": "gold"}
-	})))
+	expectValid(t, "same queue as the runtime", ValidateUpdate(old, job, torch(withVolcanoQueue("gold"))))
 }
 
 func TestSkipValidationLabel(t *testing.T) {

@@ -224,8 +224,8 @@ func trainJobWarningRules() []ruleCase {
 		{"the runtime has no ignored fields", noCRDCheck, "ignored", on(torch()), on(torch(func(spec *trainer.TrainingRuntimeSpec) {
 			getReplicatedJob(spec, "node").Template.Spec.TTLSecondsAfterFinished = ptr.To[int32](5)
 		}))},
-		{"a patch does not select a Volcano queue", noCRDCheck, "ignored",
-			on(torch(), volcanoQueuePatch), on(torch(withVolcano), volcanoQueuePatch)},
+		{"a patch does not replace the runtime's Volcano queue", noCRDCheck, "ignored",
+			on(torch(withVolcano), volcanoQueuePatch), on(torch(withVolcanoQueue("silver")), volcanoQueuePatch)},
 		{"managers do not set conflicting values", noCRDCheck, "the later patch takes precedence", both("x"), both("z")},
 		{"an initializer shares a volume with the training container", noCRDCheck, "",
 			on(makeRuntime(builders.InitializerSpec()), `spec: {initializer: {dataset: {storageUri: "hf://d"}}}`),
