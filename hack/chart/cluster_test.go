@@ -334,8 +334,9 @@ func TestHelmMigrationFromKustomize(t *testing.T) {
 	c.run(t, findDocumentedCommand(t, "--reset-then-reuse-values")+" --force-conflicts --set replicaCount=3 --set extraArgs={--v=4}")
 }
 
-func TestHelmMigrationFromTrainer(t *testing.T) {
-	c := startCluster(t)
+// installTrainer installs Kubeflow Trainer's chart, the runtime "custom" and the TrainJob "existing".
+func (c *cluster) installTrainer(t *testing.T) {
+	t.Helper()
 	trainer := loadChart(t, "testdata/kubeflow-trainer-2.3.0.tgz")
 	trainer.Metadata.Dependencies = nil
 	if err := chartutil.SaveDir(trainer, c.workDir); err != nil {
@@ -348,7 +349,23 @@ func TestHelmMigrationFromTrainer(t *testing.T) {
 	c.runWithInput(t, customRuntime, "kubectl create -f -")
 	c.runWithInput(t, trainJobManifest("existing"), "kubectl create -f -")
 	c.run(t, "helm upgrade kubeflow-trainer ./kubeflow-trainer --namespace kubeflow-system --set webhook.failurePolicy=Fail")
-	const getUIDs = "kubectl get trainjob/existing clustertrainingruntime/custom -o jsonpath={.items[*].metadata.uid}"
+}
+
+// upgradeTrainer runs a documented upgrade of Kubeflow Trainer's release with the local chart.
+func (c *cluster) upgradeTrainer(t *testing.T, substring string) {
+	t.Helper()
+	c.run(t, strings.Replace(findDocumentedCommand(t, substring), "oci://ghcr.io/kubeflow/charts/", "./", 1))
+}
+
+const (
+	getUIDs            = "kubectl get trainjob/existing clustertrainingruntime/custom -o jsonpath={.items[*].metadata.uid}"
+	getStateType       = "kubectl get crd trainjobs.trainer.kubeflow.org -o jsonpath={..properties.status.properties.state.type}"
+	getTrainerReplicas = "kubectl -n kubeflow-system get deployments -o jsonpath={.items[*].spec.replicas}"
+)
+
+func TestHelmMigrationFromTrainer(t *testing.T) {
+	c := startCluster(t)
+	c.installTrainer(t)
 	uids := c.run(t, getUIDs)
 
 	// While Kubeflow Trainer is installed, installing the chart must fail and must not modify any resources.
@@ -357,8 +374,8 @@ func TestHelmMigrationFromTrainer(t *testing.T) {
 	c.expectOutput(t, "kubectl get validatingwebhookconfiguration trainjob-controller --ignore-not-found", "")
 
 	c.run(t, findDocumentedCommand(t, "kubectl annotate crd"))
-	c.run(t, strings.Replace(findDocumentedCommand(t, "helm upgrade kubeflow-trainer"), "oci://ghcr.io/kubeflow/charts/", "./", 1))
-	c.expectOutput(t, "kubectl -n kubeflow-system get deployments -o jsonpath={.items[*].spec.replicas}", "0")
+	c.upgradeTrainer(t, "manager.replicas=0")
+	c.expectOutput(t, getTrainerReplicas, "0")
 	c.run(t, findDocumentedCommand(t, "wait --for=delete"))
 	c.run(t, findDocumentedCommand(t, "kubectl delete validatingwebhookconfiguration"))
 
@@ -374,5 +391,30 @@ func TestHelmMigrationFromTrainer(t *testing.T) {
 
 	c.run(t, findDocumentedCommand(t, "helm uninstall kubeflow-trainer"))
 	c.expectOutput(t, getUIDs, uids)
-	c.expectOutput(t, "kubectl get crd trainjobs.trainer.kubeflow.org -o jsonpath={..properties.status.properties.state.type}", "string")
+	c.expectOutput(t, getStateType, "string")
+}
+
+func TestHelmRollbackToTrainer(t *testing.T) {
+	c := startCluster(t)
+	c.installTrainer(t)
+	const getResources = "kubectl get -A -o name configmaps,roles,rolebindings,clusterroles," +
+		"mutatingwebhookconfigurations,validatingwebhookconfigurations"
+	uids, resources := c.run(t, getUIDs), c.run(t, getResources)
+	c.run(t, findDocumentedCommand(t, "kubectl annotate crd"))
+	backup := regexp.MustCompile(`(?m)^    (resourceVersion|uid):.*\n`).ReplaceAllString(c.run(t, "kubectl get crd -o yaml"), "")
+	if err := os.WriteFile(filepath.Join(c.workDir, "trainer-crds.yaml"), []byte(backup), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c.upgradeTrainer(t, "manager.replicas=0")
+	c.run(t, findDocumentedCommand(t, "kubectl delete validatingwebhookconfiguration"))
+	c.run(t, findDocumentedCommand(t, "--create-namespace --take-ownership")+" "+noWaitFlag)
+	c.expectOutput(t, getStateType, "string")
+
+	c.run(t, findDocumentedCommand(t, "helm uninstall trainjob --namespace trainjob-system --wait"))
+	c.run(t, findDocumentedCommand(t, "-f trainer-crds.yaml"))
+	c.upgradeTrainer(t, "manager.replicas=1")
+	c.expectOutput(t, getUIDs, uids)
+	c.expectOutput(t, getResources, resources)
+	c.expectOutput(t, getStateType, "")
+	c.expectOutput(t, getTrainerReplicas, "1")
 }
