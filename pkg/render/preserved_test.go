@@ -124,6 +124,7 @@ func TestTemplatesWithoutLabels(t *testing.T) {
 			patch.Metadata.Labels = map[string]string{"a": "b"}
 			got := mustRender(t, trainJob(withPodPatch("evaluator", patch)), runtime).JobSet.Spec.ReplicatedJobs[1]
 			want := evaluator.DeepCopy()
+			want.Template.Spec.Parallelism, want.Template.Spec.Completions = new(int32(1)), new(int32(1))
 			want.Template.Spec.Template.Labels = map[string]string{"a": "b"}
 			if diff := cmp.Diff(*want, got); diff != "" {
 				t.Errorf("unexpected changes to the unlabeled replicated job (-want +got):\n%s", diff)

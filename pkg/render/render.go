@@ -232,6 +232,11 @@ func newJobSet(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec) *job
 		rjob := &js.Spec.ReplicatedJobs[i]
 		rjob.Template.Spec.TTLSecondsAfterFinished = nil
 		rjob.Template.Spec.ActiveDeadlineSeconds = nil
+		// As in Kubeflow Trainer, completions defaults to parallelism. Indexed Jobs and in-place restarts require it.
+		if job := &rjob.Template.Spec; job.Completions == nil {
+			pods := ptr.Deref(job.Parallelism, 1)
+			job.Parallelism, job.Completions = new(pods), new(pods)
+		}
 		if isInitializer(rjob) || getStep(rjob) == trainer.StepTrainer && rjob.Replicas < 1 {
 			rjob.Replicas = 1
 		}

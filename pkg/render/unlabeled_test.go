@@ -29,6 +29,9 @@ func TestRuntimeWithoutTrainerJob(t *testing.T) {
 	want := runtime.Spec.Template.Spec.DeepCopy()
 	want.Suspend = ptr.To(false)
 	want.ReplicatedJobs[0].Replicas = 1
+	for i, pods := range []int32{1, 3, 1} {
+		want.ReplicatedJobs[i].Template.Spec.Parallelism, want.ReplicatedJobs[i].Template.Spec.Completions = &pods, &pods
+	}
 	getPodSpec(&want.ReplicatedJobs[0]).Containers[0].Env = objects.JobSet.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0].Env
 	if diff := cmp.Diff(want, &objects.JobSet.Spec); diff != "" {
 		t.Errorf("unexpected JobSet spec (-want +got):\n%s", diff)
@@ -78,6 +81,7 @@ func TestMPIRuntimeWithOtherJobNames(t *testing.T) {
 		worker.Template.Spec.Parallelism = new(int32(3))
 		objects := mustRender(t, trainJob(), mpiRuntime(replicatedJob("launcher", "", "node"), worker))
 		jobs := objects.JobSet.Spec.ReplicatedJobs
+		worker.Template.Spec.Completions = new(int32(3)) // An Indexed Job is invalid without completions.
 		if diff := cmp.Diff(worker, jobs[1]); diff != "" {
 			t.Errorf("unexpected change to the worker job (-want +got):\n%s", diff)
 		}

@@ -50,6 +50,8 @@ JobSet:
           labels:
             trainer.kubeflow.org/trainjob-ancestor-step: dataset-initializer
         spec:
+          completions: 1
+          parallelism: 1
           template:
             metadata: {}
             spec:
@@ -81,6 +83,8 @@ JobSet:
           labels:
             trainer.kubeflow.org/trainjob-ancestor-step: model-initializer
         spec:
+          completions: 1
+          parallelism: 1
           template:
             metadata: {}
             spec:

@@ -29,6 +29,8 @@ JobSet:
           labels:
             trainer.kubeflow.org/trainjob-ancestor-step: dataset-initializer
         spec:
+          completions: 1
+          parallelism: 1
           template:
             metadata: {}
             spec:
@@ -53,6 +55,8 @@ JobSet:
           labels:
             trainer.kubeflow.org/trainjob-ancestor-step: model-initializer
         spec:
+          completions: 1
+          parallelism: 1
           template:
             metadata: {}
             spec:

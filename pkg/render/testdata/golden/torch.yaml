@@ -28,6 +28,8 @@ JobSet:
           labels:
             trainer.kubeflow.org/trainjob-ancestor-step: dataset-initializer
         spec:
+          completions: 1
+          parallelism: 1
           template:
             metadata: {}
             spec:
@@ -52,6 +54,8 @@ JobSet:
           labels:
             trainer.kubeflow.org/trainjob-ancestor-step: model-initializer
         spec:
+          completions: 1
+          parallelism: 1
           template:
             metadata: {}
             spec:

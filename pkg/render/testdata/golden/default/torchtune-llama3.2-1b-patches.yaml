@@ -48,6 +48,8 @@ JobSet:
             trainer.kubeflow.org/trainjob-ancestor-step: dataset-initializer
         spec:
           backoffLimit: 0
+          completions: 1
+          parallelism: 1
           template:
             metadata: {}
             spec:
@@ -72,6 +74,8 @@ JobSet:
             trainer.kubeflow.org/trainjob-ancestor-step: model-initializer
         spec:
           backoffLimit: 0
+          completions: 1
+          parallelism: 1
           template:
             metadata: {}
             spec:

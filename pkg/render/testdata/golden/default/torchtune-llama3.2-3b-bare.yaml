@@ -47,6 +47,8 @@ JobSet:
             trainer.kubeflow.org/trainjob-ancestor-step: dataset-initializer
         spec:
           backoffLimit: 0
+          completions: 1
+          parallelism: 1
           template:
             metadata: {}
             spec:
@@ -71,6 +73,8 @@ JobSet:
             trainer.kubeflow.org/trainjob-ancestor-step: model-initializer
         spec:
           backoffLimit: 0
+          completions: 1
+          parallelism: 1
           template:
             metadata: {}
             spec:
