@@ -274,9 +274,11 @@ func TestMigrationGuide(t *testing.T) {
 			}
 			f.expectProtectedSnapshots(t)
 			f.runAndSuspend(t, "ours")
+			f.createResumedAndFailed(t)
 		},
 		"Roll back": func(string) {
 			f.expectRolledBack(t)
+			f.expectConditionsForTrainer(t)
 		},
 	}
 	for _, s := range harness.Guide(t, "admin/migration.md") {
@@ -451,6 +453,37 @@ func (f fixture) runAndSuspend(t *testing.T, name string) {
 	env.PatchTrainJob(t, f.namespace, name, harness.SuspendPatch)
 	waitForPods(t, f.namespace, name, 0)
 	waitForJobSetSuspended(t, f.namespace, name)
+}
+
+// createResumedAndFailed creates a TrainJob with a deadline that was resumed, and one that failed and has no JobSet.
+func (f fixture) createResumedAndFailed(t *testing.T) {
+	t.Helper()
+	for _, name := range []string{"resumed", "hung"} {
+		job := builders.TrainJob(name)
+		job.Namespace, job.Spec.Suspend, job.Spec.ActiveDeadlineSeconds = f.namespace, new(true), new(int64(36000))
+		env.Create(t, job)
+		env.WaitForState(t, f.namespace, name, trainer.TrainJobSuspended, "Suspended", harness.Timeout)
+	}
+	env.PatchTrainJob(t, f.namespace, "resumed", harness.ResumePatch)
+	env.WaitForState(t, f.namespace, "resumed", trainer.TrainJobRunning, "PodsReady", 2*harness.Timeout)
+	env.Kubectl(t, "patch", "trainjob", "hung", "-n", f.namespace, "--subresource=status", "--type=merge", "-p",
+		`{"status":{"state":"Failed","conditions":[{"type":"Failed","status":"True","reason":"ProgressDeadlineExceeded",`+
+			`"message":"","lastTransitionTime":"2020-01-01T00:00:00Z"}]}}`)
+}
+
+// expectConditionsForTrainer checks the conditions that keep Trainer from failing or rerunning the TrainJobs of
+// createResumedAndFailed.
+func (f fixture) expectConditionsForTrainer(t *testing.T) {
+	t.Helper()
+	for name, want := range map[string]string{"resumed": "Suspended=False/Resumed", "hung": "Failed=True/DeadlineExceeded"} {
+		var got []string
+		for _, condition := range env.TrainJob(t, f.namespace, name).Status.Conditions {
+			got = append(got, fmt.Sprintf("%s=%s/%s", condition.Type, condition.Status, condition.Reason))
+		}
+		if !slices.Equal(got, []string{want}) {
+			t.Errorf("TrainJob %s has conditions %v, want %s", name, got, want)
+		}
+	}
 }
 
 // expectRolledBack checks the cluster after a rollback. The running pods, Trainer's JobSets, the snapshots and
