@@ -61,6 +61,7 @@ var commands = map[string]string{
 	"kubectl annotate crd":                                "hack/chart.TestHelmMigrationFromTrainer",
 	"kubectl delete validatingwebhookconfiguration/":      "hack/chart.TestHelmMigrationFromTrainer",
 	"kubectl -n kubeflow-system wait":                     "hack/chart.TestHelmMigrationFromTrainer",
+	"kubectl apply --server-side --force-conflicts -f":    "hack/chart.TestHelmRollbackToTrainer",
 	"kubectl label namespace trainjob-system":             "hack/chart.TestHelmLifecycle",
 	"kubectl delete crd":                                  "hack/chart.TestHelmLifecycle",
 	"kubectl apply -k artifacts/monitoring":               "test/integration/deploy.TestMonitoringManifests",
