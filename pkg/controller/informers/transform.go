@@ -68,8 +68,8 @@ func TrimJobSet(js *jobset.JobSet) *jobset.JobSet {
 // trainerStepLabels is shared by all cached JobSets.
 var trainerStepLabels = map[string]string{trainer.LabelAncestorStep: trainer.StepTrainer}
 
-// maxConfigMapKeys exceeds the number of keys in each ConfigMap that the controller creates.
-const maxConfigMapKeys = 8
+// maxConfigMapKeys far exceeds the number of keys in each ConfigMap that the controller creates.
+const maxConfigMapKeys = 100
 
 // trimConfigMap keeps the fields that the controller reads, and deduplicates identical snapshots in memory. Any tenant can
 // set the label that the informer selects on, so the data is kept only if a TrainJob controls the ConfigMap.
