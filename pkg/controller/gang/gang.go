@@ -19,10 +19,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
@@ -32,6 +30,7 @@ import (
 	"github.com/trainjob/controller/pkg/controller/informers"
 	rendergang "github.com/trainjob/controller/pkg/render/gang"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
 // annotationSucceededPods records the number of succeeded pods subtracted from a PodGroup's minCount.
@@ -57,11 +56,13 @@ func fromUnstructured(u *unstructured.Unstructured) *Object {
 			Namespace:         u.GetNamespace(),
 			UID:               u.GetUID(),
 			ResourceVersion:   u.GetResourceVersion(),
-			OwnerReferences:   u.GetOwnerReferences(),
 			DeletionTimestamp: u.GetDeletionTimestamp(),
 		},
 		Kind:          u.GroupVersionKind(),
 		Unschedulable: trainjob.TruncateMiddle(rendergang.UnschedulableReason(u)),
+	}
+	if owner := metav1.GetControllerOf(u); owner != nil {
+		obj.OwnerReferences = []metav1.OwnerReference{*owner}
 	}
 	// Missing and malformed values are treated as zero.
 	obj.MinCount, _, _ = unstructured.NestedInt64(u.Object, "spec", "schedulingPolicy", "gang", "minCount")
@@ -72,6 +73,7 @@ func fromUnstructured(u *unstructured.Unstructured) *Object {
 // Manager creates, watches and deletes gang scheduling resources. It is safe for concurrent use.
 type Manager struct {
 	client    dynamic.Interface
+	anyGroup  informers.GroupClient // sends the informers' list requests
 	namespace string
 	enqueue   func(cache.ObjectName)
 
@@ -84,6 +86,7 @@ type Manager struct {
 func NewManager(config *controller.Config, enqueue func(cache.ObjectName)) *Manager {
 	return &Manager{
 		client:    config.DynamicClient,
+		anyGroup:  config.KubeClient.CoreV1(),
 		namespace: config.Informers.Namespace,
 		enqueue:   enqueue,
 		informers: map[schema.GroupVersionKind]cache.SharedIndexInformer{},
@@ -135,21 +138,17 @@ func (m *Manager) Wait() { m.running.Wait() }
 
 func (m *Manager) startInformer(ctx context.Context, kind schema.GroupVersionKind) cache.SharedIndexInformer {
 	ctx = klog.NewContext(ctx, klog.Background()) // The informer is shared, so drop the TrainJob key from the logger.
-	client := m.resource(kind, m.namespace)
+	resource, _ := meta.UnsafeGuessKindToResource(kind)
 	// Do not use a label selector, because PodGroups created by Kubeflow Trainer lack this controller's labels.
-	informer := cache.NewSharedIndexInformerWithOptions(cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{
-		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-			return client.List(ctx, options)
-		},
-		WatchFuncWithContext: func(ctx context.Context, options metav1.ListOptions) (watch.Interface, error) {
-			return client.Watch(ctx, options)
-		},
-	}, m.client), &unstructured.Unstructured{}, cache.SharedIndexInformerOptions{
-		ObjectDescription: kind.String(),
-		Indexers:          cache.TypedIndexersToIndexers(cache.TypedIndexers[*Object]{byTrainJob: indexByTrainJob}),
-	})
+	informer := informers.NewInformer(m.resource(kind, m.namespace), informers.Source{
+		Group:     m.anyGroup,
+		APIPath:   "/apis/" + kind.GroupVersion().String(),
+		Resource:  resource.Resource,
+		Example:   &unstructured.Unstructured{Object: map[string]any{"apiVersion": kind.GroupVersion().String(), "kind": kind.Kind}},
+		Namespace: m.namespace,
+	}, informers.Transform(fromUnstructured))
 	// These two calls fail only if the informer has already started.
-	_ = informer.SetTransform(func(obj any) (any, error) { return informers.Transform(fromUnstructured)(obj), nil })
+	_ = informer.AddIndexers(cache.TypedIndexersToIndexers(cache.TypedIndexers[*Object]{byTrainJob: indexByTrainJob}))
 	_ = informer.SetWatchErrorHandlerWithContext(func(ctx context.Context, r *cache.Reflector, err error) {
 		// The reflector retries with backoff until the API is available. The missing API is reported in the TrainJob status.
 		if !apierrors.IsNotFound(err) {
@@ -196,6 +195,9 @@ func (m *Manager) Ensure(ctx context.Context, job *trainer.TrainJob, desired *un
 	}
 	if actual.GetDeletionTimestamp() != nil {
 		return controller.ErrStale
+	}
+	if err := untrusted.PrunedError(actual.GetAnnotations()); err != nil { // An update would remove the pruned fields.
+		return trainjob.Errorf(trainer.ReasonJobSetConflict, "Cannot use %s %q, because it is too large: %v", kind.Kind, name, err)
 	}
 	if len(rendergang.DroppedFields(desired, actual)) > 0 {
 		// The dropped fields are immutable, so delete the object and recreate it in the next sync.

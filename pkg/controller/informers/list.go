@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/apis/meta/internalversion"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apimachinery/pkg/watch"
@@ -27,10 +28,15 @@ type TypedClient[L runtime.Object] interface {
 	Watch(context.Context, metav1.ListOptions) (watch.Interface, error)
 }
 
+// GroupClient is the generated client of an API group.
+type GroupClient interface{ RESTClient() rest.Interface }
+
 // Source selects the objects of one resource.
 type Source struct {
-	// Group is the generated client of the resource's API group.
-	Group interface{ RESTClient() rest.Interface }
+	// Group is the client of the resource's API group. If APIPath is set, it can be the client of any group.
+	Group GroupClient
+	// APIPath is the path of the resource's API version, such as /apis/batch/v1. It is optional.
+	APIPath string
 	// Resource is the plural name of the resource, and Example is an empty object of its type.
 	Resource string
 	Example  runtime.Object
@@ -113,6 +119,9 @@ func listPage(ctx context.Context, source Source, options metav1.ListOptions, ha
 	var page metav1.ListMeta
 	request := source.Group.RESTClient().Get().NamespaceIfScoped(source.Namespace, source.Namespace != "").Resource(source.Resource).
 		SpecificallyVersionedParams(&options, metav1.ParameterCodec, metav1.SchemeGroupVersion).SetHeader("Accept", runtime.ContentTypeJSON)
+	if source.APIPath != "" {
+		request.AbsPath(source.APIPath)
+	}
 	if options.Continue != "" {
 		request.Throttle(nil) // A list counts as one request.
 	}
@@ -151,16 +160,21 @@ func decodeItems(decoder *json.Decoder, example runtime.Object, handle func(runt
 		return err
 	}
 	_, _, unregistered := scheme.Scheme.ObjectKinds(example)
+	_, isUnstructured := example.(*unstructured.Unstructured)
 	for decoder.More() {
 		var item json.RawMessage
 		if err := decoder.Decode(&item); err != nil {
 			return err
 		}
-		if unregistered != nil {
+		if unregistered != nil || isUnstructured {
 			item = untrusted.Prune(item, example)
 		}
 		obj := example.DeepCopyObject()
-		if err := utiljson.Unmarshal(item, obj); err != nil {
+		var into any = obj
+		if u, ok := obj.(*unstructured.Unstructured); ok {
+			into = &u.Object // This keeps the example's kind, which the items of a built-in list lack.
+		}
+		if err := utiljson.Unmarshal(item, into); err != nil {
 			return err
 		}
 		handle(obj)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/kubernetes"
@@ -79,5 +80,26 @@ func TestListItemsRejectsTruncatedResponse(t *testing.T) {
 		if _, err := informers.ListItems(t.Context(), client, source, func(runtime.Object) {}); (err == nil) != (n == len(body)) {
 			t.Errorf("Response %s: got error %v", body[:n], err)
 		}
+	}
+}
+
+// The server lists a built-in kind, whose items have no kind, and does not stream lists.
+func TestListUnstructuredItems(t *testing.T) {
+	client, source := newEventSource(t, func(w http.ResponseWriter, r *http.Request) {
+		if want := "/apis/example.com/v1/namespaces/ns/podgroups"; r.URL.Path != want {
+			t.Errorf("Got path %s, want %s", r.URL.Path, want)
+		}
+		fmt.Fprintf(w, `{"items":[{"metadata":{"name":"small"},"spec":{}},{"metadata":{"name":"large"},"spec":{"list":[%s{}]}}]}`,
+			strings.Repeat("{},", 100_000))
+	})
+	source.APIPath, source.Namespace, source.Resource = "/apis/example.com/v1", "ns", "podgroups"
+	source.Example = &unstructured.Unstructured{Object: map[string]any{"apiVersion": "example.com/v1", "kind": "PodGroup"}}
+	var got []string
+	_, err := informers.ListItems(t.Context(), client, source, func(obj runtime.Object) {
+		u := obj.(*unstructured.Unstructured)
+		got = append(got, fmt.Sprintf("%s %s, has spec: %t", u.GetKind(), u.GetName(), u.Object["spec"] != nil))
+	})
+	if want := []string{"PodGroup small, has spec: true", "PodGroup large, has spec: false"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("Got %q and error %v, want %q", got, err, want)
 	}
 }
