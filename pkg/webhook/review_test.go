@@ -283,6 +283,53 @@ func TestValidateAddedQueueLabel(t *testing.T) {
 	}
 }
 
+// The API server does not call the webhook for a change of labels, so any user can make a stored TrainJob oversized.
+func TestUpdateOversizedTrainJob(t *testing.T) {
+	many := func(count int) map[string]string {
+		entries := map[string]string{}
+		for i := range count {
+			entries[fmt.Sprint("key-", i)] = ""
+		}
+		return entries
+	}
+	old := builders.TrainJob("a", builders.Trainer(trainer.Trainer{}), builders.Patches(makePatch("node")))
+	old.Labels = many(50_000)
+	old.Labels[trainer.LabelKueueQueueName] = "queue"
+	old.Status.Elastic = &trainer.ElasticStatus{}
+	cases := map[string]struct {
+		update func(*trainer.TrainJob)
+		want   string
+	}{
+		"suspend": {update: builders.Suspend(true)},
+		"shrink":  {update: func(job *trainer.TrainJob) { job.Labels, job.Spec.Suspend = nil, new(true) }},
+		"change an immutable field to a value that is pruned": {
+			update: func(job *trainer.TrainJob) { job.Spec.Trainer.Args = []string{strings.Repeat("x", 200_000)} },
+			want:   "shorten metadata.labels",
+		},
+		"scale, although the queue label is pruned": {
+			update: func(job *trainer.TrainJob) { job.Spec.Trainer.NumNodes = new(int32(3)) },
+			want:   "spec.trainer.numNodes: Forbidden: may not be changed, because",
+		},
+		"change the patches to a value that is pruned": {
+			update: func(job *trainer.TrainJob) {
+				job.Spec.Suspend = new(true)
+				job.Spec.RuntimePatches[0].TrainingRuntimeSpec.Template.Metadata = &metav1.ObjectMeta{Annotations: many(5000)}
+			},
+			want: "shorten metadata.labels",
+		},
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			job := old.DeepCopy()
+			tc.update(job)
+			response := clusterState{}.start(t).review(t, PathValidateTrainJob, old, job)
+			if response.Allowed != (tc.want == "") || (tc.want != "" && !strings.Contains(response.Result.Message, tc.want)) {
+				t.Errorf("got allowed %v and result %+v, want denial %q", response.Allowed, response.Result, tc.want)
+			}
+		})
+	}
+}
+
 func TestUpdatesWithoutLiveReads(t *testing.T) {
 	f := clusterState{unavailable: true}.start(t)
 	job := builders.TrainJob("a", builders.Patches(makePatch("node")))

@@ -104,7 +104,7 @@ type object[T any] interface {
 // ignored, because the CRD can be newer than the controller.
 //
 // An oversized object is rejected, unless it was already oversized. In that case, both objects are pruned, so that the
-// object can still be suspended and its finalizers can be removed.
+// object can still be suspended or shortened, and its finalizers can be removed.
 func decodeObjects[T any, P object[T]](request *admissionv1.AdmissionRequest, kind string) (old, current P, err error) {
 	decode := func(field string, raw []byte) (P, error) {
 		obj := P(new(T))
@@ -125,6 +125,9 @@ func decodeObjects[T any, P object[T]](request *admissionv1.AdmissionRequest, ki
 	if request.Operation == admissionv1.Update {
 		oldRaw := request.OldObject.Raw
 		if untrusted.CheckDocument[T](oldRaw) != nil {
+			if err := untrusted.CheckDocument[T](raw); err != nil && untrusted.PruneHidesChange[T](oldRaw, raw) {
+				return nil, nil, apierrors.NewRequestEntityTooLargeError(err.Error())
+			}
 			oldRaw, raw = untrusted.Prune(oldRaw, new(T)), untrusted.Prune(raw, new(T))
 		}
 		if old, err = decode("oldObject", oldRaw); err != nil {

@@ -49,6 +49,28 @@ func Prune(document []byte, example any) []byte {
 	return pruned
 }
 
+// PruneHidesChange reports whether an update of an object of type T sets a field of its spec to a value that is too large
+// for Prune to keep. Such an update cannot be validated. Both documents must use the same encoding for equal values.
+func PruneHidesChange[T any](oldDocument, document []byte) bool {
+	var old, current struct {
+		Spec map[string]json.RawMessage `json:"spec"`
+	}
+	if Unmarshal(oldDocument, &old) != nil || Unmarshal(document, &current) != nil {
+		return true
+	}
+	spec := fieldType(reflect.TypeFor[T](), "spec")
+	for key, value := range current.Spec {
+		if !bytes.Equal(value, old.Spec[key]) && !survivesPruning(value, fieldType(spec, key)) {
+			return true
+		}
+	}
+	return false
+}
+
+func survivesPruning(value []byte, t reflect.Type) bool {
+	return len(value) <= maxPrunedFieldBytes && checkDocument(value, t, maxPrunedFieldBytes) == nil
+}
+
 // pruneObject returns the small fields of a valid JSON object, or nil if t is not a struct or a pointer to one.
 func pruneObject(document []byte, t reflect.Type) map[string]any {
 	if t.Kind() == reflect.Pointer {
@@ -68,7 +90,7 @@ func pruneObject(document []byte, t reflect.Type) map[string]any {
 			continue
 		}
 		seen[foldCase(key)] = true
-		if len(value) <= maxPrunedFieldBytes && checkDocument(value, field, maxPrunedFieldBytes) == nil {
+		if survivesPruning(value, field) {
 			fields[key] = value
 		} else if nested := pruneObject(value, field); nested != nil {
 			fields[key] = nested

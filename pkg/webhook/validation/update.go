@@ -16,6 +16,7 @@ import (
 	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
 // ValidateUpdate validates an update against the TrainJob's snapshot. If there is no snapshot yet, the
@@ -26,10 +27,14 @@ func ValidateUpdate(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtim
 		return review
 	}
 	review.Errors = validateImmutableFields(old, job)
-	if old.Status.Elastic != nil && !ptr.Equal(getTrainer(old).NumNodes, getTrainer(job).NumNodes) &&
-		trainjob.IsQueued(job) && !trainjob.IsSuspended(job) {
-		review.Errors = append(review.Errors, field.Forbidden(trainerPath.Child("numNodes"),
-			"may not be changed while the TrainJob is admitted by Kueue; suspend the TrainJob first"))
+	if old.Status.Elastic != nil && !ptr.Equal(getTrainer(old).NumNodes, getTrainer(job).NumNodes) {
+		path := trainerPath.Child("numNodes")
+		if err := untrusted.PrunedError(job.Annotations); err != nil { // Its queue label may have been pruned.
+			review.Errors = append(review.Errors, field.Forbidden(path, "may not be changed, because "+err.Error()))
+		} else if trainjob.IsQueued(job) && !trainjob.IsSuspended(job) {
+			review.Errors = append(review.Errors, field.Forbidden(path,
+				"may not be changed while the TrainJob is admitted by Kueue; suspend the TrainJob first"))
+		}
 	}
 	// Enforce the Kueue quota rules when the queue label is added. The controller checks them only when it renders
 	// the JobSet, which may already exist.
