@@ -103,10 +103,11 @@ func (w *trainJobWebhook) validateWithRuntime(old, job *trainer.TrainJob, runtim
 // that knows the TrainJob's UID can use its snapshot, but any client can name a TrainingRuntime in any namespace.
 func (w *trainJobWebhook) validateWithCurrentRuntime(old, job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) validation.Review {
 	review := w.validateWithRuntime(old, job, runtime)
-	if w.TrustClients || runtime == nil || runtime.Kind != trainer.TrainingRuntimeKind {
+	isPrivate := !w.TrustClients && runtime != nil && runtime.Kind == trainer.TrainingRuntimeKind
+	if !isPrivate || len(review.Errors)+len(review.Warnings) == 0 {
 		return review
 	}
-	return review.Conceal(w.validateWithRuntime(old, job, nil))
+	return review.Conceal(w.validateWithRuntime(old, job, validation.Outline(runtime, job)))
 }
 
 // validateCreate re-reads the runtime from the API server before denying a request, because the runtime may have been applied
