@@ -2,6 +2,7 @@ package framework
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -9,6 +10,10 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
+
+// MaxErrors is the number of errors after which rendering and validation can stop. An error needs about a kilobyte, which is
+// far more than the entry of a list that causes it.
+const MaxErrors = 2000
 
 // FindReplicatedJob returns the replicated job with the given name, or nil.
 func FindReplicatedJob(spec *jobset.JobSetSpec, name string) *jobset.ReplicatedJob {
@@ -76,7 +81,7 @@ func FormatNames[T any](name func(*T) string, lists ...[]T) string {
 			if len(names) == maxNames {
 				return strings.Join(names, ", ") + ", …"
 			}
-			names = append(names, name(&list[i]))
+			names = append(names, fmt.Sprintf("%.63s", name(&list[i]))) // A valid name is not longer.
 		}
 	}
 	return cmp.Or(strings.Join(names, ", "), "none")

@@ -203,6 +203,8 @@ func buildEnvInjectionTargets(in Input) ([]ContainerMutation, field.ErrorList) {
 			ref := containerRef{rjob.Name, name}
 			switch {
 			case name == trainer.ContainerNode || seen[ref]:
+			case len(errs) >= MaxErrors:
+				return nil, errs
 			case containers.Find(rjob, name) == nil:
 				errs = append(errs, newNotFoundError(path.Index(i).Child("containerNames").Index(k), name, fmt.Sprintf(
 					"must be a container or init container of replicatedJob %s (%s)",

@@ -225,17 +225,16 @@ func validateJobScheduling(path *field.Path, settings *trainer.JobScheduling, rj
 
 // validatePriorityClasses checks that the members of a PodGroup use the same priority class, as kube-scheduler requires.
 func validatePriorityClasses(members []*jobset.ReplicatedJob) field.ErrorList {
-	var errs field.ErrorList
 	want := members[0].Template.Spec.Template.Spec.PriorityClassName
 	for _, rjob := range members[1:] {
 		if class := rjob.Template.Spec.Template.Spec.PriorityClassName; class != want {
-			errs = append(errs, field.Invalid(jobPath(rjob.Name).Child("template", "spec", "priorityClassName"), class,
+			return field.ErrorList{field.Invalid(jobPath(rjob.Name).Child("template", "spec", "priorityClassName"), class,
 				fmt.Sprintf("must match the priority class of replicatedJob %q (%q) in the same PodGroup; "+
 					"to use different priority classes, define separate PodGroups in spec.scheduling.replicatedJobs",
-					members[0].Name, want)))
+					members[0].Name, want))}
 		}
 	}
-	return errs
+	return nil
 }
 
 // jobPath returns the field path of a replicated job's JobSpec.

@@ -23,7 +23,7 @@ func validateJobSet(js *jobset.JobSet) field.ErrorList {
 	jobs := sets.New[string]()
 	for _, rjob := range spec.ReplicatedJobs {
 		for k, dependency := range rjob.DependsOn {
-			if !jobs.Has(dependency.Name) {
+			if !jobs.Has(dependency.Name) && len(errs) < framework.MaxErrors {
 				errs = append(errs, invalidf(jobsPath.Key(rjob.Name).Child("dependsOn").Index(k).Child("name"), dependency.Name,
 					"must refer to a replicatedJob that is listed earlier"))
 			}
@@ -32,7 +32,7 @@ func validateJobSet(js *jobset.JobSet) field.ErrorList {
 	}
 	checkReferences := func(path *field.Path, names ...string) {
 		for _, name := range names {
-			if !jobs.Has(name) {
+			if !jobs.Has(name) && len(errs) < framework.MaxErrors {
 				errs = append(errs, invalidf(path, name, "must be one of the template's replicatedJobs: %s", framework.ReplicatedJobNames(spec)))
 			}
 		}

@@ -54,14 +54,14 @@ func validateJobs(job *trainer.TrainJob, objects *render.Objects) field.ErrorLis
 		pod.patchedResources = patchedResources
 		path = path.Child("template", "spec")
 		for _, c := range pod.spec.InitContainers {
-			errs = append(errs, pod.validateContainer(&c, path.Child("initContainers").Key(c.Name), nil)...)
+			errs = pod.validateContainer(errs, &c, path.Child("initContainers").Key(c.Name), nil)
 		}
 		for _, c := range pod.spec.Containers {
 			var overrides *trainer.Trainer
 			if c.Name == trainer.ContainerNode && slices.Contains(objects.NodeJobs, rjob.Name) {
 				overrides = ptr.To(getTrainer(job))
 			}
-			errs = append(errs, pod.validateContainer(&c, path.Child("containers").Key(c.Name), overrides)...)
+			errs = pod.validateContainer(errs, &c, path.Child("containers").Key(c.Name), overrides)
 		}
 	}
 	return errs
@@ -111,9 +111,8 @@ func newPodValidator(rjob string, spec *corev1.PodSpec, claims sets.Set[string],
 	return v
 }
 
-// validateContainer checks one container. overrides is nil unless spec.trainer applies to it.
-func (v podValidator) validateContainer(c *corev1.Container, path *field.Path, overrides *trainer.Trainer) field.ErrorList {
-	var errs field.ErrorList
+// validateContainer appends the errors of one container to errs. overrides is nil unless spec.trainer applies to it.
+func (v podValidator) validateContainer(errs field.ErrorList, c *corev1.Container, path *field.Path, overrides *trainer.Trainer) field.ErrorList {
 	if c.Image == "" && overrides != nil {
 		errs = append(errs, field.Required(trainerPath.Child("image"), "must be set because the runtime has no image for the training container"))
 	} else if c.Image == "" {
@@ -133,7 +132,7 @@ func (v podValidator) validateContainer(c *corev1.Container, path *field.Path, o
 	}
 	for i, claim := range c.Resources.Claims {
 		claimPath := cmp.Or(claimPaths[claim.Name], path.Child("resources", "claims").Index(i).Child("name"))
-		if !v.resourceClaims.Has(claim.Name) {
+		if !v.resourceClaims.Has(claim.Name) && len(errs) < framework.MaxErrors {
 			errs = append(errs, notFoundf(claimPath, claim.Name,
 				"must be one of the names in the resourceClaims of replicatedJob %s", v.rjob))
 		}
@@ -141,6 +140,9 @@ func (v podValidator) validateContainer(c *corev1.Container, path *field.Path, o
 
 	mounted := sets.New[string]()
 	for i, mount := range c.VolumeMounts {
+		if len(errs) >= framework.MaxErrors {
+			break
+		}
 		key := containerItemKey{rjob: v.rjob, container: c.Name, key: mount.MountPath}
 		path := cmp.Or(v.patchedMounts[key], path.Child("volumeMounts").Index(i))
 		if mounted.Has(mount.MountPath) {

@@ -39,8 +39,13 @@ type Review struct {
 	Warnings []string
 }
 
+// warn adds a warning. One that truncate removes is only counted, because each can quote the same long name.
 func (r *Review) warn(path *field.Path, format string, args ...any) {
-	r.Warnings = append(r.Warnings, path.String()+": "+fmt.Sprintf(format, args...))
+	var warning string
+	if len(r.Warnings) < maxWarnings {
+		warning = path.String() + ": " + fmt.Sprintf(format, args...)
+	}
+	r.Warnings = append(r.Warnings, warning)
 }
 
 // truncate limits the number of errors and warnings, and the length of quoted values.
