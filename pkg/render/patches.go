@@ -30,6 +30,9 @@ func applyPatches(js *jobset.JobSet, patches []trainer.RuntimePatch) field.Error
 		}
 		path := field.NewPath("spec", "runtimePatches").Index(i).Child("trainingRuntimeSpec", "template", "spec", "replicatedJobs")
 		for k := range template.Spec.ReplicatedJobs {
+			if len(errs) >= framework.MaxErrors {
+				return errs
+			}
 			errs = append(errs, m.applyJobPatch(&js.Spec, &template.Spec.ReplicatedJobs[k], path.Index(k))...)
 		}
 	}
@@ -105,6 +108,9 @@ func (m *merger) applyContainerPatches(
 	var errs field.ErrorList
 	byName := indexBy(containers, containerName)
 	for i, patch := range patches {
+		if len(errs) >= framework.MaxErrors {
+			break
+		}
 		container := byName[patch.Name]
 		if container == nil {
 			errs = append(errs, newNotFoundError(path.Index(i).Child("name"), patch.Name, fmt.Sprintf(

@@ -192,6 +192,9 @@ func buildEnvInjectionTargets(in Input) ([]ContainerMutation, field.ErrorList) {
 	seen, containers := map[containerRef]bool{}, ContainerIndex{}
 	path := policyPath().Child("torch", "envInjection", "targets")
 	for i, target := range injection.Targets {
+		if len(errs) >= MaxErrors {
+			break
+		}
 		rjob := FindReplicatedJob(in.Spec, target.JobName)
 		if rjob == nil {
 			errs = append(errs, newNotFoundError(path.Index(i).Child("jobName"), target.JobName, fmt.Sprintf(
