@@ -32,6 +32,9 @@ func TestMain(m *testing.M) {
 	tests := filepath.Join(harness.SourceDir(), "test")
 	options := cluster.WithoutJobSetController()
 	options.CRDDirs = []string{filepath.Join(tests, "slurm", "crds"), filepath.Join(tests, "integration", "snapshot", "testdata", "coscheduling.yaml")}
+	options.Pinned = harness.ShortOrLong(false, true) // The prebuilt control plane does not stream lists.
+	// The API server's watch cache retains the large objects of TestWorstCases for a while after they are deleted.
+	options.Environment = []string{"GOMEMLIMIT=6GiB"}
 	os.Exit(harness.MainWithoutController(m, options, &env, harness.Start))
 }
 

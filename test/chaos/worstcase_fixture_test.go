@@ -6,12 +6,15 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"runtime"
 	"strconv"
+	"strings"
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -69,13 +72,13 @@ func newVictims(t *testing.T) *victims {
 		t.Skip("this test requires /proc, which is only available on Linux")
 	}
 	t.Setenv("KUBE_CACHE_MUTATION_DETECTOR", "false")
-	flags := append(setupWebhooks(t), "--leader-elect=false")
+	flags := append(setupWebhooks(t), "--leader-elect=false", "--webhook-trust-clients=false")
 	webAddress, err := harness.FreeAddress()
 	must(t, err)
 	exempt := func(webhook string) string {
 		return fmt.Sprintf(`{"name":%q,"objectSelector":{"matchExpressions":[{"key":%q,"operator":"DoesNotExist"}]}}`, webhook, labelStored)
 	}
-	v := &victims{client: &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}}
+	v := (&victims{}).fromAddress(0)
 	api := env.Core.AdmissionregistrationV1()
 	mutating, err := api.MutatingWebhookConfigurations().Get(t.Context(), harness.WebhookName, metav1.GetOptions{})
 	must(t, err)
@@ -173,14 +176,25 @@ func (v *victims) expectUnharmedAcrossRestarts(t *testing.T, modes ...listMode) 
 	}
 }
 
+// fromAddress returns a copy of v whose reviews come from the i-th loopback address, because the webhook limits each address.
+func (v *victims) fromAddress(i int) *victims {
+	copied := *v
+	copied.client = &http.Client{Transport: &http.Transport{
+		DialContext:       (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(2+i))}}).DialContext,
+		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true},
+		DisableKeepAlives: true,
+	}}
+	return &copied
+}
+
 // review sends a request to create object directly to a webhook, and returns the response body.
-func (v *victims) review(t *testing.T, path string, resource schema.GroupVersionResource, namespace string, object []byte) string {
+func (v *victims) review(t *testing.T, url string, resource schema.GroupVersionResource, namespace string, object []byte) string {
 	t.Helper()
 	body := toJSON(map[string]any{"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "request": map[string]any{
 		"uid": "a", "operation": "CREATE", "namespace": namespace, "object": json.RawMessage(object),
 		"resource": metav1.GroupVersionResource(resource),
 	}})
-	response, err := v.client.Post(v.webhookURL+path, "application/json", bytes.NewReader(body))
+	response, err := v.client.Post(v.webhookURL+url, "application/json", bytes.NewReader(body))
 	if err != nil {
 		return err.Error() // The server closes the connection if it does not read the whole request.
 	}
@@ -202,10 +216,9 @@ func documentedQuota(t *testing.T) *corev1.ResourceQuota {
 	return quota
 }
 
-// newAttackerNamespace returns a namespace with the documented quota, which is emptied when the test ends.
-func newAttackerNamespace(t *testing.T) string {
+// enforceDocumentedQuota creates the documented quota in a namespace.
+func enforceDocumentedQuota(t *testing.T, namespace string) {
 	t.Helper()
-	namespace := newNamespace(t)
 	quotas := env.Core.CoreV1().ResourceQuotas(namespace)
 	quota, err := quotas.Create(t.Context(), documentedQuota(t), metav1.CreateOptions{})
 	must(t, err)
@@ -216,10 +229,40 @@ func newAttackerNamespace(t *testing.T) string {
 		}
 		return ""
 	})
+}
+
+// newAttackerNamespace returns a namespace that is emptied when the test ends, along with the ClusterTrainingRuntimes that
+// the test stored. The objects are removed from etcd, because they can have finalizers.
+func newAttackerNamespace(t *testing.T) string {
+	t.Helper()
+	namespace := newNamespace(t)
 	t.Cleanup(func() {
+		prefixes := []string{etcdPrefix(clusterRuntimes, "") + "attack-"}
 		for _, resource := range []schema.GroupVersionResource{trainJobs, runtimes, jobSets, batchJobs, pods, configMaps, events} {
-			deleteAll(t, resource, namespace, metav1.ListOptions{})
+			prefixes = append(prefixes, etcdPrefix(resource, namespace))
+		}
+		for _, prefix := range prefixes {
+			callEtcd(t, "deleterange", map[string][]byte{"key": []byte(prefix), "range_end": []byte(prefix + "\xff")})
 		}
 	})
 	return namespace
+}
+
+// etcdPrefix returns the prefix of the etcd keys for a resource. namespace is "" if it is cluster-scoped.
+func etcdPrefix(resource schema.GroupVersionResource, namespace string) string {
+	group := resource.Group
+	if !strings.Contains(group, ".") { // Built-in resources are stored without their group.
+		group = ""
+	}
+	return path.Join("/registry", group, resource.Resource, namespace) + "/"
+}
+
+func callEtcd(t *testing.T, method string, request map[string][]byte) {
+	t.Helper()
+	response, err := http.Post(env.Cluster.EtcdURL()+"/v3/kv/"+method, "application/json", bytes.NewReader(toJSON(request)))
+	must(t, err)
+	defer response.Body.Close()
+	if text, _ := io.ReadAll(response.Body); response.StatusCode != http.StatusOK {
+		t.Fatalf("etcd %s failed: %s", method, text)
+	}
 }

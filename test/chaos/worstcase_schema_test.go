@@ -1,7 +1,10 @@
 package chaos
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"path"
 	"slices"
@@ -129,22 +132,59 @@ func (s *openAPISchema) smallest(i int) any {
 	return value
 }
 
-func shortName(i int) string { return "a" + strconv.FormatInt(int64(i), 36) }
+// shortName returns a name of four characters that is different for each i up to a million.
+func shortName(i int) string { return strconv.FormatInt(int64(10*36*36*36+i), 36) }
+
+// lookup returns the schema of the field at a path that collections returned.
+func (s *openAPISchema) lookup(fieldPath string) *openAPISchema {
+	for name := range strings.SplitSeq(fieldPath, ".") {
+		s = cmp.Or(s.Items, s).Properties[name]
+	}
+	return s
+}
+
+// group partitions paths into groups of at most size paths whose lists or maps have the same schema. An object that divides
+// its entries among the paths of a group is as large when decoded as one that has them all in one path.
+func (s *openAPISchema) group(paths []string, size int) (groups [][]string) {
+	bySchema := map[string][]string{}
+	for _, path := range paths {
+		key := string(toJSON(s.lookup(path)))
+		bySchema[key] = append(bySchema[key], path)
+	}
+	for _, same := range slices.SortedFunc(maps.Values(bySchema), slices.Compare) {
+		groups = slices.AppendSeq(groups, slices.Chunk(same, size))
+	}
+	return groups
+}
 
 // filling describes how to fill a list or map.
 type filling struct {
 	// empty selects entries such as {}, in any number, even if the schema does not allow them.
 	empty bool
-	// maxEntries limits the number of entries if it is not zero.
+	// maxEntries limits the number of entries for each path if it is not zero.
 	maxEntries int
 	// longNames gives the list items on the path a name of 200 kB.
 	longNames bool
 }
 
-// fill returns a copy of base with entries added to the list or map at fieldPath, and the number of those entries.
-func (s *openAPISchema) fill(base map[string]any, fieldPath string, f filling) (filled map[string]any, entries int) {
-	filled = runtime.DeepCopyJSON(base)
-	parent, names := filled, strings.Split(fieldPath, ".")
+// fill returns a copy of base with entries added to the lists or maps at the given paths, which share worstCaseBytes.
+func (s *openAPISchema) fill(base map[string]any, f filling, paths ...string) map[string]any {
+	filled := runtime.DeepCopyJSON(base)
+	parents := make([]map[string]any, len(paths))
+	for i, fieldPath := range paths {
+		parents[i] = s.addParents(filled, fieldPath, f.longNames)
+	}
+	room := (worstCaseBytes - len(toJSON(filled))) / len(paths)
+	for i, fieldPath := range paths {
+		name := fieldPath[strings.LastIndex(fieldPath, ".")+1:]
+		parents[i][name] = s.lookup(fieldPath).appendEntries(parents[i][name], f, room)
+	}
+	return filled
+}
+
+// addParents adds the missing objects on a path, and returns the one that holds its last field.
+func (s *openAPISchema) addParents(parent map[string]any, fieldPath string, longNames bool) map[string]any {
+	names := strings.Split(fieldPath, ".")
 	for _, name := range names[:len(names)-1] {
 		if s = s.Properties[name]; parent[name] == nil {
 			parent[name] = s.smallest(0)
@@ -154,40 +194,45 @@ func (s *openAPISchema) fill(base map[string]any, fieldPath string, f filling) (
 			continue
 		}
 		parent, s = parent[name].([]any)[0].(map[string]any), s.Items
-		if f.longNames && parent["name"] != nil {
+		if longNames && parent["name"] != nil {
 			parent["name"] = strings.Repeat("x", 200_000)
 		}
 	}
-	name := names[len(names)-1]
-	s = s.Properties[name]
-	list, _ := parent[name].([]any)
-	object, _ := parent[name].(map[string]any)
-	if object == nil {
-		object = map[string]any{}
+	return parent
+}
+
+// appendEntries returns a list or map of about the given size in bytes that starts with the entries of existing, which can
+// be nil. It builds JSON directly, because encoding that many Go values takes longer than sending them.
+func (s *openAPISchema) appendEntries(existing any, f filling, size int) json.RawMessage {
+	const index = 1_000_000
+	var entry string
+	switch {
+	case s.Items == nil:
+		entry = fmt.Sprintf("%q:%s", shortName(index), toJSON(s.AdditionalProperties.smallest(0)))
+	case f.empty:
+		entry = map[string]string{"object": "{}", "string": `""`, "integer": "0"}[s.Items.Type]
+	default:
+		entry = string(toJSON(s.Items.smallest(index)))
 	}
-	for size := len(toJSON(filled)); size < worstCaseBytes && (f.maxEntries == 0 || entries < f.maxEntries); entries++ {
-		if !f.empty && (s.MaxItems != nil && len(list) >= *s.MaxItems || s.MaxProperties != nil && len(object) >= *s.MaxProperties) {
-			break
-		}
-		var entry any
-		switch {
-		case s.Items == nil:
-			entry = s.AdditionalProperties.smallest(0)
-			object[shortName(entries)] = entry
-			size += len(shortName(entries)) + len(`"":`)
-		case f.empty:
-			entry = map[string]any{"object": map[string]any{}, "string": "", "integer": int64(0)}[s.Items.Type]
-			list = append(list, entry)
-		default:
-			entry = s.Items.smallest(entries + 1)
-			list = append(list, entry)
-		}
-		size += len(toJSON(entry)) + len(",")
+	count := cmp.Or(f.maxEntries, index)
+	if limit := cmp.Or(s.MaxItems, s.MaxProperties); limit != nil && !f.empty {
+		count = min(count, *limit-1) // The base object has at most one entry.
 	}
-	if parent[name] = object; s.Items != nil {
-		parent[name] = list
+
+	brackets := "[]"
+	if s.Items == nil {
+		brackets = "{}"
 	}
-	return filled, entries
+	text := []byte(brackets[:1])
+	if existing != nil {
+		text = append(bytes.TrimSuffix(toJSON(existing), []byte(brackets[1:])), ',')
+	}
+	name, number := shortName(index), strconv.Itoa(index+1)
+	for i := 1; i <= count && len(text) < size; i++ {
+		unique := strings.ReplaceAll(strings.ReplaceAll(entry, name, shortName(i)), number, strconv.Itoa(i+1))
+		text = append(append(text, unique...), ',')
+	}
+	return append(bytes.TrimSuffix(text, []byte(",")), brackets[1])
 }
 
 func toJSON(value any) []byte {

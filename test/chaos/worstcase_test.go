@@ -1,7 +1,6 @@
 package chaos
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -18,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/client-go/metadata"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -46,22 +46,36 @@ type attackedKind struct {
 	schema   *openAPISchema
 	// base is a small valid object that the informers select.
 	base map[string]any
-	// check applies the size limit for custom resources. It is nil for built-in kinds.
-	check func([]byte) error
+	// size returns the decoded size of a custom resource. It is nil for built-in kinds, which have no size limit.
+	size func([]byte) int
 	// webhooks lists the paths of the webhooks that admit the kind.
 	webhooks []string
 	// sample is the list or map that is tested unless TRAINJOB_LONG is set.
 	sample string
 }
 
+// wordySpec returns a runtime with the longest names that the webhook accepts. An error about an entry of a list can quote
+// them, so their length multiplies with the number of entries.
+func wordySpec() trainer.TrainingRuntimeSpec {
+	spec := builders.TorchSpec()
+	jobs := &spec.Template.Spec.ReplicatedJobs
+	for i := range 8 {
+		*jobs = append(*jobs, builders.ReplicatedJob(shortName(i)+strings.Repeat("j", 36), "", "a"))
+		pod := &(*jobs)[0].Template.Spec.Template.Spec
+		pod.Containers = append(pod.Containers, corev1.Container{Name: shortName(i) + strings.Repeat("c", 249), Image: "a"})
+		pod.Volumes = append(pod.Volumes, corev1.Volume{Name: shortName(i) + strings.Repeat("v", 3000)})
+	}
+	return spec
+}
+
 func newAttackedKinds(t *testing.T) map[string]*attackedKind {
 	t.Helper()
-	spec, err := runtime.DefaultUnstructuredConverter.ToUnstructured(new(builders.TorchSpec()))
+	spec, err := runtime.DefaultUnstructuredConverter.ToUnstructured(new(wordySpec()))
 	must(t, err)
 	const pod = `{restartPolicy: Never, containers: [{name: node, image: a}]}`
 	kinds := map[string]*attackedKind{
 		trainer.TrainJobKind: {
-			resource: trainJobs, check: untrusted.CheckDocument[trainer.TrainJob],
+			resource: trainJobs, size: decodedSize[trainer.TrainJob],
 			webhooks: []string{webhook.PathMutateTrainJob, webhook.PathValidateTrainJob},
 			base: parseYAML(t, `spec: {runtimeRef: {kind: TrainingRuntime, name: `+harness.RuntimeName+`}, runtimePatches: [{manager: a.io/a,
 				trainingRuntimeSpec: {template: {spec: {replicatedJobs: [{name: node,
@@ -69,15 +83,15 @@ func newAttackedKinds(t *testing.T) map[string]*attackedKind {
 			sample: "spec.runtimePatches.trainingRuntimeSpec.template.spec.replicatedJobs.template.spec.template.spec.volumes.projected.sources",
 		},
 		trainer.TrainingRuntimeKind: {
-			resource: runtimes, check: untrusted.CheckDocument[trainer.TrainingRuntime], webhooks: []string{webhook.PathValidateRuntime},
+			resource: runtimes, size: decodedSize[trainer.TrainingRuntime], webhooks: []string{webhook.PathValidateRuntime},
 			base: map[string]any{"spec": spec}, sample: podSpecPath + ".containers",
 		},
 		trainer.ClusterTrainingRuntimeKind: {
-			resource: clusterRuntimes, check: untrusted.CheckDocument[trainer.ClusterTrainingRuntime], webhooks: []string{webhook.PathValidateRuntime},
+			resource: clusterRuntimes, size: decodedSize[trainer.ClusterTrainingRuntime], webhooks: []string{webhook.PathValidateRuntime},
 			base: map[string]any{"spec": spec},
 		},
 		"JobSet": {
-			resource: jobSets, check: untrusted.CheckDocument[jobset.JobSet],
+			resource: jobSets, size: decodedSize[jobset.JobSet],
 			base: parseYAML(t, `spec: {replicatedJobs: [{name: node, template: {spec: {template: {spec: `+pod+`}}}}]}`),
 		},
 		"Job":       {resource: batchJobs, base: parseYAML(t, `spec: {suspend: true, template: {spec: `+pod+`}}`)},
@@ -90,7 +104,10 @@ func newAttackedKinds(t *testing.T) map[string]*attackedKind {
 		object := newObject(kind.resource, name, "a", maps.Clone(kind.base))
 		object.SetLabels(map[string]string{labelStored: "true", jobset.JobSetNameKey: "a", trainer.LabelTrainJobName: "a"})
 		if kind.resource == configMaps || kind.resource == jobSets { // The informers keep more of an object that a TrainJob owns.
-			object.SetOwnerReferences([]metav1.OwnerReference{trainjob.OwnerReference(builders.TrainJob("a"))})
+			// The garbage collector ignores an owner whose kind it does not know, but the informers do not look at the version.
+			owner := trainjob.OwnerReference(builders.TrainJob("a"))
+			owner.APIVersion = trainer.GroupName + "/v0"
+			object.SetOwnerReferences([]metav1.OwnerReference{owner})
 		}
 		kind.base = object.Object
 	}
@@ -107,28 +124,55 @@ func (k *attackedKind) paths(t *testing.T) []string {
 	return harness.ShortOrLong(slices.DeleteFunc(slices.Clone(all), func(path string) bool { return path != k.sample }), all)
 }
 
-// worstCases returns the largest object for a path. If that exceeds the size limit, it also returns one just within the
-// limit, which costs the most to process.
-func (k *attackedKind) worstCases(path string, f filling) []map[string]any {
-	largest, entries := k.schema.fill(k.base, path, f)
-	if k.check == nil || k.check(toJSON(largest)) == nil {
-		return []map[string]any{largest}
-	}
-	within, beyond := 1, entries
-	for beyond-within > beyond/20+1 {
-		f.maxEntries = (within + beyond) / 2
-		if beyond > 8*within {
-			f.maxEntries = max(beyond/4, within+1)
+// withinLimit returns the largest object for the paths that the size limit allows, which costs the most to process. It
+// leaves a margin, so that the JobSet that is rendered from the object is also within the limit.
+func (k *attackedKind) withinLimit(f filling, paths ...string) map[string]any {
+	if k.size != nil {
+		size := func(entries int) int {
+			f.maxEntries = entries
+			return k.size(toJSON(k.schema.fill(k.base, f, paths...)))
 		}
-		if object, _ := k.schema.fill(k.base, path, f); k.check(toJSON(object)) == nil {
-			within = f.maxEntries
-		} else {
-			beyond = f.maxEntries
-		}
+		const sample = 100
+		fixed := size(1)
+		f.maxEntries = (untrusted.MaxDecodedBytes*95/100 - fixed) * sample / max(size(1+sample)-fixed, 1)
 	}
-	f.maxEntries = within
-	accepted, _ := k.schema.fill(k.base, path, f)
-	return []map[string]any{largest, accepted}
+	return k.schema.fill(k.base, f, paths...)
+}
+
+// decodedSize returns the size of a JSON document when it is decoded into T.
+func decodedSize[T any](document []byte) int {
+	var object T
+	_ = json.Unmarshal(document, &object) // The controller also decodes an object before it finds a type error.
+	return untrusted.Size(&object)
+}
+
+// store writes an object directly to etcd. That is much faster than the API server, and also stores the entries that the
+// API server would reject only because the test does not know valid values for them.
+func (k *attackedKind) store(t *testing.T, namespace, name string, content map[string]any) {
+	t.Helper()
+	object := &unstructured.Unstructured{Object: content}
+	if k.resource == clusterRuntimes {
+		namespace = ""
+	}
+	object.SetNamespace(namespace)
+	object.SetName(name)
+	object.SetUID(uuid.NewUUID())
+	object.SetGeneration(1)
+	object.SetCreationTimestamp(metav1.Now())
+	callEtcd(t, "put", map[string][]byte{"key": []byte(etcdPrefix(k.resource, namespace) + name), "value": toJSON(content)})
+}
+
+// expectServed checks that the API server lists the objects that were stored, so the informers must have received them.
+func (k *attackedKind) expectServed(t *testing.T, namespace string, want int) {
+	t.Helper()
+	if k.resource == clusterRuntimes {
+		namespace = ""
+	}
+	list, err := metadata.NewForConfigOrDie(env.Config).Resource(k.resource).Namespace(namespace).
+		List(t.Context(), metav1.ListOptions{LabelSelector: labelStored, ResourceVersion: "0"})
+	if must(t, err); len(list.Items) < want {
+		t.Errorf("the API server lists %d %s, want %d", len(list.Items), k.resource.Resource, want)
+	}
 }
 
 // create creates an object under the given name. The response contains only metadata, so that it is cheap to decode.
@@ -152,24 +196,18 @@ func (k *attackedKind) create(t *testing.T, namespace, name string, content map[
 	return request.Body(toJSON(content)).Do(t.Context()).Error()
 }
 
-func deleteAll(t *testing.T, resource schema.GroupVersionResource, namespace string, selector metav1.ListOptions) {
-	t.Helper()
-	must(t, metadata.NewForConfigOrDie(env.Config).Resource(resource).Namespace(namespace).
-		DeleteCollection(context.Background(), metav1.DeleteOptions{PropagationPolicy: new(metav1.DeletePropagationBackground)}, selector))
-}
-
 // newStoredTrainJob creates a TrainJob for the runtime with the same name, without the webhooks.
-func newStoredTrainJob(t *testing.T, namespace, name, runtimeKind string) *trainer.TrainJob {
+func newStoredTrainJob(t *testing.T, namespace, name string, opts ...builders.TrainJobOption) *trainer.TrainJob {
 	t.Helper()
-	return env.NewTrainJob(t, namespace, name, builders.Runtime(runtimeKind, name), func(job *trainer.TrainJob) {
+	return env.NewTrainJob(t, namespace, name, append(opts, builders.Runtime(trainer.TrainingRuntimeKind, name), func(job *trainer.TrainJob) {
 		job.Labels = map[string]string{labelStored: "true"}
-	})
+	})...)
 }
 
 // forgeSnapshot creates a TrainJob and writes its snapshot.
-func forgeSnapshot(t *testing.T, namespace, name, text string) {
+func forgeSnapshot(t *testing.T, namespace, name, text string, opts ...builders.TrainJobOption) {
 	t.Helper()
-	cm, err := runtimesnapshot.Encode(newStoredTrainJob(t, namespace, name, trainer.TrainingRuntimeKind), &runtimesnapshot.Runtime{})
+	cm, err := runtimesnapshot.Encode(newStoredTrainJob(t, namespace, name, opts...), &runtimesnapshot.Runtime{})
 	must(t, err)
 	cm.Data[runtimesnapshot.DataKey] = text
 	_, err = env.Core.CoreV1().ConfigMaps(namespace).Create(t.Context(), cm, metav1.CreateOptions{})
@@ -191,115 +229,17 @@ func waitForResult(t *testing.T, namespace, name string) trainer.TrainJobStatus 
 	return job.Status
 }
 
-// TestWorstCases fills each list and map in the schemas of the objects that a tenant can write, and sends the result through
-// each route. Without TRAINJOB_LONG, it tests a sample.
-func TestWorstCases(t *testing.T) {
-	v, kinds := newVictims(t), newAttackedKinds(t)
-	for _, name := range slices.Sorted(maps.Keys(kinds)) {
-		kind := kinds[name]
-		paths := kind.paths(t)
-		if len(paths) == 0 {
-			continue
-		}
-		if len(kind.webhooks) > 0 {
-			t.Run("admission/"+name, func(t *testing.T) { attackWebhooks(t, v, kind, paths) })
-		}
-		// Each path needs up to four TrainJobs or two runtimes, which must fit in the quota.
-		for i, batch := range slices.Collect(slices.Chunk(paths, 2)) {
-			mode := listMode(i%2 == 1)
-			t.Run(fmt.Sprintf("stored/%s/%d", name, i), func(t *testing.T) { attackInformers(t, v, kind, batch, mode) })
-			if name == trainer.TrainingRuntimeKind {
-				t.Run(fmt.Sprintf("snapshot/%s/%d", name, i), func(t *testing.T) { attackSnapshots(t, v, kind, batch, mode) })
-			}
-		}
-	}
-}
-
-func attackWebhooks(t *testing.T, v *victims, kind *attackedKind, paths []string) {
-	namespace := v.tenant.namespace // It has a runtime, so TrainJobs are rendered.
-	for _, path := range paths {
-		var requests sync.WaitGroup
-		for _, f := range []filling{{}, {empty: true}, {empty: true, longNames: true}} {
-			for _, object := range kind.worstCases(path, f) {
-				for _, url := range kind.webhooks {
-					requests.Go(func() { v.review(t, url, kind.resource, namespace, toJSON(object)) })
-				}
-			}
-		}
-		if requests.Wait(); v.processes[0].PeakMemory(t) > v.processes[0].limit {
-			v.expectUnharmed(t, path)
-			v.restart(t, streamingLists)
-		}
-	}
-	v.expectUnharmed(t, fmt.Sprintf("after %d lists and maps", len(paths)))
-}
-
-func attackInformers(t *testing.T, v *victims, kind *attackedKind, paths []string, mode listMode) {
-	namespace := newAttackerNamespace(t)
-	env.NewRuntime(t, namespace, builders.TorchSpec())
-	defer deleteAll(t, clusterRuntimes, "", metav1.ListOptions{LabelSelector: labelStored})
-	stored := 0
-	for _, path := range paths {
-		// The API server takes minutes to report an error for each of many invalid entries, so try a few first.
-		few, _ := kind.schema.fill(kind.base, path, filling{maxEntries: 3})
-		if err := kind.create(t, namespace, "few", few, metav1.DryRunAll); err != nil {
-			t.Logf("%s: not stored: %.200v", path, err)
-			continue
-		}
-		for _, object := range kind.worstCases(path, filling{}) {
-			name := fmt.Sprint("attack-", stored)
-			if err := kind.create(t, namespace, name, object); err != nil {
-				t.Logf("%s: not stored: %.200v", path, err)
-				continue
-			}
-			stored++
-			switch kind.resource {
-			case runtimes, clusterRuntimes:
-				newStoredTrainJob(t, namespace, name, object["kind"].(string))
-				fallthrough
-			case trainJobs:
-				t.Logf("%s: stored: %s", path, waitForResult(t, namespace, name).Reason)
-			default:
-				t.Logf("%s: stored", path)
-			}
-		}
-	}
-	if stored > 0 {
-		v.expectUnharmedAcrossRestarts(t, mode)
-	} else if slices.Contains(paths, kind.sample) {
-		t.Error("the API server rejected all objects")
-	}
-}
-
-func attackSnapshots(t *testing.T, v *victims, kind *attackedKind, paths []string, mode listMode) {
-	namespace := newAttackerNamespace(t)
-	for i, path := range paths {
-		objects := kind.worstCases(path, filling{empty: true})
-		// A leading comment turns JSON into flow-style YAML. The last object is just within the limits of the YAML parser.
-		yaml, _ := kind.schema.fill(kind.base, path, filling{empty: true, maxEntries: 30_000})
-		texts := []string{"#\n" + string(toJSON(objects[0])), "#\n" + string(toJSON(yaml))}
-		for _, object := range objects {
-			texts = append(texts, string(toJSON(object)))
-		}
-		for k, text := range texts {
-			forgeSnapshot(t, namespace, fmt.Sprintf("attack-%d-%d", i, k), text)
-		}
-		for k := range texts {
-			waitForResult(t, namespace, fmt.Sprintf("attack-%d-%d", i, k))
-		}
-	}
-	v.expectUnharmedAcrossRestarts(t, mode)
-}
-
 // TestMemoryAttacks runs attacks that need several objects or requests, each against new processes.
 func TestMemoryAttacks(t *testing.T) {
 	v, kinds := newVictims(t), newAttackedKinds(t)
 	job, runtime := kinds[trainer.TrainJobKind], kinds[trainer.TrainingRuntimeKind]
-	emptyJobs, _ := runtime.schema.fill(runtime.base, "spec.template.spec.replicatedJobs", filling{empty: true})
+	emptyJobs := runtime.schema.fill(runtime.base, filling{empty: true}, "spec.template.spec.replicatedJobs")
 	run := func(name string, attack func(t *testing.T, namespace string)) {
 		t.Run(name, func(t *testing.T) {
 			v.restart(t, streamingLists)
-			attack(t, newAttackerNamespace(t))
+			namespace := newAttackerNamespace(t)
+			enforceDocumentedQuota(t, namespace)
+			attack(t, namespace)
 			v.expectUnharmedAcrossRestarts(t, harness.ShortOrLong(nil, []listMode{streamingLists, pagedLists})...)
 		})
 	}
@@ -334,21 +274,38 @@ func TestMemoryAttacks(t *testing.T) {
 		return
 	}
 	run("dry run", func(t *testing.T, namespace string) {
-		object, _ := job.schema.fill(job.base, strings.TrimSuffix(job.sample, ".projected.sources"), filling{empty: true})
+		object := job.schema.fill(job.base, filling{empty: true}, strings.TrimSuffix(job.sample, ".projected.sources"))
 		patches := object["spec"].(map[string]any)["runtimePatches"].([]any)
 		object["spec"].(map[string]any)["runtimePatches"], object["metadata"] = slices.Repeat(patches, 3), map[string]any{}
 		if err := job.create(t, namespace, "attack", object, metav1.DryRunAll); err == nil {
 			t.Error("expected the TrainJob to be rejected")
 		}
 	})
-	run("concurrent reviews", func(t *testing.T, namespace string) {
-		must(t, runtime.create(t, namespace, harness.RuntimeName, runtime.worstCases(runtime.sample, filling{})[1]))
-		var requests sync.WaitGroup
-		for range 300 {
-			requests.Go(func() { v.review(t, webhook.PathValidateTrainJob, trainJobs, namespace, toJSON(job.base)) })
+	// The webhook admits a runtime with unknown volumes, because a TrainJob can add them.
+	for _, path := range []string{"containers", "containers.volumeMounts", "containers.env"} {
+		run("concurrent reviews/"+path, func(t *testing.T, namespace string) {
+			must(t, runtime.create(t, namespace, harness.RuntimeName, runtime.withinLimit(filling{}, podSpecPath+"."+path)))
+			var requests sync.WaitGroup
+			for i := range 64 {
+				client := v.fromAddress(i % 16) // Clients with enough addresses use all of the webhook's slots.
+				requests.Go(func() { client.review(t, webhook.PathValidateTrainJob, trainJobs, namespace, toJSON(job.base)) })
+			}
+			requests.Wait()
+		})
+	}
+	run("concurrent large reviews", func(t *testing.T, namespace string) {
+		env.NewRuntime(t, namespace, wordySpec())
+		const patch = "spec.runtimePatches.trainingRuntimeSpec.template.spec.replicatedJobs"
+		for _, path := range []string{patch, patch + ".template.spec.template.metadata.labels", patch + ".template.spec.template.spec.containers"} {
+			for _, f := range []filling{{}, {empty: true, longNames: true}} {
+				document := toJSON(job.withinLimit(f, path))
+				var requests sync.WaitGroup
+				for i := range concurrentLargeReviews {
+					requests.Go(func() { v.fromAddress(i).review(t, webhook.PathValidateTrainJob, trainJobs, namespace, document) })
+				}
+				requests.Wait()
+			}
 		}
-		v.tenant.start(t)
-		requests.Wait()
 	})
 	run("full quota", func(t *testing.T, namespace string) { fillQuota(t, kinds, namespace) })
 }
@@ -356,7 +313,7 @@ func TestMemoryAttacks(t *testing.T) {
 // testStoredOversizedTrainJob checks that a TrainJob that predates the size limit gets an error, loses nothing, and can be deleted.
 func testStoredOversizedTrainJob(t *testing.T, kind *attackedKind, namespace string) {
 	env.NewRuntime(t, namespace, builders.TorchSpec())
-	object, _ := kind.schema.fill(kind.base, kind.sample, filling{maxEntries: 100_000})
+	object := kind.schema.fill(kind.base, filling{maxEntries: 100_000}, kind.sample)
 	(&unstructured.Unstructured{Object: object}).SetFinalizers([]string{"example.com/hold"})
 	must(t, kind.create(t, namespace, name, object))
 	if got, want := waitForResult(t, namespace, name).Message, "shorten spec.runtimePatches."; !strings.Contains(got, want) {
@@ -391,9 +348,8 @@ func fillQuota(t *testing.T, kinds map[string]*attackedKind, namespace string) {
 	// fill stops at the quota. Each object is different, so that none is deduplicated.
 	fill := func(kindName, path string, edit func(object map[string]any, i int)) {
 		kind := kinds[kindName]
-		cases := kind.worstCases(path, filling{})
+		object := kind.withinLimit(filling{}, path)
 		for i := 0; ; i++ {
-			object := cases[len(cases)-1]
 			edit(object, i)
 			err := kind.create(t, namespace, fmt.Sprint("attack-", i), object)
 			if apierrors.IsForbidden(err) && strings.Contains(err.Error(), "exceeded quota") {
@@ -403,15 +359,8 @@ func fillQuota(t *testing.T, kinds map[string]*attackedKind, namespace string) {
 			must(t, err)
 		}
 	}
-	// The garbage collector ignores an owner whose kind it does not know, but the informers do not look at the version.
-	orphan := func(object map[string]any, _ int) {
-		owner := trainjob.OwnerReference(builders.TrainJob("a"))
-		owner.APIVersion = trainer.GroupName + "/v0"
-		(&unstructured.Unstructured{Object: object}).SetOwnerReferences([]metav1.OwnerReference{owner})
-	}
-	fill("JobSet", "spec.replicatedJobs", orphan)
+	fill("JobSet", "spec.replicatedJobs", func(map[string]any, int) {})
 	fill("ConfigMap", "metadata.labels", func(object map[string]any, i int) {
-		orphan(object, i)
 		object["metadata"].(map[string]any)["labels"] = map[string]any{trainer.LabelTrainJobName: "a"}
 		object["data"] = map[string]any{runtimesnapshot.DataKey: fmt.Sprint(i, strings.Repeat("x", worstCaseBytes))}
 	})
