@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	admissionv1 "k8s.io/api/admission/v1"
@@ -24,11 +25,17 @@ import (
 // liveReadTimeout is the timeout for reads from the API server. It must be less than the webhook's five-second timeout.
 const liveReadTimeout = 3 * time.Second
 
+// maxSmallRuntimeBytes is the decoded size of the largest runtime that is used for several reviews at a time.
+const maxSmallRuntimeBytes = 256 << 10
+
 var errNoSnapshot = errors.New("the TrainJob has no snapshot")
 
 // trainJobWebhook defaults and validates TrainJobs.
 type trainJobWebhook struct {
 	Config
+	// largeRuntime is held while a TrainJob is validated against a large runtime, which needs several times the runtime's
+	// size even if the request is small.
+	largeRuntime sync.Mutex
 }
 
 // mutate applies defaults. It allows a TrainJob that it cannot decode, because schema validation
@@ -87,6 +94,10 @@ func (w *trainJobWebhook) validate(ctx context.Context, request *admissionv1.Adm
 
 // validateWithRuntime validates a create or an update against a runtime, which can be nil.
 func (w *trainJobWebhook) validateWithRuntime(old, job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) validation.Review {
+	if untrusted.Size(runtime) > maxSmallRuntimeBytes {
+		w.largeRuntime.Lock()
+		defer w.largeRuntime.Unlock()
+	}
 	var review validation.Review
 	if old == nil {
 		review = validation.ValidateCreate(job, runtime)
