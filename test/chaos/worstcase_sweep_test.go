@@ -103,7 +103,7 @@ func attackWebhooks(t *testing.T, v *victims, kind *attackedKind, groups [][]str
 // All oversized objects are pruned by the same code.
 func attackInformers(t *testing.T, v *victims, kind *attackedKind, groups [][]string, mode listMode) {
 	namespace := newAttackerNamespace(t)
-	env.NewRuntime(t, namespace, wordySpec())
+	env.NewRuntime(t, namespace, builders.TorchSpec()) // It has no lists to merge with, which would limit the patches.
 	var objects []map[string]any
 	for _, paths := range groups {
 		objects = append(objects, kind.withinLimit(filling{}, paths...))

@@ -112,7 +112,9 @@ func newPodValidator(rjob string, spec *corev1.PodSpec, claims sets.Set[string],
 }
 
 // validateContainer appends the errors of one container to errs. overrides is nil unless spec.trainer applies to it.
-func (v podValidator) validateContainer(errs field.ErrorList, c *corev1.Container, path *field.Path, overrides *trainer.Trainer) field.ErrorList {
+func (v podValidator) validateContainer(
+	errs field.ErrorList, c *corev1.Container, path *field.Path, overrides *trainer.Trainer,
+) field.ErrorList {
 	if c.Image == "" && overrides != nil {
 		errs = append(errs, field.Required(trainerPath.Child("image"), "must be set because the runtime has no image for the training container"))
 	} else if c.Image == "" {
