@@ -144,9 +144,11 @@ func (v *victims) expectUnharmed(t *testing.T, when string) {
 	t.Helper()
 	defer v.expectWithinLimits(t, when) // Report the memory usage even if the TrainJob does not start.
 	v.tenant.start(t)
-	eventually(t, func() string { // The peak is reached only when the workers process the attacker's objects.
-		sum := scrape(t, v.processes[0].Controller)
-		if pending := sum("workqueue_adds_total") - sum("workqueue_work_duration_seconds_count"); pending > 0 {
+	// The peak is reached only when the workers process the attacker's objects. Do not wait for empty work queues, because
+	// the controller keeps retrying a JobSet that the API server rejects.
+	queued := scrape(t, v.processes[0].Controller)("workqueue_adds_total")
+	eventually(t, func() string {
+		if pending := queued - scrape(t, v.processes[0].Controller)("workqueue_work_duration_seconds_count"); pending > 0 {
 			return fmt.Sprintf("the controller has %.0f unfinished syncs", pending)
 		}
 		return ""
