@@ -111,23 +111,28 @@ func attackInformers(t *testing.T, v *victims, kind *attackedKind, groups [][]st
 	if kind.size != nil {
 		objects = append(objects, kind.schema.fill(kind.base, filling{}, groups[0]...))
 	}
-	var trainJobNames []string
+	served := len(objects)
 	for i, object := range objects {
 		name := fmt.Sprint("attack-", i)
 		kind.store(t, namespace, name, object)
-		switch kind.resource {
-		case runtimes: // The same code renders ClusterTrainingRuntimes.
+		if kind.resource == runtimes { // The same code renders ClusterTrainingRuntimes.
 			newStoredTrainJob(t, namespace, name)
-			fallthrough
-		case trainJobs:
-			trainJobNames = append(trainJobNames, name)
+		} else if kind.resource != trainJobs {
+			continue
+		}
+		// The API server needs seconds to create or reject a JobSet with a long keyed list. Several at a time, or the
+		// controller's retries, would make its requests time out.
+		reason := waitForResult(t, namespace, name).Reason
+		t.Logf("%s: %s", groups[i%len(groups)][0], reason)
+		if reason == trainer.ReasonCreationFailed {
+			callEtcd(t, "deleterange", map[string][]byte{"key": []byte(etcdPrefix(trainJobs, namespace) + name)})
+			if kind.resource == trainJobs {
+				served--
+			}
 		}
 	}
-	for i, name := range trainJobNames {
-		t.Logf("%s: %s", groups[i%len(groups)][0], waitForResult(t, namespace, name).Reason)
-	}
 	v.expectUnharmedAcrossRestarts(t, mode)
-	kind.expectServed(t, namespace, len(objects))
+	kind.expectServed(t, namespace, served)
 }
 
 // attackSnapshots writes two snapshots for each group of paths: JSON just within the size limit, and YAML just within the
