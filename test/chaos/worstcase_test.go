@@ -284,7 +284,7 @@ func TestMemoryAttacks(t *testing.T) {
 	// The webhook admits a runtime with unknown volumes, because a TrainJob can add them.
 	for _, path := range []string{"containers", "containers.volumeMounts", "containers.env"} {
 		run("concurrent reviews/"+path, func(t *testing.T, namespace string) {
-			must(t, runtime.create(t, namespace, harness.RuntimeName, runtime.withinLimit(filling{}, podSpecPath+"."+path)))
+			runtime.store(t, namespace, harness.RuntimeName, runtime.withinLimit(filling{}, podSpecPath+"."+path))
 			var requests sync.WaitGroup
 			for i := range 64 {
 				client := v.fromAddress(i % 16) // Clients with enough addresses use all of the webhook's slots.
