@@ -235,6 +235,9 @@ history:
   retentionSize:
   # -- Number of log lines to store for each failed container. A nonzero value grants permission to read pod logs.
   logLines: 0
+  # -- URL of a pod's logs in your log system, to which the UI links. It can contain `${namespace}`, `${trainjob}`, `${pod}`,
+  # `${start}`, `${end}`, `${startMillis}` and `${endMillis}`.
+  logURL: ""
   # -- Name of a TLS Secret. If set, the Service exposes the UI and API on port 443 to authorized users.
   # By default, they are reachable only with `kubectl port-forward`.
   tlsSecretName: ""
@@ -252,6 +255,17 @@ history:
         memory: 32Mi
       limits:
         memory: 128Mi
+  ingress:
+    # -- Host name of the UI. If set, the chart creates an Ingress. Requires `history.oauth2Proxy.secretName`.
+    host: ""
+    # -- Name of the IngressClass.
+    # @default -- the cluster's default
+    className: ""
+    # -- Name of the Secret with the certificate for the host.
+    # @default -- the Ingress controller's default certificate
+    tlsSecretName: ""
+    # -- Annotations to add to the Ingress.
+    annotations: {}
   persistence:
     # -- Name of an existing PersistentVolumeClaim. By default, the chart creates one and keeps it on uninstall.
     existingClaim: ""

@@ -18,8 +18,6 @@ import (
 func ForKind(kind schema.GroupVersionKind) interface{} {
 	switch kind {
 	// Group=trainer.kubeflow.org, Version=v1alpha1
-	case v1alpha1.SchemeGroupVersion.WithKind("Attempt"):
-		return &trainerv1alpha1.AttemptApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("Blocker"):
 		return &trainerv1alpha1.BlockerApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ClaimTemplateStatus"):
@@ -94,6 +92,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &trainerv1alpha1.ReplicatedJobPatchApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ReplicatedJobScheduling"):
 		return &trainerv1alpha1.ReplicatedJobSchedulingApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("ResourcesStatus"):
+		return &trainerv1alpha1.ResourcesStatusApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("RunPolicy"):
 		return &trainerv1alpha1.RunPolicyApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("RuntimePatch"):
@@ -128,6 +128,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &trainerv1alpha1.TrainingRuntimeSpecApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("TrainingRuntimeSpecPatch"):
 		return &trainerv1alpha1.TrainingRuntimeSpecPatchApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("TrainingStatus"):
+		return &trainerv1alpha1.TrainingStatusApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("TrainJob"):
 		return &trainerv1alpha1.TrainJobApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("TrainJobSpec"):

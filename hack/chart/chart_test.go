@@ -205,6 +205,7 @@ serviceAccount: {create: false, name: custom}`, digest)
 func TestValues(t *testing.T) {
 	const (
 		name       = " trainjob-system/trainjob-controller"
+		history    = " trainjob-system/trainjob-history"
 		crdKey     = "CustomResourceDefinition trainjobs.trainer.kubeflow.org"
 		keepPolicy = `{.metadata.annotations.helm\.sh/resource-policy}`
 		team       = "{.metadata.labels.team}"
@@ -221,6 +222,11 @@ func TestValues(t *testing.T) {
 		{"{ports: {progress: 2000}, progress: {enabled: true}}", controllerKey, "{..args[-1]}", "--progress-bind-address=:2000"},
 		{"{ports: {progress: 2000}, progress: {enabled: true}}", "Service" + name + "-progress", "{..targetPort}", "2000"},
 		{"{ports: {progress: 2000}, progress: {enabled: true}}", "NetworkPolicy" + name + "-progress", "{..port}", "2000"},
+		{"history: {enabled: true, logURL: 'https://logs/${pod}'}", "Deployment" + history, "{..args[-1]}", "--log-url=https://logs/${pod}"},
+		{
+			"history: {enabled: true, tlsSecretName: a, oauth2Proxy: {secretName: b}, ingress: {host: h.example.com, className: c, tlsSecretName: d}}",
+			"Ingress" + history, "{..ingressClassName} {..secretName} {..host} {..service.name} {..port.name}", "c d h.example.com trainjob-history login",
+		},
 		{"watchNamespace: a", controllerKey, "{..args[-1]}", "--watch-namespace=a"},
 		{"deploymentAnnotations: {a: b}", controllerKey, "{.metadata.annotations.a}", "b"},
 		{"topologySpreadConstraints: [{maxSkew: 2}]", controllerKey, "{..maxSkew}", "2"},
@@ -372,6 +378,7 @@ func TestInvalidValues(t *testing.T) {
 	for values, want := range map[string][]string{
 		"replicaCount: -1":                                       {"/replicaCount", "-1", "minimum"},
 		"replicaCount: two":                                      {"/replicaCount", "string", "integer"},
+		"history: {enabled: true, ingress: {host: a}}":           {"history.ingress.host requires", "oauth2Proxy"},
 		"replcas: 1":                                             {"replcas", "not allowed"},
 		"webhook: {failurePolicy: Open}":                         {"/webhook/failurePolicy", "Fail", "Ignore"},
 		"ports: {health: 9443}":                                  {"ports must be distinct", "9443"},

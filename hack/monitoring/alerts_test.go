@@ -61,7 +61,7 @@ var alertCases = map[string]struct {
 	"TrainJobSyncErrors": {
 		notFiring: `Csync_duration_seconds_count{J,queue="jobset",result="success"} 0+100x60
 			Csync_duration_seconds_count{J,queue="jobset",result="conflict"} 0+100x60
-			Csync_duration_seconds_count{J,queue="jobset",result="blocked"} 0+100x60
+			Csync_duration_seconds_count{J,queue="jobset",result="pending"} 0+100x60
 			Csync_duration_seconds_count{J,queue="jobset",result="error"} 0+10x60`,
 		firing: `Csync_duration_seconds_count{J,queue="jobset",result="success"} 0+100x60
 			Csync_duration_seconds_count{J,queue="jobset",result="error"} 0+20x60`,
@@ -151,14 +151,14 @@ var alertCases = map[string]struct {
 		summary: "A TrainJob has been waiting for pods for more than 6 hours",
 	},
 	"TrainJobStartLatencyHigh": {
-		notFiring: `Ctrainjob_time_to_start_seconds_bucket{J,queued="false",le="10"} 0+60x60
-			Ctrainjob_time_to_start_seconds_bucket{J,queued="false",le="60"} 0+100x60
-			Ctrainjob_time_to_start_seconds_bucket{J,queued="false",le="+Inf"} 0+100x60
-			Ctrainjob_time_to_start_seconds_bucket{J,queued="true",le="10"} 0x60
-			Ctrainjob_time_to_start_seconds_bucket{J,queued="true",le="+Inf"} 0+100x60`,
-		firing: `Ctrainjob_time_to_start_seconds_bucket{J,queued="false",le="10"} 0+40x60
-			Ctrainjob_time_to_start_seconds_bucket{J,queued="false",le="60"} 0+100x60
-			Ctrainjob_time_to_start_seconds_bucket{J,queued="false",le="+Inf"} 0+100x60`,
+		notFiring: `Ctrainjob_time_to_start_seconds_bucket{J,suspended="false",le="10"} 0+60x60
+			Ctrainjob_time_to_start_seconds_bucket{J,suspended="false",le="60"} 0+100x60
+			Ctrainjob_time_to_start_seconds_bucket{J,suspended="false",le="+Inf"} 0+100x60
+			Ctrainjob_time_to_start_seconds_bucket{J,suspended="true",le="10"} 0x60
+			Ctrainjob_time_to_start_seconds_bucket{J,suspended="true",le="+Inf"} 0+100x60`,
+		firing: `Ctrainjob_time_to_start_seconds_bucket{J,suspended="false",le="10"} 0+40x60
+			Ctrainjob_time_to_start_seconds_bucket{J,suspended="false",le="60"} 0+100x60
+			Ctrainjob_time_to_start_seconds_bucket{J,suspended="false",le="+Inf"} 0+100x60`,
 		summary: "JobSet creation for new TrainJobs is slow",
 	},
 	"TrainJobNodeFaults": {

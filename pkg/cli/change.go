@@ -23,32 +23,80 @@ import (
 
 const fieldManager = "kubectl-trainjob"
 
-func newSuspendCommand(o *options) *cobra.Command {
-	return o.setupJobCommand(&cobra.Command{
-		Use:   "suspend NAME",
-		Short: "Suspend a TrainJob",
-		Long: `Suspend a TrainJob by setting spec.suspend to true.
+// changeOptions holds the flags of the commands that change or create TrainJobs.
+type changeOptions struct {
+	*options
+	printer *printer
+	dryRun  string
+}
+
+// Values of --dry-run.
+const (
+	dryRunNone   = "none"
+	dryRunClient = "client"
+	dryRunServer = "server"
+)
+
+// setup is like setupJobCommand, and adds the flags.
+func (o *changeOptions) setup(cmd *cobra.Command, run func(ctx context.Context, c *cluster, name string) error) *cobra.Command {
+	o.setupJobCommand(cmd, run)
+	o.printer = o.addPrinter(cmd, "")
+	cmd.Flags().StringVar(&o.dryRun, "dry-run", dryRunNone, `Must be "none", "server" or "client". `+
+		"If client, only print the result. If server, send the request without persisting the change.")
+	cmd.Flags().Lookup("dry-run").NoOptDefVal = dryRunClient
+	cmd.Args = cobra.MatchAll(cmd.Args, func(*cobra.Command, []string) error {
+		if !slices.Contains([]string{dryRunNone, dryRunClient, dryRunServer}, o.dryRun) {
+			return fmt.Errorf(`invalid --dry-run value %q: must be "none", "server" or "client"`, o.dryRun)
+		}
+		return nil
+	})
+	return cmd
+}
+
+// dryRunOption returns the DryRun option of a request.
+func (o *changeOptions) dryRunOption() []string {
+	if o.dryRun == dryRunServer {
+		return []string{metav1.DryRunAll}
+	}
+	return nil
+}
+
+func (o *changeOptions) print(job *trainer.TrainJob, operation string) error {
+	suffix := textIf(o.dryRun == dryRunClient, " (dry run)") + textIf(o.dryRun == dryRunServer, " (server dry run)")
+	return o.printer.printChange(job, operation+suffix)
+}
+
+func newSuspendCommand(parent *options) *cobra.Command {
+	o := &changeOptions{options: parent}
+	return o.setup(&cobra.Command{
+		Use:   "suspend NAME...",
+		Short: "Suspend TrainJobs",
+		Long: `Suspend TrainJobs by setting spec.suspend to true.
 
 Suspending a TrainJob deletes its pods. When the TrainJob is resumed, training restarts in new
 pods. To preserve progress, the training code must save and load checkpoints.`,
 		Example: `  # Suspend the TrainJob bert
-  kubectl trainjob suspend bert`,
+  kubectl trainjob suspend bert
+
+  # Suspend all TrainJobs with the label project=nlp
+  kubectl trainjob suspend $(kubectl get trainjobs -l project=nlp -o name)`,
 	}, func(ctx context.Context, c *cluster, name string) error { return o.setSuspend(ctx, c, name, true) })
 }
 
-func newResumeCommand(o *options) *cobra.Command {
-	return o.setupJobCommand(&cobra.Command{
-		Use:   "resume NAME",
-		Short: "Resume a suspended TrainJob",
-		Long: `Resume a suspended TrainJob by setting spec.suspend to false.
+func newResumeCommand(parent *options) *cobra.Command {
+	o := &changeOptions{options: parent}
+	return o.setup(&cobra.Command{
+		Use:   "resume NAME...",
+		Short: "Resume suspended TrainJobs",
+		Long: `Resume suspended TrainJobs by setting spec.suspend to false.
 
-If Kueue manages the TrainJob, it may suspend the TrainJob again.`,
+If Kueue manages a TrainJob, it may suspend the TrainJob again.`,
 		Example: `  # Resume the TrainJob bert
   kubectl trainjob resume bert`,
 	}, func(ctx context.Context, c *cluster, name string) error { return o.setSuspend(ctx, c, name, false) })
 }
 
-func (o *options) setSuspend(ctx context.Context, c *cluster, name string, suspend bool) error {
+func (o *changeOptions) setSuspend(ctx context.Context, c *cluster, name string, suspend bool) error {
 	job, err := c.get(ctx, name)
 	if err != nil {
 		return err
@@ -56,29 +104,36 @@ func (o *options) setSuspend(ctx context.Context, c *cluster, name string, suspe
 	operation := map[bool]string{true: "suspended", false: "resumed"}[suspend]
 	switch {
 	case trainjob.IsFinished(job):
-		return fmt.Errorf("TrainJob %s/%s is %s and cannot be %s: use \"kubectl trainjob rerun\" to run it again",
+		return fmt.Errorf(`TrainJob %s/%s is %s and cannot be %s: use "kubectl trainjob rerun -n %[1]s %[2]s" to run it again`,
 			job.Namespace, name, trainjob.TerminalState(job), operation)
 	case trainjob.IsSuspended(job) == suspend:
 		operation = "already " + operation
+	case o.dryRun == dryRunClient:
+		job.Spec.Suspend = &suspend
 	default:
 		patch := fmt.Appendf(nil, `{"spec":{"suspend":%t}}`, suspend)
-		_, err := c.trainer.TrainJobs(c.namespace).Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{FieldManager: fieldManager})
-		if err != nil {
+		options := metav1.PatchOptions{FieldManager: fieldManager, DryRun: o.dryRunOption()}
+		if job, err = c.trainer.TrainJobs(c.namespace).Patch(ctx, name, types.MergePatchType, patch, options); err != nil {
 			return err
 		}
 	}
 	if queue := job.Labels[trainer.LabelKueueQueueName]; queue != "" {
-		fmt.Fprintf(o.ErrOut, "Warning: this TrainJob is managed by Kueue (queue %q), which may override spec.suspend\n", queue)
+		fmt.Fprintf(o.ErrOut, "Warning: TrainJob %s is managed by Kueue (queue %q), which may override spec.suspend\n", name, queue)
 	}
-	_, err = fmt.Fprintf(o.Out, "trainjob.%s/%s %s\n", trainer.GroupName, name, operation)
-	return err
+	return o.print(job, operation)
 }
 
-func newRerunCommand(o *options) *cobra.Command {
-	var name, dryRun, output string
-	var keep []string
-	cmd := o.setupJobCommand(&cobra.Command{
-		Use:   "rerun NAME",
+// rerunOptions holds the flags of the rerun command.
+type rerunOptions struct {
+	changeOptions
+	name string
+	keep []string
+}
+
+func newRerunCommand(parent *options) *cobra.Command {
+	o := &rerunOptions{changeOptions: changeOptions{options: parent}}
+	cmd := o.setup(&cobra.Command{
+		Use:   "rerun NAME...",
 		Short: "Create a new TrainJob from an existing one",
 		Long: `Create a new TrainJob with the spec of an existing one and the current version of its runtime.
 
@@ -94,41 +149,41 @@ prefixed keys, use --keep.`,
 
   # Print the new TrainJob without creating it
   kubectl trainjob rerun bert --name=bert-large --dry-run=client -o yaml`,
-	}, func(ctx context.Context, c *cluster, old string) error {
-		if dryRun != "none" && dryRun != "client" {
-			return fmt.Errorf(`invalid --dry-run value %q: must be "none" or "client"`, dryRun)
+	}, o.rerun)
+	cmd.Flags().StringSliceVar(&o.keep, "keep", nil, "Label or annotation key to copy, or a key prefix that ends in a slash. Can be repeated.")
+	cmd.Flags().StringVar(&o.name, "name", "", "Name of the new TrainJob. Defaults to the existing name with the next unused numeric suffix.")
+	cmd.Args = cobra.MatchAll(cmd.Args, func(_ *cobra.Command, args []string) error {
+		if o.name != "" && len(args) > 1 {
+			return fmt.Errorf("--name=%s cannot be used with several TrainJobs: rerun them one at a time", o.name)
 		}
-		if output != "" && dryRun == "none" {
-			return fmt.Errorf("--output=%s requires --dry-run=client", output)
+		return nil
+	})
+	return cmd
+}
+
+func (o *rerunOptions) rerun(ctx context.Context, c *cluster, old string) error {
+	job, err := c.get(ctx, old)
+	if err != nil {
+		return err
+	}
+	newJob, omitted := copyForRerun(job, o.keep)
+	if len(omitted) > 0 {
+		fmt.Fprintf(o.ErrOut, "Warning: labels and annotations not copied (use --keep to copy them): %s\n", strings.Join(omitted, ", "))
+	}
+	options := metav1.CreateOptions{FieldManager: fieldManager, DryRun: o.dryRunOption()}
+	for n := 2; ; n++ {
+		newJob.Name = cmp.Or(o.name, nextName(old, n))
+		if o.dryRun == dryRunClient {
+			return o.print(newJob, "created")
 		}
-		job, err := c.get(ctx, old)
-		if err != nil {
+		created, err := c.trainer.TrainJobs(c.namespace).Create(ctx, newJob, options)
+		if err == nil {
+			return o.print(created, "created")
+		}
+		if !apierrors.IsAlreadyExists(err) || o.name != "" || n > maxNameSuffixes {
 			return err
 		}
-		newJob, omitted := copyForRerun(job, keep)
-		if len(omitted) > 0 {
-			fmt.Fprintf(o.ErrOut, "Warning: labels and annotations not copied (use --keep to copy them): %s\n", strings.Join(omitted, ", "))
-		}
-		for n := 2; ; n++ {
-			newJob.Name = cmp.Or(name, nextName(old, n))
-			if dryRun == "client" {
-				return printAs(o.Out, cmp.Or(textIf(output != "text", output), "yaml"), newJob, nil)
-			}
-			_, err = c.trainer.TrainJobs(c.namespace).Create(ctx, newJob, metav1.CreateOptions{FieldManager: fieldManager})
-			if err == nil {
-				_, err = fmt.Fprintf(o.Out, "trainjob.%s/%s created\n", trainer.GroupName, newJob.Name)
-			}
-			if !apierrors.IsAlreadyExists(err) || name != "" || n > maxNameAttempts {
-				return err
-			}
-		}
-	})
-	cmd.Flags().StringSliceVar(&keep, "keep", nil, "Label or annotation key to copy, or a key prefix that ends in a slash. Can be repeated.")
-	cmd.Flags().StringVar(&name, "name", "", "Name of the new TrainJob. Defaults to the existing name with the next unused numeric suffix.")
-	cmd.Flags().StringVar(&dryRun, "dry-run", "none", `Must be "none" or "client". If client, print the TrainJob without creating it.`)
-	cmd.Flags().Lookup("dry-run").NoOptDefVal = "client"
-	cmd.Flags().StringVarP(&output, "output", "o", "", outputUsage)
-	return cmd
+	}
 }
 
 // kueueKeyPrefixes lists the prefixes of the Kueue labels and annotations that users can set.
@@ -166,8 +221,8 @@ func copyForRerun(old *trainer.TrainJob, keep []string) (*trainer.TrainJob, []st
 	return job, sets.List(omitted)
 }
 
-// maxNameAttempts is the maximum number of numeric suffixes to try when generating a name.
-const maxNameAttempts = 100
+// maxNameSuffixes is the maximum number of numeric suffixes to try when generating a name.
+const maxNameSuffixes = 100
 
 var numericSuffixRegexp = regexp.MustCompile(`^(.+)-([0-9]{1,3})$`)
 

@@ -17,19 +17,16 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
-	jobsetclient "sigs.k8s.io/jobset/client-go/clientset/versioned/typed/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	trainerclient "github.com/trainjob/controller/generated/clientset/versioned/typed/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
-	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
 // cluster holds the API clients and the selected namespace.
@@ -37,7 +34,6 @@ type cluster struct {
 	namespace string
 	trainer   trainerclient.TrainerV1alpha1Interface
 	core      kubernetes.Interface
-	jobSets   jobsetclient.JobsetV1alpha2Interface
 	dynamic   dynamic.Interface
 
 	// changed is signaled when a watched object changes. It is nil unless the command is watching for changes.
@@ -54,19 +50,18 @@ func (o *options) connect() (*cluster, error) {
 	config.QPS, config.Burst = 100, 200
 	config.WarningHandler = rest.NewWarningWriter(o.ErrOut, rest.WarningWriterOptions{Deduplicate: true})
 	c := &cluster{}
-	var errs [5]error
+	var errs [4]error
 	c.namespace, _, errs[0] = o.config.ToRawKubeConfigLoader().Namespace()
 	c.trainer, errs[1] = trainerclient.NewForConfig(config)
 	c.core, errs[2] = kubernetes.NewForConfig(config)
-	c.jobSets, errs[3] = jobsetclient.NewForConfig(config)
-	c.dynamic, errs[4] = dynamic.NewForConfig(config)
+	c.dynamic, errs[3] = dynamic.NewForConfig(config)
 	return c, cmp.Or(errs[:]...)
 }
 
 // completeJobNames returns the names of the TrainJobs in the namespace for shell completion.
 func (o *options) completeJobNames(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	c, err := o.connect()
-	if err != nil || (len(args) > 0 && cmd.Name() != "watch") { // only watch accepts several names
+	if err != nil || (len(args) > 0 && !acceptsSeveralNames(cmd)) {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), 3*time.Second)
@@ -111,9 +106,15 @@ func (c *cluster) getObjects(ctx context.Context, name string) (*inspect.Objects
 		}
 		return err
 	})
-	read("runtime", func() error { return c.readRuntime(ctx, o) })
-	read("Kueue Workload", func() error { return c.readWorkload(ctx, o) })
-	read("JobSet", func() error { return c.readJobSet(ctx, o) })
+	// The edit role need not include runtimes and Workloads, which only add detail.
+	read("runtime", func() error { return ignoreForbidden(c.readRuntime(ctx, o)) })
+	read("Kueue Workload", func() error { return ignoreForbidden(c.readWorkload(ctx, o)) })
+	read("events", func() (err error) {
+		byObject := metav1.ListOptions{FieldSelector: "involvedObject.uid=" + string(job.UID)}
+		o.Events, err = list[corev1.Event](ctx, c, "events", c.core.CoreV1().Events(c.namespace), byObject)
+		slices.SortFunc(o.Events, func(a, b corev1.Event) int { return cmp.Compare(a.Name, b.Name) })
+		return err
+	})
 	read("Jobs", func() (err error) {
 		o.Jobs, err = list[batchv1.Job](ctx, c, "jobs", c.core.BatchV1().Jobs(c.namespace), listOptionsForJobSets(name))
 		return err
@@ -124,10 +125,15 @@ func (c *cluster) getObjects(ctx context.Context, name string) (*inspect.Objects
 	})
 	all.Wait()
 	removeStaleObjects(o)
-	read("events", func() error { return c.readEvents(ctx, o) })
-	all.Wait()
 	slices.Sort(o.ReadErrors)
 	return o, ctx.Err()
+}
+
+func ignoreForbidden(err error) error {
+	if apierrors.IsForbidden(err) {
+		return nil
+	}
+	return err
 }
 
 // listOptionsForJobSets selects the Jobs and pods that belong to the named JobSets, or to any JobSet if no names are given.
@@ -163,72 +169,29 @@ func (c *cluster) readRuntime(ctx context.Context, o *inspect.Objects) (err erro
 	return err
 }
 
-func (c *cluster) readJobSet(ctx context.Context, o *inspect.Objects) error {
-	js, err := get(ctx, c, "jobsets", c.jobSets.JobSets(c.namespace), o.Job.Name)
-	if err == nil && trainjob.GetOwnership(o.Job, js) == trainjob.Owned {
-		o.JobSet = js
-	}
-	return err
-}
-
 // removeStaleObjects removes the Jobs and pods of earlier JobSets, which may still be terminating. They belong to an earlier
 // attempt, or to an earlier TrainJob with the same name.
 func removeStaleObjects(o *inspect.Objects) {
-	predatesTrainJob := func(m *metav1.ObjectMeta) bool { return m.CreationTimestamp.Before(&o.Job.CreationTimestamp) }
-	var latestAttempt int32
-	for i := range o.Pods {
-		if pod := &o.Pods[i]; !predatesTrainJob(&pod.ObjectMeta) {
-			latestAttempt = max(latestAttempt, trainjob.AttemptFromLabels(pod.Labels))
+	newest := &metav1.ObjectMeta{}
+	consider := func(m *metav1.ObjectMeta) {
+		order := cmp.Or(m.CreationTimestamp.Compare(newest.CreationTimestamp.Time),
+			cmp.Compare(trainjob.AttemptFromLabels(m.Labels), trainjob.AttemptFromLabels(newest.Labels)))
+		if order > 0 || (order == 0 && m.DeletionTimestamp == nil) {
+			newest = m
 		}
 	}
+	for i := range o.Jobs {
+		consider(&o.Jobs[i].ObjectMeta)
+	}
+	for i := range o.Pods {
+		consider(&o.Pods[i].ObjectMeta)
+	}
 	stale := func(m *metav1.ObjectMeta) bool {
-		if uid := m.Labels[jobset.JobSetUIDKey]; uid != "" && o.JobSet != nil {
-			return uid != string(o.JobSet.UID)
-		}
-		return predatesTrainJob(m) || trainjob.AttemptFromLabels(m.Labels) < latestAttempt
+		return m.CreationTimestamp.Before(&o.Job.CreationTimestamp) || m.Labels[jobset.JobSetUIDKey] != newest.Labels[jobset.JobSetUIDKey]
 	}
 	o.Pods = slices.DeleteFunc(o.Pods, func(p corev1.Pod) bool { return stale(&p.ObjectMeta) })
 	o.Jobs = slices.DeleteFunc(o.Jobs, func(j batchv1.Job) bool { return stale(&j.ObjectMeta) })
 	slices.SortFunc(o.Jobs, func(a, b batchv1.Job) int { return cmp.Compare(a.Name, b.Name) })
-}
-
-// maxPodsWithEvents limits the number of unready pods for which Events are fetched. The other pods usually have similar Events.
-const maxPodsWithEvents = 5
-
-// readEvents reads the Events of the TrainJob, its JobSet and Jobs, and some of its pods.
-func (c *cluster) readEvents(ctx context.Context, o *inspect.Objects) error {
-	known := sets.New(o.Job.UID)
-	if o.JobSet != nil {
-		known.Insert(o.JobSet.UID)
-	}
-	names := []string{o.Job.Name} // also the name of the JobSet
-	for _, j := range o.Jobs {
-		names = append(names, j.Name)
-		known.Insert(j.UID)
-	}
-	for _, pod := range inspect.LatestPods(o.Pods) {
-		_, ready := podinfo.ConditionTrueSince(pod, corev1.PodReady)
-		if pod.Status.Phase != corev1.PodSucceeded && !ready && len(names) <= len(o.Jobs)+maxPodsWithEvents {
-			names = append(names, pod.Name)
-			known.Insert(pod.UID)
-		}
-	}
-	var queries []metav1.ListOptions
-	for _, name := range names {
-		queries = append(queries, metav1.ListOptions{FieldSelector: "involvedObject.name=" + name, Limit: 100})
-	}
-	if c.changed != nil {
-		queries = []metav1.ListOptions{{}} // The names change over time, so use one watch for the namespace.
-	}
-	for _, query := range queries {
-		events, err := list[corev1.Event](ctx, c, "events", c.core.CoreV1().Events(c.namespace), query)
-		if err != nil {
-			return err
-		}
-		o.Events = append(o.Events, slices.DeleteFunc(events, func(e corev1.Event) bool { return !known.Has(e.InvolvedObject.UID) })...)
-	}
-	slices.SortFunc(o.Events, func(a, b corev1.Event) int { return cmp.Compare(a.Name, b.Name) })
-	return nil
 }
 
 // readWorkload reads the admission state of a queued TrainJob from its Kueue Workload.
@@ -251,11 +214,13 @@ func (c *cluster) readWorkload(ctx context.Context, o *inspect.Objects) (err err
 	}
 	var workload struct {
 		Status struct {
-			Conditions []metav1.Condition `json:"conditions"`
+			Conditions  []metav1.Condition `json:"conditions"`
+			ClusterName string             `json:"clusterName"`
 		} `json:"status"`
 	}
 	err = runtime.DefaultUnstructuredConverter.FromUnstructured(workloads[0].Object, &workload)
 	o.Queue.Workload, o.Queue.Admitted = workloads[0].GetName(), meta.IsStatusConditionTrue(workload.Status.Conditions, "Admitted")
+	o.Queue.Cluster = workload.Status.ClusterName
 	if quota := meta.FindStatusCondition(workload.Status.Conditions, "QuotaReserved"); quota != nil && quota.Status == metav1.ConditionFalse {
 		o.Queue.Message = quota.Message
 	}

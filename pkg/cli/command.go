@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -40,9 +41,13 @@ func Run(args []string, streams genericiooptions.IOStreams) int {
 	case errors.Is(err, errAlreadyReported):
 	case ctx.Err() != nil: // interrupted by the user
 	default:
-		fmt.Fprintln(streams.ErrOut, "error:", stripControlCharacters(errorWithHint(err)))
+		printError(streams.ErrOut, err)
 	}
 	return 1
+}
+
+func printError(out io.Writer, err error) {
+	fmt.Fprintln(out, "error:", stripControlCharacters(errorWithHint(err)))
 }
 
 // errAlreadyReported indicates that the command failed and has already printed the error.
@@ -81,26 +86,48 @@ The plugin uses your kubeconfig credentials and reports any permissions that you
 	return cmd
 }
 
-// setupJobCommand sets up cmd to accept a single TrainJob name, connect to the cluster and call run.
+// setupJobCommand sets up cmd to accept TrainJob names, connect to the cluster and call run for each name.
 func (o *options) setupJobCommand(cmd *cobra.Command, run func(ctx context.Context, c *cluster, name string) error) *cobra.Command {
-	cmd.Args = requireSingleName
+	cmd.Args = requireNames
 	cmd.ValidArgsFunction = o.completeJobNames
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		c, err := o.connect()
 		if err != nil {
 			return err
 		}
-		return run(cmd.Context(), c, parseJobName(args[0]))
+		return o.forEachName(cmd.Context(), args, func(name string) error { return run(cmd.Context(), c, name) })
 	}
 	return cmd
 }
 
-func requireSingleName(cmd *cobra.Command, args []string) error {
-	if len(args) != 1 || parseJobName(args[0]) == "" {
-		return fmt.Errorf("exactly one TrainJob name is required: kubectl trainjob %s", cmd.Use)
+// forEachName calls run for each TrainJob in args. Like kubectl, it prints errors and continues with the next name.
+func (o *options) forEachName(ctx context.Context, args []string, run func(name string) error) error {
+	var result error
+	for _, arg := range args {
+		err := run(parseJobName(arg))
+		if err == nil {
+			continue
+		}
+		if ctx.Err() != nil || errors.Is(err, errAlreadyReported) {
+			return err
+		}
+		printError(o.ErrOut, err)
+		result = errAlreadyReported
+	}
+	return result
+}
+
+func requireNames(cmd *cobra.Command, args []string) error {
+	switch {
+	case len(args) == 0, slices.ContainsFunc(args, func(arg string) bool { return parseJobName(arg) == "" }):
+		return fmt.Errorf("a TrainJob name is required: kubectl trainjob %s", cmd.Use)
+	case len(args) > 1 && !acceptsSeveralNames(cmd):
+		return fmt.Errorf("only one TrainJob name is allowed: kubectl trainjob %s", cmd.Use)
 	}
 	return nil
 }
+
+func acceptsSeveralNames(cmd *cobra.Command) bool { return strings.Contains(cmd.Use, "NAME...") }
 
 // parseJobName accepts NAME, or TYPE/NAME as printed by kubectl get -o name.
 func parseJobName(arg string) string {

@@ -21,7 +21,7 @@ import (
 func newConvertCommand(o *options) *cobra.Command {
 	var files []string
 	cmd := &cobra.Command{
-		Use:   "convert (NAME | -f FILE...)",
+		Use:   "convert (NAME... | -f FILE...)",
 		Short: "Convert a PyTorchJob to a TrainJob",
 		Long: `Convert a PyTorchJob of Kubeflow Training Operator v1 to a TrainJob and, if it needs one, a
 TrainingRuntime. The command prints YAML and changes nothing in the cluster.
@@ -33,7 +33,6 @@ it and prints no objects. Objects of other API groups in the files are printed u
 
   # Convert the PyTorchJob bert in the cluster
   kubectl trainjob convert bert`,
-		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (len(files) == 0) == (len(args) == 0) {
 				return errors.New("specify either the name of a PyTorchJob or files with -f")

@@ -23,16 +23,18 @@ const historyEnv = "TRAINJOB_HISTORY_URL"
 // historyOptions holds the flags of the history command.
 type historyOptions struct {
 	*options
-	url, ca, output string
+	printer         *printer
+	url, ca         string
 	all             bool
 	state, runtime  string
+	selector, queue string
 	limit           int
 }
 
 func newHistoryCommand(parent *options) *cobra.Command {
 	o := &historyOptions{options: parent}
 	cmd := &cobra.Command{
-		Use:   "history [NAME]",
+		Use:   "history [NAME...]",
 		Short: "List past TrainJobs",
 		Long: `List the TrainJobs that the history server has recorded, including deleted ones.
 
@@ -49,7 +51,6 @@ port, and sends no credentials. The plugin does not follow redirects.`,
   # Show the most recent TrainJob named bert, through a forwarded port
   kubectl port-forward -n trainjob-system deploy/trainjob-history 8090 &
   kubectl trainjob history bert --history-url=http://127.0.0.1:8090`,
-		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := o.newClient()
 			if err != nil {
@@ -58,7 +59,7 @@ port, and sends no credentials. The plugin does not follow redirects.`,
 			if len(args) == 0 {
 				return o.list(cmd.Context(), c)
 			}
-			return o.show(cmd.Context(), c, parseJobName(args[0]))
+			return o.forEachName(cmd.Context(), args, func(name string) error { return o.show(cmd.Context(), c, name) })
 		},
 	}
 	flags := cmd.Flags()
@@ -67,13 +68,15 @@ port, and sends no credentials. The plugin does not follow redirects.`,
 	flags.BoolVarP(&o.all, "all-namespaces", "A", false, "If true, list TrainJobs across all namespaces that you have access to.")
 	flags.StringVar(&o.state, "state", "", "Only list TrainJobs in this state, such as Failed.")
 	flags.StringVar(&o.runtime, "runtime", "", "Only list TrainJobs that use the runtime with this name.")
+	flags.StringVarP(&o.selector, "selector", "l", "", "Selector (label query) to filter on, such as key1=value1,key2=value2.")
+	flags.StringVar(&o.queue, "queue", "", "Only list TrainJobs that were submitted to the Kueue LocalQueue with this name.")
 	flags.IntVar(&o.limit, "limit", 50, "Maximum number of TrainJobs to list, most recent first.")
-	flags.StringVarP(&o.output, "output", "o", "", outputUsage)
+	o.printer = o.addPrinter(cmd, "")
 	return cmd
 }
 
 func (o *historyOptions) list(ctx context.Context, c *historyClient) error {
-	query := url.Values{"limit": {fmt.Sprint(o.limit)}, "state": {o.state}, "runtime": {o.runtime}}
+	query := url.Values{"limit": {fmt.Sprint(o.limit)}, "state": {o.state}, "runtime": {o.runtime}, "labelSelector": {o.selector}, "queue": {o.queue}}
 	if !o.all {
 		query.Set("namespace", c.namespace)
 	}
@@ -81,7 +84,11 @@ func (o *historyOptions) list(ctx context.Context, c *historyClient) error {
 	if err := c.get(ctx, &page, query, "jobs"); err != nil {
 		return err
 	}
-	return printAs(o.Out, o.output, page, func(out io.Writer) error { return o.printJobs(out, page.Jobs, time.Now()) })
+	var names []string
+	for _, job := range page.Jobs {
+		names = append(names, job.Name)
+	}
+	return o.printer.printView(page, func(out io.Writer) error { return o.printJobs(out, page.Jobs, time.Now()) }, names...)
 }
 
 func (o *historyOptions) printJobs(out io.Writer, jobs []history.Summary, now time.Time) error {
@@ -91,14 +98,15 @@ func (o *historyOptions) printJobs(out io.Writer, jobs []history.Summary, now ti
 	}
 	table := tabwriter.NewWriter(out, 0, 8, 3, ' ', 0)
 	w := &writer{out: table}
-	w.printf("%sNAME\tSTATE\tREASON\tRUNTIME\tNODES\tRESTARTS\tAGE\tRUN TIME\tDELETED\n", textIf(o.all, "NAMESPACE\t"))
+	w.printf("%sNAME\tSTATE\tREASON\tRUNTIME\tPODS\tRESTARTS\tAGE\tRUN TIME\tDELETED\tMESSAGE\n", textIf(o.all, "NAMESPACE\t"))
 	for _, job := range jobs {
 		duration, deleted := inspect.FormatDuration(time.Duration(job.RunSeconds)*time.Second), "-"
 		if job.DeletionReason != "" {
 			deleted = fmt.Sprintf("%s ago (%s)", formatAge(metav1.NewTime(job.Deleted), now), job.DeletionReason)
 		}
-		w.printf("%s%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", textIf(o.all, job.Namespace+"\t"), job.Name, job.State,
-			valueOrDash(job.Reason), job.Runtime, job.Nodes, job.Restarts, formatAge(metav1.NewTime(job.Created), now), duration, deleted)
+		w.printf("%s%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\n", textIf(o.all, job.Namespace+"\t"), job.Name, job.State,
+			valueOrDash(job.Reason), job.Runtime, job.Nodes, job.Restarts, formatAge(metav1.NewTime(job.Created), now), duration, deleted,
+			valueOrDash(collapseWhitespace(job.Message)))
 	}
 	if w.err != nil {
 		return w.err
@@ -111,7 +119,7 @@ func (o *historyOptions) show(ctx context.Context, c *historyClient, name string
 	if err := c.get(ctx, record, nil, "namespaces", c.namespace, "jobs", name); err != nil {
 		return fmt.Errorf("TrainJob %s/%s: %w", c.namespace, name, err)
 	}
-	return printAs(o.Out, o.output, record, func(out io.Writer) error { return printHistory(out, record, time.Now()) })
+	return o.printer.printView(record, func(out io.Writer) error { return printHistory(out, record, time.Now()) }, name)
 }
 
 // printHistory prints the timeline, pods and stored logs of a TrainJob from the history server.
@@ -132,7 +140,7 @@ func printHistory(out io.Writer, record *history.Record, now time.Time) error {
 		w.printf("\nTo see the saved logs, you need permission to get pods/log.\n")
 	}
 	for _, log := range record.Logs {
-		w.printf("\nLast log lines of pod %s, container %s, in attempt %d:\n%s\n",
+		w.printf("\nLast log lines of pod %s, container %q, in attempt %d:\n%s\n",
 			log.Pod, log.Container, log.Attempt, strings.TrimSuffix(log.Text, "\n"))
 	}
 	return w.err

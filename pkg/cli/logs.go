@@ -45,7 +45,7 @@ func newLogsCommand(o *options) *cobra.Command {
 	cmd := o.setupJobCommand(&cobra.Command{
 		Use:   "logs NAME",
 		Short: "Print the logs of a TrainJob's pods",
-		Long: `Print the logs of a TrainJob's pods. Each line is prefixed with the replicated job and node rank.
+		Long: `Print the logs of a TrainJob's pods. Each line is prefixed with the pod's rank.
 Control characters, including colors, are removed.
 
 By default, only the training pods of the current attempt are included. With --follow, the command
@@ -61,7 +61,7 @@ also streams the logs of later attempts, until the TrainJob finishes.`,
 	}, l.run)
 	flags := cmd.Flags()
 	flags.StringVarP(&l.container, "container", "c", "", "Print the logs of this container. Defaults to the main container of each pod.")
-	flags.IntVar(&l.rank, "rank", -1, "Only print the logs of this node rank. Defaults to all ranks.")
+	flags.IntVar(&l.rank, "rank", -1, "Only print the logs of the pod with this rank. Defaults to all ranks.")
 	flags.BoolVar(&l.all, "all-pods", false, "If true, include the pods of all replicated jobs, such as initializers.")
 	flags.BoolVarP(&l.follow, "follow", "f", false, "If true, stream the logs until the TrainJob finishes.")
 	flags.BoolVarP(&l.previous, "previous", "p", false, "If true, print the logs of the previous instance of each container.")
@@ -83,7 +83,6 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 		if o.Pods, err = c.listPods(readCtx, name); err != nil {
 			return false, err
 		}
-		_ = c.readJobSet(readCtx, o)  // Without the JobSet, stale pods are identified by their age.
 		_ = c.readRuntime(readCtx, o) // Only needed to compute ranks for MPI pods created by Kubeflow Trainer.
 		removeStaleObjects(o)
 		streams.closeAllExcept(o.Pods)
@@ -179,14 +178,15 @@ func (l *logOptions) newNoLogsError(job *trainer.TrainJob, pods []*corev1.Pod) e
 	case !trainjob.IsManaged(job):
 		return fmt.Errorf("TrainJob %s/%s is managed by MultiKueue: read its logs in the worker cluster while it runs", job.Namespace, job.Name)
 	case len(pods) == 0 && l.rank >= 0:
-		return fmt.Errorf(`TrainJob %s/%s has no pod with rank %d: run "kubectl trainjob status %[2]s" to list its ranks`,
+		return fmt.Errorf(`TrainJob %s/%s has no pod with rank %d: run "kubectl trainjob status -n %[1]s %[2]s" to list its ranks`,
 			job.Namespace, job.Name, l.rank)
 	case len(pods) == 0 && trainjob.IsFinished(job):
-		return fmt.Errorf(`TrainJob %s/%s has finished and has no pods: run "kubectl trainjob status %[2]s" for details`, job.Namespace, job.Name)
+		return fmt.Errorf(`TrainJob %s/%s has finished and has no pods: run "kubectl trainjob status -n %[1]s %[2]s" for details`,
+			job.Namespace, job.Name)
 	case len(pods) > 0 && l.container != "" && !containers.Has(l.container):
 		return fmt.Errorf("invalid --container value %q: must be one of %s", l.container, strings.Join(sets.List(containers), ", "))
 	}
-	return fmt.Errorf(`TrainJob %s/%s has no started containers: run "kubectl trainjob status %[2]s" for details`, job.Namespace, job.Name)
+	return fmt.Errorf(`TrainJob %s/%s has no started containers: run "kubectl trainjob status -n %[1]s %[2]s" for details`, job.Namespace, job.Name)
 }
 
 // selectPods returns the pods that match the flags, sorted by rank.

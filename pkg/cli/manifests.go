@@ -119,6 +119,9 @@ func (m *manifests) add(source string, document []byte) error {
 	if id.name == "" {
 		return fmt.Errorf("%s: metadata.name must be set", id.kind)
 	}
+	if err := validateSchema(id.kind, document); err != nil {
+		return fmt.Errorf("%s: %w", id, err)
+	}
 	if other, found := m.sources[id]; found {
 		return fmt.Errorf("%s is also defined in %s", id, other)
 	}

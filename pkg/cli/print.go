@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -12,49 +11,89 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/spf13/cobra"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/duration"
+	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/printers"
 
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
-// outputUsage is the help text for the output formats that printAs supports.
-const outputUsage = "Output format. One of: (json, yaml, jsonpath=TEMPLATE)."
+// printer prints in the format that the --output flag selects, with kubectl's printers.
+type printer struct {
+	out   io.Writer
+	flags *genericclioptions.PrintFlags
+	// delegate is the printer for the selected format. It is set before the command runs.
+	delegate printers.ResourcePrinter
+	// printedText is true once a view has been printed as text.
+	printedText bool
+}
 
-// printAs writes data with one of kubectl's printers, or as text if no format is given.
-func printAs(out io.Writer, format string, data any, text func(io.Writer) error) error {
-	if format == "" || format == "text" {
-		return text(out)
+// addPrinter adds kubectl's output flags to a command. An invalid format is rejected before the command runs.
+func (o *options) addPrinter(cmd *cobra.Command, defaultFormat string) *printer {
+	p := &printer{out: o.Out, flags: genericclioptions.NewPrintFlags("").WithDefaultOutput(defaultFormat)}
+	p.flags.AddFlags(cmd)
+	cmd.PreRunE = func(*cobra.Command, []string) (err error) {
+		p.delegate, err = p.flags.ToPrinter()
+		return err
 	}
-	printer, err := newPrinter(format)
-	if err != nil {
-		return fmt.Errorf("invalid --output value %q: %w", format, err)
+	return p
+}
+
+// format returns the selected format, or "" for text.
+func (p *printer) format() string {
+	if *p.flags.OutputFormat == "" && *p.flags.TemplatePrinterFlags.TemplateArgument != "" {
+		return "go-template"
 	}
+	return *p.flags.OutputFormat
+}
+
+// printChange prints a TrainJob that a command has changed. As text, it prints the name and the operation.
+func (p *printer) printChange(job *trainer.TrainJob, operation string) error {
+	job.SetGroupVersionKind(trainer.SchemeGroupVersion.WithKind(trainer.TrainJobKind))
+	if p.format() == "" {
+		return (&printers.NamePrinter{Operation: operation}).PrintObj(job, p.out)
+	}
+	if !p.flags.JSONYamlPrintFlags.ShowManagedFields {
+		job.ManagedFields = nil
+	}
+	return p.printView(job, nil, job.Name)
+}
+
+// printView prints data that describes the named TrainJobs. Without a format, it calls text, and separates consecutive views
+// with an empty line.
+func (p *printer) printView(data any, text func(io.Writer) error, names ...string) error {
+	switch p.format() {
+	case "":
+		if p.printedText {
+			fmt.Fprintln(p.out)
+		}
+		p.printedText = true
+		return text(p.out)
+	case "name":
+		var errs []error
+		for _, name := range names {
+			job := &trainer.TrainJob{ObjectMeta: metav1.ObjectMeta{Name: name}}
+			job.SetGroupVersionKind(trainer.SchemeGroupVersion.WithKind(trainer.TrainJobKind))
+			errs = append(errs, p.delegate.PrintObj(job, p.out))
+		}
+		return cmp.Or(errs...)
+	}
+	return p.printData(p.out, data)
+}
+
+// printData prints data in the selected format, which must be a structured one.
+func (p *printer) printData(out io.Writer, data any) error {
 	raw, err := json.Marshal(data)
 	if err != nil {
 		return err
 	}
 	// json.Marshal does not escape C1 control characters. Escape them here so that the output writer does not strip them.
 	raw = c1ControlRegexp.ReplaceAllFunc(raw, func(c []byte) []byte { return fmt.Appendf(nil, `\u%04x`, []rune(string(c))[0]) })
-	return printer.PrintObj(&runtime.Unknown{Raw: raw, ContentType: runtime.ContentTypeJSON}, out)
-}
-
-func newPrinter(format string) (printers.ResourcePrinter, error) {
-	switch name, template, _ := strings.Cut(format, "="); {
-	case format == "json":
-		return &printers.JSONPrinter{}, nil
-	case format == "yaml":
-		return &printers.YAMLPrinter{}, nil
-	case name == "jsonpath" && template != "":
-		printer, err := printers.NewJSONPathPrinter(template)
-		if err == nil {
-			printer.AllowMissingKeys(true)
-		}
-		return printer, err
-	}
-	return nil, errors.New("must be json, yaml or jsonpath=TEMPLATE")
+	return p.delegate.PrintObj(&runtime.Unknown{Raw: raw, ContentType: runtime.ContentTypeJSON}, out)
 }
 
 // formatSeconds formats a number of seconds as a human-readable duration.

@@ -12,6 +12,7 @@ import (
 	textdiff "github.com/rogpeppe/go-internal/diff"
 	"github.com/spf13/cobra"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/tools/clientcmd"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -25,9 +26,9 @@ import (
 func newRenderCommand(o *options) *cobra.Command {
 	var diff bool
 	var files []string
-	var output string
+	var p *printer
 	cmd := &cobra.Command{
-		Use:   "render (NAME | -f FILE...)",
+		Use:   "render (NAME... | -f FILE...)",
 		Short: "Print the objects that the controller creates for a TrainJob",
 		Long: `Print the objects that the controller creates for a TrainJob. Secrets are printed
 without data, because their keys are generated at creation.
@@ -35,38 +36,36 @@ without data, because their keys are generated at creation.
 With NAME, render a TrainJob in the cluster from its runtime snapshot.
 
 With -f, render the TrainJobs in the files. If the files also define runtimes, the command
-runs offline. Otherwise, it reads the runtimes from the cluster. Unknown fields are rejected,
-and TrainJobs are validated with the same rules as the admission webhook. CRD schema
-validation is not performed.`,
+runs offline. Otherwise, it reads the runtimes from the cluster. The files are checked
+against the CRD schemas, and the TrainJobs with the same rules as in the admission webhook.`,
 		Example: `  # Render without a cluster
   kubectl trainjob render -f trainjob.yaml -f runtime.yaml
 
   # Show what would change if the TrainJob used the current version of its runtime
   kubectl trainjob render bert --diff`,
-		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: o.completeJobNames,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
-			case diff && output != "yaml":
-				return fmt.Errorf("--output=%s cannot be used with --diff: only YAML output is supported", output)
+			case diff && p.format() != "yaml":
+				return fmt.Errorf("--output=%s cannot be used with --diff: only YAML output is supported", p.format())
 			case diff && len(files) > 0:
 				return errors.New("--diff cannot be used with -f: specify the name of an existing TrainJob")
 			case len(files) > 0 && len(args) == 0:
-				return o.renderFiles(cmd.Context(), files, output)
-			case len(files) == 0 && len(args) == 1:
-				return o.renderJob(cmd.Context(), parseJobName(args[0]), output, diff)
+				return o.renderFiles(cmd.Context(), files, p)
+			case len(files) == 0 && len(args) > 0:
+				return o.forEachName(cmd.Context(), args, func(name string) error { return o.renderJob(cmd.Context(), name, p, diff) })
 			}
 			return errors.New("specify either the name of a TrainJob or files with -f")
 		},
 	}
 	cmd.Flags().StringSliceVarP(&files, "filename", "f", nil, "File that contains TrainJobs and runtimes, or - for standard input. Can be repeated.")
 	cmd.Flags().BoolVar(&diff, "diff", false, "If true, print the differences between the runtime snapshot and the current runtime.")
-	cmd.Flags().StringVarP(&output, "output", "o", "yaml", outputUsage)
+	p = o.addPrinter(cmd, "yaml")
 	return cmd
 }
 
 // renderJob renders a TrainJob in the cluster.
-func (o *options) renderJob(ctx context.Context, name, output string, diff bool) error {
+func (o *options) renderJob(ctx context.Context, name string, p *printer, diff bool) error {
 	c, err := o.connect()
 	if err != nil {
 		return err
@@ -76,23 +75,23 @@ func (o *options) renderJob(ctx context.Context, name, output string, diff bool)
 		return err
 	}
 	if !diff {
-		return printRendered(o.Out, objects.Job, snapshot, output)
+		return printRendered(o.Out, objects.Job, snapshot, p)
 	}
 	if objects.RuntimeNotFound {
 		return fmt.Errorf("runtime %s no longer exists: omit --diff to render the snapshot", objects.Job.Spec.RuntimeRef.Name)
 	}
 	if objects.Runtime == nil {
-		return fmt.Errorf("failed to get the current runtime: %s", strings.Join(objects.ReadErrors, "; "))
+		return fmt.Errorf("failed to get the current runtime: %s", cmp.Or(strings.Join(objects.ReadErrors, "; "), "permission denied"))
 	}
 	current, err := toSnapshot(objects.Job, objects.Runtime)
 	if err != nil {
 		return err
 	}
 	var before, after bytes.Buffer
-	if err := printRendered(&before, objects.Job, snapshot, output); err != nil {
+	if err := printRendered(&before, objects.Job, snapshot, p); err != nil {
 		return err
 	}
-	if err := printRendered(&after, objects.Job, current, output); err != nil {
+	if err := printRendered(&after, objects.Job, current, p); err != nil {
 		return fmt.Errorf("failed to render the TrainJob with the current runtime: %w", err)
 	}
 	// Drop the first line of the diff, which duplicates the file names in the header.
@@ -102,7 +101,7 @@ func (o *options) renderJob(ctx context.Context, name, output string, diff bool)
 }
 
 // renderFiles renders all TrainJobs in the files. If any is invalid, it prints no objects and returns all errors.
-func (o *options) renderFiles(ctx context.Context, files []string, output string) error {
+func (o *options) renderFiles(ctx context.Context, files []string, p *printer) error {
 	namespace, _, err := o.config.ToRawKubeConfigLoader().Namespace()
 	if clientcmd.IsEmptyConfig(err) {
 		namespace = metav1.NamespaceDefault
@@ -149,10 +148,10 @@ func (o *options) renderFiles(ctx context.Context, files []string, output string
 		if len(review.Errors) > 0 {
 			continue
 		}
-		if output == "yaml" {
+		if p.format() == "yaml" {
 			printLimits(&out, job, snapshot.Spec.RunPolicy)
 		}
-		if err := printRendered(&out, job, snapshot, output); err != nil {
+		if err := printRendered(&out, job, snapshot, p); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", prefix, err))
 		}
 	}
@@ -173,7 +172,7 @@ func (c *cluster) getSnapshot(ctx context.Context, name string) (o *inspect.Obje
 		snapshot, err = toSnapshot(o.Job, o.Runtime)
 	default:
 		err = fmt.Errorf("failed to get the runtime for %s: %s", jobID(o.Job), cmp.Or(strings.Join(o.ReadErrors, "; "),
-			fmt.Sprintf(`snapshot and runtime not found: run "kubectl trainjob status %s" for details`, name)))
+			fmt.Sprintf(`it has no snapshot: run "kubectl trainjob status -n %s %s" for details`, c.namespace, name)))
 	}
 	return o, snapshot, err
 }
@@ -204,14 +203,21 @@ func newSnapshot(job *trainer.TrainJob, getRuntime func(objectID) (*runtimesnaps
 	return toSnapshot(job, runtime)
 }
 
-// printRendered prints the objects of a TrainJob as YAML documents, or as a List in other formats.
-func printRendered(out io.Writer, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtime, output string) error {
+// printRendered prints the objects of a TrainJob as YAML documents, as names, or as a List in other formats.
+func printRendered(out io.Writer, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtime, p *printer) error {
 	objects, err := render.Render(job, render.FromSnapshot(snapshot))
 	if err != nil {
 		return err
 	}
-	if output != "yaml" && output != "" && output != "text" {
-		return printAs(out, output, map[string]any{"apiVersion": "v1", "kind": "List", "items": objects.All()}, nil)
+	switch p.format() {
+	case "yaml", "":
+	case "name":
+		for _, object := range objects.All() {
+			err = cmp.Or(err, p.delegate.PrintObj(object.(runtime.Object), out))
+		}
+		return err
+	default:
+		return p.printData(out, map[string]any{"apiVersion": "v1", "kind": "List", "items": objects.All()})
 	}
 	text, err := objects.YAML()
 	if err == nil {

@@ -166,6 +166,14 @@ func TestRenderErrors(t *testing.T) {
 		"missing file": {nil, []string{"a"}, []string{"open a: no such file or directory"}},
 		"no TrainJob": {map[string]string{"a": runtimeYAML, "b": unrelatedYAML}, []string{"a", "b"},
 			[]string{"no TrainJob found in a, b"}},
+		"values that the CRD schema rejects": {
+			map[string]string{"a": strings.ReplaceAll(jobYAML, "spec: {", "spec: {ttlSecondsAfterFinished: -1, ")}, []string{"a"},
+			[]string{"a: TrainJob research/bert: spec.ttlSecondsAfterFinished: Invalid value: -1: " +
+				"spec.ttlSecondsAfterFinished in body should be greater than or equal to 0"}},
+		"values that the CRD's rules reject": {
+			map[string]string{"a": strings.ReplaceAll(jobYAML, "bert", "bert.large")}, []string{"a"},
+			[]string{"a: TrainJob research/bert.large: <nil>: Invalid value: metadata.name must be a DNS label: " +
+				"use lowercase letters, digits and '-', beginning with a letter"}},
 		"unknown fields in several documents": {
 			map[string]string{
 				"a": strings.ReplaceAll(jobYAML, "runtimeRef", "runtimeref") + "---\n" + strings.ReplaceAll(runtimeYAML, "containers", "container"),

@@ -19,30 +19,29 @@ import (
 )
 
 func newStatusCommand(o *options) *cobra.Command {
-	var output string
+	var p *printer
 	cmd := o.setupJobCommand(&cobra.Command{
-		Use:   "status NAME",
-		Short: "Show the status of a TrainJob",
-		Long: `Show the status of a TrainJob.
+		Use:   "status NAME...",
+		Short: "Show the status of TrainJobs",
+		Long: `Show the status of one or more TrainJobs.
 
-The output includes the state, the reasons why the TrainJob or its pods are pending, progress,
-restarts and counted failures, the last failure, excluded nodes, stall details, elapsed time and
-GPU-hours, the deadlines and TTL, whether the runtime has changed since the snapshot, the pod of
-each rank in the current attempt, and recent events.`,
+The output includes the state and its reason, progress, restarts and counted failures, the last
+failure, excluded nodes, elapsed time, the deadlines and TTL, whether the runtime has changed since
+the snapshot, the pod of each rank in the current attempt, and the TrainJob's recent events.`,
 		Example: `  # Show the status of the TrainJob bert
   kubectl trainjob status bert
 
-  # Print only the reasons why it is pending
-  kubectl trainjob status bert -o jsonpath='{.pendingReasons[*].reason}'`,
+  # Print only the node of each pod
+  kubectl trainjob status bert -o jsonpath='{.pods[*].nodeName}'`,
 	}, func(ctx context.Context, c *cluster, name string) error {
 		objects, err := c.getObjects(ctx, name)
 		if err != nil {
 			return err
 		}
 		status := inspect.NewStatus(objects, time.Now())
-		return printAs(o.Out, output, status, func(out io.Writer) error { return printStatus(out, status, time.Now()) })
+		return p.printView(status, func(out io.Writer) error { return printStatus(out, status, time.Now()) }, name)
 	})
-	cmd.Flags().StringVarP(&output, "output", "o", "", outputUsage)
+	p = o.addPrinter(cmd, "")
 	return cmd
 }
 
@@ -67,23 +66,22 @@ func printStatus(out io.Writer, s *inspect.Status, now time.Time) error {
 	}
 	printField(w, "State", state)
 	printField(w, "", s.Message)
-	for i, pending := range s.PendingReasons {
-		if pending.Message == s.Message {
-			pending.Message = ""
-		}
-		printField(w, textIf(i == 0, "Waiting"), formatPendingReason(pending))
-	}
 	if stall := s.Stall; stall != nil {
 		printField(w, "Stalled", fmt.Sprintf("%s for %s", stall.Reason, formatAge(stall.Since, now)))
-		printField(w, "", stall.Message)
+		printField(w, "", textIf(!strings.Contains(s.Message, stall.Message), stall.Message))
 	}
 	printRecovery(w, s, now)
-	printField(w, "Runtime", formatRuntime(s.Runtime))
-	if s.Queue != nil {
-		printField(w, "Queue", s.Queue.Name+textIf(s.Queue.Admitted, ", admitted"))
+	if s.ManagedBy != "" {
+		printField(w, "Manager", s.ManagedBy+", which runs the pods elsewhere and reports only part of the status")
+	} else {
+		printField(w, "Runtime", formatRuntime(s.Runtime))
 	}
-	if s.Nodes != nil {
-		printField(w, "Nodes", fmt.Sprint(*s.Nodes))
+	if q := s.Queue; q != nil {
+		admission := textIf(q.Admitted, ", admitted") + textIf(q.Cluster != "", " to cluster "+q.Cluster)
+		printField(w, "Queue", q.Name+admission+textIf(q.Message != "", ": "+q.Message))
+	}
+	if s.NumNodes != nil {
+		printField(w, "Size", pluralize(int(*s.NumNodes), "training pod"))
 	}
 	if s.TimeSpent != nil {
 		printField(w, "Time", s.TimeSpent.String())
@@ -108,7 +106,8 @@ func printStatus(out io.Writer, s *inspect.Status, now time.Time) error {
 	if more := len(s.Pods) - len(shown); more > 0 {
 		w.printf("... and %d more (use -o yaml to list all pods)\n", more)
 	}
-	printEvents(w, s.Events, now)
+	repeatsMessage := func(e inspect.Event) bool { return strings.Contains(s.Message, e.Message) }
+	printEvents(w, slices.DeleteFunc(slices.Clone(s.Events), repeatsMessage), now)
 	printReadErrors(w, s.ReadErrors)
 	return w.err
 }
@@ -170,17 +169,6 @@ func printField(w *writer, label, text string) {
 	if text != "" {
 		w.printf("%-11s%s\n", label+textIf(label != "", ":"), collapseWhitespace(text))
 	}
-}
-
-func formatPendingReason(pending inspect.PendingReason) string {
-	text := pending.Reason
-	switch n := len(pending.Pods); {
-	case n == 1:
-		text += fmt.Sprintf(" (pod %s)", pending.Pods[0])
-	case n > 1:
-		text += fmt.Sprintf(" (pod %s and %d more)", pending.Pods[0], n-1)
-	}
-	return text + textIf(pending.Message != "", ": "+pending.Message)
 }
 
 func formatRuntime(r inspect.RuntimeState) string {
@@ -255,13 +243,14 @@ func printPods(out io.Writer, pods []inspect.Pod) error {
 	if len(pods) == 0 {
 		return nil
 	}
-	rows := [][]string{{"REPLICATED JOB", "RANK", "POD", "NODE", "STATE", "READY", "RESTARTS"}}
+	rows := [][]string{{"POD", "RANK", "NODE", "STATE", "READY", "RESTARTS"}}
 	for _, p := range pods {
 		state := p.State
 		for _, e := range p.FailedContainers {
-			state += fmt.Sprintf(", %s exited %d", e.Container, e.ExitCode) + textIf(e.Reason != "" && e.Reason != "Error", " "+e.Reason)
+			state += fmt.Sprintf(", container %q exited %d", e.Container, e.ExitCode)
+			state += textIf(e.Reason != "" && e.Reason != "Error", " "+e.Reason)
 		}
-		rows = append(rows, []string{p.ReplicatedJob, p.Rank, p.Name, p.NodeName, state, fmt.Sprint(p.Ready), fmt.Sprint(p.Restarts)})
+		rows = append(rows, []string{p.Name, p.Rank, p.NodeName, state, fmt.Sprint(p.Ready), fmt.Sprint(p.Restarts)})
 	}
 	if slices.ContainsFunc(pods, func(p inspect.Pod) bool { return p.Attempt > 1 }) {
 		rows[0] = append(rows[0], "ATTEMPT")
@@ -280,6 +269,6 @@ func printEvents(w *writer, events []inspect.Event, now time.Time) {
 	w.printf("\nEvents:\n")
 	for _, e := range events[max(0, len(events)-maxEvents):] {
 		times := textIf(e.Count > 1, fmt.Sprintf(" (%d times)", e.Count))
-		w.printf("%6s  %-8s%s\n", formatAge(e.Time, now), collapseWhitespace(e.Type), collapseWhitespace(e.Object+" "+e.Reason+": "+e.Message+times))
+		w.printf("%6s  %-8s%s\n", formatAge(e.Time, now), collapseWhitespace(e.Type), collapseWhitespace(e.Reason+": "+e.Message+times))
 	}
 }

@@ -8,8 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/cli-runtime/pkg/genericiooptions"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -21,39 +23,44 @@ func TestStalledJobStatus(t *testing.T) {
 	const output = "\x1b[31mValueError\x1b[0m: HF_TOKEN=hunter2"
 	job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(-7800)))
 	job.Status.Message = "Cause: " + output
-	job.Status.Nodes, job.Status.GPUsPerNode = new(int32(2)), 6
+	job.Status.TrainerStatus = &trainer.TrainerStatus{EstimatedRemainingSeconds: new(int32(60))}
 	job.Status.Lifecycle = &trainer.LifecycleLimits{ProgressDeadlineSeconds: new(int32(1200))}
-	job.Status.Attempt = &trainer.Attempt{ProgressDeadlineDetects: []trainer.StallSignal{trainer.SignalUnreadyPods}}
-	job.Status.Stall = &trainer.Stall{Reason: trainer.StallPodsNotReady, Message: output, Since: metav1.NewTime(builders.Time(-600))}
-	job.Status.TimeSpent = &trainer.TimeSpent{PendingSeconds: 45, RunningSeconds: 7200, GPUSeconds: 86400, LastUpdateTime: job.Status.Stall.Since}
+	job.Status.Training = &trainer.TrainingStatus{ProgressDeadlineDetects: []trainer.StallSignal{trainer.SignalUnreadyPods}}
+	job.Status.Training.Stall = &trainer.Stall{Reason: trainer.StallPodsNotReady, Message: output, Since: metav1.NewTime(builders.Time(-600))}
+	job.Status.TimeSpent = &trainer.TimeSpent{PendingSeconds: 45, RunningSeconds: 7200, LastUpdateTime: job.Status.GetStall().Since}
 	job.Status.LastFailure = &trainer.Failure{
 		Reason: "Error", Rank: new(int32(1)), Pod: "p", Node: "n", Container: "node", ExitCode: new(int32(1)), Time: metav1.NewTime(builders.Time(-30)),
 		Category: trainer.CategoryError, Attempt: 1,
 		Message: "first line\n" + strings.Repeat("  frame\n", maxFailureLines) + output,
 	}
 	status := inspect.NewStatus(&inspect.Objects{Job: job, Events: []corev1.Event{{Message: output}}}, builders.Epoch)
-	if !strings.HasSuffix(job.Status.LastFailure.Message, output) || job.Status.Stall.Message != output {
+	if !strings.HasSuffix(job.Status.LastFailure.Message, output) || job.Status.GetStall().Message != output {
 		t.Error("NewStatus modified the TrainJob")
 	}
 
 	for format, tc := range map[string]struct{ want, absent []string }{
-		"text": {
+		"": {
 			want: []string{
 				"Stalled:   PodsNotReady for 10m\n",
 				`Failure:   Attempt 1 (Error): rank 1 (pod "p" on node "n") failed with reason Error and exit code 1 in container "node", 30s ago` + "\n",
 				"|   frame\n           | ValueError: HF_TOKEN=(masked)\n",
-				"Time:      45s pending, 120m running, 10m stalled, 26.00 GPU-hours\n",
+				"Time:      45s pending, 120m running, 10m stalled\n",
 				"Deadline:  20m stalled (detects only unready pods)\n",
 			},
-			absent: []string{"first line"},
+			absent: []string{"first line", "remaining"},
 		},
 		"json": {
-			want: []string{`"lastFailure"`, "first line", `"stall"`, `"stalledSeconds": 600`, `"gpuHours": 26`, `"progressDeadlineSeconds": 1200`},
+			want: []string{`"lastFailure"`, "first line", `"stall"`, `"stalledSeconds": 600`, `"progressDeadlineSeconds": 1200`},
 		},
 	} {
 		t.Run(format, func(t *testing.T) {
 			var out strings.Builder
-			if err := printAs(&out, format, status, func(w io.Writer) error { return printStatus(w, status, builders.Epoch) }); err != nil {
+			cmd := &cobra.Command{}
+			p := (&options{IOStreams: genericiooptions.IOStreams{Out: &out}}).addPrinter(cmd, format)
+			if err := cmd.PreRunE(cmd, nil); err != nil {
+				t.Fatal(err)
+			}
+			if err := p.printView(status, func(w io.Writer) error { return printStatus(w, status, builders.Epoch) }); err != nil {
 				t.Fatal(err)
 			}
 			for _, want := range tc.want {
@@ -112,16 +119,19 @@ func TestRestartingJobStatus(t *testing.T) {
 // A pod on a lost node remains after its attempt has ended.
 func TestPodsOfEarlierAttemptsAreOmitted(t *testing.T) {
 	job := builders.TrainJob("a")
-	js := builders.JobSet(job)
-	pod := func(name, attempt, jobSetUID string) corev1.Pod {
-		labels := map[string]string{trainer.LabelAttempt: attempt, jobset.JobSetUIDKey: jobSetUID}
-		return corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name, CreationTimestamp: job.CreationTimestamp, Labels: labels}}
+	pod := func(name, attempt string, created int) corev1.Pod {
+		labels := map[string]string{trainer.LabelAttempt: attempt, jobset.JobSetUIDKey: name}
+		return corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name, CreationTimestamp: metav1.NewTime(builders.Time(created)), Labels: labels}}
 	}
-	for name, readable := range map[string]*jobset.JobSet{"with the JobSet": js, "without permission to get the JobSet": nil} {
+	for name, pods := range map[string][]corev1.Pod{
+		"restart in the same second":     {pod("new", "10", 1), pod("lost", "9", 1)},
+		"recreated JobSet":               {pod("lost", "3", 1), pod("new", "1", 2)},
+		"earlier TrainJob with the name": {pod("lost", "1", -1), pod("new", "1", 2)},
+	} {
 		t.Run(name, func(t *testing.T) {
-			o := &inspect.Objects{Job: job, JobSet: readable, Pods: []corev1.Pod{pod("lost", "9", "old"), pod("new", "10", string(js.UID))}}
+			o := &inspect.Objects{Job: job, Pods: pods}
 			if removeStaleObjects(o); len(o.Pods) != 1 || o.Pods[0].Name != "new" {
-				t.Errorf("got pods %v, want only the pod of attempt 10", o.Pods)
+				t.Errorf("got pods %v, want only the new pod", o.Pods)
 			}
 		})
 	}

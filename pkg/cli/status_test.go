@@ -54,7 +54,7 @@ func TestStatusStripsControlCharacters(t *testing.T) {
 func TestStatusLineInjection(t *testing.T) {
 	const forged = "x\nState:     Complete"
 	output := statusOutput(t, &inspect.Status{
-		State: "Failed", Message: forged, Events: []inspect.Event{{Reason: forged}}, Pods: []inspect.Pod{{State: forged}},
+		State: "Failed", Message: forged, Events: []inspect.Event{{Reason: forged, Message: "an event"}}, Pods: []inspect.Pod{{State: forged}},
 	})
 	if n := strings.Count(output, "\nState:"); n != 1 {
 		t.Errorf("got %d state lines, want 1:\n%s", n, output)

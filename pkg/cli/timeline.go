@@ -11,13 +11,13 @@ import (
 )
 
 func newTimelineCommand(o *options) *cobra.Command {
-	var output string
+	var p *printer
 	cmd := o.setupJobCommand(&cobra.Command{
-		Use:   "timeline NAME",
-		Short: "Show the timeline of a TrainJob",
+		Use:   "timeline NAME...",
+		Short: "Show the timeline of TrainJobs",
 		Long: `Show the lifecycle of a TrainJob in chronological order.
 
-The timeline is built from the TrainJob, its JobSet, Jobs and pods, and their warning events.`,
+The timeline is built from the TrainJob, its warning events, and its Jobs and pods.`,
 		Example: `  # Show the timeline of the TrainJob bert
   kubectl trainjob timeline bert`,
 	}, func(ctx context.Context, c *cluster, name string) error {
@@ -26,9 +26,9 @@ The timeline is built from the TrainJob, its JobSet, Jobs and pods, and their wa
 			return err
 		}
 		timeline := inspect.NewTimeline(objects, time.Now())
-		return printAs(o.Out, output, timeline, func(out io.Writer) error { return printTimeline(out, timeline) })
+		return p.printView(timeline, func(out io.Writer) error { return printTimeline(out, timeline) }, name)
 	})
-	cmd.Flags().StringVarP(&output, "output", "o", "", outputUsage)
+	p = o.addPrinter(cmd, "")
 	return cmd
 }
 

@@ -12,7 +12,7 @@ import (
 
 func newVersionCommand(o *options) *cobra.Command {
 	var clientOnly bool
-	var output string
+	var p *printer
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the plugin version and the controller image",
@@ -27,7 +27,7 @@ The command looks for the controller's Deployment in all namespaces, unless you 
 					fmt.Fprintln(o.ErrOut, "Warning: failed to find the controller:", errorWithHint(err))
 				}
 			}
-			return printAs(o.Out, output, map[string]any{"clientVersion": version.Get(), "controllerImages": images}, func(out io.Writer) error {
+			return p.printView(map[string]any{"clientVersion": version.Get(), "controllerImages": images}, func(out io.Writer) error {
 				w := &writer{out: out}
 				w.printf("Client Version: %s\n", version.Get().GitVersion)
 				for _, image := range images {
@@ -38,7 +38,7 @@ The command looks for the controller's Deployment in all namespaces, unless you 
 		},
 	}
 	cmd.Flags().BoolVar(&clientOnly, "client", false, "If true, print only the plugin version and do not contact the cluster.")
-	cmd.Flags().StringVarP(&output, "output", "o", "", outputUsage)
+	p = o.addPrinter(cmd, "")
 	return cmd
 }
 

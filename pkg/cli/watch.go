@@ -85,7 +85,7 @@ func (s *watchOptions) watch(ctx context.Context, c *cluster) error {
 	return c.follow(ctx, s.ErrOut, func(ctx context.Context) (bool, error) {
 		statuses, err := s.read(ctx, c)
 		if apierrors.IsNotFound(err) && len(s.names) > 0 {
-			return false, fmt.Errorf(`%v: the TrainJob was deleted while being watched; see "kubectl trainjob history"`, err)
+			return false, fmt.Errorf(`%v: the TrainJob was deleted while being watched; see "kubectl trainjob history -n %s"`, err, c.namespace)
 		} else if err != nil {
 			return false, err
 		}
@@ -157,7 +157,7 @@ func (s *watchOptions) lineRenderer() renderer {
 		}
 		for _, status := range statuses {
 			key := status.Namespace + "/" + status.Name
-			reason, cause := getReasonAndMessage(status)
+			reason, cause := status.Reason, problemMessage(status)
 			parts := []string{string(status.State), textIf(reason != string(status.State), reason), formatPodCounts(status)}
 			if status.Restarts > 0 {
 				parts = append(parts, fmt.Sprintf("(attempt %d)", status.Restarts+1))
@@ -198,7 +198,7 @@ func (s *watchOptions) screenRenderer(c *cluster, terminal *os.File) renderer {
 		} else if err = s.printTable(&page, statuses); len(statuses) > 0 {
 			page.WriteString("\n")
 			for _, status := range statuses {
-				if _, cause := getReasonAndMessage(status); cause != "" {
+				if cause := problemMessage(status); cause != "" {
 					fmt.Fprintf(&page, "%s%s: %s\n", textIf(s.allNamespaces, status.Namespace+"/"), status.Name, collapseWhitespace(cause))
 				}
 			}
@@ -227,9 +227,8 @@ func (s *watchOptions) printTable(out io.Writer, statuses []*inspect.Status) err
 		if p := status.Progress; p != nil && p.ProgressPercentage != nil {
 			progress = progressBar(*p.ProgressPercentage, 10)
 		}
-		reason, _ := getReasonAndMessage(status)
 		rows = append(rows, []string{
-			status.Namespace, status.Name, string(status.State), reason, formatPodCounts(status), fmt.Sprint(status.Restarts),
+			status.Namespace, status.Name, string(status.State), status.Reason, formatPodCounts(status), fmt.Sprint(status.Restarts),
 			progress, formatAge(status.CreationTime, time.Now()),
 		})
 	}
@@ -241,19 +240,13 @@ func (s *watchOptions) printTable(out io.Writer, statuses []*inspect.Status) err
 	return printTable(out, rows)
 }
 
-// getReasonAndMessage returns the most specific reason for a TrainJob's state, and a message if it is blocked, stalled or failed.
-func getReasonAndMessage(s *inspect.Status) (reason, message string) {
-	switch {
-	case s.State == trainer.TrainJobFailed:
-		return s.Reason, s.Message
-	case s.Stall != nil:
-		return string(s.Stall.Reason), s.Stall.Message
-	case len(s.PendingReasons) > 0:
-		return s.PendingReasons[0].Reason, textIf(s.State != trainer.TrainJobSuspended, s.PendingReasons[0].Message)
-	case s.BlockedBy != nil:
-		return s.Reason, s.Message
+// problemMessage returns the status message, unless the TrainJob is doing what is expected of it.
+func problemMessage(s *inspect.Status) string {
+	expected := s.Reason == trainer.ReasonWaitingForPods || s.Reason == trainer.ReasonPodsReady || s.Reason == trainer.ReasonSuspended
+	if s.State == trainer.TrainJobComplete || (expected && s.BlockedBy == nil) {
+		return ""
 	}
-	return s.Reason, ""
+	return s.Message
 }
 
 // formatPodCounts summarizes a TrainJob's current pods by state, for example "3/4 ready, 1 succeeded".

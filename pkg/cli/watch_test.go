@@ -18,7 +18,7 @@ func TestWatchWithoutTerminal(t *testing.T) {
 	show := (&watchOptions{options: &options{IOStreams: genericiooptions.IOStreams{Out: &out}}}).lineRenderer()
 	pending := &inspect.Status{Name: "bert", State: trainer.TrainJobPending}
 	blocked := &inspect.Status{Name: "bert", State: trainer.TrainJobPending, Pods: []inspect.Pod{{Ready: true}, {}},
-		PendingReasons: []inspect.PendingReason{{Reason: "Unschedulable", Message: "no\nnodes"}}}
+		Reason: "Unschedulable", Message: "no\nnodes"}
 	running := &inspect.Status{Name: "bert", State: trainer.TrainJobRunning, Reason: "PodsReady",
 		Pods: []inspect.Pod{{State: "Succeeded"}, {Ready: true}, {Ready: true}, {State: "Failed"}, {State: "Terminating", Ready: true}}}
 	restarted := &inspect.Status{Name: "bert", State: trainer.TrainJobRunning, Reason: "PodsReady", Restarts: 1,

@@ -126,13 +126,13 @@ func (q *Queue) processNextWorkItem(ctx context.Context) bool {
 	start := q.config.Clock.Now()
 	requeueAfter, err := q.sync(klog.NewContext(ctx, logger), key)
 
-	var blocked *trainjob.ReasonError
+	var reasonErr *trainjob.ReasonError
 	result := metrics.ResultSuccess
 	switch {
 	case err == nil:
-	case errors.As(err, &blocked):
-		result = metrics.ResultBlocked
-		logger.V(2).Info("TrainJob is blocked, requeuing", "reason", blocked.Reason, "err", err)
+	case errors.As(err, &reasonErr):
+		result = metrics.ResultPending
+		logger.V(2).Info("TrainJob cannot proceed, requeuing", "reason", reasonErr.Reason, "err", err)
 	case Classify(err) == Stale || ctx.Err() != nil:
 		result = metrics.ResultConflict
 		logger.V(4).Info("Cache is stale, requeuing", "err", err)

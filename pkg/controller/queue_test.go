@@ -118,7 +118,7 @@ func TestQueueResults(t *testing.T) {
 				}
 			}
 		}
-		if diff := cmp.Diff(map[string]int{"success": 1, "conflict": 1, "blocked": 1, "error": 2, "panics": 1}, got); diff != "" {
+		if diff := cmp.Diff(map[string]int{"success": 1, "conflict": 1, "pending": 1, "error": 2, "panics": 1}, got); diff != "" {
 			t.Errorf("Unexpected metrics (-want +got):\n%s", diff)
 		}
 	})

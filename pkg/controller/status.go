@@ -15,6 +15,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
 // Event reasons. Status reasons are also used as event reasons.
@@ -25,29 +26,17 @@ const (
 	EventJobSetRecreated         = "JobSetRecreated"
 	EventNodeExcluded            = "NodeExcluded"
 	EventPatchNotApplied         = "PatchNotApplied"
-	EventPodCreationFailed       = "PodCreationFailed"
-	EventPodsBlocked             = "PodsBlocked"
 	EventPreempted               = "Preempted"
 	EventRestarted               = "Restarted"
 	EventResumed                 = "Resumed"
 	EventRuntimeSnapshotReplaced = "RuntimeSnapshotReplaced"
 	EventScaled                  = "Scaled"
 	EventScalingRejected         = "ScalingRejected"
-	EventServiceConflict         = "ServiceConflict"
 	EventSnapshotCreated         = "SnapshotCreated"
 	EventStallCleared            = "StallCleared"
 	EventStalled                 = "Stalled"
-	EventTrainingBlocked         = "TrainingBlocked"
 	EventTTLExpired              = "TTLExpired"
 )
-
-// blockerEvents maps each status.blockedBy kind to its event reason.
-var blockerEvents = map[string]string{
-	trainer.BlockerKindJobSet:  EventPodCreationFailed,
-	trainer.BlockerKindJob:     EventPodCreationFailed,
-	trainer.BlockerKindPod:     EventPodsBlocked,
-	trainer.BlockerKindService: EventServiceConflict,
-}
 
 // WriteStatus patches the TrainJob's status and records events and metrics for the transition. next is the new status,
 // computed from observed. WriteStatus reports whether the TrainJob was modified.
@@ -82,9 +71,9 @@ func (c *Config) recordRecovery(job *trainer.TrainJob, next *trainer.TrainJobSta
 		c.Eventf(job, corev1.EventTypeWarning, trainer.ReasonProgressDeadlineExceeded,
 			"Progress deadline of %.0f seconds exceeded, stopping the current attempt. %s",
 			trainjob.ProgressDeadline(job).Seconds(), decision.Stall.Message)
-	case next.Stall != nil && next.Stall.Reason != ptr.Deref(old.Stall, trainer.Stall{}).Reason:
-		c.Eventf(job, corev1.EventTypeWarning, EventStalled, "%s", next.Stall.Message)
-	case next.Stall == nil && old.Stall != nil && next.State == trainer.TrainJobRunning:
+	case next.GetStall() != nil && next.GetStall().Reason != ptr.Deref(old.GetStall(), trainer.Stall{}).Reason:
+		c.Eventf(job, corev1.EventTypeWarning, EventStalled, "%s", next.GetStall().Message)
+	case next.GetStall() == nil && old.GetStall() != nil && next.State == trainer.TrainJobRunning:
 		c.Eventf(job, corev1.EventTypeNormal, EventStallCleared, "Training is no longer stalled")
 	}
 
@@ -119,11 +108,11 @@ func (c *Config) recordWarnings(job *trainer.TrainJob, next *trainer.TrainJobSta
 	switch blocker := next.BlockedBy; {
 	case warning != nil && warningInStatus:
 		if warning.Message != was.Message {
-			c.Eventf(job, corev1.EventTypeWarning, EventTrainingBlocked, "%s", warning.Message)
+			c.Eventf(job, corev1.EventTypeWarning, warning.Reason, "%s", warning.Message)
 		}
-	case blocker == nil:
-	case blocker.Kind != was.Kind, blocker.Name != was.Name && blocker.Kind != trainer.BlockerKindPod: // Pod names change with every restart.
-		c.Eventf(job, corev1.EventTypeWarning, blockerEvents[blocker.Kind], "%s", blocker.Message)
+	case blocker == nil, podinfo.IsSlowStart(blocker):
+	case blocker.Reason != was.Reason, blocker.Name != was.Name && blocker.Kind != trainer.BlockerKindPod: // Pod names change with every restart.
+		c.Eventf(job, corev1.EventTypeWarning, blocker.Reason, "%s", blocker.Message)
 	}
 	if e := next.Elastic; e != nil && e.Message != "" && e.Message != ptr.Deref(old.Elastic, trainer.ElasticStatus{}).Message {
 		c.Eventf(job, corev1.EventTypeWarning, EventScalingRejected, "%s", e.Message)
@@ -148,8 +137,8 @@ func (c *Config) recordTransition(job *trainer.TrainJob, next *trainer.TrainJobS
 	}
 	// Also warn for a suspended TrainJob, so that the problem can be fixed before Kueue admits the TrainJob.
 	waiting := next.State == trainer.TrainJobPending || next.State == trainer.TrainJobSuspended
-	if blocked := observed.Blocked; blocked != nil && waiting && old.Message != next.Message && old.Message != blocked.Message {
-		c.Eventf(job, corev1.EventTypeWarning, blocked.Reason, "%s", blocked.Message)
+	if reasonErr := observed.Error; reasonErr != nil && waiting && old.Message != next.Message && old.Message != reasonErr.Message {
+		c.Eventf(job, corev1.EventTypeWarning, reasonErr.Reason, "%s", reasonErr.Message)
 	}
 }
 
@@ -160,12 +149,12 @@ func (c *Config) recordMetrics(job *trainer.TrainJob, next *trainer.TrainJobStat
 	old := &job.Status
 	// The creation timestamp has a resolution of one second.
 	age := c.Clock.Now().Truncate(time.Second).Sub(job.CreationTimestamp.Time)
-	queued := next.ResumeTime != nil || next.State == trainer.TrainJobSuspended
+	wasSuspended := next.ResumeTime != nil || next.State == trainer.TrainJobSuspended
 	if old.StartTime == nil && next.StartTime != nil {
-		c.Metrics.TrainJobStarted(queued, age)
+		c.Metrics.TrainJobStarted(wasSuspended, age)
 	}
 	if old.FirstRunningTime == nil && next.FirstRunningTime != nil {
-		c.Metrics.TrainJobRunning(queued, age)
+		c.Metrics.TrainJobRunning(wasSuspended, age)
 	}
 	switch {
 	case next.State == old.State && next.Reason == old.Reason:

@@ -38,8 +38,8 @@ func withJobSet(opts ...builders.JobSetOption) trainjob.Observed {
 	return trainjob.Observed{JobSet: builders.JobSet(builders.TrainJob("a"), opts...)}
 }
 
-func withBlockedReason(reason, message string) trainjob.Observed {
-	return trainjob.Observed{Blocked: &trainjob.ReasonError{Reason: reason, Message: message}}
+func withError(reason, message string) trainjob.Observed {
+	return trainjob.Observed{Error: &trainjob.ReasonError{Reason: reason, Message: message}}
 }
 
 var (
@@ -50,8 +50,9 @@ var (
 )
 
 func TestWriteStatusEvents(t *testing.T) {
-	blocker := func(kind, name string) trainjob.Observed {
-		return trainjob.Observed{JobSet: withJobSet().JobSet, Pods: trainjob.PodSummary{BlockedBy: &trainer.Blocker{Kind: kind, Name: name}}}
+	blocker := func(reason, kind, name string) trainjob.Observed {
+		pods := trainjob.PodSummary{BlockedBy: &trainer.Blocker{Reason: reason, Kind: kind, Name: name}}
+		return trainjob.Observed{JobSet: withJobSet().JobSet, Pods: pods}
 	}
 	snapshot := func(uid types.UID, digest string) trainjob.Observed {
 		return trainjob.Observed{Snapshot: &trainer.RuntimeSnapshotReference{UID: uid, Digest: digest}}
@@ -62,7 +63,7 @@ func TestWriteStatusEvents(t *testing.T) {
 	restarts := func(n int32, status jobset.ReplicatedJobStatus) trainjob.Observed {
 		return withJobSet(builders.Jobs(status), func(js *jobset.JobSet) { js.Status.Restarts = n })
 	}
-	quota := withBlockedReason(trainer.ReasonCreationFailed, "quota")
+	quota := withError(trainer.ReasonCreationFailed, "quota")
 
 	for name, steps := range map[string][]step{
 		"suspension": {
@@ -80,14 +81,14 @@ func TestWriteStatusEvents(t *testing.T) {
 		},
 		"failure without a deadline": {{observed: observedFailed, events: []string{"Warning Failed lost"}}},
 		"deadline": {
-			{observed: trainjob.Observed{Failure: errDeadlineExceeded, Blocked: quota.Blocked}, events: []string{"Warning DeadlineExceeded too late"}},
+			{observed: trainjob.Observed{Failure: errDeadlineExceeded, Error: quota.Error}, events: []string{"Warning DeadlineExceeded too late"}},
 		},
-		"blocking reasons": {
+		"errors": {
 			{observed: quota, events: []string{"Warning CreationFailed quota"}},
-			{observed: trainjob.Observed{Blocked: quota.Blocked, Nodes: new(int32(1))}},
+			{observed: trainjob.Observed{Error: quota.Error, Nodes: new(int32(1))}},
 			{suspend: true, observed: quota, events: []string{"Normal Suspended"}},
-			{suspend: true, observed: withBlockedReason(trainer.ReasonRuntimeInvalid, "invalid"), events: []string{"Warning RuntimeInvalid invalid"}},
-			{suspend: true, observed: trainjob.Observed{Blocked: withBlockedReason(trainer.ReasonRuntimeInvalid, "invalid").Blocked, Nodes: new(int32(2))}},
+			{suspend: true, observed: withError(trainer.ReasonRuntimeInvalid, "invalid"), events: []string{"Warning RuntimeInvalid invalid"}},
+			{suspend: true, observed: trainjob.Observed{Error: withError(trainer.ReasonRuntimeInvalid, "invalid").Error, Nodes: new(int32(2))}},
 		},
 		"restarts": {
 			{observed: observedRunning},
@@ -95,12 +96,12 @@ func TestWriteStatusEvents(t *testing.T) {
 			{observed: restarts(1, builders.ReadyStatus("node"))},
 		},
 		"blockers": {
-			{observed: blocker(trainer.BlockerKindJobSet, "a"), events: []string{"Warning PodCreationFailed"}},
-			{observed: blocker(trainer.BlockerKindJob, "a"), events: []string{"Warning PodCreationFailed"}},
-			{observed: blocker(trainer.BlockerKindJob, "b"), events: []string{"Warning PodCreationFailed"}},
-			{observed: blocker(trainer.BlockerKindPod, "a"), events: []string{"Warning PodsBlocked"}},
-			{observed: blocker(trainer.BlockerKindPod, "b")},
-			{observed: blocker(trainer.BlockerKindService, "a"), events: []string{"Warning ServiceConflict"}},
+			{observed: blocker("QuotaExceeded", trainer.BlockerKindJob, "a"), events: []string{"Warning QuotaExceeded"}},
+			{observed: blocker("QuotaExceeded", trainer.BlockerKindJob, "b"), events: []string{"Warning QuotaExceeded"}},
+			{observed: blocker("Unschedulable", trainer.BlockerKindPod, "a"), events: []string{"Warning Unschedulable"}},
+			{observed: blocker("Unschedulable", trainer.BlockerKindPod, "b")},
+			{observed: blocker("ContainerCreating", trainer.BlockerKindPod, "b")},
+			{observed: blocker("ImagePullBackOff", trainer.BlockerKindPod, "b"), events: []string{"Warning ImagePullBackOff"}},
 		},
 		"snapshots": {
 			{observed: snapshot("1", "first")},
@@ -163,7 +164,7 @@ func TestWriteStatusMetrics(t *testing.T) {
 		f.Set(builders.TrainJob("a"))
 		step{}.run(f)
 		for _, message := range []string{"first", "second"} {
-			step{observed: withBlockedReason(trainer.ReasonSnapshotInvalid, message), events: []string{"Warning SnapshotInvalid"}}.run(f)
+			step{observed: withError(trainer.ReasonSnapshotInvalid, message), events: []string{"Warning SnapshotInvalid"}}.run(f)
 			f.ExpectCount(1, "snapshot_failures_total", "invalid")
 		}
 	})

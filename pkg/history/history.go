@@ -8,6 +8,7 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -56,9 +57,13 @@ type Summary struct {
 	Runtime string                `json:"runtime"` // name of the runtime
 	State   trainer.TrainJobState `json:"state"`   // one of States
 	Reason  string                `json:"reason,omitempty"`
+	// Message explains in one line why the TrainJob is pending, blocked or stalled, or has failed.
+	Message string `json:"message,omitempty"`
+	// Labels holds the TrainJob's labels, up to a total of MaxLabelBytes.
+	Labels map[string]string `json:"labels,omitempty"`
 
-	Nodes    int32  `json:"nodes,omitempty"`
-	GPUs     int64  `json:"gpus,omitempty"` // across all nodes
+	Nodes    int32  `json:"numNodes,omitempty"` // number of training pods
+	GPUs     int64  `json:"gpus,omitempty"`     // across all training pods
 	Restarts int32  `json:"restarts,omitempty"`
 	Progress *int32 `json:"progress,omitempty"` // in percent
 
@@ -124,6 +129,8 @@ const (
 	MaxObjects = 2000
 	// MaxBytesPerKind limits the total serialized size of a TrainJob's objects of each kind.
 	MaxBytesPerKind = 4 << 20
+	// MaxLabelBytes limits the total size of the keys and values in Summary.Labels.
+	MaxLabelBytes = 4 << 10
 	// MaxProgressPoints is the maximum number of progress points after downsampling.
 	MaxProgressPoints = 500
 )
@@ -172,6 +179,8 @@ type Query struct {
 	Runtime string
 	// Text, if set, must be a substring of the TrainJob's name.
 	Text string
+	// Labels must all match Summary.Labels. The operators > and < are not supported.
+	Labels labels.Requirements
 	// After and Before, if set, bound the creation time: After <= created < Before.
 	After, Before time.Time
 	// Sort and Ascending specify the order. The default is newest first.

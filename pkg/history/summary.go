@@ -1,6 +1,9 @@
 package history
 
 import (
+	"cmp"
+	"maps"
+	"slices"
 	"time"
 
 	"k8s.io/utils/ptr"
@@ -8,6 +11,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
 // States lists the values of Summary.State in lifecycle order.
@@ -15,6 +19,9 @@ var States = []trainer.TrainJobState{
 	trainer.TrainJobPending, trainer.TrainJobSuspended, trainer.TrainJobRunning, inspect.StateStalled,
 	trainer.TrainJobComplete, trainer.TrainJobFailed, inspect.StateDeleted,
 }
+
+// maxSummaryMessage is the maximum length of Summary.Message, in bytes.
+const maxSummaryMessage = 400
 
 // NewSummary returns the summary of a TrainJob that has not been deleted.
 func NewSummary(job *trainer.TrainJob) Summary {
@@ -26,8 +33,10 @@ func NewSummary(job *trainer.TrainJob) Summary {
 		Runtime:        job.Spec.RuntimeRef.Name,
 		State:          current.State,
 		Reason:         current.Reason,
-		Nodes:          ptr.Deref(status.Nodes, 0),
-		GPUs:           int64(ptr.Deref(status.Nodes, 0)) * int64(status.GPUsPerNode),
+		Message:        trainjob.Truncate(untrusted.Sanitize(cause(status, current)), maxSummaryMessage),
+		Labels:         limitLabels(job.Labels),
+		Nodes:          ptr.Deref(status.Resources.NumNodes, 0),
+		GPUs:           int64(ptr.Deref(status.Resources.NumNodes, 0)) * int64(status.Resources.GPUsPerNode),
 		Restarts:       status.Restarts,
 		Created:        job.CreationTimestamp.Time,
 		LastUpdateTime: inspect.LastActivity(job),
@@ -43,6 +52,39 @@ func NewSummary(job *trainer.TrainJob) Summary {
 	}
 	return s
 }
+
+// cause returns the line that best explains why a TrainJob is not training, or "" if nothing is wrong.
+func cause(status *trainer.TrainJobStatus, current inspect.Transition) string {
+	failure := status.LastFailure
+	switch {
+	case current.State == trainer.TrainJobFailed && failure != nil && failure.Reason == current.Reason:
+		return cmp.Or(trainjob.FailureLine(failure), trainjob.FirstLine(current.Message))
+	case current.State != trainer.TrainJobFailed && status.BlockedBy != nil:
+		return trainjob.FirstLine(status.BlockedBy.Message)
+	case current.State == trainer.TrainJobPending, current.State == inspect.StateStalled, current.State == trainer.TrainJobFailed:
+		return trainjob.FirstLine(current.Message)
+	}
+	return ""
+}
+
+// limitLabels returns the labels that fit in MaxLabelBytes, in the order of their keys.
+func limitLabels(all map[string]string) map[string]string {
+	var kept map[string]string
+	size := 0
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		if size += len(key) + len(all[key]); size > MaxLabelBytes {
+			break
+		}
+		if kept == nil {
+			kept = map[string]string{}
+		}
+		kept[key] = all[key]
+	}
+	return kept
+}
+
+// Queue returns the name of the TrainJob's Kueue LocalQueue, or "".
+func (s Summary) Queue() string { return s.Labels[trainer.LabelKueueQueueName] }
 
 // AdvanceTo updates the queue time or run time of an active TrainJob to include the time spent in its current state.
 func (s *Summary) AdvanceTo(now time.Time) {
@@ -68,6 +110,7 @@ func (s *Summary) MarkDeleted(now time.Time, reason DeletionReason) {
 		s.AdvanceTo(now)
 	}
 	if s.Finished.IsZero() {
-		s.State, s.Reason = inspect.StateDeleted, ""
+		s.State = inspect.StateDeleted
+		s.Reason, s.Message = "", ""
 	}
 }

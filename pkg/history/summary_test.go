@@ -29,7 +29,7 @@ func TestSummary(t *testing.T) {
 		"deletion not observed": {job: builders.TrainJob("a", running), deleted: DeletionReasonUnknown, want: "Deleted, queued 30, ran 40"},
 		"not yet reconciled":    {job: builders.TrainJob("a"), want: "Pending, queued 1000, ran 0"},
 		"stalled": {want: "Stalled, queued 30, ran 970", job: builders.TrainJob("a", running, func(job *trainer.TrainJob) {
-			job.Status.Stall = &trainer.Stall{Since: *timeAt(30)}
+			job.Status.Training = &trainer.TrainingStatus{Stall: &trainer.Stall{Since: *timeAt(30)}}
 		})},
 		"never scheduled": {deleted: DeletionReasonTTLExpired, want: "Failed, queued 25, ran 0", job: builders.TrainJob("a",
 			builders.State(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, builders.Time(25)), func(job *trainer.TrainJob) {

@@ -37,4 +37,6 @@ type Queue struct {
 	Workload string `json:"workload,omitempty"`
 	Admitted bool   `json:"admitted"`
 	Message  string `json:"message,omitempty"`
+	// Cluster is the worker cluster that MultiKueue has dispatched the TrainJob to.
+	Cluster string `json:"cluster,omitempty"`
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
-// Ranks computes the node ranks of a TrainJob's pods. See podinfo.Rank.
+// Ranks computes the ranks of a TrainJob's pods. See podinfo.Rank.
 type Ranks struct {
 	// firstRanks maps each replicated job to its lowest rank. It is set only for MPI pods created by Kubeflow Trainer.
 	firstRanks map[string]int32
@@ -38,11 +38,11 @@ func (r Ranks) Get(pod *corev1.Pod) (int, bool) {
 	return int(rank), rank >= 0
 }
 
-// Label returns a short name for a pod, consisting of its replicated job and rank, such as "node 3". If the pod has no
-// rank, Label returns the replicated job name if it is the first pod of that replicated job, and the pod name otherwise.
+// Label returns a short name for a pod, such as "rank 3". If the pod has no rank, Label returns the replicated job name if
+// it is the first pod of that replicated job, and the pod name otherwise.
 func (r Ranks) Label(pod *corev1.Pod) string {
 	if rank, ok := r.Get(pod); ok {
-		return replicatedJobName(pod) + " " + strconv.Itoa(rank)
+		return "rank " + strconv.Itoa(rank)
 	}
 	if replica, index := podinfo.Position(pod); replica == 0 && index == 0 {
 		return cmp.Or(replicatedJobName(pod), pod.Name)

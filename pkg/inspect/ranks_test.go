@@ -80,23 +80,23 @@ func TestRanks(t *testing.T) {
 	}{
 		"initializers have no rank": {
 			objects: renderObjects(t, 2, plain(rjob("data", trainer.StepDatasetInitializer, 1, 2), rjob("node", trainer.StepTrainer, 1, 1))),
-			want:    []string{"data", "a-data-0-1", "node 0", "node 1"},
+			want:    []string{"data", "a-data-0-1", "rank 0", "rank 1"},
 		},
 		"several replicas": {
 			objects: renderObjects(t, 6, plain(rjob("slice", trainer.StepTrainer, 3, 1))),
-			want:    []string{"slice 0", "slice 1", "slice 2", "slice 3", "slice 4", "slice 5"},
+			want:    []string{"rank 0", "rank 1", "rank 2", "rank 3", "rank 4", "rank 5"},
 		},
 		"no trainer replicated job": {
 			objects: renderObjects(t, 1, plain(rjob("node", "", 2, 2))),
-			want:    []string{"node 0", "node 1", "node 2", "node 3"},
+			want:    []string{"rank 0", "rank 1", "rank 2", "rank 3"},
 		},
-		"ranks with missing pods":     {objects: incomplete, want: []string{"node 3"}},
-		"MPI":                         {objects: renderObjects(t, 2, mpi(false, 1)), want: []string{"launcher", "node 0", "node 1"}},
-		"MPI with runLauncherAsNode":  {objects: renderObjects(t, 3, mpi(true, 1)), want: []string{"launcher 0", "node 1", "node 2"}},
-		"MPI with worker replicas":    {objects: renderObjects(t, 3, mpi(true, 2)), want: []string{"launcher 0", "node 1", "node 2"}},
-		"MPI without workers":         {objects: renderObjects(t, 1, mpi(true, 1)), want: []string{"launcher 0"}},
-		"MPI after a runtime edit":    {objects: edited, want: []string{"launcher", "node 0", "node 1"}},
-		"MPI run by Kubeflow Trainer": {objects: upstream, want: []string{"launcher 0", "node 1", "node 2"}},
+		"ranks with missing pods":     {objects: incomplete, want: []string{"rank 3"}},
+		"MPI":                         {objects: renderObjects(t, 2, mpi(false, 1)), want: []string{"launcher", "rank 0", "rank 1"}},
+		"MPI with runLauncherAsNode":  {objects: renderObjects(t, 3, mpi(true, 1)), want: []string{"rank 0", "rank 1", "rank 2"}},
+		"MPI with worker replicas":    {objects: renderObjects(t, 3, mpi(true, 2)), want: []string{"rank 0", "rank 1", "rank 2"}},
+		"MPI without workers":         {objects: renderObjects(t, 1, mpi(true, 1)), want: []string{"rank 0"}},
+		"MPI after a runtime edit":    {objects: edited, want: []string{"launcher", "rank 0", "rank 1"}},
+		"MPI run by Kubeflow Trainer": {objects: upstream, want: []string{"rank 0", "rank 1", "rank 2"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if diff := cmp.Diff(tc.want, getRankLabels(tc.objects)); diff != "" {

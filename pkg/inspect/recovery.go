@@ -3,7 +3,6 @@ package inspect
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
@@ -12,22 +11,10 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
-// TimeSpent holds status.timeSpent and the GPU usage in GPU-hours.
-type TimeSpent struct {
-	trainer.TimeSpent `json:",inline"`
-	GPUHours          float64 `json:"gpuHours,omitempty"`
-}
+// TimeSpent is status.timeSpent, including the time in the current state.
+type TimeSpent trainer.TimeSpent
 
-// GetTimeSpent returns the time that a TrainJob has spent in each state as of now, or nil if it is not recorded.
-func GetTimeSpent(job *trainer.TrainJob, now time.Time) *TimeSpent {
-	spent := trainjob.TimeSpent(&job.Status, now)
-	if spent == nil {
-		return nil
-	}
-	return &TimeSpent{TimeSpent: *spent, GPUHours: float64(spent.GPUSeconds) / 3600}
-}
-
-// String lists the nonzero values, for example "45s pending, 3h running, 24.00 GPU-hours".
+// String lists the nonzero values, for example "45s pending, 3h running".
 func (t *TimeSpent) String() string {
 	var parts []string
 	states := []string{"suspended", "pending", "running", "stalled"}
@@ -35,9 +22,6 @@ func (t *TimeSpent) String() string {
 		if seconds > 0 {
 			parts = append(parts, duration.HumanDuration(secondsToDuration(seconds))+" "+states[i])
 		}
-	}
-	if t.GPUHours > 0 {
-		parts = append(parts, fmt.Sprintf("%.2f GPU-hours", t.GPUHours))
 	}
 	return strings.Join(parts, ", ")
 }

@@ -20,22 +20,23 @@ import (
 type Phase string
 
 const (
-	// PhaseQueued means that the TrainJob is waiting to be admitted by Kueue, or that pods are waiting to be scheduled.
-	PhaseQueued Phase = "Queued"
+	// PhaseScheduling means that pods are waiting to be created or scheduled.
+	PhaseScheduling Phase = "Scheduling"
 	// PhaseStarting means that the pods are scheduled, but not yet running.
 	PhaseStarting Phase = "Starting"
 	// PhaseRunning means that the TrainJob is Running, or that a pod's containers have started.
 	PhaseRunning Phase = "Running"
 	// PhaseRestarting means that an attempt has ended, and the pods of the next attempt do not exist yet.
 	PhaseRestarting Phase = "Restarting"
-	// PhaseSuspended means that the TrainJob is suspended and is not managed by Kueue.
+	// PhaseSuspended means that the TrainJob is suspended, which includes waiting for admission by Kueue.
 	PhaseSuspended Phase = "Suspended"
-	// PhaseStalled means that status.stall is set.
+	// PhaseStalled means that status.training.stall is set.
 	PhaseStalled Phase = "Stalled"
 )
 
-// Phases lists all phases in the order in which they appear in the chart legend.
-var Phases = []Phase{PhaseQueued, PhaseStarting, PhaseRunning, PhaseRestarting, PhaseSuspended, PhaseStalled}
+// Phases lists all phases in the order in which they appear in the chart legend. The first four add up to the queue
+// time, and the last two to the run time. See Durations.
+var Phases = []Phase{PhaseSuspended, PhaseScheduling, PhaseStarting, PhaseRestarting, PhaseRunning, PhaseStalled}
 
 // Span is a time interval with a single phase.
 type Span struct {
@@ -89,6 +90,18 @@ func getPodTimes(pod *corev1.Pod, now time.Time) podTimes {
 			started, finished = minTime(started, terminated.StartedAt.Time), maxTime(finished, terminated.FinishedAt.Time)
 		}
 	}
+	if started.IsZero() { // Simulated nodes and virtual kubelets may not report container states.
+		ready, _ := podinfo.ConditionTrueSince(pod, corev1.PodReady)
+		started = ready.Time
+	}
+	for _, s := range pod.Status.InitContainerStatuses {
+		if terminated := s.State.Terminated; terminated != nil && pod.Status.Phase == corev1.PodFailed {
+			finished = maxTime(finished, terminated.FinishedAt.Time)
+		}
+	}
+	if pod.Status.Phase == corev1.PodFailed && started.IsZero() && finished.IsZero() { // The kubelet rejected the pod.
+		finished = pod.CreationTimestamp.Time
+	}
 	if finished.IsZero() || pod.Status.Phase == corev1.PodRunning {
 		finished = timeOrZero(pod.DeletionTimestamp)
 	}
@@ -97,6 +110,23 @@ func getPodTimes(pod *corev1.Pod, now time.Time) podTimes {
 	t.scheduled = maxTime(t.created, minTime(minTime(scheduled.Time, started), t.end))
 	t.started = maxTime(t.scheduled, minTime(started, t.end))
 	return t
+}
+
+// GPUHours returns the GPU time of the training pods, from when each was scheduled until it ended, or until now. It covers
+// only the pods in o.
+func GPUHours(o *Objects, now time.Time) float64 {
+	if finished, ok := trainjob.FinishTime(o.Job); ok {
+		now = finished
+	}
+	var total time.Duration
+	ranks := GetRanks(o)
+	for i := range o.Pods {
+		if _, training := ranks.Get(&o.Pods[i]); training {
+			t := getPodTimes(&o.Pods[i], now)
+			total += max(t.end.Sub(t.scheduled), 0)
+		}
+	}
+	return total.Hours() * float64(o.Job.Status.Resources.GPUsPerNode)
 }
 
 // getTransitions returns a TrainJob's state transitions. Any earlier transitions that were not recorded are inferred from
@@ -165,11 +195,7 @@ func jobRow(o *Objects, transitions []Transition, end time.Time) Row {
 		case trainer.TrainJobRunning, StateStalled:
 			row.add(Phase(t.State), t.Time, next.Time)
 		case trainer.TrainJobSuspended:
-			if trainjob.IsQueued(o.Job) {
-				row.add(PhaseQueued, t.Time, next.Time)
-			} else {
-				row.add(PhaseSuspended, t.Time, next.Time)
-			}
+			row.add(PhaseSuspended, t.Time, next.Time)
 		case trainer.TrainJobPending:
 			// A TrainJob becomes Pending when its pods start to fail, but the restart is reported once the attempt has ended.
 			if i > 0 && transitions[i-1].State == trainer.TrainJobRunning && next.Reason == trainer.ReasonRestarting {
@@ -193,7 +219,7 @@ func stateChangesAndRestarts(transitions []Transition) []Transition {
 }
 
 // addPending divides the time from a Pending transition to the next transition into phases. After a restart, the TrainJob
-// is restarting until a pod is created. It is then queued until all of its pods are scheduled, and starting afterward.
+// is restarting until a pod is created. It is then scheduling until all of its pods have a node, and starting afterward.
 func (r *Row) addPending(pending, next Transition, pods []podTimes) {
 	var firstCreated, lastScheduled time.Time
 	placed := false // true if a previously scheduled pod is still bound to a node
@@ -217,7 +243,7 @@ func (r *Row) addPending(pending, next Transition, pods []podTimes) {
 		lastScheduled = start
 	}
 	lastScheduled = maxTime(start, minTime(lastScheduled, next.Time))
-	r.add(PhaseQueued, start, lastScheduled)
+	r.add(PhaseScheduling, start, lastScheduled)
 	r.add(PhaseStarting, lastScheduled, next.Time)
 }
 
@@ -251,7 +277,7 @@ func buildAttempts(o *Objects, transitions []Transition, end time.Time) []Attemp
 				attempt.Rows = append(attempt.Rows, Row{Name: name})
 			}
 			row, t := &attempt.Rows[len(attempt.Rows)-1], getPodTimes(pod, end)
-			row.add(PhaseQueued, t.created, t.scheduled)
+			row.add(PhaseScheduling, t.created, t.scheduled)
 			row.add(PhaseStarting, t.scheduled, t.started)
 			row.add(PhaseRunning, t.started, t.end)
 			if attempt.Failure != nil && attempt.Failure.Pod == pod.Name {

@@ -32,12 +32,12 @@ type Status struct {
 	LastTransitionTime *metav1.Time `json:"lastTransitionTime,omitempty"`
 	// Terminating is true if the TrainJob has a deletion timestamp.
 	Terminating bool `json:"terminating,omitempty"`
-	// PendingReasons lists why the TrainJob or its pods are not running. TrainJob-level reasons are listed first.
-	PendingReasons []PendingReason `json:"pendingReasons,omitempty"`
-	Runtime        RuntimeState    `json:"runtime"`
-	Queue          *Queue          `json:"queue,omitempty"`
-	Nodes          *int32          `json:"nodes,omitempty"`
-	Restarts       int32           `json:"restarts"`
+	// ManagedBy is spec.managedBy if the TrainJob is left to another controller, such as MultiKueue.
+	ManagedBy string       `json:"managedBy,omitempty"`
+	Runtime   RuntimeState `json:"runtime"`
+	Queue     *Queue       `json:"queue,omitempty"`
+	NumNodes  *int32       `json:"numNodes,omitempty"`
+	Restarts  int32        `json:"restarts"`
 	// BackoffLimit is the effective backoff limit, which may be inherited from the runtime.
 	BackoffLimit *int32 `json:"backoffLimit,omitempty"`
 	// Recovery, BlockedBy, LastFailure, Stall and TimeSpent are copied from the TrainJob status. TimeSpent includes the
@@ -96,7 +96,7 @@ const (
 type Pod struct {
 	Name          string `json:"name"`
 	ReplicatedJob string `json:"replicatedJob"`
-	// Rank is the node rank, or "-" if the pod is not a training node. See Ranks.
+	// Rank is the pod's rank, or "-" if it is not a training pod. See Ranks.
 	Rank     string `json:"rank"`
 	NodeName string `json:"nodeName,omitempty"`
 	// Attempt is the pod's attempt number, starting at 1.
@@ -154,8 +154,8 @@ func NewStatus(o *Objects, now time.Time) *Status {
 		Namespace: job.Namespace, Name: job.Name, CreationTime: job.CreationTimestamp,
 		State: GetState(job), Reason: job.Status.Reason, Message: job.Status.Message, LastTransitionTime: job.Status.LastTransitionTime,
 		Terminating: trainjob.IsBeingDeleted(job), Queue: o.Queue, Runtime: runtimeState(o),
-		Nodes: job.Status.Nodes, Restarts: job.Status.Restarts,
-		Preflight: job.Status.Preflight, Progress: job.Status.TrainerStatus, Jobs: job.Status.JobsStatus,
+		NumNodes: job.Status.Resources.NumNodes, Restarts: job.Status.Restarts,
+		Preflight: job.Status.Preflight, Progress: job.Status.TrainerStatus.DeepCopy(), Jobs: job.Status.JobsStatus,
 		Events: summarizeEvents(o.Events), ReadErrors: o.ReadErrors,
 	}
 	if condition := meta.FindStatusCondition(job.Status.Conditions, string(s.State)); condition != nil {
@@ -164,9 +164,6 @@ func NewStatus(o *Objects, now time.Time) *Status {
 			s.LastTransitionTime = &condition.LastTransitionTime
 		}
 	}
-	if o.JobSet != nil && job.Status.State == "" { // The upstream controller does not report restarts.
-		s.Restarts = o.JobSet.Status.Restarts
-	}
 	s.BackoffLimit = trainjob.Limits(job).BackoffLimit
 	s.Recovery = ptr.Deref(job.Status.Recovery, trainer.RecoveryStatus{})
 	if s.BlockedBy = job.Status.BlockedBy.DeepCopy(); s.BlockedBy != nil {
@@ -174,21 +171,28 @@ func NewStatus(o *Objects, now time.Time) *Status {
 	}
 	s.Message = untrusted.Sanitize(s.Message)
 	s.LastFailure = lastFailure(job)
-	if s.Stall = job.Status.Stall.DeepCopy(); s.Stall != nil {
+	if s.Stall = job.Status.GetStall().DeepCopy(); s.Stall != nil {
 		s.Stall.Message = untrusted.Sanitize(s.Stall.Message)
 	}
-	s.TimeSpent = GetTimeSpent(job, now)
+	s.TimeSpent = (*TimeSpent)(trainjob.TimeSpent(&job.Status, now))
 	s.ProgressDeadlineSeconds = trainjob.Limits(job).ProgressDeadlineSeconds
-	if attempt := job.Status.Attempt; attempt != nil {
-		s.ProgressDeadlineDetects = attempt.ProgressDeadlineDetects
+	if training := job.Status.Training; training != nil {
+		s.ProgressDeadlineDetects = training.ProgressDeadlineDetects
+	}
+	if s.Progress != nil && (s.State != trainer.TrainJobRunning || s.Stall != nil) {
+		s.Progress.EstimatedRemainingSeconds = nil // The estimate holds only while training continues.
 	}
 	s.Deadline, s.TTL = getLimits(job, now)
+	if !trainjob.IsManaged(job) {
+		s.ManagedBy = ptr.Deref(job.Spec.ManagedBy, "")
+		s.TTL, s.BackoffLimit, s.ProgressDeadlineSeconds = nil, nil, nil // MultiKueue does not pass these on to the worker cluster.
+	}
 	ranks := GetRanks(o)
 	for _, pod := range LatestPods(o.Pods) {
 		s.Pods = append(s.Pods, summarizePod(pod, ranks))
-	}
-	if !trainjob.IsFinished(job) {
-		s.PendingReasons = pendingReasons(o, s)
+		if job.Status.State == "" { // The upstream controller does not report restarts.
+			s.Restarts = max(s.Restarts, trainjob.AttemptFromLabels(pod.Labels)-1)
+		}
 	}
 	return s
 }

@@ -1,7 +1,6 @@
 package inspect
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -26,90 +25,6 @@ func podFromYAML(t *testing.T, name, rank, text string) corev1.Pod {
 	pod.CreationTimestamp = metav1.NewTime(builders.Time(1))
 	pod.Labels = map[string]string{"jobset.sigs.k8s.io/replicatedjob-name": "node", "batch.kubernetes.io/job-completion-index": rank}
 	return pod
-}
-
-const unschedulablePodYAML = `status: {phase: Pending, conditions: [
-  {type: PodScheduled, status: "False", reason: Unschedulable, message: 0/3 nodes are available}]}`
-
-func TestPendingReasons(t *testing.T) {
-	failedCreate := corev1.Event{
-		Type: "Warning", Reason: "FailedCreate", Message: `pods "bert-node-0-0" is forbidden: exceeded quota: few`,
-		InvolvedObject: corev1.ObjectReference{Kind: "Job", Name: "bert-node-0"}, LastTimestamp: metav1.NewTime(builders.Time(9)),
-	}
-	pending := builders.State(trainer.TrainJobPending, trainer.ReasonWaitingForPods, builders.Time(2))
-	for name, test := range map[string]struct {
-		job         *trainer.TrainJob
-		pods        []string
-		events      []corev1.Event
-		queue       *Queue
-		want        []string // each reason, with the number of pods
-		wantMessage string   // substring of the first message
-	}{
-		"pods with the same reason are grouped": {
-			builders.TrainJob("bert", pending), []string{unschedulablePodYAML, unschedulablePodYAML}, nil, nil,
-			[]string{"Unschedulable=2"}, "0/3 nodes are available"},
-		"most frequent reason first": {
-			builders.TrainJob("bert", pending), []string{
-				`{spec: {nodeName: a}, status: {phase: Pending, containerStatuses: [
-				  {name: node, image: x:1, state: {waiting: {reason: ImagePullBackOff, message: no such image}}}]}}`,
-				unschedulablePodYAML, unschedulablePodYAML}, nil, nil,
-			[]string{"Unschedulable=2", "ImagePullBackOff=1"}, "0/3"},
-		"scheduling gate": {
-			builders.TrainJob("bert", pending), []string{`{spec: {schedulingGates: [{name: example.com/later}]}, status: {phase: Pending}}`}, nil, nil,
-			[]string{"SchedulingGated=1"}, "example.com/later"},
-		"running init container": {
-			builders.TrainJob("bert", pending), []string{
-				`{spec: {nodeName: a, initContainers: [{name: preflight}]},
-				  status: {phase: Pending, initContainerStatuses: [{name: preflight, state: {running: {}}}]}}`}, nil, nil,
-			[]string{"InitContainerRunning=1"}, "preflight (1 of 1)"},
-		"running sidecar is ignored": {
-			builders.TrainJob("bert", pending), []string{
-				`{spec: {nodeName: a, initContainers: [{name: proxy, restartPolicy: Always}]},
-				  status: {phase: Running, initContainerStatuses: [{name: proxy, state: {running: {}}}],
-				  containerStatuses: [{name: node, state: {running: {}}, ready: false}]}}`}, nil, nil,
-			[]string{"NotReady=1"}, "container node"},
-		"ready pod": {
-			builders.TrainJob("bert", pending), []string{
-				`{spec: {nodeName: a}, status: {phase: Running, containerStatuses: [{name: node, ready: true, state: {running: {}}}]}}`}, nil, nil, nil, ""},
-		"pod creation is forbidden": {
-			builders.TrainJob("bert", pending), nil, []corev1.Event{failedCreate, failedCreate}, nil,
-			[]string{"FailedCreate=0"}, "exceeded quota: few"},
-		"running TrainJob with an old warning": {
-			builders.TrainJob("bert", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(10))),
-			nil, []corev1.Event{failedCreate}, nil, nil, ""},
-		"pods and events of the attempt that ended are ignored": {
-			builders.TrainJob("bert", builders.State(trainer.TrainJobPending, trainer.ReasonRestarting, builders.Time(10))),
-			[]string{unschedulablePodYAML}, []corev1.Event{failedCreate}, nil, []string{"Restarting=0"}, ""},
-		"runtime not found": {
-			builders.TrainJob("bert", builders.State(trainer.TrainJobPending, "WaitingForRuntime", builders.Time(2))), nil, nil, nil,
-			[]string{"WaitingForRuntime=0"}, ""},
-		"suspended by the user": {
-			builders.TrainJob("bert", builders.Suspend(true)), nil, nil, nil, []string{"Suspended=0"}, "kubectl trainjob resume bert"},
-		"queued by Kueue": {
-			builders.TrainJob("bert", builders.Suspend(true)), nil, nil, &Queue{Name: "gpus", Message: "insufficient quota"},
-			[]string{"Queued=0"}, "queue \"gpus\": insufficient quota"},
-		"finished TrainJob": {
-			builders.TrainJob("bert", builders.State(trainer.TrainJobFailed, "TestFailure", builders.Time(2))),
-			[]string{unschedulablePodYAML}, nil, nil, nil, ""},
-	} {
-		t.Run(name, func(t *testing.T) {
-			o := &Objects{Job: test.job, Events: test.events, Queue: test.queue}
-			for i, text := range test.pods {
-				o.Pods = append(o.Pods, podFromYAML(t, "bert-node-0-"+string(rune('0'+i)), string(rune('0'+i)), text))
-			}
-			s := NewStatus(o, builders.Time(10))
-			var got []string
-			for _, r := range s.PendingReasons {
-				got = append(got, r.Reason+"="+string(rune('0'+len(r.Pods))))
-			}
-			if strings.Join(got, ", ") != strings.Join(test.want, ", ") {
-				t.Fatalf("got pending reasons %v, want %v", got, test.want)
-			}
-			if len(got) > 0 && !strings.Contains(s.PendingReasons[0].Message, test.wantMessage) {
-				t.Errorf("got message %q, want it to contain %q", s.PendingReasons[0].Message, test.wantMessage)
-			}
-		})
-	}
 }
 
 // The upstream Kubeflow Trainer controller does not set status.state.

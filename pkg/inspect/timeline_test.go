@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -49,6 +50,18 @@ func makeRestartedJobObjects() *Objects {
 	}
 }
 
+func TestGPUHours(t *testing.T) {
+	o := makeRestartedJobObjects()
+	o.Job.Status.Resources = trainer.ResourcesStatus{NumNodes: new(int32(16)), GPUsPerNode: 8}
+	unscheduled := corev1.Pod{ObjectMeta: o.Pods[0].ObjectMeta}
+	initializer := *o.Pods[0].DeepCopy()
+	initializer.Labels["jobset.sigs.k8s.io/replicatedjob-name"] = "dataset-initializer"
+	o.Pods = append(o.Pods, unscheduled, initializer)
+	if got, want := GPUHours(o, builders.Time(1000)), 8*((45-5+88-51)*time.Second).Hours(); got != want {
+		t.Errorf("GPUHours() = %v, want %v for the two training pods that had a node", got, want)
+	}
+}
+
 func TestNewTimeline(t *testing.T) {
 	timeline := NewTimeline(makeRestartedJobObjects(), builders.Time(1000))
 	if !slices.IsSortedFunc(timeline.Entries, func(a, b Entry) int { return a.Time.Compare(b.Time.Time) }) {
@@ -75,9 +88,9 @@ func TestNewTimeline(t *testing.T) {
 		t.Errorf("got end time %v, want the TrainJob's completion time", timeline.End)
 	}
 	expectRows(t, timeline,
-		"TrainJob: Queued 0-5 Starting 5-10 Running 10-45 Restarting 45-50 Queued 50-51 Starting 51-55 Running 55-90 failed 45",
-		"1 node 0: Queued 3-5 Starting 5-10 Running 10-45 failed 45",
-		"2 node 0: Queued 50-51 Starting 51-55 Running 55-88")
+		"TrainJob: Scheduling 0-5 Starting 5-10 Running 10-45 Restarting 45-50 Scheduling 50-51 Starting 51-55 Running 55-90 failed 45",
+		"1 rank 0: Scheduling 3-5 Starting 5-10 Running 10-45 failed 45",
+		"2 rank 0: Scheduling 50-51 Starting 51-55 Running 55-88")
 }
 
 // expectRows checks that the timeline's rows match want. Pod rows are prefixed with the attempt number, and times are in seconds.
@@ -110,7 +123,7 @@ func TestTimelinePhases(t *testing.T) {
 		o.Job = builders.TrainJob("a", builders.State(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, builders.Time(25)))
 		o.Job.Status.StartTime, o.Job.Status.TimeSpent = new(timeAt(0)), &trainer.TimeSpent{PendingSeconds: 25}
 		o.Pods = []corev1.Pod{{ObjectMeta: o.Pods[1].ObjectMeta}}
-		expectRows(t, NewTimeline(o, builders.Time(1000)), "TrainJob: Queued 0-25 failed 25", "1 node 0: Queued 3-25")
+		expectRows(t, NewTimeline(o, builders.Time(1000)), "TrainJob: Scheduling 0-25 failed 25", "1 rank 0: Scheduling 3-25")
 	})
 	t.Run("a suspension is reconstructed from the status", func(t *testing.T) {
 		job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(75)))
@@ -132,16 +145,16 @@ func TestTimelinePhases(t *testing.T) {
 		}
 		observe(0, trainer.TrainJobSuspended)
 		observe(10, trainer.TrainJobRunning)
-		status.Stall = &trainer.Stall{Since: timeAt(20)}
+		status.Training = &trainer.TrainingStatus{Stall: &trainer.Stall{Since: timeAt(20)}}
 		observe(20, trainer.TrainJobRunning)
-		status.Stall = nil
+		status.Training = nil
 		observe(30, trainer.TrainJobRunning)
 		status.LastFailure = &trainer.Failure{Attempt: 1, Time: timeAt(40)}
 		observe(40, trainer.TrainJobPending)
 		observe(50, trainer.TrainJobRunning)
 		status.LastFailure = &trainer.Failure{Attempt: 2, Time: timeAt(59)}
 		expectRows(t, NewTimeline(o, builders.Time(60)),
-			"TrainJob: Queued 0-10 Running 10-20 Stalled 20-30 Running 30-40 Starting 40-50 Running 50-60 failed 40 failed 59")
+			"TrainJob: Suspended 0-10 Running 10-20 Stalled 20-30 Running 30-40 Starting 40-50 Running 50-60 failed 40 failed 59")
 	})
 }
 
@@ -151,9 +164,9 @@ func TestTimelineRestarts(t *testing.T) {
 		delete(o.Pods[0].Labels, trainer.LabelAttempt)
 		o.Pods[0].Labels[trainjob.LabelRestartAttempt], o.Pods[1].Labels[trainjob.LabelRestartAttempt] = "1", "0"
 		expectRows(t, NewTimeline(o, builders.Time(1000)),
-			"TrainJob: Queued 0-5 Starting 5-10 Running 10-45 Restarting 45-50 Queued 50-51 Starting 51-55 Running 55-90 failed 45",
-			"1 node 0: Queued 3-5 Starting 5-10 Running 10-45 failed 45",
-			"2 node 0: Queued 50-51 Starting 51-55 Running 55-88")
+			"TrainJob: Scheduling 0-5 Starting 5-10 Running 10-45 Restarting 45-50 Scheduling 50-51 Starting 51-55 Running 55-90 failed 45",
+			"1 rank 0: Scheduling 3-5 Starting 5-10 Running 10-45 failed 45",
+			"2 rank 0: Scheduling 50-51 Starting 51-55 Running 55-88")
 	})
 	t.Run("the backoff lasts until now", func(t *testing.T) {
 		o := makeRestartedJobObjects()
@@ -162,8 +175,8 @@ func TestTimelineRestarts(t *testing.T) {
 		status.Conditions, status.CompletionTime = nil, nil
 		status.State, status.Reason, status.LastTransitionTime = trainer.TrainJobPending, trainer.ReasonRestarting, new(timeAt(46))
 		expectRows(t, NewTimeline(o, builders.Time(70)),
-			"TrainJob: Queued 0-5 Starting 5-10 Running 10-45 Restarting 45-70 failed 45",
-			"1 node 0: Queued 3-5 Starting 5-10 Running 10-45 failed 45")
+			"TrainJob: Scheduling 0-5 Starting 5-10 Running 10-45 Restarting 45-70 failed 45",
+			"1 rank 0: Scheduling 3-5 Starting 5-10 Running 10-45 failed 45")
 	})
 	t.Run("the time until the restart is reported is not queue time", func(t *testing.T) {
 		o := makeRestartedJobObjects()
@@ -175,7 +188,7 @@ func TestTimelineRestarts(t *testing.T) {
 			{Time: builders.Time(60), State: trainer.TrainJobPending, Reason: trainer.ReasonRestarting},
 		}
 		expectRows(t, NewTimeline(o, builders.Time(90)),
-			"TrainJob: Queued 0-5 Starting 5-10 Running 10-45 Restarting 45-90", "1 node 0: Queued 3-5 Starting 5-10 Running 10-45")
+			"TrainJob: Scheduling 0-5 Starting 5-10 Running 10-45 Restarting 45-90", "1 rank 0: Scheduling 3-5 Starting 5-10 Running 10-45")
 	})
 	t.Run("an attempt fails before it is Running", func(t *testing.T) {
 		o := makeRestartedJobObjects()
@@ -187,9 +200,9 @@ func TestTimelineRestarts(t *testing.T) {
 			o.Transitions = append(o.Transitions, CurrentTransition(o.Job))
 		}
 		expectRows(t, NewTimeline(o, builders.Time(54)),
-			"TrainJob: Queued 0-5 Starting 5-45 Restarting 45-50 Queued 50-51 Starting 51-54 failed 45",
-			"1 node 0: Queued 3-5 Starting 5-10 Running 10-45 failed 45",
-			"2 node 0: Queued 50-51 Starting 51-54")
+			"TrainJob: Scheduling 0-5 Starting 5-45 Restarting 45-50 Scheduling 50-51 Starting 51-54 failed 45",
+			"1 rank 0: Scheduling 3-5 Starting 5-10 Running 10-45 failed 45",
+			"2 rank 0: Scheduling 50-51 Starting 51-54")
 	})
 }
 

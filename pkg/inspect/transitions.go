@@ -13,7 +13,7 @@ import (
 
 // These states never appear in status.state. They are derived for display.
 const (
-	// StateStalled means that status.stall is set.
+	// StateStalled means that status.training.stall is set.
 	StateStalled trainer.TrainJobState = "Stalled"
 	// StateDeleted means that the TrainJob was deleted before it finished.
 	StateDeleted trainer.TrainJobState = "Deleted"
@@ -42,8 +42,9 @@ func CurrentTransition(job *trainer.TrainJob) Transition {
 		}
 	}
 	if !trainjob.IsFinished(job) {
-		if stall := status.Stall; stall != nil {
-			t = Transition{Time: stall.Since.Time, State: StateStalled, Reason: string(stall.Reason), Message: stall.Message}
+		if stall := status.GetStall(); stall != nil {
+			t.Time = stall.Since.Time
+			t.State = StateStalled
 		}
 		// A stalled TrainJob can recover without changing state. Only timeSpent records when it recovered.
 		if spent := status.TimeSpent; spent != nil {

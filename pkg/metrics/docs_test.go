@@ -147,14 +147,14 @@ var labelDocs = []struct {
 	},
 	{
 		label: labelResult,
-		text: "For syncs: `success`, `conflict` (the cache was stale), `blocked` (the TrainJob's status has the reason) " +
+		text: "For syncs: `success`, `conflict` (the cache was stale), `pending` (the TrainJob's status has the reason) " +
 			"or `error` (any other error, or a panic). For finished TrainJobs: `Complete` or `Failed`. " +
 			"For admission requests: `allowed`, `denied`, `error` (a read from the API server failed, or the webhook is overloaded), " +
 			"`panic` (a bug) or `malformed` (not a valid AdmissionReview).",
 		values: slices.Concat(toStrings(Results()), toStrings(Outcomes()), toStrings(ReviewResults())),
 	},
 	{
-		label:  "queued",
+		label:  "suspended",
 		text:   "`true` if the TrainJob was ever suspended, in which case the time includes the suspension. Otherwise `false`.",
 		values: []string{"true", "false"},
 	},
@@ -180,7 +180,7 @@ var labelDocs = []struct {
 	},
 	{
 		label: labelReason,
-		text: "For Pending TrainJobs: `status.reason`; see [Status reasons](../troubleshooting/status-reasons.md). " +
+		text: "For TrainJobs: [`status.reason`](../troubleshooting/status-reasons.md), or `other` if it is unset or after 100 values. " +
 			"For stalls: `PodsNotReady` or `NoProgress`; see [Recover from failures](../tasks/recovery.md). " +
 			"For snapshot failures: `conflict` (another ConfigMap has the name), `too_large`, `invalid` (modified or corrupt), " +
 			"`runtime_invalid` (no JobSet can be rendered), `unsupported` (runtime kind) or `creation_failed` (rejected by the API server).",

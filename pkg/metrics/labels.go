@@ -37,15 +37,15 @@ const (
 	ResultSuccess Result = "success"
 	// ResultConflict means that the sync failed because the informer cache was stale.
 	ResultConflict Result = "conflict"
-	// ResultBlocked means that the TrainJob cannot proceed, and its status reports the reason.
-	ResultBlocked Result = "blocked"
+	// ResultPending means that the TrainJob cannot proceed, and its status reports the reason.
+	ResultPending Result = "pending"
 	// ResultError means that the sync failed with any other error or panicked.
 	ResultError Result = "error"
 )
 
 // Results returns all sync results.
 func Results() []Result {
-	return []Result{ResultSuccess, ResultConflict, ResultBlocked, ResultError}
+	return []Result{ResultSuccess, ResultConflict, ResultPending, ResultError}
 }
 
 // labelValueOther replaces any label value outside its expected set, to bound cardinality.

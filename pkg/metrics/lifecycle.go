@@ -28,10 +28,10 @@ type lifecycleMetrics struct {
 func newLifecycleMetrics() lifecycleMetrics {
 	return lifecycleMetrics{
 		timeToStart: newLifecycleHistogram("trainjob_time_to_start_seconds",
-			"Time in seconds from TrainJob creation until its JobSet was first unsuspended. The queued label is true if the TrainJob was ever suspended.",
-			"queued"),
+			"Time in seconds from TrainJob creation until its JobSet was first unsuspended, by whether it was ever suspended.",
+			"suspended"),
 		timeToRunning: newLifecycleHistogram("trainjob_time_to_running_seconds",
-			"Time in seconds from TrainJob creation until it was first Running. The queued label is true if the TrainJob was ever suspended.", "queued"),
+			"Time in seconds from TrainJob creation until it was first Running, by whether it was ever suspended.", "suspended"),
 		timeToFinish: newLifecycleHistogram("trainjob_time_to_finish_seconds",
 			"Time in seconds from a TrainJob's creation until it finished, by result.", labelResult),
 	}
@@ -50,15 +50,15 @@ func (p lifecycleMetrics) collectors() []metrics.Registerable {
 	return []metrics.Registerable{p.timeToStart, p.timeToRunning, p.timeToFinish}
 }
 
-// TrainJobStarted records the time from a TrainJob's creation until its JobSet first started. The queued argument
+// TrainJobStarted records the time from a TrainJob's creation until its JobSet first started. The suspended argument
 // specifies whether the TrainJob was previously suspended.
-func (m *Metrics) TrainJobStarted(queued bool, elapsed time.Duration) {
-	m.lifecycle.timeToStart.WithLabelValues(strconv.FormatBool(queued)).Observe(nonNegativeSeconds(elapsed))
+func (m *Metrics) TrainJobStarted(suspended bool, elapsed time.Duration) {
+	m.lifecycle.timeToStart.WithLabelValues(strconv.FormatBool(suspended)).Observe(nonNegativeSeconds(elapsed))
 }
 
 // TrainJobRunning records the time from a TrainJob's creation until it first reached the Running state.
-func (m *Metrics) TrainJobRunning(queued bool, elapsed time.Duration) {
-	m.lifecycle.timeToRunning.WithLabelValues(strconv.FormatBool(queued)).Observe(nonNegativeSeconds(elapsed))
+func (m *Metrics) TrainJobRunning(suspended bool, elapsed time.Duration) {
+	m.lifecycle.timeToRunning.WithLabelValues(strconv.FormatBool(suspended)).Observe(nonNegativeSeconds(elapsed))
 }
 
 // TrainJobFinished records the time from a TrainJob's creation until it finished.

@@ -38,9 +38,9 @@ func recordAllMetrics(m *Metrics) {
 	m.ProgressDeadlineExceeded("unexpected")
 	m.TrainJobRestarted("unexpected", 1)
 	m.NodeFault("gpu-7")
-	for _, queued := range []bool{true, false} {
-		m.TrainJobStarted(queued, time.Second)
-		m.TrainJobRunning(queued, time.Second)
+	for _, suspended := range []bool{true, false} {
+		m.TrainJobStarted(suspended, time.Second)
+		m.TrainJobRunning(suspended, time.Second)
 	}
 	for _, outcome := range append(Outcomes(), "unexpected") {
 		m.TrainJobFinished(outcome, time.Second)
@@ -101,7 +101,7 @@ func TestRegisteredMetrics(t *testing.T) {
 	families := gather(t, registry)
 
 	queues, results := append(toStrings(Queues()), labelValueOther), append(toStrings(Results()), labelValueOther)
-	queued := []string{"true", "false"}
+	suspended := []string{"true", "false"}
 	want := map[string]map[string][]string{ // metric -> label -> allowed values, or nil for any
 		"trainjob_controller_sync_duration_seconds":              {"queue": queues, "result": results},
 		"trainjob_controller_sync_panics_total":                  {"queue": queues},
@@ -113,18 +113,17 @@ func TestRegisteredMetrics(t *testing.T) {
 		"trainjob_controller_deadline_enforcement_delay_seconds": {},
 		"trainjob_controller_ttl_deletion_delay_seconds":         {},
 		"trainjob_controller_leader":                             {},
-		"trainjob_controller_trainjob_time_to_start_seconds":     {"queued": queued},
-		"trainjob_controller_trainjob_time_to_running_seconds":   {"queued": queued},
+		"trainjob_controller_trainjob_time_to_start_seconds":     {"suspended": suspended},
+		"trainjob_controller_trainjob_time_to_running_seconds":   {"suspended": suspended},
 		"trainjob_controller_trainjob_time_to_finish_seconds":    {"result": {"Complete", "Failed", labelValueOther}},
 		"trainjob_controller_api_writes_total": {
 			"verb": {"create", "update", "patch", "delete"}, "resource": append([]string{labelValueOther}, writtenResources...), "code": {"200"},
 		},
 		"trainjob_controller_trainjobs":                           {"state": toStrings(states), "runtime": {"torch"}, "framework": {"torch"}},
-		"trainjob_controller_trainjobs_pending":                   {"reason": pendingReasons},
-		"trainjob_controller_oldest_pending_trainjob_age_seconds": {"reason": pendingReasons},
+		"trainjob_controller_trainjobs_by_reason":                 {"state": toStrings(states), "reason": nil},
+		"trainjob_controller_oldest_pending_trainjob_age_seconds": {"reason": nil},
 		"trainjob_controller_trainjobs_stalled":                   {"reason": toStrings(stallReasons)},
 		"trainjob_controller_trainjobs_time_spent_seconds":        {"trainjob_namespace": nil, "state": timeSpentStates[:]},
-		"trainjob_controller_trainjobs_gpu_seconds":               {"trainjob_namespace": nil},
 		"trainjob_controller_progress_deadline_exceeded_total":    {"reason": append(toStrings(stallReasons), labelValueOther)},
 		"trainjob_controller_restarts_total":                      {"cause": append(toStrings(failureCategories), labelValueOther)},
 		"trainjob_controller_node_faults_total":                   {"node": {"gpu-7"}},

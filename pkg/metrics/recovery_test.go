@@ -21,7 +21,6 @@ func withTimeSpent(namespace string, timeSpent trainer.TimeSpent) builders.Train
 	return func(job *trainer.TrainJob) {
 		timeSpent.LastUpdateTime = metav1.NewTime(builders.Time(50))
 		job.Namespace, job.Status.TimeSpent = namespace, &timeSpent
-		job.Status.Nodes, job.Status.GPUsPerNode = new(int32(2)), 4
 	}
 }
 
@@ -29,22 +28,24 @@ func TestStallAndTimeSpentMetrics(t *testing.T) {
 	running := builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(50))
 	complete := builders.State(trainer.TrainJobComplete, "Done", builders.Time(50))
 	finished := func(job *trainer.TrainJob) { job.Status.CompletionTime = job.Status.LastTransitionTime }
-	stalled := func(job *trainer.TrainJob) { job.Status.Stall = &trainer.Stall{Reason: trainer.StallPodsNotReady} }
+	stalled := func(job *trainer.TrainJob) {
+		job.Status.Training = &trainer.TrainingStatus{Stall: &trainer.Stall{Reason: trainer.StallPodsNotReady}}
+	}
 	got := scrape(t, newCollector(true,
 		builders.TrainJob("a", running, withTimeSpent("x", trainer.TimeSpent{PendingSeconds: 5})),
-		builders.TrainJob("b", complete, finished, withTimeSpent("x", trainer.TimeSpent{SuspendedSeconds: 7, RunningSeconds: 20, GPUSeconds: 100})),
+		builders.TrainJob("b", complete, finished, withTimeSpent("x", trainer.TimeSpent{SuspendedSeconds: 7, RunningSeconds: 20})),
 		builders.TrainJob("c", running, stalled, withTimeSpent("y", trainer.TimeSpent{})),
 		builders.TrainJob("d", running, stalled, withTimeSpent("z", trainer.TimeSpent{}), builders.ManagedBy("kueue.x-k8s.io/multikueue")),
 	))
 	maps.DeleteFunc(got, func(series string, value float64) bool { return value == 0 || !strings.HasPrefix(series, "trainjobs_") })
 	want := map[string]float64{
+		"trainjobs_by_reason PodsReady Running":    2,
+		"trainjobs_by_reason Done Complete":        1,
 		"trainjobs_stalled PodsNotReady":           1,
 		"trainjobs_time_spent_seconds Pending x":   5,
 		"trainjobs_time_spent_seconds Suspended x": 7,
 		"trainjobs_time_spent_seconds Running x":   30,
 		"trainjobs_time_spent_seconds Stalled y":   10,
-		"trainjobs_gpu_seconds x":                  180,
-		"trainjobs_gpu_seconds y":                  80,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("unexpected series (-want +got):\n%s", diff)

@@ -3,9 +3,11 @@ package metrics
 import (
 	"cmp"
 	"slices"
+	"sync"
 	"time"
 
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/component-base/metrics"
 	"k8s.io/utils/clock"
 
@@ -17,6 +19,9 @@ import (
 
 // maxRuntimes is the maximum number of ClusterTrainingRuntime names used as label values. Names are selected in alphabetical order.
 const maxRuntimes = 100
+
+// maxReasons is the maximum number of preflight reasons, and of other reasons, that are used as label values.
+const maxReasons = 100
 
 // Placeholder label values. Values in parentheses cannot collide with object names.
 const (
@@ -30,12 +35,6 @@ const (
 
 var states = []trainer.TrainJobState{
 	trainer.TrainJobPending, trainer.TrainJobSuspended, trainer.TrainJobRunning, trainer.TrainJobComplete, trainer.TrainJobFailed, stateUnknown,
-}
-
-var pendingReasons = []string{
-	trainer.ReasonWaitingForRuntime, trainer.ReasonRuntimeInvalid, trainer.ReasonSnapshotConflict, trainer.ReasonSnapshotTooLarge,
-	trainer.ReasonSnapshotInvalid, trainer.ReasonJobSetConflict, trainer.ReasonCreationFailed, trainer.ReasonWaitingForPods,
-	trainer.ReasonExternalRuntime, trainer.ReasonWaitingForClaimTemplate, trainer.ReasonRestarting,
 }
 
 var stallReasons = []trainer.StallReason{trainer.StallPodsNotReady, trainer.StallNoProgress}
@@ -60,8 +59,13 @@ type TrainJobSource struct {
 type trainJobCollector struct {
 	metrics.BaseStableCollector
 	TrainJobSource
-	total, pending, oldestPending, timers, overdue *metrics.Desc
-	stalled, timeSpent, gpuTime                    *metrics.Desc
+	total, byReason, oldestPending, timers, overdue *metrics.Desc
+	stalled, timeSpent                              *metrics.Desc
+
+	mu sync.Mutex
+	// reasons and preflightReasons hold the values that the reason label has had. They are separate, because a tenant's
+	// container can report any preflight reason.
+	reasons, preflightReasons sets.Set[string]
 }
 
 // NewTrainJobCollector returns a collector that counts the cached TrainJobs at every scrape.
@@ -70,19 +74,19 @@ func NewTrainJobCollector(source TrainJobSource) metrics.StableCollector {
 		return metrics.NewDesc(metrics.BuildFQName(namespace, subsystem, name), help, labels, nil, metrics.ALPHA, "")
 	}
 	return &trainJobCollector{
-		TrainJobSource: source,
+		TrainJobSource:   source,
+		reasons:          sets.New[string](),
+		preflightReasons: sets.New[string](),
 		total: desc("trainjobs",
 			"Number of TrainJobs by state, runtime and framework. Reported only by the leader.", "state", "runtime", "framework"),
-		pending: desc("trainjobs_pending",
-			"Number of Pending TrainJobs by reason. Reported only by the leader.", labelReason),
+		byReason: desc("trainjobs_by_reason",
+			"Number of TrainJobs by state and reason. Reported only by the leader.", "state", labelReason),
 		oldestPending: desc("oldest_pending_trainjob_age_seconds",
 			"Longest time in seconds that any TrainJob has been Pending, by reason. Reported only by the leader.", labelReason),
 		stalled: desc("trainjobs_stalled",
 			"Number of stalled TrainJobs by reason. Reported only by the leader.", labelReason),
 		timeSpent: desc("trainjobs_time_spent_seconds",
 			"Time in seconds that the existing TrainJobs have spent in each state, by namespace. Reported only by the leader.", labelNamespace, "state"),
-		gpuTime: desc("trainjobs_gpu_seconds",
-			"GPU time in seconds that the existing TrainJobs have spent running or stalled, by namespace. Reported only by the leader.", labelNamespace),
 		timers: desc("active_timers",
 			"Number of TrainJobs with an active timer, by timer type. Always 0 on a standby replica.", labelTimer),
 		overdue: desc("timer_max_overdue_seconds",
@@ -92,7 +96,7 @@ func NewTrainJobCollector(source TrainJobSource) metrics.StableCollector {
 
 // DescribeWithStability implements metrics.StableCollector.
 func (c *trainJobCollector) DescribeWithStability(ch chan<- *metrics.Desc) {
-	for _, desc := range []*metrics.Desc{c.total, c.pending, c.oldestPending, c.timers, c.overdue, c.stalled, c.timeSpent, c.gpuTime} {
+	for _, desc := range []*metrics.Desc{c.total, c.byReason, c.oldestPending, c.timers, c.overdue, c.stalled, c.timeSpent} {
 		ch <- desc
 	}
 }
@@ -118,7 +122,7 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 		jobs, _ = c.TrainJobs.List(labels.Everything()) // Listing from an in-memory store cannot fail.
 	}
 	now, allowedNames := c.Clock.Now(), c.allowedRuntimeNames()
-	totals, pending, timers := map[runtimeLabels]map[trainer.TrainJobState]int{}, map[string]jobStats{}, map[Timer]jobStats{}
+	totals, byReason, timers := map[runtimeLabels]map[trainer.TrainJobState]int{}, map[reasonLabels]jobStats{}, map[Timer]jobStats{}
 	stalled, namespaces := map[trainer.StallReason]int{}, map[string]trainer.TimeSpent{}
 	for _, job := range jobs {
 		if !trainjob.IsManaged(job) {
@@ -134,10 +138,9 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 			totals[runtime] = map[trainer.TrainJobState]int{}
 		}
 		totals[runtime][state]++
-		if state == trainer.TrainJobPending {
-			pending[job.Status.Reason] = pending[job.Status.Reason].add(trainjob.TimeInState(job, now))
-		}
-		if stall := job.Status.Stall; stall != nil {
+		key := reasonLabels{state: state, reason: c.reasonLabel(job)}
+		byReason[key] = byReason[key].add(trainjob.TimeInState(job, now))
+		if stall := job.Status.GetStall(); stall != nil {
 			stalled[stall.Reason]++
 		}
 		if spent := trainjob.TimeSpent(&job.Status, now); spent != nil {
@@ -146,7 +149,6 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 			total.SuspendedSeconds += spent.SuspendedSeconds
 			total.RunningSeconds += spent.RunningSeconds
 			total.StalledSeconds += spent.StalledSeconds
-			total.GPUSeconds += spent.GPUSeconds
 			namespaces[job.Namespace] = total
 		}
 		if deadline, ok := trainjob.Deadline(job, c.DeadlineFrom, now); ok {
@@ -157,19 +159,21 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 		}
 	}
 
-	// Export every state and reason, so that a series drops to zero instead of disappearing.
+	// Export every state and stall reason, so that a series drops to zero instead of disappearing.
 	for runtime, byState := range totals {
 		for _, state := range states {
 			gauge(c.total, float64(byState[state]), string(state), runtime.name, runtime.framework)
 		}
 	}
 	if isLeader {
-		for _, reason := range pendingReasons {
-			gauge(c.pending, float64(pending[reason].count), reason)
-			gauge(c.oldestPending, pending[reason].longest.Seconds(), reason)
-		}
 		for _, reason := range stallReasons {
 			gauge(c.stalled, float64(stalled[reason]), string(reason))
+		}
+	}
+	for key, stats := range byReason {
+		gauge(c.byReason, float64(stats.count), string(key.state), key.reason)
+		if key.state == trainer.TrainJobPending {
+			gauge(c.oldestPending, stats.longest.Seconds(), key.reason)
 		}
 	}
 	for name, total := range namespaces {
@@ -177,12 +181,31 @@ func (c *trainJobCollector) CollectWithStability(ch chan<- metrics.Metric) {
 		gauge(c.timeSpent, float64(total.SuspendedSeconds), name, "Suspended")
 		gauge(c.timeSpent, float64(total.RunningSeconds), name, "Running")
 		gauge(c.timeSpent, float64(total.StalledSeconds), name, "Stalled")
-		gauge(c.gpuTime, float64(total.GPUSeconds), name)
 	}
 	for _, timer := range Timers() {
 		gauge(c.timers, float64(timers[timer].count), string(timer))
 		gauge(c.overdue, timers[timer].longest.Seconds(), string(timer))
 	}
+}
+
+type reasonLabels struct {
+	state  trainer.TrainJobState
+	reason string
+}
+
+// reasonLabel returns status.reason, or labelValueOther if the label already has too many values.
+func (c *trainJobCollector) reasonLabel(job *trainer.TrainJob) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	reason, used := job.Status.Reason, c.reasons
+	if f := job.Status.LastFailure; trainjob.IsPreflightResult(f) && f.Reason == reason {
+		used = c.preflightReasons
+	}
+	if reason == "" || (used.Len() >= maxReasons && !used.Has(reason)) {
+		return labelValueOther
+	}
+	used.Insert(reason)
+	return reason
 }
 
 // allowedRuntimeNames returns the sorted runtime names that are allowed as values of the runtime label.

@@ -42,7 +42,8 @@ func newCollector(isLeader bool, objects ...any) metrics.StableCollector {
 var torchRuntime = builders.ClusterTrainingRuntime("torch", builders.TorchSpec())
 
 func sampleCollector() metrics.StableCollector {
-	return newCollector(true, torchRuntime, builders.TrainJob("a", withTimeSpent("team", trainer.TimeSpent{})))
+	pending := builders.State(trainer.TrainJobPending, trainer.ReasonWaitingForPods, builders.Epoch)
+	return newCollector(true, torchRuntime, builders.TrainJob("a", pending, withTimeSpent("team", trainer.TimeSpent{})))
 }
 
 // scrape returns the value of each series, keyed by the metric name without its prefix, followed by the label values.
@@ -67,9 +68,6 @@ func TestTrainJobCollector(t *testing.T) {
 	job := builders.TrainJob
 	running := builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(1))
 	complete := builders.State(trainer.TrainJobComplete, "Done", builders.Time(20))
-	pending := func(reason string, since int) builders.TrainJobOption {
-		return builders.State(trainer.TrainJobPending, reason, builders.Time(since))
-	}
 	for name, tc := range map[string]struct {
 		objects []any
 		// want lists the nonzero series.
@@ -101,14 +99,6 @@ func TestTrainJobCollector(t *testing.T) {
 				"trainjobs unknown (other) Running":      1,
 			},
 		},
-		"pending reasons": {
-			objects: []any{job("a", pending("WaitingForPods", 50)), job("b", pending("WaitingForPods", 10)), job("c", pending("Unexpected", 1))},
-			want: map[string]float64{
-				"trainjobs torch torch Pending":                      3,
-				"trainjobs_pending WaitingForPods":                   2,
-				"oldest_pending_trainjob_age_seconds WaitingForPods": 50,
-			},
-		},
 		"timers": {
 			objects: []any{
 				job("a", running, builders.Deadline(100)), job("b", running, builders.Deadline(45)), job("c", running, builders.Deadline(50)),
@@ -125,11 +115,38 @@ func TestTrainJobCollector(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := scrape(t, newCollector(true, append(tc.objects, torchRuntime)...))
-			maps.DeleteFunc(got, func(_ string, value float64) bool { return value == 0 })
+			maps.DeleteFunc(got, func(series string, value float64) bool {
+				return value == 0 || strings.HasPrefix(series, "trainjobs_by_reason")
+			})
 			if diff := cmp.Diff(tc.want, got); diff != "" {
 				t.Errorf("unexpected series (-want +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestReasonMetrics(t *testing.T) {
+	pending := func(name, reason string, since int) any {
+		return builders.TrainJob(name, builders.State(trainer.TrainJobPending, reason, builders.Time(since)))
+	}
+	var objects []any
+	for i := range 2 * maxReasons { // A tenant's container reports a new preflight reason every time.
+		reason := fmt.Sprint("Forged", i)
+		job := builders.TrainJob(fmt.Sprint("forged-", i), builders.State(trainer.TrainJobFailed, reason, builders.Epoch))
+		job.Status.LastFailure = &trainer.Failure{Category: trainer.CategoryPreflight, Container: trainer.ContainerPreflight, Reason: reason}
+		objects = append(objects, job)
+	}
+	objects = append(objects, pending("a", "Unschedulable", 50), pending("b", "Unschedulable", 10), pending("c", "FailedMount", 1))
+	got := scrape(t, newCollector(true, objects...))
+	for series, want := range map[string]float64{
+		"trainjobs_by_reason Unschedulable Pending":         2,
+		"trainjobs_by_reason FailedMount Pending":           1,
+		"trainjobs_by_reason other Failed":                  maxReasons,
+		"oldest_pending_trainjob_age_seconds Unschedulable": 50,
+	} {
+		if got[series] != want {
+			t.Errorf("%s = %v, want %v", series, got[series], want)
+		}
 	}
 }
 
@@ -153,8 +170,8 @@ func TestTrainJobCollectorCardinality(t *testing.T) {
 	if other := got["trainjobs torch (other) Unknown"]; other != 2*maxRuntimes || got["trainjobs torch r099 Unknown"] != 1 {
 		t.Errorf("got %v TrainJobs with runtime (other), want only the first %d runtimes to be labeled by name", other, maxRuntimes)
 	}
-	// A series is exported for every state and reason, even if its value is zero.
-	if want := (maxRuntimes+1)*len(states) + 2*len(pendingReasons) + len(stallReasons) + 2*len(Timers()); len(got) != want {
+	// A series is exported for every state and stall reason, even if its value is zero.
+	if want := (maxRuntimes+1)*len(states) + 1 + len(stallReasons) + 2*len(Timers()); len(got) != want {
 		t.Errorf("got %d series, want %d", len(got), want)
 	}
 }

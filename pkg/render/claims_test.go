@@ -32,7 +32,7 @@ func jobWithClaimTemplate() *trainer.TrainJob {
 	job := trainJob(withTrainer(trainer.Trainer{
 		ResourceClaimsPerNode: []trainer.TrainerResourceClaim{{Name: "gpus", ResourceClaimTemplateName: "four"}},
 	}))
-	job.Status.ClaimTemplates = []trainer.ClaimTemplateStatus{{Name: "four", GPUs: 4}}
+	job.Status.Resources.ClaimTemplates = []trainer.ClaimTemplateStatus{{Name: "four", GPUs: 4}}
 	return job
 }
 
@@ -88,7 +88,7 @@ func TestFrameworksWithResourceClaims(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			job := jobWithClaimTemplate()
-			job.Status.ClaimTemplates[0].GPUs = tc.claimed
+			job.Status.Resources.ClaimTemplates[0].GPUs = tc.claimed
 			objects := mustRender(t, job, tc.runtime)
 			if got := toJSON(t, objects); !strings.Contains(got, tc.want) {
 				t.Errorf("expected the rendered objects to contain %s, got:\n%s", tc.want, got)

@@ -166,7 +166,7 @@ func TestPreflightClaimedGPUs(t *testing.T) {
 	job := trainJob(withTrainer(trainer.Trainer{
 		ResourceClaimsPerNode: []trainer.TrainerResourceClaim{{Name: "gpus", ResourceClaimTemplateName: "eight"}},
 	}))
-	job.Status.ClaimTemplates = []trainer.ClaimTemplateStatus{{Name: "eight", GPUs: 8}}
+	job.Status.Resources.ClaimTemplates = []trainer.ClaimTemplateStatus{{Name: "eight", GPUs: 8}}
 	pod := trainerPod(t, mustRender(t, job, loadRuntime(t, job, defaultPreflightRuntime)))
 	if got := envValues(pod.InitContainers[1])["PREFLIGHT_CLAIMED_GPUS"]; got != "8" {
 		t.Errorf("PREFLIGHT_CLAIMED_GPUS = %q, want 8", got)

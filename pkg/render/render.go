@@ -45,7 +45,7 @@ type Objects struct {
 	// GPUsPerNode is the number of GPUs that the training container requests.
 	GPUsPerNode int32 `json:"-"`
 	// ClaimTemplates lists the training containers' ResourceClaimTemplates with their GPU counts from
-	// status.claimTemplates. Templates that are not recorded there are listed in UnresolvedTemplates
+	// status.resources.claimTemplates. Templates that are not recorded there are listed in UnresolvedTemplates
 	// instead, and were rendered with a GPU count of zero.
 	ClaimTemplates      []trainer.ClaimTemplateStatus `json:"-"`
 	UnresolvedTemplates []trainer.ClaimTemplateStatus `json:"-"`
@@ -192,7 +192,7 @@ func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.Training
 	}
 	setPodCount(trainerJob, objects.Nodes)
 	applyTrainer(objects, job.Spec.Trainer)
-	if in.ClaimedGPUs, errs = countGPUs(objects, job.Status.ClaimTemplates); len(errs) > 0 {
+	if in.ClaimedGPUs, errs = countGPUs(objects, job.Status.Resources.ClaimTemplates); len(errs) > 0 {
 		return nil, errs
 	}
 

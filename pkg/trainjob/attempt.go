@@ -69,29 +69,29 @@ func IsSameAttempt(status *trainer.TrainJobStatus, js *jobset.JobSet, pods PodSu
 	if js == nil || JobSetSuspended(js) || AttemptEnded(status, js) {
 		return false
 	}
-	if attempt := status.Attempt; attempt != nil {
-		return attempt.Number == JobSetAttempt(js) && !attempt.ReadyTime.Time.Before(pods.Start)
+	if training := status.Training; training != nil {
+		return training.Attempt == JobSetAttempt(js) && !training.ReadyTime.Time.Before(pods.Start)
 	}
 	return true
 }
 
-// nextAttempt returns the new status.attempt. The field is set when the trainer job becomes ready and cleared
+// nextTraining returns the new status.training. The field is set when the trainer job becomes ready and cleared
 // when it completes, so that time spent in initializers or later Jobs does not count as a stall.
-func nextAttempt(observed Observed, next *trainer.TrainJobStatus, now metav1.Time) *trainer.Attempt {
+func nextTraining(observed Observed, next *trainer.TrainJobStatus, now metav1.Time) *trainer.TrainingStatus {
 	rjob, s := trainerJob(observed.JobSet, next)
-	attempt := next.Attempt.DeepCopy()
+	training := next.Training.DeepCopy()
 	switch {
 	case !isActiveState(next.State) || s.Succeeded >= rjob.Replicas:
 		return nil
-	case attempt == nil && next.State == trainer.TrainJobRunning && observed.Pods.Ready[rjob.Name] > 0:
+	case training == nil && next.State == trainer.TrainJobRunning && observed.Pods.Ready[rjob.Name] > 0:
 		// The control plane's clock may be ahead of the local clock.
 		readyTime := metav1.NewTime(LatestTime(now.Time, observed.Pods.Start))
-		attempt = &trainer.Attempt{Number: JobSetAttempt(observed.JobSet), ReadyTime: readyTime}
+		training = &trainer.TrainingStatus{Attempt: JobSetAttempt(observed.JobSet), ReadyTime: readyTime}
 	}
-	if attempt != nil && next.Lifecycle != nil && next.Lifecycle.ProgressDeadlineSeconds != nil {
-		attempt.ProgressDeadlineDetects = stallSignals(observed.JobSet, next)
+	if training != nil && next.Lifecycle != nil && next.Lifecycle.ProgressDeadlineSeconds != nil {
+		training.ProgressDeadlineDetects = stallSignals(observed.JobSet, next)
 	}
-	return attempt
+	return training
 }
 
 // stallSignals returns what a progress deadline can currently detect in a JobSet.

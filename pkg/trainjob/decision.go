@@ -39,7 +39,7 @@ type Decision struct {
 	LastFailure *trainer.Failure
 	// Recovery is the new status.recovery. If nil, the field is unchanged.
 	Recovery *trainer.RecoveryStatus
-	// Stall is the new status.stall. With an Action, it is the stall that exceeded the progress deadline.
+	// Stall is the new status.training.stall. With an Action, it is the stall that exceeded the progress deadline.
 	Stall *trainer.Stall
 	// Warning describes a pod that keeps the TrainJob from training or finishing, or is nil.
 	Warning *trainer.Blocker
@@ -62,10 +62,11 @@ func applyDecision(next *trainer.TrainJobStatus, observed Observed) {
 	if decision.Action == ActionRestart && observed.Failure == nil {
 		next.Restarts = JobSetAttempt(js)
 	}
-	next.Stall = decision.Stall
 	if !IsSameAttempt(next, js, observed.Pods) {
-		next.Attempt = nil
-		next.Stall = nil
+		next.Training = nil
+	}
+	if next.Training != nil {
+		next.Training.Stall = decision.Stall
 	}
 }
 
@@ -75,7 +76,7 @@ func settleRecovery(next *trainer.TrainJobStatus, js *jobset.JobSet, now metav1.
 	if recovery == nil {
 		return
 	}
-	if next.Attempt != nil {
+	if next.Training != nil {
 		recovery.PreflightRescheduled = false
 	}
 	nextAttemptStarted := js != nil && !AttemptEnded(next, js)

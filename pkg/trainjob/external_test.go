@@ -41,7 +41,7 @@ func TestNextWithExternalRuntime(t *testing.T) {
 		want     string
 		started  bool
 	}{
-		"blocked": {observed: Observed{Blocked: errQuota}, want: "Pending/CreationFailed"},
+		"blocked": {observed: Observed{Error: errQuota}, want: "Pending/CreationFailed"},
 		"new":     {want: "Pending/ExternalRuntime", started: true},
 		"no longer blocked": {
 			opts: opts{withState(trainer.TrainJobPending, "WaitingForRuntime", 1)}, want: "Pending/ExternalRuntime", started: true,
@@ -54,7 +54,7 @@ func TestNextWithExternalRuntime(t *testing.T) {
 		"suspended after delegation":  {opts: opts{delegated, started, suspend}, want: "Pending/ExternalRuntime", started: true},
 		"resumed after delegation":    {opts: opts{suspended, started}, want: "Suspended/Suspended", started: true},
 		"blocked after delegation": {
-			opts: opts{running, started}, observed: Observed{Blocked: errQuota}, want: "Running/Started", started: true,
+			opts: opts{running, started}, observed: Observed{Error: errQuota}, want: "Running/Started", started: true,
 		},
 		"external controller set Running":     {opts: opts{running, suspend}, want: "Running/Started", started: true},
 		"external controller set Pending":     {opts: opts{withState(trainer.TrainJobPending, "Queued", 1)}, want: "Pending/Queued", started: true},

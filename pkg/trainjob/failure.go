@@ -14,7 +14,7 @@ import (
 )
 
 // PodCacheIsStale reports whether the JobSet status contains a change that is not yet reflected in the pod cache.
-// Writing the status in that case would either require a second update to set status.attempt, or conclude the attempt
+// Writing the status in that case would either require a second update to set status.training, or conclude the attempt
 // without knowing how its pods exited.
 func PodCacheIsStale(job *trainer.TrainJob, next *trainer.TrainJobStatus, observed Observed) bool {
 	js, active := observed.JobSet, observed.Pods.Active
@@ -23,7 +23,7 @@ func PodCacheIsStale(job *trainer.TrainJob, next *trainer.TrainJobStatus, observ
 		return false
 	case JobSetFinishedCondition(js) == nil:
 		rjob, s := trainerJob(js, next)
-		becameReady := next.State == trainer.TrainJobRunning && next.Attempt == nil && next.Restarts == job.Status.Restarts
+		becameReady := next.State == trainer.TrainJobRunning && next.Training == nil && next.Restarts == job.Status.Restarts
 		return becameReady && s.Ready > 0 && active.Has(rjob.Name)
 	case JobSetCompleted(js) && !IsSingleAttempt(js):
 		return false

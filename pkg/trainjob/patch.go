@@ -25,9 +25,13 @@ func StatusPatch(job *trainer.TrainJob, next *trainer.TrainJobStatus) ([]byte, e
 	if string(before) == string(after) {
 		return nil, nil
 	}
+	patch := mergePatch(before, after)
+	if fields, ok := patch.(map[string]any); ok && job.Status.State == "" && next.State != "" {
+		fields["restarts"] = next.Restarts // Store a zero, so that kubectl get shows it.
+	}
 	return json.Marshal(map[string]any{
 		"metadata": map[string]any{"resourceVersion": job.ResourceVersion, "uid": job.UID},
-		"status":   mergePatch(before, after),
+		"status":   patch,
 	})
 }
 

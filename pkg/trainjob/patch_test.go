@@ -23,7 +23,7 @@ func TestStatusPatch(t *testing.T) {
 	}{
 		"no change":            {func(*status) {}, ""},
 		"changed field":        {func(s *status) { s.State = trainer.TrainJobRunning }, `{"state":"Running"}`},
-		"added field":          {func(s *status) { s.Nodes = new(int32) }, `{"nodes":0}`},
+		"added field":          {func(s *status) { s.Resources.NumNodes = new(int32) }, `{"resources":{"numNodes":0}}`},
 		"emptied list":         {func(s *status) { s.JobsStatus = nil }, `{"jobsStatus":null}`},
 		"removed nested field": {func(s *status) { s.Elastic.Message = "" }, `{"elastic":{"message":null}}`},
 		"zero counters": {

@@ -40,18 +40,19 @@ func TestNextRecovery(t *testing.T) {
 		ready, waiting = makeJobSet(builders.ReadyStatus("train")), makeJobSet(builders.ActiveStatus("train"))
 		completed      = copyJobSet(makeJobSet(builders.SucceededStatus("train")),
 			builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "Done"))
-		failed    = copyJobSet(waiting, builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "A Job failed."))
-		allReady  = PodSummary{Ready: map[string]int32{"train": 4}}
-		crashed   = Decision{LastFailure: crash}
-		hang      = &trainer.Failure{Reason: "NoProgress", Message: "no reports", Attempt: 1, Time: *timeAt(20)}
-		first     = &trainer.Attempt{Number: 1, ReadyTime: *timeAt(10)}
-		stall     = &trainer.Stall{Reason: trainer.StallNoProgress, Since: *timeAt(20)}
-		isStalled = Decision{Stall: stall}
-		training  = trainer.TrainJobStatus{State: trainer.TrainJobRunning, Attempt: first}
-		stalled   = trainer.TrainJobStatus{State: trainer.TrainJobPending, Attempt: first, Stall: stall}
-		stopped   = trainer.TrainJobStatus{State: trainer.TrainJobPending, Attempt: first, Stall: stall, LastFailure: hang}
-		warning   = Decision{Warning: &trainer.Blocker{Message: "Beware."}}
-		restart   = Decision{Action: ActionRestart, LastFailure: crash, Recovery: &trainer.RecoveryStatus{CountedFailures: 1, NextAttemptTime: timeAt(900)}}
+		failed       = copyJobSet(waiting, builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "A Job failed."))
+		allReady     = PodSummary{Ready: map[string]int32{"train": 4}}
+		crashed      = Decision{LastFailure: crash}
+		hang         = &trainer.Failure{Reason: "NoProgress", Message: "no reports", Attempt: 1, Time: *timeAt(20)}
+		first        = &trainer.TrainingStatus{Attempt: 1, ReadyTime: *timeAt(10)}
+		stall        = &trainer.Stall{Reason: trainer.StallNoProgress, Message: "Training is stalled", Since: *timeAt(20)}
+		firstStalled = &trainer.TrainingStatus{Attempt: 1, ReadyTime: *timeAt(10), Stall: stall}
+		isStalled    = Decision{Stall: stall}
+		training     = trainer.TrainJobStatus{State: trainer.TrainJobRunning, Training: first}
+		stalled      = trainer.TrainJobStatus{State: trainer.TrainJobPending, Training: firstStalled}
+		stopped      = trainer.TrainJobStatus{State: trainer.TrainJobPending, Training: firstStalled, LastFailure: hang}
+		warning      = Decision{Warning: &trainer.Blocker{Reason: "SidecarRunning", Message: "Beware."}}
+		restart      = Decision{Action: ActionRestart, LastFailure: crash, Recovery: &trainer.RecoveryStatus{CountedFailures: 1, NextAttemptTime: timeAt(900)}}
 	)
 	const pending, running = "Pending/WaitingForPods", "Running/PodsReady"
 	for name, tc := range map[string]struct {
@@ -60,16 +61,15 @@ func TestNextRecovery(t *testing.T) {
 		observed Observed
 
 		want, message string
-		attempt       *trainer.Attempt
-		stall         *trainer.Stall
+		attempt       *trainer.TrainingStatus
 	}{
 		"ready pods start an attempt": {
 			observed: Observed{JobSet: copyJobSet(ready, withRestarts(2)), Pods: allReady},
-			want:     running, attempt: &trainer.Attempt{Number: 3, ReadyTime: *timeAt(100)},
+			want:     running, attempt: &trainer.TrainingStatus{Attempt: 3, ReadyTime: *timeAt(100)},
 		},
 		"an attempt does not start before its Jobs": {
 			observed: Observed{JobSet: ready, Pods: PodSummary{Ready: allReady.Ready, Start: builders.Time(103)}},
-			want:     running, attempt: &trainer.Attempt{Number: 1, ReadyTime: *timeAt(103)},
+			want:     running, attempt: &trainer.TrainingStatus{Attempt: 1, ReadyTime: *timeAt(103)},
 		},
 		"an outdated JobSet status does not start an attempt": {observed: Observed{JobSet: ready}, want: running},
 		"an initializer does not start an attempt": {
@@ -80,7 +80,11 @@ func TestNextRecovery(t *testing.T) {
 			want: running,
 		},
 		"unready pods do not end the attempt": {
-			status: stalled, observed: Observed{JobSet: waiting, Decision: isStalled}, want: pending, attempt: first, stall: stall,
+			status: stalled, observed: Observed{JobSet: waiting, Decision: isStalled}, want: "Pending/NoProgress", attempt: firstStalled,
+		},
+		"a stall explains a running TrainJob": {
+			status: training, observed: Observed{JobSet: ready, Pods: allReady, Decision: isStalled},
+			want: "Running/NoProgress", message: "Training is stalled", attempt: firstStalled,
 		},
 		"pods are ready again before the JobSet reports it": {
 			status: stalled, observed: Observed{JobSet: waiting, Pods: allReady}, want: running, attempt: first,
@@ -114,18 +118,18 @@ func TestNextRecovery(t *testing.T) {
 		},
 		"a failed JobSet includes the cause": {
 			status: training, observed: Observed{JobSet: failed, Decision: crashed},
-			want: "Failed/FailedJobs", message: Capitalize(crashText) + ". A Job failed.",
+			want: "Failed/" + crash.Reason, message: Capitalize(crashText) + ". A Job failed.",
 		},
 		"completion takes precedence over a stall": {status: stopped, observed: Observed{JobSet: completed}, want: "Complete/AllJobsCompleted"},
 		"a warning does not prevent completion": {
 			status: training, observed: Observed{JobSet: completed, Decision: warning}, want: "Complete/AllJobsCompleted", message: "Done. Beware.",
 		},
 		"a warning explains what the TrainJob is waiting for": {
-			status: training, observed: Observed{JobSet: waiting, Decision: warning}, want: pending, message: "Beware.", attempt: first,
+			status: training, observed: Observed{JobSet: waiting, Decision: warning}, want: "Pending/SidecarRunning", message: "Beware.", attempt: first,
 		},
 		"a pod with an exited container is ready": {
 			observed: Observed{JobSet: waiting, Pods: PodSummary{Ready: allReady.Ready, PartiallyExited: sets.New("train")}},
-			want:     running, attempt: &trainer.Attempt{Number: 1, ReadyTime: *timeAt(100)},
+			want:     running, attempt: &trainer.TrainingStatus{Attempt: 1, ReadyTime: *timeAt(100)},
 		},
 		"the controller restarts a failed JobSet": {
 			status: training, observed: Observed{JobSet: copyJobSet(failed, singleAttempt), Decision: restart},
@@ -144,8 +148,7 @@ func TestNextRecovery(t *testing.T) {
 			job.Spec.BackoffLimit, job.Status = new(int32(3)), tc.status
 			next := Next(job, tc.observed, builders.Time(100))
 			expectEqual(t, "state", tc.want, formatState(next))
-			expectEqual(t, "attempt", tc.attempt, next.Attempt)
-			expectEqual(t, "stall", tc.stall, next.Stall)
+			expectEqual(t, "attempt", tc.attempt, next.Training)
 			if !strings.HasPrefix(next.Message, tc.message) {
 				t.Errorf("Got message %q, want it to start with %q", next.Message, tc.message)
 			}
@@ -153,6 +156,17 @@ func TestNextRecovery(t *testing.T) {
 			expectEqual(t, "status in the next sync", next, Next(job, tc.observed, builders.Time(200)))
 		})
 	}
+}
+
+// Clients of Kubeflow Trainer read the reason of the condition.
+func TestFailedConditionKeepsJobSetReason(t *testing.T) {
+	failed := copyJobSet(makeJobSet(), builders.MarkFinished(jobset.JobSetFailed, "ReachedMaxRestarts", ""))
+	next := Next(newJob(), Observed{JobSet: failed, Decision: Decision{LastFailure: crash}}, builders.Time(100))
+	expectEqual(t, "reason", crash.Reason, next.Reason)
+	expectEqual(t, "reason of the condition", "ReachedMaxRestarts", next.Conditions[0].Reason)
+
+	next = Next(newJob(), Observed{JobSet: makeJobSet(), Decision: Decision{LastFailure: crash}, Failure: errDeadline}, builders.Time(100))
+	expectEqual(t, "reason after the deadline", errDeadline.Reason, next.Reason)
 }
 
 func TestPodCacheIsStale(t *testing.T) {
@@ -215,11 +229,11 @@ func TestTimeSpent(t *testing.T) {
 		},
 		"running": {
 			trainer.TrainJobStatus{State: trainer.TrainJobRunning}, 15,
-			trainer.TimeSpent{PendingSeconds: 10, RunningSeconds: 5, GPUSeconds: 80, LastUpdateTime: *timeAt(15)},
+			trainer.TimeSpent{PendingSeconds: 10, RunningSeconds: 5, LastUpdateTime: *timeAt(15)},
 		},
 		"stalled": {
-			trainer.TrainJobStatus{State: trainer.TrainJobPending, Stall: &trainer.Stall{}}, 15,
-			trainer.TimeSpent{PendingSeconds: 10, StalledSeconds: 5, GPUSeconds: 80, LastUpdateTime: *timeAt(15)},
+			trainer.TrainJobStatus{State: trainer.TrainJobPending, Training: &trainer.TrainingStatus{Stall: &trainer.Stall{}}}, 15,
+			trainer.TimeSpent{PendingSeconds: 10, StalledSeconds: 5, LastUpdateTime: *timeAt(15)},
 		},
 		"finished": {
 			trainer.TrainJobStatus{State: trainer.TrainJobComplete, CompletionTime: timeAt(10)}, 15,
@@ -228,7 +242,6 @@ func TestTimeSpent(t *testing.T) {
 		"clock is behind": {trainer.TrainJobStatus{State: trainer.TrainJobRunning}, 5, trainer.TimeSpent{PendingSeconds: 10, LastUpdateTime: *timeAt(10)}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			tc.status.Nodes, tc.status.GPUsPerNode = new(int32(2)), 8
 			tc.status.TimeSpent = &trainer.TimeSpent{PendingSeconds: 10, LastUpdateTime: *timeAt(10)}
 			expectEqual(t, "timeSpent", &tc.want, TimeSpent(&tc.status, builders.Time(tc.now)))
 			expectEqual(t, "argument", &trainer.TimeSpent{PendingSeconds: 10, LastUpdateTime: *timeAt(10)}, tc.status.TimeSpent)
@@ -239,19 +252,18 @@ func TestTimeSpent(t *testing.T) {
 		job, ready := newJob(builders.Suspend(true)), Observed{JobSet: makeJobSet(builders.ReadyStatus("train"))}
 		// Sub-second rounding errors must not accumulate.
 		now := func(second int) time.Time { return builders.Time(second).Add(900 * time.Millisecond) }
-		job.Status = *Next(job, Observed{Nodes: new(int32(2)), GPUsPerNode: new(int32(8))}, now(1))
+		job.Status = *Next(job, Observed{}, now(1))
 		job.Spec.Suspend = new(false)
 		job.Status = *Next(job, Observed{JobSet: makeJobSet(builders.ActiveStatus("train"))}, now(10))
 		job.Status = *Next(job, ready, now(30))
 		setStall := func(stall *trainer.Stall, second int) {
 			next := job.Status
-			next.Stall = stall
+			next.Training = &trainer.TrainingStatus{Stall: stall}
 			next.TimeSpent = NextTimeSpent(job, &next, now(second))
 			job.Status = next
 		}
 		setStall(&trainer.Stall{Since: *timeAt(100)}, 130)
 		setStall(nil, 140)
-		ready.Nodes = new(int32(4))
 		job.Status = *Next(job, ready, now(150))
 		job.Status = *Next(job, Observed{Failure: errDeadline}, now(200))
 		expectEqual(t, "timeSpent", &trainer.TimeSpent{
@@ -259,7 +271,6 @@ func TestTimeSpent(t *testing.T) {
 			PendingSeconds:   20,
 			RunningSeconds:   130,
 			StalledSeconds:   40,
-			GPUSeconds:       120*16 + 50*32,
 			LastUpdateTime:   *timeAt(200),
 		}, TimeSpent(&job.Status, now(1000)))
 	})

@@ -27,8 +27,8 @@ type Observed struct {
 	Pods PodSummary
 	// Decision is the evaluation of the current attempt.
 	Decision Decision
-	// Blocked is the error that prevents the TrainJob from running, or nil.
-	Blocked *ReasonError
+	// Error is the error that keeps the controller from creating or updating the TrainJob's objects, or nil.
+	Error *ReasonError
 	// Failure marks the TrainJob as Failed, unless the JobSet or the Decision finishes it first.
 	Failure *ReasonError
 	// Snapshot is the new status.runtimeSnapshot. If nil, the field is unchanged.
@@ -37,11 +37,11 @@ type Observed struct {
 	RunPolicy *trainer.RunPolicy
 	// DeadlineFrom is the controller's default for status.lifecycle.activeDeadlineFrom.
 	DeadlineFrom trainer.DeadlineFrom
-	// Nodes is the new status.nodes. If nil, the field is unchanged.
+	// Nodes is the new status.resources.numNodes. If nil, the field is unchanged.
 	Nodes *int32
-	// GPUsPerNode is the new status.gpusPerNode. If nil, the field is unchanged.
+	// GPUsPerNode is the new status.resources.gpusPerNode. If nil, the field is unchanged.
 	GPUsPerNode *int32
-	// ClaimTemplates is the new status.claimTemplates. If nil, the field is unchanged.
+	// ClaimTemplates is the new status.resources.claimTemplates. If nil, the field is unchanged.
 	ClaimTemplates []trainer.ClaimTemplateStatus
 	// Elastic is the new status.elastic. If nil, the field is unchanged.
 	Elastic *trainer.ElasticStatus
@@ -59,8 +59,6 @@ type PodSummary struct {
 	PartiallyExited sets.Set[string]
 	// BlockedBy describes what prevents the pods from starting or from reaching each other, or nil.
 	BlockedBy *trainer.Blocker
-	// Unschedulable is the reason the scheduler cannot schedule the PodGroup, or "".
-	Unschedulable string
 	// Preflight is the most severe result of the latest preflight run. If nil, the field is unchanged.
 	Preflight *trainer.PreflightStatus
 	// Start is when the training Jobs were last created or resumed. Any pod created before this time has been replaced.
@@ -111,9 +109,10 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 	setConditions(next, timestamp)
 
 	next.BlockedBy = nextBlockedBy(job, observed, next)
-	next.Attempt = nextAttempt(observed, next, timestamp)
-	if next.Attempt == nil {
-		next.Stall = nil
+	next.Training = nextTraining(observed, next, timestamp)
+	next.Reason = specificReason(observed, next)
+	if stall := next.GetStall(); stall != nil && state == trainer.TrainJobRunning {
+		next.Message = joinSentences(stall.Message, blockerMessage(next.BlockedBy))
 	}
 	settleRecovery(next, observed.JobSet, timestamp)
 	next.TimeSpent = NextTimeSpent(job, next, now)
@@ -128,15 +127,15 @@ func recordObservations(next *trainer.TrainJobStatus, job *trainer.TrainJob, obs
 	next.Lifecycle = new(Limits(WithRunPolicy(job, observed.RunPolicy)))
 	next.Lifecycle.ActiveDeadlineFrom = deadlineFrom(job, observed.DeadlineFrom)
 	next.RuntimeSnapshot = cmp.Or(observed.Snapshot, next.RuntimeSnapshot)
-	next.Nodes = cmp.Or(observed.Nodes, next.Nodes)
-	next.GPUsPerNode = ptr.Deref(observed.GPUsPerNode, next.GPUsPerNode)
+	next.Resources.NumNodes = cmp.Or(observed.Nodes, next.Resources.NumNodes)
+	next.Resources.GPUsPerNode = ptr.Deref(observed.GPUsPerNode, next.Resources.GPUsPerNode)
 	if observed.ClaimTemplates != nil {
-		next.ClaimTemplates = observed.ClaimTemplates
+		next.Resources.ClaimTemplates = observed.ClaimTemplates
 	}
 	next.Elastic = cmp.Or(observed.Elastic.DeepCopy(), next.Elastic)
 	if previous := job.Status.Elastic; previous != nil {
 		next.Elastic.LastScaleDownTime = previous.LastScaleDownTime
-		if ptr.Deref(next.Nodes, 0) < ptr.Deref(job.Status.Nodes, 0) {
+		if ptr.Deref(next.Resources.NumNodes, 0) < ptr.Deref(job.Status.Resources.NumNodes, 0) {
 			next.Elastic.LastScaleDownTime = &now
 		}
 	}
@@ -150,7 +149,7 @@ func recordObservations(next *trainer.TrainJobStatus, job *trainer.TrainJob, obs
 // controller may run the TrainJob.
 func hasStarted(job *trainer.TrainJob, observed Observed) bool {
 	if UsesExternalRuntime(job) {
-		return IsDelegated(job) || (observed.Failure == nil && observed.Blocked == nil && !IsSuspended(job))
+		return IsDelegated(job) || (observed.Failure == nil && observed.Error == nil && !IsSuspended(job))
 	}
 	return observed.JobSet != nil && !JobSetSuspended(observed.JobSet)
 }
@@ -195,8 +194,8 @@ func unfinishedState(
 	}
 	awaitingNextJobSet := observed.JobSet == nil && NextAttemptTime(next) != nil
 	switch {
-	case observed.Blocked != nil:
-		return trainer.TrainJobPending, observed.Blocked.Reason, observed.Blocked.Message
+	case observed.Error != nil:
+		return trainer.TrainJobPending, observed.Error.Reason, observed.Error.Message
 	case ended, awaitingNextJobSet:
 		return trainer.TrainJobPending, trainer.ReasonRestarting, restartingMessage(observed, next, now)
 	case UsesExternalRuntime(job):
@@ -205,6 +204,26 @@ func unfinishedState(
 				RuntimeKind(job))
 	}
 	return trainer.TrainJobPending, trainer.ReasonWaitingForPods, waitingMessage(observed, next)
+}
+
+// specificReason returns status.reason. If the cause of the state is known, it replaces the generic reason in next.
+func specificReason(observed Observed, next *trainer.TrainJobStatus) string {
+	switch next.State {
+	case trainer.TrainJobFailed:
+		failedByError := observed.Failure != nil && observed.Failure.Reason == next.Reason
+		if cause := CurrentFailure(next, observed.JobSet); cause != nil && !failedByError {
+			return cause.Reason
+		}
+	case trainer.TrainJobPending, trainer.TrainJobRunning:
+		if next.BlockedBy != nil {
+			return next.BlockedBy.Reason
+		}
+		if stall := next.GetStall(); stall != nil && observed.Error == nil {
+			return string(stall.Reason)
+		}
+	default:
+	}
+	return next.Reason
 }
 
 // runningBlocker returns the problem to report for a TrainJob whose pods are ready, or nil.
@@ -242,14 +261,14 @@ func runningMessage(observed Observed, next *trainer.TrainJobStatus) (message st
 		s := statuses[rjob.Name]
 		ready, succeeded := observed.Pods.Ready[rjob.Name], observed.Pods.Succeeded[rjob.Name]
 		trainingStarted = trainingStarted || s.Active+s.Ready+s.Succeeded+s.Failed+succeeded > 0
-		wasRunning := succeeded > 0 || next.State == trainer.TrainJobRunning || next.Attempt != nil
+		wasRunning := succeeded > 0 || next.State == trainer.TrainJobRunning || next.Training != nil
 		// A Job does not count a pod as ready once one of its containers has exited.
 		partiallyExited := observed.Pods.PartiallyExited.Has(rjob.Name)
 		switch elastic := next.Elastic; {
 		case s.Ready+s.Succeeded >= max(rjob.Replicas, 1):
 		case elastic != nil && (ready >= elastic.MinNodes || succeeded > 0):
 			// Elastic training is complete once any rank succeeds, and the Job controller deletes the remaining pods.
-			message = fmt.Sprintf("At least %d training nodes are ready", elastic.MinNodes)
+			message = fmt.Sprintf("At least %d training pods are ready", elastic.MinNodes)
 		case (wasRunning || partiallyExited) && ready+succeeded >= PodCount(rjob):
 			// A Job briefly counts an exiting pod as neither ready nor succeeded, so only the pod counts determine when
 			// the TrainJob leaves the Running state. They are also used to detect recovery from a stall, even if the
@@ -269,7 +288,8 @@ func runningMessage(observed Observed, next *trainer.TrainJobStatus) (message st
 	return "", false
 }
 
-// waitingMessage returns the WaitingForPods message. It includes the unready replicated job, the attempt and the cause.
+// waitingMessage returns the message of a TrainJob whose pods are not ready. It names the blocker or else the unready replicated
+// job, after the failure that the TrainJob is recovering from.
 func waitingMessage(observed Observed, next *trainer.TrainJobStatus) string {
 	js, jobs := observed.JobSet, next.JobsStatus
 	notStarted := js == nil || JobSetSuspended(js)
@@ -282,23 +302,19 @@ func waitingMessage(observed Observed, next *trainer.TrainJobStatus) string {
 		return "Waiting for the JobSet to be created"
 	}
 	message, f := "Waiting for the JobSet to create its Jobs", CurrentFailure(next, js)
-	if i := slices.IndexFunc(jobs, func(s trainer.JobStatus) bool { return s.Active > s.Ready }); i >= 0 {
+	if blocker := observed.Pods.BlockedBy; blocker != nil {
+		message = blocker.Message
+	} else if i := slices.IndexFunc(jobs, func(s trainer.JobStatus) bool { return s.Active > s.Ready }); i >= 0 {
 		message = fmt.Sprintf("Waiting for the pods of replicated job %q to become ready", jobs[i].Name)
-	} else if f != nil || next.Attempt != nil { // JobSet reports the same counts for a Job without pods and an unstarted Job.
+	} else if f != nil || next.Training != nil { // JobSet reports the same counts for a Job without pods and an unstarted Job.
 		message = "Waiting for the pods to be replaced"
 	} else if i := slices.IndexFunc(jobs, func(s trainer.JobStatus) bool { return s.Active+s.Succeeded+s.Failed == 0 }); i >= 0 {
 		message = fmt.Sprintf("Waiting for replicated job %q to start", jobs[i].Name)
 	}
 	if f != nil {
 		message = fmt.Sprintf("Recovering from a failure in attempt %d: %s. %s", f.Attempt, DescribeFailure(f), message)
-	} else if restart := RestartMessage(next, js); restart != "" && next.Attempt == nil {
+	} else if restart := RestartMessage(next, js); restart != "" && next.Training == nil {
 		message = restart + ". " + message
-	}
-	switch blocker := observed.Pods.BlockedBy; {
-	case observed.Pods.Unschedulable != "" && (blocker == nil || blocker.Kind == trainer.BlockerKindPod):
-		return message + ". The scheduler reports: " + observed.Pods.Unschedulable
-	case blocker != nil:
-		return message + ". " + blocker.Message
 	}
 	return message
 }
@@ -306,8 +322,8 @@ func waitingMessage(observed Observed, next *trainer.TrainJobStatus) string {
 // suspendedMessage returns the status message for a suspended TrainJob, including any error that would block it on resume.
 func suspendedMessage(job *trainer.TrainJob, observed Observed) string {
 	switch {
-	case observed.Blocked != nil:
-		return fmt.Sprintf("The TrainJob is suspended, and will be Pending (%s) when resumed: %s", observed.Blocked.Reason, observed.Blocked.Message)
+	case observed.Error != nil:
+		return fmt.Sprintf("The TrainJob is suspended, and will be Pending (%s) when resumed: %s", observed.Error.Reason, observed.Error.Message)
 	case observed.Pods.BlockedBy != nil:
 		return "The TrainJob is suspended. " + observed.Pods.BlockedBy.Message
 	case IsQueued(job):

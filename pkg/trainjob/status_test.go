@@ -55,8 +55,8 @@ func TestNextState(t *testing.T) {
 		ready       = makeJobSet(builders.ReadyStatus("train"))
 		suspend     = builders.Suspend(true)
 		elastic     = &trainer.ElasticStatus{MinNodes: 2, MaxNodes: 4}
-		pod         = &trainer.Blocker{Kind: trainer.BlockerKindPod, Message: "pod blocker"}
-		service     = &trainer.Blocker{Kind: trainer.BlockerKindService, Message: "Service blocker"}
+		pod         = &trainer.Blocker{Reason: "Unschedulable", Kind: trainer.BlockerKindPod, Message: "pod blocker"}
+		service     = &trainer.Blocker{Reason: "ServiceConflict", Kind: trainer.BlockerKindService, Message: "Service blocker"}
 		twoReplicas = func(js *jobset.JobSet) { js.Spec.ReplicatedJobs[0].Replicas = 2 }
 		restarting  = func(js *jobset.JobSet) {
 			js.Status.Restarts = 1
@@ -82,7 +82,7 @@ func TestNextState(t *testing.T) {
 		"no JobSet": {want: waitingForPods, message: "Waiting for the JobSet to be created"},
 		"no Jobs":   {observed: Observed{JobSet: makeJobSet()}, want: waitingForPods, message: "to create its Jobs"},
 		"blocked": {
-			observed: Observed{Blocked: errQuota, Pods: PodSummary{BlockedBy: pod}},
+			observed: Observed{Error: errQuota, Pods: PodSummary{BlockedBy: pod}},
 			want:     "Pending/CreationFailed", message: "exceeded quota",
 		},
 		"initializer not ready": {
@@ -119,7 +119,7 @@ func TestNextState(t *testing.T) {
 			observed: Observed{JobSet: ready, Pods: PodSummary{BlockedBy: pod}},
 			want:     podsReady, message: "All training pods are ready",
 		},
-		"ready despite an error":    {observed: Observed{JobSet: ready, Blocked: errQuota}, want: podsReady},
+		"ready despite an error":    {observed: Observed{JobSet: ready, Error: errQuota}, want: podsReady},
 		"one of two replicas ready": {observed: Observed{JobSet: copyJobSet(ready, twoReplicas)}, want: waitingForPods},
 		"MPI launcher not ready": {
 			observed: Observed{JobSet: makeJobSet(builders.ActiveStatus("launcher"), builders.ReadyStatus("node"))},
@@ -150,27 +150,19 @@ func TestNextState(t *testing.T) {
 
 		"elastic TrainJob at minNodes": {
 			observed: Observed{JobSet: waiting, Elastic: elastic, Pods: pods(2, 0)},
-			want:     podsReady, message: "At least 2 training nodes are ready",
+			want:     podsReady, message: "At least 2 training pods are ready",
 		},
 		"elastic TrainJob below minNodes":       {observed: Observed{JobSet: waiting, Elastic: elastic, Pods: pods(1, 0)}, want: waitingForPods},
 		"elastic TrainJob with a succeeded pod": {observed: Observed{JobSet: waiting, Elastic: elastic, Pods: pods(0, 1)}, want: podsReady},
 
 		"restarting": {
 			observed: Observed{JobSet: copyJobSet(waiting, restarting), Pods: PodSummary{BlockedBy: pod}},
-			want:     waitingForPods, blocker: pod,
-			message: `Restarting after a failure (attempt 2): Job failed. Waiting for the pods of replicated job "train" to become ready. pod blocker`,
-		},
-		"unschedulable gang": {
-			observed: Observed{JobSet: waiting, Pods: PodSummary{BlockedBy: pod, Unschedulable: "no capacity"}},
-			want:     waitingForPods, message: "The scheduler reports: no capacity", blocker: pod,
-		},
-		"unschedulable gang with another blocker": {
-			observed: Observed{JobSet: waiting, Pods: PodSummary{BlockedBy: service, Unschedulable: "no capacity"}},
-			want:     waitingForPods, message: "Service blocker", blocker: service,
+			want:     "Pending/Unschedulable", blocker: pod,
+			message: `Restarting after a failure (attempt 2): Job failed. pod blocker`,
 		},
 		"ready with a shared Service": {
 			observed: Observed{JobSet: ready, Pods: PodSummary{BlockedBy: service}},
-			want:     podsReady, message: "ready. Service blocker", blocker: service,
+			want:     "Running/ServiceConflict", message: "ready. Service blocker", blocker: service,
 		},
 		"resuming": {observed: Observed{JobSet: copyJobSet(ready, builders.RequestSuspend())}, want: waitingForPods, message: "to create its Jobs"},
 		"resuming while old pods are terminating": {
@@ -184,7 +176,7 @@ func TestNextState(t *testing.T) {
 			want: "Suspended/Suspended", message: `until Kueue admits it from queue "q"`,
 		},
 		"suspended and blocked": {
-			job: suspend, observed: Observed{Blocked: errQuota},
+			job: suspend, observed: Observed{Error: errQuota},
 			want: "Suspended/Suspended", message: "will be Pending (CreationFailed) when resumed: exceeded quota",
 		},
 		"suspended with a blocker": {
@@ -267,7 +259,7 @@ func TestNextTimestamps(t *testing.T) {
 		Restarts:           2,
 		Lifecycle:          &trainer.LifecycleLimits{ActiveDeadlineFrom: trainer.DeadlineFromCreation},
 		RuntimeSnapshot:    recorded.Snapshot,
-		Nodes:              recorded.Nodes,
+		Resources:          trainer.ResourcesStatus{NumNodes: recorded.Nodes},
 		Elastic:            recorded.Elastic,
 		TimeSpent:          &trainer.TimeSpent{PendingSeconds: 2, SuspendedSeconds: 3, RunningSeconds: 3, LastUpdateTime: *timeAt(8)},
 		Preflight:          recorded.Pods.Preflight,

@@ -3,8 +3,6 @@ package trainjob
 import (
 	"time"
 
-	"k8s.io/utils/ptr"
-
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
@@ -17,7 +15,7 @@ func TimeSpent(status *trainer.TrainJobStatus, now time.Time) *trainer.TimeSpent
 	}
 	seconds := max(now.Unix()-spent.LastUpdateTime.Unix(), 0)
 	switch {
-	case status.Stall != nil:
+	case status.GetStall() != nil:
 		spent.StalledSeconds += seconds
 	case status.State == trainer.TrainJobRunning:
 		spent.RunningSeconds += seconds
@@ -26,15 +24,12 @@ func TimeSpent(status *trainer.TrainJobStatus, now time.Time) *trainer.TimeSpent
 	default:
 		spent.PendingSeconds += seconds
 	}
-	if status.Stall != nil || status.State == trainer.TrainJobRunning {
-		spent.GPUSeconds += seconds * int64(ptr.Deref(status.Nodes, 0)) * int64(status.GPUsPerNode)
-	}
 	spent.LastUpdateTime.Time = time.Unix(spent.LastUpdateTime.Unix()+seconds, 0)
 	return spent
 }
 
-// NextTimeSpent returns the new status.timeSpent. To avoid extra writes, the value changes only when the state or the
-// node count changes, or a stall begins or ends.
+// NextTimeSpent returns the new status.timeSpent. To avoid extra writes, the value changes only when the state
+// changes, or a stall begins or ends.
 func NextTimeSpent(job *trainer.TrainJob, next *trainer.TrainJobStatus, now time.Time) *trainer.TimeSpent {
 	current := &job.Status
 	switch {
@@ -45,9 +40,9 @@ func NextTimeSpent(job *trainer.TrainJob, next *trainer.TrainJobStatus, now time
 		first := *next
 		first.TimeSpent = &trainer.TimeSpent{LastUpdateTime: job.CreationTimestamp}
 		return TimeSpent(&first, now)
-	case current.Stall == nil && next.Stall != nil:
-		return TimeSpent(current, next.Stall.Since.Time) // A stall is reported some time after it begins.
-	case current.State != next.State, current.Stall != nil && next.Stall == nil, !ptr.Equal(current.Nodes, next.Nodes):
+	case current.GetStall() == nil && next.GetStall() != nil:
+		return TimeSpent(current, next.GetStall().Since.Time) // A stall is reported some time after it begins.
+	case current.State != next.State, current.GetStall() != nil && next.GetStall() == nil:
 		return TimeSpent(current, now)
 	}
 	return current.TimeSpent.DeepCopy()

@@ -118,7 +118,7 @@ func (w *statusSimulator) randomObservation() Observed {
 		}
 	}
 	if w.oneIn(4) {
-		observed.Blocked = &ReasonError{Reason: trainer.ReasonCreationFailed, Message: fmt.Sprint("error ", w.random.Intn(3))}
+		observed.Error = &ReasonError{Reason: trainer.ReasonCreationFailed, Message: fmt.Sprint("error ", w.random.Intn(3))}
 	}
 	if w.oneIn(60) {
 		observed.Failure = errDeadline

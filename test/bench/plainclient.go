@@ -161,7 +161,7 @@ func (p *baselineClient) build(ctx context.Context, job *trainer.TrainJob) error
 		LastTransitionTime: &now,
 		StartTime:          &now,
 		RuntimeSnapshot:    runtimesnapshot.Reference(cm),
-		Nodes:              ptr.To[int32](jobNodes),
+		Resources:          trainer.ResourcesStatus{NumNodes: ptr.To[int32](jobNodes)},
 	})
 	if err == nil && p.lifecycle != nil {
 		p.lifecycle.track(job)

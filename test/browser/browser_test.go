@@ -141,12 +141,12 @@ func TestJobPage(t *testing.T) {
 	expectTexts(t, ctx, "#timeline h3, [id^=failure-] summary",
 		"Attempt 1", "Failed: rank 1 exited with code 137 (OOMKilled)", "Attempt 2", "Failed: rank 2 exited with code 1")
 	expectTexts(t, ctx, ".overall rect",
-		"Queued for 14m", "Starting for 3m", "Running for 42m", "Restarting for 2m",
-		"Queued for 1m", "Starting for 3m", "Running for 35m", "Suspended for 25m",
-		"Queued for 4m", "Starting for 3m", "Running for 30m", "Stalled for 14m", "Running for 22m")
+		"Scheduling for 14m", "Starting for 3m", "Running for 42m", "Restarting for 2m",
+		"Scheduling for 1m", "Starting for 3m", "Running for 35m", "Suspended for 25m",
+		"Scheduling for 4m", "Starting for 3m", "Running for 30m", "Stalled for 14m", "Running for 22m")
 
 	runActions(t, ctx, chromedp.Navigate(baseURL+pages["unscheduled"]))
-	expectTexts(t, ctx, "#outcome h2, dt[title] + dd, .overall rect", "Failed: DeadlineExceeded", "30m", "0s", "Queued for 30m")
+	expectTexts(t, ctx, "#outcome h2, dt[title] + dd, .overall rect", "Failed: DeadlineExceeded", "30m", "0s", "Scheduling for 30m")
 	if outcome := evaluate[string](t, ctx, `outcome.textContent`); !strings.Contains(outcome, "Insufficient nvidia.com/gpu") {
 		t.Errorf("got outcome %q, want it to contain the scheduler's message", outcome)
 	}
@@ -162,7 +162,7 @@ func TestListSortAndRefresh(t *testing.T) {
 	runActions(t, ctx, chromedp.EmulateViewport(1280, 800), chromedp.Navigate(baseURL+"/?namespace=llm"),
 		chromedp.Click(chromedp.CSS(`a[href*="sort=runTime"]`)), chromedp.WaitVisible(chromedp.CSS(`[aria-sort] a[href*="sort=runTime"]`)))
 	expectTexts(t, ctx, names, "llama-tune-1", "llama-tune-2", "llama-tune-3")
-	expectTexts(t, ctx, "[data-label=Ran]", "3h 10m", "2h 23m", "1h 8m")
+	expectTexts(t, ctx, `[data-label="Run time"]`, "3h 10m", "2h 23m", "1h 8m")
 	runActions(t, ctx, chromedp.Click(chromedp.CSS(`[aria-sort] a`)), chromedp.WaitVisible(chromedp.CSS(`[aria-sort=ascending]`)),
 		chromedp.Click(chromedp.CSS(`input[value="llama-tune-2-uid"]`)))
 

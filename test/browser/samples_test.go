@@ -53,7 +53,7 @@ func newSampleChanges(t *testing.T) []history.Change {
 	failed.setState(trainer.TrainJobRunning, trainer.ReasonPodsReady, "All training pods are ready")
 	failed.train(22*time.Minute, 73)
 	failed.fail(2, "Error", 1, traceback)
-	failed.setState(trainer.TrainJobFailed, trainer.ReasonBackoffLimitExceeded, "Rank 2 failed, and no retries are left")
+	failed.setState(trainer.TrainJobFailed, trainer.FailureError, "Rank 2 failed, and no retries are left")
 
 	unscheduled := newSample(t, "vision", "stable-diffusion-xl-dreambooth-full-resolution", 4*time.Hour, 16)
 	unscheduled.createPods()
@@ -103,7 +103,10 @@ func newSample(t *testing.T, namespace, name string, age time.Duration, nodes in
 	}))
 	created := metav1.NewTime(now.Add(-age))
 	job.Namespace, job.CreationTimestamp, job.Spec.RuntimeRef.Name = namespace, created, "torch-distributed"
-	job.Status = trainer.TrainJobStatus{Nodes: &nodes, GPUsPerNode: 8, TimeSpent: &trainer.TimeSpent{LastUpdateTime: created}}
+	job.Status = trainer.TrainJobStatus{
+		Resources: trainer.ResourcesStatus{NumNodes: &nodes, GPUsPerNode: 8},
+		TimeSpent: &trainer.TimeSpent{LastUpdateTime: created},
+	}
 	runtime := builders.ClusterTrainingRuntime(job.Spec.RuntimeRef.Name, builders.TorchSpec())
 	snapshot, err := runtimesnapshot.Encode(job, runtimesnapshot.FromClusterTrainingRuntime(runtime))
 	if err != nil {
@@ -116,7 +119,7 @@ func (s *sample) wait(d time.Duration) { s.now = metav1.NewTime(s.now.Add(d)) }
 
 func (s *sample) setState(state trainer.TrainJobState, reason, message string) {
 	status := &s.Job.Status
-	status.TimeSpent, status.Stall = trainjob.TimeSpent(status, s.now.Time), nil
+	status.TimeSpent, status.Training = trainjob.TimeSpent(status, s.now.Time), nil
 	status.State, status.Reason, status.Message, status.LastTransitionTime = state, reason, message, new(s.now)
 	if state == trainer.TrainJobComplete || state == trainer.TrainJobFailed {
 		status.CompletionTime = new(s.now)
@@ -138,13 +141,14 @@ func (s *sample) addEvent(eventType, reason, kind, name, message string) {
 }
 
 // pods returns the most recently created pods, ordered by rank.
-func (s *sample) pods() []corev1.Pod { return s.Pods[max(len(s.Pods)-int(*s.Job.Status.Nodes), 0):] }
+func (s *sample) pods() []corev1.Pod {
+	return s.Pods[max(len(s.Pods)-int(*s.Job.Status.Resources.NumNodes), 0):]
+}
 
 func (s *sample) createPods() {
 	const unschedulable = "0/24 nodes are available: 24 Insufficient nvidia.com/gpu."
-	s.setState(trainer.TrainJobPending, trainer.ReasonWaitingForPods,
-		`Waiting for the pods of replicated job "node" to become ready. The scheduler reports: `+unschedulable)
-	for rank := range int(*s.Job.Status.Nodes) {
+	s.setState(trainer.TrainJobPending, corev1.PodReasonUnschedulable, "The scheduler reports: "+unschedulable)
+	for rank := range int(*s.Job.Status.Resources.NumNodes) {
 		s.Pods = append(s.Pods, corev1.Pod{Status: corev1.PodStatus{Phase: corev1.PodPending}, ObjectMeta: metav1.ObjectMeta{
 			Name: fmt.Sprintf("%s-node-0-%d-%05x", s.Job.Name, rank, (len(s.Pods)+7)*48271%(1<<20)), CreationTimestamp: s.now,
 			Labels: map[string]string{
@@ -246,7 +250,8 @@ func (s *sample) suspend(d time.Duration) {
 func (s *sample) stall(d time.Duration) {
 	status := &s.Job.Status
 	status.TimeSpent = trainjob.TimeSpent(status, s.now.Time)
-	status.Stall = &trainer.Stall{Reason: trainer.StallNoProgress, Since: s.now, Message: "The training code has stopped reporting progress"}
+	status.Reason, status.Message = string(trainer.StallNoProgress), "Training is stalled: the training code has stopped reporting progress"
+	status.Training = &trainer.TrainingStatus{Stall: &trainer.Stall{Reason: trainer.StallNoProgress, Since: s.now, Message: status.Message}}
 	s.observe()
 	s.wait(d)
 }

@@ -73,7 +73,7 @@ func describeStatusMismatch(job *trainer.TrainJob, hasJobSet bool) string {
 		return "the TrainJob uses an external runtime but has no snapshot"
 	case !hasJobSet && (status.Reason == trainer.ReasonWaitingForPods || status.Reason == trainer.ReasonPodsReady):
 		return "the status refers to pods, but the JobSet does not exist: " + status.Message
-	case hasJobSet && (status.Reason == trainer.ReasonCreationFailed || status.Reason == trainer.ReasonRuntimeInvalid):
+	case hasJobSet && status.BlockedBy == nil && (status.Reason == trainer.ReasonCreationFailed || status.Reason == trainer.ReasonRuntimeInvalid):
 		return "the JobSet exists, but status.reason is " + status.Reason
 	}
 	return ""

@@ -89,7 +89,7 @@ var scenarios = map[string][]step{
 		{func(t *testing.T, ns string) {
 			env.SetJobSetSuspendedCondition(t, ns, name, false)
 			env.PatchTrainJob(t, ns, name, `{"spec":{"trainer":{"numNodes":3}}}`)
-		}, waitForStatus(func(s trainer.TrainJobStatus) bool { return ptr.Deref(s.Nodes, 0) == 3 })},
+		}, waitForStatus(func(s trainer.TrainJobStatus) bool { return ptr.Deref(s.Resources.NumNodes, 0) == 3 })},
 		{markFailed, waitForNoObjects(podGroups)},
 	},
 }
@@ -166,7 +166,9 @@ func waitForStatus(wanted func(trainer.TrainJobStatus) bool) func(*testing.T, st
 }
 
 func waitForState(state trainer.TrainJobState, reason string) func(*testing.T, string) {
-	return waitForStatus(func(s trainer.TrainJobStatus) bool { return s.State == state && (reason == "" || s.Reason == reason) })
+	return waitForStatus(func(s trainer.TrainJobStatus) bool {
+		return s.State == state && (reason == "" || harness.HasReason(&s, reason))
+	})
 }
 
 // waitForStart waits until the status reports that the TrainJob started, and checks its snapshot and JobSet.

@@ -148,7 +148,7 @@ func fillCaches(t *testing.T) {
 		namespace := newNamespace(t)
 		env.NewRuntime(t, namespace, spec)
 		env.NewTrainJob(t, namespace, name, builders.Suspend(true))
-		waitForStatus(func(s trainer.TrainJobStatus) bool { return s.Nodes != nil })(t, namespace)
+		waitForStatus(func(s trainer.TrainJobStatus) bool { return s.Resources.NumNodes != nil })(t, namespace)
 		clearNamespace(t, namespace)
 	})
 }

@@ -77,7 +77,7 @@ func TestLocalControlPlaneCommands(t *testing.T) {
 	elastic := "{ sed 's/held/elastic/; s/torch-distributed/torch-elastic/' test/demo/held.yaml; echo '  trainer: {numNodes: 1}'; }"
 	expectOutput(t, setUp+elastic+" | kubectl apply -f -; "+
 		"kubectl wait tj/elastic --for=jsonpath='{.status.state}'=Running --timeout=5m; kubectl scale tj/elastic --replicas=2; "+
-		"kubectl wait tj/elastic --for=jsonpath='{.status.nodes}'=2 --timeout=5m", "condition met")
+		"kubectl wait tj/elastic --for=jsonpath='{.status.resources.numNodes}'=2 --timeout=5m", "condition met")
 
 	// Gang scheduling must work with K8S=pinned. Otherwise, it must work or be listed as missing.
 	if os.Getenv(cluster.KubernetesEnv) == "pinned" || !strings.Contains(description, "without gang scheduling") {

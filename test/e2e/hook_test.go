@@ -76,7 +76,7 @@ func testHang(t *testing.T) {
 	r.replaceInScript(initGroup, ignoreSIGTERM+initGroup)
 	r.submitWithFault(3, "if not state[0]: "+blockForever)
 	pod := r.pod(1)
-	if got := fmt.Sprint(r.getJob().Status.Attempt.ProgressDeadlineDetects); got != "[UnreadyPods HungCollectives]" {
+	if got := fmt.Sprint(r.getJob().Status.Training.ProgressDeadlineDetects); got != "[UnreadyPods HungCollectives]" {
 		t.Errorf("got progressDeadlineDetects %s, want UnreadyPods and HungCollectives", got)
 	}
 	r.waitForFailureReason(string(trainer.StallNoProgress))

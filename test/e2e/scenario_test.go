@@ -156,7 +156,7 @@ func (s *scenario) waitForFailure(reason string) *trainer.TrainJob {
 	if violation := harness.StatusViolation(job); violation != "" {
 		s.t.Error(violation)
 	}
-	if job.Status.Reason != reason {
+	if !harness.HasReason(&job.Status, reason) {
 		s.t.Fatalf("got failure reason %s (%s), want %s", job.Status.Reason, job.Status.Message, reason)
 	}
 	return job

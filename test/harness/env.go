@@ -15,6 +15,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
@@ -223,7 +224,7 @@ func (e *Env) WaitForState(
 		if problem := StatusViolation(job); problem != "" {
 			t.Fatal(problem)
 		}
-		if job.Status.State == state && (reason == "" || job.Status.Reason == reason) {
+		if job.Status.State == state && (reason == "" || HasReason(&job.Status, reason)) {
 			return ""
 		}
 		return fmt.Sprintf("TrainJob %s is %s/%s (%s), want %s/%s; conditions: %s",
@@ -232,9 +233,20 @@ func (e *Env) WaitForState(
 	return job
 }
 
+// HasReason reports whether a status has a reason, either as status.reason or as the generic reason that status.reason refines:
+// WaitingForPods for a blocked TrainJob, or the reason of the Failed condition.
+func HasReason(status *trainer.TrainJobStatus, reason string) bool {
+	if failed := meta.FindStatusCondition(status.Conditions, string(trainer.TrainJobFailed)); failed != nil && failed.Reason == reason {
+		return true
+	}
+	blocked := status.State == trainer.TrainJobPending && status.BlockedBy != nil
+	return status.Reason == reason || (blocked && reason == trainer.ReasonWaitingForPods)
+}
+
 // StatusViolation describes any mismatch between a TrainJob's conditions and status.state, or returns "" if they are
 // consistent. A Pending or Running TrainJob must not have a state condition (a condition named after a state). Any other
-// TrainJob must have exactly one such condition, which must be True and match the state, reason and message.
+// TrainJob must have exactly one such condition, which must be True and match the state, reason and message. Only the
+// reason of the last failure can replace the reason of the condition.
 func StatusViolation(job *trainer.TrainJob) string {
 	status := &job.Status
 	if status.State == "" && status.Lifecycle == nil {
@@ -243,7 +255,12 @@ func StatusViolation(job *trainer.TrainJob) string {
 	var want, got []string
 	switch status.State {
 	case trainer.TrainJobSuspended, trainer.TrainJobComplete, trainer.TrainJobFailed:
-		want = append(want, fmt.Sprintf("%s=True/%s (%s)", status.State, status.Reason, status.Message))
+		reason := status.Reason
+		failed := meta.FindStatusCondition(status.Conditions, string(trainer.TrainJobFailed))
+		if failed != nil && status.LastFailure != nil && status.LastFailure.Reason == reason {
+			reason = failed.Reason
+		}
+		want = append(want, fmt.Sprintf("%s=True/%s (%s)", status.State, reason, status.Message))
 	}
 	for _, c := range status.Conditions {
 		switch trainer.TrainJobState(c.Type) {

@@ -113,7 +113,7 @@ func (e *Env) WaitForAttempt(t *testing.T, namespace, name string, number int32)
 	var job *trainer.TrainJob
 	Eventually(t, 3*Timeout, func() string {
 		job = e.TrainJob(t, namespace, name)
-		if s := job.Status; s.State != trainer.TrainJobRunning || s.Attempt == nil || s.Attempt.Number != number {
+		if s := job.Status; s.State != trainer.TrainJobRunning || s.Training == nil || s.Training.Attempt != number {
 			return fmt.Sprintf("TrainJob %s is %s/%s (%s) after %d restarts, want attempt %d to be Running",
 				name, s.State, s.Reason, s.Message, s.Restarts, number)
 		}

@@ -35,11 +35,11 @@ const (
 	ReasonSnapshotInvalid = "SnapshotInvalid"
 	// ReasonJobSetConflict means that a JobSet with the same name exists but is not owned by the TrainJob.
 	ReasonJobSetConflict = "JobSetConflict"
-	// ReasonCreationFailed means that the API server rejected an object required by the TrainJob.
+	// ReasonCreationFailed means that the API server rejected an object that the TrainJob requires, such as its JobSet or a pod.
 	ReasonCreationFailed = "CreationFailed"
 	// ReasonWaitingForClaimTemplate means that a ResourceClaimTemplate used by the training container was not found.
 	ReasonWaitingForClaimTemplate = "WaitingForClaimTemplate"
-	// ReasonWaitingForPods means that the JobSet exists, but its pods are not ready.
+	// ReasonWaitingForPods means that the JobSet exists and its pods are not ready yet, but nothing is known to block them.
 	ReasonWaitingForPods = "WaitingForPods"
 	// ReasonRestarting means that an attempt has ended, and the JobSet for the next attempt does not exist yet.
 	ReasonRestarting = "Restarting"
@@ -47,8 +47,34 @@ const (
 	ReasonExternalRuntime = "ExternalRuntime"
 )
 
-// These are the values of status.reason for a TrainJob that is not Pending. For a finished TrainJob, the
-// reason can also be copied from the JobSet's terminal condition or from a failed preflight check.
+// These are the values of status.blockedBy.reason, and thus of status.reason, that the controller defines. The other values are
+// ReasonCreationFailed and the reasons that the scheduler and the kubelet report, such as Unschedulable or ImagePullBackOff.
+const (
+	// ReasonQuotaExceeded means that a ResourceQuota rejects the Jobs or pods.
+	ReasonQuotaExceeded = "QuotaExceeded"
+	// ReasonWaitingForScheduler means that no scheduler has reported on a pod.
+	ReasonWaitingForScheduler = "WaitingForScheduler"
+	// ReasonInitContainerRunning means that an init container has not finished yet.
+	ReasonInitContainerRunning = "InitContainerRunning"
+	// ReasonInitContainerFailed means that an init container exited with a nonzero code.
+	ReasonInitContainerFailed = "InitContainerFailed"
+	// ReasonContainerNotReady means that a container is running, but has not passed its probes.
+	ReasonContainerNotReady = "ContainerNotReady"
+	// ReasonServiceConflict means that the pods' headless Service belongs to another JobSet.
+	ReasonServiceConflict = "ServiceConflict"
+	// ReasonNodeUnreachable means that the Kubernetes node of a pod has stopped responding.
+	ReasonNodeUnreachable = "NodeUnreachable"
+	// ReasonPodStuckTerminating means that a Job waits for a pod that should have terminated by now.
+	ReasonPodStuckTerminating = "PodStuckTerminating"
+	// ReasonPodInterrupted means that a pod exited with code 0 after it was stopped, so its Job does not replace it.
+	ReasonPodInterrupted = "PodInterrupted"
+	// ReasonSidecarRunning means that another container keeps a pod running after its training container has exited.
+	ReasonSidecarRunning = "SidecarRunning"
+)
+
+// These are the remaining values of status.reason, and the reasons of the conditions. The Complete and Failed conditions can also
+// have the reason of the JobSet's terminal condition or of a failed preflight check. The Failed condition reports why the TrainJob
+// is not restarted, whereas status.reason reports the cause of the failure if it is known.
 const (
 	// ReasonSuspended means that the TrainJob is Suspended because spec.suspend is true.
 	ReasonSuspended = "Suspended"

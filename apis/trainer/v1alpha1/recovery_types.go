@@ -2,12 +2,13 @@ package v1alpha1
 
 import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-// Attempt identifies one run of a TrainJob's training pods.
-type Attempt struct {
-	// number is the number of the attempt, starting at 1.
+// TrainingStatus describes the training pods of an attempt, once they have been ready. An attempt is one run of a
+// TrainJob's pods, from its start or a restart until the next restart.
+type TrainingStatus struct {
+	// attempt is the number of the attempt, starting at 1.
 	// +kubebuilder:validation:Minimum=1
 	// +required
-	Number int32 `json:"number"`
+	Attempt int32 `json:"attempt"`
 
 	// readyTime is when the training pods first became ready.
 	// +required
@@ -19,6 +20,11 @@ type Attempt struct {
 	// +kubebuilder:validation:MaxItems=3
 	// +optional
 	ProgressDeadlineDetects []StallSignal `json:"progressDeadlineDetects,omitempty"`
+
+	// stall describes why training is stalled. It is set once the stall has lasted for half of progressDeadlineSeconds
+	// or, if there is no progress deadline, once the pods have been unready for five minutes.
+	// +optional
+	Stall *Stall `json:"stall,omitempty"`
 }
 
 // StallSignal is a sign of a stall that a progress deadline can act on.
@@ -134,7 +140,7 @@ type Failure struct {
 	// +optional
 	ReplicatedJob string `json:"replicatedJob,omitempty"`
 
-	// rank is the pod's node rank, or its position in the MPI hostfile. It is set only for training nodes.
+	// rank is the pod's index among the training pods, or its position in the MPI hostfile. It is unset for other pods.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	Rank *int32 `json:"rank,omitempty"`
@@ -238,13 +244,9 @@ type TimeSpent struct {
 	// +optional
 	RunningSeconds int64 `json:"runningSeconds,omitempty"`
 
-	// stalledSeconds is the time spent stalled, as reported in status.stall.
+	// stalledSeconds is the time spent stalled, as reported in status.training.stall.
 	// +optional
 	StalledSeconds int64 `json:"stalledSeconds,omitempty"`
-
-	// gpuSeconds is the GPU time, in GPU-seconds, requested while the TrainJob was Running or stalled.
-	// +optional
-	GPUSeconds int64 `json:"gpuSeconds,omitempty"`
 
 	// lastUpdateTime is the last time the durations were updated.
 	// +required

@@ -12,7 +12,7 @@ import (
 // +kubebuilder:storageversion
 // +kubebuilder:resource:path=clustertrainingruntimes,singular=clustertrainingruntime,scope=Cluster,shortName=ctr
 // +kubebuilder:printcolumn:name="Framework",type=string,JSONPath=`.metadata.labels.trainer\.kubeflow\.org/framework`
-// +kubebuilder:printcolumn:name="Nodes",type=integer,JSONPath=`.spec.mlPolicy.numNodes`
+// +kubebuilder:printcolumn:name="Pods",type=integer,JSONPath=`.spec.mlPolicy.numNodes`
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 
 // ClusterTrainingRuntime is a template for TrainJobs in any namespace.
@@ -43,7 +43,7 @@ type ClusterTrainingRuntimeList struct {
 // +kubebuilder:storageversion
 // +kubebuilder:resource:path=trainingruntimes,singular=trainingruntime,shortName=tr
 // +kubebuilder:printcolumn:name="Framework",type=string,JSONPath=`.metadata.labels.trainer\.kubeflow\.org/framework`
-// +kubebuilder:printcolumn:name="Nodes",type=integer,JSONPath=`.spec.mlPolicy.numNodes`
+// +kubebuilder:printcolumn:name="Pods",type=integer,JSONPath=`.spec.mlPolicy.numNodes`
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 
 // TrainingRuntime is a template for TrainJobs in its namespace.

@@ -11,7 +11,8 @@ type TrainJobStatus struct {
 	// +optional
 	State TrainJobState `json:"state,omitempty"`
 
-	// reason is a brief CamelCase reason for the current state.
+	// reason is the most specific known cause of the current state, in CamelCase. For a TrainJob that is blocked, is stalled or
+	// has failed, it is the reason in blockedBy, training.stall or lastFailure.
 	// +kubebuilder:validation:MaxLength=1024
 	// +optional
 	Reason string `json:"reason,omitempty"`
@@ -49,10 +50,10 @@ type TrainJobStatus struct {
 	// +optional
 	LastProgressTime *metav1.Time `json:"lastProgressTime,omitempty"`
 
-	// attempt describes the current attempt. It is set when the training pods first become ready, and cleared
+	// training describes the training pods of the current attempt. It is set when they first become ready, and cleared
 	// when they finish, are restarted or are suspended.
 	// +optional
-	Attempt *Attempt `json:"attempt,omitempty"`
+	Training *TrainingStatus `json:"training,omitempty"`
 
 	// lastFailure is the root cause of the most recent failed attempt. It is retained after the pods are deleted.
 	// +optional
@@ -62,11 +63,6 @@ type TrainJobStatus struct {
 	// until the TrainJob has recovered from a failure or has started to do so.
 	// +optional
 	Recovery *RecoveryStatus `json:"recovery,omitempty"`
-
-	// stall describes why training is stalled. It is set once the stall has lasted for half of progressDeadlineSeconds
-	// or, if there is no progress deadline, once the pods have been unready for five minutes.
-	// +optional
-	Stall *Stall `json:"stall,omitempty"`
 
 	// timeSpent is the time that the TrainJob has spent in each state, as of the last state change.
 	// +optional
@@ -106,22 +102,9 @@ type TrainJobStatus struct {
 	// +optional
 	CompletionTime *metav1.Time `json:"completionTime,omitempty"`
 
-	// nodes is the resolved number of training nodes.
+	// resources is the size of the TrainJob, as resolved from the spec and the runtime.
 	// +optional
-	Nodes *int32 `json:"nodes,omitempty"`
-
-	// gpusPerNode is the number of GPUs that each training node requests, as extended resources or through
-	// resource claims.
-	// +kubebuilder:validation:Minimum=0
-	// +optional
-	GPUsPerNode int32 `json:"gpusPerNode,omitempty"`
-
-	// claimTemplates holds the GPU counts of the training container's ResourceClaimTemplates. Each count
-	// is recorded once, before the JobSet is created, so replacing a template does not change it.
-	// +listType=atomic
-	// +kubebuilder:validation:MaxItems=64
-	// +optional
-	ClaimTemplates []ClaimTemplateStatus `json:"claimTemplates,omitempty"`
+	Resources ResourcesStatus `json:"resources,omitzero"`
 
 	// elastic holds the scaling bounds and status. It is set only for an elastic TrainJob.
 	// +optional
@@ -135,6 +118,34 @@ type TrainJobStatus struct {
 	// TrainJob is first reconciled, and default to the runtime's runPolicy. Only the backoff limit can change later.
 	// +optional
 	Lifecycle *LifecycleLimits `json:"lifecycle,omitempty"`
+}
+
+// GetStall returns status.training.stall, or nil if training is not stalled.
+func (s *TrainJobStatus) GetStall() *Stall {
+	if s.Training == nil {
+		return nil
+	}
+	return s.Training.Stall
+}
+
+// ResourcesStatus is the size of a TrainJob.
+type ResourcesStatus struct {
+	// numNodes is the number of training pods, which spec.trainer.numNodes sets.
+	// +optional
+	NumNodes *int32 `json:"numNodes,omitempty"`
+
+	// gpusPerNode is the number of GPUs that each training pod requests, as extended resources or through
+	// resource claims.
+	// +kubebuilder:validation:Minimum=0
+	// +optional
+	GPUsPerNode int32 `json:"gpusPerNode,omitempty"`
+
+	// claimTemplates holds the GPU counts of the training container's ResourceClaimTemplates. Each count
+	// is recorded once, before the JobSet is created, so replacing a template does not change it.
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=64
+	// +optional
+	ClaimTemplates []ClaimTemplateStatus `json:"claimTemplates,omitempty"`
 }
 
 // ClaimTemplateStatus records the number of GPUs that a ResourceClaimTemplate provides to a container.
@@ -172,20 +183,20 @@ type ElasticStatus struct {
 	// +optional
 	Selector string `json:"selector,omitempty"`
 
-	// lastScaleDownTime is when status.nodes last decreased.
+	// lastScaleDownTime is when status.resources.numNodes last decreased.
 	// +optional
 	LastScaleDownTime *metav1.Time `json:"lastScaleDownTime,omitempty"`
 
-	// message explains why status.nodes differs from spec.trainer.numNodes. It is empty if they match, or
+	// message explains why status.resources.numNodes differs from spec.trainer.numNodes. It is empty if they match, or
 	// while scaling is in progress.
 	// +kubebuilder:validation:MaxLength=4096
 	// +optional
 	Message string `json:"message,omitempty"`
 }
 
-// PreflightStatus is the result of the preflight checks on a TrainJob's nodes.
+// PreflightStatus is the result of the preflight checks in a TrainJob's pods.
 type PreflightStatus struct {
-	// outcome is the most severe outcome reported by any training node. Skipped, Pass and Warning allow training to
+	// outcome is the most severe outcome reported by any training pod. Skipped, Pass and Warning allow training to
 	// start. With a backoffLimit, Retryable and Reschedule cause a restart, and Fatal causes the TrainJob to fail unless
 	// it has been Running before.
 	// +kubebuilder:validation:Enum=Skipped;Pass;Warning;Retryable;Reschedule;Fatal
@@ -220,9 +231,15 @@ type PreflightStatus struct {
 
 // Blocker identifies an object that prevents a TrainJob's pods from starting, communicating or finishing.
 type Blocker struct {
-	// kind is the kind of the object: a JobSet that cannot create its Jobs, a Job that cannot create its
-	// pods, a Pod that cannot become ready or finish, or a Service that belongs to another JobSet.
-	// +kubebuilder:validation:Enum=JobSet;Job;Pod;Service
+	// reason is a brief CamelCase reason, such as Unschedulable, ImagePullBackOff or QuotaExceeded. The reason that
+	// Kubernetes reports is used if there is one.
+	// +kubebuilder:validation:MaxLength=128
+	// +required
+	Reason string `json:"reason"`
+
+	// kind is the kind of the object: a JobSet that cannot create its Jobs, a Job that cannot create its pods, a PodGroup
+	// that cannot be scheduled, a Pod that cannot become ready or finish, or a Service that belongs to another JobSet.
+	// +kubebuilder:validation:Enum=JobSet;Job;PodGroup;Pod;Service
 	// +required
 	Kind string `json:"kind"`
 
@@ -243,10 +260,11 @@ type Blocker struct {
 
 // These are the valid values of Blocker.Kind.
 const (
-	BlockerKindJobSet  = "JobSet"
-	BlockerKindJob     = "Job"
-	BlockerKindPod     = "Pod"
-	BlockerKindService = "Service"
+	BlockerKindJobSet   = "JobSet"
+	BlockerKindJob      = "Job"
+	BlockerKindPodGroup = "PodGroup"
+	BlockerKindPod      = "Pod"
+	BlockerKindService  = "Service"
 )
 
 // RuntimeSnapshotReference refers to the ConfigMap that holds a runtime snapshot.

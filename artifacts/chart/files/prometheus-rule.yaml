@@ -173,7 +173,7 @@ spec:
     rules:
     - alert: TrainJobsBlocked
       expr: |-
-        max by (reason) (trainjob_controller_oldest_pending_trainjob_age_seconds{job="trainjob-controller",reason!~"WaitingForPods|Restarting|ExternalRuntime"}) > 1800
+        max by (reason) (trainjob_controller_oldest_pending_trainjob_age_seconds{job="trainjob-controller",reason=~"WaitingForRuntime|WaitingForClaimTemplate|RuntimeInvalid|Snapshot.*|JobSetConflict|CreationFailed"}) > 1800
       for: 5m
       labels:
         severity: warning
@@ -183,16 +183,16 @@ spec:
         runbook_url: https://github.com/trainjob/controller/blob/main/docs/troubleshooting/alerts.md#trainjobsblocked
     - alert: TrainJobsWaitingForPods
       expr: |-
-        max by (reason) (trainjob_controller_oldest_pending_trainjob_age_seconds{job="trainjob-controller",reason=~"WaitingForPods|Restarting"}) > 6 * 3600
+        max by (reason) (trainjob_controller_oldest_pending_trainjob_age_seconds{job="trainjob-controller",reason!~"WaitingForRuntime|WaitingForClaimTemplate|RuntimeInvalid|Snapshot.*|JobSetConflict|CreationFailed|ExternalRuntime"}) > 6 * 3600
       labels:
         severity: info
       annotations:
-        summary: 'A TrainJob has been waiting for pods for more than 6 hours'
+        summary: 'A TrainJob has been waiting for pods for more than 6 hours: {{ $labels.reason }}'
         description: 'The oldest TrainJob that is waiting for pods has been Pending for {{ $value | humanizeDuration }}.'
         runbook_url: https://github.com/trainjob/controller/blob/main/docs/troubleshooting/alerts.md#trainjobswaitingforpods
     - alert: TrainJobStartLatencyHigh
       expr: |-
-        histogram_quantile(0.5, sum by (le) (rate(trainjob_controller_trainjob_time_to_start_seconds_bucket{job="trainjob-controller",queued="false"}[30m]))) > 10
+        histogram_quantile(0.5, sum by (le) (rate(trainjob_controller_trainjob_time_to_start_seconds_bucket{job="trainjob-controller",suspended="false"}[30m]))) > 10
       for: 10m
       labels:
         severity: warning

@@ -15,6 +15,7 @@ import (
 
 	"github.com/trainjob/controller/pkg/history/auth"
 	"github.com/trainjob/controller/pkg/history/auth/delegating"
+	"github.com/trainjob/controller/pkg/history/web"
 	"github.com/trainjob/controller/pkg/util/httpserver"
 	"github.com/trainjob/controller/pkg/util/metricsserver"
 )
@@ -44,6 +45,7 @@ type Options struct {
 	// WebCertDir contains tls.crt and tls.key. If it is empty, only loopback clients are served.
 	WebCertDir string
 	Proxy      delegating.FrontProxy
+	LogURL     web.LogURL
 
 	Logs *logsapi.LoggingConfiguration
 }
@@ -106,6 +108,9 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 		"Directory that contains tls.crt and tls.key, which are reloaded when they change. "+
 			"Enables TLS and authentication with bearer tokens and client certificates. "+
 			"Users can read the history of the namespaces in which they can get TrainJobs.")
+	fs.StringVar((*string)(&o.LogURL), "log-url", string(o.LogURL),
+		"URL of a pod's logs in the cluster's log system, to which the web UI links. It can contain ${namespace}, ${trainjob} and ${pod}, "+
+			"and the time range as ${start} and ${end} (RFC 3339) or as ${startMillis} and ${endMillis}.")
 	fs.StringVar(&o.Proxy.CAFile, "requestheader-client-ca-file", o.Proxy.CAFile,
 		"Path to a PEM-encoded CA bundle used to verify the client certificate of an authenticating front proxy. "+
 			"If unset, the user and group headers are ignored.")
@@ -152,5 +157,8 @@ func (o *Options) Validate() error {
 	}
 	check(o.Proxy.CAFile == "" || o.WebCertDir != "", "requestheader-client-ca-file", o.Proxy.CAFile,
 		"requires TLS, which is enabled with --web-cert-dir")
+	if err := o.LogURL.Validate(); err != nil {
+		errs = append(errs, fmt.Errorf("invalid --log-url %q: %w", o.LogURL, err))
+	}
 	return errors.Join(errs...)
 }

@@ -110,7 +110,7 @@ func newCollector(config *rest.Config, db *store.Store, o *Options) (*collector.
 }
 
 func newWebHandler(ctx context.Context, config *rest.Config, db *store.Store, c *collector.Collector, o *Options) (_ http.Handler, err error) {
-	server := &web.Server{Store: db, Authorizer: auth.Loopback{}, NamespaceUID: c.NamespaceUID, Clock: clock.RealClock{}}
+	server := &web.Server{Store: db, Authorizer: auth.Loopback{}, NamespaceUID: c.NamespaceUID, Clock: clock.RealClock{}, LogURL: o.LogURL}
 	if o.WebCertDir != "" {
 		if server.Authorizer, err = delegating.New(ctx, config, o.Proxy); err != nil {
 			return nil, err

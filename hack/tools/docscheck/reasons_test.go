@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// reasonConstantPattern matches the API's constants for status.reason, status.lastFailure.reason and status.stall.reason.
+// reasonConstantPattern matches the API's constants for status.reason, status.lastFailure.reason and status.training.stall.reason.
 var reasonConstantPattern = regexp.MustCompile(`(?m)^\t(?:Reason|Failure|Stall)\w+ (?:\w+ )?= "(\w+)"`)
 
 func TestStatusReasonsAreDocumented(t *testing.T) {

@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
@@ -55,7 +54,8 @@ type Informers struct {
 var eventSelectors = map[string]string{
 	"JobSet": "involvedObject.kind=JobSet,type=Warning",
 	"Job":    "involvedObject.kind=Job,reason=FailedCreate",
-	"Pod":    "involvedObject.kind=Pod,reason=FailedMount",
+	// The excluded reasons are the most frequent warnings in a cluster, and repeat what the pod's status reports.
+	"Pod": "involvedObject.kind=Pod,type=Warning,reason!=FailedScheduling,reason!=Failed,reason!=BackOff,reason!=Unhealthy",
 }
 
 // Index names. All index keys have the format "<namespace>/<value>".
@@ -203,7 +203,7 @@ func (i *Informers) Children(job *trainer.TrainJob, js *jobset.JobSet) podinfo.C
 			continue
 		}
 		children.Pods = append(children.Pods, pod)
-		if pod.Mounting {
+		if pod.Preparing {
 			addEvent("Pod", pod.UID)
 		}
 	}
@@ -218,12 +218,9 @@ func (i *Informers) Children(job *trainer.TrainJob, js *jobset.JobSet) podinfo.C
 	return children
 }
 
-// latestEvent returns the latest creation or mount failure of an object, or nil.
+// latestEvent returns the latest Event that explains why an object is blocked, or nil.
 func (i *Informers) latestEvent(kind, namespace string, uid types.UID) *podinfo.Event {
-	events := slices.DeleteFunc(byIndex[podinfo.Event](i.Events[kind], byObjectUID, namespace, string(uid)), func(event *podinfo.Event) bool {
-		// A field selector cannot exclude JobSet's other warnings, such as restarts.
-		return kind == "JobSet" && !strings.HasSuffix(event.Reason, "CreationFailed")
-	})
+	events := byIndex[podinfo.Event](i.Events[kind], byObjectUID, namespace, string(uid))
 	if len(events) == 0 {
 		return nil
 	}

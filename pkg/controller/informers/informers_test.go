@@ -54,7 +54,7 @@ func TestRun(t *testing.T) {
 			"configmaps " + trainer.LabelTrainJobName,
 			"events involvedObject.kind=Job,reason=FailedCreate",
 			"events involvedObject.kind=JobSet,type=Warning",
-			"events involvedObject.kind=Pod,reason=FailedMount",
+			"events involvedObject.kind=Pod,reason!=BackOff,reason!=Failed,reason!=FailedScheduling,reason!=Unhealthy,type=Warning",
 			"jobs " + jobset.JobSetNameKey,
 			"pods " + jobset.JobSetNameKey,
 		}, watches)

@@ -31,8 +31,8 @@ func TestSyncHandlerClaimTemplates(t *testing.T) {
 
 		createTemplate(f)
 		f.sync(getTemplate, writeStatus)
-		ct.Expect(t, "templates", []trainer.ClaimTemplateStatus{{Name: "four", GPUs: 4}}, f.job().Status.ClaimTemplates)
-		ct.Expect(t, "GPUs per node", int32(4), f.job().Status.GPUsPerNode)
+		ct.Expect(t, "templates", []trainer.ClaimTemplateStatus{{Name: "four", GPUs: 4}}, f.job().Status.Resources.ClaimTemplates)
+		ct.Expect(t, "GPUs per node", int32(4), f.job().Status.Resources.GPUsPerNode)
 
 		f.restart()
 		f.sync(createJobSet, writeStatus)

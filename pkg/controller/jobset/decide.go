@@ -216,8 +216,8 @@ func nodeCounts(o *observation) (current, desired int32) {
 	return current, current
 }
 
-// nodeStatus computes status.nodes and status.elastic. A nil result means that the field is unchanged.
-func nodeStatus(o *observation, blocked *trainjob.ReasonError) (*int32, *trainer.ElasticStatus) {
+// nodeStatus computes status.resources.numNodes and status.elastic. A nil result means that the field is unchanged.
+func nodeStatus(o *observation, reasonErr *trainjob.ReasonError) (*int32, *trainer.ElasticStatus) {
 	job := o.job
 	if trainjob.IsFinished(job) || trainjob.UsesExternalRuntime(job) {
 		return nil, nil
@@ -234,12 +234,12 @@ func nodeStatus(o *observation, blocked *trainjob.ReasonError) (*int32, *trainer
 		case trainjob.IsQueued(job):
 			elastic.Message = fmt.Sprintf(format, desired, current,
 				"Kueue admitted the TrainJob at its current size. The change will apply when it is readmitted.")
-		case blocked != nil:
-			elastic.Message = fmt.Sprintf(format, desired, current, blocked.Message)
+		case reasonErr != nil:
+			elastic.Message = fmt.Sprintf(format, desired, current, reasonErr.Message)
 		}
 		return &current, elastic
 	}
-	if job.Status.Nodes != nil && !o.created && (job.Status.Elastic == nil || o.jobSet != nil) {
+	if job.Status.Resources.NumNodes != nil && !o.created && (job.Status.Elastic == nil || o.jobSet != nil) {
 		return nil, nil
 	}
 	objects, err := o.render()

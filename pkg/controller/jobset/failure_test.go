@@ -60,12 +60,13 @@ func TestHealthyJobStatusUpdateCount(t *testing.T) {
 		f.sync()
 		f.editJobSet(builders.Jobs(builders.ReadyStatus("node")))
 		f.sync(writeStatus)
-		ct.Expect(t, "attempt", &trainer.Attempt{Number: 1, ReadyTime: metav1.NewTime(builders.Time(100))}, f.job().Status.Attempt)
+		ct.Expect(t, "attempt", &trainer.TrainingStatus{Attempt: 1, ReadyTime: metav1.NewTime(builders.Time(100))}, f.job().Status.Training)
 		f.Clock.SetTime(builders.Time(200))
 		f.sync()
 		f.editJobSet(builders.Jobs(builders.SucceededStatus("node")), builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "Done"))
 		f.sync(writeStatus)
-		ct.Expect(t, "gpuSeconds", 100*2*8, f.job().Status.TimeSpent.GPUSeconds)
+		ct.Expect(t, "runningSeconds", 100, f.job().Status.TimeSpent.RunningSeconds)
+		ct.Expect(t, "gpusPerNode", 8, f.job().Status.Resources.GPUsPerNode)
 	})
 }
 
@@ -84,7 +85,7 @@ func TestStalePodCache(t *testing.T) {
 		f.Set(builders.Pod(f.jobSet(), "p0"), builders.Pod(f.jobSet(), "p1"))
 		f.sync(writeStatus)
 		f.expectState("Running/PodsReady")
-		ct.Expect(t, "attempt is set", true, f.job().Status.Attempt != nil)
+		ct.Expect(t, "attempt is set", true, f.job().Status.Training != nil)
 		f.sync()
 	})
 
@@ -93,8 +94,9 @@ func TestStalePodCache(t *testing.T) {
 		f.Step(time.Second)
 		f.syncAndExpectRequeue(podWatchTimeout - time.Second)
 		f.Step(podWatchTimeout - time.Second)
-		f.sync(writeStatus)
+		const untilPodsAreSlow = 53 * time.Second
+		f.syncAndExpectRequeue(untilPodsAreSlow, writeStatus)
 		f.expectState("Running/PodsReady")
-		f.sync()
+		f.syncAndExpectRequeue(untilPodsAreSlow)
 	})
 }

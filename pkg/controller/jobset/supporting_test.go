@@ -125,7 +125,7 @@ func TestSyncHandlerGang(t *testing.T) {
 			builders.Pod(js, "scheduled"),
 			builders.Pod(js, "terminated", builders.MarkUnschedulable(""), builders.Phase(corev1.PodSucceeded)),
 		)
-		f.sync(writeStatus) // The ready pod sets status.attempt. minCount is unchanged, because no pod is unscheduled.
+		f.sync(writeStatus) // The ready pod sets status.training. minCount is unchanged, because no pod is unscheduled.
 
 		f.Set(builders.Pod(js, "replacement", builders.MarkUnschedulable("")))
 		f.Step(podinfo.BlockerGracePeriod)

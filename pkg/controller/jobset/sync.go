@@ -55,7 +55,7 @@ type observation struct {
 	snapshotErr error
 	// runPolicy holds the runtime's default limits until they are recorded in the status.
 	runPolicy *trainer.RunPolicy
-	// claimTemplates is the new value of status.claimTemplates, or nil if this sync did not read any templates.
+	// claimTemplates is the new value of status.resources.claimTemplates, or nil if this sync did not read any templates.
 	claimTemplates []trainer.ClaimTemplateStatus
 	// render renders the snapshot. The result is memoized.
 	render   func() (*render.Objects, error)
@@ -137,7 +137,14 @@ func (c *Controller) observe(ctx context.Context, job *trainer.TrainJob) *observ
 		o.gang = c.gangs.List(ctx, job, rendergang.Kinds(spec))
 	}
 	for _, obj := range o.gang {
-		o.children.Unschedulable = cmp.Or(o.children.Unschedulable, obj.Unschedulable)
+		if obj.Unschedulable != "" && o.children.UnschedulableGang == nil {
+			o.children.UnschedulableGang = &trainer.Blocker{
+				Reason:  corev1.PodReasonUnschedulable,
+				Kind:    trainer.BlockerKindPodGroup,
+				Name:    obj.Name,
+				Message: "The scheduler reports: " + obj.Unschedulable,
+			}
+		}
 	}
 	return o
 }
@@ -163,7 +170,7 @@ func (c *Controller) render(o *observation) (*render.Objects, error) {
 	job := o.job
 	if o.claimTemplates != nil {
 		job = job.DeepCopy()
-		job.Status.ClaimTemplates = o.claimTemplates
+		job.Status.Resources.ClaimTemplates = o.claimTemplates
 	}
 	effective := render.FromSnapshot(runtime)
 	effective.Spec.RunPolicy = o.runPolicy
@@ -195,11 +202,11 @@ func (c *Controller) confirmNoExistingJobSet(ctx context.Context, o *observation
 // returns a requeue delay if the status must be recomputed later.
 func (c *Controller) updateStatus(ctx context.Context, o *observation, actionErr error) (time.Duration, error) {
 	job := o.job
-	blocked, transient := blockingError(o, actionErr)
+	reasonErr, transient := errorToReport(o, actionErr)
 	if transient && o.jobSet == nil {
 		return 0, nil // Retry without reporting the error until the grace period expires.
 	}
-	observed := observeSpec(o, blocked)
+	observed := observeSpec(o, reasonErr)
 	observed.DeadlineFrom = c.DeadlineFrom
 	requeueAfter := c.observeAttempt(o, o.jobSet, o.children, &observed)
 	next := trainjob.Next(job, observed, o.now)
@@ -209,8 +216,8 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, actionErr
 
 	switch {
 	case equality.Semantic.DeepEqual(&job.Status, next):
-		if next.Reason == trainer.ReasonCreationFailed && blocked != nil {
-			c.Eventf(job, corev1.EventTypeWarning, next.Reason, "%s", blocked.Message) // Record an event on every retry.
+		if next.Reason == trainer.ReasonCreationFailed && reasonErr != nil {
+			c.Eventf(job, corev1.EventTypeWarning, next.Reason, "%s", reasonErr.Message) // Record an event on every retry.
 		}
 	case o.state.staleResourceVersion == job.ResourceVersion:
 		return 0, nil // The cache does not reflect the last write yet. The watch event will enqueue the TrainJob.
@@ -234,33 +241,33 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, actionErr
 	return requeueAfter, nil
 }
 
-// blockingError returns the error to report in the status, or nil. transient is true if there is an error that is too recent
+// errorToReport returns the error to report in the status, or nil. transient is true if there is an error that is too recent
 // to be reported.
-func blockingError(o *observation, actionErr error) (blocked *trainjob.ReasonError, transient bool) {
+func errorToReport(o *observation, actionErr error) (reasonErr *trainjob.ReasonError, transient bool) {
 	err := cmp.Or(actionErr, o.conflict)
 	if o.jobSet == nil {
 		err = cmp.Or(err, o.snapshotErr)
 	}
 	switch {
-	case err == nil, errors.As(err, &blocked), trainjob.IsFinished(o.job):
-		return blocked, false
+	case err == nil, errors.As(err, &reasonErr), trainjob.IsFinished(o.job):
+		return reasonErr, false
 	case trainjob.TimeInState(o.job, o.now) >= retryableErrorGracePeriod:
 		return controller.CreationFailed(err), false
 	}
 	return nil, true
 }
 
-// observeSpec returns the inputs of the status that follow from the spec and the snapshot. blocked may be nil.
-func observeSpec(o *observation, blocked *trainjob.ReasonError) trainjob.Observed {
-	observed := trainjob.Observed{RunPolicy: o.runPolicy, ClaimTemplates: o.claimTemplates, Blocked: blocked}
+// observeSpec returns the inputs of the status that follow from the spec and the snapshot. reasonErr may be nil.
+func observeSpec(o *observation, reasonErr *trainjob.ReasonError) trainjob.Observed {
+	observed := trainjob.Observed{RunPolicy: o.runPolicy, ClaimTemplates: o.claimTemplates, Error: reasonErr}
 	if o.snapshot != nil && !trainjob.SnapshotRecorded(o.job, o.snapshot) {
 		observed.Snapshot = runtimesnapshot.Reference(o.snapshot)
 	}
-	if blocked != nil && blocked.Reason == trainer.ReasonTrainingRuntimeNotSupported {
-		observed.Failure = blocked
+	if reasonErr != nil && reasonErr.Reason == trainer.ReasonTrainingRuntimeNotSupported {
+		observed.Failure = reasonErr
 	}
-	observed.Nodes, observed.Elastic = nodeStatus(o, blocked)
-	sizeIsNew := o.job.Status.Nodes == nil || o.created
+	observed.Nodes, observed.Elastic = nodeStatus(o, reasonErr)
+	sizeIsNew := o.job.Status.Resources.NumNodes == nil || o.created
 	if o.claimTemplates != nil || (observed.Nodes != nil && sizeIsNew) {
 		if objects, err := o.render(); err == nil {
 			observed.GPUsPerNode = &objects.GPUsPerNode
@@ -293,14 +300,17 @@ func (c *Controller) writeStatus(ctx context.Context, o *observation, next *trai
 	return err
 }
 
-// writeInterval returns the minimum time between the last status write and this one. Updates that change only counters
-// or messages are rate limited. For all other updates, it returns zero.
+// writeInterval returns the minimum time between the last status write and this one. Updates that change only counters,
+// messages or the blocker are rate limited. For all other updates, it returns zero.
 func writeInterval(current, next *trainer.TrainJobStatus) time.Duration {
 	major := *next
 	major.JobsStatus, major.BlockedBy = current.JobsStatus, current.BlockedBy
 	major.Message, major.Conditions = current.Message, current.Conditions
-	scalingBlocked := current.Elastic != nil && current.Elastic.Message != "" && next.Elastic != nil && next.Elastic.Message != ""
-	if scalingBlocked {
+	if current.BlockedBy != nil || next.BlockedBy != nil {
+		major.Reason = current.Reason
+	}
+	scalingRejected := current.Elastic != nil && current.Elastic.Message != "" && next.Elastic != nil && next.Elastic.Message != ""
+	if scalingRejected {
 		major.Elastic = current.Elastic
 	}
 	active := func(s trainer.JobStatus) bool { return s.Active > 0 }
@@ -309,7 +319,7 @@ func writeInterval(current, next *trainer.TrainJobStatus) time.Duration {
 		return 0
 	case slices.ContainsFunc(current.JobsStatus, active) && !slices.ContainsFunc(next.JobsStatus, active):
 		return 0 // Kueue does not release quota until no Jobs are active.
-	case next.Reason == trainer.ReasonCreationFailed, scalingBlocked && *current.Elastic != *next.Elastic:
+	case current.Reason == trainer.ReasonCreationFailed && next.Reason == current.Reason, scalingRejected && *current.Elastic != *next.Elastic:
 		return errorStatusUpdateInterval
 	}
 	return statusUpdateInterval

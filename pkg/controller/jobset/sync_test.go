@@ -30,7 +30,7 @@ func TestSyncHandler(t *testing.T) {
 		f.ExpectCount(1, "jobsets_created_total")
 		ct.Expect(t, "owner", trainjob.Owned, trainjob.GetOwnership(f.job(), f.jobSet()))
 		ct.Expect(t, "snapshot", runtimesnapshot.Reference(f.snapshot()), f.job().Status.RuntimeSnapshot)
-		ct.Expect(t, "nodes", new(int32(2)), f.job().Status.Nodes)
+		ct.Expect(t, "nodes", new(int32(2)), f.job().Status.Resources.NumNodes)
 
 		f.editJobSet(builders.Jobs(builders.ReadyStatus("node")))
 		f.sync(writeStatus)
@@ -131,7 +131,7 @@ func TestSyncHandler(t *testing.T) {
 		f.Set(builders.JobSet(f.job(), builders.MarkFinished(jobset.JobSetFailed, "FailedJobs", "")))
 		f.sync(writeStatus)
 		f.expectState("Pending/ExternalRuntime")
-		ct.Expect(t, "nodes", nil, f.job().Status.Nodes)
+		ct.Expect(t, "nodes", nil, f.job().Status.Resources.NumNodes)
 		f.editJob(builders.State(trainer.TrainJobRunning, "Submitted", builders.Epoch), builders.Suspend(true))
 		f.sync()
 	})
@@ -142,7 +142,7 @@ func TestSyncHandlerCreate(t *testing.T) {
 		f.createTrainJob(builders.TorchSpec(), builders.Suspend(true))
 		f.sync(writeStatus)
 		f.expectState("Suspended/Suspended")
-		ct.Expect(t, "nodes", new(int32(2)), f.job().Status.Nodes)
+		ct.Expect(t, "nodes", new(int32(2)), f.job().Status.Resources.NumNodes)
 		f.editJob(builders.Suspend(false))
 		f.sync(getJob, createJobSet, writeStatus)
 		f.ExpectEvents("Normal Suspended", "Normal JobSetCreated", "Normal Resumed")
@@ -322,12 +322,12 @@ func TestSyncHandlerSnapshot(t *testing.T) {
 		f.Set(f.newSnapshot(f.job(), builders.PlainSpec()))
 		f.sync(writeStatus)
 		ct.Expect(t, "snapshot", runtimesnapshot.Reference(f.snapshot()), f.job().Status.RuntimeSnapshot)
-		ct.Expect(t, "nodes", new(int32(2)), f.job().Status.Nodes)
+		ct.Expect(t, "nodes", new(int32(2)), f.job().Status.Resources.NumNodes)
 		f.ExpectEvents("Warning RuntimeSnapshotReplaced")
 
 		f.Delete(f.jobSet())
 		f.sync(getJob, createJobSet, writeStatus)
-		ct.Expect(t, "nodes of the recreated JobSet", new(int32(1)), f.job().Status.Nodes)
+		ct.Expect(t, "nodes of the recreated JobSet", new(int32(1)), f.job().Status.Resources.NumNodes)
 	})
 
 	runWithFixture(t, "does not create a JobSet from an edited snapshot", func(t *testing.T, f *fixture) {
@@ -394,7 +394,7 @@ func TestSyncHandlerRunPolicy(t *testing.T) {
 		f.sync(writeStatus)
 		f.expectState("Running/PodsReady")
 		ct.Expect(t, "limits", &trainer.LifecycleLimits{ActiveDeadlineFrom: trainer.DeadlineFromResume}, f.job().Status.Lifecycle)
-		ct.Expect(t, "nodes", new(int32(2)), f.job().Status.Nodes)
+		ct.Expect(t, "nodes", new(int32(2)), f.job().Status.Resources.NumNodes)
 		f.ExpectEvents()
 	})
 
@@ -454,8 +454,8 @@ func TestSyncHandlerStatusWrites(t *testing.T) {
 		f.syncAndExpectRequeue(3 * time.Second)
 		f.Step(3 * time.Second)
 		f.sync(writeStatus)
-		f.expectState("Pending/WaitingForPods", `Pod "p0" is blocked: 0/3 nodes are available`)
-		f.ExpectEvents("Warning PodsBlocked")
+		f.expectState("Pending/Unschedulable", `Pod "p0" is blocked: 0/3 nodes are available`)
+		f.ExpectEvents("Warning Unschedulable")
 	})
 
 	runWithFixture(t, "reports a Job creation error while suspended", func(t *testing.T, f *fixture) {
@@ -465,7 +465,7 @@ func TestSyncHandlerStatusWrites(t *testing.T) {
 		f.Set(builders.Event("JobSet", f.jobSet(), "JobCreationFailed", "exceeded quota", f.Clock.Now()))
 		f.sync(writeStatus)
 		f.expectState("Suspended/Suspended", "exceeded quota")
-		f.ExpectEvents("Warning PodCreationFailed")
+		f.ExpectEvents("Warning QuotaExceeded")
 		f.sync()
 	})
 

@@ -224,7 +224,7 @@ func TestSyncHandlerScale(t *testing.T) {
 		expectNodes(f, 6)
 		f.ExpectEvents("Normal Scaled Scaled from 4 to 6 nodes")
 		f.sync(writeStatus)
-		ct.Expect(t, "status.nodes", new(int32(6)), f.job().Status.Nodes)
+		ct.Expect(t, "status.resources.numNodes", new(int32(6)), f.job().Status.Resources.NumNodes)
 	})
 
 	runWithFixture(t, "reverts a scale-down before the status is updated", func(t *testing.T, f *fixture) {
@@ -234,7 +234,7 @@ func TestSyncHandlerScale(t *testing.T) {
 		f.editJob(withNumNodes(4))
 		f.syncAndReset()
 		expectNodes(f, 4)
-		ct.Expect(t, "status.nodes", new(int32(4)), f.job().Status.Nodes)
+		ct.Expect(t, "status.resources.numNodes", new(int32(4)), f.job().Status.Resources.NumNodes)
 	})
 
 	runWithFixture(t, "does not scale when the cache is stale", func(t *testing.T, f *fixture) {
@@ -290,7 +290,7 @@ func TestSyncHandlerScale(t *testing.T) {
 		f.editJob(withNumNodes(6))
 		f.editJobSet(builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", ""))
 		f.sync(writeStatus)
-		ct.Expect(t, "status.nodes", new(int32(4)), f.job().Status.Nodes)
+		ct.Expect(t, "status.resources.numNodes", new(int32(4)), f.job().Status.Resources.NumNodes)
 	})
 
 	runWithFixture(t, "scales a Kueue-managed TrainJob only when it is readmitted", func(t *testing.T, f *fixture) {
@@ -336,10 +336,10 @@ func TestSyncHandlerScale(t *testing.T) {
 		ct.Expect(t, "suspended", false, trainjob.JobSetSuspended(f.jobSet()))
 	})
 
-	runWithFixture(t, "updates status.nodes from the spec before the JobSet exists", func(t *testing.T, f *fixture) {
+	runWithFixture(t, "updates status.resources.numNodes from the spec before the JobSet exists", func(t *testing.T, f *fixture) {
 		f.setupPending(elasticSpec(), withNumNodes(4), builders.Suspend(true))
 		f.editJob(withNumNodes(3))
 		f.sync(writeStatus)
-		ct.Expect(t, "status.nodes", new(int32(3)), f.job().Status.Nodes)
+		ct.Expect(t, "status.resources.numNodes", new(int32(3)), f.job().Status.Resources.NumNodes)
 	})
 }

@@ -276,8 +276,8 @@ func (c *Controller) recordFailure(job *trainer.TrainJob, reason string, err err
 
 // reasonForError returns the status reason of an error, or "" if it has none.
 func reasonForError(err error) string {
-	if blocked, ok := errors.AsType[*trainjob.ReasonError](err); ok {
-		return blocked.Reason
+	if reasonErr, ok := errors.AsType[*trainjob.ReasonError](err); ok {
+		return reasonErr.Reason
 	}
 	return ""
 }

@@ -36,7 +36,8 @@ func TestTerminationMessageMasking(t *testing.T) {
 	const message = "ValueError: HF_TOKEN=hunter2"
 	job := builders.TrainJob("a", builders.State(trainer.TrainJobFailed, "FailedJobs", builders.Epoch))
 	job.Status.Message, job.Status.Conditions[0].Message = message, message
-	job.Status.LastFailure, job.Status.Stall = &trainer.Failure{Message: message}, &trainer.Stall{Message: message}
+	job.Status.LastFailure = &trainer.Failure{Message: message}
+	job.Status.Training = &trainer.TrainingStatus{Stall: &trainer.Stall{Message: message}}
 	f := newFixture(t)
 	f.onTrainJob(f.applyTransform(job), false)
 	record := f.flushAndGetRecord(job.UID)

@@ -100,7 +100,8 @@ func summarizeTrainJob(job *trainer.TrainJob) *trainer.TrainJob {
 			State: status.State, Reason: truncateName(status.Reason), Message: sanitizeText(status.Message, maxMessageBytes),
 			LastTransitionTime: status.LastTransitionTime, StartTime: status.StartTime, FirstRunningTime: status.FirstRunningTime,
 			CompletionTime: status.CompletionTime, TimeSpent: status.TimeSpent, Lifecycle: status.Lifecycle,
-			Nodes: status.Nodes, GPUsPerNode: status.GPUsPerNode, Restarts: status.Restarts, RuntimeSnapshot: status.RuntimeSnapshot,
+			Restarts: status.Restarts, RuntimeSnapshot: status.RuntimeSnapshot,
+			Resources: trainer.ResourcesStatus{NumNodes: status.Resources.NumNodes, GPUsPerNode: status.Resources.GPUsPerNode},
 		},
 	}
 	if r := status.Recovery; r != nil {

@@ -25,6 +25,8 @@ type dialect struct {
 	goose  goose.Dialect
 	// migrationsDir is the embedded directory of schema migrations.
 	migrationsDir string
+	// substringPosition is the function that returns the position of its second argument in its first, or 0.
+	substringPosition string
 	// compact is the statement that releases free pages to the file system. It is empty if no explicit step is needed.
 	compact string
 	// backup is the statement that writes a consistent copy of the database to the file $1. It is empty if backups are not supported.
@@ -33,12 +35,12 @@ type dialect struct {
 
 var (
 	sqlite = dialect{
-		driver: "sqlite", goose: goose.DialectSQLite3, migrationsDir: "migrations/sqlite",
+		driver: "sqlite", goose: goose.DialectSQLite3, migrationsDir: "migrations/sqlite", substringPosition: "instr",
 		compact: "PRAGMA incremental_vacuum(2000)",
 		backup:  "VACUUM INTO $1",
 	}
 	postgreSQL = dialect{
-		driver: "pgx", goose: goose.DialectPostgres, migrationsDir: "migrations/postgres",
+		driver: "pgx", goose: goose.DialectPostgres, migrationsDir: "migrations/postgres", substringPosition: "strpos",
 	}
 )
 

@@ -10,7 +10,8 @@ import (
 )
 
 // updateSizeSQL is the statement that recomputes record sizes in bytes, including the estimated overhead of rows and index entries.
-const updateSizeSQL = "UPDATE jobs SET size = (SELECT 1000 + SUM(length(data) + 150) FROM parts WHERE job = jobs.id)"
+const updateSizeSQL = `UPDATE jobs SET size = length(message) + length(labels) +
+  (SELECT 1000 + SUM(length(data) + 150) FROM parts WHERE job = jobs.id)`
 
 // enforceLimits deletes a TrainJob's oldest objects if a per-kind limit is exceeded, and updates the record size.
 func (w *rowWriter) enforceLimits(ctx context.Context, id int64) error {

@@ -33,7 +33,7 @@ var sortOrders = map[history.SortKey]struct {
 
 // List returns one page of the TrainJobs that match q. It returns history.ErrInvalidCursor if q.Cursor is malformed.
 func (s *Store) List(ctx context.Context, q history.Query) (history.Page, error) {
-	where := conditionsForQuery(&q)
+	where := s.conditionsForQuery(&q)
 	limit := min(cmp.Or(max(q.Limit, 0), defaultLimit), maxLimit)
 	order := sortOrders[cmp.Or(q.Sort, history.SortByCreated)]
 	direction, after := "DESC", "<"
@@ -103,7 +103,7 @@ func (s *Store) jobsTableWithIndex(column string) string {
 // CountByState returns the number of TrainJobs in each state that match q, ignoring q.State.
 func (s *Store) CountByState(ctx context.Context, q history.Query) (map[trainer.TrainJobState]int, error) {
 	q.State = ""
-	where := conditionsForQuery(&q)
+	where := s.conditionsForQuery(&q)
 	// One range scan per state is faster than GROUP BY.
 	var selects []string
 	values := make([]any, len(history.States))
@@ -137,13 +137,16 @@ func (c *conditions) add(condition string, args ...any) {
 	c.all = append(c.all, condition)
 }
 
-func conditionsForQuery(q *history.Query) *conditions {
+func (s *Store) conditionsForQuery(q *history.Query) *conditions {
 	c := &conditions{}
 	if q.State != "" {
 		c.add("state = ?", sanitize(string(q.State)))
 	}
 	if q.Runtime != "" {
 		c.add("runtime = ?", sanitize(q.Runtime))
+	}
+	for _, requirement := range q.Labels {
+		c.addLabelRequirement(s.dialect, requirement)
 	}
 	if !q.After.IsZero() {
 		c.add("created >= ?", timeToMicros(q.After))

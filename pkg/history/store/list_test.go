@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -61,6 +62,29 @@ func randomChanges(n int) []history.Change {
 		}))
 	}
 	return all
+}
+
+func TestListByLabel(t *testing.T) {
+	forEachDatabase(t, func(t *testing.T, database string) {
+		s := openStore(t, database)
+		all := []labels.Set{nil, {"owner": "ana"}, {"owner": "Ana"}, {"owner": "anabel", "a_b": ""}, {"co-owner": "ana", "a-b": "x"}}
+		for i, set := range all {
+			mustWrite(t, s, newChange(fmt.Sprint(i), 1, func(c *history.Change) { c.Summary.Labels = set }))
+		}
+		for _, text := range []string{"owner=ana", "owner!=ana", "owner", "!owner", "a_b=", "a_b", "owner in (ana,anabel),!a_b", "owner notin (Ana,x)"} {
+			selector, err := labels.Parse(text)
+			if err != nil {
+				t.Fatal(err)
+			}
+			requirements, _ := selector.Requirements()
+			page, err := s.List(t.Context(), history.Query{Labels: requirements})
+			want := slices.DeleteFunc(slices.Clone(all), func(set labels.Set) bool { return !selector.Matches(set) })
+			mismatch := func(job history.Summary) bool { return !selector.Matches(labels.Set(job.Labels)) }
+			if err != nil || len(page.Jobs) != len(want) || slices.ContainsFunc(page.Jobs, mismatch) {
+				t.Errorf("%s: got %+v (error %v), want the TrainJobs with labels %v", text, page.Jobs, err, want)
+			}
+		}
+	})
 }
 
 func TestList(t *testing.T) {

@@ -13,16 +13,18 @@ import (
 
 // summaryColumns lists the summary columns in the order that scanSummary expects.
 const summaryColumns = `uid, namespace_uid, namespace, name, runtime, state, reason, nodes, restarts, progress,
-  created, started, finished, deleted, deletion_reason, gpus, queue_seconds, run_seconds, counted_until`
+  created, started, finished, deleted, deletion_reason, gpus, queue_seconds, run_seconds, counted_until, message, labels`
 
 // scanSummary scans a row into a Summary. Any additional columns are scanned into extra.
 func scanSummary(scan func(...any) error, extra ...any) (s history.Summary, err error) {
 	var created, started, finished, deleted, lastUpdateTime int64
+	var labels string
 	err = scan(append([]any{&s.UID, &s.NamespaceUID, &s.Namespace, &s.Name, &s.Runtime, &s.State, &s.Reason,
 		&s.Nodes, &s.Restarts, &s.Progress, &created, &started, &finished, &deleted, &s.DeletionReason,
-		&s.GPUs, &s.QueueSeconds, &s.RunSeconds, &lastUpdateTime}, extra...)...)
+		&s.GPUs, &s.QueueSeconds, &s.RunSeconds, &lastUpdateTime, &s.Message, &labels}, extra...)...)
 	s.Created, s.Started, s.Finished = timeFromMicros(created), timeFromMicros(started), timeFromMicros(finished)
 	s.Deleted, s.LastUpdateTime = timeFromMicros(deleted), timeFromMicros(lastUpdateTime)
+	s.Labels = decodeLabels(labels)
 	return s, wrapReadError(err)
 }
 

@@ -190,6 +190,7 @@ func (s *Store) MarkMissing(ctx context.Context, existing sets.Set[types.UID], n
 		for _, uid := range missing {
 			_, err := tx.ExecContext(ctx, `UPDATE jobs SET deletion_reason = $1,
 			  state = CASE WHEN finished = 0 THEN 'Deleted' ELSE state END, reason = CASE WHEN finished = 0 THEN '' ELSE reason END,
+			  message = CASE WHEN finished = 0 THEN '' ELSE message END,
 			  deleted = CASE WHEN $2 > created AND $2 > finished THEN $2 WHEN finished > created THEN finished ELSE created END
 			  WHERE uid = $3 AND deletion_reason = ''`, string(history.DeletionReasonUnknown), timeToMicros(now), uid)
 			if err != nil {

@@ -61,7 +61,7 @@ func renderDiff(records []*history.Record) ([]byte, error) {
 	add("State", a.State, b.State)
 	add("Reason", a.Reason, b.Reason)
 	add("Runtime", a.Runtime, b.Runtime)
-	add("Nodes", a.Nodes, b.Nodes)
+	add("Training pods", a.Nodes, b.Nodes)
 	add("GPUs", a.GPUs, b.GPUs)
 	add("Restarts", a.Restarts, b.Restarts)
 	add("Queue time", formatSeconds(a.QueueSeconds), formatSeconds(b.QueueSeconds))

@@ -45,6 +45,9 @@ type jobView struct {
 	// Pods is sorted by attempt, newest first. Within an attempt, failed pods are first and deleted pods are last.
 	Pods     []inspect.Pod
 	MorePods int
+	// GPUHours is the GPU time of the recorded pods.
+	GPUHours float64
+	logURL   LogURL
 	// Spec is the TrainJob as YAML and Rendered is the resulting JobSet spec. If the JobSet cannot be rendered,
 	// RenderError explains why.
 	Spec, Rendered, RenderError string
@@ -70,6 +73,17 @@ func (v *jobView) TimelineRow(row inspect.Row) timelineRowView {
 // Width returns the width of a span as a percentage of the timeline. Short spans are widened so that they remain visible.
 func (t timelineRowView) Width(span inspect.Span) float64 {
 	return max(round(t.Timeline.Position(span.End.Time)-t.Timeline.Position(span.Start.Time)), 0.15)
+}
+
+// LogLink returns the link to a pod's logs in the cluster's log system, or "".
+func (v *jobView) LogLink(pod string) string {
+	link, _ := v.logURL.expand(v.Namespace, v.Name, pod, v.Timeline.Start.Time, v.Timeline.End.Time)
+	return link
+}
+
+// PodsMissing reports whether the record may lack some of the pods that ran.
+func (v *jobView) PodsMissing() bool {
+	return len(v.Record.Pods) >= history.MaxObjects || v.DeletionReason == history.DeletionReasonUnknown
 }
 
 // Active reports whether the record can still change.
@@ -104,6 +118,7 @@ func (s *Server) jobPage(w http.ResponseWriter, r *http.Request, user *auth.User
 		if err != nil {
 			return nil, err
 		}
+		v.logURL = s.LogURL
 		return renderPage("job.html", v.Name, v)
 	}, r.PathValue("uid"))
 }
@@ -142,6 +157,7 @@ func newJobView(record *history.Record, now time.Time) (*jobView, error) {
 		Timeline: inspect.NewTimeline(o, until),
 		Phases:   inspect.Phases,
 		Pods:     inspect.AllPods(o),
+		GPUHours: inspect.GPUHours(o, until),
 	}
 	v.Axis, v.Charts = timeAxis(v.Timeline, 6), buildCharts(record.ProgressHistory, v.Timeline)
 	for _, attempt := range lastN(v.Timeline.Attempts, maxAttempts) {

@@ -13,6 +13,9 @@ import (
 	"strings"
 	"time"
 
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/selection"
+
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/auth"
@@ -172,6 +175,9 @@ func (s *Server) parseQuery(r *http.Request, user *auth.User) (*history.Query, e
 		return nil, badRequest("invalid order %q: must be asc or desc", order)
 	}
 	var err error
+	if q.Labels, err = parseLabelFilters(params); err != nil {
+		return nil, err
+	}
 	if q.After, err = parseTime(params, "after", 0); err != nil {
 		return nil, err
 	}
@@ -187,6 +193,32 @@ func (s *Server) parseQuery(r *http.Request, user *auth.User) (*history.Query, e
 		q.Namespaces = []string{namespace}
 	}
 	return q, s.restrictQuery(r.Context(), user, q)
+}
+
+// maxSelectorLength limits the cost of evaluating a label selector.
+const maxSelectorLength = 512
+
+// parseLabelFilters returns the requirements of the labelSelector and queue parameters.
+func parseLabelFilters(params url.Values) (labels.Requirements, error) {
+	selector := params.Get("labelSelector")
+	if len(selector) > maxSelectorLength {
+		return nil, badRequest("invalid labelSelector of %d characters: must be at most %d", len(selector), maxSelectorLength)
+	}
+	requirements, err := labels.ParseToRequirements(selector)
+	if err != nil {
+		return nil, badRequest("invalid labelSelector %q: %v; use a selector such as team=nlp,owner in (ana,bo)", selector, err)
+	}
+	if strings.ContainsAny(selector, "<>") {
+		return nil, badRequest("invalid labelSelector %q: the operators < and > are not supported; use =, !=, in or notin", selector)
+	}
+	if queue := params.Get("queue"); queue != "" {
+		inQueue, err := labels.NewRequirement(trainer.LabelKueueQueueName, selection.Equals, []string{queue})
+		if err != nil {
+			return nil, badRequest("invalid queue %q: must be the name of a LocalQueue", queue)
+		}
+		requirements = append(requirements, *inQueue)
+	}
+	return requirements, nil
 }
 
 // parseTime parses the named query parameter as a date or an RFC 3339 timestamp. If the value is a date, dateOffset is added to it.

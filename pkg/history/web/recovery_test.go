@@ -15,19 +15,20 @@ import (
 
 func TestStalledJobPage(t *testing.T) {
 	for reason, times := range map[history.DeletionReason][]string{
-		history.DeletionReasonRequested: {"Stalled <b>1m</b>", "GPU-hours</dt><dd>2.50<"},
-		history.DeletionReasonUnknown:   {"Deletion not observed", "GPU-hours</dt><dd>1.50<"},
+		history.DeletionReasonRequested: {"Stalled <b>1m</b>"},
+		history.DeletionReasonUnknown:   {"Deletion not observed"},
 	} {
 		t.Run(string(reason), func(t *testing.T) {
 			change, since := makePopulatedChange(t, "llama", "text"), metav1.NewTime(builders.Time(90))
 			change.Summary.State, change.Summary.DeletionReason, change.Transitions = inspect.StateStalled, reason, nil
+			change.Summary.Reason = string(trainer.StallNoProgress)
 			change.Job.Status = trainer.TrainJobStatus{
 				State:       trainer.TrainJobRunning,
-				Nodes:       new(int32(10)),
-				GPUsPerNode: 6,
+				Reason:      string(trainer.StallNoProgress),
+				Message:     "Training is stalled",
 				Lifecycle:   &trainer.LifecycleLimits{ProgressDeadlineSeconds: new(int32(900))},
-				Stall:       &trainer.Stall{Reason: trainer.StallNoProgress, Since: since, Message: "Training is stalled"},
-				TimeSpent:   &trainer.TimeSpent{RunningSeconds: 90, GPUSeconds: 5400, LastUpdateTime: since},
+				Training:    &trainer.TrainingStatus{Stall: &trainer.Stall{Reason: trainer.StallNoProgress, Since: since}},
+				TimeSpent:   &trainer.TimeSpent{RunningSeconds: 90, LastUpdateTime: since},
 				LastFailure: &trainer.Failure{Reason: "Error", Pod: "p", Rank: new(int32(3)), Message: "in <module>\n\x1b[31mKeyError\a: HF_TOKEN=abc"},
 			}
 			page := newTestServer(t, change).get(t, "/jobs/llama-uid", http.StatusOK)

@@ -37,6 +37,8 @@ type Server struct {
 	// NamespaceUID returns the UID of the namespace that currently has the given name, or "" if there is none.
 	NamespaceUID func(name string) types.UID
 	Clock        clock.PassiveClock
+	// LogURL links each pod to the cluster's log system. If it is empty, there are no links.
+	LogURL LogURL
 
 	reads *httpserver.Semaphore
 	lists *httpserver.Semaphore

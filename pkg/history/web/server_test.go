@@ -77,7 +77,8 @@ func makePopulatedChange(t testing.TB, name, text string) history.Change {
 	job := builders.TrainJob(name, builders.State(trainer.TrainJobFailed, "JobFailed", builders.Time(90)),
 		builders.Trainer(trainer.Trainer{NumNodes: ptr.To[int32](2), Args: []string{text}}))
 	job.Status.Message = text
-	job.Status.LastFailure, job.Status.Stall = &trainer.Failure{Reason: text, Message: text}, &trainer.Stall{Message: text}
+	job.Status.LastFailure = &trainer.Failure{Reason: text, Message: text}
+	job.Status.Training = &trainer.TrainingStatus{Stall: &trainer.Stall{Message: text}}
 	snapshot, err := runtimesnapshot.Encode(job,
 		runtimesnapshot.FromClusterTrainingRuntime(builders.ClusterTrainingRuntime("torch", builders.TorchSpec())))
 	if err != nil {
@@ -94,7 +95,7 @@ func makePopulatedChange(t testing.TB, name, text string) history.Change {
 	return history.Change{
 		UID: job.UID, Job: job, JobSet: builders.JobSet(job), Snapshot: snapshot.Data[runtimesnapshot.DataKey], Digest: "sha256:" + name,
 		Summary: history.Summary{UID: job.UID, Namespace: job.Namespace, Name: name, Runtime: "torch", State: trainer.TrainJobFailed, Reason: text,
-			Nodes: 2, Created: builders.Epoch, Started: builders.Time(3), Finished: builders.Time(90),
+			Message: text, Nodes: 2, Created: builders.Epoch, Started: builders.Time(3), Finished: builders.Time(90),
 			Deleted: builders.Time(150), DeletionReason: history.DeletionReasonTTLExpired},
 		Transitions: []history.Transition{{Time: builders.Time(90), State: trainer.TrainJobFailed, Reason: "JobFailed", Message: text}},
 		Pods:        []corev1.Pod{pod},
@@ -147,6 +148,9 @@ func TestListPage(t *testing.T) {
 	}
 	for path, want := range map[string]string{
 		"/?after=yesterday":    "must be a date such as",
+		"/?labelSelector=a+b":  "use a selector such as",
+		"/?labelSelector=a>1":  "are not supported",
+		"/?queue=a+b":          "the name of a LocalQueue",
 		"/?cursor=x":           "restart the list",
 		"/api/v1/jobs?limit=0": "at least 1",
 		"/?sort=size":          "must be one of [created gpus queueTime runTime]",
@@ -160,6 +164,19 @@ func TestListPage(t *testing.T) {
 	}
 	if empty := s.get(t, "/?after=2030-01-01", http.StatusOK); !strings.Contains(empty, "No TrainJobs match the filters") {
 		t.Errorf("unexpected page for an empty result:\n%s", empty)
+	}
+}
+
+func TestLogURL(t *testing.T) {
+	const template LogURL = "https://logs.example.com/?q=${namespace}/${trainjob}/${pod}&from=${start}&to=${endMillis}"
+	got, _ := template.expand("ns", "a", "a&b", builders.Time(60), builders.Time(60))
+	if want := "https://logs.example.com/?q=ns/a/a%26b&from=2026-03-01T12%3A00%3A00Z&to=1772366520000"; got != want {
+		t.Errorf("got link %s, want %s", got, want)
+	}
+	for u, valid := range map[LogURL]bool{"": true, template: true, "https://logs/${name}": false, "logs/${pod}": false} {
+		if err := u.Validate(); (err == nil) != valid {
+			t.Errorf("%q: got error %v, want valid = %t", u, err, valid)
+		}
 	}
 }
 

@@ -106,8 +106,8 @@ func TestFaultyRank(t *testing.T) {
 				r := wait()
 				got := getCheck(r, "nccl")
 				expectResult(t, got, report.Reschedule, scope, tc.reason)
-				if !slices.Equal(r.FaultyRanks, tc.faulty) || got.Attempts != attempts {
-					t.Errorf("rank %d: got faulty ranks %v after %d attempts, want %v after %d", rank, r.FaultyRanks, got.Attempts, tc.faulty, attempts)
+				if !slices.Equal(r.FaultyRanks, tc.faulty) || got.Runs != attempts {
+					t.Errorf("rank %d: got faulty ranks %v after %d attempts, want %v after %d", rank, r.FaultyRanks, got.Runs, tc.faulty, attempts)
 				}
 			}
 		})

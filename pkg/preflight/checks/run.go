@@ -129,8 +129,8 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 	}
 	c.searched = false
 	start := time.Now()
-	res, previous, attempts := c.runWithRetries(ctx, check)
-	entry.Attempts = attempts
+	res, previous, runs := c.runWithRetries(ctx, check)
+	entry.Runs = runs
 	entry.DurationMS = time.Since(start).Milliseconds()
 
 	metrics := res.Metrics
@@ -138,9 +138,9 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 	switch {
 	case ctx.Err() != nil:
 		res = skip(report.ReasonTerminated, "the check did not finish")
-	case res.Status == report.StatusPass && entry.Attempts > 1:
+	case res.Status == report.StatusPass && entry.Runs > 1:
 		res = warn(report.ScopeUnknown, "PassedAfterRetry",
-			fmt.Sprintf("passed on attempt %d; previous error: %s", entry.Attempts, previous.Message), previous.Hint)
+			fmt.Sprintf("passed on run %d; previous error: %s", entry.Runs, previous.Message), previous.Hint)
 		res.Metrics = metrics
 	case notVerified && isListed(c.Require):
 		res.Status, res.Outcome, res.Scope = report.StatusError, report.Fatal, report.ScopeJob
@@ -149,8 +149,8 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 		res.Outcome = report.Warning // The check was not retried, so the earlier failure determines the exit code.
 	case res.Outcome == report.Retryable:
 		res.Outcome = check.finalOutcome
-		if entry.Attempts > 1 {
-			res.Message += fmt.Sprintf(" (failed %d times)", entry.Attempts)
+		if entry.Runs > 1 {
+			res.Message += fmt.Sprintf(" (failed %d times)", entry.Runs)
 		}
 	}
 	if res.Outcome.WorseThan(report.Warning) && isListed(c.WarnOnly) {
@@ -161,20 +161,20 @@ func (c *checker) runCheck(ctx context.Context, check check, earlierFailure bool
 }
 
 // runWithRetries runs a check with exponential backoff until its outcome is not Retryable, or its retries or the timeout
-// are used up. It returns the results of the last two attempts, and the number of attempts.
-func (c *checker) runWithRetries(ctx context.Context, check check) (last, previous report.Result, attempts int) {
+// are used up. It returns the results of the last two runs, and the number of runs.
+func (c *checker) runWithRetries(ctx context.Context, check check) (last, previous report.Result, runs int) {
 	var waited time.Duration
 	for delay := c.RetryDelay; ctx.Err() == nil; delay *= 2 {
-		attempts++
+		runs++
 		previous, last = last, check.run(c, ctx)
-		if last.Outcome != report.Retryable || attempts > check.retries || waited >= c.Timeout || ctx.Err() != nil {
+		if last.Outcome != report.Retryable || runs > check.retries || waited >= c.Timeout || ctx.Err() != nil {
 			break
 		}
-		c.Logf("%s: warning: attempt %d failed, retrying in %s: %s", check.name, attempts, delay, last.Message)
+		c.Logf("%s: warning: run %d failed, retrying in %s: %s", check.name, runs, delay, last.Message)
 		sleep(ctx, delay)
 		waited += delay
 	}
-	return last, previous, attempts
+	return last, previous, runs
 }
 
 // sleep blocks until the duration elapses or ctx is done.

@@ -176,7 +176,7 @@ func TestGroup(t *testing.T) {
 		expectResult(t, getCheck(first(), "torchrun"), report.Reschedule, report.ScopeGroup, "TorchrunFailed")
 		expectMessage(t, getCheck(first(), "torchrun"), "RuntimeError: boom")
 		expectResult(t, getCheck(second(), "torchrun"), report.Reschedule, report.ScopeGroup, "TorchrunFailed")
-		if n := getCheck(second(), "torchrun").Attempts; n != 1 {
+		if n := getCheck(second(), "torchrun").Runs; n != 1 {
 			t.Errorf("got %d attempts, want 1", n)
 		}
 	})

@@ -19,7 +19,7 @@ import (
 func largeReport() Report {
 	checks := []Check{{Name: "gpu", Result: Result{Status: StatusSkipped, Outcome: Skipped, Reason: "NoGPU"}}}
 	for i := range 6 {
-		checks = append(checks, Check{Name: fmt.Sprintf("check%d", i), Attempts: 2, Result: Result{
+		checks = append(checks, Check{Name: fmt.Sprintf("check%d", i), Runs: 2, Result: Result{
 			Status: StatusFail, Outcome: Fatal, Scope: ScopeNode, Reason: "Worst", Message: strings.Repeat("ä<", 2000), Hint: "replace it",
 		}})
 	}
@@ -138,7 +138,7 @@ func TestSchemaInvalidReports(t *testing.T) {
 		`"outcome":"Fatal"`:         `"outcome":"Bad"`,
 		`"reason":"Worst"`:          `"reason":"not camel"`,
 		`"kind":"PreflightReport"`:  `"kind":"Pod"`,
-		`"attempts":2`:              `"attempts":0`,
+		`"runs":2`:                  `"runs":0`,
 		`"durationMs":0,"version"`:  `"version"`,
 		`"startTime":"2026-01-02T0`: `"startTime":"yesterday `,
 	} {

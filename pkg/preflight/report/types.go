@@ -150,8 +150,8 @@ func (m Metrics) String() string {
 type Check struct {
 	Name string `json:"name" jsonschema:"minLength=1"`
 	Result
-	// Attempts is the number of times that the check ran.
-	Attempts   int   `json:"attempts,omitempty" jsonschema:"minimum=1"`
+	// Runs is the number of times that the check ran.
+	Runs       int   `json:"runs,omitempty" jsonschema:"minimum=1"`
 	DurationMS int64 `json:"durationMs,omitempty" jsonschema:"minimum=0"`
 }
 

@@ -19,9 +19,8 @@ func TestSchedulingHint(t *testing.T) {
 		`3 node(s) didn't find available persistent volumes to bind`:                  "Check the pod's PersistentVolumeClaims",
 		`1 node(s) had untolerated taint(s), 2 Insufficient nvidia.com/gpu`:           "Free up or add",
 		`3 Too many pods`: "Free up or add",
-		`3 node(s) had untolerated taint {gpu: true}`:                  "Check the pod's node selector",
-		`3 node(s) didn't match Pod's node affinity/selector`:          "Check the pod's node selector",
-		`3 node(s) didn't have free ports for the requested pod ports`: "Check the pod's events: kubectl describe pod p",
+		`3 node(s) had untolerated taint {gpu: true}`:         "Check the pod's node selector",
+		`3 node(s) didn't match Pod's node affinity/selector`: "Check the pod's node selector",
 	} {
 		t.Run(cause, func(t *testing.T) {
 			pod := builders.Pod(js, "p", builders.MarkUnschedulable("0/3 nodes are available: "+cause+". preemption: 3 Insufficient memory."))
@@ -34,10 +33,9 @@ func TestSchedulingHint(t *testing.T) {
 
 func TestContainerHint(t *testing.T) {
 	for message, tc := range map[string]struct{ reason, want string }{
-		`configmap "settings" not found`:                        {reasonConfigError, "Create the missing object"},
-		`couldn't find key token in Secret default/hf`:          {reasonConfigError, "Add the missing key"},
-		`container has runAsNonRoot and image will run as root`: {reasonConfigError, "Check the pod's events"},
-		`invalid reference format`:                              {reasonInvalidImage, "Recreate the TrainJob with a valid image name"},
+		`configmap "settings" not found`:               {reasonConfigError, "Create the missing object"},
+		`couldn't find key token in Secret default/hf`: {reasonConfigError, "Add the missing key"},
+		`invalid reference format`:                     {reasonInvalidImage, "Recreate the TrainJob with a valid image name"},
 	} {
 		t.Run(message, func(t *testing.T) {
 			status := &corev1.ContainerStatus{State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: tc.reason, Message: message}}}

@@ -167,7 +167,7 @@ func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *tr
 	})
 
 	worst := slices.MinFunc(pods, compareSeverity).Preflight
-	required := ptr.Deref(current.Nodes, 1)
+	required := ptr.Deref(current.Resources.NumNodes, 1)
 	if current.Elastic != nil {
 		required = current.Elastic.MinNodes // The remaining pods may never be scheduled.
 	}

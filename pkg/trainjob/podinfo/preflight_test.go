@@ -143,7 +143,7 @@ func TestSummarizePreflight(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			job := builders.TrainJob("a")
-			job.Status.Nodes = new(int32(2))
+			job.Status.Resources.NumNodes = new(int32(2))
 			for range 2 {
 				summary, _ := Summarize(job, builders.JobSet(job), Children{Pods: tc.pods[1:], FailedPods: tc.pods[:1]}, builders.Epoch)
 				expectEqual(t, "result", tc.want, summary.Preflight)

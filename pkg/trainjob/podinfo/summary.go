@@ -21,6 +21,9 @@ import (
 // causes are transient, such as a volume whose ConfigMap is still propagating.
 const BlockerGracePeriod = 5 * time.Second
 
+// slowStartPeriod is the age after which a pod is reported as blocked even by a step that every pod takes, such as an image pull.
+const slowStartPeriod = time.Minute
+
 // Children holds the cached objects that belong to a TrainJob's JobSet.
 type Children struct {
 	// Jobs are the Jobs that the JobSet controls.
@@ -33,12 +36,12 @@ type Children struct {
 	OldJobs []*Job
 	// HasOldPods is true if the TrainJob has a JobSet, and a pod of a deleted JobSet has not terminated.
 	HasOldPods bool
-	// Events holds the latest creation or mount failure for the JobSet and each Job and pod, keyed by UID.
+	// Events holds the latest failure for the JobSet and each Job and pod, keyed by UID.
 	Events map[types.UID]*Event
 	// ServiceOwner is an older JobSet with the same network.subdomain, or nil.
 	ServiceOwner *jobset.JobSet
-	// Unschedulable is the reason the scheduler cannot schedule the PodGroup, or "".
-	Unschedulable string
+	// UnschedulableGang describes a PodGroup that the scheduler cannot schedule, or is nil.
+	UnschedulableGang *trainer.Blocker
 }
 
 // Summarize aggregates a JobSet's Jobs, pods and Events into the PodSummary used by trainjob.Next. js may be nil.
@@ -55,21 +58,25 @@ func Summarize(job *trainer.TrainJob, js *jobset.JobSet, children Children, now 
 
 	current := job.Status.BlockedBy
 	blocker := jobSetBlocker(js, children, current)
+	var requeueAfter time.Duration
 	if !trainjob.JobSetSuspended(js) && !trainjob.IsSuspended(job) {
-		blocker = cmp.Or(blocker, checkSubdomainConflict(children.ServiceOwner), jobBlocker(children, current), podBlocker(js, children, current))
+		blocker = cmp.Or(blocker, checkSubdomainConflict(children.ServiceOwner), jobBlocker(children, current), children.UnschedulableGang)
+		if blocker == nil {
+			blocker, requeueAfter = podBlocker(js, children, current, now)
+		}
 	}
 	switch {
 	case blocker == nil:
-	case current != nil && current.Kind == blocker.Kind && stripCounts(current.Message) == stripCounts(blocker.Message):
+	case current != nil && current.Reason == blocker.Reason && stripCounts(current.Message) == stripCounts(blocker.Message):
 		summary.BlockedBy = current // The scheduler's node counts change too often to justify a status update.
 	default:
 		if wait := BlockerGracePeriod - trainjob.TimeInState(job, now); current == nil && wait > 0 {
 			return summary, wait
 		}
-		blocker.Time = metav1.NewTime(now).Rfc3339Copy()
-		summary.BlockedBy = blocker
+		summary.BlockedBy = blocker.DeepCopy()
+		summary.BlockedBy.Time = metav1.NewTime(now).Rfc3339Copy()
 	}
-	return summary, 0
+	return summary, requeueAfter
 }
 
 // CountPods returns the part of the PodSummary that does not depend on the TrainJob. js may be nil.
@@ -79,7 +86,6 @@ func CountPods(js *jobset.JobSet, children Children) trainjob.PodSummary {
 		Succeeded:       map[string]int32{},
 		Active:          sets.New[string](),
 		PartiallyExited: sets.New[string](),
-		Unschedulable:   children.Unschedulable,
 	}
 	for _, pod := range children.Pods {
 		if !pod.Terminated {
@@ -112,7 +118,13 @@ func CountPods(js *jobset.JobSet, children Children) trainjob.PodSummary {
 	return summary
 }
 
-const rejectionHint = "Creation will be retried. If the error is caused by the runtime, fix the runtime and recreate the TrainJob."
+// describeRejection returns the reason and a hint for an error with which the API server rejected a Job or pod.
+func describeRejection(message string) (reason, hint string) {
+	if strings.Contains(message, "exceeded quota") {
+		return trainer.ReasonQuotaExceeded, "Creation will be retried. Reduce resource usage or increase the quota."
+	}
+	return trainer.ReasonCreationFailed, "Creation will be retried. If the error is caused by the runtime, fix the runtime and recreate the TrainJob."
+}
 
 // jobSetBlocker returns a blocker if the JobSet controller fails to create a Job, Service or PersistentVolumeClaim. The cause is only
 // available in an Event, which can expire, so the current blocker is retained until a Job is created.
@@ -129,12 +141,13 @@ func jobSetBlocker(js *jobset.JobSet, children Children, current *trainer.Blocke
 		// The JobSet controller joins the per-Job errors in random order. Sort them and use the first one to keep the
 		// message stable.
 		firstError := slices.Min(strings.Split(strings.TrimSpace(event.Message), "\n"))
+		reason, hint := describeRejection(firstError)
 		blocker = &trainer.Blocker{
-			Kind: trainer.BlockerKindJobSet,
-			Name: js.Name,
-			Message: fmt.Sprintf("JobSet %q cannot create resources (%s): %s. %s",
-				js.Name, event.Reason, firstError, findHint(firstError, creationHints, rejectionHint)),
-			Time: metav1.NewTime(event.Time),
+			Reason:  reason,
+			Kind:    trainer.BlockerKindJobSet,
+			Name:    js.Name,
+			Message: fmt.Sprintf("JobSet %q cannot create resources (%s): %s. %s", js.Name, event.Reason, firstError, hint),
+			Time:    metav1.NewTime(event.Time),
 		}
 	} else if current != nil && current.Kind == trainer.BlockerKindJobSet && !current.Time.Before(&js.CreationTimestamp) {
 		blocker = current
@@ -159,10 +172,12 @@ func jobBlocker(children Children, current *trainer.Blocker) *trainer.Blocker {
 		if event := children.Events[job.UID]; event != nil {
 			// Every retry uses a new pod name. Replace it to keep the message stable.
 			cause := quotedPodNameRegexp.ReplaceAllString(strings.TrimPrefix(event.Message, "Error creating: "), `$1 "`+job.Name+`-*"`)
+			reason, hint := describeRejection(cause)
 			first = &trainer.Blocker{
+				Reason:  reason,
 				Kind:    trainer.BlockerKindJob,
 				Name:    job.Name,
-				Message: fmt.Sprintf("Job %q cannot create pods: %s. %s", job.Name, cause, findHint(cause, creationHints, rejectionHint)),
+				Message: fmt.Sprintf("Job %q cannot create pods: %s. %s", job.Name, cause, hint),
 			}
 		} else if current != nil && current.Kind == trainer.BlockerKindJob && current.Name == job.Name && !current.Time.Before(&job.CreationTimestamp) {
 			first = current
@@ -171,36 +186,64 @@ func jobBlocker(children Children, current *trainer.Blocker) *trainer.Blocker {
 	return first
 }
 
-// podBlocker returns a blocker for a pod that cannot become ready without intervention. It prefers the pod that the
-// status already refers to, and otherwise selects the first pod by name.
-func podBlocker(js *jobset.JobSet, children Children, current *trainer.Blocker) *trainer.Blocker {
-	var name string
-	var problem *Waiting
+// podBlocker returns a blocker for a pod that is not ready. It prefers a pod with a problem to a pod that is only slow, then the
+// pod that the status already refers to, and then the first pod by name. It also returns the time until another pod counts as slow.
+func podBlocker(js *jobset.JobSet, children Children, current *trainer.Blocker, now time.Time) (*trainer.Blocker, time.Duration) {
+	var problems, slow []waitingPod
+	var requeueAfter time.Duration
 	for _, pod := range children.Pods {
-		waiting := pod.Problem
-		if event := children.Events[pod.UID]; event != nil && pod.Mounting {
-			cause := trainjob.FirstLine(event.Message)
-			waiting = &Waiting{Message: cause, Hint: findHint(cause, referenceHints, describePodHint(pod.Name))}
-		}
-		if waiting == nil || pod.Attempt != trainjob.JobSetAttempt(js) || !pod.DeletionTimestamp.IsZero() {
+		if pod.Waiting == nil || pod.Attempt != trainjob.JobSetAttempt(js) || !pod.DeletionTimestamp.IsZero() {
 			continue
 		}
-		if current != nil && current.Name == pod.Name {
-			name, problem = pod.Name, waiting
-			break
-		}
-		if problem == nil || pod.Name < name {
-			name, problem = pod.Name, waiting
+		event, untilSlow := children.Events[pod.UID], pod.CreationTimestamp.Add(slowStartPeriod).Sub(now)
+		switch {
+		case event != nil && pod.Preparing:
+			cause := trainjob.FirstLine(event.Message)
+			problems = append(problems, waitingPod{pod.Name, Waiting{Reason: event.Reason, Message: cause, Hint: findHint(cause, referenceHints)}})
+		case !pod.Waiting.Expected:
+			problems = append(problems, waitingPod{pod.Name, *pod.Waiting})
+		case untilSlow <= 0:
+			slow = append(slow, waitingPod{pod.Name, *pod.Waiting})
+		default:
+			requeueAfter = min(cmp.Or(requeueAfter, untilSlow), untilSlow)
 		}
 	}
-	if problem == nil {
-		return nil
+	switch {
+	case len(problems) > 0:
+		return selectPod(problems, current).blocker(js.Namespace, "is blocked"), 0
+	case len(slow) > 0:
+		return selectPod(slow, current).blocker(js.Namespace, "is not ready yet"), 0
 	}
+	return nil, requeueAfter
+}
+
+// waitingPod is a candidate for status.blockedBy.
+type waitingPod struct {
+	name string
+	Waiting
+}
+
+// selectPod returns the pod that the current blocker refers to, or else the first pod by name.
+func selectPod(pods []waitingPod, current *trainer.Blocker) waitingPod {
+	if i := slices.IndexFunc(pods, func(p waitingPod) bool { return current != nil && p.name == current.Name }); i >= 0 {
+		return pods[i]
+	}
+	return slices.MinFunc(pods, func(a, b waitingPod) int { return cmp.Compare(a.name, b.name) })
+}
+
+func (p waitingPod) blocker(namespace, predicate string) *trainer.Blocker {
+	hint := cmp.Or(p.Hint, fmt.Sprintf("Check the pod's events: kubectl describe pod -n %s %s", namespace, p.name))
 	return &trainer.Blocker{
+		Reason:  p.Reason,
 		Kind:    trainer.BlockerKindPod,
-		Name:    name,
-		Message: fmt.Sprintf("Pod %q is blocked: %s. %s", name, problem.Message, problem.Hint),
+		Name:    p.name,
+		Message: fmt.Sprintf("Pod %q %s: %s. %s", p.name, predicate, p.Message, hint),
 	}
+}
+
+// IsSlowStart reports whether a blocker is a step that healthy pods also take.
+func IsSlowStart(blocker *trainer.Blocker) bool {
+	return blocker.Reason == reasonCreating || blocker.Reason == trainer.ReasonInitContainerRunning
 }
 
 // checkSubdomainConflict returns a blocker if another JobSet owns the headless Service for the subdomain. JobSet reuses
@@ -211,8 +254,9 @@ func checkSubdomainConflict(owner *jobset.JobSet) *trainer.Blocker {
 	}
 	service := owner.Spec.Network.Subdomain
 	return &trainer.Blocker{
-		Kind: trainer.BlockerKindService,
-		Name: service,
+		Reason: trainer.ReasonServiceConflict,
+		Kind:   trainer.BlockerKindService,
+		Name:   service,
 		Message: fmt.Sprintf("The pods cannot resolve each other's host names because Service %q belongs to JobSet %q. "+
 			"Remove network.subdomain from the runtime and recreate the TrainJob.", service, owner.Name),
 	}

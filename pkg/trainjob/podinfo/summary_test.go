@@ -20,7 +20,7 @@ import (
 func TestSummarizeCounts(t *testing.T) {
 	job := builders.TrainJob("a")
 	js := builders.JobSet(job)
-	children := Children{Unschedulable: "no capacity", Pods: []*Pod{
+	children := Children{Pods: []*Pod{
 		FromPod(builders.Pod(js, "ready")),
 		FromPod(builders.Pod(js, "pending", builders.Phase(corev1.PodPending))),
 		FromPod(builders.Pod(js, "succeeded", builders.Phase(corev1.PodSucceeded))),
@@ -29,10 +29,9 @@ func TestSummarizeCounts(t *testing.T) {
 		{Member: Member{ReplicatedJob: "terminated"}, Terminated: true},
 	}}
 	want := trainjob.PodSummary{
-		Ready:         map[string]int32{"node": 1},
-		Succeeded:     map[string]int32{"node": 1},
-		Active:        sets.New("node", "other attempt"),
-		Unschedulable: "no capacity",
+		Ready:     map[string]int32{"node": 1},
+		Succeeded: map[string]int32{"node": 1},
+		Active:    sets.New("node", "other attempt"),
 	}
 	want.Start = builders.Epoch
 	got, _ := Summarize(job, js, children, builders.Epoch)
@@ -118,11 +117,18 @@ func TestSummarizeBlocker(t *testing.T) {
 		},
 		"unreachable file server": {
 			children: Children{Pods: []*Pod{FromPod(builders.Pod(js, "p", builders.Phase(corev1.PodPending)))}, Events: events("timed out", "p-uid")},
-			want:     `Pod p: Pod "p" is blocked: timed out. Check the pod's events`,
+			want:     `Pod p: Pod "p" is blocked: timed out. Check the pod's events: kubectl describe pod -n default p`,
 		},
 		"exceeded quota": {
 			children: Children{Jobs: jobsMissingPods, Events: events("exceeded quota: few", jobsMissingPods[0].UID)},
 			want:     `Job j: Job "j" cannot create pods: exceeded quota: few. Creation will be retried. Reduce resource usage or increase the quota.`,
+		},
+		"unschedulable gang": {
+			children: Children{Pods: stuckPods, UnschedulableGang: &trainer.Blocker{Kind: "PodGroup", Name: "g", Message: "no capacity"}},
+			want:     "PodGroup g: no capacity",
+		},
+		"a problem is preferred to a slow pod": {
+			children: Children{Pods: []*Pod{FromPod(builders.Pod(js, "a", builders.Phase(corev1.PodPending))), stuck("p")}}, want: "Pod p",
 		},
 		"mounted volume": {children: Children{Pods: []*Pod{FromPod(builders.Pod(js, "p"))}, Events: events("no secret", "p-uid")}},
 		"shared Service": {children: Children{ServiceOwner: owner, Pods: stuckPods}, want: "Service shared: The pods cannot resolve each other"},
@@ -144,6 +150,61 @@ func TestSummarizeBlocker(t *testing.T) {
 				}
 				slices.Reverse(tc.children.Pods)
 				slices.Reverse(tc.children.Jobs)
+			}
+		})
+	}
+}
+
+func TestBlockerReason(t *testing.T) {
+	job := builders.TrainJob("a")
+	js := builders.JobSet(job)
+	const creating = `{spec: {nodeName: a}, status: {phase: Pending}}`
+	waiting := func(reason string) string {
+		return `{spec: {nodeName: a}, status: {phase: Pending, containerStatuses: [{name: node, state: {waiting: {reason: ` + reason + `}}}]}}`
+	}
+	for name, tc := range map[string]struct {
+		pod, event string
+		want       string
+		// slow is true if the reason is reported only after slowStartPeriod.
+		slow bool
+	}{
+		"failed image pull":  {pod: waiting("ErrImagePull"), want: "ImagePullBackOff"},
+		"image pull backoff": {pod: waiting("ImagePullBackOff"), want: "ImagePullBackOff"},
+		"unknown reason":     {pod: waiting("PreStartHookError"), want: "PreStartHookError"},
+		"malformed reason":   {pod: waiting("rpc error"), want: "StartError"},
+		"scheduling gate":    {pod: `{spec: {schedulingGates: [{name: later}]}}`, want: "SchedulingGated"},
+		"network":            {pod: creating, event: "FailedCreatePodSandBox", want: "FailedCreatePodSandBox"},
+		"volume attachment":  {pod: creating, event: "FailedAttachVolume", want: "FailedAttachVolume"},
+		"device driver":      {pod: creating, event: "FailedPrepareDynamicResources", want: "FailedPrepareDynamicResources"},
+		"missing claim":      {pod: `{}`, event: "FailedResourceClaimCreation", want: "FailedResourceClaimCreation"},
+		"harmless warning":   {pod: creating, event: "DNSConfigForming", want: "ContainerCreating", slow: true},
+		"no scheduler":       {pod: `{}`, want: trainer.ReasonWaitingForScheduler, slow: true},
+		"slow init container": {
+			pod:  `{spec: {nodeName: a}, status: {phase: Pending, initContainerStatuses: [{name: a, state: {running: {}}}]}}`,
+			want: trainer.ReasonInitContainerRunning, slow: true,
+		},
+		"failing probe": {
+			pod:   `{spec: {nodeName: a}, status: {phase: Running, containerStatuses: [{name: a, state: {running: {}}}]}}`,
+			event: "FailedMount", want: trainer.ReasonContainerNotReady, slow: true,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			pod := parse[corev1.Pod](t, tc.pod)
+			pod.ObjectMeta = builders.Pod(js, "p").ObjectMeta
+			pod.CreationTimestamp = metav1.NewTime(builders.Epoch)
+			children := Children{Pods: []*Pod{FromPod(pod)}, Events: map[types.UID]*Event{}}
+			if tc.event != "" {
+				event := FromEvent(&corev1.Event{Reason: tc.event, InvolvedObject: corev1.ObjectReference{Kind: "Pod", UID: pod.UID}})
+				children.Events[event.ObjectUID] = event
+			}
+			summary, wait := Summarize(job, js, children, builders.Time(20))
+			if tc.slow {
+				expectEqual(t, "blocker of a new pod", nil, summary.BlockedBy)
+				expectEqual(t, "delay", 40*time.Second, wait)
+				summary, _ = Summarize(job, js, children, builders.Time(60))
+			}
+			if summary.BlockedBy == nil || summary.BlockedBy.Reason != tc.want {
+				t.Errorf("got blocker %+v, want reason %s", summary.BlockedBy, tc.want)
 			}
 		})
 	}

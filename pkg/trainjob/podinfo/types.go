@@ -3,6 +3,7 @@ package podinfo
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 	"unique"
 
@@ -64,7 +65,7 @@ type Pod struct {
 
 	// Node is the node that the pod is bound to, or "".
 	Node string
-	// Rank is the pod's node rank, or -1.
+	// Rank is the pod's rank among the training pods, or -1.
 	Rank int32
 	// NodeNotReady is true if the pod is not ready only because its node has stopped responding.
 	NodeNotReady bool
@@ -77,12 +78,12 @@ type Pod struct {
 	Succeeded bool
 	// Terminated is true if the pod's phase is Succeeded or Failed.
 	Terminated bool
-	// Mounting is true while the kubelet has not finished setting up the pod's volumes.
-	Mounting bool
+	// Preparing is true until the pod has its resource claims, volumes and network. Failures until then are reported only as Events.
+	Preparing bool
 	// Preemption is the scheduler's message if it has preempted the pod.
 	Preemption string
-	// Problem describes what prevents the pod from becoming ready without intervention, or nil.
-	Problem *Waiting
+	// Waiting describes why the pod is not ready, or is nil.
+	Waiting *Waiting
 	// Preflight is the result of the pod's preflight container, or nil if there is no result yet.
 	Preflight *Report
 	// Lingering is set if the pod is still running after its main container has exited for good.
@@ -124,12 +125,10 @@ func FromPod(pod *corev1.Pod) *Pod {
 	info.DelayedExit = delayedExit(pod, info.Failure)
 	info.Succeeded = info.Failure == nil && mainContainerSucceeded(pod)
 	if waiting := GetWaitingState(pod); waiting != nil {
-		_, mounted := ConditionTrueSince(pod, corev1.PodReadyToStartContainers)
-		info.Mounting = waiting.Reason == reasonCreating && !mounted
-		if waiting.Hint != "" {
-			waiting.Message = intern(waiting.Message)
-			info.Problem = waiting
-		}
+		_, prepared := ConditionTrueSince(pod, corev1.PodReadyToStartContainers)
+		info.Preparing = waiting.Expected && !prepared && pod.Status.Phase != corev1.PodRunning
+		waiting.Message = intern(waiting.Message)
+		info.Waiting = waiting
 	}
 	if c := getPodCondition(pod, corev1.DisruptionTarget); c.Status == corev1.ConditionTrue && c.Reason == corev1.PodReasonPreemptionByScheduler {
 		info.Preemption = trainjob.FirstLine(c.Message)
@@ -251,11 +250,32 @@ type Event struct {
 	Time time.Time
 }
 
-// FromEvent extracts the fields to cache from an Event.
+// podEventReasons are the reasons of the Events with which Kubernetes reports that it cannot prepare a pod.
+var podEventReasons = []string{
+	"FailedResourceClaimCreation", "FailedPrepareDynamicResources",
+	"FailedAttachVolume", "FailedMount", "FailedMapVolume", "FileSystemResizeFailed",
+	"FailedCreatePodSandBox", "FailedPodSandBoxStatus", "FailedCreatePodContainer", "NetworkNotReady", "FailedValidation",
+}
+
+// isBlockerEvent reports whether an Event can explain why pods do not start. Field selectors cannot express this.
+func isBlockerEvent(event *corev1.Event) bool {
+	switch event.InvolvedObject.Kind {
+	case "Pod":
+		return slices.Contains(podEventReasons, event.Reason)
+	case "JobSet":
+		return strings.HasSuffix(event.Reason, "CreationFailed")
+	}
+	return true
+}
+
+// FromEvent extracts the fields to cache from an Event. If the Event cannot explain why pods do not start, only its identity is set.
 func FromEvent(event *corev1.Event) *Event {
 	identity := identityFromMeta(&event.ObjectMeta)
 	if len(identity.Name) > maxName { // The name is the cache key, so it must remain unique.
 		identity.Name = string(event.UID)
+	}
+	if !isBlockerEvent(event) {
+		return &Event{Identity: identity}
 	}
 	return &Event{
 		Identity:   identity,

@@ -14,6 +14,7 @@ import (
 
 func TestFromPod(t *testing.T) {
 	const exited, running = `{name: node, state: {terminated: {exitCode: 0}}}`, `{name: b, ready: true, state: {running: {}}}`
+	creating := GetWaitingState(&corev1.Pod{Spec: corev1.PodSpec{NodeName: "a"}})
 	for name, tc := range map[string]struct {
 		status string
 		want   Pod
@@ -29,8 +30,8 @@ func TestFromPod(t *testing.T) {
 			`phase: Running, containerStatuses: [` + exited + `,` + running + `]`,
 			Pod{Succeeded: true, Ready: true, PartiallyExited: true, Lingering: &Lingering{Container: "b"}},
 		},
-		"volumes not mounted yet": {`phase: Pending`, Pod{Mounting: true}},
-		"volumes mounted":         {`phase: Pending, conditions: [{type: PodReadyToStartContainers, status: "True"}]`, Pod{}},
+		"volumes not mounted yet": {`phase: Pending`, Pod{Preparing: true, Waiting: creating}},
+		"volumes mounted":         {`phase: Pending, conditions: [{type: PodReadyToStartContainers, status: "True"}]`, Pod{Waiting: creating}},
 		"a container failed": {
 			`phase: Running, containerStatuses: [{name: a, state: {terminated: {exitCode: 1}}}]`,
 			Pod{Failure: &trainer.Failure{Category: trainer.CategoryError, Reason: "Error", Container: "a", ExitCode: new(int32(1))}},

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
 )
 
@@ -18,13 +19,16 @@ type Waiting struct {
 	Reason string
 	// Message is a single-line description. It is stable across repeated failures with the same cause.
 	Message string
-	// Hint is a sentence that suggests a fix. It is empty if no user action is required.
+	// Hint is a sentence that suggests a fix. It is empty if there is no better advice than to read the pod's events.
 	Hint string
+	// Expected is true if healthy pods also pass through this state.
+	Expected bool
 }
 
 // Reasons that the kubelet reports for a waiting container. The API does not export them.
 const (
 	reasonImagePull    = "ErrImagePull"
+	reasonImageBackOff = "ImagePullBackOff"
 	reasonInvalidImage = "InvalidImageName"
 	reasonCrashLoop    = "CrashLoopBackOff"
 	reasonConfigError  = "CreateContainerConfigError"
@@ -42,7 +46,7 @@ const (
 
 // imageReasons are the waiting reasons of a container whose image is unavailable.
 var imageReasons = []string{
-	reasonImagePull, "ImagePullBackOff", reasonInvalidImage, "ErrImageNeverPull",
+	reasonImagePull, reasonImageBackOff, reasonInvalidImage, "ErrImageNeverPull",
 	"ImageInspectError", "RegistryUnavailable", "SignatureValidationFailed",
 }
 
@@ -59,16 +63,18 @@ func GetWaitingState(pod *corev1.Pod) *Waiting {
 		switch terminated := status.State.Terminated; {
 		case hasStartError(status):
 			return getContainerWaitingState(pod, status)
-		case status.State.Running != nil && !isSidecar(pod, status.Name):
+		case status.State.Running != nil && pod.Status.Phase != corev1.PodRunning && !isSidecar(pod, status.Name):
 			return &Waiting{
-				Reason:  "InitContainerRunning",
-				Message: fmt.Sprintf("init container %s (%d of %d) is running", status.Name, i+1, len(pod.Status.InitContainerStatuses)),
+				Reason:   trainer.ReasonInitContainerRunning,
+				Message:  fmt.Sprintf("init container %q (%d of %d) is running", status.Name, i+1, len(pod.Status.InitContainerStatuses)),
+				Hint:     logsHint(pod, status.Name),
+				Expected: true,
 			}
 		case terminated != nil && terminated.ExitCode != 0:
 			return &Waiting{
-				Reason:  "InitContainerFailed",
+				Reason:  trainer.ReasonInitContainerFailed,
 				Message: "init " + describeExit(status.Name, terminated),
-				Hint:    fmt.Sprintf("Check its logs: kubectl logs %s -c %s", pod.Name, status.Name),
+				Hint:    logsHint(pod, status.Name),
 			}
 		}
 	}
@@ -78,11 +84,15 @@ func GetWaitingState(pod *corev1.Pod) *Waiting {
 		}
 	}
 	if pod.Status.Phase != corev1.PodRunning {
-		return &Waiting{Reason: reasonCreating, Message: "the kubelet is setting up the pod's volumes and containers"}
+		return &Waiting{Reason: reasonCreating, Message: "the kubelet is setting up the pod's volumes and pulling its images", Expected: true}
 	}
 	for _, status := range pod.Status.ContainerStatuses {
 		if status.State.Running != nil && !status.Ready {
-			return &Waiting{Reason: "NotReady", Message: "container " + status.Name + " is running but not ready"}
+			return &Waiting{
+				Reason:   trainer.ReasonContainerNotReady,
+				Message:  fmt.Sprintf("container %q is running but not ready", status.Name),
+				Expected: true,
+			}
 		}
 	}
 	return nil
@@ -101,18 +111,23 @@ func getSchedulingWaitingState(pod *corev1.Pod) *Waiting {
 			// Keep only the first sentence. The rest of the message reports that preemption is not helpful.
 			cause, _, _ := strings.Cut(trainjob.FirstLine(c.Message), ". ")
 			return &Waiting{
-				Reason:  cmp.Or(trainjob.FirstLine(c.Reason), corev1.PodReasonUnschedulable),
+				Reason:  cmp.Or(validReasonRegexp.FindString(c.Reason), corev1.PodReasonUnschedulable),
 				Message: strings.TrimSuffix(cause, "."),
-				Hint:    findHint(cause, schedulingHints, describePodHint(pod.Name)),
+				Hint:    findHint(cause, schedulingHints),
 			}
 		}
 	}
-	return &Waiting{Reason: "Unscheduled", Message: "the scheduler has not processed the pod yet"}
+	return &Waiting{
+		Reason:   trainer.ReasonWaitingForScheduler,
+		Message:  fmt.Sprintf("scheduler %q has not processed the pod", pod.Spec.SchedulerName),
+		Hint:     "Check that the scheduler is running, and that the pod's ResourceClaims and PodGroup exist.",
+		Expected: true,
+	}
 }
 
 // getContainerWaitingState describes a container that the kubelet cannot start.
 func getContainerWaitingState(pod *corev1.Pod, status *corev1.ContainerStatus) *Waiting {
-	waiting := &Waiting{Reason: status.State.Waiting.Reason}
+	waiting := &Waiting{Reason: cmp.Or(validReasonRegexp.FindString(status.State.Waiting.Reason), reasonStartError)}
 	detail := trainjob.FirstLine(status.State.Waiting.Message)
 	switch last := status.LastTerminationState.Terminated; {
 	case slices.Contains(imageReasons, waiting.Reason):
@@ -120,7 +135,10 @@ func getContainerWaitingState(pod *corev1.Pod, status *corev1.ContainerStatus) *
 		if _, pullError, found := strings.Cut(detail, reasonImagePull+": "); found {
 			detail = pullError
 		}
-		waiting.Message = fmt.Sprintf("container %s cannot pull image %s: %s",
+		if waiting.Reason == reasonImagePull { // The kubelet alternates between the two reasons.
+			waiting.Reason = reasonImageBackOff
+		}
+		waiting.Message = fmt.Sprintf("container %q cannot pull image %s: %s",
 			status.Name, trainjob.FirstLine(status.Image), cmp.Or(detail, waiting.Reason))
 		waiting.Hint = "Verify that the image exists and can be pulled, or recreate the TrainJob with another image."
 		if waiting.Reason == reasonInvalidImage {
@@ -128,12 +146,11 @@ func getContainerWaitingState(pod *corev1.Pod, status *corev1.ContainerStatus) *
 		}
 	case waiting.Reason == reasonCrashLoop && last != nil:
 		waiting.Message = describeExit(status.Name, last) + " and is crash looping"
-		waiting.Hint = fmt.Sprintf("Check its logs: kubectl logs %s -c %s --previous", pod.Name, status.Name)
+		waiting.Hint = logsHint(pod, status.Name) + " --previous"
 	default:
-		waiting.Message = fmt.Sprintf("container %s cannot start: %s", status.Name, cmp.Or(detail, waiting.Reason))
-		waiting.Hint = describePodHint(pod.Name)
+		waiting.Message = fmt.Sprintf("container %q cannot start: %s", status.Name, cmp.Or(detail, waiting.Reason))
 		if waiting.Reason == reasonConfigError {
-			waiting.Hint = findHint(detail, referenceHints, waiting.Hint)
+			waiting.Hint = findHint(detail, referenceHints)
 		}
 	}
 	return waiting
@@ -151,10 +168,14 @@ func isSidecar(pod *corev1.Pod, name string) bool {
 }
 
 func describeExit(container string, terminated *corev1.ContainerStateTerminated) string {
-	text := fmt.Sprintf("container %s exited with code %d", container, terminated.ExitCode)
+	text := fmt.Sprintf("container %q exited with code %d", container, terminated.ExitCode)
 	// A JSON message, such as a preflight report, is not human-readable.
 	if message := trainjob.ErrorLine(terminated.Message); message != "" && !strings.HasPrefix(strings.TrimSpace(terminated.Message), "{") {
 		text += " (" + message + ")"
 	}
 	return text
+}
+
+func logsHint(pod *corev1.Pod, container string) string {
+	return fmt.Sprintf("Check its logs: kubectl logs -n %s %s -c %s", pod.Namespace, pod.Name, container)
 }

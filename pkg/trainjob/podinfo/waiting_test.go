@@ -28,7 +28,7 @@ func parse[T any](t *testing.T, text string) *T {
 func TestGetWaitingState(t *testing.T) {
 	// scheduled returns a pod on a node, with a sidecar named "proxy" and the given status.
 	scheduled := func(status string) string {
-		return `{metadata: {name: p}, spec: {nodeName: a, initContainers: [{name: proxy, restartPolicy: Always}, {name: fetch}]}, status: {` + status + `}}`
+		return `{metadata: {name: p, namespace: ns}, spec: {nodeName: a, initContainers: [{name: proxy, restartPolicy: Always}, {name: fetch}]}, status: {` + status + `}}`
 	}
 	waiting := func(state string) string {
 		return scheduled(`phase: Pending, containerStatuses: [{name: node, image: "x:1", state: {waiting: {` + state + `}}}]`)
@@ -41,7 +41,7 @@ func TestGetWaitingState(t *testing.T) {
 		"ready":     {pod: scheduled(`phase: Running, containerStatuses: [{name: node, ready: true, state: {running: {}}}, {name: exited}]`)},
 		"failed":    {pod: `{status: {phase: Failed}}`},
 		"succeeded": {pod: `{status: {phase: Succeeded}}`},
-		"new":       {`{status: {conditions: [{type: Ready, status: "False"}]}}`, "Unscheduled | the scheduler has not processed the pod yet | ."},
+		"new":       {`{status: {conditions: [{type: Ready, status: "False"}]}}`, "WaitingForScheduler"},
 		"unschedulable": {
 			`{status: {conditions: [{type: PodScheduled, status: "False", message: "0/3 nodes are available: 3 Insufficient cpu. preemption: no victims."}]}}`,
 			"Unschedulable | 0/3 nodes are available: 3 Insufficient cpu | Free up or add",
@@ -49,49 +49,51 @@ func TestGetWaitingState(t *testing.T) {
 		"gated": {`{spec: {schedulingGates: [{name: example.com/gate}]}}`, "SchedulingGated | the pod has scheduling gate example.com/gate | Check"},
 		"pull error": {
 			waiting(`reason: ErrImagePull, message: no such host`),
-			"ErrImagePull | container node cannot pull image x:1: no such host | Verify that the image",
+			"ImagePullBackOff | container \"node\" cannot pull image x:1: no such host | Verify that the image",
 		},
 		"pull backoff": {
 			waiting(`reason: ImagePullBackOff, message: "Back-off pulling image: ErrImagePull: no such host"`),
-			"ImagePullBackOff | container node cannot pull image x:1: no such host | Verify that the image",
+			"ImagePullBackOff | container \"node\" cannot pull image x:1: no such host | Verify that the image",
 		},
 		"missing Secret": {
 			waiting(`reason: CreateContainerConfigError, message: secret not found`),
-			"CreateContainerConfigError | container node cannot start: secret not found | Create the missing object",
+			"CreateContainerConfigError | container \"node\" cannot start: secret not found | Create the missing object",
 		},
 		"other error": {
 			waiting(`reason: CrashLoopBackOff`),
-			"CrashLoopBackOff | container node cannot start: CrashLoopBackOff | Check the pod's events: kubectl describe pod p",
+			"CrashLoopBackOff | container \"node\" cannot start: CrashLoopBackOff | .",
 		},
 		"crash loop with a traceback": {
 			scheduled(`containerStatuses: [{name: node, state: {waiting: {reason: CrashLoopBackOff}},
 				lastState: {terminated: {exitCode: 1, message: "Traceback (most recent call last):\n  File train.py\nKeyError: 7\ntrain.py FAILED"}}}]`),
-			"CrashLoopBackOff | container node exited with code 1 (KeyError: 7) and is crash looping | Check its logs: kubectl logs p -c node --previous",
+			"CrashLoopBackOff | container \"node\" exited with code 1 (KeyError: 7) and is crash looping | " +
+				"Check its logs: kubectl logs -n ns p -c node --previous",
 		},
 		"crash loop": {
 			scheduled(`containerStatuses: [{name: node, state: {waiting: {reason: CrashLoopBackOff}},
 				lastState: {terminated: {exitCode: 2, message: "loading\nno data"}}}]`),
-			"CrashLoopBackOff | container node exited with code 2 (no data) and is crash looping | Check its logs: kubectl logs p -c node --previous",
+			"CrashLoopBackOff | container \"node\" exited with code 2 (no data) and is crash looping | " +
+				"Check its logs: kubectl logs -n ns p -c node --previous",
 		},
 		"init container failed": {
 			scheduled(`initContainerStatuses: [{name: fetch, state: {terminated: {exitCode: 1, message: "{}"}}}]`),
-			"InitContainerFailed | init container fetch exited with code 1 | Check its logs: kubectl logs p -c fetch",
+			"InitContainerFailed | init container \"fetch\" exited with code 1 | Check its logs: kubectl logs -n ns p -c fetch",
 		},
 		"init container cannot start": {
 			scheduled(`initContainerStatuses: [{name: fetch, state: {waiting: {reason: InvalidImageName}}}]`),
-			"InvalidImageName | container fetch cannot pull image",
+			"InvalidImageName | container \"fetch\" cannot pull image",
 		},
 		"init container running": {
 			scheduled(`initContainerStatuses: [{name: proxy, state: {running: {}}}, {name: fetch, state: {running: {}}}]`),
-			"InitContainerRunning | init container fetch (2 of 2) is running | .",
+			"InitContainerRunning | init container \"fetch\" (2 of 2) is running | Check its logs",
 		},
-		"creating":     {waiting(`reason: ContainerCreating`), "ContainerCreating | the kubelet is setting up the pod's volumes and containers | ."},
+		"creating":     {waiting(`reason: ContainerCreating`), "ContainerCreating | the kubelet is setting up the pod's volumes and pulling its images | ."},
 		"initializing": {waiting(`reason: PodInitializing`), "ContainerCreating"},
 		"no reason":    {waiting(``), "ContainerCreating"},
 		"not ready": {
 			scheduled(`phase: Running, initContainerStatuses: [{name: fetch, state: {terminated: {exitCode: 0}}}],
 				containerStatuses: [{name: node, state: {running: {}}}]`),
-			"NotReady | container node is running but not ready | .",
+			"ContainerNotReady | container \"node\" is running but not ready | .",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -406,7 +406,7 @@ func (a *attempt) allNodesShare(fault *trainer.Failure) bool {
 			nodes.Insert(f.Node)
 		}
 	}
-	return nodes.Len() > 1 && a.status.Nodes != nil && ranks.Len() >= int(*a.status.Nodes)
+	return nodes.Len() > 1 && a.status.Resources.NumNodes != nil && ranks.Len() >= int(*a.status.Resources.NumNodes)
 }
 
 func (a *attempt) followsScaleDown(f *trainer.Failure) bool {

@@ -155,7 +155,7 @@ func (a *attempt) warning(end *ending) *trainer.Blocker {
 	if current := ptr.Deref(a.status.BlockedBy, trainer.Blocker{}); current.Name == end.pod && current.Message == message {
 		return &current
 	}
-	return &trainer.Blocker{Kind: trainer.BlockerKindPod, Name: end.pod, Message: message, Time: a.timestamp()}
+	return &trainer.Blocker{Reason: end.reason, Kind: trainer.BlockerKindPod, Name: end.pod, Message: message, Time: a.timestamp()}
 }
 
 // filter returns the items that satisfy keep, in a new slice.

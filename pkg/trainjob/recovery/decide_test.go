@@ -473,7 +473,7 @@ func TestExcludedNodes(t *testing.T) {
 	for i := range maxExcludedNodes {
 		full = append(full, trainer.ExcludedNode{Name: fmt.Sprint("n", i)})
 	}
-	faults := with(status(func(s *trainer.TrainJobStatus) { s.Nodes = new(int32(3)) }), pod("p1", rejected), pod("p2", rejected), failedAt(6))
+	faults := with(status(func(s *trainer.TrainJobStatus) { s.Resources.NumNodes = new(int32(3)) }), pod("p1", rejected), pod("p2", rejected), failedAt(6))
 	faulty := []trainer.ExcludedNode{{Name: "node-p1", Reason: "UnexpectedAdmissionError"}, {Name: "node-p2", Reason: "UnexpectedAdmissionError"}}
 	expect(t, "nodes", faulty, newWorld(faults...).decide(9).Recovery.ExcludedNodes)
 

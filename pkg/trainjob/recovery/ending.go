@@ -30,8 +30,9 @@ const (
 type ending struct {
 	// cause is set if the situation is its own cause. Otherwise the cause is found among the pods' failures.
 	cause *trainer.Failure
-	// pod and warning describe what the TrainJob is waiting for if the controller does not restart it. They are empty if
+	// reason, pod and warning describe what the TrainJob is waiting for if the controller does not restart it. They are empty if
 	// Kubernetes handles the situation.
+	reason  string
 	pod     string
 	warning string
 }
@@ -99,8 +100,12 @@ func (a *attempt) interruptedPodCountedAsSucceeded() *ending {
 		// A Job also counts succeeded pods that have been removed since.
 		stillTerminating := func(pod *podinfo.Pod) bool { return pod.Name == f.Pod && !pod.Terminated }
 		if excess[f.ReplicatedJob] > 0 && !slices.ContainsFunc(a.pods, stillTerminating) {
-			return &ending{pod: f.Pod, warning: fmt.Sprintf("%s was stopped (%s), but its Job counts it as succeeded, so training is "+
-				"incomplete. Set backoffLimit to restart automatically, or exit with a non-zero code on SIGTERM.", trainjob.DescribePod(f), f.Reason)}
+			return &ending{
+				reason: trainer.ReasonPodInterrupted,
+				pod:    f.Pod,
+				warning: fmt.Sprintf("%s was stopped (%s), but its Job counts it as succeeded, so training is incomplete. "+
+					"Set backoffLimit to restart automatically, or exit with a non-zero code on SIGTERM.", trainjob.DescribePod(f), f.Reason),
+			}
 		}
 	}
 	return nil
@@ -113,9 +118,12 @@ func (a *attempt) failingJobWaitsOnlyForLostPods() *ending {
 	if lost == nil {
 		return nil
 	}
-	return &ending{pod: lost.Name, warning: fmt.Sprintf("a Job has failed, and is waiting for %s to terminate. If the node is "+
-		"powered off, an administrator can taint it with node.kubernetes.io/out-of-service. A TrainJob with a backoffLimit does not wait.",
-		describePod(lost))}
+	return &ending{
+		reason: trainer.ReasonPodStuckTerminating,
+		pod:    lost.Name,
+		warning: fmt.Sprintf("a Job has failed, and is waiting for %s to terminate. If the node is powered off, an administrator can "+
+			"taint it with node.kubernetes.io/out-of-service. A TrainJob with a backoffLimit does not wait.", describePod(lost)),
+	}
 }
 
 // otherJobsMayExplainFailure reports whether a pod of a failed JobSet may still turn out to be disrupted. A Job fails only
@@ -169,7 +177,7 @@ func (a *attempt) failedPodKeptRunning() *ending {
 	if pod == nil {
 		return nil
 	}
-	return &ending{pod: pod.Name, warning: lingeringWarning(pod)}
+	return &ending{reason: trainer.ReasonSidecarRunning, pod: pod.Name, warning: lingeringWarning(pod)}
 }
 
 // finishedPodKeptRunning matches if another container hides the success of training from the Job. This does not end the attempt.
@@ -178,7 +186,7 @@ func (a *attempt) finishedPodKeptRunning() *ending {
 	if pod == nil {
 		return nil
 	}
-	return &ending{pod: pod.Name, warning: lingeringWarning(pod)}
+	return &ending{reason: trainer.ReasonSidecarRunning, pod: pod.Name, warning: lingeringWarning(pod)}
 }
 
 func (a *attempt) findLingeringPod(matches func(*podinfo.Pod) bool) *podinfo.Pod {
@@ -229,7 +237,7 @@ func (a *attempt) jobMayBeFailing() bool {
 // unschedulableWithoutExcludedNodes matches if training cannot start, possibly because only the excluded nodes have capacity.
 func (a *attempt) unschedulableWithoutExcludedNodes() *ending {
 	excluded := ptr.Deref(a.status.Recovery, trainer.RecoveryStatus{}).ExcludedNodes
-	if len(excluded) == 0 || a.status.Attempt != nil {
+	if len(excluded) == 0 || a.status.Training != nil {
 		return nil
 	}
 	waitedTooLong := func(pod *podinfo.Pod) bool {
@@ -258,8 +266,12 @@ func (a *attempt) unschedulableWithoutExcludedNodes() *ending {
 func (a *attempt) unreachableNode() *ending {
 	for _, pod := range a.pods {
 		if pod.NodeNotReady && !pod.Terminated && pod.DeletionTimestamp == nil {
-			return &ending{pod: pod.Name, warning: fmt.Sprintf("the node of %s has stopped responding. Unless the node recovers, "+
-				"Kubernetes evicts the pod when its toleration expires.", describePod(pod))}
+			return &ending{
+				reason: trainer.ReasonNodeUnreachable,
+				pod:    pod.Name,
+				warning: fmt.Sprintf("the node of %s has stopped responding. Unless the node recovers, "+
+					"Kubernetes evicts the pod when its toleration expires.", describePod(pod)),
+			}
 		}
 	}
 	return nil
@@ -276,8 +288,12 @@ func (a *attempt) lostPodNotReplaced() *ending {
 	}
 	for _, pod := range a.pods {
 		if waiting.Has(pod.Member) && a.isLost(pod) {
-			return &ending{pod: pod.Name, warning: fmt.Sprintf("a Job with podReplacementPolicy: Failed is waiting for %s to terminate. "+
-				"If the node is powered off, an administrator can taint it with node.kubernetes.io/out-of-service.", describePod(pod))}
+			return &ending{
+				reason: trainer.ReasonPodStuckTerminating,
+				pod:    pod.Name,
+				warning: fmt.Sprintf("a Job with podReplacementPolicy: Failed is waiting for %s to terminate. "+
+					"If the node is powered off, an administrator can taint it with node.kubernetes.io/out-of-service.", describePod(pod)),
+			}
 		}
 	}
 	return nil

@@ -44,9 +44,9 @@ func newWorld(opts ...option) *world {
 		server: ProgressServerState{AvailableSince: builders.Epoch, MaxReportDelay: reportDelay},
 	}
 	w.job.Status.Lifecycle = &trainer.LifecycleLimits{BackoffLimit: new(int32(3))}
-	w.job.Status.Attempt = &trainer.Attempt{Number: 1, ReadyTime: timeAt(10)}
+	w.job.Status.Training = &trainer.TrainingStatus{Attempt: 1, ReadyTime: timeAt(10)}
 	w.job.Status.FirstRunningTime = new(timeAt(10))
-	w.job.Status.Nodes = new(int32(2))
+	w.job.Status.Resources.NumNodes = new(int32(2))
 	w.jobSet = builders.JobSet(w.job)
 	w.jobSet.Labels[trainer.LabelAttempt] = "1"
 	withReplicatedJob("node", trainer.StepTrainer, 2)(w)
@@ -166,7 +166,7 @@ func history(recovery trainer.RecoveryStatus) option {
 
 func neverReady(w *world) {
 	w.job.Status.State = trainer.TrainJobPending
-	w.job.Status.Attempt = nil
+	w.job.Status.Training = nil
 	w.job.Status.FirstRunningTime = nil
 }
 

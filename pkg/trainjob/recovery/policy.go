@@ -33,7 +33,7 @@ func (a *attempt) restartOrFail(end *ending) trainjob.Decision {
 	}
 	recovery := a.recoveryStatus()
 	decision := trainjob.Decision{Action: trainjob.ActionRestart, LastFailure: cause, Recovery: recovery}
-	if ready := a.status.Attempt; ready != nil && cause.Time.Sub(ready.ReadyTime.Time) >= stableAfter {
+	if ready := a.status.Training; ready != nil && cause.Time.Sub(ready.ReadyTime.Time) >= stableAfter {
 		recovery.ShortAttempts = 0
 		recovery.NodeFaults = 0
 	} else if needsBackoff(cause) {

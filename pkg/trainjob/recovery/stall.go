@@ -57,7 +57,7 @@ type stall struct {
 
 // findStall returns a stall once a symptom has lasted for half of the progress deadline, or nil.
 func (a *attempt) findStall() *stall {
-	trainingStarted := a.status.Attempt != nil && trainjob.IsSameAttempt(a.status, a.JobSet, a.counts)
+	trainingStarted := a.status.Training != nil && trainjob.IsSameAttempt(a.status, a.JobSet, a.counts)
 	if !trainingStarted || !trainjob.JobSetActive(a.JobSet) || a.stopping() || len(a.failedJobs()) > 0 || a.trainingFinished() {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (a *attempt) findStall() *stall {
 	}
 
 	// A progress server outage postpones the deadline, but does not clear a stall that is already in the status.
-	deadline, current := trainjob.ProgressDeadline(a.Job), a.status.Stall
+	deadline, current := trainjob.ProgressDeadline(a.Job), a.status.GetStall()
 	reported := current != nil && current.Since.Equal(&found.cause.Time)
 	if !reported && !a.reached(found.timerStart.Add(cmp.Or(deadline/2, defaultStallThreshold))) {
 		return nil
@@ -162,8 +162,8 @@ func describeUnreadyPod(pod *podinfo.Pod) string {
 		return podinfo.MessageNodeLost
 	case pod.DeletionTimestamp != nil:
 		return "the pod is terminating"
-	case pod.Problem != nil:
-		return pod.Problem.Message
+	case pod.Waiting != nil && !pod.Waiting.Expected:
+		return pod.Waiting.Message
 	}
 	return "the pod is not ready"
 }
@@ -171,7 +171,7 @@ func describeUnreadyPod(pod *podinfo.Pod) string {
 // noProgress returns a symptom for a TrainJob with a progress deadline whose training code has reported progress before,
 // and can still send reports.
 func (a *attempt) noProgress() *symptom {
-	readyTime := a.status.Attempt.ReadyTime.Time
+	readyTime := a.status.Training.ReadyTime.Time
 	canReport := !a.ProgressServer.AvailableSince.IsZero() && !readyTime.Before(a.ProgressServer.CACreationTime)
 	if !canReport || a.status.LastProgressTime == nil || trainjob.ProgressDeadline(a.Job) == 0 {
 		return nil

@@ -34,7 +34,7 @@ func TestStall(t *testing.T) {
 			}
 		}
 		reported = status(func(s *trainer.TrainJobStatus) {
-			s.Stall = &trainer.Stall{Reason: trainer.StallNoProgress, Since: timeAt(100)}
+			s.Training.Stall = &trainer.Stall{Reason: trainer.StallNoProgress, Since: timeAt(100)}
 		})
 	)
 	const hung, unreadyPod = "Restart Stall/NoProgress counted", "Restart Stall/PodsNotReady p1 counted"
@@ -118,7 +118,9 @@ func TestStall(t *testing.T) {
 			expect(t, "decision", tc.want, describe(w, d))
 			expect(t, "requeue delay", time.Duration(tc.requeue)*time.Second, d.RequeueAfter)
 
-			w.job.Status.Stall = d.Stall
+			if training := w.job.Status.Training; training != nil {
+				training.Stall = d.Stall
+			}
 			expect(t, "stall in the next sync", d.Stall, w.decide(tc.now).Stall)
 		})
 	}

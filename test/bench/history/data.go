@@ -43,7 +43,7 @@ func newChange(i int) (history.Change, error) {
 		Env: []corev1.EnvVar{{Name: "WANDB_PROJECT", Value: namespace(i)}},
 	}), builders.State(state, reason, at(1800).Time))
 	job.Namespace, job.CreationTimestamp, job.ResourceVersion = namespace(i), at(0), fmt.Sprint(i*50+40)
-	job.Status.StartTime, job.Status.FirstRunningTime, job.Status.Nodes = ptr.To(at(5)), ptr.To(at(60)), ptr.To[int32](2)
+	job.Status.StartTime, job.Status.FirstRunningTime, job.Status.Resources.NumNodes = ptr.To(at(5)), ptr.To(at(60)), ptr.To[int32](2)
 	// All TrainJobs share five runtimes.
 	runtime := builders.ClusterTrainingRuntime(fmt.Sprintf("torch-%d", i%5), builders.TorchSpec())
 	snapshot, err := runtimesnapshot.Encode(job, runtimesnapshot.FromClusterTrainingRuntime(runtime))

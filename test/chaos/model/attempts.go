@@ -180,7 +180,7 @@ func (c *checker) checkEnd(a *attempt, job *trainer.TrainJob) {
 	case a.isTrained() && isPastSyncWindow(a.succeededAt):
 		c.addViolationf("a successful attempt of TrainJob %s was ended", job.Name)
 	case a.failing, len(a.interruptions) > 0, rendezvousFailed:
-	case excludesNodes && time.Since(a.createdAt) > exclusionTimeout-time.Second && job.Status.Attempt == nil:
+	case excludesNodes && time.Since(a.createdAt) > exclusionTimeout-time.Second && job.Status.Training == nil:
 	default:
 		c.checkStalled(a, job)
 	}
@@ -209,7 +209,7 @@ func (c *checker) checkCounted(a *attempt, failure *trainer.Failure, counted boo
 		}
 	}
 	// A fault that every rank has points to the TrainJob rather than to a node.
-	if job := a.history.job; rejected.Len() < int(ptr.Deref(job.Status.Nodes, getNumNodes(job))) {
+	if job := a.history.job; rejected.Len() < int(ptr.Deref(job.Status.Resources.NumNodes, getNumNodes(job))) {
 		excused = excused || slices.ContainsFunc(a.faults, func(f *podFault) bool { return f.kind == podRejected && !f.replaced })
 	}
 	scaled := a.history.scaledAt.After(a.history.job.CreationTimestamp.Add(time.Second)) && failure.Reason == trainer.FailureScaledDown

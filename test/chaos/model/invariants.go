@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -364,7 +365,7 @@ func (c *checker) checkStatus(h *history, after *trainer.TrainJob) {
 		c.count("progress deadline exceeded")
 		c.checkStalled(h.allAttempts[len(h.allAttempts)-1], before)
 	case outcome != deadlineExceeded:
-		if restartable || !slices.Contains(h.jobSetReasons, after.Status.Reason) {
+		if restartable || !slices.Contains(h.jobSetReasons, strings.TrimPrefix(outcome, "Failed/")) {
 			c.addViolationf("TrainJob %s is %s, but no owned JobSet finished with that reason", after.Name, outcome)
 		}
 	default:

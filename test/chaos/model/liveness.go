@@ -119,9 +119,9 @@ func (c *checker) checkUnfinishedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 // checkStartedJob checks a TrainJob whose JobSet is unsuspended and unfinished.
 func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 	status := &job.Status
-	if want := getNumNodes(job); getParallelism(js) != want || ptr.Deref(status.Nodes, want) != want {
-		c.addViolationf("TrainJob %s specifies %d nodes, but its JobSet has %d and status.nodes is %s",
-			job.Name, want, getParallelism(js), toJSON(status.Nodes))
+	if want := getNumNodes(job); getParallelism(js) != want || ptr.Deref(status.Resources.NumNodes, want) != want {
+		c.addViolationf("TrainJob %s specifies %d nodes, but its JobSet has %d and status.resources.numNodes is %s",
+			job.Name, want, getParallelism(js), toJSON(status.Resources.NumNodes))
 	}
 	a, restartable := c.attempts[js.UID], getEffectiveLimits(job).BackoffLimit != nil
 	var hasReadyPod, hasLostPod, hasOldPod bool

@@ -158,7 +158,7 @@ var mutants = []mutant{{
 		{
 			file: decideFile,
 			old:  `if !trainjob.JobSetSuspended(js) {`,
-			new:  `OLD if MUTANT && desired > 0 && job.Status.Nodes != nil { current = *job.Status.Nodes }`,
+			new:  `OLD if MUTANT && desired > 0 && job.Status.Resources.NumNodes != nil { current = *job.Status.Resources.NumNodes }`,
 		},
 		{file: decideFile, old: `return &current, elastic`, new: `if MUTANT && blocked == nil { current = desired }; OLD`},
 	},

@@ -192,7 +192,7 @@ func (s *simulation) describe(c change) string {
 		status := &job.Status
 		summary += fmt.Sprintf(" suspend=%t nodes=%d limits=%s %s/%s restarts=%d attempt=%s stall=%s recovery=%s",
 			isSuspended(o), getNumNodes(job), toJSON(getEffectiveLimits(job)), status.State, status.Reason, status.Restarts,
-			toJSON(status.Attempt), toJSON(status.Stall), toJSON(status.Recovery))
+			toJSON(status.Training), toJSON(status.GetStall()), toJSON(status.Recovery))
 		if f := status.LastFailure; f != nil {
 			summary += fmt.Sprintf(" lastFailure=%d/%s/%s/%s", f.Attempt, f.Category, f.Reason, f.Pod)
 		}

@@ -144,7 +144,7 @@ func (r *rank) hang(ctx context.Context, kind string, reporter *reporter) {
 	r.server.mu.Lock()
 	job := r.checker.getOwningTrainJob(r.pod)
 	// The controller cannot distinguish a hung pod from a starting pod unless it has observed the pod as ready.
-	seenReady := job != nil && job.Status.Attempt != nil && job.Status.Attempt.ReadyTime.After(r.pod.CreationTimestamp.Time)
+	seenReady := job != nil && job.Status.Training != nil && job.Status.Training.ReadyTime.After(r.pod.CreationTimestamp.Time)
 	if job == nil || (kind == podUnready && (r.inFaultPeriod() || !seenReady)) {
 		r.server.mu.Unlock()
 		return
@@ -179,7 +179,7 @@ func (r *rank) waitForStop(ctx context.Context, kind string, deadline time.Durat
 	}
 	// An elastic TrainJob needs only one ready pod.
 	tooFewReady := kind == podUnready && (!r.elastic || getNumNodes(job) == 1)
-	if tooFewReady || (job.Status.LastProgressTime != nil && job.Status.Attempt != nil) {
+	if tooFewReady || (job.Status.LastProgressTime != nil && job.Status.Training != nil) {
 		r.checker.addViolationf("TrainJob %s was not stopped within %v of fault %q in %s",
 			job.Name, time.Since(hungAt).Round(time.Second), kind, r.key)
 	}

@@ -168,11 +168,11 @@ func (r *testRun) waitFor(condition func(*trainer.TrainJob) bool) {
 		for _, job := range list.Items {
 			s := &job.Status
 			switch {
-			case !r.hung[job.Name] && (s.State != trainer.TrainJobRunning || s.Stall != nil || s.TimeSpent.StalledSeconds > 0 || s.LastFailure != nil),
+			case !r.hung[job.Name] && (s.State != trainer.TrainJobRunning || s.GetStall() != nil || s.TimeSpent.StalledSeconds > 0 || s.LastFailure != nil),
 				s.State == trainer.TrainJobFailed &&
 					(s.Reason != trainer.ReasonProgressDeadlineExceeded || s.LastFailure.Reason != string(trainer.StallNoProgress)):
 				wrong = append(wrong, fmt.Sprintf("%s: state %s, reason %s, message %q, stall %+v, timeSpent %+v",
-					job.Name, s.State, s.Reason, s.Message, s.Stall, s.TimeSpent))
+					job.Name, s.State, s.Reason, s.Message, s.GetStall(), s.TimeSpent))
 			case !condition(&job):
 				waiting = append(waiting, job.Name)
 			}

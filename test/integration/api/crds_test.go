@@ -64,22 +64,22 @@ func TestPrinterColumns(t *testing.T) {
 	create(t, trainJobs, baseJob, `metadata: {name: shown}`, `spec: {ttlSecondsAfterFinished: 7, activeDeadlineSeconds: 8}`)
 	patch(t, trainJobs, "shown",
 		`status: {state: Complete, reason: Done, trainerStatus: {progressPercentage: 45, lastUpdatedTime: "2026-01-01T00:00:00Z"},
-		nodes: 6, completionTime: "2026-01-01T00:00:00Z", lifecycle: {ttlSecondsAfterFinished: 7, activeDeadlineSeconds: 8}}`, "status")
+		resources: {numNodes: 6}, restarts: 2, completionTime: "2026-01-01T00:00:00Z", lifecycle: {ttlSecondsAfterFinished: 7, activeDeadlineSeconds: 8}}`, "status")
 	for _, resource := range runtimeKinds {
 		create(t, resource, baseRuntime, `metadata: {name: shown, labels: {trainer.kubeflow.org/framework: torch}}`,
 			`spec: {mlPolicy: {numNodes: 5, torch: {}}}`)
 	}
 	for command, want := range map[string]struct{ columns, values string }{
-		"get tj shown":       {"NAME STATE PROGRESS RUNTIME NODES AGE", "shown Complete 45 torch 6"},
-		"get trainjob shown": {"NAME STATE PROGRESS RUNTIME NODES AGE", "shown Complete 45 torch 6"},
+		"get tj shown":       {"NAME STATE REASON RESTARTS STALLED PROGRESS RUNTIME PODS AGE", "shown Complete Done 2 45 torch 6"},
+		"get trainjob shown": {"NAME STATE REASON RESTARTS STALLED PROGRESS RUNTIME PODS AGE", "shown Complete Done 2 45 torch 6"},
 		"get tj shown -o wide": {
-			"NAME STATE PROGRESS REASON RUNTIME NODES AGE DEADLINE TTL FINISHED PREFLIGHT",
-			"shown Complete 45 Done torch 6",
+			"NAME STATE REASON RESTARTS STALLED PROGRESS RUNTIME PODS AGE CONDITION DEADLINE TTL FINISHED PREFLIGHT",
+			"shown Complete Done 2 45 torch 6",
 		},
-		"get tr shown":                     {"NAME FRAMEWORK NODES AGE", "shown torch 5"},
-		"get trainingruntimes shown":       {"NAME FRAMEWORK NODES AGE", "shown torch 5"},
-		"get ctr shown":                    {"NAME FRAMEWORK NODES AGE", "shown torch 5"},
-		"get clustertrainingruntime shown": {"NAME FRAMEWORK NODES AGE", "shown torch 5"},
+		"get tr shown":                     {"NAME FRAMEWORK PODS AGE", "shown torch 5"},
+		"get trainingruntimes shown":       {"NAME FRAMEWORK PODS AGE", "shown torch 5"},
+		"get ctr shown":                    {"NAME FRAMEWORK PODS AGE", "shown torch 5"},
+		"get clustertrainingruntime shown": {"NAME FRAMEWORK PODS AGE", "shown torch 5"},
 	} {
 		t.Run(command, func(t *testing.T) {
 			lines := strings.Split(strings.TrimSpace(env.Kubectl(t, strings.Fields(command)...)), "\n")

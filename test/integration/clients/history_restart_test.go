@@ -120,9 +120,9 @@ func TestPluginAndHistoryShowAllAttempts(t *testing.T) {
 		t.Errorf("the status shows a healthy TrainJob as waiting:\n%s", status)
 	}
 	expectContains(t, startPlugin(namespace, "status", "a", "-o", "jsonpath=[{.pods[*].attempt}]").wait(t), "[3 3]")
-	expectContains(t, startPlugin(namespace, "timeline", "a").wait(t), "attempt 2: rank ", "jobset/a created for attempt 3")
+	expectContains(t, startPlugin(namespace, "timeline", "a").wait(t), "attempt 2: rank ", "job/a-node-0 created for attempt 3")
 	expectContains(t, startPlugin(namespace, "render", "a").wait(t), trainer.LabelAttempt+`: "3"`)
-	expectContains(t, startPlugin(namespace, "rerun", "a", "--dry-run").wait(t), "backoffLimit: 2")
+	expectContains(t, startPlugin(namespace, "rerun", "a", "--dry-run", "-o", "yaml").wait(t), "backoffLimit: 2")
 
 	env.ReleasePods(t, namespace, "a", "node")
 	expectContains(t, watch.wait(t), "Pending Restarting", "Running PodsReady 2/2 ready (attempt 3)", "Complete")

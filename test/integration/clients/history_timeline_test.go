@@ -44,7 +44,7 @@ func TestHistoryDurations(t *testing.T) {
 			return ""
 		})
 		if r.State != trainer.TrainJobFailed || r.QueueSeconds < 3 || r.RunSeconds != 0 ||
-			!slices.Equal(phases(r), []inspect.Phase{inspect.PhaseQueued}) {
+			!slices.Equal(phases(r), []inspect.Phase{inspect.PhaseScheduling}) {
 			t.Errorf("got %+v with phases %v, want a TrainJob that failed while queued", r.Summary, phases(r))
 		}
 	})

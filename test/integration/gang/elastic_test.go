@@ -37,9 +37,9 @@ func waitForNodes(t *testing.T, ns, job string, n int) map[string]types.UID {
 	pods := waitForRunningPods(t, ns, job, n)
 	harness.Eventually(t, timeout, func() string {
 		status := env.TrainJob(t, ns, job).Status
-		if ptr.Deref(status.Nodes, 0) != int32(n) || status.State != trainer.TrainJobRunning {
+		if ptr.Deref(status.Resources.NumNodes, 0) != int32(n) || status.State != trainer.TrainJobRunning {
 			return fmt.Sprintf("unexpected status: nodes=%d, state=%s, message=%q",
-				ptr.Deref(status.Nodes, 0), status.State, status.Message)
+				ptr.Deref(status.Resources.NumNodes, 0), status.State, status.Message)
 		}
 		return ""
 	})

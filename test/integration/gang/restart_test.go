@@ -27,7 +27,7 @@ func TestGangRestart(t *testing.T) {
 	t.Log("A node is drained, which leaves capacity for only two of the three pods")
 	env.Kubectl(t, "drain", pods[1].Spec.NodeName, "--force")
 	harness.Eventually(t, timeout, func() string {
-		if s := env.TrainJob(t, ns, "a").Status; s.Restarts != 1 || s.Reason != trainer.ReasonWaitingForPods {
+		if s := env.TrainJob(t, ns, "a").Status; s.Restarts != 1 || !harness.HasReason(&s, trainer.ReasonWaitingForPods) {
 			return fmt.Sprintf("got reason %s after %d restarts, want WaitingForPods after 1", s.Reason, s.Restarts)
 		}
 		if n := len(env.ListActivePods(t, ns, "a", "node")); n != 3 {

@@ -164,8 +164,8 @@ func runCompetingGangs(t *testing.T, ns string, round int, pods *bindingTracker)
 		waitForSchedulerMessage(t, ns, loser)
 	} else {
 		harness.Eventually(t, timeout, func() string {
-			if env.TrainJob(t, ns, loser).Status.Reason != trainer.ReasonWaitingForPods || len(env.ListActivePods(t, ns, loser, "node")) != 3 {
-				return "TrainJob " + loser + " is not WaitingForPods with 3 pods"
+			if env.TrainJob(t, ns, loser).Status.Reason != corev1.PodReasonUnschedulable || len(env.ListActivePods(t, ns, loser, "node")) != 3 {
+				return "TrainJob " + loser + " is not Unschedulable with 3 pods"
 			}
 			return ""
 		})
@@ -185,7 +185,7 @@ func waitForSchedulerMessage(t *testing.T, ns, job string) {
 	t.Helper()
 	harness.Eventually(t, timeout, func() string {
 		status := env.TrainJob(t, ns, job).Status
-		for _, part := range []string{`Waiting for the pods of replicated job "node"`, "The scheduler reports: Unschedulable: ", "minCount (3)"} {
+		for _, part := range []string{"The scheduler reports: Unschedulable: ", "minCount (3)"} {
 			if status.State != trainer.TrainJobPending || !strings.Contains(status.Message, part) {
 				return fmt.Sprintf("the TrainJob is %s with message %q, want Pending with a message containing %q", status.State, status.Message, part)
 			}

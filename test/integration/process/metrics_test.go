@@ -104,7 +104,7 @@ func TestLatencyMetricsAcrossRestarts(t *testing.T) {
 		running  = "trainjob_controller_trainjob_time_to_running_seconds_count"
 		finished = "trainjob_controller_trainjob_time_to_finish_seconds_count"
 	)
-	notQueued := map[string]string{"queued": "false"}
+	notQueued := map[string]string{"suspended": "false"}
 	counts := func() []float64 {
 		all := scrapeMetrics(t, env.Controller)
 		return []float64{metricValue(all, started, notQueued), metricValue(all, running, notQueued), metricValue(all, finished, nil)}
@@ -114,7 +114,7 @@ func TestLatencyMetricsAcrossRestarts(t *testing.T) {
 	waitForMetric(t, 1, started, notQueued)
 	pendingLabels := map[string]string{"state": "Pending", "runtime": "(namespaced)", "framework": "none"}
 	waitForMetric(t, 1, "trainjob_controller_trainjobs", pendingLabels)
-	waitForMetric(t, 1, "trainjob_controller_trainjobs_pending", map[string]string{"reason": trainer.ReasonWaitingForPods})
+	waitForMetric(t, 1, "trainjob_controller_trainjobs_by_reason", map[string]string{"reason": trainer.ReasonWaitingForPods})
 
 	restart()
 	patchJobSetStatus(t, namespace, "job", readyStatus)

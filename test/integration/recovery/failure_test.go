@@ -161,10 +161,10 @@ func TestContainerOutlivesTraining(t *testing.T) {
 	f.waitFor("a message that names the container", func(s *trainer.TrainJobStatus) bool {
 		return s.BlockedBy != nil && strings.Contains(s.Message, helperContainer)
 	})
-	f.waitForWarning(controller.EventTrainingBlocked, helperContainer)
+	f.waitForWarning(trainer.ReasonSidecarRunning, helperContainer)
 	harness.Consistently(t, deadline/2, func() string {
-		if s := f.status(); s.Restarts != 0 || s.Stall != nil || s.CompletionTime != nil {
-			return fmt.Sprintf("got state %s, %d restarts and stall %+v, want the TrainJob to wait", s.State, s.Restarts, s.Stall)
+		if s := f.status(); s.Restarts != 0 || s.GetStall() != nil || s.CompletionTime != nil {
+			return fmt.Sprintf("got state %s, %d restarts and stall %+v, want the TrainJob to wait", s.State, s.Restarts, s.GetStall())
 		}
 		return ""
 	})

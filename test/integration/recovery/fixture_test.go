@@ -156,11 +156,11 @@ func (f fixture) waitFor(description string, condition func(*trainer.TrainJobSta
 func (f fixture) waitForAttempt(number int32) (*trainer.TrainJobStatus, []*corev1.Pod) {
 	f.t.Helper()
 	status := f.waitFor(fmt.Sprintf("attempt %d to be Running", number), func(s *trainer.TrainJobStatus) bool {
-		return s.State == trainer.TrainJobRunning && s.Attempt != nil && s.Attempt.Number >= number
+		return s.State == trainer.TrainJobRunning && s.Training != nil && s.Training.Attempt >= number
 	})
-	if status.Stall != nil || status.Attempt.Number != number || status.Restarts != number-1 {
+	if status.GetStall() != nil || status.Training.Attempt != number || status.Restarts != number-1 {
 		f.t.Fatalf("got attempt %d, %d restarts and stall %+v, want attempt %d and no stall; lastFailure: %+v",
-			status.Attempt.Number, status.Restarts, status.Stall, number, status.LastFailure)
+			status.Training.Attempt, status.Restarts, status.GetStall(), number, status.LastFailure)
 	}
 	return status, f.waitForPods(numRanks)
 }
@@ -182,7 +182,7 @@ func (f fixture) waitForFinished(state trainer.TrainJobState, reason string, mes
 	f.t.Helper()
 	status := f.waitFor(string(state), func(s *trainer.TrainJobStatus) bool { return s.State == state })
 	f.t.Logf("%s/%s: %s", status.State, status.Reason, status.Message)
-	if status.Reason != reason || !containsAll(status.Message, messageParts) {
+	if !harness.HasReason(&status, reason) || !containsAll(status.Message, messageParts) {
 		f.t.Errorf("got reason %s, want %s and a message containing %q", status.Reason, reason, messageParts)
 	}
 	spent, created := status.TimeSpent, env.TrainJob(f.t, f.namespace, jobName).CreationTimestamp

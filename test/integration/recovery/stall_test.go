@@ -123,10 +123,11 @@ func stallUntilDeadline(
 	_, pods := f.waitForAttempt(1)
 	pod, cause = tc.start(f, pods)
 
-	stall := f.waitFor("a stall", func(s *trainer.TrainJobStatus) bool { return s.Stall != nil }).Stall
+	stalledStatus := f.waitFor("a stall", func(s *trainer.TrainJobStatus) bool { return s.GetStall() != nil })
+	stall := stalledStatus.GetStall()
 	since = stall.Since.Time
 	if stall.Reason != tc.reason || time.Since(since) < deadline/2 {
-		t.Errorf("got status.stall %+v, want reason %s halfway to the deadline", stall, tc.reason)
+		t.Errorf("got status.training.stall %+v, want reason %s halfway to the deadline", stall, tc.reason)
 	}
 	f.waitFor("the attempt to end", func(s *trainer.TrainJobStatus) bool { return s.Restarts > 0 || s.CompletionTime != nil })
 	stalled := time.Since(since)
@@ -163,9 +164,8 @@ func TestTimeSpent(t *testing.T) {
 	expectSeconds(t, "suspendedSeconds", spent.SuspendedSeconds, pending.Sub(created))
 	expectSeconds(t, "pendingSeconds", spent.PendingSeconds, running.Sub(pending))
 	expectSeconds(t, "runningSeconds", spent.RunningSeconds, status.CompletionTime.Sub(running))
-	if spent.StalledSeconds != 0 || spent.GPUSeconds != spent.RunningSeconds*numRanks*2 || status.LastFailure != nil {
-		t.Errorf("got timeSpent %+v and lastFailure %+v, want gpuSeconds = runningSeconds * %d, no stalled time and no failure",
-			spent, status.LastFailure, numRanks*2)
+	if spent.StalledSeconds != 0 || status.LastFailure != nil {
+		t.Errorf("got timeSpent %+v and lastFailure %+v, want no stalled time and no failure", spent, status.LastFailure)
 	}
 }
 
@@ -190,8 +190,8 @@ func TestHealthyTrainJobRequests(t *testing.T) {
 
 			since, began := env.AuditPosition(t), time.Now()
 			harness.Consistently(t, deadline+progress.MaxWriteDelay+interval, func() string {
-				if s := f.status(); s.State != trainer.TrainJobRunning || s.Stall != nil {
-					return fmt.Sprintf("got state %s and status.stall %+v, want Running and nil", s.State, s.Stall)
+				if s := f.status(); s.State != trainer.TrainJobRunning || s.GetStall() != nil {
+					return fmt.Sprintf("got state %s and status.training.stall %+v, want Running and nil", s.State, s.GetStall())
 				}
 				return ""
 			})

@@ -231,7 +231,7 @@ func (c *cell) testWithoutLimit() {
 	}
 	// Training is incomplete in the same cases in which a backoffLimit overrides the Job.
 	if c.shape.handledByJob != nil && !slices.Contains(c.shape.handledByJob, c.event) {
-		c.waitForWarning(controller.EventTrainingBlocked, c.victim.Load().Name)
+		c.waitForWarning(trainer.ReasonPodInterrupted, c.victim.Load().Name)
 	}
 	c.result = fmt.Sprintf("%s, %d pods", state, got.pods)
 	if got.blocked {
@@ -381,7 +381,7 @@ func (c *cell) waitForExplanation(stuck *corev1.Pod) {
 	if name := status.BlockedBy.Name; name != stuck.Name && name != c.victim.Load().Name {
 		c.t.Errorf("got status.blockedBy %+v, want the stuck pod or the victim", status.BlockedBy)
 	}
-	c.waitForWarning(controller.EventTrainingBlocked, status.BlockedBy.Name)
+	c.waitForWarning(status.BlockedBy.Reason, status.BlockedBy.Name)
 	c.explained = true
 }
 

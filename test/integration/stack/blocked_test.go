@@ -81,7 +81,7 @@ func TestChildCreationFailures(t *testing.T) {
 			}
 			env.NewTrainJob(t, namespace, "a")
 			waitForBlocker(t, namespace, "a", tc.kind, tc.wantParts...)
-			env.WaitForEvent(t, namespace, "a", "Warning/PodCreationFailed")
+			env.WaitForEvent(t, namespace, "a", "Warning/"+env.TrainJob(t, namespace, "a").Status.Reason)
 
 			harness.Consistently(t, 5*time.Second, func() string {
 				expireEvents(t, namespace)

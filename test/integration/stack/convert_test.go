@@ -33,8 +33,8 @@ func TestPyTorchJobGuide(t *testing.T) {
 			shell.Run(t, strings.ReplaceAll(block, "kubectl apply", "kubectl apply -n "+namespace))
 		}
 	}
-	if job := env.WaitForState(t, namespace, "mnist", trainer.TrainJobComplete, "", harness.Timeout); *job.Status.Nodes != 3 {
-		t.Errorf("status.nodes = %d, want 3", *job.Status.Nodes)
+	if job := env.WaitForState(t, namespace, "mnist", trainer.TrainJobComplete, "", harness.Timeout); *job.Status.Resources.NumNodes != 3 {
+		t.Errorf("status.resources.numNodes = %d, want 3", *job.Status.Resources.NumNodes)
 	}
 
 	// The PyTorchJob in the cluster converts to the objects that already exist.

@@ -141,8 +141,8 @@ func TestResourceClaims(t *testing.T) {
 		}
 		return ""
 	})
-	if spent := job.Status.TimeSpent; job.Status.GPUsPerNode != 4 || spent.GPUSeconds != 8*(spent.RunningSeconds+spent.StalledSeconds) {
-		t.Errorf("got gpusPerNode %d and timeSpent %+v, want 4 GPUs on each of 2 training nodes", job.Status.GPUsPerNode, spent)
+	if got := job.Status.Resources.GPUsPerNode; got != 4 {
+		t.Errorf("got gpusPerNode %d, want 4", got)
 	}
 }
 
@@ -172,8 +172,8 @@ func TestTrainerReplicas(t *testing.T) {
 	env.NewNamedRuntime(t, namespace, "jax-two-slices", withHeldPods(runtimeSpecFromManifest(t, blocks[sliceRuntimeBlock])))
 	applyManifest(t, namespace, strings.Replace(blocks[sliceTrainJobBlock], `google.com/tpu: "4"`, `cpu: "1"`, 1))
 	job := env.WaitForState(t, namespace, "gemma", trainer.TrainJobRunning, trainer.ReasonPodsReady, 2*harness.Timeout)
-	if *job.Status.Nodes != 4 {
-		t.Errorf("got %d training nodes, want 4", *job.Status.Nodes)
+	if *job.Status.Resources.NumNodes != 4 {
+		t.Errorf("got %d training nodes, want 4", *job.Status.Resources.NumNodes)
 	}
 
 	pods := waitForPods(t, namespace, "gemma", 4)

@@ -35,9 +35,9 @@ func TestJobSetScalingRejection(t *testing.T) {
 	})
 	harness.Consistently(t, 3*time.Second, func() string {
 		status := env.TrainJob(t, namespace, "a").Status
-		if ptr.Deref(status.Nodes, 0) != 2 || status.State != trainer.TrainJobRunning {
+		if ptr.Deref(status.Resources.NumNodes, 0) != 2 || status.State != trainer.TrainJobRunning {
 			return fmt.Sprintf("got %d training nodes and state %s, want 2 and Running: %s",
-				ptr.Deref(status.Nodes, 0), status.State, status.Message)
+				ptr.Deref(status.Resources.NumNodes, 0), status.State, status.Message)
 		}
 		return ""
 	})

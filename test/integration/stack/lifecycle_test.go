@@ -41,7 +41,7 @@ func TestTorchLifecycle(t *testing.T) {
 	}
 	releasePods(t, namespace, "a")
 	done := env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", harness.Timeout)
-	if done.Status.StartTime == nil || done.Status.CompletionTime == nil || ptr.Deref(done.Status.Nodes, 0) != 2 {
+	if done.Status.StartTime == nil || done.Status.CompletionTime == nil || ptr.Deref(done.Status.Resources.NumNodes, 0) != 2 {
 		t.Errorf("got status %+v, want startTime, completionTime and 2 training nodes", done.Status)
 	}
 	harness.Consistently(t, 2*time.Second, func() string { return "" }) // wait for the final jobsStatus update
@@ -171,7 +171,7 @@ func TestJobSetRestartStatus(t *testing.T) {
 		prefix := fmt.Sprintf("(attempt %d): ", attempt)
 		harness.Eventually(t, 2*harness.Timeout, func() string {
 			status := env.TrainJob(t, namespace, "a").Status
-			if status.Reason != trainer.ReasonWaitingForPods || len(listActivePods(t, namespace, "a", "node")) != 2 {
+			if !harness.HasReason(&status, trainer.ReasonWaitingForPods) || len(listActivePods(t, namespace, "a", "node")) != 2 {
 				return fmt.Sprintf("got reason %s and message %q, want WaitingForPods with 2 active pods", status.Reason, status.Message)
 			}
 			if _, cause, found := strings.Cut(status.Message, prefix); attempt > 1 && (!found || !strings.Contains(cause, "a-node-0")) {
@@ -301,7 +301,7 @@ func TestPendingAfterInitializers(t *testing.T) {
 	checkPending := func() string {
 		job := env.TrainJob(t, namespace, "a")
 		switch {
-		case job.Status.State != trainer.TrainJobPending || job.Status.Reason != trainer.ReasonWaitingForPods:
+		case job.Status.State != trainer.TrainJobPending || !harness.HasReason(&job.Status, trainer.ReasonWaitingForPods):
 			return fmt.Sprintf("got state %s, want Pending with reason WaitingForPods", job.Status.State)
 		case !strings.Contains(job.Status.Message, `"node"`):
 			return "expected the status message to mention the trainer's replicated job, got: " + job.Status.Message

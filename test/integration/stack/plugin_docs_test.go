@@ -86,10 +86,10 @@ func TestPluginDocs(t *testing.T) {
 	}
 	env.Kubectl(t, "apply", "-f", file)
 	env.WaitForState(t, docsNamespace, "bert", trainer.TrainJobRunning, "", harness.Timeout)
-	env.WaitForState(t, docsNamespace, "llama", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
+	env.WaitForState(t, docsNamespace, "llama", trainer.TrainJobPending, corev1.PodReasonUnschedulable, harness.Timeout)
 
 	p := loadDocsPage(t)
-	p.checkCommand(t, "status llama", "Waiting for the pods", "FailedScheduling")
+	p.checkCommand(t, "status llama", "is blocked", "JobSetCreated")
 	p.checkCommand(t, "logs bert", "loss")
 	runtimes := env.Trainer.TrainerV1alpha1().TrainingRuntimes(docsNamespace)
 	if _, err := runtimes.Patch(t.Context(), "torch", "application/json-patch+json",

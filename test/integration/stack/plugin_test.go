@@ -72,19 +72,27 @@ func TestPluginCommands(t *testing.T) {
 	if err := json.Unmarshal([]byte(expectOutput(t, namespace, nil, "status", "a", "-o", "json")), &status); err != nil {
 		t.Fatal(err)
 	}
-	if len(status.Pods) != 2 || !status.Pods[0].Ready || status.Pods[1].Rank != "1" || len(status.ReadErrors) > 0 || len(status.PendingReasons) > 0 {
-		t.Errorf("got status %+v, want two ready pods and no read errors or pending reasons", status)
+	if len(status.Pods) != 2 || !status.Pods[0].Ready || status.Pods[1].Rank != "1" || len(status.ReadErrors) > 0 {
+		t.Errorf("got status %+v, want two ready pods and no read errors", status)
 	}
 
 	expectOutput(t, namespace, []string{"kind: JobSet", "PET_NNODES"}, "render", "a")
 	expectOutput(t, namespace, []string{`"kind": "List"`, `"kind": "JobSet"`}, "render", "a", "-o", "json")
 	// The file does not define a runtime, so the runtime is read from the cluster.
 	file := filepath.Join(t.TempDir(), "job.yaml")
-	if err := os.WriteFile(file, []byte(expectOutput(t, namespace, nil, "rerun", "a", "--dry-run")), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(expectOutput(t, namespace, nil, "rerun", "a", "--dry-run", "-o", "yaml")), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	expectOutput(t, namespace, []string{"kind: JobSet", "name: a-2", "PET_NNODES"}, "render", "-f", file)
-	expectOutput(t, namespace, []string{"kind: TrainJob", "name: a-2"}, "rerun", "a", "--dry-run")
+	expectOutput(t, namespace, []string{"/a-2 created (dry run)"}, "rerun", "a", "--dry-run")
+	expectOutput(t, namespace, []string{"name: a-2", "uid: "}, "rerun", "a", "--dry-run=server", "-o", "yaml")
+	expectOutput(t, namespace, []string{"/a suspended (server dry run)"}, "suspend", "a", "--dry-run=server")
+	expectOutput(t, namespace, []string{"true"}, "suspend", "a", "--dry-run=client", "-o", "jsonpath={.spec.suspend}")
+	expectOutput(t, namespace, []string{"jobset.jobset.x-k8s.io/a\n"}, "render", "a", "-o", "name")
+	if out, errs, code := runPlugin(t, namespace, "status", "a-2", "tj/a", "-o", "name"); code != 1 ||
+		out != "trainjob.trainer.kubeflow.org/a\n" || !strings.Contains(errs, `"a-2" not found`) {
+		t.Errorf("got exit code %d, want 1, the name of a, and an error for a-2, which a dry run must not create:\n%s%s", code, out, errs)
+	}
 	expectOutput(t, namespace, []string{`"name": "a-2"`}, "rerun", "a", "--dry-run", "-o", "json")
 	if diff := expectOutput(t, namespace, nil, "render", "a", "--diff"); diff != "" {
 		t.Errorf("unexpected diff for an unchanged runtime:\n%s", diff)
@@ -101,7 +109,7 @@ func TestPluginCommands(t *testing.T) {
 
 	expectOutput(t, namespace, []string{"trainjob.trainer.kubeflow.org/a suspended"}, "suspend", "a")
 	env.WaitForState(t, namespace, "a", trainer.TrainJobSuspended, "", harness.Timeout)
-	expectOutput(t, namespace, []string{`Waiting:   Suspended: spec.suspend is true: run "kubectl trainjob resume a"`}, "status", "a")
+	expectOutput(t, namespace, []string{"suspended until spec.suspend is set to false"}, "status", "a")
 	expectOutput(t, namespace, []string{"a already suspended"}, "suspend", "a")
 	waitForPods(t, namespace, "a", 0)
 	expectOutput(t, namespace, []string{"a resumed"}, "resume", "a")
@@ -146,31 +154,23 @@ func TestPluginStatusPending(t *testing.T) {
 	spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.NodeSelector = map[string]string{"no": "such"}
 	env.NewRuntime(t, namespace, spec)
 	env.NewTrainJob(t, namespace, "a")
-	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, trainer.ReasonWaitingForPods, harness.Timeout)
-	harness.Eventually(t, harness.Timeout, func() string {
-		out, errs, code := runPlugin(t, namespace, "status", "a")
-		if code != 0 || !strings.Contains(out, "Waiting:   Unschedulable (pod a-node-0-0") || !strings.Contains(out, "and 1 more): 0/") {
-			return "status does not report that two pods are unschedulable: " + errs + out
-		}
-		return ""
-	})
-	if _, errs, code := runPlugin(t, namespace, "logs", "a"); code != 1 || !strings.Contains(errs, `run "kubectl trainjob status a" for details`) {
+	env.WaitForState(t, namespace, "a", trainer.TrainJobPending, corev1.PodReasonUnschedulable, harness.Timeout)
+	if _, errs, code := runPlugin(t, namespace, "logs", "a"); code != 1 || !strings.Contains(errs, "kubectl trainjob status -n "+namespace+" a") {
 		t.Errorf("logs without running pods: got exit code %d, want 1 and an error that suggests the status command: %s", code, errs)
 	}
 
 	env.NewTrainJob(t, namespace, "b", builders.Runtime(trainer.TrainingRuntimeKind, "missing"))
 	env.WaitForState(t, namespace, "b", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, harness.Timeout)
-	expectOutput(t, namespace, []string{"Waiting:   WaitingForRuntime", "TrainingRuntime missing, no snapshot yet; runtime not found"}, "status", "b")
+	expectOutput(t, namespace, []string{"Pending (WaitingForRuntime)", "TrainingRuntime missing, no snapshot yet; runtime not found"}, "status", "b")
 	table, _ := startWatchInTerminal(t, 120, 30, "-n", namespace)
 	waitForScreen(t, table, "a Pending Unschedulable 0/2 ready", "b Pending WaitingForRuntime")
 	everything, _ := startWatchInTerminal(t, 200, 1000, "-A")
 	waitForScreen(t, everything, namespace+" b Pending WaitingForRuntime")
 
 	// On a narrow terminal, the scheduler's message is wrapped rather than truncated.
-	cause := expectOutput(t, namespace, []string{"node affinity/selector"}, "status", "a", "-o", "jsonpath={.pendingReasons[0].message}")
 	for _, args := range [][]string{{"a", "-n", namespace}, {"-n", namespace}} {
 		screen, _ := startWatchInTerminal(t, 44, 60, args...)
-		waitForScreen(t, screen, ": "+cause)
+		waitForScreen(t, screen, "Check the pod's node selector, affinity and tolerations.")
 	}
 
 	if _, errs, code := runPlugin(t, namespace, "status", "c"); code != 1 || !strings.Contains(errs, `TrainJob "c" not found in this namespace`) {
@@ -242,7 +242,7 @@ func TestPluginLogs(t *testing.T) {
 	var ranks [2]string
 	for rank := range ranks {
 		for line := range strings.Lines(fakeLog(fmt.Sprintf("a-node-0-%d-xxxxx", rank), "node")) {
-			ranks[rank] += fmt.Sprintf("[node %d] %s", rank, line)
+			ranks[rank] += fmt.Sprintf("[rank %d] %s", rank, line)
 		}
 	}
 	if got := expectOutput(t, namespace, nil, "logs", "a"); got != ranks[0]+ranks[1] {
@@ -254,7 +254,7 @@ func TestPluginLogs(t *testing.T) {
 	expectOutput(t, namespace, []string{"Running"}, "status", "trainjob.trainer.kubeflow.org/a", "-o", "jsonpath={.state}")
 	for command, want := range map[string]string{
 		"logs a --rank 9": "no pod with rank 9", "logs a -c nod": "must be one of node",
-		"logs": "exactly one TrainJob name is required", "watch pod/a": "invalid resource name",
+		"logs": "a TrainJob name is required", "logs a b": "only one TrainJob name", "watch pod/a": "invalid resource name",
 	} {
 		if _, errs, code := runPlugin(t, namespace, strings.Fields(command)...); code != 1 || !strings.Contains(errs, want) {
 			t.Errorf("%s: got exit code %d and error %q, want 1 and %q", command, code, errs, want)
@@ -527,7 +527,7 @@ func TestPluginControlCharacters(t *testing.T) {
 	}
 	for _, command := range []string{
 		"status hostile", "status hostile -o json", "status hostile -o yaml", "status hostile -o jsonpath={.progress.metrics[0].value}",
-		"logs hostile", "timeline hostile", "render hostile -o json", "rerun hostile --dry-run",
+		"logs hostile", "timeline hostile", "render hostile -o json", "rerun hostile --dry-run -o yaml",
 	} {
 		expectSanitized(strings.Fields(command)...)
 	}

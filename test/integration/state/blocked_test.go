@@ -22,6 +22,7 @@ func TestDescribePendingPod(t *testing.T) {
 		bound       bool // whether the pod is bound to a node
 		status      corev1.PodStatus
 		event       string // optional kubelet event message
+		wantReason  string
 		wantMessage string
 	}{
 		"unschedulable": {
@@ -29,6 +30,7 @@ func TestDescribePendingPod(t *testing.T) {
 				Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable,
 				Message: "0/3 nodes are available: 3 Insufficient cpu.",
 			}}},
+			wantReason:  "Unschedulable",
 			wantMessage: "0/3 nodes are available: 3 Insufficient cpu. Free up or add matching nodes",
 		},
 		"image-pull-failure": {
@@ -39,11 +41,13 @@ func TestDescribePendingPod(t *testing.T) {
 						Reason:  "ImagePullBackOff",
 						Message: `Back-off pulling image "nowhere:1": ErrImagePull: no such host`,
 					}}}}},
-			wantMessage: "container node cannot pull image nowhere:1: no such host. Verify that the image exists",
+			wantReason:  "ImagePullBackOff",
+			wantMessage: "container \"node\" cannot pull image nowhere:1: no such host. Verify that the image exists",
 		},
 		"volume-mount-failure": {
 			bound: true, status: corev1.PodStatus{Phase: corev1.PodPending},
 			event:       `MountVolume.SetUp failed for volume "token" : secret "token" not found`,
+			wantReason:  "FailedMount",
 			wantMessage: `secret "token" not found. Create the missing object`,
 		},
 	} {
@@ -57,11 +61,11 @@ func TestDescribePendingPod(t *testing.T) {
 				recordMountFailure(t, pod, tc.event)
 			}
 			env.UpdateJobSetStatus(t, ns, name, builders.Jobs(builders.ActiveStatus("node")))
-			want := `Waiting for the pods of replicated job "node" to become ready. Pod "` + pod.Name + `" is blocked: `
-			env.WaitForEvent(t, ns, name, "PodsBlocked")
+			want := `Pod "` + pod.Name + `" is blocked: `
+			env.WaitForEvent(t, ns, name, tc.wantReason)
 			harness.Eventually(t, 2*time.Minute, func() string {
 				described := env.Kubectl(t, "-n", ns, "describe", "tj", name)
-				for _, part := range []string{want, tc.wantMessage, "PodsBlocked"} {
+				for _, part := range []string{want, tc.wantMessage, tc.wantReason} {
 					if !strings.Contains(described, part) {
 						return "kubectl describe does not contain " + part + ":\n" + described
 					}

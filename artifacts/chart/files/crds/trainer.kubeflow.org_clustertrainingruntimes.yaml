@@ -21,7 +21,7 @@ spec:
       name: Framework
       type: string
     - jsonPath: .spec.mlPolicy.numNodes
-      name: Nodes
+      name: Pods
       type: integer
     - jsonPath: .metadata.creationTimestamp
       name: Age

@@ -22,22 +22,31 @@ spec:
     - jsonPath: .status.state
       name: State
       type: string
+    - jsonPath: .status.reason
+      name: Reason
+      type: string
+    - jsonPath: .status.restarts
+      name: Restarts
+      type: integer
+    - jsonPath: .status.training.stall.since
+      name: Stalled
+      type: date
     - jsonPath: .status.trainerStatus.progressPercentage
       name: Progress
       type: integer
-    - jsonPath: .status.reason
-      name: Reason
-      priority: 1
-      type: string
     - jsonPath: .spec.runtimeRef.name
       name: Runtime
       type: string
-    - jsonPath: .status.nodes
-      name: Nodes
+    - jsonPath: .status.resources.numNodes
+      name: Pods
       type: integer
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.conditions[-1:].type
+      name: Condition
+      priority: 1
+      type: string
     - jsonPath: .status.lifecycle.activeDeadlineSeconds
       name: Deadline
       priority: 1
@@ -3811,42 +3820,6 @@ spec:
           status:
             description: status is the observed state of the TrainJob.
             properties:
-              attempt:
-                description: |-
-                  attempt describes the current attempt. It is set when the training pods first become ready, and cleared
-                  when they finish, are restarted or are suspended.
-                properties:
-                  number:
-                    description: number is the number of the attempt, starting at
-                      1.
-                    format: int32
-                    maximum: 2147483647
-                    minimum: 1
-                    type: integer
-                  progressDeadlineDetects:
-                    description: |-
-                      progressDeadlineDetects lists what progressDeadlineSeconds can detect in this attempt. Any other kind of hang does
-                      not stop the attempt. It is empty if the TrainJob has no progress deadline.
-                    items:
-                      description: StallSignal is a sign of a stall that a progress
-                        deadline can act on.
-                      enum:
-                      - UnreadyPods
-                      - HungCollectives
-                      - MissingReports
-                      type: string
-                    maxItems: 3
-                    type: array
-                    x-kubernetes-list-type: atomic
-                  readyTime:
-                    description: readyTime is when the training pods first became
-                      ready.
-                    format: date-time
-                    type: string
-                required:
-                - number
-                - readyTime
-                type: object
               blockedBy:
                 description: |-
                   blockedBy identifies the object that prevents the pods from starting, communicating or finishing.
@@ -3855,11 +3828,12 @@ spec:
                 properties:
                   kind:
                     description: |-
-                      kind is the kind of the object: a JobSet that cannot create its Jobs, a Job that cannot create its
-                      pods, a Pod that cannot become ready or finish, or a Service that belongs to another JobSet.
+                      kind is the kind of the object: a JobSet that cannot create its Jobs, a Job that cannot create its pods, a PodGroup
+                      that cannot be scheduled, a Pod that cannot become ready or finish, or a Service that belongs to another JobSet.
                     enum:
                     - JobSet
                     - Job
+                    - PodGroup
                     - Pod
                     - Service
                     type: string
@@ -3873,6 +3847,12 @@ spec:
                       namespace.
                     maxLength: 253
                     type: string
+                  reason:
+                    description: |-
+                      reason is a brief CamelCase reason, such as Unschedulable, ImagePullBackOff or QuotaExceeded. The reason that
+                      Kubernetes reports is used if there is one.
+                    maxLength: 128
+                    type: string
                   time:
                     description: time is when this message was reported.
                     format: date-time
@@ -3881,39 +3861,8 @@ spec:
                 - kind
                 - message
                 - name
+                - reason
                 type: object
-              claimTemplates:
-                description: |-
-                  claimTemplates holds the GPU counts of the training container's ResourceClaimTemplates. Each count
-                  is recorded once, before the JobSet is created, so replacing a template does not change it.
-                items:
-                  description: ClaimTemplateStatus records the number of GPUs that
-                    a ResourceClaimTemplate provides to a container.
-                  properties:
-                    gpus:
-                      description: gpus is the number of GPUs. It excludes other device
-                        types, and requests that do not specify an exact count.
-                      format: int32
-                      maximum: 2147483647
-                      minimum: 0
-                      type: integer
-                    name:
-                      description: name is the name of the ResourceClaimTemplate,
-                        which is in the TrainJob's namespace.
-                      maxLength: 253
-                      type: string
-                    request:
-                      description: request is the device request that the container
-                        uses. If unset, the container uses all requests in the claim.
-                      maxLength: 253
-                      type: string
-                  required:
-                  - gpus
-                  - name
-                  type: object
-                maxItems: 64
-                type: array
-                x-kubernetes-list-type: atomic
               completionTime:
                 description: completionTime is when the TrainJob became Complete or
                   Failed.
@@ -3988,7 +3937,8 @@ spec:
                   only for an elastic TrainJob.
                 properties:
                   lastScaleDownTime:
-                    description: lastScaleDownTime is when status.nodes last decreased.
+                    description: lastScaleDownTime is when status.resources.numNodes
+                      last decreased.
                     format: date-time
                     type: string
                   maxNodes:
@@ -3999,7 +3949,7 @@ spec:
                     type: integer
                   message:
                     description: |-
-                      message explains why status.nodes differs from spec.trainer.numNodes. It is empty if they match, or
+                      message explains why status.resources.numNodes differs from spec.trainer.numNodes. It is empty if they match, or
                       while scaling is in progress.
                     maxLength: 4096
                     type: string
@@ -4023,14 +3973,6 @@ spec:
                   the TrainJob in the Running state.
                 format: date-time
                 type: string
-              gpusPerNode:
-                description: |-
-                  gpusPerNode is the number of GPUs that each training node requests, as extended resources or through
-                  resource claims.
-                format: int32
-                maximum: 2147483647
-                minimum: 0
-                type: integer
               jobsStatus:
                 description: |-
                   jobsStatus tracks the child Jobs of each replicated job, and is retained after the TrainJob finishes.
@@ -4146,8 +4088,8 @@ spec:
                     minimum: 0
                     type: integer
                   rank:
-                    description: rank is the pod's node rank, or its position in the
-                      MPI hostfile. It is set only for training nodes.
+                    description: rank is the pod's index among the training pods,
+                      or its position in the MPI hostfile. It is unset for other pods.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -4230,12 +4172,6 @@ spec:
                   state.
                 maxLength: 32768
                 type: string
-              nodes:
-                description: nodes is the resolved number of training nodes.
-                format: int32
-                maximum: 2147483647
-                minimum: -2147483648
-                type: integer
               preflight:
                 description: preflight is the highest-severity result of the latest
                   preflight checks.
@@ -4262,7 +4198,7 @@ spec:
                     x-kubernetes-list-type: atomic
                   outcome:
                     description: |-
-                      outcome is the most severe outcome reported by any training node. Skipped, Pass and Warning allow training to
+                      outcome is the most severe outcome reported by any training pod. Skipped, Pass and Warning allow training to
                       start. With a backoffLimit, Retryable and Reschedule cause a restart, and Fatal causes the TrainJob to fail unless
                       it has been Running before.
                     enum:
@@ -4286,7 +4222,9 @@ spec:
                 - outcome
                 type: object
               reason:
-                description: reason is a brief CamelCase reason for the current state.
+                description: |-
+                  reason is the most specific known cause of the current state, in CamelCase. For a TrainJob that is blocked, is stalled or
+                  has failed, it is the reason in blockedBy, training.stall or lastFailure.
                 maxLength: 1024
                 type: string
               recovery:
@@ -4356,6 +4294,60 @@ spec:
                     minimum: 0
                     type: integer
                 type: object
+              resources:
+                description: resources is the size of the TrainJob, as resolved from
+                  the spec and the runtime.
+                properties:
+                  claimTemplates:
+                    description: |-
+                      claimTemplates holds the GPU counts of the training container's ResourceClaimTemplates. Each count
+                      is recorded once, before the JobSet is created, so replacing a template does not change it.
+                    items:
+                      description: ClaimTemplateStatus records the number of GPUs
+                        that a ResourceClaimTemplate provides to a container.
+                      properties:
+                        gpus:
+                          description: gpus is the number of GPUs. It excludes other
+                            device types, and requests that do not specify an exact
+                            count.
+                          format: int32
+                          maximum: 2147483647
+                          minimum: 0
+                          type: integer
+                        name:
+                          description: name is the name of the ResourceClaimTemplate,
+                            which is in the TrainJob's namespace.
+                          maxLength: 253
+                          type: string
+                        request:
+                          description: request is the device request that the container
+                            uses. If unset, the container uses all requests in the
+                            claim.
+                          maxLength: 253
+                          type: string
+                      required:
+                      - gpus
+                      - name
+                      type: object
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  gpusPerNode:
+                    description: |-
+                      gpusPerNode is the number of GPUs that each training pod requests, as extended resources or through
+                      resource claims.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                  numNodes:
+                    description: numNodes is the number of training pods, which spec.trainer.numNodes
+                      sets.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: -2147483648
+                    type: integer
+                type: object
               restarts:
                 description: |-
                   restarts is the number of times that the controller or JobSet has restarted the TrainJob, for any cause. The
@@ -4391,30 +4383,6 @@ spec:
                 - digest
                 - name
                 type: object
-              stall:
-                description: |-
-                  stall describes why training is stalled. It is set once the stall has lasted for half of progressDeadlineSeconds
-                  or, if there is no progress deadline, once the pods have been unready for five minutes.
-                properties:
-                  message:
-                    description: message is a human-readable description of the stall.
-                    maxLength: 4096
-                    type: string
-                  reason:
-                    description: reason indicates why the TrainJob is considered stalled.
-                    enum:
-                    - PodsNotReady
-                    - NoProgress
-                    type: string
-                  since:
-                    description: since is the time at which the stall began.
-                    format: date-time
-                    type: string
-                required:
-                - message
-                - reason
-                - since
-                type: object
               startTime:
                 description: |-
                   startTime is when the controller first observed that the JobSet was not suspended. With an external runtime, it
@@ -4435,11 +4403,6 @@ spec:
                 description: timeSpent is the time that the TrainJob has spent in
                   each state, as of the last state change.
                 properties:
-                  gpuSeconds:
-                    description: gpuSeconds is the GPU time, in GPU-seconds, requested
-                      while the TrainJob was Running or stalled.
-                    format: int64
-                    type: integer
                   lastUpdateTime:
                     description: lastUpdateTime is the last time the durations were
                       updated.
@@ -4457,7 +4420,7 @@ spec:
                     type: integer
                   stalledSeconds:
                     description: stalledSeconds is the time spent stalled, as reported
-                      in status.stall.
+                      in status.training.stall.
                     format: int64
                     type: integer
                   suspendedSeconds:
@@ -4519,6 +4482,68 @@ spec:
                 - message: 'lastUpdatedTime is required when trainerStatus is present:
                     set it to the time at which the values were observed'
                   rule: has(self.lastUpdatedTime)
+              training:
+                description: |-
+                  training describes the training pods of the current attempt. It is set when they first become ready, and cleared
+                  when they finish, are restarted or are suspended.
+                properties:
+                  attempt:
+                    description: attempt is the number of the attempt, starting at
+                      1.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 1
+                    type: integer
+                  progressDeadlineDetects:
+                    description: |-
+                      progressDeadlineDetects lists what progressDeadlineSeconds can detect in this attempt. Any other kind of hang does
+                      not stop the attempt. It is empty if the TrainJob has no progress deadline.
+                    items:
+                      description: StallSignal is a sign of a stall that a progress
+                        deadline can act on.
+                      enum:
+                      - UnreadyPods
+                      - HungCollectives
+                      - MissingReports
+                      type: string
+                    maxItems: 3
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  readyTime:
+                    description: readyTime is when the training pods first became
+                      ready.
+                    format: date-time
+                    type: string
+                  stall:
+                    description: |-
+                      stall describes why training is stalled. It is set once the stall has lasted for half of progressDeadlineSeconds
+                      or, if there is no progress deadline, once the pods have been unready for five minutes.
+                    properties:
+                      message:
+                        description: message is a human-readable description of the
+                          stall.
+                        maxLength: 4096
+                        type: string
+                      reason:
+                        description: reason indicates why the TrainJob is considered
+                          stalled.
+                        enum:
+                        - PodsNotReady
+                        - NoProgress
+                        type: string
+                      since:
+                        description: since is the time at which the stall began.
+                        format: date-time
+                        type: string
+                    required:
+                    - message
+                    - reason
+                    - since
+                    type: object
+                required:
+                - attempt
+                - readyTime
+                type: object
             type: object
         required:
         - spec
@@ -4573,5 +4598,5 @@ spec:
       scale:
         labelSelectorPath: .status.elastic.selector
         specReplicasPath: .spec.trainer.numNodes
-        statusReplicasPath: .status.nodes
+        statusReplicasPath: .status.resources.numNodes
       status: {}

@@ -37,6 +37,9 @@ spec:
         {{- with .logLines }}
         - --log-lines={{ . }}
         {{- end }}
+        {{- with .logURL }}
+        - {{ printf "--log-url=%s" . | quote }}
+        {{- end }}
         {{- if .tlsSecretName }}
         - --web-bind-address=:8443
         - --web-cert-dir=/tls

@@ -13,8 +13,11 @@ import (
 //
 // Blocker identifies an object that prevents a TrainJob's pods from starting, communicating or finishing.
 type BlockerApplyConfiguration struct {
-	// kind is the kind of the object: a JobSet that cannot create its Jobs, a Job that cannot create its
-	// pods, a Pod that cannot become ready or finish, or a Service that belongs to another JobSet.
+	// reason is a brief CamelCase reason, such as Unschedulable, ImagePullBackOff or QuotaExceeded. The reason that
+	// Kubernetes reports is used if there is one.
+	Reason *string `json:"reason,omitempty"`
+	// kind is the kind of the object: a JobSet that cannot create its Jobs, a Job that cannot create its pods, a PodGroup
+	// that cannot be scheduled, a Pod that cannot become ready or finish, or a Service that belongs to another JobSet.
 	Kind *string `json:"kind,omitempty"`
 	// name is the name of the object, which is in the TrainJob's namespace.
 	Name *string `json:"name,omitempty"`
@@ -28,6 +31,14 @@ type BlockerApplyConfiguration struct {
 // apply.
 func Blocker() *BlockerApplyConfiguration {
 	return &BlockerApplyConfiguration{}
+}
+
+// WithReason sets the Reason field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Reason field is set to the value of the last call.
+func (b *BlockerApplyConfiguration) WithReason(value string) *BlockerApplyConfiguration {
+	b.Reason = &value
+	return b
 }
 
 // WithKind sets the Kind field in the declarative configuration to the given value

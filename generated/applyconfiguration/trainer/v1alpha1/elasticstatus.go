@@ -19,9 +19,9 @@ type ElasticStatusApplyConfiguration struct {
 	MaxNodes *int32 `json:"maxNodes,omitempty"`
 	// selector is the label selector of the training pods, in string form, for the scale subresource.
 	Selector *string `json:"selector,omitempty"`
-	// lastScaleDownTime is when status.nodes last decreased.
+	// lastScaleDownTime is when status.resources.numNodes last decreased.
 	LastScaleDownTime *v1.Time `json:"lastScaleDownTime,omitempty"`
-	// message explains why status.nodes differs from spec.trainer.numNodes. It is empty if they match, or
+	// message explains why status.resources.numNodes differs from spec.trainer.numNodes. It is empty if they match, or
 	// while scaling is in progress.
 	Message *string `json:"message,omitempty"`
 }

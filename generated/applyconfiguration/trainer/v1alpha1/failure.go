@@ -25,7 +25,7 @@ type FailureApplyConfiguration struct {
 	Message *string `json:"message,omitempty"`
 	// replicatedJob is the name of the pod's replicated job.
 	ReplicatedJob *string `json:"replicatedJob,omitempty"`
-	// rank is the pod's node rank, or its position in the MPI hostfile. It is set only for training nodes.
+	// rank is the pod's index among the training pods, or its position in the MPI hostfile. It is unset for other pods.
 	Rank *int32 `json:"rank,omitempty"`
 	// processRank is the global rank of the process that failed or hung, as in PyTorch's RANK environment variable. A pod
 	// can run several processes. It is set only by the worker hook.

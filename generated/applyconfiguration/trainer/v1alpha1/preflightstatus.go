@@ -11,9 +11,9 @@ import (
 // PreflightStatusApplyConfiguration represents a declarative configuration of the PreflightStatus type for use
 // with apply.
 //
-// PreflightStatus is the result of the preflight checks on a TrainJob's nodes.
+// PreflightStatus is the result of the preflight checks in a TrainJob's pods.
 type PreflightStatusApplyConfiguration struct {
-	// outcome is the most severe outcome reported by any training node. Skipped, Pass and Warning allow training to
+	// outcome is the most severe outcome reported by any training pod. Skipped, Pass and Warning allow training to
 	// start. With a backoffLimit, Retryable and Reschedule cause a restart, and Fatal causes the TrainJob to fail unless
 	// it has been Running before.
 	Outcome *string `json:"outcome,omitempty"`

@@ -20,10 +20,8 @@ type TimeSpentApplyConfiguration struct {
 	SuspendedSeconds *int64 `json:"suspendedSeconds,omitempty"`
 	// runningSeconds is the time spent Running, excluding stalls.
 	RunningSeconds *int64 `json:"runningSeconds,omitempty"`
-	// stalledSeconds is the time spent stalled, as reported in status.stall.
+	// stalledSeconds is the time spent stalled, as reported in status.training.stall.
 	StalledSeconds *int64 `json:"stalledSeconds,omitempty"`
-	// gpuSeconds is the GPU time, in GPU-seconds, requested while the TrainJob was Running or stalled.
-	GPUSeconds *int64 `json:"gpuSeconds,omitempty"`
 	// lastUpdateTime is the last time the durations were updated.
 	LastUpdateTime *v1.Time `json:"lastUpdateTime,omitempty"`
 }
@@ -63,14 +61,6 @@ func (b *TimeSpentApplyConfiguration) WithRunningSeconds(value int64) *TimeSpent
 // If called multiple times, the StalledSeconds field is set to the value of the last call.
 func (b *TimeSpentApplyConfiguration) WithStalledSeconds(value int64) *TimeSpentApplyConfiguration {
 	b.StalledSeconds = &value
-	return b
-}
-
-// WithGPUSeconds sets the GPUSeconds field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the GPUSeconds field is set to the value of the last call.
-func (b *TimeSpentApplyConfiguration) WithGPUSeconds(value int64) *TimeSpentApplyConfiguration {
-	b.GPUSeconds = &value
 	return b
 }
 

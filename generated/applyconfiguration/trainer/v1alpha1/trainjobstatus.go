@@ -17,7 +17,8 @@ import (
 type TrainJobStatusApplyConfiguration struct {
 	// state is a high-level summary of where the TrainJob is in its lifecycle.
 	State *trainerv1alpha1.TrainJobState `json:"state,omitempty"`
-	// reason is a brief CamelCase reason for the current state.
+	// reason is the most specific known cause of the current state, in CamelCase. For a TrainJob that is blocked, is stalled or
+	// has failed, it is the reason in blockedBy, training.stall or lastFailure.
 	Reason *string `json:"reason,omitempty"`
 	// message is a human-readable explanation of the current state.
 	Message *string `json:"message,omitempty"`
@@ -34,17 +35,14 @@ type TrainJobStatusApplyConfiguration struct {
 	TrainerStatus *TrainerStatusApplyConfiguration `json:"trainerStatus,omitempty"`
 	// lastProgressTime is when the progress server last received a report, according to the server's clock.
 	LastProgressTime *v1.Time `json:"lastProgressTime,omitempty"`
-	// attempt describes the current attempt. It is set when the training pods first become ready, and cleared
+	// training describes the training pods of the current attempt. It is set when they first become ready, and cleared
 	// when they finish, are restarted or are suspended.
-	Attempt *AttemptApplyConfiguration `json:"attempt,omitempty"`
+	Training *TrainingStatusApplyConfiguration `json:"training,omitempty"`
 	// lastFailure is the root cause of the most recent failed attempt. It is retained after the pods are deleted.
 	LastFailure *FailureApplyConfiguration `json:"lastFailure,omitempty"`
 	// recovery holds the number of counted failures, the time of the next attempt and the excluded nodes. It is unset
 	// until the TrainJob has recovered from a failure or has started to do so.
 	Recovery *RecoveryStatusApplyConfiguration `json:"recovery,omitempty"`
-	// stall describes why training is stalled. It is set once the stall has lasted for half of progressDeadlineSeconds
-	// or, if there is no progress deadline, once the pods have been unready for five minutes.
-	Stall *StallApplyConfiguration `json:"stall,omitempty"`
 	// timeSpent is the time that the TrainJob has spent in each state, as of the last state change.
 	TimeSpent *TimeSpentApplyConfiguration `json:"timeSpent,omitempty"`
 	// preflight is the highest-severity result of the latest preflight checks.
@@ -66,14 +64,8 @@ type TrainJobStatusApplyConfiguration struct {
 	Restarts *int32 `json:"restarts,omitempty"`
 	// completionTime is when the TrainJob became Complete or Failed.
 	CompletionTime *v1.Time `json:"completionTime,omitempty"`
-	// nodes is the resolved number of training nodes.
-	Nodes *int32 `json:"nodes,omitempty"`
-	// gpusPerNode is the number of GPUs that each training node requests, as extended resources or through
-	// resource claims.
-	GPUsPerNode *int32 `json:"gpusPerNode,omitempty"`
-	// claimTemplates holds the GPU counts of the training container's ResourceClaimTemplates. Each count
-	// is recorded once, before the JobSet is created, so replacing a template does not change it.
-	ClaimTemplates []ClaimTemplateStatusApplyConfiguration `json:"claimTemplates,omitempty"`
+	// resources is the size of the TrainJob, as resolved from the spec and the runtime.
+	Resources *ResourcesStatusApplyConfiguration `json:"resources,omitempty"`
 	// elastic holds the scaling bounds and status. It is set only for an elastic TrainJob.
 	Elastic *ElasticStatusApplyConfiguration `json:"elastic,omitempty"`
 	// runtimeSnapshot refers to the snapshot of the runtime that the TrainJob uses (KEP-2599).
@@ -163,11 +155,11 @@ func (b *TrainJobStatusApplyConfiguration) WithLastProgressTime(value v1.Time) *
 	return b
 }
 
-// WithAttempt sets the Attempt field in the declarative configuration to the given value
+// WithTraining sets the Training field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Attempt field is set to the value of the last call.
-func (b *TrainJobStatusApplyConfiguration) WithAttempt(value *AttemptApplyConfiguration) *TrainJobStatusApplyConfiguration {
-	b.Attempt = value
+// If called multiple times, the Training field is set to the value of the last call.
+func (b *TrainJobStatusApplyConfiguration) WithTraining(value *TrainingStatusApplyConfiguration) *TrainJobStatusApplyConfiguration {
+	b.Training = value
 	return b
 }
 
@@ -184,14 +176,6 @@ func (b *TrainJobStatusApplyConfiguration) WithLastFailure(value *FailureApplyCo
 // If called multiple times, the Recovery field is set to the value of the last call.
 func (b *TrainJobStatusApplyConfiguration) WithRecovery(value *RecoveryStatusApplyConfiguration) *TrainJobStatusApplyConfiguration {
 	b.Recovery = value
-	return b
-}
-
-// WithStall sets the Stall field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Stall field is set to the value of the last call.
-func (b *TrainJobStatusApplyConfiguration) WithStall(value *StallApplyConfiguration) *TrainJobStatusApplyConfiguration {
-	b.Stall = value
 	return b
 }
 
@@ -259,32 +243,11 @@ func (b *TrainJobStatusApplyConfiguration) WithCompletionTime(value v1.Time) *Tr
 	return b
 }
 
-// WithNodes sets the Nodes field in the declarative configuration to the given value
+// WithResources sets the Resources field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Nodes field is set to the value of the last call.
-func (b *TrainJobStatusApplyConfiguration) WithNodes(value int32) *TrainJobStatusApplyConfiguration {
-	b.Nodes = &value
-	return b
-}
-
-// WithGPUsPerNode sets the GPUsPerNode field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the GPUsPerNode field is set to the value of the last call.
-func (b *TrainJobStatusApplyConfiguration) WithGPUsPerNode(value int32) *TrainJobStatusApplyConfiguration {
-	b.GPUsPerNode = &value
-	return b
-}
-
-// WithClaimTemplates adds the given value to the ClaimTemplates field in the declarative configuration
-// and returns the receiver, so that objects can be build by chaining "With" function invocations.
-// If called multiple times, values provided by each call will be appended to the ClaimTemplates field.
-func (b *TrainJobStatusApplyConfiguration) WithClaimTemplates(values ...*ClaimTemplateStatusApplyConfiguration) *TrainJobStatusApplyConfiguration {
-	for i := range values {
-		if values[i] == nil {
-			panic("nil value passed to WithClaimTemplates")
-		}
-		b.ClaimTemplates = append(b.ClaimTemplates, *values[i])
-	}
+// If called multiple times, the Resources field is set to the value of the last call.
+func (b *TrainJobStatusApplyConfiguration) WithResources(value *ResourcesStatusApplyConfiguration) *TrainJobStatusApplyConfiguration {
+	b.Resources = value
 	return b
 }
 

@@ -9,6 +9,8 @@ CREATE TABLE jobs (
   runtime         TEXT    NOT NULL,
   state           TEXT    NOT NULL,
   reason          TEXT    NOT NULL,
+  message         TEXT    NOT NULL,
+  labels          TEXT    NOT NULL, -- as in ",key=value,key=value,"
   nodes           INTEGER NOT NULL,
   restarts        INTEGER NOT NULL,
   progress        INTEGER,
