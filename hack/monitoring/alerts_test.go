@@ -145,10 +145,11 @@ var alertCases = map[string]struct {
 		notFiring: `Coldest_pending_trainjob_age_seconds{J,reason="WaitingForPods"} 0+60x60
 			Coldest_pending_trainjob_age_seconds{J,reason="Restarting"} 0+60x60`,
 		extraFiring: map[string]string{
-			`Coldest_pending_trainjob_age_seconds{J,reason="Restarting"} 20000+60x60`: "A TrainJob has been waiting for pods for more than 6 hours",
+			`Coldest_pending_trainjob_age_seconds{J,reason="Unschedulable"} 20000+60x60`: "A TrainJob has been waiting for pods " +
+				"for more than 6 hours: Unschedulable",
 		},
 		firing:  `Coldest_pending_trainjob_age_seconds{J,reason="WaitingForPods"} 20000+60x60`,
-		summary: "A TrainJob has been waiting for pods for more than 6 hours",
+		summary: "A TrainJob has been waiting for pods for more than 6 hours: WaitingForPods",
 	},
 	"TrainJobStartLatencyHigh": {
 		notFiring: `Ctrainjob_time_to_start_seconds_bucket{J,suspended="false",le="10"} 0+60x60

@@ -110,6 +110,9 @@ func getSchedulingWaitingState(pod *corev1.Pod) *Waiting {
 		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse {
 			// Keep only the first sentence. The rest of the message reports that preemption is not helpful.
 			cause, _, _ := strings.Cut(trainjob.FirstLine(c.Message), ". ")
+			if c.Reason == "Schedulable" { // Volcano reports this for the pods of a gang that fit, while others do not.
+				return &Waiting{Reason: corev1.PodReasonUnschedulable, Message: "the other pods of its gang do not fit", Expected: true}
+			}
 			return &Waiting{
 				Reason:  cmp.Or(validReasonRegexp.FindString(c.Reason), corev1.PodReasonUnschedulable),
 				Message: strings.TrimSuffix(cause, "."),

@@ -95,7 +95,7 @@ func TestPrinterColumns(t *testing.T) {
 		})
 	}
 	wide := strings.Fields(env.Kubectl(t, "get", "tj", "shown", "-o", "wide", "--no-headers"))
-	if len(wide) != 10 || wide[7] != "8" || wide[8] != "7" || wide[9] == "<none>" {
+	if len(wide) != 11 || wide[8] != "8" || wide[9] != "7" || wide[10] == "<none>" {
 		t.Errorf("got wide columns %q, want deadline 8, TTL 7 and a finish time", wide)
 	}
 }

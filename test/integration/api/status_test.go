@@ -111,7 +111,7 @@ func TestUnrelatedUpdatesAreAllowed(t *testing.T) {
 				patch(t, trainJobs, job, status, "status")
 			}
 			patch(t, trainJobs, job, `metadata: {labels: {a: b}, annotations: {c: d}}`)
-			patch(t, trainJobs, job, `status: {nodes: 3, jobsStatus: `+repeatYAMLList(1, jobCounts)+`}`, "status")
+			patch(t, trainJobs, job, `status: {restarts: 3, jobsStatus: `+repeatYAMLList(1, jobCounts)+`}`, "status")
 			current, err := client(trainJobs).Get(t.Context(), job, metav1.GetOptions{})
 			if err != nil {
 				t.Fatal(err)
@@ -122,7 +122,7 @@ func TestUnrelatedUpdatesAreAllowed(t *testing.T) {
 			if err := client(trainJobs).Delete(t.Context(), job, metav1.DeleteOptions{}); err != nil {
 				t.Fatal(err)
 			}
-			patch(t, trainJobs, job, `status: {nodes: 4}`, "status")
+			patch(t, trainJobs, job, `status: {restarts: 4}`, "status")
 			patch(t, trainJobs, job, `metadata: {finalizers: null}`)
 		})
 	}

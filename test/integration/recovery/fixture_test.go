@@ -182,7 +182,7 @@ func (f fixture) waitForFinished(state trainer.TrainJobState, reason string, mes
 	f.t.Helper()
 	status := f.waitFor(string(state), func(s *trainer.TrainJobStatus) bool { return s.State == state })
 	f.t.Logf("%s/%s: %s", status.State, status.Reason, status.Message)
-	if !harness.HasReason(&status, reason) || !containsAll(status.Message, messageParts) {
+	if !harness.HasReason(status, reason) || !containsAll(status.Message, messageParts) {
 		f.t.Errorf("got reason %s, want %s and a message containing %q", status.Reason, reason, messageParts)
 	}
 	spent, created := status.TimeSpent, env.TrainJob(f.t, f.namespace, jobName).CreationTimestamp
