@@ -190,7 +190,7 @@ func unfinishedState(
 	}
 	ended := AttemptEnded(next, observed.JobSet)
 	if message, running := runningMessage(observed, next); running && !ended {
-		return trainer.TrainJobRunning, trainer.ReasonPodsReady, joinSentences(message, blockerMessage(runningBlocker(observed)))
+		return trainer.TrainJobRunning, trainer.ReasonPodsReady, joinSentences(message, blockerMessage(runningBlocker(observed, next)))
 	}
 	awaitingNextJobSet := observed.JobSet == nil && NextAttemptTime(next) != nil
 	switch {
@@ -226,10 +226,15 @@ func specificReason(observed Observed, next *trainer.TrainJobStatus) string {
 	return next.Reason
 }
 
-// runningBlocker returns the problem to report for a TrainJob whose pods are ready, or nil.
-func runningBlocker(observed Observed) *trainer.Blocker {
-	if blocker := observed.Pods.BlockedBy; blocker != nil && blocker.Kind == trainer.BlockerKindService {
+// runningBlocker returns the problem to report for a Running TrainJob, or nil.
+func runningBlocker(observed Observed, next *trainer.TrainJobStatus) *trainer.Blocker {
+	blocker := observed.Pods.BlockedBy
+	switch {
+	case blocker != nil && blocker.Kind == trainer.BlockerKindService:
 		return blocker
+	case next.Elastic != nil && observed.Decision.Stall == nil:
+		// Elastic training continues without the blocked pods, so they do not explain a stall.
+		return cmp.Or(observed.Decision.Warning, blocker)
 	}
 	return observed.Decision.Warning
 }
@@ -340,7 +345,7 @@ func nextBlockedBy(job *trainer.TrainJob, observed Observed, next *trainer.Train
 	case next.State == trainer.TrainJobSuspended:
 		return observed.Pods.BlockedBy
 	case next.State == trainer.TrainJobRunning:
-		return runningBlocker(observed)
+		return runningBlocker(observed, next)
 	case next.Reason == trainer.ReasonWaitingForPods:
 		return cmp.Or(observed.Decision.Warning, observed.Pods.BlockedBy)
 	}

@@ -152,6 +152,18 @@ func TestNextState(t *testing.T) {
 			observed: Observed{JobSet: waiting, Elastic: elastic, Pods: pods(2, 0)},
 			want:     podsReady, message: "At least 2 training pods are ready",
 		},
+		"elastic TrainJob with blocked pods": {
+			observed: Observed{JobSet: waiting, Elastic: elastic, Pods: PodSummary{Ready: map[string]int32{"train": 2}, BlockedBy: pod}},
+			want:     "Running/Unschedulable", message: "At least 2 training pods are ready. pod blocker", blocker: pod,
+		},
+		"stalled elastic TrainJob with blocked pods": {
+			job: func(job *trainer.TrainJob) { job.Status.Training = &trainer.TrainingStatus{} },
+			observed: Observed{
+				JobSet: waiting, Elastic: elastic, Pods: PodSummary{Ready: map[string]int32{"train": 2}, BlockedBy: pod},
+				Decision: Decision{Stall: &trainer.Stall{Reason: trainer.StallNoProgress, Message: "no reports"}},
+			},
+			want: "Running/NoProgress", message: "no reports",
+		},
 		"elastic TrainJob below minNodes":       {observed: Observed{JobSet: waiting, Elastic: elastic, Pods: pods(1, 0)}, want: waitingForPods},
 		"elastic TrainJob with a succeeded pod": {observed: Observed{JobSet: waiting, Elastic: elastic, Pods: pods(0, 1)}, want: podsReady},
 

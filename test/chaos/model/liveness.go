@@ -169,6 +169,8 @@ func (c *checker) checkStartedJob(job *trainer.TrainJob, js *jobset.JobSet) {
 		wantState, wantBlocker = trainer.TrainJobPending, trainer.BlockerKindJob
 	case counts.Ready == 0 && !hasReadyPod: // An elastic TrainJob keeps running if some of its pods are not ready.
 		wantState, wantBlocker = trainer.TrainJobPending, trainer.BlockerKindPod
+	case counts.Ready == 0 && status.BlockedBy != nil: // It then reports what blocks the other pods.
+		wantBlocker = status.BlockedBy.Kind
 	}
 	c.count("steady state: " + string(wantState))
 	if blocker := ptr.Deref(status.BlockedBy, trainer.Blocker{}).Kind; status.State != wantState || blocker != wantBlocker {

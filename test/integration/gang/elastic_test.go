@@ -232,7 +232,7 @@ func TestScalingBeyondCapacity(t *testing.T) {
 	})
 	harness.Eventually(t, timeout, func() string {
 		if status := env.TrainJob(t, ns, "a").Status; status.State != trainer.TrainJobRunning ||
-			!strings.HasPrefix(status.Message, "At least 2 training nodes are ready") {
+			!strings.HasPrefix(status.Message, "At least 2 training pods are ready") {
 			return fmt.Sprintf("unexpected TrainJob state %s with message %q", status.State, status.Message)
 		}
 		return ""
