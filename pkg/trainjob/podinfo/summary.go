@@ -67,8 +67,8 @@ func Summarize(job *trainer.TrainJob, js *jobset.JobSet, children Children, now 
 	}
 	switch {
 	case blocker == nil:
-	case current != nil && current.Reason == blocker.Reason && stripCounts(current.Message) == stripCounts(blocker.Message):
-		summary.BlockedBy = current // The scheduler's node counts change too often to justify a status update.
+	case current != nil && isSameBlocker(current, blocker):
+		summary.BlockedBy = current
 	default:
 		if wait := BlockerGracePeriod - trainjob.TimeInState(job, now); current == nil && wait > 0 {
 			return summary, wait
@@ -262,7 +262,12 @@ func checkSubdomainConflict(owner *jobset.JobSet) *trainer.Blocker {
 	}
 }
 
-var countsRegexp = regexp.MustCompile(`\b[0-9]+[/ ]`)
+// volatileRegexp matches the parts of a message that change with every retry: counts as in "0/3 nodes are available:
+// 3 Insufficient cpu", sandbox IDs, source ports, and the random suffix of a pod's name.
+var volatileRegexp = regexp.MustCompile(`\b[0-9]+[/ ]|\b[0-9a-f]{64}\b|:[0-9]+->|-[bcdfghjklmnpqrstvwxz2456789]{5}\b`)
 
-// stripCounts removes counts, such as those in "0/3 nodes are available: 3 Insufficient cpu".
-func stripCounts(message string) string { return countsRegexp.ReplaceAllLiteralString(message, "") }
+// isSameBlocker reports whether two blockers differ only in details that do not justify a status update.
+func isSameBlocker(a, b *trainer.Blocker) bool {
+	return a.Reason == b.Reason && a.Name == b.Name &&
+		volatileRegexp.ReplaceAllLiteralString(a.Message, "") == volatileRegexp.ReplaceAllLiteralString(b.Message, "")
+}

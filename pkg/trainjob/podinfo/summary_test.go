@@ -213,6 +213,22 @@ func TestBlockerReason(t *testing.T) {
 	}
 }
 
+func TestIsSameBlocker(t *testing.T) {
+	sandbox := func(id string) string { return `failed to setup network for sandbox "` + strings.Repeat(id, 32) + `": no IP addresses` }
+	for name, tc := range map[string]struct {
+		a, b trainer.Blocker
+		want bool
+	}{
+		"new sandbox":       {a: trainer.Blocker{Message: sandbox("3f")}, b: trainer.Blocker{Message: sandbox("a7")}, want: true},
+		"new rejected pod":  {a: trainer.Blocker{Message: "Pod/a-0-x7k2p denied"}, b: trainer.Blocker{Message: "Pod/a-0-rp6bh denied"}, want: true},
+		"new source port":   {a: trainer.Blocker{Message: "udp a:41002->b:53"}, b: trainer.Blocker{Message: "udp a:5310->b:53"}, want: true},
+		"replaced pod":      {a: trainer.Blocker{Name: "a-0-x7k2p"}, b: trainer.Blocker{Name: "a-0-rp6bh"}},
+		"different message": {a: trainer.Blocker{Message: `secret "hf-token" not found`}, b: trainer.Blocker{Message: `secret "hf-login" not found`}},
+	} {
+		t.Run(name, func(t *testing.T) { expectEqual(t, "isSameBlocker", tc.want, isSameBlocker(&tc.a, &tc.b)) })
+	}
+}
+
 func TestSummarizeBlockerGracePeriod(t *testing.T) {
 	job := builders.TrainJob("a")
 	js := builders.JobSet(job)
