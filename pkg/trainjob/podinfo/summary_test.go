@@ -183,8 +183,8 @@ func TestBlockerReason(t *testing.T) {
 		"harmless warning":  {pod: creating, event: "DNSConfigForming", want: "ContainerCreating", slow: true},
 		"no scheduler":      {pod: `{}`, want: trainer.ReasonWaitingForScheduler, slow: true},
 		"slow init container": {
-			pod:  `{spec: {nodeName: a}, status: {phase: Pending, initContainerStatuses: [{name: a, state: {running: {}}}]}}`,
-			want: trainer.ReasonInitContainerRunning, slow: true,
+			pod:   `{spec: {nodeName: a}, status: {phase: Pending, initContainerStatuses: [{name: a, state: {running: {}}}]}}`,
+			event: "FailedMount", want: trainer.ReasonInitContainerRunning, slow: true,
 		},
 		"failing probe": {
 			pod:   `{spec: {nodeName: a}, status: {phase: Running, containerStatuses: [{name: a, state: {running: {}}}]}}`,

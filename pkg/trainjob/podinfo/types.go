@@ -126,7 +126,7 @@ func FromPod(pod *corev1.Pod) *Pod {
 	info.Succeeded = info.Failure == nil && mainContainerSucceeded(pod)
 	if waiting := GetWaitingState(pod); waiting != nil {
 		_, prepared := ConditionTrueSince(pod, corev1.PodReadyToStartContainers)
-		info.Preparing = waiting.Expected && !prepared && pod.Status.Phase != corev1.PodRunning
+		info.Preparing = !prepared && (waiting.Reason == reasonCreating || waiting.Reason == trainer.ReasonWaitingForScheduler)
 		waiting.Message = intern(waiting.Message)
 		info.Waiting = waiting
 	}
