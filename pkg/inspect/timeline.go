@@ -158,14 +158,14 @@ func (t *Timeline) addJobEntries(child *batchv1.Job) {
 func (t *Timeline) addPodEntries(pod *corev1.Pod) {
 	object := "pod/" + pod.Name
 	if at, _ := podinfo.ConditionTrueSince(pod, corev1.PodScheduled); !at.IsZero() {
-		t.add(at, object, "scheduled to node "+pod.Spec.NodeName, false)
+		t.add(at, object, fmt.Sprintf("scheduled to node %q", pod.Spec.NodeName), false)
 	}
 	if at, _ := podinfo.ConditionTrueSince(pod, corev1.PodReady); !at.IsZero() {
 		t.add(at, object, "ready", false)
 	}
 	for _, s := range allContainerStatuses(pod) {
 		if terminated := s.State.Terminated; terminated != nil {
-			t.add(terminated.FinishedAt, object, fmt.Sprintf("container %s exited with code %d", s.Name, terminated.ExitCode),
+			t.add(terminated.FinishedAt, object, fmt.Sprintf("container %q exited with code %d", s.Name, terminated.ExitCode),
 				terminated.ExitCode != 0)
 		}
 	}

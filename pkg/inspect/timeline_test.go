@@ -73,7 +73,7 @@ func TestNewTimeline(t *testing.T) {
 	}
 	messages := strings.Join(reported, "; ")
 	from := 0
-	for _, part := range []string{"created", "started", "scheduled to node gpu-1", "running for the first time", "exited with code 1",
+	for _, part := range []string{"created", "started", `scheduled to node "gpu-1"`, "running for the first time", "exited with code 1",
 		`attempt 1: pod "first" failed`, "BackOff", "created for attempt 2", "exited with code 0", "Complete (Done)"} {
 		i := strings.Index(messages[from:], part)
 		if i < 0 {

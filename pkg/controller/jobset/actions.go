@@ -154,13 +154,13 @@ func (c *Controller) scale(ctx context.Context, o *observation) (*jobset.JobSet,
 		js.ResourceVersion, trainjob.TrainerIndex(js), desired)
 	scaled, err := c.JobSetClient.JobsetV1alpha2().JobSets(js.Namespace).Patch(ctx, js.Name, types.JSONPatchType, patch, metav1.PatchOptions{})
 	if controller.DeniedByWebhook(err) {
-		return nil, fmt.Errorf("failed to scale JobSet %q to %d nodes (requires the ElasticJobSet feature gate in JobSet): %w",
+		return nil, fmt.Errorf("failed to scale JobSet %q to %d pods (requires the ElasticJobSet feature gate in JobSet): %w",
 			js.Name, desired, err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("failed to scale JobSet %q to %d nodes: %w", js.Name, desired, err)
+		return nil, fmt.Errorf("failed to scale JobSet %q to %d pods: %w", js.Name, desired, err)
 	}
-	c.Eventf(o.job, corev1.EventTypeNormal, controller.EventScaled, "Scaled from %d to %d nodes", current, desired)
+	c.Eventf(o.job, corev1.EventTypeNormal, controller.EventScaled, "Scaled from %d to %d pods", current, desired)
 	return scaled, nil
 }
 

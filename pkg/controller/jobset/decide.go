@@ -226,7 +226,7 @@ func nodeStatus(o *observation, reasonErr *trainjob.ReasonError) (*int32, *train
 		minNodes, maxNodes, _ := trainjob.ElasticBounds(o.jobSet)
 		elastic := elasticStatus(job, minNodes, maxNodes, o.jobSet.Spec.ReplicatedJobs[trainjob.TrainerIndex(o.jobSet)].Name)
 		elastic.Message = ptr.Deref(job.Status.Elastic, trainer.ElasticStatus{}).Message
-		const format = "spec.trainer.numNodes is %d, but the TrainJob continues with %d nodes: %s"
+		const format = "spec.trainer.numNodes is %d, but the TrainJob continues with %d pods: %s"
 		switch {
 		case current == desired || trainjob.IsSuspended(job):
 			elastic.Message = ""

@@ -269,7 +269,7 @@ func TestDeferredScaling(t *testing.T) {
 	})
 	status := env.TrainJob(t, ns, "a").Status
 	if status.Elastic == nil || !strings.Contains(status.Elastic.Message,
-		"spec.trainer.numNodes is 3, but the TrainJob continues with 2 nodes: Kueue admitted the TrainJob") {
+		"spec.trainer.numNodes is 3, but the TrainJob continues with 2 pods: Kueue admitted the TrainJob") {
 		t.Errorf("unexpected status.elastic: %+v", status.Elastic)
 	}
 	if again := waitForNodes(t, ns, "a", 2); again["0"] != first["0"] {

@@ -27,7 +27,7 @@ func TestJobSetScalingRejection(t *testing.T) {
 	env.WaitForEvent(t, namespace, "a", "Warning/ScalingRejected")
 	harness.Eventually(t, harness.Timeout, func() string {
 		elastic := env.TrainJob(t, namespace, "a").Status.Elastic
-		want := "spec.trainer.numNodes is 3, but the TrainJob continues with 2 nodes: failed to scale JobSet"
+		want := "spec.trainer.numNodes is 3, but the TrainJob continues with 2 pods: failed to scale JobSet"
 		if elastic == nil || !strings.Contains(elastic.Message, want) {
 			return fmt.Sprintf("unexpected status.elastic: %+v", elastic)
 		}
