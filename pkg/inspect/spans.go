@@ -118,15 +118,15 @@ func GPUHours(o *Objects, now time.Time) float64 {
 	if finished, ok := trainjob.FinishTime(o.Job); ok {
 		now = finished
 	}
-	var total time.Duration
+	var hours float64 // A Duration would overflow after 292 pod-years.
 	ranks := GetRanks(o)
 	for i := range o.Pods {
 		if _, training := ranks.Get(&o.Pods[i]); training {
 			t := getPodTimes(&o.Pods[i], now)
-			total += max(t.end.Sub(t.scheduled), 0)
+			hours += max(t.end.Sub(t.scheduled), 0).Hours()
 		}
 	}
-	return total.Hours() * float64(o.Job.Status.Resources.GPUsPerNode)
+	return hours * float64(o.Job.Status.Resources.GPUsPerNode)
 }
 
 // getTransitions returns a TrainJob's state transitions. Any earlier transitions that were not recorded are inferred from

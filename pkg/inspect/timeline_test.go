@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -57,8 +58,20 @@ func TestGPUHours(t *testing.T) {
 	initializer := *o.Pods[0].DeepCopy()
 	initializer.Labels["jobset.sigs.k8s.io/replicatedjob-name"] = "dataset-initializer"
 	o.Pods = append(o.Pods, unscheduled, initializer)
-	if got, want := GPUHours(o, builders.Time(1000)), 8*((45-5+88-51)*time.Second).Hours(); got != want {
+	if got, want := GPUHours(o, builders.Time(1000)), 8*((45-5+88-51)*time.Second).Hours(); math.Abs(got-want) > 1e-9 {
 		t.Errorf("GPUHours() = %v, want %v for the two training pods that had a node", got, want)
+	}
+}
+
+func TestGPUHoursOfLargeTrainJob(t *testing.T) {
+	o := makeRestartedJobObjects()
+	o.Job.Status = trainer.TrainJobStatus{Resources: trainer.ResourcesStatus{GPUsPerNode: 1}}
+	pod := o.Pods[0]
+	pod.Status.ContainerStatuses = nil
+	pod.Status.Phase = corev1.PodRunning
+	o.Pods = slices.Repeat([]corev1.Pod{pod}, 2000)
+	if got, want := GPUHours(o, builders.Time(5).Add(2000*time.Hour)), 2000*2000.0; got != want {
+		t.Errorf("GPUHours() = %v, want %v", got, want)
 	}
 }
 
