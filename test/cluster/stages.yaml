@@ -262,6 +262,8 @@ spec:
       conditions:
       - {type: Ready, status: "False", reason: PodFailed, lastTransitionTime: {{ $now | Quote }}}
       - {type: ContainersReady, status: "False", reason: PodFailed, lastTransitionTime: {{ $now | Quote }}}
+      {{ $started := $now }}
+      {{ range .status.containerStatuses }}{{ with .state.running }}{{ $started = .startedAt }}{{ end }}{{ end }}
       containerStatuses:
       {{ range .spec.containers }}
       - name: {{ .name | Quote }}
@@ -270,7 +272,7 @@ spec:
         ready: false
         restartCount: 0
         started: false
-        state: {waiting: null, running: null, terminated: {exitCode: 143, reason: Error, startedAt: {{ $now | Quote }}, finishedAt: {{ $now | Quote }}}}
+        state: {waiting: null, running: null, terminated: {exitCode: 143, reason: Error, startedAt: {{ $started | Quote }}, finishedAt: {{ $now | Quote }}}}
       {{ end }}
 ---
 apiVersion: kwok.x-k8s.io/v1alpha1

@@ -263,4 +263,19 @@ func TestHealthyTrainJobInHistory(t *testing.T) {
 			t.Errorf("history %s = %q, want only %s", filter, got, want)
 		}
 	}
+
+	runPlugin(t, namespace, "suspend", job.Name)
+	server.waitForRecord(t, viewer, namespace, job.Name, func(r *history.Record) string {
+		now := metav1.Now().Time
+		o := r.Objects(now)
+		if pods := inspect.AllPods(o); slices.ContainsFunc(pods, func(p inspect.Pod) bool { return p.State != string(inspect.PodDeleted) }) {
+			return fmt.Sprintf("got pods %+v, want them to be deleted", pods)
+		}
+		for _, row := range inspect.NewTimeline(o, now).Attempts[0].Rows {
+			if !slices.ContainsFunc(row.Spans, func(s inspect.Span) bool { return s.Phase == inspect.PhaseRunning }) {
+				return fmt.Sprintf("got timeline row %+v, want it to show that the stopped pod was running", row)
+			}
+		}
+		return ""
+	})
 }
