@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
+	"k8s.io/apiserver/pkg/storage/names"
 	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -91,6 +92,9 @@ func (m *manifests) add(source string, document []byte) error {
 	if typeMeta.APIVersion == "" || typeMeta.Kind == "" {
 		return fmt.Errorf("apiVersion and kind must be set, got apiVersion %q and kind %q", typeMeta.APIVersion, typeMeta.Kind)
 	}
+	if typeMeta.APIVersion == "v1" && typeMeta.Kind == "List" {
+		return m.addList(source, document)
+	}
 	if group, _, _ := strings.Cut(typeMeta.APIVersion, "/"); group != trainer.GroupName {
 		return nil
 	}
@@ -102,6 +106,9 @@ func (m *manifests) add(source string, document []byte) error {
 	switch object := object.(type) {
 	case *trainer.TrainJob:
 		object.Namespace = cmp.Or(object.Namespace, m.namespace)
+		if object.Name == "" && object.GenerateName != "" {
+			object.Name = names.SimpleNameGenerator.GenerateName(object.GenerateName)
+		}
 		id = jobID(object)
 		m.jobs = append(m.jobs, object)
 	case *trainer.TrainingRuntime:
@@ -119,7 +126,7 @@ func (m *manifests) add(source string, document []byte) error {
 	if id.name == "" {
 		return fmt.Errorf("%s: metadata.name must be set", id.kind)
 	}
-	if err := validateSchema(id.kind, document); err != nil {
+	if err := validateSchema(id, document); err != nil {
 		return fmt.Errorf("%s: %w", id, err)
 	}
 	if other, found := m.sources[id]; found {
@@ -127,6 +134,19 @@ func (m *manifests) add(source string, document []byte) error {
 	}
 	m.sources[id] = source
 	return nil
+}
+
+// addList adds the items of a List, which kubectl get prints for several objects.
+func (m *manifests) addList(source string, document []byte) error {
+	var list metav1.List
+	if err := yaml.Unmarshal(document, &list); err != nil {
+		return err
+	}
+	var errs []error
+	for _, item := range list.Items {
+		errs = append(errs, m.add(source, item.Raw))
+	}
+	return errors.Join(errs...)
 }
 
 // removedFields lists the fields of earlier Kubeflow Trainer releases, and what replaces them.

@@ -45,7 +45,7 @@ func (o *options) addPrinter(cmd *cobra.Command, defaultFormat string) *printer 
 
 // format returns the selected format, or "" for text.
 func (p *printer) format() string {
-	if *p.flags.OutputFormat == "" && *p.flags.TemplatePrinterFlags.TemplateArgument != "" {
+	if !p.flags.OutputFlagSpecified() && *p.flags.TemplatePrinterFlags.TemplateArgument != "" {
 		return "go-template"
 	}
 	return *p.flags.OutputFormat

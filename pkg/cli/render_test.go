@@ -84,6 +84,9 @@ func TestRenderFiles(t *testing.T) {
 		"other API groups are ignored": {
 			map[string]string{"a": unrelatedYAML + "---\n" + jobYAML, "b": runtimeYAML},
 			[]string{"a", "b"}, []string{"research/bert 2"}},
+		"List": {
+			map[string]string{"a": "apiVersion: v1\nkind: List\nitems:\n- " + strings.ReplaceAll(jobYAML, "\n", "\n  "), "b": runtimeYAML},
+			[]string{"a", "b"}, []string{"research/bert 2"}},
 		"namespaced runtime": {
 			map[string]string{"a": own, "b": namespacedRuntimeYAML("own", ", namespace: research")},
 			[]string{"a", "b"}, []string{"research/bert 3"}},
@@ -115,6 +118,17 @@ func TestRenderFiles(t *testing.T) {
 				t.Errorf("unexpected JobSets (-want +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestRenderGeneratedNameWithTemplate(t *testing.T) {
+	t.Setenv("KUBECONFIG", "missing")
+	t.Setenv("KUBERNETES_SERVICE_HOST", "")
+	streams, in, out, errOut := genericiooptions.NewTestIOStreams()
+	in.WriteString(strings.ReplaceAll(jobYAML, "name: bert", "generateName: bert-") + "---\n" + runtimeYAML)
+	code := Run([]string{"render", "-f", "-", "--template", "{{range .items}}{{.metadata.name}}{{end}}"}, streams)
+	if code != 0 || !strings.HasPrefix(out.String(), "bert-") || out.Len() != len("bert-xxxxx") {
+		t.Errorf("got exit code %d, output %q and errors %q, want only a generated name", code, out, errOut)
 	}
 }
 

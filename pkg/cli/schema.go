@@ -61,8 +61,8 @@ func lazySchema(kind string) func() (*crdSchema, error) {
 }
 
 // validateSchema checks a YAML document against the CRD of its kind, as the API server does when the object is created.
-func validateSchema(kind string, document []byte) error {
-	s, err := crdSchemas[kind]()
+func validateSchema(id objectID, document []byte) error {
+	s, err := crdSchemas[id.kind]()
 	if err != nil {
 		return fmt.Errorf("failed to load the CRD: %w", err)
 	}
@@ -71,6 +71,7 @@ func validateSchema(kind string, document []byte) error {
 		return err
 	}
 	delete(object, "status")
+	object["metadata"] = map[string]any{"name": id.name} // The rules can read only the name, which may be generated.
 	defaulting.PruneNonNullableNullsWithoutDefaults(object, s.structural)
 	defaulting.Default(object, s.structural)
 	errs := validation.ValidateCustomResource(nil, object, s.openAPI)
