@@ -70,7 +70,7 @@ func TestGPUHoursOfLargeTrainJob(t *testing.T) {
 	pod.Status.ContainerStatuses = nil
 	pod.Status.Phase = corev1.PodRunning
 	o.Pods = slices.Repeat([]corev1.Pod{pod}, 2000)
-	if got, want := GPUHours(o, builders.Time(5).Add(2000*time.Hour)), 2000*2000.0; got != want {
+	if got, want := GPUHours(o, builders.Time(51).Add(2000*time.Hour)), 2000*2000.0; got != want {
 		t.Errorf("GPUHours() = %v, want %v", got, want)
 	}
 }

@@ -157,7 +157,7 @@ func TestNextState(t *testing.T) {
 			want:     "Running/Unschedulable", message: "At least 2 training pods are ready. pod blocker", blocker: pod,
 		},
 		"stalled elastic TrainJob with blocked pods": {
-			job: func(job *trainer.TrainJob) { job.Status.Training = &trainer.TrainingStatus{} },
+			job: func(job *trainer.TrainJob) { job.Status.Training = &trainer.TrainingStatus{Attempt: 1} },
 			observed: Observed{
 				JobSet: waiting, Elastic: elastic, Pods: PodSummary{Ready: map[string]int32{"train": 2}, BlockedBy: pod},
 				Decision: Decision{Stall: &trainer.Stall{Reason: trainer.StallNoProgress, Message: "no reports"}},

@@ -214,7 +214,9 @@ func TestBlockerReason(t *testing.T) {
 }
 
 func TestIsSameBlocker(t *testing.T) {
-	sandbox := func(id string) string { return `failed to setup network for sandbox "` + strings.Repeat(id, 32) + `": no IP addresses` }
+	sandbox := func(id string) string {
+		return `failed to setup network for sandbox "` + strings.Repeat(id, 32) + `": no IP addresses`
+	}
 	for name, tc := range map[string]struct {
 		a, b trainer.Blocker
 		want bool
