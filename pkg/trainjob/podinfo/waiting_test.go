@@ -28,7 +28,8 @@ func parse[T any](t *testing.T, text string) *T {
 func TestGetWaitingState(t *testing.T) {
 	// scheduled returns a pod on a node, with a sidecar named "proxy" and the given status.
 	scheduled := func(status string) string {
-		return `{metadata: {name: p, namespace: ns}, spec: {nodeName: a, initContainers: [{name: proxy, restartPolicy: Always}, {name: fetch}]}, status: {` + status + `}}`
+		return `{metadata: {name: p, namespace: ns},
+			spec: {nodeName: a, initContainers: [{name: proxy, restartPolicy: Always}, {name: fetch}]}, status: {` + status + `}}`
 	}
 	waiting := func(state string) string {
 		return scheduled(`phase: Pending, containerStatuses: [{name: node, image: "x:1", state: {waiting: {` + state + `}}}]`)
