@@ -123,7 +123,7 @@ func (c *converter) convertScheduling() {
 	}
 	c.Runtime.Spec.PodGroupPolicy = &trainer.PodGroupPolicy{PodGroupPolicySource: source}
 	if ptr.Deref(policy.MinAvailable, c.nodes) != c.nodes || c.source.Spec.ElasticPolicy != nil {
-		c.warn(path.Child("minAvailable"), "the gang size is the number of nodes, or minReplicas with an elastic policy")
+		c.warn(path.Child("minAvailable"), "the gang size is the number of training pods, or minReplicas with an elastic policy")
 	}
 	if len(policy.MinResources) > 0 {
 		c.warn(path.Child("minResources"), "not copied, because the gang's resources are computed from its pods")
@@ -158,7 +158,7 @@ func (c *converter) convertElasticPolicy() {
 	c.Runtime.Spec.MLPolicy.NumNodes = &c.nodes
 	c.Runtime.Spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: minNodes, MaxNodes: maxNodes, MaxRestarts: policy.MaxRestarts}
 
-	c.warn(elasticPath, "the TrainJob completes when node 0 succeeds, and scaling requires JobSet's ElasticJobSet feature gate")
+	c.warn(elasticPath, "the TrainJob completes when rank 0 succeeds, and scaling requires JobSet's ElasticJobSet feature gate")
 	if policy.Standalone {
 		c.reject(elasticPath.Child("standalone"), true, "is not supported; remove elasticPolicy and pass --standalone to torchrun")
 	}
@@ -178,8 +178,8 @@ func (c *converter) convertElasticPolicy() {
 		{name: "rdzvId", isSet: policy.RDZVID != ""},
 	} {
 		if setting.isSet {
-			c.warn(elasticPath.Child(setting.name), "not copied: node 0 hosts a c10d rendezvous on port %d, "+
-				"and all nodes restart if it is lost", framework.RendezvousPort)
+			c.warn(elasticPath.Child(setting.name), "not copied: rank 0 hosts a c10d rendezvous on port %d, "+
+				"and all pods restart if it is lost", framework.RendezvousPort)
 		}
 	}
 	if len(policy.Metrics) > 0 {

@@ -18,7 +18,7 @@ func elasticPolicy(policy *trainer.MLPolicy) *trainer.ElasticPolicy {
 }
 
 // defaultElasticSuccessPolicy makes an elastic trainer Job complete when the pod with index 0 succeeds, unless the
-// runtime sets its own success policy. In that pod, torchrun exits only after all participating training nodes
+// runtime sets its own success policy. In that pod, torchrun exits only after all participating training pods
 // have finished. Pods that start later cannot join the rendezvous, so they can never succeed.
 func defaultElasticSuccessPolicy(objects *Objects) {
 	if objects.Elastic == nil {
@@ -30,7 +30,7 @@ func defaultElasticSuccessPolicy(objects *Objects) {
 	}
 }
 
-// scaleToMaxNodes returns the JobSet scaled to the maximum number of training nodes, which produces the longest pod names.
+// scaleToMaxNodes returns the JobSet scaled to the maximum number of training pods, which produces the longest pod names.
 func scaleToMaxNodes(js *jobset.JobSet, objects *Objects) *jobset.JobSet {
 	if objects.Elastic == nil {
 		return js
@@ -40,7 +40,7 @@ func scaleToMaxNodes(js *jobset.JobSet, objects *Objects) *jobset.JobSet {
 	return js
 }
 
-// nodesAboveMinimum returns the number of requested training nodes above the elastic policy's minNodes.
+// nodesAboveMinimum returns the number of requested training pods above the elastic policy's minNodes.
 func nodesAboveMinimum(objects *Objects) int64 {
 	if objects.Elastic == nil {
 		return 0

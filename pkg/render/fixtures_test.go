@@ -15,7 +15,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// torchRuntime returns a minimal torch runtime with two training nodes, one replicated job and one container.
+// torchRuntime returns a minimal torch runtime with two training pods, one replicated job and one container.
 func torchRuntime(change ...func(*trainer.TrainingRuntimeSpec)) Runtime {
 	runtime := Runtime{Kind: trainer.ClusterTrainingRuntimeKind, Name: "torch", Spec: trainer.TrainingRuntimeSpec{
 		MLPolicy: &trainer.MLPolicy{

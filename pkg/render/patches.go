@@ -61,7 +61,7 @@ func (m *merger) applyJobPatch(spec *jobset.JobSetSpec, patch *trainer.Replicate
 	}
 	path = path.Child("template")
 
-	// A patch cannot change the ancestor step label, because Kueue uses the runtime's labels to count the training nodes.
+	// A patch cannot change the ancestor step label, because Kueue uses the runtime's labels to count the training pods.
 	step := getStep(rjob)
 	mergeMetadata(&rjob.Template.ObjectMeta, patch.Template.Metadata)
 	if patched := getStep(rjob); patched != step {

@@ -40,7 +40,7 @@ func FromSnapshot(r *runtimesnapshot.Runtime) Runtime {
 type Objects struct {
 	// JobSet is the rendered JobSet.
 	JobSet *jobset.JobSet
-	// Nodes is the number of training nodes.
+	// Nodes is the number of training pods.
 	Nodes int32
 	// GPUsPerNode is the number of GPUs that the training container requests.
 	GPUsPerNode int32 `json:"-"`
@@ -51,7 +51,7 @@ type Objects struct {
 	UnresolvedTemplates []trainer.ClaimTemplateStatus `json:"-"`
 	// TrainerJob is the name of the trainer's replicated job, or "" if the runtime has none.
 	TrainerJob string
-	// Elastic holds the minimum and maximum number of training nodes, or is nil if the TrainJob is not elastic.
+	// Elastic holds the minimum and maximum number of training pods, or is nil if the TrainJob is not elastic.
 	Elastic *trainer.ElasticPolicy `json:",omitempty"`
 	// ConfigMaps lists the ConfigMaps that the pods mount.
 	ConfigMaps []*corev1.ConfigMap `json:",omitempty"`

@@ -99,7 +99,7 @@ func podCount(rjob *jobset.ReplicatedJob) int64 {
 	return int64(max(rjob.Replicas, 1)) * int64(ptr.Deref(rjob.Template.Spec.Parallelism, 1))
 }
 
-// resolveNodes returns the number of training nodes, using the same precedence as Kueue.
+// resolveNodes returns the number of training pods, using the same precedence as Kueue.
 func resolveNodes(overrides *trainer.Trainer, policy *trainer.MLPolicy, trainerJob *jobset.ReplicatedJob) int32 {
 	switch {
 	case overrides != nil && overrides.NumNodes != nil:

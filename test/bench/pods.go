@@ -19,7 +19,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// podsPerJob is the number of training nodes of each TrainJob in the pods scenario.
+// podsPerJob is the number of training pods of each TrainJob in the pods scenario.
 const podsPerJob = 8
 
 // runPodsScenario measures a controller with many TrainJobs that have Jobs and pods. Half of them are running and half

@@ -18,7 +18,7 @@ func PlainSpec() trainer.TrainingRuntimeSpec {
 	return newRuntimeSpec(nil, ReplicatedJob("node", trainer.StepTrainer, "node"))
 }
 
-// TorchSpec returns PlainSpec with a PyTorch policy for two training nodes.
+// TorchSpec returns PlainSpec with a PyTorch policy for two training pods.
 func TorchSpec() trainer.TrainingRuntimeSpec {
 	spec := PlainSpec()
 	spec.MLPolicy = &trainer.MLPolicy{
@@ -47,7 +47,7 @@ func InitializerSpec() trainer.TrainingRuntimeSpec {
 	return spec
 }
 
-// MPISpec returns an OpenMPI runtime spec for two training nodes. The replicated job "launcher" is labeled
+// MPISpec returns an OpenMPI runtime spec for two training pods. The replicated job "launcher" is labeled
 // as the trainer, and "node" is unlabeled and runs sshd.
 func MPISpec() trainer.TrainingRuntimeSpec {
 	workers := ReplicatedJob("node", "", "node")

@@ -27,7 +27,7 @@ import (
 const (
 	// maxDowntime is the maximum time from a fault until training continues.
 	maxDowntime = 4 * time.Minute
-	// worldSize is the number of processes in these scenarios: two on each of two training nodes.
+	// worldSize is the number of processes in these scenarios: two on each of two training pods.
 	worldSize = 4
 )
 
@@ -110,7 +110,7 @@ exec mpirun.openmpi --allow-run-as-root --bind-to none -x EPOCHS -x OMP_NUM_THRE
 }
 
 // useDefaultMPIRuntime replaces a PyTorch runtime with the default DeepSpeed runtime, in which the launcher is also a
-// training node. Only the settings that depend on the image differ from the default.
+// training pod. Only the settings that depend on the image differ from the default.
 func useDefaultMPIRuntime(spec *trainer.TrainingRuntimeSpec) {
 	torchPod := firstPod(spec)
 	*spec = testbed.Runtime("deepspeed-distributed")

@@ -74,7 +74,7 @@ func testDDP(t *testing.T) {
 	tr.waitForProgressComplete("loss")
 }
 
-// testCrash verifies that a TrainJob with six training nodes recovers from a worker crash. With restartPolicy OnFailure,
+// testCrash verifies that a TrainJob with six training pods recovers from a worker crash. With restartPolicy OnFailure,
 // a single crash would exhaust the Job's default backoffLimit.
 func testCrash(t *testing.T) {
 	tr := newTraining(t, "torch")
@@ -262,7 +262,7 @@ func (tr *training) setEpochs(epochs int) {
 	tr.trainer.Env[i].Value = strconv.Itoa(epochs)
 }
 
-// runScript replaces the example's script with a script from testdata, and runs one process per training node.
+// runScript replaces the example's script with a script from testdata, and runs one process per training pod.
 func (tr *training) runScript(name string, nodes int32) {
 	tr.t.Helper()
 	script, err := os.ReadFile(filepath.Join("testdata", name))

@@ -49,7 +49,7 @@ func withPreflightEnv(spec trainer.TrainingRuntimeSpec, variables ...string) tra
 	return spec
 }
 
-// withNodes sets the number of training nodes and the trainer arguments. Each node runs one process.
+// withNodes sets the number of training pods and the trainer arguments. Each node runs one process.
 func withNodes(n int32, args ...string) builders.TrainJobOption {
 	return func(job *trainer.TrainJob) {
 		withArgs(args...)(job)

@@ -94,7 +94,7 @@ func mustParseRuntime(text string) trainer.TrainingRuntimeSpec {
 	return spec
 }
 
-// withFakeTrainer returns the named default runtime, modified to use two training nodes and to run the fake trainer in
+// withFakeTrainer returns the named default runtime, modified to use two training pods and to run the fake trainer in
 // ./trainer instead of the ML framework. The fake trainer starts in milliseconds, which is useful for testing timeouts
 // and failures. TrainJobs set only args, so they rely on the image's entrypoint.
 func withFakeTrainer(name string) trainer.TrainingRuntimeSpec {

@@ -144,7 +144,7 @@ type JobSetTemplateSpec struct {
 // +kubebuilder:validation:XValidation:rule="[has(self.torch), has(self.mpi), has(self.jax), has(self.xgboost), has(self.flux)].filter(x, x).size() <= 1",message="only one of torch, mpi, jax, xgboost and flux may be set: remove the others"
 // +kubebuilder:validation:XValidation:rule="!has(self.numNodes) || !has(self.torch) || !has(self.torch.elasticPolicy) || (self.torch.elasticPolicy.minNodes <= self.numNodes && self.numNodes <= self.torch.elasticPolicy.maxNodes)",message="numNodes must be between minNodes and maxNodes of torch.elasticPolicy",fieldPath=".numNodes"
 type MLPolicy struct {
-	// numNodes is the default number of training nodes.
+	// numNodes is the default number of training pods.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	NumNodes *int32 `json:"numNodes,omitempty"`
@@ -182,7 +182,7 @@ type TorchMLPolicySource struct {
 	// +optional
 	EnvInjection *EnvInjection `json:"envInjection,omitempty"`
 
-	// elasticPolicy makes a TrainJob's spec.trainer.numNodes mutable. The training nodes use torchrun's c10d
+	// elasticPolicy makes a TrainJob's spec.trainer.numNodes mutable. The training pods use torchrun's c10d
 	// rendezvous.
 	// +optional
 	ElasticPolicy *ElasticPolicy `json:"elasticPolicy,omitempty"`
@@ -208,18 +208,18 @@ const (
 // ElasticPolicy defines the scaling limits of a running TrainJob.
 // +kubebuilder:validation:XValidation:rule="self.minNodes <= self.maxNodes",message="minNodes must not be greater than maxNodes"
 type ElasticPolicy struct {
-	// minNodes is the minimum number of training nodes.
+	// minNodes is the minimum number of training pods.
 	// +kubebuilder:validation:Minimum=1
 	// +required
 	MinNodes int32 `json:"minNodes,omitempty"`
 
-	// maxNodes is the maximum number of training nodes.
+	// maxNodes is the maximum number of training pods.
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=100000
 	// +required
 	MaxNodes int32 `json:"maxNodes,omitempty"`
 
-	// maxRestarts is the maximum number of times that torchrun restarts a training node's processes after a
+	// maxRestarts is the maximum number of times that torchrun restarts a training pod's processes after a
 	// failure. Each scale-down counts as one failure.
 	// +kubebuilder:default=10
 	// +kubebuilder:validation:Minimum=0
@@ -275,7 +275,7 @@ const (
 
 // MPIMLPolicySource configures MPI.
 type MPIMLPolicySource struct {
-	// numProcPerNode is the number of slots per training node in the hostfile.
+	// numProcPerNode is the number of slots per training pod in the hostfile.
 	// +kubebuilder:default=1
 	// +kubebuilder:validation:Minimum=1
 	// +optional
@@ -293,7 +293,7 @@ type MPIMLPolicySource struct {
 	// +optional
 	SSHAuthMountPath *string `json:"sshAuthMountPath,omitempty"`
 
-	// runLauncherAsNode specifies whether the launcher also acts as the first training node.
+	// runLauncherAsNode specifies whether the launcher also acts as the first training pod.
 	// +kubebuilder:default=false
 	// +optional
 	RunLauncherAsNode *bool `json:"runLauncherAsNode,omitempty"`
@@ -301,7 +301,7 @@ type MPIMLPolicySource struct {
 
 // FluxMLPolicySource configures Flux.
 type FluxMLPolicySource struct {
-	// numProcPerNode is the number of processes per training node.
+	// numProcPerNode is the number of processes per training pod.
 	// +kubebuilder:default=1
 	// +kubebuilder:validation:Minimum=1
 	// +optional

@@ -279,7 +279,7 @@ type Trainer struct {
 	// +optional
 	Env []corev1.EnvVar `json:"env,omitempty"`
 
-	// numNodes is the number of training nodes, each of which is a pod. It is the total across the replicas
+	// numNodes is the number of training pods, each of which is a pod. It is the total across the replicas
 	// of the trainer job, and must be divisible by the replica count. For an elastic TrainJob it can be
 	// changed within the bounds in status.elastic, and the webhook defaults it to the runtime's value.
 	// +kubebuilder:validation:Minimum=0
@@ -291,7 +291,7 @@ type Trainer struct {
 	// +optional
 	ResourcesPerNode *corev1.ResourceRequirements `json:"resourcesPerNode,omitempty"`
 
-	// resourceClaimsPerNode requests devices for each training node through dynamic resource allocation
+	// resourceClaimsPerNode requests devices for each training pod through dynamic resource allocation
 	// (KEP-2782). Each claim is added to the pod and to the container, and replaces any existing claim with the
 	// same name. This field cannot be set on a TrainJob managed by Kueue.
 	// +listType=map
@@ -300,7 +300,7 @@ type Trainer struct {
 	// +optional
 	ResourceClaimsPerNode []TrainerResourceClaim `json:"resourceClaimsPerNode,omitempty"`
 
-	// numProcPerNode is the number of processes per training node. The default depends on the framework. For
+	// numProcPerNode is the number of processes per training pod. The default depends on the framework. For
 	// PyTorch, it is `auto` if GPUs are requested, and the number of CPUs otherwise.
 	// +kubebuilder:validation:Minimum=1
 	// +optional

@@ -40,7 +40,7 @@ func TestReferencedTests(t *testing.T) {
 }
 
 // maxWords is the word limit for the documentation. It includes code blocks and excludes generated content.
-const maxWords = 33000
+const maxWords = 34000
 
 var (
 	generatedPagePattern    = regexp.MustCompile(`\A# .*\n\n<!-- Generated `)

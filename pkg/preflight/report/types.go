@@ -175,7 +175,7 @@ type Report struct {
 	Version string `json:"version"`
 	Node    string `json:"node,omitempty"`
 	Rank    *int   `json:"rank,omitempty" jsonschema:"minimum=0"`
-	// NumNodes is the number of training nodes.
+	// NumNodes is the number of training pods.
 	NumNodes int     `json:"numNodes,omitempty" jsonschema:"minimum=1"`
 	Checks   []Check `json:"checks,omitempty"`
 }

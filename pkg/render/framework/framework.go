@@ -27,7 +27,7 @@ type Input struct {
 	// empty container if an MPI launcher has no `node` container.
 	TrainerJob *jobset.ReplicatedJob
 	Node       *corev1.Container
-	// Nodes is the number of training nodes, across all replicas.
+	// Nodes is the number of training pods, across all replicas.
 	Nodes int32
 	// ClaimedGPUs is the number of GPUs that the `node` container of each replicated job receives from resource claims.
 	ClaimedGPUs map[string]int64
@@ -155,7 +155,7 @@ func NodeJobs(policy *trainer.MLPolicy, trainerJob string) []string {
 	return []string{trainerJob}
 }
 
-// FirstRanks returns the lowest node rank of each replicated job that runs training nodes. With MPI,
+// FirstRanks returns the lowest node rank of each replicated job that runs training pods. With MPI,
 // a node's rank is its position in the hostfile.
 func FirstRanks(policy *trainer.MLPolicy, trainerJob string) map[string]int32 {
 	switch {

@@ -199,10 +199,10 @@ func TestBuildErrors(t *testing.T) {
 	}{
 		"DNS hostnames disabled": {newInput(func(in *Input) { in.Spec.Network = &jobset.Network{EnableDNSHostnames: ptr.To(false)} }),
 			`spec.template.spec.network.enableDNSHostnames: Invalid value: false: ` +
-				`must be true or unset, because the 2 training nodes resolve each other by host name`},
+				`must be true or unset, because the 2 training pods resolve each other by host name`},
 		"NonIndexed completion mode": {newInput(func(in *Input) { in.TrainerJob.Template.Spec.CompletionMode = ptr.To(batchv1.NonIndexedCompletion) }),
 			`spec.template.spec.replicatedJobs[node].template.spec.completionMode: Invalid value: "NonIndexed": ` +
-				`must be Indexed or unset, because the completion index is the node rank`},
+				`must be Indexed or unset, because the completion index is the rank`},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {

@@ -47,7 +47,7 @@ type mpiJob struct {
 	workers int32
 	// replicas is the number of worker Jobs.
 	replicas int32
-	// launcherIsNode reports whether the launcher is the first training node.
+	// launcherIsNode reports whether the launcher is the first training pod.
 	launcherIsNode bool
 }
 
@@ -119,7 +119,7 @@ func buildMPI(in Input) (Output, field.ErrorList) {
 	return out, nil
 }
 
-// launcherIsNode reports whether an MPI runtime has a launcher that is also the first training node.
+// launcherIsNode reports whether an MPI runtime has a launcher that is also the first training pod.
 func launcherIsNode(policy *trainer.MLPolicy, trainerJob string) bool {
 	return trainerJob != MPIWorkers && ptr.Deref(policy.MPI.RunLauncherAsNode, false)
 }
@@ -146,7 +146,7 @@ func (m mpiJob) validate() field.ErrorList {
 	}
 	if size := int64(m.Nodes) * int64(len(m.hostfileLine(MPIWorkers, max(m.workers, 1)-1, m.slots()))); size > corev1.MaxSecretSize {
 		return append(errs, field.Invalid(numNodesPath, m.Nodes, fmt.Sprintf(
-			"hostfile size of %d bytes exceeds the limit of %d; reduce the number of training nodes", size, corev1.MaxSecretSize)))
+			"hostfile size of %d bytes exceeds the limit of %d; reduce the number of training pods", size, corev1.MaxSecretSize)))
 	}
 	if m.workers < 1 {
 		return errs
@@ -195,7 +195,7 @@ func (m mpiJob) slots() int64 {
 	return max(nodeGPUs(m.Input), 1)
 }
 
-// hostfile returns one line for each training node.
+// hostfile returns one line for each training pod.
 func (m mpiJob) hostfile() string {
 	var b strings.Builder
 	slots := m.slots()

@@ -159,7 +159,7 @@ func TestMPIErrors(t *testing.T) {
 		"no nodes": {mpiInput(func(in *Input) { in.Nodes = 0 }), []string{`spec.trainer.numNodes: Invalid value: 0: must be at least 1 for MPI`}},
 		"hostfile too large": {mpiInput(func(in *Input) { in.Nodes = 2_000_000_000 }),
 			[]string{`spec.trainer.numNodes: Invalid value: 2000000000: hostfile size of 72000000000 bytes exceeds the limit ` +
-				`of 1048576; reduce the number of training nodes`}},
+				`of 1048576; reduce the number of training pods`}},
 		"no workers in the template": {mpiInput(func(in *Input) {
 			in.Spec.ReplicatedJobs, in.Nodes, in.Policy.MPI.RunLauncherAsNode = in.Spec.ReplicatedJobs[:1], 3, new(true)
 			in.Trainer = &trainer.Trainer{NumNodes: &in.Nodes}

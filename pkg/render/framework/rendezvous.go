@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// RendezvousPort is the port on which the other training nodes connect to rank 0.
+// RendezvousPort is the port on which the other training pods connect to rank 0.
 const RendezvousPort = 29500
 
 // rendezvousPort is unnamed, because a name could conflict with an existing port name in the pod.
@@ -31,7 +31,7 @@ func subdomain(in Input) string {
 	return in.TrainJobName
 }
 
-// rendezvousEndpoint returns the host and port of the first training node.
+// rendezvousEndpoint returns the host and port of the first training pod.
 func rendezvousEndpoint(in Input) string {
 	return fmt.Sprintf("%s:%d", rankZeroHost(in), RendezvousPort)
 }
@@ -53,12 +53,12 @@ func validatePodHostnames(in Input) field.ErrorList {
 	if mode := in.TrainerJob.Template.Spec.CompletionMode; mode != nil && *mode != batchv1.IndexedCompletion {
 		errs = append(errs, field.Invalid(
 			template.Child("replicatedJobs").Key(in.TrainerJob.Name).Child("template", "spec", "completionMode"), *mode,
-			"must be Indexed or unset, because the completion index is the node rank"))
+			"must be Indexed or unset, because the completion index is the rank"))
 	}
 	network := in.Spec.Network
 	if in.Nodes > 1 && network != nil && network.EnableDNSHostnames != nil && !*network.EnableDNSHostnames {
 		errs = append(errs, field.Invalid(template.Child("network", "enableDNSHostnames"), false, fmt.Sprintf(
-			"must be true or unset, because the %d training nodes resolve each other by host name", in.Nodes)))
+			"must be true or unset, because the %d training pods resolve each other by host name", in.Nodes)))
 	}
 	return errs
 }

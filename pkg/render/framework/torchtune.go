@@ -168,7 +168,7 @@ func validateFineTuningConfig(in Input, model string, selected fineTuningConfig)
 		return nil
 	case selected.topology == topologyMultiNode && has(methodFull, topologyMultiNode):
 		return field.ErrorList{field.Invalid(nodesPath(in), in.Nodes, fmt.Sprintf(
-			"torchtune supports LoRA and QLoRA for %s only on a single node: set numNodes to 1, or remove %s and %s from spec.trainer.args",
+			"torchtune supports LoRA and QLoRA for %s only in a single pod: set numNodes to 1, or remove %s and %s from spec.trainer.args",
 			model, overrideLoRAModules, overrideQuantizeBase))}
 	case selected.topology == topologyMultiNode:
 		return field.ErrorList{field.Invalid(nodesPath(in), in.Nodes, fmt.Sprintf(
@@ -187,7 +187,7 @@ func validateFineTuningConfig(in Input, model string, selected fineTuningConfig)
 	}
 }
 
-// nodesPath returns the path of the field that sets the number of training nodes.
+// nodesPath returns the path of the field that sets the number of training pods.
 func nodesPath(in Input) *field.Path {
 	if in.Trainer != nil && in.Trainer.NumNodes != nil {
 		return field.NewPath("spec", "trainer", "numNodes")
@@ -233,7 +233,7 @@ func validateRendezvousEndpoint(in Input) field.ErrorList {
 		host, _, _ := strings.Cut(endpoint, ":")
 		if key == "__rdzv_endpoint" && (host == "localhost" || host == "127.0.0.1") {
 			return field.ErrorList{field.Invalid(nodesPath(in), in.Nodes, fmt.Sprintf(
-				"the command of container %s sets the rendezvous endpoint to %s, which other nodes cannot reach: "+
+				"the command of container %s sets the rendezvous endpoint to %s, which other pods cannot reach: "+
 					"set numNodes to 1, or set spec.trainer.command to [tune, run] to use the default endpoint",
 				trainer.ContainerNode, host))}
 		}

@@ -211,7 +211,7 @@ func TestTorchtuneErrors(t *testing.T) {
 		"two nodes from the runtime": {torchtuneInput(small, withNodes(2)), []string{
 			`spec.mlPolicy.numNodes: Invalid value: 2: must be 1 because torchtune has no multi-node config for llama3_2/1B`}},
 		"LoRA on two nodes": {torchtuneInput(large, withNodes(2), withArgs(loraArgument)), []string{
-			`spec.mlPolicy.numNodes: Invalid value: 2: torchtune supports LoRA and QLoRA for llama3_3/70B only on a single node: ` +
+			`spec.mlPolicy.numNodes: Invalid value: 2: torchtune supports LoRA and QLoRA for llama3_3/70B only in a single pod: ` +
 				`set numNodes to 1, or remove model.lora_attn_modules and model.quantize_base from spec.trainer.args`}},
 		"large model on one GPU": {torchtuneInput(large, withGPUs("1")), []string{
 			`spec.trainer.resourcesPerNode: Invalid value: "1 GPUs": torchtune has no single-device full config for llama3_3/70B: ` +
@@ -236,7 +236,7 @@ func TestTorchtuneErrors(t *testing.T) {
 		"loopback endpoint as a separate argument": {torchtuneInput("x", withNodes(2),
 			withCommand("tune", "run", "--rdzv-endpoint", "127.0.0.1:29500", "recipe")), []string{
 			`spec.mlPolicy.numNodes: Invalid value: 2: the command of container node sets the rendezvous endpoint to 127.0.0.1, which ` +
-				`other nodes cannot reach: set numNodes to 1, or set spec.trainer.command to [tune, run] to use the default endpoint`}},
+				`other pods cannot reach: set numNodes to 1, or set spec.trainer.command to [tune, run] to use the default endpoint`}},
 		"remote endpoint on two nodes": {torchtuneInput("x", withNodes(2), withCommand("tune", "run", "--rdzv_endpoint=elsewhere:1", "recipe")), nil},
 		"localhost endpoint on one node": {
 			torchtuneInput("x", withCommand("tune", "run", "--rdzv_endpoint=localhost:29500", "recipe"),

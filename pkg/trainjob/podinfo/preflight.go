@@ -148,7 +148,7 @@ func outcomeForExitCode(exitCode int32) report.Outcome {
 }
 
 // mostSeverePreflightStatus returns the most severe result of the latest attempt, or nil. Attempts without results are
-// skipped. It reports success only after the checks have passed on all training nodes, or on minNodes nodes if the
+// skipped. It reports success only after the checks have passed on all training pods, or on minNodes nodes if the
 // TrainJob is elastic.
 func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *trainer.PreflightStatus {
 	pods = slices.DeleteFunc(slices.Clone(pods), func(pod *Pod) bool { return pod.Preflight == nil })

@@ -16,7 +16,7 @@ import (
 // defaultFirstRanks applies to pods without trainer.AnnotationFirstRank.
 var defaultFirstRanks = map[string]int32{"node": 0}
 
-// Rank returns a pod's node rank, or -1 if the pod is not a training node. The node rank is the value passed to the
+// Rank returns a pod's node rank, or -1 if the pod is not a training pod. The node rank is the value passed to the
 // ML framework, for example in PET_NODE_RANK, or the pod's position in the MPI hostfile.
 //
 // It also returns -1 for the MPI pods that Kubeflow Trainer created, whose ranks depend on the runtime.

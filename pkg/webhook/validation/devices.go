@@ -81,7 +81,7 @@ func (r *Review) validateKueueReplicas(job *trainer.TrainJob, policy *trainer.ML
 	case rjob == nil || rjob.Replicas <= 1 || !trainjob.IsQueued(job):
 	case policy == nil && getTrainer(job).NumNodes == nil:
 		r.Errors = append(r.Errors, field.Required(trainerPath.Child("numNodes"),
-			"must be set to the total number of training nodes, because Kueue would otherwise count only one replica toward quota"))
+			"must be set to the total number of training pods, because Kueue would otherwise count only one replica toward quota"))
 	default:
 		r.warn(runtimeNamePath, "Kueue treats the %d replicas of replicatedJob %s as one Job, so it releases the quota when the first "+
 			"replica completes, and waitForPodsReady can evict the running TrainJob; disable waitForPodsReady, or use one replica",

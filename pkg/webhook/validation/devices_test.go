@@ -60,7 +60,7 @@ func deviceRules() []ruleCase {
 			reviewCreate(torch(), resources(`{}`), queueLabel), reviewCreate(torch(), resources(`{limits: {cpu: 8}}`), queueLabel)},
 		{"numNodes is divisible by the number of replicas", noCRDCheck, statusInvalid,
 			reviewCreate(slices, commandSpec, `spec: {trainer: {numNodes: 4}}`), reviewCreate(slices, commandSpec, `spec: {trainer: {numNodes: 3}}`)},
-		{"each replica has at least one training node", noCRDCheck, statusInvalid,
+		{"each replica has at least one training pod", noCRDCheck, statusInvalid,
 			reviewCreate(slices, commandSpec, twoNodes), reviewCreate(slices, commandSpec, `spec: {trainer: {numNodes: 0}}`)},
 		{"a command is set if there are multiple replicas", noCRDCheck, statusInvalid, reviewCreate(slices, commandSpec), reviewCreate(slices)},
 		{"the rank variable is not referenced if there are multiple replicas", noCRDCheck, statusInvalid,

@@ -199,7 +199,7 @@ func trainJobWarningRules() []ruleCase {
 			on(torch(), `spec: {trainer: {numNodes: 1}}`), on(torch(), `spec: {trainer: {numNodes: 0}}`)},
 		{"the process count is set for accelerators other than GPUs", noCRDCheck, "one process per CPU",
 			on(torch(withLimits("google.com/tpu", "4")), `spec: {trainer: {numProcPerNode: 4}}`), on(torch(withLimits("google.com/tpu", "4")))},
-		{"a PyTorch script on several nodes is started with torchrun", noCRDCheck, "each node trains independently",
+		{"a PyTorch script on several nodes is started with torchrun", noCRDCheck, "each pod trains independently",
 			on(torch(), `spec: {trainer: {command: [torchrun, train.py]}}`), on(torch(), `spec: {trainer: {command: [python, train.py]}}`)},
 		{"MPI has workers", noCRDCheck, "runs the other replicated jobs unchanged",
 			on(makeRuntime(builders.MPISpec())), on(makeRuntime(builders.MPISpec(), withWorkersRenamed))},

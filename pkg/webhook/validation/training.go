@@ -33,7 +33,7 @@ var (
 func (r *Review) warnAboutTrainingConfig(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime, objects *render.Objects) {
 	policy, spec := runtime.Spec.MLPolicy, &objects.JobSet.Spec
 	if objects.Nodes == 0 {
-		r.warn(trainerPath.Child("numNodes"), "the TrainJob has no training nodes and will complete without training; set it to at least 1")
+		r.warn(trainerPath.Child("numNodes"), "the TrainJob has no training pods and will complete without training; set it to at least 1")
 	}
 
 	node := framework.FindNodeContainer(spec, objects.TrainerJob)
@@ -44,7 +44,7 @@ func (r *Review) warnAboutTrainingConfig(job *trainer.TrainJob, runtime *runtime
 	if framework.Name(policy) == "torch" && getTrainer(job).NumProcPerNode == nil {
 		if name := findUncountedAccelerator(&node.Resources); name != "" {
 			r.warn(trainerPath.Child("numProcPerNode"),
-				"defaults to the number of CPUs, because %s is not counted as a GPU; set it to the number of accelerators per node", name)
+				"defaults to the number of CPUs, because %s is not counted as a GPU; set it to the number of accelerators per pod", name)
 		}
 	}
 
@@ -52,7 +52,7 @@ func (r *Review) warnAboutTrainingConfig(job *trainer.TrainJob, runtime *runtime
 		return
 	}
 	if framework.Name(policy) == "torch" && runsPythonWithoutLauncher(node) {
-		r.warn(trainerPath.Child("command"), "runs %s without torchrun, so RANK and WORLD_SIZE are not set and each node trains "+
+		r.warn(trainerPath.Child("command"), "runs %s without torchrun, so RANK and WORLD_SIZE are not set and each pod trains "+
 			"independently; start the script with torchrun", truncateValue(node.Command[0]))
 	}
 	if spec.Network != nil && !ptr.Deref(spec.Network.EnableDNSHostnames, true) {

@@ -28,7 +28,7 @@ func uid(i int) string { return fmt.Sprintf("%08x-5b1c-4c6e-9f0a-%012x", i*26544
 
 func creationTime(i int) time.Time { return builders.Epoch.Add(time.Duration(i) * time.Minute) }
 
-// newChange returns the full history of the i-th TrainJob, which has two training nodes. Every seventh TrainJob fails.
+// newChange returns the full history of the i-th TrainJob, which has two training pods. Every seventh TrainJob fails.
 func newChange(i int) (history.Change, error) {
 	at := func(seconds int) metav1.Time {
 		return metav1.NewTime(creationTime(i).Add(time.Duration(seconds) * time.Second))

@@ -39,7 +39,7 @@ type Job struct {
 	Steps        []Step
 }
 
-// Step is one pod of a TrainJob: a training node (node-0, node-1 and so on) or an initializer.
+// Step is one pod of a TrainJob: a training pod (node-0, node-1 and so on) or an initializer.
 type Step struct {
 	Name, Status, Pod   string
 	Device, DeviceCount string

@@ -32,7 +32,7 @@ type Runtime struct {
 	Name, Framework, Image string
 	// Entrypoint is the command that the SDK uses to start a training function.
 	Entrypoint string
-	// Device is gpu, tpu, a MIG profile, cpu or Unknown. DeviceCount is the total for all training nodes.
+	// Device is gpu, tpu, a MIG profile, cpu or Unknown. DeviceCount is the total for all training pods.
 	Device, DeviceCount string
 	NumNodes            int32
 }

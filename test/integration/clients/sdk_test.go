@@ -128,7 +128,7 @@ func runSDKLifecycle(t *testing.T, training sdk.Training) {
 	}
 	running := waitForJobStatus(t, client, name, sdk.Running)
 	if want := max(1, training.NumNodes); running.NumNodes != want {
-		t.Errorf("got %d training nodes, want %d", running.NumNodes, want)
+		t.Errorf("got %d training pods, want %d", running.NumNodes, want)
 	}
 	jobs, err := client.ListJobs(ctx, training.Runtime)
 	if err != nil || len(jobs) != 1 || jobs[0].Name != name || jobs[0].Status != sdk.Running {

@@ -19,7 +19,7 @@ import (
 	"github.com/trainjob/controller/test/harness"
 )
 
-// elasticRuntime returns a gang-scheduled runtime with two to four training nodes.
+// elasticRuntime returns a gang-scheduled runtime with two to four training pods.
 func elasticRuntime(ns string) trainer.TrainingRuntimeSpec {
 	spec := gangRuntime(ns, builders.TorchSpec(), 2, `{}`)
 	spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: 2, MaxNodes: 4}

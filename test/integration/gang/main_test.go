@@ -177,7 +177,7 @@ func createPriorityClass(t *testing.T, name string, value int32) string {
 	return name
 }
 
-// getParallelism returns the number of training nodes in a TrainJob's JobSet.
+// getParallelism returns the number of training pods in a TrainJob's JobSet.
 func getParallelism(t *testing.T, ns, job string) int32 {
 	t.Helper()
 	js := env.GetJobSet(t, ns, job)

@@ -170,7 +170,7 @@ func podUIDs(pods []corev1.Pod) []string {
 	return all
 }
 
-// With runLauncherAsNode, the launcher is the only training node and the worker Job has no pods. Kueue still
+// With runLauncherAsNode, the launcher is the only training pod and the worker Job has no pods. Kueue still
 // counts one worker pod and waits for it.
 func testSingleNodeMPI(t *testing.T) {
 	t.Parallel()

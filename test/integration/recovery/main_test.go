@@ -23,7 +23,7 @@ import (
 var env harness.Env
 
 const (
-	// jobName is the name of each test's TrainJob, and numRanks is its number of training nodes.
+	// jobName is the name of each test's TrainJob, and numRanks is its number of training pods.
 	jobName  = "a"
 	numRanks = 2
 	// deadline is the shortest valid progress deadline.

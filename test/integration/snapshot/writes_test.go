@@ -104,6 +104,6 @@ func TestWriteCount(t *testing.T) {
 		t.Errorf("unexpected API writes (-want +got):\n%s", diff)
 	}
 	if done.Status.StartTime == nil || done.Status.CompletionTime == nil || done.Status.Resources.NumNodes == nil || *done.Status.Resources.NumNodes != 2 {
-		t.Errorf("got status %+v, want startTime, completionTime and 2 training nodes", done.Status)
+		t.Errorf("got status %+v, want startTime, completionTime and 2 training pods", done.Status)
 	}
 }

@@ -173,7 +173,7 @@ func TestTrainerReplicas(t *testing.T) {
 	applyManifest(t, namespace, strings.Replace(blocks[sliceTrainJobBlock], `google.com/tpu: "4"`, `cpu: "1"`, 1))
 	job := env.WaitForState(t, namespace, "gemma", trainer.TrainJobRunning, trainer.ReasonPodsReady, 2*harness.Timeout)
 	if *job.Status.Resources.NumNodes != 4 {
-		t.Errorf("got %d training nodes, want 4", *job.Status.Resources.NumNodes)
+		t.Errorf("got %d training pods, want 4", *job.Status.Resources.NumNodes)
 	}
 
 	pods := waitForPods(t, namespace, "gemma", 4)

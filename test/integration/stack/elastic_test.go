@@ -36,7 +36,7 @@ func TestJobSetScalingRejection(t *testing.T) {
 	harness.Consistently(t, 3*time.Second, func() string {
 		status := env.TrainJob(t, namespace, "a").Status
 		if ptr.Deref(status.Resources.NumNodes, 0) != 2 || status.State != trainer.TrainJobRunning {
-			return fmt.Sprintf("got %d training nodes and state %s, want 2 and Running: %s",
+			return fmt.Sprintf("got %d training pods and state %s, want 2 and Running: %s",
 				ptr.Deref(status.Resources.NumNodes, 0), status.State, status.Message)
 		}
 		return ""
@@ -58,7 +58,7 @@ func TestJobSetScalingRejection(t *testing.T) {
 	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "", harness.Timeout)
 }
 
-// Kueue reserves quota based on the spec, so the JobSet must not run more training nodes than the spec requests.
+// Kueue reserves quota based on the spec, so the JobSet must not run more training pods than the spec requests.
 func TestResumeAfterScaleDown(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)

@@ -42,7 +42,7 @@ func TestTorchLifecycle(t *testing.T) {
 	releasePods(t, namespace, "a")
 	done := env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "AllJobsCompleted", harness.Timeout)
 	if done.Status.StartTime == nil || done.Status.CompletionTime == nil || ptr.Deref(done.Status.Resources.NumNodes, 0) != 2 {
-		t.Errorf("got status %+v, want startTime, completionTime and 2 training nodes", done.Status)
+		t.Errorf("got status %+v, want startTime, completionTime and 2 training pods", done.Status)
 	}
 	harness.Consistently(t, 2*time.Second, func() string { return "" }) // wait for the final jobsStatus update
 
@@ -90,7 +90,7 @@ func checkTorchEnv(t *testing.T, pod corev1.Pod) {
 	}
 }
 
-// Job and pod names are the TrainJob's name plus a suffix. With ten training nodes, the TrainJob name is limited to
+// Job and pod names are the TrainJob's name plus a suffix. With ten training pods, the TrainJob name is limited to
 // 48 characters.
 func TestLongName(t *testing.T) {
 	for _, length := range []int{47, 48} {

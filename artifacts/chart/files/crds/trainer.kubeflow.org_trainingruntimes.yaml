@@ -62,7 +62,7 @@ spec:
                       numProcPerNode:
                         default: 1
                         description: numProcPerNode is the number of processes per
-                          training node.
+                          training pod.
                         format: int32
                         maximum: 2147483647
                         minimum: 1
@@ -86,7 +86,7 @@ spec:
                       numProcPerNode:
                         default: 1
                         description: numProcPerNode is the number of slots per training
-                          node in the hostfile.
+                          pod in the hostfile.
                         format: int32
                         maximum: 2147483647
                         minimum: 1
@@ -94,7 +94,7 @@ spec:
                       runLauncherAsNode:
                         default: false
                         description: runLauncherAsNode specifies whether the launcher
-                          also acts as the first training node.
+                          also acts as the first training pod.
                         type: boolean
                       sshAuthMountPath:
                         default: /root/.ssh
@@ -104,7 +104,7 @@ spec:
                         type: string
                     type: object
                   numNodes:
-                    description: numNodes is the default number of training nodes.
+                    description: numNodes is the default number of training pods.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -115,12 +115,12 @@ spec:
                     properties:
                       elasticPolicy:
                         description: |-
-                          elasticPolicy makes a TrainJob's spec.trainer.numNodes mutable. The training nodes use torchrun's c10d
+                          elasticPolicy makes a TrainJob's spec.trainer.numNodes mutable. The training pods use torchrun's c10d
                           rendezvous.
                         properties:
                           maxNodes:
                             description: maxNodes is the maximum number of training
-                              nodes.
+                              pods.
                             format: int32
                             maximum: 100000
                             minimum: 1
@@ -128,7 +128,7 @@ spec:
                           maxRestarts:
                             default: 10
                             description: |-
-                              maxRestarts is the maximum number of times that torchrun restarts a training node's processes after a
+                              maxRestarts is the maximum number of times that torchrun restarts a training pod's processes after a
                               failure. Each scale-down counts as one failure.
                             format: int32
                             maximum: 2147483647
@@ -136,7 +136,7 @@ spec:
                             type: integer
                           minNodes:
                             description: minNodes is the minimum number of training
-                              nodes.
+                              pods.
                             format: int32
                             maximum: 2147483647
                             minimum: 1

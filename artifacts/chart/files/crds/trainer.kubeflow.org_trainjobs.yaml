@@ -3621,7 +3621,7 @@ spec:
                     type: string
                   numNodes:
                     description: |-
-                      numNodes is the number of training nodes, each of which is a pod. It is the total across the replicas
+                      numNodes is the number of training pods, each of which is a pod. It is the total across the replicas
                       of the trainer job, and must be divisible by the replica count. For an elastic TrainJob it can be
                       changed within the bounds in status.elastic, and the webhook defaults it to the runtime's value.
                     format: int32
@@ -3630,7 +3630,7 @@ spec:
                     type: integer
                   numProcPerNode:
                     description: |-
-                      numProcPerNode is the number of processes per training node. The default depends on the framework. For
+                      numProcPerNode is the number of processes per training pod. The default depends on the framework. For
                       PyTorch, it is `auto` if GPUs are requested, and the number of CPUs otherwise.
                     format: int32
                     maximum: 2147483647
@@ -3638,7 +3638,7 @@ spec:
                     type: integer
                   resourceClaimsPerNode:
                     description: |-
-                      resourceClaimsPerNode requests devices for each training node through dynamic resource allocation
+                      resourceClaimsPerNode requests devices for each training pod through dynamic resource allocation
                       (KEP-2782). Each claim is added to the pod and to the container, and replaces any existing claim with the
                       same name. This field cannot be set on a TrainJob managed by Kueue.
                     items:

@@ -1,4 +1,4 @@
-# DeepSpeed with Open MPI. The launcher is the first training node and reaches the others over
+# DeepSpeed with Open MPI. The launcher is the first training pod and reaches the others over
 # SSH. The controller creates the hostfile and the SSH keys.
 #
 # The image is Kubeflow Trainer's DeepSpeed runtime. A custom image needs Open MPI and a user

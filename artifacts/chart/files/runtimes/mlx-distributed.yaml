@@ -1,4 +1,4 @@
-# MLX with Open MPI, one process per node. The launcher is the first training node and reaches
+# MLX with Open MPI, one process per node. The launcher is the first training pod and reaches
 # the others over SSH. The controller creates the hostfile and the SSH keys.
 #
 # The image is Kubeflow Trainer's MLX runtime. See deepspeed-distributed.yaml for the requirements

@@ -9,11 +9,11 @@ package v1alpha1
 //
 // ElasticPolicy defines the scaling limits of a running TrainJob.
 type ElasticPolicyApplyConfiguration struct {
-	// minNodes is the minimum number of training nodes.
+	// minNodes is the minimum number of training pods.
 	MinNodes *int32 `json:"minNodes,omitempty"`
-	// maxNodes is the maximum number of training nodes.
+	// maxNodes is the maximum number of training pods.
 	MaxNodes *int32 `json:"maxNodes,omitempty"`
-	// maxRestarts is the maximum number of times that torchrun restarts a training node's processes after a
+	// maxRestarts is the maximum number of times that torchrun restarts a training pod's processes after a
 	// failure. Each scale-down counts as one failure.
 	MaxRestarts *int32 `json:"maxRestarts,omitempty"`
 }

@@ -13,7 +13,7 @@ import (
 //
 // MLPolicy configures at most one machine learning framework. If no framework is set, only numNodes applies.
 type MLPolicyApplyConfiguration struct {
-	// numNodes is the default number of training nodes.
+	// numNodes is the default number of training pods.
 	NumNodes                         *int32 `json:"numNodes,omitempty"`
 	MLPolicySourceApplyConfiguration `json:""`
 }

@@ -13,13 +13,13 @@ import (
 //
 // MPIMLPolicySource configures MPI.
 type MPIMLPolicySourceApplyConfiguration struct {
-	// numProcPerNode is the number of slots per training node in the hostfile.
+	// numProcPerNode is the number of slots per training pod in the hostfile.
 	NumProcPerNode *int32 `json:"numProcPerNode,omitempty"`
 	// mpiImplementation determines the environment variables and the hostfile format.
 	MPIImplementation *trainerv1alpha1.MPIImplementation `json:"mpiImplementation,omitempty"`
 	// sshAuthMountPath is the directory where the SSH keys are mounted.
 	SSHAuthMountPath *string `json:"sshAuthMountPath,omitempty"`
-	// runLauncherAsNode specifies whether the launcher also acts as the first training node.
+	// runLauncherAsNode specifies whether the launcher also acts as the first training pod.
 	RunLauncherAsNode *bool `json:"runLauncherAsNode,omitempty"`
 }
 

@@ -16,7 +16,7 @@ type TorchMLPolicySourceApplyConfiguration struct {
 	// envInjection adds the PET_* environment variables to containers other than the training container,
 	// such as an init container that checks the network (KEP-3416).
 	EnvInjection *EnvInjectionApplyConfiguration `json:"envInjection,omitempty"`
-	// elasticPolicy makes a TrainJob's spec.trainer.numNodes mutable. The training nodes use torchrun's c10d
+	// elasticPolicy makes a TrainJob's spec.trainer.numNodes mutable. The training pods use torchrun's c10d
 	// rendezvous.
 	ElasticPolicy *ElasticPolicyApplyConfiguration `json:"elasticPolicy,omitempty"`
 	// workerHook loads a Python module into torchrun's workers that reports the first exception and the location of a

@@ -25,18 +25,18 @@ type TrainerApplyConfiguration struct {
 	// env is merged into the container's environment variables by name, and takes precedence over values defined
 	// in the runtime. Environment variables set by the controller cannot be overridden.
 	Env []v1.EnvVar `json:"env,omitempty"`
-	// numNodes is the number of training nodes, each of which is a pod. It is the total across the replicas
+	// numNodes is the number of training pods, each of which is a pod. It is the total across the replicas
 	// of the trainer job, and must be divisible by the replica count. For an elastic TrainJob it can be
 	// changed within the bounds in status.elastic, and the webhook defaults it to the runtime's value.
 	NumNodes *int32 `json:"numNodes,omitempty"`
 	// resourcesPerNode is merged into the container's resources by resource name. Quantities can be strings or
 	// numbers, and must not be negative.
 	ResourcesPerNode *v1.ResourceRequirements `json:"resourcesPerNode,omitempty"`
-	// resourceClaimsPerNode requests devices for each training node through dynamic resource allocation
+	// resourceClaimsPerNode requests devices for each training pod through dynamic resource allocation
 	// (KEP-2782). Each claim is added to the pod and to the container, and replaces any existing claim with the
 	// same name. This field cannot be set on a TrainJob managed by Kueue.
 	ResourceClaimsPerNode []TrainerResourceClaimApplyConfiguration `json:"resourceClaimsPerNode,omitempty"`
-	// numProcPerNode is the number of processes per training node. The default depends on the framework. For
+	// numProcPerNode is the number of processes per training pod. The default depends on the framework. For
 	// PyTorch, it is `auto` if GPUs are requested, and the number of CPUs otherwise.
 	NumProcPerNode *int32 `json:"numProcPerNode,omitempty"`
 }

@@ -26,7 +26,7 @@ ConfigMaps:
     entrypoint.sh: |
       #!/bin/bash
       # Runs in the training container and starts the Flux broker. The lead broker (index 0) runs the given
-      # command on all training nodes, or keeps the instance running for interactive use if there is no
+      # command on all training pods, or keeps the instance running for interactive use if there is no
       # command. The other brokers exit when the lead broker does.
       set -u
       . /etc/flux-config/job.sh
