@@ -232,7 +232,7 @@ func TestTorchtuneErrors(t *testing.T) {
 		"localhost endpoint on two nodes": {torchtuneInput("x", nodes(2),
 			withCommand("tune", "run", "--rdzv_endpoint=localhost:29500", "recipe")), []string{
 			`spec.trainer.numNodes: Invalid value: 2: the command of container node sets the rendezvous endpoint to localhost, which other ` +
-				`nodes cannot reach: set numNodes to 1, or set spec.trainer.command to [tune, run] to use the default endpoint`}},
+				`pods cannot reach: set numNodes to 1, or set spec.trainer.command to [tune, run] to use the default endpoint`}},
 		"loopback endpoint as a separate argument": {torchtuneInput("x", withNodes(2),
 			withCommand("tune", "run", "--rdzv-endpoint", "127.0.0.1:29500", "recipe")), []string{
 			`spec.mlPolicy.numNodes: Invalid value: 2: the command of container node sets the rendezvous endpoint to 127.0.0.1, which ` +

@@ -35,8 +35,7 @@ func waitForProgress(t *testing.T, namespace, job, percent string) {
 	t.Helper()
 	harness.Eventually(t, harness.Timeout, func() string {
 		lines := strings.Split(env.Kubectl(t, "get", "tj", job, "--namespace", namespace), "\n")
-		columns, values := strings.Fields(lines[0]), strings.Fields(lines[1])
-		if at := slices.Index(columns, "PROGRESS"); at != slices.Index(columns, "STATE")+1 || values[at] != percent {
+		if at := strings.Index(lines[0], "PROGRESS"); at < 0 || !strings.HasPrefix(lines[1][at:], percent+" ") {
 			return strings.Join(lines, "\n")
 		}
 		return ""
