@@ -90,9 +90,9 @@ linters:
             - {pkg: github.com/trainjob/controller/pkg/cli, desc: &other-binary this package belongs to another binary}
             - {pkg: github.com/trainjob/controller/pkg/history, desc: *other-binary}
         apiserver:
-          files: ["${config-path}/{cmd,pkg}/**", "!${config-path}/pkg/history/auth/delegating/**", "!${config-path}/pkg/cli/schema.go"]
+          files: ["${config-path}/{cmd,pkg}/**", "!${config-path}/pkg/history/auth/delegating/**", "!${config-path}/pkg/cli/**"]
           deny:
-            - {pkg: k8s.io/apiserver/, desc: only the history server's authentication and the plugin's schema check may link this large module}
+            - {pkg: k8s.io/apiserver/, desc: only the history server's authentication and the plugin may link this large module}
         preflight:
           files: ["${config-path}/{cmd,pkg}/preflight/**", "!$test"]
           deny:
