@@ -170,7 +170,7 @@ func (r *testRun) waitFor(condition func(*trainer.TrainJob) bool) {
 			switch {
 			case !r.hung[job.Name] && (s.State != trainer.TrainJobRunning || s.GetStall() != nil || s.TimeSpent.StalledSeconds > 0 || s.LastFailure != nil),
 				s.State == trainer.TrainJobFailed &&
-					(s.Reason != trainer.ReasonProgressDeadlineExceeded || s.LastFailure.Reason != string(trainer.StallNoProgress)):
+					(!harness.HasReason(s, trainer.ReasonProgressDeadlineExceeded) || s.LastFailure.Reason != string(trainer.StallNoProgress)):
 				wrong = append(wrong, fmt.Sprintf("%s: state %s, reason %s, message %q, stall %+v, timeSpent %+v",
 					job.Name, s.State, s.Reason, s.Message, s.GetStall(), s.TimeSpent))
 			case !condition(&job):
