@@ -20,7 +20,7 @@ import (
 // +kubebuilder:printcolumn:name="Runtime",type=string,JSONPath=`.spec.runtimeRef.name`
 // +kubebuilder:printcolumn:name="Pods",type=integer,JSONPath=`.status.resources.numNodes`
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
-// +kubebuilder:printcolumn:name="Condition",type=string,JSONPath=`.status.conditions[-1:].type`,priority=1
+// +kubebuilder:printcolumn:name="Condition",type=string,JSONPath=`.status.conditions[?(@.status=="True")].type`
 // +kubebuilder:printcolumn:name="Deadline",type=integer,JSONPath=`.status.lifecycle.activeDeadlineSeconds`,priority=1
 // +kubebuilder:printcolumn:name="TTL",type=integer,JSONPath=`.status.lifecycle.ttlSecondsAfterFinished`,priority=1
 // +kubebuilder:printcolumn:name="Finished",type=date,JSONPath=`.status.completionTime`,priority=1

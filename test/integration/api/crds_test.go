@@ -70,8 +70,8 @@ func TestPrinterColumns(t *testing.T) {
 			`spec: {mlPolicy: {numNodes: 5, torch: {}}}`)
 	}
 	for command, want := range map[string]struct{ columns, values string }{
-		"get tj shown":       {"NAME STATE REASON RESTARTS STALLED PROGRESS RUNTIME PODS AGE", "shown Complete Done 2 45 torch 6"},
-		"get trainjob shown": {"NAME STATE REASON RESTARTS STALLED PROGRESS RUNTIME PODS AGE", "shown Complete Done 2 45 torch 6"},
+		"get tj shown":       {"NAME STATE REASON RESTARTS STALLED PROGRESS RUNTIME PODS AGE CONDITION", "shown Complete Done 2 45 torch 6"},
+		"get trainjob shown": {"NAME STATE REASON RESTARTS STALLED PROGRESS RUNTIME PODS AGE CONDITION", "shown Complete Done 2 45 torch 6"},
 		"get tj shown -o wide": {
 			"NAME STATE REASON RESTARTS STALLED PROGRESS RUNTIME PODS AGE CONDITION DEADLINE TTL FINISHED PREFLIGHT",
 			"shown Complete Done 2 45 torch 6",
@@ -97,6 +97,15 @@ func TestPrinterColumns(t *testing.T) {
 	wide := strings.Fields(env.Kubectl(t, "get", "tj", "shown", "-o", "wide", "--no-headers"))
 	if len(wide) != 11 || wide[8] != "8" || wide[9] != "7" || wide[10] == "<none>" {
 		t.Errorf("got wide columns %q, want deadline 8, TTL 7 and a finish time", wide)
+	}
+
+	// Kubeflow Trainer and MultiKueue write only conditions.
+	create(t, trainJobs, baseJob, `metadata: {name: foreign}`)
+	patch(t, trainJobs, "foreign", `status: {conditions: [
+		{type: Suspended, status: "False", reason: Resumed, message: m, lastTransitionTime: "2026-01-01T00:00:00Z"},
+		{type: Complete, status: "True", reason: Done, message: m, lastTransitionTime: "2026-01-01T00:00:00Z"}]}`, "status")
+	if row := env.Kubectl(t, "get", "tj", "foreign", "--no-headers"); !strings.HasSuffix(strings.TrimSpace(row), " Complete") {
+		t.Errorf("got row %q, want it to end with the condition Complete", row)
 	}
 }
 

@@ -43,9 +43,8 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - jsonPath: .status.conditions[-1:].type
+    - jsonPath: .status.conditions[?(@.status=="True")].type
       name: Condition
-      priority: 1
       type: string
     - jsonPath: .status.lifecycle.activeDeadlineSeconds
       name: Deadline
