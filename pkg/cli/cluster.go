@@ -176,7 +176,8 @@ func removeStaleObjects(o *inspect.Objects) {
 	consider := func(m *metav1.ObjectMeta) {
 		order := cmp.Or(m.CreationTimestamp.Compare(newest.CreationTimestamp.Time),
 			cmp.Compare(trainjob.AttemptFromLabels(m.Labels), trainjob.AttemptFromLabels(newest.Labels)))
-		if order > 0 || (order == 0 && m.DeletionTimestamp == nil) {
+		winsTie := order == 0 && m.DeletionTimestamp == nil
+		if order > 0 || winsTie {
 			newest = m
 		}
 	}

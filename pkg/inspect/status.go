@@ -179,7 +179,8 @@ func NewStatus(o *Objects, now time.Time) *Status {
 	if training := job.Status.Training; training != nil {
 		s.ProgressDeadlineDetects = training.ProgressDeadlineDetects
 	}
-	if s.Progress != nil && (s.State != trainer.TrainJobRunning || s.Stall != nil) {
+	isTraining := s.State == trainer.TrainJobRunning && s.Stall == nil
+	if s.Progress != nil && !isTraining {
 		s.Progress.EstimatedRemainingSeconds = nil // The estimate holds only while training continues.
 	}
 	s.Deadline, s.TTL = getLimits(job, now)

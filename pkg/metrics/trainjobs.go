@@ -201,7 +201,8 @@ func (c *trainJobCollector) reasonLabel(job *trainer.TrainJob) string {
 	if f := job.Status.LastFailure; trainjob.IsPreflightResult(f) && f.Reason == reason {
 		used = c.preflightReasons
 	}
-	if reason == "" || (used.Len() >= maxReasons && !used.Has(reason)) {
+	overLimit := used.Len() >= maxReasons && !used.Has(reason)
+	if reason == "" || overLimit {
 		return labelValueOther
 	}
 	used.Insert(reason)

@@ -199,11 +199,12 @@ func podBlocker(js *jobset.JobSet, children Children, current *trainer.Blocker, 
 		switch {
 		case event != nil && pod.Preparing:
 			cause := trainjob.FirstLine(event.Message)
-			problems = append(problems, waitingPod{pod.Name, Waiting{Reason: event.Reason, Message: cause, Hint: findHint(cause, referenceHints)}})
+			waiting := Waiting{Reason: event.Reason, Message: cause, Hint: findHint(cause, referenceHints)}
+			problems = append(problems, waitingPod{name: pod.Name, Waiting: waiting})
 		case !pod.Waiting.Expected:
-			problems = append(problems, waitingPod{pod.Name, *pod.Waiting})
+			problems = append(problems, waitingPod{name: pod.Name, Waiting: *pod.Waiting})
 		case untilSlow <= 0:
-			slow = append(slow, waitingPod{pod.Name, *pod.Waiting})
+			slow = append(slow, waitingPod{name: pod.Name, Waiting: *pod.Waiting})
 		default:
 			requeueAfter = min(cmp.Or(requeueAfter, untilSlow), untilSlow)
 		}

@@ -126,7 +126,8 @@ func FromPod(pod *corev1.Pod) *Pod {
 	info.Succeeded = info.Failure == nil && mainContainerSucceeded(pod)
 	if waiting := GetWaitingState(pod); waiting != nil {
 		_, prepared := ConditionTrueSince(pod, corev1.PodReadyToStartContainers)
-		info.Preparing = !prepared && (waiting.Reason == reasonCreating || waiting.Reason == trainer.ReasonWaitingForScheduler)
+		noContainerStarted := waiting.Reason == reasonCreating || waiting.Reason == trainer.ReasonWaitingForScheduler
+		info.Preparing = noContainerStarted && !prepared
 		waiting.Message = intern(waiting.Message)
 		info.Waiting = waiting
 	}
