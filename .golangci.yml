@@ -47,7 +47,7 @@ linters:
             - sigs.k8s.io/jobset/api/
         pure:
           files:
-            - "${config-path}/pkg/{convert,inspect,preflight/report,render,runtimesnapshot,trainjob,util/untrusted,webhook/validation,workerhook}/**"
+            - "${config-path}/pkg/{convert,inspect,preflight/report,render,runtimesnapshot,trainjob,util/untrusted,validation,workerhook}/**"
             - "!$test"
           allow:
             - $gostd
@@ -58,7 +58,7 @@ linters:
             - github.com/trainjob/controller/pkg/trainjob
             - github.com/trainjob/controller/pkg/util/untrusted
             - github.com/trainjob/controller/pkg/workerhook
-            - github.com/trainjob/controller/pkg/webhook/validation
+            - github.com/trainjob/controller/pkg/validation
             - go.yaml.in/yaml/
             - k8s.io/api/
             - k8s.io/apimachinery/
@@ -133,7 +133,7 @@ linters:
       - path: _test\.go
         linters: [gocyclo]
       # Only the pure packages are forbidden to read the clock.
-      - path-except: ^pkg/(inspect|preflight/report|render|runtimesnapshot|trainjob|util/untrusted|webhook/validation)/
+      - path-except: ^pkg/(inspect|preflight/report|render|runtimesnapshot|trainjob|util/untrusted|validation)/
         linters: [forbidigo]
 formatters:
   enable:

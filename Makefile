@@ -64,7 +64,7 @@ generate: ## Regenerate all generated code, manifests and documentation.
 	$(MAKE) generate-chart
 	$(MAKE) generate-docs
 
-GENERATED_DOCS := $(patsubst %,./cmd/%/app,trainjob-controller trainjob-history preflight) ./pkg/cli ./pkg/metrics ./pkg/webhook/validation \
+GENERATED_DOCS := $(patsubst %,./cmd/%/app,trainjob-controller trainjob-history preflight) ./pkg/cli ./pkg/metrics ./pkg/validation \
 	-run '^Test(Flag|Metric|RuleTablesIn)Docs'
 
 .PHONY: generate-docs

@@ -18,7 +18,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
-	"github.com/trainjob/controller/pkg/webhook/validation"
+	"github.com/trainjob/controller/pkg/validation"
 )
 
 // sharedRuntime is the bundled ClusterTrainingRuntime that a TrainJob uses if it needs no runtime of its own.

@@ -14,7 +14,7 @@ import (
 	"sigs.k8s.io/randfill"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/webhook/validation"
+	"github.com/trainjob/controller/pkg/validation"
 )
 
 // marshalPatch returns the JSON patch between two TrainJobs, or nil if they are equal.

@@ -13,7 +13,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/untrusted"
-	"github.com/trainjob/controller/pkg/webhook/validation"
+	"github.com/trainjob/controller/pkg/validation"
 )
 
 // defaultNumNodes sets spec.trainer.numNodes of a new elastic TrainJob from its runtime. Without

@@ -19,7 +19,7 @@ import (
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/untrusted"
-	"github.com/trainjob/controller/pkg/webhook/validation"
+	"github.com/trainjob/controller/pkg/validation"
 )
 
 // liveReadTimeout is the timeout for reads from the API server. It must be less than the webhook's five-second timeout.

@@ -22,7 +22,7 @@ import (
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/util/untrusted"
-	"github.com/trainjob/controller/pkg/webhook/validation"
+	"github.com/trainjob/controller/pkg/validation"
 )
 
 // Paths of the webhooks. They must match the configurations in artifacts/webhook.

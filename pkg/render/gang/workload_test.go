@@ -175,7 +175,7 @@ func TestPodGroups(t *testing.T) {
 	}
 }
 
-// TestInvalidScheduling covers the errors that are not tested by TestRules in pkg/webhook/validation.
+// TestInvalidScheduling covers the errors that are not tested by TestRules in pkg/validation.
 func TestInvalidScheduling(t *testing.T) {
 	const path = "spec.template.spec.replicatedJobs[node].template.spec"
 	withPolicy := schedulingInput(t, `{}`, newJob("node", 1))

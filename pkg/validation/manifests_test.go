@@ -15,7 +15,7 @@ import (
 // readManifests returns the YAML documents in a subdirectory of artifacts.
 func readManifests(t *testing.T, dir string) map[string][]byte {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join("..", "..", "..", "artifacts", dir, "*.yaml"))
+	files, err := filepath.Glob(filepath.Join("..", "..", "artifacts", dir, "*.yaml"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("failed to find manifests in %s: %v", dir, err)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/trainjob/controller/test/util/golden"
 )
 
-const validationDocPath = "../../../docs/reference/validation.md"
+const validationDocPath = "../../docs/reference/validation.md"
 
 // TestRuleTablesInDocs checks that the tables in docs/reference/validation.md match the rule examples and the CRDs.
 func TestRuleTablesInDocs(t *testing.T) {
@@ -51,7 +51,7 @@ type crdSchema struct {
 
 func loadCRDSchema(t *testing.T, resource string) crdSchema {
 	t.Helper()
-	data, err := os.ReadFile("../../../artifacts/crds/trainer.kubeflow.org_" + resource + ".yaml")
+	data, err := os.ReadFile("../../artifacts/crds/trainer.kubeflow.org_" + resource + ".yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
