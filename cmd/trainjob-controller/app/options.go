@@ -24,10 +24,10 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller/leader"
+	metricsserver "github.com/trainjob/controller/pkg/metrics/server"
 	"github.com/trainjob/controller/pkg/progress"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/httpserver"
-	"github.com/trainjob/controller/pkg/util/metricsserver"
 	"github.com/trainjob/controller/pkg/webhook/cert"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/trainjob/controller/pkg/history/auth"
 	"github.com/trainjob/controller/pkg/history/auth/delegating"
 	"github.com/trainjob/controller/pkg/history/web"
+	metricsserver "github.com/trainjob/controller/pkg/metrics/server"
 	"github.com/trainjob/controller/pkg/util/httpserver"
-	"github.com/trainjob/controller/pkg/util/metricsserver"
 )
 
 // Options holds the command-line options of the history server.

@@ -1,9 +1,9 @@
-// Package metricsserver serves the process's Prometheus metrics. They name the namespaces of all tenants, so by default
+// Package server serves the process's Prometheus metrics. They name the namespaces of all tenants, so by default
 // they are served over TLS, and only to users who can get the non-resource URL /metrics.
 //
 // The package sends TokenReviews and SubjectAccessReviews itself, because k8s.io/apiserver would double the size of the
 // controller binary.
-package metricsserver
+package server
 
 import (
 	"context"
