@@ -47,7 +47,7 @@ linters:
             - sigs.k8s.io/jobset/api/
         pure:
           files:
-            - "${config-path}/pkg/{convert,inspect,preflight/report,render,runtimesnapshot,trainjob,util/untrusted,validation,workerhook}/**"
+            - "${config-path}/pkg/{convert,inspect,preflight/report,render,runtimesnapshot,trainjob,util/redact,util/textutil,util/untrusted,validation,workerhook}/**"
             - "!$test"
           allow:
             - $gostd
@@ -56,6 +56,8 @@ linters:
             - github.com/trainjob/controller/pkg/render
             - github.com/trainjob/controller/pkg/runtimesnapshot
             - github.com/trainjob/controller/pkg/trainjob
+            - github.com/trainjob/controller/pkg/util/redact
+            - github.com/trainjob/controller/pkg/util/textutil
             - github.com/trainjob/controller/pkg/util/untrusted
             - github.com/trainjob/controller/pkg/workerhook
             - github.com/trainjob/controller/pkg/validation
@@ -133,7 +135,7 @@ linters:
       - path: _test\.go
         linters: [gocyclo]
       # Only the pure packages are forbidden to read the clock.
-      - path-except: ^pkg/(inspect|preflight/report|render|runtimesnapshot|trainjob|util/untrusted|validation)/
+      - path-except: ^pkg/(inspect|preflight/report|render|runtimesnapshot|trainjob|util/(redact|textutil|untrusted)|validation)/
         linters: [forbidigo]
 formatters:
   enable:

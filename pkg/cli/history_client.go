@@ -13,7 +13,7 @@ import (
 
 	"k8s.io/client-go/transport"
 
-	"github.com/trainjob/controller/pkg/util/untrusted"
+	"github.com/trainjob/controller/pkg/util/redact"
 )
 
 // maxHistoryResponseBytes limits the response size. It is much larger than the maximum record size.
@@ -89,7 +89,7 @@ func (c *historyClient) get(ctx context.Context, into any, query url.Values, pat
 	response, err := c.client.Do(request)
 	if err != nil {
 		// Sanitize the error, which may quote the server certificate. Do not wrap it, or it would be treated as an API server error.
-		return fmt.Errorf("failed to query the history server: %s", untrusted.StripControl(err.Error()))
+		return fmt.Errorf("failed to query the history server: %s", redact.StripControl(err.Error()))
 	}
 	defer response.Body.Close()
 	if location := response.Header.Get("Location"); location != "" {
@@ -128,7 +128,7 @@ func decodePrintable(r io.Reader, into any) error {
 func stripControl(value any) any {
 	switch value := value.(type) {
 	case string:
-		return untrusted.StripControl(value)
+		return redact.StripControl(value)
 	case []any:
 		for i := range value {
 			value[i] = stripControl(value[i])
@@ -136,7 +136,7 @@ func stripControl(value any) any {
 	case map[string]any:
 		stripped := make(map[string]any, len(value))
 		for key, item := range value {
-			stripped[untrusted.StripControl(key)] = stripControl(item)
+			stripped[redact.StripControl(key)] = stripControl(item)
 		}
 		return stripped
 	}

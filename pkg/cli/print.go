@@ -19,7 +19,7 @@ import (
 	"k8s.io/cli-runtime/pkg/printers"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/pkg/util/untrusted"
+	"github.com/trainjob/controller/pkg/util/redact"
 )
 
 // printer prints in the format that the --output flag selects, with kubectl's printers.
@@ -149,7 +149,7 @@ func (w *writer) Write(p []byte) (int, error) {
 
 func (w *writer) printf(format string, args ...any) { fmt.Fprintf(w, format, args...) }
 
-// stripControlCharacters removes control characters. Unlike untrusted.StripControl, it preserves formatting characters such as the
+// stripControlCharacters removes control characters. Unlike redact.StripControl, it preserves formatting characters such as the
 // zero-width joiner, which YAML does not escape, so that printed manifests are not altered.
 func stripControlCharacters(text string) string {
 	return controlRegexp.ReplaceAllLiteralString(strings.ToValidUTF8(text, "\ufffd"), "")
@@ -157,7 +157,7 @@ func stripControlCharacters(text string) string {
 
 // collapseWhitespace replaces each run of whitespace with one space, so that untrusted text cannot inject lines or table columns.
 func collapseWhitespace(text string) string {
-	return strings.Join(strings.Fields(untrusted.StripControl(text)), " ")
+	return strings.Join(strings.Fields(redact.StripControl(text)), " ")
 }
 
 // printTable prints rows in aligned columns.

@@ -18,6 +18,7 @@ import (
 	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // maxEventMessageBytes is the maximum length of an Event message, in bytes.
@@ -43,7 +44,7 @@ type Config struct {
 
 // Eventf records an event for a TrainJob, truncating the message to the API's limit.
 func (c *Config) Eventf(job *trainer.TrainJob, eventType, reason, format string, args ...any) {
-	c.Recorder.Event(job, eventType, reason, trainjob.Truncate(fmt.Sprintf(format, args...), maxEventMessageBytes))
+	c.Recorder.Event(job, eventType, reason, textutil.Truncate(fmt.Sprintf(format, args...), maxEventMessageBytes))
 }
 
 // ConfirmTrainJob verifies with a live read that a cached TrainJob is up to date. Call it before an irreversible write. It

@@ -11,6 +11,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // ErrStale is returned when a live read indicates that the informer cache is stale.
@@ -98,6 +99,6 @@ func WrapPermanentError(err error) error {
 func CreationFailed(err error) *trainjob.ReasonError {
 	return &trainjob.ReasonError{
 		Reason:  trainer.ReasonCreationFailed,
-		Message: trainjob.TruncateMiddle(err.Error()) + ". The request will be retried within a minute.",
+		Message: textutil.TruncateMiddle(err.Error()) + ". The request will be retried within a minute.",
 	}
 }

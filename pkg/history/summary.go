@@ -11,7 +11,8 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/inspect"
 	"github.com/trainjob/controller/pkg/trainjob"
-	"github.com/trainjob/controller/pkg/util/untrusted"
+	"github.com/trainjob/controller/pkg/util/redact"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // States lists the values of Summary.State in lifecycle order.
@@ -33,7 +34,7 @@ func NewSummary(job *trainer.TrainJob) Summary {
 		Runtime:        job.Spec.RuntimeRef.Name,
 		State:          current.State,
 		Reason:         current.Reason,
-		Message:        trainjob.Truncate(untrusted.Sanitize(cause(status, current)), maxSummaryMessage),
+		Message:        textutil.Truncate(redact.Sanitize(cause(status, current)), maxSummaryMessage),
 		Labels:         limitLabels(job.Labels),
 		Nodes:          ptr.Deref(status.Resources.NumNodes, 0),
 		GPUs:           int64(ptr.Deref(status.Resources.NumNodes, 0)) * int64(status.Resources.GPUsPerNode),
@@ -58,11 +59,11 @@ func cause(status *trainer.TrainJobStatus, current inspect.Transition) string {
 	failure := status.LastFailure
 	switch {
 	case current.State == trainer.TrainJobFailed && failure != nil && failure.Reason == current.Reason:
-		return cmp.Or(trainjob.FailureLine(failure), trainjob.FirstLine(current.Message))
+		return cmp.Or(trainjob.FailureLine(failure), textutil.FirstLine(current.Message))
 	case current.State != trainer.TrainJobFailed && status.BlockedBy != nil:
-		return trainjob.FirstLine(status.BlockedBy.Message)
+		return textutil.FirstLine(status.BlockedBy.Message)
 	case current.State == trainer.TrainJobPending, current.State == inspect.StateStalled, current.State == trainer.TrainJobFailed:
-		return trainjob.FirstLine(current.Message)
+		return textutil.FirstLine(current.Message)
 	}
 	return ""
 }

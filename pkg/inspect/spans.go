@@ -12,7 +12,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
-	"github.com/trainjob/controller/pkg/util/untrusted"
+	"github.com/trainjob/controller/pkg/util/redact"
 	"github.com/trainjob/controller/pkg/workerhook"
 )
 
@@ -295,11 +295,11 @@ func firstContainerFailure(pods []*corev1.Pod, ranks Ranks) (first *trainer.Fail
 		for _, s := range allContainerStatuses(pod) {
 			if t := s.State.Terminated; t != nil && t.ExitCode != 0 && (first == nil || t.FinishedAt.Before(&first.Time)) {
 				first = &trainer.Failure{
-					Reason: cmp.Or(t.Reason, "Error"), Message: untrusted.Sanitize(t.Message), ExitCode: &t.ExitCode, Time: t.FinishedAt,
+					Reason: cmp.Or(t.Reason, "Error"), Message: redact.Sanitize(t.Message), ExitCode: &t.ExitCode, Time: t.FinishedAt,
 					Pod: pod.Name, Node: pod.Spec.NodeName, Container: s.Name, Attempt: trainjob.AttemptFromLabels(pod.Labels),
 				}
 				if result := workerhook.ParseResult(t.Message); result != nil {
-					first.Message = untrusted.Sanitize(result.Message)
+					first.Message = redact.Sanitize(result.Message)
 				}
 				if rank, ok := ranks.Get(pod); ok {
 					first.Rank = new(int32(rank))

@@ -17,7 +17,8 @@ import (
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
-	"github.com/trainjob/controller/pkg/util/untrusted"
+	"github.com/trainjob/controller/pkg/util/redact"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // Status summarizes the state of a TrainJob. It is the output of "kubectl trainjob status".
@@ -167,12 +168,12 @@ func NewStatus(o *Objects, now time.Time) *Status {
 	s.BackoffLimit = trainjob.Limits(job).BackoffLimit
 	s.Recovery = ptr.Deref(job.Status.Recovery, trainer.RecoveryStatus{})
 	if s.BlockedBy = job.Status.BlockedBy.DeepCopy(); s.BlockedBy != nil {
-		s.BlockedBy.Message = untrusted.Sanitize(s.BlockedBy.Message)
+		s.BlockedBy.Message = redact.Sanitize(s.BlockedBy.Message)
 	}
-	s.Message = untrusted.Sanitize(s.Message)
+	s.Message = redact.Sanitize(s.Message)
 	s.LastFailure = lastFailure(job)
 	if s.Stall = job.Status.GetStall().DeepCopy(); s.Stall != nil {
-		s.Stall.Message = untrusted.Sanitize(s.Stall.Message)
+		s.Stall.Message = redact.Sanitize(s.Stall.Message)
 	}
 	s.TimeSpent = (*TimeSpent)(trainjob.TimeSpent(&job.Status, now))
 	s.ProgressDeadlineSeconds = trainjob.Limits(job).ProgressDeadlineSeconds
@@ -277,7 +278,7 @@ func summarizePod(pod *corev1.Pod, ranks Ranks) Pod {
 		}
 		if ended != nil && ended.ExitCode != 0 {
 			p.FailedContainers = append(p.FailedContainers, FailedContainer{
-				Container: s.Name, ExitCode: ended.ExitCode, Reason: ended.Reason, Message: trainjob.FirstLine(untrusted.Sanitize(ended.Message)),
+				Container: s.Name, ExitCode: ended.ExitCode, Reason: ended.Reason, Message: textutil.FirstLine(redact.Sanitize(ended.Message)),
 			})
 		}
 	}
@@ -311,7 +312,7 @@ func summarizeEvents(events []corev1.Event) []Event {
 	for i := range events {
 		e := &events[i]
 		all = append(all, Event{
-			Time: podinfo.EventTime(e), Type: e.Type, Reason: e.Reason, Message: untrusted.Sanitize(e.Message),
+			Time: podinfo.EventTime(e), Type: e.Type, Reason: e.Reason, Message: redact.Sanitize(e.Message),
 			Object: fmt.Sprintf("%s/%s", strings.ToLower(e.InvolvedObject.Kind), e.InvolvedObject.Name), Count: eventCount(e),
 		})
 	}

@@ -15,6 +15,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // Timeline describes the lifecycle of a TrainJob and its pods.
@@ -88,7 +89,7 @@ func NewTimeline(o *Objects, now time.Time) *Timeline {
 	}
 	for _, e := range summarizeEvents(o.Events) {
 		if e.Type == corev1.EventTypeWarning {
-			t.add(e.Time, e.Object, e.Reason+": "+trainjob.FirstLine(e.Message), true)
+			t.add(e.Time, e.Object, e.Reason+": "+textutil.FirstLine(e.Message), true)
 		}
 	}
 	slices.SortStableFunc(t.Entries, func(a, b Entry) int { return a.Time.Compare(b.Time.Time) })
@@ -151,7 +152,7 @@ func creationMessage(object metav1.Object) string {
 func (t *Timeline) addJobEntries(child *batchv1.Job) {
 	t.add(child.CreationTimestamp, "job/"+child.Name, creationMessage(child), false)
 	if c := podinfo.JobFinishedCondition(child); c != nil {
-		t.add(c.LastTransitionTime, "job/"+child.Name, fmt.Sprintf("%s %s", c.Type, trainjob.FirstLine(c.Message)), c.Type == batchv1.JobFailed)
+		t.add(c.LastTransitionTime, "job/"+child.Name, fmt.Sprintf("%s %s", c.Type, textutil.FirstLine(c.Message)), c.Type == batchv1.JobFailed)
 	}
 }
 

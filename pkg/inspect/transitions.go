@@ -8,7 +8,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
-	"github.com/trainjob/controller/pkg/util/untrusted"
+	"github.com/trainjob/controller/pkg/util/redact"
 )
 
 // These states never appear in status.state. They are derived for display.
@@ -56,7 +56,7 @@ func CurrentTransition(job *trainer.TrainJob) Transition {
 		}
 	}
 	t.Attempt = status.Restarts + 1
-	t.Message = untrusted.Sanitize(t.Message)
+	t.Message = redact.Sanitize(t.Message)
 	if t.State != trainer.TrainJobRunning {
 		t.Failure = lastFailure(job)
 	}
@@ -67,7 +67,7 @@ func CurrentTransition(job *trainer.TrainJob) Transition {
 func lastFailure(job *trainer.TrainJob) *trainer.Failure {
 	f := job.Status.LastFailure.DeepCopy()
 	if f != nil {
-		f.Message = untrusted.Sanitize(f.Message)
+		f.Message = redact.Sanitize(f.Message)
 	}
 	return f
 }

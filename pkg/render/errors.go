@@ -6,7 +6,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 const (
@@ -28,7 +28,7 @@ type Error struct {
 // Error returns a message that lists the errors, truncated to maxErrorBytes.
 func (e *Error) Error() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "failed to render from %s: ", trainjob.TruncateValue(e.Runtime, 2*maxValueBytes))
+	fmt.Fprintf(&b, "failed to render from %s: ", textutil.TruncateValue(e.Runtime, 2*maxValueBytes))
 	for i, err := range e.Errs {
 		text := err.Error()
 		rest := fmt.Sprintf("; and %d more", len(e.Errs)-i)
@@ -39,14 +39,14 @@ func (e *Error) Error() string {
 			}
 			b.WriteString("; ")
 		}
-		b.WriteString(trainjob.TruncateValue(text, maxErrorBytes-b.Len()-len(rest)))
+		b.WriteString(textutil.TruncateValue(text, maxErrorBytes-b.Len()-len(rest)))
 	}
 	return b.String()
 }
 
 // newNotFoundError is field.NotFound with a detail message.
 func newNotFoundError(path *field.Path, name, detail string) *field.Error {
-	err := field.NotFound(path, trainjob.TruncateValue(name, maxValueBytes))
+	err := field.NotFound(path, textutil.TruncateValue(name, maxValueBytes))
 	err.Detail = detail
 	return err
 }

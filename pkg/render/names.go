@@ -11,7 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
-	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // validateNameLengths rejects names that are far too long to be valid. It runs first, because rendering and validation
@@ -19,7 +19,7 @@ import (
 func validateNameLengths(spec *jobset.JobSetSpec) field.ErrorList {
 	tooLong := func(name string) bool { return len(name) > validation.DNS1123SubdomainMaxLength }
 	invalid := func(path *field.Path, name string) field.ErrorList {
-		return field.ErrorList{field.Invalid(path, trainjob.TruncateValue(name, maxValueBytes), "must be no more than 63 characters")}
+		return field.ErrorList{field.Invalid(path, textutil.TruncateValue(name, maxValueBytes), "must be no more than 63 characters")}
 	}
 	if network := spec.Network; network != nil && tooLong(network.Subdomain) {
 		return invalid(field.NewPath("spec", "template", "spec", "network", "subdomain"), network.Subdomain)
@@ -65,8 +65,8 @@ func validatePodNames(js *jobset.JobSet) field.ErrorList {
 			problem = fmt.Sprintf("has %d characters and exceeds the limit of %d: shorten the name of the TrainJob or the replicatedJob by %d",
 				len(name), limit, len(name)-limit)
 		}
-		return field.ErrorList{field.Invalid(field.NewPath("metadata", "name"), trainjob.TruncateValue(js.Name, maxValueBytes),
-			fmt.Sprintf("generated pod name %s %s", trainjob.TruncateValue(name, 2*maxValueBytes), problem))}
+		return field.ErrorList{field.Invalid(field.NewPath("metadata", "name"), textutil.TruncateValue(js.Name, maxValueBytes),
+			fmt.Sprintf("generated pod name %s %s", textutil.TruncateValue(name, 2*maxValueBytes), problem))}
 	}
 	return nil
 }

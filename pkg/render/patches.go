@@ -11,7 +11,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
-	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // applyPatches applies spec.runtimePatches to the JobSet in list order. As in Kubeflow Trainer, pods and containers are
@@ -66,7 +66,7 @@ func (m *merger) applyJobPatch(spec *jobset.JobSetSpec, patch *trainer.Replicate
 	mergeMetadata(&rjob.Template.ObjectMeta, patch.Template.Metadata)
 	if patched := getStep(rjob); patched != step {
 		return field.ErrorList{field.Invalid(path.Child("metadata", "labels").Key(trainer.LabelAncestorStep),
-			trainjob.TruncateValue(patched, maxValueBytes), "this label is reserved for the runtime and may not be patched")}
+			textutil.TruncateValue(patched, maxValueBytes), "this label is reserved for the runtime and may not be patched")}
 	}
 
 	if patch.Template.Spec == nil || patch.Template.Spec.Template == nil {

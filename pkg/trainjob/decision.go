@@ -9,6 +9,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // Action is what the controller does about the current attempt.
@@ -140,5 +141,5 @@ func restartingMessage(observed Observed, next *trainer.TrainJobStatus, now time
 	if at := NextAttemptTime(next); at != nil && at.After(now) {
 		waiting = "Backing off until " + at.UTC().Format(time.RFC3339)
 	}
-	return joinSentences(RestartMessage(next, observed.JobSet), waiting)
+	return textutil.JoinSentences(RestartMessage(next, observed.JobSet), waiting)
 }

@@ -10,6 +10,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/util/textutil"
 	"github.com/trainjob/controller/pkg/workerhook"
 )
 
@@ -60,7 +61,7 @@ func FailureMessage(cause *trainer.Failure, explanation string) string {
 	if cause == nil {
 		return explanation
 	}
-	return joinSentences(Capitalize(DescribeFailure(cause)), Capitalize(explanation))
+	return textutil.JoinSentences(textutil.Capitalize(DescribeFailure(cause)), textutil.Capitalize(explanation))
 }
 
 // IsPreflightResult reports whether a failure is the result of a preflight check. f may be nil.
@@ -121,7 +122,7 @@ func LastError(log string) (line string) {
 // error report, or the last line that contains text.
 func ErrorLine(message string) string {
 	if result := workerhook.ParseResult(message); result != nil {
-		return FirstLine(result.Message)
+		return textutil.FirstLine(result.Message)
 	}
 	line := LastError(message)
 	if line == "" && strings.Contains(message, "Root Cause (first observed failure)") {
@@ -131,16 +132,16 @@ func ErrorLine(message string) string {
 		}
 	}
 	message = cmp.Or(line, strings.TrimRight(message, "=-. \t\r\n")) // torchrun's report ends with a horizontal rule.
-	return FirstLine(strings.TrimSuffix(message[strings.LastIndexByte(message, '\n')+1:], "."))
+	return textutil.FirstLine(strings.TrimSuffix(message[strings.LastIndexByte(message, '\n')+1:], "."))
 }
 
 // FailureLine returns the most relevant line of a failure's message.
 func FailureLine(f *trainer.Failure) string {
 	switch {
 	case f.Reason == trainer.FailureOOMKilled: // The last line has the memory limit.
-		return FirstLine(f.Message[strings.LastIndexByte(f.Message, '\n')+1:])
+		return textutil.FirstLine(f.Message[strings.LastIndexByte(f.Message, '\n')+1:])
 	case f.ProcessRank != nil, f.Category == trainer.CategoryStall:
-		return strings.TrimSuffix(FirstLine(f.Message), ".")
+		return strings.TrimSuffix(textutil.FirstLine(f.Message), ".")
 	}
 	return ErrorLine(f.Message)
 }
@@ -150,7 +151,7 @@ func DescribeFailure(f *trainer.Failure) string {
 	line := FailureLine(f)
 	switch {
 	case f.Pod == "":
-		return fmt.Sprintf("%s (%s)", FirstLine(f.Message), f.Reason)
+		return fmt.Sprintf("%s (%s)", textutil.FirstLine(f.Message), f.Reason)
 	case f.Category == trainer.CategoryStall && f.ProcessRank != nil && line != "": // The line names the process.
 		return fmt.Sprintf("%s (%s in %s)", line, f.Reason, describeProcessPod(f))
 	}

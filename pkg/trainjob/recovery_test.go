@@ -9,6 +9,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/util/textutil"
 	"github.com/trainjob/controller/test/util/builders"
 )
 
@@ -118,7 +119,7 @@ func TestNextRecovery(t *testing.T) {
 		},
 		"a failed JobSet includes the cause": {
 			status: training, observed: Observed{JobSet: failed, Decision: crashed},
-			want: "Failed/" + crash.Reason, message: Capitalize(crashText) + ". A Job failed.",
+			want: "Failed/" + crash.Reason, message: textutil.Capitalize(crashText) + ". A Job failed.",
 		},
 		"completion takes precedence over a stall": {status: stopped, observed: Observed{JobSet: completed}, want: "Complete/AllJobsCompleted"},
 		"a warning does not prevent completion": {

@@ -13,6 +13,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // maxStatusMessage is the API's limit for status.message and condition messages, in bytes.
@@ -105,14 +106,14 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 	if state == trainer.TrainJobRunning && next.FirstRunningTime == nil {
 		next.FirstRunningTime = &timestamp
 	}
-	next.State, next.Reason, next.Message = state, reason, Truncate(message, maxStatusMessage)
+	next.State, next.Reason, next.Message = state, reason, textutil.Truncate(message, maxStatusMessage)
 	setConditions(next, timestamp)
 
 	next.BlockedBy = nextBlockedBy(job, observed, next)
 	next.Training = nextTraining(observed, next, timestamp)
 	next.Reason = specificReason(observed, next)
 	if stall := next.GetStall(); stall != nil && state == trainer.TrainJobRunning {
-		next.Message = joinSentences(stall.Message, blockerMessage(next.BlockedBy))
+		next.Message = textutil.JoinSentences(stall.Message, blockerMessage(next.BlockedBy))
 	}
 	settleRecovery(next, observed.JobSet, timestamp)
 	next.TimeSpent = NextTimeSpent(job, next, now)
@@ -177,7 +178,7 @@ func terminalState(observed Observed, next *trainer.TrainJobStatus) (_ trainer.T
 	case decision.Action == ActionFail:
 		return trainer.TrainJobFailed, decision.Reason, decision.Message
 	case end != nil && JobSetCompleted(js):
-		return trainer.TrainJobComplete, end.Reason, joinSentences(end.Message, blockerMessage(decision.Warning))
+		return trainer.TrainJobComplete, end.Reason, textutil.JoinSentences(end.Message, blockerMessage(decision.Warning))
 	case end != nil:
 		cause := CurrentFailure(next, js)
 		if IsPreflightResult(cause) {
@@ -199,7 +200,7 @@ func unfinishedState(
 	}
 	ended := AttemptEnded(next, observed.JobSet)
 	if message, running := runningMessage(observed, next); running && !ended {
-		return trainer.TrainJobRunning, trainer.ReasonPodsReady, joinSentences(message, blockerMessage(runningBlocker(observed, next)))
+		return trainer.TrainJobRunning, trainer.ReasonPodsReady, textutil.JoinSentences(message, blockerMessage(runningBlocker(observed, next)))
 	}
 	awaitingNextJobSet := observed.JobSet == nil && NextAttemptTime(next) != nil
 	switch {

@@ -7,7 +7,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 const (
@@ -68,7 +68,7 @@ func (r Review) truncate() Review {
 	return r
 }
 
-func truncateValue(value string) string { return trainjob.TruncateValue(value, maxValueBytes) }
+func truncateValue(value string) string { return textutil.TruncateValue(value, maxValueBytes) }
 
 func invalidf(path *field.Path, value, format string, args ...any) *field.Error {
 	return field.Invalid(path, truncateValue(value), fmt.Sprintf(format, args...))

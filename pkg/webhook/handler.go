@@ -20,8 +20,8 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/trainjob/controller/pkg/metrics"
-	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/httpserver"
+	"github.com/trainjob/controller/pkg/util/textutil"
 	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
@@ -240,7 +240,7 @@ func truncateWarnings(warnings []string) []string {
 	var kept []string
 	total := 0
 	for i, warning := range warnings {
-		warning = trainjob.TruncateRunes(strings.Join(strings.Fields(warning), " "), maxWarningLength)
+		warning = textutil.TruncateRunes(strings.Join(strings.Fields(warning), " "), maxWarningLength)
 		if total += utf8.RuneCountInString(warning); total > maxWarningsLength-maxWarningLength {
 			return append(kept, fmt.Sprintf("and %d more warnings", len(warnings)-i))
 		}

@@ -30,6 +30,7 @@ import (
 	"github.com/trainjob/controller/pkg/controller/informers"
 	rendergang "github.com/trainjob/controller/pkg/render/gang"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/textutil"
 	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
@@ -59,7 +60,7 @@ func fromUnstructured(u *unstructured.Unstructured) *Object {
 			DeletionTimestamp: u.GetDeletionTimestamp(),
 		},
 		Kind:          u.GroupVersionKind(),
-		Unschedulable: trainjob.TruncateMiddle(rendergang.UnschedulableReason(u)),
+		Unschedulable: textutil.TruncateMiddle(rendergang.UnschedulableReason(u)),
 	}
 	if owner := metav1.GetControllerOf(u); owner != nil {
 		obj.OwnerReferences = []metav1.OwnerReference{*owner}

@@ -15,6 +15,7 @@ import (
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/textutil"
 	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
@@ -81,7 +82,7 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 	if apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsRequestEntityTooLargeError(err) || controller.DeniedByWebhook(err) {
 		return trainjob.Errorf(trainer.ReasonCreationFailed,
 			"The JobSet was rejected: %s. Fix and recreate the TrainJob, or fix the runtime and delete ConfigMap %q.",
-			trainjob.TruncateMiddle(err.Error()), o.snapshot.Name)
+			textutil.TruncateMiddle(err.Error()), o.snapshot.Name)
 	}
 	if err != nil {
 		// No live read is needed on AlreadyExists: all JobSets are watched, so the retry finds the JobSet in the cache.

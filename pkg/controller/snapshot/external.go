@@ -20,6 +20,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 const (
@@ -96,7 +97,7 @@ func (r *externalRuntimes) get(ctx context.Context, job *trainer.TrainJob) (*uns
 			`The controller does not have permission to get %s: %v. Add the permission to a ClusterRole labeled %s: "true".`,
 			name, err, labelAggregate)
 	case controller.Classify(err) == controller.Permanent:
-		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime, "Failed to get %s: %s", name, trainjob.TruncateMiddle(err.Error()))
+		return nil, trainjob.Errorf(trainer.ReasonWaitingForRuntime, "Failed to get %s: %s", name, textutil.TruncateMiddle(err.Error()))
 	}
 	return nil, fmt.Errorf("failed to get %s: %w", name, err)
 }

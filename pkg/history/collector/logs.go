@@ -17,7 +17,7 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/metrics"
 	"github.com/trainjob/controller/pkg/trainjob"
-	"github.com/trainjob/controller/pkg/util/untrusted"
+	"github.com/trainjob/controller/pkg/util/redact"
 )
 
 const (
@@ -143,7 +143,7 @@ func (r *logReader) fetch(ctx context.Context, f logRequest) {
 		return
 	}
 	// Mask first, because truncation could remove the key that identifies a secret. Normalize line endings because progress bars use \r.
-	tail := untrusted.Sanitize(lineEndings.Replace(string(text[max(0, len(text)-2*maxLogBytes):])))
+	tail := redact.Sanitize(lineEndings.Replace(string(text[max(0, len(text)-2*maxLogBytes):])))
 	f.log.Text = strings.ToValidUTF8(tail[max(0, len(tail)-maxLogBytes):], "")
 	r.notify(f.pod, f.log)
 }

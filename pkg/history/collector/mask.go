@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/util/redact"
 	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
@@ -25,8 +26,8 @@ func (m masker) mask(field string, value any) (masked any, changed bool) {
 	// maskChild returns a map value or slice element with its secrets masked.
 	maskChild := func(field string, element any, secret bool) any {
 		if secret {
-			changed = changed || element != untrusted.MaskedValue
-			return untrusted.MaskedValue
+			changed = changed || element != redact.MaskedValue
+			return redact.MaskedValue
 		}
 		element, ok := m.mask(field, element)
 		changed = changed || ok
@@ -34,7 +35,7 @@ func (m masker) mask(field string, value any) (masked any, changed bool) {
 	}
 	switch v := value.(type) {
 	case string:
-		text := untrusted.MaskSecrets(v)
+		text := redact.MaskSecrets(v)
 		return text, text != v
 	case map[string]any:
 		name, _ := v["name"].(string)
@@ -47,7 +48,7 @@ func (m masker) mask(field string, value any) (masked any, changed bool) {
 		}
 	case []any:
 		if m.omitCommands && (field == "command" || field == "args") && len(v) > 0 {
-			return []any{untrusted.MaskedValue}, len(v) > 1 || v[0] != untrusted.MaskedValue
+			return []any{redact.MaskedValue}, len(v) > 1 || v[0] != redact.MaskedValue
 		}
 		previous := ""
 		for i, element := range v {
@@ -64,12 +65,12 @@ func (m masker) mask(field string, value any) (masked any, changed bool) {
 func (m masker) isSecretEntry(field, name, key, text string) bool {
 	if key == "value" && text != "" {
 		isOmitted := m.omitCommands && field == "env"
-		if isOmitted || untrusted.IsSecret(name, text) {
+		if isOmitted || redact.IsSecret(name, text) {
 			return true
 		}
 	}
 	if field == "annotations" {
-		return key == corev1.LastAppliedConfigAnnotation || untrusted.IsSecret(path.Base(key), text)
+		return key == corev1.LastAppliedConfigAnnotation || redact.IsSecret(path.Base(key), text)
 	}
 	return false
 }
@@ -77,7 +78,7 @@ func (m masker) isSecretEntry(field, name, key, text string) bool {
 // isSecretArgument reports whether a command-line argument is the value of a preceding flag such as --token.
 func isSecretArgument(previous, argument string) bool {
 	followsFlag := strings.HasPrefix(previous, "-") && !strings.ContainsAny(previous, "= ") && !strings.HasPrefix(argument, "--")
-	return followsFlag && untrusted.IsSecret(previous, argument)
+	return followsFlag && redact.IsSecret(previous, argument)
 }
 
 // maskObject returns a copy of object with secrets masked, or object itself if it contains none.

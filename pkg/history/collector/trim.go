@@ -13,6 +13,8 @@ import (
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/redact"
+	"github.com/trainjob/controller/pkg/util/textutil"
 	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
@@ -157,11 +159,11 @@ func (c *Collector) trimSnapshot(cm *corev1.ConfigMap) *snapshot {
 // sanitizeText removes control characters and secrets from text and truncates it to limit bytes.
 func sanitizeText(text string, limit int) string {
 	// Truncate first to limit the cost of masking. Leave a margin so that a secret that crosses the limit is still masked.
-	return trainjob.Truncate(untrusted.Sanitize(trainjob.Truncate(text, 2*limit)), limit)
+	return textutil.Truncate(redact.Sanitize(textutil.Truncate(text, 2*limit)), limit)
 }
 
 // truncateName truncates a name or reason whose length the API server does not validate.
-func truncateName[T ~string](name T) T { return T(trainjob.Truncate(string(name), maxNameBytes)) }
+func truncateName[T ~string](name T) T { return T(textutil.Truncate(string(name), maxNameBytes)) }
 
 func trimJob(j *batchv1.Job) *batchv1.Job {
 	for i := range j.Status.Conditions {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/trainjob/controller/pkg/preflight/report"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 //go:embed allreduce.py
@@ -227,7 +228,7 @@ var (
 func classifyTorchError(reasonPrefix string, cmdResult toolResult, aborted bool) report.Result {
 	// The first exception is the root cause. Subsequent exceptions are raised by the launcher.
 	exception := firstMatch(pythonExceptionRE, cmdResult.stderr)
-	message := report.Truncate(cmp.Or(exception, firstMatch(workerExitRE, cmdResult.stderr), cmdResult.lastLine()), 1024, "...")
+	message := textutil.Truncate(cmp.Or(exception, firstMatch(workerExitRE, cmdResult.stderr), cmdResult.lastLine()), 1024)
 	for _, known := range torchErrors {
 		// NCCL prints error details after the exception. Ignore earlier output, which may contain unrelated warnings.
 		if _, rest, _ := strings.Cut(cmdResult.stderr, exception); exception != "" && known.pattern.MatchString(exception+rest) {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // New builds a report from the given checks. The outcome and exit code are determined by the first check with the most
@@ -57,21 +59,12 @@ func (r Report) Compact(limit int) ([]byte, error) {
 		check.FaultyRanks = nil
 	}
 	for size := limit; size > len("..."); size = size * 3 / 4 {
-		r.Message = Truncate(r.Message, size, "...")
+		r.Message = textutil.Truncate(r.Message, size)
 		if data, err := json.Marshal(r); err != nil || len(data) <= limit {
 			return data, err
 		}
 	}
 	return nil, fmt.Errorf("report exceeds the limit of %d bytes", limit)
-}
-
-// Truncate shortens text to at most maxBytes bytes, including suffix, without splitting a UTF-8
-// character. Text that already fits is returned unchanged.
-func Truncate(text string, maxBytes int, suffix string) string {
-	if len(text) <= maxBytes {
-		return text
-	}
-	return strings.ToValidUTF8(text[:max(maxBytes-len(suffix), 0)], "") + suffix
 }
 
 // Parse decodes a full or compact report. It returns an error if the apiVersion, kind or outcome is invalid.

@@ -15,6 +15,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/preflight/report"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/textutil"
 	"github.com/trainjob/controller/pkg/workerhook"
 )
 
@@ -128,12 +129,12 @@ func stoppedByKubelet(pod *corev1.Pod, exit *corev1.ContainerStateTerminated) *s
 	if !hasCondition && !hasReason {
 		return nil
 	}
-	stopped := &stop{failure: &trainer.Failure{Message: trainjob.FirstLine(pod.Status.Message)}}
+	stopped := &stop{failure: &trainer.Failure{Message: textutil.FirstLine(pod.Status.Message)}}
 	if hasCondition {
 		// The kubelet adds the condition after the containers have stopped.
 		grace := time.Duration(ptr.Deref(pod.Spec.TerminationGracePeriodSeconds, corev1.DefaultTerminationGracePeriodSeconds)) * time.Second
 		stopped.signalTime = c.LastTransitionTime.Add(-grace - lostAfter)
-		stopped.failure.Message = trainjob.FirstLine(c.Message)
+		stopped.failure.Message = textutil.FirstLine(c.Message)
 		stopped.failure.Time = c.LastTransitionTime
 	}
 	if exit != nil && !exit.FinishedAt.IsZero() {
@@ -176,7 +177,7 @@ func stoppedByDeletion(pod *corev1.Pod) *stop {
 	c := getPodCondition(pod, corev1.DisruptionTarget)
 	if c.Status == corev1.ConditionTrue {
 		failure.Reason = trainer.FailureEvicted
-		failure.Message = trainjob.FirstLine(c.Message)
+		failure.Message = textutil.FirstLine(c.Message)
 		failure.Time = c.LastTransitionTime
 	}
 	switch {
@@ -211,7 +212,7 @@ func markedAsFailed(pod *corev1.Pod, exit *corev1.ContainerStateTerminated) *sto
 func newContainerFailure(pod *corev1.Pod, container string, exit *corev1.ContainerStateTerminated, preflight *Report) *trainer.Failure {
 	message, result := strings.TrimSpace(exit.Message), workerhook.ParseResult(exit.Message)
 	if result != nil {
-		message = trainjob.Truncate(result.Message, maxFailureMessage)
+		message = textutil.Truncate(result.Message, maxFailureMessage)
 	}
 	failure := &trainer.Failure{
 		Category:  trainer.CategoryError,

@@ -6,7 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/trainjob/controller/pkg/util/untrusted"
+	"github.com/trainjob/controller/pkg/util/redact"
 )
 
 // maskMessages returns a shallow copy of the pod in which the containers' termination messages have no secrets or
@@ -25,7 +25,7 @@ func maskStatuses(statuses []corev1.ContainerStatus) []corev1.ContainerStatus {
 		for _, state := range []*corev1.ContainerState{&statuses[i].State, &statuses[i].LastTerminationState} {
 			if state.Terminated != nil {
 				state.Terminated = state.Terminated.DeepCopy()
-				state.Terminated.Message = untrusted.Sanitize(lineEndings.Replace(state.Terminated.Message))
+				state.Terminated.Message = redact.Sanitize(lineEndings.Replace(state.Terminated.Message))
 			}
 		}
 	}

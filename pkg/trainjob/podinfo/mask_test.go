@@ -10,7 +10,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/preflight/report"
-	"github.com/trainjob/controller/pkg/util/untrusted"
+	"github.com/trainjob/controller/pkg/util/redact"
 )
 
 func TestSecretsInTerminationMessages(t *testing.T) {
@@ -37,7 +37,7 @@ func TestSecretsInTerminationMessages(t *testing.T) {
 				original := pod.DeepCopy()
 				info := FromPod(pod)
 				cached, err := json.Marshal(info)
-				if err != nil || strings.Contains(string(cached), secret) || !strings.Contains(string(cached), untrusted.MaskedValue) {
+				if err != nil || strings.Contains(string(cached), secret) || !strings.Contains(string(cached), redact.MaskedValue) {
 					t.Errorf("got %s (error %v), want the secret to be masked", cached, err)
 				}
 				if where == "preflight" && message == preflightReport && info.Preflight.Reason != "NoAccess" {

@@ -14,8 +14,8 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/preflight/report"
-	"github.com/trainjob/controller/pkg/trainjob"
-	"github.com/trainjob/controller/pkg/util/untrusted"
+	"github.com/trainjob/controller/pkg/util/redact"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 const (
@@ -92,7 +92,7 @@ func preflightReport(pod *corev1.Pod) *Report {
 		r.Message = strings.TrimSpace(fmt.Sprintf("container exited without a report: exit code %d (%s) %s",
 			terminated.ExitCode, terminated.Reason, terminated.Message))
 	}
-	r.Message = trainjob.Truncate(strings.ToValidUTF8(untrusted.Sanitize(r.Message), "?"), maxReportMessage)
+	r.Message = textutil.Truncate(strings.ToValidUTF8(redact.Sanitize(r.Message), "?"), maxReportMessage)
 	return r
 }
 

@@ -15,6 +15,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // BlockerGracePeriod is how long pods must be blocked before the cause is reported in the TrainJob's status. Many
@@ -201,7 +202,7 @@ func podBlocker(js *jobset.JobSet, children Children, current *trainer.Blocker, 
 		candidate := waitingPod{name: pod.Name, created: pod.CreationTimestamp.Time, Waiting: pod.Waiting}
 		switch event := children.Events[pod.UID]; {
 		case event != nil && pod.Preparing:
-			cause := trainjob.FirstLine(event.Message)
+			cause := textutil.FirstLine(event.Message)
 			candidate.Waiting = &Waiting{Reason: event.Reason, Message: cause, Hint: findHint(cause, referenceHints)}
 			problems = append(problems, candidate)
 		case !pod.Waiting.Expected:

@@ -16,6 +16,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // maxName limits the names and references whose length the API server does not validate.
@@ -132,7 +133,7 @@ func FromPod(pod *corev1.Pod) *Pod {
 		info.Waiting = waiting
 	}
 	if c := getPodCondition(pod, corev1.DisruptionTarget); c.Status == corev1.ConditionTrue && c.Reason == corev1.PodReasonPreemptionByScheduler {
-		info.Preemption = trainjob.FirstLine(c.Message)
+		info.Preemption = textutil.FirstLine(c.Message)
 	}
 	return info
 }
@@ -202,7 +203,7 @@ func FromJob(job *batchv1.Job) *Job {
 		KeepsFailedPods:    job.Spec.Template.Spec.RestartPolicy == corev1.RestartPolicyNever,
 		StartedAt:          ptr.Deref(job.Status.StartTime, job.CreationTimestamp).Time,
 		Succeeded:          job.Status.Succeeded,
-		TemplateGeneration: trainjob.Truncate(job.Spec.Template.Annotations[trainer.AnnotationTemplateGeneration], 32),
+		TemplateGeneration: textutil.Truncate(job.Spec.Template.Annotations[trainer.AnnotationTemplateGeneration], 32),
 	}
 	info.WaitsForTermination = ptr.Deref(job.Spec.PodReplacementPolicy, "") == batchv1.Failed
 	if group := job.Spec.Template.Spec.SchedulingGroup; group != nil {
@@ -210,7 +211,7 @@ func FromJob(job *batchv1.Job) *Job {
 	}
 	info.JobSetUID = ""
 	if owner := metav1.GetControllerOfNoCopy(job); owner != nil {
-		info.JobSetUID = types.UID(trainjob.Truncate(string(owner.UID), maxName))
+		info.JobSetUID = types.UID(textutil.Truncate(string(owner.UID), maxName))
 	}
 	for _, c := range slices.Backward(job.Status.Conditions) {
 		if c.Status != corev1.ConditionTrue {
@@ -281,10 +282,10 @@ func FromEvent(event *corev1.Event) *Event {
 	return &Event{
 		Identity:   identity,
 		ObjectKind: event.InvolvedObject.Kind,
-		ObjectName: trainjob.Truncate(event.InvolvedObject.Name, maxName),
-		ObjectUID:  types.UID(trainjob.Truncate(string(event.InvolvedObject.UID), maxName)),
-		Reason:     trainjob.Truncate(event.Reason, maxName),
-		Message:    trainjob.TruncateMiddle(event.Message),
+		ObjectName: textutil.Truncate(event.InvolvedObject.Name, maxName),
+		ObjectUID:  types.UID(textutil.Truncate(string(event.InvolvedObject.UID), maxName)),
+		Reason:     textutil.Truncate(event.Reason, maxName),
+		Message:    textutil.TruncateMiddle(event.Message),
 		Time:       EventTime(event).Time,
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // Waiting describes why a pod is not ready.
@@ -109,7 +110,7 @@ func getSchedulingWaitingState(pod *corev1.Pod) *Waiting {
 	for _, c := range pod.Status.Conditions {
 		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse {
 			// Keep only the first sentence. The rest of the message reports that preemption is not helpful.
-			cause, _, _ := strings.Cut(trainjob.FirstLine(c.Message), ". ")
+			cause, _, _ := strings.Cut(textutil.FirstLine(c.Message), ". ")
 			if c.Reason == "Schedulable" { // Volcano reports this for the pods of a gang that fit, while others do not.
 				return &Waiting{Reason: corev1.PodReasonUnschedulable, Message: "the other pods of its gang do not fit", Expected: true}
 			}
@@ -131,7 +132,7 @@ func getSchedulingWaitingState(pod *corev1.Pod) *Waiting {
 // getContainerWaitingState describes a container that the kubelet cannot start.
 func getContainerWaitingState(pod *corev1.Pod, status *corev1.ContainerStatus) *Waiting {
 	waiting := &Waiting{Reason: cmp.Or(validReasonRegexp.FindString(status.State.Waiting.Reason), reasonStartError)}
-	detail := trainjob.FirstLine(status.State.Waiting.Message)
+	detail := textutil.FirstLine(status.State.Waiting.Message)
 	switch last := status.LastTerminationState.Terminated; {
 	case slices.Contains(imageReasons, waiting.Reason):
 		// During backoff, the kubelet adds a prefix to the last pull error. Drop the prefix to keep the message stable.
@@ -142,7 +143,7 @@ func getContainerWaitingState(pod *corev1.Pod, status *corev1.ContainerStatus) *
 			waiting.Reason = reasonImageBackOff
 		}
 		waiting.Message = fmt.Sprintf("container %q cannot pull image %s: %s",
-			status.Name, trainjob.FirstLine(status.Image), cmp.Or(detail, waiting.Reason))
+			status.Name, textutil.FirstLine(status.Image), cmp.Or(detail, waiting.Reason))
 		waiting.Hint = "Verify that the image exists and can be pulled, or recreate the TrainJob with another image."
 		if waiting.Reason == reasonInvalidImage {
 			waiting.Hint = "Recreate the TrainJob with a valid image name."

@@ -12,6 +12,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 // Input is the observed state of a TrainJob.
@@ -160,7 +161,7 @@ func (a *attempt) warning(end *ending) *trainer.Blocker {
 	if end.pod == "" {
 		return nil
 	}
-	message := trainjob.Capitalize(end.warning)
+	message := textutil.Capitalize(end.warning)
 	if current := ptr.Deref(a.status.BlockedBy, trainer.Blocker{}); current.Name == end.pod && current.Message == message {
 		return &current
 	}

@@ -13,6 +13,7 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/util/textutil"
 )
 
 const (
@@ -254,7 +255,7 @@ func (a *attempt) unschedulableWithoutExcludedNodes() *ending {
 	return &ending{cause: &trainer.Failure{
 		Category: trainer.CategoryUnschedulable,
 		Reason:   string(trainer.CategoryUnschedulable),
-		Message: trainjob.FirstLine(fmt.Sprintf("the pods were unschedulable for %.0f minutes, so these nodes are no longer excluded: %s",
+		Message: textutil.FirstLine(fmt.Sprintf("the pods were unschedulable for %.0f minutes, so these nodes are no longer excluded: %s",
 			exclusionTimeout.Minutes(), strings.Join(names, ", "))),
 		Attempt: a.number,
 		Time:    a.timestamp(),

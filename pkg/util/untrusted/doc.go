@@ -7,6 +7,4 @@
 //   - [Unmarshal] and [UnmarshalYAML] reject an oversized document, such as an admission request or a snapshot.
 //   - [Prune] shrinks an oversized object that is already stored, and [PrunedError] recognizes the result.
 //   - [Size] and [CheckSize] measure a value that is already in memory, such as a rendered JobSet.
-//
-// The package also masks secrets and removes control characters in text.
 package untrusted

@@ -1,4 +1,4 @@
-package trainjob
+package textutil
 
 import (
 	"strings"
@@ -17,6 +17,8 @@ func TestTruncation(t *testing.T) {
 		"TruncateMiddle at the limit": {TruncateMiddle(strings.Repeat("x", 800)), strings.Repeat("x", 800)},
 		"TruncateMiddle":              {TruncateMiddle(long), "a" + strings.Repeat("ä", 99) + " [...] " + strings.Repeat("ä", 299) + "z"},
 	} {
-		expectEqual(t, name, tc.want, tc.got)
+		if tc.got != tc.want {
+			t.Errorf("%s = %q, want %q", name, tc.got, tc.want)
+		}
 	}
 }

@@ -1,16 +1,20 @@
-package trainjob
+package textutil
 
-import (
-	"strings"
-
-	"github.com/trainjob/controller/pkg/preflight/report"
-)
+import "strings"
 
 // Truncate truncates a message to at most limit bytes, including a trailing "...".
-func Truncate(text string, limit int) string { return report.Truncate(text, limit, "...") }
+func Truncate(text string, limit int) string { return truncate(text, limit, "...") }
 
 // TruncateValue truncates a quoted value to at most limit bytes, including a trailing ellipsis.
-func TruncateValue(text string, limit int) string { return report.Truncate(text, limit, "…") }
+func TruncateValue(text string, limit int) string { return truncate(text, limit, "…") }
+
+func truncate(text string, limit int, suffix string) string {
+	if len(text) <= limit {
+		return text
+	}
+
+	return strings.ToValidUTF8(text[:max(limit-len(suffix), 0)], "") + suffix
+}
 
 // TruncateRunes truncates text to at most limit characters, including a trailing ellipsis.
 func TruncateRunes(text string, limit int) string {
@@ -34,8 +38,8 @@ func Capitalize(text string) string {
 	return strings.ToUpper(text[:1]) + text[1:]
 }
 
-// joinSentences joins two sentences, either of which may be empty.
-func joinSentences(first, second string) string {
+// JoinSentences joins two sentences, either of which may be empty.
+func JoinSentences(first, second string) string {
 	if first == "" || second == "" {
 		return first + second
 	}
