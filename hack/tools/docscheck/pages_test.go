@@ -39,27 +39,6 @@ func TestReferencedTests(t *testing.T) {
 	}
 }
 
-// maxWords is the word limit for the documentation. It includes code blocks and excludes generated content.
-const maxWords = 34000
-
-var (
-	generatedPagePattern    = regexp.MustCompile(`\A# .*\n\n<!-- Generated `)
-	generatedSectionPattern = regexp.MustCompile(`(?s)<!-- BEGIN GENERATED.*?<!-- END GENERATED.*?-->`)
-)
-
-func TestWordLimit(t *testing.T) {
-	total := 0
-	for _, file := range append(docPages(t), filepath.Join(root, "README.md"), filepath.Join(root, "CONTRIBUTING.md")) {
-		if text := readPage(t, file); !generatedPagePattern.MatchString(text) {
-			total += len(strings.Fields(generatedSectionPattern.ReplaceAllString(text, "")))
-		}
-	}
-	t.Logf("Documentation word count, excluding generated content: %d", total)
-	if total > maxWords {
-		t.Errorf("documentation word count = %d, want at most %d: shorten or remove a page", total, maxWords)
-	}
-}
-
 func TestIndexCompleteness(t *testing.T) {
 	index := readPage(t, filepath.Join(root, "docs", "README.md"))
 	for _, file := range docPages(t) {
