@@ -203,9 +203,10 @@ docs: ## Build the documentation site into bin/site. Requires micromamba, mamba 
 check-version:
 	@[[ '$(VERSION)' =~ ^v[0-9]+\.[0-9]+\.[0-9]+ ]] || { echo "invalid VERSION $(VERSION): must start with a semantic version such as v1.2.3" >&2; exit 1; }
 
+# Unlike images and releases, this build omits -trimpath, so that it shares its cache with the demo and the tests.
 .PHONY: build
 build: check-version ## Build the binaries into bin/.
-	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o bin/ ./cmd/...
+	CGO_ENABLED=0 go build -ldflags '$(LDFLAGS)' -o bin/ ./cmd/...
 
 PLATFORMS ?= linux/amd64,linux/arm64
 IMAGES := trainjob-controller preflight trainjob-history

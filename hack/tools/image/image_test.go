@@ -203,7 +203,7 @@ func TestCompileIsReproducible(t *testing.T) {
 				t.Setenv(name, value)
 			}
 		}
-		o := options{source: dir, name: defaultImageName, ldflags: "-s -w -X k8s.io/component-base/version.gitVersion=v1.2.3"}
+		o := options{source: dir, name: defaultImageName, trimPath: true, ldflags: "-s -w -X k8s.io/component-base/version.gitVersion=v1.2.3"}
 		binary, err := compile(t.Context(), o, platform, t.TempDir())
 		if err != nil {
 			t.Fatal(err)

@@ -28,6 +28,7 @@ type options struct {
 	out       string // path of the output archive
 	platforms []string
 	ldflags   string
+	trimPath  bool
 	version   string
 	revision  string
 	created   time.Time
@@ -55,6 +56,8 @@ func run(ctx context.Context, args []string) error {
 	flags.StringVar(&o.out, "out", "", "Output `file`. Defaults to bin/NAME.tar.")
 	flags.StringVar(&platforms, "platforms", "linux/amd64,linux/arm64", "Comma-separated list of target platforms, each as `os/arch`.")
 	flags.StringVar(&o.ldflags, "ldflags", "-s -w", "Linker flags.")
+	flags.BoolVar(&o.trimPath, "trimpath", true,
+		"Remove file system paths from the binary. If false, the build is not reproducible, but shares its cache with go build.")
 	flags.StringVar(&o.version, "version", "v0.0.0", "Image version, also used as the tag.")
 	flags.StringVar(&o.revision, "revision", "", "Commit that the image is built from.")
 	flags.Int64Var(&epoch, "epoch", 0, "Timestamp of the image and its files, in Unix `seconds`.")
@@ -89,15 +92,16 @@ func run(ctx context.Context, args []string) error {
 	return nil
 }
 
-// compile builds the binary for a platform and returns its path. The result does not depend on the source
-// directory or on version control metadata.
+// compile builds the binary for a platform and returns its path. With trimPath, the result does not depend on the
+// source directory or on version control metadata.
 func compile(ctx context.Context, o options, platform, dir string) (string, error) {
 	goos, arch, ok := strings.Cut(platform, "/")
 	if !ok || goos == "" || arch == "" {
 		return "", fmt.Errorf("invalid platform %q: must be os/arch, such as linux/amd64", platform)
 	}
 	binary := filepath.Join(dir, goos+"-"+arch, o.name)
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", o.ldflags, "-o", binary, cmp.Or(o.pkg, "./cmd/"+o.name))
+	cmd := exec.CommandContext(ctx, "go", "build", fmt.Sprintf("-trimpath=%t", o.trimPath), "-buildvcs=false",
+		"-ldflags", o.ldflags, "-o", binary, cmp.Or(o.pkg, "./cmd/"+o.name))
 	cmd.Dir, cmd.Stderr = o.source, os.Stderr
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOOS="+goos, "GOARCH="+arch,
 		// Pin the Go settings that affect the binary. GOFLAGS must not be empty, or values set with

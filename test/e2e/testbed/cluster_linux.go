@@ -93,7 +93,7 @@ func (i Image) build(ctx context.Context, builder string) error {
 		}
 	}
 	err := runInImageModule(ctx, builder,
-		"-name", i.Name, "-version", i.Version, "-package", i.Package, "-user", i.User, "-root", root,
+		"-trimpath=false", "-name", i.Name, "-version", i.Version, "-package", i.Package, "-user", i.User, "-root", root,
 		"-source", cmp.Or(i.Source, harness.SourceDir()), "-out", i.archive(), "-platforms", "linux/"+runtime.GOARCH,
 		"-epoch", "1767225600", "-ldflags", "-s -w -X k8s.io/component-base/version.gitVersion="+i.Version)
 	if err != nil || !i.Debian {

@@ -42,7 +42,7 @@ func prepareCluster() error {
 		return err
 	}
 	cmd := exec.Command("go", "run", ".", "-name", "pause", "-package", "./test/util/nodes/pause", "-user", "0:0", "-platforms", "linux/"+runtime.GOARCH,
-		"-version", "v1.0.0", "-out", pauseArchive())
+		"-trimpath=false", "-version", "v1.0.0", "-out", pauseArchive())
 	cmd.Dir = filepath.Join("..", "..", "..", "hack", "tools", "image")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=")
 	if out, err := cmd.CombinedOutput(); err != nil {
