@@ -68,10 +68,7 @@ The plugin uses your kubeconfig credentials and reports any permissions that you
   kubectl trainjob status bert
 
   # Stream its logs
-  kubectl trainjob logs bert -f
-
-  # Watch all TrainJobs in the current namespace
-  kubectl trainjob watch`,
+  kubectl trainjob logs bert -f`,
 		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl trainjob"},
 		Version:       version.Get().GitVersion,
 		SilenceErrors: true,
@@ -81,8 +78,8 @@ The plugin uses your kubeconfig credentials and reports any permissions that you
 	cmd.SetOut(streams.Out)
 	cmd.SetErr(streams.ErrOut)
 	o.config.AddFlags(cmd.PersistentFlags())
-	cmd.AddCommand(newStatusCommand(o), newWatchCommand(o), newRenderCommand(o), newLogsCommand(o), newSuspendCommand(o),
-		newResumeCommand(o), newRerunCommand(o), newTimelineCommand(o), newHistoryCommand(o), newConvertCommand(o), newVersionCommand(o))
+	cmd.AddCommand(newStatusCommand(o), newRenderCommand(o), newLogsCommand(o), newSuspendCommand(o),
+		newResumeCommand(o), newRerunCommand(o), newHistoryCommand(o), newConvertCommand(o), newVersionCommand(o))
 	return cmd
 }
 

@@ -145,3 +145,14 @@ func printHistory(out io.Writer, record *history.Record, now time.Time) error {
 	}
 	return w.err
 }
+
+func printTimeline(out io.Writer, t *inspect.Timeline) error {
+	w := &writer{out: out}
+	w.printf("TrainJob %s/%s, created %s\n", t.Namespace, t.Name, t.Start.UTC().Format(time.RFC3339))
+	for _, m := range t.Entries {
+		w.printf("%9s  %s%s\n", "+"+m.Time.Sub(t.Start.Time).Round(time.Second).String(),
+			textIf(m.Warning, "! "), collapseWhitespace(m.Object+" "+m.Message))
+	}
+	printReadErrors(w, t.ReadErrors)
+	return w.err
+}

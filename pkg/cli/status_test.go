@@ -77,3 +77,11 @@ func TestCopyLines(t *testing.T) {
 		})
 	}
 }
+
+func TestProgressBar(t *testing.T) {
+	text := formatProgress(&trainer.TrainerStatus{ProgressPercentage: new(int32(45)), EstimatedRemainingSeconds: new(int32(7200)),
+		Metrics: []trainer.Metric{{Name: "loss", Value: "0.3"}}})
+	if want := "[#########...........] 45%, 120m remaining, loss 0.3"; text != want {
+		t.Errorf("formatProgress() = %q, want %q", text, want)
+	}
+}

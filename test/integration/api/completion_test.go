@@ -20,7 +20,7 @@ func TestShellCompletion(t *testing.T) {
 	shell := env.NewShell(t)
 	shell.AddPlugin(t)
 	for typed, want := range map[string][]string{
-		"wa":                                   {"watch"},
+		"su":                                   {"suspend"},
 		"status -n " + namespace + " ''":       {"bert", "llama"},
 		"logs -n " + namespace + " bert --ran": {"--rank"},
 	} {

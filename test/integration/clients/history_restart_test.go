@@ -88,7 +88,7 @@ func TestPluginAndHistoryShowAllAttempts(t *testing.T) {
 	spec := harness.WithPodAnnotation(failingRuntimeSpec(), "node", cluster.FailingAttemptsAnnotation, "2")
 	env.NewRuntime(t, namespace, harness.WithHeldPods(spec))
 	job := env.NewTrainJob(t, namespace, "a", func(job *trainer.TrainJob) { job.Spec.BackoffLimit = new(int32(2)) })
-	watch, logs := startPlugin(namespace, "watch", "a"), startPlugin(namespace, "logs", "a", "-f")
+	logs := startPlugin(namespace, "logs", "a", "-f")
 
 	var allPods []string
 	waitForAttempt := func(attempt int32) {
@@ -120,12 +120,10 @@ func TestPluginAndHistoryShowAllAttempts(t *testing.T) {
 		t.Errorf("the status shows a healthy TrainJob as waiting:\n%s", status)
 	}
 	expectContains(t, startPlugin(namespace, "status", "a", "-o", "jsonpath=[{.pods[*].attempt}]").wait(t), "[3 3]")
-	expectContains(t, startPlugin(namespace, "timeline", "a").wait(t), "attempt 2: rank ", "job/a-node-0 created for attempt 3")
 	expectContains(t, startPlugin(namespace, "render", "a").wait(t), trainer.LabelAttempt+`: "3"`)
 	expectContains(t, startPlugin(namespace, "rerun", "a", "--dry-run", "-o", "yaml").wait(t), "backoffLimit: 2")
 
 	env.ReleasePods(t, namespace, "a", "node")
-	expectContains(t, watch.wait(t), "Pending Restarting", "Running PodsReady 2/2 ready (attempt 3)", "Complete")
 	expectContains(t, logs.wait(t), "restarted: attempt 2\n", "restarted: attempt 3\n")
 
 	record := server.waitForRecord(t, user, namespace, "a", func(r *history.Record) string {

@@ -1,7 +1,6 @@
 package stack
 
 import (
-	"bytes"
 	"context"
 	"flag"
 	"fmt"
@@ -102,9 +101,6 @@ func TestPluginDocs(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.checkCommand(t, "render bert --diff", "train:4")
-	setProgress(t, docsNamespace, "bert", trainer.TrainerStatus{ProgressPercentage: new(int32(45))})
-	screen, _ := startWatchInTerminal(t, 100, 8, "-l", "project=nlp", "-n", docsNamespace)
-	p.checkOutput(t, "watch -l project=nlp", func() string { return trimScreen(screen.String()) }, "45%", "llama")
 	p.checkCommand(t, "suspend bert", "suspended")
 	p.checkCommand(t, "rerun bert", "bert-2")
 	p.close(t)
@@ -241,15 +237,4 @@ func normalizeOutput(screen string) []string {
 	}
 	slices.Sort(lines)
 	return lines
-}
-
-// trimScreen removes trailing spaces and empty lines from a terminal screen.
-func trimScreen(screen string) string {
-	var text bytes.Buffer
-	for line := range strings.Lines(screen) {
-		if line = strings.TrimRight(line, " \n"); line != "" {
-			text.WriteString(line + "\n")
-		}
-	}
-	return text.String()
 }

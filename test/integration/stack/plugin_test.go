@@ -4,26 +4,19 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"time"
 	"unicode"
 
-	"github.com/creack/pty"
-	"github.com/hinshun/vt10x"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
-	"k8s.io/client-go/rest"
 	"sigs.k8s.io/yaml"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -118,8 +111,6 @@ func TestPluginCommands(t *testing.T) {
 	releasePods(t, namespace, "a")
 	env.WaitForState(t, namespace, "a", trainer.TrainJobComplete, "", harness.Timeout)
 
-	expectOutput(t, namespace, []string{"created", "runtime snapshot created", "running for the first time", "Complete (AllJobsCompleted)"},
-		"timeline", "a")
 	if _, errs, code := runPlugin(t, namespace, "resume", "a"); code != 1 || !strings.Contains(errs, "kubectl trainjob rerun") {
 		t.Errorf("got exit code %d for resuming a finished TrainJob, want 1 and an error that suggests rerun: %s", code, errs)
 	}
@@ -162,16 +153,6 @@ func TestPluginStatusPending(t *testing.T) {
 	env.NewTrainJob(t, namespace, "b", builders.Runtime(trainer.TrainingRuntimeKind, "missing"))
 	env.WaitForState(t, namespace, "b", trainer.TrainJobPending, trainer.ReasonWaitingForRuntime, harness.Timeout)
 	expectOutput(t, namespace, []string{"Pending (WaitingForRuntime)", "TrainingRuntime missing, no snapshot yet; runtime not found"}, "status", "b")
-	table, _ := startWatchInTerminal(t, 120, 30, "-n", namespace)
-	waitForScreen(t, table, "a Pending Unschedulable 0/2 ready", "b Pending WaitingForRuntime")
-	everything, _ := startWatchInTerminal(t, 200, 1000, "-A")
-	waitForScreen(t, everything, namespace+" b Pending WaitingForRuntime")
-
-	// On a narrow terminal, the scheduler's message is wrapped rather than truncated.
-	for _, args := range [][]string{{"a", "-n", namespace}, {"-n", namespace}} {
-		screen, _ := startWatchInTerminal(t, 44, 60, args...)
-		waitForScreen(t, screen, "Check the pod's node selector, affinity and tolerations.")
-	}
 
 	if _, errs, code := runPlugin(t, namespace, "status", "c"); code != 1 || !strings.Contains(errs, `TrainJob "c" not found in this namespace`) {
 		t.Errorf("status of a nonexistent TrainJob: got exit code %d, want 1 and a not found error: %s", code, errs)
@@ -211,8 +192,8 @@ func TestPluginMissingPermissions(t *testing.T) {
 		}
 		return ""
 	})
-	if _, errs, code := runPlugin(t, namespace, "watch", "a", "--as", user); code != 1 || !strings.Contains(errs, "cannot list") {
-		t.Errorf("watch without permission: got exit code %d, want 1 and a permission error: %s", code, errs)
+	if _, errs, code := runPlugin(t, namespace, "logs", "-f", "a", "--as", user); code != 1 || !strings.Contains(errs, "cannot list") {
+		t.Errorf("logs -f without permission: got exit code %d, want 1 and a permission error: %s", code, errs)
 	}
 	if out, errs, code := runPlugin(t, namespace, "version", "--as", user); code != 0 || out == "" || !strings.Contains(errs, "cannot list") {
 		t.Errorf("version without permission: got exit code %d, want 0 and a permission warning: %s%s", code, out, errs)
@@ -254,7 +235,7 @@ func TestPluginLogs(t *testing.T) {
 	expectOutput(t, namespace, []string{"Running"}, "status", "trainjob.trainer.kubeflow.org/a", "-o", "jsonpath={.state}")
 	for command, want := range map[string]string{
 		"logs a --rank 9": "no pod with rank 9", "logs a -c nod": "must be one of node",
-		"logs": "a TrainJob name is required", "logs a b": "only one TrainJob name", "watch pod/a": "invalid resource name",
+		"logs": "a TrainJob name is required", "logs a b": "only one TrainJob name", "logs pod/a": "invalid resource name",
 	} {
 		if _, errs, code := runPlugin(t, namespace, strings.Fields(command)...); code != 1 || !strings.Contains(errs, want) {
 			t.Errorf("%s: got exit code %d and error %q, want 1 and %q", command, code, errs, want)
@@ -265,144 +246,6 @@ func TestPluginLogs(t *testing.T) {
 	if n := strings.Count(followed, "\n"); n != 4 {
 		t.Errorf("got %d lines from logs -f, want 4:\n%s", n, followed)
 	}
-}
-
-// startWatchInTerminal runs "kubectl trainjob watch" on a pseudo-terminal that is closed when the test ends. It
-// returns the screen and a channel that receives the exit code.
-func startWatchInTerminal(t *testing.T, columns, rows int, args ...string) (fmt.Stringer, <-chan int) {
-	t.Helper()
-	ptmx, terminal, err := pty.Open()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := pty.Setsize(ptmx, &pty.Winsize{Cols: uint16(columns), Rows: uint16(rows)}); err != nil {
-		t.Fatal(err)
-	}
-	screen := vt10x.New(vt10x.WithSize(columns, rows))
-	go func() { _, _ = io.Copy(screen, ptmx) }() // returns when the terminal is closed
-	exitCode, done := make(chan int, 1), make(chan struct{})
-	go func() {
-		defer close(done)
-		exitCode <- plugin.Run(append([]string{"watch", "--kubeconfig", env.Cluster.Kubeconfig()}, args...),
-			genericiooptions.IOStreams{In: os.Stdin, Out: terminal, ErrOut: terminal})
-	}()
-	t.Cleanup(func() {
-		_ = ptmx.Close() // causes a running watch to exit with a write error
-		<-done
-		_ = terminal.Close()
-	})
-	return screen, exitCode
-}
-
-// waitForScreen waits until a screen shows all of the given strings, ignoring line breaks and repeated spaces.
-func waitForScreen(t *testing.T, screen fmt.Stringer, texts ...string) {
-	t.Helper()
-	harness.Eventually(t, harness.Timeout, func() string {
-		shown := screen.String()
-		for _, text := range texts {
-			if !strings.Contains(strings.Join(strings.Fields(shown), " "), text) {
-				return fmt.Sprintf("expected the terminal output to contain %q, got:\n%s", text, shown)
-			}
-		}
-		return ""
-	})
-}
-
-// The test checks the output on a 100x30 terminal while a TrainJob runs and completes.
-func TestPluginWatchTerminal(t *testing.T) {
-	t.Parallel()
-	namespace := env.Namespace(t)
-	env.NewRuntime(t, namespace, harness.WithHeldPods(builders.TorchSpec()))
-	env.NewTrainJob(t, namespace, "a")
-	admin, err := rest.TransportFor(env.Config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var requests atomic.Int32
-	var down atomic.Bool
-	proxy := harness.NewAPIProxy(t, env.Config, func(http.RoundTripper) http.RoundTripper {
-		return harness.RoundTripperFunc(func(r *http.Request) (*http.Response, error) {
-			if requests.Add(1); down.Load() {
-				return &http.Response{StatusCode: http.StatusServiceUnavailable, Body: http.NoBody}, nil
-			}
-			return admin.RoundTrip(r)
-		})
-	})
-	screen, exitCode := startWatchInTerminal(t, 100, 30, "a", "-n", namespace,
-		"--kubeconfig", proxy.Kubeconfig(t, env.Cluster.Kubeconfig()))
-	waitForScreen(t, screen, "Running (PodsReady)", "a-node-0-0", "a-node-0-1")
-
-	before := requests.Load()
-	for _, percentage := range []int32{25, 50} {
-		setProgress(t, namespace, "a", trainer.TrainerStatus{ProgressPercentage: &percentage})
-		waitForScreen(t, screen, fmt.Sprintf("....] %d%%", percentage))
-	}
-	harness.Consistently(t, 3*time.Second, func() string {
-		if n := requests.Load() - before; n > 0 {
-			return fmt.Sprintf("got %d requests after the watches had started, want none", n)
-		}
-		return ""
-	})
-
-	down.Store(true)
-	proxy.CloseConnections()
-	waitForScreen(t, screen, "Warning:", "retrying")
-	setProgress(t, namespace, "a", trainer.TrainerStatus{ProgressPercentage: new(int32(75))})
-	down.Store(false)
-	waitForScreen(t, screen, "[###############.....] 75%")
-
-	releasePods(t, namespace, "a")
-	select {
-	case code := <-exitCode:
-		if code != 0 {
-			t.Errorf("got exit code %d for a completed TrainJob, want 0", code)
-		}
-	case <-time.After(harness.Timeout):
-		t.Fatal("watch did not exit after the TrainJob finished")
-	}
-	waitForScreen(t, screen, "Complete (AllJobsCompleted)")
-}
-
-// The watch command must report completion even if the TrainJob is deleted immediately. The plugin writes to a pipe,
-// which blocks it between two API reads until the test consumes the output.
-func TestPluginWatchDeletedTrainJob(t *testing.T) {
-	t.Parallel()
-	namespace := env.Namespace(t)
-	env.NewRuntime(t, namespace, harness.WithHeldPods(builders.TorchSpec()))
-	env.NewTrainJob(t, namespace, "a", builders.TTL(0))
-	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "", harness.Timeout)
-	printed, out := io.Pipe()
-	defer printed.Close()
-	exitCode := make(chan int, 1)
-	go func() {
-		defer out.Close()
-		exitCode <- plugin.Run([]string{"watch", "a", "--kubeconfig", env.Cluster.Kubeconfig(), "-n", namespace},
-			genericiooptions.IOStreams{Out: out, ErrOut: out})
-	}()
-	if _, err := printed.Read(make([]byte, 1)); err != nil {
-		t.Fatal(err)
-	}
-	releasePods(t, namespace, "a")
-	env.WaitForDeleted(t, namespace, "a")
-	rest, err := io.ReadAll(printed)
-	if code := <-exitCode; err != nil || code != 0 || !strings.Contains(string(rest), "/a Complete") {
-		t.Errorf("got exit code %d (error: %v), want 0 and state Complete:\n%s", code, err, rest)
-	}
-}
-
-func TestPluginWatchExitCode(t *testing.T) {
-	t.Parallel()
-	namespace := env.Namespace(t)
-	missing := builders.Runtime(trainer.TrainingRuntimeKind, "missing")
-	env.NewTrainJob(t, namespace, "expires", missing, builders.Deadline(2))
-	if out, errs, code := runPlugin(t, namespace, "watch", "expires"); code != 1 || !strings.Contains(out, "Failed DeadlineExceeded: ") {
-		t.Errorf("watching a failing TrainJob: got exit code %d, want 1 and reason DeadlineExceeded: %s%s", code, out, errs)
-	}
-	env.NewTrainJob(t, namespace, "deleted", missing)
-	screen, _ := startWatchInTerminal(t, 100, 30, "deleted", "-n", namespace)
-	waitForScreen(t, screen, "WaitingForRuntime")
-	env.DeleteTrainJob(t, namespace, "deleted")
-	waitForScreen(t, screen, "deleted while being watched")
 }
 
 func TestPluginVersion(t *testing.T) {
@@ -527,7 +370,7 @@ func TestPluginControlCharacters(t *testing.T) {
 	}
 	for _, command := range []string{
 		"status hostile", "status hostile -o json", "status hostile -o yaml", "status hostile -o jsonpath={.progress.metrics[0].value}",
-		"logs hostile", "timeline hostile", "render hostile -o json", "rerun hostile --dry-run -o yaml",
+		"logs hostile", "render hostile -o json", "rerun hostile --dry-run -o yaml",
 	} {
 		expectSanitized(strings.Fields(command)...)
 	}
@@ -541,5 +384,5 @@ func TestPluginControlCharacters(t *testing.T) {
 		}
 	}
 	releasePods(t, namespace, job.Name)
-	expectSanitized("watch", job.Name)
+	expectSanitized("logs", "-f", job.Name)
 }
