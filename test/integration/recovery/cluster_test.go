@@ -39,7 +39,8 @@ const (
 	lostAfter = 30 * time.Second
 )
 
-// The tests poll these caches instead of the API server, because about a hundred of them wait at the same time.
+// The tests poll these caches instead of the API server, because about a hundred of them wait at the same time. Each cache
+// lags on its own, so the state of one implies nothing about another. To assert something once, read from the API server.
 var (
 	podLister      corelisters.PodLister
 	jobLister      batchlisters.JobLister

@@ -99,7 +99,7 @@ func (f fixture) status() *trainer.TrainJobStatus {
 	return &job.Status
 }
 
-// jobSet returns the cached JobSet, or nil.
+// jobSet returns the cached JobSet, or nil. Use it only for polling, and env.GetJobSet for an assertion.
 func (f fixture) jobSet() *jobset.JobSet {
 	js, err := jobSetLister.JobSets(f.namespace).Get(jobName)
 	if err != nil {
@@ -113,6 +113,35 @@ func (f fixture) pods(match func(*corev1.Pod) bool) []*corev1.Pod {
 	f.t.Helper()
 	pods, err := podLister.Pods(f.namespace).List(labels.Everything())
 	harness.Must(f.t, err)
+	return selectTrainingPods(pods, match)
+}
+
+// livePods is like pods, but reads from the API server.
+func (f fixture) livePods(match func(*corev1.Pod) bool) []*corev1.Pod {
+	f.t.Helper()
+	var pods []*corev1.Pod
+	for _, pod := range env.ListPods(f.t, f.namespace, jobName, "") {
+		pods = append(pods, &pod)
+	}
+	return selectTrainingPods(pods, match)
+}
+
+// podsEverCreated returns all pods that have existed in the namespace, in order of creation.
+func (f fixture) podsEverCreated() []*corev1.Pod {
+	f.t.Helper()
+	for _, live := range env.ListPods(f.t, f.namespace, jobName, "") {
+		f.waitUntil("the watch to deliver pod "+live.Name, func() bool {
+			seen, _ := history.list(f.namespace)
+			return slices.ContainsFunc(seen, func(pod *corev1.Pod) bool { return isSamePod(pod, &live) })
+		})
+	}
+	pods, _ := history.list(f.namespace)
+	return pods
+}
+
+func isSamePod(a, b *corev1.Pod) bool { return a.UID == b.UID }
+
+func selectTrainingPods(pods []*corev1.Pod, match func(*corev1.Pod) bool) []*corev1.Pod {
 	pods = slices.DeleteFunc(pods, func(pod *corev1.Pod) bool {
 		return isInitializer(pod.Labels[jobset.ReplicatedJobNameKey]) || !match(pod)
 	})
@@ -171,7 +200,8 @@ func (f fixture) waitForPods(n int) []*corev1.Pod {
 	var pods []*corev1.Pod
 	f.waitUntil(fmt.Sprintf("%d running pods", n), func() bool {
 		pods = f.pods(isTraining)
-		return len(pods) == n
+		// The cache can still show the pods of the previous attempt.
+		return len(pods) == n && slices.EqualFunc(pods, f.livePods(isTraining), isSamePod)
 	})
 	return pods
 }
@@ -194,7 +224,7 @@ func (f fixture) waitForFinished(state trainer.TrainJobState, reason string, mes
 // complete lets the running ranks finish, and waits until the TrainJob is Complete.
 func (f fixture) complete() *trainer.TrainJobStatus {
 	f.t.Helper()
-	finishTraining(f.pods(isTraining))
+	finishTraining(f.livePods(isTraining))
 	return f.waitForFinished(trainer.TrainJobComplete, "AllJobsCompleted")
 }
 

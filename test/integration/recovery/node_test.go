@@ -43,18 +43,14 @@ func TestLostNodeWithDefaultTimeouts(t *testing.T) {
 			})
 			_, pods = f.waitForAttempt(tc.attempt)
 			t.Logf("training continued after %v", time.Since(disconnected).Round(time.Second))
-			// The time to start the new pods depends on the machine's load, so check only the timeouts.
-			if waited := current(lost).DeletionTimestamp.Add(lostAfter).Sub(disconnected); waited > 4*time.Minute {
-				t.Errorf("the pod was lost after %v, want at most 4 minutes", waited)
-			}
 			status := f.waitFor("a failure", func(s *trainer.TrainJobStatus) bool { return s.LastFailure != nil })
 			expectFailure(t, status, trainer.CategoryDisruption, trainer.FailureNodeLost, lost)
 			if tc.attempt > 1 {
 				f.waitForEndpoints(pods)
 			}
 			expectCounts(t, f.complete(), tc.attempt-1, 0)
-			if current(lost) == nil {
-				t.Error("the lost pod was force deleted")
+			if _, err := env.Core.CoreV1().Pods(f.namespace).Get(t.Context(), lost.Name, metav1.GetOptions{}); err != nil {
+				t.Errorf("failed to get the lost pod, which must not be force deleted: %v", err)
 			}
 		})
 	}

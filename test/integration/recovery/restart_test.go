@@ -163,7 +163,8 @@ func TestBackoff(t *testing.T) {
 			t.Errorf("the failed pod was deleted %v before the end of the backoff", early)
 		}
 		status, _ := f.waitForAttempt(attempt + 1)
-		if created := f.jobSet().CreationTimestamp; created.Time.Before(next) || recoveryStatus(status).NextAttemptTime != nil {
+		created := env.GetJobSet(t, f.namespace, jobName).CreationTimestamp
+		if created.Time.Before(next) || recoveryStatus(status).NextAttemptTime != nil {
 			t.Errorf("got a JobSet created at %v and status.recovery %+v, want %v or later and no next attempt", created, status.Recovery, next)
 		}
 	}
@@ -187,7 +188,8 @@ func TestSuspendDuringBackoff(t *testing.T) {
 
 	env.PatchTrainJob(t, f.namespace, jobName, harness.SuspendPatch)
 	f.waitFor("Suspended", func(s *trainer.TrainJobStatus) bool { return s.State == trainer.TrainJobSuspended })
-	harness.Consistently(t, time.Until(next)+5*time.Second, func() string {
+	f.waitForPods(0)
+	harness.Consistently(t, max(time.Until(next), 0)+5*time.Second, func() string {
 		if state, pods := f.status().State, f.pods(isTraining); state != trainer.TrainJobSuspended || len(pods) > 0 {
 			return fmt.Sprintf("got state %s and %d running pods, want Suspended and none", state, len(pods))
 		}

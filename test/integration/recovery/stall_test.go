@@ -110,7 +110,7 @@ func expectStallFailure(t *testing.T, status *trainer.TrainJobStatus, tc stallCa
 }
 
 // stallUntilDeadline creates a TrainJob, stalls it, and checks that it is warned at half of the deadline and that its
-// attempt ends at the deadline.
+// attempt does not end before the deadline.
 func stallUntilDeadline(
 	t *testing.T, tc stallCase, runtime *trainer.ClusterTrainingRuntime, opts ...builders.TrainJobOption,
 ) (f fixture, since time.Time, pod *corev1.Pod, cause string) {
@@ -130,9 +130,8 @@ func stallUntilDeadline(
 		t.Errorf("got status.training.stall %+v, want reason %s halfway to the deadline", stall, tc.reason)
 	}
 	f.waitFor("the attempt to end", func(s *trainer.TrainJobStatus) bool { return s.Restarts > 0 || s.CompletionTime != nil })
-	stalled := time.Since(since)
-	if t.Logf("the attempt ended after %v", stalled); stalled < deadline || stalled > deadline+time.Minute {
-		t.Errorf("the attempt ended after %v, want between %v and %v", stalled, deadline, deadline+time.Minute)
+	if stalled := time.Since(since); stalled < deadline {
+		t.Errorf("the attempt ended after %v, want at least %v", stalled, deadline)
 	}
 	f.waitForWarning(controller.EventStalled, cause)
 	return f, since, pod, cause

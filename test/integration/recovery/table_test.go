@@ -176,8 +176,7 @@ func (c *cell) testWithLimit() {
 // expectNodeAvoided checks that only pods of the first attempt were bound to a node.
 func (f fixture) expectNodeAvoided(node string) {
 	f.t.Helper()
-	pods, _ := history.list(f.namespace)
-	for _, pod := range pods {
+	for _, pod := range f.podsEverCreated() {
 		if attemptLabel(pod) > 1 && pod.Spec.NodeName == node {
 			f.t.Errorf("pod %s of attempt %d ran on the excluded node %s", pod.Name, attemptLabel(pod), node)
 		}
@@ -256,8 +255,7 @@ func (c *cell) runJobSet(onStuck func(*corev1.Pod)) outcome {
 	js := c.jobSet()
 	o.state = js.Status.TerminalState
 	o.reason = meta.FindStatusCondition(js.Status.Conditions, o.state).Reason
-	pods, _ := history.list(c.namespace)
-	for _, pod := range pods {
+	for _, pod := range c.podsEverCreated() {
 		if !isInitializer(pod.Labels[jobset.ReplicatedJobNameKey]) {
 			o.pods++
 		}
@@ -303,7 +301,7 @@ func (c *cell) train(done func() bool, onStuck func(*corev1.Pod)) {
 		}
 		pods := c.completeWorld()
 		switch {
-		case !slices.EqualFunc(pods, together, func(a, b *corev1.Pod) bool { return a.UID == b.UID }):
+		case !slices.EqualFunc(pods, together, isSamePod):
 			together, since = pods, time.Now()
 		case time.Since(since) > trainingTime:
 			finishTraining(pods)
@@ -366,7 +364,7 @@ func unblock(pod *corev1.Pod) {
 // complete, even though its JobSet cannot.
 func (c *cell) waitForExplanation(stuck *corev1.Pod) {
 	c.t.Helper()
-	job, err := jobLister.Jobs(c.namespace).Get(stuck.Labels[batchv1.JobNameLabel])
+	job, err := env.Core.BatchV1().Jobs(c.namespace).Get(c.t.Context(), stuck.Labels[batchv1.JobNameLabel], metav1.GetOptions{})
 	if err == nil && hasJobCondition(job, batchv1.JobSuccessCriteriaMet) {
 		c.waitFor("Complete", func(s *trainer.TrainJobStatus) bool { return s.State == trainer.TrainJobComplete })
 		return
