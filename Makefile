@@ -22,6 +22,8 @@ BUILD_DATE := $(shell date -u -d @$(SOURCE_DATE_EPOCH) +%Y-%m-%dT%H:%M:%SZ 2>/de
 VERSION_PACKAGE := k8s.io/component-base/version
 LDFLAGS := -s -w -X $(VERSION_PACKAGE).gitVersion=$(VERSION) -X $(VERSION_PACKAGE).gitCommit=$(COMMIT) -X $(VERSION_PACKAGE).buildDate=$(BUILD_DATE) \
 	-X github.com/trainjob/controller/cmd/preflight/app.version=$(VERSION)
+# Unlike images and releases, this build omits -trimpath, so that it shares its cache with the demo and the tests.
+GO_BUILD := CGO_ENABLED=0 go build -ldflags '$(LDFLAGS)' -o bin/
 
 # Tool versions.
 CYCLONEDX := github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
@@ -103,12 +105,17 @@ FLAGS :=
 local-up: ## Start a local control plane with simulated nodes. K8S=pinned builds the newest Kubernetes version.
 	@$(LOCALCLUSTER) up
 
+.PHONY: local-env
+local-env: ## Print the commands that point kubectl at the local control plane. Use it as: eval "$(make -s local-env)".
+	@$(LOCALCLUSTER) env
+
 .PHONY: local-down
 local-down: ## Stop the local control plane and delete its data.
 	@$(LOCALCLUSTER) down
 
 .PHONY: run
-run: build ## Run the controller against the local control plane. Pass extra flags in FLAGS.
+run: check-version ## Build the controller and the plugin, and run the controller against the local control plane. Pass extra flags in FLAGS.
+	$(GO_BUILD) ./cmd/trainjob-controller ./cmd/kubectl-trainjob
 	bin/trainjob-controller --kubeconfig .local/cluster/kubeconfig --leader-elect=false --webhook=false \
 	  --bind-address 127.0.0.1:8080 --metrics-secure=false \
 	  --webhook-bind-address 127.0.0.1:9443 --webhook-extra-sans 127.0.0.1 \
@@ -116,34 +123,33 @@ run: build ## Run the controller against the local control plane. Pass extra fla
 
 ##@ Tests
 
-# SUITE selects suites, RUN selects tests in them, and SKIP omits suites from make test-all. RACE=0 disables the race detector,
-# and P is the number of integration test packages to run in parallel. See docs/development/testing.md.
+# SUITE selects suites, RUN selects tests in them, and SKIP omits suites from make test-all. RACE=1 or RACE=0 turns the race detector
+# on or off, and P is the number of integration test packages to run in parallel. See docs/development/testing.md.
 SUITE :=
 SKIP :=
-ALL_SUITES := unit integration scheduling install harness tools
+ALL_SUITES := unit integration scheduling install harness tools rbac
+TEST := hack/require-tests.sh hack/test.sh
 
 .PHONY: test
-test: ## Run the unit and integration tests, or the suites in SUITE (see hack/test.sh).
-	@hack/test.sh $(or $(SUITE),unit integration)
-ifeq ($(SUITE),)
-	@echo "The tests passed. make test-all adds the suites for Kueue and gang scheduling, installation, and the tooling."
+test: ## Run the unit tests and the integration tests of the main path, or the tests that SUITE and RUN select.
+	@$(TEST) $(or $(SUITE),unit $(if $(RUN),integration,smoke))
+ifeq ($(SUITE)$(RUN),)
+	@echo "The tests passed. make test-all runs the other suites too, with the race detector."
 endif
 
 .PHONY: test-unit
 test-unit: ## Run only the unit tests.
-	@hack/test.sh unit
+	@$(TEST) unit
 
 .PHONY: test-all
-test-all: ## Run all suites that need only Go, and check that the tests use every RBAC rule.
-	@hack/test.sh $(filter-out $(SKIP),$(ALL_SUITES))
-	@CGO_ENABLED=0 go run ./test/util/rbac
+test-all: ## Run all suites that need only Go, with the race detector.
+	@RACE=$(or $(RACE),1) $(TEST) $(filter-out $(SKIP),$(ALL_SUITES))
 
 .PHONY: test-long
 test-long: ## Run the integration tests, or the suites in SUITE, with the slow tests and larger workloads. Takes hours without RUN.
-	@TRAINJOB_CLUSTER_KUBERNETES=$(or $(K8S),pinned) TRAINJOB_LONG=1 P=1 hack/test.sh $(or $(SUITE),integration)
+	@TRAINJOB_CLUSTER_KUBERNETES=$(or $(K8S),pinned) TRAINJOB_LONG=1 P=1 $(TEST) $(or $(SUITE),integration)
 
-# Regular expression that selects the tests, and the number of times to run them.
-RUN ?= .
+# Number of times to run the tests.
 ROUNDS ?= 1
 # SHORT=1 skips the slowest scenarios. With real frameworks, it runs only DDP, recovery from faults and elastic training.
 SHORT ?=
@@ -152,7 +158,7 @@ SHORT ?=
 e2e: ## Run the end-to-end tests on two real nodes on this machine. Requires root on Linux.
 	@hack/cluster/check-prereqs.sh
 	frameworks=$$(hack/cluster/frameworks.sh) || [[ $$? == 3 ]] || exit 1; \
-	TRAINJOB_E2E_FRAMEWORKS=$$frameworks CGO_ENABLED=0 \
+	TRAINJOB_E2E_FRAMEWORKS=$$frameworks CGO_ENABLED=0 hack/require-tests.sh \
 	  go test -vet=off $(if $(SHORT),-short) -count $(ROUNDS) -parallel 6 -timeout 3h -v -run '$(RUN)' ./test/util/nodes ./test/e2e -real-nodes && \
 	{ [[ -n $$frameworks ]] || echo "****** No conda client: the scenarios with real frameworks were SKIPPED. Install micromamba, mamba or conda. ******"; }
 
@@ -165,7 +171,7 @@ PREFLIGHT_IMAGE ?=
 e2e-cluster: ## Run the acceptance scenarios in the cluster of KUBECONFIG, and print a report. GPUS=1 uses GPUs and NCCL.
 	@mkdir -p bin && rm -f bin/acceptance-report.txt
 	@CGO_ENABLED=0 go test -vet=off -c -o bin/e2e.test ./test/e2e
-	@cd test/e2e && exec ../../bin/e2e.test -test.v -test.run '$(RUN)' -kubeconfig '$(or $(KUBECONFIG),$(HOME)/.kube/config)' \
+	@cd test/e2e && exec ../../bin/e2e.test -test.v -test.run '$(or $(RUN),.)' -kubeconfig '$(or $(KUBECONFIG),$(HOME)/.kube/config)' \
 	  -gpus '$(GPUS)' -image '$(PYTORCH_IMAGE)' -preflight-image '$(PREFLIGHT_IMAGE)' -report ../../bin/acceptance-report.txt
 
 ##@ Benchmarks
@@ -203,10 +209,9 @@ docs: ## Build the documentation site into bin/site. Requires micromamba, mamba 
 check-version:
 	@[[ '$(VERSION)' =~ ^v[0-9]+\.[0-9]+\.[0-9]+ ]] || { echo "invalid VERSION $(VERSION): must start with a semantic version such as v1.2.3" >&2; exit 1; }
 
-# Unlike images and releases, this build omits -trimpath, so that it shares its cache with the demo and the tests.
 .PHONY: build
 build: check-version ## Build the binaries into bin/.
-	CGO_ENABLED=0 go build -ldflags '$(LDFLAGS)' -o bin/ ./cmd/...
+	$(GO_BUILD) ./cmd/...
 
 PLATFORMS ?= linux/amd64,linux/arm64
 IMAGES := trainjob-controller preflight trainjob-history

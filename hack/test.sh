@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
-# Runs test suites in order. See docs/development/testing.md.
+# Runs test suites in order, and continues after a failure. See docs/development/testing.md.
 #
 # Usage: hack/test.sh SUITE...
 #
 # RUN            Regular expression that selects tests, as in go test -run.
-# RACE           0 disables the race detector. The default is 1, except in a long run.
+# RACE           1 enables the race detector. make test-all sets it.
 # P              Number of integration test packages to run in parallel.
 # TRAINJOB_LONG  Adds the slow tests and increases the workloads. make test-long sets it.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+# go test handles Ctrl-C and exits normally, after which bash would continue with the next suite.
+trap 'exit 130' INT
 
 # The slowest packages come first, to reduce the total run time.
 integration_packages=(./test/integration/{faults,recovery,controller,stack,webhook,clients,security,process,migration,progress,api})
@@ -19,6 +21,23 @@ other_packages=(./test/integration/{browser,deploy,model})
 # These integration tests run the commands and examples in the documentation. They belong to the install suite.
 guide_tests='Guide$|^TestDocumented|^TestQuickstart$|^TestPluginDocs$'
 
+# The smoke suite runs these integration tests, which cover the main path. Keep it short, because make test includes it.
+smoke_tests=(
+  # TrainJobs and runtimes (KEP-2170).
+  stack.Test{TorchLifecycle,PodFailure,PendingAfterInitializers,KueueSuspendAndResume}
+  # Runtime snapshots (KEP-2599).
+  stack.TestRuntimeEditWhileSuspended
+  controller.Test{RuntimeChangesAfterSnapshot,SnapshotFormat,DeletedSnapshotRecreation,WaitForRuntime}
+  # Deadlines and TTLs (KEP-2899).
+  stack.Test{DeadlineDeletesPods,TTLDeletesDependents}
+  controller.Test{RunPolicyDefaults,DeadlineWhileSuspended,TTLAfterFailure}
+  # Admission.
+  webhook.Test{KubectlErrors,KubectlWarnings,PatchTimeDefaulting,DryRun}
+  # Restarts of the controller, and of a TrainJob.
+  controller.TestDeadlineExceededDuringControllerDowntime
+  recovery.Test{LastFailure,AllPodsEvictedWithExitCodeZero}
+)
+
 # Disable cgo, like all other builds, so that they share the build cache.
 export CGO_ENABLED=0
 # By default, binaries built with the race detector sleep for one second before exiting.
@@ -26,11 +45,10 @@ export GORACE=${GORACE:-atexit_sleep_ms=0}
 
 is_long() { [[ -n ${TRAINJOB_LONG:-} ]]; }
 
+RACE=${RACE:-0}
 if is_long; then
-  RACE=${RACE:-0}
   test_flags=(-v -timeout 12h)
 else
-  RACE=${RACE:-1}
   test_flags=(-timeout 90m)
   export KUBE_CACHE_MUTATION_DETECTOR=true
 fi
@@ -42,7 +60,9 @@ if [[ $RACE == 1 ]] && ! command -v "$(go env CC)" >/dev/null; then
   RACE=0
 fi
 
-go_test() { go test "${test_flags[@]}" "$@"; }
+# go_test records a failure in exit_code, so that the rest of the suite still runs.
+exit_code=0
+go_test() { go test "${test_flags[@]}" "$@" || exit_code=1; }
 
 # race_test is like go_test, but enables the race detector if RACE is 1.
 race_test() {
@@ -94,11 +114,25 @@ suite_unit() {
   race_test ./apis/... ./cmd/... ./pkg/... ./test/integration/model
   if ! is_long; then return; fi
   # Failing inputs are written to testdata/fuzz. Commit them with the fix.
-  grep -rEo --include '*_test.go' '^func Fuzz\w+' apis pkg | while IFS=': ' read -r file _ target; do
+  while IFS=': ' read -r file _ target; do
     if [[ $target =~ ${RUN:-.} ]]; then
       go_test "./${file%/*}" -run '^$' -fuzz "^$target\$" -fuzztime "${FUZZTIME:-1m}" -fuzzminimizetime 10x
     fi
+  done < <(grep -rEo --include '*_test.go' '^func Fuzz\w+' apis pkg)
+}
+
+suite_smoke() {
+  local test packages names
+  for test in "${smoke_tests[@]}"; do
+    if ! grep -q "^func ${test#*.}(" "test/integration/${test%.*}"/*_test.go; then
+      echo "$test does not exist: update smoke_tests in hack/test.sh" >&2
+      return 1
+    fi
   done
+  read -ra packages <<<"$(printf './test/integration/%s\n' "${smoke_tests[@]%.*}" | sort -u | paste -sd ' ' -)"
+  names=$(printf '%s\n' "${smoke_tests[@]#*.}" | paste -sd '|' -)
+  build_cluster
+  integration_test -run "${RUN:-^($names)\$}" "${packages[@]}"
 }
 
 suite_integration() {
@@ -153,7 +187,16 @@ suite_harness() {
 # -count 1 is needed because Go's test cache ignores files outside the module, such as docs and manifests.
 # -short skips the tests that need a control plane.
 suite_tools() {
-  for module in chart tools monitoring; do (cd "hack/$module" && go_test -count 1 -short ./...) || exit; done
+  local root=$PWD module
+  for module in chart tools monitoring; do
+    cd "$root/hack/$module"
+    go_test -count 1 -short ./...
+  done
+}
+
+# This suite reads the records of the integration, scheduling and install suites, which are incomplete with RUN.
+suite_rbac() {
+  if [[ -z ${RUN:-} ]]; then go run ./test/util/rbac; fi
 }
 
 suite_browser() {
@@ -166,7 +209,7 @@ suite_pytorch() {
   local frameworks python=${PYTHON:-}
   if is_long; then
     frameworks=$(hack/cluster/frameworks.sh)
-    TRAINJOB_E2E_FRAMEWORKS=$frameworks go_test -p 1 -parallel 3 -count 1 -run "${RUN:-RealPyTorch|UnreachableRank}" \
+    TRAINJOB_E2E_FRAMEWORKS=$frameworks go_test -p 1 -parallel 3 -count 1 -run "${RUN:-RealPyTorch}" \
       ./pkg/preflight/checks ./cmd/preflight/app
   fi
   if [[ -z $python ]]; then python=$(hack/cluster/frameworks.sh)/torch/bin/python; fi
@@ -202,7 +245,15 @@ done
 if [[ $# == 1 ]]; then
   echo "== $1 tests (started at $(date +%T))"
   "suite_$1"
-else
-  # Use processes instead of subshells, because set -e ignores a failed subshell in the bash 3.2 of macOS.
-  for suite in "$@"; do "$BASH" hack/test.sh "$suite"; done
+  exit "$exit_code"
+fi
+
+failed=
+for suite in "$@"; do
+  # Use a process instead of a subshell, because || disables set -e in a subshell.
+  "$BASH" hack/test.sh "$suite" || failed+=" $suite"
+done
+if [[ -n $failed ]]; then
+  echo "****** FAILED suites:$failed ******" >&2
+  exit 1
 fi

@@ -57,7 +57,7 @@ jobs:
     - name: Add the runner's conda to PATH
       run: echo "$CONDA/condabin" >>"$GITHUB_PATH"
     - run: make demo
-    - run: make test P=1
+    - run: make test
 
   vulncheck:
     runs-on: ubuntu-24.04

@@ -129,7 +129,7 @@ func printSummary(ctx context.Context, k kubectlRunner, namespace string) error 
 	fmt.Print(`
 The controller has stopped, but the control plane is still running. To continue:
   make run                                              # Run the controller (Ctrl-C to stop)
-  eval "$(go run ./test/util/cluster/cmd/localcluster env)"  # In another terminal, set up kubectl and KUBECONFIG
+  eval "$(make -s local-env)"                           # In another terminal, set up kubectl and KUBECONFIG
   export PATH="$PWD/bin:$PATH"                          # Add the kubectl plugin that make run built
   kubectl apply -f artifacts/examples/suspended.yaml
   kubectl get tj -o wide

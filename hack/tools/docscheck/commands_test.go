@@ -25,16 +25,15 @@ const ciRunnerPrefix = "by CI: "
 
 // commands maps command prefixes to the tests that run them. It does not include the tutorials.
 var commands = map[string]string{
-	"make demo":       "hack/demo.TestLocalControlPlaneCommands",
-	"make test":       ciRunnerPrefix + "make test",
-	"make build":      "hack/demo.TestBuildBinariesAndImages",
-	"make image":      "hack/demo.TestBuildBinariesAndImages",
-	"make deploy":     "hack/demo.TestBuildAndDeploy",
-	"make local-":     "hack/demo.TestLocalControlPlaneCommands",
-	"make run":        "hack/demo.TestLocalControlPlaneCommands",
-	"make bench":      "hack/demo.TestBuildBenchmark",
-	"sudo make e2e":   ciRunnerPrefix + "make e2e",
-	"eval \"$(go run": "hack/demo.TestLocalControlPlaneCommands",
+	"make demo":     "hack/demo.TestLocalControlPlaneCommands",
+	"make test":     ciRunnerPrefix + "make test",
+	"make image":    "hack/demo.TestBuildBinariesAndImages",
+	"make deploy":   "hack/demo.TestBuildAndDeploy",
+	"make local-":   "hack/demo.TestLocalControlPlaneCommands",
+	"make run":      "hack/demo.TestLocalControlPlaneCommands",
+	"make bench":    "hack/demo.TestBuildBenchmark",
+	"sudo make e2e": ciRunnerPrefix + "make e2e",
+	"eval \"$(make": "hack/demo.TestLocalControlPlaneCommands",
 
 	"make e2e-cluster": "test/e2e.TestExistingCluster",
 
