@@ -110,22 +110,11 @@ func (w *trainJobWebhook) validateWithRuntime(old, job *trainer.TrainJob, runtim
 	return review
 }
 
-// validateWithCurrentRuntime is like validateWithRuntime, for a runtime that is not the TrainJob's snapshot. Only a client
-// that knows the TrainJob's UID can use its snapshot, but any client can name a TrainingRuntime in any namespace.
-func (w *trainJobWebhook) validateWithCurrentRuntime(old, job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) validation.Review {
-	review := w.validateWithRuntime(old, job, runtime)
-	isPrivate := !w.TrustClients && runtime != nil && runtime.Kind == trainer.TrainingRuntimeKind
-	if !isPrivate || len(review.Errors)+len(review.Warnings) == 0 {
-		return review
-	}
-	return review.Conceal(w.validateWithRuntime(old, job, validation.Outline(runtime, job)))
-}
-
 // validateCreate re-reads the runtime from the API server before denying a request, because the runtime may have been applied
 // just before the TrainJob.
 func (w *trainJobWebhook) validateCreate(ctx context.Context, job *trainer.TrainJob) (validation.Review, error) {
 	cached := w.getCachedRuntime(job)
-	review := w.validateWithCurrentRuntime(nil, job, cached)
+	review := w.validateWithRuntime(nil, job, cached)
 	if cached != nil && len(review.Errors) == 0 {
 		return review, nil
 	}
@@ -139,7 +128,7 @@ func (w *trainJobWebhook) validateCreate(ctx context.Context, job *trainer.Train
 	case equality.Semantic.DeepEqual(live, cached):
 		return review, nil
 	}
-	return w.validateWithCurrentRuntime(nil, job, live), nil
+	return w.validateWithRuntime(nil, job, live), nil
 }
 
 // validateUpdate validates against the TrainJob's snapshot, or against its runtime if there is no snapshot yet. If neither can
@@ -156,10 +145,8 @@ func (w *trainJobWebhook) validateUpdate(ctx context.Context, old, job *trainer.
 			}
 		}
 	}
-	validate := w.validateWithRuntime
 	live, err := w.getLiveSnapshot(ctx, job)
 	if errors.Is(err, errNoSnapshot) {
-		validate = w.validateWithCurrentRuntime
 		live, err = w.getLiveRuntime(ctx, job)
 	}
 	if ctx.Err() != nil {
@@ -168,7 +155,7 @@ func (w *trainJobWebhook) validateUpdate(ctx context.Context, old, job *trainer.
 	if err != nil {
 		klog.FromContext(ctx).Error(err, "Failed to get runtime snapshot, validating the update without it", "trainJob", klog.KObj(job))
 	}
-	return validate(old, job, live), nil
+	return w.validateWithRuntime(old, job, live), nil
 }
 
 // getCachedRuntime returns the TrainJob's runtime from the cache, or nil if it is not found.

@@ -44,8 +44,6 @@ type Config struct {
 	Trainer    trainerclient.TrainerV1alpha1Interface
 	ConfigMaps corev1client.ConfigMapsGetter
 
-	// TrustClients specifies that only the API server can connect, so responses can quote a TrainingRuntime.
-	TrustClients bool
 	// ExternalKinds are the allowed kinds of external runtimes.
 	ExternalKinds sets.Set[schema.GroupKind]
 	// Progress specifies whether the progress server is enabled.

@@ -71,7 +71,6 @@ type WebhookOptions struct {
 	BindAddress   string
 	CertDir       string
 	ClientCAFile  string
-	TrustClients  bool
 	Namespace     string
 	ExtraSANs     []string
 	CertLifetime  time.Duration
@@ -157,9 +156,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 			"The files are reloaded when they change. By default, the controller manages its own CA and certificates.")
 	fs.StringVar(&o.Webhook.ClientCAFile, "webhook-client-ca-file", o.Webhook.ClientCAFile,
 		"Path to a PEM-encoded CA bundle, which is read at startup. If set, the webhook server accepts only clients with "+
-			"a certificate from these CAs, and trusts them. The API server must be configured to present one.")
-	fs.BoolVar(&o.Webhook.TrustClients, "webhook-trust-clients", o.Webhook.TrustClients,
-		"Quote TrainingRuntimes in errors and warnings for any client. Set this only if the network lets only the API server connect.")
+			"a certificate from these CAs. The API server must be configured to present one.")
 	fs.StringVar(&o.Webhook.Namespace, "webhook-namespace", o.Webhook.Namespace,
 		"Namespace of the controller's Services and CA Secret. Defaults to the pod's namespace, or "+defaultNamespace+" outside a cluster.")
 	fs.StringSliceVar(&o.Webhook.ExtraSANs, "webhook-extra-sans", o.Webhook.ExtraSANs,

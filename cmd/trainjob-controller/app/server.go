@@ -90,7 +90,6 @@ func (s *servers) startWebhook(ctx context.Context) error {
 		Snapshots:       corelisters.NewConfigMapLister(s.informers.ConfigMaps.GetIndexer()),
 		Trainer:         c.trainer.TrainerV1alpha1(),
 		ConfigMaps:      c.core.CoreV1(),
-		TrustClients:    s.Webhook.TrustClients || clientCAs != nil,
 		ExternalKinds:   s.externalKinds(),
 		Progress:        s.Progress.Enabled,
 		Clock:           clock.RealClock{},

@@ -26,11 +26,11 @@ import (
 const WebhookName = "trainjob-controller"
 
 // WebhookFlags returns the flags that make the controller serve webhooks on address, with a certificate that
-// is valid for the URLs that RegisterWebhooks uses. The address is on loopback, so its clients are trusted.
+// is valid for the URLs that RegisterWebhooks uses.
 func WebhookFlags(address string) []string {
 	return []string{
 		"--webhook=true", "--webhook-bind-address=" + address, "--webhook-namespace=" + SystemNamespace,
-		"--webhook-extra-sans=127.0.0.1", "--webhook-shutdown-delay=0s", "--webhook-trust-clients",
+		"--webhook-extra-sans=127.0.0.1", "--webhook-shutdown-delay=0s",
 	}
 }
 
