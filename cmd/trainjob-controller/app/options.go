@@ -28,7 +28,6 @@ import (
 	"github.com/trainjob/controller/pkg/progress"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/httpserver"
-	"github.com/trainjob/controller/pkg/webhook/cert"
 )
 
 // deadlineFromValues maps the values of --active-deadline-from to their API values.
@@ -73,8 +72,9 @@ type WebhookOptions struct {
 	ClientCAFile  string
 	Namespace     string
 	ExtraSANs     []string
-	CertLifetime  time.Duration
 	ShutdownDelay time.Duration
+	// CertLifetime is the lifetime of the generated serving certificate. It has no flag.
+	CertLifetime time.Duration
 }
 
 // ProgressOptions configures the progress server.
@@ -161,8 +161,6 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 		"Namespace of the controller's Services and CA Secret. Defaults to the pod's namespace, or "+defaultNamespace+" outside a cluster.")
 	fs.StringSliceVar(&o.Webhook.ExtraSANs, "webhook-extra-sans", o.Webhook.ExtraSANs,
 		"Additional DNS names and IP addresses for the generated certificate. Use this if the webhook configurations specify a URL.")
-	fs.DurationVar(&o.Webhook.CertLifetime, "webhook-cert-lifetime", o.Webhook.CertLifetime,
-		"Lifetime of the generated serving certificate, from 10s to 8760h. It is renewed after two thirds of its lifetime.")
 	fs.DurationVar(&o.Webhook.ShutdownDelay, "webhook-shutdown-delay", o.Webhook.ShutdownDelay,
 		"How long to keep serving webhooks after SIGTERM, so that the pod can be removed from the Service endpoints first.")
 
@@ -224,8 +222,6 @@ func (o *Options) Validate() error {
 			check(net.ParseIP(host) != nil || len(validation.IsDNS1123Subdomain(strings.TrimPrefix(host, "*."))) == 0,
 				"webhook-extra-sans", host, "must be a DNS name or an IP address")
 		}
-		check(w.CertLifetime >= 10*time.Second && w.CertLifetime <= cert.MaxLifetime,
-			"webhook-cert-lifetime", w.CertLifetime, "must be between 10s and 8760h")
 		check(w.ShutdownDelay >= 0, "webhook-shutdown-delay", w.ShutdownDelay, "must not be negative")
 	}
 	if p := o.Progress; p.Enabled {

@@ -32,7 +32,7 @@ func TestValidFlags(t *testing.T) {
 		"--kube-api-qps=0.5 --active-deadline-from=resume --watch-namespace=a",
 		"--bind-address=0",
 		"--bind-address=[::1]:65535 --profiling",
-		"--webhook-extra-sans=127.0.0.1,*.example.com --webhook-cert-lifetime=10s --webhook-shutdown-delay=0",
+		"--webhook-extra-sans=127.0.0.1,*.example.com --webhook-shutdown-delay=0",
 		"--external-runtime-kinds=Job.batch,SlurmRuntime.trainer.kubeflow.org",
 		// The flags of a disabled feature are ignored.
 		"--webhook=false --webhook-bind-address=x",
@@ -71,8 +71,6 @@ func TestInvalidFlags(t *testing.T) {
 		"--webhook-bind-address=9443",
 		"--webhook-namespace=a/b",
 		"--webhook-extra-sans=a_b",
-		"--webhook-cert-lifetime=9s",
-		"--webhook-cert-lifetime=8761h0m0s",
 		"--webhook-shutdown-delay=-1s",
 		"--webhook=false --progress-server=true",
 		"--progress-server --progress-bind-address=9444",

@@ -20,6 +20,9 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	if os.Getenv(envRunReplica) != "" {
+		os.Exit(runReplica())
+	}
 	os.Exit(run(m))
 }
 

@@ -180,7 +180,7 @@ func TestCertificateFileReload(t *testing.T) {
 	setCABundle(t, combinedCA)
 	dir := t.TempDir()
 	writeSecretVolume(t, dir, "..one", map[string][]byte{"tls.crt": cert, "tls.key": key, "ca.crt": ca})
-	c, address := startReplica(t, "files", "--webhook-cert-dir="+dir)
+	c, address := startReplica(t, env.Binary, "files", "--webhook-cert-dir="+dir)
 	setBackends(t, address)
 	if err := env.WaitForWebhooks(t.Context()); err != nil {
 		t.Fatal(err)

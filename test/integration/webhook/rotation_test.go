@@ -5,14 +5,19 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"os"
+	"os/signal"
 	"path/filepath"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/spf13/pflag"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/cmd/trainjob-controller/app"
 	"github.com/trainjob/controller/test/util/builders"
 	"github.com/trainjob/controller/test/util/harness"
 )
@@ -23,15 +28,37 @@ var (
 	certLifetime           = harness.ShortOrLong(20*time.Second, 125*time.Second)
 )
 
+// envRunReplica makes the test binary call runReplica instead of running the tests.
+const envRunReplica = "TRAINJOB_TEST_RUN_REPLICA"
+
+// runReplica runs the controller with certificates that expire after certLifetime, and returns the exit code.
+func runReplica() int {
+	options := app.NewOptions()
+	options.Webhook.CertLifetime = certLifetime
+	for _, section := range options.Flags().FlagSets {
+		pflag.CommandLine.AddFlagSet(section)
+	}
+	pflag.Parse()
+
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+
+	if err := app.Run(ctx, options); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	return 0
+}
+
 // startReplica starts an additional controller with webhooks and returns it with its webhook address.
-func startReplica(t *testing.T, name string, flags ...string) (*harness.Controller, string) {
+func startReplica(t *testing.T, binary, name string, flags ...string) (*harness.Controller, string) {
 	t.Helper()
 	address, err := harness.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}
 	flags = append(webhookFlags(address), flags...)
-	c, err := harness.StartController(t.Context(), env.Binary, env.ControllerKubeconfig(), filepath.Join(t.TempDir(), name+".log"), flags...)
+	c, err := harness.StartController(t.Context(), binary, env.ControllerKubeconfig(), filepath.Join(t.TempDir(), name+".log"), flags...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,11 +144,13 @@ func TestCertificateRotation(t *testing.T) {
 		t.Fatal(err)
 	}
 	interval := certLifetime / time.Duration(createsPerCertLifetime)
-	flags := []string{"--webhook-cert-lifetime=" + certLifetime.String(), "--leader-elect=true"}
+	binary, err := os.Executable()
+	harness.Must(t, err)
+	t.Setenv(envRunReplica, "1")
 	originalBackends := proxy.Backends()
 	t.Cleanup(func() { setBackends(t, originalBackends...) })
-	_, first := startReplica(t, "first", flags...)
-	_, second := startReplica(t, "second", flags...)
+	_, first := startReplica(t, binary, "first", "--leader-elect=true")
+	_, second := startReplica(t, binary, "second", "--leader-elect=true")
 	setBackends(t, first, second)
 	if err := env.WaitForWebhooks(t.Context()); err != nil {
 		t.Fatal(err)
