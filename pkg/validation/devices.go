@@ -2,7 +2,6 @@ package validation
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -14,7 +13,6 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/render/framework"
-	"github.com/trainjob/controller/pkg/trainjob"
 )
 
 // validatePodClaim validates a resourceClaims entry using the same rules as pod validation.
@@ -72,54 +70,4 @@ func (r *Review) warnAboutSchedulerName(job *trainer.TrainJob, runtime *trainer.
 				"remove the field to use %q", truncateValue(name), truncateValue(current))
 		}
 	}
-}
-
-// validateKueueReplicas checks a Kueue-managed TrainJob whose trainer job has multiple replicas. Kueue treats the
-// trainer job as a single Job with numNodes pods or, if numNodes is unset, with the template's parallelism.
-func (r *Review) validateKueueReplicas(job *trainer.TrainJob, policy *trainer.MLPolicy, objects *render.Objects) {
-	switch rjob := framework.FindReplicatedJob(&objects.JobSet.Spec, objects.TrainerJob); {
-	case rjob == nil || rjob.Replicas <= 1 || !trainjob.IsQueued(job):
-	case policy == nil && getTrainer(job).NumNodes == nil:
-		r.Errors = append(r.Errors, field.Required(trainerPath.Child("numNodes"),
-			"must be set to the total number of training pods, because Kueue would otherwise count only one replica toward quota"))
-	default:
-		r.warn(runtimeNamePath, "Kueue treats the %d replicas of replicatedJob %s as one Job, so it releases the quota when the first "+
-			"replica completes, and waitForPodsReady can evict the running TrainJob; disable waitForPodsReady, or use one replica",
-			rjob.Replicas, rjob.Name)
-	}
-}
-
-// validateKueueMPIQuota rejects a Kueue-managed TrainJob whose MPI pods would exceed the quota that Kueue reserves. Kueue
-// uses Kubeflow Trainer's logic, which applies resourcesPerNode only to the replicated job with the trainer label
-// and, with runLauncherAsNode, to the workers. It applies the runtime's numNodes only to the replicated job with that label.
-func validateKueueMPIQuota(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec, objects *render.Objects) (errs field.ErrorList) {
-	if framework.Name(runtime.MLPolicy) != "mpi" || !trainjob.IsQueued(job) {
-		return nil
-	}
-	overrides, launcherIsNode := getTrainer(job), ptr.Deref(runtime.MLPolicy.MPI.RunLauncherAsNode, false)
-	resources := ptr.Deref(overrides.ResourcesPerNode, corev1.ResourceRequirements{})
-	labeled, workers := findStep(&runtime.Template.Spec, trainer.StepTrainer), objects.Nodes
-	if launcherIsNode {
-		workers--
-	}
-	for _, name := range objects.NodeJobs {
-		template, isWorker := framework.FindReplicatedJob(&runtime.Template.Spec, name), name == framework.MPIWorkers
-		countsResources := isWorker && launcherIsNode
-		if template == nil || labeled != nil && (labeled.Name == name || countsResources) {
-			continue
-		}
-		if !countsResources && len(resources.Requests)+len(resources.Limits) > 0 && framework.FindNodeContainer(&objects.JobSet.Spec, name) != nil {
-			errs = append(errs, field.Forbidden(trainerPath.Child("resourcesPerNode"), fmt.Sprintf(
-				"may not be set, because Kueue does not count it toward quota for MPI replicatedJob %s; set the resources in the runtime, "+
-					"or use a runtime that enables runLauncherAsNode and has the label %s=%s on its launcher",
-				name, trainer.LabelAncestorStep, trainer.StepTrainer)))
-		}
-		counted := int64(max(template.Replicas, 1)) * int64(ptr.Deref(template.Template.Spec.Parallelism, 1))
-		if isWorker && overrides.NumNodes == nil && int64(workers) > counted {
-			errs = append(errs, field.Required(trainerPath.Child("numNodes"), fmt.Sprintf(
-				"must be specified, because Kueue would count only %d of the %d MPI workers toward quota; set it to %d",
-				counted, workers, objects.Nodes)))
-		}
-	}
-	return errs
 }

@@ -31,19 +31,10 @@ func ValidateUpdate(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtim
 		path := trainerPath.Child("numNodes")
 		if err := untrusted.PrunedError(job.Annotations); err != nil { // Its queue label may have been pruned.
 			review.Errors = append(review.Errors, field.Forbidden(path, "may not be changed, because "+err.Error()))
-		} else if trainjob.IsQueued(job) && !trainjob.IsSuspended(job) {
-			review.Errors = append(review.Errors, field.Forbidden(path,
-				"may not be changed while the TrainJob is admitted by Kueue; suspend the TrainJob first"))
 		}
 	}
-	// Enforce the Kueue quota rules when the queue label is added. The controller checks them only when it renders
-	// the JobSet, which may already exist.
-	if snapshot != nil && trainjob.IsQueued(job) && !trainjob.IsQueued(old) {
-		unqueued := job.DeepCopy()
-		delete(unqueued.Labels, trainer.LabelKueueQueueName)
-		review.Errors = append(review.Errors,
-			findNewErrors(ValidateCreate(unqueued, snapshot).Errors, unqueued, ValidateCreate(job, snapshot).Errors, job)...)
-	}
+	review.Errors = append(review.Errors, validateKueueScaling(old, job)...)
+	review.Errors = append(review.Errors, validateKueueLabelUpdate(old, job, snapshot)...)
 
 	if slices.EqualFunc(old.Spec.RuntimePatches, job.Spec.RuntimePatches, patchesEqual) {
 		return review.truncate()

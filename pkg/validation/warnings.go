@@ -32,18 +32,6 @@ func (r *Review) warnAboutTTL(parent *field.Path, ttl *int32) {
 	}
 }
 
-// warnAboutMultiKueue warns about the limits that Kueue's API types lack.
-func (r *Review) warnAboutMultiKueue(spec *trainer.TrainJobSpec) {
-	warn := func(name string, value *int32, fix string) {
-		if value != nil {
-			r.warn(specPath.Child(name), "%d has no effect, because MultiKueue does not copy it to the worker cluster; %s", *value, fix)
-		}
-	}
-	warn("ttlSecondsAfterFinished", spec.TTLSecondsAfterFinished, "delete the TrainJob after it finishes")
-	warn("progressDeadlineSeconds", spec.ProgressDeadlineSeconds, "set it in the runtime's runPolicy")
-	warn("backoffLimit", spec.BackoffLimit, "set it in the runtime's runPolicy")
-}
-
 // minRecommendedProgressDeadline is the shortest progress deadline, in seconds, that does not trigger a warning.
 const minRecommendedProgressDeadline = 300
 
@@ -118,15 +106,7 @@ func (r *Review) warnAboutRenderedObjects(job *trainer.TrainJob, runtime *runtim
 			*overrides.NumProcPerNode, cmp.Or(name, "none"))
 	}
 
-	// Kueue replaces the runtime's resources with resourcesPerNode, whereas rendering merges them.
-	if trainjob.IsQueued(job) && overrides.ResourcesPerNode != nil {
-		for _, name := range sets.List(resourceNames(&node.Resources).Difference(resourceNames(overrides.ResourcesPerNode))) {
-			if render.IsExtendedResource(name) {
-				r.warn(trainerPath.Child("resourcesPerNode"),
-					"omits the runtime's %s: the pods still request it, but Kueue does not count it toward quota unless it is specified here", name)
-			}
-		}
-	}
+	r.warnAboutKueueResources(job, node)
 
 	nodeVolumes := sets.New(mountedVolumes(*node)...)
 	checkSharedVolume := func(name, step string, isUsed bool) {

@@ -1,0 +1,177 @@
+package validation
+
+import (
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/render"
+	"github.com/trainjob/controller/pkg/render/framework"
+	"github.com/trainjob/controller/pkg/runtimesnapshot"
+	"github.com/trainjob/controller/pkg/trainjob"
+)
+
+// This file contains the rules for TrainJobs that Kueue manages.
+
+// revertKueueChanges undoes the unintended changes in an update of a TrainJob that both Kueue and a user write.
+func (r *Review) revertKueueChanges(old, job *trainer.TrainJob) {
+	// Kueue 0.17 rewrites the command of torchtune and Flux TrainJobs when it admits them. If the
+	// update were rejected, these TrainJobs would never start. Unlike kubectl apply, Kueue leaves the annotation as is.
+	isUserEdit := old.Annotations[corev1.LastAppliedConfigAnnotation] != job.Annotations[corev1.LastAppliedConfigAnnotation]
+	if !isUserEdit && isKueueRewrite(old.Spec.Trainer, job.Spec.Trainer) {
+		job.Spec.Trainer.Command, job.Spec.Trainer.Args = slices.Clone(old.Spec.Trainer.Command), slices.Clone(old.Spec.Trainer.Args)
+		r.warn(trainerPath.Child("command"), "the change was reverted, because the field is immutable")
+	}
+
+	// Kueue's API types lack some patch fields, so Kueue drops those fields from other managers' patches on update.
+	known := old.DeepCopy()
+	parts := flattenPatches(known)
+	for _, pod := range parts.pods {
+		pod.value.SchedulerName, pod.value.ResourceClaims, pod.value.TerminationGracePeriodSeconds = nil, nil, nil
+	}
+	for _, container := range parts.containers {
+		container.value.Resources = nil
+	}
+	for i, patch := range job.Spec.RuntimePatches {
+		at := indexOfManager(old.Spec.RuntimePatches, patch.Manager)
+		if at >= 0 && patchesEqual(known.Spec.RuntimePatches[at], patch) && !patchesEqual(old.Spec.RuntimePatches[at], patch) {
+			job.Spec.RuntimePatches[i] = *old.Spec.RuntimePatches[at].DeepCopy()
+			r.warn(patchesPath.Index(i),
+				"fields omitted from the update were preserved for compatibility with Kueue; to unset them, remove and re-add the entry")
+		}
+	}
+
+	// Kueue never removes its own runtimePatches entry, so restore the entry if a client-side apply dropped it.
+	patches, at := job.Spec.RuntimePatches, indexOfManager(old.Spec.RuntimePatches, trainer.ManagerKueue)
+	if at >= 0 && indexOfManager(patches, trainer.ManagerKueue) < 0 {
+		job.Spec.RuntimePatches = slices.Insert(patches, min(at, len(patches)), *old.Spec.RuntimePatches[at].DeepCopy())
+		r.warn(patchesPath, "the entry for manager %s was preserved because it affects pod scheduling; "+
+			"use server-side apply to keep the entries of other managers", trainer.ManagerKueue)
+	}
+}
+
+// isKueueRewrite reports whether an update changes the command as Kueue does: it appends a recipe and its configuration to
+// `tune run`, or wraps the command and arguments in the Flux entrypoint.
+func isKueueRewrite(old, updated *trainer.Trainer) bool {
+	if old == nil || updated == nil || len(updated.Command) < 3 || slices.Equal(old.Command, updated.Command) {
+		return false
+	}
+	program, arguments := updated.Command[:2], updated.Command[2:]
+	if slices.Equal(program, []string{"/bin/bash", "/etc/flux-config/entrypoint.sh"}) {
+		return len(updated.Args) == 0
+	}
+	extendsTorchtune := slices.Equal(program, []string{"tune", "run"}) && slices.Equal(program, old.Command)
+	return extendsTorchtune && slices.Contains(arguments, "--config") && slices.Equal(old.Args, updated.Args)
+}
+
+// validateKueueReplicas checks a Kueue-managed TrainJob whose trainer job has multiple replicas. Kueue treats the
+// trainer job as a single Job with numNodes pods or, if numNodes is unset, with the template's parallelism.
+func (r *Review) validateKueueReplicas(job *trainer.TrainJob, policy *trainer.MLPolicy, objects *render.Objects) {
+	switch rjob := framework.FindReplicatedJob(&objects.JobSet.Spec, objects.TrainerJob); {
+	case rjob == nil || rjob.Replicas <= 1 || !trainjob.IsQueued(job):
+	case policy == nil && getTrainer(job).NumNodes == nil:
+		r.Errors = append(r.Errors, field.Required(trainerPath.Child("numNodes"),
+			"must be set to the total number of training pods, because Kueue would otherwise count only one replica toward quota"))
+	default:
+		r.warn(runtimeNamePath, "Kueue treats the %d replicas of replicatedJob %s as one Job, so it releases the quota when the first "+
+			"replica completes, and waitForPodsReady can evict the running TrainJob; disable waitForPodsReady, or use one replica",
+			rjob.Replicas, rjob.Name)
+	}
+}
+
+// validateKueueMPIQuota rejects a Kueue-managed TrainJob whose MPI pods would exceed the quota that Kueue reserves. Kueue
+// uses Kubeflow Trainer's logic, which applies resourcesPerNode only to the replicated job with the trainer label
+// and, with runLauncherAsNode, to the workers. It applies the runtime's numNodes only to the replicated job with that label.
+func validateKueueMPIQuota(job *trainer.TrainJob, runtime *trainer.TrainingRuntimeSpec, objects *render.Objects) (errs field.ErrorList) {
+	if framework.Name(runtime.MLPolicy) != "mpi" || !trainjob.IsQueued(job) {
+		return nil
+	}
+	overrides, launcherIsNode := getTrainer(job), ptr.Deref(runtime.MLPolicy.MPI.RunLauncherAsNode, false)
+	resources := ptr.Deref(overrides.ResourcesPerNode, corev1.ResourceRequirements{})
+	labeled, workers := findStep(&runtime.Template.Spec, trainer.StepTrainer), objects.Nodes
+	if launcherIsNode {
+		workers--
+	}
+	for _, name := range objects.NodeJobs {
+		template, isWorker := framework.FindReplicatedJob(&runtime.Template.Spec, name), name == framework.MPIWorkers
+		countsResources := isWorker && launcherIsNode
+		if template == nil || labeled != nil && (labeled.Name == name || countsResources) {
+			continue
+		}
+		if !countsResources && len(resources.Requests)+len(resources.Limits) > 0 && framework.FindNodeContainer(&objects.JobSet.Spec, name) != nil {
+			errs = append(errs, field.Forbidden(trainerPath.Child("resourcesPerNode"), fmt.Sprintf(
+				"may not be set, because Kueue does not count it toward quota for MPI replicatedJob %s; set the resources in the runtime, "+
+					"or use a runtime that enables runLauncherAsNode and has the label %s=%s on its launcher",
+				name, trainer.LabelAncestorStep, trainer.StepTrainer)))
+		}
+		counted := int64(max(template.Replicas, 1)) * int64(ptr.Deref(template.Template.Spec.Parallelism, 1))
+		if isWorker && overrides.NumNodes == nil && int64(workers) > counted {
+			errs = append(errs, field.Required(trainerPath.Child("numNodes"), fmt.Sprintf(
+				"must be specified, because Kueue would count only %d of the %d MPI workers toward quota; set it to %d",
+				counted, workers, objects.Nodes)))
+		}
+	}
+	return errs
+}
+
+// validateKueueScaling rejects a change to the size of an elastic TrainJob that holds quota.
+func validateKueueScaling(old, job *trainer.TrainJob) field.ErrorList {
+	isScaled := old.Status.Elastic != nil && !ptr.Equal(getTrainer(old).NumNodes, getTrainer(job).NumNodes)
+	isAdmitted := trainjob.IsQueued(job) && !trainjob.IsSuspended(job)
+	if !isScaled || !isAdmitted {
+		return nil
+	}
+
+	return field.ErrorList{field.Forbidden(trainerPath.Child("numNodes"),
+		"may not be changed while the TrainJob is admitted by Kueue; suspend the TrainJob first")}
+}
+
+// validateKueueLabelUpdate enforces the quota rules when the queue label is added. The controller checks them only when it
+// renders the JobSet, which may already exist.
+func validateKueueLabelUpdate(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtime) field.ErrorList {
+	labelAdded := trainjob.IsQueued(job) && !trainjob.IsQueued(old)
+	if snapshot == nil || !labelAdded {
+		return nil
+	}
+
+	unqueued := job.DeepCopy()
+	delete(unqueued.Labels, trainer.LabelKueueQueueName)
+	before := ValidateCreate(unqueued, snapshot)
+	after := ValidateCreate(job, snapshot)
+
+	return findNewErrors(before.Errors, unqueued, after.Errors, job)
+}
+
+// warnAboutKueueResources warns about extended resources of the training container that Kueue does not count. Kueue replaces
+// the runtime's resources with resourcesPerNode, whereas rendering merges them.
+func (r *Review) warnAboutKueueResources(job *trainer.TrainJob, node *corev1.Container) {
+	counted := getTrainer(job).ResourcesPerNode
+	if !trainjob.IsQueued(job) || counted == nil {
+		return
+	}
+
+	omitted := resourceNames(&node.Resources).Difference(resourceNames(counted))
+	for _, name := range sets.List(omitted) {
+		if render.IsExtendedResource(name) {
+			r.warn(trainerPath.Child("resourcesPerNode"), "omits the runtime's %s: the pods still request it, "+
+				"but Kueue does not count it toward quota unless it is specified here", name)
+		}
+	}
+}
+
+// warnAboutMultiKueue warns about the limits that Kueue's API types lack.
+func (r *Review) warnAboutMultiKueue(spec *trainer.TrainJobSpec) {
+	warn := func(name string, value *int32, fix string) {
+		if value != nil {
+			r.warn(specPath.Child(name), "%d has no effect, because MultiKueue does not copy it to the worker cluster; %s", *value, fix)
+		}
+	}
+	warn("ttlSecondsAfterFinished", spec.TTLSecondsAfterFinished, "delete the TrainJob after it finishes")
+	warn("progressDeadlineSeconds", spec.ProgressDeadlineSeconds, "set it in the runtime's runPolicy")
+	warn("backoffLimit", spec.BackoffLimit, "set it in the runtime's runPolicy")
+}
