@@ -91,6 +91,22 @@ linters:
           deny:
             - {pkg: github.com/trainjob/controller/pkg/cli, desc: &other-binary this package belongs to another binary}
             - {pkg: github.com/trainjob/controller/pkg/history, desc: *other-binary}
+        below-servers:
+          files: ["${config-path}/pkg/{controller,metrics}/**", "!$test"]
+          deny:
+            - {pkg: github.com/trainjob/controller/pkg/progress, desc: &server only cmd imports a server}
+            - {pkg: github.com/trainjob/controller/pkg/webhook, desc: *server}
+        metrics:
+          files: ["${config-path}/pkg/metrics/**", "!$test"]
+          deny:
+            - {pkg: github.com/trainjob/controller/pkg/controller, desc: the controllers import the metrics}
+        util:
+          files: ["${config-path}/pkg/util/**", "!$test"]
+          list-mode: lax
+          allow:
+            - github.com/trainjob/controller/pkg/util/
+          deny:
+            - {pkg: github.com/trainjob/controller/pkg/, desc: utilities import only other utilities}
         apiserver:
           files: ["${config-path}/{cmd,pkg}/**", "!${config-path}/pkg/history/auth/delegating/**", "!${config-path}/pkg/cli/**"]
           deny:
