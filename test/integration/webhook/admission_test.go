@@ -142,6 +142,23 @@ func TestLongNameWithFewNodes(t *testing.T) {
 	}
 }
 
+func TestWarningQuotesNamespacedRuntime(t *testing.T) {
+	namespace := env.Namespace(t)
+	spec := builders.TorchSpec()
+	claim := corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Name: "checkpoints"}}
+	spec.Template.Spec.VolumeClaimPolicies = []jobset.VolumeClaimPolicy{{Templates: []corev1.PersistentVolumeClaim{claim}}}
+	node := &spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template.Spec.Containers[0]
+	node.VolumeMounts = append(node.VolumeMounts, corev1.VolumeMount{Name: claim.Name, MountPath: "/checkpoints"})
+	env.NewRuntime(t, namespace, spec)
+
+	out, err := apply(t, jobYAML(namespace, "a", "activeDeadlineSeconds: 3600"), "--dry-run=server")
+
+	const want = "Warning: spec.activeDeadlineSeconds: after 3600 seconds, the runtime's volume claims (checkpoints) are deleted"
+	if err != nil || !strings.Contains(out, want) {
+		t.Errorf("got error %v and output %q, want %q", err, out, want)
+	}
+}
+
 func TestKubectlWarnings(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
