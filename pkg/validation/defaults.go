@@ -18,6 +18,7 @@ func DefaultTrainJob(old, job *trainer.TrainJob, now time.Time) []string {
 	if trainjob.IsBeingDeleted(job) {
 		return nil
 	}
+
 	var review Review
 	var oldPatches []trainer.RuntimePatch
 	if old != nil {
@@ -25,23 +26,31 @@ func DefaultTrainJob(old, job *trainer.TrainJob, now time.Time) []string {
 		if trainjob.IsQueued(job) {
 			review.revertKueueChanges(old, job)
 		}
+
 		restoreTimeLimit(&review, "ttlSecondsAfterFinished", old.Spec.TTLSecondsAfterFinished, &job.Spec.TTLSecondsAfterFinished)
 		restoreTimeLimit(&review, "activeDeadlineSeconds", old.Spec.ActiveDeadlineSeconds, &job.Spec.ActiveDeadlineSeconds)
 		restoreTimeLimit(&review, "progressDeadlineSeconds", old.Spec.ProgressDeadlineSeconds, &job.Spec.ProgressDeadlineSeconds)
+
 		if old.Spec.BackoffLimit != nil && job.Spec.BackoffLimit == nil {
 			job.Spec.BackoffLimit = ptr.To(*old.Spec.BackoffLimit)
 			review.warn(specPath.Child("backoffLimit"), "restored to %d, because the field cannot be removed", *old.Spec.BackoffLimit)
 		}
 	}
+
 	for i := range job.Spec.RuntimePatches {
 		patch := &job.Spec.RuntimePatches[i]
-		switch at := indexOfManager(oldPatches, patch.Manager); {
-		case at >= 0 && patchesEqual(oldPatches[at], *patch):
+		at := indexOfManager(oldPatches, patch.Manager)
+		if at >= 0 && patchesEqual(oldPatches[at], *patch) {
 			patch.Time = oldPatches[at].Time.DeepCopy()
-		case patch.Time == nil || at >= 0 && patch.Time.Equal(oldPatches[at].Time):
+			continue
+		}
+
+		hasOldTime := at >= 0 && patch.Time.Equal(oldPatches[at].Time)
+		if patch.Time == nil || hasOldTime {
 			patch.Time = ptr.To(metav1.NewTime(now).Rfc3339Copy())
 		}
 	}
+
 	return review.Warnings
 }
 

@@ -17,19 +17,24 @@ import (
 
 // validatePodClaim validates a resourceClaims entry using the same rules as pod validation.
 func validatePodClaim(claim corev1.PodResourceClaim, path *field.Path) field.ErrorList {
-	source, name := "resourceClaimTemplateName", claim.ResourceClaimTemplateName
+	source := "resourceClaimTemplateName"
+	name := claim.ResourceClaimTemplateName
 	if name == nil {
-		source, name = "resourceClaimName", claim.ResourceClaimName
+		source = "resourceClaimName"
+		name = claim.ResourceClaimName
 	}
+
 	switch {
 	case len(validation.IsDNS1123Label(claim.Name)) > 0:
-		return field.ErrorList{invalidf(path.Child("name"), claim.Name, "must be a DNS label of at most 63 lowercase letters, digits and '-'")}
+		return field.ErrorList{invalidf(path.Child("name"), claim.Name,
+			"must be a DNS label of at most 63 lowercase letters, digits and '-'")}
 	case (claim.ResourceClaimName == nil) == (claim.ResourceClaimTemplateName == nil):
 		return field.ErrorList{invalidf(path, claim.Name, "must specify exactly one of resourceClaimName and resourceClaimTemplateName")}
 	case len(validation.IsDNS1123Subdomain(*name)) > 0:
 		return field.ErrorList{invalidf(path.Child(source), *name,
 			"must be a valid object name, consisting of lowercase letters, digits, '-' and '.'")}
 	}
+
 	return nil
 }
 
@@ -39,17 +44,21 @@ func (r *Review) warnAboutSharedClaims(policy *trainer.MLPolicy, objects *render
 	if name := framework.Name(policy); name != "mpi" && name != "xgboost" && name != "flux" {
 		return
 	}
+
 	for _, name := range objects.NodeJobs {
 		node := framework.FindNodeContainer(&objects.JobSet.Spec, name)
 		if node == nil || framework.GPUs(&node.Resources) > 0 {
 			continue
 		}
+
 		shared := sets.New[string]()
-		for _, claim := range framework.FindReplicatedJob(&objects.JobSet.Spec, name).Template.Spec.Template.Spec.ResourceClaims {
+		rjob := framework.FindReplicatedJob(&objects.JobSet.Spec, name)
+		for _, claim := range rjob.Template.Spec.Template.Spec.ResourceClaims {
 			if claim.ResourceClaimName != nil {
 				shared.Insert(claim.Name)
 			}
 		}
+
 		if i := slices.IndexFunc(node.Resources.Claims, func(c corev1.ResourceClaim) bool { return shared.Has(c.Name) }); i >= 0 {
 			r.warn(trainerPath, "claim %s of replicatedJob %s refers to an existing ResourceClaim, so its devices are not counted as GPUs; "+
 				"use a ResourceClaimTemplate for GPUs", truncateValue(node.Resources.Claims[i].Name), name)
@@ -65,9 +74,11 @@ func (r *Review) warnAboutSchedulerName(job *trainer.TrainJob, runtime *trainer.
 			continue
 		}
 		rjob := framework.FindReplicatedJob(&runtime.Template.Spec, pod.rjob)
-		if current := cmp.Or(rjob.Template.Spec.Template.Spec.SchedulerName, corev1.DefaultSchedulerName); name != current {
-			r.warn(pod.path.Child("schedulerName"), "the runtime uses gang scheduling, which has no effect unless scheduler %q supports its PodGroups; "+
-				"remove the field to use %q", truncateValue(name), truncateValue(current))
+		current := cmp.Or(rjob.Template.Spec.Template.Spec.SchedulerName, corev1.DefaultSchedulerName)
+		if name != current {
+			r.warn(pod.path.Child("schedulerName"), "the runtime uses gang scheduling, which has no effect "+
+				"unless scheduler %q supports its PodGroups; remove the field to use %q",
+				truncateValue(name), truncateValue(current))
 		}
 	}
 }

@@ -15,7 +15,9 @@ func (r *Review) warnAboutElasticHostNetwork(spec *trainer.TrainingRuntimeSpec) 
 	if !isElastic(spec) {
 		return
 	}
-	if rjob := findStep(&spec.Template.Spec, trainer.StepTrainer); rjob != nil && rjob.Template.Spec.Template.Spec.HostNetwork {
+
+	rjob := findStep(&spec.Template.Spec, trainer.StepTrainer)
+	if rjob != nil && rjob.Template.Spec.Template.Spec.HostNetwork {
 		r.warn(jobsPath.Key(rjob.Name).Child("template", "spec", "template", "spec", "hostNetwork"),
 			"torchrun on index 0 may fail to start the elastic rendezvous server; "+
 				"remove hostNetwork, or start torchrun with --rdzv-conf=is_host=1 when JOB_COMPLETION_INDEX is 0")

@@ -19,17 +19,23 @@ const labelSkipValidation = "trainer.kubeflow.org/webhook-validation"
 // warnAboutIgnoredRuntimeFields warns about ignored fields of a runtime. objects is nil if rendering failed.
 func (r *Review) warnAboutIgnoredRuntimeFields(spec *trainer.TrainingRuntimeSpec, objects *render.Objects) {
 	template := &spec.Template.Spec
-	timeLimit := func(parent *field.Path, name string, isSet bool) {
-		if isSet {
-			r.warn(parent.Child(name), "ignored because it would bypass the TrainJob's lifecycle; set spec.runPolicy.%s instead", name)
-		}
+	warnAboutTimeLimit := func(parent *field.Path, name string) {
+		r.warn(parent.Child(name), "ignored because it would bypass the TrainJob's lifecycle; set spec.runPolicy.%s instead", name)
 	}
-	timeLimit(templatePath, "ttlSecondsAfterFinished", template.TTLSecondsAfterFinished != nil)
+
+	if template.TTLSecondsAfterFinished != nil {
+		warnAboutTimeLimit(templatePath, "ttlSecondsAfterFinished")
+	}
 	for i, rjob := range template.ReplicatedJobs {
 		path := jobsPath.Index(i).Child("template", "spec")
-		timeLimit(path, "ttlSecondsAfterFinished", rjob.Template.Spec.TTLSecondsAfterFinished != nil)
-		timeLimit(path, "activeDeadlineSeconds", rjob.Template.Spec.ActiveDeadlineSeconds != nil)
+		if rjob.Template.Spec.TTLSecondsAfterFinished != nil {
+			warnAboutTimeLimit(path, "ttlSecondsAfterFinished")
+		}
+		if rjob.Template.Spec.ActiveDeadlineSeconds != nil {
+			warnAboutTimeLimit(path, "activeDeadlineSeconds")
+		}
 	}
+
 	if objects == nil || objects.TrainerJob == "" {
 		return
 	}
@@ -42,6 +48,7 @@ func (r *Review) warnAboutIgnoredRuntimeFields(spec *trainer.TrainingRuntimeSpec
 				last = rjob.Name
 			}
 		}
+
 		classOf := func(name string) string {
 			return framework.FindReplicatedJob(template, name).Template.Spec.Template.Spec.PriorityClassName
 		}
@@ -58,10 +65,12 @@ func (r *Review) warnAboutIgnoredRuntimeFields(spec *trainer.TrainingRuntimeSpec
 		if container == nil {
 			continue
 		}
+
 		injected := sets.New[string]()
 		for _, env := range addition.Env {
 			injected.Insert(env.Name)
 		}
+
 		for _, env := range container.Env {
 			if injected.Has(env.Name) {
 				r.warn(jobsPath.Key(addition.ReplicatedJob), "the value of %s in container %s is ignored because the framework sets it; "+
@@ -87,14 +96,18 @@ func (r *Review) warnAboutIgnoredPatches(job *trainer.TrainJob, spec *trainer.Tr
 	if !usesVolcano(spec) || enforced == "" {
 		return
 	}
+
 	for i, patch := range job.Spec.RuntimePatches {
-		if patch.TrainingRuntimeSpec == nil || patch.TrainingRuntimeSpec.Template == nil || patch.TrainingRuntimeSpec.Template.Metadata == nil {
+		patched := patch.TrainingRuntimeSpec
+		if patched == nil || patched.Template == nil || patched.Template.Metadata == nil {
 			continue
 		}
-		queue, isSet := patch.TrainingRuntimeSpec.Template.Metadata.Annotations[gang.VolcanoQueueAnnotation]
+
+		queue, isSet := patched.Template.Metadata.Annotations[gang.VolcanoQueueAnnotation]
 		if isSet && queue != enforced {
 			r.warn(patchesPath.Index(i).Child("trainingRuntimeSpec", "template", "metadata", "annotations").Key(gang.VolcanoQueueAnnotation),
-				"queue %q is ignored because the runtime selects the Volcano queue; remove the annotation or use another runtime", truncateValue(queue))
+				"queue %q is ignored because the runtime selects the Volcano queue; remove the annotation or use another runtime",
+				truncateValue(queue))
 		}
 	}
 }

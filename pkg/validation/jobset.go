@@ -30,6 +30,7 @@ func validateJobSet(js *jobset.JobSet) field.ErrorList {
 		}
 		jobs.Insert(rjob.Name)
 	}
+
 	checkReferences := func(path *field.Path, names ...string) {
 		for _, name := range names {
 			if !jobs.Has(name) && len(errs) < framework.MaxErrors {
@@ -37,14 +38,17 @@ func validateJobSet(js *jobset.JobSet) field.ErrorList {
 			}
 		}
 	}
+
 	if policy := spec.SuccessPolicy; policy != nil {
 		checkReferences(templatePath.Child("successPolicy", "targetReplicatedJobs"), policy.TargetReplicatedJobs...)
 	}
+
 	if policy := spec.FailurePolicy; policy != nil {
 		for i, rule := range policy.Rules {
 			checkReferences(templatePath.Child("failurePolicy", "rules").Index(i).Child("targetReplicatedJobs"), rule.TargetReplicatedJobs...)
 		}
 	}
+
 	if spec.Coordinator != nil {
 		checkReferences(templatePath.Child("coordinator", "replicatedJob"), spec.Coordinator.ReplicatedJob)
 	}
@@ -55,12 +59,14 @@ func validateJobSet(js *jobset.JobSet) field.ErrorList {
 			"the JobSet would exceed the API server's limit of %d bytes: shorten the commands, arguments and environment variables",
 			maxObjectBytes)))
 	}
+
 	return errs
 }
 
 // validateVolumeClaims checks that each claim template is mounted and does not share its name with a volume.
 func validateVolumeClaims(spec *jobset.JobSetSpec) field.ErrorList {
-	mounts, volumes := sets.New[string](), sets.New[string]()
+	mounts := sets.New[string]()
+	volumes := sets.New[string]()
 	for _, rjob := range spec.ReplicatedJobs {
 		pod := &rjob.Template.Spec.Template.Spec
 		mounts.Insert(mountedVolumes(slices.Concat(pod.InitContainers, pod.Containers)...)...)
@@ -68,6 +74,7 @@ func validateVolumeClaims(spec *jobset.JobSetSpec) field.ErrorList {
 			volumes.Insert(volume.Name)
 		}
 	}
+
 	var errs field.ErrorList
 	for i, policy := range spec.VolumeClaimPolicies {
 		for k, claim := range policy.Templates {
@@ -81,6 +88,7 @@ func validateVolumeClaims(spec *jobset.JobSetSpec) field.ErrorList {
 			}
 		}
 	}
+
 	return errs
 }
 

@@ -24,7 +24,8 @@ func (r *Review) revertKueueChanges(old, job *trainer.TrainJob) {
 	// update were rejected, these TrainJobs would never start. Unlike kubectl apply, Kueue leaves the annotation as is.
 	isUserEdit := old.Annotations[corev1.LastAppliedConfigAnnotation] != job.Annotations[corev1.LastAppliedConfigAnnotation]
 	if !isUserEdit && isKueueRewrite(old.Spec.Trainer, job.Spec.Trainer) {
-		job.Spec.Trainer.Command, job.Spec.Trainer.Args = slices.Clone(old.Spec.Trainer.Command), slices.Clone(old.Spec.Trainer.Args)
+		job.Spec.Trainer.Command = slices.Clone(old.Spec.Trainer.Command)
+		job.Spec.Trainer.Args = slices.Clone(old.Spec.Trainer.Args)
 		r.warn(trainerPath.Child("command"), "the change was reverted, because the field is immutable")
 	}
 
@@ -32,14 +33,21 @@ func (r *Review) revertKueueChanges(old, job *trainer.TrainJob) {
 	known := old.DeepCopy()
 	parts := flattenPatches(known)
 	for _, pod := range parts.pods {
-		pod.value.SchedulerName, pod.value.ResourceClaims, pod.value.TerminationGracePeriodSeconds = nil, nil, nil
+		pod.value.SchedulerName = nil
+		pod.value.ResourceClaims = nil
+		pod.value.TerminationGracePeriodSeconds = nil
 	}
 	for _, container := range parts.containers {
 		container.value.Resources = nil
 	}
 	for i, patch := range job.Spec.RuntimePatches {
 		at := indexOfManager(old.Spec.RuntimePatches, patch.Manager)
-		if at >= 0 && patchesEqual(known.Spec.RuntimePatches[at], patch) && !patchesEqual(old.Spec.RuntimePatches[at], patch) {
+		if at < 0 {
+			continue
+		}
+
+		isChanged := !patchesEqual(old.Spec.RuntimePatches[at], patch)
+		if isChanged && patchesEqual(known.Spec.RuntimePatches[at], patch) {
 			job.Spec.RuntimePatches[i] = *old.Spec.RuntimePatches[at].DeepCopy()
 			r.warn(patchesPath.Index(i),
 				"fields omitted from the update were preserved for compatibility with Kueue; to unset them, remove and re-add the entry")
@@ -47,7 +55,8 @@ func (r *Review) revertKueueChanges(old, job *trainer.TrainJob) {
 	}
 
 	// Kueue never removes its own runtimePatches entry, so restore the entry if a client-side apply dropped it.
-	patches, at := job.Spec.RuntimePatches, indexOfManager(old.Spec.RuntimePatches, trainer.ManagerKueue)
+	patches := job.Spec.RuntimePatches
+	at := indexOfManager(old.Spec.RuntimePatches, trainer.ManagerKueue)
 	if at >= 0 && indexOfManager(patches, trainer.ManagerKueue) < 0 {
 		job.Spec.RuntimePatches = slices.Insert(patches, min(at, len(patches)), *old.Spec.RuntimePatches[at].DeepCopy())
 		r.warn(patchesPath, "the entry for manager %s was preserved because it affects pod scheduling; "+
@@ -61,10 +70,13 @@ func isKueueRewrite(old, updated *trainer.Trainer) bool {
 	if old == nil || updated == nil || len(updated.Command) < 3 || slices.Equal(old.Command, updated.Command) {
 		return false
 	}
-	program, arguments := updated.Command[:2], updated.Command[2:]
+
+	program := updated.Command[:2]
+	arguments := updated.Command[2:]
 	if slices.Equal(program, []string{"/bin/bash", "/etc/flux-config/entrypoint.sh"}) {
 		return len(updated.Args) == 0
 	}
+
 	extendsTorchtune := slices.Equal(program, []string{"tune", "run"}) && slices.Equal(program, old.Command)
 	return extendsTorchtune && slices.Contains(arguments, "--config") && slices.Equal(old.Args, updated.Args)
 }
@@ -72,16 +84,20 @@ func isKueueRewrite(old, updated *trainer.Trainer) bool {
 // validateKueueReplicas checks a Kueue-managed TrainJob whose trainer job has multiple replicas. Kueue treats the
 // trainer job as a single Job with numNodes pods or, if numNodes is unset, with the template's parallelism.
 func (r *Review) validateKueueReplicas(job *trainer.TrainJob, policy *trainer.MLPolicy, objects *render.Objects) {
-	switch rjob := framework.FindReplicatedJob(&objects.JobSet.Spec, objects.TrainerJob); {
-	case rjob == nil || rjob.Replicas <= 1 || !trainjob.IsQueued(job):
-	case policy == nil && getTrainer(job).NumNodes == nil:
+	rjob := framework.FindReplicatedJob(&objects.JobSet.Spec, objects.TrainerJob)
+	if rjob == nil || rjob.Replicas <= 1 || !trainjob.IsQueued(job) {
+		return
+	}
+
+	if policy == nil && getTrainer(job).NumNodes == nil {
 		r.Errors = append(r.Errors, field.Required(trainerPath.Child("numNodes"),
 			"must be set to the total number of training pods, because Kueue would otherwise count only one replica toward quota"))
-	default:
-		r.warn(runtimeNamePath, "Kueue treats the %d replicas of replicatedJob %s as one Job, so it releases the quota when the first "+
-			"replica completes, and waitForPodsReady can evict the running TrainJob; disable waitForPodsReady, or use one replica",
-			rjob.Replicas, rjob.Name)
+		return
 	}
+
+	r.warn(runtimeNamePath, "Kueue treats the %d replicas of replicatedJob %s as one Job, so it releases the quota when the first "+
+		"replica completes, and waitForPodsReady can evict the running TrainJob; disable waitForPodsReady, or use one replica",
+		rjob.Replicas, rjob.Name)
 }
 
 // validateKueueMPIQuota rejects a Kueue-managed TrainJob whose MPI pods would exceed the quota that Kueue reserves. Kueue
@@ -91,24 +107,40 @@ func validateKueueMPIQuota(job *trainer.TrainJob, runtime *trainer.TrainingRunti
 	if framework.Name(runtime.MLPolicy) != "mpi" || !trainjob.IsQueued(job) {
 		return nil
 	}
-	overrides, launcherIsNode := getTrainer(job), ptr.Deref(runtime.MLPolicy.MPI.RunLauncherAsNode, false)
+
+	overrides := getTrainer(job)
+	launcherIsNode := ptr.Deref(runtime.MLPolicy.MPI.RunLauncherAsNode, false)
 	resources := ptr.Deref(overrides.ResourcesPerNode, corev1.ResourceRequirements{})
-	labeled, workers := findStep(&runtime.Template.Spec, trainer.StepTrainer), objects.Nodes
+	setsResources := len(resources.Requests)+len(resources.Limits) > 0
+	labeled := findStep(&runtime.Template.Spec, trainer.StepTrainer)
+
+	workers := objects.Nodes
 	if launcherIsNode {
 		workers--
 	}
+
 	for _, name := range objects.NodeJobs {
-		template, isWorker := framework.FindReplicatedJob(&runtime.Template.Spec, name), name == framework.MPIWorkers
-		countsResources := isWorker && launcherIsNode
-		if template == nil || labeled != nil && (labeled.Name == name || countsResources) {
+		template := framework.FindReplicatedJob(&runtime.Template.Spec, name)
+		if template == nil {
 			continue
 		}
-		if !countsResources && len(resources.Requests)+len(resources.Limits) > 0 && framework.FindNodeContainer(&objects.JobSet.Spec, name) != nil {
+
+		isWorker := name == framework.MPIWorkers
+		countsResources := isWorker && launcherIsNode
+		isLabeled := labeled != nil && labeled.Name == name
+		followsLabeled := labeled != nil && countsResources
+		if isLabeled || followsLabeled {
+			continue
+		}
+
+		hasNodeContainer := framework.FindNodeContainer(&objects.JobSet.Spec, name) != nil
+		if setsResources && hasNodeContainer && !countsResources {
 			errs = append(errs, field.Forbidden(trainerPath.Child("resourcesPerNode"), fmt.Sprintf(
 				"may not be set, because Kueue does not count it toward quota for MPI replicatedJob %s; set the resources in the runtime, "+
 					"or use a runtime that enables runLauncherAsNode and has the label %s=%s on its launcher",
 				name, trainer.LabelAncestorStep, trainer.StepTrainer)))
 		}
+
 		counted := int64(max(template.Replicas, 1)) * int64(ptr.Deref(template.Template.Spec.Parallelism, 1))
 		if isWorker && overrides.NumNodes == nil && int64(workers) > counted {
 			errs = append(errs, field.Required(trainerPath.Child("numNodes"), fmt.Sprintf(
@@ -116,6 +148,7 @@ func validateKueueMPIQuota(job *trainer.TrainJob, runtime *trainer.TrainingRunti
 				counted, workers, objects.Nodes)))
 		}
 	}
+
 	return errs
 }
 

@@ -44,27 +44,35 @@ func flattenPatches(job *trainer.TrainJob) flattenedPatches {
 		if patch.TrainingRuntimeSpec == nil || patch.TrainingRuntimeSpec.Template == nil {
 			continue
 		}
-		template, path := patch.TrainingRuntimeSpec.Template, patchesPath.Index(i).Child("trainingRuntimeSpec", "template")
+
+		template := patch.TrainingRuntimeSpec.Template
+		path := patchesPath.Index(i).Child("trainingRuntimeSpec", "template")
 		parts.metadata = appendPatchField(parts.metadata, template.Metadata, "", path.Child("metadata"))
+
 		for k, rjob := range ptr.Deref(template.Spec, trainer.JobSetSpecPatch{}).ReplicatedJobs {
 			path := path.Child("spec", "replicatedJobs").Index(k).Child("template")
 			jobPatch := ptr.Deref(rjob.Template, trainer.JobTemplatePatch{})
 			parts.metadata = appendPatchField(parts.metadata, jobPatch.Metadata, rjob.Name, path.Child("metadata"))
 			if jobPatch.Spec != nil && jobPatch.Spec.Template != nil {
-				pod, path := jobPatch.Spec.Template, path.Child("spec", "template")
+				pod := jobPatch.Spec.Template
+				path := path.Child("spec", "template")
 				parts.metadata = appendPatchField(parts.metadata, pod.Metadata, rjob.Name, path.Child("metadata"))
 				parts.pods = appendPatchField(parts.pods, pod.Spec, rjob.Name, path.Child("spec"))
 			}
 		}
 	}
+
 	for _, pod := range parts.pods {
 		for i := range pod.value.InitContainers {
-			parts.containers = appendPatchField(parts.containers, &pod.value.InitContainers[i], pod.rjob, pod.path.Child("initContainers").Index(i))
+			path := pod.path.Child("initContainers").Index(i)
+			parts.containers = appendPatchField(parts.containers, &pod.value.InitContainers[i], pod.rjob, path)
 		}
 		for i := range pod.value.Containers {
-			parts.containers = appendPatchField(parts.containers, &pod.value.Containers[i], pod.rjob, pod.path.Child("containers").Index(i))
+			path := pod.path.Child("containers").Index(i)
+			parts.containers = appendPatchField(parts.containers, &pod.value.Containers[i], pod.rjob, path)
 		}
 	}
+
 	return parts
 }
 
@@ -76,6 +84,7 @@ func validatePatches(job *trainer.TrainJob) field.ErrorList {
 		errs = append(errs, metav1validation.ValidateLabels(metadata.value.Labels, metadata.path.Child("labels"))...)
 		errs = append(errs, apivalidation.ValidateAnnotations(metadata.value.Annotations, metadata.path.Child("annotations"))...)
 	}
+
 	for _, pod := range parts.pods {
 		errs = append(errs, metav1validation.ValidateLabels(pod.value.NodeSelector, pod.path.Child("nodeSelector"))...)
 		for i, claim := range pod.value.ResourceClaims {
@@ -83,10 +92,12 @@ func validatePatches(job *trainer.TrainJob) field.ErrorList {
 		}
 		for i, toleration := range pod.value.Tolerations {
 			if toleration.Key != "" {
-				errs = append(errs, metav1validation.ValidateLabelName(toleration.Key, pod.path.Child("tolerations").Index(i).Child("key"))...)
+				path := pod.path.Child("tolerations").Index(i).Child("key")
+				errs = append(errs, metav1validation.ValidateLabelName(toleration.Key, path)...)
 			}
 		}
 	}
+
 	for _, container := range parts.containers {
 		for i, env := range container.value.Env {
 			if env.Value != "" && env.ValueFrom != nil {
@@ -95,13 +106,18 @@ func validatePatches(job *trainer.TrainJob) field.ErrorList {
 			}
 		}
 	}
+
 	// Sort the errors, because labels and annotations are validated in random map iteration order.
 	slices.SortFunc(errs, func(a, b *field.Error) int { return strings.Compare(a.Error(), b.Error()) })
 	return errs
 }
 
 // containerItemKey identifies an environment variable or a mount of a container.
-type containerItemKey struct{ rjob, container, key string }
+type containerItemKey struct {
+	rjob      string
+	container string
+	key       string
+}
 
 // validateReservedEnv rejects environment variables that the framework or the controller would override.
 func validateReservedEnv(job *trainer.TrainJob, objects *render.Objects) field.ErrorList {
@@ -111,6 +127,7 @@ func validateReservedEnv(job *trainer.TrainJob, objects *render.Objects) field.E
 			reserved.Insert(containerItemKey{rjob: addition.ReplicatedJob, container: addition.Container, key: env.Name})
 		}
 	}
+
 	setsAttempt := trainjob.IsSingleAttempt(objects.JobSet)
 	var errs field.ErrorList
 	check := func(rjob, container string, envs []corev1.EnvVar, path *field.Path) {
@@ -125,9 +142,11 @@ func validateReservedEnv(job *trainer.TrainJob, objects *render.Objects) field.E
 			}
 		}
 	}
+
 	check(objects.TrainerJob, trainer.ContainerNode, getTrainer(job).Env, trainerPath)
 	for _, container := range flattenPatches(job).containers {
 		check(container.rjob, container.value.Name, container.value.Env, container.path)
 	}
+
 	return errs
 }

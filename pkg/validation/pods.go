@@ -1,7 +1,6 @@
 package validation
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -27,13 +26,24 @@ func validateJobs(job *trainer.TrainJob, objects *render.Objects) field.ErrorLis
 	patchedMounts := map[containerItemKey]*field.Path{}
 	patchedResources := map[containerItemKey][]resourceOverride{}
 	for _, c := range flattenPatches(job).containers {
-		if id := (containerItemKey{rjob: c.rjob, container: c.value.Name}); c.value.Resources != nil {
-			patchedResources[id] = append(patchedResources[id], resourceOverride{resources: c.value.Resources, path: c.path.Child("resources")})
+		if c.value.Resources != nil {
+			id := containerItemKey{rjob: c.rjob, container: c.value.Name}
+			patchedResources[id] = append(patchedResources[id], resourceOverride{
+				resources: c.value.Resources,
+				path:      c.path.Child("resources"),
+			})
 		}
+
 		for i, mount := range c.value.VolumeMounts {
-			patchedMounts[containerItemKey{rjob: c.rjob, container: c.value.Name, key: mount.MountPath}] = c.path.Child("volumeMounts").Index(i)
+			id := containerItemKey{
+				rjob:      c.rjob,
+				container: c.value.Name,
+				key:       mount.MountPath,
+			}
+			patchedMounts[id] = c.path.Child("volumeMounts").Index(i)
 		}
 	}
+
 	claims := sets.New[string]()
 	for _, policy := range objects.JobSet.Spec.VolumeClaimPolicies {
 		for _, template := range policy.Templates {
@@ -64,21 +74,27 @@ func validateJobs(job *trainer.TrainJob, objects *render.Objects) field.ErrorLis
 			errs = pod.validateContainer(errs, &c, path.Child("containers").Key(c.Name), overrides)
 		}
 	}
+
 	return errs
 }
 
 func validateJobSpec(job *batchv1.JobSpec, path, countPath *field.Path) field.ErrorList {
 	var errs field.ErrorList
-	policy, policyPath := job.Template.Spec.RestartPolicy, path.Child("template", "spec", "restartPolicy")
+	policy := job.Template.Spec.RestartPolicy
+	policyPath := path.Child("template", "spec", "restartPolicy")
 	if job.PodFailurePolicy != nil && policy != corev1.RestartPolicyNever {
 		errs = append(errs, invalidf(policyPath, string(policy), "must be Never when podFailurePolicy is set"))
 	} else if policy != "" && policy != corev1.RestartPolicyNever && policy != corev1.RestartPolicyOnFailure {
 		errs = append(errs, invalidf(policyPath, string(policy), "must be Never or OnFailure in a Job"))
 	}
+
 	pods := max(ptr.Deref(job.Parallelism, 1), ptr.Deref(job.Completions, 1))
-	if pods > maxIndexedPods && ptr.Deref(job.CompletionMode, batchv1.IndexedCompletion) == batchv1.IndexedCompletion {
-		errs = append(errs, field.Invalid(countPath, pods, fmt.Sprintf("must be at most %d, the maximum number of pods in an Indexed Job", maxIndexedPods)))
+	isIndexed := ptr.Deref(job.CompletionMode, batchv1.IndexedCompletion) == batchv1.IndexedCompletion
+	if isIndexed && pods > maxIndexedPods {
+		errs = append(errs, field.Invalid(countPath, pods,
+			fmt.Sprintf("must be at most %d, the maximum number of pods in an Indexed Job", maxIndexedPods)))
 	}
+
 	return errs
 }
 
@@ -101,13 +117,17 @@ type resourceOverride struct {
 
 func newPodValidator(rjob string, spec *corev1.PodSpec, claims sets.Set[string], mounts map[containerItemKey]*field.Path) podValidator {
 	v := podValidator{rjob: rjob, spec: spec, volumeClaims: claims, patchedMounts: mounts}
-	v.volumes, v.resourceClaims = sets.New[string](), sets.New[string]()
+	v.volumes = sets.New[string]()
+	v.resourceClaims = sets.New[string]()
+
 	for _, volume := range spec.Volumes {
 		v.volumes.Insert(volume.Name)
 	}
+
 	for _, claim := range spec.ResourceClaims {
 		v.resourceClaims.Insert(claim.Name)
 	}
+
 	return v
 }
 
@@ -116,15 +136,20 @@ func (v podValidator) validateContainer(
 	errs field.ErrorList, c *corev1.Container, path *field.Path, overrides *trainer.Trainer,
 ) field.ErrorList {
 	if c.Image == "" && overrides != nil {
-		errs = append(errs, field.Required(trainerPath.Child("image"), "must be set because the runtime has no image for the training container"))
+		errs = append(errs, field.Required(trainerPath.Child("image"),
+			"must be set because the runtime has no image for the training container"))
 	} else if c.Image == "" {
 		errs = append(errs, field.Required(path.Child("image"), "must specify an image"))
 	}
 
 	layers := v.patchedResources[containerItemKey{rjob: v.rjob, container: c.Name}]
 	if overrides != nil && overrides.ResourcesPerNode != nil {
-		layers = append(slices.Clip(layers), resourceOverride{resources: overrides.ResourcesPerNode, path: trainerPath.Child("resourcesPerNode")})
+		layers = append(slices.Clip(layers), resourceOverride{
+			resources: overrides.ResourcesPerNode,
+			path:      trainerPath.Child("resourcesPerNode"),
+		})
 	}
+
 	errs = append(errs, validateQuantities(&c.Resources, layers, path.Child("resources"))...)
 	claimPaths := map[string]*field.Path{}
 	for _, layer := range layers {
@@ -132,31 +157,51 @@ func (v podValidator) validateContainer(
 			claimPaths[claim.Name] = layer.path.Child("claims").Key(claim.Name)
 		}
 	}
+
 	for i, claim := range c.Resources.Claims {
-		claimPath := cmp.Or(claimPaths[claim.Name], path.Child("resources", "claims").Index(i).Child("name"))
+		claimPath := claimPaths[claim.Name]
+		if claimPath == nil {
+			claimPath = path.Child("resources", "claims").Index(i).Child("name")
+		}
 		if !v.resourceClaims.Has(claim.Name) && len(errs) < framework.MaxErrors {
 			errs = append(errs, notFoundf(claimPath, claim.Name,
 				"must be one of the names in the resourceClaims of replicatedJob %s", v.rjob))
 		}
 	}
 
+	return v.validateMounts(errs, c, path.Child("volumeMounts"))
+}
+
+// validateMounts appends the errors in the volume mounts of one container to errs.
+func (v podValidator) validateMounts(errs field.ErrorList, c *corev1.Container, mountsPath *field.Path) field.ErrorList {
 	mounted := sets.New[string]()
 	for i, mount := range c.VolumeMounts {
 		if len(errs) >= framework.MaxErrors {
 			break
 		}
+
 		key := containerItemKey{rjob: v.rjob, container: c.Name, key: mount.MountPath}
-		path := cmp.Or(v.patchedMounts[key], path.Child("volumeMounts").Index(i))
+		path := v.patchedMounts[key]
+		if path == nil {
+			path = mountsPath.Index(i)
+		}
+
 		if mounted.Has(mount.MountPath) {
 			errs = append(errs, invalidf(path.Child("mountPath"), mount.MountPath, "must be unique within the container"))
 		}
+
 		mounted.Insert(mount.MountPath)
 		if !v.volumes.Has(mount.Name) && !v.volumeClaims.Has(mount.Name) {
-			errs = append(errs, notFoundf(path.Child("name"), mount.Name,
+			available := framework.FormatNames(func(v *corev1.Volume) string {
+				return v.Name
+			}, v.spec.Volumes)
+			err := notFoundf(path.Child("name"), mount.Name,
 				"must be one of the volumes of replicatedJob %s (available: %s)",
-				v.rjob, framework.FormatNames(func(v *corev1.Volume) string { return v.Name }, v.spec.Volumes)).WithOrigin(originPatchable))
+				v.rjob, available)
+			errs = append(errs, err.WithOrigin(originPatchable))
 		}
 	}
+
 	return errs
 }
 
@@ -165,23 +210,30 @@ func (v podValidator) validateContainer(
 func validateQuantities(resources *corev1.ResourceRequirements, layers []resourceOverride, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for _, name := range sets.List(resourceNames(resources)) {
-		source, path := resources, path
+		source := resources
+		path := path
 		for _, layer := range layers {
 			_, setsLimit := layer.resources.Limits[name]
-			if _, setsRequest := layer.resources.Requests[name]; setsRequest || setsLimit {
-				source, path = layer.resources, layer.path
+			_, setsRequest := layer.resources.Requests[name]
+			if setsRequest || setsLimit {
+				source = layer.resources
+				path = layer.path
 			}
 		}
+
 		if _, found := source.Requests[name]; found {
 			path = path.Child("requests").Key(string(name))
 		} else {
 			path = path.Child("limits").Key(string(name))
 		}
+
 		limit, hasLimit := resources.Limits[name]
 		request, hasRequest := resources.Requests[name]
 		if !hasRequest {
 			request = limit
 		}
+		equalsLimit := hasLimit && request.Cmp(limit) == 0
+
 		switch {
 		case !isValidResourceName(name):
 			errs = append(errs, invalidf(path, string(name),
@@ -190,12 +242,13 @@ func validateQuantities(resources *corev1.ResourceRequirements, layers []resourc
 			errs = append(errs, invalidf(path, request.String(), "must be greater than or equal to 0"))
 		case render.IsExtendedResource(name) && request.MilliValue()%1000 != 0:
 			errs = append(errs, invalidf(path, request.String(), "must be an integer, because %s is an extended resource", name))
-		case render.RequestMustEqualLimit(name) && (!hasLimit || request.Cmp(limit) != 0):
+		case render.RequestMustEqualLimit(name) && !equalsLimit:
 			errs = append(errs, invalidf(path, request.String(), "must be equal to the %s limit", name))
 		case hasLimit && request.Cmp(limit) > 0:
 			errs = append(errs, invalidf(path, request.String(), "must be less than or equal to the limit of %s", &limit))
 		}
 	}
+
 	return errs
 }
 
@@ -207,6 +260,7 @@ func isValidResourceName(name corev1.ResourceName) bool {
 	if name == corev1.ResourceCPU || name == corev1.ResourceMemory || name == corev1.ResourceEphemeralStorage {
 		return true
 	}
-	return (strings.Contains(string(name), "/") || strings.HasPrefix(string(name), corev1.ResourceHugePagesPrefix)) &&
-		len(validation.IsQualifiedName(string(name))) == 0
+
+	hasPrefix := strings.Contains(string(name), "/") || strings.HasPrefix(string(name), corev1.ResourceHugePagesPrefix)
+	return hasPrefix && len(validation.IsQualifiedName(string(name))) == 0
 }

@@ -16,10 +16,12 @@ func (r Review) WithProgressChecks(old, job *trainer.TrainJob, runtime *runtimes
 	if runtime == nil {
 		return r
 	}
+
 	rjob := findStep(&runtime.Spec.Template.Spec, trainer.StepTrainer)
 	if rjob == nil {
 		return r
 	}
+
 	errs := validateProgressNames(job, rjob.Name)
 	if old != nil {
 		errs = findNewErrors(validateProgressNames(old, rjob.Name), old, errs, job)
@@ -34,6 +36,7 @@ func (r Review) WithProgressChecks(old, job *trainer.TrainJob, runtime *runtimes
 				describeRuntime(job), err.BadValue)
 		}
 	}
+
 	r.Errors = append(r.Errors, errs...)
 	return r.truncate()
 }
@@ -41,18 +44,23 @@ func (r Review) WithProgressChecks(old, job *trainer.TrainJob, runtime *runtimes
 func validateProgressNames(job *trainer.TrainJob, trainerJob string) field.ErrorList {
 	errs := validateReservedProgressNames(trainerPath, nil, getTrainer(job).Env, nil)
 	for _, pod := range flattenPatches(job).pods {
-		if pod.rjob == trainerJob {
-			errs = append(errs, validateReservedProgressNames(pod.path, pod.value.Volumes, nil, nil)...)
-			for i, container := range pod.value.Containers {
-				errs = append(errs, validateReservedProgressNames(pod.path.Child("containers").Index(i), nil, container.Env, container.VolumeMounts)...)
-			}
+		if pod.rjob != trainerJob {
+			continue
+		}
+
+		errs = append(errs, validateReservedProgressNames(pod.path, pod.value.Volumes, nil, nil)...)
+		for i, container := range pod.value.Containers {
+			path := pod.path.Child("containers").Index(i)
+			errs = append(errs, validateReservedProgressNames(path, nil, container.Env, container.VolumeMounts)...)
 		}
 	}
 	return errs
 }
 
 // validateReservedProgressNames returns an error for each entry that uses a name reserved for progress reporting.
-func validateReservedProgressNames(path *field.Path, volumes []corev1.Volume, envs []corev1.EnvVar, mounts []corev1.VolumeMount) field.ErrorList {
+func validateReservedProgressNames(
+	path *field.Path, volumes []corev1.Volume, envs []corev1.EnvVar, mounts []corev1.VolumeMount,
+) field.ErrorList {
 	const detail = "must not use a name that is reserved for progress reporting"
 	var errs field.ErrorList
 	for i, volume := range volumes {
@@ -60,15 +68,18 @@ func validateReservedProgressNames(path *field.Path, volumes []corev1.Volume, en
 			errs = append(errs, field.Invalid(path.Child("volumes").Index(i).Child("name"), volume.Name, detail))
 		}
 	}
+
 	for i, env := range envs {
 		if env.Name == render.EnvProgressURL || env.Name == render.EnvProgressCA || env.Name == render.EnvProgressToken {
 			errs = append(errs, field.Invalid(path.Child("env").Index(i).Child("name"), env.Name, detail))
 		}
 	}
+
 	for i, mount := range mounts {
 		if mount.MountPath == render.ProgressMountPath {
 			errs = append(errs, field.Invalid(path.Child("volumeMounts").Index(i).Child("mountPath"), mount.MountPath, detail))
 		}
 	}
+
 	return errs
 }

@@ -18,6 +18,7 @@ func (r *Review) warnAboutJobRetries(parent *field.Path, limit *int32, spec *tra
 	if limit == nil {
 		return
 	}
+
 	for _, rjob := range spec.Template.Spec.ReplicatedJobs {
 		// An elastic TrainJob continues to train while its Job replaces a failed pod.
 		if isElastic(spec) && rjob.Template.Labels[trainer.LabelAncestorStep] == trainer.StepTrainer {

@@ -57,14 +57,17 @@ func (r Review) truncate() Review {
 			Detail: fmt.Sprintf("too many errors (%d not shown)", more),
 		})
 	}
+
 	for _, err := range r.Errors {
 		if value, ok := err.BadValue.(string); ok {
 			err.BadValue = truncateValue(value)
 		}
 	}
+
 	if more := len(r.Warnings) - maxWarnings; more > 0 {
 		r.Warnings = append(r.Warnings[:maxWarnings:maxWarnings], fmt.Sprintf("and %d more warnings", more))
 	}
+
 	return r
 }
 

@@ -31,21 +31,25 @@ func ValidateRuntime(metadata *metav1.ObjectMeta, spec *trainer.TrainingRuntimeS
 				fmt.Sprintf("TrainJobs must override this invalid value: %v", err))
 		}
 	}
+
 	if objects != nil && objects.TrainerJob == "" {
 		review.warn(jobsPath, "the runtime "+msgNoTrainerJob)
 	}
 	if len(review.Errors) > 0 && metadata.Labels[labelSkipValidation] == "disabled" {
 		review.warn(field.NewPath("metadata", "labels").Key(labelSkipValidation), "has no effect, because all runtimes are validated")
 	}
+
 	review.warnAboutIgnoredRuntimeFields(spec, objects)
 	review.warnAboutTemplate(spec)
 	review.warnAboutElasticHostNetwork(spec)
+
 	if policy := spec.RunPolicy; policy != nil {
 		review.warnAboutTTL(specPath.Child("runPolicy"), policy.TTLSecondsAfterFinished)
 		review.warnAboutProgressDeadline(specPath.Child("runPolicy"), policy.ProgressDeadlineSeconds, objects)
 		review.warnAboutDeadline(specPath.Child("runPolicy"), policy.ActiveDeadlineSeconds, &spec.Template.Spec)
 		review.warnAboutJobRetries(specPath.Child("runPolicy"), policy.BackoffLimit, spec)
 	}
+
 	return review.truncate()
 }
 
@@ -56,23 +60,33 @@ func minimalTrainJob(spec *trainer.TrainingRuntimeSpec) *trainer.TrainJob {
 		ObjectMeta: metav1.ObjectMeta{Name: "a", Namespace: "a", UID: "a"},
 		Spec:       trainer.TrainJobSpec{Trainer: &trainer.Trainer{}, Initializer: &trainer.Initializer{}},
 	}
+
 	replicas := int32(1)
 	if rjob := findStep(&spec.Template.Spec, trainer.StepTrainer); rjob != nil {
 		job.Spec.Trainer.Image = ptr.To("a")
 		replicas = max(rjob.Replicas, 1)
-		if node := framework.FindNodeContainer(&spec.Template.Spec, rjob.Name); replicas > 1 && node != nil && len(node.Command) == 0 {
+
+		node := framework.FindNodeContainer(&spec.Template.Spec, rjob.Name)
+		lacksCommand := node != nil && len(node.Command) == 0
+		if replicas > 1 && lacksCommand {
 			job.Spec.Trainer.Command = []string{"a"}
 		}
 	}
-	if policy := spec.MLPolicy; policy != nil && (ptr.Deref(policy.NumNodes, 1) < 1 || ptr.Deref(policy.NumNodes, 1)%replicas != 0) {
-		job.Spec.Trainer.NumNodes = &replicas
+
+	if spec.MLPolicy != nil {
+		numNodes := ptr.Deref(spec.MLPolicy.NumNodes, 1)
+		if numNodes < 1 || numNodes%replicas != 0 {
+			job.Spec.Trainer.NumNodes = &replicas
+		}
 	}
+
 	if findStep(&spec.Template.Spec, trainer.StepDatasetInitializer) != nil {
 		job.Spec.Initializer.Dataset = &trainer.DatasetInitializer{}
 	}
 	if findStep(&spec.Template.Spec, trainer.StepModelInitializer) != nil {
 		job.Spec.Initializer.Model = &trainer.ModelInitializer{}
 	}
+
 	return job
 }
 
@@ -91,22 +105,30 @@ func (r *Review) warnAboutTemplate(spec *trainer.TrainingRuntimeSpec) {
 	template := &spec.Template.Spec
 	for i, rjob := range template.ReplicatedJobs {
 		path := jobsPath.Index(i).Child("template")
-		switch step := rjob.Template.Labels[trainer.LabelAncestorStep]; step {
+		step := rjob.Template.Labels[trainer.LabelAncestorStep]
+		switch step {
 		case "", trainer.StepTrainer, trainer.StepDatasetInitializer, trainer.StepModelInitializer:
 		default:
 			r.warn(path.Child("metadata", "labels").Key(trainer.LabelAncestorStep), "unknown step %q has no effect; use %s, %s or %s",
 				truncateValue(step), trainer.StepTrainer, trainer.StepDatasetInitializer, trainer.StepModelInitializer)
 		}
-		switch isMPI := framework.Name(spec.MLPolicy) == "mpi"; {
-		case rjob.Replicas <= 1 || spec.MLPolicy == nil:
+
+		if rjob.Replicas <= 1 || spec.MLPolicy == nil {
+			continue
+		}
+
+		isMPI := framework.Name(spec.MLPolicy) == "mpi"
+		isDivisible := ptr.Deref(spec.MLPolicy.NumNodes, 1)%rjob.Replicas == 0
+		switch {
 		case isMPI && rjob.Name == framework.MPIWorkers:
 			r.warn(jobsPath.Index(i).Child("replicas"), "ignored unless the MPI worker count is a multiple of %d; "+
 				"adjust numNodes, or set replicas to 1", rjob.Replicas)
-		case !isMPI && rjob.Template.Labels[trainer.LabelAncestorStep] == trainer.StepTrainer && ptr.Deref(spec.MLPolicy.NumNodes, 1)%rjob.Replicas != 0:
+		case !isMPI && step == trainer.StepTrainer && !isDivisible:
 			r.warn(specPath.Child("mlPolicy", "numNodes"), "not divisible by the %d replicas of replicatedJob %s, so every TrainJob "+
 				"must set spec.trainer.numNodes; set it to a multiple of %[1]d", rjob.Replicas, rjob.Name)
 		}
 	}
+
 	if network := template.Network; network != nil && network.Subdomain != "" {
 		r.warn(templatePath.Child("network", "subdomain"), "TrainJobs in the same namespace share Service %s, which selects only "+
 			"the first TrainJob's pods; remove the field to create a separate Service for each TrainJob", network.Subdomain)

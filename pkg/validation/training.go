@@ -31,7 +31,8 @@ var (
 
 // warnAboutTrainingConfig warns about settings that allow the pods to start but prevent training from running as intended.
 func (r *Review) warnAboutTrainingConfig(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime, objects *render.Objects) {
-	policy, spec := runtime.Spec.MLPolicy, &objects.JobSet.Spec
+	policy := runtime.Spec.MLPolicy
+	spec := &objects.JobSet.Spec
 	if objects.Nodes == 0 {
 		r.warn(trainerPath.Child("numNodes"), "the TrainJob has no training pods and will complete without training; set it to at least 1")
 	}
@@ -48,7 +49,8 @@ func (r *Review) warnAboutTrainingConfig(job *trainer.TrainJob, runtime *runtime
 		}
 	}
 
-	if objects.Nodes <= 1 && objects.Elastic == nil && framework.Name(policy) != "mpi" {
+	isDistributed := objects.Nodes > 1 || objects.Elastic != nil || framework.Name(policy) == "mpi"
+	if !isDistributed {
 		return
 	}
 	if framework.Name(policy) == "torch" && runsPythonWithoutLauncher(node) {
@@ -72,7 +74,9 @@ func runsPythonWithoutLauncher(node *corev1.Container) bool {
 	if len(node.Command) == 0 || !pythonRegexp.MatchString(node.Command[0]) {
 		return false
 	}
-	setsRank := slices.ContainsFunc(node.Env, func(env corev1.EnvVar) bool { return env.Name == "RANK" || env.Name == "NODE_RANK" })
+	setsRank := slices.ContainsFunc(node.Env, func(env corev1.EnvVar) bool {
+		return env.Name == "RANK" || env.Name == "NODE_RANK"
+	})
 	return !setsRank && !slices.ContainsFunc(slices.Concat(node.Command, node.Args), launcherRegexp.MatchString)
 }
 
@@ -89,19 +93,24 @@ func findUncountedAccelerator(resources *corev1.ResourceRequirements) corev1.Res
 	if framework.HasGPUs(resources) {
 		return ""
 	}
+
 	for _, name := range sets.List(resourceNames(resources)) {
 		quantity := resources.Limits[name]
 		if render.IsExtendedResource(name) && !quantity.IsZero() && !networkDeviceRegexp.MatchString(string(name)) {
 			return name
 		}
 	}
+
 	return ""
 }
 
 // usesClusterDNS reports whether a pod can resolve Services. A custom DNS configuration is assumed to work.
 func usesClusterDNS(pod *corev1.PodSpec) bool {
 	policy := cmp.Or(pod.DNSPolicy, corev1.DNSClusterFirst)
-	return policy != corev1.DNSDefault && (policy != corev1.DNSClusterFirst || !pod.HostNetwork)
+	if policy == corev1.DNSClusterFirst {
+		return !pod.HostNetwork
+	}
+	return policy != corev1.DNSDefault
 }
 
 // warnAboutMPI warns about differences from Kubeflow Trainer, and about MPI pods in which the SSH and hostfile
@@ -123,9 +132,11 @@ func (r *Review) warnAboutMPI(job *trainer.TrainJob, runtime *trainer.TrainingRu
 	}
 
 	overrides := getTrainer(job)
-	overrides.NumNodes, overrides.NumProcPerNode = nil, nil
+	overrides.NumNodes = nil
+	overrides.NumProcPerNode = nil
 	labeled := findStep(&runtime.Template.Spec, trainer.StepTrainer)
-	if (labeled == nil || labeled.Name != objects.TrainerJob) && !equality.Semantic.DeepEqual(overrides, trainer.Trainer{}) {
+	launcherIsLabeled := labeled != nil && labeled.Name == objects.TrainerJob
+	if !launcherIsLabeled && !equality.Semantic.DeepEqual(overrides, trainer.Trainer{}) {
 		r.warn(trainerPath, "applies to the launcher and, except for command and args, to the workers. Kubeflow Trainer and Kueue "+
 			"interpret it differently, because the runtime's launcher is missing the label %s=%s",
 			trainer.LabelAncestorStep, trainer.StepTrainer)
@@ -141,9 +152,13 @@ func (r *Review) warnAboutMPI(job *trainer.TrainJob, runtime *trainer.TrainingRu
 
 // warnAboutDeadline warns about volume claims that are deleted with the JobSet when a deadline is exceeded.
 func (r *Review) warnAboutDeadline(parent *field.Path, deadline *int64, spec *jobset.JobSetSpec) {
+	if deadline == nil {
+		return
+	}
+
 	for _, policy := range spec.VolumeClaimPolicies {
 		retention := ptr.Deref(policy.RetentionPolicy, jobset.VolumeRetentionPolicy{}).WhenDeleted
-		if deadline != nil && ptr.Deref(retention, jobset.RetentionPolicyDelete) == jobset.RetentionPolicyDelete {
+		if ptr.Deref(retention, jobset.RetentionPolicyDelete) == jobset.RetentionPolicyDelete {
 			r.warn(parent.Child("activeDeadlineSeconds"), "after %d seconds, the runtime's volume claims (%s) are deleted, including any "+
 				"checkpoints; set retentionPolicy.whenDeleted to Retain in its volumeClaimPolicies", *deadline,
 				framework.FormatNames(func(claim *corev1.PersistentVolumeClaim) string { return claim.Name }, policy.Templates))

@@ -39,6 +39,7 @@ func ValidateCreate(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) Rev
 	default: // The TrainJob runs in another cluster.
 		review.warn(runtimeNamePath, "%s does not exist in this cluster, so the TrainJob was not validated against it", describeRuntime(job))
 	}
+
 	return review.truncate()
 }
 
@@ -58,11 +59,13 @@ func ValidateExternal(old, job *trainer.TrainJob) Review {
 	if old != nil {
 		return ValidateUpdate(old, job, nil)
 	}
+
 	review := reviewSpec(job)
 	if limit := job.Spec.BackoffLimit; limit != nil {
 		review.warn(specPath.Child("backoffLimit"),
 			"%d has no effect, because this controller does not restart the TrainJobs of an external runtime; remove it", *limit)
 	}
+
 	return review.truncate()
 }
 
@@ -70,13 +73,15 @@ func ValidateExternal(old, job *trainer.TrainJob) Review {
 // The kind is rejected only on create, when old is nil.
 func ValidateUnsupported(old, job *trainer.TrainJob, externalKinds sets.Set[schema.GroupKind]) Review {
 	review := ValidateExternal(old, job)
-	switch {
-	case old != nil:
-	case trainjob.IsManaged(job):
+	if old != nil {
+		return review
+	}
+
+	if trainjob.IsManaged(job) {
 		review.Errors = append(review.Errors, invalidf(runtimeRefPath, describeRuntime(job),
 			"must be one of %s; an administrator can enable other kinds with --external-runtime-kinds",
 			trainjob.SupportedKinds(externalKinds)))
-	default: // The TrainJob runs in another cluster.
+	} else { // The TrainJob runs in another cluster.
 		review.warn(runtimeRefPath, "unsupported runtime kind for %s, so the TrainJob was not validated against it",
 			describeRuntime(job))
 	}
@@ -103,10 +108,12 @@ func validateInitializers(job *trainer.TrainJob) field.ErrorList {
 				"must be a valid Secret name, consisting of lowercase alphanumeric characters, '-' or '.'"))
 		}
 	}
+
 	if initializer := job.Spec.Initializer; initializer != nil {
 		check("dataset", ptr.Deref(initializer.Dataset, trainer.DatasetInitializer{}).SecretRef)
 		check("model", ptr.Deref(initializer.Model, trainer.ModelInitializer{}).SecretRef)
 	}
+
 	return errs
 }
 
@@ -117,12 +124,15 @@ func renderAndValidate(job *trainer.TrainJob, runtime *runtimesnapshot.Runtime) 
 		job = job.DeepCopy()
 		job.Name = job.GenerateName + "xxxxx"
 	}
+
 	objects, err := render.Render(job, render.FromSnapshot(runtime))
-	if invalidf, ok := errors.AsType[*render.Error](err); ok {
-		return nil, invalidf.Errs
-	} else if err != nil {
+	if renderErr, ok := errors.AsType[*render.Error](err); ok {
+		return nil, renderErr.Errs
+	}
+	if err != nil {
 		return nil, field.ErrorList{field.InternalError(runtimeRefPath, err)}
 	}
+
 	return objects, slices.Concat(validateReservedEnv(job, objects), validateJobSet(objects.JobSet), validateJobs(job, objects))
 }
 
@@ -142,6 +152,7 @@ func toTrainJobErrors(errs field.ErrorList, job *trainer.TrainJob) field.ErrorLi
 		}
 		attributed = append(attributed, err)
 	}
+
 	return attributed
 }
 

@@ -27,22 +27,26 @@ func ValidateUpdate(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtim
 		return review
 	}
 	review.Errors = validateImmutableFields(old, job)
+
 	if old.Status.Elastic != nil && !ptr.Equal(getTrainer(old).NumNodes, getTrainer(job).NumNodes) {
 		path := trainerPath.Child("numNodes")
 		if err := untrusted.PrunedError(job.Annotations); err != nil { // Its queue label may have been pruned.
 			review.Errors = append(review.Errors, field.Forbidden(path, "may not be changed, because "+err.Error()))
 		}
 	}
+
 	review.Errors = append(review.Errors, validateKueueScaling(old, job)...)
 	review.Errors = append(review.Errors, validateKueueLabelUpdate(old, job, snapshot)...)
 
 	if slices.EqualFunc(old.Spec.RuntimePatches, job.Spec.RuntimePatches, patchesEqual) {
 		return review.truncate()
 	}
+
 	review.warnAboutConflicts(job.Spec.RuntimePatches)
 	if snapshot != nil {
 		review.warnAboutIgnoredPatches(job, &snapshot.Spec)
 	}
+
 	switch {
 	case !trainjob.IsSuspended(old) && !trainjob.IsSuspended(job):
 		review.Errors = append(review.Errors, field.Forbidden(patchesPath,
@@ -50,6 +54,7 @@ func ValidateUpdate(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtim
 	case !trainjob.IsFinished(old):
 		review.Errors = append(review.Errors, validatePatchUpdate(old, job, snapshot)...)
 	}
+
 	return review.truncate()
 }
 
@@ -63,11 +68,14 @@ func validatePatchUpdate(old, job *trainer.TrainJob, snapshot *runtimesnapshot.R
 	newErrs = findNewErrors(oldErrs, old, newErrs, job)
 	if before == nil {
 		// The old TrainJob could not be fully validated, so only errors in the patches can be attributed to this update.
-		newErrs = slices.DeleteFunc(newErrs, func(err *field.Error) bool { return !strings.HasPrefix(err.Field, patchesPath.String()) })
+		newErrs = slices.DeleteFunc(newErrs, func(err *field.Error) bool {
+			return !strings.HasPrefix(err.Field, patchesPath.String())
+		})
 	}
 	errs = append(errs, toTrainJobErrors(newErrs, job)...)
 
-	if hasJobSet := old.Status.StartTime != nil || len(old.Status.JobsStatus) > 0; hasJobSet && before != nil && after != nil {
+	hasJobSet := old.Status.StartTime != nil || len(old.Status.JobsStatus) > 0
+	if hasJobSet && before != nil && after != nil {
 		changed := sets.New(render.IgnoredChanges(job.Spec.RuntimePatches, before.JobSet, after.JobSet)...)
 		changed.Insert(render.IgnoredChanges(old.Spec.RuntimePatches, after.JobSet, before.JobSet)...) // Fields that were removed.
 		for _, name := range sets.List(changed) {
@@ -106,7 +114,8 @@ func errorKey(err *field.Error, job *trainer.TrainJob) string {
 // validateImmutableFields returns an error for each immutable field that differs between old and job.
 // The comparison is semantic, because Go clients serialize "0.5" as "500m".
 func validateImmutableFields(old, job *trainer.TrainJob) field.ErrorList {
-	oldValue, newValue := old.Spec.DeepCopy(), &job.Spec
+	oldValue := old.Spec.DeepCopy()
+	newValue := &job.Spec
 	if old.Status.Elastic != nil && oldValue.Trainer != nil && newValue.Trainer != nil {
 		oldValue.Trainer.NumNodes = newValue.Trainer.NumNodes // The CRD checks the bounds.
 	}
@@ -121,7 +130,8 @@ func validateImmutableFields(old, job *trainer.TrainJob) field.ErrorList {
 // validateImmutableValue implements validateImmutableFields for two pointers to the same type. It recurses into structs
 // that are set in both values, so that errors identify the field that changed.
 func validateImmutableValue(path *field.Path, oldValue, newValue reflect.Value) field.ErrorList {
-	oldValue, newValue = oldValue.Elem(), newValue.Elem()
+	oldValue = oldValue.Elem()
+	newValue = newValue.Elem()
 	switch {
 	case equality.Semantic.DeepEqual(oldValue.Interface(), newValue.Interface()):
 		return nil
@@ -135,6 +145,7 @@ func validateImmutableValue(path *field.Path, oldValue, newValue reflect.Value) 
 		}
 		return errs
 	}
+
 	value, _ := json.Marshal(newValue.Interface()) // Cannot fail for API types.
 	return field.ErrorList{field.Forbidden(path,
 		fmt.Sprintf("field is immutable and cannot be changed to %s: recreate the TrainJob to change it", truncateValue(string(value))))}

@@ -6,9 +6,11 @@ import (
 	"reflect"
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render"
@@ -40,13 +42,16 @@ func (r *Review) warnAboutProgressDeadline(parent *field.Path, seconds *int32, o
 	if seconds == nil || objects == nil {
 		return
 	}
-	path, trigger := parent.Child("progressDeadlineSeconds"), "it stops reporting progress"
+
+	path := parent.Child("progressDeadlineSeconds")
+	trigger := "it stops reporting progress"
 	if trainjob.HasWorkerHook(objects.JobSet) {
 		trigger = "a torchrun worker waits in one collective, or it stops reporting progress,"
 	} else {
 		r.warn(path, "detects only pods that are not ready and training code that stops reporting progress, not a hang in code that has "+
 			"never reported; report progress or, for PyTorch, use a runtime with mlPolicy.torch.workerHook")
 	}
+
 	if *seconds < minRecommendedProgressDeadline {
 		r.warn(path, "training is stopped if %s for %d seconds, even while it loads data, evaluates or saves a checkpoint; "+
 			"set it to at least %d to allow time for these steps", trigger, *seconds, minRecommendedProgressDeadline)
@@ -59,6 +64,7 @@ func (r *Review) warnAboutConflicts(patches []trainer.RuntimePatch) {
 		manager string
 		value   any
 	}
+
 	settings := map[string]setting{}
 	for _, patch := range patches {
 		fields := render.PatchedFields(&patch)
@@ -81,7 +87,8 @@ func (r *Review) warnAboutRenderedObjects(job *trainer.TrainJob, runtime *runtim
 		r.warn(runtimeNamePath, "%s is deprecated and will be removed (label %s); use another runtime for new TrainJobs",
 			describeRuntime(job), trainer.LabelSupport)
 	}
-	spec, overrides := &objects.JobSet.Spec, getTrainer(job)
+	spec := &objects.JobSet.Spec
+	overrides := getTrainer(job)
 	defaults := ptr.Deref(runtime.Spec.RunPolicy, trainer.RunPolicy{})
 	r.warnAboutDeadline(specPath, cmp.Or(job.Spec.ActiveDeadlineSeconds, defaults.ActiveDeadlineSeconds), spec)
 	if objects.TrainerJob == "" {
@@ -100,24 +107,38 @@ func (r *Review) warnAboutRenderedObjects(job *trainer.TrainJob, runtime *runtim
 	}
 
 	// Kubeflow Trainer accepts numProcPerNode with every framework, so this is only a warning.
-	if name := framework.Name(runtime.Spec.MLPolicy); overrides.NumProcPerNode != nil && name != "torch" && name != "mpi" && name != "flux" {
+	name := framework.Name(runtime.Spec.MLPolicy)
+	usesNumProc := name == "torch" || name == "mpi" || name == "flux"
+	if overrides.NumProcPerNode != nil && !usesNumProc {
 		r.warn(trainerPath.Child("numProcPerNode"),
 			"%d has no effect with the runtime's framework (%s); remove it, or use a runtime with torch, mpi or flux",
 			*overrides.NumProcPerNode, cmp.Or(name, "none"))
 	}
 
 	r.warnAboutKueueResources(job, node)
+	r.warnAboutInitializerVolumes(job, spec, node)
+}
+
+// warnAboutInitializerVolumes warns about initializers that share no volume with the training container.
+func (r *Review) warnAboutInitializerVolumes(job *trainer.TrainJob, spec *jobset.JobSetSpec, node *corev1.Container) {
+	initializer := job.Spec.Initializer
+	if initializer == nil {
+		return
+	}
 
 	nodeVolumes := sets.New(mountedVolumes(*node)...)
-	checkSharedVolume := func(name, step string, isUsed bool) {
+	checkSharedVolume := func(name, step string) {
 		rjob := findStep(spec, step)
-		if isUsed && rjob != nil && !nodeVolumes.HasAny(mountedVolumes(rjob.Template.Spec.Template.Spec.Containers...)...) {
+		if rjob != nil && !nodeVolumes.HasAny(mountedVolumes(rjob.Template.Spec.Template.Spec.Containers...)...) {
 			r.warn(specPath.Child("initializer", name),
-				"the training container of %s does not share a volume with the %s, so the downloaded files may not be accessible", describeRuntime(job), step)
+				"the training container of %s does not share a volume with the %s, so the downloaded files may not be accessible",
+				describeRuntime(job), step)
 		}
 	}
-	if initializer := job.Spec.Initializer; initializer != nil {
-		checkSharedVolume("dataset", trainer.StepDatasetInitializer, initializer.Dataset != nil)
-		checkSharedVolume("model", trainer.StepModelInitializer, initializer.Model != nil)
+	if initializer.Dataset != nil {
+		checkSharedVolume("dataset", trainer.StepDatasetInitializer)
+	}
+	if initializer.Model != nil {
+		checkSharedVolume("model", trainer.StepModelInitializer)
 	}
 }
