@@ -29,7 +29,7 @@ import (
 type logOptions struct {
 	*options
 	container string
-	rank      int
+	index     int
 	all       bool
 	follow    bool
 	previous  bool
@@ -45,23 +45,23 @@ func newLogsCommand(o *options) *cobra.Command {
 	cmd := o.setupJobCommand(&cobra.Command{
 		Use:   "logs NAME",
 		Short: "Print the logs of a TrainJob's pods",
-		Long: `Print the logs of a TrainJob's pods. Each line is prefixed with the pod's rank.
+		Long: `Print the logs of a TrainJob's pods. Each line is prefixed with the pod's index.
 Control characters, including colors, are removed.
 
 By default, only the training pods of the current attempt are included. With --follow, the command
 also streams the logs of later attempts, until the TrainJob finishes.`,
-		Example: `  # Print the logs of all ranks
+		Example: `  # Print the logs of all pods
   kubectl trainjob logs bert
 
-  # Stream the logs of rank 0, starting with the last 20 lines
-  kubectl trainjob logs bert --rank=0 --tail=20 -f
+  # Stream the logs of pod 0, starting with the last 20 lines
+  kubectl trainjob logs bert --index=0 --tail=20 -f
 
   # Include the dataset and model initializers
   kubectl trainjob logs bert --all-pods`,
 	}, l.run)
 	flags := cmd.Flags()
 	flags.StringVarP(&l.container, "container", "c", "", "Print the logs of this container. Defaults to the main container of each pod.")
-	flags.IntVar(&l.rank, "rank", -1, "Only print the logs of the pod with this rank. Defaults to all ranks.")
+	flags.IntVar(&l.index, "index", -1, "Only print the logs of the pod with this index. Defaults to all pods.")
 	flags.BoolVar(&l.all, "all-pods", false, "If true, include the pods of all replicated jobs, such as initializers.")
 	flags.BoolVarP(&l.follow, "follow", "f", false, "If true, stream the logs until the TrainJob finishes.")
 	flags.BoolVarP(&l.previous, "previous", "p", false, "If true, print the logs of the previous instance of each container.")
@@ -83,11 +83,11 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 		if o.Pods, err = c.listPods(readCtx, name); err != nil {
 			return false, err
 		}
-		_ = c.readRuntime(readCtx, o) // Only needed to compute ranks for MPI pods created by Kubeflow Trainer.
+		_ = c.readRuntime(readCtx, o) // Only needed to compute indexes for MPI pods created by Kubeflow Trainer.
 		removeStaleObjects(o)
 		streams.closeAllExcept(o.Pods)
-		ranks := inspect.GetRanks(o)
-		pods := l.selectPods(o.Pods, ranks)
+		indexes := inspect.GetIndexes(o)
+		pods := l.selectPods(o.Pods, indexes)
 		for _, pod := range pods {
 			container := cmp.Or(l.container, getMainContainer(pod))
 			restarts, started := getContainerState(pod, container)
@@ -102,7 +102,7 @@ func (l *logOptions) run(ctx context.Context, c *cluster, name string) error {
 				}
 				attempt = n
 			}
-			streams.start(ctx, pod.Name, func(ctx context.Context) { l.print(ctx, c, pod.Name, container, "["+ranks.Label(pod)+"] ") })
+			streams.start(ctx, pod.Name, func(ctx context.Context) { l.print(ctx, c, pod.Name, container, "["+indexes.Label(pod)+"] ") })
 			if !l.follow {
 				streams.Wait()
 			}
@@ -177,9 +177,9 @@ func (l *logOptions) newNoLogsError(job *trainer.TrainJob, pods []*corev1.Pod) e
 	switch {
 	case !trainjob.IsManaged(job):
 		return fmt.Errorf("TrainJob %s/%s is managed by MultiKueue: read its logs in the worker cluster while it runs", job.Namespace, job.Name)
-	case len(pods) == 0 && l.rank >= 0:
-		return fmt.Errorf(`TrainJob %s/%s has no pod with rank %d: run "kubectl trainjob status -n %[1]s %[2]s" to list its ranks`,
-			job.Namespace, job.Name, l.rank)
+	case len(pods) == 0 && l.index >= 0:
+		return fmt.Errorf(`TrainJob %s/%s has no pod with index %d: run "kubectl trainjob status -n %[1]s %[2]s" to list its pods`,
+			job.Namespace, job.Name, l.index)
 	case len(pods) == 0 && trainjob.IsFinished(job):
 		return fmt.Errorf(`TrainJob %s/%s has finished and has no pods: run "kubectl trainjob status -n %[1]s %[2]s" for details`,
 			job.Namespace, job.Name)
@@ -189,13 +189,13 @@ func (l *logOptions) newNoLogsError(job *trainer.TrainJob, pods []*corev1.Pod) e
 	return fmt.Errorf(`TrainJob %s/%s has no started containers: run "kubectl trainjob status -n %[1]s %[2]s" for details`, job.Namespace, job.Name)
 }
 
-// selectPods returns the pods that match the flags, sorted by rank.
-func (l *logOptions) selectPods(all []corev1.Pod, ranks inspect.Ranks) []*corev1.Pod {
-	pods := inspect.SortPodsByRank(all)
+// selectPods returns the pods that match the flags, sorted by index.
+func (l *logOptions) selectPods(all []corev1.Pod, indexes inspect.Indexes) []*corev1.Pod {
+	pods := inspect.SortPodsByIndex(all)
 	onlyTraining := !l.all && slices.ContainsFunc(pods, isTrainingPod)
 	return slices.DeleteFunc(pods, func(pod *corev1.Pod) bool {
-		if rank, ok := ranks.Get(pod); l.rank >= 0 {
-			return !ok || rank != l.rank
+		if index, ok := indexes.Get(pod); l.index >= 0 {
+			return !ok || index != l.index
 		}
 		return onlyTraining && !isTrainingPod(pod)
 	})

@@ -27,7 +27,7 @@ func newStatusCommand(o *options) *cobra.Command {
 
 The output includes the state and its reason, progress, restarts and counted failures, the last
 failure, excluded nodes, elapsed time, the deadlines and TTL, whether the runtime has changed since
-the snapshot, the pod of each rank in the current attempt, and the TrainJob's recent events.`,
+the snapshot, the pods of the current attempt, and the TrainJob's recent events.`,
 		Example: `  # Show the status of the TrainJob bert
   kubectl trainjob status bert
 
@@ -243,14 +243,14 @@ func printPods(out io.Writer, pods []inspect.Pod) error {
 	if len(pods) == 0 {
 		return nil
 	}
-	rows := [][]string{{"POD", "RANK", "NODE", "STATE", "READY", "RESTARTS"}}
+	rows := [][]string{{"POD", "INDEX", "NODE", "STATE", "READY", "RESTARTS"}}
 	for _, p := range pods {
 		state := p.State
 		for _, e := range p.FailedContainers {
 			state += fmt.Sprintf(", container %q exited %d", e.Container, e.ExitCode)
 			state += textIf(e.Reason != "" && e.Reason != "Error", " "+e.Reason)
 		}
-		rows = append(rows, []string{p.Name, p.Rank, p.NodeName, state, fmt.Sprint(p.Ready), fmt.Sprint(p.Restarts)})
+		rows = append(rows, []string{p.Name, p.Index, p.NodeName, state, fmt.Sprint(p.Ready), fmt.Sprint(p.Restarts)})
 	}
 	if slices.ContainsFunc(pods, func(p inspect.Pod) bool { return p.Attempt > 1 }) {
 		rows[0] = append(rows[0], "ATTEMPT")

@@ -29,7 +29,7 @@ func TestStalledJobStatus(t *testing.T) {
 	job.Status.Training.Stall = &trainer.Stall{Reason: trainer.StallPodsNotReady, Message: output, Since: metav1.NewTime(builders.Time(-600))}
 	job.Status.TimeSpent = &trainer.TimeSpent{PendingSeconds: 45, RunningSeconds: 7200, LastUpdateTime: job.Status.GetStall().Since}
 	job.Status.LastFailure = &trainer.Failure{
-		Reason: "Error", Rank: new(int32(1)), Pod: "p", Node: "n", Container: "node", ExitCode: new(int32(1)), Time: metav1.NewTime(builders.Time(-30)),
+		Reason: "Error", Index: new(int32(1)), Pod: "p", Node: "n", Container: "node", ExitCode: new(int32(1)), Time: metav1.NewTime(builders.Time(-30)),
 		Category: trainer.CategoryError, Attempt: 1,
 		Message: "first line\n" + strings.Repeat("  frame\n", maxFailureLines) + output,
 	}

@@ -21,8 +21,8 @@ func statusOutput(t *testing.T, status *inspect.Status) string {
 
 func TestStatusTruncatesPodList(t *testing.T) {
 	status := &inspect.Status{}
-	for rank := range 512 {
-		status.Pods = append(status.Pods, inspect.Pod{Name: fmt.Sprint("pod-", rank), Ready: rank != 300})
+	for index := range 512 {
+		status.Pods = append(status.Pods, inspect.Pod{Name: fmt.Sprint("pod-", index), Ready: index != 300})
 	}
 	status.Pods[400].FailedContainers = []inspect.FailedContainer{{Container: "node", ExitCode: 137}}
 	output := statusOutput(t, status)

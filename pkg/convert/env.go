@@ -107,15 +107,15 @@ func (c *converter) operatorEnv() []corev1.EnvVar {
 	)
 }
 
-// rendezvousEnv returns the node rank and the address of rank 0, for the TrainJobs in which the controller does not set them.
-// rankAnnotation is the pod annotation that holds the rank.
-func (c *converter) rendezvousEnv(rankAnnotation string) []corev1.EnvVar {
+// rendezvousEnv returns the index and the address of pod 0, for the TrainJobs in which the controller does not set them.
+// indexAnnotation is the pod annotation that holds the index.
+func (c *converter) rendezvousEnv(indexAnnotation string) []corev1.EnvVar {
 	fromAnnotation := func(key string) *corev1.EnvVarSource {
 		return &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: fmt.Sprintf("metadata.annotations['%s']", key)}}
 	}
 	return []corev1.EnvVar{
 		{Name: "JOBSET_NAME", ValueFrom: fromAnnotation(jobset.JobSetNameKey)},
-		{Name: "PET_NODE_RANK", ValueFrom: fromAnnotation(rankAnnotation)},
+		{Name: "PET_NODE_RANK", ValueFrom: fromAnnotation(indexAnnotation)},
 		{Name: "PET_MASTER_ADDR", Value: c.hostname("$(JOBSET_NAME)", 0)},
 		{Name: "PET_MASTER_PORT", Value: strconv.Itoa(int(c.masterPort))},
 	}

@@ -158,7 +158,7 @@ func (c *converter) convertElasticPolicy() {
 	c.Runtime.Spec.MLPolicy.NumNodes = &c.nodes
 	c.Runtime.Spec.MLPolicy.Torch.ElasticPolicy = &trainer.ElasticPolicy{MinNodes: minNodes, MaxNodes: maxNodes, MaxRestarts: policy.MaxRestarts}
 
-	c.warn(elasticPath, "the TrainJob completes when rank 0 succeeds, and scaling requires JobSet's ElasticJobSet feature gate")
+	c.warn(elasticPath, "the TrainJob completes when pod 0 succeeds, and scaling requires JobSet's ElasticJobSet feature gate")
 	if policy.Standalone {
 		c.reject(elasticPath.Child("standalone"), true, "is not supported; remove elasticPolicy and pass --standalone to torchrun")
 	}
@@ -178,7 +178,7 @@ func (c *converter) convertElasticPolicy() {
 		{name: "rdzvId", isSet: policy.RDZVID != ""},
 	} {
 		if setting.isSet {
-			c.warn(elasticPath.Child(setting.name), "not copied: rank 0 hosts a c10d rendezvous on port %d, "+
+			c.warn(elasticPath.Child(setting.name), "not copied: pod 0 hosts a c10d rendezvous on port %d, "+
 				"and all pods restart if it is lost", framework.RendezvousPort)
 		}
 	}

@@ -25,15 +25,15 @@ var (
 	ownNameRegexp = regexp.MustCompile(`\$[{(]?HOSTNAME|\$\(hostname\b|^metadata\.name$`)
 )
 
-// hostname returns the DNS name of the pod with the given node rank.
-func (c *converter) hostname(job string, rank int) string {
+// hostname returns the DNS name of the pod with the given index.
+func (c *converter) hostname(job string, index int) string {
 	switch {
 	case c.isUniform():
-		return fmt.Sprintf("%s-%s-0-%d.%[1]s", job, c.groups[0].name, rank)
-	case rank == 0:
+		return fmt.Sprintf("%s-%s-0-%d.%[1]s", job, c.groups[0].name, index)
+	case index == 0:
 		return fmt.Sprintf("%s-%s-0-0.%[1]s", job, master)
 	}
-	return fmt.Sprintf("%s-%s-%d-0.%[1]s", job, worker, rank-1)
+	return fmt.Sprintf("%s-%s-%d-0.%[1]s", job, worker, index-1)
 }
 
 // convertReferences updates the references to Training Operator's names in a group's template, and warns about
@@ -50,7 +50,7 @@ func (c *converter) convertReferences(group *podGroup) {
 			c.warn(path, "reads the pod's name, which has another format now; use PET_NODE_RANK if you derive a rank from it")
 		}
 		if computedHostRegexp.MatchString(value) {
-			c.warn(path, "if this computes a host name, update it: rank 0 is now %s", c.hostname("NAME", 0))
+			c.warn(path, "if this computes a host name, update it: pod 0 is now %s", c.hostname("NAME", 0))
 		}
 		if rendezvousFlagRegexp.MatchString(value) {
 			c.warn(path, "overrides torchrun's rendezvous, which the TrainJob configures and which might not find its host; "+
@@ -80,15 +80,15 @@ func (c *converter) convertReferences(group *podGroup) {
 // convertHostname returns the replacement for a match of a replica's name.
 func (c *converter) convertHostname(match []string, path *field.Path) string {
 	text, prefix, replicaType := match[0], match[1], match[2]
-	rank, err := strconv.Atoi(match[3])
+	index, err := strconv.Atoi(match[3])
 	if err != nil {
-		c.warn(path, "if %s is part of a host name, update it: rank 1 is now %s", strings.TrimPrefix(text, prefix), c.hostname(c.source.Name, 1))
+		c.warn(path, "if %s is part of a host name, update it: pod 1 is now %s", strings.TrimPrefix(text, prefix), c.hostname(c.source.Name, 1))
 		return text
 	}
 	if replicaType == worker && c.hasMaster {
-		rank++
+		index++
 	}
-	hostname := c.hostname(c.source.Name, rank)
+	hostname := c.hostname(c.source.Name, index)
 	c.warn(path, "replaced the host name %s with %s", strings.TrimPrefix(text, prefix), hostname)
 	return prefix + hostname
 }

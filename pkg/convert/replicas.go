@@ -126,7 +126,7 @@ func (c *converter) mergeGroups() {
 		c.errs = append(c.errs, field.Forbidden(difference, "may not differ from the Master in an elastic TrainJob; use one template for both"))
 	default:
 		c.warn(difference, "differs from the Master, so the runtime has two replicated jobs and holds all settings; "+
-			"use one template for both to get spec.trainer and ranks in the status")
+			"use one template for both to get spec.trainer and indexes in the status")
 	}
 }
 

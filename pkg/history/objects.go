@@ -36,7 +36,7 @@ func (r *Record) Objects(now time.Time) *inspect.Objects {
 	o := &inspect.Objects{
 		Job: r.Job, JobSet: r.JobSet, Jobs: r.Jobs, Pods: slices.Clone(r.Pods), Events: r.Events, Transitions: r.Transitions,
 	}
-	// The runtime is needed to compute ranks for MPI pods created by Kubeflow Trainer. If decoding fails, the ranks are unknown.
+	// The runtime is needed to compute indexes for MPI pods created by Kubeflow Trainer. If decoding fails, the indexes are unknown.
 	if slices.ContainsFunc(r.Pods, func(pod corev1.Pod) bool { return HasMPIVolume(&pod) }) {
 		o.Runtime, _ = runtimesnapshot.Decode(&corev1.ConfigMap{Data: map[string]string{runtimesnapshot.DataKey: r.Snapshot}})
 	}

@@ -48,7 +48,7 @@ type Span struct {
 // Duration returns the length of the span.
 func (s Span) Duration() time.Duration { return s.End.Sub(s.Start.Time) }
 
-// Row is one row of a timeline. It holds the spans for either the whole TrainJob or a single rank in a single attempt.
+// Row is one row of a timeline. It holds the spans for either the whole TrainJob or a single pod in a single attempt.
 type Row struct {
 	Name  string `json:"name"`
 	Spans []Span `json:"spans"`
@@ -119,9 +119,9 @@ func GPUHours(o *Objects, now time.Time) float64 {
 		now = finished
 	}
 	var hours float64 // A Duration would overflow after 292 pod-years.
-	ranks := GetRanks(o)
+	indexes := GetIndexes(o)
 	for i := range o.Pods {
-		if _, training := ranks.Get(&o.Pods[i]); training {
+		if _, training := indexes.Get(&o.Pods[i]); training {
 			t := getPodTimes(&o.Pods[i], now)
 			hours += max(t.end.Sub(t.scheduled), 0).Hours()
 		}
@@ -256,7 +256,7 @@ func buildAttempts(o *Objects, transitions []Transition, end time.Time) []Attemp
 		}
 	}
 	pods := map[int32][]*corev1.Pod{}
-	for _, pod := range SortPodsByRank(o.Pods) {
+	for _, pod := range SortPodsByIndex(o.Pods) {
 		n := trainjob.AttemptFromLabels(pod.Labels)
 		pods[n] = append(pods[n], pod)
 	}
@@ -264,15 +264,15 @@ func buildAttempts(o *Objects, transitions []Transition, end time.Time) []Attemp
 	slices.Sort(numbers)
 	numbers = slices.Compact(numbers)
 	var all []Attempt
-	ranks := GetRanks(o)
+	indexes := GetIndexes(o)
 	for i, n := range numbers {
 		attempt := Attempt{Number: n, Failure: failures[n]}
 		failed := i+1 < len(numbers) || GetState(o.Job) == trainer.TrainJobFailed
 		if failed && o.Job.Status.State == "" { // The upstream controller does not set status.state or report root causes.
-			attempt.Failure = firstContainerFailure(pods[n], ranks)
+			attempt.Failure = firstContainerFailure(pods[n], indexes)
 		}
 		for _, pod := range pods[n] {
-			name := ranks.Label(pod)
+			name := indexes.Label(pod)
 			if len(attempt.Rows) == 0 || attempt.Rows[len(attempt.Rows)-1].Name != name {
 				attempt.Rows = append(attempt.Rows, Row{Name: name})
 			}
@@ -290,7 +290,7 @@ func buildAttempts(o *Objects, transitions []Transition, end time.Time) []Attemp
 }
 
 // firstContainerFailure describes the first container that exited with a nonzero code. It returns nil if there is none.
-func firstContainerFailure(pods []*corev1.Pod, ranks Ranks) (first *trainer.Failure) {
+func firstContainerFailure(pods []*corev1.Pod, indexes Indexes) (first *trainer.Failure) {
 	for _, pod := range pods {
 		for _, s := range allContainerStatuses(pod) {
 			if t := s.State.Terminated; t != nil && t.ExitCode != 0 && (first == nil || t.FinishedAt.Before(&first.Time)) {
@@ -301,8 +301,8 @@ func firstContainerFailure(pods []*corev1.Pod, ranks Ranks) (first *trainer.Fail
 				if result := workerhook.ParseResult(t.Message); result != nil {
 					first.Message = redact.Sanitize(result.Message)
 				}
-				if rank, ok := ranks.Get(pod); ok {
-					first.Rank = new(int32(rank))
+				if index, ok := indexes.Get(pod); ok {
+					first.Index = new(int32(index))
 				}
 			}
 		}

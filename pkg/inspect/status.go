@@ -97,8 +97,8 @@ const (
 type Pod struct {
 	Name          string `json:"name"`
 	ReplicatedJob string `json:"replicatedJob"`
-	// Rank is the pod's rank, or "-" if it is not a training pod. See Ranks.
-	Rank     string `json:"rank"`
+	// Index is the pod's index, or "-" if it is not a training pod. See Indexes.
+	Index    string `json:"index"`
 	NodeName string `json:"nodeName,omitempty"`
 	// Attempt is the pod's attempt number, starting at 1.
 	Attempt int32 `json:"attempt"`
@@ -189,9 +189,9 @@ func NewStatus(o *Objects, now time.Time) *Status {
 		s.ManagedBy = ptr.Deref(job.Spec.ManagedBy, "")
 		s.TTL, s.BackoffLimit, s.ProgressDeadlineSeconds = nil, nil, nil // MultiKueue does not pass these on to the worker cluster.
 	}
-	ranks := GetRanks(o)
+	indexes := GetIndexes(o)
 	for _, pod := range LatestPods(o.Pods) {
-		s.Pods = append(s.Pods, summarizePod(pod, ranks))
+		s.Pods = append(s.Pods, summarizePod(pod, indexes))
 		if job.Status.State == "" { // The upstream controller does not report restarts.
 			s.Restarts = max(s.Restarts, trainjob.AttemptFromLabels(pod.Labels)-1)
 		}
@@ -263,11 +263,11 @@ func runtimeState(o *Objects) RuntimeState {
 	return state
 }
 
-func summarizePod(pod *corev1.Pod, ranks Ranks) Pod {
-	p := Pod{Name: pod.Name, ReplicatedJob: replicatedJobName(pod), Rank: "-", NodeName: pod.Spec.NodeName, State: getPodState(pod)}
+func summarizePod(pod *corev1.Pod, indexes Indexes) Pod {
+	p := Pod{Name: pod.Name, ReplicatedJob: replicatedJobName(pod), Index: "-", NodeName: pod.Spec.NodeName, State: getPodState(pod)}
 	p.Attempt = trainjob.AttemptFromLabels(pod.Labels)
-	if rank, ok := ranks.Get(pod); ok {
-		p.Rank = strconv.Itoa(rank)
+	if index, ok := indexes.Get(pod); ok {
+		p.Index = strconv.Itoa(index)
 	}
 	_, p.Ready = podinfo.ConditionTrueSince(pod, corev1.PodReady)
 	for _, s := range allContainerStatuses(pod) {

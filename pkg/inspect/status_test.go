@@ -14,8 +14,8 @@ import (
 	"github.com/trainjob/controller/test/util/builders"
 )
 
-// podFromYAML decodes a pod from YAML and labels it with the given rank in the replicated job "node".
-func podFromYAML(t *testing.T, name, rank, text string) corev1.Pod {
+// podFromYAML decodes a pod from YAML and labels it with the given index in the replicated job "node".
+func podFromYAML(t *testing.T, name, index, text string) corev1.Pod {
 	t.Helper()
 	pod := corev1.Pod{}
 	if err := yaml.UnmarshalStrict([]byte(text), &pod); err != nil {
@@ -23,7 +23,7 @@ func podFromYAML(t *testing.T, name, rank, text string) corev1.Pod {
 	}
 	pod.Name = name
 	pod.CreationTimestamp = metav1.NewTime(builders.Time(1))
-	pod.Labels = map[string]string{"jobset.sigs.k8s.io/replicatedjob-name": "node", "batch.kubernetes.io/job-completion-index": rank}
+	pod.Labels = map[string]string{"jobset.sigs.k8s.io/replicatedjob-name": "node", "batch.kubernetes.io/job-completion-index": index}
 	return pod
 }
 

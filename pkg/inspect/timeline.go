@@ -79,7 +79,7 @@ func NewTimeline(o *Objects, now time.Time) *Timeline {
 	for i := range o.Jobs {
 		t.addJobEntries(&o.Jobs[i])
 	}
-	for _, pod := range SortPodsByRank(o.Pods) {
+	for _, pod := range SortPodsByIndex(o.Pods) {
 		t.addPodEntries(pod)
 	}
 	for _, attempt := range t.Attempts {

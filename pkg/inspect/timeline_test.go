@@ -102,8 +102,8 @@ func TestNewTimeline(t *testing.T) {
 	}
 	expectRows(t, timeline,
 		"TrainJob: Scheduling 0-5 Starting 5-10 Running 10-45 Restarting 45-50 Scheduling 50-51 Starting 51-55 Running 55-90 failed 45",
-		"1 rank 0: Scheduling 3-5 Starting 5-10 Running 10-45 failed 45",
-		"2 rank 0: Scheduling 50-51 Starting 51-55 Running 55-88")
+		"1 pod 0: Scheduling 3-5 Starting 5-10 Running 10-45 failed 45",
+		"2 pod 0: Scheduling 50-51 Starting 51-55 Running 55-88")
 }
 
 // expectRows checks that the timeline's rows match want. Pod rows are prefixed with the attempt number, and times are in seconds.
@@ -136,7 +136,7 @@ func TestTimelinePhases(t *testing.T) {
 		o.Job = builders.TrainJob("a", builders.State(trainer.TrainJobFailed, trainer.ReasonDeadlineExceeded, builders.Time(25)))
 		o.Job.Status.StartTime, o.Job.Status.TimeSpent = new(timeAt(0)), &trainer.TimeSpent{PendingSeconds: 25}
 		o.Pods = []corev1.Pod{{ObjectMeta: o.Pods[1].ObjectMeta}}
-		expectRows(t, NewTimeline(o, builders.Time(1000)), "TrainJob: Scheduling 0-25 failed 25", "1 rank 0: Scheduling 3-25")
+		expectRows(t, NewTimeline(o, builders.Time(1000)), "TrainJob: Scheduling 0-25 failed 25", "1 pod 0: Scheduling 3-25")
 	})
 	t.Run("a suspension is reconstructed from the status", func(t *testing.T) {
 		job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Time(75)))
@@ -178,8 +178,8 @@ func TestTimelineRestarts(t *testing.T) {
 		o.Pods[0].Labels[trainjob.LabelRestartAttempt], o.Pods[1].Labels[trainjob.LabelRestartAttempt] = "1", "0"
 		expectRows(t, NewTimeline(o, builders.Time(1000)),
 			"TrainJob: Scheduling 0-5 Starting 5-10 Running 10-45 Restarting 45-50 Scheduling 50-51 Starting 51-55 Running 55-90 failed 45",
-			"1 rank 0: Scheduling 3-5 Starting 5-10 Running 10-45 failed 45",
-			"2 rank 0: Scheduling 50-51 Starting 51-55 Running 55-88")
+			"1 pod 0: Scheduling 3-5 Starting 5-10 Running 10-45 failed 45",
+			"2 pod 0: Scheduling 50-51 Starting 51-55 Running 55-88")
 	})
 	t.Run("the backoff lasts until now", func(t *testing.T) {
 		o := makeRestartedJobObjects()
@@ -189,7 +189,7 @@ func TestTimelineRestarts(t *testing.T) {
 		status.State, status.Reason, status.LastTransitionTime = trainer.TrainJobPending, trainer.ReasonRestarting, new(timeAt(46))
 		expectRows(t, NewTimeline(o, builders.Time(70)),
 			"TrainJob: Scheduling 0-5 Starting 5-10 Running 10-45 Restarting 45-70 failed 45",
-			"1 rank 0: Scheduling 3-5 Starting 5-10 Running 10-45 failed 45")
+			"1 pod 0: Scheduling 3-5 Starting 5-10 Running 10-45 failed 45")
 	})
 	t.Run("the time until the restart is reported is not queue time", func(t *testing.T) {
 		o := makeRestartedJobObjects()
@@ -201,7 +201,7 @@ func TestTimelineRestarts(t *testing.T) {
 			{Time: builders.Time(60), State: trainer.TrainJobPending, Reason: trainer.ReasonRestarting},
 		}
 		expectRows(t, NewTimeline(o, builders.Time(90)),
-			"TrainJob: Scheduling 0-5 Starting 5-10 Running 10-45 Restarting 45-90", "1 rank 0: Scheduling 3-5 Starting 5-10 Running 10-45")
+			"TrainJob: Scheduling 0-5 Starting 5-10 Running 10-45 Restarting 45-90", "1 pod 0: Scheduling 3-5 Starting 5-10 Running 10-45")
 	})
 	t.Run("an attempt fails before it is Running", func(t *testing.T) {
 		o := makeRestartedJobObjects()
@@ -214,8 +214,8 @@ func TestTimelineRestarts(t *testing.T) {
 		}
 		expectRows(t, NewTimeline(o, builders.Time(54)),
 			"TrainJob: Scheduling 0-5 Starting 5-45 Restarting 45-50 Scheduling 50-51 Starting 51-54 failed 45",
-			"1 rank 0: Scheduling 3-5 Starting 5-10 Running 10-45 failed 45",
-			"2 rank 0: Scheduling 50-51 Starting 51-54")
+			"1 pod 0: Scheduling 3-5 Starting 5-10 Running 10-45 failed 45",
+			"2 pod 0: Scheduling 50-51 Starting 51-54")
 	})
 }
 

@@ -101,7 +101,7 @@ func inheritFromNode(check, node *corev1.Container, env []corev1.EnvVar) {
 	check.VolumeMounts = upsert(node.VolumeMounts, append(check.VolumeMounts, binary), mountPath)
 }
 
-// applyDNSFallback lets preflight write the training container's /etc/hosts, if it has a fallback address for rank 0.
+// applyDNSFallback lets preflight write the training container's /etc/hosts, if it has a fallback address for pod 0.
 func applyDNSFallback(check, node *corev1.Container) {
 	const hostsPath, hostsFile = "/etc/hosts", "hosts"
 	hasFallback := slices.ContainsFunc(check.Env, func(env corev1.EnvVar) bool { return env.Name == "PREFLIGHT_DNS_FALLBACK_ADDR" })

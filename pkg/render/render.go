@@ -162,7 +162,7 @@ func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.Training
 	}
 	if trainerJob == nil {
 		// There is no trainer job, so neither spec.trainer nor the framework is applied.
-		annotateRanks(&js.Spec, nil, defaultTrainerJob)
+		annotateIndexes(&js.Spec, nil, defaultTrainerJob)
 		return &Objects{JobSet: js, Nodes: countNonInitializerPods(&js.Spec)},
 			append(forbidTrainerOverrides(&js.Spec, job.Spec.Trainer), validatePodNames(js)...)
 	}
@@ -201,7 +201,7 @@ func render(job *trainer.TrainJob, runtimeName string, runtime *trainer.Training
 		return nil, append(errs, validatePodNames(js)...)
 	}
 	applyFramework(objects, job, added)
-	annotateRanks(&js.Spec, policy, objects.TrainerJob)
+	annotateIndexes(&js.Spec, policy, objects.TrainerJob)
 	defaultElasticSuccessPolicy(objects)
 	errs = applyPreflight(objects, job, runtime, in.ClaimedGPUs[objects.TrainerJob])
 	if errs = append(errs, validatePodNames(scaleToMaxNodes(js, objects))...); len(errs) > 0 {
@@ -256,7 +256,7 @@ func setControllerMetadata(js *jobset.JobSet, job *trainer.TrainJob) {
 	for i := range js.Spec.ReplicatedJobs {
 		pod := &js.Spec.ReplicatedJobs[i].Template.Spec.Template
 		delete(pod.Annotations, trainer.AnnotationTemplateGeneration)
-		delete(pod.Annotations, trainer.AnnotationFirstRank)
+		delete(pod.Annotations, trainer.AnnotationFirstIndex)
 		delete(pod.Annotations, trainer.AnnotationNodesPerReplica)
 		delete(pod.Labels, trainer.LabelAttempt)
 		delete(js.Spec.ReplicatedJobs[i].Template.Labels, trainer.LabelAttempt)

@@ -118,16 +118,16 @@ func setPodCount(rjob *jobset.ReplicatedJob, count int32) {
 	rjob.Template.Spec.Completions = ptr.To(count)
 }
 
-// annotateRanks sets the annotations that are used to compute a pod's node rank. Annotations with default values are omitted.
-func annotateRanks(spec *jobset.JobSetSpec, policy *trainer.MLPolicy, trainerJob string) {
-	for name, first := range framework.FirstRanks(policy, trainerJob) {
+// annotateIndexes sets the annotations that are used to compute a pod's index. Annotations with default values are omitted.
+func annotateIndexes(spec *jobset.JobSetSpec, policy *trainer.MLPolicy, trainerJob string) {
+	for name, first := range framework.FirstIndexes(policy, trainerJob) {
 		rjob := framework.FindReplicatedJob(spec, name)
 		if rjob == nil {
 			continue
 		}
 		job := &rjob.Template.Spec
 		if name != defaultTrainerJob || framework.Name(policy) == "mpi" {
-			metav1.SetMetaDataAnnotation(&job.Template.ObjectMeta, trainer.AnnotationFirstRank, strconv.Itoa(int(first)))
+			metav1.SetMetaDataAnnotation(&job.Template.ObjectMeta, trainer.AnnotationFirstIndex, strconv.Itoa(int(first)))
 		}
 		if rjob.Replicas > 1 {
 			pods := ptr.Deref(cmp.Or(job.Completions, job.Parallelism), 1)

@@ -76,19 +76,19 @@ func IsPreflightResult(f *trainer.Failure) bool {
 // is `process rank 5 (pod "a" with rank 1 on node "n")`.
 func DescribePod(f *trainer.Failure) string {
 	switch {
-	case f.ProcessRank != nil:
-		return fmt.Sprintf("process rank %d (%s)", *f.ProcessRank, describeProcessPod(f))
 	case f.Rank != nil:
-		return fmt.Sprintf("rank %d (pod %q%s)", *f.Rank, f.Pod, onNode(f))
+		return fmt.Sprintf("process rank %d (%s)", *f.Rank, describeProcessPod(f))
+	case f.Index != nil:
+		return fmt.Sprintf("rank %d (pod %q%s)", *f.Index, f.Pod, onNode(f))
 	}
 	return fmt.Sprintf("pod %q%s", f.Pod, onNode(f))
 }
 
 func describeProcessPod(f *trainer.Failure) string {
-	if f.Rank == nil {
+	if f.Index == nil {
 		return fmt.Sprintf("pod %q%s", f.Pod, onNode(f))
 	}
-	return fmt.Sprintf("pod %q with rank %d%s", f.Pod, *f.Rank, onNode(f))
+	return fmt.Sprintf("pod %q with rank %d%s", f.Pod, *f.Index, onNode(f))
 }
 
 func onNode(f *trainer.Failure) string {
@@ -140,7 +140,7 @@ func FailureLine(f *trainer.Failure) string {
 	switch {
 	case f.Reason == trainer.FailureOOMKilled: // The last line has the memory limit.
 		return textutil.FirstLine(f.Message[strings.LastIndexByte(f.Message, '\n')+1:])
-	case f.ProcessRank != nil, f.Category == trainer.CategoryStall:
+	case f.Rank != nil, f.Category == trainer.CategoryStall:
 		return strings.TrimSuffix(textutil.FirstLine(f.Message), ".")
 	}
 	return ErrorLine(f.Message)
@@ -152,7 +152,7 @@ func DescribeFailure(f *trainer.Failure) string {
 	switch {
 	case f.Pod == "":
 		return fmt.Sprintf("%s (%s)", textutil.FirstLine(f.Message), f.Reason)
-	case f.Category == trainer.CategoryStall && f.ProcessRank != nil && line != "": // The line names the process.
+	case f.Category == trainer.CategoryStall && f.Rank != nil && line != "": // The line names the process.
 		return fmt.Sprintf("%s (%s in %s)", line, f.Reason, describeProcessPod(f))
 	}
 	text := fmt.Sprintf("%s failed with reason %s", DescribePod(f), f.Reason)

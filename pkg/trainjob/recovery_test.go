@@ -27,7 +27,7 @@ func TestDescribeFailure(t *testing.T) {
 		`no reports (NoProgress)`:            {Reason: "NoProgress", Message: "no reports"},
 		`pod "p" failed with reason Deleted`: {Reason: "Deleted", Pod: "p"},
 		`rank 0 (pod "p" on node "n") failed with reason Error and exit code 1 in container "node": ValueError: bad shape`: {
-			Reason: "Error", Rank: new(int32(0)), Pod: "p", Node: "n", Container: "node", ExitCode: new(int32(1)),
+			Reason: "Error", Index: new(int32(0)), Pod: "p", Node: "n", Container: "node", ExitCode: new(int32(1)),
 			Message: "Traceback (most recent call last):\nValueError: bad shape\n==========\n",
 		},
 	} {

@@ -28,10 +28,10 @@ const (
 // must only affect its own TrainJob.
 type Result struct {
 	Kind Kind `json:"kind"`
-	// ProcessRank is the global rank of the process that raised the exception or hangs, or nil if it is unknown.
-	ProcessRank *int32 `json:"processRank"`
-	// PodRank is the rank of the pod that runs the hung process, or nil if it is unknown.
-	PodRank *int32 `json:"podRank"`
+	// Rank is the global rank of the process that raised the exception or hangs, or nil if it is unknown.
+	Rank *int32 `json:"rank"`
+	// PodIndex is the index of the pod that runs the hung process, or nil if it is unknown.
+	PodIndex *int32 `json:"podIndex"`
 	// Time is when the process failed, in seconds since the Unix epoch. It is 0 for a hang that had not ended training.
 	Time int64 `json:"time"`
 	// Message is a summary line, followed by the traceback if there is one. It is not validated or truncated.
@@ -49,7 +49,7 @@ func ParseResult(message string) *Result {
 	if err := json.Unmarshal([]byte(header), result); err != nil {
 		return nil
 	}
-	if ptr.Deref(result.ProcessRank, 0) < 0 || ptr.Deref(result.PodRank, 0) < 0 {
+	if ptr.Deref(result.Rank, 0) < 0 || ptr.Deref(result.PodIndex, 0) < 0 {
 		return nil
 	}
 	switch result.Kind {

@@ -85,13 +85,13 @@ func testExceptionInSlowPod(t *testing.T) {
 }
 
 // expectException raises an exception in a process of the second pod, and checks that the TrainJob fails because of it.
-func (r *recovery) expectException(processRank int32) {
+func (r *recovery) expectException(rank int32) {
 	r.t.Helper()
-	r.submitWithFault(processRank, raiseException)
+	r.submitWithFault(rank, raiseException)
 	pod := r.pod(1)
 	r.waitForFailureReason(trainer.FailureError)
-	r.expectFailure(trainer.ReasonBackoffLimitExceeded, fmt.Sprintf("Process rank %d", processRank), exceptionLine)
-	r.checkProcess(processRank, pod)
+	r.expectFailure(trainer.ReasonBackoffLimitExceeded, fmt.Sprintf("Process rank %d", rank), exceptionLine)
+	r.checkProcess(rank, pod)
 	if message := r.getJob().Status.LastFailure.Message; !strings.Contains(message, `File "/tmp/train.py"`) {
 		r.t.Errorf("got the failure message %q, want a traceback", message)
 	}
@@ -102,7 +102,7 @@ func testHookDisabled(t *testing.T) {
 	r.disableHook()
 	r.submitWithFault(5, raiseException)
 	status := r.waitForRestartOrFailure()
-	if status.LastFailure.ProcessRank != nil || strings.Contains(status.Message, "SIGTERM") {
+	if status.LastFailure.Rank != nil || strings.Contains(status.Message, "SIGTERM") {
 		t.Errorf("got message %q, want neither a process rank nor the signal that stopped its siblings", status.Message)
 	}
 	t.Log(status.Message)

@@ -29,7 +29,7 @@ import (
 	"github.com/trainjob/controller/test/util/nodes"
 )
 
-// The tests in this file cover the seven stories of KEP-3416. Each runs a TrainJob with three ranks. The scheduler prefers
+// The tests in this file cover the seven stories of KEP-3416. Each runs a TrainJob with three pods. The scheduler prefers
 // suspectNode, which has capacity for one of them. The faulty and the healthy setup differ only in the state of that node.
 var suspectNode, spareNode = nodes.Names[0], nodes.Names[1]
 
@@ -162,7 +162,7 @@ func (s *story) run(want trainer.TrainJobState) trainer.TrainJobStatus {
 	return status
 }
 
-// expectTraining checks that the TrainJob completes in its first attempt, with a rank on suspectNode.
+// expectTraining checks that the TrainJob completes in its first attempt, with a pod on suspectNode.
 func (s *story) expectTraining(outcome report.Outcome, reason string) {
 	s.t.Helper()
 	s.run(trainer.TrainJobComplete)
@@ -224,8 +224,8 @@ func TestPreflightStories(t *testing.T) {
 
 	t.Run("3 all-reduce hangs", func(t *testing.T) { allReduceStory(t, "3600").expectReschedule("AllReduceTimeout") })
 	t.Run("3 all-reduce starts late", func(t *testing.T) { allReduceStory(t, "5").expectTraining(report.Pass, "Passed") })
-	t.Run("3 all-reduce hangs on the last rank", testLastRankHangs)
-	t.Run("3 all-reduce fails on every rank", func(t *testing.T) {
+	t.Run("3 all-reduce hangs on the last pod", testLastPodHangs)
+	t.Run("3 all-reduce fails on every pod", func(t *testing.T) {
 		s := newTorchStory(t)
 		s.trainer.Env = []corev1.EnvVar{{Name: "GLOO_SOCKET_IFNAME", Value: "missing0"}}
 		s.run(trainer.TrainJobFailed)
@@ -335,8 +335,8 @@ if sys.argv[0].endswith("allreduce.py"):
 `
 }
 
-// testLastRankHangs makes rank 2 hang on any node. The other ranks started earlier, so they time out first.
-func testLastRankHangs(t *testing.T) {
+// testLastPodHangs makes pod 2 hang on any node. The other pods started earlier, so they time out first.
+func testLastPodHangs(t *testing.T) {
 	s := allReduceStory(t, "0")
 	for _, node := range nodes.Names {
 		s.writeFile(node, "sitecustomize.py", delayAllReduce(`3600 if os.environ["JOB_COMPLETION_INDEX"] == "2" else 0`))
@@ -351,8 +351,8 @@ func testLastRankHangs(t *testing.T) {
 	f := s.getJob().Status.LastFailure
 	excluded := s.recoveryStatus().ExcludedNodes
 	t.Logf("excluded nodes %v: pod %s on node %s: %s", excluded, f.Pod, f.Node, f.Message)
-	if ptr.Deref(f.Rank, -1) != 2 || !slices.Equal(excluded, []trainer.ExcludedNode{{Name: f.Node, Reason: "AllReduceTimeout"}}) {
-		t.Errorf("got last failure %+v and excluded nodes %v, want only the node of rank 2", f, excluded)
+	if ptr.Deref(f.Index, -1) != 2 || !slices.Equal(excluded, []trainer.ExcludedNode{{Name: f.Node, Reason: "AllReduceTimeout"}}) {
+		t.Errorf("got last failure %+v and excluded nodes %v, want only the node of pod 2", f, excluded)
 	}
 }
 
@@ -418,7 +418,7 @@ func storageStory(t *testing.T, mode os.FileMode) *story {
 }
 
 // useFaultyDNS makes the pods use a DNS proxy at the given address. For pods on suspectNode, the proxy reports that the name
-// of rank 0 does not exist with the given probability.
+// of pod 0 does not exist with the given probability.
 func (s *story) useFaultyDNS(address string, probability float64) {
 	if out, err := exec.Command("ip", "addr", "replace", address+"/32", "dev", "lo").CombinedOutput(); err != nil {
 		s.t.Fatalf("failed to add address %s: %v: %s", address, err, out)
@@ -437,10 +437,10 @@ func (s *story) useFaultyDNS(address string, probability float64) {
 		if m.Unpack(query) != nil || len(m.Questions) != 1 {
 			return
 		}
-		isRankZero := strings.HasPrefix(m.Questions[0].Name.String(), s.job+"-node-0-0.")
+		isFirstPod := strings.HasPrefix(m.Questions[0].Name.String(), s.job+"-node-0-0.")
 		m.Response, m.Authoritative, m.RCode = true, true, dnsmessage.RCodeNameError
 		response, err := m.Pack()
-		if fails := isRankZero && isOnSuspectNode(from) && rand.Float64() < probability; !fails {
+		if fails := isFirstPod && isOnSuspectNode(from) && rand.Float64() < probability; !fails {
 			response, err = queryClusterDNS(query)
 		}
 		if err == nil {
@@ -470,7 +470,7 @@ func queryClusterDNS(query []byte) ([]byte, error) {
 	return response[:n], err
 }
 
-// testDNSFallback runs the real torchrun with a name of rank 0 that never resolves on suspectNode.
+// testDNSFallback runs the real torchrun with a name of pod 0 that never resolves on suspectNode.
 func testDNSFallback(t *testing.T) {
 	s := newTorchStory(t)
 	s.useFaultyDNS("10.250.0.53", 1)

@@ -33,7 +33,7 @@ func withPreflight(variables ...string) trainer.TrainingRuntimeSpec {
 	return withPreflightEnv(withFakeTrainer(preflightRuntime), variables...)
 }
 
-// withPreflightEnv adds environment variables (NAME=VALUE) to the preflight container. Every rank writes its report to /shared.
+// withPreflightEnv adds environment variables (NAME=VALUE) to the preflight container. Every pod writes its report to /shared.
 func withPreflightEnv(spec trainer.TrainingRuntimeSpec, variables ...string) trainer.TrainingRuntimeSpec {
 	check := &firstPod(&spec).InitContainers[0]
 	for _, variable := range append(variables, "PREFLIGHT_REPORT_FILE=/shared/report-$(INDEX)") {
@@ -54,24 +54,24 @@ func withNodes(n int32, args ...string) builders.TrainJobOption {
 	}
 }
 
-// reports returns the latest preflight reports of the first n ranks.
+// reports returns the latest preflight reports of the first n pods.
 func (s *scenario) reports(n int) []report.Report {
 	s.t.Helper()
 	all := make([]report.Report, n)
-	for rank := range all {
-		data, err := os.ReadFile(filepath.Join(s.dir(), fmt.Sprintf("report-%d", rank)))
+	for index := range all {
+		data, err := os.ReadFile(filepath.Join(s.dir(), fmt.Sprintf("report-%d", index)))
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		if err := json.Unmarshal(data, &all[rank]); err != nil {
+		if err := json.Unmarshal(data, &all[index]); err != nil {
 			s.t.Fatal(err)
 		}
 	}
 	return all
 }
 
-// checkStartedRanks checks which ranks have started training. Each rank writes a file when it starts.
-func (s *scenario) checkStartedRanks(want ...string) {
+// checkStartedPods checks which pods have started training. Each pod writes a file when it starts.
+func (s *scenario) checkStartedPods(want ...string) {
 	s.t.Helper()
 	files, err := filepath.Glob(filepath.Join(s.dir(), "started-*"))
 	if err != nil {
@@ -83,38 +83,38 @@ func (s *scenario) checkStartedRanks(want ...string) {
 	}
 	slices.Sort(got)
 	if !slices.Equal(want, got) {
-		s.t.Errorf("got started ranks %v, want %v", got, want)
+		s.t.Errorf("got started pods %v, want %v", got, want)
 	}
 }
 
-// expectCheckResults verifies which preflight checks passed and which were skipped on each of the first n ranks.
+// expectCheckResults verifies which preflight checks passed and which were skipped on each of the first n pods.
 func expectCheckResults(n int, passed, skipped string) func(*scenario) {
 	return func(s *scenario) {
 		s.t.Helper()
-		for rank, r := range s.reports(n) {
+		for index, r := range s.reports(n) {
 			got := map[report.Status]string{}
 			for _, check := range r.Checks {
 				got[check.Status] = strings.TrimSpace(got[check.Status] + " " + check.Name)
 			}
 			if diff := cmp.Diff(map[report.Status]string{report.StatusPass: passed, report.StatusSkipped: skipped}, got); diff != "" {
-				s.t.Errorf("unexpected checks for rank %d (-want +got):\n%s", rank, diff)
+				s.t.Errorf("unexpected checks for pod %d (-want +got):\n%s", index, diff)
 			}
-			s.t.Logf("rank %d on %s: checks took %d ms", rank, r.Node, r.DurationMS)
+			s.t.Logf("pod %d on %s: checks took %d ms", index, r.Node, r.DurationMS)
 		}
 	}
 }
 
-// preflightLog runs the documented kubectl logs command and returns the preflight log for a rank.
-func (s *scenario) preflightLog(rank int) string {
+// preflightLog runs the documented kubectl logs command and returns the preflight log for a pod.
+func (s *scenario) preflightLog(index int) string {
 	s.t.Helper()
-	command := strings.Replace(harness.Commands(s.t, "admin/preflight.md", "kubectl logs"), "POD", s.pod(rank).Name+" -n "+s.namespace, 1)
+	command := strings.Replace(harness.Commands(s.t, "admin/preflight.md", "kubectl logs"), "POD", s.pod(index).Name+" -n "+s.namespace, 1)
 	log := env.Kubectl(s.t, strings.Fields(command)[1:]...)
 	s.t.Logf("%s\n%s", command, log)
 	return log
 }
 
 // expectPreflightFailure waits until the TrainJob fails because of a preflight check. It verifies the number of restarts,
-// that no node is excluded and that no rank has started training.
+// that no node is excluded and that no pod has started training.
 func expectPreflightFailure(reason string, restarts int32) func(*scenario) {
 	return func(s *scenario) {
 		s.t.Helper()
@@ -127,13 +127,13 @@ func expectPreflightFailure(reason string, restarts int32) func(*scenario) {
 		}
 		s.waitForEvent(reason, "Preflight checks")
 		expectNoRunningPods(s)
-		s.checkStartedRanks()
+		s.checkStartedPods()
 	}
 }
 
 func TestPreflightPass(t *testing.T) {
 	t.Parallel()
-	given(t, "a TrainJob with four ranks", withPreflight(), withNodes(4, "-steps=10")).
+	given(t, "a TrainJob with four pods", withPreflight(), withNodes(4, "-steps=10")).
 		then("it completes", expectComplete).
 		then("its status lists the skipped checks", func(s *scenario) {
 			if found := s.waitForPreflight(report.Pass, "Passed"); !strings.Contains(found.Message, "skipped: gpu, cuda, nccl, torchrun") {
@@ -141,10 +141,10 @@ func TestPreflightPass(t *testing.T) {
 			}
 		}).
 		then("the checks that do not require a GPU or PyTorch passed", expectCheckResults(4, "storage api dns", "gpu cuda nccl torchrun")).
-		then("each report has the correct rank and node", func(s *scenario) {
-			for rank, r := range s.reports(4) {
-				if node := s.pod(rank).Spec.NodeName; ptr.Deref(r.Rank, -1) != rank || r.NumNodes != 4 || r.Node != node {
-					s.t.Errorf("got report %+v, want rank %d of 4 on node %s", r, rank, node)
+		then("each report has the correct index and node", func(s *scenario) {
+			for index, r := range s.reports(4) {
+				if node := s.pod(index).Spec.NodeName; ptr.Deref(r.Index, -1) != index || r.NumNodes != 4 || r.Node != node {
+					s.t.Errorf("got report %+v, want pod %d of 4 on node %s", r, index, node)
 				}
 			}
 		}).
@@ -154,7 +154,7 @@ func TestPreflightPass(t *testing.T) {
 			}
 		}).
 		then("it completed all training steps", expectTrainingRuns(1, 4, 10)).
-		then("all four ranks started training", func(s *scenario) { s.checkStartedRanks("0", "1", "2", "3") })
+		then("all four pods started training", func(s *scenario) { s.checkStartedPods("0", "1", "2", "3") })
 }
 
 // fakeNvidiaSMI reports eight GPUs and driver version 535. After the trainer injects its fault, the script reports a
@@ -266,21 +266,21 @@ func TestPreflightRetryInPlace(t *testing.T) {
 // TestPreflightFatalFailure covers the storage check in KEP-3416 for a required path.
 func TestPreflightFatalFailure(t *testing.T) {
 	t.Parallel()
-	spec := withPreflight("PREFLIGHT_STORAGE_PATHS=/cache:optional,/shared/rank-$(INDEX)")
-	s := given(t, "a runtime that requires one directory per rank", spec, builders.Suspend(true), withNodes(4, "-steps=1000000"))
-	for _, rank := range []int{0, 1, 3} {
-		if err := os.Mkdir(filepath.Join(s.dir(), fmt.Sprintf("rank-%d", rank)), 0o777); err != nil {
+	spec := withPreflight("PREFLIGHT_STORAGE_PATHS=/cache:optional,/shared/pod-$(INDEX)")
+	s := given(t, "a runtime that requires one directory per pod", spec, builders.Suspend(true), withNodes(4, "-steps=1000000"))
+	for _, index := range []int{0, 1, 3} {
+		if err := os.Mkdir(filepath.Join(s.dir(), fmt.Sprintf("pod-%d", index)), 0o777); err != nil {
 			t.Fatal(err)
 		}
 	}
-	s.when("a TrainJob with four ranks starts and the directory for rank 2 is missing", resume).
+	s.when("a TrainJob with four pods starts and the directory for pod 2 is missing", resume).
 		then("it fails without a restart", expectPreflightFailure("StorageMissing", 0)).
-		then("an event reports the rank and the path", func(s *scenario) {
-			s.waitForEvent("Preflight checks for rank 2 on node", "/shared/rank-2")
+		then("an event reports the pod and the path", func(s *scenario) {
+			s.waitForEvent("Preflight checks for pod 2 on node", "/shared/pod-2")
 		}).
-		then("its status reports only the node that runs rank 2", func(s *scenario) {
+		then("its status reports only the node that runs pod 2", func(s *scenario) {
 			pod := s.pod(2)
-			want := fmt.Sprintf("Rank 2 (pod %q on node %q) failed with reason StorageMissing", pod.Name, pod.Spec.NodeName)
+			want := fmt.Sprintf("Pod 2 (pod %q on node %q) failed with reason StorageMissing", pod.Name, pod.Spec.NodeName)
 			if message := s.getJob().Status.Message; !strings.HasPrefix(message, want) {
 				s.t.Errorf("got message %q, want it to start with %q", message, want)
 			}
@@ -316,7 +316,7 @@ func TestPreflightStorageTimeout(t *testing.T) {
 func TestPreflightUnpublishedAddresses(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	// The rank 0 hostname does not resolve until the pod has passed its checks.
+	// The hostname of pod 0 does not resolve until the pod has passed its checks.
 	spec := withPreflight("PREFLIGHT_TIMEOUT=20s")
 	spec.Template.Spec.Network.PublishNotReadyAddresses = new(false)
 	given(t, "a runtime that does not publish DNS records for unready pods", spec, withNodes(2, "-steps=10")).
@@ -329,24 +329,24 @@ func TestPreflightInterruptions(t *testing.T) {
 	const checkTimeout = 20 * time.Second
 	spec := withPreflight("PREFLIGHT_TIMEOUT=" + checkTimeout.String())
 	firstPod(&spec).SchedulingGates = []corev1.PodSchedulingGate{{Name: "example.com/hold"}}
-	schedule := func(s *scenario, rank int) {
+	schedule := func(s *scenario, index int) {
 		var gated string
 		harness.Eventually(t, defaultTimeout, func() string {
 			for _, pod := range s.pods() {
-				if pod.Annotations[batchv1.JobCompletionIndexAnnotation] == fmt.Sprint(rank) &&
+				if pod.Annotations[batchv1.JobCompletionIndexAnnotation] == fmt.Sprint(index) &&
 					len(pod.Spec.SchedulingGates) > 0 && pod.DeletionTimestamp == nil {
 					gated = pod.Name
 					return ""
 				}
 			}
-			return "no scheduling-gated pod found for the rank"
+			return "no scheduling-gated pod found for the index"
 		})
 		env.Kubectl(t, "-n", s.namespace, "patch", "pod", gated, "--type=json", "-p", `[{"op":"remove","path":"/spec/schedulingGates"}]`)
 	}
 	expectWaiting := func(s *scenario) {
 		harness.Eventually(t, defaultTimeout, func() string {
 			if statuses := s.pod(1).Status.InitContainerStatuses; len(statuses) < 2 || statuses[1].State.Running == nil {
-				return "the preflight container for rank 1 is not running"
+				return "the preflight container for pod 1 is not running"
 			}
 			return ""
 		})
@@ -354,19 +354,19 @@ func TestPreflightInterruptions(t *testing.T) {
 			t.Errorf("got status.preflight %+v, want none", p)
 		}
 	}
-	startRank1 := func(s *scenario) { schedule(s, 1); expectWaiting(s) }
+	startPod1 := func(s *scenario) { schedule(s, 1); expectWaiting(s) }
 	given(t, "a TrainJob whose pods have a scheduling gate", spec, withNodes(2, "-steps=10")).
-		when("only rank 1 is scheduled", startRank1).
+		when("only pod 1 is scheduled", startPod1).
 		when("twice the check timeout has elapsed", func(*scenario) { time.Sleep(2 * checkTimeout) }).
-		then("rank 1 is still waiting for rank 0", expectWaiting).
+		then("pod 1 is still waiting for pod 0", expectWaiting).
 		when("its pod is deleted", func(s *scenario) { env.Kubectl(t, "-n", s.namespace, "delete", "pod", s.pod(1).Name) }).
-		then("the TrainJob restarts", startRank1).
+		then("the TrainJob restarts", startPod1).
 		when("its pod is evicted", func(s *scenario) { s.evictPod(s.pod(1)) }).
-		then("the TrainJob restarts again without a preflight result", startRank1).
+		then("the TrainJob restarts again without a preflight result", startPod1).
 		when("it is suspended", suspend).
 		then("its pods are deleted", expectNoPods).
 		when("it is resumed", resume).
-		when("both ranks are scheduled", func(s *scenario) { startRank1(s); schedule(s, 0) }).
+		when("both pods are scheduled", func(s *scenario) { startPod1(s); schedule(s, 0) }).
 		then("it completes", expectComplete).
 		then("preflight passed", func(s *scenario) { s.waitForPreflight(report.Pass, "Passed") })
 }

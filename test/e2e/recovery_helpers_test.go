@@ -134,9 +134,9 @@ func (r *recovery) start(opts ...builders.TrainJobOption) {
 }
 
 // submitWithFault calls addFault, creates the TrainJob and waits for the fault.
-func (r *recovery) submitWithFault(processRank int32, statement string) {
+func (r *recovery) submitWithFault(rank int32, statement string) {
 	r.t.Helper()
-	r.addFault(processRank, statement)
+	r.addFault(rank, statement)
 	r.create()
 	r.waitForInjection()
 }
@@ -144,11 +144,11 @@ func (r *recovery) submitWithFault(processRank int32, statement string) {
 const faultMarker = "injecting the fault"
 
 // addFault makes a process run a Python statement after the third epoch of every run.
-func (r *recovery) addFault(processRank int32, statement string) {
+func (r *recovery) addFault(rank int32, statement string) {
 	r.t.Helper()
 	r.replaceInScript(endOfEpoch,
 		fmt.Sprintf("%s\n        if rank == %d and epoch == first_epoch + 2:\n            print(%q)\n            %s",
-			endOfEpoch, processRank, faultMarker, statement))
+			endOfEpoch, rank, faultMarker, statement))
 }
 
 // waitForInjection waits for the first execution of the statement of addFault.
@@ -252,7 +252,7 @@ func (s *scenario) checkLastFailure(pod *corev1.Pod, texts ...string) {
 		Category:      trainer.CategoryError,
 		Reason:        trainer.FailureError,
 		ReplicatedJob: pod.Labels[jobset.ReplicatedJobNameKey],
-		Rank:          new(int32(rank)),
+		Index:         new(int32(rank)),
 		Pod:           pod.Name,
 		Node:          pod.Spec.NodeName,
 		Container:     pod.Spec.Containers[0].Name,
@@ -260,7 +260,7 @@ func (s *scenario) checkLastFailure(pod *corev1.Pod, texts ...string) {
 		Attempt:       int32(attempt),
 	}
 	got := s.getJob().Status.LastFailure
-	if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(trainer.Failure{}, "Message", "Time", "ProcessRank")); diff != "" {
+	if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(trainer.Failure{}, "Message", "Time", "Rank")); diff != "" {
 		s.t.Fatalf("unexpected status.lastFailure (-want +got):\n%s", diff)
 	}
 	for _, text := range texts {
@@ -286,11 +286,11 @@ func (r *recovery) lineOf(text string) string {
 }
 
 // checkProcess checks that status.lastFailure names a process, and its pod and node.
-func (r *recovery) checkProcess(processRank int32, pod *corev1.Pod) {
+func (r *recovery) checkProcess(rank int32, pod *corev1.Pod) {
 	r.t.Helper()
 	f := r.getJob().Status.LastFailure
-	if ptr.Deref(f.ProcessRank, -1) != processRank || f.Pod != pod.Name || f.Node != pod.Spec.NodeName {
-		r.t.Errorf("got the last failure %+v, want process rank %d in pod %s on node %s", f, processRank, pod.Name, pod.Spec.NodeName)
+	if ptr.Deref(f.Rank, -1) != rank || f.Pod != pod.Name || f.Node != pod.Spec.NodeName {
+		r.t.Errorf("got the last failure %+v, want process rank %d in pod %s on node %s", f, rank, pod.Name, pod.Spec.NodeName)
 	}
 }
 

@@ -150,7 +150,7 @@ const tracebackFrame = `  File "/opt/conda/lib/python3.12/site-packages/torch/nn
 // failPod reports the exit of a pod's container as its kubelet would, with a termination message from the worker hook. The
 // Job may have deleted the pod by now, so the pod is held until this request.
 func (env *environment) failPod(ctx context.Context, pod *corev1.Pod, kind workerhook.Kind, summary string, exitTime metav1.Time) error {
-	header := fmt.Sprintf(`trainjob-hook/v1 {"kind": %q, "processRank": %d, "time": %d}`, kind, podinfo.Rank(pod)*gpusPerNode, exitTime.Unix())
+	header := fmt.Sprintf(`trainjob-hook/v1 {"kind": %q, "rank": %d, "time": %d}`, kind, podinfo.Index(pod)*gpusPerNode, exitTime.Unix())
 	traceback := "Traceback (most recent call last):\n" + strings.Repeat(tracebackFrame, 12) + summary
 	container := pod.Status.ContainerStatuses[0]
 	container.Ready = false

@@ -140,16 +140,16 @@ type Failure struct {
 	// +optional
 	ReplicatedJob string `json:"replicatedJob,omitempty"`
 
-	// rank is the pod's index among the training pods, or its position in the MPI hostfile. It is unset for other pods.
+	// index is the pod's index among the training pods, or its position in the MPI hostfile. It is unset for other pods.
+	// +kubebuilder:validation:Minimum=0
+	// +optional
+	Index *int32 `json:"index,omitempty"`
+
+	// rank is the global rank of the process that failed or hung, as in PyTorch's RANK environment variable. A pod
+	// can run several processes. It is set if the worker hook or the container's log identifies the process.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	Rank *int32 `json:"rank,omitempty"`
-
-	// processRank is the global rank of the process that failed or hung, as in PyTorch's RANK environment variable. A pod
-	// can run several processes. It is set only by the worker hook.
-	// +kubebuilder:validation:Minimum=0
-	// +optional
-	ProcessRank *int32 `json:"processRank,omitempty"`
 
 	// pod is the name of the pod, which may no longer exist. It is unset if the failure was not caused by a specific pod.
 	// +kubebuilder:validation:MaxLength=253
@@ -178,6 +178,71 @@ type Failure struct {
 	// time is when the failure occurred.
 	// +required
 	Time metav1.Time `json:"time"`
+
+	// stallStartTime is when training stopped making progress, for a hang that the worker hook reported.
+	// +optional
+	StallStartTime *metav1.Time `json:"stallStartTime,omitempty"`
+}
+
+// MaxAttemptRecords is the maximum length of status.attempts.
+const MaxAttemptRecords = 10
+
+// AttemptRecord describes an attempt that ended because of a failure or a disruption.
+type AttemptRecord struct {
+	// attempt is the number of the attempt, starting at 1.
+	// +kubebuilder:validation:Minimum=1
+	// +required
+	Attempt int32 `json:"attempt"`
+
+	// startTime is when the attempt's JobSet was created or last resumed.
+	// +required
+	StartTime metav1.Time `json:"startTime"`
+
+	// readyTime is when the training pods became ready. It is unset if they never did.
+	// +optional
+	ReadyTime *metav1.Time `json:"readyTime,omitempty"`
+
+	// endTime is when the controller ended the attempt.
+	// +required
+	EndTime metav1.Time `json:"endTime"`
+
+	// counted is true if the attempt counts toward backoffLimit.
+	// +required
+	Counted bool `json:"counted"`
+
+	// category classifies the root cause.
+	// +required
+	Category FailureCategory `json:"category"`
+
+	// reason is the CamelCase reason of the root cause, as in status.lastFailure.
+	// +kubebuilder:validation:MaxLength=128
+	// +required
+	Reason string `json:"reason"`
+
+	// message describes the root cause in one line.
+	// +kubebuilder:validation:MaxLength=1024
+	// +required
+	Message string `json:"message"`
+
+	// rank is the global rank of the process that failed or hung, if it is known.
+	// +kubebuilder:validation:Minimum=0
+	// +optional
+	Rank *int32 `json:"rank,omitempty"`
+
+	// index is the index of the training pod that caused the failure, if there is one.
+	// +kubebuilder:validation:Minimum=0
+	// +optional
+	Index *int32 `json:"index,omitempty"`
+
+	// node is the name of the Kubernetes node of the pod that caused the failure.
+	// +kubebuilder:validation:MaxLength=253
+	// +optional
+	Node string `json:"node,omitempty"`
+
+	// excusedError describes an exception or an out-of-memory kill that was not counted, because the root cause explains it.
+	// +kubebuilder:validation:MaxLength=1024
+	// +optional
+	ExcusedError string `json:"excusedError,omitempty"`
 }
 
 // These are the values of status.lastFailure.reason. The field can also contain a StallReason or a reason reported by the kubelet.
@@ -229,10 +294,10 @@ type Stall struct {
 	Since metav1.Time `json:"since"`
 }
 
-// TimeSpent records how long a TrainJob has spent in each state. The four durations add up to the time from
+// TimeSpent records how long a TrainJob has spent in each state. The durations add up to the time from
 // its creation to lastUpdateTime. Time spent in the current state since lastUpdateTime is not included.
 type TimeSpent struct {
-	// pendingSeconds is the time spent Pending, excluding stalls.
+	// pendingSeconds is the time spent Pending, excluding restarts and stalls.
 	// +optional
 	PendingSeconds int64 `json:"pendingSeconds,omitempty"`
 
@@ -244,9 +309,13 @@ type TimeSpent struct {
 	// +optional
 	RunningSeconds int64 `json:"runningSeconds,omitempty"`
 
-	// stalledSeconds is the time spent stalled, as reported in status.training.stall.
+	// stalledSeconds is the time spent stalled, as reported in status.training.stall, or in a hang that ended an attempt.
 	// +optional
 	StalledSeconds int64 `json:"stalledSeconds,omitempty"`
+
+	// restartingSeconds is the time spent Pending after a failure, until the TrainJob was Running again or was suspended.
+	// +optional
+	RestartingSeconds int64 `json:"restartingSeconds,omitempty"`
 
 	// lastUpdateTime is the last time the durations were updated.
 	// +required

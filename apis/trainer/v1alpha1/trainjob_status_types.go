@@ -59,6 +59,13 @@ type TrainJobStatus struct {
 	// +optional
 	LastFailure *Failure `json:"lastFailure,omitempty"`
 
+	// attempts lists up to ten attempts that ended because of a failure or a disruption, oldest first. When the list is
+	// full, the oldest disruption is removed first. It is set only for a TrainJob with a backoffLimit.
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=10
+	// +optional
+	Attempts []AttemptRecord `json:"attempts,omitempty"`
+
 	// recovery holds the number of counted failures, the time of the next attempt and the excluded nodes. It is unset
 	// until the TrainJob has recovered from a failure or has started to do so.
 	// +optional

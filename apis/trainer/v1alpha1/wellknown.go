@@ -37,12 +37,12 @@ const (
 	// toleration, was last removed from the template. A Job with a different value was created before the removal and is outdated.
 	AnnotationTemplateGeneration = "trainer.kubeflow.org/template-generation"
 
-	// AnnotationFirstRank is the pod annotation that holds the lowest node rank in the pod's replicated job. If it
-	// is absent from a non-MPI replicated job named "node", the lowest rank is 0.
-	AnnotationFirstRank = "trainer.kubeflow.org/first-rank"
+	// AnnotationFirstIndex is the pod annotation that holds the lowest index in the pod's replicated job. If it
+	// is absent from a non-MPI replicated job named "node", the lowest index is 0.
+	AnnotationFirstIndex = "trainer.kubeflow.org/first-index"
 
 	// AnnotationNodesPerReplica is the pod annotation that holds the number of training pods per Job. It is set if the
-	// replicated job has multiple replicas. A pod's rank is firstRank + jobIndex*nodesPerReplica + completionIndex.
+	// replicated job has multiple replicas. A pod's index is firstIndex + jobIndex*nodesPerReplica + completionIndex.
 	AnnotationNodesPerReplica = "trainer.kubeflow.org/nodes-per-replica"
 
 	// AnnotationOmittedJobs is the JobSet annotation that lists the runtime's replicated jobs that were omitted from the

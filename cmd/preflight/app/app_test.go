@@ -75,7 +75,7 @@ func TestRun(t *testing.T) {
 		"invalid path":     {args: []string{"--storage-paths=/a:rw"}, exitCode: 30, reason: "InvalidConfig", log: "PATH[:ro][:optional]"},
 		"invalid nnodes":   {env: []string{"PET_NNODES=0"}, exitCode: 30, reason: "InvalidConfig", log: `PET_NNODES "0"`},
 		"elastic":          {env: []string{"PET_NNODES=2:4"}, exitCode: 30, reason: "InvalidConfig", log: "elastic TrainJobs are not supported"},
-		"missing rank":     {env: []string{"PET_NNODES=2"}, exitCode: 30, reason: "InvalidConfig", log: "PET_NODE_RANK"},
+		"missing index":    {env: []string{"PET_NNODES=2"}, exitCode: 30, reason: "InvalidConfig", log: "PET_NODE_RANK"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			termination, file := createTerminationLog(t), filepath.Join(t.TempDir(), "report.json")

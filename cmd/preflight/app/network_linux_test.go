@@ -18,18 +18,18 @@ import (
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
-// ranks is the number of pods in a podNetwork.
-const ranks = 4
+// numPods is the number of pods in a podNetwork.
+const numPods = 4
 
-// podNetwork runs the preflight binary for each rank in its own network namespace. A bridge connects the namespaces.
+// podNetwork runs the preflight binary for each pod in its own network namespace. A bridge connects the namespaces.
 type podNetwork struct {
 	t   *testing.T
 	dir string
-	// pids holds a process in the namespace of each rank.
-	pids [ranks]int
-	// env holds additional environment variables for each rank.
-	env  [ranks][]string
-	logs [ranks]bytes.Buffer
+	// pids holds a process in the namespace of each pod.
+	pids [numPods]int
+	// env holds additional environment variables for each pod.
+	env  [numPods][]string
+	logs [numPods]bytes.Buffer
 }
 
 func newPodNetwork(t *testing.T) *podNetwork {
@@ -53,17 +53,17 @@ func newPodNetwork(t *testing.T) *podNetwork {
 	bridge := newNamespace()
 	n.shell(bridge, "ip link add pods up type bridge")
 	hosts := "127.0.0.1 localhost\n"
-	for rank := range ranks {
-		n.pids[rank] = newNamespace()
-		n.shell(bridge, fmt.Sprintf("ip link add pod%d up master pods type veth peer name eth0 netns %d", rank, n.pids[rank]))
-		n.shell(n.pids[rank], "ip link set lo up; ip link set eth0 up; ip addr add "+podIP(rank)+"/24 dev eth0")
-		hosts += fmt.Sprintf("%s job-node-0-%d.job\n", podIP(rank), rank)
+	for index := range numPods {
+		n.pids[index] = newNamespace()
+		n.shell(bridge, fmt.Sprintf("ip link add pod%d up master pods type veth peer name eth0 netns %d", index, n.pids[index]))
+		n.shell(n.pids[index], "ip link set lo up; ip link set eth0 up; ip addr add "+podIP(index)+"/24 dev eth0")
+		hosts += fmt.Sprintf("%s job-node-0-%d.job\n", podIP(index), index)
 	}
 	n.writeFile("hosts", hosts)
 	return n
 }
 
-func podIP(rank int) string { return fmt.Sprintf("10.9.0.%d", rank+1) }
+func podIP(index int) string { return fmt.Sprintf("10.9.0.%d", index+1) }
 
 func (n *podNetwork) shell(pid int, script string) {
 	n.t.Helper()
@@ -79,28 +79,28 @@ func (n *podNetwork) writeFile(name, content string) {
 	}
 }
 
-// drop discards the packets from other pods to a rank that match an nftables expression.
-func (n *podNetwork) drop(rank int, match string) {
+// drop discards the packets from other pods to a pod that match an nftables expression.
+func (n *podNetwork) drop(index int, match string) {
 	n.t.Helper()
-	n.shell(n.pids[rank], `nft 'add table ip t; add chain ip t in { type filter hook input priority 0; }; add rule ip t in iif eth0 `+match+` drop'`)
+	n.shell(n.pids[index], `nft 'add table ip t; add chain ip t in { type filter hook input priority 0; }; add rule ip t in iif eth0 `+match+` drop'`)
 }
 
-// run runs preflight on all ranks and returns their reports. Like a Job, it terminates all pods when one fails.
+// run runs preflight on all pods and returns their reports. Like a Job, it terminates all pods when one fails.
 func (n *podNetwork) run(path string, timeout time.Duration) []report.Report {
 	n.t.Helper()
 	ctx, terminate := context.WithCancel(n.t.Context())
 	defer terminate()
-	var files [ranks]string
+	var files [numPods]string
 	var wg sync.WaitGroup
-	for rank := range ranks {
-		files[rank] = createTerminationLog(n.t)
-		cmd := exec.CommandContext(ctx, "nsenter", "-t", strconv.Itoa(n.pids[rank]), "-n", "/bin/sh", "-ec",
+	for index := range numPods {
+		files[index] = createTerminationLog(n.t)
+		cmd := exec.CommandContext(ctx, "nsenter", "-t", strconv.Itoa(n.pids[index]), "-n", "/bin/sh", "-ec",
 			`mount --bind "$1" /etc/hosts; export PATH=$2; shift 2; exec "$@"`, "sh", filepath.Join(n.dir, "hosts"), path,
-			os.Args[0], "run", "--gpu-count=0", "--timeout="+timeout.String(), "--termination-log="+files[rank])
+			os.Args[0], "run", "--gpu-count=0", "--timeout="+timeout.String(), "--termination-log="+files[index])
 		cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
-		cmd.Env = append(slices.Clone(n.env[rank]), runAsBinaryEnv+"=1", "GLOO_SOCKET_IFNAME=eth0",
-			"PET_MASTER_ADDR=job-node-0-0.job", fmt.Sprint("PET_NNODES=", ranks), fmt.Sprint("PET_NODE_RANK=", rank))
-		cmd.Stderr = &n.logs[rank]
+		cmd.Env = append(slices.Clone(n.env[index]), runAsBinaryEnv+"=1", "GLOO_SOCKET_IFNAME=eth0",
+			"PET_MASTER_ADDR=job-node-0-0.job", fmt.Sprint("PET_NNODES=", numPods), fmt.Sprint("PET_NODE_RANK=", index))
+		cmd.Stderr = &n.logs[index]
 		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 		wg.Go(func() {
 			if cmd.Run() != nil {
@@ -117,17 +117,17 @@ func (n *podNetwork) run(path string, timeout time.Duration) []report.Report {
 }
 
 func (n *podNetwork) printLogs() {
-	for rank := range ranks {
-		n.t.Logf("log of rank %d:\n%s", rank, &n.logs[rank])
+	for index := range numPods {
+		n.t.Logf("log of pod %d:\n%s", index, &n.logs[index])
 	}
 }
 
-// namedRanks returns the ranks whose nodes the reports name as faulty, and the message of a failed pod.
-func namedRanks(reports []report.Report) (named []int, message string) {
-	for rank, r := range reports {
-		named = append(named, r.FaultyRanks...)
+// namedPods returns the pods whose nodes the reports name as faulty, and the message of a failed pod.
+func namedPods(reports []report.Report) (named []int, message string) {
+	for index, r := range reports {
+		named = append(named, r.FaultyIndexes...)
 		if r.Scope == report.ScopeNode {
-			named = append(named, rank)
+			named = append(named, index)
 		}
 		if r.ExitCode == report.ExitReschedule {
 			message = r.Reason + ": " + r.Message
@@ -137,17 +137,17 @@ func namedRanks(reports []report.Report) (named []int, message string) {
 	return slices.Compact(named), message
 }
 
-func TestUnreachableRank(t *testing.T) {
+func TestUnreachablePod(t *testing.T) {
 	t.Parallel()
-	// isolate drops all packets between the given ranks and the others.
+	// isolate drops all packets between the given pods and the others.
 	isolate := func(group ...int) func(*podNetwork) {
 		var ips []string
-		for _, rank := range group {
-			ips = append(ips, podIP(rank))
+		for _, index := range group {
+			ips = append(ips, podIP(index))
 		}
 		return func(n *podNetwork) {
-			for _, rank := range group {
-				n.drop(rank, "ip saddr != { "+strings.Join(ips, ", ")+" }")
+			for _, index := range group {
+				n.drop(index, "ip saddr != { "+strings.Join(ips, ", ")+" }")
 			}
 		}
 	}
@@ -156,19 +156,19 @@ func TestUnreachableRank(t *testing.T) {
 		want  []int
 		fast  bool
 	}{
-		"rank 0 is cut off":            {fault: isolate(0), want: []int{0}},
-		"rank 2 is cut off":            {fault: isolate(2), want: []int{2}, fast: true},
+		"pod 0 is cut off":             {fault: isolate(0), want: []int{0}},
+		"pod 2 is cut off":             {fault: isolate(2), want: []int{2}, fast: true},
 		"the network is split in half": {fault: isolate(2, 3)},
 		"one link is down":             {fault: func(n *podNetwork) { n.drop(0, "ip saddr "+podIP(3)) }},
-		"a node with three ranks is cut off": {fault: func(n *podNetwork) {
+		"a node with three pods is cut off": {fault: func(n *podNetwork) {
 			isolate(0, 1, 2)(n)
-			for rank := range 3 {
-				n.env[rank] = []string{"PREFLIGHT_NODE=a"}
+			for index := range 3 {
+				n.env[index] = []string{"PREFLIGHT_NODE=a"}
 			}
 		}},
 		"a policy blocks all traffic": {fault: func(n *podNetwork) {
-			for rank := range ranks {
-				n.drop(rank, "")
+			for index := range numPods {
+				n.drop(index, "")
 			}
 		}},
 	} {
@@ -179,9 +179,9 @@ func TestUnreachableRank(t *testing.T) {
 			t.Parallel()
 			n := newPodNetwork(t)
 			tc.fault(n)
-			named, message := namedRanks(n.run(n.dir, 16*time.Second))
+			named, message := namedPods(n.run(n.dir, 16*time.Second))
 			if !slices.Equal(named, tc.want) || !strings.HasPrefix(message, "PeerUnreachable") {
-				t.Errorf("got faulty ranks %v and message %q, want %v and the reason PeerUnreachable", named, message, tc.want)
+				t.Errorf("got faulty pods %v and message %q, want %v and the reason PeerUnreachable", named, message, tc.want)
 				n.printLogs()
 			}
 		})
@@ -195,47 +195,47 @@ if sys.argv[0].endswith("allreduce.py"):
     torch.distributed.all_reduce = lambda *args, **kwargs: time.sleep(3600)
 `
 
-// TestFaultyRankWithRealPyTorch puts a faulty rank at each position five times. Run it with "make test-long SUITE=pytorch".
-func TestFaultyRankWithRealPyTorch(t *testing.T) {
+// TestFaultyPodWithRealPyTorch puts a faulty pod at each position five times. Run it with "make test-long SUITE=pytorch".
+func TestFaultyPodWithRealPyTorch(t *testing.T) {
 	frameworks := os.Getenv("TRAINJOB_E2E_FRAMEWORKS")
 	if frameworks == "" {
 		t.Skip("PyTorch is not available: run make test-long SUITE=pytorch")
 	}
-	// The timeout must allow all ranks to import PyTorch on a loaded machine.
+	// The timeout must allow all pods to import PyTorch on a loaded machine.
 	const timeout = time.Minute
 	const minIdentified = 18
-	hang := func(n *podNetwork, rank int) {
+	hang := func(n *podNetwork, index int) {
 		n.writeFile("sitecustomize.py", hangInAllReduce)
-		n.env[rank] = []string{"PYTHONPATH=" + n.dir}
+		n.env[index] = []string{"PYTHONPATH=" + n.dir}
 	}
 	faults := []struct {
 		name   string
-		inject func(n *podNetwork, rank int)
+		inject func(n *podNetwork, index int)
 	}{
-		{name: "drops all packets", inject: func(n *podNetwork, rank int) { n.drop(rank, "") }},
+		{name: "drops all packets", inject: func(n *podNetwork, index int) { n.drop(index, "") }},
 		{name: "hangs", inject: hang},
-		{name: "drops large packets", inject: func(n *podNetwork, rank int) { n.drop(rank, "meta length gt 1000") }},
+		{name: "drops large packets", inject: func(n *podNetwork, index int) { n.drop(index, "meta length gt 1000") }},
 		{name: "hangs again", inject: hang},
-		{name: "drops all packets again", inject: func(n *podNetwork, rank int) { n.drop(rank, "") }},
+		{name: "drops all packets again", inject: func(n *podNetwork, index int) { n.drop(index, "") }},
 	}
 
 	var mu sync.Mutex
 	var missed []string
 	t.Cleanup(func() {
-		if len(missed) > len(faults)*ranks-minIdentified {
-			t.Errorf("the faulty rank was not identified in %d runs: %q", len(missed), missed)
+		if len(missed) > len(faults)*numPods-minIdentified {
+			t.Errorf("the faulty pod was not identified in %d runs: %q", len(missed), missed)
 		}
 	})
-	for rank := range ranks {
+	for index := range numPods {
 		for _, fault := range faults {
-			t.Run(fmt.Sprintf("rank %d %s", rank, fault.name), func(t *testing.T) {
+			t.Run(fmt.Sprintf("pod %d %s", index, fault.name), func(t *testing.T) {
 				t.Parallel()
 				n := newPodNetwork(t)
-				fault.inject(n, rank)
+				fault.inject(n, index)
 				start := time.Now()
-				named, message := namedRanks(n.run(filepath.Join(frameworks, "torch", "bin"), timeout))
-				t.Logf("faulty rank %d, named %v after %.0fs: %s", rank, named, time.Since(start).Seconds(), message)
-				if !slices.Equal(named, []int{rank}) {
+				named, message := namedPods(n.run(filepath.Join(frameworks, "torch", "bin"), timeout))
+				t.Logf("faulty pod %d, named %v after %.0fs: %s", index, named, time.Since(start).Seconds(), message)
+				if !slices.Equal(named, []int{index}) {
 					n.printLogs()
 				}
 				switch {
@@ -245,8 +245,8 @@ func TestFaultyRankWithRealPyTorch(t *testing.T) {
 					mu.Lock()
 					defer mu.Unlock()
 					missed = append(missed, t.Name())
-				case !slices.Equal(named, []int{rank}):
-					t.Errorf("got faulty ranks %v, want only rank %d", named, rank)
+				case !slices.Equal(named, []int{index}):
+					t.Errorf("got faulty pods %v, want only pod %d", named, index)
 				}
 			})
 		}

@@ -50,7 +50,7 @@ func (o *options) addFlags(flags *pflag.FlagSet) {
 		"Comma-separated list of paths that must be writable, in the format PATH[:ro][:optional]. "+
 			"With ro, the path must only be readable. With optional, a failure is a warning.")
 	flags.StringVar(&o.DNSFallbackAddr, "dns-fallback-addr", "",
-		"The fallback IP address or hostname of the rank 0 pod. "+
+		"The fallback IP address or hostname of pod 0. "+
 			"The checks and training use it if the pod's DNS name does not resolve reliably.")
 	flags.StringVar(&o.Backend, "backend", "auto",
 		"The PyTorch distributed backend. Valid values are auto, gloo and nccl. If set to auto, nccl is used when the pod has non-MIG GPUs.")
@@ -72,7 +72,7 @@ func (o *options) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.HostsFile, "hosts-file", "",
 		"If set, a copy of /etc/hosts is written to this file, with an entry for the fallback address if it is used. Set by the controller.")
 	flags.StringVar(&o.TrainJobUID, "trainjob-uid", "",
-		"The UID of the TrainJob. Rank 0 accepts connections only from pods that send the same value. Set by the controller.")
+		"The UID of the TrainJob. Pod 0 accepts connections only from pods that send the same value. Set by the controller.")
 }
 
 // envVar returns the name of the environment variable for a flag.

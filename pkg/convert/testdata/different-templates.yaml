@@ -117,7 +117,7 @@ Warnings:
   not only the Master; make sure that the Workers exit'
 - 'spec.pytorchReplicaSpecs.Worker.template.spec.containers[0].command: differs from
   the Master, so the runtime has two replicated jobs and holds all settings; use one
-  template for both to get spec.trainer and ranks in the status'
+  template for both to get spec.trainer and indexes in the status'
 - 'spec.runPolicy.backoffLimit: set to 6 instead of unlimited, and counts restarts
   of the whole TrainJob instead of single containers'
 - 'spec.pytorchReplicaSpecs.Worker.template.spec.containers[0].args[0]: replaced the

@@ -78,11 +78,11 @@ Runtime:
 Warnings:
 - 'spec.runPolicy.backoffLimit: set to 6 instead of unlimited, and counts restarts
   of the whole TrainJob instead of single containers'
-- 'spec.elasticPolicy: the TrainJob completes when rank 0 succeeds, and scaling requires
+- 'spec.elasticPolicy: the TrainJob completes when pod 0 succeeds, and scaling requires
   JobSet''s ElasticJobSet feature gate'
-- 'spec.elasticPolicy.rdzvBackend: not copied: rank 0 hosts a c10d rendezvous on port
+- 'spec.elasticPolicy.rdzvBackend: not copied: pod 0 hosts a c10d rendezvous on port
   29500, and all pods restart if it is lost'
-- 'spec.elasticPolicy.rdzvHost: not copied: rank 0 hosts a c10d rendezvous on port
+- 'spec.elasticPolicy.rdzvHost: not copied: pod 0 hosts a c10d rendezvous on port
   29500, and all pods restart if it is lost'
 - 'spec.elasticPolicy.metrics: converted to a HorizontalPodAutoscaler, which is not
   deleted with the TrainJob'

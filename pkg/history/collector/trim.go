@@ -241,7 +241,7 @@ func trimEvent(e *corev1.Event) *corev1.Event {
 // retainedLabels are the label and annotation keys that identify a Job or pod within its JobSet.
 var retainedLabels = []string{
 	jobset.JobSetUIDKey, jobset.ReplicatedJobNameKey, jobset.JobIndexKey, trainer.LabelAttempt, trainjob.LabelRestartAttempt,
-	batchv1.JobCompletionIndexAnnotation, trainer.LabelAncestorStep, trainer.AnnotationFirstRank, trainer.AnnotationNodesPerReplica,
+	batchv1.JobCompletionIndexAnnotation, trainer.LabelAncestorStep, trainer.AnnotationFirstIndex, trainer.AnnotationNodesPerReplica,
 }
 
 // identityMeta returns a copy of meta with only the identifying fields set.

@@ -134,7 +134,7 @@ func TestMaskingRateLimit(t *testing.T) {
 	}
 }
 
-func TestKubeflowTrainerMPIPodRanks(t *testing.T) {
+func TestKubeflowTrainerMPIPodIndexes(t *testing.T) {
 	job, spec := builders.TrainJob("a"), builders.MPISpec()
 	spec.MLPolicy.MPI.RunLauncherAsNode = new(true)
 	cm, err := runtimesnapshot.Encode(job, runtimesnapshot.FromClusterTrainingRuntime(builders.ClusterTrainingRuntime("mpi", spec)))
@@ -148,12 +148,12 @@ func TestKubeflowTrainerMPIPodRanks(t *testing.T) {
 	f.onTrainJob(withSnapshotStatus(job, cm), false)
 	f.onJobSet(js, false)
 	f.onPod(f.applyTransform(pod), false)
-	rank := func() string { return inspect.AllPods(f.flushAndGetRecord(job.UID).Objects(f.clock.Now()))[0].Rank }
-	if got := rank(); got != "-" {
-		t.Errorf("got rank %s without a snapshot, want no rank", got)
+	index := func() string { return inspect.AllPods(f.flushAndGetRecord(job.UID).Objects(f.clock.Now()))[0].Index }
+	if got := index(); got != "-" {
+		t.Errorf("got index %s without a snapshot, want no index", got)
 	}
 	f.onSnapshot(f.applyTransform(cm), false)
-	if got := rank(); got != "1" {
-		t.Errorf("got rank %s for the first worker, want 1", got)
+	if got := index(); got != "1" {
+		t.Errorf("got index %s for the first worker, want 1", got)
 	}
 }

@@ -29,11 +29,11 @@ func TestStalledJobPage(t *testing.T) {
 				Lifecycle:   &trainer.LifecycleLimits{ProgressDeadlineSeconds: new(int32(900))},
 				Training:    &trainer.TrainingStatus{Stall: &trainer.Stall{Reason: trainer.StallNoProgress, Since: since}},
 				TimeSpent:   &trainer.TimeSpent{RunningSeconds: 90, LastUpdateTime: since},
-				LastFailure: &trainer.Failure{Reason: "Error", Pod: "p", Rank: new(int32(3)), Message: "in <module>\n\x1b[31mKeyError\a: HF_TOKEN=abc"},
+				LastFailure: &trainer.Failure{Reason: "Error", Pod: "p", Index: new(int32(3)), Message: "in <module>\n\x1b[31mKeyError\a: HF_TOKEN=abc"},
 			}
 			page := newTestServer(t, change).get(t, "/jobs/llama-uid", http.StatusOK)
 			for _, want := range append(times,
-				"900 seconds", "NoProgress since", "Training is stalled", "Last failure: rank 3", "in &lt;module&gt;\nKeyError: HF_TOKEN=(masked)",
+				"900 seconds", "NoProgress since", "Training is stalled", "Last failure: pod 3", "in &lt;module&gt;\nKeyError: HF_TOKEN=(masked)",
 			) {
 				if !strings.Contains(page, want) {
 					t.Errorf("the page does not contain %q", want)
@@ -56,7 +56,7 @@ func TestRestartedJobPage(t *testing.T) {
 		},
 		"failed in the last attempt": {
 			state: trainer.TrainJobFailed, reason: trainer.ReasonBackoffLimitExceeded, restarts: 1,
-			want: "<h2>Failed: rank 3", absent: "The next attempt",
+			want: "<h2>Failed: pod 3", absent: "The next attempt",
 		},
 		"the deadline was exceeded after a restart": {
 			state: trainer.TrainJobFailed, reason: trainer.ReasonDeadlineExceeded, restarts: 2,
@@ -66,7 +66,7 @@ func TestRestartedJobPage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			job := builders.TrainJob("llama", builders.State(tc.state, tc.reason, builders.Time(90)))
 			job.Status.Restarts, job.Status.Lifecycle = tc.restarts, &trainer.LifecycleLimits{BackoffLimit: new(int32(5))}
-			job.Status.LastFailure = &trainer.Failure{Category: trainer.CategoryError, Reason: "Error", Pod: "p", Rank: new(int32(3)), Attempt: 2}
+			job.Status.LastFailure = &trainer.Failure{Category: trainer.CategoryError, Reason: "Error", Pod: "p", Index: new(int32(3)), Attempt: 2}
 			job.Status.Recovery = &trainer.RecoveryStatus{
 				CountedFailures: 1,
 				NextAttemptTime: new(metav1.NewTime(builders.Time(1010))),

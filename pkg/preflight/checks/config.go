@@ -83,27 +83,27 @@ func (c *Config) validate() error {
 
 // topology describes the TrainJob's distributed training setup.
 type topology struct {
-	// rank is this pod's node rank.
-	rank int
+	// index is this pod's index.
+	index int
 	// pods is the number of training pods.
 	pods int
-	// host is the address of rank 0, or "" if it is unknown.
+	// host is the address of pod 0, or "" if it is unknown.
 	host string
-	// port is the port that rank 0 listens on during training.
+	// port is the port that pod 0 listens on during training.
 	port int
-	// rankZeroName is the DNS name of rank 0. Unlike host, it is never replaced by the fallback address.
-	rankZeroName string
+	// firstPodName is the DNS name of pod 0. Unlike host, it is never replaced by the fallback address.
+	firstPodName string
 	// podsPerJob is the number of pods in each replica of the replicated job.
 	podsPerJob int
 }
 
-// hostname returns the DNS name of a rank, or "" if it is unknown. JobSet names a pod PREFIX-REPLICA-INDEX.SUBDOMAIN.
-func (t *topology) hostname(rank int) string {
-	prefix, subdomain, found := strings.Cut(t.rankZeroName, "-0-0.")
-	if !found || rank < 0 || rank >= t.pods {
+// hostname returns the DNS name of a pod, or "" if it is unknown. JobSet names a pod PREFIX-REPLICA-INDEX.SUBDOMAIN.
+func (t *topology) hostname(index int) string {
+	prefix, subdomain, found := strings.Cut(t.firstPodName, "-0-0.")
+	if !found || index < 0 || index >= t.pods {
 		return ""
 	}
-	return fmt.Sprintf("%s-%d-%d.%s", prefix, rank/t.podsPerJob, rank%t.podsPerJob, subdomain)
+	return fmt.Sprintf("%s-%d-%d.%s", prefix, index/t.podsPerJob, index%t.podsPerJob, subdomain)
 }
 
 // Offsets of the preflight listener ports, relative to topology.port.
@@ -119,7 +119,7 @@ func (t *topology) address(portOffset int) string {
 
 // topology parses the torchrun environment variables. If they are not set, it assumes a single pod.
 func (c *Config) topology() (topology, error) {
-	t := topology{host: c.Getenv("PET_MASTER_ADDR"), rankZeroName: c.Getenv("PET_MASTER_ADDR"), podsPerJob: 1}
+	t := topology{host: c.Getenv("PET_MASTER_ADDR"), firstPodName: c.Getenv("PET_MASTER_ADDR"), podsPerJob: 1}
 	port := cmp.Or(c.Getenv("PET_MASTER_PORT"), "29500")
 	// Atoi returns 0 for invalid input, which the range checks reject.
 	if t.port, _ = strconv.Atoi(port); t.port < 1 || t.port+probePortOffset > 65535 {
@@ -135,24 +135,24 @@ func (c *Config) topology() (topology, error) {
 	if t.pods == 1 {
 		return t, nil
 	}
-	rank := c.Getenv("PET_NODE_RANK")
+	index := c.Getenv("PET_NODE_RANK")
 	var err error
-	if t.rank, t.podsPerJob, err = parseRank(rank, t.pods); err != nil || t.rank < 0 || t.rank >= t.pods {
-		return t, fmt.Errorf("invalid PET_NODE_RANK %q: must be between 0 and %d", rank, t.pods-1)
+	if t.index, t.podsPerJob, err = parseIndex(index, t.pods); err != nil || t.index < 0 || t.index >= t.pods {
+		return t, fmt.Errorf("invalid PET_NODE_RANK %q: must be between 0 and %d", index, t.pods-1)
 	}
 	return t, nil
 }
 
-var rankExpression = regexp.MustCompile(`^\d{1,9}\*[1-9]\d{0,8}\+\d{1,9}$`)
+var indexExpression = regexp.MustCompile(`^\d{1,9}\*[1-9]\d{0,8}\+\d{1,9}$`)
 
-// parseRank parses a number, or the expression REPLICA*PODS+INDEX that is used if the replicated job has multiple replicas.
+// parseIndex parses a number, or the expression REPLICA*PODS+INDEX that is used if the replicated job has multiple replicas.
 // It also returns the number of pods in each replica.
-func parseRank(value string, pods int) (rank, podsPerJob int, err error) {
-	if !rankExpression.MatchString(value) {
-		rank, err = strconv.Atoi(value)
-		return rank, pods, err
+func parseIndex(value string, pods int) (index, podsPerJob int, err error) {
+	if !indexExpression.MatchString(value) {
+		index, err = strconv.Atoi(value)
+		return index, pods, err
 	}
-	var replica, index int
-	_, err = fmt.Sscanf(value, "%d*%d+%d", &replica, &podsPerJob, &index)
-	return replica*podsPerJob + index, podsPerJob, err
+	var replica, completionIndex int
+	_, err = fmt.Sscanf(value, "%d*%d+%d", &replica, &podsPerJob, &completionIndex)
+	return replica*podsPerJob + completionIndex, podsPerJob, err
 }

@@ -33,7 +33,7 @@ const (
 	systemHostsFile = "/etc/hosts"
 )
 
-// dns checks that the rank 0 hostname resolves consistently. If it does not, the remaining checks and training use the
+// dns checks that the hostname of pod 0 resolves consistently. If it does not, the remaining checks and training use the
 // fallback address.
 func (c *checker) dns(ctx context.Context) report.Result {
 	if c.job.host == "" {
@@ -106,11 +106,11 @@ func (h *lookupHistory) result(host string) report.Result {
 	return res
 }
 
-// resolveRepeatedly looks up the rank 0 hostname until it is stable, or until a lookup fails after Timeout.
+// resolveRepeatedly looks up the hostname of pod 0 until it is stable, or until a lookup fails after Timeout.
 func (c *checker) resolveRepeatedly(ctx context.Context) report.Result {
 	var history lookupHistory
 	deadline := time.Now().Add(c.Timeout)
-	logWaiting := sync.OnceFunc(func() { c.Logf("dns: waiting for rank 0 (%s) to be scheduled", c.job.host) })
+	logWaiting := sync.OnceFunc(func() { c.Logf("dns: waiting for pod 0 (%s) to be scheduled", c.job.host) })
 	var delay time.Duration
 	for ; ctx.Err() == nil && !history.isStable(); sleep(ctx, delay) {
 		err := c.lookup(ctx, c.job.host)
@@ -121,10 +121,10 @@ func (c *checker) resolveRepeatedly(ctx context.Context) report.Result {
 		}
 		delay = min(delay+pollInterval, maxPollInterval)
 
-		// Rank 0 has no DNS record until it is scheduled. If this pod's own name resolves, cluster DNS is working.
-		// A record that was seen recently is intermittent. A record that stays absent means that rank 0 is being replaced.
+		// Pod 0 has no DNS record until it is scheduled. If this pod's own name resolves, cluster DNS is working.
+		// A record that was seen recently is intermittent. A record that stays absent means that pod 0 is being replaced.
 		absent := isNotFound(err) && time.Since(history.lastResolved) > c.Timeout/2
-		if absent && c.job.rank != 0 && c.hasOwnRecord(ctx) {
+		if absent && c.job.index != 0 && c.hasOwnRecord(ctx) {
 			if time.Now().After(c.peerDeadline) {
 				return c.peerTimeoutResult()
 			}
@@ -138,7 +138,7 @@ func (c *checker) resolveRepeatedly(ctx context.Context) report.Result {
 	return history.result(c.job.host)
 }
 
-// useFallback maps the rank 0 hostname to the fallback address, if that address is reachable.
+// useFallback maps the hostname of pod 0 to the fallback address, if that address is reachable.
 func (c *checker) useFallback(ctx context.Context) error {
 	// The fallback may be a name too, which the same unreliable DNS service resolves.
 	const attempts = 10
@@ -154,12 +154,12 @@ func (c *checker) useFallback(ctx context.Context) error {
 		return err
 	}
 
-	// Rank 0 is not listening yet, but a "connection refused" error indicates that the host is reachable.
+	// Pod 0 is not listening yet, but a "connection refused" error indicates that the host is reachable.
 	err = c.probePort(ctx, net.JoinHostPort(addresses[0], strconv.Itoa(c.job.port)))
 	if err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
 		return err
 	}
-	if err := c.writeHostsFile(addresses[0] + "\t" + c.job.rankZeroName + "\n"); err != nil {
+	if err := c.writeHostsFile(addresses[0] + "\t" + c.job.firstPodName + "\n"); err != nil {
 		return err
 	}
 	c.job.host = addresses[0]
@@ -178,15 +178,15 @@ func (c *checker) writeHostsFile(entries string) error {
 	return os.Chmod(c.HostsFile, 0o644) // Override the umask, because the training processes may run as any user.
 }
 
-// hasOwnRecord reports whether this pod has a DNS record in the same subdomain as rank 0. It looks up the short name,
+// hasOwnRecord reports whether this pod has a DNS record in the same subdomain as pod 0. It looks up the short name,
 // because the FQDN would be resolved from /etc/hosts.
 func (c *checker) hasOwnRecord(ctx context.Context) bool {
 	labels := strings.Split(c.job.host, ".")
 	if len(labels) < 2 {
 		return false
 	}
-	// With hostNetwork, the pod uses the node's hostname, so also try a name derived from the rank 0 hostname.
-	return c.lookup(ctx, c.Hostname+"."+labels[1]) == nil || c.lookup(ctx, c.job.hostname(c.job.rank)) == nil
+	// With hostNetwork, the pod uses the node's hostname, so also try a name derived from the hostname of pod 0.
+	return c.lookup(ctx, c.Hostname+"."+labels[1]) == nil || c.lookup(ctx, c.job.hostname(c.job.index)) == nil
 }
 
 func (c *checker) lookup(ctx context.Context, name string) error {

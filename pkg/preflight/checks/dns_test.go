@@ -149,8 +149,8 @@ func TestDNS(t *testing.T) {
 		t.Parallel()
 		port, resolver := freePorts(t), startDNSServer(t, notFound)
 		var pods []func() report.Report
-		for rank := range 2 {
-			config := newConfig(t, nil, append(jobEnv(port, "2", rank), "PET_MASTER_ADDR=bert-node-0-0.bert.")...)
+		for index := range 2 {
+			config := newConfig(t, nil, append(jobEnv(port, "2", index), "PET_MASTER_ADDR=bert-node-0-0.bert.")...)
 			config.Resolver, config.Timeout, config.DNSFallbackAddr = resolver, 2*time.Second, "127.0.0.1"
 			pods = append(pods, startChecks(t.Context(), t, config))
 		}
@@ -165,7 +165,7 @@ func TestDNS(t *testing.T) {
 		config.DNSFallbackAddr = unreachableHost
 		expectFailure(t, config, report.Fatal, "DNSNameNotFound")
 	})
-	t.Run("waits beyond the timeout for rank 0 to be scheduled", func(t *testing.T) {
+	t.Run("waits beyond the timeout for pod 0 to be scheduled", func(t *testing.T) {
 		t.Parallel()
 		scheduled := time.Now().Add(7 * time.Second)
 		config := newDNSConfig(t, startDNSServer(t, func(host string) dnsmessage.RCode {
@@ -174,7 +174,7 @@ func TestDNS(t *testing.T) {
 		config.Timeout = 5 * time.Second
 		expectResult(t, runCheck(t, "dns", config), report.Pass, "", "Passed")
 	})
-	t.Run("waits beyond the timeout for rank 0 to be replaced", func(t *testing.T) {
+	t.Run("waits beyond the timeout for pod 0 to be replaced", func(t *testing.T) {
 		t.Parallel()
 		var queries atomic.Int64
 		replaced := time.Now().Add(8 * time.Second)

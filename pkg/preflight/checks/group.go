@@ -29,19 +29,19 @@ const (
 	maxConnectionBytes = 1 << 20
 )
 
-// group is the set of pods that participate in the distributed PyTorch checks. Each pod connects to rank 0, which starts
+// group is the set of pods that participate in the distributed PyTorch checks. Each pod connects to pod 0, which starts
 // the checks after all pods have joined and broadcasts the result. This ensures that all pods retry together, and that
 // no pod starts training before the checks have finished on its peers.
 type group struct {
-	// rank and size are those of the TrainJob, or 0 and 1 if the pod runs the checks without its peers.
-	rank, size int
+	// index and size are those of the TrainJob, or 0 and 1 if the pod runs the checks without its peers.
+	index, size int
 	// incomplete is the result to report if the checks pass but some peers did not join.
 	incomplete *report.Result
-	// peers holds the open connections. Rank 0 is connected to every other pod; other ranks are connected only to rank 0.
+	// peers holds the open connections. Pod 0 is connected to every other pod; other pods are connected only to pod 0.
 	peers []net.Conn
-	// addresses holds the IP address of each rank, except for rank 0.
+	// addresses holds the IP address of each pod, except for pod 0.
 	addresses []string
-	// nodes holds the name of the Kubernetes node of each rank.
+	// nodes holds the name of the Kubernetes node of each pod.
 	nodes  []string
 	events chan event
 	// closed is a context that is canceled when the pod leaves the group. Canceling it closes all connections.
@@ -52,18 +52,18 @@ type group struct {
 type messageKind string
 
 const (
-	msgHello    messageKind = "hello"    // Sent to rank 0 to join the group. Rank is the sender's pod index, and UID identifies its TrainJob.
-	msgStart    messageKind = "start"    // Sent by rank 0 with the Addresses and Nodes when all pods have joined.
-	msgResult   messageKind = "result"   // Sent to rank 0 with the sender's Result when its check finishes.
-	msgAbort    messageKind = "abort"    // Sent by rank 0 after a failure. Receivers cancel the check and send a result.
-	msgDecision messageKind = "decision" // Sent by rank 0 when all pods finish, with the Failed ranks and the most specific Result.
+	msgHello    messageKind = "hello"    // Sent to pod 0 to join the group. Index is the sender's pod index, and UID identifies its TrainJob.
+	msgStart    messageKind = "start"    // Sent by pod 0 with the Addresses and Nodes when all pods have joined.
+	msgResult   messageKind = "result"   // Sent to pod 0 with the sender's Result when its check finishes.
+	msgAbort    messageKind = "abort"    // Sent by pod 0 after a failure. Receivers cancel the check and send a result.
+	msgDecision messageKind = "decision" // Sent by pod 0 when all pods finish, with the Failed pods and the most specific Result.
 )
 
 // message is the wire format for communication between pods. It is encoded as newline-delimited JSON.
 type message struct {
 	Kind       messageKind   `json:"kind"`
 	UID        string        `json:"uid,omitempty"`
-	Rank       int           `json:"rank"`
+	Index      int           `json:"index"`
 	Result     report.Result `json:"finding"`
 	Failed     []int         `json:"failed,omitempty"`
 	NotStarted []int         `json:"notStarted,omitempty"`
@@ -145,13 +145,13 @@ func (c *checker) waitForPeers(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	unreachable := make(chan error)
 	go func() {
-		err := c.watchNextRank(ctx)
+		err := c.watchNextPod(ctx)
 		cancel()
 		unreachable <- err
 	}()
 
 	join := c.connectToGroup
-	if c.job.rank == 0 {
+	if c.job.index == 0 {
 		join = c.serveGroup
 	}
 	err := join(ctx)
@@ -168,7 +168,7 @@ func (c *checker) peerTimeoutResult() report.Result {
 		"check whether the other pods are unschedulable or cannot pull their image")
 }
 
-// serveGroup runs on rank 0. It waits until all other pods have connected.
+// serveGroup runs on pod 0. It waits until all other pods have connected.
 func (c *checker) serveGroup(ctx context.Context) error {
 	g := c.group
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", ":"+strconv.Itoa(c.job.port+groupPortOffset))
@@ -191,32 +191,32 @@ func (c *checker) serveGroup(ctx context.Context) error {
 			return ctx.Err()
 		case e := <-g.events:
 			maps.DeleteFunc(joined, func(_ int, conn net.Conn) bool { return conn == e.from })
-			if e.err != nil || e.Kind != msgHello || e.UID != c.TrainJobUID || e.Rank < 1 || e.Rank >= c.job.pods {
+			if e.err != nil || e.Kind != msgHello || e.UID != c.TrainJobUID || e.Index < 1 || e.Index >= c.job.pods {
 				e.from.Close()
 				continue
 			}
-			if replaced := joined[e.Rank]; replaced != nil {
+			if replaced := joined[e.Index]; replaced != nil {
 				replaced.Close()
 			}
-			joined[e.Rank] = e.from
-			g.nodes[e.Rank] = e.Node
-			c.Logf("rank %d joined", e.Rank)
+			joined[e.Index] = e.from
+			g.nodes[e.Index] = e.Node
+			c.Logf("pod %d joined", e.Index)
 		}
 	}
 	g.size = c.job.pods
 	g.addresses = make([]string, g.size)
-	for rank := 1; rank < g.size; rank++ {
-		g.peers = append(g.peers, joined[rank])
-		g.addresses[rank], _, _ = net.SplitHostPort(joined[rank].RemoteAddr().String()) // A TCP address is always valid.
+	for index := 1; index < g.size; index++ {
+		g.peers = append(g.peers, joined[index])
+		g.addresses[index], _, _ = net.SplitHostPort(joined[index].RemoteAddr().String()) // A TCP address is always valid.
 	}
 	send(message{Kind: msgStart, Addresses: g.addresses, Nodes: g.nodes}, g.peers...)
 	return nil
 }
 
-// connectToGroup runs on all other ranks and connects to rank 0. It fails only if rank 0 is unreachable for longer than Timeout.
+// connectToGroup runs on all other pods and connects to pod 0. It fails only if pod 0 is unreachable for longer than Timeout.
 func (c *checker) connectToGroup(ctx context.Context) error {
 	g := c.group
-	c.Logf("waiting for rank 0 (%s) and the other pods", c.job.host)
+	c.Logf("waiting for pod 0 (%s) and the other pods", c.job.host)
 	deadline := time.Now().Add(c.Timeout)
 	for delay := pollInterval; ctx.Err() == nil; delay = min(delay+pollInterval, maxPollInterval) {
 		conn, err := c.dial(ctx, c.job.address(groupPortOffset))
@@ -224,7 +224,7 @@ func (c *checker) connectToGroup(ctx context.Context) error {
 		switch {
 		case err == nil:
 			go g.watch(conn)
-			send(message{Kind: msgHello, UID: c.TrainJobUID, Rank: c.job.rank, Node: c.Node}, conn)
+			send(message{Kind: msgHello, UID: c.TrainJobUID, Index: c.job.index, Node: c.Node}, conn)
 			for e := (event{}); e.err == nil; {
 				select {
 				case <-ctx.Done():
@@ -234,14 +234,14 @@ func (c *checker) connectToGroup(ctx context.Context) error {
 				if e.Kind == msgStart && len(e.Addresses) == c.job.pods && len(e.Nodes) == c.job.pods {
 					g.addresses = e.Addresses
 					g.nodes = e.Nodes
-					g.rank, g.size, g.peers = c.job.rank, c.job.pods, []net.Conn{conn}
+					g.index, g.size, g.peers = c.job.index, c.job.pods, []net.Conn{conn}
 					return nil
 				}
 			}
 		case !refused && !isNotFound(err) && time.Now().After(deadline):
 			return err
 		}
-		// Rank 0 has no DNS record until it is scheduled, and does not listen until its local checks have passed.
+		// Pod 0 has no DNS record until it is scheduled, and does not listen until its local checks have passed.
 		if err == nil || refused || isNotFound(err) {
 			deadline = time.Now().Add(c.Timeout)
 		}
@@ -253,8 +253,8 @@ func (c *checker) connectToGroup(ctx context.Context) error {
 // errPeerLost indicates that a pod has disconnected, has not sent its result in time, or has violated the protocol.
 var errPeerLost = errors.New("lost connection to a peer pod")
 
-// runRound runs a check, and waits until all pods have finished it. It returns this pod's result and the decision of rank 0.
-// partners holds the partner of each rank, or is nil if all pods run the check together. When a pod fails, the check
+// runRound runs a check, and waits until all pods have finished it. It returns this pod's result and the decision of pod 0.
+// partners holds the partner of each pod, or is nil if all pods run the check together. When a pod fails, the check
 // is canceled on the pods that run it with that pod.
 func (c *checker) runRound(ctx context.Context, partners []int, check func(context.Context) report.Result) (report.Result, message, error) {
 	g := c.group
@@ -300,15 +300,15 @@ type round struct {
 	partners []int
 	// abort cancels the check in this pod.
 	abort context.CancelFunc
-	// reported holds the ranks whose results rank 0 has received.
+	// reported holds the pods whose results pod 0 has received.
 	reported map[int]bool
 	// decision has the kind msgDecision once all pods have finished.
 	decision message
 }
 
-// submit passes this pod's result to rank 0.
+// submit passes this pod's result to pod 0.
 func (r *round) submit(res report.Result) {
-	if r.rank == 0 {
+	if r.index == 0 {
 		r.collect(0, res)
 		return
 	}
@@ -316,16 +316,16 @@ func (r *round) submit(res report.Result) {
 }
 
 func (r *round) handle(e event) error {
-	// On rank 0, the connection identifies the sender, so that a pod can send a result only for its own rank.
+	// On pod 0, the connection identifies the sender, so that a pod can send a result only for its own index.
 	sender := slices.Index(r.peers, e.from) + 1
 	switch {
 	case sender == 0:
 		e.from.Close() // The pod connected after the group was formed.
 	case e.err != nil:
 		return errPeerLost
-	case r.rank == 0 && e.Kind == msgResult && !r.reported[sender]:
+	case r.index == 0 && e.Kind == msgResult && !r.reported[sender]:
 		r.collect(sender, e.Result)
-	case r.rank == 0:
+	case r.index == 0:
 		return errPeerLost
 	case e.Kind == msgAbort:
 		r.abort()
@@ -335,18 +335,18 @@ func (r *round) handle(e event) error {
 	return nil
 }
 
-// collect runs on rank 0. It records the result of a rank, and broadcasts the decision after the last one.
-func (r *round) collect(rank int, res report.Result) {
-	r.reported[rank] = true
+// collect runs on pod 0. It records the result of a pod, and broadcasts the decision after the last one.
+func (r *round) collect(index int, res report.Result) {
+	r.reported[index] = true
 	if rootCauseScore(res) > 0 {
-		r.abortTeamOf(rank)
-		r.decision.Failed = append(r.decision.Failed, rank)
+		r.abortTeamOf(index)
+		r.decision.Failed = append(r.decision.Failed, index)
 	}
 	if res.Reason == reasonNotStarted {
-		r.decision.NotStarted = append(r.decision.NotStarted, rank)
+		r.decision.NotStarted = append(r.decision.NotStarted, index)
 	}
 	if rootCauseScore(res) > rootCauseScore(r.decision.Result) {
-		r.decision.Rank = rank
+		r.decision.Index = index
 		r.decision.Result = res
 	}
 	if len(r.reported) == r.size {
@@ -355,18 +355,18 @@ func (r *round) collect(rank int, res report.Result) {
 	}
 }
 
-// abortTeamOf cancels the check on the pods that would otherwise wait for a failed rank.
-func (r *round) abortTeamOf(rank int) {
+// abortTeamOf cancels the check on the pods that would otherwise wait for a failed pod.
+func (r *round) abortTeamOf(index int) {
 	switch {
 	case r.partners == nil:
 		if len(r.decision.Failed) == 0 {
 			r.abort()
 			send(message{Kind: msgAbort}, r.peers...)
 		}
-	case r.partners[rank] == 0:
+	case r.partners[index] == 0:
 		r.abort()
-	case r.partners[rank] != noPartner:
-		send(message{Kind: msgAbort}, r.peers[r.partners[rank]-1])
+	case r.partners[index] != noPartner:
+		send(message{Kind: msgAbort}, r.peers[r.partners[index]-1])
 	}
 }
 

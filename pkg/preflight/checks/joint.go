@@ -12,16 +12,16 @@ import (
 
 const (
 	reasonPeerUnreachable = "PeerUnreachable"
-	hintFaultyPod         = "check the network adapters, GPUs and kernel log of that rank's node"
+	hintFaultyPod         = "check the network adapters, GPUs and kernel log of that pod's node"
 )
 
 // team describes the pods that run a joint check together: the whole group, or a pair.
 type team struct {
-	// host is the address of the team's rank 0, which hosts the PyTorch rendezvous.
+	// host is the address of the team's pod 0, which hosts the PyTorch rendezvous.
 	host string
-	// rank is the position of this pod in the team.
-	rank int
-	size int
+	// index is the position of this pod in the team.
+	index int
+	size  int
 }
 
 // jointCheck runs this pod's part of a check.
@@ -32,12 +32,12 @@ type jointCheck func(context.Context, team) report.Result
 func (c *checker) runJointly(ctx context.Context, check jointCheck) report.Result {
 	err := c.joinGroup(ctx)
 	if unreachable, ok := errors.AsType[*unreachableError](err); ok {
-		return c.blame([]int{unreachable.rank}, reasonPeerUnreachable, err.Error())
+		return c.blame([]int{unreachable.index}, reasonPeerUnreachable, err.Error())
 	}
 	if err != nil {
 		return fail(report.Retryable, report.ScopeGroup, reasonPeerUnreachable,
-			"failed to rendezvous with peer pods through rank 0: "+err.Error(),
-			"check NetworkPolicies and the network connectivity to the rank 0 pod")
+			"failed to rendezvous with peer pods through pod 0: "+err.Error(),
+			"check NetworkPolicies and the network connectivity to pod 0")
 	}
 
 	incomplete := c.group.incomplete
@@ -67,7 +67,7 @@ func (c *checker) runJointly(ctx context.Context, check jointCheck) report.Resul
 func (c *checker) runOnGroup(ctx context.Context, check jointCheck) report.Result {
 	g := c.group
 	local, decision, err := c.runRound(ctx, nil, func(ctx context.Context) report.Result {
-		return check(ctx, team{host: c.job.host, rank: g.rank, size: g.size})
+		return check(ctx, team{host: c.job.host, index: g.index, size: g.size})
 	})
 	res := decision.Result
 	switch {
@@ -76,12 +76,12 @@ func (c *checker) runOnGroup(ctx context.Context, check jointCheck) report.Resul
 	case len(decision.Failed) == 0:
 		return local
 	case res.Scope == report.ScopeNode:
-		return c.blame([]int{decision.Rank}, res.Reason, fmt.Sprintf("rank %d: %s", decision.Rank, res.Message))
-	case res.Outcome != report.Retryable && decision.Rank == g.rank:
+		return c.blame([]int{decision.Index}, res.Reason, fmt.Sprintf("pod %d: %s", decision.Index, res.Message))
+	case res.Outcome != report.Retryable && decision.Index == g.index:
 		return res
 	case res.Outcome != report.Retryable:
 		res.Scope = report.ScopePeer
-		res.Message = fmt.Sprintf("rank %d: %s", decision.Rank, res.Message)
+		res.Message = fmt.Sprintf("pod %d: %s", decision.Index, res.Message)
 		return res
 	}
 
@@ -89,33 +89,33 @@ func (c *checker) runOnGroup(ctx context.Context, check jointCheck) report.Resul
 	var faulty []int
 	if !c.searched && len(decision.NotStarted) == 0 {
 		c.searched = true
-		faulty, err = c.findFaultyRanks(ctx, check)
+		faulty, err = c.findFaultyPods(ctx, check)
 	}
 	switch {
 	case err != nil:
 		return skip(reasonPeerLost, "")
 	case len(faulty) == 1:
-		return c.blame(faulty, res.Reason, fmt.Sprintf("rank %d failed with partners that work with each other: %s", faulty[0], res.Message))
+		return c.blame(faulty, res.Reason, fmt.Sprintf("pod %d failed with partners that work with each other: %s", faulty[0], res.Message))
 	case len(faulty) > 1:
-		return c.blame(faulty, res.Reason, fmt.Sprintf("ranks %v failed with partners that work with each other: %s", faulty, res.Message))
+		return c.blame(faulty, res.Reason, fmt.Sprintf("pods %v failed with partners that work with each other: %s", faulty, res.Message))
 	}
 	res.Scope = report.ScopeGroup
 	res.Message = "no faulty node was identified: " + res.Message
 	return res
 }
 
-// blame returns the result for a fault in the nodes of the given ranks.
-func (c *checker) blame(ranks []int, reason, message string) report.Result {
+// blame returns the result for a fault in the nodes of the given pods.
+func (c *checker) blame(indexes []int, reason, message string) report.Result {
 	res := fail(report.Reschedule, report.ScopePeer, reason, message, hintFaultyPod)
-	res.FaultyRanks = ranks
-	if slices.Contains(ranks, c.job.rank) {
+	res.FaultyIndexes = indexes
+	if slices.Contains(indexes, c.job.index) {
 		res.Scope = report.ScopeNode
 	}
 	return res
 }
 
-// findFaultyRanks repeats a failed check in pairs, and returns the ranks that it shows to be faulty.
-func (c *checker) findFaultyRanks(ctx context.Context, check jointCheck) ([]int, error) {
+// findFaultyPods repeats a failed check in pairs, and returns the pods that it shows to be faulty.
+func (c *checker) findFaultyPods(ctx context.Context, check jointCheck) ([]int, error) {
 	g := c.group
 	if g.size <= minFailedPartners {
 		return nil, nil
@@ -127,7 +127,7 @@ func (c *checker) findFaultyRanks(ctx context.Context, check jointCheck) ([]int,
 			break
 		}
 		_, decision, err := c.runRound(ctx, partners, func(ctx context.Context) report.Result {
-			return c.runInPair(ctx, partners[g.rank], check)
+			return c.runInPair(ctx, partners[g.index], check)
 		})
 		if err != nil {
 			return nil, err
@@ -136,45 +136,45 @@ func (c *checker) findFaultyRanks(ctx context.Context, check jointCheck) ([]int,
 	}
 
 	var faulty, doubtful []int
-	for _, rank := range search.faultyRanks() {
-		if search.failedWithOneNode(rank, g.nodes) {
-			doubtful = append(doubtful, rank)
+	for _, index := range search.faultyIndexes() {
+		if search.failedWithOneNode(index, g.nodes) {
+			doubtful = append(doubtful, index)
 		} else {
-			faulty = append(faulty, rank)
+			faulty = append(faulty, index)
 		}
 	}
-	confirmed, err := c.findRanksFailingAlone(ctx, doubtful, check)
+	confirmed, err := c.findPodsFailingAlone(ctx, doubtful, check)
 	faulty = append(faulty, confirmed...)
-	return faulty[:min(len(faulty), report.MaxFaultyRanks)], err
+	return faulty[:min(len(faulty), report.MaxFaultyIndexes)], err
 }
 
-// findRanksFailingAlone repeats a check on each of the given ranks without a partner, and returns those on which it fails.
-func (c *checker) findRanksFailingAlone(ctx context.Context, ranks []int, check jointCheck) ([]int, error) {
-	if len(ranks) == 0 {
+// findPodsFailingAlone repeats a check on each of the given pods without a partner, and returns those on which it fails.
+func (c *checker) findPodsFailingAlone(ctx context.Context, indexes []int, check jointCheck) ([]int, error) {
+	if len(indexes) == 0 {
 		return nil, nil
 	}
 	g := c.group
 	_, decision, err := c.runRound(ctx, slices.Repeat([]int{noPartner}, g.size), func(ctx context.Context) report.Result {
-		if !slices.Contains(ranks, g.rank) {
+		if !slices.Contains(indexes, g.index) {
 			return skip("NoPartner", "")
 		}
 		return check(ctx, team{host: "127.0.0.1", size: 1})
 	})
-	return slices.DeleteFunc(ranks, func(rank int) bool {
-		return !slices.Contains(decision.Failed, rank) || slices.Contains(decision.NotStarted, rank)
+	return slices.DeleteFunc(indexes, func(index int) bool {
+		return !slices.Contains(decision.Failed, index) || slices.Contains(decision.NotStarted, index)
 	}), err
 }
 
-// runInPair runs a check with one other rank.
+// runInPair runs a check with one other pod.
 func (c *checker) runInPair(ctx context.Context, partner int, check jointCheck) report.Result {
 	if partner == noPartner {
 		return skip("NoPartner", "")
 	}
 	g := c.group
-	address := func(rank int) string { return cmp.Or(g.addresses[rank], c.job.host) }
-	pair := team{host: address(min(g.rank, partner)), size: 2}
-	if g.rank > partner {
-		pair.rank = 1
+	address := func(index int) string { return cmp.Or(g.addresses[index], c.job.host) }
+	pair := team{host: address(min(g.index, partner)), size: 2}
+	if g.index > partner {
+		pair.index = 1
 	}
 
 	// PyTorch connects two processes in one direction only, which can hide a pod that accepts no connections.
@@ -182,6 +182,6 @@ func (c *checker) runInPair(ctx context.Context, partner int, check jointCheck) 
 	if !c.isUnreachable(ctx, address(partner)) {
 		res = check(ctx, pair)
 	}
-	c.Logf("repeated the check with only rank %d: %s: %s", partner, res.Status, res.Message)
+	c.Logf("repeated the check with only pod %d: %s: %s", partner, res.Status, res.Message)
 	return res
 }

@@ -12,46 +12,46 @@ import (
 	"github.com/trainjob/controller/pkg/preflight/report"
 )
 
-// searchPairs returns the faulty ranks and the number of rounds, given a function that reports whether a pair fails.
+// searchPairs returns the faulty pods and the number of rounds, given a function that reports whether a pair fails.
 func searchPairs(size int, fails func(a, b int) bool) (faulty []int, rounds int) {
 	search := newPairSearch(size)
 	for partners := search.nextRound(); partners != nil && rounds < maxPairRounds; partners = search.nextRound() {
 		var failed []int
-		for rank, partner := range partners {
-			if partner > rank && fails(rank, partner) {
-				failed = append(failed, rank)
+		for index, partner := range partners {
+			if partner > index && fails(index, partner) {
+				failed = append(failed, index)
 			}
 		}
 		search.record(partners, failed, nil)
 		rounds++
 	}
-	return search.faultyRanks(), rounds
+	return search.faultyIndexes(), rounds
 }
 
 func TestPairSearch(t *testing.T) {
 	for size := 3; size <= 9; size++ {
 		for x := range size {
 			if got, rounds := searchPairs(size, func(a, b int) bool { return a == x || b == x }); !slices.Equal(got, []int{x}) {
-				t.Errorf("rank %d of %d is faulty: got %v after %d rounds", x, size, got, rounds)
+				t.Errorf("pod %d of %d is faulty: got %v after %d rounds", x, size, got, rounds)
 			}
 			for y := range x {
 				if got, _ := searchPairs(size, func(a, b int) bool { return a == y && b == x }); got != nil {
-					t.Errorf("the link between ranks %d and %d of %d is faulty: got %v, want none", y, x, size, got)
+					t.Errorf("the link between pods %d and %d of %d is faulty: got %v, want none", y, x, size, got)
 				}
-				isFaulty := func(rank int) bool { return rank == x || rank == y }
+				isFaulty := func(index int) bool { return index == x || index == y }
 				got, _ := searchPairs(size, func(a, b int) bool { return isFaulty(a) || isFaulty(b) })
-				if slices.ContainsFunc(got, func(rank int) bool { return !isFaulty(rank) }) {
-					t.Errorf("ranks %d and %d of %d are faulty: got %v", y, x, size, got)
+				if slices.ContainsFunc(got, func(index int) bool { return !isFaulty(index) }) {
+					t.Errorf("pods %d and %d of %d are faulty: got %v", y, x, size, got)
 				}
 			}
 		}
 		if got, _ := searchPairs(size, func(int, int) bool { return true }); got != nil {
-			t.Errorf("all %d ranks fail: got %v, want none", size, got)
+			t.Errorf("all %d pods fail: got %v, want none", size, got)
 		}
 	}
 }
 
-func TestFaultyRank(t *testing.T) {
+func TestFaultyPod(t *testing.T) {
 	t.Parallel()
 	const (
 		// reset fails an all-reduce of four pods with the error that the peers of a faulty pod get.
@@ -63,21 +63,21 @@ func TestFaultyRank(t *testing.T) {
 	)
 	for name, tc := range map[string]struct {
 		commands []string
-		// nodes holds the node of each rank, if some ranks share one.
+		// nodes holds the node of each pod, if some pods share one.
 		nodes  []string
 		reason string
 		faulty []int
 	}{
-		"rank 0 fails":               {commands: []string{crash, reset, reset, reset}, reason: "AllReduceFailed", faulty: []int{0}},
+		"pod 0 fails":                {commands: []string{crash, reset, reset, reset}, reason: "AllReduceFailed", faulty: []int{0}},
 		"the last of three is slow":  {commands: []string{"", "", slow}, reason: "AllReduceSlow", faulty: []int{2}},
 		"a hardware error":           {commands: []string{hang, ecc}, reason: "GPUHardwareError", faulty: []int{1}},
 		"one of two fails":           {commands: []string{hang, crash}, reason: "AllReduceFailed"},
-		"all ranks have the error":   {commands: []string{crash, crash, crash, crash}, reason: "AllReduceFailed"},
+		"all pods have the error":    {commands: []string{crash, crash, crash, crash}, reason: "AllReduceFailed"},
 		"only the whole group fails": {commands: []string{reset, reset, reset, reset}, reason: "AllReduceFailed"},
 		"the partners share a node, which may be the one that is cut off": {
 			commands: []string{"", "", cutOff}, nodes: []string{"a", "a", "b"}, reason: "AllReduceFailed",
 		},
-		"the partners share a node, and the rank also fails alone": {
+		"the partners share a node, and the pod also fails alone": {
 			commands: []string{"", "", crash}, nodes: []string{"a", "a", "b"}, reason: "AllReduceFailed", faulty: []int{2},
 		},
 		"the partners are on different nodes": {
@@ -88,17 +88,17 @@ func TestFaultyRank(t *testing.T) {
 			t.Parallel()
 			port := freePorts(t)
 			var pods []func() report.Report
-			for rank, commands := range tc.commands {
-				config := newPodConfig(t, jobEnv(port, fmt.Sprint(len(tc.commands)), rank), commands)
+			for index, commands := range tc.commands {
+				config := newPodConfig(t, jobEnv(port, fmt.Sprint(len(tc.commands)), index), commands)
 				config.MinBusBandwidth = 0.1
 				if tc.nodes != nil {
-					config.Node = tc.nodes[rank]
+					config.Node = tc.nodes[index]
 				}
 				pods = append(pods, startChecks(t.Context(), t, config))
 			}
-			for rank, wait := range pods {
+			for index, wait := range pods {
 				scope, attempts := report.ScopePeer, 1
-				if slices.Contains(tc.faulty, rank) {
+				if slices.Contains(tc.faulty, index) {
 					scope = report.ScopeNode
 				} else if tc.faulty == nil {
 					scope, attempts = report.ScopeGroup, 2
@@ -106,8 +106,8 @@ func TestFaultyRank(t *testing.T) {
 				r := wait()
 				got := getCheck(r, "nccl")
 				expectResult(t, got, report.Reschedule, scope, tc.reason)
-				if !slices.Equal(r.FaultyRanks, tc.faulty) || got.Runs != attempts {
-					t.Errorf("rank %d: got faulty ranks %v after %d attempts, want %v after %d", rank, r.FaultyRanks, got.Runs, tc.faulty, attempts)
+				if !slices.Equal(r.FaultyIndexes, tc.faulty) || got.Runs != attempts {
+					t.Errorf("pod %d: got faulty pods %v after %d attempts, want %v after %d", index, r.FaultyIndexes, got.Runs, tc.faulty, attempts)
 				}
 			}
 		})
@@ -118,7 +118,7 @@ func TestSlowStart(t *testing.T) {
 	t.Parallel()
 	const started = `for arg; do case $arg in */result.json) touch "$arg.started" ;; esac; done; `
 	for name, tc := range map[string]struct {
-		// inGroup and inPair run on rank 2, in the check with all pods and in the pairs.
+		// inGroup and inPair run on pod 2, in the check with all pods and in the pairs.
 		inGroup, inPair string
 		faulty          []int
 	}{
@@ -132,13 +132,13 @@ func TestSlowStart(t *testing.T) {
 			t.Parallel()
 			port := freePorts(t)
 			var pods []func() report.Report
-			for rank, commands := range []string{"", "", `case "$*" in *"--pods 2"*) ` + tc.inPair + ` ;; esac; ` + tc.inGroup} {
-				config := newPodConfig(t, jobEnv(port, "3", rank), commands)
+			for index, commands := range []string{"", "", `case "$*" in *"--pods 2"*) ` + tc.inPair + ` ;; esac; ` + tc.inGroup} {
+				config := newPodConfig(t, jobEnv(port, "3", index), commands)
 				config.Timeout = 4 * time.Second
 				pods = append(pods, startChecks(t.Context(), t, config))
 			}
-			if r := pods[0](); r.ExitCode != report.ExitReschedule || !slices.Equal(r.FaultyRanks, tc.faulty) {
-				t.Errorf("got faulty ranks %v, want a reschedule and %v:\n%s", r.FaultyRanks, tc.faulty, r.Text())
+			if r := pods[0](); r.ExitCode != report.ExitReschedule || !slices.Equal(r.FaultyIndexes, tc.faulty) {
+				t.Errorf("got faulty pods %v, want a reschedule and %v:\n%s", r.FaultyIndexes, tc.faulty, r.Text())
 			}
 			pods[1]()
 			pods[2]()
@@ -146,7 +146,7 @@ func TestSlowStart(t *testing.T) {
 	}
 }
 
-// With hostNetwork, the names of two ranks can resolve to the same node, on which only one of them can listen.
+// With hostNetwork, the names of two pods can resolve to the same node, on which only one of them can listen.
 func TestProbeOfSharedAddress(t *testing.T) {
 	t.Parallel()
 	var lookups atomic.Int32
@@ -162,15 +162,15 @@ func TestProbeOfSharedAddress(t *testing.T) {
 	c.serveProbes(t.Context())
 	response, err := c.probe(t.Context(), "127.0.0.1", 2)
 	if err != nil || response.Unreachable || lookups.Load() > 3 {
-		t.Errorf("got response %+v and error %v after %d lookups, want a reachable rank without a loop", response, err, lookups.Load())
+		t.Errorf("got response %+v and error %v after %d lookups, want a reachable pod without a loop", response, err, lookups.Load())
 	}
 }
 
 func TestHostname(t *testing.T) {
-	for rank, want := range map[string]string{"1": "a-0-0-node-0-5.a-0-0", "0*2+1": "a-0-0-node-2-1.a-0-0"} {
-		config := Config{Environ: []string{"PET_NNODES=6", "PET_NODE_RANK=" + rank, "PET_MASTER_ADDR=a-0-0-node-0-0.a-0-0"}}
+	for index, want := range map[string]string{"1": "a-0-0-node-0-5.a-0-0", "0*2+1": "a-0-0-node-2-1.a-0-0"} {
+		config := Config{Environ: []string{"PET_NNODES=6", "PET_NODE_RANK=" + index, "PET_MASTER_ADDR=a-0-0-node-0-0.a-0-0"}}
 		if job, err := config.topology(); err != nil || job.hostname(5) != want {
-			t.Errorf("%s: got hostname %q and error %v, want %q", rank, job.hostname(5), err, want)
+			t.Errorf("%s: got hostname %q and error %v, want %q", index, job.hostname(5), err, want)
 		}
 	}
 }

@@ -142,11 +142,11 @@ func freePorts(t *testing.T) int {
 }
 
 // jobEnv returns the environment variables for a pod on localhost.
-func jobEnv(port int, nodes string, rank int) []string {
+func jobEnv(port int, nodes string, index int) []string {
 	return []string{
 		"PET_NNODES=" + nodes,
 		"PET_MASTER_ADDR=127.0.0.1",
 		fmt.Sprintf("PET_MASTER_PORT=%d", port),
-		fmt.Sprintf("PET_NODE_RANK=%d", rank),
+		fmt.Sprintf("PET_NODE_RANK=%d", index),
 	}
 }

@@ -12,11 +12,11 @@ const (
 )
 
 // pairSearch finds the pods that cause a joint check to fail, by repeating the check in pairs with changing partners.
-// It is deterministic, so all pods compute the same pairs from the results that rank 0 broadcasts.
+// It is deterministic, so all pods compute the same pairs from the results that pod 0 broadcasts.
 type pairSearch struct {
-	// passed is true for each rank that has passed with any partner.
+	// passed is true for each pod that has passed with any partner.
 	passed []bool
-	// failedWith lists, for each rank, the partners with which it has failed.
+	// failedWith lists, for each pod, the partners with which it has failed.
 	failedWith [][]int
 }
 
@@ -24,16 +24,16 @@ func newPairSearch(size int) *pairSearch {
 	return &pairSearch{passed: make([]bool, size), failedWith: make([][]int, size)}
 }
 
-// nextRound returns the partner of each rank, or nil if another round would add no evidence.
+// nextRound returns the partner of each pod, or nil if another round would add no evidence.
 func (s *pairSearch) nextRound() []int {
 	var working, suspects []int
-	faulty := s.faultyRanks()
-	for rank, passed := range s.passed {
+	faulty := s.faultyIndexes()
+	for index, passed := range s.passed {
 		switch {
 		case passed:
-			working = append(working, rank)
-		case !slices.Contains(faulty, rank):
-			suspects = append(suspects, rank)
+			working = append(working, index)
+		case !slices.Contains(faulty, index):
+			suspects = append(suspects, index)
 		}
 	}
 
@@ -41,13 +41,13 @@ func (s *pairSearch) nextRound() []int {
 	// A working partner is preferred, because a failure with another suspect does not show which of them is faulty.
 	candidates := slices.Concat(working, suspects)
 	paired := false
-	for _, rank := range suspects {
+	for _, index := range suspects {
 		i := slices.IndexFunc(candidates, func(other int) bool {
-			return other != rank && partners[other] == noPartner && !slices.Contains(s.failedWith[rank], other)
+			return other != index && partners[other] == noPartner && !slices.Contains(s.failedWith[index], other)
 		})
-		if partners[rank] == noPartner && i >= 0 {
-			partners[rank] = candidates[i]
-			partners[candidates[i]] = rank
+		if partners[index] == noPartner && i >= 0 {
+			partners[index] = candidates[i]
+			partners[candidates[i]] = index
 			paired = true
 		}
 	}
@@ -57,24 +57,24 @@ func (s *pairSearch) nextRound() []int {
 	return partners
 }
 
-// record adds the result of a round. A pair has failed if either of its ranks has, unless one did not start the check.
+// record adds the result of a round. A pair has failed if either of its pods has, unless one did not start the check.
 func (s *pairSearch) record(partners, failed, notStarted []int) {
-	for rank, partner := range partners {
+	for index, partner := range partners {
 		switch {
-		case partner == noPartner, slices.Contains(notStarted, rank), slices.Contains(notStarted, partner):
-		case slices.Contains(failed, rank), slices.Contains(failed, partner):
-			s.failedWith[rank] = append(s.failedWith[rank], partner)
+		case partner == noPartner, slices.Contains(notStarted, index), slices.Contains(notStarted, partner):
+		case slices.Contains(failed, index), slices.Contains(failed, partner):
+			s.failedWith[index] = append(s.failedWith[index], partner)
 		default:
-			s.passed[rank] = true
+			s.passed[index] = true
 		}
 	}
 }
 
-// failedWithOneNode reports whether all working partners with which a rank has failed share a node. Such partners pass with
-// each other even if their own node is cut off. nodes holds the node of each rank.
-func (s *pairSearch) failedWithOneNode(rank int, nodes []string) bool {
+// failedWithOneNode reports whether all working partners with which a pod has failed share a node. Such partners pass with
+// each other even if their own node is cut off. nodes holds the node of each pod.
+func (s *pairSearch) failedWithOneNode(index int, nodes []string) bool {
 	var partnerNodes []string
-	for _, partner := range s.failedWith[rank] {
+	for _, partner := range s.failedWith[index] {
 		if s.passed[partner] {
 			partnerNodes = append(partnerNodes, nodes[partner])
 		}
@@ -87,13 +87,13 @@ func isOneNode(names []string) bool {
 	return !slices.ContainsFunc(names, func(name string) bool { return name == "" || name != names[0] })
 }
 
-// faultyRanks returns the ranks that never passed, and that failed with several partners that passed with another rank.
-func (s *pairSearch) faultyRanks() []int {
+// faultyIndexes returns the pods that never passed, and that failed with several partners that passed with another pod.
+func (s *pairSearch) faultyIndexes() []int {
 	var faulty []int
-	for rank, partners := range s.failedWith {
+	for index, partners := range s.failedWith {
 		working := slices.DeleteFunc(slices.Clone(partners), func(partner int) bool { return !s.passed[partner] })
-		if !s.passed[rank] && len(working) >= minFailedPartners {
-			faulty = append(faulty, rank)
+		if !s.passed[index] && len(working) >= minFailedPartners {
+			faulty = append(faulty, index)
 		}
 	}
 	return faulty

@@ -55,7 +55,7 @@ type checker struct {
 	torch *torchInstallation
 	// group is nil until the pod has joined the peer group.
 	group *group
-	// nextUnreachableSince is when the next rank stopped responding to probes, or zero if it responds.
+	// nextUnreachableSince is when the next pod stopped responding to probes, or zero if it responds.
 	nextUnreachableSince time.Time
 	// searched is true if the current check has already searched for a faulty pod.
 	searched bool
@@ -105,9 +105,9 @@ func Run(ctx context.Context, config Config) (report.Report, error) {
 	if ctx.Err() != nil {
 		r.ExitCode, r.Outcome, r.Scope, r.Hint = report.ExitSignal, report.Skipped, "", ""
 		r.Reason, r.Message = report.ReasonTerminated, "preflight was terminated by a signal"
-		r.FaultyRanks = nil
+		r.FaultyIndexes = nil
 	}
-	r.Rank, r.NumNodes = &c.job.rank, c.job.pods
+	r.Index, r.NumNodes = &c.job.index, c.job.pods
 	return r, nil
 }
 

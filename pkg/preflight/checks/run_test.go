@@ -87,14 +87,14 @@ func TestFailureHandling(t *testing.T) {
 	})
 }
 
-func TestRankExpression(t *testing.T) {
+func TestIndexExpression(t *testing.T) {
 	const invalid = -1
 	for value, want := range map[string]int{
 		"3": 3, "0*2+1": 1, "1*2+0": 2, "2*2+1": 5, "3*2+0": invalid, "1*2": invalid, "1*2+0x": invalid, "1*2+-1": invalid,
 	} {
 		config := Config{Environ: []string{"PET_NNODES=6", "PET_NODE_RANK=" + value}}
-		if got, err := config.topology(); (err != nil) != (want == invalid) || err == nil && got.rank != want {
-			t.Errorf("%q: got rank %d and error %v, want %d", value, got.rank, err, want)
+		if got, err := config.topology(); (err != nil) != (want == invalid) || err == nil && got.index != want {
+			t.Errorf("%q: got index %d and error %v, want %d", value, got.index, err, want)
 		}
 	}
 }
@@ -103,27 +103,27 @@ func TestUntrustedPeer(t *testing.T) {
 	t.Parallel()
 	const uid = "u1"
 	forged := fail(report.Reschedule, report.ScopeNode, "Forged", "forged", "none")
-	// startPod starts the checks for one rank of a two-pod TrainJob.
-	startPod := func(t *testing.T, port, rank int) func() report.Report {
-		config := withChecks(newPodConfig(t, jobEnv(port, "2", rank), ""), "nccl")
+	// startPod starts the checks for one pod of a two-pod TrainJob.
+	startPod := func(t *testing.T, port, index int) func() report.Report {
+		config := withChecks(newPodConfig(t, jobEnv(port, "2", index), ""), "nccl")
 		config.TrainJobUID = uid
 		return startChecks(t.Context(), t, config)
 	}
-	// join connects to rank 0 as rank 1, and reports whether rank 0 accepted the connection into the group.
+	// join connects to pod 0 as pod 1, and reports whether pod 0 accepted the connection into the group.
 	join := func(t *testing.T, port int, uid string) (conn net.Conn, accepted bool) {
-		waitFor(t, "rank 0 is listening", func() bool {
+		waitFor(t, "pod 0 is listening", func() bool {
 			var err error
 			conn, err = net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port+groupPortOffset))
 			return err == nil
 		})
 		t.Cleanup(func() { conn.Close() })
-		send(message{Kind: msgHello, UID: uid, Rank: 1}, conn)
+		send(message{Kind: msgHello, UID: uid, Index: 1}, conn)
 		return conn, json.NewDecoder(conn).Decode(new(message)) == nil
 	}
 	expectPassWithRealPeer := func(t *testing.T, port int, first func() report.Report) {
 		second := startPod(t, port, 1)
 		if r := first(); r.Outcome != report.Pass {
-			t.Fatalf("expected rank 0 to pass, got:\n%s", r.Text())
+			t.Fatalf("expected pod 0 to pass, got:\n%s", r.Text())
 		}
 		expectExitCode(t, second(), report.ExitPass, report.Pass)
 	}
@@ -133,7 +133,7 @@ func TestUntrustedPeer(t *testing.T) {
 		first := startPod(t, port, 0)
 		for _, wrong := range []string{"", "u2"} {
 			if _, accepted := join(t, port, wrong); accepted {
-				t.Fatalf("expected rank 0 to reject UID %q", wrong)
+				t.Fatalf("expected pod 0 to reject UID %q", wrong)
 			}
 		}
 		expectPassWithRealPeer(t, port, first)
@@ -143,16 +143,16 @@ func TestUntrustedPeer(t *testing.T) {
 		first := startPod(t, port, 0)
 		conn, _ := join(t, port, uid)
 		send(message{Kind: msgDecision, Result: forged}, conn)
-		_, _ = io.Copy(io.Discard, conn) // Wait until rank 0 closes the connection.
+		_, _ = io.Copy(io.Discard, conn) // Wait until pod 0 closes the connection.
 		expectPassWithRealPeer(t, port, first)
 	})
-	t.Run("cannot send a result for another rank", func(t *testing.T) {
+	t.Run("cannot send a result for another pod", func(t *testing.T) {
 		port := freePorts(t)
 		first := startPod(t, port, 0)
 		conn, _ := join(t, port, uid)
-		send(message{Kind: msgResult, Rank: 0, Result: forged}, conn)
+		send(message{Kind: msgResult, Index: 0, Result: forged}, conn)
 		expectResult(t, getCheck(first(), "nccl"), report.Reschedule, report.ScopePeer, "Forged")
-		expectMessage(t, getCheck(first(), "nccl"), "rank 1: forged")
+		expectMessage(t, getCheck(first(), "nccl"), "pod 1: forged")
 	})
 }
 
@@ -181,7 +181,7 @@ func TestGroup(t *testing.T) {
 		}
 	})
 	for terminated := range 2 {
-		t.Run(fmt.Sprintf("replacement pod joins after rank %d is terminated", terminated), func(t *testing.T) {
+		t.Run(fmt.Sprintf("replacement pod joins after pod %d is terminated", terminated), func(t *testing.T) {
 			t.Parallel()
 			port, marker := freePorts(t), t.TempDir()+"/started"
 			waitForPeer := startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "2", 1-terminated), ""))
@@ -197,15 +197,15 @@ func TestGroup(t *testing.T) {
 			expectExitCode(t, waitForPeer(), report.ExitPass, report.Pass)
 		})
 	}
-	for rank := range 2 {
-		t.Run(fmt.Sprintf("rank %d warns after the peer timeout", rank), func(t *testing.T) {
+	for index := range 2 {
+		t.Run(fmt.Sprintf("pod %d warns after the peer timeout", index), func(t *testing.T) {
 			t.Parallel()
-			config := newConfig(t, nil, jobEnv(freePorts(t), "2", rank)...)
+			config := newConfig(t, nil, jobEnv(freePorts(t), "2", index)...)
 			config.Timeout, config.PeerTimeout = 3*time.Second, 5*time.Second
 			expectResult(t, runCheck(t, "nccl", config), report.Warning, report.ScopePeer, "PeersMissing")
 		})
 	}
-	t.Run("fails if rank 0 is unreachable", func(t *testing.T) {
+	t.Run("fails if pod 0 is unreachable", func(t *testing.T) {
 		t.Parallel()
 		config := newConfig(t, nil, append(jobEnv(freePorts(t), "2", 1), "PET_MASTER_ADDR="+unreachableHost)...)
 		config.Timeout = time.Millisecond
@@ -215,8 +215,8 @@ func TestGroup(t *testing.T) {
 		t.Parallel()
 		port := freePorts(t)
 		first := startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "2", 0), ""))
-		for _, input := range []string{"", "GET / HTTP/1.1\r\n\r\n", `{"kind": "hello", "rank": 7}`, `{"kind": "result", "rank": 1}`} {
-			waitFor(t, "rank 0 is listening", func() bool {
+		for _, input := range []string{"", "GET / HTTP/1.1\r\n\r\n", `{"kind": "hello", "index": 7}`, `{"kind": "result", "index": 1}`} {
+			waitFor(t, "pod 0 is listening", func() bool {
 				conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port+groupPortOffset))
 				if err == nil {
 					t.Cleanup(func() { conn.Close() })
@@ -228,13 +228,13 @@ func TestGroup(t *testing.T) {
 		expectExitCode(t, startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "2", 1), ""))(), report.ExitPass, report.Pass)
 		expectExitCode(t, first(), report.ExitPass, report.Pass)
 	})
-	t.Run("each pod runs the checks with its own rank", func(t *testing.T) {
+	t.Run("each pod runs the checks with its own index", func(t *testing.T) {
 		t.Parallel()
 		port := freePorts(t)
 		var pods []func() report.Report
-		for rank := range 3 {
-			expectRank := fmt.Sprintf(`case "$*" in *"--pods 3 --pod %d" | *"--nnodes 3 --node_rank %[1]d "*) ;; *) exit 1 ;; esac`, rank)
-			pods = append(pods, startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "3", rank), expectRank)))
+		for index := range 3 {
+			expectIndex := fmt.Sprintf(`case "$*" in *"--pods 3 --pod %d" | *"--nnodes 3 --node_rank %[1]d "*) ;; *) exit 1 ;; esac`, index)
+			pods = append(pods, startChecks(t.Context(), t, newPodConfig(t, jobEnv(port, "3", index), expectIndex)))
 		}
 		for _, wait := range pods {
 			r := wait()

@@ -70,7 +70,7 @@ func (c *checker) nccl(ctx context.Context) report.Result {
 		}
 		result, res := c.allReduce(ctx, t, "AllReduce", []string{c.torch.python},
 			"--bytes", strconv.Itoa(size), "--host", t.host, "--port", strconv.Itoa(c.job.port+torchPortOffset),
-			"--pods", strconv.Itoa(t.size), "--pod", strconv.Itoa(t.rank))
+			"--pods", strconv.Itoa(t.size), "--pod", strconv.Itoa(t.index))
 		// No data is transferred if there is only one process.
 		if res.Status != report.StatusPass || result.Processes == 1 {
 			return res
@@ -105,7 +105,7 @@ func (c *checker) torchrun(ctx context.Context) report.Result {
 			processes = strconv.Itoa(min(n, maxTorchrunProcesses))
 		}
 		// PyTorch 1 accepts these flags only with underscores.
-		command = append(command, "--nnodes", strconv.Itoa(t.size), "--node_rank", strconv.Itoa(t.rank),
+		command = append(command, "--nnodes", strconv.Itoa(t.size), "--node_rank", strconv.Itoa(t.index),
 			"--nproc_per_node", processes, "--master_addr", t.host, "--master_port", strconv.Itoa(c.job.port+torchPortOffset))
 		_, res := c.allReduce(ctx, t, "Torchrun", command, "--bytes", strconv.Itoa(defaultBufferBytes))
 		return res

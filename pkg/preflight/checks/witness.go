@@ -14,19 +14,19 @@ import (
 )
 
 // A pod that the others cannot reach cannot join the group, and cannot tell whether it or the network is at fault. So while
-// the pods wait for each other, each one probes the next rank, and asks other pods to confirm if that rank does not respond.
+// the pods wait for each other, each one probes the next pod, and asks other pods to confirm if that pod does not respond.
 
-// maxWitnesses is the number of pods that are asked to confirm that a rank is unreachable.
+// maxWitnesses is the number of pods that are asked to confirm that a pod is unreachable.
 const maxWitnesses = 8
 
-// noRank is the rank in a probe that only tests whether the receiver responds. Such a probe is never forwarded, so it cannot
-// loop if the name of a rank resolves to another pod, as with hostNetwork or a stale DNS record.
-const noRank = -1
+// noIndex is the index in a probe that only tests whether the receiver responds. Such a probe is never forwarded, so it cannot
+// loop if the name of a pod resolves to another pod, as with hostNetwork or a stale DNS record.
+const noIndex = -1
 
-// probeRequest asks a pod whether it can reach a rank.
+// probeRequest asks a pod whether it can reach another pod.
 type probeRequest struct {
-	UID  string `json:"uid"`
-	Rank int    `json:"rank"`
+	UID   string `json:"uid"`
+	Index int    `json:"index"`
 }
 
 type probeResponse struct {
@@ -35,13 +35,13 @@ type probeResponse struct {
 	Node string `json:"node,omitempty"`
 }
 
-// unreachableError indicates that a majority of the pods cannot reach a rank.
+// unreachableError indicates that a majority of the pods cannot reach a pod.
 type unreachableError struct {
-	rank, witnesses int
+	index, witnesses int
 }
 
 func (e *unreachableError) Error() string {
-	return fmt.Sprintf("rank %d does not respond to %d other pods that can reach each other", e.rank, e.witnesses)
+	return fmt.Sprintf("pod %d does not respond to %d other pods that can reach each other", e.index, e.witnesses)
 }
 
 // serveProbes responds to the probes of other pods until ctx is done.
@@ -60,7 +60,7 @@ func (c *checker) serveProbes(ctx context.Context) {
 		if err != nil || request.UID != c.TrainJobUID {
 			return
 		}
-		unreachable := c.isUnreachable(ctx, c.job.hostname(request.Rank))
+		unreachable := c.isUnreachable(ctx, c.job.hostname(request.Index))
 		if ctx.Err() == nil {
 			_ = json.NewEncoder(conn).Encode(probeResponse{Unreachable: unreachable, Node: c.Node}) // The client handles a missing response.
 		}
@@ -72,8 +72,8 @@ func (c *checker) serveProbes(ctx context.Context) {
 	}()
 }
 
-// probe asks the pod at host whether it can reach a rank. The deadline of ctx limits the request.
-func (c *checker) probe(ctx context.Context, host string, rank int) (probeResponse, error) {
+// probe asks the pod at host whether it can reach another pod. The deadline of ctx limits the request.
+func (c *checker) probe(ctx context.Context, host string, index int) (probeResponse, error) {
 	var response probeResponse
 	conn, err := c.dial(ctx, net.JoinHostPort(host, strconv.Itoa(c.job.port+probePortOffset)))
 	if err != nil {
@@ -81,7 +81,7 @@ func (c *checker) probe(ctx context.Context, host string, rank int) (probeRespon
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	if err := json.NewEncoder(conn).Encode(probeRequest{UID: c.TrainJobUID, Rank: rank}); err != nil {
+	if err := json.NewEncoder(conn).Encode(probeRequest{UID: c.TrainJobUID, Index: index}); err != nil {
 		return response, err
 	}
 	err = json.NewDecoder(io.LimitReader(conn, maxConnectionBytes)).Decode(&response)
@@ -96,16 +96,16 @@ func (c *checker) isUnreachable(ctx context.Context, host string) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_, err := c.probe(ctx, host, noRank)
+	_, err := c.probe(ctx, host, noIndex)
 	_, lookupFailed := errors.AsType[*net.DNSError](err)
 	rejected := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF)
 	return err != nil && !lookupFailed && !rejected
 }
 
-// watchNextRank returns an *unreachableError once the next rank has been unreachable for Timeout and other pods confirm it.
+// watchNextPod returns an *unreachableError once the next pod has been unreachable for Timeout and other pods confirm it.
 // It returns nil when ctx is done.
-func (c *checker) watchNextRank(ctx context.Context) error {
-	next := (c.job.rank + 1) % c.job.pods
+func (c *checker) watchNextPod(ctx context.Context) error {
+	next := (c.job.index + 1) % c.job.pods
 	for ; ctx.Err() == nil; sleep(ctx, maxPollInterval) {
 		start := time.Now()
 		unreachable := c.isUnreachable(ctx, c.job.hostname(next))
@@ -124,9 +124,9 @@ func (c *checker) watchNextRank(ctx context.Context) error {
 	return nil
 }
 
-// confirmUnreachable asks other pods to probe a rank. It returns an *unreachableError if none of them reaches the rank
+// confirmUnreachable asks other pods to probe a pod. It returns an *unreachableError if none of them reaches the pod
 // and they form a majority with this pod. Without a majority, this pod may be the one that is cut off.
-func (c *checker) confirmUnreachable(ctx context.Context, rank int) error {
+func (c *checker) confirmUnreachable(ctx context.Context, index int) error {
 	probeCtx, cancel := context.WithTimeout(ctx, 2*requestTimeout)
 	defer cancel()
 	others := c.job.pods - 2
@@ -134,10 +134,10 @@ func (c *checker) confirmUnreachable(ctx context.Context, rank int) error {
 	responses := make(chan probeResponse, asked)
 	var wg sync.WaitGroup
 	for i := range asked {
-		// Spread the witnesses, because adjacent ranks often share a switch.
-		witness := (rank + 1 + i*others/asked) % c.job.pods
+		// Spread the witnesses, because adjacent pods often share a switch.
+		witness := (index + 1 + i*others/asked) % c.job.pods
 		wg.Go(func() {
-			if response, err := c.probe(probeCtx, c.job.hostname(witness), rank); err == nil {
+			if response, err := c.probe(probeCtx, c.job.hostname(witness), index); err == nil {
 				responses <- response
 			}
 		})
@@ -156,9 +156,9 @@ func (c *checker) confirmUnreachable(ctx context.Context, rank int) error {
 	if involved := asked + 2; witnesses*2 <= involved {
 		return nil
 	}
-	// Pods on one node reach each other even if that node is cut off. It is not if the rank still accepts connections.
-	if isOneNode(nodes) && c.probePort(ctx, net.JoinHostPort(c.job.hostname(rank), strconv.Itoa(c.job.port+probePortOffset))) != nil {
+	// Pods on one node reach each other even if that node is cut off. It is not if the pod still accepts connections.
+	if isOneNode(nodes) && c.probePort(ctx, net.JoinHostPort(c.job.hostname(index), strconv.Itoa(c.job.port+probePortOffset))) != nil {
 		return nil
 	}
-	return &unreachableError{rank: rank, witnesses: witnesses}
+	return &unreachableError{index: index, witnesses: witnesses}
 }

@@ -24,7 +24,7 @@ func largeReport() Report {
 		}})
 	}
 	r := New(checks)
-	r.Version, r.StartTime, r.Node, r.Rank, r.NumNodes = "v1", "2026-01-02T03:04:05Z", "gpu-17", new(3), 4
+	r.Version, r.StartTime, r.Node, r.Index, r.NumNodes = "v1", "2026-01-02T03:04:05Z", "gpu-17", new(3), 4
 	return r
 }
 

@@ -106,8 +106,8 @@ const (
 	ReasonTerminated          = "Terminated"
 )
 
-// MaxFaultyRanks is the maximum length of FaultyRanks.
-const MaxFaultyRanks = 16
+// MaxFaultyIndexes is the maximum length of FaultyIndexes.
+const MaxFaultyIndexes = 16
 
 // Result is the result of a check.
 type Result struct {
@@ -120,9 +120,9 @@ type Result struct {
 	Message string `json:"message,omitempty"`
 	// Hint suggests how to fix the problem.
 	Hint string `json:"hint,omitempty"`
-	// FaultyRanks lists the ranks whose nodes the check showed to be faulty. Their own pods may be unable to report it.
-	FaultyRanks []int   `json:"faultyRanks,omitempty" jsonschema:"maxItems=16"`
-	Metrics     Metrics `json:"metrics,omitzero"`
+	// FaultyIndexes lists the pods whose nodes the check showed to be faulty. These pods may be unable to report it.
+	FaultyIndexes []int   `json:"faultyIndexes,omitempty" jsonschema:"maxItems=16"`
+	Metrics       Metrics `json:"metrics,omitzero"`
 }
 
 // Metrics holds the values that a check has measured.
@@ -160,21 +160,21 @@ type Report struct {
 	APIVersion string `json:"apiVersion" jsonschema:"enum=preflight.trainer.kubeflow.org/v1alpha1"`
 	Kind       string `json:"kind" jsonschema:"enum=PreflightReport"`
 	ExitCode   int    `json:"exitCode" jsonschema:"enum=0,enum=21,enum=30,enum=143"`
-	// Outcome is the most severe outcome across all checks. The fields up to FaultyRanks are copied from the same check.
+	// Outcome is the most severe outcome across all checks. The fields up to FaultyIndexes are copied from the same check.
 	Outcome Outcome `json:"outcome" jsonschema:"enum=Skipped,enum=Pass,enum=Warning,enum=Reschedule,enum=Fatal"`
 	Scope   Scope   `json:"scope,omitempty" jsonschema:"enum=Node,enum=Job,enum=Peer,enum=Group,enum=Cluster,enum=Unknown"`
 	Reason  string  `json:"reason" jsonschema:"pattern=^[A-Z][A-Za-z0-9]*$,maxLength=128"`
 	Message string  `json:"message"`
 	Hint    string  `json:"hint,omitempty"`
-	// FaultyRanks lists the ranks whose nodes the controller excludes.
-	FaultyRanks []int `json:"faultyRanks,omitempty" jsonschema:"maxItems=16"`
+	// FaultyIndexes lists the pods whose nodes the controller excludes.
+	FaultyIndexes []int `json:"faultyIndexes,omitempty" jsonschema:"maxItems=16"`
 	// StartTime is when the run started, in RFC 3339 format and UTC.
 	StartTime  string `json:"startTime" jsonschema:"format=date-time"`
 	DurationMS int64  `json:"durationMs" jsonschema:"minimum=0"`
 	// Version is the version of the preflight binary.
 	Version string `json:"version"`
 	Node    string `json:"node,omitempty"`
-	Rank    *int   `json:"rank,omitempty" jsonschema:"minimum=0"`
+	Index   *int   `json:"index,omitempty" jsonschema:"minimum=0"`
 	// NumNodes is the number of training pods.
 	NumNodes int     `json:"numNodes,omitempty" jsonschema:"minimum=1"`
 	Checks   []Check `json:"checks,omitempty"`

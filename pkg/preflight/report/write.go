@@ -35,28 +35,28 @@ func New(checks []Check) Report {
 		message = append(message, "skipped: "+strings.Join(skipped, ", "))
 	}
 	return Report{
-		APIVersion:  APIVersion,
-		Kind:        Kind,
-		ExitCode:    map[Outcome]int{Reschedule: ExitReschedule, Fatal: ExitStop}[worst.Outcome],
-		Outcome:     worst.Outcome,
-		Scope:       worst.Scope,
-		Reason:      worst.Reason,
-		Message:     strings.Join(message, "; "),
-		Hint:        worst.Hint,
-		FaultyRanks: worst.FaultyRanks,
-		Checks:      checks,
+		APIVersion:    APIVersion,
+		Kind:          Kind,
+		ExitCode:      map[Outcome]int{Reschedule: ExitReschedule, Fatal: ExitStop}[worst.Outcome],
+		Outcome:       worst.Outcome,
+		Scope:         worst.Scope,
+		Reason:        worst.Reason,
+		Message:       strings.Join(message, "; "),
+		Hint:          worst.Hint,
+		FaultyIndexes: worst.FaultyIndexes,
+		Checks:        checks,
 	}
 }
 
 // Compact encodes the report as JSON of at most limit bytes, for use as a termination message. It omits the
-// message, hint, faulty ranks and duration of each check, and truncates the top-level message as needed. It returns
+// message, hint, faulty pods and duration of each check, and truncates the top-level message as needed. It returns
 // an error if the result still exceeds the limit.
 func (r Report) Compact(limit int) ([]byte, error) {
 	r.Checks = slices.Clone(r.Checks)
 	for i := range r.Checks {
 		check := &r.Checks[i]
 		check.Message, check.Hint, check.DurationMS = "", "", 0
-		check.FaultyRanks = nil
+		check.FaultyIndexes = nil
 	}
 	for size := limit; size > len("..."); size = size * 3 / 4 {
 		r.Message = textutil.Truncate(r.Message, size)
@@ -90,8 +90,8 @@ func (r Report) Text() string {
 	if r.Node != "" {
 		out.WriteString(" on node " + r.Node)
 	}
-	if r.Rank != nil {
-		fmt.Fprintf(&out, ", rank %d of %d", *r.Rank, r.NumNodes)
+	if r.Index != nil {
+		fmt.Fprintf(&out, ", pod %d of %d", *r.Index, r.NumNodes)
 	}
 	out.WriteString("\n")
 	for _, check := range r.Checks {

@@ -128,7 +128,7 @@ func Build(in Input) (Output, field.ErrorList) {
 		return Output{}, errs
 	}
 	out, errs := build(in)
-	return out, append(errs, setRanksAcrossReplicas(in, out.Containers)...)
+	return out, append(errs, setIndexesAcrossReplicas(in, out.Containers)...)
 }
 
 func build(in Input) (Output, field.ErrorList) {
@@ -155,9 +155,9 @@ func NodeJobs(policy *trainer.MLPolicy, trainerJob string) []string {
 	return []string{trainerJob}
 }
 
-// FirstRanks returns the lowest node rank of each replicated job that runs training pods. With MPI,
-// a node's rank is its position in the hostfile.
-func FirstRanks(policy *trainer.MLPolicy, trainerJob string) map[string]int32 {
+// FirstIndexes returns the lowest index of each replicated job that runs training pods. With MPI,
+// a node's index is its position in the hostfile.
+func FirstIndexes(policy *trainer.MLPolicy, trainerJob string) map[string]int32 {
 	switch {
 	case Name(policy) != "mpi":
 		return map[string]int32{trainerJob: 0}

@@ -202,7 +202,7 @@ func TestBuildErrors(t *testing.T) {
 				`must be true or unset, because the 2 training pods resolve each other by host name`},
 		"NonIndexed completion mode": {newInput(func(in *Input) { in.TrainerJob.Template.Spec.CompletionMode = ptr.To(batchv1.NonIndexedCompletion) }),
 			`spec.template.spec.replicatedJobs[node].template.spec.completionMode: Invalid value: "NonIndexed": ` +
-				`must be Indexed or unset, because the completion index is the rank`},
+				`must be Indexed or unset, because the completion index identifies the pod`},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {

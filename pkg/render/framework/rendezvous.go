@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// RendezvousPort is the port on which the other training pods connect to rank 0.
+// RendezvousPort is the port on which the other training pods connect to pod 0.
 const RendezvousPort = 29500
 
 // rendezvousPort is unnamed, because a name could conflict with an existing port name in the pod.
@@ -16,8 +16,8 @@ func rendezvousPort() corev1.ContainerPort {
 	return corev1.ContainerPort{ContainerPort: RendezvousPort, Protocol: corev1.ProtocolTCP}
 }
 
-// rankZeroHost returns the DNS name of the trainer pod with rank 0.
-func rankZeroHost(in Input) string { return podDNSName(in, in.TrainerJob.Name, 0, 0) }
+// firstPodHost returns the DNS name of the trainer pod with index 0.
+func firstPodHost(in Input) string { return podDNSName(in, in.TrainerJob.Name, 0, 0) }
 
 // podDNSName returns the DNS name of the pod with the given completion index in one replica of a replicated job.
 func podDNSName(in Input, rjob string, replica, index int32) string {
@@ -33,7 +33,7 @@ func subdomain(in Input) string {
 
 // rendezvousEndpoint returns the host and port of the first training pod.
 func rendezvousEndpoint(in Input) string {
-	return fmt.Sprintf("%s:%d", rankZeroHost(in), RendezvousPort)
+	return fmt.Sprintf("%s:%d", firstPodHost(in), RendezvousPort)
 }
 
 // completionIndex returns an environment variable source for the pod's completion index.
@@ -45,7 +45,7 @@ func annotationSource(key string) *corev1.EnvVarSource {
 	return &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: fmt.Sprintf("metadata.annotations['%s']", key)}}
 }
 
-// validatePodHostnames rejects templates whose pods cannot resolve each other. Ranks and host
+// validatePodHostnames rejects templates whose pods cannot resolve each other. Indexes and host
 // names require an Indexed Job with DNS hostnames.
 func validatePodHostnames(in Input) field.ErrorList {
 	var errs field.ErrorList
@@ -53,7 +53,7 @@ func validatePodHostnames(in Input) field.ErrorList {
 	if mode := in.TrainerJob.Template.Spec.CompletionMode; mode != nil && *mode != batchv1.IndexedCompletion {
 		errs = append(errs, field.Invalid(
 			template.Child("replicatedJobs").Key(in.TrainerJob.Name).Child("template", "spec", "completionMode"), *mode,
-			"must be Indexed or unset, because the completion index is the rank"))
+			"must be Indexed or unset, because the completion index identifies the pod"))
 	}
 	network := in.Spec.Network
 	if in.Nodes > 1 && network != nil && network.EnableDNSHostnames != nil && !*network.EnableDNSHostnames {

@@ -11,7 +11,7 @@ import (
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 )
 
-// Environment variables used to compute a pod's rank when the trainer job has multiple replicas.
+// Environment variables used to compute a pod's index when the trainer job has multiple replicas.
 const (
 	envReplicaIndex = "TRAINJOB_REPLICA_INDEX"
 	envPodIndex     = "TRAINJOB_POD_INDEX"
@@ -46,10 +46,10 @@ func trainerJobPath(in Input) *field.Path {
 	return field.NewPath("spec", "template", "spec", "replicatedJobs").Key(in.TrainerJob.Name)
 }
 
-// setRanksAcrossReplicas makes the ranks unique if the trainer job has multiple replicas, because completion indexes
-// start at 0 in each Job. The downward API does not support arithmetic, so the rank variable is set to an expression,
+// setIndexesAcrossReplicas makes the indexes unique if the trainer job has multiple replicas, because completion indexes
+// start at 0 in each Job. The downward API does not support arithmetic, so the index variable is set to an expression,
 // which a shell wrapper evaluates before it execs the container command.
-func setRanksAcrossReplicas(in Input, mutations []ContainerMutation) field.ErrorList {
+func setIndexesAcrossReplicas(in Input, mutations []ContainerMutation) field.ErrorList {
 	if in.TrainerJob.Replicas <= 1 {
 		return nil
 	}
@@ -61,13 +61,13 @@ func setRanksAcrossReplicas(in Input, mutations []ContainerMutation) field.Error
 		if at < 0 || mutation.ReplicatedJob != in.TrainerJob.Name {
 			continue
 		}
-		rank := mutation.Env[at].Name
+		index := mutation.Env[at].Name
 		mutation.Env = slices.Replace(mutation.Env, at, at+1,
 			corev1.EnvVar{Name: envReplicaIndex, ValueFrom: annotationSource(jobset.JobIndexKey)},
 			corev1.EnvVar{Name: envPodIndex, ValueFrom: completionIndex()},
-			corev1.EnvVar{Name: rank, Value: fmt.Sprintf("$(%s)*%d+$(%s)", envReplicaIndex, in.Nodes/in.TrainerJob.Replicas, envPodIndex)})
+			corev1.EnvVar{Name: index, Value: fmt.Sprintf("$(%s)*%d+$(%s)", envReplicaIndex, in.Nodes/in.TrainerJob.Replicas, envPodIndex)})
 		// The kubelet unescapes "$$" to "$".
-		mutation.Wrapper = []string{"/bin/sh", "-c", fmt.Sprintf(`export %s=$$(($%[1]s)); exec "$@"`, rank), "sh"}
+		mutation.Wrapper = []string{"/bin/sh", "-c", fmt.Sprintf(`export %s=$$(($%[1]s)); exec "$@"`, index), "sh"}
 
 		container := containers.Find(in.TrainerJob, mutation.Container)
 		path := field.NewPath("spec", "trainer")
@@ -75,8 +75,8 @@ func setRanksAcrossReplicas(in Input, mutations []ContainerMutation) field.Error
 			path = trainerJobPath(in).Child("template", "spec", "template", "spec", "containers").Key(container.Name)
 		}
 		reason := fmt.Sprintf("replicatedJob %s has %d replicas, which requires a shell wrapper to set %s",
-			in.TrainerJob.Name, in.TrainerJob.Replicas, rank)
-		reference := "$(" + rank + ")"
+			in.TrainerJob.Name, in.TrainerJob.Replicas, index)
+		reference := "$(" + index + ")"
 		refers := func(text string) bool { return strings.Contains(text, reference) }
 		switch {
 		case len(container.Command) == 0:

@@ -128,7 +128,7 @@ func elasticEndpoint(in Input) string {
 	if env := nodeEnv(in, envClusterDomain); env != nil {
 		domain = env.Value
 	}
-	return fmt.Sprintf("%s.%s.svc.%s:%d", rankZeroHost(in), in.Namespace, cmp.Or(domain, defaultClusterDomain), RendezvousPort)
+	return fmt.Sprintf("%s.%s.svc.%s:%d", firstPodHost(in), in.Namespace, cmp.Or(domain, defaultClusterDomain), RendezvousPort)
 }
 
 // elasticEnv returns the environment variables for the elastic rendezvous.
@@ -151,7 +151,7 @@ func torchEnv(in Input) []corev1.EnvVar {
 		return elasticEnv(in, elastic)
 	}
 	return append(torchTopologyEnv(in),
-		corev1.EnvVar{Name: petMasterAddr, Value: rankZeroHost(in)},
+		corev1.EnvVar{Name: petMasterAddr, Value: firstPodHost(in)},
 		corev1.EnvVar{Name: petMasterPort, Value: strconv.Itoa(RendezvousPort)},
 	)
 }

@@ -20,7 +20,7 @@ const (
 func buildXGBoost(in Input) (Output, field.ErrorList) {
 	workers := int64(in.Nodes) * max(nodeGPUs(in), 1)
 	return buildRendezvous(in,
-		corev1.EnvVar{Name: dmlcTrackerURI, Value: rankZeroHost(in)},
+		corev1.EnvVar{Name: dmlcTrackerURI, Value: firstPodHost(in)},
 		corev1.EnvVar{Name: dmlcTrackerPort, Value: strconv.Itoa(RendezvousPort)},
 		corev1.EnvVar{Name: dmlcTaskID, ValueFrom: completionIndex()},
 		corev1.EnvVar{Name: dmlcNumWorker, Value: strconv.FormatInt(workers, 10)},

@@ -92,7 +92,7 @@ func delayedExit(pod *corev1.Pod, failure *trainer.Failure) *metav1.Time {
 	if failure == nil {
 		return nil
 	}
-	fromHook := failure.ProcessRank != nil || failure.Category == trainer.CategoryStall
+	fromHook := failure.Rank != nil || failure.Category == trainer.CategoryStall
 	if _, exit := findExit(pod); fromHook && failure.Time.Before(&exit.FinishedAt) {
 		return new(exit.FinishedAt)
 	}
@@ -242,16 +242,16 @@ func newContainerFailure(pod *corev1.Pod, container string, exit *corev1.Contain
 }
 
 // applyHookResult refines a container's failure. A hang is not the failure of the container that reported it, so the
-// failure then has the rank of the suspect's pod, if that is known.
+// failure then has the index of the suspect's pod, if that is known.
 func applyHookResult(failure *trainer.Failure, result *workerhook.Result) {
-	failure.ProcessRank = result.ProcessRank
+	failure.Rank = result.Rank
 	switch result.Kind {
 	case workerhook.KindPeerError:
 		failure.Reason = trainer.FailurePeerFailed
 	case workerhook.KindHang:
 		failure.Category = trainer.CategoryStall
 		failure.Reason = string(trainer.StallNoProgress)
-		failure.Rank = result.PodRank
+		failure.Index = result.PodIndex
 		failure.Container = ""
 		failure.ExitCode = nil
 	case workerhook.KindException:

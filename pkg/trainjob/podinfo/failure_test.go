@@ -43,13 +43,13 @@ func TestGetPodFailure(t *testing.T) {
 		return fmt.Sprintf(`message: "trainjob-hook/v1 {%s, \"time\": %d}\ntext"`, strings.ReplaceAll(header, `"`, `\"`), builders.Time(second).Unix())
 	}
 	inProcess := func(rank int32, f *trainer.Failure) *trainer.Failure {
-		f.ProcessRank = &rank
+		f.Rank = &rank
 		return f
 	}
 	hang := inProcess(3, categorized(trainer.CategoryStall)("NoProgress", "text", 4))
-	hang.Rank = new(int32(1))
+	hang.Index = new(int32(1))
 	const (
-		exception       = `"kind": "Exception", "processRank": 5`
+		exception       = `"kind": "Exception", "rank": 5`
 		timedOut        = "RuntimeError: [gloo/transport/tcp/unbound_buffer.cc:78] Timed out waiting 60000ms for recv operation to complete"
 		shutdownMessage = "Pod was terminated in response to imminent node shutdown."
 		never           = `restartPolicy: Never`
@@ -103,11 +103,11 @@ func TestGetPodFailure(t *testing.T) {
 			want:   inProcess(5, exit("node", 1, failure("Error", "text", 4))),
 		},
 		"peer error from the worker hook": {
-			status: exited(1, 5, hookResult(`"kind": "PeerError", "processRank": 5`, 4)),
+			status: exited(1, 5, hookResult(`"kind": "PeerError", "rank": 5`, 4)),
 			want:   inProcess(5, exit("node", 1, failure("PeerFailed", "text", 5))),
 		},
 		"hang from the worker hook": {
-			status: exited(1, 5, hookResult(`"kind": "Hang", "processRank": 3, "podRank": 1`, 4)),
+			status: exited(1, 5, hookResult(`"kind": "Hang", "rank": 3, "podIndex": 1`, 4)),
 			want:   hang,
 		},
 		"result of the worker hook in a container that succeeded": {status: exited(0, 5, hookResult(exception, 4))},

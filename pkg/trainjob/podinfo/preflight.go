@@ -36,21 +36,21 @@ var validReasonRegexp = regexp.MustCompile(`^[A-Z][A-Za-z0-9]{0,127}$`)
 type Report struct {
 	// Node is read from the pod spec, never from the container's termination message.
 	Node string
-	// Rank is the pod's rank, or "" if it has none.
-	Rank     string
+	// Index is the pod's index, or "" if it has none.
+	Index    string
 	Time     time.Time
 	ExitCode int32
 	Outcome  report.Outcome
 	Reason   string
 	Message  string
-	// PeerFailed is true if the failure was propagated from another rank.
+	// PeerFailed is true if the failure was propagated from another pod.
 	PeerFailed bool
 	// NodeFault is true if a check failed because of a problem with the Kubernetes node.
 	NodeFault bool
 	// GroupFailed is true if a check across several pods failed, and no pod was identified as the cause.
 	GroupFailed bool
-	// FaultyRanks lists the ranks of the same attempt whose nodes the checks showed to be faulty.
-	FaultyRanks []int
+	// FaultyIndexes lists the pods of the same attempt whose nodes the checks showed to be faulty.
+	FaultyIndexes []int
 }
 
 // preflightReport parses the preflight container's termination message. It returns nil if the container has not
@@ -71,8 +71,8 @@ func preflightReport(pod *corev1.Pod) *Report {
 		ExitCode: terminated.ExitCode,
 		Outcome:  outcomeForExitCode(terminated.ExitCode),
 	}
-	if rank := Rank(pod); rank >= 0 {
-		r.Rank = fmt.Sprint(rank)
+	if index := Index(pod); index >= 0 {
+		r.Index = fmt.Sprint(index)
 	}
 	parsed, err := report.Parse([]byte(terminated.Message))
 	podStopped := pod.DeletionTimestamp != nil || getPodCondition(pod, corev1.DisruptionTarget).Status == corev1.ConditionTrue
@@ -107,7 +107,7 @@ func (r *Report) copyResult(parsed *report.Report) {
 	case r.Outcome != report.Pass:
 		r.PeerFailed = parsed.Scope == report.ScopePeer
 		r.GroupFailed = parsed.Scope == report.ScopeGroup
-		r.FaultyRanks = slices.Clone(parsed.FaultyRanks[:min(len(parsed.FaultyRanks), report.MaxFaultyRanks)])
+		r.FaultyIndexes = slices.Clone(parsed.FaultyIndexes[:min(len(parsed.FaultyIndexes), report.MaxFaultyIndexes)])
 		// A node fault can also make another check fail with a more severe outcome.
 		r.NodeFault = parsed.Scope == report.ScopeNode || slices.ContainsFunc(parsed.Checks, func(check report.Check) bool {
 			return check.Scope == report.ScopeNode && check.Outcome.WorseThan(report.Warning)
@@ -123,8 +123,8 @@ func (r *Report) copyResult(parsed *report.Report) {
 func (p *Pod) DescribePreflight() string {
 	r := p.Preflight
 	subject := "pod " + p.Name
-	if r.Rank != "" {
-		subject = "rank " + r.Rank
+	if r.Index != "" {
+		subject = "pod " + r.Index
 	}
 	message := fmt.Sprintf("Preflight checks for %s on node %q: %s", subject, r.Node, r.Message)
 	if r.ExitCode != report.ExitPass {
@@ -157,13 +157,13 @@ func mostSeverePreflightStatus(pods []*Pod, current *trainer.TrainJobStatus) *tr
 	}
 	attempt := slices.MaxFunc(pods, func(a, b *Pod) int { return cmp.Compare(a.Attempt, b.Attempt) }).Attempt
 	pods = slices.DeleteFunc(pods, func(pod *Pod) bool { return pod.Attempt != attempt })
-	// A Job can replace a failed pod within an attempt. Keep only the newest pod of each rank.
+	// A Job can replace a failed pod within an attempt. Keep only the newest pod of each index.
 	slices.SortFunc(pods, func(a, b *Pod) int {
-		return cmp.Or(cmp.Compare(a.Rank, b.Rank), b.CreationTimestamp.Compare(a.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(a.Index, b.Index), b.CreationTimestamp.Compare(a.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
 	})
 	pods = slices.CompactFunc(pods, func(a, b *Pod) bool {
-		sameRank := a.Rank >= 0 && a.Rank == b.Rank
-		return sameRank || a.Name == b.Name
+		sameIndex := a.Index >= 0 && a.Index == b.Index
+		return sameIndex || a.Name == b.Name
 	})
 
 	worst := slices.MinFunc(pods, compareSeverity).Preflight

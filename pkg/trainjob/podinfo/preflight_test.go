@@ -95,7 +95,7 @@ func TestDescribePreflight(t *testing.T) {
 	expectEqual(t, "warning", `Preflight checks for pod p on node "node-p": check result`, FromPod(pod).DescribePreflight())
 	pod = builders.Pod(js, "p", builders.Preflight(30, "Fatal", "NoGPU", builders.Epoch))
 	pod.Annotations = map[string]string{batchv1.JobCompletionIndexAnnotation: "3"}
-	expectEqual(t, "failure", `Preflight checks for rank 3 on node "node-p": check result (exit code 30, Stop)`, FromPod(pod).DescribePreflight())
+	expectEqual(t, "failure", `Preflight checks for pod 3 on node "node-p": check result (exit code 30, Stop)`, FromPod(pod).DescribePreflight())
 }
 
 func TestSummarizePreflight(t *testing.T) {
@@ -104,7 +104,7 @@ func TestSummarizePreflight(t *testing.T) {
 		return &Pod{
 			Identity:  Identity{Name: name},
 			Member:    Member{Attempt: attempt},
-			Rank:      -1,
+			Index:     -1,
 			Preflight: &Report{Node: node, Outcome: outcome, Reason: name, Time: builders.Time(second)},
 		}
 	}

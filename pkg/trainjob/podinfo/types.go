@@ -66,8 +66,8 @@ type Pod struct {
 
 	// Node is the node that the pod is bound to, or "".
 	Node string
-	// Rank is the pod's rank among the training pods, or -1.
-	Rank int32
+	// Index is the pod's index among the training pods, or -1.
+	Index int32
 	// NodeNotReady is true if the pod is not ready only because its node has stopped responding.
 	NodeNotReady bool
 	// Ready is true if the pod has the Ready condition, or is PartiallyExited.
@@ -90,7 +90,7 @@ type Pod struct {
 	// Lingering is set if the pod is still running after its main container has exited for good.
 	Lingering *Lingering
 	// Failure is set if the pod has failed or is terminating. The fields that identify the pod are left empty. If
-	// the pod reports a hang, the category is Stall and the rank is that of the pod with the hung process, or nil.
+	// the pod reports a hang, the category is Stall and the index is that of the pod with the hung process, or nil.
 	Failure *trainer.Failure
 	// DelayedExit is when the container exited, if the time of Failure is an earlier one from the worker hook.
 	DelayedExit *metav1.Time
@@ -113,7 +113,7 @@ func FromPod(pod *corev1.Pod) *Pod {
 		Identity:     identityFromMeta(&pod.ObjectMeta),
 		Member:       memberFromLabels(pod.Labels),
 		Node:         intern(pod.Spec.NodeName),
-		Rank:         Rank(pod),
+		Index:        Index(pod),
 		NodeNotReady: isNodeNotReady(pod),
 		Terminated:   pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed,
 		Preflight:    preflight,
@@ -152,8 +152,8 @@ func (p *Pod) Identify(failure trainer.Failure) *trainer.Failure {
 	failure.Pod = p.Name
 	failure.Node = p.Node
 	failure.Attempt = p.Attempt
-	if p.Rank >= 0 {
-		failure.Rank = new(p.Rank)
+	if p.Index >= 0 {
+		failure.Index = new(p.Index)
 	}
 	return &failure
 }

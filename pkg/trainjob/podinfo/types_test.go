@@ -48,7 +48,7 @@ func TestFromPod(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			tc.want.Node, tc.want.Rank, tc.want.Attempt = "a", -1, 1
+			tc.want.Node, tc.want.Index, tc.want.Attempt = "a", -1, 1
 			expectEqual(t, "pod", &tc.want, FromPod(parse[corev1.Pod](t, `{spec: {nodeName: a}, status: {`+tc.status+`}}`)))
 		})
 	}

@@ -39,46 +39,46 @@ func (a *attempt) collectFailures() {
 	failed := filter(pods, func(pod *podinfo.Pod) bool {
 		return pod.Failure != nil && pod.JobSetUID == a.JobSet.UID && !expected(pod)
 	})
-	var byRank podsByRank
+	var byIndex podsByIndex
 	if len(failed) > 0 {
-		byRank = groupByRank(pods)
+		byIndex = groupByIndex(pods)
 	}
 	var exits []*trainer.Failure
 	for _, pod := range failed {
 		exits = append(exits, exitOf(pod))
-		failures = append(failures, faultsReportedBy(pod, byRank)...)
+		failures = append(failures, faultsReportedBy(pod, byIndex)...)
 	}
 	a.recordReplacements(filter(slices.Concat(failures, exits), a.stillAffectsTrainJob))
 	a.exits = filter(exits, a.stillAffectsTrainJob)
 
 	for _, pod := range failed {
-		failures = append(failures, a.attribute(pod, byRank))
+		failures = append(failures, a.attribute(pod, byIndex))
 	}
 	a.failures = a.withoutDeletionsAfterFailure(filter(failures, a.stillAffectsTrainJob))
 	slices.SortStableFunc(a.failures, a.compareFailures)
 }
 
-// podsByRank finds the pods that a failed pod blames. Each of thousands of pods can blame one.
-type podsByRank map[int][]*podinfo.Pod
+// podsByIndex finds the pods that a failed pod blames. Each of thousands of pods can blame one.
+type podsByIndex map[int][]*podinfo.Pod
 
-func groupByRank(pods []*podinfo.Pod) podsByRank {
-	byRank := make(podsByRank, len(pods))
+func groupByIndex(pods []*podinfo.Pod) podsByIndex {
+	byIndex := make(podsByIndex, len(pods))
 	for _, pod := range pods {
-		byRank[int(pod.Rank)] = append(byRank[int(pod.Rank)], pod)
+		byIndex[int(pod.Index)] = append(byIndex[int(pod.Index)], pod)
 	}
-	return byRank
+	return byIndex
 }
 
 // faultsReportedBy returns a node fault for each pod that the preflight checks of a failed pod showed to be faulty. Such a pod
 // may be unable to report the fault itself. The report only selects a rank, so it cannot name a node outside the TrainJob.
 // pods must include the removed pods, because a Job deletes the faulty pod as soon as the witness fails.
-func faultsReportedBy(witness *podinfo.Pod, pods podsByRank) []*trainer.Failure {
+func faultsReportedBy(witness *podinfo.Pod, pods podsByIndex) []*trainer.Failure {
 	r := witness.Preflight
-	if r == nil || len(r.FaultyRanks) == 0 || !r.PeerFailed {
+	if r == nil || len(r.FaultyIndexes) == 0 || !r.PeerFailed {
 		return nil
 	}
 	var suspects []*podinfo.Pod
-	for _, rank := range r.FaultyRanks {
+	for _, rank := range r.FaultyIndexes {
 		suspects = append(suspects, pods[rank]...)
 	}
 	var faults []*trainer.Failure
@@ -106,7 +106,7 @@ func exitOf(pod *podinfo.Pod) *trainer.Failure {
 
 // attribute returns a pod's failure with the fields that identify the pod at fault. All pods report the same hang, and the
 // pod with the hung process may be unable to.
-func (a *attempt) attribute(reporter *podinfo.Pod, pods podsByRank) *trainer.Failure {
+func (a *attempt) attribute(reporter *podinfo.Pod, pods podsByIndex) *trainer.Failure {
 	f := *reporter.Failure
 	if reporter.DelayedExit != nil && trainjob.IsFailureOutdated(&f, a.status, a.JobSet) {
 		f.Time = *reporter.DelayedExit // The Job has replaced another pod while this one was exiting.
@@ -115,8 +115,8 @@ func (a *attempt) attribute(reporter *podinfo.Pod, pods podsByRank) *trainer.Fai
 		return reporter.Identify(f)
 	}
 	var candidates []*podinfo.Pod
-	if f.Rank != nil {
-		candidates = pods[int(*f.Rank)]
+	if f.Index != nil {
+		candidates = pods[int(*f.Index)]
 	}
 	var suspect *podinfo.Pod
 	for _, pod := range candidates {
@@ -135,7 +135,7 @@ func (a *attempt) attribute(reporter *podinfo.Pod, pods podsByRank) *trainer.Fai
 }
 
 func (a *attempt) stillAffectsTrainJob(f *trainer.Failure) bool {
-	if f.Category == trainer.CategoryDisruption && a.removedByScaleDown(ptr.Deref(f.Rank, -1)) {
+	if f.Category == trainer.CategoryDisruption && a.removedByScaleDown(ptr.Deref(f.Index, -1)) {
 		return false // The pod will never have a replacement.
 	}
 	return f.Attempt <= a.number && (!trainjob.IsFailureOutdated(f, a.status, a.JobSet) || a.cannotBeReplaced(f))
@@ -218,7 +218,7 @@ func (a *attempt) recordReplacements(failures []*trainer.Failure) {
 	}
 	newest := map[position]*podinfo.Pod{}
 	for _, pod := range a.pods {
-		key := position{pod.ReplicatedJob, pod.Rank}
+		key := position{pod.ReplicatedJob, pod.Index}
 		works := pod.Failure == nil && (pod.Ready || pod.Succeeded)
 		if other := newest[key]; works && (other == nil || other.CreationTimestamp.Before(&pod.CreationTimestamp)) {
 			newest[key] = pod
@@ -226,7 +226,7 @@ func (a *attempt) recordReplacements(failures []*trainer.Failure) {
 	}
 	var replaced time.Time
 	for _, f := range failures {
-		pod := newest[position{f.ReplicatedJob, ptr.Deref(f.Rank, -1)}]
+		pod := newest[position{f.ReplicatedJob, ptr.Deref(f.Index, -1)}]
 		hasReplacement := pod != nil && pod.Name != f.Pod
 		if f.Attempt == a.number && !hasReplacement && a.isInterruption(f) {
 			return // The Job may still count this pod as succeeded, so it must not be forgotten along with a later failure.
@@ -235,7 +235,7 @@ func (a *attempt) recordReplacements(failures []*trainer.Failure) {
 			continue
 		}
 		// Pods without a rank share a position, so only the creation time distinguishes a replacement from a sibling.
-		if f.Rank != nil || pod.CreationTimestamp.After(f.Time.Time) {
+		if f.Index != nil || pod.CreationTimestamp.After(f.Time.Time) {
 			replaced = trainjob.LatestTime(replaced, f.Time.Add(time.Second))
 		}
 	}
@@ -381,7 +381,7 @@ func (a *attempt) lostPodFailure() *trainer.Failure {
 			Time:     a.timestamp(),
 		})
 		switch {
-		case pod.Terminated || a.removedByScaleDown(pod.Rank):
+		case pod.Terminated || a.removedByScaleDown(pod.Index):
 		case pod.DeletionTimestamp == nil && pod.NodeNotReady:
 			return f
 		case a.isLost(pod) && pod.Failure != nil && a.stillAffectsTrainJob(pod.Identify(*pod.Failure)):
@@ -426,7 +426,7 @@ func (a *attempt) allNodesShare(fault *trainer.Failure) bool {
 	ranks, nodes := sets.New[int32](), sets.New[string]()
 	for _, f := range a.currentFailures() {
 		if f.Category == trainer.CategoryNodeFault && f.Reason == fault.Reason {
-			ranks.Insert(ptr.Deref(f.Rank, -1))
+			ranks.Insert(ptr.Deref(f.Index, -1))
 			nodes.Insert(f.Node)
 		}
 	}

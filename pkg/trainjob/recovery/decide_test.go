@@ -399,7 +399,7 @@ func TestPolicy(t *testing.T) {
 		return func(pod *corev1.Pod) {
 			preflightExit(21, "Peer")(pod)
 			state := pod.Status.InitContainerStatuses[0].State.Terminated
-			state.Message = `{"faultyRanks":[` + rank + `],` + state.Message[1:]
+			state.Message = `{"faultyIndexes":[` + rank + `],` + state.Message[1:]
 		}
 	}
 	avoiding := history(trainer.RecoveryStatus{ExcludedNodes: []trainer.ExcludedNode{{Name: "n"}}})

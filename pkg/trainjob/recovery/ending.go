@@ -173,7 +173,7 @@ func (a *attempt) lostPodIfNothingElseRuns(jobs []*podinfo.Job) *podinfo.Pod {
 // TrainJob continues without any pod but index 0.
 func (a *attempt) failedPodKeptRunning() *ending {
 	pod := a.findLingeringPod(func(pod *podinfo.Pod) bool {
-		dispensable := a.status.Elastic != nil && pod.Rank != 0
+		dispensable := a.status.Elastic != nil && pod.Index != 0
 		return pod.Lingering.ExitCode != 0 && !dispensable
 	})
 	if pod == nil {

@@ -17,9 +17,9 @@ func reported(header string, failed, exited int) builders.PodOption {
 
 func TestWorkerHookResults(t *testing.T) {
 	const (
-		exception  = `"kind": "Exception", "processRank": 3`
-		peerError  = `"kind": "PeerError", "processRank": 0`
-		hangInPod1 = `"kind": "Hang", "processRank": 3, "podRank": 1`
+		exception  = `"kind": "Exception", "rank": 3`
+		peerError  = `"kind": "PeerError", "rank": 0`
+		hangInPod1 = `"kind": "Hang", "rank": 3, "podIndex": 1`
 	)
 	runCases(t, map[string]testCase{
 		"an exception in a pod that the Job deletes after a peer error": {

@@ -48,7 +48,7 @@ func (a *attempt) isNeeded(f *trainer.Failure) bool {
 
 // isRendezvousHost reports whether the failed pod is index 0 of an elastic TrainJob.
 func (a *attempt) isRendezvousHost(f *trainer.Failure) bool {
-	return a.status.Elastic != nil && ptr.Deref(f.Rank, -1) == 0
+	return a.status.Elastic != nil && ptr.Deref(f.Index, -1) == 0
 }
 
 // succeededJobs returns the Jobs that have met their success criteria and count toward the JobSet's success policy.
@@ -84,7 +84,7 @@ func (a *attempt) trainingFinished() bool {
 		return false
 	}
 	if a.status.Elastic != nil {
-		return slices.ContainsFunc(a.pods, func(pod *podinfo.Pod) bool { return pod.Rank == 0 && pod.Succeeded })
+		return slices.ContainsFunc(a.pods, func(pod *podinfo.Pod) bool { return pod.Index == 0 && pod.Succeeded })
 	}
 	rjob := &a.JobSet.Spec.ReplicatedJobs[i]
 	return a.counts.Succeeded[rjob.Name] >= max(trainjob.PodCount(rjob), 1)

@@ -9,15 +9,15 @@ import threading
 import traceback
 
 # The state of one process:
-# - rank is its global rank, and pod_rank is the rank of its pod, or None.
+# - rank is its global rank, and pod_index is the index of its pod, or None.
 # - joined maps each of its process groups to the number of the last collective that it has joined.
 # - waiting is the [group, number, name] of the operation that it waits in, or None.
 # - communicating is true if it seems to be in a call that the flight recorder does not show, such as Gloo's recv.
 # - location is its line of code.
-Report = collections.namedtuple("Report", "rank pod_rank joined waiting communicating location")
+Report = collections.namedtuple("Report", "rank pod_index joined waiting communicating location")
 
-# rank and pod_rank identify the suspect, and are None if they are unknown. stop is true if the deadline has passed.
-Diagnosis = collections.namedtuple("Diagnosis", "rank pod_rank message stop")
+# rank and pod_index identify the suspect, and are None if they are unknown. stop is true if the deadline has passed.
+Diagnosis = collections.namedtuple("Diagnosis", "rank pod_index message stop")
 
 MAX_LISTED_RANKS = 8
 

@@ -80,7 +80,7 @@ class Hook:
             return
         self.exception_seen = True
         with optional("the exception report"):
-            header = {"kind": EXCEPTION, "processRank": self.rank, "time": int(time.time())}
+            header = {"kind": EXCEPTION, "rank": self.rank, "time": int(time.time())}
             first = first_in_chain(error)
             # A process that was waiting for another one did not fail because of an exception that it was handling.
             if is_peer_error(first) or (is_peer_error(error) and self.watcher.suspect() not in (None, self.rank)):

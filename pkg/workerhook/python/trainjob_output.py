@@ -111,7 +111,7 @@ class TerminationLog:
     def withdraw(self, suspect=None):
         """Removes a result that is not final. If suspect is a rank, it removes only a result that names that process."""
         header = self._header()
-        if header and "time" not in header and suspect in (None, header.get("processRank")):
+        if header and "time" not in header and suspect in (None, header.get("rank")):
             os.ftruncate(self.fd, 0)
 
     def stop_recorded(self):

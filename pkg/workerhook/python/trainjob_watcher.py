@@ -32,7 +32,7 @@ MAX_STORE_POLLS_PER_SECOND = 200
 REPORT_SECONDS = 5
 
 
-def find_pod_rank(env):
+def find_pod_index(env):
     rank = env.get("PET_NODE_RANK") or env.get("JOB_COMPLETION_INDEX", "")
     return int(rank) if rank.isdigit() else None
 
@@ -160,8 +160,8 @@ class Watcher:
     def record(self, diagnosis, final):
         header = {
             "kind": HANG,
-            "processRank": diagnosis.rank,
-            "podRank": diagnosis.pod_rank,
+            "rank": diagnosis.rank,
+            "podIndex": diagnosis.pod_index,
             "time": int(time.time()) if final else None,
             "stop": diagnosis.stop or None,
         }
@@ -218,7 +218,7 @@ class Exchange:
             return
         stack = main_stack()
         joined, waiting = trainjob_torch.read_operations()
-        report = Report(self.watcher.rank, find_pod_rank(self.watcher.env), joined, waiting, is_communicating(stack), locate(stack))
+        report = Report(self.watcher.rank, find_pod_index(self.watcher.env), joined, waiting, is_communicating(stack), locate(stack))
         self.store.append(f"{current}/reports", json.dumps(report) + "\n")
         self.round_expiry = time.monotonic() + self.watcher.round_seconds + REPORT_SECONDS
 
@@ -247,10 +247,10 @@ class Exchange:
             return
 
         rank, message = diagnose(reports.values(), watcher.world_size)
-        diagnosis = Diagnosis(rank, self.pod_rank_of(rank, reports), message, watcher.has_waited(watcher.deadline))
+        diagnosis = Diagnosis(rank, self.pod_index_of(rank, reports), message, watcher.has_waited(watcher.deadline))
         self.store.set(f"{name}/diagnosis", json.dumps(diagnosis))
         self.store.delete_key(f"{name}/reports")
-        pod = "" if diagnosis.pod_rank is None else f" (in the pod with rank {diagnosis.pod_rank})"
+        pod = "" if diagnosis.pod_index is None else f" (in pod {diagnosis.pod_index})"
         log(f"after {watcher.idle_seconds:.0f}s in one collective: {message}{pod}")
         self.receive_diagnosis()
 
@@ -265,12 +265,12 @@ class Exchange:
             if closed or len(by_rank) == watcher.world_size or time.monotonic() >= end:
                 return by_rank
 
-    def pod_rank_of(self, rank, reports):
-        """Returns the rank of the pod that runs a process, or None. torchrun numbers the processes pod by pod."""
+    def pod_index_of(self, rank, reports):
+        """Returns the index of the pod that runs a process, or None. torchrun numbers the processes pod by pod."""
         if rank is None:
             return None
         local_size = int(self.watcher.env["LOCAL_WORLD_SIZE"])
         for report in reports.values():
             if report.rank // local_size == rank // local_size:
-                return report.pod_rank
+                return report.pod_index
         return rank // local_size if "PET_NODE_RANK" in self.watcher.env else None

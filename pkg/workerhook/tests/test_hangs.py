@@ -25,17 +25,17 @@ def setUpModule():
 
 
 class HangTest(TrainingTestCase):
-    def expect_stop(self, rank, pod_rank, text):
+    def expect_stop(self, rank, pod_index, text):
         """Waits until every pod has the final diagnosis, and prints it."""
         self.wait_for("the deadline", lambda: all((pod.result or {}).get("stop") for pod in self.pods))
         for pod in range(len(self.pods)):
-            self.expect_result(pod, kind="Hang", processRank=rank, podRank=pod_rank)
+            self.expect_result(pod, kind="Hang", rank=rank, podIndex=pod_index)
             self.assertIn(text, self.pods[pod].result["summary"])
         started = float(re.search(r"started at (\d+)", self.pods[0].log)[1])
         print(f"\n{time.time() - started:.0f}s: {self.pods[0].result['summary']}", file=sys.stderr)
 
-    def expect_line(self, rank, pod_rank):
-        self.expect_stop(rank, pod_rank, f"process rank {rank} has not joined all_reduce; it is at {self.line_of('# fault')} in load_batch")
+    def expect_line(self, rank, pod_index):
+        self.expect_stop(rank, pod_index, f"process rank {rank} has not joined all_reduce; it is at {self.line_of('# fault')} in load_batch")
         self.expect_failure()
 
     def test_blocked_lock_with_a_sigterm_handler(self):
@@ -131,7 +131,7 @@ class HangTest(TrainingTestCase):
         self.start(HANG_ON.format(rank=1, fault=BLOCKED_LOCK), env={"COLLECTIVE_TIMEOUT": "40"})
         self.expect_failure()
         for index, pod in enumerate(self.pods):
-            self.expect_result(index, kind="Hang", processRank=1, podRank=0, stop=None)
+            self.expect_result(index, kind="Hang", rank=1, podIndex=0, stop=None)
             self.assertIn(self.line_of("# fault"), pod.result["summary"])
 
     @on_demand
@@ -144,7 +144,7 @@ class HangTest(TrainingTestCase):
             """
         self.start(script, pods=1, env={"COLLECTIVE_TIMEOUT": "30"})
         self.expect_failure()
-        self.expect_result(0, kind="Hang", processRank=1)
+        self.expect_result(0, kind="Hang", rank=1)
 
     @on_demand
     def test_exception_that_ends_a_pause(self):
@@ -160,7 +160,7 @@ class HangTest(TrainingTestCase):
             """
         self.start(script, pods=1, deadline=30)
         self.expect_failure()
-        self.expect_result(0, kind="Exception", processRank=1, summary="AssertionError: download failed")
+        self.expect_result(0, kind="Exception", rank=1, summary="AssertionError: download failed")
 
 
 class NeverStoppedTest(TrainingTestCase):

@@ -22,7 +22,7 @@ func TestShellCompletion(t *testing.T) {
 	for typed, want := range map[string][]string{
 		"su":                                   {"suspend"},
 		"status -n " + namespace + " ''":       {"bert", "llama"},
-		"logs -n " + namespace + " bert --ran": {"--rank"},
+		"logs -n " + namespace + " bert --ind": {"--index"},
 	} {
 		out := shell.Run(t, "kubectl __complete trainjob "+typed+" 2>/dev/null")
 		var offered []string

@@ -224,7 +224,7 @@ func (s *sample) fail(rank int32, reason string, code int32, message string) {
 	attempt := s.Job.Status.Restarts + 1
 	s.Job.Status.Recovery = &trainer.RecoveryStatus{CountedFailures: attempt}
 	s.Job.Status.LastFailure = &trainer.Failure{
-		Category: trainer.CategoryError, Reason: reason, Message: message, ReplicatedJob: "node", Rank: &rank, Pod: pod.Name, Node: pod.Spec.NodeName,
+		Category: trainer.CategoryError, Reason: reason, Message: message, ReplicatedJob: "node", Index: &rank, Pod: pod.Name, Node: pod.Spec.NodeName,
 		Container: "node", ExitCode: &code, Attempt: attempt, Time: s.now,
 	}
 	s.Logs = append(s.Logs, history.Log{

@@ -38,7 +38,7 @@ func TestLastFailure(t *testing.T) {
 		Reason:        trainer.FailureError,
 		Message:       traceback,
 		ReplicatedJob: "node",
-		Rank:          new(int32(1)),
+		Index:         new(int32(1)),
 		Pod:           pods[1].Name,
 		Node:          pods[1].Spec.NodeName,
 		Container:     mainContainer,

@@ -297,7 +297,7 @@ func expectFailure(t *testing.T, status *trainer.TrainJobStatus, category traine
 	if got.ReplicatedJob == "node" && slices.ContainsFunc(status.JobsStatus, isLauncher) {
 		want++
 	}
-	if rank := ptr.Deref(got.Rank, -1); int(rank) != want {
+	if rank := ptr.Deref(got.Index, -1); int(rank) != want {
 		t.Errorf("got rank %d for pod %s, want %d", rank, pod.Name, want)
 	}
 }

@@ -178,35 +178,35 @@ func TestTrainerReplicas(t *testing.T) {
 
 	pods := env.WaitForPods(t, namespace, "gemma", 4)
 	status := expectOutput(t, namespace, nil, "status", "gemma")
-	for rank := range 4 {
-		pod := findPod(t, pods, rank/2, rank%2)
+	for index := range 4 {
+		pod := findPod(t, pods, index/2, index%2)
 		node := pod.Spec.Containers[0]
 		node.Command = append(node.Command[:slices.Index(node.Command, "python")],
 			"printenv", "JAX_PROCESS_ID", "JAX_NUM_PROCESSES", "JAX_COORDINATOR_ADDRESS")
 		first := findPod(t, pods, 0, 0).Spec
-		if got, want := container.Run(t, &node, pod.Annotations), fmt.Sprintf("%d\n4\n%s.%s:29500\n", rank, first.Hostname, first.Subdomain); got != want {
+		if got, want := container.Run(t, &node, pod.Annotations), fmt.Sprintf("%d\n4\n%s.%s:29500\n", index, first.Hostname, first.Subdomain); got != want {
 			t.Errorf("output of pod %s = %q, want %q", pod.Name, got, want)
 		}
-		if !containsRow(status, fmt.Sprint(rank), pod.Name) {
-			t.Errorf("plugin output does not list pod %s with rank %d:\n%s", pod.Name, rank, status)
+		if !containsRow(status, fmt.Sprint(index), pod.Name) {
+			t.Errorf("plugin output does not list pod %s with index %d:\n%s", pod.Name, index, status)
 		}
 	}
-	if logs := expectOutput(t, namespace, []string{"gemma-node-1-0: step"}, "logs", "gemma", "--rank", "2"); strings.Contains(logs, "node-0-") {
-		t.Errorf("the logs of rank 2 include output from another replica:\n%s", logs)
+	if logs := expectOutput(t, namespace, []string{"gemma-node-1-0: step"}, "logs", "gemma", "--index", "2"); strings.Contains(logs, "node-0-") {
+		t.Errorf("the logs of pod 2 include output from another replica:\n%s", logs)
 	}
 
-	// A failure in the second replica is reported with its global rank, and restarts both replicas.
+	// A failure in the second replica is reported with its global index, and restarts both replicas.
 	release := fmt.Sprintf("%q:null", cluster.HoldAnnotation)
 	annotatePod(t, findPod(t, pods, 1, 1), fmt.Sprintf(`%s,%q:"3"`, release, cluster.ExitCodeAnnotation))
 	harness.Eventually(t, 2*harness.Timeout, func() string {
 		status := env.TrainJob(t, namespace, "gemma").Status
-		if f := status.LastFailure; f == nil || f.Rank == nil || *f.Rank != 3 || status.Restarts != 1 || status.State != trainer.TrainJobRunning {
-			return fmt.Sprintf("got state %s, %d restarts and last failure %+v, want a restart after a failure of rank 3", status.State, status.Restarts, f)
+		if f := status.LastFailure; f == nil || f.Index == nil || *f.Index != 3 || status.Restarts != 1 || status.State != trainer.TrainJobRunning {
+			return fmt.Sprintf("got state %s, %d restarts and last failure %+v, want a restart after a failure of pod 3", status.State, status.Restarts, f)
 		}
 		return ""
 	})
 
-	// A resumed TrainJob runs all ranks, even if one replica had completed.
+	// A resumed TrainJob runs all indexes, even if one replica had completed.
 	pods = env.WaitForPods(t, namespace, "gemma", 4)
 	annotatePod(t, findPod(t, pods, 0, 0), release)
 	annotatePod(t, findPod(t, pods, 0, 1), release)

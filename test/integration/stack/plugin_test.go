@@ -65,7 +65,7 @@ func TestPluginCommands(t *testing.T) {
 	if err := json.Unmarshal([]byte(expectOutput(t, namespace, nil, "status", "a", "-o", "json")), &status); err != nil {
 		t.Fatal(err)
 	}
-	if len(status.Pods) != 2 || !status.Pods[0].Ready || status.Pods[1].Rank != "1" || len(status.ReadErrors) > 0 {
+	if len(status.Pods) != 2 || !status.Pods[0].Ready || status.Pods[1].Index != "1" || len(status.ReadErrors) > 0 {
 		t.Errorf("got status %+v, want two ready pods and no read errors", status)
 	}
 
@@ -213,28 +213,28 @@ func TestPluginMissingPermissions(t *testing.T) {
 	})
 }
 
-// Each log line is prefixed with its rank. The API server fetches the logs from a simulated kubelet.
+// Each log line is prefixed with its index. The API server fetches the logs from a simulated kubelet.
 func TestPluginLogs(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	env.NewRuntime(t, namespace, harness.WithHeldPods(builders.TorchSpec()))
 	env.NewTrainJob(t, namespace, "a")
 	env.WaitForState(t, namespace, "a", trainer.TrainJobRunning, "", harness.Timeout)
-	var ranks [2]string
-	for rank := range ranks {
-		for line := range strings.Lines(fakeLog(fmt.Sprintf("a-node-0-%d-xxxxx", rank), "node")) {
-			ranks[rank] += fmt.Sprintf("[rank %d] %s", rank, line)
+	var podLogs [2]string
+	for index := range podLogs {
+		for line := range strings.Lines(fakeLog(fmt.Sprintf("a-node-0-%d-xxxxx", index), "node")) {
+			podLogs[index] += fmt.Sprintf("[pod %d] %s", index, line)
 		}
 	}
-	if got := expectOutput(t, namespace, nil, "logs", "a"); got != ranks[0]+ranks[1] {
-		t.Errorf("got logs:\n%swant:\n%s", got, ranks[0]+ranks[1])
+	if got := expectOutput(t, namespace, nil, "logs", "a"); got != podLogs[0]+podLogs[1] {
+		t.Errorf("got logs:\n%swant:\n%s", got, podLogs[0]+podLogs[1])
 	}
-	if got := expectOutput(t, namespace, nil, "logs", "a", "--rank", "1"); got != ranks[1] {
-		t.Errorf("got logs for rank 1:\n%swant:\n%s", got, ranks[1])
+	if got := expectOutput(t, namespace, nil, "logs", "a", "--index", "1"); got != podLogs[1] {
+		t.Errorf("got logs for pod 1:\n%swant:\n%s", got, podLogs[1])
 	}
 	expectOutput(t, namespace, []string{"Running"}, "status", "trainjob.trainer.kubeflow.org/a", "-o", "jsonpath={.state}")
 	for command, want := range map[string]string{
-		"logs a --rank 9": "no pod with rank 9", "logs a -c nod": "must be one of node",
+		"logs a --index 9": "no pod with index 9", "logs a -c nod": "must be one of node",
 		"logs": "a TrainJob name is required", "logs a b": "only one TrainJob name", "logs pod/a": "invalid resource name",
 	} {
 		if _, errs, code := runPlugin(t, namespace, strings.Fields(command)...); code != 1 || !strings.Contains(errs, want) {
@@ -274,8 +274,8 @@ func TestPluginVersion(t *testing.T) {
 	}
 }
 
-// The ranks of an MPI TrainJob are the positions of its pods in the hostfile.
-func TestPluginMPIRanks(t *testing.T) {
+// The indexes of an MPI TrainJob are the positions of its pods in the hostfile.
+func TestPluginMPIIndexes(t *testing.T) {
 	t.Parallel()
 	for _, launcherIsNode := range []bool{false, true} {
 		t.Run(fmt.Sprint("runLauncherAsNode=", launcherIsNode), func(t *testing.T) {
@@ -295,12 +295,12 @@ func TestPluginMPIRanks(t *testing.T) {
 				host, _, _ := strings.Cut(line, ".")
 				hosts = append(hosts, host)
 			}
-			expectRanks(t, namespace, hosts...)
+			expectIndexes(t, namespace, hosts...)
 		})
 	}
 }
 
-func TestPluginReplicaRanks(t *testing.T) {
+func TestPluginReplicaIndexes(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	spec, rjob := builders.PlainSpec(), builders.ReplicatedJob("node", "", "node")
@@ -314,29 +314,29 @@ func TestPluginReplicaRanks(t *testing.T) {
 		}
 		return ""
 	})
-	expectRanks(t, namespace, "a-node-0-0", "a-node-0-1", "a-node-1-0", "a-node-1-1")
+	expectIndexes(t, namespace, "a-node-0-0", "a-node-0-1", "a-node-1-0", "a-node-1-1")
 }
 
-// expectRanks checks that the status and logs commands assign ranks 0, 1, ... to the given hosts of TrainJob "a", and
-// that its other pods have no rank.
-func expectRanks(t *testing.T, namespace string, hosts ...string) {
+// expectIndexes checks that the status and logs commands assign indexes 0, 1, ... to the given hosts of TrainJob "a", and
+// that its other pods have no index.
+func expectIndexes(t *testing.T, namespace string, hosts ...string) {
 	t.Helper()
 	var status inspect.Status
 	if err := json.Unmarshal([]byte(expectOutput(t, namespace, nil, "status", "a", "-o", "json")), &status); err != nil {
 		t.Fatal(err)
 	}
-	ranked := slices.DeleteFunc(status.Pods, func(p inspect.Pod) bool { return p.Rank == "-" })
-	if len(ranked) != len(hosts) {
-		t.Fatalf("got pods %+v with ranks, want one per host in %v", ranked, hosts)
+	indexed := slices.DeleteFunc(status.Pods, func(p inspect.Pod) bool { return p.Index == "-" })
+	if len(indexed) != len(hosts) {
+		t.Fatalf("got pods %+v with indexes, want one per host in %v", indexed, hosts)
 	}
 	for i, host := range hosts {
-		rank := strconv.Itoa(i)
-		if ranked[i].Rank != rank || !strings.HasPrefix(ranked[i].Name, host+"-") {
-			t.Errorf("got pod %s with rank %s, want host %s with rank %s", ranked[i].Name, ranked[i].Rank, host, rank)
+		index := strconv.Itoa(i)
+		if indexed[i].Index != index || !strings.HasPrefix(indexed[i].Name, host+"-") {
+			t.Errorf("got pod %s with index %s, want host %s with index %s", indexed[i].Name, indexed[i].Index, host, index)
 		}
-		logs := expectOutput(t, namespace, nil, "logs", "a", "--rank", rank)
-		if strings.Count(logs, "\n") != 2 || strings.Count(logs, " "+rank+"] "+host+":") != 2 {
-			t.Errorf("expected the logs of rank %s to come from host %s, got:\n%s", rank, host, logs)
+		logs := expectOutput(t, namespace, nil, "logs", "a", "--index", index)
+		if strings.Count(logs, "\n") != 2 || strings.Count(logs, " "+index+"] "+host+":") != 2 {
+			t.Errorf("expected the logs of pod %s to come from host %s, got:\n%s", index, host, logs)
 		}
 	}
 }

@@ -39,23 +39,23 @@ func preflightRuntime(t *testing.T, name string) trainer.TrainingRuntimeSpec {
 	return harness.WithPodAnnotation(runtime.Spec, "node", cluster.HoldAnnotation, cluster.HoldPending)
 }
 
-// waitForBoundPods waits until all pods of a TrainJob are bound to a node, and returns them by rank.
-func waitForBoundPods(t *testing.T, namespace, job string, ranks int) map[string]corev1.Pod {
+// waitForBoundPods waits until all pods of a TrainJob are bound to a node, and returns them by index.
+func waitForBoundPods(t *testing.T, namespace, job string, numPods int) map[string]corev1.Pod {
 	t.Helper()
-	byRank := map[string]corev1.Pod{}
+	byIndex := map[string]corev1.Pod{}
 	harness.Eventually(t, harness.Timeout, func() string {
-		clear(byRank)
+		clear(byIndex)
 		for _, pod := range env.ListActivePods(t, namespace, job, "node") {
 			if pod.Spec.NodeName != "" {
-				byRank[pod.Annotations[batchv1.JobCompletionIndexAnnotation]] = pod
+				byIndex[pod.Annotations[batchv1.JobCompletionIndexAnnotation]] = pod
 			}
 		}
-		if len(byRank) != ranks {
-			return fmt.Sprintf("got %d scheduled pods for TrainJob %s, want %d", len(byRank), job, ranks)
+		if len(byIndex) != numPods {
+			return fmt.Sprintf("got %d scheduled pods for TrainJob %s, want %d", len(byIndex), job, numPods)
 		}
 		return ""
 	})
-	return byRank
+	return byIndex
 }
 
 // terminatePreflight simulates the kubelet by marking a pod's preflight container as terminated, with a report from the GPU check.
@@ -102,8 +102,8 @@ func TestPreflightFatalFailure(t *testing.T) {
 	}
 	harness.Eventually(t, harness.Timeout, func() string {
 		events := env.Kubectl(t, "-n", namespace, "get", "events", "-o", "custom-columns=R:.reason,M:.message", "--no-headers")
-		if !strings.Contains(events, "rank 2 on node") {
-			return "expected an event that mentions rank 2, got:\n" + events
+		if !strings.Contains(events, "pod 2 on node") {
+			return "expected an event that mentions pod 2, got:\n" + events
 		}
 		if js := env.GetJobSet(t, namespace, "a"); js != nil && trainjob.JobSetActive(js) {
 			return "the JobSet is still active"

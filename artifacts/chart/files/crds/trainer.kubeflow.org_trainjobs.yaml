@@ -4078,15 +4078,15 @@ spec:
                       It is unset if the failure was not caused by a specific pod.
                     maxLength: 253
                     type: string
-                  processRank:
+                  rank:
                     description: |-
-                      processRank is the global rank of the process that failed or hung, as in PyTorch's RANK environment variable. A pod
+                      rank is the global rank of the process that failed or hung, as in PyTorch's RANK environment variable. A pod
                       can run several processes. It is set only by the worker hook.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
                     type: integer
-                  rank:
+                  index:
                     description: rank is the pod's index among the training pods,
                       or its position in the MPI hostfile. It is unset for other pods.
                     format: int32

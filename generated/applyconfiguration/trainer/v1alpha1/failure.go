@@ -26,10 +26,10 @@ type FailureApplyConfiguration struct {
 	// replicatedJob is the name of the pod's replicated job.
 	ReplicatedJob *string `json:"replicatedJob,omitempty"`
 	// rank is the pod's index among the training pods, or its position in the MPI hostfile. It is unset for other pods.
-	Rank *int32 `json:"rank,omitempty"`
-	// processRank is the global rank of the process that failed or hung, as in PyTorch's RANK environment variable. A pod
+	Index *int32 `json:"index,omitempty"`
+	// rank is the global rank of the process that failed or hung, as in PyTorch's RANK environment variable. A pod
 	// can run several processes. It is set only by the worker hook.
-	ProcessRank *int32 `json:"processRank,omitempty"`
+	Rank *int32 `json:"rank,omitempty"`
 	// pod is the name of the pod, which may no longer exist. It is unset if the failure was not caused by a specific pod.
 	Pod *string `json:"pod,omitempty"`
 	// node is the name of the Kubernetes node that the pod was scheduled to.
@@ -82,19 +82,19 @@ func (b *FailureApplyConfiguration) WithReplicatedJob(value string) *FailureAppl
 	return b
 }
 
+// WithIndex sets the Rank field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Rank field is set to the value of the last call.
+func (b *FailureApplyConfiguration) WithIndex(value int32) *FailureApplyConfiguration {
+	b.Index = &value
+	return b
+}
+
 // WithRank sets the Rank field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Rank field is set to the value of the last call.
 func (b *FailureApplyConfiguration) WithRank(value int32) *FailureApplyConfiguration {
 	b.Rank = &value
-	return b
-}
-
-// WithProcessRank sets the ProcessRank field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the ProcessRank field is set to the value of the last call.
-func (b *FailureApplyConfiguration) WithProcessRank(value int32) *FailureApplyConfiguration {
-	b.ProcessRank = &value
 	return b
 }
 

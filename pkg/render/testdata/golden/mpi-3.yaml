@@ -64,7 +64,7 @@ JobSet:
           template:
             metadata:
               annotations:
-                trainer.kubeflow.org/first-rank: "0"
+                trainer.kubeflow.org/first-index: "0"
             spec:
               containers:
               - args:

@@ -63,7 +63,7 @@ JobSet:
           template:
             metadata:
               annotations:
-                trainer.kubeflow.org/first-rank: "1"
+                trainer.kubeflow.org/first-index: "1"
             spec:
               containers:
               - args:
@@ -112,7 +112,7 @@ JobSet:
           template:
             metadata:
               annotations:
-                trainer.kubeflow.org/first-rank: "0"
+                trainer.kubeflow.org/first-index: "0"
             spec:
               containers:
               - command:

@@ -81,7 +81,7 @@ JobSet:
             metadata:
               annotations:
                 scheduling.k8s.io/group-name: bert
-                trainer.kubeflow.org/first-rank: "0"
+                trainer.kubeflow.org/first-index: "0"
             spec:
               containers:
               - args:

@@ -30,7 +30,7 @@ JobSet:
           template:
             metadata:
               annotations:
-                trainer.kubeflow.org/first-rank: "0"
+                trainer.kubeflow.org/first-index: "0"
                 trainer.kubeflow.org/nodes-per-replica: "2"
             spec:
               containers:

@@ -60,7 +60,7 @@ JobSet:
           template:
             metadata:
               annotations:
-                trainer.kubeflow.org/first-rank: "1"
+                trainer.kubeflow.org/first-index: "1"
               labels:
                 trainer.kubeflow.org/attempt: "1"
             spec:
@@ -153,7 +153,7 @@ JobSet:
           template:
             metadata:
               annotations:
-                trainer.kubeflow.org/first-rank: "0"
+                trainer.kubeflow.org/first-index: "0"
               labels:
                 trainer.kubeflow.org/attempt: "1"
             spec:

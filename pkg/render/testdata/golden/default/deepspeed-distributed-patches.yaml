@@ -56,7 +56,7 @@ JobSet:
           template:
             metadata:
               annotations:
-                trainer.kubeflow.org/first-rank: "0"
+                trainer.kubeflow.org/first-index: "0"
               labels:
                 trainer.kubeflow.org/attempt: "1"
             spec:

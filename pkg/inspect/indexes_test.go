@@ -41,15 +41,15 @@ func renderObjects(t *testing.T, nodes int32, spec trainer.TrainingRuntimeSpec) 
 	return o
 }
 
-func getRankLabels(o *Objects) []string {
+func getPodLabels(o *Objects) []string {
 	var labels []string
 	for _, pod := range LatestPods(o.Pods) {
-		labels = append(labels, GetRanks(o).Label(pod))
+		labels = append(labels, GetIndexes(o).Label(pod))
 	}
 	return labels
 }
 
-func TestRanks(t *testing.T) {
+func TestIndexes(t *testing.T) {
 	rjob := func(name, step string, replicas, pods int32) jobset.ReplicatedJob {
 		rjob := builders.ReplicatedJob(name, step, "node")
 		rjob.Replicas, rjob.Template.Spec.Parallelism = replicas, &pods
@@ -67,7 +67,7 @@ func TestRanks(t *testing.T) {
 	upstream := renderObjects(t, 3, mpi(true, 1))
 	upstream.Runtime = &runtimesnapshot.Runtime{Spec: mpi(true, 1)}
 	for _, pod := range upstream.Pods {
-		delete(pod.Annotations, trainer.AnnotationFirstRank)
+		delete(pod.Annotations, trainer.AnnotationFirstIndex)
 	}
 	edited := renderObjects(t, 2, mpi(false, 1))
 	edited.Runtime = upstream.Runtime
@@ -78,29 +78,29 @@ func TestRanks(t *testing.T) {
 		objects *Objects
 		want    []string
 	}{
-		"initializers have no rank": {
+		"initializers have no index": {
 			objects: renderObjects(t, 2, plain(rjob("data", trainer.StepDatasetInitializer, 1, 2), rjob("node", trainer.StepTrainer, 1, 1))),
-			want:    []string{"data", "a-data-0-1", "rank 0", "rank 1"},
+			want:    []string{"data", "a-data-0-1", "pod 0", "pod 1"},
 		},
 		"several replicas": {
 			objects: renderObjects(t, 6, plain(rjob("slice", trainer.StepTrainer, 3, 1))),
-			want:    []string{"rank 0", "rank 1", "rank 2", "rank 3", "rank 4", "rank 5"},
+			want:    []string{"pod 0", "pod 1", "pod 2", "pod 3", "pod 4", "pod 5"},
 		},
 		"no trainer replicated job": {
 			objects: renderObjects(t, 1, plain(rjob("node", "", 2, 2))),
-			want:    []string{"rank 0", "rank 1", "rank 2", "rank 3"},
+			want:    []string{"pod 0", "pod 1", "pod 2", "pod 3"},
 		},
-		"ranks with missing pods":     {objects: incomplete, want: []string{"rank 3"}},
-		"MPI":                         {objects: renderObjects(t, 2, mpi(false, 1)), want: []string{"launcher", "rank 0", "rank 1"}},
-		"MPI with runLauncherAsNode":  {objects: renderObjects(t, 3, mpi(true, 1)), want: []string{"rank 0", "rank 1", "rank 2"}},
-		"MPI with worker replicas":    {objects: renderObjects(t, 3, mpi(true, 2)), want: []string{"rank 0", "rank 1", "rank 2"}},
-		"MPI without workers":         {objects: renderObjects(t, 1, mpi(true, 1)), want: []string{"rank 0"}},
-		"MPI after a runtime edit":    {objects: edited, want: []string{"launcher", "rank 0", "rank 1"}},
-		"MPI run by Kubeflow Trainer": {objects: upstream, want: []string{"rank 0", "rank 1", "rank 2"}},
+		"indexes with missing pods":   {objects: incomplete, want: []string{"pod 3"}},
+		"MPI":                         {objects: renderObjects(t, 2, mpi(false, 1)), want: []string{"launcher", "pod 0", "pod 1"}},
+		"MPI with runLauncherAsNode":  {objects: renderObjects(t, 3, mpi(true, 1)), want: []string{"pod 0", "pod 1", "pod 2"}},
+		"MPI with worker replicas":    {objects: renderObjects(t, 3, mpi(true, 2)), want: []string{"pod 0", "pod 1", "pod 2"}},
+		"MPI without workers":         {objects: renderObjects(t, 1, mpi(true, 1)), want: []string{"pod 0"}},
+		"MPI after a runtime edit":    {objects: edited, want: []string{"launcher", "pod 0", "pod 1"}},
+		"MPI run by Kubeflow Trainer": {objects: upstream, want: []string{"pod 0", "pod 1", "pod 2"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if diff := cmp.Diff(tc.want, getRankLabels(tc.objects)); diff != "" {
-				t.Errorf("unexpected ranks (-want +got):\n%s", diff)
+			if diff := cmp.Diff(tc.want, getPodLabels(tc.objects)); diff != "" {
+				t.Errorf("unexpected indexes (-want +got):\n%s", diff)
 			}
 		})
 	}

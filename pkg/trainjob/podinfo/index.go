@@ -13,26 +13,26 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
-// defaultFirstRanks applies to pods without trainer.AnnotationFirstRank.
-var defaultFirstRanks = map[string]int32{"node": 0}
+// defaultFirstIndexes applies to pods without trainer.AnnotationFirstIndex.
+var defaultFirstIndexes = map[string]int32{"node": 0}
 
-// Rank returns a pod's node rank, or -1 if the pod is not a training pod. The node rank is the value passed to the
+// Index returns a pod's index, or -1 if the pod is not a training pod. The index is the value passed to the
 // ML framework, for example in PET_NODE_RANK, or the pod's position in the MPI hostfile.
 //
-// It also returns -1 for the MPI pods that Kubeflow Trainer created, whose ranks depend on the runtime.
-func Rank(pod *corev1.Pod) int32 {
+// It also returns -1 for the MPI pods that Kubeflow Trainer created, whose indexes depend on the runtime.
+func Index(pod *corev1.Pod) int32 {
 	if slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == "mpi-ssh-auth" }) {
-		return RankWithDefaults(pod, nil)
+		return IndexWithDefaults(pod, nil)
 	}
-	return RankWithDefaults(pod, defaultFirstRanks)
+	return IndexWithDefaults(pod, defaultFirstIndexes)
 }
 
-// RankWithDefaults is like Rank. For a pod without trainer.AnnotationFirstRank, it looks up
-// the lowest rank of the pod's replicated job in firstRanks.
-func RankWithDefaults(pod *corev1.Pod, firstRanks map[string]int32) int32 {
-	first := parseMetadataInt(pod, trainer.AnnotationFirstRank)
-	if rank, ok := firstRanks[pod.Labels[jobset.ReplicatedJobNameKey]]; ok && first < 0 {
-		first = int64(rank)
+// IndexWithDefaults is like Index. For a pod without trainer.AnnotationFirstIndex, it looks up
+// the lowest index of the pod's replicated job in firstIndexes.
+func IndexWithDefaults(pod *corev1.Pod, firstIndexes map[string]int32) int32 {
+	first := parseMetadataInt(pod, trainer.AnnotationFirstIndex)
+	if index, ok := firstIndexes[pod.Labels[jobset.ReplicatedJobNameKey]]; ok && first < 0 {
+		first = int64(index)
 	}
 	replica, index := Position(pod)
 	if first < 0 || index < 0 {

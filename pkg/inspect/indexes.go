@@ -14,35 +14,35 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
-// Ranks computes the ranks of a TrainJob's pods. See podinfo.Rank.
-type Ranks struct {
-	// firstRanks maps each replicated job to its lowest rank. It is set only for MPI pods created by Kubeflow Trainer.
-	firstRanks map[string]int32
+// Indexes computes the indexes of a TrainJob's pods. See podinfo.Index.
+type Indexes struct {
+	// firstIndexes maps each replicated job to its lowest index. It is set only for MPI pods created by Kubeflow Trainer.
+	firstIndexes map[string]int32
 }
 
-// GetRanks returns the Ranks for a TrainJob's pods.
-func GetRanks(o *Objects) Ranks {
-	annotated := func(pod corev1.Pod) bool { return pod.Annotations[trainer.AnnotationFirstRank] != "" }
+// GetIndexes returns the Indexes for a TrainJob's pods.
+func GetIndexes(o *Objects) Indexes {
+	annotated := func(pod corev1.Pod) bool { return pod.Annotations[trainer.AnnotationFirstIndex] != "" }
 	if o.Runtime == nil || framework.Name(o.Runtime.Spec.MLPolicy) != "mpi" || slices.ContainsFunc(o.Pods, annotated) {
-		return Ranks{}
+		return Indexes{}
 	}
-	return Ranks{firstRanks: framework.FirstRanks(o.Runtime.Spec.MLPolicy, framework.MPILauncher)}
+	return Indexes{firstIndexes: framework.FirstIndexes(o.Runtime.Spec.MLPolicy, framework.MPILauncher)}
 }
 
-// Get returns the rank of a pod and reports whether the pod has a rank.
-func (r Ranks) Get(pod *corev1.Pod) (int, bool) {
-	rank := podinfo.Rank(pod)
-	if r.firstRanks != nil {
-		rank = podinfo.RankWithDefaults(pod, r.firstRanks)
+// Get returns the index of a pod and reports whether the pod has an index.
+func (r Indexes) Get(pod *corev1.Pod) (int, bool) {
+	index := podinfo.Index(pod)
+	if r.firstIndexes != nil {
+		index = podinfo.IndexWithDefaults(pod, r.firstIndexes)
 	}
-	return int(rank), rank >= 0
+	return int(index), index >= 0
 }
 
-// Label returns a short name for a pod, such as "rank 3". If the pod has no rank, Label returns the replicated job name if
+// Label returns a short name for a pod, such as "pod 3". If the pod has no index, Label returns the replicated job name if
 // it is the first pod of that replicated job, and the pod name otherwise.
-func (r Ranks) Label(pod *corev1.Pod) string {
-	if rank, ok := r.Get(pod); ok {
-		return "rank " + strconv.Itoa(rank)
+func (r Indexes) Label(pod *corev1.Pod) string {
+	if index, ok := r.Get(pod); ok {
+		return "pod " + strconv.Itoa(index)
 	}
 	if replica, index := podinfo.Position(pod); replica == 0 && index == 0 {
 		return cmp.Or(replicatedJobName(pod), pod.Name)
@@ -61,8 +61,8 @@ func comparePodIndexes(a, b *corev1.Pod) int {
 	return cmp.Or(cmp.Compare(replicatedJobName(a), replicatedJobName(b)), cmp.Compare(replicaA, replicaB), cmp.Compare(indexA, indexB))
 }
 
-// SortPodsByRank returns the pods sorted by replicated job, rank and creation time.
-func SortPodsByRank(pods []corev1.Pod) []*corev1.Pod {
+// SortPodsByIndex returns the pods sorted by replicated job, index and creation time.
+func SortPodsByIndex(pods []corev1.Pod) []*corev1.Pod {
 	sorted := make([]*corev1.Pod, len(pods))
 	for i := range pods {
 		sorted[i] = &pods[i]
@@ -73,9 +73,9 @@ func SortPodsByRank(pods []corev1.Pod) []*corev1.Pod {
 	return sorted
 }
 
-// LatestPods returns the pods that have not been replaced by a newer pod, in the same order as SortPodsByRank.
+// LatestPods returns the pods that have not been replaced by a newer pod, in the same order as SortPodsByIndex.
 func LatestPods(pods []corev1.Pod) []*corev1.Pod {
-	sorted := SortPodsByRank(pods)
+	sorted := SortPodsByIndex(pods)
 	var latest []*corev1.Pod
 	for i, pod := range sorted {
 		if _, index := podinfo.Position(pod); i+1 == len(sorted) || index < 0 || comparePodIndexes(pod, sorted[i+1]) != 0 {
@@ -85,11 +85,11 @@ func LatestPods(pods []corev1.Pod) []*corev1.Pod {
 	return latest
 }
 
-// AllPods returns a summary of each pod in the same order as SortPodsByRank, including pods that were replaced.
+// AllPods returns a summary of each pod in the same order as SortPodsByIndex, including pods that were replaced.
 func AllPods(o *Objects) []Pod {
-	all, ranks := make([]Pod, 0, len(o.Pods)), GetRanks(o)
-	for _, pod := range SortPodsByRank(o.Pods) {
-		all = append(all, summarizePod(pod, ranks))
+	all, indexes := make([]Pod, 0, len(o.Pods)), GetIndexes(o)
+	for _, pod := range SortPodsByIndex(o.Pods) {
+		all = append(all, summarizePod(pod, indexes))
 	}
 	return all
 }
