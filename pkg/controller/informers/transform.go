@@ -91,7 +91,7 @@ func keepKeys(m map[string]string, keys ...string) map[string]string {
 }
 
 // TrimJobSet returns a JobSet without its pod templates. It keeps the metadata, success policy and status. Unless the JobSet
-// has completed, it also keeps the retention of its volume claims, and the name, size, dependencies, step label and template
+// has completed, it also keeps the name, size, dependencies, step label and template
 // generation of each replicated job. If the JobSet is not controlled by a TrainJob, only its basic metadata and network settings are kept.
 func TrimJobSet(js *jobset.JobSet) *jobset.JobSet {
 	identity := identityMetadata(&js.ObjectMeta)
@@ -112,9 +112,6 @@ func TrimJobSet(js *jobset.JobSet) *jobset.JobSet {
 			intern(&condition.Type, &condition.Reason, &condition.Message)
 		}
 		return trimmed
-	}
-	for _, policy := range js.Spec.VolumeClaimPolicies {
-		trimmed.Spec.VolumeClaimPolicies = append(trimmed.Spec.VolumeClaimPolicies, jobset.VolumeClaimPolicy{RetentionPolicy: policy.RetentionPolicy})
 	}
 	trimmed.Spec.ReplicatedJobs = make([]jobset.ReplicatedJob, len(js.Spec.ReplicatedJobs))
 	for i := range js.Spec.ReplicatedJobs {

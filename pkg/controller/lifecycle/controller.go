@@ -8,7 +8,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
@@ -36,12 +35,8 @@ type Controller struct {
 	deletedJobSets *lru.Cache
 }
 
-const (
-	// maxDeletedJobSets limits Controller.deletedJobSets. An evicted entry can only cause a redundant request.
-	maxDeletedJobSets = 1024
-	// maxStatusDelay is when the status write that follows the deletion of a JobSet joins the queue at the latest.
-	maxStatusDelay = 5 * time.Second
-)
+// maxDeletedJobSets limits Controller.deletedJobSets. An evicted entry can only cause a redundant request.
+const maxDeletedJobSets = 1024
 
 // NewController returns a lifecycle controller.
 func NewController(config controller.Config) *Controller {
@@ -110,33 +105,7 @@ func (c *Controller) syncDeadline(ctx context.Context, key cache.ObjectName) (ti
 		return deadline.Sub(now), nil
 	}
 
-	// Under load, free the GPUs of all expired TrainJobs first. A status write costs the API server three times as much.
-	if js := c.Informers.JobSet(key); c.canDeleteFirst(job, js, now) && c.deadlineQueue.Postpone(key) {
-		return maxStatusDelay, c.deleteJobSet(ctx, js)
-	}
 	return 0, c.enforceDeadline(ctx, job, deadline, now)
-}
-
-// canDeleteFirst reports whether the JobSet of an expired TrainJob can be deleted before the status is written. That requires
-// that any later sync, even by another leader, fails the TrainJob with the same status. Completion still takes precedence,
-// because the deletion fails if the JobSet has changed.
-func (c *Controller) canDeleteFirst(job *trainer.TrainJob, js *jobset.JobSet, now time.Time) bool {
-	switch {
-	case trainjob.Limits(job).ActiveDeadlineFrom != trainer.DeadlineFromCreation:
-		return false // Suspending the TrainJob could still cancel the deadline, or the deadline is not recorded yet.
-	case trainjob.UsesExternalRuntime(job), !trainjob.JobSetActive(js), trainjob.GetOwnership(job, js) != trainjob.Owned:
-		return false
-	case slices.ContainsFunc(js.Spec.VolumeClaimPolicies, deletesClaims):
-		return false // The message must report that the claims are deleted.
-	}
-	if _, deleted := c.deletedJobSets.Get(js.UID); deleted {
-		return false
-	}
-	// The status must already have everything that is lost with the JobSet and its pods.
-	history := func(s *trainer.TrainJobStatus) []any {
-		return []any{s.StartTime, s.FirstRunningTime, s.CompletionTime, s.Restarts, s.LastFailure, s.Recovery, s.Preflight}
-	}
-	return equality.Semantic.DeepEqual(history(&job.Status), history(trainjob.Next(job, c.observe(job, js, now), now)))
 }
 
 // observe returns the inputs of the status. js is the JobSet that the TrainJob controls, or nil.

@@ -124,6 +124,15 @@ func TestSyncDeadline(t *testing.T) {
 		f.sync(f.c.syncDeadline, 0)
 	})
 
+	runWithFixture(t, "keeps that order while the namespace has a backlog", func(t *testing.T, f *fixture) {
+		setupExpiredJob(f, builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Epoch), func(job *trainer.TrainJob) {
+			job.Status.Lifecycle = &trainer.LifecycleLimits{ActiveDeadlineSeconds: new(int64(60)), ActiveDeadlineFrom: trainer.DeadlineFromCreation}
+			job.Status.StartTime = &metav1.Time{Time: builders.Epoch}
+		})
+		f.c.deadlineQueue.Add(cache.NewObjectName(builders.Namespace, "other"))
+		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus, deleteJobSet)
+	})
+
 	for queue, want := range map[string]string{"": " It was suspended. ", "q": ` It was waiting in Kueue queue "q". `} {
 		runWithFixture(t, "explains why a suspended TrainJob did not run, queue="+queue, func(t *testing.T, f *fixture) {
 			setupExpiredJob(f, builders.Suspend(true), builders.State(trainer.TrainJobSuspended, trainer.ReasonSuspended, builders.Epoch),
@@ -264,55 +273,6 @@ func TestSyncDeadline(t *testing.T) {
 		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus, deleteJobSet)
 		ct.ExpectContains(t, f.job().Status.Message, "of being resumed at 2026-03-01T12:00:50Z")
 	})
-}
-
-func TestSyncDeadlineUnderLoad(t *testing.T) {
-	// setup creates a running TrainJob at its deadline, while another TrainJob in the given namespace is queued.
-	setup := func(f *fixture, from trainer.DeadlineFrom, busyNamespace string, opts ...builders.JobSetOption) *jobset.JobSet {
-		job := builders.TrainJob("a", builders.State(trainer.TrainJobRunning, trainer.ReasonPodsReady, builders.Epoch))
-		job.Status.Lifecycle = &trainer.LifecycleLimits{ActiveDeadlineSeconds: new(int64(60)), ActiveDeadlineFrom: from}
-		job.Status.JobsStatus = []trainer.JobStatus{{Name: "node", Active: 1}}
-		job.Status.StartTime = &metav1.Time{Time: builders.Epoch}
-		js := builders.JobSet(job, append(opts, builders.Jobs(builders.ActiveStatus("node")))...)
-		f.Set(job, js, builders.Pod(js, "p0"))
-		f.Step(time.Minute)
-		f.c.deadlineQueue.Add(cache.NewObjectName(busyNamespace, "other"))
-		return js
-	}
-
-	runWithFixture(t, "deletes the JobSet first", func(t *testing.T, f *fixture) {
-		setup(f, trainer.DeadlineFromCreation, builders.Namespace)
-		f.sync(f.c.syncDeadline, maxStatusDelay, deleteJobSet)
-		f.c.deletedJobSets.Clear() // as after a restart
-		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus)
-		ct.Expect(t, "reason", trainer.ReasonDeadlineExceeded, f.job().Status.Reason)
-		ct.Expect(t, "jobsStatus while a pod runs", []trainer.JobStatus{{Name: "node", Active: 1}}, f.job().Status.JobsStatus)
-	})
-
-	runWithFixture(t, "completion takes precedence even if the cache is stale", func(t *testing.T, f *fixture) {
-		js := setup(f, trainer.DeadlineFromCreation, builders.Namespace)
-		builders.MarkFinished(jobset.JobSetCompleted, "AllJobsCompleted", "")(js)
-		f.SetLive(js)
-		f.expectSyncError(f.c.syncDeadline, controller.Stale, deleteJobSet)
-		f.SyncCaches()
-		f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus)
-		ct.Expect(t, "state", trainer.TrainJobComplete, f.job().Status.State)
-	})
-
-	withClaims := func(js *jobset.JobSet) { js.Spec.VolumeClaimPolicies = []jobset.VolumeClaimPolicy{{}} }
-	for name, prepare := range map[string]func(*fixture){
-		"only another namespace is busy":       func(f *fixture) { setup(f, trainer.DeadlineFromCreation, "other") },
-		"suspending could cancel the deadline": func(f *fixture) { setup(f, trainer.DeadlineFromResume, builders.Namespace) },
-		"volume claims are deleted":            func(f *fixture) { setup(f, trainer.DeadlineFromCreation, builders.Namespace, withClaims) },
-		"the status lacks a restart": func(f *fixture) {
-			setup(f, trainer.DeadlineFromCreation, builders.Namespace, func(js *jobset.JobSet) { js.Status.Restarts = 2 })
-		},
-	} {
-		runWithFixture(t, "writes the status first if "+name, func(t *testing.T, f *fixture) {
-			prepare(f)
-			f.sync(f.c.syncDeadline, 0, getJobSet, writeStatus, deleteJobSet)
-		})
-	}
 }
 
 func TestSyncTTL(t *testing.T) {
