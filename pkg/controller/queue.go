@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/klog/v2"
@@ -37,7 +36,7 @@ const (
 type SyncHandler func(ctx context.Context, key cache.ObjectName) (requeueAfter time.Duration, err error)
 
 // FairQueue is a rate-limited work queue that serves namespaces round-robin, and prevents a single namespace from using
-// all workers. A key can also be postponed until its namespace has no other queued keys.
+// all workers.
 type FairQueue struct {
 	workqueue.TypedRateLimitingInterface[cache.ObjectName]
 	namespaces *roundRobin
@@ -47,10 +46,8 @@ type FairQueue struct {
 // SetWorkers is called.
 func NewFairQueue(name string, clock clock.WithTicker, maxDelay time.Duration) *FairQueue {
 	namespaces := &roundRobin{
-		keys:        map[string][]cache.ObjectName{},
-		active:      map[string]int{},
-		postponed:   map[string][]cache.ObjectName{},
-		isPostponed: sets.New[cache.ObjectName](),
+		keys:   map[string][]cache.ObjectName{},
+		active: map[string]int{},
 	}
 	keys := workqueue.NewTypedWithConfig(workqueue.TypedQueueConfig[cache.ObjectName]{
 		Name:  name,
@@ -72,14 +69,10 @@ func NewFairQueue(name string, clock clock.WithTicker, maxDelay time.Duration) *
 // SetWorkers specifies the number of workers. Call it before they start.
 func (q *FairQueue) SetWorkers(workers int) { q.namespaces.setLimit(max(1, workers-1)) }
 
-// Done marks a key as processed. If that leaves its namespace without queued keys, it enqueues a postponed key.
+// Done marks a key as processed.
 func (q *FairQueue) Done(key cache.ObjectName) {
 	q.namespaces.done(key)
 	q.TypedRateLimitingInterface.Done(key)
-	// Release one key at a time, because several would look like a backlog to each other.
-	if next, ok := q.namespaces.release(key.Namespace); ok {
-		q.Add(next)
-	}
 }
 
 // Queue is a FairQueue with its worker loop.
@@ -106,10 +99,6 @@ func (q *Queue) AddAfter(key cache.ObjectName, delay time.Duration) {
 	}
 	q.workqueue.AddAfter(key, delay)
 }
-
-// Postpone reports whether other keys of the same namespace are waiting for a worker. If so, the key is enqueued again once
-// none are. A SyncHandler calls it for its own key, to put off work that is not urgent.
-func (q *Queue) Postpone(key cache.ObjectName) bool { return q.workqueue.namespaces.postpone(key) }
 
 // Run starts the given number of workers and blocks until ctx is done. It then waits up to Config.DrainTimeout for
 // in-flight syncs. Queued keys are dropped, because the next leader relists all objects.
@@ -216,9 +205,6 @@ type roundRobin struct {
 	// active counts the keys being processed in each namespace, up to limit.
 	active map[string]int
 	limit  int
-	// postponed lists the keys of each namespace that wait for keys to become empty. isPostponed holds the same keys.
-	postponed   map[string][]cache.ObjectName
-	isPostponed sets.Set[cache.ObjectName]
 }
 
 func (r *roundRobin) setLimit(limit int) {
@@ -274,33 +260,4 @@ func (r *roundRobin) done(key cache.ObjectName) {
 	if r.active[key.Namespace]--; r.active[key.Namespace] == 0 {
 		delete(r.active, key.Namespace)
 	}
-}
-
-// postpone adds a key to the postponed keys if its namespace has queued keys, and reports whether it has.
-func (r *roundRobin) postpone(key cache.ObjectName) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(r.keys[key.Namespace]) == 0 {
-		return false
-	}
-	if !r.isPostponed.Has(key) {
-		r.isPostponed.Insert(key)
-		r.postponed[key.Namespace] = append(r.postponed[key.Namespace], key)
-	}
-	return true
-}
-
-// release removes and returns the oldest postponed key of a namespace, unless the namespace has queued keys.
-func (r *roundRobin) release(namespace string) (cache.ObjectName, bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	keys := r.postponed[namespace]
-	if len(keys) == 0 || len(r.keys[namespace]) > 0 {
-		return cache.ObjectName{}, false
-	}
-	if r.postponed[namespace] = keys[1:]; len(keys) == 1 {
-		delete(r.postponed, namespace)
-	}
-	r.isPostponed.Delete(keys[0])
-	return keys[0], true
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -140,36 +139,6 @@ func TestQueueFairness(t *testing.T) {
 		}, "a/1", "a/2", "a/1", "a/3", "a/4", "b/1", "b/2", "c/1")()
 		if diff := cmp.Diff([]string{"a/1", "b/1", "c/1", "a/2", "b/2", "a/3", "a/4"}, order); diff != "" {
 			t.Errorf("Unexpected order (-want +got):\n%s", diff)
-		}
-	})
-}
-
-func TestQueuePostpone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var queue *Queue
-		var order []string
-		config := &Config{Clock: clock.RealClock{}, Metrics: metrics.New()}
-		queue = NewQueue(metrics.QueueJobSet, config, func(_ context.Context, key cache.ObjectName) (time.Duration, error) {
-			if strings.HasPrefix(key.Name, "routine") && queue.Postpone(key) && queue.Postpone(key) {
-				return 0, nil
-			}
-			order = append(order, key.String())
-			if key.String() == "a/routine1" {
-				queue.Add(cache.NewObjectName("a", "late"))
-			}
-			return 0, nil
-		})
-		for _, key := range []string{"a/routine1", "a/routine2", "a/1", "a/2", "b/routine"} {
-			name, _ := cache.ParseObjectName(key)
-			queue.Add(name)
-		}
-		go queue.Run(klog.NewContext(t.Context(), klog.Logger{}), 1)
-		synctest.Wait()
-		if diff := cmp.Diff([]string{"b/routine", "a/1", "a/2", "a/routine1", "a/late", "a/routine2"}, order); diff != "" {
-			t.Errorf("Unexpected order (-want +got):\n%s", diff)
-		}
-		if r := queue.workqueue.namespaces; len(r.postponed)+len(r.isPostponed) > 0 {
-			t.Errorf("The queue retains %v and %v", r.postponed, r.isPostponed)
 		}
 	})
 }

@@ -91,11 +91,7 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 	o.jobSet, o.created = js, true
 	o.children = c.Informers.Children(job, js)
 	c.state.Update(job, func(s *jobState) {
-		s.jobSetCreated = c.Clock.Now()
-		s.jobSet = controller.Expectation{CreatedAt: s.jobSetCreated, Existed: true}
-		if objects.Elastic == nil {
-			s.size = &trainer.ResourcesStatus{NumNodes: new(objects.Nodes), GPUsPerNode: objects.GPUsPerNode}
-		}
+		s.jobSet = controller.Expectation{CreatedAt: c.Clock.Now(), Existed: true}
 	})
 	c.Metrics.JobSetCreated()
 	if job.Status.StartTime != nil && trainjob.NextAttemptTime(&job.Status) == nil {

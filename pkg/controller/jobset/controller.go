@@ -36,10 +36,6 @@ type Controller struct {
 // jobState is the controller's in-memory state for a TrainJob.
 type jobState struct {
 	jobSet controller.Expectation
-	// jobSetCreated is when this process last created the JobSet.
-	jobSetCreated time.Time
-	// size is the size of that JobSet, unless it is elastic. A postponed status does not have to render it again.
-	size *trainer.ResourcesStatus
 	// lastWrite is the time of the last status write, and staleResourceVersion is the resourceVersion before that write.
 	lastWrite            time.Time
 	staleResourceVersion string

@@ -30,8 +30,6 @@ const (
 	// statusUpdateInterval is the minimum time between status writes that change only counters or
 	// messages.
 	statusUpdateInterval = time.Second
-	// maxPostponement is how long a status write that nothing waits for yields to the other TrainJobs in its namespace.
-	maxPostponement = 30 * time.Second
 	// errorStatusUpdateInterval is used instead of statusUpdateInterval for messages that include an API error. Every write triggers a
 	// sync, so an error message that changes on every retry would otherwise bypass the backoff.
 	errorStatusUpdateInterval = 30 * time.Second
@@ -227,9 +225,6 @@ func (c *Controller) updateStatus(ctx context.Context, o *observation, actionErr
 		if wait := o.state.lastWrite.Add(writeInterval(&job.Status, next)).Sub(o.now); wait > 0 {
 			return controller.MinDelay(requeueAfter, min(wait, errorStatusUpdateInterval)), nil
 		}
-		if wait := c.postponeStatus(o, next); wait > 0 {
-			return controller.MinDelay(requeueAfter, wait), nil
-		}
 		if needsConfirmation(job, next, observed) {
 			if err := c.confirmAttempt(ctx, o, &observed); err != nil {
 				return requeueAfter, err
@@ -271,10 +266,6 @@ func observeSpec(o *observation, reasonErr *trainjob.ReasonError) trainjob.Obser
 	if reasonErr != nil && reasonErr.Reason == trainer.ReasonTrainingRuntimeNotSupported {
 		observed.Failure = reasonErr
 	}
-	if size := o.state.size; size != nil && o.job.Status.State == "" {
-		observed.Nodes, observed.GPUsPerNode = size.NumNodes, &size.GPUsPerNode
-		return observed
-	}
 	observed.Nodes, observed.Elastic = nodeStatus(o, reasonErr)
 	sizeIsNew := o.job.Status.Resources.NumNodes == nil || o.created
 	if o.claimTemplates != nil || (observed.Nodes != nil && sizeIsNew) {
@@ -295,35 +286,6 @@ func (c *Controller) waitForPodCache(o *observation, stale bool) time.Duration {
 		c.state.Update(o.job, func(s *jobState) { s.podCacheDeadline = deadline })
 	}
 	return max(deadline.Sub(o.now), 0)
-}
-
-// postponeStatus puts off a routine status write while other TrainJobs in the namespace wait for a sync, so that in a burst
-// all JobSets are created first. It returns the longest that the write can still wait, or zero if it is due.
-func (c *Controller) postponeStatus(o *observation, next *trainer.TrainJobStatus) time.Duration {
-	if !c.isRoutine(o, next) {
-		return 0
-	}
-	// Counting from the previous write bounds how old the status can be.
-	state := c.state.Get(o.job)
-	since := cmp.Or(state.lastWrite, state.jobSetCreated)
-	wait := since.Add(maxPostponement).Sub(o.now)
-	if wait <= 0 || !c.queue.Postpone(cache.MetaObjectToName(o.job)) {
-		return 0
-	}
-	return wait
-}
-
-// isRoutine reports whether a status only reports that a new JobSet waits for its pods, or updates counters and messages.
-func (c *Controller) isRoutine(o *observation, next *trainer.TrainJobStatus) bool {
-	if trainjob.IsQueued(o.job) {
-		return false // Kueue acts on the counters.
-	}
-	if o.job.Status.State != "" {
-		return writeInterval(&o.job.Status, next) > 0
-	}
-	// A TrainJob cannot be scaled before its first status, and the runtime's default deadline is not enforced until then.
-	deadlineIsNear := trainjob.DeadlineExceeded(trainjob.WithRunPolicy(o.job, o.runPolicy), c.DeadlineFrom, o.now.Add(2*maxPostponement))
-	return next.Reason == trainer.ReasonWaitingForPods && next.LastFailure == nil && next.Elastic == nil && !deadlineIsNear
 }
 
 // writeStatus writes the status and remembers the result for the next sync.

@@ -1,0 +1,47 @@
+package jobset
+
+import (
+	"testing"
+	"time"
+
+	"k8s.io/client-go/tools/cache"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/util/builders"
+	ct "github.com/trainjob/controller/test/util/controllertest"
+)
+
+func TestFirstStatus(t *testing.T) {
+	runWithFixture(t, "records the limits with the JobSet, although the namespace has a backlog", func(t *testing.T, f *fixture) {
+		f.c.queue.Add(cache.NewObjectName(key.Namespace, "other"))
+		spec := builders.TorchSpec()
+		spec.RunPolicy = &trainer.RunPolicy{BackoffLimit: new(int32(3))}
+		f.createTrainJob(spec)
+		f.sync(createJobSet, writeStatus)
+
+		spec.RunPolicy = &trainer.RunPolicy{TTLSecondsAfterFinished: new(int32(0))}
+		f.Delete(f.snapshot())
+		f.Set(f.newSnapshot(f.job(), spec))
+		f.syncAndReset()
+
+		limits := f.job().Status.Lifecycle
+		ct.Expect(t, "backoffLimit", new(int32(3)), limits.BackoffLimit)
+		ct.Expect(t, "TTL", nil, limits.TTLSecondsAfterFinished)
+	})
+
+	runWithFixture(t, "has the times that a failed write has skipped", func(t *testing.T, f *fixture) {
+		f.createTrainJob(builders.TorchSpec())
+		f.Fail(writeStatus, ct.ErrUnavailable)
+		f.expectSyncError(createJobSet, writeStatus)
+
+		f.Fail(writeStatus, nil)
+		f.Step(20 * time.Second)
+		f.editJobSet(builders.Jobs(builders.ReadyStatus("node")))
+		f.sync(writeStatus)
+
+		status := f.job().Status
+		ct.Expect(t, "state", trainer.TrainJobRunning, status.State)
+		ct.Expect(t, "startTime", &f.jobSet().CreationTimestamp, status.StartTime)
+		ct.Expect(t, "pending and running seconds", []int64{20, 0}, []int64{status.TimeSpent.PendingSeconds, status.TimeSpent.RunningSeconds})
+	})
+}
