@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"os"
-	"runtime/debug"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,7 +14,6 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/trainjob/controller/pkg/controller"
-	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/controller/leader"
 	"github.com/trainjob/controller/pkg/metrics"
 )
@@ -76,7 +73,7 @@ func Run(ctx context.Context, o *Options) error {
 	}
 
 	runInBackground(shared.Run)
-	if !waitForCaches(ctx, shared) {
+	if !cache.WaitForCacheSync(ctx.Done(), shared.HasSynced) {
 		return nil // canceled during startup
 	}
 	logger.Info("Caches are synced")
@@ -89,27 +86,6 @@ func Run(ctx context.Context, o *Options) error {
 		m.SetLeader(false)
 		logger.Info("All workers finished")
 	})
-}
-
-const (
-	// largeCacheGCPercent replaces the default GOGC of 100, which more than doubles the memory that the caches need.
-	largeCacheGCPercent = 50
-	// largeCacheTrainJobs is the number of TrainJobs from which that memory matters more than the CPU time to save it.
-	largeCacheTrainJobs = 10_000
-)
-
-// waitForCaches waits until the informers have synced, and returns false if ctx is canceled first. Unless GOGC is set, the
-// garbage collector runs more often in the meantime, and also afterward if the caches are large.
-func waitForCaches(ctx context.Context, shared *informers.Informers) bool {
-	if os.Getenv("GOGC") == "" {
-		defaultPercent := debug.SetGCPercent(largeCacheGCPercent)
-		defer func() {
-			if len(shared.TrainJobs.Informer().GetStore().ListKeys()) < largeCacheTrainJobs {
-				debug.SetGCPercent(defaultPercent)
-			}
-		}()
-	}
-	return cache.WaitForCacheSync(ctx.Done(), shared.HasSynced)
 }
 
 // registerMetrics registers the controllers' metrics and the collector that counts TrainJobs.
