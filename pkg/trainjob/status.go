@@ -58,7 +58,7 @@ type PodSummary struct {
 	Active sets.Set[string]
 	// PartiallyExited contains the replicated jobs that have a ready pod in which a container has exited with code 0.
 	PartiallyExited sets.Set[string]
-	// BlockedBy describes what prevents the pods from starting or from reaching each other, or nil.
+	// BlockedBy describes what prevents the pods from starting, or nil.
 	BlockedBy *trainer.Blocker
 	// Preflight is the most severe result of the latest preflight run. If nil, the field is unchanged.
 	Preflight *trainer.PreflightStatus
@@ -238,14 +238,11 @@ func specificReason(observed Observed, next *trainer.TrainJobStatus) string {
 
 // runningBlocker returns the problem to report for a Running TrainJob, or nil.
 func runningBlocker(observed Observed, next *trainer.TrainJobStatus) *trainer.Blocker {
-	blocker := observed.Pods.BlockedBy
-	switch {
-	case blocker != nil && blocker.Kind == trainer.BlockerKindService:
-		return blocker
-	case next.Elastic != nil && observed.Decision.Stall == nil:
+	if next.Elastic != nil && observed.Decision.Stall == nil {
 		// Elastic training continues without the blocked pods, so they do not explain a stall.
-		return cmp.Or(observed.Decision.Warning, blocker)
+		return cmp.Or(observed.Decision.Warning, observed.Pods.BlockedBy)
 	}
+
 	return observed.Decision.Warning
 }
 

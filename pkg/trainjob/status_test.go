@@ -56,7 +56,6 @@ func TestNextState(t *testing.T) {
 		suspend     = builders.Suspend(true)
 		elastic     = &trainer.ElasticStatus{MinNodes: 2, MaxNodes: 4}
 		pod         = &trainer.Blocker{Reason: "Unschedulable", Kind: trainer.BlockerKindPod, Message: "pod blocker"}
-		service     = &trainer.Blocker{Reason: "ServiceConflict", Kind: trainer.BlockerKindService, Message: "Service blocker"}
 		twoReplicas = func(js *jobset.JobSet) { js.Spec.ReplicatedJobs[0].Replicas = 2 }
 		restarting  = func(js *jobset.JobSet) {
 			js.Status.Restarts = 1
@@ -171,10 +170,6 @@ func TestNextState(t *testing.T) {
 			observed: Observed{JobSet: copyJobSet(waiting, restarting), Pods: PodSummary{BlockedBy: pod}},
 			want:     "Pending/Unschedulable", blocker: pod,
 			message: `Restarting after a failure (attempt 2): Job failed. pod blocker`,
-		},
-		"ready with a shared Service": {
-			observed: Observed{JobSet: ready, Pods: PodSummary{BlockedBy: service}},
-			want:     "Running/ServiceConflict", message: "ready. Service blocker", blocker: service,
 		},
 		"resuming": {observed: Observed{JobSet: copyJobSet(ready, builders.RequestSuspend())}, want: waitingForPods, message: "to create its Jobs"},
 		"resuming while old pods are terminating": {

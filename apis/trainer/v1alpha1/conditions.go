@@ -60,8 +60,6 @@ const (
 	ReasonInitContainerFailed = "InitContainerFailed"
 	// ReasonContainerNotReady means that a container is running, but has not passed its probes.
 	ReasonContainerNotReady = "ContainerNotReady"
-	// ReasonServiceConflict means that the pods' headless Service belongs to another JobSet.
-	ReasonServiceConflict = "ServiceConflict"
 	// ReasonNodeUnreachable means that the Kubernetes node of a pod has stopped responding.
 	ReasonNodeUnreachable = "NodeUnreachable"
 	// ReasonPodStuckTerminating means that a Job waits for a pod that should have terminated by now.

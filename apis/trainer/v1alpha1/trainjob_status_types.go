@@ -245,8 +245,8 @@ type Blocker struct {
 	Reason string `json:"reason"`
 
 	// kind is the kind of the object: a JobSet that cannot create its Jobs, a Job that cannot create its pods, a PodGroup
-	// that cannot be scheduled, a Pod that cannot become ready or finish, or a Service that belongs to another JobSet.
-	// +kubebuilder:validation:Enum=JobSet;Job;PodGroup;Pod;Service
+	// that cannot be scheduled, or a Pod that cannot become ready or finish.
+	// +kubebuilder:validation:Enum=JobSet;Job;PodGroup;Pod
 	// +required
 	Kind string `json:"kind"`
 
@@ -271,7 +271,6 @@ const (
 	BlockerKindJob      = "Job"
 	BlockerKindPodGroup = "PodGroup"
 	BlockerKindPod      = "Pod"
-	BlockerKindService  = "Service"
 )
 
 // RuntimeSnapshotReference refers to the ConfigMap that holds a runtime snapshot.

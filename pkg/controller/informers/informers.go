@@ -63,7 +63,6 @@ var eventSelectors = map[string]string{
 const (
 	byJobSet    = "jobSet"
 	byObjectUID = "objectUID"
-	bySubdomain = "subdomain"
 )
 
 // New creates the informers for a namespace, or for all namespaces if it is empty.
@@ -91,7 +90,6 @@ func New(
 	i.Pods = add(i, core.Pods(namespace), podinfo.FromPod,
 		Source{Group: core, Resource: "pods", Namespace: namespace, LabelSelector: jobset.JobSetNameKey})
 	errs := []error{
-		i.JobSets.Informer().AddIndexers(newIndexers(bySubdomain, sharedSubdomain)),
 		i.Jobs.AddIndexers(newIndexers(byJobSet, func(job *podinfo.Job) string { return job.JobSetName })),
 		i.Pods.AddIndexers(newIndexers(byJobSet, func(pod *podinfo.Pod) string { return pod.JobSetName })),
 	}
@@ -215,7 +213,6 @@ func (i *Informers) Children(job *trainer.TrainJob, js *jobset.JobSet) podinfo.C
 		}
 	}
 	addEvent("JobSet", js.UID)
-	children.ServiceOwner = i.serviceOwner(js)
 	return children
 }
 
@@ -226,30 +223,6 @@ func (i *Informers) latestEvent(kind, namespace string, uid types.UID) *podinfo.
 		return nil
 	}
 	return slices.MaxFunc(events, func(a, b *podinfo.Event) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Name, b.Name)) })
-}
-
-// serviceOwner returns the oldest other JobSet that uses the same subdomain, or nil if js is the oldest.
-func (i *Informers) serviceOwner(js *jobset.JobSet) *jobset.JobSet {
-	oldest := slices.MinFunc(append(i.JobSetsWithSameSubdomain(js), js), func(a, b *jobset.JobSet) int {
-		return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
-	})
-	if oldest.Name == js.Name {
-		return nil
-	}
-	return oldest
-}
-
-// JobSetsWithSameSubdomain returns the JobSets in the same namespace that explicitly set the same network.subdomain as js.
-func (i *Informers) JobSetsWithSameSubdomain(js *jobset.JobSet) []*jobset.JobSet {
-	return byIndex[jobset.JobSet](i.JobSets.Informer(), bySubdomain, js.Namespace, sharedSubdomain(js))
-}
-
-// sharedSubdomain returns the JobSet's subdomain, or "" if it is unset or equal to the JobSet's name.
-func sharedSubdomain(js *jobset.JobSet) string {
-	if js.Spec.Network == nil || js.Spec.Network.Subdomain == js.Name {
-		return ""
-	}
-	return js.Spec.Network.Subdomain
 }
 
 // Get returns an object from an informer's cache, or nil.

@@ -184,7 +184,6 @@ func TestTrimJobSet(t *testing.T) {
 		informers.TrimJobSet(builders.JobSet(job, withCommonFields, withAllFields, withCompleted)))
 	ct.Expect(t, "unowned JobSet", &jobset.JobSet{
 		ObjectMeta: metav1.ObjectMeta{Namespace: js.Namespace, Name: js.Name, UID: js.UID, CreationTimestamp: js.CreationTimestamp},
-		Spec:       jobset.JobSetSpec{Network: want.Spec.Network},
 	}, informers.TrimJobSet(builders.JobSet(job, withCommonFields, withAllFields, func(js *jobset.JobSet) { js.OwnerReferences = nil })))
 }
 
@@ -228,29 +227,5 @@ func TestChildren(t *testing.T) {
 		}
 		orphans := f.Config.Informers.Children(job, nil)
 		ct.Expect(t, "pods and Jobs without a JobSet", []int{3, 0}, []int{len(orphans.Pods), len(orphans.Jobs)})
-	})
-
-	ct.Run(t, "finds the oldest JobSet with the same subdomain", func(t *testing.T, f *ct.Fixture) {
-		jobSet := func(name, subdomain string, created int) *jobset.JobSet {
-			return builders.JobSet(builders.TrainJob(name), func(js *jobset.JobSet) {
-				js.Spec.Network, js.CreationTimestamp.Time = &jobset.Network{Subdomain: subdomain}, builders.Time(created)
-			})
-		}
-		owners := map[*jobset.JobSet]string{
-			jobSet("a", "shared", 2): "b",
-			jobSet("b", "shared", 1): "",
-			jobSet("c", "shared", 1): "b",
-			jobSet("d", "d", 3):      "",
-		}
-		for js := range owners {
-			f.Set(js)
-		}
-		for js, want := range owners {
-			got := ""
-			if owner := f.Config.Informers.Children(job, js).ServiceOwner; owner != nil {
-				got = owner.Name
-			}
-			ct.Expect(t, "Service owner for "+js.Name, want, got)
-		}
 	})
 }

@@ -92,15 +92,16 @@ func keepKeys(m map[string]string, keys ...string) map[string]string {
 
 // TrimJobSet returns a JobSet without its pod templates. It keeps the metadata, success policy and status. Unless the JobSet
 // has completed, it also keeps the name, size, dependencies, step label and template
-// generation of each replicated job. If the JobSet is not controlled by a TrainJob, only its basic metadata and network settings are kept.
+// generation of each replicated job. If the JobSet is not controlled by a TrainJob, only its basic metadata is kept.
 func TrimJobSet(js *jobset.JobSet) *jobset.JobSet {
 	identity := identityMetadata(&js.ObjectMeta)
-	trimmed := &jobset.JobSet{ObjectMeta: identity, Spec: jobset.JobSetSpec{Network: js.Spec.Network}}
+	trimmed := &jobset.JobSet{ObjectMeta: identity}
 	if trainjob.GetTrainJobOwner(js) == nil {
 		return trimmed
 	}
 	trimmed.ObjectMeta, trimmed.Status = Strip(js).ObjectMeta, js.Status
 	trimmed.Spec.Suspend, trimmed.Spec.ManagedBy = js.Spec.Suspend, js.Spec.ManagedBy
+	trimmed.Spec.Network = js.Spec.Network
 	trimmed.Spec.SuccessPolicy = js.Spec.SuccessPolicy
 	if trainjob.JobSetCompleted(js) {
 		// This does not apply to a failed JobSet, whose attempt can still be undecided.

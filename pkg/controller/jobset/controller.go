@@ -137,11 +137,6 @@ func podBatchPeriod(job *trainer.TrainJob) time.Duration {
 // TrainJob is also enqueued when a conflicting JobSet is deleted.
 func (c *Controller) handleJobSet(js *jobset.JobSet) {
 	c.enqueueTrainJob(js.Namespace, js.Name)
-	if c.Informers.JobSet(cache.MetaObjectToName(js)) == nil {
-		for _, other := range c.Informers.JobSetsWithSameSubdomain(js) {
-			c.enqueueTrainJob(other.Namespace, other.Name)
-		}
-	}
 }
 
 func (c *Controller) handleEvent(event *podinfo.Event) {

@@ -107,18 +107,6 @@ func TestRun(t *testing.T) {
 		f.expectState("Pending/Unschedulable", "The scheduler reports: Unschedulable: no capacity")
 	})
 
-	runWithFixture(t, "syncs when a JobSet with the same subdomain is deleted", func(t *testing.T, f *fixture) {
-		startPendingJob(f)
-		shared := func(js *jobset.JobSet) { js.Spec.Network = &jobset.Network{Subdomain: "shared"} }
-		older := builders.JobSet(builders.TrainJob("0"), shared)
-		f.Set(older)
-		f.editJobSet(shared)
-		f.expectState("Pending/ServiceConflict", `Service "shared" belongs to JobSet "0"`)
-		f.Step(statusUpdateInterval)
-		f.Delete(older)
-		ct.Expect(t, "status.blockedBy", nil, f.job().Status.BlockedBy)
-	})
-
 	runWithFixture(t, "ignores the JobSets of other workloads", func(t *testing.T, f *fixture) {
 		f.start()
 		js := builders.JobSet(builders.TrainJob("other"))

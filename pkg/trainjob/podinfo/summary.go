@@ -42,8 +42,6 @@ type Children struct {
 	HasOldPods bool
 	// Events holds the latest failure for the JobSet and each Job and pod, keyed by UID.
 	Events map[types.UID]*Event
-	// ServiceOwner is an older JobSet with the same network.subdomain, or nil.
-	ServiceOwner *jobset.JobSet
 	// UnschedulableGang describes a PodGroup that the scheduler cannot schedule, or is nil.
 	UnschedulableGang *trainer.Blocker
 }
@@ -64,7 +62,7 @@ func Summarize(job *trainer.TrainJob, js *jobset.JobSet, children Children, now 
 	blocker := jobSetBlocker(js, children, current)
 	var requeueAfter time.Duration
 	if !trainjob.JobSetSuspended(js) && !trainjob.IsSuspended(job) {
-		blocker = cmp.Or(blocker, checkSubdomainConflict(children.ServiceOwner), jobBlocker(children, current), children.UnschedulableGang)
+		blocker = cmp.Or(blocker, jobBlocker(children, current), children.UnschedulableGang)
 		if blocker == nil {
 			blocker, requeueAfter = podBlocker(js, children, current, now)
 		}
@@ -272,22 +270,6 @@ func (p waitingPod) blocker(namespace, predicate string) *trainer.Blocker {
 // IsSlowStart reports whether a blocker is a step that healthy pods also take.
 func IsSlowStart(blocker *trainer.Blocker) bool {
 	return blocker.Reason == reasonCreating || blocker.Reason == trainer.ReasonInitContainerRunning
-}
-
-// checkSubdomainConflict returns a blocker if another JobSet owns the headless Service for the subdomain. JobSet reuses
-// the existing Service, but its selector matches only the owner's pods.
-func checkSubdomainConflict(owner *jobset.JobSet) *trainer.Blocker {
-	if owner == nil {
-		return nil
-	}
-	service := owner.Spec.Network.Subdomain
-	return &trainer.Blocker{
-		Reason: trainer.ReasonServiceConflict,
-		Kind:   trainer.BlockerKindService,
-		Name:   service,
-		Message: fmt.Sprintf("The pods cannot resolve each other's host names because Service %q belongs to JobSet %q. "+
-			"Remove network.subdomain from the runtime and recreate the TrainJob.", service, owner.Name),
-	}
 }
 
 // volatileRegexp matches the parts of a message that change with every retry: counts as in "0/3 nodes are available:

@@ -65,7 +65,6 @@ func TestSummarizeBlocker(t *testing.T) {
 	recorded := func(kind, name string, second int) *trainer.Blocker {
 		return &trainer.Blocker{Kind: kind, Name: name, Message: "recorded", Time: metav1.NewTime(builders.Time(second))}
 	}
-	owner := &jobset.JobSet{ObjectMeta: metav1.ObjectMeta{Name: "owner"}, Spec: jobset.JobSetSpec{Network: &jobset.Network{Subdomain: "shared"}}}
 	rejected, jobsMissingPods, stuckPods := events("quota\nb error\n", js.UID), []*Job{child("j", 5, true)}, []*Pod{stuck("p")}
 
 	for name, tc := range map[string]struct {
@@ -133,7 +132,6 @@ func TestSummarizeBlocker(t *testing.T) {
 			children: Children{Pods: []*Pod{FromPod(builders.Pod(js, "a", builders.Phase(corev1.PodPending))), stuck("p")}}, want: "Pod p",
 		},
 		"mounted volume": {children: Children{Pods: []*Pod{FromPod(builders.Pod(js, "p"))}, Events: events("no secret", "p-uid")}},
-		"shared Service": {children: Children{ServiceOwner: owner, Pods: stuckPods}, want: "Service shared: The pods cannot resolve each other"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			job, js := builders.TrainJob("a", builders.Suspend(tc.suspend)), js.DeepCopy()

@@ -11,7 +11,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
-	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/builders"
@@ -95,24 +94,6 @@ func TestChildCreationFailures(t *testing.T) {
 				t.Errorf("the running TrainJob has status.blockedBy %v, want none", job.Status.BlockedBy)
 			}
 		})
-	}
-}
-
-// TrainJobs in one namespace share a Service if their runtime sets a subdomain. JobSet creates the Service for the
-// first TrainJob, so the Service does not select the pods of the second TrainJob.
-func TestSharedSubdomainConflict(t *testing.T) {
-	t.Parallel()
-	namespace := env.Namespace(t)
-	spec := harness.WithHeldPods(builders.TorchSpec())
-	spec.Template.Spec.Network = &jobset.Network{Subdomain: "train"}
-	env.NewRuntime(t, namespace, spec)
-	env.NewTrainJob(t, namespace, "first")
-	env.WaitForState(t, namespace, "first", trainer.TrainJobRunning, "", harness.Timeout)
-	env.NewTrainJob(t, namespace, "second")
-	waitForBlocker(t, namespace, "second", trainer.BlockerKindService, `Service "train" belongs to JobSet "first"`)
-	env.WaitForEvent(t, namespace, "second", "Warning/ServiceConflict")
-	if first := env.TrainJob(t, namespace, "first"); first.Status.BlockedBy != nil {
-		t.Errorf("the TrainJob that owns the Service has status.blockedBy %v, want none", first.Status.BlockedBy)
 	}
 }
 
