@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -88,7 +87,7 @@ func printStatus(out io.Writer, s *inspect.Status, now time.Time) error {
 	}
 	printField(w, "Deadline", formatLimit(s.Deadline, ""))
 	if d := s.ProgressDeadlineSeconds; d != nil {
-		printField(w, textIf(s.Deadline == nil, "Deadline"), formatProgressDeadline(*d, s.ProgressDeadlineDetects))
+		printField(w, textIf(s.Deadline == nil, "Deadline"), formatSeconds(int64(*d))+" stalled")
 	}
 	printField(w, "TTL", formatLimit(s.TTL, " after the TrainJob finishes"))
 	if p := s.Preflight; p != nil {
@@ -185,25 +184,6 @@ func formatRuntime(r inspect.RuntimeState) string {
 		return text + ", deleted (the TrainJob uses the snapshot)"
 	}
 	return text + ", snapshot " + r.Snapshot
-}
-
-var stallSignalNames = map[trainer.StallSignal]string{
-	trainer.SignalUnreadyPods:     "unready pods",
-	trainer.SignalHungCollectives: "hung collectives",
-	trainer.SignalMissingReports:  "missing progress reports",
-}
-
-// formatProgressDeadline returns, for example, "10m stalled (detects only unready pods)".
-func formatProgressDeadline(seconds int32, signals []trainer.StallSignal) string {
-	text := formatSeconds(int64(seconds)) + " stalled"
-	if len(signals) == 0 {
-		return text
-	}
-	var names []string
-	for _, signal := range signals {
-		names = append(names, cmp.Or(stallSignalNames[signal], string(signal)))
-	}
-	return fmt.Sprintf("%s (detects %s%s)", text, textIf(len(names) == 1, "only "), strings.Join(names, ", "))
 }
 
 // formatLimit describes a deadline or a TTL. If the timer is not running, suffix is appended.

@@ -25,7 +25,7 @@ func TestStalledJobStatus(t *testing.T) {
 	job.Status.Message = "Cause: " + output
 	job.Status.TrainerStatus = &trainer.TrainerStatus{EstimatedRemainingSeconds: new(int32(60))}
 	job.Status.Lifecycle = &trainer.LifecycleLimits{ProgressDeadlineSeconds: new(int32(1200))}
-	job.Status.Training = &trainer.TrainingStatus{ProgressDeadlineDetects: []trainer.StallSignal{trainer.SignalUnreadyPods}}
+	job.Status.Training = &trainer.TrainingStatus{}
 	job.Status.Training.Stall = &trainer.Stall{Reason: trainer.StallPodsNotReady, Message: output, Since: metav1.NewTime(builders.Time(-600))}
 	job.Status.TimeSpent = &trainer.TimeSpent{PendingSeconds: 45, RunningSeconds: 7200, LastUpdateTime: job.Status.GetStall().Since}
 	job.Status.LastFailure = &trainer.Failure{
@@ -45,7 +45,7 @@ func TestStalledJobStatus(t *testing.T) {
 				`Failure:   Attempt 1 (Error): rank 1 (pod "p" on node "n") failed with reason Error and exit code 1 in container "node", 30s ago` + "\n",
 				"|   frame\n           | ValueError: HF_TOKEN=(masked)\n",
 				"Time:      45s pending, 120m running, 10m stalled\n",
-				"Deadline:  20m stalled (detects only unready pods)\n",
+				"Deadline:  20m stalled\n",
 			},
 			absent: []string{"first line", "remaining"},
 		},

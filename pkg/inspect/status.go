@@ -50,8 +50,6 @@ type Status struct {
 	TimeSpent   *TimeSpent             `json:"timeSpent,omitempty"`
 	// ProgressDeadlineSeconds is the effective progress deadline, which may be inherited from the runtime.
 	ProgressDeadlineSeconds *int32 `json:"progressDeadlineSeconds,omitempty"`
-	// ProgressDeadlineDetects is known only while the training pods run.
-	ProgressDeadlineDetects []trainer.StallSignal `json:"progressDeadlineDetects,omitempty"`
 	// Deadline is measured from the TrainJob's creation or from when it was last resumed, as status.lifecycle specifies.
 	Deadline  *Limit                   `json:"deadline,omitempty"`
 	TTL       *Limit                   `json:"ttl,omitempty"`
@@ -177,9 +175,6 @@ func NewStatus(o *Objects, now time.Time) *Status {
 	}
 	s.TimeSpent = (*TimeSpent)(trainjob.TimeSpent(&job.Status, now))
 	s.ProgressDeadlineSeconds = trainjob.Limits(job).ProgressDeadlineSeconds
-	if training := job.Status.Training; training != nil {
-		s.ProgressDeadlineDetects = training.ProgressDeadlineDetects
-	}
 	isTraining := s.State == trainer.TrainJobRunning && s.Stall == nil
 	if s.Progress != nil && !isTraining {
 		s.Progress.EstimatedRemainingSeconds = nil // The estimate holds only while training continues.

@@ -88,22 +88,7 @@ func nextTraining(observed Observed, next *trainer.TrainJobStatus, now metav1.Ti
 		readyTime := metav1.NewTime(LatestTime(now.Time, observed.Pods.Start))
 		training = &trainer.TrainingStatus{Attempt: JobSetAttempt(observed.JobSet), ReadyTime: readyTime}
 	}
-	if training != nil && next.Lifecycle != nil && next.Lifecycle.ProgressDeadlineSeconds != nil {
-		training.ProgressDeadlineDetects = stallSignals(observed.JobSet, next)
-	}
 	return training
-}
-
-// stallSignals returns what a progress deadline can currently detect in a JobSet.
-func stallSignals(js *jobset.JobSet, status *trainer.TrainJobStatus) []trainer.StallSignal {
-	signals := []trainer.StallSignal{trainer.SignalUnreadyPods}
-	if HasWorkerHook(js) {
-		signals = append(signals, trainer.SignalHungCollectives)
-	}
-	if status.LastProgressTime != nil {
-		signals = append(signals, trainer.SignalMissingReports)
-	}
-	return signals
 }
 
 // HasWorkerHook reports whether the training containers of a JobSet have the worker hook.

@@ -100,9 +100,6 @@ func testHang(a *acceptance) string {
 	withGracePeriod(300)(&spec)
 	a.replaceInScript("dist.init_process_group", ignoreSIGTERM+"dist.init_process_group")
 	pod := a.submitWithFaultInLastProcess(spec, blockForever)
-	if got := fmt.Sprint(a.getJob().Status.Training.ProgressDeadlineDetects); got != "[UnreadyPods HungCollectives]" {
-		a.t.Errorf("got progressDeadlineDetects %s, want UnreadyPods and HungCollectives", got)
-	}
 	a.waitForFailureReason(string(trainer.StallNoProgress))
 	a.expectRecovery(fmt.Sprintf("process rank %d has not joined all_reduce; it is at %s in main", last, a.lineOf(blockForever)), pod.Name)
 	a.checkProcess(int32(last), pod)

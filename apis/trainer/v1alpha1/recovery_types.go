@@ -14,31 +14,11 @@ type TrainingStatus struct {
 	// +required
 	ReadyTime metav1.Time `json:"readyTime"`
 
-	// progressDeadlineDetects lists what progressDeadlineSeconds can detect in this attempt. Any other kind of hang does
-	// not stop the attempt. It is empty if the TrainJob has no progress deadline.
-	// +listType=atomic
-	// +kubebuilder:validation:MaxItems=3
-	// +optional
-	ProgressDeadlineDetects []StallSignal `json:"progressDeadlineDetects,omitempty"`
-
 	// stall describes why training is stalled. It is set once the stall has lasted for half of progressDeadlineSeconds
 	// or, if there is no progress deadline, once the pods have been unready for five minutes.
 	// +optional
 	Stall *Stall `json:"stall,omitempty"`
 }
-
-// StallSignal is a sign of a stall that a progress deadline can act on.
-// +kubebuilder:validation:Enum=UnreadyPods;HungCollectives;MissingReports
-type StallSignal string
-
-const (
-	// SignalUnreadyPods means that the training pods are no longer ready. It is always detected.
-	SignalUnreadyPods StallSignal = "UnreadyPods"
-	// SignalHungCollectives means that a PyTorch worker is waiting in a collective. It requires the worker hook.
-	SignalHungCollectives StallSignal = "HungCollectives"
-	// SignalMissingReports means that the training code has stopped reporting progress. It requires a first report.
-	SignalMissingReports StallSignal = "MissingReports"
-)
 
 // RecoveryStatus holds the history that determines how the controller handles the next failure.
 type RecoveryStatus struct {

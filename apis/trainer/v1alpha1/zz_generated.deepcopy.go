@@ -1848,11 +1848,6 @@ func (in *TrainingRuntimeSpecPatch) DeepCopy() *TrainingRuntimeSpecPatch {
 func (in *TrainingStatus) DeepCopyInto(out *TrainingStatus) {
 	*out = *in
 	in.ReadyTime.DeepCopyInto(&out.ReadyTime)
-	if in.ProgressDeadlineDetects != nil {
-		in, out := &in.ProgressDeadlineDetects, &out.ProgressDeadlineDetects
-		*out = make([]StallSignal, len(*in))
-		copy(*out, *in)
-	}
 	if in.Stall != nil {
 		in, out := &in.Stall, &out.Stall
 		*out = new(Stall)

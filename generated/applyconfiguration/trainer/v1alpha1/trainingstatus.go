@@ -5,7 +5,6 @@
 package v1alpha1
 
 import (
-	trainerv1alpha1 "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
@@ -19,9 +18,6 @@ type TrainingStatusApplyConfiguration struct {
 	Attempt *int32 `json:"attempt,omitempty"`
 	// readyTime is when the training pods first became ready.
 	ReadyTime *v1.Time `json:"readyTime,omitempty"`
-	// progressDeadlineDetects lists what progressDeadlineSeconds can detect in this attempt. Any other kind of hang does
-	// not stop the attempt. It is empty if the TrainJob has no progress deadline.
-	ProgressDeadlineDetects []trainerv1alpha1.StallSignal `json:"progressDeadlineDetects,omitempty"`
 	// stall describes why training is stalled. It is set once the stall has lasted for half of progressDeadlineSeconds
 	// or, if there is no progress deadline, once the pods have been unready for five minutes.
 	Stall *StallApplyConfiguration `json:"stall,omitempty"`
@@ -46,16 +42,6 @@ func (b *TrainingStatusApplyConfiguration) WithAttempt(value int32) *TrainingSta
 // If called multiple times, the ReadyTime field is set to the value of the last call.
 func (b *TrainingStatusApplyConfiguration) WithReadyTime(value v1.Time) *TrainingStatusApplyConfiguration {
 	b.ReadyTime = &value
-	return b
-}
-
-// WithProgressDeadlineDetects adds the given value to the ProgressDeadlineDetects field in the declarative configuration
-// and returns the receiver, so that objects can be build by chaining "With" function invocations.
-// If called multiple times, values provided by each call will be appended to the ProgressDeadlineDetects field.
-func (b *TrainingStatusApplyConfiguration) WithProgressDeadlineDetects(values ...trainerv1alpha1.StallSignal) *TrainingStatusApplyConfiguration {
-	for i := range values {
-		b.ProgressDeadlineDetects = append(b.ProgressDeadlineDetects, values[i])
-	}
 	return b
 }
 
