@@ -1,7 +1,6 @@
 package jobset
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -214,48 +213,4 @@ func nodeCounts(o *observation) (current, desired int32) {
 		return current, *t.NumNodes
 	}
 	return current, current
-}
-
-// nodeStatus computes status.resources.numNodes and status.elastic. A nil result means that the field is unchanged.
-func nodeStatus(o *observation, reasonErr *trainjob.ReasonError) (*int32, *trainer.ElasticStatus) {
-	job := o.job
-	if trainjob.IsFinished(job) || trainjob.UsesExternalRuntime(job) {
-		return nil, nil
-	}
-	if current, desired := nodeCounts(o); current > 0 {
-		minNodes, maxNodes, _ := trainjob.ElasticBounds(o.jobSet)
-		elastic := elasticStatus(job, minNodes, maxNodes, o.jobSet.Spec.ReplicatedJobs[trainjob.TrainerIndex(o.jobSet)].Name)
-		elastic.Message = ptr.Deref(job.Status.Elastic, trainer.ElasticStatus{}).Message
-		const format = "spec.trainer.numNodes is %d, but the TrainJob continues with %d pods: %s"
-		switch {
-		case current == desired || trainjob.IsSuspended(job):
-			elastic.Message = ""
-		case trainjob.JobSetSuspended(o.jobSet):
-		case trainjob.IsQueued(job):
-			elastic.Message = fmt.Sprintf(format, desired, current,
-				"Kueue admitted the TrainJob at its current size. The change will apply when it is readmitted.")
-		case reasonErr != nil:
-			elastic.Message = fmt.Sprintf(format, desired, current, reasonErr.Message)
-		}
-		return &current, elastic
-	}
-	if job.Status.Resources.NumNodes != nil && !o.created && (job.Status.Elastic == nil || o.jobSet != nil) {
-		return nil, nil
-	}
-	objects, err := o.render()
-	if err != nil {
-		return nil, nil // Render errors are reported by executeAction.
-	}
-	if objects.Elastic == nil {
-		return &objects.Nodes, nil
-	}
-	return &objects.Nodes, elasticStatus(job, objects.Elastic.MinNodes, objects.Elastic.MaxNodes, objects.TrainerJob)
-}
-
-func elasticStatus(job *trainer.TrainJob, minNodes, maxNodes int32, trainerJob string) *trainer.ElasticStatus {
-	return &trainer.ElasticStatus{
-		MinNodes: minNodes,
-		MaxNodes: maxNodes,
-		Selector: fmt.Sprintf("%s=%s,%s=%s", jobset.JobSetNameKey, job.Name, jobset.ReplicatedJobNameKey, trainerJob),
-	}
 }
