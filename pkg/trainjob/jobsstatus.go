@@ -51,6 +51,11 @@ func jobsStatus(job *trainer.TrainJob, observed Observed) []trainer.JobStatus {
 	return next
 }
 
+// HasActiveJobs reports whether status.jobsStatus counts an active Job.
+func HasActiveJobs(status *trainer.TrainJobStatus) bool {
+	return slices.ContainsFunc(status.JobsStatus, func(s trainer.JobStatus) bool { return s.Active > 0 })
+}
+
 // omittedJobs returns the replicated jobs of the runtime that are not part of the JobSet.
 func omittedJobs(js *jobset.JobSet) []string {
 	if omitted := js.Annotations[trainer.AnnotationOmittedJobs]; omitted != "" {

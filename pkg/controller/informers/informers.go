@@ -24,6 +24,7 @@ import (
 	trainerclientset "github.com/trainjob/controller/generated/clientset/versioned"
 	trainerinformers "github.com/trainjob/controller/generated/informers/externalversions/trainer/v1alpha1"
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
@@ -164,6 +165,16 @@ func (i *Informers) JobSet(key cache.ObjectName) *jobset.JobSet {
 // ConfigMap returns the cached ConfigMap regardless of its owner, or nil if it is not found.
 func (i *Informers) ConfigMap(namespace, name string) *corev1.ConfigMap {
 	return Get[corev1.ConfigMap](i.ConfigMaps, cache.NewObjectName(namespace, name))
+}
+
+// Snapshot returns the cached runtime snapshot that a TrainJob controls, or nil.
+func (i *Informers) Snapshot(job *trainer.TrainJob) *corev1.ConfigMap {
+	cm := i.ConfigMap(job.Namespace, runtimesnapshot.Name(job.Name))
+	if cm == nil || trainjob.GetOwnership(job, cm) != trainjob.Owned {
+		return nil
+	}
+
+	return cm
 }
 
 // TrainJobForPod returns the TrainJob that controls a pod's JobSet, or nil.

@@ -1,7 +1,6 @@
 package jobset
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,63 +31,93 @@ const (
 	podWatchTimeout = 5 * time.Second
 )
 
-// updateStatus computes and writes the TrainJob status. actionErr is the error returned by executeAction, if any. It
-// returns a requeue delay if the status must be recomputed later.
-func (c *Controller) updateStatus(ctx context.Context, o *observation, actionErr error) (time.Duration, error) {
-	job := o.job
-	reasonErr, transient := errorToReport(o, actionErr)
-	if transient && o.jobSet == nil {
-		return 0, nil // Retry without reporting the error until the grace period expires.
-	}
+// updateStatus computes and writes the TrainJob status. reasonErr is the error to report in it, or nil. It returns a requeue
+// delay if the status must be recomputed later.
+func (c *Controller) updateStatus(ctx context.Context, o *observation, reasonErr *trainjob.ReasonError) (time.Duration, error) {
 	observed := observeSpec(o, reasonErr)
 	observed.DeadlineFrom = c.DeadlineFrom
 	requeueAfter := c.observeAttempt(o, o.jobSet, o.children, &observed)
-	next := trainjob.Next(job, observed, o.now)
-	if wait := c.waitForPodCache(o, trainjob.PodCacheIsStale(job, next, observed)); wait > 0 {
+	next := trainjob.Next(o.job, observed, o.now)
+
+	if wait := c.waitForPodCache(o, next, observed); wait > 0 {
 		return wait, nil
 	}
 
-	switch {
-	case equality.Semantic.DeepEqual(&job.Status, next):
+	if equality.Semantic.DeepEqual(&o.job.Status, next) {
 		if next.Reason == trainer.ReasonCreationFailed && reasonErr != nil {
-			c.Eventf(job, corev1.EventTypeWarning, next.Reason, "%s", reasonErr.Message) // Record an event on every retry.
+			c.Eventf(o.job, corev1.EventTypeWarning, next.Reason, "%s", reasonErr.Message) // Record an event on every retry.
 		}
-	case o.state.staleResourceVersion == job.ResourceVersion:
-		return 0, nil // The cache does not reflect the last write yet. The watch event will enqueue the TrainJob.
-	default:
-		if wait := o.state.lastWrite.Add(writeInterval(&job.Status, next)).Sub(o.now); wait > 0 {
-			return controller.MinDelay(requeueAfter, min(wait, errorStatusUpdateInterval)), nil
-		}
-		if needsConfirmation(job, next, observed) {
-			if err := c.confirmAttempt(ctx, o, &observed); err != nil {
-				return requeueAfter, err
-			}
-			next = trainjob.Next(job, observed, o.now)
-		}
-		if err := c.writeStatus(ctx, o, next, observed); err != nil {
-			return 0, err
-		}
+		c.forgetFailedPods(o)
+
+		return requeueAfter, nil
 	}
-	if n := len(o.state.failedPods); n > 0 {
-		c.state.Update(job, func(s *jobState) { s.failedPods = slices.Clone(s.failedPods[min(n, len(s.failedPods)):]) })
+
+	if wait, tooSoon := followsLastWrite(o, next); tooSoon {
+		return controller.MinDelay(requeueAfter, wait), nil
 	}
+
+	if needsConfirmation(o.job, next, observed) {
+		if err := c.confirmAttempt(ctx, o, &observed); err != nil {
+			return requeueAfter, err
+		}
+		next = trainjob.Next(o.job, observed, o.now)
+	}
+
+	if err := c.writeStatus(ctx, o, next, observed); err != nil {
+		return 0, err
+	}
+	c.forgetFailedPods(o)
+
 	return requeueAfter, nil
 }
 
-// errorToReport returns the error to report in the status, or nil. transient is true if there is an error that is too recent
-// to be reported.
+// followsLastWrite reports whether it is too soon after the last status write for the next one, and when to try again.
+func followsLastWrite(o *observation, next *trainer.TrainJobStatus) (wait time.Duration, tooSoon bool) {
+	if o.state.staleResourceVersion == o.job.ResourceVersion {
+		return 0, true // The cache does not reflect the last write yet. The watch event enqueues the TrainJob.
+	}
+
+	earliest := o.state.lastWrite.Add(writeInterval(&o.job.Status, next))
+	wait = min(earliest.Sub(o.now), errorStatusUpdateInterval)
+
+	return wait, wait > 0
+}
+
+// forgetFailedPods drops the retained pods that the status has taken into account. Those that failed during the sync remain.
+func (c *Controller) forgetFailedPods(o *observation) {
+	recorded := len(o.state.failedPods)
+	if recorded == 0 {
+		return
+	}
+
+	c.state.Update(o.job, func(s *jobState) {
+		s.failedPods = slices.Clone(s.failedPods[min(recorded, len(s.failedPods)):])
+	})
+}
+
+// errorToReport returns the error to report in the status of an unfinished TrainJob, or nil. transient is true if there is
+// an error that is too recent to be reported.
 func errorToReport(o *observation, actionErr error) (reasonErr *trainjob.ReasonError, transient bool) {
-	err := cmp.Or(actionErr, o.conflict)
-	if o.jobSet == nil {
-		err = cmp.Or(err, o.snapshotErr)
-	}
+	var err error
 	switch {
-	case err == nil, errors.As(err, &reasonErr), trainjob.IsFinished(o.job):
-		return reasonErr, false
-	case trainjob.TimeInState(o.job, o.now) >= retryableErrorGracePeriod:
-		return controller.CreationFailed(err), false
+	case actionErr != nil:
+		err = actionErr
+	case o.conflict != nil:
+		err = o.conflict
+	case o.jobSet == nil && o.snapshotErr != nil:
+		err = o.snapshotErr
+	default:
+		return nil, false
 	}
-	return nil, true
+
+	if errors.As(err, &reasonErr) {
+		return reasonErr, false
+	}
+	if trainjob.TimeInState(o.job, o.now) < retryableErrorGracePeriod {
+		return nil, true
+	}
+
+	return controller.CreationFailed(err), false
 }
 
 // observeSpec returns the inputs of the status that follow from the spec and the snapshot. reasonErr may be nil.
@@ -100,9 +129,12 @@ func observeSpec(o *observation, reasonErr *trainjob.ReasonError) trainjob.Obser
 	if reasonErr != nil && reasonErr.Reason == trainer.ReasonTrainingRuntimeNotSupported {
 		observed.Failure = reasonErr
 	}
+
 	observed.Nodes, observed.Elastic = nodeStatus(o, reasonErr)
+
 	sizeIsNew := o.job.Status.Resources.NumNodes == nil || o.created
-	if o.claimTemplates != nil || (observed.Nodes != nil && sizeIsNew) {
+	recordsSize := sizeIsNew && observed.Nodes != nil
+	if recordsSize || o.claimTemplates != nil {
 		if objects, err := o.render(); err == nil {
 			observed.GPUsPerNode = &objects.GPUsPerNode
 		}
@@ -111,14 +143,19 @@ func observeSpec(o *observation, reasonErr *trainjob.ReasonError) trainjob.Obser
 }
 
 // waitForPodCache returns how much longer the status write waits for a stale pod cache, or zero.
-func (c *Controller) waitForPodCache(o *observation, stale bool) time.Duration {
-	var deadline time.Time
-	if stale {
-		deadline = cmp.Or(o.state.podCacheDeadline, o.now.Add(podWatchTimeout))
+func (c *Controller) waitForPodCache(o *observation, next *trainer.TrainJobStatus, observed trainjob.Observed) time.Duration {
+	deadline := o.state.podCacheDeadline
+	switch {
+	case !trainjob.PodCacheIsStale(o.job, next, observed):
+		deadline = time.Time{}
+	case deadline.IsZero():
+		deadline = o.now.Add(podWatchTimeout)
 	}
+
 	if !deadline.Equal(o.state.podCacheDeadline) {
 		c.state.Update(o.job, func(s *jobState) { s.podCacheDeadline = deadline })
 	}
+
 	return max(deadline.Sub(o.now), 0)
 }
 
@@ -127,36 +164,54 @@ func (c *Controller) writeStatus(ctx context.Context, o *observation, next *trai
 	changed, err := c.WriteStatus(ctx, o.job, next, observed)
 	switch {
 	case changed:
-		c.state.Update(o.job, func(s *jobState) { s.lastWrite, s.staleResourceVersion = o.now, o.job.ResourceVersion })
+		c.state.Update(o.job, func(s *jobState) {
+			s.lastWrite = o.now
+			s.staleResourceVersion = o.job.ResourceVersion
+		})
 	case err != nil && controller.Classify(err) == controller.Permanent:
 		c.state.Update(o.job, func(s *jobState) { s.statusRejected = o.now })
 	}
 	return err
 }
 
-// writeInterval returns the minimum time between the last status write and this one. Updates that change only counters,
-// messages or the blocker are rate limited. For all other updates, it returns zero.
+// writeInterval returns the minimum time between the last status write and this one.
 func writeInterval(current, next *trainer.TrainJobStatus) time.Duration {
-	major := *next
-	major.JobsStatus, major.BlockedBy = current.JobsStatus, current.BlockedBy
-	major.Message, major.Conditions = current.Message, current.Conditions
-	if current.BlockedBy != nil || next.BlockedBy != nil {
-		major.Reason = current.Reason
-	}
-	scalingRejected := current.Elastic != nil && current.Elastic.Message != "" && next.Elastic != nil && next.Elastic.Message != ""
-	if scalingRejected {
-		major.Elastic = current.Elastic
-	}
-	active := func(s trainer.JobStatus) bool { return s.Active > 0 }
-	switch {
-	case !equality.Semantic.DeepEqual(current, &major):
+	if !changesOnlyDetails(current, next) {
 		return 0
-	case slices.ContainsFunc(current.JobsStatus, active) && !slices.ContainsFunc(next.JobsStatus, active):
+	}
+	if trainjob.HasActiveJobs(current) && !trainjob.HasActiveJobs(next) {
 		return 0 // Kueue does not release quota until no Jobs are active.
-	case current.Reason == trainer.ReasonCreationFailed && next.Reason == current.Reason, scalingRejected && *current.Elastic != *next.Elastic:
+	}
+
+	creationStillFails := current.Reason == trainer.ReasonCreationFailed && next.Reason == trainer.ReasonCreationFailed
+	scalingErrorChanged := isScalingRejected(current) && isScalingRejected(next) && *current.Elastic != *next.Elastic
+	if creationStillFails || scalingErrorChanged {
 		return errorStatusUpdateInterval
 	}
+
 	return statusUpdateInterval
+}
+
+// changesOnlyDetails reports whether two statuses differ only in counters, messages or the blocker.
+func changesOnlyDetails(current, next *trainer.TrainJobStatus) bool {
+	rest := *next
+	rest.JobsStatus = current.JobsStatus
+	rest.BlockedBy = current.BlockedBy
+	rest.Message = current.Message
+	rest.Conditions = current.Conditions
+
+	if current.BlockedBy != nil || next.BlockedBy != nil {
+		rest.Reason = current.Reason
+	}
+	if isScalingRejected(current) && isScalingRejected(next) {
+		rest.Elastic = current.Elastic
+	}
+
+	return equality.Semantic.DeepEqual(current, &rest)
+}
+
+func isScalingRejected(status *trainer.TrainJobStatus) bool {
+	return status.Elastic != nil && status.Elastic.Message != ""
 }
 
 // nodeStatus computes status.resources.numNodes and status.elastic. A nil result means that the field is unchanged.
@@ -165,26 +220,21 @@ func nodeStatus(o *observation, reasonErr *trainjob.ReasonError) (*int32, *train
 	if trainjob.IsFinished(job) || trainjob.UsesExternalRuntime(job) {
 		return nil, nil
 	}
-	if current, desired := nodeCounts(o); current > 0 {
+
+	if current, _ := nodeCounts(o); current > 0 {
 		minNodes, maxNodes, _ := trainjob.ElasticBounds(o.jobSet)
 		elastic := elasticStatus(job, minNodes, maxNodes, o.jobSet.Spec.ReplicatedJobs[trainjob.TrainerIndex(o.jobSet)].Name)
-		elastic.Message = ptr.Deref(job.Status.Elastic, trainer.ElasticStatus{}).Message
-		const format = "spec.trainer.numNodes is %d, but the TrainJob continues with %d pods: %s"
-		switch {
-		case current == desired || trainjob.IsSuspended(job):
-			elastic.Message = ""
-		case trainjob.JobSetSuspended(o.jobSet):
-		case trainjob.IsQueued(job):
-			elastic.Message = fmt.Sprintf(format, desired, current,
-				"Kueue admitted the TrainJob at its current size. The change will apply when it is readmitted.")
-		case reasonErr != nil:
-			elastic.Message = fmt.Sprintf(format, desired, current, reasonErr.Message)
-		}
+		elastic.Message = scalingMessage(o, reasonErr)
+
 		return &current, elastic
 	}
-	if job.Status.Resources.NumNodes != nil && !o.created && (job.Status.Elastic == nil || o.jobSet != nil) {
+
+	isRecorded := job.Status.Resources.NumNodes != nil && !o.created
+	followsSpec := job.Status.Elastic != nil && o.jobSet == nil
+	if isRecorded && !followsSpec {
 		return nil, nil
 	}
+
 	objects, err := o.render()
 	if err != nil {
 		return nil, nil // Render errors are reported by executeAction.
@@ -193,6 +243,28 @@ func nodeStatus(o *observation, reasonErr *trainjob.ReasonError) (*int32, *train
 		return &objects.Nodes, nil
 	}
 	return &objects.Nodes, elasticStatus(job, objects.Elastic.MinNodes, objects.Elastic.MaxNodes, objects.TrainerJob)
+}
+
+// scalingMessage returns why the JobSet of an elastic TrainJob does not have the requested size, or "".
+func scalingMessage(o *observation, reasonErr *trainjob.ReasonError) string {
+	const format = "spec.trainer.numNodes is %d, but the TrainJob continues with %d pods: %s"
+
+	current, desired := nodeCounts(o)
+	previous := ptr.Deref(o.job.Status.Elastic, trainer.ElasticStatus{}).Message
+
+	switch {
+	case current == desired || trainjob.IsSuspended(o.job):
+		return ""
+	case trainjob.JobSetSuspended(o.jobSet):
+		return previous
+	case trainjob.IsQueued(o.job):
+		return fmt.Sprintf(format, desired, current,
+			"Kueue admitted the TrainJob at its current size. The change will apply when it is readmitted.")
+	case reasonErr != nil:
+		return fmt.Sprintf(format, desired, current, reasonErr.Message)
+	}
+
+	return previous
 }
 
 func elasticStatus(job *trainer.TrainJob, minNodes, maxNodes int32, trainerJob string) *trainer.ElasticStatus {

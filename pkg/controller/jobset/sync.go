@@ -47,60 +47,105 @@ type observation struct {
 	gang     []*gang.Object
 }
 
-// syncHandler performs at most one action to reconcile a TrainJob's JobSet with the spec, and updates the status.
+// syncHandler reconciles the TrainJob with the given key.
 func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (time.Duration, error) {
 	job := c.Informers.TrainJob(key)
 	if job == nil {
 		c.state.Delete(key)
 		return 0, nil
 	}
+
 	o := c.observe(ctx, job)
-	switch {
-	case trainjob.IsFinished(job):
-		requeueAfter, err := c.updateStatus(ctx, o, nil)
-		return requeueAfter, cmp.Or(c.deleteGangResources(ctx, o), c.stopRemainingPods(ctx, o), err)
-	case trainjob.DeadlineExceeded(job, c.DeadlineFrom, o.now):
-		return 0, nil // The lifecycle controller will mark the TrainJob as failed.
-	case o.jobSet == nil && o.state.jobSet.Pending(o.now) > 0:
-		return o.state.jobSet.Pending(o.now), nil // The new JobSet is not in the cache yet.
-	case o.jobSet == nil && o.snapshot == nil && o.snapshotErr == nil && !(trainjob.IsBeingDeleted(job) && job.Status.StartTime != nil):
-		return 0, nil // Wait for the snapshot controller, which requeues the TrainJob when it finishes.
-	}
-	if err := c.confirmNoExistingJobSet(ctx, o); err != nil {
-		return 0, err
+	if trainjob.IsFinished(job) {
+		return c.syncFinished(ctx, o)
 	}
 
-	action, requeueAfter := decide(o)
-	if trainjob.DeadlineExceeded(trainjob.WithRunPolicy(job, o.runPolicy), c.DeadlineFrom, o.now) {
+	return c.syncUnfinished(ctx, o)
+}
+
+// syncFinished mirrors the Jobs of a finished TrainJob in its status, and releases what it still holds.
+func (c *Controller) syncFinished(ctx context.Context, o *observation) (time.Duration, error) {
+	requeueAfter, statusErr := c.updateStatus(ctx, o, nil)
+
+	// Clean up even if the status write failed.
+	gangErr := c.deleteGangResources(ctx, o)
+	podsErr := c.stopRemainingPods(ctx, o)
+
+	// The queue classifies one error, so return the first.
+	return requeueAfter, cmp.Or(gangErr, podsErr, statusErr)
+}
+
+// syncUnfinished performs at most one action to reconcile a TrainJob's JobSet with the spec, and updates the status.
+func (c *Controller) syncUnfinished(ctx context.Context, o *observation) (time.Duration, error) {
+	if trainjob.DeadlineExceeded(o.job, c.DeadlineFrom, o.now) {
+		return 0, nil // The lifecycle controller marks the TrainJob as failed.
+	}
+
+	if o.jobSet == nil {
+		if wait := o.state.jobSet.Pending(o.now); wait > 0 {
+			return wait, nil // The new JobSet is not in the cache yet.
+		}
+		if o.awaitsSnapshot() {
+			return 0, nil // The snapshot controller's result enqueues the TrainJob.
+		}
+		if err := c.confirmNoExistingJobSet(ctx, o); err != nil {
+			return 0, err
+		}
+	}
+
+	action, actionDelay := decide(o)
+	if trainjob.DeadlineExceeded(trainjob.WithRunPolicy(o.job, o.runPolicy), c.DeadlineFrom, o.now) {
 		action = actionNone // The runtime's default deadline has already expired, so only update the status.
 	}
-	err := controller.WrapPermanentError(c.executeAction(ctx, o, action))
-	if err != nil && controller.Classify(err) == controller.Stale {
-		return 0, err
+
+	actionErr := controller.WrapPermanentError(c.executeAction(ctx, o, action))
+	if actionErr != nil && controller.Classify(actionErr) == controller.Stale {
+		return 0, actionErr
 	}
-	statusAfter, statusErr := c.updateStatus(ctx, o, err)
+
+	reasonErr, transient := errorToReport(o, actionErr)
+	if transient && o.jobSet == nil {
+		return actionDelay, actionErr // There is nothing to report until the error's grace period expires.
+	}
+
+	statusDelay, statusErr := c.updateStatus(ctx, o, reasonErr)
 	c.warnIgnoredChanges(o)
-	return controller.MinDelay(requeueAfter, statusAfter), cmp.Or(statusErr, err, c.syncSupportingObjects(ctx, o))
+	supportErr := c.syncSupportingObjects(ctx, o)
+
+	return controller.MinDelay(actionDelay, statusDelay), cmp.Or(statusErr, actionErr, supportErr)
+}
+
+// awaitsSnapshot reports whether the snapshot controller has yet to create the snapshot or report an error.
+func (o *observation) awaitsSnapshot() bool {
+	if trainjob.IsBeingDeleted(o.job) && o.job.Status.StartTime != nil {
+		return false // The snapshot is not recreated, but the status must still follow the pods.
+	}
+
+	return o.snapshot == nil && o.snapshotErr == nil
 }
 
 // observe reads the state of a TrainJob from the caches.
 func (c *Controller) observe(ctx context.Context, job *trainer.TrainJob) *observation {
 	o := &observation{now: c.Clock.Now(), job: job, state: c.state.Get(job)}
 	o.render = sync.OnceValues(func() (*render.Objects, error) { return c.render(o) })
-	if cm := c.Informers.ConfigMap(job.Namespace, runtimesnapshot.Name(job.Name)); cm != nil && trainjob.GetOwnership(job, cm) == trainjob.Owned {
-		o.snapshot = cm
-	} else {
+
+	o.snapshot = c.Informers.Snapshot(job)
+	if o.snapshot == nil {
 		o.snapshotErr = c.snapshotErrors.Get(job)
 	}
+
 	if trainjob.UsesExternalRuntime(job) {
 		return o // Everything else is managed by the runtime's controller.
 	}
 	if js := c.Informers.JobSet(cache.MetaObjectToName(job)); js != nil {
-		if o.conflict = trainjob.CheckOwner(job, "JobSet", js, trainer.ReasonJobSetConflict); o.conflict == nil {
+		o.conflict = trainjob.CheckOwner(job, "JobSet", js, trainer.ReasonJobSetConflict)
+		if o.conflict == nil {
 			o.jobSet = js
 		}
 	}
-	if fulfilled := (controller.Expectation{Existed: true}); o.jobSet != nil && o.state.jobSet != fulfilled && !trainjob.IsFinished(job) {
+
+	fulfilled := controller.Expectation{Existed: true}
+	if o.jobSet != nil && o.state.jobSet != fulfilled && !trainjob.IsFinished(job) {
 		c.state.Update(job, func(s *jobState) { s.jobSet = fulfilled })
 	}
 	o.children = c.Informers.Children(job, o.jobSet)
@@ -169,7 +214,7 @@ func (c *Controller) render(o *observation) (*render.Objects, error) {
 // confirmNoExistingJobSet uses a live read to check that a TrainJob migrated from Kubeflow Trainer has no JobSet.
 // The Kubeflow Trainer controller may have created a JobSet just before it stopped.
 func (c *Controller) confirmNoExistingJobSet(ctx context.Context, o *observation) error {
-	if !trainjob.HasForeignStatus(o.job) || trainjob.UsesExternalRuntime(o.job) || o.jobSet != nil || o.conflict != nil {
+	if !trainjob.HasForeignStatus(o.job) || trainjob.UsesExternalRuntime(o.job) || o.conflict != nil {
 		return nil
 	}
 	_, err := c.JobSetClient.JobsetV1alpha2().JobSets(o.job.Namespace).Get(ctx, o.job.Name, metav1.GetOptions{})

@@ -120,9 +120,9 @@ func (c *Controller) observe(job *trainer.TrainJob, js *jobset.JobSet, now time.
 	observed.Decision = recovery.Decide(recovery.Input{Job: job, JobSet: js, Children: children, Now: now})
 
 	// If this is the first status, it must record the runtime's default TTL.
-	snapshot := c.Informers.ConfigMap(job.Namespace, runtimesnapshot.Name(job.Name))
+	snapshot := c.Informers.Snapshot(job)
 	isFirst := job.Status.RuntimeSnapshot == nil && !trainjob.HasForeignStatus(job)
-	if isFirst && snapshot != nil && trainjob.GetOwnership(job, snapshot) == trainjob.Owned {
+	if isFirst && snapshot != nil {
 		if runtime, err := c.SnapshotCache.Decode(snapshot); err == nil {
 			observed.Snapshot, observed.RunPolicy = runtimesnapshot.Reference(snapshot), runtime.Spec.RunPolicy
 		}

@@ -96,7 +96,7 @@ func (c *Controller) handleRuntime(runtime metav1.Object) {
 	jobs, _ := c.Informers.TrainJobs.Informer().GetIndexer().ByIndex(runtimeIndex, cache.MetaObjectToName(runtime).String())
 	for _, obj := range jobs {
 		job := obj.(*trainer.TrainJob)
-		if cm := c.Informers.ConfigMap(job.Namespace, runtimesnapshot.Name(job.Name)); cm == nil || trainjob.GetOwnership(job, cm) != trainjob.Owned {
+		if c.Informers.Snapshot(job) == nil {
 			c.enqueueTrainJob(job)
 		}
 	}
