@@ -45,8 +45,7 @@ func Classify(err error) ErrorClass {
 	switch {
 	case DeniedByWebhook(err), KindNotServed(err):
 		return Permanent
-	case status.Code == http.StatusNotFound, status.Code == http.StatusConflict,
-		apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause):
+	case status.Code == http.StatusNotFound, status.Code == http.StatusConflict, NamespaceTerminating(err):
 		return Stale
 	case status.Code == http.StatusTooManyRequests, status.Code > http.StatusInternalServerError, apierrors.IsServerTimeout(err):
 		return Retryable
@@ -73,6 +72,11 @@ func WrapConflict(err error) error {
 func DeniedByWebhook(err error) bool {
 	var response apierrors.APIStatus
 	return errors.As(err, &response) && strings.HasPrefix(response.Status().Message, `admission webhook "`)
+}
+
+// NamespaceTerminating reports whether a create failed because the namespace is being deleted, which cannot be undone.
+func NamespaceTerminating(err error) bool {
+	return apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause)
 }
 
 // KindNotServed reports whether a NotFound error refers to the resource type rather than to a single

@@ -36,6 +36,8 @@ type Controller struct {
 // jobState is the controller's in-memory state for a TrainJob.
 type jobState struct {
 	jobSet controller.Expectation
+	// namespaceTerminating is true once the API server has reported that the TrainJob's namespace is being deleted.
+	namespaceTerminating bool
 	// lastWrite is the time of the last status write, and staleResourceVersion is the resourceVersion before that write.
 	lastWrite            time.Time
 	staleResourceVersion string

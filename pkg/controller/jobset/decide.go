@@ -35,7 +35,7 @@ const (
 func decide(o *observation) (action, time.Duration) {
 	job, js := o.job, o.jobSet
 	switch {
-	case trainjob.UsesExternalRuntime(job) || trainjob.IsBeingDeleted(job) || o.conflict != nil:
+	case trainjob.UsesExternalRuntime(job) || o.isBeingDeleted() || o.conflict != nil:
 		return actionNone, 0
 	case js == nil && o.snapshot != nil && !trainjob.IsSuspended(job):
 		return decideCreate(o)

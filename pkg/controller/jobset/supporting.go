@@ -109,7 +109,7 @@ func (c *Controller) ensureCABundle(ctx context.Context, job *trainer.TrainJob, 
 // syncSupportingObjects keeps the PodGroups, the Service and the CA bundle of an existing JobSet up to date.
 // An error causes the sync to be retried, but does not change the TrainJob's state.
 func (c *Controller) syncSupportingObjects(ctx context.Context, o *observation) error {
-	if o.created || !trainjob.JobSetActive(o.jobSet) || trainjob.IsBeingDeleted(o.job) || trainjob.AttemptEnded(&o.job.Status, o.jobSet) {
+	if o.created || !trainjob.JobSetActive(o.jobSet) || o.isBeingDeleted() || trainjob.AttemptEnded(&o.job.Status, o.jobSet) {
 		return nil
 	}
 	serviceErr := c.hideOldPodsFromDNS(ctx, o)

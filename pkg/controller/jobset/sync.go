@@ -60,7 +60,12 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 		return c.syncFinished(ctx, o)
 	}
 
-	return c.syncUnfinished(ctx, o)
+	requeueAfter, err := c.syncUnfinished(ctx, o)
+	if controller.NamespaceTerminating(err) {
+		c.state.Update(job, func(s *jobState) { s.namespaceTerminating = true })
+	}
+
+	return requeueAfter, err
 }
 
 // syncFinished mirrors the Jobs of a finished TrainJob in its status, and releases what it still holds.
@@ -113,6 +118,11 @@ func (c *Controller) syncUnfinished(ctx context.Context, o *observation) (time.D
 	supportErr := c.syncSupportingObjects(ctx, o)
 
 	return controller.MinDelay(actionDelay, statusDelay), cmp.Or(statusErr, actionErr, supportErr)
+}
+
+// isBeingDeleted reports whether the TrainJob or its namespace is being deleted. Nothing is created for such a TrainJob.
+func (o *observation) isBeingDeleted() bool {
+	return trainjob.IsBeingDeleted(o.job) || o.state.namespaceTerminating
 }
 
 // awaitsSnapshot reports whether the snapshot controller has yet to create the snapshot or report an error.

@@ -490,3 +490,14 @@ func TestSyncHandlerStatusWrites(t *testing.T) {
 		f.expectState("Failed/FailJobSetFailurePolicyAction")
 	})
 }
+
+func TestTerminatingNamespace(t *testing.T) {
+	runWithFixture(t, "does not retry the JobSet", func(t *testing.T, f *fixture) {
+		f.setupRunning(builders.TorchSpec())
+		f.Fail(createJobSet, ct.ErrNamespaceTerminating)
+		f.Delete(f.jobSet())
+		f.expectStaleSync(getJob, createJobSet)
+		f.sync(writeStatus)
+		f.sync()
+	})
+}

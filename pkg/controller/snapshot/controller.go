@@ -32,10 +32,17 @@ import (
 // Controller creates runtime snapshots.
 type Controller struct {
 	controller.Config
-	queue        *controller.Queue
-	external     *externalRuntimes
-	lastErrors   *controller.SnapshotErrors
-	expectations controller.Store[controller.Expectation]
+	queue      *controller.Queue
+	external   *externalRuntimes
+	lastErrors *controller.SnapshotErrors
+	state      controller.Store[jobState]
+}
+
+// jobState is the controller's in-memory state for a TrainJob.
+type jobState struct {
+	snapshot controller.Expectation
+	// namespaceTerminating is true once the API server has reported that the TrainJob's namespace is being deleted.
+	namespaceTerminating bool
 }
 
 // NewController returns a snapshot controller that also accepts the given external runtime
@@ -104,29 +111,40 @@ func (c *Controller) handleRuntime(runtime metav1.Object) {
 
 // syncHandler ensures that the TrainJob has a snapshot, and records the result in lastErrors.
 func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (time.Duration, error) {
-	job, now := c.Informers.TrainJob(key), c.Clock.Now()
+	job := c.Informers.TrainJob(key)
 	if job == nil || trainjob.IsFinished(job) {
 		c.lastErrors.Delete(key)
-		c.expectations.Delete(key)
+		c.state.Delete(key)
+
 		return 0, nil
 	}
-	if trainjob.IsBeingDeleted(job) || trainjob.DeadlineExceeded(job, c.DeadlineFrom, now) {
+
+	now := c.Clock.Now()
+	state := c.state.Get(job)
+	if trainjob.IsBeingDeleted(job) || state.namespaceTerminating || trainjob.DeadlineExceeded(job, c.DeadlineFrom, now) {
 		return 0, nil
 	}
+
 	cached := c.Informers.ConfigMap(job.Namespace, runtimesnapshot.Name(job.Name))
 	if cached != nil && trainjob.GetOwnership(job, cached) == trainjob.Owned {
-		c.expectations.Update(job, func(e *controller.Expectation) { *e = controller.Expectation{Existed: true} })
+		c.state.Update(job, func(s *jobState) { s.snapshot = controller.Expectation{Existed: true} })
 		c.lastErrors.Set(job, nil)
+
 		return 0, nil
 	}
-	if wait := c.expectations.Get(job).Pending(now); wait > 0 {
+
+	if wait := state.snapshot.Pending(now); wait > 0 {
 		return wait, nil
 	}
 
 	err := controller.WrapPermanentError(c.ensureSnapshot(ctx, job, cached))
+	if controller.NamespaceTerminating(err) {
+		c.state.Update(job, func(s *jobState) { s.namespaceTerminating = true })
+	}
 	if err != nil && controller.Classify(err) == controller.Stale {
 		return 0, err
 	}
+
 	if reason := reasonForError(err); reason != "" && reason != reasonForError(c.lastErrors.Get(job)) {
 		c.recordFailure(job, reason, err)
 	}
@@ -134,8 +152,10 @@ func (c *Controller) syncHandler(ctx context.Context, key cache.ObjectName) (tim
 	if err != nil {
 		return 0, err
 	}
+
 	expectation := controller.Expectation{CreatedAt: now, Existed: true}
-	c.expectations.Update(job, func(e *controller.Expectation) { *e = expectation })
+	c.state.Update(job, func(s *jobState) { s.snapshot = expectation })
+
 	return expectation.Pending(now), nil
 }
 
@@ -160,7 +180,7 @@ func (c *Controller) ensureSnapshot(ctx context.Context, job *trainer.TrainJob, 
 		return err
 	}
 	// When a TrainJob is deleted, the snapshot's delete event may be observed before the TrainJob's.
-	if job.Status.RuntimeSnapshot != nil || c.expectations.Get(job).Existed {
+	if job.Status.RuntimeSnapshot != nil || c.state.Get(job).snapshot.Existed {
 		if err := c.ConfirmTrainJob(ctx, job); err != nil {
 			return err
 		}

@@ -130,7 +130,7 @@ func TestSyncHandler(t *testing.T) {
 		f.sync(0)
 		f.Delete(builders.TrainJob("a"))
 		f.sync(0)
-		ct.Expect(t, "expectation after deletion", controller.Expectation{}, f.c.expectations.Get(builders.TrainJob("a")))
+		ct.Expect(t, "expectation after deletion", controller.Expectation{}, f.c.state.Get(builders.TrainJob("a")).snapshot)
 	})
 
 	runWithFixture(t, "clears its error when the snapshot appears", func(t *testing.T, f *fixture) {
@@ -384,5 +384,19 @@ func TestRun(t *testing.T) {
 		before, _ := f.Metric("sync_duration_seconds")
 		f.Set(torch)
 		f.ExpectCount(before+1, "sync_duration_seconds")
+	})
+}
+
+func TestTerminatingNamespace(t *testing.T) {
+	runWithFixture(t, "does not retry the snapshot", func(t *testing.T, f *fixture) {
+		f.Set(torch, builders.TrainJob("a"))
+		f.Fail(create, ct.ErrNamespaceTerminating)
+		f.expectStaleSync(create)
+		f.sync(0)
+
+		// The namespace has been recreated.
+		f.Fail(create, nil)
+		f.Set(builders.TrainJob("a", builders.UID("new")))
+		f.expectSnapshotCreated(create)
 	})
 }
