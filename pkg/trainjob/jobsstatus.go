@@ -51,6 +51,16 @@ func jobsStatus(job *trainer.TrainJob, observed Observed) []trainer.JobStatus {
 	return next
 }
 
+// isAheadOfJobSet reports whether the status has recorded the end of a JobSet that is still cached as active. A TrainJob can
+// finish on the basis of a live read. Only at its deadline does it finish while Jobs can still start.
+func isAheadOfJobSet(job *trainer.TrainJob, js *jobset.JobSet) bool {
+	if !IsFinished(job) || FailedWithReason(job, trainer.ReasonDeadlineExceeded) {
+		return false
+	}
+
+	return JobSetActive(js) && len(job.Status.JobsStatus) > 0 && !HasActiveJobs(&job.Status)
+}
+
 // HasActiveJobs reports whether status.jobsStatus counts an active Job.
 func HasActiveJobs(status *trainer.TrainJobStatus) bool {
 	return slices.ContainsFunc(status.JobsStatus, func(s trainer.JobStatus) bool { return s.Active > 0 })

@@ -75,7 +75,7 @@ func Next(job *trainer.TrainJob, observed Observed, now time.Time) *trainer.Trai
 	}
 	if UsesExternalRuntime(job) {
 		observed.JobSet = nil // Any JobSet, and jobsStatus, belong to the runtime's controller.
-	} else {
+	} else if !isAheadOfJobSet(job, observed.JobSet) {
 		next.JobsStatus = jobsStatus(job, observed)
 	}
 	if terminal := terminalCondition(job); terminal != nil {

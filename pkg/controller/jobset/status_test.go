@@ -45,3 +45,20 @@ func TestFirstStatus(t *testing.T) {
 		ct.Expect(t, "pending and running seconds", []int64{20, 0}, []int64{status.TimeSpent.PendingSeconds, status.TimeSpent.RunningSeconds})
 	})
 }
+
+func TestFinishedStatusWithStaleJobSet(t *testing.T) {
+	for state, final := range map[trainer.TrainJobState]trainer.JobStatus{
+		trainer.TrainJobComplete: {Name: "node", Succeeded: 1},
+		trainer.TrainJobFailed:   {Name: "node", Failed: 1},
+	} {
+		runWithFixture(t, "reports no active Jobs after "+string(state), func(t *testing.T, f *fixture) {
+			f.setupRunning(builders.TorchSpec())
+
+			// At the deadline, the lifecycle controller has read the finished JobSet from the API server.
+			f.editJob(builders.State(state, "Finished", f.Clock.Now()), func(job *trainer.TrainJob) {
+				job.Status.JobsStatus = []trainer.JobStatus{final}
+			})
+			f.sync()
+		})
+	}
+}
