@@ -36,6 +36,8 @@ type Config struct {
 	Recorder      record.EventRecorder
 	Clock         clock.WithTicker
 	Metrics       *metrics.Metrics
+	// Namespace is the watched namespace, or "" for all.
+	Namespace string
 	// DeadlineFrom specifies when the activeDeadlineSeconds of new TrainJobs starts counting.
 	DeadlineFrom trainer.DeadlineFrom
 	// DrainTimeout is how long in-flight syncs may continue during shutdown.

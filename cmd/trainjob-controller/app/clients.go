@@ -1,7 +1,6 @@
 package app
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +23,6 @@ import (
 
 	"github.com/trainjob/controller/generated/clientset/versioned"
 	"github.com/trainjob/controller/generated/clientset/versioned/scheme"
-	"github.com/trainjob/controller/pkg/controller/informers"
 )
 
 // Client-side rate limit for the event recorder, in requests per second.
@@ -70,17 +68,38 @@ func newClients(config *rest.Config, qps float32, burst int) (*clients, error) {
 	protobuf.ContentType = runtime.ContentTypeProtobuf
 	protobuf.AcceptContentTypes = runtime.ContentTypeProtobuf + "," + runtime.ContentTypeJSON
 
-	var c clients
-	var errs [3]error
-	var custom informers.CustomResourceClients
-	c.core, errs[0] = kubernetes.NewForConfig(protobuf)
-	c.metadata, errs[1] = metadata.NewForConfig(config)
-	custom, errs[2] = informers.NewCustomResourceClients(config)
-	c.trainer, c.jobSet, c.dynamic = custom.Trainer, custom.JobSet, custom.Dynamic
-	if err := cmp.Or(errs[:]...); err != nil {
-		return nil, fmt.Errorf("failed to create API clients: %w", err)
+	kubeClient, err := kubernetes.NewForConfig(protobuf)
+	if err != nil {
+		return nil, fmt.Errorf("failed to create the Kubernetes client: %w", err)
 	}
-	return &c, nil
+
+	trainerClient, err := versioned.NewForConfig(config)
+	if err != nil {
+		return nil, fmt.Errorf("failed to create the TrainJob client: %w", err)
+	}
+
+	jobSetClient, err := jobsetversioned.NewForConfig(config)
+	if err != nil {
+		return nil, fmt.Errorf("failed to create the JobSet client: %w", err)
+	}
+
+	dynamicClient, err := dynamic.NewForConfig(config)
+	if err != nil {
+		return nil, fmt.Errorf("failed to create the dynamic client: %w", err)
+	}
+
+	metadataClient, err := metadata.NewForConfig(config)
+	if err != nil {
+		return nil, fmt.Errorf("failed to create the metadata client: %w", err)
+	}
+
+	return &clients{
+		core:     kubeClient,
+		trainer:  trainerClient,
+		jobSet:   jobSetClient,
+		dynamic:  dynamicClient,
+		metadata: metadataClient,
+	}, nil
 }
 
 // newRecorder returns a recorder that sends Events until ctx is canceled.

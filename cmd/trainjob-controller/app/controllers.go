@@ -11,7 +11,6 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/trainjob/controller/pkg/controller"
-	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/controller/jobset"
 	"github.com/trainjob/controller/pkg/controller/leader"
 	"github.com/trainjob/controller/pkg/controller/lifecycle"
@@ -24,32 +23,35 @@ import (
 
 // NewControllerConfig creates the clients, the informers and the event recorder that the controllers share. The caller must
 // run the informers. The recorder uses eventConfig instead of config, and sends Events until ctx is canceled.
-func NewControllerConfig(ctx context.Context, o *Options, config, eventConfig *rest.Config, m *metrics.Metrics) (controller.Config, error) {
+func NewControllerConfig(
+	ctx context.Context, o *Options, config, eventConfig *rest.Config, m *metrics.Metrics,
+) (controller.Config, *SharedInformers, error) {
 	c, err := newClients(config, config.QPS, config.Burst)
 	if err != nil {
-		return controller.Config{}, err
+		return controller.Config{}, nil, err
 	}
 	events, err := newClients(eventConfig, eventQPS, eventBurst)
 	if err != nil {
-		return controller.Config{}, err
+		return controller.Config{}, nil, err
 	}
-	shared, err := informers.New(c.core, c.trainer, c.jobSet, o.WatchNamespace)
+	shared, err := newSharedInformers(c, o.WatchNamespace)
 	if err != nil {
-		return controller.Config{}, fmt.Errorf("failed to create informers: %w", err)
+		return controller.Config{}, nil, fmt.Errorf("failed to create informers: %w", err)
 	}
 	return controller.Config{
 		KubeClient:    c.core,
 		TrainerClient: c.trainer,
 		JobSetClient:  c.jobSet,
 		DynamicClient: c.dynamic,
-		Informers:     shared,
+		Informers:     shared.Informers,
 		SnapshotCache: runtimesnapshot.NewCache(),
 		Recorder:      newRecorder(ctx, events.core),
 		Clock:         clock.RealClock{},
 		Metrics:       m,
+		Namespace:     o.WatchNamespace,
 		DeadlineFrom:  deadlineFromValues[o.ActiveDeadlineFrom],
 		DrainTimeout:  leader.DrainTimeout(o.LeaderElection),
-	}, nil
+	}, shared, nil
 }
 
 // ProgressEndpoint describes how training pods connect to the progress server.
@@ -71,9 +73,11 @@ type CA interface {
 
 // NewControllers creates the controllers. endpoint is nil if the progress server is disabled. The returned function runs the
 // controllers until its context is canceled and their work queues have drained. Call it after the informers have synced.
-func NewControllers(config controller.Config, o *Options, endpoint *ProgressEndpoint) (func(context.Context), error) {
+func NewControllers(
+	config controller.Config, shared *SharedInformers, o *Options, endpoint *ProgressEndpoint,
+) (func(context.Context), error) {
 	snapshotErrors := &controller.SnapshotErrors{}
-	snapshotController, err := snapshot.NewController(config, o.externalKinds(), snapshotErrors)
+	snapshotController, err := snapshot.NewController(config, shared.runtimes, shared.clusterRuntimes, o.externalKinds(), snapshotErrors)
 	if err != nil {
 		return nil, err
 	}

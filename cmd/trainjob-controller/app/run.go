@@ -40,18 +40,17 @@ func Run(ctx context.Context, o *Options) error {
 	config.Wrap(m.CountWrites)
 	elector := leader.New(o.LeaderElection)
 	// The fence blocks only writes while the Lease is not held, so a standby replica can use it for its informers.
-	controllerConfig, err := NewControllerConfig(backgroundCtx, o, elector.Fence(config), config, m)
+	controllerConfig, shared, err := NewControllerConfig(backgroundCtx, o, elector.Fence(config), config, m)
 	if err != nil {
 		return err
 	}
-	shared := controllerConfig.Informers
 	var leading atomic.Bool
-	if err := registerMetrics(controllerConfig, leading.Load); err != nil {
+	if err := registerMetrics(controllerConfig, shared, leading.Load); err != nil {
 		return fmt.Errorf("failed to register metrics: %w", err)
 	}
 
 	readiness := healthChecks{"caches": func(*http.Request) error {
-		if unsynced := shared.UnsyncedResources(); len(unsynced) > 0 {
+		if unsynced := shared.unsyncedResources(); len(unsynced) > 0 {
 			return fmt.Errorf("informers have not synced: %s", strings.Join(unsynced, ", "))
 		}
 		return nil
@@ -67,7 +66,7 @@ func Run(ctx context.Context, o *Options) error {
 	if err := s.startHealth(ctx, healthChecks{"leader-election": elector.Check}, readiness); err != nil {
 		return err
 	}
-	runControllers, err := NewControllers(controllerConfig, o, s.progressEndpoint)
+	runControllers, err := NewControllers(controllerConfig, shared, o, s.progressEndpoint)
 	if err != nil {
 		return err
 	}
@@ -89,14 +88,14 @@ func Run(ctx context.Context, o *Options) error {
 }
 
 // registerMetrics registers the controllers' metrics and the collector that counts TrainJobs.
-func registerMetrics(config controller.Config, leading func() bool) error {
+func registerMetrics(config controller.Config, shared *SharedInformers, leading func() bool) error {
 	if err := config.Metrics.Register(legacyregistry.Register); err != nil {
 		return err
 	}
 	return legacyregistry.CustomRegister(metrics.NewTrainJobCollector(metrics.TrainJobSource{
-		TrainJobs:               config.Informers.TrainJobs.Lister(),
-		TrainingRuntimes:        config.Informers.TrainingRuntimes.Lister(),
-		ClusterTrainingRuntimes: config.Informers.ClusterTrainingRuntimes.Lister(),
+		TrainJobs:               shared.TrainJobs.Lister(),
+		TrainingRuntimes:        shared.runtimes.Lister(),
+		ClusterTrainingRuntimes: shared.clusterRuntimes.Lister(),
 		Clock:                   config.Clock,
 		DeadlineFrom:            config.DeadlineFrom,
 		IsLeader:                leading,

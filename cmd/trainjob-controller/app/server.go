@@ -13,14 +13,12 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
-	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/rest"
 	certutil "k8s.io/client-go/util/cert"
 	"k8s.io/component-base/metrics/legacyregistry"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 
-	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/metrics"
 	"github.com/trainjob/controller/pkg/progress"
 	"github.com/trainjob/controller/pkg/util/httpserver"
@@ -39,7 +37,7 @@ const (
 type servers struct {
 	*Options
 	config    *rest.Config
-	informers *informers.Informers
+	informers *SharedInformers
 	// runInBackground runs a function in a goroutine. Its context is canceled after all servers have stopped.
 	runInBackground func(func(context.Context))
 
@@ -85,9 +83,9 @@ func (s *servers) startWebhook(ctx context.Context) error {
 		}
 	}
 	s.webhook, err = webhook.Serve(ctx, s.Webhook.BindAddress, certs, clientCAs, webhook.NewHandler(webhook.Config{
-		ClusterRuntimes: s.informers.ClusterTrainingRuntimes.Lister(),
-		Runtimes:        s.informers.TrainingRuntimes.Lister(),
-		Snapshots:       corelisters.NewConfigMapLister(s.informers.ConfigMaps.GetIndexer()),
+		ClusterRuntimes: s.informers.clusterRuntimes.Lister(),
+		Runtimes:        s.informers.runtimes.Lister(),
+		Snapshots:       s.informers.ConfigMaps.Lister(),
 		Trainer:         c.trainer.TrainerV1alpha1(),
 		ConfigMaps:      c.core.CoreV1(),
 		ExternalKinds:   s.externalKinds(),
@@ -107,7 +105,7 @@ func (s *servers) startWebhook(ctx context.Context) error {
 }
 
 // NewProgressServer creates the progress server and its clients. The caller must serve it and run its workers.
-func NewProgressServer(o *Options, config *rest.Config, shared *informers.Informers, m *metrics.ProgressServer) (*progress.Server, error) {
+func NewProgressServer(o *Options, config *rest.Config, shared *SharedInformers, m *metrics.ProgressServer) (*progress.Server, error) {
 	// Token reviews and status writes have separate rate limits, so that a burst of token reviews cannot delay status writes.
 	auth, authErr := newClients(config, 2*progressQPS, 4*progressQPS) // two requests per token
 	writes, err := newClients(config, progressQPS, 2*progressQPS)

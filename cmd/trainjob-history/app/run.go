@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
@@ -15,7 +16,6 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 
-	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/history/auth"
 	"github.com/trainjob/controller/pkg/history/auth/delegating"
 	"github.com/trainjob/controller/pkg/history/collector"
@@ -39,7 +39,11 @@ func Run(ctx context.Context, o *Options) (err error) {
 		return fmt.Errorf("failed to initialize the history store: %w", err)
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
-	c, err := newCollector(config, db, o)
+	factories, err := newInformerFactories(config)
+	if err != nil {
+		return err
+	}
+	c, err := newCollector(config, factories.informers(), db, o)
 	if err != nil {
 		return err
 	}
@@ -66,6 +70,7 @@ func Run(ctx context.Context, o *Options) (err error) {
 	defer stopWeb()
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	wg.Go(func() { factories.run(ctx) })
 	wg.Go(func() {
 		runPurgeLoop(ctx, db, store.Retention{
 			Age: o.RetentionPeriod, Bytes: o.RetentionSize.Value(), NamespaceBytes: o.NamespaceSize.Value(),
@@ -88,24 +93,21 @@ func restConfig(o *Options) (*rest.Config, error) {
 	return config, nil
 }
 
-func newCollector(config *rest.Config, db *store.Store, o *Options) (*collector.Collector, error) {
-	logs, err := kubernetes.NewForConfig(config)
+func newCollector(config *rest.Config, informers collector.Informers, db *store.Store, o *Options) (*collector.Collector, error) {
+	client, err := kubernetes.NewForConfig(config)
 	if err != nil {
 		return nil, err
 	}
-	config = rest.CopyConfig(config)
-	config.QPS = -1 // see collector.Config
-	core, err := kubernetes.NewForConfig(config)
-	if err != nil {
-		return nil, err
-	}
-	custom, err := informers.NewCustomResourceClients(config)
-	if err != nil {
-		return nil, err
-	}
+
 	return collector.New(collector.Config{
-		Core: core, Trainer: custom.Trainer, JobSet: custom.JobSet, Store: db, Clock: clock.RealClock{}, Interval: o.WriteInterval,
-		LogLines: o.LogLines, Logs: logs, OmitCommands: o.OmitCommands,
+		Informers:    informers,
+		Events:       client.CoreV1().Events(metav1.NamespaceAll),
+		Store:        db,
+		Clock:        clock.RealClock{},
+		Interval:     o.WriteInterval,
+		Logs:         client,
+		LogLines:     o.LogLines,
+		OmitCommands: o.OmitCommands,
 	})
 }
 

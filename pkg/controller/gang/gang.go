@@ -22,8 +22,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/dynamic/dynamicinformer"
 	"k8s.io/client-go/tools/cache"
-	"k8s.io/klog/v2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
@@ -71,24 +71,33 @@ func fromUnstructured(u *unstructured.Unstructured) *Object {
 	return obj
 }
 
+// trim is the informers' transform. It can be called with its own result.
+func trim(obj any) (any, error) {
+	if u, ok := obj.(*unstructured.Unstructured); ok {
+		return fromUnstructured(u), nil
+	}
+
+	return obj, nil
+}
+
 // Manager creates, watches and deletes gang scheduling resources. It is safe for concurrent use.
 type Manager struct {
-	client    dynamic.Interface
-	anyGroup  informers.GroupClient // sends the informers' list requests
-	namespace string
-	enqueue   func(cache.ObjectName)
+	client  dynamic.Interface
+	factory dynamicinformer.DynamicSharedInformerFactory
+	enqueue func(cache.ObjectName)
 
 	mu        sync.Mutex
 	informers map[schema.GroupVersionKind]cache.SharedIndexInformer
-	running   sync.WaitGroup
 }
 
 // NewManager returns a Manager that calls enqueue with the owner of each object that changes.
 func NewManager(config *controller.Config, enqueue func(cache.ObjectName)) *Manager {
+	// Do not use a label selector, because PodGroups created by Kubeflow Trainer lack this controller's labels.
+	factory := dynamicinformer.NewFilteredDynamicSharedInformerFactory(config.DynamicClient, 0, config.Namespace, nil)
+
 	return &Manager{
 		client:    config.DynamicClient,
-		anyGroup:  config.KubeClient.CoreV1(),
-		namespace: config.Informers.Namespace,
+		factory:   factory,
 		enqueue:   enqueue,
 		informers: map[schema.GroupVersionKind]cache.SharedIndexInformer{},
 	}
@@ -135,20 +144,14 @@ func indexByTrainJob(obj *Object) ([]string, error) {
 }
 
 // Wait blocks until the informers have stopped.
-func (m *Manager) Wait() { m.running.Wait() }
+func (m *Manager) Wait() { m.factory.Shutdown() }
 
 func (m *Manager) startInformer(ctx context.Context, kind schema.GroupVersionKind) cache.SharedIndexInformer {
-	ctx = klog.NewContext(ctx, klog.Background()) // The informer is shared, so drop the TrainJob key from the logger.
 	resource, _ := meta.UnsafeGuessKindToResource(kind)
-	// Do not use a label selector, because PodGroups created by Kubeflow Trainer lack this controller's labels.
-	informer := informers.NewInformer(m.resource(kind, m.namespace), informers.Source{
-		Group:     m.anyGroup,
-		APIPath:   "/apis/" + kind.GroupVersion().String(),
-		Resource:  resource.Resource,
-		Example:   &unstructured.Unstructured{Object: map[string]any{"apiVersion": kind.GroupVersion().String(), "kind": kind.Kind}},
-		Namespace: m.namespace,
-	}, informers.Transform(fromUnstructured))
-	// These two calls fail only if the informer has already started.
+	informer := m.factory.ForResource(resource).Informer()
+
+	// These three calls fail only if the informer has already started.
+	_ = informer.SetTransform(trim)
 	_ = informer.AddIndexers(cache.TypedIndexersToIndexers(cache.TypedIndexers[*Object]{byTrainJob: indexByTrainJob}))
 	_ = informer.SetWatchErrorHandlerWithContext(func(ctx context.Context, r *cache.Reflector, err error) {
 		// The reflector retries with backoff until the API is available. The missing API is reported in the TrainJob status.
@@ -161,7 +164,7 @@ func (m *Manager) startInformer(ctx context.Context, kind schema.GroupVersionKin
 			m.enqueue(cache.NewObjectName(obj.Namespace, owner.Name))
 		}
 	})
-	m.running.Go(func() { informer.RunWithContext(ctx) })
+	m.factory.Start(ctx.Done())
 	return informer
 }
 

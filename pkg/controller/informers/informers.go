@@ -1,27 +1,24 @@
-// Package informers creates the shared informers that the controllers read, and defines the
-// transforms that trim each cached object to the fields that are used.
+// Package informers provides the controllers' view of the generated shared informers: the transform that trims each cached
+// object to the fields that are used, the indexes, and lookups of the objects that belong to a TrainJob.
 package informers
 
 import (
 	"cmp"
 	"context"
-	"errors"
+	"fmt"
 	"slices"
-	"sync"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/kubernetes"
+	coreinformers "k8s.io/client-go/informers/core/v1"
+	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
-	jobsetclientset "sigs.k8s.io/jobset/client-go/clientset/versioned"
 	jobsetinformers "sigs.k8s.io/jobset/client-go/informers/externalversions/jobset/v1alpha2"
 	jobsetlisters "sigs.k8s.io/jobset/client-go/listers/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	trainerclientset "github.com/trainjob/controller/generated/clientset/versioned"
 	trainerinformers "github.com/trainjob/controller/generated/informers/externalversions/trainer/v1alpha1"
 	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
@@ -29,31 +26,34 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
-// Informers holds the shared informers. Periodic resync is disabled.
-type Informers struct {
-	// Namespace is the watched namespace, or "" for all.
-	Namespace string
-
-	// TrainJobs caches all TrainJobs, trimmed by TrimTrainJob.
-	TrainJobs               trainerinformers.TrainJobInformer
-	TrainingRuntimes        trainerinformers.TrainingRuntimeInformer
-	ClusterTrainingRuntimes trainerinformers.ClusterTrainingRuntimeInformer
-	// JobSets caches all JobSets, trimmed by TrimJobSet.
+// Sources are the informers of TrainJobs and of the objects that belong to them. They come from the generated informer
+// factories, which must apply Trim.
+type Sources struct {
+	TrainJobs trainerinformers.TrainJobInformer
+	// JobSets watches all JobSets, because any of them can have the name that a TrainJob needs.
 	JobSets jobsetinformers.JobSetInformer
-	// ConfigMaps caches only ConfigMaps labeled with trainer.LabelTrainJobName.
-	ConfigMaps cache.SharedIndexInformer
-	// Jobs and Pods cache only objects with the JobSet name label, as *podinfo.Job and *podinfo.Pod.
+	// ConfigMaps watches only ConfigMaps that have the label trainer.LabelTrainJobName.
+	ConfigMaps coreinformers.ConfigMapInformer
+	// Jobs and Pods watch only objects that have JobSet's name label. They cache *podinfo.Job and *podinfo.Pod, so they
+	// are read through an index instead of a lister.
 	Jobs cache.SharedIndexInformer
 	Pods cache.SharedIndexInformer
-	// Events holds one *podinfo.Event informer per involved object kind.
+	// Events has an informer of *podinfo.Event for each of the EventSelectors.
 	Events map[string]cache.SharedIndexInformer
-
-	byResource map[string]cache.SharedIndexInformer
 }
 
-// eventSelectors holds the Event field selector for each involved object kind. The selectors match failures that
+// Informers looks up a TrainJob and its objects in the caches. The results are shared, and must not be modified.
+type Informers struct {
+	Sources
+
+	trainJobLister  trainerlisters.TrainJobLister
+	jobSetLister    jobsetlisters.JobSetLister
+	configMapLister corelisters.ConfigMapLister
+}
+
+// EventSelectors holds the Event field selector for each involved object kind. The selectors match failures that
 // Kubernetes and JobSet report only as Events.
-var eventSelectors = map[string]string{
+var EventSelectors = map[string]string{
 	"JobSet": "involvedObject.kind=JobSet,type=Warning",
 	"Job":    "involvedObject.kind=Job,reason=FailedCreate",
 	// The excluded reasons are the most frequent warnings in a cluster, and repeat what the pod's status reports.
@@ -66,105 +66,61 @@ const (
 	byObjectUID = "objectUID"
 )
 
-// New creates the informers for a namespace, or for all namespaces if it is empty.
-func New(
-	kube kubernetes.Interface,
-	trainerClient trainerclientset.Interface,
-	jobSetClient jobsetclientset.Interface,
-	namespace string,
-) (*Informers, error) {
-	i := &Informers{Namespace: namespace, Events: map[string]cache.SharedIndexInformer{}, byResource: map[string]cache.SharedIndexInformer{}}
-	core, batch, api, sets := kube.CoreV1(), kube.BatchV1(), trainerClient.TrainerV1alpha1(), jobSetClient.JobsetV1alpha2()
-
-	i.TrainJobs = withLister(trainerlisters.NewTrainJobLister, add(i, api.TrainJobs(namespace), TrimTrainJob,
-		Source{Group: api, Resource: "trainjobs", Namespace: namespace}))
-	i.TrainingRuntimes = withLister(trainerlisters.NewTrainingRuntimeLister, add(i, api.TrainingRuntimes(namespace),
-		Strip[*trainer.TrainingRuntime], Source{Group: api, Resource: "trainingruntimes", Namespace: namespace}))
-	i.ClusterTrainingRuntimes = withLister(trainerlisters.NewClusterTrainingRuntimeLister,
-		add(i, api.ClusterTrainingRuntimes(), Strip[*trainer.ClusterTrainingRuntime], Source{Group: api, Resource: "clustertrainingruntimes"}))
-	i.JobSets = withLister(jobsetlisters.NewJobSetLister, add(i, sets.JobSets(namespace), TrimJobSet,
-		Source{Group: sets, Resource: "jobsets", Namespace: namespace}))
-	i.ConfigMaps = add(i, core.ConfigMaps(namespace), trimConfigMap,
-		Source{Group: core, Resource: "configmaps", Namespace: namespace, LabelSelector: trainer.LabelTrainJobName})
-	i.Jobs = add(i, batch.Jobs(namespace), podinfo.FromJob,
-		Source{Group: batch, Resource: "jobs", Namespace: namespace, LabelSelector: jobset.JobSetNameKey})
-	i.Pods = add(i, core.Pods(namespace), podinfo.FromPod,
-		Source{Group: core, Resource: "pods", Namespace: namespace, LabelSelector: jobset.JobSetNameKey})
-	errs := []error{
-		i.Jobs.AddIndexers(newIndexers(byJobSet, func(job *podinfo.Job) string { return job.JobSetName })),
-		i.Pods.AddIndexers(newIndexers(byJobSet, func(pod *podinfo.Pod) string { return pod.JobSetName })),
+// New adds the indexes to the informers. Call it before their factories start.
+func New(sources Sources) (*Informers, error) {
+	jobIndexers := newIndexers(byJobSet, func(job *podinfo.Job) string { return job.JobSetName })
+	if err := sources.Jobs.AddIndexers(jobIndexers); err != nil {
+		return nil, fmt.Errorf("failed to index Jobs: %w", err)
 	}
-	for kind, selector := range eventSelectors {
-		events := NewInformer(core.Events(namespace), Source{
-			Group: core, Resource: "events", Example: &corev1.Event{}, Namespace: namespace, FieldSelector: selector,
-		}, Transform(podinfo.FromEvent))
-		i.Events[kind], i.byResource[kind+" events"] = events, events
-		errs = append(errs, events.AddIndexers(newIndexers(byObjectUID, func(event *podinfo.Event) string { return string(event.ObjectUID) })))
+
+	podIndexers := newIndexers(byJobSet, func(pod *podinfo.Pod) string { return pod.JobSetName })
+	if err := sources.Pods.AddIndexers(podIndexers); err != nil {
+		return nil, fmt.Errorf("failed to index pods: %w", err)
 	}
-	return i, errors.Join(errs...)
-}
 
-// add creates the informer for a resource of type T. It sets the source's Example.
-func add[L runtime.Object, T, Out any](i *Informers, client TypedClient[L], transform func(*T) Out, source Source) cache.SharedIndexInformer {
-	source.Example = any(new(T)).(runtime.Object)
-	i.byResource[source.Resource] = NewInformer(client, source, Transform(transform))
-	return i.byResource[source.Resource]
-}
-
-// typedInformer implements the generated interface, such as TrainJobInformer, that has the lister type L.
-type typedInformer[L any] struct {
-	informer cache.SharedIndexInformer
-	lister   L
-}
-
-func withLister[L any](newLister func(cache.Indexer) L, informer cache.SharedIndexInformer) typedInformer[L] {
-	return typedInformer[L]{informer: informer, lister: newLister(informer.GetIndexer())}
-}
-
-func (t typedInformer[L]) Informer() cache.SharedIndexInformer { return t.informer }
-func (t typedInformer[L]) Lister() L                           { return t.lister }
-
-// Run runs all informers until ctx is done.
-func (i *Informers) Run(ctx context.Context) {
-	var wg sync.WaitGroup
-	for _, informer := range i.byResource {
-		wg.Go(func() { informer.RunWithContext(ctx) })
-	}
-	wg.Wait()
-}
-
-// UnsyncedResources returns the sorted names of the resources whose informers have not synced.
-func (i *Informers) UnsyncedResources() []string {
-	var resources []string
-	for resource, informer := range i.byResource {
-		if !informer.HasSynced() {
-			resources = append(resources, resource)
+	eventIndexers := newIndexers(byObjectUID, func(event *podinfo.Event) string { return string(event.ObjectUID) })
+	for _, events := range sources.Events {
+		if err := events.AddIndexers(eventIndexers); err != nil {
+			return nil, fmt.Errorf("failed to index Events: %w", err)
 		}
 	}
-	slices.Sort(resources)
-	return resources
+
+	return &Informers{
+		Sources:         sources,
+		trainJobLister:  sources.TrainJobs.Lister(),
+		jobSetLister:    sources.JobSets.Lister(),
+		configMapLister: sources.ConfigMaps.Lister(),
+	}, nil
 }
 
-// HasSynced reports whether all informers have synced.
-func (i *Informers) HasSynced() bool { return len(i.UnsyncedResources()) == 0 }
-
-// TrainJob returns the cached TrainJob, or nil if it does not exist or is managed by another
-// controller.
+// TrainJob returns the cached TrainJob, or nil if it does not exist or is managed by another controller.
 func (i *Informers) TrainJob(key cache.ObjectName) *trainer.TrainJob {
-	if job := Get[trainer.TrainJob](i.TrainJobs.Informer(), key); job != nil && trainjob.IsManaged(job) {
-		return job
+	job, err := i.trainJobLister.TrainJobs(key.Namespace).Get(key.Name)
+	if err != nil || !trainjob.IsManaged(job) { // A lister returns only NotFound errors.
+		return nil
 	}
-	return nil
+
+	return job
 }
 
 // JobSet returns the cached JobSet regardless of its owner, or nil if it is not found.
 func (i *Informers) JobSet(key cache.ObjectName) *jobset.JobSet {
-	return Get[jobset.JobSet](i.JobSets.Informer(), key)
+	js, err := i.jobSetLister.JobSets(key.Namespace).Get(key.Name)
+	if err != nil {
+		return nil
+	}
+
+	return js
 }
 
 // ConfigMap returns the cached ConfigMap regardless of its owner, or nil if it is not found.
 func (i *Informers) ConfigMap(namespace, name string) *corev1.ConfigMap {
-	return Get[corev1.ConfigMap](i.ConfigMaps, cache.NewObjectName(namespace, name))
+	cm, err := i.configMapLister.ConfigMaps(namespace).Get(name)
+	if err != nil {
+		return nil
+	}
+
+	return cm
 }
 
 // Snapshot returns the cached runtime snapshot that a TrainJob controls, or nil.
@@ -236,7 +192,7 @@ func (i *Informers) latestEvent(kind, namespace string, uid types.UID) *podinfo.
 	return slices.MaxFunc(events, func(a, b *podinfo.Event) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Name, b.Name)) })
 }
 
-// Get returns an object from an informer's cache, or nil.
+// Get returns an object from the cache of an informer that has no lister for its type, or nil.
 func Get[T any](informer cache.SharedIndexInformer, key cache.ObjectName) *T {
 	obj, _, _ := informer.GetStore().GetByKey(key.String()) // An in-memory store returns no errors.
 	typed, _ := obj.(*T)

@@ -12,7 +12,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/client-go/tools/cache"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
@@ -32,34 +31,6 @@ var (
 )
 
 func TestRun(t *testing.T) {
-	ct.Run(t, "watches with selectors", func(t *testing.T, f *ct.Fixture) {
-		i := f.Config.Informers
-		ct.Expect(t, "synced before Run", false, i.HasSynced())
-		ct.Expect(t, "resources before Run", []string{
-			"Job events", "JobSet events", "Pod events", "clustertrainingruntimes", "configmaps",
-			"jobs", "jobsets", "pods", "trainingruntimes", "trainjobs",
-		}, i.UnsyncedResources())
-		f.Start()
-		ct.Expect(t, "unsynced resources", nil, i.UnsyncedResources())
-		ct.Expect(t, "synced", true, i.HasSynced())
-		var watches []string
-		for _, action := range f.Kube.Actions() {
-			if watch, ok := action.(clienttesting.WatchAction); ok {
-				restrictions := watch.GetWatchRestrictions()
-				watches = append(watches, watch.GetResource().Resource+" "+restrictions.Labels.String()+restrictions.Fields.String())
-			}
-		}
-		slices.Sort(watches)
-		ct.Expect(t, "watches", []string{
-			"configmaps " + trainer.LabelTrainJobName,
-			"events involvedObject.kind=Job,reason=FailedCreate",
-			"events involvedObject.kind=JobSet,type=Warning",
-			"events involvedObject.kind=Pod,reason!=BackOff,reason!=Failed,reason!=FailedScheduling,reason!=Unhealthy,type=Warning",
-			"jobs " + jobset.JobSetNameKey,
-			"pods " + jobset.JobSetNameKey,
-		}, watches)
-	})
-
 	ct.Run(t, "trims the cached objects", func(t *testing.T, f *ct.Fixture) {
 		configMap := func(name string, owners ...metav1.OwnerReference) *corev1.ConfigMap {
 			return &corev1.ConfigMap{
@@ -113,14 +84,6 @@ func TestStripEmptyAnnotations(t *testing.T) {
 	meta := informers.Strip(&metav1.ObjectMeta{Annotations: map[string]string{corev1.LastAppliedConfigAnnotation: "{}"}})
 	if meta.Annotations != nil {
 		t.Errorf("Got annotations %#v, want nil", meta.Annotations)
-	}
-}
-
-func TestTransformIsIdempotent(t *testing.T) {
-	transform := informers.Transform(podinfo.FromPod)
-	once := transform(builders.Pod(js, "p"))
-	if twice := transform(once); twice.(*podinfo.Pod) != once {
-		t.Errorf("transform(transformed) = %v, want the input unchanged", twice)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"unique"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
@@ -11,17 +12,32 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
+	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 )
 
-// Transform adapts a typed function to any object. Objects of other types are returned unchanged, because an
-// informer can apply its transform to the same object twice.
-func Transform[In, Out any](transform func(In) Out) func(any) any {
-	return func(obj any) any {
-		if typed, ok := obj.(In); ok {
-			return transform(typed)
-		}
-		return obj
+// Trim is the cache.TransformFunc of the controller's informer factories. It reduces an object to the fields that the
+// controllers read. It is idempotent, because an informer can transform an object twice, and it returns no errors.
+func Trim(obj any) (any, error) {
+	switch obj := obj.(type) {
+	case *trainer.TrainJob:
+		return TrimTrainJob(obj), nil
+	case *trainer.TrainingRuntime:
+		return Strip(obj), nil
+	case *trainer.ClusterTrainingRuntime:
+		return Strip(obj), nil
+	case *jobset.JobSet:
+		return TrimJobSet(obj), nil
+	case *corev1.ConfigMap:
+		return trimConfigMap(obj), nil
+	case *batchv1.Job:
+		return podinfo.FromJob(obj), nil
+	case *corev1.Pod:
+		return podinfo.FromPod(obj), nil
+	case *corev1.Event:
+		return podinfo.FromEvent(obj), nil
 	}
+
+	return obj, nil
 }
 
 // Strip removes managedFields and kubectl's last-applied annotation in place. They are often

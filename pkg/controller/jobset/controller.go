@@ -7,6 +7,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/ptr"
@@ -86,7 +87,7 @@ func NewController(config controller.Config, snapshotErrors *controller.Snapshot
 func (c *Controller) Run(ctx context.Context, workers int) {
 	informers.OnChange(ctx, c.Informers.TrainJobs.Informer(), func(job *trainer.TrainJob) { c.queue.Add(cache.MetaObjectToName(job)) })
 	informers.OnChange(ctx, c.Informers.JobSets.Informer(), c.handleJobSet)
-	informers.OnChange(ctx, c.Informers.ConfigMaps, func(cm *corev1.ConfigMap) {
+	informers.OnChange(ctx, c.Informers.ConfigMaps.Informer(), func(cm *corev1.ConfigMap) {
 		if owner := trainjob.GetTrainJobOwner(cm); owner != nil {
 			c.enqueueTrainJob(cm.Namespace, owner.Name)
 		}
@@ -238,8 +239,10 @@ func (c *Controller) watchCABundle(ctx context.Context) {
 			return
 		case <-c.progress.Changed:
 		}
-		for _, obj := range c.Informers.JobSets.Informer().GetStore().List() {
-			if js := obj.(*jobset.JobSet); isProgressReportingEnabled(js) {
+
+		jobSets, _ := c.Informers.JobSets.Lister().List(labels.Everything()) // Listing a cache returns no errors.
+		for _, js := range jobSets {
+			if isProgressReportingEnabled(js) {
 				c.enqueueTrainJob(js.Namespace, js.Name)
 			}
 		}

@@ -7,18 +7,16 @@ import (
 	"slices"
 	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/tools/pager"
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
-	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
@@ -106,22 +104,43 @@ func (c *Controller) confirmPreviousAttemptStopped(ctx context.Context, o *obser
 // first, so that the pods show everything that the Jobs have concluded from. podFields is a field selector for the pods, or "".
 func (c *Controller) listJobsAndPods(
 	ctx context.Context, job *trainer.TrainJob, podFields string,
-) (jobs []*podinfo.Job, pods []*podinfo.Pod, _ error) {
-	batch, core, selector := c.KubeClient.BatchV1(), c.KubeClient.CoreV1(), jobset.JobSetNameKey+"="+job.Name
-	source := informers.Source{Group: batch, Resource: "jobs", Example: &batchv1.Job{}, Namespace: job.Namespace, LabelSelector: selector}
-	if _, err := informers.ListItems(ctx, batch.Jobs(job.Namespace), source, func(obj runtime.Object) {
-		jobs = append(jobs, podinfo.FromJob(obj.(*batchv1.Job)))
-	}); err != nil {
+) ([]*podinfo.Job, []*podinfo.Pod, error) {
+	options := metav1.ListOptions{LabelSelector: jobset.JobSetNameKey + "=" + job.Name}
+	jobs, err := listInPages(ctx, c.KubeClient.BatchV1().Jobs(job.Namespace).List, options, podinfo.FromJob)
+	if err != nil {
 		return nil, nil, fmt.Errorf("failed to list Jobs: %w", err)
 	}
-	source = informers.Source{Group: core, Resource: "pods", Example: &corev1.Pod{}, Namespace: job.Namespace, LabelSelector: selector}
-	source.FieldSelector = podFields
-	if _, err := informers.ListItems(ctx, core.Pods(job.Namespace), source, func(obj runtime.Object) {
-		pods = append(pods, podinfo.FromPod(obj.(*corev1.Pod)))
-	}); err != nil {
+
+	options.FieldSelector = podFields
+	pods, err := listInPages(ctx, c.KubeClient.CoreV1().Pods(job.Namespace).List, options, podinfo.FromPod)
+	if err != nil {
 		return nil, nil, fmt.Errorf("failed to list pods: %w", err)
 	}
+
 	return jobs, pods, nil
+}
+
+// listPageSize is the number of full objects in one response to a live list.
+const listPageSize = 100
+
+// listInPages calls the List method of a generated client for one page at a time, and returns the trimmed items.
+func listInPages[List, Item runtime.Object, Trimmed any](
+	ctx context.Context, list func(context.Context, metav1.ListOptions) (List, error), options metav1.ListOptions, trim func(Item) Trimmed,
+) ([]Trimmed, error) {
+	pages := pager.ListPager{
+		PageSize: listPageSize,
+		PageFn: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+			return list(ctx, options)
+		},
+	}
+
+	var items []Trimmed
+	err := pages.EachListItemWithAlloc(ctx, options, func(obj runtime.Object) error {
+		items = append(items, trim(obj.(Item)))
+		return nil
+	})
+
+	return items, err
 }
 
 // deleteEndedJobSet deletes the JobSet of an attempt that the status has counted.

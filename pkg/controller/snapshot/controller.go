@@ -21,6 +21,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainerinformers "github.com/trainjob/controller/generated/informers/externalversions/trainer/v1alpha1"
+	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/metrics"
@@ -32,6 +34,12 @@ import (
 // Controller creates runtime snapshots.
 type Controller struct {
 	controller.Config
+
+	runtimeInformer        cache.SharedIndexInformer
+	runtimeLister          trainerlisters.TrainingRuntimeLister
+	clusterRuntimeInformer cache.SharedIndexInformer
+	clusterRuntimeLister   trainerlisters.ClusterTrainingRuntimeLister
+
 	queue      *controller.Queue
 	external   *externalRuntimes
 	lastErrors *controller.SnapshotErrors
@@ -47,11 +55,21 @@ type jobState struct {
 
 // NewController returns a snapshot controller that also accepts the given external runtime
 // kinds. It must be called before the informers start.
-func NewController(config controller.Config, externalKinds sets.Set[schema.GroupKind], lastErrors *controller.SnapshotErrors) (*Controller, error) {
+func NewController(
+	config controller.Config,
+	runtimeInformer trainerinformers.TrainingRuntimeInformer,
+	clusterRuntimeInformer trainerinformers.ClusterTrainingRuntimeInformer,
+	externalKinds sets.Set[schema.GroupKind],
+	lastErrors *controller.SnapshotErrors,
+) (*Controller, error) {
 	c := &Controller{
-		Config:     config,
-		external:   newExternalRuntimes(config, externalKinds),
-		lastErrors: lastErrors,
+		Config:                 config,
+		runtimeInformer:        runtimeInformer.Informer(),
+		runtimeLister:          runtimeInformer.Lister(),
+		clusterRuntimeInformer: clusterRuntimeInformer.Informer(),
+		clusterRuntimeLister:   clusterRuntimeInformer.Lister(),
+		external:               newExternalRuntimes(config, externalKinds),
+		lastErrors:             lastErrors,
 	}
 	c.queue = controller.NewQueue(metrics.QueueSnapshot, &c.Config, c.syncHandler)
 	indexers := cache.TypedIndexersToIndexers(cache.TypedIndexers[*trainer.TrainJob]{runtimeIndex: indexByRuntime})
@@ -82,10 +100,10 @@ func runtimeKey(job *trainer.TrainJob) cache.ObjectName {
 // Run starts the given number of workers and blocks until ctx is done.
 func (c *Controller) Run(ctx context.Context, workers int) {
 	informers.OnChange(ctx, c.Informers.TrainJobs.Informer(), c.enqueueTrainJob)
-	informers.OnChange(ctx, c.Informers.TrainingRuntimes.Informer(), c.handleRuntime)
-	informers.OnChange(ctx, c.Informers.ClusterTrainingRuntimes.Informer(), c.handleRuntime)
+	informers.OnChange(ctx, c.runtimeInformer, c.handleRuntime)
+	informers.OnChange(ctx, c.clusterRuntimeInformer, c.handleRuntime)
 	// Match by name instead of by owner, so that a TrainJob is also enqueued for a conflicting ConfigMap.
-	informers.OnChange(ctx, c.Informers.ConfigMaps, func(cm *corev1.ConfigMap) {
+	informers.OnChange(ctx, c.Informers.ConfigMaps.Informer(), func(cm *corev1.ConfigMap) {
 		if name, ok := runtimesnapshot.TrainJobName(cm.Name); ok {
 			c.queue.Add(cache.NewObjectName(cm.Namespace, name))
 		}
@@ -226,14 +244,23 @@ func (c *Controller) newSnapshot(ctx context.Context, job *trainer.TrainJob) (*c
 
 // cachedRuntime returns the TrainJob's built-in runtime, or nil. The result is shared with the informer cache.
 func (c *Controller) cachedRuntime(job *trainer.TrainJob) *runtimesnapshot.Runtime {
-	key := runtimeKey(job)
-	if runtime := informers.Get[trainer.TrainingRuntime](c.Informers.TrainingRuntimes.Informer(), key); runtime != nil {
+	name := job.Spec.RuntimeRef.Name
+
+	if trainjob.RuntimeKind(job).Kind == trainer.TrainingRuntimeKind {
+		runtime, err := c.runtimeLister.TrainingRuntimes(job.Namespace).Get(name)
+		if err != nil {
+			return nil // A lister returns only NotFound errors.
+		}
+
 		return runtimesnapshot.FromTrainingRuntime(runtime)
 	}
-	if runtime := informers.Get[trainer.ClusterTrainingRuntime](c.Informers.ClusterTrainingRuntimes.Informer(), key); runtime != nil {
-		return runtimesnapshot.FromClusterTrainingRuntime(runtime)
+
+	runtime, err := c.clusterRuntimeLister.Get(name)
+	if err != nil {
+		return nil
 	}
-	return nil
+
+	return runtimesnapshot.FromClusterTrainingRuntime(runtime)
 }
 
 // adopt gets the snapshot ConfigMap from the API server and, if the TrainJob controls it, adds the label that makes it

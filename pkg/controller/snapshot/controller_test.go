@@ -40,7 +40,8 @@ type fixture struct {
 func runWithFixture(t *testing.T, name string, test func(*testing.T, *fixture)) {
 	ct.Run(t, name, func(t *testing.T, f *ct.Fixture) {
 		lastErrors := &controller.SnapshotErrors{OnChange: func(cache.ObjectName) {}}
-		c, err := NewController(f.Config, sets.New(schema.GroupKind{Group: "example.com", Kind: "Slurm"}), lastErrors)
+		externalKinds := sets.New(schema.GroupKind{Group: "example.com", Kind: "Slurm"})
+		c, err := NewController(f.Config, f.Runtimes, f.ClusterRuntimes, externalKinds, lastErrors)
 		f.Must(err)
 		f.ShutDownOnCleanup(c.queue)
 		test(t, &fixture{Fixture: f, c: c})

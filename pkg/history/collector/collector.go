@@ -14,13 +14,14 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/kubernetes"
 	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
+	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
-	jobsetversioned "sigs.k8s.io/jobset/client-go/clientset/versioned"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
-	"github.com/trainjob/controller/generated/clientset/versioned"
+	trainerlisters "github.com/trainjob/controller/generated/listers/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
@@ -36,13 +37,12 @@ type Store interface {
 
 // Config holds the dependencies and settings of a Collector.
 type Config struct {
-	// Core, Trainer and JobSet are used to list and watch. They must not be rate limited, because a list takes many
-	// sequential requests and starts over if its resourceVersion expires.
-	Core    kubernetes.Interface
-	Trainer versioned.Interface
-	JobSet  jobsetversioned.Interface
-	Store   Store
-	Clock   clock.WithTicker
+	// Informers must be started after New has returned.
+	Informers Informers
+	// Events is used to watch Events in all namespaces.
+	Events typedcorev1.EventInterface
+	Store  Store
+	Clock  clock.WithTicker
 	// Interval is the time between writes. Updates to an object within one interval are coalesced.
 	Interval time.Duration
 	// Logs is used to read container logs. It is required if LogLines is positive.
@@ -55,17 +55,18 @@ type Config struct {
 
 // Collector watches TrainJobs and their related objects and writes the changes to a Store.
 type Collector struct {
-	store      Store
-	clock      clock.WithTicker
-	interval   time.Duration
-	logs       *logReader // nil if log collection is disabled
-	masker     masker
-	budget     *memoryBudget
-	namespaces cache.SharedIndexInformer
-	trainJobs  cache.SharedIndexInformer
-	snapshots  cache.SharedIndexInformer
-	informers  []informerWithHandler
-	events     typedcorev1.EventInterface
+	store           Store
+	clock           clock.WithTicker
+	interval        time.Duration
+	logs            *logReader // nil if log collection is disabled
+	masker          masker
+	budget          *memoryBudget
+	namespaceLister corelisters.NamespaceLister
+	trainJobLister  trainerlisters.TrainJobLister
+	// snapshots caches *snapshot instead of ConfigMaps, so it has no lister.
+	snapshots cache.SharedIndexInformer
+	informers []informerWithHandler
+	events    typedcorev1.EventInterface
 	// unownedBudget is used instead of budget for snapshots whose owner is not in the cache.
 	unownedBudget *memoryBudget
 	// pendingEvents is a semaphore that limits the number of events that are waiting to be written.
@@ -86,12 +87,12 @@ func New(config Config) (*Collector, error) {
 		masker: masker{omitCommands: config.OmitCommands},
 		budget: newMemoryBudget(exemptBytesPerObject, maxNamespaceBytes), unownedBudget: newMemoryBudget(0, maxUnownedBytes),
 		owners: newOwnerIndex(), pending: map[types.UID]*pendingChange{},
-		events: config.Core.CoreV1().Events(metav1.NamespaceAll), pendingEvents: make(chan struct{}, maxPendingEvents),
+		events: config.Events, pendingEvents: make(chan struct{}, maxPendingEvents),
 	}
 	if config.LogLines > 0 {
 		c.logs = newLogReader(config.Logs, config.LogLines, c.onLog)
 	}
-	return c, c.setupInformers(&config)
+	return c, c.setupInformers(config.Informers)
 }
 
 // Ready returns an error until all informer caches have synced, and while database writes are failing.
@@ -133,7 +134,8 @@ func (c *Collector) onTrainJob(obj any, deleted bool) {
 		// The snapshot is usually observed before the status update, and is buffered until the update arrives. Read it from
 		// the informer cache in case it has already been dropped from that buffer.
 		if c.owners.jobs[key] == nil {
-			if s := getCached[snapshot](c.snapshots, job.Namespace, runtimesnapshot.Name(job.Name)); s != nil && s.owner == key.uid {
+			s := informers.Get[snapshot](c.snapshots, cache.NewObjectName(job.Namespace, runtimesnapshot.Name(job.Name)))
+			if s != nil && s.owner == key.uid {
 				c.add(job.Namespace, job.UID, &history.Change{Digest: s.digest, Snapshot: s.text})
 			}
 		}

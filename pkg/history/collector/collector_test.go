@@ -13,15 +13,18 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	kubeinformers "k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
 	clocktesting "k8s.io/utils/clock/testing"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	jobsetversioned "sigs.k8s.io/jobset/client-go/clientset/versioned"
+	jobsetinformers "sigs.k8s.io/jobset/client-go/informers/externalversions"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/generated/clientset/versioned"
+	trainerinformers "github.com/trainjob/controller/generated/informers/externalversions"
 	"github.com/trainjob/controller/pkg/history"
 	"github.com/trainjob/controller/pkg/history/store"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
@@ -35,6 +38,9 @@ type fixture struct {
 	*Collector
 	clock *clocktesting.FakeClock
 	store *faultyStore
+
+	namespaces cache.SharedIndexInformer
+	trainJobs  cache.SharedIndexInformer
 }
 
 type faultyStore struct {
@@ -62,12 +68,18 @@ func newFixture(t *testing.T) *fixture {
 	})
 	f := &fixture{T: t, store: &faultyStore{Store: s}, clock: clocktesting.NewFakeClock(builders.Time(100))}
 	unreachable := &rest.Config{Host: "127.0.0.1:1"}
-	f.Collector, err = New(Config{
-		Core:    kubernetes.NewForConfigOrDie(unreachable),
-		Trainer: versioned.NewForConfigOrDie(unreachable),
-		JobSet:  jobsetversioned.NewForConfigOrDie(unreachable),
-		Store:   f.store, Clock: f.clock, Interval: time.Second,
-	})
+	kube := kubeinformers.NewSharedInformerFactory(kubernetes.NewForConfigOrDie(unreachable), 0)
+	informers := Informers{
+		Namespaces: kube.Core().V1().Namespaces(),
+		TrainJobs:  trainerinformers.NewSharedInformerFactory(versioned.NewForConfigOrDie(unreachable), 0).Trainer().V1alpha1().TrainJobs(),
+		JobSets:    jobsetinformers.NewSharedInformerFactory(jobsetversioned.NewForConfigOrDie(unreachable), 0).Jobset().V1alpha2().JobSets(),
+		ConfigMaps: kube.Core().V1().ConfigMaps(),
+		Jobs:       kube.Batch().V1().Jobs(),
+		Pods:       kube.Core().V1().Pods(),
+	}
+	f.namespaces = informers.Namespaces.Informer()
+	f.trainJobs = informers.TrainJobs.Informer()
+	f.Collector, err = New(Config{Informers: informers, Store: f.store, Clock: f.clock, Interval: time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}

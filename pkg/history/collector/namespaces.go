@@ -3,7 +3,6 @@ package collector
 import (
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -20,21 +19,18 @@ const (
 // NamespaceUID returns the UID of the namespace that currently has the given name. It returns "" if there is no
 // such namespace or the cache has not synced.
 func (c *Collector) NamespaceUID(name string) types.UID {
-	if namespace := c.getNamespace(name); namespace != nil {
+	if namespace, err := c.namespaceLister.Get(name); err == nil {
 		return namespace.UID
 	}
 	return ""
 }
 
-func (c *Collector) getNamespace(name string) *corev1.Namespace {
-	return getCached[corev1.Namespace](c.namespaces, "", name)
-}
-
 // namespaceUIDForJob returns the UID of the namespace in which job was created, or "" if it is not in the cache. The
 // TrainJob and namespace informers are independent, so the cache may hold an older or newer namespace with the same name.
 func (c *Collector) namespaceUIDForJob(job *trainer.TrainJob) types.UID {
-	namespace, created := c.getNamespace(job.Namespace), job.CreationTimestamp.Time
-	if namespace == nil || created.Add(maxClockSkew).Before(namespace.CreationTimestamp.Time) {
+	created := job.CreationTimestamp.Time
+	namespace, err := c.namespaceLister.Get(job.Namespace)
+	if err != nil || created.Add(maxClockSkew).Before(namespace.CreationTimestamp.Time) {
 		return ""
 	}
 	if deleted := namespace.DeletionTimestamp; deleted != nil && created.After(deleted.Add(maxClockSkew)) {

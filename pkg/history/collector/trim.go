@@ -74,8 +74,8 @@ func (c *Collector) trim(obj any) any {
 // the cached metadata and spec. Status updates bypass the rate limit so that no state change is missed. Tenants cannot
 // write the status.
 func (c *Collector) maskTrainJob(job *trainer.TrainJob, size int) (*trainer.TrainJob, error) {
-	cached := getCached[trainer.TrainJob](c.trainJobs, job.Namespace, job.Name)
-	if cached == nil || cached.UID != job.UID || c.budget.allowMasking(job, size, c.clock.Now()) {
+	cached, err := c.trainJobLister.TrainJobs(job.Namespace).Get(job.Name)
+	if err != nil || cached.UID != job.UID || c.budget.allowMasking(job, size, c.clock.Now()) {
 		return maskObject(c.masker, job)
 	}
 	status, err := maskObject(c.masker, &job.Status)
@@ -142,7 +142,7 @@ func (c *Collector) trimSnapshot(cm *corev1.ConfigMap) *snapshot {
 	name, isSnapshot := runtimesnapshot.TrainJobName(cm.Name)
 	owner, text := trainjob.GetTrainJobOwner(cm), cm.Data[runtimesnapshot.DataKey]
 	budget := c.budget
-	if job := getCached[trainer.TrainJob](c.trainJobs, cm.Namespace, name); job == nil || owner == nil || job.UID != owner.UID {
+	if job, err := c.trainJobLister.TrainJobs(cm.Namespace).Get(name); err != nil || owner == nil || job.UID != owner.UID {
 		budget = c.unownedBudget
 	}
 	// Snapshots are immutable, so it is safe to drop an update that exceeds the rate limit.

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/tools/cache"
@@ -26,22 +27,10 @@ const (
 	maxPending = 20_000
 )
 
-// Run starts the informers and writes changes until ctx is canceled. It flushes pending changes before it returns.
+// Run watches Events and writes changes until ctx is canceled. It flushes pending changes before it returns.
 func (c *Collector) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { c.namespaces.RunWithContext(ctx) })
-	if !cache.WaitForCacheSync(ctx.Done(), c.namespaces.HasSynced) {
-		return
-	}
-	for _, i := range c.informers {
-		wg.Go(func() {
-			// Start the snapshot informer after the TrainJob cache has synced, because trimSnapshot looks up owners in it.
-			if i.SharedIndexInformer != c.snapshots || cache.WaitForCacheSync(ctx.Done(), c.trainJobs.HasSynced) {
-				i.RunWithContext(ctx)
-			}
-		})
-	}
 	for _, selector := range eventSelectors {
 		wg.Go(func() {
 			// Wait for the caches to sync so that each event's involved object can be resolved immediately.
@@ -95,10 +84,16 @@ func (c *Collector) hasSynced() bool {
 
 // markMissing marks stored TrainJobs as deleted if they are no longer in the informer cache.
 func (c *Collector) markMissing(ctx context.Context) error {
-	existing := sets.New[types.UID]()
-	for _, obj := range c.trainJobs.GetStore().List() {
-		existing.Insert(objectFromEvent(obj).GetUID())
+	jobs, err := c.trainJobLister.List(labels.Everything())
+	if err != nil {
+		return err
 	}
+
+	existing := sets.New[types.UID]()
+	for _, job := range jobs {
+		existing.Insert(job.UID)
+	}
+
 	n, err := c.store.MarkMissing(ctx, existing, c.clock.Now())
 	if err == nil && n > 0 {
 		klog.FromContext(ctx).Info("Marked missing TrainJobs as deleted", "count", n)

@@ -45,26 +45,26 @@ func runProcess(ctx context.Context, n *network) {
 	newConfig := func(userAgent string) *rest.Config {
 		return &rest.Config{Host: "http://model", Transport: n, UserAgent: userAgent, QPS: o.KubeAPIQPS, Burst: int(o.KubeAPIBurst)}
 	}
-	config, err := app.NewControllerConfig(ctx, o, newConfig(actorController), newConfig("events"), metrics.New())
+	config, informers, err := app.NewControllerConfig(ctx, o, newConfig(actorController), newConfig("events"), metrics.New())
 	must(err)
 
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	var endpoint *app.ProgressEndpoint
 	if n.sim.reporting {
-		server, err := app.NewProgressServer(o, newConfig(actorProgress), config.Informers, metrics.NewProgressServer())
+		server, err := app.NewProgressServer(o, newConfig(actorProgress), informers, metrics.NewProgressServer())
 		must(err)
 		n.sim.progressServer.Store(server)
 		defer n.sim.progressServer.Store(nil)
 		wg.Go(func() { server.Run(ctx, workers) })
 		endpoint = &app.ProgressEndpoint{URL: "https://progress", CA: staticCA{}, Transport: progressService{sim: n.sim}}
 	}
-	runControllers, err := app.NewControllers(config, o, endpoint)
+	runControllers, err := app.NewControllers(config, informers, o, endpoint)
 	must(err)
 
-	wg.Go(func() { config.Informers.Run(ctx) })
+	wg.Go(func() { informers.Run(ctx) })
 	// Run the controllers even after a crash, so that their work queues shut down. They cannot send requests.
-	cache.WaitForCacheSync(ctx.Done(), config.Informers.HasSynced)
+	cache.WaitForCacheSync(ctx.Done(), informers.HasSynced)
 	runControllers(ctx)
 }
 

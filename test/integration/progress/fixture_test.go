@@ -50,8 +50,7 @@ func newFixture(t *testing.T, now clock.WithTicker) *fixture {
 	}
 	jobSets := f.jobSets.Jobset().V1alpha2().JobSets()
 	// Trim JobSets as the controller's informer does.
-	trim := func(obj any) (any, error) { return informers.Transform(informers.TrimJobSet)(obj), nil }
-	if err := jobSets.Informer().SetTransform(trim); err != nil {
+	if err := jobSets.Informer().SetTransform(informers.Trim); err != nil {
 		t.Fatal(err)
 	}
 	cachedPods := coreinformers.NewPodInformer(env.Core, f.namespace, 0, nil)

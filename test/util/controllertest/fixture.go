@@ -29,6 +29,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	dynamicfake "k8s.io/client-go/dynamic/fake"
+	kubeinformers "k8s.io/client-go/informers"
 	kubefake "k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/client-go/tools/cache"
@@ -38,9 +39,12 @@ import (
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 	jobsetfake "sigs.k8s.io/jobset/client-go/clientset/versioned/fake"
+	jobsetinformers "sigs.k8s.io/jobset/client-go/informers/externalversions"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	trainerfake "github.com/trainjob/controller/generated/clientset/versioned/fake"
+	trainerinformers "github.com/trainjob/controller/generated/informers/externalversions"
+	trainerv1alpha1informers "github.com/trainjob/controller/generated/informers/externalversions/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/metrics"
@@ -64,7 +68,11 @@ type Fixture struct {
 	Clock   *clocktesting.FakeClock
 	Kube    *kubefake.Clientset
 	Dynamic *dynamicfake.FakeDynamicClient
+	// Runtimes and ClusterRuntimes are the informers that only the snapshot controller takes.
+	Runtimes        trainerv1alpha1informers.TrainingRuntimeInformer
+	ClusterRuntimes trainerv1alpha1informers.ClusterTrainingRuntimeInformer
 
+	factories                       []informerFactory
 	kube, trainer, jobSets, dynamic clienttesting.ObjectTracker
 	recorder                        *record.FakeRecorder
 	registry                        componentmetrics.KubeRegistry
@@ -104,14 +112,12 @@ func New(t *testing.T) *Fixture {
 	f.trainer = f.installReactors(&trainerClient.Fake, trainerClient.Tracker())
 	f.jobSets = f.installReactors(&jobSetClient.Fake, jobSetClient.Tracker())
 	f.dynamic = f.installReactors(&f.Dynamic.Fake, f.Dynamic.Tracker())
-	caches, err := informers.New(f.Kube, trainerClient, jobSetClient, "")
-	f.Must(err)
 	f.Config = controller.Config{
 		KubeClient:    f.Kube,
 		TrainerClient: trainerClient,
 		JobSetClient:  jobSetClient,
 		DynamicClient: f.Dynamic,
-		Informers:     caches,
+		Informers:     f.newInformers(trainerClient, jobSetClient),
 		SnapshotCache: runtimesnapshot.NewCache(),
 		Recorder:      f.recorder,
 		Clock:         f.Clock,
@@ -119,6 +125,43 @@ func New(t *testing.T) *Fixture {
 	}
 	f.Must(f.Config.Metrics.Register(f.registry.Register))
 	return f
+}
+
+type informerFactory interface {
+	Start(stopCh <-chan struct{})
+	Shutdown()
+}
+
+// newInformers creates the informers. They have no selectors, which the watches of a fake clientset would ignore.
+func (f *Fixture) newInformers(trainerClient *trainerfake.Clientset, jobSetClient *jobsetfake.Clientset) *informers.Informers {
+	trainerFactory := trainerinformers.NewSharedInformerFactoryWithOptions(trainerClient, 0, trainerinformers.WithTransform(informers.Trim))
+	jobSetFactory := jobsetinformers.NewSharedInformerFactoryWithOptions(jobSetClient, 0, jobsetinformers.WithTransform(informers.Trim))
+	f.factories = []informerFactory{trainerFactory, jobSetFactory}
+	newKubeFactory := func() kubeinformers.SharedInformerFactory {
+		factory := kubeinformers.NewSharedInformerFactoryWithOptions(f.Kube, 0, kubeinformers.WithTransform(informers.Trim))
+		f.factories = append(f.factories, factory)
+
+		return factory
+	}
+
+	f.Runtimes = trainerFactory.Trainer().V1alpha1().TrainingRuntimes()
+	f.ClusterRuntimes = trainerFactory.Trainer().V1alpha1().ClusterTrainingRuntimes()
+	sources := informers.Sources{
+		TrainJobs:  trainerFactory.Trainer().V1alpha1().TrainJobs(),
+		JobSets:    jobSetFactory.Jobset().V1alpha2().JobSets(),
+		ConfigMaps: newKubeFactory().Core().V1().ConfigMaps(),
+		Jobs:       newKubeFactory().Batch().V1().Jobs().Informer(),
+		Pods:       newKubeFactory().Core().V1().Pods().Informer(),
+		Events:     map[string]cache.SharedIndexInformer{},
+	}
+	for kind := range informers.EventSelectors {
+		sources.Events[kind] = newKubeFactory().Core().V1().Events().Informer()
+	}
+
+	caches, err := informers.New(sources)
+	f.Must(err)
+
+	return caches
 }
 
 // Must fails the test if err is not nil.
@@ -152,7 +195,11 @@ func (f *Fixture) Start(controllers ...func(context.Context)) {
 		synctest.Wait()
 	}
 	f.started = true
-	start(f.Config.Informers.Run)
+	for _, factory := range f.factories {
+		factory.Start(f.T.Context().Done())
+		f.T.Cleanup(factory.Shutdown)
+	}
+	synctest.Wait()
 	f.Requests()
 	for _, run := range controllers {
 		start(run)
@@ -223,12 +270,12 @@ func (f *Fixture) SyncCaches() {
 	}
 	i := f.Config.Informers
 	populateInformer(f, i.TrainJobs.Informer(), informers.TrimTrainJob)
-	populateInformer(f, i.TrainingRuntimes.Informer(), informers.Strip[*trainer.TrainingRuntime])
-	populateInformer(f, i.ClusterTrainingRuntimes.Informer(), informers.Strip[*trainer.ClusterTrainingRuntime])
+	populateInformer(f, f.Runtimes.Informer(), informers.Strip[*trainer.TrainingRuntime])
+	populateInformer(f, f.ClusterRuntimes.Informer(), informers.Strip[*trainer.ClusterTrainingRuntime])
 	populateInformer(f, i.JobSets.Informer(), informers.TrimJobSet)
 	populateInformer(f, i.Jobs, podinfo.FromJob)
 	populateInformer(f, i.Pods, podinfo.FromPod)
-	populateInformer(f, i.ConfigMaps, func(cm *corev1.ConfigMap) *corev1.ConfigMap {
+	populateInformer(f, i.ConfigMaps.Informer(), func(cm *corev1.ConfigMap) *corev1.ConfigMap {
 		if cm.Labels[trainer.LabelTrainJobName] == "" {
 			return nil
 		}

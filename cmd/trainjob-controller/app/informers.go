@@ -1,0 +1,116 @@
+package app
+
+import (
+	"context"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	kubeinformers "k8s.io/client-go/informers"
+	"k8s.io/client-go/tools/cache"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+	jobsetinformers "sigs.k8s.io/jobset/client-go/informers/externalversions"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	trainerinformers "github.com/trainjob/controller/generated/informers/externalversions"
+	trainerv1alpha1informers "github.com/trainjob/controller/generated/informers/externalversions/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/controller/informers"
+)
+
+// noResync disables periodic resyncs. Every object that a sync reads has an event handler, and timers are delayed enqueues.
+const noResync = 0
+
+// informerFactory is implemented by all generated informer factories.
+type informerFactory interface {
+	Start(stopCh <-chan struct{})
+	Shutdown()
+}
+
+// SharedInformers holds the informers that the controllers and servers share, and the factories that run them.
+type SharedInformers struct {
+	*informers.Informers
+
+	runtimes        trainerv1alpha1informers.TrainingRuntimeInformer
+	clusterRuntimes trainerv1alpha1informers.ClusterTrainingRuntimeInformer
+	factories       []informerFactory
+	byResource      map[string]cache.SharedIndexInformer
+}
+
+// newSharedInformers creates the informers for a namespace, or for all namespaces if it is empty.
+func newSharedInformers(c *clients, namespace string) (*SharedInformers, error) {
+	trainerFactory := trainerinformers.NewSharedInformerFactoryWithOptions(c.trainer, noResync,
+		trainerinformers.WithNamespace(namespace), trainerinformers.WithTransform(informers.Trim))
+	jobSetFactory := jobsetinformers.NewSharedInformerFactoryWithOptions(c.jobSet, noResync,
+		jobsetinformers.WithNamespace(namespace), jobsetinformers.WithTransform(informers.Trim))
+
+	// A factory applies its selector to all of its informers, so each selector needs its own.
+	newKubeFactory := func(setSelector func(*metav1.ListOptions)) kubeinformers.SharedInformerFactory {
+		return kubeinformers.NewSharedInformerFactoryWithOptions(c.core, noResync,
+			kubeinformers.WithNamespace(namespace), kubeinformers.WithTransform(informers.Trim), kubeinformers.WithTweakListOptions(setSelector))
+	}
+	configMapFactory := newKubeFactory(func(options *metav1.ListOptions) { options.LabelSelector = trainer.LabelTrainJobName })
+	workloadFactory := newKubeFactory(func(options *metav1.ListOptions) { options.LabelSelector = jobset.JobSetNameKey })
+
+	sources := informers.Sources{
+		TrainJobs:  trainerFactory.Trainer().V1alpha1().TrainJobs(),
+		JobSets:    jobSetFactory.Jobset().V1alpha2().JobSets(),
+		ConfigMaps: configMapFactory.Core().V1().ConfigMaps(),
+		Jobs:       workloadFactory.Batch().V1().Jobs().Informer(),
+		Pods:       workloadFactory.Core().V1().Pods().Informer(),
+		Events:     map[string]cache.SharedIndexInformer{},
+	}
+	s := &SharedInformers{
+		runtimes:        trainerFactory.Trainer().V1alpha1().TrainingRuntimes(),
+		clusterRuntimes: trainerFactory.Trainer().V1alpha1().ClusterTrainingRuntimes(),
+		factories:       []informerFactory{trainerFactory, jobSetFactory, configMapFactory, workloadFactory},
+	}
+	s.byResource = map[string]cache.SharedIndexInformer{
+		"trainjobs":               sources.TrainJobs.Informer(),
+		"trainingruntimes":        s.runtimes.Informer(),
+		"clustertrainingruntimes": s.clusterRuntimes.Informer(),
+		"jobsets":                 sources.JobSets.Informer(),
+		"configmaps":              sources.ConfigMaps.Informer(),
+		"jobs":                    sources.Jobs,
+		"pods":                    sources.Pods,
+	}
+
+	for kind, selector := range informers.EventSelectors {
+		eventFactory := newKubeFactory(func(options *metav1.ListOptions) { options.FieldSelector = selector })
+		sources.Events[kind] = eventFactory.Core().V1().Events().Informer()
+		s.byResource[kind+" events"] = sources.Events[kind]
+		s.factories = append(s.factories, eventFactory)
+	}
+
+	var err error
+	s.Informers, err = informers.New(sources)
+
+	return s, err
+}
+
+// Run runs the informers until ctx is done, and waits for them to stop.
+func (s *SharedInformers) Run(ctx context.Context) {
+	for _, factory := range s.factories {
+		factory.Start(ctx.Done())
+	}
+
+	<-ctx.Done()
+
+	for _, factory := range s.factories {
+		factory.Shutdown()
+	}
+}
+
+// HasSynced reports whether all informers have synced.
+func (s *SharedInformers) HasSynced() bool { return len(s.unsyncedResources()) == 0 }
+
+// unsyncedResources returns the sorted names of the resources whose informers have not synced.
+func (s *SharedInformers) unsyncedResources() []string {
+	var resources []string
+	for resource, informer := range s.byResource {
+		if !informer.HasSynced() {
+			resources = append(resources, resource)
+		}
+	}
+	slices.Sort(resources)
+
+	return resources
+}

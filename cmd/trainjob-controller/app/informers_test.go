@@ -1,0 +1,67 @@
+package app
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	clienttesting "k8s.io/client-go/testing"
+	"k8s.io/client-go/tools/cache"
+	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
+
+	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/test/util/builders"
+	ct "github.com/trainjob/controller/test/util/controllertest"
+)
+
+func TestSharedInformers(t *testing.T) {
+	ct.Run(t, "watches with selectors", func(t *testing.T, f *ct.Fixture) {
+		i, err := newSharedInformers(&clients{core: f.Kube, trainer: f.Config.TrainerClient, jobSet: f.Config.JobSetClient}, "")
+		f.Must(err)
+		ct.Expect(t, "synced before Run", false, i.HasSynced())
+		ct.Expect(t, "resources before Run", []string{
+			"Job events", "JobSet events", "Pod events", "clustertrainingruntimes", "configmaps",
+			"jobs", "jobsets", "pods", "trainingruntimes", "trainjobs",
+		}, i.unsyncedResources())
+
+		go i.Run(t.Context())
+		synctest.Wait()
+		ct.Expect(t, "unsynced resources", nil, i.unsyncedResources())
+		ct.Expect(t, "synced", true, i.HasSynced())
+		var watches []string
+		for _, action := range f.Kube.Actions() {
+			if watch, ok := action.(clienttesting.WatchAction); ok {
+				restrictions := watch.GetWatchRestrictions()
+				watches = append(watches, watch.GetResource().Resource+" "+restrictions.Labels.String()+restrictions.Fields.String())
+			}
+		}
+		slices.Sort(watches)
+		ct.Expect(t, "watches", []string{
+			"configmaps " + trainer.LabelTrainJobName,
+			"events involvedObject.kind=Job,reason=FailedCreate",
+			"events involvedObject.kind=JobSet,type=Warning",
+			"events involvedObject.kind=Pod,reason!=BackOff,reason!=Failed,reason!=FailedScheduling,reason!=Unhealthy,type=Warning",
+			"jobs " + jobset.JobSetNameKey,
+			"pods " + jobset.JobSetNameKey,
+		}, watches)
+	})
+
+	ct.Run(t, "trims the objects of each factory", func(t *testing.T, f *ct.Fixture) {
+		i, err := newSharedInformers(&clients{core: f.Kube, trainer: f.Config.TrainerClient, jobSet: f.Config.JobSetClient}, "")
+		f.Must(err)
+
+		job := builders.TrainJob("a")
+		js := builders.JobSet(job)
+		job.ManagedFields = []metav1.ManagedFieldsEntry{{Manager: "kubectl"}}
+		js.ManagedFields = job.ManagedFields
+		f.SetLive(job, js, builders.Pod(js, "p"))
+
+		go i.Run(t.Context())
+		synctest.Wait()
+
+		ct.Expect(t, "managedFields of the TrainJob", nil, i.TrainJob(cache.MetaObjectToName(job)).ManagedFields)
+		ct.Expect(t, "managedFields of the JobSet", nil, i.JobSet(cache.MetaObjectToName(js)).ManagedFields)
+		ct.Expect(t, "pods", 1, len(i.Children(job, js).Pods))
+	})
+}
