@@ -112,8 +112,8 @@ func (o *Objects) YAML() ([]byte, error) {
 func Render(job *trainer.TrainJob, runtime Runtime) (*Objects, error) {
 	var objects *Objects
 	errs := slices.Concat(
-		tooLarge(field.NewPath("spec"), "the TrainJob", untrusted.PrunedError(job.Annotations)),
-		tooLarge(field.NewPath("spec", "template"), "the runtime", untrusted.PrunedError(runtime.Annotations)),
+		tooLarge(field.NewPath("spec"), "the TrainJob", untrusted.CheckSize(&job.Spec)),
+		tooLarge(field.NewPath("spec", "template"), "the runtime", untrusted.CheckSize(&runtime.Spec)),
 	)
 	if len(errs) == 0 {
 		objects, errs = render(job, runtime.Name, &runtime.Spec)

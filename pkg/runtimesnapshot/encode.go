@@ -61,7 +61,7 @@ func toYAML(data []byte) ([]byte, error) {
 
 // EncodeExternal is like Encode, but for an external runtime. It preserves every top-level field except the status.
 func EncodeExternal(job *trainer.TrainJob, runtime *unstructured.Unstructured) (*corev1.ConfigMap, error) {
-	if err := untrusted.PrunedError(runtime.GetAnnotations()); err != nil {
+	if err := untrusted.CheckSize(runtime.Object); err != nil {
 		return nil, fmt.Errorf("%s %q is too large: %w", runtime.GetKind(), runtime.GetName(), err)
 	}
 	document := maps.Clone(runtime.Object)

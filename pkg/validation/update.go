@@ -10,13 +10,11 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
-	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
 // ValidateUpdate validates an update against the TrainJob's snapshot. If there is no snapshot yet, the
@@ -27,14 +25,6 @@ func ValidateUpdate(old, job *trainer.TrainJob, snapshot *runtimesnapshot.Runtim
 		return review
 	}
 	review.Errors = validateImmutableFields(old, job)
-
-	if old.Status.Elastic != nil && !ptr.Equal(getTrainer(old).NumNodes, getTrainer(job).NumNodes) {
-		path := trainerPath.Child("numNodes")
-		if err := untrusted.PrunedError(job.Annotations); err != nil { // Its queue label may have been pruned.
-			review.Errors = append(review.Errors, field.Forbidden(path, "may not be changed, because "+err.Error()))
-		}
-	}
-
 	review.Errors = append(review.Errors, validateKueueScaling(old, job)...)
 	review.Errors = append(review.Errors, validateKueueLabelUpdate(old, job, snapshot)...)
 

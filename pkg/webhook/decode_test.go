@@ -6,15 +6,13 @@ import (
 
 	admissionv1 "k8s.io/api/admission/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-
-	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 )
 
 // The mutating webhook runs before schema validation, which would reject this quantity.
 func TestDecodeHugeExponent(t *testing.T) {
 	raw := `{"apiVersion":"trainer.kubeflow.org/v1alpha1","kind":"TrainJob","spec":{"trainer":{"resourcesPerNode":{"limits":{"cpu":"1e-99999"}}}}}`
 	request := &admissionv1.AdmissionRequest{Object: runtime.RawExtension{Raw: []byte(raw)}}
-	if _, _, err := decodeObjects[trainer.TrainJob](request, trainer.TrainJobKind); err == nil || !strings.Contains(err.Error(), "exponent") {
+	if _, _, err := decodeTrainJobs(request); err == nil || !strings.Contains(err.Error(), "exponent") {
 		t.Errorf("got error %v, want an exponent limit error", err)
 	}
 }

@@ -302,15 +302,15 @@ func TestUpdateOversizedTrainJob(t *testing.T) {
 	}{
 		"suspend": {update: builders.Suspend(true)},
 		"shrink":  {update: func(job *trainer.TrainJob) { job.Labels, job.Spec.Suspend = nil, new(true) }},
-		"change an immutable field to a value that is pruned": {
+		"change an immutable field": {
 			update: func(job *trainer.TrainJob) { job.Spec.Trainer.Args = []string{strings.Repeat("x", 200_000)} },
 			want:   "shorten metadata.labels",
 		},
-		"scale, although the queue label is pruned": {
+		"scale": {
 			update: func(job *trainer.TrainJob) { job.Spec.Trainer.NumNodes = new(int32(3)) },
-			want:   "spec.trainer.numNodes: Forbidden: may not be changed, because",
+			want:   "shorten metadata.labels",
 		},
-		"change the patches to a value that is pruned": {
+		"change the patches": {
 			update: func(job *trainer.TrainJob) {
 				job.Spec.Suspend = new(true)
 				job.Spec.RuntimePatches[0].TrainingRuntimeSpec.Template.Metadata = &metav1.ObjectMeta{Annotations: many(5000)}
@@ -327,6 +327,24 @@ func TestUpdateOversizedTrainJob(t *testing.T) {
 				t.Errorf("got allowed %v and result %+v, want denial %q", response.Allowed, response.Result, tc.want)
 			}
 		})
+	}
+}
+
+func TestAnnotationsDoNotBypassAdmission(t *testing.T) {
+	old := builders.TrainJob("a", builders.Trainer(trainer.Trainer{Command: []string{"train"}}), builders.Suspend(true))
+	old.Annotations = map[string]string{"trainer.kubeflow.org/too-large": "true"}
+	state := clusterState{live: []runtime.Object{makeSnapshot(t, old, runtimeWithVersion("1", "node"))}}
+
+	for name, update := range map[string]builders.TrainJobOption{
+		"immutable field": builders.Trainer(trainer.Trainer{Command: []string{"mine"}}),
+		"invalid patch":   builders.Patches(makePatch("missing")),
+	} {
+		job := old.DeepCopy()
+		update(job)
+
+		if state.start(t).review(t, PathValidateTrainJob, old, job).Allowed {
+			t.Errorf("%s: the update was allowed", name)
+		}
 	}
 }
 

@@ -39,14 +39,14 @@ type trainJobWebhook struct {
 }
 
 // mutate applies defaults. It allows a TrainJob that it cannot decode, because schema validation
-// runs next and produces a better error. It does not patch a pruned TrainJob, whose missing fields would look removed.
+// runs next and produces a better error.
 func (w *trainJobWebhook) mutate(ctx context.Context, request *admissionv1.AdmissionRequest) (admissionv1.AdmissionResponse, error) {
 	var response admissionv1.AdmissionResponse
 	if err := checkResource(request, "trainjobs"); err != nil {
 		return response, err
 	}
-	old, job, err := decodeObjects[trainer.TrainJob](request, trainer.TrainJobKind)
-	if err != nil || (old != nil && untrusted.PrunedError(old.Annotations) != nil) {
+	old, job, err := decodeTrainJobs(request)
+	if err != nil {
 		return response, nil
 	}
 	defaulted := job.DeepCopy()
@@ -68,7 +68,11 @@ func (w *trainJobWebhook) validate(ctx context.Context, request *admissionv1.Adm
 	if request.SubResource == "scale" {
 		return w.validateScale(ctx, request)
 	}
-	old, job, err := decodeObjects[trainer.TrainJob](request, trainer.TrainJobKind)
+	old, job, err := decodeTrainJobs(request)
+	if apierrors.IsRequestEntityTooLargeError(err) && onlySuspends(request) {
+		// Labels are not subject to admission. Adding many must not protect a TrainJob from preemption.
+		return admissionv1.AdmissionResponse{}, nil
+	}
 	if err != nil || trainjob.IsBeingDeleted(job) {
 		return admissionv1.AdmissionResponse{}, err
 	}

@@ -3,9 +3,12 @@ package webhook
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 
 	admissionv1 "k8s.io/api/admission/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -75,10 +78,20 @@ func validateRuntime(_ context.Context, request *admissionv1.AdmissionRequest) (
 	} else if err := checkResource(request, "trainingruntimes"); err != nil {
 		return admissionv1.AdmissionResponse{}, err
 	}
-	old, runtime, err := decodeObjects[trainer.TrainingRuntime](request, kind)
-	if err != nil || !runtime.DeletionTimestamp.IsZero() || (old != nil && equality.Semantic.DeepEqual(old.Spec, runtime.Spec)) {
+
+	runtime, err := decodeObject[trainer.TrainingRuntime](request.Object.Raw, "object", kind, request.Namespace)
+	if err != nil || !runtime.DeletionTimestamp.IsZero() {
 		return admissionv1.AdmissionResponse{}, err
 	}
+
+	if request.Operation == admissionv1.Update {
+		// An oversized runtime cannot be decoded, but it can be replaced.
+		old, err := decodeObject[trainer.TrainingRuntime](request.OldObject.Raw, "oldObject", kind, request.Namespace)
+		if err == nil && equality.Semantic.DeepEqual(old.Spec, runtime.Spec) {
+			return admissionv1.AdmissionResponse{}, nil
+		}
+	}
+
 	return toResponse(kind, runtime, validation.ValidateRuntime(&runtime.ObjectMeta, &runtime.Spec))
 }
 
@@ -98,42 +111,58 @@ type object[T any] interface {
 	GetObjectKind() schema.ObjectKind
 }
 
-// decodeObjects decodes the objects in a request. old is nil on create. Unknown fields are
-// ignored, because the CRD can be newer than the controller.
-//
-// An oversized object is rejected, unless it was already oversized. In that case, both objects are pruned, so that the
-// object can still be suspended or shortened, and its finalizers can be removed.
-func decodeObjects[T any, P object[T]](request *admissionv1.AdmissionRequest, kind string) (old, current P, err error) {
-	decode := func(field string, raw []byte) (P, error) {
-		obj := P(new(T))
-		err := untrusted.Unmarshal(raw, (*T)(obj))
-		if _, ok := errors.AsType[*untrusted.TooLargeError](err); ok {
-			return nil, apierrors.NewRequestEntityTooLargeError(err.Error())
-		}
-		if got := obj.GetObjectKind().GroupVersionKind(); err == nil && got != trainer.SchemeGroupVersion.WithKind(kind) {
-			err = fmt.Errorf("unexpected kind %q, expected %s", got, kind)
-		}
-		if err != nil {
-			return nil, apierrors.NewBadRequest(fmt.Sprintf("failed to decode %s: %v", field, err))
-		}
-		obj.SetNamespace(cmp.Or(obj.GetNamespace(), request.Namespace))
-		return obj, nil
+// decodeObject decodes an object of a request. Unknown fields are ignored, because the CRD can be newer than the controller.
+// It returns a RequestEntityTooLarge error if the object exceeds untrusted.MaxDecodedBytes.
+func decodeObject[T any, P object[T]](raw []byte, field, kind, namespace string) (P, error) {
+	obj := P(new(T))
+	err := untrusted.Unmarshal(raw, (*T)(obj))
+	if _, ok := errors.AsType[*untrusted.TooLargeError](err); ok {
+		return nil, apierrors.NewRequestEntityTooLargeError(err.Error())
 	}
-	raw := request.Object.Raw
+
+	if got := obj.GetObjectKind().GroupVersionKind(); err == nil && got != trainer.SchemeGroupVersion.WithKind(kind) {
+		err = fmt.Errorf("unexpected kind %q, expected %s", got, kind)
+	}
+	if err != nil {
+		return nil, apierrors.NewBadRequest(fmt.Sprintf("failed to decode %s: %v", field, err))
+	}
+
+	if obj.GetNamespace() == "" {
+		obj.SetNamespace(namespace)
+	}
+
+	return obj, nil
+}
+
+// decodeTrainJobs decodes the TrainJobs in a request. old is nil on create.
+func decodeTrainJobs(request *admissionv1.AdmissionRequest) (old, job *trainer.TrainJob, err error) {
 	if request.Operation == admissionv1.Update {
-		oldRaw := request.OldObject.Raw
-		if untrusted.CheckDocument[T](oldRaw) != nil {
-			if err := untrusted.CheckDocument[T](raw); err != nil && untrusted.PruneHidesChange[T](oldRaw, raw) {
-				return nil, nil, apierrors.NewRequestEntityTooLargeError(err.Error())
-			}
-			oldRaw, raw = untrusted.Prune(oldRaw, new(T)), untrusted.Prune(raw, new(T))
-		}
-		if old, err = decode("oldObject", oldRaw); err != nil {
+		old, err = decodeObject[trainer.TrainJob](request.OldObject.Raw, "oldObject", trainer.TrainJobKind, request.Namespace)
+		if err != nil {
 			return nil, nil, err
 		}
 	}
-	current, err = decode("object", raw)
-	return old, current, err
+
+	job, err = decodeObject[trainer.TrainJob](request.Object.Raw, "object", trainer.TrainJobKind, request.Namespace)
+
+	return old, job, err
+}
+
+// onlySuspends reports whether a request suspends a TrainJob and changes nothing else in its spec. It does not decode the
+// fields, so it works for a TrainJob of any size.
+func onlySuspends(request *admissionv1.AdmissionRequest) bool {
+	var old, job struct {
+		Spec map[string]json.RawMessage `json:"spec"`
+	}
+	if untrusted.Unmarshal(request.OldObject.Raw, &old) != nil || untrusted.Unmarshal(request.Object.Raw, &job) != nil {
+		return false
+	}
+
+	suspended := string(job.Spec["suspend"]) == "true"
+	delete(old.Spec, "suspend")
+	delete(job.Spec, "suspend")
+
+	return suspended && maps.EqualFunc(old.Spec, job.Spec, slices.Equal)
 }
 
 // toResponse converts a validation result to the return values of an admitFunc.

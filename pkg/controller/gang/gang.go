@@ -31,7 +31,6 @@ import (
 	rendergang "github.com/trainjob/controller/pkg/render/gang"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/textutil"
-	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
 // annotationSucceededPods records the number of succeeded pods subtracted from a PodGroup's minCount.
@@ -199,9 +198,6 @@ func (m *Manager) Ensure(ctx context.Context, job *trainer.TrainJob, desired *un
 	}
 	if actual.GetDeletionTimestamp() != nil {
 		return controller.ErrStale
-	}
-	if err := untrusted.PrunedError(actual.GetAnnotations()); err != nil { // An update would remove the pruned fields.
-		return trainjob.Errorf(trainer.ReasonJobSetConflict, "Cannot use %s %q, because it is too large: %v", kind.Kind, name, err)
 	}
 	if len(rendergang.DroppedFields(desired, actual)) > 0 {
 		// The dropped fields are immutable, so delete the object and recreate it in the next sync.

@@ -13,7 +13,6 @@ import (
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/controller"
 	"github.com/trainjob/controller/pkg/trainjob"
-	"github.com/trainjob/controller/pkg/util/untrusted"
 	"github.com/trainjob/controller/test/util/builders"
 	ct "github.com/trainjob/controller/test/util/controllertest"
 )
@@ -43,13 +42,6 @@ func withoutOwner(group *unstructured.Unstructured) { group.SetOwnerReferences(n
 
 func withDeletionTimestamp(group *unstructured.Unstructured) {
 	group.SetDeletionTimestamp(&metav1.Time{Time: builders.Epoch})
-}
-
-// asPruned makes a PodGroup oversized, and prunes it as the controller's client does.
-func asPruned(group *unstructured.Unstructured) {
-	group.Object["status"] = make([]struct{}, 100_000)
-	data, _ := group.MarshalJSON()
-	_ = group.UnmarshalJSON(untrusted.Prune(data, group))
 }
 
 func withTopology(group *unstructured.Unstructured) {
@@ -92,9 +84,6 @@ func TestEnsure(t *testing.T) {
 		},
 		"not owned by the TrainJob": {
 			existing: podGroup(3, withoutOwner), requests: []string{create, get}, wantReason: trainer.ReasonJobSetConflict,
-		},
-		"pruned PodGroup is not written back": {
-			existing: podGroup(3, asPruned), requests: []string{create, get}, wantReason: trainer.ReasonJobSetConflict,
 		},
 		"being deleted": {
 			existing: podGroup(4, withDeletionTimestamp), requests: []string{create, get}, wantErr: controller.ErrStale,

@@ -16,7 +16,6 @@ import (
 	"github.com/trainjob/controller/pkg/render"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/textutil"
-	"github.com/trainjob/controller/pkg/util/untrusted"
 )
 
 // executeAction performs an action. Writes use the observed resourceVersion as a precondition, and fail with a Stale
@@ -176,9 +175,6 @@ func (c *Controller) applyPatches(ctx context.Context, o *observation) error {
 	live, err := c.getLiveJobSet(ctx, o.jobSet)
 	if err != nil {
 		return err
-	}
-	if err := untrusted.PrunedError(live.Annotations); err != nil { // An update would remove the pruned fields.
-		return trainjob.Errorf(trainer.ReasonJobSetConflict, "Cannot apply spec.runtimePatches, because JobSet %q is too large: %v", live.Name, err)
 	}
 	updated := render.UpdateSuspended(live, objects.JobSet)
 	if _, err := c.JobSetClient.JobsetV1alpha2().JobSets(live.Namespace).Update(ctx, updated, metav1.UpdateOptions{}); err != nil {

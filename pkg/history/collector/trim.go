@@ -36,7 +36,7 @@ func (c *Collector) trim(obj any) any {
 		return &corev1.Namespace{ObjectMeta: identityMeta(&o.ObjectMeta)}
 	case *trainer.TrainJob:
 		// Check the size before masking, which is slow for large objects, and again afterward, because masking can increase it.
-		if size := untrusted.Size(informers.Strip(o)); untrusted.PrunedError(o.Annotations) == nil && c.budget.admit(o, size) {
+		if size := untrusted.Size(informers.Strip(o)); c.budget.admit(o, size) {
 			if masked, err := c.maskTrainJob(o, size); err == nil && c.budget.admit(masked, untrusted.Size(masked)) {
 				return masked
 			}

@@ -78,9 +78,9 @@ const minMapEntries = 4
 // mapEntrySize returns the memory used by an entry of a map that is half full.
 func mapEntrySize(t reflect.Type) int { return 2 * int(t.Key().Size()+t.Elem().Size()) }
 
-// IsSmall reports whether a JSON document is within MaxDecodedBytes regardless of its type. It is much faster than
+// isSmall reports whether a JSON document is within MaxDecodedBytes regardless of its type. It is much faster than
 // decoding, and true for typical objects.
-func IsSmall(document []byte) bool {
+func isSmall(document []byte) bool {
 	values := bytes.Count(document, []byte(",")) + bytes.Count(document, []byte("{")) + bytes.Count(document, []byte("["))
 	return len(document)+values*maxValueBytes <= MaxDecodedBytes
 }

@@ -1,7 +1,6 @@
 package untrusted
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -9,8 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -75,7 +72,7 @@ func TestUnmarshalSizeLimit(t *testing.T) {
 	}
 }
 
-// IsSmall relies on maxValueBytes.
+// isSmall relies on maxValueBytes.
 func TestMaxValueBytes(t *testing.T) {
 	seen := map[reflect.Type]bool{}
 	var visit func(reflect.Type)
@@ -103,43 +100,6 @@ func TestMaxValueBytes(t *testing.T) {
 	for _, object := range []any{trainer.TrainJob{}, trainer.TrainingRuntime{}, jobset.JobSet{}} {
 		visit(reflect.TypeOf(object))
 	}
-}
-
-func TestPrune(t *testing.T) {
-	const small = `"metadata":{"name":"a","finalizers":["f"]},"status":{"restarts":2}`
-	document := []byte(`{"kind":"JobSet",` + small + `,"spec":{"suspend":true,"replicatedJobs":[` + repeat("{}", 90_000) + `]}}`)
-
-	t.Run("keeps the small fields of a typed object", func(t *testing.T) {
-		var got, want jobset.JobSet
-		if err := errors.Join(
-			Unmarshal(Prune(document, &got), &got),
-			json.Unmarshal([]byte(`{"kind":"JobSet",`+small+`,"spec":{"suspend":true}}`), &want),
-		); err != nil {
-			t.Fatal(err)
-		}
-		if err := PrunedError(got.Annotations); err == nil || !strings.HasSuffix(err.Error(), "shorten spec.replicatedJobs") {
-			t.Errorf("PrunedError() = %v, want it to name spec.replicatedJobs", err)
-		}
-		got.Annotations = nil
-		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("unexpected JobSet (-want +got):\n%s", diff)
-		}
-	})
-	t.Run("keeps the metadata of an unstructured object", func(t *testing.T) {
-		got := &unstructured.Unstructured{}
-		if err := got.UnmarshalJSON(Prune(document, got)); err != nil {
-			t.Fatal(err)
-		}
-		if got.GetName() != "a" || got.Object["spec"] != nil || PrunedError(got.GetAnnotations()) == nil {
-			t.Errorf("got %.200v, want only the metadata, marked as pruned", fmt.Sprint(got.Object))
-		}
-	})
-	t.Run("does not change an object within the limit", func(t *testing.T) {
-		within := `{"spec":{"replicatedJobs":[` + repeat("{}", 1000) + `]}}`
-		if got := Prune([]byte(within), &jobset.JobSet{}); string(got) != within {
-			t.Errorf("got %.200s, want the input", got)
-		}
-	})
 }
 
 func TestYAMLLimits(t *testing.T) {

@@ -28,18 +28,13 @@ func Unmarshal[T any](document []byte, into *T) error {
 }
 
 func check[T any](document []byte) error {
-	if err := CheckDocument[T](document); err != nil {
-		return err
+	if !isSmall(document) {
+		if err := checkDocument(document, reflect.TypeFor[T](), MaxDecodedBytes); err != nil {
+			return err
+		}
 	}
-	return checkQuantities[T](document)
-}
 
-// CheckDocument returns a *TooLargeError if decoding a JSON document into T would need more than MaxDecodedBytes.
-func CheckDocument[T any](document []byte) error {
-	if IsSmall(document) {
-		return nil
-	}
-	return checkDocument(document, reflect.TypeFor[T](), MaxDecodedBytes)
+	return checkQuantities[T](document)
 }
 
 // checkQuantities returns an error if a JSON document contains a number such as 1e-999999999 in a quantity
