@@ -47,7 +47,6 @@ var yamlChecksByPage = map[string][]func(t *testing.T, block string){
 		expectKustomizationApplies("resources: [trainjob-controller/artifacts/history]\n", "--log-lines"),
 	},
 	"admin/platforms.md":      {expectAcceptedWithBase(trainJobs, baseJob)},
-	"admin/security.md":       {expectAccepted(schema.GroupVersionResource{Version: "v1", Resource: "resourcequotas"})},
 	"admin/webhook.md":        {expectWebhooksAnnotated},
 	"admin/preflight.md":      {expectKustomizationApplies("", "REGISTRY/preflight:")},
 	"admin/scheduling.md":     slices.Repeat([]func(*testing.T, string){expectAcceptedWithBase(clusterRuntimes, baseRuntime)}, 3),

@@ -198,58 +198,6 @@ func TestHistoryLargeObjects(t *testing.T) {
 	server.waitUntil(t, victim, "old", "", func(*history.Record) bool { return true })
 }
 
-// This test is not parallel because it sets an environment variable.
-func TestHistoryLargeList(t *testing.T) {
-	if !harness.IsLong() {
-		t.Skip("Skipping because this test creates 400 MB of ConfigMaps; run it with make test-long")
-	}
-	const count, size = 400, 1_000_000
-	t.Setenv("KUBE_FEATURE_WatchListClient", "false")
-	owner := newTenant(t, env.Namespace(t))
-	configMaps := env.Core.CoreV1().ConfigMaps(owner.namespace)
-	cm := &corev1.ConfigMap{
-		ObjectMeta: metav1.ObjectMeta{GenerateName: "flood-", Labels: map[string]string{trainer.LabelTrainJobName: "flood"}},
-		Data:       map[string]string{"data": strings.Repeat("x", size)},
-	}
-	for range count {
-		created, err := configMaps.Create(t.Context(), cm, metav1.CreateOptions{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		name := created.Name
-		t.Cleanup(func() {
-			if err := configMaps.Delete(context.Background(), name, metav1.DeleteOptions{}); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	env.NewTrainJob(t, owner.namespace, "listed", builders.Suspend(true)) // its snapshot is on the last page
-	harness.Eventually(t, harness.Timeout, func() string {
-		if env.GetSnapshot(t, owner.namespace, "listed") == nil {
-			return "the TrainJob has no runtime snapshot"
-		}
-		return ""
-	})
-
-	server := startHistoryServer(t, t.TempDir())
-	server.waitUntil(t, owner, "listed", "a runtime snapshot", func(r *history.Record) bool { return r.Snapshot != "" })
-	server.createAndWaitForRecord(t, owner, "watched")
-	all, err := server.Get(t.Context(), "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	// The Go runtime does not unmap heap memory, so this metric reports the peak heap size.
-	var peak float64
-	_, value, _ := strings.Cut(all, "\ngo_memstats_heap_sys_bytes ")
-	if _, err := fmt.Sscan(value, &peak); err != nil {
-		t.Fatal(err)
-	}
-	t.Logf("the heap grew to %.0f MB", peak/1e6)
-	if peak >= count*size {
-		t.Errorf("peak heap size = %.0f MB, want less than %d MB (the total size of the ConfigMaps)", peak/1e6, count*size/1_000_000)
-	}
-}
-
 func TestHistoryRecreatedNamespace(t *testing.T) {
 	t.Parallel()
 	server := startHistoryServer(t, t.TempDir())

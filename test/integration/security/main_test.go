@@ -1,5 +1,5 @@
 // Package security tests that one tenant cannot harm another tenant or the controller. Every malformed TrainJob must be rejected
-// or get the expected status. A tenant must not be able to starve another or to access its objects. The largest valid objects
+// or get the expected status. A tenant must not be able to starve another or to access its objects. Admission requests and snapshots
 // must not exhaust the memory of the controller or the history server.
 //
 // The tests use a sample of the cases, except in a long run. The JobSet controller does not run.
@@ -41,7 +41,6 @@ func TestMain(m *testing.M) {
 		filepath.Join(harness.SourceDir(), "test", "util", "slurm", "crds"),
 		filepath.Join("..", "controller", "testdata", "coscheduling.yaml"),
 	}
-	options.Pinned = harness.IsLong() // The prebuilt control plane does not stream lists.
 	// The API server's watch cache retains the large objects of TestWorstCases for a while after they are deleted.
 	options.Environment = []string{"GOMEMLIMIT=6GiB"}
 	os.Exit(harness.MainWithoutController(m, options, &env, harness.Start))

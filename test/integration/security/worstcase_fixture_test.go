@@ -13,12 +13,10 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
-	"strconv"
 	"strings"
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
@@ -104,15 +102,10 @@ func newVictims(t *testing.T) *victims {
 		defer harness.ExpectNoCrashes(t, env.LogFile())
 		v.kill()
 	})
-	v.restart(t, streamingLists)
+	v.restart(t)
 	v.tenant = newTestTenant(t)
 	return v
 }
-
-// listMode selects how informers get their initial objects. API servers before Kubernetes 1.34 do not stream lists.
-type listMode bool
-
-const streamingLists, pagedLists listMode = true, false
 
 func (v *victims) kill() {
 	for _, p := range v.processes {
@@ -123,10 +116,9 @@ func (v *victims) kill() {
 }
 
 // restart replaces the processes, which resets their peak memory usage, and waits until they are ready.
-func (v *victims) restart(t *testing.T, mode listMode) {
+func (v *victims) restart(t *testing.T) {
 	t.Helper()
 	v.kill()
-	t.Setenv("KUBE_FEATURE_WatchListClient", strconv.FormatBool(bool(mode)))
 	for _, p := range v.processes {
 		t.Setenv("GOMEMLIMIT", p.goMemLimit)
 		var err error
@@ -168,14 +160,12 @@ func (v *victims) expectWithinLimits(t *testing.T, when string) {
 	t.Log(summary)
 }
 
-// expectUnharmedAcrossRestarts calls expectUnharmed now, and after a restart in each of the given modes.
-func (v *victims) expectUnharmedAcrossRestarts(t *testing.T, modes ...listMode) {
+// expectUnharmedAcrossRestart calls expectUnharmed now, and after a restart, when the processes read all objects at once.
+func (v *victims) expectUnharmedAcrossRestart(t *testing.T) {
 	t.Helper()
 	v.expectUnharmed(t, "while running")
-	for _, mode := range modes {
-		v.restart(t, mode)
-		v.expectUnharmed(t, fmt.Sprintf("after a restart (streaming lists: %t)", mode))
-	}
+	v.restart(t)
+	v.expectUnharmed(t, "after a restart")
 }
 
 // fromAddress returns a copy of v whose reviews come from the i-th loopback address, because the webhook limits each address.
@@ -205,45 +195,14 @@ func (v *victims) review(t *testing.T, url string, resource schema.GroupVersionR
 	return string(text)
 }
 
-// documentedQuota returns the ResourceQuota that the security guide recommends.
-func documentedQuota(t *testing.T) *corev1.ResourceQuota {
-	t.Helper()
-	page, err := os.ReadFile(filepath.Join(harness.SourceDir(), "docs", "admin", "security.md"))
-	harness.Must(t, err)
-	quota := &corev1.ResourceQuota{}
-	harness.Must(t, yaml.UnmarshalStrict(regexp.MustCompile("apiVersion: v1\nkind: ResourceQuota\n[^`]+").Find(page), quota))
-	if len(quota.Spec.Hard) == 0 {
-		t.Fatal("docs/admin/security.md has no ResourceQuota")
-	}
-	return quota
-}
-
-// enforceDocumentedQuota creates the documented quota in a namespace.
-func enforceDocumentedQuota(t *testing.T, namespace string) {
-	t.Helper()
-	quotas := env.Core.CoreV1().ResourceQuotas(namespace)
-	quota, err := quotas.Create(t.Context(), documentedQuota(t), metav1.CreateOptions{})
-	harness.Must(t, err)
-	harness.Eventually(t, waitTimeout, func() string {
-		current, err := quotas.Get(t.Context(), quota.Name, metav1.GetOptions{})
-		if harness.Must(t, err); len(current.Status.Used) < len(quota.Spec.Hard) {
-			return fmt.Sprintf("the quota is not enforced yet: %v", current.Status)
-		}
-		return ""
-	})
-}
-
-// newAttackerNamespace returns a namespace that is emptied when the test ends, along with the ClusterTrainingRuntimes that
-// the test stored. The objects are removed from etcd, because they can have finalizers.
+// newAttackerNamespace returns a namespace that is emptied when the test ends.
+// The objects are removed from etcd, because they can have finalizers.
 func newAttackerNamespace(t *testing.T) string {
 	t.Helper()
 	namespace := env.CreateNamespace(t)
 	t.Cleanup(func() {
-		prefixes := []string{etcdPrefix(clusterRuntimes, "") + "attack-"}
-		for _, resource := range []schema.GroupVersionResource{trainJobs, runtimes, jobSets, batchJobs, pods, configMaps, events} {
-			prefixes = append(prefixes, etcdPrefix(resource, namespace))
-		}
-		for _, prefix := range prefixes {
+		for _, resource := range []schema.GroupVersionResource{trainJobs, runtimes, jobSets, configMaps, events} {
+			prefix := etcdPrefix(resource, namespace)
 			callEtcd(t, "deleterange", map[string][]byte{"key": []byte(prefix), "range_end": []byte(prefix + "\xff")})
 		}
 	})

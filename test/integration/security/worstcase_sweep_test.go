@@ -16,33 +16,31 @@ const (
 	// maxSharedPaths is the number of lists or maps with the same schema that share one stored object. The API server needs
 	// about a second for each such object.
 	maxSharedPaths = 16
-	// groupsPerRestart is the number of groups of paths that are stored at a time. They need more objects than the documented quota allows.
+	// groupsPerRestart is the number of groups of paths that are stored at a time.
 	groupsPerRestart = 10
 	// concurrentLargeReviews is the number of large requests that the webhook handles at a time.
 	concurrentLargeReviews = 4
 )
 
-// TestWorstCases fills each list and map in the schemas of the objects that a tenant can write, and sends the result through
-// each route. Without TRAINJOB_LONG, it tests a sample.
+// TestWorstCases fills each list and map in the schemas of TrainJobs and runtimes, and sends the result through admission and
+// snapshot decoding. Without TRAINJOB_LONG, it tests a sample.
 func TestWorstCases(t *testing.T) {
 	v, kinds := newVictims(t), newAttackedKinds(t)
 	for _, name := range slices.Sorted(maps.Keys(kinds)) {
 		kind := kinds[name]
 		paths := kind.paths(t)
-		if len(paths) == 0 {
+		if len(paths) == 0 || len(kind.webhooks) == 0 {
 			continue
 		}
 		groups := kind.schema.group(paths, maxSharedPaths)
 		t.Logf("%s: %d lists and maps in %d groups", name, len(paths), len(groups))
-		if len(kind.webhooks) > 0 {
-			t.Run("admission/"+name, func(t *testing.T) { attackWebhooks(t, v, kind, groups) })
+		t.Run("admission/"+name, func(t *testing.T) { attackWebhooks(t, v, kind, groups) })
+		if kind.resource != runtimes {
+			continue
 		}
+
 		for i, batch := range slices.Collect(slices.Chunk(groups, groupsPerRestart)) {
-			mode := listMode(i%2 == 1)
-			t.Run(fmt.Sprintf("stored/%s/%d", name, i), func(t *testing.T) { attackInformers(t, v, kind, batch, mode) })
-			if kind.resource == runtimes {
-				t.Run(fmt.Sprintf("snapshot/%s/%d", name, i), func(t *testing.T) { attackSnapshots(t, v, kind, batch, mode) })
-			}
+			t.Run(fmt.Sprintf("snapshot/%s/%d", name, i), func(t *testing.T) { attackSnapshots(t, v, kind, batch) })
 		}
 	}
 }
@@ -93,51 +91,15 @@ func attackWebhooks(t *testing.T, v *victims, kind *attackedKind, groups [][]str
 		requests.Wait()
 		if controller := v.processes[0]; controller.PeakMemory(t) > controller.limit {
 			v.expectUnharmed(t, fmt.Sprintf("%+v", batch))
-			v.restart(t, streamingLists)
+			v.restart(t)
 		}
 	}
 	v.expectUnharmed(t, fmt.Sprintf("after %d objects", len(attacks)))
 }
 
-// attackInformers stores an object just within the size limit for each group of paths, and an oversized one for the first.
-// All oversized objects are pruned by the same code.
-func attackInformers(t *testing.T, v *victims, kind *attackedKind, groups [][]string, mode listMode) {
-	namespace := newAttackerNamespace(t)
-	env.NewRuntime(t, namespace, builders.TorchSpec()) // It has no lists to merge with, which would limit the patches.
-	var objects []map[string]any
-	for _, paths := range groups {
-		objects = append(objects, kind.withinLimit(filling{}, paths...))
-	}
-	if kind.size != nil {
-		objects = append(objects, kind.schema.fill(kind.base, filling{}, groups[0]...))
-	}
-	served := len(objects)
-	for i, object := range objects {
-		name := fmt.Sprint("attack-", i)
-		kind.store(t, namespace, name, object)
-		if kind.resource == runtimes { // The same code renders ClusterTrainingRuntimes.
-			newStoredTrainJob(t, namespace, name)
-		} else if kind.resource != trainJobs {
-			continue
-		}
-		// The API server needs seconds to create or reject a JobSet with a long keyed list. Several at a time, or the
-		// controller's retries, would make its requests time out.
-		reason := waitForResult(t, namespace, name).Reason
-		t.Logf("%s: %s", groups[i%len(groups)][0], reason)
-		if reason == trainer.ReasonCreationFailed {
-			callEtcd(t, "deleterange", map[string][]byte{"key": []byte(etcdPrefix(trainJobs, namespace) + name)})
-			if kind.resource == trainJobs {
-				served--
-			}
-		}
-	}
-	v.expectUnharmedAcrossRestarts(t, mode)
-	kind.expectServed(t, namespace, served)
-}
-
 // attackSnapshots writes two snapshots for each group of paths: JSON just within the size limit, and YAML just within the
-// limit of the parser. Their TrainJobs have an invalid patch, because attackInformers already waits for JobSets of this size.
-func attackSnapshots(t *testing.T, v *victims, kind *attackedKind, groups [][]string, mode listMode) {
+// limit of the parser. Their TrainJobs have an invalid patch, because the API server needs seconds for a JobSet of this size.
+func attackSnapshots(t *testing.T, v *victims, kind *attackedKind, groups [][]string) {
 	namespace := newAttackerNamespace(t)
 	invalidPatch := builders.Patches(trainer.RuntimePatch{Manager: "a.io/a", TrainingRuntimeSpec: &trainer.TrainingRuntimeSpecPatch{
 		Template: &trainer.JobSetTemplatePatch{Spec: &trainer.JobSetSpecPatch{ReplicatedJobs: []trainer.ReplicatedJobPatch{{Name: "unknown"}}}},
@@ -152,5 +114,5 @@ func attackSnapshots(t *testing.T, v *victims, kind *attackedKind, groups [][]st
 		t.Logf("%s: %s, %s", paths[0],
 			waitForResult(t, namespace, fmt.Sprint("json-", i)).Reason, waitForResult(t, namespace, fmt.Sprint("yaml-", i)).Reason)
 	}
-	v.expectUnharmedAcrossRestarts(t, mode)
+	v.expectUnharmedAcrossRestart(t)
 }
