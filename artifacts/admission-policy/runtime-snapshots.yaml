@@ -1,5 +1,5 @@
-# The controller runs the runtime in the snapshot that a TrainJob owns. This policy prevents users who
-# can write ConfigMaps from forging or modifying one. See docs/admin/security.md.
+# The controller runs the runtime in the snapshot that a TrainJob owns, and training pods run the worker hook. This policy
+# prevents users who can write ConfigMaps from forging or modifying either. See docs/admin/security.md.
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -11,24 +11,24 @@ spec:
   failurePolicy: Fail
   matchConstraints:
     resourceRules:
-      # Deletion is harmless, because the controller then takes a new snapshot from the runtime.
+      # Deletion is harmless, because the controller then recreates the ConfigMap.
       - apiGroups: [""]
         apiVersions: ["v1"]
         operations: ["CREATE", "UPDATE"]
         resources: ["configmaps"]
         scope: Namespaced
   matchConditions:
-    - name: has-snapshot-name
-      expression: "object.metadata.name.endsWith('-runtime-snapshot')"
-    # The controller never uses a ConfigMap without this owner, such as one that a backup tool has restored.
-    - name: belongs-to-trainjob
+    # The controller never uses a snapshot that no TrainJob owns, such as one that a backup tool has restored.
+    - name: is-worker-hook-or-snapshot
       expression: >-
+        object.metadata.name.matches('^trainjob-worker-hook-[0-9a-f]{12}$') ||
+        (object.metadata.name.endsWith('-runtime-snapshot') &&
         object.metadata.?ownerReferences.orValue([]).exists(r,
-        r.kind == 'TrainJob' && r.apiVersion.startsWith('trainer.kubeflow.org/'))
+        r.kind == 'TrainJob' && r.apiVersion.startsWith('trainer.kubeflow.org/')))
   variables:
     - name: unchanged
       expression: >-
-        oldObject != null && object.?data == oldObject.?data &&
+        oldObject != null && object.?data == oldObject.?data && object.?binaryData == oldObject.?binaryData &&
         object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
     # Identify a controller by its permissions, so that it can have any name and run anywhere. This also
     # matches Kubeflow Trainer and cluster-admin.
@@ -44,8 +44,9 @@ spec:
     - expression: variables.unchanged || variables.isController || variables.mayRestore
       reason: Forbidden
       messageExpression: >-
-        'ConfigMap ' + object.metadata.name + ' is the runtime snapshot of a TrainJob, and ' + request.userInfo.username +
-        ' may not write it: to use another runtime, recreate the TrainJob' +
+        'ConfigMap ' + object.metadata.name + ' belongs to the TrainJob controller, and ' + request.userInfo.username +
+        ' may not write it: ' + (object.metadata.name.endsWith('-runtime-snapshot') ?
+        'to use another runtime, recreate the TrainJob' : 'to run without the worker hook, set TRAINJOB_WORKER_HOOK to Disabled') +
         '; restoring a backup requires the verb restore on trainjobs/status'
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -36,6 +36,7 @@ const (
 	EventStallCleared            = "StallCleared"
 	EventStalled                 = "Stalled"
 	EventTTLExpired              = "TTLExpired"
+	EventWorkerHookInvalid       = "WorkerHookInvalid"
 )
 
 // WriteStatus patches the TrainJob's status and records events and metrics for the transition. next is the new status,

@@ -12,6 +12,7 @@ import (
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/pkg/render/framework"
+	"github.com/trainjob/controller/pkg/workerhook"
 )
 
 // applyFramework applies the framework configuration to the JobSet and adds the required ConfigMaps and Secret.
@@ -43,7 +44,7 @@ func applyFramework(objects *Objects, job *trainer.TrainJob, added framework.Out
 		objects.JobSet.Annotations[trainer.AnnotationOmittedJobs] = strings.Join(added.Removed, ",")
 	}
 	if added.WorkerHook {
-		objects.JobSet.Annotations[trainer.AnnotationWorkerHook] = "true"
+		objects.JobSet.Annotations[trainer.AnnotationWorkerHook] = workerhook.ConfigMapName()
 	}
 	if added.DNSHostnames {
 		// The JobSet webhook applies the same default, but the webhook may not be installed.
@@ -63,6 +64,26 @@ func applyFramework(objects *Objects, job *trainer.TrainJob, added framework.Out
 			ObjectMeta: newOwnedObjectMeta(job, keys.Name),
 			Immutable:  ptr.To(true),
 		}}
+	}
+}
+
+// WorkerHookConfigMap returns the ConfigMap that a JobSet mounts the worker hook from, or nil if it has no hook. All TrainJobs
+// in the namespace share it, so it has no owner. It holds the current version, even if the JobSet refers to an earlier one.
+func WorkerHookConfigMap(js *jobset.JobSet) *corev1.ConfigMap {
+	name := js.Annotations[trainer.AnnotationWorkerHook]
+	if !workerhook.IsConfigMapName(name) {
+		return nil
+	}
+
+	return &corev1.ConfigMap{
+		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"},
+		ObjectMeta: metav1.ObjectMeta{
+			Namespace: js.Namespace,
+			Name:      name,
+			Labels:    map[string]string{trainer.LabelTrainJobName: ""}, // The controller watches by the label's key.
+		},
+		Immutable: new(true),
+		Data:      workerhook.Files(),
 	}
 }
 

@@ -6,12 +6,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	"sigs.k8s.io/yaml"
 
-	"github.com/trainjob/controller/pkg/render/framework"
+	"github.com/trainjob/controller/pkg/workerhook"
 	"github.com/trainjob/controller/test/util/golden"
 )
 
@@ -35,17 +36,12 @@ func TestGoldenFiles(t *testing.T) {
 // checkGolden compares objects with the named golden file.
 func checkGolden(t *testing.T, name string, objects *Objects) {
 	t.Helper()
-	for _, cm := range objects.ConfigMaps {
-		if cm.Name == framework.WorkerHookConfigMapName(objects.JobSet.Name) {
-			cm.Data = nil
-		}
-	}
 	got, err := yaml.Marshal(objects)
 	if err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join("testdata", "golden", name+".yaml")
-	golden.File(t, file, string(got))
+	golden.File(t, file, strings.ReplaceAll(string(got), workerhook.ConfigMapName(), "trainjob-worker-hook-DIGEST"))
 }
 
 func TestEmptyTrainer(t *testing.T) {

@@ -31,7 +31,7 @@ func TestWorkerHook(t *testing.T) {
 	if diff := cmp.Diff([]string{workerhook.Executable, "600", "/result"}, got); diff != "" {
 		t.Errorf("unexpected environment variables (-want +got):\n%s", diff)
 	}
-	if !trainjob.HasWorkerHook(objects.JobSet) || len(objects.ConfigMaps) != 1 || objects.ConfigMaps[0].Data["sitecustomize.py"] == "" {
+	if !trainjob.HasWorkerHook(objects.JobSet) || len(objects.ConfigMaps) != 0 || WorkerHookConfigMap(objects.JobSet).Data["sitecustomize.py"] == "" {
 		t.Errorf("got annotations %v and %d ConfigMaps, want the worker hook", objects.JobSet.Annotations, len(objects.ConfigMaps))
 	}
 }

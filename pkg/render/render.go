@@ -19,6 +19,7 @@ import (
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/util/untrusted"
+	"github.com/trainjob/controller/pkg/workerhook"
 )
 
 // replicatedJobsPath is the path of the replicated jobs in a runtime.
@@ -53,7 +54,7 @@ type Objects struct {
 	TrainerJob string
 	// Elastic holds the minimum and maximum number of training pods, or is nil if the TrainJob is not elastic.
 	Elastic *trainer.ElasticPolicy `json:",omitempty"`
-	// ConfigMaps lists the ConfigMaps that the pods mount.
+	// ConfigMaps lists the TrainJob's own ConfigMaps that the pods mount. See also WorkerHookConfigMap.
 	ConfigMaps []*corev1.ConfigMap `json:",omitempty"`
 	// Keys is the Secret that the pods mount, if any.
 	Keys *KeySecret `json:",omitempty"`
@@ -74,6 +75,9 @@ type KeySecret struct {
 // All returns the objects in creation order, with the JobSet last.
 func (o *Objects) All() []any {
 	var all []any
+	if hook := WorkerHookConfigMap(o.JobSet); hook != nil {
+		all = append(all, hook)
+	}
 	for _, object := range o.Gang {
 		all = append(all, object)
 	}
@@ -95,7 +99,7 @@ func (o *Objects) YAML() ([]byte, error) {
 			return nil, err
 		}
 		delete(content, "status")
-		if cm, ok := object.(*corev1.ConfigMap); ok && cm.Name == framework.WorkerHookConfigMapName(o.JobSet.Name) {
+		if cm, ok := object.(*corev1.ConfigMap); ok && workerhook.IsConfigMapName(cm.Name) {
 			delete(content, "data")
 		}
 		document, err := yaml.Marshal(content)

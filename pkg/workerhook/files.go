@@ -1,9 +1,13 @@
 package workerhook
 
 import (
+	"crypto/sha256"
 	"embed"
+	"fmt"
 	"maps"
 	"path"
+	"regexp"
+	"slices"
 	"sync"
 )
 
@@ -35,3 +39,23 @@ var files = sync.OnceValue(func() map[string]string {
 
 // Files returns the content of each of the hook's files by name. The caller may modify the map.
 func Files() map[string]string { return maps.Clone(files()) }
+
+const configMapPrefix = "trainjob-worker-hook-"
+
+// configMapNameRegexp must match the names that the admission policy in artifacts/admission-policy protects.
+var configMapNameRegexp = regexp.MustCompile("^" + configMapPrefix + "[0-9a-f]{12}$")
+
+var configMapName = sync.OnceValue(func() string {
+	digest := sha256.New()
+	for _, name := range slices.Sorted(maps.Keys(files())) {
+		fmt.Fprintf(digest, "%q%q", name, files()[name])
+	}
+
+	return fmt.Sprintf("%s%.6x", configMapPrefix, digest.Sum(nil))
+})
+
+// ConfigMapName returns the name of the ConfigMap that holds this version of the Files in each namespace.
+func ConfigMapName() string { return configMapName() }
+
+// IsConfigMapName reports whether name is the ConfigMapName of any version.
+func IsConfigMapName(name string) bool { return configMapNameRegexp.MatchString(name) }

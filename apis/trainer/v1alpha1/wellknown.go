@@ -53,7 +53,7 @@ const (
 	// CA bundle ConfigMap for these pods.
 	AnnotationProgress = "trainer.kubeflow.org/reports-progress"
 
-	// AnnotationWorkerHook marks a JobSet whose training containers have the worker hook.
+	// AnnotationWorkerHook marks a JobSet whose training containers have the worker hook. It names the hook's ConfigMap.
 	AnnotationWorkerHook = "trainer.kubeflow.org/worker-hook"
 )
 

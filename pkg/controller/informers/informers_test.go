@@ -19,7 +19,6 @@ import (
 	"github.com/trainjob/controller/pkg/controller/informers"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
-	"github.com/trainjob/controller/pkg/workerhook"
 	"github.com/trainjob/controller/test/util/builders"
 	ct "github.com/trainjob/controller/test/util/controllertest"
 )
@@ -55,17 +54,6 @@ func TestRun(t *testing.T) {
 		first, second := i.ConfigMap("ns", "first").Data["runtime"], i.ConfigMap("ns", "second").Data["runtime"]
 		if len(first) != 1000 || unsafe.StringData(first) != unsafe.StringData(second) {
 			t.Error("Expected identical snapshots to share memory")
-		}
-	})
-
-	ct.Run(t, "keeps the files of the worker hook", func(t *testing.T, f *ct.Fixture) {
-		f.Start()
-		f.Set(&corev1.ConfigMap{
-			ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "hook", OwnerReferences: []metav1.OwnerReference{trainjob.OwnerReference(job)}},
-			Data:       workerhook.Files(),
-		})
-		if !maps.Equal(f.Config.Informers.ConfigMap("ns", "hook").Data, workerhook.Files()) {
-			t.Error("Expected the cached ConfigMap to have all files")
 		}
 	})
 

@@ -13,6 +13,7 @@ import (
 	"github.com/trainjob/controller/pkg/runtimesnapshot"
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
+	"github.com/trainjob/controller/pkg/workerhook"
 )
 
 // Trim is the cache.TransformFunc of the controller's informer factories. It reduces an object to the fields that the
@@ -152,10 +153,14 @@ var trainerStepLabels = map[string]string{trainer.LabelAncestorStep: trainer.Ste
 const maxConfigMapKeys = 100
 
 // trimConfigMap keeps the fields that the controller reads, and deduplicates identical snapshots in memory. Any tenant can
-// set the label that the informer selects on, so the data is kept only if a TrainJob controls the ConfigMap. The label is not kept.
+// set the label that the informer selects on, so the data is kept only if a TrainJob controls the ConfigMap, or if it can be
+// the worker hook. The label is not kept.
 func trimConfigMap(full *corev1.ConfigMap) *corev1.ConfigMap {
 	cm := &corev1.ConfigMap{ObjectMeta: identityMetadata(&full.ObjectMeta)}
-	if trainjob.GetTrainJobOwner(cm) == nil {
+
+	if workerhook.IsConfigMapName(cm.Name) && len(full.BinaryData) == 0 {
+		cm.Immutable = full.Immutable
+	} else if trainjob.GetTrainJobOwner(cm) == nil {
 		return cm
 	}
 	cm.Data = full.Data

@@ -67,6 +67,11 @@ func (c *Controller) createJobSet(ctx context.Context, o *observation) error {
 			return err
 		}
 	}
+
+	objects, err = c.ensureWorkerHook(ctx, o, objects)
+	if err != nil {
+		return err
+	}
 	if c.progress != nil {
 		objects.EnableProgressReporting(job, c.progress.URL)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/trainjob/controller/pkg/trainjob"
 	"github.com/trainjob/controller/pkg/trainjob/podinfo"
 	"github.com/trainjob/controller/pkg/trainjob/recovery"
+	"github.com/trainjob/controller/pkg/workerhook"
 )
 
 // Controller manages the JobSets and the status of TrainJobs.
@@ -87,11 +88,7 @@ func NewController(config controller.Config, snapshotErrors *controller.Snapshot
 func (c *Controller) Run(ctx context.Context, workers int) {
 	informers.OnChange(ctx, c.Informers.TrainJobs.Informer(), func(job *trainer.TrainJob) { c.queue.Add(cache.MetaObjectToName(job)) })
 	informers.OnChange(ctx, c.Informers.JobSets.Informer(), c.handleJobSet)
-	informers.OnChange(ctx, c.Informers.ConfigMaps.Informer(), func(cm *corev1.ConfigMap) {
-		if owner := trainjob.GetTrainJobOwner(cm); owner != nil {
-			c.enqueueTrainJob(cm.Namespace, owner.Name)
-		}
-	})
+	informers.OnChange(ctx, c.Informers.ConfigMaps.Informer(), c.handleConfigMap)
 	informers.OnChange(ctx, c.Informers.Jobs, func(job *podinfo.Job) { c.enqueueTrainJob(job.Namespace, job.JobSetName) })
 	informers.AddHandler(ctx, c.Informers.Pods, cache.TypedResourceEventHandlerDetailedFuncs[*podinfo.Pod]{
 		AddFunc:    c.addPod,
@@ -140,6 +137,16 @@ func podBatchPeriod(job *trainer.TrainJob) time.Duration {
 // TrainJob is also enqueued when a conflicting JobSet is deleted.
 func (c *Controller) handleJobSet(js *jobset.JobSet) {
 	c.enqueueTrainJob(js.Namespace, js.Name)
+}
+
+func (c *Controller) handleConfigMap(cm *corev1.ConfigMap) {
+	if owner := trainjob.GetTrainJobOwner(cm); owner != nil {
+		c.enqueueTrainJob(cm.Namespace, owner.Name)
+	}
+
+	if workerhook.IsConfigMapName(cm.Name) && c.Informers.ConfigMap(cm.Namespace, cm.Name) == nil {
+		c.enqueueWorkerHookUsers(cm)
+	}
 }
 
 func (c *Controller) handleEvent(event *podinfo.Event) {

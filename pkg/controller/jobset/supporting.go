@@ -106,13 +106,24 @@ func (c *Controller) ensureCABundle(ctx context.Context, job *trainer.TrainJob, 
 	return c.ensureConfigMap(ctx, job, render.CABundleConfigMap(job, c.progress.CABundle()), true)
 }
 
-// syncSupportingObjects keeps the PodGroups, the Service and the CA bundle of an existing JobSet up to date.
+// syncSupportingObjects keeps the PodGroups, the Service and the ConfigMaps of an existing JobSet up to date.
 // An error causes the sync to be retried, but does not change the TrainJob's state.
 func (c *Controller) syncSupportingObjects(ctx context.Context, o *observation) error {
 	if o.created || !trainjob.JobSetActive(o.jobSet) || o.isBeingDeleted() || trainjob.AttemptEnded(&o.job.Status, o.jobSet) {
 		return nil
 	}
+
+	// The objects are independent, so a failure of one does not block the others.
 	serviceErr := c.hideOldPodsFromDNS(ctx, o)
+	gangErr := c.syncGangResources(ctx, o)
+	bundleErr := c.ensureCABundle(ctx, o.job, o.jobSet)
+	hookErr := c.restoreWorkerHook(ctx, o)
+
+	return cmp.Or(gangErr, bundleErr, hookErr, serviceErr)
+}
+
+// syncGangResources keeps the PodGroups from waiting for pods that have succeeded, and from holding quota during a suspension.
+func (c *Controller) syncGangResources(ctx context.Context, o *observation) error {
 	succeeded := map[string]int64{} // by PodGroup name
 	for _, child := range o.children.Jobs {
 		if child.Attempt == trainjob.JobSetAttempt(o.jobSet) && child.DeletionTimestamp.IsZero() {
@@ -129,10 +140,10 @@ func (c *Controller) syncSupportingObjects(ctx context.Context, o *observation) 
 			err = c.gangs.ExcludeSucceeded(ctx, obj, succeeded[obj.Name], unscheduled)
 		}
 		if err != nil {
-			return cmp.Or(err, serviceErr)
+			return err
 		}
 	}
-	return cmp.Or(c.ensureCABundle(ctx, o.job, o.jobSet), serviceErr)
+	return nil
 }
 
 // deleteGangResources deletes a finished TrainJob's gang scheduling resources, so that the scheduler releases its reservation.

@@ -41,6 +41,8 @@ type observation struct {
 	runPolicy *trainer.RunPolicy
 	// claimTemplates is the new value of status.resources.claimTemplates, or nil if this sync did not read any templates.
 	claimTemplates []trainer.ClaimTemplateStatus
+	// withoutWorkerHook overrides the runtime's setting, because the hook's ConfigMap cannot be trusted.
+	withoutWorkerHook bool
 	// render renders the snapshot. The result is memoized.
 	render   func() (*render.Objects, error)
 	children podinfo.Children
@@ -213,6 +215,11 @@ func (c *Controller) render(o *observation) (*render.Objects, error) {
 	}
 	effective := render.FromSnapshot(runtime)
 	effective.Spec.RunPolicy = o.runPolicy
+	if o.withoutWorkerHook {
+		effective.Spec.MLPolicy = effective.Spec.MLPolicy.DeepCopy()
+		effective.Spec.MLPolicy.Torch.WorkerHook = trainer.WorkerHookDisabled
+	}
+
 	objects, err := render.Render(job, effective)
 	if err != nil {
 		return nil, trainjob.Errorf(trainer.ReasonRuntimeInvalid,

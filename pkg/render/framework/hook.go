@@ -19,9 +19,6 @@ const (
 	envTerminationLog   = "TRAINJOB_TERMINATION_LOG"
 )
 
-// WorkerHookConfigMapName returns the name of the ConfigMap that holds a TrainJob's copy of the worker hook.
-func WorkerHookConfigMapName(job string) string { return job + "-worker-hook" }
-
 // workerHookEnabled reports whether the runtime enables the worker hook, and the training container neither turns it off
 // nor starts its workers with its own program.
 func workerHookEnabled(in Input) (bool, field.ErrorList) {
@@ -55,13 +52,11 @@ func addWorkerHook(in Input, node *ContainerMutation, out *Output) {
 		node.Env = append(node.Env, corev1.EnvVar{Name: envTerminationLog, Value: path})
 	}
 
-	name := WorkerHookConfigMapName(in.TrainJobName)
 	volume := corev1.Volume{Name: hookVolume}
 	volume.ConfigMap = &corev1.ConfigMapVolumeSource{
-		LocalObjectReference: corev1.LocalObjectReference{Name: name},
+		LocalObjectReference: corev1.LocalObjectReference{Name: workerhook.ConfigMapName()},
 		DefaultMode:          new(int32(0o555)),
 	}
 	out.Pods = append(out.Pods, PodMutation{ReplicatedJob: in.TrainerJob.Name, Volumes: []corev1.Volume{volume}})
-	out.ConfigMaps = append(out.ConfigMaps, ConfigMap{Name: name, Data: workerhook.Files()})
 	out.WorkerHook = true
 }

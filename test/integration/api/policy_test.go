@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
+	"github.com/trainjob/controller/pkg/workerhook"
 	"github.com/trainjob/controller/test/util/harness"
 )
 
@@ -83,7 +84,8 @@ func TestSnapshotPolicy(t *testing.T) {
 	const owned, restored = "owned-runtime-snapshot", "restored-runtime-snapshot"
 	ownerless := newSnapshot(restored)
 	ownerless.Labels, ownerless.OwnerReferences = map[string]string{trainer.LabelTrainJobName: "a"}, nil
-	for _, cm := range []*corev1.ConfigMap{newSnapshot(owned), ownerless} {
+	hook := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "trainjob-worker-hook-0123456789ab"}}
+	for _, cm := range []*corev1.ConfigMap{newSnapshot(owned), ownerless, hook} {
 		if _, err := admin.Create(t.Context(), cm, metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
 		}
@@ -128,6 +130,12 @@ func TestSnapshotPolicy(t *testing.T) {
 		"create with another name": {write: create(func(cm *corev1.ConfigMap) { cm.Name = "a-mpi-hostfile" })},
 		"create with another kind": {write: create(func(cm *corev1.ConfigMap) { cm.OwnerReferences[0].Kind = "TrainingRuntime" })},
 		"create in another group":  {write: create(func(cm *corev1.ConfigMap) { cm.OwnerReferences[0].APIVersion = "example.com/v1" })},
+		"create the worker hook": {
+			write:     create(func(cm *corev1.ConfigMap) { cm.ObjectMeta = metav1.ObjectMeta{Name: workerhook.ConfigMapName()} }),
+			protected: true,
+		},
+		"edit the worker hook":          {write: patch(hook.Name, `{"data":{"launch.py":""}}`), protected: true},
+		"add a file to the worker hook": {write: patch(hook.Name, `{"binaryData":{"json.py":"AA=="}}`), protected: true},
 		"delete to take a new one": {write: func(client typedcore.ConfigMapInterface) error {
 			return client.Delete(t.Context(), owned, metav1.DeleteOptions{DryRun: dryRunAll})
 		}},

@@ -276,10 +276,13 @@ func (f *Fixture) SyncCaches() {
 	populateInformer(f, i.Jobs, podinfo.FromJob)
 	populateInformer(f, i.Pods, podinfo.FromPod)
 	populateInformer(f, i.ConfigMaps.Informer(), func(cm *corev1.ConfigMap) *corev1.ConfigMap {
-		if cm.Labels[trainer.LabelTrainJobName] == "" {
+		if !metav1.HasLabel(cm.ObjectMeta, trainer.LabelTrainJobName) {
 			return nil
 		}
-		return cm
+		trimmed, err := informers.Trim(cm)
+		f.Must(err)
+
+		return trimmed.(*corev1.ConfigMap)
 	})
 	for _, events := range i.Events {
 		populateInformer(f, events, podinfo.FromEvent)
