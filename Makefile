@@ -176,22 +176,21 @@ e2e-cluster: ## Run the acceptance scenarios in the cluster of KUBECONFIG, and p
 
 ##@ Benchmarks
 
-# Benchmark settings, described in docs/reference/performance.md. For example: SCENARIOS=burst,deadlines N=1000.
+# Benchmark settings, described in docs/reference/performance.md. For example: SCENARIOS=life RUNS=5.
 # BEFORE is an earlier build of the controller to compare with, and RUNS is the number of alternating runs.
 SCENARIOS :=
 N :=
-STEADY :=
 RUNS :=
 export BEFORE ?=
 BENCHFLAGS :=
 
 .PHONY: bench
 bench: export TRAINJOB_CLUSTER_KUBERNETES := $(or $(K8S),pinned)
-bench: ## Benchmark the controller and check its performance targets (about an hour).
+bench: ## Benchmark the controller and check its performance targets (about half an hour).
 	@$(LOCALCLUSTER) build
 	@CGO_ENABLED=0 go build -o .local/bench/bench ./test/performance
 	@CGO_ENABLED=0 .local/bench/bench $(if $(SCENARIOS),-scenarios $(SCENARIOS)) $(if $(N),-n $(N)) $(if $(RUNS),-runs $(RUNS)) \
-	  $(if $(STEADY),-steady $(STEADY)) $(if $(FLAGS),-flags '$(FLAGS)') $(BENCHFLAGS)
+	  $(if $(FLAGS),-flags '$(FLAGS)') $(BENCHFLAGS)
 
 .PHONY: bench-hook
 bench-hook: ## Measure the startup time and CPU usage of the worker hook. Requires micromamba, mamba or conda.

@@ -50,5 +50,5 @@ func TestReproducibleRelease(t *testing.T) {
 }
 
 func TestBuildBenchmark(t *testing.T) {
-	expectOutput(t, cloneRepository(t)+"make bench SCENARIOS=burst N=20 RUNS=2", "| **burst, 20 TrainJobs**")
+	expectOutput(t, cloneRepository(t)+"make bench SCENARIOS=life N=20 RUNS=2", "| **life, 20 TrainJobs**")
 }

@@ -54,49 +54,37 @@ func countRequests(events []cluster.AuditEvent, match func(cluster.AuditEvent) b
 	return n
 }
 
-// waitForNoObjectWrites waits until the user stops writing objects other than Events, and returns the time of the last such write.
-func (c *auditLog) waitForNoObjectWrites(ctx context.Context) (time.Time, error) {
+// waitForNoObjectWrites waits until the user stops writing objects other than Events.
+func (c *auditLog) waitForNoObjectWrites(ctx context.Context) error {
 	return c.waitForNoRequests(ctx, isObjectWrite)
 }
 
 // waitForNoWrites waits until the user stops writing objects, including Events.
 func (c *auditLog) waitForNoWrites(ctx context.Context) error {
-	_, err := c.waitForNoRequests(ctx, isNonLeaseWrite)
-	return err
+	return c.waitForNoRequests(ctx, isNonLeaseWrite)
 }
 
 // settleTimeout is the maximum time to wait for a controller to stop sending requests.
 const settleTimeout = 5 * time.Minute
 
-// waitForNoRequests waits until no matching request is made for the quiet period, and returns the time of the last object write.
-func (c *auditLog) waitForNoRequests(ctx context.Context, match func(cluster.AuditEvent) bool) (time.Time, error) {
+// waitForNoRequests waits until no matching request is made for the quiet period.
+func (c *auditLog) waitForNoRequests(ctx context.Context, match func(cluster.AuditEvent) bool) error {
 	for start := time.Now(); ; {
 		fresh, err := c.read(ctx)
 		if err != nil {
-			return time.Time{}, err
+			return err
 		}
 		if !slices.ContainsFunc(fresh, match) {
 			break
 		}
 		if time.Since(start) > settleTimeout {
-			return time.Time{}, fmt.Errorf("%s is still sending requests after %v: %v", c.user, settleTimeout, harness.CountRequests(fresh))
+			return fmt.Errorf("%s is still sending requests after %v: %v", c.user, settleTimeout, harness.CountRequests(fresh))
 		}
 		if err := sleep(ctx, c.environment.bench.options.quiet); err != nil {
-			return time.Time{}, err
+			return err
 		}
 	}
-	return c.lastWrite(), nil
-}
-
-// lastWrite returns the time of the last object write.
-func (c *auditLog) lastWrite() time.Time {
-	var last time.Time
-	for _, e := range c.all {
-		if isObjectWrite(e) && e.Received.After(last) {
-			last = e.Received
-		}
-	}
-	return last
+	return nil
 }
 
 // countStatusWrites returns the maximum number of successful status writes for a single TrainJob, and the total for all TrainJobs.
@@ -112,9 +100,4 @@ func countStatusWrites(events []cluster.AuditEvent) (maxPerJob, total int) {
 		maxPerJob = max(maxPerJob, n)
 	}
 	return maxPerJob, total
-}
-
-// countCreates counts the successful creates of objects other than Events and Leases.
-func countCreates(events []cluster.AuditEvent) int {
-	return countRequests(events, func(e cluster.AuditEvent) bool { return e.Verb == "create" && isObjectWrite(e) && e.Code < 300 })
 }

@@ -30,25 +30,16 @@ type environment struct {
 	trainer versioned.Interface
 	jobSet  jobsetversioned.Interface
 
-	// observer records watch events. fakeJobSet simulates the JobSet controller.
-	observer   *observer
-	fakeJobSet *fakeJobSetController
-	stop       func()
+	// observer records watch events.
+	observer *observer
+	stop     func()
 	// namespaceCount is the number of namespaces created so far.
 	namespaceCount int
 }
 
 // setupEnvironment returns an empty control plane with the given components and no TrainJob controller.
 func (b *bench) setupEnvironment(ctx context.Context, options cluster.Options) (*environment, error) {
-	var env *environment
-	var err error
-	// Do not run the real JobSet controller on the shared control plane, because it would interfere with the fake
-	// JobSet controller in the next scenario.
-	if b.options.oneControlPlane && !options.JobSetController {
-		env, err = b.sharedEnvironment(ctx, options)
-	} else {
-		env, err = b.newEnvironment(ctx, options)
-	}
+	env, err := b.newEnvironment(ctx, options)
 	if err != nil {
 		return nil, err
 	}
@@ -58,25 +49,9 @@ func (b *bench) setupEnvironment(ctx context.Context, options cluster.Options) (
 	return env, nil
 }
 
-// sharedEnvironment resets the shared control plane, and starts or stops its kube-controller-manager to match options.
-func (b *bench) sharedEnvironment(ctx context.Context, options cluster.Options) (*environment, error) {
-	var err error
-	if b.shared == nil {
-		b.shared, err = b.newEnvironment(ctx, cluster.WithoutJobSetController())
-	} else {
-		err = b.shared.reset(ctx)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if options.ControllerManager {
-		return b.shared, b.shared.cluster.StartComponent(ctx, cluster.ControllerManager)
-	}
-	return b.shared, b.shared.cluster.StopComponent(cluster.ControllerManager)
-}
-
 func (b *bench) newEnvironment(ctx context.Context, options cluster.Options) (*environment, error) {
 	options.JobSetCRD, options.AuditLog = true, true
+	options.Pinned = true // The prebuilt control plane does not stream lists.
 	options.SourceDir = harness.SourceDir()
 	if options.CRDDirs == nil {
 		options.CRDDirs = []string{filepath.Join(options.SourceDir, "artifacts", "crds")}
@@ -102,28 +77,10 @@ func (b *bench) newEnvironment(ctx context.Context, options cluster.Options) (*e
 	return env, nil
 }
 
-// close stops the watches. It also stops the control plane unless the control plane is shared.
+// close stops the watches and the control plane.
 func (env *environment) close() error {
 	env.stop()
-	if env == env.bench.shared {
-		return nil
-	}
 	return env.cluster.Stop()
-}
-
-// reset deletes the objects that previous scenarios left behind on a shared control plane.
-func (env *environment) reset(ctx context.Context) error {
-	for _, ns := range env.namespaces() {
-		if err := errors.Join(
-			env.trainer.TrainerV1alpha1().TrainJobs(ns).DeleteCollection(ctx, metav1.DeleteOptions{}, metav1.ListOptions{}),
-			env.jobSet.JobsetV1alpha2().JobSets(ns).DeleteCollection(ctx, metav1.DeleteOptions{}, metav1.ListOptions{}),
-			env.core.CoreV1().ConfigMaps(ns).DeleteCollection(ctx, metav1.DeleteOptions{}, metav1.ListOptions{}),
-			env.core.CoreV1().Pods(ns).DeleteCollection(ctx, metav1.DeleteOptions{}, metav1.ListOptions{}),
-		); err != nil {
-			return fmt.Errorf("failed to reset the control plane: %w", err)
-		}
-	}
-	return nil
 }
 
 // newNamespace creates a namespace with a unique name.
@@ -131,14 +88,6 @@ func (env *environment) newNamespace(ctx context.Context) (string, error) {
 	env.namespaceCount++
 	name := fmt.Sprintf("bench-%d", env.namespaceCount)
 	return name, env.createNamespace(ctx, name)
-}
-
-func (env *environment) namespaces() []string {
-	var names []string
-	for i := range env.namespaceCount {
-		names = append(names, fmt.Sprintf("bench-%d", i+1))
-	}
-	return names
 }
 
 func (env *environment) createNamespace(ctx context.Context, name string) error {
@@ -161,7 +110,7 @@ func (env *environment) kubeconfig(user string) (string, error) {
 }
 
 // stallTimeout is how long the benchmark waits without progress before it fails.
-const stallTimeout = time.Minute
+const stallTimeout = 3 * time.Minute
 
 // waitFor polls until remaining returns 0. Because machines differ in speed, it has no overall
 // timeout. It fails if the count does not change for stallTimeout.

@@ -57,7 +57,7 @@ func largeScenario(runtime string, pods int) string {
 
 // measureLargeJobs records the results for one TrainJob of each size with the given runtime.
 func (b *bench) measureLargeJobs(ctx context.Context, c command, runtime string) error {
-	return b.withFullStack(ctx, c, func(env *environment, s *subject) error {
+	return b.withFullStack(ctx, c, func(env *environment, s *process) error {
 		for _, pods := range b.options.large {
 			result, err := env.measureRestart(ctx, s, runtime, pods)
 			if err != nil {

@@ -44,8 +44,6 @@ type bench struct {
 	// controllers lists the controllers to measure: this build and, optionally, a previous build and other implementations.
 	controllers []command
 	dir         string
-	// shared is the control plane that all scenarios use if -one-control-plane is set.
-	shared *environment
 }
 
 // run runs the selected scenarios. It continues after a failure, and returns the partial results together with
@@ -60,22 +58,15 @@ func run(ctx context.Context, o *options, out *os.File) (_ *results, err error) 
 	if b.dir, err = os.MkdirTemp("", "trainjob-bench-"); err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, b.close()) }()
+	defer func() { err = errors.Join(err, os.RemoveAll(b.dir)) }()
 	if err := b.prepare(ctx); err != nil {
 		return nil, err
 	}
 	measure := map[string]func(context.Context) error{
-		"burst":     b.runBurstScenario,
-		"deadlines": b.runDeadlinesScenario,
-		"ttls":      b.runTTLsScenario,
+		"life":      b.runLifeScenario,
 		"scale":     b.runScaleScenario,
 		"pods":      b.runPodsScenario,
-		"foreign":   b.runForeignScenario,
-		"steady":    b.runSteadyScenario,
 		"neighbors": b.runNeighborsScenario,
-		"memory":    b.runMemoryScenario,
-		"reports":   b.runReportsScenario,
-		"restart":   b.runRestartScenario,
 		"large":     b.runLargeScenario,
 	}
 	var errs []error
@@ -111,15 +102,6 @@ func (b *bench) prepare(ctx context.Context) error {
 	return err
 }
 
-// close stops the shared control plane and removes temporary files.
-func (b *bench) close() error {
-	var err error
-	if b.shared != nil {
-		err = b.shared.cluster.Stop()
-	}
-	return errors.Join(err, os.RemoveAll(b.dir))
-}
-
 // forEachController runs one scenario for the baseline, if any, and then for every controller, and repeats that -runs
 // times. Each run gets a new control plane with the given components. A failure does not stop the remaining runs.
 func (b *bench) forEachController(
@@ -139,7 +121,6 @@ func (b *bench) forEachController(
 		}
 		env, err := b.setupEnvironment(ctx, options)
 		if err == nil {
-			env.observer.allowRecreation.Store(isPeer(name))
 			err = errors.Join(measure(env), env.close())
 		}
 		if err != nil {

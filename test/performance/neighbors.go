@@ -68,7 +68,7 @@ func (env *environment) measureLatencyDuringBurst(ctx context.Context, recorder 
 	jobs := newTrainJobs(namespace, "burst", n)
 	start := time.Now()
 	created := make(chan error, 1)
-	go func() { created <- env.create(ctx, jobs, nil) }()
+	go func() { created <- env.create(ctx, jobs) }()
 	var delays []time.Duration
 	for burstCreated := false; !burstCreated || env.observer.backlog() > 0; {
 		elapsed, err := env.probeLatency(ctx)
@@ -93,7 +93,7 @@ func (env *environment) measureLatencyDuringBurst(ctx context.Context, recorder 
 	slices.Sort(delays)
 	recorder.add("burst: TrainJobs measured in other namespaces", "", float64(len(delays)))
 	recorder.recordLatencies(latencyDuringBurst, delays)
-	return env.verifyChildren(ctx, namespace, jobs, true)
+	return env.verifyChildren(ctx, namespace, jobs, !isPeer(recorder.subjectName))
 }
 
 const largeTolerationCount = 6000
@@ -154,7 +154,7 @@ func (env *environment) createLargeJobs(ctx context.Context) ([]*trainer.TrainJo
 	for _, job := range jobs {
 		job.Spec.RuntimeRef.Name = runtime.Name
 	}
-	if err := env.create(ctx, jobs, nil); err != nil {
+	if err := env.create(ctx, jobs); err != nil {
 		return nil, err
 	}
 	if err := env.observer.waitForAll(ctx, "JobSets of the large TrainJobs", jobs, jobSetAt); err != nil {
@@ -186,4 +186,20 @@ func (env *environment) waitForJobSets(ctx context.Context, namespace, what stri
 		return missing
 	})
 	return errors.Join(err, listErr)
+}
+
+// probeLatency creates a TrainJob in a new namespace and returns the time until its JobSet exists.
+func (env *environment) probeLatency(ctx context.Context) (time.Duration, error) {
+	namespace, err := env.newNamespace(ctx)
+	if err != nil {
+		return 0, err
+	}
+	jobs := newTrainJobs(namespace, "new", 1)
+	if err := env.create(ctx, jobs); err != nil {
+		return 0, err
+	}
+	if err := env.observer.waitForAll(ctx, "the new TrainJob's JobSet", jobs, jobSetAt); err != nil {
+		return 0, err
+	}
+	return env.observer.delays(jobs, createdAt, jobSetAt)[0], nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -110,41 +109,14 @@ func newTrainJobs(namespace, prefix string, n int) []*trainer.TrainJob {
 	return jobs
 }
 
-// terminalStatus returns the status of a TrainJob that finished at the given time.
-func terminalStatus(state trainer.TrainJobState, reason, message string, finished time.Time) trainer.TrainJobStatus {
-	stamp := metav1.NewTime(finished)
-	return trainer.TrainJobStatus{
-		State:              state,
-		Reason:             reason,
-		Message:            message,
-		LastTransitionTime: &stamp,
-		CompletionTime:     &stamp,
-		Conditions: []metav1.Condition{{
-			Type:               string(state),
-			Status:             metav1.ConditionTrue,
-			Reason:             reason,
-			Message:            message,
-			LastTransitionTime: stamp,
-		}},
-	}
+// create creates TrainJobs concurrently and records when each request started.
+func (env *environment) create(ctx context.Context, jobs []*trainer.TrainJob) error {
+	return env.parallelize(ctx, len(jobs), func(ctx context.Context, i int) error { return env.createTrainJob(ctx, jobs[i]) })
 }
 
-func completeStatus(finished time.Time) trainer.TrainJobStatus {
-	return terminalStatus(trainer.TrainJobComplete, "AllJobsCompleted", "jobset completed successfully", finished)
-}
-
-// create creates TrainJobs concurrently and records when each request started. If onCreated is not nil, it is
-// called with each created TrainJob.
-func (env *environment) create(ctx context.Context, jobs []*trainer.TrainJob, onCreated func(*trainer.TrainJob)) error {
-	return env.parallelize(ctx, len(jobs), func(ctx context.Context, i int) error { return env.createTrainJob(ctx, jobs[i], onCreated) })
-}
-
-func (env *environment) createTrainJob(ctx context.Context, job *trainer.TrainJob, onCreated func(*trainer.TrainJob)) error {
+func (env *environment) createTrainJob(ctx context.Context, job *trainer.TrainJob) error {
 	env.observer.recordCreateStart(job)
-	created, err := env.trainer.TrainerV1alpha1().TrainJobs(job.Namespace).Create(ctx, job, metav1.CreateOptions{})
-	if err == nil && onCreated != nil {
-		onCreated(created)
-	}
+	_, err := env.trainer.TrainerV1alpha1().TrainJobs(job.Namespace).Create(ctx, job, metav1.CreateOptions{})
 	return err
 }
 
@@ -167,42 +139,6 @@ func (env *environment) parallelize(ctx context.Context, n int, fn func(ctx cont
 		next <- i
 	}
 	close(next)
-	wg.Wait()
-	return context.Cause(ctx)
-}
-
-func neverStop() bool { return false }
-
-// runAtRate generates open-loop load: it calls fn at the given rate per second, without waiting for earlier
-// calls to return, until duration elapses or shouldStop returns true. It stores the number of calls in
-// started and returns when all of them have finished.
-func runAtRate(
-	ctx context.Context,
-	rate float64,
-	duration time.Duration,
-	shouldStop func() bool,
-	fn func(ctx context.Context, i int) error,
-	started *int,
-) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var wg sync.WaitGroup
-	start := time.Now()
-	for i := range int(rate * duration.Seconds()) {
-		if shouldStop() {
-			break
-		}
-		due := start.Add(time.Duration(float64(i) / rate * float64(time.Second)))
-		if sleep(ctx, time.Until(due)) != nil {
-			break
-		}
-		*started = i + 1
-		wg.Go(func() {
-			if err := fn(ctx, i); err != nil {
-				cancel(err)
-			}
-		})
-	}
 	wg.Wait()
 	return context.Cause(ctx)
 }

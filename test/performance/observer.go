@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -24,8 +23,6 @@ import (
 // observer records when watch events arrive, so that every system under test is measured in the same way.
 type observer struct {
 	jobs, jobSets cache.SharedIndexInformer
-	// allowRecreation is set for a peer. If it creates a JobSet again after a deadline, the first deletion counts.
-	allowRecreation atomic.Bool
 
 	mu           sync.Mutex
 	observations map[cache.ObjectName]*observation
@@ -36,18 +33,18 @@ type observer struct {
 type observation struct {
 	created  time.Time
 	jobSet   time.Time
-	uid      types.UID // JobSet UID
-	active   time.Time // status.jobsStatus has an active Job
-	running  time.Time // status.jobsStatus has a ready Job
-	finished time.Time // Complete or Failed is True
-	reason   string    // reason of the terminal condition
-	deleted  time.Time
-	// jobSetDeleted is when the JobSet was deleted from the API server, after all its finalizers were removed.
-	jobSetDeleted time.Time
+	uid      types.UID             // JobSet UID
+	active   time.Time             // status.jobsStatus has an active Job
+	running  time.Time             // status.jobsStatus has a ready Job
+	finished time.Time             // Complete or Failed is True
+	state    trainer.TrainJobState // type of the terminal condition
+	reason   string                // reason of the terminal condition
+	// jobSetCompleted is when the JobSet completed.
+	jobSetCompleted time.Time
 }
 
-// watch recreates the observer and the fake JobSet controller so that they watch only the TrainJobs and JobSets
-// that match selector. It returns once their caches are synced.
+// watch recreates the observer so that it watches only the TrainJobs and JobSets
+// that match selector. It returns once its caches are synced.
 func (env *environment) watch(ctx context.Context, selector fields.Selector) error {
 	env.stop()
 	filter := func(options *metav1.ListOptions) { options.FieldSelector = selector.String() }
@@ -57,25 +54,21 @@ func (env *environment) watch(ctx context.Context, selector fields.Selector) err
 		jobSets:      jobsetinformers.NewFilteredJobSetInformer(env.jobSet, metav1.NamespaceAll, 0, indexers, filter),
 		observations: map[cache.ObjectName]*observation{},
 	}
-	env.fakeJobSet = newFakeJobSetController(env)
 	// These calls cannot fail before the informers start.
 	_ = env.observer.jobs.SetTransform(trimObject)
 	_ = env.observer.jobSets.SetTransform(trimObject)
 	_, _ = env.observer.jobs.AddEventHandler(cache.ResourceEventHandlerFuncs{
 		AddFunc:    env.observer.onTrainJobUpdate,
 		UpdateFunc: func(_, object any) { env.observer.onTrainJobUpdate(object) },
-		DeleteFunc: env.observer.onTrainJobDelete,
 	})
 	_, _ = env.observer.jobSets.AddEventHandler(cache.ResourceEventHandlerFuncs{
-		AddFunc:    func(object any) { env.observer.onJobSetUpdate(object); env.fakeJobSet.onJobSetUpdate(object) },
-		UpdateFunc: func(_, object any) { env.observer.onJobSetUpdate(object); env.fakeJobSet.onJobSetUpdate(object) },
-		DeleteFunc: env.observer.onJobSetDelete,
+		AddFunc:    func(object any) { env.observer.onJobSetUpdate(object) },
+		UpdateFunc: func(_, object any) { env.observer.onJobSetUpdate(object) },
 	})
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { env.observer.jobs.RunWithContext(ctx) })
 	running.Go(func() { env.observer.jobSets.RunWithContext(ctx) })
-	running.Go(func() { env.fakeJobSet.run(ctx) })
 	env.stop = func() { cancel(); running.Wait() }
 	if !cache.WaitForCacheSync(ctx.Done(), env.observer.jobs.HasSynced, env.observer.jobSets.HasSynced) {
 		return errors.New("failed to wait for caches to sync")
@@ -139,25 +132,8 @@ func (o *observer) onTrainJobUpdate(object any) {
 				fmt.Errorf("TrainJob %s/%s changed its terminal reason from %s to %s", job.Namespace, job.Name, n.reason, c.Reason))
 		}
 		setOnce(&n.finished, true, now)
+		n.state = end
 		n.reason = c.Reason
-	}
-}
-
-func (o *observer) onTrainJobDelete(object any) {
-	now := time.Now()
-	if key, err := cache.DeletionHandlingObjectToName(object); err == nil {
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		setOnce(&o.entry(key).deleted, true, now)
-	}
-}
-
-func (o *observer) onJobSetDelete(object any) {
-	now := time.Now()
-	if key, err := cache.DeletionHandlingObjectToName(object); err == nil {
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		setOnce(&o.entry(key).jobSetDeleted, true, now)
 	}
 }
 
@@ -171,7 +147,8 @@ func (o *observer) onJobSetUpdate(object any) {
 	defer o.mu.Unlock()
 	n := o.entry(cache.MetaObjectToName(js))
 	setOnce(&n.jobSet, true, now)
-	if n.uid != "" && n.uid != js.UID && !o.allowRecreation.Load() {
+	setOnce(&n.jobSetCompleted, js.Status.TerminalState == string(jobset.JobSetCompleted), now)
+	if n.uid != "" && n.uid != js.UID {
 		o.errs = append(o.errs, fmt.Errorf("JobSet %s/%s was created twice", js.Namespace, js.Name))
 	}
 	n.uid = js.UID
@@ -238,11 +215,8 @@ func (o *observer) latestTime(jobs []*trainer.TrainJob, at func(observation) tim
 
 // Accessors for the timestamps of an observation.
 func jobSetAt(n observation) time.Time                       { return n.jobSet }
-func activeAt(n observation) time.Time                       { return n.active }
-func runningAt(n observation) time.Time                      { return n.running }
 func finishedAt(n observation) time.Time                     { return n.finished }
-func deletedAt(n observation) time.Time                      { return n.deleted }
-func jobSetDeletedAt(n observation) time.Time                { return n.jobSetDeleted }
+func jobSetCompletedAt(n observation) time.Time              { return n.jobSetCompleted }
 func createdAt(_ *trainer.TrainJob, n observation) time.Time { return n.created }
 func fixedStartTime(t time.Time) func(*trainer.TrainJob, observation) time.Time {
 	return func(*trainer.TrainJob, observation) time.Time { return t }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestOptions(t *testing.T) {
@@ -14,18 +13,18 @@ func TestOptions(t *testing.T) {
 		wantErr string
 	}{
 		"defaults": {check: func(o *options) bool {
-			return slices.Equal(o.scenarios, scenarios) && slices.Equal(o.burst, []int{100, 1000, 5000}) && o.steady == 5*time.Minute
+			return slices.Equal(o.scenarios, scenarios) && o.life == 300
 		}},
 		"-n overrides all sizes": {args: []string{"-n", "7"}, check: func(o *options) bool {
-			return slices.Equal(o.burst, []int{7}) && slices.Equal(o.scale, []int{7}) && o.timers == 7 && o.foreign == 7
+			return o.life == 7 && slices.Equal(o.scale, []int{7}) && o.pods == 7 && o.neighbors == 7
 		}},
-		"unknown scenario":    {args: []string{"-scenarios", "burst,bursts"}, wantErr: `"bursts": must be one of burst, deadlines`},
+		"unknown scenario":    {args: []string{"-scenarios", "life,lives"}, wantErr: `"lives": must be one of life, scale`},
 		"peer without a name": {args: []string{"-peer", "/opt/manager --kubeconfig={kubeconfig}"}, wantErr: "must be NAME=COMMAND"},
 		"reserved peer name":  {args: []string{"-peer", "ours=/opt/manager"}, wantErr: `"ours" is already in use`},
-		"invalid number":      {args: []string{"-burst", "10,x"}, wantErr: `-burst value "x": must be a positive integer`},
+		"invalid number":      {args: []string{"-scale", "10,x"}, wantErr: `-scale value "x": must be a positive integer`},
 		"descending sizes":    {args: []string{"-scale", "10,5"}, wantErr: `-scale value "10,5": must be in ascending order`},
-		"zero duration":       {args: []string{"-steady", "0s", "-rate", "-1"}, wantErr: "must be greater than 0"},
-		"positional argument": {args: []string{"burst"}, wantErr: `"burst"`},
+		"zero duration":       {args: []string{"-idle", "0s"}, wantErr: "must be greater than 0"},
+		"positional argument": {args: []string{"life"}, wantErr: `"life"`},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {

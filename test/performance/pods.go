@@ -70,7 +70,7 @@ func (b *bench) runPodsScenario(ctx context.Context) error {
 
 // createTemplateTrainJobs creates a running TrainJob that uses all GPUs and an unschedulable TrainJob, and waits
 // until their statuses stop changing.
-func (env *environment) createTemplateTrainJobs(ctx context.Context, s *subject, running, unschedulable *trainer.TrainJob) error {
+func (env *environment) createTemplateTrainJobs(ctx context.Context, s *process, running, unschedulable *trainer.TrainJob) error {
 	runtime := newRuntime("bench-pods")
 	runtime.Spec = harness.WithHeldPods(runtime.Spec)
 	if _, err := env.trainer.TrainerV1alpha1().ClusterTrainingRuntimes().Create(ctx, runtime, metav1.CreateOptions{}); err != nil {
@@ -86,11 +86,11 @@ func (env *environment) createTemplateTrainJobs(ctx context.Context, s *subject,
 	for _, job := range []*trainer.TrainJob{running, unschedulable} {
 		job.Spec.RuntimeRef.Name = runtime.Name
 		job.Spec.Trainer.NumNodes = ptr.To[int32](podsPerJob)
-		if err := env.createTrainJob(ctx, job, nil); err != nil {
+		if err := env.createTrainJob(ctx, job); err != nil {
 			return err
 		}
 		var status trainer.TrainJobStatus
-		err := wait.PollUntilContextTimeout(ctx, 100*time.Millisecond, 2*stallTimeout, false, func(ctx context.Context) (bool, error) {
+		err := wait.PollUntilContextTimeout(ctx, 100*time.Millisecond, stallTimeout, false, func(ctx context.Context) (bool, error) {
 			live, err := env.trainer.TrainerV1alpha1().TrainJobs(job.Namespace).Get(ctx, job.Name, metav1.GetOptions{})
 			if err != nil {
 				return false, err
@@ -108,8 +108,7 @@ func (env *environment) createTemplateTrainJobs(ctx context.Context, s *subject,
 			return fmt.Errorf("TrainJob %s is still %s with message %q: %w", job.Name, status.State, status.Message, err)
 		}
 	}
-	_, err = auditLog.waitForNoObjectWrites(ctx)
-	return err
+	return auditLog.waitForNoObjectWrites(ctx)
 }
 
 // createPodDependencies creates the PriorityClass and the PVC that the pods of newRuntime refer to, and a node with

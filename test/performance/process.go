@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -33,10 +32,6 @@ func isPeer(name string) bool {
 // of a kubeconfig, and {address} with an unused host:port for health checks, metrics and profiles.
 type command struct {
 	name, line string
-	// snapshots is true if the controller creates runtime snapshots in this project's format.
-	snapshots bool
-	// hasProgressServer is true if the controller has a progress server.
-	hasProgressServer bool
 }
 
 // user returns the controller's user name in the audit log.
@@ -52,37 +47,20 @@ func controllerCommands(ctx context.Context, o *options, dir string) ([]command,
 			return nil, err
 		}
 	}
-	ours, err := binaryCommand(ctx, currentName, binary, o.flags)
-	if err != nil || o.before == "" {
-		return []command{ours}, err
+
+	ours := binaryCommand(currentName, binary, o.flags)
+	if o.before == "" {
+		return []command{ours}, nil
 	}
-	before, err := binaryCommand(ctx, previousName, o.before, "")
-	return []command{before, ours}, err
+
+	return []command{binaryCommand(previousName, o.before, ""), ours}, nil
 }
 
-// binaryCommand returns the command for a build of the controller, using only the flags that the build supports.
-func binaryCommand(ctx context.Context, name, binary, flags string) (command, error) {
-	line := binary + " --kubeconfig {kubeconfig} --bind-address {address}"
-	help, err := exec.CommandContext(ctx, binary, "--help").CombinedOutput()
-	if err != nil {
-		return command{}, fmt.Errorf("failed to run %s --help: %w", binary, err)
-	}
-	has := func(flag string) bool {
-		return slices.ContainsFunc(strings.Fields(string(help)), func(word string) bool {
-			name, _, _ := strings.Cut(word, "[")
-			return name == flag
-		})
-	}
-	for flag, value := range map[string]string{
-		"--profiling":      "true", // needed to force a garbage collection before measuring the heap
-		"--metrics-secure": "false",
-		"--webhook":        "false", // admission has its own benchmark
-	} {
-		if has(flag) {
-			line += " " + flag + "=" + value
-		}
-	}
-	return command{name: name, line: line + " " + flags, snapshots: true, hasProgressServer: has("--progress-server")}, nil
+// binaryCommand returns the command for a build of this controller. Profiling lets the benchmark force a garbage collection.
+func binaryCommand(name, binary, flags string) command {
+	const common = "--kubeconfig {kubeconfig} --bind-address {address} --profiling --metrics-secure=false --webhook=false"
+
+	return command{name: name, line: binary + " " + common + " " + flags}
 }
 
 // process is a running controller.
@@ -115,8 +93,8 @@ func (env *environment) start(c command) (*process, error) {
 	line := strings.NewReplacer("{kubeconfig}", kubeconfig, "{address}", address).Replace(c.line)
 	p := &process{command: c, environment: env, address: address, log: log.Name(), exited: make(chan struct{}), started: time.Now()}
 	p.cmd = exec.Command("sh", "-c", "exec "+line)
-	// Memory is measured with the controller's default garbage collector settings, regardless of the control plane's settings.
-	p.cmd.Env = append(os.Environ(), "GOGC=", "GOMEMLIMIT=off")
+	// The control plane's garbage collector settings do not apply. GOMEMLIMIT is what the chart sets for a limit of 1 GiB.
+	p.cmd.Env = append(os.Environ(), "GOGC=", "GOMEMLIMIT=921MiB")
 	p.cmd.Stdout, p.cmd.Stderr = log, log
 	if err := cluster.StartChild(p.cmd); err != nil {
 		return nil, fmt.Errorf("failed to start %s: %w", c.name, err)
@@ -129,6 +107,24 @@ func (env *environment) start(c command) (*process, error) {
 		go p.profileCPU()
 	}
 	return p, nil
+}
+
+// startController starts a controller and waits until it is ready.
+func (env *environment) startController(ctx context.Context, c command) (*process, error) {
+	p, err := env.start(c)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := p.waitForReady(ctx); err != nil {
+		return nil, errors.Join(err, p.stop())
+	}
+
+	return p, nil
+}
+
+// measureAndStop runs measure and then stops the controller. If either fails, the measurements are discarded.
+func (env *environment) measureAndStop(p *process, measure func() error) error {
+	return env.bench.results.discardOnError(func() error { return errors.Join(measure(), p.stop()) })
 }
 
 // profileAPIServer starts a 15-second CPU profile of the API server if -profiles is set. The returned function waits until
@@ -186,7 +182,7 @@ func (p *process) waitForReady(ctx context.Context) (time.Duration, error) {
 	if !strings.Contains(p.line, "{address}") {
 		return 0, nil
 	}
-	for time.Since(p.started) < 5*time.Minute {
+	for time.Since(p.started) < 10*time.Minute {
 		if body, err := p.get(ctx, "/readyz"); err == nil && strings.HasPrefix(body, "ok") {
 			return time.Since(p.started), nil
 		}
@@ -197,7 +193,7 @@ func (p *process) waitForReady(ctx context.Context) (time.Duration, error) {
 			return 0, err
 		}
 	}
-	return 0, fmt.Errorf("%s did not become ready within 5m\n%s", p.name, p.logTail())
+	return 0, fmt.Errorf("%s did not become ready within 10m\n%s", p.name, p.logTail())
 }
 
 // checkRunning returns an error if the process has exited.

@@ -4,76 +4,41 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
-	"k8s.io/apimachinery/pkg/util/yaml"
 	"k8s.io/utils/ptr"
 	jobset "sigs.k8s.io/jobset/api/jobset/v1alpha2"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
 	"github.com/trainjob/controller/test/util/cluster"
-	"github.com/trainjob/controller/test/util/harness"
 )
 
-// The runtimes of the restart and large scenarios, which differ only in what restarts a TrainJob.
+// The runtimes of the large scenario, which differ only in what restarts a TrainJob.
 const (
 	byController = "backoff-limit"
 	byJobSet     = "failure-policy"
 )
 
-// Metrics of the restart scenario.
-const (
-	restartByController = "backoffLimit: pod failure to pods running"
-	restartByJobSet     = "JobSet failurePolicy: pod failure to pods running"
-	restartOverhead     = "backoffLimit minus JobSet failurePolicy, p50"
-)
-
-// runRestartScenario compares a restart by the controller with a restart by JobSet, for small TrainJobs. It alternates between
-// the two, so that other load on the machine affects both equally. It measures only the current build.
-func (b *bench) runRestartScenario(ctx context.Context) error {
-	n := b.options.restarts
-	durations := map[string][]time.Duration{}
-	err := b.withFullStack(ctx, b.currentBuild(), func(env *environment, s *subject) error {
-		for range n {
-			for _, runtime := range []string{byController, byJobSet} {
-				result, err := env.measureRestart(ctx, s, runtime, podsPerJob)
-				if err != nil {
-					return err
-				}
-				durations[runtime] = append(durations[runtime], result.restart)
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	ours := slices.Sorted(slices.Values(durations[byController]))
-	theirs := slices.Sorted(slices.Values(durations[byJobSet]))
-	recorder := b.results.recorder("restart", currentName, n)
-	recorder.recordLatencies(restartByController, ours)
-	recorder.recordLatencies(restartByJobSet, theirs)
-	recorder.recordDuration(restartOverhead, quantile(ours, 0.5)-quantile(theirs, 0.5))
-	return nil
-}
-
 func (b *bench) currentBuild() command {
 	return b.controllers[slices.IndexFunc(b.controllers, func(c command) bool { return c.name == currentName })]
 }
 
-// withFullStack calls measure with a running controller on a new control plane, which has the real JobSet controller, Job
-// controller and scheduler, and simulated nodes.
-func (b *bench) withFullStack(ctx context.Context, c command, measure func(*environment, *subject) error) (err error) {
+// fullStack returns the options for the real JobSet controller, Job controller and scheduler, with simulated nodes.
+func fullStack() cluster.Options {
 	// These settings leave more of the machine's CPU time for starting and stopping pods.
 	options := cluster.FullStack()
 	options.Environment = []string{"GOGC=400"}
 	options.ControllerManagerFlags = []string{"--endpoint-updates-batch-period=2s", "--endpointslice-updates-batch-period=2s"}
-	env, err := b.setupEnvironment(ctx, options)
+
+	return options
+}
+
+// withFullStack calls measure with a running controller on a new fullStack control plane.
+func (b *bench) withFullStack(ctx context.Context, c command, measure func(*environment, *process) error) (err error) {
+	env, err := b.setupEnvironment(ctx, fullStack())
 	if err != nil {
 		return err
 	}
@@ -90,13 +55,9 @@ func (b *bench) withFullStack(ctx context.Context, c command, measure func(*envi
 
 // createRestartRuntimes creates two copies of the bundled PyTorch runtime, whose pods run until failPods fails them.
 func (env *environment) createRestartRuntimes(ctx context.Context) error {
-	manifest, err := os.ReadFile(filepath.Join(harness.SourceDir(), "artifacts", "runtimes", "torch-distributed.yaml"))
+	ours, err := bundledRuntime()
 	if err != nil {
 		return err
-	}
-	ours := &trainer.ClusterTrainingRuntime{}
-	if err := yaml.UnmarshalStrict(manifest, ours); err != nil {
-		return fmt.Errorf("failed to decode the bundled runtime: %w", err)
 	}
 	ours.Name = byController
 	pod := &ours.Spec.Template.Spec.ReplicatedJobs[0].Template.Spec.Template
@@ -132,7 +93,7 @@ type restartResult struct {
 }
 
 // measureRestart creates a TrainJob with n pods, fails it once it is Running, and waits until it has restarted.
-func (env *environment) measureRestart(ctx context.Context, s *subject, runtime string, n int) (*restartResult, error) {
+func (env *environment) measureRestart(ctx context.Context, s *process, runtime string, n int) (*restartResult, error) {
 	namespace, err := env.newNamespace(ctx)
 	if err != nil {
 		return nil, err
@@ -144,7 +105,7 @@ func (env *environment) measureRestart(ctx context.Context, s *subject, runtime 
 	if err != nil {
 		return nil, err
 	}
-	cpuBefore, err := s.process.cpu()
+	cpuBefore, err := s.cpu()
 	if err != nil {
 		return nil, err
 	}
@@ -152,7 +113,7 @@ func (env *environment) measureRestart(ctx context.Context, s *subject, runtime 
 	if err != nil {
 		return nil, fmt.Errorf("TrainJob %s with %d pods: %w", job.Name, n, err)
 	}
-	cpuAfter, err := s.process.cpu()
+	cpuAfter, err := s.cpu()
 	if err != nil {
 		return nil, err
 	}
@@ -175,7 +136,7 @@ func (env *environment) startFailAndRestart(ctx context.Context, job *trainer.Tr
 	}
 
 	createdAt := time.Now()
-	if err := env.createTrainJob(ctx, job, nil); err != nil {
+	if err := env.createTrainJob(ctx, job); err != nil {
 		return nil, err
 	}
 	if err := waitFor(ctx, "the pods to start", func() int { return pods.attempt(1).stepsToStart(n) }); err != nil {
@@ -212,7 +173,7 @@ func (env *environment) startFailAndRestart(ctx context.Context, job *trainer.Tr
 // waitForRunningAfter waits until a TrainJob is Running after the given number of restarts, and returns its status.
 func (env *environment) waitForRunningAfter(ctx context.Context, job *trainer.TrainJob, restarts int32) (trainer.TrainJobStatus, error) {
 	var status trainer.TrainJobStatus
-	err := wait.PollUntilContextTimeout(ctx, 100*time.Millisecond, 3*stallTimeout, false, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(ctx, 100*time.Millisecond, stallTimeout, false, func(ctx context.Context) (bool, error) {
 		live, err := env.trainer.TrainerV1alpha1().TrainJobs(job.Namespace).Get(ctx, job.Name, metav1.GetOptions{})
 		if err != nil {
 			return false, err

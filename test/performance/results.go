@@ -145,14 +145,14 @@ func (r *results) summarize(f measurement) string {
 	return text
 }
 
-// recordRatio divides each controller's controllerMetric by the baseline's limitMetric and records the result as metric.
-func (b *bench) recordRatio(scenario string, n int, metric, controllerMetric, limitMetric string) {
-	limit, ok := b.results.find(scenario, baselineName, n, limitMetric)
+// recordRatio divides each controller's value of source by the baseline's, and records the result as metric.
+func (b *bench) recordRatio(scenario string, n int, metric, source string) {
+	limit, ok := b.results.find(scenario, baselineName, n, source)
 	if !ok {
 		return
 	}
 	for _, c := range b.controllers {
-		if value, ok := b.results.find(scenario, c.name, n, controllerMetric); ok && value > 0 && limit > 0 {
+		if value, ok := b.results.find(scenario, c.name, n, source); ok && value > 0 && limit > 0 {
 			b.results.recorder(scenario, c.name, n).add(metric, "×", value/limit)
 		}
 	}

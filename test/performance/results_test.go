@@ -46,15 +46,15 @@ func TestPrintTable(t *testing.T) {
 	r := &results{CPUs: 2, Go: "go1.99", Load: "0.25"}
 	b := &bench{results: r, controllers: []command{{name: currentName}, {name: "peer"}}}
 	for _, rate := range []float64{90, 50, 80} {
-		r.recorder("burst", baselineName, 50).add("rate", "1/s", 100)
-		r.recorder("burst", currentName, 50).add("rate", "1/s", rate)
+		r.recorder("life", baselineName, 50).add("rate", "1/s", 100)
+		r.recorder("life", currentName, 50).add("rate", "1/s", rate)
 	}
-	r.recorder("burst", "peer", 50).add("rate", "1/s", 20)
-	b.recordRatio("burst", 50, "relative to limit", "rate", "rate")
-	b.recordRatio("burst", 51, "no limit measured", "rate", "rate")
+	r.recorder("life", "peer", 50).add("rate", "1/s", 20)
+	b.recordRatio("life", 50, "relative to limit", "rate")
+	b.recordRatio("life", 51, "no limit measured", "rate")
 	got := tableLines(r)
 	want := []string{
-		"", "2 CPUs, go1.99; load average at start: 0.25.", "", "| **burst, 50 TrainJobs** | limit | ours | peer |",
+		"", "2 CPUs, go1.99; load average at start: 0.25.", "", "| **life, 50 TrainJobs** | limit | ours | peer |",
 		got[4], "| rate | 100 1/s | 80 1/s (50 to 90) | 20 1/s |", "| relative to limit | | 0.800 × | 0.200 × |",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -75,14 +75,14 @@ func tableLines(r *results) []string {
 
 func TestPrintTableWithPreviousBuild(t *testing.T) {
 	r := &results{}
-	r.recorder("steady", currentName, 50).recordCPU(
+	r.recorder("life", currentName, 50).recordCPU(
 		usage{subject: time.Second, etcd: time.Second}, usage{subject: 2 * time.Second, etcd: time.Second}, 50)
-	if got, want := tableLines(r)[3], "| **steady, 50 TrainJobs** | ours |"; got != want {
+	if got, want := tableLines(r)[3], "| **life, 50 TrainJobs** | ours |"; got != want {
 		t.Errorf("table header = %q, want %q", got, want)
 	}
-	r.recorder("steady", previousName, 50).recordCPU(usage{}, usage{subject: 2 * time.Second}, 50)
+	r.recorder("life", previousName, 50).recordCPU(usage{}, usage{subject: 2 * time.Second}, 50)
 	got := tableLines(r)[3:]
-	want := []string{"| **steady, 50 TrainJobs** | ours | before |", got[1], "| CPU per 1,000 TrainJobs | 20 s | 40 s |"}
+	want := []string{"| **life, 50 TrainJobs** | ours | before |", got[1], "| CPU per 1,000 TrainJobs | 20 s | 40 s |"}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("unexpected table (-want +got):\n%s", diff)
 	}
@@ -90,10 +90,10 @@ func TestPrintTableWithPreviousBuild(t *testing.T) {
 
 func TestDiscardOnError(t *testing.T) {
 	r := &results{}
-	r.recorder("burst", currentName, 50).add("rate", "1/s", 80)
+	r.recorder("life", currentName, 50).add("rate", "1/s", 80)
 	measure := func(err error) func() error {
 		return func() error {
-			recorder := r.recorder("burst", currentName, 100)
+			recorder := r.recorder("life", currentName, 100)
 			recorder.add("rate", "1/s", 90)
 			return err
 		}
@@ -116,9 +116,6 @@ func TestRequestCounts(t *testing.T) {
 		event("create", "events", "", "", 201), event("update", "leases", "", "l", 200), event("get", "trainjobs", "", "a", 200),
 		event("patch", "trainjobs", "status", "a", 200), event("patch", "trainjobs", "status", "a", 200),
 		event("patch", "trainjobs", "status", "a", 409), event("patch", "trainjobs", "status", "b", 200),
-	}
-	if got := countCreates(events); got != 2 {
-		t.Errorf("got %d creates, want 2", got)
 	}
 	if maxPerJob, total := countStatusWrites(events); maxPerJob != 2 || total != 3 {
 		t.Errorf("countStatusWrites() = %d, %d; want 2, 3", maxPerJob, total)

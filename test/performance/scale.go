@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	trainer "github.com/trainjob/controller/apis/trainer/v1alpha1"
@@ -41,9 +41,6 @@ func (b *bench) runScaleScenario(ctx context.Context) error {
 				baseline = used
 				continue
 			}
-			if err := env.measureListing(ctx, recorder, used.startup); err != nil {
-				return fmt.Errorf("failed to list %d TrainJobs: %w", n, err)
-			}
 			added := float64(n - len(phaseDistribution))
 			recorder.add("resident memory per TrainJob", "kB", (used.rss-baseline.rss)/added/1e3)
 			if used.heap > 0 {
@@ -52,43 +49,6 @@ func (b *bench) runScaleScenario(ctx context.Context) error {
 		}
 		return nil
 	})
-}
-
-// measureListing compares a startup time with the time that generated clients take to list the TrainJobs, and to list them
-// in parallel with their JobSets and snapshots, which a controller also needs.
-func (env *environment) measureListing(ctx context.Context, recorder *recorder, startup time.Duration) error {
-	const all = metav1.NamespaceAll
-	lists := []func(context.Context) error{
-		listPages(env.trainer.TrainerV1alpha1().TrainJobs(all).List),
-		listPages(env.jobSet.JobsetV1alpha2().JobSets(all).List),
-		listPages(env.core.CoreV1().ConfigMaps(all).List),
-	}
-	for _, baseline := range []struct {
-		name  string
-		lists int
-	}{{name: listingTrainJobs, lists: 1}, {name: listingEverything, lists: len(lists)}} {
-		start := time.Now()
-		if err := env.parallelize(ctx, baseline.lists, func(ctx context.Context, i int) error { return lists[i](ctx) }); err != nil {
-			return err
-		}
-		elapsed := time.Since(start)
-		recorder.recordDuration(baseline.name, elapsed)
-		recorder.add(startupRelativeTo+baseline.name, "×", startup.Seconds()/elapsed.Seconds())
-	}
-	return nil
-}
-
-// listPages returns a function that lists and discards all objects, in pages of 500 like kubectl.
-func listPages[L metav1.ListInterface](list func(context.Context, metav1.ListOptions) (L, error)) func(context.Context) error {
-	return func(ctx context.Context) error {
-		for options := (metav1.ListOptions{Limit: 500}); ; {
-			page, err := list(ctx, options)
-			if err != nil || page.GetContinue() == "" {
-				return err
-			}
-			options.Continue = page.GetContinue()
-		}
-	}
 }
 
 // phaseDistribution is the distribution of existing TrainJobs: 90% finished, 5% running and 5% suspended.
@@ -113,7 +73,7 @@ func (env *environment) newMixedPhaseSeeder(ctx context.Context, c command) (*se
 }
 
 // createJobsInPhases creates one TrainJob for each entry of phaseDistribution and drives it to that phase.
-func (env *environment) createJobsInPhases(ctx context.Context, s *subject, jobs []*trainer.TrainJob) error {
+func (env *environment) createJobsInPhases(ctx context.Context, s *process, jobs []*trainer.TrainJob) error {
 	auditLog, err := env.newAuditLog(ctx, s.user())
 	if err != nil {
 		return err
@@ -133,17 +93,17 @@ func (env *environment) createJobsInPhases(ctx context.Context, s *subject, jobs
 			steps[phaseCompleted] = append(steps[phaseCompleted], job)
 		}
 	}
-	if err := env.create(ctx, jobs, nil); err != nil {
+	if err := env.create(ctx, jobs); err != nil {
 		return err
 	}
 	if err := env.observer.waitForAll(ctx, "JobSets", started, jobSetAt); err != nil {
 		return err
 	}
 	for _, phase := range []jobSetPhase{phaseActive, phaseReady, phaseCompleted} {
-		if err := env.fakeJobSet.setPhase(ctx, phase, steps[phase]); err != nil {
+		if err := env.setPhase(ctx, phase, steps[phase]); err != nil {
 			return err
 		}
-		if _, err := auditLog.waitForNoObjectWrites(ctx); err != nil {
+		if err := auditLog.waitForNoObjectWrites(ctx); err != nil {
 			return err
 		}
 	}
@@ -152,18 +112,14 @@ func (env *environment) createJobsInPhases(ctx context.Context, s *subject, jobs
 
 // Names of the metrics that are recorded for an idle controller.
 const (
-	idleRequests      = "idle: requests other than watches and the Lease"
-	residentMemory    = "resident memory"
-	peakMemory        = "peak resident memory"
-	listingTrainJobs  = "listing the TrainJobs"
-	listingEverything = "listing the TrainJobs, JobSets and snapshots"
-	startupRelativeTo = "start to first JobSet relative to "
+	idleRequests   = "idle: requests other than watches and the Lease"
+	residentMemory = "resident memory"
+	peakMemory     = "peak resident memory"
+	startupLists   = "lists during startup that were not streamed"
 )
 
 // startupUsage is what a controller needs to start.
 type startupUsage struct {
-	// startup is the time until the controller has created the JobSet of a TrainJob that was waiting.
-	startup time.Duration
 	// rss and heap are in bytes. heap is zero if the process does not report it.
 	rss, heap float64
 }
@@ -182,7 +138,7 @@ func (env *environment) measureStartup(ctx context.Context, recorder *recorder, 
 		return startupUsage{}, err
 	}
 	waiting := newTrainJobs(namespace, "waiting", 1)
-	if err := env.create(ctx, waiting, nil); err != nil {
+	if err := env.create(ctx, waiting); err != nil {
 		return startupUsage{}, err
 	}
 	serverBefore, err := env.apiServerCPU()
@@ -194,7 +150,7 @@ func (env *environment) measureStartup(ctx context.Context, recorder *recorder, 
 		return startupUsage{}, err
 	}
 	var used startupUsage
-	err = env.measureAndStop(&subject{command: c, process: p}, func() error {
+	err = env.measureAndStop(p, func() error {
 		ready, err := p.waitForReady(ctx)
 		if err != nil {
 			return err
@@ -219,7 +175,6 @@ func (env *environment) measureStartup(ctx context.Context, recorder *recorder, 
 			return err
 		}
 		used, err = env.measureMemoryAndLatency(ctx, recorder, p)
-		used.startup = startup
 		return errors.Join(err, env.observer.violations())
 	})
 	return used, err
@@ -243,6 +198,7 @@ func waitForIdle(ctx context.Context, recorder *recorder, p *process, auditLog *
 	}
 	recorder.recordDuration("CPU during startup", used)
 	recorder.add("writes during startup, with one new TrainJob", "", float64(countRequests(auditLog.all, isObjectWrite)))
+	recorder.add(startupLists, "", float64(countRequests(auditLog.all, func(e cluster.AuditEvent) bool { return e.Verb == "list" })))
 	recorder.add("requests during startup", "", float64(countRequests(auditLog.all, isNotWatchOrLease)))
 	return nil
 }
@@ -261,7 +217,7 @@ func measureIdle(ctx context.Context, recorder *recorder, p *process, auditLog *
 	requests = slices.DeleteFunc(requests, func(e cluster.AuditEvent) bool { return !isNotWatchOrLease(e) })
 	recorder.add(idleRequests, "", float64(len(requests)))
 	byKind := harness.CountRequests(requests)
-	for _, what := range sortedKeys(byKind) {
+	for _, what := range slices.Sorted(maps.Keys(byKind)) {
 		recorder.add("idle: "+what, "", float64(byKind[what]))
 	}
 	return nil

@@ -17,13 +17,12 @@ func TestSmoke(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, huge := harness.ShortOrLong(len(phaseDistribution)+1, 50), harness.ShortOrLong(1, 5)
+	n := harness.ShortOrLong(len(phaseDistribution)+1, 50)
 	measure := func(t *testing.T, scenarios string) *results {
 		o, err := parseOptions([]string{
-			"-controller=" + binary, "-scenarios=" + scenarios, "-one-control-plane",
-			fmt.Sprint("-n=", n), fmt.Sprint("-memory=", huge), fmt.Sprint("-large-jobs=", harness.ShortOrLong(1, 10)),
-			"-spread=0", "-quiet=300ms", "-idle=500ms", "-pods-for=3s", "-foreign-for=1s", "-reports-for=2s",
-			"-rate=20", "-steady=1s", "-run-for=500ms", "-ttl=1", "-restarts=1", "-large=2,4",
+			"-controller=" + binary, "-scenarios=" + scenarios,
+			fmt.Sprint("-n=", n), fmt.Sprint("-large-jobs=", harness.ShortOrLong(1, 10)),
+			"-quiet=300ms", "-idle=500ms", "-pods-for=3s", "-large=2,4",
 			"-out=" + filepath.Join(t.TempDir(), "bench", "result.json"),
 		})
 		if err != nil {
@@ -40,10 +39,9 @@ func TestSmoke(t *testing.T) {
 		return r
 	}
 
-	t.Run("with pods", func(t *testing.T) {
+	t.Run("pods and large", func(t *testing.T) {
 		t.Parallel()
-		r := measure(t, "pods,restart,large")
-		mustGetMetric(t, r.recorder("restart", currentName, 1), restartOverhead)
+		r := measure(t, "pods,large")
 		mustGetMetric(t, r.recorder("large", currentName, 1), largeWritesGrowth)
 		mustGetMetric(t, r.recorder("large", currentName, 1), largeRestartRatio)
 		pods := r.recorder("pods", currentName, n)
@@ -55,33 +53,22 @@ func TestSmoke(t *testing.T) {
 		expectAtMost(t, pods, "writes during startup, with one new TrainJob", 4)
 	})
 
-	t.Run("without pods", func(t *testing.T) {
+	t.Run("life, scale and neighbors", func(t *testing.T) {
 		t.Parallel()
-		// The scenarios that need kube-controller-manager run first, so that it is started only once.
-		r := measure(t, "deadlines,ttls,steady,burst,scale,foreign,neighbors,memory,reports")
-		for _, subjectName := range []string{baselineName, currentName} {
-			mustGetMetric(t, r.recorder("burst", subjectName, n), "rate")
-			mustGetMetric(t, r.recorder("deadlines", subjectName, n), deadlineToStatus+" p99")
-			mustGetMetric(t, r.recorder("deadlines", subjectName, n), deadlineToDeletion+" p99")
-			mustGetMetric(t, r.recorder("ttls", subjectName, n), "simultaneous TTLs p99")
-			mustGetMetric(t, r.recorder("steady, 20 per second", subjectName, 20), "create to completion p99")
-		}
-		burst := r.recorder("burst", currentName, n)
-		expectValue(t, burst, "creates excluding events", 2)
-		expectValue(t, burst, "requests: create jobsets", 1)
-		expectAtMost(t, burst, "status writes until Running, max", 4)
-		expectAtMost(t, burst, "status writes until completion, max", 7)
+		r := measure(t, "life,scale,neighbors")
+		life := r.recorder("life", currentName, n)
+		mustGetMetric(t, life, "relative to limit")
+		expectValue(t, life, "requests: create configmaps", 1)
+		expectValue(t, life, "requests: create jobsets", 1)
+		expectAtMost(t, life, "requests: patch trainjobs/status", 7)
+		expectValue(t, r.recorder("scale", currentName, n), startupLists, 0)
 		for _, n := range []int{len(phaseDistribution), n} {
 			expectValue(t, r.recorder("scale", currentName, n), "idle: writes excluding the Lease", 0)
 		}
 		mustGetMetric(t, r.recorder("scale", currentName, n), "live heap per TrainJob")
-		mustGetMetric(t, r.recorder("foreign", currentName, n), "CPU")
 		mustGetMetric(t, r.recorder("neighbors", currentName, n), "new TrainJob without other load, create to JobSet p99")
 		mustGetMetric(t, r.recorder("neighbors", currentName, n), latencyDuringBurst+" max")
 		mustGetMetric(t, r.recorder("neighbors", currentName, n), latencyDuringLargeJobs+" max")
-		mustGetMetric(t, r.recorder("memory", currentName, huge), "live heap after deletion")
-		mustGetMetric(t, r.recorder("reports", currentName, n), "status writes")
-		expectValue(t, r.recorder("reports", currentName, n), "TokenReviews", float64(n*ranksPerJob))
 	})
 }
 

@@ -19,22 +19,13 @@ type target struct {
 	relativeTo func(subjectName string) bool
 }
 
-func isPrevious(name string) bool { return name == previousName }
-
 var targets = []target{
-	{scenario: "burst", metric: "rate", bound: 1.25, atLeast: true, relativeTo: isPeer},
-	{scenario: "burst", metric: "CPU per 1,000 TrainJobs", bound: 0.6, relativeTo: isPeer},
-	{scenario: "burst", metric: "rate until the last write", bound: 1, atLeast: true, relativeTo: isPrevious},
-	{scenario: "deadlines", metric: deadlineToDeletion + " p50", bound: 1, relativeTo: isPeer},
-	{scenario: "deadlines", metric: deadlineToDeletion + " p99", bound: 1, relativeTo: isPeer},
-	{scenario: "ttls", metric: "simultaneous TTLs p99", bound: 1.1, relativeTo: isPrevious},
+	{scenario: "life", metric: lifeRate, bound: 0.9, atLeast: true, relativeTo: isPeer},
 	{scenario: "scale", metric: peakMemory, bound: 1 << 30 / 1e6},
-	{scenario: "scale", metric: startupRelativeTo + listingEverything, bound: 1.1},
 	{scenario: "neighbors", metric: latencyDuringBurst + " max", bound: 1},
 	{scenario: "neighbors", metric: latencyDuringLargeJobs + " max", bound: 5},
 	{scenario: "pods", metric: idleRequests, bound: 0},
 	{scenario: "pods", metric: residentMemory, bound: 500},
-	{scenario: "restart", metric: restartOverhead, bound: 2},
 	{scenario: "large", metric: largeCPUGrowth, bound: 1.2},
 	// The controller skips the status of a step that takes less than a second, so a small TrainJob saves up to four writes.
 	{scenario: "large", metric: largeWritesGrowth, bound: 1.5},

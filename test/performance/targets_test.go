@@ -6,7 +6,6 @@ import (
 )
 
 func TestCheckTargets(t *testing.T) {
-	const deletion = deadlineToDeletion + " p99"
 	for name, tc := range map[string]struct {
 		scenario, metric string
 		values           map[string]float64
@@ -16,11 +15,9 @@ func TestCheckTargets(t *testing.T) {
 		"value above maximum":       {scenario: "pods", metric: idleRequests, values: map[string]float64{currentName: 1}, want: "MISSED"},
 		"previous build is ignored": {scenario: "pods", metric: idleRequests, values: map[string]float64{previousName: 9, currentName: 0}, want: "ok"},
 		"metric without a target":   {scenario: "scale", metric: residentMemory, values: map[string]float64{currentName: 900}},
-		"ratio above minimum":       {scenario: "burst", metric: "rate", values: map[string]float64{"other": 100, currentName: 126}, want: "ok"},
-		"ratio to the faster peer":  {scenario: "burst", metric: "rate", values: map[string]float64{"a": 50, "b": 100, currentName: 124}, want: "MISSED"},
-		"ratio equal to maximum":    {scenario: "deadlines", metric: deletion, values: map[string]float64{"other": 7, currentName: 7}, want: "ok"},
-		"ratio to the earlier peer": {scenario: "deadlines", metric: deletion, values: map[string]float64{"a": 9, "b": 7, currentName: 8}, want: "MISSED"},
-		"no peer":                   {scenario: "deadlines", metric: deletion, values: map[string]float64{previousName: 1, currentName: 8}},
+		"ratio above minimum":       {scenario: "life", metric: lifeRate, values: map[string]float64{"other": 100, currentName: 91}, want: "ok"},
+		"ratio to the faster peer":  {scenario: "life", metric: lifeRate, values: map[string]float64{"a": 50, "b": 100, currentName: 89}, want: "MISSED"},
+		"no peer":                   {scenario: "life", metric: lifeRate, values: map[string]float64{previousName: 9, currentName: 1}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := &results{}

@@ -32,11 +32,11 @@ type usage struct {
 	subject, apiServer, etcd, bench time.Duration
 }
 
-// cpuUsage returns the current usage. The CPU time of the baseline clients is attributed to the benchmark process.
-func (env *environment) cpuUsage(s *subject) (u usage, err error) {
+// cpuUsage returns the current usage. s is nil if no controller runs.
+func (env *environment) cpuUsage(s *process) (u usage, err error) {
 	var errs [4]error
-	if s.process != nil {
-		u.subject, errs[0] = s.process.cpu()
+	if s != nil {
+		u.subject, errs[0] = s.cpu()
 	}
 	u.apiServer, errs[1] = env.apiServerCPU()
 	u.etcd, errs[2] = cpuTime(env.cluster.Pids()[cluster.Etcd])

@@ -55,7 +55,7 @@ func (env *environment) verifyChildren(ctx context.Context, namespace string, jo
 	if len(byName) > 0 {
 		errs = append(errs, fmt.Errorf("JobSets without a TrainJob: %v", slices.Sorted(maps.Keys(byName))))
 	}
-	return errors.Join(append(errs, env.observer.violations(), env.fakeJobSet.firstError())...)
+	return errors.Join(append(errs, env.observer.violations())...)
 }
 
 // verifyJobSet returns an error if js is not the expected JobSet of job.
@@ -101,40 +101,4 @@ func verifySnapshot(job *trainer.TrainJob, cm *corev1.ConfigMap) error {
 		err = fmt.Errorf("ConfigMap %s contains unexpected runtime %s", cm.Name, snapshot.Metadata.Name)
 	}
 	return err
-}
-
-// verifyJobsFailed checks that a namespace has n TrainJobs and that all of them failed with the given reason.
-func (env *environment) verifyJobsFailed(ctx context.Context, namespace string, n int, reason string) error {
-	live, err := env.trainer.TrainerV1alpha1().TrainJobs(namespace).List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return err
-	}
-	if len(live.Items) != n {
-		return fmt.Errorf("got %d TrainJobs, want %d", len(live.Items), n)
-	}
-	for i := range live.Items {
-		job := &live.Items[i]
-		if !slices.ContainsFunc(job.Status.Conditions, func(c metav1.Condition) bool {
-			return c.Type == string(trainer.TrainJobFailed) && c.Status == metav1.ConditionTrue && c.Reason == reason
-		}) {
-			return fmt.Errorf("TrainJob %s has not failed with reason %s: %+v", job.Name, reason, job.Status.Conditions)
-		}
-	}
-	return errors.Join(env.observer.violations(), env.fakeJobSet.firstError())
-}
-
-// verifyNamespaceEmpty checks that no TrainJobs or JobSets remain in a namespace.
-func (env *environment) verifyNamespaceEmpty(ctx context.Context, namespace string) error {
-	jobs, err := env.trainer.TrainerV1alpha1().TrainJobs(namespace).List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return err
-	}
-	jobSets, err := env.jobSet.JobsetV1alpha2().JobSets(namespace).List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return err
-	}
-	if len(jobs.Items)+len(jobSets.Items) > 0 {
-		return fmt.Errorf("%d TrainJobs and %d JobSets still exist", len(jobs.Items), len(jobSets.Items))
-	}
-	return errors.Join(env.observer.violations(), env.fakeJobSet.firstError())
 }
