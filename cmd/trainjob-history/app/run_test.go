@@ -36,7 +36,11 @@ func TestListsAreNotRateLimited(t *testing.T) {
 	}
 	defer db.Close()
 	config := &rest.Config{Host: server.URL, QPS: 0.001, Burst: 1}
-	c, err := newCollector(config, db, NewOptions())
+	factories, err := newInformerFactories(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := newCollector(config, factories.informers(), db, NewOptions())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +52,7 @@ func TestListsAreNotRateLimited(t *testing.T) {
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	wg.Go(func() { c.Run(ctx) })
+	wg.Go(func() { factories.run(ctx) })
 	ready := func(context.Context) (bool, error) { return c.Ready() == nil, nil }
 	if err := wait.PollUntilContextTimeout(ctx, 10*time.Millisecond, wait.ForeverTestTimeout, true, ready); err != nil {
 		t.Errorf("timed out waiting for the collector to become ready: %v", c.Ready())

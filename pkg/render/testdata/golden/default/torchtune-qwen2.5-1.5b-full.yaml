@@ -1,25 +1,10 @@
-ConfigMaps:
-- apiVersion: v1
-  kind: ConfigMap
-  metadata:
-    labels:
-      trainer.kubeflow.org/trainjob-name: tune
-    name: tune-worker-hook
-    namespace: research
-    ownerReferences:
-    - apiVersion: trainer.kubeflow.org/v1alpha1
-      blockOwnerDeletion: true
-      controller: true
-      kind: TrainJob
-      name: tune
-      uid: 11111111-2222-3333-4444-555555555555
 JobSet:
   apiVersion: jobset.x-k8s.io/v1alpha2
   kind: JobSet
   metadata:
     annotations:
       trainer.kubeflow.org/runtime-patches-hash: 4f53cda18c2baa0c0354bb5f9a3ecbe5ed12ab4d8e11ba873c2f11161202b945
-      trainer.kubeflow.org/worker-hook: "true"
+      trainer.kubeflow.org/worker-hook: trainjob-worker-hook-DIGEST
     labels:
       trainer.kubeflow.org/trainjob-name: tune
     name: tune
@@ -165,7 +150,7 @@ JobSet:
                 name: dshm
               - configMap:
                   defaultMode: 365
-                  name: tune-worker-hook
+                  name: trainjob-worker-hook-DIGEST
                 name: trainjob-hook
     suspend: false
     volumeClaimPolicies:
