@@ -80,9 +80,9 @@ generate-chart: ## Copy the shared manifests into the Helm chart and regenerate 
 	hack/update-reference.sh
 
 .PHONY: verify
-verify: ## Verify generated files, dependencies and formatting.
+verify: ## Verify generated files, the architecture and formatting.
 	hack/verify-codegen.sh
-	deps=$$(go list -deps ./cmd/... ./pkg/...) && ! grep '^sigs.k8s.io/controller-runtime' <<<"$$deps"
+	hack/verify-architecture.sh
 	hack/verify-format.sh
 	CGO_ENABLED=0 go test -count 1 $(GENERATED_DOCS)
 	hack/update-reference.sh --verify
