@@ -68,6 +68,8 @@ type Fixture struct {
 	Clock   *clocktesting.FakeClock
 	Kube    *kubefake.Clientset
 	Dynamic *dynamicfake.FakeDynamicClient
+	// Transform is applied by running informers. The default is informers.Trim.
+	Transform cache.TransformFunc
 	// Runtimes and ClusterRuntimes are the informers that only the snapshot controller takes.
 	Runtimes        trainerv1alpha1informers.TrainingRuntimeInformer
 	ClusterRuntimes trainerv1alpha1informers.ClusterTrainingRuntimeInformer
@@ -83,6 +85,8 @@ type Fixture struct {
 	requests []string
 	last     map[string]clienttesting.Action
 	hooks    map[string]func() error
+	// rejected is nil until RejectWrites is called.
+	rejected []clienttesting.Action
 }
 
 // Run runs a subtest with a new Fixture.
@@ -102,10 +106,11 @@ func New(t *testing.T) *Fixture {
 			{Group: "scheduling.k8s.io", Version: "v1beta1", Resource: "podgroups"}: "PodGroupList",
 			{Group: "scheduling.k8s.io", Version: "v1beta1", Resource: "workloads"}: "WorkloadList",
 		}),
-		recorder: record.NewFakeRecorder(1000),
-		registry: componentmetrics.NewKubeRegistry(),
-		last:     map[string]clienttesting.Action{},
-		hooks:    map[string]func() error{},
+		Transform: informers.Trim,
+		recorder:  record.NewFakeRecorder(1000),
+		registry:  componentmetrics.NewKubeRegistry(),
+		last:      map[string]clienttesting.Action{},
+		hooks:     map[string]func() error{},
 	}
 	trainerClient, jobSetClient := trainerfake.NewSimpleClientset(), jobsetfake.NewSimpleClientset()
 	f.kube = f.installReactors(&f.Kube.Fake, f.Kube.Tracker())
@@ -134,11 +139,12 @@ type informerFactory interface {
 
 // newInformers creates the informers. They have no selectors, which the watches of a fake clientset would ignore.
 func (f *Fixture) newInformers(trainerClient *trainerfake.Clientset, jobSetClient *jobsetfake.Clientset) *informers.Informers {
-	trainerFactory := trainerinformers.NewSharedInformerFactoryWithOptions(trainerClient, 0, trainerinformers.WithTransform(informers.Trim))
-	jobSetFactory := jobsetinformers.NewSharedInformerFactoryWithOptions(jobSetClient, 0, jobsetinformers.WithTransform(informers.Trim))
+	transform := func(obj any) (any, error) { return f.Transform(obj) }
+	trainerFactory := trainerinformers.NewSharedInformerFactoryWithOptions(trainerClient, 0, trainerinformers.WithTransform(transform))
+	jobSetFactory := jobsetinformers.NewSharedInformerFactoryWithOptions(jobSetClient, 0, jobsetinformers.WithTransform(transform))
 	f.factories = []informerFactory{trainerFactory, jobSetFactory}
 	newKubeFactory := func() kubeinformers.SharedInformerFactory {
-		factory := kubeinformers.NewSharedInformerFactoryWithOptions(f.Kube, 0, kubeinformers.WithTransform(informers.Trim))
+		factory := kubeinformers.NewSharedInformerFactoryWithOptions(f.Kube, 0, kubeinformers.WithTransform(transform))
 		f.factories = append(f.factories, factory)
 
 		return factory
@@ -331,6 +337,17 @@ func (f *Fixture) Before(request string, hook func() error) {
 // Fail makes all requests of the given type fail. Pass nil to stop injecting the error.
 func (f *Fixture) Fail(request string, err error) { f.Before(request, func() error { return err }) }
 
+// RejectWrites makes all further writes fail, and returns those that have failed since the previous call.
+func (f *Fixture) RejectWrites() []clienttesting.Action {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	rejected := f.rejected
+	f.rejected = []clienttesting.Action{}
+
+	return rejected
+}
+
 // Requests returns and clears the recorded requests, such as "get jobsets".
 func (f *Fixture) Requests() []string {
 	f.mu.Lock()
@@ -427,6 +444,10 @@ func (f *Fixture) installReactors(client *clienttesting.Fake, tracker clienttest
 			f.requests, f.last[request] = append(f.requests, request), action
 		}
 		hook := f.hooks[request]
+		if f.rejected != nil && action.GetVerb() != "get" && action.GetVerb() != "list" {
+			f.rejected = append(f.rejected, action)
+			hook = func() error { return ErrUnavailable }
+		}
 		f.mu.Unlock()
 		if hook != nil {
 			if err := hook(); err != nil {
