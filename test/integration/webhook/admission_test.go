@@ -151,7 +151,7 @@ func TestWarningQuotesNamespacedRuntime(t *testing.T) {
 	node.VolumeMounts = append(node.VolumeMounts, corev1.VolumeMount{Name: claim.Name, MountPath: "/checkpoints"})
 	env.NewRuntime(t, namespace, spec)
 
-	out, err := apply(t, jobYAML(namespace, "a", "activeDeadlineSeconds: 3600"), "--dry-run=server")
+	out, err := apply(t, jobYAML(namespace, "a", "  activeDeadlineSeconds: 3600"), "--dry-run=server")
 
 	const want = "Warning: spec.activeDeadlineSeconds: after 3600 seconds, the runtime's volume claims (checkpoints) are deleted"
 	if err != nil || !strings.Contains(out, want) {
